@@ -49,7 +49,7 @@ func (c *Client) acquire(ctx context.Context, name string, wait bool, opts []Opt
 		if l, err = c.obtain(ctx, r); err == nil {
 			return l, nil
 		}
-		if c.requests.remove(r); r.unsure {
+		if c.requests.remove(r); r.mayBeInRedis {
 			c.store.withdraw(&r.Request, 0)
 		}
 		err = c.explainDeadline(ctx, r, err)
@@ -69,39 +69,39 @@ func (e acquireError) Cause() error { return e.err }
 // obtain asks for r's lock until Redis has answered, and waits in the queue if r may.
 func (c *Client) obtain(ctx context.Context, r *request) (*Lock, error) {
 	for failures := 0; ; failures++ {
-		a, sent, err := c.ask(ctx, r)
+		a, sent, err := c.sendAcquire(ctx, r)
 		switch {
 		case err == nil && a.Held:
-			return c.granted(ctx, r, lease.Grant{Fence: a.Fence, Since: a.Since}, sent, r.TTL)
+			return c.acceptGrant(ctx, r, lease.Grant{Fence: a.Fence, Since: a.Since}, sent, r.TTL)
 		case err == nil && r.Claim > 0:
 			c.requests.enqueue(r, sent, a)
 			return c.wait(ctx, r)
 		case err == nil:
-			return nil, &HeldError{Name: r.name, Holder: holderIn(a.Holder)}
+			return nil, &HeldError{Name: r.name, Holder: decodeHolder(a.Holder)}
 		}
 		_, limited := ctx.Deadline()
-		if r.Claim == 0 || !passing(err) || !limited && time.Since(r.began) >= r.TTL {
+		if r.Claim == 0 || !isTransient(err) || !limited && time.Since(r.began) >= r.TTL {
 			return nil, err
 		}
-		if r.retries(err); !c.store.pause(ctx, failures) {
+		if r.reportRetry(err); !c.store.backoff(ctx, failures) {
 			return nil, cmp.Or(context.Cause(ctx), ErrClosed)
 		}
 	}
 }
 
-// lateGrants is how often a lock is requested if the grant arrives too late. The first
+// maxLateGrants is how often a lock is requested if the grant arrives too late. The first
 // request may have had to wait for a connection.
-const lateGrants = 3
+const maxLateGrants = 3
 
-// ask runs acquire.lua for r. sent is when the request with the answer was sent.
-func (c *Client) ask(ctx context.Context, r *request) (a script.Answer, sent lease.Moment, err error) {
+// sendAcquire runs acquire.lua for r. sent is when the request with the answer was sent.
+func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, sent lease.Moment, err error) {
 	for attempt := 1; ; attempt++ {
 		if c.closing.Load() {
 			return a, sent, ErrClosed
 		}
 		sent = lease.Now()
-		reply := c.store.run(ctx, r.Acquire(r.ticket, c.requests.notify(r.channel), c.cfg.QuietAfterStart), 0)
-		if r.unsure = r.unsure || reply.Unsure; reply.Err != nil {
+		reply := c.store.run(ctx, r.Acquire(r.ticket, c.requests.notifyTarget(r.channel), c.cfg.QuietAfterStart), 0)
+		if r.mayBeInRedis = r.mayBeInRedis || reply.Unsure; reply.Err != nil {
 			return a, sent, reply.Err
 		}
 		a, err = script.DecodeAnswer(reply.Value)
@@ -113,12 +113,12 @@ func (c *Client) ask(ctx context.Context, r *request) (a script.Answer, sent lea
 		if e, ok := errors.AsType[*script.LimitError](err); ok {
 			return a, sent, &SlotsError{Name: r.name, Asked: r.Limit, InUse: e.Limit, By: holderOf(script.Value{Meta: e.Other})}
 		}
-		r.unsure = r.unsure || err != nil || a.Held || r.Claim > 0
+		r.mayBeInRedis = r.mayBeInRedis || err != nil || a.Held || r.Claim > 0
 		r.ticket, sent = cmp.Or(a.Ticket, r.ticket), sent.Add(reply.Delay)
 		if a.Blocked() {
-			err = c.foreign(r)
+			err = c.foreignValueError(r)
 		}
-		if err != nil || !a.Held || attempt == lateGrants || sent.Add(lease.Trusted(r.TTL)).After(lease.Now()) {
+		if err != nil || !a.Held || attempt == maxLateGrants || sent.Add(lease.Trusted(r.TTL)).After(lease.Now()) {
 			return a, sent, err
 		}
 	}
@@ -127,30 +127,30 @@ func (c *Client) ask(ctx context.Context, r *request) (a script.Answer, sent lea
 // wait waits for the turn of r, which is in the queue.
 func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 	c.store.Subscribe(r.channel)
-	var told Waiting
+	var lastReported Waiting
 	for failures := 0; ; {
-		grant, ask, w, failure := c.requests.next(r)
+		grant, ask, w, failure := c.requests.nextStep(r)
 		switch {
 		case c.closing.Load():
 			return nil, ErrClosed
 		case ctx.Err() != nil:
 			return nil, fmt.Errorf("wait for %q: %w", r.name, context.Cause(ctx))
-		case final(failure):
+		case isFinal(failure):
 			return nil, failure
 		case grant.Fence != 0 && c.cfg.QuietAfterStart == 0: // otherwise only acquire.lua may grant
-			if l, err := c.granted(ctx, r, grant, w.Asked, r.Claim); !errors.Is(err, errLate) {
+			if l, err := c.acceptGrant(ctx, r, grant, w.Asked, r.Claim); !errors.Is(err, errLateGrant) {
 				return l, err
 			}
 			fallthrough
 		case grant.Fence != 0 || ask:
-			l, err := c.askAgain(ctx, r)
+			l, err := c.retryQueued(ctx, r)
 			switch {
-			case l != nil, final(err) && ctx.Err() == nil, errors.Is(err, ErrNotReplicated):
+			case l != nil, isFinal(err) && ctx.Err() == nil, errors.Is(err, ErrNotReplicated):
 				return l, err
 			case err == nil:
 				failures = 0
 			case ctx.Err() == nil:
-				c.requests.retry(r, err, backend.Backoff(failures))
+				c.requests.retryAfter(r, err, backend.Backoff(failures))
 				failures++
 			}
 			continue
@@ -158,11 +158,11 @@ func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 		if failure == nil && w.Place.ExpiresIn < 0 && w.Place.Holder != "" {
 			failure = errNoExpiry
 		}
-		r.retries(failure)
+		r.reportRetry(failure)
 		if r.onWait != nil {
-			if now := (Waiting{w.Place.Position, holderIn(w.Place.Holder), c, r}); now != told {
-				told = now
-				r.onWait(now)
+			if current := (Waiting{w.Place.Position, decodeHolder(w.Place.Holder), c, r}); current != lastReported {
+				lastReported = current
+				r.onWait(current)
 				continue
 			}
 		}
@@ -173,38 +173,38 @@ func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 	}
 }
 
-// askAgain asks for the lock of r, which is in the queue. It returns nil and nil if r stays there.
-func (c *Client) askAgain(ctx context.Context, r *request) (*Lock, error) {
-	a, sent, err := c.ask(ctx, r)
+// retryQueued asks for the lock of r, which is in the queue. It returns nil and nil if r stays there.
+func (c *Client) retryQueued(ctx context.Context, r *request) (*Lock, error) {
+	a, sent, err := c.sendAcquire(ctx, r)
 	switch {
 	case err != nil:
 		return nil, err
 	case a.Held:
-		return c.granted(ctx, r, lease.Grant{Fence: a.Fence, Since: a.Since}, sent, r.TTL)
+		return c.acceptGrant(ctx, r, lease.Grant{Fence: a.Fence, Since: a.Since}, sent, r.TTL)
 	}
-	c.requests.queued(sent, []*request{r}, []script.Answer{a})
+	c.requests.recordAnswers(sent, []*request{r}, []script.Answer{a})
 	return nil, nil
 }
 
 var (
-	// errLate: a grant took longer to arrive than it is valid. Redis still knows the request: a
+	// errLateGrant: a grant took longer to arrive than it is valid. Redis still knows the request: a
 	// caller that asks again gets the lock, or its old place in the queue.
-	errLate     = fmt.Errorf("the grant did not arrive in time: %w", context.DeadlineExceeded)
-	errNoExpiry = errors.New("the lock's key has lost its expiry, so a dead holder keeps it: release it by force if that is so")
+	errLateGrant = fmt.Errorf("the grant did not arrive in time: %w", context.DeadlineExceeded)
+	errNoExpiry  = errors.New("the lock's key has lost its expiry, so a dead holder keeps it: release it by force if that is so")
 )
 
-// granted returns the lock of r, which was granted for span from sent on, or later.
-func (c *Client) granted(ctx context.Context, r *request, g lease.Grant, sent lease.Moment, span time.Duration) (*Lock, error) {
+// acceptGrant returns the lock of r, which was granted for span from sent on, or later.
+func (c *Client) acceptGrant(ctx context.Context, r *request, g lease.Grant, sent lease.Moment, span time.Duration) (*Lock, error) {
 	now := lease.Now()
 	holder, ok := lease.Hold(now, sent, span, r.TTL)
 	if !ok {
-		return nil, c.timedOut(fmt.Errorf("%w: within %v", errLate, span))
+		return nil, c.timeoutError(fmt.Errorf("%w: within %v", errLateGrant, span))
 	}
-	l := &Lock{c: c, r: r, begun: now.Time, fence: g.Fence, values: ctx, holder: holder}
+	l := &Lock{c: c, r: r, acquiredAt: now.Time, fence: g.Fence, valueCtx: ctx, holder: holder}
 	if l.timer.Value = l; r.Limit != script.Exclusive {
-		l.value = r.Value(g.Fence, g.Since)
+		l.sharedValue = r.Value(g.Fence, g.Since)
 	}
-	ok, lost := c.requests.hold(l)
+	ok, lost := c.requests.markHeld(l)
 	if !ok {
 		return nil, ErrClosed
 	}
@@ -214,11 +214,11 @@ func (c *Client) granted(ctx context.Context, r *request, g lease.Grant, sent le
 			return nil, err
 		}
 	}
-	r.retries(nil)
+	r.reportRetry(nil)
 	c.counts.acquired.Add(1)
-	c.events.send(Event{Type: LockAcquired, Name: r.name, Fence: g.Fence, Took: l.begun.Sub(r.began)})
+	c.events.send(Event{Type: LockAcquired, Name: r.name, Fence: g.Fence, Took: l.acquiredAt.Sub(r.began)})
 	if lost != nil {
-		l.told(lost)
+		l.handleReportedLoss(lost)
 	}
 	return l, nil
 }
@@ -235,20 +235,20 @@ func (c *Client) explainDeadline(ctx context.Context, r *request, err error) err
 	if !errors.Is(ctx.Err(), context.DeadlineExceeded) || !errors.Is(err, cause) {
 		return err
 	}
-	_, _, w, failure := c.requests.next(r)
-	silent := time.Since(r.began)
+	_, _, w, failure := c.requests.nextStep(r)
+	silence := time.Since(r.began)
 	if !w.Asked.IsZero() {
-		if silent = lease.Now().Sub(w.Asked); silent < r.Claim {
-			return &HeldError{Name: r.name, Holder: holderIn(w.Place.Holder), Position: w.Place.Position, Cause: cause}
+		if silence = lease.Now().Sub(w.Asked); silence < r.Claim {
+			return &HeldError{Name: r.name, Holder: decodeHolder(w.Place.Holder), Position: w.Place.Position, Cause: cause}
 		}
 	}
-	failure = cmp.Or(failure, r.reported)
+	failure = cmp.Or(failure, r.lastRetryErr)
 	if h := c.store.Health(); failure == nil && !h.Up {
 		failure = unavailable(h.Err, "")
 	}
-	silent = silent.Round(time.Millisecond)
+	silence = silence.Round(time.Millisecond)
 	if u, ok := errors.AsType[*UnavailableError](failure); ok {
-		return &UnavailableError{Addr: u.Addr, Cause: u.Cause, Fix: u.Fix, Err: fmt.Errorf("tried for %v: %w; %w", silent, cause, u.Err)}
+		return &UnavailableError{Addr: u.Addr, Cause: u.Cause, Fix: u.Fix, Err: fmt.Errorf("tried for %v: %w; %w", silence, cause, u.Err)}
 	}
-	return c.timedOut(fmt.Errorf("no answer for %v: %w", silent, cause))
+	return c.timeoutError(fmt.Errorf("no answer for %v: %w", silence, cause))
 }

@@ -28,9 +28,9 @@ type Client struct {
 	meta string // for cfg.TTL
 
 	store    store
-	requests requests
+	requests requestTable
 	renewer  renewer
-	events   *events
+	events   *eventQueue
 	counts   counts
 
 	closing atomic.Bool
@@ -62,11 +62,11 @@ func (c *Client) open() (err error) {
 	cfg.OnMessage = c.requests.receive
 	cfg.OnChannel = c.requests.channelChanged
 	cfg.OnHealth = c.healthChanged
-	cfg.Probe = func() { _, _ = c.Mark(c.store.life) }
+	cfg.Probe = func() { _, _ = c.Mark(c.store.lifetime) }
 	if c.store.Backend, err = backend.Open(cfg); err != nil {
 		return err
 	}
-	c.store.life, c.store.end = context.WithCancel(context.Background())
+	c.store.lifetime, c.store.cancel = context.WithCancel(context.Background())
 	c.requests.init(c)
 	c.renewer.c, c.renewer.Wake = c, c.renewer.wake
 	c.events = startEvents(c.cfg.OnEvent)
@@ -98,7 +98,7 @@ func (c *Client) Close() error {
 func (c *Client) Abandon() {
 	c.events.mute()
 	c.store.Disconnect() // first, so that nothing more is sent
-	c.shutdown(0, func(_ context.Context, l *Lock) { l.lose(ErrClosed, false) })
+	c.shutdown(0, func(_ context.Context, l *Lock) { l.markLost(ErrClosed, false) })
 }
 
 // shutdown calls end for each lock held, gives all calls grace to finish, and ends the client.
@@ -108,10 +108,10 @@ func (c *Client) shutdown(grace time.Duration, end func(context.Context, *Lock))
 		return
 	}
 	defer close(c.closed)
-	c.store.end()
+	c.store.cancel()
 	ctx, cancel := context.WithTimeout(context.Background(), grace)
 	defer cancel()
-	for _, l := range c.requests.quiesce() {
+	for _, l := range c.requests.wakeForClose() {
 		end(ctx, l)
 	}
 	c.store.tasks.Wait(ctx)

@@ -24,7 +24,9 @@ func (c *Client) Do(ctx context.Context, name string, f func(context.Context, *L
 
 // Temporary reports whether an error of Acquire may end by itself or by a repair of Redis, so that
 // Elect would try again. A wrong password or a missing right is not temporary.
-func Temporary(err error) bool { return err != nil && !final(err) || errors.Is(err, ErrNotReplicated) }
+func Temporary(err error) bool {
+	return err != nil && !isFinal(err) || errors.Is(err, ErrNotReplicated)
+}
 
 // Elect runs lead on exactly one of all clients that call Elect with this name. It waits
 // until it is elected, then calls lead with a context that ends with ctx, or when
@@ -36,16 +38,16 @@ func Temporary(err error) bool { return err != nil && !final(err) || errors.Is(e
 // Two leaders can overlap only where two holders of a lock can, see the package
 // documentation. Fence distinguishes what they write.
 func (c *Client) Elect(ctx context.Context, name string, lead func(context.Context, *Lock) error, opts ...Option) error {
-	var told request // of all attempts together
+	var retryState request // of all attempts together
 	for _, o := range opts {
-		o(&told)
+		o(&retryState)
 	}
-	opts = append(slices.Clip(opts), OnRetry(told.retries), func(r *request) { r.reported = told.reported })
+	opts = append(slices.Clip(opts), OnRetry(retryState.reportRetry), func(r *request) { r.lastRetryErr = retryState.lastRetryErr })
 	for attempt := 0; ; attempt++ {
 		l, err := c.Acquire(ctx, name, opts...)
 		if err != nil {
 			if ctx.Err() == nil && Temporary(err) {
-				if told.retries(err); c.store.pause(ctx, attempt) {
+				if retryState.reportRetry(err); c.store.backoff(ctx, attempt) {
 					continue
 				}
 			}
@@ -64,7 +66,7 @@ func (c *Client) Elect(ctx context.Context, name string, lead func(context.Conte
 		}
 		c.cfg.Logger.Warn("office lost", "lock", name, "fence", l.fence, "err", l.Err())
 		// Wait, because the cause of the loss may still exist.
-		if !c.store.pause(ctx, 0) {
+		if !c.store.backoff(ctx, 0) {
 			return fmt.Errorf("elect for %q: %w", name, cmp.Or(context.Cause(ctx), ErrClosed))
 		}
 	}

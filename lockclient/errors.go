@@ -181,14 +181,14 @@ func unavailable(err error, key string) error {
 	return u
 }
 
-// final reports whether err is one against which waiting does not help.
-func final(err error) bool { return err != nil && backend.ActionOf(err) == backend.Final }
+// isFinal reports whether err is one against which waiting does not help.
+func isFinal(err error) bool { return err != nil && backend.ActionOf(err) == backend.Final }
 
-// passing reports whether Redis has answered with a condition that passes by itself.
-func passing(err error) bool { return !final(err) && backend.ActionOf(err) != backend.Report }
+// isTransient reports whether Redis has answered with a condition that passes by itself.
+func isTransient(err error) bool { return !isFinal(err) && backend.ActionOf(err) != backend.Report }
 
-// timedOut returns the error for an answer that has not come in time.
-func (c *Client) timedOut(err error) error {
+// timeoutError returns the error for an answer that has not come in time.
+func (c *Client) timeoutError(err error) error {
 	if _, explained := errors.AsType[*backend.Error](err); explained {
 		return unavailable(err, "")
 	}
@@ -197,8 +197,8 @@ func (c *Client) timedOut(err error) error {
 
 var errForeign = errors.New("another program's value is where a lock belongs")
 
-// foreign returns the error for a key whose value is not that of a lock, and never expires.
-func (c *Client) foreign(r *request) error {
+// foreignValueError returns the error for a key whose value is not that of a lock, and never expires.
+func (c *Client) foreignValueError(r *request) error {
 	return unavailable(&backend.Error{
 		Addr: c.store.Addr, Cause: backend.CauseWrongType, Action: backend.Final, Err: errForeign,
 		Fix: "it never expires: if it is another library's lock, give that an expiry; otherwise change the prefix, or delete the key",
@@ -234,8 +234,8 @@ func holderOf(v script.Value) Holder {
 	return Holder{Node: v.Node, PID: v.PID, Command: v.Command, Via: v.Via, Since: v.Since}
 }
 
-// holderIn returns the holder in the value of a lock, the zero Holder if it has none.
-func holderIn(value string) Holder {
+// decodeHolder returns the holder in the value of a lock, the zero Holder if it has none.
+func decodeHolder(value string) Holder {
 	v, ok := script.DecodeValue(value)
 	if !ok && value != "" {
 		v = script.ForeignHold.Value

@@ -29,9 +29,9 @@ type Event struct {
 	Err    error         // for lock_lost the Reason of the LostError, such as ErrExpired
 }
 
-// events delivers events in order from one goroutine, which runs from startEvents to
+// eventQueue delivers events in order from one goroutine, which runs from startEvents to
 // stop. send never blocks.
-type events struct {
+type eventQueue struct {
 	deliver func(Event)
 	wake    chan struct{}
 	done    chan struct{}
@@ -41,8 +41,8 @@ type events struct {
 	stopped bool
 }
 
-func startEvents(deliver func(Event)) *events {
-	e := &events{deliver: deliver, wake: make(chan struct{}, 1), done: make(chan struct{})}
+func startEvents(deliver func(Event)) *eventQueue {
+	e := &eventQueue{deliver: deliver, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	if deliver == nil {
 		close(e.done)
 		return e
@@ -51,7 +51,7 @@ func startEvents(deliver func(Event)) *events {
 	return e
 }
 
-func (e *events) send(ev Event) {
+func (e *eventQueue) send(ev Event) {
 	if e.deliver == nil {
 		return
 	}
@@ -64,14 +64,14 @@ func (e *events) send(ev Event) {
 	e.signal()
 }
 
-func (e *events) signal() {
+func (e *eventQueue) signal() {
 	select {
 	case e.wake <- struct{}{}:
 	default:
 	}
 }
 
-func (e *events) loop() {
+func (e *eventQueue) loop() {
 	defer close(e.done)
 	for range e.wake {
 		e.mu.Lock()
@@ -89,7 +89,7 @@ func (e *events) loop() {
 }
 
 // mute drops all events that are not delivered yet, and later ones.
-func (e *events) mute() {
+func (e *eventQueue) mute() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.stopped = true
@@ -97,7 +97,7 @@ func (e *events) mute() {
 }
 
 // stop delivers the events that were sent, and returns when the goroutine has ended.
-func (e *events) stop() {
+func (e *eventQueue) stop() {
 	e.mu.Lock()
 	e.stopped = true
 	e.mu.Unlock()

@@ -37,7 +37,7 @@ type Replica struct {
 	Lag  time.Duration // since its last confirmation, in whole seconds
 }
 
-var facts = []string{
+var infoFields = []string{
 	"redis_version", "valkey_version", "redis_mode", "os", "uptime_in_seconds",
 	"role", "connected_slaves", "master_link_status", "min_slaves_good_slaves",
 	"used_memory", "maxmemory", "maxmemory_policy", "evicted_keys",
@@ -66,7 +66,7 @@ func Examine(ctx context.Context, cfg Config) (Server, error) {
 			s.RoundTrip = took
 		}
 	}
-	if err := c.tryLock(ctx); err != nil {
+	if err := c.checkHandover(ctx); err != nil {
 		if u, ok := errors.AsType[*UnavailableError](err); ok && u.Cause == CauseMemory {
 			s.Keys = c.countKeys(ctx)
 		}
@@ -97,8 +97,8 @@ func (c *Client) Mark(ctx context.Context) (fence uint64, err error) {
 		return 0, err
 	}
 	c.requests.add(r)
-	a, _, err := c.ask(ctx, r)
-	if c.requests.remove(r); r.unsure {
+	a, _, err := c.sendAcquire(ctx, r)
+	if c.requests.remove(r); r.mayBeInRedis {
 		c.store.withdraw(&r.Request, 0)
 	}
 	return a.Fence, err // if another client has testLock, the fence is that of its grant, just now
@@ -110,8 +110,8 @@ func (c *Client) Marked(ctx context.Context) (fence uint64, err error) {
 	return info.Fence, err
 }
 
-// tryLock acquires testLock twice, so that the second one waits for the first.
-func (c *Client) tryLock(ctx context.Context) error {
+// checkHandover acquires testLock twice, so that the second one waits for the first.
+func (c *Client) checkHandover(ctx context.Context) error {
 	first, err := c.Acquire(ctx, testLock, WithTTL(testLockTTL))
 	if err != nil {
 		return err
@@ -143,7 +143,7 @@ func (c *Client) tryLock(ctx context.Context) error {
 func factsOf(info string) map[string]string {
 	out := map[string]string{}
 	for line := range strings.Lines(info) {
-		if k, v, ok := strings.Cut(strings.TrimSpace(line), ":"); ok && slices.Contains(facts, k) {
+		if k, v, ok := strings.Cut(strings.TrimSpace(line), ":"); ok && slices.Contains(infoFields, k) {
 			out[k] = v
 		}
 	}

@@ -45,7 +45,7 @@ func (l *Lock) Handle() Handle {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.c.handle(l.r, l.value, l.atLeast)
+	return l.c.handle(l.r, l.sharedValue, l.atLeast)
 }
 
 // Handle returns a Handle for the waiter and for the lock that it may get. Releasing it
@@ -118,7 +118,7 @@ func (h *handle) release(ctx context.Context, dead <-chan struct{}) error {
 		return err
 	}
 	defer c.Close()
-	c.store.tasks.Go(func() { _, _ = c.store.Ping(c.store.life) }) // so that there is a connection when dead is closed
+	c.store.tasks.Go(func() { _, _ = c.store.Ping(c.store.lifetime) }) // so that there is a connection when dead is closed
 	select {
 	case <-dead:
 	case <-ctx.Done():
@@ -128,10 +128,10 @@ func (h *handle) release(ctx context.Context, dead <-chan struct{}) error {
 	defer cancel()
 	r := script.Request{ID: h.ID, Keys: script.KeysOf(h.Prefix, h.Name)}
 	for failures := 0; ; failures++ {
-		switch err := outcome(c.store.run(ctx, r.Leave(h.Value, h.Keep), 0)); {
+		switch err := outcomeErr(c.store.run(ctx, r.Leave(h.Value, h.Keep), 0)); {
 		case err == nil, notHeld(err):
 			return nil
-		case final(err), !c.store.pause(ctx, failures):
+		case isFinal(err), !c.store.backoff(ctx, failures):
 			return err
 		}
 	}

@@ -60,7 +60,7 @@ func (c *Client) History(ctx context.Context, q HistoryQuery) (runs []Run, more 
 func (c *Client) newestRuns(ctx context.Context, q HistoryQuery) (runs []Run, more bool, err error) {
 	history := script.HistoryOf(c.cfg.Prefix)
 	limit := cmp.Or(q.Limit, 1000)
-	index, err := c.texts(ctx, history.Names(q.Name))
+	index, err := c.runForStrings(ctx, history.Names(q.Name))
 	if err != nil {
 		return nil, false, err
 	}
@@ -88,7 +88,7 @@ func (c *Client) newestRuns(ctx context.Context, q HistoryQuery) (runs []Run, mo
 
 // runsOf reads the runs of names. Those without an end are RunRunning.
 func (c *Client) runsOf(ctx context.Context, names []string, perName int) ([]Run, error) {
-	texts, err := c.texts(ctx, script.HistoryOf(c.cfg.Prefix).Runs(names, perName))
+	texts, err := c.runForStrings(ctx, script.HistoryOf(c.cfg.Prefix).Runs(names, perName))
 	var runs []Run
 	for i := range min(len(texts), len(names)) {
 		for _, r := range script.DecodeRuns(texts[i]) {
@@ -129,10 +129,10 @@ func (c *Client) markVanished(ctx context.Context, runs []Run) error {
 		if err != nil {
 			return err
 		}
-		for _, now := range again {
-			for _, run := range vanished[grant{now.Name, now.Fence}] {
-				if run.number == now.number && now.Outcome != RunRunning {
-					*run = now
+		for _, reread := range again {
+			for _, run := range vanished[grant{reread.Name, reread.Fence}] {
+				if run.number == reread.number && reread.Outcome != RunRunning {
+					*run = reread
 				}
 			}
 		}
@@ -161,7 +161,7 @@ func (c *Client) grantsOf(ctx context.Context, names []string) (map[grant]bool, 
 			cmds = append(cmds, backend.Command(keys.Inspect()))
 		}
 		for i, r := range c.store.DoAll(ctx, cmds) {
-			info, err := inspected(batch[i], r)
+			info, err := decodeInspect(batch[i], r)
 			if err != nil {
 				return nil, unavailable(err, "")
 			}
@@ -184,7 +184,7 @@ type RunSummary struct {
 // RunSummaries returns the summaries of at most 200 names, in one round trip. Those of KindJob make
 // room for the others, and otherwise those that were used last are kept.
 func (c *Client) RunSummaries(ctx context.Context) ([]RunSummary, error) {
-	texts, err := c.texts(ctx, script.HistoryOf(c.cfg.Prefix).Summaries())
+	texts, err := c.runForStrings(ctx, script.HistoryOf(c.cfg.Prefix).Summaries())
 	if err != nil {
 		return nil, fmt.Errorf("read the history: %w", err)
 	}
@@ -196,8 +196,8 @@ func (c *Client) RunSummaries(ctx context.Context) ([]RunSummary, error) {
 	return all, nil
 }
 
-// texts runs a script that returns a list of strings.
-func (c *Client) texts(ctx context.Context, call script.Call) ([]string, error) {
+// runForStrings runs a script that returns a list of strings.
+func (c *Client) runForStrings(ctx context.Context, call script.Call) ([]string, error) {
 	r := c.store.run(ctx, call, 0)
 	if r.Err != nil {
 		return nil, r.Err

@@ -51,15 +51,15 @@ func (c *Client) Inspect(ctx context.Context, name string) (Info, error) {
 		return Info{}, fmt.Errorf("inspect lock: %w", err)
 	}
 	keys := script.KeysOf(c.cfg.Prefix, name)
-	info, err := inspected(name, c.store.run(ctx, keys.Inspect(), 0))
+	info, err := decodeInspect(name, c.store.run(ctx, keys.Inspect(), 0))
 	if err != nil {
 		return Info{}, fmt.Errorf("inspect lock %q: %w", name, err)
 	}
 	return info, nil
 }
 
-// inspected returns the Info in the result of inspect.lua.
-func inspected(name string, r backend.Result) (Info, error) {
+// decodeInspect returns the Info in the result of inspect.lua.
+func decodeInspect(name string, r backend.Result) (Info, error) {
 	if r.Err != nil {
 		return Info{}, r.Err
 	}
@@ -127,15 +127,15 @@ func reportProgress(ctx context.Context, keys int) {
 	}
 }
 
-// names returns the sorted names after the name after that have a hold or a queue, and about how
+// scanNames returns the sorted names after the name after that have a hold or a queue, and about how
 // many keys it has looked at.
-func (c *Client) names(ctx context.Context, after string) (names []string, scanned int, err error) {
-	added, err := c.store.HookPrefix(ctx, c.cfg.Prefix)
+func (c *Client) scanNames(ctx context.Context, after string) (names []string, scanned int, err error) {
+	hookPrefix, err := c.store.HookPrefix(ctx, c.cfg.Prefix)
 	if err != nil {
 		return nil, 0, err
 	}
 	pattern := script.Pattern(c.cfg.Prefix) + "[^f]" // without the fences, which may be millions
-	if added != "" {                                 // whether or not the hook changes the pattern too
+	if hookPrefix != "" {                            // whether or not the hook changes the pattern too
 		pattern = "*" + pattern
 	}
 	for keys, err := range c.store.Scan(ctx, pattern) {
@@ -147,7 +147,7 @@ func (c *Client) names(ctx context.Context, after string) (names []string, scann
 			return nil, 0, err
 		}
 		for _, key := range keys {
-			if name, ok := script.NameOf(c.cfg.Prefix, strings.TrimPrefix(key, added)); ok && name > after && name != testLock && checkName(name) == nil {
+			if name, ok := script.NameOf(c.cfg.Prefix, strings.TrimPrefix(key, hookPrefix)); ok && name > after && name != testLock && checkName(name) == nil {
 				names = append(names, name)
 			}
 		}
@@ -161,7 +161,7 @@ func (c *Client) names(ctx context.Context, after string) (names []string, scann
 // list returns the locks after the name after, sorted by name: more than limit if there
 // are more. Some may be no longer in use.
 func (c *Client) list(ctx context.Context, after string, limit int) ([]Info, error) {
-	names, scanned, err := c.names(ctx, after)
+	names, scanned, err := c.scanNames(ctx, after)
 	if err != nil {
 		return nil, err
 	}
@@ -169,16 +169,16 @@ func (c *Client) list(ctx context.Context, after string, limit int) ([]Info, err
 		names = names[:limit+1]
 	}
 	infos := make([]Info, len(names))
-	for at := 0; at < len(names); at += inspectBatch {
+	for start := 0; start < len(names); start += inspectBatch {
 		var cmds []backend.Command
-		for _, name := range names[at:min(at+inspectBatch, len(names))] {
+		for _, name := range names[start:min(start+inspectBatch, len(names))] {
 			keys := script.KeysOf(c.cfg.Prefix, name)
 			cmds = append(cmds, backend.Command(keys.Inspect()))
 		}
 		for i, r := range c.store.DoAll(ctx, cmds) {
 			if e, ok := errors.AsType[*backend.Error](r.Err); ok && e.Cause == backend.CauseWrongType {
-				infos[at+i] = infoOf(names[at+i], script.State{Holds: []script.Hold{script.ForeignHold}})
-			} else if infos[at+i], err = inspected(names[at+i], r); err != nil {
+				infos[start+i] = infoOf(names[start+i], script.State{Holds: []script.Hold{script.ForeignHold}})
+			} else if infos[start+i], err = decodeInspect(names[start+i], r); err != nil {
 				return nil, err
 			}
 		}

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// countFor is how long keys are counted: a million or two in a Redis nearby.
-	countFor = 3 * time.Second
+	// countTimeLimit is how long keys are counted: a million or two in a Redis nearby.
+	countTimeLimit = 3 * time.Second
 	// fenceSample is how many fences are asked for their expiry, in one round trip.
 	fenceSample = 200
 )
@@ -29,7 +29,7 @@ type KeyCount struct {
 
 // countKeys returns nil if Redis does not tell its keys.
 func (c *Client) countKeys(ctx context.Context) *KeyCount {
-	added, err := c.store.HookPrefix(ctx, c.cfg.Prefix)
+	hookPrefix, err := c.store.HookPrefix(ctx, c.cfg.Prefix)
 	if err != nil {
 		return nil
 	}
@@ -40,12 +40,12 @@ func (c *Client) countKeys(ctx context.Context) *KeyCount {
 		if err != nil {
 			return nil
 		}
-		if time.Since(began) > countFor {
+		if time.Since(began) > countTimeLimit {
 			count.Partial = true
 			break
 		}
 		for _, key := range keys {
-			key = strings.TrimPrefix(key, added)
+			key = strings.TrimPrefix(key, hookPrefix)
 			switch {
 			case script.IsHistory(c.cfg.Prefix, key): // five at most
 			case !strings.HasPrefix(key, c.cfg.Prefix+"{"):

@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	// killAhead is how long before the end of a lock a command gets KILL, unless its
+	// killMargin is how long before the end of a lock a command gets KILL, unless its
 	// grace is short: on a busy host a process takes a while to die.
-	killAhead = 50 * time.Millisecond
-	// afterLoss is the longest grace of a command whose lock is known to be lost, because
+	killMargin = 50 * time.Millisecond
+	// maxGraceAfterLoss is the longest grace of a command whose lock is known to be lost, because
 	// it may run at the same time as the next holder's. It should be dead within half a
 	// second, and on a host with four times its load dying takes up to 230 ms.
-	afterLoss = 250 * time.Millisecond
+	maxGraceAfterLoss = 250 * time.Millisecond
 )
 
 // A Lease is the time for which Redis has granted a lock: TTL, beginning after Sent.
@@ -42,9 +42,9 @@ type Deadlines struct {
 // any moment: TERM comes at once, and KILL soon after.
 func (l Lease) Deadlines(now time.Time, grace time.Duration) Deadlines {
 	hold := l.Sent.Add(lease.Trusted(l.TTL))
-	kill := hold.Add(-min(killAhead, grace/10))
+	kill := hold.Add(-min(killMargin, grace/10))
 	if !l.Lost.IsZero() {
-		if soon := l.Lost.Add(min(grace, afterLoss)); soon.Before(kill) {
+		if soon := l.Lost.Add(min(grace, maxGraceAfterLoss)); soon.Before(kill) {
 			kill = soon
 		}
 		return Deadlines{Hold: l.Lost, Term: l.Lost, Kill: kill, Next: l.Lost}

@@ -24,26 +24,26 @@ var errNilLock = fmt.Errorf("%w: the *Lock is nil: check the error of the call t
 //
 // It has no goroutine: the client's timer calls it for each renewal and at the deadline.
 type Lock struct {
-	c      *Client
-	r      *request
-	fence  uint64
-	value  string          // of a shared hold
-	values context.Context // gives Context its values
-	begun  time.Time       // when it was acquired
-	timer  lease.Timer[*Lock]
+	c           *Client
+	r           *request
+	fence       uint64
+	sharedValue string          // of a shared hold
+	valueCtx    context.Context // gives Context its values
+	acquiredAt  time.Time       // when it was acquired
+	timer       lease.Timer[*Lock]
 
-	mu      sync.Mutex
-	holder  lease.Holder
-	err     error     // why it is no longer held; nil while it is
-	lostAt  time.Time // zero unless it is lost
-	ctx     context.Context
-	cancel  context.CancelCauseFunc
-	lost    chan struct{}
-	atLeast time.Duration
-	stored  time.Duration // the longest atLeast that Redis keeps by itself
+	mu            sync.Mutex
+	holder        lease.Holder
+	err           error     // why it is no longer held; nil while it is
+	lostAt        time.Time // zero unless it is lost
+	ctx           context.Context
+	cancel        context.CancelCauseFunc
+	lost          chan struct{}
+	atLeast       time.Duration
+	storedAtLeast time.Duration // the longest atLeast that Redis keeps by itself
 
-	release    sync.Once
-	releaseErr error
+	releaseOnce sync.Once
+	releaseErr  error
 }
 
 // update changes the holder of l and sets its timer, and reports true, if l is still held.
@@ -56,7 +56,7 @@ func (l *Lock) update(change func(*lease.Holder)) bool {
 	}
 	l.mu.Unlock()
 	if !held {
-		l.lose(ErrExpired, true)
+		l.markLost(ErrExpired, true)
 	}
 	return held
 }
@@ -92,7 +92,7 @@ func (l *Lock) Context() context.Context {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.ctx == nil {
-		l.ctx, l.cancel = context.WithCancelCause(context.WithoutCancel(l.values))
+		l.ctx, l.cancel = context.WithCancelCause(context.WithoutCancel(l.valueCtx))
 		if l.err != nil {
 			l.cancel(l.err)
 		}
@@ -104,7 +104,7 @@ func (l *Lock) Context() context.Context {
 // before its timer has fired.
 func (l *Lock) checkExpiry() {
 	if !l.Valid() {
-		l.lose(ErrExpired, true)
+		l.markLost(ErrExpired, true)
 	}
 }
 
@@ -174,25 +174,25 @@ func (l *Lock) end(err error) bool {
 	return true
 }
 
-// lose marks l as lost for reason, if it is still held. If tidy is true, it also releases
+// markLost marks l as lost for reason, if it is still held. If tidy is true, it also releases
 // what Redis may still hold for it, unless another client may have resumed that.
-func (l *Lock) lose(reason error, tidy bool) {
+func (l *Lock) markLost(reason error, withdraw bool) {
 	if lost := (&LostError{Name: l.r.name, Fence: l.fence, Reason: reason}); l.end(lost) {
-		l.report(lost)
-		if tidy && !l.r.resumable() {
-			l.c.store.withdraw(&l.r.Request, l.kept())
+		l.reportLoss(lost)
+		if withdraw && !l.r.resumable() {
+			l.c.store.withdraw(&l.r.Request, l.currentAtLeast())
 		}
 	}
 }
 
-// told marks l as lost after a ForceRelease, or after a waiter found its key gone.
-func (l *Lock) told(reason error) {
+// handleReportedLoss marks l as lost after a ForceRelease, or after a waiter found its key gone.
+func (l *Lock) handleReportedLoss(reason error) {
 	l.checkExpiry()
-	l.lose(reason, false)
+	l.markLost(reason, false)
 }
 
-// report counts a loss, and sends its event.
-func (l *Lock) report(lost *LostError) {
+// reportLoss counts a loss, and sends its event.
+func (l *Lock) reportLoss(lost *LostError) {
 	l.c.counts.countLost(lost.Reason)
 	e := l.event(LockLost, lost.Reason)
 	if lost.RenewErr != nil {
@@ -214,7 +214,7 @@ func (l *Lock) Release(ctx context.Context) error {
 	if l == nil {
 		return errNilLock
 	}
-	l.release.Do(func() { l.releaseErr = l.releaseNow(ctx) })
+	l.releaseOnce.Do(func() { l.releaseErr = l.releaseNow(ctx) })
 	return l.releaseErr
 }
 
@@ -222,15 +222,15 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 	if l.checkExpiry(); !l.end(ErrReleased) {
 		return l.Err()
 	}
-	atLeast := l.kept()
-	r := l.c.store.run(ctx, l.r.Release(l.value, atLeast), releaseGrace)
+	atLeast := l.currentAtLeast()
+	r := l.c.store.run(ctx, l.r.Release(l.sharedValue, atLeast), releaseGrace)
 	if r.Err != nil && !errors.Is(r.Err, ErrClosed) {
 		l.c.store.withdraw(&l.r.Request, atLeast)
 	}
-	err := outcome(r)
+	err := outcomeErr(r)
 	// If a repeated release finds no lock, the first one may have removed it, unless Redis must
 	// still keep it. The grant is at most this old:
-	age := min(time.Since(l.r.began), time.Since(l.begun)+l.r.TTL)
+	age := min(time.Since(l.r.began), time.Since(l.acquiredAt)+l.r.TTL)
 	if notHeld(err) && r.Unsure && age >= atLeast {
 		err = &UnavailableError{Addr: l.c.store.Addr, Cause: CauseCut, Fix: "Redis or something between closed the connection", Err: errAnswerLost}
 	}
@@ -240,7 +240,7 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 			err = ErrDeleted
 		}
 		lost := &LostError{Name: l.r.name, Fence: l.fence, Reason: err}
-		l.report(lost)
+		l.reportLoss(lost)
 		return lost
 	case err != nil:
 		err = fmt.Errorf("release lock %q: %w", l.r.name, err)
@@ -251,7 +251,7 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 
 // event returns an event about the end of l. reason may be nil.
 func (l *Lock) event(t EventType, reason error) Event {
-	e := Event{Type: t, Name: l.r.name, Fence: l.fence, Took: time.Since(l.begun)}
+	e := Event{Type: t, Name: l.r.name, Fence: l.fence, Took: time.Since(l.acquiredAt)}
 	if reason != nil {
 		e.Reason = reason.Error()
 		e.Err = reason

@@ -20,7 +20,7 @@ func lossOf(m script.Message) loss {
 }
 
 // receive handles a message to this process.
-func (rs *requests) receive(payload string) {
+func (rs *requestTable) receive(payload string) {
 	m, ok := script.DecodeMessage(payload)
 	if !ok {
 		return
@@ -33,7 +33,7 @@ func (rs *requests) receive(payload string) {
 	case r.lock != nil:
 		l = r.lock
 	case m.Kind == script.Lost:
-		r.lost = lossOf(m)
+		r.earlyLoss = lossOf(m)
 	case m.Kind == script.Ask:
 		r.askAgain()
 	default:
@@ -44,7 +44,7 @@ func (rs *requests) receive(payload string) {
 	prefix := rs.c.cfg.Prefix
 	own := clientOf(m.ID) == rs.c.id // after Resume this client also hears the grants of another
 	if m.Kind == script.Lost && l != nil && l.fence == m.Fence {
-		l.told(lossOf(m).reason)
+		l.handleReportedLoss(lossOf(m).reason)
 	} else if name, ok := script.NameOf(prefix, m.Key); ok && m.Kind == script.Grant && r == nil && own {
 		// A late call has put it into the queue after it had left: leave again.
 		rs.c.store.withdraw(&script.Request{Keys: script.KeysOf(prefix, name), ID: m.ID, TTL: max(m.Claim, MinTTL)}, 0)
@@ -52,27 +52,27 @@ func (rs *requests) receive(payload string) {
 }
 
 // channelChanged handles the answer of Redis to a subscription.
-func (rs *requests) channelChanged(ch *backend.Channel, refusal error) {
+func (rs *requestTable) channelChanged(ch *backend.Channel, refusal error) {
 	if refusal == nil {
 		rs.askAgain(ch)
 		return
 	}
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	for r := range rs.waiting(ch) {
-		r.fail(unavailable(refusal, ""))
+	for r := range rs.waitersOn(ch) {
+		r.setFailure(unavailable(refusal, ""))
 	}
 }
 
 // askAgain makes every waiter with the channel ch ask again, or all waiters if ch is nil, because
 // messages may have been missed. It also makes the holders renew, because Redis may have restarted
 // without its data.
-func (rs *requests) askAgain(ch *backend.Channel) {
+func (rs *requestTable) askAgain(ch *backend.Channel) {
 	rs.mu.Lock()
-	for r := range rs.waiting(ch) {
+	for r := range rs.waitersOn(ch) {
 		r.askAgain()
 	}
-	held := rs.held()
+	held := rs.heldLocks()
 	rs.mu.Unlock()
 	for _, l := range held {
 		if ch == nil || l.r.channel == ch {
@@ -81,8 +81,8 @@ func (rs *requests) askAgain(ch *backend.Channel) {
 	}
 }
 
-// waiting yields the waiters with the channel ch, or all if that is nil. The caller holds rs.mu.
-func (rs *requests) waiting(ch *backend.Channel) func(yield func(*request) bool) {
+// waitersOn yields the waiters with the channel ch, or all if that is nil. The caller holds rs.mu.
+func (rs *requestTable) waitersOn(ch *backend.Channel) func(yield func(*request) bool) {
 	return func(yield func(*request) bool) {
 		for _, q := range rs.queues {
 			for _, r := range q.waiters {

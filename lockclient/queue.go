@@ -11,9 +11,9 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// requests are those of a client, from their first call until they or their locks have ended. It
+// requestTable are those of a client, from their first call until they or their locks have ended. It
 // passes messages from Redis on to them, and sends the heartbeats of those that wait.
-type requests struct {
+type requestTable struct {
 	c       *Client
 	channel *backend.Channel // of all locks; nil in a Cluster, where each has its own
 
@@ -30,7 +30,7 @@ type queue struct {
 	failures int // of heartbeats, in a row
 }
 
-func (rs *requests) init(c *Client) {
+func (rs *requestTable) init(c *Client) {
 	rs.c = c
 	rs.byID = map[string]*request{}
 	rs.queues = map[string]*queue{}
@@ -40,7 +40,7 @@ func (rs *requests) init(c *Client) {
 }
 
 // add adds r before its first call, because the message with a grant may arrive before the answer.
-func (rs *requests) add(r *request) {
+func (rs *requestTable) add(r *request) {
 	r.channel = rs.channel
 	if client := clientOf(r.ID); rs.channel == nil || client != rs.c.id {
 		r.channel = rs.c.store.UseChannel(r.Keys.Channel(rs.channel == nil, client))
@@ -51,7 +51,7 @@ func (rs *requests) add(r *request) {
 }
 
 // remove undoes add.
-func (rs *requests) remove(r *request) {
+func (rs *requestTable) remove(r *request) {
 	rs.mu.Lock()
 	known := rs.byID[r.ID] == r
 	if known {
@@ -65,7 +65,7 @@ func (rs *requests) remove(r *request) {
 }
 
 // lockOf returns the lock that the request id holds, or nil.
-func (rs *requests) lockOf(id string) *Lock {
+func (rs *requestTable) lockOf(id string) *Lock {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if r := rs.byID[id]; r != nil {
@@ -74,14 +74,14 @@ func (rs *requests) lockOf(id string) *Lock {
 	return nil
 }
 
-// notify tells the scripts how to reach this process through ch.
-func (rs *requests) notify(ch *backend.Channel) script.Notify {
+// notifyTarget tells the scripts how to reach this process through ch.
+func (rs *requestTable) notifyTarget(ch *backend.Channel) script.Notify {
 	return script.Notify{Channel: ch.Name, Sharded: rs.channel == nil, Subscribed: ch.Subscribed()}
 }
 
-// hold ends the wait of l's request and starts l's timer. ok is false if the client closes. lost
+// markHeld ends the wait of l's request and starts l's timer. ok is false if the client closes. lost
 // is the reason if l was lost before its grant arrived: the two arrive on different connections.
-func (rs *requests) hold(l *Lock) (ok bool, lost error) {
+func (rs *requestTable) markHeld(l *Lock) (ok bool, lost error) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if rs.c.closing.Load() {
@@ -90,14 +90,14 @@ func (rs *requests) hold(l *Lock) (ok bool, lost error) {
 	rs.dequeue(l.r)
 	l.r.lock = l
 	rs.c.renewer.Set(&l.timer, l.holder.WakeAt())
-	if l.r.lost.fence == l.fence {
-		return true, l.r.lost.reason
+	if l.r.earlyLoss.fence == l.fence {
+		return true, l.r.earlyLoss.reason
 	}
 	return true, nil
 }
 
-// held returns the locks held. The caller holds rs.mu.
-func (rs *requests) held() (locks []*Lock) {
+// heldLocks returns the locks held. The caller holds rs.mu.
+func (rs *requestTable) heldLocks() (locks []*Lock) {
 	for _, r := range rs.byID {
 		if r.lock != nil {
 			locks = append(locks, r.lock)
@@ -106,41 +106,41 @@ func (rs *requests) held() (locks []*Lock) {
 	return locks
 }
 
-func (rs *requests) count() (held, waiting int) {
+func (rs *requestTable) count() (held, waiting int) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for _, q := range rs.queues {
 		waiting += len(q.waiters)
 	}
-	return len(rs.held()), waiting
+	return len(rs.heldLocks()), waiting
 }
 
-// quiesce wakes the waiters, which then see that the client closes, and returns the locks held.
-func (rs *requests) quiesce() []*Lock {
+// wakeForClose wakes the waiters, which then see that the client closes, and returns the locks held.
+func (rs *requestTable) wakeForClose() []*Lock {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for _, r := range rs.byID {
 		r.signal()
 	}
-	return rs.held()
+	return rs.heldLocks()
 }
 
 // enqueue adds r to the queue of its lock, after the answer a to a call sent at sent.
-func (rs *requests) enqueue(r *request, sent lease.Moment, a script.Answer) {
+func (rs *requestTable) enqueue(r *request, sent lease.Moment, a script.Answer) {
 	rs.mu.Lock()
 	q := rs.queues[r.name]
 	if q == nil {
 		q = &queue{}
-		q.timer = time.AfterFunc(time.Hour, func() { rs.beat(q) })
+		q.timer = time.AfterFunc(time.Hour, func() { rs.sendHeartbeats(q) })
 		rs.queues[r.name] = q
 	}
 	q.waiters, r.failure = append(q.waiters, r), r.channel.Refusal()
 	rs.mu.Unlock()
-	rs.queued(sent, []*request{r}, []script.Answer{a})
+	rs.recordAnswers(sent, []*request{r}, []script.Answer{a})
 }
 
 // dequeue undoes enqueue. The caller holds rs.mu.
-func (rs *requests) dequeue(r *request) {
+func (rs *requestTable) dequeue(r *request) {
 	if q := rs.queues[r.name]; q != nil {
 		if q.waiters = slices.DeleteFunc(q.waiters, func(w *request) bool { return w == r }); len(q.waiters) == 0 {
 			q.timer.Stop()
@@ -149,19 +149,19 @@ func (rs *requests) dequeue(r *request) {
 	}
 }
 
-// next returns what the waiter r must do, its state, and what has failed last.
-func (rs *requests) next(r *request) (g lease.Grant, ask bool, w lease.Waiter, failure error) {
+// nextStep returns what the waiter r must do, its state, and what has failed last.
+func (rs *requestTable) nextStep(r *request) (g lease.Grant, ask bool, w lease.Waiter, failure error) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	g, ask = r.waiter.Next(lease.Now())
 	return g, ask, r.waiter, r.failure
 }
 
-// retry makes r ask again after a pause, because of err.
-func (rs *requests) retry(r *request, err error, pause time.Duration) {
+// retryAfter makes r ask again after a pause, because of err.
+func (rs *requestTable) retryAfter(r *request, err error, pause time.Duration) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	r.fail(err)
+	r.setFailure(err)
 	time.AfterFunc(pause, func() {
 		rs.mu.Lock()
 		defer rs.mu.Unlock()
@@ -169,21 +169,21 @@ func (rs *requests) retry(r *request, err error, pause time.Duration) {
 	})
 }
 
-// fail records what has failed, or nil, unless something final has. The caller holds requests.mu.
-func (r *request) fail(err error) {
-	if !final(r.failure) && (err != nil || r.failure != nil) {
+// setFailure records what has failed, or nil, unless something final has. The caller holds requests.mu.
+func (r *request) setFailure(err error) {
+	if !isFinal(r.failure) && (err != nil || r.failure != nil) {
 		r.failure = err
 		r.signal()
 	}
 }
 
-// foreignPoll is how often the first two waiters look at the lock of another library, whose release
+// foreignPollInterval is how often the first two waiters look at the lock of another library, whose release
 // calls nobody. It is within the pauses between the attempts of redsync, 50 to 250 ms.
-const foreignPoll = 100 * time.Millisecond
+const foreignPollInterval = 100 * time.Millisecond
 
-// queued records the answers for waiters of one lock to a call sent at sent, and sets the timer for
+// recordAnswers records the answers for waiters of one lock to a call sent at sent, and sets the timer for
 // their next heartbeat.
-func (rs *requests) queued(sent lease.Moment, waiters []*request, answers []script.Answer) {
+func (rs *requestTable) recordAnswers(sent lease.Moment, waiters []*request, answers []script.Answer) {
 	now := lease.Now()
 	foreign := answers[0].Foreign()
 	rs.mu.Lock()
@@ -196,15 +196,15 @@ func (rs *requests) queued(sent lease.Moment, waiters []*request, answers []scri
 			r.askAgain()
 			continue
 		case foreign && a.Blocked():
-			r.fail(rs.c.foreign(r))
+			r.setFailure(rs.c.foreignValueError(r))
 			continue
 		case a.Position < 0:
 			a.Position = before.Position
 		}
 		if foreign {
-			a.ExpiresIn = min(a.ExpiresIn, foreignPoll)
+			a.ExpiresIn = min(a.ExpiresIn, foreignPollInterval)
 		}
-		r.fail(nil)
+		r.setFailure(nil)
 		r.waiter.Queued(now, sent, lease.Place{Position: a.Position, Fence: a.Fence, Holder: a.Holder, ExpiresIn: a.ExpiresIn})
 		if r.onWait != nil && (a.Position != before.Position || a.Holder != before.Holder) || a.ExpiresIn < 0 {
 			r.signal()
@@ -222,8 +222,8 @@ func (rs *requests) queued(sent lease.Moment, waiters []*request, answers []scri
 	}
 }
 
-// beat sends heartbeats for the waiters in q. It is called by q's timer.
-func (rs *requests) beat(q *queue) {
+// sendHeartbeats sends heartbeats for the waiters in q. It is called by q's timer.
+func (rs *requestTable) sendHeartbeats(q *queue) {
 	s := &rs.c.store
 	if rs.c.closing.Load() || !s.tasks.Begin() {
 		return
@@ -241,11 +241,11 @@ func (rs *requests) beat(q *queue) {
 	rs.mu.Unlock()
 	slices.Reverse(waiters)
 	for part := range slices.Chunk(waiters, script.MaxBeat) {
-		if err := rs.beatFor(part, holder); err != nil {
+		if err := rs.sendHeartbeatBatch(part, holder); err != nil {
 			rs.mu.Lock()
 			defer rs.mu.Unlock()
 			for _, r := range waiters {
-				r.fail(err)
+				r.setFailure(err)
 			}
 			if len(q.waiters) > 0 {
 				q.timer.Reset(backend.Backoff(q.failures))
@@ -256,26 +256,26 @@ func (rs *requests) beat(q *queue) {
 	}
 }
 
-func (rs *requests) beatFor(waiters []*request, holder string) error {
+func (rs *requestTable) sendHeartbeatBatch(waiters []*request, holder string) error {
 	first := waiters[0]
 	ids := make([]string, len(waiters))
 	for i, r := range waiters {
 		ids[i] = r.ID
 	}
-	exact := func(i int) bool { return i < 2 || waiters[i].onWait != nil } // the first two may be next
+	wantsPosition := func(i int) bool { return i < 2 || waiters[i].onWait != nil } // the first two may be next
 	timeout := max(first.Claim/2, minCallTimeout)
-	ctx, cancel := context.WithTimeout(rs.c.store.life, timeout)
+	ctx, cancel := context.WithTimeout(rs.c.store.lifetime, timeout)
 	defer cancel()
 	sent := lease.Now()
-	reply := rs.c.store.run(ctx, first.Keys.Beat(rs.notify(first.channel), ids, exact, holder), 0)
+	reply := rs.c.store.run(ctx, first.Keys.Beat(rs.notifyTarget(first.channel), ids, wantsPosition, holder), 0)
 	if reply.Err != nil && ctx.Err() != nil {
-		return rs.c.timedOut(reply.Err)
+		return rs.c.timeoutError(reply.Err)
 	} else if reply.Err != nil {
 		return reply.Err
 	}
 	answers, err := script.DecodeBeat(reply.Value, len(waiters))
 	if err == nil {
-		rs.queued(sent.Add(reply.Delay), waiters, answers)
+		rs.recordAnswers(sent.Add(reply.Delay), waiters, answers)
 	}
 	return err
 }

@@ -86,13 +86,13 @@ func (r RunReport) encode(node string) (script.Report, error) {
 	outcome := cmp.Or(r.Outcome, RunRunning)
 	out := script.Report{
 		Name: r.Name, Group: r.Name, Kind: string(kind), Fence: r.Fence, Number: r.Number,
-		Age: r.Age, Lasted: r.Lasted, Node: runText(cmp.Or(r.Node, node)), Reason: runText(r.Reason),
+		Age: r.Age, Lasted: r.Lasted, Node: sanitizeRunField(cmp.Or(r.Node, node)), Reason: sanitizeRunField(r.Reason),
 	}
 	switch {
 	case !slices.Contains([]RunKind{KindJob, KindPeriodic, KindLeader, KindShard, KindSlots}, kind):
-		return out, fmt.Errorf("%w: kind %q: want job, periodic, leader, shard or slots", ErrBadReport, runText(string(kind)))
+		return out, fmt.Errorf("%w: kind %q: want job, periodic, leader, shard or slots", ErrBadReport, sanitizeRunField(string(kind)))
 	case !slices.Contains([]RunOutcome{RunRunning, RunExited, RunYielded, RunLost}, outcome):
-		return out, fmt.Errorf("%w: outcome %q: want running, exited, yielded or lost", ErrBadReport, runText(string(outcome)))
+		return out, fmt.Errorf("%w: outcome %q: want running, exited, yielded or lost", ErrBadReport, sanitizeRunField(string(outcome)))
 	case r.ExitCode < 0 || r.ExitCode > 255:
 		return out, fmt.Errorf("%w: exit code %d: want 0 to 255", ErrBadReport, r.ExitCode)
 	case r.Age < 0 || r.Lasted < 0:
@@ -110,8 +110,8 @@ func (r RunReport) encode(node string) (script.Report, error) {
 	return out, checkName(r.Name)
 }
 
-// runText returns s as a field of a stored run: short, valid UTF-8, and without control characters.
-func runText(s string) string {
+// sanitizeRunField returns s as a field of a stored run: short, valid UTF-8, and without control characters.
+func sanitizeRunField(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return ' '

@@ -13,10 +13,10 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// earlyPart: a renewal may be sent 1/earlyPart of the time to live early, together with others. So
+// earlyRenewDivisor: a renewal may be sent 1/earlyPart of the time to live early, together with others. So
 // a process with any number of locks with the same time to live writes at most earlyPart times in
 // it.
-const earlyPart = 12
+const earlyRenewDivisor = 12
 
 // A renewer renews the locks of a client, and ends them at their deadlines.
 type renewer struct {
@@ -31,8 +31,8 @@ func (rn *renewer) wake(woken []*Lock) {
 	if len(due) == 0 {
 		return
 	}
-	for _, l := range rn.TakeUntil(time.Now().Add(due[0].r.TTL / earlyPart)) {
-		if rn.tick(l, l.r.TTL/earlyPart) {
+	for _, l := range rn.TakeUntil(time.Now().Add(due[0].r.TTL / earlyRenewDivisor)) {
+		if rn.tick(l, l.r.TTL/earlyRenewDivisor) {
 			due = append(due, l)
 		}
 	}
@@ -41,9 +41,9 @@ func (rn *renewer) wake(woken []*Lock) {
 		slices.SortStableFunc(due, func(a, b *Lock) int { return cmp.Compare(a.r.TTL, b.r.TTL) })
 		cmds := make([]backend.Command, len(due))
 		for i, l := range due {
-			cmds[i] = backend.Command(l.r.Renew(l.value))
+			cmds[i] = backend.Command(l.r.Renew(l.sharedValue))
 		}
-		_ = rn.send(rn.c.store.life, due, cmds)
+		_ = rn.send(rn.c.store.lifetime, due, cmds)
 	})
 }
 
@@ -63,24 +63,24 @@ func (rn *renewer) send(ctx context.Context, locks []*Lock, cmds []backend.Comma
 	// The first has the shortest time to live. A third of that is left between its renewal
 	// and TERM to a command, which is enough for three connections.
 	sent := lease.Now()
-	patience := locks[0].r.TTL / 8
-	for i, r := range rn.c.store.DoUrgent(ctx, cmds, patience) {
+	probeAfter := locks[0].r.TTL / 8
+	for i, r := range rn.c.store.DoUrgent(ctx, cmds, probeAfter) {
 		if r.Err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			r.Err = rn.c.timedOut(r.Err)
+			r.Err = rn.c.timeoutError(r.Err)
 		}
-		last = rn.answered(locks[i], sent.Add(r.Delay), outcome(r))
+		last = rn.handleAnswer(locks[i], sent.Add(r.Delay), outcomeErr(r))
 	}
 	return last
 }
 
-// answered handles the outcome of a renewal that was sent at sent. It returns nil, why l has ended,
+// handleAnswer handles the outcome of a renewal that was sent at sent. It returns nil, why l has ended,
 // or that outcome.
-func (rn *renewer) answered(l *Lock, sent lease.Moment, err error) error {
+func (rn *renewer) handleAnswer(l *Lock, sent lease.Moment, err error) error {
 	l.checkExpiry() // a late answer does not revive it
 	if u, ok := errors.AsType[*UnavailableError](err); ok && u.Cause == CauseWrongType || errors.Is(err, ErrStolen) {
-		l.lose(err, false)
+		l.markLost(err, false)
 	} else if errors.Is(err, ErrExpired) {
-		l.lose(ErrDeleted, false) // it had time left
+		l.markLost(ErrDeleted, false) // it had time left
 	}
 	switch held := l.update(func(h *lease.Holder) { h.Answered(lease.Now(), sent, err, backend.Backoff) }); {
 	case !held:
@@ -93,22 +93,22 @@ func (rn *renewer) answered(l *Lock, sent lease.Moment, err error) error {
 	return err
 }
 
-// now sends call, which renews l, and waits for its outcome or until ctx is done.
-func (rn *renewer) now(ctx context.Context, l *Lock, call script.Call) error {
-	var may bool
+// renewNow sends call, which renews l, and waits for its outcome or until ctx is done.
+func (rn *renewer) renewNow(ctx context.Context, l *Lock, call script.Call) error {
+	var allowed bool
 	var until time.Time
 	switch held := l.update(func(h *lease.Holder) {
-		may = ctx.Err() == nil && h.Renew()
+		allowed = ctx.Err() == nil && h.Renew()
 		until = h.Until.Time
 	}); {
 	case !held:
 		return l.Err()
-	case !may:
-		return cmp.Or(context.Cause(ctx), rn.c.timedOut(fmt.Errorf("%d renewals are without an answer: %w", lease.MaxUnanswered, context.DeadlineExceeded)))
+	case !allowed:
+		return cmp.Or(context.Cause(ctx), rn.c.timeoutError(fmt.Errorf("%d renewals are without an answer: %w", lease.MaxUnanswered, context.DeadlineExceeded)))
 	}
 	done := make(chan error, 1)
 	if !rn.c.store.tasks.Go(func() {
-		ctx, cancel := context.WithDeadline(rn.c.store.life, until)
+		ctx, cancel := context.WithDeadline(rn.c.store.lifetime, until)
 		defer cancel()
 		done <- rn.send(ctx, []*Lock{l}, []backend.Command{backend.Command(call)})
 	}) {
@@ -126,17 +126,17 @@ func (rn *renewer) now(ctx context.Context, l *Lock, call script.Call) error {
 // Config.WaitReplicas. The lock was released.
 var ErrNotReplicated = errors.New("lock not replicated")
 
-// longestWait is the longest WAIT, so that it ends before the read timeout of any client.
-const longestWait = time.Second
+// maxReplicaWait is the longest WAIT, so that it ends before the read timeout of any client.
+const maxReplicaWait = time.Second
 
 // replicate waits until enough replicas know the grant of l.
 func (rn *renewer) replicate(ctx context.Context, l *Lock) error {
 	want := rn.c.cfg.WaitReplicas
-	patience := max(l.r.TTL/4, 100*time.Millisecond)
-	for end := time.Now().Add(patience); ; {
+	timeout := max(l.r.TTL/4, 100*time.Millisecond)
+	for end := time.Now().Add(timeout); ; {
 		sent := lease.Now()
-		r, n := rn.c.store.Replicate(ctx, backend.Command(l.r.Renew(l.value)), want, min(time.Until(end), longestWait))
-		if err := outcome(r); notHeld(err) {
+		r, n := rn.c.store.Replicate(ctx, backend.Command(l.r.Renew(l.sharedValue)), want, min(time.Until(end), maxReplicaWait))
+		if err := outcomeErr(r); notHeld(err) {
 			return fmt.Errorf("%w: the grant is gone", ErrNotReplicated)
 		} else if err != nil {
 			return err
@@ -148,7 +148,7 @@ func (rn *renewer) replicate(ctx context.Context, l *Lock) error {
 			return nil
 		}
 		if !time.Now().Before(end) {
-			return fmt.Errorf("%w: %d of %d replicas confirmed within %v", ErrNotReplicated, n, want, patience)
+			return fmt.Errorf("%w: %d of %d replicas confirmed within %v", ErrNotReplicated, n, want, timeout)
 		}
 	}
 }
@@ -171,7 +171,7 @@ func (l *Lock) Renew(ctx context.Context) error {
 	if l == nil {
 		return errNilLock
 	}
-	err := l.c.renewer.now(ctx, l, l.r.Renew(l.value))
+	err := l.c.renewer.renewNow(ctx, l, l.r.Renew(l.sharedValue))
 	if err == nil || errors.Is(err, ErrLost) {
 		return err
 	}

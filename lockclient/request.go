@@ -35,31 +35,31 @@ func checkName(name string) error {
 // lock has ended.
 type request struct {
 	script.Request
-	began   time.Time
-	name    string
-	who     script.Meta
-	onWait  func(Waiting)
-	onRetry func(error)
-	channel *backend.Channel
-	wake    chan struct{} // capacity 1; nil for TryAcquire
+	began      time.Time
+	name       string
+	holderMeta script.Meta
+	onWait     func(Waiting)
+	onRetry    func(error)
+	channel    *backend.Channel
+	wake       chan struct{} // capacity 1; nil for TryAcquire
 
 	resumeTag string // the end of the ID of a resumable hold, from the hash of its secret
 
 	// Used only by the goroutine that acquires.
-	ticket   uint64 // see script.Answer
-	unsure   bool   // Redis may know of it
-	reported error  // to onRetry
+	ticket       uint64 // see script.Answer
+	mayBeInRedis bool   // Redis may know of it
+	lastRetryErr error  // to onRetry
 
 	// Guarded by requests.mu.
-	waiter  lease.Waiter
-	lock    *Lock // set when it is granted
-	lost    loss  // of a grant that had not arrived yet
-	failure error // of its last heartbeat or subscription; a final one ends the wait
+	waiter    lease.Waiter
+	lock      *Lock // set when it is granted
+	earlyLoss loss  // of a grant that had not arrived yet
+	failure   error // of its last heartbeat or subscription; a final one ends the wait
 }
 
 // newRequest returns a new request, or an error if name or an option is invalid.
 func (c *Client) newRequest(name string, wait bool, opts []Option) (*request, error) {
-	r := &request{began: time.Now(), name: name, who: c.cfg.meta()}
+	r := &request{began: time.Now(), name: name, holderMeta: c.cfg.meta()}
 	r.TTL = c.cfg.TTL
 	r.Limit = script.Exclusive
 	r.Meta = c.meta
@@ -72,8 +72,8 @@ func (c *Client) newRequest(name string, wait bool, opts []Option) (*request, er
 	if err := checkTTL(r.TTL); err != nil {
 		return nil, err
 	}
-	if r.who.TTLMS, r.who.Shared = r.TTL.Milliseconds(), r.Limit != script.Exclusive; r.who != c.cfg.meta() {
-		r.Meta = r.who.Encode()
+	if r.holderMeta.TTLMS, r.holderMeta.Shared = r.TTL.Milliseconds(), r.Limit != script.Exclusive; r.holderMeta != c.cfg.meta() {
+		r.Meta = r.holderMeta.Encode()
 	}
 	r.Keys = script.KeysOf(c.cfg.Prefix, name)
 	r.ID = string(strconv.AppendUint(append(append(make([]byte, 0, 96), c.id...), '/'), c.seq.Add(1), 10)) + r.resumeTag
@@ -99,16 +99,16 @@ func (r *request) askAgain() {
 	r.signal()
 }
 
-// retries records why r asks again, nil if all is well, and reports a change.
-func (r *request) retries(err error) {
-	before := r.reported
-	if r.reported = err; r.onRetry != nil && kind(before) != kind(err) {
+// reportRetry records why r asks again, nil if all is well, and reports a change.
+func (r *request) reportRetry(err error) {
+	before := r.lastRetryErr
+	if r.lastRetryErr = err; r.onRetry != nil && errorKind(before) != errorKind(err) {
 		r.onRetry(err)
 	}
 }
 
-// kind returns err without what differs between two attempts, such as a local port.
-func kind(err error) string {
+// errorKind returns err without what differs between two attempts, such as a local port.
+func errorKind(err error) string {
 	if u, ok := errors.AsType[*UnavailableError](err); ok {
 		return string(u.Cause) + u.Fix
 	}
@@ -124,22 +124,22 @@ func WithTTL(ttl time.Duration) Option { return func(r *request) { r.TTL = ttl }
 
 // WithCommand sets the command that people see as the holder, instead of Config.Command.
 // It should have no arguments, which may be secret.
-func WithCommand(command string) Option { return func(r *request) { r.who.Command = command } }
+func WithCommand(command string) Option { return func(r *request) { r.holderMeta.Command = command } }
 
 // WithNode sets the host that people see as the holder, instead of Config.Node.
-func WithNode(node string) Option { return func(r *request) { r.who.Node = node } }
+func WithNode(node string) Option { return func(r *request) { r.holderMeta.Node = node } }
 
 // WithPID sets the process that people see as the holder, instead of Config.PID.
 func WithPID(pid int) Option {
 	return func(r *request) {
 		if pid != 0 {
-			r.who.PID = pid
+			r.holderMeta.PID = pid
 		}
 	}
 }
 
 // Via sets who takes the lock for its holder, such as "agent". People see it.
-func Via(who string) Option { return func(r *request) { r.who.Via = who } }
+func Via(proxy string) Option { return func(r *request) { r.holderMeta.Via = proxy } }
 
 // Shared makes the lock shared, as by readers: it is compatible with other shared
 // holders, and excludes exclusive ones. All wait in one queue, so an exclusive waiter
@@ -147,7 +147,7 @@ func Via(who string) Option { return func(r *request) { r.who.Via = who } }
 func Shared() Option {
 	return func(r *request) {
 		r.Limit = script.Unlimited
-		r.who.Slots = -1
+		r.holderMeta.Slots = -1
 	}
 }
 
@@ -156,7 +156,7 @@ func Shared() Option {
 func Slots(n int) Option {
 	return func(r *request) {
 		r.Limit = max(n, 1)
-		r.who.Slots = max(n, 1)
+		r.holderMeta.Slots = max(n, 1)
 	}
 }
 

@@ -86,14 +86,14 @@ func (c *Client) findHold(ctx context.Context, r *request) (lease.Grant, error) 
 func (c *Client) renewFound(ctx context.Context, r *request, g lease.Grant) (*Lock, error) {
 	sent := lease.Now()
 	reply := c.store.run(ctx, r.Renew(r.Value(g.Fence, g.Since)), 0)
-	err := outcome(reply)
+	err := outcomeErr(reply)
 	if notHeld(err) {
 		return nil, ErrNotHeld
 	}
 	if err != nil {
 		return nil, err
 	}
-	return c.granted(ctx, r, g, sent.Add(reply.Delay), r.TTL)
+	return c.acceptGrant(ctx, r, g, sent.Add(reply.Delay), r.TTL)
 }
 
 // resumable reports whether another client may continue the hold of r.

@@ -13,9 +13,9 @@ import (
 // A store runs scripts in the backend, and returns errors in the form of this package.
 type store struct {
 	*backend.Backend
-	life  context.Context // ends when Close begins
-	end   context.CancelFunc
-	tasks task.Group // that Close gives time to finish
+	lifetime context.Context // ends when Close begins
+	cancel   context.CancelFunc
+	tasks    task.Group // that Close gives time to finish
 }
 
 // run runs call, until grace has passed since ctx was done.
@@ -25,9 +25,9 @@ func (s *store) run(ctx context.Context, call script.Call, grace time.Duration) 
 	return r
 }
 
-// outcome returns the error in the result of a release or renewal: nil, ErrExpired if nobody holds
+// outcomeErr returns the error in the result of a release or renewal: nil, ErrExpired if nobody holds
 // the lock, ErrStolen, or why there is no answer.
-func outcome(r backend.Result) error {
+func outcomeErr(r backend.Result) error {
 	if r.Err != nil {
 		return unavailable(r.Err, "")
 	}
@@ -48,8 +48,8 @@ func notHeld(outcome error) bool {
 }
 
 const (
-	// hungFor is for how long a Redis that hangs may still carry out what it has received.
-	hungFor = time.Minute
+	// maxHang is for how long a Redis that hangs may still carry out what it has received.
+	maxHang = time.Minute
 	// quickWithdrawals is after how many attempts withdraw slows down: an outage may leave
 	// thousands of locks to withdraw.
 	quickWithdrawals = 100
@@ -60,30 +60,30 @@ const (
 // within hungFor has expired.
 func (s *store) withdraw(r *script.Request, atLeast time.Duration) {
 	s.tasks.Go(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), hungFor+r.TTL)
+		ctx, cancel := context.WithTimeout(context.Background(), maxHang+r.TTL)
 		defer cancel()
 		// It must succeed twice: a call that was lost with its connection may arrive in between.
-		for attempt, left := 0, 2; ; attempt++ {
+		for attempt, successesNeeded := 0, 2; ; attempt++ {
 			err := s.run(ctx, r.Leave("", atLeast), 0).Err
 			if err == nil {
-				left--
+				successesNeeded--
 			}
 			failures := attempt
 			if attempt >= quickWithdrawals {
 				failures = backend.Slowly
 			}
-			if left == 0 || final(err) || !s.pause(ctx, failures) {
+			if successesNeeded == 0 || isFinal(err) || !s.backoff(ctx, failures) {
 				return
 			}
 		}
 	})
 }
 
-// pause waits before the next attempt, longer after more failures, or until a failover. It reports
+// backoff waits before the next attempt, longer after more failures, or until a failover. It reports
 // false if there should be none because ctx is done or the client closes.
-func (s *store) pause(ctx context.Context, failures int) bool {
+func (s *store) backoff(ctx context.Context, failures int) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(s.life, cancel)()
-	return s.Pause(ctx, failures) && s.life.Err() == nil
+	defer context.AfterFunc(s.lifetime, cancel)()
+	return s.Pause(ctx, failures) && s.lifetime.Err() == nil
 }

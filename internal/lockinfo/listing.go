@@ -10,19 +10,19 @@ import (
 
 // WhileListing returns a context for a list of locks, which takes longer the more keys Redis has.
 // It ends when Redis has not answered for patience. report may be nil; see lockclient.WithProgress.
-func WhileListing(ctx context.Context, patience time.Duration, report func(keys int)) (context.Context, context.CancelFunc) {
+func WhileListing(ctx context.Context, idleTimeout time.Duration, report func(keys int)) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	silence := time.AfterFunc(patience, func() {
-		cancel(fmt.Errorf("no answer from Redis for %v: %w", patience, context.DeadlineExceeded))
+	idleTimer := time.AfterFunc(idleTimeout, func() {
+		cancel(fmt.Errorf("no answer from Redis for %v: %w", idleTimeout, context.DeadlineExceeded))
 	})
 	ctx = lockclient.WithProgress(ctx, func(keys int) {
-		silence.Reset(patience)
+		idleTimer.Reset(idleTimeout)
 		if report != nil {
 			report(keys)
 		}
 	})
 	return ctx, func() {
-		silence.Stop()
+		idleTimer.Stop()
 		cancel(nil)
 	}
 }

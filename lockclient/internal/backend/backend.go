@@ -62,31 +62,31 @@ type clusterClient interface {
 type Backend struct {
 	Addr string // for people, without credentials
 
-	cfg       Config
-	rdb       redis.UniversalClient
-	cluster   clusterClient // nil for one server
-	dialer    dialer
-	sentinels *sentinels // nil without Sentinels, or with the caller's client
-	health    health
-	subs      subscriptions
-	took      atomic.Int64 // the round trip of the last batch that was answered, in ns
+	cfg           Config
+	rdb           redis.UniversalClient
+	cluster       clusterClient // nil for one server
+	dialer        dialer
+	sentinels     *sentinels // nil without Sentinels, or with the caller's client
+	health        health
+	subs          subscriptions
+	lastRoundTrip atomic.Int64 // the round trip of the last batch that was answered, in ns
 
-	life  context.Context // ends with Disconnect
-	end   context.CancelFunc
-	ended sync.Once
-	tasks task.Group
+	lifetime       context.Context // ends with Disconnect
+	cancel         context.CancelFunc
+	disconnectOnce sync.Once
+	tasks          task.Group
 
-	single  *Server     // nil for a Cluster
-	located atomic.Bool // the slots of the Cluster are known
-	mu      sync.Mutex
-	servers map[string]*Server // of a Cluster, by address
-	loading *slotsLoad         // nil unless the slots are being read
+	single     *Server     // nil for a Cluster
+	slotsKnown atomic.Bool // the slots of the Cluster are known
+	mu         sync.Mutex
+	servers    map[string]*Server // of a Cluster, by address
+	loading    *slotsLoad         // nil unless the slots are being read
 }
 
 // Check returns the error of Open for cfg. It reads the files.
 func Check(cfg Config) error {
 	if cfg.Redis != nil {
-		return checkOwn(cfg.Redis)
+		return checkCallerClient(cfg.Redis)
 	}
 	_, err := options(cfg)
 	return err
@@ -98,11 +98,11 @@ func Open(cfg Config) (*Backend, error) {
 		return nil, err
 	}
 	b := &Backend{cfg: cfg, rdb: cfg.Redis, servers: map[string]*Server{}}
-	b.life, b.end = context.WithCancel(context.Background())
+	b.lifetime, b.cancel = context.WithCancel(context.Background())
 	if b.Addr, _ = Locate(cfg.Redis, cfg.URL); b.Addr == "" {
 		b.Addr = "behind Config.Redis"
 	}
-	b.health.b, b.subs = b, subscriptions{b: b, channels: map[string]*Channel{}, on: map[*Server]*subscriber{}}
+	b.health.b, b.subs = b, subscriptions{b: b, channels: map[string]*Channel{}, byServer: map[*Server]*subscriber{}}
 	if b.rdb == nil {
 		b.rdb = b.newClient()
 	}
@@ -129,8 +129,8 @@ func (b *Backend) Sharded() bool { return b.cluster != nil }
 // Disconnect ends all calls with ErrClosed, and sends nothing more. The caller's client stays
 // open.
 func (b *Backend) Disconnect() {
-	b.ended.Do(func() {
-		b.end()
+	b.disconnectOnce.Do(func() {
+		b.cancel()
 		for _, s := range b.dialer.all() {
 			s.Close()
 		}
@@ -157,14 +157,14 @@ func (b *Backend) serverFor(ctx context.Context, key string) (*Server, error) {
 	if b.single != nil {
 		return b.single, nil
 	}
-	if !b.located.Load() {
+	if !b.slotsKnown.Load() {
 		if _, err := b.primaries(ctx); err != nil {
 			return nil, err
 		}
 	}
-	node, err := b.cluster.MasterForKey(b.life, key) // does not wait, since the slots are known
+	node, err := b.cluster.MasterForKey(b.lifetime, key) // does not wait, since the slots are known
 	if err != nil {
-		return nil, b.explain(b.Addr, err)
+		return nil, b.classifyError(b.Addr, err)
 	}
 	return b.serverOf(node), nil
 }
@@ -208,7 +208,7 @@ func (b *Backend) primaries(ctx context.Context) ([]*Server, error) {
 		return l.servers, l.err
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
-	case <-b.life.Done():
+	case <-b.lifetime.Done():
 		return nil, ErrClosed
 	}
 }
@@ -216,7 +216,7 @@ func (b *Backend) primaries(ctx context.Context) ([]*Server, error) {
 func (b *Backend) loadSlots(l *slotsLoad) {
 	defer close(l.done)
 	var mu sync.Mutex
-	l.err = b.explain(b.Addr, b.cluster.ForEachMaster(b.life, func(_ context.Context, node *redis.Client) error {
+	l.err = b.classifyError(b.Addr, b.cluster.ForEachMaster(b.lifetime, func(_ context.Context, node *redis.Client) error {
 		mu.Lock()
 		defer mu.Unlock()
 		l.servers = append(l.servers, b.serverOf(node))
@@ -226,9 +226,9 @@ func (b *Backend) loadSlots(l *slotsLoad) {
 	b.loading = nil
 	b.mu.Unlock()
 	if l.err != nil {
-		b.health.failed(l.err, true)
+		b.health.recordFailure(l.err, true)
 		return
 	}
-	b.located.Store(true)
+	b.slotsKnown.Store(true)
 	b.subs.reroute()
 }

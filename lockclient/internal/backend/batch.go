@@ -21,17 +21,17 @@ const (
 )
 
 const (
-	urgentAtOnce = 4
+	maxUrgentBatches = 4
 	// A Redis that answers within busyRoundTrip would be idle while the client reads a large batch
 	// and prepares the next. It gets batches of fullBatch calls, up to fullAtOnce at a time.
-	busyRoundTrip = 10 * time.Millisecond
-	fullBatch     = 16
-	fullAtOnce    = 3
+	fastRoundTrip  = 10 * time.Millisecond
+	fullBatchSize  = 16
+	maxFullBatches = 3
 )
 
-// resends is how often a command is sent again at once, besides once for each idle connection. Those
+// maxResends is how often a command is sent again at once, besides once for each idle connection. Those
 // may all be stale, and go-redis drops only the one that has failed.
-const resends = 3
+const maxResends = 3
 
 // A Server is one primary, with the calls that wait for it. It has a goroutine for each batch.
 type Server struct {
@@ -43,13 +43,13 @@ type Server struct {
 	waits   waitQueue
 	inline  inlineWatch
 
-	mu      sync.Mutex
-	queues  [2][]*call
-	flying  []*batch
-	loaded  map[any]bool // hashes of the scripts whose source it was sent
-	lacked  bool         // it has answered NOSCRIPT
-	demoted bool         // it has answered as a replica, and not as a primary since
-	watch   watchdog
+	mu          sync.Mutex
+	queues      [2][]*call
+	inFlight    []*batch
+	sentScripts map[any]bool // hashes of the scripts whose source it was sent
+	sawNoScript bool         // it has answered NOSCRIPT
+	demoted     bool         // it has answered as a replica, and not as a primary since
+	watchdog    watchdog
 }
 
 // A batch is calls that go in one pipeline.
@@ -58,9 +58,9 @@ type batch struct {
 	cmds  []redis.Cmder
 	began time.Time
 
-	detour bool               // see call.detour
-	life   context.Context    // of the attempt
-	cancel context.CancelFunc // ends its wait for a connection of the caller's client; otherwise nil
+	usePipelinePool bool               // see call.detour
+	ctx             context.Context    // of the attempt
+	cancel          context.CancelFunc // ends its wait for a connection of the caller's client; otherwise nil
 
 	// The arrays behind calls and cmds in a batch of one, which save two allocations.
 	oneCall [1]*call
@@ -70,7 +70,7 @@ type batch struct {
 // An attemptCmd is one attempt of a call.
 type attemptCmd struct {
 	redis.Cmd
-	answered func() // if not nil, called as soon as there is a value
+	onValue func() // if not nil, called as soon as there is a value
 }
 
 func newAttempt(ctx context.Context, args ...any) *attemptCmd {
@@ -84,8 +84,8 @@ func (*attemptCmd) NoRetry() bool { return true }
 // SetErr is called by go-redis after each reply. In a Cluster the pipeline returns only after the
 // commands that were redirected, and the others must not wait for a node that hangs.
 func (a *attemptCmd) SetErr(err error) {
-	if a.Cmd.SetErr(err); err == nil && a.answered != nil && a.Val() != nil {
-		a.answered()
+	if a.Cmd.SetErr(err); err == nil && a.onValue != nil && a.Val() != nil {
+		a.onValue()
 	}
 }
 
@@ -126,16 +126,16 @@ func sendPipeline(ctx context.Context, rdb sender, cmds ...redis.Cmder) {
 // withSource returns the arguments of EVAL for the script cmd.
 func withSource(cmd Command) []any { return append([]any{"eval", cmd.Source}, cmd.Args[2:]...) }
 
-// add queues calls of one lane. It returns the batch to start, or nil, and whether that is a single
+// enqueue queues calls of one lane. It returns the batch to start, or nil, and whether that is a single
 // call with no other on its way.
-func (s *Server) add(calls ...*call) (bt *batch, alone bool) {
+func (s *Server) enqueue(calls ...*call) (bt *batch, alone bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := calls[0]
 	s.queues[c.lane] = append(s.queues[c.lane], calls...)
-	s.expect(c.patience)
-	bt = s.next(c.lane)
-	return bt, bt != nil && len(bt.calls) == 1 && len(s.flying) == 1
+	s.armWatchdog(c.probeAfter)
+	bt = s.nextBatch(c.lane)
+	return bt, bt != nil && len(bt.calls) == 1 && len(s.inFlight) == 1
 }
 
 // start runs bt, if it is not nil, and the batches that gather behind it.
@@ -143,31 +143,31 @@ func (s *Server) start(bt *batch) {
 	if bt != nil {
 		s.b.tasks.Go(func() {
 			for next := bt; next != nil; {
-				next = s.run(next.life, next)
+				next = s.run(next.ctx, next)
 			}
 		})
 	}
 }
 
-// next returns the next batch of a lane, or nil if there is none or it must wait. The caller
+// nextBatch returns the next batch of a lane, or nil if there is none or it must wait. The caller
 // holds s.mu.
-func (s *Server) next(l lane) *batch {
+func (s *Server) nextBatch(l lane) *batch {
 	queue := s.queues[l]
-	flying := 0
-	for _, bt := range s.flying {
+	inFlight := 0
+	for _, bt := range s.inFlight {
 		if bt.calls[0].lane == l {
-			flying++
+			inFlight++
 		}
 	}
 	n := len(queue)
-	most := 1
+	maxInFlight := 1
 	if l == urgent {
-		most = urgentAtOnce
-	} else if took := time.Duration(s.b.took.Load()); n >= fullBatch && took > 0 && took < busyRoundTrip {
-		n = fullBatch
-		most = fullAtOnce
+		maxInFlight = maxUrgentBatches
+	} else if took := time.Duration(s.b.lastRoundTrip.Load()); n >= fullBatchSize && took > 0 && took < fastRoundTrip {
+		n = fullBatchSize
+		maxInFlight = maxFullBatches
 	}
-	if n == 0 || flying >= most || s.b.life.Err() != nil {
+	if n == 0 || inFlight >= maxInFlight || s.b.lifetime.Err() != nil {
 		return nil
 	}
 	if s.addr != "" { // a Cluster cannot route commands without a key
@@ -175,7 +175,7 @@ func (s *Server) next(l lane) *batch {
 			n = i
 		}
 	}
-	bt := &batch{began: time.Now(), life: s.b.life}
+	bt := &batch{began: time.Now(), ctx: s.b.lifetime}
 	if len(queue) == 1 {
 		bt.calls = append(bt.oneCall[:0], queue[0])
 		bt.cmds = bt.oneCmd[:]
@@ -186,22 +186,22 @@ func (s *Server) next(l lane) *batch {
 		s.queues[l] = queue[n:]
 	}
 	if s.b.cfg.Redis != nil {
-		bt.life, bt.cancel = context.WithCancel(s.b.life)
-		bt.detour = bt.calls[0].detour
+		bt.ctx, bt.cancel = context.WithCancel(s.b.lifetime)
+		bt.usePipelinePool = bt.calls[0].usePipelinePool
 	}
-	s.flying = append(s.flying, bt)
+	s.inFlight = append(s.inFlight, bt)
 	for i, c := range bt.calls {
-		c.batch, c.result.Delay = bt, bt.began.Sub(c.came)
+		c.batch, c.result.Delay = bt, bt.began.Sub(c.queuedAt)
 		a := &c.first
 		if c.attempts > 0 { // go-redis may still have the first
 			a = new(attemptCmd)
 		}
-		a.Cmd = *redis.NewCmd(s.b.life, s.arguments(c)...)
+		a.Cmd = *redis.NewCmd(s.b.lifetime, s.arguments(c)...)
 		if s.addr != "" && n > 1 {
-			a.answered = func() {
+			a.onValue = func() {
 				s.mu.Lock()
 				defer s.mu.Unlock()
-				s.settle(c, bt, a.Val(), nil)
+				s.completeOrRequeue(c, bt, a.Val(), nil)
 			}
 		}
 		bt.cmds[i] = a
@@ -212,16 +212,16 @@ func (s *Server) next(l lane) *batch {
 // arguments returns what to send for c. A script goes with its source once if the server has lacked
 // another one, or if there may be no time for a second attempt. The caller holds s.mu.
 func (s *Server) arguments(c *call) []any {
-	if c.Source == "" || c.attempts < 2 && (s.loaded[c.Args[1]] || !s.lacked && c.lane != urgent) {
+	if c.Source == "" || c.attempts < 2 && (s.sentScripts[c.Args[1]] || !s.sawNoScript && c.lane != urgent) {
 		if s.b.cfg.Redis != nil { // a hook may rewrite the arguments in place
 			return slices.Clone(c.Args)
 		}
 		return c.Args
 	}
-	if s.loaded == nil {
-		s.loaded = map[any]bool{}
+	if s.sentScripts == nil {
+		s.sentScripts = map[any]bool{}
 	}
-	s.loaded[c.Args[1]] = true
+	s.sentScripts[c.Args[1]] = true
 	return withSource(c.Command)
 }
 
@@ -229,7 +229,7 @@ func (s *Server) arguments(c *call) []any {
 func (s *Server) run(ctx context.Context, bt *batch) *batch {
 	b, first, rdb := s.b, bt.calls[0], s.b.rdb
 	if b.cfg.Redis != nil && len(bt.calls) == 1 {
-		ctx = valued{ctx, context.WithoutCancel(first.values)}
+		ctx = valueContext{ctx, context.WithoutCancel(first.callerCtx)}
 	}
 	if first.Key == "" {
 		rdb = s.node
@@ -237,34 +237,34 @@ func (s *Server) run(ctx context.Context, bt *batch) *batch {
 	switch {
 	case b.cfg.Redis != nil && first.lane == urgent:
 		s.sendUrgent(ctx, rdb, bt.cmds...)
-	case bt.detour:
+	case bt.usePipelinePool:
 		sendPipeline(ctx, rdb, bt.cmds...)
 	default:
 		send(ctx, rdb, bt.cmds...)
 	}
 
 	errs := make([]error, len(bt.cmds))
-	var noted, last error
+	var classified, lastErr error
 	wrote := false
 	demoted := false
 	for i, cmd := range bt.cmds {
 		c, err := bt.calls[i], cmd.Err()
-		if err != nil && !errors.Is(err, last) { // most often all have the same
-			last, noted = err, s.explain(err)
-			s.explainPause(noted, bt.began)
-			if !demoted && ActionOf(noted) == Reconnect {
+		if err != nil && !errors.Is(err, lastErr) { // most often all have the same
+			lastErr, classified = err, s.classifyError(err)
+			s.markWritePause(classified, bt.began)
+			if !demoted && ActionOf(classified) == Reconnect {
 				demoted = true
 				s.reconnect(ctx, err)
 			}
 		}
 		if err != nil {
-			errs[i] = noted
+			errs[i] = classified
 		}
 		wrote = wrote || err == nil && !c.ReadOnly
 	}
 	if slices.Contains(errs, nil) { // before a caller can look at it
-		b.took.Store(int64(time.Since(bt.began)) / int64(1+len(bt.calls)/callsPerTrip))
-		b.health.answered(wrote)
+		b.lastRoundTrip.Store(int64(time.Since(bt.began)) / int64(1+len(bt.calls)/callsPerTrip))
+		b.health.recordReply(wrote)
 	}
 	s.mu.Lock()
 	promoted := s.demoted && wrote
@@ -279,20 +279,20 @@ func (s *Server) run(ctx context.Context, bt *batch) *batch {
 // finish ends bt with an error or nil for each call, unless it has ended before. It returns the
 // next batch of its lane.
 func (s *Server) finish(bt *batch, errs []error) *batch {
-	var noted error
+	var recorded error
 	for i, c := range bt.calls {
-		if err := errs[i]; err != nil && err != noted && s.reports(c, bt, err) {
-			s.b.health.failed(err, c.ReadOnly)
-			noted = err
+		if err := errs[i]; err != nil && err != recorded && s.endsCall(c, bt, err) {
+			s.b.health.recordFailure(err, c.ReadOnly)
+			recorded = err
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	i := slices.Index(s.flying, bt)
+	i := slices.Index(s.inFlight, bt)
 	if i < 0 {
 		return nil
 	}
-	s.flying = slices.Delete(s.flying, i, i+1)
+	s.inFlight = slices.Delete(s.inFlight, i, i+1)
 	if bt.cancel != nil {
 		bt.cancel()
 	}
@@ -304,11 +304,11 @@ func (s *Server) finish(bt *batch, errs []error) *batch {
 		if errs[i] == nil {
 			value = bt.cmds[i].(*attemptCmd).Val()
 		}
-		s.settle(c, bt, value, errs[i])
+		s.completeOrRequeue(c, bt, value, errs[i])
 	}
-	if e, ok := errors.AsType[*Error](noted); ok && e.Cause == CauseTimeout {
+	if e, ok := errors.AsType[*Error](recorded); ok && e.Cause == CauseTimeout {
 		for _, c := range later { // they would wait as long again
-			if time.Since(c.came) >= callPatience {
+			if time.Since(c.queuedAt) >= defaultProbeAfter {
 				c.end(nil, e)
 			}
 		}
@@ -319,43 +319,43 @@ func (s *Server) finish(bt *batch, errs []error) *batch {
 	} else {
 		s.queues[l] = append(s.queues[l], later...)
 	}
-	return s.next(l)
+	return s.nextBatch(l)
 }
 
-// reports reports whether err, of c's attempt in bt, will be its result.
-func (s *Server) reports(c *call, bt *batch, err error) bool {
+// endsCall reports whether err, of c's attempt in bt, will be its result.
+func (s *Server) endsCall(c *call, bt *batch, err error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return c.batch == bt && !c.resend(err)
+	return c.batch == bt && !c.shouldResend(err)
 }
 
-// resend is the one policy for sending a command again at once: after its connection broke, unless
+// shouldResend is the one policy for sending a command again at once: after its connection broke, unless
 // it must run only once, and after replies that a new connection or the source of the script may
 // change. All other waiting is left to the caller, who knows how long it may take.
-func (c *call) resend(err error) bool {
+func (c *call) shouldResend(err error) bool {
 	e, ok := errors.AsType[*Error](err)
-	return ok && c.attempts < resends+c.spare && (e.Action == Load || e.Action == Reconnect || e.broken && !c.Once)
+	return ok && c.attempts < maxResends+c.extraAttempts && (e.Action == Load || e.Action == Reconnect || e.broken && !c.Once)
 }
 
-// settle ends c, or queues it again. It ignores a result of any batch but the one that c waits
+// completeOrRequeue ends c, or queues it again. It ignores a result of any batch but the one that c waits
 // for. The caller holds s.mu.
-func (s *Server) settle(c *call, bt *batch, value any, err error) {
+func (s *Server) completeOrRequeue(c *call, bt *batch, value any, err error) {
 	if c.batch != bt {
 		return
 	}
 	c.batch = nil
-	if e, ok := errors.AsType[*Error](err); err != nil && (!ok || !e.harmless) {
+	if e, ok := errors.AsType[*Error](err); err != nil && (!ok || !e.notExecuted) {
 		c.result.Unsure = true
 	} else if ok && e.Action == Load { // a server that lacks one script lacks all
-		clear(s.loaded)
-		s.lacked = true
+		clear(s.sentScripts)
+		s.sawNoScript = true
 	}
-	if !c.resend(err) {
+	if !c.shouldResend(err) {
 		c.end(value, err)
 		return
 	}
-	if e, _ := errors.AsType[*Error](err); c.spare == 0 && e.Action != Load && e.Cause != CauseTimeout {
-		c.spare = s.idle()
+	if e, _ := errors.AsType[*Error](err); c.extraAttempts == 0 && e.Action != Load && e.Cause != CauseTimeout {
+		c.extraAttempts = s.idle()
 	}
 	c.attempts++
 	s.queues[c.lane] = append(s.queues[c.lane], c)
@@ -374,8 +374,8 @@ func (c *call) end(value any, err error) {
 	}
 }
 
-// leave ends c because its caller stops waiting, unless it has ended.
-func (s *Server) leave(c *call, cause error) {
+// abandon ends c because its caller stops waiting, unless it has ended.
+func (s *Server) abandon(c *call, cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c.batch != nil {
@@ -386,20 +386,20 @@ func (s *Server) leave(c *call, cause error) {
 	c.end(nil, cause)
 }
 
-// explain is the function explain, with the address that s has now.
-func (s *Server) explain(err error) error {
+// classifyError is the function explain, with the address that s has now.
+func (s *Server) classifyError(err error) error {
 	addr := s.b.Addr
 	switch {
 	case err == nil:
 		return nil
-	case s.b.life.Err() != nil:
+	case s.b.lifetime.Err() != nil:
 		return ErrClosed
 	case s.addr != "":
 		addr = s.addr
 	case s.b.sentinels != nil:
 		addr = s.b.sentinels.describe()
 	}
-	err = s.b.explain(addr, err)
+	err = s.b.classifyError(addr, err)
 	if e, ok := errors.AsType[*Error](err); ok && e.Action == Redirect && s.addr == "" {
 		e.Action = Final
 		e.Fix = "write redis+cluster:// in the redis url"

@@ -8,9 +8,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// callPatience is how long a reply may be missing before its connection is doubted: the server may
+// defaultProbeAfter is how long a reply may be missing before its connection is doubted: the server may
 // be busy with a slow script.
-const callPatience = 2 * time.Second
+const defaultProbeAfter = 2 * time.Second
 
 // A Command is a command for Redis.
 type Command struct {
@@ -34,21 +34,21 @@ type Result struct {
 // A call is a Command from Do until its Result. The server's mutex guards what changes.
 type call struct {
 	Command
-	server   *Server
-	lane     lane
-	values   context.Context
-	came     time.Time
-	patience time.Duration
-	index    int          // in DoAll
-	done     chan<- *call // has room for it; nil while nobody waits
+	server     *Server
+	lane       lane
+	callerCtx  context.Context
+	queuedAt   time.Time
+	probeAfter time.Duration
+	index      int          // in DoAll
+	done       chan<- *call // has room for it; nil while nobody waits
 
-	first    attemptCmd // here to save an allocation
-	result   Result
-	attempts int
-	spare    int    // further attempts, for the connections that were idle when one failed
-	detour   bool   // it was given up once, perhaps while it waited for the pool for commands
-	batch    *batch // that waits for its reply; nil while it is queued, and after it has ended
-	ended    bool
+	first           attemptCmd // here to save an allocation
+	result          Result
+	attempts        int
+	extraAttempts   int    // further attempts, for the connections that were idle when one failed
+	usePipelinePool bool   // it was given up once, perhaps while it waited for the pool for commands
+	batch           *batch // that waits for its reply; nil while it is queued, and after it has ended
+	ended           bool
 }
 
 // Do sends cmd to the server that has its key, and waits for the reply until grace has passed since
@@ -59,24 +59,24 @@ func (b *Backend) Do(ctx context.Context, cmd Command, grace time.Duration) Resu
 		return Result{Err: err}
 	}
 	if cmd.Once && b.cfg.Redis != nil { // a ping may be repeated until the stale connections are gone
-		s.do(ctx, Command{Args: []any{"ping"}, ReadOnly: true}, callPatience, 0)
+		s.do(ctx, Command{Args: []any{"ping"}, ReadOnly: true}, defaultProbeAfter, 0)
 		if ctx.Err() != nil {
 			return Result{Err: context.Cause(ctx)}
 		}
 	}
-	return s.do(ctx, cmd, callPatience, grace)
+	return s.do(ctx, cmd, defaultProbeAfter, grace)
 }
 
-func (s *Server) do(ctx context.Context, cmd Command, patience, grace time.Duration) Result {
-	c := &call{Command: cmd, server: s, values: ctx, came: time.Now(), patience: patience}
-	if bt, alone := s.add(c); alone && s.mayInline(ctx) {
+func (s *Server) do(ctx context.Context, cmd Command, probeAfter, grace time.Duration) Result {
+	c := &call{Command: cmd, server: s, callerCtx: ctx, queuedAt: time.Now(), probeAfter: probeAfter}
+	if bt, alone := s.enqueue(c); alone && s.mayInline(ctx) {
 		s.runInline(bt, grace)
 	} else {
 		s.start(bt)
 	}
 	if done := s.doneOf(c); done != nil {
 		if _, err := s.b.await(ctx, done, grace); err != nil {
-			s.leave(c, err)
+			s.abandon(c, err)
 		}
 	}
 	return c.result
@@ -99,37 +99,37 @@ func (b *Backend) await(ctx context.Context, done <-chan *call, grace time.Durat
 	select {
 	case c := <-done:
 		return c, nil
-	case <-b.life.Done():
+	case <-b.lifetime.Done():
 		return nil, ErrClosed
 	case <-ctx.Done():
 	}
 	if grace == 0 {
 		return nil, context.Cause(ctx)
 	}
-	more, cancel := context.WithTimeoutCause(context.Background(), grace, context.Cause(ctx))
+	graceCtx, cancel := context.WithTimeoutCause(context.Background(), grace, context.Cause(ctx))
 	defer cancel()
-	return b.await(more, done, 0)
+	return b.await(graceCtx, done, 0)
 }
 
 // DoAll sends commands together, and yields the result for each index as it arrives.
 func (b *Backend) DoAll(ctx context.Context, cmds []Command) iter.Seq2[int, Result] {
-	return b.doAll(ctx, cmds, ordinary, callPatience)
+	return b.doAll(ctx, cmds, ordinary, defaultProbeAfter)
 }
 
 // DoUrgent is DoAll for commands that do not wait for others. Their connection is doubted when a
 // reply has been missing for patience.
-func (b *Backend) DoUrgent(ctx context.Context, cmds []Command, patience time.Duration) iter.Seq2[int, Result] {
-	return b.doAll(ctx, cmds, urgent, patience)
+func (b *Backend) DoUrgent(ctx context.Context, cmds []Command, probeAfter time.Duration) iter.Seq2[int, Result] {
+	return b.doAll(ctx, cmds, urgent, probeAfter)
 }
 
-func (b *Backend) doAll(ctx context.Context, cmds []Command, l lane, patience time.Duration) iter.Seq2[int, Result] {
+func (b *Backend) doAll(ctx context.Context, cmds []Command, l lane, probeAfter time.Duration) iter.Seq2[int, Result] {
 	return func(yield func(int, Result) bool) {
 		done := make(chan *call, len(cmds))
-		came := time.Now()
+		queuedAt := time.Now()
 		calls := make([]*call, len(cmds))
 		byServer := map[*Server][]*call{}
 		for i, cmd := range cmds {
-			c := &call{Command: cmd, lane: l, values: ctx, came: came, patience: patience, index: i, done: done}
+			c := &call{Command: cmd, lane: l, callerCtx: ctx, queuedAt: queuedAt, probeAfter: probeAfter, index: i, done: done}
 			if c.server, c.result.Err = b.serverFor(ctx, cmd.Key); c.server == nil {
 				done <- c
 			} else {
@@ -137,7 +137,7 @@ func (b *Backend) doAll(ctx context.Context, cmds []Command, l lane, patience ti
 			}
 		}
 		for s, part := range byServer {
-			bt, _ := s.add(part...)
+			bt, _ := s.enqueue(part...)
 			s.start(bt)
 		}
 		for range cmds {
@@ -145,7 +145,7 @@ func (b *Backend) doAll(ctx context.Context, cmds []Command, l lane, patience ti
 			if err != nil {
 				for _, c := range calls {
 					if c != nil {
-						c.server.leave(c, err)
+						c.server.abandon(c, err)
 					}
 				}
 				calls, c = nil, <-done
@@ -161,24 +161,24 @@ func (b *Backend) doAll(ctx context.Context, cmds []Command, l lane, patience ti
 // have to wait for one.
 func (b *Backend) Warm(key string) {
 	b.tasks.Go(func() {
-		s, err := b.serverFor(b.life, key)
+		s, err := b.serverFor(b.lifetime, key)
 		if err != nil || b.cfg.Redis != nil || s.node.PoolStats().TotalConns != 1 || s.warming.Swap(true) {
 			return
 		}
 		defer s.warming.Store(false)
 		first := s.node.(*redis.Client).Conn()
 		defer first.Close()
-		if first.Ping(b.life); b.life.Err() == nil {
-			s.node.Ping(b.life)
+		if first.Ping(b.lifetime); b.lifetime.Err() == nil {
+			s.node.Ping(b.lifetime)
 		}
 	})
 }
 
-// valued is a context with the values of another one, so that the hooks of the caller's client can
+// valueContext is a context with the values of another one, so that the hooks of the caller's client can
 // trace a command to its caller.
-type valued struct {
+type valueContext struct {
 	context.Context
 	values context.Context
 }
 
-func (v valued) Value(key any) any { return v.values.Value(key) }
+func (v valueContext) Value(key any) any { return v.values.Value(key) }

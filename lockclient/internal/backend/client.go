@@ -39,10 +39,10 @@ func options(cfg Config) (*redis.UniversalOptions, error) {
 	opt.ReadTimeout = cfg.Timeout
 	opt.WriteTimeout = cfg.Timeout
 	opt.PoolTimeout = cfg.Timeout
-	opt.PoolSize = 64                                     // more than all batches, WAITs and probes take, so that none waits
-	opt.PipelinePoolSize = -1                             // one pool, so that one connection is enough
-	opt.MaxIdleConns = fullAtOnce + waitsAtOnce + 1       // what a burst takes, and one for renewals
-	opt.PoolFIFO, opt.ConnMaxIdleTime = true, time.Minute // all are used, before a firewall forgets them
+	opt.PoolSize = 64                                          // more than all batches, WAITs and probes take, so that none waits
+	opt.PipelinePoolSize = -1                                  // one pool, so that one connection is enough
+	opt.MaxIdleConns = maxFullBatches + maxConcurrentWaits + 1 // what a burst takes, and one for renewals
+	opt.PoolFIFO, opt.ConnMaxIdleTime = true, time.Minute      // all are used, before a firewall forgets them
 	opt.ReadBufferSize = 8 << 10
 	opt.WriteBufferSize = 16 << 10
 	opt.DisableIdentity = true
@@ -68,7 +68,7 @@ func credentials(f *Files, user, password string, file func(Contents) *string) f
 func (b *Backend) newClient() redis.UniversalClient {
 	cfg := &b.cfg
 	opt, _ := options(*cfg)
-	b.dialer.life = b.life
+	b.dialer.lifetime = b.lifetime
 	b.dialer.cfg = cfg
 	b.dialer.tls = opt.TLSConfig
 	opt.TLSConfig = nil
@@ -97,25 +97,25 @@ func (b *Backend) newClient() redis.UniversalClient {
 
 // newSentinelClient returns a client that dials whichever server the Sentinels name.
 func (b *Backend) newSentinelClient(opt *redis.UniversalOptions) *redis.Client {
-	one := *opt.Simple()
-	one.Username = ""
-	one.Password = ""
-	one.CredentialsProvider = credentials(b.cfg.Files, opt.SentinelUsername, opt.SentinelPassword, func(c Contents) *string { return c.SentinelPassword })
-	one.DB = 0
-	one.PoolSize = 1
-	one.ReadTimeout = dialTimeout
-	one.WriteTimeout = dialTimeout
-	one.Dialer = b.dialer.wrap(func(ctx context.Context, network, addr string) (net.Conn, error) {
+	sentinelOpt := *opt.Simple()
+	sentinelOpt.Username = ""
+	sentinelOpt.Password = ""
+	sentinelOpt.CredentialsProvider = credentials(b.cfg.Files, opt.SentinelUsername, opt.SentinelPassword, func(c Contents) *string { return c.SentinelPassword })
+	sentinelOpt.DB = 0
+	sentinelOpt.PoolSize = 1
+	sentinelOpt.ReadTimeout = dialTimeout
+	sentinelOpt.WriteTimeout = dialTimeout
+	sentinelOpt.Dialer = b.dialer.wrap(func(ctx context.Context, network, addr string) (net.Conn, error) {
 		return b.dialer.open(ctx, target{network: network, addr: addr, server: addr})
 	})
 	b.sentinels = newSentinels(b, opt.MasterName, opt.Addrs, func(addr string) *redis.Client {
-		one := one
-		one.Addr, one.MaintNotificationsConfig = addr, noNotifications()
-		return redis.NewClient(&one)
+		sentinelOpt := sentinelOpt
+		sentinelOpt.Addr, sentinelOpt.MaintNotificationsConfig = addr, noNotifications()
+		return redis.NewClient(&sentinelOpt)
 	})
 	opt.Dialer = b.dialer.wrap(func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return b.sentinels.dial(ctx, func(ctx context.Context, primary term) (net.Conn, error) {
-			return b.dialer.openLimited(ctx, target{network: network, addr: primary.addr, announcer: "the Sentinels announce", life: primary})
+			return b.dialer.openLimited(ctx, target{network: network, addr: primary.addr, announcer: "the Sentinels announce", lifetime: primary})
 		})
 	})
 	return redis.NewClient(opt.Simple())

@@ -10,22 +10,22 @@ import (
 	"time"
 )
 
-// began is the origin of times that are kept in atomic integers.
-var began = time.Now()
+// clockOrigin is the origin of times that are kept in atomic integers.
+var clockOrigin = time.Now()
 
 // A socket is a connection below TLS.
 type socket struct {
 	net.Conn
 	dialer       *dialer
 	server, host string
-	exclusive    bool          // of a PubSub
-	stops        []func() bool // guarded by dialer.mu
+	pubSub       bool          // of a PubSub
+	stopFuncs    []func() bool // guarded by dialer.mu
 
-	heard   atomic.Int64 // when it was dialled or last read, since began
-	greeted atomic.Bool
-	stale   atomic.Bool // a reply is overdue
-	retired atomic.Bool // it gets no more commands, and go-redis closes it in place of its next use
-	closed  atomic.Bool
+	lastRead      atomic.Int64 // when it was dialled or last read, since began
+	gotFirstReply atomic.Bool
+	stale         atomic.Bool // a reply is overdue
+	retired       atomic.Bool // it gets no more commands, and go-redis closes it in place of its next use
+	closed        atomic.Bool
 }
 
 // Read returns a *greetingError if the first reply rejects the connection, as with too many
@@ -38,9 +38,9 @@ func (s *socket) Read(b []byte) (int, error) {
 		}
 		return n, err
 	}
-	s.heard.Store(int64(time.Since(began)))
+	s.lastRead.Store(int64(time.Since(clockOrigin)))
 	s.stale.Store(false)
-	if !s.greeted.Swap(true) {
+	if !s.gotFirstReply.Swap(true) {
 		line, _, _ := bytes.Cut(b[:n], []byte("\r\n"))
 		if bytes.HasPrefix(line, []byte("-ERR max number of clients")) || bytes.HasPrefix(line, []byte("-DENIED")) {
 			return 0, &greetingError{string(line[1:])}
@@ -57,7 +57,7 @@ func (s *socket) Close() error {
 	}
 	s.dialer.mu.Lock()
 	delete(s.dialer.sockets, s)
-	for _, stop := range s.stops {
+	for _, stop := range s.stopFuncs {
 		stop()
 	}
 	s.dialer.mu.Unlock()
@@ -71,7 +71,7 @@ func (s *socket) Close() error {
 type pooledConn struct {
 	net.Conn
 	socket   *socket
-	to       target
+	target   target
 	answered atomic.Bool
 }
 
@@ -80,31 +80,31 @@ func (c *pooledConn) Read(b []byte) (int, error) {
 	if n > 0 && !c.answered.Load() {
 		c.answered.Store(true)
 	}
-	return n, c.early(err)
+	return n, c.asDialError(err)
 }
 
 func (c *pooledConn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
-	return n, c.early(err)
+	return n, c.asDialError(err)
 }
 
 func (c *pooledConn) SetWriteDeadline(t time.Time) error {
 	if c.socket.retired.Load() && c.answered.Load() { // where go-redis does not call SyscallConn
 		return net.ErrClosed
 	}
-	return c.early(c.Conn.SetWriteDeadline(t))
+	return c.asDialError(c.Conn.SetWriteDeadline(t))
 }
 
-// early returns an error before the first reply as that of a failed dial: a proxy without a server
+// asDialError returns an error before the first reply as that of a failed dial: a proxy without a server
 // accepts and closes, and TLS 1.3 refuses a certificate only then.
-func (c *pooledConn) early(err error) error {
+func (c *pooledConn) asDialError(err error) error {
 	if err == nil || c.answered.Load() || c.socket.closed.Load() {
 		return err
 	}
 	op, _ := errors.AsType[*net.OpError](err)
-	err = &dialError{addr: c.to.addr, handshake: op != nil && op.Op == "remote error", err: err}
-	if c.to.limited {
-		c.socket.dialer.limit.failed(err)
+	err = &dialError{addr: c.target.addr, handshake: op != nil && op.Op == "remote error", err: err}
+	if c.target.limited {
+		c.socket.dialer.limiter.recordFailure(err)
 	}
 	return err
 }
@@ -115,7 +115,7 @@ func (c *pooledConn) SyscallConn() (syscall.RawConn, error) {
 	if c.socket.closed.Load() || c.socket.retired.Load() {
 		return nil, net.ErrClosed
 	}
-	idle := time.Since(began) - time.Duration(c.socket.heard.Load())
+	idle := time.Since(clockOrigin) - time.Duration(c.socket.lastRead.Load())
 	if raw, ok := c.socket.Conn.(syscall.Conn); ok && idle > nearRoundTrip {
 		return raw.SyscallConn()
 	}

@@ -19,7 +19,7 @@ func TestAbandonedDial(t *testing.T) {
 	first, leave := context.WithCancel(t.Context())
 	left := make(chan struct{})
 	var dials atomic.Int32
-	d := &dialer{life: t.Context()}
+	d := &dialer{lifetime: t.Context()}
 	rdb := redis.NewClient(&redis.Options{
 		Addr: miniredis.RunT(t).Addr(), MaxRetries: -1,
 		Dialer: d.wrap(func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -16,17 +16,17 @@ import (
 
 const (
 	dialTimeout = 5 * time.Second
-	// lookupEvery is how often the names of open connections are resolved again. Hosted Redis
+	// lookupInterval is how often the names of open connections are resolved again. Hosted Redis
 	// moves a name in a failover or an upgrade, and the old server may go on granting.
-	lookupEvery = 10 * time.Second
+	lookupInterval = 10 * time.Second
 )
 
 // A dialer opens the connections of a client that was made from a URL, and can close them.
 type dialer struct {
-	life  context.Context
-	cfg   *Config
-	tls   *tls.Config // nil without TLS
-	limit dialLimiter
+	lifetime context.Context
+	cfg      *Config
+	tls      *tls.Config // nil without TLS
+	limiter  dialLimiter
 
 	mu      sync.Mutex
 	sockets map[*socket]bool
@@ -38,22 +38,22 @@ type target struct {
 	server        string // Server.addr, or the address of a Sentinel
 	announcer     string // see dialError
 	limited       bool
-	life          context.Context // the connection is closed at its end; may be nil
+	lifetime      context.Context // the connection is closed at its end; may be nil
 }
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// An exclusiveUse marks the context of a PubSub. Its connection is closed when that context ends,
+// An pubSubDial marks the context of a PubSub. Its connection is closed when that context ends,
 // and go-redis gets no second one: it would subscribe again unnoticed.
-type exclusiveUse struct {
-	life context.Context
+type pubSubDial struct {
+	ctx  context.Context
 	used atomic.Bool
 }
 
-type exclusiveKey struct{}
+type pubSubKey struct{}
 
-func exclusive(ctx context.Context) context.Context {
-	return context.WithValue(ctx, exclusiveKey{}, &exclusiveUse{life: ctx})
+func withPubSubDial(ctx context.Context) context.Context {
+	return context.WithValue(ctx, pubSubKey{}, &pubSubDial{ctx: ctx})
 }
 
 // wrap returns dial as a dialer for go-redis. After an error go-redis would write to its global
@@ -61,13 +61,13 @@ func exclusive(ctx context.Context) context.Context {
 // the connection instead.
 func (d *dialer) wrap(dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		use, _ := ctx.Value(exclusiveKey{}).(*exclusiveUse)
+		use, _ := ctx.Value(pubSubKey{}).(*pubSubDial)
 		if use != nil && use.used.Swap(true) {
 			return failedConn{net.ErrClosed}, nil
 		}
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		defer context.AfterFunc(d.life, cancel)()
+		defer context.AfterFunc(d.lifetime, cancel)()
 		conn, err := dial(ctx, network, addr)
 		if _, ok := errors.AsType[*dialError](err); err != nil && !ok {
 			err = &dialError{addr: addr, err: err}
@@ -82,7 +82,7 @@ func (d *dialer) wrap(dial dialFunc) dialFunc {
 // openLimited is open, unless too many dials have failed.
 func (d *dialer) openLimited(ctx context.Context, to target) (net.Conn, error) {
 	to.limited = true
-	return d.limit.dial(ctx, to.addr, func() (net.Conn, error) { return d.open(ctx, to) })
+	return d.limiter.dial(ctx, to.addr, func() (net.Conn, error) { return d.open(ctx, to) })
 }
 
 // open returns a connection, with TLS if the URL says so. Its error is a *dialError.
@@ -95,15 +95,15 @@ func (d *dialer) open(ctx context.Context, to target) (net.Conn, error) {
 	}
 	s := &socket{Conn: raw, dialer: d, server: to.server}
 	s.host, _, _ = net.SplitHostPort(to.addr)
-	lives := []context.Context{d.life, to.life}
-	if use, ok := ctx.Value(exclusiveKey{}).(*exclusiveUse); ok {
-		lives = append(lives, use.life)
-		s.exclusive = true
+	contexts := []context.Context{d.lifetime, to.lifetime}
+	if use, ok := ctx.Value(pubSubKey{}).(*pubSubDial); ok {
+		contexts = append(contexts, use.ctx)
+		s.pubSub = true
 	}
-	d.add(s, lives)
-	files := d.cfg.Files.newest()
+	d.add(s, contexts)
+	files := d.cfg.Files.reload()
 	if d.tls == nil {
-		return &pooledConn{Conn: s, socket: s, to: to}, nil
+		return &pooledConn{Conn: s, socket: s, target: to}, nil
 	}
 	cfg := d.tls.Clone()
 	files.addTo(cfg)
@@ -113,21 +113,21 @@ func (d *dialer) open(ctx context.Context, to target) (net.Conn, error) {
 		s.Close()
 		return nil, &dialError{addr: to.addr, handshake: true, err: err}
 	}
-	return &pooledConn{Conn: secure, socket: s, to: to}, nil
+	return &pooledConn{Conn: secure, socket: s, target: to}, nil
 }
 
 // add records s, and closes it when one of lives ends.
-func (d *dialer) add(s *socket, lives []context.Context) {
-	s.heard.Store(int64(time.Since(began)))
+func (d *dialer) add(s *socket, contexts []context.Context) {
+	s.lastRead.Store(int64(time.Since(clockOrigin)))
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.sockets == nil {
 		d.sockets = map[*socket]bool{}
 	}
 	d.sockets[s] = true
-	for _, life := range lives {
-		if life != nil {
-			s.stops = append(s.stops, context.AfterFunc(life, func() { s.Close() }))
+	for _, ctx := range contexts {
+		if ctx != nil {
+			s.stopFuncs = append(s.stopFuncs, context.AfterFunc(ctx, func() { s.Close() }))
 		}
 	}
 }
@@ -154,7 +154,7 @@ func (d *dialer) retire(f func(*socket) bool) {
 	for _, s := range d.all() {
 		switch {
 		case !f(s):
-		case s.exclusive:
+		case s.pubSub:
 			s.Close()
 		default:
 			s.retired.Store(true)
@@ -165,7 +165,7 @@ func (d *dialer) retire(f func(*socket) bool) {
 // followNames retires the connections to addresses that their names no longer have. A failed
 // lookup changes nothing.
 func (d *dialer) followNames() {
-	for pause(d.life, lookupEvery, nil) {
+	for sleep(d.lifetime, lookupInterval, nil) {
 		answers := map[string][]netip.Addr{}
 		d.retire(func(s *socket) bool {
 			remote, ok := s.RemoteAddr().(*net.TCPAddr)
@@ -174,7 +174,7 @@ func (d *dialer) followNames() {
 			}
 			addrs, asked := answers[s.host]
 			if !asked {
-				ctx, cancel := context.WithTimeout(d.life, dialTimeout)
+				ctx, cancel := context.WithTimeout(d.lifetime, dialTimeout)
 				addrs, _ = d.cfg.Lookup(ctx, s.host)
 				cancel()
 				answers[s.host] = addrs

@@ -35,21 +35,21 @@ const (
 
 // dial calls dial unless the limit is reached.
 func (d *dialLimiter) dial(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error) {
-	if err := d.enter(addr, time.Now()); err != nil {
+	if err := d.takeToken(addr, time.Now()); err != nil {
 		return nil, err
 	}
 	conn, err := dial()
 	if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
-		d.failed(err)
-		d.note(addr, err)
+		d.recordFailure(err)
+		d.recordResult(addr, err)
 	} else if err == nil {
-		d.note(addr, nil)
+		d.recordResult(addr, nil)
 	}
 	return conn, err
 }
 
-// note records how a dial to addr has ended.
-func (d *dialLimiter) note(addr string, err error) {
+// recordResult records how a dial to addr has ended.
+func (d *dialLimiter) recordResult(addr string, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.failing.Load() {
@@ -67,8 +67,8 @@ func (d *dialLimiter) bucket(addr string) bucket {
 	return d.buckets[""]
 }
 
-// enter takes a token, or returns the last error if there is none.
-func (d *dialLimiter) enter(addr string, now time.Time) error {
+// takeToken takes a token, or returns the last error if there is none.
+func (d *dialLimiter) takeToken(addr string, now time.Time) error {
 	if !d.failing.Load() {
 		return nil
 	}
@@ -83,8 +83,8 @@ func (d *dialLimiter) enter(addr string, now time.Time) error {
 	return nil
 }
 
-// failed starts the limit. It is called when a dial has failed, or its connection was of no use.
-func (d *dialLimiter) failed(err error) {
+// recordFailure starts the limit. It is called when a dial has failed, or its connection was of no use.
+func (d *dialLimiter) recordFailure(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.failing.Load() {
@@ -94,8 +94,8 @@ func (d *dialLimiter) failed(err error) {
 	d.failing.Store(true)
 }
 
-// answered ends the limit. It is called when Redis has answered a command, and after a failover.
-func (d *dialLimiter) answered() {
+// reset ends the limit. It is called when Redis has answered a command, and after a failover.
+func (d *dialLimiter) reset() {
 	if d.failing.Load() {
 		d.failing.Store(false)
 	}

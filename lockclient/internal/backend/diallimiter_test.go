@@ -27,12 +27,12 @@ func TestLimitedDialsFailLikeTheirAddress(t *testing.T) {
 // A dead node of a Cluster uses up its own dials only.
 func TestDialsAreLimitedForEachNode(t *testing.T) {
 	var d dialLimiter
-	d.failed(syscall.ECONNREFUSED)
+	d.recordFailure(syscall.ECONNREFUSED)
 	now := time.Now().Add(time.Minute)
 	for _, node := range []string{"dead", "next"} {
 		dials := 0
 		for range 10 {
-			if d.enter(node, now) == nil {
+			if d.takeToken(node, now) == nil {
 				dials++
 			}
 		}

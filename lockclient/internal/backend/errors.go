@@ -45,10 +45,10 @@ type Error struct {
 	Action Action
 	Err    error
 
-	text     string // in place of Err's; may be empty
-	replied  bool   // Redis has answered with an error
-	harmless bool   // nothing has run
-	broken   bool   // a connection that had worked broke, so a new one may work
+	text        string // in place of Err's; may be empty
+	replied     bool   // Redis has answered with an error
+	notExecuted bool   // nothing has run
+	broken      bool   // a connection that had worked broke, so a new one may work
 }
 
 func (e *Error) Error() string {
@@ -68,13 +68,13 @@ func ActionOf(err error) Action {
 	return Final
 }
 
-// explain returns err, from the Redis at addr, as an *Error, unless it is nil or means ErrClosed.
-func explain(addr string, err error) error {
+// classifyError returns err, from the Redis at addr, as an *Error, unless it is nil or means ErrClosed.
+func classifyError(addr string, err error) error {
 	if err == nil {
 		return nil
 	}
 	if d, ok := errors.AsType[*dialError](err); ok {
-		return d.explain()
+		return d.classify()
 	}
 	if errors.Is(err, ErrClosed) || errors.Is(err, redis.ErrClosed) {
 		return ErrClosed
@@ -83,13 +83,13 @@ func explain(addr string, err error) error {
 		own := *e // it may be shared
 		return &own
 	}
-	if said, ok := replyIn(err); ok {
-		return refused(addr, err, said)
+	if text, ok := errorReply(err); ok {
+		return classifyReply(addr, err, text)
 	}
 	e := &Error{Addr: addr, Cause: CauseOther, Err: err}
 	op, _ := errors.AsType[*net.OpError](err)
 	if op != nil && op.Op == "dial" {
-		e.Err, e.harmless = op.Err, true // without the address
+		e.Err, e.notExecuted = op.Err, true // without the address
 	}
 	dns, _ := errors.AsType[*net.DNSError](err)
 	timeout, _ := errors.AsType[net.Error](err)
@@ -97,15 +97,15 @@ func explain(addr string, err error) error {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		e.Cause = CauseRefused
 		e.Fix = "is redis-server running there?"
-		e.harmless = true
+		e.notExecuted = true
 	case errors.Is(err, os.ErrNotExist):
 		e.Cause = CauseRefused
 		e.Fix = "there is no such socket"
-		e.harmless = true
+		e.notExecuted = true
 	case dns != nil && dns.IsNotFound:
 		e.Cause = CauseUnknown
 		e.Fix = "check the host in the redis url"
-		e.harmless = true
+		e.notExecuted = true
 	case errors.Is(err, redis.ErrPoolTimeout):
 		e.Cause = CauseTimeout
 		e.Fix = "the program uses all connections in the pool of Config.Redis: raise its PoolSize"
@@ -115,7 +115,7 @@ func explain(addr string, err error) error {
 	case isBroken(err):
 		e.Cause = CauseCut
 		e.Fix = "Redis or something between closed the connection"
-		e.broken = !e.harmless
+		e.broken = !e.notExecuted
 	}
 	return e
 }
@@ -137,13 +137,13 @@ type dialError struct {
 
 func (d *dialError) Error() string { return d.err.Error() }
 
-func (d *dialError) explain() error {
-	err := explain(d.addr, d.err)
+func (d *dialError) classify() error {
+	err := classifyError(d.addr, d.err)
 	e, ok := errors.AsType[*Error](err)
 	if !ok {
 		return err
 	}
-	e.harmless = true
+	e.notExecuted = true
 	e.broken = false
 	_, otherName := errors.AsType[x509.HostnameError](d.err)
 	switch {
@@ -169,14 +169,14 @@ func (d *dialError) explain() error {
 }
 
 // A greetingError is the error reply with which Redis rejects a connection, before any command.
-type greetingError struct{ said string }
+type greetingError struct{ reply string }
 
-func (e *greetingError) Error() string { return e.said }
+func (e *greetingError) Error() string { return e.reply }
 
-// replyIn returns the error reply of Redis in err; ok is false if there is none.
-func replyIn(err error) (said string, ok bool) {
+// errorReply returns the error reply of Redis in err; ok is false if there is none.
+func errorReply(err error) (text string, ok bool) {
 	if g, ok := errors.AsType[*greetingError](err); ok {
-		return g.said, true
+		return g.reply, true
 	}
 	if r, ok := errors.AsType[redis.Error](err); ok {
 		return r.Error(), true

@@ -34,13 +34,13 @@ type Contents struct {
 type Files struct {
 	Paths Paths
 
-	mu   sync.Mutex
-	read bool
-	last Contents
+	mu     sync.Mutex
+	loaded bool
+	last   Contents
 }
 
 // FilesWith returns files that were read before, by another process.
-func FilesWith(p Paths, c Contents) *Files { return &Files{Paths: p, read: true, last: c} }
+func FilesWith(p Paths, c Contents) *Files { return &Files{Paths: p, loaded: true, last: c} }
 
 // Contents returns what was read last.
 func (f *Files) Contents() Contents {
@@ -52,7 +52,7 @@ func (f *Files) Contents() Contents {
 // load reads the files, unless that was done before.
 func (f *Files) load(hasTLS bool) error {
 	switch p := f.Paths; {
-	case f.read:
+	case f.loaded:
 		return nil
 	case !hasTLS && p.CA+p.Cert+p.Key != "":
 		return errors.New("files for redis tls are given, but the url does not ask for it: write rediss:// in it")
@@ -60,12 +60,12 @@ func (f *Files) load(hasTLS bool) error {
 		return errors.New("redis tls: a certificate and its key go together")
 	}
 	err := f.readInto(&f.last, func(path string) bool { return path != "" })
-	f.read = err == nil
+	f.loaded = err == nil
 	return err
 }
 
-// newest returns what is in the files now.
-func (f *Files) newest() Contents {
+// reload returns what is in the files now.
+func (f *Files) reload() Contents {
 	c := f.Contents()
 	_ = f.readInto(&c, func(path string) bool {
 		fi, err := os.Stat(path)

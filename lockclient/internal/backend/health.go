@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// pingEvery is how often an idle client pings Redis, and pingTimeout how long Redis may take
+	// pingInterval is how often an idle client pings Redis, and pingTimeout how long Redis may take
 	// to answer.
-	pingEvery   = 2 * time.Second
-	pingTimeout = 2 * time.Second
-	// firstPing is after the start. A process that calls Redis at once has its answer first.
-	firstPing = 20 * time.Millisecond
+	pingInterval = 2 * time.Second
+	pingTimeout  = 2 * time.Second
+	// firstPingDelay is after the start. A process that calls Redis at once has its answer first.
+	firstPingDelay = 20 * time.Millisecond
 )
 
 // Health is the state of Redis.
@@ -31,15 +31,15 @@ type Health struct {
 
 // health derives Health from the results of all calls, and pings while there are none.
 type health struct {
-	b      *Backend
-	fine   atomic.Bool  // up and without an error
-	wrote  atomic.Bool  // a write has succeeded since it was last down
-	heard  atomic.Int64 // when Redis last answered, since began
-	notify sync.Mutex   // keeps the calls of OnHealth in order
+	b         *Backend
+	healthy   atomic.Bool  // up and without an error
+	wrote     atomic.Bool  // a write has succeeded since it was last down
+	lastReply atomic.Int64 // when Redis last answered, since began
+	notifyMu  sync.Mutex   // keeps the calls of OnHealth in order
 
-	mu      sync.Mutex
-	state   Health
-	partErr error // why one primary of a Cluster is down
+	mu         sync.Mutex
+	state      Health
+	primaryErr error // why one primary of a Cluster is down
 }
 
 // Health returns the state of Redis, without calling it.
@@ -49,7 +49,7 @@ func (b *Backend) Health() Health {
 	defer h.mu.Unlock()
 	s := h.state
 	if s.Err == nil {
-		s.Err = h.partErr
+		s.Err = h.primaryErr
 	}
 	return s
 }
@@ -57,55 +57,55 @@ func (b *Backend) Health() Health {
 // Refuses records that Redis answers, but grants nothing for the reason err.
 func (b *Backend) Refuses(err error) { b.health.set(true, err) }
 
-// answered records a reply. Only a write shows that a refusal has ended.
-func (h *health) answered(wrote bool) {
-	h.b.dialer.limit.answered()
-	h.heard.Store(int64(time.Since(began)))
+// recordReply records a reply. Only a write shows that a refusal has ended.
+func (h *health) recordReply(wrote bool) {
+	h.b.dialer.limiter.reset()
+	h.lastReply.Store(int64(time.Since(clockOrigin)))
 	if wrote && !h.wrote.Load() {
 		h.wrote.Store(true)
 	}
-	if !h.fine.Load() && (wrote || !h.b.Health().Up) {
+	if !h.healthy.Load() && (wrote || !h.b.Health().Up) {
 		h.set(true, nil)
 	}
 }
 
-// failed records the error of a call.
-func (h *health) failed(err error, readOnly bool) {
+// recordFailure records the error of a call.
+func (h *health) recordFailure(err error, readOnly bool) {
 	e, ok := errors.AsType[*Error](err)
 	if !ok {
 		return
 	}
 	if e.Cause == CausePassword || e.Action == Reconnect { // each attempt takes a new connection
-		h.b.dialer.limit.failed(&dialError{addr: e.Addr, err: e})
+		h.b.dialer.limiter.recordFailure(&dialError{addr: e.Addr, err: e})
 	} else if e.replied {
-		h.b.dialer.limit.answered()
+		h.b.dialer.limiter.reset()
 	}
 	switch {
-	case readOnly && (e.Cause == CausePermission || e.Cause == CauseCommand) && h.b.located.Load() == h.b.Sharded():
-		h.answered(false) // locks may work without this command
+	case readOnly && (e.Cause == CausePermission || e.Cause == CauseCommand) && h.b.slotsKnown.Load() == h.b.Sharded():
+		h.recordReply(false) // locks may work without this command
 	case e.Cause == CauseWrongType: // concerns only one key
-	case (e.Cause == CauseTimeout || h.b.Sharded() && !e.replied) && h.heardWithin(pingEvery*3/2):
+	case (e.Cause == CauseTimeout || h.b.Sharded() && !e.replied) && h.repliedWithin(pingInterval*3/2):
 		// An old call on a dead connection, or one primary of a Cluster.
 	default:
 		h.set(e.replied && e.Cause != CausePassword && e.Cause != CauseLoading, err)
 	}
 }
 
-func (h *health) heardWithin(d time.Duration) bool {
-	heard := h.heard.Load()
-	return heard != 0 && time.Since(began)-time.Duration(heard) < d
+func (h *health) repliedWithin(d time.Duration) bool {
+	last := h.lastReply.Load()
+	return last != 0 && time.Since(clockOrigin)-time.Duration(last) < d
 }
 
 func (h *health) set(up bool, err error) {
-	h.notify.Lock()
-	defer h.notify.Unlock()
+	h.notifyMu.Lock()
+	defer h.notifyMu.Unlock()
 	h.mu.Lock()
 	before := h.state
 	h.state.Known = true
 	h.state.Up = up
 	h.state.Err = err
 	now := h.state
-	if h.fine.Store(err == nil); err != nil {
+	if h.healthy.Store(err == nil); err != nil {
 		h.wrote.Store(false)
 	}
 	h.mu.Unlock()
@@ -118,22 +118,22 @@ func (h *health) set(up bool, err error) {
 // some of its primaries.
 func (h *health) watch() {
 	b := h.b
-	var heard int64 // after the last ping
-	for wait := firstPing; pause(b.life, wait, nil); wait += jitter(wait / 10) {
+	var replyAtLastPing int64 // after the last ping
+	for wait := firstPingDelay; sleep(b.lifetime, wait, nil); wait += jitter(wait / 10) {
 		before := b.Health()
-		if b.Sharded() || !before.Up || before.Latency == 0 || h.heard.Load() == heard || !h.heardWithin(pingEvery*3/2) {
-			patience := max(pingTimeout, 3*time.Duration(b.took.Load()))
-			ctx, cancel := context.WithTimeoutCause(b.life, patience, fmt.Errorf("ping: no answer within %v: %w", patience, context.DeadlineExceeded))
+		if b.Sharded() || !before.Up || before.Latency == 0 || h.lastReply.Load() == replyAtLastPing || !h.repliedWithin(pingInterval*3/2) {
+			timeout := max(pingTimeout, 3*time.Duration(b.lastRoundTrip.Load()))
+			ctx, cancel := context.WithTimeoutCause(b.lifetime, timeout, fmt.Errorf("ping: no answer within %v: %w", timeout, context.DeadlineExceeded))
 			if _, err := b.Ping(ctx); ctx.Err() != nil {
-				h.failed(err, true)
+				h.recordFailure(err, true)
 			}
 			cancel()
-			if b.Health().Up && !h.wrote.Load() && (!before.Up || !h.fine.Load()) {
+			if b.Health().Up && !h.wrote.Load() && (!before.Up || !h.healthy.Load()) {
 				b.cfg.Probe()
 			}
-			heard = h.heard.Load()
+			replyAtLastPing = h.lastReply.Load()
 		}
-		if wait = pingEvery; !b.Health().Up {
+		if wait = pingInterval; !b.Health().Up {
 			wait /= 2
 		}
 	}
@@ -144,7 +144,7 @@ func (h *health) watch() {
 func (b *Backend) Ping(ctx context.Context) (time.Duration, error) {
 	all, err := b.primaries(ctx)
 	if err != nil {
-		return 0, explain(b.Addr, err)
+		return 0, classifyError(b.Addr, err)
 	}
 	errs := make([]error, len(all))
 	took := make([]time.Duration, len(all))
@@ -155,7 +155,7 @@ func (b *Backend) Ping(ctx context.Context) (time.Duration, error) {
 			// A new connection answers before Redis counts as down.
 			r := s.do(ctx, Command{Args: []any{"ping"}, ReadOnly: true}, pingTimeout/2, 0)
 			if e, ok := errors.AsType[*Error](r.Err); r.Err != nil && (!ok || e.Cause != CausePermission) {
-				errs[i] = s.explain(r.Err)
+				errs[i] = s.classifyError(r.Err)
 			} else {
 				took[i] = max(time.Since(start)-r.Delay, 1)
 			}
@@ -172,17 +172,17 @@ func (b *Backend) Ping(ctx context.Context) (time.Duration, error) {
 	b.health.mu.Lock()
 	defer b.health.mu.Unlock()
 	b.health.state.Latency = slices.Min(took)
-	b.health.partErr = err
+	b.health.primaryErr = err
 	return b.health.state.Latency, err
 }
 
-// pause waits for d, or until early is closed. It returns false if ctx is done first.
-func pause(ctx context.Context, d time.Duration, early <-chan struct{}) bool {
+// sleep waits for d, or until early is closed. It returns false if ctx is done first.
+func sleep(ctx context.Context, d time.Duration, interrupt <-chan struct{}) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-t.C:
-	case <-early:
+	case <-interrupt:
 	case <-ctx.Done():
 	}
 	return ctx.Err() == nil
@@ -207,7 +207,7 @@ func (b *Backend) Pause(ctx context.Context, failures int) bool {
 	if b.sentinels != nil {
 		failover = b.sentinels.term().Done()
 	}
-	return pause(ctx, Backoff(failures), failover)
+	return sleep(ctx, Backoff(failures), failover)
 }
 
 // jitter returns a random duration less than d.

@@ -17,15 +17,15 @@ const (
 	watchAfter = 3 * time.Millisecond
 	// A call through the caller's client runs inline only within justHeard of a reply, when its
 	// connection is hardly dead, and only if go-redis ends a read within longestRead, its default.
-	justHeard   = 100 * time.Millisecond
-	longestRead = 5 * time.Second
+	recentReply          = 100 * time.Millisecond
+	maxInlineReadTimeout = 5 * time.Second
 )
 
 // mayInline reports whether a call with ctx may run on its caller's goroutine. Nothing interrupts a
 // read of the caller's client, so there ctx must have no end.
 func (s *Server) mayInline(ctx context.Context) bool {
 	b := s.b
-	if took := time.Duration(b.took.Load()); took <= 0 || took >= nearRoundTrip {
+	if took := time.Duration(b.lastRoundTrip.Load()); took <= 0 || took >= nearRoundTrip {
 		return false
 	}
 	if b.cfg.Redis == nil {
@@ -36,19 +36,19 @@ func (s *Server) mayInline(ctx context.Context) bool {
 		return false
 	}
 	timeout := client.Options().ReadTimeout
-	return timeout > 0 && timeout <= longestRead && b.health.heardWithin(justHeard)
+	return timeout > 0 && timeout <= maxInlineReadTimeout && b.health.repliedWithin(recentReply)
 }
 
 // runInline runs bt, which has one call, on the goroutine of its caller.
 func (s *Server) runInline(bt *batch, grace time.Duration) {
 	c := bt.calls[0]
-	if c.values.Done() == nil {
-		s.start(s.run(bt.life, bt))
+	if c.callerCtx.Done() == nil {
+		s.start(s.run(bt.ctx, bt))
 		return
 	}
-	if life := s.inline.enter(c, grace); life != nil {
+	if ctx := s.inline.enter(c, grace); ctx != nil {
 		defer s.inline.exit()
-		bt = s.run(life, bt)
+		bt = s.run(ctx, bt)
 	}
 	s.start(bt)
 }
@@ -60,7 +60,7 @@ type inlineWatch struct {
 	mu     sync.Mutex
 	call   *call // that runs now, or nil
 	grace  time.Duration
-	life   context.Context // for go-redis; it serves call after call, until one is watched
+	ctx    context.Context // for go-redis; it serves call after call, until one is watched
 	cancel context.CancelFunc
 	stop   func() bool // ends the watching of call; nil unless it is watched
 	timer  *time.Timer // calls watch; exit does not stop it, which would wake a thread
@@ -76,8 +76,8 @@ func (w *inlineWatch) enter(c *call, grace time.Duration) context.Context {
 	}
 	w.call = c
 	w.grace = grace
-	if w.life == nil {
-		w.life, w.cancel = context.WithCancel(c.server.b.life)
+	if w.ctx == nil {
+		w.ctx, w.cancel = context.WithCancel(c.server.b.lifetime)
 	}
 	if w.timer == nil {
 		w.timer = time.AfterFunc(watchAfter, w.watch)
@@ -85,7 +85,7 @@ func (w *inlineWatch) enter(c *call, grace time.Duration) context.Context {
 		w.timer.Reset(watchAfter)
 	}
 	w.armed = true
-	return w.life
+	return w.ctx
 }
 
 func (w *inlineWatch) exit() {
@@ -96,7 +96,7 @@ func (w *inlineWatch) exit() {
 		w.stop()
 		w.cancel()
 		w.stop = nil
-		w.life = nil
+		w.ctx = nil
 	}
 }
 
@@ -109,14 +109,14 @@ func (w *inlineWatch) watch() {
 	if c == nil || w.stop != nil {
 		return
 	}
-	life := w.life
+	ctx := w.ctx
 	cancel := w.cancel
 	delay := w.grace + nearRoundTrip
-	w.stop = context.AfterFunc(c.values, func() {
-		if s := c.server; pause(life, delay, nil) {
-			s.leave(c, context.Cause(c.values))
+	w.stop = context.AfterFunc(c.callerCtx, func() {
+		if s := c.server; sleep(ctx, delay, nil) {
+			s.abandon(c, context.Cause(c.callerCtx))
 			cancel()
-			s.b.dialer.drop(func(c *socket) bool { return c.server == s.addr && !c.exclusive })
+			s.b.dialer.drop(func(c *socket) bool { return c.server == s.addr && !c.pubSub })
 		}
 	})
 }

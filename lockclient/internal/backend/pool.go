@@ -62,7 +62,7 @@ func (s *Server) sendUrgent(ctx context.Context, rdb redis.UniversalClient, cmds
 		defer spare.Close()
 		hooked := client.Conn() // has a copy of the hooks, and takes no connection before its use
 		defer hooked.Close()
-		hooked.AddHook(diversion{spare})
+		hooked.AddHook(divertHook{spare})
 		send(ctx, hooked, cmds...)
 	case commands:
 		sendPipeline(ctx, rdb, cmds...)
@@ -71,14 +71,14 @@ func (s *Server) sendUrgent(ctx context.Context, rdb redis.UniversalClient, cmds
 	}
 }
 
-// A diversion is the last hook of a client. It sends the commands through another client.
-type diversion struct{ to *redis.Client }
+// A divertHook is the last hook of a client. It sends the commands through another client.
+type divertHook struct{ to *redis.Client }
 
-func (diversion) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (divertHook) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-func (d diversion) ProcessHook(redis.ProcessHook) redis.ProcessHook { return d.to.Process }
+func (d divertHook) ProcessHook(redis.ProcessHook) redis.ProcessHook { return d.to.Process }
 
-func (d diversion) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (d divertHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error { return execute(ctx, d.to, cmds) }
 }
 
@@ -86,7 +86,7 @@ func (d diversion) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessP
 // that are on their way finish.
 func (s *Server) reconnect(ctx context.Context, err error) {
 	if s.b.cfg.Redis == nil {
-		s.b.dialer.retire(func(c *socket) bool { return c.server == s.addr && !c.exclusive })
+		s.b.dialer.retire(func(c *socket) bool { return c.server == s.addr && !c.pubSub })
 		return
 	}
 	if redis.IsReadOnlyError(err) { // go-redis has closed that connection, but does so for no other reply

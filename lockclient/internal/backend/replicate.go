@@ -10,9 +10,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// waitsAtOnce bounds the connections to a server that WAIT blocks. With urgentAtOnce and fullAtOnce
+// maxConcurrentWaits bounds the connections to a server that WAIT blocks. With urgentAtOnce and fullAtOnce
 // they fit into go-redis's default pool for pipelines, which has 10.
-const waitsAtOnce = 3
+const maxConcurrentWaits = 3
 
 // A waitQueue gathers the callers of Replicate, so that one WAIT serves many. They bypass the
 // batches, because WAIT blocks its connection.
@@ -25,11 +25,11 @@ type waitQueue struct {
 // A replication is one call of Replicate.
 type replication struct {
 	Command
-	values   context.Context
-	replicas int
-	came     time.Time
-	timeout  time.Duration
-	done     chan *call // closed when the fields below are set
+	callerCtx context.Context
+	replicas  int
+	queuedAt  time.Time
+	timeout   time.Duration
+	done      chan *call // closed when the fields below are set
 
 	result    Result
 	confirmed int
@@ -43,7 +43,7 @@ func (b *Backend) Replicate(ctx context.Context, cmd Command, replicas int, time
 	if err != nil {
 		return Result{Err: err}, 0
 	}
-	rp := &replication{Command: cmd, values: ctx, replicas: replicas, came: time.Now(), timeout: timeout, done: make(chan *call)}
+	rp := &replication{Command: cmd, callerCtx: ctx, replicas: replicas, queuedAt: time.Now(), timeout: timeout, done: make(chan *call)}
 	if s.waits.add(rp) {
 		b.tasks.Go(func() {
 			for all := s.waits.take(); len(all) > 0; all = s.waits.take() {
@@ -63,7 +63,7 @@ func (q *waitQueue) add(rp *replication) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.queued = append(q.queued, rp)
-	if q.senders == waitsAtOnce {
+	if q.senders == maxConcurrentWaits {
 		return false
 	}
 	q.senders++
@@ -90,9 +90,9 @@ func (q *waitQueue) remove(rp *replication) {
 
 // replicate sends the scripts of all, and one WAIT behind them.
 func (s *Server) replicate(all []*replication) {
-	ctx := s.b.life
+	ctx := s.b.lifetime
 	if len(all) == 1 {
-		ctx = valued{ctx, context.WithoutCancel(all[0].values)}
+		ctx = valueContext{ctx, context.WithoutCancel(all[0].callerCtx)}
 	}
 	began := time.Now()
 	replicas := 0
@@ -103,7 +103,7 @@ func (s *Server) replicate(all []*replication) {
 	}
 	var cmds []redis.Cmder
 	var wait *attemptCmd
-	for range 1 + resends + s.idle() {
+	for range 1 + maxResends + s.idle() {
 		cmds = nil
 		for _, rp := range all {
 			cmds = append(cmds, newAttempt(ctx, withSource(rp.Command)...))
@@ -114,14 +114,14 @@ func (s *Server) replicate(all []*replication) {
 			break
 		}
 	}
-	if err := s.explain(cmp.Or(cmds[0].Err(), wait.Err())); ActionOf(err) == Reconnect {
+	if err := s.classifyError(cmp.Or(cmds[0].Err(), wait.Err())); ActionOf(err) == Reconnect {
 		s.reconnect(ctx, err)
 	}
 	for i, rp := range all {
 		script := cmds[i].(*attemptCmd)
-		rp.result = Result{Value: script.Val(), Err: s.explain(script.Err()), Delay: began.Sub(rp.came)}
+		rp.result = Result{Value: script.Val(), Err: s.classifyError(script.Err()), Delay: began.Sub(rp.queuedAt)}
 		if rp.result.Err == nil {
-			rp.result.Err = withoutWait(s.explain(wait.Err()))
+			rp.result.Err = withWaitFix(s.classifyError(wait.Err()))
 		}
 		rp.confirmed, _ = wait.Int()
 		close(rp.done)

@@ -22,16 +22,16 @@ const (
 )
 
 const (
-	passwordFix = "this Redis wants a password: set the password file"
-	surplusFix  = "this Redis has no password set: remove it from the settings"
-	rightsFix   = "give its ACL user the rights that the lock needs: `peer help security` lists them"
-	primaryFix  = "connect to the primary, not to a replica"
-	proxyFix    = "connect to Redis itself: a proxy between must pass scripts, PUBLISH and SUBSCRIBE"
-	movingText  = "the Cluster is moving the lock to another node"
-	movingFix   = "wait until its slot has moved; held locks stay"
+	passwordFix         = "this Redis wants a password: set the password file"
+	unneededPasswordFix = "this Redis has no password set: remove it from the settings"
+	rightsFix           = "give its ACL user the rights that the lock needs: `peer help security` lists them"
+	primaryFix          = "connect to the primary, not to a replica"
+	proxyFix            = "connect to Redis itself: a proxy between must pass scripts, PUBLISH and SUBSCRIBE"
+	movingText          = "the Cluster is moving the lock to another node"
+	movingFix           = "wait until its slot has moved; held locks stay"
 )
 
-type reply struct {
+type replyRule struct {
 	prefix           string
 	action           Action
 	cause, text, fix string
@@ -40,7 +40,7 @@ type reply struct {
 // replies are the error replies of Redis, Valkey and proxies before them, by prefix. The first
 // match counts. %s in text stands for the quoted word in the reply. After any other reply the
 // action is Report, and the command may have run in part.
-var replies = []reply{
+var replies = []replyRule{
 	{"NOSCRIPT", Load, CauseOther, "it does not keep the scripts that it is sent", proxyFix},
 
 	{"MOVED", Redirect, CauseOther, movingText, movingFix},
@@ -70,8 +70,8 @@ var replies = []reply{
 	{"WRONGPASS", Final, CausePassword, "it does not accept this user and password", "check the user name and the password file"},
 	{"NOAUTH", Final, CausePassword, "it was sent no password", passwordFix},
 	{"ERR Protocol error: unauthenticated", Final, CausePassword, "it was sent no password", passwordFix},
-	{"ERR AUTH", Final, CausePassword, "it was sent a password and has none", surplusFix},
-	{"ERR Client sent AUTH", Final, CausePassword, "it was sent a password and has none", surplusFix},
+	{"ERR AUTH", Final, CausePassword, "it was sent a password and has none", unneededPasswordFix},
+	{"ERR Client sent AUTH", Final, CausePassword, "it was sent a password and has none", unneededPasswordFix},
 	{"ERR invalid password", Final, CausePassword, "it does not accept this password", "check the password file"},
 	{"DENIED", Final, CausePassword, "it has none, so it is in protected mode and serves its own host only", "set a password there (requirepass), or protected-mode no in a network that you trust"},
 	{"NOPERM", Final, CausePermission, "its user may not do this", rightsFix}, // see rightOf
@@ -90,21 +90,21 @@ var replies = []reply{
 	{"ERR Unknown command called from", Final, CauseCommand, "it does not know a command that the lock needs", "use Redis 6 or later, or Valkey"},
 }
 
-// withoutWait returns err, the result of WAIT, with the fix for a Redis that lacks that command.
-func withoutWait(err error) error {
+// withWaitFix returns err, the result of WAIT, with the fix for a Redis that lacks that command.
+func withWaitFix(err error) error {
 	if e, ok := errors.AsType[*Error](err); ok && e.Cause == CauseCommand {
 		e.Fix = "turn off --wait-replicas (redis.wait_replicas, Config.WaitReplicas), or use a Redis that has WAIT"
 	}
 	return err
 }
 
-// refused explains the error reply said, which err contains, as a sentence without script hashes,
+// classifyReply explains the error reply said, which err contains, as a sentence without script hashes,
 // line numbers and Lua's words.
-func refused(addr string, err error, said string) *Error {
-	e := &Error{Addr: addr, Cause: CauseOther, Err: err, text: strings.TrimPrefix(bare(said), "-"), replied: true}
-	i := slices.IndexFunc(replies, func(m reply) bool { return strings.HasPrefix(e.text, m.prefix) })
+func classifyReply(addr string, err error, text string) *Error {
+	e := &Error{Addr: addr, Cause: CauseOther, Err: err, text: strings.TrimPrefix(stripScriptLocation(text), "-"), replied: true}
+	i := slices.IndexFunc(replies, func(m replyRule) bool { return strings.HasPrefix(e.text, m.prefix) })
 	if i < 0 { // a script may have wrapped it
-		i = slices.IndexFunc(replies, func(m reply) bool {
+		i = slices.IndexFunc(replies, func(m replyRule) bool {
 			return strings.Contains(e.text, ": "+m.prefix) || strings.Contains(e.text, ": -"+m.prefix)
 		})
 	}
@@ -113,12 +113,12 @@ func refused(addr string, err error, said string) *Error {
 		e.Cause = m.cause
 		e.Fix = m.fix
 		e.Action = m.action
-		e.harmless = true
+		e.notExecuted = true
 		switch {
 		case m.cause == CausePermission:
-			e.text = rightOf(e.text)
+			e.text = describeMissingRight(e.text)
 		case strings.Contains(m.text, "%s"):
-			e.text = fmt.Sprintf(m.text, quoted(e.text))
+			e.text = fmt.Sprintf(m.text, quotedCommand(e.text))
 		default:
 			e.text = m.text
 		}
@@ -134,21 +134,21 @@ var (
 	inQuotes     = regexp.MustCompile("['`]([A-Za-z0-9|_.-]+)['`]")
 )
 
-// bare returns an error reply without the place in a script.
-func bare(said string) string {
-	return scriptAfter.ReplaceAllString(scriptBefore.ReplaceAllString(said, ""), "")
+// stripScriptLocation returns an error reply without the place in a script.
+func stripScriptLocation(text string) string {
+	return scriptAfter.ReplaceAllString(scriptBefore.ReplaceAllString(text, ""), "")
 }
 
-// quoted returns the command that text has in quotes.
-func quoted(text string) string {
+// quotedCommand returns the command that text has in quotes.
+func quotedCommand(text string) string {
 	if m := inQuotes.FindStringSubmatch(text); m != nil {
 		return strings.ToUpper(m[1])
 	}
 	return "that was sent"
 }
 
-// rightOf returns a sentence about the right that the user lacks.
-func rightOf(text string) string {
+// describeMissingRight returns a sentence about the right that the user lacks.
+func describeMissingRight(text string) string {
 	low := strings.ToLower(text)
 	switch command := inQuotes.FindStringSubmatch(text); {
 	case strings.Contains(low, "channel"):

@@ -37,7 +37,7 @@ func TestRefusalWords(t *testing.T) {
 		{"MOVED 3999 127.0.0.1:6381", CauseOther, movingText},
 		{"ERR this is new script: " + sha + ", on @user_script:115.", CauseOther, "ERR this is new"},
 	} {
-		err := refused("", errors.New(tt.said), tt.said)
+		err := classifyReply("", errors.New(tt.said), tt.said)
 		cause := err.Cause
 		fix := err.Fix
 		if cause != tt.cause || err.Error() != tt.text {
@@ -68,10 +68,10 @@ func FuzzRefused(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, s string) {
 		said := errors.New(s)
-		if e := refused("", said, s); !errors.Is(e, said) || e.Cause != CauseOther && e.Fix == "" {
+		if e := classifyReply("", said, s); !errors.Is(e, said) || e.Cause != CauseOther && e.Fix == "" {
 			t.Errorf("%q: got %+v", s, e)
 		}
-		if e := refused("", said, "WRONGPASS "+s); e.Cause != CausePassword {
+		if e := classifyReply("", said, "WRONGPASS "+s); e.Cause != CausePassword {
 			t.Errorf("WRONGPASS %q: got %v", s, e.Cause)
 		}
 	})

@@ -15,36 +15,36 @@ import (
 )
 
 const (
-	// askEvery is how often the Sentinels are asked, and askEveryDown how often while dials
+	// pollInterval is how often the Sentinels are asked, and askEveryDown how often while dials
 	// fail: work should go on within a second of a failover.
-	askEvery     = time.Second
-	askEveryDown = askEvery / 4
-	// askAgain is how long all dials share one answer. They share an error for askEvery.
-	askAgain = 50 * time.Millisecond
-	// awaitMajority is how long dials wait for an answer, if they know a primary without it.
-	awaitMajority = time.Second
+	pollInterval     = time.Second
+	pollIntervalDown = pollInterval / 4
+	// reuseAnswerFor is how long all dials share one answer. They share an error for askEvery.
+	reuseAnswerFor = 50 * time.Millisecond
+	// majorityWait is how long dials wait for an answer, if they know a primary without it.
+	majorityWait = time.Second
 	// trustFor is how long the last answer of a silent Sentinel counts. It cannot count for
 	// ever, because Sentinels that are set up anew begin at epoch 0.
 	trustFor = 30 * time.Second
-	// askSpares is how often a Sentinel is asked which others there are.
-	askSpares = time.Minute
-	maxSpares = 16
+	// discoveryInterval is how often a Sentinel is asked which others there are.
+	discoveryInterval = time.Minute
+	maxDiscovered     = 16
 )
 
 // sentinels finds the primary, by the rule of the Sentinels themselves: all are asked, and
 // the highest configuration epoch wins. go-redis's FailoverClient believes one of them, which
 // may be cut off together with an old primary that still grants locks.
 type sentinels struct {
-	b      *Backend
-	life   context.Context
-	name   string                          // of the primary
-	open   func(addr string) *redis.Client // does not use the network
-	listed []*sentinel                     // in the URL
+	b        *Backend
+	lifetime context.Context
+	name     string                          // of the primary
+	open     func(addr string) *redis.Client // does not use the network
+	listed   []*sentinel                     // in the URL
 
-	mu      sync.Mutex
-	spares  []*sentinel   // named by a listed one
-	ended   chan struct{} // closed and replaced when a question ends
-	primary term
+	mu         sync.Mutex
+	discovered []*sentinel   // named by a listed one
+	pollEnded  chan struct{} // closed and replaced when a question ends
+	primary    term
 }
 
 // A term is the time in which the server at addr is the primary. Connections to it are closed
@@ -62,31 +62,31 @@ func newTerm(addr string) term {
 
 // A sentinel is one Sentinel. What changes is guarded by sentinels.mu.
 type sentinel struct {
-	rdb       *redis.Client
-	last      *question // nil before the first
-	failing   bool      // its last question ended with an error
-	says      claim
-	changed   time.Time // when it began to say so; zero if it never said anything else
-	heard     time.Time // when it last answered
-	gaveNames time.Time // when it last named the other Sentinels, or has failed since
+	rdb           *redis.Client
+	lastPoll      *poll // nil before the first
+	failing       bool  // its last question ended with an error
+	view          primaryView
+	viewChanged   time.Time // when it began to say so; zero if it never said anything else
+	lastReply     time.Time // when it last answered
+	lastDiscovery time.Time // when it last named the other Sentinels, or has failed since
 }
 
-// A claim is what a Sentinel knows of the primary.
-type claim struct {
+// A primaryView is what a Sentinel knows of the primary.
+type primaryView struct {
 	addr  string
 	epoch uint64 // rises at each failover
 }
 
-// A question is one request to a Sentinel. It is guarded by sentinels.mu.
-type question struct {
-	began   time.Time
-	hopeful bool // worth waiting for: its Sentinel has not failed last time, or all have
-	ended   bool
-	err     error
+// A poll is one request to a Sentinel. It is guarded by sentinels.mu.
+type poll struct {
+	began        time.Time
+	worthWaiting bool // worth waiting for: its Sentinel has not failed last time, or all have
+	ended        bool
+	err          error
 }
 
 func newSentinels(b *Backend, name string, addrs []string, open func(string) *redis.Client) *sentinels {
-	s := &sentinels{b: b, life: b.life, name: name, open: open, ended: make(chan struct{}), primary: newTerm("")}
+	s := &sentinels{b: b, lifetime: b.lifetime, name: name, open: open, pollEnded: make(chan struct{}), primary: newTerm("")}
 	for _, addr := range addrs {
 		s.listed = append(s.listed, &sentinel{rdb: open(addr)})
 	}
@@ -97,8 +97,8 @@ func newSentinels(b *Backend, name string, addrs []string, open func(string) *re
 func (s *sentinels) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, one := range s.all() {
-		one.rdb.Close()
+	for _, node := range s.all() {
+		node.rdb.Close()
 	}
 }
 
@@ -115,14 +115,14 @@ func (s *sentinels) describe() string { return cmp.Or(s.term().addr, s.b.Addr) }
 // follow asks the Sentinels until s.life ends. While none answers, the primary stays.
 func (s *sentinels) follow() {
 	for {
-		every := askEvery
-		if s.b.dialer.limit.failing.Load() {
-			every = askEveryDown
+		every := pollInterval
+		if s.b.dialer.limiter.failing.Load() {
+			every = pollIntervalDown
 		}
-		if !pause(s.life, every, nil) {
+		if !sleep(s.lifetime, every, nil) {
 			return
 		}
-		s.askAll()
+		s.pollAll()
 	}
 }
 
@@ -148,41 +148,41 @@ func (s *sentinels) dial(ctx context.Context, dial func(context.Context, term) (
 // cut off does not decide alone. If no more answers are likely, those it trusts have to do. The
 // error is an *Error, ErrClosed, or ctx's.
 func (s *sentinels) find(ctx context.Context) (term, error) {
-	for questions := s.askAll(); questions != nil; {
+	for polls := s.pollAll(); polls != nil; {
 		s.mu.Lock()
 		var answers int
 		var errs []error
-		var patience time.Duration
-		for _, q := range questions {
+		var waitLeft time.Duration
+		for _, q := range polls {
 			switch {
 			case q.err != nil:
 				errs = append(errs, q.err)
 			case q.ended:
 				answers++
-			case q.hopeful:
-				patience = max(patience, awaitMajority-time.Since(q.began))
+			case q.worthWaiting:
+				waitLeft = max(waitLeft, majorityWait-time.Since(q.began))
 			}
 		}
-		primary, known, ended := s.primary, len(s.trusted(time.Now())) > 0, s.ended
+		primary, known, ended := s.primary, len(s.trusted(time.Now())) > 0, s.pollEnded
 		s.mu.Unlock()
-		failed := len(errs) == len(questions)
+		failed := len(errs) == len(polls)
 		if failed {
-			if questions = s.askAll(); len(questions) > len(errs) {
+			if polls = s.pollAll(); len(polls) > len(errs) {
 				continue // with the spares
 			}
 		}
-		var late <-chan time.Time
+		var timeout <-chan time.Time
 		switch {
-		case answers > len(questions)/2, known && patience == 0:
+		case answers > len(polls)/2, known && waitLeft == 0:
 			return primary, nil
 		case failed:
-			return term{}, likeliest(errs[:len(s.listed)])
-		case patience > 0:
-			late = time.After(patience)
+			return term{}, mostRecoverable(errs[:len(s.listed)])
+		case waitLeft > 0:
+			timeout = time.After(waitLeft)
 		}
 		select {
 		case <-ended:
-		case <-late:
+		case <-timeout:
 		case <-ctx.Done():
 			return term{}, ctx.Err()
 		}
@@ -190,90 +190,90 @@ func (s *sentinels) find(ctx context.Context) (term, error) {
 	return term{}, ErrClosed
 }
 
-// askAll returns a question for each Sentinel, the listed ones first: an open or recent one, or
+// pollAll returns a question for each Sentinel, the listed ones first: an open or recent one, or
 // else a new one. It leaves out a spare if a listed one works and knows as much. It returns nil
 // after s.life.
-func (s *sentinels) askAll() (questions []*question) {
+func (s *sentinels) pollAll() (polls []*poll) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.life.Err() != nil {
+	if s.lifetime.Err() != nil {
 		return nil
 	}
 	all := s.all()
-	outage := !slices.ContainsFunc(all, func(one *sentinel) bool { return !one.failing })
-	for i, one := range all {
+	outage := !slices.ContainsFunc(all, func(node *sentinel) bool { return !node.failing })
+	for i, node := range all {
 		listed := i < len(s.listed)
-		if !listed && slices.ContainsFunc(s.listed, func(l *sentinel) bool { return !l.failing && l.says.epoch >= one.says.epoch }) {
+		if !listed && slices.ContainsFunc(s.listed, func(l *sentinel) bool { return !l.failing && l.view.epoch >= node.view.epoch }) {
 			continue
 		}
-		pause := askAgain
-		if one.failing {
-			pause = askEvery
+		reuseFor := reuseAnswerFor
+		if node.failing {
+			reuseFor = pollInterval
 		}
-		if q := one.last; q == nil || q.ended && time.Since(q.began) >= pause {
-			one.last = &question{began: time.Now(), hopeful: !one.failing || outage}
-			names := listed && time.Since(one.gaveNames) >= askSpares
-			s.b.tasks.Go(func() { s.ask(one, names) })
+		if q := node.lastPoll; q == nil || q.ended && time.Since(q.began) >= reuseFor {
+			node.lastPoll = &poll{began: time.Now(), worthWaiting: !node.failing || outage}
+			discover := listed && time.Since(node.lastDiscovery) >= discoveryInterval
+			s.b.tasks.Go(func() { s.runPoll(node, discover) })
 		}
-		questions = append(questions, one.last)
+		polls = append(polls, node.lastPoll)
 	}
-	return questions
+	return polls
 }
 
 // all returns the listed Sentinels, then the spares. The caller holds s.mu.
-func (s *sentinels) all() []*sentinel { return slices.Concat(s.listed, s.spares) }
+func (s *sentinels) all() []*sentinel { return slices.Concat(s.listed, s.discovered) }
 
 // query returns the claim of a Sentinel, and if names is set the other Sentinels.
-func (s *sentinels) query(rdb *redis.Client, names bool) (claim, []map[string]string, error) {
+func (s *sentinels) query(rdb *redis.Client, discover bool) (primaryView, []map[string]string, error) {
 	// The epoch comes first, so that the address is at least as new. The address beside the
 	// epoch is of no use: it is the old one until all replicas follow the new primary.
-	state := redis.NewMapStringStringCmd(s.life, "sentinel", "master", s.name)
-	addr := redis.NewStringSliceCmd(s.life, "sentinel", "get-master-addr-by-name", s.name)
-	others := redis.NewMapStringStringSliceCmd(s.life, "sentinel", "sentinels", s.name)
+	state := redis.NewMapStringStringCmd(s.lifetime, "sentinel", "master", s.name)
+	addr := redis.NewStringSliceCmd(s.lifetime, "sentinel", "get-master-addr-by-name", s.name)
+	others := redis.NewMapStringStringSliceCmd(s.lifetime, "sentinel", "sentinels", s.name)
 	cmds := []redis.Cmder{state, addr}
-	if names {
+	if discover {
 		cmds = append(cmds, others)
 	}
 	pipe := rdb.Pipeline()
-	_ = pipe.BatchProcess(s.life, cmds...) // only queues them
-	_, err := pipe.Exec(s.life)
-	epoch, bad := strconv.ParseUint(state.Val()["config-epoch"], 10, 64)
+	_ = pipe.BatchProcess(s.lifetime, cmds...) // only queues them
+	_, err := pipe.Exec(s.lifetime)
+	epoch, epochErr := strconv.ParseUint(state.Val()["config-epoch"], 10, 64)
 	if redis.HasErrorPrefix(state.Err(), "NOPERM") { // without epochs, most votes win
-		bad, err = nil, addr.Err()
+		epochErr, err = nil, addr.Err()
 	}
-	if at := addr.Val(); bad == nil && len(at) == 2 {
-		return claim{net.JoinHostPort(at[0], at[1]), epoch}, others.Val(), nil // locks work without the others
+	if at := addr.Val(); epochErr == nil && len(at) == 2 {
+		return primaryView{net.JoinHostPort(at[0], at[1]), epoch}, others.Val(), nil // locks work without the others
 	}
-	return claim{}, nil, sentinelError(rdb.Options().Addr, cmp.Or(err, errNoClaim))
+	return primaryView{}, nil, sentinelError(rdb.Options().Addr, cmp.Or(err, errNoPrimaryView))
 }
 
-var errNoClaim = errors.New("its answer has no address or no epoch")
+var errNoPrimaryView = errors.New("its answer has no address or no epoch")
 
-// ask carries out the last question to one.
-func (s *sentinels) ask(one *sentinel, names bool) {
-	says, others, err := s.query(one.rdb, names)
+// runPoll carries out the last question to one.
+func (s *sentinels) runPoll(node *sentinel, discover bool) {
+	view, others, err := s.query(node.rdb, discover)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	one.last.ended, one.last.err, one.failing = true, err, err != nil
-	close(s.ended)
-	s.ended = make(chan struct{})
-	if err != nil && !one.gaveNames.IsZero() {
-		one.gaveNames = time.Now() // after a restart it may not know the others yet
+	node.lastPoll.ended, node.lastPoll.err, node.failing = true, err, err != nil
+	close(s.pollEnded)
+	s.pollEnded = make(chan struct{})
+	if err != nil && !node.lastDiscovery.IsZero() {
+		node.lastDiscovery = time.Now() // after a restart it may not know the others yet
 	}
-	if err != nil || s.life.Err() != nil {
+	if err != nil || s.lifetime.Err() != nil {
 		return
 	}
-	one.heard = time.Now()
-	if one.says != says && one.says != (claim{}) {
-		one.changed = one.heard
+	node.lastReply = time.Now()
+	if node.view != view && node.view != (primaryView{}) {
+		node.viewChanged = node.lastReply
 	}
-	one.says = says
-	s.choose(one.heard)
-	if names {
-		one.gaveNames = one.heard
+	node.view = view
+	s.choose(node.lastReply)
+	if discover {
+		node.lastDiscovery = node.lastReply
 	}
 	if others != nil {
-		s.setSpares(others)
+		s.setDiscovered(others)
 	}
 }
 
@@ -288,62 +288,62 @@ func (s *sentinels) choose(now time.Time) {
 	if len(trusted) == 0 {
 		return // only a former spare has answered
 	}
-	votes := map[claim]int{}
-	for _, one := range trusted {
-		if !one.failing {
-			votes[one.says]++
+	votes := map[primaryView]int{}
+	for _, node := range trusted {
+		if !node.failing {
+			votes[node.view]++
 		}
 	}
 	best := slices.MaxFunc(trusted, func(a, b *sentinel) int {
-		return cmp.Or(cmp.Compare(a.says.epoch, b.says.epoch), cmp.Compare(votes[a.says], votes[b.says]), a.changed.Compare(b.changed))
+		return cmp.Or(cmp.Compare(a.view.epoch, b.view.epoch), cmp.Compare(votes[a.view], votes[b.view]), a.viewChanged.Compare(b.viewChanged))
 	})
-	if best.says.addr != s.primary.addr {
-		s.b.dialer.limit.answered()
+	if best.view.addr != s.primary.addr {
+		s.b.dialer.limiter.reset()
 		s.primary.end()
-		s.primary = newTerm(best.says.addr)
+		s.primary = newTerm(best.view.addr)
 	}
 }
 
 // trusted returns the Sentinels whose claims count. The caller holds s.mu.
 func (s *sentinels) trusted(now time.Time) []*sentinel {
-	return slices.DeleteFunc(s.all(), func(one *sentinel) bool { return now.Sub(one.heard) >= trustFor })
+	return slices.DeleteFunc(s.all(), func(node *sentinel) bool { return now.Sub(node.lastReply) >= trustFor })
 }
 
-// setSpares makes the Sentinels in a reply to SENTINEL SENTINELS the spares, those that are up
+// setDiscovered makes the Sentinels in a reply to SENTINEL SENTINELS the spares, those that are up
 // first. The others count too: the one that replies may be cut off. The caller holds s.mu.
-func (s *sentinels) setSpares(others []map[string]string) {
-	old := s.spares
-	s.spares = nil
+func (s *sentinels) setDiscovered(others []map[string]string) {
+	old := s.discovered
+	s.discovered = nil
 	for _, down := range []bool{false, true} {
 		for _, other := range others {
 			addr := net.JoinHostPort(other["ip"], other["port"])
-			at := func(one *sentinel) bool { return one.rdb.Options().Addr == addr }
-			if strings.Contains(other["flags"], "s_down") != down || len(s.spares) == maxSpares || slices.ContainsFunc(s.all(), at) {
+			hasAddr := func(node *sentinel) bool { return node.rdb.Options().Addr == addr }
+			if strings.Contains(other["flags"], "s_down") != down || len(s.discovered) == maxDiscovered || slices.ContainsFunc(s.all(), hasAddr) {
 				continue
 			}
-			if i := slices.IndexFunc(old, at); i >= 0 {
-				s.spares = append(s.spares, old[i])
+			if i := slices.IndexFunc(old, hasAddr); i >= 0 {
+				s.discovered = append(s.discovered, old[i])
 				old = slices.Delete(old, i, i+1)
 			} else {
-				s.spares = append(s.spares, &sentinel{rdb: s.open(addr)})
+				s.discovered = append(s.discovered, &sentinel{rdb: s.open(addr)})
 			}
 		}
 	}
-	for _, one := range old {
-		one.rdb.Close()
+	for _, node := range old {
+		node.rdb.Close()
 	}
 }
 
 // sentinelError explains the error of the Sentinel at addr.
 func sentinelError(addr string, err error) error {
-	err = explain(addr, err)
+	err = classifyError(addr, err)
 	e, ok := errors.AsType[*Error](err)
 	if !ok {
 		return err
 	}
 	e.text = "asked as a Sentinel: " + e.Error()
 	switch {
-	case e.Cause == CausePassword && e.Fix == surplusFix:
+	case e.Cause == CausePassword && e.Fix == unneededPasswordFix:
 		e.Fix = "the Sentinel has no password set: remove sentinel_password from the settings"
 	case e.Cause == CausePassword:
 		e.Fix = "the Sentinel's password is not that of Redis: check redis.sentinel_password_file, and sentinel_username in the url"
@@ -355,8 +355,8 @@ func sentinelError(addr string, err error) error {
 	return e
 }
 
-// likeliest returns the error of the Sentinel that is likeliest to come back: one is enough.
-func likeliest(errs []error) error {
+// mostRecoverable returns the error of the Sentinel that is likeliest to come back: one is enough.
+func mostRecoverable(errs []error) error {
 	rank := func(err error) int {
 		switch e, ok := errors.AsType[*Error](err); {
 		case !ok:

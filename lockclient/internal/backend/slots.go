@@ -17,10 +17,10 @@ import (
 const (
 	// slotsTimeout is how long a node of a Cluster may be silent when it is asked for the slots.
 	slotsTimeout = time.Second
-	// askNextAfter is how long it may be silent before another node is asked too.
-	askNextAfter = 200 * time.Millisecond
-	// knownAsked is how many known nodes are asked after the seeds.
-	knownAsked = 3
+	// hedgeDelay is how long it may be silent before another node is asked too.
+	hedgeDelay = 200 * time.Millisecond
+	// maxKnownAsked is how many known nodes are asked after the seeds.
+	maxKnownAsked = 3
 )
 
 // newClusterClient returns a client whose reading of the slots no silent node holds up.
@@ -51,7 +51,7 @@ func (h slotsHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 		if !ok {
 			return next(ctx, cmd)
 		}
-		slots, err := h.first()
+		slots, err := h.readHedged()
 		if err != nil {
 			return err
 		}
@@ -63,41 +63,41 @@ func (h slotsHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 			}
 		}
 		h.known.Store(&addrs)
-		h.b.dialer.limit.answered()
+		h.b.dialer.limiter.reset()
 		return nil
 	}
 }
 
-// first returns the first answer of the node, the seeds and some known nodes, or the node's error.
-func (h slotsHook) first() ([]redis.ClusterSlot, error) {
+// readHedged returns the first answer of the node, the seeds and some known nodes, or the node's error.
+func (h slotsHook) readHedged() ([]redis.ClusterSlot, error) {
 	others := slices.Clone(h.opt.Addrs)
-	for known, i := *h.known.Load(), 0; len(known) > 0 && i < knownAsked; i++ {
+	for known, i := *h.known.Load(), 0; len(known) > 0 && i < maxKnownAsked; i++ {
 		others = append(others, known[rand.IntN(len(known))])
 	}
-	ctx, cancel := context.WithCancel(h.b.life)
+	ctx, cancel := context.WithCancel(h.b.lifetime)
 	defer cancel()
 	answers := make(chan *redis.ClusterSlotsCmd, 1+len(others))
 	own := redis.NewClusterSlotsCmd(ctx)
-	h.b.tasks.Go(func() { answers <- readSlots(h.b.life, h.node, own) })
-	for open := 1; open > 0; {
+	h.b.tasks.Go(func() { answers <- readSlots(h.b.lifetime, h.node, own) })
+	for pending := 1; pending > 0; {
 		var next <-chan time.Time
 		if len(others) > 0 {
-			next = time.After(max(askNextAfter, 2*time.Duration(h.b.took.Load())))
+			next = time.After(max(hedgeDelay, 2*time.Duration(h.b.lastRoundTrip.Load())))
 		}
 		select {
 		case <-ctx.Done():
 			return nil, ErrClosed
 		case <-next:
 		case a := <-answers:
-			if _, replied := replyIn(a.Err()); a.Err() == nil || replied && a == own {
+			if _, replied := errorReply(a.Err()); a.Err() == nil || replied && a == own {
 				return a.Result()
 			}
-			open--
+			pending--
 		}
 		if len(others) > 0 {
 			addr := others[0]
 			others = others[1:]
-			open = open + 1
+			pending = pending + 1
 			h.b.tasks.Go(func() { answers <- h.ask(ctx, addr) })
 		}
 	}

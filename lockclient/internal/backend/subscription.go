@@ -50,7 +50,7 @@ type subscriptions struct {
 
 	mu       sync.Mutex
 	channels map[string]*Channel
-	on       map[*Server]*subscriber
+	byServer map[*Server]*subscriber
 }
 
 // A subscriber keeps one connection subscribed. subscriptions.mu guards its fields.
@@ -59,9 +59,9 @@ type subscriber struct {
 	server *Server
 	wake   chan struct{} // capacity 1; signals channels to add
 
-	mine   map[string]*Channel
-	added  []string // not yet subscribed to
-	hangUp context.CancelFunc
+	assigned   map[string]*Channel
+	pending    []string // not yet subscribed to
+	disconnect context.CancelFunc
 }
 
 // UseChannel returns the channel name, until ReleaseChannel. It does not subscribe.
@@ -89,34 +89,34 @@ func (b *Backend) ReleaseChannel(ch *Channel) {
 // Subscribe subscribes to ch in the background, unless that was done before.
 func (b *Backend) Subscribe(ch *Channel) {
 	if !ch.opened.Swap(true) {
-		b.tasks.Go(func() { b.subs.place(ch) })
+		b.tasks.Go(func() { b.subs.assign(ch) })
 	}
 }
 
-// place adds ch to the subscriber of the server that has its slot. If too many channels there are
+// assign adds ch to the subscriber of the server that has its slot. If too many channels there are
 // unused, it restarts that subscription without them.
-func (ss *subscriptions) place(ch *Channel) {
+func (ss *subscriptions) assign(ch *Channel) {
 	b := ss.b
-	server, err := b.serverFor(b.life, ch.Name)
+	server, err := b.serverFor(b.lifetime, ch.Name)
 	for failures := 0; err != nil; failures++ {
-		if !b.Pause(b.life, failures) {
+		if !b.Pause(b.lifetime, failures) {
 			return
 		}
-		server, err = b.serverFor(b.life, ch.Name)
+		server, err = b.serverFor(b.lifetime, ch.Name)
 	}
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	s := ss.on[server]
+	s := ss.byServer[server]
 	if s == nil {
-		s = &subscriber{subscriptions: ss, server: server, wake: make(chan struct{}, 1), mine: map[string]*Channel{}, hangUp: func() {}}
-		ss.on[server] = s
+		s = &subscriber{subscriptions: ss, server: server, wake: make(chan struct{}, 1), assigned: map[string]*Channel{}, disconnect: func() {}}
+		ss.byServer[server] = s
 		b.tasks.Go(s.run)
 	}
-	s.mine[ch.Name], s.added = ch, append(s.added, ch.Name)
-	if len(s.mine) > maxUnused {
-		unused := slices.DeleteFunc(slices.Collect(maps.Values(s.mine)), func(ch *Channel) bool { return ch.users > 0 })
-		if len(unused) > max(maxUnused, len(s.mine)/2) {
-			s.hangUp()
+	s.assigned[ch.Name], s.pending = ch, append(s.pending, ch.Name)
+	if len(s.assigned) > maxUnused {
+		unused := slices.DeleteFunc(slices.Collect(maps.Values(s.assigned)), func(ch *Channel) bool { return ch.users > 0 })
+		if len(unused) > max(maxUnused, len(s.assigned)/2) {
+			s.disconnect()
 		}
 	}
 	select {
@@ -129,8 +129,8 @@ func (ss *subscriptions) place(ch *Channel) {
 func (ss *subscriptions) restart(server *Server) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	if s := ss.on[server]; s != nil {
-		s.hangUp()
+	if s := ss.byServer[server]; s != nil {
+		s.disconnect()
 	}
 }
 
@@ -139,10 +139,10 @@ func (ss *subscriptions) restart(server *Server) {
 func (ss *subscriptions) reroute() {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	for server, s := range ss.on {
-		for name := range s.mine {
-			if now, err := ss.b.serverFor(ss.b.life, name); err == nil && now != server {
-				s.hangUp()
+	for server, s := range ss.byServer {
+		for name := range s.assigned {
+			if now, err := ss.b.serverFor(ss.b.lifetime, name); err == nil && now != server {
+				s.disconnect()
 				break
 			}
 		}
@@ -155,13 +155,13 @@ func (s *subscriber) run() {
 	for failures := 0; ; failures++ {
 		start := time.Now()
 		confirmed, err := s.listen()
-		if b.life.Err() != nil {
+		if b.lifetime.Err() != nil {
 			return
 		}
-		if err = s.server.explain(err); confirmed {
+		if err = s.server.classifyError(err); confirmed {
 			failures = 0
 		} else if e, ok := errors.AsType[*Error](err); ok && e.Cause == CausePassword {
-			b.dialer.limit.failed(&dialError{addr: e.Addr, err: e})
+			b.dialer.limiter.recordFailure(&dialError{addr: e.Addr, err: e})
 		}
 		final := ActionOf(err) == Final
 		for _, ch := range s.all() {
@@ -172,9 +172,9 @@ func (s *subscriber) run() {
 		}
 		switch {
 		case final:
-			b.Pause(b.life, Slowly)
+			b.Pause(b.lifetime, Slowly)
 		case !confirmed || time.Since(start) <= time.Second: // otherwise at once, or a waiter may miss its turn
-			b.Pause(b.life, failures)
+			b.Pause(b.lifetime, failures)
 		}
 		if b.Sharded() && s.move() {
 			return
@@ -185,17 +185,17 @@ func (s *subscriber) run() {
 func (s *subscriber) all() []*Channel {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(maps.Values(s.mine))
+	return slices.Collect(maps.Values(s.assigned))
 }
 
 // move moves the channels in use to the servers that have their slots now. It returns true if none
 // remains here; then s has ended.
 func (s *subscriber) move() bool {
-	_, _ = s.b.primaries(s.b.life) // reads the slots
+	_, _ = s.b.primaries(s.b.lifetime) // reads the slots
 	s.mu.Lock()
-	channels := s.mine
-	s.mine = map[string]*Channel{}
-	s.added = nil
+	channels := s.assigned
+	s.assigned = map[string]*Channel{}
+	s.pending = nil
 	for name, ch := range channels {
 		if ch.users == 0 {
 			delete(s.channels, name)
@@ -204,14 +204,14 @@ func (s *subscriber) move() bool {
 	}
 	s.mu.Unlock()
 	for _, ch := range channels {
-		s.place(ch)
+		s.assign(ch)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.mine) == 0 {
-		delete(s.on, s.server)
+	if len(s.assigned) == 0 {
+		delete(s.byServer, s.server)
 	}
-	return len(s.mine) == 0
+	return len(s.assigned) == 0
 }
 
 // errMoved: the server has ended the subscription to a channel because its slot moved.
@@ -220,13 +220,13 @@ var errMoved = errors.New("the slot of the channel has moved")
 // listen subscribes to all channels, and passes on messages until the connection breaks. It reports
 // whether Redis has confirmed a subscription.
 func (s *subscriber) listen() (confirmed bool, err error) {
-	ctx, hangUp := context.WithCancel(s.b.life)
-	defer hangUp()
-	ctx = exclusive(ctx)
+	ctx, disconnect := context.WithCancel(s.b.lifetime)
+	defer disconnect()
+	ctx = withPubSubDial(ctx)
 	ps := s.server.node.Subscribe(ctx)
 	defer ps.Close()
 	s.mu.Lock()
-	s.hangUp, s.added = hangUp, slices.Collect(maps.Keys(s.mine))
+	s.disconnect, s.pending = disconnect, slices.Collect(maps.Keys(s.assigned))
 	s.mu.Unlock()
 	defer func() {
 		if ctx.Err() != nil {
@@ -242,7 +242,7 @@ func (s *subscriber) listen() (confirmed bool, err error) {
 			select {
 			case <-s.wake:
 				if s.subscribe(ctx, ps) != nil {
-					hangUp()
+					disconnect()
 				}
 			case <-ctx.Done():
 				return
@@ -269,7 +269,7 @@ func (s *subscriber) listen() (confirmed bool, err error) {
 			}
 			confirmed = true
 			s.mu.Lock()
-			ch := s.mine[msg.Channel]
+			ch := s.assigned[msg.Channel]
 			s.mu.Unlock()
 			if ch != nil {
 				ch.subscribed.Store(true)
@@ -284,14 +284,14 @@ func (s *subscriber) listen() (confirmed bool, err error) {
 // name channels of several slots.
 func (s *subscriber) subscribe(ctx context.Context, ps *redis.PubSub) error {
 	s.mu.Lock()
-	added := s.added
-	s.added = nil
+	pending := s.pending
+	s.pending = nil
 	s.mu.Unlock()
 	subscribe := ps.Subscribe
 	if s.b.Sharded() {
 		subscribe = ps.SSubscribe
 	}
-	for _, name := range added {
+	for _, name := range pending {
 		if err := subscribe(ctx, name); err != nil {
 			return err
 		}

@@ -19,14 +19,14 @@ var errMalformed = errors.New("it is malformed: use redis://:PASSWORD@HOST:PORT,
 // parseURL parses lockclient's Config.URL. Its errors contain no part of the URL that may be a
 // password.
 func parseURL(raw string) (*redis.UniversalOptions, error) {
-	raw, hosts := takeHosts(raw)
+	raw, hosts := cutHosts(raw)
 	u, err := url.Parse(raw)
 	if err != nil {
 		return nil, errMalformed
 	}
 	// A #, ? or / in a password ends the hosts early: its beginning would be dialled.
 	query, err := url.ParseQuery(u.RawQuery)
-	if err != nil || strayAt(u.RawQuery) || strings.Contains(u.Fragment, "@") || strings.Contains(raw, "#") && hasSecret(query) ||
+	if err != nil || hasStrayAt(u.RawQuery) || strings.Contains(u.Fragment, "@") || strings.Contains(raw, "#") && hasSecret(query) ||
 		strings.Contains(u.Path, "@") && (u.Scheme != "unix" || u.User != nil && strings.Contains(u.Path, "@/")) {
 		return nil, errMalformed
 	}
@@ -89,12 +89,12 @@ var schemes = map[string]bool{"redis": false, "rediss": true, "valkey": false, "
 // RedactURL returns a URL without its passwords, and whether it had any.
 func RedactURL(raw string) (shown string, secret bool) {
 	if _, err := parseURL(raw); err != nil {
-		if harmless().MatchString(raw) {
+		if passwordFreeURL().MatchString(raw) {
 			return raw, false
 		}
 		return "(malformed, not shown)", strings.ContainsAny(raw, "@?")
 	}
-	rest, hosts := takeHosts(raw)
+	rest, hosts := cutHosts(raw)
 	u, err := url.Parse(rest)
 	if err != nil {
 		return "(malformed, not shown)", true // cannot happen: parseURL has parsed it
@@ -118,13 +118,13 @@ func RedactURL(raw string) (shown string, secret bool) {
 	return shown, secret
 }
 
-// harmless matches what has no room for a password: a scheme, a host, a port and a path.
-var harmless = sync.OnceValue(func() *regexp.Regexp {
+// passwordFreeURL matches what has no room for a password: a scheme, a host, a port and a path.
+var passwordFreeURL = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^([\w+]+://)?([\w.-]+(:\d{1,5})?)?(/[\w./-]*)?$`)
 })
 
-// takeHosts removes the hosts from a URL, because net/url does not support several.
-func takeHosts(raw string) (rest, hosts string) {
+// cutHosts removes the hosts from a URL, because net/url does not support several.
+func cutHosts(raw string) (rest, hosts string) {
 	from := strings.Index(raw, "://") + len("://")
 	if from < len("://") {
 		return raw, ""
@@ -157,7 +157,7 @@ func hostPort(host, port string) (string, error) {
 // empty if the client does not reveal it, or if there is no client and the URL does not parse.
 func Locate(rdb redis.UniversalClient, raw string) (addr string, db int) {
 	if rdb != nil {
-		return locateOwn(rdb)
+		return locateCallerClient(rdb)
 	}
 	if opt, err := parseURL(raw); err == nil {
 		return address(opt), opt.DB

@@ -92,9 +92,9 @@ func goRedisAccepts(name, value string) bool {
 	return single == nil || cluster == nil || failover == nil
 }
 
-// strayAt reports whether a query has an @ that is in no password. It then ends a password with a
+// hasStrayAt reports whether a query has an @ that is in no password. It then ends a password with a
 // ?, whose beginning would be dialled.
-func strayAt(rawQuery string) bool {
+func hasStrayAt(rawQuery string) bool {
 	for pair := range strings.SplitSeq(rawQuery, "&") {
 		name, _, _ := strings.Cut(pair, "=")
 		credential := slices.Contains(secretParameters, name) || name == "username" || name == "sentinel_username"

@@ -13,23 +13,23 @@ type Moment struct {
 }
 
 var (
-	began      = time.Now()
-	clockDrift atomic.Int64 // how far the wall clock has moved against the monotonic one since began, in ns
-	slept      atomic.Int64 // suspended() when clockDrift last changed, in ns
+	clockOrigin = time.Now()
+	clockDrift  atomic.Int64 // how far the wall clock has moved against the monotonic one since began, in ns
+	slept       atomic.Int64 // suspended() when clockDrift last changed, in ns
 )
 
 func init() { slept.Store(int64(suspended())) }
 
-// minSleep is the shortest suspension that is noticed: clock readings may differ by less.
-const minSleep = 10 * time.Millisecond
+// minSuspension is the shortest suspension that is noticed: clock readings may differ by less.
+const minSuspension = 10 * time.Millisecond
 
 // Now returns the present moment. A suspension moves the wall clock against the monotonic one.
 // So Now calls suspended, which is slow, only if the two have moved apart, by a suspension or
 // because the wall clock was set.
 func Now() Moment {
 	t := time.Now()
-	p := t.Round(0).Sub(began.Round(0)) - t.Sub(began)
-	if moved := p - time.Duration(clockDrift.Load()); moved > minSleep || moved < -minSleep {
+	p := t.Round(0).Sub(clockOrigin.Round(0)) - t.Sub(clockOrigin)
+	if moved := p - time.Duration(clockDrift.Load()); moved > minSuspension || moved < -minSuspension {
 		slept.Store(int64(suspended()))
 		clockDrift.Store(int64(p))
 	}
@@ -45,8 +45,8 @@ func (m Moment) Add(d time.Duration) Moment { m.Time = m.Time.Add(d); return m }
 // Sub returns m - u.
 func (m Moment) Sub(u Moment) time.Duration {
 	d := m.Time.Sub(u.Time)
-	if more := m.slept - u.slept; more > minSleep || more < -minSleep {
-		d += more
+	if sleptBetween := m.slept - u.slept; sleptBetween > minSuspension || sleptBetween < -minSuspension {
+		d += sleptBetween
 	}
 	return d
 }

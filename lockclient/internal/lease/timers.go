@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// checkSleep is how often Timers look whether the machine was suspended, while one is set.
-const checkSleep = 2 * time.Second
+// suspendCheckInterval is how often Timers look whether the machine was suspended, while one is set.
+const suspendCheckInterval = 2 * time.Second
 
 // Timers call Wake for values at their times, with a single timer of the runtime: one for each
 // lock would wake a thread for many locks that are released long before. For the same reason
@@ -24,19 +24,19 @@ type Timers[T any] struct {
 
 // A Timer is the entry of one value in Timers.
 type Timer[T any] struct {
-	Value T
-	at    time.Time
-	place int // index in the heap plus 1; 0 if it is not set
+	Value   T
+	at      time.Time
+	heapPos int // index in the heap plus 1; 0 if it is not set
 }
 
 // Set sets the time of e to at, in place of an earlier one.
 func (t *Timers[T]) Set(e *Timer[T], at time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if e.at = at; e.place == 0 {
+	if e.at = at; e.heapPos == 0 {
 		heap.Push(&t.heap, e)
 	} else {
-		heap.Fix(&t.heap, e.place-1)
+		heap.Fix(&t.heap, e.heapPos-1)
 	}
 	t.schedule()
 }
@@ -45,8 +45,8 @@ func (t *Timers[T]) Set(e *Timer[T], at time.Time) {
 func (t *Timers[T]) Remove(e *Timer[T]) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if e.place > 0 {
-		heap.Remove(&t.heap, e.place-1)
+	if e.heapPos > 0 {
+		heap.Remove(&t.heap, e.heapPos-1)
 	}
 }
 
@@ -56,7 +56,7 @@ func (t *Timers[T]) schedule() {
 		return
 	}
 	now := time.Now()
-	d := min(t.heap[0].at.Sub(now), checkSleep)
+	d := min(t.heap[0].at.Sub(now), suspendCheckInterval)
 	if t.firesAt = now.Add(d); t.timer == nil {
 		t.slept, t.timer = suspended(), time.AfterFunc(d, t.fire)
 	} else {
@@ -68,7 +68,7 @@ func (t *Timers[T]) fire() {
 	end := time.Now()
 	t.mu.Lock()
 	t.firesAt = time.Time{}
-	if s := suspended(); s-t.slept > minSleep {
+	if s := suspended(); s-t.slept > minSuspension {
 		slept.Store(int64(s))
 		t.slept, end = s, end.AddDate(1, 0, 0)
 	}
@@ -104,19 +104,19 @@ func (h timerHeap[T]) Len() int           { return len(h) }
 func (h timerHeap[T]) Less(i, j int) bool { return h[i].at.Before(h[j].at) }
 func (h timerHeap[T]) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].place, h[j].place = i+1, j+1
+	h[i].heapPos, h[j].heapPos = i+1, j+1
 }
 
 func (h *timerHeap[T]) Push(x any) {
 	e := x.(*Timer[T])
 	*h = append(*h, e)
-	e.place = len(*h)
+	e.heapPos = len(*h)
 }
 
 func (h *timerHeap[T]) Pop() any {
 	last := len(*h) - 1
 	e := (*h)[last]
-	(*h)[last], e.place = nil, 0
+	(*h)[last], e.heapPos = nil, 0
 	*h = (*h)[:last]
 	return e
 }

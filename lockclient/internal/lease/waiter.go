@@ -29,16 +29,16 @@ type Waiter struct {
 	Place Place  // by the last answer
 	Asked Moment // when the call with that answer was sent; zero before the first
 
-	expires Moment        // when the first hold ends; zero if unknown
-	rtt     time.Duration // the shortest round trip
-	grant   Grant         // newer than Place
-	again   bool          // a message may have been missed
-	asking  bool          // the answer to that is missing, so heartbeats leave it out
+	expires        Moment        // when the first hold ends; zero if unknown
+	rtt            time.Duration // the shortest round trip
+	grant          Grant         // newer than Place
+	mustAsk        bool          // a message may have been missed
+	awaitingAnswer bool          // the answer to that is missing, so heartbeats leave it out
 }
 
 // Queued records an answer, to a call sent at sent, that found the waiter in the queue.
 func (w *Waiter) Queued(now, sent Moment, p Place) {
-	w.asking = false
+	w.awaitingAnswer = false
 	if took := now.Sub(sent); w.rtt == 0 || took < w.rtt {
 		w.rtt = took
 	}
@@ -64,8 +64,8 @@ func (w *Waiter) Granted(g Grant) {
 
 // AskAgain makes Next ask for the lock.
 func (w *Waiter) AskAgain() {
-	w.again = true
-	w.asking = true
+	w.mustAsk = true
+	w.awaitingAnswer = true
 }
 
 // Next returns a grant, which lasts for Claim from Asked on, or else whether to ask for the lock.
@@ -73,9 +73,9 @@ func (w *Waiter) AskAgain() {
 // asks too: the answer grants a whole time to live.
 func (w *Waiter) Next(now Moment) (g Grant, ask bool) {
 	g = w.grant
-	ask = w.again
+	ask = w.mustAsk
 	w.grant = Grant{}
-	w.again = false
+	w.mustAsk = false
 	if g.Fence != 0 && w.Claim-now.Sub(w.Asked) <= max(w.Claim/4, SettleAfter+4*w.rtt) {
 		return Grant{}, true
 	}
@@ -90,5 +90,5 @@ func (w *Waiter) BeatIn(now Moment) (d time.Duration, ok bool) {
 	if p := w.Place.Position; (p == 1 || p == 2) && !w.expires.IsZero() {
 		d = min(d, w.expires.Sub(now)+time.Duration(p)*2*time.Millisecond)
 	}
-	return d, !w.asking
+	return d, !w.awaitingAnswer
 }

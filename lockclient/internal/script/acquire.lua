@@ -24,33 +24,33 @@ if string.find(ARGV[4], '^x %d+ 0 ') and call('EXISTS', KEYS[1], KEYS[3], KEYS[5
   return '1 ' .. fence .. ' ' .. since
 end
 
-local alone = string.byte(ARGV[4]) == 120 -- x
---#include held.lua
+local exclusive = string.byte(ARGV[4]) == 120 -- x
+--#include readlock.lua
 if held and string.sub(held, 1, #id + 1) == id .. '|' then
   call('PEXPIRE', KEYS[1], ttl)
   return '1 ' .. string.gsub(string.match(held, '^%d+|%d+', #id + 2), '|', ' ')
 end
 
 --#include fence.lua
---#include sharers.lua
+--#include sharedholds.lua
 --#include handover.lua
 
-local strict, limit, claim, place, ear, channel = string.match(ARGV[4], '^(=?)(%w+) (%d+) (%d+) (%a) (.*)$')
+local strict, limit, claim, ticket, notify_mode, channel = string.match(ARGV[4], '^(=?)(%w+) (%d+) (%d+) (%a) (.*)$')
 local t = call('TIME')
 local now = t[1] * 1000 + math.floor(t[2] / 1000)
-local n, other = 0, nil
+local shared_count, conflict = 0, nil
 if not held then
-  n = sharers(now)
-  if n > 0 and not alone then
+  shared_count = prune_shared_holds(now)
+  if shared_count > 0 and not exclusive then
     for _, value in ipairs(call('ZRANGE', KEYS[5], 0, -1)) do
       if string.sub(value, 1, #id + 1) == id .. '|' then
-        share(value, now, tonumber(ttl))
+        put_shared_hold(value, now, tonumber(ttl))
         return '1 ' .. string.gsub(string.match(value, '^%d+|%d+', #id + 2), '|', ' ')
       end
       -- A holder that does not state its slots agrees with everybody. -1 is any number.
       local meta, slots = string.match(value, '|({[^|]*,"slots":(%-?%d+)[^|]*)$')
       if slots == '-1' then slots = '0' end
-      if slots and slots ~= limit then other = slots .. ' ' .. meta end
+      if slots and slots ~= limit then conflict = slots .. ' ' .. meta end
     end
   end
 end
@@ -61,23 +61,23 @@ if strict == '=' and not call('ZSCORE', KEYS[3], id) then
     local record = call('HGET', KEYS[4], call('ZRANGE', KEYS[3], i, i)[1]) or ''
     local deadline, slots, meta = string.match(record, '^(%d+)|%d+|%a|(%d+)|.*|(.*)$')
     if deadline and tonumber(deadline) > now then
-      if slots ~= limit then other = slots .. ' ' .. meta end
+      if slots ~= limit then conflict = slots .. ' ' .. meta end
       break
     end
   end
-  if other then return 'slots ' .. other end
+  if conflict then return 'slots ' .. conflict end
 end
 
-local function free()
-  return not held and (n == 0 or limit == '0' or not alone and n < tonumber(limit)) and call('EXISTS', KEYS[3]) == 0
+local function is_free()
+  return not held and (shared_count == 0 or limit == '0' or not exclusive and shared_count < tonumber(limit)) and call('EXISTS', KEYS[3]) == 0
 end
 local function grant()
   local fence, since = next_fence()
   local value = id .. '|' .. fence .. '|' .. since .. '|' .. ARGV[3]
-  if alone then
+  if exclusive then
     call('SET', KEYS[1], value, 'PX', ttl)
   else
-    share(value, now, tonumber(ttl))
+    put_shared_hold(value, now, tonumber(ttl))
   end
   return '1 ' .. fence .. ' ' .. since
 end
@@ -86,45 +86,45 @@ end
 -- queue: Redis lost its data. Those who waited before it have to ask again, too,
 -- before anybody has a turn: nobody holds the lock meanwhile, as if somebody did.
 -- Two seconds, because they dial once in a second, and pause up to one and a half.
-if not held and n == 0 and call('EXISTS', KEYS[3]) == 0
-  and tonumber(call('GET', KEYS[2]) or 0) < tonumber(place) then
+if not held and shared_count == 0 and call('EXISTS', KEYS[3]) == 0
+  and tonumber(call('GET', KEYS[2]) or 0) < tonumber(ticket) then
   local fence, since = next_fence()
   held = '|' .. fence .. '|' .. since .. '|{"node":"nobody yet: Redis lost its data","ttl_ms":2000}'
   call('SET', KEYS[1], held, 'PX', 2000)
 end
-if free() then return grant() end
+if is_free() then return grant() end
 
 if claim ~= '0' then
   local last = call('ZRANGE', KEYS[3], -1, -1, 'WITHSCORES')[2]
-  if place == '0' then
-    local us = tonumber(call('ZSCORE', KEYS[3], id) or nil)
-    if not us then
-      us = t[1] * 1000000 + t[2]
-      if last and tonumber(last) >= us then us = last + 1 end
+  if ticket == '0' then
+    local score = tonumber(call('ZSCORE', KEYS[3], id) or nil)
+    if not score then
+      score = t[1] * 1000000 + t[2]
+      if last and tonumber(last) >= score then score = last + 1 end
     end
-    place = string.format('%.0f', us)
+    ticket = string.format('%.0f', score)
   end
-  call('ZADD', KEYS[3], place, id)
-  call('HSET', KEYS[4], id, string.format('%.0f', now + claim) .. '|' .. claim .. '|' .. ear
+  call('ZADD', KEYS[3], ticket, id)
+  call('HSET', KEYS[4], id, string.format('%.0f', now + claim) .. '|' .. claim .. '|' .. notify_mode
     .. '|' .. limit .. '|' .. channel .. '|' .. ARGV[3])
   -- What nobody looks after any more goes after two hours: put off by the first
   -- of each hour, and by beats.
-  if not last or math.floor(last / 3.6e9) ~= math.floor(place / 3.6e9) then
+  if not last or math.floor(last / 3.6e9) ~= math.floor(ticket / 3.6e9) then
     call('PEXPIRE', KEYS[3], 7200000)
     call('PEXPIRE', KEYS[4], 7200000)
   end
 end
 
 if not held then
-  local mine = hand_over(n, id, ttl)
-  if mine then return '1 ' .. mine end
+  local caller_grant = hand_over(shared_count, id, ttl)
+  if caller_grant then return '1 ' .. caller_grant end
   held = call('GET', KEYS[1])
-  if not held then n = sharers(now) end
+  if not held then shared_count = prune_shared_holds(now) end
   -- Were there only the dead before this try?
-  if claim == '0' and free() then return grant() end
+  if claim == '0' and is_free() then return grant() end
 end
 
 local position = 0
 if claim ~= '0' then position = call('ZRANK', KEYS[3], id) + 1 end
---#include holder.lua
-return '0 ' .. position .. ' ' .. pttl .. ' ' .. place .. ' ' .. fence .. ' ' .. held
+--#include firsthold.lua
+return '0 ' .. position .. ' ' .. pttl .. ' ' .. ticket .. ' ' .. fence .. ' ' .. held

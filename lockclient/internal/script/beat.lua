@@ -4,7 +4,7 @@
 --
 -- KEYS  1 lock   2 fence   3 queue   4 waiters   5 shared holds
 -- ARGV  1 ear   2 a digit for each id: 1 asks for its position   3 PUBLISH or
---       SPUBLISH   4 what a holder's channel starts with, see lost.lua   5 the value of
+--       SPUBLISH   4 what a holder's channel starts with, see notifylost.lua   5 the value of
 --       the last known holder, or empty   6 id   7 id ...
 -- Returns "pttl fence position,position... holder", as acquire.lua does;
 -- position 0 for an id that is not in the queue (it was granted, or forgotten):
@@ -12,21 +12,21 @@
 local t = redis.call('TIME')
 local now = t[1] * 1000 + math.floor(t[2] / 1000)
 --#include fence.lua
---#include sharers.lua
---#include held.lua
+--#include sharedholds.lua
+--#include readlock.lua
 if not held then
-  redis.call('DEL', KEYS[1]) -- a replica refuses this, see mine.lua
-  local n = sharers(now)
---#include lost.lua
-  if n == 0 then tell_lost(ARGV[3], ARGV[4], ARGV[5], '1') end
+  redis.call('DEL', KEYS[1]) -- a replica refuses this, see checkowner.lua
+  local shared_count = prune_shared_holds(now)
+--#include notifylost.lua
+  if shared_count == 0 then notify_lost(ARGV[3], ARGV[4], ARGV[5], '1') end
 --#include handover.lua
-  hand_over(n)
+  hand_over(shared_count)
   held = redis.call('GET', KEYS[1])
 end
 local ids = {}
 for i = 6, #ARGV do ids[i - 5] = ARGV[i] end
 local records = redis.call('HMGET', KEYS[4], unpack(ids))
-local set, positions = {}, {}
+local updates, positions = {}, {}
 for i, id in ipairs(ids) do
   local rank, claim, rest = -2
   if records[i] then
@@ -34,15 +34,15 @@ for i, id in ipairs(ids) do
     if string.byte(ARGV[2], i) == 49 then rank = redis.call('ZRANK', KEYS[3], id) end
   end
   if claim and rank then
-    set[#set + 1] = id
-    set[#set + 1] = string.format('%.0f', now + claim) .. '|' .. claim .. '|' .. ARGV[1] .. rest
+    updates[#updates + 1] = id
+    updates[#updates + 1] = string.format('%.0f', now + claim) .. '|' .. claim .. '|' .. ARGV[1] .. rest
   end
   positions[i] = claim and rank and rank + 1 or 0
 end
-if #set > 0 then
-  redis.call('HSET', KEYS[4], unpack(set))
+if #updates > 0 then
+  redis.call('HSET', KEYS[4], unpack(updates))
   redis.call('PEXPIRE', KEYS[3], 7200000)
   redis.call('PEXPIRE', KEYS[4], 7200000)
 end
---#include holder.lua
+--#include firsthold.lua
 return pttl .. ' ' .. fence .. ' ' .. table.concat(positions, ',') .. ' ' .. held

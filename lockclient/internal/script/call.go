@@ -114,10 +114,10 @@ const MaxBeat = 500
 
 // Beat says that the waiters with these IDs are still there. Those for which exact is true get
 // their position. holder is the value of the last known holder. See DecodeBeat.
-func (k *Keys) Beat(n Notify, ids []string, exact func(i int) bool, holder string) Call {
+func (k *Keys) Beat(n Notify, ids []string, wantsPosition func(i int) bool, holder string) Call {
 	digits := make([]byte, len(ids))
 	for i := range ids {
-		if digits[i] = '0'; exact(i) {
+		if digits[i] = '0'; wantsPosition(i) {
 			digits[i] = '1'
 		}
 	}

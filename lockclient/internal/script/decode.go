@@ -202,7 +202,7 @@ type Message struct {
 }
 
 // Gone reports whether a Lost hold had expired or was deleted, and was not released by force. See
-// lost.lua.
+// notifylost.lua.
 func (m Message) Gone() bool { return m.Claim != 0 }
 
 // DecodeMessage parses a message. ok is false for the empty ones with which the scripts find out
@@ -221,12 +221,12 @@ func DecodeMessage(payload string) (m Message, ok bool) {
 	return Message{Kind: f[0], ID: f[1], Fence: fence, Since: since, Claim: millis(claim), Key: f[5]}, true
 }
 
-// longest bounds the durations that are read. No hold lasts longer.
-const longest = 7 * 24 * time.Hour
+// maxDuration bounds the durations that are read. No hold lasts longer.
+const maxDuration = 7 * 24 * time.Hour
 
 // millis converts milliseconds that anybody may have written to a valid duration.
 func millis(ms int64) time.Duration {
-	return time.Duration(min(max(ms, 0), longest.Milliseconds())) * time.Millisecond
+	return time.Duration(min(max(ms, 0), maxDuration.Milliseconds())) * time.Millisecond
 }
 
 // remaining converts the answer of PTTL. It is -1 for a key without expiry or no key.

@@ -38,7 +38,7 @@ func checkAnswer(t *testing.T, s string) {
 		}
 	}
 	a, err := DecodeAnswer(s)
-	if q, ok := errors.AsType[*QuietError](err); ok && q.Uptime < 0 || a.Held && a.Fence == 0 || a.Position < 0 || a.ExpiresIn > longest {
+	if q, ok := errors.AsType[*QuietError](err); ok && q.Uptime < 0 || a.Held && a.Fence == 0 || a.Position < 0 || a.ExpiresIn > maxDuration {
 		t.Errorf("%q: got %+v, %v", s, a, err)
 	}
 }

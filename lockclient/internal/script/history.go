@@ -8,10 +8,10 @@ import (
 )
 
 var (
-	record    = load("record.lua")
-	recorded  = load("recorded.lua")
-	runs      = load("runs.lua")
-	summaries = load("summaries.lua")
+	record       = load("record.lua")
+	historyNames = load("historynames.lua")
+	runs         = load("runs.lua")
+	summaries    = load("summaries.lua")
 )
 
 // A History has the keys of the history of runs, and its bounds. The keys begin with
@@ -85,8 +85,8 @@ func (h History) Record(r Report) Call {
 	return c
 }
 
-// Names returns the call of recorded.lua.
-func (h History) Names(name string) Call { return h.call(recorded, h.Keep.Milliseconds(), name) }
+// Names returns the call of historynames.lua.
+func (h History) Names(name string) Call { return h.call(historyNames, h.Keep.Milliseconds(), name) }
 
 // Runs returns the call of runs.lua.
 func (h History) Runs(names []string, perName int) Call {

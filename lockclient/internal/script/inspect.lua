@@ -7,17 +7,17 @@
 local t = redis.call('TIME')
 local now = t[1] * 1000 + math.floor(t[2] / 1000)
 local answer = {redis.call('GET', KEYS[2]) or '0', 0}
---#include held.lua
+--#include readlock.lua
 if held then
   answer[2], answer[3], answer[4] = 1, held, redis.call('PTTL', KEYS[1])
 else
   local shared = redis.call('ZRANGE', KEYS[5], 0, -1, 'WITHSCORES')
   for i = 1, #shared, 2 do
-    local left = shared[i + 1] - now
-    if left > 0 then
+    local left_ms = shared[i + 1] - now
+    if left_ms > 0 then
       answer[2] = answer[2] + 1
       answer[#answer + 1] = shared[i]
-      answer[#answer + 1] = math.floor(left)
+      answer[#answer + 1] = math.floor(left_ms)
     end
   end
 end

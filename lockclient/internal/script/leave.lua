@@ -11,26 +11,26 @@ redis.call('ZREM', KEYS[3], id)
 redis.call('HDEL', KEYS[4], id)
 
 --#include fence.lua
---#include sharers.lua
+--#include sharedholds.lua
 --#include handover.lua
 
 local t = redis.call('TIME')
 local now = t[1] * 1000 + math.floor(t[2] / 1000)
---#include held.lua
+--#include readlock.lua
 if held then
   if string.sub(held, 1, #id + 2) == '=' .. id .. '|' then return 1 end -- kept before
   if string.sub(held, 1, #id + 1) ~= id .. '|' then return -1 end
-  local keep = tonumber(ARGV[3]) -- no longer than that, should the clock have been set back
+  local keep_ms = tonumber(ARGV[3]) -- no longer than that, should the clock have been set back
   local fence, since = string.match(held, '|(%d+)|(%d+)|')
-  local left = math.min(keep, since + keep - now)
-  if left > 0 then
+  local left_ms = math.min(keep_ms, since + keep_ms - now)
+  if left_ms > 0 then
     -- Under another id, so that a renewal on its way does not change when it ends.
-    redis.call('SET', KEYS[1], '=' .. held, 'PX', string.format('%.0f', left))
-    local counter = KEYS[2]
---#include keepfence.lua
+    redis.call('SET', KEYS[1], '=' .. held, 'PX', string.format('%.0f', left_ms))
+    local fence_key = KEYS[2]
+--#include extendfence.lua
     -- The first two waiters have a timer for the end of the hold, which has just moved.
     for _, waiter in ipairs(redis.call('ZRANGE', KEYS[3], 0, 1)) do
-      tell_waiter(waiter, 'ask ' .. waiter .. ' ' .. fence .. ' 0 0 ' .. KEYS[1])
+      notify_waiter(waiter, 'ask ' .. waiter .. ' ' .. fence .. ' 0 0 ' .. KEYS[1])
     end
     return 1
   end
@@ -38,16 +38,16 @@ if held then
   hand_over(0)
   return 1
 end
-local n = sharers(now)
-local gone = 0
+local shared_count = prune_shared_holds(now)
+local removed_count = 0
 if ARGV[2] ~= '' then
-  gone = redis.call('ZREM', KEYS[5], ARGV[2])
+  removed_count = redis.call('ZREM', KEYS[5], ARGV[2])
 else
   for _, value in ipairs(redis.call('ZRANGE', KEYS[5], 0, -1)) do
-    if string.sub(value, 1, #id + 1) == id .. '|' then gone = redis.call('ZREM', KEYS[5], value) end
+    if string.sub(value, 1, #id + 1) == id .. '|' then removed_count = redis.call('ZREM', KEYS[5], value) end
   end
 end
 -- Who waited behind it may have its turn now.
-hand_over(n - gone)
-if gone == 1 then return 1 end
-return (n > 0 or redis.call('EXISTS', KEYS[1]) == 1) and -1 or 0
+hand_over(shared_count - removed_count)
+if removed_count == 1 then return 1 end
+return (shared_count > 0 or redis.call('EXISTS', KEYS[1]) == 1) and -1 or 0

@@ -11,9 +11,9 @@ if last then
     redis.call('PEXPIRE', KEYS[2], '90000000')
   end
   if last and (#last > #fence or #last == #fence and last >= fence) and tonumber(last) then
-    local ahead = math.min(math.max((tonumber(last) - tonumber(fence)) / 1000, 0), 1e15)
+    local ahead_ms = math.min(math.max((tonumber(last) - tonumber(fence)) / 1000, 0), 1e15)
     -- %.0f, because Lua's own conversion of a number keeps 14 digits only.
     fence = string.format('%.0f', tonumber(last) + 1)
-    redis.call('SET', KEYS[2], fence, 'PX', string.format('%.0f', 90000000 + ahead))
+    redis.call('SET', KEYS[2], fence, 'PX', string.format('%.0f', 90000000 + ahead_ms))
   end
 end

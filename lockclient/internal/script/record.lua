@@ -9,22 +9,22 @@
 local name, group, kind, node = ARGV[1], ARGV[2], ARGV[3], ARGV[10]
 local max_runs, max_names, max_bytes = tonumber(ARGV[12]), tonumber(ARGV[13]), tonumber(ARGV[14])
 local max_groups, keep_ms = tonumber(ARGV[15]), tonumber(ARGV[16])
-local now, total
+local now, total_bytes
 
-local function int(n) return string.format('%.0f', n) end
+local function format_int(n) return string.format('%.0f', n) end
 
-local function parse(line)
-  local fence, number, started, ended, outcome, code, by = string.match(line, '^(%d+)\t(%d+)\t(%d+)\t(%d+)\t(%a*)\t(%d*)\t([^\t]*)\t')
+local function parse_run(line)
+  local fence, number, started, ended, outcome, code, run_node = string.match(line, '^(%d+)\t(%d+)\t(%d+)\t(%d+)\t(%a*)\t(%d*)\t([^\t]*)\t')
   return fence and {
     line = line, fence = tonumber(fence), number = tonumber(number), started = tonumber(started),
-    ended = tonumber(ended), success = outcome == 'exited' and code == '0', node = by,
+    ended = tonumber(ended), success = outcome == 'exited' and code == '0', node = run_node,
   }
 end
 
-local function load(of)
+local function load_runs(lock_name)
   local runs = {}
-  for line in string.gmatch(redis.call('HGET', KEYS[1], of) or '', '[^\n]+') do
-    runs[#runs + 1] = parse(line)
+  for line in string.gmatch(redis.call('HGET', KEYS[1], lock_name) or '', '[^\n]+') do
+    runs[#runs + 1] = parse_run(line)
   end
   return runs
 end
@@ -36,7 +36,7 @@ local function last_success(runs)
 end
 
 -- store keeps at most limit runs, among them the newest and the last success. It returns how many.
-local function store(of, runs, limit)
+local function store_runs(lock_name, runs, limit)
   local success, lines = last_success(runs), {}
   local room = success and limit - 1 or limit
   for i, run in ipairs(runs) do
@@ -48,23 +48,23 @@ local function store(of, runs, limit)
     end
   end
   local text = table.concat(lines, '\n')
-  redis.call('HSET', KEYS[1], of, text)
-  local size = #text + 4 * #of + 400 -- with the name's entries in four keys
-  total = total + size - tonumber(redis.call('ZSCORE', KEYS[3], of) or 0)
-  redis.call('ZADD', KEYS[3], int(size), of)
+  redis.call('HSET', KEYS[1], lock_name, text)
+  local size = #text + 4 * #lock_name + 400 -- with the name's entries in four keys
+  total_bytes = total_bytes + size - tonumber(redis.call('ZSCORE', KEYS[3], lock_name) or 0)
+  redis.call('ZADD', KEYS[3], format_int(size), lock_name)
   return #lines
 end
 
-local function forget(of)
-  total = total - tonumber(redis.call('ZSCORE', KEYS[3], of) or 0)
-  redis.call('HDEL', KEYS[1], of)
-  for key = 2, 4 do redis.call('ZREM', KEYS[key], of) end
+local function evict(lock_name)
+  total_bytes = total_bytes - tonumber(redis.call('ZSCORE', KEYS[3], lock_name) or 0)
+  redis.call('HDEL', KEYS[1], lock_name)
+  for key = 2, 4 do redis.call('ZREM', KEYS[key], lock_name) end
 end
 
 -- Names that were used once go first, so that a flood of them leaves the others alone.
-local function forget_one()
+local function evict_one()
   local key = redis.call('ZCARD', KEYS[4]) * 4 > redis.call('ZCARD', KEYS[2]) and 4 or 2
-  forget(redis.call('ZRANGE', KEYS[key], 0, 0)[1])
+  evict(redis.call('ZRANGE', KEYS[key], 0, 0)[1])
 end
 
 -- The longest history is shortened first, so that crash loops pay for their own space.
@@ -72,45 +72,45 @@ local function make_room()
   for _ = 1, 8 do -- each call adds one name at most
     local oldest = redis.call('ZRANGE', KEYS[2], 0, 0, 'WITHSCORES')
     if tonumber(oldest[2]) > now - keep_ms then break end
-    forget(oldest[1])
+    evict(oldest[1])
   end
-  if redis.call('ZCARD', KEYS[2]) > max_names then forget_one() end
-  while total > max_bytes and redis.call('ZCARD', KEYS[2]) > 1 do
+  if redis.call('ZCARD', KEYS[2]) > max_names then evict_one() end
+  while total_bytes > max_bytes and redis.call('ZCARD', KEYS[2]) > 1 do
     local largest = redis.call('ZRANGE', KEYS[3], -1, -1)[1]
-    local runs = load(largest)
-    if #runs > 2 then store(largest, runs, math.max(2, math.floor(#runs * 0.75))) else forget_one() end
+    local runs = load_runs(largest)
+    if #runs > 2 then store_runs(largest, runs, math.max(2, math.floor(#runs * 0.75))) else evict_one() end
   end
 end
 
 -- put adds the run to runs, or replaces it there. It returns whether the owner has changed.
-local function put(runs)
-  local fence, number, at = tonumber(ARGV[4]), tonumber(ARGV[5]), 1
-  while runs[at] and (runs[at].fence > fence or runs[at].fence == fence and runs[at].number > number) do
-    at = at + 1
+local function upsert_run(runs)
+  local fence, number, index = tonumber(ARGV[4]), tonumber(ARGV[5]), 1
+  while runs[index] and (runs[index].fence > fence or runs[index].fence == fence and runs[index].number > number) do
+    index = index + 1
   end
-  local known = runs[at] and runs[at].fence == fence and runs[at].number == number and runs[at]
-  if known and known.ended > 0 then return false end
+  local existing = runs[index] and runs[index].fence == fence and runs[index].number == number and runs[index]
+  if existing and existing.ended > 0 then return false end
   -- A fence is the time of its grant in microseconds, and no run begins before that.
-  local started = known and known.started or math.min(now, math.max(now - tonumber(ARGV[6]), math.floor(fence / 1000)))
+  local started = existing and existing.started or math.min(now, math.max(now - tonumber(ARGV[6]), math.floor(fence / 1000)))
   local ended = ARGV[8] == '' and 0 or math.max(started, math.min(now, started + tonumber(ARGV[7])))
-  local run = parse(table.concat({ARGV[4], ARGV[5], int(started), int(ended), ARGV[8], ARGV[9], node, ARGV[11]}, '\t'))
-  if known then
-    runs[at] = run
+  local run = parse_run(table.concat({ARGV[4], ARGV[5], format_int(started), format_int(ended), ARGV[8], ARGV[9], node, ARGV[11]}, '\t'))
+  if existing then
+    runs[index] = run
     return false
   end
-  table.insert(runs, at, run)
-  return at == 1 and #runs > 1 and runs[2].node ~= node
+  table.insert(runs, index, run)
+  return index == 1 and #runs > 1 and runs[2].node ~= node
 end
 
-local function summarize(runs, moved)
+local function update_summary(runs, owner_changed)
   local field = '\t' .. group
-  local was, success, changes = string.match(redis.call('HGET', KEYS[1], field) or '', '^(%a+)\t(%d+)\t(%d+)\t')
-  if kind == 'job' and was then kind = was end -- a periodic job that is run by hand stays one
+  local stored_kind, success, changes = string.match(redis.call('HGET', KEYS[1], field) or '', '^(%a+)\t(%d+)\t(%d+)\t')
+  if kind == 'job' and stored_kind then kind = stored_kind end -- a periodic job that is run by hand stays one
   local last = last_success(runs)
   success = math.max(tonumber(success or 0), last and last.ended or 0)
-  changes = tonumber(changes or 0) + (moved and kind ~= 'slots' and 1 or 0)
-  redis.call('HSET', KEYS[1], field, table.concat({kind, int(success), int(changes), int(now)}, '\t'))
-  redis.call('ZADD', KEYS[5], int(kind == 'job' and now or now + keep_ms), group)
+  changes = tonumber(changes or 0) + (owner_changed and kind ~= 'slots' and 1 or 0)
+  redis.call('HSET', KEYS[1], field, table.concat({kind, format_int(success), format_int(changes), format_int(now)}, '\t'))
+  redis.call('ZADD', KEYS[5], format_int(kind == 'job' and now or now + keep_ms), group)
   if redis.call('ZCARD', KEYS[5]) > max_groups then
     redis.call('HDEL', KEYS[1], '\t' .. redis.call('ZPOPMIN', KEYS[5])[1])
   end
@@ -119,23 +119,23 @@ end
 local ok, failure = pcall(function()
   local t = redis.call('TIME')
   now = t[1] * 1000 + math.floor(t[2] / 1000)
-  local present = redis.call('EXISTS', KEYS[1], KEYS[2], KEYS[3])
-  if present == 1 or present == 2 then -- one was evicted, and the others would never be cleaned up
+  local keys_present = redis.call('EXISTS', KEYS[1], KEYS[2], KEYS[3])
+  if keys_present == 1 or keys_present == 2 then -- one was evicted, and the others would never be cleaned up
     redis.call('DEL', KEYS[1], KEYS[2], KEYS[3], KEYS[4], KEYS[5])
   end
-  total = tonumber(redis.call('HGET', KEYS[1], '') or 0)
-  local runs = load(name)
-  local moved = put(runs)
+  total_bytes = tonumber(redis.call('HGET', KEYS[1], '') or 0)
+  local runs = load_runs(name)
+  local owner_changed = upsert_run(runs)
   -- This is the first write. A full Redis refuses that, or else none.
-  if store(name, runs, max_runs) == 1 and kind == 'job' then
-    redis.call('ZADD', KEYS[4], int(now), name)
+  if store_runs(name, runs, max_runs) == 1 and kind == 'job' then
+    redis.call('ZADD', KEYS[4], format_int(now), name)
   else
     redis.call('ZREM', KEYS[4], name)
   end
-  redis.call('ZADD', KEYS[2], int(now), name)
-  summarize(runs, moved)
+  redis.call('ZADD', KEYS[2], format_int(now), name)
+  update_summary(runs, owner_changed)
   make_room()
-  redis.call('HSET', KEYS[1], '', int(total))
+  redis.call('HSET', KEYS[1], '', format_int(total_bytes))
   for key = 1, 5 do redis.call('PEXPIRE', KEYS[key], ARGV[16]) end
 end)
 if ok then return 1 end

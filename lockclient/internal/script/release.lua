@@ -4,11 +4,11 @@
 -- ARGV  1 id
 -- Returns 1 released, 0 nobody holds it (it had expired), -1 another does.
 local held = redis.call('GET', KEYS[1])
---#include mine.lua
+--#include checkowner.lua
 redis.call('DEL', KEYS[1])
 if redis.call('EXISTS', KEYS[3]) == 1 then
 --#include fence.lua
---#include sharers.lua
+--#include sharedholds.lua
 --#include handover.lua
   hand_over(0)
 end

@@ -1,4 +1,4 @@
--- mine.lua, included where held is the lock's value or false, and ARGV[1] an id.
+-- checkowner.lua, included where held is the lock's value or false, and ARGV[1] an id.
 -- It returns 0 if nobody holds the lock, and -1 if another one does.
 --
 -- Only a primary may say so: a replica may lack the hold, or have an older one. So

@@ -1,4 +1,4 @@
--- holder.lua, included where held is the lock's value or false, and now the time in ms.
+-- firsthold.lua, included where held is the lock's value or false, and now the time in ms.
 -- From it on held is the value of the hold that ends first, or empty, pttl how long that
 -- lasts in ms, and fence the last one granted.
 local fence, pttl

@@ -11,7 +11,7 @@ import (
 
 // read sends a command without a key to s.
 func (s *Server) read(ctx context.Context, args ...any) (any, error) {
-	r := s.do(ctx, Command{Args: args, ReadOnly: true}, callPatience, 0)
+	r := s.do(ctx, Command{Args: args, ReadOnly: true}, defaultProbeAfter, 0)
 	return r.Value, r.Err
 }
 
@@ -89,5 +89,5 @@ func (b *Backend) Info(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	info, _ := reply.(string)
-	return info, s.explain(err)
+	return info, s.classifyError(err)
 }

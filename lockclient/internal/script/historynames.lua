@@ -1,4 +1,4 @@
--- recorded.lua lists the names that have a history, and changes nothing.
+-- historynames.lua lists the names that have a history, and changes nothing.
 --
 -- KEYS  1 runs   2 names
 -- ARGV  1 ms for which a run is kept   2 a name, to list only it and its shards; or empty

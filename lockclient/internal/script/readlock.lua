@@ -1,4 +1,4 @@
--- held.lua sets held to the lock's value, or false. A value of another type than string
+-- readlock.lua sets held to the lock's value, or false. A value of another type than string
 -- that expires may be the lock of another library, and counts as a foreign string.
 local held = redis.pcall('GET', KEYS[1])
 if type(held) == 'table' then

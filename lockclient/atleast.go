@@ -27,26 +27,28 @@ func (l *Lock) AtLeast(d time.Duration) error {
 		return fmt.Errorf("keep lock %q for %v: %w: a lock that is held alone is kept for 0 to %v", l.r.name, d, ErrBadTTL, MaxAtLeast)
 	}
 	l.mu.Lock()
-	stored := d <= l.stored || !l.outlasts(d)
+	stored := d <= l.storedAtLeast || !l.outlastsLease(d)
 	l.atLeast = d
 	l.mu.Unlock()
 	for failures := 0; !stored; failures++ {
-		err := l.c.renewer.now(context.Background(), l, l.r.Keep(d))
-		if stored = err == nil; !stored && (final(err) || !l.c.store.pause(l.Context(), failures)) {
+		err := l.c.renewer.renewNow(context.Background(), l, l.r.Keep(d))
+		if stored = err == nil; !stored && (isFinal(err) || !l.c.store.backoff(l.Context(), failures)) {
 			return fmt.Errorf("keep lock %q for %v: %w", l.r.name, d, cmp.Or(l.Err(), err))
 		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.stored = max(l.stored, d)
+	l.storedAtLeast = max(l.storedAtLeast, d)
 	return nil
 }
 
-// outlasts reports whether d after the grant is beyond the lease. The caller holds l.mu.
-func (l *Lock) outlasts(d time.Duration) bool { return l.begun.Add(d).After(l.holder.Until.Time) }
+// outlastsLease reports whether d after the grant is beyond the lease. The caller holds l.mu.
+func (l *Lock) outlastsLease(d time.Duration) bool {
+	return l.acquiredAt.Add(d).After(l.holder.Until.Time)
+}
 
-// kept returns the duration of the last AtLeast.
-func (l *Lock) kept() time.Duration {
+// currentAtLeast returns the duration of the last AtLeast.
+func (l *Lock) currentAtLeast() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.atLeast
@@ -61,7 +63,7 @@ func (l *Lock) Abandon() {
 		return
 	}
 	l.mu.Lock()
-	longer := l.outlasts(l.atLeast)
+	longer := l.outlastsLease(l.atLeast)
 	l.mu.Unlock()
 	if longer && !l.r.resumable() {
 		ctx, cancel := context.WithCancel(context.Background())
@@ -69,5 +71,5 @@ func (l *Lock) Abandon() {
 		_ = l.Release(ctx) // Redis keeps it, and for longer
 		return
 	}
-	l.lose(ErrClosed, false)
+	l.markLost(ErrClosed, false)
 }

@@ -77,8 +77,8 @@ func clusterOf(rdb redis.UniversalClient) clusterClient {
 	return cluster
 }
 
-// checkOwn returns why locks cannot work with the caller's client. It does not use the network.
-func checkOwn(rdb redis.UniversalClient) error {
+// checkCallerClient returns why locks cannot work with the caller's client. It does not use the network.
+func checkCallerClient(rdb redis.UniversalClient) error {
 	inner, isNil := unwrap(rdb)
 	if _, ring := inner.(*redis.Ring); ring {
 		return errors.New("a redis.Ring moves keys when a server fails, so two could hold a lock: use a Client, a failover client or a ClusterClient")
@@ -110,8 +110,8 @@ func routesByKey(rdb redis.UniversalClient) bool {
 // reveal the Sentinels or the name of the primary.
 const failoverAddr = "FailoverClient"
 
-// locateOwn is Locate for the caller's client.
-func locateOwn(rdb redis.UniversalClient) (addr string, db int) {
+// locateCallerClient is Locate for the caller's client.
+func locateCallerClient(rdb redis.UniversalClient) (addr string, db int) {
 	switch inner, _ := unwrap(rdb); inner := inner.(type) {
 	case *redis.Client:
 		if opt := inner.Options(); opt.Addr != failoverAddr {
@@ -123,10 +123,10 @@ func locateOwn(rdb redis.UniversalClient) (addr string, db int) {
 	return "", 0
 }
 
-// explain is the function explain, but tells the end of the caller's client from that of b.
-func (b *Backend) explain(addr string, err error) error {
+// classifyError is the function explain, but tells the end of the caller's client from that of b.
+func (b *Backend) classifyError(addr string, err error) error {
 	if b.cfg.Redis == nil || !errors.Is(err, redis.ErrClosed) {
-		return explain(addr, err)
+		return classifyError(addr, err)
 	}
 	return &Error{
 		Addr: addr, Cause: CauseOther, Action: Final, Err: errors.Join(ErrClosed, redis.ErrClosed),
