@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// TryAcquire takes the lock name if it is free and nobody waits for it. Otherwise it
-// returns a *HeldError. It waits only for the answer of Redis.
+// TryAcquire takes the lock name if it is free and has no waiters. Otherwise it returns a
+// *HeldError. It waits only for the answer of Redis.
 func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*Lock, error) {
 	return c.acquire(ctx, name, false, opts)
 }
@@ -26,10 +26,10 @@ func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*
 // have the lock, and an *UnavailableError if Redis has not answered. This applies to
 // TryAcquire, too.
 //
-// If Redis cannot carry out the first request, Acquire returns an *UnavailableError at
-// once, unless Redis names a condition that passes, such as a failover or a slot that moves. Then
-// it asks again until ctx's deadline, or for a time to live if there is none. A waiter that is
-// in the queue already keeps its place and asks again until Redis is back. See OnRetry.
+// If Redis cannot carry out the first request, Acquire returns an *UnavailableError at once, unless
+// Redis reports a transient condition, such as a failover or a slot migration. Then it asks again
+// until ctx's deadline, or for a time to live if there is none. A waiter that is in the queue
+// already keeps its place and asks again until Redis is back. See OnRetry.
 func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lock, error) {
 	return c.acquire(ctx, name, true, opts)
 }
@@ -39,7 +39,7 @@ func (c *Client) acquire(ctx context.Context, name string, wait bool, opts []Opt
 	switch {
 	case err != nil:
 	case ctx.Err() != nil:
-		err = context.Cause(ctx) // before anything is sent that would have to be undone
+		err = context.Cause(ctx) // fail before sending a request that would have to be undone
 	case c.closing.Load() || !c.store.tasks.Begin():
 		err = ErrClosed
 	default:
@@ -49,7 +49,8 @@ func (c *Client) acquire(ctx context.Context, name string, wait bool, opts []Opt
 		if l, err = c.obtain(ctx, r); err == nil {
 			return l, nil
 		}
-		if c.requests.remove(r); r.mayBeInRedis {
+		c.requests.remove(r)
+		if r.mayBeInRedis {
 			c.store.withdraw(&r.Request, 0)
 		}
 		err = c.explainDeadline(ctx, r, err)
@@ -57,16 +58,17 @@ func (c *Client) acquire(ctx context.Context, name string, wait bool, opts []Opt
 	return nil, acquireError{err}
 }
 
-// acquireError says that a lock was not acquired.
+// acquireError wraps the error of a failed acquisition, and adds the name of the operation.
 type acquireError struct{ err error }
 
 func (e acquireError) Error() string { return "acquire lock: " + e.err.Error() }
 func (e acquireError) Unwrap() error { return e.err }
 
-// Cause is for programs that name the operation themselves.
+// Cause returns the error without the name of the operation, for programs that add their own.
 func (e acquireError) Cause() error { return e.err }
 
-// obtain asks for r's lock until Redis has answered, and waits in the queue if r may.
+// obtain requests r's lock, retrying after transient errors. If the lock is held, it waits in the
+// queue, unless r comes from TryAcquire (r.Claim is 0).
 func (c *Client) obtain(ctx context.Context, r *request) (*Lock, error) {
 	for failures := 0; ; failures++ {
 		a, sent, err := c.sendAcquire(ctx, r)
@@ -79,21 +81,23 @@ func (c *Client) obtain(ctx context.Context, r *request) (*Lock, error) {
 		case err == nil:
 			return nil, &HeldError{Name: r.name, Holder: decodeHolder(a.Holder)}
 		}
-		_, limited := ctx.Deadline()
-		if r.Claim == 0 || !isTransient(err) || !limited && time.Since(r.began) >= r.TTL {
+		_, hasDeadline := ctx.Deadline()
+		retriedLongEnough := !hasDeadline && time.Since(r.began) >= r.TTL
+		if r.Claim == 0 || !isTransient(err) || retriedLongEnough {
 			return nil, err
 		}
-		if r.reportRetry(err); !c.store.backoff(ctx, failures) {
+		r.reportRetry(err)
+		if !c.store.backoff(ctx, failures) {
 			return nil, cmp.Or(context.Cause(ctx), ErrClosed)
 		}
 	}
 }
 
-// maxLateGrants is how often a lock is requested if the grant arrives too late. The first
-// request may have had to wait for a connection.
+// maxLateGrants is how many times a lock is requested if each grant has expired by the time it
+// arrives. The first request may have had to wait for a connection.
 const maxLateGrants = 3
 
-// sendAcquire runs acquire.lua for r. sent is when the request with the answer was sent.
+// sendAcquire runs acquire.lua for r. sent is the time at which the answered request was sent.
 func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, sent lease.Moment, err error) {
 	for attempt := 1; ; attempt++ {
 		if c.closing.Load() {
@@ -101,7 +105,8 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 		}
 		sent = lease.Now()
 		reply := c.store.run(ctx, r.Acquire(r.ticket, c.requests.notifyTarget(r.channel), c.cfg.QuietAfterStart), 0)
-		if r.mayBeInRedis = r.mayBeInRedis || reply.Unsure; reply.Err != nil {
+		r.mayBeInRedis = r.mayBeInRedis || reply.Unsure
+		if reply.Err != nil {
 			return a, sent, reply.Err
 		}
 		a, err = script.DecodeAnswer(reply.Value)
@@ -114,7 +119,8 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 			return a, sent, &SlotsError{Name: r.name, Asked: r.Limit, InUse: e.Limit, By: holderOf(script.Value{Meta: e.Other})}
 		}
 		r.mayBeInRedis = r.mayBeInRedis || err != nil || a.Held || r.Claim > 0
-		r.ticket, sent = cmp.Or(a.Ticket, r.ticket), sent.Add(reply.Delay)
+		r.ticket = cmp.Or(a.Ticket, r.ticket)
+		sent = sent.Add(reply.Delay)
 		if a.Blocked() {
 			err = c.foreignValueError(r)
 		}
@@ -124,7 +130,8 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 	}
 }
 
-// wait waits for the turn of r, which is in the queue.
+// wait blocks until the queued request r is granted its lock, ctx is done, the client closes, or an
+// error occurs that retrying cannot fix.
 func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 	c.store.Subscribe(r.channel)
 	var lastReported Waiting
@@ -173,7 +180,8 @@ func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 	}
 }
 
-// retryQueued asks for the lock of r, which is in the queue. It returns nil and nil if r stays there.
+// retryQueued repeats the acquisition for the queued request r. It returns nil, nil if r stays in
+// the queue.
 func (c *Client) retryQueued(ctx context.Context, r *request) (*Lock, error) {
 	a, sent, err := c.sendAcquire(ctx, r)
 	switch {
@@ -187,13 +195,15 @@ func (c *Client) retryQueued(ctx context.Context, r *request) (*Lock, error) {
 }
 
 var (
-	// errLateGrant: a grant took longer to arrive than it is valid. Redis still knows the request: a
+	// errLateGrant means that a grant expired before it arrived. Redis still knows the request: a
 	// caller that asks again gets the lock, or its old place in the queue.
 	errLateGrant = fmt.Errorf("the grant did not arrive in time: %w", context.DeadlineExceeded)
-	errNoExpiry  = errors.New("the lock's key has lost its expiry, so a dead holder keeps it: release it by force if that is so")
+	// errNoExpiry is passed to OnRetry while the key of the awaited lock has no expiry.
+	errNoExpiry = errors.New("the lock's key has lost its expiry, so a dead holder keeps it: release it by force if that is so")
 )
 
-// acceptGrant returns the lock of r, which was granted for span from sent on, or later.
+// acceptGrant turns the grant g into a Lock and starts renewing it. Redis granted the lock for the
+// duration span, beginning no earlier than sent.
 func (c *Client) acceptGrant(ctx context.Context, r *request, g lease.Grant, sent lease.Moment, span time.Duration) (*Lock, error) {
 	now := lease.Now()
 	holder, ok := lease.Hold(now, sent, span, r.TTL)
@@ -201,7 +211,8 @@ func (c *Client) acceptGrant(ctx context.Context, r *request, g lease.Grant, sen
 		return nil, c.timeoutError(fmt.Errorf("%w: within %v", errLateGrant, span))
 	}
 	l := &Lock{c: c, r: r, acquiredAt: now.Time, fence: g.Fence, valueCtx: ctx, holder: holder}
-	if l.timer.Value = l; r.Limit != script.Exclusive {
+	l.timer.Value = l
+	if r.Limit != script.Exclusive {
 		l.sharedValue = r.Value(g.Fence, g.Since)
 	}
 	ok, lost := c.requests.markHeld(l)
@@ -226,10 +237,9 @@ func (c *Client) acceptGrant(ctx context.Context, r *request, g lease.Grant, sen
 // explainDeadline returns the error for an acquisition that ended at ctx's deadline. err
 // is its original error; if ctx's deadline is not the cause, it is returned unchanged.
 //
-// If the last answer said that others hold the lock, and is younger than a claim, the
-// error is a *HeldError. After a claim Redis has forgotten the place in the queue.
-// Otherwise nothing is known, and the error is an *UnavailableError. Both wrap ctx's
-// cause.
+// If the last answer said that others hold the lock, and is younger than r.Claim (the time for
+// which Redis keeps a silent waiter in the queue), the error is a *HeldError. Otherwise nothing is
+// known, and the error is an *UnavailableError. Both wrap ctx's cause.
 func (c *Client) explainDeadline(ctx context.Context, r *request, err error) error {
 	cause := context.Cause(ctx)
 	if !errors.Is(ctx.Err(), context.DeadlineExceeded) || !errors.Is(err, cause) {
@@ -238,7 +248,8 @@ func (c *Client) explainDeadline(ctx context.Context, r *request, err error) err
 	_, _, w, failure := c.requests.nextStep(r)
 	silence := time.Since(r.began)
 	if !w.Asked.IsZero() {
-		if silence = lease.Now().Sub(w.Asked); silence < r.Claim {
+		silence = lease.Now().Sub(w.Asked)
+		if silence < r.Claim {
 			return &HeldError{Name: r.name, Holder: decodeHolder(w.Place.Holder), Position: w.Place.Position, Cause: cause}
 		}
 	}

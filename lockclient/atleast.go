@@ -27,12 +27,14 @@ func (l *Lock) AtLeast(d time.Duration) error {
 		return fmt.Errorf("keep lock %q for %v: %w: a lock that is held alone is kept for 0 to %v", l.r.name, d, ErrBadTTL, MaxAtLeast)
 	}
 	l.mu.Lock()
+	// Redis need not be asked if it has stored d already, or if the lease lasts longer anyway.
 	stored := d <= l.storedAtLeast || !l.outlastsLease(d)
 	l.atLeast = d
 	l.mu.Unlock()
 	for failures := 0; !stored; failures++ {
 		err := l.c.renewer.renewNow(context.Background(), l, l.r.Keep(d))
-		if stored = err == nil; !stored && (isFinal(err) || !l.c.store.backoff(l.Context(), failures)) {
+		stored = err == nil
+		if !stored && (isFinal(err) || !l.c.store.backoff(l.Context(), failures)) {
 			return fmt.Errorf("keep lock %q for %v: %w", l.r.name, d, cmp.Or(l.Err(), err))
 		}
 	}
@@ -42,22 +44,23 @@ func (l *Lock) AtLeast(d time.Duration) error {
 	return nil
 }
 
-// outlastsLease reports whether d after the grant is beyond the lease. The caller holds l.mu.
+// outlastsLease reports whether the time d after the grant lies beyond the end of the current
+// lease. The caller holds l.mu.
 func (l *Lock) outlastsLease(d time.Duration) bool {
 	return l.acquiredAt.Add(d).After(l.holder.Until.Time)
 }
 
-// currentAtLeast returns the duration of the last AtLeast.
+// currentAtLeast returns the duration that was last passed to AtLeast.
 func (l *Lock) currentAtLeast() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.atLeast
 }
 
-// Abandon ends l here as if this process had died: l is lost, with ErrClosed as the reason,
-// but Redis keeps it until it expires, or as long as AtLeast says. It is for a process that
-// holds l for another one, which may still work. It waits for Redis at most two seconds. If
-// AtLeast outlasts the lease, l counts as released instead, unless it is Resumable.
+// Abandon ends l in this process as if this process had died: l is lost, with ErrClosed as the
+// reason, but Redis keeps it until it expires, or as long as AtLeast says. It is for a process that
+// holds l for another one, which may still work. It waits for Redis at most two seconds. If AtLeast
+// outlasts the lease, l counts as released instead, unless it is Resumable.
 func (l *Lock) Abandon() {
 	if l == nil {
 		return
@@ -68,7 +71,7 @@ func (l *Lock) Abandon() {
 	if longer && !l.r.resumable() {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
-		_ = l.Release(ctx) // Redis keeps it, and for longer
+		_ = l.Release(ctx) // the release makes Redis keep the lock until AtLeast has passed
 		return
 	}
 	l.markLost(ErrClosed, false)

@@ -18,14 +18,14 @@ const closeGrace = 2 * time.Second
 // A Client takes locks in one Redis. Its methods are safe for concurrent use.
 //
 // Its goroutines: one that pings Redis, one that calls OnEvent if that is set, one that resolves
-// names again, one that follows the primary if there are Sentinels, two for each subscription
-// (from the first waiter on), and short-lived ones: for each batch of commands, for renewals, for
-// the heartbeats of waiters, and to release what nobody waits for any more. Close waits for all.
+// names again, one that follows the primary if there are Sentinels, two for each subscription (from
+// the first waiter on), and short-lived ones: for each batch of commands, for renewals, for the
+// heartbeats of waiters, and to withdraw abandoned requests. Close waits for all of them.
 type Client struct {
 	cfg  Config
-	id   string // node/instance
-	seq  atomic.Uint64
-	meta string // for cfg.TTL
+	id   string        // "node/instance"; the prefix of this client's request IDs
+	seq  atomic.Uint64 // sequence number of the last request
+	meta string        // encoded holder description, for requests without options
 
 	store    store
 	requests requestTable
@@ -33,8 +33,8 @@ type Client struct {
 	events   *eventQueue
 	counts   counts
 
-	closing atomic.Bool
-	closed  chan struct{}
+	closing atomic.Bool   // set when Close or Abandon begins
+	closed  chan struct{} // closed when the shutdown has finished
 }
 
 // Start returns a client for the Redis in cfg, and connects in the background: it is no
@@ -48,6 +48,7 @@ func Start(cfg Config) (*Client, error) {
 	return c, nil
 }
 
+// open validates the configuration, creates the backend and starts the background goroutines.
 func (c *Client) open() (err error) {
 	if err := c.cfg.validate(); err != nil {
 		return err
@@ -68,7 +69,8 @@ func (c *Client) open() (err error) {
 	}
 	c.store.lifetime, c.store.cancel = context.WithCancel(context.Background())
 	c.requests.init(c)
-	c.renewer.c, c.renewer.Wake = c, c.renewer.wake
+	c.renewer.c = c
+	c.renewer.Wake = c.renewer.wake
 	c.events = startEvents(c.cfg.OnEvent)
 	c.store.Start()
 	return nil

@@ -31,12 +31,12 @@ const (
 // Config configures a Client. The zero value of every field means its default, but one of
 // URL and Redis must be set.
 type Config struct {
-	// URL is the address of Redis: redis://[user:password@]host:port[/db], or
-	// unix:///path[?db=n]. redis+sentinel://host,host/NAME[/db] is the primary that
-	// Sentinels know as NAME, with the parameters sentinel_username and
-	// sentinel_password. redis+cluster://host,host is a Cluster of Redis 7 or later. With
-	// rediss instead of redis the connection uses TLS; valkey and valkeys mean the same.
-	// The URLs of go-redis work too, but what tunes its client has no effect. It is never logged.
+	// URL is the address of Redis: redis://[user:password@]host:port[/db], or unix:///path[?db=n].
+	// redis+sentinel://host,host/NAME[/db] is the primary that Sentinels know as NAME, with the
+	// parameters sentinel_username and sentinel_password. redis+cluster://host,host is a Cluster of
+	// Redis 7 or later. With rediss instead of redis the connection uses TLS; valkey and valkeys
+	// mean the same. The URLs of go-redis work too, but their tuning parameters have no effect. The
+	// URL is never logged.
 	URL string
 	// Redis is the caller's own client, in place of URL and the other fields that say how to
 	// connect: any client of go-redis but a Ring, also inside a type of the caller's. Commands go
@@ -51,9 +51,9 @@ type Config struct {
 	// is refused. Each new connection reads them again.
 	CAFile, CertFile, KeyFile string
 	// ServerName is the name that the certificate of every server must have, as in a Cluster that
-	// announces its nodes by IP address. Default: that of TLS, or the host that is dialled.
+	// announces its nodes by IP address. Default: TLS.ServerName, or the host that is dialled.
 	ServerName string
-	// Username is the user of the Redis ACL. Default: that of URL.
+	// Username is the user of the Redis ACL. Default: the user in URL.
 	Username string
 	// PasswordFile contains the password; a final newline is removed. A file that others
 	// may read is refused. Each new connection reads it again, so the password can be
@@ -96,7 +96,7 @@ type Config struct {
 	// Rand is the source of the client's random ID. Default: crypto/rand.Reader.
 	Rand io.Reader
 
-	files  *backend.Files                                      // those above
+	files  *backend.Files                                      // the password and certificate files
 	lookup func(context.Context, string) ([]netip.Addr, error) // how Dial resolves names; for tests
 }
 
@@ -133,7 +133,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Validate returns all mistakes for which Start would refuse c as one error. It reads the
+// Validate returns all problems for which Start would refuse c, joined in one error. It reads the
 // files, but does not connect. Start reads them again, so they must not be pipes here.
 func (c Config) Validate() error {
 	c = c.withDefaults()
@@ -144,7 +144,7 @@ func (c Config) Validate() error {
 	return err
 }
 
-// validate returns all mistakes in c as one error, except those in URL and the files.
+// validate returns all problems of c joined in one error. It does not check the URL or the files.
 func (c Config) validate() error {
 	var errs []error
 	if c.URL == "" && c.Redis == nil {
@@ -184,7 +184,7 @@ const (
 	maxCallTimeout = 30 * time.Second
 )
 
-// backend returns the part of c that says how to reach Redis. c has its defaults.
+// backend returns the connection settings of c. The defaults must have been applied to c.
 func (c Config) backend() backend.Config {
 	b := backend.Config{
 		Redis: c.Redis, URL: c.URL, Username: c.Username, ServerName: c.ServerName, TLS: c.TLS, Files: c.files,
@@ -199,9 +199,9 @@ func (c Config) backend() backend.Config {
 	return b
 }
 
-// Keyspace tells where c's locks are: the address of Redis without credentials, the
-// database and the prefix. Clients with the same keyspace see the same locks. It is empty
-// if URL does not parse, or if Redis does not reveal its address, as a failover client does not.
+// Keyspace identifies where c's locks are stored: the address of Redis without credentials, the
+// database and the prefix. Clients with the same keyspace see the same locks. It is empty if URL
+// does not parse, or if Redis does not reveal its address, as a failover client does not.
 func (c Config) Keyspace() string {
 	addr, db := backend.Locate(c.Redis, c.URL)
 	if addr == "" {

@@ -25,7 +25,8 @@ func (c *Client) Do(ctx context.Context, name string, f func(context.Context, *L
 // Temporary reports whether an error of Acquire may end by itself or by a repair of Redis, so that
 // Elect would try again. A wrong password or a missing right is not temporary.
 func Temporary(err error) bool {
-	return err != nil && !isFinal(err) || errors.Is(err, ErrNotReplicated)
+	retryable := err != nil && !isFinal(err)
+	return retryable || errors.Is(err, ErrNotReplicated)
 }
 
 // Elect runs lead on exactly one of all clients that call Elect with this name. It waits
@@ -35,10 +36,11 @@ func Temporary(err error) bool {
 // done, Elect returns its cause. While Redis or its replicas cannot be reached, it tries
 // again; it returns errors that waiting does not fix.
 //
-// Two leaders can overlap only where two holders of a lock can, see the package
-// documentation. Fence distinguishes what they write.
+// Two leaders can overlap only where two holders of a lock can, see the package documentation.
+// Their writes can be told apart by Fence.
 func (c *Client) Elect(ctx context.Context, name string, lead func(context.Context, *Lock) error, opts ...Option) error {
-	var retryState request // of all attempts together
+	// retryState outlives the attempts, so that OnRetry is called only when the reason changes.
+	var retryState request
 	for _, o := range opts {
 		o(&retryState)
 	}
@@ -47,7 +49,8 @@ func (c *Client) Elect(ctx context.Context, name string, lead func(context.Conte
 		l, err := c.Acquire(ctx, name, opts...)
 		if err != nil {
 			if ctx.Err() == nil && Temporary(err) {
-				if retryState.reportRetry(err); c.store.backoff(ctx, attempt) {
+				retryState.reportRetry(err)
+				if c.store.backoff(ctx, attempt) {
 					continue
 				}
 			}
@@ -72,7 +75,7 @@ func (c *Client) Elect(ctx context.Context, name string, lead func(context.Conte
 	}
 }
 
-// run calls f with a context that ends with ctx and with l.
+// run calls f with a context that is cancelled when ctx is done, or l is lost or released.
 func (l *Lock) run(ctx context.Context, f func(context.Context, *Lock) error) error {
 	inner, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -80,7 +83,7 @@ func (l *Lock) run(ctx context.Context, f func(context.Context, *Lock) error) er
 	return f(inner, l)
 }
 
-// finish releases l after run.
+// finish releases l after run has returned. It returns ErrClosed if Close has released l first.
 func (l *Lock) finish(ctx context.Context) error {
 	if errors.Is(l.Err(), ErrReleased) && l.c.closing.Load() {
 		return ErrClosed

@@ -8,11 +8,10 @@
 //
 // # What it promises
 //
-// At any time at most one client holds a lock (or those that agreed to share it), as long
-// as these conditions are true: one Redis primary keeps its data; the clocks of Redis and
-// of the holder run equally fast to within one percent; nobody sets the clock of Redis
-// forward, which would end all holds at once; and a holder stops when the lock's context
-// ends.
+// At any time at most one client holds a lock (or several that agreed to share it), as long as
+// these conditions are true: one Redis primary keeps its data; the clocks of Redis and of the
+// holder run equally fast to within one percent; the clock of Redis is not set forward, which would
+// end all holds at once; and a holder stops when the lock's context ends.
 //
 // A holder learns of a loss in time. It counts the time to live from before it sent its
 // request, and subtracts one percent, at least 2 ms. So by its own monotonic clock it
@@ -21,26 +20,24 @@
 // beyond its deadline, the context ends as soon as it runs again. After a machine was suspended
 // (on Linux) that takes up to about two seconds, but Valid knows at once.
 //
-// Each grant has a fence, a number greater than that of every earlier grant of this lock.
-// This is also true after Redis lost its data or a failover lost a grant, unless the
-// clock of Redis was set back meanwhile. Redis forgets the fence of a lock that has been
-// idle for 25 hours: then its clock must not be set back by more than that. The fence
-// comes with the answer to the acquisition, and never changes.
-// A resource that rejects a fence smaller than one it has
-// seen (FenceCheckLua, FenceCheckSQL) is safe from a holder that does not know yet that
-// it lost the lock. Only this is safe without conditions.
+// Each grant has a fence (a fencing token): a number greater than the fence of every earlier grant
+// of this lock. This is also true after Redis lost its data or a failover lost a grant, unless the
+// clock of Redis was set back meanwhile. Redis forgets the fence of a lock that has been idle for
+// 25 hours: then its clock must not be set back by more than that. The fence comes with the answer
+// to the acquisition, and never changes. A resource that rejects a fence smaller than one it has
+// seen (FenceCheckLua, FenceCheckSQL) is safe from a holder that does not know yet that it lost the
+// lock. Only this is safe without conditions.
 //
-// Waiters of all processes get the lock in the order in which they asked. Shared and
-// exclusive waiters are in the same queue, and TryAcquire overtakes nobody. Nobody polls:
-// a release sends a message to the next waiter. A waiter whose process is dead delays
-// none that waits with it. One that is cut off delays those behind it by its claim, a
-// third of its time to live, at least a second if that lasts so long, and at most a
-// minute. So does a dead one if nobody else waits: it cannot be told from one that is
-// subscribed to a former primary. A dead holder delays them by the rest of its time to
-// live. A waiter that was cut off keeps its place, and so do all waiters when Redis lost
-// its data: once the first of them asks again, nobody is granted the lock for two seconds,
-// and then they get it in the old order. A client that asks for the first time before that
-// finds a free lock.
+// Waiters of all processes get the lock in the order in which they asked. Shared and exclusive
+// waiters are in the same queue, and TryAcquire does not jump it. Waiters do not poll: a release
+// sends a message to the next waiter. A waiter whose process is dead is skipped if live ones are
+// queued too. A waiter that is cut off delays the waiters behind it by its claim: a third of its
+// time to live, at least a second if the time to live is that long, and at most a minute. So does a
+// dead waiter that is alone in the queue, because it looks like one that is subscribed to a former
+// primary. A dead holder delays the waiters by the rest of its time to live. A waiter that was cut
+// off keeps its place, and so do all waiters when Redis lost its data: once the first of them asks
+// again, the lock is not granted for two seconds, and then they get it in the old order. A client
+// that asks for the first time before that finds a free lock.
 //
 // # What it does not promise
 //
@@ -74,9 +71,10 @@
 //
 // # Faults
 //
-// What can happen, the effect on holders and waiters, and the tests that show it. The
-// tests are in this package unless another one is named, and use a real redis-server,
-// virtual time, or both.
+// The table lists each fault, its effect on holders and waiters, and the tests that show it. "Told"
+// means that the lock's context ends, "kept" that the lock stays held, and a word in quotes is the
+// Cause of the error. The tests are in this package unless another one is named, and use a real
+// redis-server, virtual time, or both.
 //
 //	the holder is cut off, at any phase of       told before the next is granted            TestToldBeforeTheNext
 //	 a renewal
@@ -173,7 +171,7 @@
 //	PREFIX{NAME}:f   the last fence, 150 bytes; it expires about 25 hours after the last hold
 //	PREFIX{NAME}:q   the queue: IDs by place
 //	PREFIX{NAME}:w   the waiters: until when they are valid, and how to send them messages
-//	PREFIX{NAME}:h   the holds of those that share it, by their end
+//	PREFIX{NAME}:h   the shared holds, sorted by their expiry
 //
 // An ID identifies one attempt of one client, so a script may be sent again: a lost
 // answer, a broken connection or a flushed script cache leaves nothing behind and
@@ -181,15 +179,14 @@
 // be wrong by hours. The ID of a Resumable hold ends in a hash of its secret, by which Resume
 // finds it.
 //
-// A process has one subscription to each server, opened for its first waiter or for a
-// lock that is held for a while. Through it the process gets its messages. For its
-// waiters it sends a heartbeat every half claim, one call for all waiters of a lock. A
-// lock is renewed when less than two thirds of its time to live are left. Renewals do not
-// wait for other calls, and those that are due at about the same time share one round trip. Other
-// calls that are made at the same time share a pipeline, and a context ends only its own caller's
-// wait. One connection is enough for a holder. While Redis is down, a client dials each address
-// about once a second. The table in internal/backend/replies.go says what follows from each error
-// reply.
+// A process has one subscription to each server, opened for its first waiter or for a lock that is
+// held for a while. Through it the process gets its messages. For its waiters it sends a heartbeat
+// every half claim, one call for all waiters of a lock. A lock is renewed when less than two thirds
+// of its time to live are left. Renewals do not wait for other calls, and renewals that are due at
+// about the same time share one round trip. Other calls that are made at the same time share a
+// pipeline, and a context ends only its own caller's wait. One connection is enough for a holder.
+// While Redis is down, a client dials each address about once a second. The table in
+// internal/backend/replies.go says how each error reply is handled.
 //
 // # Your own client
 //
@@ -209,10 +206,10 @@
 //
 // The options decide what the client follows: set ConnMaxLifetime for a name that may move. A
 // failover client believes one Sentinel. A ClusterClient needs the right +command, and its hooks do
-// not see what is for one node: PING, SCAN, and the commands of WaitReplicas, which therefore does
-// not work there with a hook that changes keys. The client of NewFailoverClusterClient counts as a
-// Cluster: it needs Redis 7, and between it and other kinds of client a holder learns of a
-// ForceRelease only at its next renewal.
+// not see the commands for a single node: PING, SCAN, and the commands of WaitReplicas, which
+// therefore does not work there with a hook that changes keys. The client of
+// NewFailoverClusterClient counts as a Cluster: it needs Redis 7, and between it and other kinds of
+// client a holder learns of a ForceRelease only at its next renewal.
 //
 // # Rights and versions
 //
@@ -226,16 +223,16 @@
 //
 // On a Cluster also +spublish +ssubscribe +cluster|slots +asking. With WaitReplicas also +wait.
 // With QuietAfterStart also +info. A Sentinel's user needs +sentinel|master
-// +sentinel|get-master-addr-by-name +sentinel|sentinels. Redis 6.0 has no rights for
-// channels: leave out what begins with &. +scan is for List, +select for a database
-// number in the URL, +getset for Redis 6.0 and for clients of v0.3.0 and earlier.
-// Without +sentinel|master the client knows no epochs, and follows most Sentinels.
+// +sentinel|get-master-addr-by-name +sentinel|sentinels. Redis 6.0 has no rights for channels:
+// leave out the rules that begin with &. +scan is for List, +select for a database number in the
+// URL, +getset for Redis 6.0 and for clients of v0.3.0 and earlier. Without +sentinel|master the
+// client knows no epochs, and follows most Sentinels.
 //
 // The tests use the redis-server on the PATH.
 //
 // # Inside
 //
-// This package connects three below internal. lease has the rules of waiting and holding, as state
-// machines. script is the protocol in Redis. backend sends commands through go-redis, and knows
-// nothing of locks.
+// This package connects three internal packages. lease has the rules of waiting and holding, as
+// state machines. script is the protocol in Redis. backend sends commands through go-redis, and
+// knows nothing of locks.
 package lockclient

@@ -12,39 +12,39 @@ import (
 // Errors for callers to check with errors.Is; see also HeldError, LostError and
 // UnavailableError.
 var (
-	// ErrHeld: the lock is held by another client, or others wait for it.
+	// ErrHeld means that the lock is held by another client, or others wait for it.
 	ErrHeld = errors.New("lock is held")
-	// ErrLost: the lock was lost. It is the cause of the lock's context, and the error of
+	// ErrLost means that the lock was lost. It is the cause of the lock's context, and the error of
 	// Release.
 	ErrLost = errors.New("lock lost")
-	// ErrExpired goes with ErrLost: the lock was not renewed in time.
+	// ErrExpired is a reason for ErrLost: the lock was not renewed in time.
 	ErrExpired = errors.New("expired")
-	// ErrDeleted goes with ErrLost: Redis does not have the lock any more, although it was
-	// renewed in time. Its key was deleted, or Redis was restarted empty, or a replica took
-	// over that had not received it, or it expired while the holder's clock stood still.
+	// ErrDeleted is a reason for ErrLost: Redis does not have the lock any more, although it was
+	// renewed in time. Its key was deleted, or Redis was restarted empty, or a replica took over
+	// that had not received it, or it expired while the holder's clock stood still.
 	ErrDeleted = errors.New("no longer in the Redis")
-	// ErrStolen goes with ErrLost: another client holds the lock.
+	// ErrStolen is a reason for ErrLost: another client holds the lock.
 	ErrStolen = errors.New("taken by another")
-	// ErrForced goes with ErrLost: ForceRelease released it. A loss that a waiter has
-	// reported, because it found the key gone, matches both ErrDeleted and ErrForced: check
-	// for ErrDeleted first.
+	// ErrForced is a reason for ErrLost: ForceRelease released it. A loss that a waiter has
+	// reported, because it found the key gone, matches both ErrDeleted and ErrForced: check for
+	// ErrDeleted first.
 	ErrForced = errors.New("released by force")
 	// ErrReleased is the cause of the context of a released lock.
 	ErrReleased = errors.New("lock released")
-	// ErrNotHeld: ForceRelease found no holder.
+	// ErrNotHeld means that ForceRelease found no holder.
 	ErrNotHeld = errors.New("lock is not held")
-	// ErrUnavailable: Redis did not do what was asked.
+	// ErrUnavailable means that Redis did not carry out a request.
 	ErrUnavailable = errors.New("redis unavailable")
-	// ErrClosed: the client is closed.
+	// ErrClosed means that the client is closed.
 	ErrClosed = backend.ErrClosed
-	// ErrBadName: the name is not allowed for a lock.
+	// ErrBadName means that the name is not allowed for a lock.
 	ErrBadName = errors.New("bad lock name")
-	// ErrBadTTL: the time to live is too long or too short.
+	// ErrBadTTL means that the time to live is too long or too short.
 	ErrBadTTL = errors.New("bad time to live")
 )
 
-// goneError is the reason of a loss that a waiter has reported. Redis does not tell an expired key
-// from a deleted one. It also matches ErrForced, which programs check for a deleted key.
+// goneError is the reason of a loss that a waiter has reported. Redis cannot distinguish an expired
+// key from a deleted one. The error also matches ErrForced, which programs check for a deleted key.
 type goneError struct{}
 
 func (goneError) Error() string {
@@ -57,8 +57,8 @@ func (goneError) Unwrap() []error { return []error{ErrDeleted, ErrForced} }
 type HeldError struct {
 	Name     string
 	Holder   Holder
-	Position int   // in the queue at the deadline, from 1; 0 for TryAcquire
-	Cause    error // of the context; nil for TryAcquire
+	Position int   // position in the queue at the deadline, from 1; 0 for TryAcquire
+	Cause    error // cause of the context's end; nil for TryAcquire
 }
 
 // Error names the holder.
@@ -81,8 +81,8 @@ func (e *HeldError) Unwrap() []error {
 // SlotsError is returned for a Strict call that disagrees with others about how many may hold a lock.
 type SlotsError struct {
 	Name         string
-	Asked, InUse int    // slots; 0 for Shared, which is any number
-	By           Holder // holds the lock with InUse slots, or waits for it
+	Asked, InUse int    // numbers of slots; 0 stands for Shared, which has no limit
+	By           Holder // a holder or waiter that uses InUse slots
 }
 
 // Error names both numbers.
@@ -99,17 +99,17 @@ func (e *SlotsError) Error() string {
 	return fmt.Sprintf("lock %q was requested %s, but %s uses it %s", e.Name, slots(e.Asked), e.By, slots(e.InUse))
 }
 
-// LostError tells why a lock was lost. It unwraps to ErrLost and to Reason.
+// LostError describes why a lock was lost. It unwraps to ErrLost and to Reason.
 type LostError struct {
 	Name   string
 	Fence  uint64
 	Reason error // ErrExpired, ErrDeleted, ErrStolen, ErrForced, an UnavailableError, or ErrClosed after Abandon
-	// RenewErr is why the last renewal of a lock that has expired failed. It is nil if that had no
-	// answer yet, or none was sent.
+	// RenewErr is the error of the last renewal of an expired lock. It is nil if that renewal was
+	// still unanswered, or none was sent.
 	RenewErr error
 }
 
-// Error says which lock and why.
+// Error names the lock and the reason for its loss.
 func (e *LostError) Error() string {
 	if e.RenewErr != nil {
 		return fmt.Sprintf("lock %q lost: %v, after %v", e.Name, e.Reason, e.RenewErr)
@@ -125,37 +125,37 @@ type Cause string
 
 // The causes of an UnavailableError.
 const (
-	CauseRefused    Cause = "refused"          // nothing listens there
-	CauseUnknown    Cause = "unknown host"     // its name does not resolve
+	CauseRefused    Cause = "refused"          // nothing listens at the address
+	CauseUnknown    Cause = "unknown host"     // the host name does not resolve
 	CauseTimeout    Cause = "timeout"          // no answer in time
 	CauseCut        Cause = "cut"              // the connection broke
-	CausePassword   Cause = "password"         // wrong, or missing
+	CausePassword   Cause = "password"         // the password is wrong or missing
 	CausePermission Cause = "permission"       // the ACL user lacks a right
 	CauseReadOnly   Cause = "read-only"        // a replica, or a primary with too few replicas
-	CauseLoading    Cause = "loading"          // still reading its data set
+	CauseLoading    Cause = "loading"          // Redis is still loading its data set
 	CauseMemory     Cause = "out of memory"    // maxmemory is reached
-	CauseWrongType  Cause = "wrong type"       // something else uses our key
-	CauseTLS        Cause = "tls"              // no TLS there, or a certificate was refused
+	CauseWrongType  Cause = "wrong type"       // another program uses the lock's key
+	CauseTLS        Cause = "tls"              // the server has no TLS, or a certificate was refused
 	CauseClients    Cause = "too many clients" // maxclients is reached
 	CauseDatabase   Cause = "database"         // there is no database with this number
 	CauseCommand    Cause = "unsupported"      // an old Redis or a proxy does not know a command
-	CauseStarted    Cause = "just started"     // see Config.QuietAfterStart
+	CauseStarted    Cause = "just started"     // Config.QuietAfterStart has not passed yet
 	CauseOther      Cause = "other"
 )
 
-// UnavailableError tells why Redis did not carry out a request. It unwraps to
-// ErrUnavailable and Err, and never contains a password.
+// UnavailableError describes why Redis did not carry out a request. It unwraps to ErrUnavailable
+// and Err, and never contains a password.
 type UnavailableError struct {
-	Addr  string // that failed, without credentials
+	Addr  string // address that failed, without credentials
 	Cause Cause
-	Fix   string // what an operator can do; may be empty
+	Fix   string // advice for the operator; may be empty
 	Err   error  // the error of the network or of Redis
 }
 
-// Error tells the address, the cause and the fix.
+// Error returns the address, the cause and the fix.
 func (e *UnavailableError) Error() string {
 	s := fmt.Sprintf("redis %s: %s: %v", e.Addr, e.Cause, e.Err)
-	if e.Cause == CauseOther { // that word tells a person nothing
+	if e.Cause == CauseOther { // the word "other" would not help the reader
 		s = fmt.Sprintf("redis %s: %v", e.Addr, e.Err)
 	}
 	if e.Fix != "" {
@@ -167,8 +167,8 @@ func (e *UnavailableError) Error() string {
 // Unwrap returns ErrUnavailable and e.Err.
 func (e *UnavailableError) Unwrap() []error { return []error{ErrUnavailable, e.Err} }
 
-// unavailable returns an error of the backend as an *UnavailableError, and any other unchanged. key
-// is that of the lock, or empty.
+// unavailable converts a *backend.Error to an *UnavailableError, and returns any other error
+// unchanged. key is the lock's Redis key, or empty; it is added to the advice for CauseWrongType.
 func unavailable(err error, key string) error {
 	e, ok := err.(*backend.Error)
 	if !ok {
@@ -181,13 +181,15 @@ func unavailable(err error, key string) error {
 	return u
 }
 
-// isFinal reports whether err is one against which waiting does not help.
+// isFinal reports whether err is an error that retrying cannot fix.
 func isFinal(err error) bool { return err != nil && backend.ActionOf(err) == backend.Final }
 
-// isTransient reports whether Redis has answered with a condition that passes by itself.
+// isTransient reports whether err, which is not nil, is a condition that Redis gets over by itself,
+// such as a failover.
 func isTransient(err error) bool { return !isFinal(err) && backend.ActionOf(err) != backend.Report }
 
-// timeoutError returns the error for an answer that has not come in time.
+// timeoutError wraps err in an *UnavailableError with CauseTimeout. If err contains a
+// *backend.Error, it keeps its own cause.
 func (c *Client) timeoutError(err error) error {
 	if _, explained := errors.AsType[*backend.Error](err); explained {
 		return unavailable(err, "")
@@ -197,7 +199,8 @@ func (c *Client) timeoutError(err error) error {
 
 var errForeign = errors.New("another program's value is where a lock belongs")
 
-// foreignValueError returns the error for a key whose value is not that of a lock, and never expires.
+// foreignValueError returns the error for a lock whose key contains another program's value that
+// never expires.
 func (c *Client) foreignValueError(r *request) error {
 	return unavailable(&backend.Error{
 		Addr: c.store.Addr, Cause: backend.CauseWrongType, Action: backend.Final, Err: errForeign,
@@ -209,8 +212,8 @@ func (c *Client) foreignValueError(r *request) error {
 type Holder struct {
 	Node    string
 	PID     int
-	Command string    // without arguments
-	Via     string    // who took the lock for it, see Via; empty if it did so itself
+	Command string    // program name, without arguments
+	Via     string    // proxy that took the lock, see Via; empty if there is none
 	Since   time.Time // when it was granted, by Redis's clock
 }
 
@@ -234,7 +237,8 @@ func holderOf(v script.Value) Holder {
 	return Holder{Node: v.Node, PID: v.PID, Command: v.Command, Via: v.Via, Since: v.Since}
 }
 
-// decodeHolder returns the holder in the value of a lock, the zero Holder if it has none.
+// decodeHolder returns the holder that is named in the stored value of a lock, or the zero Holder
+// if value is empty.
 func decodeHolder(value string) Holder {
 	v, ok := script.DecodeValue(value)
 	if !ok && value != "" {

@@ -19,18 +19,20 @@ const (
 
 // An Event is something that happened to a lock of this client, or to Redis.
 type Event struct {
-	Type   EventType
-	Name   string // of the lock; empty for redis_up and redis_down
-	Fence  uint64
-	At     time.Time
-	Took   time.Duration // for lock_acquired how long it took to get the lock, otherwise how long it was held
-	Reason string        // why the lock was lost, or Redis is down
-	Detail string        // for a lock that has expired: why its last renewal failed, if one did
-	Err    error         // for lock_lost the Reason of the LostError, such as ErrExpired
+	Type  EventType
+	Name  string // name of the lock; empty for redis_up and redis_down
+	Fence uint64
+	At    time.Time
+	// Took is the time that the acquisition took for lock_acquired, and otherwise the time for
+	// which the lock was held.
+	Took   time.Duration
+	Reason string // why the lock was lost, or Redis is down
+	Detail string // why the last renewal of an expired lock failed, if one did
+	Err    error  // the LostError's Reason for lock_lost, such as ErrExpired
 }
 
-// eventQueue delivers events in order from one goroutine, which runs from startEvents to
-// stop. send never blocks.
+// An eventQueue delivers events in order from one goroutine, which runs from startEvents to stop.
+// send never blocks.
 type eventQueue struct {
 	deliver func(Event)
 	wake    chan struct{}

@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// testLock is the name of the lock that Examine and Mark take. They share one name,
-	// because a fence remains in Redis for a day for each name.
+	// testLock is the name of the lock that Examine and Mark take. They share one name, because
+	// each name leaves a fence counter in Redis for a day.
 	testLock    = "peer doctor"
-	testLockTTL = 2 * time.Second // until it expires if the process is killed meanwhile
+	testLockTTL = 2 * time.Second // frees the test lock if the process is killed
 )
 
 // Server is the result of Examine.
 type Server struct {
-	Addr      string        // without credentials
-	RoundTrip time.Duration // the shortest of three
+	Addr      string        // address of Redis, without credentials
+	RoundTrip time.Duration // shortest of three pings
 	// Facts are the fields of Redis's INFO that matter for locks, by their names there.
 	// Nil if the user has no right to INFO, which locks do not need.
 	Facts map[string]string
@@ -34,9 +34,10 @@ type Server struct {
 // Replica is a replica of a Redis.
 type Replica struct {
 	Addr string
-	Lag  time.Duration // since its last confirmation, in whole seconds
+	Lag  time.Duration // time since its last acknowledgement, in whole seconds
 }
 
+// infoFields are the fields of INFO that Examine reports as Server.Facts.
 var infoFields = []string{
 	"redis_version", "valkey_version", "redis_mode", "os", "uptime_in_seconds",
 	"role", "connected_slaves", "master_link_status", "min_slaves_good_slaves",
@@ -74,7 +75,8 @@ func Examine(ctx context.Context, cfg Config) (Server, error) {
 	}
 	info, err := c.store.Info(ctx)
 	if info != "" {
-		s.Facts, s.Replicas = factsOf(info), replicasOf(info)
+		s.Facts = factsOf(info)
+		s.Replicas = replicasOf(info)
 	}
 	if nearlyFull(s.Facts) {
 		s.Keys = c.countKeys(ctx)
@@ -89,8 +91,9 @@ func nearlyFull(facts map[string]string) bool {
 	return limit > 0 && used >= limit/5*4
 }
 
-// Mark takes and releases a test lock, and returns its fence. Afterwards Marked returns this
-// fence or a later one to all clients that see the locks of this one, and to no others.
+// Mark leaves a marker in Redis: it takes and releases a test lock, and returns the lock's fencing
+// token. Together with Marked it checks whether two clients share their locks: afterwards Marked
+// returns this token or a later one to exactly the clients that see this client's locks.
 func (c *Client) Mark(ctx context.Context) (fence uint64, err error) {
 	r, err := c.newRequest(testLock, false, []Option{WithTTL(testLockTTL)})
 	if err != nil {
@@ -98,19 +101,22 @@ func (c *Client) Mark(ctx context.Context) (fence uint64, err error) {
 	}
 	c.requests.add(r)
 	a, _, err := c.sendAcquire(ctx, r)
-	if c.requests.remove(r); r.mayBeInRedis {
+	c.requests.remove(r)
+	if r.mayBeInRedis {
 		c.store.withdraw(&r.Request, 0)
 	}
-	return a.Fence, err // if another client has testLock, the fence is that of its grant, just now
+	// If another client holds testLock, this is the fence of its grant, which is just as recent.
+	return a.Fence, err
 }
 
-// Marked returns the fence of the last Mark of any client, or 0 if Redis knows of none.
+// Marked returns the fencing token of the last Mark by any client, or 0 if Redis knows of none.
 func (c *Client) Marked(ctx context.Context) (fence uint64, err error) {
 	info, err := c.Inspect(ctx, testLock)
 	return info.Fence, err
 }
 
-// checkHandover acquires testLock twice, so that the second one waits for the first.
+// checkHandover acquires testLock twice, so that the second request waits in the queue and is
+// granted the lock when the first releases it.
 func (c *Client) checkHandover(ctx context.Context) error {
 	first, err := c.Acquire(ctx, testLock, WithTTL(testLockTTL))
 	if err != nil {
@@ -139,7 +145,7 @@ func (c *Client) checkHandover(ctx context.Context) error {
 	return errors.Join(first.Release(ctx), <-done)
 }
 
-// factsOf returns the fields in facts from the KEY:VALUE lines of an INFO.
+// factsOf extracts infoFields from the KEY:VALUE lines of an INFO reply.
 func factsOf(info string) map[string]string {
 	out := map[string]string{}
 	for line := range strings.Lines(info) {
@@ -153,9 +159,10 @@ func factsOf(info string) map[string]string {
 // replicaLine matches a replica in INFO, of Redis and Valkey.
 var replicaLine = regexp.MustCompile(`(?m)^slave\d+:ip=([^,]*),port=(\d+),.*\blag=(\d+)`)
 
+// replicasOf returns the replicas that an INFO reply lists.
 func replicasOf(info string) (out []Replica) {
 	for _, m := range replicaLine.FindAllStringSubmatch(info, -1) {
-		lag, _ := strconv.ParseUint(m[3], 10, 32) // digits; too many give the greatest value
+		lag, _ := strconv.ParseUint(m[3], 10, 32) // an overflow yields the maximum
 		out = append(out, Replica{Addr: net.JoinHostPort(m[1], m[2]), Lag: time.Duration(lag) * time.Second})
 	}
 	return out

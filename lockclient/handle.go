@@ -16,25 +16,25 @@ import (
 // through a pipe, never as an argument, in the environment or in a file. Its String is
 // only the lock's name. The zero Handle is for no lock.
 //
-// If the holder is alive, releasing by a Handle is like ForceRelease, except that the
-// holder is not told. A Handle cannot release the lock of another holder, because it
-// contains the holder's ID, with 64 random bits.
+// If the holder is alive, releasing by a Handle is like ForceRelease, except that the holder is not
+// notified. A Handle cannot release the lock of another holder, because it contains the holder's
+// ID, with 64 random bits.
 type Handle struct{ h *handle }
 
-// handle is the JSON of a Handle.
+// handle is the content of a Handle, in the form in which it is marshalled.
 type handle struct {
 	URL           string           `json:"url"`
 	Username      string           `json:"username,omitempty"`
 	ServerName    string           `json:"server_name,omitempty"`
-	backend.Paths                  // the files may change meanwhile
+	backend.Paths                  // read again, since the files may change
 	Files         backend.Contents `json:"files"`
 	Prefix        string           `json:"prefix"`
 	Name          string           `json:"name"`
 	ID            string           `json:"id"`
-	Value         string           `json:"value,omitempty"` // of a shared hold
+	Value         string           `json:"value,omitempty"` // stored value of a shared hold
 	TTL           time.Duration    `json:"ttl"`
-	Keep          time.Duration    `json:"keep,omitempty"`  // AtLeast
-	Empty         bool             `json:"empty,omitempty"` // there is a lock, but no way to its Redis
+	Keep          time.Duration    `json:"keep,omitempty"`  // duration given to Lock.AtLeast
+	Empty         bool             `json:"empty,omitempty"` // no other process can reach this Redis
 }
 
 // Handle returns a Handle for l. It is empty if the client has its own Dial, TLS configuration or
@@ -57,6 +57,7 @@ func (w Waiting) Handle() Handle {
 	return w.c.handle(w.r, "", 0)
 }
 
+// handle returns the Handle of the request r. value and keep become handle.Value and handle.Keep.
 func (c *Client) handle(r *request, value string, keep time.Duration) Handle {
 	cfg := &c.cfg
 	if cfg.Dial != nil || cfg.TLS != nil || cfg.Redis != nil {
@@ -91,12 +92,11 @@ func (h Handle) MarshalJSON() ([]byte, error) { return json.Marshal(h.h) }
 // UnmarshalJSON parses the result of MarshalJSON.
 func (h *Handle) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &h.h) }
 
-// Release connects to Redis, waits until dead is closed, and then releases the lock,
-// which calls the next waiter. It returns nil if the lock is no longer held by this
-// holder, also if it was not before. While Redis does not answer, Release tries again
-// until the lock has expired, a time to live after dead was closed. It returns the last
-// error earlier if ctx is done or if an operator must fix something. A Handle for no lock has
-// nothing to release, and returns nil.
+// Release connects to Redis, waits until dead is closed, and then releases the lock, which hands it
+// to the next waiter. It returns nil if the lock is no longer held by this holder, also if it was
+// not before. While Redis does not answer, Release tries again until the lock has expired, a time
+// to live after dead was closed. It returns the last error earlier if ctx is done or if an operator
+// must fix something. A Handle for no lock has nothing to release, and returns nil.
 func (h Handle) Release(ctx context.Context, dead <-chan struct{}) error {
 	switch {
 	case h.h == nil:
@@ -118,7 +118,8 @@ func (h *handle) release(ctx context.Context, dead <-chan struct{}) error {
 		return err
 	}
 	defer c.Close()
-	c.store.tasks.Go(func() { _, _ = c.store.Ping(c.store.lifetime) }) // so that there is a connection when dead is closed
+	// Connect now, so that the release does not have to dial when dead is closed.
+	c.store.tasks.Go(func() { _, _ = c.store.Ping(c.store.lifetime) })
 	select {
 	case <-dead:
 	case <-ctx.Done():

@@ -11,15 +11,16 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// A Run is one run in the history. Its times are those of Redis.
+// A Run is one recorded execution of work under a lock, see RecordRun. Its times come from the
+// clock of Redis.
 type Run struct {
-	Name     string // of the lock
+	Name     string // name of the lock
 	Node     string
 	Fence    uint64
 	Started  time.Time
-	Ended    time.Time // zero if it is running or has vanished
+	Ended    time.Time // zero if the outcome is RunRunning or RunVanished
 	Outcome  RunOutcome
-	ExitCode int // with RunExited
+	ExitCode int // set if the outcome is RunExited
 	Reason   string
 
 	number uint64 // RunReport.Number
@@ -27,9 +28,9 @@ type Run struct {
 
 // A HistoryQuery selects runs. The zero value selects the newest of all names.
 type HistoryQuery struct {
-	Name    string // of a lock; it includes the locks NAME/0, NAME/1 and so on
-	Limit   int    // the most runs; default 1,000
-	PerName int    // the most runs of each lock; default: all
+	Name    string // name of a lock; also selects NAME/0, NAME/1 and so on
+	Limit   int    // maximum number of runs; default 1,000
+	PerName int    // maximum number of runs of each lock; default: all
 }
 
 // historyBatch is how many names are read in one round trip: at most 2 MB, and usually a tenth.
@@ -56,10 +57,12 @@ func (c *Client) History(ctx context.Context, q HistoryQuery) (runs []Run, more 
 	return runs, more, nil
 }
 
-// newestRuns reads the names that were written last, until no other can have a newer run.
+// newestRuns reads the runs of the locks in the order of their last write, latest first. It stops
+// when the limit is reached and no remaining lock can have a newer run.
 func (c *Client) newestRuns(ctx context.Context, q HistoryQuery) (runs []Run, more bool, err error) {
 	history := script.HistoryOf(c.cfg.Prefix)
 	limit := cmp.Or(q.Limit, 1000)
+	// index alternates between a lock's name and the time of its last write.
 	index, err := c.runForStrings(ctx, history.Names(q.Name))
 	if err != nil {
 		return nil, false, err
@@ -69,7 +72,11 @@ func (c *Client) newestRuns(ctx context.Context, q HistoryQuery) (runs []Run, mo
 		for i := 0; i+1 < len(batch); i += 2 {
 			names = append(names, batch[i])
 		}
-		if len(names) == 0 || len(runs) == limit && runs[limit-1].Started.After(script.DecodeTime(batch[1])) {
+		if len(names) == 0 {
+			return runs, true, nil
+		}
+		lastWrite := script.DecodeTime(batch[1])
+		if len(runs) == limit && runs[limit-1].Started.After(lastWrite) {
 			return runs, true, nil
 		}
 		read, err := c.runsOf(ctx, names, cmp.Or(q.PerName, history.MaxRuns))
@@ -86,7 +93,7 @@ func (c *Client) newestRuns(ctx context.Context, q HistoryQuery) (runs []Run, mo
 	return runs, more, nil
 }
 
-// runsOf reads the runs of names. Those without an end are RunRunning.
+// runsOf reads at most perName runs of each named lock. A run with no recorded end is RunRunning.
 func (c *Client) runsOf(ctx context.Context, names []string, perName int) ([]Run, error) {
 	texts, err := c.runForStrings(ctx, script.HistoryOf(c.cfg.Prefix).Runs(names, perName))
 	var runs []Run
@@ -107,7 +114,8 @@ type grant struct {
 	fence uint64
 }
 
-// markVanished finds the runs without an end that cannot be running.
+// markVanished sets the outcome RunVanished for each run that has no recorded end, although its
+// hold has ended or a newer run has begun under that hold.
 func (c *Client) markVanished(ctx context.Context, runs []Run) error {
 	held, err := c.grantsOf(ctx, namesWith(runs, RunRunning))
 	if err != nil {
@@ -123,7 +131,7 @@ func (c *Client) markVanished(ctx context.Context, runs []Run) error {
 		}
 		delete(held, g) // only the newest run under a grant can still run
 	}
-	// A run may have ended in order since it was read.
+	// A run may have ended normally since it was read, so read the vanished ones again.
 	for names := range slices.Chunk(namesWith(runs, RunVanished), historyBatch) {
 		again, err := c.runsOf(ctx, names, script.HistoryOf(c.cfg.Prefix).MaxRuns)
 		if err != nil {
@@ -140,6 +148,7 @@ func (c *Client) markVanished(ctx context.Context, runs []Run) error {
 	return nil
 }
 
+// namesWith returns the sorted, distinct lock names of the runs with this outcome.
 func namesWith(runs []Run, outcome RunOutcome) []string {
 	var names []string
 	for _, run := range runs {
@@ -151,7 +160,7 @@ func namesWith(runs []Run, outcome RunOutcome) []string {
 	return slices.Compact(names)
 }
 
-// grantsOf returns the present holds of the locks names.
+// grantsOf returns the current holds of the named locks.
 func (c *Client) grantsOf(ctx context.Context, names []string) (map[grant]bool, error) {
 	held := map[grant]bool{}
 	for batch := range slices.Chunk(names, inspectBatch) {
@@ -181,8 +190,8 @@ type RunSummary struct {
 	OwnerChanges uint64    // how often a run was on another node than the one before it
 }
 
-// RunSummaries returns the summaries of at most 200 names, in one round trip. Those of KindJob make
-// room for the others, and otherwise those that were used last are kept.
+// RunSummaries returns the summaries of at most 200 names, in one round trip. Beyond that number,
+// Redis drops summaries of KindJob first, and otherwise the least recently used.
 func (c *Client) RunSummaries(ctx context.Context) ([]RunSummary, error) {
 	texts, err := c.runForStrings(ctx, script.HistoryOf(c.cfg.Prefix).Summaries())
 	if err != nil {

@@ -17,15 +17,15 @@ import (
 // Info is the state of a lock in Redis.
 type Info struct {
 	Name      string
-	Holder    *Holder       // nil if nobody holds it; if it is shared, the holder whose time ends first
+	Holder    *Holder       // nil if the lock is free; if shared, the holder that expires first
 	Holders   []Holder      // all holders
-	Holds     []Hold        // the same, each with its own fence and times
-	Shared    bool          // the holders share it
-	Slots     int           // how many may, if the holders state a number
-	Fence     uint64        // of the last grant; 0 if there was none, or the lock has been idle for 25 hours
+	Holds     []Hold        // all holders, each with its own fence and times
+	Shared    bool          // whether the lock is held in shared mode
+	Slots     int           // maximum number of holders; 0 if they state none
+	Fence     uint64        // fence of the last grant; 0 if none, or after 25 idle hours
 	TTL       time.Duration // Holder's time to live
-	ExpiresIn time.Duration // until Holder loses the lock, unless it renews it
-	Waiters   []Waiter      // in the order of the queue
+	ExpiresIn time.Duration // time until Holder loses the lock, unless it renews it
+	Waiters   []Waiter      // waiters in queue order
 }
 
 // A Hold is one holder's grant of a lock.
@@ -39,9 +39,9 @@ type Hold struct {
 type Waiter struct {
 	Node     string
 	PID      int
-	Command  string // without arguments
-	Shared   bool   // it wants to share the lock
-	Position int    // from 1
+	Command  string // program name, without arguments
+	Shared   bool   // whether it asks for a shared hold
+	Position int    // position in the queue, from 1
 }
 
 // Inspect returns the holders and waiters of the lock name. It is no error if there are
@@ -58,7 +58,7 @@ func (c *Client) Inspect(ctx context.Context, name string) (Info, error) {
 	return info, nil
 }
 
-// decodeInspect returns the Info in the result of inspect.lua.
+// decodeInspect converts the result of inspect.lua to an Info.
 func decodeInspect(name string, r backend.Result) (Info, error) {
 	if r.Err != nil {
 		return Info{}, r.Err
@@ -72,7 +72,9 @@ func infoOf(name string, s script.State) Info {
 	for i, h := range s.Holds {
 		holder := holderOf(h.Value)
 		if i == 0 {
-			info.Holder, info.TTL, info.ExpiresIn = &holder, h.TTL(), h.ExpiresIn
+			info.Holder = &holder
+			info.TTL = h.TTL()
+			info.ExpiresIn = h.ExpiresIn
 		}
 		info.Holders = append(info.Holders, holder)
 		info.Shared = h.Shared
@@ -93,8 +95,8 @@ func (c *Client) List(ctx context.Context) ([]Info, error) {
 	return infos, err
 }
 
-// Page is List for at most limit names after the name after. next is the name to continue
-// after, "" if there are no more.
+// Page is like List, but returns at most limit locks, whose names sort after the argument after.
+// Pass next as after to get the following page; it is "" if there are no more locks.
 func (c *Client) Page(ctx context.Context, after string, limit int) (infos []Info, next string, err error) {
 	if limit < 1 {
 		return nil, "", fmt.Errorf("list locks: limit %d: want at least 1", limit)
@@ -127,15 +129,18 @@ func reportProgress(ctx context.Context, keys int) {
 	}
 }
 
-// scanNames returns the sorted names after the name after that have a hold or a queue, and about how
-// many keys it has looked at.
+// scanNames returns the sorted names of the locks that have a hold or a queue and sort after the
+// argument after. scanned is the approximate number of keys that it has looked at.
 func (c *Client) scanNames(ctx context.Context, after string) (names []string, scanned int, err error) {
 	hookPrefix, err := c.store.HookPrefix(ctx, c.cfg.Prefix)
 	if err != nil {
 		return nil, 0, err
 	}
-	pattern := script.Pattern(c.cfg.Prefix) + "[^f]" // without the fences, which may be millions
-	if hookPrefix != "" {                            // whether or not the hook changes the pattern too
+	// Leave out the fence counters, whose keys end in f: there may be millions.
+	pattern := script.Pattern(c.cfg.Prefix) + "[^f]"
+	// A hook of the caller's client prefixes keys. Match whether or not it prefixes the pattern
+	// too.
+	if hookPrefix != "" {
 		pattern = "*" + pattern
 	}
 	for keys, err := range c.store.Scan(ctx, pattern) {
@@ -158,8 +163,8 @@ func (c *Client) scanNames(ctx context.Context, after string) (names []string, s
 	return slices.Compact(names), scanned, nil
 }
 
-// list returns the locks after the name after, sorted by name: more than limit if there
-// are more. Some may be no longer in use.
+// list returns the locks whose names sort after the argument after. It returns limit+1 of them if
+// there are more than limit. Some may have become idle since the scan.
 func (c *Client) list(ctx context.Context, after string, limit int) ([]Info, error) {
 	names, scanned, err := c.scanNames(ctx, after)
 	if err != nil {
@@ -187,11 +192,11 @@ func (c *Client) list(ctx context.Context, after string, limit int) ([]Info, err
 	return infos, nil
 }
 
-// ForceRelease releases the lock name for all its holders, tells them, and calls the next
-// waiter. It returns the released holders, or ErrNotHeld. A holder learns of it in one
-// round trip if it is subscribed, which it is a tenth of a second after it got the lock;
-// after DisableAutoRenew it may learn only with its next Renew. Until then only the fence
-// protects what it writes.
+// ForceRelease releases the lock name for all its holders, notifies them, and hands the lock to the
+// next waiter. It returns the released holders, or ErrNotHeld. A holder learns of it in one round
+// trip if it is subscribed, which it is a tenth of a second after it got the lock; after
+// DisableAutoRenew it may learn only with its next Renew. Until then only the fence protects
+// against its writes.
 //
 // After an *UnavailableError the lock may have been released all the same, and have its next
 // holder. Look with Inspect before you try again.

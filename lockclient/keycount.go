@@ -10,24 +10,25 @@ import (
 )
 
 const (
-	// countTimeLimit is how long keys are counted: a million or two in a Redis nearby.
+	// countTimeLimit bounds the counting of keys. It is enough for one or two million keys in a
+	// nearby Redis.
 	countTimeLimit = 3 * time.Second
-	// fenceSample is how many fences are asked for their expiry, in one round trip.
+	// fenceSample is how many fence counters are checked for an expiry, in one round trip.
 	fenceSample = 200
 )
 
-// KeyCount says whose keys are in the database of the locks.
+// KeyCount counts the keys in the Redis database of the locks, by their owner.
 type KeyCount struct {
 	Locks  int // keys of holds and queues
-	Fences int // one for each name that was used in the last day, or ever by v0.3.0 and earlier
-	Others int // of other programs, or with another prefix
+	Fences int // fence counters: one per name used in the last day, or ever by v0.3.0 and earlier
+	Others int // keys of other programs, or with another prefix
 	// PermanentFences is how many of Fences never expire, estimated from a sample.
 	PermanentFences int
 	// Partial is true if there are more keys than could be counted in three seconds.
 	Partial bool
 }
 
-// countKeys returns nil if Redis does not tell its keys.
+// countKeys scans the database and counts its keys. It returns nil if the scan fails.
 func (c *Client) countKeys(ctx context.Context) *KeyCount {
 	hookPrefix, err := c.store.HookPrefix(ctx, c.cfg.Prefix)
 	if err != nil {
@@ -47,7 +48,7 @@ func (c *Client) countKeys(ctx context.Context) *KeyCount {
 		for _, key := range keys {
 			key = strings.TrimPrefix(key, hookPrefix)
 			switch {
-			case script.IsHistory(c.cfg.Prefix, key): // five at most
+			case script.IsHistory(c.cfg.Prefix, key): // not counted: the history has at most five keys
 			case !strings.HasPrefix(key, c.cfg.Prefix+"{"):
 				count.Others++
 			case script.IsFence(key):

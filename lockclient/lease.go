@@ -7,11 +7,11 @@ import (
 )
 
 const (
-	// killMargin is how long before the end of a lock a command gets KILL, unless its
-	// grace is short: on a busy host a process takes a while to die.
+	// killMargin is how long before the end of a lease a command gets SIGKILL, unless its grace
+	// period is short: on a busy host a process takes a while to die.
 	killMargin = 50 * time.Millisecond
-	// maxGraceAfterLoss is the longest grace of a command whose lock is known to be lost, because
-	// it may run at the same time as the next holder's. It should be dead within half a
+	// maxGraceAfterLoss is the longest grace period of a command whose lock is known to be lost,
+	// because it may run at the same time as the next holder's. It should be dead within half a
 	// second, and on a host with four times its load dying takes up to 230 ms.
 	maxGraceAfterLoss = 250 * time.Millisecond
 )
@@ -19,7 +19,7 @@ const (
 // A Lease is the time for which Redis has granted a lock: TTL, beginning after Sent.
 type Lease struct {
 	Sent time.Time     // when the last request was sent that acquired or renewed the lock
-	TTL  time.Duration // from the grant or renewal on
+	TTL  time.Duration // duration of the lease, from the grant or renewal
 	Lost time.Time     // when the lock was known to be lost; zero if it is not
 }
 

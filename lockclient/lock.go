@@ -14,7 +14,7 @@ import (
 // releaseGrace is how long Release continues after its context is done.
 const releaseGrace = 2 * time.Second
 
-// errAnswerLost: a release was sent again, and did not find the lock.
+// errAnswerLost means that a release was sent again, and did not find the lock.
 var errAnswerLost = fmt.Errorf("the lock is no longer held, but the answer to its release was lost: %w", io.ErrUnexpectedEOF)
 
 var errNilLock = fmt.Errorf("%w: the *Lock is nil: check the error of the call that returned it", ErrNotHeld)
@@ -27,26 +27,27 @@ type Lock struct {
 	c           *Client
 	r           *request
 	fence       uint64
-	sharedValue string          // of a shared hold
-	valueCtx    context.Context // gives Context its values
-	acquiredAt  time.Time       // when it was acquired
+	sharedValue string          // value of a shared hold in Redis; empty for an exclusive one
+	valueCtx    context.Context // supplies the values of the context that Context returns
+	acquiredAt  time.Time
 	timer       lease.Timer[*Lock]
 
 	mu            sync.Mutex
-	holder        lease.Holder
-	err           error     // why it is no longer held; nil while it is
-	lostAt        time.Time // zero unless it is lost
-	ctx           context.Context
+	holder        lease.Holder    // end of the lease, and schedule of renewals
+	err           error           // why it is no longer held; nil while it is
+	lostAt        time.Time       // zero unless it is lost
+	ctx           context.Context // created by the first call of Context
 	cancel        context.CancelCauseFunc
-	lost          chan struct{}
-	atLeast       time.Duration
-	storedAtLeast time.Duration // the longest atLeast that Redis keeps by itself
+	lost          chan struct{} // created by the first call of Lost
+	atLeast       time.Duration // duration last passed to AtLeast
+	storedAtLeast time.Duration // longest atLeast that Redis has confirmed
 
 	releaseOnce sync.Once
 	releaseErr  error
 }
 
-// update changes the holder of l and sets its timer, and reports true, if l is still held.
+// update applies change to the lease state of l and reschedules its timer. It reports whether l is
+// still held; if not, change is not called, and an expired lock is marked as lost.
 func (l *Lock) update(change func(*lease.Holder)) bool {
 	l.mu.Lock()
 	held := l.err == nil && l.holder.Valid(lease.Now())
@@ -69,9 +70,9 @@ func (l *Lock) Name() string {
 	return l.r.name
 }
 
-// Fence returns the fencing token of this hold, which is greater than that of any earlier
-// hold of this lock. Give it to the protected resource, so that it can reject requests
-// with a smaller one.
+// Fence returns the fencing token of this hold, which is greater than the token of any earlier hold
+// of this lock. Give it to the protected resource, so that it can reject requests with a smaller
+// one.
 func (l *Lock) Fence() uint64 {
 	if l == nil {
 		return 0
@@ -149,7 +150,8 @@ func (l *Lock) Err() error {
 	return l.err
 }
 
-// end ends l here with err, ErrReleased or a *LostError, and reports true, if it was still held.
+// end ends l in this process with err, which is ErrReleased or a *LostError. It sends nothing to
+// Redis, and reports false if l had ended before.
 func (l *Lock) end(err error) bool {
 	l.mu.Lock()
 	if l.err != nil {
@@ -159,7 +161,8 @@ func (l *Lock) end(err error) bool {
 	l.err = err
 	l.c.renewer.Remove(&l.timer)
 	if lost, ok := errors.AsType[*LostError](err); ok {
-		if l.lostAt = time.Now(); errors.Is(lost.Reason, ErrExpired) {
+		l.lostAt = time.Now()
+		if errors.Is(lost.Reason, ErrExpired) {
 			lost.RenewErr = l.holder.Err
 		}
 	}
@@ -174,8 +177,8 @@ func (l *Lock) end(err error) bool {
 	return true
 }
 
-// markLost marks l as lost for reason, if it is still held. If tidy is true, it also releases
-// what Redis may still hold for it, unless another client may have resumed that.
+// markLost marks l as lost for reason, if it is still held. If withdraw is true, it also releases
+// any hold that Redis still has for l, unless another client may have resumed that hold.
 func (l *Lock) markLost(reason error, withdraw bool) {
 	if lost := (&LostError{Name: l.r.name, Fence: l.fence, Reason: reason}); l.end(lost) {
 		l.reportLoss(lost)
@@ -185,7 +188,8 @@ func (l *Lock) markLost(reason error, withdraw bool) {
 	}
 }
 
-// handleReportedLoss marks l as lost after a ForceRelease, or after a waiter found its key gone.
+// handleReportedLoss marks l as lost after a message from another client, which has called
+// ForceRelease or found the lock's key gone.
 func (l *Lock) handleReportedLoss(reason error) {
 	l.checkExpiry()
 	l.markLost(reason, false)
@@ -201,15 +205,14 @@ func (l *Lock) reportLoss(lost *LostError) {
 	l.c.events.send(e)
 }
 
-// Release releases the lock and calls the next waiter. It ends Context first. It returns
-// a *LostError if the lock was no longer held, and an *UnavailableError if Redis does not
-// answer: then the lock expires, or is released as soon as Redis answers again. After ctx
-// is done, Release continues for up to two seconds. Later calls return the result of the
-// first.
+// Release releases the lock and hands it to the next waiter. It ends Context first. It returns a
+// *LostError if the lock was no longer held, and an *UnavailableError if Redis does not answer:
+// then the lock expires, or is released as soon as Redis answers again. After ctx is done, Release
+// continues for up to two seconds. Later calls return the result of the first.
 //
-// If the connection breaks before the answer, Release tries again. If the lock is gone by
-// then, the result is an *UnavailableError too: the first attempt has probably released it,
-// but only its answer could have told that from a loss. A lease that had ended is a loss.
+// If the connection breaks before the answer, Release tries again. If the lock is gone by then, the
+// result is an *UnavailableError too: the first attempt has probably released it, but only its
+// answer could have distinguished that from a loss. A lease that had ended is a loss.
 func (l *Lock) Release(ctx context.Context) error {
 	if l == nil {
 		return errNilLock
@@ -219,7 +222,8 @@ func (l *Lock) Release(ctx context.Context) error {
 }
 
 func (l *Lock) releaseNow(ctx context.Context) error {
-	if l.checkExpiry(); !l.end(ErrReleased) {
+	l.checkExpiry()
+	if !l.end(ErrReleased) {
 		return l.Err()
 	}
 	atLeast := l.currentAtLeast()
@@ -229,7 +233,7 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 	}
 	err := outcomeErr(r)
 	// If a repeated release finds no lock, the first one may have removed it, unless Redis must
-	// still keep it. The grant is at most this old:
+	// still keep it. age is an upper bound of the time since the grant.
 	age := min(time.Since(l.r.began), time.Since(l.acquiredAt)+l.r.TTL)
 	if notHeld(err) && r.Unsure && age >= atLeast {
 		err = &UnavailableError{Addr: l.c.store.Addr, Cause: CauseCut, Fix: "Redis or something between closed the connection", Err: errAnswerLost}

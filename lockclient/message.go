@@ -6,7 +6,7 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// A loss is the end of the hold with a fence, as another client has reported it.
+// A loss is another client's report that the hold with this fence has ended.
 type loss struct {
 	fence  uint64
 	reason error
@@ -19,7 +19,8 @@ func lossOf(m script.Message) loss {
 	return loss{m.Fence, ErrForced}
 }
 
-// receive handles a message to this process.
+// receive handles a pub/sub message from the scripts: a grant, a loss, or a request to repeat an
+// acquisition.
 func (rs *requestTable) receive(payload string) {
 	m, ok := script.DecodeMessage(payload)
 	if !ok {
@@ -42,16 +43,18 @@ func (rs *requestTable) receive(payload string) {
 	}
 	rs.mu.Unlock()
 	prefix := rs.c.cfg.Prefix
-	own := clientOf(m.ID) == rs.c.id // after Resume this client also hears the grants of another
+	// After Resume, this client also receives the grants that are meant for another client.
+	own := clientOf(m.ID) == rs.c.id
 	if m.Kind == script.Lost && l != nil && l.fence == m.Fence {
 		l.handleReportedLoss(lossOf(m).reason)
 	} else if name, ok := script.NameOf(prefix, m.Key); ok && m.Kind == script.Grant && r == nil && own {
-		// A late call has put it into the queue after it had left: leave again.
+		// A delayed call has queued the request again after it was withdrawn, so withdraw it again.
 		rs.c.store.withdraw(&script.Request{Keys: script.KeysOf(prefix, name), ID: m.ID, TTL: max(m.Claim, MinTTL)}, 0)
 	}
 }
 
-// channelChanged handles the answer of Redis to a subscription.
+// channelChanged is called when Redis has confirmed the subscription to ch (refusal is nil), or has
+// refused it permanently.
 func (rs *requestTable) channelChanged(ch *backend.Channel, refusal error) {
 	if refusal == nil {
 		rs.askAgain(ch)
@@ -64,9 +67,9 @@ func (rs *requestTable) channelChanged(ch *backend.Channel, refusal error) {
 	}
 }
 
-// askAgain makes every waiter with the channel ch ask again, or all waiters if ch is nil, because
-// messages may have been missed. It also makes the holders renew, because Redis may have restarted
-// without its data.
+// askAgain makes every waiter on the channel ch, or all waiters if ch is nil, repeat its
+// acquisition, because messages may have been missed. It also makes the holders renew, because
+// Redis may have restarted without its data.
 func (rs *requestTable) askAgain(ch *backend.Channel) {
 	rs.mu.Lock()
 	for r := range rs.waitersOn(ch) {
@@ -81,7 +84,8 @@ func (rs *requestTable) askAgain(ch *backend.Channel) {
 	}
 }
 
-// waitersOn yields the waiters with the channel ch, or all if that is nil. The caller holds rs.mu.
+// waitersOn yields the waiters on the channel ch, or all waiters if ch is nil. The caller holds
+// rs.mu.
 func (rs *requestTable) waitersOn(ch *backend.Channel) func(yield func(*request) bool) {
 	return func(yield func(*request) bool) {
 		for _, q := range rs.queues {

@@ -11,23 +11,24 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// requestTable are those of a client, from their first call until they or their locks have ended. It
-// passes messages from Redis on to them, and sends the heartbeats of those that wait.
+// A requestTable tracks the requests of a client, from their first call to Redis until they fail or
+// their locks end. It routes pub/sub messages to them, and sends the heartbeats that keep waiters
+// in their queues.
 type requestTable struct {
 	c       *Client
-	channel *backend.Channel // of all locks; nil in a Cluster, where each has its own
+	channel *backend.Channel // shared by all locks; nil in a Cluster, where each lock has its own
 
 	mu     sync.Mutex
 	byID   map[string]*request
-	queues map[string]*queue // by name
+	queues map[string]*queue // keyed by lock name
 }
 
-// A queue has this process's waiters for one lock. Its timer sends heartbeats for all of
-// them in one call.
+// A queue contains this process's waiters for one lock. Its timer sends heartbeats for all of them
+// in one call.
 type queue struct {
 	waiters  []*request
 	timer    *time.Timer
-	failures int // of heartbeats, in a row
+	failures int // consecutive failed heartbeats
 }
 
 func (rs *requestTable) init(c *Client) {
@@ -39,7 +40,8 @@ func (rs *requestTable) init(c *Client) {
 	}
 }
 
-// add adds r before its first call, because the message with a grant may arrive before the answer.
+// add registers r and picks its pub/sub channel. It must be called before r's first call to Redis,
+// because the message with a grant may arrive before the reply.
 func (rs *requestTable) add(r *request) {
 	r.channel = rs.channel
 	if client := clientOf(r.ID); rs.channel == nil || client != rs.c.id {
@@ -74,13 +76,14 @@ func (rs *requestTable) lockOf(id string) *Lock {
 	return nil
 }
 
-// notifyTarget tells the scripts how to reach this process through ch.
+// notifyTarget returns the arguments with which the scripts send messages to this process on ch.
 func (rs *requestTable) notifyTarget(ch *backend.Channel) script.Notify {
 	return script.Notify{Channel: ch.Name, Sharded: rs.channel == nil, Subscribed: ch.Subscribed()}
 }
 
-// markHeld ends the wait of l's request and starts l's timer. ok is false if the client closes. lost
-// is the reason if l was lost before its grant arrived: the two arrive on different connections.
+// markHeld removes l's request from its queue and starts l's renewal timer. ok is false if the
+// client is closing. lost is not nil if the loss of l was reported before its grant arrived, which
+// can happen because the two use different connections.
 func (rs *requestTable) markHeld(l *Lock) (ok bool, lost error) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -96,7 +99,7 @@ func (rs *requestTable) markHeld(l *Lock) (ok bool, lost error) {
 	return true, nil
 }
 
-// heldLocks returns the locks held. The caller holds rs.mu.
+// heldLocks returns the locks that the client holds. The caller holds rs.mu.
 func (rs *requestTable) heldLocks() (locks []*Lock) {
 	for _, r := range rs.byID {
 		if r.lock != nil {
@@ -115,7 +118,8 @@ func (rs *requestTable) count() (held, waiting int) {
 	return len(rs.heldLocks()), waiting
 }
 
-// wakeForClose wakes the waiters, which then see that the client closes, and returns the locks held.
+// wakeForClose wakes the waiters, so that they see that the client is closing, and returns the
+// locks held.
 func (rs *requestTable) wakeForClose() []*Lock {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -125,7 +129,8 @@ func (rs *requestTable) wakeForClose() []*Lock {
 	return rs.heldLocks()
 }
 
-// enqueue adds r to the queue of its lock, after the answer a to a call sent at sent.
+// enqueue adds r to the local queue of its lock. a is the answer that queued r in Redis, and sent
+// is when that call was sent.
 func (rs *requestTable) enqueue(r *request, sent lease.Moment, a script.Answer) {
 	rs.mu.Lock()
 	q := rs.queues[r.name]
@@ -134,7 +139,8 @@ func (rs *requestTable) enqueue(r *request, sent lease.Moment, a script.Answer) 
 		q.timer = time.AfterFunc(time.Hour, func() { rs.sendHeartbeats(q) })
 		rs.queues[r.name] = q
 	}
-	q.waiters, r.failure = append(q.waiters, r), r.channel.Refusal()
+	q.waiters = append(q.waiters, r)
+	r.failure = r.channel.Refusal()
 	rs.mu.Unlock()
 	rs.recordAnswers(sent, []*request{r}, []script.Answer{a})
 }
@@ -142,14 +148,16 @@ func (rs *requestTable) enqueue(r *request, sent lease.Moment, a script.Answer) 
 // dequeue undoes enqueue. The caller holds rs.mu.
 func (rs *requestTable) dequeue(r *request) {
 	if q := rs.queues[r.name]; q != nil {
-		if q.waiters = slices.DeleteFunc(q.waiters, func(w *request) bool { return w == r }); len(q.waiters) == 0 {
+		q.waiters = slices.DeleteFunc(q.waiters, func(w *request) bool { return w == r })
+		if len(q.waiters) == 0 {
 			q.timer.Stop()
 			delete(rs.queues, r.name)
 		}
 	}
 }
 
-// nextStep returns what the waiter r must do, its state, and what has failed last.
+// nextStep returns the pending grant of the waiter r, or whether r must repeat its acquisition. It
+// also returns a copy of r's state, and its last failure.
 func (rs *requestTable) nextStep(r *request) (g lease.Grant, ask bool, w lease.Waiter, failure error) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -157,7 +165,7 @@ func (rs *requestTable) nextStep(r *request) (g lease.Grant, ask bool, w lease.W
 	return g, ask, r.waiter, r.failure
 }
 
-// retryAfter makes r ask again after a pause, because of err.
+// retryAfter records the failure err, and makes r repeat its acquisition after pause.
 func (rs *requestTable) retryAfter(r *request, err error, pause time.Duration) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -169,7 +177,8 @@ func (rs *requestTable) retryAfter(r *request, err error, pause time.Duration) {
 	})
 }
 
-// setFailure records what has failed, or nil, unless something final has. The caller holds requests.mu.
+// setFailure records err as the last failure of r and wakes r; nil clears the failure. A final
+// failure is never replaced. The caller holds requestTable.mu.
 func (r *request) setFailure(err error) {
 	if !isFinal(r.failure) && (err != nil || r.failure != nil) {
 		r.failure = err
@@ -177,12 +186,12 @@ func (r *request) setFailure(err error) {
 	}
 }
 
-// foreignPollInterval is how often the first two waiters look at the lock of another library, whose release
-// calls nobody. It is within the pauses between the attempts of redsync, 50 to 250 ms.
+// foreignPollInterval is how often the first two waiters poll a lock that another library holds,
+// because its release sends no message. It lies within redsync's retry delay of 50 to 250 ms.
 const foreignPollInterval = 100 * time.Millisecond
 
-// recordAnswers records the answers for waiters of one lock to a call sent at sent, and sets the timer for
-// their next heartbeat.
+// recordAnswers stores the answer of Redis for each of the waiters, which all wait for one lock,
+// and schedules their next heartbeat. sent is when the call was sent.
 func (rs *requestTable) recordAnswers(sent lease.Moment, waiters []*request, answers []script.Answer) {
 	now := lease.Now()
 	foreign := answers[0].Foreign()
@@ -192,13 +201,13 @@ func (rs *requestTable) recordAnswers(sent lease.Moment, waiters []*request, ans
 		a := answers[i]
 		before := r.waiter.Place
 		switch {
-		case a.Position == 0: // it was granted the lock, or forgotten
+		case a.Position == 0: // no longer queued: it was granted the lock, or timed out
 			r.askAgain()
 			continue
 		case foreign && a.Blocked():
 			r.setFailure(rs.c.foreignValueError(r))
 			continue
-		case a.Position < 0:
+		case a.Position < 0: // the heartbeat did not ask for this waiter's position
 			a.Position = before.Position
 		}
 		if foreign {
@@ -206,7 +215,9 @@ func (rs *requestTable) recordAnswers(sent lease.Moment, waiters []*request, ans
 		}
 		r.setFailure(nil)
 		r.waiter.Queued(now, sent, lease.Place{Position: a.Position, Fence: a.Fence, Holder: a.Holder, ExpiresIn: a.ExpiresIn})
-		if r.onWait != nil && (a.Position != before.Position || a.Holder != before.Holder) || a.ExpiresIn < 0 {
+		changed := a.Position != before.Position || a.Holder != before.Holder
+		callOnWait := r.onWait != nil && changed
+		if callOnWait || a.ExpiresIn < 0 {
 			r.signal()
 		}
 	}
@@ -256,13 +267,16 @@ func (rs *requestTable) sendHeartbeats(q *queue) {
 	}
 }
 
+// sendHeartbeatBatch sends one heartbeat call for waiters, and records the answers. holder is the
+// stored value of the last known holder.
 func (rs *requestTable) sendHeartbeatBatch(waiters []*request, holder string) error {
 	first := waiters[0]
 	ids := make([]string, len(waiters))
 	for i, r := range waiters {
 		ids[i] = r.ID
 	}
-	wantsPosition := func(i int) bool { return i < 2 || waiters[i].onWait != nil } // the first two may be next
+	// Only the first two waiters, which may be next, and waiters with OnWait need their position.
+	wantsPosition := func(i int) bool { return i < 2 || waiters[i].onWait != nil }
 	timeout := max(first.Claim/2, minCallTimeout)
 	ctx, cancel := context.WithTimeout(rs.c.store.lifetime, timeout)
 	defer cancel()

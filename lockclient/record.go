@@ -14,16 +14,16 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// A RunKind says what runs under a lock.
+// A RunKind is the type of work that runs under a lock. A run is one execution of such work.
 type RunKind string
 
 // The kinds of runs.
 const (
 	KindJob      RunKind = "job"      // work that ends
 	KindPeriodic RunKind = "periodic" // a job that is expected again and again
-	KindLeader   RunKind = "leader"
-	KindShard    RunKind = "shard" // its lock is ELECTION/i
-	KindSlots    RunKind = "slots" // one of several holders, so there is no owner that could change
+	KindLeader   RunKind = "leader"   // the leader of an election
+	KindShard    RunKind = "shard"    // the owner of shard i, whose lock is named ELECTION/i
+	KindSlots    RunKind = "slots"    // one of several holders; owner changes are not counted
 )
 
 // A RunOutcome says how a run has ended.
@@ -32,26 +32,26 @@ type RunOutcome string
 // The outcomes of a run. A holder cannot report RunVanished.
 const (
 	RunRunning  RunOutcome = "running"
-	RunExited   RunOutcome = "exited"   // by itself, with an exit code
+	RunExited   RunOutcome = "exited"   // it ended by itself, with an exit code
 	RunYielded  RunOutcome = "yielded"  // it was stopped on purpose
 	RunLost     RunOutcome = "lost"     // it was stopped because its lock was lost
 	RunVanished RunOutcome = "vanished" // its lock is no longer held, and no end was reported
 )
 
-// A RunReport is what the holder of a lock says of a run: at its start, and again at its end. It has
-// durations instead of times, so that the history has only the clock of Redis.
+// A RunReport describes a run. The holder of the lock sends it at the run's start, and again at its
+// end. It has durations instead of times, so that the history has only the clock of Redis.
 type RunReport struct {
-	Name   string // of the lock
+	Name   string // name of the lock
 	Fence  uint64
-	Number uint64  // tells the runs under one grant apart; a later one has a higher number
+	Number uint64  // distinguishes the runs under one grant; later ones are higher
 	Kind   RunKind // default: KindJob
 	Node   string  // default: Config.Node
 
-	Age      time.Duration // since the run began
-	Lasted   time.Duration // if it has ended
+	Age      time.Duration // time since the run began
+	Lasted   time.Duration // duration of the run, if it has ended
 	Outcome  RunOutcome    // default: RunRunning
-	ExitCode int           // with RunExited: 0 to 255, and 0 is a success
-	Reason   string        // for people; the first 200 bytes are kept
+	ExitCode int           // exit code for RunExited: 0 to 255, where 0 is success
+	Reason   string        // human-readable text; the first 200 bytes are kept
 }
 
 // ErrBadReport means that a field of a RunReport has a value that is not allowed.
@@ -81,6 +81,8 @@ func (c *Client) RecordRun(ctx context.Context, r RunReport) error {
 	return nil
 }
 
+// encode validates r, applies its defaults and converts it for the script. node is the default
+// Node.
 func (r RunReport) encode(node string) (script.Report, error) {
 	kind := cmp.Or(r.Kind, KindJob)
 	outcome := cmp.Or(r.Outcome, RunRunning)
@@ -110,7 +112,8 @@ func (r RunReport) encode(node string) (script.Report, error) {
 	return out, checkName(r.Name)
 }
 
-// sanitizeRunField returns s as a field of a stored run: short, valid UTF-8, and without control characters.
+// sanitizeRunField returns s as a field of a stored run: short, valid UTF-8, and without control
+// characters.
 func sanitizeRunField(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {

@@ -13,9 +13,9 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// earlyRenewDivisor: a renewal may be sent 1/earlyPart of the time to live early, together with others. So
-// a process with any number of locks with the same time to live writes at most earlyPart times in
-// it.
+// earlyRenewDivisor lets a renewal be sent up to TTL/earlyRenewDivisor early, in a batch with
+// others. So a process renews any number of locks with the same time to live in at most that many
+// batches per time to live.
 const earlyRenewDivisor = 12
 
 // A renewer renews the locks of a client, and ends them at their deadlines.
@@ -24,8 +24,8 @@ type renewer struct {
 	c *Client
 }
 
-// wake is called with the locks whose time has come. They have been removed from the timers: each
-// returns with its next time, or has ended.
+// wake renews the locks whose timers have fired, in one batch with the locks that are nearly due.
+// The locks have been removed from the timers; tick schedules each again unless it has ended.
 func (rn *renewer) wake(woken []*Lock) {
 	due := slices.DeleteFunc(woken, func(l *Lock) bool { return !rn.tick(l, 0) })
 	if len(due) == 0 {
@@ -37,7 +37,7 @@ func (rn *renewer) wake(woken []*Lock) {
 		}
 	}
 	rn.c.store.tasks.Go(func() {
-		// Replies arrive in order, so those with the shortest time to live are first.
+		// Replies arrive in order, so send the locks with the shortest time to live first.
 		slices.SortStableFunc(due, func(a, b *Lock) int { return cmp.Compare(a.r.TTL, b.r.TTL) })
 		cmds := make([]backend.Command, len(due))
 		for i, l := range due {
@@ -51,6 +51,7 @@ func (rn *renewer) wake(woken []*Lock) {
 func (rn *renewer) tick(l *Lock, early time.Duration) (renew bool) {
 	var settled bool
 	l.update(func(h *lease.Holder) { renew, settled = h.Tick(lease.Now(), early) })
+	// The lock has been held for lease.SettleAfter: subscribe, and open a connection for renewals.
 	if settled {
 		rn.c.store.Subscribe(l.r.channel)
 		rn.c.store.Warm(l.r.Keys.Lock)
@@ -60,8 +61,8 @@ func (rn *renewer) tick(l *Lock, early time.Duration) (renew bool) {
 
 // send sends a renewal for each of locks, and returns the outcome of the last.
 func (rn *renewer) send(ctx context.Context, locks []*Lock, cmds []backend.Command) (last error) {
-	// The first has the shortest time to live. A third of that is left between its renewal
-	// and TERM to a command, which is enough for three connections.
+	// The first lock has the shortest time to live. A third of it is left between its renewal and
+	// the SIGTERM to a command, which is enough to try three connections.
 	sent := lease.Now()
 	probeAfter := locks[0].r.TTL / 8
 	for i, r := range rn.c.store.DoUrgent(ctx, cmds, probeAfter) {
@@ -73,16 +74,19 @@ func (rn *renewer) send(ctx context.Context, locks []*Lock, cmds []backend.Comma
 	return last
 }
 
-// handleAnswer handles the outcome of a renewal that was sent at sent. It returns nil, why l has ended,
-// or that outcome.
+// handleAnswer applies the outcome err of a renewal that was sent at sent. It returns why l has
+// ended if it has, and otherwise err.
 func (rn *renewer) handleAnswer(l *Lock, sent lease.Moment, err error) error {
 	l.checkExpiry() // a late answer does not revive it
-	if u, ok := errors.AsType[*UnavailableError](err); ok && u.Cause == CauseWrongType || errors.Is(err, ErrStolen) {
+	u, ok := errors.AsType[*UnavailableError](err)
+	overwritten := ok && u.Cause == CauseWrongType
+	if overwritten || errors.Is(err, ErrStolen) {
 		l.markLost(err, false)
 	} else if errors.Is(err, ErrExpired) {
-		l.markLost(ErrDeleted, false) // it had time left
+		l.markLost(ErrDeleted, false) // the lease had time left, so the key did not expire
 	}
-	switch held := l.update(func(h *lease.Holder) { h.Answered(lease.Now(), sent, err, backend.Backoff) }); {
+	held := l.update(func(h *lease.Holder) { h.Answered(lease.Now(), sent, err, backend.Backoff) })
+	switch {
 	case !held:
 		return l.Err()
 	case err == nil:
@@ -97,21 +101,23 @@ func (rn *renewer) handleAnswer(l *Lock, sent lease.Moment, err error) error {
 func (rn *renewer) renewNow(ctx context.Context, l *Lock, call script.Call) error {
 	var allowed bool
 	var until time.Time
-	switch held := l.update(func(h *lease.Holder) {
+	held := l.update(func(h *lease.Holder) {
 		allowed = ctx.Err() == nil && h.Renew()
 		until = h.Until.Time
-	}); {
+	})
+	switch {
 	case !held:
 		return l.Err()
 	case !allowed:
 		return cmp.Or(context.Cause(ctx), rn.c.timeoutError(fmt.Errorf("%d renewals are without an answer: %w", lease.MaxUnanswered, context.DeadlineExceeded)))
 	}
 	done := make(chan error, 1)
-	if !rn.c.store.tasks.Go(func() {
+	started := rn.c.store.tasks.Go(func() {
 		ctx, cancel := context.WithDeadline(rn.c.store.lifetime, until)
 		defer cancel()
 		done <- rn.send(ctx, []*Lock{l}, []backend.Command{backend.Command(call)})
-	}) {
+	})
+	if !started {
 		return ErrClosed
 	}
 	select {
@@ -122,14 +128,14 @@ func (rn *renewer) renewNow(ctx context.Context, l *Lock, call script.Call) erro
 	}
 }
 
-// ErrNotReplicated: too few replicas confirmed the grant in time, see
+// ErrNotReplicated means that too few replicas confirmed the grant in time, see
 // Config.WaitReplicas. The lock was released.
 var ErrNotReplicated = errors.New("lock not replicated")
 
-// maxReplicaWait is the longest WAIT, so that it ends before the read timeout of any client.
+// maxReplicaWait bounds one WAIT command, so that it ends before the read timeout of any client.
 const maxReplicaWait = time.Second
 
-// replicate waits until enough replicas know the grant of l.
+// replicate waits until Config.WaitReplicas replicas have received the grant of l.
 func (rn *renewer) replicate(ctx context.Context, l *Lock) error {
 	want := rn.c.cfg.WaitReplicas
 	timeout := max(l.r.TTL/4, 100*time.Millisecond)

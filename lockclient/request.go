@@ -37,24 +37,24 @@ type request struct {
 	script.Request
 	began      time.Time
 	name       string
-	holderMeta script.Meta
+	holderMeta script.Meta // describes the holder; Request.Meta is its encoding
 	onWait     func(Waiting)
 	onRetry    func(error)
 	channel    *backend.Channel
 	wake       chan struct{} // capacity 1; nil for TryAcquire
 
-	resumeTag string // the end of the ID of a resumable hold, from the hash of its secret
+	resumeTag string // ID suffix of a resumable hold, from the hash of its secret
 
 	// Used only by the goroutine that acquires.
-	ticket       uint64 // see script.Answer
-	mayBeInRedis bool   // Redis may know of it
-	lastRetryErr error  // to onRetry
+	ticket       uint64 // place in the queue, from the last script.Answer
+	mayBeInRedis bool   // Redis may have queued or granted it, so a failure must withdraw it
+	lastRetryErr error  // last error passed to reportRetry
 
-	// Guarded by requests.mu.
+	// Guarded by requestTable.mu.
 	waiter    lease.Waiter
 	lock      *Lock // set when it is granted
-	earlyLoss loss  // of a grant that had not arrived yet
-	failure   error // of its last heartbeat or subscription; a final one ends the wait
+	earlyLoss loss  // loss that was reported before its grant arrived
+	failure   error // last heartbeat or subscription error; a final one ends the wait
 }
 
 // newRequest returns a new request, or an error if name or an option is invalid.
@@ -72,11 +72,18 @@ func (c *Client) newRequest(name string, wait bool, opts []Option) (*request, er
 	if err := checkTTL(r.TTL); err != nil {
 		return nil, err
 	}
-	if r.holderMeta.TTLMS, r.holderMeta.Shared = r.TTL.Milliseconds(), r.Limit != script.Exclusive; r.holderMeta != c.cfg.meta() {
+	r.holderMeta.TTLMS = r.TTL.Milliseconds()
+	r.holderMeta.Shared = r.Limit != script.Exclusive
+	if r.holderMeta != c.cfg.meta() {
 		r.Meta = r.holderMeta.Encode()
 	}
 	r.Keys = script.KeysOf(c.cfg.Prefix, name)
-	r.ID = string(strconv.AppendUint(append(append(make([]byte, 0, 96), c.id...), '/'), c.seq.Add(1), 10)) + r.resumeTag
+	// The ID is "client/sequence". It is built in a stack buffer to save allocations.
+	id := make([]byte, 0, 96)
+	id = append(id, c.id...)
+	id = append(id, '/')
+	id = strconv.AppendUint(id, c.seq.Add(1), 10)
+	r.ID = string(id) + r.resumeTag
 	if wait {
 		r.Claim = lease.Claim(r.TTL)
 		r.wake = make(chan struct{}, 1)
@@ -93,21 +100,24 @@ func (r *request) signal() {
 	}
 }
 
-// askAgain makes r ask for the lock again. The caller holds requests.mu.
+// askAgain makes r ask for the lock again. The caller holds requestTable.mu.
 func (r *request) askAgain() {
 	r.waiter.AskAgain()
 	r.signal()
 }
 
-// reportRetry records why r asks again, nil if all is well, and reports a change.
+// reportRetry records why r has to retry, or nil if it no longer has to. It calls onRetry if the
+// kind of error has changed.
 func (r *request) reportRetry(err error) {
 	before := r.lastRetryErr
-	if r.lastRetryErr = err; r.onRetry != nil && errorKind(before) != errorKind(err) {
+	r.lastRetryErr = err
+	if r.onRetry != nil && errorKind(before) != errorKind(err) {
 		r.onRetry(err)
 	}
 }
 
-// errorKind returns err without what differs between two attempts, such as a local port.
+// errorKind returns a description of err for comparisons. It leaves out details that differ between
+// two attempts, such as a local port.
 func errorKind(err error) string {
 	if u, ok := errors.AsType[*UnavailableError](err); ok {
 		return string(u.Cause) + u.Fix
@@ -138,7 +148,8 @@ func WithPID(pid int) Option {
 	}
 }
 
-// Via sets who takes the lock for its holder, such as "agent". People see it.
+// Via names the proxy that takes the lock on behalf of its holder, such as "agent". It is shown
+// with the holder.
 func Via(proxy string) Option { return func(r *request) { r.holderMeta.Via = proxy } }
 
 // Shared makes the lock shared, as by readers: it is compatible with other shared
@@ -151,8 +162,8 @@ func Shared() Option {
 	}
 }
 
-// Slots makes the lock a semaphore: at most n clients hold it at the same time. All
-// clients of one semaphore should use the same n: each is let in by its own. See Strict.
+// Slots makes the lock a semaphore: at most n clients hold it at the same time. All clients of one
+// semaphore should use the same n: each request is checked against its own n. See Strict.
 func Slots(n int) Option {
 	return func(r *request) {
 		r.Limit = max(n, 1)
@@ -160,9 +171,9 @@ func Slots(n int) Option {
 	}
 }
 
-// Strict makes a call with Slots or Shared fail with a *SlotsError if the holders or waiters
-// share the lock with another number. Redis decides that together with the grant. Exclusive
-// clients are no disagreement, nor are holders of v0.2.0, which state no number.
+// Strict makes a call with Slots or Shared fail with a *SlotsError if the holders or waiters share
+// the lock with another number. Redis decides that together with the grant. Exclusive clients do
+// not count as a conflict, nor do holders of v0.2.0, which state no number.
 func Strict() Option { return func(r *request) { r.Strict = true } }
 
 // OnWait sets a function that is called when the lock is not free, and again whenever the
@@ -171,14 +182,15 @@ func Strict() Option { return func(r *request) { r.Strict = true } }
 func OnWait(f func(Waiting)) Option { return func(r *request) { r.onWait = f } }
 
 // OnRetry sets a function that is called when Acquire or Elect goes on waiting although the lock
-// cannot come: Redis is down or refuses, or the lock never expires. It is called again when the
-// reason changes, and with nil when there is none any more. It runs as that of OnWait does.
+// cannot be granted: Redis is down or refuses, or the lock never expires. It is called again when
+// the reason changes, and with nil when there is none any more. Like the function of OnWait, it
+// runs on the calling goroutine.
 func OnRetry(f func(error)) Option { return func(r *request) { r.onRetry = f } }
 
 // Waiting is the state of a waiter.
 type Waiting struct {
-	Position int    // in the queue, from 1
-	Holder   Holder // of the lock
+	Position int    // position in the queue, from 1
+	Holder   Holder // current holder of the lock
 
 	c *Client
 	r *request

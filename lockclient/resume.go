@@ -65,7 +65,7 @@ func (c *Client) resume(ctx context.Context, name, secret string) (*Lock, error)
 	return l, err
 }
 
-// findHold completes r from the hold in Redis that has its resumeTag.
+// findHold looks in Redis for the hold whose ID ends in r.resumeTag, and fills in r from it.
 func (c *Client) findHold(ctx context.Context, r *request) (lease.Grant, error) {
 	reply := c.store.run(ctx, r.Keys.Inspect(), 0)
 	if reply.Err != nil {
@@ -81,8 +81,8 @@ func (c *Client) findHold(ctx context.Context, r *request) (lease.Grant, error) 
 	return lease.Grant{Fence: hold.Fence, Since: hold.Since.UnixMilli()}, checkTTL(r.TTL)
 }
 
-// renewFound returns the lock of r. Only a renewal proves that the hold lasts: a replica may
-// have answered findHold.
+// renewFound renews the hold that findHold has found, and returns its Lock. Only a renewal proves
+// that the hold lasts: a replica may have answered findHold.
 func (c *Client) renewFound(ctx context.Context, r *request, g lease.Grant) (*Lock, error) {
 	sent := lease.Now()
 	reply := c.store.run(ctx, r.Renew(r.Value(g.Fence, g.Since)), 0)
@@ -99,7 +99,8 @@ func (c *Client) renewFound(ctx context.Context, r *request, g lease.Grant) (*Lo
 // resumable reports whether another client may continue the hold of r.
 func (r *request) resumable() bool { return r.resumeTag != "" }
 
-// clientOf returns the client that made the request id. Redis tells a loss on its channel.
+// clientOf returns the ID of the client that made the request id. The scripts report the loss of a
+// hold on that client's channel.
 func clientOf(id string) string { return id[:max(strings.LastIndexByte(id, '/'), 0)] }
 
 // TTL returns the time to live of l.

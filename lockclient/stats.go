@@ -8,14 +8,16 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/backend"
 )
 
-// Stats are figures of a client and its Redis.
+// Stats are statistics of a client and its Redis.
 type Stats struct {
-	Addr      string        // of Redis, without credentials
-	Up        bool          // Redis answered the last call
-	Latency   time.Duration // of the last ping; 0 before the first answer
-	LastError error         // why Redis or a primary of a Cluster is down, or what it refuses; nil if neither
-	Held      int           // locks held
-	Waiting   int           // waiters in queues
+	Addr    string        // address of Redis, without credentials
+	Up      bool          // Redis answered the last call
+	Latency time.Duration // round trip of the last ping; 0 before the first answer
+	// LastError is why Redis or a primary of a Cluster is down, or why it refuses locks; otherwise
+	// nil.
+	LastError error
+	Held      int // locks held
+	Waiting   int // waiters in queues
 
 	// Counts since the start.
 	Acquired, Lost                   uint64
@@ -28,7 +30,7 @@ type counts struct {
 	acquired, lost, expired, deleted, stolen, forced, renewed, renewFailed atomic.Uint64
 }
 
-// Stats returns the present figures. It does not call Redis.
+// Stats returns the current statistics. It does not call Redis.
 func (c *Client) Stats() Stats {
 	h := c.store.Health()
 	n := &c.counts
@@ -57,12 +59,15 @@ func (n *counts) countLost(reason error) {
 	}
 }
 
-// healthChanged reports that Redis has gone up or down, or refuses.
+// healthChanged logs and sends events when Redis goes up or down, or starts or stops refusing
+// locks.
 func (c *Client) healthChanged(before, now backend.Health) {
 	if c.closing.Load() {
 		return
 	}
-	log, addr, err := c.cfg.Logger, c.store.Addr, unavailable(now.Err, "")
+	log := c.cfg.Logger
+	addr := c.store.Addr
+	err := unavailable(now.Err, "")
 	if !now.Up {
 		c.events.send(Event{Type: RedisDown, Reason: err.Error()})
 		log.Warn("redis is down", "addr", addr, "err", err)
@@ -78,6 +83,6 @@ func (c *Client) healthChanged(before, now backend.Health) {
 		log.Info("redis is back", "addr", addr)
 	}
 	if before.Known && !before.Up {
-		c.requests.askAgain(nil) // instead of waiting for their backoff
+		c.requests.askAgain(nil) // waiters and holders retry now instead of after their backoff
 	}
 }

@@ -15,18 +15,18 @@ type store struct {
 	*backend.Backend
 	lifetime context.Context // ends when Close begins
 	cancel   context.CancelFunc
-	tasks    task.Group // that Close gives time to finish
+	tasks    task.Group // calls and goroutines that Close gives time to finish
 }
 
-// run runs call, until grace has passed since ctx was done.
+// run runs the script call and waits for its result, at most until grace after ctx is done.
 func (s *store) run(ctx context.Context, call script.Call, grace time.Duration) backend.Result {
 	r := s.Do(ctx, backend.Command(call), grace)
 	r.Err = unavailable(r.Err, call.Key)
 	return r
 }
 
-// outcomeErr returns the error in the result of a release or renewal: nil, ErrExpired if nobody holds
-// the lock, ErrStolen, or why there is no answer.
+// outcomeErr converts the result of a release or renewal to an error: nil on success, ErrExpired if
+// the lock has no holder, ErrStolen if it has another one, or else the error of the call.
 func outcomeErr(r backend.Result) error {
 	if r.Err != nil {
 		return unavailable(r.Err, "")
@@ -48,22 +48,23 @@ func notHeld(outcome error) bool {
 }
 
 const (
-	// maxHang is for how long a Redis that hangs may still carry out what it has received.
+	// maxHang is how long a hung Redis is assumed to go on executing commands that it has received.
 	maxHang = time.Minute
-	// quickWithdrawals is after how many attempts withdraw slows down: an outage may leave
-	// thousands of locks to withdraw.
+	// quickWithdrawals is the number of attempts after which withdraw slows down: an outage may
+	// leave thousands of locks to withdraw.
 	quickWithdrawals = 100
 )
 
-// withdraw removes r from the queue and releases what it may have been granted, but not before
-// atLeast after the grant. It works in the background, and tries again until what Redis carries out
-// within hungFor has expired.
+// withdraw removes r from the queue in Redis, and releases any hold that r was granted, but not
+// before atLeast after the grant. It runs in the background, and retries until a grant that Redis
+// makes within maxHang would have expired.
 func (s *store) withdraw(r *script.Request, atLeast time.Duration) {
 	s.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), maxHang+r.TTL)
 		defer cancel()
 		// It must succeed twice: a call that was lost with its connection may arrive in between.
-		for attempt, successesNeeded := 0, 2; ; attempt++ {
+		successesNeeded := 2
+		for attempt := 0; ; attempt++ {
 			err := s.run(ctx, r.Leave("", atLeast), 0).Err
 			if err == nil {
 				successesNeeded--
@@ -79,8 +80,8 @@ func (s *store) withdraw(r *script.Request, atLeast time.Duration) {
 	})
 }
 
-// backoff waits before the next attempt, longer after more failures, or until a failover. It reports
-// false if there should be none because ctx is done or the client closes.
+// backoff waits before the next attempt, longer after more failures, or until a failover. It
+// reports false if the caller should give up because ctx is done or the client closes.
 func (s *store) backoff(ctx context.Context, failures int) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -25,9 +25,10 @@ func History(ctx context.Context, c *lockclient.Client, q api.HistoryQuery) (api
 	return out, err
 }
 
-// Report converts the report of a run under the grant fence of the lock name.
+// Report converts an API report to a lockclient.RunReport. name and fence identify the grant under
+// which the run took place.
 func Report(name string, fence uint64, r api.RunReport) lockclient.RunReport {
-	const century = 100 * 365 * 24 * 3600 * 1000 // in ms; much more would overflow
+	const century = 100 * 365 * 24 * 3600 * 1000 // in ms; much more would overflow a Duration
 	millis := func(ms int64) time.Duration { return time.Duration(max(-1, min(ms, century))) * time.Millisecond }
 	return lockclient.RunReport{
 		Name: name, Fence: fence, Number: r.Number, Kind: lockclient.RunKind(r.Kind),

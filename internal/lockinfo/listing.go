@@ -8,8 +8,9 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// WhileListing returns a context for a list of locks, which takes longer the more keys Redis has.
-// It ends when Redis has not answered for patience. report may be nil; see lockclient.WithProgress.
+// WhileListing returns a context for listing locks. A listing takes longer the more keys Redis has,
+// so the context has no fixed deadline: it ends when Redis has not answered for idleTimeout. report
+// may be nil; see lockclient.WithProgress.
 func WhileListing(ctx context.Context, idleTimeout time.Duration, report func(keys int)) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	idleTimer := time.AfterFunc(idleTimeout, func() {

@@ -1,5 +1,5 @@
-// Package lockinfo converts what package lockclient knows of a lock to the types of the HTTP API,
-// for the agent and for a command that reads Redis itself.
+// Package lockinfo converts the lock state of package lockclient to the types of the HTTP API, for
+// the agent and for a command that reads Redis itself.
 package lockinfo
 
 import (
@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// SlotsFix is the fix for a *lockclient.SlotsError.
+// SlotsFix is the advice that is shown with a *lockclient.SlotsError.
 const SlotsFix = "ask for the same everywhere; to change it, first let all holders and waiters end, or use another name"
 
 // Cause returns an error of lockclient without the name of the operation.
@@ -21,8 +21,8 @@ func Cause(err error) error {
 	return err
 }
 
-// Sharing returns the options for a lock with so many slots, or for a shared one. They are nil
-// for an exclusive lock.
+// Sharing returns the options for a lock with this number of slots, or for a shared one. They are
+// nil for an exclusive lock.
 func Sharing(slots int, shared bool) []lockclient.Option {
 	switch {
 	case slots > 0:
@@ -33,7 +33,7 @@ func Sharing(slots int, shared bool) []lockclient.Option {
 	return nil
 }
 
-// Lock converts a lock.
+// Lock converts the state of a lock to its API form, with the holders sorted by fence.
 func Lock(i lockclient.Info) api.Lock {
 	out := api.Lock{
 		Name: i.Name, Fence: i.Fence, ExpiresInMS: i.ExpiresIn.Milliseconds(), TTLMS: i.TTL.Milliseconds(), Waiters: []api.LockWaiter{},
@@ -55,7 +55,7 @@ func Lock(i lockclient.Info) api.Lock {
 	return out
 }
 
-// Holder converts a holder. It returns nil if h is unknown.
+// Holder converts a holder to its API form. It returns nil if h is unknown.
 func Holder(h lockclient.Holder) *api.LockHolder {
 	if h.Node == "" {
 		return nil

@@ -1,16 +1,17 @@
 // Package backend sends commands to a Redis through go-redis, and knows nothing of locks. It adds
-// what go-redis lacks:
+// these features to go-redis:
 //
 //   - Commands of concurrent callers go in one pipeline, and a context ends only its own
 //     caller's wait (batch.go).
-//   - One table says what follows from each error (replies.go). go-redis repeats no command by
+//   - One table says how each error is handled (replies.go). go-redis repeats no command by
 //     itself, because a caller must know whether one may have run twice.
-//   - A connection that has become silent is noticed long before its timeout (probe.go).
-//   - Subscriptions that follow their server (subscription.go), and its health (health.go).
+//   - A connection that has become silent is noticed long before its timeout (watchdog.go).
+//   - Subscriptions follow their server (subscription.go), and health is tracked (health.go).
 //
-// The go-redis client is the caller's (own.go), or is made from a URL. Only in the second case does
-// the package see connections (dial.go): it limits failing dials, follows names that move, asks all
-// Sentinels, and reads the slots of a Cluster from whichever node answers first.
+// The go-redis client is the caller's (callerclient.go), or is made from a URL. Only in the second
+// case does the package see connections (dial.go): it limits failing dials, follows DNS names that
+// change their address, asks all Sentinels, and reads the slots of a Cluster from whichever node
+// answers first.
 package backend
 
 import (
@@ -29,21 +30,23 @@ import (
 
 // Config configures a Backend.
 type Config struct {
-	// Redis is the caller's client. The fields up to Timeout are used only without one.
+	// Redis is the caller's own go-redis client. The fields from URL to Timeout are used only if it
+	// is nil.
 	Redis      redis.UniversalClient
 	URL        string
 	Username   string
-	ServerName string      // in the certificates; default: the host that is dialled
-	TLS        *tls.Config // in place of the certificates in Files
+	ServerName string      // name that certificates must have; default: the dialled host
+	TLS        *tls.Config // replaces the certificates in Files
 	Files      *Files
 	Dial       func(ctx context.Context, network, addr string) (net.Conn, error)
-	Lookup     func(ctx context.Context, host string) ([]netip.Addr, error) // as Dial resolves; nil if that is unknown
-	Timeout    time.Duration                                                // of a reply
+	// Lookup resolves a host name as Dial does. It is nil if that is unknown.
+	Lookup  func(ctx context.Context, host string) ([]netip.Addr, error)
+	Timeout time.Duration // how long to wait for a reply
 
 	// The callbacks must not block, except Probe.
 	OnMessage func(payload string)
-	// OnChannel is called when Redis has confirmed a subscription, so that messages may have been
-	// missed before, or has refused it for good.
+	// OnChannel is called when Redis has confirmed a subscription (earlier messages may have been
+	// missed), or has refused it permanently.
 	OnChannel func(ch *Channel, refusal error)
 	// OnHealth is called when Redis goes up or down, or begins to refuse. The calls are in order.
 	OnHealth func(before, now Health)
@@ -57,33 +60,34 @@ type clusterClient interface {
 	ForEachMaster(ctx context.Context, fn func(context.Context, *redis.Client) error) error
 }
 
-// A Backend is the way to one Redis: a server, the primary of some Sentinels, or a Cluster. Its
-// methods are safe for concurrent use.
+// A Backend is a client of one Redis deployment: a server, the primary of some Sentinels, or a
+// Cluster. Its methods are safe for concurrent use.
 type Backend struct {
-	Addr string // for people, without credentials
+	Addr string // address for display, without credentials
 
-	cfg           Config
-	rdb           redis.UniversalClient
-	cluster       clusterClient // nil for one server
-	dialer        dialer
-	sentinels     *sentinels // nil without Sentinels, or with the caller's client
-	health        health
-	subs          subscriptions
-	lastRoundTrip atomic.Int64 // the round trip of the last batch that was answered, in ns
+	cfg       Config
+	rdb       redis.UniversalClient
+	cluster   clusterClient // nil for one server
+	dialer    dialer
+	sentinels *sentinels // nil without Sentinels, or with the caller's client
+	health    health
+	subs      subscriptions
+	// lastRoundTrip is the round trip of the last answered batch, in ns.
+	lastRoundTrip atomic.Int64
 
 	lifetime       context.Context // ends with Disconnect
 	cancel         context.CancelFunc
 	disconnectOnce sync.Once
 	tasks          task.Group
 
-	single     *Server     // nil for a Cluster
+	single     *Server     // the only server; nil for a Cluster
 	slotsKnown atomic.Bool // the slots of the Cluster are known
 	mu         sync.Mutex
-	servers    map[string]*Server // of a Cluster, by address
+	servers    map[string]*Server // nodes of a Cluster, by address
 	loading    *slotsLoad         // nil unless the slots are being read
 }
 
-// Check returns the error of Open for cfg. It reads the files.
+// Check returns the error that Open would return for cfg. It reads the files.
 func Check(cfg Config) error {
 	if cfg.Redis != nil {
 		return checkCallerClient(cfg.Redis)
@@ -99,20 +103,23 @@ func Open(cfg Config) (*Backend, error) {
 	}
 	b := &Backend{cfg: cfg, rdb: cfg.Redis, servers: map[string]*Server{}}
 	b.lifetime, b.cancel = context.WithCancel(context.Background())
-	if b.Addr, _ = Locate(cfg.Redis, cfg.URL); b.Addr == "" {
+	b.Addr, _ = Locate(cfg.Redis, cfg.URL)
+	if b.Addr == "" {
 		b.Addr = "behind Config.Redis"
 	}
-	b.health.b, b.subs = b, subscriptions{b: b, channels: map[string]*Channel{}, byServer: map[*Server]*subscriber{}}
+	b.health.b = b
+	b.subs = subscriptions{b: b, channels: map[string]*Channel{}, byServer: map[*Server]*subscriber{}}
 	if b.rdb == nil {
 		b.rdb = b.newClient()
 	}
-	if b.cluster = clusterOf(b.rdb); b.cluster == nil {
+	b.cluster = clusterOf(b.rdb)
+	if b.cluster == nil {
 		b.single = &Server{b: b, node: b.rdb}
 	}
 	return b, nil
 }
 
-// Start starts the goroutines that watch Redis, and so the callbacks.
+// Start starts the goroutines that monitor Redis. From then on the callbacks may be called.
 func (b *Backend) Start() {
 	b.tasks.Go(b.health.watch)
 	if b.sentinels != nil {
@@ -137,8 +144,8 @@ func (b *Backend) Disconnect() {
 	})
 }
 
-// Wait returns when all goroutines have ended after Disconnect. One that is inside the caller's
-// client cannot be interrupted: it is waited for until ctx is done.
+// Wait returns when all goroutines have ended after Disconnect. A goroutine that is inside the
+// caller's client cannot be interrupted: it is waited for until ctx is done.
 func (b *Backend) Wait(ctx context.Context) {
 	if b.cfg.Redis != nil {
 		b.tasks.Wait(ctx)
@@ -182,15 +189,15 @@ func (b *Backend) serverOf(node *redis.Client) *Server {
 	return s
 }
 
-// A slotsLoad is one reading of the slots of a Cluster, for all who wait for it.
+// A slotsLoad is one reading of the slots of a Cluster, shared by all callers that wait for it.
 type slotsLoad struct {
 	done    chan struct{}
 	servers []*Server
 	err     error
 }
 
-// primaries returns the servers that have keys. A Cluster is asked for them; if it does not
-// answer, they are the last known ones.
+// primaries returns the primary servers. For a Cluster it reloads the slots; if the Cluster does
+// not answer, it returns the last known primaries.
 func (b *Backend) primaries(ctx context.Context) ([]*Server, error) {
 	if b.single != nil {
 		return []*Server{b.single}, nil
@@ -213,6 +220,7 @@ func (b *Backend) primaries(ctx context.Context) ([]*Server, error) {
 	}
 }
 
+// loadSlots reads the primaries of the Cluster into l, and moves subscriptions to the right nodes.
 func (b *Backend) loadSlots(l *slotsLoad) {
 	defer close(l.done)
 	var mu sync.Mutex

@@ -11,8 +11,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A lane is a queue of calls. An ordinary batch waits for the one before, so one connection is
-// enough, and the calls that gather meanwhile make the next one.
+// A lane is a queue of calls with one priority. An ordinary batch waits for the one before, so one
+// connection is enough, and the calls that gather meanwhile make the next batch. Urgent calls
+// (renewals) never wait for ordinary ones.
 type lane int
 
 const (
@@ -21,46 +22,49 @@ const (
 )
 
 const (
+	// maxUrgentBatches is how many urgent batches may be in flight to one server.
 	maxUrgentBatches = 4
-	// A Redis that answers within busyRoundTrip would be idle while the client reads a large batch
-	// and prepares the next. It gets batches of fullBatch calls, up to fullAtOnce at a time.
+	// A Redis that answers within fastRoundTrip would be idle while the client reads a large batch
+	// and prepares the next. So it gets batches of fullBatchSize calls, up to maxFullBatches at a
+	// time.
 	fastRoundTrip  = 10 * time.Millisecond
 	fullBatchSize  = 16
 	maxFullBatches = 3
 )
 
-// maxResends is how often a command is sent again at once, besides once for each idle connection. Those
-// may all be stale, and go-redis drops only the one that has failed.
+// maxResends is how often a command is resent at once. One more attempt is allowed for each idle
+// connection, because they may all be stale, and go-redis drops only the one that has failed.
 const maxResends = 3
 
-// A Server is one primary, with the calls that wait for it. It has a goroutine for each batch.
+// A Server is one primary, with the calls that wait for it. Each batch in flight has a goroutine.
 type Server struct {
 	b    *Backend
 	node redis.UniversalClient
-	addr string // in a Cluster; otherwise empty
+	addr string // node address in a Cluster; otherwise empty
 
-	warming atomic.Bool // see Warm
+	warming atomic.Bool // Warm is opening a connection
 	waits   waitQueue
 	inline  inlineWatch
 
 	mu          sync.Mutex
-	queues      [2][]*call
-	inFlight    []*batch
-	sentScripts map[any]bool // hashes of the scripts whose source it was sent
-	sawNoScript bool         // it has answered NOSCRIPT
-	demoted     bool         // it has answered as a replica, and not as a primary since
+	queues      [2][]*call   // calls that are not sent yet, by lane
+	inFlight    []*batch     // batches that await their replies, oldest first
+	sentScripts map[any]bool // hashes of the scripts whose source was sent
+	sawNoScript bool         // the server has answered NOSCRIPT
+	demoted     bool         // the server has answered as a replica, and not as a primary since
 	watchdog    watchdog
 }
 
-// A batch is calls that go in one pipeline.
+// A batch is a group of calls that are sent in one pipeline.
 type batch struct {
 	calls []*call
 	cmds  []redis.Cmder
 	began time.Time
 
-	usePipelinePool bool               // see call.detour
-	ctx             context.Context    // of the attempt
-	cancel          context.CancelFunc // ends its wait for a connection of the caller's client; otherwise nil
+	usePipelinePool bool            // copied from the first call
+	ctx             context.Context // context with which the batch is sent
+	// cancel ends the wait for a pooled connection. It is nil unless the client is the caller's.
+	cancel context.CancelFunc
 
 	// The arrays behind calls and cmds in a batch of one, which save two allocations.
 	oneCall [1]*call
@@ -84,7 +88,8 @@ func (*attemptCmd) NoRetry() bool { return true }
 // SetErr is called by go-redis after each reply. In a Cluster the pipeline returns only after the
 // commands that were redirected, and the others must not wait for a node that hangs.
 func (a *attemptCmd) SetErr(err error) {
-	if a.Cmd.SetErr(err); err == nil && a.onValue != nil && a.Val() != nil {
+	a.Cmd.SetErr(err)
+	if err == nil && a.onValue != nil && a.Val() != nil {
 		a.onValue()
 	}
 }
@@ -104,6 +109,7 @@ func send(ctx context.Context, rdb sender, cmds ...redis.Cmder) {
 	sendPipeline(ctx, rdb, cmds...)
 }
 
+// execute sends cmds as one pipeline, and returns its first error.
 func execute(ctx context.Context, rdb sender, cmds []redis.Cmder) error {
 	pipe := rdb.Pipeline()
 	_ = pipe.BatchProcess(ctx, cmds...) // only queues them
@@ -126,8 +132,8 @@ func sendPipeline(ctx context.Context, rdb sender, cmds ...redis.Cmder) {
 // withSource returns the arguments of EVAL for the script cmd.
 func withSource(cmd Command) []any { return append([]any{"eval", cmd.Source}, cmd.Args[2:]...) }
 
-// enqueue queues calls of one lane. It returns the batch to start, or nil, and whether that is a single
-// call with no other on its way.
+// enqueue queues calls of one lane. It returns the batch to start, or nil. alone reports whether
+// that batch is a single call, with no other batch in flight.
 func (s *Server) enqueue(calls ...*call) (bt *batch, alone bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,8 +155,8 @@ func (s *Server) start(bt *batch) {
 	}
 }
 
-// nextBatch returns the next batch of a lane, or nil if there is none or it must wait. The caller
-// holds s.mu.
+// nextBatch takes the next batch from the queue of lane l and marks it as in flight. It returns nil
+// if the queue is empty or too many batches are in flight. The caller holds s.mu.
 func (s *Server) nextBatch(l lane) *batch {
 	queue := s.queues[l]
 	inFlight := 0
@@ -191,9 +197,10 @@ func (s *Server) nextBatch(l lane) *batch {
 	}
 	s.inFlight = append(s.inFlight, bt)
 	for i, c := range bt.calls {
-		c.batch, c.result.Delay = bt, bt.began.Sub(c.queuedAt)
+		c.batch = bt
+		c.result.Delay = bt.began.Sub(c.queuedAt)
 		a := &c.first
-		if c.attempts > 0 { // go-redis may still have the first
+		if c.attempts > 0 { // go-redis may still be using the first attempt
 			a = new(attemptCmd)
 		}
 		a.Cmd = *redis.NewCmd(s.b.lifetime, s.arguments(c)...)
@@ -209,10 +216,11 @@ func (s *Server) nextBatch(l lane) *batch {
 	return bt
 }
 
-// arguments returns what to send for c. A script goes with its source once if the server has lacked
-// another one, or if there may be no time for a second attempt. The caller holds s.mu.
+// arguments returns the command to send for c. A script normally goes by its hash. Its source is
+// sent once if the server has lacked another script, or if the call is urgent and may have no time
+// for a second attempt; and always from the third attempt on. The caller holds s.mu.
 func (s *Server) arguments(c *call) []any {
-	if c.Source == "" || c.attempts < 2 && (s.sentScripts[c.Args[1]] || !s.sawNoScript && c.lane != urgent) {
+	if !s.needsSource(c) {
 		if s.b.cfg.Redis != nil { // a hook may rewrite the arguments in place
 			return slices.Clone(c.Args)
 		}
@@ -225,9 +233,25 @@ func (s *Server) arguments(c *call) []any {
 	return withSource(c.Command)
 }
 
+// needsSource reports whether c is a script that must be sent with its source. The caller holds
+// s.mu.
+func (s *Server) needsSource(c *call) bool {
+	switch {
+	case c.Source == "":
+		return false
+	case c.attempts >= 2:
+		return true
+	case s.sentScripts[c.Args[1]]:
+		return false
+	}
+	return s.sawNoScript || c.lane == urgent
+}
+
 // run sends bt, passes on its results, and returns the next batch of its lane.
 func (s *Server) run(ctx context.Context, bt *batch) *batch {
-	b, first, rdb := s.b, bt.calls[0], s.b.rdb
+	b := s.b
+	first := bt.calls[0]
+	rdb := b.rdb
 	if b.cfg.Redis != nil && len(bt.calls) == 1 {
 		ctx = valueContext{ctx, context.WithoutCancel(first.callerCtx)}
 	}
@@ -248,9 +272,11 @@ func (s *Server) run(ctx context.Context, bt *batch) *batch {
 	wrote := false
 	demoted := false
 	for i, cmd := range bt.cmds {
-		c, err := bt.calls[i], cmd.Err()
-		if err != nil && !errors.Is(err, lastErr) { // most often all have the same
-			lastErr, classified = err, s.classifyError(err)
+		c := bt.calls[i]
+		err := cmd.Err()
+		if err != nil && !errors.Is(err, lastErr) { // usually all commands share one error
+			lastErr = err
+			classified = s.classifyError(err)
 			s.markWritePause(classified, bt.began)
 			if !demoted && ActionOf(classified) == Reconnect {
 				demoted = true
@@ -260,17 +286,21 @@ func (s *Server) run(ctx context.Context, bt *batch) *batch {
 		if err != nil {
 			errs[i] = classified
 		}
-		wrote = wrote || err == nil && !c.ReadOnly
+		if err == nil && !c.ReadOnly {
+			wrote = true
+		}
 	}
-	if slices.Contains(errs, nil) { // before a caller can look at it
-		b.lastRoundTrip.Store(int64(time.Since(bt.began)) / int64(1+len(bt.calls)/callsPerTrip))
+	if slices.Contains(errs, nil) { // update the health before any caller gets its result
+		roundTrips := 1 + len(bt.calls)/callsPerTrip
+		b.lastRoundTrip.Store(int64(time.Since(bt.began)) / int64(roundTrips))
 		b.health.recordReply(wrote)
 	}
 	s.mu.Lock()
 	promoted := s.demoted && wrote
-	s.demoted = demoted || s.demoted && !wrote
+	stillDemoted := s.demoted && !wrote
+	s.demoted = demoted || stillDemoted
 	s.mu.Unlock()
-	if promoted { // a replica keeps its subscribers
+	if promoted { // the subscription may still be connected to the replica
 		b.subs.restart(s)
 	}
 	return s.finish(bt, errs)
@@ -298,7 +328,7 @@ func (s *Server) finish(bt *batch, errs []error) *batch {
 	}
 	l := bt.calls[0].lane
 	later := s.queues[l]
-	s.queues[l] = nil // those that are sent again stay first
+	s.queues[l] = nil // calls that are resent go before the later ones
 	for i, c := range bt.calls {
 		var value any
 		if errs[i] == nil {
@@ -307,7 +337,7 @@ func (s *Server) finish(bt *batch, errs []error) *batch {
 		s.completeOrRequeue(c, bt, value, errs[i])
 	}
 	if e, ok := errors.AsType[*Error](recorded); ok && e.Cause == CauseTimeout {
-		for _, c := range later { // they would wait as long again
+		for _, c := range later { // fail long-queued calls too: they would time out in turn
 			if time.Since(c.queuedAt) >= defaultProbeAfter {
 				c.end(nil, e)
 			}
@@ -322,23 +352,27 @@ func (s *Server) finish(bt *batch, errs []error) *batch {
 	return s.nextBatch(l)
 }
 
-// endsCall reports whether err, of c's attempt in bt, will be its result.
+// endsCall reports whether err, from c's attempt in bt, becomes the result of c, with no resend.
 func (s *Server) endsCall(c *call, bt *batch, err error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return c.batch == bt && !c.shouldResend(err)
 }
 
-// shouldResend is the one policy for sending a command again at once: after its connection broke, unless
-// it must run only once, and after replies that a new connection or the source of the script may
-// change. All other waiting is left to the caller, who knows how long it may take.
+// shouldResend is the only policy for resending a command at once: after its connection broke,
+// unless it must run only once, and after replies that a new connection or the source of the script
+// may change. All other retries are left to the caller, which knows how long it can wait.
 func (c *call) shouldResend(err error) bool {
 	e, ok := errors.AsType[*Error](err)
-	return ok && c.attempts < maxResends+c.extraAttempts && (e.Action == Load || e.Action == Reconnect || e.broken && !c.Once)
+	if !ok || c.attempts >= maxResends+c.extraAttempts {
+		return false
+	}
+	brokenAndRepeatable := e.broken && !c.Once
+	return e.Action == Load || e.Action == Reconnect || brokenAndRepeatable
 }
 
-// completeOrRequeue ends c, or queues it again. It ignores a result of any batch but the one that c waits
-// for. The caller holds s.mu.
+// completeOrRequeue ends c with value and err, or queues it again for a resend. It ignores a result
+// of any batch but the one that c waits for. The caller holds s.mu.
 func (s *Server) completeOrRequeue(c *call, bt *batch, value any, err error) {
 	if c.batch != bt {
 		return
@@ -374,7 +408,7 @@ func (c *call) end(value any, err error) {
 	}
 }
 
-// abandon ends c because its caller stops waiting, unless it has ended.
+// abandon ends c with cause because its caller has stopped waiting, unless c has ended already.
 func (s *Server) abandon(c *call, cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -386,7 +420,8 @@ func (s *Server) abandon(c *call, cause error) {
 	c.end(nil, cause)
 }
 
-// classifyError is the function explain, with the address that s has now.
+// classifyError converts err to an *Error with the current address of s. A redirection from a
+// server that is not used as a Cluster becomes a final error.
 func (s *Server) classifyError(err error) error {
 	addr := s.b.Addr
 	switch {

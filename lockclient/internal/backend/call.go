@@ -8,46 +8,49 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// defaultProbeAfter is how long a reply may be missing before its connection is doubted: the server may
-// be busy with a slow script.
+// defaultProbeAfter is how long a reply may be missing before the watchdog probes whether its
+// connection is dead. It is this long because the server may be busy with a slow script.
 const defaultProbeAfter = 2 * time.Second
 
 // A Command is a command for Redis.
 type Command struct {
 	Key      string // decides which node of a Cluster gets it; empty for a command about a server
 	Args     []any
-	Source   string // if Args are those of EVALSHA: the script, for a server that lacks it
-	Once     bool   // it must not run twice
-	ReadOnly bool   // its success does not show that Redis takes writes
+	Source   string // Lua source if Args are an EVALSHA, for a server that lacks the script
+	Once     bool   // the command must not be repeated
+	ReadOnly bool   // success does not prove that Redis accepts writes
 }
 
 // A Result is the reply to a Command.
 type Result struct {
 	Value any   // a string, an int64 or a []any of these
 	Err   error // an *Error, ErrClosed, or the cause of the caller's context
-	// Unsure is true if the command was sent without a reply, and so may have run or may still
-	// run. If there is a Value, it is that of a later attempt.
+	// Unsure is true if the command was sent without a reply, and so may have run or may still run.
+	// Any Value then comes from a later attempt.
 	Unsure bool
-	Delay  time.Duration // until the attempt with the reply was sent
+	Delay  time.Duration // time from the call until the answered attempt was sent
 }
 
-// A call is a Command from Do until its Result. The server's mutex guards what changes.
+// A call is the state of a Command from Do until its Result. Server.mu guards the fields that
+// change.
 type call struct {
 	Command
 	server     *Server
 	lane       lane
 	callerCtx  context.Context
 	queuedAt   time.Time
-	probeAfter time.Duration
-	index      int          // in DoAll
-	done       chan<- *call // has room for it; nil while nobody waits
+	probeAfter time.Duration // how long a reply may be missing before the server is probed
+	index      int           // position among the commands of DoAll
+	done       chan<- *call  // buffered; receives the call when it ends; nil until a caller waits
 
-	first           attemptCmd // here to save an allocation
-	result          Result
-	attempts        int
-	extraAttempts   int    // further attempts, for the connections that were idle when one failed
-	usePipelinePool bool   // it was given up once, perhaps while it waited for the pool for commands
-	batch           *batch // that waits for its reply; nil while it is queued, and after it has ended
+	first         attemptCmd // the first attempt, embedded to save an allocation
+	result        Result
+	attempts      int
+	extraAttempts int // one for each connection that was idle when an attempt failed
+	// usePipelinePool is set once the watchdog has given up on the call. It may have been waiting
+	// for go-redis's pool for commands, so the resend uses the pool for pipelines.
+	usePipelinePool bool
+	batch           *batch // batch in flight; nil while the call is queued, and after it has ended
 	ended           bool
 }
 
@@ -58,7 +61,8 @@ func (b *Backend) Do(ctx context.Context, cmd Command, grace time.Duration) Resu
 	if err != nil {
 		return Result{Err: err}
 	}
-	if cmd.Once && b.cfg.Redis != nil { // a ping may be repeated until the stale connections are gone
+	// cmd cannot be resent, so first use up any stale connections with a ping, which can.
+	if cmd.Once && b.cfg.Redis != nil {
 		s.do(ctx, Command{Args: []any{"ping"}, ReadOnly: true}, defaultProbeAfter, 0)
 		if ctx.Err() != nil {
 			return Result{Err: context.Cause(ctx)}
@@ -67,6 +71,7 @@ func (b *Backend) Do(ctx context.Context, cmd Command, grace time.Duration) Resu
 	return s.do(ctx, cmd, defaultProbeAfter, grace)
 }
 
+// do queues cmd on s, and waits for its result, at most until grace after ctx is done.
 func (s *Server) do(ctx context.Context, cmd Command, probeAfter, grace time.Duration) Result {
 	c := &call{Command: cmd, server: s, callerCtx: ctx, queuedAt: time.Now(), probeAfter: probeAfter}
 	if bt, alone := s.enqueue(c); alone && s.mayInline(ctx) {
@@ -82,7 +87,8 @@ func (s *Server) do(ctx context.Context, cmd Command, probeAfter, grace time.Dur
 	return c.result
 }
 
-// doneOf returns a channel that gets c at its end, or nil if it has ended, as most inline calls have.
+// doneOf returns a channel that receives c when it ends, or nil if c has ended already, as most
+// inline calls have.
 func (s *Server) doneOf(c *call) <-chan *call {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,7 +100,8 @@ func (s *Server) doneOf(c *call) <-chan *call {
 	return done
 }
 
-// await returns the next call that has ended, or why the caller stops waiting.
+// await returns the next call from done. It fails when the backend is disconnected, or grace after
+// ctx is done.
 func (b *Backend) await(ctx context.Context, done <-chan *call, grace time.Duration) (*call, error) {
 	select {
 	case c := <-done:
@@ -116,8 +123,8 @@ func (b *Backend) DoAll(ctx context.Context, cmds []Command) iter.Seq2[int, Resu
 	return b.doAll(ctx, cmds, ordinary, defaultProbeAfter)
 }
 
-// DoUrgent is DoAll for commands that do not wait for others. Their connection is doubted when a
-// reply has been missing for patience.
+// DoUrgent is like DoAll, but the commands do not wait for ordinary ones. The server is probed for
+// a dead connection when a reply has been missing for probeAfter.
 func (b *Backend) DoUrgent(ctx context.Context, cmds []Command, probeAfter time.Duration) iter.Seq2[int, Result] {
 	return b.doAll(ctx, cmds, urgent, probeAfter)
 }
@@ -130,10 +137,12 @@ func (b *Backend) doAll(ctx context.Context, cmds []Command, l lane, probeAfter 
 		byServer := map[*Server][]*call{}
 		for i, cmd := range cmds {
 			c := &call{Command: cmd, lane: l, callerCtx: ctx, queuedAt: queuedAt, probeAfter: probeAfter, index: i, done: done}
-			if c.server, c.result.Err = b.serverFor(ctx, cmd.Key); c.server == nil {
+			c.server, c.result.Err = b.serverFor(ctx, cmd.Key)
+			if c.server == nil {
 				done <- c
 			} else {
-				calls[i], byServer[c.server] = c, append(byServer[c.server], c)
+				calls[i] = c
+				byServer[c.server] = append(byServer[c.server], c)
 			}
 		}
 		for s, part := range byServer {
@@ -148,7 +157,8 @@ func (b *Backend) doAll(ctx context.Context, cmds []Command, l lane, probeAfter 
 						c.server.abandon(c, err)
 					}
 				}
-				calls, c = nil, <-done
+				calls = nil
+				c = <-done
 			}
 			if !yield(c.index, c.result) {
 				return
@@ -168,14 +178,15 @@ func (b *Backend) Warm(key string) {
 		defer s.warming.Store(false)
 		first := s.node.(*redis.Client).Conn()
 		defer first.Close()
-		if first.Ping(b.lifetime); b.lifetime.Err() == nil {
+		first.Ping(b.lifetime) // holds the only connection, so the next ping dials
+		if b.lifetime.Err() == nil {
 			s.node.Ping(b.lifetime)
 		}
 	})
 }
 
-// valueContext is a context with the values of another one, so that the hooks of the caller's client can
-// trace a command to its caller.
+// A valueContext is a context with the values of another one, so that the hooks of the caller's
+// client can trace a command to its caller.
 type valueContext struct {
 	context.Context
 	values context.Context

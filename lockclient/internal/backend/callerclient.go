@@ -11,21 +11,25 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// maxWrappers bounds the types around a client of go-redis, because they may form a cycle.
+// maxWrappers bounds how many wrapper types around a go-redis client are unwrapped, because they
+// may form a cycle.
 const maxWrappers = 16
 
 // unwrap returns the *redis.Client, *redis.ClusterClient or *redis.Ring in rdb, which may be an
-// AutoPipeliner or a type of the caller's. Without one, isNil tells whether a nil is in its place.
+// AutoPipeliner or a type of the caller's. If there is none, isNil reports whether the search ended
+// at a nil value.
 //
-// No server can tell this: those of a Ring know nothing of each other, Start must work while Redis
-// is down, and only the ClusterClient itself reaches each node. Commands still go through rdb.
+// Reflection is needed because the servers cannot reveal the kind of client: the shards of a Ring
+// do not know of each other, Start must work while Redis is down, and only the ClusterClient itself
+// reaches each node. Commands still go through rdb.
 func unwrap(rdb redis.UniversalClient) (inner redis.UniversalClient, isNil bool) {
 	v := reflect.ValueOf(rdb)
 	for range maxWrappers {
 		if v.Kind() == reflect.Interface {
 			v = v.Elem()
 		}
-		if !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
+		nilPointer := v.Kind() == reflect.Pointer && v.IsNil()
+		if !v.IsValid() || nilPointer {
 			return nil, true
 		}
 		switch v.Type() {
@@ -33,7 +37,8 @@ func unwrap(rdb redis.UniversalClient) (inner redis.UniversalClient, isNil bool)
 			// The field may be unexported, and then v.Interface panics.
 			return reflect.NewAt(v.Type().Elem(), v.UnsafePointer()).Interface().(redis.UniversalClient), false
 		}
-		if v = clientField(reflect.Indirect(v)); !v.IsValid() {
+		v = clientField(reflect.Indirect(v))
+		if !v.IsValid() {
 			break
 		}
 	}
@@ -67,7 +72,7 @@ func clientField(v reflect.Value) reflect.Value {
 	return named[0]
 }
 
-// clusterOf returns the access to the nodes of rdb, or nil if it has one server.
+// clusterOf returns the Cluster client that rdb is or wraps, or nil if there is none.
 func clusterOf(rdb redis.UniversalClient) clusterClient {
 	if cluster, ok := rdb.(clusterClient); ok {
 		return cluster
@@ -77,7 +82,8 @@ func clusterOf(rdb redis.UniversalClient) clusterClient {
 	return cluster
 }
 
-// checkCallerClient returns why locks cannot work with the caller's client. It does not use the network.
+// checkCallerClient returns an error if locks cannot work with the caller's client. It does not use
+// the network.
 func checkCallerClient(rdb redis.UniversalClient) error {
 	inner, isNil := unwrap(rdb)
 	if _, ring := inner.(*redis.Ring); ring {
@@ -93,8 +99,8 @@ func checkCallerClient(rdb redis.UniversalClient) error {
 	return nil
 }
 
-// hasPipeline reports whether rdb works although a nil is in it: a wrapper may embed a nil
-// interface, and implement the methods that it needs.
+// hasPipeline reports whether rdb works although it wraps nil: a wrapper may embed a nil interface,
+// and implement the methods that it needs.
 func hasPipeline(rdb redis.UniversalClient) (ok bool) {
 	defer func() { _ = recover() }()
 	return rdb.Pipeline() != nil
@@ -106,8 +112,8 @@ func routesByKey(rdb redis.UniversalClient) bool {
 	return rdb.Watch(context.Background(), func(*redis.Tx) error { return nil }) != nil
 }
 
-// failoverAddr is what go-redis has in place of the address of every failover client. It does not
-// reveal the Sentinels or the name of the primary.
+// failoverAddr is the placeholder that go-redis uses as the address of every failover client. It
+// does not reveal the Sentinels or the name of the primary.
 const failoverAddr = "FailoverClient"
 
 // locateCallerClient is Locate for the caller's client.
@@ -123,7 +129,8 @@ func locateCallerClient(rdb redis.UniversalClient) (addr string, db int) {
 	return "", 0
 }
 
-// classifyError is the function explain, but tells the end of the caller's client from that of b.
+// classifyError is like the function classifyError, but distinguishes a closed client of the caller
+// from a disconnected Backend.
 func (b *Backend) classifyError(addr string, err error) error {
 	if b.cfg.Redis == nil || !errors.Is(err, redis.ErrClosed) {
 		return classifyError(addr, err)
@@ -138,9 +145,9 @@ func (b *Backend) classifyError(addr string, err error) error {
 // node that has half of a Cluster does not have them all.
 const sampleKeys = 16
 
-// HookPrefix asks Redis what the hooks of the caller's client put before the keys that begin with
-// prefix. It fails if that client reaches only one node of a Cluster, where Scan would miss keys.
-// It needs no right but +eval.
+// HookPrefix returns the text that the hooks of the caller's client prepend to keys that begin with
+// prefix. It finds out by having Redis echo some keys. It fails if that client reaches only one
+// node of a Cluster, where Scan would miss keys. It needs no right but +eval.
 func (b *Backend) HookPrefix(ctx context.Context, prefix string) (added string, err error) {
 	if b.cfg.Redis == nil {
 		return "", nil
@@ -156,7 +163,8 @@ func (b *Backend) HookPrefix(ctx context.Context, prefix string) (added string, 
 		}
 		arrived, _ := r.Value.(string)
 		var ok bool
-		if added, ok = strings.CutSuffix(arrived, cmds[i].Key); !ok {
+		added, ok = strings.CutSuffix(arrived, cmds[i].Key)
+		if !ok {
 			return "", fmt.Errorf("a hook of Config.Redis turns the key %q into %q: let it only add a prefix", cmds[i].Key, arrived)
 		}
 	}

@@ -35,14 +35,16 @@ func options(cfg Config) (*redis.UniversalOptions, error) {
 	opt.Protocol = 2 // RESP3 has nothing that is used here, and is slower to parse
 	opt.MaxRetries = -1
 	opt.DialerRetries = 1
-	opt.DialTimeout = 2 * dialTimeout // a dial of the primary may begin with a question to Sentinels
+	opt.DialTimeout = 2 * dialTimeout // a dial of the primary may first have to ask the Sentinels
 	opt.ReadTimeout = cfg.Timeout
 	opt.WriteTimeout = cfg.Timeout
 	opt.PoolTimeout = cfg.Timeout
-	opt.PoolSize = 64                                          // more than all batches, WAITs and probes take, so that none waits
+	opt.PoolSize = 64                                          // enough for all batches, WAITs and probes
 	opt.PipelinePoolSize = -1                                  // one pool, so that one connection is enough
-	opt.MaxIdleConns = maxFullBatches + maxConcurrentWaits + 1 // what a burst takes, and one for renewals
-	opt.PoolFIFO, opt.ConnMaxIdleTime = true, time.Minute      // all are used, before a firewall forgets them
+	opt.MaxIdleConns = maxFullBatches + maxConcurrentWaits + 1 // a burst, plus one for renewals
+	// Use the connections in rotation and close idle ones, before a firewall forgets them.
+	opt.PoolFIFO = true
+	opt.ConnMaxIdleTime = time.Minute
 	opt.ReadBufferSize = 8 << 10
 	opt.WriteBufferSize = 16 << 10
 	opt.DisableIdentity = true
@@ -54,10 +56,11 @@ func noNotifications() *maintnotifications.Config {
 	return &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 }
 
-// credentials returns a provider of user and of the password that file selects, or else password.
+// credentials returns a go-redis credentials provider. It yields user, and the password that file
+// picks from the contents of f; without such a file, it yields password.
 func credentials(f *Files, user, password string, file func(Contents) *string) func() (string, string) {
 	return func() (string, string) {
-		if p := file(f.Contents()); p != nil { // the dial before has read the files again
+		if p := file(f.Contents()); p != nil { // the preceding dial has reloaded the files
 			return user, *p
 		}
 		return user, password
@@ -95,7 +98,8 @@ func (b *Backend) newClient() redis.UniversalClient {
 	return redis.NewClient(opt.Simple())
 }
 
-// newSentinelClient returns a client that dials whichever server the Sentinels name.
+// newSentinelClient returns a client that dials the server that the Sentinels currently name as the
+// primary.
 func (b *Backend) newSentinelClient(opt *redis.UniversalOptions) *redis.Client {
 	sentinelOpt := *opt.Simple()
 	sentinelOpt.Username = ""
@@ -109,9 +113,10 @@ func (b *Backend) newSentinelClient(opt *redis.UniversalOptions) *redis.Client {
 		return b.dialer.open(ctx, target{network: network, addr: addr, server: addr})
 	})
 	b.sentinels = newSentinels(b, opt.MasterName, opt.Addrs, func(addr string) *redis.Client {
-		sentinelOpt := sentinelOpt
-		sentinelOpt.Addr, sentinelOpt.MaintNotificationsConfig = addr, noNotifications()
-		return redis.NewClient(&sentinelOpt)
+		clientOpt := sentinelOpt
+		clientOpt.Addr = addr
+		clientOpt.MaintNotificationsConfig = noNotifications()
+		return redis.NewClient(&clientOpt)
 	})
 	opt.Dialer = b.dialer.wrap(func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return b.sentinels.dial(ctx, func(ctx context.Context, primary term) (net.Conn, error) {

@@ -10,21 +10,22 @@ import (
 	"time"
 )
 
-// clockOrigin is the origin of times that are kept in atomic integers.
+// clockOrigin is the zero point of the monotonic times that are stored in atomic integers.
 var clockOrigin = time.Now()
 
-// A socket is a connection below TLS.
+// A socket is a network connection below TLS. It records when it last received data, so that dead
+// connections can be found and closed.
 type socket struct {
 	net.Conn
 	dialer       *dialer
-	server, host string
-	pubSub       bool          // of a PubSub
-	stopFuncs    []func() bool // guarded by dialer.mu
+	server, host string        // target.server, and the host that was dialled
+	pubSub       bool          // the connection belongs to a subscription
+	stopFuncs    []func() bool // cancel the callbacks that close it; guarded by dialer.mu
 
-	lastRead      atomic.Int64 // when it was dialled or last read, since began
+	lastRead      atomic.Int64 // time of the dial or the last read, in ns since clockOrigin
 	gotFirstReply atomic.Bool
 	stale         atomic.Bool // a reply is overdue
-	retired       atomic.Bool // it gets no more commands, and go-redis closes it in place of its next use
+	retired       atomic.Bool // go-redis must close it instead of using it again
 	closed        atomic.Bool
 }
 
@@ -49,8 +50,9 @@ func (s *socket) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Close drops what a stale connection has not delivered yet. The kernel would go on sending it for
-// minutes, and the server would run commands that have been repeated elsewhere.
+// Close closes the connection, and discards the unsent data of a stale one. The kernel would go on
+// sending that data for minutes, and the server would run commands that have been repeated
+// elsewhere.
 func (s *socket) Close() error {
 	if s.closed.Swap(true) {
 		return nil
@@ -67,12 +69,12 @@ func (s *socket) Close() error {
 	return s.Conn.Close()
 }
 
-// A pooledConn is a connection as go-redis gets it.
+// A pooledConn is the connection that go-redis gets for its pool: a socket, with TLS if configured.
 type pooledConn struct {
 	net.Conn
 	socket   *socket
 	target   target
-	answered atomic.Bool
+	answered atomic.Bool // the server has sent at least one byte
 }
 
 func (c *pooledConn) Read(b []byte) (int, error) {
@@ -89,14 +91,16 @@ func (c *pooledConn) Write(b []byte) (int, error) {
 }
 
 func (c *pooledConn) SetWriteDeadline(t time.Time) error {
-	if c.socket.retired.Load() && c.answered.Load() { // where go-redis does not call SyscallConn
+	// Refuse a retired connection also where go-redis does not call SyscallConn.
+	if c.socket.retired.Load() && c.answered.Load() {
 		return net.ErrClosed
 	}
 	return c.asDialError(c.Conn.SetWriteDeadline(t))
 }
 
-// asDialError returns an error before the first reply as that of a failed dial: a proxy without a server
-// accepts and closes, and TLS 1.3 refuses a certificate only then.
+// asDialError wraps err in a *dialError if it occurs before the first reply. Such a connection
+// never worked: a proxy without a server accepts and then closes, and TLS 1.3 rejects a client
+// certificate only after the handshake.
 func (c *pooledConn) asDialError(err error) error {
 	if err == nil || c.answered.Load() || c.socket.closed.Load() {
 		return err
@@ -109,8 +113,8 @@ func (c *pooledConn) asDialError(err error) error {
 	return err
 }
 
-// SyscallConn lets go-redis check an idle connection before it uses it, also one with TLS. One that
-// has just answered is spared the system call.
+// SyscallConn lets go-redis check an idle connection before it uses it, also one with TLS. A
+// connection that has just received data skips the system call.
 func (c *pooledConn) SyscallConn() (syscall.RawConn, error) {
 	if c.socket.closed.Load() || c.socket.retired.Load() {
 		return nil, net.ErrClosed
@@ -139,6 +143,6 @@ func (c failedConn) SetDeadline(time.Time) error      { return nil }
 func (c failedConn) SetReadDeadline(time.Time) error  { return nil }
 func (c failedConn) SetWriteDeadline(time.Time) error { return nil }
 
-// SyscallConn fails go-redis's check of an idle connection. A dial whose caller has left ends in
-// the pool, and its error must not answer a later call.
+// SyscallConn fails go-redis's check of an idle connection. The result of a dial whose caller has
+// left ends up in the pool, and its error must not answer a later call.
 func (c failedConn) SyscallConn() (syscall.RawConn, error) { return nil, c.err }

@@ -17,7 +17,7 @@ import (
 const (
 	dialTimeout = 5 * time.Second
 	// lookupInterval is how often the names of open connections are resolved again. Hosted Redis
-	// moves a name in a failover or an upgrade, and the old server may go on granting.
+	// moves a name in a failover or an upgrade, and the old server may go on granting locks.
 	lookupInterval = 10 * time.Second
 )
 
@@ -32,19 +32,19 @@ type dialer struct {
 	sockets map[*socket]bool
 }
 
-// A target is what to dial.
+// A target describes a connection to dial.
 type target struct {
 	network, addr string
-	server        string // Server.addr, or the address of a Sentinel
-	announcer     string // see dialError
-	limited       bool
-	lifetime      context.Context // the connection is closed at its end; may be nil
+	server        string          // Server.addr, or the address of a Sentinel
+	announcer     string          // source of addr, for error messages; see dialError
+	limited       bool            // failures count against the dialLimiter
+	lifetime      context.Context // the connection is closed when it is done; may be nil
 }
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// An pubSubDial marks the context of a PubSub. Its connection is closed when that context ends,
-// and go-redis gets no second one: it would subscribe again unnoticed.
+// A pubSubDial marks the context of a redis.PubSub. Its connection is closed when that context
+// ends, and a second dial fails, because go-redis would otherwise resubscribe unnoticed.
 type pubSubDial struct {
 	ctx  context.Context
 	used atomic.Bool
@@ -52,13 +52,14 @@ type pubSubDial struct {
 
 type pubSubKey struct{}
 
+// withPubSubDial marks ctx with a new pubSubDial.
 func withPubSubDial(ctx context.Context) context.Context {
 	return context.WithValue(ctx, pubSubKey{}, &pubSubDial{ctx: ctx})
 }
 
-// wrap returns dial as a dialer for go-redis. After an error go-redis would write to its global
-// logger, and later dial by itself and refuse meanwhile. So the error comes from the first use of
-// the connection instead.
+// wrap adapts dial for go-redis. If a dial returned an error, go-redis would write to its global
+// logger, redial in the background and refuse calls meanwhile. So a failed dial returns a
+// failedConn, whose first use reports the error.
 func (d *dialer) wrap(dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		use, _ := ctx.Value(pubSubKey{}).(*pubSubDial)
@@ -79,7 +80,7 @@ func (d *dialer) wrap(dial dialFunc) dialFunc {
 	}
 }
 
-// openLimited is open, unless too many dials have failed.
+// openLimited is like open, but fails at once if too many dials have failed.
 func (d *dialer) openLimited(ctx context.Context, to target) (net.Conn, error) {
 	to.limited = true
 	return d.limiter.dial(ctx, to.addr, func() (net.Conn, error) { return d.open(ctx, to) })
@@ -116,7 +117,7 @@ func (d *dialer) open(ctx context.Context, to target) (net.Conn, error) {
 	return &pooledConn{Conn: secure, socket: s, target: to}, nil
 }
 
-// add records s, and closes it when one of lives ends.
+// add registers s, and closes it when any of the contexts is done.
 func (d *dialer) add(s *socket, contexts []context.Context) {
 	s.lastRead.Store(int64(time.Since(clockOrigin)))
 	d.mu.Lock()
@@ -138,7 +139,7 @@ func (d *dialer) all() []*socket {
 	return slices.Collect(maps.Keys(d.sockets))
 }
 
-// drop closes the connections for which f is true, without what they have not yet sent.
+// drop closes the connections for which f is true, and discards their unsent data.
 func (d *dialer) drop(f func(*socket) bool) {
 	for _, s := range d.all() {
 		if f(s) {
@@ -148,8 +149,8 @@ func (d *dialer) drop(f func(*socket) bool) {
 	}
 }
 
-// retire ends the use of the connections for which f is true. A command that is on its way gets its
-// reply. A subscription has no end to wait for, and is closed at once.
+// retire stops the reuse of the connections for which f is true. A command in flight still gets its
+// reply. The connection of a subscription is closed at once.
 func (d *dialer) retire(f func(*socket) bool) {
 	for _, s := range d.all() {
 		switch {
@@ -162,8 +163,8 @@ func (d *dialer) retire(f func(*socket) bool) {
 	}
 }
 
-// followNames retires the connections to addresses that their names no longer have. A failed
-// lookup changes nothing.
+// followNames periodically resolves the host names of open connections, and retires each connection
+// whose address is no longer among the results. A failed lookup changes nothing.
 func (d *dialer) followNames() {
 	for sleep(d.lifetime, lookupInterval, nil) {
 		answers := map[string][]netip.Addr{}

@@ -12,25 +12,25 @@ import (
 
 // A dialLimiter limits failing dials to about one a second for each address: a dead node of a
 // Cluster must not use up the dials to a live one. Dials beyond that fail at once with the last
-// error of that address, or else of any.
+// error for that address, or else the last error for any address.
 type dialLimiter struct {
-	failing atomic.Bool // true from failed until answered
+	failing atomic.Bool // true from recordFailure until reset
 
 	mu      sync.Mutex
-	buckets map[string]bucket // by address; "" has what each begins with
+	buckets map[string]bucket // keyed by address; "" is the initial bucket of every address
 	lastErr error
 }
 
-// A bucket has the tokens for dials, as of a time.
+// A bucket is the token bucket of one address.
 type bucket struct {
 	tokens float64
-	at     time.Time
-	err    error // of the last dial
+	at     time.Time // when tokens was computed
+	err    error     // error of the last dial
 }
 
 const (
-	dialBurst = 3.0 // failing dials at once
-	dialRate  = 1.0 // further ones a second
+	dialBurst = 3.0 // failing dials that are allowed in a burst
+	dialRate  = 1.0 // further dials per second
 )
 
 // dial calls dial unless the limit is reached.
@@ -67,7 +67,7 @@ func (d *dialLimiter) bucket(addr string) bucket {
 	return d.buckets[""]
 }
 
-// takeToken takes a token, or returns the last error if there is none.
+// takeToken takes a token for a dial to addr, or returns the last error if there is none.
 func (d *dialLimiter) takeToken(addr string, now time.Time) error {
 	if !d.failing.Load() {
 		return nil
@@ -83,7 +83,8 @@ func (d *dialLimiter) takeToken(addr string, now time.Time) error {
 	return nil
 }
 
-// recordFailure starts the limit. It is called when a dial has failed, or its connection was of no use.
+// recordFailure turns the limit on. It is called when a dial has failed, or its connection was
+// unusable.
 func (d *dialLimiter) recordFailure(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -94,7 +95,7 @@ func (d *dialLimiter) recordFailure(err error) {
 	d.failing.Store(true)
 }
 
-// reset ends the limit. It is called when Redis has answered a command, and after a failover.
+// reset turns the limit off. It is called when Redis has answered a command, and after a failover.
 func (d *dialLimiter) reset() {
 	if d.failing.Load() {
 		d.failing.Store(false)

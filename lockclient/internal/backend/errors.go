@@ -34,20 +34,21 @@ const (
 	CauseOther      = "other"
 )
 
-// TimeoutFix is what an operator can do about CauseTimeout.
+// TimeoutFix is the advice to the operator for CauseTimeout.
 const TimeoutFix = "check the network and the load of that host"
 
-// An Error tells why Redis did not carry out a command. Its text is only what went wrong.
+// An Error describes why Redis did not carry out a command. Its message contains only the failure,
+// without Addr and Fix.
 type Error struct {
-	Addr   string // that failed
+	Addr   string // address that failed
 	Cause  string
-	Fix    string // may be empty
+	Fix    string // advice for the operator; may be empty
 	Action Action
 	Err    error
 
-	text        string // in place of Err's; may be empty
+	text        string // replaces the message of Err; may be empty
 	replied     bool   // Redis has answered with an error
-	notExecuted bool   // nothing has run
+	notExecuted bool   // the command certainly did not run
 	broken      bool   // a connection that had worked broke, so a new one may work
 }
 
@@ -60,7 +61,7 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// ActionOf returns what follows from err: Final, unless it wraps an *Error.
+// ActionOf returns the Action of the *Error in err, or Final if there is none.
 func ActionOf(err error) Action {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Action
@@ -68,7 +69,8 @@ func ActionOf(err error) Action {
 	return Final
 }
 
-// classifyError returns err, from the Redis at addr, as an *Error, unless it is nil or means ErrClosed.
+// classifyError converts err, from the Redis at addr, to an *Error with a cause, advice and an
+// Action. It returns nil for nil, and ErrClosed if the client is closed.
 func classifyError(addr string, err error) error {
 	if err == nil {
 		return nil
@@ -80,7 +82,7 @@ func classifyError(addr string, err error) error {
 		return ErrClosed
 	}
 	if e, ok := errors.AsType[*Error](err); ok {
-		own := *e // it may be shared
+		own := *e // copy it, because other calls may share it
 		return &own
 	}
 	if text, ok := errorReply(err); ok {
@@ -89,7 +91,8 @@ func classifyError(addr string, err error) error {
 	e := &Error{Addr: addr, Cause: CauseOther, Err: err}
 	op, _ := errors.AsType[*net.OpError](err)
 	if op != nil && op.Op == "dial" {
-		e.Err, e.notExecuted = op.Err, true // without the address
+		e.Err = op.Err // drops the address, which is in e.Addr
+		e.notExecuted = true
 	}
 	dns, _ := errors.AsType[*net.DNSError](err)
 	timeout, _ := errors.AsType[net.Error](err)
@@ -120,7 +123,7 @@ func classifyError(addr string, err error) error {
 	return e
 }
 
-// isBroken reports whether err is that of a connection that was closed, by either side.
+// isBroken reports whether err means that the connection was closed, by either side.
 func isBroken(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) ||
 		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, net.ErrClosed)
@@ -130,13 +133,14 @@ func isBroken(err error) bool {
 // go-redis would keep only the inner error.
 type dialError struct {
 	addr      string
-	announcer string // who has named addr; empty if it is in the URL
-	handshake bool   // of TLS
+	announcer string // such as "the Cluster announces"; empty if addr is in the URL
+	handshake bool   // the TLS handshake failed
 	err       error
 }
 
 func (d *dialError) Error() string { return d.err.Error() }
 
+// classify converts d to an *Error, with advice for TLS failures and announced addresses.
 func (d *dialError) classify() error {
 	err := classifyError(d.addr, d.err)
 	e, ok := errors.AsType[*Error](err)

@@ -20,17 +20,17 @@ type Paths struct {
 	Key              string `json:"key_file,omitempty"`
 }
 
-// Contents are what was in these files. A field is nil if there is no file.
+// Contents holds the contents of the files in Paths. A field is nil if its path is empty.
 type Contents struct {
 	Password         *string `json:"password,omitempty"`
 	SentinelPassword *string `json:"sentinel_password,omitempty"`
-	CA               []byte  `json:"ca,omitempty"` // PEM, as the next two
+	CA               []byte  `json:"ca,omitempty"` // CA, Cert and Key are in PEM format
 	Cert             []byte  `json:"cert,omitempty"`
 	Key              []byte  `json:"key,omitempty"`
 }
 
-// Files are read again for each new connection, so that they can be replaced while a client runs.
-// A pipe is read only once. While a file is unusable, its last good contents count.
+// Files are read again for each new connection, so that they can be replaced while a client runs. A
+// pipe is read only once. While a file is unusable, its last good contents are used.
 type Files struct {
 	Paths Paths
 
@@ -39,10 +39,10 @@ type Files struct {
 	last   Contents
 }
 
-// FilesWith returns files that were read before, by another process.
+// FilesWith returns Files with the contents c, which another process has read from p.
 func FilesWith(p Paths, c Contents) *Files { return &Files{Paths: p, loaded: true, last: c} }
 
-// Contents returns what was read last.
+// Contents returns the contents that were read last.
 func (f *Files) Contents() Contents {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -64,7 +64,7 @@ func (f *Files) load(hasTLS bool) error {
 	return err
 }
 
-// reload returns what is in the files now.
+// reload reads the regular files again, and returns the current contents. It ignores errors.
 func (f *Files) reload() Contents {
 	c := f.Contents()
 	_ = f.readInto(&c, func(path string) bool {
@@ -136,7 +136,7 @@ func (c *Contents) readPair(certPath, keyPath string) error {
 	return nil
 }
 
-// addTo sets the certificates of t.
+// addTo sets the certificate authorities and the client certificate of t, if c has them.
 func (c Contents) addTo(t *tls.Config) {
 	if c.CA != nil {
 		t.RootCAs = x509.NewCertPool()

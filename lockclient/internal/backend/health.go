@@ -17,24 +17,27 @@ const (
 	// to answer.
 	pingInterval = 2 * time.Second
 	pingTimeout  = 2 * time.Second
-	// firstPingDelay is after the start. A process that calls Redis at once has its answer first.
+	// firstPingDelay delays the first ping after the start, so that a process that calls Redis at
+	// once gets its answer first.
 	firstPingDelay = 20 * time.Millisecond
 )
 
 // Health is the state of Redis.
 type Health struct {
-	Known   bool          // there has been an answer or a failure
-	Up      bool          // it answered the last call
-	Err     error         // why it or a primary of a Cluster is down, or what it refuses; nil if neither
-	Latency time.Duration // of the last ping; 0 before the first answer
+	Known bool // there has been an answer or a failure
+	Up    bool // Redis answered the last call
+	// Err is why Redis or a primary of a Cluster is down, or why it refuses commands; otherwise
+	// nil.
+	Err     error
+	Latency time.Duration // round trip of the last ping; 0 before the first answer
 }
 
 // health derives Health from the results of all calls, and pings while there are none.
 type health struct {
 	b         *Backend
-	healthy   atomic.Bool  // up and without an error
-	wrote     atomic.Bool  // a write has succeeded since it was last down
-	lastReply atomic.Int64 // when Redis last answered, since began
+	healthy   atomic.Bool  // Redis is up and reports no error
+	wrote     atomic.Bool  // a write has succeeded since the last error
+	lastReply atomic.Int64 // time of the last reply, in ns since clockOrigin
 	notifyMu  sync.Mutex   // keeps the calls of OnHealth in order
 
 	mu         sync.Mutex
@@ -54,10 +57,10 @@ func (b *Backend) Health() Health {
 	return s
 }
 
-// Refuses records that Redis answers, but grants nothing for the reason err.
+// Refuses records that Redis answers, but refuses to grant locks for the reason err.
 func (b *Backend) Refuses(err error) { b.health.set(true, err) }
 
-// recordReply records a reply. Only a write shows that a refusal has ended.
+// recordReply records a successful reply. Only a write proves that a refusal has ended.
 func (h *health) recordReply(wrote bool) {
 	h.b.dialer.limiter.reset()
 	h.lastReply.Store(int64(time.Since(clockOrigin)))
@@ -69,7 +72,7 @@ func (h *health) recordReply(wrote bool) {
 	}
 }
 
-// recordFailure records the error of a call.
+// recordFailure updates the health from the error of a call. readOnly is Command.ReadOnly.
 func (h *health) recordFailure(err error, readOnly bool) {
 	e, ok := errors.AsType[*Error](err)
 	if !ok {
@@ -80,12 +83,16 @@ func (h *health) recordFailure(err error, readOnly bool) {
 	} else if e.replied {
 		h.b.dialer.limiter.reset()
 	}
+	commandRefused := e.Cause == CausePermission || e.Cause == CauseCommand
+	canRoute := h.b.slotsKnown.Load() == h.b.Sharded() // one server, or a Cluster with known slots
+	nodeUnreachable := h.b.Sharded() && !e.replied
 	switch {
-	case readOnly && (e.Cause == CausePermission || e.Cause == CauseCommand) && h.b.slotsKnown.Load() == h.b.Sharded():
+	case readOnly && commandRefused && canRoute:
 		h.recordReply(false) // locks may work without this command
 	case e.Cause == CauseWrongType: // concerns only one key
-	case (e.Cause == CauseTimeout || h.b.Sharded() && !e.replied) && h.repliedWithin(pingInterval*3/2):
-		// An old call on a dead connection, or one primary of a Cluster.
+	case (e.Cause == CauseTimeout || nodeUnreachable) && h.repliedWithin(pingInterval*3/2):
+		// Redis has just answered other calls, so only one connection or one primary of a Cluster
+		// has failed.
 	default:
 		h.set(e.replied && e.Cause != CausePassword && e.Cause != CauseLoading, err)
 	}
@@ -96,6 +103,8 @@ func (h *health) repliedWithin(d time.Duration) bool {
 	return last != 0 && time.Since(clockOrigin)-time.Duration(last) < d
 }
 
+// set stores the state, and calls OnHealth if Redis has gone up or down, or has started or stopped
+// refusing.
 func (h *health) set(up bool, err error) {
 	h.notifyMu.Lock()
 	defer h.notifyMu.Unlock()
@@ -105,20 +114,22 @@ func (h *health) set(up bool, err error) {
 	h.state.Up = up
 	h.state.Err = err
 	now := h.state
-	if h.healthy.Store(err == nil); err != nil {
+	h.healthy.Store(err == nil)
+	if err != nil {
 		h.wrote.Store(false)
 	}
 	h.mu.Unlock()
-	if !before.Known || before.Up != up || up && (before.Err == nil) != (err == nil) {
+	refusalChanged := up && (before.Err == nil) != (err == nil)
+	if !before.Known || before.Up != up || refusalChanged {
 		h.b.cfg.OnHealth(before, now)
 	}
 }
 
-// watch pings Redis while no other calls show that it is up. Those to a Cluster show that only of
-// some of its primaries.
+// watch pings Redis while no other calls show that it is up. A Cluster is always pinged, because
+// other calls reach only some of its primaries.
 func (h *health) watch() {
 	b := h.b
-	var replyAtLastPing int64 // after the last ping
+	var replyAtLastPing int64 // h.lastReply after the last ping
 	for wait := firstPingDelay; sleep(b.lifetime, wait, nil); wait += jitter(wait / 10) {
 		before := b.Health()
 		if b.Sharded() || !before.Up || before.Latency == 0 || h.lastReply.Load() == replyAtLastPing || !h.repliedWithin(pingInterval*3/2) {
@@ -133,7 +144,8 @@ func (h *health) watch() {
 			}
 			replyAtLastPing = h.lastReply.Load()
 		}
-		if wait = pingInterval; !b.Health().Up {
+		wait = pingInterval
+		if !b.Health().Up {
 			wait /= 2
 		}
 	}
@@ -152,7 +164,8 @@ func (b *Backend) Ping(ctx context.Context) (time.Duration, error) {
 	for i, s := range all {
 		wg.Go(func() {
 			start := time.Now()
-			// A new connection answers before Redis counts as down.
+			// Probe after half the timeout, so that a new connection can answer before Redis counts
+			// as down.
 			r := s.do(ctx, Command{Args: []any{"ping"}, ReadOnly: true}, pingTimeout/2, 0)
 			if e, ok := errors.AsType[*Error](r.Err); r.Err != nil && (!ok || e.Cause != CausePermission) {
 				errs[i] = s.classifyError(r.Err)
@@ -163,7 +176,8 @@ func (b *Backend) Ping(ctx context.Context) (time.Duration, error) {
 	}
 	wg.Wait()
 	took = slices.DeleteFunc(took, func(d time.Duration) bool { return d == 0 })
-	if err = cmp.Or(errs...); len(took) == 0 {
+	err = cmp.Or(errs...)
+	if len(took) == 0 {
 		return 0, err
 	}
 	if e, ok := errors.AsType[*Error](err); ok {
@@ -176,7 +190,7 @@ func (b *Backend) Ping(ctx context.Context) (time.Duration, error) {
 	return b.health.state.Latency, err
 }
 
-// sleep waits for d, or until early is closed. It returns false if ctx is done first.
+// sleep waits for d, or until interrupt is closed. It returns false if ctx is done first.
 func sleep(ctx context.Context, d time.Duration, interrupt <-chan struct{}) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -191,8 +205,8 @@ func sleep(ctx context.Context, d time.Duration, interrupt <-chan struct{}) bool
 // Slowly is passed instead of a number of failures, to ask for a long pause.
 const Slowly = -1
 
-// Backoff returns the random pause after so many failures in a row: longer each time, up to 1.5 s,
-// and 10 to 30 s for Slowly.
+// Backoff returns the random pause after this number of consecutive failures: longer each time, up
+// to 1.5 s, and 10 to 30 s for Slowly.
 func Backoff(failures int) time.Duration {
 	d := 20 * time.Second
 	if failures != Slowly {

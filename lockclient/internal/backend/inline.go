@@ -9,20 +9,21 @@ import (
 )
 
 const (
-	// nearRoundTrip is the round trip below which it matters that a call is handed to another
-	// goroutine and back: waking the threads takes 20 to 40 µs.
+	// nearRoundTrip is the round trip below which a call runs inline, on its caller's goroutine.
+	// Handing it to another goroutine and back takes 20 to 40 µs, which matters only then.
 	nearRoundTrip = time.Millisecond
 	// watchAfter is how long the context of an inline call may go unwatched. Watching takes six
 	// allocations, and nearly all calls have returned by then.
 	watchAfter = 3 * time.Millisecond
-	// A call through the caller's client runs inline only within justHeard of a reply, when its
-	// connection is hardly dead, and only if go-redis ends a read within longestRead, its default.
+	// A call through the caller's client runs inline only within recentReply of a reply, when its
+	// connection is unlikely to be dead, and only if the client's ReadTimeout is at most
+	// maxInlineReadTimeout, which is the default of go-redis.
 	recentReply          = 100 * time.Millisecond
 	maxInlineReadTimeout = 5 * time.Second
 )
 
 // mayInline reports whether a call with ctx may run on its caller's goroutine. Nothing interrupts a
-// read of the caller's client, so there ctx must have no end.
+// read of the caller's client, so with that client ctx must not be cancellable.
 func (s *Server) mayInline(ctx context.Context) bool {
 	b := s.b
 	if took := time.Duration(b.lastRoundTrip.Load()); took <= 0 || took >= nearRoundTrip {
@@ -58,16 +59,16 @@ func (s *Server) runInline(bt *batch, grace time.Duration) {
 // are closed. They are cheap to replace.
 type inlineWatch struct {
 	mu     sync.Mutex
-	call   *call // that runs now, or nil
-	grace  time.Duration
-	ctx    context.Context // for go-redis; it serves call after call, until one is watched
+	call   *call           // call that is running inline, or nil
+	grace  time.Duration   // how long the call goes on after its context is done
+	ctx    context.Context // passed to go-redis; reused until a call is watched
 	cancel context.CancelFunc
 	stop   func() bool // ends the watching of call; nil unless it is watched
 	timer  *time.Timer // calls watch; exit does not stop it, which would wake a thread
-	armed  bool
+	armed  bool        // timer is running
 }
 
-// enter returns the context with which to send c, or nil if another call has not left yet.
+// enter returns the context with which to send c, or nil if another inline call is still running.
 func (w *inlineWatch) enter(c *call, grace time.Duration) context.Context {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -88,6 +89,7 @@ func (w *inlineWatch) enter(c *call, grace time.Duration) context.Context {
 	return w.ctx
 }
 
+// exit undoes enter.
 func (w *inlineWatch) exit() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

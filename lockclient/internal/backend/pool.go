@@ -28,7 +28,7 @@ func (s *Server) idle() int {
 // connection for commands if its own pool has none.
 func (s *Server) busy() (commands, pipelines bool) {
 	stats := s.node.PoolStats()
-	size := max(int(stats.TotalConns), 1) // if a wrapper hides the options
+	size := max(int(stats.TotalConns), 1) // an estimate, in case a wrapper hides the options
 	pipelineSize := redis.DefaultPipelinePoolSize
 	inner, _ := unwrap(s.node)
 	if c, ok := inner.(*redis.Client); ok {
@@ -43,9 +43,10 @@ func (s *Server) busy() (commands, pipelines bool) {
 	return commands, commands
 }
 
-// sendUrgent is send for commands that must not wait for a connection of the caller's client rdb.
-// If its pools are all in use, they get a connection of their own, behind its hooks. That needs a
-// plain *redis.Client: a wrapper or a ClusterClient may change commands in ways that cannot be copied.
+// sendUrgent is like send, but does not wait for a pooled connection of the caller's client rdb. If
+// all its pools are exhausted, the commands get a connection of their own, and still pass rdb's
+// hooks. That needs a plain *redis.Client: a wrapper or a ClusterClient may change commands in ways
+// that cannot be copied.
 func (s *Server) sendUrgent(ctx context.Context, rdb redis.UniversalClient, cmds ...redis.Cmder) {
 	commands, pipelines := s.busy()
 	client, ok := rdb.(*redis.Client)
@@ -83,7 +84,7 @@ func (d divertHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.Process
 }
 
 // reconnect makes the next commands to s use new connections, after the error reply err. Commands
-// that are on their way finish.
+// in flight still finish.
 func (s *Server) reconnect(ctx context.Context, err error) {
 	if s.b.cfg.Redis == nil {
 		s.b.dialer.retire(func(c *socket) bool { return c.server == s.addr && !c.pubSub })
@@ -102,7 +103,7 @@ func (s *Server) reconnect(ctx context.Context, err error) {
 }
 
 // unwritable is an argument that makes go-redis close a connection of its pool without sending
-// anything. It has no method for that.
+// anything. go-redis has no method for that.
 type unwritable struct{}
 
 func (unwritable) MarshalBinary() ([]byte, error) {

@@ -10,8 +10,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// maxConcurrentWaits bounds the connections to a server that WAIT blocks. With urgentAtOnce and fullAtOnce
-// they fit into go-redis's default pool for pipelines, which has 10.
+// maxConcurrentWaits bounds the connections to a server that WAIT commands block. Together with
+// maxUrgentBatches and maxFullBatches it fits into go-redis's default pool for pipelines, of 10.
 const maxConcurrentWaits = 3
 
 // A waitQueue gathers the callers of Replicate, so that one WAIT serves many. They bypass the
@@ -19,25 +19,26 @@ const maxConcurrentWaits = 3
 type waitQueue struct {
 	mu      sync.Mutex
 	queued  []*replication
-	senders int
+	senders int // goroutines that are sending the queued calls
 }
 
 // A replication is one call of Replicate.
 type replication struct {
 	Command
 	callerCtx context.Context
-	replicas  int
+	replicas  int // replicas that must confirm
 	queuedAt  time.Time
 	timeout   time.Duration
 	done      chan *call // closed when the fields below are set
 
 	result    Result
-	confirmed int
+	confirmed int // replicas that have confirmed
 }
 
-// Replicate runs the script cmd, and waits for about timeout until so many replicas have received
-// it, and so all earlier writes. It returns how many have. It may take as long as the timeouts of
-// other callers, once before its turn and once with it.
+// Replicate runs the script cmd, and waits for about timeout until the given number of replicas
+// have received it, and with it all earlier writes. It returns how many have. Callers share WAIT
+// commands, so it may take up to twice the longest timeout of the other callers: once queued, and
+// once in its own WAIT.
 func (b *Backend) Replicate(ctx context.Context, cmd Command, replicas int, timeout time.Duration) (r Result, confirmed int) {
 	s, err := b.serverFor(ctx, cmd.Key)
 	if err != nil {
@@ -70,7 +71,7 @@ func (q *waitQueue) add(rp *replication) bool {
 	return true
 }
 
-// take returns all that are queued. A sender that gets none must end.
+// take removes and returns the queued calls. A sender that gets none must exit.
 func (q *waitQueue) take() []*replication {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -88,7 +89,7 @@ func (q *waitQueue) remove(rp *replication) {
 	q.queued = slices.DeleteFunc(q.queued, func(other *replication) bool { return other == rp })
 }
 
-// replicate sends the scripts of all, and one WAIT behind them.
+// replicate sends the scripts of the calls in all, followed by one WAIT, in one pipeline.
 func (s *Server) replicate(all []*replication) {
 	ctx := s.b.lifetime
 	if len(all) == 1 {

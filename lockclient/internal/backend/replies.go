@@ -8,17 +8,18 @@ import (
 	"strings"
 )
 
-// An Action is what follows from an error.
+// An Action is the way in which an error is handled.
 type Action int
 
-// The actions. Only Final ends a wait in the queue, and none ends a hold before its deadline.
+// The actions. Only Final ends a wait in the queue of a lock, and none ends a hold before its
+// deadline.
 const (
-	Report    Action = iota // it lasts until somebody acts: tell a newcomer, and go on asking for the others
-	Retry                   // it passes by itself: ask again
-	Redirect                // ask the server that it names; go-redis does
-	Reconnect               // resolve the name again, and ask over a new connection
-	Load                    // ask again with the source of the script
-	Final                   // asking again cannot help
+	Report    Action = iota // needs an operator: new requests fail, waiters and holders retry
+	Retry                   // transient: retry
+	Redirect                // retry at the server that the reply names, which go-redis does
+	Reconnect               // resolve the name again, and retry over a new connection
+	Load                    // retry with the source of the script
+	Final                   // retrying cannot help
 )
 
 const (
@@ -31,13 +32,15 @@ const (
 	movingFix           = "wait until its slot has moved; held locks stay"
 )
 
+// A replyRule classifies the error replies that begin with prefix. cause, text and fix become the
+// Cause, the message and the Fix of the Error.
 type replyRule struct {
 	prefix           string
 	action           Action
 	cause, text, fix string
 }
 
-// replies are the error replies of Redis, Valkey and proxies before them, by prefix. The first
+// replies are the error replies of Redis, Valkey and proxies in front of them, by prefix. The first
 // match counts. %s in text stands for the quoted word in the reply. After any other reply the
 // action is Report, and the command may have run in part.
 var replies = []replyRule{
@@ -74,7 +77,7 @@ var replies = []replyRule{
 	{"ERR Client sent AUTH", Final, CausePassword, "it was sent a password and has none", unneededPasswordFix},
 	{"ERR invalid password", Final, CausePassword, "it does not accept this password", "check the password file"},
 	{"DENIED", Final, CausePassword, "it has none, so it is in protected mode and serves its own host only", "set a password there (requirepass), or protected-mode no in a network that you trust"},
-	{"NOPERM", Final, CausePermission, "its user may not do this", rightsFix}, // see rightOf
+	{"NOPERM", Final, CausePermission, "its user may not do this", rightsFix}, // describeMissingRight refines the text
 	{"ERR ACL failure in script", Final, CausePermission, "its user may not do this", rightsFix},
 	{"ERR The user executing the script can't", Final, CausePermission, "its user may not do this", rightsFix},
 	{"The user executing the script can't", Final, CausePermission, "its user may not do this", rightsFix},
@@ -98,8 +101,8 @@ func withWaitFix(err error) error {
 	return err
 }
 
-// classifyReply explains the error reply said, which err contains, as a sentence without script hashes,
-// line numbers and Lua's words.
+// classifyReply converts the error reply text, which err contains, to an *Error. Its message is a
+// sentence without script hashes, line numbers and Lua terms.
 func classifyReply(addr string, err error, text string) *Error {
 	e := &Error{Addr: addr, Cause: CauseOther, Err: err, text: strings.TrimPrefix(stripScriptLocation(text), "-"), replied: true}
 	i := slices.IndexFunc(replies, func(m replyRule) bool { return strings.HasPrefix(e.text, m.prefix) })
@@ -127,19 +130,18 @@ func classifyReply(addr string, err error, text string) *Error {
 }
 
 var (
-	// Redis before 7 writes the place in a script before the error, later versions after
-	// it.
+	// Redis before 7 writes the script location before the error, later versions after it.
 	scriptBefore = regexp.MustCompile(`^(?:ERR )?(?:Error running script \(call to \w+\): )?(?:@?user_script:\s?\d+: )+`)
 	scriptAfter  = regexp.MustCompile(` script: \w+, on @user_script:\d+\.?$`)
 	inQuotes     = regexp.MustCompile("['`]([A-Za-z0-9|_.-]+)['`]")
 )
 
-// stripScriptLocation returns an error reply without the place in a script.
+// stripScriptLocation returns an error reply without the script's hash and line number.
 func stripScriptLocation(text string) string {
 	return scriptAfter.ReplaceAllString(scriptBefore.ReplaceAllString(text, ""), "")
 }
 
-// quotedCommand returns the command that text has in quotes.
+// quotedCommand returns the command that text names in quotes, or a placeholder.
 func quotedCommand(text string) string {
 	if m := inQuotes.FindStringSubmatch(text); m != nil {
 		return strings.ToUpper(m[1])
@@ -147,7 +149,8 @@ func quotedCommand(text string) string {
 	return "that was sent"
 }
 
-// describeMissingRight returns a sentence about the right that the user lacks.
+// describeMissingRight returns a sentence that names the ACL right which the reply text says is
+// missing.
 func describeMissingRight(text string) string {
 	low := strings.ToLower(text)
 	switch command := inQuotes.FindStringSubmatch(text); {

@@ -9,7 +9,7 @@ import (
 	"sync"
 )
 
-// read sends a command without a key to s.
+// read sends a read-only command that has no key to s.
 func (s *Server) read(ctx context.Context, args ...any) (any, error) {
 	r := s.do(ctx, Command{Args: args, ReadOnly: true}, defaultProbeAfter, 0)
 	return r.Value, r.Err
@@ -56,7 +56,7 @@ func (b *Backend) Scan(ctx context.Context, pattern string) iter.Seq2[[]string, 
 // A scanStep is the result of one SCAN.
 type scanStep struct {
 	server *Server
-	cursor string // of the next step
+	cursor string // cursor for the next step; "0" after the last
 	keys   []string
 	err    error
 }

@@ -15,20 +15,23 @@ import (
 )
 
 const (
-	// pollInterval is how often the Sentinels are asked, and askEveryDown how often while dials
-	// fail: work should go on within a second of a failover.
+	// pollInterval is how often the Sentinels are polled, and pollIntervalDown how often while
+	// dials fail: work should go on within a second of a failover.
 	pollInterval     = time.Second
 	pollIntervalDown = pollInterval / 4
-	// reuseAnswerFor is how long all dials share one answer. They share an error for askEvery.
+	// reuseAnswerFor is how long dials reuse a Sentinel's answer. An error is reused for
+	// pollInterval.
 	reuseAnswerFor = 50 * time.Millisecond
-	// majorityWait is how long dials wait for an answer, if they know a primary without it.
+	// majorityWait is how long a dial waits for a majority of answers if a primary is known
+	// already.
 	majorityWait = time.Second
-	// trustFor is how long the last answer of a silent Sentinel counts. It cannot count for
-	// ever, because Sentinels that are set up anew begin at epoch 0.
+	// trustFor is how long the last answer of a silent Sentinel counts. It cannot count for ever,
+	// because Sentinels that are set up anew begin at epoch 0.
 	trustFor = 30 * time.Second
-	// discoveryInterval is how often a Sentinel is asked which others there are.
+	// discoveryInterval is how often a Sentinel from the URL is asked for the other Sentinels.
 	discoveryInterval = time.Minute
-	maxDiscovered     = 16
+	// maxDiscovered bounds the Sentinels that are used besides the ones in the URL.
+	maxDiscovered = 16
 )
 
 // sentinels finds the primary, by the rule of the Sentinels themselves: all are asked, and
@@ -37,13 +40,13 @@ const (
 type sentinels struct {
 	b        *Backend
 	lifetime context.Context
-	name     string                          // of the primary
-	open     func(addr string) *redis.Client // does not use the network
-	listed   []*sentinel                     // in the URL
+	name     string                          // name under which the Sentinels monitor the primary
+	open     func(addr string) *redis.Client // creates a Sentinel's client, without connecting
+	listed   []*sentinel                     // the Sentinels in the URL
 
 	mu         sync.Mutex
-	discovered []*sentinel   // named by a listed one
-	pollEnded  chan struct{} // closed and replaced when a question ends
+	discovered []*sentinel   // further Sentinels that a listed one has reported
+	pollEnded  chan struct{} // closed and replaced whenever a poll ends
 	primary    term
 }
 
@@ -60,18 +63,18 @@ func newTerm(addr string) term {
 	return term{ctx, end, addr}
 }
 
-// A sentinel is one Sentinel. What changes is guarded by sentinels.mu.
+// A sentinel is one Sentinel. Its mutable fields are guarded by sentinels.mu.
 type sentinel struct {
 	rdb           *redis.Client
-	lastPoll      *poll // nil before the first
-	failing       bool  // its last question ended with an error
-	view          primaryView
-	viewChanged   time.Time // when it began to say so; zero if it never said anything else
-	lastReply     time.Time // when it last answered
-	lastDiscovery time.Time // when it last named the other Sentinels, or has failed since
+	lastPoll      *poll       // latest poll; nil before the first
+	failing       bool        // the last poll failed
+	view          primaryView // its last answer
+	viewChanged   time.Time   // when view last changed; zero if it never has
+	lastReply     time.Time   // when it last answered
+	lastDiscovery time.Time   // when it last listed the other Sentinels, or failed after that
 }
 
-// A primaryView is what a Sentinel knows of the primary.
+// A primaryView is one Sentinel's view of the primary.
 type primaryView struct {
 	addr  string
 	epoch uint64 // rises at each failover
@@ -79,8 +82,10 @@ type primaryView struct {
 
 // A poll is one request to a Sentinel. It is guarded by sentinels.mu.
 type poll struct {
-	began        time.Time
-	worthWaiting bool // worth waiting for: its Sentinel has not failed last time, or all have
+	began time.Time
+	// worthWaiting is true if the previous poll of this Sentinel did not fail, or if all are
+	// failing.
+	worthWaiting bool
 	ended        bool
 	err          error
 }
@@ -93,7 +98,7 @@ func newSentinels(b *Backend, name string, addrs []string, open func(string) *re
 	return s
 }
 
-// close closes the clients. s.life has ended before.
+// close closes the clients. s.lifetime must be done already.
 func (s *sentinels) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,17 +107,17 @@ func (s *sentinels) close() {
 	}
 }
 
-// term returns the present term.
+// term returns the current term.
 func (s *sentinels) term() term {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.primary
 }
 
-// describe returns the address of the primary for people.
+// describe returns the address of the primary for display.
 func (s *sentinels) describe() string { return cmp.Or(s.term().addr, s.b.Addr) }
 
-// follow asks the Sentinels until s.life ends. While none answers, the primary stays.
+// follow polls the Sentinels until s.lifetime is done. While none answers, the primary stays.
 func (s *sentinels) follow() {
 	for {
 		every := pollInterval
@@ -126,7 +131,7 @@ func (s *sentinels) follow() {
 	}
 }
 
-// dial calls dial for the primary, and again if that is replaced meanwhile.
+// dial calls dial for the primary, and again if the primary changes during a dial that fails.
 func (s *sentinels) dial(ctx context.Context, dial func(context.Context, term) (net.Conn, error)) (net.Conn, error) {
 	for {
 		primary, err := s.find(ctx)
@@ -144,9 +149,9 @@ func (s *sentinels) dial(ctx context.Context, dial func(context.Context, term) (
 	}
 }
 
-// find asks the Sentinels, and returns the primary once most have answered, so that one which is
-// cut off does not decide alone. If no more answers are likely, those it trusts have to do. The
-// error is an *Error, ErrClosed, or ctx's.
+// find polls the Sentinels, and returns the primary once a majority has answered, so that a
+// Sentinel that is cut off does not decide alone. If no more answers are likely, the recent answers
+// suffice. The error is an *Error, ErrClosed, or the error of ctx.
 func (s *sentinels) find(ctx context.Context) (term, error) {
 	for polls := s.pollAll(); polls != nil; {
 		s.mu.Lock()
@@ -163,12 +168,15 @@ func (s *sentinels) find(ctx context.Context) (term, error) {
 				waitLeft = max(waitLeft, majorityWait-time.Since(q.began))
 			}
 		}
-		primary, known, ended := s.primary, len(s.trusted(time.Now())) > 0, s.pollEnded
+		primary := s.primary
+		known := len(s.trusted(time.Now())) > 0
+		ended := s.pollEnded
 		s.mu.Unlock()
 		failed := len(errs) == len(polls)
 		if failed {
-			if polls = s.pollAll(); len(polls) > len(errs) {
-				continue // with the spares
+			polls = s.pollAll()
+			if len(polls) > len(errs) {
+				continue // the discovered Sentinels are being polled now too
 			}
 		}
 		var timeout <-chan time.Time
@@ -190,9 +198,9 @@ func (s *sentinels) find(ctx context.Context) (term, error) {
 	return term{}, ErrClosed
 }
 
-// pollAll returns a question for each Sentinel, the listed ones first: an open or recent one, or
-// else a new one. It leaves out a spare if a listed one works and knows as much. It returns nil
-// after s.life.
+// pollAll returns a poll for each Sentinel, the listed ones first. It reuses a running or recent
+// poll, and otherwise starts one. It skips a discovered Sentinel if a listed one is working and has
+// at least the same epoch. It returns nil once s.lifetime is done.
 func (s *sentinels) pollAll() (polls []*poll) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -210,7 +218,9 @@ func (s *sentinels) pollAll() (polls []*poll) {
 		if node.failing {
 			reuseFor = pollInterval
 		}
-		if q := node.lastPoll; q == nil || q.ended && time.Since(q.began) >= reuseFor {
+		q := node.lastPoll
+		outdated := q != nil && q.ended && time.Since(q.began) >= reuseFor
+		if q == nil || outdated {
 			node.lastPoll = &poll{began: time.Now(), worthWaiting: !node.failing || outage}
 			discover := listed && time.Since(node.lastDiscovery) >= discoveryInterval
 			s.b.tasks.Go(func() { s.runPoll(node, discover) })
@@ -220,10 +230,10 @@ func (s *sentinels) pollAll() (polls []*poll) {
 	return polls
 }
 
-// all returns the listed Sentinels, then the spares. The caller holds s.mu.
+// all returns the listed Sentinels, then the discovered ones. The caller holds s.mu.
 func (s *sentinels) all() []*sentinel { return slices.Concat(s.listed, s.discovered) }
 
-// query returns the claim of a Sentinel, and if names is set the other Sentinels.
+// query returns a Sentinel's view of the primary, and the other Sentinels if discover is set.
 func (s *sentinels) query(rdb *redis.Client, discover bool) (primaryView, []map[string]string, error) {
 	// The epoch comes first, so that the address is at least as new. The address beside the
 	// epoch is of no use: it is the old one until all replicas follow the new primary.
@@ -239,7 +249,8 @@ func (s *sentinels) query(rdb *redis.Client, discover bool) (primaryView, []map[
 	_, err := pipe.Exec(s.lifetime)
 	epoch, epochErr := strconv.ParseUint(state.Val()["config-epoch"], 10, 64)
 	if redis.HasErrorPrefix(state.Err(), "NOPERM") { // without epochs, most votes win
-		epochErr, err = nil, addr.Err()
+		epochErr = nil
+		err = addr.Err()
 	}
 	if at := addr.Val(); epochErr == nil && len(at) == 2 {
 		return primaryView{net.JoinHostPort(at[0], at[1]), epoch}, others.Val(), nil // locks work without the others
@@ -249,12 +260,14 @@ func (s *sentinels) query(rdb *redis.Client, discover bool) (primaryView, []map[
 
 var errNoPrimaryView = errors.New("its answer has no address or no epoch")
 
-// runPoll carries out the last question to one.
+// runPoll carries out the poll node.lastPoll, and updates the primary from its answer.
 func (s *sentinels) runPoll(node *sentinel, discover bool) {
 	view, others, err := s.query(node.rdb, discover)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	node.lastPoll.ended, node.lastPoll.err, node.failing = true, err, err != nil
+	node.lastPoll.ended = true
+	node.lastPoll.err = err
+	node.failing = err != nil
 	close(s.pollEnded)
 	s.pollEnded = make(chan struct{})
 	if err != nil && !node.lastDiscovery.IsZero() {
@@ -277,16 +290,16 @@ func (s *sentinels) runPoll(node *sentinel, discover bool) {
 	}
 }
 
-// choose follows the claim with the highest epoch. A switch by hand raises no epoch: then most
-// votes win, and then the latest change. The caller holds s.mu.
+// choose makes the address with the highest epoch the primary. A manual switch raises no epoch:
+// then most votes win, and then the latest change. The caller holds s.mu.
 //
-// Users dial the connections of the old term again, and a new subscription makes all holders
-// renew and all waiters ask again. The failures of the old primary say nothing about the new
-// one, so they delay no dial and no attempt.
+// Ending the old term closes its connections. They are dialled again, and the new subscription
+// makes all holders renew and all waiters retry. The failures of the old primary say nothing about
+// the new one, so they delay no dial and no retry.
 func (s *sentinels) choose(now time.Time) {
 	trusted := s.trusted(now)
 	if len(trusted) == 0 {
-		return // only a former spare has answered
+		return // the answer came from a Sentinel that has since been dropped
 	}
 	votes := map[primaryView]int{}
 	for _, node := range trusted {
@@ -304,13 +317,14 @@ func (s *sentinels) choose(now time.Time) {
 	}
 }
 
-// trusted returns the Sentinels whose claims count. The caller holds s.mu.
+// trusted returns the Sentinels that have answered within trustFor. The caller holds s.mu.
 func (s *sentinels) trusted(now time.Time) []*sentinel {
 	return slices.DeleteFunc(s.all(), func(node *sentinel) bool { return now.Sub(node.lastReply) >= trustFor })
 }
 
-// setDiscovered makes the Sentinels in a reply to SENTINEL SENTINELS the spares, those that are up
-// first. The others count too: the one that replies may be cut off. The caller holds s.mu.
+// setDiscovered replaces the discovered Sentinels with the ones in a reply to SENTINEL SENTINELS,
+// healthy ones first. Sentinels that are reported as down are kept too, because the replying one
+// may be the one that is cut off. The caller holds s.mu.
 func (s *sentinels) setDiscovered(others []map[string]string) {
 	old := s.discovered
 	s.discovered = nil
@@ -334,7 +348,7 @@ func (s *sentinels) setDiscovered(others []map[string]string) {
 	}
 }
 
-// sentinelError explains the error of the Sentinel at addr.
+// sentinelError classifies the error of the Sentinel at addr, with advice that fits a Sentinel.
 func sentinelError(addr string, err error) error {
 	err = classifyError(addr, err)
 	e, ok := errors.AsType[*Error](err)
@@ -355,7 +369,8 @@ func sentinelError(addr string, err error) error {
 	return e
 }
 
-// mostRecoverable returns the error of the Sentinel that is likeliest to come back: one is enough.
+// mostRecoverable returns the error of the Sentinel that is most likely to recover, since one
+// working Sentinel is enough.
 func mostRecoverable(errs []error) error {
 	rank := func(err error) int {
 		switch e, ok := errors.AsType[*Error](err); {

@@ -17,13 +17,15 @@ import (
 const (
 	// slotsTimeout is how long a node of a Cluster may be silent when it is asked for the slots.
 	slotsTimeout = time.Second
-	// hedgeDelay is how long it may be silent before another node is asked too.
+	// hedgeDelay is how long a node may be silent before another node is asked too.
 	hedgeDelay = 200 * time.Millisecond
-	// maxKnownAsked is how many known nodes are asked after the seeds.
+	// maxKnownAsked is how many previously seen nodes are asked after the seeds (the URL's
+	// addresses).
 	maxKnownAsked = 3
 )
 
-// newClusterClient returns a client whose reading of the slots no silent node holds up.
+// newClusterClient returns a Cluster client that reads the slots with hedged requests, so that a
+// silent node does not block it.
 func (b *Backend) newClusterClient(opt *redis.UniversalOptions) *redis.ClusterClient {
 	cluster := opt.Cluster()
 	cluster.DisableRoutingPolicies = true // they ask random nodes for COMMAND
@@ -68,10 +70,12 @@ func (h slotsHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
-// readHedged returns the first answer of the node, the seeds and some known nodes, or the node's error.
+// readHedged asks the hook's node for the slots and, after each failure or hedgeDelay, also a seed
+// or a known node. It returns the first answer, or else the error of the hook's node.
 func (h slotsHook) readHedged() ([]redis.ClusterSlot, error) {
 	others := slices.Clone(h.opt.Addrs)
-	for known, i := *h.known.Load(), 0; len(known) > 0 && i < maxKnownAsked; i++ {
+	known := *h.known.Load()
+	for i := 0; len(known) > 0 && i < maxKnownAsked; i++ {
 		others = append(others, known[rand.IntN(len(known))])
 	}
 	ctx, cancel := context.WithCancel(h.b.lifetime)
@@ -89,7 +93,9 @@ func (h slotsHook) readHedged() ([]redis.ClusterSlot, error) {
 			return nil, ErrClosed
 		case <-next:
 		case a := <-answers:
-			if _, replied := errorReply(a.Err()); a.Err() == nil || replied && a == own {
+			_, replied := errorReply(a.Err())
+			ownNodeRefused := replied && a == own
+			if a.Err() == nil || ownNodeRefused {
 				return a.Result()
 			}
 			pending--
@@ -97,7 +103,7 @@ func (h slotsHook) readHedged() ([]redis.ClusterSlot, error) {
 		if len(others) > 0 {
 			addr := others[0]
 			others = others[1:]
-			pending = pending + 1
+			pending++
 			h.b.tasks.Go(func() { answers <- h.ask(ctx, addr) })
 		}
 	}
@@ -107,14 +113,17 @@ func (h slotsHook) readHedged() ([]redis.ClusterSlot, error) {
 // ask asks addr for the slots, over a new connection.
 func (h slotsHook) ask(ctx context.Context, addr string) *redis.ClusterSlotsCmd {
 	opt := h.opt.Simple()
-	opt.Addr, opt.ReadTimeout, opt.MaintNotificationsConfig = addr, slotsTimeout, noNotifications()
+	opt.Addr = addr
+	opt.ReadTimeout = slotsTimeout
+	opt.MaintNotificationsConfig = noNotifications()
 	rdb := redis.NewClient(opt)
 	defer rdb.Close()
 	return readSlots(ctx, rdb, redis.NewClusterSlotsCmd(ctx))
 }
 
-// readSlots sets result to the slots and their nodes as rdb knows them. go-redis cannot parse a
-// node without a host, which means the host that was asked: Clusters behind a load balancer send it.
+// readSlots sets result to the slots and their nodes as rdb knows them. It parses the reply itself,
+// because go-redis cannot parse a node without a host. Clusters behind a load balancer send such
+// nodes, and mean the host that was asked.
 func readSlots(ctx context.Context, rdb *redis.Client, result *redis.ClusterSlotsCmd) *redis.ClusterSlotsCmd {
 	ranges, err := rdb.Do(ctx, "cluster", "slots").Slice()
 	asked, _, _ := net.SplitHostPort(rdb.Options().Addr)

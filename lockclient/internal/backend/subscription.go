@@ -27,7 +27,7 @@ const (
 type Channel struct {
 	Name string
 
-	opened     atomic.Bool
+	opened     atomic.Bool // Subscribe has been called
 	subscribed atomic.Bool
 	refusal    atomic.Pointer[error]
 	users      int // guarded by subscriptions.mu
@@ -36,7 +36,7 @@ type Channel struct {
 // Subscribed reports whether Redis has confirmed the subscription.
 func (ch *Channel) Subscribed() bool { return ch.subscribed.Load() }
 
-// Refusal returns why Redis has refused the subscription for good, or nil.
+// Refusal returns why Redis has refused the subscription permanently, or nil.
 func (ch *Channel) Refusal() error {
 	if err := ch.refusal.Load(); err != nil {
 		return *err
@@ -44,7 +44,8 @@ func (ch *Channel) Refusal() error {
 	return nil
 }
 
-// subscriptions has the channels, and a subscriber for each server that has some.
+// subscriptions contains all channels by name, and one subscriber for each server that has
+// channels.
 type subscriptions struct {
 	b *Backend
 
@@ -59,12 +60,13 @@ type subscriber struct {
 	server *Server
 	wake   chan struct{} // capacity 1; signals channels to add
 
-	assigned   map[string]*Channel
-	pending    []string // not yet subscribed to
-	disconnect context.CancelFunc
+	assigned   map[string]*Channel // channels on this server, by name
+	pending    []string            // names of the channels that are not yet subscribed to
+	disconnect context.CancelFunc  // closes the current connection, so that run reconnects
 }
 
-// UseChannel returns the channel name, until ReleaseChannel. It does not subscribe.
+// UseChannel returns the Channel with this name, and counts the caller as a user until
+// ReleaseChannel. It does not subscribe.
 func (b *Backend) UseChannel(name string) *Channel {
 	b.subs.mu.Lock()
 	defer b.subs.mu.Unlock()
@@ -81,7 +83,8 @@ func (b *Backend) UseChannel(name string) *Channel {
 func (b *Backend) ReleaseChannel(ch *Channel) {
 	b.subs.mu.Lock()
 	defer b.subs.mu.Unlock()
-	if ch.users--; ch.users == 0 && !ch.opened.Load() {
+	ch.users--
+	if ch.users == 0 && !ch.opened.Load() {
 		delete(b.subs.channels, ch.Name)
 	}
 }
@@ -112,7 +115,8 @@ func (ss *subscriptions) assign(ch *Channel) {
 		ss.byServer[server] = s
 		b.tasks.Go(s.run)
 	}
-	s.assigned[ch.Name], s.pending = ch, append(s.pending, ch.Name)
+	s.assigned[ch.Name] = ch
+	s.pending = append(s.pending, ch.Name)
 	if len(s.assigned) > maxUnused {
 		unused := slices.DeleteFunc(slices.Collect(maps.Values(s.assigned)), func(ch *Channel) bool { return ch.users > 0 })
 		if len(unused) > max(maxUnused, len(s.assigned)/2) {
@@ -134,8 +138,8 @@ func (ss *subscriptions) restart(server *Server) {
 	}
 }
 
-// reroute restarts the subscriptions to nodes of a Cluster that have lost the slot of a channel.
-// One that has become a replica keeps its subscribers.
+// reroute restarts the subscriptions to nodes of a Cluster that have lost the slot of a channel. A
+// node that has become a replica does not disconnect its subscribers by itself.
 func (ss *subscriptions) reroute() {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
@@ -149,7 +153,7 @@ func (ss *subscriptions) reroute() {
 	}
 }
 
-// run keeps the subscription open.
+// run keeps the subscription open, and reconnects with backoff after errors.
 func (s *subscriber) run() {
 	b := s.b
 	for failures := 0; ; failures++ {
@@ -158,14 +162,16 @@ func (s *subscriber) run() {
 		if b.lifetime.Err() != nil {
 			return
 		}
-		if err = s.server.classifyError(err); confirmed {
+		err = s.server.classifyError(err)
+		if confirmed {
 			failures = 0
 		} else if e, ok := errors.AsType[*Error](err); ok && e.Cause == CausePassword {
 			b.dialer.limiter.recordFailure(&dialError{addr: e.Addr, err: e})
 		}
 		final := ActionOf(err) == Final
 		for _, ch := range s.all() {
-			if ch.subscribed.Store(false); final {
+			ch.subscribed.Store(false)
+			if final {
 				ch.refusal.Store(&err)
 				b.cfg.OnChannel(ch, err)
 			}
@@ -173,7 +179,9 @@ func (s *subscriber) run() {
 		switch {
 		case final:
 			b.Pause(b.lifetime, Slowly)
-		case !confirmed || time.Since(start) <= time.Second: // otherwise at once, or a waiter may miss its turn
+		// A subscription that worked for a while reconnects at once, or a waiter may miss its
+		// grant.
+		case !confirmed || time.Since(start) <= time.Second:
 			b.Pause(b.lifetime, failures)
 		}
 		if b.Sharded() && s.move() {
@@ -214,7 +222,7 @@ func (s *subscriber) move() bool {
 	return len(s.assigned) == 0
 }
 
-// errMoved: the server has ended the subscription to a channel because its slot moved.
+// errMoved means that the server has ended the subscription to a channel because its slot moved.
 var errMoved = errors.New("the slot of the channel has moved")
 
 // listen subscribes to all channels, and passes on messages until the connection breaks. It reports
@@ -226,7 +234,8 @@ func (s *subscriber) listen() (confirmed bool, err error) {
 	ps := s.server.node.Subscribe(ctx)
 	defer ps.Close()
 	s.mu.Lock()
-	s.disconnect, s.pending = disconnect, slices.Collect(maps.Keys(s.assigned))
+	s.disconnect = disconnect
+	s.pending = slices.Collect(maps.Keys(s.assigned))
 	s.mu.Unlock()
 	defer func() {
 		if ctx.Err() != nil {
@@ -252,7 +261,9 @@ func (s *subscriber) listen() (confirmed bool, err error) {
 	for wait := subscriptionTimeout; ; {
 		msg, err := ps.ReceiveTimeout(ctx, wait)
 		if t, ok := errors.AsType[net.Error](err); ok && t.Timeout() && wait == subscriptionPing {
-			if wait, err = subscriptionTimeout, ps.Ping(ctx); err == nil {
+			wait = subscriptionTimeout
+			err = ps.Ping(ctx)
+			if err == nil {
 				continue
 			}
 		}
@@ -280,7 +291,7 @@ func (s *subscriber) listen() (confirmed bool, err error) {
 	}
 }
 
-// subscribe subscribes to the added channels, with one command for each, because a command cannot
+// subscribe subscribes to the pending channels, with one command for each, because a command cannot
 // name channels of several slots.
 func (s *subscriber) subscribe(ctx context.Context, ps *redis.PubSub) error {
 	s.mu.Lock()

@@ -24,10 +24,8 @@ func parseURL(raw string) (*redis.UniversalOptions, error) {
 	if err != nil {
 		return nil, errMalformed
 	}
-	// A #, ? or / in a password ends the hosts early: its beginning would be dialled.
 	query, err := url.ParseQuery(u.RawQuery)
-	if err != nil || hasStrayAt(u.RawQuery) || strings.Contains(u.Fragment, "@") || strings.Contains(raw, "#") && hasSecret(query) ||
-		strings.Contains(u.Path, "@") && (u.Scheme != "unix" || u.User != nil && strings.Contains(u.Path, "@/")) {
+	if err != nil || hasSplitPassword(raw, u, query) {
 		return nil, errMalformed
 	}
 	scheme, kind, _ := strings.Cut(u.Scheme, "+")
@@ -62,7 +60,7 @@ func parseURL(raw string) (*redis.UniversalOptions, error) {
 		opt.Username = ""
 		opt.Password = ""
 	default:
-		opt.IsClusterMode = kind == "cluster" || query.Has("addr") // as go-redis's ParseClusterURL
+		opt.IsClusterMode = kind == "cluster" || query.Has("addr") // go-redis's Cluster URLs use addr
 	}
 	if opt.MasterName == "" && (kind == "sentinel" || query.Has(masterName)) {
 		return nil, errors.New("it names no primary: use redis+sentinel://host1,host2/NAME")
@@ -83,7 +81,21 @@ func parseURL(raw string) (*redis.UniversalOptions, error) {
 	return opt, applyParameters(opt, kind, query)
 }
 
-// schemes says of each scheme for TCP whether it asks for TLS.
+// hasSplitPassword reports whether a password in the URL raw, parsed as u and query, seems to
+// contain an unescaped #, ? or /. Such a character ends the host part early, so that the beginning
+// of the password would be dialled as a host.
+func hasSplitPassword(raw string, u *url.URL, query url.Values) bool {
+	secretBeforeFragment := strings.Contains(raw, "#") && hasSecret(query)
+	if hasStrayAt(u.RawQuery) || strings.Contains(u.Fragment, "@") || secretBeforeFragment {
+		return true
+	}
+	if u.Scheme == "unix" { // the path of a socket may contain an @
+		return u.User != nil && strings.Contains(u.Path, "@/")
+	}
+	return strings.Contains(u.Path, "@")
+}
+
+// schemes maps each URL scheme for TCP to whether it uses TLS.
 var schemes = map[string]bool{"redis": false, "rediss": true, "valkey": false, "valkeys": true}
 
 // RedactURL returns a URL without its passwords, and whether it had any.
@@ -118,12 +130,13 @@ func RedactURL(raw string) (shown string, secret bool) {
 	return shown, secret
 }
 
-// passwordFreeURL matches what has no room for a password: a scheme, a host, a port and a path.
+// passwordFreeURL matches a URL that has no room for a password: only a scheme, a host, a port and
+// a path.
 var passwordFreeURL = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^([\w+]+://)?([\w.-]+(:\d{1,5})?)?(/[\w./-]*)?$`)
 })
 
-// cutHosts removes the hosts from a URL, because net/url does not support several.
+// cutHosts splits the host list off a URL, because net/url does not support several.
 func cutHosts(raw string) (rest, hosts string) {
 	from := strings.Index(raw, "://") + len("://")
 	if from < len("://") {
@@ -137,14 +150,16 @@ func cutHosts(raw string) (rest, hosts string) {
 	return raw[:from] + raw[to:], raw[from:to]
 }
 
-// hostPort returns host with port if it has none, and localhost if it is empty.
+// hostPort returns host as host:port. A missing port defaults to port, and an empty host to
+// localhost.
 func hostPort(host, port string) (string, error) {
 	h, p, err := net.SplitHostPort(host)
 	if err != nil {
 		h = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
 		p = port
 	}
-	if n, err := strconv.ParseUint(p, 10, 16); err != nil || n == 0 || strings.ContainsAny(h, ":=") && net.ParseIP(h) == nil {
+	badHost := strings.ContainsAny(h, ":=") && net.ParseIP(h) == nil
+	if n, err := strconv.ParseUint(p, 10, 16); err != nil || n == 0 || badHost {
 		return "", errors.New("bad host or port: use host:port, port from 1 to 65535")
 	}
 	if h == "" {
@@ -153,7 +168,7 @@ func hostPort(host, port string) (string, error) {
 	return net.JoinHostPort(h, p), nil
 }
 
-// Locate returns the address of a Redis for people, and the number of its database. The address is
+// Locate returns the address of a Redis for display, and the number of its database. The address is
 // empty if the client does not reveal it, or if there is no client and the URL does not parse.
 func Locate(rdb redis.UniversalClient, raw string) (addr string, db int) {
 	if rdb != nil {
@@ -165,7 +180,7 @@ func Locate(rdb redis.UniversalClient, raw string) (addr string, db int) {
 	return "", 0
 }
 
-// address returns the address of Redis for people.
+// address returns the address of Redis for display.
 func address(opt *redis.UniversalOptions) string {
 	addrs := strings.Join(opt.Addrs, ",")
 	if opt.MasterName != "" {

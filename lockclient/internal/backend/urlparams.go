@@ -14,8 +14,9 @@ import (
 
 const (
 	sentinelPassword = "sentinel_password"
-	// masterName makes a URL one of go-redis's ParseFailoverURL. There the user and the password
-	// before the host are those of the Sentinels, and the parameters have those of Redis.
+	// masterName marks a URL in the format of go-redis's ParseFailoverURL. In that format the user
+	// and the password before the host belong to the Sentinels, and the credentials of Redis are
+	// parameters.
 	masterName = "master_name"
 )
 
@@ -24,15 +25,15 @@ var secretParameters = []string{sentinelPassword, "password"}
 
 func hasSecret(query url.Values) bool { return slices.ContainsFunc(secretParameters, query.Has) }
 
-// applyParameters applies the parameters of a URL to opt, which has the rest of it. kind is what
-// follows the + in its scheme.
+// applyParameters applies the query parameters of a URL to opt, which already contains the rest of
+// the URL. kind is the part of the scheme after the +: "sentinel", "cluster" or empty.
 func applyParameters(opt *redis.UniversalOptions, kind string, query url.Values) error {
 	for _, name := range slices.Sorted(maps.Keys(query)) {
 		values := query[name]
-		value := values[len(values)-1] // as in go-redis
+		value := values[len(values)-1] // the last value wins, as in go-redis
 		var err error
 		switch {
-		case name == "addr" || name == masterName && kind == "": // parseURL has read them
+		case name == "addr", name == masterName && kind == "": // parseURL has read them
 		case name == "db":
 			err = parseDB(opt, value)
 		case name == "skip_verify" && opt.TLSConfig != nil:
@@ -59,8 +60,8 @@ func applyParameters(opt *redis.UniversalOptions, kind string, query url.Values)
 }
 
 // checkTuning returns nil for a parameter that tunes a client of go-redis: its pool, timeouts,
-// retries or reads from replicas. Locks need their own values for these, so it has no effect.
-// besideSecret says that the name may be the rest of a password, which must not be shown.
+// retries or reads from replicas. Locks need their own values for these, so it has no effect. If
+// besideSecret is true, the name may be the tail of a password, and must not be shown.
 func checkTuning(name, value string, besideSecret bool) error {
 	switch name {
 	case "username", "password":
@@ -92,8 +93,9 @@ func goRedisAccepts(name, value string) bool {
 	return single == nil || cluster == nil || failover == nil
 }
 
-// hasStrayAt reports whether a query has an @ that is in no password. It then ends a password with a
-// ?, whose beginning would be dialled.
+// hasStrayAt reports whether a query has an @ outside any credential parameter. Such an @ is the
+// end of a password that contains a ?, and the beginning of that password would be dialled as a
+// host.
 func hasStrayAt(rawQuery string) bool {
 	for pair := range strings.SplitSeq(rawQuery, "&") {
 		name, _, _ := strings.Cut(pair, "=")

@@ -10,24 +10,26 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// maxProbes bounds the probes of a server that wait for a ping, and those that wait for a script.
+// maxProbes bounds, for each server, the probes that await a ping, and separately the probes that
+// await a script.
 const maxProbes = 3
 
-// A watchdog tells a dead connection from a slow server. A firewall that forgets a connection
-// tells nobody. So when a reply is overdue, the server is probed over other connections. If it runs
-// a script there, and still does not answer on the old one, the old one counts as broken. Nothing is
-// sent twice to a server that is only slow, or that has paused writes.
+// A watchdog distinguishes a dead connection from a slow server. A firewall may drop a connection
+// silently. So when a reply is overdue, the server is probed over other connections. If it runs a
+// script there, and still does not answer on the old connection, the old one counts as broken. No
+// command is resent to a server that is only slow, or that has paused writes.
 type watchdog struct {
 	timer          *time.Timer
-	firesAt        time.Time     // when it fires; zero if it is not set
-	probeAfter     time.Duration // the shortest of all calls since then
+	firesAt        time.Time     // when timer fires; zero if it is not set
+	probeAfter     time.Duration // shortest call.probeAfter since timer was set
 	lastProbe      time.Time     // when the last probe began
-	pendingPings   int           // that wait for a ping
-	pendingScripts int           // probes that wait for their script
-	pausedAt       time.Time     // when a ping was answered, if no script has been since
+	pendingPings   int           // probes that await their pings
+	pendingScripts int           // probes that await their script
+	pausedAt       time.Time     // when a ping was last answered; zero once a script has run
 }
 
-// armWatchdog sets the watchdog for a new call. The caller holds s.mu.
+// armWatchdog makes the watchdog check a new call no later than probeAfter from now. The caller
+// holds s.mu.
 func (s *Server) armWatchdog(probeAfter time.Duration) {
 	if w := &s.watchdog; w.firesAt.IsZero() || probeAfter < w.probeAfter {
 		w.probeAfter = probeAfter
@@ -35,24 +37,27 @@ func (s *Server) armWatchdog(probeAfter time.Duration) {
 	}
 }
 
-// checkAt makes check run at t, or earlier if it was to. The caller holds s.mu.
+// checkAt schedules check for t, unless it is scheduled earlier already. The caller holds s.mu.
 func (s *Server) checkAt(t time.Time) {
 	switch w := &s.watchdog; {
 	case w.timer == nil:
-		w.firesAt, w.timer = t, time.AfterFunc(time.Until(t), s.check)
+		w.firesAt = t
+		w.timer = time.AfterFunc(time.Until(t), s.check)
 	case w.firesAt.IsZero() || t.Before(w.firesAt):
 		w.firesAt = t
 		w.timer.Reset(time.Until(t))
 	}
 }
 
-// callsPerTrip is how many calls TCP carries in a round trip at the least: its first window.
+// callsPerTrip is the least number of calls that TCP carries in one round trip, given its initial
+// congestion window.
 const callsPerTrip = 100
 
-// allowedDuration returns how long bt may take. That is at least twice as long as the last batch, so that a
-// slow server gets few connections, and longer if it is large.
+// allowedDuration returns how long bt may take before it is overdue: at least atLeast, and at least
+// two recent round trips, so that a slow server gets few connections. A large batch gets longer.
 func (s *Server) allowedDuration(bt *batch, atLeast time.Duration) time.Duration {
-	return max(atLeast, time.Duration(2+len(bt.calls)/callsPerTrip)*time.Duration(s.b.lastRoundTrip.Load()))
+	roundTrips := 2 + len(bt.calls)/callsPerTrip
+	return max(atLeast, time.Duration(roundTrips)*time.Duration(s.b.lastRoundTrip.Load()))
 }
 
 // check probes s if its oldest batch is overdue.
@@ -60,7 +65,8 @@ func (s *Server) check() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w := &s.watchdog
-	if w.firesAt = (time.Time{}); len(s.inFlight) == 0 || s.b.lifetime.Err() != nil {
+	w.firesAt = time.Time{}
+	if len(s.inFlight) == 0 || s.b.lifetime.Err() != nil {
 		return
 	}
 	w.probeAfter = defaultProbeAfter
@@ -72,7 +78,8 @@ func (s *Server) check() {
 	allowed := s.allowedDuration(s.inFlight[0], w.probeAfter)
 	since := slices.MaxFunc([]time.Time{s.inFlight[0].began, w.lastProbe}, time.Time.Compare)
 	if time.Since(since) >= allowed {
-		if since = time.Now(); w.pendingPings < maxProbes {
+		since = time.Now()
+		if w.pendingPings < maxProbes {
 			w.pendingPings++
 			w.lastProbe = since
 			s.b.tasks.Go(func() { s.probe(since, allowed) })
@@ -88,7 +95,9 @@ func (s *Server) inFlightCalls() (all [][]*call) {
 	return all
 }
 
-// probe ends the batches that began before start, if the server runs a script within patience.
+// probe tests whether the server runs a script within timeout on another connection. If it does,
+// the batches that were overdue at start fail as if their connection had broken, which resends
+// them.
 func (s *Server) probe(start time.Time, timeout time.Duration) {
 	if !s.admitScript(s.pingAll()) {
 		return
@@ -115,15 +124,19 @@ func (s *Server) probe(start time.Time, timeout time.Duration) {
 	if len(silent) == 0 {
 		return
 	}
-	// The idle connections and the subscription have most likely been forgotten too.
-	s.b.dialer.drop(func(c *socket) bool { return c.server == s.addr && c.lastRead.Load() < int64(start.Sub(clockOrigin)) })
+	// The idle connections and the subscription have most likely been dropped too.
+	s.b.dialer.drop(func(c *socket) bool {
+		silentSinceStart := c.lastRead.Load() < int64(start.Sub(clockOrigin))
+		return c.server == s.addr && silentSinceStart
+	})
 	for _, bt := range silent {
-		s.start(s.finish(bt, slices.Repeat([]error{s.classifyError(io.ErrUnexpectedEOF)}, len(bt.calls))))
+		errs := slices.Repeat([]error{s.classifyError(io.ErrUnexpectedEOF)}, len(bt.calls))
+		s.start(s.finish(bt, errs))
 	}
 }
 
-// pingAll reports whether s answers a ping on any idle connection, or on one more. A dead one stays
-// busy with its ping until its timeout, so no later command gets it.
+// pingAll reports whether s answers a ping on any idle connection, or on a new one. A dead
+// connection stays busy with its ping until its timeout, so no later command gets it.
 func (s *Server) pingAll() bool {
 	commands, pipelines := s.idleByPool()
 	pings := commands + pipelines + 1
@@ -163,7 +176,7 @@ func (s *Server) admitScript(answered bool) bool {
 	return true
 }
 
-// responds reports whether s answers a command, if only with an error.
+// responds sends a command with via, and reports whether s answers, even with an error reply.
 func (s *Server) responds(via func(context.Context, sender, ...redis.Cmder), args ...any) bool {
 	cmd := newAttempt(s.b.lifetime, args...)
 	via(s.b.lifetime, s.node, cmd)
@@ -171,8 +184,8 @@ func (s *Server) responds(via func(context.Context, sender, ...redis.Cmder), arg
 	return refused || cmd.Err() == nil
 }
 
-// markWritePause makes err pass by itself, if it is the timeout of a command that was sent at sent,
-// and s has answered only pings since.
+// markWritePause makes err retryable if Redis has paused writes: err is the timeout of a command
+// that was sent at sent, and s has answered only pings since.
 func (s *Server) markWritePause(err error, sent time.Time) {
 	e, ok := errors.AsType[*Error](err)
 	if !ok || e.Cause != CauseTimeout || errors.Is(err, redis.ErrPoolTimeout) {

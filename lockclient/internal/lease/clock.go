@@ -9,12 +9,13 @@ import (
 // then. The monotonic clock does not count that.
 type Moment struct {
 	Time  time.Time
-	slept time.Duration // since boot
+	slept time.Duration // total time suspended since boot
 }
 
 var (
+	// The process caches the time that the machine has been suspended, because reading it is slow.
 	clockOrigin = time.Now()
-	clockDrift  atomic.Int64 // how far the wall clock has moved against the monotonic one since began, in ns
+	clockDrift  atomic.Int64 // wall clock minus monotonic clock since clockOrigin, in ns
 	slept       atomic.Int64 // suspended() when clockDrift last changed, in ns
 )
 
@@ -28,10 +29,11 @@ const minSuspension = 10 * time.Millisecond
 // because the wall clock was set.
 func Now() Moment {
 	t := time.Now()
-	p := t.Round(0).Sub(clockOrigin.Round(0)) - t.Sub(clockOrigin)
-	if moved := p - time.Duration(clockDrift.Load()); moved > minSuspension || moved < -minSuspension {
+	wallElapsed := t.Round(0).Sub(clockOrigin.Round(0)) // Round(0) strips the monotonic reading
+	drift := wallElapsed - t.Sub(clockOrigin)
+	if moved := drift - time.Duration(clockDrift.Load()); moved > minSuspension || moved < -minSuspension {
 		slept.Store(int64(suspended()))
-		clockDrift.Store(int64(p))
+		clockDrift.Store(int64(drift))
 	}
 	return Moment{t, time.Duration(slept.Load())}
 }
@@ -40,9 +42,12 @@ func Now() Moment {
 func (m Moment) IsZero() bool { return m.Time.IsZero() }
 
 // Add returns m + d.
-func (m Moment) Add(d time.Duration) Moment { m.Time = m.Time.Add(d); return m }
+func (m Moment) Add(d time.Duration) Moment {
+	m.Time = m.Time.Add(d)
+	return m
+}
 
-// Sub returns m - u.
+// Sub returns m - u, including the time for which the machine was suspended in between.
 func (m Moment) Sub(u Moment) time.Duration {
 	d := m.Time.Sub(u.Time)
 	if sleptBetween := m.slept - u.slept; sleptBetween > minSuspension || sleptBetween < -minSuspension {

@@ -1,6 +1,7 @@
-// Package lease has the rules by which a client waits for a lock and holds it. Waiter and Holder
-// are state machines: they are told what has happened and when, and say what is due. They read no
-// clock, send nothing, and are not safe for concurrent use. Now and Timers are their clock.
+// Package lease contains the rules by which a client waits for a lock and holds it. Waiter and
+// Holder are state machines: the caller passes in events with their times, and they return the
+// actions that are due. They read no clock, send nothing, and are not safe for concurrent use. Now
+// and Timers are their clock.
 package lease
 
 import "time"
@@ -9,7 +10,7 @@ const (
 	// SettleAfter is how long a lock is held before the client subscribes to messages about it,
 	// and prepares a connection for renewals. Shorter holds do not need them.
 	SettleAfter = 100 * time.Millisecond
-	// MaxUnanswered is the most renewals of one lock without an answer.
+	// MaxUnanswered is the maximum number of renewals of one lock that may be in flight.
 	MaxUnanswered = 4
 )
 
@@ -17,30 +18,30 @@ const (
 // not run equally fast, and Redis counts in milliseconds.
 func Trusted(ttl time.Duration) time.Duration { return ttl - max(ttl/100, 2*time.Millisecond) }
 
-// A Holder knows until when a lock is held, and when to renew it.
+// A Holder tracks until when a lock is held, and when to renew it.
 type Holder struct {
 	Sent  Moment        // when the last request was sent that granted or renewed the lock
-	Span  time.Duration // for how long it did
+	Span  time.Duration // duration that this request granted
 	Until Moment        // when the hold ends
 	Err   error         // why the last renewal failed; nil if it did not
 
 	ttl        time.Duration
-	due        Moment // of the next renewal
-	settled    bool
-	manual     bool
-	unanswered int
-	failures   int // in a row
+	due        Moment // when the next renewal is due; until settled, when the hold settles
+	settled    bool   // the first Tick is over, which is due at most SettleAfter after the grant
+	manual     bool   // automatic renewal is disabled
+	unanswered int    // renewals in flight
+	failures   int    // consecutive failed renewals
 }
 
-// Hold returns the Holder of a lock that was granted for span from sent on. ok is false if that
-// is over.
+// Hold returns the Holder of a lock that was granted for the duration span, counted from sent. ok
+// is false if the grant has expired already.
 func Hold(now, sent Moment, span, ttl time.Duration) (h Holder, ok bool) {
 	h = Holder{Sent: sent, Span: span, Until: sent.Add(Trusted(span)), ttl: ttl}
 	h.due = now.Add(min(h.Until.Sub(now)/3, SettleAfter))
 	return h, h.Valid(now)
 }
 
-// Valid reports whether the hold lasts.
+// Valid reports whether the lock is still held at now.
 func (h *Holder) Valid(now Moment) bool { return h.Until.After(now) }
 
 // WakeAt returns when Tick is due.
@@ -51,10 +52,12 @@ func (h *Holder) WakeAt() time.Time {
 	return h.Until.Time
 }
 
-// Tick reports whether to send a renewal now, and whether the hold has just settled. A renewal
-// that is due within early counts as due. Its answer must be passed to Answered.
+// Tick reports whether to send a renewal now, and whether the hold has just settled (see
+// SettleAfter). A renewal that is due within early counts as due. Its answer must be passed to
+// Answered.
 func (h *Holder) Tick(now Moment, early time.Duration) (renew, settled bool) {
-	if settled = !h.settled && !h.due.After(now); settled {
+	settled = !h.settled && !h.due.After(now)
+	if settled {
 		h.settled = true
 		h.schedule()
 	}
@@ -67,7 +70,8 @@ func (h *Holder) Tick(now Moment, early time.Duration) (renew, settled bool) {
 	return h.Renew(), settled
 }
 
-// Renew reports whether a renewal may be sent. Its answer must be passed to Answered.
+// Renew reports whether a renewal may be sent, and if so counts it as in flight. Its answer must be
+// passed to Answered.
 func (h *Holder) Renew() bool {
 	if h.unanswered == MaxUnanswered {
 		return false
@@ -76,11 +80,12 @@ func (h *Holder) Renew() bool {
 	return true
 }
 
-// Answered ends a renewal that was sent at sent. After an error the next one is due after the
-// pause for so many failures, but soon enough for four attempts before the hold ends.
+// Answered records the result of a renewal that was sent at sent. After an error the next one is
+// due after pause(consecutive failures), but soon enough for four attempts before the hold ends.
 func (h *Holder) Answered(now, sent Moment, err error, pause func(failures int) time.Duration) {
 	h.unanswered--
-	if h.Err = err; err != nil {
+	h.Err = err
+	if err != nil {
 		if !h.manual {
 			h.due = now.Add(min(pause(h.failures), h.ttl/6))
 		}

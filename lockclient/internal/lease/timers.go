@@ -6,12 +6,13 @@ import (
 	"time"
 )
 
-// suspendCheckInterval is how often Timers look whether the machine was suspended, while one is set.
+// suspendCheckInterval is how often Timers check whether the machine was suspended, while any entry
+// is set.
 const suspendCheckInterval = 2 * time.Second
 
-// Timers call Wake for values at their times, with a single timer of the runtime: one for each
-// lock would wake a thread for many locks that are released long before. For the same reason
-// Remove does not stop that timer. After a suspension of the machine all are woken.
+// Timers calls Wake with the values whose time has come. It uses a single runtime timer, because
+// one for each lock would wake a thread for many locks that are released long before. For the same
+// reason Remove does not stop that timer. After a suspension of the machine all values are woken.
 type Timers[T any] struct {
 	Wake func([]T)
 
@@ -33,7 +34,8 @@ type Timer[T any] struct {
 func (t *Timers[T]) Set(e *Timer[T], at time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if e.at = at; e.heapPos == 0 {
+	e.at = at
+	if e.heapPos == 0 {
 		heap.Push(&t.heap, e)
 	} else {
 		heap.Fix(&t.heap, e.heapPos-1)
@@ -52,13 +54,19 @@ func (t *Timers[T]) Remove(e *Timer[T]) {
 
 // schedule sets the timer for the first entry. The caller holds t.mu.
 func (t *Timers[T]) schedule() {
-	if len(t.heap) == 0 || !t.firesAt.IsZero() && !t.heap[0].at.Before(t.firesAt) {
+	if len(t.heap) == 0 {
+		return
+	}
+	firesInTime := !t.firesAt.IsZero() && !t.heap[0].at.Before(t.firesAt)
+	if firesInTime {
 		return
 	}
 	now := time.Now()
 	d := min(t.heap[0].at.Sub(now), suspendCheckInterval)
-	if t.firesAt = now.Add(d); t.timer == nil {
-		t.slept, t.timer = suspended(), time.AfterFunc(d, t.fire)
+	t.firesAt = now.Add(d)
+	if t.timer == nil {
+		t.slept = suspended()
+		t.timer = time.AfterFunc(d, t.fire)
 	} else {
 		t.timer.Reset(d)
 	}
@@ -70,7 +78,8 @@ func (t *Timers[T]) fire() {
 	t.firesAt = time.Time{}
 	if s := suspended(); s-t.slept > minSuspension {
 		slept.Store(int64(s))
-		t.slept, end = s, end.AddDate(1, 0, 0)
+		t.slept = s
+		end = end.AddDate(1, 0, 0) // wake every entry
 	}
 	t.mu.Unlock()
 	t.Wake(t.TakeUntil(end))
@@ -104,7 +113,8 @@ func (h timerHeap[T]) Len() int           { return len(h) }
 func (h timerHeap[T]) Less(i, j int) bool { return h[i].at.Before(h[j].at) }
 func (h timerHeap[T]) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].heapPos, h[j].heapPos = i+1, j+1
+	h[i].heapPos = i + 1
+	h[j].heapPos = j + 1
 }
 
 func (h *timerHeap[T]) Push(x any) {
@@ -116,7 +126,8 @@ func (h *timerHeap[T]) Push(x any) {
 func (h *timerHeap[T]) Pop() any {
 	last := len(*h) - 1
 	e := (*h)[last]
-	(*h)[last], e.heapPos = nil, 0
+	(*h)[last] = nil
+	e.heapPos = 0
 	*h = (*h)[:last]
 	return e
 }

@@ -2,38 +2,39 @@ package lease
 
 import "time"
 
-// maxClaim is the longest claim: how long a waiter that is cut off can delay those behind it.
+// maxClaim is the longest claim: how long a waiter that is cut off can delay the waiters behind it.
 const maxClaim = time.Minute
 
-// Claim returns for how long Redis keeps the place of a waiter with this time to live, and for how
-// long it hands the lock over to it.
+// Claim returns the claim of a waiter with this time to live: the time for which Redis keeps the
+// waiter in the queue without a heartbeat, and for which a lock that is handed over to it is first
+// granted.
 func Claim(ttl time.Duration) time.Duration { return min(ttl, max(time.Second, ttl/3), maxClaim) }
 
 // A Grant is a hold that Redis has handed over.
 type Grant struct {
-	Fence uint64 // 0 for none
-	Since int64  // Unix ms on Redis's clock
+	Fence uint64 // fencing token; 0 means no grant
+	Since int64  // time of the grant, in Unix ms on Redis's clock
 }
 
-// A Place is what Redis says of a waiter in the queue.
+// A Place is the state of a waiter in the queue, as Redis has reported it.
 type Place struct {
-	Position  int           // from 1
-	Fence     uint64        // of the last grant
-	Holder    string        // as it is stored
-	ExpiresIn time.Duration // until the first hold ends; negative if unknown
+	Position  int           // position in the queue, from 1
+	Fence     uint64        // fencing token of the lock's last grant
+	Holder    string        // the holder's value, as stored in Redis
+	ExpiresIn time.Duration // time until the first hold ends; negative if unknown
 }
 
-// A Waiter knows what a client in the queue of a lock must do next.
+// A Waiter tracks a client in the queue of a lock, and decides its next step.
 type Waiter struct {
-	Claim time.Duration
-	Place Place  // by the last answer
-	Asked Moment // when the call with that answer was sent; zero before the first
+	Claim time.Duration // the result of the function Claim
+	Place Place         // state in the last answer
+	Asked Moment        // when the call with that answer was sent; zero before the first
 
 	expires        Moment        // when the first hold ends; zero if unknown
 	rtt            time.Duration // the shortest round trip
-	grant          Grant         // newer than Place
-	mustAsk        bool          // a message may have been missed
-	awaitingAnswer bool          // the answer to that is missing, so heartbeats leave it out
+	grant          Grant         // pending grant that is newer than Place
+	mustAsk        bool          // the acquisition must be repeated: a message may have been missed
+	awaitingAnswer bool          // the repeated acquisition is unanswered, so heartbeats skip this waiter
 }
 
 // Queued records an answer, to a call sent at sent, that found the waiter in the queue.
@@ -50,7 +51,7 @@ func (w *Waiter) Queued(now, sent Moment, p Place) {
 			w.expires = now.Add(p.ExpiresIn)
 		}
 	}
-	if w.grant.Fence <= w.Place.Fence { // from before that answer
+	if w.grant.Fence <= w.Place.Fence { // the grant predates that answer, so it is stale
 		w.grant = Grant{}
 	}
 }
@@ -62,29 +63,31 @@ func (w *Waiter) Granted(g Grant) {
 	}
 }
 
-// AskAgain makes Next ask for the lock.
+// AskAgain makes the next call of Next report that the acquisition must be repeated.
 func (w *Waiter) AskAgain() {
 	w.mustAsk = true
 	w.awaitingAnswer = true
 }
 
-// Next returns a grant, which lasts for Claim from Asked on, or else whether to ask for the lock.
-// If too little of a grant is left for its first renewal, which may take a new connection, it
-// asks too: the answer grants a whole time to live.
+// Next returns the pending grant, which lasts for Claim counted from Asked, or else whether to
+// repeat the acquisition. If too little of the grant is left for its first renewal, which may need
+// a new connection, Next asks to repeat it too: the answer grants a whole time to live.
 func (w *Waiter) Next(now Moment) (g Grant, ask bool) {
 	g = w.grant
 	ask = w.mustAsk
 	w.grant = Grant{}
 	w.mustAsk = false
-	if g.Fence != 0 && w.Claim-now.Sub(w.Asked) <= max(w.Claim/4, SettleAfter+4*w.rtt) {
+	remaining := w.Claim - now.Sub(w.Asked)
+	needed := max(w.Claim/4, SettleAfter+4*w.rtt)
+	if g.Fence != 0 && remaining <= needed {
 		return Grant{}, true
 	}
 	return g, ask
 }
 
-// BeatIn returns the time until the waiter needs a heartbeat; ok is false if it is asking instead.
-// One is due every half claim. For the first two waiters one is due when the holder's time is
-// over, because a dead holder calls nobody.
+// BeatIn returns the time until the waiter needs a heartbeat; ok is false while it repeats its
+// acquisition instead. A heartbeat is due every half claim. For the first two waiters one is also
+// due just after the hold expires, because a dead holder hands nothing over.
 func (w *Waiter) BeatIn(now Moment) (d time.Duration, ok bool) {
 	d = w.Asked.Add(w.Claim / 2).Sub(now)
 	if p := w.Place.Position; (p == 1 || p == 2) && !w.expires.IsZero() {

@@ -1,20 +1,23 @@
--- acquire.lua takes a lock, or a place in its queue. It may be sent again with
--- the same id any number of times, also word for word when its answer was lost:
--- the hold, its fence and the place stay.
+-- acquire.lua takes a lock, or a place in its queue. It is idempotent: if it is sent again with the
+-- same id, for instance after a lost reply, the hold, its fence (fencing token) and the place in
+-- the queue stay the same.
 --
--- KEYS  1 lock   2 fence   3 queue   4 waiters   5 shared holds
--- ARGV  1 id   2 ttl ms   3 meta
---       4 "limit claim place ear channel", see handover.lua. claim is in ms, 0 to
---         try without queueing; place in the queue that of an earlier answer, or 0.
---         A = before limit asks to be refused if others share it with another limit.
---         In one string, because each costs time on the way that most go, which
---         does not read it.
--- Returns "1 fence since" when it is held by id, since in ms;
---         "0 position pttl place fence holder" when it has to wait: position and
---         place are 0 for a try, pttl is that of the hold that ends first, fence
---         the last one granted, holder the value of one that holds it;
---         "slots limit meta" when it is refused, with those of such another one.
+-- KEYS  1 lock   2 fence counter   3 queue   4 waiter records   5 shared holds
+-- ARGV  1 request id   2 ttl in ms   3 meta (JSON that describes the holder)
+--       4 "limit claim ticket notify_mode channel", packed into one string because each argument
+--         costs time on the fast path, which does not parse them:
+--           limit   x for an exclusive hold, else the maximum number of holders, 0 for any.
+--                   With = before it, the request is refused if others use another limit.
+--           claim   ms for which a waiter stays queued without a heartbeat; 0 means not to queue
+--           ticket  the sort key in the queue from an earlier reply, or 0
+--           notify_mode, channel   how to send the waiter a message, see handover.lua
+-- Returns "1 fence since" if id holds the lock; since is the time of the grant in ms.
+--         "0 position pttl ticket fence holder" if it does not. position and ticket are 0 if it
+--         did not queue, pttl is the time left of the hold that ends first, fence is the last one
+--         granted, and holder is the stored value of one holder.
+--         "slots limit meta" if it is refused, with the limit and meta of a conflicting request.
 local call, id, ttl = redis.call, ARGV[1], ARGV[2]
+-- Fast path: a new exclusive request for a lock with no holder and no queue.
 if string.find(ARGV[4], '^x %d+ 0 ') and call('EXISTS', KEYS[1], KEYS[3], KEYS[5]) == 0 then
   local t = call('TIME')
   local fence = t[1] .. string.sub('00000' .. t[2], -6)
@@ -24,8 +27,9 @@ if string.find(ARGV[4], '^x %d+ 0 ') and call('EXISTS', KEYS[1], KEYS[3], KEYS[5
   return '1 ' .. fence .. ' ' .. since
 end
 
-local exclusive = string.byte(ARGV[4]) == 120 -- x
+local exclusive = string.byte(ARGV[4]) == 120 -- the letter x
 --#include readlock.lua
+-- A repeated request finds its own hold, and extends it.
 if held and string.sub(held, 1, #id + 1) == id .. '|' then
   call('PEXPIRE', KEYS[1], ttl)
   return '1 ' .. string.gsub(string.match(held, '^%d+|%d+', #id + 2), '|', ' ')
@@ -55,7 +59,7 @@ if not held then
   end
 end
 
--- The first live waiter that shares stands for all: the strict ones agreed when they came.
+-- Checking the first live shared waiter is enough: strict waiters were checked when they queued.
 if strict == '=' and not call('ZSCORE', KEYS[3], id) then
   for i = 0, call('ZCARD', KEYS[3]) - 1 do
     local record = call('HGET', KEYS[4], call('ZRANGE', KEYS[3], i, i)[1]) or ''
@@ -82,10 +86,9 @@ local function grant()
   return '1 ' .. fence .. ' ' .. since
 end
 
--- One with a place, which nobody was granted the lock after, finds neither hold nor
--- queue: Redis lost its data. Those who waited before it have to ask again, too,
--- before anybody has a turn: nobody holds the lock meanwhile, as if somebody did.
--- Two seconds, because they dial once in a second, and pause up to one and a half.
+-- A ticket newer than the last fence, with no holder or queue, means that Redis lost its data.
+-- Earlier waiters must get the chance to queue again, so a placeholder holds the lock for two
+-- seconds: clients dial once a second, and back off for up to one and a half.
 if not held and shared_count == 0 and call('EXISTS', KEYS[3]) == 0
   and tonumber(call('GET', KEYS[2]) or 0) < tonumber(ticket) then
   local fence, since = next_fence()
@@ -96,6 +99,7 @@ if is_free() then return grant() end
 
 if claim ~= '0' then
   local last = call('ZRANGE', KEYS[3], -1, -1, 'WITHSCORES')[2]
+  -- A new ticket is the server time in µs, raised if needed to sort after the last waiter.
   if ticket == '0' then
     local score = tonumber(call('ZSCORE', KEYS[3], id) or nil)
     if not score then
@@ -107,8 +111,8 @@ if claim ~= '0' then
   call('ZADD', KEYS[3], ticket, id)
   call('HSET', KEYS[4], id, string.format('%.0f', now + claim) .. '|' .. claim .. '|' .. notify_mode
     .. '|' .. limit .. '|' .. channel .. '|' .. ARGV[3])
-  -- What nobody looks after any more goes after two hours: put off by the first
-  -- of each hour, and by beats.
+  -- An abandoned queue expires after two hours. The first waiter of each hour (3.6e9 µs) and every
+  -- heartbeat extend the expiry.
   if not last or math.floor(last / 3.6e9) ~= math.floor(ticket / 3.6e9) then
     call('PEXPIRE', KEYS[3], 7200000)
     call('PEXPIRE', KEYS[4], 7200000)
@@ -120,7 +124,7 @@ if not held then
   if caller_grant then return '1 ' .. caller_grant end
   held = call('GET', KEYS[1])
   if not held then shared_count = prune_shared_holds(now) end
-  -- Were there only the dead before this try?
+  -- The queue may have contained only dead waiters, which hand_over has now removed.
   if claim == '0' and is_free() then return grant() end
 end
 

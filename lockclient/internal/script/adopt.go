@@ -8,8 +8,9 @@ import (
 // ErrNoHold is the error of Adopt if no hold matches.
 var ErrNoHold = errors.New("no such hold")
 
-// Adopt looks in the reply to Inspect for the hold whose ID ends in suffix, and makes r its
-// request. A hold that was released and is only kept, see leave.lua, does not match.
+// Adopt searches the reply to Inspect for the hold whose ID ends in suffix, and fills in r so that
+// r continues that hold. It skips a hold that was released and only remains for its minimum
+// duration: leave.lua prefixes the ID of such a hold with "=".
 func (r *Request) Adopt(reply any, suffix string) (Hold, error) {
 	state, err := DecodeState(reply)
 	if err != nil {
@@ -32,7 +33,7 @@ func (r *Request) Adopt(reply any, suffix string) (Hold, error) {
 }
 
 // storedMeta returns the meta of the hold id byte for byte: a shared hold is renewed by its whole
-// value, which another release may have written.
+// value, which another version of this package may have written.
 func storedMeta(reply any, id string) string {
 	list, _ := reply.([]any)
 	for _, item := range list {

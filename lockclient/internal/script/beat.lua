@@ -1,14 +1,14 @@
--- beat.lua says that waiters of one process are still there, and lets those in
--- whose turn it has become because a hold ended by itself. Its holder is told: it may
--- not know, for somebody may have deleted the key.
+-- beat.lua is the heartbeat that keeps the waiters of one process in a lock's queue. If the hold
+-- has expired, it also hands the lock to the next waiters, and notifies the last holder, which may
+-- not know: its key may have been deleted.
 --
--- KEYS  1 lock   2 fence   3 queue   4 waiters   5 shared holds
--- ARGV  1 ear   2 a digit for each id: 1 asks for its position   3 PUBLISH or
---       SPUBLISH   4 what a holder's channel starts with, see notifylost.lua   5 the value of
---       the last known holder, or empty   6 id   7 id ...
--- Returns "pttl fence position,position... holder", as acquire.lua does;
--- position 0 for an id that is not in the queue (it was granted, or forgotten):
--- it has to ask again; -1 for one that is, and did not ask for its position.
+-- KEYS  1 lock   2 fence counter   3 queue   4 waiter records   5 shared holds
+-- ARGV  1 notify mode, see handover.lua   2 one digit for each id: 1 asks for its position
+--       3 PUBLISH or SPUBLISH   4 prefix of the holder's channel, see notifylost.lua
+--       5 stored value of the last known holder, or empty   6... the ids of the waiters
+-- Returns "pttl fence position,position... holder", with the fields of acquire.lua. The position is
+-- 0 for an id that is no longer queued (it was granted the lock, or timed out) and must acquire
+-- again, and -1 for a queued id that did not ask for its position.
 local t = redis.call('TIME')
 local now = t[1] * 1000 + math.floor(t[2] / 1000)
 --#include fence.lua
@@ -28,6 +28,7 @@ for i = 6, #ARGV do ids[i - 5] = ARGV[i] end
 local records = redis.call('HMGET', KEYS[4], unpack(ids))
 local updates, positions = {}, {}
 for i, id in ipairs(ids) do
+  -- The rank -2 becomes the position -1 below. 49 is the digit 1.
   local rank, claim, rest = -2
   if records[i] then
     claim, rest = string.match(records[i], '^%d+|(%d+)|%a(|.*)$')

@@ -7,21 +7,23 @@ import (
 
 // A Call is one run of a script.
 type Call struct {
-	Key      string // of the lock; all its keys are in the slot of this one
-	Args     []any  // of EVALSHA, with that word
-	Source   string // of the script
-	Once     bool   // it must not run twice; all others may
-	ReadOnly bool   // its success does not show that Redis grants locks
+	Key      string // main key of the lock; its other keys are in the same hash slot
+	Args     []any  // the whole EVALSHA command, including its name
+	Source   string // Lua source, for a server that has not cached the script
+	Once     bool   // the call must not be repeated; all others are idempotent
+	ReadOnly bool   // success does not prove that Redis can grant locks
 }
 
 func (p program) call(k *Keys, keys []any, args ...any) Call {
 	all := make([]any, 0, 3+len(keys)+len(args))
-	all = append(append(append(all, "evalsha", p.hash, len(keys)), keys...), args...)
+	all = append(all, "evalsha", p.hash, len(keys))
+	all = append(all, keys...)
+	all = append(all, args...)
 	return Call{Key: k.Lock, Args: all, Source: p.source}
 }
 
-// Exclusive is the Limit of a request that shares its lock with nobody, and Unlimited that of
-// one that shares it with any number.
+// Special values of Request.Limit: an Exclusive request holds its lock alone, and an Unlimited one
+// shares it with any number of holders.
 const (
 	Exclusive = -1
 	Unlimited = 0
@@ -31,22 +33,24 @@ const (
 type Request struct {
 	Keys  Keys
 	ID    string
-	Meta  string // see Meta.Encode
+	Meta  string // description of the holder, from Meta.Encode
 	TTL   time.Duration
-	Claim time.Duration // how long a grant to a waiter lasts at first; 0 not to wait
+	Claim time.Duration // initial duration of a grant to a waiter; 0 means not to wait
 	Limit int           // how many may hold the lock together, or Exclusive or Unlimited
 
-	Strict bool // it is refused if others share the lock with another Limit
+	Strict bool // refuse the request if others share the lock with another Limit
 }
 
 // A Notify says how the scripts send messages to a process.
 type Notify struct {
-	Channel    string
-	Sharded    bool // with SPUBLISH
-	Subscribed bool // for sure, so that a message without a receiver means that the process is gone
+	Channel string
+	Sharded bool // publish with SPUBLISH instead of PUBLISH
+	// Subscribed is true once the subscription is confirmed. Then a message without a receiver
+	// means that the process is gone.
+	Subscribed bool
 }
 
-// mode returns n's letter, see handover.lua.
+// mode returns the letter that encodes n in a waiter's record, see handover.lua.
 func (n Notify) mode() string {
 	switch {
 	case n.Sharded && n.Subscribed:
@@ -59,9 +63,11 @@ func (n Notify) mode() string {
 	return "p"
 }
 
-// Acquire takes the lock, or a place in its queue. ticket is that of an earlier Answer, or 0. It
-// is refused while Redis has run for less than minUptime. See DecodeAnswer.
+// Acquire returns the call that takes the lock, or a place in its queue. ticket comes from an
+// earlier Answer, or is 0. The call is refused while Redis has run for less than minUptime. See
+// DecodeAnswer.
 func (r *Request) Acquire(ticket uint64, n Notify, minUptime time.Duration) Call {
+	// Build the script's fourth argument: "limit claim ticket mode channel".
 	b := make([]byte, 0, 128)
 	if r.Limit == Exclusive {
 		b = append(b, 'x')
@@ -73,15 +79,16 @@ func (r *Request) Acquire(ticket uint64, n Notify, minUptime time.Duration) Call
 	}
 	b = strconv.AppendInt(append(b, ' '), r.Claim.Milliseconds(), 10)
 	b = strconv.AppendUint(append(b, ' '), ticket, 10)
-	b = append(append(append(append(b, ' '), n.mode()...), ' '), n.Channel...)
+	b = append(append(b, ' '), n.mode()...)
+	b = append(append(b, ' '), n.Channel...)
 	if minUptime > 0 {
 		return quiet.call(&r.Keys, r.Keys.all[:], r.ID, r.TTL.Milliseconds(), r.Meta, string(b), minUptime.Milliseconds())
 	}
 	return acquire.call(&r.Keys, r.Keys.all[:], r.ID, r.TTL.Milliseconds(), r.Meta, string(b))
 }
 
-// Release ends the hold. value is that of a shared one. An exclusive one stays until atLeast
-// after its grant. See DecodeOutcome.
+// Release returns the call that ends the hold. value is the stored value of a shared hold. An
+// exclusive hold stays until atLeast after its grant. See DecodeOutcome.
 func (r *Request) Release(value string, atLeast time.Duration) Call {
 	if atLeast > 0 || r.Limit != Exclusive {
 		return r.Leave(value, atLeast)
@@ -89,13 +96,15 @@ func (r *Request) Release(value string, atLeast time.Duration) Call {
 	return release.call(&r.Keys, r.Keys.all[:], r.ID)
 }
 
-// Leave is Release, and also leaves the queue. value may be empty if it is unknown.
+// Leave is like Release, but also removes the request from the queue. value may be empty if it is
+// unknown.
 func (r *Request) Leave(value string, atLeast time.Duration) Call {
 	return leave.call(&r.Keys, r.Keys.all[:], r.ID, value, atLeast.Milliseconds())
 }
 
-// Renew extends the hold to a whole time to live. It names only the key of the hold: while a
-// Cluster moves a slot, it refuses scripts that name a missing key too. See DecodeOutcome.
+// Renew returns the call that extends the hold to a whole time to live. It names only the key of
+// the hold: while a Cluster moves a slot, it refuses scripts that name a missing key too. See
+// DecodeOutcome.
 func (r *Request) Renew(value string) Call {
 	if r.Limit == Exclusive {
 		return renew.call(&r.Keys, r.Keys.all[:1], r.ID, r.TTL.Milliseconds())
@@ -103,21 +112,24 @@ func (r *Request) Renew(value string) Call {
 	return renewShared.call(&r.Keys, r.Keys.all[4:], value, r.TTL.Milliseconds())
 }
 
-// Keep renews an exclusive hold, so that it lasts until atLeast after its grant even if nothing
-// more is sent. See DecodeOutcome.
+// Keep returns the call that renews an exclusive hold, so that it lasts until atLeast after its
+// grant even if nothing more is sent. See DecodeOutcome.
 func (r *Request) Keep(atLeast time.Duration) Call {
 	return keep.call(&r.Keys, r.Keys.all[:1], r.ID, r.TTL.Milliseconds(), atLeast.Milliseconds())
 }
 
-// MaxBeat is the most waiters in one Beat: a script's arguments are unpacked on Lua's stack.
+// MaxBeat is the maximum number of waiters in one Beat: a script's arguments are unpacked on Lua's
+// stack.
 const MaxBeat = 500
 
-// Beat says that the waiters with these IDs are still there. Those for which exact is true get
-// their position. holder is the value of the last known holder. See DecodeBeat.
+// Beat returns the heartbeat call that keeps the waiters with these IDs in the queue. The reply
+// contains the position of waiter i if wantsPosition(i) is true. holder is the stored value of the
+// last known holder. See DecodeBeat.
 func (k *Keys) Beat(n Notify, ids []string, wantsPosition func(i int) bool, holder string) Call {
 	digits := make([]byte, len(ids))
 	for i := range ids {
-		if digits[i] = '0'; wantsPosition(i) {
+		digits[i] = '0'
+		if wantsPosition(i) {
 			digits[i] = '1'
 		}
 	}
@@ -129,14 +141,15 @@ func (k *Keys) Beat(n Notify, ids []string, wantsPosition func(i int) bool, hold
 	return beat.call(k, k.all[:], args...)
 }
 
-// Inspect reads the lock. See DecodeState.
+// Inspect returns the call that reads the state of the lock. See DecodeState.
 func (k *Keys) Inspect() Call {
 	c := inspect.call(k, k.all[:])
 	c.ReadOnly = true
 	return c
 }
 
-// Force ends all holds. A second run would end that of the next holder. See DecodeHolds.
+// Force returns the call that ends all holds. It must not be repeated: a second run would end the
+// next holder's hold. See DecodeHolds.
 func (k *Keys) Force(sharded bool) Call {
 	publish, channel := k.publisher(sharded)
 	c := force.call(k, k.all[:], publish, channel)

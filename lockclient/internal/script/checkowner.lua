@@ -1,8 +1,9 @@
--- checkowner.lua, included where held is the lock's value or false, and ARGV[1] an id.
--- It returns 0 if nobody holds the lock, and -1 if another one does.
+-- checkowner.lua is included to end a script unless the request ARGV[1] holds the lock KEYS[1]. The
+-- local held must be the lock's value, or false. The script then returns 0 if the lock has no
+-- holder, and -1 if it has another one.
 --
--- Only a primary may say so: a replica may lack the hold, or have an older one. So
--- each return follows a write that changes nothing, and which a replica refuses.
+-- Only a primary may give these answers: a replica may lack the hold, or have an older one. So each
+-- return follows a write that changes nothing, and which a replica refuses.
 if not held then
   redis.call('DEL', KEYS[1])
   return 0

@@ -8,17 +8,17 @@ import (
 	"time"
 )
 
-// Data in Redis may have been written by anybody: these functions reject what they do not
-// understand, and never panic.
+// Any program may have written the data in Redis, so these functions reject malformed input, and
+// never panic.
 
 // An Answer is the reply to Acquire, or the part of the reply to Beat about one waiter.
 type Answer struct {
-	Held      bool
-	Fence     uint64        // of this hold if Held; otherwise of the last one
-	Since     int64         // if Held: when it was granted, Unix ms on Redis's clock
-	Position  int           // in the queue, from 1; 0 if it is not in it; -1 if Beat was not asked
-	ExpiresIn time.Duration // until the first hold ends; negative if unknown
-	Ticket    uint64        // its place in the queue, for the next Acquire; 0 from Beat
+	Held      bool          // the request holds the lock
+	Fence     uint64        // fencing token of this hold if Held, otherwise of the last grant
+	Since     int64         // time of the grant if Held, in Unix ms on Redis's clock
+	Position  int           // queue position, from 1; 0 if not queued; -1 if not requested
+	ExpiresIn time.Duration // time until the first hold ends; negative if unknown
+	Ticket    uint64        // sort key in the queue, for the next Acquire; 0 from Beat
 	Holder    string        // the value of one holder, see DecodeValue
 }
 
@@ -31,8 +31,8 @@ func (e *QuietError) Error() string {
 
 // A LimitError is the reply to a strict Acquire if another request has another Limit.
 type LimitError struct {
-	Limit int
-	Other Meta
+	Limit int  // the conflicting Limit
+	Other Meta // the holder or waiter that uses it
 }
 
 func (e *LimitError) Error() string { return fmt.Sprintf("shared with the limit %d", e.Limit) }
@@ -45,14 +45,14 @@ func unexpected(file string, reply any) error {
 func DecodeAnswer(reply any) (Answer, error) {
 	s, _ := reply.(string)
 	switch kind, rest, _ := strings.Cut(s, " "); kind {
-	case "1":
+	case "1": // granted: "fence since"
 		fence, since, _ := strings.Cut(rest, " ")
 		f, err1 := strconv.ParseUint(fence, 10, 64)
 		ms, err2 := strconv.ParseInt(since, 10, 64)
 		if err1 == nil && err2 == nil && f > 0 {
 			return Answer{Held: true, Fence: f, Since: ms}, nil
 		}
-	case "0":
+	case "0": // not granted: "position pttl ticket fence holder"
 		f := strings.SplitN(rest, " ", 5)
 		if len(f) != 5 {
 			break
@@ -107,8 +107,8 @@ type Outcome int64
 // The outcomes.
 const (
 	Done   Outcome = 1  // the request held the lock
-	Gone   Outcome = 0  // nobody holds it
-	Stolen Outcome = -1 // another one does
+	Gone   Outcome = 0  // the lock has no holder
+	Stolen Outcome = -1 // another request holds the lock
 )
 
 // DecodeOutcome parses an Outcome.
@@ -125,11 +125,11 @@ type Hold struct {
 	ExpiresIn time.Duration
 }
 
-// A State is all that Redis knows of a lock.
+// A State is the complete state of a lock in Redis.
 type State struct {
-	Fence   uint64 // of the last grant; 0 if there was none, or it has expired
-	Holds   []Hold // the one that ends first comes first
-	Waiters []Meta // in the order of the queue
+	Fence   uint64 // fencing token of the last grant; 0 if there was none, or it has expired
+	Holds   []Hold // sorted by expiry, earliest first
+	Waiters []Meta // waiters in queue order
 }
 
 // DecodeState parses the reply to Inspect.
@@ -153,14 +153,15 @@ func DecodeState(reply any) (s State, err error) {
 		if !ok1 || !ok2 {
 			return State{}, unexpected("inspect.lua", reply)
 		}
-		if strings.Count(record, "|") >= 5 { // see handover.lua; the channel may contain more
+		// A waiter's record has six fields, see handover.lua. Its channel may contain more bars.
+		if strings.Count(record, "|") >= 5 {
 			s.Waiters = append(s.Waiters, decodeMeta(id, record[strings.LastIndexByte(record, '|')+1:]))
 		}
 	}
 	return s, nil
 }
 
-// ForeignHold stands for a value that is not that of a lock.
+// ForeignHold stands for a value that another program has written to the key of a lock.
 var ForeignHold = Hold{Value: Value{Meta: Meta{Node: "another program"}}}
 
 // DecodeHolds parses the reply to Force: pairs of a value and its PTTL.
@@ -186,19 +187,19 @@ func DecodeHolds(reply any) (holds []Hold, err error) {
 
 // The kinds of messages.
 const (
-	Grant = "grant" // the waiter has the lock, for its claim
+	Grant = "grant" // the waiter was granted the lock, for the duration Claim
 	Lost  = "lost"  // the hold was ended by another client
-	Ask   = "ask"   // the end of the present hold has moved: acquire again
+	Ask   = "ask"   // the expiry of the current hold has changed: repeat Acquire
 )
 
 // A Message is sent to a process through its channel.
 type Message struct {
 	Kind  string
-	ID    string // of the request
+	ID    string // ID of the request that the message is for
 	Fence uint64
-	Since int64 // Unix ms on Redis's clock
+	Since int64 // time of the grant, in Unix ms on Redis's clock
 	Claim time.Duration
-	Key   string // of the lock
+	Key   string // Redis key of the lock
 }
 
 // Gone reports whether a Lost hold had expired or was deleted, and was not released by force. See
@@ -209,7 +210,8 @@ func (m Message) Gone() bool { return m.Claim != 0 }
 // whether a process is subscribed.
 func DecodeMessage(payload string) (m Message, ok bool) {
 	f := strings.SplitN(payload, " ", 6)
-	if len(f) != 6 || f[0] != Grant && f[0] != Lost && f[0] != Ask {
+	knownKind := f[0] == Grant || f[0] == Lost || f[0] == Ask
+	if len(f) != 6 || !knownKind {
 		return Message{}, false
 	}
 	fence, err1 := strconv.ParseUint(f[2], 10, 64)
@@ -224,7 +226,7 @@ func DecodeMessage(payload string) (m Message, ok bool) {
 // maxDuration bounds the durations that are read. No hold lasts longer.
 const maxDuration = 7 * 24 * time.Hour
 
-// millis converts milliseconds that anybody may have written to a valid duration.
+// millis converts untrusted milliseconds to a duration between 0 and maxDuration.
 func millis(ms int64) time.Duration {
 	return time.Duration(min(max(ms, 0), maxDuration.Milliseconds())) * time.Millisecond
 }

@@ -1,5 +1,5 @@
--- fence.lua, included by the scripts that grant.
--- next_fence() returns the next fence and the server's time in ms, as strings.
+-- fence.lua is included by the scripts that grant a lock. next_fence() returns a new fence (a
+-- fencing token, normally the server time in µs) and the server time in ms, both as strings.
 local function next_fence()
   local t = redis.call('TIME')
   local fence = t[1] .. string.sub('00000' .. t[2], -6)

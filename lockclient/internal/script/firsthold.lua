@@ -1,6 +1,10 @@
--- firsthold.lua, included where held is the lock's value or false, and now the time in ms.
--- From it on held is the value of the hold that ends first, or empty, pttl how long that
--- lasts in ms, and fence the last one granted.
+-- firsthold.lua is included to describe the hold that ends first, for the reply to a waiter.
+--
+-- Needs  held   the value of the lock's key (KEYS[1]), or false
+--        now    the server time in ms
+-- Sets   held   the value of the exclusive hold, else of the first shared one (KEYS[5]), else ''
+--        pttl   the ms that this hold has left, or -1
+--        fence  the last fencing token that was granted (KEYS[2] is its counter)
 local fence, pttl
 if held then
   fence, pttl = string.match(held, '^[^|]*|(%d+)|%d+|') or '0', redis.call('PTTL', KEYS[1])

@@ -1,9 +1,9 @@
--- force.lua takes a lock from those who hold it, tells them, and calls the next
+-- force.lua ends all holds of a lock, notifies their holders, and hands the lock to the next
 -- waiters.
 --
--- KEYS  1 lock   2 fence   3 queue   4 waiters   5 shared holds
--- ARGV  1 PUBLISH or SPUBLISH   2 what a holder's channel starts with, see notifylost.lua
--- Returns what it took: {value, pttl, value, pttl ...}.
+-- KEYS  1 lock   2 fence counter   3 queue   4 waiter records   5 shared holds
+-- ARGV  1 PUBLISH or SPUBLISH   2 prefix of the holders' channels, see notifylost.lua
+-- Returns the removed holds, each with the ms that it had left: {value, pttl, value, pttl ...}.
 --#include fence.lua
 --#include sharedholds.lua
 --#include handover.lua

@@ -1,38 +1,45 @@
--- handover.lua, included after fence.lua and sharedholds.lua by the scripts that may
--- free a lock. hand_over(n, me, ttl) gives a lock that nobody holds alone, and n
--- share, to those whose turn it is: the first live waiter, and when that one
--- shares, the next ones as long as they may share it too. If me is among them,
--- it gets it for ttl and "fence since" is returned; others get it for their claim
--- and are told by name. One whose deadline has passed is cut off, and one whose
--- process hears nothing is gone: the next one, then. But if nobody in the queue
--- hears anything, this server has just become the primary and they are all
--- subscribed to the old one: then silence proves nothing.
+-- handover.lua passes a free lock to the next waiters in its queue. The scripts that may free a
+-- lock include it after fence.lua and sharedholds.lua.
 --
--- A grant is only published for a hold that exists, because replicas pass it on
--- to their subscribers, whom PUBLISH does not count. Whether a process hears is
--- tried with an empty message.
+-- KEYS  1 lock   3 queue (ids sorted by arrival)   4 waiter records (a hash by id)
 --
--- A waiter's record is "deadline|claim|ear|limit|channel|meta", with no | in meta.
--- The deadline is in server ms. ear says how to call it: P by PUBLISH, S by
--- SPUBLISH, in lower case while its process may not be subscribed yet, so that
--- silence proves nothing. limit is x for one that wants the lock alone, else with
--- how many it shares it, 0 for any number.
+-- A waiter's record is "deadline|claim|notify_mode|limit|channel|meta":
+--   deadline     server time in ms at which the waiter is dropped, unless it sends a heartbeat
+--   claim        ms for which a lock that is handed over is first granted
+--   notify_mode  P for PUBLISH, S for SPUBLISH. It is in lower case while the waiter's process may
+--                not be subscribed yet, so that a message without a receiver proves nothing.
+--   limit        x for an exclusive hold, else the maximum number of holders, 0 for any number
+--   meta         JSON that describes the waiter; it contains no |
+-- publish sends a message, and returns whether any subscriber received it.
 local function publish(notify_mode, channel, message)
   return redis.call((notify_mode == 'P' or notify_mode == 'p') and 'PUBLISH' or 'SPUBLISH', channel, message) > 0
 end
+-- notify_waiter publishes a message on the channel of the waiter id.
 local function notify_waiter(id, message)
   local notify_mode, channel = string.match(redis.call('HGET', KEYS[4], id) or '', '^%d+|%d+|(%a)|%w+|(.*)|[^|]*$')
   return notify_mode and publish(notify_mode, channel, message)
 end
+-- no_waiter_subscribed probes every waiter with an empty message.
 local function no_waiter_subscribed()
   for _, id in ipairs(redis.call('ZRANGE', KEYS[3], 0, -1)) do
     if notify_waiter(id, '') then return false end
   end
   return true
 end
+-- hand_over grants a lock that has no exclusive holder, and shared_count shared ones, to the first
+-- live waiter. If that waiter shares the lock, the following ones get it too, as long as their
+-- limits allow. If caller_id is among them, it gets the lock for ttl, and "fence since" is
+-- returned. Other waiters get it for their claim, and are sent a message.
+--
+-- A waiter is dropped if its deadline has passed, or if its process is not subscribed. But if no
+-- waiter at all is subscribed, this server has probably just become the primary and they are all
+-- still subscribed to the old one, so none is dropped for that reason.
+--
+-- Subscriptions are probed with an empty message, and a grant is published only for a hold that
+-- exists: replicas forward messages to their own subscribers, which PUBLISH does not count.
 local function hand_over(shared_count, caller_id, ttl)
   local caller_grant = false
-  local failed_over -- whether nobody in the queue hears; nil until that is tried
+  local failed_over -- whether no waiter is subscribed; nil until that is probed
   while true do
     local id
     if shared_count == 0 then
@@ -44,6 +51,7 @@ local function hand_over(shared_count, caller_id, ttl)
     local record = redis.call('HGET', KEYS[4], id) or ''
     local deadline, claim, notify_mode, limit, channel, meta =
       string.match(record, '^(%d+)|(%d+)|(%a)|(%w+)|(.*)|([^|]*)$')
+    -- Stop at a live waiter that cannot join the current shared holders.
     if shared_count > 0 then
       if limit == 'x' or limit and limit ~= '0' and shared_count >= tonumber(limit) then
         local t = redis.call('TIME')

@@ -14,16 +14,16 @@ var (
 	summaries    = load("summaries.lua")
 )
 
-// A History has the keys of the history of runs, and its bounds. The keys begin with
-// PREFIXhistory:{v1}: and so are in one hash slot, and outside the pattern of locks. Another format
-// gets another version there.
+// A History contains the Redis keys and the size limits of the history of runs. A run is one
+// execution of work under a lock. The keys begin with PREFIXhistory:{v1}: and so are in one hash
+// slot, and outside the pattern of locks. A new format must get a new version there.
 //
-//	runs    a hash. NAME: its runs, one in a line, the highest fence first. A tab and GROUP: its
+//	runs    a hash. NAME: its runs, one per line, the highest fence first. A tab and GROUP: its
 //	        summary. The empty field: the sum of sizes.
 //	names   a sorted set: each name by the time of its last write
 //	sizes   a sorted set: each name by the bytes that it takes
 //	once    like names, of the jobs with one run
-//	groups  a sorted set: the groups that have a summary, by their claim to keep it
+//	groups  a sorted set: the groups that have a summary; the lowest score is evicted first
 //
 // A run has the fields fence, number, start, end or 0, outcome, exit code, node and reason. A summary
 // has kind, last success or 0, changes of owner and last write. Tabs separate fields, and times are
@@ -31,11 +31,11 @@ var (
 type History struct {
 	keys []any
 
-	MaxRuns   int // of a name
-	MaxNames  int
-	MaxBytes  int
-	MaxGroups int
-	Keep      time.Duration
+	MaxRuns   int           // runs kept for each lock name
+	MaxNames  int           // lock names kept
+	MaxBytes  int           // estimated size of all runs
+	MaxGroups int           // summaries kept
+	Keep      time.Duration // how long a run is kept
 }
 
 // HistoryOf returns the history of the locks with this prefix.
@@ -58,14 +58,15 @@ const historyInfix = "history:"
 // IsHistory reports whether key belongs to the history, of any version.
 func IsHistory(prefix, key string) bool { return strings.HasPrefix(key, prefix+historyInfix+"{") }
 
-// call returns a Call that is ReadOnly even if it writes: it shows nothing about locks.
+// call returns a Call that is ReadOnly even if it writes, because its result does not show whether
+// Redis can grant locks.
 func (h History) call(p program, args ...any) Call {
 	c := p.call(&Keys{Lock: h.keys[0].(string)}, h.keys, args...)
 	c.ReadOnly = true
 	return c
 }
 
-// A Report is what a holder says of a run. No text in it may have a tab or a line end.
+// A Report describes the start or the end of a run. Its strings must not contain tabs or newlines.
 type Report struct {
 	Name, Group, Kind string
 	Fence, Number     uint64
@@ -85,10 +86,11 @@ func (h History) Record(r Report) Call {
 	return c
 }
 
-// Names returns the call of historynames.lua.
+// Names returns the call that lists the lock names with a history, each with the time of its last
+// write. A name that is not empty restricts the list to that lock and its shards.
 func (h History) Names(name string) Call { return h.call(historyNames, h.Keep.Milliseconds(), name) }
 
-// Runs returns the call of runs.lua.
+// Runs returns the call that reads at most perName runs of each name. See DecodeRuns.
 func (h History) Runs(names []string, perName int) Call {
 	args := []any{perName}
 	for _, name := range names {
@@ -97,7 +99,7 @@ func (h History) Runs(names []string, perName int) Call {
 	return h.call(runs, args...)
 }
 
-// Summaries returns the call of summaries.lua.
+// Summaries returns the call that reads each group and its summary. See DecodeSummary.
 func (h History) Summaries() Call { return h.call(summaries, h.Keep.Milliseconds()) }
 
 // DecodeTexts decodes a reply that is a list of strings.
@@ -113,7 +115,8 @@ func DecodeTexts(reply any) ([]string, error) {
 	return texts, nil
 }
 
-// DecodeTime decodes Unix milliseconds. It returns the zero time for 0, and for what is no number.
+// DecodeTime decodes Unix milliseconds. It returns the zero time for 0, and for text that is not a
+// number.
 func DecodeTime(text string) time.Time {
 	ms, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || ms == 0 {

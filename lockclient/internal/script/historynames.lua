@@ -1,8 +1,8 @@
--- historynames.lua lists the names that have a history, and changes nothing.
+-- historynames.lua lists the lock names that have a history of runs, and changes nothing.
 --
--- KEYS  1 runs   2 names
--- ARGV  1 ms for which a run is kept   2 a name, to list only it and its shards; or empty
--- Returns {name, ms of its last write ...}, the latest first.
+-- KEYS  2 sorted set of the names, by the time of their last write in ms
+-- ARGV  1 retention in ms   2 a name, to list only it and its shards (NAME/0, ...); or empty
+-- Returns {name, time of its last write in ms ...}, the latest first.
 local oldest = redis.call('TIME')[1] * 1000 - tonumber(ARGV[1])
 local all, wanted, answer = redis.call('ZRANGE', KEYS[2], 0, -1, 'WITHSCORES'), ARGV[2], {}
 for i = #all - 1, 1, -2 do

@@ -1,9 +1,8 @@
--- inspect.lua reads all there is to know of a lock, and changes nothing.
+-- inspect.lua reads the holders and waiters of a lock, and changes nothing.
 --
--- KEYS  1 lock   2 fence   3 queue   4 waiters   5 shared holds
--- Returns {fence, holders, value, pttl ..., waiter, record ...}: as many pairs
--- of value and pttl as holders says, then the waiters in order, and of both only
--- those that are in time.
+-- KEYS  1 lock   2 fence counter   3 queue   4 waiter records   5 shared holds
+-- Returns {last fence, number of holders, value, pttl ..., waiter id, record ...}: a value and its
+-- remaining ms for each holder, then the waiters in queue order. Expired entries are left out.
 local t = redis.call('TIME')
 local now = t[1] * 1000 + math.floor(t[2] / 1000)
 local answer = {redis.call('GET', KEYS[2]) or '0', 0}

@@ -10,13 +10,14 @@ import (
 type Keys struct {
 	Lock   string
 	prefix string
-	all    [5]any // strings, in the order in which scripts get them
+	all    [5]any // the keys as scripts get them: lock, fence, queue, waiters, shared holds
 }
 
 // KeysOf returns the keys of the lock name.
 func KeysOf(prefix, name string) Keys {
 	tag := escapeName(name)
-	all := prefix + "{" + tag + "}:f" + prefix + "{" + tag + "}:q" + prefix + "{" + tag + "}:w" + prefix + "{" + tag + "}:h" // one allocation
+	// The keys are substrings of one string, which takes only one allocation.
+	all := prefix + "{" + tag + "}:f" + prefix + "{" + tag + "}:q" + prefix + "{" + tag + "}:w" + prefix + "{" + tag + "}:h"
 	n := len(all) / 4
 	base := all[:n-len(":f")]
 	return Keys{base, prefix, [5]any{base, all[:n], all[n : 2*n], all[2*n : 3*n], all[3*n:]}}
@@ -27,7 +28,8 @@ func Pattern(prefix string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`).Replace(prefix) + "{*"
 }
 
-// IsFence reports whether key is that of a fence, which stays for a day when its lock is not in use.
+// IsFence reports whether key is the key of a fence counter, which stays for a day when its lock is
+// not in use.
 func IsFence(key string) bool { return strings.HasSuffix(key, "}:f") }
 
 // escapeName escapes braces, which would end the hash tag of the key.
@@ -58,7 +60,10 @@ func EscapeNode(node string) string {
 	var b strings.Builder
 	for i := range len(node) {
 		c := node[i]
-		if c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '-' || c == '_' {
+		lower := c >= 'a' && c <= 'z'
+		upper := c >= 'A' && c <= 'Z'
+		digit := c >= '0' && c <= '9'
+		if lower || upper || digit || c == '.' || c == '-' || c == '_' {
 			b.WriteByte(c)
 		} else {
 			fmt.Fprintf(&b, "%%%02X", c)

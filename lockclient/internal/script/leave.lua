@@ -1,11 +1,11 @@
--- leave.lua undoes whatever came of id: it leaves the queue, and gives back what
--- it holds, alone or shared. It also releases a shared hold, and one that is to be
--- kept for a while after its grant: until then nobody gets it, though it has ended.
+-- leave.lua withdraws a request: it removes the request from the queue, and releases its hold,
+-- exclusive or shared. It is also the release of a shared hold, and of an exclusive hold with a
+-- minimum duration, which keeps blocking the lock until that duration has passed.
 --
--- KEYS  1 lock   2 fence   3 queue   4 waiters   5 shared holds
--- ARGV  1 id   2 the value of its shared hold, if that is known, else empty   3 for
---       how many ms after its grant a hold alone is kept, or 0
--- Returns 1 when it held the lock, 0 when nobody does, -1 when only others do.
+-- KEYS  1 lock   2 fence counter   3 queue   4 waiter records   5 shared holds
+-- ARGV  1 request id   2 stored value of its shared hold, or empty if that is unknown
+--       3 minimum duration of an exclusive hold in ms, counted from its grant, or 0
+-- Returns 1 if the request held the lock, 0 if the lock has no holder, -1 if it has only others.
 local id = ARGV[1]
 redis.call('ZREM', KEYS[3], id)
 redis.call('HDEL', KEYS[4], id)
@@ -18,13 +18,13 @@ local t = redis.call('TIME')
 local now = t[1] * 1000 + math.floor(t[2] / 1000)
 --#include readlock.lua
 if held then
-  if string.sub(held, 1, #id + 2) == '=' .. id .. '|' then return 1 end -- kept before
+  if string.sub(held, 1, #id + 2) == '=' .. id .. '|' then return 1 end -- released before, and still kept
   if string.sub(held, 1, #id + 1) ~= id .. '|' then return -1 end
-  local keep_ms = tonumber(ARGV[3]) -- no longer than that, should the clock have been set back
+  local keep_ms = tonumber(ARGV[3]) -- also the upper bound, in case the clock was set back
   local fence, since = string.match(held, '|(%d+)|(%d+)|')
   local left_ms = math.min(keep_ms, since + keep_ms - now)
   if left_ms > 0 then
-    -- Under another id, so that a renewal on its way does not change when it ends.
+    -- Prefix the id with =, so that a renewal still in flight cannot change the expiry.
     redis.call('SET', KEYS[1], '=' .. held, 'PX', string.format('%.0f', left_ms))
     local fence_key = KEYS[2]
 --#include extendfence.lua
@@ -47,7 +47,7 @@ else
     if string.sub(value, 1, #id + 1) == id .. '|' then removed_count = redis.call('ZREM', KEYS[5], value) end
   end
 end
--- Who waited behind it may have its turn now.
+-- The waiters behind this request may be able to get the lock now.
 hand_over(shared_count - removed_count)
 if removed_count == 1 then return 1 end
 return (shared_count > 0 or redis.call('EXISTS', KEYS[1]) == 1) and -1 or 0

@@ -1,12 +1,14 @@
--- raisefence.lua, included where fence is the server's time in µs. It stores fence as the
--- counter, and raises it first if the counter is not less. So the fence rises with every
--- grant, also after the counter has expired or was lost with the data.
+-- raisefence.lua is included to turn the local fence, the server time in µs as a string, into the
+-- next fencing token. If the stored counter (KEYS[2]) is not less, fence becomes the counter plus
+-- one. Then fence is stored as the counter. So the token rises with every grant, also after the
+-- counter has expired or was lost with the data.
 --
--- The counter lasts for 25 hours, an hour more than the longest time to live. They count
--- from when the clock has reached it, so it only expires when the clock is that far ahead.
+-- The counter lasts for 25 hours (90000000 ms), an hour more than the longest time to live. They
+-- count from when the clock has reached the counter, so it expires only when the clock is that far
+-- ahead of it.
 local last = redis.pcall('SET', KEYS[2], fence, 'PX', '90000000', 'GET')
 if last then
-  if type(last) == 'table' then -- Redis 6.0 has no SET with GET; any other error comes again
+  if type(last) == 'table' then -- Redis 6.0 has no SET with GET; any other error recurs below
     last = redis.call('GETSET', KEYS[2], fence)
     redis.call('PEXPIRE', KEYS[2], '90000000')
   end

@@ -1,11 +1,13 @@
--- record.lua adds a run to the history, or its end, and keeps the history within its bounds.
--- Repeating it changes no run. history.go describes the keys.
+-- record.lua adds a run (one execution of work under a lock) or its end to the history, and keeps
+-- the history within its size limits. Repeating it changes no run. history.go describes the keys.
 --
--- KEYS  1 runs   2 names   3 sizes   4 names with one run   5 groups
--- ARGV  1 name   2 group   3 kind   4 fence   5 number   6 ms since the start   7 ms that it lasted
---       8 outcome, empty while it runs   9 exit code   10 node   11 reason
---       12 runs of a name   13 names   14 bytes   15 groups   16 ms for which a run is kept
--- Returns 1, or the text of an error: a history that Redis refuses says nothing about locks.
+-- KEYS  1 runs by lock name   2 names by last write   3 names by size   4 names with one run
+--       5 groups that have a summary
+-- ARGV  1 lock name   2 group   3 kind   4 fence   5 run number   6 ms since the run's start
+--       7 duration in ms   8 outcome, empty while it runs   9 exit code   10 node   11 reason
+--       12 max runs per name   13 max names   14 max bytes   15 max groups   16 retention in ms
+-- Returns 1, or the text of an error. The error is not raised, because the client would conclude
+-- that Redis refuses locks too.
 local name, group, kind, node = ARGV[1], ARGV[2], ARGV[3], ARGV[10]
 local max_runs, max_names, max_bytes = tonumber(ARGV[12]), tonumber(ARGV[13]), tonumber(ARGV[14])
 local max_groups, keep_ms = tonumber(ARGV[15]), tonumber(ARGV[16])
@@ -35,7 +37,8 @@ local function last_success(runs)
   end
 end
 
--- store keeps at most limit runs, among them the newest and the last success. It returns how many.
+-- store_runs writes at most limit runs, always including the newest and the last success, and
+-- updates total_bytes. It returns the number of runs written.
 local function store_runs(lock_name, runs, limit)
   local success, lines = last_success(runs), {}
   local room = success and limit - 1 or limit
@@ -49,7 +52,7 @@ local function store_runs(lock_name, runs, limit)
   end
   local text = table.concat(lines, '\n')
   redis.call('HSET', KEYS[1], lock_name, text)
-  local size = #text + 4 * #lock_name + 400 -- with the name's entries in four keys
+  local size = #text + 4 * #lock_name + 400 -- includes the name's entries in four keys
   total_bytes = total_bytes + size - tonumber(redis.call('ZSCORE', KEYS[3], lock_name) or 0)
   redis.call('ZADD', KEYS[3], format_int(size), lock_name)
   return #lines
@@ -61,13 +64,15 @@ local function evict(lock_name)
   for key = 2, 4 do redis.call('ZREM', KEYS[key], lock_name) end
 end
 
--- Names that were used once go first, so that a flood of them leaves the others alone.
+-- evict_one evicts the least recently written name. It picks among the names with one run while
+-- these are over a quarter of all, so that a flood of them does not evict the others.
 local function evict_one()
   local key = redis.call('ZCARD', KEYS[4]) * 4 > redis.call('ZCARD', KEYS[2]) and 4 or 2
   evict(redis.call('ZRANGE', KEYS[key], 0, 0)[1])
 end
 
--- The longest history is shortened first, so that crash loops pay for their own space.
+-- make_room evicts expired names, and enforces the limits on names and bytes. The largest history
+-- is shortened first, so that a crash loop does not evict other names.
 local function make_room()
   for _ = 1, 8 do -- each call adds one name at most
     local oldest = redis.call('ZRANGE', KEYS[2], 0, 0, 'WITHSCORES')
@@ -82,7 +87,8 @@ local function make_room()
   end
 end
 
--- put adds the run to runs, or replaces it there. It returns whether the owner has changed.
+-- upsert_run adds the reported run to runs, newest first, or replaces it there. It returns whether
+-- it is a new latest run on another node than the run before.
 local function upsert_run(runs)
   local fence, number, index = tonumber(ARGV[4]), tonumber(ARGV[5]), 1
   while runs[index] and (runs[index].fence > fence or runs[index].fence == fence and runs[index].number > number) do
@@ -102,10 +108,11 @@ local function upsert_run(runs)
   return index == 1 and #runs > 1 and runs[2].node ~= node
 end
 
+-- update_summary updates the kind, the last success and the count of owner changes of the group.
 local function update_summary(runs, owner_changed)
   local field = '\t' .. group
   local stored_kind, success, changes = string.match(redis.call('HGET', KEYS[1], field) or '', '^(%a+)\t(%d+)\t(%d+)\t')
-  if kind == 'job' and stored_kind then kind = stored_kind end -- a periodic job that is run by hand stays one
+  if kind == 'job' and stored_kind then kind = stored_kind end -- a manual run of a periodic job keeps its kind
   local last = last_success(runs)
   success = math.max(tonumber(success or 0), last and last.ended or 0)
   changes = tonumber(changes or 0) + (owner_changed and kind ~= 'slots' and 1 or 0)
@@ -120,13 +127,13 @@ local ok, failure = pcall(function()
   local t = redis.call('TIME')
   now = t[1] * 1000 + math.floor(t[2] / 1000)
   local keys_present = redis.call('EXISTS', KEYS[1], KEYS[2], KEYS[3])
-  if keys_present == 1 or keys_present == 2 then -- one was evicted, and the others would never be cleaned up
+  if keys_present == 1 or keys_present == 2 then -- Redis evicted a key, so start afresh
     redis.call('DEL', KEYS[1], KEYS[2], KEYS[3], KEYS[4], KEYS[5])
   end
   total_bytes = tonumber(redis.call('HGET', KEYS[1], '') or 0)
   local runs = load_runs(name)
   local owner_changed = upsert_run(runs)
-  -- This is the first write. A full Redis refuses that, or else none.
+  -- This is the first write. A Redis that is out of memory refuses either this write or none.
   if store_runs(name, runs, max_runs) == 1 and kind == 'job' then
     redis.call('ZADD', KEYS[4], format_int(now), name)
   else

@@ -1,8 +1,8 @@
--- release.lua gives a lock back if id holds it alone, and calls the next waiter.
+-- release.lua releases a lock if the request holds it exclusively, and hands it to the next waiter.
 --
--- KEYS  1 lock   2 fence   3 queue   4 waiters   5 shared holds
--- ARGV  1 id
--- Returns 1 released, 0 nobody holds it (it had expired), -1 another does.
+-- KEYS  1 lock   2 fence counter   3 queue   4 waiter records   5 shared holds
+-- ARGV  1 request id
+-- Returns 1 if it was released, 0 if the lock has no holder (it expired), -1 if it has another one.
 local held = redis.call('GET', KEYS[1])
 --#include checkowner.lua
 redis.call('DEL', KEYS[1])

@@ -1,9 +1,9 @@
--- renew.lua puts the end of a hold off. It never makes a lock that is gone,
--- and never shortens one that keep.lua has extended.
+-- renew.lua extends an exclusive hold to a whole time to live. It never recreates a lock that is
+-- gone, and never shortens a hold that keep.lua has extended.
 --
 -- KEYS  1 lock
--- ARGV  1 id   2 ttl ms
--- Returns 1 renewed, 0 nobody holds it (it had expired), -1 another does.
+-- ARGV  1 request id   2 ttl in ms
+-- Returns 1 if it was renewed, 0 if the lock has no holder (it expired), -1 if it has another one.
 local held = redis.call('GET', KEYS[1])
 --#include checkowner.lua
 local left_ms = math.max(tonumber(ARGV[2]), redis.call('PTTL', KEYS[1]))

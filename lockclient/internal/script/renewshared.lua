@@ -1,10 +1,10 @@
--- renewshared.lua puts the end of a shared hold off. It never makes one that is
+-- renewshared.lua extends a shared hold to a whole time to live. It never recreates a hold that is
 -- gone.
 --
--- KEYS  1 shared holds
--- ARGV  1 the hold's value   2 ttl ms
--- Returns 1 renewed, 0 it had expired.
-local KEYS = {[5] = KEYS[1]} -- as sharedholds.lua has it
+-- KEYS  1 shared holds: a sorted set of their values, by expiry in ms
+-- ARGV  1 stored value of the hold   2 ttl in ms
+-- Returns 1 if it was renewed, 0 if it had expired.
+local KEYS = {[5] = KEYS[1]} -- sharedholds.lua expects this key at index 5
 local t = redis.call('TIME')
 local now = t[1] * 1000 + math.floor(t[2] / 1000)
 local expires_at = redis.call('ZSCORE', KEYS[5], ARGV[1])

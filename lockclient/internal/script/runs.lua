@@ -1,8 +1,8 @@
--- runs.lua reads the runs of some names, and changes nothing.
+-- runs.lua reads the recorded runs of some locks from the history, and changes nothing.
 --
--- KEYS  1 runs
--- ARGV  1 the most runs of a name   2... the names
--- Returns the lines of each name, as one string.
+-- KEYS  1 hash from a lock's name to its runs, one per line, newest first
+-- ARGV  1 maximum number of runs for each name   2... the names
+-- Returns one string of lines for each name.
 local answer = {}
 for i = 2, #ARGV do
   local text, last = redis.call('HGET', KEYS[1], ARGV[i]) or '', 0

@@ -1,6 +1,6 @@
-// Package script is the protocol of locks in Redis: their keys, the Lua scripts, and the calls
-// and replies of these as Go values. It sends nothing. The comment at the top of each script
-// describes its arguments and its reply.
+// Package script is the protocol of locks in Redis: their keys, the Lua scripts, and their calls
+// and replies as Go values. It sends nothing. The comment at the top of each script describes its
+// arguments and its reply.
 package script
 
 import (
@@ -38,10 +38,12 @@ func load(file string) program {
 	return program{source, hex.EncodeToString(sum[:])}
 }
 
+// expand returns the text of file with each "--#include FILE" line replaced by that file, and
+// without blank lines and comment lines.
 func expand(file string) string {
 	b, err := files.ReadFile(file)
 	if err != nil {
-		panic(err) // it is embedded
+		panic(err) // the files are embedded, so this is a programming error
 	}
 	var out strings.Builder
 	for line := range strings.Lines(string(b)) {

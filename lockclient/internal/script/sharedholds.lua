@@ -1,6 +1,9 @@
--- sharedholds.lua, included by the scripts that look at shared holds.
--- sharers(now) forgets the holds that are over at now, in ms, and returns how
--- many are left. share(value, now, ttl) adds one.
+-- sharedholds.lua is included by the scripts that handle shared holds. KEYS[5] is a sorted set of
+-- their values, scored by their expiry. All times are in ms.
+--
+-- prune_shared_holds(now) removes the expired holds, and returns how many are left.
+-- put_shared_hold(value, now, ttl) adds or extends a hold, and makes the set last as long as its
+-- last hold.
 local function prune_shared_holds(now)
   if redis.call('EXISTS', KEYS[5]) == 0 then return 0 end
   redis.call('ZREMRANGEBYSCORE', KEYS[5], '-inf', now)

@@ -1,7 +1,8 @@
--- summaries.lua reads the summary of each group in the history, and changes nothing.
+-- summaries.lua reads the summary of each group in the history of runs, and changes nothing. A
+-- group is one lock, or all shards of an election. history.go describes the format.
 --
--- KEYS  1 runs   5 groups
--- ARGV  1 ms for which a run is kept
+-- KEYS  1 hash that has each summary under a tab and the group's name   5 sorted set of the groups
+-- ARGV  1 retention in ms; summaries that were last written before it are left out
 -- Returns {group, summary ...}.
 local oldest = redis.call('TIME')[1] * 1000 - tonumber(ARGV[1])
 local answer = {}

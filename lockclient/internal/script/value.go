@@ -15,7 +15,9 @@ type Meta struct {
 	TTLMS   int64  `json:"ttl_ms"`
 	Shared  bool   `json:"shared,omitempty"`
 	Via     string `json:"via,omitempty"`
-	Slots   int    `json:"slots,omitempty"` // if Shared: how many may hold it, -1 for any number, 0 if not stated; acquire.lua reads it
+	// Slots is the maximum number of holders of a shared lock: -1 for any number, 0 if it is not
+	// stated. acquire.lua reads it.
+	Slots int `json:"slots,omitempty"`
 }
 
 // TTL returns the time to live.
@@ -27,7 +29,7 @@ func (m Meta) Encode() string {
 	if err != nil {
 		panic(err) // strings and numbers always marshal
 	}
-	return strings.ReplaceAll(string(b), "|", `\u007c`) // a | ends what is before it in a record
+	return strings.ReplaceAll(string(b), "|", `\u007c`) // | separates the fields of stored records
 }
 
 // decodeMeta parses the meta of the request id. Missing fields stay empty.
@@ -39,7 +41,7 @@ func decodeMeta(id, s string) (m Meta) {
 	return m
 }
 
-// A Value is that of a lock's key or of a shared hold: "id|fence|since ms|meta".
+// A Value is the parsed content of a lock's key, or of one shared hold: "id|fence|since ms|meta".
 type Value struct {
 	Meta
 	ID    string
@@ -73,8 +75,8 @@ func (a Answer) Foreign() bool {
 	return !ok
 }
 
-// Blocked reports whether the holder in a is a value of another program that never expires. One
-// that does is taken for the lock of another library.
+// Blocked reports whether the holder in a is a value of another program that never expires. A
+// foreign value that expires is treated as the lock of another library.
 func (a Answer) Blocked() bool { return a.ExpiresIn < 0 && a.Foreign() }
 
 // Value returns the value that the scripts store for a hold of r.

@@ -10,7 +10,7 @@ import (
 type Group struct {
 	mu      sync.Mutex
 	running int
-	idle    chan struct{} // if not nil, closed when running becomes 0
+	idle    chan struct{} // set by Wait, and closed when running becomes 0
 	stopped bool
 }
 
@@ -28,7 +28,8 @@ func (g *Group) Begin() bool {
 func (g *Group) End() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.running--; g.running == 0 && g.idle != nil {
+	g.running--
+	if g.running == 0 && g.idle != nil {
 		close(g.idle)
 		g.idle = nil
 	}
