@@ -55,7 +55,7 @@ func (c *Client) open() (err error) {
 	}
 	var instance [8]byte
 	if _, err := io.ReadFull(c.cfg.Rand, instance[:]); err != nil {
-		return fmt.Errorf("draw an instance: %w", err)
+		return fmt.Errorf("generate a client id: %w", err)
 	}
 	c.id = script.EscapeNode(c.cfg.Node) + "/" + hex.EncodeToString(instance[:])
 	c.meta = c.cfg.meta().Encode()

@@ -67,7 +67,7 @@ func (c *Client) Elect(ctx context.Context, name string, lead func(context.Conte
 		if ctx.Err() != nil || l.Err() == nil || !errors.Is(l.Err(), ErrLost) {
 			return errors.Join(cmp.Or(err, context.Cause(ctx)), l.finish(ctx))
 		}
-		c.cfg.Logger.Warn("office lost", "lock", name, "fence", l.fence, "err", l.Err())
+		c.cfg.Logger.Warn("leadership lost; campaigning again", "lock", name, "fence", l.fence, "err", l.Err())
 		// Wait, because the cause of the loss may still exist.
 		if !c.store.backoff(ctx, 0) {
 			return fmt.Errorf("elect for %q: %w", name, cmp.Or(context.Cause(ctx), ErrClosed))

@@ -22,7 +22,7 @@ var (
 	// ErrDeleted is a reason for ErrLost: Redis does not have the lock any more, although it was
 	// renewed in time. Its key was deleted, or Redis was restarted empty, or a replica took over
 	// that had not received it, or it expired while the holder's clock stood still.
-	ErrDeleted = errors.New("no longer in the Redis")
+	ErrDeleted = errors.New("no longer in Redis")
 	// ErrStolen is a reason for ErrLost: another client holds the lock.
 	ErrStolen = errors.New("taken by another")
 	// ErrForced is a reason for ErrLost: ForceRelease released it. A loss that a waiter has

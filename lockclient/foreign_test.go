@@ -63,7 +63,7 @@ func TestExpiredUnderAWaiter(t *testing.T) {
 		lost := lostAt(l)
 		w.admin().PExpire(t.Context(), "peer:{demo}", time.Millisecond)
 		within(t, w.ttl, "the loss", lost)
-		const want = `lock "demo" lost: no longer in the Redis: it expired there, or its key was deleted`
+		const want = `lock "demo" lost: no longer in Redis: it expired there, or its key was deleted`
 		if err := l.Err(); !errors.Is(err, lockclient.ErrDeleted) || fmt.Sprint(err) != want {
 			t.Errorf("got %v, want %s", err, want)
 		}

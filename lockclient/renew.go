@@ -109,7 +109,7 @@ func (rn *renewer) renewNow(ctx context.Context, l *Lock, call script.Call) erro
 	case !held:
 		return l.Err()
 	case !allowed:
-		return cmp.Or(context.Cause(ctx), rn.c.timeoutError(fmt.Errorf("%d renewals are without an answer: %w", lease.MaxUnanswered, context.DeadlineExceeded)))
+		return cmp.Or(context.Cause(ctx), rn.c.timeoutError(fmt.Errorf("%d renewals are still unanswered: %w", lease.MaxUnanswered, context.DeadlineExceeded)))
 	}
 	done := make(chan error, 1)
 	started := rn.c.store.tasks.Go(func() {

@@ -70,7 +70,7 @@ func (c *Client) healthChanged(before, now backend.Health) {
 	err := unavailable(now.Err, "")
 	if !now.Up {
 		c.events.send(Event{Type: RedisDown, Reason: err.Error()})
-		log.Warn("redis is down", "addr", addr, "err", err)
+		log.Warn("redis is down; no lock can be acquired or renewed until it is back", "addr", addr, "err", err)
 		return
 	}
 	if !before.Up {
@@ -78,7 +78,7 @@ func (c *Client) healthChanged(before, now backend.Health) {
 	}
 	switch {
 	case err != nil:
-		log.Warn("redis refuses locks", "addr", addr, "err", err)
+		log.Warn("redis refuses locks; acquisitions and renewals may fail", "addr", addr, "err", err)
 	case before.Known:
 		log.Info("redis is back", "addr", addr)
 	}

@@ -65,9 +65,9 @@ var replies = []replyRule{
 	{"IDONTKNOW", Retry, CauseOther, "it does not know the primary yet", "wait"},
 	{"no upstream host", Retry, CauseOther, "it is a proxy that cannot reach its Redis", "wait for the failover, or see the proxy's log"},
 
-	{"MISCONF", Report, CauseReadOnly, "it takes no writes, for it cannot save them", "this Redis cannot save to its disk: see its log"},
+	{"MISCONF", Report, CauseReadOnly, "it takes no writes, because it cannot save them", "this Redis cannot save to its disk: see its log"},
 	{"OOM", Report, CauseMemory, "its memory is full", "raise maxmemory, or free memory"},
-	{"ERR max number of clients", Report, CauseClients, "it has as many clients as it takes", "raise maxclients there, or close connections that nobody needs"},
+	{"ERR max number of clients", Report, CauseClients, "it has as many clients as it takes", "raise maxclients there, or close unused connections"},
 	{"ERR No such master", Report, CauseOther, "it knows no primary of this name", "check the name in the redis url"},
 
 	{"WRONGPASS", Final, CausePassword, "it does not accept this user and password", "check the user name and the password file"},
@@ -76,7 +76,7 @@ var replies = []replyRule{
 	{"ERR AUTH", Final, CausePassword, "it was sent a password and has none", unneededPasswordFix},
 	{"ERR Client sent AUTH", Final, CausePassword, "it was sent a password and has none", unneededPasswordFix},
 	{"ERR invalid password", Final, CausePassword, "it does not accept this password", "check the password file"},
-	{"DENIED", Final, CausePassword, "it has none, so it is in protected mode and serves its own host only", "set a password there (requirepass), or protected-mode no in a network that you trust"},
+	{"DENIED", Final, CausePassword, "it has no password, so it is in protected mode and serves its own host only", "set a password there (requirepass), or protected-mode no in a network that you trust"},
 	{"NOPERM", Final, CausePermission, "its user may not do this", rightsFix}, // describeMissingRight refines the text
 	{"ERR ACL failure in script", Final, CausePermission, "its user may not do this", rightsFix},
 	{"ERR The user executing the script can't", Final, CausePermission, "its user may not do this", rightsFix},
@@ -85,7 +85,7 @@ var replies = []replyRule{
 	{"ERR DB index is out of range", Final, CauseDatabase, "it has no database of this number", "change the number at the end of the redis url: `CONFIG GET databases` says how many there are"},
 	{"ERR invalid DB index", Final, CauseDatabase, "it has no database of this number", "change the number at the end of the redis url"},
 	{"ERR SELECT is not allowed in cluster mode", Final, CauseDatabase, "it is a Cluster, which has no databases", "write redis+cluster:// in the redis url, and no number at its end"},
-	{"ERR This instance has cluster support disabled", Final, CauseCommand, "it is no Cluster", "write redis:// instead of redis+cluster:// in the redis url"},
+	{"ERR This instance has cluster support disabled", Final, CauseCommand, "it is not a Cluster", "write redis:// instead of redis+cluster:// in the redis url"},
 	{"CROSSSLOT", Final, CauseCommand, "it does not keep the keys of a lock in one slot", "let it hash only what is between { and } in a key"},
 	{"ERR unknown command", Final, CauseCommand, "it does not know the command %s", proxyFix},
 	{"ERR unsupported command", Final, CauseCommand, "it does not know the command %s", proxyFix},

@@ -81,7 +81,7 @@ func checkTuning(name, value string, besideSecret bool) error {
 	case besideSecret:
 		return errors.New("it has an unknown parameter; in a password write & as %26")
 	}
-	return fmt.Errorf("it has the unknown parameter %q: remove it; `peer help redis` lists those that count", name)
+	return fmt.Errorf("it has the unknown parameter %q: remove it; `peer help redis` lists the supported parameters", name)
 }
 
 // goRedisAccepts reports whether one of go-redis's parsers accepts a parameter.
