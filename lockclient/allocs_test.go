@@ -26,7 +26,8 @@ func TestAllocationsOfAPair(t *testing.T) {
 		for round := 0; round < 1000 && best > most; round++ {
 			best = min(best, testing.AllocsPerRun(3, pair))
 		}
-		if t.Logf("%s: %v", name, best); best > most {
+		t.Logf("%s: %v", name, best)
+		if best > most {
 			t.Errorf("%s: %v allocations, want %d at most", name, best, most)
 		}
 	}

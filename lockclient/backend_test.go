@@ -32,12 +32,12 @@ func useAll(t *testing.T, a, b *lockclient.Client) {
 	// within less was called.
 	const soon = 20 * time.Second
 	hour := lockclient.WithTTL(time.Hour)
-	const name = "demo|{2}" // with what separates the fields of a record
+	const name = "demo|{2}" // contains the separator of a record's fields
 	l := hold(t, a, name, hour)
 	if _, err := b.TryAcquire(ctx, name); !errors.Is(err, lockclient.ErrHeld) {
 		t.Errorf("got %v, want ErrHeld", err)
 	}
-	next := later(t, b, name, hour)
+	next := acquireInBackground(t, b, name, hour)
 	info := must[lockclient.Info](t)(a.Inspect(ctx, name))
 	if info.Holder == nil || len(info.Waiters) != 1 {
 		t.Errorf("got %+v, want a holder and a waiter", info)
@@ -46,20 +46,20 @@ func useAll(t *testing.T, a, b *lockclient.Client) {
 	if err := l.Release(ctx); err != nil {
 		t.Fatal(err)
 	}
-	won := within(t, soon, "the next", next)
+	won := receiveWithin(t, soon, "the next", next)
 	if won.err != nil {
 		t.Fatal(won.err)
 	}
 	time.Sleep(300 * time.Millisecond)
 	lost := lostAt(won.lock)
 	must[lockclient.Info](t)(a.ForceRelease(ctx, name))
-	within(t, soon, "the loss", lost)
+	receiveWithin(t, soon, "the loss", lost)
 	// Taken by force before its holder listens: not told at its next renewal only,
 	// which is minutes away.
 	l = hold(t, a, "young", hour)
 	lost = lostAt(l)
 	must[lockclient.Info](t)(b.ForceRelease(ctx, "young"))
-	within(t, time.Minute, "the loss of a young hold", lost)
+	receiveWithin(t, time.Minute, "the loss of a young hold", lost)
 	r1 := hold(t, a, "shared", lockclient.Shared())
 	r2 := hold(t, b, "shared", lockclient.Shared())
 	if _, err := a.TryAcquire(ctx, "shared"); !errors.Is(err, lockclient.ErrHeld) {
@@ -81,7 +81,7 @@ func TestTLS(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	dir := t.TempDir()
-	roots := certificate(t, dir)
+	roots := writeCertificate(t, dir)
 	addr := freeAddr(t, false)
 	_, port, _ := net.SplitHostPort(addr)
 	s := startRedis(t, "--tls-port", port, "--tls-auth-clients", "no",
@@ -105,8 +105,8 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// certificate writes one for 127.0.0.1, signed by itself.
-func certificate(t *testing.T, dir string) *x509.CertPool {
+// writeCertificate writes a self-signed certificate for 127.0.0.1 to dir.
+func writeCertificate(t *testing.T, dir string) *x509.CertPool {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -156,7 +156,7 @@ func TestUnixSocket(t *testing.T) {
 	}
 }
 
-// minimalRights are those that the package documentation gives to a user.
+// minimalRights returns the ACL rule that the package documentation lists.
 func minimalRights(t *testing.T) []any {
 	t.Helper()
 	doc, err := os.ReadFile("doc.go")
@@ -166,7 +166,9 @@ func minimalRights(t *testing.T) []any {
 	var rule []any
 	for line := range strings.Lines(string(doc)) {
 		words := strings.Fields(strings.TrimPrefix(line, "//"))
-		if len(words) > 2 && words[0] == "ACL" && words[1] == "SETUSER" || rule != nil && len(words) > 0 && strings.ContainsAny(words[0][:1], "+~&") {
+		startsRule := len(words) > 2 && words[0] == "ACL" && words[1] == "SETUSER"
+		continuesRule := rule != nil && len(words) > 0 && strings.ContainsAny(words[0][:1], "+~&")
+		if startsRule || continuesRule {
 			for _, w := range words {
 				rule = append(rule, w)
 			}
@@ -180,7 +182,7 @@ func minimalRights(t *testing.T) []any {
 	return rule
 }
 
-// moreRights are those that the package documentation gives behind lead.
+// moreRights returns the extra rights that the package documentation lists after the text lead.
 func moreRights(t *testing.T, lead string) []any {
 	t.Helper()
 	doc, err := os.ReadFile("doc.go")
@@ -195,7 +197,7 @@ func moreRights(t *testing.T, lead string) []any {
 	return words(strings.Fields(rule))
 }
 
-// commandsUsed are the names of the commands that servers have done.
+// commandsUsed returns the names of the commands that servers have executed.
 func commandsUsed(servers ...*redisServer) map[string]bool {
 	used := map[string]bool{}
 	for _, s := range servers {
@@ -208,8 +210,8 @@ func commandsUsed(servers ...*redisServer) map[string]bool {
 	return used
 }
 
-// limited is a client's user with the given rights on servers.
-func limited(t *testing.T, rights []any, servers ...*redisServer) func(*lockclient.Config) {
+// withLimitedUser creates a user with the given rights on servers, and makes a client use it.
+func withLimitedUser(t *testing.T, rights []any, servers ...*redisServer) func(*lockclient.Config) {
 	t.Helper()
 	for _, s := range servers {
 		if !s.since("6.2") {
@@ -243,7 +245,7 @@ func TestRightsOfOptions(t *testing.T) {
 		{"With QuietAfterStart also", func(cfg *lockclient.Config) { cfg.QuietAfterStart = time.Millisecond }, nil},
 	} {
 		s := startRedis(t)
-		user := limited(t, minimalRights(t), s)
+		user := withLimitedUser(t, minimalRights(t), s)
 		_, err := s.client(t, user, tt.change).TryAcquire(t.Context(), "demo")
 		var u *lockclient.UnavailableError
 		if !errors.As(err, &u) || u.Cause != lockclient.CausePermission {
@@ -263,19 +265,19 @@ func TestMinimalRights(t *testing.T) {
 	t.Parallel()
 	rule := minimalRights(t)
 	s := startRedis(t)
-	user := limited(t, rule, s)
+	user := withLimitedUser(t, rule, s)
 	useAll(t, s.client(t, user), s.client(t, user))
 	numbered := func(cfg *lockclient.Config) { cfg.URL += "/1" }
 	hold(t, s.client(t, user, numbered), "demo").Release(t.Context())
 	// And one that waits for longer than half its claim.
 	l := hold(t, s.client(t, user), "long", lockclient.WithTTL(3*time.Second), lockclient.Shared())
-	next := later(t, s.client(t, user), "long", lockclient.WithTTL(3*time.Second))
+	next := acquireInBackground(t, s.client(t, user), "long", lockclient.WithTTL(3*time.Second))
 	// ZRANGEBYSCORE and the like are commands of their own.
 	whole := s.since("7.0") // else it counts no parts of a command
 	unused := func() (rights []any) {
 		used := commandsUsed(s)
 		if s.since("6.2") {
-			used["getset"] = true // by earlier releases; today's needs it only on Redis 6.0
+			used["getset"] = true // earlier releases use it; this one only on Redis 6.0
 		}
 		for _, w := range rule {
 			name, ok := strings.CutPrefix(fmt.Sprint(w), "+")
@@ -292,7 +294,7 @@ func TestMinimalRights(t *testing.T) {
 		time.Sleep(20 * time.Millisecond) // a process of its own: there is nothing to wait on
 	}
 	l.Release(t.Context())
-	within(t, time.Minute, "the next", next)
+	receiveWithin(t, time.Minute, "the next", next)
 	if u := unused(); len(u) > 0 {
 		t.Errorf("these are not needed: %v", u)
 	}
@@ -319,14 +321,14 @@ func TestRightsForEveryURL(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	roots := certificate(t, dir)
+	roots := writeCertificate(t, dir)
 	secure := freeAddr(t, false)
 	_, port, _ := net.SplitHostPort(secure)
 	socket := filepath.Join(dir, "s")
 	s := startRedis(t, "--unixsocket", socket, "--tls-port", port, "--tls-auth-clients", "no",
 		"--tls-cert-file", filepath.Join(dir, "cert.pem"), "--tls-key-file", filepath.Join(dir, "key.pem"),
 		"--tls-ca-cert-file", filepath.Join(dir, "cert.pem"))
-	user := limited(t, minimalRights(t), s)
+	user := withLimitedUser(t, minimalRights(t), s)
 	for _, url := range []string{
 		"redis://" + s.addr, "redis://" + s.addr + "/0", "redis://" + s.addr + "/3", "redis://peer:SECRET@" + s.addr + "/4",
 		"rediss://" + secure, "rediss://peer:SECRET@" + secure + "/5",
@@ -346,11 +348,11 @@ func TestRightsForEveryURL(t *testing.T) {
 		a := s.client(t, change...)
 		b := s.client(t, change...)
 		l := hold(t, a, "demo")
-		next := later(t, b, "demo")
+		next := acquireInBackground(t, b, "demo")
 		if err := l.Release(t.Context()); err != nil {
 			t.Errorf("%s: %v", url, err)
 		}
-		won := within(t, 20*time.Second, url, next)
+		won := receiveWithin(t, 20*time.Second, url, next)
 		if won.err != nil {
 			t.Errorf("%s: %v", url, won.err)
 			continue
@@ -367,7 +369,7 @@ func TestCluster(t *testing.T) {
 	useAll(t, nodes[0].client(t, at), nodes[0].client(t, at))
 	// The same with the rights of the package documentation.
 	more := moreRights(t, "On a Cluster also")
-	user := limited(t, append(minimalRights(t), more...), nodes...)
+	user := withLimitedUser(t, append(minimalRights(t), more...), nodes...)
 	useAll(t, nodes[0].client(t, at, user), nodes[0].client(t, at, user))
 	keptWhileMoved(t, nodes, nodes[0].client(t, at, user, func(cfg *lockclient.Config) { cfg.TTL = 3 * time.Second }))
 	used := commandsUsed(nodes...)
@@ -388,7 +390,8 @@ func TestCluster(t *testing.T) {
 	// All of them are listened for, with one subscription of each client to each node.
 	deadline := time.Now().Add(time.Minute)
 	for listened := 0; listened < holds; {
-		if listened = 0; time.Now().After(deadline) {
+		listened = 0
+		if time.Now().After(deadline) {
 			t.Fatal("some are not listened for")
 		}
 		for _, n := range nodes {
@@ -414,7 +417,7 @@ func threePrimaries(t *testing.T) []*redisServer {
 	for i := range nodes {
 		nodes[i] = startRedis(t, "--cluster-enabled", "yes", "--cluster-config-file", "nodes.conf", "--cluster-node-timeout", "1000")
 	}
-	nodes[0].need("7.0") // for sharded channels
+	nodes[0].need("7.0") // sharded channels need Redis 7
 	for i, n := range nodes {
 		from := i * 16384 / 3
 		to := (i+1)*16384/3 - 1
@@ -447,7 +450,7 @@ func TestDeadPrimaryIsNamed(t *testing.T) {
 	for _, n := range nodes {
 		n.do("CONFIG", "SET", "cluster-require-full-coverage", "no")
 	}
-	slot := nodes[0].do("CLUSTER", "KEYSLOT", "peer doctor").(int64) // of the test lock
+	slot := nodes[0].do("CLUSTER", "KEYSLOT", "peer doctor").(int64) // the slot of the test lock
 	mine := int(slot) * 3 / 16384
 	works := nodes[mine]
 	dead := nodes[(mine+1)%3]
@@ -528,7 +531,7 @@ func keptWhileMoved(t *testing.T, nodes []*redisServer, c *lockclient.Client) {
 func TestTLSFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	certificate(t, dir)
+	writeCertificate(t, dir)
 	cert := filepath.Join(dir, "cert.pem")
 	key := filepath.Join(dir, "key.pem")
 	addr := freeAddr(t, false)

@@ -13,7 +13,7 @@ import (
 // Many ask at one time and are sent together: each gets what it asked for, and one
 // whose key is spoiled gets its own error.
 func TestBatch(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
 		c := w.client("a")
 		admin := w.admin()
 		must[struct{}](t)(struct{}{}, hold(t, c, "warm").Release(t.Context()))
@@ -67,7 +67,8 @@ func TestBatch(t *testing.T) {
 					t.Errorf("demo%d: %v", i, err)
 				}
 				fence := l.Fence()
-				if take(i); locks[i] != nil && locks[i].Fence() <= fence {
+				take(i)
+				if locks[i] != nil && locks[i].Fence() <= fence {
 					t.Errorf("demo%d: fence %d after %d", i, locks[i].Fence(), fence)
 				}
 			}

@@ -53,7 +53,8 @@ func BenchmarkUncontended(b *testing.B) {
 		rawPair(ctx, b, raw, "raw")
 		t1 := time.Now()
 		lockPair(ctx, b, c, "demo")
-		rawTook, took = append(rawTook, t1.Sub(t0)), append(took, time.Since(t1))
+		rawTook = append(rawTook, t1.Sub(t0))
+		took = append(took, time.Since(t1))
 	}
 	report(b, "raw", rawTook)
 	report(b, "ours", took)

@@ -17,7 +17,7 @@ func TestClusterNodeHangs(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	nodes := threePrimaries(t)
-	for _, n := range nodes { // as behind a load balancer
+	for _, n := range nodes { // announce no hosts, like nodes behind a load balancer
 		n.do("CONFIG", "SET", "cluster-preferred-endpoint-type", "unknown-endpoint")
 	}
 	var downs atomic.Int64
@@ -43,14 +43,14 @@ func TestClusterNodeHangs(t *testing.T) {
 			locks = append(locks, hold(t, c, name))
 		}
 	}
-	time.Sleep(1500 * time.Millisecond) // from now on they are renewed together
+	time.Sleep(1500 * time.Millisecond) // afterwards the locks are renewed in one batch
 	slot := from.do("CLUSTER", "KEYSLOT", locks[0].Name())
 	to.do("CLUSTER", "SETSLOT", slot, "IMPORTING", from.do("CLUSTER", "MYID"))
 	from.do("CLUSTER", "SETSLOT", slot, "MIGRATING", to.do("CLUSTER", "MYID"))
 	host, port, _ := net.SplitHostPort(to.addr)
 	from.do("MIGRATE", host, port, "peer:{"+locks[0].Name()+"}", 0, 5000)
 	_ = to.cmd.Process.Signal(syscall.SIGSTOP)
-	within(t, time.Minute, "the loss of the moved one", locks[0].Lost())
+	receiveWithin(t, time.Minute, "the loss of the moved one", locks[0].Lost())
 	time.Sleep(time.Second)
 	for _, l := range locks[1:] {
 		if !l.Valid() {

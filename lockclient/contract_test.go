@@ -18,19 +18,19 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A world is a Redis that can be broken, and hosts to reach it from.
-type world struct {
+// A testEnv is a Redis with injectable faults, and the hosts from which clients reach it.
+type testEnv struct {
 	t     testing.TB
 	redis testredis.Redis
 	net   *memnet.Net   // nil outside a bubble
-	ttl   time.Duration // what tests of time use here: short where time is real
-	slack time.Duration // what a busy machine may add where time is real
-	quiet bool          // it may lose its data at once, and grants nothing for a while then
+	ttl   time.Duration // time to live for tests of timing; short in real time
+	slack time.Duration // delay that a busy machine may add in real time
+	quiet bool          // Redis may lose its data at once, and then grants nothing for a while
 }
 
 // client starts a client on a host of its own, in a bubble, that is closed at
 // the end of the test.
-func (w world) client(name string, change ...func(*lockclient.Config)) *lockclient.Client {
+func (w testEnv) client(name string, change ...func(*lockclient.Config)) *lockclient.Client {
 	w.t.Helper()
 	cfg := lockclient.Config{URL: "redis://" + w.redis.Addr(), Node: name, PID: 7, Command: "test", TTL: w.ttl}
 	if w.net != nil {
@@ -47,11 +47,10 @@ func (w world) client(name string, change ...func(*lockclient.Config)) *lockclie
 	return c
 }
 
-// calm is w for a test that does not wait for times to live. Where time is real
-// they are long, so that no stall of a busy machine loses a hold or a place; and
-// what slack allows is over before a beat, a renewal or the end of a call is due:
-// half a minute, one minute and half a minute.
-func (w world) calm() world {
+// withLongTTL returns w for a test that does not wait for a time to live. In real time the time to
+// live is long, so that no stall of a busy machine loses a hold or a place in the queue. The slack
+// ends before a heartbeat (30 s), a renewal (1 min) or a call's timeout (30 s) is due.
+func (w testEnv) withLongTTL() testEnv {
 	if w.net == nil {
 		w.ttl = 3 * time.Minute
 		w.slack = 20 * time.Second
@@ -59,17 +58,17 @@ func (w world) calm() world {
 	return w
 }
 
-// steady is w for a test that outlives a time to live, and loses nothing: where
-// time is real, a renewal may take two seconds.
-func (w world) steady() world {
+// withSafeTTL returns w for a test that outlives a time to live and must not lose a lock: in real
+// time a renewal may take two seconds.
+func (w testEnv) withSafeTTL() testEnv {
 	if w.net == nil {
 		w.ttl = 3 * time.Second
 	}
 	return w
 }
 
-// host is the one that client(name) runs on.
-func (w world) host(name string) *memnet.Host {
+// host returns the simulated host on which client(name) runs.
+func (w testEnv) host(name string) *memnet.Host {
 	sum := 0
 	for _, b := range []byte(name) {
 		sum = (sum*31 + int(b)) % 250
@@ -77,8 +76,8 @@ func (w world) host(name string) *memnet.Host {
 	return w.net.Host("10.0.1." + strconv.Itoa(sum+1))
 }
 
-// admin is a plain client, to look and to break things.
-func (w world) admin() *redis.Client {
+// admin returns a plain go-redis client, to inspect Redis and to inject faults.
+func (w testEnv) admin() *redis.Client {
 	opt := &redis.Options{Addr: w.redis.Addr(), MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}}
 	if w.net != nil {
 		dial := w.net.Host("10.0.0.2").DialContext
@@ -90,35 +89,35 @@ func (w world) admin() *redis.Client {
 }
 
 // inBubble runs f against the embedded Redis in virtual time.
-func inBubble(t *testing.T, f func(t *testing.T, w world)) {
+func inBubble(t *testing.T, f func(t *testing.T, w testEnv)) {
 	testenv.Bubble(t, func(t *testing.T) {
 		n := memnet.New(1, memnet.Link{Latency: 200 * time.Microsecond})
-		f(t, world{t: t, redis: testredis.StartSimulated(t, n.Host("10.0.0.1")), net: n, ttl: 15 * time.Second})
+		f(t, testEnv{t: t, redis: testredis.StartSimulated(t, n.Host("10.0.0.1")), net: n, ttl: 15 * time.Second})
 	})
 }
 
-// inWorlds runs f in a bubble, and in real time against a redis-server behind a
+// inBubbleAndRealRedis runs f in a bubble, and in real time against a redis-server behind a
 // proxy that can stall and cut. After the bubble t is a parallel test, so no bubble may follow.
-func inWorlds(t *testing.T, f func(t *testing.T, w world)) {
+func inBubbleAndRealRedis(t *testing.T, f func(t *testing.T, w testEnv)) {
 	t.Run("bubble", func(t *testing.T) { inBubble(t, f) })
 	t.Parallel()
 	t.Run("redis", func(t *testing.T) {
 		slow.Test(t)
 		t.Parallel()
-		f(t, world{t: t, redis: testredis.Start(t), ttl: 1500 * time.Millisecond, slack: 300 * time.Millisecond})
+		f(t, testEnv{t: t, redis: testredis.Start(t), ttl: 1500 * time.Millisecond, slack: 300 * time.Millisecond})
 	})
 }
 
-// inEveryWorld runs f also against the embedded Redis over loopback: what it can
+// inEveryEnv runs f also against the embedded Redis over loopback: what it can
 // do, it must do like the real one.
-func inEveryWorld(t *testing.T, f func(t *testing.T, w world)) {
-	inWorlds(t, f)
+func inEveryEnv(t *testing.T, f func(t *testing.T, w testEnv)) {
+	inBubbleAndRealRedis(t, f)
 	t.Run("embedded", func(t *testing.T) {
 		slow.Test(t)
 		t.Parallel()
 		m := miniredis.RunT(t)
 		m.ClockTTL(true)
-		f(t, world{t: t, redis: embedded{nil, m.Addr()}, ttl: 1500 * time.Millisecond, slack: 300 * time.Millisecond})
+		f(t, testEnv{t: t, redis: embedded{nil, m.Addr()}, ttl: 1500 * time.Millisecond, slack: 300 * time.Millisecond})
 	})
 }
 
@@ -141,8 +140,8 @@ func must[T any](t testing.TB) func(T, error) T {
 }
 
 func TestAcquireRelease(t *testing.T) {
-	inEveryWorld(t, func(t *testing.T, w world) {
-		w = w.calm()
+	inEveryEnv(t, func(t *testing.T, w testEnv) {
+		w = w.withLongTTL()
 		ctx := t.Context()
 		a := w.client("a")
 		b := w.client("b")
@@ -175,8 +174,8 @@ func TestAcquireRelease(t *testing.T) {
 }
 
 func TestWaitersInOrder(t *testing.T) {
-	inEveryWorld(t, func(t *testing.T, w world) {
-		w = w.calm()
+	inEveryEnv(t, func(t *testing.T, w testEnv) {
+		w = w.withLongTTL()
 		ctx := t.Context()
 		a := w.client("a")
 		b := w.client("b")
@@ -231,8 +230,8 @@ func TestWaitersInOrder(t *testing.T) {
 }
 
 func TestRenewedBeyondTTL(t *testing.T) {
-	inEveryWorld(t, func(t *testing.T, w world) {
-		w = w.steady()
+	inEveryEnv(t, func(t *testing.T, w testEnv) {
+		w = w.withSafeTTL()
 		ctx := t.Context()
 		a := w.client("a")
 		l := must[*lockclient.Lock](t)(a.Acquire(ctx, "demo"))
@@ -251,10 +250,10 @@ func TestRenewedBeyondTTL(t *testing.T) {
 }
 
 func TestDoUnderClose(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		c := w.client("a")
 		err := c.Do(t.Context(), "demo", func(context.Context, *lockclient.Lock) error {
-			c.Close() // as from another goroutine
+			c.Close() // as if another goroutine closed the client
 			return nil
 		})
 		if err == nil {
@@ -264,7 +263,7 @@ func TestDoUnderClose(t *testing.T) {
 }
 
 func TestElectReturnsCause(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		err := w.client("a").Elect(ctx, "boss", func(ctx context.Context, _ *lockclient.Lock) error {
@@ -285,7 +284,7 @@ func TestElectReturnsCause(t *testing.T) {
 }
 
 func TestPageOfNone(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		c := w.client("a")
 		hold(t, c, "demo")
 		defer func() {

@@ -6,7 +6,7 @@ import (
 )
 
 func TestDeprecatedByHand(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		c := w.client("a")
 		automatic := hold(t, c, "automatic")
 		manual := hold(t, c, "manual")

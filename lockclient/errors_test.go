@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -26,7 +27,7 @@ import (
 func TestUnavailable(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
-		args    []string // of redis-server
+		args    []string // arguments of redis-server
 		prepare []string // a command
 		mend    []string
 		cause   lockclient.Cause
@@ -72,7 +73,7 @@ func TestUnavailable(t *testing.T) {
 			for range 2 {
 				start := time.Now()
 				for _, acquire := range []func(context.Context, string, ...lockclient.Option) (*lockclient.Lock, error){c.Acquire, c.TryAcquire} {
-					_, err := acquire(t.Context(), "demo", lockclient.WithTTL(200*time.Millisecond)) // for so long it waits for a failover
+					_, err := acquire(t.Context(), "demo", lockclient.WithTTL(200*time.Millisecond)) // the TTL bounds the wait for a failover
 					var u *lockclient.UnavailableError
 					if !errors.As(err, &u) || !errors.Is(err, lockclient.ErrUnavailable) {
 						t.Fatalf("got %v, want an UnavailableError", err)
@@ -135,7 +136,7 @@ func TestRefusals(t *testing.T) {
 		{"WRONGPASS invalid username-password pair or user is disabled.", lockclient.CausePassword, false},
 	} {
 		t.Run(strings.Fields(tt.reply)[0], func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w world) {
+			inBubble(t, func(t *testing.T, w testEnv) {
 				c := w.client("a")
 				hold(t, c, "demo").Release(t.Context())
 				mini := w.redis.(*testredis.Simulated).Mini()
@@ -221,7 +222,7 @@ func TestPasswordChanges(t *testing.T) {
 		cfg.PasswordFile = file
 	})
 	held := hold(t, c, "demo")
-	next := later(t, c, "demo")
+	next := acquireInBackground(t, c, "demo")
 	s.do("ACL", "SETUSER", "locker", ">new")
 	if err := os.WriteFile(file, []byte("new\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -232,14 +233,14 @@ func TestPasswordChanges(t *testing.T) {
 	if err := held.Release(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if won := within(t, 10*time.Second, "the waiter", next); won.err != nil {
+	if won := receiveWithin(t, 10*time.Second, "the waiter", next); won.err != nil {
 		t.Error(won.err)
 	}
 }
 
 // While all Sentinels are down, each is dialled once a second, and the error stays short.
 func TestSentinelsDown(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		dials := map[string]*atomic.Int64{"s1:26379": {}, "s2:26379": {}, "s3:26379": {}}
 		c := w.client("a", func(cfg *lockclient.Config) {
 			cfg.URL = "redis+sentinel://s1,s2,s3/main"
@@ -266,7 +267,7 @@ func TestSentinelsDown(t *testing.T) {
 
 // Redis is down for a minute: errors at once, few dials, waiters stay.
 func TestDownForAMinute(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		var dials atomic.Int64
 		a := w.client("a")
 		b := w.client("b", func(cfg *lockclient.Config) {
@@ -276,7 +277,7 @@ func TestDownForAMinute(t *testing.T) {
 			}
 		})
 		hold(t, a, "demo")
-		next := later(t, b, "demo")
+		next := acquireInBackground(t, b, "demo")
 		w.redis.Kill()
 		dials.Store(0)
 		start := time.Now()
@@ -284,7 +285,7 @@ func TestDownForAMinute(t *testing.T) {
 			asked := time.Now()
 			_, err := b.TryAcquire(t.Context(), "other")
 			var u *lockclient.UnavailableError
-			if !errors.As(err, &u) || u.Cause != lockclient.CauseRefused && u.Cause != lockclient.CauseCut {
+			if !errors.As(err, &u) || !slices.Contains([]lockclient.Cause{lockclient.CauseRefused, lockclient.CauseCut}, u.Cause) {
 				t.Fatalf("got %v, want it refused", err)
 			}
 			if d := time.Since(asked); d > 100*time.Millisecond {
@@ -300,7 +301,7 @@ func TestDownForAMinute(t *testing.T) {
 		}
 		w.redis.RestartEmpty()
 		back := time.Now()
-		won := within(t, 10*time.Second, "the waiter", next)
+		won := receiveWithin(t, 10*time.Second, "the waiter", next)
 		if won.err != nil {
 			t.Fatal(won.err)
 		}
@@ -322,9 +323,9 @@ func TestCutHandshake(t *testing.T) {
 		lockclient.CauseTimeout: func(c net.Conn) { _, _ = io.Copy(io.Discard, c) },
 	} {
 		t.Run(string(cause), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w world) {
+			inBubble(t, func(t *testing.T, w testEnv) {
 				dir := t.TempDir()
-				roots := certificate(t, dir)
+				roots := writeCertificate(t, dir)
 				cert, err := tls.LoadX509KeyPair(filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
 				if err != nil {
 					t.Fatal(err)
@@ -352,7 +353,7 @@ func TestCutHandshake(t *testing.T) {
 					}
 				})
 				held := hold(t, w.client("b"), "demo")
-				next := later(t, c, "demo")
+				next := acquireInBackground(t, c, "demo")
 				isDown.Store(true)
 				open.Range(func(conn, _ any) bool { return conn.(net.Conn).Close() == nil })
 				time.Sleep(6 * time.Second)
@@ -364,7 +365,7 @@ func TestCutHandshake(t *testing.T) {
 				isDown.Store(false)
 				time.Sleep(6 * time.Second)
 				held.Release(t.Context())
-				if won := within(t, time.Second, "the waiter", next); won.err != nil {
+				if won := receiveWithin(t, time.Second, "the waiter", next); won.err != nil {
 					t.Error(won.err)
 				}
 			})
@@ -380,7 +381,7 @@ func TestUpAndDownWhenIdle(t *testing.T) {
 		"paused":  testredis.Redis.Pause,
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w world) {
+			inBubble(t, func(t *testing.T, w testEnv) {
 				var events []lockclient.Event
 				c := w.client("a", func(cfg *lockclient.Config) {
 					cfg.OnEvent = func(e lockclient.Event) { events = append(events, e) }
@@ -424,7 +425,7 @@ func TestUpAndDownWhenIdle(t *testing.T) {
 
 // What nobody may ask for.
 func TestBadInput(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		c := w.client("a")
 		ctx := t.Context()
 		for _, name := range []string{"", strings.Repeat("x", 513), "a\x00b", "line\nbreak", "\x7f", "\xff\xfe"} {

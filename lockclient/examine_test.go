@@ -24,7 +24,7 @@ func TestExamine(t *testing.T) {
 	if err != nil || all.Facts["maxmemory_policy"] != "allkeys-lru" || all.Facts["role"] != "master" || all.RoundTrip <= 0 || all.RoundTrip > time.Second {
 		t.Errorf("got %+v, %v", all, err)
 	}
-	user := limited(t, minimalRights(t), s)
+	user := withLimitedUser(t, minimalRights(t), s)
 	if few, err := lockclient.Examine(t.Context(), config(user)); err != nil || few.Facts != nil {
 		t.Errorf("with the rights of a lock: got %+v, %v", few, err)
 	}
@@ -55,14 +55,14 @@ func TestExamineCountsKeys(t *testing.T) {
 	s.do("EVAL", "for i = 1, 1000 do redis.call('SET', 'peer:{' .. i .. '}:f', 1) end return 1", 0)
 	s.do("SETRANGE", "cache", 40<<20-100, "x") // beside which the memory of connections is negligible
 	cfg := lockclient.Config{URL: "redis://" + s.addr}
-	limited(t, append(minimalRights(t), "+info"), s)(&cfg)
+	withLimitedUser(t, append(minimalRights(t), "+info"), s)(&cfg)
 	for _, tt := range []struct {
-		maxmemory      string
-		works, counted bool
+		maxmemory          string
+		works, countedConn bool
 	}{{"10mb", false, true}, {"48mb", true, true}, {"1gb", true, false}} {
 		s.do("CONFIG", "SET", "maxmemory", tt.maxmemory)
 		got, err := lockclient.Examine(t.Context(), cfg)
-		if (err == nil) != tt.works || (got.Keys != nil) != tt.counted {
+		if (err == nil) != tt.works || (got.Keys != nil) != tt.countedConn {
 			t.Fatalf("with %s: got %+v, %v, want %+v", tt.maxmemory, got.Keys, err, tt)
 		}
 		if k := got.Keys; k != nil && (k.Fences < 1000 || k.PermanentFences < 990 || k.Others != 1 || k.Partial) {

@@ -276,7 +276,8 @@ func ExampleClient_Page() {
 			return
 		}
 		fmt.Println(len(locks), "locks")
-		if after = next; after == "" {
+		after = next
+		if after == "" {
 			break
 		}
 	}

@@ -18,7 +18,7 @@ import (
 // while one of them has the lock of watch and the others wait for it.
 func TestCommandsOverFailovers(t *testing.T) {
 	slow.Long(t)
-	p := startPair(t)
+	p := startFailoverSet(t)
 	hosts := startAgents(t, 3)
 	office := testenv.NewSection(t)
 	reload := testenv.NewSection(t)

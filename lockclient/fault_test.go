@@ -18,22 +18,22 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A won is what an Acquire in the background came to.
-type won struct {
+// An acquireResult is the result of an Acquire in the background.
+type acquireResult struct {
 	lock *lockclient.Lock
 	err  error
 	at   time.Time
 }
 
-// later acquires name in the background and returns when it is in the queue.
-func later(t testing.TB, c *lockclient.Client, name string, opts ...lockclient.Option) <-chan won {
+// acquireInBackground acquires name in the background and returns when it is in the queue.
+func acquireInBackground(t testing.TB, c *lockclient.Client, name string, opts ...lockclient.Option) <-chan acquireResult {
 	t.Helper()
 	queued := make(chan struct{}, 100)
-	got := make(chan won, 1)
+	got := make(chan acquireResult, 1)
 	go func() {
 		opts := append(opts, lockclient.OnWait(func(lockclient.Waiting) { queued <- struct{}{} }))
 		l, err := c.Acquire(context.Background(), name, opts...)
-		got <- won{l, err, time.Now()}
+		got <- acquireResult{l, err, time.Now()}
 	}()
 	select {
 	case <-queued:
@@ -45,9 +45,9 @@ func later(t testing.TB, c *lockclient.Client, name string, opts ...lockclient.O
 	return got
 }
 
-// listening waits until n processes hear what is said to them: a grant passes one
-// over that does not, and a holder hears of a ForceRelease by a renewal only.
-func listening(t testing.TB, rdb *redis.Client, n int) {
+// awaitSubscribers waits until n processes are subscribed. A grant skips a waiter that is not, and
+// a holder that is not learns of a ForceRelease only at its next renewal.
+func awaitSubscribers(t testing.TB, rdb *redis.Client, n int) {
 	t.Helper()
 	for deadline := time.Now().Add(20 * time.Second); len(rdb.PubSubChannels(t.Context(), "peer:process:*").Val()) < n; {
 		if time.Now().After(deadline) {
@@ -57,8 +57,8 @@ func listening(t testing.TB, rdb *redis.Client, n int) {
 	}
 }
 
-// within returns what comes from ch, or fails.
-func within[T any](t testing.TB, d time.Duration, what string, ch <-chan T) T {
+// receiveWithin returns the next value from ch, or fails the test after d.
+func receiveWithin[T any](t testing.TB, d time.Duration, what string, ch <-chan T) T {
 	t.Helper()
 	select {
 	case v := <-ch:
@@ -94,19 +94,19 @@ func hold(t testing.TB, c *lockclient.Client, name string, opts ...lockclient.Op
 func TestToldBeforeTheNext(t *testing.T) {
 	for phase := range 12 {
 		t.Run(fmt.Sprintf("phase=%d", phase), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w world) {
+			inBubble(t, func(t *testing.T, w testEnv) {
 				a := w.client("a")
 				b := w.client("b")
 				l := hold(t, a, "demo")
-				next := later(t, b, "demo")
+				next := acquireInBackground(t, b, "demo")
 				time.Sleep(w.ttl + w.ttl*time.Duration(phase)/24)
 				if !l.Valid() {
 					t.Fatalf("lost before the cut: %v", l.Err())
 				}
 				lost := lostAt(l)
 				w.net.Isolate(w.host("a"))
-				won := within(t, 3*w.ttl, "the next", next)
-				at := within(t, 3*w.ttl, "the loss", lost)
+				won := receiveWithin(t, 3*w.ttl, "the next", next)
+				at := receiveWithin(t, 3*w.ttl, "the loss", lost)
 				if won.err != nil {
 					t.Fatal(won.err)
 				}
@@ -137,15 +137,15 @@ func TestToldBeforeTheNext(t *testing.T) {
 
 // Redis does not answer for twice the time to live.
 func TestStalled(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		b := w.client("b")
 		l := hold(t, a, "demo")
-		next := later(t, b, "demo")
+		next := acquireInBackground(t, b, "demo")
 		lost := lostAt(l)
 		w.redis.Pause()
 		start := time.Now()
-		at := within(t, time.Minute, "the loss", lost)
+		at := receiveWithin(t, time.Minute, "the loss", lost)
 		if w.net != nil && at.Sub(start) > w.ttl {
 			t.Errorf("told %v after the stall, want within %v", at.Sub(start), w.ttl)
 		}
@@ -154,7 +154,7 @@ func TestStalled(t *testing.T) {
 		}
 		time.Sleep(2*w.ttl - time.Since(start))
 		w.redis.Resume()
-		won := within(t, 5*w.ttl+20*w.slack, "the next", next)
+		won := receiveWithin(t, 5*w.ttl+20*w.slack, "the next", next)
 		if won.err != nil {
 			t.Fatal(won.err)
 		}
@@ -166,23 +166,23 @@ func TestStalled(t *testing.T) {
 
 // Redis is killed, stays away, and comes back without its data.
 func TestRestartedEmpty(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		b := w.client("b")
 		c := w.client("c")
 		l := hold(t, a, "demo")
-		first := later(t, b, "demo")
-		second := later(t, c, "demo")
+		first := acquireInBackground(t, b, "demo")
+		second := acquireInBackground(t, c, "demo")
 		lost := lostAt(l)
 		w.redis.Kill()
-		within(t, 2*w.ttl, "the loss", lost)
+		receiveWithin(t, 2*w.ttl, "the loss", lost)
 		if _, err := a.TryAcquire(t.Context(), "other"); !errors.Is(err, lockclient.ErrUnavailable) {
 			t.Errorf("got %v, want ErrUnavailable", err)
 		}
 		time.Sleep(w.ttl)
 		w.redis.RestartEmpty()
 		// Whichever comes back first: b waited before c.
-		won := within(t, 10*time.Second, "the first after Redis came back", first)
+		won := receiveWithin(t, 10*time.Second, "the first after Redis came back", first)
 		if won.err != nil {
 			t.Fatal(won.err)
 		}
@@ -190,7 +190,7 @@ func TestRestartedEmpty(t *testing.T) {
 			t.Errorf("fence %d after %d", won.lock.Fence(), l.Fence())
 		}
 		won.lock.Release(t.Context())
-		other := within(t, 5*time.Second, "the other", second)
+		other := receiveWithin(t, 5*time.Second, "the other", second)
 		if other.err != nil || other.lock.Fence() <= won.lock.Fence() {
 			t.Errorf("got %v, %v", other.lock, other.err)
 		}
@@ -202,7 +202,7 @@ func TestRestartedEmpty(t *testing.T) {
 func TestQuietAfterStart(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	w := world{t: t, redis: testredis.Start(t), ttl: 2 * time.Second}
+	w := testEnv{t: t, redis: testredis.Start(t), ttl: 2 * time.Second}
 	quiet := func(cfg *lockclient.Config) { cfg.QuietAfterStart = w.ttl }
 	a := w.client("a", quiet)
 	b := w.client("b", quiet)
@@ -215,16 +215,16 @@ func TestQuietAfterStart(t *testing.T) {
 	}
 	time.Sleep(w.ttl + 2*time.Second) // Redis counts in whole seconds
 	l := hold(t, a, "demo")
-	next := later(t, b, "demo")
+	next := acquireInBackground(t, b, "demo")
 	time.Sleep(w.ttl / 2)
 	lost := lostAt(l)
 	w.redis.RestartEmpty()
 	restarted := time.Now()
-	won := within(t, 4*w.ttl, "the next", next)
+	won := receiveWithin(t, 4*w.ttl, "the next", next)
 	if won.err != nil {
 		t.Fatal(won.err)
 	}
-	if at := within(t, time.Second, "the loss", lost); !at.Before(won.at) || !l.Deadline().Before(won.at) {
+	if at := receiveWithin(t, time.Second, "the loss", lost); !at.Before(won.at) || !l.Deadline().Before(won.at) {
 		t.Errorf("granted %v after the restart; lost after %v, deadline after %v",
 			won.at.Sub(restarted), at.Sub(restarted), l.Deadline().Sub(restarted))
 	}
@@ -236,14 +236,14 @@ func TestQuietAfterStart(t *testing.T) {
 // Redis is back at once: the holder is told as soon as it can be, not when its
 // next renewal is due.
 func TestToldOfRestart(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		l := hold(t, a, "demo")
 		time.Sleep(w.ttl)
 		lost := lostAt(l)
 		w.redis.RestartEmpty()
 		start := time.Now()
-		if at := within(t, w.ttl, "the loss", lost); at.Sub(start) > time.Second {
+		if at := receiveWithin(t, w.ttl, "the loss", lost); at.Sub(start) > time.Second {
 			t.Errorf("told %v after the restart", at.Sub(start))
 		}
 	})
@@ -253,7 +253,7 @@ func TestToldOfRestart(t *testing.T) {
 func TestClockOfRedisSet(t *testing.T) {
 	for _, by := range []time.Duration{-time.Hour, time.Hour} {
 		t.Run(by.String(), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w world) {
+			inBubble(t, func(t *testing.T, w testEnv) {
 				mini := w.redis.(*testredis.Simulated).Mini()
 				a := w.client("a")
 				b := w.client("b")
@@ -267,9 +267,9 @@ func TestClockOfRedisSet(t *testing.T) {
 						t.Errorf("fence %d after %d", l.Fence(), fence)
 					}
 					fence = l.Fence()
-					next := later(t, b, "demo")
+					next := acquireInBackground(t, b, "demo")
 					l.Release(t.Context())
-					won := within(t, time.Second, "the next", next)
+					won := receiveWithin(t, time.Second, "the next", next)
 					if won.err != nil || won.lock.Fence() <= fence {
 						t.Errorf("got %v, fence %d after %d", won.err, won.lock.Fence(), fence)
 					}
@@ -297,8 +297,8 @@ func TestClockOfRedisSet(t *testing.T) {
 
 // A connection that breaks costs nobody a lock or a place.
 func TestConnectionsReset(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
-		w = w.steady()
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+		w = w.withSafeTTL()
 		// The resets go on for longer than the time to live, and than a claim of
 		// those who wait: a third of theirs.
 		wait := lockclient.WithTTL(3 * w.ttl)
@@ -306,20 +306,20 @@ func TestConnectionsReset(t *testing.T) {
 		b := w.client("b")
 		c := w.client("c")
 		l := hold(t, a, "demo")
-		first := later(t, b, "demo", wait)
-		second := later(t, c, "demo", wait)
+		first := acquireInBackground(t, b, "demo", wait)
+		second := acquireInBackground(t, c, "demo", wait)
 		for range 8 {
 			w.redis.Reset()
 			time.Sleep(w.ttl / 5)
 		}
-		listening(t, w.admin(), 3)
+		awaitSubscribers(t, w.admin(), 3)
 		if !l.Valid() {
 			t.Fatalf("lost: %v", l.Err())
 		}
 		if err := l.Release(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		won := within(t, w.ttl+20*w.slack, "the first", first)
+		won := receiveWithin(t, w.ttl+20*w.slack, "the first", first)
 		if won.err != nil {
 			t.Fatal(won.err)
 		}
@@ -329,7 +329,7 @@ func TestConnectionsReset(t *testing.T) {
 		default:
 		}
 		won.lock.Release(t.Context())
-		if won := within(t, w.ttl+20*w.slack, "the second", second); won.err != nil {
+		if won := receiveWithin(t, w.ttl+20*w.slack, "the second", second); won.err != nil {
 			t.Fatal(won.err)
 		}
 	})
@@ -339,11 +339,11 @@ func TestConnectionsReset(t *testing.T) {
 // time to live get one.
 func TestSlow(t *testing.T) {
 	for _, tt := range []struct {
-		share float64 // of the time to live
+		share float64 // fraction of the time to live
 		kept  bool
 	}{{0.01, true}, {0.1, true}, {0.2, true}, {0.3, true}, {0.6, false}} {
 		t.Run(fmt.Sprint(tt.share), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w world) {
+			inBubble(t, func(t *testing.T, w testEnv) {
 				a := w.client("a")
 				warm := hold(t, a, "warm")
 				time.Sleep(time.Second)
@@ -370,7 +370,7 @@ func TestSlow(t *testing.T) {
 
 // A free lock costs one round trip of a warm connection, whatever it takes.
 func TestOneRoundTrip(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		hold(t, a, "warm").Release(t.Context())
 		const rtt = 120 * time.Millisecond
@@ -395,7 +395,7 @@ func TestOneRoundTrip(t *testing.T) {
 
 // The answer is lost on its way: nothing stays behind that nobody knows of.
 func TestLostReply(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		b := w.client("b")
 		hold(t, a, "warm").Release(t.Context())
@@ -422,7 +422,7 @@ func TestLostReply(t *testing.T) {
 // A Redis that hung for long carries out what it had received: nobody may hold the lock
 // because of a request that was given up long ago.
 func TestHungRedisGrantsToNobody(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		b := w.client("b")
 		hold(t, a, "warm").Release(t.Context())
@@ -442,15 +442,15 @@ func TestHungRedisGrantsToNobody(t *testing.T) {
 // A time to live of a day is handed over like any other.
 func TestLongTTL(t *testing.T) {
 	slow.Simulation(t)
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		b := w.client("b")
 		day := lockclient.WithTTL(lockclient.MaxTTL)
 		l := hold(t, a, "demo", day)
-		next := later(t, b, "demo", day)
+		next := acquireInBackground(t, b, "demo", day)
 		time.Sleep(time.Hour)
 		l.Release(t.Context())
-		won := within(t, time.Second, "the next", next)
+		won := receiveWithin(t, time.Second, "the next", next)
 		if won.err != nil {
 			t.Fatal(won.err)
 		}
@@ -464,7 +464,7 @@ func TestLongTTL(t *testing.T) {
 // Something accepts connections and ends them at once: no storm comes of it.
 func TestCutAtOnce(t *testing.T) {
 	slow.Test(t)
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		var dials atomic.Int64
 		c := w.client("a", func(cfg *lockclient.Config) {
 			cfg.Dial = func(context.Context, string, string) (net.Conn, error) {
@@ -491,27 +491,27 @@ func TestCutAtOnce(t *testing.T) {
 
 // The process of a holder is gone, and that of the waiter next in line.
 func TestProcessesGone(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		b := w.client("b")
 		c := w.client("c")
 		d := w.client("d")
 		l := hold(t, a, "demo")
-		later(t, b, "demo")
-		third := later(t, c, "demo")
-		fourth := later(t, d, "demo")
+		acquireInBackground(t, b, "demo")
+		third := acquireInBackground(t, c, "demo")
+		fourth := acquireInBackground(t, d, "demo")
 		time.Sleep(100 * time.Millisecond) // all listen now
 		w.host("b").Crash()
 		time.Sleep(100 * time.Millisecond)
 		start := time.Now()
 		l.Release(t.Context())
-		won := within(t, time.Second, "the one behind a process that is gone", third)
+		won := receiveWithin(t, time.Second, "the one behind a process that is gone", third)
 		if won.err != nil || won.at.Sub(start) > 10*time.Millisecond {
 			t.Errorf("got it after %v, %v, want at once", won.at.Sub(start), won.err)
 		}
 		start = time.Now()
 		w.host("c").Crash()
-		won = within(t, 2*w.ttl, "the one behind a holder that is gone", fourth)
+		won = receiveWithin(t, 2*w.ttl, "the one behind a holder that is gone", fourth)
 		if won.err != nil || won.at.Sub(start) > w.ttl {
 			t.Errorf("got it after %v, %v, want within the time to live", won.at.Sub(start), won.err)
 		}
@@ -520,25 +520,25 @@ func TestProcessesGone(t *testing.T) {
 
 // A waiter that is cut off costs those behind it its claim, not more.
 func TestWaiterCutOff(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		b := w.client("b")
 		c := w.client("c")
 		l := hold(t, a, "demo")
-		second := later(t, b, "demo")
-		third := later(t, c, "demo")
+		second := acquireInBackground(t, b, "demo")
+		third := acquireInBackground(t, c, "demo")
 		time.Sleep(100 * time.Millisecond) // no question of b is on its way
 		w.net.Isolate(w.host("b"))
 		start := time.Now()
 		l.Release(t.Context())
-		won := within(t, w.ttl, "the one behind", third)
+		won := receiveWithin(t, w.ttl, "the one behind", third)
 		claim := w.ttl / 3
 		if won.err != nil || won.at.Sub(start) > claim+50*time.Millisecond {
 			t.Errorf("got it after %v, %v, want within the claim of %v", won.at.Sub(start), won.err, claim)
 		}
 		w.net.Heal()
 		won.lock.Release(t.Context())
-		if won := within(t, w.ttl, "the one that was cut off", second); won.err != nil || !won.lock.Valid() {
+		if won := receiveWithin(t, w.ttl, "the one that was cut off", second); won.err != nil || !won.lock.Valid() {
 			t.Errorf("got %v, %v", won.lock, won.err)
 		}
 	})
@@ -546,19 +546,19 @@ func TestWaiterCutOff(t *testing.T) {
 
 // A waiter that has been cut off for longer than its claim costs nothing.
 func TestWaiterLongCutOff(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		b := w.client("b")
 		c := w.client("c")
 		l := hold(t, a, "demo")
-		later(t, b, "demo")
-		third := later(t, c, "demo")
+		acquireInBackground(t, b, "demo")
+		third := acquireInBackground(t, c, "demo")
 		time.Sleep(100 * time.Millisecond)
 		w.net.Isolate(w.host("b"))
 		time.Sleep(w.ttl/3 + time.Second)
 		start := time.Now()
 		l.Release(t.Context())
-		won := within(t, w.ttl, "the one behind", third)
+		won := receiveWithin(t, w.ttl, "the one behind", third)
 		if won.err != nil || won.at.Sub(start) > 10*time.Millisecond {
 			t.Errorf("got it after %v, %v, want at once", won.at.Sub(start), won.err)
 		}
@@ -568,16 +568,16 @@ func TestWaiterLongCutOff(t *testing.T) {
 // One that waits to have the lock alone, and is cut off, keeps out those who share it for
 // its claim only.
 func TestWriterCutOff(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		b := w.client("b")
 		c := w.client("c")
 		hold(t, a, "demo", lockclient.Shared())
-		later(t, b, "demo")
-		third := later(t, c, "demo", lockclient.Shared())
+		acquireInBackground(t, b, "demo")
+		third := acquireInBackground(t, c, "demo", lockclient.Shared())
 		time.Sleep(100 * time.Millisecond)
 		w.net.Isolate(w.host("b"))
-		if won := within(t, w.ttl, "the one behind", third); won.err != nil {
+		if won := receiveWithin(t, w.ttl, "the one behind", third); won.err != nil {
 			t.Error(won.err)
 		}
 	})
@@ -585,17 +585,17 @@ func TestWriterCutOff(t *testing.T) {
 
 // A try that finds a free slot, and somebody who waits for it, lets that one in.
 func TestTryFindsAWaiter(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		b := w.client("b")
 		c := w.client("c")
 		one := lockclient.Slots(1)
 		hold(t, a, "demo", one, lockclient.WithTTL(2*time.Second))
-		later(t, b, "demo", one)
+		acquireInBackground(t, b, "demo", one)
 		time.Sleep(100 * time.Millisecond)
 		w.net.Isolate(w.host("a"))
 		w.net.Isolate(w.host("b"))
-		time.Sleep(3 * time.Second) // of the claim of b two are left
+		time.Sleep(3 * time.Second) // two seconds of b's claim are left
 		if _, err := c.TryAcquire(t.Context(), "demo", one); !errors.Is(err, lockclient.ErrHeld) {
 			t.Errorf("got %v, want ErrHeld", err)
 		}
@@ -606,10 +606,11 @@ func TestTryFindsAWaiter(t *testing.T) {
 // hours.
 func TestWaitsForHours(t *testing.T) {
 	slow.Simulation(t)
-	inBubble(t, func(t *testing.T, w world) {
-		a, long := w.client("a"), lockclient.WithTTL(81*time.Second) // no beat comes two hours later
+	inBubble(t, func(t *testing.T, w testEnv) {
+		a := w.client("a")
+		long := lockclient.WithTTL(81 * time.Second) // no beat comes two hours later
 		hold(t, a, "demo", long)
-		later(t, w.client("b"), "demo", long)
+		acquireInBackground(t, w.client("b"), "demo", long)
 		for range 130 {
 			time.Sleep(time.Minute)
 			if info := must[lockclient.Info](t)(a.Inspect(t.Context(), "demo")); len(info.Waiters) != 1 {
@@ -622,14 +623,14 @@ func TestWaitsForHours(t *testing.T) {
 // A server that evicts keys may forget one half of a queue: those in it ask again.
 func TestQueueEvicted(t *testing.T) {
 	for _, key := range []string{"peer:{demo}:q", "peer:{demo}:w"} {
-		inBubble(t, func(t *testing.T, w world) {
+		inBubble(t, func(t *testing.T, w testEnv) {
 			l := hold(t, w.client("a"), "demo")
-			next := later(t, w.client("b"), "demo")
+			next := acquireInBackground(t, w.client("b"), "demo")
 			w.admin().Del(t.Context(), key)
 			if err := l.Release(t.Context()); err != nil {
 				t.Errorf("without %s: %v", key, err)
 			}
-			if won := within(t, w.ttl, "the next", next); won.err != nil {
+			if won := receiveWithin(t, w.ttl, "the next", next); won.err != nil {
 				t.Error(won.err)
 			}
 		})
@@ -638,18 +639,18 @@ func TestQueueEvicted(t *testing.T) {
 
 // A grant that was called out before the waiter was last told to wait is void.
 func TestStaleGrant(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) { staleGrant(t, w, lockclient.Shared()) })
-	inWorlds(t, func(t *testing.T, w world) { staleGrant(t, w) })
+	inBubble(t, func(t *testing.T, w testEnv) { staleGrant(t, w, lockclient.Shared()) })
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) { staleGrant(t, w) })
 }
 
-func staleGrant(t *testing.T, w world, opts ...lockclient.Option) {
-	w = w.calm()
+func staleGrant(t *testing.T, w testEnv, opts ...lockclient.Option) {
+	w = w.withLongTTL()
 	a := w.client("a")
 	b := w.client("b")
 	l := hold(t, a, "demo", opts...)
-	next := later(t, b, "demo")
+	next := acquireInBackground(t, b, "demo")
 	admin := w.admin()
-	listening(t, admin, 2) // the holder too
+	awaitSubscribers(t, admin, 2) // the holder too
 	ids := must[[]string](t)(admin.HKeys(t.Context(), "peer:{demo}:w").Result())
 	if len(ids) != 1 {
 		t.Fatalf("%d wait, want 1", len(ids))
@@ -667,27 +668,27 @@ func staleGrant(t *testing.T, w world, opts ...lockclient.Option) {
 	case <-time.After(100 * time.Millisecond):
 	}
 	l.Release(t.Context())
-	if won := within(t, w.ttl, "the next", next); won.err != nil || won.lock.Fence() <= l.Fence() {
+	if won := receiveWithin(t, w.ttl, "the next", next); won.err != nil || won.lock.Fence() <= l.Fence() {
 		t.Errorf("got %v", won.err)
 	}
 }
 
 // A key that is deleted, or becomes something else, is a clean loss.
 func TestKeyTampered(t *testing.T) {
-	for name, tamper := range map[string]func(w world){
-		"deleted":         func(w world) { w.admin().Del(context.Background(), "peer:{demo}") },
-		"flushed":         func(w world) { w.admin().FlushAll(context.Background()) },
-		"shared, deleted": func(w world) { w.admin().Del(context.Background(), "peer:{demo}:h") },
-		"replaced":        func(w world) { w.admin().Set(context.Background(), "peer:{demo}", "something", 0) },
-		"a list": func(w world) {
+	for name, tamper := range map[string]func(w testEnv){
+		"deleted":         func(w testEnv) { w.admin().Del(context.Background(), "peer:{demo}") },
+		"flushed":         func(w testEnv) { w.admin().FlushAll(context.Background()) },
+		"shared, deleted": func(w testEnv) { w.admin().Del(context.Background(), "peer:{demo}:h") },
+		"replaced":        func(w testEnv) { w.admin().Set(context.Background(), "peer:{demo}", "something", 0) },
+		"a list": func(w testEnv) {
 			c := w.admin()
 			c.Del(context.Background(), "peer:{demo}")
 			c.LPush(context.Background(), "peer:{demo}", "something")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorlds(t, func(t *testing.T, w world) {
-				w = w.steady()
+			inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+				w = w.withSafeTTL()
 				a := w.client("a")
 				var opts []lockclient.Option
 				if name == "shared, deleted" {
@@ -696,7 +697,7 @@ func TestKeyTampered(t *testing.T) {
 				l := hold(t, a, "demo", opts...)
 				lost := lostAt(l)
 				tamper(w)
-				within(t, w.ttl, "the loss", lost)
+				receiveWithin(t, w.ttl, "the loss", lost)
 				if err := l.Release(t.Context()); !errors.Is(err, lockclient.ErrLost) {
 					t.Errorf("release: %v, want ErrLost", err)
 				}
@@ -719,12 +720,12 @@ func TestKeyTampered(t *testing.T) {
 
 // Scripts that the server has forgotten are sent again.
 func TestScriptsFlushed(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
-		w = w.steady()
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+		w = w.withSafeTTL()
 		a := w.client("a")
 		b := w.client("b")
 		l := hold(t, a, "demo")
-		next := later(t, b, "demo")
+		next := acquireInBackground(t, b, "demo")
 		admin := w.admin()
 		for range 20 {
 			if err := admin.ScriptFlush(context.Background()).Err(); err != nil {
@@ -738,7 +739,7 @@ func TestScriptsFlushed(t *testing.T) {
 		if err := l.Release(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if won := within(t, w.ttl, "the next", next); won.err != nil {
+		if won := receiveWithin(t, w.ttl, "the next", next); won.err != nil {
 			t.Error(won.err)
 		}
 	})
@@ -746,8 +747,8 @@ func TestScriptsFlushed(t *testing.T) {
 
 // ForceRelease calls the next and tells the holder, in one round trip.
 func TestForceRelease(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
-		w = w.calm()
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+		w = w.withLongTTL()
 		a := w.client("a")
 		b := w.client("b")
 		c := w.client("c")
@@ -755,8 +756,8 @@ func TestForceRelease(t *testing.T) {
 			t.Errorf("got %v, want ErrNotHeld", err)
 		}
 		l := hold(t, a, "demo")
-		next := later(t, b, "demo")
-		listening(t, w.admin(), 2)
+		next := acquireInBackground(t, b, "demo")
+		awaitSubscribers(t, w.admin(), 2)
 		time.Sleep(200 * time.Millisecond) // the holder renews when it begins to listen: that is over
 		lost := lostAt(l)
 		start := time.Now()
@@ -765,13 +766,13 @@ func TestForceRelease(t *testing.T) {
 			t.Errorf("got %+v, want the hold of a", info)
 		}
 		limit := 10*time.Millisecond + w.slack
-		if d := within(t, w.ttl, "the loss", lost).Sub(start); d > limit {
+		if d := receiveWithin(t, w.ttl, "the loss", lost).Sub(start); d > limit {
 			t.Errorf("told after %v", d)
 		}
 		if !errors.Is(l.Err(), lockclient.ErrForced) || !errors.Is(l.Err(), lockclient.ErrLost) {
 			t.Errorf("got %v, want ErrForced and ErrLost", l.Err())
 		}
-		won := within(t, w.ttl, "the next", next)
+		won := receiveWithin(t, w.ttl, "the next", next)
 		if won.err != nil || won.at.Sub(start) > limit || won.lock.Fence() <= l.Fence() {
 			t.Errorf("got %v after %v, fence %d after %d", won.err, won.at.Sub(start), won.lock.Fence(), l.Fence())
 		}
@@ -786,13 +787,13 @@ func TestForceRelease(t *testing.T) {
 
 // A release by force whose reply is lost is not repeated: it would hit the next holder.
 func TestForceReleaseOnce(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		b := w.client("b")
 		c := w.client("c")
 		_, _ = c.ForceRelease(t.Context(), "warm")
 		hold(t, a, "demo")
-		next := later(t, b, "demo")
+		next := acquireInBackground(t, b, "demo")
 		time.Sleep(time.Second)
 		w.net.CutOneWay([]*memnet.Host{w.net.Host("10.0.0.1")}, []*memnet.Host{w.host("c")})
 		time.AfterFunc(100*time.Millisecond, func() {
@@ -802,7 +803,7 @@ func TestForceReleaseOnce(t *testing.T) {
 		if _, err := c.ForceRelease(t.Context(), "demo"); !errors.As(err, new(*lockclient.UnavailableError)) {
 			t.Errorf("got %v, want an UnavailableError", err)
 		}
-		won := within(t, time.Second, "the next", next)
+		won := receiveWithin(t, time.Second, "the next", next)
 		time.Sleep(time.Second)
 		if won.err != nil || !won.lock.Valid() {
 			t.Errorf("the next holder has lost the lock: %v", won.err)
@@ -812,21 +813,21 @@ func TestForceReleaseOnce(t *testing.T) {
 
 // All who share a lock are told when it is taken by force.
 func TestForceReleaseShared(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		b := w.client("b")
 		c := w.client("c")
 		lost := []<-chan time.Time{lostAt(hold(t, a, "demo", lockclient.Shared())), lostAt(hold(t, b, "demo", lockclient.Shared()))}
-		next := later(t, c, "demo")
+		next := acquireInBackground(t, c, "demo")
 		time.Sleep(time.Second) // all listen
 		info := must[lockclient.Info](t)(c.ForceRelease(t.Context(), "demo"))
 		if len(info.Holders) != 2 || info.ExpiresIn > w.ttl || info.ExpiresIn < w.ttl/2 {
 			t.Errorf("got %+v, want the holds of a and b", info)
 		}
 		for _, l := range lost {
-			within(t, 10*time.Millisecond, "the loss", l)
+			receiveWithin(t, 10*time.Millisecond, "the loss", l)
 		}
-		if won := within(t, 10*time.Millisecond, "the next", next); won.err != nil {
+		if won := receiveWithin(t, 10*time.Millisecond, "the next", next); won.err != nil {
 			t.Error(won.err)
 		}
 	})
@@ -835,14 +836,14 @@ func TestForceReleaseShared(t *testing.T) {
 // A holder whose key was deleted is told by the waiter that takes its place, and not by
 // its next renewal, two and a half seconds later.
 func TestDeletedUnderAWaiter(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		l := hold(t, w.client("a"), "demo")
-		next := later(t, w.client("b"), "demo")
+		next := acquireInBackground(t, w.client("b"), "demo")
 		time.Sleep(200 * time.Millisecond) // both listen
 		lost := lostAt(l)
 		w.admin().Del(t.Context(), "peer:{demo}")
-		won := within(t, w.ttl, "the next", next)
-		if d := within(t, w.ttl, "the loss", lost).Sub(won.at); won.err != nil || d > 10*time.Millisecond {
+		won := receiveWithin(t, w.ttl, "the next", next)
+		if d := receiveWithin(t, w.ttl, "the loss", lost).Sub(won.at); won.err != nil || d > 10*time.Millisecond {
 			t.Errorf("told %v after the next had it: %v", d, won.err)
 		}
 		if !errors.Is(l.Err(), lockclient.ErrForced) {

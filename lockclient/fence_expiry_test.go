@@ -14,7 +14,7 @@ const (
 )
 
 // wantFenceLife checks that the fence of demo expires in about want.
-func wantFenceLife(t *testing.T, w world, when string, want time.Duration) {
+func wantFenceLife(t *testing.T, w testEnv, when string, want time.Duration) {
 	t.Helper()
 	got := must[time.Duration](t)(w.admin().PTTL(t.Context(), demoFence).Result())
 	if (got - want).Abs() > 10*time.Minute {
@@ -31,8 +31,8 @@ func TestFenceOutlastsItsHolds(t *testing.T) {
 		"slots":     {lockclient.Slots(2)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorlds(t, func(t *testing.T, w world) {
-				w = w.steady()
+			inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+				w = w.withSafeTTL()
 				age := func() { must[bool](t)(w.admin().PExpire(t.Context(), demoFence, time.Hour).Result()) }
 				must[string](t)(w.admin().Set(t.Context(), demoFence, 7, 0).Result()) // as v0.3.0 leaves it
 				l := hold(t, w.client("a"), "demo", opts...)
@@ -44,10 +44,10 @@ func TestFenceOutlastsItsHolds(t *testing.T) {
 				}
 				wantFenceLife(t, w, "after a renewal", fenceLife)
 
-				next := later(t, w.client("b"), "demo")
+				next := acquireInBackground(t, w.client("b"), "demo")
 				age()
 				l.Release(t.Context())
-				won := within(t, w.ttl, "the next", next)
+				won := receiveWithin(t, w.ttl, "the next", next)
 				if won.err != nil {
 					t.Fatal(won.err)
 				}
@@ -58,8 +58,8 @@ func TestFenceOutlastsItsHolds(t *testing.T) {
 }
 
 func TestFenceOutlastsAtLeast(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
-		l := hold(t, w.steady().client("a"), "demo")
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+		l := hold(t, w.withSafeTTL().client("a"), "demo")
 		if err := l.AtLeast(lockclient.MaxAtLeast); err != nil {
 			t.Fatal(err)
 		}
@@ -72,10 +72,10 @@ func TestFenceOutlastsAtLeast(t *testing.T) {
 
 // A fence that is ahead of the clock stays until the clock has passed it.
 func TestFenceAheadOfTheClock(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
 		const ahead = 100 * time.Hour
 		must[string](t)(w.admin().Set(t.Context(), demoFence, time.Now().Add(ahead).UnixMicro(), 0).Result())
-		l := hold(t, w.steady().client("a"), "demo")
+		l := hold(t, w.withSafeTTL().client("a"), "demo")
 		if err := l.Renew(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -84,7 +84,7 @@ func TestFenceAheadOfTheClock(t *testing.T) {
 }
 
 func TestIdleLocksLeaveNothing(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		c := w.client("a")
 		var last uint64
 		for i := range 50 {
@@ -109,10 +109,10 @@ func TestIdleLocksLeaveNothing(t *testing.T) {
 
 // Redis 6.0 answers SET with GET as later ones answer any unknown option.
 func TestFenceWithoutSetGet(t *testing.T) {
-	s := newStory(t)
+	s := newScenario(t)
 	acquire := source(t, "acquire.lua", &scriptBug{"Redis 6.0", "raisefence.lua", "'90000000', 'GET')", "'90000000', 'UNKNOWN')"})
 	for _, want := range []string{"3599090000", "3599090001"} { // the clock stands
-		must[any](t)(s.rdb.Eval(t.Context(), acquire, storyKeys, "a/1", 900, "m", "x 0 0 p a").Result())
+		must[any](t)(s.rdb.Eval(t.Context(), acquire, scenarioKeys, "a/1", 900, "m", "x 0 0 p a").Result())
 		if got, _ := s.mini.Get("f"); got != want || s.mini.TTL("f") != fenceLife {
 			t.Errorf("fence %s for %v, want %s for %v", got, s.mini.TTL("f"), want, fenceLife)
 		}

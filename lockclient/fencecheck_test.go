@@ -29,7 +29,7 @@ var steps = []struct {
 }
 
 func TestFenceCheckLua(t *testing.T) {
-	inEveryWorld(t, func(t *testing.T, w world) {
+	inEveryEnv(t, func(t *testing.T, w testEnv) {
 		c := w.admin()
 		check := redis.NewScript(lockclient.FenceCheckLua)
 		last := ""

@@ -23,8 +23,8 @@ func TestForeignLock(t *testing.T) {
 		"a hash": func(ctx context.Context, p redis.Pipeliner) { p.HSet(ctx, key, "thread", 1) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorlds(t, func(t *testing.T, w world) {
-				w = w.steady()
+			inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+				w = w.withSafeTTL()
 				ctx := t.Context()
 				admin := w.admin()
 				c := w.client("a")
@@ -39,13 +39,13 @@ func TestForeignLock(t *testing.T) {
 					}
 				}
 				// With this time to live a heartbeat is due only after half a minute.
-				next := later(t, c, "demo", lockclient.WithTTL(time.Hour))
+				next := acquireInBackground(t, c, "demo", lockclient.WithTTL(time.Hour))
 				time.Sleep(300 * time.Millisecond)
 				if info := must[lockclient.Info](t)(c.Inspect(ctx, "demo")); len(info.Waiters) != 1 || info.Holder.Node != "another program" {
 					t.Fatalf("got %+v, want a waiter behind another program", info)
 				}
 				admin.Del(ctx, key)
-				if won := within(t, 10*time.Second, "the grant", next); won.err != nil {
+				if won := receiveWithin(t, 10*time.Second, "the grant", next); won.err != nil {
 					t.Error(won.err)
 				}
 			})
@@ -55,14 +55,14 @@ func TestForeignLock(t *testing.T) {
 
 // A lock that expires in Redis before its holder expects it, as when a virtual machine is paused.
 func TestExpiredUnderAWaiter(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		l := hold(t, a, "demo", lockclient.WithTTL(time.Hour))
-		later(t, w.client("b"), "demo")
+		acquireInBackground(t, w.client("b"), "demo")
 		time.Sleep(200 * time.Millisecond) // both listen
 		lost := lostAt(l)
 		w.admin().PExpire(t.Context(), "peer:{demo}", time.Millisecond)
-		within(t, w.ttl, "the loss", lost)
+		receiveWithin(t, w.ttl, "the loss", lost)
 		const want = `lock "demo" lost: no longer in Redis: it expired there, or its key was deleted`
 		if err := l.Err(); !errors.Is(err, lockclient.ErrDeleted) || fmt.Sprint(err) != want {
 			t.Errorf("got %v, want %s", err, want)

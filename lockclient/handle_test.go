@@ -19,8 +19,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// passed is what another process makes of h.
-func passed(t testing.TB, h lockclient.Handle) lockclient.Handle {
+// viaJSON returns h after a round trip through JSON, as another process would receive it.
+func viaJSON(t testing.TB, h lockclient.Handle) lockclient.Handle {
 	t.Helper()
 	b, err := json.Marshal(h)
 	if err != nil {
@@ -33,38 +33,38 @@ func passed(t testing.TB, h lockclient.Handle) lockclient.Handle {
 	return out
 }
 
-// atOnce is for a holder that is dead already.
-func atOnce() <-chan struct{} {
+// alreadyDead returns a closed channel, for a holder that is dead already.
+func alreadyDead() <-chan struct{} {
 	dead := make(chan struct{})
 	close(dead)
 	return dead
 }
 
-// inRealWorlds runs f against redis-server and against the embedded one, over
+// inRealTimeEnvs runs f against redis-server and against the embedded one, over
 // loopback. The time to live is so long that nothing expires.
-func inRealWorlds(t *testing.T, f func(t *testing.T, w world)) {
+func inRealTimeEnvs(t *testing.T, f func(t *testing.T, w testEnv)) {
 	t.Run("redis", func(t *testing.T) {
 		t.Parallel()
-		f(t, world{t: t, redis: testredis.Start(t), ttl: 10 * time.Minute})
+		f(t, testEnv{t: t, redis: testredis.Start(t), ttl: 10 * time.Minute})
 	})
 	t.Run("embedded", func(t *testing.T) {
 		t.Parallel()
-		f(t, world{t: t, redis: embedded{nil, miniredis.RunT(t).Addr()}, ttl: 10 * time.Minute})
+		f(t, testEnv{t: t, redis: embedded{nil, miniredis.RunT(t).Addr()}, ttl: 10 * time.Minute})
 	})
 }
 
 // A hold whose holder is dead goes to the next one when its Handle is released,
 // not before, and whatever shape it has.
 func TestHandle(t *testing.T) {
-	inRealWorlds(t, func(t *testing.T, w world) {
+	inRealTimeEnvs(t, func(t *testing.T, w testEnv) {
 		for shape, opts := range map[string][]lockclient.Option{
 			"alone": nil, "shared": {lockclient.Shared()}, "slots": {lockclient.Slots(1)},
 		} {
 			a := w.client("a")
 			l := hold(t, a, shape, opts...)
-			h := passed(t, l.Handle())
+			h := viaJSON(t, l.Handle())
 			a.Abandon()
-			next := later(t, w.client("b"), shape)
+			next := acquireInBackground(t, w.client("b"), shape)
 			dead := make(chan struct{})
 			released := make(chan error, 1)
 			go func() { released <- h.Release(t.Context(), dead) }()
@@ -76,15 +76,15 @@ func TestHandle(t *testing.T) {
 			case <-time.After(300 * time.Millisecond):
 			}
 			close(dead)
-			if err := within(t, 20*time.Second, "the release", released); err != nil {
+			if err := receiveWithin(t, 20*time.Second, "the release", released); err != nil {
 				t.Error(err)
 			}
-			won := within(t, 20*time.Second, "the next", next)
+			won := receiveWithin(t, 20*time.Second, "the next", next)
 			if won.err != nil || won.lock.Fence() <= l.Fence() {
 				t.Errorf("%s: got %v, %v after fence %d", shape, won.lock, won.err, l.Fence())
 			}
 			// Now it is another's.
-			if err := h.Release(t.Context(), atOnce()); err != nil {
+			if err := h.Release(t.Context(), alreadyDead()); err != nil {
 				t.Errorf("%s: again: %v", shape, err)
 			}
 			if info := must[lockclient.Info](t)(w.client("c").Inspect(t.Context(), shape)); info.Holder == nil || info.Holder.Node != "b" {
@@ -97,12 +97,12 @@ func TestHandle(t *testing.T) {
 // It ends with its context, and never by itself before the holder is dead.
 func TestHandleEnds(t *testing.T) {
 	r := testredis.Start(t)
-	l := hold(t, world{t: t, redis: r, ttl: time.Minute}.client("a"), "demo")
+	l := hold(t, testEnv{t: t, redis: r, ttl: time.Minute}.client("a"), "demo")
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	go func() { ended <- passed(t, l.Handle()).Release(ctx, nil) }()
+	go func() { ended <- viaJSON(t, l.Handle()).Release(ctx, nil) }()
 	cancel()
-	if err := within(t, 20*time.Second, "the end", ended); !errors.Is(err, context.Canceled) {
+	if err := receiveWithin(t, 20*time.Second, "the end", ended); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want context.Canceled", err)
 	}
 	if !l.Valid() || l.Release(t.Context()) != nil {
@@ -119,18 +119,18 @@ func TestHandleWithoutRedis(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t)
-	w := world{t: t, redis: r, ttl: time.Minute}
+	w := testEnv{t: t, redis: r, ttl: time.Minute}
 	a := w.client("a")
 	b := w.client("b")
-	h := passed(t, hold(t, a, "demo").Handle())
-	short := passed(t, hold(t, a, "short", lockclient.WithTTL(time.Second)).Handle())
+	h := viaJSON(t, hold(t, a, "demo").Handle())
+	short := viaJSON(t, hold(t, a, "short", lockclient.WithTTL(time.Second)).Handle())
 	a.Abandon()
-	next := later(t, b, "demo")
+	next := acquireInBackground(t, b, "demo")
 	r.Reset()
 	r.Cut()
 	released := make(chan error, 1)
-	go func() { released <- h.Release(t.Context(), atOnce()) }()
-	if err := short.Release(t.Context(), atOnce()); err == nil {
+	go func() { released <- h.Release(t.Context(), alreadyDead()) }()
+	if err := short.Release(t.Context(), alreadyDead()); err == nil {
 		t.Error("released without a Redis")
 	}
 	select {
@@ -139,10 +139,10 @@ func TestHandleWithoutRedis(t *testing.T) {
 	default:
 	}
 	r.Heal()
-	if err := within(t, 40*time.Second, "the release", released); err != nil {
+	if err := receiveWithin(t, 40*time.Second, "the release", released); err != nil {
 		t.Error(err)
 	}
-	if won := within(t, 40*time.Second, "the next", next); won.err != nil {
+	if won := receiveWithin(t, 40*time.Second, "the next", next); won.err != nil {
 		t.Error(won.err)
 	}
 }
@@ -152,7 +152,7 @@ func TestHandleWithoutRedis(t *testing.T) {
 func TestHandleTakesItsSecrets(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	certificate(t, dir)
+	writeCertificate(t, dir)
 	cert := filepath.Join(dir, "cert.pem")
 	key := filepath.Join(dir, "key.pem")
 	password := filepath.Join(dir, "password")
@@ -174,7 +174,7 @@ func TestHandleTakesItsSecrets(t *testing.T) {
 		cfg.Prefix = "p:"
 		cfg.Node = "a"
 		a := must[*lockclient.Client](t)(lockclient.Start(cfg))
-		h := passed(t, hold(t, a, "demo").Handle())
+		h := viaJSON(t, hold(t, a, "demo").Handle())
 		a.Abandon()
 		for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%d"} {
 			if text := fmt.Sprintf(verb, struct{ Hold lockclient.Handle }{h}); strings.Contains(text, "hush") || strings.Contains(text, "PRIVATE") {
@@ -185,7 +185,7 @@ func TestHandleTakesItsSecrets(t *testing.T) {
 		if err := os.Rename(dir, aside); err != nil {
 			t.Fatal(err)
 		}
-		if err := h.Release(t.Context(), atOnce()); err != nil {
+		if err := h.Release(t.Context(), alreadyDead()); err != nil {
 			t.Error(err)
 		}
 		if err := os.Rename(aside, dir); err != nil {
@@ -204,7 +204,7 @@ func TestHandleTakesItsSecrets(t *testing.T) {
 
 // A client that dials by itself has nothing that another process could use.
 func TestHandleOfItsOwnDial(t *testing.T) {
-	w := world{t: t, redis: testredis.Start(t), ttl: time.Minute}
+	w := testEnv{t: t, redis: testredis.Start(t), ttl: time.Minute}
 	c := w.client("a", func(cfg *lockclient.Config) { cfg.Dial = new(net.Dialer).DialContext })
 	h := hold(t, c, "demo").Handle()
 	if !h.IsZero() || h.String() != "no hold" {

@@ -13,7 +13,7 @@ import (
 // A proxyHolder holds locks as the client of an agent does: through lock clients that are
 // stopped or killed at any time. Meanwhile it trusts the last deadline.
 type proxyHolder struct {
-	w       world
+	w       testEnv
 	id      int
 	history *history
 	start   func() *lockclient.Client

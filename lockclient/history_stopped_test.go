@@ -23,9 +23,9 @@ import (
 // contenderTTL is how long the locks of contenders live.
 const contenderTTL = time.Second
 
-// A line is what a contender tells of one operation. Times are of the wall clock,
-// in ns: it is another process.
-type line struct {
+// A contenderReport is a contender's report of one operation. Times are wall clock times in ns,
+// because the contender is another process.
+type contenderReport struct {
 	Key        string
 	Begin      bool
 	Fence      uint64
@@ -51,8 +51,8 @@ func contender(url string) {
 	}()
 	out := json.NewEncoder(os.Stdout)
 	work(ctx, contenderTTL, c, id, []string{"k", "l"}, func(o operation, call, done time.Time) {
-		_ = out.Encode(line{Key: o.key, Begin: o.begin, Fence: o.fence, Call: call.UnixNano(), Done: done.UnixNano()})
-	}, func(err error) { _ = out.Encode(line{Failed: err.Error()}) })
+		_ = out.Encode(contenderReport{Key: o.key, Begin: o.begin, Fence: o.fence, Call: call.UnixNano(), Done: done.UnixNano()})
+	}, func(err error) { _ = out.Encode(contenderReport{Failed: err.Error()}) })
 	c.Close()
 }
 
@@ -80,7 +80,7 @@ func startContender(t *testing.T, h *history, url string, id int) (cmd *exec.Cmd
 		defer close(done)
 		lines := bufio.NewScanner(out)
 		for lines.Scan() {
-			var l line
+			var l contenderReport
 			if err := json.Unmarshal(lines.Bytes(), &l); err != nil || l.Failed != "" {
 				t.Errorf("contender %d: %s %v", id, lines.Text(), err)
 				continue
@@ -106,7 +106,8 @@ func TestHistoryOfStoppedProcesses(t *testing.T) {
 	var stops []func()
 	for i := range 5 {
 		cmd, stop := startContender(t, h, "redis://"+r.Addr(), i+1)
-		all, stops = append(all, cmd), append(stops, stop)
+		all = append(all, cmd)
+		stops = append(stops, stop)
 	}
 	length := 12 * time.Second
 	if testing.Short() {

@@ -29,13 +29,13 @@ type operation struct {
 	fence  uint64
 }
 
-// turns is the state of one key: who holds it, and the last fence.
-type turns struct {
+// lockState is the state of one key: its holder, and the last fence.
+type lockState struct {
 	holder int // 0: nobody
 	fence  uint64
 }
 
-// byKey takes the history of each key by itself.
+// byKey partitions a history by key.
 func byKey(history []porcupine.Operation) [][]porcupine.Operation {
 	keys := map[string][]porcupine.Operation{}
 	for _, o := range history {
@@ -45,22 +45,22 @@ func byKey(history []porcupine.Operation) [][]porcupine.Operation {
 	return slices.Collect(maps.Values(keys))
 }
 
-// exclusion says: one at a time, and fences rise.
+// exclusion is the model of a lock: one holder at a time, and fences rise.
 var exclusion = porcupine.Model{
 	Partition: byKey,
-	Init:      func() any { return turns{} },
+	Init:      func() any { return lockState{} },
 	Step: func(state, input, _ any) (bool, any) {
-		s := state.(turns)
+		s := state.(lockState)
 		o := input.(operation)
 		if o.begin {
-			return s.holder == 0 && o.fence > s.fence, turns{holder: o.client, fence: o.fence}
+			return s.holder == 0 && o.fence > s.fence, lockState{holder: o.client, fence: o.fence}
 		}
-		return s.holder == o.client && s.fence == o.fence, turns{fence: s.fence}
+		return s.holder == o.client && s.fence == o.fence, lockState{fence: s.fence}
 	},
 	DescribeOperation: func(input, _ any) string { return fmt.Sprintf("%+v", input) },
 }
 
-// A history is what all clients did.
+// A history records the operations of all clients.
 type history struct {
 	start time.Time
 
@@ -133,8 +133,8 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// breakIt does one thing to Redis or the network, and mends it.
-func breakIt(w world, names []string) string {
+// injectFault injects one fault into Redis or the network, and repairs it.
+func injectFault(w testEnv, names []string) string {
 	d := rand.N(2 * w.ttl)
 	switch rand.N(8) {
 	case 0:
@@ -189,7 +189,7 @@ func breakIt(w world, names []string) string {
 	return fmt.Sprintf("%s hears nothing for %v", name, d)
 }
 
-func record(t *testing.T, w world, clients int, length time.Duration) {
+func record(t *testing.T, w testEnv, clients int, length time.Duration) {
 	h := &history{start: time.Now()}
 	ctx, stop := context.WithTimeout(context.Background(), length)
 	defer stop()
@@ -218,7 +218,7 @@ func record(t *testing.T, w world, clients int, length time.Duration) {
 	}
 	for ctx.Err() == nil {
 		pause(ctx, rand.N(w.ttl))
-		faults = append(faults, breakIt(w, names))
+		faults = append(faults, injectFault(w, names))
 	}
 	wg.Wait()
 	resumed := 0
@@ -268,7 +268,7 @@ func TestHistoryVirtual(t *testing.T) {
 	}
 	for i := range runs {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w world) { record(t, w, 8, 10*time.Minute) })
+			inBubble(t, func(t *testing.T, w testEnv) { record(t, w, 8, 10*time.Minute) })
 		})
 	}
 }
@@ -284,7 +284,7 @@ func TestHistoryReal(t *testing.T) {
 	for _, quiet := range []bool{false, true} {
 		t.Run(fmt.Sprintf("quiet=%v", quiet), func(t *testing.T) {
 			t.Parallel()
-			record(t, world{t: t, redis: testredis.Start(t), ttl: time.Second, quiet: quiet}, 6, length)
+			record(t, testEnv{t: t, redis: testredis.Start(t), ttl: time.Second, quiet: quiet}, 6, length)
 		})
 	}
 }

@@ -22,7 +22,7 @@ func TestIdleWaiters(t *testing.T) {
 	slow.Simulation(t)
 	for _, processes := range []int{1, 64} {
 		t.Run(fmt.Sprintf("processes=%d", processes), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w world) {
+			inBubble(t, func(t *testing.T, w testEnv) {
 				holder := w.client("holder")
 				hold(t, holder, "demo")
 				var open atomic.Int64
@@ -36,7 +36,7 @@ func TestIdleWaiters(t *testing.T) {
 								return nil, err
 							}
 							open.Add(1)
-							return counted{conn, sync.OnceFunc(func() { open.Add(-1) })}, nil
+							return countedConn{conn, sync.OnceFunc(func() { open.Add(-1) })}, nil
 						}
 					})
 				}
@@ -61,7 +61,8 @@ func TestIdleWaiters(t *testing.T) {
 				done := float64(mini.CommandCount()-before) / seconds
 				perSecond := float64(sent.Load()) / seconds
 				t.Logf("64 waiters in %d processes: %.1f calls and %.1f commands a second", processes, perSecond, done)
-				if perSecond > 40 || processes == 1 && done > 10 {
+				tooManyForOne := processes == 1 && done > 10
+				if perSecond > 40 || tooManyForOne {
 					t.Errorf("%.1f calls, %.1f commands a second", perSecond, done)
 				}
 				// One for calls and one to listen; two more for a burst of calls.
@@ -73,13 +74,13 @@ func TestIdleWaiters(t *testing.T) {
 	}
 }
 
-// counted tells of its end.
-type counted struct {
+// A countedConn is a connection that reports when it is closed.
+type countedConn struct {
 	net.Conn
 	closed func()
 }
 
-func (c counted) Close() error {
+func (c countedConn) Close() error {
 	c.closed()
 	return c.Conn.Close()
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// fill puts n locks where they are held, as clients would leave them.
-func fill(t *testing.T, rdb *redis.Client, n int) {
+// fillWithLocks writes n held locks to Redis, as clients would leave them.
+func fillWithLocks(t *testing.T, rdb *redis.Client, n int) {
 	t.Helper()
 	_, err := rdb.Pipelined(t.Context(), func(p redis.Pipeliner) error {
 		for i := range n {
@@ -36,8 +36,8 @@ func fill(t *testing.T, rdb *redis.Client, n int) {
 func TestListInFewRoundTrips(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	w := world{t: t, redis: testredis.Start(t), ttl: time.Minute}
-	fill(t, w.admin(), 5000)
+	w := testEnv{t: t, redis: testredis.Start(t), ttl: time.Minute}
+	fillWithLocks(t, w.admin(), 5000)
 	c := w.client("a")
 	hold(t, c, "warm").Release(t.Context())
 	w.redis.Slow(20 * time.Millisecond)
@@ -52,10 +52,10 @@ func TestListInFewRoundTrips(t *testing.T) {
 	}
 }
 
-// timeUp is a context whose deadline passes when it is cancelled.
-type timeUp struct{ context.Context }
+// manualDeadline is a context whose deadline passes when it is cancelled.
+type manualDeadline struct{ context.Context }
 
-func (c timeUp) Err() error {
+func (c manualDeadline) Err() error {
 	if c.Context.Err() != nil {
 		return context.DeadlineExceeded
 	}
@@ -66,9 +66,9 @@ func (c timeUp) Err() error {
 func TestListAmongManyKeys(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	w := world{t: t, redis: testredis.Start(t), ttl: time.Minute}
+	w := testEnv{t: t, redis: testredis.Start(t), ttl: time.Minute}
 	must[any](t)(w.admin().Eval(t.Context(), "for i = 1, 45000 do redis.call('SET', i, '') end return 1", nil).Result())
-	fill(t, w.admin(), 25)
+	fillWithLocks(t, w.admin(), 25)
 	c := w.client("a")
 	var progress []int
 	infos, err := c.List(lockclient.WithProgress(t.Context(), func(keys int) { progress = append(progress, keys) }))
@@ -77,7 +77,7 @@ func TestListAmongManyKeys(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	_, err = c.List(lockclient.WithProgress(timeUp{ctx}, func(int) {
+	_, err = c.List(lockclient.WithProgress(manualDeadline{ctx}, func(int) {
 		w.redis.Stall()
 		cancel()
 	}))
@@ -90,9 +90,9 @@ func TestListAmongManyKeys(t *testing.T) {
 // Pages follow one another without a gap, and cost a Redis that is far away only the
 // walk through its keys and what is on them.
 func TestPage(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
-		w = w.calm()
-		fill(t, w.admin(), 25)
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+		w = w.withLongTTL()
+		fillWithLocks(t, w.admin(), 25)
 		c := w.client("a")
 		var got []string
 		after := ""
@@ -105,7 +105,8 @@ func TestPage(t *testing.T) {
 			for _, i := range infos {
 				got = append(got, i.Name)
 			}
-			if pages++; next == "" {
+			pages++
+			if next == "" {
 				break
 			}
 			after = next
@@ -122,10 +123,10 @@ func TestPage(t *testing.T) {
 // A script cache that was flushed, and what another program has put where a lock
 // belongs: the list is there all the same.
 func TestListInSpiteOf(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
-		w = w.calm()
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+		w = w.withLongTTL()
 		admin := w.admin()
-		fill(t, admin, 450)
+		fillWithLocks(t, admin, 450)
 		if err := admin.HSet(t.Context(), "peer:{lock 0003 b}", "some", "thing").Err(); err != nil {
 			t.Fatal(err)
 		}

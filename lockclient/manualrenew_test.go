@@ -11,7 +11,7 @@ import (
 
 // A lock renewed by its caller lives for as long as somebody renews it, and no longer.
 func TestManualRenewal(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
 		if w.net == nil {
 			w.ttl = 4 * time.Second
 			w.slack = 20 * time.Second
@@ -59,7 +59,7 @@ func TestManualRenewal(t *testing.T) {
 
 // The renewals of other locks of the process do not renew it.
 func TestManualRenewalBesideOthers(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		c := w.client("a")
 		hold(t, c, "other")
 		for range 10 {
@@ -76,7 +76,7 @@ func TestManualRenewalBesideOthers(t *testing.T) {
 }
 
 func TestManualRenewalInTrouble(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
 		ctx := t.Context()
 		a := w.client("a")
 		b := w.client("b")
@@ -102,7 +102,7 @@ func TestManualRenewalInTrouble(t *testing.T) {
 
 		l = must[*lockclient.Lock](t)(a.Acquire(ctx, "demo", long))
 		l.DisableAutoRenew()
-		listening(t, w.admin(), 1)
+		awaitSubscribers(t, w.admin(), 1)
 		must[lockclient.Info](t)(b.ForceRelease(ctx, "demo"))
 		select {
 		case <-l.Lost():
@@ -118,15 +118,15 @@ func TestManualRenewalInTrouble(t *testing.T) {
 // A lock that was handed over lasts for a part of its time to live: a silence of Redis just
 // then is waited for, and costs nobody the lock.
 func TestTopUpOutlastsSilence(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
-		const ttl = 12 * time.Second // of which a third is granted
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+		const ttl = 12 * time.Second // a handover grants a third of it
 		l := hold(t, w.client("a"), "demo")
-		next := later(t, w.client("b"), "demo", lockclient.WithTTL(ttl))
+		next := acquireInBackground(t, w.client("b"), "demo", lockclient.WithTTL(ttl))
 		time.Sleep(time.Second) // it can be called by now
 		if err := l.Release(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		won := within(t, time.Minute, "the next", next)
+		won := receiveWithin(t, time.Minute, "the next", next)
 		if won.err != nil {
 			t.Fatal(won.err)
 		}

@@ -94,7 +94,8 @@ func TestModelScriptBugs(t *testing.T) {
 		differ := error(nil)
 		for _, r := range append(witnesses[:len(witnesses):len(witnesses)], random...) {
 			n++
-			if differ = s.replay(r); differ != nil {
+			differ = s.replay(r)
+			if differ != nil {
 				break
 			}
 		}

@@ -7,9 +7,9 @@ func (m *model) send(s *modelState, i int, script modelScript) {
 	switch script {
 	case callAcquire:
 		c.call.place = c.place
-		c.call.loud = c.ear != earNone
+		c.call.subscribed = c.ear != subNone
 	case callBeat:
-		c.call.loud = c.ear != earNone
+		c.call.subscribed = c.ear != subNone
 	}
 }
 
@@ -43,15 +43,17 @@ func (m *model) tick(s *modelState) {
 	v := &s.srv
 	v.now += modelJump
 	if v.ttl > 0 {
-		if v.ttl--; v.ttl == 0 {
+		v.ttl--
+		if v.ttl == 0 {
 			v.holder = 0
 			v.fence = 0
 		}
 	}
 	for i := range v.queue {
 		if w := &v.queue[i]; w.left > 0 {
-			if w.left--; w.left == 0 {
-				w.loud = false // which no longer matters
+			w.left--
+			if w.left == 0 {
+				w.subscribed = false // which no longer matters
 			}
 		}
 	}
@@ -64,7 +66,8 @@ func (m *model) tick(s *modelState) {
 			c.asked = min(c.asked+1, m.claim)
 		}
 		if c.belief > 0 {
-			if c.belief--; c.belief == 0 {
+			c.belief--
+			if c.belief == 0 {
 				c.leave() // lost, and gives back what the server may hold for it
 			}
 		}
@@ -81,7 +84,7 @@ func (m *model) failover(s *modelState, c *modelClient, e *modelEffect) {
 	m.excuse(s, before)
 	s.srv = before
 	s.srv.now += modelJump
-	m.deafen(s)
+	m.breakSubscriptions(s)
 }
 
 // excuse excuses the holder, whose hold after does not know, or not all of.
@@ -101,10 +104,10 @@ func (c *modelClient) forgive(fence uint16) {
 }
 
 // deafen breaks all subscriptions.
-func (m *model) deafen(s *modelState) {
+func (m *model) breakSubscriptions(s *modelState) {
 	for i := range s.clients {
-		if o := &s.clients[i]; o.ear == earUp || o.ear == earHalf {
-			o.ear = earBroken
+		if o := &s.clients[i]; o.ear == subUp || o.ear == subHalfOpen {
+			o.ear = subBroken
 		}
 	}
 }

@@ -4,7 +4,7 @@ package lockclient_test
 type modelEffect struct {
 	call     modelCall // script callNone: nothing ran
 	position int
-	ttl      uint8 // of the hold that the answer tells; 0 for none
+	ttl      uint8 // ticks left of the hold in the answer; 0 for none
 	holder   uint8
 	fence    uint16
 	pushes   [4]modelPush
@@ -58,19 +58,19 @@ func (m *model) before(v *modelServer, id uint8) (b modelBefore) {
 
 // A modelClass is a kind of thing that a script does.
 type modelClass struct {
-	before                                       modelBefore
-	script                                       modelScript
-	got                                          int16
-	again, placed, existed, loud, raised, missed bool
-	granted                                      int8 // 1 to who asked, 2 to another
-	dead, unheard, position                      int8
-	grants, losses                               [2]int8 // unheard, heard
+	before                                             modelBefore
+	script                                             modelScript
+	got                                                int16
+	again, placed, existed, subscribed, raised, missed bool
+	granted                                            int8 // 1 to who asked, 2 to another
+	dead, unheard, position                            int8
+	grants, losses                                     [2]int8 // unheard, heard
 }
 
 func (e *modelEffect) class() modelClass {
 	c := modelClass{
 		before: e.before, script: e.call.script, got: e.call.got, again: e.call.again, placed: e.call.place != 0, existed: e.existed,
-		loud: e.call.loud, raised: e.risen, missed: e.failover, dead: int8(e.dead), unheard: int8(e.unheard), position: int8(e.position),
+		subscribed: e.call.subscribed, raised: e.risen, missed: e.failover, dead: int8(e.dead), unheard: int8(e.unheard), position: int8(e.position),
 	}
 	switch e.granted {
 	case 0:

@@ -117,7 +117,7 @@ func source(t testing.TB, file string, bug *scriptBug) string {
 	text := string(b)
 	if bug != nil && bug.file == file {
 		if n := strings.Count(text, bug.old); n != 1 {
-			t.Fatalf("%s: %q is in it %d times, want once: mend the table", file, bug.old, n)
+			t.Fatalf("%s: %q is in it %d times, want once: fix the table", file, bug.old, n)
 		}
 		text = strings.Replace(text, bug.old, bug.new, 1)
 	}
@@ -153,7 +153,8 @@ func (s *replayServer) load(t testing.TB, bug *scriptBug) {
 			clock := "(function() local t = redis.call('GET', '" + replayClock + "') return {string.sub(t, 1, -7), '' .. tonumber(string.sub(t, -6))} end)()"
 			text = strings.ReplaceAll(text, "redis.call('TIME')", clock)
 			text = strings.ReplaceAll(text, "call('TIME')", clock)
-			if strings.Contains(text, "'TIME'") || n == 0 && strings.Contains(text, "TIME") {
+			unknownSpelling := n == 0 && strings.Contains(text, "TIME")
+			if strings.Contains(text, "'TIME'") || unknownSpelling {
 				t.Fatalf("%s.lua reads the time in a way that the test does not know", name)
 			}
 		}

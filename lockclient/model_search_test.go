@@ -81,14 +81,16 @@ func (m *model) forget(s *modelState) {
 	told := false
 	for i := range m.clients {
 		c := &s.clients[i]
-		known := c.excuses(c.fence) || c.call.answered && c.excuses(c.call.gotFence)
+		answerExcused := c.call.answered && c.excuses(c.call.gotFence)
+		known := c.excuses(c.fence) || answerExcused
 		for _, msg := range c.msgs[:c.nmsgs] {
 			known = known || c.excuses(msg.fence)
 		}
 		if !known {
 			c.excuse = 0
 		}
-		if told = told || c.nmsgs > 0; c.nmsgs > 0 {
+		told = told || c.nmsgs > 0
+		if c.nmsgs > 0 {
 			continue
 		}
 		c.known = 0
@@ -166,7 +168,7 @@ func (m *model) permute(s *modelState, order [modelClients]uint8, t *modelState)
 type modelNode struct {
 	parent, fair int32 // fair is the state that follows when nothing goes wrong; -1 for none
 	step         modelStep
-	tick         bool // to fair
+	tick         bool // whether the step to fair is a tick
 }
 
 // A modelSearch is what a search found.
@@ -177,7 +179,7 @@ type modelSearch struct {
 	complete  bool
 	took      time.Duration
 	wrong     string      // the invariant that broke
-	trace     []modelStep // to where it did
+	trace     []modelStep // steps that lead to the violation
 	witnesses map[modelClass][]modelStep
 	worst     int // ticks until nobody waits when nothing goes wrong any more
 }
@@ -225,7 +227,8 @@ func (m *model) search(limit int) *modelSearch {
 					continue
 				}
 				if e.wrong != "" {
-					r.wrong, r.trace = e.wrong, append(r.path(at), a)
+					r.wrong = e.wrong
+					r.trace = append(r.path(at), a)
 					r.took = time.Since(began)
 					return r
 				}
@@ -293,8 +296,10 @@ func (r *modelSearch) settle() {
 			at = r.nodes[at].fair
 		}
 		if at >= 0 {
-			if n = ticks[at]; n == underway {
-				r.wrong, r.trace = "somebody waits for ever", r.path(int32(i))
+			n = ticks[at]
+			if n == underway {
+				r.wrong = "somebody waits for ever"
+				r.trace = r.path(int32(i))
 				return
 			}
 		}

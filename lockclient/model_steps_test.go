@@ -26,7 +26,7 @@ const (
 	opAnswer
 	opHear
 	opSubscribe
-	opNotice // that the subscription broke
+	opNotice // the client notices that its subscription broke
 	opAsk
 	opBeat
 	opRenew
@@ -110,7 +110,7 @@ func (m *model) can(s *modelState, c *modelClient, a modelStep) bool {
 	case opLose:
 		return s.srv.last != 0
 	case opSwitchover:
-		return slices.ContainsFunc(s.clients[:], func(c modelClient) bool { return c.ear == earUp })
+		return slices.ContainsFunc(s.clients[:], func(c modelClient) bool { return c.ear == subUp })
 	case opWait, opTry:
 		return c.phase == phaseIdle && int(c.used) < m.attempts && quiet && c.stray == 0
 	case opRun, opFailover:
@@ -120,9 +120,9 @@ func (m *model) can(s *modelState, c *modelClient, a modelStep) bool {
 	case opHear:
 		return c.nmsgs > 0 && quiet && c.phase != phaseAsk
 	case opSubscribe:
-		return c.ear == earNone && (c.phase == phaseWait || c.phase == phaseHold)
+		return c.ear == subNone && (c.phase == phaseWait || c.phase == phaseHold)
 	case opNotice:
-		return c.ear == earBroken || c.ear == earHalf || c.ear == earReplica
+		return c.ear == subBroken || c.ear == subHalfOpen || c.ear == subAtReplica
 	case opAsk:
 		return c.again && quiet
 	case opBeat:
@@ -132,7 +132,8 @@ func (m *model) can(s *modelState, c *modelClient, a modelStep) bool {
 	case opRelease:
 		return c.phase == phaseHold && quiet
 	case opLeave:
-		return quiet && (c.phase == phaseLeave || c.phase == phaseIdle && c.stray != 0)
+		hasStrayGrant := c.phase == phaseIdle && c.stray != 0
+		return quiet && (c.phase == phaseLeave || hasStrayGrant)
 	case opResend:
 		return c.call.answered && (c.call.script == callAcquire || c.call.script == callTry)
 	case opGiveUp:
@@ -140,7 +141,7 @@ func (m *model) can(s *modelState, c *modelClient, a modelStep) bool {
 	case opCrash:
 		return c.phase != phaseIdle && c.phase != phaseOff
 	case opBreak, opBreakHalf:
-		return c.ear == earUp
+		return c.ear == subUp
 	case opCancel:
 		return c.phase == phaseWait && quiet
 	}
@@ -163,11 +164,11 @@ func (m *model) take(s *modelState, c *modelClient, a modelStep, e *modelEffect)
 	case opLose:
 		m.excuse(s, modelServer{})
 		s.srv = modelServer{now: s.srv.now + modelJump}
-		m.deafen(s)
+		m.breakSubscriptions(s)
 	case opSwitchover:
 		for i := range s.clients {
-			if c := &s.clients[i]; c.ear == earUp {
-				c.ear = earReplica
+			if c := &s.clients[i]; c.ear == subUp {
+				c.ear = subAtReplica
 			}
 		}
 	case opWait:
@@ -186,17 +187,18 @@ func (m *model) take(s *modelState, c *modelClient, a modelStep, e *modelEffect)
 	case opHear:
 		m.hear(s, c, i)
 	case opSubscribe:
-		c.ear = earUp
+		c.ear = subUp
 		c.again = c.again || c.phase == phaseWait
 	case opNotice:
-		c.ear = earNone
+		c.ear = subNone
 	case opAsk:
 		script := callAcquire
 		if c.phase == phaseTry {
 			script = callTry
 		}
 		m.send(s, i, script)
-		c.call.again, c.again = true, false
+		c.call.again = true
+		c.again = false
 	case opBeat:
 		m.send(s, i, callBeat)
 	case opRenew:
@@ -226,9 +228,9 @@ func (m *model) take(s *modelState, c *modelClient, a modelStep, e *modelEffect)
 		}
 		*c = modelClient{phase: phaseOff, used: c.used}
 	case opBreak, opBreakHalf:
-		c.ear = earBroken
+		c.ear = subBroken
 		if a.op == opBreakHalf {
-			c.ear = earHalf
+			c.ear = subHalfOpen
 		}
 		c.msgs = [3]modelMessage{}
 		c.nmsgs = 0
@@ -244,11 +246,13 @@ func (m *model) check(s *modelState, e *modelEffect) {
 	for i := range m.clients {
 		c := &s.clients[i]
 		excused := c.excuses(c.fence)
-		if c.belief == 0 || excused && !c.renewed {
+		onlyExcused := excused && !c.renewed
+		if c.belief == 0 || onlyExcused {
 			continue
 		}
 		v := &s.srv
-		if v.holder != m.id(s, i) || v.ttl < c.belief || v.fence != c.fence && !excused {
+		wrongFence := v.fence != c.fence && !excused
+		if v.holder != m.id(s, i) || v.ttl < c.belief || wrongFence {
 			e.fail(fmt.Sprintf("client %d believes in fence %d for %d ticks", i, c.fence, c.belief))
 		}
 	}

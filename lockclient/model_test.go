@@ -12,7 +12,7 @@ package lockclient_test
 const (
 	modelClients = 3
 	modelIDs     = 6            // requests of all clients
-	modelJump    = 16           // of the clock, by a tick or a failover: more than it is outrun by within one
+	modelJump    = 16           // clock step of a tick or failover; more than fences run ahead within one
 	modelNobody  = modelIDs + 1 // holds a lock that waits for its waiters to come back
 )
 
@@ -38,16 +38,16 @@ const (
 )
 
 type modelWaiter struct {
-	place uint16 // in the queue; 0 for none
-	left  uint8  // ticks until it counts as cut off; 0 when it does
-	loud  bool   // its ear is P: silence proves that it is gone
+	place      uint16 // ticket in the queue; 0 for none
+	left       uint8  // ticks until it counts as cut off; 0 when it does
+	subscribed bool   // its notify mode is P: a message without a receiver proves that it is gone
 }
 
 type modelServer struct {
 	now    uint16 // the clock that fences and places are taken from
 	last   uint16 // the fence counter; 0 for none
 	lastAt uint16 // the same, to be compared with places: a search numbers those apart
-	fence  uint16 // of the hold
+	fence  uint16 // fence of the hold
 	holder uint8  // id; 0 for none
 	ttl    uint8  // ticks left of the hold
 	queue  [modelIDs]modelWaiter
@@ -70,16 +70,16 @@ var modelScriptNames = [...]string{"", "acquire", "try", "release", "renew", "le
 
 // A modelCall is a call on its way to the server, or its answer on the way back.
 type modelCall struct {
-	place    uint16 // asked with
-	gotFence uint16
-	gotPlace uint16
-	script   modelScript
-	id       uint8
-	age      uint8 // ticks since it was sent, at most ttl
-	loud     bool
-	again    bool
-	answered bool
-	got      int16 // 1, 0, -1; of a beat the position
+	place      uint16 // asked with
+	gotFence   uint16
+	gotPlace   uint16
+	script     modelScript
+	id         uint8
+	age        uint8 // ticks since it was sent, at most ttl
+	subscribed bool
+	again      bool
+	answered   bool
+	got        int16 // 1, 0, -1; of a beat the position
 }
 
 type modelMessage struct {
@@ -101,21 +101,21 @@ const (
 	phaseOff // crashed
 )
 
-// modelEar says how a client's subscription stands.
-type modelEar uint8
+// A modelSubscription is the state of a client's subscription.
+type modelSubscription uint8
 
 const (
-	earNone    modelEar = iota // nobody subscribed, and the client knows
-	earUp                      // what is said is heard
-	earBroken                  // the server knows, the client does not
-	earHalf                    // neither knows: what is said is lost
-	earReplica                 // at a replica: what is said is heard, and the server does not know
+	subNone      modelSubscription = iota // nobody subscribed, and the client knows
+	subUp                                 // subscribed: messages arrive
+	subBroken                             // the server knows, the client does not
+	subHalfOpen                           // broken, and neither side knows: messages are lost
+	subAtReplica                          // subscribed at a replica: messages arrive, but the server does not count it
 )
 
 type modelClient struct {
-	place  uint16 // from an answer, or 0
+	place  uint16 // ticket from an answer, or 0
 	known  uint16 // the last fence that an answer told while waiting
-	fence  uint16 // of the hold it believes in
+	fence  uint16 // fence of the hold that the client believes it has
 	excuse uint16 // fence of the last hold taken by force or by a failover
 	msgs   [3]modelMessage
 	call   modelCall
@@ -124,7 +124,7 @@ type modelClient struct {
 	used   uint8 // attempts that are over
 	asked  uint8 // age of the last answer that found it queued, at most claim
 	belief uint8 // ticks left of the hold
-	ear    modelEar
+	ear    modelSubscription
 	again  bool  // ask again
 	stray  uint8 // id that was granted something after the client gave it up
 	// An excused hold was renewed: the same request got the lock again after a
@@ -161,16 +161,16 @@ func (e *modelEffect) fail(why string) {
 	}
 }
 
-// hears reports whether the server counts a subscriber when it calls client i.
-func (s *modelState) hears(i int) bool {
+// countsSubscriber reports whether the server counts a subscriber when it calls client i.
+func (s *modelState) countsSubscriber(i int) bool {
 	c := &s.clients[i]
-	return c.phase != phaseOff && (c.ear == earUp || c.ear == earHalf)
+	return c.phase != phaseOff && (c.ear == subUp || c.ear == subHalfOpen)
 }
 
-// nobodyHears reports whether no waiter is subscribed.
-func (m *model) nobodyHears(s *modelState) bool {
+// noWaiterSubscribed reports whether no waiter is subscribed.
+func (m *model) noWaiterSubscribed(s *modelState) bool {
 	for i, w := range s.srv.queue {
-		if w.place != 0 && s.hears(m.client(uint8(i+1))) {
+		if w.place != 0 && s.countsSubscriber(m.client(uint8(i+1))) {
 			return false
 		}
 	}
@@ -180,10 +180,10 @@ func (m *model) nobodyHears(s *modelState) bool {
 // publish is PUBLISH in a script.
 func (m *model) publish(s *modelState, msg modelMessage, e *modelEffect) {
 	i := m.client(msg.id)
-	heard := s.hears(i)
+	heard := s.countsSubscriber(i)
 	e.pushes[e.npushes] = modelPush{msg, heard}
 	e.npushes++
-	if c := &s.clients[i]; c.phase != phaseOff && (c.ear == earUp || c.ear == earReplica) {
+	if c := &s.clients[i]; c.phase != phaseOff && (c.ear == subUp || c.ear == subAtReplica) {
 		if int(c.nmsgs) == len(c.msgs) {
 			e.fail("the model has too little room for messages")
 			return
@@ -238,7 +238,8 @@ func (v *modelServer) position(id uint8) int {
 	}
 	for i := range v.queue {
 		q := v.queue[i].place
-		if q != 0 && (q < p || q == p && i < int(id-1)) {
+		winsTie := q == p && i < int(id-1)
+		if q != 0 && (q < p || winsTie) {
 			n++
 		}
 	}
@@ -261,7 +262,7 @@ func (m *model) handOver(s *modelState, me uint8, e *modelEffect) bool {
 			return true
 		case w.left == 0:
 			e.dead++
-		case !w.loud || s.hears(m.client(id)) || m.bug != bugTellsFirst && m.nobodyHears(s):
+		case !w.subscribed, s.countsSubscriber(m.client(id)), m.bug != bugTellsFirst && m.noWaiterSubscribed(s):
 			m.publish(s, modelMessage{fence: fence, id: id}, e)
 			m.grant(s, id, fence, m.claim, e)
 			return false
@@ -305,7 +306,7 @@ func (m *model) run(s *modelState, c *modelCall, e *modelEffect) {
 	case callRenew:
 		checked = false
 		switch {
-		case v.holder == c.id || m.bug == bugRenewTakesAny && v.holder != 0:
+		case v.holder == c.id, m.bug == bugRenewTakesAny && v.holder != 0:
 			v.ttl = m.ttl
 			c.got = 1
 			// renew.lua asks for the id, not for the fence.
@@ -323,7 +324,7 @@ func (m *model) run(s *modelState, c *modelCall, e *modelEffect) {
 		}
 		if w := &v.queue[c.id-1]; w.place != 0 {
 			w.left = m.claim
-			w.loud = c.loud
+			w.subscribed = c.subscribed
 		}
 		e.position = v.position(c.id)
 		c.got = int16(e.position)
@@ -358,13 +359,13 @@ func (m *model) run(s *modelState, c *modelCall, e *modelEffect) {
 		c.got = 0
 	}
 	if c.script == callBeat {
-		c.loud = false
+		c.subscribed = false
 		c.got = min(c.got, 1)
 	}
 	if checked && v.holder == 0 {
 		for i := range v.queue {
 			w := v.queue[i]
-			if w.place != 0 && w.left > 0 && (!w.loud || s.hears(m.client(uint8(i+1)))) {
+			if w.place != 0 && w.left > 0 && (!w.subscribed || s.countsSubscriber(m.client(uint8(i+1)))) {
 				e.fail("the lock is free while somebody waits who would hear")
 			}
 		}
@@ -407,7 +408,7 @@ func (m *model) acquire(s *modelState, c *modelCall, e *modelEffect) {
 		if e.existed && w.place != place {
 			e.fail("a place was lost while its record lived")
 		}
-		*w = modelWaiter{place: place, left: m.claim, loud: c.loud}
+		*w = modelWaiter{place: place, left: m.claim, subscribed: c.subscribed}
 		c.gotPlace = place
 	}
 	if v.holder == 0 {

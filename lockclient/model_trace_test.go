@@ -31,7 +31,7 @@ type modelTrace struct {
 	name    string
 	steps   []modelStep
 	moments []modelMoment
-	class   modelClass // that the last step is to be of, if it has a script
+	class   modelClass // expected class of the last step, if it runs a script
 }
 
 // A modelMoment is what is after a step.
@@ -40,7 +40,7 @@ type modelMoment struct {
 	effect   modelEffect
 	listens  [modelClients]bool // which clients are subscribed
 	micros   int64              // the server's clock
-	args     []string           // of the script, if there is one
+	args     []string           // arguments of the script, if there is one
 	answer   string
 	pushes   []string
 	kept     string // what is in the server's keys
@@ -72,11 +72,13 @@ func (m *model) play(name string, steps []modelStep) (*modelTrace, error) {
 		w := modelWords{m, epochs}
 		at := modelMoment{step: a, micros: epochs[len(epochs)-1], kept: w.kept(&s.srv), inspects: w.inspects(&s.srv)}
 		for i := range m.clients {
-			at.listens[i] = s.hears(i)
+			at.listens[i] = s.countsSubscriber(i)
 		}
 		if e.call.script != callNone {
 			at.effect = e
-			at.args, at.answer, at.pushes = w.args(&e), w.answer(&e), w.pushes(&e)
+			at.args = w.args(&e)
+			at.answer = w.answer(&e)
+			at.pushes = w.pushes(&e)
 			r.class = e.class()
 		}
 		r.moments = append(r.moments, at)
@@ -120,8 +122,8 @@ func (w modelWords) value(id uint8, fence uint16) string {
 	return w.id(id) + "|" + w.number(fence) + "|" + w.since(fence) + "|" + traceMeta
 }
 
-func (w modelWords) ear(loud bool) string {
-	if loud {
+func (w modelWords) ear(subscribed bool) string {
+	if subscribed {
 		return "P"
 	}
 	return "p"
@@ -133,7 +135,7 @@ func (w modelWords) args(e *modelEffect) []string {
 	c := &e.call
 	switch c.script {
 	case callAcquire:
-		return []string{w.id(c.id), ttl, traceMeta, "x " + claim + " " + w.number(c.place) + " " + w.ear(c.loud) + " " + traceChannel + w.node(c.id)}
+		return []string{w.id(c.id), ttl, traceMeta, "x " + claim + " " + w.number(c.place) + " " + w.ear(c.subscribed) + " " + traceChannel + w.node(c.id)}
 	case callTry:
 		return []string{w.id(c.id), ttl, traceMeta, "x 0 0 p -"}
 	case callRenew:
@@ -141,7 +143,7 @@ func (w modelWords) args(e *modelEffect) []string {
 	case callLeave:
 		return []string{w.id(c.id), "", "0"}
 	case callBeat:
-		return []string{w.ear(c.loud), "1", "PUBLISH", traceChannel, "", w.id(c.id)}
+		return []string{w.ear(c.subscribed), "1", "PUBLISH", traceChannel, "", w.id(c.id)}
 	case callForce:
 		return []string{"PUBLISH", traceChannel}
 	}
@@ -192,7 +194,7 @@ func (w modelWords) pushes(e *modelEffect) []string {
 
 func (w modelWords) waiter(v *modelServer, id uint8) string {
 	q := v.queue[id-1]
-	return fmt.Sprintf("%d|%d|%s|x|%s%s|%s", q.left, int(w.m.claim)*tickMillis, w.ear(q.loud), traceChannel, w.node(id), traceMeta)
+	return fmt.Sprintf("%d|%d|%s|x|%s%s|%s", q.left, int(w.m.claim)*tickMillis, w.ear(q.subscribed), traceChannel, w.node(id), traceMeta)
 }
 
 // waiters calls f with the ids in the queue, in order.
@@ -274,7 +276,8 @@ func (m *model) walk(rnd *rand.Rand, n int) []modelStep {
 			i++
 		}
 		m.apply(&s, can[i], &next, &e)
-		if s = next; e.wrong != "" {
+		s = next
+		if e.wrong != "" {
 			return append(steps, can[i])
 		}
 		steps = append(steps, can[i])

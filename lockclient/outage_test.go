@@ -21,7 +21,7 @@ func TestHoldersOutliveAnOutage(t *testing.T) {
 	} {
 		for _, ttl := range []time.Duration{15 * time.Second, 30 * time.Second} {
 			t.Run(fmt.Sprint(name, "/", ttl), func(t *testing.T) {
-				inBubble(t, func(t *testing.T, w world) {
+				inBubble(t, func(t *testing.T, w testEnv) {
 					const grace, holders, step = 5 * time.Second, 30, 100 * time.Millisecond
 					w.ttl = ttl
 					var locks []*lockclient.Lock

@@ -69,8 +69,8 @@ func ExampleConfig_redis() {
 	// <nil> PONG
 }
 
-// own makes a client use a go-redis client with many retries, over the same connections.
-func own(t *testing.T, w world) func(*lockclient.Config) {
+// withOwnClient makes a client use a go-redis client with many retries, over the same connections.
+func withOwnClient(t *testing.T, w testEnv) func(*lockclient.Config) {
 	return func(cfg *lockclient.Config) {
 		rdb := redis.NewClient(&redis.Options{
 			Addr: w.redis.Addr(), Dialer: cfg.Dial, MaxRetries: 10, MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
@@ -85,23 +85,24 @@ func own(t *testing.T, w world) func(*lockclient.Config) {
 // A second run would take the lock from the next holder.
 func TestForceReleaseRunsOnce(t *testing.T) {
 	for _, callers := range []bool{false, true} {
-		inBubble(t, func(t *testing.T, w world) {
-			lose := &loser{meanwhile: func() {}}
+		inBubble(t, func(t *testing.T, w testEnv) {
+			lose := &replyDropper{meanwhile: func() {}}
 			changes := []func(*lockclient.Config){lose.on}
 			if callers {
-				changes = append(changes, own(t, w))
+				changes = append(changes, withOwnClient(t, w))
 			}
 			admin := w.client("admin", changes...)
 			admin.ForceRelease(t.Context(), "warm")
 			hold(t, w.client("a"), "demo")
-			next := later(t, w.client("b"), "demo")
+			next := acquireInBackground(t, w.client("b"), "demo")
 			time.Sleep(time.Second)
 			lose.armed.Store(true)
 			if _, err := admin.ForceRelease(t.Context(), "demo"); !errors.Is(err, lockclient.ErrUnavailable) {
 				t.Errorf("caller's client %v: got %v, want the lost answer", callers, err)
 			}
-			l := within(t, time.Second, "the next", next).lock
-			if time.Sleep(time.Second); !l.Valid() {
+			l := receiveWithin(t, time.Second, "the next", next).lock
+			time.Sleep(time.Second)
+			if !l.Valid() {
 				t.Errorf("caller's client %v: the next holder got %v", callers, l.Err())
 			}
 		})
@@ -109,12 +110,13 @@ func TestForceReleaseRunsOnce(t *testing.T) {
 }
 
 func TestOwnClientWithDeadConnections(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		f := &firewall{}
-		l := hold(t, w.client("a", f.between(w.host("a")), own(t, w)), "demo")
+		l := hold(t, w.client("a", f.between(w.host("a")), withOwnClient(t, w)), "demo")
 		time.Sleep(w.ttl)
 		f.forget(0)
-		if time.Sleep(2 * w.ttl); !l.Valid() {
+		time.Sleep(2 * w.ttl)
+		if !l.Valid() {
 			t.Error(l.Err())
 		}
 	})

@@ -19,7 +19,7 @@ import (
 )
 
 // programClient returns the go-redis client of a program on the host "a", behind f.
-func programClient(w world, f *firewall, opt redis.Options) *redis.Client {
+func programClient(w testEnv, f *firewall, opt redis.Options) *redis.Client {
 	var cfg lockclient.Config
 	f.between(w.host("a"))(&cfg)
 	opt.Addr = w.redis.Addr()
@@ -30,8 +30,8 @@ func programClient(w world, f *firewall, opt redis.Options) *redis.Client {
 	return rdb
 }
 
-// through makes a client use rdb.
-func through(rdb redis.UniversalClient) func(*lockclient.Config) {
+// withRedisClient makes a client use rdb.
+func withRedisClient(rdb redis.UniversalClient) func(*lockclient.Config) {
 	return func(cfg *lockclient.Config) {
 		cfg.Redis = rdb
 		cfg.URL = ""
@@ -88,10 +88,10 @@ func (h inPlacePrefix) ProcessPipelineHook(next redis.ProcessPipelineHook) redis
 
 // Redis lacks the script, so the request is sent twice.
 func TestEachAttemptHasItsOwnArguments(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		rdb := programClient(w, &firewall{}, redis.Options{})
 		rdb.AddHook(inPlacePrefix{})
-		hold(t, w.client("a", through(rdb)), "demo")
+		hold(t, w.client("a", withRedisClient(rdb)), "demo")
 		if got := fmt.Sprint(w.admin().Keys(t.Context(), "*{demo}").Val()); got != "[app:peer:{demo}]" {
 			t.Errorf("got the keys %s, want one prefix", got)
 		}
@@ -100,10 +100,10 @@ func TestEachAttemptHasItsOwnArguments(t *testing.T) {
 
 func TestPoolOfClosedConnections(t *testing.T) {
 	for _, fifo := range []bool{false, true} {
-		inBubble(t, func(t *testing.T, w world) {
+		inBubble(t, func(t *testing.T, w testEnv) {
 			f := &firewall{}
 			rdb := programClient(w, f, redis.Options{PoolSize: 50, PoolFIFO: fifo})
-			c := w.client("a", through(rdb))
+			c := w.client("a", withRedisClient(rdb))
 			spoil := func() {
 				fillPool(t, rdb, 40)
 				f.breakAll()
@@ -125,18 +125,20 @@ func TestPoolOfClosedConnections(t *testing.T) {
 
 func TestPoolOfForgottenConnections(t *testing.T) {
 	for _, fifo := range []bool{false, true} {
-		inBubble(t, func(t *testing.T, w world) {
+		inBubble(t, func(t *testing.T, w testEnv) {
 			f := &firewall{}
 			rdb := programClient(w, f, redis.Options{PoolSize: 50, PoolFIFO: fifo})
-			c := w.client("a", through(rdb))
+			c := w.client("a", withRedisClient(rdb))
 			l := hold(t, c, "demo")
 			fillPool(t, rdb, 40)
 			f.forget(0)
 			start := time.Now()
-			if hold(t, c, "other"); time.Since(start) > 3*time.Second {
+			hold(t, c, "other")
+			if time.Since(start) > 3*time.Second {
 				t.Errorf("acquired after %v, want only one attempt to be lost", time.Since(start))
 			}
-			if time.Sleep(2 * w.ttl); !l.Valid() {
+			time.Sleep(2 * w.ttl)
+			if !l.Valid() {
 				t.Error(l.Err())
 			}
 		})
@@ -144,7 +146,7 @@ func TestPoolOfForgottenConnections(t *testing.T) {
 }
 
 // block makes Redis hold back the replies to a command, until the returned function is called.
-func (w world) block(prefix string) (resume func()) {
+func (w testEnv) block(prefix string) (resume func()) {
 	resumed := make(chan struct{})
 	w.redis.(*testredis.Simulated).Mini().Server().SetPreHook(func(_ *server.Peer, cmd string, _ ...string) bool {
 		if strings.HasPrefix(cmd, prefix) {
@@ -178,7 +180,7 @@ func TestRenewalPassesABusyPool(t *testing.T) {
 			if tt.wrapped {
 				given = wrapper{rdb}
 			}
-			l := hold(t, s.client(t, through(given), patient), name)
+			l := hold(t, s.client(t, withRedisClient(given), withMinuteTTL), name)
 			var workers sync.WaitGroup
 			defer workers.Wait()
 			defer rdb.Close()
@@ -199,7 +201,7 @@ func TestRenewalPassesABusyPool(t *testing.T) {
 }
 
 // answerWait makes Redis answer WAIT with what replicas returns for its timeout.
-func (w world) answerWait(replicas func(timeout time.Duration) int) {
+func (w testEnv) answerWait(replicas func(timeout time.Duration) int) {
 	w.redis.(*testredis.Simulated).Mini().Server().SetPreHook(func(c *server.Peer, cmd string, args ...string) bool {
 		if cmd == "WAIT" {
 			ms, _ := strconv.Atoi(args[1])
@@ -212,7 +214,7 @@ func (w world) answerWait(replicas func(timeout time.Duration) int) {
 func oneReplica(cfg *lockclient.Config) { cfg.WaitReplicas = 1 }
 
 func TestRenewalPassesWait(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		c := w.client("a", oneReplica)
 		w.answerWait(func(time.Duration) int { return 1 })
 		l := hold(t, c, "demo")
@@ -230,7 +232,7 @@ func TestRenewalPassesWait(t *testing.T) {
 		}
 		time.Sleep(100 * time.Millisecond)
 		start := time.Now()
-		if err := l.Renew(t.Context()); err != nil || time.Since(start) > w.soon() {
+		if err := l.Renew(t.Context()); err != nil || time.Since(start) > w.cancelLatency() {
 			t.Errorf("renewed after %v, with the error %v", time.Since(start), err)
 		}
 		wg.Wait()
@@ -238,7 +240,7 @@ func TestRenewalPassesWait(t *testing.T) {
 }
 
 func TestBurstsReuseConnections(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		f := &firewall{}
 		c := w.client("a", f.between(w.host("a")), oneReplica)
 		w.answerWait(func(time.Duration) int { return 1 })

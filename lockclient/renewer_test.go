@@ -14,7 +14,7 @@ import (
 // round trip for each would take longer than they live.
 func TestManyRenewedFarAway(t *testing.T) {
 	slow.Simulation(t)
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		const holds = 1000
 		c := w.client("a")
 		w.redis.Slow(120 * time.Millisecond)
@@ -49,18 +49,18 @@ func TestManyRenewedFarAway(t *testing.T) {
 // What is handed over is granted for less than its time to live at first. It is a
 // whole one soon, whether or not its process has a connection for renewals yet.
 func TestHandedOverIsWholeSoon(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		short := lockclient.WithTTL(3 * time.Second) // handed over for a second
 		a := w.client("a")
 		b := w.client("b")
 		for i := range 3 {
 			l := hold(t, a, "demo", short)
-			next := later(t, b, "demo", short)
+			next := acquireInBackground(t, b, "demo", short)
 			time.Sleep(time.Duration(i) * 100 * time.Millisecond)
 			if err := l.Release(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			won := within(t, time.Second, "the next", next)
+			won := receiveWithin(t, time.Second, "the next", next)
 			if won.err != nil {
 				t.Fatal(won.err)
 			}

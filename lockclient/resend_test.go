@@ -19,22 +19,22 @@ import (
 // word for word. It finds what it did the first time: the place that it has in the
 // queue, before those who came meanwhile.
 func TestResentKeepsItsPlace(t *testing.T) {
-	inEveryWorld(t, func(t *testing.T, w world) {
-		w = w.calm()
+	inEveryEnv(t, func(t *testing.T, w testEnv) {
+		w = w.withLongTTL()
 		a := w.client("a")
 		c := w.client("c")
 		l := hold(t, a, "demo")
-		var behind <-chan won
-		lose := &loser{meanwhile: func() {
+		var behind <-chan acquireResult
+		lose := &replyDropper{meanwhile: func() {
 			for len(inspect(a).Waiters) == 0 { // the answer may be to an earlier command
 				time.Sleep(time.Millisecond)
 			}
-			behind = later(t, c, "demo")
+			behind = acquireInBackground(t, c, "demo")
 		}}
 		b := w.client("b", lose.on)
-		hold(t, b, "warm").Release(t.Context()) // its connection is there, and its scripts
+		hold(t, b, "warm").Release(t.Context()) // opens b's connection and loads the scripts
 		lose.armed.Store(true)
-		first := later(t, b, "demo")
+		first := acquireInBackground(t, b, "demo")
 		if lose.armed.Load() {
 			t.Fatal("no answer was lost: this test shows nothing")
 		}
@@ -46,11 +46,11 @@ func TestResentKeepsItsPlace(t *testing.T) {
 		if got := fmt.Sprint(nodes); got != "[b c]" {
 			t.Errorf("the queue is %s, want [b c]", got)
 		}
-		for i, next := range []<-chan won{first, behind} {
+		for i, next := range []<-chan acquireResult{first, behind} {
 			if err := l.Release(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			won := within(t, w.slack+10*time.Second, fmt.Sprint("number ", i+1), next)
+			won := receiveWithin(t, w.slack+10*time.Second, fmt.Sprint("number ", i+1), next)
 			if won.err != nil {
 				t.Fatal(won.err)
 			}
@@ -61,12 +61,12 @@ func TestResentKeepsItsPlace(t *testing.T) {
 
 // The same for a place of a semaphore: it is taken once, whether others have one or not.
 func TestResentTakesOneSlot(t *testing.T) {
-	inEveryWorld(t, func(t *testing.T, w world) {
-		w = w.calm()
+	inEveryEnv(t, func(t *testing.T, w testEnv) {
+		w = w.withLongTTL()
 		a := w.client("a")
 		slots := lockclient.Slots(3)
 		held := 0
-		lose := &loser{meanwhile: func() {
+		lose := &replyDropper{meanwhile: func() {
 			for len(inspect(a).Holders) == held {
 				time.Sleep(time.Millisecond)
 			}
@@ -101,8 +101,8 @@ func TestResentTakesOneSlot(t *testing.T) {
 func TestResentReleaseIsNoLoss(t *testing.T) {
 	for _, story := range []string{"alone", "shared", "handed over", "deleted"} {
 		t.Run(story, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w world) {
-				lose := &loser{meanwhile: func() {}} // there is an answer, so the release has run
+			inBubble(t, func(t *testing.T, w testEnv) {
+				lose := &replyDropper{meanwhile: func() {}} // there is an answer, so the release has run
 				a := w.client("a", lose.on)
 				b := w.client("b")
 				var opts []lockclient.Option
@@ -113,7 +113,7 @@ func TestResentReleaseIsNoLoss(t *testing.T) {
 				l := hold(t, a, "demo", opts...)
 				switch story {
 				case "handed over":
-					later(t, b, "demo")
+					acquireInBackground(t, b, "demo")
 				case "deleted":
 					w.admin().Del(t.Context(), "peer:{demo}")
 				}
@@ -126,7 +126,9 @@ func TestResentReleaseIsNoLoss(t *testing.T) {
 				if s := a.Stats(); s.Lost != 0 || !s.Up {
 					t.Errorf("got %+v, want Redis up and nothing lost", s)
 				}
-				if h := inspect(b).Holder; (h != nil) != (story == "handed over") || h != nil && h.Node != "b" {
+				h := inspect(b).Holder
+				wrongHolder := h != nil && h.Node != "b"
+				if (h != nil) != (story == "handed over") || wrongHolder {
 					t.Errorf("held by %v after the release", h)
 				}
 			})
@@ -146,9 +148,9 @@ func TestResentReleaseOfAKeptLock(t *testing.T) {
 		{ttl: 15 * time.Second, waited: time.Minute, keep: 30 * time.Second, deleted: true},
 		{ttl: time.Second, keep: 1500 * time.Millisecond, resent: 1800 * time.Millisecond},
 	} {
-		inBubble(t, func(t *testing.T, w world) {
+		inBubble(t, func(t *testing.T, w testEnv) {
 			w.ttl = tt.ttl
-			lose := &loser{meanwhile: func() { time.Sleep(tt.resent) }}
+			lose := &replyDropper{meanwhile: func() { time.Sleep(tt.resent) }}
 			a := w.client("a", lose.on)
 			warm := hold(t, a, "warm")
 			warm.AtLeast(time.Hour)
@@ -170,7 +172,7 @@ func TestResentReleaseOfAKeptLock(t *testing.T) {
 
 // A process that was suspended may release a lock before its timer tells it of the loss.
 func TestReleaseAfterTheLease(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		l := hold(t, a, "demo")
 		l.Oversleep()
@@ -186,7 +188,7 @@ func TestReleaseAfterTheLease(t *testing.T) {
 
 // Whichever method is called first after a suspension knows of the loss.
 func TestAskedAfterTheLease(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		for method, knows := range map[string]func(*lockclient.Lock) bool{
 			"Valid":   func(l *lockclient.Lock) bool { return !l.Valid() },
@@ -202,20 +204,19 @@ func TestAskedAfterTheLease(t *testing.T) {
 	})
 }
 
-// inspect returns what c sees of the lock demo, nothing after an error.
+// inspect returns the state of the lock demo, or the zero Info after an error.
 func inspect(c *lockclient.Client) lockclient.Info {
 	info, _ := c.Inspect(context.Background(), "demo")
 	return info
 }
 
-// A loser breaks the connection on which the answer to the next question about
-// the lock demo comes, in place of that answer.
-type loser struct {
+// A replyDropper drops the reply to the next request for the lock demo, and breaks its connection.
+type replyDropper struct {
 	armed     atomic.Bool
 	meanwhile func() // called before the loss; waits until the question was carried out
 }
 
-func (o *loser) on(cfg *lockclient.Config) {
+func (o *replyDropper) on(cfg *lockclient.Config) {
 	dial := cfg.Dial
 	if dial == nil {
 		dial = (&net.Dialer{}).DialContext
@@ -225,31 +226,31 @@ func (o *loser) on(cfg *lockclient.Config) {
 		if err != nil {
 			return nil, err
 		}
-		return &losing{Conn: conn, loser: o}, nil
+		return &droppingConn{Conn: conn, replyDropper: o}, nil
 	}
 }
 
-type losing struct {
+type droppingConn struct {
 	net.Conn
-	loser *loser
-	asked atomic.Bool
+	replyDropper *replyDropper
+	asked        atomic.Bool
 }
 
-func (c *losing) Write(b []byte) (int, error) {
+func (c *droppingConn) Write(b []byte) (int, error) {
 	if bytes.Contains(b, []byte("peer:{demo}")) {
 		c.asked.Store(true)
 	}
 	return c.Conn.Write(b)
 }
 
-func (c *losing) Read(b []byte) (int, error) {
+func (c *droppingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	var late net.Error
 	if errors.As(err, &late) && late.Timeout() {
 		return n, err
 	}
-	if c.asked.Load() && c.loser.armed.CompareAndSwap(true, false) {
-		c.loser.meanwhile()
+	if c.asked.Load() && c.replyDropper.armed.CompareAndSwap(true, false) {
+		c.replyDropper.meanwhile()
 		c.Conn.Close()
 		return 0, io.EOF
 	}
@@ -258,10 +259,10 @@ func (c *losing) Read(b []byte) (int, error) {
 
 // The grant's answer is lost, and the next dial is refused (a proxy restarts).
 func TestLostAnswerThenRefused(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		var refuse atomic.Bool
-		lose := &loser{meanwhile: func() {
+		lose := &replyDropper{meanwhile: func() {
 			for inspect(a).Holder == nil {
 				time.Sleep(time.Millisecond)
 			}

@@ -17,14 +17,14 @@ import (
 func TestOrderKeptOverRestart(t *testing.T) {
 	for _, lost := range []struct {
 		what string
-		lose func(t *testing.T, w world)
+		lose func(t *testing.T, w testEnv)
 	}{
-		{"all is lost", func(_ *testing.T, w world) {
+		{"all is lost", func(_ *testing.T, w testEnv) {
 			w.redis.Kill()
 			time.Sleep(700 * time.Millisecond)
 			w.redis.RestartEmpty()
 		}},
-		{"an old snapshot", func(t *testing.T, w world) {
+		{"an old snapshot", func(t *testing.T, w testEnv) {
 			// The fence of a grant before all this, and nothing else.
 			for i := range restartLocks {
 				name := fmt.Sprint("peer:{demo ", i, "}")
@@ -38,8 +38,8 @@ func TestOrderKeptOverRestart(t *testing.T) {
 		}},
 	} {
 		t.Run(lost.what, func(t *testing.T) {
-			inWorlds(t, func(t *testing.T, w world) {
-				w = w.steady()
+			inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+				w = w.withSafeTTL()
 				a := w.client("a")
 				var waiters []*lockclient.Client
 				for i := range 5 {
@@ -52,7 +52,7 @@ func TestOrderKeptOverRestart(t *testing.T) {
 					name := fmt.Sprint("demo ", i)
 					hold(t, a, name)
 					for j, c := range waiters {
-						next := later(t, c, name)
+						next := acquireInBackground(t, c, name)
 						all.Go(func() {
 							if won := <-next; won.err != nil {
 								t.Error(won.err)
@@ -86,7 +86,7 @@ const restartLocks = 4
 
 // After a long outage Elect is as quick as after a short one.
 func TestElectAfterLongOutage(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		c := w.client("a")
 		w.redis.Kill()
 		ctx, cancel := context.WithCancel(t.Context())

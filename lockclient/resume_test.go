@@ -9,8 +9,8 @@ import (
 )
 
 func TestResume(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
-		w = w.calm()
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+		w = w.withLongTTL()
 		ctx := t.Context()
 		other := w.client("other")
 		for name, kind := range map[string][]lockclient.Option{"alone": nil, "shared": {lockclient.Shared()}, "slots": {lockclient.Slots(2)}} {
@@ -49,7 +49,7 @@ func TestResume(t *testing.T) {
 
 // A kept lock can be resumed until it is released, although Redis keeps it longer.
 func TestResumeKept(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		ctx := t.Context()
 		l, err := w.client("first").Acquire(ctx, "k", lockclient.Resumable("secret"))
 		if err != nil {
@@ -79,7 +79,7 @@ func TestResumeKept(t *testing.T) {
 // The first client lives on. It must not free the resumed hold when its own copy expires, and
 // the next must not give back the grants of the first, which it hears.
 func TestResumeBesideTheFirstClient(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		ctx := t.Context()
 		first := w.client("first")
 		next := w.client("next")

@@ -33,7 +33,7 @@ func TestScripts(t *testing.T) {
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			want := string(must[[]byte](t)(os.ReadFile(file)))
-			s := newStory(t)
+			s := newScenario(t)
 			var got strings.Builder
 			for line := range strings.Lines(want) {
 				if strings.HasPrefix(line, "\t") {
@@ -60,17 +60,17 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-var storyKeys = []string{"lock", "f", "q", "w", "h"}
+var scenarioKeys = []string{"lock", "f", "q", "w", "h"}
 
-// A story is a server, and the time on its clock.
-type story struct {
+// A scenario is an embedded Redis with a controlled clock, on which scripts run step by step.
+type scenario struct {
 	*replayServer
 	now time.Time
 }
 
-func newStory(t *testing.T) *story {
+func newScenario(t *testing.T) *scenario {
 	// Just before a full hour, and with fewer than six digits of microseconds.
-	s := &story{newReplayServer(t, true), time.UnixMicro(3599_090_000)}
+	s := &scenario{newReplayServer(t, true), time.UnixMicro(3599_090_000)}
 	s.mini.SetTime(s.now)
 	for _, channel := range []string{"a", "b", "c"} {
 		if err := s.sub.Subscribe(t.Context(), channel); err != nil {
@@ -84,7 +84,7 @@ func newStory(t *testing.T) *story {
 }
 
 // step takes a step, and returns its effects.
-func (s *story) step(t *testing.T, step string) []string {
+func (s *scenario) step(t *testing.T, step string) []string {
 	verb, rest, _ := strings.Cut(step, " ")
 	switch verb {
 	case "after":
@@ -101,7 +101,7 @@ func (s *story) step(t *testing.T, step string) []string {
 	for arg := range strings.SplitSeq(rest+" ", ", ") {
 		args = append(args, strings.TrimSpace(arg))
 	}
-	keys := storyKeys
+	keys := scenarioKeys
 	if verb == "renewshared" {
 		keys = keys[4:]
 	}
@@ -120,9 +120,9 @@ func (s *story) step(t *testing.T, step string) []string {
 	return effects
 }
 
-// describeKeys returns a line for each of storyKeys, with its value and its time to live.
+// describeKeys returns a line for each of scenarioKeys, with its value and its time to live.
 func describeKeys(m *miniredis.Miniredis) (lines []string) {
-	for _, key := range storyKeys {
+	for _, key := range scenarioKeys {
 		var line strings.Builder
 		line.WriteString(key + ":")
 		switch m.Type(key) {

@@ -19,20 +19,20 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// A pair is a primary and its replica, and the Sentinel that promotes the one
-// when the other is gone: three processes.
-type pair struct {
+// A failoverSet is three processes: a primary, its replica, and the Sentinel that promotes the
+// replica when the primary is gone.
+type failoverSet struct {
 	t                          testing.TB
 	primary, replica, sentinel *redisServer
 }
 
-func startPair(t testing.TB) *pair {
+func startFailoverSet(t testing.TB) *failoverSet {
 	t.Helper()
-	p := &pair{t: t, primary: startRedis(t)}
+	p := &failoverSet{t: t, primary: startRedis(t)}
 	host, port, _ := net.SplitHostPort(p.primary.addr)
 	p.replica = startRedis(t, "--replicaof", host, port)
 	p.sentinel = startSentinel(t, p.primary)
-	p.inStep()
+	p.awaitInSync()
 	return p
 }
 
@@ -55,10 +55,10 @@ func startSentinel(t testing.TB, primary *redisServer, more ...string) *redisSer
 	return s
 }
 
-func (p *pair) url() string { return "redis+sentinel://" + p.sentinel.addr + "/main" }
+func (p *failoverSet) url() string { return "redis+sentinel://" + p.sentinel.addr + "/main" }
 
-// await waits for what processes of their own do.
-func (p *pair) await(what string, ok func() bool) {
+// await polls until ok returns true.
+func (p *failoverSet) await(what string, ok func() bool) {
 	p.t.Helper()
 	for deadline := time.Now().Add(time.Minute); !ok(); {
 		if time.Now().After(deadline) {
@@ -68,9 +68,9 @@ func (p *pair) await(what string, ok func() bool) {
 	}
 }
 
-// inStep waits until the replica has what the primary has, and the Sentinel
+// awaitInSync waits until the replica has what the primary has, and the Sentinel
 // knows it as fit to be promoted.
-func (p *pair) inStep() {
+func (p *failoverSet) awaitInSync() {
 	p.t.Helper()
 	p.await("the replica is in step", func() bool {
 		return strings.Contains(fmt.Sprint(p.replica.do("INFO", "replication")), "master_link_status:up")
@@ -85,15 +85,15 @@ func (p *pair) inStep() {
 	})
 }
 
-// deafen has the replica miss what comes now: the worst that a failover can do.
-func (p *pair) deafen() {
+// stopReplication makes the replica miss all further writes, the worst case for a failover.
+func (p *failoverSet) stopReplication() {
 	_ = p.replica.cmd.Process.Signal(syscall.SIGSTOP)
 	p.primary.do("CLIENT", "KILL", "TYPE", "replica")
 }
 
 // failover kills the primary, and returns when that is gone and when the replica
 // has taken its place. They change roles here.
-func (p *pair) failover() (killed, promoted time.Time) {
+func (p *failoverSet) failover() (killed, promoted time.Time) {
 	p.t.Helper()
 	p.primary.kill()
 	killed = time.Now()
@@ -113,14 +113,14 @@ func (p *pair) failover() (killed, promoted time.Time) {
 }
 
 // rejoin starts the one that was killed, as a replica of the other.
-func (p *pair) rejoin() {
+func (p *failoverSet) rejoin() {
 	p.t.Helper()
 	host, port, _ := net.SplitHostPort(p.primary.addr)
 	p.replica.args = []string{"--replicaof", host, port}
 	if err := p.replica.start(); err != nil {
 		p.t.Fatal(err)
 	}
-	p.inStep()
+	p.awaitInSync()
 }
 
 // A replica that missed the grant is promoted: the holder is told by its
@@ -128,7 +128,7 @@ func (p *pair) rejoin() {
 func TestSentinelFailover(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	p := startPair(t)
+	p := startFailoverSet(t)
 	const ttl = 3 * time.Second
 	url := p.url()
 	if p.sentinel.since("6.2") { // before that, a Sentinel has no users
@@ -143,16 +143,16 @@ func TestSentinelFailover(t *testing.T) {
 	a := p.primary.client(t, at)
 	b := p.primary.client(t, at)
 	useAll(t, a, b)
-	p.deafen()
+	p.stopReplication()
 	l := hold(t, a, "demo")
-	next := later(t, b, "demo")
+	next := acquireInBackground(t, b, "demo")
 	lost := lostAt(l)
 	killed, promoted := p.failover()
-	within(t, time.Minute, "the loss", lost)
+	receiveWithin(t, time.Minute, "the loss", lost)
 	if d := l.Deadline().Sub(killed); d > ttl {
 		t.Errorf("its deadline is %v after the primary was killed, want within %v", d, ttl)
 	}
-	won := within(t, time.Minute, "the next", next)
+	won := receiveWithin(t, time.Minute, "the next", next)
 	if won.err != nil || won.lock.Fence() <= l.Fence() {
 		t.Errorf("got %v, fence after %d", won, l.Fence())
 	}
@@ -175,7 +175,7 @@ func TestSentinelFailover(t *testing.T) {
 func TestSentinelOldPrimaryGoesOn(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	p := startPair(t)
+	p := startFailoverSet(t)
 	// Up to two renewals are due before one reaches the new primary, and the news takes 2 s.
 	const ttl = 12 * time.Second
 	at := func(cfg *lockclient.Config) {
@@ -185,7 +185,7 @@ func TestSentinelOldPrimaryGoesOn(t *testing.T) {
 	a := p.primary.client(t, at)
 	b := p.primary.client(t, at)
 	l := hold(t, a, "demo")
-	next := later(t, b, "demo")
+	next := acquireInBackground(t, b, "demo")
 	time.Sleep(ttl / 2) // both have subscribed, and a has renewed
 	p.primary.do("ACL", "SETUSER", "default", "-replicaof", "-slaveof")
 	p.sentinel.do("SENTINEL", "FAILOVER", "main")
@@ -206,24 +206,24 @@ func TestSentinelOldPrimaryGoesOn(t *testing.T) {
 	if err := l.Release(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if won := within(t, time.Minute, "the next", next); won.err != nil || won.lock.Fence() <= l.Fence() {
+	if won := receiveWithin(t, time.Minute, "the next", next); won.err != nil || won.lock.Fence() <= l.Fence() {
 		t.Errorf("got %v, fence after %d", won, l.Fence())
 	}
 }
 
-// succession is the model of a lock over failovers: one at a time, but for one
-// that the new primary never heard of, and that not for longer than a time to
-// live after the old one was gone. Fences rise whatever happens.
-type succession struct {
+// failoverModel is the model of a lock across failovers: one holder at a time, except for a holder
+// whose grant the new primary never received, and that for at most a time to live after the old
+// primary died. Fences always rise.
+type failoverModel struct {
 	ttl   time.Duration
 	kills []time.Time                 // when a primary was gone, in order
-	ends  map[uint64]map[string]int64 // of holds by fence and key, as the history has them
+	ends  map[uint64]map[string]int64 // end of each hold in the history, by fence and key
 	start time.Time
 }
 
 // term is which primary made a grant. Its fence tells: it is the time in µs, of
 // one clock here, unless the last one was in the same µs.
-func (s succession) term(fence uint64) int {
+func (s failoverModel) term(fence uint64) int {
 	for i, k := range s.kills {
 		if fence < uint64(k.UnixMicro()) {
 			return i
@@ -232,18 +232,18 @@ func (s succession) term(fence uint64) int {
 	return len(s.kills)
 }
 
-// heirs is the state of one key: the fences of those who hold it.
-type heirs struct {
+// failoverState is the state of one key: the fences of its holders.
+type failoverState struct {
 	fences [4]uint64
 	last   uint64
 }
 
-func (s succession) model() porcupine.Model {
+func (s failoverModel) model() porcupine.Model {
 	return porcupine.Model{
 		Partition: byKey,
-		Init:      func() any { return heirs{} },
+		Init:      func() any { return failoverState{} },
 		Step: func(state, input, _ any) (bool, any) {
-			h := state.(heirs)
+			h := state.(failoverState)
 			o := input.(operation)
 			if !o.begin {
 				for i, f := range h.fences {
@@ -275,7 +275,7 @@ func (s succession) model() porcupine.Model {
 
 // forgotten reports whether the hold with fence may last while o begins: an
 // earlier primary granted it, and it ended within a time to live of that one's end.
-func (s succession) forgotten(fence uint64, o operation) bool {
+func (s failoverModel) forgotten(fence uint64, o operation) bool {
 	term := s.term(fence)
 	if term >= s.term(o.fence) {
 		return false
@@ -290,7 +290,7 @@ func TestSentinelHistory(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	const ttl = 2 * time.Second
-	p := startPair(t)
+	p := startFailoverSet(t)
 	h := &history{start: time.Now()}
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
@@ -305,7 +305,7 @@ func TestSentinelHistory(t *testing.T) {
 			work(ctx, ttl, c, i+1, []string{"k", "l"}, h.add, func(err error) { t.Error(err) })
 		}()
 	}
-	s := succession{ttl: ttl, start: h.start, ends: map[uint64]map[string]int64{}}
+	s := failoverModel{ttl: ttl, start: h.start, ends: map[uint64]map[string]int64{}}
 	var faults []string
 	rounds := 3
 	if testing.Short() {
@@ -314,7 +314,7 @@ func TestSentinelHistory(t *testing.T) {
 	for i := range rounds {
 		time.Sleep(ttl)
 		if i%2 == 0 {
-			p.deafen()
+			p.stopReplication()
 			time.Sleep(ttl / 2)
 		}
 		killed, promoted := p.failover()
@@ -356,13 +356,14 @@ func TestSentinelHistory(t *testing.T) {
 	h.check(t, s.model(), faults, 4)
 }
 
-// lookouts starts three Sentinels for the primary, which never fail it over, and returns them
+// startPassiveSentinels starts three Sentinels for the primary, which never fail it over, and returns them
 // and their URL.
-func lookouts(t *testing.T, primary *redisServer) (sentinels []*redisServer, url string) {
+func startPassiveSentinels(t *testing.T, primary *redisServer) (sentinels []*redisServer, url string) {
 	var addrs []string
 	for range 3 {
 		s := startSentinel(t, primary)
-		sentinels, addrs = append(sentinels, s), append(addrs, s.addr)
+		sentinels = append(sentinels, s)
+		addrs = append(addrs, s.addr)
 	}
 	return sentinels, "redis+sentinel://" + strings.Join(addrs, ",") + "/main"
 }
@@ -372,7 +373,7 @@ func lookouts(t *testing.T, primary *redisServer) (sentinels []*redisServer, url
 func TestSentinelFrozen(t *testing.T) {
 	t.Parallel()
 	primary := startRedis(t)
-	sentinels, url := lookouts(t, primary)
+	sentinels, url := startPassiveSentinels(t, primary)
 	at := func(cfg *lockclient.Config) {
 		cfg.URL = url
 		cfg.TTL = time.Minute
@@ -410,7 +411,7 @@ func TestSentinelMayJustHaveStarted(t *testing.T) {
 func TestSentinelsDiffer(t *testing.T) {
 	t.Parallel()
 	primary := startRedis(t)
-	sentinels, url := lookouts(t, primary)
+	sentinels, url := startPassiveSentinels(t, primary)
 	expect := func(url string, cause lockclient.Cause, says string) {
 		t.Helper()
 		_, err := primary.client(t, func(cfg *lockclient.Config) { cfg.URL = url }).TryAcquire(t.Context(), "demo")
@@ -433,7 +434,7 @@ func TestSentinelsDiffer(t *testing.T) {
 func TestSentinelsElect(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	p := startPair(t)
+	p := startFailoverSet(t)
 	all := []*redisServer{p.sentinel, startSentinel(t, p.primary), startSentinel(t, p.primary)}
 	for _, s := range all {
 		s.do("SENTINEL", "SET", "main", "quorum", "2")
@@ -464,7 +465,7 @@ func TestSentinelsElect(t *testing.T) {
 func TestWaitReplicasAfterACut(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	p := startPair(t)
+	p := startFailoverSet(t)
 	c := p.primary.client(t, func(cfg *lockclient.Config) {
 		cfg.URL = p.url()
 		cfg.WaitReplicas = 1

@@ -15,16 +15,16 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A watched Redis has two servers that both grant locks, and three Sentinels that say what a
-// test tells them to. At first they name a.
-type watched struct {
-	world
+// A sentinelEnv has two servers that both grant locks, and three fake Sentinels whose answers the
+// test controls. At first they name server a.
+type sentinelEnv struct {
+	testEnv
 	a, b      *testredis.Simulated
-	sentinels []*puppet
+	sentinels []*fakeSentinel
 }
 
-// A puppet answers as a Sentinel does.
-type puppet struct {
+// A fakeSentinel answers as a Sentinel does.
+type fakeSentinel struct {
 	*testredis.Simulated
 
 	mu      sync.Mutex
@@ -34,26 +34,26 @@ type puppet struct {
 	asked   int
 }
 
-func inWatched(t *testing.T, f func(t *testing.T, w *watched)) {
-	inBubble(t, func(t *testing.T, base world) {
-		w := &watched{world: base, a: base.redis.(*testredis.Simulated), b: testredis.StartSimulated(t, base.net.Host("10.0.0.3"))}
+func inSentinelEnv(t *testing.T, f func(t *testing.T, w *sentinelEnv)) {
+	inBubble(t, func(t *testing.T, base testEnv) {
+		w := &sentinelEnv{testEnv: base, a: base.redis.(*testredis.Simulated), b: testredis.StartSimulated(t, base.net.Host("10.0.0.3"))}
 		for i := range 3 {
-			p := &puppet{Simulated: testredis.StartSimulated(t, w.net.Host(fmt.Sprint("10.0.2.", i+1))), primary: w.a.Addr()}
+			p := &fakeSentinel{Simulated: testredis.StartSimulated(t, w.net.Host(fmt.Sprint("10.0.2.", i+1))), primary: w.a.Addr()}
 			w.sentinels = append(w.sentinels, p)
-			w.animate(p)
+			w.serveSentinel(p)
 		}
 		w.host("c") // faults concern only the hosts that exist
 		f(t, w)
 	})
 }
 
-func (w *watched) animate(p *puppet) {
+func (w *sentinelEnv) serveSentinel(p *fakeSentinel) {
 	if err := p.Mini().Server().Register("SENTINEL", func(c *server.Peer, _ string, args []string) { w.answer(p, c, args[0]) }); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *watched) answer(p *puppet, c *server.Peer, question string) {
+func (w *sentinelEnv) answer(p *fakeSentinel, c *server.Peer, question string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch question {
@@ -77,7 +77,7 @@ func (w *watched) answer(p *puppet, c *server.Peer, question string) {
 }
 
 // name makes some of the Sentinels name primary.
-func (w *watched) name(primary *testredis.Simulated, epoch int, some ...int) {
+func (w *sentinelEnv) name(primary *testredis.Simulated, epoch int, some ...int) {
 	for _, i := range some {
 		p := w.sentinels[i]
 		p.mu.Lock()
@@ -88,7 +88,7 @@ func (w *watched) name(primary *testredis.Simulated, epoch int, some ...int) {
 }
 
 // questions returns how often each Sentinel was asked since the last call.
-func (w *watched) questions() (n [3]int) {
+func (w *sentinelEnv) questions() (n [3]int) {
 	for i, p := range w.sentinels {
 		p.mu.Lock()
 		n[i] = p.asked
@@ -99,7 +99,7 @@ func (w *watched) questions() (n [3]int) {
 }
 
 // listing starts a client whose URL has the first n Sentinels.
-func (w *watched) listing(n int) *lockclient.Client {
+func (w *sentinelEnv) listing(n int) *lockclient.Client {
 	var addrs []string
 	for _, p := range w.sentinels[:n] {
 		addrs = append(addrs, p.Addr())
@@ -108,7 +108,7 @@ func (w *watched) listing(n int) *lockclient.Client {
 }
 
 // uses checks where c takes a lock, and returns how long that took.
-func (w *watched) uses(c *lockclient.Client, want *testredis.Simulated) time.Duration {
+func (w *sentinelEnv) uses(c *lockclient.Client, want *testredis.Simulated) time.Duration {
 	w.t.Helper()
 	began := time.Now()
 	l, err := c.TryAcquire(w.t.Context(), "demo")
@@ -129,7 +129,7 @@ func (w *watched) uses(c *lockclient.Client, want *testredis.Simulated) time.Dur
 const nextAnswer = 1010 * time.Millisecond
 
 func TestHighestEpochWins(t *testing.T) {
-	inWatched(t, func(t *testing.T, w *watched) {
+	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 		c := w.listing(3)
 		w.uses(c, w.a)
 		w.name(w.b, 10, 1)
@@ -151,16 +151,16 @@ func TestHighestEpochWins(t *testing.T) {
 func TestDialAwaitsMostSentinels(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
-		fault       func(s []*puppet)
+		fault       func(s []*fakeSentinel)
 		least, most time.Duration
 	}{
-		{"far", func(s []*puppet) { s[1].Slow(100 * time.Millisecond); s[2].Slow(100 * time.Millisecond) }, 100 * time.Millisecond, time.Second},
-		{"one silent", func(s []*puppet) { s[2].Pause() }, 0, 10 * time.Millisecond},
-		{"two dead", func(s []*puppet) { s[0].Kill(); s[2].Kill() }, 0, 10 * time.Millisecond},
-		{"two silent", func(s []*puppet) { s[0].Stall(); s[2].Pause() }, time.Second, 1010 * time.Millisecond},
+		{"far", func(s []*fakeSentinel) { s[1].Slow(100 * time.Millisecond); s[2].Slow(100 * time.Millisecond) }, 100 * time.Millisecond, time.Second},
+		{"one silent", func(s []*fakeSentinel) { s[2].Pause() }, 0, 10 * time.Millisecond},
+		{"two dead", func(s []*fakeSentinel) { s[0].Kill(); s[2].Kill() }, 0, 10 * time.Millisecond},
+		{"two silent", func(s []*fakeSentinel) { s[0].Stall(); s[2].Pause() }, time.Second, 1010 * time.Millisecond},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			inWatched(t, func(t *testing.T, w *watched) {
+			inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 				w.name(w.b, 1, 1, 2)
 				tt.fault(w.sentinels)
 				if took := w.uses(w.listing(3), w.b); took < tt.least || took > tt.most {
@@ -176,7 +176,7 @@ func TestDialAwaitsMostSentinels(t *testing.T) {
 
 // An operator names another primary, without a failover, while one Sentinel is dead.
 func TestSwitchByHand(t *testing.T) {
-	inWatched(t, func(t *testing.T, w *watched) {
+	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 		c := w.listing(3)
 		w.uses(c, w.a)
 		w.sentinels[2].Kill()
@@ -189,7 +189,7 @@ func TestSwitchByHand(t *testing.T) {
 		// The dead one returns, and is outvoted. So is one that is reset.
 		w.name(w.b, 0, 0)
 		w.sentinels[2].RestartEmpty()
-		w.animate(w.sentinels[2])
+		w.serveSentinel(w.sentinels[2])
 		time.Sleep(2 * nextAnswer)
 		w.uses(c, w.b)
 		w.name(w.b, 0, 2)
@@ -201,7 +201,7 @@ func TestSwitchByHand(t *testing.T) {
 
 // A Sentinel that is known to be silent delays no dial.
 func TestSilentSentinelsAreNotAwaitedAgain(t *testing.T) {
-	inWatched(t, func(t *testing.T, w *watched) {
+	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 		w.sentinels[0].Stall()
 		c := w.listing(2)
 		time.Sleep(time.Minute + 500*time.Millisecond) // between two questions
@@ -214,7 +214,7 @@ func TestSilentSentinelsAreNotAwaitedAgain(t *testing.T) {
 }
 
 func TestSpareSentinels(t *testing.T) {
-	inWatched(t, func(t *testing.T, w *watched) {
+	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 		c := w.listing(1)
 		w.uses(c, w.a)
 		time.Sleep(100*time.Second + 500*time.Millisecond)
@@ -236,7 +236,7 @@ func TestSpareSentinels(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		w.a.RestartEmpty()
 		w.sentinels[0].RestartEmpty()
-		w.animate(w.sentinels[0])
+		w.serveSentinel(w.sentinels[0])
 		time.Sleep(10 * time.Second)
 		alone(false)
 		time.Sleep(2 * time.Minute)
@@ -253,7 +253,7 @@ func TestSpareSentinels(t *testing.T) {
 
 // Without Sentinels the primary stays. While it is down, callers share their questions.
 func TestSentinelsAndOutages(t *testing.T) {
-	inWatched(t, func(t *testing.T, w *watched) {
+	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 		c := w.listing(3)
 		w.uses(c, w.a)
 		for _, p := range w.sentinels {
@@ -270,7 +270,7 @@ func TestSentinelsAndOutages(t *testing.T) {
 			p.Heal()
 		}
 		w.a.Mini().Set("peer:{demo}", "a/b/1|4|99|{}")
-		next := later(t, c, "demo")
+		next := acquireInBackground(t, c, "demo")
 		w.a.Kill()
 		time.Sleep(10 * time.Second)
 		w.questions()
@@ -289,14 +289,14 @@ func TestSentinelsAndOutages(t *testing.T) {
 		if !w.b.Mini().Exists("peer:{demo}:q") {
 			t.Error("the waiter has not asked the new primary")
 		}
-		if won := within(t, 5*time.Second, "the lock", next); won.err != nil {
+		if won := receiveWithin(t, 5*time.Second, "the lock", next); won.err != nil {
 			t.Error(won.err)
 		}
 	})
 }
 
 func TestFailoverEndsADial(t *testing.T) {
-	inWatched(t, func(t *testing.T, w *watched) {
+	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 		w.a.Stall()
 		time.AfterFunc(500*time.Millisecond, func() { w.name(w.b, 1, 0, 1, 2) })
 		if took := w.uses(w.listing(3), w.b); took > nextAnswer {
@@ -306,7 +306,7 @@ func TestFailoverEndsADial(t *testing.T) {
 }
 
 func TestSentinelsFarAway(t *testing.T) {
-	inWatched(t, func(t *testing.T, w *watched) {
+	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 		w.net.SetDefault(memnet.Link{Latency: 700 * time.Millisecond})
 		hold(t, w.listing(3), "demo")
 	})

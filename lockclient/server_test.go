@@ -27,7 +27,7 @@ type redisServer struct {
 	addr string
 	dir  string
 	args []string
-	raw  []string // in place of all arguments
+	raw  []string // replaces all other arguments
 	cmd  *exec.Cmd
 }
 
@@ -142,7 +142,7 @@ func (s *redisServer) client(t testing.TB, change ...func(*lockclient.Config)) *
 	return c
 }
 
-// admin is a plain client, to look and to break things.
+// admin returns a plain go-redis client, to inspect Redis and to inject faults.
 func (s *redisServer) admin() *redis.Client { return s.adminWith("") }
 
 func (s *redisServer) adminWith(password string) *redis.Client {
@@ -163,7 +163,10 @@ func (s *redisServer) since(version string) bool {
 	if _, err := fmt.Sscanf(version, "%d.%d", &wantMajor, &wantMinor); err != nil {
 		s.t.Fatal(err)
 	}
-	return major > wantMajor || major == wantMajor && minor >= wantMinor
+	if major != wantMajor {
+		return major > wantMajor
+	}
+	return minor >= wantMinor
 }
 
 // need ends the test, loudly, when the server is older than version.

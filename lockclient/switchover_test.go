@@ -16,21 +16,21 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// An address is one behind which a proxy, a virtual IP or DNS puts the present primary.
-// Connections that are open stay with the old one.
-type address struct {
+// A movableAddress is an address at which a proxy, a virtual IP or DNS puts the current primary.
+// Open connections stay with the old one.
+type movableAddress struct {
 	net.Listener
 	primary atomic.Pointer[redisServer]
 }
 
-func startAddress(t *testing.T, primary *redisServer) *address {
+func startAddress(t *testing.T, primary *redisServer) *movableAddress {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close() })
-	a := &address{Listener: l}
+	a := &movableAddress{Listener: l}
 	a.primary.Store(primary)
 	go func() {
 		for {
@@ -70,7 +70,7 @@ func (s *switchover) client(t *testing.T, ttl time.Duration) *lockclient.Client 
 	})
 }
 
-// await waits for what processes of their own do.
+// await repeats command until its reply contains want.
 func (s *redisServer) await(want string, command ...any) {
 	s.t.Helper()
 	for deadline := time.Now().Add(time.Minute); !strings.Contains(fmt.Sprint(s.do(command...)), want); {
@@ -104,7 +104,7 @@ func inCluster(t *testing.T) *switchover {
 	}
 	old := node()
 	next := node()
-	old.need("7.0") // for sharded channels
+	old.need("7.0") // sharded channels need Redis 7
 	old.do("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
 	host, port, _ := net.SplitHostPort(old.addr)
 	next.do("CLUSTER", "MEET", host, port)
@@ -133,11 +133,11 @@ func TestSwitchover(t *testing.T) {
 				l := hold(t, s.client(t, ttl), "demo")
 				type turn struct {
 					waiter int
-					won
+					acquireResult
 				}
 				turns := make(chan turn)
 				for i := range 4 {
-					ch := later(t, s.client(t, ttl), "demo")
+					ch := acquireInBackground(t, s.client(t, ttl), "demo")
 					go func() { turns <- turn{i, <-ch} }()
 				}
 				idle := s.client(t, ttl)
@@ -155,7 +155,7 @@ func TestSwitchover(t *testing.T) {
 					if err := l.Release(t.Context()); err != nil {
 						t.Errorf("release of %d: %v", i, err)
 					}
-					next := within(t, time.Minute, fmt.Sprint("turn ", i+1), turns)
+					next := receiveWithin(t, time.Minute, fmt.Sprint("turn ", i+1), turns)
 					if next.err != nil {
 						t.Fatal(next.err)
 					}
@@ -169,7 +169,8 @@ func TestSwitchover(t *testing.T) {
 					if pause > time.Second && next.waiter != i {
 						t.Errorf("waiter %d has turn %d", next.waiter+1, i+1)
 					}
-					if l = next.lock; l.Err() != nil {
+					l = next.lock
+					if l.Err() != nil {
 						t.Fatal(l.Err())
 					}
 				}

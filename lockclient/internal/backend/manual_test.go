@@ -25,7 +25,10 @@ func TestManualReplies(t *testing.T) {
 	for _, r := range replies {
 		prefix := strings.TrimSpace(r.prefix)
 		action, ok := listed[prefix]
-		if isCode := !strings.Contains(prefix, " "); ok && action != r.action || !ok && isCode {
+		isCode := !strings.Contains(prefix, " ")
+		wrongAction := ok && action != r.action
+		missing := !ok && isCode
+		if wrongAction || missing {
 			t.Errorf("%s: its action is %d; listed in the manual: %v, under %d", prefix, r.action, ok, action)
 		}
 		delete(listed, prefix)

@@ -68,7 +68,9 @@ func FuzzRefused(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, s string) {
 		said := errors.New(s)
-		if e := classifyReply("", said, s); !errors.Is(e, said) || e.Cause != CauseOther && e.Fix == "" {
+		e := classifyReply("", said, s)
+		lacksFix := e.Cause != CauseOther && e.Fix == ""
+		if !errors.Is(e, said) || lacksFix {
 			t.Errorf("%q: got %+v", s, e)
 		}
 		if e := classifyReply("", said, "WRONGPASS "+s); e.Cause != CausePassword {

@@ -42,7 +42,8 @@ func TestParseURL(t *testing.T) {
 		if err == nil {
 			got = address(opt)
 		}
-		if got != want || err == nil && strings.Contains(got, "secret") {
+		leaksPassword := err == nil && strings.Contains(got, "secret")
+		if got != want || leaksPassword {
 			t.Errorf("%q: got %q, %v, want %q", raw, got, err, want)
 		}
 	}

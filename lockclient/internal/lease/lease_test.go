@@ -32,7 +32,8 @@ func TestHolder(t *testing.T) {
 	} {
 		renew = false
 		settled = false
-		if step.do(); renew != step.renew || settled != step.settled || !h.WakeAt().Equal(at(step.wake).Time) || h.Until != at(step.until) {
+		step.do()
+		if renew != step.renew || settled != step.settled || !h.WakeAt().Equal(at(step.wake).Time) || h.Until != at(step.until) {
 			t.Fatalf("%s: renew %v, settled %v, wake at %v, until %v", step.what, renew, settled, h.WakeAt().Sub(at(0).Time), h.Until.Sub(at(0)))
 		}
 	}

@@ -38,7 +38,10 @@ func checkAnswer(t *testing.T, s string) {
 		}
 	}
 	a, err := DecodeAnswer(s)
-	if q, ok := errors.AsType[*QuietError](err); ok && q.Uptime < 0 || a.Held && a.Fence == 0 || a.Position < 0 || a.ExpiresIn > maxDuration {
+	q, ok := errors.AsType[*QuietError](err)
+	negativeUptime := ok && q.Uptime < 0
+	heldWithoutFence := a.Held && a.Fence == 0
+	if negativeUptime || heldWithoutFence || a.Position < 0 || a.ExpiresIn > maxDuration {
 		t.Errorf("%q: got %+v, %v", s, a, err)
 	}
 }
@@ -102,7 +105,9 @@ func FuzzDecodeMessage(f *testing.F) {
 	f.Add("ask a/b/1 5 0 0 peer:{demo}")
 	f.Add("grant     ")
 	f.Fuzz(func(t *testing.T, s string) {
-		if m, ok := DecodeMessage(s); ok && (m.Fence == 0 || m.Claim < 0 || m.Kind != Grant && m.Kind != Lost && m.Kind != Ask) {
+		m, ok := DecodeMessage(s)
+		knownKind := m.Kind == Grant || m.Kind == Lost || m.Kind == Ask
+		if ok && (m.Fence == 0 || m.Claim < 0 || !knownKind) {
 			t.Errorf("%q: got %+v", s, m)
 		}
 		want := Message{Kind: Grant, ID: "a/b/1", Fence: 5, Since: 6, Claim: 7 * time.Millisecond, Key: KeysOf("peer:", s).Lock}
@@ -121,8 +126,9 @@ func FuzzDecodeInfo(f *testing.F) {
 		h := int(uint64(holders) % 3)
 		whole := append([]any{fence, int64(h)}, []any{`a/b/1|4|99|{"ttl_ms":5}`, int64(20), v, pttl}[:2*h]...)
 		s, err := DecodeState(append(whole, id, record, "last/d/2", "9|5|P|x|ch|{}"))
-		if w := len(s.Waiters); err != nil || len(s.Holds) != h || w == 0 || s.Waiters[w-1] != (Meta{Node: "last"}) ||
-			h > 0 && (s.Holds[0].Node != "a" || s.Holds[0].TTL() != 5*time.Millisecond || s.Holds[0].ExpiresIn != 20*time.Millisecond) {
+		wrongFirstHold := len(s.Holds) > 0 &&
+			(s.Holds[0].Node != "a" || s.Holds[0].TTL() != 5*time.Millisecond || s.Holds[0].ExpiresIn != 20*time.Millisecond)
+		if w := len(s.Waiters); err != nil || len(s.Holds) != h || w == 0 || s.Waiters[w-1] != (Meta{Node: "last"}) || wrongFirstHold {
 			t.Errorf("%d holders and two waiters: got %+v, %v", h, s, err)
 		}
 		for _, reply := range [][]any{

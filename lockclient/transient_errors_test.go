@@ -19,7 +19,7 @@ import (
 )
 
 // refuse makes the embedded Redis answer scripts with an error reply, until it is called with "".
-func (w world) refuse(reply string) {
+func (w testEnv) refuse(reply string) {
 	w.redis.(*testredis.Simulated).Mini().Server().SetPreHook(func(c *server.Peer, cmd string, _ ...string) bool {
 		if reply == "" || !strings.HasPrefix(cmd, "EVAL") {
 			return false
@@ -46,10 +46,10 @@ func TestPassingReplies(t *testing.T) {
 		"MOVED 3999 10.0.0.9:6379":                                         {false, false},
 	} {
 		t.Run(strings.Fields(reply)[0], func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w world) {
+			inBubble(t, func(t *testing.T, w testEnv) {
 				l := hold(t, w.client("a"), "demo")
 				var told []error
-				waiter := later(t, w.client("b"), "demo", lockclient.OnRetry(func(err error) { told = append(told, err) }))
+				waiter := acquireInBackground(t, w.client("b"), "demo", lockclient.OnRetry(func(err error) { told = append(told, err) }))
 				time.Sleep(4 * time.Second) // a renewal and a heartbeat are due in the next three
 				w.refuse(reply)
 				time.AfterFunc(3*time.Second, func() { w.refuse("") })
@@ -60,7 +60,7 @@ func TestPassingReplies(t *testing.T) {
 				if err := l.Release(t.Context()); err != nil {
 					t.Errorf("the holder got %v", err)
 				}
-				if err := within(t, time.Second, "the turn", waiter).err; (err == nil) != want.waiter {
+				if err := receiveWithin(t, time.Second, "the turn", waiter).err; (err == nil) != want.waiter {
 					t.Errorf("the waiter got %v", err)
 				}
 				if want.waiter && (len(told) != 2 || !errors.Is(told[0], lockclient.ErrUnavailable) || told[1] != nil) {
@@ -73,7 +73,7 @@ func TestPassingReplies(t *testing.T) {
 
 // A newcomer asks until its deadline, or for a time to live, and then names the refusal.
 func TestPassingReplyThatStays(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		c := w.client("a")
 		w.refuse("LOADING Redis is loading the dataset in memory")
 		minute, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -93,7 +93,7 @@ func TestPassingReplyThatStays(t *testing.T) {
 }
 
 func TestLossNamesItsRefusal(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		var event lockclient.Event
 		c := w.client("a", func(cfg *lockclient.Config) {
 			cfg.OnEvent = func(e lockclient.Event) {
@@ -120,14 +120,14 @@ func TestLossNamesItsRefusal(t *testing.T) {
 }
 
 func TestWaiterHearsOfALockWithoutExpiry(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		hold(t, a, "demo")
 		a.Abandon()
 		w.admin().Persist(t.Context(), "peer:{demo}")
 		told := make(chan error, 1)
-		later(t, w.client("b"), "demo", lockclient.OnRetry(func(err error) { told <- err }))
-		if err := within(t, time.Second, "the reason", told); !strings.Contains(fmt.Sprint(err), "by force") {
+		acquireInBackground(t, w.client("b"), "demo", lockclient.OnRetry(func(err error) { told <- err }))
+		if err := receiveWithin(t, time.Second, "the reason", told); !strings.Contains(fmt.Sprint(err), "by force") {
 			t.Errorf("got %v", err)
 		}
 	})
@@ -135,7 +135,7 @@ func TestWaiterHearsOfALockWithoutExpiry(t *testing.T) {
 
 // The old server goes on granting, so only the name tells that it is no longer meant.
 func TestNameMoves(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		green := testredis.StartSimulated(t, w.net.Host("10.0.0.3"))
 		var addr atomic.Value
 		addr.Store(netip.MustParseAddrPort(w.redis.Addr()))
@@ -151,7 +151,8 @@ func TestNameMoves(t *testing.T) {
 		hold(t, c, "before").Release(t.Context())
 		addr.Store(netip.MustParseAddrPort(green.Addr()))
 		time.Sleep(11 * time.Second)
-		if hold(t, c, "after"); !green.Mini().Exists("peer:{after}") {
+		hold(t, c, "after")
+		if !green.Mini().Exists("peer:{after}") {
 			t.Error("the lock is at the old server")
 		}
 	})

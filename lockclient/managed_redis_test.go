@@ -32,10 +32,11 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// An acl is the rights that some documentation gives to a user.
+// An acl is the set of rights that one version of the documentation gives to a user.
 type acl struct{ name, base, cluster, sentinel, wait, quiet string }
 
-// releasedACLs are what releases documented. Operators have entered them, so they must stay enough.
+// releasedACLs returns the rights that earlier releases documented. Operators have entered them, so
+// they must stay enough.
 func releasedACLs() []acl {
 	const base = "~peer:* &peer:* +ping +eval +evalsha +script|load +get +set +getset +del +exists +pexpire +pttl +time " +
 		"+zadd +zrem +zrange +zrank +zscore +zpopmin +zcard +zremrangebyscore +hget +hset +hdel +hmget +publish +subscribe +scan"
@@ -105,7 +106,7 @@ func (s secureServer) run(command ...string) string {
 
 func (s secureServer) until(want, command string) {
 	s.t.Helper()
-	(&pair{t: s.t}).await(command+": "+want, func() bool { return strings.Contains(s.run(command), want) })
+	(&failoverSet{t: s.t}).await(command+": "+want, func() bool { return strings.Contains(s.run(command), want) })
 }
 
 func spaced(addr string) string { return strings.Replace(addr, ":", " ", 1) }
@@ -169,7 +170,7 @@ listen redis
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
-	(&pair{t: t}).await("HAProxy has found the replica", func() bool {
+	(&failoverSet{t: t}).await("HAProxy has found the replica", func() bool {
 		return strings.Contains(string(must[[]byte](t)(os.ReadFile(log.Name()))), "is DOWN")
 	})
 	return addr
@@ -182,7 +183,7 @@ func putPrivate(t *testing.T, path, text string) string {
 	return path
 }
 
-// certificateForName is certificate for a name, and for no address.
+// certificateForName is like writeCertificate, but for a host name and no IP address.
 func certificateForName(t *testing.T, dir, name string) {
 	key := must[*ecdsa.PrivateKey](t)(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	template := &x509.Certificate{
@@ -235,7 +236,7 @@ func TestManaged(t *testing.T) {
 	startRedis(t).need("7.0")
 	byAddress := t.TempDir()
 	byName := t.TempDir()
-	certificate(t, byAddress)
+	writeCertificate(t, byAddress)
 	certificateForName(t, byName, "redis.test")
 	primary := startSecure(t, byAddress)
 	replica := startSecure(t, byAddress, append([]string{"--replicaof"}, strings.Fields(spaced(primary.tlsAddr))...)...)
@@ -247,7 +248,8 @@ func TestManaged(t *testing.T) {
 	acls := append(releasedACLs(), manualACL(t))
 	acls = append(acls, acls[len(acls)-1])
 	own := &acls[len(acls)-1]
-	own.name, own.cluster = "own", own.cluster+" +command" // or go-redis logs that it is refused
+	own.name = "own"
+	own.cluster = own.cluster + " +command" // or go-redis logs that it is refused
 	for _, a := range acls {
 		grant := func(s secureServer, more string) {
 			s.run("ACL SETUSER", a.name, "on >SECRET", a.base, more)
@@ -409,7 +411,7 @@ func useEveryFeature(t *testing.T, config func(right string) lockclient.Config) 
 		t.Error("a lock was granted within QuietAfterStart")
 	}
 
-	(&pair{t: t}).await("a renewal", func() bool { return !renewed.Valid() || renewed.Deadline().Sub(first) > time.Second })
+	(&failoverSet{t: t}).await("a renewal", func() bool { return !renewed.Valid() || renewed.Deadline().Sub(first) > time.Second })
 	check("after a renewal", renewed.Release(ctx), nil)
 }
 
@@ -419,17 +421,19 @@ func TestManagedSecretsReplaced(t *testing.T) {
 	t.Parallel()
 	startRedis(t).need("7.0")
 	dir := t.TempDir()
-	certificate(t, dir)
+	writeCertificate(t, dir)
 	s := startSecure(t, dir)
 	s.run("ACL SETUSER peer on >OLD", manualACL(t).base)
 	cfg := filesIn(dir)
-	cfg.URL, cfg.Username, cfg.PasswordFile = "rediss://"+s.tlsAddr, "peer", putPrivate(t, dir+"/password", "OLD")
+	cfg.URL = "rediss://" + s.tlsAddr
+	cfg.Username = "peer"
+	cfg.PasswordFile = putPrivate(t, dir+"/password", "OLD")
 	c := started(t, cfg)
 	l := hold(t, c, "demo")
-	next := later(t, c, "demo")
-	listening(t, s.root, 1)
+	next := acquireInBackground(t, c, "demo")
+	awaitSubscribers(t, s.root, 1)
 
-	certificate(t, dir)
+	writeCertificate(t, dir)
 	s.run("ACL SETUSER peer >NEW")
 	putPrivate(t, cfg.PasswordFile, "NEW")
 	s.run("CONFIG SET tls-ca-cert-file", dir+"/./cert.pem") // another path makes it read all three again
@@ -440,7 +444,7 @@ func TestManagedSecretsReplaced(t *testing.T) {
 	if err := l.Release(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if won := within(t, 20*time.Second, "the next", next); won.err != nil {
+	if won := receiveWithin(t, 20*time.Second, "the next", next); won.err != nil {
 		t.Error(won.err)
 	}
 }

@@ -50,9 +50,13 @@ func TestTooManyClients(t *testing.T) {
 		}
 		defer conn.Close()
 		fmt.Fprint(conn, "PING\r\n")
-		if line, _ := bufio.NewReader(conn).ReadString('\n'); line == "+PONG\r\n" {
+		line, _ := bufio.NewReader(conn).ReadString('\n')
+		if line == "+PONG\r\n" {
 			others = append(others, conn)
-		} else if time.Sleep(20 * time.Millisecond); time.Since(began) > 10*time.Second { // startRedis was a client, too
+			continue
+		}
+		time.Sleep(20 * time.Millisecond) // the connection of startRedis may still count as a client
+		if time.Since(began) > 10*time.Second {
 			t.Fatalf("got %q, want a PONG", line)
 		}
 	}
@@ -84,11 +88,11 @@ func TestNoSuchDatabase(t *testing.T) {
 // What another program has put where a lock belongs is told at once, to newcomers
 // and to waiters, with the key.
 func TestForeignValue(t *testing.T) {
-	for name, put := range map[string]func(ctx context.Context, w world) error{
-		"a string": func(ctx context.Context, w world) error {
+	for name, put := range map[string]func(ctx context.Context, w testEnv) error{
+		"a string": func(ctx context.Context, w testEnv) error {
 			return w.admin().Set(ctx, "peer:{demo}", "something", 0).Err()
 		},
-		"a hash": func(ctx context.Context, w world) error {
+		"a hash": func(ctx context.Context, w testEnv) error {
 			_, err := w.admin().TxPipelined(ctx, func(p redis.Pipeliner) error {
 				p.Del(ctx, "peer:{demo}")
 				p.HSet(ctx, "peer:{demo}", "some", "thing")
@@ -96,7 +100,7 @@ func TestForeignValue(t *testing.T) {
 			})
 			return err
 		},
-		"a queue of another kind": func(ctx context.Context, w world) error {
+		"a queue of another kind": func(ctx context.Context, w testEnv) error {
 			_, err := w.admin().TxPipelined(ctx, func(p redis.Pipeliner) error {
 				p.Del(ctx, "peer:{demo}", "peer:{demo}:q")
 				p.Set(ctx, "peer:{demo}:q", "something", 0)
@@ -106,17 +110,17 @@ func TestForeignValue(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorlds(t, func(t *testing.T, w world) {
-				w = w.steady()
+			inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+				w = w.withSafeTTL()
 				a := w.client("a")
 				b := w.client("b")
 				hold(t, a, "demo")
-				next := later(t, b, "demo")
+				next := acquireInBackground(t, b, "demo")
 				if err := put(t.Context(), w); err != nil {
 					t.Fatal(err)
 				}
 				refusedWith(t, w.client("c"), lockclient.CauseWrongType, "another program's value", "delete the key peer:{demo}")
-				won := within(t, 10*time.Second+20*w.slack, "the end of the wait", next)
+				won := receiveWithin(t, 10*time.Second+20*w.slack, "the end of the wait", next)
 				var u *lockclient.UnavailableError
 				if !errors.As(won.err, &u) || u.Cause != lockclient.CauseWrongType {
 					t.Errorf("who waited: got %v, want %q", won.err, lockclient.CauseWrongType)

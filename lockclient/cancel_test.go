@@ -17,21 +17,21 @@ import (
 
 var errEnough = errors.New("had enough")
 
-// patient has calls go on for half a minute, and what they leave behind stay for a
-// minute: longer than these tests wait where time is real.
-func patient(cfg *lockclient.Config) { cfg.TTL = time.Minute }
+// withMinuteTTL makes calls time out after half a minute, and their leftovers in Redis expire after
+// a minute: longer than these tests wait in real time.
+func withMinuteTTL(cfg *lockclient.Config) { cfg.TTL = time.Minute }
 
-// soon bounds what may pass between the end of a context and the return of the call that had it.
-func (w world) soon() time.Duration {
+// cancelLatency bounds the time between the end of a context and the return of its call.
+func (w testEnv) cancelLatency() time.Duration {
 	if w.net == nil {
 		return 20 * time.Second
 	}
 	return 5 * time.Millisecond
 }
 
-// left calls f with a context that ends after a while, and checks when and how it
+// wantCancelled calls f with a context that ends after a while, and checks when and how it
 // returns.
-func left(t *testing.T, w world, after, grace time.Duration, f func(context.Context) error) {
+func wantCancelled(t *testing.T, w testEnv, after, grace time.Duration, f func(context.Context) error) {
 	t.Helper()
 	start := time.Now()
 	ctx, cancel := context.WithTimeoutCause(t.Context(), after, errEnough)
@@ -39,17 +39,17 @@ func left(t *testing.T, w world, after, grace time.Duration, f func(context.Cont
 	if err := f(ctx); !errors.Is(err, errEnough) {
 		t.Errorf("got %v, want the cause of the context", err)
 	}
-	if d := time.Since(start); d < after+grace || d > after+grace+w.soon() {
+	if d := time.Since(start); d < after+grace || d > after+grace+w.cancelLatency() {
 		t.Errorf("returned after %v, want %v", d, after+grace)
 	}
 }
 
-// free checks that nothing is in the way of taking these locks, soon.
-func free(t *testing.T, w world, names ...string) {
+// wantFree checks that these locks can soon be acquired.
+func wantFree(t *testing.T, w testEnv, names ...string) {
 	t.Helper()
-	c := w.client("free", patient)
+	c := w.client("free", withMinuteTTL)
 	for _, name := range names {
-		ctx, cancel := context.WithTimeout(t.Context(), w.ttl/2+w.soon())
+		ctx, cancel := context.WithTimeout(t.Context(), w.ttl/2+w.cancelLatency())
 		l, err := c.Acquire(ctx, name)
 		cancel()
 		if err != nil {
@@ -71,31 +71,31 @@ func TestLeftWhileStalled(t *testing.T) {
 		}
 	}
 	t.Run("connected", func(t *testing.T) {
-		inWorlds(t, func(t *testing.T, w world) {
-			c := w.client("a", patient)
+		inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+			c := w.client("a", withMinuteTTL)
 			must[struct{}](t)(struct{}{}, hold(t, c, "warm").Release(t.Context()))
 			w.redis.Stall()
-			left(t, w, w.ttl/10, 0, acquire(c))
+			wantCancelled(t, w, w.ttl/10, 0, acquire(c))
 			w.redis.Heal()
-			free(t, w, "demo")
+			wantFree(t, w, "demo")
 		})
 	})
 	t.Run("not connected", func(t *testing.T) {
-		inWorlds(t, func(t *testing.T, w world) {
+		inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
 			w.redis.Stall()
-			c := w.client("a", patient)
-			left(t, w, w.ttl/10, 0, acquire(c))
+			c := w.client("a", withMinuteTTL)
+			wantCancelled(t, w, w.ttl/10, 0, acquire(c))
 			w.redis.Heal()
-			free(t, w, "demo")
+			wantFree(t, w, "demo")
 		})
 	})
 	t.Run("release", func(t *testing.T) {
-		inWorlds(t, func(t *testing.T, w world) {
-			l := must[*lockclient.Lock](t)(w.client("a", patient).Acquire(t.Context(), "demo"))
+		inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+			l := must[*lockclient.Lock](t)(w.client("a", withMinuteTTL).Acquire(t.Context(), "demo"))
 			w.redis.Stall()
-			left(t, w, w.ttl/10, 2*time.Second, l.Release)
+			wantCancelled(t, w, w.ttl/10, 2*time.Second, l.Release)
 			w.redis.Heal()
-			free(t, w, "demo")
+			wantFree(t, w, "demo")
 		})
 	})
 }
@@ -103,8 +103,8 @@ func TestLeftWhileStalled(t *testing.T) {
 // Many ask at one time, so that they are sent together, and some of them leave:
 // the others are served all the same.
 func TestSomeLeaveABatch(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
-		c := w.client("a", patient)
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+		c := w.client("a", withMinuteTTL)
 		must[struct{}](t)(struct{}{}, hold(t, c, "warm").Release(t.Context()))
 		w.redis.Pause()
 		const n = 40
@@ -116,7 +116,7 @@ func TestSomeLeaveABatch(t *testing.T) {
 			// Those that begin leave: the first of them carries a batch for all.
 			if i < 4 || i%2 == 0 {
 				leavers.Go(func() {
-					left(t, w, w.ttl/10+time.Duration(i)*time.Millisecond, 0, func(ctx context.Context) error {
+					wantCancelled(t, w, w.ttl/10+time.Duration(i)*time.Millisecond, 0, func(ctx context.Context) error {
 						_, err := c.Acquire(ctx, name)
 						return err
 					})
@@ -141,7 +141,7 @@ func TestSomeLeaveABatch(t *testing.T) {
 		leavers.Wait()
 		w.redis.Resume()
 		wg.Wait()
-		free(t, w, names...)
+		wantFree(t, w, names...)
 		if s := c.Stats(); s.Held != 0 || s.Waiting != 0 {
 			t.Errorf("held %d, waiting %d, want none", s.Held, s.Waiting)
 		}
@@ -151,7 +151,7 @@ func TestSomeLeaveABatch(t *testing.T) {
 // A waiter leaves at the very moment at which it asks again: it is out of the queue
 // all the same when its client has closed, which does not wait.
 func TestLeftWhileItIsSent(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		hold(t, w.client("a"), "demo")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		var asked atomic.Int32
@@ -196,7 +196,7 @@ func (c *watchedWriter) Write(b []byte) (int, error) {
 // tries; what has to be given back is given back all the same.
 func TestContextIsOver(t *testing.T) {
 	s := startRedis(t)
-	c := s.client(t, patient)
+	c := s.client(t, withMinuteTTL)
 	l := hold(t, c, "warm")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	why := errors.New("changed my mind")
@@ -229,7 +229,7 @@ func TestContextIsOver(t *testing.T) {
 func TestDeadlinesOfOthers(t *testing.T) {
 	s := startRedis(t)
 	var down atomic.Int32
-	c := s.client(t, patient, func(cfg *lockclient.Config) {
+	c := s.client(t, withMinuteTTL, func(cfg *lockclient.Config) {
 		cfg.OnEvent = func(e lockclient.Event) {
 			if e.Type == lockclient.RedisDown {
 				down.Add(1)

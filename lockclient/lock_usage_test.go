@@ -36,8 +36,8 @@ func TestSharedInOrder(t *testing.T) {
 		{"one in the queue gives up", 2, "a b c d=ab -c -a=bd"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			inEveryWorld(t, func(t *testing.T, w world) {
-				w = w.calm()
+			inEveryEnv(t, func(t *testing.T, w testEnv) {
+				w = w.withLongTTL()
 				clients := []*lockclient.Client{w.client("x"), w.client("y"), w.client("z")}
 				var mu sync.Mutex
 				holds := map[byte]*lockclient.Lock{}
@@ -128,7 +128,7 @@ func TestSharedInOrder(t *testing.T) {
 
 // settle waits until nothing moves any more in a bubble, else until ok, at most
 // for d.
-func settle(w world, d time.Duration, ok func() bool) {
+func settle(w testEnv, d time.Duration, ok func() bool) {
 	if w.net != nil {
 		time.Sleep(20 * time.Millisecond)
 		synctest.Wait()
@@ -141,14 +141,14 @@ func settle(w world, d time.Duration, ok func() bool) {
 
 // Shared holds are renewed and expire like any other, each at its own time.
 func TestSharedHoldsLast(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
-		w = w.steady()
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+		w = w.withSafeTTL()
 		a := w.client("a")
 		b := w.client("b")
 		two := lockclient.Slots(2)
 		kept := hold(t, a, "demo", two, lockclient.WithTTL(time.Hour))
 		gone := hold(t, b, "demo", two)
-		next := later(t, a, "demo", two)
+		next := acquireInBackground(t, a, "demo", two)
 		time.Sleep(2 * w.ttl)
 		if !kept.Valid() || !gone.Valid() {
 			t.Fatalf("lost: %v, %v", kept.Err(), gone.Err())
@@ -160,7 +160,7 @@ func TestSharedHoldsLast(t *testing.T) {
 			w.host("b").Crash()
 			over = over.Add(must[lockclient.Info](t)(a.Inspect(t.Context(), "demo")).ExpiresIn)
 		}
-		won := within(t, 2*w.ttl, "the next", next)
+		won := receiveWithin(t, 2*w.ttl, "the next", next)
 		if won.err != nil || won.lock.Fence() <= gone.Fence() {
 			t.Fatalf("got %v, %v", won.lock, won.err)
 		}
@@ -177,8 +177,8 @@ func TestSharedHoldsLast(t *testing.T) {
 }
 
 func TestDo(t *testing.T) {
-	inEveryWorld(t, func(t *testing.T, w world) {
-		w = w.calm()
+	inEveryEnv(t, func(t *testing.T, w testEnv) {
+		w = w.withLongTTL()
 		c := w.client("a")
 		broken := errors.New("broken")
 		if err := c.Do(t.Context(), "demo", func(context.Context, *lockclient.Lock) error { return broken }); !errors.Is(err, broken) {
@@ -228,7 +228,7 @@ func TestDo(t *testing.T) {
 func TestCancelWhileWaiting(t *testing.T) {
 	for _, after := range []time.Duration{0, 100 * time.Microsecond, 300 * time.Microsecond, time.Millisecond, 3 * time.Millisecond, time.Second, 4 * time.Second} {
 		t.Run(fmt.Sprint(after), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w world) {
+			inBubble(t, func(t *testing.T, w testEnv) {
 				a := w.client("a")
 				b := w.client("b")
 				l := hold(t, a, "demo")
@@ -264,15 +264,15 @@ func TestCancelCrossesGrant(t *testing.T) {
 			opts = append(opts, lockclient.Shared())
 		}
 		t.Run(fmt.Sprintf("%v shared=%v", after, opts != nil), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w world) {
+			inBubble(t, func(t *testing.T, w testEnv) {
 				a := w.client("a")
 				b := w.client("b")
 				l := hold(t, a, "demo")
 				ctx, cancel := context.WithCancel(t.Context())
-				got := make(chan won, 1)
+				got := make(chan acquireResult, 1)
 				go func() {
 					l, err := b.Acquire(ctx, "demo", opts...)
-					got <- won{l, err, time.Now()}
+					got <- acquireResult{l, err, time.Now()}
 				}()
 				time.Sleep(10 * time.Millisecond)
 				go l.Release(context.Background())
@@ -293,15 +293,15 @@ func TestCancelCrossesGrant(t *testing.T) {
 
 // Close gives everything back, and is quick about it even when Redis is not there.
 func TestClose(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
-		w = w.calm()
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+		w = w.withLongTTL()
 		a := w.client("a")
 		b := w.client("b")
 		l := hold(t, a, "demo")
 		s := hold(t, a, "shared", lockclient.Shared())
 		theirs := hold(t, b, "theirs")
-		waiting := later(t, a, "theirs")
-		next := later(t, b, "demo")
+		waiting := acquireInBackground(t, a, "theirs")
+		next := acquireInBackground(t, b, "demo")
 		if s := a.Stats(); s.Held != 2 || s.Waiting != 1 {
 			t.Errorf("held %d, waiting %d, want 2, 1", s.Held, s.Waiting)
 		}
@@ -319,10 +319,10 @@ func TestClose(t *testing.T) {
 				t.Errorf("%s: release after Close: %v", l.Name(), err)
 			}
 		}
-		if won := within(t, time.Second+w.slack, "the waiter of the closed client", waiting); !errors.Is(won.err, lockclient.ErrClosed) {
+		if won := receiveWithin(t, time.Second+w.slack, "the waiter of the closed client", waiting); !errors.Is(won.err, lockclient.ErrClosed) {
 			t.Errorf("got %v, want ErrClosed", won.err)
 		}
-		if won := within(t, time.Second+w.slack, "the next", next); won.err != nil {
+		if won := receiveWithin(t, time.Second+w.slack, "the next", next); won.err != nil {
 			t.Error(won.err)
 		}
 		info := must[lockclient.Info](t)(b.Inspect(t.Context(), "theirs"))
@@ -350,8 +350,8 @@ func TestClose(t *testing.T) {
 
 // Release says what it found.
 func TestReleaseOutcomes(t *testing.T) {
-	inEveryWorld(t, func(t *testing.T, w world) {
-		w = w.calm()
+	inEveryEnv(t, func(t *testing.T, w testEnv) {
+		w = w.withLongTTL()
 		a := w.client("a")
 		admin := w.admin()
 		ctx := t.Context()
@@ -388,11 +388,12 @@ func TestReleaseOutcomes(t *testing.T) {
 
 // Events come in order, from one goroutine, and Stats agree.
 func TestEvents(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		var got []string
 		c := w.client("a", func(cfg *lockclient.Config) {
 			cfg.OnEvent = func(e lockclient.Event) {
-				if e.At.IsZero() || e.Name != "" && (e.Fence == 0 || e.Took <= 0) {
+				incompleteLockEvent := e.Name != "" && (e.Fence == 0 || e.Took <= 0)
+				if e.At.IsZero() || incompleteLockEvent {
 					t.Errorf("incomplete: %+v", e)
 				}
 				got = append(got, strings.TrimSpace(string(e.Type)+" "+e.Name))
@@ -423,7 +424,7 @@ func TestEvents(t *testing.T) {
 
 // One leads; when it is cut off, or gives up, another does.
 func TestElect(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		ctx, cancel := context.WithCancel(t.Context())
 		terms := make(chan string, 100)
 		var wg sync.WaitGroup
@@ -453,7 +454,7 @@ func TestElect(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		for _, want := range []string{"a", "b", "c", "a"} {
-			if got := within(t, 2*w.ttl, "a leader", terms); got != want {
+			if got := receiveWithin(t, 2*w.ttl, "a leader", terms); got != want {
 				t.Errorf("%s leads, want %s", got, want)
 			}
 			time.Sleep(time.Second)

@@ -64,7 +64,7 @@ func (p keyPrefix) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pro
 // A clientKind is a constructor of go-redis, with the servers that it is for.
 type clientKind struct {
 	name  string
-	url   string // of the same servers
+	url   string // URL of the same servers
 	nodes bool   // it returns a ClusterClient
 	open  func(*redis.UniversalOptions) redis.UniversalClient
 }
@@ -76,7 +76,7 @@ type clientUse struct {
 	wrap    func(*testing.T, redis.UniversalClient) redis.UniversalClient
 	hook    keyPrefix
 	wait    int  // Config.WaitReplicas
-	apart   bool // its keys are not those of a client with the URL
+	apart   bool // its keys differ from the keys of a client with the URL
 }
 
 // addReplica gives a primary of a Cluster a replica, to which a client could route commands.
@@ -93,7 +93,7 @@ func addReplica(t *testing.T, primary *redisServer) {
 	primary.await(fmt.Sprint(replica.do("CLUSTER", "MYID")), "CLUSTER", "SLOTS")
 }
 
-func clientKinds(p *pair, nodes []*redisServer) []clientKind {
+func clientKinds(p *failoverSet, nodes []*redisServer) []clientKind {
 	single := []string{p.primary.addr}
 	failover := func(o *redis.UniversalOptions) *redis.FailoverOptions {
 		o.MasterName = "main"
@@ -188,7 +188,7 @@ func clientUses() []clientUse {
 func TestOwnClients(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	testOwnClients(t, clientKinds(startPair(t), threePrimaries(t)), clientUses()[:1])
+	testOwnClients(t, clientKinds(startFailoverSet(t), threePrimaries(t)), clientUses()[:1])
 }
 
 func TestOwnClientsWithEveryOption(t *testing.T) {
@@ -198,7 +198,7 @@ func TestOwnClientsWithEveryOption(t *testing.T) {
 	for _, n := range nodes {
 		addReplica(t, n)
 	}
-	testOwnClients(t, clientKinds(startPair(t), nodes), clientUses()[1:])
+	testOwnClients(t, clientKinds(startFailoverSet(t), nodes), clientUses()[1:])
 }
 
 func testOwnClients(t *testing.T, kinds []clientKind, uses []clientUse) {
@@ -219,7 +219,8 @@ func testOwnClients(t *testing.T, kinds []clientKind, uses []clientUse) {
 						if use.hook != "" {
 							rdb.AddHook(use.hook)
 						}
-						if cfg.Redis = rdb; use.wrap != nil {
+						cfg.Redis = rdb
+						if use.wrap != nil {
 							cfg.Redis = use.wrap(t, rdb)
 						}
 						return started(t, cfg)
@@ -266,12 +267,12 @@ func keepsGuarantees(t *testing.T, c, other *lockclient.Client) {
 
 	renewed := hold(t, c, "renewed", lockclient.WithTTL(4*time.Second))
 	first := renewed.Deadline()
-	var queues [][]<-chan won
+	var queues [][]<-chan acquireResult
 	for _, name := range names {
-		queues = append(queues, []<-chan won{later(t, c, name), later(t, other, name), later(t, c, name)})
+		queues = append(queues, []<-chan acquireResult{acquireInBackground(t, c, name), acquireInBackground(t, other, name), acquireInBackground(t, c, name)})
 	}
 	// Meanwhile the waiters subscribe, and from then on one that hears nothing is passed over.
-	(&pair{t: t}).await("a renewal", func() bool { return !renewed.Valid() || renewed.Deadline().Sub(first) > time.Second })
+	(&failoverSet{t: t}).await("a renewal", func() bool { return !renewed.Valid() || renewed.Deadline().Sub(first) > time.Second })
 	if err := renewed.Release(ctx); err != nil {
 		t.Errorf("after a renewal: %v", err)
 	}
@@ -281,7 +282,7 @@ func keepsGuarantees(t *testing.T, c, other *lockclient.Client) {
 			if err := l.Release(ctx); err != nil {
 				t.Fatal(err)
 			}
-			next := within(t, 20*time.Second, fmt.Sprint("waiter ", place, " of ", names[i]), waiter)
+			next := receiveWithin(t, 20*time.Second, fmt.Sprint("waiter ", place, " of ", names[i]), waiter)
 			if next.err != nil || next.lock.Fence() <= l.Fence() {
 				t.Fatalf("waiter %d of %s: fence %d after %d, %v", place, names[i], next.lock.Fence(), l.Fence(), next.err)
 			}
@@ -304,7 +305,7 @@ func TestOwnClientOfTheWrongServer(t *testing.T) {
 	if _, err := node.List(t.Context()); !strings.Contains(fmt.Sprint(err), "redis.ClusterClient") {
 		t.Errorf("List at one node of a Cluster: got %v, want the fix", err)
 	}
-	rdb := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "main", SentinelAddrs: []string{startPair(t).sentinel.addr}, ReplicaOnly: true})
+	rdb := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "main", SentinelAddrs: []string{startFailoverSet(t).sentinel.addr}, ReplicaOnly: true})
 	t.Cleanup(func() { rdb.Close() })
 	_, err := started(t, lockclient.Config{Redis: rdb}).TryAcquire(t.Context(), "demo")
 	if u, ok := errors.AsType[*lockclient.UnavailableError](err); !ok || u.Cause != lockclient.CauseReadOnly {
@@ -366,9 +367,9 @@ func TestOwnClientsAtStart(t *testing.T) {
 }
 
 func TestOwnClientIsClosed(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		var rdb redis.UniversalClient
-		c := w.client("a", own(t, w), func(cfg *lockclient.Config) { rdb = cfg.Redis })
+		c := w.client("a", withOwnClient(t, w), func(cfg *lockclient.Config) { rdb = cfg.Redis })
 		hold(t, c, "demo")
 		rdb.Close()
 		time.Sleep(5 * time.Second)

@@ -69,7 +69,7 @@ func TestRefusedWhileHeld(t *testing.T) {
 			a := s.client(t, short)
 			b := s.client(t, short)
 			l := hold(t, a, "demo")
-			next := later(t, b, "demo")
+			next := acquireInBackground(t, b, "demo")
 			lost := l.Lost()
 			admin := s.admin()
 			do := func(args []string) any {
@@ -97,13 +97,13 @@ func TestRefusedWhileHeld(t *testing.T) {
 					t.Fatalf("lost: %v", l.Err())
 				}
 			} else {
-				within(t, time.Minute, "the loss", lost)
+				receiveWithin(t, time.Minute, "the loss", lost)
 				if d := l.Deadline().Sub(refused); d > ttl {
 					t.Errorf("its deadline is %v after Redis began to refuse, want within %v", d, ttl)
 				}
 			}
 			if tt.waiter != "" {
-				won := within(t, time.Minute, "the waiter's end", next)
+				won := receiveWithin(t, time.Minute, "the waiter's end", next)
 				var u *lockclient.UnavailableError
 				if !errors.As(won.err, &u) || u.Cause != tt.waiter || u.Fix == "" {
 					t.Errorf("got %v, want %q and a fix", won.err, tt.waiter)
@@ -131,7 +131,7 @@ func TestRefusedWhileHeld(t *testing.T) {
 				do(args)
 			}
 			if tt.waiter == "" {
-				won := within(t, time.Minute, "the next, after it was mended", next)
+				won := receiveWithin(t, time.Minute, "the next, after it was mended", next)
 				if won.err != nil || won.lock.Fence() <= l.Fence() {
 					t.Fatalf("got %v, %v", won.lock, won.err)
 				}
@@ -165,7 +165,7 @@ func TestLoading(t *testing.T) {
 	b := s.client(t, long)
 	c := s.client(t, long)
 	l := hold(t, a, "demo")
-	next := later(t, b, "demo")
+	next := acquireInBackground(t, b, "demo")
 	const keys = 400
 	for i := range keys {
 		s.do("SET", fmt.Sprint("ballast:", i), strings.Repeat("x", 1000))
@@ -205,7 +205,7 @@ func TestLoading(t *testing.T) {
 	if err := l.Release(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if won := within(t, time.Minute, "the next", next); won.err != nil || won.lock.Fence() <= l.Fence() {
+	if won := receiveWithin(t, time.Minute, "the next", next); won.err != nil || won.lock.Fence() <= l.Fence() {
 		t.Errorf("got %v, %v", won.lock, won.err)
 	}
 }
@@ -226,8 +226,8 @@ func TestClientsKilled(t *testing.T) {
 			b := s.client(t)
 			c := s.client(t)
 			l := hold(t, a, "demo", lockclient.WithTTL(ttl))
-			first := later(t, b, "demo", wait)
-			second := later(t, c, "demo", wait)
+			first := acquireInBackground(t, b, "demo", wait)
+			second := acquireInBackground(t, c, "demo", wait)
 			for range 10 {
 				for _, k := range []string{"normal", "pubsub"} {
 					if kind == k || kind == "both" {
@@ -236,20 +236,21 @@ func TestClientsKilled(t *testing.T) {
 				}
 				time.Sleep(400 * time.Millisecond)
 			}
-			listening(t, s.admin(), 3)
+			awaitSubscribers(t, s.admin(), 3)
 			if !l.Valid() {
 				t.Fatalf("lost: %v", l.Err())
 			}
 			fence := l.Fence()
-			for i, next := range []<-chan won{first, second} {
+			for i, next := range []<-chan acquireResult{first, second} {
 				if err := l.Release(t.Context()); err != nil {
 					t.Error(err)
 				}
-				won := within(t, time.Minute, fmt.Sprint("number ", i+1), next)
+				won := receiveWithin(t, time.Minute, fmt.Sprint("number ", i+1), next)
 				if won.err != nil || won.lock.Fence() <= fence {
 					t.Fatalf("got %v, %v", won.lock, won.err)
 				}
-				l, fence = won.lock, won.lock.Fence()
+				l = won.lock
+				fence = won.lock.Fence()
 			}
 		})
 	}
@@ -259,14 +260,14 @@ func TestClientsKilled(t *testing.T) {
 // who wait notice by themselves, get it one after the other, and fences go on
 // rising.
 func TestFlushed(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) {
-		w = w.steady()
+	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
+		w = w.withSafeTTL()
 		a := w.client("a")
 		b := w.client("b")
 		c := w.client("c")
 		l := hold(t, a, "demo")
-		first := later(t, b, "demo")
-		second := later(t, c, "demo")
+		first := acquireInBackground(t, b, "demo")
+		second := acquireInBackground(t, c, "demo")
 		time.Sleep(w.ttl / 2)
 		lost := lostAt(l)
 		flushed := time.Now()
@@ -275,7 +276,7 @@ func TestFlushed(t *testing.T) {
 		}
 		fence := l.Fence()
 		for range 2 {
-			var next won
+			var next acquireResult
 			select {
 			case next = <-first:
 			case next = <-second:
@@ -290,7 +291,7 @@ func TestFlushed(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if d := within(t, time.Minute, "the loss", lost).Sub(flushed); d > w.ttl/2+20*w.slack {
+		if d := receiveWithin(t, time.Minute, "the loss", lost).Sub(flushed); d > w.ttl/2+20*w.slack {
 			t.Errorf("told after %v, want by the next renewal", d)
 		}
 		if err := l.Release(t.Context()); !errors.Is(err, lockclient.ErrLost) {

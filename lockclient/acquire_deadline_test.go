@@ -17,7 +17,7 @@ func TestTimeUp(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t)
 	t.Cleanup(r.Heal)
-	w := world{t: t, redis: r, ttl: 3 * time.Second}
+	w := testEnv{t: t, redis: r, ttl: 3 * time.Second}
 	a := w.client("a")
 	b := w.client("b")
 	hold(t, a, "demo", lockclient.WithTTL(time.Minute))
@@ -41,9 +41,9 @@ func TestTimeUp(t *testing.T) {
 	silent := make(chan error, 1)
 	waits := make(chan lockclient.Waiting, 9)
 	go func() { silent <- wait(b, 3*time.Second, lockclient.OnWait(func(w lockclient.Waiting) { waits <- w })) }()
-	within(t, 20*time.Second, "the first answer", waits)
+	receiveWithin(t, 20*time.Second, "the first answer", waits)
 	r.Stall()
-	if err := within(t, 20*time.Second, "the end of the wait", silent); !errors.Is(err, lockclient.ErrUnavailable) || errors.Is(err, lockclient.ErrHeld) {
+	if err := receiveWithin(t, 20*time.Second, "the end of the wait", silent); !errors.Is(err, lockclient.ErrUnavailable) || errors.Is(err, lockclient.ErrHeld) {
 		t.Errorf("silent for longer than a claim: got %v, want ErrUnavailable", err)
 	}
 

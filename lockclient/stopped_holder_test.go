@@ -21,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) {
 	if url := os.Getenv("LOCK_TEST_HOLDER"); url != "" {
-		holder(url)
+		runHolderProcess(url)
 		return
 	}
 	if url := os.Getenv("LOCK_TEST_CONTENDER"); url != "" {
@@ -33,9 +33,9 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// holder is a process that holds a lock, and for each line that it reads tells
-// how it stands with it and tries to write.
-func holder(url string) {
+// runHolderProcess is the main function of a process that holds a lock. For each line of input it
+// prints the state of the lock, and tries to write.
+func runHolderProcess(url string) {
 	fail := func(err error) {
 		if err != nil {
 			fmt.Println(err)
@@ -146,9 +146,9 @@ func TestWaitReplicas(t *testing.T) {
 		}
 		time.Sleep(20 * time.Millisecond) // a process of its own: there is nothing to wait on
 	}
-	next := later(t, c, "demo")
+	next := acquireInBackground(t, c, "demo")
 	l.Release(t.Context())
-	won := within(t, 10*time.Second, "the next", next)
+	won := receiveWithin(t, 10*time.Second, "the next", next)
 	if won.err != nil || !won.lock.Valid() {
 		t.Errorf("with a replica: got %v, %v", won.lock, won.err)
 	}

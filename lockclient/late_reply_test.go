@@ -19,13 +19,13 @@ import (
 // While an answer takes longer than the lock would live, a waiter stays, and gets
 // it when answers come in time again, before those who came later.
 func TestLateGrantKeepsItsPlace(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		b := w.client("b")
 		c := w.client("c")
 		short := lockclient.WithTTL(time.Second)
 		l := hold(t, a, "demo")
-		next := later(t, b, "demo", short)
+		next := acquireInBackground(t, b, "demo", short)
 		w.redis.Slow(1200 * time.Millisecond)
 		go l.Release(t.Context())
 		select {
@@ -34,15 +34,15 @@ func TestLateGrantKeepsItsPlace(t *testing.T) {
 		case <-time.After(20 * time.Second):
 		}
 		w.redis.Heal()
-		won := within(t, 5*time.Second, "the grant", next)
+		won := receiveWithin(t, 5*time.Second, "the grant", next)
 		if won.err != nil || !won.lock.Valid() || won.lock.Fence() <= l.Fence() {
 			t.Fatalf("got %v, %v", won.lock, won.err)
 		}
-		behind := later(t, c, "demo", short)
+		behind := acquireInBackground(t, c, "demo", short)
 		if err := won.lock.Release(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if won := within(t, time.Second, "the next", behind); won.err != nil {
+		if won := receiveWithin(t, time.Second, "the next", behind); won.err != nil {
 			t.Error(won.err)
 		}
 	})
@@ -54,7 +54,7 @@ func TestHandedOverFarAway(t *testing.T) {
 	slow.Simulation(t)
 	for _, rtt := range []time.Duration{200 * time.Millisecond, 600 * time.Millisecond, time.Second, 1250 * time.Millisecond, 2 * time.Second} {
 		t.Run(rtt.String(), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w world) {
+			inBubble(t, func(t *testing.T, w testEnv) {
 				a := w.client("a")
 				b := w.client("b")
 				long := lockclient.WithTTL(lockclient.DefaultTTL)
@@ -66,10 +66,10 @@ func TestHandedOverFarAway(t *testing.T) {
 					if phase%(460*time.Millisecond) != 0 {
 						opts = append(opts, lockclient.Slots(1))
 					}
-					next := later(t, b, name, opts...)
+					next := acquireInBackground(t, b, name, opts...)
 					time.Sleep(10*time.Second + phase)
 					go l.Release(t.Context())
-					won := within(t, 20*time.Second, "the grant", next)
+					won := receiveWithin(t, 20*time.Second, "the grant", next)
 					if won.err != nil {
 						t.Fatalf("after %v: %v", phase, won.err)
 					}
@@ -89,21 +89,21 @@ func TestHandedOverFarAway(t *testing.T) {
 // A waiter whose connections have all just broken listens again a round trip or two
 // later, and gets its turn.
 func TestListensAgainAtOnce(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		b := w.client("b")
 		c := w.client("c")
 		long := lockclient.WithTTL(10 * time.Minute)
 		l := hold(t, a, "demo", long)
-		first := later(t, b, "demo", long)
-		second := later(t, c, "demo", long)
+		first := acquireInBackground(t, b, "demo", long)
+		second := acquireInBackground(t, c, "demo", long)
 		time.Sleep(5 * time.Second)
 		w.host("b").ResetStreams()
 		time.Sleep(20 * time.Millisecond)
 		if err := l.Release(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		won := within(t, time.Second, "the first one's turn", first)
+		won := receiveWithin(t, time.Second, "the first one's turn", first)
 		if won.err != nil {
 			t.Fatal(won.err)
 		}
@@ -117,7 +117,7 @@ func TestListensAgainAtOnce(t *testing.T) {
 
 // A client that is not in the queue yet is told that no grant comes in time.
 func TestLateFirstAnswer(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		hold(t, a, "warm").Release(t.Context())
 		w.redis.Slow(1200 * time.Millisecond)
@@ -139,7 +139,7 @@ func TestLateFirstAnswer(t *testing.T) {
 func TestForcedAtOnce(t *testing.T) {
 	for _, listens := range []bool{false, true} {
 		t.Run(fmt.Sprintf("listens=%v", listens), func(t *testing.T) {
-			inWorlds(t, func(t *testing.T, w world) {
+			inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
 				a := w.client("a")
 				b := w.client("b")
 				long := lockclient.WithTTL(10 * time.Minute)
@@ -158,9 +158,9 @@ func TestForcedAtOnce(t *testing.T) {
 						limit = 10 * time.Millisecond
 					}
 					if w.net == nil {
-						limit = time.Minute // its next renewal would be after three
+						limit = time.Minute // the next renewal would come after three minutes
 					}
-					if d := within(t, 2*time.Minute, "the loss", lost).Sub(start); d > limit {
+					if d := receiveWithin(t, 2*time.Minute, "the loss", lost).Sub(start); d > limit {
 						t.Errorf("told after %v", d)
 					}
 					listens = true
@@ -173,22 +173,22 @@ func TestForcedAtOnce(t *testing.T) {
 // The word that a hold was taken by force comes before the hold itself: the one
 // that gets it finds it lost, and not at its next renewal.
 func TestForcedBeforeItsGrantIsSeen(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
-		answers := &valve{}
+	inBubble(t, func(t *testing.T, w testEnv) {
+		answers := &replyGate{}
 		a := w.client("a", func(cfg *lockclient.Config) {
 			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				conn, err := w.host("a").DialContext(ctx, network, addr)
-				return &valved{Conn: conn, valve: answers}, err
+				return &gatedConn{Conn: conn, replyGate: answers}, err
 			}
 		})
 		b := w.client("b")
 		hold(t, a, "other")
 		time.Sleep(time.Second) // a listens now
 		answers.shut()
-		got := make(chan won, 1)
+		got := make(chan acquireResult, 1)
 		go func() {
 			l, err := a.Acquire(t.Context(), "demo", lockclient.WithTTL(10*time.Minute))
-			got <- won{l, err, time.Now()}
+			got <- acquireResult{l, err, time.Now()}
 		}()
 		time.Sleep(50 * time.Millisecond)
 		if info := must[lockclient.Info](t)(b.ForceRelease(t.Context(), "demo")); info.Holder == nil || info.Holder.Node != "a" {
@@ -196,54 +196,54 @@ func TestForcedBeforeItsGrantIsSeen(t *testing.T) {
 		}
 		time.Sleep(50 * time.Millisecond)
 		answers.open()
-		won := within(t, time.Second, "the grant", got)
+		won := receiveWithin(t, time.Second, "the grant", got)
 		if won.err != nil {
 			t.Fatal(won.err)
 		}
-		within(t, 10*time.Millisecond, "the loss", won.lock.Lost())
+		receiveWithin(t, 10*time.Millisecond, "the loss", won.lock.Lost())
 		if !errors.Is(won.lock.Err(), lockclient.ErrForced) {
 			t.Errorf("got %v, want ErrForced", won.lock.Err())
 		}
 	})
 }
 
-// A valve holds back what comes through its connections, but for subscriptions.
-type valve struct {
+// A replyGate holds back the replies on its connections, except on subscriptions.
+type replyGate struct {
 	mu   sync.Mutex
 	gate chan struct{} // nil when it is open
 }
 
-func (v *valve) shut() {
+func (v *replyGate) shut() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.gate = make(chan struct{})
 }
 
-func (v *valve) open() {
+func (v *replyGate) open() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	close(v.gate)
 	v.gate = nil
 }
 
-type valved struct {
+type gatedConn struct {
 	net.Conn
-	valve      *valve
+	replyGate  *replyGate
 	subscribed atomic.Bool
 }
 
-func (c *valved) Write(b []byte) (int, error) {
+func (c *gatedConn) Write(b []byte) (int, error) {
 	if bytes.Contains(b, []byte("subscribe")) {
 		c.subscribed.Store(true)
 	}
 	return c.Conn.Write(b)
 }
 
-func (c *valved) Read(b []byte) (int, error) {
+func (c *gatedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	c.valve.mu.Lock()
-	gate := c.valve.gate
-	c.valve.mu.Unlock()
+	c.replyGate.mu.Lock()
+	gate := c.replyGate.gate
+	c.replyGate.mu.Unlock()
 	if gate != nil && !c.subscribed.Load() {
 		<-gate
 	}

@@ -44,7 +44,7 @@ func (c *latePongConn) Read(p []byte) (int, error) {
 	if string(p[:n]) == "+PONG\r\n" {
 		c.holding()
 		<-c.closed
-		time.Sleep(50 * time.Millisecond) // for a Close that does not wait
+		time.Sleep(50 * time.Millisecond) // gives a Close that does not wait the time to go wrong
 	}
 	return n, err
 }

@@ -20,13 +20,13 @@ import (
 )
 
 // withEitherClient runs f in a bubble with a client made from a URL, and with a program's own.
-func withEitherClient(t *testing.T, f func(t *testing.T, w world, c *lockclient.Client)) {
+func withEitherClient(t *testing.T, f func(t *testing.T, w testEnv, c *lockclient.Client)) {
 	t.Run("url", func(t *testing.T) {
-		inBubble(t, func(t *testing.T, w world) { f(t, w, w.client("a")) })
+		inBubble(t, func(t *testing.T, w testEnv) { f(t, w, w.client("a")) })
 	})
 	t.Run("own", func(t *testing.T) {
-		inBubble(t, func(t *testing.T, w world) {
-			f(t, w, w.client("a", through(programClient(w, &firewall{}, redis.Options{}))))
+		inBubble(t, func(t *testing.T, w testEnv) {
+			f(t, w, w.client("a", withRedisClient(programClient(w, &firewall{}, redis.Options{}))))
 		})
 	})
 }
@@ -52,7 +52,7 @@ func TestActionsOnTheWire(t *testing.T) {
 		"NOPERM this user has no permissions":                   fail,
 	} {
 		t.Run(strings.Fields(reply)[0], func(t *testing.T) {
-			withEitherClient(t, func(t *testing.T, w world, c *lockclient.Client) {
+			withEitherClient(t, func(t *testing.T, w testEnv, c *lockclient.Client) {
 				hold(t, c, "warm").Release(t.Context())
 				time.Sleep(time.Second) // past the first ping, which could open a second connection
 				var mu sync.Mutex
@@ -88,7 +88,7 @@ func TestActionsOnTheWire(t *testing.T) {
 func TestRedirectionsOnTheWire(t *testing.T) {
 	for reply, want := range map[string]string{"MOVED": "[EVALSHA]", "ASK": "[ASKING EVALSHA]"} {
 		t.Run(reply, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w world) {
+			inBubble(t, func(t *testing.T, w testEnv) {
 				other := testredis.StartSimulated(t, w.net.Host("10.0.0.3"))
 				hold(t, w.client("b", func(cfg *lockclient.Config) { cfg.URL = "redis://" + other.Addr() }), "warm")
 				seen := make(chan string, 100)
@@ -123,7 +123,7 @@ func TestRedirectionsOnTheWire(t *testing.T) {
 func TestPausedWritesAreWaitedOut(t *testing.T) {
 	for _, pause := range []time.Duration{4500 * time.Millisecond, 70 * time.Second} {
 		t.Run(pause.String(), func(t *testing.T) {
-			withEitherClient(t, func(t *testing.T, w world, c *lockclient.Client) {
+			withEitherClient(t, func(t *testing.T, w testEnv, c *lockclient.Client) {
 				hold(t, c, "warm").Release(t.Context())
 				time.AfterFunc(pause, w.block("EVAL"))
 				ctx, cancel := context.WithTimeout(t.Context(), 2*pause)
@@ -143,7 +143,7 @@ func TestPausedWritesAreWaitedOut(t *testing.T) {
 
 // A release that is sent twice cannot tell whether the lock was still held.
 func TestReleaseDuringAPauseIsSentOnce(t *testing.T) {
-	withEitherClient(t, func(t *testing.T, w world, c *lockclient.Client) {
+	withEitherClient(t, func(t *testing.T, w testEnv, c *lockclient.Client) {
 		hold(t, c, "warm").Release(t.Context())
 		l := hold(t, c, "demo")
 		time.AfterFunc(4500*time.Millisecond, w.block("EVAL"))
@@ -155,7 +155,7 @@ func TestReleaseDuringAPauseIsSentOnce(t *testing.T) {
 
 // The name has another address of the same server at each lookup.
 func TestCallsFinishBeforeANameIsFollowed(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		var dials atomic.Int32
 		c := w.client("a", func(cfg *lockclient.Config) {
 			cfg.URL = "redis://db.test"
@@ -175,7 +175,8 @@ func TestCallsFinishBeforeANameIsFollowed(t *testing.T) {
 		if err := l.Release(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if hold(t, c, "after"); dials.Load() == before {
+		hold(t, c, "after")
+		if dials.Load() == before {
 			t.Error("the next call has used the old connection")
 		}
 	})

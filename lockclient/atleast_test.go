@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-func kept(t testing.TB, c *lockclient.Client, name string, d time.Duration) *lockclient.Lock {
+func holdAtLeast(t testing.TB, c *lockclient.Client, name string, d time.Duration) *lockclient.Lock {
 	t.Helper()
 	l := hold(t, c, name)
 	if err := l.AtLeast(d); err != nil {
@@ -21,7 +21,7 @@ func kept(t testing.TB, c *lockclient.Client, name string, d time.Duration) *loc
 // A lock that is to be held for a while is nobody's until then, whoever gives it
 // back and however soon, and the next one in line gets it at that time.
 func TestAtLeast(t *testing.T) {
-	inEveryWorld(t, func(t *testing.T, w world) {
+	inEveryEnv(t, func(t *testing.T, w testEnv) {
 		const keep = 3 * time.Second
 		for name, release := range map[string]func(l *lockclient.Lock, holder *lockclient.Client) error{
 			"by its holder":        func(l *lockclient.Lock, _ *lockclient.Client) error { return l.Release(t.Context()) },
@@ -31,15 +31,15 @@ func TestAtLeast(t *testing.T) {
 				if h.IsZero() {
 					return l.Release(t.Context()) // it dials in memory
 				}
-				h = passed(t, h)
+				h = viaJSON(t, h)
 				holder.Abandon()
-				return h.Release(t.Context(), atOnce())
+				return h.Release(t.Context(), alreadyDead())
 			},
 		} {
 			began := time.Now()
 			a := w.client("a")
 			b := w.client("b")
-			l := kept(t, a, name, keep)
+			l := holdAtLeast(t, a, name, keep)
 			if err := release(l, a); err != nil {
 				t.Errorf("%s: release: %v", name, err)
 			}
@@ -48,7 +48,7 @@ func TestAtLeast(t *testing.T) {
 			if time.Since(began) < keep && !errors.Is(err, lockclient.ErrHeld) {
 				t.Errorf("%s: a try right after it: %v, want ErrHeld", name, err)
 			}
-			won := within(t, 20*time.Second, "the next", later(t, b, name))
+			won := receiveWithin(t, 20*time.Second, "the next", acquireInBackground(t, b, name))
 			if won.err != nil {
 				t.Fatalf("%s: the next: %v", name, won.err)
 			}
@@ -63,13 +63,13 @@ func TestAtLeast(t *testing.T) {
 // their next heartbeat: the first of them, or the second if the first is gone.
 func TestAtLeastEndsBeforeTheTTL(t *testing.T) {
 	for _, gone := range []bool{false, true} {
-		inBubble(t, func(t *testing.T, w world) {
+		inBubble(t, func(t *testing.T, w testEnv) {
 			const keep = 3 * time.Second
 			w.ttl = time.Hour
 			began := time.Now()
-			l := kept(t, w.client("a"), "demo", keep)
-			next := later(t, w.client("b"), "demo")
-			second := later(t, w.client("c"), "demo")
+			l := holdAtLeast(t, w.client("a"), "demo", keep)
+			next := acquireInBackground(t, w.client("b"), "demo")
+			second := acquireInBackground(t, w.client("c"), "demo")
 			time.Sleep(time.Second) // all listen
 			if gone {
 				w.host("b").Crash()
@@ -78,7 +78,7 @@ func TestAtLeastEndsBeforeTheTTL(t *testing.T) {
 			if err := l.Release(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			won := within(t, w.ttl, "the next", next)
+			won := receiveWithin(t, w.ttl, "the next", next)
 			if took := won.at.Sub(began); won.err != nil || took < keep || took > keep+20*time.Millisecond {
 				t.Errorf("first waiter gone %v: got it after %v, %v, want after %v", gone, took, won.err, keep)
 			}
@@ -88,11 +88,11 @@ func TestAtLeastEndsBeforeTheTTL(t *testing.T) {
 
 // A renewal that arrives after the release does not shorten it.
 func TestAtLeastOutlivesALateRenewal(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		renew := source(t, "renew.lua", nil)
 		a := w.client("a")
 		rdb := w.admin()
-		l := kept(t, a, "demo", time.Hour)
+		l := holdAtLeast(t, a, "demo", time.Hour)
 		const key = "peer:{demo}"
 		id, _, _ := strings.Cut(rdb.Get(t.Context(), key).Val(), "|")
 		if err := l.Release(t.Context()); err != nil {
@@ -109,10 +109,10 @@ func TestAtLeastOutlivesALateRenewal(t *testing.T) {
 
 // One that was held for longer is free at once.
 func TestAtLeastIsOver(t *testing.T) {
-	inEveryWorld(t, func(t *testing.T, w world) {
+	inEveryEnv(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		b := w.client("b")
-		l := kept(t, a, "long", 50*time.Millisecond)
+		l := holdAtLeast(t, a, "long", 50*time.Millisecond)
 		time.Sleep(60 * time.Millisecond)
 		if err := l.Release(t.Context()); err != nil {
 			t.Error(err)
@@ -131,7 +131,7 @@ func TestAtLeastIsOver(t *testing.T) {
 
 // The time is in Redis before the work begins, so it needs neither a release nor a live holder.
 func TestAtLeastIsStoredBeforeTheWork(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		a := w.client("a")
 		b := w.client("b")
 		l := hold(t, a, "demo")

@@ -19,12 +19,12 @@ import (
 // neither side is told.
 type firewall struct {
 	mu    sync.Mutex
-	conns []*filtered
+	conns []*firewalledConn
 	until time.Time // it forgets new connections until then
 	dials int       // since forget was called
 }
 
-type filtered struct {
+type firewalledConn struct {
 	net.Conn
 	forgotten atomic.Bool
 }
@@ -38,7 +38,7 @@ func (f *firewall) between(host *memnet.Host) func(*lockclient.Config) {
 			}
 			f.mu.Lock()
 			defer f.mu.Unlock()
-			c := &filtered{Conn: conn}
+			c := &firewalledConn{Conn: conn}
 			c.forgotten.Store(time.Now().Before(f.until))
 			f.dials++
 			f.conns = append(f.conns, c)
@@ -64,14 +64,14 @@ func (f *firewall) dialled() int {
 	return f.dials
 }
 
-func (c *filtered) Write(b []byte) (int, error) {
+func (c *firewalledConn) Write(b []byte) (int, error) {
 	if c.forgotten.Load() {
 		return len(b), nil
 	}
 	return c.Conn.Write(b)
 }
 
-func (c *filtered) Read(b []byte) (int, error) {
+func (c *firewalledConn) Read(b []byte) (int, error) {
 	for {
 		n, err := c.Conn.Read(b)
 		if err != nil || !c.forgotten.Load() {
@@ -87,7 +87,7 @@ func TestHolderWithDeadConnections(t *testing.T) {
 	for _, password := range []string{"", "secret"} { // its confirmation is lost too
 		for _, eighths := range []time.Duration{0, 1, 2} {
 			t.Run(fmt.Sprintf("password=%v/eighths=%d", password != "", eighths), func(t *testing.T) {
-				inBubble(t, func(t *testing.T, w world) {
+				inBubble(t, func(t *testing.T, w testEnv) {
 					if password != "" {
 						w.redis.(*testredis.Simulated).Mini().RequireAuth(password)
 					}
@@ -119,7 +119,7 @@ func TestHolderWithDeadConnections(t *testing.T) {
 // Every call notices that its connection is dead, and is sent again over a new one. Redis does
 // not count as down meanwhile.
 func TestCallsWithDeadConnections(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		f := &firewall{}
 		var down []lockclient.Event
 		a := w.client("a", f.between(w.host("a")), func(cfg *lockclient.Config) {
@@ -133,7 +133,7 @@ func TestCallsWithDeadConnections(t *testing.T) {
 		const soon = 2*time.Second + 10*time.Millisecond
 		for phase := range 20 {
 			other := hold(t, b, "other")
-			next := later(t, a, "other")
+			next := acquireInBackground(t, a, "other")
 			time.Sleep(20*time.Second + time.Duration(phase)*500*time.Millisecond)
 			var l *lockclient.Lock
 			for _, call := range []struct {
@@ -143,7 +143,7 @@ func TestCallsWithDeadConnections(t *testing.T) {
 			}{
 				{"the turn of a waiter", soon + w.ttl/6, func() error { // it asks every half claim
 					other.Release(t.Context())
-					won := within(t, time.Minute, "the turn", next)
+					won := receiveWithin(t, time.Minute, "the turn", next)
 					l = won.lock
 					return won.err
 				}},
@@ -177,11 +177,11 @@ func TestSlowGetsFewConnections(t *testing.T) {
 	slow.Simulation(t)
 	for rtt, limit := range map[time.Duration]int{time.Second: 0, 2500 * time.Millisecond: 8, 4 * time.Second: 12, 0: 150} {
 		t.Run(rtt.String(), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w world) {
+			inBubble(t, func(t *testing.T, w testEnv) {
 				f := &firewall{}
 				a := w.client("a", f.between(w.host("a")))
 				hold(t, a, "demo")
-				later(t, a, "demo")
+				acquireInBackground(t, a, "demo")
 				time.Sleep(time.Minute)
 				before := f.dialled()
 				if rtt > 0 {
@@ -208,7 +208,7 @@ func (c lingeringConn) SetLinger(int) error { c.resets.Add(1); return nil }
 
 // A silent connection with a command on it is replaced: its unsent data must be dropped.
 func TestUnsentIsDiscarded(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
+	inBubble(t, func(t *testing.T, w testEnv) {
 		var f firewall
 		var resets atomic.Int64
 		c := w.client("a", f.between(w.host("a")), func(cfg *lockclient.Config) {
