@@ -32,13 +32,15 @@ const (
 	// NTP differ by milliseconds; a larger difference puts the logs of several hosts in the
 	// wrong order.
 	maxClockSkew = time.Second
-	// maxRedialled bounds how many failed or unseen members are dialled to find out why.
+	// maxRedialled limits how many absent members one diagnosis dials to find out why they are
+	// absent. An absent member has failed, or has not been seen since this agent started.
 	maxRedialled = 64
 	// maxReport is the maximum size of an encoded memberReport, in bytes. It must fit in a
 	// gossip frame of 64 KiB.
 	maxReport = 60 << 10
-	// markTimeout bounds each Redis call for a mark (see markRange). It is short because another
-	// member waits only five seconds for this agent's report.
+	// markTimeout bounds each Redis call that writes or reads a mark. A mark is the fencing token
+	// of a test lock; members compare marks to verify that they use the same Redis. The timeout is
+	// short because another member waits only five seconds for this agent's report.
 	markTimeout = time.Second
 )
 
@@ -46,13 +48,13 @@ const (
 // They become notes, not findings, so that a cluster without problems has no findings.
 var deliberateWarningCodes = []string{"dev", "gossip_unencrypted", "http_insecure"}
 
-// addressUnreachable is the code of package cluster's warning that no member can dial this
-// agent, and of the corresponding finding on other hosts.
+// addressUnreachable is the code of package cluster's warning that no member can dial this agent. A
+// finding that another member cannot be dialled has the same code.
 const addressUnreachable = "address_unreachable"
 
 // Misfit is the code of package cluster's warning that this agent's gossip key or cluster label
-// does not match the other members'. While it applies, a failed connection says nothing about
-// the other member's health.
+// does not match the other members'. While this warning is active, a failed connection says nothing
+// about the other member's health.
 const Misfit = "misfit"
 
 // findMisfitWarning returns the warning with code Misfit, or nil if there is none.
@@ -73,7 +75,7 @@ type Config struct {
 	Cluster  *cluster.Cluster
 	Locks    *lockclient.Client // nil without Redis
 	Status   func(context.Context) api.Status
-	Summary  func() api.Status // Status without a scan of Redis, for other members
+	Summary  func() api.Status // like Status, but without a scan of Redis; sent to other members
 	Members  func() api.Members
 	// Reread reads the settings as the agent would on a restart. If it is nil, the settings are
 	// not checked.
@@ -83,7 +85,8 @@ type Config struct {
 }
 
 // Doctor diagnoses a running agent. If Redis is configured, a goroutine runs from Start to Stop
-// that checks whether other members share this agent's locks; see watchSplits.
+// that checks whether other members store their locks in the same Redis as this agent; see
+// watchSplits.
 type Doctor struct {
 	cfg           Config
 	keyspace      string        // where this agent's locks are stored in Redis
@@ -114,7 +117,7 @@ type diagnosis struct {
 	redisUnavailable bool // Redis is unavailable from this host; only checkRedis writes it
 }
 
-// addFinding records a problem of the subject about, such as a member's name or "redis".
+// addFinding records a problem. subject names what has the problem, such as a member or "redis".
 // Identical findings about several subjects are merged into one.
 func (d *diagnosis) addFinding(about, code, text, fix string) {
 	d.mu.Lock()
@@ -136,7 +139,7 @@ func (d *diagnosis) addNote(about, format string, args ...any) {
 	d.Notes = append(d.Notes, api.Note{About: about, Text: fmt.Sprintf(format, args...)})
 }
 
-// addWarnings adds the status warnings of the member called about as findings.
+// addWarnings adds the status warnings of the named member as findings.
 func (d *diagnosis) addWarnings(about string, warnings []api.Warning) {
 	for _, w := range warnings {
 		// RedisDiffers is skipped because compareRedis checks it for all members.
@@ -324,7 +327,8 @@ func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach,
 	if !r.Answered {
 		return out
 	}
-	// If long packets are lost, a reply over TCP is late too, so tcp_from would be wrong.
+	// r.Long is false if large UDP datagrams are lost, which indicates an MTU problem. That problem
+	// also delays the member's reply over TCP, so do not blame the TCP path for it.
 	longPacketsLost := r.ToUDP && r.FromUDP && !r.Long
 	if !r.FromTCP && !longPacketsLost {
 		d.addFinding(m.Name, "tcp_from", fmt.Sprintf("it cannot connect to %s over TCP at %s", dr.cfg.Name, selfAddr), fmt.Sprintf("allow TCP to port %d here, and check the address that this agent advertises", selfAddr.Port()))
@@ -344,7 +348,7 @@ func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach,
 	checkClock(d, m.Name, r.Ahead+clock.ahead, r.RTT/2, clock.soleReference)
 	if r.Key != s.Cluster.KeyFingerprint {
 		fix := "run `peer keyring rotate`: it gives all members the same key"
-		if !s.Cluster.Encrypted { // keys are not sent in plain text
+		if !s.Cluster.Encrypted { // rotation refuses to send keys over unencrypted gossip
 			fix = "run `peer keyring install FILE` on both hosts, with the same key file"
 		}
 		d.addFinding(m.Name, "key", fmt.Sprintf("its key is %s, and that of %s is %s", cmp.Or(r.Key, "none"), dr.cfg.Name, cmp.Or(s.Cluster.KeyFingerprint, "none")), fix)
@@ -359,7 +363,8 @@ func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach,
 	return out
 }
 
-// compareRedis adds a finding for each member whose locks are stored apart from this agent's.
+// compareRedis adds a finding for each member that stores its locks in a different Redis server,
+// database or key prefix than this agent.
 func (dr *Doctor) compareRedis(d *diagnosis, results []cluster.Reach, m markRange) {
 	for _, r := range results {
 		if remote, _ := parseReport(r); m.excludes(remote) {
@@ -369,8 +374,8 @@ func (dr *Doctor) compareRedis(d *diagnosis, results []cluster.Reach, m markRang
 	}
 }
 
-// redisMark calls read, which is Client.Mark or Client.Marked, and returns its mark (see
-// markRange). It returns 0 if Redis is not configured, is down or fails.
+// redisMark calls read, which is Client.Mark (write a new mark) or Client.Marked (read the latest
+// mark), and returns the mark. It returns 0 if Redis is not configured, is down or fails.
 func (dr *Doctor) redisMark(ctx context.Context, read func(*lockclient.Client, context.Context) (uint64, error)) uint64 {
 	if dr.cfg.Locks == nil || !dr.cfg.Locks.Stats().Up {
 		return 0
@@ -387,7 +392,7 @@ func (dr *Doctor) redisMark(ctx context.Context, read func(*lockclient.Client, c
 // A memberReport is the status that a member sends to another member that probes it.
 type memberReport struct {
 	api.Status
-	RedisMark uint64 `json:"redis_mark,omitempty"` // the result of lockclient.Client.Marked; 0 if unknown
+	RedisMark uint64 `json:"redis_mark,omitempty"` // the latest mark in the member's Redis; 0 if unknown
 }
 
 // parseReport decodes the report in r. ok is false unless the report can also be encoded again

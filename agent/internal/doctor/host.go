@@ -47,12 +47,12 @@ type Settings struct {
 	Err      error    // errors from loading the settings, one per line
 }
 
-// ErrReadOnce means that the settings came from a pipe, so they cannot be checked again. Its
-// text continues a sentence that names the pipe.
+// ErrReadOnce means that the settings came from a pipe, so they cannot be checked again. Callers
+// wrap it as "the settings came from PIPE, %w", which explains its wording.
 var ErrReadOnce = errors.New("which can be read only once")
 
-// Host finds out why no agent runs on this host. It checks the settings, and the ports, data dir
-// and Redis that they name, as the user of this process.
+// Host finds out why no agent runs on this host. It checks the settings, and the configured ports,
+// data directory and Redis. The checks run with the permissions of this process.
 func Host(ctx context.Context, s Settings) api.Diagnosis {
 	d := &diagnosis{Diagnosis: api.Diagnosis{
 		Schema: api.SchemaDoctor, SeenBy: s.Name, AsOf: time.Now().UTC(),
@@ -86,7 +86,7 @@ func (d *diagnosis) dropSettingsOKNote() {
 	}
 }
 
-// checkSettings adds a finding for each warning and error in c. fix is the advice for the
+// checkSettings adds a finding for each warning and error in settings. fix is the advice for the
 // errors.
 func (d *diagnosis) checkSettings(c Settings, fix string) {
 	for _, w := range c.Warnings {
@@ -165,7 +165,8 @@ func (d *diagnosis) checkDataDir(disk *diskqueue.Queue, dir string, otherUser bo
 	}
 	if err != nil {
 		cause := err
-		// The agent failed to create the directory, perhaps on a read-only file system.
+		// The agent creates the directory when it starts. If it is missing, the likely cause is a
+		// read-only file system, so suggest the fix for that.
 		if errors.Is(err, fs.ErrNotExist) {
 			cause = syscall.EROFS
 		}

@@ -7,8 +7,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 )
 
-// JoinCause formats err, the error of an attempt to join through addr, as one line that does not
-// repeat addr.
+// JoinCause formats err, the error of an attempt to join the cluster through the member at addr, as
+// one line that does not repeat addr.
 func JoinCause(addr string, err error) string {
 	if e, ok := err.(interface{ Dialled() string }); ok && e.Dialled() == addr {
 		err = errors.Unwrap(err)
@@ -16,7 +16,8 @@ func JoinCause(addr string, err error) string {
 	return text.OneLine(err)
 }
 
-// JoinBrief is like JoinCause, but returns only a few words, without a suggested fix.
+// JoinBrief is like JoinCause, but returns only a few words. It omits the advice that the full
+// error text may contain.
 func JoinBrief(addr string, err error) string {
 	var brief interface{ Brief() string }
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {

@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// listenerDialTimeout bounds one dial. It stays on this host, so only a firewall or a full
-	// backlog delays it.
+	// listenerDialTimeout bounds one dial. Only addresses of this host are dialled, so only a
+	// firewall or a full listen backlog can cause a delay.
 	listenerDialTimeout = 500 * time.Millisecond
-	// listenerCheckTimeout bounds all these dials together.
+	// listenerCheckTimeout bounds all dials of one check together.
 	listenerCheckTimeout = 5 * time.Second
 )
 
@@ -30,7 +30,8 @@ type listenerChecker struct {
 	hostAddrs []netip.Addr
 }
 
-// hostAddrs returns the addresses of this host that can be dialled without a zone.
+// hostAddrs returns the addresses of this host that can be dialled without an IPv6 zone, that is,
+// all except link-local ones.
 func hostAddrs() (own []netip.Addr) {
 	all, _ := net.InterfaceAddrs() // on error no instance is tested
 	for _, a := range all {
@@ -41,9 +42,9 @@ func hostAddrs() (own []netip.Addr) {
 	return own
 }
 
-// check adds a finding for each instance in rotation whose port is closed at its announced address
-// and open at another. If the port is closed everywhere it adds a note, because the instance may
-// serve UDP only.
+// check adds a finding for each instance that receives traffic and whose port is closed at its
+// announced address, but open at another address of this host. If the port is closed everywhere it
+// adds a note, because the instance may serve UDP only.
 func (l listenerChecker) check(ctx context.Context, d *diagnosis, instances []api.Service) {
 	ctx, cancel := context.WithTimeout(ctx, listenerCheckTimeout)
 	defer cancel()

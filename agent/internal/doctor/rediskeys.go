@@ -6,8 +6,8 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// fenceBytes is the approximate Redis memory used by one fence key, which stores the last
-// fencing token of a lock, if the lock's name is short.
+// fenceBytes is the approximate Redis memory used by one fence key, assuming a short lock name. A
+// fence key stores the last fencing token of a lock.
 const fenceBytes = 150
 
 // describeKeys describes which kinds of keys fill Redis's memory, and suggests a fix. It names

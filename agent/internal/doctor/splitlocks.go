@@ -19,9 +19,9 @@ import (
 const RedisDiffers = "redis_differs"
 
 const (
-	// splitCheckMembers is how many members an agent compares its Redis with: the next ones in
-	// name order. So its work does not grow with the cluster, and every split has a member that
-	// reports it.
+	// splitCheckMembers is how many members an agent compares its Redis with: its successors in a
+	// ring ordered by name. The work per agent therefore does not grow with the cluster. Any split
+	// is still found, because somewhere in the ring two neighbours differ.
 	splitCheckMembers = 4
 	// A member is first probed after splitCheckInterval, and then with exponential backoff up to
 	// maxSplitCheckInterval, until it is found to share this agent's locks.
@@ -35,24 +35,26 @@ const (
 // spelt.
 type markRange struct{ first, last uint64 }
 
-// probeMembers tests the connections to members and fetches their reports. It writes a new mark
-// to Redis before, and reads the latest mark after.
+// probeMembers tests the connections to members and fetches their reports. It writes a new mark to
+// Redis before the probes, and reads the latest mark after them.
 func (dr *Doctor) probeMembers(ctx context.Context, members []cluster.Member) ([]cluster.Reach, markRange) {
 	first := dr.redisMark(ctx, (*lockclient.Client).Mark)
 	results := dr.cfg.Cluster.Reach(ctx, members)
 	return results, markRange{first, dr.redisMark(ctx, (*lockclient.Client).Marked)}
 }
 
-// excludes reports whether the mark in remote lies outside m, which proves that its member uses
-// different locks. It returns false if a mark is missing, or Redis has lost data meanwhile.
+// excludes reports whether the mark in remote lies outside m, which proves that the member who sent
+// remote stores its locks elsewhere. It returns false if a mark is missing, or Redis has lost data
+// meanwhile.
 func (m markRange) excludes(remote memberReport) bool {
 	known := m.first != 0 && m.last >= m.first && remote.RedisMark != 0
 	outside := remote.RedisMark < m.first || remote.RedisMark > m.last
 	return known && outside
 }
 
-// splitWarning returns the warning that the member subject, which sent remote, does not share
-// the locks of the member self, which are stored at keyspace.
+// splitWarning returns the warning that two members do not share their locks. subject names the
+// other member, and remote is its report. self is this member's name, and keyspace says where this
+// member stores its locks.
 func splitWarning(subject string, remote memberReport, self, keyspace string) api.Warning {
 	b := remote.Locks.Backend
 	return api.Warning{
@@ -76,7 +78,9 @@ type lockComparison struct {
 func (dr *Doctor) watchSplits(ctx context.Context) {
 	comparisons := map[cluster.Instance]*lockComparison{}
 	for {
-		// Marks are timestamps. Jitter keeps two agents from writing them at the same instant.
+		// Fencing tokens, and so marks, derive from the Redis server's clock. Two agents that wrote
+		// marks to different servers at the same instant could get equal marks. Jitter makes that
+		// unlikely.
 		jitter := rand.N(splitCheckInterval / 4)
 		select {
 		case <-ctx.Done():

@@ -17,7 +17,7 @@ import (
 type Detail struct {
 	Kind    Kind    `json:"kind"`
 	Name    string  `json:"name"`
-	State   string  `json:"state"` // selects the icon
+	State   string  `json:"state"` // selects the icon: alive, suspect, failed, left (also for unknown), held or freed
 	Summary string  `json:"summary"`
 	Command string  `json:"command"` // the CLI command that shows the same data
 	JSON    string  `json:"json"`    // the API path of the same data
@@ -65,7 +65,7 @@ func linkCell(kind Kind, name string) Cell {
 	return Cell{Text: sanitize(name), Link: linkTo(kind, name)}
 }
 
-// addTable adds a table with the column headings head and the rows that match f. It omits empty
+// addTable adds a table with the given column headings and the rows that match f. It omits empty
 // columns, and adds nothing if rows is empty.
 func (d *Detail) addTable(title string, f filter, head []string, rows []Row) {
 	if len(rows) == 0 {
@@ -107,8 +107,9 @@ func (d *Detail) addFact(key, value string) {
 	}
 }
 
-// narrowToSubject returns s with only the events, locks, elections and runs that concern the
-// subject of a detail page. For the overview it returns s unchanged.
+// narrowToSubject returns s with only the events, locks, elections and runs (recorded executions
+// under a lock) that concern the member, service, election or lock that a detail page shows. For
+// the overview it returns s unchanged.
 func narrowToSubject(s Snapshot) Snapshot {
 	q := s.Query
 	if q.Kind == Overview {
@@ -233,7 +234,7 @@ func (d *Detail) fillService(s Snapshot) {
 	}
 }
 
-// instanceRow returns the row for instance i of service. first is its first cell, which links to
+// instanceRow returns the row for instance i of service. firstCell links to
 // the instance's service or host.
 func instanceRow(first Cell, service string, i api.ServiceInstance) Row {
 	words, kind := instanceCondition(i)
@@ -254,8 +255,8 @@ func instanceRow(first Cell, service string, i api.ServiceInstance) Row {
 	}
 }
 
-// addInstances adds the table of instances, unhealthy ones first. first is the heading of its
-// first column.
+// addInstances adds the table of instances, unhealthy ones first. firstHeading is the heading of
+// its first column.
 func (d *Detail) addInstances(first string, f filter, rows []Row) {
 	slices.SortStableFunc(rows, func(a, b Row) int {
 		return cmp.Or(cmp.Compare(stateOrder[a.State], stateOrder[b.State]), compareNatural(a.Key, b.Key))
@@ -356,8 +357,8 @@ func (d *Detail) fillLock(s Snapshot) {
 	d.addRuns(s, s.History.Runs)
 }
 
-// addRuns adds a table of runs. It leaves out the lock or host if that is the page's own
-// subject.
+// addRuns adds a table of runs. On the page of a lock or a member it leaves out the column that
+// would only repeat the page's name.
 func (d *Detail) addRuns(s Snapshot, runs []api.Run) {
 	now := s.Status.AsOf
 	var rows []Row

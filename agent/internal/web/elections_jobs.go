@@ -12,8 +12,9 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// Works is the view model of the status page's list of elections or its list of jobs. A job is a
-// lock with recorded runs that belongs to no election.
+// Works is the view model of the status page's list of elections or its list of jobs. A run is one
+// recorded execution of a command under a lock. A job is a lock that has runs and belongs to no
+// election. In an election, a run is a leader's or shard owner's term.
 type Works struct {
 	Total string `json:"total"`
 	Rows  []Work `json:"rows"` // rows with a problem first
@@ -27,7 +28,7 @@ type Work struct {
 	State string   `json:"state"` // same values as Lane.State
 	Note  string   `json:"note"`
 	Lanes []Lane   `json:"lanes"`
-	More  string   `json:"more"` // text that counts the lanes left out
+	More  string   `json:"more"` // "and N more" if lanes are omitted
 	Axis  []Reason `json:"axis"`
 	Ends  []Event  `json:"ends"` // the latest failures, handovers and gaps, newest first
 }
@@ -38,7 +39,7 @@ type Lane struct {
 	Key   string `json:"key"`
 	Name  string `json:"name"`
 	Link  string `json:"link"`
-	State string `json:"state"` // failed, suspect, alive (active) or left (inactive)
+	State string `json:"state"` // selects the icon: failed, suspect, alive (active) or left (inactive)
 	Note  string `json:"note"`
 	Bars  []Bar  `json:"bars"`
 }
@@ -61,8 +62,8 @@ func splitShardLock(lock string) (name string, shard int) {
 	return lock[:at], i
 }
 
-// Owners tells which locks belong to elections. It maps each election's name to its number of
-// shards.
+// Owners determines which locks belong to elections. It maps each election's name to its number of
+// shards. An election with one shard uses the lock NAME; shard i uses the lock NAME/i.
 type Owners map[string]int
 
 // NewOwners returns the Owners of the elections in doc.
@@ -89,7 +90,7 @@ type timelineBuilder struct {
 	query Query
 	now   time.Time
 	terms map[string][]api.Run // leadership terms, by election name
-	runs  map[string][]api.Run // runs by job name; NAME includes NAME/i, as in `peer history`
+	runs  map[string][]api.Run // runs by job name; runs of a lock NAME/i are listed under NAME
 }
 
 func newTimelineBuilder(s Snapshot) timelineBuilder {
@@ -121,7 +122,8 @@ func (b timelineBuilder) jobs() Works {
 	return b.list(rows, "job")
 }
 
-// list filters, sorts and truncates rows and their lanes. noun names a row in the total.
+// list filters, sorts and truncates rows and their lanes. noun, "election" or "job", is used in the
+// row count.
 func (b timelineBuilder) list(rows []Work, noun string) Works {
 	out := Works{Rows: []Work{}}
 	lanes := maxDetailLanes
@@ -232,7 +234,7 @@ func electionNote(set api.ShardSet) string {
 		return "no leader, " + plural(len(set.Hosts), "candidate")
 	}
 	leaders := len(filterSlice(set.Hosts, func(h api.ShardHost) bool { return h.Owned > 0 }))
-	if leaders > 1 { // an election with slots has several leaders
+	if leaders > 1 { // an election can be configured to have several leaders at once
 		return plural(leaders, "host") + " lead, " + plural(len(set.Hosts), "candidate")
 	}
 	return sanitize(set.Shards[0].Node) + " leads, " + plural(len(set.Hosts), "candidate")
@@ -377,7 +379,7 @@ func (b timelineBuilder) jobNote(runs []period, interval time.Duration) string {
 	return note
 }
 
-// visible returns the periods that overlap w.
+// visible returns the periods (runs or gaps) that overlap the time range w.
 func (w window) visible(ps []period) []period {
 	return filterSlice(ps, w.shows)
 }

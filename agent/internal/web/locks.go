@@ -12,11 +12,11 @@ import (
 
 // Locks is the view model of the status page's table of locks.
 type Locks struct {
-	Total   string `json:"total"`
+	Total   string `json:"total"` // the row count as text, such as "3 of 12 locks"
 	Empty   bool   `json:"empty"`
-	Problem string `json:"problem"`
-	Fix     string `json:"fix"`
-	Tone    string `json:"tone"` // "bad" for a Problem, unless Redis is just not configured
+	Problem string `json:"problem"` // why the locks could not be read, or ""
+	Fix     string `json:"fix"`     // advice on how to solve Problem
+	Tone    string `json:"tone"`    // "bad" shows Problem as an error; "" if Redis is merely not configured
 	Rows    []Lock `json:"rows"`
 }
 
@@ -26,13 +26,13 @@ type Lock struct {
 	Key     string   `json:"key"`
 	Name    string   `json:"name"`
 	Link    string   `json:"link"`
-	State   string   `json:"state"` // held, or freed if it only has waiters
+	State   string   `json:"state"` // "held", or "freed" if the lock has waiters but no holder
 	Host    string   `json:"host"`  // URL of Node's detail page, if Node is a member
-	Node    string   `json:"node"`
+	Node    string   `json:"node"`  // name of the holder's member
 	Process string   `json:"process"`
-	Dead    string   `json:"dead"` // the state of the holder's member, if it is not alive
-	Fence   string   `json:"fence"`
-	Left    string   `json:"left"` // remaining lease time, as text
+	Dead    string   `json:"dead"`  // the state of the holder's member, if it is not alive
+	Fence   string   `json:"fence"` // the fencing token
+	Left    string   `json:"left"`  // remaining lease time, as text
 	LeftMS  string   `json:"left_ms"`
 	TTLMS   string   `json:"ttl_ms"`
 	Waiters []Waiter `json:"waiters"`
@@ -51,8 +51,9 @@ const maxLocksAge = 3 * time.Second
 // maxWaiters is how many waiters of a lock the overview names.
 const maxWaiters = 5
 
-// locksTable returns the locks that match f. Locks that belong to an election are only counted,
-// except on a lock's own detail page.
+// locksTable returns the locks that match f. Elections are built on locks and have their own
+// section, so their locks appear only as a number in Total. A lock's own detail page lists it in
+// any case.
 func locksTable(s Snapshot, f filter) Locks {
 	states := map[string]api.State{}
 	for _, m := range s.Members.Members {

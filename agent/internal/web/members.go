@@ -14,14 +14,14 @@ import (
 
 // Members is the view model of the status page's table of cluster members.
 type Members struct {
-	Total string   `json:"total"`
+	Total string   `json:"total"` // the row count as text, such as "3 of 12 members"
 	Alone bool     `json:"alone"` // there is no member except this agent
 	Rows  []Member `json:"rows"`  // members with a problem first
 
 	Unseen []Unseen `json:"unseen"`
 }
 
-// Unseen is a member that the agent remembers but has not seen since it started.
+// Unseen is a member that the agent knew before its last restart and has not seen since.
 type Unseen struct {
 	Key  string `json:"key"`
 	Name string `json:"name"`
@@ -46,7 +46,7 @@ type Member struct {
 	Self     bool   `json:"self"`
 	State    string `json:"state"`
 	Cause    string `json:"cause"`
-	Held     bool   `json:"held"` // alive, but held out of load balancing
+	Held     bool   `json:"held"` // alive, but excluded from load balancing
 	Since    Moment `json:"since"`
 	RTT      string `json:"rtt"`
 	Version  string `json:"version"`
@@ -146,8 +146,9 @@ func memberRow(m api.Member, st api.Status, now time.Time) Member {
 		r.RTT = formatMillis(*m.RTTMS)
 		r.rttMS = *m.RTTMS
 	}
-	// The healthy shards of one service are collapsed into a single tag. shards counts them by
-	// service name; -1 means that the tag has been added.
+	// A member announces one service instance for each election shard that it owns. The healthy
+	// ones of each service are collapsed into a single tag. shards counts them by service name; -1
+	// means that the tag has been added.
 	shards := map[string]int{}
 	for _, s := range m.Services {
 		if _, kind := serviceTag(s); kind == "service" && s.Meta["shard"] != "" && s.Meta["fence"] != "" {

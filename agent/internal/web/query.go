@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Kind is the type of a detail page's subject. Its value is also the query parameter that holds
-// the subject's name, as in ?member=NAME.
+// Kind says what a detail page of the status page is about: a member, service, election or lock.
+// Its value is also the query parameter that holds the name of that subject, as in ?member=NAME.
 type Kind string
 
 // The kinds of pages.
@@ -33,7 +33,8 @@ type Query struct {
 	// Sort is the key in Columns by which members are sorted, with the prefix "-" for descending
 	// order. If it is empty, members with problems come first.
 	Sort string
-	// Span is the time range of all timelines. If it is 0, each timeline is fitted to its runs.
+	// Span is the time range of all timelines. If it is 0, each timeline gets a range that fits its
+	// data.
 	Span time.Duration
 }
 
@@ -92,8 +93,8 @@ type filter []string
 
 func newFilter(s string) filter { return strings.Fields(strings.ToLower(s)) }
 
-// without returns the words of f that occur in none of texts. Callers use it to match a row's
-// children against only the words that the row itself lacks.
+// without returns the words of f that occur in none of texts. Callers match a table row first, and
+// then its nested items, such as a service's instances, against the remaining words.
 func (f filter) without(texts ...string) filter {
 	if len(f) == 0 {
 		return nil

@@ -15,11 +15,11 @@ import (
 
 // Services is the view model of the status page's table of services.
 type Services struct {
-	Total   string    `json:"total"`
+	Total   string    `json:"total"` // the row count as text, such as "3 of 12 services"
 	Empty   bool      `json:"empty"`
-	Problem string    `json:"problem"`
-	Fix     string    `json:"fix"`
-	Rows    []Service `json:"rows"` // services with a problem first
+	Problem string    `json:"problem"` // why the services could not be read, or ""
+	Fix     string    `json:"fix"`     // advice on how to solve Problem
+	Rows    []Service `json:"rows"`    // services with a problem first
 }
 
 // Service is one row: a service with its instances, wherever they run.
@@ -27,10 +27,11 @@ type Service struct {
 	Key  string `json:"key"`
 	Name string `json:"name"`
 	Link string `json:"link"`
-	// State is "left" if all instances are drained, "failed" if otherwise none is in rotation
-	// (receives traffic), "suspect" if an instance is unhealthy, and "alive" otherwise.
+	// State selects the icon, and borrows the names of member states. The first that applies is
+	// used: "left" if all instances are drained, "failed" if none is in rotation (receives
+	// traffic), "suspect" if an instance is unhealthy, and otherwise "alive".
 	State    string `json:"state"`
-	Rotation string `json:"rotation"`
+	Rotation string `json:"rotation"` // text such as "2 of 3 in rotation"
 	Note     string `json:"note"`
 	// Why explains the failing health check of one instance, preferably one on this host.
 	Why       string     `json:"why"`
@@ -43,7 +44,7 @@ type Instance struct {
 	Text  string `json:"text"`
 	Title string `json:"title"`
 	Link  string `json:"link"`
-	Kind  string `json:"kind"` // selects the style, like Tag.Kind
+	Kind  string `json:"kind"` // the style: "service" (healthy), "standby", "unwell" (unhealthy) or "more"
 }
 
 // servicesTable returns the services that match f, or only the error text if problem is not nil.
@@ -74,8 +75,8 @@ func servicesTable(doc api.Services, problem *api.Problem, f filter) Services {
 // maxInstances limits the instances in a service's row. The service's detail page lists more.
 const maxInstances = 16
 
-// serviceRow returns the row of g with the instances that match f. The healthy shards of one
-// host are collapsed into one Instance.
+// serviceRow returns the row of g with the instances that match f. A sharded election announces one
+// instance for each shard; the healthy ones of each host are collapsed into one Instance.
 func serviceRow(g api.ServiceGroup, f filter) Service {
 	shards := map[string]int{}
 	for _, i := range g.Instances {
@@ -165,7 +166,7 @@ type rotation struct {
 	count        int
 	totalWeight  int  // the sum of their weights
 	equalWeights bool // all have the same weight
-	anyHealthy   bool // an instance is healthy, so instances with a warning are on standby
+	anyHealthy   bool // if true, instances with a warning are on standby and get no traffic
 }
 
 func rotationOf(g api.ServiceGroup) rotation {
@@ -208,7 +209,7 @@ func instanceCondition(i api.ServiceInstance) (words []string, kind string) {
 		words = append(words, "warning")
 		kind = "standby"
 	}
-	if !i.Eligible && len(words) == 0 { // another live member has the same name as its own
+	if !i.Eligible && len(words) == 0 { // the instance's member shares its name with another live member
 		words = append(words, "name conflict")
 		kind = "unwell"
 	}

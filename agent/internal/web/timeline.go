@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// Bar is an SVG rectangle in a lane of a timeline. Its position and size are percentages of the
-// lane.
+// Bar is an SVG rectangle in a lane, one horizontal track of a timeline. Its position and size are
+// percentages of the lane.
 type Bar struct {
 	Key string `json:"key"`
 	// Kind is "run", "running", "unknown" (the end was never reported), "failed", "gap" or
@@ -34,7 +34,8 @@ const (
 	// fitRuns is how many of a lock's newest runs an automatically sized timeline shows: a month
 	// of a nightly job.
 	fitRuns = 30
-	// minGap is the shortest time without an owner that is marked. A hand-over takes less.
+	// minGap is the shortest time without a lock owner that is drawn as a gap. A normal handover
+	// between leaders takes less.
 	minGap = time.Second
 )
 
@@ -45,7 +46,8 @@ type period struct {
 	end time.Time
 }
 
-// runFailed reports whether r exited with a non-zero code, lost its lock or vanished.
+// runFailed reports whether r exited with a non-zero code, lost its lock, or vanished (never
+// reported its end).
 func runFailed(r api.Run) bool {
 	if r.Outcome == api.RunExited {
 		return r.ExitCode != nil && *r.ExitCode != 0
@@ -55,9 +57,10 @@ func runFailed(r api.Run) bool {
 
 func runSucceeded(r api.Run) bool { return r.Outcome == api.RunExited && !runFailed(r) }
 
-// withoutRetainedSuccess returns runs, which are oldest first, without each lock's first run if
-// that is its only success and other runs follow. The history retains the last success even when
-// it drops the runs after it, so the time after that run need not be a real gap.
+// withoutRetainedSuccess removes the runs that could cause false gaps. When the stored history is
+// trimmed, it keeps a lock's last successful run even if it drops later ones. The time after such a
+// run would look like a gap. So this function drops a lock's oldest run if that is its only success
+// and other runs follow. runs must be sorted oldest first.
 func withoutRetainedSuccess(runs []period) []period {
 	all := map[string]int{}
 	successes := map[string]int{}
@@ -101,9 +104,9 @@ func describeEnd(r api.Run) string {
 	return describeOutcome(r)
 }
 
-// toPeriods returns runs as periods, oldest first. The end of a vanished run is unknown: if
-// areTerms is true it is drawn up to the next term of the same lock, and otherwise with zero
-// length.
+// toPeriods returns runs as periods, oldest first. The end of a vanished run is unknown: if the
+// runs are leadership terms (areTerms), it is drawn up to the next term of the same lock. Otherwise
+// it has zero length.
 func toPeriods(runs []api.Run, areTerms bool, now time.Time) []period {
 	out := make([]period, len(runs))
 	for i, r := range runs {
@@ -208,7 +211,8 @@ var windowLengths = []time.Duration{
 }
 
 // newWindow returns a window of the given length. If length is 0, it picks the shortest of
-// windowLengths that contains the starts of the newest fitRuns*locks runs.
+// windowLengths that contains the starts of the newest fitRuns*numLocks runs. numLocks is the
+// number of locks on the timeline.
 func newWindow(runs []period, locks int, length time.Duration, now time.Time) window {
 	if length > 0 {
 		return window{now, length}

@@ -37,8 +37,8 @@ type View struct {
 	Title     string    `json:"title"`
 	Verdict   Verdict   `json:"verdict"`
 	Node      string    `json:"node"`
-	Label     string    `json:"label"`
-	Dev       bool      `json:"dev"`
+	Label     string    `json:"label"` // the cluster's name
+	Dev       bool      `json:"dev"`   // the agent runs in development mode
 	AsOf      Moment    `json:"as_of"`
 	Counts    []Count   `json:"counts"`
 	Facts     []Fact    `json:"facts"`
@@ -56,7 +56,7 @@ type View struct {
 	Events    []Event   `json:"events"` // newest first
 	Checks    []Check   `json:"checks"`
 	Seeds     []Seed    `json:"seeds"`
-	Agent     []Fact    `json:"agent"`
+	Agent     []Fact    `json:"agent"` // the section "This agent"
 }
 
 // Moment is a point in time, as RFC 3339 and as display text.
@@ -83,7 +83,7 @@ type Count struct {
 	Key   string `json:"key"`
 	State string `json:"state"`
 	N     string `json:"n"`
-	Zero  bool   `json:"zero"`
+	Zero  bool   `json:"zero"` // N is 0
 }
 
 // Fact is a labelled value; Key is the label. Tone is "bad" to highlight a problem, otherwise
@@ -95,7 +95,7 @@ type Fact struct {
 	Tone  string `json:"tone"`
 }
 
-// Warning is a problem that an operator should know, with its fix.
+// Warning is a problem that an operator should know about, with advice on how to fix it.
 type Warning struct {
 	Key  string `json:"key"`
 	Code string `json:"code"`
@@ -214,8 +214,8 @@ func stateCounts(c api.StatusCluster) []Count {
 	return out
 }
 
-// summaryFacts returns the figures at the top of the overview: members in rotation, locks, Redis
-// and gossip.
+// summaryFacts returns the figures at the top of the overview: members that receive traffic, locks,
+// Redis and gossip.
 func summaryFacts(st api.Status) []Fact {
 	rotation := Fact{Key: "in rotation", Value: plural(st.Selector.Eligible, "member"), Note: "for load balancing"}
 	if st.Selector.Eligible == 0 {
@@ -286,7 +286,7 @@ func agentFacts(st api.Status, now time.Time) []Fact {
 	return out
 }
 
-// Check is one condition of readiness.
+// Check is the result of one of the agent's readiness checks.
 type Check struct {
 	Key   string `json:"key"`
 	Name  string `json:"name"`
@@ -306,7 +306,7 @@ func checkRows(cs []api.Check) []Check {
 	return out
 }
 
-// Seed is one address through which the agent joins.
+// Seed is one address through which the agent joins the cluster.
 type Seed struct {
 	Key   string `json:"key"`
 	Addr  string `json:"addr"`
