@@ -11,7 +11,7 @@ import (
 // the ports, data dir and Redis that they name, as the user of this process.
 func Diagnose(ctx context.Context, src Sources) api.Diagnosis {
 	e, err := Load(src)
-	return doctor.Host(ctx, e.Config.doctorSettings(err))
+	return doctor.DiagnoseHost(ctx, e.Config.doctorSettings(err))
 }
 
 // doctorSettings returns the settings of c that a diagnosis tests. err is the error

@@ -53,13 +53,13 @@ func checkJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check
 	for _, s := range cs.Seeds {
 		switch {
 		case s.Err != nil:
-			failures = append(failures, s.Addr+": "+doctor.JoinBrief(s.Addr, s.Err))
+			failures = append(failures, s.Addr+": "+doctor.FormatJoinErrorBrief(s.Addr, s.Err))
 		case !s.LastOK.IsZero():
 			answered = true
 		}
 	}
 	missing := unseenMembers(cs.Unseen, time.Time{})
-	misfit := slices.IndexFunc(cs.Warnings, func(w cluster.Warning) bool { return w.Code == doctor.Misfit })
+	misfit := slices.IndexFunc(cs.Warnings, func(w cluster.Warning) bool { return w.Code == doctor.CodeGossipMismatch })
 	switch n := len(cs.Seeds); {
 	case cs.Joined:
 		c.Status = api.CheckPass

@@ -108,7 +108,7 @@ func (n *membership) Join(ctx context.Context, addrs []string) api.JoinResult {
 	out := api.JoinResult{Joined: []string{}, Errors: []api.JoinError{}}
 	for _, o := range n.cluster.Join(ctx, addrs) {
 		if o.Err != nil {
-			out.Errors = append(out.Errors, api.JoinError{Addr: o.Addr, Error: doctor.JoinCause(o.Addr, o.Err)})
+			out.Errors = append(out.Errors, api.JoinError{Addr: o.Addr, Error: doctor.FormatJoinError(o.Addr, o.Err)})
 		} else {
 			out.Joined = append(out.Joined, o.Addr)
 		}

@@ -37,7 +37,7 @@ func (o *monitor) start() {
 	}
 	if o.cfg.Reload != nil {
 		var disk diskqueue.Queue // a separate queue, so that a hung diagnosis delays no reload
-		c.Reread = func() doctor.Settings {
+		c.RereadSettings = func() doctor.Settings {
 			next, err := o.settings.reread(&disk)
 			return next.doctorSettings(err)
 		}

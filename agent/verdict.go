@@ -51,7 +51,7 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 	if down := s.Services.Down; len(down) > 0 {
 		reasons = append(reasons, "no instance of "+text.Several(down)+" is in rotation")
 	}
-	split := slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == doctor.RedisDiffers })
+	split := slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == doctor.CodeRedisDiffers })
 	if split {
 		reasons = append(reasons, "members do not share their locks")
 	}

@@ -35,9 +35,9 @@ const (
 	// maxRedialled limits how many absent members one diagnosis dials to find out why they are
 	// absent. An absent member has failed, or has not been seen since this agent started.
 	maxRedialled = 64
-	// maxReport is the maximum size of an encoded memberReport, in bytes. It must fit in a
+	// maxReportBytes is the maximum size of an encoded memberReport, in bytes. It must fit in a
 	// gossip frame of 64 KiB.
-	maxReport = 60 << 10
+	maxReportBytes = 60 << 10
 	// markTimeout bounds each Redis call that writes or reads a mark. A mark is the fencing token
 	// of a test lock; members compare marks to verify that they use the same Redis. The timeout is
 	// short because another member waits only five seconds for this agent's report.
@@ -48,25 +48,25 @@ const (
 // They become notes, not findings, so that a cluster without problems has no findings.
 var deliberateWarningCodes = []string{"dev", "gossip_unencrypted", "http_insecure"}
 
-// addressUnreachable is the code of package cluster's warning that no member can dial this agent. A
+// codeAddressUnreachable is the code of package cluster's warning that no member can dial this agent. A
 // finding that another member cannot be dialled has the same code.
-const addressUnreachable = "address_unreachable"
+const codeAddressUnreachable = "address_unreachable"
 
-// Misfit is the code of package cluster's warning that this agent's gossip key or cluster label
+// CodeGossipMismatch is the code of package cluster's warning that this agent's gossip key or cluster label
 // does not match the other members'. While this warning is active, a failed connection says nothing
 // about the other member's health.
-const Misfit = "misfit"
+const CodeGossipMismatch = "misfit"
 
-// findMisfitWarning returns the warning with code Misfit, or nil if there is none.
-func findMisfitWarning(warnings []api.Warning) *api.Warning {
-	if i := slices.IndexFunc(warnings, func(w api.Warning) bool { return w.Code == Misfit }); i >= 0 {
+// findMismatchWarning returns the warning with code CodeGossipMismatch, or nil if there is none.
+func findMismatchWarning(warnings []api.Warning) *api.Warning {
+	if i := slices.IndexFunc(warnings, func(w api.Warning) bool { return w.Code == CodeGossipMismatch }); i >= 0 {
 		return &warnings[i]
 	}
 	return nil
 }
 
-// remoteRedisDown is the code of the finding that another member cannot reach Redis.
-const remoteRedisDown = "redis_there"
+// codeRemoteRedisDown is the code of the finding that another member cannot reach Redis.
+const codeRemoteRedisDown = "redis_there"
 
 // Config describes a running agent.
 type Config struct {
@@ -77,9 +77,9 @@ type Config struct {
 	Status   func(context.Context) api.Status
 	Summary  func() api.Status // like Status, but without a scan of Redis; sent to other members
 	Members  func() api.Members
-	// Reread reads the settings as the agent would on a restart. If it is nil, the settings are
+	// RereadSettings reads the settings as the agent would on a restart. If it is nil, the settings are
 	// not checked.
-	Reread func() Settings
+	RereadSettings func() Settings
 	// Dial connects to the service instances on this host. Default: a net.Dialer.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
@@ -119,32 +119,32 @@ type diagnosis struct {
 
 // addFinding records a problem. subject names what has the problem, such as a member or "redis".
 // Identical findings about several subjects are merged into one.
-func (d *diagnosis) addFinding(about, code, text, fix string) {
+func (d *diagnosis) addFinding(subject, code, text, fix string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for i, f := range d.Findings {
 		if f.Code == code && f.Text == text && f.Fix == fix {
-			if !slices.Contains(f.About, about) {
-				d.Findings[i].About = append(f.About, about)
+			if !slices.Contains(f.About, subject) {
+				d.Findings[i].About = append(f.About, subject)
 			}
 			return
 		}
 	}
-	d.Findings = append(d.Findings, api.Finding{About: []string{about}, Code: code, Text: text, Fix: fix})
+	d.Findings = append(d.Findings, api.Finding{About: []string{subject}, Code: code, Text: text, Fix: fix})
 }
 
-func (d *diagnosis) addNote(about, format string, args ...any) {
+func (d *diagnosis) addNote(subject, format string, args ...any) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.Notes = append(d.Notes, api.Note{About: about, Text: fmt.Sprintf(format, args...)})
+	d.Notes = append(d.Notes, api.Note{About: subject, Text: fmt.Sprintf(format, args...)})
 }
 
 // addWarnings adds the status warnings of the named member as findings.
-func (d *diagnosis) addWarnings(about string, warnings []api.Warning) {
+func (d *diagnosis) addWarnings(member string, warnings []api.Warning) {
 	for _, w := range warnings {
-		// RedisDiffers is skipped because compareRedis checks it for all members.
-		if !slices.Contains(deliberateWarningCodes, w.Code) && w.Code != RedisDiffers {
-			d.addFinding(about, w.Code, w.Text, w.Fix)
+		// CodeRedisDiffers is skipped because compareRedis checks it for all members.
+		if !slices.Contains(deliberateWarningCodes, w.Code) && w.Code != CodeRedisDiffers {
+			d.addFinding(member, w.Code, w.Text, w.Fix)
 		}
 	}
 }
@@ -191,7 +191,7 @@ func (dr *Doctor) Diagnose(ctx context.Context, name string) (api.Diagnosis, err
 	wg.Wait()
 	d.dropSettingsOKNote()
 	if d.redisUnavailable { // Redis is down from here too, so report the outage only once
-		d.Findings = slices.DeleteFunc(d.Findings, func(f api.Finding) bool { return f.Code == remoteRedisDown })
+		d.Findings = slices.DeleteFunc(d.Findings, func(f api.Finding) bool { return f.Code == codeRemoteRedisDown })
 	}
 	if name == "" && !s.Verdict.OK && len(d.Findings) == 0 {
 		d.addFinding(dr.cfg.Name, "not_ok", s.Verdict.Text, "see `peer status`")
@@ -208,9 +208,9 @@ func (d *diagnosis) checkStatus(s api.Status, seeds []cluster.SeedStat, members 
 		// If the seed is a known member, checkMembers reports its failure.
 		known := slices.ContainsFunc(members, func(m api.Member) bool { return m.Addr == seed.Addr })
 		// A key or label mismatch is already reported as this agent's own warning.
-		reportedMisfit := findMisfitWarning(s.Warnings) != nil && isMisfit(seed.Err)
-		if seed.Err != nil && !known && !reportedMisfit {
-			d.addFinding(s.Node.Name, "seed", "it cannot join through the seed "+seed.Addr+": "+JoinCause(seed.Addr, seed.Err), "fix that, or remove the seed from join")
+		mismatchReported := findMismatchWarning(s.Warnings) != nil && isGossipMismatch(seed.Err)
+		if seed.Err != nil && !known && !mismatchReported {
+			d.addFinding(s.Node.Name, "seed", "it cannot join through the seed "+seed.Addr+": "+FormatJoinError(seed.Addr, seed.Err), "fix that, or remove the seed from join")
 		}
 	}
 	for _, e := range s.Elections.Stalled {
@@ -239,7 +239,7 @@ func (dr *Doctor) checkMembers(ctx context.Context, d *diagnosis, s api.Status, 
 		}
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { dr.redialFailed(ctx, d, absent) })
+	wg.Go(func() { dr.redialAbsent(ctx, d, absent) })
 	results, marks := dr.probeMembers(ctx, targets)
 	dr.compareRedis(d, results, marks)
 	wg.Wait()
@@ -258,18 +258,18 @@ func (dr *Doctor) checkMembers(ctx context.Context, d *diagnosis, s api.Status, 
 	}
 }
 
-// redialFailed dials the absent members, which are failed or unseen, and adds a finding that
+// redialAbsent dials the absent members, which are failed or unseen, and adds a finding that
 // explains why each cannot be reached.
-func (dr *Doctor) redialFailed(ctx context.Context, d *diagnosis, absent map[string]api.Member) {
+func (dr *Doctor) redialAbsent(ctx context.Context, d *diagnosis, absent map[string]api.Member) {
 	outcomes := dr.cfg.Cluster.Join(ctx, slices.Sorted(maps.Keys(absent)))
-	w := findMisfitWarning(dr.cfg.Status(ctx).Warnings) // read again: the dials may have raised this warning
+	w := findMismatchWarning(dr.cfg.Status(ctx).Warnings) // read again: the dials may have raised this warning
 	for _, e := range outcomes {
 		m := absent[e.Addr]
 		if e.Err == nil {
 			d.addNote(m.Name, "it was %s, but an agent answers at %s: `peer members` shows which", m.State, e.Addr)
 			continue
 		}
-		if w != nil && isMisfit(e.Err) {
+		if w != nil && isGossipMismatch(e.Err) {
 			d.addFinding(dr.cfg.Name, w.Code, w.Text, w.Fix)
 			continue
 		}
@@ -277,7 +277,7 @@ func (dr *Doctor) redialFailed(ctx context.Context, d *diagnosis, absent map[str
 		if m.State == api.StateUnseen {
 			state = "it is remembered, and has not been seen since this agent started"
 		}
-		d.addFinding(m.Name, string(m.State), state+": "+JoinCause(e.Addr, e.Err), "start its agent, or run `peer forget "+m.Name+"` if it will not come back; if it runs, allow TCP and UDP to its gossip port")
+		d.addFinding(m.Name, string(m.State), state+": "+FormatJoinError(e.Addr, e.Err), "start its agent, or run `peer forget "+m.Name+"` if it will not come back; if it runs, allow TCP and UDP to its gossip port")
 	}
 }
 
@@ -301,11 +301,11 @@ func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach,
 	}
 	selfAddr := dr.cfg.Cluster.Self().Addr
 	switch {
-	case unreachable && findMisfitWarning(s.Warnings) != nil:
+	case unreachable && findMismatchWarning(s.Warnings) != nil:
 		d.addNote(m.Name, "not tested: it refuses %s, which has another key or label", dr.cfg.Name)
 		return out
 	case unreachable:
-		d.addFinding(m.Name, addressUnreachable, fmt.Sprintf("no member can connect to it at %s, the address that it advertises", m.Addr),
+		d.addFinding(m.Name, codeAddressUnreachable, fmt.Sprintf("no member can connect to it at %s, the address that it advertises", m.Addr),
 			fmt.Sprintf("allow TCP and UDP to port %d there, or set `advertise` there to an address that others can reach", port))
 		return out
 	case !r.Asked:
@@ -316,7 +316,7 @@ func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach,
 	case !r.Answered && m.Version != dr.cfg.Version:
 		d.addNote(m.Name, "its version does not support this test")
 		return out
-	case !r.Answered && slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == addressUnreachable }):
+	case !r.Answered && slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == codeAddressUnreachable }):
 		d.addNote(m.Name, "not tested: its replies go to %s, where no member can reach this agent", selfAddr)
 		return out
 	case !r.Answered:
@@ -357,7 +357,7 @@ func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach,
 		out.Status = &remote.Status
 		d.addWarnings(m.Name, remote.Warnings)
 		if b := remote.Locks.Backend; b.Kind == api.BackendRedis && !b.Up && b.LastError != "" {
-			d.addFinding(m.Name, remoteRedisDown, "its agent cannot reach Redis: "+b.LastError, "run `peer doctor` on its own host")
+			d.addFinding(m.Name, codeRemoteRedisDown, "its agent cannot reach Redis: "+b.LastError, "run `peer doctor` on its own host")
 		}
 	}
 	return out
@@ -365,9 +365,9 @@ func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach,
 
 // compareRedis adds a finding for each member that stores its locks in a different Redis server,
 // database or key prefix than this agent.
-func (dr *Doctor) compareRedis(d *diagnosis, results []cluster.Reach, m markRange) {
+func (dr *Doctor) compareRedis(d *diagnosis, results []cluster.Reach, marks markRange) {
 	for _, r := range results {
-		if remote, _ := parseReport(r); m.excludes(remote) {
+		if remote, _ := parseReport(r); marks.excludes(remote) {
 			w := splitWarning("it", remote, dr.cfg.Name, dr.keyspace)
 			d.addFinding(r.Member.Name, w.Code, w.Text, w.Fix)
 		}
@@ -405,12 +405,12 @@ func parseReport(r cluster.Reach) (out memberReport, ok bool) {
 	return out, err == nil && out.Schema == api.SchemaStatus
 }
 
-// Report returns this agent's memberReport as JSON. If that exceeds maxReport, it drops the long
-// lists. It returns nil if the report still cannot be sent.
+// Report returns this agent's memberReport as JSON. If that exceeds maxReportBytes, it drops the
+// long lists. It returns nil if the report still cannot be sent.
 func (dr *Doctor) Report() []byte {
 	s := memberReport{dr.cfg.Summary(), dr.redisMark(context.Background(), (*lockclient.Client).Marked)}
 	b, err := json.Marshal(s)
-	if err == nil && len(b) > maxReport {
+	if err == nil && len(b) > maxReportBytes {
 		s.Cluster.Seeds = nil
 		s.Cluster.Unseen = nil
 		s.Services.Down = nil
@@ -419,7 +419,7 @@ func (dr *Doctor) Report() []byte {
 		s.Elections.Stalled = nil
 		b, err = json.Marshal(s)
 	}
-	if err != nil || len(b) > maxReport {
+	if err != nil || len(b) > maxReportBytes {
 		return nil
 	}
 	return b
@@ -430,15 +430,15 @@ func (dr *Doctor) Report() []byte {
 func (dr *Doctor) checkHost(ctx context.Context, d *diagnosis) {
 	d.checkDataDir(&dr.disk, dr.cfg.DataDir, false)
 	switch {
-	case dr.cfg.Reread == nil: // an embedding program built the settings, so there is no file to reread
+	case dr.cfg.RereadSettings == nil: // an embedding program built the settings, so there is no file to reread
 	case !access.CallerOf(ctx).Operates():
 		d.addNote("settings", "not checked: only operators may do this; run `peer doctor` as one, at the unix socket or with the token")
 	default:
-		next := dr.cfg.Reread()
-		d.checkSettings(next, "correct it, and run `peer reload`; the agent still runs, but would not come back after a restart")
+		onDisk := dr.cfg.RereadSettings()
+		d.checkSettings(onDisk, "correct it, and run `peer reload`; the agent still runs, but would not come back after a restart")
 		oldKeyspace := dr.keyspace
-		newKeyspace := next.Redis.Keyspace()
-		if next.Err == nil && oldKeyspace != newKeyspace {
+		newKeyspace := onDisk.Redis.Keyspace()
+		if onDisk.Err == nil && oldKeyspace != newKeyspace {
 			d.addFinding("settings", "redis_changed", fmt.Sprintf("since the agent started, its locks have moved in the settings from %s to %s: this host still uses the old ones", cmp.Or(oldKeyspace, "none"), cmp.Or(newKeyspace, "none")),
 				"restart the agent; `peer help locking` tells how to move to another Redis")
 		}

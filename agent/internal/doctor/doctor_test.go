@@ -73,8 +73,8 @@ func TestJoinErrors(t *testing.T) {
 		{b.Self().Addr.String(), `the cluster there has another label than "a": give --cluster the label that its members have`, `the cluster there has another label than "a"`, true},
 	} {
 		err := a.Join(t.Context(), []string{c.addr})[0].Err
-		if JoinCause(c.addr, err) != c.cause || JoinBrief(c.addr, err) != c.brief || isMisfit(err) != c.misfit {
-			t.Errorf("%v: got %q, %q, misfit: %v", err, JoinCause(c.addr, err), JoinBrief(c.addr, err), isMisfit(err))
+		if FormatJoinError(c.addr, err) != c.cause || FormatJoinErrorBrief(c.addr, err) != c.brief || isGossipMismatch(err) != c.misfit {
+			t.Errorf("%v: got %q, %q, misfit: %v", err, FormatJoinError(c.addr, err), FormatJoinErrorBrief(c.addr, err), isGossipMismatch(err))
 		}
 	}
 }

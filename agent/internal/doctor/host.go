@@ -51,9 +51,9 @@ type Settings struct {
 // wrap it as "the settings came from PIPE, %w", which explains its wording.
 var ErrReadOnce = errors.New("which can be read only once")
 
-// Host finds out why no agent runs on this host. It checks the settings, and the configured ports,
+// DiagnoseHost finds out why no agent runs on this host. It checks the settings, and the configured ports,
 // data directory and Redis. The checks run with the permissions of this process.
-func Host(ctx context.Context, s Settings) api.Diagnosis {
+func DiagnoseHost(ctx context.Context, s Settings) api.Diagnosis {
 	d := &diagnosis{Diagnosis: api.Diagnosis{
 		Schema: api.SchemaDoctor, SeenBy: s.Name, AsOf: time.Now().UTC(),
 		Findings: []api.Finding{}, Notes: []api.Note{}, Members: []api.MemberWays{},
@@ -88,23 +88,23 @@ func (d *diagnosis) dropSettingsOKNote() {
 
 // checkSettings adds a finding for each warning and error in settings. fix is the advice for the
 // errors.
-func (d *diagnosis) checkSettings(c Settings, fix string) {
-	for _, w := range c.Warnings {
+func (d *diagnosis) checkSettings(settings Settings, fix string) {
+	for _, w := range settings.Warnings {
 		d.addFinding("settings", "settings_warning", w, "correct it, and run `peer config validate --strict`")
 	}
 	switch {
-	case errors.Is(c.Err, ErrReadOnce):
-	case c.Err == nil:
+	case errors.Is(settings.Err, ErrReadOnce):
+	case settings.Err == nil:
 		d.addNote("settings", settingsOKNote)
 	default:
-		for line := range strings.Lines(c.Err.Error()) {
+		for line := range strings.Lines(settings.Err.Error()) {
 			d.addFinding("settings", "settings", strings.TrimSpace(line), fix)
 		}
 	}
 }
 
 // checkPorts tries to listen on each port that an agent needs.
-func (d *diagnosis) checkPorts(ctx context.Context, c Settings) {
+func (d *diagnosis) checkPorts(ctx context.Context, settings Settings) {
 	var lc net.ListenConfig
 	allFree := true
 	tryListen := func(setting, network, addr string) {
@@ -129,17 +129,17 @@ func (d *diagnosis) checkPorts(ctx context.Context, c Settings) {
 		}
 		d.addFinding("settings", "port", fmt.Sprintf("%s: cannot listen on %s %s: %v", setting, network, addr, err), fix)
 	}
-	if err := c.Gossip.MissingAddress(ctx); err != nil {
+	if err := settings.Gossip.MissingAddress(ctx); err != nil {
 		allFree = false
 		d.addFinding("settings", "port", "an agent would wait for the network: "+err.Error(), "bring the interface up, or correct the setting")
-	} else if bind, err := cluster.ParseBind(c.Gossip.Bind); err == nil { // checkSettings reports an invalid one
+	} else if bind, err := cluster.ParseBind(settings.Gossip.Bind); err == nil { // checkSettings reports an invalid one
 		tryListen("bind", "tcp", bind.String())
 		tryListen("bind", "udp", bind.String())
 	}
-	tryListen("http.addr", "tcp", c.HTTP)
-	tryListen("dns.addr", "tcp", c.DNS)
-	tryListen("dns.addr", "udp", c.DNS)
-	tryListen("consul.addr", "tcp", c.Consul)
+	tryListen("http.addr", "tcp", settings.HTTP)
+	tryListen("dns.addr", "tcp", settings.DNS)
+	tryListen("dns.addr", "udp", settings.DNS)
+	tryListen("consul.addr", "tcp", settings.Consul)
 	if allFree {
 		d.addNote("ports", "all configured ports are free")
 	}

@@ -7,30 +7,30 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 )
 
-// JoinCause formats err, the error of an attempt to join the cluster through the member at addr, as
+// FormatJoinError formats err, the error of an attempt to join the cluster through the member at addr, as
 // one line that does not repeat addr.
-func JoinCause(addr string, err error) string {
+func FormatJoinError(addr string, err error) string {
 	if e, ok := err.(interface{ Dialled() string }); ok && e.Dialled() == addr {
 		err = errors.Unwrap(err)
 	}
 	return text.OneLine(err)
 }
 
-// JoinBrief is like JoinCause, but returns only a few words. It omits the advice that the full
-// error text may contain.
-func JoinBrief(addr string, err error) string {
+// FormatJoinErrorBrief is like FormatJoinError, but returns only a few words. It omits the advice
+// that the full error text may contain.
+func FormatJoinErrorBrief(addr string, err error) string {
 	var brief interface{ Brief() string }
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {
 		return dns.Err
 	} else if errors.As(err, &brief) {
 		return brief.Brief()
 	}
-	return JoinCause(addr, err)
+	return FormatJoinError(addr, err)
 }
 
-// isMisfit reports whether a join failed because the remote cluster has a different gossip key
+// isGossipMismatch reports whether a join failed because the remote cluster has a different gossip key
 // or cluster label.
-func isMisfit(err error) bool {
+func isGossipMismatch(err error) bool {
 	var misfit interface{ IsMisfit() }
 	return errors.As(err, &misfit)
 }

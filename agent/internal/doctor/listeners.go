@@ -58,20 +58,20 @@ func (l listenerChecker) check(ctx context.Context, d *diagnosis, instances []ap
 			continue
 		}
 		about := "service " + s.Name
-		open := slices.IndexFunc(l.hostAddrs, func(other netip.Addr) bool {
+		openIndex := slices.IndexFunc(l.hostAddrs, func(other netip.Addr) bool {
 			return other != ip && l.connect(ctx, netip.AddrPortFrom(other, s.Port)) == nil
 		})
-		if open < 0 {
+		if openIndex < 0 {
 			d.addNote(about, "the instance %s is announced at %s, where nothing accepts TCP: unless it serves UDP only, start it or correct its port", s.ID, announced)
 			continue
 		}
 		fix := fmt.Sprintf("let it listen on %s too", ip)
-		if l.hostAddrs[open].IsLoopback() {
+		if l.hostAddrs[openIndex].IsLoopback() {
 			fix += ", or register it with `--local` if only this host uses it"
 		} else {
-			fix += fmt.Sprintf(", or announce %s: with `advertise` for the whole host, or with the service's `addr` (`--at`)", l.hostAddrs[open])
+			fix += fmt.Sprintf(", or announce %s: with `advertise` for the whole host, or with the service's `addr` (`--at`)", l.hostAddrs[openIndex])
 		}
-		d.addFinding(about, "service_address", fmt.Sprintf("the instance %s is announced at %s, which refuses connections; its port is open at %s", s.ID, announced, l.hostAddrs[open]), fix)
+		d.addFinding(about, "service_address", fmt.Sprintf("the instance %s is announced at %s, which refuses connections; its port is open at %s", s.ID, announced, l.hostAddrs[openIndex]), fix)
 	}
 }
 

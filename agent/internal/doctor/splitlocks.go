@@ -13,10 +13,10 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// RedisDiffers is the code of the warning and finding that another member stores its locks in a
+// CodeRedisDiffers is the code of the warning and finding that another member stores its locks in a
 // different Redis server, database or key prefix. With such a split, both members can hold the
 // same lock at once.
-const RedisDiffers = "redis_differs"
+const CodeRedisDiffers = "redis_differs"
 
 const (
 	// splitCheckMembers is how many members an agent compares its Redis with: its successors in a
@@ -58,7 +58,7 @@ func (m markRange) excludes(remote memberReport) bool {
 func splitWarning(subject string, remote memberReport, self, keyspace string) api.Warning {
 	b := remote.Locks.Backend
 	return api.Warning{
-		Code: RedisDiffers,
+		Code: CodeRedisDiffers,
 		Text: fmt.Sprintf("%s does not see the locks of %s, so both can hold the same one: its locks are at %s, and those of %[2]s at %[4]s", subject, self, cmp.Or(b.Keyspace, b.Addr), keyspace),
 		Fix:  "set redis.url on all hosts to the same Redis and database, not to 127.0.0.1, and redis.prefix to the same text",
 	}
@@ -66,7 +66,7 @@ func splitWarning(subject string, remote memberReport, self, keyspace string) ap
 
 // A lockComparison tracks whether one other member shares this agent's locks.
 type lockComparison struct {
-	settled    bool // the member shares the locks or has no Redis; no more probes
+	resolved   bool // the member shares the locks or has no Redis; no more probes
 	mismatches int  // a single mismatch may come from a failover, so two are needed
 	warning    api.Warning
 	backoff    time.Duration
@@ -94,7 +94,7 @@ func (dr *Doctor) watchSplits(ctx context.Context) {
 		for _, m := range members {
 			c := cmp.Or(previous[m.Instance], &lockComparison{backoff: splitCheckInterval / 2})
 			comparisons[m.Instance] = c
-			if !c.settled && !time.Now().Before(c.nextCheck) {
+			if !c.resolved && !time.Now().Before(c.nextCheck) {
 				due = append(due, m)
 			}
 		}
@@ -106,7 +106,7 @@ func (dr *Doctor) watchSplits(ctx context.Context) {
 		}
 		var warnings []api.Warning
 		for _, m := range members {
-			if c := comparisons[m.Instance]; !c.settled && c.mismatches > 1 {
+			if c := comparisons[m.Instance]; !c.resolved && c.mismatches > 1 {
 				warnings = append(warnings, c.warning)
 			}
 		}
@@ -115,14 +115,14 @@ func (dr *Doctor) watchSplits(ctx context.Context) {
 }
 
 // update records the result of one probe and schedules the next.
-func (c *lockComparison) update(r cluster.Reach, m markRange, self, keyspace string) {
+func (c *lockComparison) update(r cluster.Reach, marks markRange, self, keyspace string) {
 	remote, _ := parseReport(r)
 	// Only an exact match proves that the locks are shared: a different Redis server may have
 	// produced a mark inside the range at the same time.
-	exactMatch := remote.RedisMark == m.first || remote.RedisMark == m.last
+	exactMatch := remote.RedisMark == marks.first || remote.RedisMark == marks.last
 	same := remote.RedisMark != 0 && exactMatch
-	c.settled = same || remote.Locks.Backend.Kind == api.BackendNone
-	if m.excludes(remote) {
+	c.resolved = same || remote.Locks.Backend.Kind == api.BackendNone
+	if marks.excludes(remote) {
 		c.mismatches++
 		c.warning = splitWarning(r.Member.Name, remote, self, keyspace)
 	}

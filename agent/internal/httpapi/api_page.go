@@ -44,8 +44,8 @@ var pageParams = []string{"member", "service", "election", "lock", "filter", "so
 
 func parsePageQuery(q *query) (web.Query, error) {
 	out := web.Query{Filter: q.single("filter"), Sort: q.single("sort")}
-	if out.Sort != "" && web.Columns[strings.TrimPrefix(out.Sort, "-")] == nil {
-		q.fail("use one of "+strings.Join(slices.Sorted(maps.Keys(web.Columns)), ", "), "members have no column %.40q", out.Sort)
+	if out.Sort != "" && web.MemberSortColumns[strings.TrimPrefix(out.Sort, "-")] == nil {
+		q.fail("use one of "+strings.Join(slices.Sorted(maps.Keys(web.MemberSortColumns)), ", "), "members have no column %.40q", out.Sort)
 	}
 	for _, kind := range web.Kinds {
 		name := q.single(string(kind))
@@ -130,7 +130,7 @@ func (a pageAPI) runHistory(ctx context.Context, q web.Query, seq uint64) (api.H
 
 // addLocks fills in the lock fields of snap.
 func (a pageAPI) addLocks(ctx context.Context, snap *web.Snapshot) {
-	electionLocks := web.NewOwners(snap.Shards)
+	electionLocks := web.NewElectionIndex(snap.Shards)
 	snap.Locks, snap.LocksProblem, snap.LocksAge = a.lockCache.get(ctx, snap.Status.Events.Seq, func(ctx context.Context) (api.Locks, error) {
 		return readLocks(ctx, a.lockSource, electionLocks)
 	})

@@ -68,7 +68,7 @@ func (c *pageCache[T]) get(ctx context.Context, seq uint64, fetch func(context.C
 
 // readLocks lists the locks for the status page. It reads further pages until it has maxLocks
 // locks that belong to no election, so that shard locks do not crowd out the others.
-func readLocks(ctx context.Context, source *locksAPI, electionLocks web.Owners) (api.Locks, error) {
+func readLocks(ctx context.Context, source *locksAPI, electionLocks web.ElectionIndex) (api.Locks, error) {
 	var out api.Locks
 	nonElectionLocks := 0
 	for range maxLockPages {
@@ -79,7 +79,7 @@ func readLocks(ctx context.Context, source *locksAPI, electionLocks web.Owners) 
 		out.Locks = append(out.Locks, part.Locks...)
 		out.Next = part.Next
 		for _, lock := range part.Locks {
-			if _, inElection := electionLocks.Election(lock.Name); !inElection {
+			if _, inElection := electionLocks.ElectionOf(lock.Name); !inElection {
 				nonElectionLocks++
 			}
 		}

@@ -44,7 +44,7 @@ func TestPagesShareALookAtTheLocks(t *testing.T) {
 							if v.Locks.Problem != "" || len(v.Locks.Rows) != 1 {
 								t.Errorf("the page says %+v", v.Locks)
 							}
-							if old := strings.Contains(v.Locks.Total, "as of"); old && v.Locks.Rows[0].LeftMS == "60000" {
+							if old := strings.Contains(v.Locks.Total, "as of"); old && v.Locks.Rows[0].RemainingMS == "60000" {
 								t.Errorf("an old look at a fresh lease: %+v", v.Locks)
 							}
 							time.Sleep(2 * time.Second)

@@ -27,10 +27,10 @@ type Detail struct {
 
 // Table is one table of a detail page.
 type Table struct {
-	Key  string   `json:"key"` // also the table's title
-	Note string   `json:"note"`
-	Head []Reason `json:"head"`
-	Rows []Row    `json:"rows"`
+	Key      string     `json:"key"` // also the table's title
+	Note     string     `json:"note"`
+	Headings []TextItem `json:"head"`
+	Rows     []Row      `json:"rows"`
 }
 
 // Row is one row of a Table. State selects the icon of its first cell.
@@ -67,23 +67,23 @@ func linkCell(kind Kind, name string) Cell {
 
 // addTable adds a table with the given column headings and the rows that match f. It omits empty
 // columns, and adds nothing if rows is empty.
-func (d *Detail) addTable(title string, f filter, head []string, rows []Row) {
+func (d *Detail) addTable(title string, f filter, headings []string, rows []Row) {
 	if len(rows) == 0 {
 		return
 	}
-	t := Table{Key: title, Head: []Reason{}, Rows: []Row{}}
+	t := Table{Key: title, Headings: []TextItem{}, Rows: []Row{}}
 	var used []int
-	for i, h := range head {
+	for i, h := range headings {
 		if slices.ContainsFunc(rows, func(r Row) bool { return r.Cells[i].Text != "" }) {
 			used = append(used, i)
-			t.Head = append(t.Head, Reason{Key: h, Text: h})
+			t.Headings = append(t.Headings, TextItem{Key: h, Text: h})
 		}
 	}
 	for _, r := range rows {
 		var cells []Cell
 		var texts []string
 		for _, i := range used {
-			r.Cells[i].Key = head[i]
+			r.Cells[i].Key = headings[i]
 			cells = append(cells, r.Cells[i])
 			texts = append(texts, r.Cells[i].Text)
 		}
@@ -131,11 +131,11 @@ func narrowToSubject(s Snapshot) Snapshot {
 		}
 		return set.Name == q.Name
 	})
-	owners := NewOwners(s.Shards)
+	elections := NewElectionIndex(s.Shards)
 	concerns := func(lock string) bool {
-		name, elected := owners.Election(lock)
+		name, inElection := elections.ElectionOf(lock)
 		if q.Kind == KindService {
-			return elected
+			return inElection
 		}
 		return lock == q.Name || name == q.Name
 	}
@@ -189,7 +189,7 @@ func (d *Detail) fillMember(s Snapshot) {
 		d.Summary = sanitize(describe.State(m.State, m.Cause, m.Addr)) + " for " + row.Since.Text
 		if m.Draining {
 			d.Summary += ", " + sanitize(describe.Drain("draining", m.DrainReason))
-		} else if row.Held {
+		} else if row.OutOfRotation {
 			d.Summary += ", out of rotation"
 		}
 		d.addFact("gossip address", m.Addr)
@@ -236,7 +236,7 @@ func (d *Detail) fillService(s Snapshot) {
 
 // instanceRow returns the row for instance i of service. firstCell links to
 // the instance's service or host.
-func instanceRow(first Cell, service string, i api.ServiceInstance) Row {
+func instanceRow(firstCell Cell, service string, i api.ServiceInstance) Row {
 	words, kind := instanceCondition(i)
 	if len(words) == 0 {
 		words = []string{cmp.Or(string(i.Health), "in rotation")}
@@ -249,7 +249,7 @@ func instanceRow(first Cell, service string, i api.ServiceInstance) Row {
 		Key:   service + " " + i.Node + " " + i.ID,
 		State: map[string]string{"unwell": "failed", "standby": "suspect", "service": "alive"}[kind],
 		Cells: []Cell{
-			first, textCell(id), textCell(addrOf(i)), textCell(strings.Join(words, ", ")), textCell(checkFailureReason(service, i)),
+			firstCell, textCell(id), textCell(addrOf(i)), textCell(strings.Join(words, ", ")), textCell(checkFailureReason(service, i)),
 			textCell(strconv.Itoa(weight(i))), textCell(strings.TrimSpace(strings.Join(i.Tags, " ") + " " + formatPairs(i.Meta))),
 		},
 	}
@@ -257,11 +257,11 @@ func instanceRow(first Cell, service string, i api.ServiceInstance) Row {
 
 // addInstances adds the table of instances, unhealthy ones first. firstHeading is the heading of
 // its first column.
-func (d *Detail) addInstances(first string, f filter, rows []Row) {
+func (d *Detail) addInstances(firstHeading string, f filter, rows []Row) {
 	slices.SortStableFunc(rows, func(a, b Row) int {
 		return cmp.Or(cmp.Compare(stateOrder[a.State], stateOrder[b.State]), compareNatural(a.Key, b.Key))
 	})
-	d.addTable("Instances", f, []string{first, "ID", "Address", "Health", "Why", "Weight", "Tags and meta"}, rows)
+	d.addTable("Instances", f, []string{firstHeading, "ID", "Address", "Health", "Why", "Weight", "Tags and meta"}, rows)
 }
 
 func (d *Detail) fillElection(s Snapshot) {

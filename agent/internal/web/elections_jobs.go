@@ -12,25 +12,25 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// Works is the view model of the status page's list of elections or its list of jobs. A run is one
+// TimelineList is the view model of the status page's list of elections or its list of jobs. A run is one
 // recorded execution of a command under a lock. A job is a lock that has runs and belongs to no
 // election. In an election, a run is a leader's or shard owner's term.
-type Works struct {
-	Total string `json:"total"`
-	Rows  []Work `json:"rows"` // rows with a problem first
+type TimelineList struct {
+	Total string     `json:"total"`
+	Rows  []Timeline `json:"rows"` // rows with a problem first
 }
 
-// Work is one election or job: its current state and its timeline.
-type Work struct {
-	Key   string   `json:"key"`
-	Name  string   `json:"name"`
-	Link  string   `json:"link"`
-	State string   `json:"state"` // same values as Lane.State
-	Note  string   `json:"note"`
-	Lanes []Lane   `json:"lanes"`
-	More  string   `json:"more"` // "and N more" if lanes are omitted
-	Axis  []Reason `json:"axis"`
-	Ends  []Event  `json:"ends"` // the latest failures, handovers and gaps, newest first
+// Timeline is one election or job: its current state and its timeline.
+type Timeline struct {
+	Key       string     `json:"key"`
+	Name      string     `json:"name"`
+	Link      string     `json:"link"`
+	State     string     `json:"state"` // same values as Lane.State
+	Note      string     `json:"note"`
+	Lanes     []Lane     `json:"lanes"`
+	More      string     `json:"more"` // "and N more" if lanes are omitted
+	Axis      []TextItem `json:"axis"`
+	Incidents []Event    `json:"ends"` // the latest failures, handovers and gaps, newest first
 }
 
 // Lane is one horizontal track of a timeline. It shows the runs of one host, or the gaps without
@@ -46,7 +46,7 @@ type Lane struct {
 
 // These constants limit the size of the page. The filter and the detail pages show the rest.
 const (
-	maxWorks       = 20
+	maxTimelines   = 20
 	maxLanes       = 8
 	maxDetailLanes = 50
 	maxIncidents   = 3
@@ -62,22 +62,22 @@ func splitShardLock(lock string) (name string, shard int) {
 	return lock[:at], i
 }
 
-// Owners determines which locks belong to elections. It maps each election's name to its number of
+// ElectionIndex determines which locks belong to elections. It maps each election's name to its number of
 // shards. An election with one shard uses the lock NAME; shard i uses the lock NAME/i.
-type Owners map[string]int
+type ElectionIndex map[string]int
 
-// NewOwners returns the Owners of the elections in doc.
-func NewOwners(doc api.Shards) Owners {
-	out := Owners{}
+// NewElectionIndex returns the ElectionIndex of the elections in doc.
+func NewElectionIndex(doc api.Shards) ElectionIndex {
+	out := ElectionIndex{}
 	for _, set := range doc.Elections {
 		out[set.Name] = len(set.Shards)
 	}
 	return out
 }
 
-// Election returns the election that a lock belongs to. If there is none, ok is false and name
+// ElectionOf returns the election that a lock belongs to. If there is none, ok is false and name
 // is the lock's name without any shard suffix.
-func (o Owners) Election(lock string) (name string, ok bool) {
+func (o ElectionIndex) ElectionOf(lock string) (name string, ok bool) {
 	if o[lock] == 1 {
 		return lock, true
 	}
@@ -95,9 +95,9 @@ type timelineBuilder struct {
 
 func newTimelineBuilder(s Snapshot) timelineBuilder {
 	b := timelineBuilder{query: s.Query, now: s.Status.AsOf, terms: map[string][]api.Run{}, runs: map[string][]api.Run{}}
-	owners := NewOwners(s.Shards)
+	elections := NewElectionIndex(s.Shards)
 	for _, r := range s.History.Runs {
-		if name, ok := owners.Election(r.Name); ok {
+		if name, ok := elections.ElectionOf(r.Name); ok {
 			b.terms[name] = append(b.terms[name], r)
 		} else {
 			b.runs[name] = append(b.runs[name], r)
@@ -106,16 +106,16 @@ func newTimelineBuilder(s Snapshot) timelineBuilder {
 	return b
 }
 
-func (b timelineBuilder) elections(doc api.Shards) Works {
-	var rows []Work
+func (b timelineBuilder) elections(doc api.Shards) TimelineList {
+	var rows []Timeline
 	for _, set := range doc.Elections {
 		rows = append(rows, b.election(set))
 	}
 	return b.list(rows, "election")
 }
 
-func (b timelineBuilder) jobs() Works {
-	var rows []Work
+func (b timelineBuilder) jobs() TimelineList {
+	var rows []Timeline
 	for name, runs := range b.runs {
 		rows = append(rows, b.job(name, runs))
 	}
@@ -124,50 +124,50 @@ func (b timelineBuilder) jobs() Works {
 
 // list filters, sorts and truncates rows and their lanes. noun, "election" or "job", is used in the
 // row count.
-func (b timelineBuilder) list(rows []Work, noun string) Works {
-	out := Works{Rows: []Work{}}
-	lanes := maxDetailLanes
+func (b timelineBuilder) list(rows []Timeline, noun string) TimelineList {
+	out := TimelineList{Rows: []Timeline{}}
+	laneLimit := maxDetailLanes
 	if b.query.Kind == Overview {
-		lanes = maxLanes
+		laneLimit = maxLanes
 	}
-	for _, w := range rows {
-		rest := newFilter(b.query.Filter).without(w.Name, w.Note)
-		w.Lanes = slices.DeleteFunc(w.Lanes, func(l Lane) bool {
+	for _, t := range rows {
+		rest := newFilter(b.query.Filter).without(t.Name, t.Note)
+		t.Lanes = slices.DeleteFunc(t.Lanes, func(l Lane) bool {
 			otherHost := b.query.Kind == KindMember && l.Key != "host "+b.query.Name
 			return otherHost || !rest.matches(l.Name, l.Note)
 		})
 		if b.query.Kind == KindMember || len(rest) > 0 {
-			w.Ends = []Event{} // the incidents cover all hosts, so a filtered row omits them
-			if len(w.Lanes) == 0 {
+			t.Incidents = []Event{} // the incidents cover all hosts, so a filtered row omits them
+			if len(t.Lanes) == 0 {
 				continue
 			}
 		}
-		if more := len(w.Lanes) - lanes; more > 0 {
-			w.Lanes = slices.Clone(w.Lanes)
-			slices.SortStableFunc(w.Lanes, func(a, b Lane) int { return cmp.Compare(stateOrder[a.State], stateOrder[b.State]) })
-			w.Lanes = w.Lanes[:lanes]
-			w.More = "and " + strconv.Itoa(more) + " more"
+		if more := len(t.Lanes) - laneLimit; more > 0 {
+			t.Lanes = slices.Clone(t.Lanes)
+			slices.SortStableFunc(t.Lanes, func(a, b Lane) int { return cmp.Compare(stateOrder[a.State], stateOrder[b.State]) })
+			t.Lanes = t.Lanes[:laneLimit]
+			t.More = "and " + strconv.Itoa(more) + " more"
 		}
-		out.Rows = append(out.Rows, w)
+		out.Rows = append(out.Rows, t)
 	}
-	slices.SortFunc(out.Rows, func(a, b Work) int {
+	slices.SortFunc(out.Rows, func(a, b Timeline) int {
 		return cmp.Or(cmp.Compare(stateOrder[a.State], stateOrder[b.State]), compareNatural(a.Name, b.Name))
 	})
-	out.Rows = out.Rows[:min(len(out.Rows), maxWorks)]
+	out.Rows = out.Rows[:min(len(out.Rows), maxTimelines)]
 	out.Total = countShown(len(out.Rows), len(rows), noun)
 	return out
 }
 
 // election returns the timeline of one election: a lane for each host, and one for the times
 // without an owner if there are any.
-func (b timelineBuilder) election(set api.ShardSet) Work {
+func (b timelineBuilder) election(set api.ShardSet) Timeline {
 	terms := toPeriods(withCurrentTerms(b.terms[set.Name], set), true, b.now)
 	win := newWindow(terms, len(set.Shards), b.query.Span, b.now)
 	gaps := win.visible(ownerGaps(withoutRetainedSuccess(terms), b.now))
 	terms = win.visible(terms)
-	out := Work{
+	out := Timeline{
 		Key: set.Name, Name: sanitize(set.Name), Link: linkTo(KindElection, set.Name), State: "alive",
-		Note: electionNote(set), Axis: win.axis(), Ends: win.incidents(terms, gaps, len(set.Shards) > 1),
+		Note: electionNote(set), Axis: win.axis(), Incidents: win.incidents(terms, gaps, len(set.Shards) > 1),
 	}
 	lanes := map[string]Lane{}
 	for _, p := range terms {
@@ -309,18 +309,18 @@ func shardList(shards []int) string {
 }
 
 // job returns the timeline of one job. all must contain at least one run.
-func (b timelineBuilder) job(name string, all []api.Run) Work {
+func (b timelineBuilder) job(name string, all []api.Run) Timeline {
 	runs := toPeriods(all, false, b.now)
 	last := runs[len(runs)-1]
 	interval := regularInterval(runs)
 	win := newWindow(runs, 1, b.query.Span, b.now)
 	gaps := win.visible(missedRuns(withoutRetainedSuccess(runs), interval, b.now))
-	out := Work{
+	out := Timeline{
 		Key: name, Name: sanitize(name), Link: linkTo(KindLock, name), State: "alive",
 		Note: b.jobNote(runs, interval), Axis: win.axis(),
 	}
 	runs = win.visible(runs)
-	out.Ends = win.incidents(runs, gaps, true)
+	out.Incidents = win.incidents(runs, gaps, true)
 	lanes := map[string]Lane{}
 	for _, p := range runs {
 		lanes[p.Node] = hostLane(p.Node, runState(p.Run), b.describeRun(p))
@@ -381,7 +381,7 @@ func (b timelineBuilder) jobNote(runs []period, interval time.Duration) string {
 
 // visible returns the periods (runs or gaps) that overlap the time range w.
 func (w window) visible(ps []period) []period {
-	return filterSlice(ps, w.shows)
+	return filterSlice(ps, w.overlaps)
 }
 
 // drawLanes adds the bars for runs to lanes, which is keyed by host, and returns the lanes
@@ -457,7 +457,7 @@ func (w window) incidents(runs, gaps []period, sharded bool) []Event {
 		if l.shards != nil {
 			l.text += " (" + shardList(slices.Compact(slices.Sorted(slices.Values(l.shards)))) + ")"
 		}
-		at := newMoment(l.at, w.now)
+		at := newTimestamp(l.at, w.now)
 		at.Text = l.timePrefix + at.Text
 		out = append(out, Event{Key: strconv.Itoa(i), At: at, State: l.state, Text: l.text})
 	}

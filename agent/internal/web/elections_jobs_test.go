@@ -33,8 +33,8 @@ func candidate(node string, owned int) api.ShardHost {
 	return api.ShardHost{Node: node, State: api.StateAlive, Owned: owned}
 }
 
-// describeWork describes a Work: each bar with its start and its width in percent.
-func describeWork(w web.Work) string {
+// describeWork describes a Timeline: each bar with its start and its width in percent.
+func describeWork(w web.Timeline) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "%s %s: %s; from %s\n", w.State, w.Name, w.Note, w.Axis[0].Text)
 	for _, l := range w.Lanes {
@@ -44,7 +44,7 @@ func describeWork(w web.Work) string {
 		}
 		out.WriteString("\n")
 	}
-	for _, e := range w.Ends {
+	for _, e := range w.Incidents {
 		out.WriteString(e.At.Text + " " + e.Text + "\n")
 	}
 	return out.String()
@@ -277,7 +277,7 @@ Runs: 24 Nov 11:30:00 | b | 1 min | lost its lock | released by force | 9970`},
 		}
 	}
 	s.Query = web.Query{}
-	if got := web.NewView(s).Services.Rows[0].Why; got != "a: tcp check 10.0.0.1:80: refused" {
+	if got := web.NewView(s).Services.Rows[0].FailureReason; got != "a: tcp check 10.0.0.1:80: refused" {
 		t.Errorf("the overview says %q", got)
 	}
 }

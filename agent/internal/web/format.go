@@ -40,8 +40,8 @@ func formatClock(t, now time.Time) string {
 	return t.UTC().Format("15:04:05")
 }
 
-func newMoment(t, now time.Time) Moment {
-	return Moment{ISO: t.UTC().Format(time.RFC3339), Text: formatClock(t, now)}
+func newTimestamp(t, now time.Time) Timestamp {
+	return Timestamp{ISO: t.UTC().Format(time.RFC3339), Text: formatClock(t, now)}
 }
 
 // countShown describes how many rows are shown: "3 locks", or "3 of 12 locks".

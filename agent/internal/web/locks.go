@@ -23,19 +23,19 @@ type Locks struct {
 // Lock is one row of the locks table: one holder of a lock, or a lock without a holder. The
 // first row of a lock lists its waiters.
 type Lock struct {
-	Key     string   `json:"key"`
-	Name    string   `json:"name"`
-	Link    string   `json:"link"`
-	State   string   `json:"state"` // "held", or "freed" if the lock has waiters but no holder
-	Host    string   `json:"host"`  // URL of Node's detail page, if Node is a member
-	Node    string   `json:"node"`  // name of the holder's member
-	Process string   `json:"process"`
-	Dead    string   `json:"dead"`  // the state of the holder's member, if it is not alive
-	Fence   string   `json:"fence"` // the fencing token
-	Left    string   `json:"left"`  // remaining lease time, as text
-	LeftMS  string   `json:"left_ms"`
-	TTLMS   string   `json:"ttl_ms"`
-	Waiters []Waiter `json:"waiters"`
+	Key         string   `json:"key"`
+	Name        string   `json:"name"`
+	Link        string   `json:"link"`
+	State       string   `json:"state"` // "held", or "freed" if the lock has waiters but no holder
+	NodeLink    string   `json:"host"`  // URL of Node's detail page, if Node is a member
+	Node        string   `json:"node"`  // name of the holder's member
+	Process     string   `json:"process"`
+	HolderState string   `json:"dead"`  // the state of the holder's member, if it is not alive
+	Fence       string   `json:"fence"` // the fencing token
+	Remaining   string   `json:"left"`  // remaining lease time, as text
+	RemainingMS string   `json:"left_ms"`
+	TTLMS       string   `json:"ttl_ms"`
+	Waiters     []Waiter `json:"waiters"`
 }
 
 // Waiter is one entry in a lock's wait queue.
@@ -61,16 +61,16 @@ func locksTable(s Snapshot, f filter) Locks {
 			states[m.Name] = m.State
 		}
 	}
-	owners := NewOwners(s.Shards)
+	elections := NewElectionIndex(s.Shards)
 	out := Locks{Rows: []Lock{}}
 	var all, shown int
 	for _, l := range s.Locks.Locks {
-		if _, elected := owners.Election(l.Name); elected && s.Query.Kind != KindLock {
+		if _, inElection := elections.ElectionOf(l.Name); inElection && s.Query.Kind != KindLock {
 			continue
 		}
 		all++
 		rows := filterSlice(lockRows(l, states, s.Status.AsOf), func(r Lock) bool {
-			rest := f.without(r.Name, r.Node, r.Process, r.Dead)
+			rest := f.without(r.Name, r.Node, r.Process, r.HolderState)
 			for _, w := range r.Waiters {
 				rest = rest.without(w.Text)
 			}
@@ -89,8 +89,8 @@ func locksTable(s Snapshot, f filter) Locks {
 	if s.Locks.Next != "" {
 		out.Total = "the first " + out.Total
 	}
-	if folded := len(s.Locks.Locks) - all; folded > 0 {
-		out.Total += "; " + strconv.Itoa(folded) + " more in elections"
+	if inElections := len(s.Locks.Locks) - all; inElections > 0 {
+		out.Total += "; " + strconv.Itoa(inElections) + " more in elections"
 	}
 	if s.LocksAge > maxLocksAge {
 		out.Total += ", as of " + formatDuration(s.LocksAge) + " ago"
@@ -111,16 +111,16 @@ func locksTable(s Snapshot, f filter) Locks {
 // the state of each member by name.
 func lockRows(l api.Lock, states map[string]api.State, now time.Time) []Lock {
 	free := Lock{
-		Key:     l.Name,
-		Name:    sanitize(l.Name),
-		Link:    linkTo(KindLock, l.Name),
-		State:   "freed",
-		Node:    "nobody yet",
-		Fence:   strconv.FormatUint(l.Fence, 10),
-		Left:    "–",
-		LeftMS:  "0",
-		TTLMS:   strconv.FormatInt(max(l.TTLMS, 1), 10),
-		Waiters: []Waiter{},
+		Key:         l.Name,
+		Name:        sanitize(l.Name),
+		Link:        linkTo(KindLock, l.Name),
+		State:       "freed",
+		Node:        "nobody yet",
+		Fence:       strconv.FormatUint(l.Fence, 10),
+		Remaining:   "–",
+		RemainingMS: "0",
+		TTLMS:       strconv.FormatInt(max(l.TTLMS, 1), 10),
+		Waiters:     []Waiter{},
 	}
 	rows := slices.Repeat([]Lock{free}, max(len(l.Holds()), 1))
 	for i, h := range l.Holds() {
@@ -133,13 +133,13 @@ func lockRows(l api.Lock, states map[string]api.State, now time.Time) []Lock {
 			r.Process = describe.Share(l, i) + ": " + r.Process
 		}
 		if states[h.Node] != "" {
-			r.Host = linkTo(KindMember, h.Node)
+			r.NodeLink = linkTo(KindMember, h.Node)
 		}
 		if st := states[h.Node]; st != "" && st != api.StateAlive {
-			r.Dead = string(st) // a hint only: the lock is held until its lease expires
+			r.HolderState = string(st) // a hint only: the lock is held until its lease expires
 		}
-		r.Left = formatDuration(time.Duration(h.ExpiresInMS)*time.Millisecond) + " of " + formatDuration(time.Duration(h.TTLMS)*time.Millisecond)
-		r.LeftMS = strconv.FormatInt(max(h.ExpiresInMS, 0), 10)
+		r.Remaining = formatDuration(time.Duration(h.ExpiresInMS)*time.Millisecond) + " of " + formatDuration(time.Duration(h.TTLMS)*time.Millisecond)
+		r.RemainingMS = strconv.FormatInt(max(h.ExpiresInMS, 0), 10)
 		r.TTLMS = strconv.FormatInt(max(h.TTLMS, 1), 10)
 		r.Fence = strconv.FormatUint(h.Fence, 10)
 	}

@@ -40,27 +40,27 @@ func unseenRows(us []api.StatusUnseen) []Unseen {
 
 // Member is one row of the members table. Its strings are formatted for display.
 type Member struct {
-	Key      string `json:"key"`
-	Name     string `json:"name"`
-	Link     string `json:"link"`
-	Self     bool   `json:"self"`
-	State    string `json:"state"`
-	Cause    string `json:"cause"`
-	Held     bool   `json:"held"` // alive, but excluded from load balancing
-	Since    Moment `json:"since"`
-	RTT      string `json:"rtt"`
-	Version  string `json:"version"`
-	Skew     bool   `json:"skew"` // Version differs from this agent's
-	Addr     string `json:"addr"`
-	Tags     []Tag  `json:"tags"`
-	Instance string `json:"instance"`
+	Key            string    `json:"key"`
+	Name           string    `json:"name"`
+	Link           string    `json:"link"`
+	Self           bool      `json:"self"`
+	State          string    `json:"state"`
+	Cause          string    `json:"cause"`
+	OutOfRotation  bool      `json:"held"` // alive, but excluded from load balancing
+	Since          Timestamp `json:"since"`
+	RTT            string    `json:"rtt"`
+	Version        string    `json:"version"`
+	VersionDiffers bool      `json:"skew"` // Version differs from this agent's
+	Addr           string    `json:"addr"`
+	Tags           []Tag     `json:"tags"`
+	Instance       string    `json:"instance"`
 
 	age   time.Duration // time since the last change of State
 	rttMS float64       // negative if unknown
 }
 
-// Columns maps the name of each sortable column to its comparison function.
-var Columns = map[string]func(a, b Member) int{
+// MemberSortColumns maps the name of each sortable column to its comparison function.
+var MemberSortColumns = map[string]func(a, b Member) int{
 	"name":    func(a, b Member) int { return compareNatural(a.Name, b.Name) },
 	"state":   func(a, b Member) int { return cmp.Compare(stateOrder[a.State], stateOrder[b.State]) },
 	"for":     func(a, b Member) int { return cmp.Compare(a.age, b.age) },
@@ -101,9 +101,9 @@ func membersTable(ms api.Members, st api.Status, q Query) Members {
 	})
 	out.Unseen = filterSlice(out.Unseen, func(u Unseen) bool { return f.matches(u.Name, u.Text) })
 	column, descending := strings.CutPrefix(q.Sort, "-")
-	compare, ok := Columns[column]
+	compare, ok := MemberSortColumns[column]
 	if !ok {
-		compare = Columns["state"]
+		compare = MemberSortColumns["state"]
 	}
 	slices.SortStableFunc(out.Rows, func(a, b Member) int {
 		return cmp.Or(compare(a, b), compareNatural(a.Name, b.Name), cmp.Compare(a.Instance, b.Instance))
@@ -122,22 +122,22 @@ func membersTable(ms api.Members, st api.Status, q Query) Members {
 // memberRow formats m for display. st is the status of this agent.
 func memberRow(m api.Member, st api.Status, now time.Time) Member {
 	r := Member{
-		Key:      m.Name + " " + m.Instance,
-		Name:     sanitize(m.Name),
-		Link:     linkTo(KindMember, m.Name),
-		Self:     m.Self,
-		State:    sanitize(string(m.State)),
-		Cause:    sanitize(describe.Cause(m.State, m.Cause, m.Addr)),
-		Held:     m.State == api.StateAlive && !m.Eligible,
-		Since:    Moment{ISO: m.Since.UTC().Format(time.RFC3339), Text: formatDuration(now.Sub(m.Since))},
-		age:      now.Sub(m.Since),
-		RTT:      "–",
-		Version:  cmp.Or(sanitize(m.Version), "–"),
-		Skew:     m.Version != "" && st.Node.Version != "" && m.Version != st.Node.Version && m.State != api.StateLeft,
-		Addr:     sanitize(m.Addr),
-		Tags:     []Tag{},
-		Instance: m.Instance,
-		rttMS:    -1,
+		Key:            m.Name + " " + m.Instance,
+		Name:           sanitize(m.Name),
+		Link:           linkTo(KindMember, m.Name),
+		Self:           m.Self,
+		State:          sanitize(string(m.State)),
+		Cause:          sanitize(describe.Cause(m.State, m.Cause, m.Addr)),
+		OutOfRotation:  m.State == api.StateAlive && !m.Eligible,
+		Since:          Timestamp{ISO: m.Since.UTC().Format(time.RFC3339), Text: formatDuration(now.Sub(m.Since))},
+		age:            now.Sub(m.Since),
+		RTT:            "–",
+		Version:        cmp.Or(sanitize(m.Version), "–"),
+		VersionDiffers: m.Version != "" && st.Node.Version != "" && m.Version != st.Node.Version && m.State != api.StateLeft,
+		Addr:           sanitize(m.Addr),
+		Tags:           []Tag{},
+		Instance:       m.Instance,
+		rttMS:          -1,
 	}
 	if m.Draining && r.Cause == "" {
 		r.Cause = sanitize(describe.Drain("draining", m.DrainReason))

@@ -30,8 +30,8 @@ type Query struct {
 	Name string
 	// Filter holds words that a row must all contain, ignoring case.
 	Filter string
-	// Sort is the key in Columns by which members are sorted, with the prefix "-" for descending
-	// order. If it is empty, members with problems come first.
+	// Sort is the key in MemberSortColumns by which members are sorted, with the prefix "-" for
+	// descending order. If it is empty, members with problems come first.
 	Sort string
 	// Span is the time range of all timelines. If it is 0, each timeline gets a range that fits its
 	// data.
@@ -62,18 +62,18 @@ func (q Query) link() string {
 	return "/?" + v.Encode()
 }
 
-// Choice is a link to the same page with a different time range for its timelines.
-type Choice struct {
+// SpanChoice is a link to the same page with a different time range for its timelines.
+type SpanChoice struct {
 	Key     string `json:"key"`
 	Link    string `json:"link"`
 	Current string `json:"current"` // the value of aria-current
 }
 
 // spanChoices returns a link for each selectable time range, and marks the current one.
-func (q Query) spanChoices() []Choice {
-	var out []Choice
+func (q Query) spanChoices() []SpanChoice {
+	var out []SpanChoice
 	for _, d := range []time.Duration{0, time.Hour, day, 7 * day, 30 * day} {
-		c := Choice{Key: formatDuration(d)}
+		c := SpanChoice{Key: formatDuration(d)}
 		if d == 0 {
 			c.Key = "fit"
 		}

@@ -33,9 +33,9 @@ type Service struct {
 	State    string `json:"state"`
 	Rotation string `json:"rotation"` // text such as "2 of 3 in rotation"
 	Note     string `json:"note"`
-	// Why explains the failing health check of one instance, preferably one on this host.
-	Why       string     `json:"why"`
-	Instances []Instance `json:"instances"` // instances with a problem first
+	// FailureReason explains the failing health check of one instance, preferably one on this host.
+	FailureReason string     `json:"why"`
+	Instances     []Instance `json:"instances"` // instances with a problem first
 }
 
 // Instance is one service instance in a Service row.
@@ -84,7 +84,7 @@ func serviceRow(g api.ServiceGroup, f filter) Service {
 			shards[i.Node]++
 		}
 	}
-	folded := map[string]bool{}
+	collapsed := map[string]bool{}
 	inRotation := rotationOf(g)
 	out := Service{
 		Key: g.Name, Name: sanitize(g.Name), Link: linkTo(KindService, g.Name), State: "alive",
@@ -115,18 +115,18 @@ func serviceRow(g api.ServiceGroup, f filter) Service {
 			continue
 		}
 		reason := checkFailureReason(g.Name, i)
-		preferred := out.Why == "" || i.Local != nil
+		preferred := out.FailureReason == "" || i.Local != nil
 		if reason != "" && preferred {
-			out.Why = sanitize(reason)
+			out.FailureReason = sanitize(reason)
 			if i.Local != nil {
-				out.Why = sanitize(i.Node + ": " + reason)
+				out.FailureReason = sanitize(i.Node + ": " + reason)
 			}
 		}
 		if i.Shards > 1 && kind == "service" && shards[i.Node] > 1 {
-			if folded[i.Node] {
+			if collapsed[i.Node] {
 				continue
 			}
-			folded[i.Node] = true
+			collapsed[i.Node] = true
 			name = i.Node + ": " + plural(shards[i.Node], "shard")
 		}
 		out.Instances = append(out.Instances, Instance{

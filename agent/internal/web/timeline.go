@@ -31,9 +31,9 @@ const (
 	// columns is the horizontal resolution of a lane. It limits the number of bars for a host
 	// with many shards. A bar is at least one column wide, which is 3 px on a 1280 px screen.
 	columns = 240
-	// fitRuns is how many of a lock's newest runs an automatically sized timeline shows: a month
+	// autoFitRuns is how many of a lock's newest runs an automatically sized timeline shows: a month
 	// of a nightly job.
-	fitRuns = 30
+	autoFitRuns = 30
 	// minGap is the shortest time without a lock owner that is drawn as a gap. A normal handover
 	// between leaders takes less.
 	minGap = time.Second
@@ -211,15 +211,15 @@ var windowLengths = []time.Duration{
 }
 
 // newWindow returns a window of the given length. If length is 0, it picks the shortest of
-// windowLengths that contains the starts of the newest fitRuns*numLocks runs. numLocks is the
+// windowLengths that contains the starts of the newest autoFitRuns*numLocks runs. numLocks is the
 // number of locks on the timeline.
-func newWindow(runs []period, locks int, length time.Duration, now time.Time) window {
+func newWindow(runs []period, numLocks int, length time.Duration, now time.Time) window {
 	if length > 0 {
 		return window{now, length}
 	}
 	var age time.Duration
 	if len(runs) > 0 {
-		shown := fitRuns * max(locks, 1)
+		shown := autoFitRuns * max(numLocks, 1)
 		oldest := runs[max(0, len(runs)-shown)]
 		age = now.Sub(oldest.Started)
 	}
@@ -227,7 +227,7 @@ func newWindow(runs []period, locks int, length time.Duration, now time.Time) wi
 	return window{now, windowLengths[min(i, len(windowLengths)-1)]}
 }
 
-func (w window) shows(p period) bool { return w.now.Sub(p.end) <= w.length }
+func (w window) overlaps(p period) bool { return w.now.Sub(p.end) <= w.length }
 
 // column returns the horizontal position of t, from 0 (the window's start) to columns (now).
 func (w window) column(t time.Time) float64 {
@@ -236,8 +236,8 @@ func (w window) column(t time.Time) float64 {
 }
 
 // axis returns the labels of the window's start, middle and end.
-func (w window) axis() []Reason {
-	return []Reason{
+func (w window) axis() []TextItem {
+	return []TextItem{
 		{Key: "start", Text: formatDuration(w.length) + " ago"},
 		{Key: "middle", Text: formatClock(w.now.Add(-w.length/2), w.now)},
 		{Key: "end", Text: "now"},

@@ -34,52 +34,52 @@ type Snapshot struct {
 // the page's own script and may change with each version. Every list item has a Key, by which
 // the script identifies it across refreshes.
 type View struct {
-	Title     string    `json:"title"`
-	Verdict   Verdict   `json:"verdict"`
-	Node      string    `json:"node"`
-	Label     string    `json:"label"` // the cluster's name
-	Dev       bool      `json:"dev"`   // the agent runs in development mode
-	AsOf      Moment    `json:"as_of"`
-	Counts    []Count   `json:"counts"`
-	Facts     []Fact    `json:"facts"`
-	Warnings  []Warning `json:"warnings"`
-	Members   Members   `json:"members"`
-	Services  Services  `json:"services"`
-	Elections Works     `json:"elections"`
-	Jobs      Works     `json:"jobs"`
-	Timelines bool      `json:"timelines"` // the page has at least one timeline
-	History   string    `json:"history"`   // a note if the timelines are incomplete
-	Spans     []Choice  `json:"spans"`
-	Detail    Detail    `json:"detail"`
-	Filter    string    `json:"filter"`
-	Locks     Locks     `json:"locks"`
-	Events    []Event   `json:"events"` // newest first
-	Checks    []Check   `json:"checks"`
-	Seeds     []Seed    `json:"seeds"`
-	Agent     []Fact    `json:"agent"` // the section "This agent"
+	Title        string       `json:"title"`
+	Verdict      Verdict      `json:"verdict"`
+	Node         string       `json:"node"`
+	Label        string       `json:"label"` // the cluster's name
+	Dev          bool         `json:"dev"`   // the agent runs in development mode
+	AsOf         Timestamp    `json:"as_of"`
+	Counts       []StateCount `json:"counts"`
+	Facts        []Fact       `json:"facts"`
+	Warnings     []Warning    `json:"warnings"`
+	Members      Members      `json:"members"`
+	Services     Services     `json:"services"`
+	Elections    TimelineList `json:"elections"`
+	Jobs         TimelineList `json:"jobs"`
+	HasTimelines bool         `json:"timelines"` // the page has at least one timeline
+	HistoryNote  string       `json:"history"`   // a note if the timelines are incomplete
+	Spans        []SpanChoice `json:"spans"`
+	Detail       Detail       `json:"detail"`
+	Filter       string       `json:"filter"`
+	Locks        Locks        `json:"locks"`
+	Events       []Event      `json:"events"` // newest first
+	Checks       []Check      `json:"checks"`
+	Seeds        []Seed       `json:"seeds"`
+	Agent        []Fact       `json:"agent"` // the section "This agent"
 }
 
-// Moment is a point in time, as RFC 3339 and as display text.
-type Moment struct {
+// Timestamp is a point in time, as RFC 3339 and as display text.
+type Timestamp struct {
 	ISO  string `json:"iso"`
 	Text string `json:"text"`
 }
 
 // Verdict is the page's headline, which says whether the cluster is healthy, with its reasons.
 type Verdict struct {
-	State   string   `json:"state"` // ok or bad
-	Text    string   `json:"text"`
-	Reasons []Reason `json:"reasons"`
+	State   string     `json:"state"` // ok or bad
+	Text    string     `json:"text"`
+	Reasons []TextItem `json:"reasons"`
 }
 
-// Reason is a keyed line of text: a reason for the verdict, a column heading or an axis label.
-type Reason struct {
+// TextItem is a keyed line of text: a reason for the verdict, a column heading or an axis label.
+type TextItem struct {
 	Key  string `json:"key"`
 	Text string `json:"text"`
 }
 
-// Count is how many members are in one state.
-type Count struct {
+// StateCount is how many members are in one state.
+type StateCount struct {
 	Key   string `json:"key"`
 	State string `json:"state"`
 	N     string `json:"n"`
@@ -111,28 +111,28 @@ func NewView(s Snapshot) View {
 	st := s.Status
 	now := st.AsOf
 	v := View{
-		Title:     pageTitle(st),
-		Verdict:   newVerdict(st),
-		Node:      sanitize(st.Node.Name),
-		Label:     sanitize(st.Cluster.Label),
-		Dev:       st.Node.Mode == api.ModeDev,
-		AsOf:      Moment{ISO: now.UTC().Format(time.RFC3339), Text: now.UTC().Format("15:04:05 UTC")},
-		Counts:    stateCounts(st.Cluster),
-		Facts:     summaryFacts(st),
-		Warnings:  []Warning{},
-		Members:   membersTable(s.Members, st, s.Query),
-		Services:  servicesTable(s.Services, s.ServicesProblem, f),
-		Elections: timelines.elections(s.Shards),
-		Jobs:      timelines.jobs(),
-		History:   historyNote(s),
-		Spans:     s.Query.spanChoices(),
-		Detail:    newDetail(s),
-		Filter:    s.Query.Filter,
-		Locks:     locksTable(s, f),
-		Events:    eventRows(s.Events, f, now),
-		Checks:    checkRows(st.Checks),
-		Seeds:     seedRows(st.Cluster.Seeds, now),
-		Agent:     agentFacts(st, now),
+		Title:       pageTitle(st),
+		Verdict:     newVerdict(st),
+		Node:        sanitize(st.Node.Name),
+		Label:       sanitize(st.Cluster.Label),
+		Dev:         st.Node.Mode == api.ModeDev,
+		AsOf:        Timestamp{ISO: now.UTC().Format(time.RFC3339), Text: now.UTC().Format("15:04:05 UTC")},
+		Counts:      stateCounts(st.Cluster),
+		Facts:       summaryFacts(st),
+		Warnings:    []Warning{},
+		Members:     membersTable(s.Members, st, s.Query),
+		Services:    servicesTable(s.Services, s.ServicesProblem, f),
+		Elections:   timelines.elections(s.Shards),
+		Jobs:        timelines.jobs(),
+		HistoryNote: historyNote(s),
+		Spans:       s.Query.spanChoices(),
+		Detail:      newDetail(s),
+		Filter:      s.Query.Filter,
+		Locks:       locksTable(s, f),
+		Events:      eventRows(s.Events, f, now),
+		Checks:      checkRows(st.Checks),
+		Seeds:       seedRows(st.Cluster.Seeds, now),
+		Agent:       agentFacts(st, now),
 	}
 	for i, w := range st.Warnings {
 		if w.Code == "dev" && v.Dev {
@@ -140,7 +140,7 @@ func NewView(s Snapshot) View {
 		}
 		v.Warnings = append(v.Warnings, Warning{Key: rowKey(i, w.Code), Code: sanitize(w.Code), Text: sanitize(w.Text), Fix: sanitize(w.Fix)})
 	}
-	v.Timelines = len(v.Elections.Rows)+len(v.Jobs.Rows) > 0
+	v.HasTimelines = len(v.Elections.Rows)+len(v.Jobs.Rows) > 0
 	if s.Query.Kind != Overview {
 		v.Title = v.Detail.Name + " · " + v.Title
 		v.Members.Rows = []Member{}
@@ -177,7 +177,7 @@ func pageTitle(st api.Status) string {
 const maxReasons = 12
 
 func newVerdict(st api.Status) Verdict {
-	out := Verdict{State: "ok", Text: "The cluster is healthy", Reasons: []Reason{}}
+	out := Verdict{State: "ok", Text: "The cluster is healthy", Reasons: []TextItem{}}
 	switch {
 	case !st.Verdict.OK:
 		out.State = "bad"
@@ -187,29 +187,29 @@ func newVerdict(st api.Status) Verdict {
 	}
 	reasons := st.Verdict.Reasons
 	for i, r := range reasons[:min(maxReasons, len(reasons))] {
-		out.Reasons = append(out.Reasons, Reason{Key: rowKey(i, r), Text: sanitize(r)})
+		out.Reasons = append(out.Reasons, TextItem{Key: rowKey(i, r), Text: sanitize(r)})
 	}
 	if more := len(reasons) - maxReasons; more > 0 {
-		out.Reasons = append(out.Reasons, Reason{Key: "more", Text: fmt.Sprintf("%d more: see below", more)})
+		out.Reasons = append(out.Reasons, TextItem{Key: "more", Text: fmt.Sprintf("%d more: see below", more)})
 	}
 	return out
 }
 
 // stateCounts returns the number of members in each state. Draining and unseen members are
 // listed only if there are any.
-func stateCounts(c api.StatusCluster) []Count {
-	out := make([]Count, 0, 4)
+func stateCounts(c api.StatusCluster) []StateCount {
+	out := make([]StateCount, 0, 4)
 	for _, n := range []struct {
 		state string
 		n     int
 	}{{"alive", c.Alive}, {"suspect", c.Suspect}, {"failed", c.Failed}, {"left", c.Left}} {
-		out = append(out, Count{Key: n.state, State: n.state, N: strconv.Itoa(n.n), Zero: n.n == 0})
+		out = append(out, StateCount{Key: n.state, State: n.state, N: strconv.Itoa(n.n), Zero: n.n == 0})
 	}
 	if c.Draining > 0 {
-		out = append(out, Count{Key: "draining", State: "draining", N: strconv.Itoa(c.Draining)})
+		out = append(out, StateCount{Key: "draining", State: "draining", N: strconv.Itoa(c.Draining)})
 	}
 	if n := len(c.Unseen); n > 0 {
-		out = append(out, Count{Key: "unseen", State: "not seen", N: strconv.Itoa(n)})
+		out = append(out, StateCount{Key: "unseen", State: "not seen", N: strconv.Itoa(n)})
 	}
 	return out
 }
@@ -337,11 +337,11 @@ func seedRows(ss []api.StatusSeed, now time.Time) []Seed {
 
 // Event is one line of the event log, or of the incidents below a timeline.
 type Event struct {
-	Key   string `json:"key"`
-	At    Moment `json:"at"`
-	Type  string `json:"type"`
-	State string `json:"state"` // selects the icon
-	Text  string `json:"text"`
+	Key   string    `json:"key"`
+	At    Timestamp `json:"at"`
+	Type  string    `json:"type"`
+	State string    `json:"state"` // selects the icon
+	Text  string    `json:"text"`
 }
 
 // eventStates maps an event type to Event.State. Other types get "note".
@@ -361,7 +361,7 @@ func eventRows(es []api.Event, f filter, now time.Time) []Event {
 		}
 		out = append(out, Event{
 			Key:   e.ID().String() + " " + string(e.Type),
-			At:    newMoment(e.At, now),
+			At:    newTimestamp(e.At, now),
 			Type:  sanitize(strings.ReplaceAll(string(e.Type), "_", " ")),
 			State: cmp.Or(eventStates[e.Type], "note"),
 			Text:  sanitize(cmp.Or(e.Text, string(e.Type))),

@@ -176,7 +176,7 @@ func TestViewOfMembers(t *testing.T) {
 	}
 	var got strings.Builder
 	for _, m := range web.NewView(s).Members.Rows {
-		got.WriteString(fmt.Sprintf("%s %s cause=%s self=%v skew=%v held=%v rtt=%s\n", m.Name, m.State, m.Cause, m.Self, m.Skew, m.Held, m.RTT))
+		got.WriteString(fmt.Sprintf("%s %s cause=%s self=%v skew=%v held=%v rtt=%s\n", m.Name, m.State, m.Cause, m.Self, m.VersionDiffers, m.OutOfRotation, m.RTT))
 	}
 	const want = `y failed cause=crashed self=false skew=false held=false rtt=–
 c suspect cause=overdue self=false skew=false held=false rtt=–
@@ -401,11 +401,11 @@ func TestViewOfLocks(t *testing.T) {
 	}
 	v := web.NewView(s)
 	l := v.Locks.Rows[0]
-	if l.Node != "b" || l.Process != "make, pid 7, for 12 min" || l.Dead != "failed" || l.Fence != "18446744073709551615" ||
-		l.Left != "8.2 s of 15 s" || l.Link != "/?lock=deploy%2Feu" || l.Waiters[0].Text != "a 9" || l.Waiters[1].Text != "c" {
+	if l.Node != "b" || l.Process != "make, pid 7, for 12 min" || l.HolderState != "failed" || l.Fence != "18446744073709551615" ||
+		l.Remaining != "8.2 s of 15 s" || l.Link != "/?lock=deploy%2Feu" || l.Waiters[0].Text != "a 9" || l.Waiters[1].Text != "c" {
 		t.Errorf("held: %+v", l)
 	}
-	if l := v.Locks.Rows[1]; l.State != "freed" || l.Node != "nobody yet" || l.Left != "–" || l.Dead != "" {
+	if l := v.Locks.Rows[1]; l.State != "freed" || l.Node != "nobody yet" || l.Remaining != "–" || l.HolderState != "" {
 		t.Errorf("waited for: %+v", l)
 	}
 	s.Locks.Locks[0].Shared = true
@@ -415,7 +415,7 @@ func TestViewOfLocks(t *testing.T) {
 		{LockHolder: api.LockHolder{Node: "b", PID: 7}, Fence: 2, TTLMS: 3000, ExpiresInMS: 2000},
 	}
 	if r := web.NewView(s).Locks.Rows; len(r) != 3 || r[0].Key == r[1].Key || r[0].Node != "a" || len(r[0].Waiters) != 2 || len(r[1].Waiters) != 0 ||
-		r[1].Process != "2 of 3: pid 7" || r[1].Fence != "2" || r[1].Dead != "failed" || r[1].Left != "2.0 s of 3.0 s" {
+		r[1].Process != "2 of 3: pid 7" || r[1].Fence != "2" || r[1].HolderState != "failed" || r[1].Remaining != "2.0 s of 3.0 s" {
 		t.Errorf("a semaphore: %+v", r)
 	}
 	s.LocksProblem = api.NewProblem(502, api.KindRedis, "refuses the password", "mend it")
