@@ -3,11 +3,11 @@
 package main
 
 import (
+	"bufio"
+	"io"
+	"net"
 	"regexp"
 	"testing"
-	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/peerhq/peer/testcluster/testredis"
 )
@@ -16,10 +16,17 @@ import (
 func TestLocksShowsForeignHolder(t *testing.T) {
 	t.Parallel()
 	server := testredis.StartEmbedded(t)
-	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
-	defer client.Close()
-	if err := client.Set(t.Context(), "peer:{orders}", "token", time.Hour).Err(); err != nil {
+	conn, err := net.Dial("tcp", server.Addr())
+	if err != nil {
 		t.Fatal(err)
+	}
+	defer conn.Close()
+	const set = "*5\r\n$3\r\nSET\r\n$13\r\npeer:{orders}\r\n$5\r\ntoken\r\n$2\r\nEX\r\n$4\r\n3600\r\n"
+	if _, err := io.WriteString(conn, set); err != nil {
+		t.Fatal(err)
+	}
+	if reply, err := bufio.NewReader(conn).ReadString('\n'); reply != "+OK\r\n" {
+		t.Fatalf("SET: got %q, %v", reply, err)
 	}
 	code, table, said := runInProcess(t, nil, "locks", "--redis", "redis://"+server.Addr(), "orders")
 	if code != 0 || !regexp.MustCompile(`orders +another program  `).MatchString(table) {
