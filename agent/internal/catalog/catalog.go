@@ -1,8 +1,9 @@
 // Package catalog knows which services run where in the cluster, and picks instances.
 //
-// Each answer is based on the cluster's newest View. The catalog first applies the changes
-// since the last query, so the cost depends on the changes and not on the size of the cluster.
-// It does not know how members are found or checked, and starts no goroutine.
+// Each answer is based on the newest cluster.View, a snapshot of the members and their services.
+// The catalog first applies the changes since the last query, so the cost depends on the changes
+// and not on the size of the cluster. It does not know how members are found or checked, and
+// starts no goroutine.
 package catalog
 
 import (
@@ -18,23 +19,24 @@ import (
 
 // Config connects a Catalog to its agent.
 type Config struct {
-	// View returns the newest snapshot of the cluster. Changed blocks until there is a View
-	// whose Index differs from index.
-	View    func() *cluster.View
+	// View returns the newest snapshot of the cluster.
+	View func() *cluster.View
+	// Changed blocks until there is a View whose Index differs from index.
 	Changed func(ctx context.Context, index uint64) error
 	// Settled returns an error while the View is incomplete and must not be used for answers.
 	Settled func() error
 	// Name is the name of the local member. It seeds the selectors, so that each agent has a
 	// different round-robin order.
 	Name string
-	// ZoneTag is the member tag that holds the zone, and Home returns the local zone, which may
+	// ZoneTag is the member tag that holds the zone, and LocalZone returns the local zone, which may
 	// change. Instances in that zone are preferred. Default: no zones.
 	ZoneTag string
 	Home    func() string
-	// Local returns the details that only this agent knows about its service with that key, or
-	// nil.
+	// Local returns the details of a service on this host that are not gossiped, or nil.
+	// key identifies the instance on this host (cluster.Service.Key).
 	Local func(key string) *api.LocalService
-	// OnReport is called with the result of each request that Report accepts. Default: none.
+	// OnReport is called with the result of each request that is passed to Catalog.Report.
+	// Default: none.
 	OnReport func(e *Endpoint, ok bool)
 	// Now is the wall clock.
 	Now func() time.Time
@@ -43,8 +45,8 @@ type Config struct {
 // Catalog indexes the cluster's services and load-balances among their instances. It is safe
 // for concurrent use.
 type Catalog struct {
-	cfg    Config
-	served Served
+	cfg   Config
+	picks Served
 
 	mu        sync.Mutex
 	state     *State
@@ -78,7 +80,7 @@ func (c *Catalog) refresh() *State {
 type cachedSelector struct {
 	selector   *selector.Selector[*Endpoint]
 	service    *Service
-	home       string
+	zone       string
 	filledAt   time.Time
 	loadsSetAt time.Time // when the reported loads were last passed to the selector
 }
@@ -87,45 +89,46 @@ type cachedSelector struct {
 const refreshInterval = time.Second
 
 // Turns returns the selector that load-balances the service called name, or the members
-// themselves if name is empty. It returns nil if no member runs the service. With fresh, the
-// selector's round-trip times are at most refreshInterval old.
-func (c *Catalog) Turns(name string, fresh bool) *selector.Selector[*Endpoint] {
+// themselves if name is empty. It returns nil if no member runs the service. If needRTTs is set,
+// the selector's round-trip times are at most refreshInterval old.
+func (c *Catalog) Turns(name string, needRTTs bool) *selector.Selector[*Endpoint] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	service := c.refresh().Find(name)
 	if service == nil {
 		return nil
 	}
-	t := c.selectors[name]
-	if t == nil {
-		t = &cachedSelector{selector: c.newSelector()}
-		c.selectors[name] = t
+	cached := c.selectors[name]
+	if cached == nil {
+		cached = &cachedSelector{selector: c.newSelector()}
+		c.selectors[name] = cached
 	}
-	home := c.home()
-	staleRTTs := fresh && time.Since(t.filledAt) > refreshInterval
-	if t.service != service || t.home != home || staleRTTs {
-		t.selector.SetHome(service.countWithTag(c.cfg.ZoneTag, home))
-		t.selector.Set(service.eligible())
-		t.service = service
-		t.home = home
-		t.filledAt = time.Now()
+	zone := c.localZone()
+	staleRTTs := needRTTs && time.Since(cached.filledAt) > refreshInterval
+	if cached.service != service || cached.zone != zone || staleRTTs {
+		// SetHome takes the size of the local zone, including its failed instances.
+		cached.selector.SetHome(service.countWithTag(c.cfg.ZoneTag, zone))
+		cached.selector.Set(service.eligible())
+		cached.service = service
+		cached.zone = zone
+		cached.filledAt = time.Now()
 	}
-	return t.selector
+	return cached.selector
 }
 
-// refreshLoads passes the loads that the instances of the service called name report to its
-// selector, at most once per refreshInterval.
+// refreshLoads updates the selector of the service called name with the load that each instance
+// reports. It does so at most once per refreshInterval.
 func (c *Catalog) refreshLoads(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if t := c.selectors[name]; t != nil && time.Since(t.loadsSetAt) > refreshInterval {
-		t.selector.SetLoads((*Endpoint).Load)
-		t.loadsSetAt = time.Now()
+	if cached := c.selectors[name]; cached != nil && time.Since(cached.loadsSetAt) > refreshInterval {
+		cached.selector.SetLoads((*Endpoint).Load)
+		cached.loadsSetAt = time.Now()
 	}
 }
 
-// home returns the zone of the local member, or "" without zones.
-func (c *Catalog) home() string {
+// localZone returns the zone of the local member, or "" without zones.
+func (c *Catalog) localZone() string {
 	if c.cfg.ZoneTag == "" {
 		return ""
 	}
@@ -147,9 +150,10 @@ func (c *Catalog) newSelector() *selector.Selector[*Endpoint] {
 		},
 	}
 	if tag := c.cfg.ZoneTag; tag != "" {
+		// The selector only needs to know whether an instance is in the local zone.
 		cfg.Home = "home"
 		cfg.Zone = func(e *Endpoint) string {
-			if home := c.home(); home == "" || home == e.Member.Tags[tag] {
+			if zone := c.localZone(); zone == "" || zone == e.Member.Tags[tag] {
 				return "home"
 			}
 			return "away"

@@ -19,8 +19,8 @@ type Endpoint struct {
 	Service cluster.Service // has no name if the endpoint is the member itself
 }
 
-// id returns the member's name, followed by "/" and the instance's ID if that differs from the
-// service's name: a host may run several instances of one service.
+// id returns a key that is unique among the endpoints of one service. It is the member's name,
+// or NAME/ID for an instance with an ID of its own, since a host may run several instances.
 func (e *Endpoint) id() string {
 	if e.Service.ID == "" || e.Service.ID == e.Service.Name {
 		return e.Member.Name
@@ -47,9 +47,8 @@ func (e *Endpoint) Eligible() bool {
 	return e.Member.Live() && e.Service.Health != checks.Critical && !draining
 }
 
-// Draining reports whether e or its host is drained, by an operator or by outlier detection,
-// and the reason. On a draining host, a leader or the owner of a shard stays in rotation until
-// it has handed over.
+// Draining reports whether e or its host is taken out of rotation by an operator or by
+// outlier detection, and returns the reason.
 func (e *Endpoint) Draining() (bool, string) {
 	if e.hostDraining() {
 		return true, e.Member.DrainReason
@@ -57,8 +56,8 @@ func (e *Endpoint) Draining() (bool, string) {
 	return e.Service.Draining, e.Service.DrainReason
 }
 
-// hostDraining reports whether the drain of e's host applies to e. Elected instances are
-// exempt.
+// hostDraining reports whether the drain of e's host applies to e. It does not apply to an
+// elected leader or shard owner, which must get requests until it has handed over to another host.
 func (e *Endpoint) hostDraining() bool {
 	if !e.Member.Draining {
 		return false
@@ -99,7 +98,7 @@ func (e *Endpoint) Why() string {
 		out = append(out, describe.Drain("its host is draining", e.Member.DrainReason))
 	}
 	switch {
-	case e.Service.Failing:
+	case e.Service.Failing: // ejected by outlier detection
 		out = append(out, e.Service.DrainReason)
 	case e.Service.Draining:
 		out = append(out, describe.Drain("draining", e.Service.DrainReason))
@@ -110,8 +109,8 @@ func (e *Endpoint) Why() string {
 	return strings.Join(out, "; ")
 }
 
-// recoveryHint tells the user how e gets back into rotation, assuming that its member is live.
-// It returns "" if e is in rotation.
+// recoveryHint returns advice for the user on how e gets back into rotation, assuming that its
+// member is live. It returns "" if e is in rotation.
 func (e *Endpoint) recoveryHint() string {
 	switch {
 	case e.hostDraining():

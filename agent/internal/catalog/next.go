@@ -17,13 +17,14 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// Served counts the calls of Next that returned a peer (OK) and that found none (None).
+// Served counts the calls of Next by result: OK returned a peer, NoPeer found none.
 type Served struct{ OK, None atomic.Uint64 }
 
 // Served returns the counters of Next.
-func (c *Catalog) Served() *Served { return &c.served }
+func (c *Catalog) Served() *Served { return &c.picks }
 
-// Next selects up to q.Count different peers: the load balancer's pick, followed by others in
+// Next selects up to q.Count different peers, which are instances of q.Service or, without a
+// service, members. It returns the load balancer's pick, followed by others in
 // failover order. If no peer is live or matches q, the error is an *api.Problem. With q.Explain
 // it describes the choice without advancing the rotation.
 func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
@@ -70,10 +71,10 @@ func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 		}
 	}
 	if len(out.Peers) == 0 {
-		c.served.None.Add(1)
+		c.picks.None.Add(1)
 		return api.Next{}, c.noPeersError(q)
 	}
-	c.served.OK.Add(1)
+	c.picks.OK.Add(1)
 	return out, nil
 }
 
@@ -113,8 +114,9 @@ func nextPeer(e *Endpoint, tier selector.Tier) api.NextPeer {
 	}
 }
 
-// explain fills out with the state of every candidate: first the instances in rotation, in the
-// order in which they would be selected, then the other instances and members.
+// explain fills out with the state of every candidate: first the instances that may be selected, in
+// the order of selection, then the other instances and members. It also puts the first count
+// selectable instances into out.Peers.
 func (c *Catalog) explain(out *api.Next, s *selector.Selector[*Endpoint], q api.NextQuery, want selector.Want, count int) {
 	type key struct {
 		member cluster.Instance
@@ -125,33 +127,33 @@ func (c *Catalog) explain(out *api.Next, s *selector.Selector[*Endpoint], q api.
 		for _, st := range s.Explain(want) {
 			e := st.Peer
 			seen[key{e.Member.Instance, e.id()}] = true
-			x := e.standing(st.Rank, st.Why)
-			x.Share = st.Share
-			x.Strikes = st.Strikes
-			x.LatencyMS = text.Millis(st.Latency)
+			entry := e.standing(st.Rank, st.Why)
+			entry.Share = st.Share
+			entry.Strikes = st.Strikes
+			entry.LatencyMS = text.Millis(st.Latency)
 			if st.Rank >= 0 {
-				x.Tier = api.Tier(st.Tier.String())
+				entry.Tier = api.Tier(st.Tier.String())
 				if len(out.Peers) < count {
 					out.Peers = append(out.Peers, nextPeer(e, st.Tier))
 				}
 			}
-			out.Explain = append(out.Explain, x)
+			out.Explain = append(out.Explain, entry)
 		}
 	}
 	for _, m := range c.cfg.View().Members {
-		host := &Endpoint{Member: m}
+		memberEndpoint := &Endpoint{Member: m}
 		endpoints := []*Endpoint{}
-		for _, x := range m.Services {
-			if x.Name == q.Service {
-				endpoints = append(endpoints, &Endpoint{m, x})
+		for _, service := range m.Services {
+			if service.Name == q.Service {
+				endpoints = append(endpoints, &Endpoint{m, service})
 			}
 		}
 		switch {
 		case q.Service == "":
-			endpoints = append(endpoints, host)
+			endpoints = append(endpoints, memberEndpoint)
 		case len(endpoints) == 0:
-			why := strings.TrimSuffix("it does not run "+q.Service+"; "+host.Why(), "; ")
-			out.Explain = append(out.Explain, host.standing(-1, why))
+			why := strings.TrimSuffix("it does not run "+q.Service+"; "+memberEndpoint.Why(), "; ")
+			out.Explain = append(out.Explain, memberEndpoint.standing(-1, why))
 		}
 		for _, e := range endpoints {
 			if !seen[key{m.Instance, e.id()}] {
@@ -161,11 +163,14 @@ func (c *Catalog) explain(out *api.Next, s *selector.Selector[*Endpoint], q api.
 	}
 }
 
+// standing returns the entry for e in an explanation. rank is its position in the order of
+// selection, or -1 if it cannot be selected.
 func (e *Endpoint) standing(rank int, why string) api.Standing {
 	return api.Standing{Name: e.Member.Name, ID: e.Service.Key(), Addr: e.Addr(), Port: e.Port(), Rank: rank, Why: why}
 }
 
-// errReported is a failure that was reported over HTTP.
+// errReported stands for the error of a request that a client has reported as failed. Such a
+// report has no error text.
 var errReported = errors.New("reported as failed")
 
 // Report passes the result of a request to this agent's selector and to Config.OnReport.
@@ -184,7 +189,7 @@ func (c *Catalog) Report(r api.NextReport) error {
 	if !r.OK {
 		err = errReported
 	}
-	// The selector ignores reports about a peer that is out of rotation. A report without an ID
+	// The selector ignores reports about an instance that may not be selected. A report without an ID
 	// applies to all instances on the host.
 	if service := c.State().Find(r.Service); service != nil {
 		for _, e := range service.On(r.Name) {
@@ -200,10 +205,11 @@ func (c *Catalog) Report(r api.NextReport) error {
 }
 
 // splitValues splits the values of a query parameter at commas. Tags and IDs may contain
-// commas, so a value stays whole if has reports it for an instance of the service.
-func (c *Catalog) splitValues(service string, values []string, has func(*Endpoint, string) bool) (out []string) {
+// commas themselves. So a value is not split if isKnownValue returns true for the whole value and
+// some instance of the service.
+func (c *Catalog) splitValues(service string, values []string, isKnownValue func(*Endpoint, string) bool) (out []string) {
 	for _, v := range values {
-		if s := c.State().Find(service); s != nil && strings.Contains(v, ",") && slices.ContainsFunc(s.Endpoints, func(e *Endpoint) bool { return has(e, v) }) {
+		if s := c.State().Find(service); s != nil && strings.Contains(v, ",") && slices.ContainsFunc(s.Endpoints, func(e *Endpoint) bool { return isKnownValue(e, v) }) {
 			out = append(out, v)
 			continue
 		}

@@ -15,7 +15,7 @@ import (
 // and names a few of them.
 func (c *Catalog) noPeersError(q api.NextQuery) error {
 	s := c.State()
-	live := s.Find("").Eligible()
+	live := s.Find("").Eligible() // the unnamed service lists the members themselves
 	if live == 0 {
 		return api.KindNoPeers.Problem("members known: "+summarizeReasons(s.Find(""), api.NextQuery{}),
 			"start more agents, or see `peer members` for why they are not alive"+recoveryHints(s.Find("")))
@@ -35,7 +35,7 @@ func (c *Catalog) noPeersError(q api.NextQuery) error {
 }
 
 // recoveryHints returns up to three different hints on how the instances of s on live members
-// get back into rotation. Each hint is preceded by "; ".
+// become selectable again. Each hint is preceded by "; ".
 func recoveryHints(s *Service) string {
 	var out []string
 	for _, e := range s.Endpoints {
@@ -46,21 +46,23 @@ func recoveryHints(s *Service) string {
 	return strings.Join(append([]string{""}, out...), "; ")
 }
 
-// StillOut explains why endpoints of the local member, called node, are out of rotation, and
-// how they get back in. It returns "" if they are in rotation. name selects the endpoints: the
-// member itself if it is empty, otherwise the instances of the service with that name or, if
-// the member has no such service, the instance with that ID.
+// StillOut explains why endpoints of the local member are out of rotation (not
+// selectable), and how they recover. It returns "" if all are in rotation. node is the name of the
+// local member.
+//
+// If name is empty, the endpoint is the member itself. If the member runs a service with that
+// name, the endpoints are the instances of that service. Otherwise name is an instance ID.
 func (c *Catalog) StillOut(node, name string) string {
 	s := c.State()
 	services := s.Services
 	if name == "" {
 		services = []*Service{s.members}
 	}
-	named := slices.ContainsFunc(services, func(service *Service) bool { return service.Name == name && len(service.On(node)) > 0 })
+	isServiceName := slices.ContainsFunc(services, func(service *Service) bool { return service.Name == name && len(service.On(node)) > 0 })
 	var out []string
 	for _, service := range services {
 		for _, e := range service.On(node) {
-			matchesID := !named && e.Service.Key() == name
+			matchesID := !isServiceName && e.Service.Key() == name
 			selected := service.Name == name || matchesID
 			if why := e.Why(); why != "" && e.Member.Self && selected {
 				if key := e.Service.Key(); key != name {
@@ -117,5 +119,5 @@ func (e *Endpoint) skipReason(q api.NextQuery) string {
 			return "without service tag " + t
 		}
 	}
-	return "back in rotation just now"
+	return "back in rotation just now" // it became selectable after the pick failed
 }

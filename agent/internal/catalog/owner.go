@@ -10,34 +10,35 @@ import (
 )
 
 // owner implements Next for the policy "owner": it returns the instance that owns the shard of
-// q.Key, and never falls back to another one.
+// q.Key, and never falls back to another one. In a sharded service, the elected owner of each
+// shard registers an instance whose ID names that shard.
 func (c *Catalog) owner(q api.NextQuery) (api.Next, error) {
 	if q.Service == "" || q.Key == "" || q.Explain {
 		return api.Next{}, api.KindBadRequest.Problem("the policy owner needs a service and a key, and has nothing to explain",
 			"write `peer next --policy owner --key KEY SERVICE`; `peer shards` shows all owners")
 	}
 	state := c.State()
-	id, err := election.Route(state.view, q.Service, q.Key)
+	shardID, err := election.Route(state.view, q.Service, q.Key)
 	if err != nil {
 		return api.Next{}, api.KindNoOwner.Problem(err.Error(), "see `peer shards`; owners run `peer elect --shards K --service "+q.Service+"`")
 	}
-	why := "has no owner"
+	problem := "has no owner"
 	if service := state.Find(q.Service); service != nil {
 		for _, e := range service.Endpoints {
 			switch {
-			case e.Service.ID != id:
+			case e.Service.ID != shardID:
 			case !e.Eligible():
-				why = fmt.Sprintf("is owned by %s, which is out of rotation: %s", e.Member.Name, e.Why())
+				problem = fmt.Sprintf("is owned by %s, which is out of rotation: %s", e.Member.Name, e.Why())
 			case !e.matches(q):
-				why = fmt.Sprintf("is owned by %s, which the request excludes", e.Member.Name)
+				problem = fmt.Sprintf("is owned by %s, which the request excludes", e.Member.Name)
 			default:
-				c.served.OK.Add(1)
+				c.picks.OK.Add(1)
 				return api.Next{Schema: api.SchemaNext, Policy: api.PolicyOwner, Peers: []api.NextPeer{nextPeer(e, selector.Live)}}, nil
 			}
 		}
 	}
-	c.served.None.Add(1)
-	return api.Next{}, api.KindNoOwner.Problem(fmt.Sprintf("%s, the shard of the key %.80q, %s", id, q.Key, why),
+	c.picks.None.Add(1)
+	return api.Next{}, api.KindNoOwner.Problem(fmt.Sprintf("%s, the shard of the key %.80q, %s", shardID, q.Key, problem),
 		"try again, since a hand-over is short; if it lasts, see `peer shards`")
 }
 

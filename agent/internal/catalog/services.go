@@ -17,7 +17,8 @@ func (c *Catalog) Services() (api.Services, error) {
 	return c.Known(), nil
 }
 
-// Known is like Services, but answers also before the agent has joined.
+// Known is like Services, but also answers while the agent's view of the cluster may be incomplete,
+// as before it has joined.
 func (c *Catalog) Known() api.Services {
 	s := c.State()
 	out := api.Services{Schema: api.SchemaServices, SeenBy: c.cfg.Name, Index: s.Index, AsOf: c.cfg.Now().UTC(), Services: []api.ServiceGroup{}}
@@ -27,9 +28,10 @@ func (c *Catalog) Known() api.Services {
 	return out
 }
 
-// Service returns the service called name. If since is not 0 and the changes after that index
-// are still known, it returns only the instances on the members that have changed. A service
-// that runs nowhere has no instances, and the index of the whole catalog.
+// Service returns the service called name. since is 0, or the Index of an earlier result. If the
+// changes after that index are still known, the result is a delta: it has only the instances on the
+// members that have changed. For a service that runs nowhere, the result has no instances, and
+// its Index is that of the whole catalog.
 func (c *Catalog) Service(name string, since uint64) (api.ServiceGroup, error) {
 	if err := c.cfg.Settled(); err != nil {
 		return api.ServiceGroup{}, err
@@ -43,26 +45,26 @@ func (c *Catalog) Service(name string, since uint64) (api.ServiceGroup, error) {
 	if since == 0 || !known || len(nodes) == 0 {
 		return c.group(service), nil
 	}
-	g := api.ServiceGroup{Name: service.Name, Index: service.Index, Tags: service.Tags(), Eligible: service.Eligible(), Since: since, Nodes: nodes}
-	for _, n := range nodes {
-		for _, e := range service.On(n) {
-			g.Instances = append(g.Instances, c.instance(e))
+	group := api.ServiceGroup{Name: service.Name, Index: service.Index, Tags: service.Tags(), Eligible: service.Eligible(), Since: since, Nodes: nodes}
+	for _, node := range nodes {
+		for _, e := range service.On(node) {
+			group.Instances = append(group.Instances, c.instance(e))
 		}
 	}
-	return g, nil
+	return group, nil
 }
 
 // group converts a service with all its instances to its API form.
 func (c *Catalog) group(service *Service) api.ServiceGroup {
-	g := api.ServiceGroup{Name: service.Name, Index: service.Index, Tags: service.Tags(), Instances: make([]api.ServiceInstance, 0, len(service.Endpoints))}
+	group := api.ServiceGroup{Name: service.Name, Index: service.Index, Tags: service.Tags(), Instances: make([]api.ServiceInstance, 0, len(service.Endpoints))}
 	for _, e := range service.Endpoints {
-		i := c.instance(e)
-		if i.Eligible {
-			g.Eligible++
+		instance := c.instance(e)
+		if instance.Eligible {
+			group.Eligible++
 		}
-		g.Instances = append(g.Instances, i)
+		group.Instances = append(group.Instances, instance)
 	}
-	return g
+	return group
 }
 
 // Tags returns the tags that any instance of s has, sorted.
@@ -77,26 +79,26 @@ func (s *Service) Tags() []string {
 
 // instance converts an endpoint to its API form.
 func (c *Catalog) instance(e *Endpoint) api.ServiceInstance {
-	i := api.ServiceInstance{
+	out := api.ServiceInstance{
 		ID: e.Service.Key(), Node: e.Member.Name, Addr: e.Addr(), Port: e.Port(), Tags: e.Service.Tags, Weight: e.Weight(), Health: api.ServiceHealth(e.Service.Health),
 		Meta: e.Service.Meta, State: api.State(e.Member.State), Eligible: e.Eligible(),
 		NodeTags: e.Member.Tags, RTTMS: text.Millis(e.Member.RTT()), Self: e.Member.Self,
 	}
-	i.Draining, i.DrainReason = e.Draining()
+	out.Draining, out.DrainReason = e.Draining()
 	if candidate, ok := election.Of(&e.Member, &e.Service); ok {
-		i.Shards = max(candidate.Shards, 1)
+		out.Shards = max(candidate.Shards, 1) // an election without shards counts as one shard
 	}
 	if load, ok := e.Load(); ok {
-		i.Load = &load
+		out.Load = &load
 	}
-	if i.Self {
-		i.Local = c.cfg.Local(e.Service.Key())
+	if out.Self {
+		out.Local = c.cfg.Local(e.Service.Key())
 	}
-	return i
+	return out
 }
 
-// ServicesChanged blocks until the index of the service called name, or of all services if name
-// is empty, differs from index.
+// ServicesChanged blocks until the service called name changes, or any service if name is
+// empty. index is the version that the caller has: the Index of its last result.
 func (c *Catalog) ServicesChanged(ctx context.Context, name string, index uint64) error {
 	for {
 		s := c.State()

@@ -8,7 +8,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// State is an immutable index of the services and instances in one View of the cluster.
+// State is an immutable index of the services and instances in one cluster.View, which is a
+// snapshot of the members. Each View has an Index, a version number that grows with each change.
 type State struct {
 	Index    uint64     // the index of the View in which a service last changed
 	Services []*Service // sorted by name
@@ -24,10 +25,10 @@ type Service struct {
 	Endpoints []*Endpoint // sorted by member, then by service key
 
 	changes       []change // the most recent changes, oldest first
-	completeAfter uint64   // changes is complete after the View with this index
+	completeAfter uint64   // changes lists every change with an index greater than this
 }
 
-// A change records that a service's instances changed on the members called node.
+// A change records that a service's instances changed on the member called node.
 type change struct {
 	index uint64 // the index of the first View with the change
 	node  string
@@ -52,13 +53,13 @@ func (s *Service) ChangedSince(index uint64) ([]string, bool) {
 	return slices.Compact(out), true
 }
 
-// appendChanges adds last to a copy of s.changes, which older States share, and drops the
-// oldest changes beyond maxChanges.
-func (s *Service) appendChanges(last []change) {
-	all := slices.Concat(s.changes, last)
-	if more := len(all) - maxChanges; more > 0 {
-		s.completeAfter = all[more-1].index
-		all = all[more:]
+// appendChanges appends added to s.changes, and drops the oldest changes beyond maxChanges. It
+// copies the slice, because older States share it.
+func (s *Service) appendChanges(added []change) {
+	all := slices.Concat(s.changes, added)
+	if excess := len(all) - maxChanges; excess > 0 {
+		s.completeAfter = all[excess-1].index
+		all = all[excess:]
 	}
 	s.changes = all
 }
@@ -89,7 +90,7 @@ func (s *State) FindFold(name string) *Service {
 func byName(s *Service, name string) int { return strings.Compare(s.Name, name) }
 
 // Since returns the index of the View in which the service called name last changed. For an
-// empty name or a service that runs nowhere, it returns the index of all services.
+// empty name or a service that runs nowhere, it returns s.Index, the last change of any service.
 func (s *State) Since(name string) uint64 {
 	if service := s.Find(name); service != nil && name != "" {
 		return service.Index
@@ -97,7 +98,8 @@ func (s *State) Since(name string) uint64 {
 	return s.Index
 }
 
-// On returns the instances of s on the members called name.
+// On returns the instances of s on the member called name. During a name conflict, that includes
+// all members with this name.
 func (s *Service) On(name string) []*Endpoint {
 	at, _ := slices.BinarySearchFunc(s.Endpoints, name, func(e *Endpoint, name string) int { return strings.Compare(e.Member.Name, name) })
 	end := at
@@ -107,7 +109,7 @@ func (s *Service) On(name string) []*Endpoint {
 	return s.Endpoints[at:end]
 }
 
-// Eligible returns the number of instances of s in rotation.
+// Eligible returns the number of instances of s that may be selected.
 func (s *Service) Eligible() int { return len(s.eligible()) }
 
 // InRotation reports whether any instance of s may be selected.
@@ -121,8 +123,8 @@ func (s *Service) Drained() bool {
 	})
 }
 
-// countWithTag returns how many instances of s, in any state, are on members whose tag has
-// value.
+// countWithTag returns how many instances of s, in any state, are on members on which the given tag
+// has the given value.
 func (s *Service) countWithTag(tag, value string) (n int) {
 	for _, e := range s.Endpoints {
 		if tag != "" && e.Member.Tags[tag] == value {
@@ -153,7 +155,7 @@ type edit struct {
 func (s *State) next(v *cluster.View) *State {
 	next := &State{Index: s.Index, Services: s.Services, view: v, members: s.members}
 	var members []edit
-	services := map[string][]edit{} // keyed by service name; each list is in member order
+	services := map[string][]edit{} // keyed by service name; each list is sorted by member
 	for _, d := range differences(s.view, v) {
 		before := d.before
 		after := d.after
@@ -167,12 +169,12 @@ func (s *State) next(v *cluster.View) *State {
 		// editFor returns the edit of m's instances of the service called name, and creates it
 		// if needed.
 		editFor := func(name string) *edit {
-			es := services[name]
-			if len(es) == 0 || es[len(es)-1].member != m {
-				es = append(es, edit{member: m})
-				services[name] = es
+			edits := services[name]
+			if len(edits) == 0 || edits[len(edits)-1].member != m {
+				edits = append(edits, edit{member: m})
+				services[name] = edits
 			}
-			return &es[len(es)-1]
+			return &edits[len(edits)-1]
 		}
 		if after != nil {
 			if before == nil || !sameMember(before, after) {
@@ -221,8 +223,8 @@ func (s *State) applyEdits(name string, edits []edit) {
 	}
 }
 
-// withEdits returns a copy of s with edits applied, which must be in member order. index is the
-// index of the View that the edits come from.
+// withEdits returns a copy of s with edits applied, which must be sorted by member, as in a View.
+// index is the index of the View that the edits come from.
 func (s *Service) withEdits(edits []edit, index uint64) *Service {
 	out := &Service{Name: s.Name, Index: s.Index, Endpoints: make([]*Endpoint, 0, len(s.Endpoints)+len(edits)), changes: s.changes, completeAfter: s.completeAfter}
 	rest := s.Endpoints
@@ -248,7 +250,8 @@ func (s *Service) withEdits(edits []edit, index uint64) *Service {
 	return out
 }
 
-// compare orders members as a View does.
+// compare orders members as a View does ("member order"): by name, then by Instance, the random
+// ID of the agent's process.
 func compare(a, b *cluster.Member) int {
 	if a.Instance == b.Instance {
 		return 0
@@ -264,7 +267,9 @@ type difference struct{ before, after *cluster.Member }
 // member order.
 func differences(before, after *cluster.View) (out []difference) {
 	order := func(a cluster.Member, b *cluster.Member) int { return compare(&a, b) }
-	removed := len(before.Members) - len(after.Members) // each added member adds one below
+	// The number of removed members is the net decrease, plus the number of added members. The
+	// loop counts the latter.
+	removed := len(before.Members) - len(after.Members)
 	for i := range after.Members {
 		m := &after.Members[i]
 		if m.Index <= before.Index {
@@ -281,13 +286,13 @@ func differences(before, after *cluster.View) (out []difference) {
 	if removed == 0 {
 		return out
 	}
-	next := 0
+	j := 0
 	for i := range before.Members {
 		m := &before.Members[i]
-		for next < len(after.Members) && compare(&after.Members[next], m) < 0 {
-			next++
+		for j < len(after.Members) && compare(&after.Members[j], m) < 0 {
+			j++
 		}
-		if next == len(after.Members) || after.Members[next].Instance != m.Instance {
+		if j == len(after.Members) || after.Members[j].Instance != m.Instance {
 			out = append(out, difference{before: m})
 			removed--
 			if removed == 0 {

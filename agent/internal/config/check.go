@@ -8,8 +8,8 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// Fill sets each zero setting in the struct that into points to, to its default from
-// [Settings].
+// Fill applies the defaults from [Settings]. into points to the configuration struct, and only
+// its zero fields are changed.
 func Fill(into any) {
 	for path, v := range fields(reflect.ValueOf(into).Elem()) {
 		if s := find(path); s != nil && s.Default != "" && v.IsZero() {
@@ -29,14 +29,15 @@ func Check(c any) error {
 		if s == nil || s.Check == nil {
 			continue
 		}
-		for at, text := range texts(path, v) {
+		for valuePath, text := range texts(path, v) {
 			err := s.Check(text)
+			// The error may quote the value. Replace it if the value is a misplaced URL with a password.
 			if err != nil && s.Redact == nil && strings.Contains(text, "://") {
 				if _, secret := lockclient.RedactURL(text); secret {
 					err = errors.New("a URL with a password, which belongs to redis.url")
 				}
 			}
-			errs = append(errs, Wrong(at, err))
+			errs = append(errs, Wrong(valuePath, err)) // Wrong wraps err in a *Mistake; nil stays nil
 		}
 	}
 	return errors.Join(errs...)

@@ -13,6 +13,7 @@ import (
 	"github.com/peerhq/peer/internal/checks"
 )
 
+// These are the texts of errors about Consul files that peer cannot use.
 const (
 	noHCL        = "peer does not read HCL: write the service in YAML or JSON, in a file whose name ends in .yaml (`peer help moving` has the keys)"
 	noHostChecks = "peer checks services, not hosts: move the check into the definition of its service, or remove it"
@@ -24,7 +25,7 @@ func looksLikeHCL(data []byte) bool {
 }
 
 // decodeConsulKey decodes a top-level key of Consul's service definition files, and reports
-// whether key is one. root is the struct of all settings.
+// whether key is such a key. A node is a parsed YAML value. root is the struct of all settings.
 func (l *loader) decodeConsulKey(key, value *node, root reflect.Value) bool {
 	switch {
 	case key.text == "service" && value.kind == mapping:
@@ -62,7 +63,9 @@ func (l *loader) decodeService(n *node, path string, v reflect.Value) {
 	case consulOnlyKey == "":
 		l.decodeStruct(n, path, v)
 	case len(nonConsulKeys) > 0:
-		l.origins[path] = nonConsulKeys[0].at // lets Locate drop the errors caused by the empty entry
+		// The entry stays empty, which validation will report too. With this origin,
+		// Origins.Locate recognizes those errors as duplicates and drops them.
+		l.origins[path] = nonConsulKeys[0].at
 		for _, key := range nonConsulKeys {
 			l.fail(key, path, "the key %s makes this a Consul service definition, which has no key %s here: use either Consul's keys or peer's (see `peer help moving`)", quote(consulOnlyKey), quote(key.text))
 		}
@@ -86,8 +89,8 @@ func checksOf(service *node) (out []*node) {
 }
 
 // decodeConsulService translates a Consul service definition to peer's keys and decodes those,
-// so that it gets the same warnings as any other service. Besides Consul's keys it may have
-// "local".
+// so that it gets the same warnings as any other service. Besides Consul's keys, the definition
+// may have peer's key "local", which limits the service to this host.
 func (l *loader) decodeConsulService(n *node, path string, v reflect.Value) {
 	definition := n.plain().(map[string]any)
 	local := definition["local"]
@@ -106,25 +109,25 @@ func (l *loader) decodeConsulService(n *node, path string, v reflect.Value) {
 		local = true
 		l.warn(n.at, path, `the address %s is announced on this host only: leave it out for this host's own, or add "local": true`, s.Addr)
 	}
-	var all []any
-	for _, k := range s.Checks {
-		all = append(all, checkKeys(k))
+	var checkEntries []any
+	for _, spec := range s.Checks {
+		checkEntries = append(checkEntries, checkKeys(spec))
 	}
 	service := nodeOf(n.at, map[string]any{
-		"id": s.ID, "name": s.Name, "port": s.Port, "addr": s.Addr, "tags": s.Tags, "meta": s.Meta, "local": local, "checks": all,
+		"id": s.ID, "name": s.Name, "port": s.Port, "addr": s.Addr, "tags": s.Tags, "meta": s.Meta, "local": local, "checks": checkEntries,
 		"weight": fmt.Sprint(s.Weight), // as text, so that 0 is not taken for the default
 	})
 	l.decodeStruct(service, path, v)
 }
 
-// checkKeys returns the fields of k under their keys in peer.yaml.
-func checkKeys(k checks.Spec) map[string]any {
+// checkKeys returns the fields of spec under their keys in peer.yaml.
+func checkKeys(spec checks.Spec) map[string]any {
 	return map[string]any{
-		"http": k.HTTP, "tcp": k.TCP, "grpc": k.GRPC, "ttl": k.TTL,
-		"interval": k.Interval, "timeout": k.Timeout, "rise": k.Rise, "fall": k.Fall,
-		"header": k.Header, "method": k.Method, "disable_redirects": k.DisableRedirects,
-		"grpc_use_tls": k.GRPCUseTLS, "tls_skip_verify": k.TLSSkipVerify, "tls_server_name": k.TLSServerName,
-		"id": k.ID, "name": k.Name, "notes": k.Notes, "status": k.Initial, "expire_after": k.ExpireAfter,
+		"http": spec.HTTP, "tcp": spec.TCP, "grpc": spec.GRPC, "ttl": spec.TTL,
+		"interval": spec.Interval, "timeout": spec.Timeout, "rise": spec.Rise, "fall": spec.Fall,
+		"header": spec.Header, "method": spec.Method, "disable_redirects": spec.DisableRedirects,
+		"grpc_use_tls": spec.GRPCUseTLS, "tls_skip_verify": spec.TLSSkipVerify, "tls_server_name": spec.TLSServerName,
+		"id": spec.ID, "name": spec.Name, "notes": spec.Notes, "status": spec.Initial, "expire_after": spec.ExpireAfter,
 	}
 }
 
@@ -149,8 +152,8 @@ func (n *node) plain() any {
 	return nil
 }
 
-// nodeOf converts a Go value to a tree of nodes that all have the origin at. A map[string]any
-// stands for a struct, and its zero values are left out.
+// nodeOf converts a Go value to a tree of nodes that all have the file position at. A
+// map[string]any stands for a struct, and its zero values are left out.
 func nodeOf(at Origin, value any) *node {
 	n := &node{at: at}
 	switch v := reflect.ValueOf(value); v.Kind() {

@@ -20,7 +20,8 @@ func (l *loader) fail(n *node, path, format string, a ...any) {
 // plainTags are the standard YAML tags, which are accepted without a warning.
 var plainTags = []string{"", "!!str", "!!int", "!!float", "!!bool", "!!null", "!!seq", "!!map"}
 
-// decode decodes n, the value at path, into v. The YAML library's own decoder stops at the
+// decode decodes the parsed YAML value n into v. path names the setting, as in http.addr or
+// services[0].port. The YAML library's own decoder stops at the
 // first error; this one reports all of them.
 func (l *loader) decode(n *node, path string, v reflect.Value) {
 	if !slices.Contains(plainTags, n.tag) {
@@ -32,7 +33,7 @@ func (l *loader) decode(n *node, path string, v reflect.Value) {
 	}
 	l.origins[path] = n.at
 	if key, _ := checkKey(path); key == "header" {
-		n.secret = true
+		n.secret = true // the HTTP headers of a health check may hold credentials
 	}
 	if v.Kind() == reflect.Pointer { // distinguishes a missing value from zero
 		v.Set(reflect.New(v.Type().Elem()))
@@ -54,6 +55,7 @@ func (l *loader) decode(n *node, path string, v reflect.Value) {
 	}
 }
 
+// These are the texts of warnings.
 const (
 	emptyCheck  = "it is empty, so it checks nothing and never takes the service out of rotation: complete it, or remove it"
 	notReplaced = "an empty value does not remove what an earlier file has set: remove it there"
@@ -80,7 +82,7 @@ func (l *loader) decodeStruct(n *node, path string, v reflect.Value) {
 		return
 	}
 	names := keysOf(v.Type())
-	before := len(l.errs)
+	earlierErrs := len(l.errs)
 	for i, key := range n.keys {
 		switch field := slices.Index(names, key.text); {
 		case field >= 0 && key.text != "":
@@ -93,8 +95,10 @@ func (l *loader) decodeStruct(n *node, path string, v reflect.Value) {
 	}
 	// A group inside a list entry, such as a service's check, must set something.
 	switch {
-	case !strings.Contains(path, "].") || !v.IsZero() || len(l.errs) > before:
-	case n.hasKey("http") && n.hasKey("ttl"): // the first release's `config show` prints this for no check
+	case !strings.Contains(path, "].") || !v.IsZero() || len(l.errs) > earlierErrs:
+	case n.hasKey("http") && n.hasKey("ttl"):
+		// The first release's `config show` prints such an all-empty check for a service without
+		// one. That output must stay valid as input.
 		l.warn(n.at, path, emptyCheck)
 	default:
 		l.fail(n, path, "it sets nothing; set a value, or leave it out")
@@ -106,26 +110,27 @@ func (l *loader) decodeStruct(n *node, path string, v reflect.Value) {
 func (l *loader) failUnknownKey(key *node, path string, names []string) {
 	name := key.text
 	text := fmt.Sprintf("unknown key %q", join(path, name))
-	meant := ""
+	suggestion := ""
 	if near := spell.Nearest(name, names); near != "" {
-		meant = join(path, near)
+		suggestion = join(path, near)
 	} else {
-		meant = suggestPath(path, name)
+		suggestion = suggestPath(path, name)
 	}
-	if meant != "" {
-		text += fmt.Sprintf("; did you mean %q?", meant)
+	if suggestion != "" {
+		text += fmt.Sprintf("; did you mean %q?", suggestion)
 	}
-	if group, rest, _ := strings.Cut(name, "."); slices.Contains(names, group) && meant == "" {
+	if group, rest, _ := strings.Cut(name, "."); slices.Contains(names, group) && suggestion == "" {
 		text += fmt.Sprintf("; write %q on a line below %q, indented", rest+":", group+":")
 	}
-	if strings.Contains(name, "@") { // it may have a part of a password
+	if strings.Contains(name, "@") { // the key may contain a password, so do not quote it
 		text = "an unknown key that looks like a part of a URL: put the URL in quotes, after a colon and a space"
 	}
-	l.add(&Mistake{At: key.at, Key: join(path, name), Meant: cmp.Or(meant, join(path, name)), Err: errors.New(text)})
+	l.add(&Mistake{At: key.at, Key: join(path, name), Meant: cmp.Or(suggestion, join(path, name)), Err: errors.New(text)})
 }
 
-// suggestPath suggests a setting for an unknown key: cert_file or tls_cert_file in http is
-// http.tls.cert_file. It returns "" unless exactly one setting fits.
+// suggestPath suggests a setting for the unknown key name in the group at path. For example,
+// for cert_file or tls_cert_file in http it suggests http.tls.cert_file. It returns "" unless
+// exactly one setting fits.
 func suggestPath(path, name string) string {
 	if strings.Contains(path, "[") {
 		return "" // Settings does not list the keys of list entries such as services
@@ -159,9 +164,9 @@ func (l *loader) decodeMap(n *node, path string, v reflect.Value) {
 		l.warn(n.at, path, notReplaced)
 	}
 	for i, key := range n.keys {
-		e := reflect.New(v.Type().Elem()).Elem()
-		l.decode(n.values[i], join(path, key.text), e)
-		v.SetMapIndex(reflect.ValueOf(key.text), e)
+		elem := reflect.New(v.Type().Elem()).Elem()
+		l.decode(n.values[i], join(path, key.text), elem)
+		v.SetMapIndex(reflect.ValueOf(key.text), elem)
 	}
 }
 
@@ -184,9 +189,9 @@ func (l *loader) decodeSlice(n *node, path string, v reflect.Value) {
 		l.warn(n.at, path, notReplaced)
 	}
 	for _, item := range values {
-		e := reflect.New(v.Type().Elem()).Elem()
-		l.decode(item, fmt.Sprintf("%s[%d]", path, v.Len()), e)
-		v.Set(reflect.Append(v, e))
+		elem := reflect.New(v.Type().Elem()).Elem()
+		l.decode(item, fmt.Sprintf("%s[%d]", path, v.Len()), elem)
+		v.Set(reflect.Append(v, elem))
 	}
 }
 
@@ -195,19 +200,21 @@ func (l *loader) decodeScalar(n *node, path string, v reflect.Value) {
 		l.fail(n, path, "want one value, not %s", n)
 		return
 	}
-	if strings.ContainsRune(n.text, utf8.RuneError) { // the parser has replaced what is not UTF-8
+	if strings.ContainsRune(n.text, utf8.RuneError) { // the parser puts it in place of invalid UTF-8
 		l.fail(n, path, "%s has a character that is not UTF-8: save the file as UTF-8", n)
 		return
 	}
 	if err := parse(v, n.text); err != nil {
 		l.fail(n, path, "%w", err)
 	}
+	// Warn about a suspicious value, unless the user has confirmed it with the tag !!str.
 	if n.tag != "!!str" && !l.inspect(n.at, path, n.text, v) {
 		l.inspectRelative(n.at, path, n.text)
 	}
 	l.inspectCheck(n, path)
 }
 
+// joinPath returns the path of the key name in the group at path.
 func join(path, name string) string {
 	if path == "" {
 		return name

@@ -8,21 +8,21 @@ import (
 	"time"
 )
 
-// fields iterates over the settings of the struct c and their paths in peer.yaml. It
-// descends into structs, which only group settings.
-func fields(c reflect.Value) iter.Seq2[string, reflect.Value] {
-	return func(yield func(string, reflect.Value) bool) { walk(c, "", yield) }
+// fields iterates over the settings of the struct cfg and their paths in peer.yaml. A nested
+// struct is not a setting itself, but a group whose fields are settings.
+func fields(cfg reflect.Value) iter.Seq2[string, reflect.Value] {
+	return func(yield func(string, reflect.Value) bool) { walk(cfg, "", yield) }
 }
 
-// walk yields the settings in the struct c, with prefix before their paths. It returns false if
+// walk yields the settings in the struct cfg, with prefix before their paths. It returns false if
 // yield did.
-func walk(c reflect.Value, prefix string, yield func(string, reflect.Value) bool) bool {
-	for i := range c.NumField() {
-		name := fieldName(c.Type().Field(i))
+func walk(cfg reflect.Value, prefix string, yield func(string, reflect.Value) bool) bool {
+	for i := range cfg.NumField() {
+		name := fieldName(cfg.Type().Field(i))
 		if name == "" {
 			continue
 		}
-		if v := c.Field(i); v.Kind() == reflect.Struct {
+		if v := cfg.Field(i); v.Kind() == reflect.Struct {
 			if !walk(v, prefix+name+".", yield) {
 				return false
 			}
@@ -100,7 +100,7 @@ func formatDuration(d time.Duration) string {
 	return s
 }
 
-// Kind says how a setting is given.
+// Kind is the shape of a setting's value.
 type Kind int
 
 // The kinds of settings.
@@ -108,12 +108,12 @@ const (
 	Single   Kind = iota // one value
 	Switch               // true or false
 	List                 // several values, or KEY=VALUE
-	Sections             // several groups of settings, in a file only
+	Sections             // a list of structs, such as services; can be set only in a file
 )
 
-// KindOf returns the kind of the setting at path in the struct c.
-func KindOf(c any, path string) Kind {
-	for p, v := range fields(reflect.ValueOf(c)) {
+// KindOf returns the kind of the setting at path in the struct cfg.
+func KindOf(cfg any, path string) Kind {
+	for p, v := range fields(reflect.ValueOf(cfg)) {
 		switch {
 		case p != path:
 		case isStructSlice(v):

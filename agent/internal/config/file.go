@@ -17,8 +17,8 @@ import (
 // conf.d beside it, in alphabetical order. A later value replaces an earlier one, maps are
 // merged, and lists are appended.
 //
-// It is strict: every unknown key and every value of the wrong type is a Mistake with
-// its place and, if possible, a suggestion.
+// It is strict: every unknown key and every value of the wrong type is an error (a Mistake) with
+// its line and column and, if possible, a suggestion.
 func (l *loader) readFiles(path string, optional bool) {
 	l.dir = filepath.Dir(path)
 	_, err := os.Stat(path)
@@ -37,16 +37,17 @@ func (l *loader) readFile(path string) bool {
 		return false
 	}
 	l.Files = append(l.Files, path)
-	before := len(l.errs)
+	earlierErrs := len(l.errs)
 	root, err := parseYAML(path, data)
 	l.add(err)
 	if root != nil {
 		l.decode(root, "", l.into)
 	}
-	if len(l.errs) > before && looksLikeHCL(data) {
-		l.errs = append(l.errs[:before], fmt.Errorf("%s: %s", path, noHCL))
+	if len(l.errs) > earlierErrs && looksLikeHCL(data) {
+		l.errs = append(l.errs[:earlierErrs], fmt.Errorf("%s: %s", path, noHCL))
 	}
-	l.errs = append(l.errs[:before], l.needs.filter(l.errs[before:], data)...)
+	// Drop the errors of this file that concern no setting which the caller of Load needs.
+	l.errs = append(l.errs[:earlierErrs], l.needs.filter(l.errs[earlierErrs:], data)...)
 	l.add(l.checkSecretsPrivate(path))
 	return true
 }
@@ -68,22 +69,22 @@ func readError(err error) error {
 	return fmt.Errorf("read configuration: %w", err)
 }
 
-// warnSiblingFiles warns about files that were probably meant to be the one at path: the same
-// name with .yml and, if path is absent, any file in its directory that looks like
-// configuration.
+// warnSiblingFiles warns about unread files that the user probably intended as the configuration
+// file. Normally that is only path with the extension .yml. If path does not exist (absent), it
+// is any file in the same directory that looks like configuration.
 func (l *loader) warnSiblingFiles(path string, absent bool) {
-	others := []string{strings.TrimSuffix(path, ".yaml") + ".yml"}
+	siblings := []string{strings.TrimSuffix(path, ".yaml") + ".yml"}
 	if absent {
-		others, _ = filepath.Glob(filepath.Join(l.dir, "*"))
+		siblings, _ = filepath.Glob(filepath.Join(l.dir, "*"))
 	}
-	for _, other := range others {
-		ext := strings.ToLower(filepath.Ext(other))
-		if _, err := os.Stat(other); err == nil && slices.Contains([]string{".yaml", ".yml", ".json", ".toml", ".hcl", ".txt"}, ext) {
+	for _, sibling := range siblings {
+		ext := strings.ToLower(filepath.Ext(sibling))
+		if _, err := os.Stat(sibling); err == nil && slices.Contains([]string{".yaml", ".yml", ".json", ".toml", ".hcl", ".txt"}, ext) {
 			fix := ", or name it with --config"
 			if ext == ".hcl" || ext == ".toml" {
 				fix = ", as YAML"
 			}
-			l.warn(Origin{Name: other}, "", "this file is not read: put its settings into %s%s", path, fix)
+			l.warn(Origin{Name: sibling}, "", "this file is not read: put its settings into %s%s", path, fix)
 		}
 	}
 }
@@ -127,7 +128,7 @@ func isIgnoredName(name string) bool {
 // file.
 func (l *loader) checkSecretsPrivate(file string) error {
 	fi, err := os.Stat(file)
-	if err != nil || secret.Exposed(file) == nil {
+	if err != nil || secret.Exposed(file) == nil { // nil: only the owner can read the file
 		return err
 	}
 	var errs []error
@@ -136,7 +137,7 @@ func (l *loader) checkSecretsPrivate(file string) error {
 		if s.Redact == nil || at.Name != file {
 			continue
 		}
-		if _, hidden := s.Redact(l.value(s.Path).String()); hidden {
+		if _, hasSecret := s.Redact(l.value(s.Path).String()); hasSecret {
 			errs = append(errs, &Mistake{Path: s.Path, At: at, Err: fmt.Errorf(
 				"it has a password, and others may read this file (mode %04o): chmod 600 %s, or put the password into a separate file", fi.Mode().Perm(), file)})
 		}

@@ -9,10 +9,11 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// The limits of one file. The YAML parser has none. Its memory grows with the square of the
-// depth and with the length of a key times the values below it, and its time with the square of
-// the keys in a mapping. Valid settings are 5 levels deep, and have at most 64 tags and some 500
-// services.
+// These are the limits of one configuration file. The YAML parser has no limits of its own, and
+// a small file can exhaust it. Its memory grows with the square of the nesting depth, and with
+// the length of a key times the number of values below that key. Its time grows with the square
+// of the number of keys in a mapping. A valid file is far below the limits: it is 5 levels deep,
+// and has at most 64 tags and some 500 services.
 const (
 	maxFileSize = 1 << 20
 	maxDepth    = 32
@@ -30,8 +31,8 @@ var (
 )
 
 // tokenize returns the tokens of text without comments, or an error if they exceed the limits.
-// The lexer takes some 200 bytes for each bracket and cannot be interrupted, so it is run on
-// prefixes of text that double in length.
+// The lexer takes some 200 bytes for each bracket and cannot be interrupted. So it is run on
+// prefixes of text that double in length, to stop early if a prefix already exceeds a limit.
 func tokenize(file, text string) (token.Tokens, error) {
 	for n := 16 << 10; ; n *= 2 {
 		tokens := lexer.Tokenize(text[:min(n, len(text))])
@@ -47,49 +48,49 @@ func tokenize(file, text string) (token.Tokens, error) {
 
 // level is one level of nesting: a list or mapping that has not ended yet.
 type level struct {
-	opener token.Type // [, {, - or :
-	column int        // indentation of its entries; 0 for brackets, which no indentation ends
-	keys   int
+	opener token.Type // the token that began the level: "[", "{", "-" or ":"
+	column int        // indentation of its entries; 0 inside [] or {}, where indentation is ignored
+	keys   int        // number of keys so far
 }
 
 // checkLimits returns the first token that exceeds a limit, and the error for that limit.
 func checkLimits(tokens token.Tokens) (*token.Token, error) {
-	open := []level{{}}
-	top := func() *level { return &open[len(open)-1] }
+	stack := []level{{}}
+	top := func() *level { return &stack[len(stack)-1] }
 	dedent := func(column int) {
 		for top().column > column {
-			open = open[:len(open)-1]
+			stack = stack[:len(stack)-1]
 		}
 	}
-	entry := func(opener token.Type, column int) {
+	beginEntry := func(opener token.Type, column int) {
 		dedent(column)
 		if *top() == (level{opener: token.SequenceEntryType, column: column}) && opener != token.SequenceEntryType {
-			open = open[:len(open)-1] // a list may have the indentation of its key
+			stack = stack[:len(stack)-1] // a list may have the indentation of its key
 		}
 		if top().column != column || top().opener != opener {
-			open = append(open, level{opener: opener, column: column})
+			stack = append(stack, level{opener: opener, column: column})
 		}
 	}
 	for i, t := range tokens {
 		switch t.Type {
 		case token.SequenceStartType, token.MappingStartType:
-			open = append(open, level{opener: t.Type})
+			stack = append(stack, level{opener: t.Type})
 		case token.SequenceEndType, token.MappingEndType:
 			dedent(0)
-			open = open[:max(len(open)-1, 1)]
+			stack = stack[:max(len(stack)-1, 1)]
 		case token.CollectEntryType:
 			dedent(0)
 		case token.DocumentHeaderType, token.DocumentEndType:
 			dedent(0)
-			top().keys++
+			top().keys++ // this limits the number of documents too
 		case token.SequenceEntryType:
-			entry(t.Type, max(t.Position.Column, 1))
+			beginEntry(t.Type, max(t.Position.Column, 1))
 		case token.MappingKeyType, token.MappingValueType:
 			if t.Type == token.MappingValueType && i > 0 {
-				t = tokens[i-1]
+				t = tokens[i-1] // the key before the colon
 			}
 			if top().opener != token.MappingStartType {
-				entry(token.MappingValueType, max(t.Position.Column, 1))
+				beginEntry(token.MappingValueType, max(t.Position.Column, 1))
 			}
 			top().keys++
 			if len(t.Value) > maxKeySize {
@@ -97,7 +98,7 @@ func checkLimits(tokens token.Tokens) (*token.Token, error) {
 			}
 		}
 		switch {
-		case len(open)-1 > maxDepth:
+		case len(stack)-1 > maxDepth:
 			return t, errTooDeep
 		case top().keys > maxKeys:
 			return t, errTooManyKeys

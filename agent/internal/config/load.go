@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Sources are where settings come from. Later ones take precedence.
+// Sources are where settings come from. Flags override Environ, which overrides File.
 type Sources struct {
 	// File is the path of peer.yaml; conf.d beside it is read too. Empty: no file.
 	File string
@@ -26,7 +26,7 @@ type Effective struct {
 	Warnings []*Warning // Load sorts them by origin
 	Files    []string   // the files that were read, in order
 
-	into    reflect.Value
+	into    reflect.Value // the struct that Load fills
 	origins Origins
 }
 
@@ -36,7 +36,7 @@ type loader struct {
 	dir  string // the directory of peer.yaml
 	errs []error
 
-	needs neededPaths
+	needs neededPaths // errors about other settings are dropped; empty means keep all
 }
 
 func (l *loader) add(err error) {
@@ -47,8 +47,9 @@ func (l *loader) add(err error) {
 
 // Load reads the settings of src into the struct that into points to. Flags take precedence
 // over variables, and variables over files. A setting that src does not have is left unchanged.
-// The error joins all errors of syntax, names and types; the other settings are set even then.
-// If needed lists settings or groups, errors that concern none of them are left out.
+// The error joins all syntax errors, unknown keys and values of a wrong type. Valid settings are
+// stored despite such errors. needed may list the paths of settings or groups, such as "redis".
+// Load then reports only the errors that concern those.
 func Load(src Sources, into any, needed ...string) (*Effective, error) {
 	l := &loader{needs: needed, Effective: &Effective{into: reflect.ValueOf(into).Elem(), origins: Origins{}}}
 	if src.File != "" {
@@ -80,7 +81,9 @@ func Load(src Sources, into any, needed ...string) (*Effective, error) {
 		}
 		l.inspectZero(s, v)
 	}
-	if environ["PEER_REDIS_URL_CUT"] == "" { // `peer lock` sets it when it removes the password
+	// `peer lock` removes the password from the Redis URL that it passes to its command, and then
+	// sets this variable. A missing password deserves no warning in that case.
+	if environ["PEER_REDIS_URL_CUT"] == "" {
 		l.inspectLogin()
 	}
 	l.Warnings = append(l.Warnings, Stray(src.Environ)...)
@@ -88,8 +91,8 @@ func Load(src Sources, into any, needed ...string) (*Effective, error) {
 	return l.Effective, errors.Join(l.needs.filter(l.errs, nil)...)
 }
 
-// set sets v, the value of s, from a flag or a variable. It replaces the value of a file;
-// maps are merged.
+// set parses values from a flag or a variable into v, the field of the setting s. They replace
+// any value from a file, except that maps are merged.
 func (l *loader) set(s *Setting, v reflect.Value, values []string, from Origin) {
 	path := s.Path
 	if err := parseAll(v, values); err != nil {
@@ -133,6 +136,7 @@ func (l *loader) rejectSecretFlag(s Setting, values []string) error {
 		"it carries a password, which everybody on this host can read in the list of processes; put it into %s, or the password into a separate file", s.Variable())}
 }
 
+// parseEnviron converts KEY=VALUE strings to a map.
 func variables(environ []string) map[string]string {
 	out := make(map[string]string, len(environ))
 	for _, kv := range environ {
@@ -148,6 +152,7 @@ func (e *Effective) Origins() Origins { return e.origins }
 // value returns the setting at path.
 func (e *Effective) value(path string) reflect.Value { return valueOf(e.into, path) }
 
+// valueOf returns the field of the struct c that holds the setting at path.
 func valueOf(c reflect.Value, path string) reflect.Value {
 	for p, v := range fields(c) {
 		if p == path {

@@ -18,22 +18,24 @@ func (n neededPaths) overlaps(path string) bool {
 	return slices.ContainsFunc(n, func(p string) bool { return within(path, p) || within(p, path) })
 }
 
-// filter returns the relevant errors in errs. text is the content of the file that caused them,
-// or nil.
-func (n neededPaths) filter(errs []error, text []byte) []error {
+// filter returns the relevant errors in errs. content is the file that caused them, or nil.
+func (n neededPaths) filter(errs []error, content []byte) []error {
 	if len(n) == 0 {
 		return errs
 	}
-	return slices.DeleteFunc(splitJoined(errors.Join(errs...)), func(err error) bool { return !n.relevant(err, text) })
+	return slices.DeleteFunc(splitJoined(errors.Join(errs...)), func(err error) bool { return !n.relevant(err, content) })
 }
 
 // relevant reports whether err may concern a needed setting. In doubt it returns true.
-func (n neededPaths) relevant(err error, text []byte) bool {
+func (n neededPaths) relevant(err error, content []byte) bool {
 	m, ok := errors.AsType[*Mistake](err)
 	if !ok {
-		return !n.onlyServices(text)
+		return !n.onlyServices(content)
 	}
-	written := m.Path + m.Key // one of them is empty
+	// An error has Path for a known setting, or UnknownKey for an unknown key. SuggestedPath is
+	// the path that an unknown key was probably intended to be, and equals UnknownKey if there is
+	// no suggestion.
+	written := m.Path + m.Key
 	group := ""
 	key := written
 	if i := strings.LastIndexByte(written, '.'); i >= 0 {
@@ -44,25 +46,28 @@ func (n neededPaths) relevant(err error, text []byte) bool {
 	switch {
 	case n.overlaps(written), n.overlaps(m.Meant):
 		return true
-	case key == "redis" && n.overlaps(key): // a redis key that was indented too far
+	case key == "redis" && n.overlaps(key): // the group redis, indented below another key by mistake
 		return true
 	case written == "", noSuggestion && group == "":
-		return !n.onlyServices(text)
+		return !n.onlyServices(content)
 	}
 	return noSuggestion && n.overlaps(group)
 }
 
-// onlyServices reports whether the file content text defines services and has no key of a
-// needed group. It is a textual guess, for errors that cannot be traced to a setting. Services
-// have the keys name and http too, so these count only without indentation, or in a JSON file.
-func (n neededPaths) onlyServices(text []byte) bool {
-	s := strings.ToLower(strings.TrimSpace(string(secret.Decode(text))))
+// onlyServices reports whether a file defines services and has no key of a needed group. Errors
+// in such a file are irrelevant. This is a guess from the file's text, for errors that cannot be
+// traced to a setting, such as syntax errors.
+//
+// The keys name and http also occur inside a service. So a key must be at the start of a line to
+// count as a needed group. The key redis, and any key in a JSON file, counts anywhere.
+func (n neededPaths) onlyServices(content []byte) bool {
+	s := strings.ToLower(strings.TrimSpace(string(secret.Decode(content))))
 	return strings.Contains(s, "service") && !slices.ContainsFunc(n, func(path string) bool {
 		group, _, _ := strings.Cut(path, ".")
-		start := `(?m)^["']?`
+		anchor := `(?m)^["']?`
 		if group == "redis" || strings.HasPrefix(s, "{") {
-			start = ""
+			anchor = ""
 		}
-		return regexp.MustCompile(start + regexp.QuoteMeta(group) + `["']?\s*[:.]`).MatchString(s)
+		return regexp.MustCompile(anchor + regexp.QuoteMeta(group) + `["']?\s*[:.]`).MatchString(s)
 	})
 }

@@ -27,7 +27,7 @@ func (o Origin) String() string {
 }
 
 // Origins maps the path of each setting that is not the default to its origin. Each entry of a
-// list or map has its own.
+// list or map has an origin of its own.
 type Origins map[string]Origin
 
 // of returns the origin of the value at path, or else the origin of the nearest enclosing list,
@@ -42,8 +42,9 @@ func (o Origins) of(path string) Origin {
 	return Origin{}
 }
 
-// Locate adds its origin to every Mistake in err, and sorts them by origin. It drops validation
-// errors that are only a consequence of a setting that could not be read.
+// Locate fills in the origin of each Mistake in the joined error err, and sorts them by origin.
+// A read error (bad syntax, key or type) has an origin already; a validation error has none yet.
+// Locate drops a validation error that only follows from a read error.
 func (o Origins) Locate(err error) error {
 	found := Mistakes("", err)
 	readErrors := slices.DeleteFunc(slices.Clone(found), func(m *Mistake) bool { return m.At == Origin{} })
@@ -51,7 +52,7 @@ func (o Origins) Locate(err error) error {
 	for _, m := range found {
 		if m.At != (Origin{}) || m.Path == "" {
 			out = append(out, m)
-		} else if !slices.ContainsFunc(readErrors, func(read *Mistake) bool { return o.causedBy(m, read) }) {
+		} else if !slices.ContainsFunc(readErrors, func(readErr *Mistake) bool { return o.causedBy(m, readErr) }) {
 			out = append(out, &Mistake{Path: m.Path, Err: m.Err, At: o.of(m.Path)})
 		}
 	}
@@ -59,11 +60,11 @@ func (o Origins) Locate(err error) error {
 	return Join(out)
 }
 
-// causedBy reports whether the validation error m is only a consequence of the read error read.
-// This is so if both are about the same setting or one contains the other, unless the setting
-// was also given, and read, at another place.
-func (o Origins) causedBy(m, read *Mistake) bool {
-	path := cmp.Or(read.Path, read.Meant)
+// causedBy reports whether the validation error m is only a consequence of readErr. That requires
+// that both are about the same setting, or that one path contains the other. If the setting also
+// got a valid value from another origin, m is about that value and the result is false.
+func (o Origins) causedBy(m, readErr *Mistake) bool {
+	path := cmp.Or(readErr.Path, readErr.Meant)
 	if path == "" {
 		return false
 	}
@@ -74,7 +75,7 @@ func (o Origins) causedBy(m, read *Mistake) bool {
 		return false
 	}
 	at, given := o[inner]
-	return !given || at == read.At
+	return !given || at == readErr.At
 }
 
 // within reports whether path is group or lies in it.
@@ -83,12 +84,12 @@ func within(path, group string) bool {
 	return ok && (rest == "" || rest[0] == '.' || rest[0] == '[')
 }
 
-// compare sorts flags and variables before files, and files by place.
+// compare sorts flags and variables before files, and files by name, line and column.
 func (o Origin) compare(b Origin) int {
 	return cmp.Or(cmp.Compare(min(o.Line, 1), min(b.Line, 1)), cmp.Compare(o.Name, b.Name), cmp.Compare(o.Line, b.Line), cmp.Compare(o.Column, b.Column))
 }
 
-// Mistake is an error in one setting, with the place where the setting was given.
+// Mistake is an error in one setting, with the origin of its value.
 type Mistake struct {
 	Path string // as in peer.yaml; join[1] is the second entry of a list
 	Err  error
@@ -98,7 +99,7 @@ type Mistake struct {
 	Meant string // for an unknown key, the path that was probably intended
 }
 
-// Error returns one line: the place, the setting and what is wrong.
+// Error returns one line: the origin, the setting and what is wrong.
 func (m *Mistake) Error() string {
 	text := m.Err.Error()
 	last := m.Path[strings.LastIndexByte(m.Path, '.')+1:]
@@ -130,7 +131,7 @@ func Mistakes(path string, err error) []*Mistake {
 	return out
 }
 
-// Join returns the Mistakes as one error, or nil.
+// Join is errors.Join for Mistakes.
 func Join(found []*Mistake) error {
 	var errs []error
 	for _, m := range found {
@@ -139,8 +140,8 @@ func Join(found []*Mistake) error {
 	return errors.Join(errs...)
 }
 
-// Wrong attributes err to the setting at path, by wrapping its parts in Mistakes. It returns
-// nil if err is nil.
+// Wrong marks err as an error in the setting at path, by wrapping each part in a Mistake. It
+// returns nil if err is nil.
 func Wrong(path string, err error) error { return Join(Mistakes(path, err)) }
 
 // splitJoined returns the errors that errors.Join has joined in err, recursively.
@@ -159,7 +160,7 @@ func splitJoined(err error) []error {
 		lines = append(lines, e.Error())
 	}
 	if strings.Join(lines, "\n") != err.Error() {
-		return []error{err} // fmt.Errorf with several %w
+		return []error{err} // not errors.Join, but fmt.Errorf with several %w: keep it whole
 	}
 	return out
 }

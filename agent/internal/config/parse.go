@@ -48,8 +48,8 @@ func parse(v reflect.Value, text string) error {
 	return nil
 }
 
-// parseAll parses the values of a flag or variable into v. They replace a list, and are
-// merged into a map.
+// parseAll parses the values of a flag or variable into v. If v is a list, they replace its
+// entries. If v is a map, they are added to it.
 func parseAll(v reflect.Value, values []string) error {
 	switch {
 	case isStructSlice(v):
@@ -86,8 +86,8 @@ func splitCommas(values []string) (out []string) {
 	return out
 }
 
-// quote quotes a value for an error. It shortens long values and removes the password
-// of a URL, which may have been written to the wrong setting.
+// quote quotes a value for an error. It shortens long values. It also removes the password of
+// a URL, because a user may have put the Redis URL into the wrong setting.
 func quote(text string) string {
 	if strings.Contains(text, "://") {
 		text, _ = lockclient.RedactURL(text)

@@ -11,9 +11,9 @@ import (
 // pipeCache maps the path of a pipe to the []byte that was last read from it.
 var pipeCache sync.Map
 
-// readRepeatable reads a file of at most maxFileSize bytes. For a pipe that is already drained
-// it returns the earlier contents: commands and reloads read the settings more than once, and
-// must not fall back to the defaults.
+// readRepeatable reads a file of at most maxFileSize bytes. If path is a pipe that has already
+// been read to its end, it returns the earlier contents. Commands and reloads read the settings
+// more than once, and an empty second read would reset them to the defaults.
 func readRepeatable(path string) ([]byte, error) {
 	cached, isCached := pipeCache.Load(path)
 	flag := os.O_RDONLY
@@ -26,7 +26,8 @@ func readRepeatable(path string) ([]byte, error) {
 	}
 	defer f.Close()
 	var data []byte
-	// After an oversized read, the pipe holds only the remainder of that input.
+	// If the earlier read was cut off at the size limit, the pipe holds the rest of that input. Do
+	// not read that rest as a new file.
 	if !isCached || len(cached.([]byte)) <= maxFileSize {
 		if data, err = io.ReadAll(io.LimitReader(f, maxFileSize+1)); err != nil {
 			return nil, err

@@ -36,11 +36,11 @@ func ReadContents(c any) Contents {
 	return out
 }
 
-// Take applies a reload: it copies each changed setting that can be reloaded (Setting.Live)
-// from the struct next to the struct that into points to. A setting for which hold returns true
-// is not copied, and needs a restart. oldFiles and newFiles are the file digests for into and
+// Take copies each changed setting that can be reloaded (Setting.Reloadable)
+// from the struct next to the struct that into points to. A setting for which needsRestart
+// returns true is not copied either. oldFiles and newFiles are the file digests for into and
 // next.
-func Take(into, next any, oldFiles, newFiles Contents, hold func(path string) bool) Changes {
+func Take(into, next any, oldFiles, newFiles Contents, needsRestart func(path string) bool) Changes {
 	var c Changes
 	values := maps.Collect(fields(reflect.ValueOf(next)))
 	for path, v := range fields(reflect.ValueOf(into).Elem()) {
@@ -48,7 +48,7 @@ func Take(into, next any, oldFiles, newFiles Contents, hold func(path string) bo
 		switch {
 		case equal(v, values[path]) && oldFiles[path] == newFiles[path]:
 			c.Unchanged = append(c.Unchanged, path)
-		case s != nil && s.Live && !hold(path):
+		case s != nil && s.Live && !needsRestart(path):
 			v.Set(values[path])
 			c.Applied = append(c.Applied, path)
 		default:
@@ -58,8 +58,9 @@ func Take(into, next any, oldFiles, newFiles Contents, hold func(path string) bo
 	return c
 }
 
-// Apply moves path from Unchanged to Applied. It is for a setting whose configured value is the
-// same as before, but was overridden at run time.
+// Apply moves path from Unchanged to Applied. It is for a setting that was overridden at run
+// time, such as the log level. The reload restores the configured value, so the setting changes
+// although the files have not.
 func (c *Changes) Apply(path string) {
 	if i := slices.Index(c.Unchanged, path); i >= 0 {
 		c.Unchanged = slices.Delete(c.Unchanged, i, i+1)
@@ -67,8 +68,9 @@ func (c *Changes) Apply(path string) {
 	}
 }
 
-// Origins returns the origins of the settings in effect after a reload: from old for the
-// settings that need a restart, and from next for the others.
+// Origins returns where each setting in effect after a reload comes from (flag, variable or
+// file position). Settings that need a restart keep their origin in old; the others get the
+// origin in next.
 func (c Changes) Origins(old, next Origins) Origins {
 	needsRestart := func(path string, _ Origin) bool {
 		return slices.ContainsFunc(c.NeedsRestart, func(s string) bool {

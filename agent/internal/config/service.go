@@ -9,16 +9,18 @@ import (
 	"github.com/peerhq/peer/internal/secret"
 )
 
-// Hidden replaces the value of a health check's HTTP header wherever settings are shown.
+// Hidden is shown in place of the value of a health check's HTTP header, which may be a secret.
 const Hidden = "(not shown)"
 
 // checkPath matches the path of a key in a service's health check, such as
-// services[0].check.header.Authorization. Its groups are the key ("header") and the rest.
+// services[0].check.header.Authorization. Its submatches are the key ("header") and the rest
+// (".Authorization").
 var checkPath = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?s)^services\[\d+\]\.(?:check|checks\[\d+\])\.(\w+)(.*)`)
 })
 
-// checkKey splits path as checkPath does. It returns "" if path is not inside a health check.
+// checkKey returns the two submatches of checkPath. It returns "" if path is not inside a health
+// check.
 func checkKey(path string) (key, rest string) {
 	if m := checkPath().FindStringSubmatch(path); m != nil {
 		return m[1], m[2]
@@ -26,14 +28,15 @@ func checkKey(path string) (key, rest string) {
 	return "", ""
 }
 
-// inspectCheck warns about a credential in a file that other users may read, and about an
-// unusable ca_file. The latter is not an error, because a service may create the file when it
-// starts.
+// inspectCheck examines n, the YAML value at path, if it belongs to a health check. It warns
+// about a header that looks like a credential, if other users may read the configuration file.
+// It also warns about an unusable ca_file. That is not an error, because a service may create
+// the CA file when it starts.
 func (l *loader) inspectCheck(n *node, path string) {
-	switch key, name := checkKey(path); key {
+	switch key, headerName := checkKey(path); key {
 	case "header":
 		for _, word := range []string{"auth", "cookie", "key", "pass", "secret", "token"} {
-			if strings.Contains(strings.ToLower(name), word) && secret.Exposed(n.at.Name) != nil {
+			if strings.Contains(strings.ToLower(headerName), word) && secret.Exposed(n.at.Name) != nil {
 				l.warn(n.at, path, "it looks like a secret, and others may read this file: move the service to a file in conf.d with mode 600")
 				return
 			}

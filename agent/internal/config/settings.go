@@ -10,21 +10,23 @@ import (
 type Setting struct {
 	Path    string // the key in peer.yaml, such as http.addr; its variable is PEER_HTTP_ADDR
 	Flag    string // the flag of `peer agent` without the dashes, if there is one
-	Help    string // one line; the word in backquotes stands for the value
+	Help    string // one line; a word in backquotes is the placeholder for the value
 	Default string // the default value, as a person would write it
 	Unset   string // describes the behavior without the setting, if there is no Default
 	Example string // the value that `peer config init` writes; if empty, Default
 	Live    bool   // a reload applies the setting; otherwise it needs a restart
-	File    bool   // the value names a file, whose new contents count as a change
+	File    bool   // the value is a file's path, and a reload also checks the file for changes
 
-	// Foreign reports whether the environment variable has a value that is meant for clients,
-	// which the agent must ignore. It may be nil.
+	// Foreign is for an environment variable that clients read too. It reports whether a
+	// value is meant only for clients, so that the agent must ignore it. It may be nil.
 	Foreign func(value string) bool
 	// Check validates one value. It is called for each entry of a list or map. If it is nil,
 	// every value is valid.
 	Check func(value string) error
-	// Replaces returns the paths of later settings that the value overrides. If the value comes
-	// from a flag or variable, their values from files are discarded. It may be nil.
+	// Replaces returns the paths of other settings that the value makes obsolete, as a
+	// password in a URL does with a password file. If the value comes from a flag or variable, any
+	// values that files gave those settings are discarded. They must come later in the struct. It
+	// may be nil.
 	Replaces func(value string) []string
 	// Redact returns the value without its secrets, and whether it had any. A file with
 	// secrets must be private. Nil: the value is never secret.
@@ -109,7 +111,7 @@ const servicesExample = `
       fall: 3                # bad results in a row that take it out
     checks: []               # further checks; the worst result counts`
 
-// find returns the row of a path, or nil.
+// find returns the entry of Settings with the given path, or nil.
 func find(path string) *Setting {
 	for i := range Settings {
 		if Settings[i].Path == path {

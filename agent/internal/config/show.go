@@ -12,7 +12,7 @@ import (
 type Value struct {
 	Path string
 	Text string // the value without secrets
-	From string // its origins: flags, variables, FILE:LINE:COLUMN or default
+	From string // where it was set: flags, variables, FILE:LINE:COLUMN or "default"
 }
 
 // Values returns every setting of the struct c, in the order of [Settings]. A list of structs,
@@ -31,14 +31,14 @@ func Values(c any, origins Origins) []Value {
 		var shown []string
 		var from []Origin
 		for path, text := range texts(s.Path, v) {
-			if key, entry := strings.CutPrefix(path, s.Path+"."); entry {
+			if key, isMapEntry := strings.CutPrefix(path, s.Path+"."); isMapEntry {
 				text = key + "=" + text
 			}
 			shown = append(shown, s.redacted(text))
 			from = append(from, cmp.Or(origins[path], origins[s.Path]))
 		}
 		if v.Kind() == reflect.Map {
-			for path, at := range origins { // includes the origins of removed entries
+			for path, at := range origins { // an entry that was removed at run time still has an origin
 				if strings.HasPrefix(path, s.Path+".") {
 					from = append(from, at)
 				}
@@ -52,16 +52,16 @@ func Values(c any, origins Origins) []Value {
 			}
 		}
 		slices.SortFunc(from, Origin.compare)
-		var places []string
+		var originTexts []string
 		for _, o := range slices.Compact(from) {
-			places = append(places, o.String())
+			originTexts = append(originTexts, o.String())
 		}
-		out = append(out, Value{s.Path, strings.Join(shown, " "), strings.Join(places, " ")})
+		out = append(out, Value{s.Path, strings.Join(shown, " "), strings.Join(originTexts, " ")})
 	}
 	return out
 }
 
-// NamedFiles returns the files that the settings in the struct c name.
+// NamedFiles returns the values of all *_file settings that are set in the struct c.
 func NamedFiles(c any) []string {
 	var out []string
 	for path, v := range fields(reflect.ValueOf(c)) {
@@ -87,28 +87,28 @@ const sampleHead = `# peer.yaml: the settings of ` + "`peer agent`" + `. All are
 # ` + "`peer config validate`" + ` checks the files, ` + "`peer config show`" + ` prints the result.
 `
 
-// Sample returns a peer.yaml that has every setting in a comment.
+// Sample returns a peer.yaml in which every setting is commented out, with its help text.
 func Sample() string {
 	var b strings.Builder
 	b.WriteString(sampleHead)
-	var open []string // the groups that contain the last line
+	var prevGroups []string // the groups in the previous setting's path, such as http and tls
 	for _, s := range Settings {
 		groups := strings.Split(s.Path, ".")
 		name := groups[len(groups)-1]
 		groups = groups[:len(groups)-1]
-		same := 0
-		for same < min(len(open), len(groups)) && open[same] == groups[same] {
-			same++
+		commonDepth := 0
+		for commonDepth < min(len(prevGroups), len(groups)) && prevGroups[commonDepth] == groups[commonDepth] {
+			commonDepth++
 		}
 		isFirst := b.Len() == len(sampleHead)
-		startsSection := same == 0 && (len(groups) > 0 || len(open) > 0 || isFirst)
+		startsSection := commonDepth == 0 && (len(groups) > 0 || len(prevGroups) > 0 || isFirst)
 		if startsSection {
 			b.WriteByte('\n')
 		}
-		for i := same; i < len(groups); i++ {
+		for i := commonDepth; i < len(groups); i++ {
 			fmt.Fprintf(&b, "# %s%s:\n", strings.Repeat("  ", i), groups[i])
 		}
-		open = groups
+		prevGroups = groups
 		example := s.Example
 		if example == "" {
 			example = s.Default
@@ -116,11 +116,11 @@ func Sample() string {
 				example = `"` + example + `"`
 			}
 		}
-		first, more, _ := strings.Cut(example, "\n")
-		line := strings.TrimRight(fmt.Sprintf("%s%s: %s", strings.Repeat("  ", len(groups)), name, first), " ")
+		firstLine, otherLines, _ := strings.Cut(example, "\n")
+		line := strings.TrimRight(fmt.Sprintf("%s%s: %s", strings.Repeat("  ", len(groups)), name, firstLine), " ")
 		fmt.Fprintf(&b, "# %-34s # %s\n", line, strings.ReplaceAll(s.Usage(), "`", ""))
-		if more != "" {
-			b.WriteString("# " + strings.ReplaceAll(more, "\n", "\n# ") + "\n")
+		if otherLines != "" {
+			b.WriteString("# " + strings.ReplaceAll(otherLines, "\n", "\n# ") + "\n")
 		}
 	}
 	return b.String()

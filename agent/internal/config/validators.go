@@ -58,8 +58,8 @@ func orNone(check func(string) error) func(string) error {
 	}
 }
 
-// isClientAddress reports whether v is an address that only clients understand: agents and
-// clients both read PEER_HTTP_ADDR, but an agent takes only HOST:PORT.
+// isClientAddress reports whether v is a socket path or a URL. Agents and clients both read
+// PEER_HTTP_ADDR, but only clients accept these forms.
 func isClientAddress(v string) bool {
 	return strings.HasPrefix(v, "/") || strings.HasPrefix(v, "unix:") || strings.Contains(v, "://")
 }
@@ -79,7 +79,8 @@ func waiterLimit(v string) error {
 	return nil
 }
 
-// The packages cluster, dns and lockclient validate their own settings.
+// The packages cluster, dns and lockclient validate their own settings. Name: "x" fills in a
+// required field, so that only the field under test can be wrong.
 
 func peerName(v string) error  { return cluster.Config{Name: v}.Validate() }
 func label(v string) error     { return cluster.Config{Name: "x", Label: v}.Validate() }
@@ -89,21 +90,22 @@ func seed(v string) error      { return cluster.ValidateSeed(v) }
 func dnsDomain(v string) error { return dns.ValidateDomain(v) }
 func redisURL(v string) error  { return lockclient.Config{URL: v}.Validate() }
 
-// redisLogin returns the paths of the settings that the passwords in the Redis URL v override.
+// redisLogin returns the paths of the credential settings that the Redis URL v overrides,
+// because it contains the corresponding passwords itself.
 func redisLogin(v string) (paths []string) {
 	v, query, _ := strings.Cut(v, "?")
 	parameters, _ := url.ParseQuery(query)
-	_, forRedis := lockclient.RedactURL(v)
-	forSentinels := parameters.Has("sentinel_password")
+	_, hasRedisPassword := lockclient.RedactURL(v)
+	hasSentinelPassword := parameters.Has("sentinel_password")
 	if parameters.Has("master_name") {
 		// As in go-redis, the password before the host is then for the Sentinels.
-		forSentinels = forSentinels || forRedis
-		forRedis = parameters.Has("password")
+		hasSentinelPassword = hasSentinelPassword || hasRedisPassword
+		hasRedisPassword = parameters.Has("password")
 	}
-	if forRedis {
+	if hasRedisPassword {
 		paths = []string{"redis.username", "redis.password_file"}
 	}
-	if forSentinels {
+	if hasSentinelPassword {
 		paths = append(paths, "redis.sentinel_password_file")
 	}
 	return paths

@@ -15,10 +15,12 @@ import (
 )
 
 // This file warns about values that are valid but probably unintended. Values are never
-// corrected: a host that interpreted the same text differently would join another cluster or
-// use other locks. No warning repeats a value, because it may be secret.
+// corrected, because hosts with an older release would read the same text uncorrected. The hosts
+// would then disagree on the cluster's label or the keys of locks. No warning repeats a value,
+// because it may be secret.
 
-// Warning describes a value that is used as written, but is probably unintended.
+// Warning describes a value that is used as written, but is probably unintended. It has
+// the same fields as an error about a setting.
 type Warning = Mistake
 
 func (e *Effective) warn(at Origin, path, format string, a ...any) {
@@ -27,30 +29,30 @@ func (e *Effective) warn(at Origin, path, format string, a ...any) {
 
 // A rule is a pattern for a suspicious value, with the text of its warning.
 type rule struct {
-	applies func(path string, at Origin) bool // nil: everywhere
+	applies func(path string, at Origin) bool // nil means all settings and origins
 	pattern *regexp.Regexp
 	text    string
 }
 
-// rules are tried in order; the first that matches counts.
+// rules are tried in order; only the first match produces a warning.
 var rules = sync.OnceValue(func() []rule {
 	re := regexp.MustCompile
-	outsideFiles := func(_ string, at Origin) bool { return at.Line == 0 }
-	noTemplates := func(path string, _ Origin) bool { return path != "advertise" && path != "bind" }
-	noFreeText := func(path string, _ Origin) bool { return find(path) != nil || strings.HasPrefix(path, "join[") }
+	isFlagOrVariable := func(_ string, at Origin) bool { return at.Line == 0 }
+	rejectsTemplates := func(path string, _ Origin) bool { return path != "advertise" && path != "bind" }
+	isNotFreeText := func(path string, _ Origin) bool { return find(path) != nil || strings.HasPrefix(path, "join[") }
 	only := func(setting string) func(string, Origin) bool {
 		return func(path string, _ Origin) bool { return within(path, setting) }
 	}
 	const expand = ", which peer does not expand: write the value itself"
 	return []rule{
 		{nil, re(`^[\s\pZ]|[\s\pZ]$|[\x{200b}\x{2060}\x{feff}]`), "it has white space or a line end around it, or an invisible character, which is part of the value: remove it"},
-		{outsideFiles, re(`^# |\s#`), "what looks like a comment is part of the value: put comments on lines of their own"},
+		{isFlagOrVariable, re(`^# |\s#`), "what looks like a comment is part of the value: put comments on lines of their own"},
 		{nil, re(`^\\?["'“”„‘’]`), "the quotes are part of the value: remove them"},
 		{nil, re("\\$\\{[A-Za-z_]|\\$\\([A-Za-z_]|\\$[A-Z_][A-Z0-9_]+\\b|^\\$[a-z]|%[A-Z_]{3,}%|^`.+`$"), "it has a variable or a command" + expand},
-		{noTemplates, re(`\{\{.*\}\}|<%.*%>|^<[\w -]+>$`), "it has a placeholder of a template" + expand},
+		{rejectsTemplates, re(`\{\{.*\}\}|<%.*%>|^<[\w -]+>$`), "it has a placeholder of a template" + expand},
 		{nil, re(`^~[\w.-]*/|^~$`), "it begins with ~, which peer does not expand: write the whole path"},
-		{outsideFiles, re(`^--[a-z]`), "its value looks like a flag: give the value that is missing before it"},
-		{noFreeText, re(`^(?i:none|null|nil|undefined|off|false|disabled)$`), "this word does not turn the setting off: leave the setting out"},
+		{isFlagOrVariable, re(`^--[a-z]`), "its value looks like a flag: give the value that is missing before it"},
+		{isNotFreeText, re(`^(?i:none|null|nil|undefined|off|false|disabled)$`), "this word does not turn the setting off: leave the setting out"},
 		{nil, re("^" + regexp.QuoteMeta(Hidden) + "$"), "`peer config show` has left the value out: write it"},
 		{only("tags"), re(`[,;\s][\w.-]+=`), "what looks like several tags is the value of one: repeat --tag for each, and separate them by commas in PEER_TAGS"},
 		{only("redis.url"), re(`^rediss?://([^/]*@)?(:\d+)?(/|$)`), "it names no host, so localhost is used: write the host"},
@@ -79,7 +81,8 @@ func (l *loader) inspect(at Origin, path, text string, v reflect.Value) bool {
 	return false
 }
 
-// inspectAll inspects the values of a flag or a variable, up to the first that is suspicious.
+// inspectAll applies the rules to the values of a flag or a variable, and stops at the first
+// warning.
 func (l *loader) inspectAll(at Origin, path string, values []string, v reflect.Value) {
 	for _, text := range values {
 		path := path
@@ -102,20 +105,21 @@ func isPath(path, text string) bool {
 	return strings.HasSuffix(path, "_file") || strings.HasSuffix(path, "_dir") || isSocketPath
 }
 
-// inspectRelative warns of a relative path in a file, unless it leads to the same place from
-// peer.yaml as from the working directory.
+// inspectRelative warns about a relative file name in a configuration file. Such a name is
+// resolved from the working directory, which users rarely expect. There is no warning if that
+// is also the directory of peer.yaml.
 func (l *loader) inspectRelative(at Origin, path, text string) {
 	if !isPath(path, text) || filepath.IsAbs(text) {
 		return
 	}
-	here, _ := os.Stat(".")
-	if there, _ := os.Stat(l.dir); !os.SameFile(here, there) {
+	workDir, _ := os.Stat(".")
+	if configDir, _ := os.Stat(l.dir); !os.SameFile(workDir, configDir) {
 		l.warn(at, path, "a relative path begins at the working directory, not at this file: write the whole path")
 	}
 }
 
-// inspectZero warns about an explicit 0 or empty string, which Fill will replace with the
-// default.
+// inspectZero warns about an explicit 0 or empty string, because it is later replaced by the
+// default (see Fill).
 func (l *loader) inspectZero(s *Setting, v reflect.Value) {
 	at, set := l.origins[s.Path]
 	if !set || !v.IsZero() || s.Default == "" || s.Default == text(v) || l.hasError(s.Path) {
@@ -124,7 +128,8 @@ func (l *loader) inspectZero(s *Setting, v reflect.Value) {
 	l.warn(at, s.Path, "%q stands for the default, %q: leave the setting out, or give another value", text(v), s.Default)
 }
 
-// inspectLogin warns of a URL with a user and no password, as in redis://PASSWORD@host.
+// inspectLogin warns about a Redis URL with a user and no password. Usually the colon was
+// forgotten, as in redis://PASSWORD@host.
 func (l *loader) inspectLogin() {
 	url := l.value("redis.url").String()
 	_, rest, _ := strings.Cut(url, "://")
@@ -134,8 +139,8 @@ func (l *loader) inspectLogin() {
 	}
 }
 
-// InspectPassword warns of spaces around the passwords in the files for Redis. Load does not, because
-// most of its callers have no need to read secrets.
+// InspectPassword warns about spaces around the password in a Redis password file. It is not
+// part of Load, because most callers of Load have no need to read secrets.
 func (e *Effective) InspectPassword() {
 	for _, path := range []string{"redis.password_file", "redis.sentinel_password_file"} {
 		file := e.value(path).String()
@@ -151,18 +156,19 @@ func (e *Effective) InspectPassword() {
 const variablePrefix = "PEER_"
 
 // otherVariables matches the PEER_ variables that are not agent settings. They are read by
-// clients, set by peer for a COMMAND, or set by Kubernetes for a Service called peer or
-// peer-NAME.
+// clients, set by peer for a command that it runs, or set by Kubernetes for a Service called peer
+// or peer-NAME.
 var otherVariables = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^PEER_((CONFIG|HTTP_(CA|CERT|KEY)_FILE|HTTP_AGENT_USER|REDIS_URL_CUT)=|(LOCK|EVENT|WATCH|TEST)_|\w*(SERVICE_(HOST|PORT)|PORT_\d+_(TCP|UDP)|PORT=(tcp|udp)://))`)
 })
 
-// Stray returns a warning for every environment variable that looks like a setting but is not
-// one: it is spelled like one, or contains a flag's name or the first word of a setting's name.
+// Stray returns a warning for every environment variable that sets nothing, but seems
+// intended to. That is so if its name is close to a setting's, or contains the name of a flag or
+// the first word of a setting.
 func Stray(environ []string) []*Warning {
 	known := []string{"CONFIG", "HTTP_CA_FILE", "HTTP_CERT_FILE", "HTTP_KEY_FILE", "HTTP_AGENT_USER"}
 	paths := map[string]string{} // maps the name of a variable or flag to its setting
-	words := map[string]bool{"SEED": true, "SEEDS": true}
+	settingWords := map[string]bool{"SEED": true, "SEEDS": true}
 	for _, s := range Settings {
 		name := strings.TrimPrefix(s.Variable(), variablePrefix)
 		flag := strings.ToUpper(strings.ReplaceAll(s.Flag, "-", "_"))
@@ -170,8 +176,8 @@ func Stray(environ []string) []*Warning {
 		paths[name] = s.Path
 		paths[flag] = s.Path
 		first, _, _ := strings.Cut(name, "_")
-		words[first] = true
-		words[flag] = flag != ""
+		settingWords[first] = true
+		settingWords[flag] = flag != ""
 	}
 	var out []*Warning
 	for _, kv := range environ {
@@ -184,20 +190,20 @@ func Stray(environ []string) []*Warning {
 		if isSetting || otherVariables().MatchString(kv) {
 			continue
 		}
-		meant := paths[name]
+		suggestion := paths[name]
 		fix := "`peer help configuration` lists the settings"
-		if near := spell.Nearest(name, known); meant == "" && near != "" {
-			meant = paths[near]
+		if near := spell.Nearest(name, known); suggestion == "" && near != "" {
+			suggestion = paths[near]
 			fix = "did you mean " + variablePrefix + near + "?"
-		} else if meant != "" {
-			fix = "did you mean " + find(meant).Variable() + "?"
-		} else if !words[name] && !slices.ContainsFunc(strings.Split(name, "_"), func(w string) bool { return words[w] }) {
+		} else if suggestion != "" {
+			fix = "did you mean " + find(suggestion).Variable() + "?"
+		} else if !settingWords[name] && !slices.ContainsFunc(strings.Split(name, "_"), func(w string) bool { return settingWords[w] }) {
 			continue
 		}
-		if meant == "" {
-			meant = strings.ToLower(strings.ReplaceAll(name, "_", "."))
+		if suggestion == "" {
+			suggestion = strings.ToLower(strings.ReplaceAll(name, "_", "."))
 		}
-		out = append(out, &Warning{Meant: meant, Err: fmt.Errorf("the variable %s sets nothing; %s", k, fix)})
+		out = append(out, &Warning{Meant: suggestion, Err: fmt.Errorf("the variable %s sets nothing; %s", k, fix)})
 	}
 	return out
 }

@@ -17,15 +17,17 @@ import (
 // node is a YAML value whose aliases and merge keys are resolved. Aliases share their nodes.
 type node struct {
 	kind      nodeKind
-	at        Origin  // a mapping has the origin of its first key
+	at        Origin  // position in the file; for a mapping, that of its first key
 	tag       string  // the YAML tag, such as !!str
 	text      string  // a scalar as it is written, so that 007 stays 007
 	keys      []*node // the keys of a mapping
 	values    []*node // the values of a mapping, or the items of a list
-	secret    bool    // errors must not quote text
-	consulKey string  // the Consul key ("service") under which this service was defined, if any
+	secret    bool    // the text may be a secret, so errors must not quote it
+	consulKey string  // "service" if this node is the value of Consul's top-level key of that name
 
-	size, depth int // measured in bytes and levels, with aliases expanded
+	// These measure the node with its aliases expanded, to stop a small file from growing huge.
+	size  int // in bytes
+	depth int // in levels of nesting
 }
 
 type nodeKind int
@@ -87,16 +89,16 @@ func parseYAML(file string, data []byte) (*node, error) {
 	return root, nil
 }
 
-// syntaxError returns the parser's error about text. It never quotes the line, which may have a
-// password.
+// syntaxError returns the parser's error err with its position in text, the file's content, and
+// a hint. It never quotes the line, which may have a password.
 func syntaxError(file, text string, err error) error {
-	ye, ok := errors.AsType[yaml.Error](err)
+	yamlErr, ok := errors.AsType[yaml.Error](err)
 	if !ok {
 		first, _, _ := strings.Cut(err.Error(), "\n")
 		return fmt.Errorf("%s: %s", file, first)
 	}
-	at := position(file, ye.GetToken())
-	message := ye.GetMessage()
+	at := position(file, yamlErr.GetToken())
+	message := yamlErr.GetMessage()
 	line := ""
 	if lines := strings.Split(text, "\n"); at.Line > 0 && at.Line <= len(lines) {
 		line = lines[at.Line-1]
@@ -122,7 +124,7 @@ func position(file string, t *token.Token) Origin {
 // resolver converts the parser's syntax tree to nodes.
 type resolver struct {
 	file    string
-	anchors map[string]*node // complete nodes only, so there are no cycles
+	anchors map[string]*node // added only when fully resolved, so an alias cannot form a cycle
 	size    int              // the size of the file in bytes, with the aliases so far expanded
 	errs    []error
 }
@@ -130,18 +132,18 @@ type resolver struct {
 func (r *resolver) fail(at Origin, err error) { r.errs = append(r.errs, &Mistake{At: at, Err: err}) }
 
 // resolve converts one syntax node and its children.
-func (r *resolver) resolve(from ast.Node) *node {
-	if from == nil {
+func (r *resolver) resolve(src ast.Node) *node {
+	if src == nil {
 		return &node{at: Origin{Name: r.file}}
 	}
-	n := &node{at: position(r.file, from.GetToken())}
-	switch from := from.(type) {
+	n := &node{at: position(r.file, src.GetToken())}
+	switch src := src.(type) {
 	case *ast.AnchorNode:
-		n = r.resolve(from.Value)
-		r.anchors[from.Name.GetToken().Value] = n
+		n = r.resolve(src.Value)
+		r.anchors[src.Name.GetToken().Value] = n
 		return n
 	case *ast.AliasNode:
-		name := from.Value.GetToken().Value
+		name := src.Value.GetToken().Value
 		target := r.anchors[name]
 		switch {
 		case target == nil:
@@ -151,26 +153,26 @@ func (r *resolver) resolve(from ast.Node) *node {
 			return target
 		}
 	case *ast.TagNode:
-		*n = *r.resolve(from.Value)
-		n.tag = from.Start.Value
+		*n = *r.resolve(src.Value)
+		n.tag = src.Start.Value
 		return n
 	case *ast.MappingKeyNode:
-		return r.resolve(from.Value)
+		return r.resolve(src.Value)
 	case *ast.NullNode:
 		n.text = "null" // used if the null is a key
 	case *ast.LiteralNode:
 		n.kind = scalar
-		n.text = from.Value.Value
+		n.text = src.Value.Value
 	case *ast.SequenceNode:
 		n.kind = list
-		for _, v := range from.Values {
+		for _, v := range src.Values {
 			n.values = append(n.values, r.resolve(v))
 		}
 	case ast.MapNode:
-		r.mapping(n, from)
+		r.mapping(n, src)
 	default:
 		n.kind = scalar
-		n.text = from.GetToken().Value
+		n.text = src.GetToken().Value
 	}
 	n.size = len(n.text) + len(", ")
 	for _, child := range slices.Concat(n.keys, n.values) {
@@ -182,16 +184,16 @@ func (r *resolver) resolve(from ast.Node) *node {
 
 // mapping fills n from a YAML mapping. Its own keys take precedence over merged ones (<<), and
 // earlier merged keys over later ones.
-func (r *resolver) mapping(n *node, from ast.MapNode) {
+func (r *resolver) mapping(n *node, src ast.MapNode) {
 	n.kind = mapping
 	var merged []*node
-	has := map[string]bool{}
+	seenKeys := map[string]bool{}
 	add := func(key, value *node) {
-		has[key.text] = true
+		seenKeys[key.text] = true
 		n.keys = append(n.keys, key)
 		n.values = append(n.values, value)
 	}
-	for it := from.MapRange(); it.Next(); {
+	for it := src.MapRange(); it.Next(); {
 		key := r.resolve(it.Key())
 		value := r.resolve(it.Value())
 		if len(n.keys)+len(merged) == 0 {
@@ -211,7 +213,7 @@ func (r *resolver) mapping(n *node, from ast.MapNode) {
 			r.fail(n.at, fmt.Errorf("<< merges mappings, not %s", m))
 		}
 		for i, key := range m.keys {
-			if !has[key.text] {
+			if !seenKeys[key.text] {
 				add(key, m.values[i])
 			}
 		}

@@ -1,9 +1,10 @@
 // Package outlier ejects instances that fail their callers although their host is alive and
-// their checks pass. One caller cannot tell whether the instance or its own connection is at
-// fault, but many can.
+// their checks pass. To eject an instance is to take it out of load balancing for a while. A single
+// caller cannot tell whether the instance or the caller's own network is at fault, so the
+// results of many callers are combined.
 //
 // Each agent counts the results of the callers on its host, and sends them once a second to
-// the agent of the instance. There a [Judge] combines them.
+// the agent of the instance. There an [Evaluator] combines them.
 package outlier
 
 import (
@@ -22,9 +23,11 @@ import (
 // Config configures a Detector.
 type Config struct {
 	Cluster *cluster.Cluster
-	State   func() *catalog.State
+	// State returns the current index of the cluster's services.
+	State func() *catalog.State
 	// Eject is called each second with the services of this host that must be out of rotation,
-	// as a map from service key to reason.
+	// as a map from service key (the ID of the instance on this host) to reason. Services that are
+	// not in the map return to rotation.
 	Eject  func(map[string]string)
 	Logger hclog.Logger
 }
@@ -38,12 +41,13 @@ type Detector struct {
 	countsMu sync.Mutex
 	counts   map[string]map[*catalog.Endpoint]Count // local callers' results in this second, by service name
 
-	judgesMu sync.Mutex
-	judges   map[string]*Judge // one for each local instance, by service key
+	evaluatorsMu sync.Mutex
+	evaluators   map[string]*Judge // one for each local instance, by service key
 }
 
-// New returns a Detector that collects results.
-func New(cfg Config) *Detector { return &Detector{cfg: cfg, judges: map[string]*Judge{}} }
+// New returns a Detector. It records results at once, but sends and evaluates them only after
+// Start.
+func New(cfg Config) *Detector { return &Detector{cfg: cfg, evaluators: map[string]*Judge{}} }
 
 // Start starts the goroutine that sends results and evaluates the local instances each second.
 func (d *Detector) Start() {
@@ -71,14 +75,15 @@ func (d *Detector) Start() {
 // Stop stops the goroutine and waits for it.
 func (d *Detector) Stop() { d.stop() }
 
-// send sends the results of this host's callers of one service to the agent of each instance.
+// send takes the results of local requests to one service, by instance. It sends the agent of
+// each instance a Report with the results of that instance, and the sum of all others.
 func (d *Detector) send(counts map[*catalog.Endpoint]Count) {
-	var all Count
+	var total Count
 	for _, n := range counts {
-		all.add(n)
+		total.add(n)
 	}
 	for e, n := range counts {
-		r := Report{Key: e.Service.Key(), Here: n, Others: Count{Requests: all.Requests - n.Requests, Failed: all.Failed - n.Failed}}
+		r := Report{Key: e.Service.Key(), Here: n, Others: Count{Requests: total.Requests - n.Requests, Failed: total.Failed - n.Failed}}
 		if e.Member.Self {
 			d.record(e.Member.Instance, r)
 			continue
@@ -101,41 +106,41 @@ func (d *Detector) Receive(from cluster.Instance, body []byte) {
 	}
 }
 
-// record passes a report to the judge of its service. It drops reports from unknown members
-// and about services that do not run here.
+// record passes a report from the agent with the ID from to the Evaluator of the local instance.
+// It drops reports from unknown members and about services that do not run here.
 func (d *Detector) record(from cluster.Instance, r Report) {
 	known := slices.ContainsFunc(d.cfg.Cluster.View().Members, func(m cluster.Member) bool { return m.Instance == from && m.Live() })
 	if !known || serviceOf(d.cfg.Cluster.Self(), r.Key) == "" {
 		return
 	}
-	d.judgesMu.Lock()
-	defer d.judgesMu.Unlock()
-	if d.judges[r.Key] == nil {
-		d.judges[r.Key] = &Judge{}
+	d.evaluatorsMu.Lock()
+	defer d.evaluatorsMu.Unlock()
+	if d.evaluators[r.Key] == nil {
+		d.evaluators[r.Key] = &Judge{}
 	}
-	if err := d.judges[r.Key].Hear(from.String(), r); err != nil {
+	if err := d.evaluators[r.Key].Hear(from.String(), r); err != nil {
 		d.cfg.Logger.Debug("ignoring invalid request results", "err", err)
 	}
 }
 
-// evaluate advances each Judge by one second. It returns the ejected services of this host, as
+// evaluate advances each Evaluator by one second. It returns the ejected services of this host, as
 // a map from service key to reason.
 func (d *Detector) evaluate() map[string]string {
 	self := d.cfg.Cluster.Self()
 	ejected := map[string]string{}
-	d.judgesMu.Lock()
-	idle := len(d.judges) == 0
-	d.judgesMu.Unlock()
+	d.evaluatorsMu.Lock()
+	idle := len(d.evaluators) == 0
+	d.evaluatorsMu.Unlock()
 	if idle {
 		return nil
 	}
 	state := d.cfg.State() // may block, so it must not run under the lock that Receive needs
-	d.judgesMu.Lock()
-	defer d.judgesMu.Unlock()
-	for key, j := range d.judges {
+	d.evaluatorsMu.Lock()
+	defer d.evaluatorsMu.Unlock()
+	for key, evaluator := range d.evaluators {
 		if name := serviceOf(self, key); name == "" {
-			delete(d.judges, key)
-		} else if why := j.Tick(canEject(state.Find(name), self.Instance, key)); why != "" {
+			delete(d.evaluators, key)
+		} else if why := evaluator.Tick(canEject(state.Find(name), self.Instance, key)); why != "" {
 			ejected[key] = why
 		}
 	}

@@ -8,27 +8,27 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// maxOutcomes is the most requests to one instance that a report, which covers a second, may
-// claim.
-const maxOutcomes = 10_000_000
+// maxReportedRequests is the highest number of requests to one instance that a program may report
+// at a time. A report covers one second.
+const maxReportedRequests = 10_000_000
 
-// ReportOutcomes records the results of requests to the service called name, by a program on this
-// host that picks instances itself.
+// ReportOutcomes records the results of requests to the service called name. They come from a
+// program on this host that does its own load balancing.
 func (d *Detector) ReportOutcomes(name string, o api.Outcomes) error {
 	s := d.cfg.State().Find(name)
 	if s == nil || name == "" {
 		return api.KindNoService.Problem(fmt.Sprintf("no host runs a service %.80q", name), "see /v1/services for those that are known here")
 	}
-	for _, i := range o.Instances {
-		if i.Requests < 0 || i.Requests > maxOutcomes || i.Failed < 0 || i.Failed > i.Requests {
-			return api.KindBadRequest.Problem(fmt.Sprintf("%.80q: requests %d, failed %d", i.Node, i.Requests, i.Failed),
-				fmt.Sprintf("want requests from 0 to %d, and failed from 0 to requests", maxOutcomes))
+	for _, outcome := range o.Instances {
+		if outcome.Requests < 0 || outcome.Requests > maxReportedRequests || outcome.Failed < 0 || outcome.Failed > outcome.Requests {
+			return api.KindBadRequest.Problem(fmt.Sprintf("%.80q: requests %d, failed %d", outcome.Node, outcome.Requests, outcome.Failed),
+				fmt.Sprintf("want requests from 0 to %d, and failed from 0 to requests", maxReportedRequests))
 		}
 	}
-	for _, i := range o.Instances {
-		for _, e := range s.On(i.Node) {
-			if i.ID == e.Service.Key() || i.ID == "" {
-				d.count(e, Count{float64(i.Requests), float64(i.Failed)})
+	for _, outcome := range o.Instances {
+		for _, e := range s.On(outcome.Node) {
+			if outcome.ID == e.Service.Key() || outcome.ID == "" {
+				d.count(e, Count{float64(outcome.Requests), float64(outcome.Failed)})
 			}
 		}
 	}
@@ -38,7 +38,7 @@ func (d *Detector) ReportOutcomes(name string, o api.Outcomes) error {
 // RecordOutcome records the result of one request to e.
 func (d *Detector) RecordOutcome(e *catalog.Endpoint, ok bool) {
 	switch {
-	case e.Service.Name == "": // a member itself
+	case e.Service.Name == "": // e is a member, not an instance, and members are never ejected
 	case ok:
 		d.count(e, Count{Requests: 1})
 	default:
@@ -69,36 +69,38 @@ func (d *Detector) takeCounts() (out map[string]map[*catalog.Endpoint]Count) {
 	return out
 }
 
-// canEject reports whether the instance of s with the given key on the member on may be
-// ejected, or stay ejected. At most a tenth of the live instances may be, but at least one; if
-// more are ejected, the first by name stay so. The last instance in rotation is never ejected.
-func canEject(s *catalog.Service, on cluster.Instance, key string) bool {
+// canEject reports whether an instance of s may be ejected (taken out of load balancing), or
+// stay ejected. member and key identify the instance. The limit is a tenth of the live instances,
+// but at least one. Agents decide independently, so they may exceed the limit together. Then only
+// the instances that sort first by member name stay ejected. The last selectable instance is
+// never ejected.
+func canEject(s *catalog.Service, member cluster.Instance, key string) bool {
 	if s == nil {
 		return false
 	}
-	var all, eligible, ejected int // eligible and ejected count only the other instances
-	ejectedAhead := 0              // ejected instances that take precedence over this one
+	var live, eligible, ejected int // eligible and ejected count only the other instances
+	ejectedAhead := 0               // ejected instances that take precedence over this one
 	seenSelf := false
 	alreadyEjected := false
 	for _, e := range s.Endpoints {
 		switch {
 		case !e.Member.Live():
 			continue
-		case e.Member.Instance == on && e.Service.Key() == key:
+		case e.Member.Instance == member && e.Service.Key() == key:
 			seenSelf = true
 			alreadyEjected = e.Service.Failing
 		case e.Eligible():
 			eligible++
-		case e.Service.Failing:
+		case e.Service.Failing: // Failing means ejected
 			ejected++
 			if !seenSelf {
 				ejectedAhead++
 			}
 		}
-		all++
+		live++
 	}
 	if !alreadyEjected {
 		ejectedAhead = ejected
 	}
-	return eligible > 0 && ejectedAhead < max(1, all/10)
+	return eligible > 0 && ejectedAhead < max(1, live/10)
 }
