@@ -60,7 +60,7 @@ func (c CheckConfig) redacted() CheckConfig {
 	shown := http.Header{}
 	for name, values := range *c.Header {
 		for range values { // a name without a value may be a whole header line with a secret
-			shown[name] = append(shown[name], config.Hidden)
+			shown[name] = append(shown[name], config.RedactedText)
 		}
 	}
 	c.Header = &shown

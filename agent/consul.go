@@ -109,13 +109,13 @@ func (d consulSource) Instances(service string) ([]consul.Instance, uint64) {
 			out = append(out, consulInstance(e))
 		}
 	}
-	return out, s.Since(service)
+	return out, s.ChangeIndex(service)
 }
 
 // InstancesOn implements consul.Source.
 func (d consulSource) InstancesOn(n consul.Node) (out []consul.Instance) {
 	for _, service := range d.catalog.State().Services {
-		for _, e := range service.On(n.Name) {
+		for _, e := range service.OnMember(n.Name) {
 			if i := consulInstance(e); i.Node.IP == n.IP && i.Node.Port == n.Port {
 				out = append(out, i)
 			}

@@ -133,12 +133,12 @@ func (a *Agent) Drain(ctx context.Context, name string, draining bool) error {
 // Services returns the services that this agent knows, also before it has joined.
 //
 // Deprecated: Use [api.Client.Services].
-func (a *Agent) Services() api.Services { return a.node.catalog.Known() }
+func (a *Agent) Services() api.Services { return a.node.catalog.KnownServices() }
 
 // ServiceIndex returns the index of the service called name, or of all if name is empty.
 //
 // Deprecated: Use the Index in the result of [api.Client.Service].
-func (a *Agent) ServiceIndex(name string) uint64 { return a.node.catalog.State().Since(name) }
+func (a *Agent) ServiceIndex(name string) uint64 { return a.node.catalog.State().ChangeIndex(name) }
 
 // ServicesChanged returns when ServiceIndex(name) is no longer index.
 //

@@ -173,7 +173,7 @@ func (n dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
 	if service == nil || !slices.ContainsFunc(service.Endpoints, tagged) {
 		return nil, false
 	}
-	rotation := n.catalog.Turns(service.Name, false)
+	rotation := n.catalog.Selector(service.Name, false)
 	if rotation == nil {
 		return nil, false
 	}

@@ -140,17 +140,17 @@ func FuzzOutcomeReports(f *testing.F) {
 	f.Add([]byte(`null`), 1e12, 0.0, 1e12, 1e12)
 	f.Add([]byte(`{"key":1}`), 1e308, -1.0, 0.0, 0.0)
 	f.Fuzz(func(t *testing.T, body []byte, here, hereFailed, others, othersFailed float64) {
-		r := outlier.Report{Key: "web", Here: outlier.Count{Requests: here, Failed: hereFailed}, Others: outlier.Count{Requests: others, Failed: othersFailed}}
+		r := outlier.Report{Key: "web", Instance: outlier.Count{Requests: here, Failed: hereFailed}, Others: outlier.Count{Requests: others, Failed: othersFailed}}
 		told, _ := json.Marshal(r) // nothing for NaN
 		agent.ReceiveFromSelf(a, told)
 		agent.ReceiveFromSelf(a, body)
 		for _, failed := range []float64{0, 100} {
-			var j outlier.Judge
+			var j outlier.Evaluator
 			why := ""
 			for range 3 {
-				_ = j.Hear("forger", r) // nonsense is refused
+				_ = j.Record("forger", r) // nonsense is refused
 				for _, host := range []string{"w", "x", "y", "z"} {
-					_ = j.Hear(host, outlier.Report{Here: outlier.Count{Requests: 100, Failed: failed}, Others: outlier.Count{Requests: 100}})
+					_ = j.Record(host, outlier.Report{Instance: outlier.Count{Requests: 100, Failed: failed}, Others: outlier.Count{Requests: 100}})
 				}
 				why = j.Tick(true)
 			}

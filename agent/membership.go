@@ -80,11 +80,11 @@ func (n *membership) start(cc cluster.Config, r *registry.Registry, report func(
 	n.resolver = election.NewResolver(n.cluster.View)
 	n.answers = answers.New(n.cluster)
 	n.catalog = catalog.New(catalog.Config{
-		View: n.view, Changed: n.cluster.Changed, Settled: n.requireJoined,
-		Name: n.cfg.Name, ZoneTag: n.cfg.ZoneTag, Home: func() string { return r.Tag(n.cfg.ZoneTag) },
-		Local: r.Local, OnReport: func(e *catalog.Endpoint, ok bool) { n.outliers.RecordOutcome(e, ok) }, Now: n.cfg.Seams.Now,
+		View: n.view, WaitForChange: n.cluster.Changed, CheckSettled: n.requireJoined,
+		Name: n.cfg.Name, ZoneTag: n.cfg.ZoneTag, LocalZone: func() string { return r.Tag(n.cfg.ZoneTag) },
+		LocalService: r.Local, OnReport: func(e *catalog.Endpoint, ok bool) { n.outliers.RecordOutcome(e, ok) }, Now: n.cfg.Seams.Now,
 	})
-	n.outliers = outlier.New(outlier.Config{Cluster: n.cluster, State: n.catalog.State, Eject: r.SetFailing, Logger: n.logger})
+	n.outliers = outlier.New(outlier.Config{Cluster: n.cluster, State: n.catalog.State, SetEjected: r.SetFailing, Logger: n.logger})
 	close(ready)
 	return nil
 }

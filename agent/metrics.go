@@ -123,8 +123,8 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descOwned, float64(owned))
 	gauge(descConflicts, float64(conflicts), s.Cluster.Label)
 	gauge(descTable, float64(s.Cluster.TableEntries))
-	count(descPicks, float64(c.node.catalog.Served().OK.Load()), "ok")
-	count(descPicks, float64(c.node.catalog.Served().None.Load()), "none")
+	count(descPicks, float64(c.node.catalog.PickCounts().OK.Load()), "ok")
+	count(descPicks, float64(c.node.catalog.PickCounts().NoPeer.Load()), "none")
 	if d := c.dns.server.Load(); d != nil {
 		count(descDNS, float64(d.QueryCounts().OK.Load()), "ok")
 		count(descDNS, float64(d.QueryCounts().Empty.Load()), "none")

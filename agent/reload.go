@@ -35,7 +35,7 @@ type reloader struct {
 	current atomic.Pointer[Config]
 
 	mu       sync.Mutex         // held during a reload
-	contents config.Contents    // digests of the files that the current settings name
+	contents config.FileDigests // digests of the files that the current settings name
 	consul   *httpserver.Server // nil if not configured
 	disk     diskqueue.Queue    // bounds the time for reading the settings
 
@@ -45,7 +45,7 @@ type reloader struct {
 
 func (r *reloader) start() {
 	r.current.Store(new(*r.cfg))
-	r.contents = config.ReadContents(*r.cfg)
+	r.contents = config.ReadFileDigests(*r.cfg)
 	r.lastSuccess.Store(r.cfg.Seams.Now().UnixNano())
 	r.logWarnings(*r.cfg)
 }
@@ -153,12 +153,12 @@ func (r *reloader) readSettings() (Config, error) {
 func (r *reloader) apply(ctx context.Context, next Config) (config.Changes, error) {
 	old := r.current.Load()
 	merged := *old
-	contents := config.ReadContents(next)
+	contents := config.ReadFileDigests(next)
 	// Two changes need a restart: an open listener cannot switch between HTTP and
 	// HTTPS, and a new DNS listener cannot bind a port that the old one still holds.
 	tlsToggled := (old.HTTP.TLS.CertFile == "") != (next.HTTP.TLS.CertFile == "")
 	dnsPortInUse := next.DNS.Addr != old.DNS.Addr && collide(next.DNS.Addr, r.dns.addr())
-	changes := config.Take(&merged, next, r.contents, contents, func(path string) bool {
+	changes := config.ApplyReload(&merged, next, r.contents, contents, func(path string) bool {
 		tlsNeedsRestart := tlsToggled && strings.HasPrefix(path, "http.tls.")
 		dnsNeedsRestart := dnsPortInUse && (path == "dns.addr" || path == "dns.insecure")
 		return tlsNeedsRestart || dnsNeedsRestart
@@ -197,7 +197,7 @@ func (r *reloader) apply(ctx context.Context, next Config) (config.Changes, erro
 		}
 	}
 	if r.log.setConfigured(merged.Log.Level) {
-		changes.Apply("log.level")
+		changes.MarkApplied("log.level")
 	}
 	r.endpoint.tls.Store(res.tls)
 	errs := []error{r.node.cluster.SetSeeds(merged.Join)}

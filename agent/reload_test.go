@@ -145,7 +145,7 @@ func queryRcode(a *agent.Agent, name string) string {
 	return mdns.RcodeToString[m.Rcode]
 }
 
-// A reload puts every Live setting of the table in force.
+// A reload puts every Reloadable setting of the table in force.
 func TestReloadTakesEveryLiveSetting(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -277,7 +277,7 @@ func TestReloadTakesEveryLiveSetting(t *testing.T) {
 		testedSettings[path] = true
 	}
 	for _, s := range config.Settings {
-		if s.Live && !testedSettings[s.Path] {
+		if s.Reloadable && !testedSettings[s.Path] {
 			t.Errorf("%s is Live in the table; show here that a reload takes it", s.Path)
 		}
 	}

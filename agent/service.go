@@ -117,7 +117,7 @@ func (n *membership) Drain(_ context.Context, name string, q api.DrainRequest) (
 		out.StillDrained = n.registry.StillDrained()
 	}
 	if !q.Draining {
-		out.StillOut = n.catalog.StillOut(n.cfg.Name, name)
+		out.StillOut = n.catalog.ExplainOutOfRotation(n.cfg.Name, name)
 	}
 	return out, nil
 }

@@ -49,7 +49,7 @@ var settings = sync.OnceValue(func() []Setting {
 		kind := config.KindOf(Config{}, s.Path)
 		out = append(out, Setting{
 			Path: s.Path, Variable: s.Variable(), Flag: s.Flag, Usage: s.Usage(),
-			Switch: kind == config.Switch, List: kind == config.List, Live: s.Live,
+			Switch: kind == config.Bool, List: kind == config.List, Live: s.Reloadable,
 		})
 	}
 	return out
@@ -57,13 +57,17 @@ var settings = sync.OnceValue(func() []Setting {
 
 // StrayVariables returns a warning for every variable in environ that looks like a
 // misspelt setting. Config.Warnings includes them.
-func StrayVariables(environ []string) []string { return config.Describe(config.Stray(environ)) }
+func StrayVariables(environ []string) []string {
+	return config.FormatWarnings(config.CheckUnknownVariables(environ))
+}
 
 // Warnings returns a line for each value that Load or ReadConfig found valid but
 // probably unintended, such as quotes that are part of a value, with its location and
 // fix. With paths, such as redis or http.addr, it returns only the warnings about these
 // settings. An agent logs them when it starts and reloads.
-func (c Config) Warnings(paths ...string) []string { return config.Describe(c.warnings, paths...) }
+func (c Config) Warnings(paths ...string) []string {
+	return config.FormatWarnings(c.warnings, paths...)
+}
 
 // SampleConfig returns a peer.yaml that has every setting in a comment.
 func SampleConfig() string { return config.Sample() }
@@ -125,7 +129,7 @@ func Load(src Sources) (Effective, error) {
 		again, err := Load(src)
 		return again.Config, err
 	}
-	from.InspectPassword()
+	from.WarnPasswordSpaces()
 	e.Config.origins = from.Origins()
 	e.Config.warnings = from.Warnings
 	e.Files = append(from.Files, config.NamedFiles(e.Config)...)

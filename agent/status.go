@@ -119,11 +119,11 @@ func (o *monitor) status(plain election.Found) api.Status {
 // have no instance in rotation.
 func (o *monitor) fillRotation(s *api.Status) {
 	known := o.node.catalog.State()
-	s.Selector.Eligible = known.Find("").Eligible()
+	s.Selector.Eligible = known.Find("").EligibleCount()
 	s.Services.Known = len(known.Services)
 	for _, service := range known.Services {
 		switch {
-		case service.InRotation():
+		case service.AnyEligible():
 		case service.Drained():
 			s.Services.Drained = append(s.Services.Drained, service.Name)
 		default:

@@ -97,11 +97,11 @@ func TestEventsAndExplanations(t *testing.T) {
 		if got := feed.Member(cluster.Event{Type: cluster.Overdue, Member: tt.m}).Text; got != tt.event {
 			t.Errorf("event: got %q, want %q", got, tt.event)
 		}
-		if got := (&catalog.Endpoint{Member: tt.m}).Why(); got != tt.why {
+		if got := (&catalog.Endpoint{Member: tt.m}).IneligibleReason(); got != tt.why {
 			t.Errorf("why: got %q, want %q", got, tt.why)
 		}
 	}
-	if got := (&catalog.Endpoint{Member: memberInState("b", cluster.Failed, cluster.CauseUnreachable)}).Why(); got != "failed (unreachable)" {
+	if got := (&catalog.Endpoint{Member: memberInState("b", cluster.Failed, cluster.CauseUnreachable)}).IneligibleReason(); got != "failed (unreachable)" {
 		t.Errorf("of a failed one: %q", got)
 	}
 }

@@ -82,9 +82,9 @@ func BenchmarkChange(b *testing.B) {
 				})
 			}
 			c := catalog.New(catalog.Config{
-				View: func() *cluster.View { v, _ := t.now(); return v }, Changed: t.await,
-				Settled: func() error { return nil }, Name: "a", Now: time.Now,
-				Local: func(string) *api.LocalService { return nil },
+				View: func() *cluster.View { v, _ := t.now(); return v }, WaitForChange: t.await,
+				CheckSettled: func() error { return nil }, Name: "a", Now: time.Now,
+				LocalService: func(string) *api.LocalService { return nil },
 			})
 			l, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {

@@ -21,20 +21,20 @@ import (
 type Config struct {
 	// View returns the newest snapshot of the cluster.
 	View func() *cluster.View
-	// Changed blocks until there is a View whose Index differs from index.
-	Changed func(ctx context.Context, index uint64) error
-	// Settled returns an error while the View is incomplete and must not be used for answers.
-	Settled func() error
+	// WaitForChange blocks until there is a View whose Index differs from index.
+	WaitForChange func(ctx context.Context, index uint64) error
+	// CheckSettled returns an error while the View is incomplete and must not be used for answers.
+	CheckSettled func() error
 	// Name is the name of the local member. It seeds the selectors, so that each agent has a
 	// different round-robin order.
 	Name string
 	// ZoneTag is the member tag that holds the zone, and LocalZone returns the local zone, which may
 	// change. Instances in that zone are preferred. Default: no zones.
-	ZoneTag string
-	Home    func() string
-	// Local returns the details of a service on this host that are not gossiped, or nil.
+	ZoneTag   string
+	LocalZone func() string
+	// LocalService returns the details of a service on this host that are not gossiped, or nil.
 	// key identifies the instance on this host (cluster.Service.Key).
-	Local func(key string) *api.LocalService
+	LocalService func(key string) *api.LocalService
 	// OnReport is called with the result of each request that is passed to Catalog.Report.
 	// Default: none.
 	OnReport func(e *Endpoint, ok bool)
@@ -46,7 +46,7 @@ type Config struct {
 // for concurrent use.
 type Catalog struct {
 	cfg   Config
-	picks Served
+	picks PickCounts
 
 	mu        sync.Mutex
 	state     *State
@@ -71,7 +71,7 @@ func (c *Catalog) refresh() *State {
 	if v.Index <= c.state.view.Index {
 		return c.state
 	}
-	c.state = c.state.next(v)
+	c.state = c.state.withView(v)
 	maps.DeleteFunc(c.selectors, func(name string, _ *cachedSelector) bool { return c.state.Find(name) == nil })
 	return c.state
 }
@@ -88,10 +88,10 @@ type cachedSelector struct {
 // refreshInterval is the maximum age of the round-trip times and loads that a pick is based on.
 const refreshInterval = time.Second
 
-// Turns returns the selector that load-balances the service called name, or the members
+// Selector returns the selector that load-balances the service called name, or the members
 // themselves if name is empty. It returns nil if no member runs the service. If needRTTs is set,
 // the selector's round-trip times are at most refreshInterval old.
-func (c *Catalog) Turns(name string, needRTTs bool) *selector.Selector[*Endpoint] {
+func (c *Catalog) Selector(name string, needRTTs bool) *selector.Selector[*Endpoint] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	service := c.refresh().Find(name)
@@ -132,7 +132,7 @@ func (c *Catalog) localZone() string {
 	if c.cfg.ZoneTag == "" {
 		return ""
 	}
-	return c.cfg.Home()
+	return c.cfg.LocalZone()
 }
 
 func (c *Catalog) newSelector() *selector.Selector[*Endpoint] {
@@ -141,7 +141,7 @@ func (c *Catalog) newSelector() *selector.Selector[*Endpoint] {
 		Seed:    c.cfg.Name,
 		Self:    c.cfg.Name,
 		Weight:  (*Endpoint).Weight,
-		Standby: (*Endpoint).standby,
+		Standby: (*Endpoint).isLastResort,
 		RTT: func(e *Endpoint) time.Duration {
 			if e.Member.Self {
 				return 1 // the shortest possible time; 0 would mean unknown

@@ -51,9 +51,9 @@ func (t *fakeCluster) publish() {
 
 func (t *fakeCluster) catalog() *catalog.Catalog {
 	return catalog.New(catalog.Config{
-		View: func() *cluster.View { return t.view }, Changed: func(context.Context, uint64) error { return nil },
-		Settled: func() error { return nil }, Name: "a", Now: time.Now,
-		Local: func(string) *api.LocalService { return nil },
+		View: func() *cluster.View { return t.view }, WaitForChange: func(context.Context, uint64) error { return nil },
+		CheckSettled: func() error { return nil }, Name: "a", Now: time.Now,
+		LocalService: func(string) *api.LocalService { return nil },
 	})
 }
 
@@ -181,12 +181,12 @@ func TestTurnsFollow(t *testing.T) {
 	if got := turns("") + ", " + turns("web"); got != "a c, a" {
 		t.Errorf("after b is suspect and web critical on c: got %s", got)
 	}
-	if s := c.State(); !s.Find("web").InRotation() || s.Find("").Eligible() != 2 {
-		t.Errorf("web is in rotation: %v, %d members are handed out", s.Find("web").InRotation(), s.Find("").Eligible())
+	if s := c.State(); !s.Find("web").AnyEligible() || s.Find("").EligibleCount() != 2 {
+		t.Errorf("web is in rotation: %v, %d members are handed out", s.Find("web").AnyEligible(), s.Find("").EligibleCount())
 	}
 	w.set(cluster.Member{Name: "a", Instance: 1, State: cluster.Left, Services: web})
 	w.publish()
-	if s := c.State(); s.Find("web").InRotation() || len(s.Find("web").Endpoints) != 2 {
+	if s := c.State(); s.Find("web").AnyEligible() || len(s.Find("web").Endpoints) != 2 {
 		t.Errorf("web is in rotation without any: %v", formatState(s))
 	}
 }
@@ -208,8 +208,8 @@ func TestZoneThatFails(t *testing.T) {
 	w.publish()
 	for policy, want := range map[api.Policy]int{api.PolicyRoundRobin: 10, api.PolicyNearest: 30} {
 		c := catalog.New(catalog.Config{
-			View: func() *cluster.View { return w.view }, Settled: func() error { return nil },
-			Name: "a", ZoneTag: "zone", Home: func() string { return "x" }, Now: time.Now,
+			View: func() *cluster.View { return w.view }, CheckSettled: func() error { return nil },
+			Name: "a", ZoneTag: "zone", LocalZone: func() string { return "x" }, Now: time.Now,
 		})
 		got := 0
 		for range 30 {

@@ -66,8 +66,8 @@ func (e *Endpoint) hostDraining() bool {
 	return !elected
 }
 
-// standby reports whether e is selected only when no healthy instance is left.
-func (e *Endpoint) standby() bool { return e.Service.Health == checks.Warning }
+// isLastResort reports whether e is selected only when no healthy instance is left.
+func (e *Endpoint) isLastResort() bool { return e.Service.Health == checks.Warning }
 
 // Addr returns the address at which e listens, without the port.
 func (e *Endpoint) Addr() string {
@@ -85,8 +85,8 @@ func (e *Endpoint) Port() uint16 {
 	return e.Member.Addr.Port()
 }
 
-// Why returns the reasons why e is out of rotation, or "" if it is in rotation.
-func (e *Endpoint) Why() string {
+// IneligibleReason returns the reasons why e is out of rotation, or "" if it is in rotation.
+func (e *Endpoint) IneligibleReason() string {
 	var out []string
 	switch m := e.Member; {
 	case m.State != cluster.Alive:

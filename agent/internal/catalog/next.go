@@ -17,18 +17,18 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// Served counts the calls of Next by result: OK returned a peer, NoPeer found none.
-type Served struct{ OK, None atomic.Uint64 }
+// PickCounts counts the calls of Next by result: OK returned a peer, NoPeer found none.
+type PickCounts struct{ OK, NoPeer atomic.Uint64 }
 
-// Served returns the counters of Next.
-func (c *Catalog) Served() *Served { return &c.picks }
+// PickCounts returns the counters of Next.
+func (c *Catalog) PickCounts() *PickCounts { return &c.picks }
 
 // Next selects up to q.Count different peers, which are instances of q.Service or, without a
 // service, members. It returns the load balancer's pick, followed by others in
 // failover order. If no peer is live or matches q, the error is an *api.Problem. With q.Explain
 // it describes the choice without advancing the rotation.
 func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
-	if err := c.cfg.Settled(); err != nil {
+	if err := c.cfg.CheckSettled(); err != nil {
 		return api.Next{}, err
 	}
 	q.Exclude = c.splitValues(q.Service, q.Exclude, (*Endpoint).matchesName)
@@ -38,7 +38,7 @@ func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 		q.Policy = api.PolicyOwner
 	}
 	if q.Policy == api.PolicyOwner {
-		return c.owner(q)
+		return c.nextOwner(q)
 	}
 	policy := selector.RoundRobin
 	if q.Policy != "" {
@@ -64,14 +64,14 @@ func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 	}
 	if s != nil {
 		for e, tier := range s.Order(want) {
-			out.Peers = append(out.Peers, nextPeer(e, tier))
+			out.Peers = append(out.Peers, apiPeer(e, tier))
 			if len(out.Peers) == count {
 				break
 			}
 		}
 	}
 	if len(out.Peers) == 0 {
-		c.picks.None.Add(1)
+		c.picks.NoPeer.Add(1)
 		return api.Next{}, c.noPeersError(q)
 	}
 	c.picks.OK.Add(1)
@@ -81,7 +81,7 @@ func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 // selectorFor returns the selector for the instances that match the filters of q, or nil if no
 // member runs the service.
 func (c *Catalog) selectorFor(q api.NextQuery, policy selector.Policy) *selector.Selector[*Endpoint] {
-	s := c.Turns(q.Service, policy == selector.Nearest)
+	s := c.Selector(q.Service, policy == selector.Nearest)
 	if s == nil {
 		return nil
 	}
@@ -107,7 +107,7 @@ func hasTag(tags map[string]string, key, value string) bool {
 	return ok && got == value
 }
 
-func nextPeer(e *Endpoint, tier selector.Tier) api.NextPeer {
+func apiPeer(e *Endpoint, tier selector.Tier) api.NextPeer {
 	return api.NextPeer{
 		Name: e.Member.Name, Addr: e.Addr(), Service: e.Service.Name, ID: e.Service.Key(), Port: e.Port(),
 		Tags: e.Member.Tags, RTTMS: text.Millis(e.Member.RTT()), Tier: api.Tier(tier.String()),
@@ -127,14 +127,14 @@ func (c *Catalog) explain(out *api.Next, s *selector.Selector[*Endpoint], q api.
 		for _, st := range s.Explain(want) {
 			e := st.Peer
 			seen[key{e.Member.Instance, e.id()}] = true
-			entry := e.standing(st.Rank, st.Why)
+			entry := e.explainEntry(st.Rank, st.Why)
 			entry.Share = st.Share
 			entry.Strikes = st.Strikes
 			entry.LatencyMS = text.Millis(st.Latency)
 			if st.Rank >= 0 {
 				entry.Tier = api.Tier(st.Tier.String())
 				if len(out.Peers) < count {
-					out.Peers = append(out.Peers, nextPeer(e, st.Tier))
+					out.Peers = append(out.Peers, apiPeer(e, st.Tier))
 				}
 			}
 			out.Explain = append(out.Explain, entry)
@@ -152,20 +152,20 @@ func (c *Catalog) explain(out *api.Next, s *selector.Selector[*Endpoint], q api.
 		case q.Service == "":
 			endpoints = append(endpoints, memberEndpoint)
 		case len(endpoints) == 0:
-			why := strings.TrimSuffix("it does not run "+q.Service+"; "+memberEndpoint.Why(), "; ")
-			out.Explain = append(out.Explain, memberEndpoint.standing(-1, why))
+			why := strings.TrimSuffix("it does not run "+q.Service+"; "+memberEndpoint.IneligibleReason(), "; ")
+			out.Explain = append(out.Explain, memberEndpoint.explainEntry(-1, why))
 		}
 		for _, e := range endpoints {
 			if !seen[key{m.Instance, e.id()}] {
-				out.Explain = append(out.Explain, e.standing(-1, e.Why()))
+				out.Explain = append(out.Explain, e.explainEntry(-1, e.IneligibleReason()))
 			}
 		}
 	}
 }
 
-// standing returns the entry for e in an explanation. rank is its position in the order of
+// explainEntry returns the entry for e in an explanation. rank is its position in the order of
 // selection, or -1 if it cannot be selected.
-func (e *Endpoint) standing(rank int, why string) api.Standing {
+func (e *Endpoint) explainEntry(rank int, why string) api.Standing {
 	return api.Standing{Name: e.Member.Name, ID: e.Service.Key(), Addr: e.Addr(), Port: e.Port(), Rank: rank, Why: why}
 }
 
@@ -178,7 +178,7 @@ func (c *Catalog) Report(r api.NextReport) error {
 	if r.LatencyMS < 0 || r.LatencyMS > 1e9 || math.IsNaN(r.LatencyMS) {
 		return api.KindBadRequest.Problem(fmt.Sprintf("latency_ms %g", r.LatencyMS), "want milliseconds from 0 up, or leave it out")
 	}
-	s := c.Turns(r.Service, false)
+	s := c.Selector(r.Service, false)
 	if s == nil {
 		return api.KindNoService.Problem(fmt.Sprintf("no host runs a service %.80q", r.Service), "see /v1/services for those that are known here")
 	}
@@ -192,7 +192,7 @@ func (c *Catalog) Report(r api.NextReport) error {
 	// The selector ignores reports about an instance that may not be selected. A report without an ID
 	// applies to all instances on the host.
 	if service := c.State().Find(r.Service); service != nil {
-		for _, e := range service.On(r.Name) {
+		for _, e := range service.OnMember(r.Name) {
 			if r.ID == "" || r.ID == e.Service.Key() {
 				s.Report(e, err, time.Duration(r.LatencyMS*float64(time.Millisecond)))
 				if c.cfg.OnReport != nil {
@@ -232,7 +232,7 @@ func (c *Catalog) excludedIDs(q api.NextQuery) []string {
 	var out []string
 	for _, ref := range q.Exclude {
 		name, _, _ := strings.Cut(ref, "/")
-		for _, e := range service.On(name) {
+		for _, e := range service.OnMember(name) {
 			if e.matchesName(ref) {
 				out = append(out, e.id())
 			}

@@ -15,7 +15,7 @@ import (
 // and names a few of them.
 func (c *Catalog) noPeersError(q api.NextQuery) error {
 	s := c.State()
-	live := s.Find("").Eligible() // the unnamed service lists the members themselves
+	live := s.Find("").EligibleCount() // the unnamed service lists the members themselves
 	if live == 0 {
 		return api.KindNoPeers.Problem("members known: "+summarizeReasons(s.Find(""), api.NextQuery{}),
 			"start more agents, or see `peer members` for why they are not alive"+recoveryHints(s.Find("")))
@@ -46,25 +46,25 @@ func recoveryHints(s *Service) string {
 	return strings.Join(append([]string{""}, out...), "; ")
 }
 
-// StillOut explains why endpoints of the local member are out of rotation (not
+// ExplainOutOfRotation explains why endpoints of the local member are out of rotation (not
 // selectable), and how they recover. It returns "" if all are in rotation. node is the name of the
 // local member.
 //
 // If name is empty, the endpoint is the member itself. If the member runs a service with that
 // name, the endpoints are the instances of that service. Otherwise name is an instance ID.
-func (c *Catalog) StillOut(node, name string) string {
+func (c *Catalog) ExplainOutOfRotation(node, name string) string {
 	s := c.State()
 	services := s.Services
 	if name == "" {
 		services = []*Service{s.members}
 	}
-	isServiceName := slices.ContainsFunc(services, func(service *Service) bool { return service.Name == name && len(service.On(node)) > 0 })
+	isServiceName := slices.ContainsFunc(services, func(service *Service) bool { return service.Name == name && len(service.OnMember(node)) > 0 })
 	var out []string
 	for _, service := range services {
-		for _, e := range service.On(node) {
+		for _, e := range service.OnMember(node) {
 			matchesID := !isServiceName && e.Service.Key() == name
 			selected := service.Name == name || matchesID
-			if why := e.Why(); why != "" && e.Member.Self && selected {
+			if why := e.IneligibleReason(); why != "" && e.Member.Self && selected {
 				if key := e.Service.Key(); key != name {
 					why = key + ": " + why
 				}

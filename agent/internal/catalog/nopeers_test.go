@@ -94,10 +94,10 @@ func TestWaysBack(t *testing.T) {
 		if _, err := c.Next(api.NextQuery{Service: "web"}); !errors.As(err, &p) || p.Detail != "instances of web: "+tt.nobody || p.Fix != "see `peer next --explain web`; "+tt.way {
 			t.Errorf("got %v\nwant %s; %s", err, tt.nobody, tt.way)
 		}
-		if got, want := c.StillOut("a", "web"), tt.why+"; "+tt.way; got != want {
+		if got, want := c.ExplainOutOfRotation("a", "web"), tt.why+"; "+tt.way; got != want {
 			t.Errorf("the service is still out: %q\nwant %q", got, want)
 		}
-		got := c.StillOut("a", "")
+		got := c.ExplainOutOfRotation("a", "")
 		wrong := got != "" && got != tt.host+"; "+tt.way
 		missing := got == "" && tt.host != ""
 		if wrong || missing {

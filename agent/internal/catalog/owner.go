@@ -9,10 +9,10 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// owner implements Next for the policy "owner": it returns the instance that owns the shard of
+// nextOwner implements Next for the policy "owner": it returns the instance that owns the shard of
 // q.Key, and never falls back to another one. In a sharded service, the elected owner of each
 // shard registers an instance whose ID names that shard.
-func (c *Catalog) owner(q api.NextQuery) (api.Next, error) {
+func (c *Catalog) nextOwner(q api.NextQuery) (api.Next, error) {
 	if q.Service == "" || q.Key == "" || q.Explain {
 		return api.Next{}, api.KindBadRequest.Problem("the policy owner needs a service and a key, and has nothing to explain",
 			"write `peer next --policy owner --key KEY SERVICE`; `peer shards` shows all owners")
@@ -28,16 +28,16 @@ func (c *Catalog) owner(q api.NextQuery) (api.Next, error) {
 			switch {
 			case e.Service.ID != shardID:
 			case !e.Eligible():
-				problem = fmt.Sprintf("is owned by %s, which is out of rotation: %s", e.Member.Name, e.Why())
+				problem = fmt.Sprintf("is owned by %s, which is out of rotation: %s", e.Member.Name, e.IneligibleReason())
 			case !e.matches(q):
 				problem = fmt.Sprintf("is owned by %s, which the request excludes", e.Member.Name)
 			default:
 				c.picks.OK.Add(1)
-				return api.Next{Schema: api.SchemaNext, Policy: api.PolicyOwner, Peers: []api.NextPeer{nextPeer(e, selector.Live)}}, nil
+				return api.Next{Schema: api.SchemaNext, Policy: api.PolicyOwner, Peers: []api.NextPeer{apiPeer(e, selector.Live)}}, nil
 			}
 		}
 	}
-	c.picks.None.Add(1)
+	c.picks.NoPeer.Add(1)
 	return api.Next{}, api.KindNoOwner.Problem(fmt.Sprintf("%s, the shard of the key %.80q, %s", shardID, q.Key, problem),
 		"try again, since a hand-over is short; if it lasts, see `peer shards`")
 }

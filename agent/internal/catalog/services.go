@@ -11,19 +11,19 @@ import (
 
 // Services returns the services of the whole cluster, sorted by name.
 func (c *Catalog) Services() (api.Services, error) {
-	if err := c.cfg.Settled(); err != nil {
+	if err := c.cfg.CheckSettled(); err != nil {
 		return api.Services{}, err
 	}
-	return c.Known(), nil
+	return c.KnownServices(), nil
 }
 
-// Known is like Services, but also answers while the agent's view of the cluster may be incomplete,
-// as before it has joined.
-func (c *Catalog) Known() api.Services {
+// KnownServices is like Services, but also answers while the agent's view of the cluster may be
+// incomplete, as before it has joined.
+func (c *Catalog) KnownServices() api.Services {
 	s := c.State()
 	out := api.Services{Schema: api.SchemaServices, SeenBy: c.cfg.Name, Index: s.Index, AsOf: c.cfg.Now().UTC(), Services: []api.ServiceGroup{}}
 	for _, service := range s.Services {
-		out.Services = append(out.Services, c.group(service))
+		out.Services = append(out.Services, c.apiGroup(service))
 	}
 	return out
 }
@@ -33,7 +33,7 @@ func (c *Catalog) Known() api.Services {
 // members that have changed. For a service that runs nowhere, the result has no instances, and
 // its Index is that of the whole catalog.
 func (c *Catalog) Service(name string, since uint64) (api.ServiceGroup, error) {
-	if err := c.cfg.Settled(); err != nil {
+	if err := c.cfg.CheckSettled(); err != nil {
 		return api.ServiceGroup{}, err
 	}
 	s := c.State()
@@ -43,22 +43,22 @@ func (c *Catalog) Service(name string, since uint64) (api.ServiceGroup, error) {
 	}
 	nodes, known := service.ChangedSince(since)
 	if since == 0 || !known || len(nodes) == 0 {
-		return c.group(service), nil
+		return c.apiGroup(service), nil
 	}
-	group := api.ServiceGroup{Name: service.Name, Index: service.Index, Tags: service.Tags(), Eligible: service.Eligible(), Since: since, Nodes: nodes}
+	group := api.ServiceGroup{Name: service.Name, Index: service.Index, Tags: service.Tags(), Eligible: service.EligibleCount(), Since: since, Nodes: nodes}
 	for _, node := range nodes {
-		for _, e := range service.On(node) {
-			group.Instances = append(group.Instances, c.instance(e))
+		for _, e := range service.OnMember(node) {
+			group.Instances = append(group.Instances, c.apiInstance(e))
 		}
 	}
 	return group, nil
 }
 
-// group converts a service with all its instances to its API form.
-func (c *Catalog) group(service *Service) api.ServiceGroup {
+// apiGroup converts a service with all its instances to its API form.
+func (c *Catalog) apiGroup(service *Service) api.ServiceGroup {
 	group := api.ServiceGroup{Name: service.Name, Index: service.Index, Tags: service.Tags(), Instances: make([]api.ServiceInstance, 0, len(service.Endpoints))}
 	for _, e := range service.Endpoints {
-		instance := c.instance(e)
+		instance := c.apiInstance(e)
 		if instance.Eligible {
 			group.Eligible++
 		}
@@ -77,8 +77,8 @@ func (s *Service) Tags() []string {
 	return slices.Compact(out)
 }
 
-// instance converts an endpoint to its API form.
-func (c *Catalog) instance(e *Endpoint) api.ServiceInstance {
+// apiInstance converts an endpoint to its API form.
+func (c *Catalog) apiInstance(e *Endpoint) api.ServiceInstance {
 	out := api.ServiceInstance{
 		ID: e.Service.Key(), Node: e.Member.Name, Addr: e.Addr(), Port: e.Port(), Tags: e.Service.Tags, Weight: e.Weight(), Health: api.ServiceHealth(e.Service.Health),
 		Meta: e.Service.Meta, State: api.State(e.Member.State), Eligible: e.Eligible(),
@@ -92,7 +92,7 @@ func (c *Catalog) instance(e *Endpoint) api.ServiceInstance {
 		out.Load = &load
 	}
 	if out.Self {
-		out.Local = c.cfg.Local(e.Service.Key())
+		out.Local = c.cfg.LocalService(e.Service.Key())
 	}
 	return out
 }
@@ -102,10 +102,10 @@ func (c *Catalog) instance(e *Endpoint) api.ServiceInstance {
 func (c *Catalog) ServicesChanged(ctx context.Context, name string, index uint64) error {
 	for {
 		s := c.State()
-		if s.Since(name) != index {
+		if s.ChangeIndex(name) != index {
 			return nil
 		}
-		if err := c.cfg.Changed(ctx, s.view.Index); err != nil {
+		if err := c.cfg.WaitForChange(ctx, s.view.Index); err != nil {
 			return err
 		}
 	}

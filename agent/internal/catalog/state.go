@@ -89,18 +89,18 @@ func (s *State) FindFold(name string) *Service {
 
 func byName(s *Service, name string) int { return strings.Compare(s.Name, name) }
 
-// Since returns the index of the View in which the service called name last changed. For an
+// ChangeIndex returns the index of the View in which the service called name last changed. For an
 // empty name or a service that runs nowhere, it returns s.Index, the last change of any service.
-func (s *State) Since(name string) uint64 {
+func (s *State) ChangeIndex(name string) uint64 {
 	if service := s.Find(name); service != nil && name != "" {
 		return service.Index
 	}
 	return s.Index
 }
 
-// On returns the instances of s on the member called name. During a name conflict, that includes
-// all members with this name.
-func (s *Service) On(name string) []*Endpoint {
+// OnMember returns the instances of s on the member called name. During a name conflict, that
+// includes all members with this name.
+func (s *Service) OnMember(name string) []*Endpoint {
 	at, _ := slices.BinarySearchFunc(s.Endpoints, name, func(e *Endpoint, name string) int { return strings.Compare(e.Member.Name, name) })
 	end := at
 	for end < len(s.Endpoints) && s.Endpoints[end].Member.Name == name {
@@ -109,11 +109,11 @@ func (s *Service) On(name string) []*Endpoint {
 	return s.Endpoints[at:end]
 }
 
-// Eligible returns the number of instances of s that may be selected.
-func (s *Service) Eligible() int { return len(s.eligible()) }
+// EligibleCount returns the number of instances of s that may be selected.
+func (s *Service) EligibleCount() int { return len(s.eligible()) }
 
-// InRotation reports whether any instance of s may be selected.
-func (s *Service) InRotation() bool { return slices.ContainsFunc(s.Endpoints, (*Endpoint).Eligible) }
+// AnyEligible reports whether any instance of s may be selected.
+func (s *Service) AnyEligible() bool { return slices.ContainsFunc(s.Endpoints, (*Endpoint).Eligible) }
 
 // Drained reports whether every instance of s is draining.
 func (s *Service) Drained() bool {
@@ -150,9 +150,9 @@ type edit struct {
 	endpoints []*Endpoint     // the new instances; empty if all were removed
 }
 
-// next returns the State for the later View v. It rebuilds only the services of members that
+// withView returns the State for the later View v. It rebuilds only the services of members that
 // differ between the two Views.
-func (s *State) next(v *cluster.View) *State {
+func (s *State) withView(v *cluster.View) *State {
 	next := &State{Index: s.Index, Services: s.Services, view: v, members: s.members}
 	var members []edit
 	services := map[string][]edit{} // keyed by service name; each list is sorted by member
@@ -230,7 +230,7 @@ func (s *Service) withEdits(edits []edit, index uint64) *Service {
 	rest := s.Endpoints
 	var changes []change
 	for _, e := range edits {
-		at, _ := slices.BinarySearchFunc(rest, e.member, func(x *Endpoint, m *cluster.Member) int { return compare(&x.Member, m) })
+		at, _ := slices.BinarySearchFunc(rest, e.member, func(x *Endpoint, m *cluster.Member) int { return compareMembers(&x.Member, m) })
 		end := at
 		for end < len(rest) && rest[end].Member.Instance == e.member.Instance {
 			end++
@@ -250,9 +250,9 @@ func (s *Service) withEdits(edits []edit, index uint64) *Service {
 	return out
 }
 
-// compare orders members as a View does ("member order"): by name, then by Instance, the random
-// ID of the agent's process.
-func compare(a, b *cluster.Member) int {
+// compareMembers orders members as a View does ("member order"): by name, then by Instance, the
+// random ID of the agent's process.
+func compareMembers(a, b *cluster.Member) int {
 	if a.Instance == b.Instance {
 		return 0
 	}
@@ -266,7 +266,7 @@ type difference struct{ before, after *cluster.Member }
 // differences returns the members that were added, changed or removed between two Views, in
 // member order.
 func differences(before, after *cluster.View) (out []difference) {
-	order := func(a cluster.Member, b *cluster.Member) int { return compare(&a, b) }
+	order := func(a cluster.Member, b *cluster.Member) int { return compareMembers(&a, b) }
 	// The number of removed members is the net decrease, plus the number of added members. The
 	// loop counts the latter.
 	removed := len(before.Members) - len(after.Members)
@@ -289,7 +289,7 @@ func differences(before, after *cluster.View) (out []difference) {
 	j := 0
 	for i := range before.Members {
 		m := &before.Members[i]
-		for j < len(after.Members) && compare(&after.Members[j], m) < 0 {
+		for j < len(after.Members) && compareMembers(&after.Members[j], m) < 0 {
 			j++
 		}
 		if j == len(after.Members) || after.Members[j].Instance != m.Instance {
@@ -300,6 +300,6 @@ func differences(before, after *cluster.View) (out []difference) {
 			}
 		}
 	}
-	slices.SortFunc(out, func(a, b difference) int { return compare(cmp.Or(a.after, a.before), cmp.Or(b.after, b.before)) })
+	slices.SortFunc(out, func(a, b difference) int { return compareMembers(cmp.Or(a.after, a.before), cmp.Or(b.after, b.before)) })
 	return out
 }

@@ -12,7 +12,7 @@ import (
 // its zero fields are changed.
 func Fill(into any) {
 	for path, v := range fields(reflect.ValueOf(into).Elem()) {
-		if s := find(path); s != nil && s.Default != "" && v.IsZero() {
+		if s := findSetting(path); s != nil && s.Default != "" && v.IsZero() {
 			if err := parse(v, s.Default); err != nil {
 				panic(path + ": " + err.Error())
 			}
@@ -25,11 +25,11 @@ func Fill(into any) {
 func Check(c any) error {
 	var errs []error
 	for path, v := range fields(reflect.ValueOf(c)) {
-		s := find(path)
+		s := findSetting(path)
 		if s == nil || s.Check == nil {
 			continue
 		}
-		for valuePath, text := range texts(path, v) {
+		for valuePath, text := range formatEntries(path, v) {
 			err := s.Check(text)
 			// The error may quote the value. Replace it if the value is a misplaced URL with a password.
 			if err != nil && s.Redact == nil && strings.Contains(text, "://") {

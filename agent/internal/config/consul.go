@@ -15,8 +15,8 @@ import (
 
 // These are the texts of errors about Consul files that peer cannot use.
 const (
-	noHCL        = "peer does not read HCL: write the service in YAML or JSON, in a file whose name ends in .yaml (`peer help moving` has the keys)"
-	noHostChecks = "peer checks services, not hosts: move the check into the definition of its service, or remove it"
+	msgNoHCL        = "peer does not read HCL: write the service in YAML or JSON, in a file whose name ends in .yaml (`peer help moving` has the keys)"
+	msgNoHostChecks = "peer checks services, not hosts: move the check into the definition of its service, or remove it"
 )
 
 // looksLikeHCL reports whether data has a line that begins a block or a list of Consul's HCL.
@@ -33,7 +33,7 @@ func (l *loader) decodeConsulKey(key, value *node, root reflect.Value) bool {
 		entry.consulKey = key.text
 		l.decode(&node{kind: list, at: value.at, values: []*node{&entry}}, "services", valueOf(root, "services"))
 	case consul.IsCheckListKey(key.text):
-		l.fail(key, key.text, noHostChecks)
+		l.fail(key, key.text, msgNoHostChecks)
 	default:
 		return false
 	}
@@ -92,7 +92,7 @@ func checksOf(service *node) (out []*node) {
 // so that it gets the same warnings as any other service. Besides Consul's keys, the definition
 // may have peer's key "local", which limits the service to this host.
 func (l *loader) decodeConsulService(n *node, path string, v reflect.Value) {
-	definition := n.plain().(map[string]any)
+	definition := n.toGoValue().(map[string]any)
 	local := definition["local"]
 	delete(definition, "local")
 	s, ignored, err := consul.ServiceFromFile(definition)
@@ -111,7 +111,7 @@ func (l *loader) decodeConsulService(n *node, path string, v reflect.Value) {
 	}
 	var checkEntries []any
 	for _, spec := range s.Checks {
-		checkEntries = append(checkEntries, checkKeys(spec))
+		checkEntries = append(checkEntries, checkSpecToMap(spec))
 	}
 	service := nodeOf(n.at, map[string]any{
 		"id": s.ID, "name": s.Name, "port": s.Port, "addr": s.Addr, "tags": s.Tags, "meta": s.Meta, "local": local, "checks": checkEntries,
@@ -120,8 +120,8 @@ func (l *loader) decodeConsulService(n *node, path string, v reflect.Value) {
 	l.decodeStruct(service, path, v)
 }
 
-// checkKeys returns the fields of spec under their keys in peer.yaml.
-func checkKeys(spec checks.Spec) map[string]any {
+// checkSpecToMap returns the fields of spec under their keys in peer.yaml.
+func checkSpecToMap(spec checks.Spec) map[string]any {
 	return map[string]any{
 		"http": spec.HTTP, "tcp": spec.TCP, "grpc": spec.GRPC, "ttl": spec.TTL,
 		"interval": spec.Interval, "timeout": spec.Timeout, "rise": spec.Rise, "fall": spec.Fall,
@@ -131,21 +131,21 @@ func checkKeys(spec checks.Spec) map[string]any {
 	}
 }
 
-// plain returns n as maps, slices, strings and nil.
-func (n *node) plain() any {
+// toGoValue returns n as maps, slices, strings and nil.
+func (n *node) toGoValue() any {
 	switch n.kind {
 	case scalar:
 		return n.text
 	case list:
 		var items []any
 		for _, item := range n.values {
-			items = append(items, item.plain())
+			items = append(items, item.toGoValue())
 		}
 		return items
 	case mapping:
 		entries := map[string]any{}
 		for i, key := range n.keys {
-			entries[key.text] = n.values[i].plain()
+			entries[key.text] = n.values[i].toGoValue()
 		}
 		return entries
 	}

@@ -14,7 +14,7 @@ import (
 
 // fail records an error at node n about the setting at path, which may be empty.
 func (l *loader) fail(n *node, path, format string, a ...any) {
-	l.add(&Mistake{Path: path, At: n.at, Err: fmt.Errorf(format, a...)})
+	l.addError(&Mistake{Path: path, At: n.at, Err: fmt.Errorf(format, a...)})
 }
 
 // plainTags are the standard YAML tags, which are accepted without a warning.
@@ -32,7 +32,7 @@ func (l *loader) decode(n *node, path string, v reflect.Value) {
 		return
 	}
 	l.origins[path] = n.at
-	if key, _ := checkKey(path); key == "header" {
+	if key, _ := splitCheckPath(path); key == "header" {
 		n.secret = true // the HTTP headers of a health check may hold credentials
 	}
 	if v.Kind() == reflect.Pointer { // distinguishes a missing value from zero
@@ -57,8 +57,8 @@ func (l *loader) decode(n *node, path string, v reflect.Value) {
 
 // These are the texts of warnings.
 const (
-	emptyCheck  = "it is empty, so it checks nothing and never takes the service out of rotation: complete it, or remove it"
-	notReplaced = "an empty value does not remove what an earlier file has set: remove it there"
+	msgEmptyCheck  = "it is empty, so it checks nothing and never takes the service out of rotation: complete it, or remove it"
+	msgNotReplaced = "an empty value does not remove what an earlier file has set: remove it there"
 )
 
 // decodeNull handles a key without a value. It sets nothing, and warns if the key was probably
@@ -67,10 +67,10 @@ func (l *loader) decodeNull(n *node, path string, v reflect.Value) {
 	switch {
 	case path == "":
 	case strings.HasSuffix(path, "].check"), strings.HasSuffix(path, "].checks"):
-		l.warn(n.at, path, emptyCheck)
+		l.warn(n.at, path, msgEmptyCheck)
 	case !v.IsZero():
-		l.warn(n.at, path, notReplaced)
-	case find(path) != nil && v.Kind() != reflect.Slice && v.Kind() != reflect.Map:
+		l.warn(n.at, path, msgNotReplaced)
+	case findSetting(path) != nil && v.Kind() != reflect.Slice && v.Kind() != reflect.Map:
 		l.warn(n.at, path, "it has no value, so it sets nothing: give one, or remove the key")
 	}
 }
@@ -86,7 +86,7 @@ func (l *loader) decodeStruct(n *node, path string, v reflect.Value) {
 	for i, key := range n.keys {
 		switch field := slices.Index(names, key.text); {
 		case field >= 0 && key.text != "":
-			l.decode(n.values[i], join(path, key.text), v.Field(field))
+			l.decode(n.values[i], joinPath(path, key.text), v.Field(field))
 		case path == "" && strings.HasPrefix(key.text, "x-"): // ignored; such keys hold YAML anchors
 		case path == "" && l.decodeConsulKey(key, n.values[i], v):
 		default:
@@ -99,7 +99,7 @@ func (l *loader) decodeStruct(n *node, path string, v reflect.Value) {
 	case n.hasKey("http") && n.hasKey("ttl"):
 		// The first release's `config show` prints such an all-empty check for a service without
 		// one. That output must stay valid as input.
-		l.warn(n.at, path, emptyCheck)
+		l.warn(n.at, path, msgEmptyCheck)
 	default:
 		l.fail(n, path, "it sets nothing; set a value, or leave it out")
 	}
@@ -109,10 +109,10 @@ func (l *loader) decodeStruct(n *node, path string, v reflect.Value) {
 // have. names are the valid keys.
 func (l *loader) failUnknownKey(key *node, path string, names []string) {
 	name := key.text
-	text := fmt.Sprintf("unknown key %q", join(path, name))
+	text := fmt.Sprintf("unknown key %q", joinPath(path, name))
 	suggestion := ""
 	if near := spell.Nearest(name, names); near != "" {
-		suggestion = join(path, near)
+		suggestion = joinPath(path, near)
 	} else {
 		suggestion = suggestPath(path, name)
 	}
@@ -125,7 +125,7 @@ func (l *loader) failUnknownKey(key *node, path string, names []string) {
 	if strings.Contains(name, "@") { // the key may contain a password, so do not quote it
 		text = "an unknown key that looks like a part of a URL: put the URL in quotes, after a colon and a space"
 	}
-	l.add(&Mistake{At: key.at, Key: join(path, name), Meant: cmp.Or(suggestion, join(path, name)), Err: errors.New(text)})
+	l.addError(&Mistake{At: key.at, UnknownKey: joinPath(path, name), SuggestedPath: cmp.Or(suggestion, joinPath(path, name)), Err: errors.New(text)})
 }
 
 // suggestPath suggests a setting for the unknown key name in the group at path. For example,
@@ -161,11 +161,11 @@ func (l *loader) decodeMap(n *node, path string, v reflect.Value) {
 		v.Set(reflect.MakeMap(v.Type()))
 	}
 	if len(n.keys) == 0 && v.Len() > 0 {
-		l.warn(n.at, path, notReplaced)
+		l.warn(n.at, path, msgNotReplaced)
 	}
 	for i, key := range n.keys {
 		elem := reflect.New(v.Type().Elem()).Elem()
-		l.decode(n.values[i], join(path, key.text), elem)
+		l.decode(n.values[i], joinPath(path, key.text), elem)
 		v.SetMapIndex(reflect.ValueOf(key.text), elem)
 	}
 }
@@ -186,7 +186,7 @@ func (l *loader) decodeSlice(n *node, path string, v reflect.Value) {
 		l.fail(n, path, "want a list, not %s", n)
 		return
 	case len(values) == 0 && v.Len() > 0:
-		l.warn(n.at, path, notReplaced)
+		l.warn(n.at, path, msgNotReplaced)
 	}
 	for _, item := range values {
 		elem := reflect.New(v.Type().Elem()).Elem()
@@ -208,14 +208,14 @@ func (l *loader) decodeScalar(n *node, path string, v reflect.Value) {
 		l.fail(n, path, "%w", err)
 	}
 	// Warn about a suspicious value, unless the user has confirmed it with the tag !!str.
-	if n.tag != "!!str" && !l.inspect(n.at, path, n.text, v) {
-		l.inspectRelative(n.at, path, n.text)
+	if n.tag != "!!str" && !l.warnSuspicious(n.at, path, n.text, v) {
+		l.warnRelativePath(n.at, path, n.text)
 	}
-	l.inspectCheck(n, path)
+	l.warnHealthCheck(n, path)
 }
 
 // joinPath returns the path of the key name in the group at path.
-func join(path, name string) string {
+func joinPath(path, name string) string {
 	if path == "" {
 		return name
 	}

@@ -55,14 +55,14 @@ func isStructSlice(v reflect.Value) bool {
 	return v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct
 }
 
-// texts iterates over the values of one setting as a person would write them, with their
+// formatEntries iterates over the values of one setting as a person would write them, with their
 // paths. A list or a map has one value per entry.
-func texts(path string, v reflect.Value) iter.Seq2[string, string] {
+func formatEntries(path string, v reflect.Value) iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
 		switch v.Kind() {
 		case reflect.Map:
 			for it := v.MapRange(); it.Next(); {
-				if !yield(join(path, it.Key().String()), it.Value().String()) {
+				if !yield(joinPath(path, it.Key().String()), it.Value().String()) {
 					return
 				}
 			}
@@ -74,14 +74,14 @@ func texts(path string, v reflect.Value) iter.Seq2[string, string] {
 			}
 		default:
 			if !v.IsZero() {
-				yield(path, text(v))
+				yield(path, formatValue(v))
 			}
 		}
 	}
 }
 
-// text returns a single value as a person would write it.
-func text(v reflect.Value) string {
+// formatValue returns a single value as a person would write it.
+func formatValue(v reflect.Value) string {
 	if d, ok := v.Interface().(time.Duration); ok {
 		return formatDuration(d)
 	}
@@ -105,10 +105,10 @@ type Kind int
 
 // The kinds of settings.
 const (
-	Single   Kind = iota // one value
-	Switch               // true or false
-	List                 // several values, or KEY=VALUE
-	Sections             // a list of structs, such as services; can be set only in a file
+	Single     Kind = iota // one value
+	Bool                   // true or false
+	List                   // several values, or KEY=VALUE
+	StructList             // a list of structs, such as services; can be set only in a file
 )
 
 // KindOf returns the kind of the setting at path in the struct cfg.
@@ -117,11 +117,11 @@ func KindOf(cfg any, path string) Kind {
 		switch {
 		case p != path:
 		case isStructSlice(v):
-			return Sections
+			return StructList
 		case v.Kind() == reflect.Slice, v.Kind() == reflect.Map:
 			return List
 		case v.Kind() == reflect.Bool:
-			return Switch
+			return Bool
 		}
 	}
 	return Single

@@ -33,22 +33,22 @@ func (l *loader) readFiles(path string, optional bool) {
 func (l *loader) readFile(path string) bool {
 	data, err := readRepeatable(path)
 	if err != nil {
-		l.add(readError(err))
+		l.addError(readError(err))
 		return false
 	}
 	l.Files = append(l.Files, path)
 	earlierErrs := len(l.errs)
 	root, err := parseYAML(path, data)
-	l.add(err)
+	l.addError(err)
 	if root != nil {
-		l.decode(root, "", l.into)
+		l.decode(root, "", l.target)
 	}
 	if len(l.errs) > earlierErrs && looksLikeHCL(data) {
-		l.errs = append(l.errs[:earlierErrs], fmt.Errorf("%s: %s", path, noHCL))
+		l.errs = append(l.errs[:earlierErrs], fmt.Errorf("%s: %s", path, msgNoHCL))
 	}
 	// Drop the errors of this file that concern no setting which the caller of Load needs.
 	l.errs = append(l.errs[:earlierErrs], l.needs.filter(l.errs[earlierErrs:], data)...)
-	l.add(l.checkSecretsPrivate(path))
+	l.addError(l.checkSecretsPrivate(path))
 	return true
 }
 
@@ -94,7 +94,7 @@ func (l *loader) warnSiblingFiles(path string, absent bool) {
 func (l *loader) readConfD(dir string) {
 	entries, err := os.ReadDir(dir) // sorted
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		l.add(readError(err))
+		l.addError(readError(err))
 	}
 	for _, e := range entries {
 		file := filepath.Join(dir, e.Name())
@@ -104,11 +104,11 @@ func (l *loader) readConfD(dir string) {
 		case e.IsDir():
 			l.warn(Origin{Name: file}, "", "directories in conf.d are not read: move its files up, or move it away")
 		case strings.EqualFold(ext, ".hcl"):
-			l.warn(Origin{Name: file}, "", "this file is not read, because %s; then add .disabled to this one's name", noHCL)
+			l.warn(Origin{Name: file}, "", "this file is not read, because %s; then add .disabled to this one's name", msgNoHCL)
 		case ext != ".yaml" && ext != ".yml":
 			l.warn(Origin{Name: file}, "", "this file is not read, because its name does not end in .yaml or .yml: if it is YAML or JSON, rename it; else add .disabled to its name")
 		case err == nil && !fi.Mode().IsRegular():
-			l.add(notRegularError(file))
+			l.addError(notRegularError(file))
 		default:
 			l.readFile(file)
 		}

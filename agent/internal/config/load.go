@@ -26,7 +26,7 @@ type Effective struct {
 	Warnings []*Warning // Load sorts them by origin
 	Files    []string   // the files that were read, in order
 
-	into    reflect.Value // the struct that Load fills
+	target  reflect.Value // the struct that Load fills
 	origins Origins
 }
 
@@ -39,7 +39,7 @@ type loader struct {
 	needs neededPaths // errors about other settings are dropped; empty means keep all
 }
 
-func (l *loader) add(err error) {
+func (l *loader) addError(err error) {
 	if err != nil {
 		l.errs = append(l.errs, err)
 	}
@@ -51,42 +51,42 @@ func (l *loader) add(err error) {
 // stored despite such errors. needed may list the paths of settings or groups, such as "redis".
 // Load then reports only the errors that concern those.
 func Load(src Sources, into any, needed ...string) (*Effective, error) {
-	l := &loader{needs: needed, Effective: &Effective{into: reflect.ValueOf(into).Elem(), origins: Origins{}}}
+	l := &loader{needs: needed, Effective: &Effective{target: reflect.ValueOf(into).Elem(), origins: Origins{}}}
 	if src.File != "" {
 		l.readFiles(src.File, src.Optional)
 	}
-	environ := variables(src.Environ)
-	for path, v := range fields(l.into) {
-		s := find(path)
+	environ := parseEnviron(src.Environ)
+	for path, v := range fields(l.target) {
+		s := findSetting(path)
 		if s == nil {
 			continue
 		}
 		text := environ[s.Variable()]
-		forClients := text != "" && s.Foreign != nil && s.Foreign(text)
+		forClients := text != "" && s.IsForClients != nil && s.IsForClients(text)
 		if text != "" && !forClients {
 			values := []string{text}
 			if v.Kind() == reflect.Slice || v.Kind() == reflect.Map {
 				values = splitCommas(values)
 			}
 			l.set(s, v, values, Origin{Name: s.Variable()})
-			l.inspectAll(Origin{Name: s.Variable()}, path, values, v)
+			l.warnFirstSuspicious(Origin{Name: s.Variable()}, path, values, v)
 		}
 		if values := src.Flags[s.Flag]; s.Flag != "" && values != nil {
 			if v.Kind() == reflect.Slice {
 				values = splitCommas(values)
 			}
 			l.set(s, v, values, Origin{Name: "--" + s.Flag})
-			l.inspectAll(Origin{Name: "--" + s.Flag}, path, values, v)
-			l.add(l.rejectSecretFlag(*s, values))
+			l.warnFirstSuspicious(Origin{Name: "--" + s.Flag}, path, values, v)
+			l.addError(l.rejectSecretFlag(*s, values))
 		}
-		l.inspectZero(s, v)
+		l.warnExplicitZero(s, v)
 	}
 	// `peer lock` removes the password from the Redis URL that it passes to its command, and then
 	// sets this variable. A missing password deserves no warning in that case.
 	if environ["PEER_REDIS_URL_CUT"] == "" {
-		l.inspectLogin()
+		l.warnMissingPassword()
 	}
-	l.Warnings = append(l.Warnings, Stray(src.Environ)...)
+	l.Warnings = append(l.Warnings, CheckUnknownVariables(src.Environ)...)
 	slices.SortStableFunc(l.Warnings, func(a, b *Warning) int { return a.At.compare(b.At) })
 	return l.Effective, errors.Join(l.needs.filter(l.errs, nil)...)
 }
@@ -96,20 +96,20 @@ func Load(src Sources, into any, needed ...string) (*Effective, error) {
 func (l *loader) set(s *Setting, v reflect.Value, values []string, from Origin) {
 	path := s.Path
 	if err := parseAll(v, values); err != nil {
-		l.add(&Mistake{Path: path, At: from, Err: err})
+		l.addError(&Mistake{Path: path, At: from, Err: err})
 		return
 	}
 	if v.Kind() == reflect.Map {
 		for _, kv := range values {
 			k, _, _ := strings.Cut(kv, "=")
-			l.origins[join(path, k)] = from
+			l.origins[joinPath(path, k)] = from
 		}
 		return
 	}
 	maps.DeleteFunc(l.origins, func(p string, _ Origin) bool { return strings.HasPrefix(p, path+"[") })
 	l.origins[path] = from
-	if s.Replaces != nil {
-		for _, p := range s.Replaces(values[0]) {
+	if s.Overrides != nil {
+		for _, p := range s.Overrides(values[0]) {
 			l.value(p).SetZero()
 			delete(l.origins, p)
 		}
@@ -137,7 +137,7 @@ func (l *loader) rejectSecretFlag(s Setting, values []string) error {
 }
 
 // parseEnviron converts KEY=VALUE strings to a map.
-func variables(environ []string) map[string]string {
+func parseEnviron(environ []string) map[string]string {
 	out := make(map[string]string, len(environ))
 	for _, kv := range environ {
 		k, v, _ := strings.Cut(kv, "=")
@@ -150,7 +150,7 @@ func variables(environ []string) map[string]string {
 func (e *Effective) Origins() Origins { return e.origins }
 
 // value returns the setting at path.
-func (e *Effective) value(path string) reflect.Value { return valueOf(e.into, path) }
+func (e *Effective) value(path string) reflect.Value { return valueOf(e.target, path) }
 
 // valueOf returns the field of the struct c that holds the setting at path.
 func valueOf(c reflect.Value, path string) reflect.Value {

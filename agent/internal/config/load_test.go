@@ -42,12 +42,12 @@ func (in input) load(t *testing.T) (c agent.Config, values string, warnings []st
 	e, err := config.Load(config.Sources{
 		File: "etc/peer.yaml", Optional: true, Environ: []string{in.env}, Flags: map[string][]string{flag: {value}},
 	}, &c)
-	e.InspectPassword()
+	e.WarnPasswordSpaces()
 	var set []string
 	for _, v := range config.Values(c, e.Origins()) {
 		if v.From != "default" {
 			set = append(set, fmt.Sprintf("%s=%s", v.Path, v.Text))
 		}
 	}
-	return c, strings.Join(set, "; "), config.Describe(e.Warnings), err
+	return c, strings.Join(set, "; "), config.FormatWarnings(e.Warnings), err
 }

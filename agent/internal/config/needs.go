@@ -30,37 +30,37 @@ func (n neededPaths) filter(errs []error, content []byte) []error {
 func (n neededPaths) relevant(err error, content []byte) bool {
 	m, ok := errors.AsType[*Mistake](err)
 	if !ok {
-		return !n.onlyServices(content)
+		return !n.definesOnlyServices(content)
 	}
 	// An error has Path for a known setting, or UnknownKey for an unknown key. SuggestedPath is
 	// the path that an unknown key was probably intended to be, and equals UnknownKey if there is
 	// no suggestion.
-	written := m.Path + m.Key
+	written := m.Path + m.UnknownKey
 	group := ""
 	key := written
 	if i := strings.LastIndexByte(written, '.'); i >= 0 {
 		group = written[:i]
 		key = written[i+1:]
 	}
-	noSuggestion := m.Key != "" && m.Key == m.Meant
+	noSuggestion := m.UnknownKey != "" && m.UnknownKey == m.SuggestedPath
 	switch {
-	case n.overlaps(written), n.overlaps(m.Meant):
+	case n.overlaps(written), n.overlaps(m.SuggestedPath):
 		return true
 	case key == "redis" && n.overlaps(key): // the group redis, indented below another key by mistake
 		return true
 	case written == "", noSuggestion && group == "":
-		return !n.onlyServices(content)
+		return !n.definesOnlyServices(content)
 	}
 	return noSuggestion && n.overlaps(group)
 }
 
-// onlyServices reports whether a file defines services and has no key of a needed group. Errors
-// in such a file are irrelevant. This is a guess from the file's text, for errors that cannot be
-// traced to a setting, such as syntax errors.
+// definesOnlyServices reports whether a file defines services and has no key of a needed group.
+// Errors in such a file are irrelevant. This is a guess from the file's text, for errors that
+// cannot be traced to a setting, such as syntax errors.
 //
 // The keys name and http also occur inside a service. So a key must be at the start of a line to
 // count as a needed group. The key redis, and any key in a JSON file, counts anywhere.
-func (n neededPaths) onlyServices(content []byte) bool {
+func (n neededPaths) definesOnlyServices(content []byte) bool {
 	s := strings.ToLower(strings.TrimSpace(string(secret.Decode(content))))
 	return strings.Contains(s, "service") && !slices.ContainsFunc(n, func(path string) bool {
 		group, _, _ := strings.Cut(path, ".")

@@ -64,7 +64,7 @@ func (o Origins) Locate(err error) error {
 // that both are about the same setting, or that one path contains the other. If the setting also
 // got a valid value from another origin, m is about that value and the result is false.
 func (o Origins) causedBy(m, readErr *Mistake) bool {
-	path := cmp.Or(readErr.Path, readErr.Meant)
+	path := cmp.Or(readErr.Path, readErr.SuggestedPath)
 	if path == "" {
 		return false
 	}
@@ -95,8 +95,8 @@ type Mistake struct {
 	Err  error
 	At   Origin // zero if a Go program set the value
 
-	Key   string // for an unknown key, its path as written
-	Meant string // for an unknown key, the path that was probably intended
+	UnknownKey    string // for an unknown key, its path as written
+	SuggestedPath string // for an unknown key, the path that was probably intended
 }
 
 // Error returns one line: the origin, the setting and what is wrong.

@@ -15,15 +15,15 @@ type Changes struct {
 	NeedsRestart []string // changed, but in effect only after a restart
 }
 
-// Contents maps the path of a setting that names a file to the digest of that file. A file with
+// FileDigests maps the path of a setting that names a file to the digest of that file. A file with
 // new contents counts as a change of its setting.
-type Contents map[string][sha256.Size]byte
+type FileDigests map[string][sha256.Size]byte
 
-// ReadContents returns the digests of the files that the settings in the struct c name.
-func ReadContents(c any) Contents {
-	out := Contents{}
+// ReadFileDigests returns the digests of the files that the settings in the struct c name.
+func ReadFileDigests(c any) FileDigests {
+	out := FileDigests{}
 	for path, v := range fields(reflect.ValueOf(c)) {
-		if s := find(path); s == nil || !s.File || v.String() == "" {
+		if s := findSetting(path); s == nil || !s.WatchFile || v.String() == "" {
 			continue
 		}
 		if fi, err := os.Stat(v.String()); err != nil || !fi.Mode().IsRegular() {
@@ -36,19 +36,19 @@ func ReadContents(c any) Contents {
 	return out
 }
 
-// Take copies each changed setting that can be reloaded (Setting.Reloadable)
+// ApplyReload copies each changed setting that can be reloaded (Setting.Reloadable)
 // from the struct next to the struct that into points to. A setting for which needsRestart
 // returns true is not copied either. oldFiles and newFiles are the file digests for into and
 // next.
-func Take(into, next any, oldFiles, newFiles Contents, needsRestart func(path string) bool) Changes {
+func ApplyReload(into, next any, oldFiles, newFiles FileDigests, needsRestart func(path string) bool) Changes {
 	var c Changes
 	values := maps.Collect(fields(reflect.ValueOf(next)))
 	for path, v := range fields(reflect.ValueOf(into).Elem()) {
-		s := find(path)
+		s := findSetting(path)
 		switch {
 		case equal(v, values[path]) && oldFiles[path] == newFiles[path]:
 			c.Unchanged = append(c.Unchanged, path)
-		case s != nil && s.Live && !needsRestart(path):
+		case s != nil && s.Reloadable && !needsRestart(path):
 			v.Set(values[path])
 			c.Applied = append(c.Applied, path)
 		default:
@@ -58,10 +58,10 @@ func Take(into, next any, oldFiles, newFiles Contents, needsRestart func(path st
 	return c
 }
 
-// Apply moves path from Unchanged to Applied. It is for a setting that was overridden at run
+// MarkApplied moves path from Unchanged to Applied. It is for a setting that was overridden at run
 // time, such as the log level. The reload restores the configured value, so the setting changes
 // although the files have not.
-func (c *Changes) Apply(path string) {
+func (c *Changes) MarkApplied(path string) {
 	if i := slices.Index(c.Unchanged, path); i >= 0 {
 		c.Unchanged = slices.Delete(c.Unchanged, i, i+1)
 		c.Applied = append(c.Applied, path)

@@ -9,31 +9,32 @@ import (
 	"github.com/peerhq/peer/internal/secret"
 )
 
-// Hidden is shown in place of the value of a health check's HTTP header, which may be a secret.
-const Hidden = "(not shown)"
+// RedactedText is shown in place of the value of a health check's HTTP header, which may be a
+// secret.
+const RedactedText = "(not shown)"
 
-// checkPath matches the path of a key in a service's health check, such as
+// checkPathPattern matches the path of a key in a service's health check, such as
 // services[0].check.header.Authorization. Its submatches are the key ("header") and the rest
 // (".Authorization").
-var checkPath = sync.OnceValue(func() *regexp.Regexp {
+var checkPathPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?s)^services\[\d+\]\.(?:check|checks\[\d+\])\.(\w+)(.*)`)
 })
 
-// checkKey returns the two submatches of checkPath. It returns "" if path is not inside a health
-// check.
-func checkKey(path string) (key, rest string) {
-	if m := checkPath().FindStringSubmatch(path); m != nil {
+// splitCheckPath returns the two submatches of checkPathPattern. It returns "" if path is not
+// inside a health check.
+func splitCheckPath(path string) (key, rest string) {
+	if m := checkPathPattern().FindStringSubmatch(path); m != nil {
 		return m[1], m[2]
 	}
 	return "", ""
 }
 
-// inspectCheck examines n, the YAML value at path, if it belongs to a health check. It warns
+// warnHealthCheck examines n, the YAML value at path, if it belongs to a health check. It warns
 // about a header that looks like a credential, if other users may read the configuration file.
 // It also warns about an unusable ca_file. That is not an error, because a service may create
 // the CA file when it starts.
-func (l *loader) inspectCheck(n *node, path string) {
-	switch key, headerName := checkKey(path); key {
+func (l *loader) warnHealthCheck(n *node, path string) {
+	switch key, headerName := splitCheckPath(path); key {
 	case "header":
 		for _, word := range []string{"auth", "cookie", "key", "pass", "secret", "token"} {
 			if strings.Contains(strings.ToLower(headerName), word) && secret.Exposed(n.at.Name) != nil {

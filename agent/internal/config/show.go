@@ -30,7 +30,7 @@ func Values(c any, origins Origins) []Value {
 		}
 		var shown []string
 		var from []Origin
-		for path, text := range texts(s.Path, v) {
+		for path, text := range formatEntries(s.Path, v) {
 			if key, isMapEntry := strings.CutPrefix(path, s.Path+"."); isMapEntry {
 				text = key + "=" + text
 			}
@@ -48,7 +48,7 @@ func Values(c any, origins Origins) []Value {
 		if len(from) == 0 {
 			from = []Origin{origins[s.Path]}
 			if v.Kind() != reflect.Slice && v.Kind() != reflect.Map {
-				shown = []string{text(v)}
+				shown = []string{formatValue(v)}
 			}
 		}
 		slices.SortFunc(from, Origin.compare)
@@ -75,7 +75,7 @@ func NamedFiles(c any) []string {
 // Redact removes the secrets from the struct that into points to.
 func Redact(into any) {
 	for path, v := range fields(reflect.ValueOf(into).Elem()) {
-		if s := find(path); s != nil && s.Redact != nil {
+		if s := findSetting(path); s != nil && s.Redact != nil {
 			v.SetString(s.redacted(v.String()))
 		}
 	}

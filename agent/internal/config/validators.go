@@ -38,7 +38,7 @@ func oneOf(words ...string) func(string) error {
 	}
 }
 
-func hostPort(v string) error {
+func checkHostPort(v string) error {
 	_, port, err := net.SplitHostPort(v)
 	if err != nil {
 		return fmt.Errorf("%q: want HOST:PORT, for example 127.0.0.1:7980", v)
@@ -64,15 +64,15 @@ func isClientAddress(v string) bool {
 	return strings.HasPrefix(v, "/") || strings.HasPrefix(v, "unix:") || strings.Contains(v, "://")
 }
 
-func notNegative(v string) error {
+func checkNotNegative(v string) error {
 	if strings.HasPrefix(v, "-") {
 		return fmt.Errorf("%s: want 0 or more", v)
 	}
 	return nil
 }
 
-// waiterLimit validates a limit on waiting clients. One client takes about 25 KB.
-func waiterLimit(v string) error {
+// checkWaiterLimit validates a limit on waiting clients. One client takes about 25 KB.
+func checkWaiterLimit(v string) error {
 	if n, err := strconv.Atoi(v); err == nil && (n < 1 || n > 100_000) {
 		return errors.New("want 1 to 100000")
 	}
@@ -82,17 +82,17 @@ func waiterLimit(v string) error {
 // The packages cluster, dns and lockclient validate their own settings. Name: "x" fills in a
 // required field, so that only the field under test can be wrong.
 
-func peerName(v string) error  { return cluster.Config{Name: v}.Validate() }
-func label(v string) error     { return cluster.Config{Name: "x", Label: v}.Validate() }
-func bind(v string) error      { return cluster.Config{Name: "x", Bind: v, Insecure: true}.Validate() }
-func advertise(v string) error { return cluster.Config{Name: "x", Advertise: v}.Validate() }
-func seed(v string) error      { return cluster.ValidateSeed(v) }
-func dnsDomain(v string) error { return dns.ValidateDomain(v) }
-func redisURL(v string) error  { return lockclient.Config{URL: v}.Validate() }
+func checkMemberName(v string) error { return cluster.Config{Name: v}.Validate() }
+func checkLabel(v string) error      { return cluster.Config{Name: "x", Label: v}.Validate() }
+func checkBind(v string) error       { return cluster.Config{Name: "x", Bind: v, Insecure: true}.Validate() }
+func checkAdvertise(v string) error  { return cluster.Config{Name: "x", Advertise: v}.Validate() }
+func checkSeed(v string) error       { return cluster.ValidateSeed(v) }
+func checkDNSDomain(v string) error  { return dns.ValidateDomain(v) }
+func checkRedisURL(v string) error   { return lockclient.Config{URL: v}.Validate() }
 
-// redisLogin returns the paths of the credential settings that the Redis URL v overrides,
+// overriddenByRedisURL returns the paths of the credential settings that the Redis URL v overrides,
 // because it contains the corresponding passwords itself.
-func redisLogin(v string) (paths []string) {
+func overriddenByRedisURL(v string) (paths []string) {
 	v, query, _ := strings.Cut(v, "?")
 	parameters, _ := url.ParseQuery(query)
 	_, hasRedisPassword := lockclient.RedactURL(v)
@@ -111,7 +111,7 @@ func redisLogin(v string) (paths []string) {
 	return paths
 }
 
-func allowedHost(v string) error {
+func checkAllowedHost(v string) error {
 	if strings.TrimSuffix(v, ".") == "" || strings.ContainsAny(v, "/*@ ,") {
 		return fmt.Errorf("%q is no host name; write peer.example.com or 192.0.2.1", v)
 	}
@@ -121,18 +121,18 @@ func allowedHost(v string) error {
 	return nil
 }
 
-func serverName(v string) error {
+func checkServerName(v string) error {
 	if net.ParseIP(v) == nil && strings.ContainsAny(v, ":/, *") {
 		return errors.New("give one host name, without scheme, port or wildcard")
 	}
 	return nil
 }
 
-func redisPrefix(v string) error {
+func checkRedisPrefix(v string) error {
 	return lockclient.Config{URL: "redis://localhost", Prefix: v}.Validate()
 }
 
-func keyFile(path string) error {
+func checkKeyFile(path string) error {
 	_, err := cluster.ReadKeyFile(path)
 	return err
 }
@@ -140,7 +140,7 @@ func keyFile(path string) error {
 // maxSocketPath is the longest path of a unix socket, in bytes.
 const maxSocketPath = len(syscall.RawSockaddrUnix{}.Path) - 1
 
-func socketPath(v string) error {
+func checkSocketPath(v string) error {
 	if len(v) > maxSocketPath {
 		return fmt.Errorf("the path has %d bytes, but that of a unix socket may have at most %d: choose a shorter one", len(v), maxSocketPath)
 	}
@@ -159,14 +159,14 @@ func GroupID(name string) (int, error) {
 	return strconv.Atoi(g.Gid)
 }
 
-func group(name string) error {
+func checkGroup(name string) error {
 	_, err := GroupID(name)
 	return err
 }
 
-// readable checks that this process may read the file at path. It refuses a pipe, which
+// checkReadable checks that this process may read the file at path. It refuses a pipe, which
 // can be read only once: an agent reads its files again with each reload.
-func readable(path string) error {
+func checkReadable(path string) error {
 	fi, err := os.Stat(path)
 	if fix := sandbox.Fix(path, err); fix != "" {
 		return fmt.Errorf("%w: %s", err, fix)
@@ -189,8 +189,8 @@ func notRegularError(path string) error {
 	return fmt.Errorf("%s is not a regular file, and the agent reads it again with each reload: use a regular file", path)
 }
 
-// secretFile checks that the file at path is readable, private and not empty.
-func secretFile(path string) error {
+// checkSecretFile checks that the file at path is readable, private and not empty.
+func checkSecretFile(path string) error {
 	b, err := secret.ReadRegular(path)
 	if err == nil && len(b) == 0 {
 		return errors.New(path + " is empty")

@@ -39,7 +39,7 @@ var rules = sync.OnceValue(func() []rule {
 	re := regexp.MustCompile
 	isFlagOrVariable := func(_ string, at Origin) bool { return at.Line == 0 }
 	rejectsTemplates := func(path string, _ Origin) bool { return path != "advertise" && path != "bind" }
-	isNotFreeText := func(path string, _ Origin) bool { return find(path) != nil || strings.HasPrefix(path, "join[") }
+	isNotFreeText := func(path string, _ Origin) bool { return findSetting(path) != nil || strings.HasPrefix(path, "join[") }
 	only := func(setting string) func(string, Origin) bool {
 		return func(path string, _ Origin) bool { return within(path, setting) }
 	}
@@ -53,7 +53,7 @@ var rules = sync.OnceValue(func() []rule {
 		{nil, re(`^~[\w.-]*/|^~$`), "it begins with ~, which peer does not expand: write the whole path"},
 		{isFlagOrVariable, re(`^--[a-z]`), "its value looks like a flag: give the value that is missing before it"},
 		{isNotFreeText, re(`^(?i:none|null|nil|undefined|off|false|disabled)$`), "this word does not turn the setting off: leave the setting out"},
-		{nil, re("^" + regexp.QuoteMeta(Hidden) + "$"), "`peer config show` has left the value out: write it"},
+		{nil, re("^" + regexp.QuoteMeta(RedactedText) + "$"), "`peer config show` has left the value out: write it"},
 		{only("tags"), re(`[,;\s][\w.-]+=`), "what looks like several tags is the value of one: repeat --tag for each, and separate them by commas in PEER_TAGS"},
 		{only("redis.url"), re(`^rediss?://([^/]*@)?(:\d+)?(/|$)`), "it names no host, so localhost is used: write the host"},
 		{only("redis.url"), re(`#`), "what follows # is ignored: remove it"},
@@ -61,9 +61,9 @@ var rules = sync.OnceValue(func() []rule {
 	}
 })
 
-// inspect warns if text, the input for the setting v at path, matches a rule. It reports
+// warnSuspicious warns if text, the input for the setting v at path, matches a rule. It reports
 // whether it warned.
-func (l *loader) inspect(at Origin, path, text string, v reflect.Value) bool {
+func (l *loader) warnSuspicious(at Origin, path, text string, v reflect.Value) bool {
 	isSwitch := v.Kind() == reflect.Bool || path == "redis.history"
 	disablesListener := text == "none" && (path == "http.addr" || path == "http.socket")
 	if isSwitch || disablesListener {
@@ -81,16 +81,16 @@ func (l *loader) inspect(at Origin, path, text string, v reflect.Value) bool {
 	return false
 }
 
-// inspectAll applies the rules to the values of a flag or a variable, and stops at the first
-// warning.
-func (l *loader) inspectAll(at Origin, path string, values []string, v reflect.Value) {
+// warnFirstSuspicious applies the rules to the values of a flag or a variable, and stops at the
+// first warning.
+func (l *loader) warnFirstSuspicious(at Origin, path string, values []string, v reflect.Value) {
 	for _, text := range values {
 		path := path
 		if key, value, ok := strings.Cut(text, "="); ok && v.Kind() == reflect.Map {
-			path = join(path, key)
+			path = joinPath(path, key)
 			text = value
 		}
-		if l.inspect(at, path, text, v) {
+		if l.warnSuspicious(at, path, text, v) {
 			return
 		}
 	}
@@ -98,17 +98,17 @@ func (l *loader) inspectAll(at Origin, path string, values []string, v reflect.V
 
 // isPath reports whether text, as the value of the setting at path, is a file system path.
 func isPath(path, text string) bool {
-	if text == "" || find(path) == nil {
+	if text == "" || findSetting(path) == nil {
 		return false
 	}
 	isSocketPath := path == "http.socket" && text != "auto" && text != "none"
 	return strings.HasSuffix(path, "_file") || strings.HasSuffix(path, "_dir") || isSocketPath
 }
 
-// inspectRelative warns about a relative file name in a configuration file. Such a name is
+// warnRelativePath warns about a relative file name in a configuration file. Such a name is
 // resolved from the working directory, which users rarely expect. There is no warning if that
 // is also the directory of peer.yaml.
-func (l *loader) inspectRelative(at Origin, path, text string) {
+func (l *loader) warnRelativePath(at Origin, path, text string) {
 	if !isPath(path, text) || filepath.IsAbs(text) {
 		return
 	}
@@ -118,19 +118,19 @@ func (l *loader) inspectRelative(at Origin, path, text string) {
 	}
 }
 
-// inspectZero warns about an explicit 0 or empty string, because it is later replaced by the
+// warnExplicitZero warns about an explicit 0 or empty string, because it is later replaced by the
 // default (see Fill).
-func (l *loader) inspectZero(s *Setting, v reflect.Value) {
+func (l *loader) warnExplicitZero(s *Setting, v reflect.Value) {
 	at, set := l.origins[s.Path]
-	if !set || !v.IsZero() || s.Default == "" || s.Default == text(v) || l.hasError(s.Path) {
+	if !set || !v.IsZero() || s.Default == "" || s.Default == formatValue(v) || l.hasError(s.Path) {
 		return
 	}
-	l.warn(at, s.Path, "%q stands for the default, %q: leave the setting out, or give another value", text(v), s.Default)
+	l.warn(at, s.Path, "%q stands for the default, %q: leave the setting out, or give another value", formatValue(v), s.Default)
 }
 
-// inspectLogin warns about a Redis URL with a user and no password. Usually the colon was
+// warnMissingPassword warns about a Redis URL with a user and no password. Usually the colon was
 // forgotten, as in redis://PASSWORD@host.
-func (l *loader) inspectLogin() {
+func (l *loader) warnMissingPassword() {
 	url := l.value("redis.url").String()
 	_, rest, _ := strings.Cut(url, "://")
 	user, _, found := strings.Cut(rest, "@")
@@ -139,12 +139,12 @@ func (l *loader) inspectLogin() {
 	}
 }
 
-// InspectPassword warns about spaces around the password in a Redis password file. It is not
+// WarnPasswordSpaces warns about spaces around the password in a Redis password file. It is not
 // part of Load, because most callers of Load have no need to read secrets.
-func (e *Effective) InspectPassword() {
+func (e *Effective) WarnPasswordSpaces() {
 	for _, path := range []string{"redis.password_file", "redis.sentinel_password_file"} {
 		file := e.value(path).String()
-		if readable(file) != nil {
+		if checkReadable(file) != nil {
 			continue
 		}
 		if password, _ := secret.Password(file); password != strings.Trim(password, " \t") {
@@ -162,10 +162,10 @@ var otherVariables = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^PEER_((CONFIG|HTTP_(CA|CERT|KEY)_FILE|HTTP_AGENT_USER|REDIS_URL_CUT)=|(LOCK|EVENT|WATCH|TEST)_|\w*(SERVICE_(HOST|PORT)|PORT_\d+_(TCP|UDP)|PORT=(tcp|udp)://))`)
 })
 
-// Stray returns a warning for every environment variable that sets nothing, but seems
-// intended to. That is so if its name is close to a setting's, or contains the name of a flag or
-// the first word of a setting.
-func Stray(environ []string) []*Warning {
+// CheckUnknownVariables returns a warning for every environment variable that sets nothing, but
+// seems intended to. That is so if its name is close to a setting's, or contains the name of a
+// flag or the first word of a setting.
+func CheckUnknownVariables(environ []string) []*Warning {
 	known := []string{"CONFIG", "HTTP_CA_FILE", "HTTP_CERT_FILE", "HTTP_KEY_FILE", "HTTP_AGENT_USER"}
 	paths := map[string]string{} // maps the name of a variable or flag to its setting
 	settingWords := map[string]bool{"SEED": true, "SEEDS": true}
@@ -196,24 +196,24 @@ func Stray(environ []string) []*Warning {
 			suggestion = paths[near]
 			fix = "did you mean " + variablePrefix + near + "?"
 		} else if suggestion != "" {
-			fix = "did you mean " + find(suggestion).Variable() + "?"
+			fix = "did you mean " + findSetting(suggestion).Variable() + "?"
 		} else if !settingWords[name] && !slices.ContainsFunc(strings.Split(name, "_"), func(w string) bool { return settingWords[w] }) {
 			continue
 		}
 		if suggestion == "" {
 			suggestion = strings.ToLower(strings.ReplaceAll(name, "_", "."))
 		}
-		out = append(out, &Warning{Meant: suggestion, Err: fmt.Errorf("the variable %s sets nothing; %s", k, fix)})
+		out = append(out, &Warning{SuggestedPath: suggestion, Err: fmt.Errorf("the variable %s sets nothing; %s", k, fix)})
 	}
 	return out
 }
 
-// Describe returns one line for each warning about the settings or groups at paths, or for all
-// warnings if there are no paths.
-func Describe(warnings []*Warning, paths ...string) []string {
+// FormatWarnings returns one line for each warning about the settings or groups at paths, or for
+// all warnings if there are no paths.
+func FormatWarnings(warnings []*Warning, paths ...string) []string {
 	var out []string
 	for _, w := range warnings {
-		if len(paths) == 0 || slices.ContainsFunc(paths, func(p string) bool { return within(w.Path, p) || within(w.Meant, p) }) {
+		if len(paths) == 0 || slices.ContainsFunc(paths, func(p string) bool { return within(w.Path, p) || within(w.SuggestedPath, p) }) {
 			out = append(out, w.Error())
 		}
 	}

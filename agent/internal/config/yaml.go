@@ -42,7 +42,7 @@ const (
 // String describes n for an error.
 func (n *node) String() string {
 	if n.secret && n.kind == scalar {
-		return "a text " + Hidden
+		return "a text " + RedactedText
 	}
 	return [...]string{null: "nothing", scalar: quote(n.text), list: "a list", mapping: "a mapping"}[n.kind]
 }
@@ -169,7 +169,7 @@ func (r *resolver) resolve(src ast.Node) *node {
 			n.values = append(n.values, r.resolve(v))
 		}
 	case ast.MapNode:
-		r.mapping(n, src)
+		r.resolveMapping(n, src)
 	default:
 		n.kind = scalar
 		n.text = src.GetToken().Value
@@ -182,9 +182,9 @@ func (r *resolver) resolve(src ast.Node) *node {
 	return n
 }
 
-// mapping fills n from a YAML mapping. Its own keys take precedence over merged ones (<<), and
-// earlier merged keys over later ones.
-func (r *resolver) mapping(n *node, src ast.MapNode) {
+// resolveMapping fills n from a YAML mapping. Its own keys take precedence over merged ones (<<),
+// and earlier merged keys over later ones.
+func (r *resolver) resolveMapping(n *node, src ast.MapNode) {
 	n.kind = mapping
 	var merged []*node
 	seenKeys := map[string]bool{}

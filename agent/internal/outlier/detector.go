@@ -25,11 +25,11 @@ type Config struct {
 	Cluster *cluster.Cluster
 	// State returns the current index of the cluster's services.
 	State func() *catalog.State
-	// Eject is called each second with the services of this host that must be out of rotation,
+	// SetEjected is called each second with the services of this host that must be out of rotation,
 	// as a map from service key (the ID of the instance on this host) to reason. Services that are
 	// not in the map return to rotation.
-	Eject  func(map[string]string)
-	Logger hclog.Logger
+	SetEjected func(map[string]string)
+	Logger     hclog.Logger
 }
 
 // Detector exchanges request results with other agents, and ejects failing instances on this
@@ -42,12 +42,12 @@ type Detector struct {
 	counts   map[string]map[*catalog.Endpoint]Count // local callers' results in this second, by service name
 
 	evaluatorsMu sync.Mutex
-	evaluators   map[string]*Judge // one for each local instance, by service key
+	evaluators   map[string]*Evaluator // one for each local instance, by service key
 }
 
 // New returns a Detector. It records results at once, but sends and evaluates them only after
 // Start.
-func New(cfg Config) *Detector { return &Detector{cfg: cfg, evaluators: map[string]*Judge{}} }
+func New(cfg Config) *Detector { return &Detector{cfg: cfg, evaluators: map[string]*Evaluator{}} }
 
 // Start starts the goroutine that sends results and evaluates the local instances each second.
 func (d *Detector) Start() {
@@ -67,7 +67,7 @@ func (d *Detector) Start() {
 			for _, counts := range d.takeCounts() {
 				d.send(counts)
 			}
-			d.cfg.Eject(d.evaluate())
+			d.cfg.SetEjected(d.evaluate())
 		}
 	})
 }
@@ -83,7 +83,7 @@ func (d *Detector) send(counts map[*catalog.Endpoint]Count) {
 		total.add(n)
 	}
 	for e, n := range counts {
-		r := Report{Key: e.Service.Key(), Here: n, Others: Count{Requests: total.Requests - n.Requests, Failed: total.Failed - n.Failed}}
+		r := Report{Key: e.Service.Key(), Instance: n, Others: Count{Requests: total.Requests - n.Requests, Failed: total.Failed - n.Failed}}
 		if e.Member.Self {
 			d.record(e.Member.Instance, r)
 			continue
@@ -116,9 +116,9 @@ func (d *Detector) record(from cluster.Instance, r Report) {
 	d.evaluatorsMu.Lock()
 	defer d.evaluatorsMu.Unlock()
 	if d.evaluators[r.Key] == nil {
-		d.evaluators[r.Key] = &Judge{}
+		d.evaluators[r.Key] = &Evaluator{}
 	}
-	if err := d.evaluators[r.Key].Hear(from.String(), r); err != nil {
+	if err := d.evaluators[r.Key].Record(from.String(), r); err != nil {
 		d.cfg.Logger.Debug("ignoring invalid request results", "err", err)
 	}
 }

@@ -32,9 +32,9 @@ func (c Count) valid() bool {
 
 // Report holds the results that the callers on one host saw within a second.
 type Report struct {
-	Key    string `json:"key"`    // identifies the instance on its host
-	Here   Count  `json:"here"`   // requests to this instance
-	Others Count  `json:"others"` // requests to all other instances of the service
+	Key      string `json:"key"`    // identifies the instance on its host
+	Instance Count  `json:"here"`   // requests to this instance
+	Others   Count  `json:"others"` // requests to all other instances of the service
 }
 
 // An instance is ejected (taken out of load balancing) if its error rate is clearly above that
@@ -61,9 +61,9 @@ const (
 	minHostCap       = minFailures / minErrorRate / 2 // lowest cap on one host's requests
 )
 
-// Judge decides whether one instance is ejected. It has no clock: its owner calls Tick. The
+// Evaluator decides whether one instance is ejected. It has no clock: its owner calls Tick. The
 // zero value is ready to use.
-type Judge struct {
+type Evaluator struct {
 	hosts                map[string]*Report // decaying counts, by calling host
 	faultSeconds         int                // consecutive seconds in which the instance met the criteria
 	ejectionSecondsLeft  int                // seconds left of the current ejection
@@ -72,10 +72,10 @@ type Judge struct {
 	reason               string             // "" unless the instance is ejected
 }
 
-// Hear records the report of a calling host. It returns an error if the counts are impossible.
-func (ev *Judge) Hear(host string, r Report) error {
-	if !r.Here.valid() || !r.Others.valid() {
-		return fmt.Errorf("invalid request counts %+v and %+v", r.Here, r.Others)
+// Record records the report of a calling host. It returns an error if the counts are impossible.
+func (ev *Evaluator) Record(host string, r Report) error {
+	if !r.Instance.valid() || !r.Others.valid() {
+		return fmt.Errorf("invalid request counts %+v and %+v", r.Instance, r.Others)
 	}
 	if ev.ejectionSecondsLeft > 0 {
 		return nil // these requests were in flight at the ejection
@@ -91,7 +91,7 @@ func (ev *Judge) Hear(host string, r Report) error {
 		h = &Report{}
 		ev.hosts[host] = h
 	}
-	h.Here.add(r.Here)
+	h.Instance.add(r.Instance)
 	h.Others.add(r.Others)
 	return nil
 }
@@ -99,7 +99,7 @@ func (ev *Judge) Hear(host string, r Report) error {
 // Tick must be called once a second. It returns the reason why the instance is ejected, or ""
 // if it is not. mayEject says whether the service has enough other instances. If it is false,
 // no ejection starts, and a current one ends.
-func (ev *Judge) Tick(mayEject bool) string {
+func (ev *Evaluator) Tick(mayEject bool) string {
 	if ev.ejectionSecondsLeft > 0 {
 		ev.ejectionSecondsLeft--
 		if ev.ejectionSecondsLeft == 0 || !mayEject {
@@ -127,11 +127,11 @@ func (ev *Judge) Tick(mayEject bool) string {
 		ev.hosts = nil
 	}
 	for host, h := range ev.hosts {
-		for _, c := range []*Count{&h.Here, &h.Others} {
+		for _, c := range []*Count{&h.Instance, &h.Others} {
 			c.Requests *= decayFactor
 			c.Failed *= decayFactor
 		}
-		if h.Here.Requests+h.Others.Requests < 0.1 {
+		if h.Instance.Requests+h.Others.Requests < 0.1 {
 			delete(ev.hosts, host)
 		}
 	}
@@ -140,13 +140,13 @@ func (ev *Judge) Tick(mayEject bool) string {
 
 // ejectionReason describes the failures if the instance meets the criteria for ejection now,
 // and otherwise returns "".
-func (ev *Judge) ejectionReason() string {
+func (ev *Evaluator) ejectionReason() string {
 	var instanceCounts, otherCounts []Count
 	failingHosts := 0
 	for _, h := range ev.hosts {
-		if h.Here.Requests >= 1 {
-			instanceCounts = append(instanceCounts, h.Here)
-			if h.Here.errorRate() >= hostErrorRate {
+		if h.Instance.Requests >= 1 {
+			instanceCounts = append(instanceCounts, h.Instance)
+			if h.Instance.errorRate() >= hostErrorRate {
 				failingHosts++
 			}
 		}

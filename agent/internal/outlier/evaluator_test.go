@@ -46,7 +46,7 @@ func TestJudge(t *testing.T) {
 					}
 					return out
 				}
-				var j outlier.Judge
+				var j outlier.Evaluator
 				for second := 1; second <= 600; second++ {
 					for h := range c.hosts {
 						here := c.here
@@ -55,7 +55,7 @@ func TestJudge(t *testing.T) {
 							here = 1
 							others = 1
 						}
-						if err := j.Hear(string(rune('a'+h)), outlier.Report{Here: fail(rate, here), Others: fail(9*rate, others)}); err != nil {
+						if err := j.Record(string(rune('a'+h)), outlier.Report{Instance: fail(rate, here), Others: fail(9*rate, others)}); err != nil {
 							t.Fatal(err)
 						}
 					}
@@ -81,7 +81,7 @@ func TestJudge(t *testing.T) {
 func TestOneHostShouts(t *testing.T) {
 	const shout = 1e7
 	honest := func(failed float64) outlier.Report {
-		return outlier.Report{Here: outlier.Count{Requests: 10, Failed: failed}, Others: outlier.Count{Requests: 90}}
+		return outlier.Report{Instance: outlier.Count{Requests: 10, Failed: failed}, Others: outlier.Count{Requests: 90}}
 	}
 	for name, c := range map[string]struct {
 		says   outlier.Report
@@ -89,19 +89,19 @@ func TestOneHostShouts(t *testing.T) {
 		hosts  int
 		out    bool
 	}{
-		"all is well there, of three":  {outlier.Report{Here: outlier.Count{Requests: shout}, Others: outlier.Count{Requests: 1}}, 10, 3, true},
-		"all is well there, half fail": {outlier.Report{Here: outlier.Count{Requests: shout}, Others: outlier.Count{Requests: 1}}, 5, 10, true},
-		"all fail elsewhere":           {outlier.Report{Here: outlier.Count{Requests: 10}, Others: outlier.Count{Requests: shout, Failed: shout}}, 5, 10, true},
-		"all fail there":               {outlier.Report{Here: outlier.Count{Requests: shout, Failed: shout}, Others: outlier.Count{Requests: shout}}, 0, 3, false},
+		"all is well there, of three":  {outlier.Report{Instance: outlier.Count{Requests: shout}, Others: outlier.Count{Requests: 1}}, 10, 3, true},
+		"all is well there, half fail": {outlier.Report{Instance: outlier.Count{Requests: shout}, Others: outlier.Count{Requests: 1}}, 5, 10, true},
+		"all fail elsewhere":           {outlier.Report{Instance: outlier.Count{Requests: 10}, Others: outlier.Count{Requests: shout, Failed: shout}}, 5, 10, true},
+		"all fail there":               {outlier.Report{Instance: outlier.Count{Requests: shout, Failed: shout}, Others: outlier.Count{Requests: shout}}, 0, 3, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var j outlier.Judge
+			var j outlier.Evaluator
 			out := false
 			for range 10 {
 				for h := range c.hosts - 1 {
-					_ = j.Hear(fmt.Sprint(h), honest(c.failed))
+					_ = j.Record(fmt.Sprint(h), honest(c.failed))
 				}
-				_ = j.Hear("it", c.says)
+				_ = j.Record("it", c.says)
 				out = out || j.Tick(true) != ""
 			}
 			if out != c.out {
@@ -113,12 +113,12 @@ func TestOneHostShouts(t *testing.T) {
 
 // It is out for 10, 20, 40, 40 seconds, and back at once when the others need it.
 func TestWayBack(t *testing.T) {
-	var j outlier.Judge
-	bad := outlier.Report{Here: outlier.Count{Requests: 50, Failed: 50}, Others: outlier.Count{Requests: 50}}
+	var j outlier.Evaluator
+	bad := outlier.Report{Instance: outlier.Count{Requests: 50, Failed: 50}, Others: outlier.Count{Requests: 50}}
 	out := func(mayGo func(second int) bool) (seconds int) {
 		for second := range 100 {
 			for _, h := range []string{"a", "b", "c"} {
-				_ = j.Hear(h, bad)
+				_ = j.Record(h, bad)
 			}
 			if j.Tick(mayGo(second)) != "" {
 				seconds++
@@ -142,9 +142,9 @@ func TestWayBack(t *testing.T) {
 }
 
 func TestNonsense(t *testing.T) {
-	var j outlier.Judge
+	var j outlier.Evaluator
 	for _, c := range []outlier.Count{{-1, 0}, {1, 2}, {math.NaN(), 0}, {1, math.NaN()}, {math.Inf(1), 1}, {1e13, 1}, {1, -1}} {
-		if j.Hear("a", outlier.Report{Here: c}) == nil || j.Hear("a", outlier.Report{Others: c}) == nil {
+		if j.Record("a", outlier.Report{Instance: c}) == nil || j.Record("a", outlier.Report{Others: c}) == nil {
 			t.Errorf("%v is taken for a count", c)
 		}
 	}

@@ -26,9 +26,9 @@ func (d *Detector) ReportOutcomes(name string, o api.Outcomes) error {
 		}
 	}
 	for _, outcome := range o.Instances {
-		for _, e := range s.On(outcome.Node) {
+		for _, e := range s.OnMember(outcome.Node) {
 			if outcome.ID == e.Service.Key() || outcome.ID == "" {
-				d.count(e, Count{float64(outcome.Requests), float64(outcome.Failed)})
+				d.addCount(e, Count{float64(outcome.Requests), float64(outcome.Failed)})
 			}
 		}
 	}
@@ -40,13 +40,13 @@ func (d *Detector) RecordOutcome(e *catalog.Endpoint, ok bool) {
 	switch {
 	case e.Service.Name == "": // e is a member, not an instance, and members are never ejected
 	case ok:
-		d.count(e, Count{Requests: 1})
+		d.addCount(e, Count{Requests: 1})
 	default:
-		d.count(e, Count{Requests: 1, Failed: 1})
+		d.addCount(e, Count{Requests: 1, Failed: 1})
 	}
 }
 
-func (d *Detector) count(e *catalog.Endpoint, n Count) {
+func (d *Detector) addCount(e *catalog.Endpoint, n Count) {
 	d.countsMu.Lock()
 	defer d.countsMu.Unlock()
 	if d.counts == nil {
