@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// Ahead is a guard process that is started before its command, so that the command can
-// start as soon as the lock is held: starting the guard takes longer than everything
-// else. The zero value has no process yet. The process ends with this process, or with
+// Ahead prestarts a guard, the process that supervises a command under a lock. Starting the
+// guard is the slowest step, so with Ahead the command starts as soon as the lock is held.
+// The zero value has no process yet. The process ends with this process, or with
 // Close.
 type Ahead struct {
 	mu      sync.Mutex
@@ -23,8 +23,8 @@ type Ahead struct {
 }
 
 // Prepare starts the guard process unless it is running already. It uses cfg.Title, cfg.Stdin,
-// cfg.Output, cfg.Stderr and cfg.Conn, and passes cfg.Hold on: if this process dies before
-// Start, the guard releases the hold. The other fields of cfg may still change. Errors are
+// cfg.Output, cfg.Stderr and cfg.Conn, and cfg.Hold, the handle of the lock: if this process dies
+// before Start, the guard releases the lock. The other fields of cfg may still change. Errors are
 // reported later, by Start.
 func (a *Ahead) Prepare(cfg Config) {
 	a.mu.Lock()
@@ -67,7 +67,8 @@ func (a *Ahead) Start(cfg Config) (*Guard, error) {
 	return Start(cfg)
 }
 
-// standby is a guard process that waits for an order to run.
+// standby is a guard process that waits for its command. It reads messages from the pipe orders,
+// and writes its own to the pipe reports.
 type standby struct {
 	pid             int
 	orders, reports *os.File

@@ -2,7 +2,7 @@
 
 // Package guard runs a command that must not outlive a lease.
 //
-// The process that holds the lease does not start the command itself. It starts a guard,
+// The process that holds the lease, the holder, does not start the command itself. It starts a guard,
 // a second copy of its own binary, and the guard starts the command in its own process
 // group. Whichever of the three processes dies, the ones below it are stopped:
 //
@@ -12,14 +12,14 @@
 //
 // The guard stops the command shortly before its deadline, when the holder orders it, and
 // when the holder has died, also by kill -9. A holder that is stopped (SIGSTOP) or gets
-// no CPU time sends no new deadline, so the old one applies: TERM comes a grace before
+// no CPU time sends no new deadline, so the old one applies: TERM comes one grace period before
 // it, but not before half of the lease is over, and KILL some 50 ms before it.
 //
 // On Linux "the command" includes all its descendants, also those in other sessions: the
 // guard is their subreaper and ends after the last of them. On other systems it is the
 // command's process group.
 //
-// A guard that knows the hold also releases it when the holder is dead and nothing of the
+// If Config.Hold is set, the guard also releases the lock when the holder is dead and nothing of the
 // command is left, so that the next holder does not have to wait until the lease ends. It
 // does not do so just because the command has ended, since the holder may still use the
 // lock, nor because the holder is silent, since it may be stopped. Credentials are sent
@@ -65,7 +65,7 @@ type Config struct {
 	// Default: none.
 	Deadlines lockclient.Deadlines
 
-	// Hold is released by the guard if this process dies. If it is set, the caller must
+	// Hold identifies the held lock, which the guard releases if this process dies. If it is set, the caller must
 	// call Dismiss when the lock is released or lost. Default: none.
 	Hold lockclient.Handle
 
@@ -95,8 +95,8 @@ type Result struct {
 	Signal  syscall.Signal // the signal that ended the command, or 0
 	Stopped bool           // the guard stopped it, by Stop or because of the deadline
 	Planned bool           // the guard stopped it by StopWithin
-	Killed  bool           // it, or a process that it left, outlasted TERM and got KILL
-	Defied  bool           // it ran as another user and could not be killed; it ended by itself
+	Killed  bool           // the command or a leftover process survived TERM and got KILL
+	Defied  bool           // KILL was denied, because the command ran as another user
 
 	// Foreground says that the command had the terminal when it ended, so this process's group
 	// did not get a ^C that ended it.
@@ -141,7 +141,7 @@ func (g *Guard) Extend(d lockclient.Deadlines) {
 // Signal sends s to the command's process group.
 func (g *Guard) Signal(s syscall.Signal) { g.send(order{Kind: orderSignal, Signal: int(s)}) }
 
-// Stop stops the command: it sends TERM now, and KILL at kill or a grace from now,
+// Stop stops the command: it sends TERM now, and KILL at kill or Config.Grace from now,
 // whichever is earlier. It does not wait.
 func (g *Guard) Stop(kill time.Time) { g.send(order{Kind: orderStop, Kill: toBootClock(kill)}) }
 
@@ -204,7 +204,7 @@ func (g *Guard) Result() (Result, error) {
 	return g.result, g.err
 }
 
-// send sends an order. It never blocks for long: the pipe has room for thousands of orders, and
+// send sends an order, a message to the guard process. It never blocks for long: the pipe has room for thousands of orders, and
 // the guard reads them at once. If the guard is dead the order is lost, and readReports handles
 // that.
 func (g *Guard) send(o order) {

@@ -20,7 +20,7 @@ import (
 const Name = "lock-guard"
 
 // pipesVar is the environment variable with the guard's descriptors. The command does not
-// get it, because its environment comes with the order to run.
+// get it, because its environment is sent separately, through a pipe.
 const pipesVar = "PEER_LOCK_GUARD_PIPES"
 
 // minPipeFDs are the lower bounds to try for the descriptors of the guard's pipes. The first is
@@ -37,10 +37,13 @@ var guards = struct {
 }{pids: map[int]bool{}}
 
 // singleCPUEnv saves a fifth of a guard's memory, 0.6 MB on two CPUs. The command does not get
-// it: its environment comes with the order to run.
+// it: its environment is sent separately, through a pipe.
 const singleCPUEnv = "GOMAXPROCS=1"
 
-// launch starts the guard process and returns its process ID. The guard has its own
+// launch starts the guard process and returns its process ID. The guard reads messages from this
+// process, the lock holder, from the pipe orders, and writes its own to reports.
+//
+// The guard has its own
 // process group, so that a signal that kills the holder's group does not kill the guard
 // before it has stopped the command.
 func launch(cfg Config, orders, reports *os.File) (int, error) {

@@ -12,9 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// drainOrders handles all orders that the holder has sent so far. After this process was
+// drainOrders handles all orders (messages) that the guard's parent, the lock holder, has sent.
+// After this process was
 // stalled, select sees orders and later events as ready together and picks at random; calling
-// drainOrders first restores their order.
+// drainOrders first restores their sequence.
 func (s *supervisor) drainOrders(pipe *orderPipe, orders <-chan order) {
 	for orders != nil && !pipe.empty() {
 		select {

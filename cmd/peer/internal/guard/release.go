@@ -13,7 +13,8 @@ import (
 // releaseTimeoutAfterTerm is how long a guard still tries to release the lock after it got TERM.
 const releaseTimeoutAfterTerm = 2 * time.Second
 
-// holdReleaser releases the lock of a dead holder. Its goroutine starts when the holder's
+// holdReleaser runs in the guard process, and releases the lock if the holder (the guard's
+// parent, which acquired the lock) dies. Its goroutine starts when the holder's
 // pipe is closed, and ends when the lock is released, or with the process.
 type holdReleaser struct {
 	commandGone chan struct{}  // closed when nothing of the command is left
@@ -28,8 +29,8 @@ func newHoldReleaser() *holdReleaser {
 }
 
 // startRelease starts to release the lock after the holder's pipe was closed. It first
-// waits until the holder is dead: a process closes its files before that, and when it is
-// dead its children get another parent.
+// waits until the holder is dead: an exiting process closes its files before it is gone. The
+// holder is gone when the guard's parent process ID changes.
 func (s *supervisor) startRelease() {
 	if s.cmd.Hold.IsZero() {
 		return
@@ -40,8 +41,8 @@ func (s *supervisor) startRelease() {
 		defer close(h.released)
 		for os.Getppid() == s.cmd.Holder {
 			time.Sleep(time.Millisecond)
-			// The holder is dead, so there is no caller to report an error to.
 		}
+		// The holder is dead, so there is no caller to report an error to.
 		_ = s.cmd.Hold.Release(context.Background(), h.commandGone)
 	}()
 }

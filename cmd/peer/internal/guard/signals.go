@@ -29,7 +29,8 @@ func Catch(c chan<- os.Signal, sigs ...syscall.Signal) {
 	}
 }
 
-// forwardSignal forwards a signal from the holder to the command's group.
+// forwardSignal forwards a signal to the command's process group. The signal was sent to the
+// holder: the guard's parent process, which holds the lock.
 func (s *supervisor) forwardSignal(sig syscall.Signal) {
 	if s.tty != nil {
 		switch {
@@ -78,7 +79,9 @@ func (s *supervisor) delaySignal(sig syscall.Signal) {
 	}
 }
 
-// watchesUnit reports whether the guard learns of a signal to all processes of its unit.
+// watchesUnit reports whether the guard can detect a signal that systemd sends to all processes of
+// the unit. It can if the holder is the unit's main process (inUnit), or through the witness, an
+// idle child process that such a signal kills.
 func (s *supervisor) watchesUnit() bool { return s.inUnit || s.witness != 0 }
 
 // recordOwnSignal records a signal to the guard as a signal to the whole systemd unit. Outside

@@ -47,7 +47,10 @@ func Main(args []string) (code int, guard bool) {
 	return 0, true
 }
 
-// supervisor is the state of the guard process. Only the goroutine of run uses it. Other
+// supervisor is the state of the guard process, which runs a command for its parent, the holder
+// of the lock. The holder sends it orders, and it sends back reports.
+//
+// Only the goroutine of run uses it. Other
 // goroutines read orders, reap children, and release the lock of a dead holder; they end with
 // the process.
 type supervisor struct {
@@ -59,14 +62,14 @@ type supervisor struct {
 
 	cmd runOrder
 	job
-	termAt   int64 // when the command gets TERM, see clock
+	termAt   int64 // when the command gets TERM; all times are ns since boot
 	deadline int64 // when the command gets KILL
 	ended    bool  // the command was reaped
 	reaped   bool  // no child of this process is left
 
 	orphaned bool // the holder is dead
 
-	witness      int                      // process ID of the witness, or 0; see startWitness
+	witness      int                      // PID of the idle shell that detects systemd's TERM, or 0
 	inUnit       bool                     // the holder is the main process of a systemd unit
 	ownSignals   chan os.Signal           // receives the signals to this process itself
 	unitSignalAt map[syscall.Signal]int64 // when the whole unit last got each signal

@@ -12,7 +12,8 @@ import (
 // and the guard need not forward a second. A TERM to the guard itself would not prove that,
 // because scripts also find the guard by its executable or by the lock's name.
 //
-// The witness is needed only if the holder is in a unit but not known to be its main process:
+// The witness is needed only if the holder (the guard's parent, which holds the lock) is in a
+// systemd unit but not known to be its main process (s.inUnit is false). That is the case
 // behind a script, or before systemd 248. If it cannot be started, the command may get TERM
 // twice.
 func (s *supervisor) startWitness() {
