@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -177,25 +178,40 @@ func TestOnlyAPrimaryTellsOfALoss(t *testing.T) {
 	t.Parallel()
 	primary := startRedis(t)
 	replica := startRedis(t, "--replicaof", "127.0.0.1", "1")
-	for _, opts := range [][]lockclient.Option{nil, {lockclient.Shared()}} {
+	// askReplica holds a lock, moves its client to the replica, and returns the errors of Renew and Release.
+	askReplica := func(name string, opts []lockclient.Option) []error {
 		addr := atomic.Value{}
 		addr.Store(primary.addr)
 		dialled := make(chan net.Conn, 100)
 		c := primary.client(t, func(cfg *lockclient.Config) {
 			cfg.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
-				conn, err := (&net.Dialer{}).DialContext(ctx, network, addr.Load().(string))
-				if err == nil {
+				to := addr.Load().(string)
+				conn, err := (&net.Dialer{}).DialContext(ctx, network, to)
+				if err == nil && to == primary.addr {
 					dialled <- conn
 				}
 				return conn, err
 			}
 		})
-		l := hold(t, c, fmt.Sprint("demo", len(opts)), append(opts, lockclient.WithTTL(time.Minute))...)
+		l := hold(t, c, name, append(opts, lockclient.WithTTL(time.Minute))...)
 		addr.Store(replica.addr)
 		for len(dialled) > 0 {
 			(<-dialled).Close()
 		}
-		for _, err := range []error{l.Renew(t.Context()), l.Release(t.Context())} {
+		return []error{l.Renew(t.Context()), l.Release(t.Context())}
+	}
+	// READONLY makes the client retire its connections, also one that another call is about to use.
+	// Such a call has not asked the replica, so the scenario is repeated.
+	wasNotSent := func(err error) bool { return errors.Is(err, net.ErrClosed) }
+	for _, opts := range [][]lockclient.Option{nil, {lockclient.Shared()}} {
+		var errs []error
+		for attempt := range 10 {
+			errs = askReplica(fmt.Sprint("demo", len(opts), "-", attempt), opts)
+			if !slices.ContainsFunc(errs, wasNotSent) {
+				break
+			}
+		}
+		for _, err := range errs {
 			if u, ok := errors.AsType[*lockclient.UnavailableError](err); !ok || u.Cause != lockclient.CauseReadOnly {
 				t.Errorf("got %v, want %q", err, lockclient.CauseReadOnly)
 			}
