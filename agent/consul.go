@@ -130,7 +130,7 @@ func consulInstance(e *catalog.Endpoint) consul.Instance {
 		ID: s.Key(), Service: s.Name, Node: consulNode(e.Member), Addr: s.Addr, Port: s.Port, Tags: s.Tags, Meta: s.Meta, Weight: e.Weight(),
 		Health: s.Health, Drain: consul.Drain{Enabled: s.Draining, Reason: s.DrainReason}, TaggedAddresses: s.TaggedAddresses,
 	}
-	if _, elected := election.Of(&e.Member, &s); elected { // a leader is in rotation until it has handed over
+	if _, elected := election.CandidateOf(&e.Member, &s); elected { // a leader is in rotation until it has handed over
 		i.Node.Drain = consul.Drain{}
 	}
 	return i

@@ -124,7 +124,7 @@ func (a *Agent) Pass(ctx context.Context, name string, p api.PassRequest) error 
 // Deprecated: Use [api.Client.Drain] and [api.Client.Undrain].
 func (a *Agent) Drain(ctx context.Context, name string, draining bool) error {
 	if name == "" { // a.node.Drain would drain the host
-		return registry.NoService(name)
+		return registry.NoServiceProblem(name)
 	}
 	_, err := a.node.Drain(ctx, name, api.DrainRequest{Draining: draining})
 	return err

@@ -125,7 +125,7 @@ func dnsWarnings(service string, known []string) (out []api.Warning) {
 // nameWarnings returns the dnsWarnings of a service that was just registered. It does not wait
 // for the announcement, as the catalog would.
 func (d *dnsEndpoint) nameWarnings(service string) []api.Warning {
-	known := d.node.registry.Spellings(service)
+	known := d.node.registry.NamesEqualFold(service)
 	for _, m := range d.node.cluster.View().Members {
 		for i := 0; i < len(m.Services) && !m.Self && m.State != cluster.Left; i++ {
 			if name := m.Services[i].Name; strings.EqualFold(name, service) {

@@ -27,9 +27,9 @@ const maxScanners = 3
 // plainElections returns the elections that exist only in Redis and that no agent
 // announces. agents is the number of agents that may scan at the same time; see
 // election.Finder.Find.
-func (o *monitor) plainElections(agents int) election.Found {
+func (o *monitor) plainElections(agents int) election.ScanResult {
 	if o.locks.finder == nil || !o.locks.stats().Up {
-		return election.Found{}
+		return election.ScanResult{}
 	}
 	return o.locks.finder.Find(statusScanWait, agents)
 }
@@ -44,7 +44,7 @@ func (o *monitor) scrapedStatus() api.Status {
 		}
 	}
 	if rank >= maxScanners {
-		return o.status(election.Found{})
+		return o.status(election.ScanResult{})
 	}
 	return o.status(o.plainElections(maxScanners))
 }
@@ -69,7 +69,7 @@ func (e allElections) Shards() (api.Shards, error) {
 	announced := doc.Elections
 	for _, p := range found.Elections {
 		if !slices.ContainsFunc(announced, func(s api.ShardSet) bool { return s.Name == p.Name }) {
-			doc.Elections = append(doc.Elections, p.Set())
+			doc.Elections = append(doc.Elections, p.ShardSet())
 		}
 	}
 	slices.SortFunc(doc.Elections, func(a, b api.ShardSet) int { return cmp.Compare(a.Name, b.Name) })

@@ -44,7 +44,7 @@ func sendProblem(err error) error {
 	switch {
 	case errors.Is(err, cluster.ErrCalls):
 		return api.KindTooManyEvents.Problem(text.OneLine(err), "wait, or put more into one event")
-	case errors.Is(err, answers.ErrNobody):
+	case errors.Is(err, answers.ErrNoMatchingMember):
 		return api.KindNoMatch.Problem(text.OneLine(err), "nothing was sent; `peer members` shows the tags")
 	}
 	return api.KindBadRequest.Problem(text.OneLine(err), "nothing was sent")

@@ -88,7 +88,7 @@ func checkJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check
 	case n == 1:
 		c.Text = "the only seed does not answer: " + text.OneLine(cs.Seeds[0].Err)
 	default:
-		c.Text = fmt.Sprintf("none of %d seeds answers: %s", n, text.Clauses(failures, "; ", "; and "))
+		c.Text = fmt.Sprintf("none of %d seeds answers: %s", n, text.ShortListSep(failures, "; ", "; and "))
 	}
 	return c
 }

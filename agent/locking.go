@@ -37,7 +37,7 @@ func (k *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 	lc.OnEvent = func(e lockclient.Event) {
 		k.metrics.event(e)
 		if !api.IsElectionLock(e.Name) {
-			events.Add(feed.Lock(e, k.cfg.Name))
+			events.Add(feed.FromLockEvent(e, k.cfg.Name))
 		}
 	}
 	k.client, err = lockclient.Start(lc)

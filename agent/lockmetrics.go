@@ -30,7 +30,7 @@ func newLockMetrics() *lockMetrics {
 			Help: "Locks lost by this agent, by reason.",
 		}, []string{"reason"}),
 	}
-	for _, r := range leases.Results {
+	for _, r := range leases.AcquireResults {
 		m.acquire.WithLabelValues(r)
 	}
 	for _, r := range lostReasons {

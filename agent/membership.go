@@ -62,8 +62,8 @@ func (n *membership) start(cc cluster.Config, r *registry.Registry, report func(
 	cc.OnEvent = func(e cluster.Event, _ *cluster.View) {
 		<-ready
 		n.resolver.View() // the Resolver must see every change of the cluster
-		out := feed.Member(e)
-		n.answers.Event(e, out)
+		out := feed.FromClusterEvent(e)
+		n.answers.HandleEvent(e, out)
 		if out.Text != "" {
 			n.feed.Add(out)
 		}
@@ -76,13 +76,13 @@ func (n *membership) start(cc cluster.Config, r *registry.Registry, report func(
 		return err
 	}
 	n.registry = r
-	n.feed = feed.New(n.cluster.Self().Instance.String(), feed.Kept, n.cfg.Seams.Now)
+	n.feed = feed.New(n.cluster.Self().Instance.String(), feed.DefaultCapacity, n.cfg.Seams.Now)
 	n.resolver = election.NewResolver(n.cluster.View)
 	n.answers = answers.New(n.cluster)
 	n.catalog = catalog.New(catalog.Config{
 		View: n.view, WaitForChange: n.cluster.Changed, CheckSettled: n.requireJoined,
 		Name: n.cfg.Name, ZoneTag: n.cfg.ZoneTag, LocalZone: func() string { return r.Tag(n.cfg.ZoneTag) },
-		LocalService: r.Local, OnReport: func(e *catalog.Endpoint, ok bool) { n.outliers.RecordOutcome(e, ok) }, Now: n.cfg.Seams.Now,
+		LocalService: r.LocalDetails, OnReport: func(e *catalog.Endpoint, ok bool) { n.outliers.RecordOutcome(e, ok) }, Now: n.cfg.Seams.Now,
 	})
 	n.outliers = outlier.New(outlier.Config{Cluster: n.cluster, State: n.catalog.State, SetEjected: r.SetFailing, Logger: n.logger})
 	close(ready)
@@ -106,7 +106,7 @@ func (n *membership) kill() {
 // receive dispatches a direct message from another member to the component that it is
 // for.
 func (n *membership) receive(from cluster.Instance, body []byte) {
-	if !n.answers.Told(from, body) {
+	if !n.answers.HandleMessage(from, body) {
 		n.outliers.Receive(from, body)
 	}
 }

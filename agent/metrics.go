@@ -102,7 +102,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descServices, float64(s.Services.Known), s.Cluster.Label)
 	gauge(descDown, float64(len(s.Services.Down)), s.Cluster.Label)
 	var shards, unowned, owned, conflicts int
-	for _, set := range election.Sets(c.node.resolver.View()) {
+	for _, set := range election.ShardSets(c.node.resolver.View()) {
 		shards += len(set.Shards)
 		unowned += len(set.Unowned)
 		conflicts += len(set.Conflicts)

@@ -28,7 +28,7 @@ func (a *Agent) parts(r resolved) []part {
 			start: startFunc(func() {
 				c := &a.cfg
 				a.registry = registry.Open(registry.Config{
-					Node: c.Name, Alone: c.alone(), Tags: c.Tags, Services: r.services,
+					Node: c.Name, SingleHost: c.alone(), Tags: c.Tags, Services: r.services,
 					DataDir: c.DataDir, FS: c.Seams.FS, Dial: c.Seams.CheckDial, Logger: a.logger,
 				})
 				c.DataDir = a.registry.DataDir()
@@ -72,7 +72,7 @@ func (a *Agent) parts(r resolved) []part {
 					ZoneTag: a.cfg.ZoneTag,
 					Picker:  picker{n.catalog, n.outliers}, Services: n.catalog, Registry: a.registry, Locks: a.locks.leases, History: a.locks.leases, Feed: n.feed,
 					Elections: allElections{
-						registry.Elections{Registry: a.registry, Settled: n.requireJoined, Inspect: a.locks.inspector(), Departing: a.lifecycle.departing.Load},
+						registry.Elections{Registry: a.registry, CheckSettled: n.requireJoined, Inspect: a.locks.inspector(), IsLeaving: a.lifecycle.departing.Load},
 						a.locks.finder,
 					},
 					Answers: answersBackend{n.answers, n.requireJoined},

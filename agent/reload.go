@@ -120,7 +120,7 @@ func (r *reloader) reread(disk *diskqueue.Queue) (Config, error) {
 		next, err = r.readSettings()
 		return err
 	})
-	if errors.Is(err, diskqueue.ErrHangs) {
+	if errors.Is(err, diskqueue.ErrTimeout) {
 		return Config{}, fmt.Errorf("read the settings and the files that they name: %w", err)
 	}
 	return next, err

@@ -114,7 +114,7 @@ func (n *membership) Drain(_ context.Context, name string, q api.DrainRequest) (
 	}
 	out := api.Drain{Schema: api.SchemaDrain, Node: n.cfg.Name, Service: name, Draining: q.Draining, Reason: q.Reason, Kept: stored}
 	if !q.Draining && name == "" {
-		out.StillDrained = n.registry.StillDrained()
+		out.StillDrained = n.registry.DescribeDrains()
 	}
 	if !q.Draining {
 		out.StillOut = n.catalog.ExplainOutOfRotation(n.cfg.Name, name)

@@ -33,7 +33,7 @@ func (o *monitor) start() {
 	o.elections = election.StartMonitor(o.node.resolver, o.node.cluster.Changed)
 	c := doctor.Config{
 		Settings: o.cfg.doctorSettings(nil), Version: o.cfg.Version, Cluster: o.node.cluster, Locks: o.locks.client, Status: o.Status, Members: o.node.Members,
-		Summary: func() api.Status { return o.status(election.Found{}) }, Dial: o.cfg.Seams.CheckDial,
+		Summary: func() api.Status { return o.status(election.ScanResult{}) }, Dial: o.cfg.Seams.CheckDial,
 	}
 	if o.cfg.Reload != nil {
 		var disk diskqueue.Queue // a separate queue, so that a hung diagnosis delays no reload
@@ -64,7 +64,7 @@ func (o *monitor) Status(context.Context) api.Status {
 }
 
 // status returns the status, given the plain elections. It does not use Redis.
-func (o *monitor) status(plain election.Found) api.Status {
+func (o *monitor) status(plain election.ScanResult) api.Status {
 	o.node.registry.Sync()
 	v := o.node.cluster.View()
 	cs := o.node.cluster.Stats()

@@ -41,15 +41,15 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 		for _, u := range s.Cluster.Unseen {
 			names = append(names, u.Name)
 		}
-		reasons = append(reasons, text.Several(names)+" remembered, not seen since this start")
+		reasons = append(reasons, text.ShortList(names)+" remembered, not seen since this start")
 	}
 	details := map[int]string{} // by the index of the reason; too long for the sentence
 	for _, e := range s.Elections.Stalled {
-		details[len(reasons)] = election.Explain(e)
+		details[len(reasons)] = election.ExplainStall(e)
 		reasons = append(reasons, e.Text)
 	}
 	if down := s.Services.Down; len(down) > 0 {
-		reasons = append(reasons, "no instance of "+text.Several(down)+" is in rotation")
+		reasons = append(reasons, "no instance of "+text.ShortList(down)+" is in rotation")
 	}
 	split := slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == doctor.CodeRedisDiffers })
 	if split {
@@ -69,10 +69,10 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 		parts = append(parts, fmt.Sprintf("and %d more", more))
 	}
 	if len(drained) > 0 { // a drain is intentional, so it does not count as a reason
-		parts = append(parts, text.Several(drained))
+		parts = append(parts, text.ShortList(drained))
 	}
 	if drained := s.Services.Drained; len(drained) > 0 {
-		parts = append(parts, "every instance of "+text.Several(drained)+" is draining")
+		parts = append(parts, "every instance of "+text.ShortList(drained)+" is draining")
 	}
 	switch {
 	case s.Locks.Backend.Kind == api.BackendNone:
@@ -88,7 +88,7 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 
 // memberProblem describes why m is unhealthy or out of rotation, or returns "".
 func memberProblem(m cluster.Member, now time.Time) string {
-	since := text.Brief(now.Sub(m.Since))
+	since := text.ShortDuration(now.Sub(m.Since))
 	why := describe.Cause(api.State(m.State), api.Cause(m.Cause), m.Addr.String())
 	switch {
 	case m.State == cluster.Failed && m.Ephemeral: // an ephemeral member is not expected to return

@@ -94,7 +94,7 @@ func TestEventsAndExplanations(t *testing.T) {
 		{memberInState("b", cluster.Suspect, cluster.CauseUnreachable), "b is out of rotation: unreachable at 10.0.0.9:7946", "suspect: unreachable at 10.0.0.9:7946"},
 		{memberInState("b", cluster.Suspect, cluster.CauseDeaf), "b is out of rotation: hears nobody", "suspect: hears nobody"},
 	} {
-		if got := feed.Member(cluster.Event{Type: cluster.Overdue, Member: tt.m}).Text; got != tt.event {
+		if got := feed.FromClusterEvent(cluster.Event{Type: cluster.Overdue, Member: tt.m}).Text; got != tt.event {
 			t.Errorf("event: got %q, want %q", got, tt.event)
 		}
 		if got := (&catalog.Endpoint{Member: tt.m}).IneligibleReason(); got != tt.why {

@@ -37,22 +37,22 @@ const TokenFix = "send the agent's token, if it has one (http.token_file; peer: 
 
 // Caller is the sender of a request.
 type Caller struct {
-	// Known is true when the kernel has reported UID and Groups, as it does for a unix
+	// HasUID is true when the kernel has reported UID and Groups, as it does for a unix
 	// socket but not for TCP.
-	Known  bool
+	HasUID bool
 	UID    int
 	Groups []int
 	Level  Level
 }
 
-// Operates reports whether the caller is an operator, who may change other users'
+// IsOperator reports whether the caller is an operator, who may change other users'
 // resources.
-func (c Caller) Operates() bool { return c.Level >= Operate }
+func (c Caller) IsOperator() bool { return c.Level >= Operate }
 
 // User returns the identity under which c takes slots from a Pool.
 func (c Caller) User() User {
-	u := User{UID: Anonymous, Operates: c.Operates()}
-	if c.Known {
+	u := User{UID: AnonymousUID, IsOperator: c.IsOperator()}
+	if c.HasUID {
 		u.UID = c.UID
 	}
 	return u
@@ -81,7 +81,7 @@ func CallerOf(ctx context.Context) Caller {
 	if c, ok := ctx.Value(callerKey{}).(Caller); ok {
 		return c
 	}
-	return Caller{Known: true, UID: os.Geteuid(), Level: Operate}
+	return Caller{HasUID: true, UID: os.Geteuid(), Level: Operate}
 }
 
 // Policy maps unix groups to levels. Root, the agent's own user and callers with the
@@ -101,7 +101,7 @@ type Policy struct {
 func (p Policy) LevelOf(c Caller) Level {
 	in := func(group *int) bool { return group != nil && slices.Contains(c.Groups, *group) }
 	switch {
-	case p.Open, c.Known && (c.UID == 0 || c.UID == os.Geteuid() || in(p.OperatorGroup)):
+	case p.Open, c.HasUID && (c.UID == 0 || c.UID == os.Geteuid() || in(p.OperatorGroup)):
 		return Operate
 	case p.UserGroup == nil || in(p.UserGroup):
 		return Use

@@ -2,14 +2,14 @@ package access
 
 import "sync"
 
-// Anonymous is the UID shared by all callers over TCP, for whom the kernel reports no
+// AnonymousUID is the UID shared by all callers over TCP, for whom the kernel reports no
 // user.
-const Anonymous = -1
+const AnonymousUID = -1
 
 // A User is the identity to which a Pool charges a slot.
 type User struct {
-	UID      int
-	Operates bool // an operator, who may take any free slot
+	UID        int
+	IsOperator bool // an operator, who may take any free slot
 }
 
 // A Pool divides a limited resource, such as event streams, among the users of a host,
@@ -18,67 +18,67 @@ type User struct {
 // quarter, and so on. Operators may take any free slot. Its methods are safe for
 // concurrent use.
 type Pool struct {
-	size    int
-	mu      sync.Mutex
-	taken   int
-	takenBy map[int]int // slots held, by UID; no entries for operators or for zero
+	size       int
+	mu         sync.Mutex
+	inUse      int
+	inUseByUID map[int]int // slots held, by UID; no entries for operators or for zero
 }
 
 // NewPool returns a Pool with size slots.
-func NewPool(size int) *Pool { return &Pool{size: size, takenBy: map[int]int{}} }
+func NewPool(size int) *Pool { return &Pool{size: size, inUseByUID: map[int]int{}} }
 
-// Has reports whether a slot is available to u.
-func (p *Pool) Has(u User) bool {
+// CanAcquire reports whether a slot is available to u.
+func (p *Pool) CanAcquire(u User) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.canTake(u)
+	return p.canAcquire(u)
 }
 
-func (p *Pool) canTake(u User) bool {
-	free := p.size - p.taken
-	return free > 0 && (u.Operates || p.takenBy[u.UID] < free)
+func (p *Pool) canAcquire(u User) bool {
+	free := p.size - p.inUse
+	return free > 0 && (u.IsOperator || p.inUseByUID[u.UID] < free)
 }
 
-// Take takes a slot for u and reports whether one was available. Release the slot with
+// TryAcquire takes a slot for u and reports whether one was available. Release the slot with
 // Give.
-func (p *Pool) Take(u User) bool {
+func (p *Pool) TryAcquire(u User) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	ok := p.canTake(u)
+	ok := p.canAcquire(u)
 	if ok {
 		p.add(u, 1)
 	}
 	return ok
 }
 
-// Force takes a slot for u even if none is available.
-func (p *Pool) Force(u User) {
+// ForceAcquire takes a slot for u even if none is available.
+func (p *Pool) ForceAcquire(u User) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.add(u, 1)
 }
 
-// Give releases a slot that u has taken.
-func (p *Pool) Give(u User) {
+// Release releases a slot that u has taken.
+func (p *Pool) Release(u User) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.add(u, -1)
 }
 
 func (p *Pool) add(u User, n int) {
-	p.taken += n
-	if u.Operates {
+	p.inUse += n
+	if u.IsOperator {
 		return
 	}
-	p.takenBy[u.UID] += n
-	if p.takenBy[u.UID] == 0 {
-		delete(p.takenBy, u.UID)
+	p.inUseByUID[u.UID] += n
+	if p.inUseByUID[u.UID] == 0 {
+		delete(p.inUseByUID, u.UID)
 	}
 }
 
-// Taken returns the number of slots in use.
-func (p *Pool) Taken() int {
+// InUse returns the number of slots in use.
+func (p *Pool) InUse() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.taken
+	return p.inUse
 }

@@ -11,27 +11,27 @@ func TestOneUserLeavesRoomForOthers(t *testing.T) {
 		want int
 	}{
 		{User{UID: 1000}, 32},
-		{User{UID: Anonymous}, 16},
+		{User{UID: AnonymousUID}, 16},
 		{User{UID: 1001}, 8},
-		{User{UID: 0, Operates: true}, 8},
+		{User{UID: 0, IsOperator: true}, 8},
 		{User{UID: 1002}, 0},
 	} {
 		got := 0
-		for p.Take(c.user) {
+		for p.TryAcquire(c.user) {
 			got++
 		}
 		if got != c.want {
 			t.Errorf("user %d got %d places, want %d", c.user.UID, got, c.want)
 		}
 	}
-	p.Force(User{UID: 1002})
-	if p.Taken() != 65 || p.Has(User{Operates: true}) {
-		t.Errorf("%d taken, want 65 and none free", p.Taken())
+	p.ForceAcquire(User{UID: 1002})
+	if p.InUse() != 65 || p.CanAcquire(User{IsOperator: true}) {
+		t.Errorf("%d taken, want 65 and none free", p.InUse())
 	}
 	for range 8 {
-		p.Give(User{UID: 0, Operates: true})
+		p.Release(User{UID: 0, IsOperator: true})
 	}
-	if p.Has(User{UID: 1001}) || !p.Has(User{UID: 1002}) {
+	if p.CanAcquire(User{UID: 1001}) || !p.CanAcquire(User{UID: 1002}) {
 		t.Error("with 7 places free, who has 8 may take one, or who has 1 may not")
 	}
 }
@@ -40,9 +40,9 @@ func TestOneUserLeavesRoomForOthers(t *testing.T) {
 func TestOperatorsTakeNoShare(t *testing.T) {
 	p := NewPool(8)
 	for range 5 {
-		p.Take(User{UID: Anonymous, Operates: true})
+		p.TryAcquire(User{UID: AnonymousUID, IsOperator: true})
 	}
-	if !p.Take(User{UID: Anonymous}) {
+	if !p.TryAcquire(User{UID: AnonymousUID}) {
 		t.Error("a user without a place got none of three")
 	}
 }
@@ -52,12 +52,12 @@ func TestPlacesComeBack(t *testing.T) {
 	p := NewPool(2)
 	u := User{UID: 1000}
 	for range 3 {
-		if !p.Take(u) || p.Take(u) {
+		if !p.TryAcquire(u) || p.TryAcquire(u) {
 			t.Fatal("one user gets one place of two")
 		}
-		p.Give(u)
+		p.Release(u)
 	}
-	if p.Taken() != 0 || len(p.takenBy) != 0 {
-		t.Errorf("%d taken, %v", p.Taken(), p.takenBy)
+	if p.InUse() != 0 || len(p.inUseByUID) != 0 {
+		t.Errorf("%d taken, %v", p.InUse(), p.inUseByUID)
 	}
 }

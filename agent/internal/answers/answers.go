@@ -85,9 +85,9 @@ func (x *Exchange) Close() {
 	x.wg.Wait()
 }
 
-// Told handles a direct message from another member, and reports whether the message
+// HandleMessage handles a direct message from another member, and reports whether the message
 // belongs to this package. It does not block.
-func (x *Exchange) Told(from cluster.Instance, body []byte) bool {
+func (x *Exchange) HandleMessage(from cluster.Instance, body []byte) bool {
 	m := message{from: from}
 	n, err := binary.Decode(body, binary.BigEndian, &m.header)
 	switch {
@@ -109,7 +109,7 @@ func (x *Exchange) send(to cluster.Instance, m message, stream bool) {
 	switch member := findMember(x.cluster.View(), to); {
 	case !member.Answers:
 	case member.Self:
-		x.Told(to, m.encode())
+		x.HandleMessage(to, m.encode())
 	case stream || x.cluster.Tell(member, m.encode()) != nil:
 		_ = x.cluster.Stream(member, m.encode())
 	}

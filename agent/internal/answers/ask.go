@@ -15,8 +15,8 @@ import (
 // most.
 const maxUnread = 256
 
-// ErrNobody is returned when no member has the tags of an event.
-var ErrNobody = errors.New("no member has these tags")
+// ErrNoMatchingMember is returned when no member has the tags of an event.
+var ErrNoMatchingMember = errors.New("no member has these tags")
 
 // query is an event of this member whose answers are awaited.
 type query struct {
@@ -35,7 +35,7 @@ func (x *Exchange) Ask(ctx context.Context, r api.SendRequest, wait time.Duratio
 		return !call.Addresses(m) || gone
 	})
 	if len(waiting) == 0 {
-		return ErrNobody
+		return ErrNoMatchingMember
 	}
 	q := &query{answers: make(chan message, maxUnread), changed: make(chan struct{}, 1)}
 	x.mu.Lock()

@@ -46,7 +46,7 @@ func (x *Exchange) Handle(name, id string) (remove func()) {
 		}
 		delete(x.handlers, id)
 		for _, p := range x.pending {
-			p.add(api.AnswerRequest{Handler: id})
+			p.addResult(api.AnswerRequest{Handler: id})
 		}
 	}
 }
@@ -57,13 +57,13 @@ func (x *Exchange) Answer(r api.AnswerRequest) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if p := x.pending[r.ID]; p != nil {
-		p.add(r)
+		p.addResult(r)
 	}
 }
 
-// add merges the result of one handler into the answer: the highest exit code counts, and
+// addResult merges the result of one handler into the answer: the highest exit code counts, and
 // success needs all handlers.
-func (p *pendingEvent) add(r api.AnswerRequest) {
+func (p *pendingEvent) addResult(r api.AnswerRequest) {
 	if !p.running[r.Handler] {
 		return
 	}
@@ -87,9 +87,9 @@ func (p *pendingEvent) add(r api.AnswerRequest) {
 	}
 }
 
-// Event must be called for each cluster event e, before its API form out is published
+// HandleEvent must be called for each cluster event e, before its API form out is published
 // to handlers.
-func (x *Exchange) Event(e cluster.Event, out api.Event) {
+func (x *Exchange) HandleEvent(e cluster.Event, out api.Event) {
 	if e.Call.Ticket != 0 && !x.addPending(e, out.User.ID) {
 		x.send(e.Member.Instance, message{header: header{Kind: kindAnswer, Ticket: e.Call.Ticket, Outcome: overloaded}}, false)
 	}

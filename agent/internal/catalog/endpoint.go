@@ -62,7 +62,7 @@ func (e *Endpoint) hostDraining() bool {
 	if !e.Member.Draining {
 		return false
 	}
-	_, elected := election.Of(&e.Member, &e.Service)
+	_, elected := election.CandidateOf(&e.Member, &e.Service)
 	return !elected
 }
 

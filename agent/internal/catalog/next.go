@@ -34,7 +34,7 @@ func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 	q.Exclude = c.splitValues(q.Service, q.Exclude, (*Endpoint).matchesName)
 	q.ServiceTags = c.splitValues(q.Service, q.ServiceTags, func(e *Endpoint, tag string) bool { return slices.Contains(e.Service.Tags, tag) })
 	byKey := q.Policy == "" && q.Key != "" && !q.Explain
-	if byKey && election.Sharded(c.State().view, q.Service) {
+	if byKey && election.IsSharded(c.State().view, q.Service) {
 		q.Policy = api.PolicyOwner
 	}
 	if q.Policy == api.PolicyOwner {

@@ -87,7 +87,7 @@ func summarizeReasons(s *Service, q api.NextQuery) string {
 		return cmp.Or(len(names[b])-len(names[a]), strings.Compare(a, b))
 	})
 	for i, why := range order {
-		order[i] = fmt.Sprintf("%d %s (%s)", len(names[why]), why, text.Several(slices.Compact(names[why])))
+		order[i] = fmt.Sprintf("%d %s (%s)", len(names[why]), why, text.ShortList(slices.Compact(names[why])))
 	}
 	return strings.Join(order, ", ")
 }

@@ -18,7 +18,7 @@ func (c *Catalog) nextOwner(q api.NextQuery) (api.Next, error) {
 			"write `peer next --policy owner --key KEY SERVICE`; `peer shards` shows all owners")
 	}
 	state := c.State()
-	shardID, err := election.Route(state.view, q.Service, q.Key)
+	shardID, err := election.InstanceForKey(state.view, q.Service, q.Key)
 	if err != nil {
 		return api.Next{}, api.KindNoOwner.Problem(err.Error(), "see `peer shards`; owners run `peer elect --shards K --service "+q.Service+"`")
 	}

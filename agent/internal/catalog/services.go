@@ -85,7 +85,7 @@ func (c *Catalog) apiInstance(e *Endpoint) api.ServiceInstance {
 		NodeTags: e.Member.Tags, RTTMS: text.Millis(e.Member.RTT()), Self: e.Member.Self,
 	}
 	out.Draining, out.DrainReason = e.Draining()
-	if candidate, ok := election.Of(&e.Member, &e.Service); ok {
+	if candidate, ok := election.CandidateOf(&e.Member, &e.Service); ok {
 		out.Shards = max(candidate.Shards, 1) // an election without shards counts as one shard
 	}
 	if load, ok := e.Load(); ok {

@@ -33,7 +33,7 @@ func (h WriteHandler) withWriteAccess(f func(*http.Request, query) error) serveF
 	return func(_ http.ResponseWriter, r *http.Request, q query) error {
 		// The setting consul.insecure opens only reads to the network, not writes.
 		from, _ := netip.ParseAddrPort(r.RemoteAddr)
-		if !from.Addr().IsLoopback() && !h.Insecure && !access.CallerOf(r.Context()).Operates() {
+		if !from.Addr().IsLoopback() && !h.Insecure && !access.CallerOf(r.Context()).IsOperator() {
 			return statusError(http.StatusForbidden, "Permission denied: a write from beyond loopback needs the token; set the agent's http.token_file, or http.insecure on a network you trust")
 		}
 		return f(r, q)
@@ -180,7 +180,7 @@ func (h WriteHandler) setCheckStatus(r *http.Request, checkID string, p api.Pass
 	if err != nil {
 		return err
 	}
-	return h.Registry.PassCheck(r.Context(), s.Key(), i, p)
+	return h.Registry.ReportCheck(r.Context(), s.Key(), i, p)
 }
 
 // serviceMaintenance serves /v1/agent/service/maintenance/{id}. Maintenance mode is a drain: it
@@ -197,13 +197,13 @@ func (h WriteHandler) serviceMaintenance(r *http.Request, q query) error {
 	if !ok {
 		return unknownService(q.name)
 	}
-	if !s.Fixed {
+	if !s.FromConfig {
 		err := h.updateService(r, q.name, func(s *registry.Service) error {
 			s.Draining = drain.Draining
 			s.DrainReason = drain.Reason
 			return nil
 		})
-		if err != nil || drain.Draining || !h.Registry.Drained(s) {
+		if err != nil || drain.Draining || !h.Registry.IsDrained(s) {
 			return err
 		}
 	}

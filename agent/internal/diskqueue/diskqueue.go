@@ -11,8 +11,8 @@ import (
 // Timeout is how long a write may take.
 const Timeout = 3 * time.Second
 
-// ErrHangs is returned when an operation does not finish in time.
-var ErrHangs = errors.New("the disk does not answer")
+// ErrTimeout is returned when an operation does not finish in time.
+var ErrTimeout = errors.New("the disk does not answer")
 
 // A Queue runs one file operation at a time, because each hung operation blocks an OS
 // thread. The zero value is ready to use.
@@ -36,7 +36,7 @@ func (q *Queue) Do(limit time.Duration, f func() error) error {
 	case q.slot <- struct{}{}:
 		q.overdue.Store(false)
 	case <-queueTimeout:
-		return ErrHangs
+		return ErrTimeout
 	}
 	done := make(chan error, 1)
 	go func() {
@@ -48,6 +48,6 @@ func (q *Queue) Do(limit time.Duration, f func() error) error {
 		return err
 	case <-timeout:
 		q.overdue.Store(true)
-		return ErrHangs
+		return ErrTimeout
 	}
 }

@@ -214,7 +214,7 @@ func (d *diagnosis) checkStatus(s api.Status, seeds []cluster.SeedStat, members 
 		}
 	}
 	for _, e := range s.Elections.Stalled {
-		d.addFinding("election "+e.Name, "election_stalled", e.Text+", "+election.Explain(e), "read the log of `peer elect` on those hosts; `peer locks` shows who holds and waits")
+		d.addFinding("election "+e.Name, "election_stalled", e.Text+", "+election.ExplainStall(e), "read the log of `peer elect` on those hosts; `peer locks` shows who holds and waits")
 	}
 	for _, name := range s.Services.Down {
 		d.addFinding("service "+name, "service_down", "no instance is in rotation", "`peer next --explain "+name+"` says why")
@@ -431,7 +431,7 @@ func (dr *Doctor) checkHost(ctx context.Context, d *diagnosis) {
 	d.checkDataDir(&dr.disk, dr.cfg.DataDir, false)
 	switch {
 	case dr.cfg.RereadSettings == nil: // an embedding program built the settings, so there is no file to reread
-	case !access.CallerOf(ctx).Operates():
+	case !access.CallerOf(ctx).IsOperator():
 		d.addNote("settings", "not checked: only operators may do this; run `peer doctor` as one, at the unix socket or with the token")
 	default:
 		onDisk := dr.cfg.RereadSettings()

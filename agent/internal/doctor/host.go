@@ -159,7 +159,7 @@ func (d *diagnosis) checkDataDir(disk *diskqueue.Queue, dir string, otherUser bo
 		_, err = f.Write(make([]byte, 4096)) // an empty file would succeed on a full disk
 		return errors.Join(err, f.Sync(), f.Close(), os.Remove(f.Name()))
 	})
-	if errors.Is(err, diskqueue.ErrHangs) {
+	if errors.Is(err, diskqueue.ErrTimeout) {
 		d.addFinding("settings", "data_dir", "cannot write to data_dir: "+err.Error(), "check the disk or mount of "+dir)
 		return
 	}
@@ -215,7 +215,7 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 		return
 	}
 	if s.RoundTrip > slowRedisRTT {
-		d.addFinding("redis", "redis_slow", fmt.Sprintf("it is slow: a round trip takes %s", text.Brief(s.RoundTrip)), "check its load (`SLOWLOG GET`), and the network to it")
+		d.addFinding("redis", "redis_slow", fmt.Sprintf("it is slow: a round trip takes %s", text.ShortDuration(s.RoundTrip)), "check its load (`SLOWLOG GET`), and the network to it")
 	}
 	policy := s.Facts["maxmemory_policy"]
 	if policy != "" && policy != "noeviction" && s.Facts["maxmemory"] != "0" {
@@ -227,7 +227,7 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 	}
 	for _, r := range s.Replicas {
 		if r.Lag > maxReplicaLag {
-			d.addFinding("redis", "redis_replica_lag", fmt.Sprintf("its replica %s is %s behind: after a failover newer locks are lost, and two processes may hold one", r.Addr, text.Brief(r.Lag)),
+			d.addFinding("redis", "redis_replica_lag", fmt.Sprintf("its replica %s is %s behind: after a failover newer locks are lost, and two processes may hold one", r.Addr, text.ShortDuration(r.Lag)),
 				"check the load of that replica, and the network between the two")
 		}
 	}

@@ -30,7 +30,7 @@ func memberWithClaims(t *testing.T, name string, state cluster.State, fences ...
 			c.Owned = append(c.Owned, api.Owned{Shard: shard, Fence: fence})
 		}
 	}
-	a := election.Announce([]*election.Entry{mustEntry(t, c)}, neverSuperseded)
+	a := election.NewAnnouncement([]*election.Entry{mustEntry(t, c)}, neverSuperseded)
 	return cluster.Member{Name: name, Instance: cluster.Instance(name[0]), State: state, Candidates: a.Candidates, Services: a.Instances, Index: 1}
 }
 
@@ -73,17 +73,17 @@ func TestSets(t *testing.T) {
 		memberWithClaims(t, "a", cluster.Alive, 1, 0, 0), memberWithClaims(t, "b", cluster.Failed, 0, 2, 0), memberWithClaims(t, "c", cluster.Left, 0, 0, 3),
 		memberWithClaims(t, "d", cluster.Alive, 0, 0), memberWithClaims(t, "e", cluster.Alive, 0, 0),
 	}}
-	s := election.Sets(v)[0]
+	s := election.ShardSets(v)[0]
 	got := fmt.Sprint(s.Hosts, s.Unowned, s.Conflicts)
 	want := "[{a alive false 1  } {b failed false 0  }] [1 2] [{d 2} {e 2}]"
 	if got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if id, err := election.Route(v, "web", "123456789"); id != "jobs/2" {
+	if id, err := election.InstanceForKey(v, "web", "123456789"); id != "jobs/2" {
 		t.Errorf("got %q, %v", id, err)
 	}
 	v.Members[4] = memberWithClaims(t, "e", cluster.Alive, 0, 4)
-	if id, err := election.Route(v, "web", "k"); err == nil {
+	if id, err := election.InstanceForKey(v, "web", "k"); err == nil {
 		t.Errorf("owners of 2 and of 3 shards: got %q", id)
 	}
 }
@@ -95,7 +95,7 @@ func TestHandOverOnOneHost(t *testing.T) {
 		service := &api.ElectedService{Name: "web", Port: port, Check: fmt.Sprintf("http://[::1]:%d/up?x=1", port+100)}
 		entries = append(entries, mustEntry(t, api.Candidacy{ID: fmt.Sprint(i), Shards: 4, Service: service, Owned: []api.Owned{{Shard: 3, Fence: uint64(1 + i)}}}))
 	}
-	a := election.Announce(entries, neverSuperseded)
+	a := election.NewAnnouncement(entries, neverSuperseded)
 	if len(a.Instances) != 1 || a.Instances[0].Port != 9003 || a.Checks["jobs/3"].HTTP != "http://[::1]:9103/up?x=1" {
 		t.Errorf("got %+v", a)
 	}
@@ -112,7 +112,7 @@ func TestRoom(t *testing.T) {
 		if tt.service != "" {
 			c.Service = &api.ElectedService{Name: tt.service, Port: 9000}
 		}
-		a := election.Reserve([]*election.Entry{mustEntry(t, c)})
+		a := election.LargestAnnouncement([]*election.Entry{mustEntry(t, c)})
 		if err := cluster.ValidateRecordWith(nil, a.Instances, a.Candidates); (err == nil) != tt.fits {
 			t.Errorf("%d shards of %q: %v", tt.shards, tt.service, err)
 		}

@@ -110,7 +110,7 @@ func (e *Entry) Claims() []cluster.Claim { return e.current.Load().Owned }
 func (e *Entry) announced() *cluster.Candidate {
 	c := *e.current.Load()
 	if e.Verifier != nil {
-		c.Owned = slices.DeleteFunc(slices.Clone(c.Owned), func(claim cluster.Claim) bool { return !e.Verifier.Announces(claim) })
+		c.Owned = slices.DeleteFunc(slices.Clone(c.Owned), func(claim cluster.Claim) bool { return !e.Verifier.IsAnnounced(claim) })
 	}
 	return &c
 }
@@ -125,8 +125,8 @@ func InstanceID(c cluster.Candidate, shard int) string {
 	return c.Election + "/" + strconv.Itoa(shard)
 }
 
-// Of returns the candidate for which m announces s, if there is one.
-func Of(m *cluster.Member, s *cluster.Service) (cluster.Candidate, bool) {
+// CandidateOf returns the candidate for which m announces s, if there is one.
+func CandidateOf(m *cluster.Member, s *cluster.Service) (cluster.Candidate, bool) {
 	for _, c := range m.Candidates {
 		if c.Service != "" && c.Service == s.Name && s.ID == InstanceID(c, int(s.Port)-int(c.Port)) && s.Meta["fence"] != "" {
 			return c, true
@@ -155,10 +155,10 @@ type Announcement struct {
 	Checks     map[string]checks.Spec // by the id of the instance
 }
 
-// Announce builds the Announcement for entries. Of several claims to one shard it keeps
+// NewAnnouncement builds the Announcement for entries. Of several claims to one shard it keeps
 // the one with the highest fence. A superseded claim gets no service instance, so that
 // agents that missed the higher fence do not list one either.
-func Announce(entries []*Entry, superseded func(election string, c cluster.Claim) bool) Announcement {
+func NewAnnouncement(entries []*Entry, superseded func(election string, c cluster.Claim) bool) Announcement {
 	current := make([]*cluster.Candidate, len(entries))
 	highest := map[shardKey]uint64{}
 	for i, e := range entries {
@@ -193,10 +193,10 @@ func Announce(entries []*Entry, superseded func(election string, c cluster.Claim
 	return out
 }
 
-// Reserve returns the largest announcement that entries can need, which is the one
+// LargestAnnouncement returns the largest announcement that entries can need, which is the one
 // where this host owns all shards. If that fits into the record, no later claim is
 // refused.
-func Reserve(entries []*Entry) Announcement {
+func LargestAnnouncement(entries []*Entry) Announcement {
 	var out Announcement
 	reserved := map[string]int{}  // the number of shards reserved so far, by election
 	indexByID := map[string]int{} // positions in out.Instances

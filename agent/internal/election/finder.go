@@ -34,14 +34,14 @@ type Finder struct {
 	stop context.CancelFunc
 
 	mu           sync.Mutex
-	last         Found
+	last         ScanResult
 	lastDuration time.Duration
 	scanStart    time.Time     // when the running scan began
 	scanning     chan struct{} // closed when the running scan ends; nil if none runs
 }
 
-// Found is the result of a scan.
-type Found struct {
+// ScanResult is the result of a scan.
+type ScanResult struct {
 	Elections []Plain
 	At        time.Time
 	Err       error
@@ -68,7 +68,7 @@ func (f *Finder) Close() {
 // running scan until maxWait after its start. agents is the number of agents that may
 // get the same request. The pause between scans is multiplied by it, so that together
 // they load Redis no more than one agent would.
-func (f *Finder) Find(maxWait time.Duration, agents int) Found {
+func (f *Finder) Find(maxWait time.Duration, agents int) ScanResult {
 	f.mu.Lock()
 	pause := max(minScanInterval, scanPauseFactor*f.lastDuration*time.Duration(agents))
 	if f.last.Err != nil {
@@ -91,7 +91,7 @@ func (f *Finder) Find(maxWait time.Duration, agents int) Found {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if time.Since(f.last.At) > pause+scanResultTTL {
-		return Found{Err: errScanning}
+		return ScanResult{Err: errScanning}
 	}
 	return f.last
 }
@@ -100,7 +100,7 @@ func (f *Finder) scan() {
 	ctx, cancel := context.WithTimeout(f.ctx, scanTimeout)
 	defer cancel()
 	locks, err := f.list(ctx)
-	found := Found{Elections: FindPlain(locks), At: time.Now(), Err: err}
+	found := ScanResult{Elections: FindPlain(locks), At: time.Now(), Err: err}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.last = found

@@ -66,7 +66,7 @@ func (m *Monitor) Stop() {
 }
 
 // Status counts the elections in v and in found, and lists the stalled ones.
-func (m *Monitor) Status(found Found, v *cluster.View) api.StatusElections {
+func (m *Monitor) Status(found ScanResult, v *cluster.View) api.StatusElections {
 	out := api.StatusElections{Stalled: slices.Clone(m.status.Load().Stalled)}
 	announced := candidatesByElection(v)
 	out.Known = len(announced)
@@ -75,8 +75,8 @@ func (m *Monitor) Status(found Found, v *cluster.View) api.StatusElections {
 			continue
 		}
 		out.Known++
-		if since := stall.Plain(found.At, p.Lock, p.Roster); !since.IsZero() {
-			w := watchedElection{set: p.Set()}
+		if since := stall.Plain(found.At, p.Lock, p.Registration); !since.IsZero() {
+			w := watchedElection{set: p.ShardSet()}
 			out.Stalled = append(out.Stalled, w.describe(stall.Stall{Shards: []int{0}, Since: since}, found.At))
 		}
 	}
@@ -92,7 +92,7 @@ func (m *Monitor) update(v *cluster.View) {
 	before := m.elections
 	m.elections = map[string]*watchedElection{}
 	for name, candidates := range candidatesByElection(v) {
-		w := &watchedElection{set: shardSet(name, candidates), shards: agreedShardCount(candidates), candidates: View(v, name).Candidates, unhealthy: unhealthyShards(candidates)}
+		w := &watchedElection{set: shardSet(name, candidates), shards: agreedShardCount(candidates), candidates: Snapshot(v, name).Candidates, unhealthy: unhealthyShards(candidates)}
 		if last := before[name]; last != nil {
 			w.watch = last.watch
 		}
@@ -189,12 +189,12 @@ func (w *watchedElection) describeWorkers(shards []string) string {
 	if w.shards == 0 {
 		return "its worker"
 	}
-	return "its worker for shard " + text.Several(shards)
+	return "its worker for shard " + text.ShortList(shards)
 }
 
-// Explain returns the reasons of the candidates of e in one line. Hosts with the same reason are
+// ExplainStall returns the reasons of the candidates of e in one line. Hosts with the same reason are
 // named together.
-func Explain(e api.StalledElection) string {
+func ExplainStall(e api.StalledElection) string {
 	var reasons []string
 	hosts := map[string][]string{}
 	for _, c := range e.Candidates {
@@ -204,8 +204,8 @@ func Explain(e api.StalledElection) string {
 		hosts[c.Reason] = append(hosts[c.Reason], c.Node)
 	}
 	for i, reason := range reasons {
-		reasons[i] = "on " + text.Several(hosts[reason]) + ": " + reason
+		reasons[i] = "on " + text.ShortList(hosts[reason]) + ": " + reason
 	}
-	since := text.Brief(time.Duration(e.ForMS) * time.Millisecond)
-	return "for " + since + "; " + text.Clauses(reasons, "; ", "; and ")
+	since := text.ShortDuration(time.Duration(e.ForMS) * time.Millisecond)
+	return "for " + since + "; " + text.ShortListSep(reasons, "; ", "; and ")
 }

@@ -14,9 +14,9 @@ import (
 // A Plain is a leader election that no agent announces. It is reconstructed from its
 // two locks in Redis.
 type Plain struct {
-	Name   string
-	Lock   api.Lock // held by the leader; the standbys wait for it
-	Roster api.Lock // a shared lock, held by the leader and by candidates that keep failing
+	Name         string
+	Lock         api.Lock // held by the leader; the standbys wait for it
+	Registration api.Lock // a shared lock, held by the leader and by candidates that keep failing
 }
 
 // FindPlain returns the single-leader elections among locks, sorted by name.
@@ -28,7 +28,7 @@ func FindPlain(locks []api.Lock) []Plain {
 	var out []Plain
 	for _, l := range locks {
 		name, ok := strings.CutSuffix(l.Name, api.RosterLock(""))
-		if p := (Plain{Name: name, Lock: byName[name], Roster: l}); ok && elector.IsLeaderRoster(l) && p.hasCandidates() {
+		if p := (Plain{Name: name, Lock: byName[name], Registration: l}); ok && elector.IsLeaderRoster(l) && p.hasCandidates() {
 			out = append(out, p)
 		}
 	}
@@ -40,12 +40,12 @@ func FindPlain(locks []api.Lock) []Plain {
 // the Roster lock alone proves nothing, because a leader that has exited leaves it
 // until it expires.
 func (p Plain) hasCandidates() bool {
-	failing := slices.ContainsFunc(p.Roster.Holds(), func(post api.LockHold) bool { return post.Command == string(api.IneligibleFailing) })
+	failing := slices.ContainsFunc(p.Registration.Holds(), func(hold api.LockHold) bool { return hold.Command == string(api.IneligibleFailing) })
 	return failing || len(p.Lock.Holds()) > 0 || len(p.Lock.Waiters) > 0
 }
 
-// Set converts p to the type that also describes announced elections.
-func (p Plain) Set() api.ShardSet {
+// ShardSet converts p to the type that also describes announced elections.
+func (p Plain) ShardSet() api.ShardSet {
 	out := api.ShardSet{Name: p.Name, Plain: true, Shards: make([]api.Shard, 1), Hosts: []api.ShardHost{}, Unowned: []int{0}, Conflicts: []api.ShardConflict{}}
 	hosts := map[string]*api.ShardHost{}
 	host := func(node string) *api.ShardHost {
@@ -62,9 +62,9 @@ func (p Plain) Set() api.ShardSet {
 	for _, w := range p.Lock.Waiters {
 		host(w.Node)
 	}
-	for _, post := range p.Roster.Holds() {
-		if post.Command == string(api.IneligibleFailing) {
-			h := host(post.Node)
+	for _, hold := range p.Registration.Holds() {
+		if hold.Command == string(api.IneligibleFailing) {
+			h := host(hold.Node)
 			h.Ineligible = api.IneligibleFailing
 			h.Reason = "its workers keep failing"
 		}

@@ -105,18 +105,18 @@ func (r *Resolver) resolve(v *cluster.View) *cluster.View {
 				}
 			}
 		}
-		e := r.filters[m.Instance]
-		if !slices.Equal(e.hidden, hidden) {
-			e = memberFilter{hidden, v.Index}
+		filter := r.filters[m.Instance]
+		if !slices.Equal(filter.hidden, hidden) {
+			filter = memberFilter{hidden, v.Index}
 		}
-		if hidden == nil && e.index <= m.Index {
+		if hidden == nil && filter.index <= m.Index {
 			continue
 		}
 		if out == v {
 			out = &cluster.View{Index: v.Index, Members: slices.Clone(v.Members)}
 		}
-		filters[m.Instance] = e
-		out.Members[i] = e.apply(*m)
+		filters[m.Instance] = filter
+		out.Members[i] = filter.apply(*m)
 	}
 	r.superseded = superseded
 	r.filters = filters
@@ -124,14 +124,14 @@ func (r *Resolver) resolve(v *cluster.View) *cluster.View {
 }
 
 // apply returns m without the hidden claims and their instances.
-func (e memberFilter) apply(m cluster.Member) cluster.Member {
+func (f memberFilter) apply(m cluster.Member) cluster.Member {
 	hidden := map[shardKey]bool{}
-	for _, k := range e.hidden {
+	for _, k := range f.hidden {
 		hidden[k.shardKey] = true
 	}
-	m.Index = max(m.Index, e.index)
+	m.Index = max(m.Index, f.index)
 	m.Services = slices.DeleteFunc(slices.Clone(m.Services), func(s cluster.Service) bool {
-		c, elected := Of(&m, &s)
+		c, elected := CandidateOf(&m, &s)
 		shard, _ := strconv.Atoi(s.Meta["shard"])
 		return elected && hidden[shardKey{c.Election, shard}]
 	})

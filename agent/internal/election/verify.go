@@ -45,9 +45,9 @@ const (
 //
 // While Redis does not answer, the verdicts stay. A Verifier is safe for concurrent use.
 type Verifier struct {
-	Election string
-	Shards   int
-	Operator bool // the candidate was registered by an operator
+	Election   string
+	Shards     int
+	ByOperator bool // the candidate was registered by an operator
 	// Inspect reads a lock from Redis. It is nil if the agent has no Redis configured.
 	Inspect  func(ctx context.Context, name string) (api.Lock, error)
 	Resolver *Resolver
@@ -58,9 +58,9 @@ type Verifier struct {
 	contested bool // a claim is withheld because another member claims the shard
 }
 
-// Admit verifies the claims that have no verdict yet. A claim without a verdict is
+// VerifyNew verifies the claims that have no verdict yet. A claim without a verdict is
 // withheld.
-func (v *Verifier) Admit(ctx context.Context, claims []cluster.Claim) {
+func (v *Verifier) VerifyNew(ctx context.Context, claims []cluster.Claim) {
 	v.mu.Lock()
 	fresh := slices.DeleteFunc(slices.Clone(claims), func(c cluster.Claim) bool {
 		_, known := v.verdicts[c]
@@ -70,10 +70,10 @@ func (v *Verifier) Admit(ctx context.Context, claims []cluster.Claim) {
 	v.updateVerdicts(v.readLocks(ctx, fresh), fresh, false)
 }
 
-// Review verifies all current claims of the candidate, which claims returns, and
+// VerifyAll verifies all current claims of the candidate, which claims returns, and
 // forgets the verdicts on withdrawn ones. It reports whether any claim is or was
 // withheld, in which case the announcement may have changed.
-func (v *Verifier) Review(ctx context.Context, claims func() []cluster.Claim) (changed bool) {
+func (v *Verifier) VerifyAll(ctx context.Context, claims func() []cluster.Claim) (changed bool) {
 	before := claims()
 	locks := v.readLocks(ctx, before)
 	now := claims()
@@ -90,8 +90,8 @@ func (v *Verifier) Review(ctx context.Context, claims func() []cluster.Claim) (c
 	return v.updateVerdicts(locks, before, true) || changed
 }
 
-// Wait waits until the next Review is due. It returns false if ctx ends first.
-func (v *Verifier) Wait(ctx context.Context) bool {
+// WaitUntilDue waits until the next Review is due. It returns false if ctx ends first.
+func (v *Verifier) WaitUntilDue(ctx context.Context) bool {
 	for start := time.Now(); retry.Sleep(ctx, contestedInterval); {
 		v.mu.Lock()
 		interval := verifyInterval + time.Duration(len(v.verdicts))*verifyIntervalPerClaim
@@ -104,8 +104,8 @@ func (v *Verifier) Wait(ctx context.Context) bool {
 	return false
 }
 
-// Announces reports whether a claim is announced.
-func (v *Verifier) Announces(c cluster.Claim) bool {
+// IsAnnounced reports whether a claim is announced.
+func (v *Verifier) IsAnnounced(c cluster.Claim) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	_, known := v.verdicts[c]
@@ -156,7 +156,7 @@ func (v *Verifier) updateVerdicts(locks []*api.Lock, claims []cluster.Claim, rev
 			current = verdictOn(c, *locks[i], current, gossip.others)
 		}
 		v.verdicts[c] = current
-		contested := current == unconfirmed && !v.Operator && gossip.claimed[c.Shard]
+		contested := current == unconfirmed && !v.ByOperator && gossip.claimed[c.Shard]
 		falselyHidden := review && locks[i] != nil && current == confirmed && gossip.superseded[c]
 		v.contested = v.contested || contested
 		delete(v.withheld, c)

@@ -11,8 +11,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// View returns the election called name. v must come from Resolver.View.
-func View(v *cluster.View, name string) api.Election {
+// Snapshot returns the election called name. v must come from Resolver.View.
+func Snapshot(v *cluster.View, name string) api.Election {
 	out := api.Election{Name: name, Candidates: []api.Candidate{}, Draining: []string{}}
 	for _, m := range v.Members {
 		if m.Self {
@@ -62,9 +62,9 @@ func candidatesByElection(v *cluster.View) map[string][]memberCandidate {
 	return out
 }
 
-// Sets returns the owners in all elections of v, a View of a Resolver, sorted by name.
+// ShardSets returns the owners in all elections of v, a View of a Resolver, sorted by name.
 // Candidates of failed members own nothing, but keep their election in the list.
-func Sets(v *cluster.View) []api.ShardSet {
+func ShardSets(v *cluster.View) []api.ShardSet {
 	elections := candidatesByElection(v)
 	out := []api.ShardSet{}
 	for _, name := range slices.Sorted(maps.Keys(elections)) {
@@ -133,8 +133,8 @@ func shardSet(name string, candidates []memberCandidate) api.ShardSet {
 	return out
 }
 
-// Sharded reports whether a live member has a candidate that announces service for shards.
-func Sharded(v *cluster.View, service string) bool {
+// IsSharded reports whether a live member has a candidate that announces service for shards.
+func IsSharded(v *cluster.View, service string) bool {
 	announces := func(c cluster.Candidate) bool { return c.Shards > 0 && c.Service != "" && c.Service == service }
 	for i := range v.Members {
 		if m := &v.Members[i]; m.Live() && slices.ContainsFunc(m.Candidates, announces) {
@@ -144,10 +144,10 @@ func Sharded(v *cluster.View, service string) bool {
 	return false
 }
 
-// Route returns the id of the service instance whose shard contains key. It fails
+// InstanceForKey returns the id of the service instance whose shard contains key. It fails
 // unless all live candidates with that service belong to one election, and its owners
 // agree on the number of shards.
-func Route(v *cluster.View, service, key string) (id string, err error) {
+func InstanceForKey(v *cluster.View, service, key string) (id string, err error) {
 	var first *cluster.Candidate
 	for i := range v.Members {
 		m := &v.Members[i]

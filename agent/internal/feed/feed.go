@@ -16,8 +16,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// Kept is how many events an agent's feed keeps.
-const Kept = 1024
+// DefaultCapacity is how many events an agent's feed keeps.
+const DefaultCapacity = 1024
 
 // ErrClosed is returned to waiting readers when the feed is closed.
 var ErrClosed = errors.New("the feed is closed")

@@ -7,9 +7,9 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// Lock converts an event of the lock client, about a lock or about Redis, to an API
+// FromLockEvent converts an event of the lock client, about a lock or about Redis, to an API
 // event. node is the name of this member.
-func Lock(e lockclient.Event, node string) api.Event {
+func FromLockEvent(e lockclient.Event, node string) api.Event {
 	out := api.Event{Type: api.EventType(e.Type), At: e.At}
 	switch e.Type {
 	case lockclient.RedisUp:

@@ -12,7 +12,7 @@ func TestLossNamesTheRefusal(t *testing.T) {
 		"wrong password": "a lost lock job: expired, after wrong password",
 	} {
 		e := lockclient.Event{Type: lockclient.LockLost, Name: "job", Reason: "expired", Detail: detail}
-		if got := Lock(e, "a").Text; got != want {
+		if got := FromLockEvent(e, "a").Text; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

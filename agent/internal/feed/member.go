@@ -15,9 +15,9 @@ import (
 	"github.com/peerhq/peer/internal/describe"
 )
 
-// Member converts an event about a member. If the result has no Text, nothing changed and
+// FromClusterEvent converts an event about a member. If the result has no Text, nothing changed and
 // the event should be dropped.
-func Member(e cluster.Event) api.Event {
+func FromClusterEvent(e cluster.Event) api.Event {
 	m := e.Member
 	out := api.Event{
 		Type: api.EventType(e.Type),

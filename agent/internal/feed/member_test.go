@@ -11,7 +11,7 @@ import (
 
 func TestIDOfAUserEvent(t *testing.T) {
 	for from, want := range map[cluster.Instance]string{0: "0000000000000002.7", 1: "0000000000000001.7"} {
-		e := feed.Member(cluster.Event{Type: cluster.Called, Member: cluster.Member{Instance: 2}, Call: cluster.Call{From: from, Number: 7}})
+		e := feed.FromClusterEvent(cluster.Event{Type: cluster.Called, Member: cluster.Member{Instance: 2}, Call: cluster.Call{From: from, Number: 7}})
 		if e.User.ID != want {
 			t.Errorf("from %v: got %s, want %s", from, e.User.ID, want)
 		}
@@ -49,7 +49,7 @@ func TestWhatChanged(t *testing.T) {
 	} {
 		m := was
 		tt.edit(&m)
-		e := feed.Member(cluster.Event{Type: cluster.Updated, Member: m, Before: was})
+		e := feed.FromClusterEvent(cluster.Event{Type: cluster.Updated, Member: m, Before: was})
 		if got := fmt.Sprint(e.Changed, " ", e.Text); got != tt.want {
 			t.Errorf("got  %s\nwant %s", got, tt.want)
 		}
@@ -58,7 +58,7 @@ func TestWhatChanged(t *testing.T) {
 
 // A member that this agent only remembered has no state but unseen.
 func TestForgottenWasUnseen(t *testing.T) {
-	e := feed.Member(cluster.Event{Type: cluster.Forgot, Member: cluster.Member{Name: "b"}})
+	e := feed.FromClusterEvent(cluster.Event{Type: cluster.Forgot, Member: cluster.Member{Name: "b"}})
 	if e.Member.State != "unseen" || e.Text != "b was forgotten" {
 		t.Errorf("%+v %q", e.Member, e.Text)
 	}

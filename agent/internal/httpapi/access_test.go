@@ -184,7 +184,7 @@ func TestForceNeedsAnOperator(t *testing.T) {
 // There is a user called nobody.
 func TestCallerIsNamedAsAUser(t *testing.T) {
 	for uid, want := range map[int]string{0: "user root", 65534: "user nobody", 61001: "user 61001"} {
-		if got := (access.Caller{Known: true, UID: uid}).String(); got != want {
+		if got := (access.Caller{HasUID: true, UID: uid}).String(); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -133,11 +133,11 @@ func (a eventsAPI) streamEvents(ctx context.Context, st *stream, since api.Event
 // cannot have another.
 func (a eventsAPI) acquireStreamSlot(r *request) (release func(), err error) {
 	user := access.CallerOf(r.Context()).User()
-	if !a.streams.Take(user) {
-		return nil, api.KindTooManyStreams.Problem(fmt.Sprintf("%d event streams are open already", a.streams.Taken()),
+	if !a.streams.TryAcquire(user) {
+		return nil, api.KindTooManyStreams.Problem(fmt.Sprintf("%d event streams are open already", a.streams.InUse()),
 			"close one, or read /v1/members with index and wait")
 	}
-	return func() { a.streams.Give(user) }, nil
+	return func() { a.streams.Release(user) }, nil
 }
 
 // startPosition returns the event after which a stream begins. A browser that reconnects sends

@@ -38,7 +38,7 @@ func (a *metricsAPI) newHandler(s *httpserver.Server) http.Handler {
 	gauge := func(name, help string, value func() int) {
 		own.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
 	}
-	gauge("peer_http_streams", "Open event streams.", a.streams.Taken)
+	gauge("peer_http_streams", "Open event streams.", a.streams.InUse)
 	gauge("peer_http_blocked_reads", "Blocking reads that wait for a change.", s.BlockedReads)
 	gauge("peer_http_lock_waits", "Requests that wait for a lock or hold one by their connection.", func() int { return int(a.lockWaits.Load()) })
 	all := prometheus.Gatherers{own, s.Metrics()}

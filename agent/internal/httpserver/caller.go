@@ -21,7 +21,7 @@ func callerOn(nc net.Conn) access.Caller {
 		return peerCredentials(nc)
 	}
 	// A connection that is not a socket (net.Pipe) comes from this process.
-	return access.Caller{Known: true, UID: os.Geteuid()}
+	return access.Caller{HasUID: true, UID: os.Geteuid()}
 }
 
 // withFD calls f with the file descriptor of c, if c is open and has one.
@@ -55,7 +55,7 @@ func RequireLevel(ctx context.Context, l access.Level, action string) error {
 		action += "; " + note
 	}
 	allowedUsers := "as root, as the agent's own user or as a member of its " + group
-	if c.Known {
+	if c.HasUID {
 		return api.KindNotAllowed.Problem(
 			fmt.Sprintf("%s may not do this: %s", c, action),
 			"ask "+allowedUsers+"; or "+access.TokenFix)

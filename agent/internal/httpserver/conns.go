@@ -286,13 +286,13 @@ const minIdle = 100 * time.Millisecond
 func AcquireWaitSlot(r *http.Request) (done func(), ok bool) {
 	c := ConnOf(r.Context())
 	user := access.CallerOf(r.Context()).User()
-	if !c.limiter.server.waitSlots.Take(user) {
+	if !c.limiter.server.waitSlots.TryAcquire(user) {
 		return nil, false
 	}
 	c.setCounted(false)
 	return func() {
 		c.setCounted(true)
-		c.limiter.server.waitSlots.Give(user)
+		c.limiter.server.waitSlots.Release(user)
 	}, true
 }
 

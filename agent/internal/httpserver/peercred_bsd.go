@@ -19,7 +19,7 @@ func peerCredentials(c *net.UnixConn) (caller access.Caller) {
 		if err != nil {
 			return
 		}
-		caller = access.Caller{Known: true, UID: int(cred.Uid)}
+		caller = access.Caller{HasUID: true, UID: int(cred.Uid)}
 		for _, g := range cred.Groups[:cred.Ngroups] {
 			caller.Groups = append(caller.Groups, int(g))
 		}

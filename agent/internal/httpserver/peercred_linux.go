@@ -14,7 +14,7 @@ import (
 func peerCredentials(c *net.UnixConn) (caller access.Caller) {
 	withFD(c, func(fd int) {
 		if cred, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
-			caller = access.Caller{Known: true, UID: int(cred.Uid), Groups: append(peerGroups(fd), int(cred.Gid))}
+			caller = access.Caller{HasUID: true, UID: int(cred.Uid), Groups: append(peerGroups(fd), int(cred.Gid))}
 		}
 	})
 	return caller

@@ -194,7 +194,7 @@ func (s *Server) SetPolicy(p Policy) {
 func (s *Server) Metrics() prometheus.Gatherer { return s.metrics.registry }
 
 // BlockedReads returns the number of blocking reads that are waiting for a change.
-func (s *Server) BlockedReads() int { return s.waitSlots.Taken() }
+func (s *Server) BlockedReads() int { return s.waitSlots.InUse() }
 
 // ServerOf returns the server of the request that ctx belongs to.
 func ServerOf(ctx context.Context) *Server { return ConnOf(ctx).limiter.server }

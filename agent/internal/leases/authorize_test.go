@@ -22,7 +22,7 @@ func TestRequestsLockIsForOperators(t *testing.T) {
 	if err := table.authorize(t.Context(), api.RosterLock("db")); err != nil {
 		t.Errorf("a user on the roster: %v", err)
 	}
-	user.Operates = true
+	user.IsOperator = true
 	if err := table.authorize(t.Context(), name); err != nil {
 		t.Errorf("an operator: %v", err)
 	}

@@ -30,7 +30,7 @@ const waitingEventInterval = 15 * time.Second
 // client catches up.
 //
 // hold returns an error only if it did not get the lock.
-func (t *Table) hold(ctx context.Context, name string, q lockQuery, send func(api.HoldEvent) error) error {
+func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(api.HoldEvent) error) error {
 	began := time.Now()
 	emit := func(e api.HoldEvent) error {
 		e.ElapsedMS = time.Since(began).Milliseconds()
@@ -132,7 +132,7 @@ func untilRenewed(until time.Time, ttl time.Duration) time.Duration {
 // waitWithEvents acquires the lock like getLock. While it waits, it emits the queue
 // position and the last Redis error: whenever they change, and every
 // waitingEventInterval.
-func (t *Table) waitWithEvents(ctx context.Context, u access.User, name string, q lockQuery, emit func(api.HoldEvent) error, opts []lockclient.Option) (*lockclient.Lock, error) {
+func (t *Table) waitWithEvents(ctx context.Context, u access.User, name string, q lockRequest, emit func(api.HoldEvent) error, opts []lockclient.Option) (*lockclient.Lock, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var mu sync.Mutex

@@ -79,7 +79,7 @@ type liveLease struct {
 	shared  bool   // the lock is shared or has slots, so it is not exclusive
 	unwatch func() // stops watching the client's process
 
-	endWait atomic.Pointer[context.CancelFunc] // cancels the latest awaitRenewal
+	cancelWait atomic.Pointer[context.CancelFunc] // cancels the latest awaitRenewal
 }
 
 // endedLease records how a lease ended. A nil err means that its client released it.
@@ -161,11 +161,11 @@ func (t *Table) beginRequest(u access.User, waits bool) error {
 	switch {
 	case t.closed:
 		return stoppingProblem()
-	case !t.holders.Has(u):
-		return api.KindTooManyLeases.Problem(fmt.Sprintf("%d locks are held through this agent already", t.holders.Taken()),
+	case !t.holders.CanAcquire(u):
+		return api.KindTooManyLeases.Problem(fmt.Sprintf("%d locks are held through this agent already", t.holders.InUse()),
 			"release some, or use `peer lock` or the lockclient package with Redis directly")
-	case waits && !t.waiters.Take(u):
-		return api.KindTooManyLeases.Problem(fmt.Sprintf("%d clients wait for a lock through this agent already", t.waiters.Taken()),
+	case waits && !t.waiters.TryAcquire(u):
+		return api.KindTooManyLeases.Problem(fmt.Sprintf("%d clients wait for a lock through this agent already", t.waiters.InUse()),
 			"use wait_ms 0, which does not wait, or raise http.lock_waiters in the agent's settings")
 	}
 	t.inFlight.Add(1)
@@ -185,7 +185,7 @@ func (t *Table) delayClose() bool {
 
 // newLease generates the lease id for u's request q, and returns it with the lock
 // options that make it resumable if q asks for that.
-func (t *Table) newLease(u access.User, q lockQuery) (id string, opts []lockclient.Option, err error) {
+func (t *Table) newLease(u access.User, q lockRequest) (id string, opts []lockclient.Option, err error) {
 	b := make([]byte, leaseBytes)
 	if _, err := io.ReadFull(t.rand, b); err != nil {
 		return "", nil, fmt.Errorf("create lease id: %w", err)
@@ -200,7 +200,7 @@ func (t *Table) newLease(u access.User, q lockQuery) (id string, opts []lockclie
 
 // acquire takes the lock called name for an HTTP client that renews it itself. ctx is the
 // context of the client's connection.
-func (t *Table) acquire(ctx context.Context, name string, q lockQuery) (api.Lease, error) {
+func (t *Table) acquire(ctx context.Context, name string, q lockRequest) (api.Lease, error) {
 	began := time.Now()
 	u := t.user(ctx)
 	id, opts, err := t.newLease(u, q)
@@ -225,7 +225,7 @@ func (t *Table) acquire(ctx context.Context, name string, q lockQuery) (api.Leas
 
 // addLease records l, which was acquired for u's request q, as the live lease id. If
 // that fails, or the client is gone, it releases l.
-func (t *Table) addLease(ctx context.Context, id string, l *lockclient.Lock, u access.User, q lockQuery) (err error) {
+func (t *Table) addLease(ctx context.Context, id string, l *lockclient.Lock, u access.User, q lockRequest) (err error) {
 	defer func() {
 		if err != nil {
 			_ = l.AtLeast(0) // no work has begun
@@ -241,20 +241,20 @@ func (t *Table) addLease(ctx context.Context, id string, l *lockclient.Lock, u a
 		return lockError(l.Name(), err)
 	}
 	h := &liveLease{Lock: l, user: u, ttl: q.ttl, shared: q.sharing != nil, unwatch: func() {}}
-	if q.process != 0 {
-		h.unwatch = onExit(q.process, func() { t.releaseQuietly(l) })
+	if q.watchPID != 0 {
+		h.unwatch = onExit(q.watchPID, func() { t.releaseQuietly(l) })
 	}
 	t.add(id, h)
 	return nil
 }
 
 // add makes h the live lease id until its lock ends.
-func (t *Table) add(id string, h *liveLease) {
+func (t *Table) add(id string, l *liveLease) {
 	t.mu.Lock()
-	t.live[id] = h
+	t.live[id] = l
 	t.mu.Unlock()
-	t.holders.Force(h.user)
-	context.AfterFunc(h.Context(), func() { t.end(id, context.Cause(h.Context())) })
+	t.holders.ForceAcquire(l.user)
+	context.AfterFunc(l.Context(), func() { t.end(id, context.Cause(l.Context())) })
 }
 
 // setAtLeast calls l.AtLeast, which sets the minimum time that the lock stays taken,
@@ -292,7 +292,7 @@ func (t *Table) end(id string, cause error) {
 		return
 	}
 	delete(t.live, id)
-	t.holders.Give(l.user)
+	t.holders.Release(l.user)
 	l.unwatch()
 	if len(t.endedOrder) == maxEnded {
 		delete(t.ended, t.endedOrder[0])
@@ -404,9 +404,9 @@ func (t *Table) releaseQuietly(l *lockclient.Lock) {
 
 // getLock acquires a lock, waiting as long as q allows, and reports the duration to
 // t.observe. The caller must have called beginRequest for u.
-func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockQuery, opts ...lockclient.Option) (*lockclient.Lock, error) {
+func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockRequest, opts ...lockclient.Option) (*lockclient.Lock, error) {
 	if q.wait != 0 {
-		defer t.waiters.Give(u)
+		defer t.waiters.Release(u)
 	}
 	began := time.Now()
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -42,7 +42,7 @@ func withFixture(t *testing.T, f func(t *testing.T, w *fixture)) {
 	// As testenv.Bubble does, which this package cannot import.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	synctest.Test(t, func(t *testing.T) {
-		w := &fixture{t: t, user: access.User{Operates: true}, redis: miniredis.NewMiniRedis()}
+		w := &fixture{t: t, user: access.User{IsOperator: true}, redis: miniredis.NewMiniRedis()}
 		w.redis.ClockTTL(true)
 		w.table = New(Config{Locks: w.client("here"), User: func(context.Context) access.User { return w.user }, Waiters: 3, Logger: hclog.NewNullLogger(), Observe: func(result string, _ time.Duration) {
 			w.mu.Lock()
@@ -119,7 +119,7 @@ func (b *bufferedConn) Close() error {
 }
 
 // mustQuery parses a lock request as the HTTP handler does.
-func mustQuery(t testing.TB, ttl, wait int64) lockQuery {
+func mustQuery(t testing.TB, ttl, wait int64) lockRequest {
 	t.Helper()
 	q, err := parseLockRequest(api.LockRequest{TTLMS: new(ttl), WaitMS: new(wait), Command: "backup", PID: 42}, 0)
 	if err != nil {
@@ -349,7 +349,7 @@ func TestWaitersAreBounded(t *testing.T) {
 		synctest.Wait()
 		_, err := w.table.acquire(ctx, "free", mustQuery(t, 3000, 1000))
 		wantProblem(t, "one more", err, 503, api.KindTooManyLeases, "http.lock_waiters")
-		err = w.table.hold(ctx, "free", lockQuery{ttl: time.Second, wait: forever}, nil)
+		err = w.table.hold(ctx, "free", lockRequest{ttl: time.Second, wait: forever}, nil)
 		wantProblem(t, "a hold", err, 503, api.KindTooManyLeases, "wait_ms 0")
 		w.acquire("free", 3000, 0)
 		_, err = w.table.acquire(ctx, "hot", mustQuery(t, 3000, 0))
@@ -366,7 +366,7 @@ func TestWaitersAreBounded(t *testing.T) {
 			}
 		}
 		wg.Wait()
-		if n := w.table.waiters.Taken(); n != 0 {
+		if n := w.table.waiters.InUse(); n != 0 {
 			t.Errorf("%d wait when nobody does", n)
 		}
 	})
@@ -665,7 +665,7 @@ func TestHold(t *testing.T) {
 		good := time.Duration(0)
 		var told []api.HoldEventType
 		held := 0
-		err = w.table.hold(conn, "demo", lockQuery{ttl: 3 * time.Second, wait: forever, command: "c"}, func(e api.HoldEvent) error {
+		err = w.table.hold(conn, "demo", lockRequest{ttl: 3 * time.Second, wait: forever, command: "c"}, func(e api.HoldEvent) error {
 			if n := len(told); n == 0 || told[n-1] != e.Type {
 				told = append(told, e.Type)
 			}
@@ -697,8 +697,8 @@ func TestHold(t *testing.T) {
 			t.Errorf("held by %v after the connection is gone", h)
 		}
 		synctest.Wait()
-		if w.table.waiters.Taken() != 0 || len(w.table.live) != 0 {
-			t.Errorf("%d wait, %d hold", w.table.waiters.Taken(), len(w.table.live))
+		if w.table.waiters.InUse() != 0 || len(w.table.live) != 0 {
+			t.Errorf("%d wait, %d hold", w.table.waiters.InUse(), len(w.table.live))
 		}
 	})
 }
@@ -771,8 +771,8 @@ func TestHoldOfAClientThatDoesNotRead(t *testing.T) {
 				t.Errorf("%s: held by %v", c.name, h)
 			}
 			synctest.Wait()
-			if w.table.waiters.Taken() != 0 || len(w.table.live) != 0 {
-				t.Errorf("%s: %d wait, %d hold", c.name, w.table.waiters.Taken(), len(w.table.live))
+			if w.table.waiters.InUse() != 0 || len(w.table.live) != 0 {
+				t.Errorf("%s: %d wait, %d hold", c.name, w.table.waiters.InUse(), len(w.table.live))
 			}
 		}
 		w.acquire("busy", 600000, 0)

@@ -65,7 +65,7 @@ func (t *Table) AcquireLock(ctx context.Context, name string, r api.LockRequest)
 
 // authorize returns a problem if the caller may not take the lock called name.
 func (t *Table) authorize(ctx context.Context, name string) error {
-	if !strings.HasSuffix(name, api.RequestsLock("")) || t.user(ctx).Operates {
+	if !strings.HasSuffix(name, api.RequestsLock("")) || t.user(ctx).IsOperator {
 		return nil
 	}
 	return api.KindNotAllowed.Problem("only operators of the agent may set a priority or ask for a handover",
@@ -120,8 +120,8 @@ func (t *Table) ForceReleaseLock(ctx context.Context, name string) (api.Released
 	return out, nil
 }
 
-// Results are the possible results of an attempt to get a lock.
-var Results = []string{"acquired", "held", "unavailable", "cancelled"}
+// AcquireResults are the possible results of an attempt to get a lock.
+var AcquireResults = []string{"acquired", "held", "unavailable", "cancelled"}
 
 // resultOf maps err to an element of Results, or to "" if the request was invalid.
 func resultOf(err error) string {

@@ -20,22 +20,22 @@ const (
 	forever time.Duration = -1
 )
 
-// lockQuery is a validated api.LockRequest.
-type lockQuery struct {
-	ttl     time.Duration
-	wait    time.Duration // 0 means no waiting, forever means no limit
-	command string
-	pid     int                 // the pid shown as holder, sent by the client; 0 means the agent's
-	process int                 // the pid whose exit releases the lease, or 0
-	atLeast time.Duration       // the minimum time that the lock stays taken
-	sharing []lockclient.Option // nil for an exclusive lock
+// lockRequest is a validated api.LockRequest.
+type lockRequest struct {
+	ttl      time.Duration
+	wait     time.Duration // 0 means no waiting, forever means no limit
+	command  string
+	pid      int                 // the pid shown as holder, sent by the client; 0 means the agent's
+	watchPID int                 // the pid whose exit releases the lease, or 0
+	atLeast  time.Duration       // the minimum time that the lock stays taken
+	sharing  []lockclient.Option // nil for an exclusive lock
 
 	resumable bool
 }
 
 // parseLockRequest validates r. wait is the default if r has no WaitMS.
-func parseLockRequest(r api.LockRequest, wait time.Duration) (lockQuery, error) {
-	q := lockQuery{ttl: lockclient.DefaultTTL, wait: wait, command: cmp.Or(sanitizeCommand(r.Command), "http"), pid: r.PID, process: r.Process}
+func parseLockRequest(r api.LockRequest, wait time.Duration) (lockRequest, error) {
+	q := lockRequest{ttl: lockclient.DefaultTTL, wait: wait, command: cmp.Or(sanitizeCommand(r.Command), "http"), pid: r.PID, watchPID: r.Process}
 	q.resumable = r.Resumable
 	if r.TTLMS != nil {
 		low := lockclient.MinTTL.Milliseconds()

@@ -113,7 +113,7 @@ func notResumedProblem(name string) error {
 func (t *Table) awaitRenewal(ctx context.Context, l *liveLease) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if earlier := l.endWait.Swap(&cancel); earlier != nil {
+	if earlier := l.cancelWait.Swap(&cancel); earlier != nil {
 		(*earlier)()
 	}
 	defer context.AfterFunc(t.stopped, cancel)()

@@ -37,12 +37,12 @@ type Announcement struct {
 func (r *Registry) Announcement() Announcement {
 	h := r.host.Load()
 	out := Announcement{Tags: h.overrides.apply(h.tags)}
-	if d := h.overrides.Drained; d != nil {
+	if d := h.overrides.HostDrain; d != nil {
 		out.Draining = true
 		out.Reason = *d
 	}
 	for _, e := range h.services {
-		if e.Fixed && e.untilExpiry(r.checks) <= 0 {
+		if e.FromConfig && e.untilExpiry(r.checks) <= 0 {
 			continue
 		}
 		s := h.announced(e)
@@ -74,9 +74,9 @@ type announcer struct {
 	changes   atomic.Uint64 // counts the changes
 	announced atomic.Uint64 // counts the changes that the View contains
 
-	mu      sync.Mutex // held during an announcement, to keep announcements in order
-	running bool
-	checked map[string]checks.Spec // the running checks of candidates' instances, by id
+	mu              sync.Mutex // held during an announcement, to keep announcements in order
+	running         bool
+	candidateChecks map[string]checks.Spec // the running checks of candidates' instances, by id
 }
 
 // changed requests an announcement that Sync waits for. It does not block.
@@ -127,9 +127,9 @@ func (a *announcer) announce() bool {
 	self := a.cluster.Self()
 	announcement := r.Announcement()
 	h := r.host.Load()
-	elected := election.Announce(h.candidates, func(name string, c cluster.Claim) bool { return a.resolver.Superseded(self.Instance, name, c) })
+	elected := election.NewAnnouncement(h.candidates, func(name string, c cluster.Claim) bool { return a.resolver.Superseded(self.Instance, name, c) })
 	for i, c := range elected.Candidates {
-		_, drained := h.overrides.ByName[c.Service]
+		_, drained := h.overrides.ServiceDrains[c.Service]
 		elected.Candidates[i] = election.WithDrain(c, drained)
 	}
 	a.syncChecks(h, elected.Checks)
@@ -149,7 +149,7 @@ func (a *announcer) announce() bool {
 // syncChecks starts specs, the checks of candidates' instances, and stops the checks of
 // instances that are gone.
 func (a *announcer) syncChecks(h *host, specs map[string]checks.Spec) {
-	for id := range a.checked {
+	for id := range a.candidateChecks {
 		_, wanted := specs[id]
 		service := h.find(id)
 		usedByService := service != nil && len(service.Checks) > 0
@@ -160,7 +160,7 @@ func (a *announcer) syncChecks(h *host, specs map[string]checks.Spec) {
 	for id, spec := range specs {
 		_ = a.registry.checks.Set(id, spec) // validated with the candidacy
 	}
-	a.checked = specs
+	a.candidateChecks = specs
 }
 
 // send announces the parts of want and candidates that differ from self, the current

@@ -20,13 +20,13 @@ import (
 // announcement's size limit and the ownership rules with services. They are not
 // persisted.
 type Elections struct {
-	Registry *Registry    // must have been started
-	Settled  func() error // returns an error while the cluster's View is too incomplete to act on
+	Registry     *Registry    // must have been started
+	CheckSettled func() error // returns an error while the cluster's View is too incomplete to act on
 	// Inspect reads a lock from Redis. It is nil if the agent has no Redis configured.
 	Inspect func(ctx context.Context, name string) (api.Lock, error)
-	// Departing reports whether an operator has asked the agent to leave. Any other stop may be a
+	// IsLeaving reports whether an operator has asked the agent to leave. Any other stop may be a
 	// restart.
-	Departing func() bool
+	IsLeaving func() bool
 }
 
 const (
@@ -48,13 +48,13 @@ func (el Elections) Campaign(ctx context.Context, name string, c api.Candidacy, 
 	if err != nil {
 		return toProblem(err, fixInput)
 	}
-	if err := el.Settled(); err != nil {
+	if err := el.CheckSettled(); err != nil {
 		return err
 	}
 	e.Verifier = &election.Verifier{
-		Election: name, Shards: c.Shards, Operator: access.CallerOf(ctx).Operates(), Inspect: el.Inspect, Resolver: r.announcer.resolver,
+		Election: name, Shards: c.Shards, ByOperator: access.CallerOf(ctx).IsOperator(), Inspect: el.Inspect, Resolver: r.announcer.resolver,
 	}
-	e.Verifier.Admit(ctx, e.Claims())
+	e.Verifier.VerifyNew(ctx, e.Claims())
 	if err := r.applyInMemory(func(h *host) error { return h.addCandidate(access.CallerOf(ctx), e) }); err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (el Elections) Campaign(ctx context.Context, name string, c api.Candidacy, 
 		if el.mayRestart(c, v) {
 			return api.KindStopping.Problem("the agent is stopping", "ask again when it is back")
 		}
-		current := election.View(v, name)
+		current := election.Snapshot(v, name)
 		listed := slices.ContainsFunc(current.Candidates, func(x api.Candidate) bool { return x.ID == c.ID && x.Node == current.Node && x.Shards == c.Shards })
 		switch {
 		case listed && !reflect.DeepEqual(current, last):
@@ -109,7 +109,7 @@ func (el Elections) Campaign(ctx context.Context, name string, c api.Candidacy, 
 // a v0.3.0 client, and would never yield if the agent stayed away.
 func (el Elections) mayRestart(c api.Candidacy, v *cluster.View) bool {
 	hasLeft := slices.ContainsFunc(v.Members, func(m cluster.Member) bool { return m.Self && m.State == cluster.Left })
-	return hasLeft && c.State != nil && !el.Departing()
+	return hasLeft && c.State != nil && !el.IsLeaving()
 }
 
 // keepVerifying reviews the claims of e at intervals, until stop is called. A candidate that is
@@ -119,8 +119,8 @@ func (el Elections) keepVerifying(ctx context.Context, e *election.Entry) (stop 
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for e.Verifier.Wait(ctx) {
-			if e.Verifier.Review(ctx, e.Claims) {
+		for e.Verifier.WaitUntilDue(ctx) {
+			if e.Verifier.VerifyAll(ctx, e.Claims) {
 				el.Registry.announcer.wake.send()
 			}
 		}
@@ -145,17 +145,17 @@ func (el Elections) SetOwnedShards(ctx context.Context, name, id string, req api
 	if err := e.Update(req); err != nil {
 		return toProblem(err, fixInput)
 	}
-	e.Verifier.Admit(ctx, e.Claims())
+	e.Verifier.VerifyNew(ctx, e.Claims())
 	r.announcer.wake.send()
 	return nil
 }
 
 // Shards returns the shard owners of all elections.
 func (el Elections) Shards() (api.Shards, error) {
-	if err := el.Settled(); err != nil {
+	if err := el.CheckSettled(); err != nil {
 		return api.Shards{}, err
 	}
-	return api.Shards{Schema: api.SchemaShards, SeenBy: el.Registry.cfg.Node, Elections: election.Sets(el.Registry.announcer.resolver.View())}, nil
+	return api.Shards{Schema: api.SchemaShards, SeenBy: el.Registry.cfg.Node, Elections: election.ShardSets(el.Registry.announcer.resolver.View())}, nil
 }
 
 // candidate returns the candidate with that id in the election called name, or nil.

@@ -36,7 +36,7 @@ type entry struct {
 
 func newEntry(s Service) *entry {
 	e := &entry{Service: s, added: time.Now(), foldedName: foldCase(s.Name)}
-	if !s.Fixed {
+	if !s.FromConfig {
 		e.encoded, e.schema = encodeService(s)
 	}
 	if !s.Local {
@@ -60,7 +60,7 @@ func jsonSize(v any) int {
 func newHost(tags map[string]string, services []Service) *host {
 	h := &host{tags: tags}
 	for _, s := range services {
-		s.Fixed = true
+		s.FromConfig = true
 		h.put(newEntry(s))
 	}
 	return h
@@ -110,8 +110,8 @@ func (h *host) instancesOf(name string) (out []*entry) {
 }
 
 // restore adds a stored service, unless it is invalid or does not fit any more.
-func (h *host) restore(s Service, alone bool) error {
-	if errs := s.Validate(alone); errs != nil {
+func (h *host) restore(s Service, singleHost bool) error {
+	if errs := s.Validate(singleHost); errs != nil {
 		return errs
 	}
 	if h.find(s.Key()) != nil {
@@ -140,7 +140,7 @@ const (
 // again only if the host has candidates or the estimated size exceeds the limit.
 func (h *host) validateRecord() error {
 	tags := h.overrides.apply(h.tags)
-	reserved := election.Reserve(h.candidates)
+	reserved := election.LargestAnnouncement(h.candidates)
 	size := hostReserve + jsonSize(tags)
 	for _, e := range h.services {
 		size += e.announcedSize + serviceReserve

@@ -8,8 +8,8 @@ import (
 	"github.com/peerhq/peer/internal/describe"
 )
 
-// Spellings returns the names of this host's services that equal name if case is ignored.
-func (r *Registry) Spellings(name string) (out []string) {
+// NamesEqualFold returns the names of this host's services that equal name if case is ignored.
+func (r *Registry) NamesEqualFold(name string) (out []string) {
 	name = foldCase(name)
 	for _, e := range r.host.Load().services {
 		if e.foldedName == name {
@@ -19,10 +19,10 @@ func (r *Registry) Spellings(name string) (out []string) {
 	return out
 }
 
-// StillDrained returns a message that lists the individually drained services and
+// DescribeDrains returns a message that lists the individually drained services and
 // instances, including unregistered ones, and says how to undrain them. It returns ""
 // if there are none.
-func (r *Registry) StillDrained() string {
+func (r *Registry) DescribeDrains() string {
 	h := r.host.Load()
 	reasons := map[string]string{}
 	for _, e := range h.services {
@@ -30,8 +30,8 @@ func (r *Registry) StillDrained() string {
 			reasons[e.Key()] = e.DrainReason
 		}
 	}
-	maps.Copy(reasons, h.overrides.Drains)
-	maps.Copy(reasons, h.overrides.ByName)
+	maps.Copy(reasons, h.overrides.InstanceDrains)
+	maps.Copy(reasons, h.overrides.ServiceDrains)
 	var all []string
 	which := "NAME"
 	for _, name := range slices.Sorted(maps.Keys(reasons)) {

@@ -32,7 +32,7 @@ type maintainer struct {
 func (m *maintainer) run(ctx context.Context) {
 	for {
 		wait := min(m.expire(), m.reports.store(m.registry, false))
-		if err := m.registry.flush(); errors.Is(err, diskqueue.ErrHangs) {
+		if err := m.registry.flush(); errors.Is(err, diskqueue.ErrTimeout) {
 			wait = min(wait, time.Second) // the hung write may still land, with a rejected change
 		} else if err != nil {
 			wait = min(wait, storeRetryInterval)
@@ -83,7 +83,7 @@ func (m *maintainer) expire() time.Duration {
 		switch left := e.untilExpiry(r.checks); {
 		case left > 0:
 			next = min(next, left)
-		case !e.Fixed:
+		case !e.FromConfig:
 			expired = append(expired, e)
 		default:
 			withdrawn[e.Key()] = true

@@ -17,11 +17,11 @@ func runScenario(t *testing.T, s Service, steps string) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newDisk()
 		var fixed []Service
-		if s.Fixed {
+		if s.FromConfig {
 			fixed = append(fixed, s)
 		}
 		r := openRegistry(t, disk, fixed...)
-		if !s.Fixed {
+		if !s.FromConfig {
 			mustRegister(t, r, s)
 		}
 		for i, step := range strings.Fields(steps) {
@@ -79,7 +79,7 @@ func TestExpiry(t *testing.T) {
 	} {
 		runScenario(t, s, steps)
 	}
-	s.Fixed = true
+	s.FromConfig = true
 	runScenario(t, s, "9m reload =critical 2m =gone reload =gone 1h passing =passing 10m =critical 2m =gone")
 }
 
@@ -108,9 +108,9 @@ func TestReportsOutliveTheAgent(t *testing.T) {
 		"passing 1s stop damage start =critical passing stop start =passing",
 		"full passing 1s free 31s crash start =passing",
 	} {
-		s.Fixed = false
+		s.FromConfig = false
 		runScenario(t, s, steps)
-		s.Fixed = true
+		s.FromConfig = true
 		runScenario(t, s, steps)
 	}
 	runScenario(t, ttlService("web", time.Hour), "passing 1s deregister register 1s crash start =critical")

@@ -13,30 +13,30 @@ import (
 // overrides contains the tags and drains that operators have set at run time. They take
 // precedence over the configuration. The registry stores them in the data dir.
 type overrides struct {
-	Tags    map[string]*string `json:"tags,omitempty"`    // null removes a configured tag
-	Drained *string            `json:"drained,omitempty"` // the reason, if the whole host is drained
+	Tags      map[string]*string `json:"tags,omitempty"`    // null removes a configured tag
+	HostDrain *string            `json:"drained,omitempty"` // the reason, if the whole host is drained
 
-	// Drains and ByName hold drain reasons. Their entries outlive the registrations.
-	Drains map[string]string `json:"drained_services,omitempty"` // single instances, by key
-	ByName map[string]string `json:"drained_names,omitempty"`    // whole services, by name
-	// Except lists the instances that were undrained while their service is in ByName.
+	// InstanceDrains and ByName hold drain reasons. Their entries outlive the registrations.
+	InstanceDrains map[string]string `json:"drained_services,omitempty"` // single instances, by key
+	ServiceDrains  map[string]string `json:"drained_names,omitempty"`    // whole services, by name
+	// Undrained lists the instances that were undrained while their service is in ByName.
 	// It maps the instance's key to the service's name.
-	Except map[string]string `json:"undrained,omitempty"`
+	Undrained map[string]string `json:"undrained,omitempty"`
 }
 
 func (o overrides) clone() overrides {
 	o.Tags = maps.Clone(o.Tags)
-	o.Drains = maps.Clone(o.Drains)
-	o.ByName = maps.Clone(o.ByName)
-	o.Except = maps.Clone(o.Except)
+	o.InstanceDrains = maps.Clone(o.InstanceDrains)
+	o.ServiceDrains = maps.Clone(o.ServiceDrains)
+	o.Undrained = maps.Clone(o.Undrained)
 	return o
 }
 
 // drained reports whether an operator has drained s, and why.
 func (o overrides) drained(s cluster.Service) (reason string, ok bool) {
-	reason, ok = o.Drains[s.Key()]
-	if !ok && o.Except[s.Key()] != s.Name {
-		reason, ok = o.ByName[s.Name]
+	reason, ok = o.InstanceDrains[s.Key()]
+	if !ok && o.Undrained[s.Key()] != s.Name {
+		reason, ok = o.ServiceDrains[s.Name]
 	}
 	return reason, ok
 }
@@ -59,9 +59,9 @@ func (o overrides) apply(tags map[string]string) map[string]string {
 
 // validate returns an error if the reason of a drain cannot be announced.
 func (o overrides) validate() error {
-	reasons := slices.AppendSeq(slices.Collect(maps.Values(o.Drains)), maps.Values(o.ByName))
-	if o.Drained != nil {
-		reasons = append(reasons, *o.Drained)
+	reasons := slices.AppendSeq(slices.Collect(maps.Values(o.InstanceDrains)), maps.Values(o.ServiceDrains))
+	if o.HostDrain != nil {
+		reasons = append(reasons, *o.HostDrain)
 	}
 	for _, reason := range reasons {
 		if err := cluster.ValidateReason(reason); err != nil {
@@ -148,13 +148,13 @@ func (r *Registry) Drain(name string, q api.DrainRequest) (stored bool, err erro
 	return r.drain(q, func(h *host) error {
 		switch named := h.instancesOf(name); {
 		case name == "" && q.Draining:
-			h.overrides.Drained = &q.Reason
+			h.overrides.HostDrain = &q.Reason
 		case name == "":
-			h.overrides.Drained = nil
+			h.overrides.HostDrain = nil
 		case named != nil || h.hasCandidateFor(name):
 			h.drainService(name, named, q)
 		default:
-			if _, was := h.overrides.ByName[name]; was && !q.Draining { // the service is no longer registered
+			if _, was := h.overrides.ServiceDrains[name]; was && !q.Draining { // the service is no longer registered
 				h.overrides.clearServiceDrain(name)
 				_ = h.drainInstance(name, q)
 				return nil
@@ -165,8 +165,8 @@ func (r *Registry) Drain(name string, q api.DrainRequest) (stored bool, err erro
 	})
 }
 
-// Drained reports whether an operator has drained s.
-func (r *Registry) Drained(s Service) bool {
+// IsDrained reports whether an operator has drained s.
+func (r *Registry) IsDrained(s Service) bool {
 	_, drained := r.host.Load().overrides.drained(s.Service)
 	return drained
 }
@@ -191,15 +191,15 @@ func (h *host) drainService(name string, instances []*entry, q api.DrainRequest)
 	o := &h.overrides
 	o.clearServiceDrain(name)
 	for _, e := range instances {
-		delete(o.Drains, e.Key())
+		delete(o.InstanceDrains, e.Key())
 		if !q.Draining {
-			h.endOwnDrain(e)
+			h.clearRegisteredDrain(e)
 		}
 	}
 	if q.Draining {
-		o.ByName = withEntry(o.ByName, name, q.Reason)
+		o.ServiceDrains = withEntry(o.ServiceDrains, name, q.Reason)
 	} else if h.find(name) == nil { // an instance that is gone had the name as its key
-		delete(o.Drains, name)
+		delete(o.InstanceDrains, name)
 	}
 }
 
@@ -208,24 +208,24 @@ func (h *host) drainService(name string, instances []*entry, q api.DrainRequest)
 func (h *host) drainInstance(key string, q api.DrainRequest) error {
 	e := h.find(key)
 	o := &h.overrides
-	switch _, was := o.Drains[key]; {
+	switch _, was := o.InstanceDrains[key]; {
 	case e == nil && (q.Draining || !was):
-		return NoService(key)
+		return NoServiceProblem(key)
 	case q.Draining:
-		o.Drains = withEntry(o.Drains, key, q.Reason)
+		o.InstanceDrains = withEntry(o.InstanceDrains, key, q.Reason)
 		return nil
 	case e != nil:
-		if _, all := o.ByName[e.Name]; all { // the other instances stay drained
-			o.Except = withEntry(o.Except, key, e.Name)
+		if _, all := o.ServiceDrains[e.Name]; all { // the other instances stay drained
+			o.Undrained = withEntry(o.Undrained, key, e.Name)
 		}
-		h.endOwnDrain(e)
+		h.clearRegisteredDrain(e)
 	}
-	delete(o.Drains, key)
+	delete(o.InstanceDrains, key)
 	return nil
 }
 
-// endOwnDrain ends the drain with which e was registered.
-func (h *host) endOwnDrain(e *entry) {
+// clearRegisteredDrain ends the drain with which e was registered.
+func (h *host) clearRegisteredDrain(e *entry) {
 	if s := e.Service; s.Draining {
 		s.Draining = false
 		s.DrainReason = ""
@@ -235,8 +235,8 @@ func (h *host) endOwnDrain(e *entry) {
 
 // clearServiceDrain forgets the drain of all instances of the service called name.
 func (o *overrides) clearServiceDrain(name string) {
-	delete(o.ByName, name)
-	maps.DeleteFunc(o.Except, func(_, service string) bool { return service == name })
+	delete(o.ServiceDrains, name)
+	maps.DeleteFunc(o.Undrained, func(_, service string) bool { return service == name })
 }
 
 // withEntry sets key in m and returns m. It allocates the map if m is nil.

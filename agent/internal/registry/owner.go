@@ -21,9 +21,9 @@ import (
 // ownerOf returns the owner of a new registration by c, or nil if the user is unknown.
 func ownerOf(c access.Caller) *int {
 	switch {
-	case c.Known:
+	case c.HasUID:
 		return &c.UID
-	case c.Operates():
+	case c.IsOperator():
 		return new(os.Geteuid())
 	}
 	return nil
@@ -40,7 +40,7 @@ func (h *host) owner(name string, own *int) (owner *int) {
 	for _, other := range h.services {
 		switch {
 		case other.foldedName != name:
-		case other.Fixed:
+		case other.FromConfig:
 			return new(os.Geteuid())
 		case owner == nil:
 			owner = other.Owner
@@ -56,15 +56,15 @@ func (h *host) owner(name string, own *int) (owner *int) {
 
 // authorize returns a problem unless c may change the service called name, which belongs to owner.
 func authorize(c access.Caller, name string, owner *int) error {
-	isOwner := owner != nil && c.Known && c.UID == *owner
-	if owner == nil || c.Operates() || isOwner {
+	isOwner := owner != nil && c.HasUID && c.UID == *owner
+	if owner == nil || c.IsOperator() || isOwner {
 		return nil
 	}
 	by := "a request over TCP does not say which user sends it"
-	if c.Known {
+	if c.HasUID {
 		by = c.String() + " is not an operator of the agent"
 	}
-	return api.KindNotAllowed.Problem(fmt.Sprintf("the service %q belongs to %s, and %s", text.Clip(name), access.Caller{Known: true, UID: *owner}, by),
+	return api.KindNotAllowed.Problem(fmt.Sprintf("the service %q belongs to %s, and %s", text.Clip(name), access.Caller{HasUID: true, UID: *owner}, by),
 		"ask at the agent's unix socket, as that user or as an operator; or "+access.TokenFix)
 }
 
@@ -75,11 +75,11 @@ func authorize(c access.Caller, name string, owner *int) error {
 func (h *host) userQuotaUsage() float64 {
 	self := os.Geteuid()
 	privileged := func(owner *int) bool { return owner != nil && (*owner == 0 || *owner == self) }
-	reserved := election.Reserve(slices.DeleteFunc(slices.Clone(h.candidates), func(e *election.Entry) bool { return privileged(e.Owner) }))
+	reserved := election.LargestAnnouncement(slices.DeleteFunc(slices.Clone(h.candidates), func(e *election.Entry) bool { return privileged(e.Owner) }))
 	stored := 0
 	announced := jsonSize(reserved.Instances) + jsonSize(reserved.Candidates)
 	for _, e := range h.services {
-		if !e.Fixed && !privileged(e.Owner) {
+		if !e.FromConfig && !privileged(e.Owner) {
 			stored += len(e.encoded)
 			announced += e.announcedSize
 		}
@@ -91,7 +91,7 @@ func (h *host) userQuotaUsage() float64 {
 // change has raised userQuotaUsage above both 1 and before, the usage prior to the
 // change.
 func (h *host) checkUserQuota(c access.Caller, before float64, fix string) error {
-	if c.Operates() || h.userQuotaUsage() <= max(before, 1) {
+	if c.IsOperator() || h.userQuotaUsage() <= max(before, 1) {
 		return nil
 	}
 	return api.KindNotAllowed.Problem("users who are not operators have taken their half of the room for this host's services", fix)

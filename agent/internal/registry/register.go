@@ -35,7 +35,7 @@ func (r *Registry) Update(ctx context.Context, key string, f func(old *Service) 
 		if err != nil {
 			return err
 		}
-		if errs := s.Validate(r.cfg.Alone); errs != nil {
+		if errs := s.Validate(r.cfg.SingleHost); errs != nil {
 			return errs
 		}
 		return h.register(access.CallerOf(ctx), s)
@@ -46,10 +46,10 @@ func (r *Registry) Update(ctx context.Context, key string, f func(old *Service) 
 // room.
 func (h *host) register(caller access.Caller, s Service) error {
 	key := s.Key()
-	s.Fixed = false
+	s.FromConfig = false
 	s.Owner = nil
 	for _, k := range s.Checks {
-		if what := k.OperatorOnly(); what != "" && !caller.Operates() {
+		if what := k.OperatorOnly(); what != "" && !caller.IsOperator() {
 			return api.KindNotAllowed.Problem("only operators may register a check with "+what,
 				"put the service into the agent's configuration, or register it as an operator; or "+access.TokenFix)
 		}
@@ -70,7 +70,7 @@ func (h *host) register(caller access.Caller, s Service) error {
 	case old.Name != s.Name:
 		return api.KindServiceID.Problem(fmt.Sprintf("the id %q belongs to the service %q of this host", text.Clip(key), text.Clip(old.Name)),
 			"give this one another id: `peer services register NAME --id ID`, or id in the body")
-	case old.Fixed:
+	case old.FromConfig:
 		return fixedServiceProblem(key)
 	default:
 		s.Owner = old.Owner // an operator's change does not change the owner
@@ -100,8 +100,8 @@ func (r *Registry) Deregister(ctx context.Context, name string) error {
 		case err != nil:
 			return err
 		case old == nil:
-			return NoService(key)
-		case old.Fixed:
+			return NoServiceProblem(key)
+		case old.FromConfig:
 			return fixedServiceProblem(key)
 		}
 		h.remove(old)
@@ -114,17 +114,17 @@ const maxOutput = 500
 
 // ReportCheck sets the health that a service with a TTL check reports. name is as in Deregister.
 func (r *Registry) ReportCheck(ctx context.Context, name string, p api.PassRequest) error {
-	return r.PassCheck(ctx, name, -1, p)
+	return r.ReportCheck(ctx, name, -1, p)
 }
 
-// PassCheck is like ReportCheck, but updates only the check with index i, or all checks if i
+// ReportCheck is like ReportCheck, but updates only the check with index i, or all checks if i
 // is -1.
-func (r *Registry) PassCheck(_ context.Context, name string, i int, p api.PassRequest) error {
+func (r *Registry) ReportCheck(_ context.Context, name string, i int, p api.PassRequest) error {
 	p.Health = cmp.Or(p.Health, checks.Passing)
 	if !isHealth(string(p.Health)) {
 		return api.KindBadRequest.Problem(fmt.Sprintf("health %q", text.Clip(string(p.Health))), "want passing, warning or critical")
 	}
-	key, err := r.resolveRunning(name)
+	key, err := r.resolveExisting(name)
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func isHealth(s string) bool {
 // ReportLoad sets how busy a service is. name is as in Deregister. Gossip carries the load to all
 // members within seconds.
 func (r *Registry) ReportLoad(_ context.Context, name string, q api.LoadRequest) error {
-	key, err := r.resolveRunning(name)
+	key, err := r.resolveExisting(name)
 	if err != nil {
 		return err
 	}
@@ -153,17 +153,17 @@ func (r *Registry) ReportLoad(_ context.Context, name string, q api.LoadRequest)
 	case errors.Is(err, cluster.ErrLoad):
 		return api.KindBadRequest.Problem(fmt.Sprintf("load %g", q.Load), err.Error())
 	case err != nil: // it is not announced
-		return NoService(name)
+		return NoServiceProblem(name)
 	}
 	return nil
 }
 
-// resolveRunning is like resolveKey, but returns an error unless the key belongs to a
+// resolveExisting is like resolveKey, but returns an error unless the key belongs to a
 // registered service or to a candidate's checked instance.
-func (r *Registry) resolveRunning(name string) (string, error) {
+func (r *Registry) resolveExisting(name string) (string, error) {
 	key, err := r.host.Load().resolveKey(name)
-	if err == nil && r.Local(key) == nil {
-		err = NoService(name)
+	if err == nil && r.LocalDetails(key) == nil {
+		err = NoServiceProblem(name)
 	}
 	return key, err
 }
@@ -186,8 +186,8 @@ func (h *host) resolveKey(name string) (string, error) {
 	return append(keys, name)[0], nil
 }
 
-// NoService returns the error for a name or key that matches no service of this host.
-func NoService(name string) error {
+// NoServiceProblem returns the error for a name or key that matches no service of this host.
+func NoServiceProblem(name string) error {
 	return api.KindNoService.Problem(fmt.Sprintf("no service %q is registered on this host", text.Clip(name)),
 		"see `peer services --local` for those of this host; another host's are changed by its own agent")
 }

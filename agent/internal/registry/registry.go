@@ -35,10 +35,10 @@ import (
 
 // Config configures a Registry.
 type Config struct {
-	Node     string            // the name of this member
-	Alone    bool              // the whole cluster runs on this host, so loopback addresses are allowed
-	Tags     map[string]string // the configured tags
-	Services []Service         // the configured services, already validated
+	Node       string            // the name of this member
+	SingleHost bool              // the whole cluster runs on this host, so loopback addresses are allowed
+	Tags       map[string]string // the configured tags
+	Services   []Service         // the configured services, already validated
 
 	DataDir string     // default: nothing is stored
 	FS      cluster.FS // default: the real disk
@@ -201,16 +201,16 @@ func (r *Registry) restore(h *host) (warnings []string) {
 	var lost []string
 	for _, stored := range st.Services {
 		s := stored.service()
-		if change := s.migrateAddr(r.cfg.Alone); change != "" {
+		if change := s.migrateAddr(r.cfg.SingleHost); change != "" {
 			r.logger.Warn("other hosts cannot use the stored address of a service: "+change, "service", text.Clip(s.Name))
 		}
-		if err := h.restore(s, r.cfg.Alone); err != nil {
+		if err := h.restore(s, r.cfg.SingleHost); err != nil {
 			r.logger.Warn("failed to restore a stored registration; dropping it", "service", text.Clip(s.Name), "err", text.OneLine(err))
 			lost = append(lost, fmt.Sprintf("%q (%s)", text.Clip(s.Name), text.OneLine(err)))
 		}
 	}
 	if len(lost) > 0 {
-		warnings = append(warnings, fmt.Sprintf("%s: services that were registered while the agent ran are lost: %s", path, text.Clauses(lost, "; ", " and ")))
+		warnings = append(warnings, fmt.Sprintf("%s: services that were registered while the agent ran are lost: %s", path, text.ShortListSep(lost, "; ", " and ")))
 	}
 	return warnings
 }
@@ -224,7 +224,7 @@ func (r *Registry) Configure(tags map[string]string, services []Service) error {
 		h.services = newHost(tags, services).services
 		for _, s := range old {
 			switch now := h.find(s.Key()); {
-			case s.Fixed:
+			case s.FromConfig:
 				if now != nil && reflect.DeepEqual(now.Service, s.Service) {
 					h.put(s) // keeps the expiry timer running
 				}
@@ -257,7 +257,7 @@ func (r *Registry) applyAndStore(bestEffort bool, f func(h *host) error) error {
 	dirty := err != nil
 	if dirty && !bestEffort {
 		if !bytes.Equal(r.file.encode(nil, next), r.file.encode(nil, old)) {
-			if errors.Is(err, diskqueue.ErrHangs) { // the rejected change may still reach the file
+			if errors.Is(err, diskqueue.ErrTimeout) { // the rejected change may still reach the file
 				r.dirty = true
 				r.maintainer.wake.send()
 			}
@@ -368,16 +368,16 @@ func (r *Registry) Service(key string) (Service, bool) {
 // Checks returns the health checker, which identifies services by their keys.
 func (r *Registry) Checks() *checks.Checker { return r.checks }
 
-// Local returns the details of a service that are not gossiped, such as its origin and
+// LocalDetails returns the details of a service that are not gossiped, such as its origin and
 // check results. It returns nil if no service has the key.
-func (r *Registry) Local(key string) *api.LocalService {
+func (r *Registry) LocalDetails(key string) *api.LocalService {
 	s := r.host.Load().find(key)
 	worst, checked := r.checks.Status(key)
 	if s == nil && !checked { // the instance of a candidate has no entry
 		return nil
 	}
 	out := &api.LocalService{Origin: api.OriginRuntime, Checks: []api.CheckStatus{}, HostOnly: s != nil && s.Local}
-	if s != nil && s.Fixed {
+	if s != nil && s.FromConfig {
 		out.Origin = api.OriginConfig
 	}
 	for _, st := range r.checks.All(key) {

@@ -24,8 +24,8 @@ type Service struct {
 	ExpireAfter time.Duration // how long it may be critical before it is removed; 0 means forever
 
 	// The registry sets the following fields.
-	Fixed bool // the service comes from the configuration
-	Owner *int // the owner's uid; nil if unknown
+	FromConfig bool // the service comes from the configuration
+	Owner      *int // the owner's uid; nil if unknown
 }
 
 // TaggedAddress is an additional, named address of a Service.
@@ -89,7 +89,7 @@ func (all FieldErrors) Error() string {
 
 // Validate returns all errors in s, or nil. If the whole cluster runs on this host (alone),
 // loopback addresses are allowed.
-func (s Service) Validate(alone bool) (errs FieldErrors) {
+func (s Service) Validate(singleHost bool) (errs FieldErrors) {
 	bad := func(field, format string, args ...any) {
 		errs = append(errs, &FieldError{-1, field, fmt.Errorf("service %q: %w", text.Clip(s.Name), fmt.Errorf(format, args...))})
 	}
@@ -102,7 +102,7 @@ func (s Service) Validate(alone bool) (errs FieldErrors) {
 	if s.Port == 0 {
 		bad("", "no port: want 1 to 65535")
 	}
-	if err := s.validateAddr(alone); err != nil {
+	if err := s.validateAddr(singleHost); err != nil {
 		bad("addr", "%w", err)
 	}
 	if len(s.Checks) > MaxChecks {
@@ -146,7 +146,7 @@ func fieldOf(err error) string {
 }
 
 // validateAddr returns an error if other hosts cannot reach s at its address.
-func (s Service) validateAddr(alone bool) error {
+func (s Service) validateAddr(singleHost bool) error {
 	ip, err := netip.ParseAddr(s.Addr)
 	zoned := ip.Zone() != ""
 	ip = ip.Unmap()
@@ -157,7 +157,7 @@ func (s Service) validateAddr(alone bool) error {
 		return fmt.Errorf("%q names an interface of this host, which balancers and other hosts cannot use: write an address without %%", text.Clip(s.Addr))
 	case ip.IsUnspecified():
 		return fmt.Errorf("%s is where it listens, and no address to reach it at: leave the address out for this host's own, or name one of this host's", s.Addr)
-	case IsLoopback(strings.TrimSuffix(s.Addr, ".")) && !s.Local && !alone:
+	case IsLoopback(strings.TrimSuffix(s.Addr, ".")) && !s.Local && !singleHost:
 		return fmt.Errorf("%s is this host only, and other hosts would look for it on themselves: leave the address out for this host's own, or register it with --local (local: true) for programs on this host", s.Addr)
 	}
 	return nil
@@ -166,12 +166,12 @@ func (s Service) validateAddr(alone bool) error {
 // migrateAddr corrects a stored address that v0.1.0 accepted but Validate rejects, so
 // that the registration survives an upgrade. It returns a description of the change, or
 // "".
-func (s *Service) migrateAddr(alone bool) string {
+func (s *Service) migrateAddr(singleHost bool) string {
 	if ip, _ := netip.ParseAddr(s.Addr); ip.Unmap().IsUnspecified() {
 		s.Addr = ""
 		return "it is announced at this host's own address"
 	}
-	if IsLoopback(strings.TrimSuffix(s.Addr, ".")) && !s.Local && !alone {
+	if IsLoopback(strings.TrimSuffix(s.Addr, ".")) && !s.Local && !singleHost {
 		s.Local = true
 		return "it is announced on this host only"
 	}

@@ -26,7 +26,7 @@ type stateFile struct {
 	machine  string // the fingerprint of this machine, if it has one
 	unusable bool   // the file could not be read, and has not been renamed yet
 	last     []byte // the content that was last read or written
-	spare    []byte // the previous buffer, reused for the next write
+	spareBuf []byte // the previous buffer, reused for the next write
 	disk     diskqueue.Queue
 }
 
@@ -169,7 +169,7 @@ func (f *stateFile) encode(out []byte, h *host) []byte {
 	start := bytes.Index(frame, []byte(list)) + len(list)
 	out = append(out, frame[:start]...)
 	for _, e := range h.services {
-		if !e.Fixed {
+		if !e.FromConfig {
 			out = append(append(out, e.encoded...), ',')
 		}
 	}
@@ -190,7 +190,7 @@ func decode(data []byte) (st state, err error) {
 		return state{}, fmt.Errorf("has the schema %q, but this agent reads %s to %s", text.Clip(st.Schema), schemaV1, schemaV3)
 	}
 	for _, name := range st.Draining {
-		st.ByName = withEntry(st.ByName, name, "")
+		st.ServiceDrains = withEntry(st.ServiceDrains, name, "")
 	}
 	return st, nil
 }
@@ -272,14 +272,14 @@ func (f *stateFile) write(h *host) error {
 	if f.path == "" {
 		return nil
 	}
-	data := f.encode(f.spare[:0], h)
+	data := f.encode(f.spareBuf[:0], h)
 	same := bytes.Equal(f.last, data)
-	f.spare = nil // a hung write keeps using the buffer
+	f.spareBuf = nil // a hung write keeps using the buffer
 	if err := f.disk.Do(diskqueue.Timeout, func() error { return f.writeBlocking(data, same) }); err != nil {
 		return fmt.Errorf("%w: %w", errNotStored, err)
 	}
 	if !same {
-		f.spare = f.last
+		f.spareBuf = f.last
 		f.last = data
 	}
 	return nil

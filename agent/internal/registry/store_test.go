@@ -41,7 +41,7 @@ func TestFilesOfReleases(t *testing.T) {
 			t.Fatal(err)
 		}
 		disk := &memFS{files: map[string]string{stateFileName: string(data)}}
-		r := Open(Config{Node: "a", Alone: true, DataDir: "/data", FS: disk, Dial: refuseDial, Logger: hclog.NewNullLogger()})
+		r := Open(Config{Node: "a", SingleHost: true, DataDir: "/data", FS: disk, Dial: refuseDial, Logger: hclog.NewNullLogger()})
 		defer r.Close()
 		written := r.file.encode(nil, r.host.Load())
 		before, _ := decode(data)
@@ -90,7 +90,7 @@ func TestNewKeysAreStored(t *testing.T) {
 			if got := r.Services(); !reflect.DeepEqual(got, []Service{s}) {
 				t.Errorf("got %+v, want %+v", got, s)
 			}
-			if shown, _ := json.Marshal([]any{r.Announcement(), r.Local("web")}); bytes.Contains(shown, []byte("secret")) {
+			if shown, _ := json.Marshal([]any{r.Announcement(), r.LocalDetails("web")}); bytes.Contains(shown, []byte("secret")) {
 				t.Errorf("shown: %s", shown)
 			}
 			mustRegister(t, r, ttlService("web", time.Minute))
@@ -186,7 +186,7 @@ func TestRoomIsThatOfTheCluster(t *testing.T) {
 }
 
 func TestChecksForOperatorsOnly(t *testing.T) {
-	user := access.WithCaller(t.Context(), access.Caller{Known: true, UID: 4242, Level: access.Use})
+	user := access.WithCaller(t.Context(), access.Caller{HasUID: true, UID: 4242, Level: access.Use})
 	r := openRegistry(t, newDisk())
 	reg := api.Registration{Port: 1, Check: &api.ServiceCheck{HTTP: "http://127.0.0.1:1/", Method: "POST"}}
 	if p, ok := errors.AsType[*api.Problem](r.Register(user, "web", reg)); !ok || p.Kind() != api.KindNotAllowed || r.Services() != nil {

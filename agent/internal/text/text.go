@@ -11,11 +11,11 @@ import (
 // fits two lines of a terminal.
 const maxNamed = 3
 
-// Several names the first items and counts the others: a, b, c and 7 more.
-func Several(items []string) string { return Clauses(items, ", ", " and ") }
+// ShortList names the first items and counts the others: a, b, c and 7 more.
+func ShortList(items []string) string { return ShortListSep(items, ", ", " and ") }
 
-// Clauses is like Several with other separators, for items that contain commas.
-func Clauses(items []string, comma, and string) string {
+// ShortListSep is like Several with other separators, for items that contain commas.
+func ShortListSep(items []string, comma, and string) string {
 	out := strings.Join(items[:min(maxNamed, len(items))], comma)
 	if more := len(items) - maxNamed; more > 0 {
 		out += fmt.Sprintf("%s%d more", and, more)
@@ -49,8 +49,8 @@ func Millis(d time.Duration) *float64 {
 	return &ms
 }
 
-// Brief formats d with one unit: 450ms, 12s, 3m, 5h, 2d.
-func Brief(d time.Duration) string {
+// ShortDuration formats d with one unit: 450ms, 12s, 3m, 5h, 2d.
+func ShortDuration(d time.Duration) string {
 	switch {
 	case d < time.Second:
 		return fmt.Sprintf("%dms", max(d, 0).Milliseconds())
