@@ -5,14 +5,15 @@ import (
 	"github.com/peerhq/peer/agent/internal/config"
 )
 
-// AccessConfig configures authorization at the local endpoint. Root, the agent's own
-// user and callers with the token may do everything.
+// AccessConfig configures authorization at the local endpoint. Root, the agent's own user and
+// callers with the API token may do everything.
 type AccessConfig struct {
 	OperatorGroup string `yaml:"operator_group"` // group whose members may do everything too; default: none
 	UserGroup     string `yaml:"user_group"`     // only its members may take locks and register services; default: everybody
 }
 
-// resolve looks up the groups, which config.Check has found to exist.
+// resolve looks up the ids of the groups. Validation of the settings has already checked that
+// they exist.
 func (c AccessConfig) resolve() access.Policy {
 	id := func(name string) *int {
 		if name == "" {

@@ -14,10 +14,10 @@ import (
 
 // Agent is a running agent. All methods may be called from any goroutine.
 //
-// An Agent only wires its components together. Each owns its state and goroutines, and
-// the parts method lists them in start order.
+// An Agent only wires its components together. Each component owns its state and goroutines,
+// and the parts method lists them in start order.
 type Agent struct {
-	cfg    Config // the settings at the start; read reloadable ones from settings
+	cfg    Config // the configuration at the start; the settings field has it after reloads
 	logger hclog.Logger
 
 	lifecycle *lifecycle
@@ -82,8 +82,8 @@ func (a *Agent) Members() api.Members { return a.node.Members() }
 // metrics are based on it.
 func (a *Agent) Status(ctx context.Context) api.Status { return a.monitor.Status(ctx) }
 
-// Live returns why this process should be restarted, or nil: see [cluster.Cluster.Live].
-// It does not depend on other members, on Redis or on the disk.
+// Live is the liveness check. It returns why this process should be restarted, or nil: see
+// [cluster.Cluster.Live]. It does not depend on other members, on Redis or on the disk.
 func (a *Agent) Live() error { return a.node.Live() }
 
 // Ready reports whether this agent should get work, with the result of each check.
@@ -93,8 +93,8 @@ func (a *Agent) Ready() (bool, []api.Check) { return a.monitor.Ready() }
 // restart. The error is an *api.Problem; nothing is changed then.
 func (a *Agent) Reload(ctx context.Context) (api.Reload, error) { return a.settings.Reload(ctx) }
 
-// Done is closed when the agent has left after a request over HTTP. The process should
-// then exit.
+// Done returns a channel that is closed when the agent has left the cluster because a client
+// asked it to (`peer leave`). The process should then exit.
 func (a *Agent) Done() <-chan struct{} { return a.lifecycle.left }
 
 // Stop leaves the cluster gracefully: the agent becomes not ready, notifies the clients

@@ -9,7 +9,8 @@ import (
 	"github.com/peerhq/peer/internal/checks"
 )
 
-// CheckConfig configures a check. Exactly one of HTTP, TCP, GRPC and TTL must be set.
+// CheckConfig configures a health check of a service. Exactly one of HTTP, TCP, GRPC and TTL
+// must be set.
 type CheckConfig struct {
 	HTTP     string        `yaml:"http"`     // URL; any 2xx passes
 	TCP      string        `yaml:"tcp"`      // HOST:PORT
@@ -17,8 +18,8 @@ type CheckConfig struct {
 	TTL      time.Duration `yaml:"ttl"`      // the service reports its health itself, at least this often
 	Interval time.Duration `yaml:"interval"` // default 10s
 	Timeout  time.Duration `yaml:"timeout"`  // default 5s, or Interval if that is less
-	Rise     int           `yaml:"rise"`     // good results in a row; default 2
-	Fall     int           `yaml:"fall"`     // bad results in a row; default 3
+	Rise     int           `yaml:"rise"`     // consecutive successes until it is healthy; default 2
+	Fall     int           `yaml:"fall"`     // consecutive failures until it is critical; default 3
 
 	// Header is sent by an HTTP or gRPC check. Its values are never announced or shown. It is
 	// a pointer so that a CheckConfig is comparable.
@@ -30,7 +31,7 @@ type CheckConfig struct {
 	TLSServerName    string       `yaml:"tls_server_name,omitempty"`   // the name in the certificate; default: the target's host
 	CAFile           string       `yaml:"ca_file,omitempty"`           // PEM certificates to trust instead of the system's
 
-	ID     string `yaml:"id,omitempty"`     // in Consul's API; unique on this host
+	ID     string `yaml:"id,omitempty"`     // the check's id in Consul's API; unique on this host
 	Name   string `yaml:"name,omitempty"`   // shown by Consul's API
 	Notes  string `yaml:"notes,omitempty"`  // shown by Consul's API
 	Status string `yaml:"status,omitempty"` // the health before the first result; default critical

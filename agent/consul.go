@@ -62,20 +62,20 @@ func (a *Agent) ConsulAddr() string { return a.consulAddr }
 type consulSource struct{ *membership }
 
 // Ready implements consul.Source.
-func (d consulSource) Ready() error {
-	d.registry.Sync() // each read begins here, and must show the writes before it
-	return d.requireJoined()
+func (src consulSource) Ready() error {
+	src.registry.Sync() // every query calls Ready first, and must see earlier registrations
+	return src.requireJoined()
 }
 
 // Datacenter implements consul.Source.
-func (d consulSource) Datacenter() string { return d.cfg.Cluster }
+func (src consulSource) Datacenter() string { return src.cfg.Cluster }
 
 // Version implements consul.Source.
-func (d consulSource) Version() string { return d.cfg.Version }
+func (src consulSource) Version() string { return src.cfg.Version }
 
 // Nodes implements consul.Source.
-func (d consulSource) Nodes() ([]consul.Node, uint64) {
-	v := d.cluster.View()
+func (src consulSource) Nodes() ([]consul.Node, uint64) {
+	v := src.cluster.View()
 	var out []consul.Node
 	for _, m := range v.Members {
 		if m.State != cluster.Left {
@@ -86,13 +86,13 @@ func (d consulSource) Nodes() ([]consul.Node, uint64) {
 }
 
 // NodesChanged implements consul.Source.
-func (d consulSource) NodesChanged(ctx context.Context, index uint64) error {
-	return d.cluster.Changed(ctx, index)
+func (src consulSource) NodesChanged(ctx context.Context, index uint64) error {
+	return src.cluster.Changed(ctx, index)
 }
 
 // Services implements consul.Source.
-func (d consulSource) Services() ([]consul.Service, uint64) {
-	s := d.catalog.State()
+func (src consulSource) Services() ([]consul.Service, uint64) {
+	s := src.catalog.State()
 	out := make([]consul.Service, len(s.Services))
 	for i, service := range s.Services {
 		out[i] = consul.Service{Name: service.Name, Tags: service.Tags()}
@@ -101,8 +101,8 @@ func (d consulSource) Services() ([]consul.Service, uint64) {
 }
 
 // Instances implements consul.Source.
-func (d consulSource) Instances(service string) ([]consul.Instance, uint64) {
-	s := d.catalog.State()
+func (src consulSource) Instances(service string) ([]consul.Instance, uint64) {
+	s := src.catalog.State()
 	var out []consul.Instance
 	if found := s.FindFold(service); found != nil {
 		for _, e := range found.Endpoints {
@@ -113,8 +113,8 @@ func (d consulSource) Instances(service string) ([]consul.Instance, uint64) {
 }
 
 // InstancesOn implements consul.Source.
-func (d consulSource) InstancesOn(n consul.Node) (out []consul.Instance) {
-	for _, service := range d.catalog.State().Services {
+func (src consulSource) InstancesOn(n consul.Node) (out []consul.Instance) {
+	for _, service := range src.catalog.State().Services {
 		for _, e := range service.OnMember(n.Name) {
 			if i := consulInstance(e); i.Node.IP == n.IP && i.Node.Port == n.Port {
 				out = append(out, i)
@@ -130,15 +130,15 @@ func consulInstance(e *catalog.Endpoint) consul.Instance {
 		ID: s.Key(), Service: s.Name, Node: consulNode(e.Member), Addr: s.Addr, Port: s.Port, Tags: s.Tags, Meta: s.Meta, Weight: e.Weight(),
 		Health: s.Health, Drain: consul.Drain{Enabled: s.Draining, Reason: s.DrainReason}, TaggedAddresses: s.TaggedAddresses,
 	}
-	if _, elected := election.CandidateOf(&e.Member, &s); elected { // a leader is in rotation until it has handed over
+	if _, elected := election.CandidateOf(&e.Member, &s); elected { // a drained host's leader serves until it has handed over
 		i.Node.Drain = consul.Drain{}
 	}
 	return i
 }
 
 // ServicesChanged implements consul.Source.
-func (d consulSource) ServicesChanged(ctx context.Context, service string, index uint64) error {
-	return d.catalog.ServicesChanged(ctx, service, index)
+func (src consulSource) ServicesChanged(ctx context.Context, service string, index uint64) error {
+	return src.catalog.ServicesChanged(ctx, service, index)
 }
 
 // consulNode converts m. UnhealthyReason and Drain are part of the health of m's services, so

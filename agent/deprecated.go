@@ -48,7 +48,8 @@ func ReadConfigFile(path string) (Config, error) {
 // Deprecated: Use Node.Name of [Agent.Status].
 func (a *Agent) Name() string { return a.cfg.Name }
 
-// MembersChanged returns when the index of the members is above index.
+// MembersChanged blocks until the member list's index, which rises with each change, is above
+// index.
 //
 // Deprecated: Use [api.Client.FollowMembers].
 func (a *Agent) MembersChanged(ctx context.Context, index uint64) error {
@@ -112,7 +113,7 @@ func (a *Agent) Deregister(ctx context.Context, name string) error {
 	return a.registry.Deregister(ctx, name)
 }
 
-// Pass sets the health of a service with a TTL check.
+// Pass reports the health (passing, warning or critical) of a service with a TTL check.
 //
 // Deprecated: Use [api.Client.Pass].
 func (a *Agent) Pass(ctx context.Context, name string, p api.PassRequest) error {
@@ -130,17 +131,18 @@ func (a *Agent) Drain(ctx context.Context, name string, draining bool) error {
 	return err
 }
 
-// Services returns the services that this agent knows, also before it has joined.
+// Services returns the services that this agent knows, even before it has joined the cluster.
 //
 // Deprecated: Use [api.Client.Services].
 func (a *Agent) Services() api.Services { return a.node.catalog.KnownServices() }
 
-// ServiceIndex returns the index of the service called name, or of all if name is empty.
+// ServiceIndex returns the index (change counter) of the service called name, or of all
+// services if name is empty.
 //
 // Deprecated: Use the Index in the result of [api.Client.Service].
 func (a *Agent) ServiceIndex(name string) uint64 { return a.node.catalog.State().ChangeIndex(name) }
 
-// ServicesChanged returns when ServiceIndex(name) is no longer index.
+// ServicesChanged blocks until ServiceIndex(name) is no longer index.
 //
 // Deprecated: Use [api.Client.FollowService].
 func (a *Agent) ServicesChanged(ctx context.Context, name string, index uint64) error {
@@ -192,11 +194,11 @@ func (a *Agent) ReleaseLock(ctx context.Context, name, lease string) (api.Releas
 	return a.locks.leases.ReleaseLock(ctx, name, api.LeaseRequest{Lease: lease})
 }
 
-// HoldLock holds a lock until ctx is done, and calls tell for each of its events.
+// HoldLock holds a lock until ctx is done, and calls onEvent for each of its events.
 //
 // Deprecated: Use [api.Client.Hold].
-func (a *Agent) HoldLock(ctx context.Context, name string, r api.LockRequest, tell func(api.HoldEvent) error) error {
-	return a.locks.leases.HoldLock(ctx, name, r, tell)
+func (a *Agent) HoldLock(ctx context.Context, name string, r api.LockRequest, onEvent func(api.HoldEvent) error) error {
+	return a.locks.leases.HoldLock(ctx, name, r, onEvent)
 }
 
 // ForceReleaseLock releases a lock regardless of its holder.

@@ -109,7 +109,7 @@ func dnsWarnings(service string, known []string) (out []api.Warning) {
 		}
 	}
 	for _, other := range others {
-		found := strings.ToLower(service) // the choice of FindFold: lower case, or else the first
+		found := strings.ToLower(service) // DNS prefers the lower-case name, or else the first in order
 		if found != service && !slices.Contains(others, found) {
 			found = min(service, slices.Min(others))
 		}
@@ -122,8 +122,9 @@ func dnsWarnings(service string, known []string) (out []api.Warning) {
 	return out
 }
 
-// nameWarnings returns the dnsWarnings of a service that was just registered. It does not wait
-// for the announcement, as the catalog would.
+// nameWarnings returns the dnsWarnings of a service that was just registered. It reads the
+// names from the registry and the cluster, because a query of the catalog would wait until the
+// registration is announced.
 func (d *dnsEndpoint) nameWarnings(service string) []api.Warning {
 	known := d.node.registry.NamesEqualFold(service)
 	for _, m := range d.node.cluster.View().Members {
@@ -136,8 +137,8 @@ func (d *dnsEndpoint) nameWarnings(service string) []api.Warning {
 	return dnsWarnings(service, known)
 }
 
-// warnings returns the dnsWarnings of this host's services, each once. Invalid labels
-// count only if this agent serves DNS.
+// warnings returns the dnsWarnings of this host's services, each once. It warns of invalid
+// labels only if this agent serves DNS.
 func (d *dnsEndpoint) warnings() (out []api.Warning) {
 	known := map[string][]string{} // by the name in lower case
 	for _, s := range d.node.catalog.State().Services {
@@ -162,18 +163,18 @@ type dnsSource struct {
 }
 
 // Ready implements dns.Source.
-func (n dnsSource) Ready() error { return n.requireJoined() }
+func (src dnsSource) Ready() error { return src.requireJoined() }
 
 // Service implements dns.Source.
-func (n dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
-	service := n.catalog.State().FindFold(name)
+func (src dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
+	service := src.catalog.State().FindFold(name)
 	tagged := func(e *catalog.Endpoint) bool {
 		return tag == "" || slices.ContainsFunc(e.Service.Tags, func(t string) bool { return strings.EqualFold(t, tag) })
 	}
 	if service == nil || !slices.ContainsFunc(service.Endpoints, tagged) {
 		return nil, false
 	}
-	rotation := n.catalog.Selector(service.Name, false)
+	rotation := src.catalog.Selector(service.Name, false)
 	if rotation == nil {
 		return nil, false
 	}
@@ -182,14 +183,14 @@ func (n dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
 	var out []dns.Target
 	havePreferred := false
 	for e, tier := range rotation.Order(selector.Want{}) {
-		// Instances of the last tier are returned only if there are no others.
+		// Last-resort instances are returned only if there are no others.
 		if tier == selector.LastResort && havePreferred {
 			break
 		}
 		havePreferred = havePreferred || tier != selector.LastResort
 		out = append(out, dnsTarget(e))
 	}
-	for range n.rounds.ExtraSteps(service.Name+"\n"+key, kind, out) {
+	for range src.rounds.ExtraSteps(service.Name+"\n"+key, kind, out) {
 		_, _ = rotation.Next()
 	}
 	return out, true
@@ -200,9 +201,9 @@ func dnsTarget(e *catalog.Endpoint) dns.Target {
 }
 
 // ServiceTags implements dns.Source.
-func (n dnsSource) ServiceTags() iter.Seq2[string, string] {
+func (src dnsSource) ServiceTags() iter.Seq2[string, string] {
 	return func(yield func(service, tag string) bool) {
-		for _, s := range n.catalog.State().Services {
+		for _, s := range src.catalog.State().Services {
 			for i, e := range s.Endpoints {
 				if i > 0 && slices.Equal(e.Service.Tags, s.Endpoints[i-1].Service.Tags) {
 					continue // most instances repeat the tags of the previous one
@@ -218,8 +219,8 @@ func (n dnsSource) ServiceTags() iter.Seq2[string, string] {
 }
 
 // Nodes implements dns.Source.
-func (n dnsSource) Nodes() (out []string) {
-	for _, m := range n.cluster.View().Members {
+func (src dnsSource) Nodes() (out []string) {
+	for _, m := range src.cluster.View().Members {
 		out = append(out, m.Name)
 	}
 	return out
@@ -227,9 +228,9 @@ func (n dnsSource) Nodes() (out []string) {
 
 // Node implements dns.Source. Of several live members whose names differ in case only, it
 // finds the one that started first.
-func (n dnsSource) Node(name string) (ip netip.Addr, live, known bool) {
+func (src dnsSource) Node(name string) (ip netip.Addr, live, known bool) {
 	var first cluster.Instance
-	for _, m := range n.cluster.View().Members {
+	for _, m := range src.cluster.View().Members {
 		if !strings.EqualFold(m.Name, name) {
 			continue
 		}
@@ -244,19 +245,19 @@ func (n dnsSource) Node(name string) (ip netip.Addr, live, known bool) {
 }
 
 // Self implements dns.Source.
-func (n dnsSource) Self() string { return n.cfg.Name }
+func (src dnsSource) Self() string { return src.cfg.Name }
 
 // Datacenter implements dns.Source. It is the one that Consul's API reports.
-func (n dnsSource) Datacenter() string { return n.cfg.Cluster }
+func (src dnsSource) Datacenter() string { return src.cfg.Cluster }
 
 // ReverseNames implements dns.Source.
-func (n dnsSource) ReverseNames(ip netip.Addr) (out []string) {
-	for _, m := range n.cluster.View().Members {
+func (src dnsSource) ReverseNames(ip netip.Addr) (out []string) {
+	for _, m := range src.cluster.View().Members {
 		if m.Live() && m.Addr.Addr().Unmap() == ip.Unmap() {
 			out = append(out, m.Name+".node")
 		}
 	}
-	for _, s := range n.catalog.State().Services {
+	for _, s := range src.catalog.State().Services {
 		hasAddr := func(e *catalog.Endpoint) bool {
 			return e.Service.Addr != "" && e.Eligible() && dnsTarget(e).ServiceIP() == ip.Unmap()
 		}

@@ -14,8 +14,8 @@ func Diagnose(ctx context.Context, src Sources) api.Diagnosis {
 	return doctor.DiagnoseHost(ctx, e.Config.doctorSettings(err))
 }
 
-// doctorSettings returns the settings of c that a diagnosis tests. err is the error
-// from loading c, or nil.
+// doctorSettings returns the settings of c that a diagnosis (`peer doctor`) tests. err is the
+// error from loading c, or nil.
 func (c Config) doctorSettings(err error) doctor.Settings {
 	s := doctor.Settings{
 		Name: c.Name, Gossip: c.cluster(resolved{}), HTTP: c.HTTP.Addr, DNS: c.DNS.Addr, Consul: c.Consul.Addr,

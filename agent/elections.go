@@ -20,33 +20,34 @@ const listScanWait = 500 * time.Millisecond
 // next status.
 const statusScanWait = 100 * time.Millisecond
 
-// maxScanners is how many members scan Redis for plain elections when they are scraped.
-// One would be enough for an alert, but Prometheus may not reach it.
+// maxScanners is how many members scan Redis for plain elections when Prometheus scrapes their
+// metrics. A plain election exists only as locks in Redis; no agent announces it. One scanner
+// would be enough to raise an alert, but Prometheus may not reach that member.
 const maxScanners = 3
 
 // plainElections returns the elections that exist only in Redis and that no agent
 // announces. agents is the number of agents that may scan at the same time; see
 // election.Finder.Find.
-func (o *monitor) plainElections(agents int) election.ScanResult {
-	if o.locks.finder == nil || !o.locks.stats().Up {
+func (mon *monitor) plainElections(agents int) election.ScanResult {
+	if mon.locks.finder == nil || !mon.locks.stats().Up {
 		return election.ScanResult{}
 	}
-	return o.locks.finder.Find(statusScanWait, agents)
+	return mon.locks.finder.Find(statusScanWait, agents)
 }
 
 // scrapedStatus returns the status for the metrics. Every agent is scraped, so to spare
 // Redis only the first maxScanners live members by name scan for plain elections.
-func (o *monitor) scrapedStatus() api.Status {
+func (mon *monitor) scrapedStatus() api.Status {
 	rank := 0
-	for _, m := range o.node.cluster.View().Members {
-		if m.Live() && m.Name < o.cfg.Name {
+	for _, m := range mon.node.cluster.View().Members {
+		if m.Live() && m.Name < mon.cfg.Name {
 			rank++
 		}
 	}
 	if rank >= maxScanners {
-		return o.status(election.ScanResult{})
+		return mon.status(election.ScanResult{})
 	}
-	return o.status(o.plainElections(maxScanners))
+	return mon.status(mon.plainElections(maxScanners))
 }
 
 // allElections merges the elections that gossip announces with the plain ones in Redis.

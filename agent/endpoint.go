@@ -22,8 +22,8 @@ import (
 	"github.com/peerhq/peer/internal/sandbox"
 )
 
-// endpoint is the local HTTP endpoint: its listeners, which open first, and its server, which
-// starts last.
+// endpoint is the local HTTP endpoint. Its listeners open early in the agent's start (listen),
+// and its server starts after all other components (serve).
 type endpoint struct {
 	cfg    *Config
 	logger hclog.Logger

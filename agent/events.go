@@ -13,12 +13,12 @@ import (
 )
 
 // Send sends an event to all members, or to the members that have all tags in r.Tags.
-func (n *membership) Send(_ context.Context, r api.SendRequest) (api.Sent, error) {
-	number, err := n.cluster.Call(r.Name, r.Payload, r.Tags)
+func (ms *membership) Send(_ context.Context, r api.SendRequest) (api.Sent, error) {
+	number, err := ms.cluster.Call(r.Name, r.Payload, r.Tags)
 	if err != nil {
 		return api.Sent{}, sendProblem(err)
 	}
-	return api.Sent{Schema: api.SchemaSent, ID: fmt.Sprintf("%s.%d", n.cluster.Self().Instance, number), Name: r.Name}, nil
+	return api.Sent{Schema: api.SchemaSent, ID: fmt.Sprintf("%s.%d", ms.cluster.Self().Instance, number), Name: r.Name}, nil
 }
 
 // answersBackend adapts an answers.Exchange to the HTTP endpoint.
@@ -27,13 +27,14 @@ type answersBackend struct {
 	requireJoined func() error
 }
 
-// Ask sends an event and streams the members' answers to send. It fails until the agent
-// has joined, because it would address only this member and report success.
-func (s answersBackend) Ask(ctx context.Context, r api.SendRequest, wait time.Duration, send func(...api.Answer) error) error {
-	if err := s.requireJoined(); err != nil {
+// Ask sends an event and streams the members' answers to send. It fails until the agent has
+// joined the cluster. Before that, the event would address only this member, and seem to have
+// succeeded everywhere.
+func (b answersBackend) Ask(ctx context.Context, r api.SendRequest, wait time.Duration, send func(...api.Answer) error) error {
+	if err := b.requireJoined(); err != nil {
 		return err
 	}
-	if err := s.Exchange.Ask(ctx, r, wait, send); err != nil {
+	if err := b.Exchange.Ask(ctx, r, wait, send); err != nil {
 		return sendProblem(err)
 	}
 	return nil

@@ -9,7 +9,8 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// historyScrapeTimeout keeps a slow Redis from failing a scrape, which usually may take 10 s.
+// historyScrapeTimeout bounds the read from Redis, so that a slow Redis does not make the
+// scrape exceed Prometheus's timeout, by default 10 s.
 const historyScrapeTimeout = time.Second
 
 var (
@@ -19,8 +20,9 @@ var (
 		"cluster", "name", "kind")
 )
 
-// historyCollector exports metrics about the runs of commands under locks. At each
-// scrape it reads their summaries from Redis, which keeps at most 200.
+// historyCollector exports metrics about the runs of commands under locks. At each scrape it
+// reads one summary per lock name from Redis. Redis keeps at most 200 summaries, which bounds
+// the number of series.
 type historyCollector struct {
 	client  *lockclient.Client
 	cluster string

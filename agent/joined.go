@@ -15,17 +15,17 @@ import (
 // api.KindNotJoined. All code that returns members or services to clients must call it
 // first: an agent that has not joined knows only itself, and one that is leaving gets
 // no more updates.
-func (n *membership) requireJoined() error {
-	if phase := n.phase.Load().(api.Phase); phase != api.PhaseAlive {
+func (ms *membership) requireJoined() error {
+	if phase := ms.phase.Load().(api.Phase); phase != api.PhaseAlive {
 		return api.KindNotJoined.Problem(describePhase(phase), "ask another agent")
 	}
-	if n.joined.Load() {
+	if ms.joined.Load() {
 		return nil
 	}
-	if c := checkJoined(n.cluster.View(), n.cluster.Stats(), n.aloneAfterElapsed()); c.Status == api.CheckFail {
+	if c := checkJoined(ms.cluster.View(), ms.cluster.Stats(), ms.aloneAfterElapsed()); c.Status == api.CheckFail {
 		return api.KindNotJoined.Problem(c.Text, "wait, or see `peer status` for what keeps it from joining")
 	}
-	n.joined.Store(true) // it does not become false again, even if all others fail
+	ms.joined.Store(true) // it does not become false again, even if all others fail
 	return nil
 }
 
@@ -39,13 +39,14 @@ func describePhase(phase api.Phase) string {
 
 // aloneAfterElapsed reports whether the agent has run for longer than the alone_after
 // setting.
-func (n *membership) aloneAfterElapsed() bool {
-	return n.cfg.AloneAfter > 0 && time.Since(n.started) >= n.cfg.AloneAfter
+func (ms *membership) aloneAfterElapsed() bool {
+	return ms.cfg.AloneAfter > 0 && time.Since(ms.started) >= ms.cfg.AloneAfter
 }
 
 // checkJoined returns the readiness check that passes once this member has received the
 // members and services of its cluster. It also passes for a member without seeds that
-// remembers no others, which is alone on purpose. With aloneAllowed it never fails.
+// remembers no others, which is alone on purpose. aloneAllowed means that the time of the
+// alone_after setting has passed; the check then never fails.
 func checkJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check {
 	c := api.Check{Name: "joined", Status: api.CheckFail}
 	answered := false
@@ -59,6 +60,7 @@ func checkJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check
 		}
 	}
 	missing := unseenMembers(cs.Unseen, time.Time{})
+	// A Misfit warning means that another member refuses this one.
 	misfit := slices.IndexFunc(cs.Warnings, func(w cluster.Warning) bool { return w.Code == doctor.CodeGossipMismatch })
 	switch n := len(cs.Seeds); {
 	case cs.Joined:

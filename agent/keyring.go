@@ -10,39 +10,39 @@ import (
 )
 
 // Keyring asks every member for its gossip keys.
-func (n *membership) Keyring(ctx context.Context) (api.Keyring, error) {
-	r, err := n.cluster.ListKeys(ctx)
-	return n.apiKeyring(r), keyProblem(err)
+func (ms *membership) Keyring(ctx context.Context) (api.Keyring, error) {
+	r, err := ms.cluster.ListKeys(ctx)
+	return ms.apiKeyring(r), keyProblem(err)
 }
 
 // ChangeKeyring changes the gossip keys of every member.
-func (n *membership) ChangeKeyring(ctx context.Context, q api.KeyringRequest) (api.Keyring, error) {
+func (ms *membership) ChangeKeyring(ctx context.Context, q api.KeyringRequest) (api.Keyring, error) {
 	key, err := base64.StdEncoding.Strict().DecodeString(q.Key)
 	if err != nil {
 		// Leave out err, which could quote the key.
 		return api.Keyring{}, api.KindBadRequest.Problem("key is not base64", "send a line that peer keygen prints")
 	}
 	changesPrimary := q.Op == api.KeyringRotate || q.Op == api.KeyringUse
-	if changesPrimary && n.cfg.EncryptFile == "" && n.cluster.Stats().Encrypted {
+	if changesPrimary && ms.cfg.EncryptFile == "" && ms.cluster.Stats().Encrypted {
 		return api.Keyring{}, api.KindKeysKept.Problem("this agent was started without a key file, and would be locked out at its next restart", "restart it with encrypt_file, then repeat the command")
 	}
 	var r cluster.KeyReport
 	switch q.Op {
 	case api.KeyringRotate:
-		r, err = n.cluster.Rotate(ctx, key)
+		r, err = ms.cluster.Rotate(ctx, key)
 	case api.KeyringInstall:
-		r, err = n.cluster.InstallKey(ctx, key)
+		r, err = ms.cluster.InstallKey(ctx, key)
 	case api.KeyringUse:
-		r, err = n.cluster.UseKey(ctx, q.Fingerprint)
+		r, err = ms.cluster.UseKey(ctx, q.Fingerprint)
 	case api.KeyringRemove:
-		r, err = n.cluster.RemoveKey(ctx, q.Fingerprint)
+		r, err = ms.cluster.RemoveKey(ctx, q.Fingerprint)
 	default:
 		return api.Keyring{}, api.KindBadRequest.Problem("op must be rotate, install, use or remove", "see /openapi.json for the shape")
 	}
 	if failed := r.Err(); err == nil && failed != nil {
-		n.logger.Warn("failed to change the gossip keys of some members; see `peer keyring list`", "key", r.Fingerprint, "err", failed)
+		ms.logger.Warn("failed to change the gossip keys of some members; see `peer keyring list`", "key", r.Fingerprint, "err", failed)
 	}
-	return n.apiKeyring(r), keyProblem(err)
+	return ms.apiKeyring(r), keyProblem(err)
 }
 
 // keyProblem converts an error of the cluster to a problem.
@@ -62,9 +62,9 @@ func keyProblem(err error) error {
 	return api.KindKeysKept.Problem(err.Error(), fix)
 }
 
-func (n *membership) apiKeyring(r cluster.KeyReport) api.Keyring {
-	k := api.Keyring{Schema: api.SchemaKeyring, Encrypted: n.cluster.Stats().Encrypted, Fingerprint: r.Fingerprint, Absent: r.Absent}
-	for _, i := range n.cluster.Keys() {
+func (ms *membership) apiKeyring(r cluster.KeyReport) api.Keyring {
+	k := api.Keyring{Schema: api.SchemaKeyring, Encrypted: ms.cluster.Stats().Encrypted, Fingerprint: r.Fingerprint, Absent: r.Absent}
+	for _, i := range ms.cluster.Keys() {
 		x := api.KeyringKey{Fingerprint: i.Fingerprint, Primary: i.Primary}
 		if !i.Until.IsZero() {
 			until := i.Until.UTC()

@@ -17,7 +17,7 @@ import (
 type part struct {
 	start func() error                // after an error it has left nothing running
 	stop  func(context.Context) error // stops gracefully; may be nil
-	kill  func()                      // stops like a crash; nil: call stop with a context that is done
+	kill  func()                      // stops like a crash; if nil, stop is called with a canceled context
 }
 
 // startFunc adapts f, which cannot fail, to part.start.

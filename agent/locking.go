@@ -27,38 +27,38 @@ type locking struct {
 	finder  *election.Finder
 }
 
-func (k *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
-	if k.cfg.Redis.URL == "" {
+func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
+	if lk.cfg.Redis.URL == "" {
 		return nil
 	}
-	lc := k.cfg.locks()
+	lc := lk.cfg.locks()
 	lc.Logger = logger.Named("lock")
-	k.metrics = newLockMetrics()
+	lk.metrics = newLockMetrics()
 	lc.OnEvent = func(e lockclient.Event) {
-		k.metrics.event(e)
+		lk.metrics.event(e)
 		if !api.IsElectionLock(e.Name) {
-			events.Add(feed.FromLockEvent(e, k.cfg.Name))
+			events.Add(feed.FromLockEvent(e, lk.cfg.Name))
 		}
 	}
-	k.client, err = lockclient.Start(lc)
+	lk.client, err = lockclient.Start(lc)
 	if err != nil {
 		return err
 	}
-	k.finder = election.NewFinder(k.list)
-	k.leases = leases.New(leases.Config{
-		Locks: k.client, User: func(ctx context.Context) access.User { return access.CallerOf(ctx).User() },
-		Waiters: k.cfg.HTTP.LockWaiters, Observe: k.metrics.observe, Logger: logger, Rand: k.cfg.Seams.Rand,
+	lk.finder = election.NewFinder(lk.list)
+	lk.leases = leases.New(leases.Config{
+		Locks: lk.client, User: func(ctx context.Context) access.User { return access.CallerOf(ctx).User() },
+		Waiters: lk.cfg.HTTP.LockWaiters, Observe: lk.metrics.observe, Logger: logger, Rand: lk.cfg.Seams.Rand,
 	})
 	return nil
 }
 
-// maxListedLocks bounds how many locks a scan for plain elections reads, to limit its
-// memory.
+// maxListedLocks bounds how many locks list reads, to limit its memory. The finder calls list
+// to discover elections that exist only in Redis.
 const maxListedLocks = 10_000
 
 // list returns the locks in Redis, including the internal locks of elections.
-func (k *locking) list(ctx context.Context) ([]api.Lock, error) {
-	infos, next, err := k.client.Page(ctx, "", maxListedLocks)
+func (lk *locking) list(ctx context.Context) ([]api.Lock, error) {
+	infos, next, err := lk.client.Page(ctx, "", maxListedLocks)
 	locks := make([]api.Lock, len(infos))
 	for i, info := range infos {
 		locks[i] = lockinfo.Lock(info)
@@ -70,12 +70,12 @@ func (k *locking) list(ctx context.Context) ([]api.Lock, error) {
 }
 
 // inspector returns the function that reads a lock, or nil without Redis.
-func (k *locking) inspector() func(context.Context, string) (api.Lock, error) {
-	if k.client == nil {
+func (lk *locking) inspector() func(context.Context, string) (api.Lock, error) {
+	if lk.client == nil {
 		return nil
 	}
 	return func(ctx context.Context, name string) (api.Lock, error) {
-		info, err := k.client.Inspect(ctx, name)
+		info, err := lk.client.Inspect(ctx, name)
 		return lockinfo.Lock(info), err
 	}
 }
@@ -85,39 +85,39 @@ func (k *locking) inspector() func(context.Context, string) (api.Lock, error) {
 // Unreleased locks expire.
 const lockShutdownTimeout = 3 * time.Second
 
-func (k *locking) stop(context.Context) error {
-	if k.client == nil {
+func (lk *locking) stop(context.Context) error {
+	if lk.client == nil {
 		return nil
 	}
-	defer time.AfterFunc(lockShutdownTimeout, k.client.Abandon).Stop()
-	defer k.finder.Close() // after the client, whose end interrupts a scan
-	k.leases.Close()
-	return k.client.Close()
+	defer time.AfterFunc(lockShutdownTimeout, lk.client.Abandon).Stop()
+	defer lk.finder.Close() // runs last, because closing the client interrupts the finder's scan
+	lk.leases.Close()
+	return lk.client.Close()
 }
 
-// abandon closes the lock client without releasing locks. It must run before the
-// endpoint stops, because the end of a client's connection releases its lock.
-func (k *locking) abandon() {
-	if k.client != nil {
-		k.client.Abandon()
+// abandon closes the lock client without releasing locks. It must run before the HTTP server
+// stops: that closes the connections of HTTP clients, which would release their locks.
+func (lk *locking) abandon() {
+	if lk.client != nil {
+		lk.client.Abandon()
 	}
 }
 
 // stats returns the statistics of the lock client. A Redis that answers but refuses locks
 // counts as down.
-func (k *locking) stats() lockclient.Stats {
-	st := k.client.Stats()
+func (lk *locking) stats() lockclient.Stats {
+	st := lk.client.Stats()
 	st.Up = st.Up && st.LastError == nil
 	return st
 }
 
 // check returns the readiness check for Redis. Unless required is true, a failure is
 // only a warning.
-func (k *locking) check(required bool) api.Check {
-	if k.client == nil {
+func (lk *locking) check(required bool) api.Check {
+	if lk.client == nil {
 		return api.Check{Name: "redis", Status: api.CheckPass, Text: "no Redis is configured, so there are no locks"}
 	}
-	st := k.stats()
+	st := lk.stats()
 	if st.Up {
 		return api.Check{Name: "redis", Status: api.CheckPass, Text: "Redis answers at " + st.Addr}
 	}
@@ -132,15 +132,15 @@ func (k *locking) check(required bool) api.Check {
 }
 
 // status returns the state of the locks and of Redis.
-func (k *locking) status() api.StatusLocks {
-	if k.client == nil {
+func (lk *locking) status() api.StatusLocks {
+	if lk.client == nil {
 		return api.StatusLocks{Backend: api.LockBackend{Kind: api.BackendNone}}
 	}
-	st := k.stats()
+	st := lk.stats()
 	out := api.StatusLocks{Held: st.Held, Waiting: st.Waiting, Backend: api.LockBackend{
-		Kind: api.BackendRedis, Addr: st.Addr, Keyspace: k.cfg.locks().Keyspace(), Up: st.Up, LatencyMS: text.Millis(st.Latency),
+		Kind: api.BackendRedis, Addr: st.Addr, Keyspace: lk.cfg.locks().Keyspace(), Up: st.Up, LatencyMS: text.Millis(st.Latency),
 	}}
-	if k.cfg.Mode == api.ModeDev {
+	if lk.cfg.Mode == api.ModeDev {
 		out.Backend.Kind = api.BackendEmbedded
 	}
 	if st.LastError != nil {

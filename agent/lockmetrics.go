@@ -39,7 +39,7 @@ func newLockMetrics() *lockMetrics {
 	return m
 }
 
-// observe counts one attempt to get a lock. result is one of leases.Results.
+// observe counts one attempt to get a lock. result is one of leases.AcquireResults.
 func (m *lockMetrics) observe(result string, took time.Duration) {
 	m.acquire.WithLabelValues(result).Observe(took.Seconds())
 }

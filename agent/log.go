@@ -22,8 +22,9 @@ type logLevels struct {
 	overridden bool        // the logger's level is an override
 }
 
-// setConfigured sets the configured level, and reports whether that ended an override.
-// A temporary override ends only if the configured level has changed.
+// setConfigured sets the configured level, and reports whether that ended an override. An
+// override without a time limit always ends. One with a time limit ends only if the configured
+// level has changed.
 func (l *logLevels) setConfigured(level string) (ended bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -102,37 +103,37 @@ func newLogging(logger hclog.Logger, now func() time.Time) *logging {
 }
 
 // start begins to buffer the newest lines, if the logger supports sinks.
-func (g *logging) start() {
-	if l, ok := g.logger.(hclog.InterceptLogger); ok {
-		l.RegisterSink(g.lines)
+func (lg *logging) start() {
+	if l, ok := lg.logger.(hclog.InterceptLogger); ok {
+		l.RegisterSink(lg.lines)
 	}
 }
 
 // stop removes the sink and ends a temporary override, because the logger may outlive
 // the agent.
-func (g *logging) stop() {
-	g.close()
-	if l, ok := g.logger.(hclog.InterceptLogger); ok {
-		l.DeregisterSink(g.lines)
+func (lg *logging) stop() {
+	lg.close()
+	if l, ok := lg.logger.(hclog.InterceptLogger); ok {
+		l.DeregisterSink(lg.lines)
 	}
 }
 
 // SetLogLevel overrides the log level for l.ForMS or, if that is 0, until a reload or
 // restart.
-func (g *logging) SetLogLevel(l api.LogLevel) (api.LogLevel, error) {
+func (lg *logging) SetLogLevel(l api.LogLevel) (api.LogLevel, error) {
 	level := hclog.LevelFromString(string(l.Level))
-	g.logLevels.setOverride(level, time.Duration(l.ForMS)*time.Millisecond)
+	lg.logLevels.setOverride(level, time.Duration(l.ForMS)*time.Millisecond)
 	l.Level = api.Level(level.String())
-	g.logger.Info("log level changed", "level", l.Level, "for", time.Duration(l.ForMS)*time.Millisecond)
+	lg.logger.Info("log level changed", "level", l.Level, "for", time.Duration(l.ForMS)*time.Millisecond)
 	return l, nil
 }
 
 // Logs returns the log lines after sequence number since, and the sequence number of
 // the newest. Lines are buffered only if Seams.Logger is an hclog.InterceptLogger.
-func (g *logging) Logs(since uint64) ([]api.LogLine, uint64) { return g.lines.After(since) }
+func (lg *logging) Logs(since uint64) ([]api.LogLine, uint64) { return lg.lines.After(since) }
 
-// LogsChanged returns when the newest line is not the one numbered index, or with
-// ctx's error.
-func (g *logging) LogsChanged(ctx context.Context, index uint64) error {
-	return g.lines.Wait(ctx, index)
+// LogsChanged blocks while index is the sequence number of the newest line. It returns ctx's
+// error if ctx is done first.
+func (lg *logging) LogsChanged(ctx context.Context, index uint64) error {
+	return lg.lines.Wait(ctx, index)
 }

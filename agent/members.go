@@ -15,19 +15,20 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// Members returns all members in the current view, and the remembered members that have
-// not been seen since the start, sorted by name.
-func (n *membership) Members() api.Members {
-	v := n.view()
+// Members returns all members in the current view, sorted by name. It includes the unseen
+// members: those that the agent remembers from an earlier run, but has not seen since it
+// started.
+func (ms *membership) Members() api.Members {
+	v := ms.view()
 	now := time.Now()
 	out := api.Members{
-		Schema: api.SchemaMembers, SeenBy: n.cfg.Name, Index: v.Index, AsOf: n.cfg.Seams.Now().UTC(),
+		Schema: api.SchemaMembers, SeenBy: ms.cfg.Name, Index: v.Index, AsOf: ms.cfg.Seams.Now().UTC(),
 		Members: make([]api.Member, 0, len(v.Members)),
 	}
 	for _, m := range v.Members {
 		out.Members = append(out.Members, apiMember(m, now, out.AsOf))
 	}
-	missing := unseenMembers(n.cluster.Stats().Unseen, n.startedAt())
+	missing := unseenMembers(ms.cluster.Stats().Unseen, ms.startedAt())
 	for _, u := range missing {
 		absent := time.Duration(u.AbsentMS) * time.Millisecond
 		out.Members = append(out.Members, api.Member{
@@ -41,8 +42,9 @@ func (n *membership) Members() api.Members {
 	return out
 }
 
-// apiMember converts m. Ages are relative to now, with the monotonic clock, and dates to
-// asOf, the wall clock. So a change of the wall clock does not change ages.
+// apiMember converts m. now and asOf are the current time by the monotonic clock and by the
+// wall clock. Ages are computed from now, and timestamps by subtracting an age from asOf, so
+// setting the wall clock does not change ages.
 func apiMember(m cluster.Member, now, asOf time.Time) api.Member {
 	out := api.Member{
 		Name: m.Name, Instance: m.Instance.String(), Addr: m.Addr.String(), Self: m.Self,
@@ -78,17 +80,17 @@ func apiMember(m cluster.Member, now, asOf time.Time) api.Member {
 
 // Forget removes a member that is failed, left or unseen from the whole cluster, and
 // returns the removed entries.
-func (n *membership) Forget(name string) (api.Forgotten, error) {
+func (ms *membership) Forget(name string) (api.Forgotten, error) {
 	out := api.Forgotten{Schema: api.SchemaForgotten, Members: []api.ForgottenMember{}}
-	for _, m := range n.cluster.View().Lookup(name) {
+	for _, m := range ms.cluster.View().Lookup(name) {
 		out.Members = append(out.Members, api.ForgottenMember{Name: m.Name, Addr: m.Addr.String(), State: api.State(m.State)})
 	}
-	for _, u := range n.cluster.Stats().Unseen {
+	for _, u := range ms.cluster.Stats().Unseen {
 		if u.Name == name {
 			out.Members = append(out.Members, api.ForgottenMember{Name: u.Name, Addr: u.Addr.String(), State: "unseen"})
 		}
 	}
-	switch err := n.cluster.Forget(name); {
+	switch err := ms.cluster.Forget(name); {
 	case errors.Is(err, cluster.ErrUnknown):
 		return api.Forgotten{}, api.KindNoMember.Problem("no member called "+name+" is known here", "see `peer members` for the names, or ask an agent that shows it")
 	case errors.Is(err, cluster.ErrLiving):
@@ -98,15 +100,16 @@ func (n *membership) Forget(name string) (api.Forgotten, error) {
 	}
 }
 
-// MembersChanged returns nil when the members' index is above index, or the error of ctx.
-func (n *membership) MembersChanged(ctx context.Context, index uint64) error {
-	return n.cluster.Changed(ctx, index)
+// MembersChanged blocks until the member list's index, which rises with each change, is above
+// index. It returns ctx's error if ctx is done first.
+func (ms *membership) MembersChanged(ctx context.Context, index uint64) error {
+	return ms.cluster.Changed(ctx, index)
 }
 
 // Join dials each of addrs once and returns the results.
-func (n *membership) Join(ctx context.Context, addrs []string) api.JoinResult {
+func (ms *membership) Join(ctx context.Context, addrs []string) api.JoinResult {
 	out := api.JoinResult{Joined: []string{}, Errors: []api.JoinError{}}
-	for _, o := range n.cluster.Join(ctx, addrs) {
+	for _, o := range ms.cluster.Join(ctx, addrs) {
 		if o.Err != nil {
 			out.Errors = append(out.Errors, api.JoinError{Addr: o.Addr, Error: doctor.FormatJoinError(o.Addr, o.Err)})
 		} else {

@@ -40,100 +40,101 @@ type membership struct {
 	outliers *outlier.Detector
 }
 
-// start starts gossip with the announcement of r. report returns this agent's report
-// when another member runs a diagnosis.
-func (n *membership) start(cc cluster.Config, r *registry.Registry, report func() []byte) (err error) {
+// start starts gossip, and announces the tags, services and drain state that r holds. report
+// is called when another member runs `peer doctor`, and returns this agent's part of that
+// diagnosis.
+func (ms *membership) start(cc cluster.Config, r *registry.Registry, report func() []byte) (err error) {
 	own := r.Announcement()
 	cc.Tags = own.Tags
 	cc.Services = own.Services
 	cc.Draining = own.Draining
 	cc.DrainReason = own.Reason
-	cc.Logger = n.logger.Named("gossip")
+	cc.Logger = ms.logger.Named("gossip")
 	cc.Report = report
 	cc.Answers = true
 	ready := make(chan struct{}) // closed when the fields are set
 	cc.OnTold = func(from cluster.Instance, body []byte) {
 		select {
 		case <-ready:
-			n.receive(from, body)
+			ms.receive(from, body)
 		default:
 		}
 	}
 	cc.OnEvent = func(e cluster.Event, _ *cluster.View) {
 		<-ready
-		n.resolver.View() // the Resolver must see every change of the cluster
+		ms.resolver.View() // the Resolver must see every change of the cluster
 		out := feed.FromClusterEvent(e)
-		n.answers.HandleEvent(e, out)
+		ms.answers.HandleEvent(e, out)
 		if out.Text != "" {
-			n.feed.Add(out)
+			ms.feed.Add(out)
 		}
 	}
-	n.cluster, err = cluster.Start(cc)
+	ms.cluster, err = cluster.Start(cc)
 	if err != nil {
 		if _, listens := errors.AsType[*net.OpError](err); listens {
 			return config.Wrong("bind", err)
 		}
 		return err
 	}
-	n.registry = r
-	n.feed = feed.New(n.cluster.Self().Instance.String(), feed.DefaultCapacity, n.cfg.Seams.Now)
-	n.resolver = election.NewResolver(n.cluster.View)
-	n.answers = answers.New(n.cluster)
-	n.catalog = catalog.New(catalog.Config{
-		View: n.view, WaitForChange: n.cluster.Changed, CheckSettled: n.requireJoined,
-		Name: n.cfg.Name, ZoneTag: n.cfg.ZoneTag, LocalZone: func() string { return r.Tag(n.cfg.ZoneTag) },
-		LocalService: r.LocalDetails, OnReport: func(e *catalog.Endpoint, ok bool) { n.outliers.RecordOutcome(e, ok) }, Now: n.cfg.Seams.Now,
+	ms.registry = r
+	ms.feed = feed.New(ms.cluster.Self().Instance.String(), feed.DefaultCapacity, ms.cfg.Seams.Now)
+	ms.resolver = election.NewResolver(ms.cluster.View)
+	ms.answers = answers.New(ms.cluster)
+	ms.catalog = catalog.New(catalog.Config{
+		View: ms.view, WaitForChange: ms.cluster.Changed, CheckSettled: ms.requireJoined,
+		Name: ms.cfg.Name, ZoneTag: ms.cfg.ZoneTag, LocalZone: func() string { return r.Tag(ms.cfg.ZoneTag) },
+		LocalService: r.LocalDetails, OnReport: func(e *catalog.Endpoint, ok bool) { ms.outliers.RecordOutcome(e, ok) }, Now: ms.cfg.Seams.Now,
 	})
-	n.outliers = outlier.New(outlier.Config{Cluster: n.cluster, State: n.catalog.State, SetEjected: r.SetFailing, Logger: n.logger})
+	ms.outliers = outlier.New(outlier.Config{Cluster: ms.cluster, State: ms.catalog.State, SetEjected: r.SetFailing, Logger: ms.logger})
 	close(ready)
 	return nil
 }
 
-func (n *membership) stop(ctx context.Context) error {
-	err := n.cluster.Leave(ctx)
-	n.phase.Store(api.PhaseLeft)
-	n.feed.Close()
-	defer n.answers.Close()
-	return errors.Join(err, n.cluster.Close())
+func (ms *membership) stop(ctx context.Context) error {
+	err := ms.cluster.Leave(ctx)
+	ms.phase.Store(api.PhaseLeft)
+	ms.feed.Close()
+	defer ms.answers.Close()
+	return errors.Join(err, ms.cluster.Close())
 }
 
-func (n *membership) kill() {
-	n.feed.Close()
-	_ = n.cluster.Close()
-	n.answers.Close()
+func (ms *membership) kill() {
+	ms.feed.Close()
+	_ = ms.cluster.Close()
+	ms.answers.Close()
 }
 
 // receive dispatches a direct message from another member to the component that it is
 // for.
-func (n *membership) receive(from cluster.Instance, body []byte) {
-	if !n.answers.HandleMessage(from, body) {
-		n.outliers.Receive(from, body)
+func (ms *membership) receive(from cluster.Instance, body []byte) {
+	if !ms.answers.HandleMessage(from, body) {
+		ms.outliers.Receive(from, body)
 	}
 }
 
-// view returns the View for service queries: with this host's pending changes, and
-// without superseded election claims.
-func (n *membership) view() *cluster.View {
-	n.registry.Sync()
-	return n.resolver.View()
+// view returns the View for service queries: it includes this host's latest registrations, and
+// lists only one owner for each shard of an election.
+func (ms *membership) view() *cluster.View {
+	ms.registry.Sync()
+	return ms.resolver.View()
 }
 
-func (n *membership) addr() string { return n.cluster.Self().Addr.String() }
+func (ms *membership) addr() string { return ms.cluster.Self().Addr.String() }
 
 // Live returns why this process should be restarted, or nil.
-func (n *membership) Live() error { return n.cluster.Live() }
+func (ms *membership) Live() error { return ms.cluster.Live() }
 
 // startedAt returns the time of this agent's start according to the current wall clock,
 // because many hosts set their clock shortly after boot. Truncating to seconds keeps
 // the result stable between calls.
-func (n *membership) startedAt() time.Time {
-	return n.cfg.Seams.Now().Add(-time.Since(n.started)).UTC().Truncate(time.Second)
+func (ms *membership) startedAt() time.Time {
+	return ms.cfg.Seams.Now().Add(-time.Since(ms.started)).UTC().Truncate(time.Second)
 }
 
 // checkGossip returns the readiness check for gossip.
-func (n *membership) checkGossip(cs cluster.Stats) api.Check {
+func (ms *membership) checkGossip(cs cluster.Stats) api.Check {
 	c := api.Check{Name: "gossip", Status: api.CheckWarn}
-	switch phase := n.phase.Load().(api.Phase); {
+	switch phase := ms.phase.Load().(api.Phase); {
 	case phase != api.PhaseAlive:
 		c.Status = api.CheckFail
 		c.Text = describePhase(phase)
@@ -143,7 +144,7 @@ func (n *membership) checkGossip(cs cluster.Stats) api.Check {
 		c.Text = "degraded: members answer by TCP but none by UDP"
 	default:
 		c.Status = api.CheckPass
-		c.Text = "gossip is up at " + n.addr()
+		c.Text = "gossip is up at " + ms.addr()
 	}
 	return c
 }

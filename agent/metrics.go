@@ -10,13 +10,14 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// newMetrics returns a registry with all metrics of the agent. No label has the name of a
-// member, and the history names a bounded number of locks, so the number of time series is bounded.
-func (o *monitor) newMetrics() *prometheus.Registry {
+// newMetrics returns a registry with all metrics of the agent. The number of time series is
+// bounded: no label contains a member's name, and historyCollector exports a limited number of
+// lock names.
+func (mon *monitor) newMetrics() *prometheus.Registry {
 	r := prometheus.NewRegistry()
-	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collector{o})
-	if o.locks.client != nil {
-		r.MustRegister(o.locks.metrics.acquire, o.locks.metrics.lost, historyCollector{o.locks.client, o.locks.cfg.Cluster})
+	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collector{mon})
+	if mon.locks.client != nil {
+		r.MustRegister(mon.locks.metrics.acquire, mon.locks.metrics.lost, historyCollector{mon.locks.client, mon.locks.cfg.Cluster})
 	}
 	return r
 }

@@ -45,8 +45,8 @@ func (a *Agent) parts(r resolved) []part {
 		{start: startFunc(a.monitor.start), stop: stopFunc(a.monitor.stop)},
 		{start: a.dns.start, stop: a.dns.stop},
 		{
-			// It stops before the agent leaves the cluster: otherwise clients that wait
-			// for a change would get a list without this host's services.
+			// The server for Consul's API stops before the agent leaves the cluster: otherwise
+			// clients that wait for a change would get a list without this host's services.
 			start: func() error { return a.startConsul(r) },
 			stop: func(ctx context.Context) error {
 				if a.consul == nil {

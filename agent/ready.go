@@ -6,8 +6,8 @@ import (
 )
 
 // Ready runs the readiness checks, and reports whether none of them failed.
-func (o *monitor) Ready() (bool, []api.Check) {
-	checks := o.checkReady(o.node.cluster.View(), o.node.cluster.Stats())
+func (mon *monitor) Ready() (bool, []api.Check) {
+	checks := mon.checkReady(mon.node.cluster.View(), mon.node.cluster.Stats())
 	return noneFailed(checks), checks
 }
 
@@ -22,6 +22,6 @@ func noneFailed(checks []api.Check) bool {
 
 // checkReady returns the readiness checks: gossip runs, the agent has joined, and Redis
 // works.
-func (o *monitor) checkReady(v *cluster.View, cs cluster.Stats) []api.Check {
-	return []api.Check{o.node.checkGossip(cs), checkJoined(v, cs, o.node.aloneAfterElapsed()), o.locks.check(o.settings.current.Load().Ready.RequireRedis)}
+func (mon *monitor) checkReady(v *cluster.View, cs cluster.Stats) []api.Check {
+	return []api.Check{mon.node.checkGossip(cs), checkJoined(v, cs, mon.node.aloneAfterElapsed()), mon.locks.check(mon.settings.current.Load().Ready.RequireRedis)}
 }

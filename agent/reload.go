@@ -35,7 +35,7 @@ type reloader struct {
 	current atomic.Pointer[Config]
 
 	mu       sync.Mutex         // held during a reload
-	contents config.FileDigests // digests of the files that the current settings name
+	contents config.FileDigests // digests of the files that the settings refer to, such as the token file
 	consul   *httpserver.Server // nil if not configured
 	disk     diskqueue.Queue    // bounds the time for reading the settings
 
@@ -50,8 +50,8 @@ func (r *reloader) start() {
 	r.logWarnings(*r.cfg)
 }
 
-// serve starts the endpoint's server. It holds mu, so that an early reload request
-// waits until both servers are set.
+// serve starts the endpoint's server. It holds mu, so that an early reload request waits until
+// the endpoint's server and r.consul are set.
 func (r *reloader) serve(consul *httpserver.Server, backend httpapi.Agent) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -163,8 +163,8 @@ func (r *reloader) apply(ctx context.Context, next Config) (config.Changes, erro
 		dnsNeedsRestart := dnsPortInUse && (path == "dns.addr" || path == "dns.insecure")
 		return tlsNeedsRestart || dnsNeedsRestart
 	})
-	// Files that are read only at the start may have moved since, so validate the new
-	// paths.
+	// merged keeps the old paths of files that are read only at the start, and these files may
+	// have moved since. So validate a copy with the new paths.
 	checked := merged
 	checked.Redis = next.Redis
 	checked.EncryptFile = next.EncryptFile

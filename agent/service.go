@@ -29,8 +29,8 @@ type ServiceConfig struct {
 	Checks []CheckConfig     `yaml:"checks"`          // further checks; the worst result counts
 	Local  bool              `yaml:"local"`           // for programs on this host only; not announced to other hosts
 
-	// ExpireAfter withdraws the instance when it has been critical for so long. It is announced
-	// again when its checks pass. Default: never.
+	// ExpireAfter stops announcing the instance when it has been critical for so long. It is
+	// announced again when its checks pass. Default: never.
 	ExpireAfter time.Duration `yaml:"expire_after,omitempty"`
 }
 
@@ -75,7 +75,7 @@ func (c Config) services() ([]registry.Service, error) {
 	var out []registry.Service
 	var errs []error
 	seen := map[string]bool{}
-	checkIDs := map[string]bool{} // a report through Consul's API names only the check
+	checkIDs := map[string]bool{} // must be unique on the host: Consul's API addresses a check by id alone
 	for i, sc := range c.Services {
 		path := fmt.Sprintf("services[%d]", i)
 		s := sc.toService()
@@ -98,26 +98,26 @@ func (c Config) services() ([]registry.Service, error) {
 }
 
 // Tags returns the tags of this host, each with its origin.
-func (n *membership) Tags() api.Tags { return n.registry.Tags() }
+func (ms *membership) Tags() api.Tags { return ms.registry.Tags() }
 
 // ChangeTags sets and unsets tags of this host.
-func (n *membership) ChangeTags(_ context.Context, q api.TagsRequest) (api.Tags, error) {
-	return n.registry.ChangeTags(q)
+func (ms *membership) ChangeTags(_ context.Context, q api.TagsRequest) (api.Tags, error) {
+	return ms.registry.ChangeTags(q)
 }
 
 // Drain takes this host, or its service called name if name is not empty, out of
 // rotation, or puts it back. Requests in progress continue, and the agent stays ready.
-func (n *membership) Drain(_ context.Context, name string, q api.DrainRequest) (api.Drain, error) {
-	stored, err := n.registry.Drain(name, q)
+func (ms *membership) Drain(_ context.Context, name string, q api.DrainRequest) (api.Drain, error) {
+	stored, err := ms.registry.Drain(name, q)
 	if err != nil {
 		return api.Drain{}, err
 	}
-	out := api.Drain{Schema: api.SchemaDrain, Node: n.cfg.Name, Service: name, Draining: q.Draining, Reason: q.Reason, Kept: stored}
+	out := api.Drain{Schema: api.SchemaDrain, Node: ms.cfg.Name, Service: name, Draining: q.Draining, Reason: q.Reason, Kept: stored}
 	if !q.Draining && name == "" {
-		out.StillDrained = n.registry.DescribeDrains()
+		out.StillDrained = ms.registry.DescribeDrains()
 	}
 	if !q.Draining {
-		out.StillOut = n.catalog.ExplainOutOfRotation(n.cfg.Name, name)
+		out.StillOut = ms.catalog.ExplainOutOfRotation(ms.cfg.Name, name)
 	}
 	return out, nil
 }

@@ -34,7 +34,7 @@ type Setting struct {
 	Variable string // the environment variable, such as PEER_HTTP_ADDR
 	Flag     string // the flag's name, such as http; empty if there is none
 	Usage    string // one line; the word in backquotes stands for the value
-	Switch   bool   // its value is true or false
+	Switch   bool   // it is a boolean
 	List     bool   // it may be given more than once
 	Live     bool   // a reload applies it; else it needs a restart
 }
@@ -87,14 +87,13 @@ type Value struct {
 }
 
 // Load reads and validates the settings of src. Flags take precedence over variables,
-// variables over files, and files over defaults. The error lists all invalid settings,
-// each
+// variables over files, and files over defaults. The error lists all invalid settings, each
 // with its location and fix; the other settings are returned even then.
 func Load(src Sources) (Effective, error) {
 	var e Effective
 	from, err := config.Load(config.Sources(src), &e.Config)
 	e.Config = e.Config.withDefaults()
-	e.Config.HTTP.Socket = cmp.Or(e.Config.HTTP.Socket, SocketAuto) // not in withDefaults: an agent within another program has none
+	e.Config.HTTP.Socket = cmp.Or(e.Config.HTTP.Socket, SocketAuto) // not in withDefaults: an embedded agent has no socket by default
 	if err == nil {
 		err = e.Config.Validate()
 	} else { // skip the checks that involve several settings: some could not be read
@@ -143,7 +142,7 @@ func Load(src Sources) (Effective, error) {
 func (e Effective) YAML() ([]byte, error) { return e.Config.yaml() }
 
 func (c Config) yaml() ([]byte, error) {
-	config.Fill(&c) // Load warns of a 0 that stands for a default
+	config.Fill(&c) // write the defaults out, because Load warns of an explicit 0
 	config.Redact(&c)
 	c.Services = redactChecks(c.Services)
 	return yaml.Marshal(c)

@@ -21,9 +21,9 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 )
 
-// SocketAuto is the default http.socket of `peer agent`: peer.sock in the first of
-// api.SocketDirs that is writable, or NAME.sock if another agent of this host uses that
-// one.
+// SocketAuto is the default http.socket of `peer agent`. It selects peer.sock in the first
+// writable directory of api.SocketDirs. If another agent of this host uses that socket, it
+// selects NAME.sock, where NAME is the member's name.
 const SocketAuto = "auto"
 
 // listenSocket opens the configured unix socket. If SocketAuto finds no path, it logs a
@@ -76,7 +76,8 @@ func makeSocketDir(dir string) error {
 }
 
 // listenAt opens the unix socket at path, and replaces one that a crashed agent has left.
-// Every user may connect, because the kernel reports who they are.
+// Every user may connect, because each request is authorized by the uid that the kernel
+// reports.
 func (e *endpoint) listenAt(path string) (net.Listener, error) {
 	l, err := e.cfg.Seams.Listen(context.Background(), "unix", path)
 	if errors.Is(err, syscall.EADDRINUSE) {
@@ -132,56 +133,56 @@ func (e *endpoint) keepRecreating(l net.Listener, path string) net.Listener {
 		if err := makeSocketDir(filepath.Dir(path)); err != nil && e.cfg.HTTP.Socket == SocketAuto {
 			return nil, err
 		}
-		return e.listenAt(path) // which reports a missing directory
+		return e.listenAt(path) // fails if the directory could not be created
 	}}
 }
 
 // Accept returns the next connection. While it is idle, it checks that the socket file
 // exists.
-func (s *recreatingListener) Accept() (net.Conn, error) {
+func (rl *recreatingListener) Accept() (net.Conn, error) {
 	for {
-		s.mu.Lock()
-		l := s.current
-		s.mu.Unlock()
+		rl.mu.Lock()
+		l := rl.current
+		rl.mu.Unlock()
 		_ = l.SetDeadline(time.Now().Add(socketCheckInterval))
 		c, err := l.Accept()
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
 			return c, err
 		}
-		if _, err := os.Lstat(s.path); errors.Is(err, fs.ErrNotExist) {
-			s.recreate()
+		if _, err := os.Lstat(rl.path); errors.Is(err, fs.ErrNotExist) {
+			rl.recreate()
 		}
 	}
 }
 
 // recreate creates the socket again, and its directory. If that fails, the next Accept tries
 // again.
-func (s *recreatingListener) recreate() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed {
+func (rl *recreatingListener) recreate() {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	if rl.closed {
 		return
 	}
-	l, err := s.listen()
+	l, err := rl.listen()
 	if err != nil {
-		if s.lastErr == nil {
-			s.logger.Warn("failed to recreate the deleted unix socket; retrying", "socket", s.path, "err", err, "fix", "restart this agent")
+		if rl.lastErr == nil {
+			rl.logger.Warn("failed to recreate the deleted unix socket; retrying", "socket", rl.path, "err", err, "fix", "restart this agent")
 		}
-		s.lastErr = err
+		rl.lastErr = err
 		return
 	}
-	s.lastErr = nil
-	s.current.SetUnlinkOnClose(false) // the path now belongs to the new listener
-	s.current.Close()
-	s.current = l.(*net.UnixListener)
-	s.logger.Warn("the unix socket was deleted; recreated it", "socket", s.path)
+	rl.lastErr = nil
+	rl.current.SetUnlinkOnClose(false) // the path now belongs to the new listener
+	rl.current.Close()
+	rl.current = l.(*net.UnixListener)
+	rl.logger.Warn("the unix socket was deleted; recreated it", "socket", rl.path)
 }
 
-func (s *recreatingListener) Close() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.closed = true
-	return s.current.Close()
+func (rl *recreatingListener) Close() error {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	rl.closed = true
+	return rl.current.Close()
 }
 
-func (s *recreatingListener) Addr() net.Addr { return &net.UnixAddr{Name: s.path, Net: "unix"} }
+func (rl *recreatingListener) Addr() net.Addr { return &net.UnixAddr{Name: rl.path, Net: "unix"} }

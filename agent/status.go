@@ -16,7 +16,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// monitor reads the state of the other parts: for the status, readiness, metrics and diagnoses.
+// monitor reads the state of the agent's other components, for the status, readiness checks,
+// metrics and `peer doctor`.
 type monitor struct {
 	cfg      *Config
 	endpoint *endpoint
@@ -29,57 +30,58 @@ type monitor struct {
 	elections *election.Monitor
 }
 
-func (o *monitor) start() {
-	o.elections = election.StartMonitor(o.node.resolver, o.node.cluster.Changed)
+func (mon *monitor) start() {
+	mon.elections = election.StartMonitor(mon.node.resolver, mon.node.cluster.Changed)
 	c := doctor.Config{
-		Settings: o.cfg.doctorSettings(nil), Version: o.cfg.Version, Cluster: o.node.cluster, Locks: o.locks.client, Status: o.Status, Members: o.node.Members,
-		Summary: func() api.Status { return o.status(election.ScanResult{}) }, Dial: o.cfg.Seams.CheckDial,
+		Settings: mon.cfg.doctorSettings(nil), Version: mon.cfg.Version, Cluster: mon.node.cluster, Locks: mon.locks.client, Status: mon.Status, Members: mon.node.Members,
+		Summary: func() api.Status { return mon.status(election.ScanResult{}) }, Dial: mon.cfg.Seams.CheckDial,
 	}
-	if o.cfg.Reload != nil {
+	if mon.cfg.Reload != nil {
 		var disk diskqueue.Queue // a separate queue, so that a hung diagnosis delays no reload
 		c.RereadSettings = func() doctor.Settings {
-			next, err := o.settings.reread(&disk)
+			next, err := mon.settings.reread(&disk)
 			return next.doctorSettings(err)
 		}
 	}
-	o.doctor = doctor.Start(c)
+	mon.doctor = doctor.Start(c)
 }
 
-func (o *monitor) stop() {
-	o.doctor.Stop()
-	o.elections.Stop()
+func (mon *monitor) stop() {
+	mon.doctor.Stop()
+	mon.elections.Stop()
 }
 
 // report returns this agent's report for the diagnosis of another member, or nil.
-func (o *monitor) report() []byte {
-	if o.node.phase.Load() != api.PhaseAlive {
+func (mon *monitor) report() []byte {
+	if mon.node.phase.Load() != api.PhaseAlive {
 		return nil // some parts of the agent do not run yet, or no longer
 	}
-	return o.doctor.Report()
+	return mon.doctor.Report()
 }
 
-// Status summarises this agent and its cluster. It may scan Redis for plain elections.
-func (o *monitor) Status(context.Context) api.Status {
-	return o.status(o.plainElections(o.node.cluster.View().Count(cluster.Alive)))
+// Status summarises this agent and its cluster. It may scan Redis for plain elections, which
+// exist only there and are not announced by gossip.
+func (mon *monitor) Status(context.Context) api.Status {
+	return mon.status(mon.plainElections(mon.node.cluster.View().Count(cluster.Alive)))
 }
 
 // status returns the status, given the plain elections. It does not use Redis.
-func (o *monitor) status(plain election.ScanResult) api.Status {
-	o.node.registry.Sync()
-	v := o.node.cluster.View()
-	cs := o.node.cluster.Stats()
-	self := o.node.cluster.Self()
+func (mon *monitor) status(plain election.ScanResult) api.Status {
+	mon.node.registry.Sync()
+	v := mon.node.cluster.View()
+	cs := mon.node.cluster.Stats()
+	self := mon.node.cluster.Self()
 	now := time.Now()
-	started := o.node.startedAt()
+	started := mon.node.startedAt()
 	s := api.Status{
 		Schema: api.SchemaStatus,
-		AsOf:   o.cfg.Seams.Now().UTC(),
+		AsOf:   mon.cfg.Seams.Now().UTC(),
 		Node: api.StatusNode{
-			Name: o.cfg.Name, Instance: self.Instance.String(), Addr: self.Addr.String(), HTTPAddr: o.endpoint.addr(),
-			Version: o.cfg.Version, PID: os.Getpid(), Mode: o.cfg.Mode,
-			StartedAt: started, State: o.node.phase.Load().(api.Phase),
+			Name: mon.cfg.Name, Instance: self.Instance.String(), Addr: self.Addr.String(), HTTPAddr: mon.endpoint.addr(),
+			Version: mon.cfg.Version, PID: os.Getpid(), Mode: mon.cfg.Mode,
+			StartedAt: started, State: mon.node.phase.Load().(api.Phase),
 			Draining: self.Draining, DrainReason: self.DrainReason,
-			Trouble: api.Cause(cs.Trouble), DampedMS: cs.Damped.Milliseconds(), LogLinesDropped: o.logDropped(cs),
+			Trouble: api.Cause(cs.Trouble), DampedMS: cs.Damped.Milliseconds(), LogLinesDropped: mon.logDropped(cs),
 		},
 		Cluster: api.StatusCluster{
 			Label: cs.Label, Alive: v.Count(cluster.Alive), Suspect: v.Count(cluster.Suspect),
@@ -90,13 +92,13 @@ func (o *monitor) status(plain election.ScanResult) api.Status {
 			Suspicions: cs.Suspicions, Flaps: cs.Flaps, MessagesDropped: cs.MessagesDropped, Stalls: cs.Stalls, StalledMS: cs.StalledFor.Milliseconds(),
 		},
 		Services: api.StatusServices{Down: []string{}, Drained: []string{}},
-		Locks:    o.locks.status(),
-		Events:   o.node.feed.Status(),
-		Warnings: o.warnings(v, cs),
+		Locks:    mon.locks.status(),
+		Events:   mon.node.feed.Status(),
+		Warnings: mon.warnings(v, cs),
 	}
-	if o.node.requireJoined() == nil { // before that, the other members' services are unknown
-		o.fillRotation(&s)
-		s.Elections = o.elections.Status(plain, v)
+	if mon.node.requireJoined() == nil { // before that, the other members' services are unknown
+		mon.fillRotation(&s)
+		s.Elections = mon.elections.Status(plain, v)
 	}
 	s.Cluster.Size = s.Cluster.Alive + s.Cluster.Suspect + s.Cluster.Failed + len(s.Cluster.Unseen)
 	for _, seed := range cs.Seeds {
@@ -110,15 +112,15 @@ func (o *monitor) status(plain election.ScanResult) api.Status {
 		}
 		s.Cluster.Seeds = append(s.Cluster.Seeds, out)
 	}
-	s.Checks = o.checkReady(v, cs)
+	s.Checks = mon.checkReady(v, cs)
 	s.Verdict = verdict(s, v, now)
 	return s
 }
 
-// fillRotation sets the number of eligible members in s, and lists the services that
-// have no instance in rotation.
-func (o *monitor) fillRotation(s *api.Status) {
-	known := o.node.catalog.State()
+// fillRotation sets the number of members in rotation (eligible for load balancing) in s, and
+// lists the services that have no instance in rotation.
+func (mon *monitor) fillRotation(s *api.Status) {
+	known := mon.node.catalog.State()
 	s.Selector.Eligible = known.Find("").EligibleCount()
 	s.Services.Known = len(known.Services)
 	for _, service := range known.Services {
@@ -132,7 +134,8 @@ func (o *monitor) fillRotation(s *api.Status) {
 	}
 }
 
-// unseenMembers converts the remembered members that had not left, sorted by name.
+// unseenMembers converts the members that the agent remembers from an earlier run and has not
+// seen since its start at since. It omits members that had left, and sorts the rest by name.
 func unseenMembers(remembered []cluster.Remembered, since time.Time) []api.StatusUnseen {
 	out := []api.StatusUnseen{}
 	for _, r := range remembered {
@@ -145,19 +148,19 @@ func unseenMembers(remembered []cluster.Remembered, since time.Time) []api.Statu
 }
 
 // warnings returns the problems that an operator should fix although everything works.
-func (o *monitor) warnings(v *cluster.View, cs cluster.Stats) []api.Warning {
+func (mon *monitor) warnings(v *cluster.View, cs cluster.Stats) []api.Warning {
 	out := []api.Warning{}
 	for _, w := range cs.Warnings {
 		out = append(out, api.Warning{Code: w.Code, Text: w.Text, Fix: w.Fix})
 	}
-	out = append(out, o.node.registry.Warnings()...)
-	if o.settings.failed.Load() {
+	out = append(out, mon.node.registry.Warnings()...)
+	if mon.settings.failed.Load() {
 		out = append(out, api.Warning{
 			Code: "reload_refused", Text: "the last reload was refused: the agent continues with the old settings, and may not start again with the new ones",
 			Fix: "`peer reload` says what is wrong with them",
 		})
 	}
-	if n := o.logDropped(cs); n > 0 {
+	if n := mon.logDropped(cs); n > 0 {
 		out = append(out, api.Warning{
 			Code: "log_dropped", Text: fmt.Sprintf("%d lines of this agent's log were dropped: the reader of its stderr is too slow, or gone", n),
 			Fix: "check the reader of the log (journald, the log driver, the pipe), or log less with log.level",
@@ -171,18 +174,18 @@ func (o *monitor) warnings(v *cluster.View, cs cluster.Stats) []api.Warning {
 			})
 		}
 	}
-	out = append(out, o.doctor.Warnings()...)
+	out = append(out, mon.doctor.Warnings()...)
 	out = append(out, nameCaseWarnings(v)...)
-	out = append(out, o.dns.warnings()...)
-	if o.cfg.Mode == api.ModeDev {
+	out = append(out, mon.dns.warnings()...)
+	if mon.cfg.Mode == api.ModeDev {
 		out = append(out, api.Warning{
 			Code: "dev", Text: "a development cluster: all members and an embedded Redis in one process, all in memory",
 			Fix: "run `peer agent` on each host, with --redis for the locks",
 		})
 	}
-	if o.cfg.HTTP.Insecure && o.endpoint.tcp != "" && !isLoopbackAddr(o.endpoint.tcp) {
+	if mon.cfg.HTTP.Insecure && mon.endpoint.tcp != "" && !isLoopbackAddr(mon.endpoint.tcp) {
 		out = append(out, api.Warning{
-			Code: "http_insecure", Text: "everybody who reaches " + o.endpoint.tcp + " can control this agent",
+			Code: "http_insecure", Text: "everybody who reaches " + mon.endpoint.tcp + " can control this agent",
 			Fix: "set http.token_file and http.tls, or listen on 127.0.0.1",
 		})
 	}
@@ -213,9 +216,9 @@ func nameCaseWarnings(v *cluster.View) (out []api.Warning) {
 }
 
 // logDropped returns how many lines of the log were dropped.
-func (o *monitor) logDropped(cs cluster.Stats) uint64 {
+func (mon *monitor) logDropped(cs cluster.Stats) uint64 {
 	n := cs.LogDropped
-	if f := o.cfg.Seams.LogDropped; f != nil {
+	if f := mon.cfg.Seams.LogDropped; f != nil {
 		n += f()
 	}
 	return n

@@ -33,7 +33,7 @@ type AnswerStatus string
 const (
 	AnswerWaiting     AnswerStatus = "waiting"       // another Answer of this member follows
 	AnswerExited      AnswerStatus = "exited"        // its handlers have ended; see ExitCode
-	AnswerNoHandler   AnswerStatus = "no_handler"    // it has none, or one has stopped without a result
+	AnswerNoHandler   AnswerStatus = "no_handler"    // the member has no handler, or a handler has stopped without a result
 	AnswerUnreachable AnswerStatus = "unreachable"   // it has failed, left or restarted
 	AnswerTimedOut    AnswerStatus = "timed_out"     // its handlers may still run
 	AnswerUnsupported AnswerStatus = "cannot_answer" // it gets the event, but sends no answer; see Detail
@@ -64,10 +64,11 @@ type AnswerRequest struct {
 	Output   string `json:"output,omitempty"`    // the first 64 KiB go to the sender
 }
 
-// SendAndWait sends an event as Send does, and yields each addressed member twice: all with
-// AnswerWaiting, and then each with its result as it arrives. It ends with the last result,
-// after wait at the latest. If no member has r.Tags, nothing is sent and the error is a *Problem
-// of kind KindNoMatch. The handlers run on if the caller stops ranging.
+// SendAndWait sends an event as Send does, and yields two Answers for each addressed member.
+// First it yields one with the status AnswerWaiting for every member, and then each member's
+// result as it arrives. The sequence ends with the last result, or when wait has passed. If no
+// member has r.Tags, nothing is sent and the error is a *Problem of kind KindNoMatch. The
+// handlers keep running if the caller stops ranging.
 func (c *Client) SendAndWait(ctx context.Context, r SendRequest, wait time.Duration) iter.Seq2[Answer, error] {
 	return func(yield func(Answer, error) bool) {
 		waitMS := (wait + time.Millisecond - 1).Milliseconds() // rounded up
@@ -117,9 +118,9 @@ type Handler struct {
 // Handler returns a handler of the events called name. It does not connect.
 func (c *Client) Handler(name string) *Handler { return &Handler{c, name, rand.Text()} }
 
-// Follow yields all events, like Client.Follow. While it is connected, the senders of
-// h's events wait for a call of Answer. If the agent does not support handlers, or does
-// not allow this user to be one, Follow only yields the events.
+// Follow yields all events, like Client.Follow. While it is connected, the senders of h's
+// events wait for a call of Answer. If the agent does not support handlers, or does not allow
+// this user to be one, Follow still yields the events, but senders do not wait for h.
 func (h *Handler) Follow(ctx context.Context, since EventID) iter.Seq2[Event, error] {
 	return reconnect(ctx, since, func(ctx context.Context, since EventID) iter.Seq2[Event, error] {
 		return func(yield func(Event, error) bool) {
@@ -138,11 +139,12 @@ func (h *Handler) Follow(ctx context.Context, since EventID) iter.Seq2[Event, er
 	})
 }
 
-// Answer reports the result of the user event id, whose WaitMS is not 0. exitCode is 0 to 255,
-// or negative if the handler skips the event. Output is cut at MaxOutput, and bytes that are
-// not UTF-8 are replaced. It is no error if the sender no longer waits.
+// Answer reports the handler's result for the user event with the given id. Only an event
+// whose WaitMS is not 0 expects one. exitCode is 0 to 255, or negative if the handler skips
+// the event. Output is cut at MaxOutput, and bytes that are not UTF-8 are replaced. It is no
+// error if the sender no longer waits.
 func (h *Handler) Answer(ctx context.Context, id string, exitCode int, output []byte) error {
-	r := AnswerRequest{ID: id, Handler: h.id, Output: string(output[:min(len(output), MaxOutput+utf8.UTFMax)])} // the agent cuts it
+	r := AnswerRequest{ID: id, Handler: h.id, Output: string(output[:min(len(output), MaxOutput+utf8.UTFMax)])} // exceed the limit slightly, so that the agent marks the output as truncated
 	if exitCode >= 0 {
 		r.ExitCode = &exitCode
 	}

@@ -19,12 +19,11 @@ import (
 )
 
 const (
-	// streamIdleTimeout is how long a stream of views may be silent. The agent writes
-	// every 5 s.
+	// streamIdleTimeout is how long the agent's stream of views (snapshots of the election)
+	// may be silent. The agent writes every 5 s.
 	streamIdleTimeout = 15 * time.Second
-	// reconnectDelay is the time between attempts to reach an agent that is down. It
-	// adds to the time for which the candidate's instances are missing after a restart
-	// of the agent.
+	// reconnectDelay is the time between attempts to reach an agent that is down. It is short,
+	// because the candidate's service instances are not announced until it has reconnected.
 	reconnectDelay = 50 * time.Millisecond
 )
 
@@ -43,15 +42,16 @@ type Campaign struct {
 	state   atomic.Pointer[CandidateState]
 	view    atomic.Pointer[Election]
 	err     atomic.Pointer[error] // why it is not announced; nil while it is
-	unsent  chan struct{}         // signals a call of Own
+	unsent  chan struct{}         // signals that owned or state has changed and must be sent
 	changed chan struct{}
 	cancel  context.CancelFunc
 	done    chan struct{}
 }
 
-// Stand announces a candidate in the election called name, for as long as a connection to the
-// agent is open: the end of this process withdraws it at once. It takes no lock; package
-// agent/shard does both.
+// Stand starts a campaign: it announces a candidate in the election called name. The candidate
+// is announced while its connection to the agent is open, so it is withdrawn as soon as this
+// process ends. Stand does not acquire the election's locks; package agent/shard campaigns and
+// acquires them.
 //
 // Stand returns after the first view, or with an *UnreachableError or a *Problem, which is of
 // kind KindNotJoined if the agent does not know the cluster yet. Afterwards it reconnects and
@@ -84,16 +84,16 @@ func (c *Client) Stand(ctx context.Context, name string, candidacy Candidacy) (*
 
 // run reconnects until ctx is done. It gives up at once if the first connection brings
 // no view.
-func (s *Campaign) run(ctx context.Context) error {
+func (cp *Campaign) run(ctx context.Context) error {
 	refusals := 0
 	for {
-		err := s.connect(ctx)
-		if s.view.Load() == nil {
+		err := cp.connect(ctx)
+		if cp.view.Load() == nil {
 			return err
 		}
-		last := s.err.Swap(&err)
+		last := cp.err.Swap(&err)
 		if last == nil || (*last).Error() != err.Error() {
-			notify(s.changed)
+			notify(cp.changed)
 		}
 		if last == nil || !isRefusal(err) {
 			refusals = 0
@@ -109,7 +109,8 @@ func (s *Campaign) run(ctx context.Context) error {
 	}
 }
 
-// isRefusal reports whether err is an answer that a restart of the agent does not explain.
+// isRefusal reports whether the server answered and rejected the request. It returns false for
+// the errors of a restarting agent: unreachable, stopping, or not joined yet.
 func isRefusal(err error) bool {
 	if p, ok := errors.AsType[*Problem](err); ok {
 		return p.Kind() != KindNotJoined && p.Kind() != KindStopping
@@ -128,20 +129,20 @@ func refusesNewFields(err error) bool {
 
 // connect announces the candidate and reads views until the connection ends. Each connection
 // tries all fields first, because the agent may have been upgraded.
-func (s *Campaign) connect(ctx context.Context) error {
-	err := s.stream(ctx, false)
+func (cp *Campaign) connect(ctx context.Context) error {
+	err := cp.stream(ctx, false)
 	if refusesNewFields(err) {
-		return s.stream(ctx, true)
+		return cp.stream(ctx, true)
 	}
 	return err
 }
 
 // encodeCandidacy returns the current candidacy as JSON. For a legacy agent it omits
 // the fields that v0.3.0 does not know.
-func (s *Campaign) encodeCandidacy(legacy bool) []byte {
-	candidacy := s.candidacy
-	candidacy.Owned = *s.owned.Load()
-	candidacy.State = s.state.Load()
+func (cp *Campaign) encodeCandidacy(legacy bool) []byte {
+	candidacy := cp.candidacy
+	candidacy.Owned = *cp.owned.Load()
+	candidacy.State = cp.state.Load()
 	if legacy {
 		candidacy.State = nil
 	}
@@ -155,13 +156,13 @@ func (s *Campaign) encodeCandidacy(legacy bool) []byte {
 
 // stream announces the candidate over one connection, and reads views until the
 // connection ends.
-func (s *Campaign) stream(caller context.Context, legacy bool) error {
-	c := s.client
+func (cp *Campaign) stream(caller context.Context, legacy bool) error {
+	c := cp.client
 	ctx, cancel := context.WithCancelCause(caller)
 	defer cancel(nil)
 	idle := time.AfterFunc(cmp.Or(max(c.timeout, 0), streamIdleTimeout), func() { cancel(errTimeout) })
 	defer idle.Stop()
-	resp, err := c.send(ctx, http.MethodPost, s.path, nil, s.encodeCandidacy(legacy), "application/x-ndjson")
+	resp, err := c.send(ctx, http.MethodPost, cp.path, nil, cp.encodeCandidacy(legacy), "application/x-ndjson")
 	if err != nil {
 		return c.explain(caller, ctx, err)
 	}
@@ -178,7 +179,7 @@ func (s *Campaign) stream(caller context.Context, legacy bool) error {
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
-		cancel(s.sendClaims(ctx, legacy))
+		cancel(cp.sendClaims(ctx, legacy))
 	}()
 	defer func() { cancel(nil); <-sent }()
 	lines := bufio.NewScanner(resp.Body)
@@ -192,10 +193,10 @@ func (s *Campaign) stream(caller context.Context, legacy bool) error {
 		if err := json.Unmarshal(lines.Bytes(), e); err != nil {
 			return c.foreign("a line of another form than an agent's")
 		}
-		lastView := s.view.Swap(e)
-		lastErr := s.err.Swap(nil)
+		lastView := cp.view.Swap(e)
+		lastErr := cp.err.Swap(nil)
 		if lastErr != nil || !reflect.DeepEqual(lastView, e) {
-			notify(s.changed)
+			notify(cp.changed)
 		}
 	}
 	if refusal, ok := errors.AsType[*Problem](context.Cause(ctx)); ok { // the agent refused a request of sendClaims
@@ -206,22 +207,22 @@ func (s *Campaign) stream(caller context.Context, legacy bool) error {
 
 // sendClaims sends the owned shards and the state after each call of Own, until a
 // request fails.
-func (s *Campaign) sendClaims(ctx context.Context, legacy bool) error {
-	path := s.path + "/" + PathSegment(s.candidacy.ID)
+func (cp *Campaign) sendClaims(ctx context.Context, legacy bool) error {
+	path := cp.path + "/" + PathSegment(cp.candidacy.ID)
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-s.unsent:
+		case <-cp.unsent:
 		}
-		req := OwnRequest{Owned: *s.owned.Load()}
+		req := OwnRequest{Owned: *cp.owned.Load()}
 		if !legacy {
-			req.State = s.state.Load()
+			req.State = cp.state.Load()
 		}
-		_, err := s.client.write(ctx, http.MethodPut, path, nil, req, 0)
+		_, err := cp.client.write(ctx, http.MethodPut, path, nil, req, 0)
 		if req.State != nil && refusesNewFields(err) {
 			legacy = true
-			notify(s.unsent)
+			notify(cp.unsent)
 		} else if err != nil {
 			return err
 		}
@@ -229,24 +230,24 @@ func (s *Campaign) sendClaims(ctx context.Context, legacy bool) error {
 }
 
 // Own announces that the candidate owns these shards and no others. It never blocks, and the
-// latest call wins. The agent does not announce a candidate that names a shard twice, one that
-// the election does not have, or a fence that no lock has.
-func (s *Campaign) Own(owned []Owned) {
-	s.owned.Store(new(slices.Clone(owned)))
-	notify(s.unsent)
+// latest call wins. The agent stops announcing the candidate if owned contains a shard twice,
+// a shard that the election does not have, or an invalid fence (fencing token).
+func (cp *Campaign) Own(owned []Owned) {
+	cp.owned.Store(new(slices.Clone(owned)))
+	notify(cp.unsent)
 }
 
 // Announce is like Own, and also replaces the state of the candidate.
-func (s *Campaign) Announce(owned []Owned, state CandidateState) {
+func (cp *Campaign) Announce(owned []Owned, state CandidateState) {
 	state.Failing = slices.Clone(state.Failing)
-	s.state.Store(&state)
-	s.Own(owned)
+	cp.state.Store(&state)
+	cp.Own(owned)
 }
 
 // Err returns why the agent does not announce the candidate now, or nil if it does. Changed is
 // signalled when that changes.
-func (s *Campaign) Err() error {
-	if err := s.err.Load(); err != nil {
+func (cp *Campaign) Err() error {
+	if err := cp.err.Load(); err != nil {
 		return *err
 	}
 	return nil
@@ -254,15 +255,15 @@ func (s *Campaign) Err() error {
 
 // Election returns the last view, which is kept while the agent is unreachable. The
 // caller must not modify it.
-func (s *Campaign) Election() Election { return *s.view.Load() }
+func (cp *Campaign) Election() Election { return *cp.view.Load() }
 
 // Changed returns a channel of capacity 1 that is signalled when the view or Err changes.
-func (s *Campaign) Changed() <-chan struct{} { return s.changed }
+func (cp *Campaign) Changed() <-chan struct{} { return cp.changed }
 
 // Close withdraws the candidate and its instances, and waits for its goroutines.
-func (s *Campaign) Close() {
-	s.cancel()
-	<-s.done
+func (cp *Campaign) Close() {
+	cp.cancel()
+	<-cp.done
 }
 
 func notify(c chan struct{}) {

@@ -23,8 +23,8 @@ type Diagnosis struct {
 
 // Finding is a problem with its fix.
 type Finding struct {
-	About []string `json:"about"` // names of members, or redis, settings, agent
-	Code  string   `json:"code"`  // stable
+	About []string `json:"about"` // what is affected: names of members, or "redis", "settings" or "agent"
+	Code  string   `json:"code"`  // a stable identifier of the kind of problem
 	Text  string   `json:"text"`
 	Fix   string   `json:"fix"`
 }

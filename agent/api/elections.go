@@ -19,15 +19,16 @@ func ShardOf(key string, shards int) int {
 	return int(^crc % uint32(max(shards, 1)))
 }
 
-// Owned is a shard whose lock a candidate holds. A plain election has the one shard 0.
+// Owned is a shard whose lock a candidate holds, with the lock's fencing token. An election of
+// a single leader has only shard 0.
 type Owned struct {
 	Shard int    `json:"shard"`
 	Fence uint64 `json:"fence"`
 }
 
-// ElectedService is a service that only the owners of shards announce. The instance of
-// shard i has the port Port+i, the id ELECTION/i (ELECTION/leader in a plain election),
-// and its shard and fence in its meta.
+// ElectedService is a service that only the owners of shards announce. The instance of shard i
+// has the port Port+i, the id ELECTION/i (ELECTION/leader with a single leader), and the meta
+// keys "shard" and "fence".
 type ElectedService struct {
 	Name string   `json:"name"`
 	Port int      `json:"port"`
@@ -43,10 +44,10 @@ type ElectedService struct {
 // Candidacy is the body of POST /v1/elections/{name}/candidates.
 type Candidacy struct {
 	ID      string          `json:"id"`               // chosen by the client, unique in the election and stable over reconnects
-	Shards  int             `json:"shards,omitempty"` // 0: a plain election
+	Shards  int             `json:"shards,omitempty"` // 0: a single leader
 	Service *ElectedService `json:"service,omitempty"`
 	Owned   []Owned         `json:"owned,omitempty"`
-	State   *CandidateState `json:"state,omitempty"` // agents of v0.3.0 refuse it; Stand then leaves it out
+	State   *CandidateState `json:"state,omitempty"` // agents of v0.3.0 reject this field; Client.Stand then retries without it
 }
 
 // Ineligibility is the reason why a candidate is a last resort: it gets work only if no
@@ -56,22 +57,22 @@ type Ineligibility string
 // The reasons for which a candidate is not eligible, from the least to the most serious.
 const (
 	IneligibleDrained     Ineligibility = "drained"     // its host, or its service there, is drained
-	IneligibleUnreachable Ineligibility = "unreachable" // others cannot find it
+	IneligibleUnreachable Ineligibility = "unreachable" // other hosts cannot discover its service
 	IneligibleFailing     Ineligibility = "failing"     // its workers keep failing
 	IneligibleNoRedis     Ineligibility = "no_redis"    // it cannot use Redis
 )
 
 // CandidateState is the health that a candidate reports about itself.
 type CandidateState struct {
-	Ineligible Ineligibility `json:"ineligible,omitempty"` // a drain is in Candidate.Drained instead
+	Ineligible Ineligibility `json:"ineligible,omitempty"` // never "drained": the agent reports a drain in Candidate.Drained
 	Reason     string        `json:"reason,omitempty"`     // a human-readable explanation; the agent may shorten it
 	Failing    []int         `json:"failing,omitempty"`    // the shards that keep failing on its host, in order
 	Trial      *int          `json:"trial,omitempty"`      // the shard that a failing candidate wants to retry, to show that it has recovered
 	Slot       uint64        `json:"slot,omitempty"`       // the fence of the semaphore slot that it holds; a holder of a slot owns no shard
 }
 
-// RosterLock returns the name of the shared lock that the candidates of an election hold. It
-// guards the number of shards.
+// RosterLock returns the name of the shared lock that the candidates of an election hold.
+// Through it, Redis rejects a candidate that wants a different number of shards.
 func RosterLock(election string) string { return election + "/.candidates" }
 
 // RequestsLock returns the name of the shared lock whose holders ask the leader of an
@@ -95,7 +96,7 @@ type Candidate struct {
 	ID     string `json:"id"`
 	Node   string `json:"node"`
 	Addr   string `json:"addr"`   // the IP address of its host
-	Shards int    `json:"shards"` // 0: a plain election
+	Shards int    `json:"shards"` // 0: a single leader
 	Port   int    `json:"port"`   // the port of its service's shard 0; 0 without a service
 	// Draining says that its host, or its service there, is drained, or that its member is
 	// out of rotation. It is also set if State says that the candidate is not eligible, because
@@ -105,7 +106,8 @@ type Candidate struct {
 	Drained bool `json:"drained,omitempty"`
 	// State is missing if the candidate or its agent runs v0.3.0.
 	State *CandidateState `json:"state,omitempty"`
-	// Owned is sorted by shard. It lacks the shards for which a higher fence was seen.
+	// Owned is sorted by shard. It omits shards that another candidate has claimed with a
+	// higher fence.
 	Owned []Owned `json:"owned"`
 }
 

@@ -23,12 +23,13 @@ type FollowOptions struct {
 	// Wait is how long one read waits for a change. A hung agent is noticed only after
 	// Wait plus the Client's time-out. Default: 30 s.
 	Wait time.Duration
-	// Settle is how long a restarted agent may need to learn about all members. During
-	// that time a list that lacks a member or instance of the last list is not yielded.
-	// Negative: no time. Default: 3 s.
+	// Settle is how long a restarted agent may need to learn about all members. During that
+	// time a list is withheld if a member or instance of the previous list is missing from it.
+	// A negative value disables this. Default: 3 s.
 	Settle time.Duration
-	// OnAgent, if not nil, is called with the status of each start of the agent, before
-	// its first list. An error is treated like one of the agent.
+	// OnAgent, if not nil, is called with the agent's status before the first list, and again
+	// after each restart of the agent. If it returns an error, the error is yielded and the
+	// read is retried.
 	OnAgent func(context.Context, Status) error
 }
 
@@ -47,15 +48,16 @@ func (o FollowOptions) withDefaults() FollowOptions {
 // nowhere has no instances. After each Wait without a change it yields the list again,
 // with new round-trip times.
 //
-// It also yields the error of each read that failed, or ErrUnsettled. The last list is
-// then still the best one. FollowService retries by itself: first after about 100 ms,
-// later after up to 5 s, with a random part so that the programs of a host do not retry
-// at the same time.
+// It also yields the error of each read that failed, or ErrUnsettled. The caller should then
+// keep using the last list. FollowService retries by itself: first after about 100 ms, later
+// after up to 5 s, with a random part so that the programs of a host do not retry at the same
+// time.
 //
-// An index is valid only for one start of the agent. Therefore a blocking read is sent
-// only over the connection on which its index was received, and on a new connection the
-// client first asks for the agent's instance. Behind a proxy that hides a restart, a
-// change may be noticed late, by at most Wait.
+// A blocking read names the index (version) of the last list, and an index is valid only until
+// the agent restarts. Therefore a blocking read is sent only over the connection on which its
+// index was received, and on a new connection the client first asks for the agent's instance
+// id, which changes with each start. Behind a proxy that hides a restart, a change may be
+// noticed late, by at most Wait.
 func (c *Client) FollowService(ctx context.Context, name string, q ServicesQuery, o FollowOptions) iter.Seq2[ServiceGroup, error] {
 	o = o.withDefaults()
 	var (
@@ -157,7 +159,7 @@ type follower[T followable] struct {
 	instance    string    // the instance id of the agent that answered last
 	settleUntil time.Time // a restarted agent may lack members until then; zero after an accepted list
 	pause       backoff
-	connReused  atomic.Bool // connections are reused
+	connReused  atomic.Bool // a read has reused a connection, so keep-alive works
 
 	accepted     bool     // at least one list was accepted
 	lastLive     []string // the eligible entries of the last accepted list
@@ -202,7 +204,7 @@ func (f *follower[T]) session(ctx context.Context) error {
 		wait := f.opts.Wait
 		switch {
 		case reads == 0:
-			wait = 0 // index 0 may be the current one, if there is nothing yet
+			wait = 0 // do not block: an empty list may have the index 0
 		case f.lastRejected:
 			wait = max(min(wait, time.Until(f.settleUntil)), time.Second)
 		}
@@ -224,8 +226,8 @@ func (f *follower[T]) session(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		// An unchanged answer that comes too early means that the agent is stopping, or
-		// does not support blocking reads.
+		// An unchanged answer long before the end of the wait means that the agent is
+		// stopping, or does not support blocking reads.
 		unchangedEarly := doc.index() == index && time.Since(began) < wait/2
 		if polled || unchangedEarly {
 			f.pause.sleep(ctx)

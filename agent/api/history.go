@@ -20,8 +20,8 @@ const (
 	RunVanished RunOutcome = "vanished" // the lock is no longer held, and the holder never reported an end
 )
 
-// Run is one run of a command under a lock, such as the COMMAND of `peer lock`. Its
-// times are by the clock of Redis.
+// Run is one execution of a command while a lock is held, such as the COMMAND of `peer lock`.
+// Its times are by the clock of Redis.
 type Run struct {
 	Name     string     `json:"name"` // the lock's name: NAME, or NAME/i for a shard
 	Node     string     `json:"node"`
@@ -76,9 +76,8 @@ type RunReport struct {
 	Reason   string     `json:"reason,omitempty"`    // a human-readable reason for the end; the first 200 bytes are kept
 }
 
-// RecordRun writes a run under the lock name to the history. A report may be repeated,
-// and the report of a run's end is enough by itself. Taking a lease without a report
-// records nothing.
+// RecordRun writes a run under the lock name to the history. A report may be repeated, and the
+// report of a run's start may be left out. Taking a lease without a report records nothing.
 func (c *Client) RecordRun(ctx context.Context, name string, r RunReport) error {
 	_, err := c.write(ctx, http.MethodPost, "/v1/history/"+PathSegment(name), nil, r, 0)
 	return err

@@ -19,28 +19,28 @@ import (
 var ErrHoldEnded = errors.New("the hold has ended: the connection to the agent is gone")
 
 // Hold takes the lock called name and holds it until the caller stops ranging. The agent
-// renews the lock while the connection is open. Hold yields HoldWaiting whenever the
-// queue position changes, then HoldAcquired, and HoldHeld after each renewal, before
-// half of the last event's time to live is over. The last event is HoldLost, or
-// HoldReleased after a Release with the event's Lease. A HoldWaiting with a Reason says
-// why
-// the lock cannot be acquired for now, and a HoldHeld with a Reason why it was not
-// renewed.
+// renews the lock while the connection is open. Hold yields HoldWaiting whenever the queue
+// position changes, then HoldAcquired, and HoldHeld after each renewal. A renewal normally
+// arrives before half of the previous event's ExpiresInMS has passed. The last event is
+// HoldLost, or HoldReleased after a Release with the event's Lease. A HoldWaiting with a
+// Reason says why the lock cannot be acquired for now, and a HoldHeld with a Reason why it was
+// not renewed.
 //
 // The caller must stop its work when the Deadline of the last event passes, for example
-// because the agent hangs or cannot be reached. Hold then yields HoldLost, but only a
-// caller that waits for the next event sees it.
+// because the agent hangs or cannot be reached. Hold then yields HoldLost, but a caller that
+// is busy in its loop body does not see that event in time.
 //
-// An error ends the sequence: a *Problem if the lock was not obtained, or an
-// *UnreachableError if there is no agent. After HoldAcquired the error wraps
-// ErrHoldEnded, and the lock is lost. When ctx is done or the caller stops ranging, the
-// lock is released or the queue left.
+// An error ends the sequence: a *Problem if the lock was not obtained, or an *UnreachableError
+// if there is no agent. After HoldAcquired the error wraps ErrHoldEnded, and the lock is lost.
+// When ctx is done or the caller stops ranging, Hold releases the lock, or leaves the queue if
+// it is still waiting.
 //
-// With o.Resumable the hold survives a restart of the agent. Hold yields HoldHeld with
-// a Reason until the restarted agent renews the lock, or HoldLost at the deadline. From
-// then on the lock is a lease that Hold renews while the caller ranges: call Release,
-// or it expires. If the agent is killed, the hold survives only for a client on the
-// same host without a proxy; see HoldEvent.Client.
+// With o.Resumable the hold survives a restart of the agent. Hold yields HoldHeld with a
+// Reason until the restarted agent renews the lock, or HoldLost at the deadline. After the
+// restart the lock is no longer tied to the connection. Hold renews it while the caller
+// ranges; afterwards the caller should call Release, or else the lock stays taken until it
+// expires. If the agent is killed, the hold survives only for a client on the same host
+// without a proxy; see HoldEvent.Client.
 func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2[HoldEvent, error] {
 	return func(yield func(HoldEvent, error) bool) {
 		holdCtx, cancel := context.WithCancelCause(ctx)
@@ -156,10 +156,10 @@ func orEOF(err error) error {
 	return err
 }
 
-// holdClock converts times that the agent gives relative to the arrival of the request to
-// this process's clock. base is an estimate of that arrival that is never too late: it is
-// lowered whenever an event proves an earlier one. It also rises by a thousandth of the
-// time that passes, to follow a clock of the agent that runs at another rate.
+// holdClock converts the agent's times to this process's clock. The agent counts ElapsedMS
+// from the arrival of the request, and base estimates that arrival. base must never be too
+// late, so it moves back whenever an event proves that the request arrived earlier. It also
+// moves forward by 0.1 % of the elapsed time, in case the agent's clock runs slower.
 type holdClock struct {
 	base    time.Time
 	elapsed time.Duration // the ElapsedMS of the last event

@@ -51,11 +51,11 @@ type Drain struct {
 	Draining bool   `json:"draining"`
 	Reason   string `json:"reason"`
 	Kept     bool   `json:"kept"` // the change survives a restart, because it is in the data dir
-	// StillOut says why the host or service is still out of rotation after the end of
-	// the drain, with a fix.
+	// StillOut is a message that says why the host or service is still out of rotation after
+	// the drain has ended, and how to fix that. It is empty otherwise.
 	StillOut string `json:"still_out"`
-	// StillDrained names the services that stay drained after the end of the host's drain, with
-	// a fix.
+	// StillDrained is a message that names the services that stay drained after the host's
+	// drain has ended, and says how to undrain them.
 	StillDrained string `json:"still_drained,omitempty"`
 }
 
@@ -70,7 +70,7 @@ type Forgotten struct {
 	Members []ForgottenMember `json:"members"`
 }
 
-// ForgottenMember is an instance that was removed from the cluster.
+// ForgottenMember is a member that was removed from the cluster.
 type ForgottenMember struct {
 	Name  string `json:"name"`
 	Addr  string `json:"addr"`
@@ -103,17 +103,16 @@ func (c *Client) ChangeTags(ctx context.Context, r TagsRequest) (Tags, error) {
 	return ask[Tags](ctx, c, http.MethodPatch, "/v1/tags", nil, r, 0)
 }
 
-// Send sends an event to the cluster. Every member that is in touch with the agent within
-// the next minute gets it at least once, also one that starts in that time.
+// Send sends an event to the cluster. Every member that is reachable within the next minute
+// gets it at least once, even a member that starts during that minute.
 func (c *Client) Send(ctx context.Context, r SendRequest) (Sent, error) {
 	return ask[Sent](ctx, c, http.MethodPost, "/v1/events", nil, r, 0)
 }
 
 // Drain takes a service of the agent's host, or the whole host if service is empty, out of
-// rotation until Undrain. It stays visible. reason is shown to operators. service
-// selects all
-// its instances on the host; if no service there has that name, it is the id of an
-// instance.
+// rotation until Undrain. A drained host or service is still listed. reason is shown to
+// operators. service is a service's name, which selects all its instances on the host, or else
+// the id of one instance.
 func (c *Client) Drain(ctx context.Context, service, reason string) error {
 	return c.put(ctx, drainPath(service), DrainRequest{Draining: true, Reason: reason})
 }

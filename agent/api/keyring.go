@@ -33,7 +33,7 @@ type KeyringKey struct {
 type KeyringMember struct {
 	Name  string   `json:"name"`
 	Addr  string   `json:"addr"`
-	Keys  []string `json:"keys"`            // fingerprints, its primary first
+	Keys  []string `json:"keys"`            // the fingerprints of its keys, the primary key first
 	Note  string   `json:"note,omitempty"`  // set if the member made the change, but loses it when it restarts
 	Error string   `json:"error,omitempty"` // why the member did not make the change
 }
@@ -43,7 +43,7 @@ type KeyringOp string
 
 // The changes of a keyring.
 const (
-	KeyringRotate  KeyringOp = "rotate"  // add a key and encrypt with it; the others are accepted for key_grace
+	KeyringRotate  KeyringOp = "rotate"  // add a key and encrypt with it; older keys stay valid for the time of the key_grace setting
 	KeyringInstall KeyringOp = "install" // add a key
 	KeyringUse     KeyringOp = "use"     // encrypt with an installed key
 	KeyringRemove  KeyringOp = "remove"  // remove a key

@@ -11,8 +11,9 @@ import (
 	"strconv"
 )
 
-// EnvAgentUser is the environment variable with the name or uid of an additional user
-// whose listener on loopback is trusted with the token. See NewClient.
+// EnvAgentUser is the environment variable with the name or uid of an additional user who may
+// run the agent. A client sends its token to a loopback port only if a trusted user listens
+// there. See NewClient.
 const EnvAgentUser = "PEER_HTTP_AGENT_USER"
 
 // The OS packages and the container image run the agent as these users.
@@ -42,15 +43,16 @@ func dialTrusted(dial dialFunc, file fs.FileInfo) dialFunc {
 // unknownUID means that the system does not report the owner of a socket.
 const unknownUID = -1
 
-// mayHaveToken reports whether the user uid can read the token anyway, or is one that root
-// or the caller has chosen to run the agent.
+// mayHaveToken reports whether the user uid may receive the token: the user can read the token
+// file anyway, or is a known user of the agent (packageUser, imageUID, EnvAgentUser, or the
+// owner of linuxSocketDir).
 func mayHaveToken(uid int, file fs.FileInfo) bool {
 	ownsFile := file != nil && uid == owner(file)
 	if uid == 0 || uid == os.Geteuid() || uid == imageUID || ownsFile {
 		return true
 	}
 	if dir, err := os.Stat(linuxSocketDir); err == nil && uid == owner(dir) {
-		return true // only root can create it
+		return true // only root can create that directory, so root has chosen this user
 	}
 	id := strconv.Itoa(uid)
 	named := os.Getenv(EnvAgentUser)

@@ -28,10 +28,10 @@ func dialWithOwner(ctx context.Context, dial dialFunc, addr string) (net.Conn, i
 	local, _ := c.LocalAddr().(*net.TCPAddr)
 	remote, _ := c.RemoteAddr().(*net.TCPAddr)
 	if _, ok := findSocket(local.AddrPort(), remote.AddrPort()); !ok {
-		return c, unknownUID, nil // not on loopback, or WithDialer has a network of its own
+		return c, unknownUID, nil // not on loopback, or a custom dialer bypasses the kernel's TCP
 	}
-	// The order matters: a connection that is still not accepted after the listener was
-	// looked up must be in the queue of that listener.
+	// Look up the listener first, and then the server's end of the connection. If that end is
+	// still not accepted, it must be in the accept queue of the listener that was found.
 	listener, listens := findSocket(remote.AddrPort(), netip.AddrPort{})
 	serverEnd, ok := findSocket(remote.AddrPort(), local.AddrPort())
 	switch {
@@ -61,7 +61,7 @@ type tcpSocket struct {
 func findSocket(local, remote netip.AddrPort) (tcpSocket, bool) {
 	const (
 		sockDiagByFamily = 20
-		loopbackIndex    = 1 // without it a socket that is bound to this device is not found
+		loopbackIndex    = 1 // the interface index of lo; needed to find sockets bound to that device
 		header           = syscall.NLMSG_HDRLEN
 	)
 	if !local.Addr().IsLoopback() {

@@ -13,4 +13,6 @@ func dialWithOwner(ctx context.Context, dial dialFunc, addr string) (net.Conn, i
 	return c, unknownUID, err
 }
 
+// isOutsideContainer reports whether a uid may belong to a user outside this process's
+// container. This system cannot tell.
 func isOutsideContainer(int) bool { return true }

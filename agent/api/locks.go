@@ -16,12 +16,11 @@ type LockRequest struct {
 	Command string `json:"command,omitempty"` // shown as the holder, its first 64 bytes; default: the product in User-Agent
 	PID     int    `json:"pid,omitempty"`     // shown as the holder; default: the agent's
 
-	// AtLeastMS keeps the lock held for at least this time after its grant, even if it
-	// is released earlier or its holder dies: at most 604800000, a week; default 0. It
-	// is stored in Redis before the client learns that it has the lock. It has no
-	// effect if the client is gone before it gets the answer. A client that may die
-	// between the answer and the start of its work should send it with …/renew when the
-	// work starts.
+	// AtLeastMS keeps the lock held for at least this time after its grant, even if it is
+	// released earlier or its holder dies: at most 604800000, a week; default 0. It is stored
+	// in Redis before the client learns that it has the lock. It has no effect if the client
+	// is gone before it gets the answer. A client that may die between the answer and the
+	// start of its work should instead send at_least_ms with …/renew when the work starts.
 	AtLeastMS *int64 `json:"at_least_ms,omitempty"`
 
 	// Slots makes the lock a semaphore: at most this many clients hold it at a time, 1
@@ -37,14 +36,14 @@ type LockRequest struct {
 	// then ends with the event detached instead of lost, and continues as a lease.
 	Resumable bool `json:"resumable,omitempty"`
 
-	// Process is PID in the agent's PID namespace, if the request came over the unix
-	// socket from that process or a descendant. The lease is released when the process
-	// ends. The agent sets it.
+	// Process is the PID field translated to the agent's PID namespace. It is set only if the
+	// request came over the unix socket from that process or one of its descendants. The lease
+	// is released when the process ends. The agent sets this field, not the client.
 	Process int `json:"-"`
 }
 
-// Lease answers POST /v1/locks/{name} and …/renew: the client that knows Lease holds the
-// lock.
+// Lease answers POST /v1/locks/{name} and …/renew: a granted lock, held by the client that
+// knows the secret in the Lease field.
 //
 // The lease is valid for ElapsedMS plus ExpiresInMS from the time just before the client
 // sent the request, by the client's own clock. Until then the lock does not expire, however
@@ -95,8 +94,9 @@ type LeaseRequest struct {
 	// the release.
 	AtLeastMS *int64 `json:"at_least_ms,omitempty"`
 
-	// Wait delays …/renew until a third of the time to live has passed since the last renewal, or
-	// the agent stops. A loss is answered at once. Leave it out after a renewal has failed.
+	// Wait delays …/renew until a third of the time to live has passed since the last renewal,
+	// or the agent stops. If the lock is lost meanwhile, the agent answers at once. Leave wait
+	// out after a renewal has failed.
 	Wait bool `json:"wait,omitempty"`
 }
 
@@ -110,7 +110,7 @@ type Released struct {
 // HoldEventType says what happened to a lock, or to the wait for it.
 type HoldEventType string
 
-// The types of a HoldEvent.
+// The types of a HoldEvent. Each comment begins with the fields that the event sets.
 const (
 	HoldWaiting  HoldEventType = "waiting"  // Position, Holder; with Reason while the lock is unavailable, then maybe without Position
 	HoldAcquired HoldEventType = "acquired" // Fence, Lease, TTLMS, ExpiresInMS

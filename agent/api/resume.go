@@ -20,9 +20,9 @@ const ReasonNoAgent = "the agent has ended, and is not back"
 // maxResumePause is the longest pause between two attempts to reach a restarting agent.
 const maxResumePause = 250 * time.Millisecond
 
-// isDirectConn reports whether conn leads straight to the agent that sent acquired,
-// without a proxy. Only then does a broken connection prove that the agent has died.
-// When a proxy dies instead, the agent releases the lock.
+// isDirectConn reports whether conn leads straight to the agent that sent the event acquired,
+// without a proxy. Only then does a broken connection prove that the agent has died. With a
+// proxy, the agent may still run, and has then released the lock.
 func isDirectConn(conn net.Conn, acquired HoldEvent) bool {
 	if conn == nil {
 		return false
@@ -40,7 +40,7 @@ func (c *Client) resume(ctx context.Context, l Lease, yield func(HoldEvent, erro
 	backoff := retry.Backoff{First: 10 * time.Millisecond, Max: min(maxResumePause, ttl/10)}
 	failures := 0
 	reason := ""
-	wait := false // the agent has confirmed the latest renewal, so it knows when the next is due
+	wait := false // let the agent delay the next renewal until it is due; only after a success
 	for time.Now().Before(l.Deadline) {
 		renewed, err := c.renewResumed(ctx, l, wait)
 		wait = err == nil

@@ -30,10 +30,10 @@ type ServiceGroup struct {
 	Tags      []string          `json:"tags"`     // the tags of all instances together, sorted
 	Instances []ServiceInstance `json:"instances"`
 
-	// Since is not 0 if Instances has only the changes since that index: Nodes are the
-	// hosts with changes, and Instances are all that now run on them. See
-	// ServicesQuery.Changes. FollowService always yields all instances; there Nodes only
-	// says which hosts changed.
+	// Since is not 0 if this answer is a delta against the list with that index. Nodes then
+	// names the hosts with changes, and Instances lists all instances that now run on these
+	// hosts. See ServicesQuery.Changes. FollowService always yields all instances; there Nodes
+	// only says which hosts changed.
 	Since uint64   `json:"since,omitempty"`
 	Nodes []string `json:"nodes,omitempty"`
 }
@@ -67,7 +67,7 @@ type ServiceInstance struct {
 	Tags     []string          `json:"tags"`
 	Weight   int               `json:"weight"`
 	Health   ServiceHealth     `json:"health"`   // passing, warning, critical, or "" if unchecked
-	Draining bool              `json:"draining"` // the instance or its whole host
+	Draining bool              `json:"draining"` // the instance or its whole host is drained
 	Meta     map[string]string `json:"meta"`
 	State    State             `json:"state"`    // the state of its member: alive, suspect, failed
 	Eligible bool              `json:"eligible"` // it is in rotation
@@ -78,8 +78,9 @@ type ServiceInstance struct {
 
 	DrainReason string `json:"drain_reason"` // the human-readable reason for the drain
 
-	// Shards is set if the owner of a shard announces this instance: the number of shards in
-	// its election, or 1 for a leader. Meta says which "shard" it is.
+	// Shards is set only for an instance that the owner of an election's shard announces. It
+	// is the election's number of shards, or 1 for a single leader. The meta key "shard" has
+	// the index of the instance's shard.
 	Shards int `json:"shards,omitempty"`
 
 	// Local is set only by the agent on the service's own host.
@@ -165,8 +166,8 @@ type ServiceCheck struct {
 	TTLMS      int64  `json:"ttl_ms,omitempty"`      // how long a report of the service is valid; see PassRequest
 	IntervalMS int64  `json:"interval_ms,omitempty"` // default 10,000
 	TimeoutMS  int64  `json:"timeout_ms,omitempty"`  // default 5,000, or the interval if that is less
-	Rise       int    `json:"rise,omitempty"`        // default 2
-	Fall       int    `json:"fall,omitempty"`        // default 3
+	Rise       int    `json:"rise,omitempty"`        // consecutive successes until it is healthy; default 2
+	Fall       int    `json:"fall,omitempty"`        // consecutive failures until it is critical; default 3
 
 	// Header is sent by an HTTP or gRPC check. Its values are never announced or shown.
 	Header           *http.Header `json:"header,omitempty"`            // a pointer, so that a ServiceCheck is comparable
@@ -271,8 +272,8 @@ type InstanceOutcomes struct {
 	Failed   int    `json:"failed"`
 }
 
-// Outcomes reports the results of requests to a service. An instance that fails the
-// callers on most hosts is taken out of rotation on all hosts.
+// Outcomes reports the results of requests to a service. An instance whose requests fail on
+// most of the calling hosts is taken out of rotation on all hosts.
 func (c *Client) Outcomes(ctx context.Context, service string, o Outcomes) error {
 	body, err := json.Marshal(o)
 	if err != nil {
@@ -282,8 +283,8 @@ func (c *Client) Outcomes(ctx context.Context, service string, o Outcomes) error
 	return err
 }
 
-// Report reports the result of one request to a peer. After a failure this agent, and no
-// other, picks the peer less for a while.
+// Report reports the result of one request to a peer. After a failure, this agent picks the
+// peer less often for a while. Other agents are not affected.
 func (c *Client) Report(ctx context.Context, r NextReport) error {
 	body, err := json.Marshal(r)
 	if err != nil {

@@ -25,13 +25,14 @@ type Shards struct {
 	Schema    string     `json:"schema"`
 	SeenBy    string     `json:"seen_by"`
 	Elections []ShardSet `json:"elections"` // sorted by name
-	// Incomplete says why plain elections may be missing: they are read from Redis.
+	// Incomplete is the error, if any, from scanning Redis for the elections that no agent
+	// announces. Such elections may then be missing.
 	Incomplete string `json:"incomplete,omitempty"`
 }
 
-// ShardSet lists the owners of the shards of one election, as they announce it. It
-// answers GET /v1/shards/{name}. A leader owns the one shard 0; with slots one of the
-// holders is shown.
+// ShardSet lists the owners of the shards of one election, according to the owners'
+// announcements. It answers GET /v1/shards/{name}. An election of a leader has only shard 0.
+// If it allows several leaders at a time (slots), only one of them is shown.
 type ShardSet struct {
 	Name    string      `json:"name"`
 	Service string      `json:"service"` // the service that the owners announce, or ""
@@ -60,7 +61,8 @@ type ShardHost struct {
 	State    State  `json:"state"`
 	Draining bool   `json:"draining"`
 	Owned    int    `json:"owned"` // the number of shards that it owns
-	// Ineligible says why a candidate of the host works only if no better one waits.
+	// Ineligible is set if a candidate of the host is a last resort, which gets work only if
+	// no better candidate waits. It gives the cause.
 	Ineligible Ineligibility `json:"ineligible,omitempty"`
 	Reason     string        `json:"reason,omitempty"` // a human-readable explanation of Ineligible
 }
@@ -68,7 +70,7 @@ type ShardHost struct {
 // ShardConflict is a host with a candidate that disagrees about the number of shards.
 type ShardConflict struct {
 	Node   string `json:"node"`
-	Shards int    `json:"shards"` // 0: a plain election
+	Shards int    `json:"shards"` // 0: a single leader
 }
 
 // Shards returns the owners of the shards of all elections.

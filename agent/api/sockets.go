@@ -43,8 +43,9 @@ func SocketDirs() []string {
 	})...)
 }
 
-// userDirs returns the directories for the socket of this user's agent. All but the
-// first are the same under su, sudo and cron as in a login session.
+// userDirs returns the directories for the socket of this user's agent. The first depends on
+// XDG_RUNTIME_DIR. The others are also found under su, sudo and cron, where that variable is
+// not set.
 func userDirs() (dirs []string) {
 	add := func(parent, name string) {
 		if dir := filepath.Join(parent, name); filepath.IsAbs(parent) && dir != linuxSocketDir && !slices.Contains(dirs, dir) {
@@ -68,8 +69,8 @@ func userDirs() (dirs []string) {
 
 var errForeignDir = errors.New("another user controls the socket's directory, and could pose as the agent")
 
-// checkSocketDir returns an error if dir is a user's default socket directory and is
-// missing, or if another user could have put a socket into it. Other directories were
+// checkSocketDir checks dir if it is a user's default socket directory. It returns an error if
+// dir is missing, or if another user could have put a socket into it. Other directories were
 // chosen explicitly, and are not checked.
 func checkSocketDir(dir string) error {
 	var wantUID int
@@ -137,14 +138,14 @@ func (c *Client) retryAtSocket(refused *http.Response) *http.Response {
 	case http.StatusForbidden:
 	case http.StatusUnauthorized:
 		if c.token.get() != "" && !c.spare {
-			return nil // tell the caller that its token is wrong
+			return nil // the caller has chosen this token, and should learn that it is wrong
 		}
 	default:
 		return nil
 	}
 	base := c.addr.base
 	retry := req.Clone(req.Context())
-	if c.addr.local { // the agent of another user, or of another environment
+	if c.addr.local { // the default address was used, but the agent's socket is in none of our SocketDirs
 		base.Host = DefaultAddr
 		retry.Host = DefaultAddr
 	}

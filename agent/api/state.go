@@ -8,7 +8,7 @@ type State string
 const (
 	StateAlive   State = "alive"
 	StateSuspect State = "suspect" // out of rotation, and may come back
-	StateFailed  State = "failed"  // gone, and did not leave
+	StateFailed  State = "failed"  // is gone without having left gracefully
 	StateLeft    State = "left"    // has left the cluster
 	// StateUnseen means that the agent remembers the member from before its start and has
 	// not seen it since. Member.Addr is the last known one.
@@ -19,15 +19,16 @@ const (
 // clients should display unknown ones unchanged.
 type Cause string
 
-// The causes of a member's state.
+// The causes of a member's state. Each comment begins with the state that the cause belongs
+// to. "Self-reported" means that the member has detected the fault itself.
 const (
 	CauseOverdue     Cause = "overdue"     // suspect: most members that watch it get no heartbeats
 	CauseUnreachable Cause = "unreachable" // failed: SWIM has declared it dead; suspect: no member can dial its advertised address
 	CauseCrashed     Cause = "crashed"     // failed: its host refuses connections, because its process is gone or a firewall rejects them
-	CauseStalled     Cause = "stalled"     // suspect, as it says itself: its process did not run for some time
-	CauseLossy       Cause = "lossy"       // suspect, as it says itself: it loses packets
-	CauseMute        Cause = "mute"        // suspect, as it says itself: other members do not get its packets
-	CauseDeaf        Cause = "deaf"        // suspect, as it says itself: it gets no packets
-	CauseLeft        Cause = "left"        // left
+	CauseStalled     Cause = "stalled"     // suspect, self-reported: its process did not run for some time
+	CauseLossy       Cause = "lossy"       // suspect, self-reported: it loses packets
+	CauseMute        Cause = "mute"        // suspect, self-reported: other members do not get its packets
+	CauseDeaf        Cause = "deaf"        // suspect, self-reported: it gets no packets
+	CauseLeft        Cause = "left"        // left: it has left gracefully
 	CauseConflict    Cause = "conflict"    // alive: another live instance has its name
 )

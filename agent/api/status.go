@@ -26,7 +26,7 @@ type Verdict struct {
 	Reasons []string `json:"reasons"`
 }
 
-// StatusElections says whether the work of leaders and shards runs.
+// StatusElections counts the cluster's elections, and lists the stalled ones.
 type StatusElections struct {
 	Known   int               `json:"known"`
 	Stalled []StalledElection `json:"stalled,omitempty"` // sorted by name
@@ -72,7 +72,7 @@ type StatusNode struct {
 	Draining        bool   `json:"draining"`          // an operator has taken this host out of rotation
 	DrainReason     string `json:"drain_reason"`      // the human-readable reason for the drain
 	Trouble         Cause  `json:"trouble"`           // why this member considers itself unhealthy, or ""
-	DampedMS        int64  `json:"damped_ms"`         // how long it must be without trouble before it is back in rotation
+	DampedMS        int64  `json:"damped_ms"`         // flap damping: how long it must stay healthy before it is back in rotation
 	LogLinesDropped uint64 `json:"log_lines_dropped"` // log lines dropped because the reader of the log was too slow
 }
 
@@ -99,7 +99,7 @@ type StatusCluster struct {
 	HealthScore       int          `json:"health_score"` // memberlist's awareness: 0 is best
 	Encrypted         bool         `json:"encrypted"`
 	KeyFingerprint    string       `json:"key_fingerprint"`      // "" without a key; never the key
-	HeartbeatLimitMS  int64        `json:"heartbeat_limit_ms"`   // a healthy cluster has no older heartbeat; it decides nothing
+	HeartbeatLimitMS  int64        `json:"heartbeat_limit_ms"`   // the highest heartbeat age expected in a healthy cluster; for display only
 	HeartbeatMaxAgeMS int64        `json:"heartbeat_max_age_ms"` // the age of the oldest heartbeat among the alive members
 	Seeds             []StatusSeed `json:"seeds"`
 
@@ -112,7 +112,7 @@ type StatusCluster struct {
 	MessagesDropped uint64         `json:"messages_dropped,omitempty"` // gossip messages for which a queue of this agent had no room
 	Stalls          uint64         `json:"stalls"`                     // how often this process did not run for a second or more
 	StalledMS       int64          `json:"stalled_ms"`                 // total duration of the stalls
-	TableEntries    int            `json:"table_entries"`              // known instances, including departed ones
+	TableEntries    int            `json:"table_entries"`              // entries in the table of members, one per start of an agent, including departed ones
 }
 
 // StatusUnseen is a member that the agent remembers but has not seen since it started.
@@ -192,7 +192,7 @@ const (
 type StatusEvents struct {
 	Seq    uint64 `json:"seq"`
 	Oldest uint64 `json:"oldest"`
-	// Instance is the instance id in the events' ids. Unlike the node's, it stays the
+	// Instance is the instance id in the events' ids. Unlike StatusNode.Instance, it stays the
 	// same when the agent gets a new address. Earlier versions leave it out.
 	Instance string `json:"instance,omitempty"`
 }

@@ -1,11 +1,11 @@
 // Package shard spreads K pieces of work evenly over the programs that run it, with one fenced
 // owner for each.
 //
-// Gossip decides which program should own a shard, and a lock in Redis decides which
-// one does. Each program is a candidate, which its host's agent announces. All
-// candidates compute the same Assignment. Shard i is the lock NAME/i: its assigned
-// owner and its backup wait for it, and the holder runs the work. A holder that is not
-// the assigned owner releases the shard only when the assigned owner is waiting.
+// Gossip decides which program should own a shard, and a lock in Redis decides which one does.
+// Each program is a candidate, which its host's agent announces. All candidates compute the
+// same Assignment. Shard i is the lock NAME/i: its assigned owner and a standby
+// (Assignment.Backup) wait for it, and the holder runs the work. A holder that is not the
+// assigned owner releases the shard only when the assigned owner is waiting.
 //
 // # What it promises
 //
@@ -13,28 +13,30 @@
 // owner, within the guarantees of package lockclient. Gossip never takes a lock from
 // its holder.
 //
-// While one candidate can do the work, the work runs. A candidate is eligible unless it is drained,
-// cannot use Redis, has calls of Run that keep failing, or has a Service that others cannot find.
-// One that is not eligible works only while no better one waits. A shard that stays unowned for a
-// second is open to all.
+// The work runs as long as at least one candidate can do it. A candidate is eligible unless it
+// is drained, cannot use Redis, has calls of Run that keep failing, or has a Service that
+// others cannot find. An ineligible candidate works only while no better candidate waits. Any
+// candidate may take a shard that has had no owner for a second.
 //
-// The counts of the eligible candidates differ by at most one, apart from shards that fail where
-// they should be. A join or a departure moves the fewest shards that keep this true. After a drain,
-// a Close or the death of a process whose locks are released, the backup has the shard in a few
-// round trips. Otherwise it has it when the lock expires.
+// The numbers of shards of the eligible candidates differ by at most one, except for shards
+// that were moved because they keep failing on their assigned owner. A join or a departure
+// moves the fewest shards that keep this true. After a drain, a Close or the death of a
+// process whose locks are released, the standby gets the shard within a few round trips.
+// Otherwise it gets the shard when the lock expires.
 //
-// Redis admits one number of shards at a time. A newcomer with another number is refused, or waits.
+// Redis ensures that all candidates use the same number of shards. A new candidate with a
+// different number is refused, or waits.
 //
 // While Redis is unreachable for longer than the locks' time to live, no shard has an
 // owner.
 //
 // # What it does not
 //
-// It moves no state, and weighs neither shards nor hosts: two candidates on one host
-// get two shares. Owner is this host's view, which may be stale; a resource that checks
-// the fence is safe from that. Candidates that run v0.3.0 or use a Locker other than
-// InRedis compare their numbers of shards by gossip only, so during a partition each
-// side may run with a different number.
+// It moves no application state, and has no weights for shards or hosts: two candidates on one
+// host get two shares. Owner is this host's view, which may be stale; a resource that checks
+// the fence is safe from that. Candidates that run v0.3.0 or use a Locker other than InRedis
+// compare their numbers of shards by gossip only, so during a partition each side may run with
+// a different number.
 package shard
 
 import (
@@ -60,17 +62,18 @@ var ErrShardCount = rules.ErrShardCount
 // Config configures a Group.
 type Config struct {
 	Name   string // required; the same for all candidates
-	Shards int    // 1 to api.MaxShards, with a Service to about 450; the same for all candidates
+	Shards int    // 1 to api.MaxShards (about 450 with a Service); the same for all candidates
 	Locks  Locker // required
-	// Run does the work of one shard until ctx ends, and must then return: after a loss the next
-	// owner may begin at once, and otherwise it waits for that. If Run returns earlier it is called
-	// again, the first time at once. If that repeats, the shard is left to others; while none takes
-	// it, Run is called again after a pause that doubles up to 30 s. Returning nil after 10 s or
-	// more is no failure. Required.
+	// Run does the work of one shard until ctx ends, and must then return promptly. If the
+	// lock was lost, the next owner may have begun already; otherwise the next owner waits for
+	// Run to return. If Run returns before ctx ends, it is called again, the first time at
+	// once. If it keeps returning early, the shard is offered to other candidates. Until one
+	// takes the shard, Run is called again after a pause that doubles up to 30 s. Returning
+	// nil after 10 s or more does not count as a failure. Required.
 	Run     func(ctx context.Context, s Shard) error
 	Agent   *api.Client         // default: the agent of this host
 	Service *api.ElectedService // announces each shard that is owned as an instance; default: none
-	Logger  hclog.Logger        // gets each wait, yield and failure with its reason; default: none
+	Logger  hclog.Logger        // logs why a shard is awaited, given up or failing; default: none
 
 	// Check returns nil if the work of a shard is healthy. It must return when ctx ends. It is
 	// called each CheckInterval while Run runs. Default: none.
@@ -78,9 +81,9 @@ type Config struct {
 	// CheckInterval is less than FailoverAfter. Default: 10 s, or a third of FailoverAfter if that
 	// is less.
 	CheckInterval time.Duration
-	// FailoverAfter is how long Check may go without passing, from the start of Run or the last
-	// pass. Then the context of Run ends, and another candidate takes the shard; without one Run is
-	// called again here. Default: never.
+	// FailoverAfter is how long Check may go without passing, from the start of Run or the
+	// last pass. Then the context of Run ends, and another candidate takes the shard. If there
+	// is no other candidate, Run is called again here. Default: never.
 	FailoverAfter time.Duration
 }
 
@@ -91,7 +94,7 @@ type Shard struct {
 	Lock  Lock   // the lock that the Locker returned; the Group releases it
 }
 
-// An Owner is the candidate that announces a shard.
+// An Owner is the candidate that holds a shard, according to gossip.
 type Owner struct {
 	Shard int
 	Fence uint64

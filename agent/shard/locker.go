@@ -26,8 +26,9 @@ type Lock interface {
 	Release(ctx context.Context) error
 }
 
-// InRedis returns a Locker that takes locks with c and these options. Only with this Locker, not
-// wrapped in another, does Redis guard the number of shards.
+// InRedis returns a Locker that takes locks with c and these options. With this Locker, Redis
+// also ensures that all candidates use the same number of shards. That check is lost if the
+// Locker is wrapped in another.
 func InRedis(c *lockclient.Client, opts ...lockclient.Option) Locker {
 	return inRedis{elector.NewRedis(c, opts...)}
 }
@@ -46,8 +47,8 @@ func (r inRedis) Waiters(ctx context.Context, name string) (nodes []string, err 
 	return nodes, err
 }
 
-// toElectorLocker adapts l to package elector. Only InRedis provides a Board, the
-// shared locks through which Redis guards the number of shards.
+// toElectorLocker adapts l to package elector. Only InRedis provides a Board, the shared locks
+// through which Redis checks that the candidates agree on the number of shards.
 func toElectorLocker(l Locker) (elector.Locker, elector.Board) {
 	if r, ok := l.(inRedis); ok {
 		return r.redis, r.redis

@@ -19,8 +19,8 @@ type Level int
 const (
 	// Probe is for health probes of supervisors and load balancers. It never needs a token.
 	Probe Level = iota - 1
-	// Read allows queries and peer selection. It is the zero Level, so that no route is
-	// open by accident.
+	// Read allows queries and peer selection. It is the zero Level, so that a route without an
+	// explicit level does not skip the token check.
 	Read
 	// Use allows taking locks, registering services, and changing the caller's own.
 	Use
@@ -29,7 +29,7 @@ const (
 	Operate
 )
 
-// String returns the word by which API documents name l.
+// String returns the name of l in the API.
 func (l Level) String() string { return [...]string{"probe", "read", "use", "operate"}[l-Probe] }
 
 // TokenFix is the advice for a caller whose user is not authorized: send the token.
@@ -59,7 +59,7 @@ func (c Caller) User() User {
 }
 
 // String returns "user NAME", or "user UID" when the user has no name. It makes sense
-// only for a caller that is Known.
+// only for a caller that is identified (HasUID).
 func (c Caller) String() string {
 	uid := strconv.Itoa(c.UID)
 	if u, err := user.LookupId(uid); err == nil {
@@ -84,8 +84,8 @@ func CallerOf(ctx context.Context) Caller {
 	return Caller{HasUID: true, UID: os.Geteuid(), Level: Operate}
 }
 
-// Policy maps unix groups to levels. Root, the agent's own user and callers with the
-// token are always operators.
+// Policy maps unix groups to levels. Root, the agent's own user and callers with the API token
+// are always operators.
 type Policy struct {
 	// OperatorGroup is the id of a group whose members are operators too.
 	// Default: none.

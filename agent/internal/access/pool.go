@@ -40,7 +40,7 @@ func (p *Pool) canAcquire(u User) bool {
 }
 
 // TryAcquire takes a slot for u and reports whether one was available. Release the slot with
-// Give.
+// Release.
 func (p *Pool) TryAcquire(u User) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -1,15 +1,16 @@
 // Package answers implements request and response over events: the sender of an event
 // waits for the results of its handlers on other members.
 //
-// The event is gossiped like any other, with a ticket number that identifies the
-// request. Each addressed member records the handlers that are connected at that
-// moment, and sends one answer when the last of them has finished, or at once if there
-// is none. It repeats the answer until the sender acknowledges it. The sender also
-// acknowledges answers that it no longer waits for, but not answers that it has no room
-// for. Nothing is sent while handlers run.
+// The event is gossiped like any other, with a ticket number that identifies the request. Each
+// addressed member records the handlers that are connected at that moment, and sends one
+// answer when the last of them has finished, or at once if there is none. It repeats the
+// answer until the sender acknowledges it. The sender also acknowledges answers that it no
+// longer waits for. If its buffer is full, it drops the answer without an acknowledgement, so
+// that the answer is sent again. Nothing is sent while handlers run.
 //
-// The messages, in the body of cluster.Tell or cluster.Stream, are a header (12 bytes, big
-// endian) and, in an answer, the output. They go only to members with Member.Answers.
+// Answers and acknowledgements are direct messages between members. Each is a header (12
+// bytes, big endian), followed in an answer by the handlers' output. They go only to members
+// that support them (Member.Answers).
 package answers
 
 import (
@@ -20,7 +21,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// The kinds of messages. Other messages between agents are JSON objects.
+// The kinds of messages, in their first byte. Other direct messages between agents are JSON
+// objects, so they start with '{'.
 const (
 	kindAnswer = 'A'
 	kindAck    = 'a'
@@ -71,15 +73,15 @@ type Exchange struct {
 	pending    map[string]*pendingEvent // by the event's id
 }
 
-// New returns an Exchange for c, whose Config.Answers must be set. The caller passes it the
-// events and messages of c.
+// New returns an Exchange for c, whose Config.Answers must be set. The caller must pass the
+// events of c to HandleEvent, and its direct messages to HandleMessage.
 func New(c *cluster.Cluster) *Exchange {
 	x := &Exchange{cluster: c, queries: map[uint64]*query{}, handlers: map[string]*handler{}, pending: map[string]*pendingEvent{}}
 	x.ctx, x.cancel = context.WithCancel(context.Background())
 	return x
 }
 
-// Close ends all waits and goroutines. The cluster must be closed before.
+// Close ends all waits and goroutines. Close the cluster first.
 func (x *Exchange) Close() {
 	x.cancel()
 	x.wg.Wait()
@@ -104,7 +106,8 @@ func (x *Exchange) HandleMessage(from cluster.Instance, body []byte) bool {
 	return true
 }
 
-// send sends m, as a datagram if it fits and stream is false. It may be lost.
+// send sends m to a member, without a guarantee of delivery. It uses UDP, or TCP if stream is
+// true or m is too large for a datagram.
 func (x *Exchange) send(to cluster.Instance, m message, stream bool) {
 	switch member := findMember(x.cluster.View(), to); {
 	case !member.Answers:

@@ -11,11 +11,11 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// maxUnread is how many answers to one event are buffered for a slow client: 16 MiB at
-// most.
+// maxUnread is how many answers to one event are buffered for a slow client. At 64 KiB of
+// output each, that is at most 16 MiB.
 const maxUnread = 256
 
-// ErrNoMatchingMember is returned when no member has the tags of an event.
+// ErrNoMatchingMember is returned when no member has the tags to which an event is addressed.
 var ErrNoMatchingMember = errors.New("no member has these tags")
 
 // query is an event of this member whose answers are awaited.
@@ -24,10 +24,11 @@ type query struct {
 	changed chan struct{} // signals an answer or a new view; capacity 1
 }
 
-// Ask sends an event and collects the answers. It first calls send with all addressed
-// members in the status waiting, and then with their answers as they arrive, until each
-// member has one. If the event was not sent, it returns ErrNobody or an error of
-// cluster.Ask. Later errors come from ctx or send, or are cluster.ErrClosed.
+// Ask sends an event and collects the answers. It first calls send with one api.AnswerWaiting
+// for each addressed member. Then it calls send with the results as they arrive, until every
+// member has a result or wait has passed. If the event was not sent, it returns
+// ErrNoMatchingMember or an error of cluster.Ask. Later errors come from ctx or send, or are
+// cluster.ErrClosed.
 func (x *Exchange) Ask(ctx context.Context, r api.SendRequest, wait time.Duration, send func(...api.Answer) error) error {
 	call := cluster.Call{Name: r.Name, Payload: r.Payload, Tags: r.Tags, WaitMS: wait.Milliseconds()}
 	waiting := slices.DeleteFunc(slices.Clone(x.cluster.View().Members), func(m cluster.Member) bool {
@@ -107,7 +108,8 @@ func (x *Exchange) Ask(ctx context.Context, r api.SendRequest, wait time.Duratio
 	}
 }
 
-// unanswered returns the status of m, which has not answered.
+// unanswered returns the status of m, which has not answered. m is the zero Member if the
+// cluster no longer lists it.
 func unanswered(m cluster.Member, timedOut bool) api.Answer {
 	switch {
 	case m.State == "":
@@ -139,7 +141,8 @@ func (m message) answer() api.Answer {
 	return a
 }
 
-// collect passes an answer to its query, and acknowledges it unless there is no room.
+// collect passes an answer to its query and acknowledges it. If the query's buffer is full, it
+// does neither, so that the member sends the answer again.
 func (x *Exchange) collect(m message) {
 	x.mu.Lock()
 	q := x.queries[m.Ticket]

@@ -10,10 +10,11 @@ import (
 )
 
 const (
-	// maxPending is how many events this member may have yet to answer: 16 MiB of output at most.
+	// maxPending is how many events this member may have yet to answer. At 64 KiB of output
+	// each, that is at most 16 MiB.
 	maxPending = 256
-	// An answer is repeated after firstRetry, which doubles with each attempt: about a
-	// minute in all.
+	// An unacknowledged answer is sent again after firstRetry. The delay doubles with each
+	// attempt, so maxAttempts take about a minute.
 	firstRetry  = 200 * time.Millisecond
 	maxAttempts = 8
 )
@@ -42,7 +43,7 @@ func (x *Exchange) Handle(name, id string) (remove func()) {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		if x.handlers[id] != h {
-			return // it has connected again
+			return // a newer connection has registered the same id
 		}
 		delete(x.handlers, id)
 		for _, p := range x.pending {
@@ -61,8 +62,8 @@ func (x *Exchange) Answer(r api.AnswerRequest) {
 	}
 }
 
-// addResult merges the result of one handler into the answer: the highest exit code counts, and
-// success needs all handlers.
+// addResult merges the result of one handler into the answer: the answer gets the highest exit
+// code, and reports success only if every handler exited with 0.
 func (p *pendingEvent) addResult(r api.AnswerRequest) {
 	if !p.running[r.Handler] {
 		return
@@ -87,8 +88,10 @@ func (p *pendingEvent) addResult(r api.AnswerRequest) {
 	}
 }
 
-// HandleEvent must be called for each cluster event e, before its API form out is published
-// to handlers.
+// HandleEvent starts to collect the handlers' results if the sender of e waits for answers (e
+// has a ticket). It also wakes this member's queries, because a member that they wait for may
+// have failed. out is the API form of e. Call HandleEvent for every cluster event, before
+// handlers can receive out.
 func (x *Exchange) HandleEvent(e cluster.Event, out api.Event) {
 	if e.Call.Ticket != 0 && !x.addPending(e, out.User.ID) {
 		x.send(e.Member.Instance, message{header: header{Kind: kindAnswer, Ticket: e.Call.Ticket, Outcome: overloaded}}, false)

@@ -180,14 +180,14 @@ func (h WriteHandler) setCheckStatus(r *http.Request, checkID string, p api.Pass
 	if err != nil {
 		return err
 	}
-	return h.Registry.ReportCheck(r.Context(), s.Key(), i, p)
+	return h.Registry.ReportCheckAt(r.Context(), s.Key(), i, p)
 }
 
 // serviceMaintenance serves /v1/agent/service/maintenance/{id}. Maintenance mode is a drain: it
 // takes the instance out of load balancing. An instance registered at run time has a drain flag in
 // its registration, which the registering user may change. An operator can also drain an instance,
 // independently of that flag. Ending an operator's drain requires operator access, and so does
-// changing an instance from the configuration file (Fixed).
+// changing an instance from the configuration file (FromConfig).
 func (h WriteHandler) serviceMaintenance(r *http.Request, q query) error {
 	drain, err := q.drainRequest()
 	if err != nil {

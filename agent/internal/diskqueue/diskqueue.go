@@ -22,9 +22,10 @@ type Queue struct {
 	overdue atomic.Bool   // the last operation has exceeded its limit
 }
 
-// Do runs f and returns its error, or ErrHangs after limit. If an earlier operation is
-// already overdue, Do waits for it only a thirtieth of limit. After ErrHangs f may
-// still be running, so the caller must not touch the variables that f writes.
+// Do runs f and returns its error, or ErrTimeout after limit. If an earlier operation has
+// timed out and still runs, Do fails fast: it waits for that operation only a thirtieth of
+// limit. After ErrTimeout f may still be running, so the caller must not touch the variables
+// that f writes.
 func (q *Queue) Do(limit time.Duration, f func() error) error {
 	q.once.Do(func() { q.slot = make(chan struct{}, 1) })
 	timeout := time.After(limit)

@@ -79,7 +79,7 @@ func NewEntry(name string, c api.Candidacy) (*Entry, error) {
 	return e, nil
 }
 
-// Update replaces the claims of e, and its state if req contains one. After an error
+// Update replaces the claims of e, and its state if req contains a state. After an error
 // nothing has changed.
 func (e *Entry) Update(req api.OwnRequest) error {
 	c := e.Candidate
@@ -125,7 +125,8 @@ func InstanceID(c cluster.Candidate, shard int) string {
 	return c.Election + "/" + strconv.Itoa(shard)
 }
 
-// CandidateOf returns the candidate for which m announces s, if there is one.
+// CandidateOf returns the candidate of m whose shard or leadership the service instance s
+// represents. It returns false for an ordinary service.
 func CandidateOf(m *cluster.Member, s *cluster.Service) (cluster.Candidate, bool) {
 	for _, c := range m.Candidates {
 		if c.Service != "" && c.Service == s.Name && s.ID == InstanceID(c, int(s.Port)-int(c.Port)) && s.Meta["fence"] != "" {
@@ -135,6 +136,7 @@ func CandidateOf(m *cluster.Member, s *cluster.Service) (cluster.Candidate, bool
 	return cluster.Candidate{}, false
 }
 
+// instance returns the service instance that e announces while it has the claim c.
 func (e *Entry) instance(c cluster.Claim) cluster.Service {
 	return cluster.Service{
 		ID: InstanceID(e.Candidate, c.Shard), Name: e.Service, Port: e.Port + uint16(c.Shard), Tags: e.tags,
@@ -156,8 +158,9 @@ type Announcement struct {
 }
 
 // NewAnnouncement builds the Announcement for entries. Of several claims to one shard it keeps
-// the one with the highest fence. A superseded claim gets no service instance, so that
-// agents that missed the higher fence do not list one either.
+// the one with the highest fence. superseded reports whether a higher fence was seen elsewhere
+// in the cluster. Such a claim is announced without its service instance, so that even agents
+// that missed the higher fence do not list the instance.
 func NewAnnouncement(entries []*Entry, superseded func(election string, c cluster.Claim) bool) Announcement {
 	current := make([]*cluster.Candidate, len(entries))
 	highest := map[shardKey]uint64{}

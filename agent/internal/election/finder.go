@@ -18,16 +18,17 @@ const (
 	scanPauseFactor = 20
 	// scanTimeout equals the timeout of GET /v1/locks.
 	scanTimeout = 25 * time.Second
-	// scanResultTTL is how long a result stays usable after the next scan became due.
-	// It covers a scrape interval of one minute.
+	// scanResultTTL is how long a result stays usable after the next scan became due. It
+	// covers a Prometheus scrape interval of one minute.
 	scanResultTTL = 90 * time.Second
 )
 
 var errScanning = errors.New("the list of locks is still being read from Redis")
 
-// A Finder discovers plain elections, which exist only in Redis and are not announced
-// by gossip. That takes a scan of all keys, so it happens only on request, and
-// concurrent requests share one scan. A Finder is safe for concurrent use.
+// A Finder discovers plain elections: leader elections that exist only as locks in Redis and
+// are not announced by gossip. Finding them takes a scan of all Redis keys, so the Finder
+// scans only on request, and concurrent requests share one scan. A Finder is safe for
+// concurrent use.
 type Finder struct {
 	list func(context.Context) ([]api.Lock, error)
 	ctx  context.Context
@@ -64,15 +65,15 @@ func (f *Finder) Close() {
 	}
 }
 
-// Find returns the newest result. It starts a scan if one is due, and waits for a
-// running scan until maxWait after its start. agents is the number of agents that may
-// get the same request. The pause between scans is multiplied by it, so that together
-// they load Redis no more than one agent would.
+// Find returns the newest result. It starts a scan if one is due, and waits for a running scan
+// until maxWait after its start. agents is the number of agents that may be scanning the same
+// Redis server. The pause between scans is multiplied by that number, so that together they
+// load Redis no more than one agent would.
 func (f *Finder) Find(maxWait time.Duration, agents int) ScanResult {
 	f.mu.Lock()
 	pause := max(minScanInterval, scanPauseFactor*f.lastDuration*time.Duration(agents))
 	if f.last.Err != nil {
-		pause = max(minScanInterval, f.lastDuration) // the time of a failure is mostly waiting, not load
+		pause = max(minScanInterval, f.lastDuration) // a failed scan mostly waited, and put little load on Redis
 	}
 	if f.scanning == nil && f.ctx.Err() == nil && time.Since(f.last.At) >= pause {
 		f.scanning = make(chan struct{})

@@ -38,7 +38,7 @@ type watchedElection struct {
 	set        api.ShardSet
 	shards     int // 0 for a single leader
 	candidates []api.Candidate
-	unhealthy  map[int]bool // the shards whose instance is critical
+	unhealthy  map[int]bool // the shards whose service instance fails its health check
 }
 
 // StartMonitor starts a Monitor of the views of r. changed waits for a view with a higher index.
@@ -65,7 +65,8 @@ func (m *Monitor) Stop() {
 	<-m.done
 }
 
-// Status counts the elections in v and in found, and lists the stalled ones.
+// Status counts the elections that gossip announces (v) and that a scan of Redis has found,
+// and lists the stalled ones.
 func (m *Monitor) Status(found ScanResult, v *cluster.View) api.StatusElections {
 	out := api.StatusElections{Stalled: slices.Clone(m.status.Load().Stalled)}
 	announced := candidatesByElection(v)
@@ -84,6 +85,7 @@ func (m *Monitor) Status(found ScanResult, v *cluster.View) api.StatusElections 
 	return out
 }
 
+// update rebuilds m.elections from v, and keeps each election's stall history.
 func (m *Monitor) update(v *cluster.View) {
 	if v.Index == m.index {
 		return
@@ -117,6 +119,7 @@ func unhealthyShards(candidates []memberCandidate) map[int]bool {
 	return out
 }
 
+// observe checks each election for a stall, and publishes the result for Status.
 func (m *Monitor) observe(now time.Time) {
 	var status api.StatusElections
 	for _, w := range m.elections {
@@ -127,8 +130,9 @@ func (m *Monitor) observe(now time.Time) {
 	m.status.Store(&status)
 }
 
-// mayHoldSlots reports whether a candidate may be working without announcing it. That
-// is the case for a v0.3.0 candidate in an election with several slots.
+// mayHoldSlots reports whether a candidate may be working without announcing it. An election
+// may have several slots (concurrent leaders), and a v0.3.0 candidate, which has no State,
+// does not announce that it holds one.
 func (w *watchedElection) mayHoldSlots() bool {
 	return w.shards == 0 && w.set.Service == "" && slices.ContainsFunc(w.candidates, func(c api.Candidate) bool { return c.State == nil })
 }
@@ -192,8 +196,8 @@ func (w *watchedElection) describeWorkers(shards []string) string {
 	return "its worker for shard " + text.ShortList(shards)
 }
 
-// ExplainStall returns the reasons of the candidates of e in one line. Hosts with the same reason are
-// named together.
+// ExplainStall returns one line that says how long e has been stalled, and why each candidate
+// does not do the work. Hosts with the same reason are named together.
 func ExplainStall(e api.StalledElection) string {
 	var reasons []string
 	hosts := map[string][]string{}

@@ -16,7 +16,7 @@ import (
 type Plain struct {
 	Name         string
 	Lock         api.Lock // held by the leader; the standbys wait for it
-	Registration api.Lock // a shared lock, held by the leader and by candidates that keep failing
+	Registration api.Lock // the shared lock NAME/.candidates, held by the leader and by failing candidates
 }
 
 // FindPlain returns the single-leader elections among locks, sorted by name.
@@ -36,9 +36,9 @@ func FindPlain(locks []api.Lock) []Plain {
 	return out
 }
 
-// hasCandidates reports whether any candidate leads, waits or keeps failing. A hold of
-// the Roster lock alone proves nothing, because a leader that has exited leaves it
-// until it expires.
+// hasCandidates reports whether any candidate leads, waits or keeps failing. A failing
+// candidate says so in the Command of its hold of the Registration lock. Other holds of that
+// lock prove nothing, because the hold of a leader that has exited stays until it expires.
 func (p Plain) hasCandidates() bool {
 	failing := slices.ContainsFunc(p.Registration.Holds(), func(hold api.LockHold) bool { return hold.Command == string(api.IneligibleFailing) })
 	return failing || len(p.Lock.Holds()) > 0 || len(p.Lock.Waiters) > 0
@@ -54,7 +54,7 @@ func (p Plain) ShardSet() api.ShardSet {
 		}
 		return hosts[node]
 	}
-	for _, h := range slices.Backward(p.Lock.Holds()) { // with slots the oldest holder is shown
+	for _, h := range slices.Backward(p.Lock.Holds()) { // of several concurrent leaders the oldest is shown
 		host(h.Node).Owned++
 		out.Shards[0] = ownedShard(h.Node, h.Fence)
 		out.Unowned = []int{}
@@ -75,7 +75,8 @@ func (p Plain) ShardSet() api.ShardSet {
 	return out
 }
 
-// ownedShard returns a shard with an owner. A fence is the time of its grant, in microseconds.
+// ownedShard returns a shard with an owner. A fence (fencing token) is the Unix time in
+// microseconds at which the lock was granted, so it also gives Since.
 func ownedShard(node string, fence uint64) api.Shard {
 	return api.Shard{Node: node, Fence: fence, Since: new(time.UnixMicro(int64(fence)).UTC())}
 }

@@ -20,14 +20,14 @@ type claimKey struct {
 	member cluster.Instance
 }
 
-// Resolver decides which claim to a shard is valid: the one with the highest fence. All
-// code that reports owners or instances reads its View, so no response lists two owners
-// of a shard.
+// Resolver decides between members that claim to own the same shard: the claim with the
+// highest fence (the fencing token of the shard's lock) wins. All code that reports owners or
+// instances reads its View, so no response lists two owners of a shard.
 //
-// A claim that was once seen beside a higher fence stays superseded for as long as it
-// is announced, so a former owner does not come back when its successor disappears.
-// This requires a call of View after each change of the cluster. A Resolver is safe for
-// concurrent use.
+// A claim is superseded once any View has shown a higher fence for its shard. It stays
+// superseded for as long as it is announced, so a former owner does not come back when its
+// successor disappears. To miss no higher fence, the caller must call View after each change
+// of the cluster. A Resolver is safe for concurrent use.
 type Resolver struct {
 	source func() *cluster.View
 
@@ -60,7 +60,7 @@ func (r *Resolver) View() *cluster.View {
 	return r.view
 }
 
-// Superseded reports whether a member's claim was seen beside a higher fence.
+// Superseded reports whether a higher fence was seen for the shard of a member's claim.
 func (r *Resolver) Superseded(member cluster.Instance, election string, c cluster.Claim) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -77,7 +77,8 @@ func (r *Resolver) resolve(v *cluster.View) *cluster.View {
 		m := &v.Members[i]
 		for _, c := range m.Candidates {
 			for _, o := range c.Owned {
-				// A candidate whose agent has restarted makes the same claim through two members.
+				// After a restart of an agent, its old and its new member announce the same
+				// claim. The live member wins the tie.
 				k := shardKey{c.Election, o.Shard}
 				w := winners[k]
 				winsTie := o.Fence == w.fence && m.Live() && !w.member.Live()

@@ -44,7 +44,8 @@ func decodeState(c cluster.Candidate) *api.CandidateState {
 	return out
 }
 
-// shortReason returns reason as one printable line that fits a record.
+// shortReason returns reason as one printable line of at most cluster.MaxCandidateReason
+// bytes.
 func shortReason(reason string) string {
 	words := strings.FieldsFunc(reason, func(r rune) bool { return r == ' ' || r == unicode.ReplacementChar || !unicode.IsPrint(r) })
 	line := strings.Join(words, " ")
@@ -55,8 +56,9 @@ func shortReason(reason string) string {
 	return strings.ToValidUTF8(line[:cluster.MaxCandidateReason-len(ellipsis)], "") + ellipsis
 }
 
-// largestState returns the state with the largest encoding. It has no reason, because a
-// full record omits reasons.
+// largestState returns the state with the largest encoding, for reserving space in the
+// member's gossip record. Reason is empty, because reasons are left out when the record would
+// exceed its size limit.
 func largestState(shards int) *cluster.CandidateState {
 	state := &cluster.CandidateState{
 		Drained:    true,
@@ -70,8 +72,8 @@ func largestState(shards int) *cluster.CandidateState {
 	return state
 }
 
-// WithDrain returns the candidate c, marked with whether its service is drained. An
-// ineligible candidate is also marked as draining, because v0.3.0 members do not read
+// WithDrain returns the candidate c, marked with whether its service is drained. It also sets
+// Draining for an ineligible candidate, because v0.3.0 members read only that field and not
 // State.
 func WithDrain(c cluster.Candidate, drained bool) cluster.Candidate {
 	c.Draining = drained

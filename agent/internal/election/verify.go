@@ -36,14 +36,17 @@ const (
 	refuted             // it was never confirmed, and the lock has another holder
 )
 
-// A Verifier decides which claims of one candidate are announced. A claim is withheld
+// A Verifier decides which claims of one candidate are announced. A claim is the candidate's
+// statement that it holds a shard's lock with a certain fence (fencing token). A claim is
+// withheld from the announcement
 //
 //   - if the agent's Redis shows another holder of its lock, or shows that the claimant has lost it;
 //   - if Redis does not confirm it, the claimant is no operator, and another member claims the shard;
-//   - for one round, if it is confirmed but superseded. The higher fence was false then, and all
-//     members forget that they have seen it when the claim is withdrawn.
+//   - until the next VerifyAll, if Redis confirms it although gossip has shown a higher fence.
+//     That fence must be false, and withdrawing the claim makes all members forget it.
 //
-// While Redis does not answer, the verdicts stay. A Verifier is safe for concurrent use.
+// While Redis does not answer, the earlier verdicts remain valid. A Verifier is safe for
+// concurrent use.
 type Verifier struct {
 	Election   string
 	Shards     int
@@ -90,7 +93,7 @@ func (v *Verifier) VerifyAll(ctx context.Context, claims func() []cluster.Claim)
 	return v.updateVerdicts(locks, before, true) || changed
 }
 
-// WaitUntilDue waits until the next Review is due. It returns false if ctx ends first.
+// WaitUntilDue waits until the next VerifyAll is due. It returns false if ctx ends first.
 func (v *Verifier) WaitUntilDue(ctx context.Context) bool {
 	for start := time.Now(); retry.Sleep(ctx, contestedInterval); {
 		v.mu.Lock()
@@ -136,10 +139,9 @@ func (v *Verifier) readLocks(ctx context.Context, claims []cluster.Claim) []*api
 	return locks
 }
 
-// updateVerdicts stores the verdicts on claims, and reports whether any of them is
-// withheld. locks[i] is the lock of claims[i], or nil. review is true for a periodic
-// Review.
-func (v *Verifier) updateVerdicts(locks []*api.Lock, claims []cluster.Claim, review bool) (withholds bool) {
+// updateVerdicts stores the verdicts on claims, and reports whether any of them is withheld.
+// locks[i] is the lock of claims[i], or nil. periodic is true in a call from VerifyAll.
+func (v *Verifier) updateVerdicts(locks []*api.Lock, claims []cluster.Claim, periodic bool) (withholds bool) {
 	if len(claims) == 0 {
 		return false
 	}
@@ -157,7 +159,7 @@ func (v *Verifier) updateVerdicts(locks []*api.Lock, claims []cluster.Claim, rev
 		}
 		v.verdicts[c] = current
 		contested := current == unconfirmed && !v.ByOperator && gossip.claimed[c.Shard]
-		falselyHidden := review && locks[i] != nil && current == confirmed && gossip.superseded[c]
+		falselyHidden := periodic && locks[i] != nil && current == confirmed && gossip.superseded[c]
 		v.contested = v.contested || contested
 		delete(v.withheld, c)
 		if current == lost || current == refuted || contested || falselyHidden {
@@ -168,8 +170,9 @@ func (v *Verifier) updateVerdicts(locks []*api.Lock, claims []cluster.Claim, rev
 	return withholds
 }
 
-// verdictOn compares a claim with its lock. Any client can read a fence, so a matching
-// hold that names another member confirms nothing.
+// verdictOn compares a claim with its lock. before is the previous verdict. Any client can
+// read a fence and claim it, so a hold with the same fence confirms the claim only if its
+// holder is not one of otherMembers.
 func verdictOn(c cluster.Claim, lock api.Lock, before verdict, otherMembers map[string]bool) verdict {
 	holds := lock.Holds()
 	switch {

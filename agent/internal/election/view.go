@@ -62,8 +62,8 @@ func candidatesByElection(v *cluster.View) map[string][]memberCandidate {
 	return out
 }
 
-// ShardSets returns the owners in all elections of v, a View of a Resolver, sorted by name.
-// Candidates of failed members own nothing, but keep their election in the list.
+// ShardSets returns the owners in all elections of v, a View of a Resolver, sorted by name. An
+// election is listed even if all its candidates are on failed members, but these own nothing.
 func ShardSets(v *cluster.View) []api.ShardSet {
 	elections := candidatesByElection(v)
 	out := []api.ShardSet{}
@@ -77,6 +77,7 @@ func ShardSets(v *cluster.View) []api.ShardSet {
 // prefers the number whose live candidates own the most shards, then the one with the
 // most live candidates, then the one with the most candidates.
 func agreedShardCount(candidates []memberCandidate) (shards int) {
+	// The weights make each criterion outweigh the later ones.
 	liveWeight := len(candidates)
 	ownedWeight := liveWeight * liveWeight
 	votes := map[int]int{}
@@ -133,7 +134,8 @@ func shardSet(name string, candidates []memberCandidate) api.ShardSet {
 	return out
 }
 
-// IsSharded reports whether a live member has a candidate that announces service for shards.
+// IsSharded reports whether service belongs to a sharded election: a candidate of a live
+// member announces one instance of it for each shard that it owns.
 func IsSharded(v *cluster.View, service string) bool {
 	announces := func(c cluster.Candidate) bool { return c.Shards > 0 && c.Service != "" && c.Service == service }
 	for i := range v.Members {
@@ -145,8 +147,8 @@ func IsSharded(v *cluster.View, service string) bool {
 }
 
 // InstanceForKey returns the id of the service instance whose shard contains key. It fails
-// unless all live candidates with that service belong to one election, and its owners
-// agree on the number of shards.
+// unless all live candidates with that service belong to one election, and the shard owners
+// among them agree on the number of shards.
 func InstanceForKey(v *cluster.View, service, key string) (id string, err error) {
 	var first *cluster.Candidate
 	for i := range v.Members {

@@ -1,9 +1,10 @@
 // Package feed keeps the recent events of the cluster and of the locks, as one agent saw
 // them, in a bounded list. Readers pull from it, so a slow reader never delays a writer.
 //
-// Each start of an agent numbers its events from 1. An event's id also contains the
-// agent's instance. A reader that returns with an id of an earlier start therefore gets a
-// reset, followed by all events of this start that are kept.
+// Each start of an agent numbers its events from 1. An event's id also contains the agent's
+// instance id, which differs for each start. A reader that resumes from an id of an earlier
+// start therefore gets a reset event (api.EventReset), followed by all events that the feed
+// still has.
 package feed
 
 import (

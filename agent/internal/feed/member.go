@@ -99,8 +99,9 @@ func describeChanges(before, after cluster.Member) (changed []api.Changed, text 
 	return changed, text
 }
 
-// extraClaims lists the claims that m has and other lacks, each prefixed with verb. It
-// skips claims with a service, which serviceChanges reports.
+// extraClaims lists the shards that m claims to own and other does not, each prefixed with
+// verb. It skips shards that are announced as service instances, because serviceChanges
+// reports those.
 func extraClaims(m, other cluster.Member, verb string) (out []string) {
 	type claim struct {
 		election string
@@ -122,6 +123,7 @@ func extraClaims(m, other cluster.Member, verb string) (out []string) {
 	return out
 }
 
+// tagChanges describes each difference between the old tags a and the new tags b.
 func tagChanges(a, b map[string]string) (out []string) {
 	for _, k := range slices.Sorted(maps.Keys(b)) {
 		if old, had := a[k]; !had || old != b[k] {
@@ -136,6 +138,7 @@ func tagChanges(a, b map[string]string) (out []string) {
 	return out
 }
 
+// serviceChanges describes each difference between the old services a and the new services b.
 func serviceChanges(a, b []cluster.Service) (out []string) {
 	gone := make(map[string]*cluster.Service, len(a)) // by key
 	for i := range a {

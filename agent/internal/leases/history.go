@@ -9,7 +9,8 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// History returns the recorded runs that q selects.
+// History returns the recorded runs that q selects. A run is one execution of a command under
+// a lock.
 func (t *Table) History(ctx context.Context, q api.HistoryQuery) (api.History, error) {
 	if t == nil {
 		return api.History{}, noRedisProblem()
@@ -21,9 +22,10 @@ func (t *Table) History(ctx context.Context, q api.HistoryQuery) (api.History, e
 	return history, nil
 }
 
-// RecordRun writes a run to the history. It takes the fence from the lease, so a client
-// can write only its own runs. It does not resume a lease, because that would renew a
-// lock that may be unused.
+// RecordRun writes a run to the history. The run's fence (fencing token) comes from the lease
+// that r names, so a client can write only its own runs. A lease from before a restart of the
+// agent is not resumed here, because resuming renews the lock, which the client may no longer
+// need.
 func (t *Table) RecordRun(ctx context.Context, name string, r api.RunReport) error {
 	if t == nil {
 		return noRedisProblem()
@@ -36,7 +38,8 @@ func (t *Table) RecordRun(ctx context.Context, name string, r api.RunReport) err
 	if live != nil {
 		fence = live.Fence()
 	}
-	// An exiting client does not wait long, but its last report should still be written.
+	// Ignore the request's cancellation: an exiting client may disconnect at once, and its
+	// last report should still be written.
 	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), redisTimeout, errSlowRedis)
 	defer cancel()
 	defer context.AfterFunc(t.stopped, cancel)()

@@ -24,10 +24,10 @@ const waitingEventInterval = 15 * time.Second
 // changes, when the lock is acquired, after every renewal with the new deadline, when
 // the wait or a renewal fails for a new reason, and when the lock is lost.
 //
-// Calls of send do not overlap. send may block, and returns an error if the client does
-// not receive the event. syscall.EAGAIN means that nothing was sent because earlier
-// events are still buffered: the hold then ends at the last deadline sent, unless the
-// client catches up.
+// Calls of send do not overlap. send may block, and returns an error if the client does not
+// receive the event. syscall.EAGAIN means that nothing was sent because earlier events are
+// still buffered. The hold then ends at the last deadline that was sent, unless the client
+// reads the buffered events before that.
 //
 // hold returns an error only if it did not get the lock.
 func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(api.HoldEvent) error) error {
@@ -60,7 +60,7 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 		err = emit(api.HoldEvent{Type: api.HoldAcquired, Fence: l.Fence(), Lease: id, TTLMS: q.ttl.Milliseconds(), ExpiresInMS: millisUntil(sentDeadline), Resumable: q.resumable})
 	}
 	if err != nil {
-		_ = l.AtLeast(0) // the client never knew that it had the lock: release it at once
+		_ = l.AtLeast(0) // the client never learned of the lock, so drop the minimum hold time
 	}
 	for err == nil {
 		next := time.NewTimer(untilRenewed(sentDeadline, q.ttl))
@@ -110,7 +110,7 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 	}
 	clientMayWork := unresponsive || ctx.Err() == nil
 	if t.stopped.Err() != nil && clientMayWork && time.Now().Before(sentDeadline) {
-		l.Abandon() // the agent ends before the client has stopped its work
+		l.Abandon() // let the lock expire instead of releasing it: the client may still work
 	}
 	t.releaseQuietly(l)
 	return nil

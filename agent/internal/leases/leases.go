@@ -1,10 +1,9 @@
 // Package leases takes locks in the shared Redis on behalf of the agent's HTTP clients.
 //
-// A client either gets a lease and renews it itself (AcquireLock), or holds the lock for
-// as long as its connection is open (HoldLock). If the client asks for it, either kind
-// can
-// be resumed after the agent restarts. The package's errors are api.Problems, with HTTP
-// status codes; otherwise it knows nothing about HTTP.
+// A client either gets a lease and renews it itself (AcquireLock), or holds the lock for as
+// long as its connection is open (HoldLock). If the client asks for it, either kind can be
+// resumed after the agent restarts. The package's errors are api.Problems, with HTTP status
+// codes; otherwise it knows nothing about HTTP.
 package leases
 
 import (
@@ -76,7 +75,7 @@ type liveLease struct {
 	*lockclient.Lock
 	user    access.User
 	ttl     time.Duration
-	shared  bool   // the lock is shared or has slots, so it is not exclusive
+	shared  bool   // the lock is a shared lock or a semaphore
 	unwatch func() // stops watching the client's process
 
 	cancelWait atomic.Pointer[context.CancelFunc] // cancels the latest awaitRenewal
@@ -95,8 +94,8 @@ type Config struct {
 	// User returns the user whose request a context belongs to.
 	User    func(context.Context) access.User
 	Waiters int // how many clients may wait at once; one user may have half of them
-	// Observe is called after each attempt to get a lock, with one of Results and the time
-	// that it took.
+	// Observe is called after each attempt to get a lock, with one of AcquireResults and the
+	// time that it took.
 	Observe func(result string, took time.Duration)
 	Logger  hclog.Logger
 	Rand    io.Reader // Default: crypto/rand.
@@ -228,7 +227,7 @@ func (t *Table) acquire(ctx context.Context, name string, q lockRequest) (api.Le
 func (t *Table) addLease(ctx context.Context, id string, l *lockclient.Lock, u access.User, q lockRequest) (err error) {
 	defer func() {
 		if err != nil {
-			_ = l.AtLeast(0) // no work has begun
+			_ = l.AtLeast(0) // drop the minimum hold time: the client has not begun its work
 			t.releaseQuietly(l)
 		}
 	}()
@@ -262,7 +261,7 @@ func (t *Table) add(id string, l *liveLease) {
 // until l ends.
 func setAtLeast(ctx context.Context, l *lockclient.Lock, d time.Duration) error {
 	if d == 0 {
-		_ = l.AtLeast(0) // sends no request, and fails only for a shared lock, which is never kept
+		_ = l.AtLeast(0) // sends no request; fails only for a shared lock, which has no minimum
 		return nil
 	}
 	done := make(chan error, 1)
@@ -380,7 +379,7 @@ func (t *Table) release(ctx context.Context, name string, r api.LeaseRequest) (a
 	}
 	err = l.Release(ctx)
 	if resumable(r.Lease) && errors.Is(err, lockclient.ErrClosed) {
-		return api.Released{}, stoppingProblem() // the next agent can release it
+		return api.Released{}, stoppingProblem() // the client can release it after the agent's restart
 	}
 	var lost *lockclient.LostError
 	if errors.As(err, &lost) {
@@ -426,10 +425,10 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 	return l, nil
 }
 
-// acquireWithin waits for a lock for at most wait, or without a limit if wait is
-// negative. A short wait could end before Redis answers, so it is preceded by a
-// TryAcquire with a longer timeout, which obtains a free lock. Trying after the wait
-// instead could find the lock held by the request that has just been canceled.
+// acquireWithin waits for a lock for at most wait, or without a limit if wait is negative. A
+// short wait could end before Redis answers, even if the lock is free. So a TryAcquire with a
+// longer timeout comes first. It cannot come after the wait, because it might then find the
+// lock held by the wait's own canceled request.
 func (t *Table) acquireWithin(ctx context.Context, name string, wait time.Duration, opts []lockclient.Option) (*lockclient.Lock, error) {
 	if wait < 0 {
 		return t.locks.Acquire(ctx, name, opts...)
@@ -441,8 +440,8 @@ func (t *Table) acquireWithin(ctx context.Context, name string, wait time.Durati
 		tryCtx, cancel := context.WithTimeoutCause(ctx, tryTimeout, errWaitTimeout)
 		defer cancel()
 		l, err := t.locks.TryAcquire(tryCtx, name, opts...)
-		// A refusal by Redis may clear during the wait. A request that was cut off is
-		// not repeated, because it may have acquired the lock.
+		// If Redis was unavailable, go on to wait, because it may recover in time. But do not
+		// repeat a request that was interrupted (CauseCut): it may have acquired the lock.
 		u, ok := errors.AsType[*lockclient.UnavailableError](err)
 		refused := ok && u.Cause != lockclient.CauseCut && waitCtx.Err() == nil
 		tryErr = err

@@ -63,7 +63,8 @@ func (t *Table) AcquireLock(ctx context.Context, name string, r api.LockRequest)
 	return t.acquire(ctx, name, q)
 }
 
-// authorize returns a problem if the caller may not take the lock called name.
+// authorize returns a problem if the caller may not take the lock called name. Only operators
+// may take an election's api.RequestsLock, whose holders make the leader step down.
 func (t *Table) authorize(ctx context.Context, name string) error {
 	if !strings.HasSuffix(name, api.RequestsLock("")) || t.user(ctx).IsOperator {
 		return nil
@@ -123,7 +124,7 @@ func (t *Table) ForceReleaseLock(ctx context.Context, name string) (api.Released
 // AcquireResults are the possible results of an attempt to get a lock.
 var AcquireResults = []string{"acquired", "held", "unavailable", "cancelled"}
 
-// resultOf maps err to an element of Results, or to "" if the request was invalid.
+// resultOf maps err to an element of AcquireResults, or to "" if the request was invalid.
 func resultOf(err error) string {
 	_, differs := errors.AsType[*lockclient.SlotsError](err)
 	switch {

@@ -25,10 +25,10 @@ type lockRequest struct {
 	ttl      time.Duration
 	wait     time.Duration // 0 means no waiting, forever means no limit
 	command  string
-	pid      int                 // the pid shown as holder, sent by the client; 0 means the agent's
+	pid      int                 // the pid shown as holder, sent by the client; 0 means the agent's pid
 	watchPID int                 // the pid whose exit releases the lease, or 0
 	atLeast  time.Duration       // the minimum time that the lock stays taken
-	sharing  []lockclient.Option // nil for an exclusive lock
+	sharing  []lockclient.Option // the options for a shared lock or semaphore; nil if exclusive
 
 	resumable bool
 }

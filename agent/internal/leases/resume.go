@@ -12,18 +12,18 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// A resumable lease survives a restart of the agent without a state file: the lock's
-// entry in Redis contains a hash of the lease id and its user, so the restarted agent
-// can verify both. After resuming, the client must renew the lease itself. It is not
-// tied to a connection, because the processes that inherited the original connection do
-// not have the new one.
+// A resumable lease survives a restart of the agent without a state file: the lock's entry in
+// Redis contains a hash of the lease id and its user, so the restarted agent can verify both.
+// After resuming, the client must renew the lease itself. A resumed lease is not tied to a
+// connection: the client's child processes inherited the original connection to keep the lock
+// alive, and they would not have a new one.
 
 // resumablePrefix starts the id of a resumable lease. It is not a hex digit, so no
 // other id starts with it.
 const resumablePrefix = "r"
 
-// finalRenewalTimeout bounds the renewal of a resumable hold when the agent stops. It is well within
-// closeTimeout.
+// finalRenewalTimeout bounds the renewal of a resumable hold when the agent stops. It is
+// shorter than closeTimeout, for which Close waits.
 const finalRenewalTimeout = time.Second
 
 func resumable(id string) bool { return strings.HasPrefix(id, resumablePrefix) }
@@ -81,7 +81,7 @@ func (t *Table) lockLeaseID(ctx context.Context, id string) (done func(), err er
 	}
 }
 
-// resume makes the lease id of u live, if Redis still has its hold.
+// resume adds u's lease id to the live leases again, if its lock is still held in Redis.
 func (t *Table) resume(ctx context.Context, name, id string, u access.User) error {
 	if err := t.beginRequest(u, false); err != nil {
 		return err
@@ -109,7 +109,8 @@ func notResumedProblem(name string) error {
 }
 
 // awaitRenewal returns when a third of l's time to live has passed, l has ended, or the agent
-// stops. A later call for l ends the wait too, so that each lease keeps only one connection.
+// stops. A later call for l ends the wait too, so that each lease has at most one waiting
+// request.
 func (t *Table) awaitRenewal(ctx context.Context, l *liveLease) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -71,7 +71,8 @@ func (r *Ring) After(seq uint64) ([]api.LogLine, uint64) {
 	return slices.Clone(r.lines[i:]), r.seq
 }
 
-// Wait returns nil when the newest line is no longer the one numbered seq, or ctx's error.
+// Wait blocks while seq is the number of the newest line. It returns ctx's error if ctx is
+// done first.
 func (r *Ring) Wait(ctx context.Context, seq uint64) error {
 	for {
 		r.mu.Lock()

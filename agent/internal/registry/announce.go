@@ -32,7 +32,7 @@ type Announcement struct {
 	Reason   string
 }
 
-// Announcement returns the state that this host should announce now, without its
+// Announcement returns the state that this host should announce now, without its election
 // candidates.
 func (r *Registry) Announcement() Announcement {
 	h := r.host.Load()
@@ -64,7 +64,8 @@ func (r *Registry) Sync() {
 	}
 }
 
-// announcer announces this host's tags, services, candidates and drain when they have changed.
+// announcer passes this host's tags, services, election candidates and drain state to the
+// cluster when they have changed. The cluster gossips them as this member's record.
 type announcer struct {
 	registry *Registry
 	cluster  *cluster.Cluster
@@ -72,7 +73,7 @@ type announcer struct {
 	wake     signal
 
 	changes   atomic.Uint64 // counts the changes
-	announced atomic.Uint64 // counts the changes that the View contains
+	announced atomic.Uint64 // the value of changes at the last announcement
 
 	mu              sync.Mutex // held during an announcement, to keep announcements in order
 	running         bool
@@ -103,7 +104,8 @@ func (a *announcer) run(ctx context.Context) {
 			continue
 		}
 		gap := minGap
-		// With candidates the gap stays short, because clients wait for handovers.
+		// On a host with election candidates the gap stays short, because a longer one would
+		// delay the announcement of a new leader.
 		if h := a.registry.host.Load(); len(h.candidates) == 0 {
 			gap = max(gap, time.Duration(len(h.services))*gapPerService)
 		}
@@ -146,8 +148,8 @@ func (a *announcer) announce() bool {
 	return a.cluster.Self().Index != self.Index
 }
 
-// syncChecks starts specs, the checks of candidates' instances, and stops the checks of
-// instances that are gone.
+// syncChecks starts the health checks in specs, and stops the ones that are no longer in it.
+// specs has the checks of the service instances that candidates announce, by id.
 func (a *announcer) syncChecks(h *host, specs map[string]checks.Spec) {
 	for id := range a.candidateChecks {
 		_, wanted := specs[id]
@@ -170,8 +172,8 @@ func (a *announcer) send(self cluster.Member, want Announcement, candidates []cl
 	if want.Draining != self.Draining || want.Reason != self.DrainReason {
 		errs = append(errs, a.cluster.SetDraining(want.Draining, want.Reason))
 	}
-	// New tags may need the space that removed services free, and vice versa. So tags
-	// that do not fit yet are set again after the services.
+	// The record has a size limit. New tags may need the space that removed services free, and
+	// vice versa. So tags that do not fit yet are set again after the services.
 	retryTags := !maps.Equal(want.Tags, self.Tags) && a.cluster.SetTags(want.Tags) != nil
 	hasServices := len(want.Services)+len(self.Services) > 0
 	servicesChanged := hasServices && !reflect.DeepEqual(want.Services, self.Services)

@@ -16,9 +16,9 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// Elections manages the leader election candidates of this host. Candidates share the
-// announcement's size limit and the ownership rules with services. They are not
-// persisted.
+// Elections manages the leader election candidates of this host. Candidates count toward the
+// same size limit of the host's announcement as services, and have the same rules about which
+// user may change them. They are not persisted.
 type Elections struct {
 	Registry     *Registry    // must have been started
 	CheckSettled func() error // returns an error while the cluster's View is too incomplete to act on
@@ -33,8 +33,8 @@ const (
 	// candidateKeepAlive is the longest time between two messages to a candidate.
 	// Keep-alives let each side notice that the other is gone.
 	candidateKeepAlive = 5 * time.Second
-	// minViewInterval is the minimum time between two views sent to a candidate. A view
-	// of 1,024 shards takes 40 KB.
+	// minViewInterval is the minimum time between two views (snapshots of the election) sent
+	// to a candidate. A view of 1,024 shards takes 40 KB.
 	minViewInterval = 10 * time.Millisecond
 )
 
@@ -80,7 +80,7 @@ func (el Elections) Campaign(ctx context.Context, name string, c api.Candidacy, 
 			lastSent = time.Now()
 			err = send(&current)
 			if c.Service != nil {
-				r.announcer.wake.send() // a claim may have been superseded
+				r.announcer.wake.send() // another candidate may own one of its shards now
 			}
 			time.Sleep(minViewInterval)
 		case time.Since(lastSent) < candidateKeepAlive:
@@ -103,17 +103,18 @@ func (el Elections) Campaign(ctx context.Context, name string, c api.Candidacy, 
 	return api.KindNotPossible.Problem("another connection has taken the id of this candidate", "give each candidate an id of its own")
 }
 
-// mayRestart reports whether v is the view of an agent that is stopping and may be back
-// soon. Such a view shows the host as drained and would make the candidate give up its
-// work, so it is withheld. A candidate that reports no state still gets the view: it is
-// a v0.3.0 client, and would never yield if the agent stayed away.
+// mayRestart reports whether v is the view of an agent that is stopping and may be back soon.
+// Such a view shows the host as drained and would make the candidate give up its work, so
+// Campaign does not send it. mayRestart returns false for a v0.3.0 client, recognized by its
+// missing State: without that view it would keep its work even if the agent never came back.
 func (el Elections) mayRestart(c api.Candidacy, v *cluster.View) bool {
 	hasLeft := slices.ContainsFunc(v.Members, func(m cluster.Member) bool { return m.Self && m.State == cluster.Left })
 	return hasLeft && c.State != nil && !el.IsLeaving()
 }
 
-// keepVerifying reviews the claims of e at intervals, until stop is called. A candidate that is
-// frozen keeps its connection, but loses its locks.
+// keepVerifying checks periodically in Redis that e still holds the locks of the shards that
+// it claims, until stop is called. An open connection does not prove that: a frozen candidate
+// keeps its connection, but loses its locks.
 func (el Elections) keepVerifying(ctx context.Context, e *election.Entry) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
@@ -131,7 +132,8 @@ func (el Elections) keepVerifying(ctx context.Context, e *election.Entry) (stop 
 	}
 }
 
-// SetOwnedShards replaces the shard claims of a local candidate, and its state if req contains one.
+// SetOwnedShards sets the shards that a candidate of this host claims to own. If req contains
+// a state, it also replaces the candidate's state.
 func (el Elections) SetOwnedShards(ctx context.Context, name, id string, req api.OwnRequest) error {
 	r := el.Registry
 	e := r.host.Load().candidate(name, id)
@@ -176,8 +178,9 @@ func (h *host) hasCandidateFor(name string) bool {
 func (h *host) addCandidate(caller access.Caller, e *election.Entry) error {
 	old := h.candidate(e.Election, e.ID)
 	before := h.userQuotaUsage()
-	// A candidate with a higher fence could hide the instances of another user's
-	// candidate.
+	// All candidates of one election on this host must belong to the caller. Otherwise the new
+	// one could claim a higher fence (fencing token), and so hide the service instances of
+	// another user's candidate.
 	for _, other := range h.candidates {
 		if err := authorize(caller, e.Election, other.Owner); err != nil && other.Election == e.Election {
 			return err

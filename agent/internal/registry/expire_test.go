@@ -21,7 +21,7 @@ func TestExpiryOfOneCheck(t *testing.T) {
 		}
 		r.Stop()
 		r = openRegistry(t, disk)
-		if err := r.ReportCheck(t.Context(), "web", 1, api.PassRequest{}); err != nil {
+		if err := r.ReportCheckAt(t.Context(), "web", 1, api.PassRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		for _, step := range []struct {

@@ -23,13 +23,13 @@ type host struct {
 	candidates []*election.Entry
 }
 
-// An entry is a valid Service with its encodings, so that a change of one service does not
-// encode the others again. It never changes.
+// An entry is a valid Service with its cached JSON encoding and size, so that a change of one
+// service does not encode the others again. It is immutable.
 type entry struct {
 	Service
 	added         time.Time
 	foldedName    string // foldCase(Name)
-	encoded       []byte // the service's JSON in the state file; nil if Fixed
+	encoded       []byte // the service's JSON in the state file; nil if FromConfig
 	schema        string // the lowest state file schema that can hold encoded
 	announcedSize int    // bytes in the announcement, while unchecked and not drained
 }
@@ -41,7 +41,7 @@ func newEntry(s Service) *entry {
 	}
 	if !s.Local {
 		e.announcedSize = jsonSize(s.Service) + len(",")
-		if s.hasLongTag() { // the record has a second list, with a placeholder for each short tag
+		if s.hasLongTag() { // long tags are announced in a second list, with "" for each short one
 			e.announcedSize += jsonSize(s.Key()) + len(":[],") + len(s.Tags)*len(`"",`)
 		}
 	}
@@ -109,7 +109,8 @@ func (h *host) instancesOf(name string) (out []*entry) {
 	return out
 }
 
-// restore adds a stored service, unless it is invalid or does not fit any more.
+// restore adds a service from the state file. It fails if the service is invalid, its id is
+// taken, or the announcement has no room. singleHost is as in Service.Validate.
 func (h *host) restore(s Service, singleHost bool) error {
 	if errs := s.Validate(singleHost); errs != nil {
 		return errs
@@ -135,9 +136,9 @@ const (
 	hostReserve    = 2 << 10
 )
 
-// validateRecord returns an error if the tags, drains, services and candidates cannot
-// be announced together. Each service is known to be valid, so the services are encoded
-// again only if the host has candidates or the estimated size exceeds the limit.
+// validateRecord returns an error if the tags, drains, services and candidates cannot be
+// announced together in one gossip record. Each service is known to be valid, so the services
+// are encoded again only if the host has candidates or the estimated size exceeds the limit.
 func (h *host) validateRecord() error {
 	tags := h.overrides.apply(h.tags)
 	reserved := election.LargestAnnouncement(h.candidates)

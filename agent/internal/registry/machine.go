@@ -14,9 +14,10 @@ import (
 	"github.com/peerhq/peer/agent/internal/diskqueue"
 )
 
-// machine.json records the machine on which the state file was created. This
-// distinguishes a renamed host from a clone of its disk. It is a separate file so that
-// the format of the state file stays unchanged.
+// machine.json records the machine on which the state file (the stored services, tags and
+// drains) was created. When the member's name differs from the one in the state file, this
+// distinguishes a renamed host from a clone of its disk. It is a separate file so that the
+// format of the state file stays unchanged.
 const (
 	machineFileName = "machine.json"
 	schemaMachine   = "peer.machine/v1"
@@ -58,7 +59,7 @@ func fingerprint(root fs.FS, dataDir string) string {
 		}
 	}
 	id := read("etc/machine-id")
-	if len(cards) == 0 && id != "" { // Docker gives the same addresses on every host
+	if len(cards) == 0 && id != "" { // only with a machine id: Docker reuses MAC addresses across hosts
 		cards = virtual
 	}
 	if len(cards) == 0 {
@@ -80,8 +81,9 @@ func (f *stateFile) recordedMachine() string {
 	return m.Fingerprint
 }
 
-// recordMachine stores this machine's fingerprint, unless the data dir still holds the
-// state of another machine: a clone may boot once under the name of its original.
+// recordMachine stores this machine's fingerprint. It keeps the fingerprint of another machine
+// while that machine's state file is in use: a clone may boot once under its original's name,
+// and must still be recognized as a clone after it is renamed.
 func (f *stateFile) recordMachine() error {
 	if f.path == "" || f.machine == "" || f.unusable {
 		return nil

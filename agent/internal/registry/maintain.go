@@ -19,21 +19,21 @@ const (
 	minRoundInterval = 100 * time.Millisecond
 )
 
-// maintainer does the background work of a Registry that may block on the disk: it
-// removes expired services, stores TTL reports, and retries failed writes of the state
-// file.
+// maintainer does the background work of a Registry that may block on the disk: it removes
+// expired services, stores the health reports of TTL checks, and retries failed writes of the
+// state file.
 type maintainer struct {
 	registry  *Registry
 	wake      signal
 	reports   reportFile
-	withdrawn map[string]bool // the expired services of the configuration, by key
+	withdrawn map[string]bool // keys of configured services that have expired and are not announced
 }
 
 func (m *maintainer) run(ctx context.Context) {
 	for {
 		wait := min(m.expire(), m.reports.store(m.registry, false))
 		if err := m.registry.flush(); errors.Is(err, diskqueue.ErrTimeout) {
-			wait = min(wait, time.Second) // the hung write may still land, with a rejected change
+			wait = min(wait, time.Second) // the write may finish late and store a rejected change: overwrite it soon
 		} else if err != nil {
 			wait = min(wait, storeRetryInterval)
 		}

@@ -16,10 +16,11 @@ type overrides struct {
 	Tags      map[string]*string `json:"tags,omitempty"`    // null removes a configured tag
 	HostDrain *string            `json:"drained,omitempty"` // the reason, if the whole host is drained
 
-	// InstanceDrains and ByName hold drain reasons. Their entries outlive the registrations.
+	// InstanceDrains and ServiceDrains hold drain reasons. An entry stays when its service is
+	// deregistered.
 	InstanceDrains map[string]string `json:"drained_services,omitempty"` // single instances, by key
 	ServiceDrains  map[string]string `json:"drained_names,omitempty"`    // whole services, by name
-	// Undrained lists the instances that were undrained while their service is in ByName.
+	// Undrained lists the instances that were undrained while their service is in ServiceDrains.
 	// It maps the instance's key to the service's name.
 	Undrained map[string]string `json:"undrained,omitempty"`
 }
@@ -57,7 +58,7 @@ func (o overrides) apply(tags map[string]string) map[string]string {
 	return out
 }
 
-// validate returns an error if the reason of a drain cannot be announced.
+// validate returns an error if a drain's reason is not valid for gossip.
 func (o overrides) validate() error {
 	reasons := slices.AppendSeq(slices.Collect(maps.Values(o.InstanceDrains)), maps.Values(o.ServiceDrains))
 	if o.HostDrain != nil {
@@ -203,8 +204,8 @@ func (h *host) drainService(name string, instances []*entry, q api.DrainRequest)
 	}
 }
 
-// drainInstance starts or ends the drain of the instance with that key. It can be ended while
-// nothing is registered with that key.
+// drainInstance starts or ends the drain of the instance with that key. A drain can be ended
+// even if the instance is no longer registered.
 func (h *host) drainInstance(key string, q api.DrainRequest) error {
 	e := h.find(key)
 	o := &h.overrides
@@ -224,7 +225,7 @@ func (h *host) drainInstance(key string, q api.DrainRequest) error {
 	return nil
 }
 
-// clearRegisteredDrain ends the drain with which e was registered.
+// clearRegisteredDrain clears the Draining flag that e's registration has set.
 func (h *host) clearRegisteredDrain(e *entry) {
 	if s := e.Service; s.Draining {
 		s.Draining = false

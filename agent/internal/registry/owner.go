@@ -11,12 +11,12 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 )
 
-// A service, with all instances of its name on this host, belongs to the user who
-// registered it first. As in DNS, upper and lower case are the same. Only that user and
-// operators may replace or remove instances, or add new ones. Services in the
-// configuration, and those registered with the token, belong to the agent's own user. A
-// service that was registered over TCP without the token has no owner, and any caller
-// may change it, until a user registers it again at the unix socket.
+// A service, with all instances of its name on this host, belongs to the user who registered
+// it first. As in DNS, names are case-insensitive. Only that user and operators may replace or
+// remove instances, or add new ones. Services in the configuration, and those registered with
+// the agent's API token, belong to the agent's own user. A service that was registered over
+// TCP without the token has no owner, and any caller may change it, until a user registers it
+// again at the unix socket.
 
 // ownerOf returns the owner of a new registration by c, or nil if the user is unknown.
 func ownerOf(c access.Caller) *int {
@@ -87,9 +87,9 @@ func (h *host) userQuotaUsage() float64 {
 	return max(float64(stored)/(maxRegisteredBytes/2), float64(announced)/(maxRecordBytes/2))
 }
 
-// checkUserQuota returns a problem with the given fix if c is not an operator and its
-// change has raised userQuotaUsage above both 1 and before, the usage prior to the
-// change.
+// checkUserQuota returns a problem with the given fix if a change by c exceeds the quota.
+// before is userQuotaUsage prior to the change. Operators are exempt, and so is a change that
+// does not raise the usage.
 func (h *host) checkUserQuota(c access.Caller, before float64, fix string) error {
 	if c.IsOperator() || h.userQuotaUsage() <= max(before, 1) {
 		return nil

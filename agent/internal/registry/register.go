@@ -56,8 +56,8 @@ func (h *host) register(caller access.Caller, s Service) error {
 	}
 	switch old := h.find(key); {
 	case old == nil:
-		// Routes resolve an id before a name, so one user's id must not be another's
-		// service name.
+		// The API looks up an argument as an instance id first, and then as a service name. So
+		// one user's id must not equal another user's service name, which it would shadow.
 		if other := h.find(s.Name); other != nil && other.Name != s.Name && !reflect.DeepEqual(h.owner(other.Name, other.Owner), ownerOf(caller)) {
 			return api.KindServiceID.Problem(fmt.Sprintf("the name %q is the id of the service %q of this host", text.Clip(s.Name), text.Clip(other.Name)),
 				"give that service another id, or this one another name")
@@ -112,14 +112,15 @@ func (r *Registry) Deregister(ctx context.Context, name string) error {
 // maxOutput is the maximum length of a TTL report's output, in bytes.
 const maxOutput = 500
 
-// ReportCheck sets the health that a service with a TTL check reports. name is as in Deregister.
+// ReportCheck records a health report (passing, warning or critical) for a service's TTL
+// checks. name is as in Deregister.
 func (r *Registry) ReportCheck(ctx context.Context, name string, p api.PassRequest) error {
-	return r.ReportCheck(ctx, name, -1, p)
+	return r.ReportCheckAt(ctx, name, -1, p)
 }
 
-// ReportCheck is like ReportCheck, but updates only the check with index i, or all checks if i
+// ReportCheckAt is like ReportCheck, but updates only the check with index i, or all checks if i
 // is -1.
-func (r *Registry) ReportCheck(_ context.Context, name string, i int, p api.PassRequest) error {
+func (r *Registry) ReportCheckAt(_ context.Context, name string, i int, p api.PassRequest) error {
 	p.Health = cmp.Or(p.Health, checks.Passing)
 	if !isHealth(string(p.Health)) {
 		return api.KindBadRequest.Problem(fmt.Sprintf("health %q", text.Clip(string(p.Health))), "want passing, warning or critical")
@@ -141,8 +142,8 @@ func isHealth(s string) bool {
 	return s == checks.Passing || s == checks.Warning || s == checks.Critical
 }
 
-// ReportLoad sets how busy a service is. name is as in Deregister. Gossip carries the load to all
-// members within seconds.
+// ReportLoad records a service's load report: 0 is idle, 1 is fully loaded. name is as in
+// Deregister. Gossip carries the load to all members within seconds.
 func (r *Registry) ReportLoad(_ context.Context, name string, q api.LoadRequest) error {
 	key, err := r.resolveExisting(name)
 	if err != nil {
@@ -152,14 +153,14 @@ func (r *Registry) ReportLoad(_ context.Context, name string, q api.LoadRequest)
 	switch err := r.announcer.cluster.SetLoad(key, q.Load); {
 	case errors.Is(err, cluster.ErrLoad):
 		return api.KindBadRequest.Problem(fmt.Sprintf("load %g", q.Load), err.Error())
-	case err != nil: // it is not announced
+	case err != nil: // the service is not announced
 		return NoServiceProblem(name)
 	}
 	return nil
 }
 
 // resolveExisting is like resolveKey, but returns an error unless the key belongs to a
-// registered service or to a candidate's checked instance.
+// registered service, or to a health-checked instance that an election candidate announces.
 func (r *Registry) resolveExisting(name string) (string, error) {
 	key, err := r.host.Load().resolveKey(name)
 	if err == nil && r.LocalDetails(key) == nil {

@@ -1,9 +1,10 @@
 // Package registry manages the services, tags, drains and election candidates of this
 // host.
 //
-// It validates a service once, whatever its source, decides who may change it, runs its checks,
-// stores the change, and then announces it. After an error nothing has changed. Errors of
-// requests are an *api.Problem. The package knows no other host, and no protocol.
+// The registry validates each service, whatever its source, authorizes changes, and runs the
+// health checks. It stores a change in the state file before it announces the change to the
+// cluster. After an error nothing has changed. Errors of requests are an *api.Problem. The
+// package does not deal with other hosts or with network protocols.
 //
 // A Registry has two goroutines from Start to Stop: the announcer's and the maintainer's.
 package registry
@@ -65,7 +66,7 @@ type Registry struct {
 
 	mu    sync.Mutex // held during a change
 	file  stateFile
-	dirty bool // the file may differ from host
+	dirty bool // the state file may be out of date
 }
 
 // dirLockWait is how long an agent waits for another agent to release the data dir.
@@ -132,7 +133,8 @@ func (r *Registry) lockDataDir(dir string, logger hclog.Logger) bool {
 	return true
 }
 
-// Start begins to announce changes to c, which was started with the Announcement.
+// Start begins to announce changes through c. The caller must have started c with the result
+// of Announcement as its initial state.
 func (r *Registry) Start(c *cluster.Cluster, resolver *election.Resolver) {
 	r.announcer.cluster = c
 	r.announcer.resolver = resolver
@@ -226,7 +228,7 @@ func (r *Registry) Configure(tags map[string]string, services []Service) error {
 			switch now := h.find(s.Key()); {
 			case s.FromConfig:
 				if now != nil && reflect.DeepEqual(now.Service, s.Service) {
-					h.put(s) // keeps the expiry timer running
+					h.put(s) // reuse the entry, so that its time until expiry is not reset
 				}
 			case now == nil:
 				h.put(s)
@@ -263,7 +265,7 @@ func (r *Registry) applyAndStore(bestEffort bool, f func(h *host) error) error {
 			}
 			return err
 		}
-		err = nil // an earlier change is not stored yet
+		err = nil // this change needs no write; only an earlier one is still unstored
 	}
 	r.dirty = dirty
 	r.publish(old, next)

@@ -10,11 +10,11 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 )
 
-// The last reports of services with a TTL check are stored in a separate file, so that
-// they stay valid across a restart. The file is written when a health status changes
-// and when the agent stops. Reports that only renew a status are batched, once per
-// reportsWriteInterval: after a crash they expire at most that much earlier, and never
-// later. An unusable file loses only its reports.
+// A service with a TTL check reports its own health, and each report is valid for the TTL. The
+// latest reports are stored in reports.json, so that they stay valid across a restart. The
+// file is written when a health status changes and when the agent stops. Reports that only
+// renew a status are batched, once per reportsWriteInterval: after a crash they expire at most
+// that much earlier, and never later. An unusable file loses only its reports.
 const (
 	reportsFileName      = "reports.json"
 	schemaReports        = "peer.ttl-reports/v1"
@@ -38,8 +38,8 @@ type report struct {
 	At     time.Time `json:"at"`
 }
 
-// reportFile reads and writes reports.json. Only the maintainer goroutine uses it while
-// it runs, so it needs no lock.
+// reportFile reads and writes reports.json. It needs no lock: while the registry runs, only
+// its maintainer goroutine uses the reportFile.
 type reportFile struct {
 	stored      []report
 	lastAttempt time.Time // when the last write ended

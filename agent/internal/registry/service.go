@@ -16,9 +16,9 @@ import (
 // Service is the record of one instance on this host, whether it comes from the configuration,
 // a request or the state file.
 type Service struct {
-	// Service is the announced record, without Health and Failing. Weight is at least
-	// 1. Draining and DrainReason are the instance's own drain, which ends with its
-	// registration.
+	// Service is the announced record, without Health and Failing. Weight is at least 1.
+	// Draining and DrainReason come from the registration. Unlike an operator's drain, they
+	// end when the instance is deregistered.
 	cluster.Service
 	Checks      []checks.Spec // without checks the service is always healthy
 	ExpireAfter time.Duration // how long it may be critical before it is removed; 0 means forever
@@ -56,7 +56,7 @@ func FromAPI(name string, r api.Registration) Service {
 // MaxChecks is the most checks that one service may have.
 const MaxChecks = 16
 
-// hasLongTag reports whether s has a tag that v0.3.0 refuses.
+// hasLongTag reports whether s has a tag that is longer than agents of v0.3.0 accept.
 func (s Service) hasLongTag() bool {
 	const maxShortTag = 255 // bytes
 	return slices.ContainsFunc(s.Tags, func(tag string) bool { return len(tag) > maxShortTag })
@@ -87,8 +87,8 @@ func (all FieldErrors) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Validate returns all errors in s, or nil. If the whole cluster runs on this host (alone),
-// loopback addresses are allowed.
+// Validate returns all errors in s, or nil. singleHost means that the whole cluster runs on
+// this host, which allows loopback addresses.
 func (s Service) Validate(singleHost bool) (errs FieldErrors) {
 	bad := func(field, format string, args ...any) {
 		errs = append(errs, &FieldError{-1, field, fmt.Errorf("service %q: %w", text.Clip(s.Name), fmt.Errorf(format, args...))})

@@ -36,8 +36,9 @@ const (
 	maxStateBytes      = 1 << 20
 	maxRegisteredBytes = maxStateBytes / 2 // the other half is for tags and drains
 
-	// A file has the lowest schema that holds its services, so that an earlier release can
-	// read it until a feature is used that it would silently drop.
+	// The file is written with the oldest schema that can represent its services. So an
+	// earlier release can still read the file, unless a service uses a newer feature, which
+	// that release would silently drop.
 	schemaV1 = "peer.kept-services/v1"
 	schemaV2 = "peer.kept-services/v2"
 	schemaV3 = "peer.kept-services/v3"
@@ -66,7 +67,7 @@ type storedService struct {
 	Tags     []string          `json:"tags,omitempty"`
 	Weight   *int              `json:"weight,omitempty"`
 	Meta     map[string]string `json:"meta,omitempty"`
-	Check    *storedCheck      `json:"check,omitempty"` // the first: v0.1.0 reads no other
+	Check    *storedCheck      `json:"check,omitempty"` // the first check; v0.1.0 does not read Checks
 	Checks   []storedCheck     `json:"checks,omitempty"`
 	Draining bool              `json:"draining,omitempty"`
 	Local    bool              `json:"local,omitempty"`
@@ -79,7 +80,8 @@ type storedService struct {
 	TaggedAddresses map[string]cluster.TaggedAddress `json:"tagged_addresses,omitempty"`
 }
 
-// storedCheck is a checks.Spec in the file. Initial is not stored: it must not outlive a report.
+// storedCheck is a checks.Spec in the file. Spec.Initial, the health before the first result,
+// is not stored: after a restart it would replace newer results.
 type storedCheck struct {
 	api.ServiceCheck
 	ID    string `json:"id,omitempty"`
@@ -239,9 +241,9 @@ func (f *stateFile) owns(st state) bool {
 	return f.machine != "" && f.machine == f.recordedMachine()
 }
 
-// restoreSetAside moves the set-aside file back if it carries this member's name, and
-// reports whether the state file should be read again. With swap, the current file is
-// set aside in its place.
+// restoreSetAside undoes an earlier setAside if the renamed file carries this member's name.
+// It reports whether the state file should be read again. If swap is true, a state file
+// exists, and the two files are exchanged.
 func (f *stateFile) restoreSetAside(swap bool) bool {
 	aside := f.path + asideSuffix
 	spare := f.path + ".swap"
@@ -257,7 +259,7 @@ func (f *stateFile) restoreSetAside(swap bool) bool {
 	return true
 }
 
-// setAside renames an unusable file, and returns its new name.
+// setAside renames an unusable state file by appending asideSuffix, and returns its new name.
 func (f *stateFile) setAside() (string, error) {
 	aside := f.path + asideSuffix
 	err := f.fs.Rename(f.path, aside)
@@ -266,7 +268,7 @@ func (f *stateFile) setAside() (string, error) {
 }
 
 // write stores h, unless the file already has that content. Its error wraps
-// errNotStored. After diskqueue.ErrHangs the write may still complete, and until then
+// errNotStored. After diskqueue.ErrTimeout the write may still complete, and until then
 // further writes fail quickly.
 func (f *stateFile) write(h *host) error {
 	if f.path == "" {

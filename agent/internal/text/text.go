@@ -11,10 +11,10 @@ import (
 // fits two lines of a terminal.
 const maxNamed = 3
 
-// ShortList names the first items and counts the others: a, b, c and 7 more.
+// ShortList joins the first maxNamed items and counts the others: "a, b, c and 7 more".
 func ShortList(items []string) string { return ShortListSep(items, ", ", " and ") }
 
-// ShortListSep is like Several with other separators, for items that contain commas.
+// ShortListSep is like ShortList with other separators, for items that contain commas.
 func ShortListSep(items []string, comma, and string) string {
 	out := strings.Join(items[:min(maxNamed, len(items))], comma)
 	if more := len(items) - maxNamed; more > 0 {
