@@ -103,9 +103,9 @@ func closeAll(listeners ...net.Listener) {
 func explainListen(path, flag, addr string, err error) error {
 	var fix string
 	if path == "http.socket" {
-		fix = sandbox.Fix(filepath.Dir(addr), err)
+		fix = sandbox.Hint(filepath.Dir(addr), err)
 	} else {
-		fix = sandbox.PortFix(addr, err)
+		fix = sandbox.PortHint(addr, err)
 	}
 	switch {
 	case fix != "":

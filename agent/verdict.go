@@ -26,7 +26,7 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 	drained := []string{}
 	for _, m := range v.Members {
 		if m.Draining && m.Live() {
-			drained = append(drained, describe.Drain(m.Name+" draining", m.DrainReason))
+			drained = append(drained, describe.WithDrainReason(m.Name+" draining", m.DrainReason))
 		}
 		why := memberProblem(m, now)
 		switch {

@@ -153,10 +153,10 @@ func (g *Group) start(ctx context.Context) error {
 	}
 	engine := elector.Config{
 		Name: cfg.Name, ID: id, Shards: cfg.Shards, Service: cfg.Service != nil, Announcer: campaign,
-		Retryable: lockclient.Temporary, Describe: func(err error) string { return lockinfo.Cause(err).Error() },
+		Retryable: lockclient.Temporary, DescribeError: func(err error) string { return lockinfo.Cause(err).Error() },
 		Run: g.run, Notify: g.log,
 	}
-	engine.Locker, engine.Board = toElectorLocker(cfg.Locks)
+	engine.Locker, engine.Publisher = toElectorLocker(cfg.Locks)
 	if cfg.Check != nil {
 		engine.Check = &elector.Check{Probe: cfg.Check, Interval: elector.CheckInterval(cfg.CheckInterval, cfg.FailoverAfter), FailAfter: cfg.FailoverAfter}
 	}
@@ -201,7 +201,7 @@ func (g *Group) run(ctx context.Context, term elector.Term) elector.Result {
 func (g *Group) log(note elector.Note) {
 	log := g.cfg.Logger.With("election", g.cfg.Name)
 	switch {
-	case note.GivesUp:
+	case note.IsReleaseReason:
 		log.Info("giving up the shard", "shard", note.Shard, "reason", note.Text)
 	case note.Shard == rules.None:
 		log.Warn(note.Text)

@@ -155,9 +155,9 @@ func TestPriority(t *testing.T) {
 	e.awaitStandbys(1)
 	started := time.Now()
 	e.startCandidate("b", "--priority=5") // through its agent
-	time.Sleep(rules.PriorityAfter / 2)   // leaves the wait below enough time on a busy machine
+	time.Sleep(rules.PreemptAfter / 2)    // leaves the wait below enough time on a busy machine
 	high := e.awaitRunningOn(0, "b", low)
-	if took := time.Since(started); took < rules.PriorityAfter {
+	if took := time.Since(started); took < rules.PreemptAfter {
 		t.Errorf("the leader was preempted after %v", took)
 	}
 	if !a.stderrContains("b waits with the priority 5")() || ahead.stderrContains("elected")() {

@@ -32,12 +32,12 @@ func TestJobsEndWithTheirContexts(t *testing.T) {
 			name := fmt.Sprint(way, i)
 			file := filepath.Join(t.TempDir(), "state")
 			j := shellJob(name, fmt.Sprintf(`trap 'echo term >%[1]s; exit' TERM; echo runs >%[1]s; while :; do sleep 0.05; done 2>/dev/null`, file))
-			j.Forever = true
+			j.WaitForever = true
 			j.Grace = 5 * time.Second
 			host.Out = j.Out
 			ctx, cancel := context.WithCancelCause(t.Context())
 			defer cancel(nil)
-			locks, err := j.Locker(ctx, host)
+			locks, err := j.OpenLocker(ctx, host)
 			if err != nil {
 				t.Fatal(err)
 			}

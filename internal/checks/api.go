@@ -10,8 +10,8 @@ import (
 // FromAPI converts the check of a service registration to a Spec, without validating it.
 func FromAPI(c api.ServiceCheck) Spec {
 	s := Spec{
-		HTTP: c.HTTP, TCP: c.TCP, GRPC: c.GRPC, TTL: Millis(c.TTLMS),
-		Interval: Millis(c.IntervalMS), Timeout: Millis(c.TimeoutMS), Rise: c.Rise, Fall: c.Fall,
+		HTTP: c.HTTP, TCP: c.TCP, GRPC: c.GRPC, TTL: FromMillis(c.TTLMS),
+		Interval: FromMillis(c.IntervalMS), Timeout: FromMillis(c.TimeoutMS), Rise: c.Rise, Fall: c.Fall,
 		Method: c.Method, DisableRedirects: c.DisableRedirects,
 		GRPCUseTLS: c.GRPCUseTLS, TLSSkipVerify: c.TLSSkipVerify, TLSServerName: c.TLSServerName, CAFile: c.CAFile,
 	}
@@ -21,9 +21,9 @@ func FromAPI(c api.ServiceCheck) Spec {
 	return s
 }
 
-// API is the inverse of FromAPI. The result contains the header values, which are secrets: it is
+// ToAPI is the inverse of FromAPI. The result contains the header values, which are secrets: it is
 // for the state file, not for display.
-func (s Spec) API() api.ServiceCheck {
+func (s Spec) ToAPI() api.ServiceCheck {
 	c := api.ServiceCheck{
 		HTTP: s.HTTP, TCP: s.TCP, GRPC: s.GRPC, TTLMS: s.TTL.Milliseconds(),
 		IntervalMS: s.Interval.Milliseconds(), TimeoutMS: s.Timeout.Milliseconds(), Rise: s.Rise, Fall: s.Fall,
@@ -36,9 +36,9 @@ func (s Spec) API() api.ServiceCheck {
 	return c
 }
 
-// Millis converts milliseconds, as in the API's _ms fields, to a duration. A value that overflows
+// FromMillis converts milliseconds, as in the API's _ms fields, to a duration. A value that overflows
 // becomes the longest duration, which validation refuses.
-func Millis(ms int64) time.Duration {
+func FromMillis(ms int64) time.Duration {
 	if ms > math.MaxInt64/int64(time.Millisecond) || ms < -math.MaxInt64/int64(time.Millisecond) {
 		return math.MaxInt64
 	}

@@ -64,7 +64,7 @@ type Checker struct {
 
 // check is one check of a service. The Checker's mu guards status and streak.
 type check struct {
-	name     string // the name of the service
+	service  string // the name of the service
 	spec     Spec
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -131,16 +131,16 @@ func (c *Checker) Set(name string, specs ...Spec) error {
 // start starts a check of a service. previous contains the service's old checks. The caller holds
 // c.mu.
 func (c *Checker) start(name string, spec Spec, previous []*check) *check {
-	chk := &check{name: name, spec: spec, reported: make(chan struct{}, 1)}
+	chk := &check{service: name, spec: spec, reported: make(chan struct{}, 1)}
 	chk.ctx, chk.cancel = context.WithCancel(c.ctx)
 	chk.status = Status{Kind: spec.Kind(), Target: spec.Target(), Health: cmp.Or(spec.Initial, Critical), Output: "not checked yet", Since: time.Now()}
 	if spec.TTL != 0 {
 		chk.status.Output = "no report yet"
 	}
 	var same []Status // the statuses of old checks with the same address and ID
-	for _, b := range previous {
-		if b.spec.address() == spec.address() && b.spec.ID == spec.ID {
-			same = append(same, b.status)
+	for _, old := range previous {
+		if old.spec.address() == spec.address() && old.spec.ID == spec.ID {
+			same = append(same, old.status)
 		}
 	}
 	if len(same) > 0 && worst(same).Health != Critical {
@@ -155,15 +155,15 @@ func (c *Checker) start(name string, spec Spec, previous []*check) *check {
 // Status returns the status of the worst check of the service called name, or false if it
 // has no checks.
 func (c *Checker) Status(name string) (Status, bool) {
-	all := c.All(name)
+	all := c.Statuses(name)
 	if len(all) == 0 {
 		return Status{}, false
 	}
 	return worst(all), true
 }
 
-// All returns the status of each check of the service called name, in the order of Set.
-func (c *Checker) All(name string) []Status {
+// Statuses returns the status of each check of the service called name, in the order of Set.
+func (c *Checker) Statuses(name string) []Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var out []Status
@@ -173,37 +173,37 @@ func (c *Checker) All(name string) []Status {
 	return out
 }
 
-// Pass sets the health that a service reports about itself, for its checks of kind ttl. It
+// Report sets the health that a service reports about itself, for its checks of kind ttl. It
 // is valid for the TTL. The error is ErrUnknown or ErrNotTTL.
-func (c *Checker) Pass(name, health, output string) error {
-	return c.report(name, -1, health, output, time.Time{})
+func (c *Checker) Report(name, health, output string) error {
+	return c.applyReport(name, -1, health, output, time.Time{})
 }
 
-// PassOne is like Pass, but only for the check with index i in the order given to Set.
-func (c *Checker) PassOne(name string, i int, health, output string) error {
-	return c.report(name, i, health, output, time.Time{})
+// ReportOne is like Pass, but only for the check with index i in the order given to Set.
+func (c *Checker) ReportOne(name string, i int, health, output string) error {
+	return c.applyReport(name, i, health, output, time.Time{})
 }
 
 // Restore is like PassOne, for a report that was made at an earlier time, before a restart. It
 // ignores a report that has expired, lies in the future, or is older than the check's last one.
 func (c *Checker) Restore(name string, i int, health, output string, at time.Time) {
 	if !at.IsZero() {
-		_ = c.report(name, i, health, output, at) // the checks may have changed since
+		_ = c.applyReport(name, i, health, output, at) // the checks may have changed since
 	}
 }
 
-// report applies a service's report to its TTL check with the index only, or to all its TTL checks
+// applyReport applies a service's report to its TTL check with the index only, or to all its TTL checks
 // if only is negative. at is the time of a restored report, and zero for a new report.
-func (c *Checker) report(name string, only int, health, output string, at time.Time) error {
+func (c *Checker) applyReport(name string, index int, health, output string, at time.Time) error {
 	c.mu.Lock()
-	if len(c.checks[name]) <= max(only, 0) {
+	if len(c.checks[name]) <= max(index, 0) {
 		c.mu.Unlock()
 		return ErrUnknown
 	}
 	hasTTLCheck := false
 	var changed []*check
 	for i, chk := range c.checks[name] {
-		selected := only < 0 || i == only
+		selected := index < 0 || i == index
 		if chk.spec.TTL == 0 || !selected {
 			continue
 		}
@@ -260,11 +260,11 @@ func (c *Checker) watch(chk *check) {
 		wait = 0
 	}
 	for sleep(chk.ctx, wait) {
-		health, recorded := c.runProbe(chk, starting)
+		health, recordedAt := c.runProbe(chk, starting)
 		// A new random interval each time spreads the checks of hosts that started
 		// together.
 		jittered := chk.spec.Interval*9/10 + rand.N(chk.spec.Interval/5+1) // ± 10 %
-		wait = jittered - time.Since(recorded)
+		wait = jittered - time.Since(recordedAt)
 		starting = starting && health == Critical
 		if starting {
 			// This notices a started service with a delay of at most about an eighth of its startup
@@ -284,24 +284,24 @@ func (c *Checker) firstProbeWindow() time.Duration {
 
 // runProbe probes once and records the result as soon as it is known. It returns the health, and
 // when it was recorded.
-func (c *Checker) runProbe(chk *check, starting bool) (health string, recorded time.Time) {
+func (c *Checker) runProbe(chk *check, starting bool) (health string, recordedAt time.Time) {
 	began := time.Now()
 	var recordedOutput string
 	record := func(health, output string) {
 		c.recordResult(chk, health, output, time.Since(began), starting)
-		recorded = time.Now()
+		recordedAt = time.Now()
 		recordedOutput = output
 	}
 	health, output := c.probe(chk.ctx, chk.spec, record)
-	if recorded.IsZero() {
+	if recordedAt.IsZero() {
 		record(health, output)
-		return health, recorded
+		return health, recordedAt
 	}
 	// The result counts once for Rise and Fall, so only its output is corrected.
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	chk.status.Output = strings.Replace(chk.status.Output, recordedOutput, output, 1)
-	return health, recorded
+	return health, recordedAt
 }
 
 // recordResult records the result of a probe, and reports a change of health. While the service is
@@ -369,11 +369,11 @@ func (c *Checker) watchTTL(chk *check) {
 
 func (c *Checker) notifyChange(chk *check, health, output string) {
 	c.log(chk, health, output)
-	c.cfg.OnChange(chk.name)
+	c.cfg.OnChange(chk.service)
 }
 
 func (c *Checker) log(chk *check, health, output string) {
-	c.cfg.Logger.Info("health check result", "service", chk.name, "check", chk.spec.Kind(), "state", health, "cause", output)
+	c.cfg.Logger.Info("health check result", "service", chk.service, "check", chk.spec.Kind(), "state", health, "cause", output)
 }
 
 // observe applies a result, with Rise and Fall, and reports whether the health changed.

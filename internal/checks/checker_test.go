@@ -234,7 +234,7 @@ func TestTTL(t *testing.T) {
 			t.Errorf("at first: %+v", st)
 		}
 		for range 10 {
-			if err := c.Pass("web", checks.Passing, "fine"); err != nil {
+			if err := c.Report("web", checks.Passing, "fine"); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(29 * time.Second)
@@ -246,7 +246,7 @@ func TestTTL(t *testing.T) {
 		if st := webStatus(t, c); st.Health != "critical" || st.Output != "no report for 30s" {
 			t.Errorf("30 s after it: %+v", st)
 		}
-		if err := c.Pass("web", checks.Warning, "queue is long"); err != nil {
+		if err := c.Report("web", checks.Warning, "queue is long"); err != nil {
 			t.Fatal(err)
 		}
 		if st := webStatus(t, c); st.Health != "warning" {
@@ -255,13 +255,13 @@ func TestTTL(t *testing.T) {
 		if got := fmt.Sprint(*changes); got != "[passing critical warning]" {
 			t.Errorf("told of %v", got)
 		}
-		if err := c.Pass("db", checks.Passing, ""); err != checks.ErrUnknown {
+		if err := c.Report("db", checks.Passing, ""); err != checks.ErrUnknown {
 			t.Errorf("pass for nobody: %v", err)
 		}
 		if err := c.Set("tcp", checks.Spec{TCP: "10.0.0.1:1"}); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.Pass("tcp", checks.Passing, ""); err != checks.ErrNotTTL {
+		if err := c.Report("tcp", checks.Passing, ""); err != checks.ErrNotTTL {
 			t.Errorf("pass for a tcp check: %v", err)
 		}
 	})
@@ -383,7 +383,7 @@ func TestChangedCheckKeepsTheHealth(t *testing.T) {
 		}
 	})
 	withChecker(t, checks.Spec{TTL: 30 * time.Second}, nil, func(c *checks.Checker, _ *fakeTarget, _ *[]string) {
-		if err := c.Pass("web", checks.Passing, "fine"); err != nil {
+		if err := c.Report("web", checks.Passing, "fine"); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(20 * time.Second)
@@ -416,10 +416,10 @@ func TestSeveralChecks(t *testing.T) {
 			}
 		}
 		want("critical", "ttl")
-		if all := c.All("web"); len(all) != 2 || all[0].Health != "passing" {
+		if all := c.Statuses("web"); len(all) != 2 || all[0].Health != "passing" {
 			t.Errorf("the check that went on: %+v", all)
 		}
-		if err := c.Pass("web", "warning", "busy"); err != nil {
+		if err := c.Report("web", "warning", "busy"); err != nil {
 			t.Fatal(err)
 		}
 		want("warning", "ttl")
@@ -440,7 +440,7 @@ func TestReportsForOneCheck(t *testing.T) {
 		want := func(when, want string) {
 			t.Helper()
 			synctest.Wait()
-			if all := c.All("web"); all[0].Health+" "+all[1].Health != want {
+			if all := c.Statuses("web"); all[0].Health+" "+all[1].Health != want {
 				t.Errorf("%s: got %+v, want %s", when, all, want)
 			}
 		}
@@ -457,12 +457,12 @@ func TestReportsForOneCheck(t *testing.T) {
 		want("59 s after the restored report", "passing warning")
 		time.Sleep(time.Second)
 		want("60 s after it", "passing critical")
-		if err := c.PassOne("web", 1, checks.Passing, ""); err != nil {
+		if err := c.ReportOne("web", 1, checks.Passing, ""); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(40 * time.Second)
 		want("when the initial health has lapsed", "critical passing")
-		if err := c.PassOne("web", 2, checks.Passing, ""); err != checks.ErrUnknown {
+		if err := c.ReportOne("web", 2, checks.Passing, ""); err != checks.ErrUnknown {
 			t.Errorf("a third check: %v", err)
 		}
 	})

@@ -111,8 +111,8 @@ func servingStatus(b []byte) (uint64, bool) {
 			return 0, false
 		}
 		if field == 1 { // later versions of the protocol may add other fields
-			_, _, tag := protowire.ConsumeTag(b)
-			status, _ = protowire.ConsumeVarint(b[tag:])
+			_, _, tagLen := protowire.ConsumeTag(b)
+			status, _ = protowire.ConsumeVarint(b[tagLen:])
 		}
 		b = b[n:]
 	}

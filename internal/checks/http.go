@@ -121,10 +121,10 @@ func redirectTarget(req *http.Request, location string) *url.URL {
 	if to.Scheme != from.Scheme && to.Scheme != "https" {
 		return nil
 	}
-	named := &url.URL{Scheme: from.Scheme, Host: strings.ToLower(cmp.Or(req.Host, from.Host))}
+	byHostHeader := &url.URL{Scheme: from.Scheme, Host: strings.ToLower(cmp.Or(req.Host, from.Host))}
 	_, port, _ := net.SplitHostPort(address(from))
 	switch address(to) {
-	case address(from), address(named), net.JoinHostPort(named.Hostname(), port):
+	case address(from), address(byHostHeader), net.JoinHostPort(byHostHeader.Hostname(), port):
 	default:
 		return nil
 	}
@@ -142,7 +142,7 @@ func roundTripHTTP1(conn net.Conn, req *http.Request, read func(*http.Response) 
 	if err := req.Write(conn); err != nil {
 		return err
 	}
-	limit := &io.LimitedReader{R: conn, N: maxHeader}
+	limit := &io.LimitedReader{R: conn, N: maxResponseHeader}
 	r := bufio.NewReader(limit)
 	if start, _ := r.Peek(len("HTTP/")); !strings.HasPrefix("HTTP/", string(start)) {
 		return probeError("the target does not speak HTTP")

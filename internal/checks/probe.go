@@ -14,14 +14,14 @@ import (
 	"syscall"
 )
 
-// maxHeader bounds the header of a response, in bytes.
-const maxHeader = 64 << 10
+// maxResponseHeader bounds the header of a response, in bytes.
+const maxResponseHeader = 64 << 10
 
 // probeError is an error whose text is safe to show as a check's output: it contains no data from
 // the target, except from its certificate.
 type probeError string
 
-func (f probeError) Error() string { return string(f) }
+func (e probeError) Error() string { return string(e) }
 
 func probeErrorf(format string, a ...any) error { return probeError(fmt.Sprintf(format, a...)) }
 
@@ -128,7 +128,7 @@ func (c *Checker) send(s Spec, req *http.Request, read func(*http.Response) erro
 // roundTripHTTP2 sends req over conn, with or without TLS.
 func roundTripHTTP2(conn net.Conn, req *http.Request, read func(*http.Response) error) error {
 	dial := func(context.Context, string, string) (net.Conn, error) { return conn, nil }
-	t := &http.Transport{DialContext: dial, DialTLSContext: dial, DisableCompression: true, MaxResponseHeaderBytes: maxHeader, Protocols: new(http.Protocols)}
+	t := &http.Transport{DialContext: dial, DialTLSContext: dial, DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeader, Protocols: new(http.Protocols)}
 	t.Protocols.SetHTTP2(true)
 	t.Protocols.SetUnencryptedHTTP2(true)
 	client, err := t.NewClientConn(req.Context(), req.URL.Scheme, address(req.URL))
@@ -146,12 +146,12 @@ func roundTripHTTP2(conn net.Conn, req *http.Request, read func(*http.Response) 
 
 // describeError describes err in one line. Errors of net/http may quote the target, and are not shown.
 func describeError(err error) string {
-	var f probeError
+	var probeErr probeError
 	var dns *net.DNSError
 	var op *net.OpError
 	switch {
-	case errors.As(err, &f):
-		return f.Error()
+	case errors.As(err, &probeErr):
+		return probeErr.Error()
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
 		return "no answer in time"
 	case errors.Is(err, syscall.ECONNREFUSED):

@@ -16,15 +16,15 @@ import (
 
 // Bounds of a Spec.
 const (
-	MinInterval = 100 * time.Millisecond
-	MaxInterval = time.Hour
-	minTimeout  = 10 * time.Millisecond
-	maxTimeout  = time.Minute
-	minTTL      = time.Second
-	maxTTL      = 24 * time.Hour
-	maxStreak   = 100     // the largest Rise and Fall
-	maxTarget   = 2000    // bytes
-	maxHeaders  = 8 << 10 // bytes; many servers refuse more
+	MinInterval       = 100 * time.Millisecond
+	MaxInterval       = time.Hour
+	minTimeout        = 10 * time.Millisecond
+	maxTimeout        = time.Minute
+	minTTL            = time.Second
+	maxTTL            = 24 * time.Hour
+	maxStreak         = 100     // the largest Rise and Fall
+	maxTarget         = 2000    // bytes
+	maxRequestHeaders = 8 << 10 // bytes; many servers refuse more
 )
 
 // fieldError is one error in a Spec.
@@ -103,11 +103,11 @@ func (s Spec) Validate() error {
 	return errors.Join(errs...)
 }
 
-// OperatorOnly names a setting of s that only an operator may use, or returns "". The agent reads
+// OperatorOnlySetting names a setting of s that only an operator may use, or returns "". The agent reads
 // files and sends requests with its own privileges, so any other user's check must read no file and
 // change nothing: its method is safe, and no header overrides the method or unlocks a cloud's
 // metadata service.
-func (s Spec) OperatorOnly() string {
+func (s Spec) OperatorOnlySetting() string {
 	if s.CAFile != "" {
 		return "ca_file"
 	}
@@ -193,8 +193,8 @@ func validateHeader(h http.Header) error {
 			size += len(name) + len(v) + len(": \r\n")
 		}
 	}
-	if size > maxHeaders {
-		return fmt.Errorf("%d bytes: want at most %d", size, maxHeaders)
+	if size > maxRequestHeaders {
+		return fmt.Errorf("%d bytes: want at most %d", size, maxRequestHeaders)
 	}
 	return nil
 }

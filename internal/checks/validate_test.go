@@ -82,7 +82,7 @@ func TestOperatorOnly(t *testing.T) {
 		{checks.Spec{Header: http.Header{"X-HTTP-Method-Override": {"DELETE"}}}, true},
 		{checks.Spec{Header: http.Header{"Metadata-Flavor": {"a"}}}, true},
 	} {
-		if got := c.spec.OperatorOnly(); (got != "") != c.want {
+		if got := c.spec.OperatorOnlySetting(); (got != "") != c.want {
 			t.Errorf("%+v: got %q", c.spec, got)
 		}
 	}

@@ -42,8 +42,8 @@ func State(state api.State, cause api.Cause, addr string) string {
 	return string(state) + " (" + why + ")"
 }
 
-// Drain returns label, followed by the reason for a drain in parentheses if there is one.
-func Drain(label, reason string) string {
+// WithDrainReason returns label, followed by the reason for a drain in parentheses if there is one.
+func WithDrainReason(label, reason string) string {
 	if reason == "" {
 		return label
 	}

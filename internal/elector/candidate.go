@@ -34,7 +34,7 @@ type Candidate struct {
 	rosterPoster, requestPoster *poster // nil without a Board
 	lastDecision                *rules.Decision
 	rollout                     rollout
-	ending                      bool
+	shuttingDown                bool
 	err                         error // why the candidate ends; readable by others once done is closed
 }
 
@@ -43,7 +43,7 @@ type Candidate struct {
 // a different number of shards.
 func Start(ctx context.Context, cfg Config) (*Candidate, error) {
 	if len(api.RosterLock(cfg.Name)) > lockclient.MaxName {
-		cfg.Board = nil
+		cfg.Publisher = nil
 	}
 	var view api.Election
 	if cfg.Announcer != nil {
@@ -56,11 +56,11 @@ func Start(ctx context.Context, cfg Config) (*Candidate, error) {
 		events: make(chan func(time.Time), 64),
 		shards: make([]shardResources, max(cfg.Shards, 1)),
 		machine: rules.New(rules.Config{
-			ID: cfg.ID, Shards: cfg.Shards, Announced: cfg.Announcer != nil, Service: cfg.Service, Semaphore: cfg.Semaphore,
-			Posts: cfg.Board != nil, Priority: cfg.Priority, YieldGap: cfg.YieldGap, Random: rand.Float64,
+			ID: cfg.ID, Shards: cfg.Shards, HasAgent: cfg.Announcer != nil, Service: cfg.Service, Semaphore: cfg.Semaphore,
+			CanPost: cfg.Publisher != nil, Priority: cfg.Priority, YieldInterval: cfg.YieldInterval, Random: rand.Float64,
 		}, view),
 	}
-	if err := c.machine.CountError(); err != nil {
+	if err := c.machine.CheckShardCount(); err != nil {
 		cfg.Announcer.Close()
 		return nil, err
 	}
@@ -76,17 +76,17 @@ func (c *Candidate) Plan() *rules.Plan { return c.plan.Load() }
 
 // Stop begins to shut the candidate down: its workers are taken out of load balancing and stopped,
 // and then their locks are released. Wait returns cause, unless the candidate was already ending.
-func (c *Candidate) Stop(cause error) { c.enqueue(func(time.Time) { c.end(cause) }) }
+func (c *Candidate) Stop(cause error) { c.enqueue(func(time.Time) { c.beginShutdown(cause) }) }
 
-// Retire takes the workers out of load balancing, for a caller that is about to stop them itself.
+// WithdrawInstances takes the workers out of load balancing, for a caller that is about to stop them itself.
 // It returns when the agent has dropped their instances, or after rules.WithdrawWithin.
-func (c *Candidate) Retire() {
+func (c *Candidate) WithdrawInstances() {
 	if !c.cfg.Service {
 		return
 	}
-	c.enqueue(func(time.Time) { c.machine.Retire() })
+	c.enqueue(func(time.Time) { c.machine.WithdrawClaims() })
 	inRotation := func(other api.Candidate) bool { return other.ID == c.cfg.ID && len(other.Owned) > 0 }
-	ctx, cancel := context.WithTimeout(c.ctx, rules.WithdrawWithin)
+	ctx, cancel := context.WithTimeout(c.ctx, rules.WithdrawTimeout)
 	defer cancel()
 	for slices.ContainsFunc(c.cfg.Announcer.Election().Candidates, inRotation) {
 		if !retry.Sleep(ctx, time.Millisecond) {
@@ -112,10 +112,10 @@ func (c *Candidate) enqueue(event func(now time.Time)) {
 	}
 }
 
-// end starts the shutdown. The first cause wins.
-func (c *Candidate) end(cause error) {
-	if !c.ending {
-		c.ending = true
+// beginShutdown starts the shutdown. The first cause wins.
+func (c *Candidate) beginShutdown(cause error) {
+	if !c.shuttingDown {
+		c.shuttingDown = true
 		c.err = cause
 		c.machine.Leave()
 	}
@@ -131,7 +131,7 @@ func (c *Candidate) run(stop context.CancelFunc) {
 	if c.cfg.Announcer != nil {
 		changed = c.cfg.Announcer.Changed()
 	}
-	if c.cfg.Board != nil {
+	if c.cfg.Publisher != nil {
 		c.startPosters()
 	}
 	timer := time.NewTimer(0)
@@ -143,8 +143,8 @@ func (c *Candidate) run(stop context.CancelFunc) {
 			return
 		}
 		timer.Stop()
-		if !d.Wake.IsZero() {
-			timer.Reset(time.Until(d.Wake))
+		if !d.WakeAt.IsZero() {
+			timer.Reset(time.Until(d.WakeAt))
 		}
 		select {
 		case <-timer.C:
@@ -161,14 +161,14 @@ func (c *Candidate) run(stop context.CancelFunc) {
 
 // readAgent passes the agent's latest view, or its error, to the state machine.
 func (c *Candidate) readAgent(now time.Time) {
-	if c.ending && c.lastDecision.Withdrawn {
+	if c.shuttingDown && c.lastDecision.Withdrawn {
 		return
 	}
-	c.machine.View(c.cfg.Announcer.Election())
+	c.machine.OnView(c.cfg.Announcer.Election())
 	if err := c.cfg.Announcer.Err(); err != nil {
-		c.machine.AgentLost(now, err.Error(), agentMayRestart(err))
-	} else if err := c.machine.CountError(); err != nil {
-		c.end(err)
+		c.machine.OnAgentLost(now, err.Error(), agentMayRestart(err))
+	} else if err := c.machine.CheckShardCount(); err != nil {
+		c.beginShutdown(err)
 	}
 }
 
@@ -185,9 +185,9 @@ func agentMayRestart(err error) bool {
 func (c *Candidate) apply(d rules.Decision) {
 	c.plan.Store(c.machine.Plan())
 	c.announce(d)
-	if c.cfg.Board != nil {
-		c.rosterPoster.setText(d.Roster)
-		c.requestPoster.setText(d.Request)
+	if c.cfg.Publisher != nil {
+		c.rosterPoster.setText(d.RosterText)
+		c.requestPoster.setText(d.RequestText)
 	}
 	for _, a := range d.Actions {
 		switch a.Kind {
@@ -195,7 +195,7 @@ func (c *Candidate) apply(d rules.Decision) {
 			c.acquire(a.Shard)
 		case rules.Cancel:
 			c.shards[a.Shard].cancel(context.Canceled)
-		case rules.Look:
+		case rules.ReadQueue:
 			c.startQueueRead(a.Shard, a.WithRoster)
 		case rules.Start:
 			c.startWorker(a.Shard)
@@ -204,8 +204,8 @@ func (c *Candidate) apply(d rules.Decision) {
 			s.cancel(&StopError{Reason: a.Text, Restart: s.restarting, Hung: s.hung})
 		case rules.Release:
 			c.release(a.Shard)
-		case rules.Tell:
-			c.notify(a.Shard, a.Text, a.GivesUp)
+		case rules.Notify:
+			c.notify(a.Shard, a.Text, a.IsReleaseReason)
 		}
 	}
 }
@@ -223,10 +223,10 @@ func (c *Candidate) announce(d rules.Decision) {
 	}
 }
 
-func (c *Candidate) notify(shard int, text string, givesUp bool) {
-	note := Note{Shard: shard, Text: text, GivesUp: givesUp}
+func (c *Candidate) notify(shard int, text string, isReleaseReason bool) {
+	note := Note{Shard: shard, Text: text, IsReleaseReason: isReleaseReason}
 	if shard != rules.None {
-		note.Lock = c.lockName(shard)
+		note.LockName = c.lockName(shard)
 	}
 	c.cfg.Notify(note)
 }

@@ -74,8 +74,8 @@ func (c *Candidate) watchHealth(ctx context.Context, shard int, ready func()) {
 				reason := fmt.Sprintf("its check has not passed for %v: %v", check.FailAfter, err)
 				c.enqueue(func(now time.Time) {
 					c.shards[shard].hung = true
-					c.haltRollout(shard, reason)
-					c.machine.Hung(now, shard, reason)
+					c.abortRollout(shard, reason)
+					c.machine.OnWorkerHung(now, shard, reason)
 				})
 			}
 			return

@@ -37,9 +37,9 @@ type Locker interface {
 	Inspect(ctx context.Context, name string) (api.Lock, error)
 }
 
-// A Board publishes posts. A post is a short text that other processes can read, stored as the
+// A Publisher publishes posts. A post is a short text that other processes can read, stored as the
 // command of a hold on a shared lock.
-type Board interface {
+type Publisher interface {
 	// Post publishes text on the lock name, without queueing. slots is the lock's maximum number of
 	// holders, or 0 for no limit. If the other holders use a different number, the error wraps
 	// ErrSlotsDiffer. A post must outlast the other locks of a process that dies or loses Redis.
@@ -61,26 +61,26 @@ type Announcer interface {
 
 // A Term is one run of a worker under a lock.
 type Term struct {
-	Shard int
-	Name  string // the name of the lock
-	Lock  Lock
+	Shard    int
+	LockName string // the name of the lock
+	Lock     Lock
 }
 
 // A Result says how a term has ended.
 type Result struct {
 	Outcome rules.Outcome
 	Reason  string // shown to the user
-	// Final ends the candidate, with Err as its error.
-	Final bool
-	Err   error
+	// EndsCandidate ends the candidate, with Err as its error.
+	EndsCandidate bool
+	Err           error
 }
 
 // A Note is a message to the user about why a candidate waits, yields or retries.
 type Note struct {
-	Shard   int    // rules.None if the note is about the whole candidate
-	Lock    string // the name of the shard's lock
-	Text    string
-	GivesUp bool // Text is why the lock is given up
+	Shard           int    // rules.None if the note is about the whole candidate
+	LockName        string // the name of the shard's lock
+	Text            string
+	IsReleaseReason bool // Text is why the lock is given up
 }
 
 // A Check is a health check that detects hung workers.
@@ -95,22 +95,22 @@ type Check struct {
 
 // Config configures a Candidate.
 type Config struct {
-	Name      string
-	ID        string        // from NewID; must be the ID that Announcer announces
-	Shards    int           // 0 elects a single leader
-	Service   bool          // Announcer announces a service instance for each owned shard
-	Semaphore bool          // Locker takes one of several slots
-	Priority  int           // in a leader election, a higher priority displaces a lower one
-	YieldGap  time.Duration // see rules.Config
+	Name          string
+	ID            string        // from NewID; must be the ID that Announcer announces
+	Shards        int           // 0 elects a single leader
+	Service       bool          // Announcer announces a service instance for each owned shard
+	Semaphore     bool          // Locker takes one of several slots
+	Priority      int           // in a leader election, a higher priority displaces a lower one
+	YieldInterval time.Duration // see rules.Config
 
 	Locker    Locker
-	Board     Board     // if nil, only gossip detects a differing number of shards
+	Publisher Publisher // if nil, only gossip detects a differing number of shards
 	Announcer Announcer // nil for an election without an agent; the Candidate closes it
 	// Retryable reports whether an error of Locker or Board is transient. Any other error ends the
 	// candidate.
 	Retryable func(error) bool
-	// Describe formats a transient error for the user. The text must not depend on the shard.
-	Describe func(error) string
+	// DescribeError formats a transient error for the user. The text must not depend on the shard.
+	DescribeError func(error) string
 
 	// Run does the work of a term. It must return when ctx ends.
 	Run func(ctx context.Context, t Term) Result

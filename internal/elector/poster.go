@@ -11,8 +11,8 @@ import (
 const (
 	// postTimeout bounds the writing of a post, and a read of the roster.
 	postTimeout = 3 * time.Second
-	// withdrawTimeout bounds the release of a post. A post that is not released expires.
-	withdrawTimeout = 500 * time.Millisecond
+	// postReleaseTimeout bounds the release of a post. A post that is not released expires.
+	postReleaseTimeout = 500 * time.Millisecond
 )
 
 var postBackoff = retry.Backoff{First: 250 * time.Millisecond, Max: time.Second}
@@ -20,24 +20,24 @@ var postBackoff = retry.Backoff{First: 250 * time.Millisecond, Max: time.Second}
 // A poster keeps one post (a text stored as a hold on a shared lock, see Board) up to date in
 // Redis. It creates the new post before it releases the old one, so readers never see a gap.
 type poster struct {
-	post     func(ctx context.Context, text string) (Lock, error)
-	onPosted func(text string) // called with the current text, or "" when there is no post
-	onError  func(err error)
-	wanted   atomic.Pointer[string] // the text that the post should have
-	force    atomic.Bool            // post again even if the text is the same
-	changed  chan struct{}
+	post        func(ctx context.Context, text string) (Lock, error)
+	onPosted    func(text string) // called with the current text, or "" when there is no post
+	onError     func(err error)
+	desiredText atomic.Pointer[string] // the text that the post should have
+	forceRepost atomic.Bool            // post again even if the text is the same
+	changed     chan struct{}
 }
 
 // setText sets the text of the post. An empty text removes the post.
 func (p *poster) setText(text string) {
-	if last := p.wanted.Swap(&text); last == nil || *last != text {
+	if last := p.desiredText.Swap(&text); last == nil || *last != text {
 		p.wake()
 	}
 }
 
 // repost writes the post again, which tests whether Redis accepts writes.
 func (p *poster) repost() {
-	p.force.Store(true)
+	p.forceRepost.Store(true)
 	p.wake()
 }
 
@@ -56,7 +56,7 @@ func (p *poster) run(ctx context.Context) {
 	text := ""
 	replace := func(next Lock, nextText string) {
 		if held != nil {
-			withdraw(ctx, held)
+			releasePost(ctx, held)
 		}
 		held = next
 		text = nextText
@@ -79,12 +79,12 @@ func (p *poster) run(ctx context.Context) {
 		} else if !retry.Sleep(ctx, postBackoff.Jittered(failures-1)) {
 			return
 		}
-		wanted := *p.wanted.Load()
-		again := p.force.Swap(false) || failures > 0
-		if wanted == text && !again {
+		desired := *p.desiredText.Load()
+		mustRepost := p.forceRepost.Swap(false) || failures > 0
+		if desired == text && !mustRepost {
 			continue
 		}
-		next, err := p.tryPost(ctx, wanted)
+		next, err := p.tryPost(ctx, desired)
 		if err != nil {
 			if held != nil && held.Err() != nil {
 				replace(nil, "")
@@ -97,8 +97,8 @@ func (p *poster) run(ctx context.Context) {
 			continue
 		}
 		failures = 0
-		p.onPosted(wanted) // a worker need not wait for the old post to go
-		replace(next, wanted)
+		p.onPosted(desired) // a worker need not wait for the old post to go
+		replace(next, desired)
 	}
 }
 
@@ -112,9 +112,9 @@ func (p *poster) tryPost(ctx context.Context, text string) (Lock, error) {
 	return p.post(ctx, text)
 }
 
-// withdraw releases a post, even if ctx has ended.
-func withdraw(ctx context.Context, post Lock) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
+// releasePost releases a post, even if ctx has ended.
+func releasePost(ctx context.Context, post Lock) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), postReleaseTimeout)
 	defer cancel()
 	_ = post.Release(ctx)
 }

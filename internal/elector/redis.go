@@ -57,12 +57,12 @@ func (r *Redis) Post(ctx context.Context, name, node, text string, slots int) (L
 	opts := slices.Concat(withNode(r.opts, node), lockinfo.Sharing(slots, true), []lockclient.Option{lockclient.WithCommand(text)})
 	if r.postTTL.Load() == 0 {
 		// The TTL of the locks is unknown, so a temporary hold is acquired to measure it.
-		first, err := r.tryAcquire(ctx, name, opts)
+		probe, err := r.tryAcquire(ctx, name, opts)
 		if err != nil {
 			return nil, err
 		}
-		defer first.Release(ctx) // if the release fails, the hold expires
-		lockTTL := max(time.Until(first.Deadline()), lockclient.MinTTL)
+		defer probe.Release(ctx) // if the release fails, the hold expires
+		lockTTL := max(time.Until(probe.Deadline()), lockclient.MinTTL)
 		r.postTTL.Store(int64(PostTTL(lockTTL)))
 	}
 	post, err := r.tryAcquire(ctx, name, append(opts, lockclient.WithTTL(time.Duration(r.postTTL.Load()))))
@@ -72,8 +72,8 @@ func (r *Redis) Post(ctx context.Context, name, node, text string, slots int) (L
 	return post, nil
 }
 
-// SetTTL declares the TTL of the locks, which saves the first post two round trips.
-func (r *Redis) SetTTL(ttl time.Duration) { r.postTTL.Store(int64(PostTTL(ttl))) }
+// SetLockTTL declares the TTL of the locks, which saves the first post two round trips.
+func (r *Redis) SetLockTTL(ttl time.Duration) { r.postTTL.Store(int64(PostTTL(ttl))) }
 
 func (r *Redis) tryAcquire(ctx context.Context, name string, opts []lockclient.Option) (*lockclient.Lock, error) {
 	lock, err := r.client.TryAcquire(ctx, name, opts...)

@@ -68,28 +68,28 @@ func (c *Candidate) rolloutAwaits(shard int) bool {
 	return c.rollout.active && c.rollout.shard == shard
 }
 
-// workerReady continues the rollout if it was waiting for this worker.
-func (c *Candidate) workerReady(now time.Time, term *Term) {
+// onWorkerReady continues the rollout if it was waiting for this worker.
+func (c *Candidate) onWorkerReady(now time.Time, term *Term) {
 	if s := &c.shards[term.Shard]; c.rolloutAwaits(term.Shard) && s.term == term && !s.restarting {
 		c.restartNext(now)
 	}
 }
 
-// haltRollout aborts the rollout if it is waiting for the worker of shard, which will not become
+// abortRollout aborts the rollout if it is waiting for the worker of shard, which will not become
 // ready.
-func (c *Candidate) haltRollout(shard int, reason string) {
+func (c *Candidate) abortRollout(shard int, reason string) {
 	if !c.rolloutAwaits(shard) {
 		return
 	}
-	if left := len(c.rollout.pending); left > 0 && !c.ending {
-		c.notify(shard, fmt.Sprintf("%s; the restart ends here, with %d not restarted", reason, left), false)
+	if remaining := len(c.rollout.pending); remaining > 0 && !c.shuttingDown {
+		c.notify(shard, fmt.Sprintf("%s; the restart ends here, with %d not restarted", reason, remaining), false)
 	}
 	c.rollout = rollout{}
 }
 
 func (c *Candidate) notifyRolloutBlocked(shard int) {
-	if left := len(c.rollout.pending); left > 0 && c.rolloutAwaits(shard) {
-		c.notify(shard, fmt.Sprintf("the restart of %d more waits until this check passes", left), false)
+	if remaining := len(c.rollout.pending); remaining > 0 && c.rolloutAwaits(shard) {
+		c.notify(shard, fmt.Sprintf("the restart of %d more waits until this check passes", remaining), false)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/internal/retry"
 )
 
-// The roster is a shared lock in Redis on which each candidate posts its standing (whether it is
+// The roster is a shared lock in Redis on which each candidate posts its eligibility (whether it is
 // fit for work). It also ensures that all candidates use the same number of shards.
 const (
 	// The roster has rosterSlots slots plus one for each shard. Redis refuses a holder that states
@@ -18,8 +18,8 @@ const (
 	rosterSlots = 1_000_000
 	// The time between two reads of the roster is rosterInterval plus rosterPerHolder for each
 	// candidate, so that all candidates together read it at most 50 times a second.
-	rosterInterval  = 2 * time.Second
-	rosterPerHolder = 20 * time.Millisecond
+	rosterInterval             = 2 * time.Second
+	rosterIntervalPerCandidate = 20 * time.Millisecond
 )
 
 // IsLeaderRoster reports whether roster belongs to an election without shards.
@@ -30,20 +30,20 @@ func IsLeaderRoster(roster api.Lock) bool { return roster.Slots == rosterSlots }
 func (c *Candidate) startPosters() {
 	c.rosterPoster = &poster{
 		post: func(ctx context.Context, text string) (Lock, error) {
-			return c.cfg.Board.Post(ctx, api.RosterLock(c.cfg.Name), c.node, text, rosterSlots+c.cfg.Shards)
+			return c.cfg.Publisher.Post(ctx, api.RosterLock(c.cfg.Name), c.node, text, rosterSlots+c.cfg.Shards)
 		},
-		onPosted: func(text string) { c.enqueue(func(time.Time) { c.machine.Posted(text) }) },
+		onPosted: func(text string) { c.enqueue(func(time.Time) { c.machine.OnPosted(text) }) },
 		onError:  c.onRosterError,
 		changed:  make(chan struct{}, 1),
 	}
 	lastError := "" // only the poster's goroutine uses it
 	c.requestPoster = &poster{
 		post: func(ctx context.Context, text string) (Lock, error) {
-			return c.cfg.Board.Post(ctx, api.RequestsLock(c.cfg.Name), c.node, text, 0)
+			return c.cfg.Publisher.Post(ctx, api.RequestsLock(c.cfg.Name), c.node, text, 0)
 		},
 		onPosted: func(string) { lastError = "" },
 		onError: func(err error) {
-			if reason := c.cfg.Describe(err); reason != lastError {
+			if reason := c.cfg.DescribeError(err); reason != lastError {
 				lastError = reason
 				c.enqueueNote(rules.None, "failed to publish this candidate's priority, so it has no effect; retrying: "+reason)
 			}
@@ -62,7 +62,7 @@ func (c *Candidate) startPosters() {
 func (c *Candidate) onRosterError(err error) {
 	if errors.Is(err, ErrSlotsDiffer) {
 		if roster, err := c.readRoster(); err == nil && roster.Holder != nil {
-			c.enqueue(func(time.Time) { c.machine.PostRefused(roster.Slots-rosterSlots, roster.Holder.Node) })
+			c.enqueue(func(time.Time) { c.machine.OnPostRefused(roster.Slots-rosterSlots, roster.Holder.Node) })
 		}
 		return
 	}
@@ -72,10 +72,10 @@ func (c *Candidate) onRosterError(err error) {
 	c.enqueue(func(time.Time) {
 		transient := c.cfg.Retryable(err) || errors.Is(err, context.DeadlineExceeded)
 		if !transient && c.cfg.Announcer != nil {
-			c.end(err)
+			c.beginShutdown(err)
 			return
 		}
-		c.machine.PostFailed(c.cfg.Describe(err))
+		c.machine.OnPostFailed(c.cfg.DescribeError(err))
 	})
 }
 
@@ -89,13 +89,13 @@ func (c *Candidate) readRoster() (api.Lock, error) {
 // and whether gossip sees the other candidates that reach it.
 func (c *Candidate) watchRoster() {
 	holders := 0
-	for retry.Sleep(c.ctx, rosterInterval+time.Duration(holders)*rosterPerHolder) {
+	for retry.Sleep(c.ctx, rosterInterval+time.Duration(holders)*rosterIntervalPerCandidate) {
 		roster, err := c.readRoster()
 		if err != nil {
 			c.rosterPoster.repost() // if the post fails too, onRosterError reports the cause
 			continue
 		}
 		holders = len(roster.Holds())
-		c.enqueue(func(now time.Time) { c.machine.RosterRead(now, roster) })
+		c.enqueue(func(now time.Time) { c.machine.OnRosterRead(now, roster) })
 	}
 }

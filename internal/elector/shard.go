@@ -39,12 +39,12 @@ func (c *Candidate) acquire(i int) {
 			case err == nil:
 				c.onGranted(i, lock)
 			case cancelled:
-				c.machine.NotGranted(now, i, "")
+				c.machine.OnNotGranted(now, i, "")
 			case c.cfg.Retryable(err):
-				c.machine.NotGranted(now, i, c.cfg.Describe(err))
+				c.machine.OnNotGranted(now, i, c.cfg.DescribeError(err))
 			default:
-				c.machine.NotGranted(now, i, "")
-				c.end(err)
+				c.machine.OnNotGranted(now, i, "")
+				c.beginShutdown(err)
 			}
 		})
 	})
@@ -56,7 +56,7 @@ func (c *Candidate) onGranted(i int, lock Lock) {
 	released := make(chan struct{})
 	s.lock = lock
 	s.released = released
-	c.machine.Granted(i, lock.Fence())
+	c.machine.OnGranted(i, lock.Fence())
 	c.goroutines.Go(func() {
 		select {
 		case <-released:
@@ -65,7 +65,7 @@ func (c *Candidate) onGranted(i int, lock Lock) {
 		}
 		c.enqueue(func(time.Time) {
 			if s.released == released {
-				c.machine.LockLost(i)
+				c.machine.OnLockLost(i)
 			}
 		})
 	})
@@ -77,25 +77,25 @@ func (c *Candidate) release(i int) {
 	lock := s.lock
 	close(s.released)
 	*s = shardResources{}
-	c.haltRollout(i, "its lock is released")
+	c.abortRollout(i, "its lock is released")
 	c.goroutines.Go(func() {
 		_ = lock.Release(c.ctx) // if the release fails, the lock expires
-		c.enqueue(func(now time.Time) { c.machine.Released(now, i) })
+		c.enqueue(func(now time.Time) { c.machine.OnReleased(now, i) })
 	})
 }
 
 func (c *Candidate) startQueueRead(i int, withRoster bool) {
 	c.goroutines.Go(func() {
 		q, err := c.readQueue(i, withRoster)
-		c.enqueue(func(now time.Time) { c.machine.Looked(now, i, q, c.describe(err)) })
+		c.enqueue(func(now time.Time) { c.machine.OnQueueRead(now, i, q, c.errorText(err)) })
 	})
 }
 
-func (c *Candidate) describe(err error) string {
+func (c *Candidate) errorText(err error) string {
 	if err == nil {
 		return ""
 	}
-	return c.cfg.Describe(err)
+	return c.cfg.DescribeError(err)
 }
 
 // readQueue reads the waiters, requests and roster that the state machine needs to find a
@@ -104,7 +104,7 @@ func (c *Candidate) describe(err error) string {
 func (c *Candidate) readQueue(i int, withRoster bool) (q rules.Queue, err error) {
 	ctx, cancel := context.WithTimeout(c.ctx, queueReadTimeout)
 	defer cancel()
-	if c.cfg.Shards == 0 && c.cfg.Board != nil {
+	if c.cfg.Shards == 0 && c.cfg.Publisher != nil {
 		// An error does not stop the other reads: without the permission to read requests, a leader
 		// must still yield on a drain.
 		q.Requests, err = c.cfg.Locker.Inspect(ctx, api.RequestsLock(c.cfg.Name))
@@ -128,13 +128,13 @@ func (c *Candidate) readQueue(i int, withRoster bool) (q rules.Queue, err error)
 func (c *Candidate) startWorker(i int) {
 	ctx, cancel := context.WithCancelCause(c.ctx)
 	s := &c.shards[i]
-	term := &Term{Shard: i, Name: c.lockName(i), Lock: s.lock}
+	term := &Term{Shard: i, LockName: c.lockName(i), Lock: s.lock}
 	restarted := s.restarting
 	s.cancel = cancel
 	s.term = term
 	s.restarting = false
 	s.hung = false
-	ready := func() { c.enqueue(func(now time.Time) { c.workerReady(now, term) }) }
+	ready := func() { c.enqueue(func(now time.Time) { c.onWorkerReady(now, term) }) }
 	c.goroutines.Go(func() {
 		var watchers sync.WaitGroup
 		if !c.cfg.RunWatchesLock {
@@ -152,15 +152,15 @@ func (c *Candidate) startWorker(i int) {
 		cancel(errTermOver)
 		watchers.Wait()
 		c.enqueue(func(now time.Time) {
-			if result.Final {
-				c.end(result.Err)
+			if result.EndsCandidate {
+				c.beginShutdown(result.Err)
 				result.Outcome = rules.Stopped
 			}
 			s.term = nil
 			if result.Outcome != rules.Stopped {
-				c.haltRollout(i, result.Reason)
+				c.abortRollout(i, result.Reason)
 			}
-			c.machine.Ended(now, i, result.Outcome, result.Reason)
+			c.machine.OnWorkerEnded(now, i, result.Outcome, result.Reason)
 		})
 	})
 }

@@ -17,78 +17,78 @@ import (
 	"syscall"
 )
 
-// dropInHint begins the instruction for overriding a setting of the unit.
-const dropInHint = "in `systemctl edit peer` add under [Service]"
+// dropInInstruction begins the instruction for overriding a setting of the unit.
+const dropInInstruction = "in `systemctl edit peer` add under [Service]"
 
-// LowPort is the cause and the fix if a process may not listen on a port below 1024. An ambient
+// LowPortHint is the cause and the fix if a process may not listen on a port below 1024. An ambient
 // capability has no effect unless the bounding set, which the packaged unit empties, has it too.
-const LowPort = "a port below 1024 needs the capability CAP_NET_BIND_SERVICE: " + dropInHint +
+const LowPortHint = "a port below 1024 needs the capability CAP_NET_BIND_SERVICE: " + dropInInstruction +
 	" both AmbientCapabilities=CAP_NET_BIND_SERVICE and CapabilityBoundingSet=CAP_NET_BIND_SERVICE, or choose a higher port"
 
-// PortFix returns LowPort if that explains err, an error of listening at addr. Otherwise it
+// PortHint returns LowPort if that explains err, an error of listening at addr. Otherwise it
 // returns "".
-func PortFix(addr string, err error) string {
+func PortHint(addr string, err error) string {
 	_, text, _ := net.SplitHostPort(addr)
 	port, _ := strconv.Atoi(text)
 	if runtime.GOOS == "linux" && errors.Is(err, syscall.EACCES) && port > 0 && port < 1024 {
-		return LowPort
+		return LowPortHint
 	}
 	return ""
 }
 
-// ProtectHome returns the cause and the fix for a path in a home directory.
-func ProtectHome(path string) string {
-	return fmt.Sprintf("the unit's ProtectHome= hides %s: use a path in /etc/peer or /var/lib/peer, or %s ProtectHome=read-only", path, dropInHint)
+// ProtectHomeHint returns the cause and the fix for a path in a home directory.
+func ProtectHomeHint(path string) string {
+	return fmt.Sprintf("the unit's ProtectHome= hides %s: use a path in /etc/peer or /var/lib/peer, or %s ProtectHome=read-only", path, dropInInstruction)
 }
 
-// PrivateTmp returns the cause and the fix for a path in /tmp or /var/tmp.
-func PrivateTmp(path string) string {
-	return fmt.Sprintf("the unit's PrivateTmp= gives the agent another %s: use a path in /etc/peer, /var/lib/peer or /run/peer, or %s PrivateTmp=no", path, dropInHint)
+// PrivateTmpHint returns the cause and the fix for a path in /tmp or /var/tmp.
+func PrivateTmpHint(path string) string {
+	return fmt.Sprintf("the unit's PrivateTmp= gives the agent another %s: use a path in /etc/peer, /var/lib/peer or /run/peer, or %s PrivateTmp=no", path, dropInInstruction)
 }
 
-// ProtectSystem returns the cause and the fix for a directory that is read-only.
-func ProtectSystem(dir string) string {
-	return fmt.Sprintf("the unit's ProtectSystem= makes %s read-only: create it for the agent's user, and %s ReadWritePaths=%[1]s", dir, dropInHint)
+// ProtectSystemHint returns the cause and the fix for a directory that is read-only.
+func ProtectSystemHint(dir string) string {
+	return fmt.Sprintf("the unit's ProtectSystem= makes %s read-only: create it for the agent's user, and %s ReadWritePaths=%[1]s", dir, dropInInstruction)
 }
 
-// Fix returns the cause and the fix if the sandbox causes err, an error of using path. Otherwise
+// Hint returns the cause and the fix if the sandbox causes err, an error of using path. Otherwise
 // it returns "". After a write, path is the directory that has to be writable.
-func Fix(path string, err error) string {
+func Hint(path string, err error) string {
 	if err == nil || os.Getenv("INVOCATION_ID") == "" { // systemd sets it for each unit
 		return ""
 	}
 	table, _ := os.ReadFile("/proc/self/mountinfo")
 	path, _ = filepath.Abs(path)
-	return fixFromMounts(string(table), path, err)
+	return hintFromMounts(string(table), path, err)
 }
 
-// WriteFix is like Fix for a failed write. It takes the path from err, which must wrap an
+// WriteHint is like Fix for a failed write. It takes the path from err, which must wrap an
 // *fs.PathError.
-func WriteFix(err error) string {
+func WriteHint(err error) string {
 	e, ok := errors.AsType[*fs.PathError](err)
 	switch {
 	case !ok:
 		return ""
 	case e.Op == "mkdir":
-		return Fix(e.Path, err)
+		return Hint(e.Path, err)
 	}
-	return Fix(filepath.Dir(e.Path), err)
+	return Hint(filepath.Dir(e.Path), err)
 }
 
-// fixFromMounts implements Fix for an absolute path, given a mount table in the format of
+// hintFromMounts implements Fix for an absolute path, given a mount table in the format of
 // proc_pid_mountinfo(5).
-func fixFromMounts(table, path string, err error) string {
+func hintFromMounts(table, path string, err error) string {
 	m := mountOf(table, path)
 	missing := errors.Is(err, fs.ErrNotExist)
 	readOnly := errors.Is(err, syscall.EROFS)
 	refused := missing || readOnly || errors.Is(err, fs.ErrPermission)
 	switch {
 	case refused && InHome(m.point) && strings.Contains(m.root, "/inaccessible/"):
-		return ProtectHome(path)
+		return ProtectHomeHint(path)
 	case missing && strings.Contains(m.root, "/systemd-private-"):
-		return PrivateTmp(path)
+		return PrivateTmpHint(path)
 	case readOnly && m.madeReadOnly:
-		return ProtectSystem(path)
+		return ProtectSystemHint(path)
 	}
 	return ""
 }

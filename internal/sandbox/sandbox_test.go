@@ -19,27 +19,27 @@ func TestOnlyTheSandboxIsBlamed(t *testing.T) {
 		err  error
 		want string
 	}{
-		{"/home/a/key", fs.ErrPermission, ProtectHome("/home/a/key")},
-		{"/home/a/key", fs.ErrNotExist, ProtectHome("/home/a/key")},
-		{"/tmp/key", fs.ErrNotExist, PrivateTmp("/tmp/key")},
-		{"/srv/peer", syscall.EROFS, ProtectSystem("/srv/peer")},
+		{"/home/a/key", fs.ErrPermission, ProtectHomeHint("/home/a/key")},
+		{"/home/a/key", fs.ErrNotExist, ProtectHomeHint("/home/a/key")},
+		{"/tmp/key", fs.ErrNotExist, PrivateTmpHint("/tmp/key")},
+		{"/srv/peer", syscall.EROFS, ProtectSystemHint("/srv/peer")},
 		{"/homes/key", fs.ErrPermission, ""},
 		{"/etc/peer/key", fs.ErrNotExist, ""},
 		{"/tmp/data", syscall.ENOSPC, ""},
 		{"/var/lib/peer", fs.ErrPermission, ""},
 		{"/broken/peer", syscall.EROFS, ""},
 	} {
-		if got := fixFromMounts(table, tt.path, tt.err); got != tt.want {
+		if got := hintFromMounts(table, tt.path, tt.err); got != tt.want {
 			t.Errorf("%s, %v: got %q, want %q", tt.path, tt.err, got, tt.want)
 		}
 	}
 }
 
 func TestPortFix(t *testing.T) {
-	if got := PortFix("127.0.0.1:53", syscall.EACCES); (got == LowPort) != (runtime.GOOS == "linux") {
+	if got := PortHint("127.0.0.1:53", syscall.EACCES); (got == LowPortHint) != (runtime.GOOS == "linux") {
 		t.Errorf("got %q", got)
 	}
-	if got := PortFix("127.0.0.1:53", syscall.EADDRINUSE) + PortFix("127.0.0.1:8600", syscall.EACCES); got != "" {
+	if got := PortHint("127.0.0.1:53", syscall.EADDRINUSE) + PortHint("127.0.0.1:8600", syscall.EACCES); got != "" {
 		t.Errorf("another cause: got %q", got)
 	}
 }

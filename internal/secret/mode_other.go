@@ -4,6 +4,6 @@ package secret
 
 import "io/fs"
 
-// privateMode reports every file as private, because on these systems the mode bits do not say who
+// hasPrivateMode reports every file as private, because on these systems the mode bits do not say who
 // may read a file.
-func privateMode(fs.FileInfo) bool { return true }
+func hasPrivateMode(fs.FileInfo) bool { return true }

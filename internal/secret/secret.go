@@ -38,17 +38,17 @@ import (
 // long chain of certificates has some 20 KB.
 const maxBytes = 1 << 20
 
-// Exposed returns an error if the file at path is not private, or cannot be found.
-func Exposed(path string) error {
+// CheckPrivate returns an error if the file at path is not private, or cannot be found.
+func CheckPrivate(path string) error {
 	fi, err := os.Stat(path)
 	if err != nil {
 		return explainOpenError(path, err)
 	}
-	return checkPrivate(path, fi)
+	return checkFileInfo(path, fi)
 }
 
-func checkPrivate(path string, fi fs.FileInfo) error {
-	if !fi.Mode().IsRegular() || privateMode(fi) || isSecretMount(path) {
+func checkFileInfo(path string, fi fs.FileInfo) error {
+	if !fi.Mode().IsRegular() || hasPrivateMode(fi) || isSecretMount(path) {
 		return nil
 	}
 	return fmt.Errorf("%s is open to other users (mode %04o): chmod 600 %[1]s", path, fi.Mode().Perm())
@@ -58,7 +58,7 @@ func checkPrivate(path string, fi fs.FileInfo) error {
 func Read(path string) ([]byte, error) {
 	b, fi, err := readFile(path)
 	if err == nil {
-		err = checkPrivate(path, fi)
+		err = checkFileInfo(path, fi)
 	}
 	if err != nil {
 		return nil, err
@@ -74,9 +74,9 @@ func ReadRegular(path string) ([]byte, error) {
 	return Read(path)
 }
 
-// Password returns the password in a private file, without the line ends around it. Spaces are part
+// ReadPassword returns the password in a private file, without the line ends around it. Spaces are part
 // of the password.
-func Password(path string) (string, error) {
+func ReadPassword(path string) (string, error) {
 	b, err := Read(path)
 	return strings.Trim(string(b), "\r\n"), err
 }
@@ -119,12 +119,12 @@ func readFile(path string) ([]byte, fs.FileInfo, error) {
 	if len(b) > maxBytes {
 		err = fmt.Errorf("%s is larger than %d bytes: write only the secret into it", path, maxBytes)
 	}
-	return Decode(b), fi, err
+	return DecodeBOM(b), fi, err
 }
 
 // explainOpenError adds the cause and the fix to the error of opening path.
 func explainOpenError(path string, err error) error {
-	if fix := sandbox.Fix(path, err); fix != "" {
+	if fix := sandbox.Hint(path, err); fix != "" {
 		return fmt.Errorf("%w: %s", err, fix)
 	}
 	if target, linkErr := os.Readlink(path); linkErr == nil && errors.Is(err, fs.ErrNotExist) {
@@ -137,9 +137,9 @@ func explainOpenError(path string, err error) error {
 	return err
 }
 
-// Decode returns b without a byte order mark, and as UTF-8 if the mark says UTF-16. Editors on
+// DecodeBOM returns b without a byte order mark, and as UTF-8 if the mark says UTF-16. Editors on
 // Windows write the mark, and PowerShell writes UTF-16.
-func Decode(b []byte) []byte {
+func DecodeBOM(b []byte) []byte {
 	var order binary.ByteOrder
 	switch {
 	case bytes.HasPrefix(b, []byte{0xff, 0xfe}):

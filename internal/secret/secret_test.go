@@ -47,7 +47,7 @@ func TestOwnersAndModes(t *testing.T) {
 		{mode: 0o644}:            false,
 		{mode: 0o602}:            false,
 	} {
-		if got := privateMode(f); got != want {
+		if got := hasPrivateMode(f); got != want {
 			t.Errorf("mode %04o of the user %d: private is %v, want %v", f.mode, f.uid, got, want)
 		}
 	}
@@ -120,7 +120,7 @@ func TestContent(t *testing.T) {
 		{"\n", "", ""},
 	} {
 		path := writeSecret(t, c.content, 0o600)
-		if got, err := Password(path); got != c.password || err != nil {
+		if got, err := ReadPassword(path); got != c.password || err != nil {
 			t.Errorf("%q: password %q, %v; want %q", c.content, got, err, c.password)
 		}
 		if got, err := Token(path); got != c.token || (err == nil) != (c.token != "") {

@@ -18,27 +18,27 @@ import (
 )
 
 const (
-	// After is how long a shard may be in doubt before it is stalled. It exceeds the 20 s that a
+	// Threshold is how long a shard may be in doubt before it is stalled. It exceeds the 20 s that a
 	// power loss costs with the default TTL, and leaves 5 s for gossip and the observation
 	// interval, so that a stall is reported within 30 s.
-	After = 25 * time.Second
-	// Proof is how long a claim must last to end a doubt. It equals the time after which the
+	Threshold = 25 * time.Second
+	// StableAfter is how long a claim must last to end a doubt. It equals the time after which the
 	// elector considers a worker stable.
-	Proof = 10 * time.Second
-	// SuspectProof replaces Proof for a candidate whose workers have failed. It outlasts a hang
+	StableAfter = 10 * time.Second
+	// SuspectStableAfter replaces Proof for a candidate whose workers have failed. It outlasts a hang
 	// that --failover-after 20s ends.
-	SuspectProof = 25 * time.Second
+	SuspectStableAfter = 25 * time.Second
 )
 
-// A Watch follows one election. Its zero value is ready for use.
-type Watch struct{ shards []shardState }
+// A Detector follows one election. Its zero value is ready for use.
+type Detector struct{ shards []shardState }
 
 type shardState struct {
-	fence      uint64 // the fence of the current claim; 0 without a claim
-	owner      string // the ID of the claiming candidate
-	claimedAt  time.Time
-	doubtSince time.Time       // zero while the shard works
-	suspects   map[string]bool // the IDs of the candidates where it has failed during this doubt
+	fence         uint64 // the fence of the current claim; 0 without a claim
+	owner         string // the ID of the claiming candidate
+	claimedAt     time.Time
+	unstableSince time.Time       // zero while the shard works
+	suspects      map[string]bool // the IDs of the candidates where it has failed during this doubt
 }
 
 // A Stall lists the stalled shards of an election.
@@ -50,11 +50,11 @@ type Stall struct {
 // Observe records the live candidates of an election, and returns the stalled shards. shards is the
 // number of shards, or 0 for a single leader. unhealthy contains the shards whose owner's health
 // check fails. Call Observe about once a second.
-func (w *Watch) Observe(now time.Time, shards int, candidates []api.Candidate, unhealthy map[int]bool) Stall {
-	if len(w.shards) != max(shards, 1) {
-		w.shards = make([]shardState, max(shards, 1))
+func (d *Detector) Observe(now time.Time, shards int, candidates []api.Candidate, unhealthy map[int]bool) Stall {
+	if len(d.shards) != max(shards, 1) {
+		d.shards = make([]shardState, max(shards, 1))
 	}
-	claims := make([]claim, len(w.shards))
+	claims := make([]claim, len(d.shards))
 	for _, c := range candidates {
 		if c.Shards != shards {
 			continue
@@ -74,27 +74,27 @@ func (w *Watch) Observe(now time.Time, shards int, candidates []api.Candidate, u
 			claims[0] = claim{c.ID, slot, isFailing(c)}
 		}
 		for _, i := range c.State.Failing {
-			w.shards[i].addSuspect(c.ID)
+			d.shards[i].addSuspect(c.ID)
 		}
 		if shards == 0 && isFailing(c) {
-			w.shards[0].addSuspect(c.ID)
+			d.shards[0].addSuspect(c.ID)
 		}
 	}
 	var out Stall
-	for i := range w.shards {
-		s := &w.shards[i]
+	for i := range d.shards {
+		s := &d.shards[i]
 		if claims[i].fence != s.fence && s.endedHealthy(now, i, candidates) {
-			s.clearDoubt()
+			s.markStable()
 		}
-		if !s.stalled(now, claims[i]) {
+		if !s.observe(now, claims[i]) {
 			continue
 		}
 		out.Shards = append(out.Shards, i)
-		if out.Since.IsZero() || s.doubtSince.Before(out.Since) {
-			out.Since = s.doubtSince
+		if out.Since.IsZero() || s.unstableSince.Before(out.Since) {
+			out.Since = s.unstableSince
 		}
 	}
-	w.pruneSuspects(candidates)
+	d.pruneSuspects(candidates)
 	return out
 }
 
@@ -116,8 +116,8 @@ func (s *shardState) addSuspect(candidate string) {
 	s.suspects[candidate] = true
 }
 
-func (s *shardState) clearDoubt() {
-	s.doubtSince = time.Time{}
+func (s *shardState) markStable() {
+	s.unstableSince = time.Time{}
 	s.suspects = nil
 }
 
@@ -129,11 +129,11 @@ func (s *shardState) endedHealthy(now time.Time, i int, candidates []api.Candida
 	ownerIsHealthy := func(c api.Candidate) bool {
 		return c.ID == s.owner && c.State != nil && !isFailing(c) && !slices.Contains(c.State.Failing, i)
 	}
-	return s.fence != 0 && now.Sub(s.claimedAt) >= Proof-unobserved && slices.ContainsFunc(candidates, ownerIsHealthy)
+	return s.fence != 0 && now.Sub(s.claimedAt) >= StableAfter-unobserved && slices.ContainsFunc(candidates, ownerIsHealthy)
 }
 
-// stalled records the current claim, and reports whether the shard is stalled.
-func (s *shardState) stalled(now time.Time, c claim) bool {
+// observe records the current claim, and reports whether the shard is stalled.
+func (s *shardState) observe(now time.Time, c claim) bool {
 	if c.fence != s.fence {
 		s.fence = c.fence
 		s.owner = c.candidate
@@ -142,54 +142,54 @@ func (s *shardState) stalled(now time.Time, c claim) bool {
 	if c.failing {
 		s.addSuspect(c.candidate)
 	}
-	proof := Proof
+	required := StableAfter
 	if s.suspects[c.candidate] {
-		proof = SuspectProof
+		required = SuspectStableAfter
 	}
-	proven := now.Sub(s.claimedAt) >= proof
-	if c.fence != 0 && (proven || len(s.suspects) == 0) {
-		s.clearDoubt()
+	stable := now.Sub(s.claimedAt) >= required
+	if c.fence != 0 && (stable || len(s.suspects) == 0) {
+		s.markStable()
 		return false
 	}
-	if s.doubtSince.IsZero() {
-		s.doubtSince = now
+	if s.unstableSince.IsZero() {
+		s.unstableSince = now
 	}
 	trusted := c.fence != 0 && !s.suspects[c.candidate]
-	return !trusted && now.Sub(s.doubtSince) >= After
+	return !trusted && now.Sub(s.unstableSince) >= Threshold
 }
 
 // pruneSuspects drops the suspects that are no longer candidates, as after the deploy of a fix.
-func (w *Watch) pruneSuspects(candidates []api.Candidate) {
+func (d *Detector) pruneSuspects(candidates []api.Candidate) {
 	present := map[string]bool{}
 	for _, c := range candidates {
 		present[c.ID] = true
 	}
-	for i := range w.shards {
-		maps.DeleteFunc(w.shards[i].suspects, func(id string, _ bool) bool { return !present[id] })
+	for i := range d.shards {
+		maps.DeleteFunc(d.shards[i].suspects, func(id string, _ bool) bool { return !present[id] })
 	}
 }
 
-// plainAfter replaces After in Plain. It is shorter by the time of the two failures that a
+// thresholdWithoutAgent replaces After in Plain. It is shorter by the time of the two failures that a
 // candidate needs to know that it keeps failing.
-const plainAfter = 15 * time.Second
+const thresholdWithoutAgent = 15 * time.Second
 
-// Plain detects a stall in an election that no agent announces, from one reading of its lock and
+// DetectWithoutAgent detects a stall in an election that no agent announces, from one reading of its lock and
 // its roster (the list of candidates in Redis). It returns when the stall began, or the zero time.
 // Only candidates that keep failing can stall such an election: any other candidate that reaches
 // Redis takes the lock.
-func Plain(now time.Time, lock, roster api.Lock) time.Time {
+func DetectWithoutAgent(now time.Time, lock, roster api.Lock) time.Time {
 	failingPosts := slices.DeleteFunc(slices.Clone(roster.Holds()), func(h api.LockHold) bool { return h.Command != string(api.IneligibleFailing) })
 	isFailingProcess := func(node string, pid int) bool {
 		return slices.ContainsFunc(failingPosts, func(p api.LockHold) bool { return p.Node == node && p.PID == pid })
 	}
 	isWorking := func(h api.LockHold) bool {
-		return !isFailingProcess(h.Node, h.PID) || now.Sub(grantedAt(h)) >= SuspectProof
+		return !isFailingProcess(h.Node, h.PID) || now.Sub(grantedAt(h)) >= SuspectStableAfter
 	}
 	canTakeOver := func(w api.LockWaiter) bool { return !isFailingProcess(w.Node, w.PID) }
 	if len(failingPosts) == 0 || slices.ContainsFunc(lock.Holds(), isWorking) || slices.ContainsFunc(lock.Waiters, canTakeOver) {
 		return time.Time{}
 	}
-	if since := grantedAt(failingPosts[0]); now.Sub(since) >= plainAfter { // the oldest is first
+	if since := grantedAt(failingPosts[0]); now.Sub(since) >= thresholdWithoutAgent { // the oldest is first
 		return since
 	}
 	return time.Time{}

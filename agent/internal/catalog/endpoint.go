@@ -95,13 +95,13 @@ func (e *Endpoint) IneligibleReason() string {
 		out = append(out, "another live member has its name")
 	}
 	if e.hostDraining() {
-		out = append(out, describe.Drain("its host is draining", e.Member.DrainReason))
+		out = append(out, describe.WithDrainReason("its host is draining", e.Member.DrainReason))
 	}
 	switch {
 	case e.Service.Failing: // ejected by outlier detection
 		out = append(out, e.Service.DrainReason)
 	case e.Service.Draining:
-		out = append(out, describe.Drain("draining", e.Service.DrainReason))
+		out = append(out, describe.WithDrainReason("draining", e.Service.DrainReason))
 	}
 	if e.Service.Health == checks.Critical {
 		out = append(out, "health is critical")

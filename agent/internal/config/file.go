@@ -55,7 +55,7 @@ func (l *loader) readFile(path string) bool {
 // readError wraps an error from reading a configuration file, and adds how to fix it.
 func readError(err error) error {
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
-		if fix := sandbox.Fix(e.Path, err); fix != "" {
+		if fix := sandbox.Hint(e.Path, err); fix != "" {
 			return fmt.Errorf("read configuration: %w: %s", err, fix)
 		}
 	}
@@ -128,7 +128,7 @@ func isIgnoredName(name string) bool {
 // file.
 func (l *loader) checkSecretsPrivate(file string) error {
 	fi, err := os.Stat(file)
-	if err != nil || secret.Exposed(file) == nil { // nil: only the owner can read the file
+	if err != nil || secret.CheckPrivate(file) == nil { // nil: only the owner can read the file
 		return err
 	}
 	var errs []error

@@ -37,7 +37,7 @@ func (l *loader) warnHealthCheck(n *node, path string) {
 	switch key, headerName := splitCheckPath(path); key {
 	case "header":
 		for _, word := range []string{"auth", "cookie", "key", "pass", "secret", "token"} {
-			if strings.Contains(strings.ToLower(headerName), word) && secret.Exposed(n.at.Name) != nil {
+			if strings.Contains(strings.ToLower(headerName), word) && secret.CheckPrivate(n.at.Name) != nil {
 				l.warn(n.at, path, "it looks like a secret, and others may read this file: move the service to a file in conf.d with mode 600")
 				return
 			}

@@ -168,7 +168,7 @@ func checkGroup(name string) error {
 // can be read only once: an agent reads its files again with each reload.
 func checkReadable(path string) error {
 	fi, err := os.Stat(path)
-	if fix := sandbox.Fix(path, err); fix != "" {
+	if fix := sandbox.Hint(path, err); fix != "" {
 		return fmt.Errorf("%w: %s", err, fix)
 	}
 	if err != nil {

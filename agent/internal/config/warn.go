@@ -147,7 +147,7 @@ func (e *Effective) WarnPasswordSpaces() {
 		if checkReadable(file) != nil {
 			continue
 		}
-		if password, _ := secret.Password(file); password != strings.Trim(password, " \t") {
+		if password, _ := secret.ReadPassword(file); password != strings.Trim(password, " \t") {
 			e.warn(e.origins[path], path, "the spaces around the password in this file are part of it: remove them, unless they belong to it")
 		}
 	}

@@ -53,7 +53,7 @@ func (n *node) hasKey(name string) bool {
 
 // parseYAML returns the document in data, which is nil if there is none.
 func parseYAML(file string, data []byte) (*node, error) {
-	text := string(secret.Decode(data))
+	text := string(secret.DecodeBOM(data))
 	tokens, err := tokenize(file, text)
 	if err != nil {
 		return nil, err

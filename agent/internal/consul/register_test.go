@@ -175,7 +175,7 @@ func FuzzRegister(f *testing.F) {
 			h := newTestHost(t)
 			got := h.put("service/register", body)
 			services := h.Services()
-			whole := got == "200 " && len(services) == 1 && len(h.Checks().All(services[0].Key())) == len(services[0].Checks)
+			whole := got == "200 " && len(services) == 1 && len(h.Checks().Statuses(services[0].Key())) == len(services[0].Checks)
 			if !whole && (!strings.HasPrefix(got, "400 ") || strings.Count(got, "\n") != 1 || len(services) > 0) {
 				t.Errorf("got %q, and %+v", got, services)
 			}

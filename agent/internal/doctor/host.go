@@ -123,7 +123,7 @@ func (d *diagnosis) checkPorts(ctx context.Context, settings Settings) {
 			return
 		}
 		allFree = false
-		fix := cmp.Or(sandbox.PortFix(addr, err), "`ss -lnp` shows which process uses a port: stop it, or choose another address")
+		fix := cmp.Or(sandbox.PortHint(addr, err), "`ss -lnp` shows which process uses a port: stop it, or choose another address")
 		if call, ok := errors.AsType[*os.SyscallError](err); ok {
 			err = call.Err // the finding names the address itself
 		}
@@ -170,7 +170,7 @@ func (d *diagnosis) checkDataDir(disk *diskqueue.Queue, dir string, otherUser bo
 		if errors.Is(err, fs.ErrNotExist) {
 			cause = syscall.EROFS
 		}
-		fix := cmp.Or(sandbox.Fix(dir, cause), "make "+dir+" a directory that the agent's user can write to")
+		fix := cmp.Or(sandbox.Hint(dir, cause), "make "+dir+" a directory that the agent's user can write to")
 		if otherUser && errors.Is(err, fs.ErrPermission) {
 			fix = "if the agent runs as another user, run `peer doctor` as that user or with sudo; otherwise " + fix
 		}

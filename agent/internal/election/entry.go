@@ -72,7 +72,7 @@ func NewEntry(name string, c api.Candidacy) (*Entry, error) {
 		return nil, err
 	}
 	e.check = check
-	e.checkInterval = checks.Millis(s.CheckIntervalMS)
+	e.checkInterval = checks.FromMillis(s.CheckIntervalMS)
 	if err := e.checkSpec(0).Validate(); err != nil {
 		return nil, fmt.Errorf("check: %w", err)
 	}

@@ -34,7 +34,7 @@ type Monitor struct {
 
 // watchedElection is the state of one election in the last view.
 type watchedElection struct {
-	watch      stall.Watch
+	watch      stall.Detector
 	set        api.ShardSet
 	shards     int // 0 for a single leader
 	candidates []api.Candidate
@@ -76,7 +76,7 @@ func (m *Monitor) Status(found ScanResult, v *cluster.View) api.StatusElections 
 			continue
 		}
 		out.Known++
-		if since := stall.Plain(found.At, p.Lock, p.Registration); !since.IsZero() {
+		if since := stall.DetectWithoutAgent(found.At, p.Lock, p.Registration); !since.IsZero() {
 			w := watchedElection{set: p.ShardSet()}
 			out.Stalled = append(out.Stalled, w.describe(stall.Stall{Shards: []int{0}, Since: since}, found.At))
 		}

@@ -76,7 +76,7 @@ func describeChanges(before, after cluster.Member) (changed []api.Changed, text 
 	if before.Draining != after.Draining || before.DrainReason != after.DrainReason {
 		now := "back in rotation"
 		if after.Draining {
-			now = describe.Drain("draining", after.DrainReason)
+			now = describe.WithDrainReason("draining", after.DrainReason)
 		}
 		add(api.ChangedDraining, now)
 	}
@@ -156,7 +156,7 @@ func serviceChanges(a, b []cluster.Service) (out []string) {
 		case old == nil:
 			out = append(out, "new "+name)
 		case old.Draining != s.Draining && s.Draining:
-			out = append(out, describe.Drain(name+" is draining", s.DrainReason))
+			out = append(out, describe.WithDrainReason(name+" is draining", s.DrainReason))
 		case old.Draining != s.Draining && s.Health == string(api.HealthCritical):
 			out = append(out, name+" is not draining any more, and "+s.Health)
 		case old.Draining != s.Draining:

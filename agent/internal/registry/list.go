@@ -35,7 +35,7 @@ func (r *Registry) DescribeDrains() string {
 	var all []string
 	which := "NAME"
 	for _, name := range slices.Sorted(maps.Keys(reasons)) {
-		all = append(all, describe.Drain(name, reasons[name]))
+		all = append(all, describe.WithDrainReason(name, reasons[name]))
 		if len(reasons) == 1 {
 			which = name
 		}

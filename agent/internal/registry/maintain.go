@@ -60,7 +60,7 @@ const never = maxExpireAfter + time.Hour
 // that has just registered again gets the full period.
 func (e *entry) untilExpiry(c *checks.Checker) time.Duration {
 	left := never
-	statuses := c.All(e.Key())
+	statuses := c.Statuses(e.Key())
 	for i, st := range statuses[:min(len(statuses), len(e.Checks))] {
 		if after := cmp.Or(e.Checks[i].ExpireAfter, e.ExpireAfter); after > 0 && st.Health == checks.Critical {
 			criticalFor := min(time.Since(st.Since), time.Since(e.added))

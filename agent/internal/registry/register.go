@@ -49,7 +49,7 @@ func (h *host) register(caller access.Caller, s Service) error {
 	s.FromConfig = false
 	s.Owner = nil
 	for _, k := range s.Checks {
-		if what := k.OperatorOnly(); what != "" && !caller.IsOperator() {
+		if what := k.OperatorOnlySetting(); what != "" && !caller.IsOperator() {
 			return api.KindNotAllowed.Problem("only operators may register a check with "+what,
 				"put the service into the agent's configuration, or register it as an operator; or "+access.TokenFix)
 		}
@@ -131,7 +131,7 @@ func (r *Registry) ReportCheckAt(_ context.Context, name string, i int, p api.Pa
 	}
 	clipped := p.Output[:min(len(p.Output), maxOutput)]
 	output := strings.Join(strings.Fields(clipped), " ")
-	if r.checks.PassOne(key, i, string(p.Health), output) != nil {
+	if r.checks.ReportOne(key, i, string(p.Health), output) != nil {
 		return api.KindNotTTL.Problem(fmt.Sprintf("the service %q is not checked by ttl", text.Clip(name)),
 			"register it with a ttl if it should report its health itself")
 	}
@@ -209,7 +209,7 @@ func toProblem(err error, fix string) error {
 	case err == nil, is:
 		return err
 	case errors.Is(err, errNotStored):
-		fix = cmp.Or(sandbox.WriteFix(err), "check the disk of the agent's data dir: free space, permissions")
+		fix = cmp.Or(sandbox.WriteHint(err), "check the disk of the agent's data dir: free space, permissions")
 		return api.KindNotKept.Problem(text.OneLine(err), fix+"; nothing was changed")
 	}
 	return api.KindBadRequest.Problem(text.OneLine(err), fix)

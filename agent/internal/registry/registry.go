@@ -382,7 +382,7 @@ func (r *Registry) LocalDetails(key string) *api.LocalService {
 	if s != nil && s.FromConfig {
 		out.Origin = api.OriginConfig
 	}
-	for _, st := range r.checks.All(key) {
+	for _, st := range r.checks.Statuses(key) {
 		out.Checks = append(out.Checks, checkStatus(st))
 	}
 	if checked {

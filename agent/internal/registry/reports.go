@@ -70,7 +70,7 @@ func (f *reportFile) restore(r *Registry) {
 func (f *reportFile) store(r *Registry, force bool) time.Duration {
 	var current []report
 	for _, e := range r.host.Load().services {
-		for i, st := range r.checks.All(e.Key()) {
+		for i, st := range r.checks.Statuses(e.Key()) {
 			if st.Kind == "ttl" && !st.Checked.IsZero() {
 				current = append(current, report{e.Key(), e.Name, i, st.Health, st.Output, st.Checked})
 			}

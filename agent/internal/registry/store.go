@@ -96,7 +96,7 @@ func (k storedCheck) spec() checks.Spec {
 	s.ID = k.ID
 	s.Name = k.Name
 	s.Notes = k.Notes
-	s.ExpireAfter = checks.Millis(k.ExpireAfterMS)
+	s.ExpireAfter = checks.FromMillis(k.ExpireAfterMS)
 	return s
 }
 
@@ -132,7 +132,7 @@ func encodeService(s Service) (data []byte, schema string) {
 		TaggedAddresses: s.TaggedAddresses,
 	}
 	for _, c := range s.Checks {
-		k.Checks = append(k.Checks, storedCheck{c.API(), c.ID, c.Name, c.Notes, c.ExpireAfter.Milliseconds()})
+		k.Checks = append(k.Checks, storedCheck{c.ToAPI(), c.ID, c.Name, c.Notes, c.ExpireAfter.Milliseconds()})
 	}
 	schema = schemaV1
 	if k.DrainReason != "" || k.ExpireAfterMS != 0 || slices.ContainsFunc(k.Checks, storedCheck.needsV2) {

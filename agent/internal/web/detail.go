@@ -188,7 +188,7 @@ func (d *Detail) fillMember(s Snapshot) {
 		d.State = row.State
 		d.Summary = sanitize(describe.State(m.State, m.Cause, m.Addr)) + " for " + row.Since.Text
 		if m.Draining {
-			d.Summary += ", " + sanitize(describe.Drain("draining", m.DrainReason))
+			d.Summary += ", " + sanitize(describe.WithDrainReason("draining", m.DrainReason))
 		} else if row.OutOfRotation {
 			d.Summary += ", out of rotation"
 		}

@@ -130,7 +130,7 @@ func lockRows(l api.Lock, states map[string]api.State, now time.Time) []Lock {
 		r.Process = describeProcess(&h.LockHolder, now)
 		if l.Shared {
 			r.Key = rowKey(i, l.Name)
-			r.Process = describe.Share(l, i) + ": " + r.Process
+			r.Process = describe.LockMode(l, i) + ": " + r.Process
 		}
 		if states[h.Node] != "" {
 			r.NodeLink = linkTo(KindMember, h.Node)

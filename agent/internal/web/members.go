@@ -140,7 +140,7 @@ func memberRow(m api.Member, st api.Status, now time.Time) Member {
 		rttMS:          -1,
 	}
 	if m.Draining && r.Cause == "" {
-		r.Cause = sanitize(describe.Drain("draining", m.DrainReason))
+		r.Cause = sanitize(describe.WithDrainReason("draining", m.DrainReason))
 	}
 	if m.RTTMS != nil && !m.Self && m.State == api.StateAlive { // the RTT of a member that is not alive is stale
 		r.RTT = formatMillis(*m.RTTMS)
@@ -190,7 +190,7 @@ func serviceTag(s api.Service) (text, kind string) {
 		kind = "standby"
 	}
 	if s.Draining {
-		text += " " + describe.Drain("draining", s.DrainReason)
+		text += " " + describe.WithDrainReason("draining", s.DrainReason)
 		if kind == "service" {
 			kind = "standby"
 		}

@@ -198,7 +198,7 @@ func instanceCondition(i api.ServiceInstance) (words []string, kind string) {
 	}
 	kind = "service"
 	if i.Draining {
-		words = append(words, describe.Drain("draining", i.DrainReason))
+		words = append(words, describe.WithDrainReason("draining", i.DrainReason))
 		kind = "standby"
 	}
 	switch i.Health {

@@ -116,7 +116,7 @@ func Fix(err error) string {
 	case errors.Is(err, ErrHangs):
 		return "check the disk or mount of the data dir"
 	}
-	return cmp.Or(sandbox.WriteFix(err), "make it a directory that this process may write to, or name another with --data-dir")
+	return cmp.Or(sandbox.WriteHint(err), "make it a directory that this process may write to, or name another with --data-dir")
 }
 
 const untilRestart = "; this warning stays until this peer restarts"

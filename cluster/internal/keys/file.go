@@ -29,7 +29,7 @@ const (
 // with anything else in it. The error tells how to fix it, and never quotes the content.
 func ReadFile(path string) ([][]byte, error) {
 	data, err := secret.ReadRegular(path)
-	if errors.Is(err, fs.ErrNotExist) && sandbox.Fix(path, err) == "" {
+	if errors.Is(err, fs.ErrNotExist) && sandbox.Hint(path, err) == "" {
 		return nil, fmt.Errorf("read key file: %w: copy another member's key file to it; only for a new cluster make one with: peer keygen -o %s", err, path)
 	}
 	if err != nil {
@@ -61,7 +61,7 @@ func parseKeys(data []byte) ([][]byte, error) {
 	var keys [][]byte
 	var errs []error
 	number := 0
-	for line := range bytes.Lines(secret.Decode(data)) {
+	for line := range bytes.Lines(secret.DecodeBOM(data)) {
 		number++
 		line, _, _ = bytes.Cut(line, []byte("#"))
 		line = bytes.TrimSpace(line)

@@ -26,19 +26,19 @@ type admission struct {
 // rosterText returns the text that this candidate should have on the roster, or "" for no entry.
 func (m *Machine) rosterText() string {
 	switch {
-	case !m.cfg.Posts:
+	case !m.cfg.CanPost:
 		return ""
 	case m.failures.hostFailing: // also without the lock, so that agents see a crash loop
 		return Failing.String()
-	case !m.cfg.Announced && !m.shards[0].phase.holdsLock():
+	case !m.cfg.HasAgent && !m.shards[0].phase.holdsLock():
 		return "" // a standby without an agent costs Redis only its place in the queue
 	}
 	return m.assessHost().String()
 }
 
-// mayWait reports whether this candidate may join the queues of the locks.
-func (m *Machine) mayWait() bool {
-	if !m.cfg.Posts || !m.cfg.Announced || !m.enabled(ruleRoster) {
+// mayQueue reports whether this candidate may join the queues of the locks.
+func (m *Machine) mayQueue() bool {
+	if !m.cfg.CanPost || !m.cfg.HasAgent || !m.enabled(ruleShardCount) {
 		return true
 	}
 	return m.admission.everPosted && m.admission.conflict == ""
@@ -47,33 +47,33 @@ func (m *Machine) mayWait() bool {
 // mayStart reports whether a worker may start. A leader without an agent needs only its lock from
 // Redis, so it starts even if posting to the roster has failed.
 func (m *Machine) mayStart() bool {
-	if !m.cfg.Posts || !m.enabled(ruleRoster) {
+	if !m.cfg.CanPost || !m.enabled(ruleShardCount) {
 		return true
 	}
-	return m.admission.posted != "" || (m.admission.postFailed && !m.cfg.Announced)
+	return m.admission.posted != "" || (m.admission.postFailed && !m.cfg.HasAgent)
 }
 
-// CountError returns an error if this candidate must exit because gossip shows a candidate with a
+// CheckShardCount returns an error if this candidate must exit because gossip shows a candidate with a
 // different number of shards. A newcomer always exits. A candidate that the roster has admitted
 // exits only if it meets an older, working group that the roster does not guard.
-func (m *Machine) CountError() error {
+func (m *Machine) CheckShardCount() error {
 	for _, c := range m.connectivity.view.Candidates {
 		if c.Shards == m.cfg.Shards {
 			continue
 		}
-		works := len(c.Owned) > 0
-		newcomer := !m.started || (works && m.cfg.Posts && !m.admission.everPosted)
-		unguarded := c.State == nil || !m.cfg.Posts
+		ownsShards := len(c.Owned) > 0
+		newcomer := !m.started || (ownsShards && m.cfg.CanPost && !m.admission.everPosted)
+		bypassesRoster := c.State == nil || !m.cfg.CanPost
 		older := c.Shards > 0 && m.cfg.Shards > 0 && c.ID < m.plan.Candidates[0].ID
-		if newcomer || (works && unguarded && older) {
-			return fmt.Errorf("%w: %s here, %s on %s: stop all candidates before you change it", ErrShardCount, CountText(m.cfg.Shards), CountText(c.Shards), c.Node)
+		if newcomer || (ownsShards && bypassesRoster && older) {
+			return fmt.Errorf("%w: %s here, %s on %s: stop all candidates before you change it", ErrShardCount, FormatShardCount(m.cfg.Shards), FormatShardCount(c.Shards), c.Node)
 		}
 	}
 	return nil
 }
 
-// CountText formats a number of shards for a message.
-func CountText(shards int) string {
+// FormatShardCount formats a number of shards for a message.
+func FormatShardCount(shards int) string {
 	if shards == 0 {
 		return "one leader"
 	}

@@ -23,57 +23,57 @@ type Assignment struct {
 // candidate of that release. It considers only whether a candidate is draining, and a candidate
 // with too many shards keeps the shards with the lowest indexes.
 func AssignByIndex(shards int, candidates []api.Candidate) Assignment {
-	standings := make([]Standing, len(candidates))
+	eligibilities := make([]Eligibility, len(candidates))
 	for i, c := range candidates {
 		if c.Draining {
-			standings[i] = Drained
+			eligibilities[i] = Drained
 		}
 	}
-	s := newAssigner(shards, candidates, standings)
-	return s.withBackups(s.keepLowest(s.holders, s.bestHosts(None)))
+	a := newAssigner(shards, candidates, eligibilities)
+	return a.withBackups(a.keepLowest(a.holders, a.bestHosts(None)))
 }
 
 // assignByAge spreads shards evenly. A candidate with too many keeps its oldest, so a shard that
 // has come from a failing host is the first to go again.
-func assignByAge(shards int, candidates []api.Candidate, standings []Standing) Assignment {
-	s := newAssigner(shards, candidates, standings)
-	return s.withBackups(s.keepOldest(s.bestHosts(None)))
+func assignByAge(shards int, candidates []api.Candidate, eligibilities []Eligibility) Assignment {
+	a := newAssigner(shards, candidates, eligibilities)
+	return a.withBackups(a.keepOldest(a.bestHosts(None)))
 }
 
 // An assigner holds the input of an assignment. In its methods a host is the index of a candidate.
 type assigner struct {
-	standings []Standing // by host
-	seeds     []uint64   // by host: the seed for rendezvous hashing
-	holders   []int      // by shard: the host that claims it, or None
-	fences    []uint64   // by shard: the fence of that claim
+	eligibilities []Eligibility // by host
+	seeds         []uint64      // by host: the seed for rendezvous hashing
+	holders       []int         // by shard: the host that claims it, or None
+	fences        []uint64      // by shard: the fence of that claim
 }
 
-func newAssigner(shards int, candidates []api.Candidate, standings []Standing) assigner {
-	s := assigner{standings: standings, holders: unassigned(shards), fences: make([]uint64, shards)}
+func newAssigner(shards int, candidates []api.Candidate, eligibilities []Eligibility) assigner {
+	a := assigner{eligibilities: eligibilities, holders: unassigned(shards), fences: make([]uint64, shards)}
 	for i, c := range candidates {
-		s.seeds = append(s.seeds, seedOf(c))
+		a.seeds = append(a.seeds, seedOf(c))
 		for _, o := range c.Owned {
-			if o.Shard >= 0 && o.Shard < shards && o.Fence > s.fences[o.Shard] {
-				s.holders[o.Shard] = i
-				s.fences[o.Shard] = o.Fence
+			if o.Shard >= 0 && o.Shard < shards && o.Fence > a.fences[o.Shard] {
+				a.holders[o.Shard] = i
+				a.fences[o.Shard] = o.Fence
 			}
 		}
 	}
-	return s
+	return a
 }
 
 // unassigned returns a slice with None for each shard.
 func unassigned(shards int) []int { return slices.Repeat([]int{None}, shards) }
 
-// bestHosts returns the hosts with the best standing, leaving out except.
-func (s assigner) bestHosts(except int) []int {
+// bestHosts returns the hosts with the best eligibility, leaving out except.
+func (a assigner) bestHosts(except int) []int {
 	var hosts []int
-	for h, standing := range s.standings {
+	for h, eligibility := range a.eligibilities {
 		switch {
 		case h == except:
-		case len(hosts) == 0 || standing < s.standings[hosts[0]]:
+		case len(hosts) == 0 || eligibility < a.eligibilities[hosts[0]]:
 			hosts = append(hosts[:0], h)
-		case standing == s.standings[hosts[0]]:
+		case eligibility == a.eligibilities[hosts[0]]:
 			hosts = append(hosts, h)
 		}
 	}
@@ -82,29 +82,29 @@ func (s assigner) bestHosts(except int) []int {
 
 // withBackups completes an Assignment. A shard's backup is the host that would get the shard if its
 // owner left.
-func (s assigner) withBackups(owners []int) Assignment {
-	a := Assignment{Holder: s.holders, Owner: owners, Backup: unassigned(len(owners))}
-	for gone := range s.seeds {
-		if !slices.Contains(owners, gone) {
+func (a assigner) withBackups(owners []int) Assignment {
+	result := Assignment{Holder: a.holders, Owner: owners, Backup: unassigned(len(owners))}
+	for leaver := range a.seeds {
+		if !slices.Contains(owners, leaver) {
 			continue
 		}
-		for shard, next := range s.keepLowest(owners, s.bestHosts(gone)) {
-			if owners[shard] == gone {
-				a.Backup[shard] = next
+		for shard, next := range a.keepLowest(owners, a.bestHosts(leaver)) {
+			if owners[shard] == leaver {
+				result.Backup[shard] = next
 			}
 		}
 	}
-	return a
+	return result
 }
 
 // keepLowest returns the owner of each shard. Each of hosts gets an equal quota, and a current
 // holder keeps its lowest-numbered shards up to the quota.
-func (s assigner) keepLowest(holders, hosts []int) []int {
+func (a assigner) keepLowest(holders, hosts []int) []int {
 	owners := unassigned(len(holders))
 	if len(hosts) == 0 {
 		return owners
 	}
-	held := make([]int, len(s.seeds))
+	held := make([]int, len(a.seeds))
 	for _, h := range holders {
 		if h != None {
 			held[h]++
@@ -112,89 +112,89 @@ func (s assigner) keepLowest(holders, hosts []int) []int {
 	}
 	quota := len(holders) / len(hosts)
 	remainder := len(holders) % len(hosts)
-	room := make([]int, len(s.seeds))
+	capacity := make([]int, len(a.seeds))
 	// The remainder goes first to the hosts that already hold more than the quota.
 	for _, aboveQuota := range []bool{true, false} {
 		for _, h := range hosts {
 			holdsMore := held[h] > quota
 			if holdsMore == aboveQuota {
-				room[h] = quota + min(remainder, 1)
+				capacity[h] = quota + min(remainder, 1)
 				remainder = max(remainder-1, 0)
 			}
 		}
 	}
 	for shard, h := range holders {
-		if h != None && room[h] > 0 {
+		if h != None && capacity[h] > 0 {
 			owners[shard] = h
-			room[h]--
+			capacity[h]--
 		}
 	}
-	return s.fill(owners, hosts, room)
+	return a.assignRest(owners, hosts, capacity)
 }
 
 // keepOldest returns the owner of each shard. Each of hosts gets an equal quota, and keeps its
 // oldest claims up to the quota. The remainder also goes to the oldest claims first.
-func (s assigner) keepOldest(hosts []int) []int {
-	owners := unassigned(len(s.holders))
+func (a assigner) keepOldest(hosts []int) []int {
+	owners := unassigned(len(a.holders))
 	if len(hosts) == 0 {
 		return owners
 	}
 	remainder := len(owners) % len(hosts)
-	room := make([]int, len(s.seeds))
-	mayExceed := make([]bool, len(s.seeds))
+	capacity := make([]int, len(a.seeds))
+	mayExceed := make([]bool, len(a.seeds))
 	for _, h := range hosts {
-		room[h] = len(owners) / len(hosts)
+		capacity[h] = len(owners) / len(hosts)
 		mayExceed[h] = true
 	}
-	for _, shard := range s.claimedByAge() {
-		h := s.holders[shard]
-		if room[h] == 0 && mayExceed[h] && remainder > 0 {
+	for _, shard := range a.claimedByAge() {
+		h := a.holders[shard]
+		if capacity[h] == 0 && mayExceed[h] && remainder > 0 {
 			mayExceed[h] = false
 			remainder--
-			room[h]++
+			capacity[h]++
 		}
-		if room[h] > 0 {
+		if capacity[h] > 0 {
 			owners[shard] = h
-			room[h]--
+			capacity[h]--
 		}
 	}
 	for _, h := range hosts {
 		if mayExceed[h] && remainder > 0 {
 			remainder--
-			room[h]++
+			capacity[h]++
 		}
 	}
-	return s.fill(owners, hosts, room)
+	return a.assignRest(owners, hosts, capacity)
 }
 
 // claimedByAge returns the shards that have a holder, oldest claim first. It sorts by fence, which
 // is the time at which the lock was granted.
-func (s assigner) claimedByAge() []int {
+func (a assigner) claimedByAge() []int {
 	var shards []int
-	for shard, h := range s.holders {
+	for shard, h := range a.holders {
 		if h != None {
 			shards = append(shards, shard)
 		}
 	}
-	slices.SortStableFunc(shards, func(a, b int) int { return cmp.Compare(s.fences[a], s.fences[b]) })
+	slices.SortStableFunc(shards, func(i, j int) int { return cmp.Compare(a.fences[i], a.fences[j]) })
 	return shards
 }
 
-// fill gives each shard without an owner to the highest-scoring host that has room. This is
+// assignRest gives each shard without an owner to the highest-scoring host that has room. This is
 // rendezvous hashing, so candidates with slightly different views agree on most shards.
-func (s assigner) fill(owners, hosts, room []int) []int {
+func (a assigner) assignRest(owners, hosts, capacity []int) []int {
 	for shard := range owners {
 		if owners[shard] != None {
 			continue
 		}
 		var highest uint64
 		for _, h := range hosts {
-			if room[h] > 0 && score(s.seeds[h], shard) >= highest {
+			if capacity[h] > 0 && score(a.seeds[h], shard) >= highest {
 				owners[shard] = h
-				highest = score(s.seeds[h], shard)
+				highest = score(a.seeds[h], shard)
 			}
 		}
-		room[owners[shard]]--
+		capacity[owners[shard]]--
 	}
 	return owners
 }

@@ -69,9 +69,9 @@ func TestCheckerWithMoreSeeds(t *testing.T) {
 func TestEachRuleIsNeeded(t *testing.T) {
 	slow.Simulation(t)
 	for name, r := range map[string]rule{
-		"open shards": ruleOpenShards, "only to waiters": ruleOnlyToWaiters, "yield to better": ruleYieldToBetter,
-		"leave failing": ruleLeaveFailing, "slow failures": ruleSlowFailures, "failing host": ruleFailingHost,
-		"trial": ruleTrial, "oldest stay": ruleOldestStay, "isolation": ruleIsolation, "roster": ruleRoster,
+		"open shards": ruleUnownedShards, "only to waiters": ruleOnlyToWaiters, "yield to better": ruleYieldToBetter,
+		"leave failing": ruleGiveUpFailing, "slow failures": ruleSlowFailures, "failing host": ruleFailingHost,
+		"trial": ruleTrial, "oldest stay": ruleKeepOldest, "isolation": ruleIsolation, "roster": ruleShardCount,
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(300) {

@@ -10,12 +10,12 @@
 //
 // # The rules
 //
-// Standing (standing.go). A candidate is eligible unless it is drained, is unreachable by gossip,
-// has workers that keep failing, or cannot reach Redis. It announces this standing by gossip, from
-// which all candidates compute the same plan. It also posts the standing to the roster, a shared
+// Eligibility (eligibility.go). A candidate is eligible unless it is drained, is unreachable by gossip,
+// has workers that keep failing, or cannot reach Redis. It announces this eligibility by gossip, from
+// which all candidates compute the same plan. It also posts the eligibility to the roster, a shared
 // lock in Redis, where a candidate without gossip can read it.
 //
-// Plan (assign.go, plan.go). Shards are spread evenly over the candidates with the best standing.
+// Plan (assign.go, plan.go). Shards are spread evenly over the candidates with the best eligibility.
 // A candidate with too many gives up its newest. A shard that fails at its owner goes to another
 // candidate, and no other shard moves for that.
 //

@@ -22,27 +22,27 @@ const (
 	Lost                   // the worker was stopped because its lock was lost
 )
 
-// View records the agent's latest view of the election. It also marks the agent as available.
-func (m *Machine) View(view api.Election) {
+// OnView records the agent's latest view of the election. It also marks the agent as available.
+func (m *Machine) OnView(view api.Election) {
 	m.connectivity.view = view
 	m.connectivity.agentLostAt = time.Time{}
 	m.planIsStale = true
 }
 
-// AgentLost records that the agent no longer announces this candidate. mayRestart is true if a
+// OnAgentLost records that the agent no longer announces this candidate. mayRestart is true if a
 // restart of the agent would explain the reason.
-func (m *Machine) AgentLost(now time.Time, reason string, mayRestart bool) {
+func (m *Machine) OnAgentLost(now time.Time, reason string, mayRestart bool) {
 	c := &m.connectivity
-	if !c.agentAway() {
+	if !c.agentUnavailable() {
 		c.agentLostAt = now
 	}
 	c.agentError = reason
 	c.agentMayRestart = mayRestart
 }
 
-// Posted records the text that this candidate now has on the roster (the list of candidates in
+// OnPosted records the text that this candidate now has on the roster (the list of candidates in
 // Redis), or "" if it has no entry.
-func (m *Machine) Posted(text string) {
+func (m *Machine) OnPosted(text string) {
 	m.admission.posted = text
 	m.admission.postFailed = false
 	if text != "" {
@@ -53,29 +53,29 @@ func (m *Machine) Posted(text string) {
 	}
 }
 
-// PostFailed records that Redis failed to store the roster entry or to return the roster.
-func (m *Machine) PostFailed(reason string) {
+// OnPostFailed records that Redis failed to store the roster entry or to return the roster.
+func (m *Machine) OnPostFailed(reason string) {
 	m.admission.postFailed = true
-	if m.cfg.Announced {
+	if m.cfg.HasAgent {
 		m.connectivity.redisError = reason
 	}
 }
 
-// PostRefused records that the roster refused this candidate, because the candidate on node uses a
+// OnPostRefused records that the roster refused this candidate, because the candidate on node uses a
 // different number of shards.
-func (m *Machine) PostRefused(shards int, node string) {
+func (m *Machine) OnPostRefused(shards int, node string) {
 	m.admission.postFailed = false
 	m.connectivity.redisError = ""
-	m.admission.conflict = fmt.Sprintf("%v: %s here, %s on %s", ErrShardCount, CountText(m.cfg.Shards), CountText(shards), node)
+	m.admission.conflict = fmt.Sprintf("%v: %s here, %s on %s", ErrShardCount, FormatShardCount(m.cfg.Shards), FormatShardCount(shards), node)
 }
 
-// RosterRead records the result of reading the roster.
-func (m *Machine) RosterRead(now time.Time, roster api.Lock) {
+// OnRosterRead records the result of reading the roster.
+func (m *Machine) OnRosterRead(now time.Time, roster api.Lock) {
 	m.connectivity.observeRoster(now, roster)
 }
 
-// Granted records that the Acquire action has obtained the lock.
-func (m *Machine) Granted(shard int, fence uint64) {
+// OnGranted records that the Acquire action has obtained the lock.
+func (m *Machine) OnGranted(shard int, fence uint64) {
 	s := &m.shards[shard]
 	s.phase = granted
 	s.fence = fence
@@ -85,9 +85,9 @@ func (m *Machine) Granted(shard int, fence uint64) {
 	m.planIsStale = true
 }
 
-// NotGranted records that the Acquire action has ended without the lock. reason describes a
+// OnNotGranted records that the Acquire action has ended without the lock. reason describes a
 // transient error, or is empty if the wait was cancelled.
-func (m *Machine) NotGranted(now time.Time, shard int, reason string) {
+func (m *Machine) OnNotGranted(now time.Time, shard int, reason string) {
 	s := &m.shards[shard]
 	s.phase = idle
 	if reason == "" {
@@ -101,13 +101,13 @@ func (m *Machine) NotGranted(now time.Time, shard int, reason string) {
 	}
 }
 
-// Looked records the result of the Look action, which reads a lock's queue. If the read failed,
+// OnQueueRead records the result of the Look action, which reads a lock's queue. If the read failed,
 // failure describes the error and q is empty.
-func (m *Machine) Looked(now time.Time, shard int, q Queue, failure string) {
+func (m *Machine) OnQueueRead(now time.Time, shard int, q Queue, failure string) {
 	m.now = now
 	// Only a candidate that must yield reports a failed read. Other candidates learn of a Redis
 	// failure when they lose their lock or their roster entry.
-	mustYield := m.assessHost().Standing != Eligible && m.connectivity.redisError == ""
+	mustYield := m.assessHost().Eligibility != Eligible && m.connectivity.redisError == ""
 	if failure != "" && failure != m.lastQueueError && mustYield {
 		m.notifyf(None, "failed to look for a successor, retrying: %s", failure)
 	}
@@ -121,82 +121,82 @@ func (m *Machine) Looked(now time.Time, shard int, q Queue, failure string) {
 	s.queue = &q
 	s.nextQueueRead = now.Add(queuePollBackoff.Delay(s.queueReads))
 	s.queueReads++
-	if m.isLeader() {
+	if m.isLeaderElection() {
 		m.trackRequests(q.Requests)
 	}
 }
 
-// LockLost records that the lock of a shard is lost. The driver stops the worker on its own.
-func (m *Machine) LockLost(shard int) {
+// OnLockLost records that the lock of a shard is lost. The driver stops the worker on its own.
+func (m *Machine) OnLockLost(shard int) {
 	s := &m.shards[shard]
-	s.lost = true
+	s.lockLost = true
 	m.planIsStale = true
 }
 
-// Hung records that the health check of a running worker has been failing for too long.
-func (m *Machine) Hung(now time.Time, shard int, reason string) {
+// OnWorkerHung records that the health check of a running worker has been failing for too long.
+func (m *Machine) OnWorkerHung(now time.Time, shard int, reason string) {
 	m.now = now
 	s := &m.shards[shard]
 	if s.phase != running {
 		return
 	}
 	// A hang counts as repeated failures, because it has already cost the time of many restarts.
-	s.pause = m.pauseAfter(m.failures.record(now, shard, now.Sub(s.started), failureThreshold, reason))
+	s.pauseAfterRelease = m.pauseAfter(m.failures.record(now, shard, now.Sub(s.startedAt), failureThreshold, reason))
 	m.giveUp(shard, reason)
 }
 
-// Ended records that a shard's worker has ended. The reason is shown to the user.
-func (m *Machine) Ended(now time.Time, shard int, outcome Outcome, reason string) {
+// OnWorkerEnded records that a shard's worker has ended. The reason is shown to the user.
+func (m *Machine) OnWorkerEnded(now time.Time, shard int, outcome Outcome, reason string) {
 	m.now = now
 	m.planIsStale = true
 	s := &m.shards[shard]
 	wasRunning := s.phase == running
 	s.workerAlive = false
 	s.phase = ended
-	lasted := now.Sub(s.started)
+	runTime := now.Sub(s.startedAt)
 	switch {
 	case outcome == Stopped && s.restart:
 		m.withdraw(shard)
 	case outcome == Stopped:
-	case outcome == Lost || s.lost:
-		s.lost = true
+	case outcome == Lost || s.lockLost:
+		s.lockLost = true
 		m.handleLostWorker(shard, reason)
 	case !wasRunning:
-	case outcome == Exited && lasted >= stableAfter:
-		m.failures.markProven(shard)
+	case outcome == Exited && runTime >= stableAfter:
+		m.failures.markStable(shard)
 		m.restart(shard, reason)
 	default:
-		m.handleFailedWorker(shard, lasted, reason)
+		m.handleFailedWorker(shard, runTime, reason)
 	}
 }
 
 // handleLostWorker tells the user that a worker has lost its lock. A leader pauses before it
 // campaigns again.
 func (m *Machine) handleLostWorker(shard int, reason string) {
-	if !m.isLeader() {
+	if !m.isLeaderElection() {
 		m.notifyf(shard, "%s", reason)
 		return
 	}
 	s := &m.shards[shard]
-	s.pause = m.jitter(leaderBackoff.First)
-	m.notifyf(None, "%s; retrying in %v", reason, roundPause(s.pause))
+	s.pauseAfterRelease = m.jitter(leaderBackoff.First)
+	m.notifyf(None, "%s; retrying in %v", reason, roundPause(s.pauseAfterRelease))
 }
 
 // handleFailedWorker restarts a shard's worker under the same lock after its first failure, and
 // gives up the shard after repeated failures. A leader always gives up its lock, so that the next
 // candidate in the queue gets a chance.
-func (m *Machine) handleFailedWorker(shard int, lasted time.Duration, reason string) {
+func (m *Machine) handleFailedWorker(shard int, runTime time.Duration, reason string) {
 	s := &m.shards[shard]
-	streak := m.failures.record(m.now, shard, lasted, 1, reason)
+	streak := m.failures.record(m.now, shard, runTime, 1, reason)
 	switch {
-	case m.isLeader():
-		s.pause = m.pauseAfter(streak)
-		m.notifyf(None, "%s; retrying in %v", reason, roundPause(s.pause))
-	case streak.count < failureThreshold || !m.enabled(ruleLeaveFailing):
+	case m.isLeaderElection():
+		s.pauseAfterRelease = m.pauseAfter(streak)
+		m.notifyf(None, "%s; retrying in %v", reason, roundPause(s.pauseAfterRelease))
+	case streak.count < failureThreshold || !m.enabled(ruleGiveUpFailing):
 		m.restart(shard, reason)
 	default:
-		s.pause = m.pauseAfter(streak)
-		m.notifyf(shard, "%s again; leaving it to others, or retrying in %v", reason, roundPause(s.pause))
+		s.pauseAfterRelease = m.pauseAfter(streak)
+		m.notifyf(shard, "%s again; leaving it to others, or retrying in %v", reason, roundPause(s.pauseAfterRelease))
 	}
 }
 
@@ -208,17 +208,17 @@ func (m *Machine) restart(shard int, reason string) {
 
 // pauseAfter returns how long to wait after the failures in s before requesting the lock again.
 func (m *Machine) pauseAfter(s *failureStreak) time.Duration {
-	if m.isLeader() {
-		return m.jitter(leaderBackoff.Delay(s.quickCount - 1))
+	if m.isLeaderElection() {
+		return m.jitter(leaderBackoff.Delay(s.backoffCount - 1))
 	}
-	return shardBackoff.Delay(s.quickCount - failureThreshold)
+	return shardBackoff.Delay(s.backoffCount - failureThreshold)
 }
 
-// Released records that the Release action has finished.
-func (m *Machine) Released(now time.Time, shard int) {
+// OnReleased records that the Release action has finished.
+func (m *Machine) OnReleased(now time.Time, shard int) {
 	s := &m.shards[shard]
 	*s = shardState{
-		pausedUntil:  now.Add(s.pause),
+		pausedUntil:  now.Add(s.pauseAfterRelease),
 		backupSince:  now.Add(-backupAfter), // the previous holder may queue as backup at once
 		readingQueue: s.readingQueue,
 		damping:      s.damping,
@@ -231,7 +231,7 @@ func (m *Machine) Released(now time.Time, shard int) {
 func (m *Machine) Restart(now time.Time, shard int) bool {
 	m.now = now
 	s := &m.shards[shard]
-	if s.phase != running || s.lost || m.leaving {
+	if s.phase != running || s.lockLost || m.leaving {
 		return false
 	}
 	m.restart(shard, "a restart was requested")
@@ -239,8 +239,8 @@ func (m *Machine) Restart(now time.Time, shard int) bool {
 	return true
 }
 
-// Retire permanently takes the workers out of load balancing, but lets them run.
-func (m *Machine) Retire() { m.retired = true }
+// WithdrawClaims permanently takes the workers out of load balancing, but lets them run.
+func (m *Machine) WithdrawClaims() { m.claimsWithdrawn = true }
 
 // Leave makes the candidate stop its workers and release its locks. It has ended when Step
 // returns Decision.Done.

@@ -14,9 +14,9 @@ const (
 	failureThreshold = 2
 	// stableAfter is the minimum time that a worker must run to count as stable ("proven").
 	stableAfter = 10 * time.Second
-	// maxProofTime caps the time that a worker must run to count as stable. A worker that fails
+	// maxTimeToStable caps the time that a worker must run to count as stable. A worker that fails
 	// once an hour still does most of its work.
-	maxProofTime = time.Hour
+	maxTimeToStable = time.Hour
 )
 
 var (
@@ -32,21 +32,21 @@ var (
 // A failureStreak records the consecutive failures of one shard's workers on this host.
 type failureStreak struct {
 	count int
-	// quickCount counts the failures since the last worker that ran for stableAfter, including that
+	// backoffCount counts the failures since the last worker that ran for stableAfter, including that
 	// worker's. Only these failures lengthen the pause.
-	quickCount int
-	lasted     time.Duration // how long the last worker ran
-	trialAt    time.Time     // when the shard may be taken back from another host
-	retried    bool          // the shard is being taken back, and not announced as failing
+	backoffCount int
+	runTime      time.Duration // how long the last worker ran
+	trialAt      time.Time     // when the shard may be taken back from another host
+	reclaiming   bool          // the shard is being taken back, and not announced as failing
 }
 
 // failureTracker records the failures of this candidate's workers, and schedules the trials in
 // which a failing host shows that it has recovered.
 type failureTracker struct {
-	streaks    map[int]*failureStreak // by shard
-	isLeader   bool                   // the election has a single leader instead of shards
-	lastReason string
-	lastLasted time.Duration // how long the last failed worker ran
+	streaks          map[int]*failureStreak // by shard
+	isLeaderElection bool                   // the election has a single leader instead of shards
+	lastReason       string
+	lastRunTime      time.Duration // how long the last failed worker ran
 
 	hostFailing  bool      // all workers on this host keep failing
 	failingSince time.Time // when hostFailing was set
@@ -56,22 +56,22 @@ type failureTracker struct {
 }
 
 // record adds a failure of a worker that ran for lasted. The failure counts weight times.
-func (f *failureTracker) record(now time.Time, shard int, lasted time.Duration, weight int, reason string) *failureStreak {
+func (f *failureTracker) record(now time.Time, shard int, runTime time.Duration, weight int, reason string) *failureStreak {
 	s := f.streaks[shard]
 	if s == nil {
 		s = new(failureStreak)
 		f.streaks[shard] = s
 	}
 	s.count += weight
-	s.quickCount++
-	if lasted >= stableAfter {
-		s.quickCount = 1
+	s.backoffCount++
+	if runTime >= stableAfter {
+		s.backoffCount = 1
 	}
-	s.lasted = lasted
+	s.runTime = runTime
 	s.trialAt = now.Add(f.trialPause(s))
-	s.retried = false
+	s.reclaiming = false
 	f.lastReason = reason
-	f.lastLasted = lasted
+	f.lastRunTime = runTime
 	if f.trial == shard {
 		f.scheduleTrial(now)
 	}
@@ -83,8 +83,8 @@ func (f *failureTracker) record(now time.Time, shard int, lasted time.Duration, 
 // keep displacing each other.
 func (f *failureTracker) trialPause(s *failureStreak) time.Duration {
 	backoff := trialBackoff
-	if f.isLeader {
-		backoff.First = min(max(2*s.lasted, backoff.First), backoff.Max)
+	if f.isLeaderElection {
+		backoff.First = min(max(2*s.runTime, backoff.First), backoff.Max)
 	}
 	return backoff.Delay(s.count - failureThreshold)
 }
@@ -95,19 +95,19 @@ func (f *failureTracker) scheduleTrial(now time.Time) {
 	f.trials++
 }
 
-// proofTime returns how long a worker of shard must run to count as stable: twice as long as the
+// timeToStable returns how long a worker of shard must run to count as stable: twice as long as the
 // worker that failed. So a worker that always fails after a minute also counts as failing.
-func (f *failureTracker) proofTime(shard int) time.Duration {
-	lasted := f.lastLasted
-	if s := f.streaks[shard]; s != nil && (s.lasted > lasted || !f.hostFailing) {
-		lasted = s.lasted
+func (f *failureTracker) timeToStable(shard int) time.Duration {
+	runTime := f.lastRunTime
+	if s := f.streaks[shard]; s != nil && (s.runTime > runTime || !f.hostFailing) {
+		runTime = s.runTime
 	}
-	return min(max(2*lasted, stableAfter), maxProofTime)
+	return min(max(2*runTime, stableAfter), maxTimeToStable)
 }
 
-// markProven records that a worker of shard is stable. A failing host gets its share of the shards
+// markStable records that a worker of shard is stable. A failing host gets its share of the shards
 // back.
-func (f *failureTracker) markProven(shard int) {
+func (f *failureTracker) markStable(shard int) {
 	delete(f.streaks, shard)
 	if f.hostFailing {
 		clear(f.streaks)
@@ -119,7 +119,7 @@ func (f *failureTracker) markProven(shard int) {
 
 func (f *failureTracker) keepsFailing(shard int) bool {
 	s := f.streaks[shard]
-	return s != nil && s.count >= failureThreshold && !s.retried
+	return s != nil && s.count >= failureThreshold && !s.reclaiming
 }
 
 // failingShards returns the shards that keep failing here, in order.
@@ -127,9 +127,9 @@ func (f *failureTracker) failingShards() []int {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(f.streaks)), func(shard int) bool { return !f.keepsFailing(shard) })
 }
 
-// reviewFailures updates the failure state from the elapsed time and from the current holders of
+// updateFailures updates the failure state from the elapsed time and from the current holders of
 // the failed shards: it clears stable workers, marks the host as failing, or starts a trial.
-func (m *Machine) reviewFailures() {
+func (m *Machine) updateFailures() {
 	f := &m.failures
 	if len(f.streaks) == 0 {
 		return
@@ -138,8 +138,8 @@ func (m *Machine) reviewFailures() {
 	for i := range m.shards {
 		s := &m.shards[i]
 		inDoubt := f.hostFailing || f.streaks[i] != nil
-		if s.phase == running && inDoubt && m.reached(m.provenAt(i)) {
-			f.markProven(i)
+		if s.phase == running && inDoubt && m.reachedOrWakeAt(m.stableAt(i)) {
+			f.markStable(i)
 		}
 		if s.phase.isActive() && f.streaks[i] == nil {
 			working = true
@@ -147,8 +147,8 @@ func (m *Machine) reviewFailures() {
 	}
 	failing := f.failingShards()
 	switch {
-	case m.isLeader():
-		m.reviewLeader()
+	case m.isLeaderElection():
+		m.updateLeaderFailures()
 	case m.plan.legacy: // candidates of v0.3.0 would not grant a trial
 		f.hostFailing = false
 		f.trial = None
@@ -159,58 +159,58 @@ func (m *Machine) reviewFailures() {
 		f.failingSince = m.now
 		f.scheduleTrial(m.now)
 	default:
-		m.retryOne(failing)
+		m.reclaimOne(failing)
 	}
 }
 
-// retryOne takes back a shard that has failed here and runs elsewhere, once its trial is due. It
+// reclaimOne takes back a shard that has failed here and runs elsewhere, once its trial is due. It
 // takes one shard at a time, because the workers that run here may be about to fail as well.
-func (m *Machine) retryOne(failing []int) {
+func (m *Machine) reclaimOne(failing []int) {
 	f := &m.failures
 	for shard, s := range f.streaks {
-		if s.retried && m.plan.Owner[shard] == m.plan.Self {
+		if s.reclaiming && m.plan.Owner[shard] == m.plan.Self {
 			return
 		}
 	}
 	for _, shard := range failing {
-		if s := f.streaks[shard]; m.plan.heldElsewhere(shard) && m.reached(s.trialAt) {
-			s.retried = true
-			m.wake = m.now // step again for the next shard, in case the plan does not move this one
+		if s := f.streaks[shard]; m.plan.heldElsewhere(shard) && m.reachedOrWakeAt(s.trialAt) {
+			s.reclaiming = true
+			m.wakeAt = m.now // step again for the next shard, in case the plan does not move this one
 			return
 		}
 	}
 }
 
-// provenAt returns when the running worker of a shard counts as stable. The time that it ran before
+// stableAt returns when the running worker of a shard counts as stable. The time that it ran before
 // its host began to fail does not count.
-func (m *Machine) provenAt(shard int) time.Time {
-	from := m.shards[shard].started
+func (m *Machine) stableAt(shard int) time.Time {
+	from := m.shards[shard].startedAt
 	if m.failures.hostFailing && from.Before(m.failures.failingSince) {
 		from = m.failures.failingSince
 	}
 	if !m.enabled(ruleSlowFailures) {
 		return from.Add(stableAfter)
 	}
-	return from.Add(m.failures.proofTime(shard))
+	return from.Add(m.failures.timeToStable(shard))
 }
 
-// reviewLeader makes a candidate whose leader worker keeps failing ineligible for a while. There is
+// updateLeaderFailures makes a candidate whose leader worker keeps failing ineligible for a while. There is
 // no other shard for a trial, so the candidate simply becomes eligible again afterwards.
-func (m *Machine) reviewLeader() {
+func (m *Machine) updateLeaderFailures() {
 	f := &m.failures
-	f.hostFailing = f.keepsFailing(0) && !m.reached(f.streaks[0].trialAt)
+	f.hostFailing = f.keepsFailing(0) && !m.reachedOrWakeAt(f.streaks[0].trialAt)
 }
 
 // chooseTrial picks the shard for a failing host's trial, once the trial is due. It picks a shard
 // that has failed here and runs elsewhere, so a shard that fails everywhere disturbs no other.
 func (m *Machine) chooseTrial(failing []int) {
 	f := &m.failures
-	if m.assessHost().Standing != Eligible {
+	if m.assessHost().Eligibility != Eligible {
 		f.trial = None
 		return
 	}
 	// A worker that runs here is a trial already.
-	if f.trial != None || m.anyShard(phase.isActive) || !m.reached(f.trialAt) {
+	if f.trial != None || m.anyShard(phase.isActive) || !m.reachedOrWakeAt(f.trialAt) {
 		return
 	}
 	if !m.enabled(ruleTrial) {

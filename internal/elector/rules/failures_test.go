@@ -8,19 +8,19 @@ import (
 )
 
 func TestSlowLeaderFailureDelaysTheTrial(t *testing.T) {
-	for lasted, want := range map[time.Duration]time.Duration{
+	for runTime, want := range map[time.Duration]time.Duration{
 		time.Second: 10 * time.Second, 40 * time.Second: 80 * time.Second, time.Hour: 5 * time.Minute,
 	} {
 		f := New(Config{}, api.Election{}).failures
-		if got := f.record(simEpoch, 0, lasted, failureThreshold, "hung").trialAt.Sub(simEpoch); got != want {
-			t.Errorf("after a life of %v the pause is %v, want %v", lasted, got, want)
+		if got := f.record(simEpoch, 0, runTime, failureThreshold, "hung").trialAt.Sub(simEpoch); got != want {
+			t.Errorf("after a life of %v the pause is %v, want %v", runTime, got, want)
 		}
 	}
 }
 
 // The candidates have no state, as with agents of v0.3.0, and the plan gives shard 1 to a.
 func TestLegacyOwnerWaitsForItsTrial(t *testing.T) {
-	m := New(Config{ID: "1", Shards: 2, Announced: true}, api.Election{Node: "a", Candidates: []api.Candidate{
+	m := New(Config{ID: "1", Shards: 2, HasAgent: true}, api.Election{Node: "a", Candidates: []api.Candidate{
 		{ID: "1", Node: "a", Shards: 2},
 		{ID: "2", Node: "b", Shards: 2, Owned: []api.Owned{{Shard: 0, Fence: 1}, {Shard: 1, Fence: 2}}},
 	}})

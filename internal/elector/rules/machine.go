@@ -12,16 +12,16 @@ import (
 type Config struct {
 	ID        string
 	Shards    int  // 0 elects a single leader
-	Announced bool // an agent announces the candidate by gossip; required with Shards
+	HasAgent  bool // an agent announces the candidate by gossip; required with Shards
 	Service   bool // the workers are instances of a service
 	Semaphore bool // the lock has several holders, so no holder claims to be the owner
-	Posts     bool // the candidate can post its standing and its priority in Redis
+	CanPost   bool // the candidate can post its eligibility and its priority in Redis
 	Priority  int  // in a leader election, a higher priority displaces a lower one
 
-	// YieldGap is the minimum time between two yields (voluntary releases of a shard). It spreads
+	// YieldInterval is the minimum time between two yields (voluntary releases of a shard). It spreads
 	// the starts of the workers at the successors.
-	YieldGap time.Duration
-	Random   func() float64 // returns a number from 0 to 1, for jitter
+	YieldInterval time.Duration
+	Random        func() float64 // returns a number from 0 to 1, for jitter
 }
 
 // An ActionKind is an operation that the driver performs for a shard.
@@ -29,13 +29,13 @@ type ActionKind int
 
 // The kinds of actions. The names after a colon are the Machine methods that report the result.
 const (
-	Acquire ActionKind = iota // wait for the lock: Granted or NotGranted, and later LockLost
-	Cancel                    // cancel the wait; the lock may still be granted
-	Look                      // read the lock's queue of waiters: Looked
-	Start                     // start the worker: Hung, Ended
-	Stop                      // stop the worker
-	Release                   // release the lock: Released
-	Tell                      // show Text to the user; Shard may be None
+	Acquire   ActionKind = iota // wait for the lock: Granted or NotGranted, and later LockLost
+	Cancel                      // cancel the wait; the lock may still be granted
+	ReadQueue                   // read the lock's queue of waiters: Looked
+	Start                       // start the worker: Hung, Ended
+	Stop                        // stop the worker
+	Release                     // release the lock: Released
+	Notify                      // show Text to the user; Shard may be None
 )
 
 // An Action is one operation for the driver to perform.
@@ -44,8 +44,8 @@ type Action struct {
 	Shard int
 	Text  string // the message for Tell, or the reason for Stop
 
-	GivesUp    bool // for Tell: Text is why the shard is given up
-	WithRoster bool // for Look: also read the roster if the queue is not empty
+	IsReleaseReason bool // for Tell: Text is why the shard is given up
+	WithRoster      bool // for Look: also read the roster if the queue is not empty
 }
 
 // A Decision is the result of a step.
@@ -58,12 +58,12 @@ type Decision struct {
 	State     api.CandidateState
 	Withdrawn bool
 
-	// Roster and Request are the texts that the candidate should keep posted in Redis: its standing
+	// RosterText and Request are the texts that the candidate should keep posted in Redis: its eligibility
 	// and its priority. An empty text means no post.
-	Roster, Request string
+	RosterText, RequestText string
 
-	Wake time.Time // when the next step is due without an event; zero for never
-	Done bool      // Leave has finished: no worker runs, and no lock is held
+	WakeAt time.Time // when the next step is due without an event; zero for never
+	Done   bool      // Leave has finished: no worker runs, and no lock is held
 }
 
 // A Machine is the state of one candidate. It is not safe for concurrent use.
@@ -81,7 +81,7 @@ type Machine struct {
 	requestFirstSeen map[uint64]time.Time // keyed by the fence of the request's post
 	nextYield        time.Time            // the earliest time that is free for another yield
 	started          bool                 // Step has been called
-	retired          bool                 // Retire has been called
+	claimsWithdrawn  bool                 // Retire has been called
 	leaving          bool                 // Leave has been called
 
 	// These are the last messages shown to the user, kept so that none is repeated.
@@ -89,7 +89,7 @@ type Machine struct {
 
 	// These fields collect the state of the current step.
 	now     time.Time
-	wake    time.Time
+	wakeAt  time.Time
 	actions []Action
 
 	disabled rule // the rules that a test has switched off
@@ -102,7 +102,7 @@ func New(cfg Config, view api.Election) *Machine {
 		cfg:          cfg,
 		shards:       make([]shardState, max(cfg.Shards, 1)),
 		connectivity: connectivity{view: view},
-		failures:     failureTracker{streaks: map[int]*failureStreak{}, isLeader: cfg.Shards == 0, trial: None},
+		failures:     failureTracker{streaks: map[int]*failureStreak{}, isLeaderElection: cfg.Shards == 0, trial: None},
 	}
 	m.plan = newPlan(view.Candidates, m.selfInView(), true)
 	m.planIsStale = true
@@ -116,11 +116,11 @@ func (m *Machine) Plan() *Plan { return m.plan }
 // the last step.
 func (m *Machine) Step(now time.Time) Decision {
 	m.now = now
-	m.wake = time.Time{}
+	m.wakeAt = time.Time{}
 	m.started = true
 
 	m.replan()
-	m.reviewFailures()
+	m.updateFailures()
 	m.replan()
 	m.notifyChanges()
 	for i := range m.shards {
@@ -129,28 +129,28 @@ func (m *Machine) Step(now time.Time) Decision {
 	m.replan()
 
 	d := Decision{
-		Actions:   m.actions,
-		Claims:    m.claims(),
-		State:     m.state(),
-		Withdrawn: m.leaving && !m.anyShard(phase.needsAnnouncement),
-		Roster:    m.rosterText(),
-		Request:   m.requestText(),
-		Wake:      m.wake,
-		Done:      m.leaving && !m.anyShard(func(p phase) bool { return p != idle }),
+		Actions:     m.actions,
+		Claims:      m.claims(),
+		State:       m.state(),
+		Withdrawn:   m.leaving && !m.anyShard(phase.needsAnnouncement),
+		RosterText:  m.rosterText(),
+		RequestText: m.requestText(),
+		WakeAt:      m.wakeAt,
+		Done:        m.leaving && !m.anyShard(func(p phase) bool { return p != idle }),
 	}
 	m.actions = nil
 	return d
 }
 
-func (m *Machine) isLeader() bool { return m.cfg.Shards == 0 }
+func (m *Machine) isLeaderElection() bool { return m.cfg.Shards == 0 }
 
-// reached reports whether the time t has come. If not, it schedules a step at t.
-func (m *Machine) reached(t time.Time) bool {
+// reachedOrWakeAt reports whether the time t has come. If not, it schedules a step at t.
+func (m *Machine) reachedOrWakeAt(t time.Time) bool {
 	if !m.now.Before(t) {
 		return true
 	}
-	if m.wake.IsZero() || t.Before(m.wake) {
-		m.wake = t
+	if m.wakeAt.IsZero() || t.Before(m.wakeAt) {
+		m.wakeAt = t
 	}
 	return false
 }
@@ -161,7 +161,7 @@ func (m *Machine) addAction(kind ActionKind, shard int) {
 
 // notifyf adds an action that shows a message to the user.
 func (m *Machine) notifyf(shard int, format string, args ...any) {
-	m.actions = append(m.actions, Action{Kind: Tell, Shard: shard, Text: fmt.Sprintf(format, args...)})
+	m.actions = append(m.actions, Action{Kind: Notify, Shard: shard, Text: fmt.Sprintf(format, args...)})
 }
 
 // anyShard reports whether the phase of any shard satisfies match.
@@ -171,12 +171,12 @@ func (m *Machine) anyShard(match func(phase) bool) bool {
 
 // claims returns the shards to announce as owned: their worker runs and is not being stopped.
 func (m *Machine) claims() []api.Owned {
-	if m.cfg.Semaphore || m.retired {
+	if m.cfg.Semaphore || m.claimsWithdrawn {
 		return nil
 	}
 	var owned []api.Owned
 	for i := range m.shards {
-		if s := &m.shards[i]; s.phase == running && !s.lost {
+		if s := &m.shards[i]; s.phase == running && !s.lockLost {
 			owned = append(owned, api.Owned{Shard: i, Fence: s.fence})
 		}
 	}
@@ -187,14 +187,14 @@ func (m *Machine) claims() []api.Owned {
 func (m *Machine) state() api.CandidateState {
 	var state api.CandidateState
 	// A drain is left out, because the agent announces it itself, and sooner.
-	if a := m.assess(); a.Standing > Drained {
+	if a := m.assess(); a.Eligibility > Drained {
 		state.Ineligible = api.Ineligibility(a.String())
 		state.Reason = a.reason
 	}
-	if s := &m.shards[0]; m.cfg.Semaphore && s.phase == running && !s.lost {
+	if s := &m.shards[0]; m.cfg.Semaphore && s.phase == running && !s.lockLost {
 		state.Slot = s.fence
 	}
-	if m.isLeader() {
+	if m.isLeaderElection() {
 		return state
 	}
 	state.Failing = slices.DeleteFunc(m.failures.failingShards(), func(i int) bool { return m.shards[i].phase.isActive() })
@@ -207,7 +207,7 @@ func (m *Machine) state() api.CandidateState {
 // requestText returns the priority request to keep posted in Redis, or "" for none.
 func (m *Machine) requestText() string {
 	paused := m.now.Before(m.shards[0].pausedUntil)
-	if m.cfg.Priority == 0 || !m.cfg.Posts || m.leaving || paused || m.assess().Standing != Eligible {
+	if m.cfg.Priority == 0 || !m.cfg.CanPost || m.leaving || paused || m.assess().Eligibility != Eligible {
 		return ""
 	}
 	return fmt.Sprintf(priorityFormat, m.cfg.Priority)
@@ -227,8 +227,8 @@ func (m *Machine) replan() {
 	}
 	m.planIsStale = false
 	self.Owned = m.claims()
-	m.plan = newPlan(m.connectivity.view.Candidates, self, m.enabled(ruleOldestStay))
-	changed := standingsChanged(before, m.plan)
+	m.plan = newPlan(m.connectivity.view.Candidates, self, m.enabled(ruleKeepOldest))
+	changed := eligibilitiesChanged(before, m.plan)
 	for i := range m.shards {
 		s := &m.shards[i]
 		if changed {
@@ -236,7 +236,7 @@ func (m *Machine) replan() {
 		}
 		if changed || before.ownerID(i) != m.plan.ownerID(i) {
 			s.resetQueuePolling()
-			m.wake = m.now
+			m.wakeAt = m.now
 		}
 	}
 }
@@ -251,15 +251,15 @@ func (m *Machine) notifyChanges() {
 	current := m.assess()
 	before := m.lastAssessment
 	m.lastAssessment = current
-	if current.Standing == before.Standing || m.leaving {
+	if current.Eligibility == before.Eligibility || m.leaving {
 		return
 	}
 	for i := range m.shards {
 		m.shards[i].resetQueuePolling()
 	}
 	switch {
-	case !m.cfg.Announced && m.cfg.Priority == 0: // the standing has no effect worth a message
-	case current.Standing == Eligible:
+	case !m.cfg.HasAgent && m.cfg.Priority == 0: // the eligibility has no effect worth a message
+	case current.Eligibility == Eligible:
 		m.notifyf(None, "this candidate is eligible again")
 	default:
 		m.notifyf(None, "this candidate works only if no better one waits: %s", current.reason)
@@ -272,11 +272,11 @@ func (m *Machine) notifyAgentChange() {
 	c := &m.connectivity
 	var text string
 	switch {
-	case !c.agentAway() && m.lastAgentNote == "":
-	case !c.agentAway():
+	case !c.agentUnavailable() && m.lastAgentNote == "":
+	case !c.agentUnavailable():
 		text = "the agent announces this candidate again"
-	case c.agentMayRestart && !m.reached(c.agentLostAt.Add(AgentRestart)):
-		text = fmt.Sprintf("the agent is away; that counts as a drain if it lasts for %v", AgentRestart)
+	case c.agentMayRestart && !m.reachedOrWakeAt(c.agentLostAt.Add(AgentRestartGrace)):
+		text = fmt.Sprintf("the agent is away; that counts as a drain if it lasts for %v", AgentRestartGrace)
 	default:
 		text = "the agent does not announce this candidate, retrying: " + c.agentError
 	}

@@ -8,13 +8,13 @@ import (
 
 func TestHolderOfASlotAnnouncesItWhileItWorks(t *testing.T) {
 	view := api.Election{Node: "a", Candidates: []api.Candidate{{ID: "1", Node: "a", State: &api.CandidateState{}}}}
-	m := New(Config{ID: "1", Announced: true, Semaphore: true, Random: func() float64 { return 0 }}, view)
+	m := New(Config{ID: "1", HasAgent: true, Semaphore: true, Random: func() float64 { return 0 }}, view)
 	m.Step(simEpoch)
-	m.Granted(0, 7)
+	m.OnGranted(0, 7)
 	if d := m.Step(simEpoch); d.State.Slot != 7 || len(d.Claims) > 0 {
 		t.Errorf("while it works: slot %d, claims %v", d.State.Slot, d.Claims)
 	}
-	m.LockLost(0)
+	m.OnLockLost(0)
 	if d := m.Step(simEpoch); d.State.Slot != 0 {
 		t.Errorf("after the loss: slot %d", d.State.Slot)
 	}

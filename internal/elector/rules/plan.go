@@ -21,7 +21,7 @@ type Plan struct {
 // newPlan computes the plan for the candidates in a view. self replaces this candidate's entry in
 // the view, because the agent may not know its latest claims yet. oldestStay is false only in tests
 // that disable ruleOldestStay.
-func newPlan(view []api.Candidate, self api.Candidate, oldestStay bool) *Plan {
+func newPlan(view []api.Candidate, self api.Candidate, keepOldest bool) *Plan {
 	p := new(Plan)
 	for _, c := range view {
 		if c.ID != self.ID && c.Shards == self.Shards {
@@ -38,22 +38,22 @@ func newPlan(view []api.Candidate, self api.Candidate, oldestStay bool) *Plan {
 	case p.legacy:
 		p.Assignment = AssignByIndex(self.Shards, p.Candidates)
 	default:
-		standings := make([]Standing, len(p.Candidates))
+		eligibilities := make([]Eligibility, len(p.Candidates))
 		for i, c := range p.Candidates {
-			standings[i] = announcedStanding(c)
+			eligibilities[i] = announcedEligibility(c)
 		}
-		p.Assignment = assignByAge(self.Shards, p.Candidates, standings)
-		if !oldestStay {
+		p.Assignment = assignByAge(self.Shards, p.Candidates, eligibilities)
+		if !keepOldest {
 			p.Assignment = AssignByIndex(self.Shards, p.Candidates)
 		}
-		p.avoidFailures(standings)
+		p.avoidFailures(eligibilities)
 		p.grantTrials()
 	}
 	return p
 }
 
-// fails reports whether a candidate announces that a shard keeps failing on its host.
-func (p *Plan) fails(candidate, shard int) bool {
+// failsAt reports whether a candidate announces that a shard keeps failing on its host.
+func (p *Plan) failsAt(candidate, shard int) bool {
 	state := p.Candidates[candidate].State
 	if state == nil {
 		return false
@@ -64,19 +64,19 @@ func (p *Plan) fails(candidate, shard int) bool {
 
 // avoidFailures gives each shard that keeps failing at its owner to another candidate. These moves
 // do not count against the quotas, so no other shard moves.
-func (p *Plan) avoidFailures(standings []Standing) {
+func (p *Plan) avoidFailures(eligibilities []Eligibility) {
 	for shard, owner := range p.Owner {
-		if p.fails(owner, shard) {
-			p.Owner[shard] = p.substitute(shard, standings)
+		if p.failsAt(owner, shard) {
+			p.Owner[shard] = p.substitute(shard, eligibilities)
 		}
 	}
 }
 
-// substitute returns the candidate with the best standing at which shard does not fail, or None.
+// substitute returns the candidate with the best eligibility at which shard does not fail, or None.
 // The result may be a host that is marked as failing, because a shard that fails everywhere gives
 // that mark to a healthy host with no other shard. Ties go to the current holder, then to the
 // backup, and then to the highest hash score.
-func (p *Plan) substitute(shard int, standings []Standing) int {
+func (p *Plan) substitute(shard int, eligibilities []Eligibility) int {
 	preference := func(c int) int {
 		switch c {
 		case p.Holder[shard]:
@@ -88,7 +88,7 @@ func (p *Plan) substitute(shard int, standings []Standing) int {
 	}
 	var possible []int
 	for c := range p.Candidates {
-		if !p.fails(c, shard) && standings[c] < NoRedis {
+		if !p.failsAt(c, shard) && eligibilities[c] < NoRedis {
 			possible = append(possible, c)
 		}
 	}
@@ -97,7 +97,7 @@ func (p *Plan) substitute(shard int, standings []Standing) int {
 	}
 	return slices.MinFunc(possible, func(a, b int) int {
 		return cmp.Or(
-			cmp.Compare(standings[a], standings[b]),
+			cmp.Compare(eligibilities[a], eligibilities[b]),
 			cmp.Compare(preference(a), preference(b)),
 			cmp.Compare(score(seedOf(p.Candidates[b]), shard), score(seedOf(p.Candidates[a]), shard)),
 		)

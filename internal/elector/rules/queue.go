@@ -13,7 +13,7 @@ import (
 // the process.
 type Queue struct {
 	Lock     api.Lock
-	Roster   api.Lock // posts with the candidates' standings; empty if not read
+	Roster   api.Lock // posts with the candidates' eligibilities; empty if not read
 	Requests api.Lock // posts with priorities and handover requests; empty if not read
 }
 
@@ -65,31 +65,31 @@ func (q Queue) Priority(node string, pid int) (priority int, fence uint64) {
 	return 0, 0
 }
 
-// Standing returns the standing of a waiter: the worse of its roster post and its host's standing
+// Eligibility returns the eligibility of a waiter: the worse of its roster post and its host's eligibility
 // in the gossip view. known is false if neither source mentions the waiter. A stale view is used
 // only for a waiter without a post.
-func (q Queue) Standing(w api.LockWaiter, view api.Election, stale bool) (standing Standing, known bool) {
+func (q Queue) Eligibility(w api.LockWaiter, view api.Election, stale bool) (eligibility Eligibility, known bool) {
 	for _, post := range q.Roster.Holds() { // the newest is last
 		if post.Node == w.Node && post.PID == w.PID {
-			standing = parseStanding(post.Command)
+			eligibility = parseEligibility(post.Command)
 			known = true
 		}
 	}
 	if known && stale {
-		return standing, true
+		return eligibility, true
 	}
 	if slices.Contains(view.Draining, w.Node) {
-		standing = max(standing, Drained)
+		eligibility = max(eligibility, Drained)
 		known = true
 	}
-	var onHost []Standing
+	var onHost []Eligibility
 	for _, c := range view.Candidates {
 		if c.Node == w.Node {
-			onHost = append(onHost, announcedStanding(c))
+			onHost = append(onHost, announcedEligibility(c))
 		}
 	}
 	if len(onHost) == 0 {
-		return standing, known
+		return eligibility, known
 	}
-	return max(standing, slices.Min(onHost)), true
+	return max(eligibility, slices.Min(onHost)), true
 }

@@ -5,16 +5,16 @@ package rules
 type rule uint
 
 const (
-	ruleOpenShards    rule = 1 << iota // all candidates wait for a shard that stays unowned
+	ruleUnownedShards rule = 1 << iota // all candidates wait for a shard that stays unowned
 	ruleOnlyToWaiters                  // a lock holder yields only to a candidate that is in the lock's queue
 	ruleYieldToBetter                  // an ineligible lock holder yields to a fitter waiter
-	ruleLeaveFailing                   // a shard whose worker keeps failing is left to other candidates
+	ruleGiveUpFailing                  // a shard whose worker keeps failing is left to other candidates
 	ruleSlowFailures                   // a worker's failure counts even after a long run
 	ruleFailingHost                    // a host whose workers all fail is ineligible
 	ruleTrial                          // a failing host must succeed on one shard before it gets more
-	ruleOldestStay                     // a candidate with too many shards gives up its newest
+	ruleKeepOldest                     // a candidate with too many shards gives up its newest
 	ruleIsolation                      // a service's candidate that is cut off from gossip is ineligible
-	ruleRoster                         // only candidates that agree on the number of shards run workers
+	ruleShardCount                     // only candidates that agree on the number of shards run workers
 	ruleDamping                        // a shard that keeps coming back is yielded less often
 )
 

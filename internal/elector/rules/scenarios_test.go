@@ -38,7 +38,7 @@ func TestPriority(t *testing.T) {
 	for priority, want := range map[int]string{1: "a", 2: "a", 3: "c"} {
 		w := newLeaderWorld(2, 0, priority)
 		w.join(w.allHosts[2])
-		w.run(PriorityAfter - 100*ms)
+		w.run(PreemptAfter - 100*ms)
 		wantLeader(t, w, "a")
 		w.run(2 * time.Second)
 		wantLeader(t, w, want)
@@ -83,7 +83,7 @@ func TestAgentRestartMovesNothing(t *testing.T) {
 			for _, h := range group {
 				w.change(h, "agent ends", true, func() { end(h) })
 			}
-			w.run(w.randomDuration(10*ms, AgentRestart-2*time.Second)) // a candidate attaches within a second
+			w.run(w.randomDuration(10*ms, AgentRestartGrace-2*time.Second)) // a candidate attaches within a second
 			for _, h := range group {
 				w.change(h, "agent starts", true, func() { w.startAgent(h) })
 			}
@@ -99,7 +99,7 @@ func TestAgentRestartMovesNothing(t *testing.T) {
 func TestAgentThatStaysAwayCountsAsDrain(t *testing.T) {
 	w := newLeaderWorld()
 	w.change(w.allHosts[0], "agent stops", true, func() { w.stopAgent(w.allHosts[0]) })
-	w.run(AgentRestart - 100*ms)
+	w.run(AgentRestartGrace - 100*ms)
 	wantLeader(t, w, "a")
 	w.run(2 * time.Second)
 	wantLeader(t, w, "b")
@@ -107,11 +107,11 @@ func TestAgentThatStaysAwayCountsAsDrain(t *testing.T) {
 
 func TestAgentAbsenceIsToldOnce(t *testing.T) {
 	view := api.Election{Node: "a"}
-	m := New(Config{ID: "1", Announced: true}, view)
+	m := New(Config{ID: "1", HasAgent: true}, view)
 	told := func(at time.Duration) string {
 		var texts []string
 		for _, a := range m.Step(simEpoch.Add(at)).Actions {
-			if a.Kind == Tell {
+			if a.Kind == Notify {
 				texts = append(texts, a.Text)
 			}
 		}
@@ -133,9 +133,9 @@ func TestAgentAbsenceIsToldOnce(t *testing.T) {
 			"this candidate works only if no better one waits: its agent does not announce it: no such socket"},
 	} {
 		if step.reason == "" {
-			m.View(view)
+			m.OnView(view)
 		} else {
-			m.AgentLost(simEpoch.Add(step.at), step.reason, step.mayRestart)
+			m.OnAgentLost(simEpoch.Add(step.at), step.reason, step.mayRestart)
 		}
 		if got := told(step.at); got != step.want {
 			t.Errorf("at %v: told %q, want %q", step.at, got, step.want)
@@ -149,24 +149,24 @@ func TestOutOfRotationFirst(t *testing.T) {
 	}
 	for next, event := range map[ActionKind]func(*Machine){
 		Stop:  (*Machine).Leave,
-		Start: func(m *Machine) { m.Ended(simEpoch, 0, Failed, "exit status 1") },
+		Start: func(m *Machine) { m.OnWorkerEnded(simEpoch, 0, Failed, "exit status 1") },
 	} {
 		for _, agentAnswers := range []bool{true, false} {
 			does := func(d Decision) bool {
 				return slices.ContainsFunc(d.Actions, func(a Action) bool { return a.Kind == next })
 			}
-			m := New(Config{ID: "1", Shards: 1, Announced: true, Service: true}, view())
+			m := New(Config{ID: "1", Shards: 1, HasAgent: true, Service: true}, view())
 			m.Step(simEpoch)
-			m.Granted(0, 7)
-			m.View(view(m.Step(simEpoch).Claims...))
+			m.OnGranted(0, 7)
+			m.OnView(view(m.Step(simEpoch).Claims...))
 			event(m)
 			if d := m.Step(simEpoch); does(d) || len(d.Claims) > 0 {
 				t.Errorf("action %d: got %+v, want only the claim withdrawn", next, d)
 			}
-			now := simEpoch.Add(WithdrawWithin)
+			now := simEpoch.Add(WithdrawTimeout)
 			if agentAnswers {
 				now = simEpoch
-				m.View(view())
+				m.OnView(view())
 			}
 			if d := m.Step(now); !does(d) {
 				t.Errorf("action %d is missing from %+v", next, d)
@@ -181,7 +181,7 @@ func TestAssignByAge(t *testing.T) {
 		rng := rand.New(rand.NewPCG(uint64(shards), 0))
 		var candidates []api.Candidate
 		var fence uint64
-		assign := func() Assignment { return assignByAge(shards, candidates, make([]Standing, len(candidates))) }
+		assign := func() Assignment { return assignByAge(shards, candidates, make([]Eligibility, len(candidates))) }
 		fewestMoves := func() int {
 			var counts []int
 			for _, c := range candidates {

@@ -10,11 +10,11 @@ import (
 const (
 	// backupAfter delays the backup, so that a shard's planned owner requests a free lock first.
 	backupAfter = 200 * time.Millisecond
-	// openAfter is how long a shard may be unowned before every candidate waits for it. A planned
+	// unownedAfter is how long a shard may be unowned before every candidate waits for it. A planned
 	// move takes a small fraction of this time.
-	openAfter = time.Second
-	// WithdrawWithin bounds the wait until the agent has taken a worker out of load balancing.
-	WithdrawWithin = 250 * time.Millisecond
+	unownedAfter = time.Second
+	// WithdrawTimeout bounds the wait until the agent has taken a worker out of load balancing.
+	WithdrawTimeout = 250 * time.Millisecond
 )
 
 // A phase is the stage of one shard's life cycle on this candidate.
@@ -46,14 +46,14 @@ type shardState struct {
 	unownedSince time.Time // zero while a candidate claims the shard
 
 	// These fields apply while the lock is held.
-	fence       uint64
-	lost        bool          // the lock has been lost
-	started     time.Time     // when the worker started
-	workerAlive bool          // the worker has not ended
-	withdrawnAt time.Time     // when the claim was withdrawn
-	restart     bool          // start the worker again once the claim is withdrawn
-	stopReason  string        // why the worker is stopped
-	pause       time.Duration // how long to wait after the release before queueing again
+	fence             uint64
+	lockLost          bool          // the lock has been lost
+	startedAt         time.Time     // when the worker started
+	workerAlive       bool          // the worker has not ended
+	withdrawnAt       time.Time     // when the claim was withdrawn
+	restart           bool          // start the worker again once the claim is withdrawn
+	stopReason        string        // why the worker is stopped
+	pauseAfterRelease time.Duration // how long to wait after the release before queueing again
 
 	// These fields track the holder's polling of the lock's queue for a successor.
 	readingQueue   bool
@@ -78,12 +78,12 @@ func (m *Machine) stepShard(i int) {
 	s := &m.shards[i]
 	switch s.phase {
 	case idle:
-		if m.shouldWait(i) {
+		if m.shouldQueue(i) {
 			s.phase = waiting
 			m.addAction(Acquire, i)
 		}
 	case waiting:
-		if !m.shouldWait(i) {
+		if !m.shouldQueue(i) {
 			s.phase = cancelling
 			m.addAction(Cancel, i)
 		}
@@ -100,36 +100,36 @@ func (m *Machine) stepShard(i int) {
 	}
 }
 
-// shouldWait reports whether this candidate should be in the queue of a shard's lock.
-func (m *Machine) shouldWait(i int) bool {
+// shouldQueue reports whether this candidate should be in the queue of a shard's lock.
+func (m *Machine) shouldQueue(i int) bool {
 	s := &m.shards[i]
-	open := m.isOpen(i)
-	backup := m.isBackup(i)
-	if m.leaving || !m.mayWait() || !m.reached(s.pausedUntil) {
+	unowned := m.isUnowned(i)
+	backup := m.shouldQueueAsBackup(i)
+	if m.leaving || !m.mayQueue() || !m.reachedOrWakeAt(s.pausedUntil) {
 		return false
 	}
-	return m.isLeader() || m.isOwner(i) || backup || open
+	return m.isLeaderElection() || m.shouldQueueAsOwner(i) || backup || unowned
 }
 
-// isOwner reports whether this candidate should wait for a shard as its planned owner. A plan with
+// shouldQueueAsOwner reports whether this candidate should wait for a shard as its planned owner. A plan with
 // a candidate of v0.3.0 ignores failures, so an owner at which the shard keeps failing holds back
 // on its own until its trial is due.
-func (m *Machine) isOwner(i int) bool {
+func (m *Machine) shouldQueueAsOwner(i int) bool {
 	if m.plan.Owner[i] != m.plan.Self {
 		return false
 	}
 	isTrial := m.plan.legacy && m.failures.keepsFailing(i) && m.plan.heldElsewhere(i)
-	return !isTrial || m.reached(m.failures.streaks[i].trialAt)
+	return !isTrial || m.reachedOrWakeAt(m.failures.streaks[i].trialAt)
 }
 
-// isOpen reports whether every candidate should wait for a shard, because it is unowned. A
+// isUnowned reports whether every candidate should wait for a shard, because it is unowned. A
 // candidate that has lost its agent cannot know that, and waits for all shards.
-func (m *Machine) isOpen(i int) bool {
+func (m *Machine) isUnowned(i int) bool {
 	s := &m.shards[i]
-	if m.isLeader() || !m.enabled(ruleOpenShards) {
+	if m.isLeaderElection() || !m.enabled(ruleUnownedShards) {
 		return false
 	}
-	if m.connectivity.agentAway() && m.reached(m.connectivity.agentLostAt.Add(AgentRestart)) {
+	if m.connectivity.agentUnavailable() && m.reachedOrWakeAt(m.connectivity.agentLostAt.Add(AgentRestartGrace)) {
 		return true
 	}
 	if m.plan.Holder[i] != None {
@@ -139,11 +139,11 @@ func (m *Machine) isOpen(i int) bool {
 	if s.unownedSince.IsZero() {
 		s.unownedSince = m.now
 	}
-	return m.plan.Owner[i] == None || m.reached(s.unownedSince.Add(openAfter))
+	return m.plan.Owner[i] == None || m.reachedOrWakeAt(s.unownedSince.Add(unownedAfter))
 }
 
-// isBackup reports whether this candidate should wait behind the owner of a shard.
-func (m *Machine) isBackup(i int) bool {
+// shouldQueueAsBackup reports whether this candidate should wait behind the owner of a shard.
+func (m *Machine) shouldQueueAsBackup(i int) bool {
 	s := &m.shards[i]
 	wouldFail := !m.plan.legacy && (m.failures.hostFailing || m.failures.keepsFailing(i))
 	if m.plan.Backup[i] != m.plan.Self || wouldFail {
@@ -153,24 +153,24 @@ func (m *Machine) isBackup(i int) bool {
 	if s.backupSince.IsZero() {
 		s.backupSince = m.now
 	}
-	return s.phase == waiting || m.reached(s.backupSince.Add(backupAfter))
+	return s.phase == waiting || m.reachedOrWakeAt(s.backupSince.Add(backupAfter))
 }
 
 // stepGranted starts the worker, unless a better candidate waits.
 func (m *Machine) stepGranted(i int) {
 	s := &m.shards[i]
-	if m.admission.conflict != "" && !m.cfg.Announced {
+	if m.admission.conflict != "" && !m.cfg.HasAgent {
 		m.admission.conflict = "" // the next grant asks the roster again
-		s.pause = conflictPause
+		s.pauseAfterRelease = conflictPause
 		s.phase = ended
 		return
 	}
-	if m.leaving || s.lost || !m.mayWait() {
+	if m.leaving || s.lockLost || !m.mayQueue() {
 		s.phase = ended
 		return
 	}
 	if m.mayHaveSuccessor(i) {
-		if !m.reached(s.damping.decideAfter) {
+		if !m.reachedOrWakeAt(s.damping.decideAfter) {
 			return
 		}
 		if !s.queueWasRead {
@@ -178,7 +178,7 @@ func (m *Machine) stepGranted(i int) {
 			return
 		}
 		if s.queue != nil && m.yieldReason(i, *s.queue) != "" {
-			s.damping.countPass(m.now)
+			s.damping.countDecline(m.now)
 			s.phase = ended
 			return
 		}
@@ -191,12 +191,12 @@ func (m *Machine) stepGranted(i int) {
 func (m *Machine) start(i int) {
 	s := &m.shards[i]
 	s.phase = running
-	s.started = m.now
+	s.startedAt = m.now
 	s.workerAlive = true
 	s.restart = false
 	s.queue = nil
 	m.planIsStale = true
-	m.wake = m.now // for the timers of a running worker
+	m.wakeAt = m.now // for the timers of a running worker
 	m.addAction(Start, i)
 }
 
@@ -204,13 +204,13 @@ func (m *Machine) start(i int) {
 func (m *Machine) stepRunning(i int) {
 	s := &m.shards[i]
 	switch {
-	case s.lost:
+	case s.lockLost:
 		s.phase = stopping
 		return
 	case m.leaving:
 		m.giveUp(i, "this candidate ends")
 		return
-	case m.admission.conflict != "" && m.enabled(ruleRoster):
+	case m.admission.conflict != "" && m.enabled(ruleShardCount):
 		m.giveUp(i, m.admission.conflict)
 		return
 	}
@@ -227,7 +227,7 @@ func (m *Machine) stepRunning(i int) {
 		}
 		s.yieldAt = time.Time{}
 	}
-	if m.reached(s.nextQueueRead) {
+	if m.reachedOrWakeAt(s.nextQueueRead) {
 		m.readQueue(i)
 	}
 }
@@ -241,9 +241,9 @@ func (m *Machine) yield(i int, reason string) {
 			m.nextYield = m.now
 		}
 		s.yieldAt = m.nextYield
-		m.nextYield = m.nextYield.Add(m.cfg.YieldGap)
+		m.nextYield = m.nextYield.Add(m.cfg.YieldInterval)
 	}
-	if !m.reached(s.yieldAt) {
+	if !m.reachedOrWakeAt(s.yieldAt) {
 		s.nextQueueRead = s.yieldAt
 		return
 	}
@@ -257,13 +257,13 @@ func (m *Machine) readQueue(i int) {
 	if !s.readingQueue {
 		s.readingQueue = true
 		s.queueReadFence = s.fence
-		m.actions = append(m.actions, Action{Kind: Look, Shard: i, WithRoster: m.needsRoster(i)})
+		m.actions = append(m.actions, Action{Kind: ReadQueue, Shard: i, WithRoster: m.needsRoster(i)})
 	}
 }
 
 // giveUp takes a running worker out of load balancing. stepWithdrawing then stops it.
 func (m *Machine) giveUp(i int, reason string) {
-	m.actions = append(m.actions, Action{Kind: Tell, Shard: i, Text: reason, GivesUp: true})
+	m.actions = append(m.actions, Action{Kind: Notify, Shard: i, Text: reason, IsReleaseReason: true})
 	m.withdraw(i)
 	m.shards[i].stopReason = reason
 }
@@ -279,16 +279,16 @@ func (m *Machine) withdraw(i int) {
 // new requests while it stops, and a restarted one only when its check has passed again.
 func (m *Machine) stepWithdrawing(i int) {
 	s := &m.shards[i]
-	inRotation := m.cfg.Service && !m.connectivity.agentAway() &&
+	inRotation := m.cfg.Service && !m.connectivity.agentUnavailable() &&
 		slices.ContainsFunc(m.selfInView().Owned, func(o api.Owned) bool { return o.Shard == i })
-	if inRotation && !s.lost && !m.reached(s.withdrawnAt.Add(WithdrawWithin)) {
+	if inRotation && !s.lockLost && !m.reachedOrWakeAt(s.withdrawnAt.Add(WithdrawTimeout)) {
 		return
 	}
 	switch {
 	case s.workerAlive:
 		s.phase = stopping
 		m.actions = append(m.actions, Action{Kind: Stop, Shard: i, Text: s.stopReason})
-	case s.restart && !s.lost && !m.leaving && m.mayWait():
+	case s.restart && !s.lockLost && !m.leaving && m.mayQueue():
 		m.start(i)
 	default:
 		s.phase = ended

@@ -77,11 +77,11 @@ func (w *world) startProcess(h *host) {
 		view = w.view(h)
 	}
 	p.machine = New(Config{
-		ID: p.id, Shards: p.shardCount, Announced: w.announced, Service: w.service, Posts: !w.noPosts,
-		Priority: h.priority, YieldGap: 20 * ms, Random: w.rng.Float64,
+		ID: p.id, Shards: p.shardCount, HasAgent: w.announced, Service: w.service, CanPost: !w.noPosts,
+		Priority: h.priority, YieldInterval: 20 * ms, Random: w.rng.Float64,
 	}, view)
 	p.machine.disabled = w.disabled
-	if p.machine.CountError() != nil {
+	if p.machine.CheckShardCount() != nil {
 		p.exit()
 		return
 	}
@@ -119,8 +119,8 @@ func (p *process) step() {
 	if changed && p.attached {
 		w.publish(p.host)
 	}
-	p.roster.want(d.Roster)
-	p.request.want(d.Request)
+	p.roster.want(d.RosterText)
+	p.request.want(d.RequestText)
 	for _, a := range d.Actions {
 		p.apply(a)
 	}
@@ -130,15 +130,15 @@ func (p *process) step() {
 		p.exit()
 		return
 	}
-	if d.Wake.Equal(p.timer) {
+	if d.WakeAt.Equal(p.timer) {
 		return
 	}
-	p.timer = d.Wake
-	if d.Wake.IsZero() {
+	p.timer = d.WakeAt
+	if d.WakeAt.IsZero() {
 		return
 	}
-	w.after(max(d.Wake.Sub(w.now), 0), func() {
-		if !p.dead && p.timer.Equal(d.Wake) {
+	w.after(max(d.WakeAt.Sub(w.now), 0), func() {
+		if !p.dead && p.timer.Equal(d.WakeAt) {
 			p.timer = time.Time{}
 			p.step()
 		}
@@ -148,7 +148,7 @@ func (p *process) step() {
 type printableState api.CandidateState
 
 func (s printableState) String() string {
-	text := fmt.Sprintf("%v, failing %v", parseStanding(string(s.Ineligible)), s.Failing)
+	text := fmt.Sprintf("%v, failing %v", parseEligibility(string(s.Ineligible)), s.Failing)
 	if s.Trial != nil {
 		text += fmt.Sprint(", trial ", *s.Trial)
 	}
@@ -161,7 +161,7 @@ func (p *process) apply(a Action) {
 		p.acquire(a.Shard)
 	case Cancel:
 		p.after(p.roundTrip(), func() { p.endWait(a.Shard, "") })
-	case Look:
+	case ReadQueue:
 		p.readQueue(a.Shard, a.WithRoster)
 	case Start:
 		p.start(a.Shard)
@@ -171,7 +171,7 @@ func (p *process) apply(a Action) {
 		k.stop(p.w.randomDuration(ms, p.w.slowStop+ms), Stopped)
 	case Release:
 		p.release(a.Shard)
-	case Tell:
+	case Notify:
 		p.w.log(p.host.name, a.Shard, "%q", a.Text)
 		p.w.checker.onMessage(p, a)
 	}
@@ -221,8 +221,8 @@ func (p *process) readAgent() {
 	if !p.attached || p.decision.Withdrawn {
 		return
 	}
-	p.machine.View(p.w.view(p.host))
-	if err := p.machine.CountError(); err != nil && !p.machine.leaving {
+	p.machine.OnView(p.w.view(p.host))
+	if err := p.machine.CheckShardCount(); err != nil && !p.machine.leaving {
 		p.w.checker.onCountError(p, err)
 		p.machine.Leave()
 	}
@@ -249,12 +249,12 @@ func (p *process) endWait(shard int, reason string) {
 	p.w.log(p.host.name, shard, "waits no more")
 	p.locks[shard] = nil
 	p.w.redis.release(l)
-	p.machine.NotGranted(p.w.now, shard, reason)
+	p.machine.OnNotGranted(p.w.now, shard, reason)
 }
 
 func (p *process) granted(l *lease) {
 	p.w.log(p.host.name, l.shard, "is granted the lock")
-	p.after(p.roundTrip(), func() { p.machine.Granted(l.shard, l.fence) })
+	p.after(p.roundTrip(), func() { p.machine.OnGranted(l.shard, l.fence) })
 }
 
 func (p *process) leaseLost(l *lease) {
@@ -268,7 +268,7 @@ func (p *process) leaseLost(l *lease) {
 		case l.fence == 0:
 			p.endWait(l.shard, redisDown)
 		default:
-			p.machine.LockLost(l.shard)
+			p.machine.OnLockLost(l.shard)
 			if k := p.workers[l.shard]; k != nil {
 				k.stop(p.w.randomDuration(0, lossMargin/2), Lost)
 			}
@@ -281,14 +281,14 @@ func (p *process) release(shard int) {
 	p.after(p.roundTrip(), func() {
 		p.locks[shard] = nil
 		p.w.redis.release(l)
-		p.machine.Released(p.w.now, shard)
+		p.machine.OnReleased(p.w.now, shard)
 	})
 }
 
 func (p *process) readQueue(shard int, withRoster bool) {
 	r := &p.w.redis
 	if !p.reachesRedis() {
-		p.after(time.Second, func() { p.machine.Looked(p.w.now, shard, Queue{}, redisDown) })
+		p.after(time.Second, func() { p.machine.OnQueueRead(p.w.now, shard, Queue{}, redisDown) })
 		return
 	}
 	var q Queue
@@ -302,13 +302,13 @@ func (p *process) readQueue(shard int, withRoster bool) {
 	if withRoster && len(q.Lock.Waiters) > 0 {
 		q.Roster = inspectPosts(r.roster)
 	}
-	p.after(p.roundTrip(), func() { p.machine.Looked(p.w.now, shard, q, "") })
+	p.after(p.roundTrip(), func() { p.machine.OnQueueRead(p.w.now, shard, q, "") })
 }
 
 func (p *process) watchRoster() {
 	p.after(2*time.Second+time.Duration(len(p.w.redis.roster))*20*ms, func() {
 		if p.reachesRedis() {
-			p.machine.RosterRead(p.w.now, inspectPosts(p.w.redis.roster))
+			p.machine.OnRosterRead(p.w.now, inspectPosts(p.w.redis.roster))
 		} else {
 			p.roster.post()
 		}
@@ -335,7 +335,7 @@ func (o *poster) want(text string) {
 func (o *poster) lost() {
 	o.held = nil
 	if o.isRoster {
-		o.process.machine.Posted("")
+		o.process.machine.OnPosted("")
 	}
 	o.post()
 }
@@ -373,12 +373,12 @@ func (o *poster) try(text string) bool {
 	if text != "" {
 		if !p.reachesRedis() {
 			if o.isRoster {
-				p.machine.PostFailed(redisDown)
+				p.machine.OnPostFailed(redisDown)
 			}
 			return false
 		}
 		if other := r.rosterConflict(p.shardCount); o.isRoster && other != nil {
-			p.machine.PostRefused(other.shardCount, other.host.name)
+			p.machine.OnPostRefused(other.shardCount, other.host.name)
 			return false
 		}
 		next = &lease{process: p, text: text, ttl: 2 * simTTL, fence: r.nextFence()}
@@ -391,7 +391,7 @@ func (o *poster) try(text string) bool {
 	r.release(o.held)
 	o.held = next
 	if o.isRoster {
-		p.machine.Posted(text)
+		p.machine.OnPosted(text)
 	}
 	return true
 }
@@ -434,10 +434,10 @@ func (k *worker) applyFaults() {
 		case p.workers[k.shard] != k || k.faults != faults || k.stopping:
 		case p.host.hangs:
 			p.w.checker.onWorkerFailed(k)
-			p.machine.Hung(p.w.now, k.shard, "its check has not passed")
+			p.machine.OnWorkerHung(p.w.now, k.shard, "its check has not passed")
 		default:
 			k.exit(true)
-			p.machine.Ended(p.w.now, k.shard, Failed, "exit status 1")
+			p.machine.OnWorkerEnded(p.w.now, k.shard, Failed, "exit status 1")
 		}
 	})
 }
@@ -449,7 +449,7 @@ func (k *worker) stop(takes time.Duration, outcome Outcome) {
 	p.after(takes, func() {
 		if p.workers[k.shard] == k {
 			k.exit(false)
-			p.machine.Ended(p.w.now, k.shard, outcome, "the worker was stopped")
+			p.machine.OnWorkerEnded(p.w.now, k.shard, outcome, "the worker was stopped")
 		}
 	})
 }

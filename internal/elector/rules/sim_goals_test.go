@@ -23,27 +23,27 @@ const (
 )
 
 var (
-	twoOwners             = &goal{"two owners", 0, ""}
-	fallingFence          = &goal{"a falling fence", 0, ""}
-	twoCounts             = &goal{"two counts at work", 0, ""}
-	groupEnded            = &goal{"a working candidate ended by another count", 0, ""}
-	outage                = &goal{"a shard that can run does not, since the failure is known", resumeTime.Seconds(), "s"}
-	outageAfterRepair     = &goal{"the same, for a shard that has failed on its repaired host", (shardBackoff.Max + 5*time.Second).Seconds(), "s"}
-	outageLastResort      = &goal{"the same, if only an ineligible candidate can run it", (AgentRestart + resumeTime).Seconds(), "s"}
-	misplaced             = &goal{"an owner is drained or cannot be found, beside an eligible one", (AgentRestart + resumeTime).Seconds(), "s"}
-	bystanderStops        = &goal{"healthy workers stopped because of another shard's failure", 0, ""}
-	steadyMoves           = &goal{"moves in a steady state, apart from trials", 0, ""}
-	movesWithoutStandings = &goal{"moves of a shard in a minute, without roster or states", 6, ""}
-	settlingMoves         = &goal{"further moves in a minute of a shard that has just failed", 3, ""}
-	trialShards           = &goal{"shards that a failing host takes from healthy workers at a time", 1, ""}
-	recovery              = &goal{"the spread is uneven after all repairs, beyond the proofs", (trialBackoff.Max + time.Minute).Seconds(), "s"}
-	silentStops           = &goal{"workers stopped without a reason told", 0, ""}
-	repeatedMessages      = &goal{"messages repeated in a steady state", 0, ""}
-	busySteps             = &goal{"steps in a row that ask for the next at once", 5, ""}
+	twoOwners                 = &goal{"two owners", 0, ""}
+	fallingFence              = &goal{"a falling fence", 0, ""}
+	twoCounts                 = &goal{"two counts at work", 0, ""}
+	groupEnded                = &goal{"a working candidate ended by another count", 0, ""}
+	outage                    = &goal{"a shard that can run does not, since the failure is known", resumeTime.Seconds(), "s"}
+	outageAfterRepair         = &goal{"the same, for a shard that has failed on its repaired host", (shardBackoff.Max + 5*time.Second).Seconds(), "s"}
+	outageLastResort          = &goal{"the same, if only an ineligible candidate can run it", (AgentRestartGrace + resumeTime).Seconds(), "s"}
+	misplaced                 = &goal{"an owner is drained or cannot be found, beside an eligible one", (AgentRestartGrace + resumeTime).Seconds(), "s"}
+	bystanderStops            = &goal{"healthy workers stopped because of another shard's failure", 0, ""}
+	steadyMoves               = &goal{"moves in a steady state, apart from trials", 0, ""}
+	movesWithoutEligibilities = &goal{"moves of a shard in a minute, without roster or states", 6, ""}
+	settlingMoves             = &goal{"further moves in a minute of a shard that has just failed", 3, ""}
+	trialShards               = &goal{"shards that a failing host takes from healthy workers at a time", 1, ""}
+	recovery                  = &goal{"the spread is uneven after all repairs, beyond the proofs", (trialBackoff.Max + time.Minute).Seconds(), "s"}
+	silentStops               = &goal{"workers stopped without a reason told", 0, ""}
+	repeatedMessages          = &goal{"messages repeated in a steady state", 0, ""}
+	busySteps                 = &goal{"steps in a row that ask for the next at once", 5, ""}
 
 	goals = []*goal{
 		twoOwners, fallingFence, twoCounts, groupEnded, outage, outageAfterRepair, outageLastResort, misplaced, bystanderStops,
-		steadyMoves, movesWithoutStandings, settlingMoves, trialShards, recovery, silentStops, repeatedMessages, busySteps,
+		steadyMoves, movesWithoutEligibilities, settlingMoves, trialShards, recovery, silentStops, repeatedMessages, busySteps,
 		unreportedStall, falseAlarm, falseAlarmWithoutFailure,
 	}
 )
@@ -134,8 +134,8 @@ func (j *invariantChecker) recordFor(p *process) *candidateRecord {
 func (j *invariantChecker) disturb()     { j.disturbed = j.w.now }
 func (j *invariantChecker) steady() bool { return j.w.now.Sub(j.disturbed) >= settleTime }
 
-// lacksStandings reports whether the candidates lack a way to learn each other's standing.
-func (j *invariantChecker) lacksStandings() bool { return j.w.noPosts || j.w.oldAgents > 0 }
+// lacksEligibilities reports whether the candidates lack a way to learn each other's eligibility.
+func (j *invariantChecker) lacksEligibilities() bool { return j.w.noPosts || j.w.oldAgents > 0 }
 
 func (j *invariantChecker) faultsChanged(disturbs bool) {
 	if disturbs {
@@ -254,7 +254,7 @@ func (j *invariantChecker) observe(shard int) {
 		return j.canRun(h, shard) && j.eligible(h) && !j.recordFor(h.process).repaired && !j.recordFor(h.process).failed[shard]
 	}
 	switch {
-	case !runs || j.lacksStandings() || !j.outOfPlace(k.process.host) || !slices.ContainsFunc(j.w.allHosts, better):
+	case !runs || j.lacksEligibilities() || !j.outOfPlace(k.process.host) || !slices.ContainsFunc(j.w.allHosts, better):
 		s.misplacedSince = time.Time{}
 	case s.misplacedSince.IsZero():
 		s.misplacedSince = now
@@ -298,7 +298,7 @@ func (j *invariantChecker) onWorkerStarted(k *worker) {
 		}
 		s.takenFrom = nil
 	}
-	if k.unhealthy || j.lacksStandings() || !j.anyFailed() {
+	if k.unhealthy || j.lacksEligibilities() || !j.anyFailed() {
 		judgeMove()
 	} else if s.takenFrom != nil {
 		// On its way to a trial, a shard may stay for a round of gossip with a candidate that is
@@ -319,8 +319,8 @@ func (j *invariantChecker) checkMove(k *worker) {
 	switch {
 	case j.recovered:
 		j.measure(steadyMoves, k.shard, 1)
-	case j.lacksStandings():
-		j.countMove(movesWithoutStandings, k.shard)
+	case j.lacksEligibilities():
+		j.countMove(movesWithoutEligibilities, k.shard)
 	case k.unhealthy && len(c.failed) > 0:
 		s.onTrial = true
 		j.countTrials(k.process)
@@ -404,10 +404,10 @@ func (j *invariantChecker) onCountError(p *process, err error) {
 // again.
 func (j *invariantChecker) onMessage(p *process, a Action) {
 	c := j.recordFor(p)
-	if a.GivesUp {
+	if a.IsReleaseReason {
 		c.givesUp[a.Shard] = true
 	}
-	hasNews := !j.recovered && (j.anyFailed() || j.lacksStandings())
+	hasNews := !j.recovered && (j.anyFailed() || j.lacksEligibilities())
 	if !j.steady() || hasNews {
 		return
 	}
@@ -424,7 +424,7 @@ func (j *invariantChecker) onStep(p *process) {
 		j.disturb() // a repaired host is back, which changes all shares
 	}
 	c.failing = failing
-	if wake := p.decision.Wake; wake.IsZero() || wake.After(j.w.now) {
+	if wake := p.decision.WakeAt; wake.IsZero() || wake.After(j.w.now) {
 		c.busySteps = 0
 		return
 	}
@@ -459,7 +459,7 @@ func (j *invariantChecker) settled() bool {
 func (j *invariantChecker) awaitRecovery() {
 	repaired := j.w.now
 	j.w.run(settleTime)
-	proofs := min(2*j.longestLife, maxProofTime)
+	proofs := min(2*j.longestLife, maxTimeToStable)
 	for stable := 0; stable < 3 && j.violation == nil; {
 		stable++
 		if !j.settled() {

@@ -65,7 +65,7 @@ func (w *world) killAgent(h *host) {
 	w.updateConnections(h)
 	if p := h.process; p != nil && p.attached {
 		p.attached = false
-		p.after(ms, func() { p.machine.AgentLost(w.now, "connection refused", true) })
+		p.after(ms, func() { p.machine.OnAgentLost(w.now, "connection refused", true) })
 	}
 }
 

@@ -9,13 +9,13 @@ import (
 
 var (
 	unreportedStall          = &goal{"a shard stands still, and an agent's verdict is ok", 30, "s"}
-	falseAlarm               = &goal{"a shard runs, and an agent's verdict calls it stalled", (stall.Proof + stall.SuspectProof).Seconds(), "s"}
+	falseAlarm               = &goal{"a shard runs, and an agent's verdict calls it stalled", (stall.StableAfter + stall.SuspectStableAfter).Seconds(), "s"}
 	falseAlarmWithoutFailure = &goal{"the same, if no worker has failed", 3, "s"}
 )
 
 // A verdictRecord tracks one agent's verdict on whether the election is stalled.
 type verdictRecord struct {
-	watch stall.Watch
+	watch stall.Detector
 	// For each shard, still is when it stopped making progress, and running is when it began to run
 	// although this agent reports it as stalled.
 	still, running map[int]time.Time
@@ -56,7 +56,7 @@ func (j *invariantChecker) stalledAt(h *host, v *verdictRecord) []int {
 		return v.watch.Observe(w.now, w.shards, w.view(h).Candidates, nil).Shards
 	}
 	lock := w.redis.inspect(w.redis.lockOf(&process{}, 0))
-	if stall.Plain(w.now, lock, inspectPosts(w.redis.roster)).IsZero() {
+	if stall.DetectWithoutAgent(w.now, lock, inspectPosts(w.redis.roster)).IsZero() {
 		return nil
 	}
 	return []int{0}
@@ -83,7 +83,7 @@ func (j *invariantChecker) isStalled(shard int) bool {
 	if k != nil && !k.stopping {
 		h := k.process.host
 		futile := k.unhealthy && (h.hangs || w.failsAfter(h, shard) < stableAfter/2)
-		if !futile || s.failures[h] < failureThreshold || j.lacksStandings() {
+		if !futile || s.failures[h] < failureThreshold || j.lacksEligibilities() {
 			return false
 		}
 	}

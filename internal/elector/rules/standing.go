@@ -8,22 +8,22 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A Standing ranks how fit a candidate is to run workers. A lower value is better.
-type Standing int
+// An Eligibility ranks how fit a candidate is to run workers. A lower value is better.
+type Eligibility int
 
-// The standings, from best to worst. A drained host can still do the work and be reached by
+// The eligibilities, from best to worst. A drained host can still do the work and be reached by
 // clients, and an unreachable host can at least do the work.
 const (
-	Eligible Standing = iota
+	Eligible Eligibility = iota
 	Drained
 	Unreachable
 	Failing
 	NoRedis
 )
 
-// standingNames are the names of the standings in gossip and in the roster, the list of candidates
+// eligibilityNames are the names of the eligibilities in gossip and in the roster, the list of candidates
 // in Redis.
-var standingNames = []string{
+var eligibilityNames = []string{
 	Eligible:    "eligible",
 	Drained:     string(api.IneligibleDrained),
 	Unreachable: string(api.IneligibleUnreachable),
@@ -31,30 +31,30 @@ var standingNames = []string{
 	NoRedis:     string(api.IneligibleNoRedis),
 }
 
-func (s Standing) String() string { return standingNames[s] }
+func (s Eligibility) String() string { return eligibilityNames[s] }
 
-// parseStanding parses the name of a standing. An unknown name, which a later release may send,
+// parseEligibility parses the name of an eligibility. An unknown name, which a later release may send,
 // counts as Drained.
-func parseStanding(name string) Standing {
+func parseEligibility(name string) Eligibility {
 	if name == "" {
 		return Eligible
 	}
-	if i := slices.Index(standingNames, name); i >= 0 {
-		return Standing(i)
+	if i := slices.Index(eligibilityNames, name); i >= 0 {
+		return Eligibility(i)
 	}
 	return Drained
 }
 
-// announcedStanding returns the standing that c announces by gossip.
-func announcedStanding(c api.Candidate) Standing {
-	standing := Eligible
+// announcedEligibility returns the eligibility that c announces by gossip.
+func announcedEligibility(c api.Candidate) Eligibility {
+	eligibility := Eligible
 	if drained(c) {
-		standing = Drained
+		eligibility = Drained
 	}
 	if c.State != nil {
-		standing = max(standing, parseStanding(string(c.State.Ineligible)))
+		eligibility = max(eligibility, parseEligibility(string(c.State.Ineligible)))
 	}
-	return standing
+	return eligibility
 }
 
 // drained reports whether the host or the service of c is drained. If c announces a State, its
@@ -67,13 +67,13 @@ func drained(c api.Candidate) bool {
 }
 
 const (
-	// AgentRestart is how long the agent may be away before that counts as a drain. A restart by
+	// AgentRestartGrace is how long the agent may be away before that counts as a drain. A restart by
 	// a package or a supervisor takes a few seconds.
-	AgentRestart = 10 * time.Second
+	AgentRestartGrace = 10 * time.Second
 	// isolatedAfter is how long gossip must show a minority of the hosts before a candidate counts
 	// as isolated. It equals AgentRestart, because a candidate cannot distinguish its own isolation
 	// from a simultaneous restart of most other agents.
-	isolatedAfter = AgentRestart
+	isolatedAfter = AgentRestartGrace
 )
 
 // connectivity tracks whether a candidate can reach its agent, the other candidates and Redis.
@@ -92,7 +92,7 @@ type connectivity struct {
 	redisError string // empty while Redis works
 }
 
-func (c *connectivity) agentAway() bool { return !c.agentLostAt.IsZero() }
+func (c *connectivity) agentUnavailable() bool { return !c.agentLostAt.IsZero() }
 
 // observeRoster detects isolation: it compares the hosts on the roster, which all reach Redis, with
 // the hosts that gossip shows.
@@ -118,21 +118,21 @@ func (c *connectivity) observeRoster(now time.Time, roster api.Lock) {
 	}
 }
 
-// An assessment is a standing with its reason.
+// An assessment is an eligibility with its reason.
 type assessment struct {
-	Standing
+	Eligibility
 	reason string
 }
 
-// assessHost returns the standing of this host, ignoring failed workers and Redis errors.
+// assessHost returns the eligibility of this host, ignoring failed workers and Redis errors.
 func (m *Machine) assessHost() assessment {
-	if !m.cfg.Announced {
+	if !m.cfg.HasAgent {
 		return assessment{}
 	}
 	c := &m.connectivity
 	isDrained := drained(m.selfInView()) || slices.Contains(c.view.Draining, c.view.Node)
 	switch {
-	case c.agentAway() && (isDrained || m.reached(c.agentLostAt.Add(AgentRestart))):
+	case c.agentUnavailable() && (isDrained || m.reachedOrWakeAt(c.agentLostAt.Add(AgentRestartGrace))):
 		return assessment{Unreachable, "its agent does not announce it: " + c.agentError}
 	case c.isolated && m.cfg.Service && m.enabled(ruleIsolation):
 		return assessment{Unreachable, "gossip reaches fewer than half of the hosts with candidates"}
@@ -142,7 +142,7 @@ func (m *Machine) assessHost() assessment {
 	return assessment{}
 }
 
-// assess returns the worst standing that applies to this candidate.
+// assess returns the worst eligibility that applies to this candidate.
 func (m *Machine) assess() assessment {
 	switch {
 	case m.connectivity.redisError != "":

@@ -10,38 +10,38 @@ import (
 )
 
 const (
-	// PriorityAfter is how long a candidate must be eligible before it displaces a leader with a
+	// PreemptAfter is how long a candidate must be eligible before it displaces a leader with a
 	// lower priority, so that a flapping host does not take the leadership each time.
-	PriorityAfter = 10 * time.Second
-	// freeYields is how often a shard may be yielded and come back, with no change of any
-	// candidate's standing, before further yields are delayed.
-	freeYields = 3
+	PreemptAfter = 10 * time.Second
+	// undampedYields is how often a shard may be yielded and come back, with no change of any
+	// candidate's eligibility, before further yields are delayed.
+	undampedYields = 3
 )
 
 var (
 	// queuePollBackoff is the time between two reads of a held lock's queue. A successor needs a
 	// round of gossip and a round trip to Redis to join the queue.
 	queuePollBackoff = retry.Backoff{First: 5 * time.Millisecond, Max: time.Second}
-	// passBackoff delays the next decision after a lock was passed on unused. It starts at the time
+	// declineBackoff delays the next decision after a lock was passed on unused. It starts at the time
 	// that gossip usually takes to deliver a claim.
-	passBackoff = retry.Backoff{First: 20 * time.Millisecond, Max: time.Second}
+	declineBackoff = retry.Backoff{First: 20 * time.Millisecond, Max: time.Second}
 	// yieldBackoff slows down two candidates that each consider the other the better one. This
 	// happens only while their views differ, as with a candidate of v0.3.0 whose agent is away.
 	yieldBackoff = retry.Backoff{First: 5 * time.Second, Max: 5 * time.Minute}
 )
 
 // needsRoster reports whether a read of a shard's queue should also read the roster, on which the
-// waiters post their standings.
+// waiters post their eligibilities.
 func (m *Machine) needsRoster(shard int) bool {
-	return m.cfg.Posts && m.holderStanding(shard).Standing != Eligible
+	return m.cfg.CanPost && m.holderEligibility(shard).Eligibility != Eligible
 }
 
-// holderStanding returns the standing with which this candidate compares itself to the waiters for
+// holderEligibility returns the eligibility with which this candidate compares itself to the waiters for
 // a shard. A worker that already runs on a failing host is kept: it soon either fails too, or shows
 // that the host has recovered.
-func (m *Machine) holderStanding(shard int) assessment {
+func (m *Machine) holderEligibility(shard int) assessment {
 	aboutToStart := m.shards[shard].phase == granted && m.failures.trial != shard
-	if m.cfg.Announced && m.failures.hostFailing && aboutToStart {
+	if m.cfg.HasAgent && m.failures.hostFailing && aboutToStart {
 		return assessment{Failing, "the workers here keep failing"}
 	}
 	return m.assessHost()
@@ -49,17 +49,17 @@ func (m *Machine) holderStanding(shard int) assessment {
 
 // mayHaveSuccessor reports whether reading the queue of a held lock could lead to a yield.
 func (m *Machine) mayHaveSuccessor(shard int) bool {
-	if m.isLeader() && m.cfg.Posts {
+	if m.isLeaderElection() && m.cfg.CanPost {
 		return true // a handover or priority request may come at any time
 	}
-	return m.holderStanding(shard).Standing != Eligible || m.plannedSuccessor(shard) != None
+	return m.holderEligibility(shard).Eligibility != Eligible || m.plannedSuccessor(shard) != None
 }
 
 // plannedSuccessor returns the candidate to which the plan gives a shard that is held here, or None.
 func (m *Machine) plannedSuccessor(shard int) int {
-	proving := m.failures.hostFailing && m.shards[shard].phase == running
+	onTrial := m.failures.hostFailing && m.shards[shard].phase == running
 	owner := m.plan.Owner[shard]
-	if owner == m.plan.Self || proving || m.connectivity.agentAway() {
+	if owner == m.plan.Self || onTrial || m.connectivity.agentUnavailable() {
 		return None
 	}
 	return owner
@@ -68,32 +68,32 @@ func (m *Machine) plannedSuccessor(shard int) int {
 // yieldReason returns why this candidate should yield a held lock to a waiter, or "" if it should
 // keep the lock.
 func (m *Machine) yieldReason(shard int, q Queue) string {
-	own := m.holderStanding(shard)
-	if !m.enabled(ruleOnlyToWaiters) && (own.Standing != Eligible || m.plannedSuccessor(shard) != None) {
+	own := m.holderEligibility(shard)
+	if !m.enabled(ruleOnlyToWaiters) && (own.Eligibility != Eligible || m.plannedSuccessor(shard) != None) {
 		return "it should be elsewhere"
 	}
-	// The successor must find this candidate's standing on the roster, or it might yield back.
-	published := !m.cfg.Posts || m.admission.posted == m.rosterText()
+	// The successor must find this candidate's eligibility on the roster, or it might yield back.
+	published := !m.cfg.CanPost || m.admission.posted == m.rosterText()
 	damped := m.shards[shard].damping.blocksYield(m.now)
 	for _, w := range q.Lock.Waiters {
-		standing, known := q.Standing(w, m.connectivity.view, m.connectivity.agentAway())
+		eligibility, known := q.Eligibility(w, m.connectivity.view, m.connectivity.agentUnavailable())
 		// A leader's standby may run without --yield-on-drain, and so be unknown.
-		better := standing < own.Standing && (known || m.isLeader())
-		// Two candidates that both post their standing agree on which is better, so they need no
+		better := eligibility < own.Eligibility && (known || m.isLeaderElection())
+		// Two candidates that both post their eligibility agree on which is better, so they need no
 		// damping.
 		bothPosted := slices.ContainsFunc(q.Roster.Holds(), func(post api.LockHold) bool { return post.Node == w.Node && post.PID == w.PID })
 		allowed := bothPosted || !damped
 		if better && published && allowed && m.enabled(ruleYieldToBetter) {
 			return fmt.Sprintf("%s, and %s waits", own.reason, w.Node)
 		}
-		if m.isLeader() {
-			if reason := m.requestedReason(w, standing <= own.Standing, q); reason != "" {
+		if m.isLeaderElection() {
+			if reason := m.requestedReason(w, eligibility <= own.Eligibility, q); reason != "" {
 				return reason
 			}
 			continue
 		}
 		if next := m.plannedSuccessor(shard); next != None && m.plan.Candidates[next].Node == w.Node && !damped {
-			if reason := plannedReason(shard, m.plan.Candidates[next], standing <= own.Standing); reason != "" {
+			if reason := plannedReason(shard, m.plan.Candidates[next], eligibility <= own.Eligibility); reason != "" {
 				return reason
 			}
 		}
@@ -102,13 +102,13 @@ func (m *Machine) yieldReason(shard int, q Queue) string {
 }
 
 // plannedReason returns why a shard should move to its planned owner, which is waiting, or "" if it
-// should stay. asGood is true if the owner's standing is no worse than the holder's.
-func plannedReason(shard int, owner api.Candidate, asGood bool) string {
+// should stay. asGood is true if the owner's eligibility is no worse than the holder's.
+func plannedReason(shard int, owner api.Candidate, noWorse bool) string {
 	onTrial := owner.State != nil && owner.State.Trial != nil && *owner.State.Trial == shard
 	switch {
 	case onTrial:
 		return fmt.Sprintf("%s has failed before, and tries this shard", owner.Node)
-	case asGood:
+	case noWorse:
 		return fmt.Sprintf("%s gets it, to spread the shards evenly", owner.Node)
 	}
 	return ""
@@ -116,9 +116,9 @@ func plannedReason(shard int, owner api.Candidate, asGood bool) string {
 
 // requestedReason returns why a handover request or a higher priority makes the leader yield to the
 // waiter w, or "" if neither does.
-func (m *Machine) requestedReason(w api.LockWaiter, asGood bool, q Queue) string {
+func (m *Machine) requestedReason(w api.LockWaiter, noWorse bool, q Queue) string {
 	s := &m.shards[0]
-	if !asGood {
+	if !noWorse {
 		return ""
 	}
 	if h, found := q.handover(); found && h.allows(w.Node) {
@@ -128,9 +128,9 @@ func (m *Machine) requestedReason(w api.LockWaiter, asGood bool, q Queue) string
 			return "an operator has asked for a handover"
 		}
 	}
-	priority, post := q.Priority(w.Node, w.PID)
+	priority, postFence := q.Priority(w.Node, w.PID)
 	// A leader whose worker has not started loses nothing by yielding at once.
-	settled := s.phase == granted || m.now.Sub(m.requestFirstSeen[post]) >= PriorityAfter
+	settled := s.phase == granted || m.now.Sub(m.requestFirstSeen[postFence]) >= PreemptAfter
 	if priority > m.cfg.Priority && settled {
 		return fmt.Sprintf("%s waits with the priority %d", w.Node, priority)
 	}
@@ -140,40 +140,40 @@ func (m *Machine) requestedReason(w api.LockWaiter, asGood bool, q Queue) string
 // trackRequests records when each request was first seen. The post's own timestamp cannot be used,
 // because the clock of Redis may differ from the local one.
 func (m *Machine) trackRequests(requests api.Lock) {
-	since := map[uint64]time.Time{}
+	firstSeen := map[uint64]time.Time{}
 	for _, post := range requests.Holds() {
-		since[post.Fence] = m.now
+		firstSeen[post.Fence] = m.now
 		if earlier, found := m.requestFirstSeen[post.Fence]; found {
-			since[post.Fence] = earlier
+			firstSeen[post.Fence] = earlier
 		}
 	}
-	m.requestFirstSeen = since
+	m.requestFirstSeen = firstSeen
 }
 
 // damping keeps a shard from bouncing between candidates. It counts the consecutive yields during
-// which no candidate's standing changed.
+// which no candidate's eligibility changed.
 type damping struct {
 	yields    int
 	keepUntil time.Time // before this time the shard is yielded only on request
 
 	// A pass is a yield before the worker has started. Passes are counted separately: they
 	// interrupt no work, and mostly mean that one view is a few milliseconds behind.
-	passes      int
+	declines    int
 	decideAfter time.Time // if the lock returns earlier, the decision waits for the views to agree
 }
 
 // blocksYield reports whether the shard has moved too often to be yielded now.
 func (d *damping) blocksYield(now time.Time) bool {
-	passing := d.passes >= freeYields && now.Sub(d.decideAfter) < time.Second
-	return passing || now.Before(d.keepUntil)
+	keepsDeclining := d.declines >= undampedYields && now.Sub(d.decideAfter) < time.Second
+	return keepsDeclining || now.Before(d.keepUntil)
 }
 
-func (d *damping) countPass(now time.Time) {
+func (d *damping) countDecline(now time.Time) {
 	if now.Sub(d.decideAfter) >= time.Second {
-		d.passes = 0
+		d.declines = 0
 	}
-	d.decideAfter = now.Add(passBackoff.Delay(d.passes))
-	d.passes++
+	d.decideAfter = now.Add(declineBackoff.Delay(d.declines))
+	d.declines++
 }
 
 func (m *Machine) countYield(shard int) {
@@ -183,14 +183,14 @@ func (m *Machine) countYield(shard int) {
 	}
 	d.yields++
 	d.keepUntil = m.now
-	if d.yields >= freeYields && m.enabled(ruleDamping) {
-		d.keepUntil = m.now.Add(yieldBackoff.Delay(d.yields - freeYields))
+	if d.yields >= undampedYields && m.enabled(ruleDamping) {
+		d.keepUntil = m.now.Add(yieldBackoff.Delay(d.yields - undampedYields))
 	}
 }
 
-// standingsChanged reports whether two plans differ in their candidates, or in the states that the
+// eligibilitiesChanged reports whether two plans differ in their candidates, or in the states that the
 // candidates announce. After such a change a yield does not count as a repetition.
-func standingsChanged(before, after *Plan) bool {
+func eligibilitiesChanged(before, after *Plan) bool {
 	return !slices.EqualFunc(before.Candidates, after.Candidates, func(a, b api.Candidate) bool {
 		return a.ID == b.ID && a.Draining == b.Draining && sameState(a.State, b.State)
 	})

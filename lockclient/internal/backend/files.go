@@ -99,7 +99,7 @@ func (f *Files) readInto(c *Contents, wanted func(path string) bool) error {
 }
 
 func readPassword(to **string, path string) error {
-	password, err := secret.Password(path)
+	password, err := secret.ReadPassword(path)
 	if err == nil {
 		*to = &password
 	}

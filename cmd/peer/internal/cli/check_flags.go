@@ -112,7 +112,7 @@ func parseHeader(values []string) (*http.Header, error) {
 			if err != nil {
 				return nil, exit.Usagef("--header: %v", err)
 			}
-			lines = strings.FieldsFunc(string(secret.Decode(data)), func(r rune) bool { return r == '\n' || r == '\r' })
+			lines = strings.FieldsFunc(string(secret.DecodeBOM(data)), func(r rune) bool { return r == '\n' || r == '\r' })
 			if len(lines) == 0 {
 				return nil, exit.Usagef("--header: %s is empty", file)
 			}

@@ -49,7 +49,7 @@ func Run(ctx context.Context, p cmdline.Process, words []string) int {
 		printError(p.Stderr, err)
 	}
 	if e, ok := errors.AsType[*exit.Error](err); ok {
-		runner.EndBy(e.Signal, e.FromKeyboard)
+		runner.DieBySignal(e.Signal, e.FromKeyboard)
 	}
 	return code
 }

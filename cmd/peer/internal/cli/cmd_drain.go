@@ -110,7 +110,7 @@ func setDrain(inv *invocation, r api.DrainRequest) (doc api.Drain, err error) {
 		return output.Document{Body: body, Names: []string{subject}, FillTable: func(t *output.Table, _ bool) {
 			switch {
 			case doc.Draining:
-				t.Add(output.Plain, describe.Drain(subject+" is draining", doc.Reason))
+				t.Add(output.Plain, describe.WithDrainReason(subject+" is draining", doc.Reason))
 			case doc.StillOut != "": // the reason why it is still out of rotation
 				t.Add(output.Warn, subject+" is not drained any more, but out of rotation: "+doc.StillOut)
 			default:

@@ -124,10 +124,10 @@ func runElect(inv *invocation) error {
 	if err != nil {
 		return err
 	}
-	opts := runner.ElectOptions{Restart: inv.Bool("restart"), Yield: inv.Bool("yield-on-drain"), Shards: inv.Int("shards")}
+	opts := runner.ElectOptions{Restart: inv.Bool("restart"), YieldOnDrain: inv.Bool("yield-on-drain"), Shards: inv.Int("shards")}
 	opts.Priority = inv.Int("priority")
 	opts.PrefixOutput = inv.Bool("prefix-output")
-	opts.OnHUP = runner.OnHUP(inv.Flag("on-hup"))
+	opts.OnHUP = runner.HUPAction(inv.Flag("on-hup"))
 	job.StopTimeout = inv.Duration("stop-timeout")
 	opts.ReadyAtStart = inv.Bool("ready-at-start")
 	port := inv.Int("port")
@@ -139,7 +139,7 @@ func runElect(inv *invocation) error {
 		return exit.Usagef("--slots does not go with --shards or --service, which have one owner each: for several instances use --shards alone")
 	case inv.IsSet("stop-timeout") && job.StopTimeout < minGrace:
 		return exit.Usagef("--stop-timeout %v: want %v or more", job.StopTimeout, minGrace)
-	case !slices.Contains([]runner.OnHUP{"", runner.HUPStops, runner.HUPForwards, runner.HUPRestarts}, opts.OnHUP):
+	case !slices.Contains([]runner.HUPAction{"", runner.HUPStop, runner.HUPForward, runner.HUPRestart}, opts.OnHUP):
 		return exit.Usagef("--on-hup %q: want stop, forward or restart", opts.OnHUP)
 	case opts.Priority < 0:
 		return exit.Usagef("--priority %d: want 0 or more; the highest leads", opts.Priority)
@@ -197,7 +197,7 @@ func commandHealthCheck(inv *invocation, shards int) (*elector.Check, error) {
 	if err != nil {
 		return nil, exit.Usagef("--%v", err)
 	}
-	restarts := runner.OnHUP(inv.Flag("on-hup")) == runner.HUPRestarts
+	restarts := runner.HUPAction(inv.Flag("on-hup")) == runner.HUPRestart
 	if inv.IsSet("service") && failAfter == 0 && !restarts {
 		return nil, nil
 	}

@@ -73,7 +73,7 @@ func runEvents(inv *invocation) error {
 		since.Seq = last - recentEvents
 	}
 	if inv.Bool("no-follow") {
-		sameAgentRun := since.Instance == "" || since.Instance == runner.LastEvent(status).Instance
+		sameAgentRun := since.Instance == "" || since.Instance == runner.LastEventID(status).Instance
 		if sameAgentRun && since.Seq == last {
 			return nil
 		}

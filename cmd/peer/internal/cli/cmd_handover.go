@@ -78,12 +78,12 @@ func runHandover(inv *invocation) error {
 	if err != nil {
 		return err
 	}
-	var locks handover.Locks = runner.NewAgentBoard(inv.locator, handoverTTL)
+	var locks handover.Locks = runner.NewAgentPublisher(inv.locator, handoverTTL)
 	sameCluster := true
 	if client != nil {
 		defer client.Close()
 		direct := elector.NewRedis(client)
-		direct.SetTTL(handoverTTL)
+		direct.SetLockTTL(handoverTTL)
 		locks = direct
 		agentKeyspace, _ := inv.locator.AgentKeyspace(inv, locate.AgentStatusTimeout)
 		sameCluster = agentKeyspace == keyspace

@@ -272,7 +272,7 @@ func drawLocks(t *output.Table, l api.Locks, wide bool) {
 		}
 		for i, h := range lock.Holds() {
 			add(lock.Name, processName(h.Node, h.PID), h.Command, string(h.Via), fmt.Sprint(h.Fence),
-				output.FormatMillis(h.ExpiresInMS), output.FormatMillis(h.TTLMS), waiting, describe.Share(lock, i))
+				output.FormatMillis(h.ExpiresInMS), output.FormatMillis(h.TTLMS), waiting, describe.LockMode(lock, i))
 			waiting = "-"
 		}
 	}

@@ -119,7 +119,7 @@ func drawMembers(t *output.Table, m api.Members, wide bool) {
 		if member.Draining {
 			state += ", draining"
 			if wide {
-				state = describe.Drain(state, member.DrainReason)
+				state = describe.WithDrainReason(state, member.DrainReason)
 			}
 		}
 		heartbeat := output.FormatMillis(member.HeartbeatAgeMS)

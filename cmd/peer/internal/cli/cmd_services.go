@@ -141,7 +141,7 @@ func drawServices(t *output.Table, doc api.Services, wide, local bool) {
 				style = output.Warn
 			}
 			if inst.Draining {
-				health = strings.TrimPrefix(health+", ", "-, ") + describe.Drain("draining", inst.DrainReason)
+				health = strings.TrimPrefix(health+", ", "-, ") + describe.WithDrainReason("draining", inst.DrainReason)
 			}
 			cells := []string{describe.Instance(g.Name, inst.ID), node, net.JoinHostPort(inst.Addr, strconv.Itoa(int(inst.Port))), health, strconv.Itoa(inst.Weight), strings.Join(inst.Tags, ",")}
 			if wide {

@@ -124,7 +124,7 @@ func noteDrained(inv *invocation, c *api.Client, service, id string) {
 		if st, err := c.Status(inv); err == nil && st.Node.Draining {
 			fix = "peer undrain"
 		}
-		inv.Note("%s: `%s` puts it back", describe.Drain(service+" is out of rotation", inst.DrainReason), fix)
+		inv.Note("%s: `%s` puts it back", describe.WithDrainReason(service+" is out of rotation", inst.DrainReason), fix)
 	}
 }
 

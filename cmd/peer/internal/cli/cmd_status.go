@@ -94,7 +94,7 @@ func drawStatus(t *output.Table, s api.Status, wide bool) {
 	t.Add(output.Plain, "node", fmt.Sprintf("%s at %s, %s, up %s, peer %s",
 		s.Node.Name, s.Node.Addr, s.Node.State, output.FormatDuration(s.AsOf.Sub(s.Node.StartedAt)), s.Node.Version))
 	if s.Node.Draining {
-		t.Add(output.Warn, "draining", describe.Drain("this host is out of rotation", s.Node.DrainReason))
+		t.Add(output.Warn, "draining", describe.WithDrainReason("this host is out of rotation", s.Node.DrainReason))
 		t.Add(output.Plain, "fix", "`peer undrain` puts it back in rotation")
 	}
 	if wide {

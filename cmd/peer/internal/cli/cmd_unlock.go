@@ -125,7 +125,7 @@ func unlockByAgent(inv *invocation, name string) error {
 	if err != nil {
 		return fmt.Errorf("unlock: %w", err)
 	}
-	return printUnlocked(inv, name, runner.HolderOf(r.Holder), r.Fence)
+	return printUnlocked(inv, name, runner.ToClientHolder(r.Holder), r.Fence)
 }
 
 func printUnlocked(inv *invocation, name string, holder lockclient.Holder, fence uint64) error {

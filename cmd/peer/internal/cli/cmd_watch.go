@@ -101,7 +101,7 @@ var eventNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 func runWatch(inv *invocation) error {
 	job := newJob(inv)
 	job.Name = inv.Flag("lock")
-	job.OnTimeout = exit.Timeout
+	job.TimeoutExitCode = exit.Timeout
 	opts := runner.WatchOptions{
 		Members: inv.Bool("members"), Splay: inv.Duration("splay"), Once: inv.Bool("once"), Reply: inv.Bool("reply"),
 		Query:  api.ServicesQuery{Eligible: !inv.Bool("all"), Tag: inv.Flag("tag")},

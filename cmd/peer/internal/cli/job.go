@@ -41,14 +41,14 @@ func jobAction(run func(*invocation) error) func(*cmdline.Call) error {
 
 // newJob returns a job with the flags that lock, elect and watch have in common.
 func newJob(inv *invocation) *runner.Job {
-	j := &runner.Job{Forever: !inv.IsSet("wait"), TTL: inv.Duration("ttl"), Grace: inv.Duration("grace"), Environ: inv.Environ, Out: inv.Printer}
+	j := &runner.Job{WaitForever: !inv.IsSet("wait"), TTL: inv.Duration("ttl"), Grace: inv.Duration("grace"), Environ: inv.Environ, Out: inv.Printer}
 	j.Slots = inv.Int("slots")
 	j.Shared = inv.Bool("shared")
 	// PEER_REDIS_HISTORY is normally read with the Redis settings. Those are not loaded when the
 	// lock is taken through the agent, so read it here too.
 	j.NoHistory = inv.Bool("no-history") || inv.Environ.Get("PEER_REDIS_HISTORY") == "false"
 	if inv.IsSet("wait-replicas") {
-		j.NeedsRedis = exit.Usagef("--wait-replicas needs --redis; the agent of this host uses its own setting redis.wait_replicas")
+		j.ErrWithoutRedis = exit.Usagef("--wait-replicas needs --redis; the agent of this host uses its own setting redis.wait_replicas")
 	}
 	return j
 }
@@ -58,8 +58,8 @@ func newJob(inv *invocation) *runner.Job {
 func newLockJob(inv *invocation) (*runner.Job, error) {
 	j := newJob(inv)
 	j.Wait = inv.Duration("wait")
-	j.AtLeast = inv.Duration("at-least")
-	j.OnTimeout = inv.Int("exit-on-timeout")
+	j.MinHold = inv.Duration("at-least")
+	j.TimeoutExitCode = inv.Int("exit-on-timeout")
 	var err error
 	if j.Name, j.Args, err = splitAtDashes(inv, "NAME", "the NAME of the lock"); err != nil {
 		return nil, err
@@ -67,14 +67,14 @@ func newLockJob(inv *invocation) (*runner.Job, error) {
 	switch {
 	case j.Wait < 0:
 		return nil, exit.Usagef("--wait %v: want 0 or more; leave it out to wait for ever", j.Wait)
-	case j.AtLeast < 0 || j.AtLeast > lockclient.MaxAtLeast:
-		return nil, exit.Usagef("--at-least %v: want 0 to %v, a week", j.AtLeast, lockclient.MaxAtLeast)
-	case j.AtLeast > 0 && (j.Slots > 0 || j.Shared):
+	case j.MinHold < 0 || j.MinHold > lockclient.MaxAtLeast:
+		return nil, exit.Usagef("--at-least %v: want 0 to %v, a week", j.MinHold, lockclient.MaxAtLeast)
+	case j.MinHold > 0 && (j.Slots > 0 || j.Shared):
 		return nil, exit.Usagef("--at-least does not go with --slots or --shared: only an exclusive lock can be kept after its holder has ended")
 	case j.Shared && inv.IsSet("slots"):
 		return nil, exit.Usagef("--slots and --shared do not go together: the first lets in at most N, the second any number")
-	case j.OnTimeout < 0 || j.OnTimeout > 255:
-		return nil, exit.Usagef("--exit-on-timeout %d: want 0 to 255", j.OnTimeout)
+	case j.TimeoutExitCode < 0 || j.TimeoutExitCode > 255:
+		return nil, exit.Usagef("--exit-on-timeout %d: want 0 to 255", j.TimeoutExitCode)
 	}
 	return j, validateJob(inv, j)
 }

@@ -72,7 +72,7 @@ func (s electionState) bestStandby(to string) (api.LockWaiter, *Refusal) {
 		if to != "" && w.Node != to {
 			continue
 		}
-		eligibility, _ := s.queue.Standing(w, api.Election{Draining: s.drained}, false)
+		eligibility, _ := s.queue.Eligibility(w, api.Election{Draining: s.drained}, false)
 		if eligibility == rules.Eligible {
 			eligible = append(eligible, w)
 		} else if firstRefusal == nil {
@@ -92,7 +92,7 @@ func (s electionState) bestStandby(to string) (api.LockWaiter, *Refusal) {
 	return api.LockWaiter{}, refuse("no standby waits for %s: start `peer elect` on another host", s.name)
 }
 
-var ineligibleReasons = map[rules.Standing]string{
+var ineligibleReasons = map[rules.Eligibility]string{
 	rules.Drained:     "it is drained",
 	rules.Unreachable: "the other members cannot find it",
 	rules.Failing:     "its COMMAND keeps failing",

@@ -41,7 +41,7 @@ var ErrTimeout = errors.New("timed out")
 // Locks is the lock backend, Redis or the agent: it inspects locks and publishes the request.
 type Locks interface {
 	Inspect(ctx context.Context, name string) (api.Lock, error)
-	elector.Board
+	elector.Publisher
 }
 
 // A Request asks for one handover.

@@ -36,8 +36,8 @@ func (j *Job) Acquire(ctx context.Context, locks Locker, sigs <-chan os.Signal) 
 	done := make(chan outcome, 1)
 	go func() {
 		lock, err := locks.acquire(ctx, j)
-		if err == nil && j.AtLeast > 0 {
-			lock, err = j.storeAtLeast(ctx, lock)
+		if err == nil && j.MinHold > 0 {
+			lock, err = j.storeMinHold(ctx, lock)
 		}
 		done <- outcome{lock, err}
 	}()
@@ -55,26 +55,26 @@ func (j *Job) Acquire(ctx context.Context, locks Locker, sigs <-chan os.Signal) 
 		}
 	}
 	cancel(errors.New("interrupted"))
-	left := make(chan struct{})
+	leftQueue := make(chan struct{})
 	go func() {
-		defer close(left)
+		defer close(leftQueue)
 		if o := <-done; o.lock != nil { // the lock was granted at the same time
 			j.releaseUnused(o.lock)
 		}
 	}()
 	select {
-	case <-left:
+	case <-leftQueue:
 	case <-sigs:
-	case <-time.After(leaveTimeout):
+	case <-time.After(leaveQueueTimeout):
 	}
 	return nil, interrupted
 }
 
-// storeAtLeast stores the minimum hold time (--at-least) of held in Redis. If that fails, or ctx
+// storeMinHold stores the minimum hold time (--at-least) of held in Redis. If that fails, or ctx
 // ends first, it releases held.
-func (j *Job) storeAtLeast(ctx context.Context, held Hold) (Hold, error) {
+func (j *Job) storeMinHold(ctx context.Context, held Hold) (Hold, error) {
 	stored := make(chan error, 1)
-	go func() { stored <- held.AtLeast(j.AtLeast) }() // returns at the latest when the lock ends
+	go func() { stored <- held.AtLeast(j.MinHold) }() // returns at the latest when the lock ends
 	var err error
 	select {
 	case err = <-stored:
@@ -94,7 +94,7 @@ func (j *Job) storeAtLeast(ctx context.Context, held Hold) (Hold, error) {
 
 // releaseUnused frees a lock under which COMMAND has not run, so that another host can run it.
 func (j *Job) releaseUnused(held Hold) {
-	if j.AtLeast > 0 {
+	if j.MinHold > 0 {
 		runWithTimeout(baseReleaseTimeout, func() { _ = held.AtLeast(0) })
 	}
 	_ = j.release(held)
@@ -116,16 +116,16 @@ func (j *Job) acquireError(err error) error {
 		return err
 	case errors.As(err, &slots):
 		return exit.WithCode(exit.Config, fmt.Errorf("%s: %w: %s", j.Out.Name, slots, lockinfo.SlotsFix))
-	case errors.As(err, &held) && j.OnTimeout == exit.OK && !output.IsTerminal(j.Out.Stderr):
+	case errors.As(err, &held) && j.TimeoutExitCode == exit.OK && !output.IsTerminal(j.Out.Stderr):
 		return exit.WithCode(exit.OK, nil) // the expected outcome; a message would make cron send a mail
 	case errors.As(err, &held) && held.Cause == nil:
-		return exit.WithCode(j.OnTimeout, fmt.Errorf("%s: %s is held by %s", j.Out.Name, j.Name, held.Holder))
+		return exit.WithCode(j.TimeoutExitCode, fmt.Errorf("%s: %s is held by %s", j.Out.Name, j.Name, held.Holder))
 	case errors.As(err, &held):
 		text := fmt.Sprintf("%s: %s was not obtained in %v; held by %s", j.Out.Name, j.Name, j.Wait, held.Holder)
 		if held.Position > 0 {
 			text += fmt.Sprintf(", %s in line", ordinal(held.Position))
 		}
-		return exit.WithCode(j.OnTimeout, errors.New(text))
+		return exit.WithCode(j.TimeoutExitCode, errors.New(text))
 	case errors.As(err, &u):
 		return exit.WithCode(exit.CodeOfRedis(u), fmt.Errorf("%s: %w", j.Out.Name, u))
 	case errors.Is(err, lockclient.ErrNotReplicated):
@@ -139,7 +139,7 @@ func (j *Job) acquireError(err error) error {
 // showWaiting prints the position in the lock's queue, on a terminal only. It always warns if the
 // holder is an outer peer command that runs this process, which is a deadlock.
 func (j *Job) showWaiting(name string, position int, holder lockclient.Holder) {
-	j.unit.SetStandby(holder.String())
+	j.systemd.SetStandby(holder.String())
 	if j.runsUnder(name, holder) {
 		j.Out.Note("%s is held by the outer command that runs this one, so both may wait for ever: take the lock only once, or use another NAME", output.Cell(name))
 		return
@@ -164,7 +164,7 @@ func (j *Job) runsUnder(name string, holder lockclient.Holder) bool {
 // has recovered. It prints nothing for a shard, because the candidate reports the error once for
 // all shards.
 func (j *Job) showRetry(action, name string, why error) {
-	j.unit.SetBlocked(why)
+	j.systemd.SetBlocked(why)
 	if j.isShard {
 		return
 	}

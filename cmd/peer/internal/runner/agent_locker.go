@@ -30,7 +30,7 @@ import (
 // If the agent restarts, this process resumes the lock through the new agent. If this process dies
 // after that, the guard stops COMMAND, and the lock expires.
 type agentLocker struct {
-	AgentBoard
+	AgentPublisher
 	recorder *recorder
 }
 
@@ -62,17 +62,17 @@ func (a agentLocker) acquire(ctx context.Context, j *Job) (Hold, error) {
 		if err == nil {
 			return h, nil
 		}
-		j.guardAhead.Close() // the prepared guard has inherited the dead connection
+		j.preparedGuard.Close() // the prepared guard has inherited the dead connection
 		var p *api.Problem
-		answered := h.waited || errors.As(err, &p)
+		answered := h.gotWaitEvent || errors.As(err, &p)
 		everAnswered = everAnswered || answered
-		outOfTime := !j.Forever && time.Until(deadline) < agentRetryInterval
+		outOfTime := !j.WaitForever && time.Until(deadline) < agentRetryInterval
 		if !everAnswered || !agentGone(err) || outOfTime {
 			return nil, a.convertError(j, h, err)
 		}
 		if answered {
 			j.Out.Note("the agent at %s has ended: waiting for its return", h.client.Addr())
-			j.unit.SetBlocked(fmt.Errorf("waiting for the agent: %w", err))
+			j.systemd.SetBlocked(fmt.Errorf("waiting for the agent: %w", err))
 		}
 		select {
 		case <-time.After(agentRetryInterval):
@@ -96,7 +96,7 @@ func (a agentLocker) acquireOnce(ctx context.Context, j *Job, wait time.Duration
 	h := &agentHold{name: j.Name, lost: make(chan struct{}), ended: make(chan struct{})}
 	var dialer leaseDialer
 	var err error
-	h.client, err = a.host.Client(api.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+	h.client, err = a.connector.Client(api.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := dialer.dial(ctx, network, addr)
 		if err != nil {
 			return nil, err
@@ -118,7 +118,7 @@ func (a agentLocker) acquireOnce(ctx context.Context, j *Job, wait time.Duration
 	o := api.LockOptions{TTL: j.TTL, Wait: wait, Command: j.commandName(), Slots: j.Slots, Shared: j.Shared, Resumable: true}
 	var stream context.Context // lasts for the whole hold, whereas ctx ends with the wait
 	stream, h.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	if !j.Forever {
+	if !j.WaitForever {
 		o.Wait = cmp.Or(wait, -1)
 		timeout := time.AfterFunc(wait+agentReplyTimeout, func() {
 			h.cancel(&api.UnreachableError{Addr: h.client.Addr(), Err: fmt.Errorf("no answer within %v", wait+agentReplyTimeout)})
@@ -142,10 +142,10 @@ func (a agentLocker) acquireOnce(ctx context.Context, j *Job, wait time.Duration
 // onWaitEvent handles a change of h's position in the queue, or of the error that delays the lock.
 // Near the front of the queue it starts the guard in advance.
 func (a agentLocker) onWaitEvent(j *Job, h *agentHold, e api.HoldEvent) {
-	changed := e.Reason != h.reason
-	h.waited = true
+	changed := e.Reason != h.waitReason
+	h.gotWaitEvent = true
 	h.position = e.Position
-	h.reason = e.Reason
+	h.waitReason = e.Reason
 	if changed {
 		j.showRetry("get", j.Name, reasonError(e.Reason))
 	}
@@ -155,7 +155,7 @@ func (a agentLocker) onWaitEvent(j *Job, h *agentHold, e api.HoldEvent) {
 	if e.Position <= 2 {
 		j.prepareGuard(guard.Config{Conn: h.conn.raw})
 	}
-	j.showWaiting(j.Name, e.Position, HolderOf(e.Holder))
+	j.showWaiting(j.Name, e.Position, ToClientHolder(e.Holder))
 }
 
 // reasonError converts the reason in an event to an error. It returns nil for an empty reason.
@@ -172,13 +172,13 @@ func (a agentLocker) convertError(j *Job, h *agentHold, err error) error {
 	var unreachable *api.UnreachableError
 	switch {
 	case errors.As(err, &p) && p.Kind() == api.KindLockHeld:
-		held := &lockclient.HeldError{Name: j.Name, Holder: HolderOf(p.Holder)}
+		held := &lockclient.HeldError{Name: j.Name, Holder: ToClientHolder(p.Holder)}
 		if j.Wait > 0 {
 			held.Position = h.position
 			held.Cause = errWaitTimeout
 		}
 		return held
-	case p != nil && p.Kind() == api.KindBadRequest && unknownKindOfLock(p):
+	case p != nil && p.Kind() == api.KindBadRequest && isUnknownLockModeError(p):
 		return fmt.Errorf("%w (an older agent does not know --slots and --shared: upgrade it, or use --redis)", err)
 	case errors.As(err, &unreachable):
 		return exit.WithCode(exit.Unavailable, fmt.Errorf("%s: no Redis is configured that you may use, and no agent answers at %s to hold the lock (%w): start one, or set --redis URL, PEER_REDIS_URL, or redis.url in /etc/peer/peer.yaml",
@@ -187,9 +187,9 @@ func (a agentLocker) convertError(j *Job, h *agentHold, err error) error {
 	return err
 }
 
-// unknownKindOfLock reports whether p comes from an agent that predates semaphores and shared
+// isUnknownLockModeError reports whether p comes from an agent that predates semaphores and shared
 // locks. Such an agent has no error code for this case, and returns the error text of package json.
-func unknownKindOfLock(p *api.Problem) bool {
+func isUnknownLockModeError(p *api.Problem) bool {
 	return strings.Contains(p.Detail, `unknown field "slots"`) || strings.Contains(p.Detail, `unknown field "shared"`)
 }
 
@@ -230,9 +230,9 @@ type agentHold struct {
 
 	// These fields come from the last event of the wait. Other goroutines may read them only after
 	// ended is closed.
-	waited   bool
-	position int
-	reason   string
+	gotWaitEvent bool
+	position     int
+	waitReason   string
 
 	mu       sync.Mutex // guards the fields below; conn does not change once the lock is held
 	conn     *inheritedConn
@@ -243,7 +243,7 @@ type agentHold struct {
 	err      error
 
 	resumable bool
-	atLeast   time.Duration
+	minHold   time.Duration
 }
 
 // readEvents reads the agent's events until the hold ends. It sends the outcome of the wait to
@@ -326,7 +326,7 @@ func (h *agentHold) TopUp(context.Context) {} // the agent renews the lease
 // AtLeast keeps the lock held until d after its grant.
 func (h *agentHold) AtLeast(d time.Duration) error {
 	h.mu.Lock()
-	h.atLeast = d
+	h.minHold = d
 	h.mu.Unlock()
 	_, err := h.retryAcrossRestart(context.Background(), func(ctx context.Context, l api.Lease) error {
 		_, err := h.client.KeepAtLeast(ctx, l, d)
@@ -341,7 +341,7 @@ func (h *agentHold) retryAcrossRestart(ctx context.Context, send func(context.Co
 	h.mu.Lock()
 	lease := api.Lease{Name: h.name, Lease: h.leaseID, Resumable: h.resumable}
 	if h.resumable {
-		lease.AtLeast = h.atLeast
+		lease.AtLeast = h.minHold
 	}
 	h.mu.Unlock()
 	for end := time.Now().Add(agentRestartWait); ; repeated = true {

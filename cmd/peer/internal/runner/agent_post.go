@@ -12,21 +12,21 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// An AgentBoard inspects locks and publishes posts (texts stored as holds on a shared lock, see
+// An AgentPublisher inspects locks and publishes posts (texts stored as holds on a shared lock, see
 // elector.Board) through the agent of this host.
-type AgentBoard struct {
-	host    Host
-	postTTL time.Duration
+type AgentPublisher struct {
+	connector Connector
+	postTTL   time.Duration
 }
 
-// NewAgentBoard returns an AgentBoard whose posts outlast locks with the time to live ttl.
-func NewAgentBoard(host Host, ttl time.Duration) AgentBoard {
-	return AgentBoard{host: host, postTTL: elector.PostTTL(ttl)}
+// NewAgentPublisher returns an AgentBoard whose posts outlast locks with the time to live ttl.
+func NewAgentPublisher(connector Connector, ttl time.Duration) AgentPublisher {
+	return AgentPublisher{connector: connector, postTTL: elector.PostTTL(ttl)}
 }
 
 // Inspect returns the holders and waiters of the lock name.
-func (a AgentBoard) Inspect(ctx context.Context, name string) (api.Lock, error) {
-	client, err := a.host.Client()
+func (a AgentPublisher) Inspect(ctx context.Context, name string) (api.Lock, error) {
+	client, err := a.connector.Client()
 	if err != nil {
 		return api.Lock{}, err
 	}
@@ -41,8 +41,8 @@ func (a AgentBoard) Inspect(ctx context.Context, name string) (api.Lock, error) 
 // Post implements elector.Board. The post is a lease that this process renews, not a hold tied to a
 // connection: the agent would release such a hold as soon as this process dies, while its COMMANDs
 // may still be stopping. The lease also survives a restart of the agent.
-func (a AgentBoard) Post(ctx context.Context, name, _, text string, slots int) (elector.Lock, error) {
-	client, err := a.host.Client(api.WithDialer(new(leaseDialer).dial))
+func (a AgentPublisher) Post(ctx context.Context, name, _, text string, slots int) (elector.Lock, error) {
+	client, err := a.connector.Client(api.WithDialer(new(leaseDialer).dial))
 	if err != nil {
 		return nil, err
 	}

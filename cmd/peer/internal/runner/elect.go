@@ -17,14 +17,14 @@ import (
 	"github.com/peerhq/peer/internal/elector/rules"
 )
 
-// yieldGap spreads the moves of many shards, so that each successor starts on a free CPU. Stopping
+// yieldInterval spreads the moves of many shards, so that each successor starts on a free CPU. Stopping
 // one COMMAND and starting another takes about 20 ms of CPU time.
-const yieldGap = 40 * time.Millisecond
+const yieldInterval = 40 * time.Millisecond
 
 // Elect implements `peer elect`. A leader candidate campaigns until it has run COMMAND once or,
 // with --restart, indefinitely. Shards run until a signal arrives. Elect waits for Redis or the
 // agent if they do not answer, because a supervisor would give up after a few failed starts.
-func Elect(ctx context.Context, host Host, j *Job, o ElectOptions) error {
+func Elect(ctx context.Context, connector Connector, j *Job, o ElectOptions) error {
 	sigs := catchSignals(o.OnHUP)
 	var prefixer *prefixer
 	if o.PrefixOutput {
@@ -32,12 +32,12 @@ func Elect(ctx context.Context, host Host, j *Job, o ElectOptions) error {
 		defer awaitOutput(prefixer, sigs) // after the locks are released
 	}
 	j.connectSystemd(o)
-	defer j.unit.Close()
-	lockers, err := openLockerPool(ctx, host, j)
+	defer j.systemd.Close()
+	lockers, err := openLockerPool(ctx, connector, j)
 	if err != nil {
 		return err
 	}
-	defer runWithTimeout(leaveTimeout, lockers.close)
+	defer runWithTimeout(leaveQueueTimeout, lockers.close)
 	if o.Shards > 0 { // shards cannot share a standard input
 		if j.Stdin, err = os.Open(os.DevNull); err != nil {
 			return err
@@ -48,15 +48,15 @@ func Elect(ctx context.Context, host Host, j *Job, o ElectOptions) error {
 	commands := newCommandRunner(o, sigs)
 	cfg := elector.Config{
 		Name: j.Name, ID: elector.NewID(), Shards: o.Shards, Service: o.Service != nil, Semaphore: j.Slots > 0,
-		Priority: o.Priority, YieldGap: yieldGap, Check: o.Check,
-		Locker: locks, Board: locks, Run: commands.run, RunWatchesLock: true,
-		Retryable: func(err error) bool { return retryable(err, false) },
-		Describe:  j.retryReason,
-		Notify:    j.showNote,
+		Priority: o.Priority, YieldInterval: yieldInterval, Check: o.Check,
+		Locker: locks, Publisher: locks, Run: commands.run, RunWatchesLock: true,
+		Retryable:     func(err error) bool { return retryable(err, false) },
+		DescribeError: j.retryReason,
+		Notify:        j.showNote,
 	}
-	if o.Yield || o.Service != nil || o.Shards > 0 {
+	if o.YieldOnDrain || o.Service != nil || o.Shards > 0 {
 		candidacy := api.Candidacy{ID: cfg.ID, Shards: o.Shards, Service: o.Service, State: &api.CandidateState{}}
-		if cfg.Announcer, err = j.campaign(ctx, host, candidacy, sigs); err != nil {
+		if cfg.Announcer, err = j.campaign(ctx, connector, candidacy, sigs); err != nil {
 			return err
 		}
 	}
@@ -77,7 +77,7 @@ func (j *Job) connectSystemd(o ElectOptions) {
 	if err != nil {
 		j.Out.Note("failed to relay COMMAND's notifications, so systemd gets them only with NotifyAccess=all: %v", err)
 	}
-	j.unit = unit
+	j.systemd = unit
 	j.Environ = unit.Environ(j.Environ)
 }
 
@@ -93,7 +93,7 @@ func awaitOutput(p *prefixer, sigs *Signals) {
 		select {
 		case <-written:
 			return
-		case s := <-sigs.received:
+		case s := <-sigs.filtered:
 			if interruptsWait(s) {
 				return
 			}
@@ -103,8 +103,8 @@ func awaitOutput(p *prefixer, sigs *Signals) {
 
 // campaign asks the agent to announce this process as a candidate. It retries while the agent is
 // unavailable or has not joined its cluster.
-func (j *Job) campaign(ctx context.Context, host Host, candidacy api.Candidacy, sigs *Signals) (*api.Campaign, error) {
-	client, err := host.Client()
+func (j *Job) campaign(ctx context.Context, connector Connector, candidacy api.Candidacy, sigs *Signals) (*api.Campaign, error) {
+	client, err := connector.Client()
 	if err != nil {
 		return nil, err
 	}
@@ -115,16 +115,16 @@ func (j *Job) campaign(ctx context.Context, host Host, candidacy api.Candidacy, 
 		joining := answered && problem.Kind() == api.KindNotJoined
 		if !joining && !agentGone(err) {
 			if lastReason != "" {
-				j.unit.SetBlocked(nil)
+				j.systemd.SetBlocked(nil)
 			}
 			return campaign, err
 		}
 		if lastReason != err.Error() {
 			lastReason = err.Error()
 			j.Out.Note("waiting for the agent, which announces this candidate: %v", err)
-			j.unit.SetBlocked(fmt.Errorf("waiting for the agent: %w", err))
+			j.systemd.SetBlocked(fmt.Errorf("waiting for the agent: %w", err))
 		}
-		if s := sleepUnlessSignaled(sigs.received, agentRetryInterval); s != 0 {
+		if s := sleepUnlessSignaled(sigs.filtered, agentRetryInterval); s != 0 {
 			return nil, exit.BySignal(s)
 		}
 	}
@@ -133,12 +133,12 @@ func (j *Job) campaign(ctx context.Context, host Host, candidacy api.Candidacy, 
 // showNote prints a message of the elector.
 func (j *Job) showNote(note elector.Note) {
 	switch {
-	case note.GivesUp:
-		j.Out.Note("gives up %s: %s", output.Cell(note.Lock), note.Text)
+	case note.IsReleaseReason:
+		j.Out.Note("gives up %s: %s", output.Cell(note.LockName), note.Text)
 	case note.Shard == rules.None:
 		j.Out.Note("%s", note.Text)
-		j.unit.SetNote(note.Text)
+		j.systemd.SetNote(note.Text)
 	default:
-		j.Out.Note("%s: %s", output.Cell(note.Lock), note.Text)
+		j.Out.Note("%s: %s", output.Cell(note.LockName), note.Text)
 	}
 }

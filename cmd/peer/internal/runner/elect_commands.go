@@ -28,7 +28,7 @@ const maxConcurrentStarts = 4
 type commandRunner struct {
 	options     ElectOptions
 	sigs        *Signals
-	starting    chan struct{} // a semaphore with maxConcurrentStarts slots
+	startSlots  chan struct{} // a semaphore with maxConcurrentStarts slots
 	everStarted atomic.Bool   // at least one COMMAND has been started
 
 	mu      sync.Mutex
@@ -36,7 +36,7 @@ type commandRunner struct {
 }
 
 func newCommandRunner(o ElectOptions, sigs *Signals) *commandRunner {
-	return &commandRunner{options: o, sigs: sigs, starting: make(chan struct{}, maxConcurrentStarts), running: map[chan os.Signal]bool{}}
+	return &commandRunner{options: o, sigs: sigs, startSlots: make(chan struct{}, maxConcurrentStarts), running: map[chan os.Signal]bool{}}
 }
 
 // leaderRunning reports whether the COMMAND of a leader runs.
@@ -52,7 +52,7 @@ func (c *commandRunner) forward(s os.Signal) bool {
 	if c.options.Shards > 0 && isTerminating(s) {
 		return false
 	}
-	if c.options.OnHUP == HUPStops && s == syscall.SIGHUP {
+	if c.options.OnHUP == HUPStop && s == syscall.SIGHUP {
 		return false
 	}
 	return c.broadcast(s)
@@ -71,8 +71,8 @@ func (c *commandRunner) broadcast(s os.Signal) bool {
 	return len(c.running) > 0
 }
 
-// listen returns a channel that receives the signals for one COMMAND, until stop is called.
-func (c *commandRunner) listen() (signals chan os.Signal, stop func()) {
+// subscribe returns a channel that receives the signals for one COMMAND, until stop is called.
+func (c *commandRunner) subscribe() (signals chan os.Signal, stop func()) {
 	signals = make(chan os.Signal, 16)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -84,15 +84,15 @@ func (c *commandRunner) listen() (signals chan os.Signal, stop func()) {
 	}
 }
 
-// control returns ctl with the callbacks that all COMMANDs of the candidate share.
-func (c *commandRunner) control(ctl Control) Control {
-	started := ctl.Started
-	ctl.Started = func() {
+// withCallbacks returns ctl with the callbacks that all COMMANDs of the candidate share.
+func (c *commandRunner) withCallbacks(ctl Control) Control {
+	started := ctl.OnStarted
+	ctl.OnStarted = func() {
 		c.everStarted.Store(true)
 		started()
 	}
-	ctl.Terminated = c.sigs.terminated
-	ctl.RetryStart = c.isTransientStartError
+	ctl.GotSIGTERM = c.sigs.gotSIGTERM
+	ctl.IsTransient = c.isTransientStartError
 	return ctl
 }
 
@@ -101,7 +101,7 @@ func (c *commandRunner) control(ctl Control) Control {
 // is still executable but has never run, the failure is permanent, such as a wrong #! line.
 func (c *commandRunner) isTransientStartError(err error) bool {
 	failed, ok := errors.AsType[*guard.StartError](err)
-	restarts := c.options.Restart || c.options.Shards > 0 || c.options.OnHUP == HUPRestarts
+	restarts := c.options.Restart || c.options.Shards > 0 || c.options.OnHUP == HUPRestart
 	if !ok || !restarts || failed.Code == exit.LockLost {
 		return false
 	}
@@ -124,44 +124,44 @@ func (c *commandRunner) run(ctx context.Context, term elector.Term) elector.Resu
 
 func (c *commandRunner) runLeader(ctx context.Context, lock *jobLock) elector.Result {
 	j := lock.job
-	ctl := c.control(c.sigs.Foreground())
-	signals, stop := c.listen()
+	ctl := c.withCallbacks(c.sigs.ForegroundControl())
+	signals, stop := c.subscribe()
 	ctl.Signals = signals
 	j.Out.Note("elected %s, fence %d: %s runs here", output.Cell(j.Name), lock.Fence(), output.Cell(j.commandName()))
 	err := j.Run(ctx, lock.Hold, ctl)
 	stop()
 
-	asked := c.sigs.Asked(err)
+	exitSignal := c.sigs.ExitSignal(err)
 	_, stopped := errors.AsType[*elector.StopError](err)
 	switch {
-	case stopped && asked != 0:
-		return elector.Result{Final: true, Err: exit.BySignal(asked)}
+	case stopped && exitSignal != 0:
+		return elector.Result{EndsCandidate: true, Err: exit.BySignal(exitSignal)}
 	case stopped:
 		return elector.Result{Outcome: rules.Stopped}
-	case err == nil || asked != 0 || !c.options.Restart:
-		return elector.Result{Final: true, Err: err}
+	case err == nil || exitSignal != 0 || !c.options.Restart:
+		return elector.Result{EndsCandidate: true, Err: err}
 	}
 	return j.resultOf(err)
 }
 
 func (c *commandRunner) runShard(ctx context.Context, lock *jobLock, shard int) elector.Result {
 	select {
-	case c.starting <- struct{}{}:
+	case c.startSlots <- struct{}{}:
 	case <-ctx.Done():
 		return elector.Result{Outcome: rules.Stopped}
 	}
-	started := sync.OnceFunc(func() { <-c.starting })
-	defer started()
+	releaseSlot := sync.OnceFunc(func() { <-c.startSlots })
+	defer releaseSlot()
 
 	j := lock.job
-	j.Env = []string{fmt.Sprint("PEER_SHARD=", shard), fmt.Sprint("PEER_SHARDS=", c.options.Shards)}
+	j.ExtraEnv = []string{fmt.Sprint("PEER_SHARD=", shard), fmt.Sprint("PEER_SHARDS=", c.options.Shards)}
 	if service := c.options.Service; service != nil {
-		j.Env = append(j.Env, fmt.Sprint("PEER_PORT=", service.Port+shard))
+		j.ExtraEnv = append(j.ExtraEnv, fmt.Sprint("PEER_PORT=", service.Port+shard))
 	}
-	signals, stop := c.listen()
+	signals, stop := c.subscribe()
 	defer stop()
 	j.Out.Note("owns %s, fence %d: %s runs here", output.Cell(j.Name), lock.Fence(), output.Cell(j.commandName()))
-	err := j.Run(ctx, lock.Hold, c.control(Control{Signals: signals, Started: started}))
+	err := j.Run(ctx, lock.Hold, c.withCallbacks(Control{Signals: signals, OnStarted: releaseSlot}))
 	if _, stopped := errors.AsType[*elector.StopError](err); stopped {
 		return elector.Result{Outcome: rules.Stopped}
 	}
@@ -175,7 +175,7 @@ func (j *Job) resultOf(err error) elector.Result {
 	case err == nil:
 		return elector.Result{Outcome: rules.Exited, Reason: j.retryReason(err)}
 	case !retryable(err, true) && !errors.As(err, new(transientStartError)):
-		return elector.Result{Final: true, Err: err}
+		return elector.Result{EndsCandidate: true, Err: err}
 	case code == exit.LockLost && !byCommand:
 		return elector.Result{Outcome: rules.Lost, Reason: j.retryReason(err)}
 	}

@@ -23,19 +23,19 @@ type electionLocker struct {
 
 // newJob returns the job for one attempt at a lock.
 func (l electionLocker) newJob(name, node string) *Job {
-	p := l.template
+	template := l.template
 	return &Job{
-		Name: name, Forever: true, TTL: p.TTL, Slots: p.Slots, Grace: p.Grace, StopTimeout: p.StopTimeout,
-		Path: p.Path, Args: p.Args, Environ: p.Environ, Stdin: p.Stdin, Out: p.Out,
-		All:     true, // a surviving daemon would run alongside the lock's next owner
-		member:  node,
-		unit:    p.unit,
-		isShard: l.sharded,
+		Name: name, WaitForever: true, TTL: template.TTL, Slots: template.Slots, Grace: template.Grace, StopTimeout: template.StopTimeout,
+		Path: template.Path, Args: template.Args, Environ: template.Environ, Stdin: template.Stdin, Out: template.Out,
+		StopDescendants: true, // a surviving daemon would run alongside the lock's next owner
+		member:          node,
+		systemd:         template.systemd,
+		isShard:         l.sharded,
 
-		elected:   true,
-		NoHistory: p.NoHistory,
+		inElection: true,
+		NoHistory:  template.NoHistory,
 
-		prefixed: l.prefixer.output(name),
+		prefixed: l.prefixer.newOutput(name),
 	}
 }
 

@@ -22,15 +22,15 @@ func superviseCandidate(ctx context.Context, candidate *elector.Candidate, comma
 		case <-cancelled:
 			cancelled = nil
 			candidate.Stop(context.Cause(ctx))
-		case <-sigs.hups:
-			if commands.options.OnHUP == HUPRestarts {
+		case <-sigs.reloads:
+			if commands.options.OnHUP == HUPRestart {
 				candidate.RestartWorkers()
 			} else {
 				commands.broadcast(syscall.SIGHUP)
 			}
-		case s := <-sigs.received:
+		case s := <-sigs.filtered:
 			if commands.leaderRunning() && s == syscall.SIGTERM {
-				candidate.Retire()
+				candidate.WithdrawInstances()
 			}
 			if !commands.forward(s) && interruptsWait(s) {
 				candidate.Stop(exit.BySignal(s))

@@ -17,8 +17,8 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// recordInRedis returns a recorder that writes directly to Redis.
-func recordInRedis(client *lockclient.Client) *recorder {
+// newRedisRecorder returns a recorder that writes directly to Redis.
+func newRedisRecorder(client *lockclient.Client) *recorder {
 	return newRecorder(func(ctx context.Context, held Hold, r api.RunReport) error {
 		err := client.RecordRun(ctx, lockinfo.Report(held.Name(), held.Fence(), r))
 		if errors.Is(err, lockclient.ErrClosed) {
@@ -28,10 +28,10 @@ func recordInRedis(client *lockclient.Client) *recorder {
 	})
 }
 
-// recordAtAgent returns a recorder that reports to the agent that has granted the lock.
-func recordAtAgent(host Host) *recorder {
+// newAgentRecorder returns a recorder that reports to the agent that has granted the lock.
+func newAgentRecorder(connector Connector) *recorder {
 	return newRecorder(func(ctx context.Context, held Hold, r api.RunReport) error {
-		client, err := host.Client()
+		client, err := connector.Client()
 		if err != nil {
 			return err
 		}
@@ -62,9 +62,9 @@ func (j *Job) runKind() lockclient.RunKind {
 		return lockclient.KindSlots
 	case j.isShard:
 		return lockclient.KindShard
-	case j.elected:
+	case j.inElection:
 		return lockclient.KindLeader
-	case j.AtLeast > 0:
+	case j.MinHold > 0:
 		return lockclient.KindPeriodic
 	}
 	return lockclient.KindJob
@@ -106,7 +106,7 @@ func yieldedReport(cause error) api.RunReport {
 func exitedReport(res guard.Result, ctl Control) api.RunReport {
 	report := api.RunReport{Outcome: api.RunExited, ExitCode: res.Code}
 	switch {
-	case ctl.Terminated != nil && ctl.Terminated():
+	case ctl.GotSIGTERM != nil && ctl.GotSIGTERM():
 		report.Reason = "peer got SIGTERM, and passed it on"
 	case res.Signal != 0:
 		report.Reason = fmt.Sprint("COMMAND got ", unix.SignalName(res.Signal))

@@ -10,10 +10,10 @@ import (
 )
 
 // Lock implements `peer lock`: it acquires the lock, runs COMMAND and releases the lock.
-func Lock(ctx context.Context, host Host, j *Job) error {
+func Lock(ctx context.Context, connector Connector, j *Job) error {
 	sigs := CatchSignals()
-	defer signal.Stop(sigs.caught)
-	locks, err := j.Locker(ctx, host)
+	defer signal.Stop(sigs.raw)
+	locks, err := j.OpenLocker(ctx, connector)
 	if err != nil {
 		return err
 	}
@@ -21,27 +21,27 @@ func Lock(ctx context.Context, host Host, j *Job) error {
 	defer func() { runWithTimeout(timeout, func() { _ = locks.Close() }) }()
 
 	defer j.Close()
-	held, err := j.Acquire(ctx, locks, sigs.received)
+	held, err := j.Acquire(ctx, locks, sigs.filtered)
 	if err != nil {
-		timeout = leaveTimeout
+		timeout = leaveQueueTimeout
 		return err
 	}
-	return j.Run(ctx, held, sigs.Foreground())
+	return j.Run(ctx, held, sigs.ForegroundControl())
 }
 
 var (
 	// baseReleaseTimeout bounds the release of the lock, and closeTimeout the closing of
 	// connections after it. Together they delay the exit by less than a second.
-	baseReleaseTimeout = exitTimeout(600 * time.Millisecond)
-	closeTimeout       = exitTimeout(300 * time.Millisecond)
-	// leaveTimeout bounds leaving the queue after a signal. A waiter that could not leave
+	baseReleaseTimeout = extendedInTests(600 * time.Millisecond)
+	closeTimeout       = extendedInTests(300 * time.Millisecond)
+	// leaveQueueTimeout bounds leaving the queue after a signal. A waiter that could not leave
 	// does not block the others.
-	leaveTimeout = exitTimeout(500 * time.Millisecond)
+	leaveQueueTimeout = extendedInTests(500 * time.Millisecond)
 )
 
-// exitTimeout returns d, unless PEER_TEST_EXIT_TIMEOUT has a longer duration. Tests that run
+// extendedInTests returns d, unless PEER_TEST_EXIT_TIMEOUT has a longer duration. Tests that run
 // the program set it, because on a busy machine a healthy Redis misses these timeouts too.
-func exitTimeout(d time.Duration) time.Duration {
+func extendedInTests(d time.Duration) time.Duration {
 	longer, err := time.ParseDuration(os.Getenv("PEER_TEST_EXIT_TIMEOUT"))
 	if err != nil {
 		return d

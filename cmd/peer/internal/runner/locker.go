@@ -24,7 +24,7 @@ type Locker interface {
 	acquire(ctx context.Context, j *Job) (Hold, error)
 	// Inspect returns the holders and waiters of the lock name.
 	Inspect(ctx context.Context, name string) (api.Lock, error)
-	elector.Board
+	elector.Publisher
 	// history returns the recorder for the runs under this Locker's locks. Close also closes the
 	// recorder.
 	history() *recorder
@@ -61,34 +61,34 @@ func attachHold(cfg *guard.Config, held Hold) {
 	}
 }
 
-// Locker returns a Locker for j. It uses Redis directly if this user can read the Redis settings,
+// OpenLocker returns a Locker for j. It uses Redis directly if this user can read the Redis settings,
 // and otherwise goes through the agent.
-func (j *Job) Locker(ctx context.Context, host Host) (Locker, error) {
+func (j *Job) OpenLocker(ctx context.Context, connector Connector) (Locker, error) {
 	if runtime.GOOS != "linux" && output.IsTerminal(j.Out.Stderr) {
 		j.Out.Note("on %s a child of COMMAND that starts its own session may outlive the lock, and so may COMMAND when the machine sleeps; see `peer help install`", runtime.GOOS)
 	}
-	client, err := host.Redis(ctx, func(c *lockclient.Config) {
+	client, err := connector.Redis(ctx, func(c *lockclient.Config) {
 		c.TTL = j.TTL
 		c.Command = j.commandName()
 	})
 	switch {
 	case err != nil:
 		return nil, err
-	case client == nil && j.NeedsRedis != nil:
-		return nil, j.NeedsRedis
+	case client == nil && j.ErrWithoutRedis != nil:
+		return nil, j.ErrWithoutRedis
 	case client == nil:
-		return agentLocker{NewAgentBoard(host, j.TTL), recordAtAgent(host)}, nil
+		return agentLocker{NewAgentPublisher(connector, j.TTL), newAgentRecorder(connector)}, nil
 	}
-	board := elector.NewRedis(client)
-	board.SetTTL(j.TTL)
-	return redisLocker{client, board, recordInRedis(client)}, nil
+	publisher := elector.NewRedis(client)
+	publisher.SetLockTTL(j.TTL)
+	return redisLocker{client, publisher, newRedisRecorder(client)}, nil
 }
 
 // redisLocker acquires locks directly in Redis.
 type redisLocker struct {
 	*lockclient.Client
-	board    *elector.Redis
-	recorder *recorder
+	publisher *elector.Redis
+	recorder  *recorder
 }
 
 func (r redisLocker) history() *recorder { return r.recorder }
@@ -109,12 +109,12 @@ func (r redisLocker) acquire(ctx context.Context, j *Job) (Hold, error) {
 
 // Inspect implements Locker.
 func (r redisLocker) Inspect(ctx context.Context, name string) (api.Lock, error) {
-	return r.board.Inspect(ctx, name)
+	return r.publisher.Inspect(ctx, name)
 }
 
 // Post implements elector.Board.
 func (r redisLocker) Post(ctx context.Context, name, node, text string, slots int) (elector.Lock, error) {
-	return r.board.Post(ctx, name, node, text, slots)
+	return r.publisher.Post(ctx, name, node, text, slots)
 }
 
 // acquireLock acquires the lock. If --wait is shorter than Redis may take to answer, it first tries
@@ -132,7 +132,7 @@ func (r redisLocker) acquireLock(ctx context.Context, j *Job) (*lockclient.Lock,
 	if j.member != "" {
 		opts = append(opts, lockclient.WithNode(j.member))
 	}
-	if j.Forever {
+	if j.WaitForever {
 		return r.Acquire(ctx, j.Name, opts...)
 	}
 	waitCtx, cancel := context.WithTimeoutCause(ctx, j.Wait, errWaitTimeout)

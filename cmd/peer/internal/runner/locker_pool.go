@@ -22,9 +22,9 @@ type lockerPool struct {
 	open    func() (Locker, error)
 	closing sync.WaitGroup // the goroutines that close replaced Lockers
 
-	mu       sync.Mutex
-	current  *sharedLocker
-	reopened time.Time
+	mu         sync.Mutex
+	current    *sharedLocker
+	reopenedAt time.Time
 }
 
 // A sharedLocker is a reference-counted Locker. Each call in flight and each held lock is a user.
@@ -36,38 +36,38 @@ type sharedLocker struct {
 // put releases a reference obtained from lockerPool.get.
 func (s *sharedLocker) put() { s.users.Done() }
 
-func openLockerPool(ctx context.Context, host Host, j *Job) (*lockerPool, error) {
-	l := &lockerPool{open: func() (Locker, error) { return j.Locker(ctx, host) }}
-	first, err := l.open()
+func openLockerPool(ctx context.Context, connector Connector, j *Job) (*lockerPool, error) {
+	p := &lockerPool{open: func() (Locker, error) { return j.OpenLocker(ctx, connector) }}
+	first, err := p.open()
 	if err != nil {
 		return nil, err
 	}
-	l.current = &sharedLocker{Locker: first}
-	return l, nil
+	p.current = &sharedLocker{Locker: first}
+	return p, nil
 }
 
 // get returns the current Locker, which stays open until the caller calls its put method.
-func (l *lockerPool) get() *sharedLocker {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.current.users.Add(1)
-	return l.current
+func (p *lockerPool) get() *sharedLocker {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.current.users.Add(1)
+	return p.current
 }
 
 // reopenIfRefused replaces the Locker used if its error err says that access was refused.
-func (l *lockerPool) reopenIfRefused(err error, used *sharedLocker) {
-	if code, _ := exit.CodeOf(err); code != exit.Refused || !l.mayReopen(used) {
+func (p *lockerPool) reopenIfRefused(err error, used *sharedLocker) {
+	if code, _ := exit.CodeOf(err); code != exit.Refused || !p.mayReopen(used) {
 		return
 	}
-	next, err := l.open()
+	next, err := p.open()
 	if err != nil {
 		return // the caller reports the refusal, and the next refusal tries again
 	}
-	l.mu.Lock()
-	old := l.current
-	l.current = &sharedLocker{Locker: next}
-	l.mu.Unlock()
-	l.closing.Go(func() {
+	p.mu.Lock()
+	old := p.current
+	p.current = &sharedLocker{Locker: next}
+	p.mu.Unlock()
+	p.closing.Go(func() {
 		old.users.Wait()
 		_ = old.Close()
 	})
@@ -75,21 +75,21 @@ func (l *lockerPool) reopenIfRefused(err error, used *sharedLocker) {
 
 // mayReopen reports whether used is still current and minReopenInterval has passed. If so, it
 // starts the next interval.
-func (l *lockerPool) mayReopen(used *sharedLocker) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if used != l.current || time.Since(l.reopened) < minReopenInterval {
+func (p *lockerPool) mayReopen(used *sharedLocker) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if used != p.current || time.Since(p.reopenedAt) < minReopenInterval {
 		return false
 	}
-	l.reopened = time.Now()
+	p.reopenedAt = time.Now()
 	return true
 }
 
 // close closes all Lockers, which releases any remaining locks. No COMMAND may be running.
-func (l *lockerPool) close() {
-	l.mu.Lock()
-	current := l.current
-	l.mu.Unlock()
+func (p *lockerPool) close() {
+	p.mu.Lock()
+	current := p.current
+	p.mu.Unlock()
 	_ = current.Close()
-	l.closing.Wait()
+	p.closing.Wait()
 }

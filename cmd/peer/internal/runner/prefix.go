@@ -53,8 +53,8 @@ func sameFile(a, b io.Writer) bool {
 	return os.SameFile(stat(a), stat(b))
 }
 
-// output returns the output for the COMMANDs under one lock, or nil if p is nil.
-func (p *prefixer) output(lock string) *prefixedOutput {
+// newOutput returns the output for the COMMANDs under one lock, or nil if p is nil.
+func (p *prefixer) newOutput(lock string) *prefixedOutput {
 	if p == nil {
 		return nil
 	}
@@ -67,9 +67,9 @@ type prefixedOutput struct {
 	prefixer *prefixer
 	prefix   string
 
-	mu    sync.Mutex
-	pipes []*linePipe // standard output and error; nil while they are closed
-	ended bool
+	mu         sync.Mutex
+	pipes      []*linePipe // standard output and error; nil while they are closed
+	isShutDown bool
 }
 
 // open returns the files to which COMMAND writes. They stay the same until close, because a guard
@@ -77,7 +77,7 @@ type prefixedOutput struct {
 func (o *prefixedOutput) open() (stdout, stderr *os.File, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.ended { // an abandoned wait for the lock may still try to start a guard
+	if o.isShutDown { // an abandoned wait for the lock may still try to start a guard
 		return nil, nil, os.ErrClosed
 	}
 	if o.pipes == nil {
@@ -117,7 +117,7 @@ func (o *prefixedOutput) shutdown() {
 		return
 	}
 	o.mu.Lock()
-	o.ended = true
+	o.isShutDown = true
 	o.mu.Unlock()
 	o.close()
 }
@@ -144,7 +144,7 @@ type linePipe struct {
 	copied         chan struct{}
 }
 
-func (p *prefixer) openPipe(to io.Writer, prefix string) (*linePipe, error) {
+func (p *prefixer) openPipe(dst io.Writer, prefix string) (*linePipe, error) {
 	reader, writer, err := os.Pipe()
 	if err != nil {
 		return nil, fmt.Errorf("open COMMAND's output: %w", err)
@@ -153,7 +153,7 @@ func (p *prefixer) openPipe(to io.Writer, prefix string) (*linePipe, error) {
 	p.copying.Go(func() {
 		defer close(pipe.copied)
 		defer reader.Close()
-		copyLines(to, prefix, pipe)
+		copyLines(dst, prefix, pipe)
 	})
 	return pipe, nil
 }
@@ -180,15 +180,15 @@ func (p *linePipe) Read(b []byte) (int, error) {
 }
 
 // copyLines copies each line of from to to, with prefix in front, until from ends or fails.
-func copyLines(to io.Writer, prefix string, from io.Reader) {
-	lines := bufio.NewScanner(from)
+func copyLines(dst io.Writer, prefix string, src io.Reader) {
+	lines := bufio.NewScanner(src)
 	lines.Buffer(nil, maxLine+1)
 	lines.Split(splitLines)
 	out := []byte(prefix)
 	for lines.Scan() {
 		out = append(out[:len(prefix)], lines.Bytes()...)
 		out = append(out, '\n')
-		_, _ = to.Write(out) // a full disk must not stop COMMAND
+		_, _ = dst.Write(out) // a full disk must not stop COMMAND
 	}
 }
 

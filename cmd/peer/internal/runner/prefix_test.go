@@ -53,7 +53,7 @@ func TestCopyLines(t *testing.T) {
 func TestPrefixedOutputEndsAndLosesNothing(t *testing.T) {
 	t.Parallel()
 	got := &writeRecorder{blocked: make(chan struct{})}
-	out := (&prefixer{stdout: got, stderr: &writeRecorder{}}).output("n")
+	out := (&prefixer{stdout: got, stderr: &writeRecorder{}}).newOutput("n")
 	stdout, _, err := out.open()
 	if err != nil {
 		t.Fatal(err)

@@ -22,16 +22,16 @@ const (
 	// reportRefreshInterval is how often an ongoing run is written again, so that its record does
 	// not expire.
 	reportRefreshInterval = time.Hour
-	// maxPendingEnds bounds the final reports that wait for Redis: two for each shard of the
+	// maxPendingFinalReports bounds the final reports that wait for Redis: two for each shard of the
 	// largest election.
-	maxPendingEnds = 2 * api.MaxShards
+	maxPendingFinalReports = 2 * api.MaxShards
 )
 
 var (
 	reportBackoff = retry.Backoff{First: time.Second, Max: time.Minute}
 	// flushTimeout bounds the wait for pending final reports when the process exits. It is part of
 	// closeTimeout. Redis still performs a write whose answer arrives too late.
-	flushTimeout = exitTimeout(200 * time.Millisecond)
+	flushTimeout = extendedInTests(200 * time.Millisecond)
 )
 
 // errNoHistory means that the history cannot be written, and that retrying will not help.
@@ -40,15 +40,15 @@ var errNoHistory = errors.New("no history is kept")
 // A recorder writes the runs of COMMAND to the history in the background. It never reports a
 // failure: the history must neither stop a job nor make cron send a mail.
 type recorder struct {
-	send        func(ctx context.Context, held Hold, r api.RunReport) error
-	lastNumber  atomic.Uint64 // the sequence number of the latest run
-	pendingEnds atomic.Int32  // final reports that are not written yet
-	writes      atomic.Uint64 // successful writes
-	closing     chan struct{}
+	send                func(ctx context.Context, held Hold, r api.RunReport) error
+	lastNumber          atomic.Uint64 // the sequence number of the latest run
+	pendingFinalReports atomic.Int32  // final reports that are not written yet
+	writes              atomic.Uint64 // successful writes
+	closing             chan struct{}
 
-	mu         sync.Mutex // ensures that no goroutine joins endWriters once close waits for it
-	closed     bool
-	endWriters sync.WaitGroup
+	mu           sync.Mutex // ensures that no goroutine joins endWriters once close waits for it
+	closed       bool
+	finalWriters sync.WaitGroup
 }
 
 func newRecorder(send func(context.Context, Hold, api.RunReport) error) *recorder {
@@ -93,13 +93,13 @@ func (run *recordedRun) submit() {
 	r := run.recorder
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.closed || r.pendingEnds.Load() >= maxPendingEnds {
+	if r.closed || r.pendingFinalReports.Load() >= maxPendingFinalReports {
 		return
 	}
-	r.pendingEnds.Add(1)
-	r.endWriters.Go(func() {
-		defer r.pendingEnds.Add(-1)
-		run.writeEnd()
+	r.pendingFinalReports.Add(1)
+	r.finalWriters.Go(func() {
+		defer r.pendingFinalReports.Add(-1)
+		run.writeFinalReport()
 	})
 }
 
@@ -132,8 +132,8 @@ func (run *recordedRun) writeWhileRunning() {
 	}
 }
 
-// writeEnd writes the final report, with retries for reportRetryWindow.
-func (run *recordedRun) writeEnd() {
+// writeFinalReport writes the final report, with retries for reportRetryWindow.
+func (run *recordedRun) writeFinalReport() {
 	giveUp := time.Now().Add(reportRetryWindow)
 	for failures := 0; time.Now().Before(giveUp); failures++ {
 		if err := run.write(run.finalReport); err == nil || errors.Is(err, errNoHistory) {
@@ -148,8 +148,8 @@ func (run *recordedRun) writeEnd() {
 	}
 }
 
-// written returns how many reports have been written. r may be nil.
-func (r *recorder) written() uint64 {
+// writeCount returns how many reports have been written. r may be nil.
+func (r *recorder) writeCount() uint64 {
 	if r == nil {
 		return 0
 	}
@@ -164,5 +164,5 @@ func (r *recorder) close() {
 		close(r.closing)
 	}
 	r.mu.Unlock()
-	runWithTimeout(flushTimeout, r.endWriters.Wait)
+	runWithTimeout(flushTimeout, r.finalWriters.Wait)
 }

@@ -24,16 +24,16 @@ import (
 // Control connects a running COMMAND to the signals and the terminal of this process. With the zero
 // Control, COMMAND gets neither.
 type Control struct {
-	Signals <-chan os.Signal // signals to forward to COMMAND
-	Started func()           // called once COMMAND has started
+	Signals   <-chan os.Signal // signals to forward to COMMAND
+	OnStarted func()           // called once COMMAND has started
 	// Suspend is called when the terminal has stopped COMMAND with s. It calls warn before it
 	// stops this process too. If it is nil, COMMAND does not get the terminal.
 	Suspend func(g *guard.Guard, s syscall.Signal, warn func())
-	// Terminated reports whether this process has received SIGTERM, which the same sender may also
+	// GotSIGTERM reports whether this process has received SIGTERM, which the same sender may also
 	// have sent to COMMAND. It may be nil.
-	Terminated func() bool
-	// RetryStart reports whether a failure to start COMMAND is transient. It may be nil.
-	RetryStart func(error) bool
+	GotSIGTERM func() bool
+	// IsTransient reports whether a failure to start COMMAND is transient. It may be nil.
+	IsTransient func(error) bool
 }
 
 // Run runs COMMAND under the lock held until COMMAND ends, the lock is lost, or ctx ends. It
@@ -45,8 +45,8 @@ type Control struct {
 // A shard keeps its lock if COMMAND has ended by itself or could not be started. Any job keeps its
 // lock if it is stopped for a restart.
 func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
-	ended := j.unit.TrackCommand(ctx, held.Name(), held.Fence())
-	defer ended()
+	notifyEnded := j.systemd.TrackCommand(ctx, held.Name(), held.Fence())
+	defer notifyEnded()
 	g, deadlines, err := j.startLocked(ctx, held, ctl)
 	if err != nil {
 		if !j.isShard && !stopErrorOf(err).Restart {
@@ -60,14 +60,14 @@ func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 	defer g.Dismiss()
 	run := j.recordRun(held)
 	defer run.submit()
-	lost, late, cancelled := j.supervise(ctx, held, deadlines, g, ctl)
+	lost, pastTermDeadline, cancelled := j.supervise(ctx, held, deadlines, g, ctl)
 	res, gerr := g.Result()
 	stoppedByContext := cancelled && (res.Planned || res.Stopped)
 	switch {
 	case stoppedByContext:
 		run.end(yieldedReport(context.Cause(ctx)))
 	case lost || res.Stopped:
-		run.end(lostReport(j.lossReason(held, lost, late)))
+		run.end(lostReport(j.lossReason(held, lost, pastTermDeadline)))
 	default:
 		run.end(exitedReport(res, ctl))
 	}
@@ -88,11 +88,11 @@ func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 			return exit.WithCode(exit.LockLost, fmt.Errorf("%s: %w; COMMAND had ended by itself", j.Out.Name, le))
 		}
 		if err != nil {
-			j.Out.Note("%v; if it is still held, it expires within %v", err, max(j.TTL, j.AtLeast))
+			j.Out.Note("%v; if it is still held, it expires within %v", err, max(j.TTL, j.MinHold))
 		}
 	}
 	if lost || res.Stopped {
-		why := j.lossReason(held, lost, late)
+		why := j.lossReason(held, lost, pastTermDeadline)
 		j.release(held) // if COMMAND was stopped in time, the lock may still be held
 		end := "was stopped"
 		if res.Defied {
@@ -105,11 +105,11 @@ func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 
 // lossReason returns the error for a COMMAND that was stopped because its lock was lost or about to
 // expire. lost and late are the results of supervise.
-func (j *Job) lossReason(held Hold, lost, late bool) error {
+func (j *Job) lossReason(held Hold, lost, pastTermDeadline bool) error {
 	why := held.Err()
 	// At the deadline the guard itself closes the connection to the agent, so a hold that ends late
 	// is a symptom of the failed renewal.
-	endedByGuard := late && errors.Is(why, api.ErrHoldEnded)
+	endedByGuard := pastTermDeadline && errors.Is(why, api.ErrHoldEnded)
 	if !lost || why == nil || errors.Is(why, lockclient.ErrReleased) || endedByGuard {
 		why = fmt.Errorf("lock %q could not be renewed in time", j.Name)
 		if err := held.RenewErr(); err != nil {
@@ -147,7 +147,7 @@ func (j *Job) startLocked(ctx context.Context, held Hold, ctl Control) (*guard.G
 		switch {
 		case err == nil:
 			return g, deadlines, nil
-		case ctl.RetryStart == nil || !ctl.RetryStart(err):
+		case ctl.IsTransient == nil || !ctl.IsTransient(err):
 			return nil, deadlines, j.startError(err)
 		case time.Now().After(end):
 			return nil, deadlines, transientStartError{j.startError(err)}
@@ -223,16 +223,16 @@ func (j *Job) start(cfg guard.Config, ctl Control) (*guard.Guard, error) {
 	cfg.Args = j.Args
 	cfg.Stdin = j.Stdin
 	cfg.Grace = j.Grace
-	cfg.All = j.All
-	cfg.Env = slices.Concat(j.Environ.ForChild(), cfg.Env, j.Env)
+	cfg.All = j.StopDescendants
+	cfg.Env = slices.Concat(j.Environ.ForChild(), cfg.Env, j.ExtraEnv)
 	cfg.Output = j.Output
 	cfg.NoTerminal = ctl.Suspend == nil
 	if err := j.connectOutput(&cfg); err != nil {
 		return nil, err
 	}
-	g, err := j.guardAhead.Start(cfg)
-	if err == nil && ctl.Started != nil {
-		ctl.Started()
+	g, err := j.preparedGuard.Start(cfg)
+	if err == nil && ctl.OnStarted != nil {
+		ctl.OnStarted()
 	}
 	return g, err
 }
@@ -248,7 +248,7 @@ func (j *Job) prepareGuard(cfg guard.Config) {
 	cfg.Stdin = j.Stdin
 	cfg.Output = j.Output
 	if j.connectOutput(&cfg) == nil { // otherwise start reports the error
-		j.guardAhead.Prepare(cfg)
+		j.preparedGuard.Prepare(cfg)
 	}
 }
 
@@ -263,7 +263,7 @@ func (j *Job) connectOutput(cfg *guard.Config) (err error) {
 // Close ends the guard that Acquire has started in advance, unless Run has used it. The Job can
 // be used again, unless its output is prefixed.
 func (j *Job) Close() {
-	j.guardAhead.Close()
+	j.preparedGuard.Close()
 	j.prefixed.shutdown()
 }
 
@@ -318,14 +318,14 @@ func (j *Job) release(held Hold) error {
 	}
 	err := fmt.Errorf("release lock %q: no answer within %v", held.Name(), limit)
 	answer := make(chan error, 1)
-	written := j.recorder.written()
+	writesBefore := j.recorder.writeCount()
 	go func() { answer <- held.Release(context.Background()) }()
 	select {
 	case err = <-answer:
 		return err
 	case <-time.After(timeout):
 	}
-	if j.recorder.written() == written {
+	if j.recorder.writeCount() == writesBefore {
 		return err
 	}
 	// Redis is slow, and the release was queued behind a write to the history. That write must not
@@ -343,8 +343,8 @@ func (j *Job) release(held Hold) error {
 //
 // lost is true if the lock was lost, and late if the deadline for SIGTERM had passed by then.
 // cancelled is true if ctx ended while the lock was still held.
-func (j *Job) supervise(ctx context.Context, held Hold, known lockclient.Deadlines, g *guard.Guard, ctl Control) (lost, late, cancelled bool) {
-	poll := time.NewTimer(j.pollInterval(known, false))
+func (j *Job) supervise(ctx context.Context, held Hold, guardDeadlines lockclient.Deadlines, g *guard.Guard, ctl Control) (lost, pastTermDeadline, cancelled bool) {
+	poll := time.NewTimer(j.pollInterval(guardDeadlines, false))
 	defer poll.Stop()
 	lockLost := held.Lost()
 	done := ctx.Done()
@@ -353,13 +353,13 @@ func (j *Job) supervise(ctx context.Context, held Hold, known lockclient.Deadlin
 	for {
 		select {
 		case <-g.Done():
-			return lost, late, cancelled
+			return lost, pastTermDeadline, cancelled
 		case <-poll.C:
-			if d := held.Deadlines(j.Grace); !lost && !d.Hold.Equal(known.Hold) {
-				known = d
+			if d := held.Deadlines(j.Grace); !lost && !d.Hold.Equal(guardDeadlines.Hold) {
+				guardDeadlines = d
 				g.Extend(d)
 			}
-			poll.Reset(j.pollInterval(known, lost))
+			poll.Reset(j.pollInterval(guardDeadlines, lost))
 			err := held.RenewErr()
 			wasFailing := renewErr != nil
 			isFailing := err != nil
@@ -373,14 +373,14 @@ func (j *Job) supervise(ctx context.Context, held Hold, known lockclient.Deadlin
 			cancelled = !lost
 			done = nil
 			timeout, _ := j.stopTimeout(stopErrorOf(context.Cause(ctx)))
-			g.StopWithin(timeout, ctl.Terminated != nil && ctl.Terminated())
+			g.StopWithin(timeout, ctl.GotSIGTERM != nil && ctl.GotSIGTERM())
 		case <-lockLost:
 			lost = true
-			late = time.Now().After(known.Term)
+			pastTermDeadline = time.Now().After(guardDeadlines.Term)
 			lockLost = nil
 			killAt = held.Deadlines(j.Grace).Kill
 			g.Stop(killAt)
-			poll.Reset(j.pollInterval(known, lost))
+			poll.Reset(j.pollInterval(guardDeadlines, lost))
 		case s := <-ctl.Signals:
 			if s == syscall.SIGTERM && j.StopTimeout > 0 {
 				g.StopWithin(j.StopTimeout, true)
@@ -389,8 +389,8 @@ func (j *Job) supervise(ctx context.Context, held Hold, known lockclient.Deadlin
 			}
 		case s := <-g.Suspended():
 			ctl.Suspend(g, s, func() {
-				left := time.Until(held.Deadlines(j.Grace).Term)
-				j.Out.Note("suspended; the lock %s is lost unless you continue within %s", output.Cell(j.Name), output.FormatDuration(left))
+				remaining := time.Until(held.Deadlines(j.Grace).Term)
+				j.Out.Note("suspended; the lock %s is lost unless you continue within %s", output.Cell(j.Name), output.FormatDuration(remaining))
 			})
 		}
 		if lost && !time.Now().Before(killAt) {
@@ -402,12 +402,12 @@ func (j *Job) supervise(ctx context.Context, held Hold, known lockclient.Deadlin
 
 // pollInterval returns the time until supervise next checks for a renewal. One process may have
 // hundreds of shards, so a shard polls often only when the guard's deadline for SIGTERM is near.
-func (j *Job) pollInterval(known lockclient.Deadlines, lost bool) time.Duration {
+func (j *Job) pollInterval(guardDeadlines lockclient.Deadlines, lost bool) time.Duration {
 	shortest := min(max(j.TTL/30, 5*time.Millisecond), 100*time.Millisecond)
 	if !j.isShard || lost {
 		return shortest
 	}
-	return max(time.Until(known.Term)/3, shortest)
+	return max(time.Until(guardDeadlines.Term)/3, shortest)
 }
 
 // killInterval is the time between two SIGKILLs while processes of COMMAND remain. Each round scans

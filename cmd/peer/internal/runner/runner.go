@@ -28,25 +28,25 @@ import (
 // A Job is a COMMAND together with the lock under which it runs. It supports one attempt at a time,
 // and must not be copied after its first use.
 type Job struct {
-	Name       string        // the name of the lock
-	Forever    bool          // wait for the lock without a time limit
-	Wait       time.Duration // how long to wait for the lock, unless Forever is set
-	TTL        time.Duration
-	AtLeast    time.Duration // the minimum time for which the lock stays held after its grant
-	Slots      int           // the maximum number of holders of a semaphore, or 0
-	Shared     bool          // the lock allows any number of holders
-	OnTimeout  int           // the exit code if the lock is not obtained in time
-	NeedsRedis error         // if set, returned instead of falling back to locking through the agent
-	NoHistory  bool          // do not record the runs in the history
+	Name            string        // the name of the lock
+	WaitForever     bool          // wait for the lock without a time limit
+	Wait            time.Duration // how long to wait for the lock, unless Forever is set
+	TTL             time.Duration
+	MinHold         time.Duration // the minimum time for which the lock stays held after its grant
+	Slots           int           // the maximum number of holders of a semaphore, or 0
+	Shared          bool          // the lock allows any number of holders
+	TimeoutExitCode int           // the exit code if the lock is not obtained in time
+	ErrWithoutRedis error         // if set, returned instead of falling back to locking through the agent
+	NoHistory       bool          // do not record the runs in the history
 
-	Path    string // the path of the executable
-	Args    []string
-	Environ environ.List  // the environment of this process
-	Env     []string      // variables added to Environ
-	Stdin   *os.File      // if nil, COMMAND inherits standard input
-	Output  *os.File      // standard output and error; if nil, COMMAND inherits them
-	Grace   time.Duration // the time from SIGTERM to SIGKILL when the lock is lost
-	All     bool          // when COMMAND ends, stop all its descendants, including daemons
+	Path            string // the path of the executable
+	Args            []string
+	Environ         environ.List  // the environment of this process
+	ExtraEnv        []string      // variables added to Environ
+	Stdin           *os.File      // if nil, COMMAND inherits standard input
+	Output          *os.File      // standard output and error; if nil, COMMAND inherits them
+	Grace           time.Duration // the time from SIGTERM to SIGKILL when the lock is lost
+	StopDescendants bool          // when COMMAND ends, stop all its descendants, including daemons
 
 	// StopTimeout is the time from SIGTERM to SIGKILL in a planned stop. If it is 0, Grace applies,
 	// and a SIGTERM that is merely forwarded is never followed by SIGKILL.
@@ -54,23 +54,23 @@ type Job struct {
 
 	Out *output.Printer // prints messages to the user; its Name is the prefix of errors
 
-	member  string // this member's name, if other candidates look for it in the lock's queue
-	isShard bool   // the job runs one of many shards; the caller keeps the lock for the next run
-	elected bool   // the job runs a leader or a shard of an election
+	member     string // this member's name, if other candidates look for it in the lock's queue
+	isShard    bool   // the job runs one of many shards; the caller keeps the lock for the next run
+	inElection bool   // the job runs a leader or a shard of an election
 
 	recorder *recorder // writes the run history; comes from the Locker that granted the lock
 
-	unit *sdnotify.Unit // nil unless `peer elect` runs under systemd
+	systemd *sdnotify.Unit // nil unless `peer elect` runs under systemd
 
-	guardAhead guard.Ahead     // starts COMMAND's guard process in advance
-	prefixed   *prefixedOutput // if set, replaces Output
+	preparedGuard guard.Ahead     // starts COMMAND's guard process in advance
+	prefixed      *prefixedOutput // if set, replaces Output
 }
 
 // commandName returns the base name of COMMAND, which is shown as the holder of the lock.
 func (j *Job) commandName() string { return filepath.Base(j.Args[0]) }
 
-// A Host connects to this host's agent and to Redis. *locate.Locator implements it.
-type Host interface {
+// A Connector connects to this host's agent and to Redis. *locate.Locator implements it.
+type Connector interface {
 	Client(opts ...api.Option) (*api.Client, error)
 	// Redis returns a direct lock client, or nil if locks must be acquired through the agent.
 	Redis(ctx context.Context, set func(*lockclient.Config)) (*lockclient.Client, error)
@@ -81,10 +81,10 @@ type Host interface {
 
 // ElectOptions are the options of Elect.
 type ElectOptions struct {
-	Restart bool // retry when COMMAND fails or the lock is lost
-	Yield   bool // on a drained host, lead only while no undrained candidate waits
-	Shards  int  // 0 elects a single leader
-	OnHUP   OnHUP
+	Restart      bool // retry when COMMAND fails or the lock is lost
+	YieldOnDrain bool // on a drained host, lead only while no undrained candidate waits
+	Shards       int  // 0 elects a single leader
+	OnHUP        HUPAction
 
 	PrefixOutput bool // prefix each line of COMMAND's output with the name of its lock
 	ReadyAtStart bool // report readiness to systemd without waiting for COMMAND's READY=1
@@ -94,15 +94,15 @@ type ElectOptions struct {
 	Check    *elector.Check      // if set, this process probes COMMAND to detect a hang
 }
 
-// OnHUP selects how a candidate handles SIGHUP. With the zero value, a leader forwards it to
+// HUPAction selects how a candidate handles SIGHUP. With the zero value, a leader forwards it to
 // COMMAND, and any other candidate exits.
-type OnHUP string
+type HUPAction string
 
 // The values of --on-hup.
 const (
-	HUPStops    OnHUP = "stop"    // the candidate ends after a planned stop
-	HUPForwards OnHUP = "forward" // the signal is forwarded to each COMMAND
-	HUPRestarts OnHUP = "restart" // the COMMANDs are restarted one by one, under their locks
+	HUPStop    HUPAction = "stop"    // the candidate ends after a planned stop
+	HUPForward HUPAction = "forward" // the signal is forwarded to each COMMAND
+	HUPRestart HUPAction = "restart" // the COMMANDs are restarted one by one, under their locks
 )
 
 // WatchOptions are the options of Watch. It watches Events if set, otherwise Members if set, and
@@ -119,8 +119,8 @@ type WatchOptions struct {
 	Attempts int // the number of failed runs after which an event is dropped; 0 is unlimited
 }
 
-// HolderOf converts a lock holder of package api to its lockclient form.
-func HolderOf(h *api.LockHolder) lockclient.Holder {
+// ToClientHolder converts a lock holder of package api to its lockclient form.
+func ToClientHolder(h *api.LockHolder) lockclient.Holder {
 	if h == nil {
 		return lockclient.Holder{}
 	}
@@ -131,7 +131,7 @@ func HolderOf(h *api.LockHolder) lockclient.Holder {
 	return out
 }
 
-// LastEvent returns the ID of the agent's newest event.
-func LastEvent(s api.Status) api.EventID {
+// LastEventID returns the ID of the agent's newest event.
+func LastEventID(s api.Status) api.EventID {
 	return api.EventID{Instance: cmp.Or(s.Events.Instance, s.Node.Instance), Seq: s.Events.Seq}
 }

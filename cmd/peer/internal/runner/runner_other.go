@@ -15,16 +15,16 @@ import (
 // descendants only on Unix.
 
 // Lock refuses to run on this system.
-func Lock(_ context.Context, _ Host, j *Job) error { return j.refuse() }
+func Lock(_ context.Context, _ Connector, j *Job) error { return j.refuse() }
 
 // Elect refuses to run on this system.
-func Elect(_ context.Context, _ Host, j *Job, _ ElectOptions) error { return j.refuse() }
+func Elect(_ context.Context, _ Connector, j *Job, _ ElectOptions) error { return j.refuse() }
 
 // Watch refuses to run on this system.
-func Watch(_ context.Context, _ Host, j *Job, _ WatchOptions) error { return j.refuse() }
+func Watch(_ context.Context, _ Connector, j *Job, _ WatchOptions) error { return j.refuse() }
 
-// EndBy does nothing on this system.
-func EndBy(syscall.Signal, bool) {}
+// DieBySignal does nothing on this system.
+func DieBySignal(syscall.Signal, bool) {}
 
 func (j *Job) refuse() error {
 	return exit.WithCode(exit.NotRunnable, fmt.Errorf("%s: on %s peer cannot run a COMMAND, because it could not stop all processes that COMMAND starts: run peer in WSL, or do the same over HTTP, see `peer help http`", j.Out.Name, runtime.GOOS))

@@ -25,9 +25,9 @@ const survivedAfter = 5 * time.Second
 
 // Signals catches the signals of this process, and remembers the ones that ask it to exit.
 type Signals struct {
-	caught   chan os.Signal // filled by package signal
-	received chan os.Signal // the caught signals, after they have been recorded
-	hups     chan struct{}  // gets SIGHUP instead of received, if --on-hup makes it a reload
+	raw      chan os.Signal // filled by package signal
+	filtered chan os.Signal // the caught signals, after they have been recorded
+	reloads  chan struct{}  // gets SIGHUP instead of received, if --on-hup makes it a reload
 
 	mu          sync.Mutex
 	terminating syscall.Signal // the last SIGINT or SIGTERM
@@ -38,25 +38,25 @@ type Signals struct {
 // CatchSignals catches the signals that are passed on to COMMAND, until the process ends.
 func CatchSignals() *Signals { return catchSignals("") }
 
-func catchSignals(onHUP OnHUP) *Signals {
-	s := &Signals{received: make(chan os.Signal, 16), caught: make(chan os.Signal, 16), hups: make(chan struct{}, 1)}
-	guard.Catch(s.caught, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
+func catchSignals(onHUP HUPAction) *Signals {
+	s := &Signals{filtered: make(chan os.Signal, 16), raw: make(chan os.Signal, 16), reloads: make(chan struct{}, 1)}
+	guard.Catch(s.raw, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
 	guard.Catch(make(chan os.Signal, 1), syscall.SIGPIPE) // continue if the reader of stderr is gone
 	if onHUP != "" {
-		signal.Notify(s.caught, syscall.SIGHUP) // also under nohup
+		signal.Notify(s.raw, syscall.SIGHUP) // also under nohup
 	}
-	reloads := onHUP == HUPForwards || onHUP == HUPRestarts
+	hupReloads := onHUP == HUPForward || onHUP == HUPRestart
 	go func() { // ends with the process
-		for sig := range s.caught {
-			if sig == syscall.SIGHUP && reloads {
+		for sig := range s.raw {
+			if sig == syscall.SIGHUP && hupReloads {
 				select {
-				case s.hups <- struct{}{}:
+				case s.reloads <- struct{}{}:
 				default:
 				}
 				continue
 			}
 			s.record(sig.(syscall.Signal), time.Now())
-			s.received <- sig
+			s.filtered <- sig
 		}
 	}()
 	return s
@@ -74,11 +74,11 @@ func (s *Signals) record(sig syscall.Signal, now time.Time) {
 	}
 }
 
-// Asked returns the signal that has asked this process to exit, or 0. err is the result of the
+// ExitSignal returns the signal that has asked this process to exit, or 0. err is the result of the
 // COMMAND that has just ended. After such a signal COMMAND must not be started again. SIGINT and
 // SIGTERM always count, because a COMMAND may take any time to stop. SIGHUP and SIGQUIT count
 // unless COMMAND has survived them.
-func (s *Signals) Asked(err error) syscall.Signal {
+func (s *Signals) ExitSignal(err error) syscall.Signal {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.terminating != 0 {
@@ -94,23 +94,23 @@ func (s *Signals) Asked(err error) syscall.Signal {
 	return 0
 }
 
-// terminated reports whether this process has received SIGTERM.
-func (s *Signals) terminated() bool {
+// gotSIGTERM reports whether this process has received SIGTERM.
+func (s *Signals) gotSIGTERM() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.terminating == syscall.SIGTERM
 }
 
-// Foreground returns the Control for the only COMMAND of this process, which is about to start.
+// ForegroundControl returns the Control for the only COMMAND of this process, which is about to start.
 // It catches the signals that a terminal sends to its foreground process group: this process is
 // in it until COMMAND starts, and in a pipeline also afterwards.
-func (s *Signals) Foreground() Control {
-	guard.Catch(s.caught, syscall.SIGCONT, syscall.SIGTSTP, syscall.SIGWINCH)
+func (s *Signals) ForegroundControl() Control {
+	guard.Catch(s.raw, syscall.SIGCONT, syscall.SIGTSTP, syscall.SIGWINCH)
 	return Control{
-		Signals: s.received,
+		Signals: s.filtered,
 		// Writing to the terminal must not stop this process while COMMAND is in the foreground.
-		Started: func() { signal.Ignore(syscall.SIGTTOU) },
-		Suspend: suspendJob,
+		OnStarted: func() { signal.Ignore(syscall.SIGTTOU) },
+		Suspend:   suspendJob,
 	}
 }
 
@@ -145,13 +145,13 @@ func sleepUnlessSignaled(sigs <-chan os.Signal, d time.Duration) syscall.Signal 
 	}
 }
 
-// EndBy kills this process with s, if s is a terminating signal. An exit code would not do: after
+// DieBySignal kills this process with s, if s is a terminating signal. An exit code would not do: after
 // ^C, a shell aborts a script only if the interrupted program dies of the signal, and systemd
 // treats the exit code 143 as a failure, but not a death by SIGTERM.
 //
 // typed is true if the signal was typed while COMMAND had the terminal. The rest of this process
 // group has then not seen the signal yet, and gets it too.
-func EndBy(s syscall.Signal, typed bool) {
+func DieBySignal(s syscall.Signal, typed bool) {
 	untypedQuit := s == syscall.SIGQUIT && !typed
 	if !isTerminating(s) || untypedQuit || os.Getpid() == 1 { // the kernel protects process 1
 		return

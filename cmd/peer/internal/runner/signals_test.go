@@ -31,7 +31,7 @@ func TestAsked(t *testing.T) {
 	} {
 		var s Signals
 		s.record(c.sig, time.Now().Add(-c.ago))
-		if got := s.Asked(c.end); got != c.want {
+		if got := s.ExitSignal(c.end); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
 	}

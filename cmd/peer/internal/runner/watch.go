@@ -19,28 +19,28 @@ import (
 // watcher is the state of a running `peer watch`.
 type watcher struct {
 	WatchOptions
-	job      *Job
-	host     Host
-	locks    *lockerPool // nil without a lock
-	triggers *triggerQueue
-	sigs     *Signals
+	job       *Job
+	connector Connector
+	lockers   *lockerPool // nil without a lock
+	triggers  *triggerQueue
+	sigs      *Signals
 }
 
 // Watch implements `peer watch`: it runs COMMAND for each change or event, under a lock if j has a
 // Name.
-func Watch(ctx context.Context, host Host, j *Job, o WatchOptions) error {
-	w := &watcher{WatchOptions: o, job: j, host: host, sigs: CatchSignals()}
-	c, err := host.Client()
+func Watch(ctx context.Context, connector Connector, j *Job, o WatchOptions) error {
+	w := &watcher{WatchOptions: o, job: j, connector: connector, sigs: CatchSignals()}
+	c, err := connector.Client()
 	if err != nil {
 		return err
 	}
 	if j.Name != "" {
-		if w.locks, err = openLockerPool(ctx, host, j); err != nil {
+		if w.lockers, err = openLockerPool(ctx, connector, j); err != nil {
 			return err
 		}
-		defer runWithTimeout(closeTimeout, w.locks.close)
+		defer runWithTimeout(closeTimeout, w.lockers.close)
 	}
-	w.triggers = startTriggerQueue(ctx, host, c, j.Out, o)
+	w.triggers = startTriggerQueue(ctx, connector, c, j.Out, o)
 	defer w.triggers.stop()
 	return w.run(ctx)
 }
@@ -59,17 +59,17 @@ func (w *watcher) run(ctx context.Context) error {
 		case <-retryTimer:
 		case err := <-w.triggers.failed:
 			return err
-		case s := <-w.sigs.received:
+		case s := <-w.sigs.filtered:
 			if interruptsWait(s) {
 				return exit.BySignal(s)
 			}
 			continue
 		}
-		if current := w.triggers.next().key; current == handledKey || current == "" {
+		if current := w.triggers.peek().key; current == handledKey || current == "" {
 			continue // the snapshot has changed back, or COMMAND has already run for it
 		}
 		if !first && w.Splay > 0 {
-			if s := sleepUnlessSignaled(w.sigs.received, rand.N(w.Splay)); s != 0 {
+			if s := sleepUnlessSignaled(w.sigs.filtered, rand.N(w.Splay)); s != 0 {
 				return exit.BySignal(s)
 			}
 		}
@@ -79,7 +79,7 @@ func (w *watcher) run(ctx context.Context) error {
 		}
 		senderDecides := ran && current.handler != nil // the sender has been told the result, and may resend
 		exhausted := w.Attempts > 0 && runs >= w.Attempts
-		switch s := w.sigs.Asked(err); {
+		switch s := w.sigs.ExitSignal(err); {
 		case w.Once, interruptedAtTerminal(err):
 			return err
 		case s != 0:
@@ -96,11 +96,11 @@ func (w *watcher) run(ctx context.Context) error {
 			handledKey = current.key
 			failures = 0
 			retryTimer = nil
-			w.triggers.done(current.key)
+			w.triggers.removeEvent(current.key)
 		default:
 			pause := watchBackoff.Jittered(failures)
 			w.job.Out.Note("%s; retrying in %v", w.job.retryReason(err), pause.Round(100*time.Millisecond))
-			if n := w.triggers.waiting(); n > 0 && ran && w.Attempts == 0 {
+			if n := w.triggers.backlog(); n > 0 && ran && w.Attempts == 0 {
 				w.job.Out.Note("events that wait behind the failing event %s: %d; with --attempts N it would be given up", current.key, n)
 			}
 			// After a failure even an unchanged trigger needs another run.
@@ -139,27 +139,27 @@ func (w *watcher) attempt(ctx context.Context, handledKey string) (current trigg
 	}
 	defer j.Close()
 	var held Hold
-	if w.locks != nil {
-		locker := w.locks.get()
+	if w.lockers != nil {
+		locker := w.lockers.get()
 		defer locker.put()
-		if held, err = j.Acquire(ctx, locker, w.sigs.received); err != nil {
-			w.locks.reopenIfRefused(err, locker)
+		if held, err = j.Acquire(ctx, locker, w.sigs.filtered); err != nil {
+			w.lockers.reopenIfRefused(err, locker)
 			return current, false, err
 		}
 	}
-	current = w.triggers.next()
+	current = w.triggers.peek()
 	if current.key == handledKey {
 		if held != nil {
 			_ = j.release(held)
 		}
 		return current, false, nil
 	}
-	j.Env = current.env
+	j.ExtraEnv = current.env
 	in.feed(current.body)
 	if held != nil {
-		err = j.Run(ctx, held, w.sigs.Foreground())
+		err = j.Run(ctx, held, w.sigs.ForegroundControl())
 	} else {
-		err = j.runUnlocked(w.Service, w.sigs.Foreground())
+		err = j.runUnlocked(w.Service, w.sigs.ForegroundControl())
 	}
 	if out := output(); current.handler != nil {
 		code := exit.OK

@@ -28,40 +28,40 @@ type replyCapture struct {
 	captured []byte
 }
 
-func openReplyCapture(to io.Writer) (*replyCapture, error) {
+func openReplyCapture(dest io.Writer) (*replyCapture, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return nil, fmt.Errorf("open COMMAND's output: %w", err)
 	}
-	rp := &replyCapture{w: w, dest: to, ended: make(chan struct{})}
+	c := &replyCapture{w: w, dest: dest, ended: make(chan struct{})}
 	go func() {
-		defer close(rp.ended)
+		defer close(c.ended)
 		defer r.Close()
-		_, _ = io.Copy(rp, r)
+		_, _ = io.Copy(c, r)
 	}()
-	return rp, nil
+	return c, nil
 }
 
 // Write captures slightly more than api.MaxOutput, so that the agent notices that it must truncate
 // the reply.
-func (rp *replyCapture) Write(b []byte) (int, error) {
-	rp.mu.Lock()
-	if len(rp.captured) <= api.MaxOutput {
-		rp.captured = append(rp.captured, b...)
+func (c *replyCapture) Write(b []byte) (int, error) {
+	c.mu.Lock()
+	if len(c.captured) <= api.MaxOutput {
+		c.captured = append(c.captured, b...)
 	}
-	rp.mu.Unlock()
-	_, _ = rp.dest.Write(b) // a full disk must not stop COMMAND
+	c.mu.Unlock()
+	_, _ = c.dest.Write(b) // a full disk must not stop COMMAND
 	return len(b), nil
 }
 
 // close returns the captured output. It must be called after COMMAND has ended.
-func (rp *replyCapture) close() []byte {
-	rp.w.Close()
+func (c *replyCapture) close() []byte {
+	c.w.Close()
 	select {
-	case <-rp.ended:
+	case <-c.ended:
 	case <-time.After(daemonWait):
 	}
-	rp.mu.Lock()
-	defer rp.mu.Unlock()
-	return rp.captured
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.captured
 }

@@ -43,7 +43,7 @@ type triggerQueue struct {
 	changed chan struct{} // signals that the result of next has changed; capacity 1
 	failed  chan error    // receives the error that ends the watch; see follow
 
-	host       Host
+	connector  Connector
 	out        *output.Printer
 	lastStatus agentStatus
 	cancel     context.CancelFunc
@@ -61,12 +61,12 @@ type agentStatus int
 const (
 	agentHealthy agentStatus = iota
 	agentUnreachable
-	agentUnsettled // the agent answers, but has not finished joining the cluster
+	agentJoining // the agent answers, but has not finished joining the cluster
 )
 
-func startTriggerQueue(ctx context.Context, host Host, c *api.Client, out *output.Printer, o WatchOptions) *triggerQueue {
+func startTriggerQueue(ctx context.Context, connector Connector, c *api.Client, out *output.Printer, o WatchOptions) *triggerQueue {
 	ctx, cancel := context.WithCancel(ctx)
-	q := &triggerQueue{changed: make(chan struct{}, 1), failed: make(chan error, 1), host: host, out: out, cancel: cancel, ended: make(chan struct{})}
+	q := &triggerQueue{changed: make(chan struct{}, 1), failed: make(chan error, 1), connector: connector, out: out, cancel: cancel, ended: make(chan struct{})}
 	go func() {
 		defer close(q.ended)
 		q.follow(ctx, c, o)
@@ -79,8 +79,8 @@ func (q *triggerQueue) stop() {
 	<-q.ended
 }
 
-// next returns the trigger for the next run of COMMAND, or the zero trigger.
-func (q *triggerQueue) next() trigger {
+// peek returns the trigger for the next run of COMMAND, or the zero trigger.
+func (q *triggerQueue) peek() trigger {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.queue) == 0 {
@@ -89,15 +89,15 @@ func (q *triggerQueue) next() trigger {
 	return q.queue[0]
 }
 
-// waiting returns how many events are queued behind the first.
-func (q *triggerQueue) waiting() int {
+// backlog returns how many events are queued behind the first.
+func (q *triggerQueue) backlog() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return max(len(q.queue)-1, 0)
 }
 
-// put replaces the queued snapshot, and wakes the watcher if the key has changed.
-func (q *triggerQueue) put(t trigger) {
+// setSnapshot replaces the queued snapshot, and wakes the watcher if the key has changed.
+func (q *triggerQueue) setSnapshot(t trigger) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	same := q.agentAnswered && q.queue[0].key == t.key
@@ -108,10 +108,10 @@ func (q *triggerQueue) put(t trigger) {
 	}
 }
 
-// add queues an event, unless it is past (sent before the watch began) or a duplicate: after a
+// addEvent queues an event, unless it is past (sent before the watch began) or a duplicate: after a
 // restart an agent repeats its last events. skipped is true if the event is new but COMMAND will
 // never run for it.
-func (q *triggerQueue) add(t trigger, past bool) (skipped bool) {
+func (q *triggerQueue) addEvent(t trigger, past bool) (skipped bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if slices.Contains(q.recentKeys, t.key) {
@@ -135,8 +135,8 @@ func (q *triggerQueue) add(t trigger, past bool) (skipped bool) {
 	return false
 }
 
-// done removes the event with this key from the queue after its last run. A snapshot stays queued.
-func (q *triggerQueue) done(key string) {
+// removeEvent removes the event with this key from the queue after its last run. A snapshot stays queued.
+func (q *triggerQueue) removeEvent(key string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.recentKeys) == 0 || q.queue[0].key != key {
@@ -155,7 +155,7 @@ func (q *triggerQueue) wake() {
 	}
 }
 
-func (q *triggerQueue) answered() bool {
+func (q *triggerQueue) hasAgentAnswered() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.agentAnswered
@@ -167,26 +167,26 @@ func (q *triggerQueue) answered() bool {
 func (q *triggerQueue) follow(ctx context.Context, c *api.Client, o WatchOptions) {
 	began := time.Now()
 	var last error
-	for apply, err := range q.source(ctx, c, o) {
+	for apply, err := range q.updates(ctx, c, o) {
 		if err == nil {
 			err = apply(q)
 		}
 		last = err
-		settling := errors.Is(err, api.ErrUnsettled)
+		joining := errors.Is(err, api.ErrUnsettled)
 		code, _ := exit.CodeOf(err)
-		transient := settling || code == exit.Unavailable
+		transient := joining || code == exit.Unavailable
 		fatalAtStart := o.Once || !transient
 		switch {
 		case err == nil:
 			q.reportStatus(agentHealthy, nil)
 		case ctx.Err() != nil:
 			return
-		case !q.answered() && settling && time.Since(began) < joinWait:
-		case code == exit.Refused, !q.answered() && fatalAtStart:
+		case !q.hasAgentAnswered() && joining && time.Since(began) < joinWait:
+		case code == exit.Refused, !q.hasAgentAnswered() && fatalAtStart:
 			q.failed <- err
 			return
-		case settling:
-			q.reportStatus(agentUnsettled, err)
+		case joining:
+			q.reportStatus(agentJoining, err)
 		default:
 			q.reportStatus(agentUnreachable, err)
 		}
@@ -207,33 +207,33 @@ func (q *triggerQueue) reportStatus(status agentStatus, why error) {
 		q.out.Note("the agent answers")
 	case agentUnreachable:
 		q.out.Note("%v; COMMAND is not run until it answers", why)
-		if hint := q.host.ConfigErrorHint(); hint != "" {
+		if hint := q.connector.ConfigErrorHint(); hint != "" {
 			q.out.Note("%s", hint)
 		}
-	case agentUnsettled:
+	case agentJoining:
 		q.out.Note("%v; COMMAND is not run until it does", why)
 	}
 }
 
-// source yields, for each snapshot or event, a function that adds it to the queue. Until the agent
+// updates yields, for each snapshot or event, a function that adds it to the queue. Until the agent
 // has answered, source looks up the agent's address again after each error, because only a running
 // agent reveals which socket it uses.
-func (q *triggerQueue) source(ctx context.Context, c *api.Client, o WatchOptions) iter.Seq2[func(*triggerQueue) error, error] {
+func (q *triggerQueue) updates(ctx context.Context, c *api.Client, o WatchOptions) iter.Seq2[func(*triggerQueue) error, error] {
 	return func(yield func(func(*triggerQueue) error, error) bool) {
 		start := time.Now()
-		moved := true // the agent's address has changed
-		for waited := false; moved; waited = true {
-			moved = false
-			for apply, err := range sourceAt(ctx, c, o, start, waited) {
+		addressChanged := true // the agent's address has changed
+		for agentStartedLater := false; addressChanged; agentStartedLater = true {
+			addressChanged = false
+			for apply, err := range updatesFrom(ctx, c, o, start, agentStartedLater) {
 				if !yield(apply, err) {
 					return
 				}
-				if q.answered() {
+				if q.hasAgentAnswered() {
 					continue
 				}
-				if client, err := q.host.Client(); err == nil && client.Addr() != c.Addr() && q.host.ConfigErrorHint() == "" {
+				if client, err := q.connector.Client(); err == nil && client.Addr() != c.Addr() && q.connector.ConfigErrorHint() == "" {
 					c = client
-					moved = true
+					addressChanged = true
 					break
 				}
 			}
@@ -241,13 +241,13 @@ func (q *triggerQueue) source(ctx context.Context, c *api.Client, o WatchOptions
 	}
 }
 
-// sourceAt is like source, for one agent address. waited is true if no agent answered at the time
+// updatesFrom is like source, for one agent address. waited is true if no agent answered at the time
 // start.
-func sourceAt(ctx context.Context, c *api.Client, o WatchOptions, start time.Time, waited bool) iter.Seq2[func(*triggerQueue) error, error] {
+func updatesFrom(ctx context.Context, c *api.Client, o WatchOptions, start time.Time, agentStartedLater bool) iter.Seq2[func(*triggerQueue) error, error] {
 	return func(yield func(func(*triggerQueue) error, error) bool) {
 		switch {
 		case len(o.Events) > 0:
-			followEvents(ctx, c, o.Events, start, waited, yield)
+			followEvents(ctx, c, o.Events, start, agentStartedLater, yield)
 		case o.Members:
 			for m, err := range c.FollowMembers(ctx, api.MembersQuery{}, api.FollowOptions{}) {
 				if !yield(func(q *triggerQueue) error { return q.putMembers(m) }, err) {
@@ -270,7 +270,7 @@ func sourceAt(ctx context.Context, c *api.Client, o WatchOptions, start time.Tim
 // followEvents yields the events with these names. Events sent before the watch began are marked as
 // past: the events that the agent already had then, and any event older than start. An agent learns
 // of such older events when it joins the cluster.
-func followEvents(ctx context.Context, c *api.Client, names []string, start time.Time, waited bool, yield func(func(*triggerQueue) error, error) bool) {
+func followEvents(ctx context.Context, c *api.Client, names []string, start time.Time, agentStartedLater bool, yield func(func(*triggerQueue) error, error) bool) {
 	markAnswered := func(q *triggerQueue) error {
 		q.mu.Lock()
 		defer q.mu.Unlock()
@@ -278,7 +278,7 @@ func followEvents(ctx context.Context, c *api.Client, names []string, start time
 		return nil
 	}
 	status, err := c.Status(ctx)
-	waited = waited || err != nil
+	agentStartedLater = agentStartedLater || err != nil
 	for ; err != nil; status, err = c.Status(ctx) {
 		if !yield(nil, err) {
 			return
@@ -291,7 +291,7 @@ func followEvents(ctx context.Context, c *api.Client, names []string, start time
 	if !yield(markAnswered, nil) {
 		return
 	}
-	last := LastEvent(status)
+	last := LastEventID(status)
 	handlers := map[string]*api.Handler{}
 	for _, name := range names {
 		handlers[name] = c.Handler(name)
@@ -317,7 +317,7 @@ func followEvents(ctx context.Context, c *api.Client, names []string, start time
 				if known { // not for later events: the clock may have been set back since
 					age += max(status.AsOf.Sub(e.At), 0)
 				}
-				knownAtStart := known && !waited
+				knownAtStart := known && !agentStartedLater
 				past := knownAtStart || age > time.Since(start)
 				t := trigger{key: e.User.ID, body: []byte(e.User.Payload), env: []string{
 					"PEER_EVENT_ID=" + e.User.ID, "PEER_EVENT_NAME=" + e.User.Name, "PEER_EVENT_FROM=" + e.Member.Name,
@@ -325,7 +325,7 @@ func followEvents(ctx context.Context, c *api.Client, names []string, start time
 				if e.User.WaitMS > 0 {
 					t.handler = handler
 				}
-				if q.add(t, past) && t.handler != nil && !known {
+				if q.addEvent(t, past) && t.handler != nil && !known {
 					_ = handler.Answer(ctx, t.key, -1, nil) // otherwise the sender waits in vain
 				}
 			}
@@ -351,7 +351,7 @@ func (q *triggerQueue) putService(g api.ServiceGroup) error {
 			State: inst.State, Eligible: inst.Eligible, Draining: inst.Draining, DrainReason: inst.DrainReason, NodeTags: inst.NodeTags,
 		}
 	}
-	return q.putList(g, significant, "PEER_WATCH_SERVICE="+g.Name, fmt.Sprintf("PEER_WATCH_LIVE=%d", live))
+	return q.putSnapshot(g, significant, "PEER_WATCH_SERVICE="+g.Name, fmt.Sprintf("PEER_WATCH_LIVE=%d", live))
 }
 
 // putMembers queues a snapshot of the members. Changes of heartbeats and round-trip times do not
@@ -368,12 +368,12 @@ func (q *triggerQueue) putMembers(m api.Members) error {
 			Tags: member.Tags, Services: member.Services, Eligible: member.Eligible, Draining: member.Draining, DrainReason: member.DrainReason,
 		}
 	}
-	return q.putList(m, significant, fmt.Sprintf("PEER_WATCH_LIVE=%d", live))
+	return q.putSnapshot(m, significant, fmt.Sprintf("PEER_WATCH_LIVE=%d", live))
 }
 
-// putList queues doc, as JSON, for COMMAND's standard input. Only a change of significant triggers
+// putSnapshot queues doc, as JSON, for COMMAND's standard input. Only a change of significant triggers
 // a run.
-func (q *triggerQueue) putList(doc, significant any, env ...string) error {
+func (q *triggerQueue) putSnapshot(doc, significant any, env ...string) error {
 	body, err := json.Marshal(doc)
 	if err != nil {
 		return fmt.Errorf("write COMMAND's input: %w", err)
@@ -382,6 +382,6 @@ func (q *triggerQueue) putList(doc, significant any, env ...string) error {
 	if err != nil {
 		return fmt.Errorf("write COMMAND's input: %w", err)
 	}
-	q.put(trigger{key: string(key), body: append(body, '\n'), env: env})
+	q.setSnapshot(trigger{key: string(key), body: append(body, '\n'), env: env})
 	return nil
 }

@@ -79,7 +79,7 @@ func (p properties) pathProblems(settings agent.Effective) (problems []string) {
 		case why != "":
 			problems = append(problems, why)
 		case p["ProtectSystem"] == "strict" && !sandbox.Within(resolveSymlinks(dir), p.writableDirs()...):
-			problems = append(problems, sandbox.ProtectSystem(dir))
+			problems = append(problems, sandbox.ProtectSystemHint(dir))
 		}
 	}
 	return problems
@@ -92,9 +92,9 @@ func (p properties) hiddenReason(path string) string {
 	ownTmp := p["PrivateTmp"] != "" && p["PrivateTmp"] != "no"
 	switch {
 	case homeHidden && sandbox.InHome(path):
-		return sandbox.ProtectHome(path)
+		return sandbox.ProtectHomeHint(path)
 	case ownTmp && sandbox.Within(path, "/tmp", "/var/tmp"):
-		return sandbox.PrivateTmp(path)
+		return sandbox.PrivateTmpHint(path)
 	}
 	return ""
 }
@@ -136,7 +136,7 @@ func (p properties) portProblems(c agent.Config, firstUnprivileged int) (problem
 	for _, addr := range []string{c.Bind, c.HTTP.Addr, c.DNS.Addr, c.Consul.Addr} {
 		_, text, _ := net.SplitHostPort(addr)
 		if port, _ := strconv.Atoi(text); port > 0 && port < firstUnprivileged {
-			problems = append(problems, "the unit may not listen on "+addr+": "+sandbox.LowPort)
+			problems = append(problems, "the unit may not listen on "+addr+": "+sandbox.LowPortHint)
 		}
 	}
 	return problems

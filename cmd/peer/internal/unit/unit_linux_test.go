@@ -31,7 +31,7 @@ func TestPathsInTheSandbox(t *testing.T) {
 	e.Files = []string{"/run/user/4242/key"}
 	e.Config.DataDir = "/nosuch/peer"
 	e.Config.HTTP.Socket = "/tmp/peer.sock"
-	want := []string{sandbox.ProtectHome("/run/user/4242/key"), sandbox.ProtectSystem("/nosuch/peer"), sandbox.PrivateTmp("/tmp")}
+	want := []string{sandbox.ProtectHomeHint("/run/user/4242/key"), sandbox.ProtectSystemHint("/nosuch/peer"), sandbox.PrivateTmpHint("/tmp")}
 	if got := packaged(t, "").pathProblems(e); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
