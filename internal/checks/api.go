@@ -22,7 +22,7 @@ func FromAPI(c api.ServiceCheck) Spec {
 }
 
 // ToAPI is the inverse of FromAPI. The result contains the header values, which are secrets: it is
-// for the state file, not for display.
+// meant to be persisted, and must not be displayed.
 func (s Spec) ToAPI() api.ServiceCheck {
 	c := api.ServiceCheck{
 		HTTP: s.HTTP, TCP: s.TCP, GRPC: s.GRPC, TTLMS: s.TTL.Milliseconds(),
@@ -36,8 +36,8 @@ func (s Spec) ToAPI() api.ServiceCheck {
 	return c
 }
 
-// FromMillis converts milliseconds, as in the API's _ms fields, to a duration. A value that overflows
-// becomes the longest duration, which validation refuses.
+// FromMillis converts milliseconds, as in the API's _ms fields, to a duration. A value that
+// overflows becomes the longest duration, which validation refuses.
 func FromMillis(ms int64) time.Duration {
 	if ms > math.MaxInt64/int64(time.Millisecond) || ms < -math.MaxInt64/int64(time.Millisecond) {
 		return math.MaxInt64

@@ -68,7 +68,7 @@ type check struct {
 	spec     Spec
 	ctx      context.Context
 	cancel   context.CancelFunc
-	reported chan struct{} // signals a call of Pass
+	reported chan struct{} // signals a call of Report
 
 	status Status
 	streak int // consecutive results better than status.Health; negative if they are worse
@@ -173,18 +173,18 @@ func (c *Checker) Statuses(name string) []Status {
 	return out
 }
 
-// Report sets the health that a service reports about itself, for its checks of kind ttl. It
-// is valid for the TTL. The error is ErrUnknown or ErrNotTTL.
+// Report sets the health that a service reports about itself, for its checks of kind ttl. The
+// report is valid for the TTL. The error is ErrUnknown or ErrNotTTL.
 func (c *Checker) Report(name, health, output string) error {
 	return c.applyReport(name, -1, health, output, time.Time{})
 }
 
-// ReportOne is like Pass, but only for the check with index i in the order given to Set.
+// ReportOne is like Report, but only for the check with index i in the order given to Set.
 func (c *Checker) ReportOne(name string, i int, health, output string) error {
 	return c.applyReport(name, i, health, output, time.Time{})
 }
 
-// Restore is like PassOne, for a report that was made at an earlier time, before a restart. It
+// Restore is like ReportOne, for a report that was made at an earlier time, before a restart. It
 // ignores a report that has expired, lies in the future, or is older than the check's last one.
 func (c *Checker) Restore(name string, i int, health, output string, at time.Time) {
 	if !at.IsZero() {
@@ -192,8 +192,8 @@ func (c *Checker) Restore(name string, i int, health, output string, at time.Tim
 	}
 }
 
-// applyReport applies a service's report to its TTL check with the index only, or to all its TTL checks
-// if only is negative. at is the time of a restored report, and zero for a new report.
+// applyReport applies a service's report to its TTL check at index, or to all its TTL checks if
+// index is negative. at is the time of a restored report, and zero for a new report.
 func (c *Checker) applyReport(name string, index int, health, output string, at time.Time) error {
 	c.mu.Lock()
 	if len(c.checks[name]) <= max(index, 0) {
@@ -267,8 +267,8 @@ func (c *Checker) watch(chk *check) {
 		wait = jittered - time.Since(recordedAt)
 		starting = starting && health == Critical
 		if starting {
-			// This notices a started service with a delay of at most about an eighth of its startup
-			// time.
+			// The pause grows with the time since the start. So a service is found healthy at most
+			// about an eighth of its startup time late.
 			wait = min(wait, 10*time.Millisecond+time.Since(started)/8)
 		}
 	}
@@ -297,7 +297,8 @@ func (c *Checker) runProbe(chk *check, starting bool) (health string, recordedAt
 		record(health, output)
 		return health, recordedAt
 	}
-	// The result counts once for Rise and Fall, so only its output is corrected.
+	// The probe has already recorded an early result. Recording it again would count it twice
+	// toward Rise or Fall, so only the output is updated.
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	chk.status.Output = strings.Replace(chk.status.Output, recordedOutput, output, 1)
@@ -322,12 +323,12 @@ func (c *Checker) recordResult(chk *check, health, output string, took time.Dura
 	switch {
 	case changed:
 		c.notifyChange(chk, health, output)
-	case first: // the same health, but now with a reason
+	case first: // log the first result even if it equals the initial health
 		c.log(chk, health, output)
 	}
 }
 
-// watchTTL makes a check of kind ttl critical when Pass was not called for the TTL.
+// watchTTL makes a check of kind ttl critical when Report was not called for the TTL.
 func (c *Checker) watchTTL(chk *check) {
 	remaining := func() time.Duration {
 		c.mu.Lock()
@@ -350,7 +351,7 @@ func (c *Checker) watchTTL(chk *check) {
 		}
 		output := fmt.Sprintf("no report for %v", chk.spec.TTL)
 		c.mu.Lock()
-		// Pass may have been called just now, while the timer fired.
+		// Report may have been called just now, while the timer fired.
 		expired := chk.ctx.Err() == nil && (chk.status.Checked.IsZero() || time.Since(chk.status.Checked) >= chk.spec.TTL)
 		changed := expired && chk.status.Health != Critical
 		if expired {

@@ -2,7 +2,7 @@
 // from the service's own reports (TTL). It executes no commands.
 //
 // It knows nothing about gossip: a callback reports that the health of a service has
-// changed, and its receiver then reads the status.
+// changed, and the caller then reads the new status from the Checker.
 //
 // A target that is slow, silent, or sends garbage or endless data costs one connection for the
 // length of a timeout, and a bounded amount of memory. It delays no other check. Only the status of

@@ -19,8 +19,8 @@ const (
 	maxBody      = 1 << 20
 	maxRedirects = 10 // the same limit as in net/http's client
 
-	// bodyWait is how long a result waits for the end of the body. A local service sends
-	// maxBody in a few milliseconds.
+	// bodyWait is how long a probe waits for the end of the body before it reports its result
+	// early. A local service sends maxBody in a few milliseconds.
 	bodyWait = 100 * time.Millisecond
 
 	useHTTPSHint = "; if it speaks TLS, use https://"
@@ -110,8 +110,9 @@ func discardBody(body io.Reader, onSlow func()) error {
 }
 
 // redirectTarget resolves a redirect of req to location. It returns nil if the redirect leads to
-// another host or port, or from TLS to plain HTTP. Servers build a location from the Host header,
-// with the header's port or their own, so the name in that header also counts as the target.
+// another host or port, or from TLS to plain HTTP. Servers build the location from the request's
+// Host header. So a redirect to the name in that header, with the header's port or the probed port,
+// is treated as one to the same host.
 func redirectTarget(req *http.Request, location string) *url.URL {
 	from := req.URL
 	to, err := from.Parse(location)

@@ -85,9 +85,9 @@ func address(u *url.URL) string {
 	return net.JoinHostPort(strings.ToLower(u.Hostname()), cmp.Or(u.Port(), defaultPort))
 }
 
-// send sends req and calls read with the response. Each request uses a new connection, because over
-// an old one a check would not notice that the service no longer listens. Proxy settings are
-// ignored, because the service is local.
+// send sends req and calls read with the response. Each request uses a new connection, because with
+// a reused connection a check would not notice that the service no longer listens. Proxy settings
+// are ignored, because the service is local.
 func (c *Checker) send(s Spec, req *http.Request, read func(*http.Response) error) error {
 	ctx := req.Context()
 	raw, err := c.cfg.Dial(ctx, "tcp", address(req.URL))
@@ -144,7 +144,8 @@ func roundTripHTTP2(conn net.Conn, req *http.Request, read func(*http.Response) 
 	return read(resp)
 }
 
-// describeError describes err in one line. Errors of net/http may quote the target, and are not shown.
+// describeError describes err in one line. It never returns the text of a net/http error, which may
+// quote data that the target sent.
 func describeError(err error) string {
 	var probeErr probeError
 	var dns *net.DNSError

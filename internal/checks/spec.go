@@ -30,7 +30,8 @@ type Spec struct {
 	TCP  string // HOST:PORT; passing if it accepts a connection
 	GRPC string // HOST:PORT or HOST:PORT/SERVICE; passing if grpc.health.v1 says SERVING
 
-	// TTL is how long a report of the service itself is valid; see [Checker.Pass].
+	// TTL is how long the health that a service reports about itself stays valid; see
+	// [Checker.Report].
 	TTL time.Duration
 
 	Interval time.Duration // time between two probes, ± 10 %; default 10 s
@@ -49,8 +50,8 @@ type Spec struct {
 
 	ID, Name, Notes string // labels set through the Consul-compatible API
 	Initial         string // the health before the first result; default critical
-	// ExpireAfter is how long this check may stay critical before its service expires. It overrides
-	// the service's own setting. The caller enforces it, not the Checker.
+	// ExpireAfter is how long this check may stay critical before its service is deregistered. It
+	// overrides the service's own setting. The caller enforces it, not the Checker.
 	ExpireAfter time.Duration
 
 	// Eager is for a service that starts together with its check: it is probed at once, and

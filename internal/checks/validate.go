@@ -66,7 +66,7 @@ func (s Spec) Validate() error {
 		{"method", s.Method != "", s.HTTP != "", "it needs http", validateMethod(s.Method)},
 		{"disable_redirects", s.DisableRedirects, s.HTTP != "", "it needs http", nil},
 		{"grpc_use_tls", s.GRPCUseTLS, s.GRPC != "", "it needs grpc; for HTTP write https://", nil},
-		{"tls_skip_verify", s.TLSSkipVerify, s.HTTP+s.GRPC != "", needsTLS, nil}, // often set for all checks alike
+		{"tls_skip_verify", s.TLSSkipVerify, s.HTTP+s.GRPC != "", needsTLS, nil}, // allowed without TLS: users often set it on every check
 		{"tls_server_name", s.TLSServerName != "", secure, needsTLS, validateServerName(s.TLSServerName)},
 		{"ca_file", s.CAFile != "", secure, needsTLS, s.validateCAFile()},
 	} {
@@ -103,10 +103,10 @@ func (s Spec) Validate() error {
 	return errors.Join(errs...)
 }
 
-// OperatorOnlySetting names a setting of s that only an operator may use, or returns "". The agent reads
-// files and sends requests with its own privileges, so any other user's check must read no file and
-// change nothing: its method is safe, and no header overrides the method or unlocks a cloud's
-// metadata service.
+// OperatorOnlySetting names a setting of s that only an operator may use, or returns "". The agent
+// reads files and sends requests with its own privileges, so the check of an unprivileged user must
+// read no file and change nothing. Such a check must use GET or HEAD, and have no header that
+// overrides the method or grants access to a cloud's metadata service.
 func (s Spec) OperatorOnlySetting() string {
 	if s.CAFile != "" {
 		return "ca_file"

@@ -12,8 +12,9 @@ import (
 	"strings"
 )
 
-// A WorkerURL is the health check URL for the workers of an election. It contains the port of the
-// leader or of shard 0; shard i uses that port plus i.
+// A WorkerURL is the health check URL for the workers of an election: the process that the leader
+// runs, or one process for each shard. The URL contains the port of the leader or of shard 0; shard
+// i uses that port plus i.
 type WorkerURL struct{ base url.URL }
 
 // ParseWorkerURL parses and validates a health check URL. shards is the election's number of
@@ -54,8 +55,9 @@ func (w *WorkerURL) Spec(shard int) Spec {
 	return spec
 }
 
-// Probe probes the target of a valid Spec once, without Rise and Fall. It returns an error with the
-// reason if the result is critical. A warning is no error: a target that sheds load is alive.
+// Probe probes the target of a valid Spec once. The thresholds Spec.Rise and Spec.Fall do not
+// apply. It returns an error with the reason if the result is critical. A warning is no error: a
+// target that sheds load is alive.
 func Probe(ctx context.Context, s Spec) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -31,7 +31,7 @@ type Candidate struct {
 	// Only the event loop may use the fields below.
 	machine                     *rules.Machine
 	shards                      []shardResources
-	rosterPoster, requestPoster *poster // nil without a Board
+	rosterPoster, requestPoster *poster // nil without a Publisher
 	lastDecision                *rules.Decision
 	rollout                     rollout
 	shuttingDown                bool
@@ -75,11 +75,12 @@ func Start(ctx context.Context, cfg Config) (*Candidate, error) {
 func (c *Candidate) Plan() *rules.Plan { return c.plan.Load() }
 
 // Stop begins to shut the candidate down: its workers are taken out of load balancing and stopped,
-// and then their locks are released. Wait returns cause, unless the candidate was already ending.
+// and then their locks are released. Wait then returns cause, unless a shutdown had already begun.
 func (c *Candidate) Stop(cause error) { c.enqueue(func(time.Time) { c.beginShutdown(cause) }) }
 
-// WithdrawInstances takes the workers out of load balancing, for a caller that is about to stop them itself.
-// It returns when the agent has dropped their instances, or after rules.WithdrawWithin.
+// WithdrawInstances takes the workers out of load balancing, for a caller that is about to stop
+// them itself. It returns when the agent has dropped their instances, or after
+// rules.WithdrawTimeout.
 func (c *Candidate) WithdrawInstances() {
 	if !c.cfg.Service {
 		return
@@ -172,7 +173,7 @@ func (c *Candidate) readAgent(now time.Time) {
 	}
 }
 
-// agentMayRestart reports whether a restart of the agent would explain err.
+// agentMayRestart reports whether err is an error that a restarting agent causes.
 func agentMayRestart(err error) bool {
 	if p, ok := errors.AsType[*api.Problem](err); ok {
 		return p.Kind() == api.KindStopping || p.Kind() == api.KindNotJoined
@@ -210,7 +211,8 @@ func (c *Candidate) apply(d rules.Decision) {
 	}
 }
 
-// announce updates the Announcer if the claims or the state have changed since the last decision.
+// announce updates the Announcer if the claims (the owned shards) or the state have changed since
+// the last decision.
 func (c *Candidate) announce(d rules.Decision) {
 	last := c.lastDecision
 	c.lastDecision = &d

@@ -15,8 +15,8 @@ var startingBackoff = retry.Backoff{First: 50 * time.Millisecond, Max: time.Seco
 // defaultCheckInterval matches the default interval of the agent's health checks.
 const defaultCheckInterval = 10 * time.Second
 
-// CheckInterval returns interval, or its default if it is 0: short enough for three probes within
-// failAfter.
+// CheckInterval returns the time between probes: interval if it is positive, and otherwise a
+// default that is short enough for three probes within failAfter (see Check.FailAfter).
 func CheckInterval(interval, failAfter time.Duration) time.Duration {
 	switch {
 	case interval > 0:

@@ -8,7 +8,7 @@
 // The election NAME uses these locks:
 //
 //	NAME, or NAME/i      the leader, or shard i
-//	NAME/.candidates     the roster of candidates: shared; its number of slots encodes the number of shards
+//	NAME/.candidates     the roster (list of candidates): shared; its slot count encodes the shard count
 //	NAME/.requests       priorities and handover requests: shared
 package elector
 
@@ -37,16 +37,17 @@ type Locker interface {
 	Inspect(ctx context.Context, name string) (api.Lock, error)
 }
 
-// A Publisher publishes posts. A post is a short text that other processes can read, stored as the
-// command of a hold on a shared lock.
+// A Publisher publishes posts. A post is a short text that other processes can read, stored in the
+// Command field of a hold on a shared lock.
 type Publisher interface {
 	// Post publishes text on the lock name, without queueing. slots is the lock's maximum number of
 	// holders, or 0 for no limit. If the other holders use a different number, the error wraps
-	// ErrSlotsDiffer. A post must outlast the other locks of a process that dies or loses Redis.
+	// ErrSlotsDiffer. If the process dies or loses Redis, its posts must expire later than its
+	// other locks.
 	Post(ctx context.Context, name, node, text string, slots int) (Lock, error)
 }
 
-// ErrSlotsDiffer means that a Board has refused a post because of its number of slots.
+// ErrSlotsDiffer means that a Publisher has refused a post because of its number of slots.
 var ErrSlotsDiffer = errors.New("the other holders state another number of slots")
 
 // An Announcer announces a candidate by gossip, and provides a view of the other candidates.
@@ -70,7 +71,7 @@ type Term struct {
 type Result struct {
 	Outcome rules.Outcome
 	Reason  string // shown to the user
-	// EndsCandidate ends the candidate, with Err as its error.
+	// EndsCandidate shuts the whole candidate down, with Err as its error.
 	EndsCandidate bool
 	Err           error
 }
@@ -88,8 +89,8 @@ type Check struct {
 	// Probe returns nil if the worker of a shard is healthy. It must return when ctx ends.
 	Probe    func(ctx context.Context, shard int) error
 	Interval time.Duration // must be positive
-	// FailAfter is how long Probe may go without passing, from the start of the worker or the last
-	// pass, before the worker counts as failed. 0 disables the limit.
+	// FailAfter is how long Probe may keep failing before the worker counts as hung. It is measured
+	// from the last successful probe, or from the start of the worker. 0 disables the limit.
 	FailAfter time.Duration
 }
 
@@ -101,13 +102,13 @@ type Config struct {
 	Service       bool          // Announcer announces a service instance for each owned shard
 	Semaphore     bool          // Locker takes one of several slots
 	Priority      int           // in a leader election, a higher priority displaces a lower one
-	YieldInterval time.Duration // see rules.Config
+	YieldInterval time.Duration // the minimum time between two voluntary releases of shards
 
 	Locker    Locker
 	Publisher Publisher // if nil, only gossip detects a differing number of shards
 	Announcer Announcer // nil for an election without an agent; the Candidate closes it
-	// Retryable reports whether an error of Locker or Board is transient. Any other error ends the
-	// candidate.
+	// Retryable reports whether an error of Locker or Publisher is transient. Any other error ends
+	// the candidate.
 	Retryable func(error) bool
 	// DescribeError formats a transient error for the user. The text must not depend on the shard.
 	DescribeError func(error) string

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// postTimeout bounds the writing of a post, and a read of the roster.
+	// postTimeout bounds the writing of a post, and a read of the list of candidates.
 	postTimeout = 3 * time.Second
 	// postReleaseTimeout bounds the release of a post. A post that is not released expires.
 	postReleaseTimeout = 500 * time.Millisecond
@@ -17,7 +17,7 @@ const (
 
 var postBackoff = retry.Backoff{First: 250 * time.Millisecond, Max: time.Second}
 
-// A poster keeps one post (a text stored as a hold on a shared lock, see Board) up to date in
+// A poster keeps one post (a text stored as a hold on a shared lock, see Publisher) up to date in
 // Redis. It creates the new post before it releases the old one, so readers never see a gap.
 type poster struct {
 	post        func(ctx context.Context, text string) (Lock, error)
@@ -97,7 +97,7 @@ func (p *poster) run(ctx context.Context) {
 			continue
 		}
 		failures = 0
-		p.onPosted(desired) // a worker need not wait for the old post to go
+		p.onPosted(desired) // before the slow release of the old post, so a worker can start
 		replace(next, desired)
 	}
 }

@@ -13,12 +13,12 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// PostTTL returns the TTL for the posts (see Board) of a candidate whose locks have ttl. A lease is
-// renewed when two thirds of its TTL are left, so a post with twice the TTL outlasts every lock of
-// its process.
+// PostTTL returns the TTL for the posts (see Publisher) of a candidate whose locks have the time to
+// live ttl. A lease is renewed when two thirds of its TTL are left, so a post with twice the TTL
+// outlasts every lock of its process.
 func PostTTL(ttl time.Duration) time.Duration { return min(2*ttl, lockclient.MaxTTL) }
 
-// Redis implements Locker and Board on a direct connection to Redis.
+// Redis implements Locker and Publisher on a direct connection to Redis.
 type Redis struct {
 	client  *lockclient.Client
 	opts    []lockclient.Option
@@ -52,7 +52,7 @@ func (r *Redis) Inspect(ctx context.Context, name string) (api.Lock, error) {
 	return lockinfo.Lock(info), err
 }
 
-// Post implements Board.
+// Post implements Publisher.
 func (r *Redis) Post(ctx context.Context, name, node, text string, slots int) (Lock, error) {
 	opts := slices.Concat(withNode(r.opts, node), lockinfo.Sharing(slots, true), []lockclient.Option{lockclient.WithCommand(text)})
 	if r.postTTL.Load() == 0 {
@@ -72,7 +72,8 @@ func (r *Redis) Post(ctx context.Context, name, node, text string, slots int) (L
 	return post, nil
 }
 
-// SetLockTTL declares the TTL of the locks, which saves the first post two round trips.
+// SetLockTTL declares the TTL of the locks, so that the first Post need not spend two round trips
+// on measuring it.
 func (r *Redis) SetLockTTL(ttl time.Duration) { r.postTTL.Store(int64(PostTTL(ttl))) }
 
 func (r *Redis) tryAcquire(ctx context.Context, name string, opts []lockclient.Option) (*lockclient.Lock, error) {

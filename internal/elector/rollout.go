@@ -22,8 +22,9 @@ type rollout struct {
 
 // RestartWorkers performs a rolling restart of the running workers, each under its lock. The next
 // worker is stopped when the health check of the previous one has passed. If a new worker fails
-// before that, the remaining workers keep running. Another call starts over with the worker that is
-// not ready, so that a second bad deploy does not stop a second worker.
+// before that, the remaining workers keep running. A call during a rollout starts a new one,
+// beginning with the worker that is not ready yet. So a second bad deploy does not take down a
+// second worker.
 func (c *Candidate) RestartWorkers() { c.enqueue(c.beginRollout) }
 
 func (c *Candidate) beginRollout(now time.Time) {

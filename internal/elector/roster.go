@@ -10,14 +10,16 @@ import (
 	"github.com/peerhq/peer/internal/retry"
 )
 
-// The roster is a shared lock in Redis on which each candidate posts its eligibility (whether it is
-// fit for work). It also ensures that all candidates use the same number of shards.
+// The roster is the list of an election's candidates, stored as a shared lock in Redis. Each
+// candidate holds the lock, and publishes its eligibility as the text of its hold (a post). The
+// roster also ensures that all candidates use the same number of shards.
 const (
-	// The roster has rosterSlots slots plus one for each shard. Redis refuses a holder that states
-	// a different number, and no election has enough candidates to fill the slots.
+	// The roster has rosterSlots slots plus one for each shard. All holders of a lock must request
+	// the same number of slots, so a candidate with another number of shards is refused.
+	// rosterSlots is so large that the slots never run out.
 	rosterSlots = 1_000_000
-	// The time between two reads of the roster is rosterInterval plus rosterPerHolder for each
-	// candidate, so that all candidates together read it at most 50 times a second.
+	// The time between two reads of the roster is rosterInterval plus rosterIntervalPerCandidate
+	// for each candidate, so that all candidates together read it at most 50 times a second.
 	rosterInterval             = 2 * time.Second
 	rosterIntervalPerCandidate = 20 * time.Millisecond
 )
@@ -67,7 +69,7 @@ func (c *Candidate) onRosterError(err error) {
 		return
 	}
 	if c.cfg.Announcer != nil && agentMayRestart(err) {
-		return // the post went through the agent, whose absence says nothing about Redis
+		return // the agent that relays the post is down; Redis itself may be fine
 	}
 	c.enqueue(func(time.Time) {
 		transient := c.cfg.Retryable(err) || errors.Is(err, context.DeadlineExceeded)
@@ -86,7 +88,7 @@ func (c *Candidate) readRoster() (api.Lock, error) {
 }
 
 // watchRoster reads the roster periodically. The reads show whether this candidate reaches Redis,
-// and whether gossip sees the other candidates that reach it.
+// and whether gossip shows the other candidates that are listed there.
 func (c *Candidate) watchRoster() {
 	holders := 0
 	for retry.Sleep(c.ctx, rosterInterval+time.Duration(holders)*rosterIntervalPerCandidate) {

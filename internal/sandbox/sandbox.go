@@ -20,12 +20,13 @@ import (
 // dropInInstruction begins the instruction for overriding a setting of the unit.
 const dropInInstruction = "in `systemctl edit peer` add under [Service]"
 
-// LowPortHint is the cause and the fix if a process may not listen on a port below 1024. An ambient
-// capability has no effect unless the bounding set, which the packaged unit empties, has it too.
+// LowPortHint is the cause and the fix if a process may not listen on a port below 1024. It names
+// two settings, because an ambient capability must also be in the bounding set, and the packaged
+// unit empties that set.
 const LowPortHint = "a port below 1024 needs the capability CAP_NET_BIND_SERVICE: " + dropInInstruction +
 	" both AmbientCapabilities=CAP_NET_BIND_SERVICE and CapabilityBoundingSet=CAP_NET_BIND_SERVICE, or choose a higher port"
 
-// PortHint returns LowPort if that explains err, an error of listening at addr. Otherwise it
+// PortHint returns LowPortHint if that explains err, an error of listening at addr. Otherwise it
 // returns "".
 func PortHint(addr string, err error) string {
 	_, text, _ := net.SplitHostPort(addr)
@@ -52,7 +53,7 @@ func ProtectSystemHint(dir string) string {
 }
 
 // Hint returns the cause and the fix if the sandbox causes err, an error of using path. Otherwise
-// it returns "". After a write, path is the directory that has to be writable.
+// it returns "". For a failed write, path must be the directory that has to be writable.
 func Hint(path string, err error) string {
 	if err == nil || os.Getenv("INVOCATION_ID") == "" { // systemd sets it for each unit
 		return ""
@@ -62,7 +63,7 @@ func Hint(path string, err error) string {
 	return hintFromMounts(string(table), path, err)
 }
 
-// WriteHint is like Fix for a failed write. It takes the path from err, which must wrap an
+// WriteHint is like Hint for a failed write. It takes the path from err, which must wrap an
 // *fs.PathError.
 func WriteHint(err error) string {
 	e, ok := errors.AsType[*fs.PathError](err)
@@ -75,7 +76,7 @@ func WriteHint(err error) string {
 	return Hint(filepath.Dir(e.Path), err)
 }
 
-// hintFromMounts implements Fix for an absolute path, given a mount table in the format of
+// hintFromMounts implements Hint for an absolute path, given a mount table in the format of
 // proc_pid_mountinfo(5).
 func hintFromMounts(table, path string, err error) string {
 	m := mountOf(table, path)

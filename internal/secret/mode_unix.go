@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// hasPrivateMode reports whether only the owner has access to a file. If root owns the file, its group
-// may also read it.
+// hasPrivateMode reports whether only the owner has access to a file. If root owns the file, its
+// group may also read it.
 func hasPrivateMode(fi fs.FileInfo) bool {
 	shared := fi.Mode().Perm() & 0o077 // the permissions of the group and of others
 	if st, ok := fi.Sys().(*syscall.Stat_t); ok && st.Uid == 0 {

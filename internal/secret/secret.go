@@ -7,7 +7,7 @@
 //   - It belongs to root, and besides root only its group may read it (0640, 0440). This lets
 //     a service user read /etc/peer, and matches how systemd provides credentials.
 //   - A container runtime has mounted it, whatever its mode: it is on a read-only file system
-//     in memory (a Secret of Kubernetes, 0644; one of Docker Swarm, 0444), or it is a mount
+//     in memory (a Kubernetes Secret, 0644; a Docker Swarm secret, 0444), or it is a mount
 //     by itself (Docker Compose, subPath). Then the mount decides who sees it.
 //
 // On Windows the mode does not tell who may read a file, and every file counts as private.
@@ -54,7 +54,8 @@ func checkFileInfo(path string, fi fs.FileInfo) error {
 	return fmt.Errorf("%s is open to other users (mode %04o): chmod 600 %[1]s", path, fi.Mode().Perm())
 }
 
-// Read returns the text in a private file. It waits for the writer of a pipe.
+// Read returns the text in a private file. If path is a pipe, Read blocks until its writer closes
+// it.
 func Read(path string) ([]byte, error) {
 	b, fi, err := readFile(path)
 	if err == nil {
@@ -74,16 +75,16 @@ func ReadRegular(path string) ([]byte, error) {
 	return Read(path)
 }
 
-// ReadPassword returns the password in a private file, without the line ends around it. Spaces are part
-// of the password.
+// ReadPassword returns the password in a private file, without the line ends around it. Spaces are
+// part of the password.
 func ReadPassword(path string) (string, error) {
 	b, err := Read(path)
 	return strings.Trim(string(b), "\r\n"), err
 }
 
 // Token returns the bearer token in a file: one line, without the surrounding white space, which
-// HTTP cannot carry. It does not check that the file is private: only the server needs that, and
-// calls Exposed.
+// HTTP cannot carry. It does not check that the file is private: only the server requires that, and
+// it calls CheckPrivate itself.
 func Token(path string) (string, error) {
 	b, _, err := readFile(path)
 	b = bytes.TrimSpace(b)

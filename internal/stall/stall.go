@@ -2,10 +2,10 @@
 // long. It has no goroutine, clock or socket, so the simulation tests of package elector/rules can
 // run it against all their faults.
 //
-// A claim is a candidate's announcement that it owns a shard. A shard is in doubt from the time it
+// A claim is a candidate's announcement that it owns a shard. A shard is unstable from the time it
 // loses its owner, or its owner is known to be failing, until a claim has lasted long enough to
-// count as stable. The shard is stalled if the doubt lasts longer than any ordinary handover. A new
-// owner ends a stall at once, unless it is a suspect: a candidate where the shard has failed
+// count as stable. The shard is stalled if it stays unstable for longer than any ordinary handover.
+// A new owner ends a stall at once, unless it is a suspect: a candidate where the shard has failed
 // before.
 package stall
 
@@ -18,33 +18,34 @@ import (
 )
 
 const (
-	// Threshold is how long a shard may be in doubt before it is stalled. It exceeds the 20 s that a
-	// power loss costs with the default TTL, and leaves 5 s for gossip and the observation
-	// interval, so that a stall is reported within 30 s.
+	// Threshold is how long a shard may be unstable before it is stalled. It exceeds the 20 s that
+	// a failover takes with the default lock TTL after the owner loses power, and leaves 5 s for
+	// gossip and the observation interval, so that a stall is reported within 30 s.
 	Threshold = 25 * time.Second
-	// StableAfter is how long a claim must last to end a doubt. It equals the time after which the
-	// elector considers a worker stable.
+	// StableAfter is how long a claim must last to make its shard stable. It equals the time after
+	// which the elector considers a worker stable.
 	StableAfter = 10 * time.Second
-	// SuspectStableAfter replaces Proof for a candidate whose workers have failed. It outlasts a hang
-	// that --failover-after 20s ends.
+	// SuspectStableAfter replaces StableAfter for a candidate whose workers have failed. It is
+	// longer than 20 s, so that a hung worker that --failover-after 20s stops never counts as
+	// stable.
 	SuspectStableAfter = 25 * time.Second
 )
 
-// A Detector follows one election. Its zero value is ready for use.
+// A Detector detects the stalls of one election. Its zero value is ready for use.
 type Detector struct{ shards []shardState }
 
 type shardState struct {
-	fence         uint64 // the fence of the current claim; 0 without a claim
+	fence         uint64 // the fencing token of the current claim; 0 without a claim
 	owner         string // the ID of the claiming candidate
 	claimedAt     time.Time
 	unstableSince time.Time       // zero while the shard works
-	suspects      map[string]bool // the IDs of the candidates where it has failed during this doubt
+	suspects      map[string]bool // the IDs of the candidates where it has failed since unstableSince
 }
 
 // A Stall lists the stalled shards of an election.
 type Stall struct {
 	Shards []int
-	Since  time.Time // when the earliest of these shards came into doubt
+	Since  time.Time // when the earliest of these shards became unstable
 }
 
 // Observe records the live candidates of an election, and returns the stalled shards. shards is the
@@ -121,9 +122,9 @@ func (s *shardState) markStable() {
 	s.suspects = nil
 }
 
-// endedHealthy reports whether the claim to shard i that has just ended lasted long enough, and its
-// candidate reports no failure. This case matters because a recovered host passes a shard on as
-// soon as it considers the worker stable.
+// endedHealthy reports whether the previous claim to shard i ended without a failure: it lasted
+// about StableAfter or longer, and its candidate is not failing. A recovered host may hand a shard
+// over as soon as its worker is stable, before the Detector has seen the claim become stable.
 func (s *shardState) endedHealthy(now time.Time, i int, candidates []api.Candidate) bool {
 	const unobserved = 2 * time.Second // up to one observation interval at each end of the claim
 	ownerIsHealthy := func(c api.Candidate) bool {
@@ -169,14 +170,14 @@ func (d *Detector) pruneSuspects(candidates []api.Candidate) {
 	}
 }
 
-// thresholdWithoutAgent replaces After in Plain. It is shorter by the time of the two failures that a
-// candidate needs to know that it keeps failing.
+// thresholdWithoutAgent replaces Threshold in DetectWithoutAgent. It is shorter because a candidate
+// reports itself as failing only after two failures, which have already taken time.
 const thresholdWithoutAgent = 15 * time.Second
 
-// DetectWithoutAgent detects a stall in an election that no agent announces, from one reading of its lock and
-// its roster (the list of candidates in Redis). It returns when the stall began, or the zero time.
-// Only candidates that keep failing can stall such an election: any other candidate that reaches
-// Redis takes the lock.
+// DetectWithoutAgent detects a stall in an election that no agent announces, from one reading of
+// its lock and its roster (the list of candidates in Redis). It returns when the stall began, or
+// the zero time. Only candidates that keep failing can stall such an election: any other candidate
+// that reaches Redis takes the lock.
 func DetectWithoutAgent(now time.Time, lock, roster api.Lock) time.Time {
 	failingPosts := slices.DeleteFunc(slices.Clone(roster.Holds()), func(h api.LockHold) bool { return h.Command != string(api.IneligibleFailing) })
 	isFailingProcess := func(node string, pid int) bool {

@@ -16,7 +16,7 @@ import (
 	"github.com/peerhq/peer/internal/stall"
 )
 
-// observeInterval is how often stall.Watch expects to be called.
+// observeInterval is how often stall.Detector expects to be called.
 const observeInterval = time.Second
 
 // A Monitor watches the elections in gossip and detects stalled ones, whose shards stay

@@ -13,11 +13,11 @@ var ErrShardCount = errors.New("candidates disagree about the number of shards")
 // whether a sharded election of the same name is still running.
 const conflictPause = 5 * time.Second
 
-// admission is the state of a candidate's entry (its post) on the roster. The roster is a shared
-// lock in Redis that lists the candidates. It refuses a candidate whose number of shards differs
-// from that of the current holders.
+// admission is the state of a candidate's entry on the roster. Writing the entry is called posting.
+// The roster is a shared lock in Redis that lists the candidates. It refuses a candidate whose
+// number of shards differs from that of the current holders.
 type admission struct {
-	posted     string // the text of the post; empty without one
+	posted     string // the text of the entry; empty if there is none
 	everPosted bool   // the roster has admitted the candidate at least once
 	conflict   string // why the roster refuses the candidate, or empty
 	postFailed bool   // the last attempt to post failed for a reason other than a conflict
@@ -28,10 +28,10 @@ func (m *Machine) rosterText() string {
 	switch {
 	case !m.cfg.CanPost:
 		return ""
-	case m.failures.hostFailing: // also without the lock, so that agents see a crash loop
+	case m.failures.hostFailing: // posted even by a standby, so that agents see a crash loop
 		return Failing.String()
 	case !m.cfg.HasAgent && !m.shards[0].phase.holdsLock():
-		return "" // a standby without an agent costs Redis only its place in the queue
+		return "" // a standby without an agent does not post, to save load on Redis
 	}
 	return m.assessHost().String()
 }
@@ -53,9 +53,10 @@ func (m *Machine) mayStart() bool {
 	return m.admission.posted != "" || (m.admission.postFailed && !m.cfg.HasAgent)
 }
 
-// CheckShardCount returns an error if this candidate must exit because gossip shows a candidate with a
-// different number of shards. A newcomer always exits. A candidate that the roster has admitted
-// exits only if it meets an older, working group that the roster does not guard.
+// CheckShardCount returns an error if this candidate must exit because gossip shows a candidate
+// with a different number of shards. A candidate that has just started always exits. Once the
+// roster has admitted it, it exits only if the other candidate is older and owns shards, and one of
+// the two does not use the roster.
 func (m *Machine) CheckShardCount() error {
 	for _, c := range m.connectivity.view.Candidates {
 		if c.Shards == m.cfg.Shards {

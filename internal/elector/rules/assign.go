@@ -14,13 +14,13 @@ const None = -1
 // An Assignment maps shards to candidates. Each slice is indexed by shard, and contains candidate
 // indexes or None.
 type Assignment struct {
-	Holder []int // the candidate that claims the shard now; of several, the highest fence wins
+	Holder []int // the candidate that announces the shard as owned, with the highest fence
 	Owner  []int // the candidate that should own the shard
-	Backup []int // the candidate that should take over if Owner leaves
+	Backup []int // the standby: the candidate that should take over if Owner leaves
 }
 
-// AssignByIndex is the assignment algorithm of v0.3.0, which an election uses while it has a
-// candidate of that release. It considers only whether a candidate is draining, and a candidate
+// AssignByIndex is the assignment algorithm of v0.3.0. An election uses it while any of its
+// candidates runs that release. It considers only whether a candidate is draining, and a candidate
 // with too many shards keeps the shards with the lowest indexes.
 func AssignByIndex(shards int, candidates []api.Candidate) Assignment {
 	eligibilities := make([]Eligibility, len(candidates))
@@ -33,8 +33,8 @@ func AssignByIndex(shards int, candidates []api.Candidate) Assignment {
 	return a.withBackups(a.keepLowest(a.holders, a.bestHosts(None)))
 }
 
-// assignByAge spreads shards evenly. A candidate with too many keeps its oldest, so a shard that
-// has come from a failing host is the first to go again.
+// assignByAge spreads shards evenly. A candidate with too many shards keeps the ones that it has
+// held longest. So when a failed host recovers, the shards that were taken from it move first.
 func assignByAge(shards int, candidates []api.Candidate, eligibilities []Eligibility) Assignment {
 	a := newAssigner(shards, candidates, eligibilities)
 	return a.withBackups(a.keepOldest(a.bestHosts(None)))
@@ -44,8 +44,8 @@ func assignByAge(shards int, candidates []api.Candidate, eligibilities []Eligibi
 type assigner struct {
 	eligibilities []Eligibility // by host
 	seeds         []uint64      // by host: the seed for rendezvous hashing
-	holders       []int         // by shard: the host that claims it, or None
-	fences        []uint64      // by shard: the fence of that claim
+	holders       []int         // by shard: the host that holds it, or None
+	fences        []uint64      // by shard: the fencing token of that holder's lock
 }
 
 func newAssigner(shards int, candidates []api.Candidate, eligibilities []Eligibility) assigner {
@@ -133,7 +133,8 @@ func (a assigner) keepLowest(holders, hosts []int) []int {
 }
 
 // keepOldest returns the owner of each shard. Each of hosts gets an equal quota, and keeps its
-// oldest claims up to the quota. The remainder also goes to the oldest claims first.
+// longest-held shards up to the quota. If the shards do not divide evenly, the holders of the
+// oldest surplus shards get one more each.
 func (a assigner) keepOldest(hosts []int) []int {
 	owners := unassigned(len(a.holders))
 	if len(hosts) == 0 {
@@ -167,7 +168,7 @@ func (a assigner) keepOldest(hosts []int) []int {
 	return a.assignRest(owners, hosts, capacity)
 }
 
-// claimedByAge returns the shards that have a holder, oldest claim first. It sorts by fence, which
+// claimedByAge returns the shards that have a holder, longest-held first. It sorts by fence, which
 // is the time at which the lock was granted.
 func (a assigner) claimedByAge() []int {
 	var shards []int
@@ -180,8 +181,8 @@ func (a assigner) claimedByAge() []int {
 	return shards
 }
 
-// assignRest gives each shard without an owner to the highest-scoring host that has room. This is
-// rendezvous hashing, so candidates with slightly different views agree on most shards.
+// assignRest gives each shard without an owner to the highest-scoring host with spare capacity.
+// This is rendezvous hashing, so candidates with slightly different views agree on most shards.
 func (a assigner) assignRest(owners, hosts, capacity []int) []int {
 	for shard := range owners {
 		if owners[shard] != None {

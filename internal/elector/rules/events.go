@@ -29,8 +29,8 @@ func (m *Machine) OnView(view api.Election) {
 	m.planIsStale = true
 }
 
-// OnAgentLost records that the agent no longer announces this candidate. mayRestart is true if a
-// restart of the agent would explain the reason.
+// OnAgentLost records that the agent no longer announces this candidate. mayRestart is true if the
+// error, described by reason, is one that a restarting agent causes.
 func (m *Machine) OnAgentLost(now time.Time, reason string, mayRestart bool) {
 	c := &m.connectivity
 	if !c.agentUnavailable() {
@@ -101,12 +101,12 @@ func (m *Machine) OnNotGranted(now time.Time, shard int, reason string) {
 	}
 }
 
-// OnQueueRead records the result of the Look action, which reads a lock's queue. If the read failed,
-// failure describes the error and q is empty.
+// OnQueueRead records the result of the ReadQueue action, which reads a lock's queue. If the read
+// failed, failure describes the error and q is empty.
 func (m *Machine) OnQueueRead(now time.Time, shard int, q Queue, failure string) {
 	m.now = now
-	// Only a candidate that must yield reports a failed read. Other candidates learn of a Redis
-	// failure when they lose their lock or their roster entry.
+	// Only a candidate that must yield (hand its lock to a fitter waiter) reports a failed read.
+	// Other candidates learn of a Redis failure when they lose their lock or their roster entry.
 	mustYield := m.assessHost().Eligibility != Eligible && m.connectivity.redisError == ""
 	if failure != "" && failure != m.lastQueueError && mustYield {
 		m.notifyf(None, "failed to look for a successor, retrying: %s", failure)
@@ -140,7 +140,7 @@ func (m *Machine) OnWorkerHung(now time.Time, shard int, reason string) {
 	if s.phase != running {
 		return
 	}
-	// A hang counts as repeated failures, because it has already cost the time of many restarts.
+	// One hang reaches failureThreshold at once, because it has taken as long as many restarts.
 	s.pauseAfterRelease = m.pauseAfter(m.failures.record(now, shard, now.Sub(s.startedAt), failureThreshold, reason))
 	m.giveUp(shard, reason)
 }
@@ -170,8 +170,8 @@ func (m *Machine) OnWorkerEnded(now time.Time, shard int, outcome Outcome, reaso
 	}
 }
 
-// handleLostWorker tells the user that a worker has lost its lock. A leader pauses before it
-// campaigns again.
+// handleLostWorker tells the user that a worker has lost its lock. In a leader election it also
+// sets a pause before the candidate queues for the lock again.
 func (m *Machine) handleLostWorker(shard int, reason string) {
 	if !m.isLeaderElection() {
 		m.notifyf(shard, "%s", reason)
@@ -219,7 +219,7 @@ func (m *Machine) OnReleased(now time.Time, shard int) {
 	s := &m.shards[shard]
 	*s = shardState{
 		pausedUntil:  now.Add(s.pauseAfterRelease),
-		backupSince:  now.Add(-backupAfter), // the previous holder may queue as backup at once
+		backupSince:  now.Add(-backupAfter), // after a release, queue as the standby at once
 		readingQueue: s.readingQueue,
 		damping:      s.damping,
 	}

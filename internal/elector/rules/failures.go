@@ -12,7 +12,7 @@ const (
 	// failureThreshold is the number of consecutive failures after which a candidate leaves a shard
 	// to other candidates.
 	failureThreshold = 2
-	// stableAfter is the minimum time that a worker must run to count as stable ("proven").
+	// stableAfter is the minimum time that a worker must run to count as stable.
 	stableAfter = 10 * time.Second
 	// maxTimeToStable caps the time that a worker must run to count as stable. A worker that fails
 	// once an hour still does most of its work.
@@ -32,16 +32,16 @@ var (
 // A failureStreak records the consecutive failures of one shard's workers on this host.
 type failureStreak struct {
 	count int
-	// backoffCount counts the failures since the last worker that ran for stableAfter, including that
-	// worker's. Only these failures lengthen the pause.
+	// backoffCount is the number of failures that lengthen the backoff. It restarts at 1 when a
+	// worker fails after running for at least stableAfter.
 	backoffCount int
 	runTime      time.Duration // how long the last worker ran
 	trialAt      time.Time     // when the shard may be taken back from another host
-	reclaiming   bool          // the shard is being taken back, and not announced as failing
+	reclaiming   bool          // the shard is being taken back; its failures are not announced
 }
 
-// failureTracker records the failures of this candidate's workers, and schedules the trials in
-// which a failing host shows that it has recovered.
+// failureTracker records the failures of this candidate's workers, and schedules trials. In a
+// trial, a failing host runs a single shard to show that it has recovered.
 type failureTracker struct {
 	streaks          map[int]*failureStreak // by shard
 	isLeaderElection bool                   // the election has a single leader instead of shards
@@ -55,7 +55,8 @@ type failureTracker struct {
 	trial        int       // the shard of the current trial, or None
 }
 
-// record adds a failure of a worker that ran for lasted. The failure counts weight times.
+// record adds a failure of a worker that ran for runTime. It adds weight to the shard's count of
+// consecutive failures.
 func (f *failureTracker) record(now time.Time, shard int, runTime time.Duration, weight int, reason string) *failureStreak {
 	s := f.streaks[shard]
 	if s == nil {
@@ -78,9 +79,9 @@ func (f *failureTracker) record(now time.Time, shard int, runTime time.Duration,
 	return s
 }
 
-// trialPause returns the pause before a shard that has failed here is taken back. For a leader it
-// starts at twice the run time of the failed worker, so that hosts whose workers fail slowly do not
-// keep displacing each other.
+// trialPause returns the pause before a shard that has failed here is taken back. In a leader
+// election the pause starts at twice the run time of the failed worker, so that hosts whose workers
+// fail slowly do not keep displacing each other.
 func (f *failureTracker) trialPause(s *failureStreak) time.Duration {
 	backoff := trialBackoff
 	if f.isLeaderElection {
@@ -175,14 +176,14 @@ func (m *Machine) reclaimOne(failing []int) {
 	for _, shard := range failing {
 		if s := f.streaks[shard]; m.plan.heldElsewhere(shard) && m.reachedOrWakeAt(s.trialAt) {
 			s.reclaiming = true
-			m.wakeAt = m.now // step again for the next shard, in case the plan does not move this one
+			m.wakeAt = m.now // if the plan does not move this shard, the next step tries another
 			return
 		}
 	}
 }
 
-// stableAt returns when the running worker of a shard counts as stable. The time that it ran before
-// its host began to fail does not count.
+// stableAt returns when the running worker of a shard counts as stable. If the host is marked as
+// failing, the worker's run time is measured from that moment at the earliest.
 func (m *Machine) stableAt(shard int) time.Time {
 	from := m.shards[shard].startedAt
 	if m.failures.hostFailing && from.Before(m.failures.failingSince) {
@@ -194,15 +195,16 @@ func (m *Machine) stableAt(shard int) time.Time {
 	return from.Add(m.failures.timeToStable(shard))
 }
 
-// updateLeaderFailures makes a candidate whose leader worker keeps failing ineligible for a while. There is
-// no other shard for a trial, so the candidate simply becomes eligible again afterwards.
+// updateLeaderFailures makes a candidate whose leader worker keeps failing ineligible for a while.
+// There is no other shard for a trial, so the candidate simply becomes eligible again afterwards.
 func (m *Machine) updateLeaderFailures() {
 	f := &m.failures
 	f.hostFailing = f.keepsFailing(0) && !m.reachedOrWakeAt(f.streaks[0].trialAt)
 }
 
 // chooseTrial picks the shard for a failing host's trial, once the trial is due. It picks a shard
-// that has failed here and runs elsewhere, so a shard that fails everywhere disturbs no other.
+// that has failed here and runs on another host. So a shard that fails on every host never causes a
+// trial, and no healthy worker is interrupted for it.
 func (m *Machine) chooseTrial(failing []int) {
 	f := &m.failures
 	if m.assessHost().Eligibility != Eligible {

@@ -15,11 +15,11 @@ type Config struct {
 	HasAgent  bool // an agent announces the candidate by gossip; required with Shards
 	Service   bool // the workers are instances of a service
 	Semaphore bool // the lock has several holders, so no holder claims to be the owner
-	CanPost   bool // the candidate can post its eligibility and its priority in Redis
+	CanPost   bool // the candidate can publish its eligibility and its priority in Redis
 	Priority  int  // in a leader election, a higher priority displaces a lower one
 
-	// YieldInterval is the minimum time between two yields (voluntary releases of a shard). It spreads
-	// the starts of the workers at the successors.
+	// YieldInterval is the minimum time between two yields (voluntary releases of a shard). It
+	// spreads the starts of the workers at the successors.
 	YieldInterval time.Duration
 	Random        func() float64 // returns a number from 0 to 1, for jitter
 }
@@ -27,14 +27,15 @@ type Config struct {
 // An ActionKind is an operation that the driver performs for a shard.
 type ActionKind int
 
-// The kinds of actions. The names after a colon are the Machine methods that report the result.
+// The kinds of actions. The names after a colon are the Machine methods with which the driver
+// reports the result.
 const (
-	Acquire   ActionKind = iota // wait for the lock: Granted or NotGranted, and later LockLost
+	Acquire   ActionKind = iota // wait for the lock: OnGranted or OnNotGranted, later OnLockLost
 	Cancel                      // cancel the wait; the lock may still be granted
-	ReadQueue                   // read the lock's queue of waiters: Looked
-	Start                       // start the worker: Hung, Ended
+	ReadQueue                   // read the lock's queue of waiters: OnQueueRead
+	Start                       // start the worker: OnWorkerHung, OnWorkerEnded
 	Stop                        // stop the worker
-	Release                     // release the lock: Released
+	Release                     // release the lock: OnReleased
 	Notify                      // show Text to the user; Shard may be None
 )
 
@@ -42,10 +43,10 @@ const (
 type Action struct {
 	Kind  ActionKind
 	Shard int
-	Text  string // the message for Tell, or the reason for Stop
+	Text  string // the message for Notify, or the reason for Stop
 
-	IsReleaseReason bool // for Tell: Text is why the shard is given up
-	WithRoster      bool // for Look: also read the roster if the queue is not empty
+	IsReleaseReason bool // for Notify: Text is why the shard is given up
+	WithRoster      bool // for ReadQueue: if there are waiters, also read their eligibility
 }
 
 // A Decision is the result of a step.
@@ -58,8 +59,9 @@ type Decision struct {
 	State     api.CandidateState
 	Withdrawn bool
 
-	// RosterText and Request are the texts that the candidate should keep posted in Redis: its eligibility
-	// and its priority. An empty text means no post.
+	// The driver should keep these texts published in Redis. RosterText is the candidate's
+	// eligibility, for the roster (the list of candidates), and RequestText is its priority. An
+	// empty text removes the entry.
 	RosterText, RequestText string
 
 	WakeAt time.Time // when the next step is due without an event; zero for never
@@ -76,12 +78,12 @@ type Machine struct {
 
 	plan           *Plan
 	planIsStale    bool
-	lastAssessment assessment // the assessment of the previous step
+	lastAssessment assessment // the eligibility in the previous step
 
-	requestFirstSeen map[uint64]time.Time // keyed by the fence of the request's post
-	nextYield        time.Time            // the earliest time that is free for another yield
+	requestFirstSeen map[uint64]time.Time // by the fencing token of a priority request
+	nextYield        time.Time            // the earliest time for the next yield
 	started          bool                 // Step has been called
-	claimsWithdrawn  bool                 // Retire has been called
+	claimsWithdrawn  bool                 // WithdrawClaims has been called
 	leaving          bool                 // Leave has been called
 
 	// These are the last messages shown to the user, kept so that none is repeated.
@@ -186,7 +188,7 @@ func (m *Machine) claims() []api.Owned {
 // state returns the state that the candidate announces by gossip.
 func (m *Machine) state() api.CandidateState {
 	var state api.CandidateState
-	// A drain is left out, because the agent announces it itself, and sooner.
+	// The state leaves out a drain: the agent announces drains itself, and does so sooner.
 	if a := m.assess(); a.Eligibility > Drained {
 		state.Ineligible = api.Ineligibility(a.String())
 		state.Reason = a.reason
@@ -216,7 +218,7 @@ func (m *Machine) requestText() string {
 // replan recomputes the plan if any of its inputs has changed.
 func (m *Machine) replan() {
 	self := m.selfInView()
-	// State is nil if the agent is of v0.3.0, which does not pass it on to other candidates.
+	// State is nil if the agent runs v0.3.0, which does not gossip the states of candidates.
 	if self.State != nil {
 		self.State = new(m.state())
 		self.Draining = self.Drained || self.State.Ineligible != ""
@@ -267,7 +269,8 @@ func (m *Machine) notifyChanges() {
 }
 
 // notifyAgentChange tells the user when the agent becomes unavailable and when it returns. A
-// restart causes several errors that need no fix, so errors are shown only if the agent stays away.
+// restart causes several errors that need no fix, so errors are shown only if the agent stays
+// unavailable.
 func (m *Machine) notifyAgentChange() {
 	c := &m.connectivity
 	var text string

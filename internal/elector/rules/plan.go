@@ -11,16 +11,16 @@ import (
 // same view compute the same Plan. A Plan is immutable.
 type Plan struct {
 	Assignment
-	Candidates []api.Candidate // all with the same number of shards as Self, sorted by ID
+	Candidates []api.Candidate // sorted by ID; only those that agree on the number of shards
 	Self       int             // this candidate's index in Candidates
 
-	// legacy is true if any candidate or its agent is of v0.3.0, and so announces no state.
+	// legacy is true if any candidate or its agent runs v0.3.0, and so announces no state.
 	legacy bool
 }
 
 // newPlan computes the plan for the candidates in a view. self replaces this candidate's entry in
-// the view, because the agent may not know its latest claims yet. oldestStay is false only in tests
-// that disable ruleOldestStay.
+// the view, because the agent may not know yet which shards this candidate owns now. keepOldest is
+// false only in tests that disable ruleOldestStay.
 func newPlan(view []api.Candidate, self api.Candidate, keepOldest bool) *Plan {
 	p := new(Plan)
 	for _, c := range view {
@@ -62,8 +62,8 @@ func (p *Plan) failsAt(candidate, shard int) bool {
 	return found
 }
 
-// avoidFailures gives each shard that keeps failing at its owner to another candidate. These moves
-// do not count against the quotas, so no other shard moves.
+// avoidFailures gives each shard that keeps failing at its owner to another candidate. The shards
+// are not rebalanced afterwards, so no other shard moves.
 func (p *Plan) avoidFailures(eligibilities []Eligibility) {
 	for shard, owner := range p.Owner {
 		if p.failsAt(owner, shard) {
@@ -73,9 +73,9 @@ func (p *Plan) avoidFailures(eligibilities []Eligibility) {
 }
 
 // substitute returns the candidate with the best eligibility at which shard does not fail, or None.
-// The result may be a host that is marked as failing, because a shard that fails everywhere gives
-// that mark to a healthy host with no other shard. Ties go to the current holder, then to the
-// backup, and then to the highest hash score.
+// A host that is marked as failing is not excluded, because it may be healthy: a host also gets
+// that mark if its only shard fails on every host. Ties go to the current holder, then to the
+// backup (the shard's standby), and then to the highest hash score.
 func (p *Plan) substitute(shard int, eligibilities []Eligibility) int {
 	preference := func(c int) int {
 		switch c {
@@ -133,7 +133,7 @@ func (p *Plan) ownerID(shard int) string {
 	return p.Candidates[p.Owner[shard]].ID
 }
 
-// heldElsewhere reports whether another candidate claims shard.
+// heldElsewhere reports whether another candidate announces that it owns shard.
 func (p *Plan) heldElsewhere(shard int) bool {
 	return p.Holder[shard] != None && p.Holder[shard] != p.Self
 }

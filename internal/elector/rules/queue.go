@@ -9,11 +9,11 @@ import (
 )
 
 // A Queue is a snapshot from Redis of a lock's waiters and of the candidates' posts. A post is a
-// short text that a process publishes as the command of a shared lock hold, so it disappears with
-// the process.
+// short text that a process publishes by holding a shared lock. The text is stored in the Command
+// field of the hold, so it disappears with the process.
 type Queue struct {
 	Lock     api.Lock
-	Roster   api.Lock // posts with the candidates' eligibilities; empty if not read
+	Roster   api.Lock // one post per candidate, with its eligibility; empty if not read
 	Requests api.Lock // posts with priorities and handover requests; empty if not read
 }
 
@@ -65,9 +65,9 @@ func (q Queue) Priority(node string, pid int) (priority int, fence uint64) {
 	return 0, 0
 }
 
-// Eligibility returns the eligibility of a waiter: the worse of its roster post and its host's eligibility
-// in the gossip view. known is false if neither source mentions the waiter. A stale view is used
-// only for a waiter without a post.
+// Eligibility returns the eligibility of a waiter: the worse of its roster post and its host's
+// eligibility in the gossip view. known is false if neither source mentions the waiter. If stale is
+// true, the view is out of date, and is used only for a waiter without a post.
 func (q Queue) Eligibility(w api.LockWaiter, view api.Election, stale bool) (eligibility Eligibility, known bool) {
 	for _, post := range q.Roster.Holds() { // the newest is last
 		if post.Node == w.Node && post.PID == w.PID {

@@ -9,13 +9,13 @@ const (
 	ruleOnlyToWaiters                  // a lock holder yields only to a candidate that is in the lock's queue
 	ruleYieldToBetter                  // an ineligible lock holder yields to a fitter waiter
 	ruleGiveUpFailing                  // a shard whose worker keeps failing is left to other candidates
-	ruleSlowFailures                   // a worker's failure counts even after a long run
+	ruleSlowFailures                   // failures count as consecutive even after long runs
 	ruleFailingHost                    // a host whose workers all fail is ineligible
-	ruleTrial                          // a failing host must succeed on one shard before it gets more
-	ruleKeepOldest                     // a candidate with too many shards gives up its newest
-	ruleIsolation                      // a service's candidate that is cut off from gossip is ineligible
+	ruleTrial                          // a failing host must succeed on one shard before it gets more shards
+	ruleKeepOldest                     // a candidate with too many shards gives up the ones acquired last
+	ruleIsolation                      // a candidate cut off from gossip is ineligible to run a service
 	ruleShardCount                     // only candidates that agree on the number of shards run workers
-	ruleDamping                        // a shard that keeps coming back is yielded less often
+	ruleDamping                        // yields of a shard that bounces between candidates are delayed
 )
 
 func (m *Machine) enabled(r rule) bool { return m.disabled&r == 0 }

@@ -63,7 +63,7 @@ func TestHandover(t *testing.T) {
 	}
 }
 
-// Agents stop or are killed, one or several at a time, and are back within AgentRestart.
+// Agents stop or are killed, one or several at a time, and are back within AgentRestartGrace.
 func TestAgentRestartMovesNothing(t *testing.T) {
 	workers := func(w *world) []*worker {
 		var all []*worker

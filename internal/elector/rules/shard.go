@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	// backupAfter delays the backup, so that a shard's planned owner requests a free lock first.
+	// backupAfter is how long a shard's backup (the standby behind its planned owner) waits before
+	// it queues for the lock. The delay lets the planned owner request a free lock first.
 	backupAfter = 200 * time.Millisecond
 	// unownedAfter is how long a shard may be unowned before every candidate waits for it. A planned
 	// move takes a small fraction of this time.
@@ -43,7 +44,7 @@ type shardState struct {
 	// These fields apply while the lock is not held.
 	pausedUntil  time.Time // the lock is not requested before this time
 	backupSince  time.Time // zero unless the plan makes this candidate the backup
-	unownedSince time.Time // zero while a candidate claims the shard
+	unownedSince time.Time // zero while any candidate announces that it owns the shard
 
 	// These fields apply while the lock is held.
 	fence             uint64
@@ -57,13 +58,13 @@ type shardState struct {
 
 	// These fields track the holder's polling of the lock's queue for a successor.
 	readingQueue   bool
-	queueReadFence uint64 // the fence of the grant under which the last read began
+	queueReadFence uint64 // the value of fence when the last read began
 	queueWasRead   bool   // a read has finished since the grant
 	queue          *Queue // the result of the last read, until a step has used it
 	queueReads     int    // reads since the last change of the plan, for the backoff
 	nextQueueRead  time.Time
 
-	yieldAt time.Time // the time reserved for yielding this shard, or zero
+	yieldAt time.Time // when the lock is to be handed to a waiter, or zero
 	damping damping
 }
 
@@ -111,9 +112,9 @@ func (m *Machine) shouldQueue(i int) bool {
 	return m.isLeaderElection() || m.shouldQueueAsOwner(i) || backup || unowned
 }
 
-// shouldQueueAsOwner reports whether this candidate should wait for a shard as its planned owner. A plan with
-// a candidate of v0.3.0 ignores failures, so an owner at which the shard keeps failing holds back
-// on its own until its trial is due.
+// shouldQueueAsOwner reports whether this candidate should wait for a shard as its planned owner.
+// If any candidate runs v0.3.0, the plan ignores failures. An owner whose worker keeps failing then
+// stays out of the queue by itself, until its next attempt (a trial) is due.
 func (m *Machine) shouldQueueAsOwner(i int) bool {
 	if m.plan.Owner[i] != m.plan.Self {
 		return false
@@ -122,8 +123,9 @@ func (m *Machine) shouldQueueAsOwner(i int) bool {
 	return !isTrial || m.reachedOrWakeAt(m.failures.streaks[i].trialAt)
 }
 
-// isUnowned reports whether every candidate should wait for a shard, because it is unowned. A
-// candidate that has lost its agent cannot know that, and waits for all shards.
+// isUnowned reports whether a shard has had no owner for so long that every candidate should queue
+// for it. A candidate that has lost its agent cannot see the owners, and treats all shards as
+// unowned.
 func (m *Machine) isUnowned(i int) bool {
 	s := &m.shards[i]
 	if m.isLeaderElection() || !m.enabled(ruleUnownedShards) {
@@ -160,7 +162,7 @@ func (m *Machine) shouldQueueAsBackup(i int) bool {
 func (m *Machine) stepGranted(i int) {
 	s := &m.shards[i]
 	if m.admission.conflict != "" && !m.cfg.HasAgent {
-		m.admission.conflict = "" // the next grant asks the roster again
+		m.admission.conflict = "" // check the number of shards again after the next grant
 		s.pauseAfterRelease = conflictPause
 		s.phase = ended
 		return
@@ -216,7 +218,8 @@ func (m *Machine) stepRunning(i int) {
 	}
 	q := s.queue
 	s.queue = nil
-	// After an outage of Redis the others seem better only because they have noticed its end first.
+	// A holder does not yield because of its own Redis error. After an outage, other candidates may
+	// rank higher only because they have reconnected to Redis sooner.
 	if !m.mayHaveSuccessor(i) || m.connectivity.redisError != "" {
 		return
 	}
@@ -232,8 +235,8 @@ func (m *Machine) stepRunning(i int) {
 	}
 }
 
-// yield gives up a shard for a waiter. Yields are YieldGap apart: if this one is not due yet, yield
-// reserves a time and has the queue read again then.
+// yield gives up a shard for a waiter. Yields are YieldInterval apart: if this one is not due yet,
+// yield reserves a time and has the queue read again then.
 func (m *Machine) yield(i int, reason string) {
 	s := &m.shards[i]
 	if s.yieldAt.IsZero() {
@@ -275,8 +278,9 @@ func (m *Machine) withdraw(i int) {
 	m.planIsStale = true
 }
 
-// stepWithdrawing waits until the agent has dropped the instance of a worker. So a worker gets no
-// new requests while it stops, and a restarted one only when its check has passed again.
+// stepWithdrawing waits until the agent has removed the worker's service instance. It then stops or
+// restarts the worker. So a stopping worker gets no new requests, and a restarted worker gets none
+// until its health check passes.
 func (m *Machine) stepWithdrawing(i int) {
 	s := &m.shards[i]
 	inRotation := m.cfg.Service && !m.connectivity.agentUnavailable() &&

@@ -32,7 +32,7 @@ type scenario struct {
 	service    bool
 	priorities []int // each host's priority, or nil
 	oldAgents  int   // the number of hosts with an agent of v0.3.0
-	noPosts    bool  // the candidates have no Board
+	noPosts    bool  // the candidates have no Publisher
 	slowStop   time.Duration
 }
 

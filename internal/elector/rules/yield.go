@@ -13,8 +13,9 @@ const (
 	// PreemptAfter is how long a candidate must be eligible before it displaces a leader with a
 	// lower priority, so that a flapping host does not take the leadership each time.
 	PreemptAfter = 10 * time.Second
-	// undampedYields is how often a shard may be yielded and come back, with no change of any
-	// candidate's eligibility, before further yields are delayed.
+	// undampedYields is how many consecutive yields of one shard are not delayed. To yield is to
+	// release a lock voluntarily for a waiting candidate. A change of any candidate's eligibility
+	// resets the count.
 	undampedYields = 3
 )
 
@@ -22,23 +23,25 @@ var (
 	// queuePollBackoff is the time between two reads of a held lock's queue. A successor needs a
 	// round of gossip and a round trip to Redis to join the queue.
 	queuePollBackoff = retry.Backoff{First: 5 * time.Millisecond, Max: time.Second}
-	// declineBackoff delays the next decision after a lock was passed on unused. It starts at the time
-	// that gossip usually takes to deliver a claim.
+	// declineBackoff delays the next decision after a decline: the release of a newly granted lock
+	// without starting the worker. Its first delay is about the time that gossip takes to announce
+	// a new owner.
 	declineBackoff = retry.Backoff{First: 20 * time.Millisecond, Max: time.Second}
 	// yieldBackoff slows down two candidates that each consider the other the better one. This
-	// happens only while their views differ, as with a candidate of v0.3.0 whose agent is away.
+	// happens only while their views differ, for example when one runs v0.3.0 and has lost its
+	// agent.
 	yieldBackoff = retry.Backoff{First: 5 * time.Second, Max: 5 * time.Minute}
 )
 
-// needsRoster reports whether a read of a shard's queue should also read the roster, on which the
-// waiters post their eligibilities.
+// needsRoster reports whether a read of a shard's queue should also read the roster, the list in
+// Redis on which the candidates publish their eligibilities.
 func (m *Machine) needsRoster(shard int) bool {
 	return m.cfg.CanPost && m.holderEligibility(shard).Eligibility != Eligible
 }
 
-// holderEligibility returns the eligibility with which this candidate compares itself to the waiters for
-// a shard. A worker that already runs on a failing host is kept: it soon either fails too, or shows
-// that the host has recovered.
+// holderEligibility returns the eligibility with which this candidate compares itself to the
+// waiters for a shard. A worker that already runs on a failing host is kept: the worker soon either
+// fails too, or shows that the host has recovered.
 func (m *Machine) holderEligibility(shard int) assessment {
 	aboutToStart := m.shards[shard].phase == granted && m.failures.trial != shard
 	if m.cfg.HasAgent && m.failures.hostFailing && aboutToStart {
@@ -77,7 +80,8 @@ func (m *Machine) yieldReason(shard int, q Queue) string {
 	damped := m.shards[shard].damping.blocksYield(m.now)
 	for _, w := range q.Lock.Waiters {
 		eligibility, known := q.Eligibility(w, m.connectivity.view, m.connectivity.agentUnavailable())
-		// A leader's standby may run without --yield-on-drain, and so be unknown.
+		// A leader's standby may run without --yield-on-drain. Then neither gossip nor the roster
+		// lists it.
 		better := eligibility < own.Eligibility && (known || m.isLeaderElection())
 		// Two candidates that both post their eligibility agree on which is better, so they need no
 		// damping.
@@ -156,10 +160,10 @@ type damping struct {
 	yields    int
 	keepUntil time.Time // before this time the shard is yielded only on request
 
-	// A pass is a yield before the worker has started. Passes are counted separately: they
+	// A decline is a yield before the worker has started. Declines are counted separately: they
 	// interrupt no work, and mostly mean that one view is a few milliseconds behind.
 	declines    int
-	decideAfter time.Time // if the lock returns earlier, the decision waits for the views to agree
+	decideAfter time.Time // after a new grant, wait until then for the views to agree
 }
 
 // blocksYield reports whether the shard has moved too often to be yielded now.
@@ -188,8 +192,8 @@ func (m *Machine) countYield(shard int) {
 	}
 }
 
-// eligibilitiesChanged reports whether two plans differ in their candidates, or in the states that the
-// candidates announce. After such a change a yield does not count as a repetition.
+// eligibilitiesChanged reports whether two plans differ in their candidates, or in the states that
+// the candidates announce. Such a change resets the damping.
 func eligibilitiesChanged(before, after *Plan) bool {
 	return !slices.EqualFunc(before.Candidates, after.Candidates, func(a, b api.Candidate) bool {
 		return a.ID == b.ID && a.Draining == b.Draining && sameState(a.State, b.State)

@@ -101,8 +101,8 @@ func (j *Job) releaseUnused(held Hold) {
 }
 
 // acquireError converts an error from acquiring the lock to a message with an exit code.
-// --exit-on-timeout applies only if the lock is known to be held: if Redis does not answer, the
-// hosts must not skip their work silently.
+// --exit-on-timeout applies only if the lock is known to be held. It is often 0, so applying it to
+// an outage of Redis would make every host skip the job and report success.
 func (j *Job) acquireError(err error) error {
 	if err == nil {
 		return nil
@@ -150,10 +150,11 @@ func (j *Job) showWaiting(name string, position int, holder lockclient.Holder) {
 	j.Out.Note("%s is held by %s; %s in line", output.Cell(name), output.Cell(holder.String()), ordinal(position))
 }
 
-// runsUnder reports whether this process descends from the COMMAND for which holder has the lock.
-// It compares the inherited fence with the time of the grant, because a daemon that has outlived
-// its lock still has the environment variables, but with an old fence. A fence is the time of its
-// grant in µs, unless the clock of Redis was set back.
+// runsUnder reports whether this process descends from the COMMAND that holder runs under the lock.
+// Such a process inherits the lock's name and fence (fencing token) in its environment. The name
+// alone is no proof, because a daemon may have inherited it from an earlier grant, so the fence
+// must match the current grant. A fence is the time of its grant in µs, unless the clock of Redis
+// was set back.
 func (j *Job) runsUnder(name string, holder lockclient.Holder) bool {
 	return slices.ContainsFunc(j.Environ.EnclosingFences(name), func(fence int64) bool {
 		return holder.Since.UnixMilli() == fence/1000

@@ -12,10 +12,10 @@ import (
 // agentDialTimeout bounds connecting to the agent, which is usually on this host.
 const agentDialTimeout = 2 * time.Second
 
-// A leaseDialer dials the agent for one lease. If its first connection used the Unix socket, it
-// refuses all other networks. The API client would fall back to TCP while the socket is missing,
-// but over TCP a restarted agent cannot identify the user, and any user can listen on the port of a
-// stopped agent.
+// A leaseDialer dials the agent for the requests of one lock lease. If its first connection used
+// the Unix socket, it refuses all other networks. This keeps the API client from falling back to
+// TCP while the agent restarts. TCP is unsafe then: the new agent could not identify the user, and
+// any user can listen on the port of a stopped agent.
 type leaseDialer struct {
 	mu           sync.Mutex
 	firstNetwork string // the network of the first connection

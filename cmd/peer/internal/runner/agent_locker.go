@@ -27,8 +27,9 @@ import (
 // connection is open. COMMAND and its guard process inherit that connection, so the lock is
 // released when the last of these processes has ended, however it ended.
 //
-// If the agent restarts, this process resumes the lock through the new agent. If this process dies
-// after that, the guard stops COMMAND, and the lock expires.
+// If the agent restarts, this process resumes the lock through the new agent. A resumed lock is no
+// longer tied to the inherited connection. If this process then dies, the guard stops COMMAND, and
+// the lock expires.
 type agentLocker struct {
 	AgentPublisher
 	recorder *recorder
@@ -52,8 +53,8 @@ const agentRetryInterval = 250 * time.Millisecond
 // or two.
 const agentRestartWait = 3 * time.Second
 
-// acquire waits for the lock. If the agent goes away after it has answered, it may be restarting,
-// so acquire waits for it to return and then joins the queue again.
+// acquire waits for the lock. An agent that becomes unreachable after it has answered may be
+// restarting, so acquire waits for the agent to return and then joins the queue again.
 func (a agentLocker) acquire(ctx context.Context, j *Job) (Hold, error) {
 	deadline := time.Now().Add(j.Wait)
 	wait := j.Wait
@@ -105,7 +106,7 @@ func (a agentLocker) acquireOnce(ctx context.Context, j *Job, wait time.Duration
 		conn.raw, err = c.(syscall.Conn).SyscallConn()
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if h.leaseID == "" { // the last connection dialed before the grant carries the hold
+		if h.leaseID == "" { // the agent ties the lock to the last connection dialed before the grant
 			h.conn.closeFully()
 			h.conn = conn
 			conn.keepOpen = true
@@ -268,7 +269,7 @@ func (h *agentHold) readEvents(ctx context.Context, o api.LockOptions, result ch
 			onWait(e)
 		case e.Type == api.HoldLost:
 			h.markLost(errors.New(e.Reason))
-			<-ctx.Done() // an agent that stops releases the lock when the connection ends
+			<-ctx.Done() // keep the connection: a stopping agent releases the lock once it closes
 			return
 		case e.Type == api.HoldReleased:
 			return
@@ -302,8 +303,8 @@ func (h *agentHold) extend(e api.HoldEvent) {
 	}
 }
 
-// markLost marks the lock as lost, unless it is already released or lost. A broken connection also
-// causes a loss, unless the hold is resumed.
+// markLost marks the lock as lost, unless it is already released or lost. A broken connection to
+// the agent is also a loss, unless the client can resume the lock.
 func (h *agentHold) markLost(reason error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -353,7 +354,8 @@ func (h *agentHold) retryAcrossRestart(ctx context.Context, send func(context.Co
 	}
 }
 
-// releaseTimeout returns how long the release of held may take: longer while its agent may be restarting.
+// releaseTimeout returns how long the release of held may take: longer while its agent may be
+// restarting.
 func releaseTimeout(held Hold) time.Duration {
 	if h, ok := held.(*agentHold); ok && errors.Is(h.RenewErr(), errAgentAway) {
 		return max(baseReleaseTimeout, agentRestartWait)

@@ -13,13 +13,14 @@ import (
 )
 
 // An AgentPublisher inspects locks and publishes posts (texts stored as holds on a shared lock, see
-// elector.Board) through the agent of this host.
+// elector.Publisher) through the agent of this host.
 type AgentPublisher struct {
 	connector Connector
 	postTTL   time.Duration
 }
 
-// NewAgentPublisher returns an AgentBoard whose posts outlast locks with the time to live ttl.
+// NewAgentPublisher returns an AgentBoard for a candidate whose locks have the time to live ttl.
+// Its posts expire later than those locks.
 func NewAgentPublisher(connector Connector, ttl time.Duration) AgentPublisher {
 	return AgentPublisher{connector: connector, postTTL: elector.PostTTL(ttl)}
 }
@@ -38,9 +39,9 @@ func (a AgentPublisher) Inspect(ctx context.Context, name string) (api.Lock, err
 	return lock, err
 }
 
-// Post implements elector.Board. The post is a lease that this process renews, not a hold tied to a
-// connection: the agent would release such a hold as soon as this process dies, while its COMMANDs
-// may still be stopping. The lease also survives a restart of the agent.
+// Post implements elector.Publisher. The post is a lease that this process renews, not a hold tied
+// to a connection: the agent would release such a hold as soon as this process dies, while its
+// COMMANDs may still be stopping. The lease also survives a restart of the agent.
 func (a AgentPublisher) Post(ctx context.Context, name, _, text string, slots int) (elector.Lock, error) {
 	client, err := a.connector.Client(api.WithDialer(new(leaseDialer).dial))
 	if err != nil {

@@ -17,13 +17,15 @@ import (
 	"github.com/peerhq/peer/internal/elector/rules"
 )
 
-// yieldInterval spreads the moves of many shards, so that each successor starts on a free CPU. Stopping
-// one COMMAND and starting another takes about 20 ms of CPU time.
+// yieldInterval is the minimum time between two handovers of shards to other candidates. It keeps
+// the new COMMANDs from competing for the CPU as they start. Stopping one COMMAND and starting
+// another takes about 20 ms of CPU time.
 const yieldInterval = 40 * time.Millisecond
 
 // Elect implements `peer elect`. A leader candidate campaigns until it has run COMMAND once or,
-// with --restart, indefinitely. Shards run until a signal arrives. Elect waits for Redis or the
-// agent if they do not answer, because a supervisor would give up after a few failed starts.
+// with --restart, indefinitely. Shards run until a signal arrives. If Redis or the agent does not
+// answer, Elect waits instead of failing, because a supervisor such as systemd gives up after a few
+// failed starts.
 func Elect(ctx context.Context, connector Connector, j *Job, o ElectOptions) error {
 	sigs := catchSignals(o.OnHUP)
 	var prefixer *prefixer

@@ -47,7 +47,7 @@ func (c *commandRunner) leaderRunning() bool {
 }
 
 // forward forwards s, and reports whether a COMMAND got it. Terminating signals are not forwarded
-// to shards, which get a planned stop instead.
+// to shards, because the candidate shuts those down gracefully itself.
 func (c *commandRunner) forward(s os.Signal) bool {
 	if c.options.Shards > 0 && isTerminating(s) {
 		return false
@@ -96,9 +96,10 @@ func (c *commandRunner) withCallbacks(ctl Control) Control {
 	return ctl
 }
 
-// isTransientStartError reports whether err is a failure to start that a deploy may have caused,
-// and this candidate restarts its COMMANDs. The file was executable when this process began. If it
-// is still executable but has never run, the failure is permanent, such as a wrong #! line.
+// isTransientStartError reports whether err is a failure to start COMMAND that is worth retrying,
+// because a deploy may be replacing the executable. Only a candidate that restarts its COMMANDs
+// retries. The failure is transient if COMMAND has started before, or if its file is being written
+// or is no longer executable. Any other failure, such as a wrong #! line, is permanent.
 func (c *commandRunner) isTransientStartError(err error) bool {
 	failed, ok := errors.AsType[*guard.StartError](err)
 	restarts := c.options.Restart || c.options.Shards > 0 || c.options.OnHUP == HUPRestart

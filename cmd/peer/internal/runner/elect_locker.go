@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// electionLocker implements elector.Locker and elector.Board for `peer elect`. Its errors carry
+// electionLocker implements elector.Locker and elector.Publisher for `peer elect`. Its errors carry
 // exit codes.
 type electionLocker struct {
 	lockers  *lockerPool
@@ -75,10 +75,10 @@ func (l electionLocker) Post(ctx context.Context, name, node, text string, slots
 	return &postLock{post, locker}, nil
 }
 
-// handleError adds an exit code to an error of locker. If access was refused, it also reloads the
-// settings.
+// handleError adds an exit code to an error of locker. If access was refused, it also has the pool
+// open a new Locker, in case the password has changed.
 func (l electionLocker) handleError(err error, locker *sharedLocker) error {
-	if errors.Is(err, lockclient.ErrHeld) { // another process holds the shared lock of the posts exclusively
+	if errors.Is(err, lockclient.ErrHeld) { // a lock that candidates must share is held exclusively
 		return exit.WithCode(exit.Unavailable, err)
 	}
 	err = l.template.acquireError(err)
@@ -100,15 +100,16 @@ func (l *jobLock) Release(context.Context) error {
 	return l.job.release(l.Hold)
 }
 
-// A postLock is a post (see elector.Board) that keeps its Locker open until it is released.
+// A postLock is the shared lock hold that publishes a candidate's text (a post, see
+// elector.Publisher). It keeps its Locker open until the hold is released.
 type postLock struct {
 	elector.Lock
 	locker *sharedLocker
 }
 
 // Release releases the post. On a direct connection to Redis it does not wait for the answer,
-// because closing the connection releases the post too. This way an unresponsive Redis delays the
-// exit only once.
+// because closing the connection releases the post too. So an unresponsive Redis delays the exit by
+// the timeout for closing only, not by a second one here.
 func (p *postLock) Release(ctx context.Context) error {
 	if _, direct := p.locker.Locker.(redisLocker); direct {
 		go func() {

@@ -47,7 +47,7 @@ func newAgentRecorder(connector Connector) *recorder {
 	})
 }
 
-// recordRun records in the run history that COMMAND starts under the lock held. It returns nil if
+// recordRun records in the run history that COMMAND starts under held. It returns nil if
 // the history is disabled.
 func (j *Job) recordRun(held Hold) *recordedRun {
 	if j.NoHistory || j.recorder == nil {
@@ -88,7 +88,7 @@ func (j *Job) recordFailedStart(ctx context.Context, held Hold, err error) {
 // lostReport returns the final report of a run whose lock was lost.
 func lostReport(why error) api.RunReport {
 	if lost, ok := errors.AsType[*lockclient.LostError](why); ok && lost.Reason != nil {
-		why = lost.Reason // the run has the name and the fence already
+		why = lost.Reason // drop the lock's name and fence, which the record already has
 	}
 	return api.RunReport{Outcome: api.RunLost, Reason: why.Error()}
 }
@@ -96,7 +96,7 @@ func lostReport(why error) api.RunReport {
 // yieldedReport returns the final report of a run that peer stopped because of cause.
 func yieldedReport(cause error) api.RunReport {
 	report := api.RunReport{Outcome: api.RunYielded, Reason: stopErrorOf(cause).Reason}
-	if stopErrorOf(cause).Hung { // the reason may quote COMMAND's response, which must not be stored
+	if stopErrorOf(cause).Hung { // the reason may quote a health check's response; do not store it
 		report.Reason = "its check has not passed for the time of --failover-after"
 	}
 	return report

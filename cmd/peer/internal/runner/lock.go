@@ -34,13 +34,14 @@ var (
 	// connections after it. Together they delay the exit by less than a second.
 	baseReleaseTimeout = extendedInTests(600 * time.Millisecond)
 	closeTimeout       = extendedInTests(300 * time.Millisecond)
-	// leaveQueueTimeout bounds leaving the queue after a signal. A waiter that could not leave
-	// does not block the others.
+	// leaveQueueTimeout bounds the removal of this process from the lock's queue after a signal.
+	// Giving up is safe, because a stale entry does not block other waiters.
 	leaveQueueTimeout = extendedInTests(500 * time.Millisecond)
 )
 
-// extendedInTests returns d, unless PEER_TEST_EXIT_TIMEOUT has a longer duration. Tests that run
-// the program set it, because on a busy machine a healthy Redis misses these timeouts too.
+// extendedInTests returns d, unless PEER_TEST_EXIT_TIMEOUT is set to a longer duration. End-to-end
+// tests set the variable, because on a busy machine even a healthy Redis exceeds the timeouts
+// above.
 func extendedInTests(d time.Duration) time.Duration {
 	longer, err := time.ParseDuration(os.Getenv("PEER_TEST_EXIT_TIMEOUT"))
 	if err != nil {

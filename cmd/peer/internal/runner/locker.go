@@ -19,14 +19,14 @@ import (
 // A Locker acquires locks, directly in Redis or through the agent of this host.
 type Locker interface {
 	// acquire acquires j's lock, and waits as long as j allows. Near the front of the queue it
-	// starts the guard process in advance. It returns the errors of package lockclient or of the
-	// agent's client.
+	// starts the guard (the helper process that supervises COMMAND) in advance. It returns the
+	// errors of package lockclient or of the agent's client.
 	acquire(ctx context.Context, j *Job) (Hold, error)
 	// Inspect returns the holders and waiters of the lock name.
 	Inspect(ctx context.Context, name string) (api.Lock, error)
 	elector.Publisher
-	// history returns the recorder for the runs under this Locker's locks. Close also closes the
-	// recorder.
+	// history returns the recorder that writes the run history for this Locker's locks. Close also
+	// closes the recorder.
 	history() *recorder
 	Close() error
 }
@@ -61,8 +61,8 @@ func attachHold(cfg *guard.Config, held Hold) {
 	}
 }
 
-// OpenLocker returns a Locker for j. It uses Redis directly if this user can read the Redis settings,
-// and otherwise goes through the agent.
+// OpenLocker returns a Locker for j. It uses Redis directly if this user can read the Redis
+// settings, and otherwise goes through the agent.
 func (j *Job) OpenLocker(ctx context.Context, connector Connector) (Locker, error) {
 	if runtime.GOOS != "linux" && output.IsTerminal(j.Out.Stderr) {
 		j.Out.Note("on %s a child of COMMAND that starts its own session may outlive the lock, and so may COMMAND when the machine sleeps; see `peer help install`", runtime.GOOS)
@@ -112,14 +112,14 @@ func (r redisLocker) Inspect(ctx context.Context, name string) (api.Lock, error)
 	return r.publisher.Inspect(ctx, name)
 }
 
-// Post implements elector.Board.
+// Post implements elector.Publisher.
 func (r redisLocker) Post(ctx context.Context, name, node, text string, slots int) (elector.Lock, error) {
 	return r.publisher.Post(ctx, name, node, text, slots)
 }
 
 // acquireLock acquires the lock. If --wait is shorter than Redis may take to answer, it first tries
-// without queueing and with a longer timeout. This way a free lock is always obtained, and a held
-// lock and an unresponsive Redis have different exit codes.
+// without queueing and with a longer timeout. So even a short wait obtains a free lock. The caller
+// can also tell a held lock from an unresponsive Redis, which have different exit codes.
 func (r redisLocker) acquireLock(ctx context.Context, j *Job) (*lockclient.Lock, error) {
 	onWait := lockclient.OnWait(func(w lockclient.Waiting) {
 		if w.Position <= 2 { // the lock may be granted before position 1 is reported
@@ -142,8 +142,8 @@ func (r redisLocker) acquireLock(ctx context.Context, j *Job) (*lockclient.Lock,
 		tryCtx, cancel := context.WithTimeoutCause(ctx, redisReplyTimeout, errWaitTimeout)
 		defer cancel()
 		l, err := r.TryAcquire(tryCtx, j.Name, lockinfo.Sharing(j.Slots, j.Shared)...)
-		// A refusal may go away during the wait. An interrupted request is not retried, because it
-		// may have acquired the lock.
+		// If Redis was unavailable, it may recover during the wait. But a request whose connection
+		// broke (CauseCut) is not retried, because it may have acquired the lock.
 		u, ok := errors.AsType[*lockclient.UnavailableError](err)
 		refused := ok && u.Cause != lockclient.CauseCut && waitCtx.Err() == nil
 		tryErr = err

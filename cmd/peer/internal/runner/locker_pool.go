@@ -10,14 +10,15 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 )
 
-// minReopenInterval is the minimum time between two reloads of the settings. It is needed because
-// Redis refuses all shards of a process at about the same time.
+// minReopenInterval is the minimum time between two replacements of the Locker. After a password
+// change, the requests for all shards of an election fail at about the same time, and one
+// replacement is enough.
 const minReopenInterval = 250 * time.Millisecond
 
 // A lockerPool provides the Locker of a long-running process. When Redis or the agent refuses
-// access, the pool opens a new Locker, because the settings may contain a new password. The old
-// Locker is closed when its last lock is released: closing it earlier would release locks under
-// which a COMMAND runs.
+// access, the pool opens a new Locker, which reads the configuration again and may find a new
+// password. The old Locker is closed when its last lock is released: closing it earlier would
+// release locks under which a COMMAND runs.
 type lockerPool struct {
 	open    func() (Locker, error)
 	closing sync.WaitGroup // the goroutines that close replaced Lockers
@@ -54,7 +55,8 @@ func (p *lockerPool) get() *sharedLocker {
 	return p.current
 }
 
-// reopenIfRefused replaces the Locker used if its error err says that access was refused.
+// reopenIfRefused replaces the current Locker if err says that access was refused. used is the
+// Locker that returned err.
 func (p *lockerPool) reopenIfRefused(err error, used *sharedLocker) {
 	if code, _ := exit.CodeOf(err); code != exit.Refused || !p.mayReopen(used) {
 		return

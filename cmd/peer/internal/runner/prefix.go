@@ -35,7 +35,7 @@ type prefixer struct {
 }
 
 func newPrefixer(out *output.Printer) *prefixer {
-	if sameFile(out.Stdout, out.Stderr) { // use one descriptor: the kernel would interleave long lines of two
+	if sameFile(out.Stdout, out.Stderr) { // with two descriptors, the kernel could interleave long lines
 		return &prefixer{stdout: out.Stderr, stderr: out.Stderr}
 	}
 	return &prefixer{stdout: out.Stdout, stderr: out.Stderr}
@@ -47,7 +47,7 @@ func sameFile(a, b io.Writer) bool {
 		if !ok {
 			return nil
 		}
-		info, _ := file.Stat() // nil after an error, which equals no file
+		info, _ := file.Stat() // nil after an error, for which os.SameFile returns false
 		return info
 	}
 	return os.SameFile(stat(a), stat(b))
@@ -72,8 +72,8 @@ type prefixedOutput struct {
 	isShutDown bool
 }
 
-// open returns the files to which COMMAND writes. They stay the same until close, because a guard
-// process that was started in advance has inherited them.
+// open returns the files to which COMMAND writes. They stay the same until close, because COMMAND's
+// supervisor (the guard process) may be started in advance, and inherits them.
 func (o *prefixedOutput) open() (stdout, stderr *os.File, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

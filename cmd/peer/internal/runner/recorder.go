@@ -37,8 +37,9 @@ var (
 // errNoHistory means that the history cannot be written, and that retrying will not help.
 var errNoHistory = errors.New("no history is kept")
 
-// A recorder writes the runs of COMMAND to the history in the background. It never reports a
-// failure: the history must neither stop a job nor make cron send a mail.
+// A recorder writes the runs of COMMAND to the run history in Redis, in the background. A report is
+// one write of a run's record. Failures are silent: they must not stop a job, and under cron any
+// output causes a mail.
 type recorder struct {
 	send                func(ctx context.Context, held Hold, r api.RunReport) error
 	lastNumber          atomic.Uint64 // the sequence number of the latest run
@@ -46,7 +47,7 @@ type recorder struct {
 	writes              atomic.Uint64 // successful writes
 	closing             chan struct{}
 
-	mu           sync.Mutex // ensures that no goroutine joins endWriters once close waits for it
+	mu           sync.Mutex // ensures that no goroutine joins finalWriters once close waits for it
 	closed       bool
 	finalWriters sync.WaitGroup
 }

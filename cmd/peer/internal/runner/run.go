@@ -26,18 +26,18 @@ import (
 type Control struct {
 	Signals   <-chan os.Signal // signals to forward to COMMAND
 	OnStarted func()           // called once COMMAND has started
-	// Suspend is called when the terminal has stopped COMMAND with s. It calls warn before it
-	// stops this process too. If it is nil, COMMAND does not get the terminal.
+	// Suspend is called when the terminal has stopped COMMAND with s. It must call warn and then
+	// stop this process too. If Suspend is nil, COMMAND does not get the terminal.
 	Suspend func(g *guard.Guard, s syscall.Signal, warn func())
-	// GotSIGTERM reports whether this process has received SIGTERM, which the same sender may also
-	// have sent to COMMAND. It may be nil.
+	// GotSIGTERM reports whether this process has received SIGTERM. If so, the sender may have
+	// signalled COMMAND directly too. GotSIGTERM may be nil.
 	GotSIGTERM func() bool
 	// IsTransient reports whether a failure to start COMMAND is transient. It may be nil.
 	IsTransient func(error) bool
 }
 
-// Run runs COMMAND under the lock held until COMMAND ends, the lock is lost, or ctx ends. It
-// releases the lock once all processes of COMMAND are gone.
+// Run runs COMMAND under held, an acquired lock, until COMMAND ends, the lock is lost, or ctx ends.
+// It releases the lock once all processes of COMMAND are gone.
 //
 // When ctx ends, COMMAND gets SIGTERM, and SIGKILL after StopTimeout. Run then returns the cause of
 // ctx, unless the lock was lost first.
@@ -55,8 +55,8 @@ func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 		j.recordFailedStart(ctx, held, err)
 		return err
 	}
-	// The guard is dismissed only after the release: until then it must release the lock if this
-	// process dies.
+	// The guard is the helper process that supervises COMMAND. It is dismissed only after the lock
+	// is released, because it must release the lock if this process dies first.
 	defer g.Dismiss()
 	run := j.recordRun(held)
 	defer run.submit()
@@ -104,11 +104,11 @@ func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 }
 
 // lossReason returns the error for a COMMAND that was stopped because its lock was lost or about to
-// expire. lost and late are the results of supervise.
+// expire. lost and pastTermDeadline are the results of supervise.
 func (j *Job) lossReason(held Hold, lost, pastTermDeadline bool) error {
 	why := held.Err()
-	// At the deadline the guard itself closes the connection to the agent, so a hold that ends late
-	// is a symptom of the failed renewal.
+	// At the deadline the guard itself closes the connection to the agent, so ErrHoldEnded after
+	// that deadline is only a symptom of the failed renewal.
 	endedByGuard := pastTermDeadline && errors.Is(why, api.ErrHoldEnded)
 	if !lost || why == nil || errors.Is(why, lockclient.ErrReleased) || endedByGuard {
 		why = fmt.Errorf("lock %q could not be renewed in time", j.Name)
@@ -131,7 +131,7 @@ type transientStartError struct{ error }
 
 func (e transientStartError) Unwrap() error { return e.error }
 
-// startLocked starts COMMAND under the lock held. It also returns the deadlines that it passed to
+// startLocked starts COMMAND under held. It also returns the deadlines that it passed to
 // the guard.
 func (j *Job) startLocked(ctx context.Context, held Hold, ctl Control) (*guard.Guard, lockclient.Deadlines, error) {
 	for end := time.Now().Add(startRetryWindow); ; retry.Sleep(ctx, startRetryInterval) {
@@ -172,7 +172,7 @@ func (j *Job) stopTimeout(stop elector.StopError) (time.Duration, string) {
 	return cmp.Or(j.StopTimeout, j.Grace), "--stop-timeout"
 }
 
-// showKill tells the user if COMMAND, or a process that it has left, was killed.
+// showKill tells the user if COMMAND, or a process that it has left behind, was killed.
 func (j *Job) showKill(res guard.Result, stop elector.StopError) {
 	if !res.Killed {
 		return
@@ -328,8 +328,8 @@ func (j *Job) release(held Hold) error {
 	if j.recorder.writeCount() == writesBefore {
 		return err
 	}
-	// Redis is slow, and the release was queued behind a write to the history. That write must not
-	// make the release fail, so wait once more.
+	// Redis is slow, and the release was queued behind a write to the run history. That write must
+	// not make the release fail, so wait once more.
 	select {
 	case err = <-answer:
 	case <-time.After(timeout):
@@ -338,11 +338,12 @@ func (j *Job) release(held Hold) error {
 }
 
 // supervise waits until COMMAND and its descendants have ended. It forwards signals and renewed
-// deadlines to the guard, and stops COMMAND if the lock is lost or ctx ends. known contains the
-// deadlines that the guard already has.
+// deadlines to the guard, and stops COMMAND if the lock is lost or ctx ends. guardDeadlines
+// contains the deadlines that the guard already has.
 //
-// lost is true if the lock was lost, and late if the deadline for SIGTERM had passed by then.
-// cancelled is true if ctx ended while the lock was still held.
+// lost is true if the lock was lost. pastTermDeadline is true if the deadline for SIGTERM had
+// already passed at the time of the loss. cancelled is true if ctx ended while the lock was still
+// held.
 func (j *Job) supervise(ctx context.Context, held Hold, guardDeadlines lockclient.Deadlines, g *guard.Guard, ctl Control) (lost, pastTermDeadline, cancelled bool) {
 	poll := time.NewTimer(j.pollInterval(guardDeadlines, false))
 	defer poll.Stop()
@@ -364,7 +365,7 @@ func (j *Job) supervise(ctx context.Context, held Hold, guardDeadlines lockclien
 			wasFailing := renewErr != nil
 			isFailing := err != nil
 			if isFailing != wasFailing {
-				if output.IsTerminal(j.Out.Stderr) { // cron would send a mail about a job that succeeds
+				if output.IsTerminal(j.Out.Stderr) { // under cron, any output causes a mail
 					j.showRenewal(renewErr, err)
 				}
 				renewErr = err
@@ -394,7 +395,7 @@ func (j *Job) supervise(ctx context.Context, held Hold, guardDeadlines lockclien
 			})
 		}
 		if lost && !time.Now().Before(killAt) {
-			g.Kill() // in case the guard is stopped
+			g.Kill() // the guard itself may be suspended
 			killAt = time.Now().Add(killInterval)
 		}
 	}

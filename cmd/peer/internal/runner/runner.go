@@ -4,7 +4,7 @@
 // Lock, Elect and Watch implement `peer lock`, `peer elect` and `peer watch`. They take over the
 // signals and the terminal of the process. Their building blocks Job.Acquire and Job.Run do not: a
 // process may run many jobs at once, and stop each through its context. Package elector contains
-// the logic of elections, and package guard the helper process that supervises COMMAND.
+// the logic of elections, and package guard contains the helper process that supervises COMMAND.
 //
 // Returned errors carry an exit code; see package exit.
 package runner
@@ -30,13 +30,13 @@ import (
 type Job struct {
 	Name            string        // the name of the lock
 	WaitForever     bool          // wait for the lock without a time limit
-	Wait            time.Duration // how long to wait for the lock, unless Forever is set
+	Wait            time.Duration // how long to wait for the lock, unless WaitForever is set
 	TTL             time.Duration
 	MinHold         time.Duration // the minimum time for which the lock stays held after its grant
 	Slots           int           // the maximum number of holders of a semaphore, or 0
 	Shared          bool          // the lock allows any number of holders
 	TimeoutExitCode int           // the exit code if the lock is not obtained in time
-	ErrWithoutRedis error         // if set, returned instead of falling back to locking through the agent
+	ErrWithoutRedis error         // if set, OpenLocker fails with it instead of using the agent
 	NoHistory       bool          // do not record the runs in the history
 
 	Path            string // the path of the executable
@@ -54,8 +54,8 @@ type Job struct {
 
 	Out *output.Printer // prints messages to the user; its Name is the prefix of errors
 
-	member     string // this member's name, if other candidates look for it in the lock's queue
-	isShard    bool   // the job runs one of many shards; the caller keeps the lock for the next run
+	member     string // this member's name, shown in the lock's queue; empty for the default
+	isShard    bool   // the job runs a shard of an election; its lock outlasts a run
 	inElection bool   // the job runs a leader or a shard of an election
 
 	recorder *recorder // writes the run history; comes from the Locker that granted the lock
@@ -74,8 +74,8 @@ type Connector interface {
 	Client(opts ...api.Option) (*api.Client, error)
 	// Redis returns a direct lock client, or nil if locks must be acquired through the agent.
 	Redis(ctx context.Context, set func(*lockclient.Config)) (*lockclient.Client, error)
-	// ConfigErrorHint returns a hint if the agent's address may be wrong because its settings could not
-	// be read, and otherwise "".
+	// ConfigErrorHint returns a hint if the agent's address may be wrong because its settings could
+	// not be read, and otherwise "".
 	ConfigErrorHint() string
 }
 
@@ -108,7 +108,7 @@ const (
 // WatchOptions are the options of Watch. It watches Events if set, otherwise Members if set, and
 // otherwise Service.
 type WatchOptions struct {
-	Service string // the service to watch; in every mode also the guard's process title
+	Service string // the service to watch; also the title of the guard process
 	Query   api.ServicesQuery
 	Members bool
 	Events  []string      // event names, without duplicates
@@ -119,7 +119,7 @@ type WatchOptions struct {
 	Attempts int // the number of failed runs after which an event is dropped; 0 is unlimited
 }
 
-// ToClientHolder converts a lock holder of package api to its lockclient form.
+// ToClientHolder converts an api.LockHolder to a lockclient.Holder.
 func ToClientHolder(h *api.LockHolder) lockclient.Holder {
 	if h == nil {
 		return lockclient.Holder{}

@@ -26,8 +26,8 @@ const survivedAfter = 5 * time.Second
 // Signals catches the signals of this process, and remembers the ones that ask it to exit.
 type Signals struct {
 	raw      chan os.Signal // filled by package signal
-	filtered chan os.Signal // the caught signals, after they have been recorded
-	reloads  chan struct{}  // gets SIGHUP instead of received, if --on-hup makes it a reload
+	filtered chan os.Signal // the signals from raw, except SIGHUPs that go to reloads
+	reloads  chan struct{}  // gets each SIGHUP that --on-hup turns into a reload
 
 	mu          sync.Mutex
 	terminating syscall.Signal // the last SIGINT or SIGTERM
@@ -43,7 +43,7 @@ func catchSignals(onHUP HUPAction) *Signals {
 	guard.Catch(s.raw, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
 	guard.Catch(make(chan os.Signal, 1), syscall.SIGPIPE) // continue if the reader of stderr is gone
 	if onHUP != "" {
-		signal.Notify(s.raw, syscall.SIGHUP) // also under nohup
+		signal.Notify(s.raw, syscall.SIGHUP) // catch SIGHUP even if nohup has set it to be ignored
 	}
 	hupReloads := onHUP == HUPForward || onHUP == HUPRestart
 	go func() { // ends with the process
@@ -76,8 +76,8 @@ func (s *Signals) record(sig syscall.Signal, now time.Time) {
 
 // ExitSignal returns the signal that has asked this process to exit, or 0. err is the result of the
 // COMMAND that has just ended. After such a signal COMMAND must not be started again. SIGINT and
-// SIGTERM always count, because a COMMAND may take any time to stop. SIGHUP and SIGQUIT count
-// unless COMMAND has survived them.
+// SIGTERM are always requests to exit, however long COMMAND took to stop. SIGHUP and SIGQUIT are
+// such requests only if COMMAND died of the signal, or ended by itself within survivedAfter.
 func (s *Signals) ExitSignal(err error) syscall.Signal {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,9 +101,9 @@ func (s *Signals) gotSIGTERM() bool {
 	return s.terminating == syscall.SIGTERM
 }
 
-// ForegroundControl returns the Control for the only COMMAND of this process, which is about to start.
-// It catches the signals that a terminal sends to its foreground process group: this process is
-// in it until COMMAND starts, and in a pipeline also afterwards.
+// ForegroundControl returns the Control for the only COMMAND of this process, which is about to
+// start. It catches the signals that a terminal sends to its foreground process group. This process
+// belongs to that group until COMMAND starts or, if it is part of a pipeline, for the whole run.
 func (s *Signals) ForegroundControl() Control {
 	guard.Catch(s.raw, syscall.SIGCONT, syscall.SIGTSTP, syscall.SIGWINCH)
 	return Control{
@@ -119,8 +119,9 @@ func isTerminating(s os.Signal) bool {
 	return slices.Contains([]os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}, s)
 }
 
-// interruptsWait reports whether s interrupts a wait during which no COMMAND runs. It also suspends
-// the process group on ^Z, because this process keeps catching SIGTSTP after its first COMMAND.
+// interruptsWait reports whether s interrupts a wait during which no COMMAND runs. As a side effect
+// it suspends the process group on ^Z: once a COMMAND has run, this process catches SIGTSTP, so the
+// kernel no longer suspends it.
 func interruptsWait(s os.Signal) bool {
 	if s == syscall.SIGTSTP && hasShell() {
 		_ = syscall.Kill(0, syscall.SIGSTOP)
@@ -145,8 +146,8 @@ func sleepUnlessSignaled(sigs <-chan os.Signal, d time.Duration) syscall.Signal 
 	}
 }
 
-// DieBySignal kills this process with s, if s is a terminating signal. An exit code would not do: after
-// ^C, a shell aborts a script only if the interrupted program dies of the signal, and systemd
+// DieBySignal kills this process with s, if s is a terminating signal. An exit code would not do:
+// after ^C, a shell aborts a script only if the interrupted program dies of the signal, and systemd
 // treats the exit code 143 as a failure, but not a death by SIGTERM.
 //
 // typed is true if the signal was typed while COMMAND had the terminal. The rest of this process
@@ -183,7 +184,8 @@ func suspendJob(g *guard.Guard, s syscall.Signal, warn func()) {
 	warn()
 	stop := syscall.SIGSTOP
 	if s != syscall.SIGTSTP {
-		// COMMAND needs the terminal. SIGTTIN spares processes that ignore it, such as timeout.
+		// COMMAND needs the terminal. Unlike SIGSTOP, SIGTTIN leaves processes running that ignore
+		// it, such as timeout(1).
 		stop = syscall.SIGTTIN
 	}
 	_ = syscall.Kill(0, stop) // the whole group at once, because the shell resumes it at once

@@ -51,8 +51,8 @@ func (w *watcher) run(ctx context.Context) error {
 	failures := 0
 	runs := 0 // runs of COMMAND for the current trigger; a failed wait for the lock does not count
 	var retryTimer <-chan time.Time
-	// The first run is not delayed, and a permanent error in it ends the watch. An event never
-	// counts as the first run, because it may come much later.
+	// first marks the run at startup: --splay does not delay it, and a permanent error in it ends
+	// the watch. A watch of events has no such run, because its first event may come much later.
 	for first := len(w.Events) == 0; ; {
 		select {
 		case <-w.triggers.changed:
@@ -173,8 +173,8 @@ func (w *watcher) attempt(ctx context.Context, handledKey string) (current trigg
 	return current, true, err
 }
 
-// reapDaemons reaps daemons of earlier COMMANDs, which have become children of this
-// process. It must not be called while a COMMAND runs.
+// reapDaemons reaps the exited daemons of earlier COMMANDs. This process adopts such orphans as its
+// children. It must not be called while a COMMAND runs.
 func reapDaemons() {
 	for {
 		pid, err := syscall.Wait4(-1, nil, syscall.WNOHANG, nil)

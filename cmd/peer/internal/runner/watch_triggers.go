@@ -40,7 +40,7 @@ const maxQueuedEvents = 64
 // A triggerQueue watches the agent in its own goroutine, and queues the triggers for COMMAND. stop
 // ends the goroutine.
 type triggerQueue struct {
-	changed chan struct{} // signals that the result of next has changed; capacity 1
+	changed chan struct{} // signals that the result of peek has changed; capacity 1
 	failed  chan error    // receives the error that ends the watch; see follow
 
 	connector  Connector
@@ -129,13 +129,14 @@ func (q *triggerQueue) addEvent(t trigger, past bool) (skipped bool) {
 		return true
 	}
 	q.queue = append(q.queue, t)
-	if len(q.queue) == 1 { // otherwise done wakes the watcher, or a retry is pending
+	if len(q.queue) == 1 { // otherwise removeEvent wakes the watcher, or a retry is pending
 		q.wake()
 	}
 	return false
 }
 
-// removeEvent removes the event with this key from the queue after its last run. A snapshot stays queued.
+// removeEvent removes the event with this key from the queue after its last run. A snapshot stays
+// queued.
 func (q *triggerQueue) removeEvent(key string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -216,8 +217,8 @@ func (q *triggerQueue) reportStatus(status agentStatus, why error) {
 }
 
 // updates yields, for each snapshot or event, a function that adds it to the queue. Until the agent
-// has answered, source looks up the agent's address again after each error, because only a running
-// agent reveals which socket it uses.
+// has answered, updates looks up the agent's address again after each error, because the socket's
+// path may be known only once the agent runs.
 func (q *triggerQueue) updates(ctx context.Context, c *api.Client, o WatchOptions) iter.Seq2[func(*triggerQueue) error, error] {
 	return func(yield func(func(*triggerQueue) error, error) bool) {
 		start := time.Now()
@@ -241,8 +242,8 @@ func (q *triggerQueue) updates(ctx context.Context, c *api.Client, o WatchOption
 	}
 }
 
-// updatesFrom is like source, for one agent address. waited is true if no agent answered at the time
-// start.
+// updatesFrom is like updates, for one agent address. agentStartedLater is true if no agent
+// answered at the time start.
 func updatesFrom(ctx context.Context, c *api.Client, o WatchOptions, start time.Time, agentStartedLater bool) iter.Seq2[func(*triggerQueue) error, error] {
 	return func(yield func(func(*triggerQueue) error, error) bool) {
 		switch {
@@ -296,8 +297,9 @@ func followEvents(ctx context.Context, c *api.Client, names []string, start time
 	for _, name := range names {
 		handlers[name] = c.Handler(name)
 	}
-	// Senders wait only for a handler with an open stream, and a stream has one name. Each stream
-	// carries all events, so only the first is read: that keeps events of different names in order.
+	// A sender waits for this process's answer only if a stream is open for the event's name, so
+	// each name needs its own stream. But every stream delivers the events of all names. Only the
+	// first stream is used, which keeps the events in order; the others are drained.
 	var others sync.WaitGroup
 	defer others.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -314,7 +316,7 @@ func followEvents(ctx context.Context, c *api.Client, names []string, start time
 				handler := handlers[e.User.Name]
 				known := e.Instance == last.Instance && e.Seq <= last.Seq
 				age := time.Duration(e.User.AgeMS) * time.Millisecond
-				if known { // not for later events: the clock may have been set back since
+				if known { // add the time since the agent received it; unsafe for later events, as the clock may step
 					age += max(status.AsOf.Sub(e.At), 0)
 				}
 				knownAtStart := known && !agentStartedLater
@@ -371,8 +373,8 @@ func (q *triggerQueue) putMembers(m api.Members) error {
 	return q.putSnapshot(m, significant, fmt.Sprintf("PEER_WATCH_LIVE=%d", live))
 }
 
-// putSnapshot queues doc, as JSON, for COMMAND's standard input. Only a change of significant triggers
-// a run.
+// putSnapshot queues doc, as JSON, for COMMAND's standard input. significant is the part of doc
+// whose change triggers a run.
 func (q *triggerQueue) putSnapshot(doc, significant any, env ...string) error {
 	body, err := json.Marshal(doc)
 	if err != nil {

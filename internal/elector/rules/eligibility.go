@@ -11,8 +11,8 @@ import (
 // An Eligibility ranks how fit a candidate is to run workers. A lower value is better.
 type Eligibility int
 
-// The eligibilities, from best to worst. A drained host can still do the work and be reached by
-// clients, and an unreachable host can at least do the work.
+// The eligibilities, from best to worst. Drained ranks above Unreachable, because clients can still
+// reach a drained host. Unreachable ranks above Failing, because its workers still run.
 const (
 	Eligible Eligibility = iota
 	Drained
@@ -21,8 +21,8 @@ const (
 	NoRedis
 )
 
-// eligibilityNames are the names of the eligibilities in gossip and in the roster, the list of candidates
-// in Redis.
+// eligibilityNames are the names of the eligibilities in gossip and in the roster, the list of
+// candidates in Redis.
 var eligibilityNames = []string{
 	Eligible:    "eligible",
 	Drained:     string(api.IneligibleDrained),
@@ -33,8 +33,8 @@ var eligibilityNames = []string{
 
 func (s Eligibility) String() string { return eligibilityNames[s] }
 
-// parseEligibility parses the name of an eligibility. An unknown name, which a later release may send,
-// counts as Drained.
+// parseEligibility parses the name of an eligibility. An unknown name, which a later release may
+// send, counts as Drained.
 func parseEligibility(name string) Eligibility {
 	if name == "" {
 		return Eligible
@@ -67,22 +67,22 @@ func drained(c api.Candidate) bool {
 }
 
 const (
-	// AgentRestartGrace is how long the agent may be away before that counts as a drain. A restart by
-	// a package or a supervisor takes a few seconds.
+	// AgentRestartGrace is how long the agent may be unavailable before its candidate becomes
+	// Unreachable. A restart by a package or a supervisor takes a few seconds.
 	AgentRestartGrace = 10 * time.Second
 	// isolatedAfter is how long gossip must show a minority of the hosts before a candidate counts
-	// as isolated. It equals AgentRestart, because a candidate cannot distinguish its own isolation
-	// from a simultaneous restart of most other agents.
+	// as isolated. It equals AgentRestartGrace, because a candidate cannot distinguish its own
+	// isolation from a simultaneous restart of most other agents.
 	isolatedAfter = AgentRestartGrace
 )
 
 // connectivity tracks whether a candidate can reach its agent, the other candidates and Redis.
 type connectivity struct {
-	view api.Election // the agent's latest view; kept while the agent is away
+	view api.Election // the agent's latest view; kept while the agent is unavailable
 
 	agentLostAt     time.Time // zero while the agent is available
 	agentError      string
-	agentMayRestart bool // a restart would explain agentError
+	agentMayRestart bool // agentError is one that a restarting agent causes
 
 	// minoritySince is when gossip began to show fewer than half of the hosts on the roster, or
 	// zero.
@@ -94,8 +94,8 @@ type connectivity struct {
 
 func (c *connectivity) agentUnavailable() bool { return !c.agentLostAt.IsZero() }
 
-// observeRoster detects isolation: it compares the hosts on the roster, which all reach Redis, with
-// the hosts that gossip shows.
+// observeRoster detects isolation: it compares the hosts on the roster with the hosts that gossip
+// shows. The roster is in Redis, so a partition of gossip does not affect it.
 func (c *connectivity) observeRoster(now time.Time, roster api.Lock) {
 	hosts := map[string]bool{}
 	for _, h := range roster.Holds() {
