@@ -61,7 +61,7 @@ func (lk *locking) list(ctx context.Context) ([]api.Lock, error) {
 	infos, next, err := lk.client.Page(ctx, "", maxListedLocks)
 	locks := make([]api.Lock, len(infos))
 	for i, info := range infos {
-		locks[i] = lockinfo.Lock(info)
+		locks[i] = lockinfo.APILock(info)
 	}
 	if next != "" {
 		err = fmt.Errorf("only the first %d locks were read", maxListedLocks)
@@ -76,7 +76,7 @@ func (lk *locking) inspector() func(context.Context, string) (api.Lock, error) {
 	}
 	return func(ctx context.Context, name string) (api.Lock, error) {
 		info, err := lk.client.Inspect(ctx, name)
-		return lockinfo.Lock(info), err
+		return lockinfo.APILock(info), err
 	}
 }
 

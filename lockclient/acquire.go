@@ -105,15 +105,15 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 		}
 		sent = lease.Now()
 		reply := c.store.run(ctx, r.Acquire(r.ticket, c.requests.notifyTarget(r.channel), c.cfg.QuietAfterStart), 0)
-		r.mayBeInRedis = r.mayBeInRedis || reply.Unsure
+		r.mayBeInRedis = r.mayBeInRedis || reply.MayHaveRun
 		if reply.Err != nil {
 			return a, sent, reply.Err
 		}
 		a, err = script.DecodeAnswer(reply.Value)
-		if quiet, ok := errors.AsType[*script.QuietError](err); ok {
+		if quiet, ok := errors.AsType[*script.MinUptimeError](err); ok {
 			e := &backend.Error{Addr: c.store.Addr, Cause: string(CauseStarted), Fix: "wait", Err: quiet}
-			c.store.Refuses(e)
-			return a, sent, unavailable(e, "")
+			c.store.RecordRefusal(e)
+			return a, sent, asUnavailable(e, "")
 		}
 		if e, ok := errors.AsType[*script.LimitError](err); ok {
 			return a, sent, &SlotsError{Name: r.name, Asked: r.Limit, InUse: e.Limit, By: holderOf(script.Value{Meta: e.Other})}
@@ -121,10 +121,10 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 		r.mayBeInRedis = r.mayBeInRedis || err != nil || a.Held || r.Claim > 0
 		r.ticket = cmp.Or(a.Ticket, r.ticket)
 		sent = sent.Add(reply.Delay)
-		if a.Blocked() {
+		if a.IsForeignWithoutExpiry() {
 			err = c.foreignValueError(r)
 		}
-		if err != nil || !a.Held || attempt == maxLateGrants || sent.Add(lease.Trusted(r.TTL)).After(lease.Now()) {
+		if err != nil || !a.Held || attempt == maxLateGrants || sent.Add(lease.SafeDuration(r.TTL)).After(lease.Now()) {
 			return a, sent, err
 		}
 	}
@@ -136,7 +136,7 @@ func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 	c.store.Subscribe(r.channel)
 	var lastReported Waiting
 	for failures := 0; ; {
-		grant, ask, w, failure := c.requests.nextStep(r)
+		grant, retry, w, failure := c.requests.nextStep(r)
 		switch {
 		case c.closing.Load():
 			return nil, ErrClosed
@@ -145,11 +145,11 @@ func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 		case isFinal(failure):
 			return nil, failure
 		case grant.Fence != 0 && c.cfg.QuietAfterStart == 0: // otherwise only acquire.lua may grant
-			if l, err := c.acceptGrant(ctx, r, grant, w.Asked, r.Claim); !errors.Is(err, errLateGrant) {
+			if l, err := c.acceptGrant(ctx, r, grant, w.SentAt, r.Claim); !errors.Is(err, errLateGrant) {
 				return l, err
 			}
 			fallthrough
-		case grant.Fence != 0 || ask:
+		case grant.Fence != 0 || retry:
 			l, err := c.retryQueued(ctx, r)
 			switch {
 			case l != nil, isFinal(err) && ctx.Err() == nil, errors.Is(err, ErrNotReplicated):
@@ -162,12 +162,12 @@ func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 			}
 			continue
 		}
-		if failure == nil && w.Place.ExpiresIn < 0 && w.Place.Holder != "" {
+		if failure == nil && w.Queue.ExpiresIn < 0 && w.Queue.Holder != "" {
 			failure = errNoExpiry
 		}
 		r.reportRetry(failure)
 		if r.onWait != nil {
-			if current := (Waiting{w.Place.Position, decodeHolder(w.Place.Holder), c, r}); current != lastReported {
+			if current := (Waiting{w.Queue.Position, decodeHolder(w.Queue.Holder), c, r}); current != lastReported {
 				lastReported = current
 				r.onWait(current)
 				continue
@@ -206,11 +206,11 @@ var (
 // duration span, beginning no earlier than sent.
 func (c *Client) acceptGrant(ctx context.Context, r *request, g lease.Grant, sent lease.Moment, span time.Duration) (*Lock, error) {
 	now := lease.Now()
-	holder, ok := lease.Hold(now, sent, span, r.TTL)
+	holder, ok := lease.NewHolder(now, sent, span, r.TTL)
 	if !ok {
 		return nil, c.timeoutError(fmt.Errorf("%w: within %v", errLateGrant, span))
 	}
-	l := &Lock{c: c, r: r, acquiredAt: now.Time, fence: g.Fence, valueCtx: ctx, holder: holder}
+	l := &Lock{client: c, req: r, acquiredAt: now.Time, fence: g.Fence, valueCtx: ctx, leaseState: holder}
 	l.timer.Value = l
 	if r.Limit != script.Exclusive {
 		l.sharedValue = r.Value(g.Fence, g.Since)
@@ -226,7 +226,7 @@ func (c *Client) acceptGrant(ctx context.Context, r *request, g lease.Grant, sen
 		}
 	}
 	r.reportRetry(nil)
-	c.counts.acquired.Add(1)
+	c.counters.acquired.Add(1)
 	c.events.send(Event{Type: LockAcquired, Name: r.name, Fence: g.Fence, Took: l.acquiredAt.Sub(r.began)})
 	if lost != nil {
 		l.handleReportedLoss(lost)
@@ -247,15 +247,15 @@ func (c *Client) explainDeadline(ctx context.Context, r *request, err error) err
 	}
 	_, _, w, failure := c.requests.nextStep(r)
 	silence := time.Since(r.began)
-	if !w.Asked.IsZero() {
-		silence = lease.Now().Sub(w.Asked)
+	if !w.SentAt.IsZero() {
+		silence = lease.Now().Sub(w.SentAt)
 		if silence < r.Claim {
-			return &HeldError{Name: r.name, Holder: decodeHolder(w.Place.Holder), Position: w.Place.Position, Cause: cause}
+			return &HeldError{Name: r.name, Holder: decodeHolder(w.Queue.Holder), Position: w.Queue.Position, Cause: cause}
 		}
 	}
 	failure = cmp.Or(failure, r.lastRetryErr)
 	if h := c.store.Health(); failure == nil && !h.Up {
-		failure = unavailable(h.Err, "")
+		failure = asUnavailable(h.Err, "")
 	}
 	silence = silence.Round(time.Millisecond)
 	if u, ok := errors.AsType[*UnavailableError](failure); ok {

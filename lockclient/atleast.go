@@ -23,8 +23,8 @@ func (l *Lock) AtLeast(d time.Duration) error {
 	if l == nil {
 		return errNilLock
 	}
-	if d < 0 || d > MaxAtLeast || l.r.Limit != script.Exclusive {
-		return fmt.Errorf("keep lock %q for %v: %w: only an exclusive lock can be kept, for 0 to %v", l.r.name, d, ErrBadTTL, MaxAtLeast)
+	if d < 0 || d > MaxAtLeast || l.req.Limit != script.Exclusive {
+		return fmt.Errorf("keep lock %q for %v: %w: only an exclusive lock can be kept, for 0 to %v", l.req.name, d, ErrBadTTL, MaxAtLeast)
 	}
 	l.mu.Lock()
 	// Redis need not be asked if it has stored d already, or if the lease lasts longer anyway.
@@ -32,10 +32,10 @@ func (l *Lock) AtLeast(d time.Duration) error {
 	l.atLeast = d
 	l.mu.Unlock()
 	for failures := 0; !stored; failures++ {
-		err := l.c.renewer.renewNow(context.Background(), l, l.r.Keep(d))
+		err := l.client.renewer.renewNow(context.Background(), l, l.req.RenewAtLeast(d))
 		stored = err == nil
-		if !stored && (isFinal(err) || !l.c.store.backoff(l.Context(), failures)) {
-			return fmt.Errorf("keep lock %q for %v: %w", l.r.name, d, cmp.Or(l.Err(), err))
+		if !stored && (isFinal(err) || !l.client.store.backoff(l.Context(), failures)) {
+			return fmt.Errorf("keep lock %q for %v: %w", l.req.name, d, cmp.Or(l.Err(), err))
 		}
 	}
 	l.mu.Lock()
@@ -47,7 +47,7 @@ func (l *Lock) AtLeast(d time.Duration) error {
 // outlastsLease reports whether the time d after the grant lies beyond the end of the current
 // lease. The caller holds l.mu.
 func (l *Lock) outlastsLease(d time.Duration) bool {
-	return l.acquiredAt.Add(d).After(l.holder.Until.Time)
+	return l.acquiredAt.Add(d).After(l.leaseState.ValidUntil.Time)
 }
 
 // currentAtLeast returns the duration that was last passed to AtLeast.
@@ -66,9 +66,9 @@ func (l *Lock) Abandon() {
 		return
 	}
 	l.mu.Lock()
-	longer := l.outlastsLease(l.atLeast)
+	outlastsLease := l.outlastsLease(l.atLeast)
 	l.mu.Unlock()
-	if longer && !l.r.resumable() {
+	if outlastsLease && !l.req.resumable() {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
 		_ = l.Release(ctx) // the release makes Redis keep the lock until AtLeast has passed

@@ -31,7 +31,7 @@ type Client struct {
 	requests requestTable
 	renewer  renewer
 	events   *eventQueue
-	counts   counts
+	counters counters
 
 	closing atomic.Bool   // set when Close or Abandon begins
 	closed  chan struct{} // closed when the shutdown has finished
@@ -63,7 +63,7 @@ func (c *Client) open() (err error) {
 	cfg.OnMessage = c.requests.receive
 	cfg.OnChannel = c.requests.channelChanged
 	cfg.OnHealth = c.healthChanged
-	cfg.Probe = func() { _, _ = c.Mark(c.store.lifetime) }
+	cfg.ProbeWrite = func() { _, _ = c.Mark(c.store.lifetime) }
 	if c.store.Backend, err = backend.Open(cfg); err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (c *Client) open() (err error) {
 // Config.Redis stays open. A command that hangs in it is left to that client's timeouts.
 func (c *Client) Close() error {
 	c.shutdown(closeGrace, func(ctx context.Context, l *Lock) {
-		if l.r.resumable() {
+		if l.req.resumable() {
 			l.Abandon()
 			return
 		}
@@ -98,7 +98,7 @@ func (c *Client) Close() error {
 // until they expire. It returns when the last goroutine has ended. It is meant for tests,
 // and to cut short a Close that is running.
 func (c *Client) Abandon() {
-	c.events.mute()
+	c.events.discard()
 	c.store.Disconnect() // first, so that nothing more is sent
 	c.shutdown(0, func(_ context.Context, l *Lock) { l.markLost(ErrClosed, false) })
 }

@@ -203,7 +203,7 @@ func (c Config) backend() backend.Config {
 // database and the prefix. Clients with the same keyspace see the same locks. It is empty if URL
 // does not parse, or if Redis does not reveal its address, as a failover client does not.
 func (c Config) Keyspace() string {
-	addr, db := backend.Locate(c.Redis, c.URL)
+	addr, db := backend.AddrAndDB(c.Redis, c.URL)
 	if addr == "" {
 		return ""
 	}

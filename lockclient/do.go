@@ -18,7 +18,7 @@ func (c *Client) Do(ctx context.Context, name string, f func(context.Context, *L
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, l.finish(ctx)) }()
+	defer func() { err = errors.Join(err, l.releaseAfterRun(ctx)) }()
 	return l.run(ctx, f)
 }
 
@@ -65,7 +65,7 @@ func (c *Client) Elect(ctx context.Context, name string, lead func(context.Conte
 		attempt = 0
 		err = l.run(ctx, lead)
 		if ctx.Err() != nil || l.Err() == nil || !errors.Is(l.Err(), ErrLost) {
-			return errors.Join(cmp.Or(err, context.Cause(ctx)), l.finish(ctx))
+			return errors.Join(cmp.Or(err, context.Cause(ctx)), l.releaseAfterRun(ctx))
 		}
 		c.cfg.Logger.Warn("leadership lost; campaigning again", "lock", name, "fence", l.fence, "err", l.Err())
 		// Wait, because the cause of the loss may still exist.
@@ -83,9 +83,9 @@ func (l *Lock) run(ctx context.Context, f func(context.Context, *Lock) error) er
 	return f(inner, l)
 }
 
-// finish releases l after run has returned. It returns ErrClosed if Close has released l first.
-func (l *Lock) finish(ctx context.Context) error {
-	if errors.Is(l.Err(), ErrReleased) && l.c.closing.Load() {
+// releaseAfterRun releases l after run has returned. It returns ErrClosed if Close has released l first.
+func (l *Lock) releaseAfterRun(ctx context.Context) error {
+	if errors.Is(l.Err(), ErrReleased) && l.client.closing.Load() {
 		return ErrClosed
 	}
 	return l.Release(ctx)

@@ -167,9 +167,9 @@ func (e *UnavailableError) Error() string {
 // Unwrap returns ErrUnavailable and e.Err.
 func (e *UnavailableError) Unwrap() []error { return []error{ErrUnavailable, e.Err} }
 
-// unavailable converts a *backend.Error to an *UnavailableError, and returns any other error
+// asUnavailable converts a *backend.Error to an *UnavailableError, and returns any other error
 // unchanged. key is the lock's Redis key, or empty; it is added to the advice for CauseWrongType.
-func unavailable(err error, key string) error {
+func asUnavailable(err error, key string) error {
 	e, ok := err.(*backend.Error)
 	if !ok {
 		return err
@@ -186,15 +186,17 @@ func isFinal(err error) bool { return err != nil && backend.ActionOf(err) == bac
 
 // isTransient reports whether err, which is not nil, is a condition that Redis gets over by itself,
 // such as a failover.
-func isTransient(err error) bool { return !isFinal(err) && backend.ActionOf(err) != backend.Report }
+func isTransient(err error) bool {
+	return !isFinal(err) && backend.ActionOf(err) != backend.NeedsOperator
+}
 
 // timeoutError wraps err in an *UnavailableError with CauseTimeout. If err contains a
 // *backend.Error, it keeps its own cause.
 func (c *Client) timeoutError(err error) error {
 	if _, explained := errors.AsType[*backend.Error](err); explained {
-		return unavailable(err, "")
+		return asUnavailable(err, "")
 	}
-	return unavailable(&backend.Error{Addr: c.store.Addr, Cause: backend.CauseTimeout, Fix: backend.TimeoutFix, Err: err}, "")
+	return asUnavailable(&backend.Error{Addr: c.store.Addr, Cause: backend.CauseTimeout, Fix: backend.TimeoutFix, Err: err}, "")
 }
 
 var errForeign = errors.New("another program's value is where a lock belongs")
@@ -202,7 +204,7 @@ var errForeign = errors.New("another program's value is where a lock belongs")
 // foreignValueError returns the error for a lock whose key contains another program's value that
 // never expires.
 func (c *Client) foreignValueError(r *request) error {
-	return unavailable(&backend.Error{
+	return asUnavailable(&backend.Error{
 		Addr: c.store.Addr, Cause: backend.CauseWrongType, Action: backend.Final, Err: errForeign,
 		Fix: "it never expires: if it is another library's lock, give that an expiry; otherwise change the prefix, or delete the key",
 	}, r.Keys.Lock)

@@ -44,45 +44,45 @@ type eventQueue struct {
 }
 
 func startEvents(deliver func(Event)) *eventQueue {
-	e := &eventQueue{deliver: deliver, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	q := &eventQueue{deliver: deliver, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	if deliver == nil {
-		close(e.done)
-		return e
+		close(q.done)
+		return q
 	}
-	go e.loop()
-	return e
+	go q.loop()
+	return q
 }
 
-func (e *eventQueue) send(ev Event) {
-	if e.deliver == nil {
+func (q *eventQueue) send(ev Event) {
+	if q.deliver == nil {
 		return
 	}
 	ev.At = time.Now()
-	e.mu.Lock()
-	if !e.stopped {
-		e.queue = append(e.queue, ev)
+	q.mu.Lock()
+	if !q.stopped {
+		q.queue = append(q.queue, ev)
 	}
-	e.mu.Unlock()
-	e.signal()
+	q.mu.Unlock()
+	q.signal()
 }
 
-func (e *eventQueue) signal() {
+func (q *eventQueue) signal() {
 	select {
-	case e.wake <- struct{}{}:
+	case q.wake <- struct{}{}:
 	default:
 	}
 }
 
-func (e *eventQueue) loop() {
-	defer close(e.done)
-	for range e.wake {
-		e.mu.Lock()
-		queue := e.queue
-		stopped := e.stopped
-		e.queue = nil
-		e.mu.Unlock()
+func (q *eventQueue) loop() {
+	defer close(q.done)
+	for range q.wake {
+		q.mu.Lock()
+		queue := q.queue
+		stopped := q.stopped
+		q.queue = nil
+		q.mu.Unlock()
 		for _, ev := range queue {
-			e.deliver(ev)
+			q.deliver(ev)
 		}
 		if stopped {
 			return
@@ -90,19 +90,19 @@ func (e *eventQueue) loop() {
 	}
 }
 
-// mute drops all events that are not delivered yet, and later ones.
-func (e *eventQueue) mute() {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.stopped = true
-	e.queue = nil
+// discard drops all events that are not delivered yet, and later ones.
+func (q *eventQueue) discard() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.stopped = true
+	q.queue = nil
 }
 
 // stop delivers the events that were sent, and returns when the goroutine has ended.
-func (e *eventQueue) stop() {
-	e.mu.Lock()
-	e.stopped = true
-	e.mu.Unlock()
-	e.signal()
-	<-e.done
+func (q *eventQueue) stop() {
+	q.mu.Lock()
+	q.stopped = true
+	q.mu.Unlock()
+	q.signal()
+	<-q.done
 }

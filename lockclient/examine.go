@@ -61,7 +61,7 @@ func Examine(ctx context.Context, cfg Config) (Server, error) {
 	for i := range 3 {
 		took, err := c.store.Ping(ctx)
 		if err != nil {
-			return s, unavailable(err, "")
+			return s, asUnavailable(err, "")
 		}
 		if i == 0 || took < s.RoundTrip {
 			s.RoundTrip = took
@@ -81,7 +81,7 @@ func Examine(ctx context.Context, cfg Config) (Server, error) {
 	if nearlyFull(s.Facts) {
 		s.Keys = c.countKeys(ctx)
 	}
-	return s, unavailable(err, "")
+	return s, asUnavailable(err, "")
 }
 
 // nearlyFull reports whether Redis uses four fifths of its maxmemory.

@@ -11,7 +11,7 @@ import (
 func (l *Lock) Oversleep() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.holder.Until = lease.Now()
+	l.leaseState.ValidUntil = lease.Now()
 }
 
 // SetLookup says how c.Dial resolves names.

@@ -45,7 +45,7 @@ func (l *Lock) Handle() Handle {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.c.handle(l.r, l.sharedValue, l.atLeast)
+	return l.client.handle(l.req, l.sharedValue, l.atLeast)
 }
 
 // Handle returns a Handle for the waiter and for the lock that it may get. Releasing it
@@ -58,7 +58,7 @@ func (w Waiting) Handle() Handle {
 }
 
 // handle returns the Handle of the request r. value and keep become handle.Value and handle.Keep.
-func (c *Client) handle(r *request, value string, keep time.Duration) Handle {
+func (c *Client) handle(r *request, value string, atLeast time.Duration) Handle {
 	cfg := &c.cfg
 	if cfg.Dial != nil || cfg.TLS != nil || cfg.Redis != nil {
 		return Handle{&handle{Name: r.name, Empty: true}}
@@ -71,7 +71,7 @@ func (c *Client) handle(r *request, value string, keep time.Duration) Handle {
 	}
 	return Handle{&handle{
 		URL: cfg.URL, Username: cfg.Username, ServerName: cfg.ServerName, Paths: paths, Files: cfg.files.Contents(), Prefix: cfg.Prefix,
-		Name: r.name, ID: r.ID, Value: value, TTL: r.TTL, Keep: keep,
+		Name: r.name, ID: r.ID, Value: value, TTL: r.TTL, Keep: atLeast,
 	}}
 }
 
@@ -112,7 +112,7 @@ func (h Handle) Release(ctx context.Context, dead <-chan struct{}) error {
 
 func (h *handle) release(ctx context.Context, dead <-chan struct{}) error {
 	c, err := Start(Config{
-		URL: h.URL, Username: h.Username, ServerName: h.ServerName, Prefix: h.Prefix, TTL: h.TTL, files: backend.FilesWith(h.Paths, h.Files),
+		URL: h.URL, Username: h.Username, ServerName: h.ServerName, Prefix: h.Prefix, TTL: h.TTL, files: backend.PreloadedFiles(h.Paths, h.Files),
 	})
 	if err != nil {
 		return err
@@ -130,7 +130,7 @@ func (h *handle) release(ctx context.Context, dead <-chan struct{}) error {
 	r := script.Request{ID: h.ID, Keys: script.KeysOf(h.Prefix, h.Name)}
 	for failures := 0; ; failures++ {
 		switch err := outcomeErr(c.store.run(ctx, r.Leave(h.Value, h.Keep), 0)); {
-		case err == nil, notHeld(err):
+		case err == nil, isNotHeld(err):
 			return nil
 		case isFinal(err), !c.store.backoff(ctx, failures):
 			return err

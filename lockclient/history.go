@@ -63,7 +63,7 @@ func (c *Client) newestRuns(ctx context.Context, q HistoryQuery) (runs []Run, mo
 	history := script.HistoryOf(c.cfg.Prefix)
 	limit := cmp.Or(q.Limit, 1000)
 	// index alternates between a lock's name and the time of its last write.
-	index, err := c.runForStrings(ctx, history.Names(q.Name))
+	index, err := c.evalStrings(ctx, history.Names(q.Name))
 	if err != nil {
 		return nil, false, err
 	}
@@ -95,7 +95,7 @@ func (c *Client) newestRuns(ctx context.Context, q HistoryQuery) (runs []Run, mo
 
 // runsOf reads at most perName runs of each named lock. A run with no recorded end is RunRunning.
 func (c *Client) runsOf(ctx context.Context, names []string, perName int) ([]Run, error) {
-	texts, err := c.runForStrings(ctx, script.HistoryOf(c.cfg.Prefix).Runs(names, perName))
+	texts, err := c.evalStrings(ctx, script.HistoryOf(c.cfg.Prefix).Runs(names, perName))
 	var runs []Run
 	for i := range min(len(texts), len(names)) {
 		for _, r := range script.DecodeRuns(texts[i]) {
@@ -108,8 +108,8 @@ func (c *Client) runsOf(ctx context.Context, names []string, perName int) ([]Run
 	return runs, err
 }
 
-// A grant is one hold of one lock.
-type grant struct {
+// A holdKey is one hold of one lock.
+type holdKey struct {
 	name  string
 	fence uint64
 }
@@ -117,14 +117,14 @@ type grant struct {
 // markVanished sets the outcome RunVanished for each run that has no recorded end, although its
 // hold has ended or a newer run has begun under that hold.
 func (c *Client) markVanished(ctx context.Context, runs []Run) error {
-	held, err := c.grantsOf(ctx, namesWith(runs, RunRunning))
+	held, err := c.currentHolds(ctx, namesWith(runs, RunRunning))
 	if err != nil {
 		return err
 	}
-	vanished := map[grant][]*Run{}
+	vanished := map[holdKey][]*Run{}
 	for i := range runs {
 		run := &runs[i]
-		g := grant{run.Name, run.Fence}
+		g := holdKey{run.Name, run.Fence}
 		if run.Outcome == RunRunning && !held[g] {
 			run.Outcome = RunVanished
 			vanished[g] = append(vanished[g], run)
@@ -138,7 +138,7 @@ func (c *Client) markVanished(ctx context.Context, runs []Run) error {
 			return err
 		}
 		for _, reread := range again {
-			for _, run := range vanished[grant{reread.Name, reread.Fence}] {
+			for _, run := range vanished[holdKey{reread.Name, reread.Fence}] {
 				if run.number == reread.number && reread.Outcome != RunRunning {
 					*run = reread
 				}
@@ -160,9 +160,9 @@ func namesWith(runs []Run, outcome RunOutcome) []string {
 	return slices.Compact(names)
 }
 
-// grantsOf returns the current holds of the named locks.
-func (c *Client) grantsOf(ctx context.Context, names []string) (map[grant]bool, error) {
-	held := map[grant]bool{}
+// currentHolds returns the current holds of the named locks.
+func (c *Client) currentHolds(ctx context.Context, names []string) (map[holdKey]bool, error) {
+	held := map[holdKey]bool{}
 	for batch := range slices.Chunk(names, inspectBatch) {
 		var cmds []backend.Command
 		for _, name := range batch {
@@ -172,10 +172,10 @@ func (c *Client) grantsOf(ctx context.Context, names []string) (map[grant]bool, 
 		for i, r := range c.store.DoAll(ctx, cmds) {
 			info, err := decodeInspect(batch[i], r)
 			if err != nil {
-				return nil, unavailable(err, "")
+				return nil, asUnavailable(err, "")
 			}
 			for _, hold := range info.Holds {
-				held[grant{info.Name, hold.Fence}] = true
+				held[holdKey{info.Name, hold.Fence}] = true
 			}
 		}
 	}
@@ -193,7 +193,7 @@ type RunSummary struct {
 // RunSummaries returns the summaries of at most 200 names, in one round trip. Beyond that number,
 // Redis drops summaries of KindJob first, and otherwise the least recently used.
 func (c *Client) RunSummaries(ctx context.Context) ([]RunSummary, error) {
-	texts, err := c.runForStrings(ctx, script.HistoryOf(c.cfg.Prefix).Summaries())
+	texts, err := c.evalStrings(ctx, script.HistoryOf(c.cfg.Prefix).Summaries())
 	if err != nil {
 		return nil, fmt.Errorf("read the history: %w", err)
 	}
@@ -205,11 +205,11 @@ func (c *Client) RunSummaries(ctx context.Context) ([]RunSummary, error) {
 	return all, nil
 }
 
-// runForStrings runs a script that returns a list of strings.
-func (c *Client) runForStrings(ctx context.Context, call script.Call) ([]string, error) {
+// evalStrings runs a script that returns a list of strings.
+func (c *Client) evalStrings(ctx context.Context, call script.Call) ([]string, error) {
 	r := c.store.run(ctx, call, 0)
 	if r.Err != nil {
 		return nil, r.Err
 	}
-	return script.DecodeTexts(r.Value)
+	return script.DecodeStrings(r.Value)
 }

@@ -102,7 +102,7 @@ func (c *Client) Page(ctx context.Context, after string, limit int) (infos []Inf
 		return nil, "", fmt.Errorf("list locks: limit %d: want at least 1", limit)
 	}
 	if infos, err = c.list(ctx, after, limit); err != nil {
-		return nil, "", fmt.Errorf("list locks: %w", unavailable(err, ""))
+		return nil, "", fmt.Errorf("list locks: %w", asUnavailable(err, ""))
 	}
 	if len(infos) > limit {
 		infos = infos[:limit]
@@ -137,7 +137,7 @@ func (c *Client) scanNames(ctx context.Context, after string) (names []string, s
 		return nil, 0, err
 	}
 	// Leave out the fence counters, whose keys end in f: there may be millions.
-	pattern := script.Pattern(c.cfg.Prefix) + "[^f]"
+	pattern := script.ScanPattern(c.cfg.Prefix) + "[^f]"
 	// A hook of the caller's client prefixes keys. Match whether or not it prefixes the pattern
 	// too.
 	if hookPrefix != "" {
@@ -205,7 +205,7 @@ func (c *Client) ForceRelease(ctx context.Context, name string) (Info, error) {
 		return Info{}, fmt.Errorf("release by force: %w", err)
 	}
 	keys := script.KeysOf(c.cfg.Prefix, name)
-	r := c.store.run(ctx, keys.Force(c.store.Sharded()), 0)
+	r := c.store.run(ctx, keys.ForceRelease(c.store.IsCluster()), 0)
 	holds, err := script.DecodeHolds(r.Value)
 	if err = cmp.Or(r.Err, err); err == nil && len(holds) == 0 {
 		err = ErrNotHeld

@@ -48,10 +48,10 @@ func (c *Client) countKeys(ctx context.Context) *KeyCount {
 		for _, key := range keys {
 			key = strings.TrimPrefix(key, hookPrefix)
 			switch {
-			case script.IsHistory(c.cfg.Prefix, key): // not counted: the history has at most five keys
+			case script.IsHistoryKey(c.cfg.Prefix, key): // not counted: the history has at most five keys
 			case !strings.HasPrefix(key, c.cfg.Prefix+"{"):
 				count.Others++
-			case script.IsFence(key):
+			case script.IsFenceKey(key):
 				count.Fences++
 				if len(sample) < fenceSample {
 					sample = append(sample, backend.Command{Key: key, Args: []any{"pttl", key}, ReadOnly: true})

@@ -41,7 +41,7 @@ type Deadlines struct {
 // a handover, is not in danger yet. Once the loss is known the next holder may begin at
 // any moment: TERM comes at once, and KILL soon after.
 func (l Lease) Deadlines(now time.Time, grace time.Duration) Deadlines {
-	hold := l.Sent.Add(lease.Trusted(l.TTL))
+	hold := l.Sent.Add(lease.SafeDuration(l.TTL))
 	kill := hold.Add(-min(killMargin, grace/10))
 	if !l.Lost.IsZero() {
 		if soon := l.Lost.Add(min(grace, maxGraceAfterLoss)); soon.Before(kill) {
@@ -59,7 +59,7 @@ func (l *Lock) Deadlines(grace time.Duration) Deadlines {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Lease{Sent: l.holder.Sent.Time, TTL: l.holder.Span, Lost: l.lostAt}.Deadlines(time.Now(), grace)
+	return Lease{Sent: l.leaseState.SentAt.Time, TTL: l.leaseState.GrantedFor, Lost: l.lostAt}.Deadlines(time.Now(), grace)
 }
 
 // Deadline returns the earliest time at which the lock can expire. Each renewal moves it. A
@@ -70,5 +70,5 @@ func (l *Lock) Deadline() time.Time {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.holder.Until.Time
+	return l.leaseState.ValidUntil.Time
 }

@@ -24,8 +24,8 @@ var errNilLock = fmt.Errorf("%w: the *Lock is nil: check the error of the call t
 //
 // It has no goroutine: the client's timer calls it for each renewal and at the deadline.
 type Lock struct {
-	c           *Client
-	r           *request
+	client      *Client
+	req         *request
 	fence       uint64
 	sharedValue string          // value of a shared hold in Redis; empty for an exclusive one
 	valueCtx    context.Context // supplies the values of the context that Context returns
@@ -33,12 +33,12 @@ type Lock struct {
 	timer       lease.Timer[*Lock]
 
 	mu            sync.Mutex
-	holder        lease.Holder    // end of the lease, and schedule of renewals
+	leaseState    lease.Holder    // end of the lease, and schedule of renewals
 	err           error           // why it is no longer held; nil while it is
 	lostAt        time.Time       // zero unless it is lost
 	ctx           context.Context // created by the first call of Context
 	cancel        context.CancelCauseFunc
-	lost          chan struct{} // created by the first call of Lost
+	lostCh        chan struct{} // created by the first call of Lost
 	atLeast       time.Duration // duration last passed to AtLeast
 	storedAtLeast time.Duration // longest atLeast that Redis has confirmed
 
@@ -50,10 +50,10 @@ type Lock struct {
 // still held; if not, change is not called, and an expired lock is marked as lost.
 func (l *Lock) update(change func(*lease.Holder)) bool {
 	l.mu.Lock()
-	held := l.err == nil && l.holder.Valid(lease.Now())
+	held := l.err == nil && l.leaseState.Valid(lease.Now())
 	if held {
-		change(&l.holder)
-		l.c.renewer.Set(&l.timer, l.holder.WakeAt())
+		change(&l.leaseState)
+		l.client.renewer.Set(&l.timer, l.leaseState.WakeAt())
 	}
 	l.mu.Unlock()
 	if !held {
@@ -67,7 +67,7 @@ func (l *Lock) Name() string {
 	if l == nil {
 		return ""
 	}
-	return l.r.name
+	return l.req.name
 }
 
 // Fence returns the fencing token of this hold, which is greater than the token of any earlier hold
@@ -118,13 +118,13 @@ func (l *Lock) Lost() <-chan struct{} {
 	l.checkExpiry()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.lost == nil {
-		l.lost = make(chan struct{})
+	if l.lostCh == nil {
+		l.lostCh = make(chan struct{})
 		if !l.lostAt.IsZero() {
-			close(l.lost)
+			close(l.lostCh)
 		}
 	}
-	return l.lost
+	return l.lostCh
 }
 
 // Valid reports whether the lock is held. It only reads the clock, so it can be called
@@ -135,7 +135,7 @@ func (l *Lock) Valid() bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.err == nil && l.holder.Valid(lease.Now())
+	return l.err == nil && l.leaseState.Valid(lease.Now())
 }
 
 // Err returns nil while the lock is held, and then why it no longer is: ErrReleased or a
@@ -159,31 +159,31 @@ func (l *Lock) end(err error) bool {
 		return false
 	}
 	l.err = err
-	l.c.renewer.Remove(&l.timer)
+	l.client.renewer.Remove(&l.timer)
 	if lost, ok := errors.AsType[*LostError](err); ok {
 		l.lostAt = time.Now()
 		if errors.Is(lost.Reason, ErrExpired) {
-			lost.RenewErr = l.holder.Err
+			lost.RenewErr = l.leaseState.RenewErr
 		}
 	}
 	if l.cancel != nil {
 		l.cancel(err)
 	}
-	if l.lost != nil && !l.lostAt.IsZero() {
-		close(l.lost)
+	if l.lostCh != nil && !l.lostAt.IsZero() {
+		close(l.lostCh)
 	}
 	l.mu.Unlock()
-	l.c.requests.remove(l.r)
+	l.client.requests.remove(l.req)
 	return true
 }
 
 // markLost marks l as lost for reason, if it is still held. If withdraw is true, it also releases
 // any hold that Redis still has for l, unless another client may have resumed that hold.
 func (l *Lock) markLost(reason error, withdraw bool) {
-	if lost := (&LostError{Name: l.r.name, Fence: l.fence, Reason: reason}); l.end(lost) {
+	if lost := (&LostError{Name: l.req.name, Fence: l.fence, Reason: reason}); l.end(lost) {
 		l.reportLoss(lost)
-		if withdraw && !l.r.resumable() {
-			l.c.store.withdraw(&l.r.Request, l.currentAtLeast())
+		if withdraw && !l.req.resumable() {
+			l.client.store.withdraw(&l.req.Request, l.currentAtLeast())
 		}
 	}
 }
@@ -197,12 +197,12 @@ func (l *Lock) handleReportedLoss(reason error) {
 
 // reportLoss counts a loss, and sends its event.
 func (l *Lock) reportLoss(lost *LostError) {
-	l.c.counts.countLost(lost.Reason)
+	l.client.counters.countLost(lost.Reason)
 	e := l.event(LockLost, lost.Reason)
 	if lost.RenewErr != nil {
 		e.Detail = lost.RenewErr.Error()
 	}
-	l.c.events.send(e)
+	l.client.events.send(e)
 }
 
 // Release releases the lock and hands it to the next waiter. It ends Context first. It returns a
@@ -227,35 +227,35 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 		return l.Err()
 	}
 	atLeast := l.currentAtLeast()
-	r := l.c.store.run(ctx, l.r.Release(l.sharedValue, atLeast), releaseGrace)
+	r := l.client.store.run(ctx, l.req.Release(l.sharedValue, atLeast), releaseGrace)
 	if r.Err != nil && !errors.Is(r.Err, ErrClosed) {
-		l.c.store.withdraw(&l.r.Request, atLeast)
+		l.client.store.withdraw(&l.req.Request, atLeast)
 	}
 	err := outcomeErr(r)
 	// If a repeated release finds no lock, the first one may have removed it, unless Redis must
 	// still keep it. age is an upper bound of the time since the grant.
-	age := min(time.Since(l.r.began), time.Since(l.acquiredAt)+l.r.TTL)
-	if notHeld(err) && r.Unsure && age >= atLeast {
-		err = &UnavailableError{Addr: l.c.store.Addr, Cause: CauseCut, Fix: "Redis or something between closed the connection", Err: errAnswerLost}
+	age := min(time.Since(l.req.began), time.Since(l.acquiredAt)+l.req.TTL)
+	if isNotHeld(err) && r.MayHaveRun && age >= atLeast {
+		err = &UnavailableError{Addr: l.client.store.Addr, Cause: CauseCut, Fix: "Redis or something between closed the connection", Err: errAnswerLost}
 	}
 	switch {
-	case notHeld(err):
+	case isNotHeld(err):
 		if errors.Is(err, ErrExpired) && time.Until(l.Deadline()) > 0 {
 			err = ErrDeleted
 		}
-		lost := &LostError{Name: l.r.name, Fence: l.fence, Reason: err}
+		lost := &LostError{Name: l.req.name, Fence: l.fence, Reason: err}
 		l.reportLoss(lost)
 		return lost
 	case err != nil:
-		err = fmt.Errorf("release lock %q: %w", l.r.name, err)
+		err = fmt.Errorf("release lock %q: %w", l.req.name, err)
 	}
-	l.c.events.send(l.event(LockReleased, err))
+	l.client.events.send(l.event(LockReleased, err))
 	return err
 }
 
 // event returns an event about the end of l. reason may be nil.
 func (l *Lock) event(t EventType, reason error) Event {
-	e := Event{Type: t, Name: l.r.name, Fence: l.fence, Took: time.Since(l.acquiredAt)}
+	e := Event{Type: t, Name: l.req.name, Fence: l.fence, Took: time.Since(l.acquiredAt)}
 	if reason != nil {
 		e.Reason = reason.Error()
 		e.Err = reason

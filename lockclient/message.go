@@ -13,7 +13,7 @@ type loss struct {
 }
 
 func lossOf(m script.Message) loss {
-	if m.Gone() {
+	if m.KeyWasMissing() {
 		return loss{m.Fence, goneError{}}
 	}
 	return loss{m.Fence, ErrForced}
@@ -21,64 +21,64 @@ func lossOf(m script.Message) loss {
 
 // receive handles a pub/sub message from the scripts: a grant, a loss, or a request to repeat an
 // acquisition.
-func (rs *requestTable) receive(payload string) {
+func (rt *requestTable) receive(payload string) {
 	m, ok := script.DecodeMessage(payload)
 	if !ok {
 		return
 	}
 	var l *Lock
-	rs.mu.Lock()
-	r := rs.byID[m.ID]
+	rt.mu.Lock()
+	r := rt.byID[m.ID]
 	switch {
 	case r == nil:
 	case r.lock != nil:
 		l = r.lock
-	case m.Kind == script.Lost:
+	case m.Kind == script.KindLost:
 		r.earlyLoss = lossOf(m)
-	case m.Kind == script.Ask:
-		r.askAgain()
+	case m.Kind == script.KindRetry:
+		r.retryNow()
 	default:
-		r.waiter.Granted(lease.Grant{Fence: m.Fence, Since: m.Since})
+		r.waiter.RecordGrant(lease.Grant{Fence: m.Fence, Since: m.Since})
 		r.signal()
 	}
-	rs.mu.Unlock()
-	prefix := rs.c.cfg.Prefix
+	rt.mu.Unlock()
+	prefix := rt.c.cfg.Prefix
 	// After Resume, this client also receives the grants that are meant for another client.
-	own := clientOf(m.ID) == rs.c.id
-	if m.Kind == script.Lost && l != nil && l.fence == m.Fence {
+	own := clientOf(m.ID) == rt.c.id
+	if m.Kind == script.KindLost && l != nil && l.fence == m.Fence {
 		l.handleReportedLoss(lossOf(m).reason)
-	} else if name, ok := script.NameOf(prefix, m.Key); ok && m.Kind == script.Grant && r == nil && own {
+	} else if name, ok := script.NameOf(prefix, m.Key); ok && m.Kind == script.KindGrant && r == nil && own {
 		// A delayed call has queued the request again after it was withdrawn, so withdraw it again.
-		rs.c.store.withdraw(&script.Request{Keys: script.KeysOf(prefix, name), ID: m.ID, TTL: max(m.Claim, MinTTL)}, 0)
+		rt.c.store.withdraw(&script.Request{Keys: script.KeysOf(prefix, name), ID: m.ID, TTL: max(m.Claim, MinTTL)}, 0)
 	}
 }
 
 // channelChanged is called when Redis has confirmed the subscription to ch (refusal is nil), or has
 // refused it permanently.
-func (rs *requestTable) channelChanged(ch *backend.Channel, refusal error) {
+func (rt *requestTable) channelChanged(ch *backend.Channel, refusal error) {
 	if refusal == nil {
-		rs.askAgain(ch)
+		rt.retryAll(ch)
 		return
 	}
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	for r := range rs.waitersOn(ch) {
-		r.setFailure(unavailable(refusal, ""))
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	for r := range rt.waitersOn(ch) {
+		r.setFailure(asUnavailable(refusal, ""))
 	}
 }
 
-// askAgain makes every waiter on the channel ch, or all waiters if ch is nil, repeat its
+// retryAll makes every waiter on the channel ch, or all waiters if ch is nil, repeat its
 // acquisition, because messages may have been missed. It also makes the holders renew, because
 // Redis may have restarted without its data.
-func (rs *requestTable) askAgain(ch *backend.Channel) {
-	rs.mu.Lock()
-	for r := range rs.waitersOn(ch) {
-		r.askAgain()
+func (rt *requestTable) retryAll(ch *backend.Channel) {
+	rt.mu.Lock()
+	for r := range rt.waitersOn(ch) {
+		r.retryNow()
 	}
-	held := rs.heldLocks()
-	rs.mu.Unlock()
+	held := rt.heldLocks()
+	rt.mu.Unlock()
 	for _, l := range held {
-		if ch == nil || l.r.channel == ch {
+		if ch == nil || l.req.channel == ch {
 			l.update(func(h *lease.Holder) { h.RenewNow(lease.Now()) })
 		}
 	}
@@ -86,9 +86,9 @@ func (rs *requestTable) askAgain(ch *backend.Channel) {
 
 // waitersOn yields the waiters on the channel ch, or all waiters if ch is nil. The caller holds
 // rs.mu.
-func (rs *requestTable) waitersOn(ch *backend.Channel) func(yield func(*request) bool) {
+func (rt *requestTable) waitersOn(ch *backend.Channel) func(yield func(*request) bool) {
 	return func(yield func(*request) bool) {
-		for _, q := range rs.queues {
+		for _, q := range rt.queues {
 			for _, r := range q.waiters {
 				if (ch == nil || r.channel == ch) && !yield(r) {
 					return

@@ -31,17 +31,17 @@ func (rn *renewer) wake(woken []*Lock) {
 	if len(due) == 0 {
 		return
 	}
-	for _, l := range rn.TakeUntil(time.Now().Add(due[0].r.TTL / earlyRenewDivisor)) {
-		if rn.tick(l, l.r.TTL/earlyRenewDivisor) {
+	for _, l := range rn.PopDue(time.Now().Add(due[0].req.TTL / earlyRenewDivisor)) {
+		if rn.tick(l, l.req.TTL/earlyRenewDivisor) {
 			due = append(due, l)
 		}
 	}
 	rn.c.store.tasks.Go(func() {
 		// Replies arrive in order, so send the locks with the shortest time to live first.
-		slices.SortStableFunc(due, func(a, b *Lock) int { return cmp.Compare(a.r.TTL, b.r.TTL) })
+		slices.SortStableFunc(due, func(a, b *Lock) int { return cmp.Compare(a.req.TTL, b.req.TTL) })
 		cmds := make([]backend.Command, len(due))
 		for i, l := range due {
-			cmds[i] = backend.Command(l.r.Renew(l.sharedValue))
+			cmds[i] = backend.Command(l.req.Renew(l.sharedValue))
 		}
 		_ = rn.send(rn.c.store.lifetime, due, cmds)
 	})
@@ -49,12 +49,12 @@ func (rn *renewer) wake(woken []*Lock) {
 
 // tick reports whether to renew l now. A renewal that is due within early counts as due.
 func (rn *renewer) tick(l *Lock, early time.Duration) (renew bool) {
-	var settled bool
-	l.update(func(h *lease.Holder) { renew, settled = h.Tick(lease.Now(), early) })
+	var becameLong bool
+	l.update(func(h *lease.Holder) { renew, becameLong = h.Tick(lease.Now(), early) })
 	// The lock has been held for lease.SettleAfter: subscribe, and open a connection for renewals.
-	if settled {
-		rn.c.store.Subscribe(l.r.channel)
-		rn.c.store.Warm(l.r.Keys.Lock)
+	if becameLong {
+		rn.c.store.Subscribe(l.req.channel)
+		rn.c.store.Warm(l.req.Keys.Lock)
 	}
 	return renew
 }
@@ -64,7 +64,7 @@ func (rn *renewer) send(ctx context.Context, locks []*Lock, cmds []backend.Comma
 	// The first lock has the shortest time to live. A third of it is left between its renewal and
 	// the SIGTERM to a command, which is enough to try three connections.
 	sent := lease.Now()
-	probeAfter := locks[0].r.TTL / 8
+	probeAfter := locks[0].req.TTL / 8
 	for i, r := range rn.c.store.DoUrgent(ctx, cmds, probeAfter) {
 		if r.Err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			r.Err = rn.c.timeoutError(r.Err)
@@ -85,14 +85,14 @@ func (rn *renewer) handleAnswer(l *Lock, sent lease.Moment, err error) error {
 	} else if errors.Is(err, ErrExpired) {
 		l.markLost(ErrDeleted, false) // the lease had time left, so the key did not expire
 	}
-	held := l.update(func(h *lease.Holder) { h.Answered(lease.Now(), sent, err, backend.Backoff) })
+	held := l.update(func(h *lease.Holder) { h.EndRenewal(lease.Now(), sent, err, backend.Backoff) })
 	switch {
 	case !held:
 		return l.Err()
 	case err == nil:
-		rn.c.counts.renewed.Add(1)
+		rn.c.counters.renewed.Add(1)
 	default:
-		rn.c.counts.renewFailed.Add(1)
+		rn.c.counters.renewFailed.Add(1)
 	}
 	return err
 }
@@ -102,14 +102,14 @@ func (rn *renewer) renewNow(ctx context.Context, l *Lock, call script.Call) erro
 	var allowed bool
 	var until time.Time
 	held := l.update(func(h *lease.Holder) {
-		allowed = ctx.Err() == nil && h.Renew()
-		until = h.Until.Time
+		allowed = ctx.Err() == nil && h.BeginRenewal()
+		until = h.ValidUntil.Time
 	})
 	switch {
 	case !held:
 		return l.Err()
 	case !allowed:
-		return cmp.Or(context.Cause(ctx), rn.c.timeoutError(fmt.Errorf("%d renewals are still unanswered: %w", lease.MaxUnanswered, context.DeadlineExceeded)))
+		return cmp.Or(context.Cause(ctx), rn.c.timeoutError(fmt.Errorf("%d renewals are still unanswered: %w", lease.MaxRenewalsInFlight, context.DeadlineExceeded)))
 	}
 	done := make(chan error, 1)
 	started := rn.c.store.tasks.Go(func() {
@@ -138,11 +138,11 @@ const maxReplicaWait = time.Second
 // replicate waits until Config.WaitReplicas replicas have received the grant of l.
 func (rn *renewer) replicate(ctx context.Context, l *Lock) error {
 	want := rn.c.cfg.WaitReplicas
-	timeout := max(l.r.TTL/4, 100*time.Millisecond)
+	timeout := max(l.req.TTL/4, 100*time.Millisecond)
 	for end := time.Now().Add(timeout); ; {
 		sent := lease.Now()
-		r, n := rn.c.store.Replicate(ctx, backend.Command(l.r.Renew(l.sharedValue)), want, min(time.Until(end), maxReplicaWait))
-		if err := outcomeErr(r); notHeld(err) {
+		r, n := rn.c.store.Replicate(ctx, backend.Command(l.req.Renew(l.sharedValue)), want, min(time.Until(end), maxReplicaWait))
+		if err := outcomeErr(r); isNotHeld(err) {
 			return fmt.Errorf("%w: the grant is gone", ErrNotReplicated)
 		} else if err != nil {
 			return err
@@ -177,11 +177,11 @@ func (l *Lock) Renew(ctx context.Context) error {
 	if l == nil {
 		return errNilLock
 	}
-	err := l.c.renewer.renewNow(ctx, l, l.r.Renew(l.sharedValue))
+	err := l.client.renewer.renewNow(ctx, l, l.req.Renew(l.sharedValue))
 	if err == nil || errors.Is(err, ErrLost) {
 		return err
 	}
-	return fmt.Errorf("renew lock %q: %w", l.r.name, err)
+	return fmt.Errorf("renew lock %q: %w", l.req.name, err)
 }
 
 // RenewErr returns why the last renewal of l failed, or nil if it did not. While it is not nil, l
@@ -192,7 +192,7 @@ func (l *Lock) RenewErr() error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.holder.Err
+	return l.leaseState.RenewErr
 }
 
 // TopUp renews l unless more than two thirds of its time to live are left. A lock that
@@ -202,7 +202,7 @@ func (l *Lock) TopUp(ctx context.Context) {
 	if l == nil {
 		return
 	}
-	if time.Until(l.Deadline()) <= l.r.TTL*2/3 {
+	if time.Until(l.Deadline()) <= l.req.TTL*2/3 {
 		_ = l.Renew(ctx)
 	}
 }

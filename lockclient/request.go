@@ -85,7 +85,7 @@ func (c *Client) newRequest(name string, wait bool, opts []Option) (*request, er
 	id = strconv.AppendUint(id, c.seq.Add(1), 10)
 	r.ID = string(id) + r.resumeTag
 	if wait {
-		r.Claim = lease.Claim(r.TTL)
+		r.Claim = lease.ClaimFor(r.TTL)
 		r.wake = make(chan struct{}, 1)
 		r.waiter.Claim = r.Claim
 	}
@@ -100,9 +100,9 @@ func (r *request) signal() {
 	}
 }
 
-// askAgain makes r ask for the lock again. The caller holds requestTable.mu.
-func (r *request) askAgain() {
-	r.waiter.AskAgain()
+// retryNow makes r ask for the lock again. The caller holds requestTable.mu.
+func (r *request) retryNow() {
+	r.waiter.RequireRetry()
 	r.signal()
 }
 

@@ -87,7 +87,7 @@ func (c *Client) renewFound(ctx context.Context, r *request, g lease.Grant) (*Lo
 	sent := lease.Now()
 	reply := c.store.run(ctx, r.Renew(r.Value(g.Fence, g.Since)), 0)
 	err := outcomeErr(reply)
-	if notHeld(err) {
+	if isNotHeld(err) {
 		return nil, ErrNotHeld
 	}
 	if err != nil {
@@ -108,5 +108,5 @@ func (l *Lock) TTL() time.Duration {
 	if l == nil {
 		return 0
 	}
-	return l.r.TTL
+	return l.req.TTL
 }

@@ -25,17 +25,17 @@ type Stats struct {
 	Renewed, RenewFailed             uint64
 }
 
-// counts are the counters of Stats.
-type counts struct {
+// counters are the counters of Stats.
+type counters struct {
 	acquired, lost, expired, deleted, stolen, forced, renewed, renewFailed atomic.Uint64
 }
 
 // Stats returns the current statistics. It does not call Redis.
 func (c *Client) Stats() Stats {
 	h := c.store.Health()
-	n := &c.counts
+	n := &c.counters
 	s := Stats{
-		Addr: c.store.Addr, Up: h.Up, Latency: h.Latency, LastError: unavailable(h.Err, ""),
+		Addr: c.store.Addr, Up: h.Up, Latency: h.Latency, LastError: asUnavailable(h.Err, ""),
 		Acquired: n.acquired.Load(), Lost: n.lost.Load(),
 		Expired: n.expired.Load(), Deleted: n.deleted.Load(), Stolen: n.stolen.Load(), Forced: n.forced.Load(),
 		Renewed: n.renewed.Load(), RenewFailed: n.renewFailed.Load(),
@@ -45,7 +45,7 @@ func (c *Client) Stats() Stats {
 }
 
 // countLost counts a lock lost for reason.
-func (n *counts) countLost(reason error) {
+func (n *counters) countLost(reason error) {
 	n.lost.Add(1)
 	switch {
 	case errors.Is(reason, ErrExpired):
@@ -67,7 +67,7 @@ func (c *Client) healthChanged(before, now backend.Health) {
 	}
 	log := c.cfg.Logger
 	addr := c.store.Addr
-	err := unavailable(now.Err, "")
+	err := asUnavailable(now.Err, "")
 	if !now.Up {
 		c.events.send(Event{Type: RedisDown, Reason: err.Error()})
 		log.Warn("redis is down; no lock can be acquired or renewed until it is back", "addr", addr, "err", err)
@@ -83,6 +83,6 @@ func (c *Client) healthChanged(before, now backend.Health) {
 		log.Info("redis is back", "addr", addr)
 	}
 	if before.Known && !before.Up {
-		c.requests.askAgain(nil) // waiters and holders retry now instead of after their backoff
+		c.requests.retryAll(nil) // waiters and holders retry now instead of after their backoff
 	}
 }

@@ -21,7 +21,7 @@ type store struct {
 // run runs the script call and waits for its result, at most until grace after ctx is done.
 func (s *store) run(ctx context.Context, call script.Call, grace time.Duration) backend.Result {
 	r := s.Do(ctx, backend.Command(call), grace)
-	r.Err = unavailable(r.Err, call.Key)
+	r.Err = asUnavailable(r.Err, call.Key)
 	return r
 }
 
@@ -29,21 +29,21 @@ func (s *store) run(ctx context.Context, call script.Call, grace time.Duration) 
 // the lock has no holder, ErrStolen if it has another one, or else the error of the call.
 func outcomeErr(r backend.Result) error {
 	if r.Err != nil {
-		return unavailable(r.Err, "")
+		return asUnavailable(r.Err, "")
 	}
 	switch o, err := script.DecodeOutcome(r.Value); {
 	case err != nil:
 		return err
-	case o == script.Gone:
+	case o == script.OutcomeNoHolder:
 		return ErrExpired
-	case o == script.Stolen:
+	case o == script.OutcomeOtherHolder:
 		return ErrStolen
 	}
 	return nil
 }
 
-// notHeld reports whether Redis has said that a hold no longer exists.
-func notHeld(outcome error) bool {
+// isNotHeld reports whether Redis has said that a hold no longer exists.
+func isNotHeld(outcome error) bool {
 	return errors.Is(outcome, ErrExpired) || errors.Is(outcome, ErrStolen)
 }
 
@@ -71,7 +71,7 @@ func (s *store) withdraw(r *script.Request, atLeast time.Duration) {
 			}
 			failures := attempt
 			if attempt >= quickWithdrawals {
-				failures = backend.Slowly
+				failures = backend.LongBackoff
 			}
 			if successesNeeded == 0 || isFinal(err) || !s.backoff(ctx, failures) {
 				return
@@ -86,5 +86,5 @@ func (s *store) backoff(ctx context.Context, failures int) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.lifetime, cancel)()
-	return s.Pause(ctx, failures) && s.lifetime.Err() == nil
+	return s.WaitBackoff(ctx, failures) && s.lifetime.Err() == nil
 }

@@ -153,7 +153,7 @@ func (g *Group) start(ctx context.Context) error {
 	}
 	engine := elector.Config{
 		Name: cfg.Name, ID: id, Shards: cfg.Shards, Service: cfg.Service != nil, Announcer: campaign,
-		Retryable: lockclient.Temporary, DescribeError: func(err error) string { return lockinfo.Cause(err).Error() },
+		Retryable: lockclient.Temporary, DescribeError: func(err error) string { return lockinfo.TrimOperation(err).Error() },
 		Run: g.run, Notify: g.log,
 	}
 	engine.Locker, engine.Publisher = toElectorLocker(cfg.Locks)

@@ -49,12 +49,12 @@ func (r *Redis) Acquire(ctx context.Context, name, node string) (Lock, error) {
 // Inspect returns the holders and waiters of the lock name.
 func (r *Redis) Inspect(ctx context.Context, name string) (api.Lock, error) {
 	info, err := r.client.Inspect(ctx, name)
-	return lockinfo.Lock(info), err
+	return lockinfo.APILock(info), err
 }
 
 // Post implements Publisher.
 func (r *Redis) Post(ctx context.Context, name, node, text string, slots int) (Lock, error) {
-	opts := slices.Concat(withNode(r.opts, node), lockinfo.Sharing(slots, true), []lockclient.Option{lockclient.WithCommand(text)})
+	opts := slices.Concat(withNode(r.opts, node), lockinfo.SharingOptions(slots, true), []lockclient.Option{lockclient.WithCommand(text)})
 	if r.postTTL.Load() == 0 {
 		// The TTL of the locks is unknown, so a temporary hold is acquired to measure it.
 		probe, err := r.tryAcquire(ctx, name, opts)

@@ -8,8 +8,8 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// History reads the runs that q selects, as the HTTP API shows them.
-func History(ctx context.Context, c *lockclient.Client, q api.HistoryQuery) (api.History, error) {
+// ReadHistory reads the runs that q selects, as the HTTP API shows them.
+func ReadHistory(ctx context.Context, c *lockclient.Client, q api.HistoryQuery) (api.History, error) {
 	runs, more, err := c.History(ctx, lockclient.HistoryQuery(q))
 	out := api.History{Runs: make([]api.Run, len(runs)), More: more}
 	for i, r := range runs {
@@ -25,9 +25,9 @@ func History(ctx context.Context, c *lockclient.Client, q api.HistoryQuery) (api
 	return out, err
 }
 
-// Report converts an API report to a lockclient.RunReport. name and fence identify the grant under
+// RunReport converts an API report to a lockclient.RunReport. name and fence identify the grant under
 // which the run took place.
-func Report(name string, fence uint64, r api.RunReport) lockclient.RunReport {
+func RunReport(name string, fence uint64, r api.RunReport) lockclient.RunReport {
 	const century = 100 * 365 * 24 * 3600 * 1000 // in ms; much more would overflow a Duration
 	millis := func(ms int64) time.Duration { return time.Duration(max(-1, min(ms, century))) * time.Millisecond }
 	return lockclient.RunReport{

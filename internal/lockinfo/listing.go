@@ -8,10 +8,10 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// WhileListing returns a context for listing locks. A listing takes longer the more keys Redis has,
+// ListingContext returns a context for listing locks. A listing takes longer the more keys Redis has,
 // so the context has no fixed deadline: it ends when Redis has not answered for idleTimeout. report
 // may be nil; see lockclient.WithProgress.
-func WhileListing(ctx context.Context, idleTimeout time.Duration, report func(keys int)) (context.Context, context.CancelFunc) {
+func ListingContext(ctx context.Context, idleTimeout time.Duration, report func(keys int)) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	idleTimer := time.AfterFunc(idleTimeout, func() {
 		cancel(fmt.Errorf("no answer from Redis for %v: %w", idleTimeout, context.DeadlineExceeded))

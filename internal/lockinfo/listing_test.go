@@ -33,7 +33,7 @@ func TestWhileListing(t *testing.T) {
 			t.Fatal(err)
 		}
 		list := func(ctx context.Context) error {
-			ctx, cancel := lockinfo.WhileListing(ctx, patience, nil)
+			ctx, cancel := lockinfo.ListingContext(ctx, patience, nil)
 			defer cancel()
 			_, err := client.List(ctx)
 			return err

@@ -10,20 +10,20 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// SlotsFix is the advice that is shown with a *lockclient.SlotsError.
-const SlotsFix = "ask for the same everywhere; to change it, first let all holders and waiters end, or use another name"
+// SlotsAdvice is the advice that is shown with a *lockclient.SlotsError.
+const SlotsAdvice = "ask for the same everywhere; to change it, first let all holders and waiters end, or use another name"
 
-// Cause returns an error of lockclient without the name of the operation.
-func Cause(err error) error {
+// TrimOperation returns an error of lockclient without the name of the operation.
+func TrimOperation(err error) error {
 	if e, ok := err.(interface{ Cause() error }); ok {
 		return e.Cause()
 	}
 	return err
 }
 
-// Sharing returns the options for a lock with this number of slots, or for a shared one. They are
+// SharingOptions returns the options for a lock with this number of slots, or for a shared one. They are
 // nil for an exclusive lock.
-func Sharing(slots int, shared bool) []lockclient.Option {
+func SharingOptions(slots int, shared bool) []lockclient.Option {
 	switch {
 	case slots > 0:
 		return []lockclient.Option{lockclient.Slots(slots), lockclient.Strict()}
@@ -33,30 +33,30 @@ func Sharing(slots int, shared bool) []lockclient.Option {
 	return nil
 }
 
-// Lock converts the state of a lock to its API form, with the holders sorted by fence.
-func Lock(i lockclient.Info) api.Lock {
+// APILock converts the state of a lock to its API form, with the holders sorted by fence.
+func APILock(info lockclient.Info) api.Lock {
 	out := api.Lock{
-		Name: i.Name, Fence: i.Fence, ExpiresInMS: i.ExpiresIn.Milliseconds(), TTLMS: i.TTL.Milliseconds(), Waiters: []api.LockWaiter{},
-		Holders: []api.LockHold{}, Shared: i.Shared, Slots: i.Slots,
+		Name: info.Name, Fence: info.Fence, ExpiresInMS: info.ExpiresIn.Milliseconds(), TTLMS: info.TTL.Milliseconds(), Waiters: []api.LockWaiter{},
+		Holders: []api.LockHold{}, Shared: info.Shared, Slots: info.Slots,
 	}
-	for _, h := range i.Holds {
+	for _, h := range info.Holds {
 		out.Holders = append(out.Holders, api.LockHold{
-			LockHolder: *cmp.Or(Holder(h.Holder), &api.LockHolder{Via: api.ViaRedis}),
+			LockHolder: *cmp.Or(APIHolder(h.Holder), &api.LockHolder{Via: api.ViaRedis}),
 			Fence:      h.Fence, ExpiresInMS: h.ExpiresIn.Milliseconds(), TTLMS: h.TTL.Milliseconds(),
 		})
 	}
 	slices.SortFunc(out.Holders, func(a, b api.LockHold) int { return cmp.Compare(a.Fence, b.Fence) })
-	if i.Holder != nil {
-		out.Holder = Holder(*i.Holder)
+	if info.Holder != nil {
+		out.Holder = APIHolder(*info.Holder)
 	}
-	for _, w := range i.Waiters {
+	for _, w := range info.Waiters {
 		out.Waiters = append(out.Waiters, api.LockWaiter{Node: w.Node, PID: w.PID, Position: w.Position})
 	}
 	return out
 }
 
-// Holder converts a holder to its API form. It returns nil if h is unknown.
-func Holder(h lockclient.Holder) *api.LockHolder {
+// APIHolder converts a holder to its API form. It returns nil if h is unknown.
+func APIHolder(h lockclient.Holder) *api.LockHolder {
 	if h.Node == "" {
 		return nil
 	}

@@ -55,7 +55,7 @@ func (a *locksAPI) list(r *request) (any, error) {
 func (a *locksAPI) read(ctx context.Context, after string, limit int) (api.Locks, error) {
 	ctx, cancel := context.WithTimeout(ctx, listLocksTimeout)
 	defer cancel()
-	ctx, stop := lockinfo.WhileListing(ctx, redisTimeout, nil)
+	ctx, stop := lockinfo.ListingContext(ctx, redisTimeout, nil)
 	defer stop()
 	l, err := a.locks.Locks(ctx, after, limit)
 	return normalizeLocks(l), lockError(err)

@@ -15,7 +15,7 @@ func (t *Table) History(ctx context.Context, q api.HistoryQuery) (api.History, e
 	if t == nil {
 		return api.History{}, noRedisProblem()
 	}
-	history, err := lockinfo.History(ctx, t.locks, q)
+	history, err := lockinfo.ReadHistory(ctx, t.locks, q)
 	if err != nil {
 		return history, lockError(q.Name, err)
 	}
@@ -43,7 +43,7 @@ func (t *Table) RecordRun(ctx context.Context, name string, r api.RunReport) err
 	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), redisTimeout, errSlowRedis)
 	defer cancel()
 	defer context.AfterFunc(t.stopped, cancel)()
-	switch err := t.locks.RecordRun(ctx, lockinfo.Report(name, fence, r)); {
+	switch err := t.locks.RecordRun(ctx, lockinfo.RunReport(name, fence, r)); {
 	case errors.Is(err, lockclient.ErrBadReport):
 		return api.KindBadRequest.Problem(err.Error(), "see RunReport in /openapi.json")
 	case err != nil:

@@ -159,7 +159,7 @@ func (t *Table) waitWithEvents(ctx context.Context, u access.User, name string, 
 		defer mu.Unlock()
 		status.Type = api.HoldWaiting
 		status.Position = w.Position
-		status.Holder = lockinfo.Holder(w.Holder)
+		status.Holder = lockinfo.APIHolder(w.Holder)
 		emitStatus()
 	}), lockclient.OnRetry(func(err error) {
 		mu.Lock()

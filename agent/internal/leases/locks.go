@@ -26,7 +26,7 @@ func (t *Table) Locks(ctx context.Context, after string, limit int) (api.Locks, 
 	out.Next = next
 	for _, info := range infos {
 		if !api.IsElectionLock(info.Name) {
-			out.Locks = append(out.Locks, lockinfo.Lock(info))
+			out.Locks = append(out.Locks, lockinfo.APILock(info))
 		}
 	}
 	return out, nil
@@ -45,7 +45,7 @@ func (t *Table) Lock(ctx context.Context, name string) (api.Lock, error) {
 	if err != nil {
 		return api.Lock{}, lockError(name, err)
 	}
-	return lockinfo.Lock(info), nil
+	return lockinfo.APILock(info), nil
 }
 
 // AcquireLock takes a lock for an HTTP client, which must renew the lease itself.
@@ -115,7 +115,7 @@ func (t *Table) ForceReleaseLock(ctx context.Context, name string) (api.Released
 	}
 	out := api.Released{Name: name, Fence: info.Fence}
 	if info.Holder != nil {
-		out.Holder = lockinfo.Holder(*info.Holder)
+		out.Holder = lockinfo.APIHolder(*info.Holder)
 	}
 	t.logger.Warn("lock released by force; its holder has lost it", "lock", name, "fence", info.Fence, "holder", info.Holder)
 	return out, nil

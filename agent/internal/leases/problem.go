@@ -22,9 +22,9 @@ func lockError(name string, err error) error {
 	case errors.As(err, &p):
 		return p
 	case errors.As(err, &slots):
-		return api.KindSlotsDiffer.Problem(slots.Error(), lockinfo.SlotsFix)
+		return api.KindSlotsDiffer.Problem(slots.Error(), lockinfo.SlotsAdvice)
 	case errors.Is(err, lockclient.ErrBadName):
-		return api.KindBadRequest.Problem(text.OneLine(lockinfo.Cause(err)),
+		return api.KindBadRequest.Problem(text.OneLine(lockinfo.TrimOperation(err)),
 			fmt.Sprintf("use a name of 1 to %d bytes of UTF-8 without control characters, and escape it in the path (/ as %%2F)", lockclient.MaxName))
 	case errors.As(err, &held):
 		text := fmt.Sprintf("others wait for lock %q", name)
@@ -32,7 +32,7 @@ func lockError(name string, err error) error {
 			text = fmt.Sprintf("lock %q is held by %s", name, held.Holder)
 		}
 		out := api.KindLockHeld.Problem(text, "wait for it with wait_ms, or with …/hold")
-		out.Holder = lockinfo.Holder(held.Holder)
+		out.Holder = lockinfo.APIHolder(held.Holder)
 		return out
 	case errors.Is(err, lockclient.ErrNotHeld):
 		return api.KindNoLock.Problem(fmt.Sprintf("nobody holds lock %q", name), "see /v1/locks for those in use")
@@ -87,7 +87,7 @@ func lostReason(err error) string {
 func waitTimeoutProblem(name string, wait time.Duration, held *lockclient.HeldError) error {
 	text := fmt.Sprintf("lock %q was not obtained in %v", name, wait)
 	p := api.KindLockHeld.Problem(text, "wait longer with wait_ms, or with …/hold")
-	p.Holder = lockinfo.Holder(held.Holder)
+	p.Holder = lockinfo.APIHolder(held.Holder)
 	if p.Holder != nil {
 		p.Detail += fmt.Sprintf("; it is held by %s", held.Holder)
 	}

@@ -58,7 +58,7 @@ func parseLockRequest(r api.LockRequest, wait time.Duration) (lockRequest, error
 		return q, err
 	}
 	slots := *cmp.Or(r.Slots, new(0))
-	q.sharing = lockinfo.Sharing(slots, r.Shared)
+	q.sharing = lockinfo.SharingOptions(slots, r.Shared)
 	switch {
 	case q.pid < 0:
 		return q, badLockRequest("write the process id, or leave it out", "pid %d is not a process id", q.pid)

@@ -50,8 +50,8 @@ type Config struct {
 	OnChannel func(ch *Channel, refusal error)
 	// OnHealth is called when Redis goes up or down, or begins to refuse. The calls are in order.
 	OnHealth func(before, now Health)
-	// Probe finds out whether Redis takes writes, by sending one: a replica answers pings, too.
-	Probe func()
+	// ProbeWrite finds out whether Redis takes writes, by sending one: a replica answers pings, too.
+	ProbeWrite func()
 }
 
 // A clusterClient is a *redis.ClusterClient, or a type that embeds one.
@@ -90,9 +90,9 @@ type Backend struct {
 // Check returns the error that Open would return for cfg. It reads the files.
 func Check(cfg Config) error {
 	if cfg.Redis != nil {
-		return checkCallerClient(cfg.Redis)
+		return checkUserClient(cfg.Redis)
 	}
-	_, err := options(cfg)
+	_, err := clientOptions(cfg)
 	return err
 }
 
@@ -103,7 +103,7 @@ func Open(cfg Config) (*Backend, error) {
 	}
 	b := &Backend{cfg: cfg, rdb: cfg.Redis, servers: map[string]*Server{}}
 	b.lifetime, b.cancel = context.WithCancel(context.Background())
-	b.Addr, _ = Locate(cfg.Redis, cfg.URL)
+	b.Addr, _ = AddrAndDB(cfg.Redis, cfg.URL)
 	if b.Addr == "" {
 		b.Addr = "behind Config.Redis"
 	}
@@ -121,17 +121,17 @@ func Open(cfg Config) (*Backend, error) {
 
 // Start starts the goroutines that monitor Redis. From then on the callbacks may be called.
 func (b *Backend) Start() {
-	b.tasks.Go(b.health.watch)
+	b.tasks.Go(b.health.pingLoop)
 	if b.sentinels != nil {
-		b.tasks.Go(b.sentinels.follow)
+		b.tasks.Go(b.sentinels.pollLoop)
 	}
 	if b.cfg.Redis == nil && b.cfg.Lookup != nil {
-		b.tasks.Go(b.dialer.followNames)
+		b.tasks.Go(b.dialer.reresolveLoop)
 	}
 }
 
-// Sharded reports whether Redis is a Cluster, whose channels belong to slots.
-func (b *Backend) Sharded() bool { return b.cluster != nil }
+// IsCluster reports whether Redis is a Cluster, whose channels belong to slots.
+func (b *Backend) IsCluster() bool { return b.cluster != nil }
 
 // Disconnect ends all calls with ErrClosed, and sends nothing more. The caller's client stays
 // open.

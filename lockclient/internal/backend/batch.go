@@ -367,8 +367,8 @@ func (c *call) shouldResend(err error) bool {
 	if !ok || c.attempts >= maxResends+c.extraAttempts {
 		return false
 	}
-	brokenAndRepeatable := e.broken && !c.Once
-	return e.Action == Load || e.Action == Reconnect || brokenAndRepeatable
+	brokenAndRepeatable := e.broken && !c.NoResend
+	return e.Action == LoadScript || e.Action == Reconnect || brokenAndRepeatable
 }
 
 // completeOrRequeue ends c with value and err, or queues it again for a resend. It ignores a result
@@ -379,8 +379,8 @@ func (s *Server) completeOrRequeue(c *call, bt *batch, value any, err error) {
 	}
 	c.batch = nil
 	if e, ok := errors.AsType[*Error](err); err != nil && (!ok || !e.notExecuted) {
-		c.result.Unsure = true
-	} else if ok && e.Action == Load { // a server that lacks one script lacks all
+		c.result.MayHaveRun = true
+	} else if ok && e.Action == LoadScript { // a server that lacks one script lacks all
 		clear(s.sentScripts)
 		s.sawNoScript = true
 	}
@@ -388,8 +388,8 @@ func (s *Server) completeOrRequeue(c *call, bt *batch, value any, err error) {
 		c.end(value, err)
 		return
 	}
-	if e, _ := errors.AsType[*Error](err); c.extraAttempts == 0 && e.Action != Load && e.Cause != CauseTimeout {
-		c.extraAttempts = s.idle()
+	if e, _ := errors.AsType[*Error](err); c.extraAttempts == 0 && e.Action != LoadScript && e.Cause != CauseTimeout {
+		c.extraAttempts = s.idleConns()
 	}
 	c.attempts++
 	s.queues[c.lane] = append(s.queues[c.lane], c)
@@ -413,7 +413,7 @@ func (s *Server) abandon(c *call, cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c.batch != nil {
-		c.result.Unsure = true
+		c.result.MayHaveRun = true
 	} else if i := slices.Index(s.queues[c.lane], c); i >= 0 {
 		s.queues[c.lane] = slices.Delete(s.queues[c.lane], i, i+1)
 	}

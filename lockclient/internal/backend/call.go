@@ -17,7 +17,7 @@ type Command struct {
 	Key      string // decides which node of a Cluster gets it; empty for a command about a server
 	Args     []any
 	Source   string // Lua source if Args are an EVALSHA, for a server that lacks the script
-	Once     bool   // the command must not be repeated
+	NoResend bool   // the command must not be repeated
 	ReadOnly bool   // success does not prove that Redis accepts writes
 }
 
@@ -25,10 +25,10 @@ type Command struct {
 type Result struct {
 	Value any   // a string, an int64 or a []any of these
 	Err   error // an *Error, ErrClosed, or the cause of the caller's context
-	// Unsure is true if the command was sent without a reply, and so may have run or may still run.
+	// MayHaveRun is true if the command was sent without a reply, and so may have run or may still run.
 	// Any Value then comes from a later attempt.
-	Unsure bool
-	Delay  time.Duration // time from the call until the answered attempt was sent
+	MayHaveRun bool
+	Delay      time.Duration // time from the call until the answered attempt was sent
 }
 
 // A call is the state of a Command from Do until its Result. Server.mu guards the fields that
@@ -62,7 +62,7 @@ func (b *Backend) Do(ctx context.Context, cmd Command, grace time.Duration) Resu
 		return Result{Err: err}
 	}
 	// cmd cannot be resent, so first use up any stale connections with a ping, which can.
-	if cmd.Once && b.cfg.Redis != nil {
+	if cmd.NoResend && b.cfg.Redis != nil {
 		s.do(ctx, Command{Args: []any{"ping"}, ReadOnly: true}, defaultProbeAfter, 0)
 		if ctx.Err() != nil {
 			return Result{Err: context.Cause(ctx)}
@@ -79,7 +79,7 @@ func (s *Server) do(ctx context.Context, cmd Command, probeAfter, grace time.Dur
 	} else {
 		s.start(bt)
 	}
-	if done := s.doneOf(c); done != nil {
+	if done := s.doneChan(c); done != nil {
 		if _, err := s.b.await(ctx, done, grace); err != nil {
 			s.abandon(c, err)
 		}
@@ -87,9 +87,9 @@ func (s *Server) do(ctx context.Context, cmd Command, probeAfter, grace time.Dur
 	return c.result
 }
 
-// doneOf returns a channel that receives c when it ends, or nil if c has ended already, as most
+// doneChan returns a channel that receives c when it ends, or nil if c has ended already, as most
 // inline calls have.
-func (s *Server) doneOf(c *call) <-chan *call {
+func (s *Server) doneChan(c *call) <-chan *call {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c.ended {

@@ -82,9 +82,9 @@ func clusterOf(rdb redis.UniversalClient) clusterClient {
 	return cluster
 }
 
-// checkCallerClient returns an error if locks cannot work with the caller's client. It does not use
+// checkUserClient returns an error if locks cannot work with the caller's client. It does not use
 // the network.
-func checkCallerClient(rdb redis.UniversalClient) error {
+func checkUserClient(rdb redis.UniversalClient) error {
 	inner, isNil := unwrap(rdb)
 	if _, ring := inner.(*redis.Ring); ring {
 		return errors.New("a redis.Ring moves keys when a server fails, so two could hold a lock: use a Client, a failover client or a ClusterClient")
@@ -116,8 +116,8 @@ func routesByKey(rdb redis.UniversalClient) bool {
 // does not reveal the Sentinels or the name of the primary.
 const failoverAddr = "FailoverClient"
 
-// locateCallerClient is Locate for the caller's client.
-func locateCallerClient(rdb redis.UniversalClient) (addr string, db int) {
+// userClientAddrAndDB is Locate for the caller's client.
+func userClientAddrAndDB(rdb redis.UniversalClient) (addr string, db int) {
 	switch inner, _ := unwrap(rdb); inner := inner.(type) {
 	case *redis.Client:
 		if opt := inner.Options(); opt.Addr != failoverAddr {

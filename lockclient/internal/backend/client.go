@@ -13,8 +13,8 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
-// options returns the options for go-redis from cfg's URL, and reads cfg's files.
-func options(cfg Config) (*redis.UniversalOptions, error) {
+// clientOptions returns the options for go-redis from cfg's URL, and reads cfg's files.
+func clientOptions(cfg Config) (*redis.UniversalOptions, error) {
 	opt, err := parseURL(cfg.URL)
 	switch {
 	case err != nil:
@@ -58,9 +58,9 @@ func noNotifications() *maintnotifications.Config {
 
 // credentials returns a go-redis credentials provider. It yields user, and the password that file
 // picks from the contents of f; without such a file, it yields password.
-func credentials(f *Files, user, password string, file func(Contents) *string) func() (string, string) {
+func credentials(f *Files, user, password string, pick func(Contents) *string) func() (string, string) {
 	return func() (string, string) {
-		if p := file(f.Contents()); p != nil { // the preceding dial has reloaded the files
+		if p := pick(f.Contents()); p != nil { // the preceding dial has reloaded the files
 			return user, *p
 		}
 		return user, password
@@ -70,7 +70,7 @@ func credentials(f *Files, user, password string, file func(Contents) *string) f
 // newClient returns a client of go-redis for the URL, which Check has accepted.
 func (b *Backend) newClient() redis.UniversalClient {
 	cfg := &b.cfg
-	opt, _ := options(*cfg)
+	opt, _ := clientOptions(*cfg)
 	b.dialer.lifetime = b.lifetime
 	b.dialer.cfg = cfg
 	b.dialer.tls = opt.TLSConfig

@@ -107,7 +107,7 @@ func (c *pooledConn) asDialError(err error) error {
 	}
 	op, _ := errors.AsType[*net.OpError](err)
 	err = &dialError{addr: c.target.addr, handshake: op != nil && op.Op == "remote error", err: err}
-	if c.target.limited {
+	if c.target.rateLimited {
 		c.socket.dialer.limiter.recordFailure(err)
 	}
 	return err
@@ -120,7 +120,7 @@ func (c *pooledConn) SyscallConn() (syscall.RawConn, error) {
 		return nil, net.ErrClosed
 	}
 	idle := time.Since(clockOrigin) - time.Duration(c.socket.lastRead.Load())
-	if raw, ok := c.socket.Conn.(syscall.Conn); ok && idle > nearRoundTrip {
+	if raw, ok := c.socket.Conn.(syscall.Conn); ok && idle > localRoundTrip {
 		return raw.SyscallConn()
 	}
 	return noDescriptor{}, nil

@@ -37,7 +37,7 @@ type target struct {
 	network, addr string
 	server        string          // Server.addr, or the address of a Sentinel
 	announcer     string          // source of addr, for error messages; see dialError
-	limited       bool            // failures count against the dialLimiter
+	rateLimited   bool            // failures count against the dialLimiter
 	lifetime      context.Context // the connection is closed when it is done; may be nil
 }
 
@@ -62,8 +62,8 @@ func withPubSubDial(ctx context.Context) context.Context {
 // failedConn, whose first use reports the error.
 func (d *dialer) wrap(dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		use, _ := ctx.Value(pubSubKey{}).(*pubSubDial)
-		if use != nil && use.used.Swap(true) {
+		pubSub, _ := ctx.Value(pubSubKey{}).(*pubSubDial)
+		if pubSub != nil && pubSub.used.Swap(true) {
 			return failedConn{net.ErrClosed}, nil
 		}
 		ctx, cancel := context.WithCancel(ctx)
@@ -82,7 +82,7 @@ func (d *dialer) wrap(dial dialFunc) dialFunc {
 
 // openLimited is like open, but fails at once if too many dials have failed.
 func (d *dialer) openLimited(ctx context.Context, to target) (net.Conn, error) {
-	to.limited = true
+	to.rateLimited = true
 	return d.limiter.dial(ctx, to.addr, func() (net.Conn, error) { return d.open(ctx, to) })
 }
 
@@ -97,8 +97,8 @@ func (d *dialer) open(ctx context.Context, to target) (net.Conn, error) {
 	s := &socket{Conn: raw, dialer: d, server: to.server}
 	s.host, _, _ = net.SplitHostPort(to.addr)
 	contexts := []context.Context{d.lifetime, to.lifetime}
-	if use, ok := ctx.Value(pubSubKey{}).(*pubSubDial); ok {
-		contexts = append(contexts, use.ctx)
+	if pubSub, ok := ctx.Value(pubSubKey{}).(*pubSubDial); ok {
+		contexts = append(contexts, pubSub.ctx)
 		s.pubSub = true
 	}
 	d.add(s, contexts)
@@ -163,9 +163,9 @@ func (d *dialer) retire(f func(*socket) bool) {
 	}
 }
 
-// followNames periodically resolves the host names of open connections, and retires each connection
+// reresolveLoop periodically resolves the host names of open connections, and retires each connection
 // whose address is no longer among the results. A failed lookup changes nothing.
-func (d *dialer) followNames() {
+func (d *dialer) reresolveLoop() {
 	for sleep(d.lifetime, lookupInterval, nil) {
 		answers := map[string][]netip.Addr{}
 		d.retire(func(s *socket) bool {

@@ -17,21 +17,21 @@ var ErrClosed = errors.New("lock client closed")
 
 // The causes of an Error. lockclient exports and explains them.
 const (
-	CauseRefused    = "refused"
-	CauseUnknown    = "unknown host"
-	CauseTimeout    = "timeout"
-	CauseCut        = "cut"
-	CausePassword   = "password"
-	CausePermission = "permission"
-	CauseReadOnly   = "read-only"
-	CauseLoading    = "loading"
-	CauseMemory     = "out of memory"
-	CauseWrongType  = "wrong type"
-	CauseTLS        = "tls"
-	CauseClients    = "too many clients"
-	CauseDatabase   = "database"
-	CauseCommand    = "unsupported"
-	CauseOther      = "other"
+	CauseRefused     = "refused"
+	CauseUnknownHost = "unknown host"
+	CauseTimeout     = "timeout"
+	CauseCut         = "cut"
+	CausePassword    = "password"
+	CausePermission  = "permission"
+	CauseReadOnly    = "read-only"
+	CauseLoading     = "loading"
+	CauseMemory      = "out of memory"
+	CauseWrongType   = "wrong type"
+	CauseTLS         = "tls"
+	CauseClients     = "too many clients"
+	CauseDatabase    = "database"
+	CauseCommand     = "unsupported"
+	CauseOther       = "other"
 )
 
 // TimeoutFix is the advice to the operator for CauseTimeout.
@@ -106,7 +106,7 @@ func classifyError(addr string, err error) error {
 		e.Fix = "there is no such socket"
 		e.notExecuted = true
 	case dns != nil && dns.IsNotFound:
-		e.Cause = CauseUnknown
+		e.Cause = CauseUnknownHost
 		e.Fix = "check the host in the redis url"
 		e.notExecuted = true
 	case errors.Is(err, redis.ErrPoolTimeout):

@@ -39,8 +39,8 @@ type Files struct {
 	last   Contents
 }
 
-// FilesWith returns Files with the contents c, which another process has read from p.
-func FilesWith(p Paths, c Contents) *Files { return &Files{Paths: p, loaded: true, last: c} }
+// PreloadedFiles returns Files with the contents c, which another process has read from p.
+func PreloadedFiles(p Paths, c Contents) *Files { return &Files{Paths: p, loaded: true, last: c} }
 
 // Contents returns the contents that were read last.
 func (f *Files) Contents() Contents {

@@ -57,8 +57,8 @@ func (b *Backend) Health() Health {
 	return s
 }
 
-// Refuses records that Redis answers, but refuses to grant locks for the reason err.
-func (b *Backend) Refuses(err error) { b.health.set(true, err) }
+// RecordRefusal records that Redis answers, but refuses to grant locks for the reason err.
+func (b *Backend) RecordRefusal(err error) { b.health.set(true, err) }
 
 // recordReply records a successful reply. Only a write proves that a refusal has ended.
 func (h *health) recordReply(wrote bool) {
@@ -84,8 +84,8 @@ func (h *health) recordFailure(err error, readOnly bool) {
 		h.b.dialer.limiter.reset()
 	}
 	commandRefused := e.Cause == CausePermission || e.Cause == CauseCommand
-	canRoute := h.b.slotsKnown.Load() == h.b.Sharded() // one server, or a Cluster with known slots
-	nodeUnreachable := h.b.Sharded() && !e.replied
+	canRoute := h.b.slotsKnown.Load() == h.b.IsCluster() // one server, or a Cluster with known slots
+	nodeUnreachable := h.b.IsCluster() && !e.replied
 	switch {
 	case readOnly && commandRefused && canRoute:
 		h.recordReply(false) // locks may work without this command
@@ -125,14 +125,14 @@ func (h *health) set(up bool, err error) {
 	}
 }
 
-// watch pings Redis while no other calls show that it is up. A Cluster is always pinged, because
+// pingLoop pings Redis while no other calls show that it is up. A Cluster is always pinged, because
 // other calls reach only some of its primaries.
-func (h *health) watch() {
+func (h *health) pingLoop() {
 	b := h.b
 	var replyAtLastPing int64 // h.lastReply after the last ping
 	for wait := firstPingDelay; sleep(b.lifetime, wait, nil); wait += jitter(wait / 10) {
 		before := b.Health()
-		if b.Sharded() || !before.Up || before.Latency == 0 || h.lastReply.Load() == replyAtLastPing || !h.repliedWithin(pingInterval*3/2) {
+		if b.IsCluster() || !before.Up || before.Latency == 0 || h.lastReply.Load() == replyAtLastPing || !h.repliedWithin(pingInterval*3/2) {
 			timeout := max(pingTimeout, 3*time.Duration(b.lastRoundTrip.Load()))
 			ctx, cancel := context.WithTimeoutCause(b.lifetime, timeout, fmt.Errorf("ping: no answer within %v: %w", timeout, context.DeadlineExceeded))
 			if _, err := b.Ping(ctx); ctx.Err() != nil {
@@ -140,7 +140,7 @@ func (h *health) watch() {
 			}
 			cancel()
 			if b.Health().Up && !h.wrote.Load() && (!before.Up || !h.healthy.Load()) {
-				b.cfg.Probe()
+				b.cfg.ProbeWrite()
 			}
 			replyAtLastPing = h.lastReply.Load()
 		}
@@ -202,21 +202,21 @@ func sleep(ctx context.Context, d time.Duration, interrupt <-chan struct{}) bool
 	return ctx.Err() == nil
 }
 
-// Slowly is passed instead of a number of failures, to ask for a long pause.
-const Slowly = -1
+// LongBackoff is passed instead of a number of failures, to ask for a long pause.
+const LongBackoff = -1
 
 // Backoff returns the random pause after this number of consecutive failures: longer each time, up
 // to 1.5 s, and 10 to 30 s for Slowly.
 func Backoff(failures int) time.Duration {
 	d := 20 * time.Second
-	if failures != Slowly {
+	if failures != LongBackoff {
 		d = min(100*time.Millisecond<<min(failures, 4), time.Second)
 	}
 	return d/2 + jitter(d)
 }
 
-// Pause waits for Backoff, or until a failover. It returns false if ctx is done first.
-func (b *Backend) Pause(ctx context.Context, failures int) bool {
+// WaitBackoff waits for Backoff, or until a failover. It returns false if ctx is done first.
+func (b *Backend) WaitBackoff(ctx context.Context, failures int) bool {
 	var failover <-chan struct{}
 	if b.sentinels != nil {
 		failover = b.sentinels.term().Done()

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// nearRoundTrip is the round trip below which a call runs inline, on its caller's goroutine.
+	// localRoundTrip is the round trip below which a call runs inline, on its caller's goroutine.
 	// Handing it to another goroutine and back takes 20 to 40 µs, which matters only then.
-	nearRoundTrip = time.Millisecond
+	localRoundTrip = time.Millisecond
 	// watchAfter is how long the context of an inline call may go unwatched. Watching takes six
 	// allocations, and nearly all calls have returned by then.
 	watchAfter = 3 * time.Millisecond
@@ -26,7 +26,7 @@ const (
 // read of the caller's client, so with that client ctx must not be cancellable.
 func (s *Server) mayInline(ctx context.Context) bool {
 	b := s.b
-	if took := time.Duration(b.lastRoundTrip.Load()); took <= 0 || took >= nearRoundTrip {
+	if took := time.Duration(b.lastRoundTrip.Load()); took <= 0 || took >= localRoundTrip {
 		return false
 	}
 	if b.cfg.Redis == nil {
@@ -58,14 +58,14 @@ func (s *Server) runInline(bt *batch, grace time.Duration) {
 // end a read with its context. So if the reply is still missing then, the connections to the server
 // are closed. They are cheap to replace.
 type inlineWatch struct {
-	mu     sync.Mutex
-	call   *call           // call that is running inline, or nil
-	grace  time.Duration   // how long the call goes on after its context is done
-	ctx    context.Context // passed to go-redis; reused until a call is watched
-	cancel context.CancelFunc
-	stop   func() bool // ends the watching of call; nil unless it is watched
-	timer  *time.Timer // calls watch; exit does not stop it, which would wake a thread
-	armed  bool        // timer is running
+	mu           sync.Mutex
+	call         *call           // call that is running inline, or nil
+	grace        time.Duration   // how long the call goes on after its context is done
+	ctx          context.Context // passed to go-redis; reused until a call is watched
+	cancel       context.CancelFunc
+	stopWatching func() bool // ends the watching of call; nil unless it is watched
+	timer        *time.Timer // calls watch; exit does not stop it, which would wake a thread
+	armed        bool        // timer is running
 }
 
 // enter returns the context with which to send c, or nil if another inline call is still running.
@@ -94,10 +94,10 @@ func (w *inlineWatch) exit() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.call = nil
-	if w.stop != nil {
-		w.stop()
+	if w.stopWatching != nil {
+		w.stopWatching()
 		w.cancel()
-		w.stop = nil
+		w.stopWatching = nil
 		w.ctx = nil
 	}
 }
@@ -108,13 +108,13 @@ func (w *inlineWatch) watch() {
 	defer w.mu.Unlock()
 	w.armed = false
 	c := w.call
-	if c == nil || w.stop != nil {
+	if c == nil || w.stopWatching != nil {
 		return
 	}
 	ctx := w.ctx
 	cancel := w.cancel
-	delay := w.grace + nearRoundTrip
-	w.stop = context.AfterFunc(c.callerCtx, func() {
+	delay := w.grace + localRoundTrip
+	w.stopWatching = context.AfterFunc(c.callerCtx, func() {
 		if s := c.server; sleep(ctx, delay, nil) {
 			s.abandon(c, context.Cause(c.callerCtx))
 			cancel()

@@ -15,14 +15,14 @@ func TestManualReplies(t *testing.T) {
 	}
 	listed := map[string]Action{}
 	for action, words := range map[Action]string{
-		Load: "sends the script", Redirect: "asks the node", Reconnect: "resolves the name", Retry: "asks again", Report: "reports it", Final: "final",
+		LoadScript: "sends the script", Redirect: "asks the node", Reconnect: "resolves the name", Retry: "asks again", NeedsOperator: "reports it", Final: "final",
 	} {
 		row := regexp.MustCompile(`(?m)^\|(.*)\| ` + words).Find(page)
 		for _, m := range regexp.MustCompile("`(.*?)`").FindAllSubmatch(row, -1) {
 			listed[string(m[1])] = action
 		}
 	}
-	for _, r := range replies {
+	for _, r := range replyRules {
 		prefix := strings.TrimSpace(r.prefix)
 		action, ok := listed[prefix]
 		isCode := !strings.Contains(prefix, " ")

@@ -18,15 +18,15 @@ func (s *Server) idleByPool() (commands, pipelines int) {
 	return int(stats.IdleConns), pipelines
 }
 
-// idle returns how many connections to s are idle.
-func (s *Server) idle() int {
+// idleConns returns how many connections to s are idle.
+func (s *Server) idleConns() int {
 	commands, pipelines := s.idleByPool()
 	return commands + pipelines
 }
 
-// busy reports which pools of the caller's client would make a command wait. A pipeline takes a
+// exhaustedPools reports which pools of the caller's client would make a command wait. A pipeline takes a
 // connection for commands if its own pool has none.
-func (s *Server) busy() (commands, pipelines bool) {
+func (s *Server) exhaustedPools() (commandsWait, pipelinesWait bool) {
 	stats := s.node.PoolStats()
 	size := max(int(stats.TotalConns), 1) // an estimate, in case a wrapper hides the options
 	pipelineSize := redis.DefaultPipelinePoolSize
@@ -36,11 +36,11 @@ func (s *Server) busy() (commands, pipelines bool) {
 		size = min(opt.PoolSize, cmp.Or(opt.MaxActiveConns, opt.PoolSize))
 		pipelineSize = cmp.Or(opt.PipelinePoolSize, pipelineSize)
 	}
-	commands = int(stats.TotalConns)-int(stats.IdleConns) >= size
+	commandsWait = int(stats.TotalConns)-int(stats.IdleConns) >= size
 	if p := stats.PipelineStats; p != nil && int(p.TotalConns)-int(p.IdleConns) < pipelineSize {
-		return commands, false
+		return commandsWait, false
 	}
-	return commands, commands
+	return commandsWait, commandsWait
 }
 
 // sendUrgent is like send, but does not wait for a pooled connection of the caller's client rdb. If
@@ -48,10 +48,10 @@ func (s *Server) busy() (commands, pipelines bool) {
 // hooks. That needs a plain *redis.Client: a wrapper or a ClusterClient may change commands in ways
 // that cannot be copied.
 func (s *Server) sendUrgent(ctx context.Context, rdb redis.UniversalClient, cmds ...redis.Cmder) {
-	commands, pipelines := s.busy()
+	commandsWait, pipelinesWait := s.exhaustedPools()
 	client, ok := rdb.(*redis.Client)
 	switch {
-	case pipelines && ok:
+	case pipelinesWait && ok:
 		opt := *client.Options()
 		opt.MinIdleConns = 0
 		opt.PipelinePoolSize = -1
@@ -65,7 +65,7 @@ func (s *Server) sendUrgent(ctx context.Context, rdb redis.UniversalClient, cmds
 		defer hooked.Close()
 		hooked.AddHook(divertHook{spare})
 		send(ctx, hooked, cmds...)
-	case commands:
+	case commandsWait:
 		sendPipeline(ctx, rdb, cmds...)
 	default:
 		send(ctx, rdb, cmds...)

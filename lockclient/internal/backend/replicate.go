@@ -54,7 +54,7 @@ func (b *Backend) Replicate(ctx context.Context, cmd Command, replicas int, time
 	}
 	if _, err := b.await(ctx, rp.done, 0); err != nil {
 		s.waits.remove(rp)
-		return Result{Err: err, Unsure: true}, 0
+		return Result{Err: err, MayHaveRun: true}, 0
 	}
 	return rp.result, rp.confirmed
 }
@@ -104,7 +104,7 @@ func (s *Server) replicate(all []*replication) {
 	}
 	var cmds []redis.Cmder
 	var wait *attemptCmd
-	for range 1 + maxResends + s.idle() {
+	for range 1 + maxResends + s.idleConns() {
 		cmds = nil
 		for _, rp := range all {
 			cmds = append(cmds, newAttempt(ctx, withSource(rp.Command)...))

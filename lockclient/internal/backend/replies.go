@@ -14,12 +14,12 @@ type Action int
 // The actions. Only Final ends a wait in the queue of a lock, and none ends a hold before its
 // deadline.
 const (
-	Report    Action = iota // needs an operator: new requests fail, waiters and holders retry
-	Retry                   // transient: retry
-	Redirect                // retry at the server that the reply names, which go-redis does
-	Reconnect               // resolve the name again, and retry over a new connection
-	Load                    // retry with the source of the script
-	Final                   // retrying cannot help
+	NeedsOperator Action = iota // needs an operator: new requests fail, waiters and holders retry
+	Retry                       // transient: retry
+	Redirect                    // retry at the server that the reply names, which go-redis does
+	Reconnect                   // resolve the name again, and retry over a new connection
+	LoadScript                  // retry with the source of the script
+	Final                       // retrying cannot help
 )
 
 const (
@@ -40,11 +40,11 @@ type replyRule struct {
 	cause, text, fix string
 }
 
-// replies are the error replies of Redis, Valkey and proxies in front of them, by prefix. The first
+// replyRules are the error replies of Redis, Valkey and proxies in front of them, by prefix. The first
 // match counts. %s in text stands for the quoted word in the reply. After any other reply the
 // action is Report, and the command may have run in part.
-var replies = []replyRule{
-	{"NOSCRIPT", Load, CauseOther, "it does not keep the scripts that it is sent", proxyFix},
+var replyRules = []replyRule{
+	{"NOSCRIPT", LoadScript, CauseOther, "it does not keep the scripts that it is sent", proxyFix},
 
 	{"MOVED", Redirect, CauseOther, movingText, movingFix},
 	{"ASK ", Redirect, CauseOther, movingText, movingFix},
@@ -65,10 +65,10 @@ var replies = []replyRule{
 	{"IDONTKNOW", Retry, CauseOther, "it does not know the primary yet", "wait"},
 	{"no upstream host", Retry, CauseOther, "it is a proxy that cannot reach its Redis", "wait for the failover, or see the proxy's log"},
 
-	{"MISCONF", Report, CauseReadOnly, "it takes no writes, because it cannot save them", "this Redis cannot save to its disk: see its log"},
-	{"OOM", Report, CauseMemory, "its memory is full", "raise maxmemory, or free memory"},
-	{"ERR max number of clients", Report, CauseClients, "it has as many clients as it takes", "raise maxclients there, or close unused connections"},
-	{"ERR No such master", Report, CauseOther, "it knows no primary of this name", "check the name in the redis url"},
+	{"MISCONF", NeedsOperator, CauseReadOnly, "it takes no writes, because it cannot save them", "this Redis cannot save to its disk: see its log"},
+	{"OOM", NeedsOperator, CauseMemory, "its memory is full", "raise maxmemory, or free memory"},
+	{"ERR max number of clients", NeedsOperator, CauseClients, "it has as many clients as it takes", "raise maxclients there, or close unused connections"},
+	{"ERR No such master", NeedsOperator, CauseOther, "it knows no primary of this name", "check the name in the redis url"},
 
 	{"WRONGPASS", Final, CausePassword, "it does not accept this user and password", "check the user name and the password file"},
 	{"NOAUTH", Final, CausePassword, "it was sent no password", passwordFix},
@@ -105,14 +105,14 @@ func withWaitFix(err error) error {
 // sentence without script hashes, line numbers and Lua terms.
 func classifyReply(addr string, err error, text string) *Error {
 	e := &Error{Addr: addr, Cause: CauseOther, Err: err, text: strings.TrimPrefix(stripScriptLocation(text), "-"), replied: true}
-	i := slices.IndexFunc(replies, func(m replyRule) bool { return strings.HasPrefix(e.text, m.prefix) })
+	i := slices.IndexFunc(replyRules, func(m replyRule) bool { return strings.HasPrefix(e.text, m.prefix) })
 	if i < 0 { // a script may have wrapped it
-		i = slices.IndexFunc(replies, func(m replyRule) bool {
+		i = slices.IndexFunc(replyRules, func(m replyRule) bool {
 			return strings.Contains(e.text, ": "+m.prefix) || strings.Contains(e.text, ": -"+m.prefix)
 		})
 	}
 	if i >= 0 {
-		m := replies[i]
+		m := replyRules[i]
 		e.Cause = m.cause
 		e.Fix = m.fix
 		e.Action = m.action

@@ -50,7 +50,7 @@ func TestRefusalWords(t *testing.T) {
 			t.Errorf("does not unwrap to %s", tt.said)
 		}
 	}
-	for _, m := range replies {
+	for _, m := range replyRules {
 		if strings.ContainsAny(m.text, "@") || m.text == "" || m.fix == "" {
 			t.Errorf("%s: %q, fix %q", m.prefix, m.text, m.fix)
 		}

@@ -25,9 +25,9 @@ const (
 	// majorityWait is how long a dial waits for a majority of answers if a primary is known
 	// already.
 	majorityWait = time.Second
-	// trustFor is how long the last answer of a silent Sentinel counts. It cannot count for ever,
+	// answerTTL is how long the last answer of a silent Sentinel counts. It cannot count for ever,
 	// because Sentinels that are set up anew begin at epoch 0.
-	trustFor = 30 * time.Second
+	answerTTL = 30 * time.Second
 	// discoveryInterval is how often a Sentinel from the URL is asked for the other Sentinels.
 	discoveryInterval = time.Minute
 	// maxDiscovered bounds the Sentinels that are used besides the ones in the URL.
@@ -38,11 +38,11 @@ const (
 // the highest configuration epoch wins. go-redis's FailoverClient believes one of them, which
 // may be cut off together with an old primary that still grants locks.
 type sentinels struct {
-	b        *Backend
-	lifetime context.Context
-	name     string                          // name under which the Sentinels monitor the primary
-	open     func(addr string) *redis.Client // creates a Sentinel's client, without connecting
-	listed   []*sentinel                     // the Sentinels in the URL
+	b         *Backend
+	lifetime  context.Context
+	name      string                          // name under which the Sentinels monitor the primary
+	newClient func(addr string) *redis.Client // creates a Sentinel's client, without connecting
+	listed    []*sentinel                     // the Sentinels in the URL
 
 	mu         sync.Mutex
 	discovered []*sentinel   // further Sentinels that a listed one has reported
@@ -91,7 +91,7 @@ type poll struct {
 }
 
 func newSentinels(b *Backend, name string, addrs []string, open func(string) *redis.Client) *sentinels {
-	s := &sentinels{b: b, lifetime: b.lifetime, name: name, open: open, pollEnded: make(chan struct{}), primary: newTerm("")}
+	s := &sentinels{b: b, lifetime: b.lifetime, name: name, newClient: open, pollEnded: make(chan struct{}), primary: newTerm("")}
 	for _, addr := range addrs {
 		s.listed = append(s.listed, &sentinel{rdb: open(addr)})
 	}
@@ -117,8 +117,8 @@ func (s *sentinels) term() term {
 // describe returns the address of the primary for display.
 func (s *sentinels) describe() string { return cmp.Or(s.term().addr, s.b.Addr) }
 
-// follow polls the Sentinels until s.lifetime is done. While none answers, the primary stays.
-func (s *sentinels) follow() {
+// pollLoop polls the Sentinels until s.lifetime is done. While none answers, the primary stays.
+func (s *sentinels) pollLoop() {
 	for {
 		every := pollInterval
 		if s.b.dialer.limiter.failing.Load() {
@@ -158,18 +158,18 @@ func (s *sentinels) find(ctx context.Context) (term, error) {
 		var answers int
 		var errs []error
 		var waitLeft time.Duration
-		for _, q := range polls {
+		for _, p := range polls {
 			switch {
-			case q.err != nil:
-				errs = append(errs, q.err)
-			case q.ended:
+			case p.err != nil:
+				errs = append(errs, p.err)
+			case p.ended:
 				answers++
-			case q.worthWaiting:
-				waitLeft = max(waitLeft, majorityWait-time.Since(q.began))
+			case p.worthWaiting:
+				waitLeft = max(waitLeft, majorityWait-time.Since(p.began))
 			}
 		}
 		primary := s.primary
-		known := len(s.trusted(time.Now())) > 0
+		known := len(s.recentlyAnswered(time.Now())) > 0
 		ended := s.pollEnded
 		s.mu.Unlock()
 		failed := len(errs) == len(polls)
@@ -218,9 +218,9 @@ func (s *sentinels) pollAll() (polls []*poll) {
 		if node.failing {
 			reuseFor = pollInterval
 		}
-		q := node.lastPoll
-		outdated := q != nil && q.ended && time.Since(q.began) >= reuseFor
-		if q == nil || outdated {
+		last := node.lastPoll
+		outdated := last != nil && last.ended && time.Since(last.began) >= reuseFor
+		if last == nil || outdated {
 			node.lastPoll = &poll{began: time.Now(), worthWaiting: !node.failing || outage}
 			discover := listed && time.Since(node.lastDiscovery) >= discoveryInterval
 			s.b.tasks.Go(func() { s.runPoll(node, discover) })
@@ -297,17 +297,17 @@ func (s *sentinels) runPoll(node *sentinel, discover bool) {
 // makes all holders renew and all waiters retry. The failures of the old primary say nothing about
 // the new one, so they delay no dial and no retry.
 func (s *sentinels) choose(now time.Time) {
-	trusted := s.trusted(now)
-	if len(trusted) == 0 {
+	recent := s.recentlyAnswered(now)
+	if len(recent) == 0 {
 		return // the answer came from a Sentinel that has since been dropped
 	}
 	votes := map[primaryView]int{}
-	for _, node := range trusted {
+	for _, node := range recent {
 		if !node.failing {
 			votes[node.view]++
 		}
 	}
-	best := slices.MaxFunc(trusted, func(a, b *sentinel) int {
+	best := slices.MaxFunc(recent, func(a, b *sentinel) int {
 		return cmp.Or(cmp.Compare(a.view.epoch, b.view.epoch), cmp.Compare(votes[a.view], votes[b.view]), a.viewChanged.Compare(b.viewChanged))
 	})
 	if best.view.addr != s.primary.addr {
@@ -317,9 +317,9 @@ func (s *sentinels) choose(now time.Time) {
 	}
 }
 
-// trusted returns the Sentinels that have answered within trustFor. The caller holds s.mu.
-func (s *sentinels) trusted(now time.Time) []*sentinel {
-	return slices.DeleteFunc(s.all(), func(node *sentinel) bool { return now.Sub(node.lastReply) >= trustFor })
+// recentlyAnswered returns the Sentinels that have answered within trustFor. The caller holds s.mu.
+func (s *sentinels) recentlyAnswered(now time.Time) []*sentinel {
+	return slices.DeleteFunc(s.all(), func(node *sentinel) bool { return now.Sub(node.lastReply) >= answerTTL })
 }
 
 // setDiscovered replaces the discovered Sentinels with the ones in a reply to SENTINEL SENTINELS,
@@ -339,7 +339,7 @@ func (s *sentinels) setDiscovered(others []map[string]string) {
 				s.discovered = append(s.discovered, old[i])
 				old = slices.Delete(old, i, i+1)
 			} else {
-				s.discovered = append(s.discovered, &sentinel{rdb: s.open(addr)})
+				s.discovered = append(s.discovered, &sentinel{rdb: s.newClient(addr)})
 			}
 		}
 	}

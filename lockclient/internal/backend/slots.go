@@ -19,9 +19,9 @@ const (
 	slotsTimeout = time.Second
 	// hedgeDelay is how long a node may be silent before another node is asked too.
 	hedgeDelay = 200 * time.Millisecond
-	// maxKnownAsked is how many previously seen nodes are asked after the seeds (the URL's
+	// maxKnownNodesQueried is how many previously seen nodes are asked after the seeds (the URL's
 	// addresses).
-	maxKnownAsked = 3
+	maxKnownNodesQueried = 3
 )
 
 // newClusterClient returns a Cluster client that reads the slots with hedged requests, so that a
@@ -75,7 +75,7 @@ func (h slotsHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 func (h slotsHook) readHedged() ([]redis.ClusterSlot, error) {
 	others := slices.Clone(h.opt.Addrs)
 	known := *h.known.Load()
-	for i := 0; len(known) > 0 && i < maxKnownAsked; i++ {
+	for i := 0; len(known) > 0 && i < maxKnownNodesQueried; i++ {
 		others = append(others, known[rand.IntN(len(known))])
 	}
 	ctx, cancel := context.WithCancel(h.b.lifetime)
@@ -104,14 +104,14 @@ func (h slotsHook) readHedged() ([]redis.ClusterSlot, error) {
 			addr := others[0]
 			others = others[1:]
 			pending++
-			h.b.tasks.Go(func() { answers <- h.ask(ctx, addr) })
+			h.b.tasks.Go(func() { answers <- h.querySlots(ctx, addr) })
 		}
 	}
 	return nil, own.Err()
 }
 
-// ask asks addr for the slots, over a new connection.
-func (h slotsHook) ask(ctx context.Context, addr string) *redis.ClusterSlotsCmd {
+// querySlots asks addr for the slots, over a new connection.
+func (h slotsHook) querySlots(ctx context.Context, addr string) *redis.ClusterSlotsCmd {
 	opt := h.opt.Simple()
 	opt.Addr = addr
 	opt.ReadTimeout = slotsTimeout

@@ -15,19 +15,19 @@ import (
 )
 
 const (
-	// subscriptionPing is how often a subscription is tested while no messages arrive, and
+	// subscriptionPingInterval is how often a subscription is tested while no messages arrive, and
 	// subscriptionTimeout how long the answer may take.
-	subscriptionPing    = 10 * time.Second
-	subscriptionTimeout = 7 * time.Second
-	// maxUnused bounds the channels in a subscription that are no longer used.
-	maxUnused = 1000
+	subscriptionPingInterval = 10 * time.Second
+	subscriptionTimeout      = 7 * time.Second
+	// maxUnusedChannels bounds the channels in a subscription that are no longer used.
+	maxUnusedChannels = 1000
 )
 
 // A Channel is a pub/sub channel. In a Cluster it is a sharded one.
 type Channel struct {
 	Name string
 
-	opened     atomic.Bool // Subscribe has been called
+	requested  atomic.Bool // Subscribe has been called
 	subscribed atomic.Bool
 	refusal    atomic.Pointer[error]
 	users      int // guarded by subscriptions.mu
@@ -84,14 +84,14 @@ func (b *Backend) ReleaseChannel(ch *Channel) {
 	b.subs.mu.Lock()
 	defer b.subs.mu.Unlock()
 	ch.users--
-	if ch.users == 0 && !ch.opened.Load() {
+	if ch.users == 0 && !ch.requested.Load() {
 		delete(b.subs.channels, ch.Name)
 	}
 }
 
 // Subscribe subscribes to ch in the background, unless that was done before.
 func (b *Backend) Subscribe(ch *Channel) {
-	if !ch.opened.Swap(true) {
+	if !ch.requested.Swap(true) {
 		b.tasks.Go(func() { b.subs.assign(ch) })
 	}
 }
@@ -102,7 +102,7 @@ func (ss *subscriptions) assign(ch *Channel) {
 	b := ss.b
 	server, err := b.serverFor(b.lifetime, ch.Name)
 	for failures := 0; err != nil; failures++ {
-		if !b.Pause(b.lifetime, failures) {
+		if !b.WaitBackoff(b.lifetime, failures) {
 			return
 		}
 		server, err = b.serverFor(b.lifetime, ch.Name)
@@ -117,9 +117,9 @@ func (ss *subscriptions) assign(ch *Channel) {
 	}
 	s.assigned[ch.Name] = ch
 	s.pending = append(s.pending, ch.Name)
-	if len(s.assigned) > maxUnused {
+	if len(s.assigned) > maxUnusedChannels {
 		unused := slices.DeleteFunc(slices.Collect(maps.Values(s.assigned)), func(ch *Channel) bool { return ch.users > 0 })
-		if len(unused) > max(maxUnused, len(s.assigned)/2) {
+		if len(unused) > max(maxUnusedChannels, len(s.assigned)/2) {
 			s.disconnect()
 		}
 	}
@@ -178,13 +178,13 @@ func (s *subscriber) run() {
 		}
 		switch {
 		case final:
-			b.Pause(b.lifetime, Slowly)
+			b.WaitBackoff(b.lifetime, LongBackoff)
 		// A subscription that worked for a while reconnects at once, or a waiter may miss its
 		// grant.
 		case !confirmed || time.Since(start) <= time.Second:
-			b.Pause(b.lifetime, failures)
+			b.WaitBackoff(b.lifetime, failures)
 		}
-		if b.Sharded() && s.move() {
+		if b.IsCluster() && s.reassignChannels() {
 			return
 		}
 	}
@@ -196,9 +196,9 @@ func (s *subscriber) all() []*Channel {
 	return slices.Collect(maps.Values(s.assigned))
 }
 
-// move moves the channels in use to the servers that have their slots now. It returns true if none
+// reassignChannels moves the channels in use to the servers that have their slots now. It returns true if none
 // remains here; then s has ended.
-func (s *subscriber) move() bool {
+func (s *subscriber) reassignChannels() bool {
 	_, _ = s.b.primaries(s.b.lifetime) // reads the slots
 	s.mu.Lock()
 	channels := s.assigned
@@ -260,7 +260,7 @@ func (s *subscriber) listen() (confirmed bool, err error) {
 	})
 	for wait := subscriptionTimeout; ; {
 		msg, err := ps.ReceiveTimeout(ctx, wait)
-		if t, ok := errors.AsType[net.Error](err); ok && t.Timeout() && wait == subscriptionPing {
+		if t, ok := errors.AsType[net.Error](err); ok && t.Timeout() && wait == subscriptionPingInterval {
 			wait = subscriptionTimeout
 			err = ps.Ping(ctx)
 			if err == nil {
@@ -270,7 +270,7 @@ func (s *subscriber) listen() (confirmed bool, err error) {
 		if err != nil {
 			return confirmed, err
 		}
-		wait = subscriptionPing
+		wait = subscriptionPingInterval
 		switch msg := msg.(type) {
 		case *redis.Message:
 			s.b.cfg.OnMessage(msg.Payload)
@@ -299,7 +299,7 @@ func (s *subscriber) subscribe(ctx context.Context, ps *redis.PubSub) error {
 	s.pending = nil
 	s.mu.Unlock()
 	subscribe := ps.Subscribe
-	if s.b.Sharded() {
+	if s.b.IsCluster() {
 		subscribe = ps.SSubscribe
 	}
 	for _, name := range pending {

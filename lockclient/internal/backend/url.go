@@ -168,11 +168,11 @@ func hostPort(host, port string) (string, error) {
 	return net.JoinHostPort(h, p), nil
 }
 
-// Locate returns the address of a Redis for display, and the number of its database. The address is
+// AddrAndDB returns the address of a Redis for display, and the number of its database. The address is
 // empty if the client does not reveal it, or if there is no client and the URL does not parse.
-func Locate(rdb redis.UniversalClient, raw string) (addr string, db int) {
+func AddrAndDB(rdb redis.UniversalClient, raw string) (addr string, db int) {
 	if rdb != nil {
-		return locateCallerClient(rdb)
+		return userClientAddrAndDB(rdb)
 	}
 	if opt, err := parseURL(raw); err == nil {
 		return address(opt), opt.DB

@@ -25,7 +25,7 @@ type watchdog struct {
 	lastProbe      time.Time     // when the last probe began
 	pendingPings   int           // probes that await their pings
 	pendingScripts int           // probes that await their script
-	pausedAt       time.Time     // when a ping was last answered; zero once a script has run
+	pingOnlyAt     time.Time     // when a ping was last answered; zero once a script has run
 }
 
 // armWatchdog makes the watchdog check a new call no later than probeAfter from now. The caller
@@ -42,7 +42,7 @@ func (s *Server) checkAt(t time.Time) {
 	switch w := &s.watchdog; {
 	case w.timer == nil:
 		w.firesAt = t
-		w.timer = time.AfterFunc(time.Until(t), s.check)
+		w.timer = time.AfterFunc(time.Until(t), s.checkOverdue)
 	case w.firesAt.IsZero() || t.Before(w.firesAt):
 		w.firesAt = t
 		w.timer.Reset(time.Until(t))
@@ -60,8 +60,8 @@ func (s *Server) allowedDuration(bt *batch, atLeast time.Duration) time.Duration
 	return max(atLeast, time.Duration(roundTrips)*time.Duration(s.b.lastRoundTrip.Load()))
 }
 
-// check probes s if its oldest batch is overdue.
-func (s *Server) check() {
+// checkOverdue probes s if its oldest batch is overdue.
+func (s *Server) checkOverdue() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w := &s.watchdog
@@ -99,7 +99,7 @@ func (s *Server) inFlightCalls() (all [][]*call) {
 // the batches that were overdue at start fail as if their connection had broken, which resends
 // them.
 func (s *Server) probe(start time.Time, timeout time.Duration) {
-	if !s.admitScript(s.pingAll()) {
+	if !s.admitScript(s.anyPingAnswered()) {
 		return
 	}
 	sent := time.Now()
@@ -110,7 +110,7 @@ func (s *Server) probe(start time.Time, timeout time.Duration) {
 	s.mu.Lock()
 	s.watchdog.pendingScripts--
 	if ran {
-		s.watchdog.pausedAt = time.Time{}
+		s.watchdog.pingOnlyAt = time.Time{}
 	}
 	silent := slices.DeleteFunc(slices.Clone(s.inFlight), func(bt *batch) bool {
 		return !alive || start.Sub(bt.began) < s.allowedDuration(bt, 1)
@@ -135,9 +135,9 @@ func (s *Server) probe(start time.Time, timeout time.Duration) {
 	}
 }
 
-// pingAll reports whether s answers a ping on any idle connection, or on a new one. A dead
+// anyPingAnswered reports whether s answers a ping on any idle connection, or on a new one. A dead
 // connection stays busy with its ping until its timeout, so no later command gets it.
-func (s *Server) pingAll() bool {
+func (s *Server) anyPingAnswered() bool {
 	commands, pipelines := s.idleByPool()
 	pings := commands + pipelines + 1
 	answers := make(chan bool, pings)
@@ -168,7 +168,7 @@ func (s *Server) admitScript(answered bool) bool {
 	if !answered {
 		return false
 	}
-	w.pausedAt = time.Now()
+	w.pingOnlyAt = time.Now()
 	if w.pendingScripts == maxProbes {
 		return false
 	}
@@ -193,7 +193,7 @@ func (s *Server) markWritePause(err error, sent time.Time) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.watchdog.pausedAt.After(sent) {
+	if s.watchdog.pingOnlyAt.After(sent) {
 		e.Action = Retry
 		e.broken = true
 		e.text = "it answers pings, but has paused writes"

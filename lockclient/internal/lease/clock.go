@@ -8,18 +8,18 @@ import (
 // A Moment is a time on the monotonic clock, and how long the machine had been suspended by
 // then. The monotonic clock does not count that.
 type Moment struct {
-	Time  time.Time
-	slept time.Duration // total time suspended since boot
+	Time      time.Time
+	suspended time.Duration // total time suspended since boot
 }
 
 var (
 	// The process caches the time that the machine has been suspended, because reading it is slow.
-	clockOrigin = time.Now()
-	clockDrift  atomic.Int64 // wall clock minus monotonic clock since clockOrigin, in ns
-	slept       atomic.Int64 // suspended() when clockDrift last changed, in ns
+	clockOrigin     = time.Now()
+	clockDrift      atomic.Int64 // wall clock minus monotonic clock since clockOrigin, in ns
+	cachedSuspended atomic.Int64 // suspended() when clockDrift last changed, in ns
 )
 
-func init() { slept.Store(int64(suspended())) }
+func init() { cachedSuspended.Store(int64(readSuspendedTime())) }
 
 // minSuspension is the shortest suspension that is noticed: clock readings may differ by less.
 const minSuspension = 10 * time.Millisecond
@@ -32,10 +32,10 @@ func Now() Moment {
 	wallElapsed := t.Round(0).Sub(clockOrigin.Round(0)) // Round(0) strips the monotonic reading
 	drift := wallElapsed - t.Sub(clockOrigin)
 	if moved := drift - time.Duration(clockDrift.Load()); moved > minSuspension || moved < -minSuspension {
-		slept.Store(int64(suspended()))
+		cachedSuspended.Store(int64(readSuspendedTime()))
 		clockDrift.Store(int64(drift))
 	}
-	return Moment{t, time.Duration(slept.Load())}
+	return Moment{t, time.Duration(cachedSuspended.Load())}
 }
 
 // IsZero reports whether m is the zero Moment.
@@ -50,8 +50,8 @@ func (m Moment) Add(d time.Duration) Moment {
 // Sub returns m - u, including the time for which the machine was suspended in between.
 func (m Moment) Sub(u Moment) time.Duration {
 	d := m.Time.Sub(u.Time)
-	if sleptBetween := m.slept - u.slept; sleptBetween > minSuspension || sleptBetween < -minSuspension {
-		d += sleptBetween
+	if gap := m.suspended - u.suspended; gap > minSuspension || gap < -minSuspension {
+		d += gap
 	}
 	return d
 }

@@ -6,9 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// suspended returns how long this machine has been suspended since it booted: the
+// readSuspendedTime returns how long this machine has been suspended since it booted: the
 // difference of two monotonic clocks, of which only one counts that time.
-func suspended() time.Duration {
+func readSuspendedTime() time.Duration {
 	var boot, mono unix.Timespec
 	if unix.ClockGettime(unix.CLOCK_BOOTTIME, &boot) != nil || unix.ClockGettime(unix.CLOCK_MONOTONIC, &mono) != nil {
 		return 0

@@ -4,6 +4,6 @@ package lease
 
 import "time"
 
-// suspended is unknown on this system. After a suspension a lock seems valid for too
-// long, until its next renewal.
-func suspended() time.Duration { return 0 }
+// readSuspendedTime returns 0, because this system does not report how long the machine has been
+// suspended. So after a suspension a lock seems valid for too long, until its next renewal.
+func readSuspendedTime() time.Duration { return 0 }

@@ -10,7 +10,7 @@ func at(ms int) Moment { return Moment{Time: time.UnixMilli(int64(1_000_000 + ms
 
 // A hold of 12 s, through its first renewals.
 func TestHolder(t *testing.T) {
-	h, _ := Hold(at(1), at(0), 12*time.Second, 12*time.Second)
+	h, _ := NewHolder(at(1), at(0), 12*time.Second, 12*time.Second)
 	second := func(int) time.Duration { return time.Second }
 	var renew, settled bool
 	for _, step := range []struct {
@@ -24,17 +24,17 @@ func TestHolder(t *testing.T) {
 		{"too early", func() { renew, settled = h.Tick(at(2800), time.Second) }, false, false, 3880, 11880},
 		{"early, with others", func() { renew, settled = h.Tick(at(3000), time.Second) }, true, false, 5000, 11880},
 		{"no answer", func() { renew, settled = h.Tick(at(5000), 0) }, true, false, 7000, 11880},
-		{"refused", func() { h.Answered(at(5100), at(5000), io.EOF, second) }, false, false, 6100, 11880},
+		{"refused", func() { h.EndRenewal(at(5100), at(5000), io.EOF, second) }, false, false, 6100, 11880},
 		{"again", func() { renew, settled = h.Tick(at(6100), 0) }, true, false, 8100, 11880},
-		{"renewed", func() { h.Answered(at(6200), at(6100), nil, second) }, false, false, 9980, 17980},
-		{"an older answer", func() { h.Answered(at(6300), at(3000), nil, second) }, false, false, 9980, 17980},
+		{"renewed", func() { h.EndRenewal(at(6200), at(6100), nil, second) }, false, false, 9980, 17980},
+		{"an older answer", func() { h.EndRenewal(at(6300), at(3000), nil, second) }, false, false, 9980, 17980},
 		{"by hand", func() { h.DisableAutoRenew(); h.RenewNow(at(6400)) }, false, false, 17980, 17980},
 	} {
 		renew = false
 		settled = false
 		step.do()
-		if renew != step.renew || settled != step.settled || !h.WakeAt().Equal(at(step.wake).Time) || h.Until != at(step.until) {
-			t.Fatalf("%s: renew %v, settled %v, wake at %v, until %v", step.what, renew, settled, h.WakeAt().Sub(at(0).Time), h.Until.Sub(at(0)))
+		if renew != step.renew || settled != step.settled || !h.WakeAt().Equal(at(step.wake).Time) || h.ValidUntil != at(step.until) {
+			t.Fatalf("%s: renew %v, settled %v, wake at %v, until %v", step.what, renew, settled, h.WakeAt().Sub(at(0).Time), h.ValidUntil.Sub(at(0)))
 		}
 	}
 	if suspended := (Moment{at(7000).Time, 11 * time.Second}); h.Valid(suspended) {
@@ -50,11 +50,11 @@ func TestWaiterTakesAGrant(t *testing.T) {
 		take, ask bool
 	}{{8, 100, true, false}, {7, 100, false, false}, {8, 2999, true, false}, {8, 3000, false, true}} {
 		w := Waiter{Claim: 4 * time.Second}
-		w.Queued(at(1), at(0), Place{Position: 1, Fence: 7, ExpiresIn: time.Second})
-		if d, _ := w.BeatIn(at(1)); d != 1002*time.Millisecond {
+		w.RecordAnswer(at(1), at(0), QueueState{Position: 1, Fence: 7, ExpiresIn: time.Second})
+		if d, _ := w.NextHeartbeat(at(1)); d != 1002*time.Millisecond {
 			t.Errorf("a heartbeat in %v, want one just after the hold ends", d)
 		}
-		w.Granted(Grant{Fence: tt.fence})
+		w.RecordGrant(Grant{Fence: tt.fence})
 		if g, ask := w.Next(at(tt.now)); (g.Fence != 0) != tt.take || ask != tt.ask {
 			t.Errorf("%+v: got %+v, ask %v", tt, g, ask)
 		}

@@ -16,11 +16,11 @@ const suspendCheckInterval = 2 * time.Second
 type Timers[T any] struct {
 	Wake func([]T)
 
-	mu      sync.Mutex
-	heap    timerHeap[T]
-	timer   *time.Timer
-	firesAt time.Time     // zero if the timer is not set
-	slept   time.Duration // suspended() at the last check
+	mu            sync.Mutex
+	heap          timerHeap[T]
+	timer         *time.Timer
+	firesAt       time.Time     // zero if the timer is not set
+	lastSuspended time.Duration // suspended() at the last check
 }
 
 // A Timer is the entry of one value in Timers.
@@ -65,7 +65,7 @@ func (t *Timers[T]) schedule() {
 	d := min(t.heap[0].at.Sub(now), suspendCheckInterval)
 	t.firesAt = now.Add(d)
 	if t.timer == nil {
-		t.slept = suspended()
+		t.lastSuspended = readSuspendedTime()
 		t.timer = time.AfterFunc(d, t.fire)
 	} else {
 		t.timer.Reset(d)
@@ -76,20 +76,20 @@ func (t *Timers[T]) fire() {
 	end := time.Now()
 	t.mu.Lock()
 	t.firesAt = time.Time{}
-	if s := suspended(); s-t.slept > minSuspension {
-		slept.Store(int64(s))
-		t.slept = s
+	if s := readSuspendedTime(); s-t.lastSuspended > minSuspension {
+		cachedSuspended.Store(int64(s))
+		t.lastSuspended = s
 		end = end.AddDate(1, 0, 0) // wake every entry
 	}
 	t.mu.Unlock()
-	t.Wake(t.TakeUntil(end))
+	t.Wake(t.PopDue(end))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.schedule()
 }
 
-// TakeUntil removes and returns the values whose time is not after end.
-func (t *Timers[T]) TakeUntil(end time.Time) (due []T) {
+// PopDue removes and returns the values whose time is not after end.
+func (t *Timers[T]) PopDue(end time.Time) (due []T) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for len(t.heap) > 0 && !t.heap[0].at.After(end) {

@@ -5,10 +5,10 @@ import "time"
 // maxClaim is the longest claim: how long a waiter that is cut off can delay the waiters behind it.
 const maxClaim = time.Minute
 
-// Claim returns the claim of a waiter with this time to live: the time for which Redis keeps the
+// ClaimFor returns the claim of a waiter with this time to live: the time for which Redis keeps the
 // waiter in the queue without a heartbeat, and for which a lock that is handed over to it is first
 // granted.
-func Claim(ttl time.Duration) time.Duration { return min(ttl, max(time.Second, ttl/3), maxClaim) }
+func ClaimFor(ttl time.Duration) time.Duration { return min(ttl, max(time.Second, ttl/3), maxClaim) }
 
 // A Grant is a hold that Redis has handed over.
 type Grant struct {
@@ -16,8 +16,8 @@ type Grant struct {
 	Since int64  // time of the grant, in Unix ms on Redis's clock
 }
 
-// A Place is the state of a waiter in the queue, as Redis has reported it.
-type Place struct {
+// A QueueState is the state of a waiter in the queue, as Redis has reported it.
+type QueueState struct {
 	Position  int           // position in the queue, from 1
 	Fence     uint64        // fencing token of the lock's last grant
 	Holder    string        // the holder's value, as stored in Redis
@@ -26,72 +26,72 @@ type Place struct {
 
 // A Waiter tracks a client in the queue of a lock, and decides its next step.
 type Waiter struct {
-	Claim time.Duration // the result of the function Claim
-	Place Place         // state in the last answer
-	Asked Moment        // when the call with that answer was sent; zero before the first
+	Claim  time.Duration // the result of the function Claim
+	Queue  QueueState    // state in the last answer
+	SentAt Moment        // when the call with that answer was sent; zero before the first
 
-	expires        Moment        // when the first hold ends; zero if unknown
+	holdExpiry     Moment        // when the first hold ends; zero if unknown
 	rtt            time.Duration // the shortest round trip
 	grant          Grant         // pending grant that is newer than Place
-	mustAsk        bool          // the acquisition must be repeated: a message may have been missed
+	mustRetry      bool          // the acquisition must be repeated: a message may have been missed
 	awaitingAnswer bool          // the repeated acquisition is unanswered, so heartbeats skip this waiter
 }
 
-// Queued records an answer, to a call sent at sent, that found the waiter in the queue.
-func (w *Waiter) Queued(now, sent Moment, p Place) {
+// RecordAnswer records an answer, to a call sent at sent, that found the waiter in the queue.
+func (w *Waiter) RecordAnswer(now, sent Moment, state QueueState) {
 	w.awaitingAnswer = false
 	if took := now.Sub(sent); w.rtt == 0 || took < w.rtt {
 		w.rtt = took
 	}
-	if w.Asked.IsZero() || sent.After(w.Asked) {
-		w.Asked = sent
-		w.Place = p
-		w.expires = Moment{}
-		if p.ExpiresIn >= 0 {
-			w.expires = now.Add(p.ExpiresIn)
+	if w.SentAt.IsZero() || sent.After(w.SentAt) {
+		w.SentAt = sent
+		w.Queue = state
+		w.holdExpiry = Moment{}
+		if state.ExpiresIn >= 0 {
+			w.holdExpiry = now.Add(state.ExpiresIn)
 		}
 	}
-	if w.grant.Fence <= w.Place.Fence { // the grant predates that answer, so it is stale
+	if w.grant.Fence <= w.Queue.Fence { // the grant predates that answer, so it is stale
 		w.grant = Grant{}
 	}
 }
 
-// Granted records a message that hands the lock over.
-func (w *Waiter) Granted(g Grant) {
-	if g.Fence > w.Place.Fence {
+// RecordGrant records a message that hands the lock over.
+func (w *Waiter) RecordGrant(g Grant) {
+	if g.Fence > w.Queue.Fence {
 		w.grant = g
 	}
 }
 
-// AskAgain makes the next call of Next report that the acquisition must be repeated.
-func (w *Waiter) AskAgain() {
-	w.mustAsk = true
+// RequireRetry makes the next call of Next report that the acquisition must be repeated.
+func (w *Waiter) RequireRetry() {
+	w.mustRetry = true
 	w.awaitingAnswer = true
 }
 
 // Next returns the pending grant, which lasts for Claim counted from Asked, or else whether to
 // repeat the acquisition. If too little of the grant is left for its first renewal, which may need
 // a new connection, Next asks to repeat it too: the answer grants a whole time to live.
-func (w *Waiter) Next(now Moment) (g Grant, ask bool) {
+func (w *Waiter) Next(now Moment) (g Grant, retry bool) {
 	g = w.grant
-	ask = w.mustAsk
+	retry = w.mustRetry
 	w.grant = Grant{}
-	w.mustAsk = false
-	remaining := w.Claim - now.Sub(w.Asked)
-	needed := max(w.Claim/4, SettleAfter+4*w.rtt)
+	w.mustRetry = false
+	remaining := w.Claim - now.Sub(w.SentAt)
+	needed := max(w.Claim/4, LongHoldAfter+4*w.rtt)
 	if g.Fence != 0 && remaining <= needed {
 		return Grant{}, true
 	}
-	return g, ask
+	return g, retry
 }
 
-// BeatIn returns the time until the waiter needs a heartbeat; ok is false while it repeats its
+// NextHeartbeat returns the time until the waiter needs a heartbeat; ok is false while it repeats its
 // acquisition instead. A heartbeat is due every half claim. For the first two waiters one is also
 // due just after the hold expires, because a dead holder hands nothing over.
-func (w *Waiter) BeatIn(now Moment) (d time.Duration, ok bool) {
-	d = w.Asked.Add(w.Claim / 2).Sub(now)
-	if p := w.Place.Position; (p == 1 || p == 2) && !w.expires.IsZero() {
-		d = min(d, w.expires.Sub(now)+time.Duration(p)*2*time.Millisecond)
+func (w *Waiter) NextHeartbeat(now Moment) (d time.Duration, ok bool) {
+	d = w.SentAt.Add(w.Claim / 2).Sub(now)
+	if p := w.Queue.Position; (p == 1 || p == 2) && !w.holdExpiry.IsZero() {
+		d = min(d, w.holdExpiry.Sub(now)+time.Duration(p)*2*time.Millisecond)
 	}
 	return d, !w.awaitingAnswer
 }

@@ -10,7 +10,7 @@ type Call struct {
 	Key      string // main key of the lock; its other keys are in the same hash slot
 	Args     []any  // the whole EVALSHA command, including its name
 	Source   string // Lua source, for a server that has not cached the script
-	Once     bool   // the call must not be repeated; all others are idempotent
+	NoResend bool   // the call must not be repeated; all others are idempotent
 	ReadOnly bool   // success does not prove that Redis can grant locks
 }
 
@@ -41,8 +41,8 @@ type Request struct {
 	Strict bool // refuse the request if others share the lock with another Limit
 }
 
-// A Notify says how the scripts send messages to a process.
-type Notify struct {
+// A NotifyTarget says how the scripts send messages to a process.
+type NotifyTarget struct {
 	Channel string
 	Sharded bool // publish with SPUBLISH instead of PUBLISH
 	// Subscribed is true once the subscription is confirmed. Then a message without a receiver
@@ -51,7 +51,7 @@ type Notify struct {
 }
 
 // mode returns the letter that encodes n in a waiter's record, see handover.lua.
-func (n Notify) mode() string {
+func (n NotifyTarget) mode() string {
 	switch {
 	case n.Sharded && n.Subscribed:
 		return "S"
@@ -66,7 +66,7 @@ func (n Notify) mode() string {
 // Acquire returns the call that takes the lock, or a place in its queue. ticket comes from an
 // earlier Answer, or is 0. The call is refused while Redis has run for less than minUptime. See
 // DecodeAnswer.
-func (r *Request) Acquire(ticket uint64, n Notify, minUptime time.Duration) Call {
+func (r *Request) Acquire(ticket uint64, n NotifyTarget, minUptime time.Duration) Call {
 	// Build the script's fourth argument: "limit claim ticket mode channel".
 	b := make([]byte, 0, 128)
 	if r.Limit == Exclusive {
@@ -112,20 +112,20 @@ func (r *Request) Renew(value string) Call {
 	return renewShared.call(&r.Keys, r.Keys.all[4:], value, r.TTL.Milliseconds())
 }
 
-// Keep returns the call that renews an exclusive hold, so that it lasts until atLeast after its
+// RenewAtLeast returns the call that renews an exclusive hold, so that it lasts until atLeast after its
 // grant even if nothing more is sent. See DecodeOutcome.
-func (r *Request) Keep(atLeast time.Duration) Call {
+func (r *Request) RenewAtLeast(atLeast time.Duration) Call {
 	return keep.call(&r.Keys, r.Keys.all[:1], r.ID, r.TTL.Milliseconds(), atLeast.Milliseconds())
 }
 
-// MaxBeat is the maximum number of waiters in one Beat: a script's arguments are unpacked on Lua's
+// MaxHeartbeatWaiters is the maximum number of waiters in one Beat: a script's arguments are unpacked on Lua's
 // stack.
-const MaxBeat = 500
+const MaxHeartbeatWaiters = 500
 
-// Beat returns the heartbeat call that keeps the waiters with these IDs in the queue. The reply
+// Heartbeat returns the heartbeat call that keeps the waiters with these IDs in the queue. The reply
 // contains the position of waiter i if wantsPosition(i) is true. holder is the stored value of the
 // last known holder. See DecodeBeat.
-func (k *Keys) Beat(n Notify, ids []string, wantsPosition func(i int) bool, holder string) Call {
+func (k *Keys) Heartbeat(n NotifyTarget, ids []string, wantsPosition func(i int) bool, holder string) Call {
 	digits := make([]byte, len(ids))
 	for i := range ids {
 		digits[i] = '0'
@@ -148,12 +148,12 @@ func (k *Keys) Inspect() Call {
 	return c
 }
 
-// Force returns the call that ends all holds. It must not be repeated: a second run would end the
+// ForceRelease returns the call that ends all holds. It must not be repeated: a second run would end the
 // next holder's hold. See DecodeHolds.
-func (k *Keys) Force(sharded bool) Call {
+func (k *Keys) ForceRelease(sharded bool) Call {
 	publish, channel := k.publisher(sharded)
 	c := force.call(k, k.all[:], publish, channel)
-	c.Once = true
+	c.NoResend = true
 	return c
 }
 
@@ -165,7 +165,7 @@ func (k *Keys) Channel(sharded bool, client string) string {
 }
 
 // publisher returns the command that sends messages, and the beginning of the channels' names.
-func (k *Keys) publisher(sharded bool) (command, channel string) {
+func (k *Keys) publisher(sharded bool) (command, channelPrefix string) {
 	if sharded {
 		return "SPUBLISH", k.Lock + ":c:"
 	}

@@ -22,10 +22,10 @@ type Answer struct {
 	Holder    string        // the value of one holder, see DecodeValue
 }
 
-// A QuietError is the reply to Acquire of a Redis that has started recently.
-type QuietError struct{ Uptime, Min time.Duration }
+// A MinUptimeError is the reply to Acquire of a Redis that has started recently.
+type MinUptimeError struct{ Uptime, Min time.Duration }
 
-func (e *QuietError) Error() string {
+func (e *MinUptimeError) Error() string {
 	return fmt.Sprintf("up for %v, and for %v no lock is granted", e.Uptime, e.Min)
 }
 
@@ -37,8 +37,8 @@ type LimitError struct {
 
 func (e *LimitError) Error() string { return fmt.Sprintf("shared with the limit %d", e.Limit) }
 
-func unexpected(file string, reply any) error {
-	return fmt.Errorf("decode the answer of %s: unexpected %q", file, reply)
+func unexpectedReply(source string, reply any) error {
+	return fmt.Errorf("decode the answer of %s: unexpected %q", source, reply)
 }
 
 // DecodeAnswer parses the reply to Acquire. The error may be a *QuietError or a *LimitError.
@@ -62,7 +62,7 @@ func DecodeAnswer(reply any) (Answer, error) {
 		ticket, err3 := strconv.ParseUint(f[2], 10, 64)
 		fence, err4 := strconv.ParseUint(f[3], 10, 64)
 		if err1 == nil && err2 == nil && err3 == nil && err4 == nil && position >= 0 {
-			return Answer{Position: position, ExpiresIn: remaining(pttl), Ticket: ticket, Fence: fence, Holder: f[4]}, nil
+			return Answer{Position: position, ExpiresIn: decodePTTL(pttl), Ticket: ticket, Fence: fence, Holder: f[4]}, nil
 		}
 	case "slots":
 		limit, meta, _ := strings.Cut(rest, " ")
@@ -72,18 +72,18 @@ func DecodeAnswer(reply any) (Answer, error) {
 	case "quiet":
 		var up, least int64
 		if _, err := fmt.Sscan(rest, &up, &least); err == nil {
-			return Answer{}, &QuietError{millis(up), millis(least)}
+			return Answer{}, &MinUptimeError{millis(up), millis(least)}
 		}
 	}
-	return Answer{}, unexpected("acquire.lua", reply)
+	return Answer{}, unexpectedReply("acquire.lua", reply)
 }
 
-// DecodeBeat parses the reply to Beat for n waiters.
-func DecodeBeat(reply any, n int) ([]Answer, error) {
+// DecodeHeartbeat parses the reply to Beat for n waiters.
+func DecodeHeartbeat(reply any, n int) ([]Answer, error) {
 	s, _ := reply.(string)
 	f := strings.SplitN(s, " ", 4)
 	if len(f) != 4 {
-		return nil, unexpected("beat.lua", reply)
+		return nil, unexpectedReply("beat.lua", reply)
 	}
 	pttl, err1 := strconv.ParseInt(f[0], 10, 64)
 	fence, err2 := strconv.ParseUint(f[1], 10, 64)
@@ -91,12 +91,12 @@ func DecodeBeat(reply any, n int) ([]Answer, error) {
 	for p := range strings.SplitSeq(f[2], ",") {
 		position, err := strconv.Atoi(p)
 		if err != nil || position < -1 {
-			return nil, unexpected("beat.lua", reply)
+			return nil, unexpectedReply("beat.lua", reply)
 		}
-		answers = append(answers, Answer{Position: position, ExpiresIn: remaining(pttl), Fence: fence, Holder: f[3]})
+		answers = append(answers, Answer{Position: position, ExpiresIn: decodePTTL(pttl), Fence: fence, Holder: f[3]})
 	}
 	if err1 != nil || err2 != nil || len(answers) != n {
-		return nil, unexpected("beat.lua", reply)
+		return nil, unexpectedReply("beat.lua", reply)
 	}
 	return answers, nil
 }
@@ -106,9 +106,9 @@ type Outcome int64
 
 // The outcomes.
 const (
-	Done   Outcome = 1  // the request held the lock
-	Gone   Outcome = 0  // the lock has no holder
-	Stolen Outcome = -1 // another request holds the lock
+	OutcomeOK          Outcome = 1  // the request held the lock
+	OutcomeNoHolder    Outcome = 0  // the lock has no holder
+	OutcomeOtherHolder Outcome = -1 // another request holds the lock
 )
 
 // DecodeOutcome parses an Outcome.
@@ -116,7 +116,7 @@ func DecodeOutcome(reply any) (Outcome, error) {
 	if n, ok := reply.(int64); ok && n >= -1 && n <= 1 {
 		return Outcome(n), nil
 	}
-	return 0, unexpected("a release or renewal", reply)
+	return 0, unexpectedReply("a release or renewal", reply)
 }
 
 // A Hold is a Value and the time until it expires.
@@ -136,12 +136,12 @@ type State struct {
 func DecodeState(reply any) (s State, err error) {
 	list, _ := reply.([]any)
 	if len(list) < 2 || len(list)%2 == 1 {
-		return State{}, unexpected("inspect.lua", reply)
+		return State{}, unexpectedReply("inspect.lua", reply)
 	}
 	fence, ok1 := list[0].(string)
 	holders, ok2 := list[1].(int64)
 	if !ok1 || !ok2 || holders < 0 || holders > int64(len(list)/2-1) {
-		return State{}, unexpected("inspect.lua", reply)
+		return State{}, unexpectedReply("inspect.lua", reply)
 	}
 	s.Fence, _ = strconv.ParseUint(fence, 10, 64)
 	if s.Holds, err = DecodeHolds(list[2 : 2+2*holders]); err != nil {
@@ -151,7 +151,7 @@ func DecodeState(reply any) (s State, err error) {
 		id, ok1 := pair[0].(string)
 		record, ok2 := pair[1].(string)
 		if !ok1 || !ok2 {
-			return State{}, unexpected("inspect.lua", reply)
+			return State{}, unexpectedReply("inspect.lua", reply)
 		}
 		// A waiter's record has six fields, see handover.lua. Its channel may contain more bars.
 		if strings.Count(record, "|") >= 5 {
@@ -168,28 +168,28 @@ var ForeignHold = Hold{Value: Value{Meta: Meta{Node: "another program"}}}
 func DecodeHolds(reply any) (holds []Hold, err error) {
 	list, ok := reply.([]any)
 	if !ok || len(list)%2 == 1 {
-		return nil, unexpected("a list of holds", reply)
+		return nil, unexpectedReply("a list of holds", reply)
 	}
 	for pair := range slices.Chunk(list, 2) {
 		s, ok1 := pair[0].(string)
 		pttl, ok2 := pair[1].(int64)
 		if !ok1 || !ok2 {
-			return nil, unexpected("a list of holds", reply)
+			return nil, unexpectedReply("a list of holds", reply)
 		}
 		v, ok := DecodeValue(s)
 		if !ok {
 			v = ForeignHold.Value
 		}
-		holds = append(holds, Hold{v, max(remaining(pttl), 0)})
+		holds = append(holds, Hold{v, max(decodePTTL(pttl), 0)})
 	}
 	return holds, nil
 }
 
 // The kinds of messages.
 const (
-	Grant = "grant" // the waiter was granted the lock, for the duration Claim
-	Lost  = "lost"  // the hold was ended by another client
-	Ask   = "ask"   // the expiry of the current hold has changed: repeat Acquire
+	KindGrant = "grant" // the waiter was granted the lock, for the duration Claim
+	KindLost  = "lost"  // the hold was ended by another client
+	KindRetry = "ask"   // the expiry of the current hold has changed: repeat Acquire
 )
 
 // A Message is sent to a process through its channel.
@@ -202,15 +202,15 @@ type Message struct {
 	Key   string // Redis key of the lock
 }
 
-// Gone reports whether a Lost hold had expired or was deleted, and was not released by force. See
+// KeyWasMissing reports whether a Lost hold had expired or was deleted, and was not released by force. See
 // notifylost.lua.
-func (m Message) Gone() bool { return m.Claim != 0 }
+func (m Message) KeyWasMissing() bool { return m.Claim != 0 }
 
 // DecodeMessage parses a message. ok is false for the empty ones with which the scripts find out
 // whether a process is subscribed.
 func DecodeMessage(payload string) (m Message, ok bool) {
 	f := strings.SplitN(payload, " ", 6)
-	knownKind := f[0] == Grant || f[0] == Lost || f[0] == Ask
+	knownKind := f[0] == KindGrant || f[0] == KindLost || f[0] == KindRetry
 	if len(f) != 6 || !knownKind {
 		return Message{}, false
 	}
@@ -231,8 +231,8 @@ func millis(ms int64) time.Duration {
 	return time.Duration(min(max(ms, 0), maxDuration.Milliseconds())) * time.Millisecond
 }
 
-// remaining converts the answer of PTTL. It is -1 for a key without expiry or no key.
-func remaining(pttl int64) time.Duration {
+// decodePTTL converts the answer of PTTL. It is -1 for a key without expiry or no key.
+func decodePTTL(pttl int64) time.Duration {
 	if pttl < 0 {
 		return -1
 	}

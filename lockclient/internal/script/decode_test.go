@@ -38,7 +38,7 @@ func checkAnswer(t *testing.T, s string) {
 		}
 	}
 	a, err := DecodeAnswer(s)
-	q, ok := errors.AsType[*QuietError](err)
+	q, ok := errors.AsType[*MinUptimeError](err)
 	negativeUptime := ok && q.Uptime < 0
 	heldWithoutFence := a.Held && a.Fence == 0
 	if negativeUptime || heldWithoutFence || a.Position < 0 || a.ExpiresIn > maxDuration {
@@ -64,14 +64,14 @@ func checkBeat(t *testing.T, s string, n int) {
 	other := made
 	other.Position = 3
 	cases := [][]Answer{{made, other}}
-	if answers, err := DecodeBeat(s, n); err == nil {
+	if answers, err := DecodeHeartbeat(s, n); err == nil {
 		if len(answers) != n {
 			t.Fatalf("%q: %d answers for %d", s, len(answers), n)
 		}
 		cases = append(cases, answers)
 	}
 	for _, want := range cases {
-		if got, err := DecodeBeat(encode(want), len(want)); err != nil || !slices.Equal(got, want) {
+		if got, err := DecodeHeartbeat(encode(want), len(want)); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%q: got %+v, %v, want %+v", encode(want), got, err, want)
 		}
 	}
@@ -106,11 +106,11 @@ func FuzzDecodeMessage(f *testing.F) {
 	f.Add("grant     ")
 	f.Fuzz(func(t *testing.T, s string) {
 		m, ok := DecodeMessage(s)
-		knownKind := m.Kind == Grant || m.Kind == Lost || m.Kind == Ask
+		knownKind := m.Kind == KindGrant || m.Kind == KindLost || m.Kind == KindRetry
 		if ok && (m.Fence == 0 || m.Claim < 0 || !knownKind) {
 			t.Errorf("%q: got %+v", s, m)
 		}
-		want := Message{Kind: Grant, ID: "a/b/1", Fence: 5, Since: 6, Claim: 7 * time.Millisecond, Key: KeysOf("peer:", s).Lock}
+		want := Message{Kind: KindGrant, ID: "a/b/1", Fence: 5, Since: 6, Claim: 7 * time.Millisecond, Key: KeysOf("peer:", s).Lock}
 		got, ok := DecodeMessage("grant a/b/1 5 6 7 " + want.Key)
 		if name, named := NameOf("peer:", got.Key); !ok || got != want || !named || name != s {
 			t.Errorf("a grant of %q: got %+v, %v, for %q, %v", s, got, ok, name, named)

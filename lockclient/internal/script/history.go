@@ -35,7 +35,7 @@ type History struct {
 	MaxNames  int           // lock names kept
 	MaxBytes  int           // estimated size of all runs
 	MaxGroups int           // summaries kept
-	Keep      time.Duration // how long a run is kept
+	Retention time.Duration // how long a run is kept
 }
 
 // HistoryOf returns the history of the locks with this prefix.
@@ -45,7 +45,7 @@ func HistoryOf(prefix string) History {
 		MaxNames:  10_000,
 		MaxBytes:  12_000_000, // Redis's allocator adds up to a quarter, which stays below 16 MB
 		MaxGroups: 200,
-		Keep:      40 * 24 * time.Hour, // longer than the pause of a monthly job
+		Retention: 40 * 24 * time.Hour, // longer than the pause of a monthly job
 	}
 	for _, key := range []string{"runs", "names", "sizes", "once", "groups"} {
 		h.keys = append(h.keys, prefix+historyInfix+"{v1}:"+key)
@@ -55,8 +55,8 @@ func HistoryOf(prefix string) History {
 
 const historyInfix = "history:"
 
-// IsHistory reports whether key belongs to the history, of any version.
-func IsHistory(prefix, key string) bool { return strings.HasPrefix(key, prefix+historyInfix+"{") }
+// IsHistoryKey reports whether key belongs to the history, of any version.
+func IsHistoryKey(prefix, key string) bool { return strings.HasPrefix(key, prefix+historyInfix+"{") }
 
 // call returns a Call that is ReadOnly even if it writes, because its result does not show whether
 // Redis can grant locks.
@@ -79,7 +79,7 @@ type Report struct {
 // time for a second round trip.
 func (h History) Record(r Report) Call {
 	c := h.call(record, r.Name, r.Group, r.Kind, r.Fence, r.Number, r.Age.Milliseconds(), r.Lasted.Milliseconds(),
-		r.Outcome, r.ExitCode, r.Node, r.Reason, h.MaxRuns, h.MaxNames, h.MaxBytes, h.MaxGroups, h.Keep.Milliseconds())
+		r.Outcome, r.ExitCode, r.Node, r.Reason, h.MaxRuns, h.MaxNames, h.MaxBytes, h.MaxGroups, h.Retention.Milliseconds())
 	c.Args[0] = "eval"
 	c.Args[1] = c.Source
 	c.Source = ""
@@ -88,7 +88,9 @@ func (h History) Record(r Report) Call {
 
 // Names returns the call that lists the lock names with a history, each with the time of its last
 // write. A name that is not empty restricts the list to that lock and its shards.
-func (h History) Names(name string) Call { return h.call(historyNames, h.Keep.Milliseconds(), name) }
+func (h History) Names(name string) Call {
+	return h.call(historyNames, h.Retention.Milliseconds(), name)
+}
 
 // Runs returns the call that reads at most perName runs of each name. See DecodeRuns.
 func (h History) Runs(names []string, perName int) Call {
@@ -100,10 +102,10 @@ func (h History) Runs(names []string, perName int) Call {
 }
 
 // Summaries returns the call that reads each group and its summary. See DecodeSummary.
-func (h History) Summaries() Call { return h.call(summaries, h.Keep.Milliseconds()) }
+func (h History) Summaries() Call { return h.call(summaries, h.Retention.Milliseconds()) }
 
-// DecodeTexts decodes a reply that is a list of strings.
-func DecodeTexts(reply any) ([]string, error) {
+// DecodeStrings decodes a reply that is a list of strings.
+func DecodeStrings(reply any) ([]string, error) {
 	list, ok := reply.([]any)
 	texts := make([]string, len(list))
 	for i := 0; ok && i < len(list); i++ {

@@ -23,14 +23,14 @@ func KeysOf(prefix, name string) Keys {
 	return Keys{base, prefix, [5]any{base, all[:n], all[n : 2*n], all[2*n : 3*n], all[3*n:]}}
 }
 
-// Pattern returns the pattern for SCAN that matches the keys of all locks.
-func Pattern(prefix string) string {
+// ScanPattern returns the pattern for SCAN that matches the keys of all locks.
+func ScanPattern(prefix string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`).Replace(prefix) + "{*"
 }
 
-// IsFence reports whether key is the key of a fence counter, which stays for a day when its lock is
+// IsFenceKey reports whether key is the key of a fence counter, which stays for a day when its lock is
 // not in use.
-func IsFence(key string) bool { return strings.HasSuffix(key, "}:f") }
+func IsFenceKey(key string) bool { return strings.HasSuffix(key, "}:f") }
 
 // escapeName escapes braces, which would end the hash tag of the key.
 func escapeName(name string) string {

@@ -66,8 +66,8 @@ func DecodeValue(s string) (v Value, ok bool) {
 	return Value{decodeMeta(f[0], f[3]), f[0], fence, time.UnixMilli(min(max(since, 0), maxSince)).UTC()}, true
 }
 
-// Foreign reports whether the holder in a is not a lock, but a value of another program.
-func (a Answer) Foreign() bool {
+// IsForeign reports whether the holder in a is not a lock, but a value of another program.
+func (a Answer) IsForeign() bool {
 	if a.Holder == "" {
 		return false
 	}
@@ -75,9 +75,9 @@ func (a Answer) Foreign() bool {
 	return !ok
 }
 
-// Blocked reports whether the holder in a is a value of another program that never expires. A
+// IsForeignWithoutExpiry reports whether the holder in a is a value of another program that never expires. A
 // foreign value that expires is treated as the lock of another library.
-func (a Answer) Blocked() bool { return a.ExpiresIn < 0 && a.Foreign() }
+func (a Answer) IsForeignWithoutExpiry() bool { return a.ExpiresIn < 0 && a.IsForeign() }
 
 // Value returns the value that the scripts store for a hold of r.
 func (r *Request) Value(fence uint64, since int64) string {

@@ -115,7 +115,7 @@ func readHistory(inv *invocation, q api.HistoryQuery) (api.History, error) {
 	history, direct, err := tryReadFromRedis(inv, func(client *lockclient.Client) (api.History, error) {
 		ctx, cancel := context.WithTimeout(inv, redisTimeout)
 		defer cancel()
-		history, err := lockinfo.History(ctx, client, q)
+		history, err := lockinfo.ReadHistory(ctx, client, q)
 		if err != nil {
 			return history, redisError(inv, err)
 		}

@@ -169,10 +169,10 @@ func locksFromRedis(inv *invocation, client *lockclient.Client) ([]byte, error) 
 		if err != nil {
 			return nil, redisError(inv, err)
 		}
-		return json.Marshal(lockinfo.Lock(info))
+		return json.Marshal(lockinfo.APILock(info))
 	}
 	var scanned atomic.Int64
-	ctx, cancel := lockinfo.WhileListing(inv, redisTimeout, func(keys int) { scanned.Store(int64(keys)) })
+	ctx, cancel := lockinfo.ListingContext(inv, redisTimeout, func(keys int) { scanned.Store(int64(keys)) })
 	defer cancel()
 	erase := showProgress(inv, func(time.Duration) string {
 		return fmt.Sprintf("looking for locks: about %d keys of Redis so far", scanned.Load())
@@ -185,7 +185,7 @@ func locksFromRedis(inv *invocation, client *lockclient.Client) ([]byte, error) 
 	all := api.Locks{Schema: api.SchemaLocks, Locks: []api.Lock{}}
 	for _, info := range infos {
 		if !api.IsElectionLock(info.Name) {
-			all.Locks = append(all.Locks, lockinfo.Lock(info))
+			all.Locks = append(all.Locks, lockinfo.APILock(info))
 		}
 	}
 	return json.Marshal(all)

@@ -115,7 +115,7 @@ func (j *Job) acquireError(err error) error {
 	case errors.As(err, &exitErr):
 		return err
 	case errors.As(err, &slots):
-		return exit.WithCode(exit.Config, fmt.Errorf("%s: %w: %s", j.Out.Name, slots, lockinfo.SlotsFix))
+		return exit.WithCode(exit.Config, fmt.Errorf("%s: %w: %s", j.Out.Name, slots, lockinfo.SlotsAdvice))
 	case errors.As(err, &held) && j.TimeoutExitCode == exit.OK && !output.IsTerminal(j.Out.Stderr):
 		return exit.WithCode(exit.OK, nil) // the expected outcome; a message would make cron send a mail
 	case errors.As(err, &held) && held.Cause == nil:
@@ -129,9 +129,9 @@ func (j *Job) acquireError(err error) error {
 	case errors.As(err, &u):
 		return exit.WithCode(exit.CodeOfRedis(u), fmt.Errorf("%s: %w", j.Out.Name, u))
 	case errors.Is(err, lockclient.ErrNotReplicated):
-		return exit.WithCode(exit.Unavailable, fmt.Errorf("%s: %s was released again: %s", j.Out.Name, j.Name, lockinfo.Cause(err)))
+		return exit.WithCode(exit.Unavailable, fmt.Errorf("%s: %s was released again: %s", j.Out.Name, j.Name, lockinfo.TrimOperation(err)))
 	case errors.Is(err, lockclient.ErrBadName), errors.Is(err, lockclient.ErrBadTTL):
-		return exit.Usagef("%v", lockinfo.Cause(err))
+		return exit.Usagef("%v", lockinfo.TrimOperation(err))
 	}
 	return fmt.Errorf("%s: %w", j.Out.Name, err)
 }

@@ -20,7 +20,7 @@ import (
 // newRedisRecorder returns a recorder that writes directly to Redis.
 func newRedisRecorder(client *lockclient.Client) *recorder {
 	return newRecorder(func(ctx context.Context, held Hold, r api.RunReport) error {
-		err := client.RecordRun(ctx, lockinfo.Report(held.Name(), held.Fence(), r))
+		err := client.RecordRun(ctx, lockinfo.RunReport(held.Name(), held.Fence(), r))
 		if errors.Is(err, lockclient.ErrClosed) {
 			return errNoHistory
 		}

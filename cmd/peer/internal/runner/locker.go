@@ -128,7 +128,7 @@ func (r redisLocker) acquireLock(ctx context.Context, j *Job) (*lockclient.Lock,
 		j.showWaiting(j.Name, w.Position, w.Holder)
 	})
 	onRetry := lockclient.OnRetry(func(err error) { j.showRetry("get", j.Name, err) })
-	opts := append(lockinfo.Sharing(j.Slots, j.Shared), onWait, onRetry)
+	opts := append(lockinfo.SharingOptions(j.Slots, j.Shared), onWait, onRetry)
 	if j.member != "" {
 		opts = append(opts, lockclient.WithNode(j.member))
 	}
@@ -141,7 +141,7 @@ func (r redisLocker) acquireLock(ctx context.Context, j *Job) (*lockclient.Lock,
 	if j.Wait < redisReplyTimeout {
 		tryCtx, cancel := context.WithTimeoutCause(ctx, redisReplyTimeout, errWaitTimeout)
 		defer cancel()
-		l, err := r.TryAcquire(tryCtx, j.Name, lockinfo.Sharing(j.Slots, j.Shared)...)
+		l, err := r.TryAcquire(tryCtx, j.Name, lockinfo.SharingOptions(j.Slots, j.Shared)...)
 		// If Redis was unavailable, it may recover during the wait. But a request whose connection
 		// broke (CauseCut) is not retried, because it may have acquired the lock.
 		u, ok := errors.AsType[*lockclient.UnavailableError](err)
