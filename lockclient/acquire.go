@@ -68,7 +68,7 @@ func (e acquireError) Unwrap() error { return e.err }
 func (e acquireError) Cause() error { return e.err }
 
 // obtain requests r's lock, retrying after transient errors. If the lock is held, it waits in the
-// queue, unless r comes from TryAcquire (r.Claim is 0).
+// queue, unless r comes from TryAcquire, which sets no queue timeout (r.Claim is 0).
 func (c *Client) obtain(ctx context.Context, r *request) (*Lock, error) {
 	for failures := 0; ; failures++ {
 		a, sent, err := c.sendAcquire(ctx, r)
@@ -144,7 +144,7 @@ func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 			return nil, fmt.Errorf("wait for %q: %w", r.name, context.Cause(ctx))
 		case isFinal(failure):
 			return nil, failure
-		case grant.Fence != 0 && c.cfg.QuietAfterStart == 0: // otherwise only acquire.lua may grant
+		case grant.Fence != 0 && c.cfg.QuietAfterStart == 0: // only acquire.lua checks QuietAfterStart
 			if l, err := c.acceptGrant(ctx, r, grant, w.SentAt, r.Claim); !errors.Is(err, errLateGrant) {
 				return l, err
 			}

@@ -12,10 +12,10 @@ import (
 // MaxAtLeast is the longest duration for Lock.AtLeast.
 const MaxAtLeast = 7 * 24 * time.Hour
 
-// AtLeast keeps l locked until d after its grant. So a short job that many hosts start by slightly
-// different clocks runs only once. Call it before the work: when it has returned nil, Redis has
-// stored the time, and keeps the lock whether it is released earlier, is lost, or its host dies. If
-// the work does not begin after all, call AtLeast(0) before Release.
+// AtLeast keeps l locked until d after its grant. This makes a short job run only once when many
+// hosts start it at slightly different times. Call it before the work: when it has returned nil,
+// Redis has stored the time, and keeps the lock whether it is released earlier, is lost, or its
+// host dies. If the work does not begin after all, call AtLeast(0) before Release.
 //
 // While Redis does not confirm it, AtLeast asks again until l is lost, and then returns that error.
 // It returns ErrBadTTL if d is greater than MaxAtLeast or l is shared.
@@ -58,9 +58,10 @@ func (l *Lock) currentAtLeast() time.Duration {
 }
 
 // Abandon ends l in this process as if this process had died: l is lost, with ErrClosed as the
-// reason, but Redis keeps it until it expires, or as long as AtLeast says. It is for a process that
-// holds l for another one, which may still work. It waits for Redis at most two seconds. If AtLeast
-// outlasts the lease, l counts as released instead, unless it is Resumable.
+// reason, but Redis keeps it until it expires, or as long as AtLeast says. Use it when l is held on
+// behalf of another process that may still be working. It waits for Redis at most two seconds. If
+// the duration given to AtLeast ends after the current lease, and l is not Resumable, Abandon calls
+// Release instead, and Err returns ErrReleased.
 func (l *Lock) Abandon() {
 	if l == nil {
 		return

@@ -17,10 +17,11 @@ const closeGrace = 2 * time.Second
 
 // A Client takes locks in one Redis. Its methods are safe for concurrent use.
 //
-// Its goroutines: one that pings Redis, one that calls OnEvent if that is set, one that resolves
-// names again, one that follows the primary if there are Sentinels, two for each subscription (from
-// the first waiter on), and short-lived ones: for each batch of commands, for renewals, for the
-// heartbeats of waiters, and to withdraw abandoned requests. Close waits for all of them.
+// A Client runs these goroutines: one that pings Redis, one that calls OnEvent if that is set, one
+// that periodically resolves host names, one that follows the primary if there are Sentinels, two
+// for each subscription (from the first waiter on), and short-lived ones: for each batch of
+// commands, for renewals, for the heartbeats of waiters, and to withdraw abandoned requests. Close
+// waits for all of them.
 type Client struct {
 	cfg  Config
 	id   string        // "node/instance"; the prefix of this client's request IDs

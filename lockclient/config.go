@@ -39,7 +39,7 @@ type Config struct {
 	// URL is never logged.
 	URL string
 	// Redis is the caller's own client, in place of URL and the other fields that say how to
-	// connect: any client of go-redis but a Ring, also inside a type of the caller's. Commands go
+	// connect: any client of go-redis but a Ring, also wrapped in a type of your own. Commands go
 	// through it and its hooks, but are not repeated by its retries. It is never closed here, and
 	// locks have no Handle. See "Your own client" in the documentation of the package.
 	Redis redis.UniversalClient
@@ -177,8 +177,8 @@ func (c Config) meta() script.Meta {
 	return script.Meta{Node: c.Node, PID: c.PID, Command: c.Command, TTLMS: c.TTL.Milliseconds()}
 }
 
-// A call without a deadline times out after the time to live, within these bounds: a shorter
-// timeout would fail for round trips that a lock survives.
+// A call without a deadline times out after the time to live, clamped to these bounds. With a
+// shorter timeout, calls would fail on a slow network on which locks still work.
 const (
 	minCallTimeout = 5 * time.Second
 	maxCallTimeout = 30 * time.Second
@@ -201,7 +201,8 @@ func (c Config) backend() backend.Config {
 
 // Keyspace identifies where c's locks are stored: the address of Redis without credentials, the
 // database and the prefix. Clients with the same keyspace see the same locks. It is empty if URL
-// does not parse, or if Redis does not reveal its address, as a failover client does not.
+// does not parse, or if the client in the field Redis does not reveal its address, as with a
+// failover client.
 func (c Config) Keyspace() string {
 	addr, db := backend.AddrAndDB(c.Redis, c.URL)
 	if addr == "" {

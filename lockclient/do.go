@@ -22,8 +22,8 @@ func (c *Client) Do(ctx context.Context, name string, f func(context.Context, *L
 	return l.run(ctx, f)
 }
 
-// Temporary reports whether an error of Acquire may end by itself or by a repair of Redis, so that
-// Elect would try again. A wrong password or a missing right is not temporary.
+// Temporary reports whether an error of Acquire may go away by itself, or when an operator repairs
+// Redis. Elect retries after such errors. A wrong password or a missing right is not temporary.
 func Temporary(err error) bool {
 	retryable := err != nil && !isFinal(err)
 	return retryable || errors.Is(err, ErrNotReplicated)
@@ -83,7 +83,8 @@ func (l *Lock) run(ctx context.Context, f func(context.Context, *Lock) error) er
 	return f(inner, l)
 }
 
-// releaseAfterRun releases l after run has returned. It returns ErrClosed if Close has released l first.
+// releaseAfterRun releases l after run has returned. It returns ErrClosed if Close has released l
+// first.
 func (l *Lock) releaseAfterRun(ctx context.Context) error {
 	if errors.Is(l.Err(), ErrReleased) && l.client.closing.Load() {
 		return ErrClosed

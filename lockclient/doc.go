@@ -26,18 +26,19 @@
 // 25 hours: then its clock must not be set back by more than that. The fence comes with the answer
 // to the acquisition, and never changes. A resource that rejects a fence smaller than one it has
 // seen (FenceCheckLua, FenceCheckSQL) is safe from a holder that does not know yet that it lost the
-// lock. Only this is safe without conditions.
+// lock. Fencing is the only protection that does not depend on the conditions above.
 //
 // Waiters of all processes get the lock in the order in which they asked. Shared and exclusive
 // waiters are in the same queue, and TryAcquire does not jump it. Waiters do not poll: a release
 // sends a message to the next waiter. A waiter whose process is dead is skipped if live ones are
 // queued too. A waiter that is cut off delays the waiters behind it by its claim: a third of its
-// time to live, at least a second if the time to live is that long, and at most a minute. So does a
-// dead waiter that is alone in the queue, because it looks like one that is subscribed to a former
-// primary. A dead holder delays the waiters by the rest of its time to live. A waiter that was cut
-// off keeps its place, and so do all waiters when Redis lost its data: once the first of them asks
-// again, the lock is not granted for two seconds, and then they get it in the old order. A client
-// that asks for the first time before that finds a free lock.
+// time to live, at least a second if the time to live is that long, and at most a minute. A dead
+// waiter that is alone in the queue causes the same delay, because Redis cannot distinguish it from
+// a live waiter that is still subscribed to a former primary. A dead holder delays the waiters by
+// the rest of its time to live. A waiter that was cut off keeps its place, and so do all waiters
+// when Redis lost its data: once the first of them asks again, the lock is not granted for two
+// seconds, and then they get it in the old order. A client that asks for the first time before that
+// finds a free lock.
 //
 // # What it does not promise
 //
@@ -47,16 +48,16 @@
 // makes that less likely, not impossible.
 //
 // The client asks all Sentinels in its URL which server is the primary, each second and before
-// each dial, and follows the answer with the highest epoch. So list them all: it turns to the
-// others that they know only when none of these answers, until one has caught up. If a partition
-// leaves a client with an old primary and no Sentinel that knows of the failover, two clients may
-// hold the lock until the partition ends. Set min-replicas-to-write: then such a primary grants
-// nothing.
+// each dial, and follows the answer with the highest epoch. So list them all. The client uses
+// Sentinels that it has discovered only while no listed one answers with an up-to-date epoch. If a
+// partition leaves a client with an old primary and no Sentinel that knows of the failover, two
+// clients may hold the lock until the partition ends. Set min-replicas-to-write: then such a
+// primary grants nothing.
 //
 // The names of open connections are resolved again every 10 s. Until then a client stays with an
 // old server that still answers, and another client may hold the same lock at the new one.
 //
-// The nodes of a Cluster must tell its slots within a second, or the client asks another one.
+// The nodes of a Cluster must report the slots within a second, or the client asks another one.
 // So a Cluster does not work with a round trip of a second.
 //
 // A Redis that restarts without its data forgets its grants. A holder learns of that as
@@ -201,15 +202,15 @@
 // is in use too, or turned off, a plain Client renews over a connection of its own, without your
 // DialHook. A wrapped client and a ClusterClient wait then.
 //
-// A call whose context has no end may run on your goroutine, which is faster. If its connection
-// dies just then, it returns after ReadTimeout, at most 5 s, even after Close.
+// A call whose context cannot be cancelled may run on your goroutine, which is faster. If its
+// connection dies just then, it returns after ReadTimeout, at most 5 s, even after Close.
 //
-// The options decide what the client follows: set ConnMaxLifetime for a name that may move. A
-// failover client believes one Sentinel. A ClusterClient needs the right +command, and its hooks do
-// not see the commands for a single node: PING, SCAN, and the commands of WaitReplicas, which
-// therefore does not work there with a hook that changes keys. The client of
-// NewFailoverClusterClient counts as a Cluster: it needs Redis 7, and between it and other kinds of
-// client a holder learns of a ForceRelease only at its next renewal.
+// Your client's options decide how it finds a new primary: set ConnMaxLifetime if a DNS name may
+// change its address. A failover client relies on a single Sentinel. A ClusterClient needs the
+// right +command, and its hooks do not see the commands for a single node: PING, SCAN, and the
+// commands of WaitReplicas, which therefore does not work there with a hook that changes keys. The
+// client of NewFailoverClusterClient counts as a Cluster: it needs Redis 7, and between it and
+// other kinds of client a holder learns of a ForceRelease only at its next renewal.
 //
 // # Rights and versions
 //
@@ -226,7 +227,7 @@
 // +sentinel|get-master-addr-by-name +sentinel|sentinels. Redis 6.0 has no rights for channels:
 // leave out the rules that begin with &. +scan is for List, +select for a database number in the
 // URL, +getset for Redis 6.0 and for clients of v0.3.0 and earlier. Without +sentinel|master the
-// client knows no epochs, and follows most Sentinels.
+// client knows no epochs, and follows the majority of the Sentinels.
 //
 // The tests use the redis-server on the PATH.
 //

@@ -25,8 +25,8 @@ var (
 	ErrDeleted = errors.New("no longer in Redis")
 	// ErrStolen is a reason for ErrLost: another client holds the lock.
 	ErrStolen = errors.New("taken by another")
-	// ErrForced is a reason for ErrLost: ForceRelease released it. A loss that a waiter has
-	// reported, because it found the key gone, matches both ErrDeleted and ErrForced: check for
+	// ErrForced is a reason for ErrLost: ForceRelease released it. If a waiter finds the lock's key
+	// missing, it notifies the holder. That loss matches both ErrDeleted and ErrForced: check for
 	// ErrDeleted first.
 	ErrForced = errors.New("released by force")
 	// ErrReleased is the cause of the context of a released lock.
@@ -43,8 +43,9 @@ var (
 	ErrBadTTL = errors.New("bad time to live")
 )
 
-// goneError is the reason of a loss that a waiter has reported. Redis cannot distinguish an expired
-// key from a deleted one. The error also matches ErrForced, which programs check for a deleted key.
+// goneError is the reason for a loss when a waiter has found the lock's key missing and notified
+// the holder. Redis cannot distinguish an expired key from a deleted one. The error also matches
+// ErrForced, because existing programs test for ErrForced to detect a deleted key.
 type goneError struct{}
 
 func (goneError) Error() string {
@@ -78,7 +79,8 @@ func (e *HeldError) Unwrap() []error {
 	return []error{ErrHeld, e.Cause}
 }
 
-// SlotsError is returned for a Strict call that disagrees with others about how many may hold a lock.
+// SlotsError is returned for a Strict call whose number of slots differs from that of the lock's
+// current holders or waiters.
 type SlotsError struct {
 	Name         string
 	Asked, InUse int    // numbers of slots; 0 stands for Shared, which has no limit

@@ -92,8 +92,8 @@ func nearlyFull(facts map[string]string) bool {
 }
 
 // Mark leaves a marker in Redis: it takes and releases a test lock, and returns the lock's fencing
-// token. Together with Marked it checks whether two clients share their locks: afterwards Marked
-// returns this token or a later one to exactly the clients that see this client's locks.
+// token. Use it to check whether two clients share a keyspace: call Mark on one, then Marked on the
+// other. They do if Marked returns this token or a later one.
 func (c *Client) Mark(ctx context.Context) (fence uint64, err error) {
 	r, err := c.newRequest(testLock, false, []Option{WithTTL(testLockTTL)})
 	if err != nil {

@@ -16,9 +16,9 @@ import (
 // through a pipe, never as an argument, in the environment or in a file. Its String is
 // only the lock's name. The zero Handle is for no lock.
 //
-// If the holder is alive, releasing by a Handle is like ForceRelease, except that the holder is not
-// notified. A Handle cannot release the lock of another holder, because it contains the holder's
-// ID, with 64 random bits.
+// If the holder is still alive, releasing by a Handle is like ForceRelease, except that the holder
+// is not notified. A Handle cannot release the lock of another holder, because it contains the
+// holder's ID, with 64 random bits.
 type Handle struct{ h *handle }
 
 // handle is the content of a Handle, in the form in which it is marshalled.
@@ -57,7 +57,8 @@ func (w Waiting) Handle() Handle {
 	return w.c.handle(w.r, "", 0)
 }
 
-// handle returns the Handle of the request r. value and keep become handle.Value and handle.Keep.
+// handle returns the Handle of the request r. value and atLeast become handle.Value and
+// handle.Keep.
 func (c *Client) handle(r *request, value string, atLeast time.Duration) Handle {
 	cfg := &c.cfg
 	if cfg.Dial != nil || cfg.TLS != nil || cfg.Redis != nil {

@@ -33,7 +33,8 @@ type HistoryQuery struct {
 	PerName int    // maximum number of runs of each lock; default: all
 }
 
-// historyBatch is how many names are read in one round trip: at most 2 MB, and usually a tenth.
+// historyBatch is how many names are read in one round trip: the reply has at most 2 MB, and
+// usually a tenth of that.
 const historyBatch = 50
 
 // History returns the runs that RecordRun has written, newest first, and whether the limit may have
@@ -108,7 +109,7 @@ func (c *Client) runsOf(ctx context.Context, names []string, perName int) ([]Run
 	return runs, err
 }
 
-// A holdKey is one hold of one lock.
+// A holdKey identifies one hold of one lock.
 type holdKey struct {
 	name  string
 	fence uint64
@@ -182,7 +183,8 @@ func (c *Client) currentHolds(ctx context.Context, names []string) (map[holdKey]
 	return held, nil
 }
 
-// A RunSummary sums up the runs of a lock, or of all shards of an election.
+// A RunSummary sums up the runs of one lock. For a sharded election, which has a lock NAME/i for
+// each shard, it covers all those locks.
 type RunSummary struct {
 	Name         string
 	Kind         RunKind

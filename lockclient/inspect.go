@@ -21,7 +21,7 @@ type Info struct {
 	Holders   []Holder      // all holders
 	Holds     []Hold        // all holders, each with its own fence and times
 	Shared    bool          // whether the lock is held in shared mode
-	Slots     int           // maximum number of holders; 0 if they state none
+	Slots     int           // maximum number of holders; 0 if the holders set no limit
 	Fence     uint64        // fence of the last grant; 0 if none, or after 25 idle hours
 	TTL       time.Duration // Holder's time to live
 	ExpiresIn time.Duration // time until Holder loses the lock, unless it renews it
@@ -138,8 +138,8 @@ func (c *Client) scanNames(ctx context.Context, after string) (names []string, s
 	}
 	// Leave out the fence counters, whose keys end in f: there may be millions.
 	pattern := script.ScanPattern(c.cfg.Prefix) + "[^f]"
-	// A hook of the caller's client prefixes keys. Match whether or not it prefixes the pattern
-	// too.
+	// A hook of Config.Redis adds a prefix to keys. The hook may or may not add it to the SCAN
+	// pattern too, and a leading * matches in both cases.
 	if hookPrefix != "" {
 		pattern = "*" + pattern
 	}
@@ -193,13 +193,13 @@ func (c *Client) list(ctx context.Context, after string, limit int) ([]Info, err
 }
 
 // ForceRelease releases the lock name for all its holders, notifies them, and hands the lock to the
-// next waiter. It returns the released holders, or ErrNotHeld. A holder learns of it in one round
-// trip if it is subscribed, which it is a tenth of a second after it got the lock; after
-// DisableAutoRenew it may learn only with its next Renew. Until then only the fence protects
-// against its writes.
+// next waiter. It returns the released holders, or ErrNotHeld. A holder subscribes to such
+// notifications 100 ms after it got the lock, and from then on learns of the release within one
+// round trip. After DisableAutoRenew it may learn only at its next Renew. Until the holder knows,
+// only the fencing token protects against its writes.
 //
 // After an *UnavailableError the lock may have been released all the same, and have its next
-// holder. Look with Inspect before you try again.
+// holder. Check with Inspect before you try again.
 func (c *Client) ForceRelease(ctx context.Context, name string) (Info, error) {
 	if err := checkName(name); err != nil {
 		return Info{}, fmt.Errorf("release by force: %w", err)

@@ -20,9 +20,10 @@ const (
 // KeyCount counts the keys in the Redis database of the locks, by their owner.
 type KeyCount struct {
 	Locks  int // keys of holds and queues
-	Fences int // fence counters: one per name used in the last day, or ever by v0.3.0 and earlier
+	Fences int // fencing token counters: one per lock name used in the last day
 	Others int // keys of other programs, or with another prefix
-	// PermanentFences is how many of Fences never expire, estimated from a sample.
+	// PermanentFences is how many of Fences never expire, estimated from a sample. Clients of
+	// v0.3.0 and earlier create counters without an expiry.
 	PermanentFences int
 	// Partial is true if there are more keys than could be counted in three seconds.
 	Partial bool

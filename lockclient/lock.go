@@ -22,7 +22,7 @@ var errNilLock = fmt.Errorf("%w: the *Lock is nil: check the error of the call t
 // A Lock is held until it is released or lost. Its methods are safe for concurrent use. A nil
 // *Lock, as after a failed Acquire, is not held, and its methods fail with ErrNotHeld.
 //
-// It has no goroutine: the client's timer calls it for each renewal and at the deadline.
+// It has no goroutine: a timer of the client renews it, and ends it at its deadline.
 type Lock struct {
 	client      *Client
 	req         *request
@@ -212,7 +212,8 @@ func (l *Lock) reportLoss(lost *LostError) {
 //
 // If the connection breaks before the answer, Release tries again. If the lock is gone by then, the
 // result is an *UnavailableError too: the first attempt has probably released it, but only its
-// answer could have distinguished that from a loss. A lease that had ended is a loss.
+// answer could have distinguished that from a loss. If the lease had expired before Release was
+// called, the result is a *LostError.
 func (l *Lock) Release(ctx context.Context) error {
 	if l == nil {
 		return errNilLock
@@ -232,8 +233,9 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 		l.client.store.withdraw(&l.req.Request, atLeast)
 	}
 	err := outcomeErr(r)
-	// If a repeated release finds no lock, the first one may have removed it, unless Redis must
-	// still keep it. age is an upper bound of the time since the grant.
+	// If a resent release finds no lock, the first attempt may have removed it, so this is no proof
+	// of a loss. This does not apply before atLeast has passed, when a release leaves the lock in
+	// Redis. age is an upper bound of the time since the grant.
 	age := min(time.Since(l.req.began), time.Since(l.acquiredAt)+l.req.TTL)
 	if isNotHeld(err) && r.MayHaveRun && age >= atLeast {
 		err = &UnavailableError{Addr: l.client.store.Addr, Cause: CauseCut, Fix: "Redis or something between closed the connection", Err: errAnswerLost}

@@ -43,7 +43,8 @@ func (rt *requestTable) receive(payload string) {
 	}
 	rt.mu.Unlock()
 	prefix := rt.c.cfg.Prefix
-	// After Resume, this client also receives the grants that are meant for another client.
+	// Resume subscribes to the channel of the hold's original client, so this client may also
+	// receive grants that are meant for that one.
 	own := clientOf(m.ID) == rt.c.id
 	if m.Kind == script.KindLost && l != nil && l.fence == m.Fence {
 		l.handleReportedLoss(lossOf(m).reason)
@@ -85,7 +86,7 @@ func (rt *requestTable) retryAll(ch *backend.Channel) {
 }
 
 // waitersOn yields the waiters on the channel ch, or all waiters if ch is nil. The caller holds
-// rs.mu.
+// rt.mu.
 func (rt *requestTable) waitersOn(ch *backend.Channel) func(yield func(*request) bool) {
 	return func(yield func(*request) bool) {
 		for _, q := range rt.queues {

@@ -83,7 +83,7 @@ func (rt *requestTable) notifyTarget(ch *backend.Channel) script.NotifyTarget {
 
 // markHeld removes l's request from its queue and starts l's renewal timer. ok is false if the
 // client is closing. lost is not nil if the loss of l was reported before its grant arrived, which
-// can happen because the two use different connections.
+// can happen because messages and replies use different connections.
 func (rt *requestTable) markHeld(l *Lock) (ok bool, lost error) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
@@ -99,7 +99,7 @@ func (rt *requestTable) markHeld(l *Lock) (ok bool, lost error) {
 	return true, nil
 }
 
-// heldLocks returns the locks that the client holds. The caller holds rs.mu.
+// heldLocks returns the locks that the client holds. The caller holds rt.mu.
 func (rt *requestTable) heldLocks() (locks []*Lock) {
 	for _, r := range rt.byID {
 		if r.lock != nil {
@@ -145,7 +145,7 @@ func (rt *requestTable) enqueue(r *request, sent lease.Moment, a script.Answer) 
 	rt.recordAnswers(sent, []*request{r}, []script.Answer{a})
 }
 
-// dequeue undoes enqueue. The caller holds rs.mu.
+// dequeue undoes enqueue. The caller holds rt.mu.
 func (rt *requestTable) dequeue(r *request) {
 	if q := rt.queues[r.name]; q != nil {
 		q.waiters = slices.DeleteFunc(q.waiters, func(w *request) bool { return w == r })
@@ -187,7 +187,8 @@ func (r *request) setFailure(err error) {
 }
 
 // foreignPollInterval is how often the first two waiters poll a lock that another library holds,
-// because its release sends no message. It lies within redsync's retry delay of 50 to 250 ms.
+// because its release sends no message. The value lies within the retry delay of the redsync
+// library, 50 to 250 ms.
 const foreignPollInterval = 100 * time.Millisecond
 
 // recordAnswers stores the answer of Redis for each of the waiters, which all wait for one lock,

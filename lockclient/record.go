@@ -39,7 +39,8 @@ const (
 )
 
 // A RunReport describes a run. The holder of the lock sends it at the run's start, and again at its
-// end. It has durations instead of times, so that the history has only the clock of Redis.
+// end. It has durations instead of times, so that all times in the history come from the clock of
+// Redis.
 type RunReport struct {
 	Name   string // name of the lock
 	Fence  uint64
@@ -61,11 +62,12 @@ var ErrBadReport = errors.New("bad report of a run")
 const maxRunText = 200
 
 // RecordRun writes a run to the history, which History reads. Locks alone record nothing. A report
-// may be repeated, and the report of an end is enough by itself; after it a run never changes. A run
-// that lasts for weeks must be reported again now and then, or it is forgotten.
+// may be repeated, and an end may be reported without a start. Once its end is recorded, a run
+// never changes. A run that lasts for weeks must be reported again now and then, or it is
+// forgotten.
 //
-// The history keeps 100 runs of a name, for 40 days, and 10,000 names or 16 MB in all. A name keeps
-// its newest run and its last success for as long as it is kept itself.
+// The history keeps 100 runs of a name, for 40 days, and 10,000 names or 16 MB in all. The newest
+// run and the last successful run of a name are kept until the name itself is evicted.
 func (c *Client) RecordRun(ctx context.Context, r RunReport) error {
 	report, err := r.encode(c.cfg.Node)
 	if err != nil || c.cfg.NoHistory {

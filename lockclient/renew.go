@@ -51,7 +51,8 @@ func (rn *renewer) wake(woken []*Lock) {
 func (rn *renewer) tick(l *Lock, early time.Duration) (renew bool) {
 	var becameLong bool
 	l.update(func(h *lease.Holder) { renew, becameLong = h.Tick(lease.Now(), early) })
-	// The lock has been held for lease.SettleAfter: subscribe, and open a connection for renewals.
+	// The lock has been held for lease.LongHoldAfter: subscribe to loss messages, and open a
+	// connection for renewals.
 	if becameLong {
 		rn.c.store.Subscribe(l.req.channel)
 		rn.c.store.Warm(l.req.Keys.Lock)
@@ -61,8 +62,9 @@ func (rn *renewer) tick(l *Lock, early time.Duration) (renew bool) {
 
 // send sends a renewal for each of locks, and returns the outcome of the last.
 func (rn *renewer) send(ctx context.Context, locks []*Lock, cmds []backend.Command) (last error) {
-	// The first lock has the shortest time to live. A third of it is left between its renewal and
-	// the SIGTERM to a command, which is enough to try three connections.
+	// The first lock has the shortest time to live. A command that runs under that lock is stopped
+	// about TTL/3 after a renewal goes unanswered (see Lease.Deadlines). Probing for a dead
+	// connection after TTL/8 leaves time to try three connections.
 	sent := lease.Now()
 	probeAfter := locks[0].req.TTL / 8
 	for i, r := range rn.c.store.DoUrgent(ctx, cmds, probeAfter) {
@@ -160,8 +162,8 @@ func (rn *renewer) replicate(ctx context.Context, l *Lock) error {
 }
 
 // DisableAutoRenew stops the automatic renewal of l. It must be called before other
-// methods of l. From then on l ends a time to live after the grant or the last Renew. It
-// is for a lock that is held for a client which must show that it is alive.
+// methods of l. From then on l ends a time to live after the grant or the last Renew. Use it when l
+// is held on behalf of a remote client, and call Renew at each of that client's heartbeats.
 func (l *Lock) DisableAutoRenew() {
 	if l == nil {
 		return
@@ -185,7 +187,8 @@ func (l *Lock) Renew(ctx context.Context) error {
 }
 
 // RenewErr returns why the last renewal of l failed, or nil if it did not. While it is not nil, l
-// is in danger: a program that stops before Deadline finds the reason here.
+// may expire at its Deadline. A program that stops its work ahead of Deadline can report this error
+// as the reason.
 func (l *Lock) RenewErr() error {
 	if l == nil {
 		return errNilLock
@@ -195,9 +198,9 @@ func (l *Lock) RenewErr() error {
 	return l.leaseState.RenewErr
 }
 
-// TopUp renews l unless more than two thirds of its time to live are left. A lock that
-// was handed over begins with less, which a short silence of Redis could use up. TopUp
-// returns when l is renewed or lost, when Redis refuses, or when ctx is done.
+// TopUp renews l unless more than two thirds of its time to live are left. A lock that was handed
+// over to a waiter starts with a shorter lease, which could expire during a brief outage of Redis.
+// TopUp returns when l is renewed or lost, when Redis refuses, or when ctx is done.
 func (l *Lock) TopUp(ctx context.Context) {
 	if l == nil {
 		return

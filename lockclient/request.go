@@ -46,7 +46,7 @@ type request struct {
 	resumeTag string // ID suffix of a resumable hold, from the hash of its secret
 
 	// Used only by the goroutine that acquires.
-	ticket       uint64 // place in the queue, from the last script.Answer
+	ticket       uint64 // sort key in the queue; restores the position on a retry
 	mayBeInRedis bool   // Redis may have queued or granted it, so a failure must withdraw it
 	lastRetryErr error  // last error passed to reportRetry
 
@@ -132,14 +132,14 @@ type Option func(*request)
 // Config.TTL: 100 ms to 24 h.
 func WithTTL(ttl time.Duration) Option { return func(r *request) { r.TTL = ttl } }
 
-// WithCommand sets the command that people see as the holder, instead of Config.Command.
+// WithCommand sets the command that is displayed for the holder, instead of Config.Command.
 // It should have no arguments, which may be secret.
 func WithCommand(command string) Option { return func(r *request) { r.holderMeta.Command = command } }
 
-// WithNode sets the host that people see as the holder, instead of Config.Node.
+// WithNode sets the host name that is displayed for the holder, instead of Config.Node.
 func WithNode(node string) Option { return func(r *request) { r.holderMeta.Node = node } }
 
-// WithPID sets the process that people see as the holder, instead of Config.PID.
+// WithPID sets the process ID that is displayed for the holder, instead of Config.PID.
 func WithPID(pid int) Option {
 	return func(r *request) {
 		if pid != 0 {
@@ -171,9 +171,10 @@ func Slots(n int) Option {
 	}
 }
 
-// Strict makes a call with Slots or Shared fail with a *SlotsError if the holders or waiters share
-// the lock with another number. Redis decides that together with the grant. Exclusive clients do
-// not count as a conflict, nor do holders of v0.2.0, which state no number.
+// Strict makes a call with Slots or Shared fail with a *SlotsError if the holders or waiters
+// requested a different number of slots. Redis checks that atomically with the grant. Exclusive
+// clients do not count as a conflict, nor do holders of v0.2.0, which do not store their number of
+// slots.
 func Strict() Option { return func(r *request) { r.Strict = true } }
 
 // OnWait sets a function that is called when the lock is not free, and again whenever the
@@ -187,7 +188,7 @@ func OnWait(f func(Waiting)) Option { return func(r *request) { r.onWait = f } }
 // runs on the calling goroutine.
 func OnRetry(f func(error)) Option { return func(r *request) { r.onRetry = f } }
 
-// Waiting is the state of a waiter.
+// Waiting describes a client's place in the queue of a lock. It is passed to the OnWait callback.
 type Waiting struct {
 	Position int    // position in the queue, from 1
 	Holder   Holder // current holder of the lock

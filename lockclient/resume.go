@@ -18,7 +18,7 @@ import (
 // each call. Redis stores only its hash.
 //
 // Only Release and ForceRelease free such a lock before it expires. Client.Close abandons it,
-// and so does a client that fails to renew it, because another may have resumed it.
+// and so does a client that fails to renew it, because another client may have resumed it.
 func Resumable(secret string) Option {
 	sum := sha256.Sum256([]byte(secret))
 	return func(r *request) { r.resumeTag = "." + hex.EncodeToString(sum[:16]) }

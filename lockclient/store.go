@@ -62,7 +62,8 @@ func (s *store) withdraw(r *script.Request, atLeast time.Duration) {
 	s.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), maxHang+r.TTL)
 		defer cancel()
-		// It must succeed twice: a call that was lost with its connection may arrive in between.
+		// Leave must succeed twice. An acquisition that was sent on a broken connection may reach
+		// Redis after the first Leave, and queue r again.
 		successesNeeded := 2
 		for attempt := 0; ; attempt++ {
 			err := s.run(ctx, r.Leave("", atLeast), 0).Err

@@ -1,5 +1,5 @@
-// Package lockinfo converts the lock state of package lockclient to the types of the HTTP API, for
-// the agent and for a command that reads Redis itself.
+// Package lockinfo converts the lock state of package lockclient to the types of the HTTP API. It
+// is shared by the agent and by the CLI commands that read Redis directly.
 package lockinfo
 
 import (
@@ -21,8 +21,8 @@ func TrimOperation(err error) error {
 	return err
 }
 
-// SharingOptions returns the options for a lock with this number of slots, or for a shared one. They are
-// nil for an exclusive lock.
+// SharingOptions returns the options for a lock with this number of slots, or for a shared one.
+// They are nil for an exclusive lock.
 func SharingOptions(slots int, shared bool) []lockclient.Option {
 	switch {
 	case slots > 0:

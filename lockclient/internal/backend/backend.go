@@ -8,10 +8,10 @@
 //   - A connection that has become silent is noticed long before its timeout (watchdog.go).
 //   - Subscriptions follow their server (subscription.go), and health is tracked (health.go).
 //
-// The go-redis client is the caller's (callerclient.go), or is made from a URL. Only in the second
-// case does the package see connections (dial.go): it limits failing dials, follows DNS names that
-// change their address, asks all Sentinels, and reads the slots of a Cluster from whichever node
-// answers first.
+// The go-redis client is supplied by the user (userclient.go), or is made from a URL. Only in the
+// second case does the package see connections (dial.go): it limits failing dials, follows DNS
+// names that change their address, asks all Sentinels, and reads the slots of a Cluster from
+// whichever node answers first.
 package backend
 
 import (
@@ -30,7 +30,7 @@ import (
 
 // Config configures a Backend.
 type Config struct {
-	// Redis is the caller's own go-redis client. The fields from URL to Timeout are used only if it
+	// Redis is a user-supplied go-redis client. The fields from URL to Timeout are used only if it
 	// is nil.
 	Redis      redis.UniversalClient
 	URL        string
@@ -39,7 +39,7 @@ type Config struct {
 	TLS        *tls.Config // replaces the certificates in Files
 	Files      *Files
 	Dial       func(ctx context.Context, network, addr string) (net.Conn, error)
-	// Lookup resolves a host name as Dial does. It is nil if that is unknown.
+	// Lookup resolves a host name as Dial does. It is nil if Dial's resolver is unknown.
 	Lookup  func(ctx context.Context, host string) ([]netip.Addr, error)
 	Timeout time.Duration // how long to wait for a reply
 
@@ -48,7 +48,8 @@ type Config struct {
 	// OnChannel is called when Redis has confirmed a subscription (earlier messages may have been
 	// missed), or has refused it permanently.
 	OnChannel func(ch *Channel, refusal error)
-	// OnHealth is called when Redis goes up or down, or begins to refuse. The calls are in order.
+	// OnHealth is called when Redis goes up or down, or begins or ceases to refuse commands. The
+	// calls are in order.
 	OnHealth func(before, now Health)
 	// ProbeWrite finds out whether Redis takes writes, by sending one: a replica answers pings, too.
 	ProbeWrite func()
@@ -69,7 +70,7 @@ type Backend struct {
 	rdb       redis.UniversalClient
 	cluster   clusterClient // nil for one server
 	dialer    dialer
-	sentinels *sentinels // nil without Sentinels, or with the caller's client
+	sentinels *sentinels // nil without Sentinels, or with the user-supplied client
 	health    health
 	subs      subscriptions
 	// lastRoundTrip is the round trip of the last answered batch, in ns.
@@ -133,7 +134,7 @@ func (b *Backend) Start() {
 // IsCluster reports whether Redis is a Cluster, whose channels belong to slots.
 func (b *Backend) IsCluster() bool { return b.cluster != nil }
 
-// Disconnect ends all calls with ErrClosed, and sends nothing more. The caller's client stays
+// Disconnect ends all calls with ErrClosed, and sends nothing more. The user-supplied client stays
 // open.
 func (b *Backend) Disconnect() {
 	b.disconnectOnce.Do(func() {
@@ -145,7 +146,7 @@ func (b *Backend) Disconnect() {
 }
 
 // Wait returns when all goroutines have ended after Disconnect. A goroutine that is inside the
-// caller's client cannot be interrupted: it is waited for until ctx is done.
+// user-supplied client cannot be interrupted: it is waited for until ctx is done.
 func (b *Backend) Wait(ctx context.Context) {
 	if b.cfg.Redis != nil {
 		b.tasks.Wait(ctx)

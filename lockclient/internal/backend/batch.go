@@ -24,9 +24,9 @@ const (
 const (
 	// maxUrgentBatches is how many urgent batches may be in flight to one server.
 	maxUrgentBatches = 4
-	// A Redis that answers within fastRoundTrip would be idle while the client reads a large batch
-	// and prepares the next. So it gets batches of fullBatchSize calls, up to maxFullBatches at a
-	// time.
+	// A Redis that answers within fastRoundTrip would be idle while the client reads the replies to
+	// a large batch and prepares the next. So such a server gets batches of fullBatchSize calls, up
+	// to maxFullBatches at a time.
 	fastRoundTrip  = 10 * time.Millisecond
 	fullBatchSize  = 16
 	maxFullBatches = 3
@@ -63,7 +63,7 @@ type batch struct {
 
 	usePipelinePool bool            // copied from the first call
 	ctx             context.Context // context with which the batch is sent
-	// cancel ends the wait for a pooled connection. It is nil unless the client is the caller's.
+	// cancel ends the wait for a pooled connection. It is nil unless the client is user-supplied.
 	cancel context.CancelFunc
 
 	// The arrays behind calls and cmds in a batch of one, which save two allocations.
@@ -82,11 +82,12 @@ func newAttempt(ctx context.Context, args ...any) *attemptCmd {
 }
 
 // NoRetry keeps go-redis from sending the command again after it may have run, whatever the
-// options of the caller's client say. It still follows redirections.
+// options of the user-supplied client (Config.Redis) say. It still follows redirections.
 func (*attemptCmd) NoRetry() bool { return true }
 
-// SetErr is called by go-redis after each reply. In a Cluster the pipeline returns only after the
-// commands that were redirected, and the others must not wait for a node that hangs.
+// SetErr is called by go-redis after each reply. It calls onValue to deliver a result early: a
+// Cluster pipeline returns only when its redirected commands have finished too, and their new node
+// may hang.
 func (a *attemptCmd) SetErr(err error) {
 	a.Cmd.SetErr(err)
 	if err == nil && a.onValue != nil && a.Val() != nil {
@@ -121,7 +122,7 @@ func execute(ctx context.Context, rdb sender, cmds []redis.Cmder) error {
 // for pipelines.
 func sendPipeline(ctx context.Context, rdb sender, cmds ...redis.Cmder) {
 	if err := execute(ctx, rdb, cmds); err != nil {
-		for _, cmd := range cmds { // go-redis does not pass on the replies to its own handshake
+		for _, cmd := range cmds { // go-redis does not set a handshake error on the commands
 			if a := cmd.(*attemptCmd); a.Err() == nil && a.Val() == nil {
 				a.SetErr(err)
 			}
@@ -216,9 +217,10 @@ func (s *Server) nextBatch(l lane) *batch {
 	return bt
 }
 
-// arguments returns the command to send for c. A script normally goes by its hash. Its source is
-// sent once if the server has lacked another script, or if the call is urgent and may have no time
-// for a second attempt; and always from the third attempt on. The caller holds s.mu.
+// arguments returns the command to send for c. A script is normally sent as EVALSHA. Its first use
+// sends the source instead if the server has answered NOSCRIPT before, or if the call is urgent and
+// may have no time for a second attempt. From the third attempt on, the source is always sent. The
+// caller holds s.mu.
 func (s *Server) arguments(c *call) []any {
 	if !s.needsSource(c) {
 		if s.b.cfg.Redis != nil { // a hook may rewrite the arguments in place
@@ -359,9 +361,9 @@ func (s *Server) endsCall(c *call, bt *batch, err error) bool {
 	return c.batch == bt && !c.shouldResend(err)
 }
 
-// shouldResend is the only policy for resending a command at once: after its connection broke,
-// unless it must run only once, and after replies that a new connection or the source of the script
-// may change. All other retries are left to the caller, which knows how long it can wait.
+// shouldResend reports whether to resend c at once after err. That is the case if its connection
+// broke, unless c is NoResend, and if a new connection or the script's source may fix the error
+// reply. All other retries are left to the caller, which knows how long it can wait.
 func (c *call) shouldResend(err error) bool {
 	e, ok := errors.AsType[*Error](err)
 	if !ok || c.attempts >= maxResends+c.extraAttempts {

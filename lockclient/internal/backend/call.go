@@ -46,9 +46,10 @@ type call struct {
 	first         attemptCmd // the first attempt, embedded to save an allocation
 	result        Result
 	attempts      int
-	extraAttempts int // one for each connection that was idle when an attempt failed
-	// usePipelinePool is set once the watchdog has given up on the call. It may have been waiting
-	// for go-redis's pool for commands, so the resend uses the pool for pipelines.
+	extraAttempts int // further resends allowed: one per idle connection, as each may be stale
+	// usePipelinePool is set once the watchdog has declared the call's connection dead. go-redis
+	// has one connection pool for commands and one for pipelines. The call may really have been
+	// waiting for the first pool, so its resend uses the second.
 	usePipelinePool bool
 	batch           *batch // batch in flight; nil while the call is queued, and after it has ended
 	ended           bool
@@ -61,7 +62,8 @@ func (b *Backend) Do(ctx context.Context, cmd Command, grace time.Duration) Resu
 	if err != nil {
 		return Result{Err: err}
 	}
-	// cmd cannot be resent, so first use up any stale connections with a ping, which can.
+	// cmd cannot be resent, so send a ping first. The ping is resent until the stale connections in
+	// the pool are used up.
 	if cmd.NoResend && b.cfg.Redis != nil {
 		s.do(ctx, Command{Args: []any{"ping"}, ReadOnly: true}, defaultProbeAfter, 0)
 		if ctx.Err() != nil {
@@ -87,8 +89,8 @@ func (s *Server) do(ctx context.Context, cmd Command, probeAfter, grace time.Dur
 	return c.result
 }
 
-// doneChan returns a channel that receives c when it ends, or nil if c has ended already, as most
-// inline calls have.
+// doneChan returns a channel that receives c when it ends, or nil if c has ended already, as is
+// usual for a call that ran on its caller's goroutine.
 func (s *Server) doneChan(c *call) <-chan *call {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -185,8 +187,8 @@ func (b *Backend) Warm(key string) {
 	})
 }
 
-// A valueContext is a context with the values of another one, so that the hooks of the caller's
-// client can trace a command to its caller.
+// A valueContext is a context with the values of another one, so that the hooks of the
+// user-supplied client (Config.Redis) can trace a command to its caller.
 type valueContext struct {
 	context.Context
 	values context.Context

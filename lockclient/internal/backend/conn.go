@@ -18,7 +18,7 @@ var clockOrigin = time.Now()
 type socket struct {
 	net.Conn
 	dialer       *dialer
-	server, host string        // target.server, and the host that was dialled
+	server, host string        // key of its Server or Sentinel, and the dialled host
 	pubSub       bool          // the connection belongs to a subscription
 	stopFuncs    []func() bool // cancel the callbacks that close it; guarded by dialer.mu
 
@@ -91,7 +91,7 @@ func (c *pooledConn) Write(b []byte) (int, error) {
 }
 
 func (c *pooledConn) SetWriteDeadline(t time.Time) error {
-	// Refuse a retired connection also where go-redis does not call SyscallConn.
+	// SyscallConn rejects a retired connection, but go-redis does not always call it.
 	if c.socket.retired.Load() && c.answered.Load() {
 		return net.ErrClosed
 	}
@@ -143,6 +143,6 @@ func (c failedConn) SetDeadline(time.Time) error      { return nil }
 func (c failedConn) SetReadDeadline(time.Time) error  { return nil }
 func (c failedConn) SetWriteDeadline(time.Time) error { return nil }
 
-// SyscallConn fails go-redis's check of an idle connection. The result of a dial whose caller has
-// left ends up in the pool, and its error must not answer a later call.
+// SyscallConn fails go-redis's check of an idle connection. If a caller stops waiting for a dial,
+// go-redis puts the connection into its pool. A later call must not get the old error from it.
 func (c failedConn) SyscallConn() (syscall.RawConn, error) { return nil, c.err }

@@ -16,8 +16,9 @@ import (
 
 const (
 	dialTimeout = 5 * time.Second
-	// lookupInterval is how often the names of open connections are resolved again. Hosted Redis
-	// moves a name in a failover or an upgrade, and the old server may go on granting locks.
+	// lookupInterval is how often the names of open connections are resolved again. Managed Redis
+	// services point a DNS name at a new server in a failover or an upgrade, and the old server may
+	// go on granting locks.
 	lookupInterval = 10 * time.Second
 )
 
@@ -43,8 +44,9 @@ type target struct {
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// A pubSubDial marks the context of a redis.PubSub. Its connection is closed when that context
-// ends, and a second dial fails, because go-redis would otherwise resubscribe unnoticed.
+// A pubSubDial marks the context of a redis.PubSub. The PubSub's connection is closed when that
+// context ends. A second dial with the context fails, because go-redis would otherwise resubscribe
+// silently and hide that messages were lost.
 type pubSubDial struct {
 	ctx  context.Context
 	used atomic.Bool

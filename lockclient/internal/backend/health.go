@@ -60,7 +60,8 @@ func (b *Backend) Health() Health {
 // RecordRefusal records that Redis answers, but refuses to grant locks for the reason err.
 func (b *Backend) RecordRefusal(err error) { b.health.set(true, err) }
 
-// recordReply records a successful reply. Only a write proves that a refusal has ended.
+// recordReply records a successful reply. Redis may answer reads while it rejects writes, so only a
+// successful write clears such an error.
 func (h *health) recordReply(wrote bool) {
 	h.b.dialer.limiter.reset()
 	h.lastReply.Store(int64(time.Since(clockOrigin)))
@@ -151,8 +152,8 @@ func (h *health) pingLoop() {
 	}
 }
 
-// Ping pings every primary, and returns the shortest round trip. Its error names one that does not
-// answer.
+// Ping pings every primary, and returns the shortest round trip. Its error names a primary that
+// does not answer.
 func (b *Backend) Ping(ctx context.Context) (time.Duration, error) {
 	all, err := b.primaries(ctx)
 	if err != nil {
@@ -164,8 +165,8 @@ func (b *Backend) Ping(ctx context.Context) (time.Duration, error) {
 	for i, s := range all {
 		wg.Go(func() {
 			start := time.Now()
-			// Probe after half the timeout, so that a new connection can answer before Redis counts
-			// as down.
+			// Let the watchdog test the connection after half the timeout, so that a new connection
+			// can answer before Redis counts as down.
 			r := s.do(ctx, Command{Args: []any{"ping"}, ReadOnly: true}, pingTimeout/2, 0)
 			if e, ok := errors.AsType[*Error](r.Err); r.Err != nil && (!ok || e.Cause != CausePermission) {
 				errs[i] = s.classifyError(r.Err)
@@ -206,7 +207,7 @@ func sleep(ctx context.Context, d time.Duration, interrupt <-chan struct{}) bool
 const LongBackoff = -1
 
 // Backoff returns the random pause after this number of consecutive failures: longer each time, up
-// to 1.5 s, and 10 to 30 s for Slowly.
+// to 1.5 s, and 10 to 30 s for LongBackoff.
 func Backoff(failures int) time.Duration {
 	d := 20 * time.Second
 	if failures != LongBackoff {

@@ -12,18 +12,19 @@ const (
 	// localRoundTrip is the round trip below which a call runs inline, on its caller's goroutine.
 	// Handing it to another goroutine and back takes 20 to 40 µs, which matters only then.
 	localRoundTrip = time.Millisecond
-	// watchAfter is how long the context of an inline call may go unwatched. Watching takes six
-	// allocations, and nearly all calls have returned by then.
+	// watchAfter is how long an inline call runs before its context is watched for cancellation.
+	// Watching takes six allocations, and nearly all calls have returned by then.
 	watchAfter = 3 * time.Millisecond
-	// A call through the caller's client runs inline only within recentReply of a reply, when its
-	// connection is unlikely to be dead, and only if the client's ReadTimeout is at most
-	// maxInlineReadTimeout, which is the default of go-redis.
+	// A call through the user-supplied client (Config.Redis) runs inline only within recentReply of
+	// a reply, when its connection is unlikely to be dead, and only if the client's ReadTimeout is
+	// at most maxInlineReadTimeout, which is the default of go-redis.
 	recentReply          = 100 * time.Millisecond
 	maxInlineReadTimeout = 5 * time.Second
 )
 
-// mayInline reports whether a call with ctx may run on its caller's goroutine. Nothing interrupts a
-// read of the caller's client, so with that client ctx must not be cancellable.
+// mayInline reports whether a call with ctx may run on its caller's goroutine. The connections of a
+// user-supplied client cannot be closed to interrupt a read, so with such a client ctx must not be
+// cancellable.
 func (s *Server) mayInline(ctx context.Context) bool {
 	b := s.b
 	if took := time.Duration(b.lastRoundTrip.Load()); took <= 0 || took >= localRoundTrip {
@@ -54,9 +55,9 @@ func (s *Server) runInline(bt *batch, grace time.Duration) {
 	s.start(bt)
 }
 
-// An inlineWatch lets the caller of an inline call leave when its context ends. go-redis does not
-// end a read with its context. So if the reply is still missing then, the connections to the server
-// are closed. They are cheap to replace.
+// An inlineWatch interrupts an inline call when its context ends. go-redis does not abort a read
+// when a context is cancelled. So if the reply is still missing at that time, the connections to
+// the server are closed. They are cheap to replace.
 type inlineWatch struct {
 	mu           sync.Mutex
 	call         *call           // call that is running inline, or nil

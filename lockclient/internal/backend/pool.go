@@ -24,8 +24,9 @@ func (s *Server) idleConns() int {
 	return commands + pipelines
 }
 
-// exhaustedPools reports which pools of the caller's client would make a command wait. A pipeline takes a
-// connection for commands if its own pool has none.
+// exhaustedPools reports which pools of the user-supplied client (Config.Redis) would make a
+// command wait. If the pipeline pool has no free connection, go-redis falls back to the command
+// pool.
 func (s *Server) exhaustedPools() (commandsWait, pipelinesWait bool) {
 	stats := s.node.PoolStats()
 	size := max(int(stats.TotalConns), 1) // an estimate, in case a wrapper hides the options
@@ -43,10 +44,10 @@ func (s *Server) exhaustedPools() (commandsWait, pipelinesWait bool) {
 	return commandsWait, commandsWait
 }
 
-// sendUrgent is like send, but does not wait for a pooled connection of the caller's client rdb. If
-// all its pools are exhausted, the commands get a connection of their own, and still pass rdb's
-// hooks. That needs a plain *redis.Client: a wrapper or a ClusterClient may change commands in ways
-// that cannot be copied.
+// sendUrgent is like send, but does not wait for a pooled connection of the user-supplied client
+// rdb. If all its pools are exhausted, the commands get a connection of their own, and still pass
+// rdb's hooks. That needs a plain *redis.Client: a wrapper or a ClusterClient may change commands
+// in ways that cannot be copied.
 func (s *Server) sendUrgent(ctx context.Context, rdb redis.UniversalClient, cmds ...redis.Cmder) {
 	commandsWait, pipelinesWait := s.exhaustedPools()
 	client, ok := rdb.(*redis.Client)
@@ -90,7 +91,7 @@ func (s *Server) reconnect(ctx context.Context, err error) {
 		s.b.dialer.retire(func(c *socket) bool { return c.server == s.addr && !c.pubSub })
 		return
 	}
-	if redis.IsReadOnlyError(err) { // go-redis has closed that connection, but does so for no other reply
+	if redis.IsReadOnlyError(err) { // go-redis itself closes a connection after READONLY
 		return
 	}
 	commands, pipelines := s.idleByPool()

@@ -10,12 +10,13 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// maxConcurrentWaits bounds the connections to a server that WAIT commands block. Together with
-// maxUrgentBatches and maxFullBatches it fits into go-redis's default pool for pipelines, of 10.
+// maxConcurrentWaits bounds the connections to a server that WAIT commands block. Its sum with
+// maxUrgentBatches and maxFullBatches must not exceed 10, the default size of go-redis's pipeline
+// pool.
 const maxConcurrentWaits = 3
 
-// A waitQueue gathers the callers of Replicate, so that one WAIT serves many. They bypass the
-// batches, because WAIT blocks its connection.
+// A waitQueue gathers the callers of Replicate, so that one WAIT serves many. Their commands are
+// not batched with other commands, because WAIT blocks its connection.
 type waitQueue struct {
 	mu      sync.Mutex
 	queued  []*replication
@@ -36,9 +37,9 @@ type replication struct {
 }
 
 // Replicate runs the script cmd, and waits for about timeout until the given number of replicas
-// have received it, and with it all earlier writes. It returns how many have. Callers share WAIT
-// commands, so it may take up to twice the longest timeout of the other callers: once queued, and
-// once in its own WAIT.
+// have received it, and with it all earlier writes. It returns the number of replicas that have
+// confirmed. Callers share WAIT commands, so a call may take up to twice the longest timeout of any
+// caller: it may first be queued behind one WAIT, and then share the next.
 func (b *Backend) Replicate(ctx context.Context, cmd Command, replicas int, timeout time.Duration) (r Result, confirmed int) {
 	s, err := b.serverFor(ctx, cmd.Key)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 // An Action is the way in which an error is handled.
 type Action int
 
-// The actions. Only Final ends a wait in the queue of a lock, and none ends a hold before its
-// deadline.
+// The actions. A client that waits for a lock gives up only after Final. A client that holds a lock
+// keeps it until its deadline, whatever the action.
 const (
 	NeedsOperator Action = iota // needs an operator: new requests fail, waiters and holders retry
 	Retry                       // transient: retry
@@ -40,9 +40,9 @@ type replyRule struct {
 	cause, text, fix string
 }
 
-// replyRules are the error replies of Redis, Valkey and proxies in front of them, by prefix. The first
-// match counts. %s in text stands for the quoted word in the reply. After any other reply the
-// action is Report, and the command may have run in part.
+// replyRules are the error replies of Redis, Valkey and proxies in front of them, by prefix. The
+// first match counts. %s in text stands for the quoted word in the reply. After any other reply the
+// action is NeedsOperator, and the command may have run in part.
 var replyRules = []replyRule{
 	{"NOSCRIPT", LoadScript, CauseOther, "it does not keep the scripts that it is sent", proxyFix},
 

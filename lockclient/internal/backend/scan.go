@@ -78,7 +78,7 @@ func (s *Server) scan(ctx context.Context, pattern, cursor string) scanStep {
 	return step
 }
 
-// Info returns the INFO of one primary. It is empty if Redis refuses that command.
+// Info returns one primary's reply to INFO. It is empty if Redis refuses that command.
 func (b *Backend) Info(ctx context.Context) (string, error) {
 	s, err := b.serverFor(ctx, "")
 	if err != nil {

@@ -25,8 +25,9 @@ const (
 	// majorityWait is how long a dial waits for a majority of answers if a primary is known
 	// already.
 	majorityWait = time.Second
-	// answerTTL is how long the last answer of a silent Sentinel counts. It cannot count for ever,
-	// because Sentinels that are set up anew begin at epoch 0.
+	// answerTTL is how long the last answer of a silent Sentinel is used in choosing the primary.
+	// It must expire, because reinstalled Sentinels restart at epoch 0, and the old answer would
+	// outrank theirs.
 	answerTTL = 30 * time.Second
 	// discoveryInterval is how often a Sentinel from the URL is asked for the other Sentinels.
 	discoveryInterval = time.Minute
@@ -35,8 +36,8 @@ const (
 )
 
 // sentinels finds the primary, by the rule of the Sentinels themselves: all are asked, and
-// the highest configuration epoch wins. go-redis's FailoverClient believes one of them, which
-// may be cut off together with an old primary that still grants locks.
+// the highest configuration epoch wins. go-redis's FailoverClient relies on a single Sentinel,
+// which may be cut off together with an old primary that still grants locks.
 type sentinels struct {
 	b         *Backend
 	lifetime  context.Context
@@ -235,8 +236,8 @@ func (s *sentinels) all() []*sentinel { return slices.Concat(s.listed, s.discove
 
 // query returns a Sentinel's view of the primary, and the other Sentinels if discover is set.
 func (s *sentinels) query(rdb *redis.Client, discover bool) (primaryView, []map[string]string, error) {
-	// The epoch comes first, so that the address is at least as new. The address beside the
-	// epoch is of no use: it is the old one until all replicas follow the new primary.
+	// The epoch comes first, so that the address is at least as new. SENTINEL MASTER also returns
+	// an address, but that remains the old primary's until all replicas follow the new primary.
 	state := redis.NewMapStringStringCmd(s.lifetime, "sentinel", "master", s.name)
 	addr := redis.NewStringSliceCmd(s.lifetime, "sentinel", "get-master-addr-by-name", s.name)
 	others := redis.NewMapStringStringSliceCmd(s.lifetime, "sentinel", "sentinels", s.name)
@@ -253,7 +254,7 @@ func (s *sentinels) query(rdb *redis.Client, discover bool) (primaryView, []map[
 		err = addr.Err()
 	}
 	if at := addr.Val(); epochErr == nil && len(at) == 2 {
-		return primaryView{net.JoinHostPort(at[0], at[1]), epoch}, others.Val(), nil // locks work without the others
+		return primaryView{net.JoinHostPort(at[0], at[1]), epoch}, others.Val(), nil // a failed discovery is ignored
 	}
 	return primaryView{}, nil, sentinelError(rdb.Options().Addr, cmp.Or(err, errNoPrimaryView))
 }
@@ -317,7 +318,8 @@ func (s *sentinels) choose(now time.Time) {
 	}
 }
 
-// recentlyAnswered returns the Sentinels that have answered within trustFor. The caller holds s.mu.
+// recentlyAnswered returns the Sentinels that have answered within answerTTL. The caller holds
+// s.mu.
 func (s *sentinels) recentlyAnswered(now time.Time) []*sentinel {
 	return slices.DeleteFunc(s.all(), func(node *sentinel) bool { return now.Sub(node.lastReply) >= answerTTL })
 }

@@ -36,9 +36,9 @@ func (b *Backend) newClusterClient(opt *redis.UniversalOptions) *redis.ClusterCl
 	return rdb
 }
 
-// A slotsHook answers CLUSTER SLOTS from whichever node does so first. go-redis asks one node after
-// the other, and the seeds only after all have failed. But all nodes may have new addresses, and
-// then only the name of a seed leads to them.
+// A slotsHook answers CLUSTER SLOTS with the reply of the fastest node. By itself go-redis queries
+// the known nodes one by one, and the seeds only after all of those have failed. That is too slow
+// if every node has a new address, and only a seed's DNS name still leads to the Cluster.
 type slotsHook struct {
 	b     *Backend
 	opt   *redis.UniversalOptions
@@ -122,8 +122,8 @@ func (h slotsHook) querySlots(ctx context.Context, addr string) *redis.ClusterSl
 }
 
 // readSlots sets result to the slots and their nodes as rdb knows them. It parses the reply itself,
-// because go-redis cannot parse a node without a host. Clusters behind a load balancer send such
-// nodes, and mean the host that was asked.
+// because go-redis cannot parse a node without a host. A Cluster behind a load balancer omits the
+// host, which then stands for the host that was queried.
 func readSlots(ctx context.Context, rdb *redis.Client, result *redis.ClusterSlotsCmd) *redis.ClusterSlotsCmd {
 	ranges, err := rdb.Do(ctx, "cluster", "slots").Slice()
 	asked, _, _ := net.SplitHostPort(rdb.Options().Addr)

@@ -79,7 +79,8 @@ func (b *Backend) UseChannel(name string) *Channel {
 	return ch
 }
 
-// ReleaseChannel undoes UseChannel. A subscription stays for the next user, see maxUnused.
+// ReleaseChannel undoes UseChannel. The channel stays subscribed for the next user, until more than
+// maxUnusedChannels are unused.
 func (b *Backend) ReleaseChannel(ch *Channel) {
 	b.subs.mu.Lock()
 	defer b.subs.mu.Unlock()
@@ -179,8 +180,8 @@ func (s *subscriber) run() {
 		switch {
 		case final:
 			b.WaitBackoff(b.lifetime, LongBackoff)
-		// A subscription that worked for a while reconnects at once, or a waiter may miss its
-		// grant.
+		// Back off only if the subscription never worked, or failed quickly. Otherwise reconnect at
+		// once, because messages are lost in the meantime.
 		case !confirmed || time.Since(start) <= time.Second:
 			b.WaitBackoff(b.lifetime, failures)
 		}
@@ -196,8 +197,8 @@ func (s *subscriber) all() []*Channel {
 	return slices.Collect(maps.Values(s.assigned))
 }
 
-// reassignChannels moves the channels in use to the servers that have their slots now. It returns true if none
-// remains here; then s has ended.
+// reassignChannels moves the channels in use to the servers that have their slots now. It returns
+// true if none remains here; then s has ended.
 func (s *subscriber) reassignChannels() bool {
 	_, _ = s.b.primaries(s.b.lifetime) // reads the slots
 	s.mu.Lock()
@@ -239,7 +240,7 @@ func (s *subscriber) listen() (confirmed bool, err error) {
 	s.mu.Unlock()
 	defer func() {
 		if ctx.Err() != nil {
-			err = net.ErrClosed // not ErrClosed, which go-redis reports too
+			err = net.ErrClosed // go-redis's ErrClosed would be taken for a closed Backend
 		}
 	}()
 	if err := s.subscribe(ctx, ps); err != nil {

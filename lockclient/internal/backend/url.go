@@ -168,8 +168,8 @@ func hostPort(host, port string) (string, error) {
 	return net.JoinHostPort(h, p), nil
 }
 
-// AddrAndDB returns the address of a Redis for display, and the number of its database. The address is
-// empty if the client does not reveal it, or if there is no client and the URL does not parse.
+// AddrAndDB returns the address of a Redis for display, and the number of its database. The address
+// is empty if the client does not reveal it, or if there is no client and the URL does not parse.
 func AddrAndDB(rdb redis.UniversalClient, raw string) (addr string, db int) {
 	if rdb != nil {
 		return userClientAddrAndDB(rdb)

@@ -60,8 +60,9 @@ func applyParameters(opt *redis.UniversalOptions, kind string, query url.Values)
 }
 
 // checkTuning returns nil for a parameter that tunes a client of go-redis: its pool, timeouts,
-// retries or reads from replicas. Locks need their own values for these, so it has no effect. If
-// besideSecret is true, the name may be the tail of a password, and must not be shown.
+// retries or reads from replicas. Such parameters are accepted but ignored, because locks need
+// their own values. Any other parameter is an error. besideSecret means that the query also has a
+// password. Then name may be the rest of a password with an unescaped &, and must not be shown.
 func checkTuning(name, value string, besideSecret bool) error {
 	switch name {
 	case "username", "password":

@@ -25,7 +25,7 @@ type watchdog struct {
 	lastProbe      time.Time     // when the last probe began
 	pendingPings   int           // probes that await their pings
 	pendingScripts int           // probes that await their script
-	pingOnlyAt     time.Time     // when a ping was last answered; zero once a script has run
+	pingOnlyAt     time.Time     // last answered ping with no script run since; else zero
 }
 
 // armWatchdog makes the watchdog check a new call no later than probeAfter from now. The caller
@@ -37,7 +37,8 @@ func (s *Server) armWatchdog(probeAfter time.Duration) {
 	}
 }
 
-// checkAt schedules check for t, unless it is scheduled earlier already. The caller holds s.mu.
+// checkAt schedules checkOverdue for t, unless it is scheduled earlier already. The caller holds
+// s.mu.
 func (s *Server) checkAt(t time.Time) {
 	switch w := &s.watchdog; {
 	case w.timer == nil:
@@ -49,8 +50,8 @@ func (s *Server) checkAt(t time.Time) {
 	}
 }
 
-// callsPerTrip is the least number of calls that TCP carries in one round trip, given its initial
-// congestion window.
+// callsPerTrip is a low estimate of how many calls fit into TCP's initial congestion window, and so
+// into one round trip.
 const callsPerTrip = 100
 
 // allowedDuration returns how long bt may take before it is overdue: at least atLeast, and at least

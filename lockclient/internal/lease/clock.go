@@ -6,7 +6,7 @@ import (
 )
 
 // A Moment is a time on the monotonic clock, and how long the machine had been suspended by
-// then. The monotonic clock does not count that.
+// then. The monotonic clock stands still during a suspension.
 type Moment struct {
 	Time      time.Time
 	suspended time.Duration // total time suspended since boot
@@ -16,7 +16,7 @@ var (
 	// The process caches the time that the machine has been suspended, because reading it is slow.
 	clockOrigin     = time.Now()
 	clockDrift      atomic.Int64 // wall clock minus monotonic clock since clockOrigin, in ns
-	cachedSuspended atomic.Int64 // suspended() when clockDrift last changed, in ns
+	cachedSuspended atomic.Int64 // readSuspendedTime() when clockDrift last changed, in ns
 )
 
 func init() { cachedSuspended.Store(int64(readSuspendedTime())) }
@@ -25,8 +25,8 @@ func init() { cachedSuspended.Store(int64(readSuspendedTime())) }
 const minSuspension = 10 * time.Millisecond
 
 // Now returns the present moment. A suspension moves the wall clock against the monotonic one.
-// So Now calls suspended, which is slow, only if the two have moved apart, by a suspension or
-// because the wall clock was set.
+// So Now calls readSuspendedTime, which is slow, only if the two have moved apart, by a suspension
+// or because the wall clock was set.
 func Now() Moment {
 	t := time.Now()
 	wallElapsed := t.Round(0).Sub(clockOrigin.Round(0)) // Round(0) strips the monotonic reading

@@ -14,8 +14,8 @@ const (
 	MaxRenewalsInFlight = 4
 )
 
-// SafeDuration returns the part of a time to live in which the holder can rely on the lock: clocks do
-// not run equally fast, and Redis counts in milliseconds.
+// SafeDuration returns the part of a time to live in which the holder can rely on the lock: the
+// margin allows for clock drift, and for the millisecond resolution of Redis.
 func SafeDuration(ttl time.Duration) time.Duration { return ttl - max(ttl/100, 2*time.Millisecond) }
 
 // A Holder tracks until when a lock is held, and when to renew it.
@@ -26,15 +26,15 @@ type Holder struct {
 	RenewErr   error         // why the last renewal failed; nil if it did not
 
 	ttl           time.Duration
-	nextTick      Moment // when the next renewal is due; until settled, when the hold settles
-	longHeld      bool   // the first Tick is over, which is due at most SettleAfter after the grant
+	nextTick      Moment // when the next renewal is due, or at first when to set longHeld
+	longHeld      bool   // held for LongHoldAfter, or for a third of the grant if that is less
 	manualRenewal bool   // automatic renewal is disabled
 	inFlight      int    // renewals in flight
 	failures      int    // consecutive failed renewals
 }
 
-// NewHolder returns the Holder of a lock that was granted for the duration span, counted from sent. ok
-// is false if the grant has expired already.
+// NewHolder returns the Holder of a lock that was granted for the duration span, counted from sent.
+// ok is false if the grant has expired already.
 func NewHolder(now, sent Moment, span, ttl time.Duration) (h Holder, ok bool) {
 	h = Holder{SentAt: sent, GrantedFor: span, ValidUntil: sent.Add(SafeDuration(span)), ttl: ttl}
 	h.nextTick = now.Add(min(h.ValidUntil.Sub(now)/3, LongHoldAfter))
@@ -52,9 +52,9 @@ func (h *Holder) WakeAt() time.Time {
 	return h.ValidUntil.Time
 }
 
-// Tick reports whether to send a renewal now, and whether the hold has just settled (see
-// SettleAfter). A renewal that is due within early counts as due. Its answer must be passed to
-// Answered.
+// Tick reports whether to send a renewal now, and whether the hold has just become a long one (see
+// LongHoldAfter). A renewal that is due within early counts as due. Its answer must be passed to
+// EndRenewal.
 func (h *Holder) Tick(now Moment, early time.Duration) (renew, becameLong bool) {
 	becameLong = !h.longHeld && !h.nextTick.After(now)
 	if becameLong {
@@ -70,8 +70,8 @@ func (h *Holder) Tick(now Moment, early time.Duration) (renew, becameLong bool) 
 	return h.BeginRenewal(), becameLong
 }
 
-// BeginRenewal reports whether a renewal may be sent, and if so counts it as in flight. Its answer must be
-// passed to Answered.
+// BeginRenewal reports whether a renewal may be sent, and if so counts it as in flight. Its answer
+// must be passed to EndRenewal.
 func (h *Holder) BeginRenewal() bool {
 	if h.inFlight == MaxRenewalsInFlight {
 		return false
@@ -80,8 +80,9 @@ func (h *Holder) BeginRenewal() bool {
 	return true
 }
 
-// EndRenewal records the result of a renewal that was sent at sent. After an error the next one is
-// due after pause(consecutive failures), but soon enough for four attempts before the hold ends.
+// EndRenewal records the result of a renewal that was sent at sent. After an error the next renewal
+// is due after backoff(consecutive failures), but soon enough for four attempts before the hold
+// ends.
 func (h *Holder) EndRenewal(now, sent Moment, err error, backoff func(failures int) time.Duration) {
 	h.inFlight--
 	h.RenewErr = err
@@ -106,8 +107,9 @@ func (h *Holder) Extend(sent Moment) {
 	}
 }
 
-// schedule makes the next renewal due when less than two thirds of the time to live are left. So
-// a lock that was handed over, which begins with less, is renewed as soon as it settles.
+// schedule makes the next renewal due when less than two thirds of the time to live are left. A
+// lock that was handed over to a waiter begins with less than that, so it is renewed as soon as
+// longHeld is set.
 func (h *Holder) schedule() {
 	switch {
 	case !h.longHeld:

@@ -20,7 +20,7 @@ type Timers[T any] struct {
 	heap          timerHeap[T]
 	timer         *time.Timer
 	firesAt       time.Time     // zero if the timer is not set
-	lastSuspended time.Duration // suspended() at the last check
+	lastSuspended time.Duration // readSuspendedTime() at the last check
 }
 
 // A Timer is the entry of one value in Timers.
@@ -30,7 +30,7 @@ type Timer[T any] struct {
 	heapPos int // index in the heap plus 1; 0 if it is not set
 }
 
-// Set sets the time of e to at, in place of an earlier one.
+// Set sets the time of e to at, replacing any time that was set before.
 func (t *Timers[T]) Set(e *Timer[T], at time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

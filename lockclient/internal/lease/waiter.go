@@ -2,12 +2,13 @@ package lease
 
 import "time"
 
-// maxClaim is the longest claim: how long a waiter that is cut off can delay the waiters behind it.
+// maxClaim bounds the result of ClaimFor, and so how long a disconnected waiter can delay the
+// waiters behind it.
 const maxClaim = time.Minute
 
-// ClaimFor returns the claim of a waiter with this time to live: the time for which Redis keeps the
-// waiter in the queue without a heartbeat, and for which a lock that is handed over to it is first
-// granted.
+// ClaimFor returns the claim of a waiter that requests a lock with this time to live. The claim is
+// the waiter's own timeout: Redis keeps the waiter in the queue for that long without a heartbeat.
+// It is also the initial lease of a lock that is handed over to the waiter.
 func ClaimFor(ttl time.Duration) time.Duration { return min(ttl, max(time.Second, ttl/3), maxClaim) }
 
 // A Grant is a hold that Redis has handed over.
@@ -26,13 +27,13 @@ type QueueState struct {
 
 // A Waiter tracks a client in the queue of a lock, and decides its next step.
 type Waiter struct {
-	Claim  time.Duration // the result of the function Claim
+	Claim  time.Duration // the waiter's timeout in the queue, see ClaimFor
 	Queue  QueueState    // state in the last answer
 	SentAt Moment        // when the call with that answer was sent; zero before the first
 
-	holdExpiry     Moment        // when the first hold ends; zero if unknown
+	holdExpiry     Moment        // when the earliest current hold expires; zero if unknown
 	rtt            time.Duration // the shortest round trip
-	grant          Grant         // pending grant that is newer than Place
+	grant          Grant         // pending grant that is newer than Queue
 	mustRetry      bool          // the acquisition must be repeated: a message may have been missed
 	awaitingAnswer bool          // the repeated acquisition is unanswered, so heartbeats skip this waiter
 }
@@ -69,9 +70,10 @@ func (w *Waiter) RequireRetry() {
 	w.awaitingAnswer = true
 }
 
-// Next returns the pending grant, which lasts for Claim counted from Asked, or else whether to
+// Next returns the pending grant, which lasts for Claim counted from SentAt, or else whether to
 // repeat the acquisition. If too little of the grant is left for its first renewal, which may need
-// a new connection, Next asks to repeat it too: the answer grants a whole time to live.
+// a new connection, Next drops the grant and reports retry, because a repeated acquisition grants a
+// whole time to live.
 func (w *Waiter) Next(now Moment) (g Grant, retry bool) {
 	g = w.grant
 	retry = w.mustRetry

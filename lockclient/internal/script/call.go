@@ -11,7 +11,7 @@ type Call struct {
 	Args     []any  // the whole EVALSHA command, including its name
 	Source   string // Lua source, for a server that has not cached the script
 	NoResend bool   // the call must not be repeated; all others are idempotent
-	ReadOnly bool   // success does not prove that Redis can grant locks
+	ReadOnly bool   // for health tracking: success does not prove that Redis accepts writes
 }
 
 func (p program) call(k *Keys, keys []any, args ...any) Call {
@@ -35,7 +35,7 @@ type Request struct {
 	ID    string
 	Meta  string // description of the holder, from Meta.Encode
 	TTL   time.Duration
-	Claim time.Duration // initial duration of a grant to a waiter; 0 means not to wait
+	Claim time.Duration // queue timeout and initial lease of a waiter; 0 means not to wait
 	Limit int           // how many may hold the lock together, or Exclusive or Unlimited
 
 	Strict bool // refuse the request if others share the lock with another Limit
@@ -63,9 +63,9 @@ func (n NotifyTarget) mode() string {
 	return "p"
 }
 
-// Acquire returns the call that takes the lock, or a place in its queue. ticket comes from an
-// earlier Answer, or is 0. The call is refused while Redis has run for less than minUptime. See
-// DecodeAnswer.
+// Acquire returns the call that takes the lock, or joins its queue. ticket is the Answer.Ticket of
+// an earlier attempt, which restores the queue position, or is 0. The call is refused while Redis
+// has run for less than minUptime. See DecodeAnswer.
 func (r *Request) Acquire(ticket uint64, n NotifyTarget, minUptime time.Duration) Call {
 	// Build the script's fourth argument: "limit claim ticket mode channel".
 	b := make([]byte, 0, 128)
@@ -102,9 +102,9 @@ func (r *Request) Leave(value string, atLeast time.Duration) Call {
 	return leave.call(&r.Keys, r.Keys.all[:], r.ID, value, atLeast.Milliseconds())
 }
 
-// Renew returns the call that extends the hold to a whole time to live. It names only the key of
-// the hold: while a Cluster moves a slot, it refuses scripts that name a missing key too. See
-// DecodeOutcome.
+// Renew returns the call that extends the hold to a whole time to live. The call names only the key
+// of the hold, because a Redis Cluster that is migrating a slot refuses a script if some of its
+// keys are missing. See DecodeOutcome.
 func (r *Request) Renew(value string) Call {
 	if r.Limit == Exclusive {
 		return renew.call(&r.Keys, r.Keys.all[:1], r.ID, r.TTL.Milliseconds())
@@ -112,19 +112,19 @@ func (r *Request) Renew(value string) Call {
 	return renewShared.call(&r.Keys, r.Keys.all[4:], value, r.TTL.Milliseconds())
 }
 
-// RenewAtLeast returns the call that renews an exclusive hold, so that it lasts until atLeast after its
-// grant even if nothing more is sent. See DecodeOutcome.
+// RenewAtLeast returns the call that renews an exclusive hold, so that it lasts until atLeast after
+// its grant even if nothing more is sent. See DecodeOutcome.
 func (r *Request) RenewAtLeast(atLeast time.Duration) Call {
 	return keep.call(&r.Keys, r.Keys.all[:1], r.ID, r.TTL.Milliseconds(), atLeast.Milliseconds())
 }
 
-// MaxHeartbeatWaiters is the maximum number of waiters in one Beat: a script's arguments are unpacked on Lua's
-// stack.
+// MaxHeartbeatWaiters is the maximum number of waiters in one Heartbeat: a script's arguments are
+// unpacked on Lua's stack.
 const MaxHeartbeatWaiters = 500
 
 // Heartbeat returns the heartbeat call that keeps the waiters with these IDs in the queue. The reply
 // contains the position of waiter i if wantsPosition(i) is true. holder is the stored value of the
-// last known holder. See DecodeBeat.
+// last known holder. See DecodeHeartbeat.
 func (k *Keys) Heartbeat(n NotifyTarget, ids []string, wantsPosition func(i int) bool, holder string) Call {
 	digits := make([]byte, len(ids))
 	for i := range ids {
@@ -148,8 +148,8 @@ func (k *Keys) Inspect() Call {
 	return c
 }
 
-// ForceRelease returns the call that ends all holds. It must not be repeated: a second run would end the
-// next holder's hold. See DecodeHolds.
+// ForceRelease returns the call that ends all holds. It must not be repeated: a second run would
+// end the next holder's hold. See DecodeHolds.
 func (k *Keys) ForceRelease(sharded bool) Call {
 	publish, channel := k.publisher(sharded)
 	c := force.call(k, k.all[:], publish, channel)
@@ -157,8 +157,9 @@ func (k *Keys) ForceRelease(sharded bool) Call {
 	return c
 }
 
-// Channel returns the channel on which the client with this ID gets messages about the lock. It
-// is the same for all locks, unless it is sharded: then it must be in the slot of the lock.
+// Channel returns the channel on which the client with this ID gets messages about the lock.
+// Without sharding, all locks share one channel. A sharded channel must be in the hash slot of its
+// lock.
 func (k *Keys) Channel(sharded bool, client string) string {
 	_, channel := k.publisher(sharded)
 	return channel + client

@@ -11,18 +11,19 @@ import (
 // Any program may have written the data in Redis, so these functions reject malformed input, and
 // never panic.
 
-// An Answer is the reply to Acquire, or the part of the reply to Beat about one waiter.
+// An Answer is the reply to Acquire, or the part of the reply to Heartbeat about one waiter.
 type Answer struct {
 	Held      bool          // the request holds the lock
 	Fence     uint64        // fencing token of this hold if Held, otherwise of the last grant
 	Since     int64         // time of the grant if Held, in Unix ms on Redis's clock
 	Position  int           // queue position, from 1; 0 if not queued; -1 if not requested
 	ExpiresIn time.Duration // time until the first hold ends; negative if unknown
-	Ticket    uint64        // sort key in the queue, for the next Acquire; 0 from Beat
+	Ticket    uint64        // sort key in the queue, for the next Acquire; 0 from Heartbeat
 	Holder    string        // the value of one holder, see DecodeValue
 }
 
-// A MinUptimeError is the reply to Acquire of a Redis that has started recently.
+// A MinUptimeError is the reply to Acquire from a Redis that has run for less than the minimum
+// uptime. After a restart Redis may have forgotten locks that are still held.
 type MinUptimeError struct{ Uptime, Min time.Duration }
 
 func (e *MinUptimeError) Error() string {
@@ -41,7 +42,7 @@ func unexpectedReply(source string, reply any) error {
 	return fmt.Errorf("decode the answer of %s: unexpected %q", source, reply)
 }
 
-// DecodeAnswer parses the reply to Acquire. The error may be a *QuietError or a *LimitError.
+// DecodeAnswer parses the reply to Acquire. The error may be a *MinUptimeError or a *LimitError.
 func DecodeAnswer(reply any) (Answer, error) {
 	s, _ := reply.(string)
 	switch kind, rest, _ := strings.Cut(s, " "); kind {
@@ -78,7 +79,7 @@ func DecodeAnswer(reply any) (Answer, error) {
 	return Answer{}, unexpectedReply("acquire.lua", reply)
 }
 
-// DecodeHeartbeat parses the reply to Beat for n waiters.
+// DecodeHeartbeat parses the reply to Heartbeat for n waiters.
 func DecodeHeartbeat(reply any, n int) ([]Answer, error) {
 	s, _ := reply.(string)
 	f := strings.SplitN(s, " ", 4)
@@ -101,7 +102,8 @@ func DecodeHeartbeat(reply any, n int) ([]Answer, error) {
 	return answers, nil
 }
 
-// An Outcome is the reply to Release, Leave, Renew and Keep. Only a primary gives one.
+// An Outcome is the reply to Release, Leave, Renew and RenewAtLeast. A replica answers these calls
+// with an error instead.
 type Outcome int64
 
 // The outcomes.
@@ -164,7 +166,7 @@ func DecodeState(reply any) (s State, err error) {
 // ForeignHold stands for a value that another program has written to the key of a lock.
 var ForeignHold = Hold{Value: Value{Meta: Meta{Node: "another program"}}}
 
-// DecodeHolds parses the reply to Force: pairs of a value and its PTTL.
+// DecodeHolds parses the reply to ForceRelease: pairs of a value and its PTTL.
 func DecodeHolds(reply any) (holds []Hold, err error) {
 	list, ok := reply.([]any)
 	if !ok || len(list)%2 == 1 {
@@ -202,8 +204,8 @@ type Message struct {
 	Key   string // Redis key of the lock
 }
 
-// KeyWasMissing reports whether a Lost hold had expired or was deleted, and was not released by force. See
-// notifylost.lua.
+// KeyWasMissing reports whether the hold in a KindLost message had expired or was deleted, as
+// opposed to being released by force. Such messages use Claim as this flag, see notifylost.lua.
 func (m Message) KeyWasMissing() bool { return m.Claim != 0 }
 
 // DecodeMessage parses a message. ok is false for the empty ones with which the scripts find out

@@ -16,18 +16,20 @@ var (
 
 // A History contains the Redis keys and the size limits of the history of runs. A run is one
 // execution of work under a lock. The keys begin with PREFIXhistory:{v1}: and so are in one hash
-// slot, and outside the pattern of locks. A new format must get a new version there.
+// slot, and outside the pattern of locks. A new format must change the version in that prefix. The
+// keys end in:
 //
-//	runs    a hash. NAME: its runs, one per line, the highest fence first. A tab and GROUP: its
-//	        summary. The empty field: the sum of sizes.
-//	names   a sorted set: each name by the time of its last write
-//	sizes   a sorted set: each name by the bytes that it takes
-//	once    like names, of the jobs with one run
+//	runs    a hash. The field NAME has that lock's runs, one per line, highest fence first. The
+//	        field "\tGROUP" has that group's summary. The empty field has the sum of sizes.
+//	names   a sorted set: lock names, scored by the time of their last write
+//	sizes   a sorted set: lock names, scored by the bytes that their runs take
+//	once    like names, but only for the jobs that have run once
 //	groups  a sorted set: the groups that have a summary; the lowest score is evicted first
 //
 // A run has the fields fence, number, start, end or 0, outcome, exit code, node and reason. A summary
 // has kind, last success or 0, changes of owner and last write. Tabs separate fields, and times are
-// Unix milliseconds. A group is a name, or all shards of an election.
+// Unix milliseconds. A group is the unit of a summary: one lock, or the locks of all shards of one
+// election.
 type History struct {
 	keys []any
 
@@ -58,8 +60,8 @@ const historyInfix = "history:"
 // IsHistoryKey reports whether key belongs to the history, of any version.
 func IsHistoryKey(prefix, key string) bool { return strings.HasPrefix(key, prefix+historyInfix+"{") }
 
-// call returns a Call that is ReadOnly even if it writes, because its result does not show whether
-// Redis can grant locks.
+// call returns the Call of p. It is marked ReadOnly even if p writes, so that health tracking does
+// not take its success as proof that Redis can grant locks.
 func (h History) call(p program, args ...any) Call {
 	c := p.call(&Keys{Lock: h.keys[0].(string)}, h.keys, args...)
 	c.ReadOnly = true

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Meta describes a holder or waiter for people. It is stored with the lock.
+// Meta is the human-readable description of a holder or waiter. It is stored with the lock.
 type Meta struct {
 	Node    string `json:"node"`
 	PID     int    `json:"pid"`
@@ -66,7 +66,7 @@ func DecodeValue(s string) (v Value, ok bool) {
 	return Value{decodeMeta(f[0], f[3]), f[0], fence, time.UnixMilli(min(max(since, 0), maxSince)).UTC()}, true
 }
 
-// IsForeign reports whether the holder in a is not a lock, but a value of another program.
+// IsForeign reports whether the lock's key contains a value that another program wrote.
 func (a Answer) IsForeign() bool {
 	if a.Holder == "" {
 		return false
@@ -75,8 +75,8 @@ func (a Answer) IsForeign() bool {
 	return !ok
 }
 
-// IsForeignWithoutExpiry reports whether the holder in a is a value of another program that never expires. A
-// foreign value that expires is treated as the lock of another library.
+// IsForeignWithoutExpiry reports whether the lock's key contains another program's value that never
+// expires. A foreign value that expires is treated as the lock of another library.
 func (a Answer) IsForeignWithoutExpiry() bool { return a.ExpiresIn < 0 && a.IsForeign() }
 
 // Value returns the value that the scripts store for a hold of r.

@@ -16,7 +16,7 @@ import (
 const maxWrappers = 16
 
 // unwrap returns the *redis.Client, *redis.ClusterClient or *redis.Ring in rdb, which may be an
-// AutoPipeliner or a type of the caller's. If there is none, isNil reports whether the search ended
+// AutoPipeliner or a user-defined wrapper. If there is none, isNil reports whether the search ended
 // at a nil value.
 //
 // Reflection is needed because the servers cannot reveal the kind of client: the shards of a Ring
@@ -82,8 +82,8 @@ func clusterOf(rdb redis.UniversalClient) clusterClient {
 	return cluster
 }
 
-// checkUserClient returns an error if locks cannot work with the caller's client. It does not use
-// the network.
+// checkUserClient returns an error if locks cannot work with the user-supplied client
+// (Config.Redis). It does not use the network.
 func checkUserClient(rdb redis.UniversalClient) error {
 	inner, isNil := unwrap(rdb)
 	if _, ring := inner.(*redis.Ring); ring {
@@ -116,7 +116,7 @@ func routesByKey(rdb redis.UniversalClient) bool {
 // does not reveal the Sentinels or the name of the primary.
 const failoverAddr = "FailoverClient"
 
-// userClientAddrAndDB is Locate for the caller's client.
+// userClientAddrAndDB is AddrAndDB for the user-supplied client.
 func userClientAddrAndDB(rdb redis.UniversalClient) (addr string, db int) {
 	switch inner, _ := unwrap(rdb); inner := inner.(type) {
 	case *redis.Client:
@@ -129,7 +129,7 @@ func userClientAddrAndDB(rdb redis.UniversalClient) (addr string, db int) {
 	return "", 0
 }
 
-// classifyError is like the function classifyError, but distinguishes a closed client of the caller
+// classifyError is like the function classifyError, but distinguishes a closed user-supplied client
 // from a disconnected Backend.
 func (b *Backend) classifyError(addr string, err error) error {
 	if b.cfg.Redis == nil || !errors.Is(err, redis.ErrClosed) {
@@ -145,9 +145,10 @@ func (b *Backend) classifyError(addr string, err error) error {
 // node that has half of a Cluster does not have them all.
 const sampleKeys = 16
 
-// HookPrefix returns the text that the hooks of the caller's client prepend to keys that begin with
-// prefix. It finds out by having Redis echo some keys. It fails if that client reaches only one
-// node of a Cluster, where Scan would miss keys. It needs no right but +eval.
+// HookPrefix returns the text that the hooks of the user-supplied client prepend to keys that begin
+// with prefix. It finds out by having Redis echo some keys. It fails if that client reaches only
+// one node of a Cluster, where Scan would miss keys. The only ACL permission that it needs is
+// +eval.
 func (b *Backend) HookPrefix(ctx context.Context, prefix string) (added string, err error) {
 	if b.cfg.Redis == nil {
 		return "", nil
