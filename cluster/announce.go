@@ -66,7 +66,7 @@ func (an *announcer) updateRecord(change func(*record)) error {
 	if err != nil {
 		return err
 	}
-	an.loop.apply(an.loop.core.Step(an.now(), core.SetMetadata{Body: body, Data: r, Patch: records.Change(info.Body, body)}))
+	an.loop.apply(an.loop.core.Step(an.now(), core.SetMetadata{Body: body, Data: r, Patch: records.BroadcastPatch(info.Body, body)}))
 	an.publisher.publishNow()
 	return nil
 }
@@ -75,10 +75,10 @@ func (an *announcer) updateRecord(change func(*record)) error {
 // core.
 func newRecordServer(lp *coreLoop) *records.Server {
 	return records.NewServer(records.Config{
-		Read:  func(f func(records.Table)) { lp.exec(func(k *core.Core) { f(k) }) },
-		Spawn: func(f func()) { lp.spawn(f) },
-		Send:  func(to core.Record, frame []byte) { lp.sender.outbox.send([]destination{destinationOf(to)}, frame) },
-		Stream: func(to core.Record, frame []byte) {
+		WithTable:    func(f func(records.Table)) { lp.exec(func(k *core.Core) { f(k) }) },
+		Spawn:        func(f func()) { lp.spawn(f) },
+		SendDatagram: func(to core.Record, frame []byte) { lp.sender.outbox.send([]destination{destinationOf(to)}, frame) },
+		SendStream: func(to core.Record, frame []byte) {
 			if err := lp.session.Load().ml.SendReliable(destinationOf(to).node(), frame); err != nil {
 				lp.logger.Debug("failed to send a requested record", "member", to.Name, "addr", to.Addr.String(), "err", err)
 			}

@@ -68,12 +68,12 @@ func BenchmarkHealth(b *testing.B) {
 		passing, _ := encodeRecord(record{Services: services})
 		services[0].Health = "critical"
 		critical, _ := encodeRecord(record{Services: services})
-		patches := [2][]byte{records.Change(critical, passing), records.Change(passing, critical)}
+		patches := [2][]byte{records.BroadcastPatch(critical, passing), records.BroadcastPatch(passing, critical)}
 		number := uint64(2)
 		c.receiver.handleUrgent(wire.RecordFrame(id, number, passing))
 		for b.Loop() {
 			number++
-			c.receiver.handleUrgent(wire.NumberFrame(core.MetadataVersion{Peer: id, Version: number}, patches[number%2]))
+			c.receiver.handleUrgent(wire.RecordVersionFrame(core.MetadataVersion{Peer: id, Version: number}, patches[number%2]))
 			c.runQueuedTasks()
 			c.publisher.queue = c.publisher.queue[:0]
 		}
@@ -149,7 +149,7 @@ func joinState(n int) (nodes []*memberlist.Node, state []byte) {
 	}
 	state = wire.AppendFrame(nil, core.AppendRecords(nil, core.FrameTable, recs[0].ID, recs))
 	body, _ := encodeRecord(record{Tags: map[string]string{"zone": "a"}, Services: UsualServices(10)})
-	for _, rec := range recs[:min(len(recs), records.StateMost/len(body))] {
+	for _, rec := range recs[:min(len(recs), records.MaxStateBytes/len(body))] {
 		state = wire.AppendFrame(state, wire.RecordFrame(rec.ID, 1, body))
 	}
 	return nodes, state

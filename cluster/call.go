@@ -13,7 +13,7 @@ import (
 )
 
 // ErrCalls is returned when this peer has sent too many user events within a minute.
-var ErrCalls = fmt.Errorf("%d events were sent within the last minute, and more are not kept", userevent.MaxKept)
+var ErrCalls = fmt.Errorf("%d events were sent within the last minute, and more are not kept", userevent.MaxEvents)
 
 // Call is a user event: a short message to all members, or to the members that have all of Tags.
 type Call struct {
@@ -67,22 +67,22 @@ func (c *Cluster) Ask(call Call) (number uint64, err error) {
 	err = c.announcer.announce(func(r *record) {
 		call.Number, call.Sent = c.announcer.calls.Add(c.now())
 		r.Calls = append(r.Calls, call)
-		c.announcer.calls.Keep(r.Calls[0].Sent)
+		c.announcer.calls.SetOldest(r.Calls[0].Sent)
 	})
 	return call.Number, err
 }
 
 // expireCalls removes user events older than a minute from the local record.
 func (an *announcer) expireCalls(now time.Duration) {
-	if !an.calls.Expire(now) {
+	if !an.calls.ExpireOldest(now) {
 		return
 	}
 	_ = an.updateRecord(func(r *record) {
-		for len(r.Calls) > 0 && userevent.Ended(r.Calls[0].Sent, now) {
+		for len(r.Calls) > 0 && userevent.Expired(r.Calls[0].Sent, now) {
 			r.Calls = r.Calls[1:]
 		}
 		if len(r.Calls) > 0 {
-			an.calls.Keep(r.Calls[0].Sent)
+			an.calls.SetOldest(r.Calls[0].Sent)
 		}
 	})
 }
@@ -90,7 +90,7 @@ func (an *announcer) expireCalls(now time.Duration) {
 // setCallOrigin sets From on the pending calls, before a new instance takes over the record.
 // Setting it on every call would halve the number of calls that fit into a broadcast.
 func (an *announcer) setCallOrigin(self Instance) {
-	if !an.calls.Kept() {
+	if !an.calls.HasEvents() {
 		return
 	}
 	_ = an.updateRecord(func(r *record) { // updateRecord drops calls that do not fit
@@ -110,16 +110,16 @@ func (pb *publisher) emitCalls(m Member, r record) {
 	p := pb.pulses[core.ID(m.Instance)]
 	ownTags := pb.table[pb.instance()].Tags
 	for _, call := range r.Calls {
-		if !p.calls.Take(call.Number) {
+		if !p.calls.MarkSeen(call.Number) {
 			continue
 		}
 		call.Age = userevent.Age(call.Sent, pb.now()-pb.core.StartedAt(core.ID(m.Instance)))
 		current := m.State == Alive || m.State == Suspect || pb.joined.Load()
-		if current && userevent.Addresses(call.Tags, ownTags) {
+		if current && userevent.MatchesTags(call.Tags, ownTags) {
 			pb.emit(Event{Type: Called, Member: m, Before: m, Call: call})
 		}
 	}
 }
 
 // Addresses reports whether m has all tags of the call.
-func (c *Call) Addresses(m Member) bool { return userevent.Addresses(c.Tags, m.Tags) }
+func (c *Call) Addresses(m Member) bool { return userevent.MatchesTags(c.Tags, m.Tags) }

@@ -58,7 +58,7 @@ func newCluster(cfg Config, seeds []address.Seed) *Cluster {
 	pb := &publisher{env: e, table: map[Instance]Member{}, pulses: map[core.ID]*pulse{}, viewChanged: make(chan struct{})}
 	an := &announcer{env: e, loop: lp, publisher: pb}
 	ss := &sessions{env: e, loop: lp, publisher: pb, announcer: an, nameConflict: make(chan struct{}, 1)}
-	j := join.New(joinHost{ss}, join.Config{
+	j := join.New(joinAdapter{ss}, join.Config{
 		Seeds: seeds, Resolver: cfg.Resolver, Now: cfg.Now, Leaving: e.leaving, Closing: e.closing, ErrClosed: ErrClosed,
 	})
 	rc := &receiver{env: e, loop: lp, server: newRecordServer(lp), replySlots: make(chan struct{}, 16), addrWarnings: map[string]string{}}
@@ -72,7 +72,7 @@ func newCluster(cfg Config, seeds []address.Seed) *Cluster {
 	lp.sender = sd
 	pb.fallback = &sd.fallback
 	pb.onView = func(needsSave bool) {
-		j.Kick()
+		j.WakeSeedLoop()
 		if needsSave {
 			sv.markDirty()
 		}
@@ -131,7 +131,7 @@ func Start(cfg Config) (*Cluster, error) {
 
 // open binds the port, creates the core and starts the goroutines. body is the encoded local
 // record.
-func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) error {
+func (c *Cluster) open(inst Instance, saved datadir.Contents, body []byte) error {
 	bind, err := address.ParseBind(c.cfg.Bind)
 	if err != nil {
 		return err
@@ -146,13 +146,13 @@ func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) 
 		OnWatchStream: func(conn net.Conn) { c.session.Load().watch.Accept(conn) },
 		OnWatchPacket: func(b []byte, from netip.AddrPort) { c.session.Load().watch.HandlePacket(b, from) },
 		FastPath:      c.receiver.handleUrgent,
-		OnOldKey:      c.onStaleKey, Logger: c.logger.Named("memberlist"),
+		OnOldKey:      c.onOldKey, Logger: c.logger.Named("memberlist"),
 	})
 	if err != nil {
 		return err
 	}
 	var members []netip.Addr
-	for _, p := range remembered.Peers {
+	for _, p := range saved.Peers {
 		members = append(members, p.Addr.Addr())
 	}
 	if err := c.sessions.chooseAddress(inst, bind.Addr(), members); err != nil {
@@ -164,14 +164,14 @@ func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) 
 	}
 	c.loop.setCore(core.New(core.Config{
 		Self: core.Record{
-			ID: core.ID(inst), Prev: core.ID(remembered.Self), Name: c.cfg.Name, Addr: c.advertised(), Version: c.cfg.Version,
+			ID: core.ID(inst), Prev: core.ID(saved.Self), Name: c.cfg.Name, Addr: c.advertised(), Version: c.cfg.Version,
 			WireMin: wire.MinVersion, WireMax: wire.MaxVersion,
 		},
 		Body: body, Data: c.cfg.record().clone(),
 		ForgetAfter: c.cfg.ForgetAfter, Ephemeral: c.cfg.Ephemeral, AcceptsCalls: c.cfg.Answers, Seed: uint64(inst),
 	}, c.now()))
 	c.loop.apply(c.loop.core.InitialOutput())
-	c.loop.apply(c.loop.core.Step(c.now(), rememberedPeers(remembered)))
+	c.loop.apply(c.loop.core.Step(c.now(), rememberedPeers(saved)))
 	c.publisher.publish()
 	if err := c.sessions.start(inst, c.advertised()); err != nil {
 		_ = c.port.Shutdown()
@@ -182,21 +182,21 @@ func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) 
 	c.wg.Go(c.loop.run)
 	c.wg.Go(c.publisher.dispatch)
 	c.wg.Go(func() { c.sender.outbox.run(c.sender.deliver) })
-	c.wg.Go(c.joiner.FollowSeeds)
+	c.wg.Go(c.joiner.RunSeedLoop)
 	c.saver.done = make(chan struct{})
 	go c.saver.run()
-	c.wg.Go(c.sessions.followAddress)
+	c.wg.Go(c.sessions.supervise)
 	return nil
 }
 
 // mayBeAlive reports whether the instance id is known and alive or suspect. A watch stream is
 // kept only for such an instance.
-func (lp *coreLoop) mayBeAlive(id uint64) (known bool) {
+func (lp *coreLoop) mayBeAlive(id uint64) (alive bool) {
 	lp.exec(func(k *core.Core) {
 		rec, ok := k.Lookup(core.ID(id))
-		known = ok && rec.State < core.Failed
+		alive = ok && rec.State < core.Failed
 	})
-	return known
+	return alive
 }
 
 // Changed waits until the Index of the View is greater than index. It returns ctx's error

@@ -95,12 +95,12 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	if err != nil {
 		return err
 	}
-	if err := address.Refuse(addr, c.advertised()); err != nil {
+	if err := address.CheckAnnounced(addr, c.advertised()); err != nil {
 		return fmt.Errorf("member %s: %w", name, err)
 	}
 	self := c.instance()
 	switch {
-	case !compatible(n):
+	case !protocolCompatible(n):
 		return errVersions
 	case inst == self && (name != c.cfg.Name || addr != c.advertised()):
 		return errForged
@@ -127,9 +127,9 @@ func (d delegate) NotifyMerge(all []*memberlist.Node) error {
 	return incompatible
 }
 
-// compatible reports whether n's memberlist protocol versions are compatible with ours. While the
+// protocolCompatible reports whether n's memberlist protocol versions are compatible with ours. While the
 // table has one incompatible member, memberlist refuses every push/pull in the whole cluster.
-func compatible(n *memberlist.Node) bool {
+func protocolCompatible(n *memberlist.Node) bool {
 	const ours = memberlist.ProtocolVersion2Compatible
 	return n.PMin <= ours && ours <= n.PMax && n.PMin <= n.PCur && n.PCur <= memberlist.ProtocolVersionMax &&
 		n.DMin == 0 && n.DCur == 0
@@ -145,16 +145,16 @@ func nodeAddr(n *memberlist.Node) (netip.AddrPort, error) {
 }
 
 // NotifyJoin is called with memberlist's table locked.
-func (d delegate) NotifyJoin(n *memberlist.Node) { d.reportSwim(n, false) }
+func (d delegate) NotifyJoin(n *memberlist.Node) { d.reportSwimState(n, false) }
 
 // NotifyUpdate is called with memberlist's table locked.
-func (d delegate) NotifyUpdate(n *memberlist.Node) { d.reportSwim(n, false) }
+func (d delegate) NotifyUpdate(n *memberlist.Node) { d.reportSwimState(n, false) }
 
 // NotifyLeave is called with memberlist's table locked, for nodes that died or left.
-func (d delegate) NotifyLeave(n *memberlist.Node) { d.reportSwim(n, true) }
+func (d delegate) NotifyLeave(n *memberlist.Node) { d.reportSwimState(n, true) }
 
-// reportSwim tells the core whether memberlist's SWIM failure detector considers n dead.
-func (d delegate) reportSwim(n *memberlist.Node, dead bool) {
+// reportSwimState tells the core whether memberlist's SWIM failure detector considers n dead.
+func (d delegate) reportSwimState(n *memberlist.Node, dead bool) {
 	if d.session != d.c.instance() {
 		// The timers of an old session's memberlist still fire after Shutdown, and nothing would
 		// revoke their verdicts.

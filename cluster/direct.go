@@ -10,8 +10,8 @@ import (
 // Tell sends body, at most 1,024 bytes, directly to one member, which passes it to its
 // Config.OnTold. It is sent as a datagram and may be lost.
 func (c *Cluster) Tell(m Member, body []byte) error {
-	if len(body) > userevent.MaxDatagram {
-		return fmt.Errorf("%d bytes for a member, at most %d fit", len(body), userevent.MaxDatagram)
+	if len(body) > userevent.MaxDatagramBody {
+		return fmt.Errorf("%d bytes for a member, at most %d fit", len(body), userevent.MaxDatagramBody)
 	}
 	c.sender.outbox.send([]destination{{nodeName(m.Name, m.Instance), m.Addr}}, c.directFrame(m, body))
 	return nil
@@ -21,8 +21,8 @@ func (c *Cluster) Tell(m Member, body []byte) error {
 // the bytes are written, which does not prove that m has received them. m.Answers must be true.
 func (c *Cluster) Stream(m Member, body []byte) error {
 	switch {
-	case len(body) > userevent.MaxStreamed:
-		return fmt.Errorf("%d bytes for a member, at most %d fit", len(body), userevent.MaxStreamed)
+	case len(body) > userevent.MaxStreamBody:
+		return fmt.Errorf("%d bytes for a member, at most %d fit", len(body), userevent.MaxStreamBody)
 	case !m.Answers:
 		return fmt.Errorf("member %s does not announce that it takes answers", m.Name)
 	}
@@ -30,14 +30,14 @@ func (c *Cluster) Stream(m Member, body []byte) error {
 }
 
 func (c *Cluster) directFrame(m Member, body []byte) []byte {
-	return userevent.Answer{From: core.ID(c.instance()), To: core.ID(m.Instance), Body: body}.Frame()
+	return userevent.DirectMessage{From: core.ID(c.instance()), To: core.ID(m.Instance), Body: body}.Frame()
 }
 
 // handleDirectMessage passes a message from another member's Tell or Stream to Config.OnTold.
 func (rc *receiver) handleDirectMessage(b []byte) error {
-	a, err := userevent.ParseAnswer(b)
-	if err == nil && rc.cfg.OnTold != nil && Instance(a.To) == rc.instance() {
-		rc.cfg.OnTold(Instance(a.From), a.Body)
+	msg, err := userevent.ParseDirectMessage(b)
+	if err == nil && rc.cfg.OnTold != nil && Instance(msg.To) == rc.instance() {
+		rc.cfg.OnTold(Instance(msg.From), msg.Body)
 	}
 	return err
 }

@@ -53,7 +53,7 @@ func (f *tcpFallback) update(links []watch.Link, overloaded bool, find func(peer
 		if !ok {
 			continue
 		}
-		if !overloaded || f.needed(d.addr) {
+		if !overloaded || f.useTCP(d.addr) {
 			blocked = append(blocked, d)
 		}
 	}
@@ -82,8 +82,8 @@ func (f *tcpFallback) blockedEverywhere() bool {
 	return f.allBlocked
 }
 
-// needed reports whether messages to addr must be sent over TCP.
-func (f *tcpFallback) needed(addr netip.AddrPort) bool {
+// useTCP reports whether messages to addr must be sent over TCP.
+func (f *tcpFallback) useTCP(addr netip.AddrPort) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.allBlocked || f.tcpRequested[addr] || slices.Contains(f.blocked, addr)

@@ -87,7 +87,7 @@ func (s *sinkNetwork) forge(t *testing.T, b []byte, state bool) *Cluster {
 	c.receiver.replySlots = make(chan struct{}, 16)
 	s.longest = 0
 	c.cfg.OnTold = func(_ Instance, body []byte) {
-		if len(body) > userevent.MaxStreamed || hasExcessCapacity(body) {
+		if len(body) > userevent.MaxStreamBody || hasExcessCapacity(body) {
 			t.Errorf("told %d bytes with room for %d", len(body), cap(body))
 		}
 	}
@@ -99,7 +99,7 @@ func (s *sinkNetwork) forge(t *testing.T, b []byte, state bool) *Cluster {
 		}
 		c.wg.Wait()
 	})
-	if s.longest > probe.LongestDatagram {
+	if s.longest > probe.MaxDatagramSize {
 		t.Errorf("%d bytes are answered with a datagram of %d", len(b), s.longest)
 	}
 	checkAfterForgery(t, c, b)
@@ -165,7 +165,7 @@ func forgedFrames() [][]byte {
 	return [][]byte{
 		core.AppendRecords(nil, core.FrameTable, self, goldenTable()),
 		wire.RecordFrame(known, 20, []byte(fullRecord)),
-		slices.Concat([]byte{wire.FrameTold}, wire.RecordFrame(known, 0, nil)[1:9], wire.RecordFrame(self, 0, nil)[1:9], []byte("word")),
+		slices.Concat([]byte{wire.FrameDirect}, wire.RecordFrame(known, 0, nil)[1:9], wire.RecordFrame(self, 0, nil)[1:9], []byte("word")),
 		probeFrame("udp"),
 		probeFrame(strings.Repeat("<", 250)),
 		[]byte(`q{"id":7,"way":"udp","back":"tcp","sent":1,"taken":2,"replied":3,"key":"0123456789abcdef","report":{}}`),
@@ -262,7 +262,7 @@ func TestReachEchoesNothing(t *testing.T) {
 	s := newSinkNetwork(t)
 	b := probeFrame(strings.Repeat("<", 60_000))
 	c := s.forge(t, b, false)
-	if err := c.prober.Take(b); !errors.Is(err, core.ErrWire) || s.longest > 0 {
+	if err := c.prober.HandleFrame(b); !errors.Is(err, core.ErrWire) || s.longest > 0 {
 		t.Errorf("got %v, want the question dropped", err)
 	}
 }

@@ -15,26 +15,26 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// joinHost adapts a Cluster to the join.Host interface.
-type joinHost struct{ *sessions }
+// joinAdapter adapts a Cluster to the join.Host interface.
+type joinAdapter struct{ *sessions }
 
-func (j joinHost) OthersAlive() int                { return j.othersAlive() }
-func (j joinHost) IsSelf(addr netip.AddrPort) bool { return j.isSelf(addr) }
-func (j joinHost) IsLeaving() bool                 { return j.isLeaving() }
-func (j joinHost) CheckAddress(seedChanged bool)   { j.checkAddressBeforeJoin(seedChanged) }
-func (j joinHost) Spawn(f func()) bool             { return j.spawn(f) }
-func (j joinHost) Context() context.Context        { return j.port.Context() }
-func (j joinHost) Logger() hclog.Logger            { return j.logger }
+func (j joinAdapter) OthersAlive() int                { return j.othersAlive() }
+func (j joinAdapter) IsSelf(addr netip.AddrPort) bool { return j.isSelf(addr) }
+func (j joinAdapter) IsLeaving() bool                 { return j.isLeaving() }
+func (j joinAdapter) RefreshAddress(seedChanged bool) { j.checkAddressBeforeJoin(seedChanged) }
+func (j joinAdapter) Spawn(f func()) bool             { return j.spawn(f) }
+func (j joinAdapter) Context() context.Context        { return j.port.Context() }
+func (j joinAdapter) Logger() hclog.Logger            { return j.logger }
 
-func (j joinHost) IsMember(addr netip.AddrPort, state core.State) bool {
+func (j joinAdapter) HasMemberAt(addr netip.AddrPort, state core.State) bool {
 	return slices.ContainsFunc(j.view.Load().Members, func(m Member) bool {
 		return m.Addr == addr && !m.Self && m.State == State(state.String())
 	})
 }
 
-// Identify fetches the member table from the address of a lost member, and checks that the peer
+// VerifySameCluster fetches the member table from the address of a lost member, and checks that the peer
 // answering there belongs to this cluster.
-func (j joinHost) Identify(t core.PushPull) error {
+func (j joinAdapter) VerifySameCluster(t core.PushPull) error {
 	state, err := j.port.Pull(t.Addr)
 	if err != nil {
 		return err
@@ -53,7 +53,7 @@ func (j joinHost) Identify(t core.PushPull) error {
 }
 
 // Exchange does a full state sync (memberlist's push/pull) with the peer at addr.
-func (j joinHost) Exchange(addr netip.AddrPort) error {
+func (j joinAdapter) Exchange(addr netip.AddrPort) error {
 	if own := j.advertised(); own.Addr().IsLoopback() && !addr.Addr().IsLoopback() {
 		if j.chooser.Automatic() {
 			return fmt.Errorf("this host has no route to %s yet", addr.Addr())

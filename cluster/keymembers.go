@@ -55,11 +55,11 @@ func (k keyMembers) Absent() []string {
 	return slices.Compact(out)
 }
 
-func (k keyMembers) Instance(instance uint64) (keys.Member, bool) {
+func (k keyMembers) ByInstance(instance uint64) (keys.Member, bool) {
 	return k.newest(func(m Member) bool { return uint64(m.Instance) == instance })
 }
 
-func (k keyMembers) At(addr netip.AddrPort) (keys.Member, bool) {
+func (k keyMembers) ByAddr(addr netip.AddrPort) (keys.Member, bool) {
 	return k.newest(func(m Member) bool { return m.Addr == addr })
 }
 
@@ -74,7 +74,7 @@ func (k keyMembers) newest(match func(Member) bool) (out keys.Member, ok bool) {
 	return out, ok
 }
 
-func (k keyMembers) Tell(to []keys.Member, frame []byte) {
+func (k keyMembers) SendDatagram(to []keys.Member, frame []byte) {
 	var all []destination
 	for _, m := range to {
 		all = append(all, destination{nodeName(m.Name, Instance(m.Instance)), m.Addr})
@@ -83,17 +83,17 @@ func (k keyMembers) Tell(to []keys.Member, frame []byte) {
 }
 
 func (k keyMembers) Broadcast(owner string, frame []byte) {
-	k.c.broadcasts.QueueBroadcast(broadcast{owner: owner, frame: frame})
+	k.c.broadcasts.QueueBroadcast(broadcast{key: owner, frame: frame})
 }
 
-func (k keyMembers) Send(ctx context.Context, to keys.Member, frame []byte, key *keys.Key) error {
+func (k keyMembers) SendStream(ctx context.Context, to keys.Member, frame []byte, key *keys.Key) error {
 	return k.c.port.Send(ctx, to.Addr, frame, key)
 }
 
-// onStaleKey is called by the port for each message encrypted with a key that is being replaced.
+// onOldKey is called by the port for each message encrypted with a key that is being replaced.
 // state is the user state if the message is a push/pull.
-func (c *Cluster) onStaleKey(fingerprint string, from netip.AddrPort, state []byte) {
-	c.keys.Stale(fingerprint, from, uint64(stateSender(state)))
+func (c *Cluster) onOldKey(fingerprint string, from netip.AddrPort, state []byte) {
+	c.keys.HandleOldKey(fingerprint, from, uint64(stateSender(state)))
 }
 
 // stateSender returns the instance that sent the user state of a push/pull, or zero if state is
@@ -110,7 +110,7 @@ func stateSender(state []byte) Instance {
 // keyWarnings returns the warnings about the gossip keys.
 func (c *Cluster) keyWarnings(s keys.Status) []Warning {
 	var out []Warning
-	switch names := s.Stalled; {
+	switch names := s.LaggingMembers; {
 	case len(names) > 0:
 		more := ""
 		if n := len(names) - 10; n > 0 {

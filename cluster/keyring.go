@@ -52,11 +52,11 @@ func (r KeyReport) Err() error {
 var (
 	// ErrPlainGossip means that gossip is not encrypted; keys are sent only over encrypted
 	// gossip.
-	ErrPlainGossip = keys.ErrPlain
+	ErrPlainGossip = keys.ErrNotEncrypted
 	// ErrUnknownKey means that no installed key has the given fingerprint.
-	ErrUnknownKey = keys.ErrUnknown
+	ErrUnknownKey = keys.ErrUnknownKey
 	// ErrPrimaryKey is returned for an attempt to remove the key that encrypts.
-	ErrPrimaryKey = keys.ErrPrimary
+	ErrPrimaryKey = keys.ErrPrimaryKey
 	// ErrSwitching means that the cluster is still being switched to encryption.
 	ErrSwitching = keys.ErrSwitching
 )
@@ -70,7 +70,7 @@ func ReadKeyFile(path string) ([][]byte, error) { return keys.ReadFile(path) }
 
 // NewKey returns a new gossip key of 32 bytes from random, as a line for ReadKeyFile
 // without its newline.
-func NewKey(random io.Reader) (string, error) { return keys.Draw(random) }
+func NewKey(random io.Reader) (string, error) { return keys.Generate(random) }
 
 // Fingerprint returns 16 hexadecimal digits that identify key without revealing it. They
 // may be shown and logged.

@@ -36,7 +36,7 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	close(c.leaving)
 	c.mu.Unlock()
 	c.keys.Leave()
-	c.announcer.awaitCalls(ctx)
+	c.announcer.waitForCallDelivery(ctx)
 	// The other side of an exchange may know this peer by now, and must learn that it leaves.
 	waitWhile(exchangeWait, c.joiner.Exchanging)
 	alone := c.alone()
@@ -75,10 +75,10 @@ func (s *session) leave() {
 	_ = s.ml.Leave(time.Nanosecond) // 0 would mean no timeout
 }
 
-// awaitCalls waits until other members have had time to fetch this peer's last user event.
-func (an *announcer) awaitCalls(ctx context.Context) {
+// waitForCallDelivery waits until other members have had time to fetch this peer's last user event.
+func (an *announcer) waitForCallDelivery(ctx context.Context) {
 	var wait time.Duration
-	an.loop.exec(func(*core.Core) { wait = an.calls.Fetched() - an.now() })
+	an.loop.exec(func(*core.Core) { wait = an.calls.FetchDeadline() - an.now() })
 	if wait <= 0 || an.alone() {
 		return
 	}

@@ -93,7 +93,7 @@ func (l *loadTable) merge(received []core.Beat, now time.Duration) {
 	for _, b := range received {
 		at := now - b.Age
 		old, known := l.byID[b.Peer]
-		notNewer := known && at <= old.setAt+wire.BeatUnit
+		notNewer := known && at <= old.setAt+wire.BeatAgeUnit
 		if b.Age > loadTTL || b.Count > maxLoad*loadScale || notNewer || slices.Contains(l.localIDs, b.Peer) {
 			continue
 		}
@@ -107,9 +107,9 @@ func (l *loadTable) merge(received []core.Beat, now time.Duration) {
 	}
 }
 
-// digest returns the loads to send with the next ack: local services first, then remote ones,
+// nextBatch returns the loads to send with the next ack: local services first, then remote ones,
 // each in round-robin order. It also removes expired loads.
-func (l *loadTable) digest(now time.Duration) (out []core.Beat) {
+func (l *loadTable) nextBatch(now time.Duration) (out []core.Beat) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	expire := func(id core.ID) bool {

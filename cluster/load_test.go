@@ -31,10 +31,10 @@ func TestLoadsAreBounded(t *testing.T) {
 	for i := range 3 * maxLoads {
 		l.merge([]core.Beat{{Peer: core.ID(100 + i), Count: 1}}, now)
 	}
-	if len(l.byID) != maxLoads || len(l.digest(now)) > maxLoadsPerAck {
-		t.Errorf("%d loads are kept, %d are sent", len(l.byID), len(l.digest(now)))
+	if len(l.byID) != maxLoads || len(l.nextBatch(now)) > maxLoadsPerAck {
+		t.Errorf("%d loads are kept, %d are sent", len(l.byID), len(l.nextBatch(now)))
 	}
-	if _, ok := l.get(2, now+loadTTL+time.Second); ok || len(l.digest(now+loadTTL+time.Second)) != 0 || len(l.byID) != 0 {
+	if _, ok := l.get(2, now+loadTTL+time.Second); ok || len(l.nextBatch(now+loadTTL+time.Second)) != 0 || len(l.byID) != 0 {
 		t.Errorf("%d old loads are kept", len(l.byID))
 	}
 	var c Cluster

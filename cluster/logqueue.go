@@ -34,10 +34,10 @@ type logQueue struct {
 
 // logLine is one call of a logger.
 type logLine struct {
-	to    hclog.Logger
-	level hclog.Level
-	text  string
-	args  []any
+	logger hclog.Logger
+	level  hclog.Level
+	text   string
+	args   []any
 }
 
 // newLogQueue starts the goroutine that writes lines; close ends it.
@@ -66,13 +66,13 @@ func (q *logQueue) run() {
 		}
 		l.write()
 		if n := q.dropped.Load(); n > reported && len(q.lines) == 0 {
-			l.to.Warn("log lines dropped: the reader of the log does not keep up", "lines", n-reported)
+			l.logger.Warn("log lines dropped: the reader of the log does not keep up", "lines", n-reported)
 			reported = n
 		}
 	}
 }
 
-func (l logLine) write() { l.to.Log(l.level, l.text, l.args...) }
+func (l logLine) write() { l.logger.Log(l.level, l.text, l.args...) }
 
 // put queues a line, or drops it if the queue is full. It formats errors now, because
 // their content may change until the line is written.
@@ -118,7 +118,7 @@ type queuedLogger struct {
 
 func (l queuedLogger) Log(level hclog.Level, text string, args ...any) {
 	if l.enabled(level) {
-		l.queue.put(logLine{to: l.Logger, level: level, text: text, args: args})
+		l.queue.put(logLine{logger: l.Logger, level: level, text: text, args: args})
 	}
 }
 

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// maxEarlyNews bounds the membership updates that are buffered because they arrived before
+	// maxEarlyUpdates bounds the membership updates that are buffered because they arrived before
 	// the first member table.
-	maxEarlyNews = 64
+	maxEarlyUpdates = 64
 	// inputQueueSize bounds the tasks queued for the loop. When the queue is full, senders block,
 	// including memberlist.
 	inputQueueSize = 4096
@@ -45,8 +45,8 @@ type coreLoop struct {
 	// The fields below are used only by the loop's goroutine.
 	core         *core.Core
 	schedule     tickSchedule
-	lastLate     time.Duration // when this process last ran late, 0 if never
-	earlyNews    []core.Gossip // held until the seed's table shows that they are from this cluster
+	lastLateAt   time.Duration // when this process last ran late, 0 if never
+	earlyUpdates []core.Gossip // held until the seed's table shows that they are from this cluster
 	nextKeyCheck time.Duration // when the keys of the watch streams are checked next
 	requestsTCP  bool          // the local record asks other members to use TCP
 	watchLinks   []watch.Link  // buffer reused by readLinks
@@ -146,7 +146,7 @@ func (lp *coreLoop) reportIfLate() {
 	now := lp.now()
 	if late := now - lp.schedule.nextTick; late > core.TickEvery {
 		lp.schedule.nextTick = now
-		lp.lastLate = now
+		lp.lastLateAt = now
 		lp.apply(lp.core.Step(now, core.Stall{Gap: late}))
 	}
 }
@@ -175,7 +175,7 @@ func (lp *coreLoop) tick(now time.Duration) time.Duration {
 // updateFallback updates the TCP fallback from the watch streams. It exchanges tables with a
 // partner that UDP has just stopped reaching, because updates may have been lost.
 func (lp *coreLoop) updateFallback(now time.Duration) {
-	overloaded := lp.lastLate > 0 && now-lp.lastLate < overloadWindow
+	overloaded := lp.lastLateAt > 0 && now-lp.lastLateAt < overloadWindow
 	newlyBlocked, requestTCP := lp.sender.updateFallback(now, lp.watchLinks, overloaded, lp.publisher.ack.Load())
 	if requestTCP != lp.requestsTCP {
 		lp.requestsTCP = requestTCP
@@ -183,7 +183,7 @@ func (lp *coreLoop) updateFallback(now time.Duration) {
 		_ = lp.announcer.updateRecord(func(r *record) { r.NoUDP = requestTCP })
 	}
 	if newlyBlocked.IsValid() {
-		lp.joiner.ContactLater(core.PushPull{Addr: newlyBlocked})
+		lp.joiner.ContactAsync(core.PushPull{Addr: newlyBlocked})
 	}
 }
 
@@ -194,8 +194,8 @@ func (lp *coreLoop) handle(t task) {
 		t.fn(lp.core)
 	}
 	if news, ok := t.input.(core.Gossip); ok && lp.core.IsForeign(news) {
-		if len(lp.earlyNews) < maxEarlyNews && !lp.publisher.joined.Load() {
-			lp.earlyNews = append(lp.earlyNews, news)
+		if len(lp.earlyUpdates) < maxEarlyUpdates && !lp.publisher.joined.Load() {
+			lp.earlyUpdates = append(lp.earlyUpdates, news)
 		}
 		return
 	}
@@ -206,12 +206,12 @@ func (lp *coreLoop) handle(t task) {
 		lp.apply(lp.core.Step(lp.now(), one))
 	}
 	if len(t.batch) > 0 {
-		for _, news := range lp.earlyNews {
+		for _, news := range lp.earlyUpdates {
 			if !lp.core.IsForeign(news) {
 				lp.apply(lp.core.Step(lp.now(), news))
 			}
 		}
-		lp.earlyNews = nil
+		lp.earlyUpdates = nil
 	}
 }
 
@@ -222,14 +222,14 @@ func (lp *coreLoop) apply(out *core.Output) {
 	}
 	for _, b := range out.Heard {
 		if p := lp.publisher.pulses[b.Peer]; p != nil {
-			p.touch(b.Age)
+			p.recordHeartbeat(b.Age)
 		}
 	}
 	for _, ch := range out.Changes {
 		lp.publisher.applyChange(ch)
 		if ch.To == core.Left && ch.From != core.Left {
 			rec, _ := lp.core.Lookup(ch.Peer)
-			lp.joiner.Left(rec.Addr)
+			lp.joiner.MemberLeft(rec.Addr)
 		}
 	}
 	for _, m := range out.Forgotten {
@@ -252,7 +252,7 @@ func (lp *coreLoop) apply(out *core.Output) {
 		lp.session.Load().watch.Dial(uint64(d.Peer), d.Addr, d.Probe)
 	}
 	for _, t := range out.PushPulls {
-		lp.joiner.ContactLater(t)
+		lp.joiner.ContactAsync(t)
 	}
 	for _, l := range out.Logs {
 		switch l.Level {

@@ -17,7 +17,7 @@ import (
 const selfInstance = Instance(7) << instanceRandomBits
 
 // noDials is a host that starts no exchange.
-type noDials struct{ joinHost }
+type noDials struct{ joinAdapter }
 
 func (noDials) IsSelf(netip.AddrPort) bool { return true }
 
@@ -28,7 +28,7 @@ func newOfflineCluster(tb testing.TB) *Cluster {
 	c := newCluster(Config{Name: "self", Version: "1.2.3"}.withDefaults(), nil)
 	c.started = time.Now().Add(-time.Hour)
 	c.receiver.replySlots = make(chan struct{}) // no slot: nobody is answered
-	c.loop.joiner = join.New(noDials{joinHost{c.sessions}}, join.Config{})
+	c.loop.joiner = join.New(noDials{joinAdapter{c.sessions}}, join.Config{})
 	idle := watch.New(watch.Config{})
 	idle.Close() // it dials nobody
 	c.session.Store(&session{instance: selfInstance, addr: netip.MustParseAddrPort("10.0.0.7:7946"), watch: idle})

@@ -144,11 +144,11 @@ func (o *outbox) close() {
 // broadcast is one frame in memberlist's gossip queue. It replaces an earlier broadcast with the
 // same owner.
 type broadcast struct {
-	owner string
+	key   string
 	frame []byte
 }
 
-func (b broadcast) Name() string { return b.owner }
+func (b broadcast) Name() string { return b.key }
 
 func (b broadcast) Message() []byte { return b.frame }
 
@@ -156,5 +156,5 @@ func (b broadcast) Finished() {}
 
 func (b broadcast) Invalidates(o memberlist.Broadcast) bool {
 	n, ok := o.(memberlist.NamedBroadcast)
-	return ok && n.Name() == b.owner
+	return ok && n.Name() == b.key
 }

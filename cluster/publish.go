@@ -248,7 +248,7 @@ func (pb *publisher) publishAck() {
 	if old != nil && old.Hash == pb.core.Hash() && now-old.At < ackRefreshInterval {
 		return
 	}
-	pb.ack.Store(&wire.Ack{Hash: pb.core.Hash(), Beats: pb.core.AppendAckBeats(nil, now), Loads: pb.loads.digest(now), At: now})
+	pb.ack.Store(&wire.Ack{Hash: pb.core.Hash(), Beats: pb.core.AppendAckBeats(nil, now), Loads: pb.loads.nextBatch(now), At: now})
 }
 
 // memberKey is the sort key of the members in a View.

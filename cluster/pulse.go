@@ -28,8 +28,8 @@ func newPulse(base time.Time, at time.Duration) *pulse {
 // last returns when the member's latest heartbeat was sent.
 func (p *pulse) last() time.Time { return p.base.Add(time.Duration(p.lastHeartbeat.Load())) }
 
-// touch records a heartbeat that was sent at base+at, unless a later one is known.
-func (p *pulse) touch(at time.Duration) {
+// recordHeartbeat records a heartbeat that was sent at base+at, unless a later one is known.
+func (p *pulse) recordHeartbeat(at time.Duration) {
 	if int64(at) > p.lastHeartbeat.Load() {
 		p.lastHeartbeat.Store(int64(at))
 	}

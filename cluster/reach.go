@@ -45,11 +45,11 @@ func (c *Cluster) Reach(ctx context.Context, members []Member) []Reach {
 		targets[i] = probe.Target{Name: nodeName(m.Name, m.Instance), Addr: m.Addr}
 	}
 	out := make([]Reach, len(members))
-	for i, r := range c.prober.Reach(ctx, targets) {
+	for i, r := range c.prober.Probe(ctx, targets) {
 		out[i] = Reach{
-			Member: members[i], Err: r.Err, Asked: r.Asked, Answered: r.Answered,
-			ToTCP: r.ToTCP, FromTCP: r.FromTCP, ToUDP: r.ToUDP, FromUDP: r.FromUDP, Long: r.Long,
-			RTT: r.RTT, Ahead: r.Ahead, Key: r.Key, Report: r.Report,
+			Member: members[i], Err: r.Err, Asked: r.Probed, Answered: r.Answered,
+			ToTCP: r.ToTCP, FromTCP: r.FromTCP, ToUDP: r.ToUDP, FromUDP: r.FromUDP, Long: r.FullSizeUDP,
+			RTT: r.RTT, Ahead: r.ClockOffset, Key: r.KeyFingerprint, Report: r.Report,
 		}
 	}
 	return out
@@ -58,48 +58,48 @@ func (c *Cluster) Reach(ctx context.Context, members []Member) []Reach {
 func newProber(rc *receiver) *probe.Prober {
 	// memberlist adds a type byte, and the port a label and encryption.
 	overhead := keys.Overhead + len(rc.cfg.Label) + 3
-	return probe.New(probeHost{rc}, probe.Config{Now: rc.cfg.Now, Report: rc.cfg.Report, Overhead: overhead})
+	return probe.New(probeAdapter{rc}, probe.Config{Now: rc.cfg.Now, Report: rc.cfg.Report, Overhead: overhead})
 }
 
-// probeHost adapts a Cluster to the probe.Host interface.
-type probeHost struct{ *receiver }
+// probeAdapter adapts a Cluster to the probe.Host interface.
+type probeAdapter struct{ *receiver }
 
-func (h probeHost) Self() core.ID        { return core.ID(h.instance()) }
-func (h probeHost) Key() string          { return h.keys.Status().Primary }
-func (h probeHost) Spawn(f func())       { h.spawn(f) }
-func (h probeHost) Logger() hclog.Logger { return h.logger }
+func (p probeAdapter) Self() core.ID          { return core.ID(p.instance()) }
+func (p probeAdapter) KeyFingerprint() string { return p.keys.Status().Primary }
+func (p probeAdapter) Spawn(f func())         { p.spawn(f) }
+func (p probeAdapter) Logger() hclog.Logger   { return p.logger }
 
-func (h probeHost) Locate(id core.ID) (probe.Target, bool) {
+func (p probeAdapter) Lookup(id core.ID) (probe.Target, bool) {
 	var rec core.Record
-	h.loop.exec(func(k *core.Core) { rec, _ = k.Lookup(id) })
+	p.loop.exec(func(k *core.Core) { rec, _ = k.Lookup(id) })
 	return probe.Target{Name: nodeName(rec.Name, Instance(id)), Addr: rec.Addr}, rec.Addr.IsValid()
 }
 
-func (h probeHost) Stream(to probe.Target, frame []byte) error {
-	a := h.port.NewJoinAttempt()
+func (p probeAdapter) SendStream(to probe.Target, frame []byte) error {
+	a := p.port.NewJoinAttempt()
 	defer a.Done()
-	if err := h.session.Load().ml.SendReliable(destination{a.Name, to.Addr}.node(), frame); err != nil {
+	if err := p.session.Load().ml.SendReliable(destination{a.Name, to.Addr}.node(), frame); err != nil {
 		return errors.Unwrap(a.Explain(to.Addr, err)) // the caller knows the address
 	}
 	return nil
 }
 
-func (h probeHost) Datagram(to probe.Target, frame []byte) error {
-	return h.session.Load().ml.SendBestEffort(destination{to.Name, to.Addr}.node(), frame)
+func (p probeAdapter) SendDatagram(to probe.Target, frame []byte) error {
+	return p.session.Load().ml.SendBestEffort(destination{to.Name, to.Addr}.node(), frame)
 }
 
-// Answer runs f on a goroutine, or drops it if too many replies are in flight.
-func (h probeHost) Answer(f func()) {
+// SpawnReply runs f on a goroutine, or drops it if too many replies are in flight.
+func (p probeAdapter) SpawnReply(f func()) {
 	select {
-	case h.replySlots <- struct{}{}:
+	case p.replySlots <- struct{}{}:
 	default:
 		return
 	}
-	started := h.spawn(func() {
-		defer func() { <-h.replySlots }()
+	started := p.spawn(func() {
+		defer func() { <-p.replySlots }()
 		f()
 	})
 	if !started {
-		<-h.replySlots
+		<-p.replySlots
 	}
 }

@@ -58,7 +58,7 @@ func (rc *receiver) trySubmit(t task) {
 // passes only the record's version number n. It must run on the core loop's goroutine.
 func (rc *receiver) applyPatch(k *core.Core, n core.MetadataVersion, patch []byte) {
 	var in core.Input = n
-	if patched, ok := records.Patched(k, n, patch); ok {
+	if patched, ok := records.ApplyPatch(k, n, patch); ok {
 		if r, err := decodeRecord(patched.Body); err != nil {
 			rc.logger.Debug("dropped malformed gossip", "err", err)
 		} else {
@@ -95,7 +95,7 @@ func (rc *receiver) readFrame(b []byte) core.Input {
 	case core.FrameMetadataVersion:
 		var n core.MetadataVersion
 		var patch []byte
-		n, patch, err = wire.ParseNumber(b[1:])
+		n, patch, err = wire.ParseRecordVersion(b[1:])
 		if patch != nil {
 			rc.trySubmit(task{fn: func(k *core.Core) { rc.applyPatch(k, n, patch) }})
 		} else {
@@ -112,15 +112,15 @@ func (rc *receiver) readFrame(b []byte) core.Input {
 	case wire.FrameBeats:
 		var beats, loads []core.Beat
 		beats, err = wire.ParseBeats(b[1:])
-		beats, loads = wire.CutLoads(beats)
+		beats, loads = wire.SplitLoads(beats)
 		rc.loads.merge(loads, rc.now())
 		in = core.Beats{Beats: beats}
 	case keys.FrameCommand, keys.FrameAnswer, keys.FrameProgress:
-		err = rc.keys.Take(b)
-	case wire.FrameTold:
+		err = rc.keys.HandleFrame(b)
+	case wire.FrameDirect:
 		err = rc.handleDirectMessage(b[1:])
-	case wire.FrameReach, wire.FrameReached:
-		err = rc.prober.Take(b)
+	case wire.FrameProbe, wire.FrameProbeReply:
+		err = rc.prober.HandleFrame(b)
 	default: // ignore frames of a later version
 	}
 	if err != nil {
@@ -138,7 +138,7 @@ func (rc *receiver) filterUsable(recs []core.Record) []core.Record {
 		if validateName(r.Name) != nil || r.WireMin > wire.MaxVersion || r.WireMax < wire.MinVersion {
 			return true
 		}
-		if err := address.Refuse(r.Addr, own); err != nil {
+		if err := address.CheckAnnounced(r.Addr, own); err != nil {
 			// Do not warn about a dead instance: it may date from before its host had an address.
 			if r.State < core.Failed {
 				rc.warnUnusableAddr(r.Name, err)

@@ -35,7 +35,7 @@ type record struct {
 // releases ignore, so that they still see the rest.
 type recordBody struct {
 	record
-	More []Service `json:"more_services,omitempty"`
+	MoreServices []Service `json:"more_services,omitempty"`
 	// LongTags holds the tags that are too long for v0.3.0, by service key. An empty string is a
 	// placeholder for the service's next short tag, which preserves the order.
 	LongTags map[string][]string `json:"long_tags,omitempty"`
@@ -90,7 +90,7 @@ func (r record) body() recordBody {
 		switch {
 		case s.Local:
 		case len(b.Services) == maxLegacyServices, names[s.Name], notLabel(s.Name), slices.ContainsFunc(s.Tags, notLabel):
-			b.More = append(b.More, s)
+			b.MoreServices = append(b.MoreServices, s)
 		default:
 			names[s.Name] = true
 			b.Services = append(b.Services, s)
@@ -102,7 +102,7 @@ func (r record) body() recordBody {
 // validate returns all errors in r, joined.
 func (r record) validate() error {
 	errs := []error{validateTags(r.Tags), validateServices(r.Services), ValidateReason(r.DrainReason)}
-	if len(r.Calls) > userevent.MaxKept {
+	if len(r.Calls) > userevent.MaxEvents {
 		return ErrCalls
 	}
 	for i := range r.Calls {
@@ -144,7 +144,7 @@ func decodeRecord(b []byte) (record, error) {
 		return record{}, fmt.Errorf("%w: record: %s", core.ErrWire, text.Safe(err.Error()))
 	}
 	r := body.record
-	r.Services = append(r.Services, body.More...)
+	r.Services = append(r.Services, body.MoreServices...)
 	for i := range r.Services {
 		s := &r.Services[i]
 		if !knownHealth(s.Health) {

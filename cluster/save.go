@@ -72,7 +72,7 @@ func (sv *saver) snapshot() (s datadir.Contents, ok bool) {
 			s.Peers = append(s.Peers, datadir.Peer{Instance: uint64(m.ID), Name: m.Name, Addr: m.Addr, State: string(state), Absent: m.Absent})
 		}
 	})
-	s.Peers = datadir.Bound(s.Peers)
+	s.Peers = datadir.LimitPeers(s.Peers)
 	return s, ok
 }
 
@@ -96,7 +96,7 @@ func (sv *saver) wait() {
 	case <-sv.done:
 	case <-time.After(finalSaveTimeout):
 		sv.abandoned.Store(true)
-		sv.logger.Warn(saveFailedText, "err", datadir.ErrHangs, "fix", datadir.Fix(datadir.ErrHangs))
+		sv.logger.Warn(saveFailedText, "err", datadir.ErrWriteHung, "fix", datadir.FixHint(datadir.ErrWriteHung))
 	}
 }
 
@@ -109,7 +109,7 @@ func (sv *saver) run() {
 		if (err != nil) != failing {
 			failing = err != nil
 			if failing {
-				sv.logger.Warn(saveFailedText, "err", err, "fix", datadir.Fix(err))
+				sv.logger.Warn(saveFailedText, "err", err, "fix", datadir.FixHint(err))
 			} else {
 				sv.logger.Info("saving the members works again")
 			}
@@ -125,7 +125,7 @@ func (sv *saver) run() {
 		case err := <-done:
 			report(err)
 		case <-time.After(saveHangTimeout):
-			report(datadir.ErrHangs)
+			report(datadir.ErrWriteHung)
 			report(<-done)
 		}
 	}

@@ -110,7 +110,7 @@ func (lp *coreLoop) convertLink(l watch.Link) core.Link {
 	if !l.LastHeard.IsZero() {
 		heard = l.LastHeard.Sub(lp.started)
 		if p := lp.publisher.pulses[core.ID(l.Peer)]; p != nil {
-			p.touch(heard)
+			p.recordHeartbeat(heard)
 		}
 	}
 	return core.Link{Peer: core.ID(l.Peer), LastHeard: heard, EchoWait: l.EchoWait, Outbound: l.Out}

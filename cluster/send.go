@@ -52,7 +52,7 @@ func (sd *sender) encode(m core.Message) [][]byte {
 	case core.MetadataRequest:
 		return [][]byte{m.Append(nil)}
 	case core.MetadataOf:
-		return [][]byte{records.Announcement(sd.core, m.Peer)}
+		return [][]byte{records.AnnouncementFrame(sd.core, m.Peer)}
 	}
 	return nil
 }
@@ -60,9 +60,9 @@ func (sd *sender) encode(m core.Message) [][]byte {
 // deliver sends frame as a datagram, and also over TCP if UDP to the member is blocked. Delivery
 // is best effort either way.
 func (sd *sender) deliver(to destination, frame []byte) {
-	useTCP := sd.fallback.needed(to.addr)
+	useTCP := sd.fallback.useTCP(to.addr)
 	// A direct message must not arrive twice; duplicates of other frames are harmless.
-	if !useTCP || frame[0] != wire.FrameTold {
+	if !useTCP || frame[0] != wire.FrameDirect {
 		_ = sd.session.Load().ml.SendBestEffort(to.node(), frame)
 	}
 	if !useTCP {

@@ -74,7 +74,7 @@ func ValidateRecordWith(tags map[string]string, services []Service, candidates [
 const (
 	maxServiceTags     = 64
 	maxText            = 255     // bytes of a service's name, id and each tagged address
-	maxServiceTag      = 8 << 10 // bytes; go-micro describes a method in a tag, from 250 bytes up
+	maxServiceTagBytes = 8 << 10 // bytes; go-micro describes a method in a tag, from 250 bytes up
 	maxTaggedAddresses = 64
 	maxWeight          = 1000
 	maxReason          = 200 // bytes
@@ -123,7 +123,7 @@ func validateServices(services []Service) error {
 			bad("drain_reason", "%v", err)
 		}
 		for i, t := range s.Tags[:min(len(s.Tags), maxServiceTags)] { // bounds the number of errors
-			if err := validateText(t, maxServiceTag); err != nil {
+			if err := validateText(t, maxServiceTagBytes); err != nil {
 				bad(fmt.Sprintf("tags[%d]", i), "the tag %q %v", text.Safe(t), err)
 			}
 		}

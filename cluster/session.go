@@ -56,7 +56,7 @@ type sessions struct {
 func (ss *sessions) start(inst Instance, addr netip.AddrPort) error {
 	s := &session{instance: inst, addr: addr}
 	s.watch = watch.New(watch.Config{
-		Self: uint64(inst), Label: ss.cfg.Label, Keys: ss.keys.Secrets, Versions: [2]byte{wire.MinVersion, wire.MaxVersion},
+		Self: uint64(inst), Label: ss.cfg.Label, Keys: ss.keys.SigningKeys, Versions: [2]byte{wire.MinVersion, wire.MaxVersion},
 		Dial: ss.cfg.Network.Dial, Send: ss.port.SendWatch, IsKnown: ss.loop.mayBeAlive, OnEvent: ss.loop.onWatchEvent, Logger: ss.logger.Named("watch"),
 	})
 	if old := ss.session.Load(); old != nil {
@@ -111,10 +111,10 @@ func (ss *sessions) shutdown() error {
 	return err
 }
 
-// followAddress runs until Leave or Close. It starts a new session whenever this host's address
+// supervise runs until Leave or Close. It starts a new session whenever this host's address
 // has changed, the instance has become unusable (see core.Core.Spent), or an older peer has the
 // same name.
-func (ss *sessions) followAddress() {
+func (ss *sessions) supervise() {
 	t := time.NewTicker(addressCheckInterval)
 	defer t.Stop()
 	nameConflict := ss.nameConflict
@@ -178,9 +178,9 @@ func (ss *sessions) move(ip netip.Addr, senior Instance) error {
 		ss.publisher.publish()
 	})
 	for _, a := range ss.sampleAlive(initialExchanges) {
-		ss.joiner.ContactLater(core.PushPull{Addr: a})
+		ss.joiner.ContactAsync(core.PushPull{Addr: a})
 	}
-	ss.joiner.Kick()
+	ss.joiner.WakeSeedLoop()
 	return nil
 }
 

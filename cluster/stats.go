@@ -73,7 +73,7 @@ func (c *Cluster) Stats() Stats {
 		}
 	}
 	var coreStats core.Stats
-	c.loop.exec(func(o *core.Core) { coreStats = o.Stats() })
+	c.loop.exec(func(k *core.Core) { coreStats = k.Stats() })
 	s.Joined = c.publisher.joined.Load()
 	s.CutOff = coreStats.CutOff
 	usesFallback := c.sender.fallback.blockedEverywhere() && !coreStats.CutOff
@@ -90,14 +90,14 @@ func (c *Cluster) Stats() Stats {
 	s.Warnings = append(s.Warnings, c.warnings...)
 	saveErr := c.saver.err
 	c.mu.Unlock()
-	if m := c.joiner.Misfit(keyStatus.Primary != ""); m != nil {
+	if m := c.joiner.RecentMismatch(keyStatus.Primary != ""); m != nil {
 		s.Warnings = append(s.Warnings, Warning{Code: "misfit", Text: m.Text, Fix: m.Fix})
 	}
 	s.Warnings = append(s.Warnings, c.keyWarnings(keyStatus)...)
 	s.Warnings = append(s.Warnings, c.ownWarnings(s, coreStats)...)
 	if saveErr != nil {
 		s.Warnings = append(s.Warnings, Warning{
-			Code: "data_dir", Text: saveFailedText + ": " + saveErr.Error(), Fix: datadir.Fix(saveErr),
+			Code: "data_dir", Text: saveFailedText + ": " + saveErr.Error(), Fix: datadir.FixHint(saveErr),
 		})
 	}
 	return s

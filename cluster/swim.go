@@ -58,7 +58,7 @@ func swimConfig() *memberlist.Config {
 	m.RetransmitMult = retransmitMult
 	m.PushPullInterval = 0      // the core exchanges tables when they differ; see also introduceMissing
 	m.EnableCompression = false // LZW allocates 78 KB for each packet, and our packets are small
-	m.UDPBufferSize = probe.LongestDatagram - checksumSize - keys.Overhead
+	m.UDPBufferSize = probe.MaxDatagramSize - checksumSize - keys.Overhead
 	return m
 }
 

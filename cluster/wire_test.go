@@ -331,7 +331,7 @@ func TestHostileRecords(t *testing.T) {
 		{"long address", service(`"addr":"` + strings.Repeat("a", 254) + `"`)},
 		{"service tag", service(`"tags":["a\u202eb"]`)},
 		{"many service tags", service(`"tags":[` + many(65, `"t%d"`, ",") + `]`)},
-		{"long service tag", `{"services":[{"name":"a"}],"long_tags":{"a":["` + strings.Repeat("x", maxServiceTag+1) + `"]}}`},
+		{"long service tag", `{"services":[{"name":"a"}],"long_tags":{"a":["` + strings.Repeat("x", maxServiceTagBytes+1) + `"]}}`},
 		{"place of a tag that is missing", `{"services":[{"name":"a"}],"long_tags":{"a":[""]}}`},
 		{"tagged address", service(`"tagged_addresses":{"wan":{"address":"a\nb"}}`)},
 		{"many tagged addresses", service(`"tagged_addresses":{` + many(maxTaggedAddresses+1, `"t%d":{}`, ",") + `}`)},
@@ -414,7 +414,7 @@ func TestLongTagsAreSentApart(t *testing.T) {
 	long := strings.Repeat("l", 256)
 	r := record{Services: []Service{
 		{Name: "api", Tags: []string{long}, TaggedAddresses: map[string]TaggedAddress{"grpc": {"grpc://a:1", 1}}},
-		{Name: "web", ID: "web-1", Tags: []string{"a", long, short, strings.Repeat("m", maxServiceTag), "z"}},
+		{Name: "web", ID: "web-1", Tags: []string{"a", long, short, strings.Repeat("m", maxServiceTagBytes), "z"}},
 	}}
 	body, err := encodeRecord(r)
 	if err != nil {
@@ -480,7 +480,7 @@ func checkRecord(t *testing.T, r record) {
 	}
 	tags("tags", r.Tags)
 	shown("reason", r.DrainReason, maxReason)
-	if hasExcessCapacity(r.Services) || hasExcessCapacity(r.Calls) || len(r.Calls) > userevent.MaxKept {
+	if hasExcessCapacity(r.Services) || hasExcessCapacity(r.Calls) || len(r.Calls) > userevent.MaxEvents {
 		t.Errorf("room for %d services and %d calls, with %d and %d in it", cap(r.Services), cap(r.Calls), len(r.Services), len(r.Calls))
 	}
 	seen := map[string]bool{}
@@ -491,7 +491,7 @@ func checkRecord(t *testing.T, r record) {
 		shown("reason of a service", s.DrainReason, maxReason)
 		tags("meta", s.Meta)
 		for _, tag := range s.Tags {
-			shown("tag of a service", tag, maxServiceTag)
+			shown("tag of a service", tag, maxServiceTagBytes)
 		}
 		for name, a := range s.TaggedAddresses {
 			shown("name of a tagged address", name, maxText)

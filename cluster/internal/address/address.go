@@ -32,10 +32,10 @@ func (e MissingError) Unwrap() error { return e.error }
 // IsMissing reports whether err wraps a MissingError.
 func IsMissing(err error) bool { return errors.As(err, new(MissingError)) }
 
-// Refuse returns an error if the address that another peer announces cannot be dialled by a peer
+// CheckAnnounced returns an error if the address that another peer announces cannot be dialled by a peer
 // that advertises own. A loopback address reaches only its own host, so it is accepted only if
 // own is a loopback address too.
-func Refuse(announced, own netip.AddrPort) error {
+func CheckAnnounced(announced, own netip.AddrPort) error {
 	ip := announced.Addr().Unmap()
 	switch {
 	case !announced.IsValid() || ip.IsUnspecified() || ip.IsMulticast():

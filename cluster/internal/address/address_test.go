@@ -54,7 +54,7 @@ func TestRefuse(t *testing.T) {
 		{"[fe80::1%eth0]:7946", lan6, "link-local"},
 		{"[2001:db8::1%eth0]:7946", lan6, "link-local"},
 	} {
-		wantErr(t, tt.announced+" at "+tt.own, Refuse(netip.MustParseAddrPort(tt.announced), netip.MustParseAddrPort(tt.own)), tt.want)
+		wantErr(t, tt.announced+" at "+tt.own, CheckAnnounced(netip.MustParseAddrPort(tt.announced), netip.MustParseAddrPort(tt.own)), tt.want)
 	}
-	wantErr(t, "nothing", Refuse(netip.AddrPort{}, netip.MustParseAddrPort(lan)), "no host's address")
+	wantErr(t, "nothing", CheckAnnounced(netip.AddrPort{}, netip.MustParseAddrPort(lan)), "no host's address")
 }

@@ -34,7 +34,7 @@ type Chooser struct {
 	// Host provides the addresses and routes of the machine. Default: the local machine.
 	Host Host
 
-	last       Choice
+	lastChoice Choice
 	resolvedAt time.Time    // when Advertise was last resolved
 	hostAddrs  []netip.Addr // the host's addresses at the last check
 	ifaces     []Interface  // cached result of Host.Interfaces
@@ -56,37 +56,37 @@ func (c *Chooser) Choose(ctx context.Context, peers Peers) (Choice, error) {
 	switch bind := c.Bind.Unmap(); {
 	case c.Automatic():
 		// Also refresh periodically: an interface can go up or down without an address change.
-		if c.hostChanged() || time.Since(c.ifacesAt) >= lookupInterval {
+		if c.refreshHostAddrs() || time.Since(c.ifacesAt) >= lookupInterval {
 			c.ifaces, c.ifacesErr = c.host().Interfaces()
 			c.ifacesAt = time.Now()
 		}
-		c.last = c.chooseAutomatic(peers)
+		c.lastChoice = c.chooseAutomatic(peers)
 	case c.Advertise == "" && isLinkLocal6(bind):
-		return c.last, fmt.Errorf("bind %s: other hosts cannot dial a link-local address: give --advertise an address that they reach, or --bind another", bind)
+		return c.lastChoice, fmt.Errorf("bind %s: other hosts cannot dial a link-local address: give --advertise an address that they reach, or --bind another", bind)
 	case c.Advertise == "":
-		c.last = Choice{Addr: bind}
+		c.lastChoice = Choice{Addr: bind}
 	case c.resolveDue():
 		c.resolvedAt = time.Now()
 		choice, err := c.chooseConfigured(ctx, bind)
 		if err != nil {
-			return c.last, err
+			return c.lastChoice, err
 		}
-		c.last = choice
+		c.lastChoice = choice
 	}
-	return c.last, nil
+	return c.lastChoice, nil
 }
 
 // resolveDue reports whether Advertise must be evaluated again.
 func (c *Chooser) resolveDue() bool {
 	dynamic := isName(c.Advertise) || isTemplate(c.Advertise)
-	if dynamic && c.hostChanged() {
+	if dynamic && c.refreshHostAddrs() {
 		return true
 	}
 	return time.Since(c.resolvedAt) >= lookupInterval
 }
 
-// hostChanged reports whether the host's addresses have changed since the last call.
-func (c *Chooser) hostChanged() bool {
+// refreshHostAddrs reports whether the host's addresses have changed since the last call.
+func (c *Chooser) refreshHostAddrs() bool {
 	addrs, _ := c.host().Addrs() // if this fails, so does Interfaces, whose error is reported
 	slices.SortFunc(addrs, netip.Addr.Compare)
 	changed := !slices.Equal(addrs, c.hostAddrs)
@@ -145,8 +145,8 @@ func (c *Chooser) resolve(ctx context.Context, bind netip.Addr) (netip.Addr, err
 	if len(addrs) == 0 {
 		return netip.Addr{}, MissingError{errors.New("the name has no usable address: give an IP address")}
 	}
-	if c.last.Addr.IsValid() && slices.Contains(addrs, netip.AddrPortFrom(c.last.Addr, 0)) {
-		return c.last.Addr, nil
+	if c.lastChoice.Addr.IsValid() && slices.Contains(addrs, netip.AddrPortFrom(c.lastChoice.Addr, 0)) {
+		return c.lastChoice.Addr, nil
 	}
 	for _, a := range addrs {
 		if bind == netip.IPv6Unspecified() || bind.Is4() == a.Addr().Is4() {

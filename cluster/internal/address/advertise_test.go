@@ -59,7 +59,7 @@ func (m *fakeHost) Addrs() ([]netip.Addr, error) {
 
 func (m *fakeHost) Interfaces() ([]Interface, error) { m.listed++; return m.ifaces, m.broken }
 
-func (m *fakeHost) Source(to netip.Addr) netip.Addr {
+func (m *fakeHost) SourceAddr(to netip.Addr) netip.Addr {
 	m.routed++
 	for _, link := range m.links {
 		if link.Contains(to) {
@@ -353,7 +353,7 @@ func TestRouteToPeers(t *testing.T) {
 		}
 		tried++
 		// A host reaches its own address from that address.
-		if got := (localHost{}).Source(a); got != a {
+		if got := (localHost{}).SourceAddr(a); got != a {
 			t.Errorf("to %v: from %v", a, got)
 		}
 	}

@@ -30,9 +30,9 @@ type Peers struct {
 	Members  []netip.Addr // all other members
 }
 
-// maxRoutes is how many routes are looked up for one list of peers and one IP version. Each
+// maxRouteLookups is how many routes are looked up for one list of peers and one IP version. Each
 // takes four system calls, every few seconds.
-const maxRoutes = 8
+const maxRouteLookups = 8
 
 // internetAddrs are the addresses of a root name server, used to find the default route.
 var internetAddrs = []netip.Addr{netip.MustParseAddr("198.41.0.4"), netip.MustParseAddr("2001:503:ba3e::2:30")}
@@ -42,37 +42,37 @@ type rank int
 
 const (
 	rankPrivate rank = iota
-	rankShared       // RFC 6598: carriers, clouds, overlays
+	rankCGNAT        // RFC 6598: carriers, clouds, overlays
 	rankPublic
 	// The ranks below are last resorts.
 	rankLinkLocal
-	rankInternal // leads to containers of this host
+	rankHostOnly // leads to containers of this host
 	rankLoopback
 )
 
-var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
+var cgnatPrefix = netip.MustParsePrefix("100.64.0.0/10")
 
 // candidate is an address that this host could advertise.
 type candidate struct {
 	Interface
-	rank   rank
-	routes int // number of destinations for which it is the source address
+	rank       rank
+	routeCount int // number of destinations for which it is the source address
 }
 
 // candidates returns the addresses of this host that other hosts could dial, each with the number
 // of destinations in to that the kernel routes from it.
-func (c *Chooser) candidates(to []netip.Addr) []candidate {
+func (c *Chooser) candidates(destinations []netip.Addr) []candidate {
 	var all []candidate
 	for _, i := range c.ifaces {
 		all = append(all, candidate{Interface: i})
 	}
 	lookups := map[bool]int{} // number of route lookups, keyed by Is4
-	for _, a := range slices.Compact(slices.SortedFunc(slices.Values(to), netip.Addr.Compare)) {
+	for _, a := range slices.Compact(slices.SortedFunc(slices.Values(destinations), netip.Addr.Compare)) {
 		lookups[a.Is4()]++
-		if lookups[a.Is4()] > maxRoutes {
+		if lookups[a.Is4()] > maxRouteLookups {
 			continue
 		}
-		source := c.host().Source(a)
+		source := c.host().SourceAddr(a)
 		if !source.IsValid() || source.IsLoopback() {
 			continue
 		}
@@ -81,7 +81,7 @@ func (c *Chooser) candidates(to []netip.Addr) []candidate {
 			i = len(all)
 			all = append(all, candidate{Interface: Interface{Addr: source}})
 		}
-		all[i].routes++
+		all[i].routeCount++
 	}
 	for i, k := range all {
 		all[i].rank = rankOf(k.Interface)
@@ -102,15 +102,15 @@ func (c *Chooser) chooseAutomatic(p Peers) Choice {
 		return !slices.ContainsFunc(c.ifaces, func(i Interface) bool { return i.Addr == a && rankOf(i) < rankLinkLocal })
 	})
 	for _, to := range [][]netip.Addr{remote(p.Answered), remote(p.Seeds), selfSeeds, remote(p.Alive), remote(p.Members)} {
-		if all := slices.DeleteFunc(c.candidates(to), func(k candidate) bool { return k.routes == 0 }); len(all) > 0 {
+		if all := slices.DeleteFunc(c.candidates(to), func(k candidate) bool { return k.routeCount == 0 }); len(all) > 0 {
 			return Choice{Addr: slices.MinFunc(all, func(a, b candidate) int {
-				return cmp.Or(compareKind(a, b), b.routes-a.routes, trueFirst(a.Addr == c.last.Addr, b.Addr == c.last.Addr), int(a.rank-b.rank))
+				return cmp.Or(compareLastResortAndFamily(a, b), b.routeCount-a.routeCount, trueFirst(a.Addr == c.lastChoice.Addr, b.Addr == c.lastChoice.Addr), int(a.rank-b.rank))
 			}).Addr}
 		}
 	}
 	// There is no route to any peer. Keep the previous address, which usually comes back.
-	if len(remote(p.Members)) > 0 && c.last.Addr.IsValid() && !c.last.Addr.IsLoopback() {
-		return c.last
+	if len(remote(p.Members)) > 0 && c.lastChoice.Addr.IsValid() && !c.lastChoice.Addr.IsLoopback() {
+		return c.lastChoice
 	}
 	return c.guess()
 }
@@ -121,15 +121,15 @@ func (c *Chooser) guess() Choice {
 	all := c.candidates(internetAddrs)
 	for i, k := range all {
 		// The address of the default route is ranked without regard to its interface's name.
-		if k.routes > 0 {
+		if k.routeCount > 0 {
 			all[i].rank = rankOf(Interface{Addr: k.Addr})
-			if all[i].rank == rankShared {
+			if all[i].rank == rankCGNAT {
 				all[i].rank = rankPrivate
 			}
 		}
 	}
 	slices.SortStableFunc(all, func(a, b candidate) int {
-		return cmp.Or(trueFirst(a.rank < rankLoopback, b.rank < rankLoopback), compareKind(a, b), int(a.rank-b.rank), b.routes-a.routes)
+		return cmp.Or(trueFirst(a.rank < rankLoopback, b.rank < rankLoopback), compareLastResortAndFamily(a, b), int(a.rank-b.rank), b.routeCount-a.routeCount)
 	})
 	all = append(all, candidate{Interface: Interface{Addr: netip.AddrFrom4([4]byte{127, 0, 0, 1})}, rank: rankLoopback})
 	best := all[0]
@@ -140,7 +140,7 @@ func (c *Chooser) guess() Choice {
 		}
 		return Choice{Addr: best.Addr, Warning: warning}
 	}
-	unambiguous := best.routes > 0 || all[1].rank > rankShared
+	unambiguous := best.routeCount > 0 || all[1].rank > rankCGNAT
 	if best.rank == rankPrivate && unambiguous {
 		return Choice{Addr: best.Addr}
 	}
@@ -153,9 +153,9 @@ func (c *Chooser) guess() Choice {
 	return Choice{Addr: best.Addr, Warning: fmt.Sprintf("advertising %s, a guess until there is a route to a seed or a member; candidates: %s", best.Addr, strings.Join(names, ", "))}
 }
 
-// compareKind puts last resorts last, and otherwise IPv4 before IPv6, so that hosts with
+// compareLastResortAndFamily puts last resorts last, and otherwise IPv4 before IPv6, so that hosts with
 // both versions agree on one.
-func compareKind(a, b candidate) int {
+func compareLastResortAndFamily(a, b candidate) int {
 	return cmp.Or(trueFirst(a.rank < rankLinkLocal, b.rank < rankLinkLocal), trueFirst(a.Addr.Is4(), b.Addr.Is4()))
 }
 
@@ -174,21 +174,21 @@ func rankOf(i Interface) rank {
 	switch {
 	case i.Addr.IsLoopback():
 		return rankLoopback
-	case isInternal(i.Name):
-		return rankInternal
+	case isHostOnly(i.Name):
+		return rankHostOnly
 	case i.Addr.IsLinkLocalUnicast():
 		return rankLinkLocal
-	case sharedSpace.Contains(i.Addr):
-		return rankShared
+	case cgnatPrefix.Contains(i.Addr):
+		return rankCGNAT
 	case i.Addr.IsPrivate():
 		return rankPrivate
 	}
 	return rankPublic
 }
 
-// isInternal reports whether an interface usually leads only to containers or virtual
+// isHostOnly reports whether an interface usually leads only to containers or virtual
 // machines of this host. Its address is often the same on every host.
-func isInternal(iface string) bool {
+func isHostOnly(iface string) bool {
 	for _, p := range []string{"docker", "br-", "veth", "virbr", "vmnet", "vboxnet", "lxcbr", "lxdbr", "incusbr", "podman", "cni", "cali", "cilium", "flannel", "kube", "nodelocaldns", "weave", "dummy", "waydroid"} {
 		if strings.HasPrefix(iface, p) {
 			return true

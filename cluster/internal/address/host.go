@@ -13,9 +13,9 @@ type Host interface {
 	// Interfaces returns the addresses of the interfaces that are up, with their names. It
 	// is slow on a host with hundreds of containers.
 	Interfaces() ([]Interface, error)
-	// Source returns the source address of packets to an address, or the zero Addr if there
+	// SourceAddr returns the source address of packets to an address, or the zero Addr if there
 	// is no route. It sends no packet.
-	Source(to netip.Addr) netip.Addr
+	SourceAddr(to netip.Addr) netip.Addr
 }
 
 // localHost is the Host for the machine that this process runs on.
@@ -57,7 +57,7 @@ func toNetipAddrs(addrs []net.Addr) []netip.Addr {
 	return out
 }
 
-func (localHost) Source(to netip.Addr) netip.Addr {
+func (localHost) SourceAddr(to netip.Addr) netip.Addr {
 	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, DefaultPort)))
 	if err != nil {
 		return netip.Addr{}

@@ -15,11 +15,11 @@ type multiError struct {
 	errs    []error
 }
 
-// Several combines errs into one error with a short message, such as "64 addresses, none answers;
+// JoinErrors combines errs into one error with a short message, such as "64 addresses, none answers;
 // first: …" for the summary "addresses, none answers". It ignores nil errors, returns nil if
 // there are no others, and returns a single error unchanged. errors.Is and errors.As find all
 // causes.
-func Several(summary string, errs []error) error {
+func JoinErrors(summary string, errs []error) error {
 	var nonNil []error
 	for _, err := range errs {
 		if err != nil {
@@ -36,7 +36,7 @@ func Several(summary string, errs []error) error {
 }
 
 func (e *multiError) Error() string {
-	return text.Line(fmt.Sprintf("%d %s; first: %v", len(e.errs), e.summary, e.errs[0]), maxMultiErrorBytes)
+	return text.OneLine(fmt.Sprintf("%d %s; first: %v", len(e.errs), e.summary, e.errs[0]), maxMultiErrorBytes)
 }
 
 // Brief returns the message without the text of the first error.

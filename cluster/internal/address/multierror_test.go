@@ -19,7 +19,7 @@ func deadAddresses(n int) []error {
 
 func TestSeveralIsShort(t *testing.T) {
 	const what = "addresses, none answers"
-	err := Several(what, deadAddresses(250))
+	err := JoinErrors(what, deadAddresses(250))
 	wantErr(t, "250", err, "250 addresses, none answers; first: join 10.0.0.0:7946: no route to it")
 	if n := len(err.Error()); n > maxMultiErrorBytes {
 		t.Errorf("%d bytes: %v", n, err)
@@ -27,29 +27,29 @@ func TestSeveralIsShort(t *testing.T) {
 	if !errors.Is(err, syscall.EHOSTUNREACH) {
 		t.Errorf("%v hides its causes", err)
 	}
-	long := Several(what, []error{errors.New(strings.Repeat("é\n", 500)), errors.New("b")})
+	long := JoinErrors(what, []error{errors.New(strings.Repeat("é\n", 500)), errors.New("b")})
 	if n := len(long.Error()); n > maxMultiErrorBytes || strings.Contains(long.Error(), "\n") {
 		t.Errorf("%d bytes: %q", n, long)
 	}
 }
 
 func TestSeveralOfFew(t *testing.T) {
-	if err := Several("things", nil); err != nil {
+	if err := JoinErrors("things", nil); err != nil {
 		t.Errorf("nothing is %v", err)
 	}
-	if err := Several("things", []error{nil, nil}); err != nil {
+	if err := JoinErrors("things", []error{nil, nil}); err != nil {
 		t.Errorf("no errors are %v", err)
 	}
 	one := errors.New("one")
-	if err := Several("things", []error{nil, one}); err != one {
+	if err := JoinErrors("things", []error{nil, one}); err != one {
 		t.Errorf("one error is %v", err)
 	}
 }
 
 func TestSameFailure(t *testing.T) {
 	dead := deadAddresses(70)
-	none := Several("addresses, none answers", dead[:64])
-	later := Several("addresses, none answers", dead[5:])
+	none := JoinErrors("addresses, none answers", dead[:64])
+	later := JoinErrors("addresses, none answers", dead[5:])
 	for _, tt := range []struct {
 		name string
 		a, b error
@@ -61,7 +61,7 @@ func TestSameFailure(t *testing.T) {
 		{"the same text", dead[0], errors.New(dead[0].Error()), true},
 		{"another address alone", dead[0], dead[1], false},
 		{"other addresses of many", none, later, true},
-		{"many of another thing", none, Several("SRV targets, none resolves", dead), false},
+		{"many of another thing", none, JoinErrors("SRV targets, none resolves", dead), false},
 		{"one instead of many", none, dead[0], false},
 	} {
 		if got := SameFailure(tt.a, tt.b); got != tt.want {

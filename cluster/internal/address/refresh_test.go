@@ -60,7 +60,7 @@ func TestAgainIsCheap(t *testing.T) {
 		{"10.0.0.5", "", 0},
 		{"0.0.0.0", "10.0.0.9", 0},
 		{"127.0.0.1", "", 0},
-		{"0.0.0.0", "", 10 * maxRoutes},
+		{"0.0.0.0", "", 10 * maxRouteLookups},
 	} {
 		m := newFakeHost(t, "eth0 10.0.0.5", "10.0.0.5")
 		c := Chooser{Bind: netip.MustParseAddr(tt.bind), Advertise: tt.advertise, Host: m}

@@ -199,7 +199,7 @@ func lookupSRV(ctx context.Context, r Resolver, name string) ([]netip.AddrPort, 
 		}
 	}
 	if len(addrs) == 0 {
-		return nil, cmp.Or(Several("SRV targets, none resolves", errs), err)
+		return nil, cmp.Or(JoinErrors("SRV targets, none resolves", errs), err)
 	}
 	return addrs, nil
 }

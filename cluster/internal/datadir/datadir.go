@@ -76,9 +76,9 @@ type Peer struct {
 	Absent   time.Duration // how long this peer ran without seeing it; Save rounds it down to seconds
 }
 
-// Bound returns a copy of peers without invalid entries, limited to MaxPeers in all and MaxAbsent
+// LimitPeers returns a copy of peers without invalid entries, limited to MaxPeers in all and MaxAbsent
 // absent ones. It drops the longest absent peers first.
-func Bound(peers []Peer) []Peer {
+func LimitPeers(peers []Peer) []Peer {
 	out := slices.DeleteFunc(slices.Clone(peers), func(p Peer) bool { return !p.valid() })
 	slices.SortStableFunc(out, func(a, b Peer) int { return cmp.Compare(a.Absent, b.Absent) })
 	present := slices.IndexFunc(out, func(p Peer) bool { return p.Absent > 0 })

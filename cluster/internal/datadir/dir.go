@@ -24,14 +24,14 @@ type Dir struct {
 	path   string // path of members.json; empty if nothing is stored
 	exists bool   // the directory exists
 
-	mu          sync.Mutex
-	replaceable bool // false if path has a damaged file that could not be moved aside
+	mu           sync.Mutex
+	mayOverwrite bool // false if path has a damaged file that could not be moved aside
 }
 
 // Open creates the directory dir if it is missing. If dir is "", nothing is stored. It
 // fails only if dir can never become a directory; Save reports other problems.
 func Open(fsys FS, dir string) (*Dir, error) {
-	d := &Dir{fs: fsys, replaceable: true}
+	d := &Dir{fs: fsys, mayOverwrite: true}
 	if dir == "" {
 		return d, nil
 	}
@@ -56,13 +56,13 @@ func (d *Dir) Load() (c Contents, warning, fix string) {
 	case errors.Is(err, fs.ErrNotExist):
 		return Contents{}, "", ""
 	case err != nil:
-		warning, fix = d.setAside(fmt.Errorf("cannot be read: %w", cause(err)))
+		warning, fix = d.quarantine(fmt.Errorf("cannot be read: %w", syscallError(err)))
 		return Contents{}, warning, fix
 	}
 	c, skipped, err := decode(data)
 	switch {
 	case err != nil:
-		warning, fix = d.setAside(err)
+		warning, fix = d.quarantine(err)
 	case skipped > 0:
 		warning = fmt.Sprintf("%s: %d entries are invalid and were skipped", d.path, skipped)
 		fix = "nothing to do if their members are seen again"
@@ -83,18 +83,18 @@ func (d *Dir) Save(c Contents) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err := d.replace(data); err != nil {
-		return &fs.PathError{Op: "write", Path: d.path, Err: cause(err)}
+		return &fs.PathError{Op: "write", Path: d.path, Err: syscallError(err)}
 	}
 	return nil
 }
 
 // replace writes the file. The caller holds d.mu.
 func (d *Dir) replace(data []byte) error {
-	if !d.replaceable {
-		if _, err := d.rotate(); err != nil {
+	if !d.mayOverwrite {
+		if _, err := d.rotateDamaged(); err != nil {
 			return err
 		}
-		d.replaceable = true
+		d.mayOverwrite = true
 	}
 	err := d.fs.WriteFile(d.path, data)
 	if errors.Is(err, fs.ErrNotExist) { // the directory could not be created in Open, or was removed since
@@ -105,39 +105,39 @@ func (d *Dir) replace(data []byte) error {
 	return err
 }
 
-// ErrHangs is reported for a write that does not return.
-var ErrHangs = errors.New("the disk does not answer")
+// ErrWriteHung is reported for a write that does not return.
+var ErrWriteHung = errors.New("the disk does not answer")
 
-// Fix returns advice for an operator on an error of Save.
-func Fix(err error) string {
+// FixHint returns advice for an operator on an error of Save.
+func FixHint(err error) string {
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return "free space on its file system"
-	case errors.Is(err, ErrHangs):
+	case errors.Is(err, ErrWriteHung):
 		return "check the disk or mount of the data dir"
 	}
 	return cmp.Or(sandbox.WriteHint(err), "make it a directory that this process may write to, or name another with --data-dir")
 }
 
-const untilRestart = "; this warning stays until this peer restarts"
+const untilRestartNote = "; this warning stays until this peer restarts"
 
-// setAside renames the file, which is unusable because of the error why. It returns a warning and
+// quarantine renames the file, which is unusable because of the error why. It returns a warning and
 // advice for an operator.
-func (d *Dir) setAside(why error) (warning, fix string) {
+func (d *Dir) quarantine(why error) (warning, fix string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	warning = fmt.Sprintf("%s %v: this peer has forgotten its members and finds the cluster by its seeds", d.path, why)
-	kept, err := d.rotate()
+	kept, err := d.rotateDamaged()
 	if err != nil {
-		d.replaceable = false
-		return fmt.Sprintf("%s; it could not be renamed (%v)", warning, cause(err)), "move it away, or make the directory writable" + untilRestart
+		d.mayOverwrite = false
+		return fmt.Sprintf("%s; it could not be renamed (%v)", warning, syscallError(err)), "move it away, or make the directory writable" + untilRestartNote
 	}
-	return fmt.Sprintf("%s; it is kept as %s", warning, kept), "delete that file when it is no longer needed" + untilRestart
+	return fmt.Sprintf("%s; it is kept as %s", warning, kept), "delete that file when it is no longer needed" + untilRestartNote
 }
 
-// rotate renames the file to members.json.bad, after shifting older damaged files to .bad.1 and
+// rotateDamaged renames the file to members.json.bad, after shifting older damaged files to .bad.1 and
 // so on. It returns the new path. The caller holds d.mu.
-func (d *Dir) rotate() (string, error) {
+func (d *Dir) rotateDamaged() (string, error) {
 	name := func(i int) string {
 		if i == 0 {
 			return d.path + ".bad"
@@ -155,9 +155,9 @@ func (d *Dir) rotate() (string, error) {
 	return name(0), nil
 }
 
-// cause returns the system's error without file names, which may be those of temporary
+// syscallError returns the system's error without file names, which may be those of temporary
 // files.
-func cause(err error) error {
+func syscallError(err error) error {
 	if errno := syscall.Errno(0); errors.As(err, &errno) {
 		return errno
 	}

@@ -155,7 +155,7 @@ func TestDirSetsABadFileAside(t *testing.T) {
 		{"edited", strings.Replace(string(good), "10.0.0.1", "10.0.0.9", 1), "checksum", "delete that file"},
 		{"no version", strings.Replace(string(good), `"version": 2`, `"version": 0`, 1), "no version", "delete that file"},
 		{"version edited", strings.Replace(string(good), `"version": 2`, `"version": 7`, 1), "checksum", "delete that file"},
-		{"huge", strings.Repeat(" ", maxBytes) + string(good), "is damaged", "delete that file"},
+		{"huge", strings.Repeat(" ", maxFileBytes) + string(good), "is damaged", "delete that file"},
 		{"other", `[1,2,3]`, "is damaged", "delete that file"},
 		{"zeroes", strings.Repeat("\x00", 4096), "is damaged", "delete that file"},
 	}
@@ -302,7 +302,7 @@ func TestDirRunsOnWhenTheDiskDoesNot(t *testing.T) {
 			if want := fmt.Sprintf("write %s/members.json: %v", dir, tt.fault.write); !errors.Is(err, tt.fault.write) || err.Error() != want {
 				t.Errorf("save: %v, want %s", err, want)
 			}
-			if fix := Fix(err); !strings.Contains(fix, tt.fix) {
+			if fix := FixHint(err); !strings.Contains(fix, tt.fix) {
 				t.Errorf("fix %q, want %q in it", fix, tt.fix)
 			}
 			mustHold(t, dir, sample())
@@ -404,14 +404,14 @@ func FuzzDecode(f *testing.F) {
 				t.Fatalf("what was read cannot be written: %v", err)
 			}
 			second, skipped, err := decode(again)
-			if err != nil || skipped != 0 || len(second.Peers) != len(Bound(r.Peers)) || second.Self != r.Self {
+			if err != nil || skipped != 0 || len(second.Peers) != len(LimitPeers(r.Peers)) || second.Self != r.Self {
 				t.Fatalf("what was written cannot be read: %d skipped, %v", skipped, err)
 			}
 		}
 		check(data)
 		// With the right checksum, so that the payload's own decoder is met.
-		if sum, err := checksum(version, data); err == nil {
-			check(fmt.Appendf(nil, `{"version":%d,"checksum":%q,"payload":%s}`, version, sum, data))
+		if sum, err := checksum(formatVersion, data); err == nil {
+			check(fmt.Appendf(nil, `{"version":%d,"checksum":%q,"payload":%s}`, formatVersion, sum, data))
 		}
 	})
 }

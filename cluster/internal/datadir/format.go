@@ -15,21 +15,21 @@ import (
 )
 
 const (
-	version  = 2
-	maxBytes = 16 << 20 // twice the size of MaxPeers peers with the longest names
+	formatVersion = 2
+	maxFileBytes  = 16 << 20 // twice the size of MaxPeers peers with the longest names
 )
 
 var errDamaged = errors.New("is damaged")
 
-// file is the top-level JSON object of members.json. See the package documentation.
-type file struct {
+// fileJSON is the top-level JSON object of members.json. See the package documentation.
+type fileJSON struct {
 	Version  int             `json:"version"`
 	Checksum string          `json:"checksum"`
 	Payload  json.RawMessage `json:"payload"`
 }
 
-// entry is a peer in the payload.
-type entry struct {
+// peerJSON is a peer in the payload.
+type peerJSON struct {
 	Name     string `json:"name"`
 	Instance string `json:"instance"`
 	Addr     string `json:"addr"`
@@ -39,7 +39,7 @@ type entry struct {
 
 // encode returns c as a file with one peer on each line, sorted by name.
 func encode(c Contents) ([]byte, error) {
-	peers := Bound(c.Peers)
+	peers := LimitPeers(c.Peers)
 	slices.SortFunc(peers, func(a, b Peer) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Instance, b.Instance))
 	})
@@ -54,7 +54,7 @@ func encode(c Contents) ([]byte, error) {
 	}
 	b.WriteString("\n    \"peers\": [")
 	for i, p := range peers {
-		line, err := json.Marshal(entry{
+		line, err := json.Marshal(peerJSON{
 			Name:     p.Name,
 			Instance: fmt.Sprintf("%016x", p.Instance),
 			Addr:     p.Addr.String(),
@@ -71,20 +71,20 @@ func encode(c Contents) ([]byte, error) {
 	}
 	b.WriteString("\n    ]\n  }")
 
-	sum, err := checksum(version, b.Bytes())
+	sum, err := checksum(formatVersion, b.Bytes())
 	if err != nil {
 		return nil, err
 	}
-	return fmt.Appendf(nil, "{\n  \"version\": %d,\n  \"checksum\": %q,\n  \"payload\": %s\n}\n", version, sum, b.Bytes()), nil
+	return fmt.Appendf(nil, "{\n  \"version\": %d,\n  \"checksum\": %q,\n  \"payload\": %s\n}\n", formatVersion, sum, b.Bytes()), nil
 }
 
 // decode parses a file of any version. skipped counts the peers that this version cannot
 // read, or that exceed MaxPeers.
 func decode(data []byte) (c Contents, skipped int, err error) {
-	if len(data) > maxBytes {
-		return Contents{}, 0, fmt.Errorf("%w (%d bytes, %d is the most)", errDamaged, len(data), maxBytes)
+	if len(data) > maxFileBytes {
+		return Contents{}, 0, fmt.Errorf("%w (%d bytes, %d is the most)", errDamaged, len(data), maxFileBytes)
 	}
-	var f file
+	var f fileJSON
 	if err := json.Unmarshal(data, &f); err != nil {
 		return Contents{}, 0, fmt.Errorf("%w (%v)", errDamaged, err)
 	}
@@ -106,7 +106,7 @@ func decode(data []byte) (c Contents, skipped int, err error) {
 	c.Self = decodeInstance(payload.Self)
 	c.Prev = decodeInstance(payload.Prev)
 	for _, raw := range payload.Peers {
-		var e entry
+		var e peerJSON
 		if json.Unmarshal(raw, &e) != nil {
 			skipped++
 			continue
@@ -122,7 +122,7 @@ func decode(data []byte) (c Contents, skipped int, err error) {
 }
 
 // peer returns e as a Peer; ok is false if it is not valid.
-func (e entry) peer() (Peer, bool) {
+func (e peerJSON) peer() (Peer, bool) {
 	inst, ok := parseInstance(e.Instance)
 	addr, err := netip.ParseAddrPort(e.Addr)
 	const maxAbsentSeconds = int64(1<<63-1) / int64(time.Second)

@@ -99,7 +99,7 @@ func TestBound(t *testing.T) {
 	add(1500, func(i int) time.Duration { return time.Duration(1500-i) * time.Minute }) // the first ones longest
 	add(3000, func(int) time.Duration { return 0 })
 	before := slices.Clone(peers)
-	got := names(Bound(peers))
+	got := names(LimitPeers(peers))
 	want := names(peers[500:])
 	if !slices.Equal(got, want) {
 		t.Errorf("kept %d peers from %s on, want %d from %s on", len(got), got[0], len(want), want[0])
@@ -111,12 +111,12 @@ func TestBound(t *testing.T) {
 	peers = nil
 	add(MaxAbsent, func(int) time.Duration { return time.Second })
 	add(MaxPeers, func(int) time.Duration { return 0 })
-	for _, p := range Bound(peers) {
+	for _, p := range LimitPeers(peers) {
 		if p.Absent > 0 {
 			t.Fatalf("%s is absent and kept instead of one who is present", p.Name)
 		}
 	}
-	if got := Bound([]Peer{{Name: "no address", Instance: 1}}); len(got) != 0 {
+	if got := LimitPeers([]Peer{{Name: "no address", Instance: 1}}); len(got) != 0 {
 		t.Errorf("kept %+v", got)
 	}
 }
@@ -136,7 +136,7 @@ func TestFormatFitsItsBounds(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Logf("%d bytes for %d peers", len(data), MaxPeers)
-	if len(data) > maxBytes {
+	if len(data) > maxFileBytes {
 		t.Errorf("%d bytes, more than decode reads", len(data))
 	}
 	if got, skipped, err := decode(data); err != nil || skipped != 0 || len(got.Peers) != MaxPeers {

@@ -47,7 +47,7 @@ func (osFS) WriteFile(name string, data []byte) error {
 	if err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
-	keepOwner(name, f)
+	preserveOwner(name, f)
 	_, err = f.Write(data)
 	if err == nil {
 		err = f.Sync()

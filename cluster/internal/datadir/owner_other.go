@@ -4,5 +4,5 @@ package datadir
 
 import "os"
 
-// keepOwner does nothing: on this system a new file inherits its permissions from the directory.
-func keepOwner(string, *os.File) {}
+// preserveOwner does nothing: on this system a new file inherits its permissions from the directory.
+func preserveOwner(string, *os.File) {}

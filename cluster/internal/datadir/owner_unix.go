@@ -8,11 +8,11 @@ import (
 	"syscall"
 )
 
-// keepOwner gives f, which will replace the file name, the owner of that file, or of its
+// preserveOwner gives f, which will replace the file name, the owner of that file, or of its
 // directory if the file does not exist. It acts only as root, so that an agent that is run once
 // as root leaves files that the agent's usual user can read. If chown fails, as on some network
 // file systems, f is unchanged.
-func keepOwner(name string, f *os.File) {
+func preserveOwner(name string, f *os.File) {
 	if os.Geteuid() != 0 {
 		return
 	}

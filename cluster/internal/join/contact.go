@@ -42,9 +42,9 @@ func (j *Joiner) contactAll(addrs []netip.AddrPort) error {
 	slots := make(chan struct{}, maxSeedDials)
 	for i, a := range addrs {
 		switch {
-		case j.host.IsSelf(a):
+		case j.local.IsSelf(a):
 			errs[i] = ErrSelf
-		case !j.host.IsMember(a, core.Alive):
+		case !j.local.HasMemberAt(a, core.Alive):
 			wg.Go(func() {
 				slots <- struct{}{}
 				release := sync.OnceFunc(func() { <-slots })
@@ -61,16 +61,16 @@ func (j *Joiner) contactAll(addrs []netip.AddrPort) error {
 	if others := slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return errors.Is(err, ErrSelf) }); len(others) > 0 {
 		errs = others
 	}
-	return address.Several("addresses, none answers", errs)
+	return address.JoinErrors("addresses, none answers", errs)
 }
 
-// ContactLater exchanges tables with contact in the background. It drops the request if
+// ContactAsync exchanges tables with contact in the background. It drops the request if
 // maxContacts exchanges are running; the core asks again if it still needs the exchange.
-func (j *Joiner) ContactLater(contact core.PushPull) {
+func (j *Joiner) ContactAsync(contact core.PushPull) {
 	addr := contact.Addr
 	j.mu.Lock()
 	_, busy := j.contacting[addr]
-	if busy || len(j.contacting) >= maxContacts || j.host.IsSelf(addr) {
+	if busy || len(j.contacting) >= maxContacts || j.local.IsSelf(addr) {
 		j.mu.Unlock()
 		return
 	}
@@ -81,14 +81,14 @@ func (j *Joiner) ContactLater(contact core.PushPull) {
 		defer j.mu.Unlock()
 		delete(j.contacting, addr)
 	}
-	started := j.host.Spawn(func() {
+	started := j.local.Spawn(func() {
 		defer done()
-		err := j.identify(contact)
+		err := j.verifySameCluster(contact)
 		if err == nil {
 			err = j.exchange(addr)
 		}
 		if err != nil {
-			j.host.Logger().Debug("failed to exchange member tables", "addr", addr.String(), "err", err)
+			j.local.Logger().Debug("failed to exchange member tables", "addr", addr.String(), "err", err)
 		}
 	})
 	if !started {
@@ -96,12 +96,12 @@ func (j *Joiner) ContactLater(contact core.PushPull) {
 	}
 }
 
-// identify checks that the peer at the address of a lost member belongs to this cluster.
-func (j *Joiner) identify(contact core.PushPull) error {
+// verifySameCluster checks that the peer at the address of a lost member belongs to this cluster.
+func (j *Joiner) verifySameCluster(contact core.PushPull) error {
 	if contact.LostName == "" {
 		return nil
 	}
-	err := j.host.Identify(contact)
+	err := j.local.VerifySameCluster(contact)
 	if errors.Is(err, ErrUnrelated) {
 		// A seed is trusted without this check, but its name may resolve to another address by
 		// now. So retry the seed instead of joining the address.
@@ -120,7 +120,7 @@ func (j *Joiner) logUnrelated(contact core.PushPull) {
 	}
 	j.mu.Unlock()
 	if first {
-		j.host.Logger().Info("an unknown peer has the address of a lost member, and is joined only if that is a seed",
+		j.local.Logger().Info("an unknown peer has the address of a lost member, and is joined only if that is a seed",
 			"member", contact.LostName, "addr", contact.Addr.String(), "fix", "if it belongs to this cluster, run peer join "+contact.Addr.String())
 	}
 }
@@ -135,12 +135,12 @@ func (j *Joiner) recordMismatch(err error) error {
 
 // exchange exchanges tables with the peer at addr.
 func (j *Joiner) exchange(addr netip.AddrPort) error {
-	if j.host.IsLeaving() {
+	if j.local.IsLeaving() {
 		return j.cfg.ErrClosed
 	}
 	j.exchanges.Add(1)
 	defer j.exchanges.Add(-1)
-	return j.recordMismatch(j.host.Exchange(addr))
+	return j.recordMismatch(j.local.Exchange(addr))
 }
 
 // Exchanging reports whether an exchange of tables is in progress.
@@ -152,10 +152,10 @@ type mismatch struct {
 	at time.Time
 }
 
-// Misfit returns a recent refusal that shows that this peer has the wrong gossip key or cluster
+// RecentMismatch returns a recent refusal that shows that this peer has the wrong gossip key or cluster
 // label, or nil if there is none. If this peer sees other members, the refusing peer is taken to
 // be the misconfigured one, unless that peer has a key and this one has none.
-func (j *Joiner) Misfit(hasKey bool) *port.MismatchError {
+func (j *Joiner) RecentMismatch(hasKey bool) *port.MismatchError {
 	m := j.lastMismatch.Load()
 	if m == nil || time.Since(m.at) > mismatchWarningTTL {
 		return nil
@@ -169,7 +169,7 @@ func (j *Joiner) Misfit(hasKey bool) *port.MismatchError {
 
 // Join resolves seed and exchanges tables once with the peers at its addresses.
 func (j *Joiner) Join(ctx context.Context, seed string) error {
-	if j.host.IsLeaving() {
+	if j.local.IsLeaving() {
 		return j.cfg.ErrClosed
 	}
 	s, err := address.ParseSeed(seed, address.DefaultPort)

@@ -20,23 +20,23 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-// Host gives a Joiner access to the local peer. Its methods are called from many goroutines.
-type Host interface {
+// LocalPeer gives a Joiner access to the local peer. Its methods are called from many goroutines.
+type LocalPeer interface {
 	// OthersAlive counts the other members that are alive.
 	OthersAlive() int
-	// IsMember reports whether another member in the given state has the address addr.
-	IsMember(addr netip.AddrPort, state core.State) bool
+	// HasMemberAt reports whether another member in the given state has the address addr.
+	HasMemberAt(addr netip.AddrPort, state core.State) bool
 	// IsSelf reports whether addr is known to lead to this peer.
 	IsSelf(addr netip.AddrPort) bool
 	// IsLeaving reports whether this peer is leaving or closed.
 	IsLeaving() bool
 
-	// CheckAddress updates this peer's advertised address before a seed is contacted. seedChanged
+	// RefreshAddress updates this peer's advertised address before a seed is contacted. seedChanged
 	// is true if the seed has new addresses.
-	CheckAddress(seedChanged bool)
-	// Identify returns nil if the peer at the address of a lost member belongs to this cluster,
+	RefreshAddress(seedChanged bool)
+	// VerifySameCluster returns nil if the peer at the address of a lost member belongs to this cluster,
 	// and ErrUnrelated if it does not. It does not change the remote peer's state.
-	Identify(t core.PushPull) error
+	VerifySameCluster(t core.PushPull) error
 	// Exchange exchanges tables with the peer at addr. It returns ErrSelf if that is this peer.
 	Exchange(addr netip.AddrPort) error
 
@@ -59,8 +59,8 @@ type Config struct {
 
 // Joiner starts the exchanges of one peer. It is safe for concurrent use.
 type Joiner struct {
-	host Host
-	cfg  Config
+	local LocalPeer
+	cfg   Config
 
 	seeds        *seedList
 	exchanges    atomic.Int32 // number of exchanges in progress
@@ -72,8 +72,8 @@ type Joiner struct {
 }
 
 // New returns a Joiner. It tries no seed before FollowSeeds.
-func New(host Host, cfg Config) *Joiner {
-	return &Joiner{host: host, cfg: cfg, seeds: newSeedList(cfg.Seeds), contacting: map[netip.AddrPort]struct{}{}}
+func New(local LocalPeer, cfg Config) *Joiner {
+	return &Joiner{local: local, cfg: cfg, seeds: newSeedList(cfg.Seeds), contacting: map[netip.AddrPort]struct{}{}}
 }
 
-func (j *Joiner) alone() bool { return j.host.OthersAlive() == 0 }
+func (j *Joiner) alone() bool { return j.local.OthersAlive() == 0 }

@@ -30,14 +30,14 @@ type fakeHost struct {
 	exchanged []netip.AddrPort
 }
 
-func (*fakeHost) OthersAlive() int                         { return 3 }
-func (*fakeHost) IsMember(netip.AddrPort, core.State) bool { return false }
-func (*fakeHost) IsSelf(netip.AddrPort) bool               { return false }
-func (*fakeHost) IsLeaving() bool                          { return false }
-func (*fakeHost) CheckAddress(bool)                        {}
-func (*fakeHost) Identify(core.PushPull) error             { return ErrUnrelated }
-func (*fakeHost) Context() context.Context                 { return context.Background() }
-func (*fakeHost) Logger() hclog.Logger                     { return hclog.NewNullLogger() }
+func (*fakeHost) OthersAlive() int                            { return 3 }
+func (*fakeHost) HasMemberAt(netip.AddrPort, core.State) bool { return false }
+func (*fakeHost) IsSelf(netip.AddrPort) bool                  { return false }
+func (*fakeHost) IsLeaving() bool                             { return false }
+func (*fakeHost) RefreshAddress(bool)                         {}
+func (*fakeHost) VerifySameCluster(core.PushPull) error       { return ErrUnrelated }
+func (*fakeHost) Context() context.Context                    { return context.Background() }
+func (*fakeHost) Logger() hclog.Logger                        { return hclog.NewNullLogger() }
 
 func (h *fakeHost) Spawn(f func()) bool {
 	h.wg.Go(f)
@@ -64,7 +64,7 @@ func (h *fakeHost) after(d time.Duration) []netip.AddrPort {
 
 func TestWhenASeedThatAnsweredIsTriedAgain(t *testing.T) {
 	lost := func(addr netip.AddrPort) func(*Joiner) {
-		return func(j *Joiner) { j.ContactLater(core.PushPull{Addr: addr, LostName: "a"}) }
+		return func(j *Joiner) { j.ContactAsync(core.PushPull{Addr: addr, LostName: "a"}) }
 	}
 	for _, tt := range []struct {
 		why   string
@@ -75,9 +75,9 @@ func TestWhenASeedThatAnsweredIsTriedAgain(t *testing.T) {
 		{"after seedRecheck", func(*Joiner) {}, seedRecheckInterval * 5 / 4, true},
 		{"an unrelated peer has its address", lost(seedAddr), 0, true},
 		{"an unrelated peer has another address", lost(otherAddr), 20 * time.Second, false},
-		{"its member has left", func(j *Joiner) { j.Left(seedAddr) }, 3 * time.Second, true},
-		{"its member has just left", func(j *Joiner) { j.Left(seedAddr) }, 900 * time.Millisecond, false},
-		{"another member has left", func(j *Joiner) { j.Left(otherAddr) }, 20 * time.Second, false},
+		{"its member has left", func(j *Joiner) { j.MemberLeft(seedAddr) }, 3 * time.Second, true},
+		{"its member has just left", func(j *Joiner) { j.MemberLeft(seedAddr) }, 900 * time.Millisecond, false},
+		{"another member has left", func(j *Joiner) { j.MemberLeft(otherAddr) }, 20 * time.Second, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			seed, err := address.ParseSeed(seedAddr.String(), address.DefaultPort)
@@ -89,7 +89,7 @@ func TestWhenASeedThatAnsweredIsTriedAgain(t *testing.T) {
 			defer h.wg.Wait()
 			defer close(closing)
 			j := New(h, Config{Seeds: []address.Seed{seed}, Now: time.Now, Closing: closing, ErrClosed: errors.New("closed")})
-			h.Spawn(j.FollowSeeds)
+			h.Spawn(j.RunSeedLoop)
 			if got := h.after(0); len(got) != 1 {
 				t.Fatalf("exchanges %v at the start, want one", got)
 			}

@@ -25,8 +25,8 @@ const (
 	seedRecheckInterval  = 30 * time.Second       // for a seed that answered; its name may resolve to other peers later
 )
 
-// errNotTried means that a seed was skipped. The result of its previous try is kept.
-var errNotTried = errors.New("the member at this address is suspect")
+// errSeedSkipped means that a seed was skipped. The result of its previous try is kept.
+var errSeedSkipped = errors.New("the member at this address is suspect")
 
 // SeedStat is the state of one configured seed.
 type SeedStat struct {
@@ -55,7 +55,7 @@ type seedState struct {
 	lastOK   time.Time
 	lastErr  error
 
-	unlogged bool // lastErr is new and not logged yet
+	errUnlogged bool // lastErr is new and not logged yet
 }
 
 func newSeedList(seeds []address.Seed) *seedList {
@@ -111,7 +111,7 @@ func (l *seedList) resolve(ctx context.Context, s *seedState, r address.Resolver
 
 // SetSeeds replaces the seeds. New ones are tried at once, and the others keep their state.
 func (j *Joiner) SetSeeds(seeds []address.Seed) {
-	defer j.Kick()
+	defer j.WakeSeedLoop()
 	l := j.seeds
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -134,8 +134,8 @@ func (l *seedList) hasRemoteSeed() bool {
 	return slices.ContainsFunc(l.list, func(s *seedState) bool { return !s.isSelf() })
 }
 
-// Kick makes FollowSeeds look for seeds that are due.
-func (j *Joiner) Kick() {
+// WakeSeedLoop makes FollowSeeds look for seeds that are due.
+func (j *Joiner) WakeSeedLoop() {
 	select {
 	case j.seeds.wake <- struct{}{}:
 	default:
@@ -158,8 +158,8 @@ func (j *Joiner) Seeds() (out []SeedStat) {
 	return out
 }
 
-// FollowSeeds tries the seeds that are due until this peer leaves or closes.
-func (j *Joiner) FollowSeeds() {
+// RunSeedLoop tries the seeds that are due until this peer leaves or closes.
+func (j *Joiner) RunSeedLoop() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -190,19 +190,19 @@ func (j *Joiner) logFailedSeeds() {
 	var first error
 	for _, s := range l.list {
 		hidden := s.isSelf() && l.hasRemoteSeed() // all hosts may have the same list
-		if s.unlogged && !hidden {
+		if s.errUnlogged && !hidden {
 			failed = append(failed, s.seed.String())
 			first = cmp.Or(first, s.lastErr)
 		}
-		s.unlogged = false
+		s.errUnlogged = false
 	}
 	l.mu.Unlock()
 	switch n := len(failed); n {
 	case 0:
 	case 1:
-		j.host.Logger().Warn("seed does not answer; retrying", "seed", failed[0], "err", first)
+		j.local.Logger().Warn("seed does not answer; retrying", "seed", failed[0], "err", first)
 	default:
-		j.host.Logger().Warn("seeds do not answer; retrying", "count", n, "seeds", strings.Join(failed[:min(3, n)], ", "), "err", first)
+		j.local.Logger().Warn("seeds do not answer; retrying", "count", n, "seeds", strings.Join(failed[:min(3, n)], ", "), "err", first)
 	}
 }
 
@@ -225,10 +225,10 @@ func (j *Joiner) tryDueSeeds(now time.Time) time.Duration {
 			continue
 		}
 		s.inFlight = true
-		j.host.Spawn(func() {
+		j.local.Spawn(func() {
 			err := j.trySeed(s)
 			j.recordTry(s, err)
-			j.Kick()
+			j.WakeSeedLoop()
 		})
 	}
 	return wait
@@ -236,14 +236,14 @@ func (j *Joiner) tryDueSeeds(now time.Time) time.Duration {
 
 // maxBackoff returns the longest time between two tries of a seed that does not answer.
 func (j *Joiner) maxBackoff() time.Duration {
-	return min(max(seedMaxBackoff, time.Duration(j.host.OthersAlive())*seedBackoffPerMember), seedRecheckInterval)
+	return min(max(seedMaxBackoff, time.Duration(j.local.OthersAlive())*seedBackoffPerMember), seedRecheckInterval)
 }
 
-// Left must be called when the member at addr has left. No member searches for a member that
+// MemberLeft must be called when the member at addr has left. No member searches for a member that
 // left, and the first host of a cluster has no seed to rejoin through after a restart. So a seed
 // that resolves only to addr is retried before seedRecheckInterval. Each member picks a random
 // delay, whose minimum is longer than an ordinary restart.
-func (j *Joiner) Left(addr netip.AddrPort) {
+func (j *Joiner) MemberLeft(addr netip.AddrPort) {
 	only := func(s *seedState) bool { return len(s.addrs) == 1 && s.addrs[0] == addr }
 	j.scheduleWithin(seedMaxBackoff/2+rand.N(j.maxBackoff()), only)
 }
@@ -256,7 +256,7 @@ func (j *Joiner) scheduleWithin(wait time.Duration, match func(*seedState) bool)
 	for _, s := range j.seeds.list {
 		if match(s) && s.nextTry.After(at) {
 			s.nextTry = at
-			j.Kick()
+			j.WakeSeedLoop()
 		}
 	}
 }
@@ -267,7 +267,7 @@ func (j *Joiner) recordTry(s *seedState, err error) {
 	l := j.seeds
 	l.mu.Lock()
 	now := time.Now()
-	if errors.Is(err, errNotTried) {
+	if errors.Is(err, errSeedSkipped) {
 		s.inFlight = false
 		s.nextTry = now.Add(jitter(limit))
 		l.mu.Unlock()
@@ -286,16 +286,16 @@ func (j *Joiner) recordTry(s *seedState, err error) {
 		s.nextTry = now.Add(jitter(s.backoff))
 	}
 	changed = changed && !errors.Is(err, j.cfg.ErrClosed)
-	needsLog := changed || s.unlogged
-	s.unlogged = err != nil && needsLog
-	startLogger := s.unlogged && !l.logging
+	needsLog := changed || s.errUnlogged
+	s.errUnlogged = err != nil && needsLog
+	startLogger := s.errUnlogged && !l.logging
 	l.logging = l.logging || startLogger
 	l.mu.Unlock()
 	if startLogger {
-		j.host.Spawn(j.logFailedSeeds)
+		j.local.Spawn(j.logFailedSeeds)
 	}
 	if changed && err == nil {
-		j.host.Logger().Info("seed answered", "seed", s.seed.String())
+		j.local.Logger().Info("seed answered", "seed", s.seed.String())
 	}
 }
 
@@ -306,19 +306,19 @@ func jitter(d time.Duration) time.Duration { return d*3/4 + rand.N(d/2+1) }
 // skips suspect members: if one is short of CPU, an exchange with every member would keep it
 // overloaded.
 func (j *Joiner) trySeed(s *seedState) error {
-	ctx, cancel := context.WithTimeout(j.host.Context(), resolveTimeout)
+	ctx, cancel := context.WithTimeout(j.local.Context(), resolveTimeout)
 	defer cancel()
 	addrs, changed, err := j.seeds.resolve(ctx, s, j.cfg.Resolver)
 	if err != nil {
 		return err
 	}
-	j.host.CheckAddress(changed)
+	j.local.RefreshAddress(changed)
 	if j.alone() {
 		return j.contactAll(addrs)
 	}
-	rest := slices.DeleteFunc(slices.Clone(addrs), func(a netip.AddrPort) bool { return j.host.IsMember(a, core.Suspect) })
-	if len(rest) < len(addrs) && !slices.ContainsFunc(rest, func(a netip.AddrPort) bool { return !j.host.IsSelf(a) }) {
-		return errNotTried
+	rest := slices.DeleteFunc(slices.Clone(addrs), func(a netip.AddrPort) bool { return j.local.HasMemberAt(a, core.Suspect) })
+	if len(rest) < len(addrs) && !slices.ContainsFunc(rest, func(a netip.AddrPort) bool { return !j.local.IsSelf(a) }) {
+		return errSeedSkipped
 	}
 	return j.contactAll(rest)
 }

@@ -42,12 +42,12 @@ func (r Report) firstRefusal() *Outcome {
 }
 
 var (
-	// ErrPlain means that gossip is not encrypted; keys are sent only over encrypted gossip.
-	ErrPlain = errors.New("gossip is not encrypted, so no key can be sent over it: give every host the key file, and install it there with: peer keyring install")
-	// ErrUnknown means that no installed key has the given fingerprint.
-	ErrUnknown = errors.New("no installed key has this fingerprint")
-	// ErrPrimary is returned for an attempt to remove the key that encrypts.
-	ErrPrimary = errors.New("this key encrypts: use another one first")
+	// ErrNotEncrypted means that gossip is not encrypted; keys are sent only over encrypted gossip.
+	ErrNotEncrypted = errors.New("gossip is not encrypted, so no key can be sent over it: give every host the key file, and install it there with: peer keyring install")
+	// ErrUnknownKey means that no installed key has the given fingerprint.
+	ErrUnknownKey = errors.New("no installed key has this fingerprint")
+	// ErrPrimaryKey is returned for an attempt to remove the key that encrypts.
+	ErrPrimaryKey = errors.New("this key encrypts: use another one first")
 	// ErrSwitching means that the cluster is still being switched to encryption.
 	ErrSwitching = errors.New("gossip is just being switched to encryption: wait until status says that it is encrypted")
 )
@@ -84,7 +84,7 @@ func (r *Keyring) Install(ctx context.Context, key []byte) (Report, error) {
 		return Report{}, err
 	}
 	set := r.set.Load()
-	if len(set.keys) == 0 || set.stage != stageStrict {
+	if len(set.keys) == 0 || set.stage != stageStable {
 		return r.switcher.begin(ctx, k)
 	}
 	return r.runCommand(ctx, opInstall, k, 0)
@@ -100,7 +100,7 @@ func (r *Keyring) Use(ctx context.Context, fingerprint string) (Report, error) {
 	}
 	i := set.find(fingerprint)
 	if i < 0 {
-		return Report{}, ErrUnknown
+		return Report{}, ErrUnknownKey
 	}
 	return r.promote(ctx, opUse, set.keys[i].Key, set)
 }
@@ -114,14 +114,14 @@ func (r *Keyring) Remove(ctx context.Context, fingerprint string) (Report, error
 	}
 	switch i := set.find(fingerprint); {
 	case i == 0:
-		return Report{}, ErrPrimary
+		return Report{}, ErrPrimaryKey
 	case i < 0: // this peer lacks the key, but other members may have it
 		all, err := r.List(ctx)
 		if err != nil {
 			return Report{}, err
 		}
 		if !slices.ContainsFunc(all.Members, func(m Outcome) bool { return slices.Contains(m.Keys, fingerprint) }) {
-			return Report{}, ErrUnknown
+			return Report{}, ErrUnknownKey
 		}
 	}
 	return r.runCommand(ctx, opRemove, &Key{fingerprint: fingerprint}, 0)
@@ -188,7 +188,7 @@ func (r *Keyring) promote(ctx context.Context, op operation, k *Key, before *key
 // List asks every member which keys it has. Without encryption it asks only this peer.
 func (r *Keyring) List(ctx context.Context) (Report, error) {
 	set := r.set.Load()
-	if len(set.keys) == 0 || set.stage != stageStrict {
+	if len(set.keys) == 0 || set.stage != stageStable {
 		return Report{Members: []Outcome{r.ownOutcome()}, Absent: r.switcher.membersWithoutKey()}, nil
 	}
 	return r.runCommand(ctx, opList, set.keys[0].Key, 0)
@@ -199,8 +199,8 @@ func (r *Keyring) encryptedSet() (*keySet, error) {
 	set := r.set.Load()
 	switch {
 	case len(set.keys) == 0:
-		return nil, ErrPlain
-	case set.stage != stageStrict:
+		return nil, ErrNotEncrypted
+	case set.stage != stageStable:
 		return nil, ErrSwitching
 	}
 	return set, nil
@@ -260,7 +260,7 @@ func (r *Keyring) nextEpoch(set *keySet) uint64 {
 	r.requester.mu.Lock()
 	defer r.requester.mu.Unlock()
 	millis := uint64(r.cfg.Now().UnixMilli())
-	tieBreaker := r.random() >> (64 - epochRandomBits)
+	tieBreaker := r.randomUint64() >> (64 - epochRandomBits)
 	return max(millis<<epochRandomBits|tieBreaker, set.epoch+1, r.requester.highestEpoch+1)
 }
 
@@ -271,7 +271,7 @@ func (r *Keyring) apply(cmd command) (note string, err error) {
 	}
 	r.changeMu.Lock()
 	defer r.changeMu.Unlock()
-	if cmd.repeated {
+	if cmd.alreadyApplied {
 		return r.persistenceNote(), nil
 	}
 	set := r.set.Load().withoutExpired(r.cfg.Now())
@@ -287,13 +287,13 @@ func (r *Keyring) apply(cmd command) (note string, err error) {
 			return "", err
 		}
 		if set.find(k.fingerprint) < 0 {
-			set = set.withRoom()
+			set = set.withFreeSlot()
 		}
 		if set.find(k.fingerprint) < 0 && len(set.keys) >= maxKeys {
 			return "", fmt.Errorf("refused: it has %d keys, which is the limit: remove old ones", len(set.keys))
 		}
 		if cmd.op == opInstall {
-			next = set.with(k)
+			next = set.withKey(k)
 			installed = k
 		} else {
 			next = set.withPrimary(k, r.cfg.Now().Add(time.Duration(cmd.grace)*time.Second), cmd.op == opRotate)
@@ -302,7 +302,7 @@ func (r *Keyring) apply(cmd command) (note string, err error) {
 		if set.find(string(cmd.key)) == 0 {
 			return "", errors.New("refused: it encrypts with this key")
 		}
-		next = set.without(string(cmd.key))
+		next = set.withoutKey(string(cmd.key))
 	}
 	next = next.clone()
 	next.epoch = cmd.epoch

@@ -42,9 +42,9 @@ func ReadFile(path string) ([][]byte, error) {
 	return keys, nil
 }
 
-// Draw generates a gossip key of 32 bytes from random. It returns the key in base64, as a line
+// Generate generates a gossip key of 32 bytes from random. It returns the key in base64, as a line
 // for ReadFile without the newline.
-func Draw(random io.Reader) (string, error) {
+func Generate(random io.Reader) (string, error) {
 	key, err := generateKey(random)
 	if err != nil {
 		return "", err

@@ -126,7 +126,7 @@ func TestReadFileThatIsNone(t *testing.T) {
 }
 
 func TestDraw(t *testing.T) {
-	key, err := Draw(rand.Reader)
+	key, err := Generate(rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,15 +134,15 @@ func TestDraw(t *testing.T) {
 	if err != nil || len(keys) != 1 || len(keys[0]) != 32 {
 		t.Errorf("read back %d keys, %v", len(keys), err)
 	}
-	other, err := Draw(rand.Reader)
+	other, err := Generate(rand.Reader)
 	if err != nil || other == key {
 		t.Errorf("two keys are the same, or %v", err)
 	}
 	broken := errors.New("no entropy")
-	if _, err := Draw(iotest.ErrReader(broken)); !errors.Is(err, broken) {
+	if _, err := Generate(iotest.ErrReader(broken)); !errors.Is(err, broken) {
 		t.Errorf("%v, want %v", err, broken)
 	}
-	if _, err := Draw(bytes.NewReader(make([]byte, 31))); err == nil {
+	if _, err := Generate(bytes.NewReader(make([]byte, 31))); err == nil {
 		t.Error("made a key of 31 random bytes")
 	}
 }

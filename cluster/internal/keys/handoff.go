@@ -18,29 +18,29 @@ const (
 type handoffs struct {
 	ring *Keyring
 
-	mu      sync.Mutex
-	claimed map[source]time.Time // time of the last handoff per sender, for rate limiting
+	mu          sync.Mutex
+	lastHandoff map[oldKeySender]time.Time // time of the last handoff per sender, for rate limiting
 }
 
-// source is the sender of a message with an old key. Either field may be zero.
-type source struct {
+// oldKeySender is the sender of a message with an old key. Either field may be zero.
+type oldKeySender struct {
 	addr     netip.AddrPort
 	instance uint64
 }
 
-// Stale must be called for each message encrypted with a key that is being replaced. It sends the
+// HandleOldKey must be called for each message encrypted with a key that is being replaced. It sends the
 // new key to the sender in the background, and does not block. fingerprint identifies the old
 // key. from and instance identify the sender, and either may be zero.
-func (r *Keyring) Stale(fingerprint string, from netip.AddrPort, instance uint64) {
-	s := source{from, instance}
-	if !r.handoffs.claim(s) {
+func (r *Keyring) HandleOldKey(fingerprint string, from netip.AddrPort, instance uint64) {
+	s := oldKeySender{from, instance}
+	if !r.handoffs.tryReserve(s) {
 		return
 	}
 	r.spawn(func() {
 		// Retry the lookup: a new member becomes known only after its first message has passed
 		// through this call.
 		for range 3 {
-			if m, ok := r.handoffs.sender(s); ok {
+			if m, ok := r.handoffs.findMember(s); ok {
 				r.handoffs.handOff(m, fingerprint)
 				return
 			}
@@ -48,16 +48,16 @@ func (r *Keyring) Stale(fingerprint string, from netip.AddrPort, instance uint64
 				return
 			}
 		}
-		r.handoffs.unclaim(s)
+		r.handoffs.release(s)
 	})
 }
 
-// sender returns the member that sent a message.
-func (ho *handoffs) sender(s source) (Member, bool) {
+// findMember returns the member that sent a message.
+func (ho *handoffs) findMember(s oldKeySender) (Member, bool) {
 	if s.instance != 0 {
-		return ho.ring.cfg.Members.Instance(s.instance)
+		return ho.ring.cfg.Members.ByInstance(s.instance)
 	}
-	return ho.ring.cfg.Members.At(s.addr)
+	return ho.ring.cfg.Members.ByAddr(s.addr)
 }
 
 // handOff sends m the primary key, encrypted with the old key of this fingerprint.
@@ -72,31 +72,31 @@ func (ho *handoffs) handOff(m Member, fingerprint string) {
 	cmd := command{
 		from: ho.ring.cfg.Members.Self().Instance, epoch: set.epoch, op: opRotate, key: set.keys[0].raw, grace: uint32(graceLeft / time.Second),
 	}
-	if err := ho.ring.cfg.Members.Send(ho.ring.ctx, m, ho.ring.signFrame(oldKey, cmd.encode()), oldKey); err != nil {
+	if err := ho.ring.cfg.Members.SendStream(ho.ring.ctx, m, ho.ring.signFrame(oldKey, cmd.encode()), oldKey); err != nil {
 		ho.ring.cfg.Logger.Debug("failed to send the new gossip key", "member", m.Name, "addr", m.Addr.String(), "err", err)
 		return
 	}
 	ho.ring.cfg.Logger.Info("handed the new gossip key to a member that came with the old one", "member", m.Name, "addr", m.Addr.String(), "key", set.keys[0].fingerprint)
 }
 
-// claim reports whether a handoff to s is allowed now, and if so blocks further ones for
+// tryReserve reports whether a handoff to s is allowed now, and if so blocks further ones for
 // handoffInterval.
-func (ho *handoffs) claim(s source) bool {
+func (ho *handoffs) tryReserve(s oldKeySender) bool {
 	ho.mu.Lock()
 	defer ho.mu.Unlock()
 	now := time.Now()
-	if at, ok := ho.claimed[s]; ok && now.Sub(at) < handoffInterval {
+	if at, ok := ho.lastHandoff[s]; ok && now.Sub(at) < handoffInterval {
 		return false
 	}
-	if len(ho.claimed) > maxHandoffs {
-		clear(ho.claimed)
+	if len(ho.lastHandoff) > maxHandoffs {
+		clear(ho.lastHandoff)
 	}
-	ho.claimed[s] = now
+	ho.lastHandoff[s] = now
 	return true
 }
 
-func (ho *handoffs) unclaim(s source) {
+func (ho *handoffs) release(s oldKeySender) {
 	ho.mu.Lock()
 	defer ho.mu.Unlock()
-	delete(ho.claimed, s)
+	delete(ho.lastHandoff, s)
 }

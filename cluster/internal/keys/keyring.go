@@ -58,17 +58,17 @@ type Members interface {
 	Live() []Member
 	// Absent returns the sorted names of known members that are not alive.
 	Absent() []string
-	// Instance returns the other member with this instance, in any state.
-	Instance(instance uint64) (Member, bool)
-	// At returns the newest other member at addr, in any state.
-	At(addr netip.AddrPort) (Member, bool)
-	// Tell sends frame to each of to as a datagram, which may be lost.
-	Tell(to []Member, frame []byte)
+	// ByInstance returns the other member with this instance, in any state.
+	ByInstance(instance uint64) (Member, bool)
+	// ByAddr returns the newest other member at addr, in any state.
+	ByAddr(addr netip.AddrPort) (Member, bool)
+	// SendDatagram sends frame to each of to as a datagram, which may be lost.
+	SendDatagram(to []Member, frame []byte)
 	// Broadcast gossips frame to all members. It replaces a queued frame with the same owner.
 	Broadcast(owner string, frame []byte)
-	// Send sends frame to one member over a new stream, encrypted with key. Its error
+	// SendStream sends frame to one member over a new stream, encrypted with key. Its error
 	// is meant for an operator.
-	Send(ctx context.Context, to Member, frame []byte, key *Key) error
+	SendStream(ctx context.Context, to Member, frame []byte, key *Key) error
 }
 
 // FS reads and writes the key file. WriteFile replaces it atomically, with mode 0600.
@@ -130,9 +130,9 @@ func New(cfg Config) (*Keyring, error) {
 		replays: replayFilter{windows: map[senderID]*senderWindow{}},
 	}
 	r.requester = requester{ring: r, pending: map[uint64]*pendingCommand{}}
-	r.switcher = switcher{ring: r, progress: map[uint64]progress{}, sealed: map[netip.AddrPort]struct{}{}}
-	r.handoffs = handoffs{ring: r, claimed: map[source]time.Time{}}
-	r.file = keyStore{ring: r, stored: stored}
+	r.switcher = switcher{ring: r, progress: map[uint64]progress{}, encryptingPeers: map[netip.AddrPort]struct{}{}}
+	r.handoffs = handoffs{ring: r, lastHandoff: map[oldKeySender]time.Time{}}
+	r.file = keyStore{ring: r, lastContent: stored}
 	r.set.Store(set)
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r, nil
@@ -184,21 +184,21 @@ type Status struct {
 	Encrypted bool   // plain text is neither sent nor accepted
 	Primary   string // fingerprint of the first key, "" if there is none
 	Switching bool   // gossip is being switched to encryption
-	// Stalled lists the members that have held up the switch for more than 30 s.
-	Stalled []string
-	FileErr error // error of the last write of the key file; nil if it succeeded
+	// LaggingMembers lists the members that have held up the switch for more than 30 s.
+	LaggingMembers []string
+	FileErr        error // error of the last write of the key file; nil if it succeeded
 }
 
 // Status returns the current state.
 func (r *Keyring) Status() Status {
 	set := r.set.Load()
-	s := Status{Primary: r.Primary(), Encrypted: len(set.keys) > 0 && set.stage == stageStrict, Switching: set.stage != stageStrict}
+	s := Status{Primary: r.Primary(), Encrypted: len(set.keys) > 0 && set.stage == stageStable, Switching: set.stage != stageStable}
 	r.mu.Lock()
 	s.FileErr = r.fileErr
 	overdue := time.Since(r.stageStart) > stalledAfter
 	r.mu.Unlock()
 	if s.Switching && overdue {
-		s.Stalled = r.switcher.laggingMembers()
+		s.LaggingMembers = r.switcher.laggingMembers()
 	}
 	return s
 }
@@ -222,7 +222,7 @@ type Cipher = interface {
 // Sends returns the key that encrypts messages to the given address, or nil for plain text.
 func (r *Keyring) Sends(to netip.AddrPort) Cipher {
 	set := r.set.Load()
-	if set.sendKey(r.switcher.isSealed(set, to)) == nil {
+	if set.sendKey(r.switcher.peerEncrypts(set, to)) == nil {
 		return nil
 	}
 	return &set.keys[0] // no copy, because this runs for every packet
@@ -237,8 +237,8 @@ func (r *Keyring) TakesPlain() bool { return r.set.Load().acceptsPlain() }
 func (r *Keyring) Open(from netip.AddrPort, head, sealed, ad []byte) (message []byte, key Cipher, err error) {
 	set := r.set.Load()
 	message, k, err := set.open(head, sealed, ad)
-	if set.stage == stageAccept && from.IsValid() {
-		r.switcher.setSealed(from, err == nil)
+	if set.stage == stageAcceptEncrypted && from.IsValid() {
+		r.switcher.setPeerEncrypts(from, err == nil)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -246,11 +246,11 @@ func (r *Keyring) Open(from netip.AddrPort, head, sealed, ad []byte) (message []
 	return message, k, nil
 }
 
-// Take handles a received frame, which begins with one of the Frame constants. It does not block,
+// HandleFrame handles a received frame, which begins with one of the Frame constants. It does not block,
 // and retains b. The error says why the frame was dropped.
-func (r *Keyring) Take(b []byte) error {
+func (r *Keyring) HandleFrame(b []byte) error {
 	if len(b) == 0 {
-		return errWire
+		return errMalformed
 	}
 	switch b[0] {
 	case FrameCommand:
@@ -260,7 +260,7 @@ func (r *Keyring) Take(b []byte) error {
 	case FrameProgress:
 		return r.switcher.handleProgress(b)
 	}
-	return errWire
+	return errMalformed
 }
 
 // loop removes old keys, advances the switch to encryption and repeats failed writes of the
@@ -276,7 +276,7 @@ func (r *Keyring) loop() {
 		case <-r.changed:
 		case <-t.C:
 		}
-		r.expire()
+		r.removeExpired()
 		r.switcher.advance(time.Now())
 		saved := r.file.retrySave(time.Now())
 		switch {
@@ -296,14 +296,14 @@ func (r *Keyring) idle(now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	hasOldKeys := slices.ContainsFunc(set.keys, func(k keyEntry) bool { return k.Old() })
-	switchOver := set.stage == stageStrict && now.Sub(r.stageStart) > finalAnnounceDuration
+	switchOver := set.stage == stageStable && now.Sub(r.stageStart) > finalAnnounceDuration
 	noSwitch := r.stageStart.IsZero() || switchOver
 	return !hasOldKeys && noSwitch
 }
 
-// expire removes the old keys whose grace period has ended. If they stay in the key file, they
+// removeExpired removes the old keys whose grace period has ended. If they stay in the key file, they
 // are ignored at the next start.
-func (r *Keyring) expire() {
+func (r *Keyring) removeExpired() {
 	r.changeMu.Lock()
 	defer r.changeMu.Unlock()
 	set := r.set.Load()
@@ -311,7 +311,7 @@ func (r *Keyring) expire() {
 	if next.equal(set) {
 		return
 	}
-	if replaced, err := r.file.replaced(); replaced || err != nil {
+	if replaced, err := r.file.wasReplaced(); replaced || err != nil {
 		r.set.Store(next)
 	} else {
 		r.commit(next, nil)
@@ -334,7 +334,7 @@ func (r *Keyring) commit(next *keySet, installed *Key) (note string) {
 	r.set.Store(next)
 	saveErr := r.file.save(next, installed)
 	r.mu.Lock()
-	if next.stage != old.stage || next.stage == stageAccept {
+	if next.stage != old.stage || next.stage == stageAcceptEncrypted {
 		r.stageStart = time.Now()
 	}
 	r.mu.Unlock()
@@ -391,7 +391,7 @@ func (r *Keyring) sleep(d time.Duration) bool {
 	return false
 }
 
-func (r *Keyring) random() uint64 {
+func (r *Keyring) randomUint64() uint64 {
 	var b [8]byte
 	_, _ = io.ReadFull(r.cfg.Rand, b[:])
 	return binary.BigEndian.Uint64(b[:])

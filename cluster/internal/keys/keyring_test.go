@@ -85,7 +85,7 @@ func (p *fakeCluster) deliver(name string, frame []byte) error {
 	if r == nil || away {
 		return errors.New("connection refused")
 	}
-	return r.Take(bytes.Clone(frame))
+	return r.HandleFrame(bytes.Clone(frame))
 }
 
 func (g fakeMembers) others(away bool) (out []Member) {
@@ -117,23 +117,23 @@ func (g fakeMembers) find(fits func(Member) bool) (Member, bool) {
 	return Member{}, false
 }
 
-func (g fakeMembers) Instance(i uint64) (Member, bool) {
+func (g fakeMembers) ByInstance(i uint64) (Member, bool) {
 	return g.find(func(m Member) bool { return m.Instance == i })
 }
 
-func (g fakeMembers) At(a netip.AddrPort) (Member, bool) {
+func (g fakeMembers) ByAddr(a netip.AddrPort) (Member, bool) {
 	return g.find(func(m Member) bool { return m.Addr == a })
 }
 
-func (g fakeMembers) Tell(to []Member, frame []byte) {
+func (g fakeMembers) SendDatagram(to []Member, frame []byte) {
 	for _, m := range to {
 		_ = g.p.deliver(m.Name, frame)
 	}
 }
 
-func (g fakeMembers) Broadcast(_ string, frame []byte) { g.Tell(g.Live(), frame) }
+func (g fakeMembers) Broadcast(_ string, frame []byte) { g.SendDatagram(g.Live(), frame) }
 
-func (g fakeMembers) Send(ctx context.Context, to Member, frame []byte, key *Key) error {
+func (g fakeMembers) SendStream(ctx context.Context, to Member, frame []byte, key *Key) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -226,11 +226,11 @@ func TestCommands(t *testing.T) {
 			"unknown to use":    errOnly(a.Use(ctx, "0123456789abcdef")),
 			"unknown to remove": errOnly(a.Remove(ctx, "0123456789abcdef")),
 		} {
-			if !errors.Is(err, ErrUnknown) {
+			if !errors.Is(err, ErrUnknownKey) {
 				t.Errorf("%s: %v", what, err)
 			}
 		}
-		if err := errOnly(a.Remove(ctx, key(t, 3).fingerprint)); !errors.Is(err, ErrPrimary) {
+		if err := errOnly(a.Remove(ctx, key(t, 3).fingerprint)); !errors.Is(err, ErrPrimaryKey) {
 			t.Errorf("the key in use removed: %v", err)
 		}
 		time.Sleep(time.Hour + 2*time.Second)
@@ -279,9 +279,9 @@ func TestCommandsSayWhoDidNot(t *testing.T) {
 			t.Errorf("%d frames were sent", p.sent)
 		}
 		full := p.rings["b"]
-		full.set.Store(full.set.Load().without(key(t, 1).fingerprint))
+		full.set.Store(full.set.Load().withoutKey(key(t, 1).fingerprint))
 		for i := range maxKeys - 1 {
-			full.set.Store(full.set.Load().with(key(t, byte(100+i))))
+			full.set.Store(full.set.Load().withKey(key(t, byte(100+i))))
 		}
 		r, err = p.rings["a"].Rotate(t.Context(), key(t, 3).raw)
 		if err == nil || !strings.Contains(err.Error(), "b did not take it") || !strings.Contains(formatOutcomes(r), "b!refused: it has") {
@@ -320,7 +320,7 @@ func TestRefusedRotateIsInterrupted(t *testing.T) {
 		p.dead = "c"
 		full := p.rings["b"]
 		for i := range maxKeys - 1 {
-			full.set.Store(full.set.Load().with(key(t, byte(100+i))))
+			full.set.Store(full.set.Load().withKey(key(t, byte(100+i))))
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -408,8 +408,8 @@ func TestRemoveElsewhere(t *testing.T) {
 // A member that was absent is handed the key by the one that hears from it.
 func TestHandoff(t *testing.T) {
 	for how, stale := range map[string]func(r *Keyring){
-		"a datagram": func(r *Keyring) { r.Stale(key(t, 1).fingerprint, member("c").Addr, 0) },
-		"a stream":   func(r *Keyring) { r.Stale(key(t, 1).fingerprint, netip.AddrPort{}, member("c").Instance) },
+		"a datagram": func(r *Keyring) { r.HandleOldKey(key(t, 1).fingerprint, member("c").Addr, 0) },
+		"a stream":   func(r *Keyring) { r.HandleOldKey(key(t, 1).fingerprint, netip.AddrPort{}, member("c").Instance) },
 	} {
 		t.Run(how, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -435,9 +435,9 @@ func TestHandoff(t *testing.T) {
 				time.Sleep(handoffInterval)
 				// By then it has it; whoever is asked with an unknown key sends nothing.
 				before = p.sent
-				p.rings["b"].Stale("0123456789abcdef", member("c").Addr, 0)
-				p.rings["b"].Stale(key(t, 2).fingerprint, member("a").Addr, 0)
-				p.rings["b"].Stale(key(t, 1).fingerprint, member("z").Addr, 0)
+				p.rings["b"].HandleOldKey("0123456789abcdef", member("c").Addr, 0)
+				p.rings["b"].HandleOldKey(key(t, 2).fingerprint, member("a").Addr, 0)
+				p.rings["b"].HandleOldKey(key(t, 1).fingerprint, member("z").Addr, 0)
 				time.Sleep(time.Second)
 				if p.sent != before {
 					t.Errorf("%d frames for nobody", p.sent-before)
@@ -460,7 +460,7 @@ func TestSwitch(t *testing.T) {
 			}
 			return true
 		}
-		if err := errOnly(p.rings["a"].Rotate(t.Context(), nil)); !errors.Is(err, ErrPlain) {
+		if err := errOnly(p.rings["a"].Rotate(t.Context(), nil)); !errors.Is(err, ErrNotEncrypted) {
 			t.Errorf("rotate in plain text: %v", err)
 		}
 		for _, n := range []string{"a", "b"} {
@@ -473,7 +473,7 @@ func TestSwitch(t *testing.T) {
 		if a := p.rings["a"]; a.Status().Encrypted || !a.TakesPlain() || a.Sends(netip.AddrPort{}) != nil {
 			t.Error("encrypted before all have the key")
 		}
-		if got := p.rings["a"].Status().Stalled; !slices.Equal(got, []string{"c"}) {
+		if got := p.rings["a"].Status().LaggingMembers; !slices.Equal(got, []string{"c"}) {
 			t.Errorf("waits for %q, want c", got)
 		}
 		// The wrong key by mistake, and then the right one.
@@ -514,7 +514,7 @@ func TestCommandsAreNotReplayed(t *testing.T) {
 		b := p.rings["b"]
 		do := func(by *Key, cmd command) error {
 			cmd.from = member("a").Instance
-			err := b.Take(b.signFrame(by, cmd.encode()))
+			err := b.HandleFrame(b.signFrame(by, cmd.encode()))
 			synctest.Wait()
 			return err
 		}
@@ -543,7 +543,7 @@ func TestCommandsAreNotReplayed(t *testing.T) {
 		} {
 			before := b.set.Load()
 			err := do(tt.by, tt.cmd)
-			if tt.by.fingerprint != b.Primary() && tt.cmd.epoch != before.epoch && !errors.Is(err, errOldKey) {
+			if tt.by.fingerprint != b.Primary() && tt.cmd.epoch != before.epoch && !errors.Is(err, errNotCurrentKey) {
 				t.Errorf("%s: got %v, want it refused unheard", tt.what, err)
 			}
 			if now := b.set.Load(); !now.equal(before) {
@@ -554,14 +554,14 @@ func TestCommandsAreNotReplayed(t *testing.T) {
 		for i := range frame {
 			bad := slices.Clone(frame)
 			bad[i] ^= 1
-			_ = b.Take(bad)
+			_ = b.HandleFrame(bad)
 		}
 		synctest.Wait()
 		if first() != 3 {
 			t.Error("a command with a flipped bit was obeyed")
 		}
 		for _, bad := range [][]byte{nil, {FrameCommand}, {FrameAnswer}, {'?'}} {
-			if err := b.Take(bad); !errors.Is(err, errWire) {
+			if err := b.HandleFrame(bad); !errors.Is(err, errMalformed) {
 				t.Errorf("%x: %v", bad, err)
 			}
 		}
@@ -575,7 +575,7 @@ func TestAnswersOfOthersDoNotCount(t *testing.T) {
 		q := &pendingCommand{answers: map[uint64]*answer{member("b").Instance: nil}, answered: make(chan struct{}, 1)}
 		id := a.requester.addPending(q)
 		for _, from := range []string{"c", "b"} {
-			if err := a.Take(a.signFrame(key(t, 1), answer{id: id, from: member(from).Instance}.encode())); err != nil {
+			if err := a.HandleFrame(a.signFrame(key(t, 1), answer{id: id, from: member(from).Instance}.encode())); err != nil {
 				t.Error(err)
 			}
 		}
@@ -591,7 +591,7 @@ func TestClose(t *testing.T) {
 		p := newFakeCluster(t, "ab", 1)
 		b := p.rings["b"]
 		cmd := command{from: member("a").Instance, epoch: 100, op: opRotate, key: key(t, 2).raw}
-		_ = b.Take(b.signFrame(key(t, 1), cmd.encode()))
+		_ = b.HandleFrame(b.signFrame(key(t, 1), cmd.encode()))
 		b.Close()
 		b.Close()
 		if got := b.set.Load().keys[0].raw[0]; got != 2 {
@@ -599,8 +599,8 @@ func TestClose(t *testing.T) {
 		}
 		cmd.epoch = 200
 		cmd.key = key(t, 3).raw
-		_ = b.Take(b.signFrame(key(t, 2), cmd.encode()))
-		b.Stale(key(t, 1).fingerprint, member("a").Addr, 0)
+		_ = b.HandleFrame(b.signFrame(key(t, 2), cmd.encode()))
+		b.HandleOldKey(key(t, 1).fingerprint, member("a").Addr, 0)
 		synctest.Wait()
 		if got := b.set.Load().keys[0].raw[0]; got != 2 {
 			t.Errorf("it uses %d: a command after Close was obeyed", got)

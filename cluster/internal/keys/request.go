@@ -43,29 +43,29 @@ func (rq *requester) request(ctx context.Context, cmd command, key *Key, targets
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(rq.ring.ctx, cancel)()
-	q := &pendingCommand{answers: map[uint64]*answer{}, sendErrs: map[uint64]error{}, answered: make(chan struct{}, 1)}
+	pending := &pendingCommand{answers: map[uint64]*answer{}, sendErrs: map[uint64]error{}, answered: make(chan struct{}, 1)}
 	for _, m := range targets {
-		q.answers[m.Instance] = nil
+		pending.answers[m.Instance] = nil
 	}
-	cmd.id = rq.addPending(q)
+	cmd.id = rq.addPending(pending)
 	defer rq.removePending(cmd.id)
 	frame := rq.ring.signFrame(key, cmd.encode())
 
 	var sends sync.WaitGroup
 	slots := make(chan struct{}, maxConcurrentSends)
-	for rest := targets; len(rest) > 0 && ctx.Err() == nil; rest = rq.unanswered(q, targets) {
+	for rest := targets; len(rest) > 0 && ctx.Err() == nil; rest = rq.unanswered(pending, targets) {
 		for _, m := range rest {
 			slots <- struct{}{}
 			sends.Go(func() {
 				free := sync.OnceFunc(func() { <-slots })
 				defer free()
 				defer time.AfterFunc(sendSlotTimeout, free).Stop()
-				rq.recordSend(q, m, rq.ring.cfg.Members.Send(ctx, m, frame, key))
+				rq.recordSend(pending, m, rq.ring.cfg.Members.SendStream(ctx, m, frame, key))
 			})
 		}
-		for again := time.After(resendAfter); len(rq.unanswered(q, targets)) > 0; {
+		for again := time.After(resendAfter); len(rq.unanswered(pending, targets)) > 0; {
 			select {
-			case <-q.answered:
+			case <-pending.answered:
 				continue
 			case <-again:
 			case <-ctx.Done():
@@ -78,33 +78,33 @@ func (rq *requester) request(ctx context.Context, cmd command, key *Key, targets
 	}
 	cancel()
 	sends.Wait()
-	return rq.outcomes(q, cmd.op, targets)
+	return rq.outcomes(pending, cmd.op, targets)
 }
 
 // recordSend records the result of an attempt to send q's command to m.
-func (rq *requester) recordSend(q *pendingCommand, m Member, err error) {
+func (rq *requester) recordSend(pending *pendingCommand, m Member, err error) {
 	rq.mu.Lock()
 	defer rq.mu.Unlock()
-	if _, tried := q.sendErrs[m.Instance]; !tried || err == nil {
-		q.sendErrs[m.Instance] = err
+	if _, tried := pending.sendErrs[m.Instance]; !tried || err == nil {
+		pending.sendErrs[m.Instance] = err
 	}
 }
 
 // outcomes returns the result of the command for each of targets.
-func (rq *requester) outcomes(q *pendingCommand, op operation, targets []Member) (out []Outcome) {
+func (rq *requester) outcomes(pending *pendingCommand, op operation, targets []Member) (out []Outcome) {
 	rq.mu.Lock()
 	defer rq.mu.Unlock()
 	for _, m := range targets {
 		o := Outcome{Name: m.Name, Addr: m.Addr}
-		switch a := q.answers[m.Instance]; {
+		switch a := pending.answers[m.Instance]; {
 		case a != nil && a.failed:
 			o.Keys = a.fingerprints
 			o.Err = &refusedError{a.text}
 		case a != nil:
 			o.Keys = a.fingerprints
 			o.Note = a.text
-		case q.sendErrs[m.Instance] != nil:
-			o.Err = fmt.Errorf("not reached: %w", q.sendErrs[m.Instance])
+		case pending.sendErrs[m.Instance] != nil:
+			o.Err = fmt.Errorf("not reached: %w", pending.sendErrs[m.Instance])
 		case op == opUse || op == opRotate:
 			o.Err = errors.New("no answer: it gets the key as soon as it is heard from")
 		default:
@@ -116,11 +116,11 @@ func (rq *requester) outcomes(q *pendingCommand, op operation, targets []Member)
 }
 
 // unanswered returns the targets that have not answered.
-func (rq *requester) unanswered(q *pendingCommand, targets []Member) (out []Member) {
+func (rq *requester) unanswered(pending *pendingCommand, targets []Member) (out []Member) {
 	rq.mu.Lock()
 	defer rq.mu.Unlock()
 	for _, m := range targets {
-		if q.answers[m.Instance] == nil {
+		if pending.answers[m.Instance] == nil {
 			out = append(out, m)
 		}
 	}
@@ -129,14 +129,14 @@ func (rq *requester) unanswered(q *pendingCommand, targets []Member) (out []Memb
 
 // addPending registers q under a new random ID, which it returns. The ID is odd and so never 0,
 // which means that no answer is wanted.
-func (rq *requester) addPending(q *pendingCommand) uint64 {
-	id := rq.ring.random() | 1
+func (rq *requester) addPending(pending *pendingCommand) uint64 {
+	id := rq.ring.randomUint64() | 1
 	rq.mu.Lock()
 	defer rq.mu.Unlock()
 	for rq.pending[id] != nil {
 		id += 2
 	}
-	rq.pending[id] = q
+	rq.pending[id] = pending
 	return id
 }
 
@@ -160,11 +160,11 @@ func (r *Keyring) receiveCommand(b []byte) error {
 		// An old key is accepted only for a retry of the last command, whose answer may have been
 		// lost.
 		if cmd.epoch != r.set.Load().epoch {
-			return errOldKey
+			return errNotCurrentKey
 		}
-		cmd.repeated = true
+		cmd.alreadyApplied = true
 	}
-	from, ok := r.cfg.Members.Instance(cmd.from)
+	from, ok := r.cfg.Members.ByInstance(cmd.from)
 	if !ok {
 		return nil
 	}
@@ -174,7 +174,7 @@ func (r *Keyring) receiveCommand(b []byte) error {
 
 // handleCommand applies cmd, and sends the result to the member to, signed and encrypted with
 // key.
-func (r *Keyring) handleCommand(to Member, cmd command, key *Key) {
+func (r *Keyring) handleCommand(from Member, cmd command, key *Key) {
 	a := answer{id: cmd.id, from: r.cfg.Members.Self().Instance}
 	note, err := r.apply(cmd)
 	a.text = note
@@ -182,15 +182,15 @@ func (r *Keyring) handleCommand(to Member, cmd command, key *Key) {
 		a.failed = true
 		a.text = err.Error()
 	}
-	if late, ok := errors.AsType[*staleEpochError](err); ok {
-		a.laterEpoch = late.epoch
+	if stale, ok := errors.AsType[*staleEpochError](err); ok {
+		a.laterEpoch = stale.epoch
 	}
 	a.fingerprints = r.set.Load().fingerprints()
 	if cmd.id == 0 {
 		return
 	}
-	if err := r.cfg.Members.Send(r.ctx, to, r.signFrame(key, a.encode()), key); err != nil {
-		r.cfg.Logger.Debug("failed to answer a key command", "member", to.Name, "addr", to.Addr.String(), "err", err)
+	if err := r.cfg.Members.SendStream(r.ctx, from, r.signFrame(key, a.encode()), key); err != nil {
+		r.cfg.Logger.Debug("failed to answer a key command", "member", from.Name, "addr", from.Addr.String(), "err", err)
 	}
 }
 
@@ -206,17 +206,17 @@ func (rq *requester) handleAnswer(b []byte) error {
 	}
 	rq.mu.Lock()
 	defer rq.mu.Unlock()
-	q := rq.pending[a.id]
-	if q == nil {
+	pending := rq.pending[a.id]
+	if pending == nil {
 		return nil
 	}
-	if _, ok := q.answers[a.from]; !ok {
+	if _, ok := pending.answers[a.from]; !ok {
 		return nil
 	}
-	q.answers[a.from] = &a
+	pending.answers[a.from] = &a
 	rq.highestEpoch = max(rq.highestEpoch, a.laterEpoch)
 	select {
-	case q.answered <- struct{}{}:
+	case pending.answered <- struct{}{}:
 	default:
 	}
 	return nil

@@ -30,20 +30,20 @@ func (k keyEntry) Old() bool { return !k.until.IsZero() }
 type stage byte
 
 const (
-	// stageStrict means that no switch is in progress: with keys everything is encrypted, without
+	// stageStable means that no switch is in progress: with keys everything is encrypted, without
 	// keys nothing is.
-	stageStrict stage = iota
-	// stageAccept accepts both forms and sends plain text, except to members that already
+	stageStable stage = iota
+	// stageAcceptEncrypted accepts both forms and sends plain text, except to members that already
 	// encrypt.
-	stageAccept
-	// stageSend accepts both forms and sends encrypted messages.
-	stageSend
+	stageAcceptEncrypted
+	// stageSendEncrypted accepts both forms and sends encrypted messages.
+	stageSendEncrypted
 )
 
 // sendKey returns the key to encrypt with, or nil for plain text. sealed is true if the receiver
 // already encrypts.
-func (s *keySet) sendKey(sealed bool) *Key {
-	stillPlain := s.stage == stageAccept && !sealed
+func (s *keySet) sendKey(receiverEncrypts bool) *Key {
+	stillPlain := s.stage == stageAcceptEncrypted && !receiverEncrypts
 	if len(s.keys) == 0 || stillPlain {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (s *keySet) sendKey(sealed bool) *Key {
 }
 
 // acceptsPlain reports whether plain text is accepted.
-func (s *keySet) acceptsPlain() bool { return len(s.keys) == 0 || s.stage != stageStrict }
+func (s *keySet) acceptsPlain() bool { return len(s.keys) == 0 || s.stage != stageStable }
 
 // open decrypts sealed, which was authenticated together with ad. It returns head followed by the
 // message, in a new slice, and the key that decrypted it.
@@ -83,7 +83,7 @@ func (s *keySet) fingerprints() []string {
 
 // signingKeys returns the keys to sign and verify with; the first one signs. An empty key means
 // that messages are signed without a secret. sealed is true if the receiver already encrypts.
-func (s *keySet) signingKeys(sealed bool) [][]byte {
+func (s *keySet) signingKeys(receiverEncrypts bool) [][]byte {
 	var raw [][]byte
 	for _, k := range s.keys {
 		raw = append(raw, k.raw)
@@ -91,16 +91,16 @@ func (s *keySet) signingKeys(sealed bool) [][]byte {
 	switch {
 	case len(raw) == 0:
 		return [][]byte{nil}
-	case s.stage == stageAccept && !sealed:
+	case s.stage == stageAcceptEncrypted && !receiverEncrypts:
 		return append([][]byte{nil}, raw...)
-	case s.stage != stageStrict:
+	case s.stage != stageStable:
 		return append(raw, nil)
 	}
 	return raw
 }
 
-// with returns a copy of s that contains k. If k is present as an old key, its expiry is cleared.
-func (s *keySet) with(k *Key) *keySet {
+// withKey returns a copy of s that contains k. If k is present as an old key, its expiry is cleared.
+func (s *keySet) withKey(k *Key) *keySet {
 	n := s.clone()
 	if i := n.find(k.fingerprint); i >= 0 {
 		n.keys[i].until = time.Time{}
@@ -112,11 +112,11 @@ func (s *keySet) with(k *Key) *keySet {
 
 // withPrimary returns s with k as primary key. The previous primary key, or if all is true
 // every other key, becomes old until the given time.
-func (s *keySet) withPrimary(k *Key, until time.Time, all bool) *keySet {
-	n := s.with(k)
+func (s *keySet) withPrimary(k *Key, until time.Time, retireAll bool) *keySet {
+	n := s.withKey(k)
 	first := n.find(k.fingerprint)
 	for i := range n.keys {
-		replaced := all || i == 0
+		replaced := retireAll || i == 0
 		if replaced && i != first && !n.keys[i].Old() {
 			n.keys[i].until = until
 		}
@@ -126,9 +126,9 @@ func (s *keySet) withPrimary(k *Key, until time.Time, all bool) *keySet {
 	return n
 }
 
-// withRoom makes room for one more key: if s is full, it returns s without the old key that
+// withFreeSlot makes room for one more key: if s is full, it returns s without the old key that
 // expires first.
-func (s *keySet) withRoom() *keySet {
+func (s *keySet) withFreeSlot() *keySet {
 	oldest := -1
 	for i, k := range s.keys {
 		if !k.Old() {
@@ -141,11 +141,11 @@ func (s *keySet) withRoom() *keySet {
 	if len(s.keys) < maxKeys || oldest < 0 {
 		return s
 	}
-	return s.without(s.keys[oldest].fingerprint)
+	return s.withoutKey(s.keys[oldest].fingerprint)
 }
 
-// without returns s without the key of this fingerprint. It never removes the first one.
-func (s *keySet) without(fingerprint string) *keySet {
+// withoutKey returns s without the key of this fingerprint. It never removes the first one.
+func (s *keySet) withoutKey(fingerprint string) *keySet {
 	n := s.clone()
 	if i := n.find(fingerprint); i > 0 {
 		n.keys = slices.Delete(n.keys, i, i+1)

@@ -21,21 +21,21 @@ func TestKeySet(t *testing.T) {
 		return strings.Join(out, " ")
 	}
 	later := now.Add(time.Hour)
-	a := (&keySet{}).with(key(t, 1))
+	a := (&keySet{}).withKey(key(t, 1))
 	for _, tt := range []struct{ what, got, want string }{
 		{"one", draw(a), "1"},
-		{"twice", draw(a.with(key(t, 1))), "1"},
-		{"two", draw(a.with(key(t, 2))), "1 2"},
-		{"used", draw(a.with(key(t, 2)).withPrimary(key(t, 2), later, false)), "2 1*"},
+		{"twice", draw(a.withKey(key(t, 1))), "1"},
+		{"two", draw(a.withKey(key(t, 2))), "1 2"},
+		{"used", draw(a.withKey(key(t, 2)).withPrimary(key(t, 2), later, false)), "2 1*"},
 		{"used at once", draw(a.withPrimary(key(t, 2), later, false)), "2 1*"},
 		{"used again", draw(a.withPrimary(key(t, 2), later, false).withPrimary(key(t, 2), later, false)), "2 1*"},
-		{"used and another installed", draw(a.with(key(t, 3)).withPrimary(key(t, 2), later, false)), "2 1* 3"},
-		{"rotated and another installed", draw(a.with(key(t, 3)).withPrimary(key(t, 2), later, true)), "2 1* 3*"},
+		{"used and another installed", draw(a.withKey(key(t, 3)).withPrimary(key(t, 2), later, false)), "2 1* 3"},
+		{"rotated and another installed", draw(a.withKey(key(t, 3)).withPrimary(key(t, 2), later, true)), "2 1* 3*"},
 		{"back", draw(a.withPrimary(key(t, 2), later, true).withPrimary(key(t, 1), later, true)), "1 2*"},
-		{"an old one installed anew", draw(a.withPrimary(key(t, 2), later, true).with(key(t, 1))), "2 1"},
-		{"removed", draw(a.with(key(t, 2)).without(key(t, 2).fingerprint)), "1"},
-		{"the first removed", draw(a.with(key(t, 2)).without(key(t, 1).fingerprint)), "1 2"},
-		{"none removed", draw((&keySet{}).without("x")), ""},
+		{"an old one installed anew", draw(a.withPrimary(key(t, 2), later, true).withKey(key(t, 1))), "2 1"},
+		{"removed", draw(a.withKey(key(t, 2)).withoutKey(key(t, 2).fingerprint)), "1"},
+		{"the first removed", draw(a.withKey(key(t, 2)).withoutKey(key(t, 1).fingerprint)), "1 2"},
+		{"none removed", draw((&keySet{}).withoutKey("x")), ""},
 		{"in time", draw(a.withPrimary(key(t, 2), later, true).withoutExpired(now)), "2 1*"},
 		{"over", draw(a.withPrimary(key(t, 2), later, true).withoutExpired(later.Add(time.Second))), "2"},
 		{"none", draw((&keySet{}).withoutExpired(now)), ""},
@@ -49,7 +49,7 @@ func TestKeySet(t *testing.T) {
 		stage        stage
 		sends, takes bool
 		signers      int
-	}{{stageStrict, true, false, 1}, {stageAccept, false, true, 2}, {stageSend, true, true, 2}} {
+	}{{stageStable, true, false, 1}, {stageAcceptEncrypted, false, true, 2}, {stageSendEncrypted, true, true, 2}} {
 		s := a.clone()
 		s.stage = tt.stage
 		if (s.sendKey(false) != nil) != tt.sends || s.acceptsPlain() != tt.takes || len(s.signingKeys(false)) != tt.signers {

@@ -17,15 +17,15 @@ func sign(raw []byte, label string, frame []byte) []byte {
 	return h.Sum(nil)[:macSize]
 }
 
-// Secrets returns the keys that are valid for signatures. The first one signs messages to the
+// SigningKeys returns the keys that are valid for signatures. The first one signs messages to the
 // given address. An empty key means that messages are signed with the cluster label alone, which
 // separates clusters but does not authenticate.
-func (r *Keyring) Secrets(to netip.AddrPort) [][]byte {
+func (r *Keyring) SigningKeys(to netip.AddrPort) [][]byte {
 	set := r.set.Load()
-	return set.signingKeys(r.switcher.isSealed(set, to))
+	return set.signingKeys(r.switcher.peerEncrypts(set, to))
 }
 
-var errOldKey = fmt.Errorf("%w: keys: not signed with a key in force", errWire)
+var errNotCurrentKey = fmt.Errorf("%w: keys: not signed with a key in force", errMalformed)
 
 // signFrame appends the MAC to a frame.
 func (r *Keyring) signFrame(key *Key, frame []byte) []byte {
@@ -36,7 +36,7 @@ func (r *Keyring) signFrame(key *Key, frame []byte) []byte {
 // MAC, and the key that signed it.
 func (r *Keyring) verifyFrame(b []byte) (body []byte, signer keyEntry, err error) {
 	if len(b) < 1+macSize {
-		return nil, keyEntry{}, fmt.Errorf("%w: keys", errWire)
+		return nil, keyEntry{}, fmt.Errorf("%w: keys", errMalformed)
 	}
 	frame := b[:len(b)-macSize]
 	mac := b[len(b)-macSize:]
@@ -45,5 +45,5 @@ func (r *Keyring) verifyFrame(b []byte) (body []byte, signer keyEntry, err error
 			return frame[1:], k, nil
 		}
 	}
-	return nil, keyEntry{}, errOldKey
+	return nil, keyEntry{}, errNotCurrentKey
 }

@@ -19,19 +19,19 @@ import (
 // key is accepted, and the epoch of the last command, are comments.
 
 const (
-	untilMark = "until "
-	epochMark = "epoch "
+	untilPrefix = "until "
+	epochPrefix = "epoch "
 )
 
 // encodeKeys returns the content of a key file.
 func encodeKeys(set *keySet, now time.Time) []byte {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "# Gossip keys, one a line: the first encrypts, all decrypt. Keep them secret.\n")
-	fmt.Fprintf(&b, "# Written by peer at %s, %s%d\n", now.UTC().Format(time.RFC3339), epochMark, set.epoch)
+	fmt.Fprintf(&b, "# Written by peer at %s, %s%d\n", now.UTC().Format(time.RFC3339), epochPrefix, set.epoch)
 	for _, k := range set.keys {
 		b.WriteString(base64.StdEncoding.EncodeToString(k.raw))
 		if k.Old() {
-			fmt.Fprintf(&b, " # %s%s", untilMark, k.until.UTC().Format(time.RFC3339))
+			fmt.Fprintf(&b, " # %s%s", untilPrefix, k.until.UTC().Format(time.RFC3339))
 		}
 		b.WriteByte('\n')
 	}
@@ -43,16 +43,16 @@ func encodeKeys(set *keySet, now time.Time) []byte {
 func parseKeyComments(data []byte) (until map[string]time.Time, epoch uint64) {
 	until = map[string]time.Time{}
 	for line := range strings.Lines(string(data[:min(len(data), maxKeyFileBytes)])) {
-		text, note, ok := strings.Cut(strings.TrimSpace(line), "#")
+		text, comment, ok := strings.Cut(strings.TrimSpace(line), "#")
 		if !ok {
 			continue
 		}
-		if _, s, ok := strings.Cut(note, epochMark); ok && text == "" {
+		if _, s, ok := strings.Cut(comment, epochPrefix); ok && text == "" {
 			if n, err := strconv.ParseUint(strings.TrimSpace(s), 10, 64); err == nil && n < 1<<62 {
 				epoch = max(epoch, n)
 			}
 		}
-		if _, s, ok := strings.Cut(note, untilMark); ok && text != "" {
+		if _, s, ok := strings.Cut(comment, untilPrefix); ok && text != "" {
 			if at, err := time.Parse(time.RFC3339, strings.TrimSpace(s)); err == nil {
 				if key, err := parseKey([]byte(strings.TrimSpace(text))); err == nil {
 					until[Fingerprint(key)] = at
@@ -76,12 +76,12 @@ func initialKeys(cfg Config) (set *keySet, stored []byte, err error) {
 		if err != nil {
 			return nil, nil, err
 		}
-		h := keyEntry{Key: k}
+		entry := keyEntry{Key: k}
 		if i > 0 {
-			h.until = until[k.fingerprint]
+			entry.until = until[k.fingerprint]
 		}
 		if set.find(k.fingerprint) < 0 {
-			set.keys = append(set.keys, h)
+			set.keys = append(set.keys, entry)
 		}
 	}
 	return set.withoutExpired(cfg.Now()), stored, nil
@@ -89,8 +89,8 @@ func initialKeys(cfg Config) (set *keySet, stored []byte, err error) {
 
 // keyStore keeps the key file up to date. It is used while Keyring.changing is held.
 type keyStore struct {
-	ring   *Keyring
-	stored []byte // content of the file when this peer last read or wrote it
+	ring        *Keyring
+	lastContent []byte // content of the file when this peer last read or wrote it
 }
 
 // save writes the key file, if there is one. installed is a key that may become the primary key
@@ -108,9 +108,9 @@ func (ks *keyStore) save(set *keySet, installed *Key) error {
 	data := encodeKeys(set, ks.ring.cfg.Now())
 	err := ks.ring.cfg.FS.WriteFile(path, data)
 	if err == nil {
-		ks.stored = data
+		ks.lastContent = data
 	} else if current, readErr := ks.ring.cfg.FS.ReadFile(ks.ring.cfg.File); readErr == nil {
-		ks.stored = current
+		ks.lastContent = current
 		if fileSuffices(current, set, cmp.Or(installed, set.keys[0].Key)) {
 			err = nil
 		}
@@ -130,9 +130,9 @@ func fileSuffices(data []byte, set *keySet, first *Key) bool {
 		!slices.ContainsFunc(keys, func(k []byte) bool { return set.find(Fingerprint(k)) < 0 })
 }
 
-// replaced reports whether an operator has replaced the key file, for example because a key
+// wasReplaced reports whether an operator has replaced the key file, for example because a key
 // leaked. Only a key command overwrites such a file. The caller holds Keyring.changeMu.
-func (ks *keyStore) replaced() (bool, error) {
+func (ks *keyStore) wasReplaced() (bool, error) {
 	if ks.ring.cfg.File == "" {
 		return false, nil
 	}
@@ -140,7 +140,7 @@ func (ks *keyStore) replaced() (bool, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	return err == nil && !bytes.Equal(data, ks.stored), err
+	return err == nil && !bytes.Equal(data, ks.lastContent), err
 }
 
 // retrySave writes the key file again if the last write failed at least saveRetryInterval ago. It
@@ -155,7 +155,7 @@ func (ks *keyStore) retrySave(now time.Time) bool {
 	if !failed || !due {
 		return !failed
 	}
-	switch replaced, err := ks.replaced(); {
+	switch replaced, err := ks.wasReplaced(); {
 	case err != nil:
 		return false
 	case replaced:

@@ -13,7 +13,7 @@ import (
 
 func TestKeyNotes(t *testing.T) {
 	until := time.Date(2026, 11, 27, 8, 0, 0, 0, time.UTC)
-	set := (&keySet{epoch: 1 << 51}).with(key(t, 1)).withPrimary(key(t, 2), until, true)
+	set := (&keySet{epoch: 1 << 51}).withKey(key(t, 1)).withPrimary(key(t, 2), until, true)
 	data := encodeKeys(set, until.Add(-time.Hour))
 	keys, err := parseKeys(data)
 	if err != nil || len(keys) != 2 || keys[0][0] != 2 || keys[1][0] != 1 {
@@ -105,7 +105,7 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 // onDisk starts the peer a with the key 1 in a file. Old keys last for five minutes.
 func onDisk(t *testing.T, disk *fakeDisk, members Members) *Keyring {
 	t.Helper()
-	disk.data.Store(string(encodeKeys((&keySet{}).with(key(t, 1)), time.Now())))
+	disk.data.Store(string(encodeKeys((&keySet{}).withKey(key(t, 1)), time.Now())))
 	r, err := New(Config{Label: "peer", Keys: [][]byte{key(t, 1).raw}, File: "gossip.key", FS: disk, Grace: 5 * time.Minute, Members: members})
 	if err != nil {
 		t.Fatal(err)
@@ -154,11 +154,11 @@ type losesAnswers struct {
 	frames *atomic.Int64
 }
 
-func (l losesAnswers) Send(ctx context.Context, to Member, frame []byte, key *Key) error {
+func (l losesAnswers) SendStream(ctx context.Context, to Member, frame []byte, key *Key) error {
 	if l.frames.Add(1)%2 == 1 {
 		return nil
 	}
-	return l.fakeMembers.Send(ctx, to, frame, key)
+	return l.fakeMembers.SendStream(ctx, to, frame, key)
 }
 
 // The answer to a repeated command tells of the key file, as the first one did.

@@ -35,10 +35,10 @@ const (
 
 // switcher moves a cluster from plain text to encryption. ring.mu guards its maps.
 type switcher struct {
-	ring     *Keyring
-	progress map[uint64]progress         // last announced stage, by instance
-	sealed   map[netip.AddrPort]struct{} // the sources whose last datagram was encrypted
-	cursor   int                         // round-robin position in the live members; used only by Keyring.loop
+	ring            *Keyring
+	progress        map[uint64]progress         // last announced stage, by instance
+	encryptingPeers map[netip.AddrPort]struct{} // the sources whose last datagram was encrypted
+	cursor          int                         // round-robin position in the live members; used only by Keyring.loop
 }
 
 // begin begins the switch to encryption at this peer. It waits up to stageHear to
@@ -77,8 +77,8 @@ func (sw *switcher) installFirst(k *Key) (note string, err error) {
 	set := sw.ring.set.Load()
 	switch {
 	case len(set.keys) > 0 && set.keys[0].fingerprint == k.fingerprint:
-	case len(set.keys) == 0 || set.stage == stageAccept:
-		note = sw.ring.commit(&keySet{keys: []keyEntry{{Key: k}}, stage: stageAccept}, k)
+	case len(set.keys) == 0 || set.stage == stageAcceptEncrypted:
+		note = sw.ring.commit(&keySet{keys: []keyEntry{{Key: k}}, stage: stageAcceptEncrypted}, k)
 		sw.ring.cfg.Logger.Info("gossip is being switched to encryption", "key", k.fingerprint)
 	default:
 		err = fmt.Errorf("%w; it began with another key, of fingerprint %s", ErrSwitching, set.keys[0].fingerprint)
@@ -95,7 +95,7 @@ func (sw *switcher) laggingMembers() []string {
 	defer sw.ring.mu.Unlock()
 	var out []string
 	for _, m := range live {
-		if !sw.progress[m.Instance].reached(set) {
+		if !sw.progress[m.Instance].hasReached(set) {
 			out = append(out, m.Name)
 		}
 	}
@@ -103,12 +103,12 @@ func (sw *switcher) laggingMembers() []string {
 	return out
 }
 
-// reached reports whether a member with this progress has reached the stage of set.
-func (p progress) reached(set *keySet) bool {
+// hasReached reports whether a member with this progress has reached the stage of set.
+func (p progress) hasReached(set *keySet) bool {
 	if len(set.keys) == 0 || p.fingerprint != set.keys[0].fingerprint {
 		return false
 	}
-	return set.stage == stageAccept || p.stage == stageSend || p.stage == stageStrict
+	return set.stage == stageAcceptEncrypted || p.stage == stageSendEncrypted || p.stage == stageStable
 }
 
 // advance enters the next stage if all members have reached the current one, and announces this
@@ -118,13 +118,13 @@ func (sw *switcher) advance(now time.Time) {
 	sw.ring.mu.Lock()
 	stageStart := sw.ring.stageStart
 	sw.ring.mu.Unlock()
-	switchOver := set.stage == stageStrict && now.Sub(stageStart) > finalAnnounceDuration
+	switchOver := set.stage == stageStable && now.Sub(stageStart) > finalAnnounceDuration
 	if stageStart.IsZero() || switchOver {
 		return
 	}
-	if set.stage != stageStrict && now.Sub(stageStart) > minStageDuration && len(sw.laggingMembers()) == 0 {
+	if set.stage != stageStable && now.Sub(stageStart) > minStageDuration && len(sw.laggingMembers()) == 0 {
 		set = sw.nextStage(set)
-		if set.stage == stageStrict {
+		if set.stage == stageStable {
 			sw.ring.cfg.Logger.Info("gossip is encrypted, plain text is refused from now on", "key", set.keys[0].fingerprint)
 		}
 	}
@@ -135,9 +135,9 @@ func (sw *switcher) advance(now time.Time) {
 // meanwhile, it returns set unchanged.
 func (sw *switcher) nextStage(set *keySet) *keySet {
 	next := set.clone()
-	next.stage = stageSend
-	if set.stage == stageSend {
-		next.stage = stageStrict
+	next.stage = stageSendEncrypted
+	if set.stage == stageSendEncrypted {
+		next.stage = stageStable
 	}
 	sw.ring.changeMu.Lock()
 	defer sw.ring.changeMu.Unlock()
@@ -161,9 +161,9 @@ func (sw *switcher) announceProgress(set *keySet) {
 		to[i] = live[sw.cursor]
 		sw.cursor++
 	}
-	sw.ring.cfg.Members.Tell(to, frame)
+	sw.ring.cfg.Members.SendDatagram(to, frame)
 	if len(live) >= progressFanout {
-		sw.ring.cfg.Members.Broadcast(progressOwner(sw.ring.cfg.Members.Self().Instance), frame)
+		sw.ring.cfg.Members.Broadcast(progressBroadcastName(sw.ring.cfg.Members.Self().Instance), frame)
 	}
 }
 
@@ -183,17 +183,17 @@ func (sw *switcher) handleProgress(b []byte) error {
 	if err != nil {
 		return err
 	}
-	from, ok := sw.ring.cfg.Members.Instance(p.from)
+	from, ok := sw.ring.cfg.Members.ByInstance(p.from)
 	if !ok {
 		return nil
 	}
 	set := sw.ring.set.Load()
 	sw.ring.mu.Lock()
 	old := sw.progress[p.from]
-	done := set.stage == stageStrict && time.Since(sw.ring.stageStart) > finalAnnounceDuration
+	done := set.stage == stageStable && time.Since(sw.ring.stageStart) > finalAnnounceDuration
 	sw.ring.mu.Unlock()
-	if done && p.stage != stageStrict && sw.ring.handoffs.claim(source{instance: p.from}) {
-		sw.ring.cfg.Members.Tell([]Member{from}, sw.progressFrame(set))
+	if done && p.stage != stageStable && sw.ring.handoffs.tryReserve(oldKeySender{instance: p.from}) {
+		sw.ring.cfg.Members.SendDatagram([]Member{from}, sw.progressFrame(set))
 	}
 	if old == p || old.rank() > p.rank() {
 		return nil
@@ -205,49 +205,49 @@ func (sw *switcher) handleProgress(b []byte) error {
 	sw.progress[p.from] = p
 	sw.ring.mu.Unlock()
 	if len(sw.ring.cfg.Members.Live()) >= progressFanout {
-		sw.ring.cfg.Members.Broadcast(progressOwner(p.from), b)
+		sw.ring.cfg.Members.Broadcast(progressBroadcastName(p.from), b)
 	}
 	return nil
 }
 
-// progressOwner returns the name under which an instance's progress is broadcast, so that a newer
+// progressBroadcastName returns the name under which an instance's progress is broadcast, so that a newer
 // broadcast replaces an older one.
-func progressOwner(instance uint64) string { return fmt.Sprintf("encryption %016x", instance) }
+func progressBroadcastName(instance uint64) string { return fmt.Sprintf("encryption %016x", instance) }
 
 // rank orders the stages.
 func (p progress) rank() int {
 	switch {
 	case p.fingerprint == "":
 		return 0
-	case p.stage == stageAccept:
+	case p.stage == stageAcceptEncrypted:
 		return 1
-	case p.stage == stageSend:
+	case p.stage == stageSendEncrypted:
 		return 2
 	}
 	return 3
 }
 
-// isSealed reports whether the last datagram from the peer at addr was encrypted. That matters
+// peerEncrypts reports whether the last datagram from the peer at addr was encrypted. That matters
 // only in stageAccept, so it returns false in other stages.
-func (sw *switcher) isSealed(set *keySet, addr netip.AddrPort) bool {
-	if set.stage != stageAccept {
+func (sw *switcher) peerEncrypts(set *keySet, addr netip.AddrPort) bool {
+	if set.stage != stageAcceptEncrypted {
 		return false
 	}
 	sw.ring.mu.Lock()
 	defer sw.ring.mu.Unlock()
-	_, ok := sw.sealed[addr]
+	_, ok := sw.encryptingPeers[addr]
 	return ok
 }
 
-func (sw *switcher) setSealed(addr netip.AddrPort, sealed bool) {
+func (sw *switcher) setPeerEncrypts(addr netip.AddrPort, encrypts bool) {
 	sw.ring.mu.Lock()
 	defer sw.ring.mu.Unlock()
-	if !sealed {
-		delete(sw.sealed, addr)
+	if !encrypts {
+		delete(sw.encryptingPeers, addr)
 		return
 	}
-	if len(sw.sealed) >= maxTrackedMembers {
-		clear(sw.sealed) // each sender is recorded again with its next datagram
+	if len(sw.encryptingPeers) >= maxTrackedMembers {
+		clear(sw.encryptingPeers) // each sender is recorded again with its next datagram
 	}
-	sw.sealed[addr] = struct{}{}
+	sw.encryptingPeers[addr] = struct{}{}
 }

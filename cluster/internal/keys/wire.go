@@ -30,7 +30,7 @@ const (
 	maxAnswerText   = 200 // bytes
 )
 
-var errWire = errors.New("malformed gossip")
+var errMalformed = errors.New("malformed gossip")
 
 // operation is the action that a command requests.
 type operation byte
@@ -52,7 +52,7 @@ type command struct {
 	grace uint32 // seconds until old keys are removed
 	key   []byte // the raw key, or its fingerprint for opRemove
 
-	repeated bool // the receiver has already applied the command; not sent on the wire
+	alreadyApplied bool // the receiver has already applied the command; not sent on the wire
 }
 
 // The results in an answer.
@@ -92,7 +92,7 @@ func (cmd command) encode() []byte {
 func parseCommand(b []byte) (command, error) {
 	const head = 8 + 8 + 8 + 1 + 4
 	if len(b) < head {
-		return command{}, fmt.Errorf("%w: key command", errWire)
+		return command{}, fmt.Errorf("%w: key command", errMalformed)
 	}
 	cmd := command{
 		id:    binary.BigEndian.Uint64(b),
@@ -117,7 +117,7 @@ func parseCommand(b []byte) (command, error) {
 			return cmd, nil
 		}
 	}
-	return command{}, fmt.Errorf("%w: key command", errWire)
+	return command{}, fmt.Errorf("%w: key command", errMalformed)
 }
 
 func (a answer) encode() []byte {
@@ -143,7 +143,7 @@ func (a answer) encode() []byte {
 func parseAnswer(b []byte) (answer, error) {
 	const head = 8 + 8 + 2
 	if len(b) < head || b[16] > answerStaleEpoch || b[17] > maxKeys {
-		return answer{}, fmt.Errorf("%w: answer about keys", errWire)
+		return answer{}, fmt.Errorf("%w: answer about keys", errMalformed)
 	}
 	a := answer{id: binary.BigEndian.Uint64(b), from: binary.BigEndian.Uint64(b[8:]), failed: b[16] != answerDone}
 	staleEpoch := b[16] == answerStaleEpoch
@@ -154,12 +154,12 @@ func parseAnswer(b []byte) (answer, error) {
 		minSize += 8
 	}
 	if len(b) < minSize || len(b) > minSize+maxAnswerText {
-		return answer{}, fmt.Errorf("%w: answer about keys", errWire)
+		return answer{}, fmt.Errorf("%w: answer about keys", errMalformed)
 	}
 	for range n {
 		p := string(b[:fingerprintSize])
 		if strings.Trim(p, "0123456789abcdef") != "" {
-			return answer{}, fmt.Errorf("%w: answer about keys", errWire)
+			return answer{}, fmt.Errorf("%w: answer about keys", errMalformed)
 		}
 		a.fingerprints = append(a.fingerprints, p)
 		b = b[fingerprintSize:]
@@ -178,8 +178,8 @@ func (p progress) encode() []byte {
 }
 
 func parseProgress(b []byte) (progress, error) {
-	if len(b) != 8+1+fingerprintSize || stage(b[8]) > stageSend {
-		return progress{}, fmt.Errorf("%w: progress of encryption", errWire)
+	if len(b) != 8+1+fingerprintSize || stage(b[8]) > stageSendEncrypted {
+		return progress{}, fmt.Errorf("%w: progress of encryption", errMalformed)
 	}
 	return progress{from: binary.BigEndian.Uint64(b), stage: stage(b[8]), fingerprint: string(b[9:])}, nil
 }

@@ -38,7 +38,7 @@ func TestFramesStay(t *testing.T) {
 			answer{id: 1, from: p1, failed: true, laterEpoch: 5, text: "no"}.encode(),
 			"6b" + "0000000000000001" + "0000000000400000" + "02" + "00" + "0000000000000005" + "6e6f",
 		},
-		{progress{p1, stageSend, "0123456789abcdef"}.encode(), "53" + "0000000000400000" + "02" + "30313233343536373839616263646566"},
+		{progress{p1, stageSendEncrypted, "0123456789abcdef"}.encode(), "53" + "0000000000400000" + "02" + "30313233343536373839616263646566"},
 		// Taken from the version in which this was written.
 		{sign(bytes.Repeat([]byte{1}, 32), "peer", []byte("frame")), "39fe8e910f4b1f9a1debdcc01fcce2ed"},
 	} {
@@ -66,7 +66,7 @@ func takeSigned(t *testing.T, body []byte) {
 			if fill > 0 {
 				frame = append(frame, sign(bytes.Repeat([]byte{fill}, 32), "peer", frame)...)
 			}
-			_ = r.Take(frame)
+			_ = r.HandleFrame(frame)
 		}
 		synctest.Wait()
 	}
@@ -98,7 +98,7 @@ func FuzzKeyFrames(f *testing.F) {
 	f.Add(command{op: opRemove, key: []byte("0123456789abcdef")}.encode()[1:])
 	f.Add(answer{id: 1, from: p1, failed: true, fingerprints: []string{"0123456789abcdef"}, text: "no\x1b"}.encode()[1:])
 	f.Add(answer{id: 1, from: p1, failed: true, laterEpoch: 5, text: "no"}.encode()[1:])
-	f.Add(progress{p1, stageSend, "0123456789abcdef"}.encode()[1:])
+	f.Add(progress{p1, stageSendEncrypted, "0123456789abcdef"}.encode()[1:])
 	from := member("b").Instance
 	for _, op := range []operation{opInstall, opUse, opRotate} {
 		for fill := range byte(4) {
@@ -111,7 +111,7 @@ func FuzzKeyFrames(f *testing.F) {
 	}
 	f.Add(command{id: 1, from: from, epoch: 1, op: opList}.encode()[1:])
 	f.Add(answer{id: 1, from: from, failed: true, laterEpoch: 5, text: "no"}.encode()[1:])
-	f.Add(progress{from, stageAccept, "0123456789abcdef"}.encode()[1:])
+	f.Add(progress{from, stageAcceptEncrypted, "0123456789abcdef"}.encode()[1:])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		synctest.Test(t, func(t *testing.T) { takeSigned(t, b) })
 		if cmd, err := parseCommand(b); err == nil && !bytes.Equal(cmd.encode()[1:], b) {

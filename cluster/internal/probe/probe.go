@@ -33,61 +33,61 @@ const (
 	triesPerStream      = 3                // TCP is retried less often than UDP, because a member may be busy
 	maxConcurrentProbes = 64               // each member replies over a stream, and the port accepts 256
 
-	// LongestDatagram is the maximum size of a gossip datagram, in bytes.
-	LongestDatagram = 1400
+	// MaxDatagramSize is the maximum size of a gossip datagram, in bytes.
+	MaxDatagramSize = 1400
 )
 
 // transport is how a request or a reply is sent.
 type transport string
 
 const (
-	byTCP  transport = "tcp"
-	byUDP  transport = "udp"
-	byLong transport = "long" // by UDP, in a datagram of LongestDatagram bytes
+	byTCP         transport = "tcp"
+	byUDP         transport = "udp"
+	byFullSizeUDP transport = "long" // by UDP, in a datagram of LongestDatagram bytes
 )
 
-func (t transport) known() bool { return t == byTCP || t == byUDP || t == byLong }
+func (t transport) known() bool { return t == byTCP || t == byUDP || t == byFullSizeUDP }
 
 // Result describes which network paths to one member work.
 type Result struct {
-	Err   error // why no TCP connection to the member could be opened
-	Asked bool  // false if time ran out before the member was probed
+	Err    error // why no TCP connection to the member could be opened
+	Probed bool  // false if time ran out before the member was probed
 
-	Answered bool // at least one reply arrived; otherwise the fields below are unknown
-	ToTCP    bool // TCP from this peer to the member works
-	FromTCP  bool // TCP from the member to this peer works
-	ToUDP    bool // UDP from this peer to the member works
-	FromUDP  bool // UDP from the member to this peer works
-	Long     bool // datagrams of maximum size pass in both directions
+	Answered    bool // at least one reply arrived; otherwise the fields below are unknown
+	ToTCP       bool // TCP from this peer to the member works
+	FromTCP     bool // TCP from the member to this peer works
+	ToUDP       bool // UDP from this peer to the member works
+	FromUDP     bool // UDP from the member to this peer works
+	FullSizeUDP bool // datagrams of maximum size pass in both directions
 
-	RTT   time.Duration // round-trip time of the fastest reply
-	Ahead time.Duration // how far its wall clock is ahead of ours, with an error of up to RTT/2
-	Key   string        // fingerprint of its primary gossip key, "" if it has none
+	RTT            time.Duration // round-trip time of the fastest reply
+	ClockOffset    time.Duration // how far its wall clock is ahead of ours, with an error of up to RTT/2
+	KeyFingerprint string        // fingerprint of its primary gossip key, "" if it has none
 	// Report is the result of the member's Config.Report.
 	Report json.RawMessage
 }
 
 // request is the JSON body of a wire.FrameReach.
 type request struct {
-	From core.ID     `json:"from"`
-	ID   uint64      `json:"id"`
-	Way  transport   `json:"way"`           // transport of this request
-	Back []transport `json:"back"`          // transports on which to reply
-	Sent int64       `json:"sent"`          // Unix time in ns, by the clock of From
-	Pad  string      `json:"pad,omitempty"` // fills a byLong datagram
+	From     core.ID     `json:"from"`
+	ID       uint64      `json:"id"`
+	Via      transport   `json:"way"`           // transport of this request
+	ReplyVia []transport `json:"back"`          // transports on which to reply
+	Sent     int64       `json:"sent"`          // Unix time in ns, by the clock of From
+	Pad      string      `json:"pad,omitempty"` // fills a byLong datagram
 }
 
 // reply is the JSON body of a wire.FrameReached. Times are Unix time in ns.
 type reply struct {
-	ID      uint64          `json:"id"`
-	Way     transport       `json:"way"`     // transport of the request
-	Back    transport       `json:"back"`    // transport of this reply
-	Sent    int64           `json:"sent"`    // copied from the request
-	Taken   int64           `json:"taken"`   // when the request arrived, by the replier's clock
-	Replied int64           `json:"replied"` // when the reply was sent, by the replier's clock
-	Key     string          `json:"key,omitempty"`
-	Report  json.RawMessage `json:"report,omitempty"`
-	Pad     string          `json:"pad,omitempty"`
+	ID              uint64          `json:"id"`
+	RequestVia      transport       `json:"way"`     // transport of the request
+	ReplyVia        transport       `json:"back"`    // transport of this reply
+	Sent            int64           `json:"sent"`    // copied from the request
+	RequestReceived int64           `json:"taken"`   // when the request arrived, by the replier's clock
+	Replied         int64           `json:"replied"` // when the reply was sent, by the replier's clock
+	KeyFingerprint  string          `json:"key,omitempty"`
+	Report          json.RawMessage `json:"report,omitempty"`
+	Pad             string          `json:"pad,omitempty"`
 
 	receivedAt time.Time // by the local clock
 }
@@ -98,20 +98,20 @@ type Target struct {
 	Addr netip.AddrPort
 }
 
-// Host gives a Prober access to the local peer. Its methods are called from many goroutines.
-type Host interface {
+// LocalPeer gives a Prober access to the local peer. Its methods are called from many goroutines.
+type LocalPeer interface {
 	Self() core.ID
-	// Key returns the fingerprint of the primary gossip key, "" if there is none.
-	Key() string
-	// Locate returns the address that an instance advertises.
-	Locate(id core.ID) (to Target, ok bool)
-	// Stream sends frame over TCP, and Datagram over UDP.
-	Stream(to Target, frame []byte) error
-	Datagram(to Target, frame []byte) error
+	// KeyFingerprint returns the fingerprint of the primary gossip key, "" if there is none.
+	KeyFingerprint() string
+	// Lookup returns the address that an instance advertises.
+	Lookup(id core.ID) (to Target, ok bool)
+	// SendStream sends frame over TCP, and Datagram over UDP.
+	SendStream(to Target, frame []byte) error
+	SendDatagram(to Target, frame []byte) error
 	// Spawn runs f on a goroutine, unless this peer is closed. Answer does the same, but drops f
 	// while too many replies are in flight; the requesting member retries.
 	Spawn(f func())
-	Answer(f func())
+	SpawnReply(f func())
 	Logger() hclog.Logger
 }
 
@@ -125,13 +125,13 @@ type Config struct {
 // Prober sends probe requests and replies to the requests of other members. It is safe for
 // concurrent use.
 type Prober struct {
-	host    Host
+	local   LocalPeer
 	cfg     Config
 	pending pendingProbes
 }
 
 // New returns a Prober.
-func New(host Host, cfg Config) *Prober { return &Prober{host: host, cfg: cfg} }
+func New(local LocalPeer, cfg Config) *Prober { return &Prober{local: local, cfg: cfg} }
 
 // pendingProbes routes replies to the running probes, by probe ID.
 type pendingProbes struct {
@@ -139,8 +139,8 @@ type pendingProbes struct {
 	replies map[uint64]chan reply
 }
 
-// begin registers a probe. Its ID is random, so that only a receiver of the request can reply.
-func (p *pendingProbes) begin() (id uint64, replies chan reply) {
+// register registers a probe. Its ID is random, so that only a receiver of the request can reply.
+func (p *pendingProbes) register() (id uint64, replies chan reply) {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // never fails
 	id = binary.BigEndian.Uint64(b[:])
@@ -154,7 +154,7 @@ func (p *pendingProbes) begin() (id uint64, replies chan reply) {
 	return id, replies
 }
 
-func (p *pendingProbes) end(id uint64) {
+func (p *pendingProbes) unregister(id uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.replies, id)
@@ -169,8 +169,8 @@ func (p *pendingProbes) deliver(rep reply) {
 	}
 }
 
-// Reach probes each of targets, and returns the results in the same order.
-func (pr *Prober) Reach(ctx context.Context, targets []Target) []Result {
+// Probe probes each of targets, and returns the results in the same order.
+func (pr *Prober) Probe(ctx context.Context, targets []Target) []Result {
 	ctx, cancel := context.WithTimeout(ctx, totalTimeout)
 	defer cancel()
 	out := make([]Result, len(targets))
@@ -193,22 +193,22 @@ func (pr *Prober) Reach(ctx context.Context, targets []Target) []Result {
 func (pr *Prober) probeMember(ctx context.Context, to Target) Result {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	id, replies := pr.pending.begin()
-	defer pr.pending.end(id)
-	ask := func(via transport, back ...transport) error {
-		return pr.send(to, via, wire.FrameReach, func(pad string) any {
-			return request{From: pr.host.Self(), ID: id, Way: via, Back: back, Sent: pr.cfg.Now().UnixNano(), Pad: pad}
+	id, replies := pr.pending.register()
+	defer pr.pending.unregister(id)
+	sendRequest := func(via transport, back ...transport) error {
+		return pr.send(to, via, wire.FrameProbe, func(pad string) any {
+			return request{From: pr.local.Self(), ID: id, Via: via, ReplyVia: back, Sent: pr.cfg.Now().UnixNano(), Pad: pad}
 		})
 	}
-	r := Result{Asked: true}
+	r := Result{Probed: true}
 	streamErrs := make(chan error)
 	retry := time.NewTicker(retryInterval)
 	defer retry.Stop()
 	for try := 0; ; try++ {
 		if try%triesPerStream == 0 && !(r.ToTCP && r.FromTCP) {
-			pr.host.Spawn(func() { // do not wait for earlier dials, whose first packets may be lost
+			pr.local.Spawn(func() { // do not wait for earlier dials, whose first packets may be lost
 				select {
-				case streamErrs <- ask(byTCP, byUDP, byTCP):
+				case streamErrs <- sendRequest(byTCP, byUDP, byTCP):
 				case <-ctx.Done():
 				}
 			})
@@ -218,10 +218,10 @@ func (pr *Prober) probeMember(ctx context.Context, to Target) Result {
 			if try > 0 { // streams may be blocked in one direction
 				back = append(back, byTCP)
 			}
-			_ = ask(byUDP, back...) // a failed send counts as a lost datagram
+			_ = sendRequest(byUDP, back...) // a failed send counts as a lost datagram
 		}
-		if try < datagramTries && !r.Long {
-			_ = ask(byLong, byLong)
+		if try < datagramTries && !r.FullSizeUDP {
+			_ = sendRequest(byFullSizeUDP, byFullSizeUDP)
 		}
 		for waiting := true; waiting; {
 			select {
@@ -236,7 +236,7 @@ func (pr *Prober) probeMember(ctx context.Context, to Target) Result {
 			case <-ctx.Done():
 				return r
 			}
-			if r.ToTCP && r.FromTCP && r.ToUDP && r.FromUDP && r.Long {
+			if r.ToTCP && r.FromTCP && r.ToUDP && r.FromUDP && r.FullSizeUDP {
 				return r
 			}
 		}
@@ -246,34 +246,34 @@ func (pr *Prober) probeMember(ctx context.Context, to Target) Result {
 // addReply records the paths that rep proves to work. It estimates the round-trip time and the
 // clock offset from the fastest reply, as NTP does.
 func (r *Result) addReply(rep reply) {
-	switch rep.Way {
+	switch rep.RequestVia {
 	case byTCP:
 		r.ToTCP = true
 		r.Err = nil
-	case byUDP, byLong:
+	case byUDP, byFullSizeUDP:
 		r.ToUDP = true
 	}
-	switch rep.Back {
+	switch rep.ReplyVia {
 	case byTCP:
 		r.FromTCP = true
-	case byUDP, byLong:
+	case byUDP, byFullSizeUDP:
 		r.FromUDP = true
 	}
-	if rep.Way == byLong && rep.Back == byLong {
-		r.Long = true
+	if rep.RequestVia == byFullSizeUDP && rep.ReplyVia == byFullSizeUDP {
+		r.FullSizeUDP = true
 	}
 	if rep.Report != nil {
 		r.Report = rep.Report
 	}
 	sent := time.Unix(0, rep.Sent)
-	received := time.Unix(0, rep.Taken)
+	received := time.Unix(0, rep.RequestReceived)
 	replied := time.Unix(0, rep.Replied)
 	if rtt := max(rep.receivedAt.Sub(sent)-replied.Sub(received), 0); !r.Answered || rtt < r.RTT {
 		r.RTT = rtt
-		r.Ahead = (received.Sub(sent) + replied.Sub(rep.receivedAt)) / 2
+		r.ClockOffset = (received.Sub(sent) + replied.Sub(rep.receivedAt)) / 2
 	}
 	r.Answered = true
-	r.Key = rep.Key
+	r.KeyFingerprint = rep.KeyFingerprint
 }
 
 // send sends the JSON of body(pad) as a frame of the given kind. For byLong, pad fills the
@@ -284,27 +284,27 @@ func (pr *Prober) send(to Target, via transport, kind byte, body func(pad string
 		return append([]byte{kind}, b...), err
 	}
 	frame, err := encode("")
-	if err == nil && via == byLong {
-		room := LongestDatagram - pr.cfg.Overhead - len(frame) - len(`,"pad":""`)
+	if err == nil && via == byFullSizeUDP {
+		room := MaxDatagramSize - pr.cfg.Overhead - len(frame) - len(`,"pad":""`)
 		frame, err = encode(strings.Repeat("-", max(room, 1)))
 	}
 	if err != nil {
 		return fmt.Errorf("encode: %w", err)
 	}
 	if via == byTCP {
-		return pr.host.Stream(to, frame)
+		return pr.local.SendStream(to, frame)
 	}
-	return pr.host.Datagram(to, frame)
+	return pr.local.SendDatagram(to, frame)
 }
 
-// Take handles a received request or reply frame. It is called in the receive path.
-func (pr *Prober) Take(b []byte) error {
-	if b[0] == wire.FrameReached {
+// HandleFrame handles a received request or reply frame. It is called in the receive path.
+func (pr *Prober) HandleFrame(b []byte) error {
+	if b[0] == wire.FrameProbeReply {
 		rep := reply{receivedAt: pr.cfg.Now()}
 		if err := json.Unmarshal(b[1:], &rep); err != nil {
 			return errors.Join(core.ErrWire, err)
 		}
-		if rep.Key != text.Safe(rep.Key) { // the fingerprint is shown to users
+		if rep.KeyFingerprint != text.Safe(rep.KeyFingerprint) { // the fingerprint is shown to users
 			return fmt.Errorf("%w: fingerprint in a reply", core.ErrWire)
 		}
 		pr.pending.deliver(rep)
@@ -314,23 +314,23 @@ func (pr *Prober) Take(b []byte) error {
 	if err := json.Unmarshal(b[1:], &req); err != nil {
 		return errors.Join(core.ErrWire, err)
 	}
-	if !req.Way.known() { // replies echo this field
+	if !req.Via.known() { // replies echo this field
 		return fmt.Errorf("%w: transport of a probe request", core.ErrWire)
 	}
 	received := pr.cfg.Now().UnixNano()
-	pr.host.Answer(func() { pr.reply(req, received) })
+	pr.local.SpawnReply(func() { pr.sendReplies(req, received) })
 	return nil
 }
 
-// reply answers req on each transport that it lists. It sends only to the address that the
+// sendReplies answers req on each transport that it lists. It sends only to the address that the
 // requesting member advertises.
-func (pr *Prober) reply(req request, received int64) {
-	to, ok := pr.host.Locate(req.From)
+func (pr *Prober) sendReplies(req request, received int64) {
+	to, ok := pr.local.Lookup(req.From)
 	if !ok {
 		return
 	}
 	done := map[transport]bool{}
-	for _, via := range req.Back {
+	for _, via := range req.ReplyVia {
 		if done[via] || !via.known() {
 			continue
 		}
@@ -339,13 +339,13 @@ func (pr *Prober) reply(req request, received int64) {
 		if via == byTCP && pr.cfg.Report != nil {
 			report = pr.cfg.Report()
 		}
-		if err := pr.send(to, via, wire.FrameReached, func(pad string) any {
+		if err := pr.send(to, via, wire.FrameProbeReply, func(pad string) any {
 			return reply{
-				ID: req.ID, Way: req.Way, Back: via, Sent: req.Sent, Taken: received, Replied: pr.cfg.Now().UnixNano(),
-				Key: pr.host.Key(), Report: report, Pad: pad,
+				ID: req.ID, RequestVia: req.Via, ReplyVia: via, Sent: req.Sent, RequestReceived: received, Replied: pr.cfg.Now().UnixNano(),
+				KeyFingerprint: pr.local.KeyFingerprint(), Report: report, Pad: pad,
 			}
 		}); err != nil {
-			pr.host.Logger().Debug("failed to reply to a probe", "member", to.Name, "addr", to.Addr.String(), "err", err)
+			pr.local.Logger().Debug("failed to reply to a probe", "member", to.Name, "addr", to.Addr.String(), "err", err)
 		}
 	}
 }

@@ -20,19 +20,19 @@ type fakeHost struct {
 	noUDP bool
 }
 
-func (*fakeHost) Self() core.ID                         { return 1 }
-func (*fakeHost) Key() string                           { return "key" }
-func (*fakeHost) Locate(core.ID) (Target, bool)         { return Target{}, true }
-func (*fakeHost) Spawn(f func())                        { go f() }
-func (*fakeHost) Answer(f func())                       { f() }
-func (*fakeHost) Logger() hclog.Logger                  { return hclog.NewNullLogger() }
-func (e *fakeHost) Stream(_ Target, frame []byte) error { return e.other.Take(frame) }
+func (*fakeHost) Self() core.ID                             { return 1 }
+func (*fakeHost) KeyFingerprint() string                    { return "key" }
+func (*fakeHost) Lookup(core.ID) (Target, bool)             { return Target{}, true }
+func (*fakeHost) Spawn(f func())                            { go f() }
+func (*fakeHost) SpawnReply(f func())                       { f() }
+func (*fakeHost) Logger() hclog.Logger                      { return hclog.NewNullLogger() }
+func (e *fakeHost) SendStream(_ Target, frame []byte) error { return e.other.HandleFrame(frame) }
 
-func (e *fakeHost) Datagram(_ Target, frame []byte) error {
+func (e *fakeHost) SendDatagram(_ Target, frame []byte) error {
 	if e.noUDP {
 		return errors.New("blocked")
 	}
-	return e.other.Take(frame)
+	return e.other.HandleFrame(frame)
 }
 
 func TestEachWayIsProvenByItself(t *testing.T) {
@@ -41,8 +41,8 @@ func TestEachWayIsProvenByItself(t *testing.T) {
 		there := &fakeHost{}
 		there.other = New(here, Config{Now: time.Now})
 		here.other = New(there, Config{Now: func() time.Time { return time.Now().Add(time.Minute) }})
-		r := there.other.Reach(t.Context(), []Target{{}})[0]
-		if !r.ToTCP || !r.FromTCP || r.ToUDP || !r.FromUDP || r.Long || r.Ahead != time.Minute || r.Key != "key" {
+		r := there.other.Probe(t.Context(), []Target{{}})[0]
+		if !r.ToTCP || !r.FromTCP || r.ToUDP || !r.FromUDP || r.FullSizeUDP || r.ClockOffset != time.Minute || r.KeyFingerprint != "key" {
 			t.Errorf("got %+v, want all but datagrams to there, and a clock that is a minute ahead", r)
 		}
 	})
@@ -50,11 +50,11 @@ func TestEachWayIsProvenByItself(t *testing.T) {
 
 func TestReachRepliesCannotBeGuessed(t *testing.T) {
 	pr := New(&fakeHost{}, Config{Now: time.Now})
-	seen, _ := pr.pending.begin() // the stranger is one of the members that are asked
-	_, replies := pr.pending.begin()
+	seen, _ := pr.pending.register() // the stranger is one of the members that are asked
+	_, replies := pr.pending.register()
 	for i := range uint64(100) {
-		_ = pr.Take(fmt.Appendf(nil, `q{"id":%d}`, i))
-		_ = pr.Take(fmt.Appendf(nil, `q{"id":%d}`, seen+i))
+		_ = pr.HandleFrame(fmt.Appendf(nil, `q{"id":%d}`, i))
+		_ = pr.HandleFrame(fmt.Appendf(nil, `q{"id":%d}`, seen+i))
 	}
 	if len(replies) > 0 {
 		t.Error("a guessed reply is taken")
@@ -69,13 +69,13 @@ func FuzzReply(f *testing.F) {
 		pr := New(&fakeHost{}, Config{Now: time.Now})
 		replies := make(chan reply, 1)
 		pr.pending.replies = map[uint64]chan reply{7: replies}
-		if pr.Take(append([]byte{wire.FrameReached}, b...)) != nil || len(replies) == 0 {
+		if pr.HandleFrame(append([]byte{wire.FrameProbeReply}, b...)) != nil || len(replies) == 0 {
 			return
 		}
 		var r Result
 		r.addReply(<-replies)
-		if r.Key != text.Safe(r.Key) || r.RTT < 0 {
-			t.Errorf("a result with key %.100q and RTT %v", r.Key, r.RTT)
+		if r.KeyFingerprint != text.Safe(r.KeyFingerprint) || r.RTT < 0 {
+			t.Errorf("a result with key %.100q and RTT %v", r.KeyFingerprint, r.RTT)
 		}
 	})
 }

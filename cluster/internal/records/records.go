@@ -14,8 +14,8 @@ import (
 const (
 	// maxDatagramBody is the maximum size of a record or a patch in a datagram, in bytes.
 	maxDatagramBody = 1000
-	// StateMost is the maximum total size of the records in one push/pull, in bytes.
-	StateMost = 256 << 10
+	// MaxStateBytes is the maximum total size of the records in one push/pull, in bytes.
+	MaxStateBytes = 256 << 10
 )
 
 // Table is the part of [core.Core] that this package reads.
@@ -25,19 +25,19 @@ type Table interface {
 	Patch(core.ID) []byte
 }
 
-// Change returns the patch to broadcast when the local record changes from before to body. It
+// BroadcastPatch returns the patch to broadcast when the local record changes from before to body. It
 // returns nil if body itself fits into a datagram, or if the patch does not.
-func Change(before, body []byte) []byte {
+func BroadcastPatch(before, body []byte) []byte {
 	if len(body) <= maxDatagramBody {
 		return nil
 	}
 	return wire.Diff(before, body, maxDatagramBody)
 }
 
-// Announcement returns the datagram that announces the record of id. A small record is sent
+// AnnouncementFrame returns the datagram that announces the record of id. A small record is sent
 // whole. For a larger one it contains the version number, with a patch if one fits. Members of
 // v0.3.0 ignore the patch and request the record.
-func Announcement(t Table, id core.ID) []byte {
+func AnnouncementFrame(t Table, id core.ID) []byte {
 	number, body := t.Body(id)
 	if len(body) <= maxDatagramBody {
 		return wire.RecordFrame(id, number, body)
@@ -46,12 +46,12 @@ func Announcement(t Table, id core.ID) []byte {
 	if patch == nil {
 		patch = wire.Diff(nil, body, maxDatagramBody)
 	}
-	return wire.NumberFrame(core.MetadataVersion{Peer: id, Version: number}, patch)
+	return wire.RecordVersionFrame(core.MetadataVersion{Peer: id, Version: number}, patch)
 }
 
-// Patched applies patch to the record in t and returns the result as version n. It reports false
+// ApplyPatch applies patch to the record in t and returns the result as version n. It reports false
 // if t already has that version, or lacks the base of the patch.
-func Patched(t Table, n core.MetadataVersion, patch []byte) (core.Metadata, bool) {
+func ApplyPatch(t Table, n core.MetadataVersion, patch []byte) (core.Metadata, bool) {
 	current, base := t.Body(n.Peer)
 	if _, known := t.Lookup(n.Peer); !known || n.Version <= current {
 		return core.Metadata{}, false
@@ -72,7 +72,7 @@ func Patched(t Table, n core.MetadataVersion, patch []byte) (core.Metadata, bool
 func AppendState(state []byte, t Table, members []core.Record) []byte {
 	size := 0
 	for _, r := range members {
-		if number, body := t.Body(r.ID); number > 0 && r.State < core.Failed && size+len(body) <= StateMost {
+		if number, body := t.Body(r.ID); number > 0 && r.State < core.Failed && size+len(body) <= MaxStateBytes {
 			size += len(body)
 			state = wire.AppendFrame(state, wire.RecordFrame(r.ID, number, body))
 		}

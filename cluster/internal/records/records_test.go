@@ -35,10 +35,10 @@ type fakeNetwork struct {
 
 func (n *fakeNetwork) server(t fakeTable) *Server {
 	return NewServer(Config{
-		Read:   func(f func(Table)) { f(t) },
-		Spawn:  func(f func()) { n.spawned = append(n.spawned, f) },
-		Send:   func(_ core.Record, frame []byte) { n.datagrams = append(n.datagrams, frame) },
-		Stream: func(_ core.Record, frame []byte) { n.streams = append(n.streams, frame) },
+		WithTable:    func(f func(Table)) { f(t) },
+		Spawn:        func(f func()) { n.spawned = append(n.spawned, f) },
+		SendDatagram: func(_ core.Record, frame []byte) { n.datagrams = append(n.datagrams, frame) },
+		SendStream:   func(_ core.Record, frame []byte) { n.streams = append(n.streams, frame) },
 	})
 }
 
@@ -55,8 +55,8 @@ func read(t fakeTable, frame []byte) []byte {
 		in, _ := wire.ParseRecord(frame[1:])
 		return in.Body
 	}
-	n, patch, _ := wire.ParseNumber(frame[1:])
-	in, _ := Patched(t, n, patch)
+	n, patch, _ := wire.ParseRecordVersion(frame[1:])
+	in, _ := ApplyPatch(t, n, patch)
 	return in.Body
 }
 
@@ -69,7 +69,7 @@ func noise(n int) []byte {
 
 func TestAnswers(t *testing.T) {
 	before := fakeTable{number: 4, body: noise(5000)}
-	changed := fakeTable{number: 5, body: noise(5010), patch: Change(before.body, noise(5010))}
+	changed := fakeTable{number: 5, body: noise(5010), patch: BroadcastPatch(before.body, noise(5010))}
 	small := fakeTable{number: 5, body: []byte("{}")}
 	regular := fakeTable{number: 5, body: []byte(strings.Repeat("service ", 1000))}
 	for _, tt := range []struct {
@@ -124,11 +124,11 @@ func TestRequestsWait(t *testing.T) {
 
 // Members of v0.3.0 read a small record, and the number of a large one.
 func TestAnnouncement(t *testing.T) {
-	if frame := Announcement(fakeTable{number: 5, body: noise(maxDatagramBody)}, owner); frame[0] != wire.FrameRecord {
+	if frame := AnnouncementFrame(fakeTable{number: 5, body: noise(maxDatagramBody)}, owner); frame[0] != wire.FrameRecord {
 		t.Errorf("a small record is announced as %.20q", frame)
 	}
 	before := fakeTable{number: 4, body: noise(5000)}
-	frame := Announcement(fakeTable{number: 5, body: noise(5010), patch: Change(before.body, noise(5010))}, owner)
+	frame := AnnouncementFrame(fakeTable{number: 5, body: noise(5010), patch: BroadcastPatch(before.body, noise(5010))}, owner)
 	if n, err := core.ParseMetadataVersion(frame[1:]); frame[0] != core.FrameMetadataVersion || n != (core.MetadataVersion{Peer: owner, Version: 5}) || err != nil {
 		t.Errorf("a large record is announced as %q", frame)
 	}

@@ -16,15 +16,15 @@ const (
 
 // Config connects a Server to its peer.
 type Config struct {
-	// Read runs f on the goroutine that owns the table, and waits for it. After the peer is
+	// WithTable runs f on the goroutine that owns the table, and waits for it. After the peer is
 	// closed it does nothing.
-	Read func(f func(Table))
+	WithTable func(f func(Table))
 	// Spawn runs f on a goroutine of its own, unless the peer is closed.
 	Spawn func(f func())
-	// Send queues a frame as a datagram, and does not block.
-	Send func(to core.Record, frame []byte)
-	// Stream sends a frame on a connection of its own.
-	Stream func(to core.Record, frame []byte)
+	// SendDatagram queues a frame as a datagram, and does not block.
+	SendDatagram func(to core.Record, frame []byte)
+	// SendStream sends a frame on a connection of its own.
+	SendStream func(to core.Record, frame []byte)
 }
 
 // Server answers the requests of other members for any record in the table.
@@ -45,48 +45,48 @@ func NewServer(cfg Config) *Server { return &Server{cfg: cfg, pending: map[reque
 
 // Serve answers the request w, unless t lacks the requested version too. It must be called on the
 // goroutine that owns t, and does not block.
-func (s *Server) Serve(t Table, w core.MetadataRequest) {
-	to, known := t.Lookup(w.From)
-	number, _ := t.Body(w.Owner)
-	if !known || number < max(w.MinVersion, 1) {
+func (s *Server) Serve(t Table, req core.MetadataRequest) {
+	to, known := t.Lookup(req.From)
+	number, _ := t.Body(req.Owner)
+	if !known || number < max(req.MinVersion, 1) {
 		return
 	}
-	if frame := datagramFor(t, w); frame != nil {
-		s.cfg.Send(to, frame)
-	} else if s.enqueue(w) {
-		s.cfg.Spawn(s.work)
+	if frame := datagramFor(t, req); frame != nil {
+		s.cfg.SendDatagram(to, frame)
+	} else if s.enqueue(req) {
+		s.cfg.Spawn(s.runWorker)
 	}
 }
 
 // datagramFor returns the answer to w as a datagram, or nil if the answer needs a stream.
-func datagramFor(t Table, w core.MetadataRequest) []byte {
-	if w.OverTCP || !w.AcceptsPatches() {
+func datagramFor(t Table, req core.MetadataRequest) []byte {
+	if req.OverTCP || !req.AcceptsPatches() {
 		return nil
 	}
-	number, body := t.Body(w.Owner)
+	number, body := t.Body(req.Owner)
 	if len(body) <= maxDatagramBody {
-		return wire.RecordFrame(w.Owner, number, body)
+		return wire.RecordFrame(req.Owner, number, body)
 	}
-	patch := t.Patch(w.Owner)
-	if patch == nil || w.MinVersion != number { // the member lacks the base of that patch
+	patch := t.Patch(req.Owner)
+	if patch == nil || req.MinVersion != number { // the member lacks the base of that patch
 		patch = wire.Diff(nil, body, maxDatagramBody)
 	}
 	if patch == nil {
 		return nil
 	}
-	return wire.NumberFrame(core.MetadataVersion{Peer: w.Owner, Version: number}, patch)
+	return wire.RecordVersionFrame(core.MetadataVersion{Peer: req.Owner, Version: number}, patch)
 }
 
 // enqueue queues w for a stream, and reports whether the caller must start another worker.
-func (s *Server) enqueue(w core.MetadataRequest) bool {
+func (s *Server) enqueue(req core.MetadataRequest) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := requestKey{w.From, w.Owner}
+	r := requestKey{req.From, req.Owner}
 	if s.pending[r] || len(s.queue) == maxQueuedRequests {
 		return false // the member asks again
 	}
 	s.pending[r] = true
-	s.queue = append(s.queue, w)
+	s.queue = append(s.queue, req)
 	if s.workers == maxStreamWorkers {
 		return false
 	}
@@ -94,40 +94,40 @@ func (s *Server) enqueue(w core.MetadataRequest) bool {
 	return true
 }
 
-// work answers queued requests until the queue is empty.
-func (s *Server) work() {
+// runWorker answers queued requests until the queue is empty.
+func (s *Server) runWorker() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for len(s.queue) > 0 {
-		w := s.queue[0]
+		req := s.queue[0]
 		s.queue = s.queue[1:]
 		s.mu.Unlock()
-		s.stream(w)
+		s.answerOverStream(req)
 		s.mu.Lock()
-		delete(s.pending, requestKey{w.From, w.Owner})
+		delete(s.pending, requestKey{req.From, req.Owner})
 	}
 	s.workers--
 }
 
-// stream sends the latest version of the requested record over TCP, compressed if the requester
+// answerOverStream sends the latest version of the requested record over TCP, compressed if the requester
 // supports patches.
-func (s *Server) stream(w core.MetadataRequest) {
+func (s *Server) answerOverStream(req core.MetadataRequest) {
 	var to core.Record
 	var known bool
 	var number uint64
 	var body []byte
-	s.cfg.Read(func(t Table) {
-		to, known = t.Lookup(w.From)
-		number, body = t.Body(w.Owner)
+	s.cfg.WithTable(func(t Table) {
+		to, known = t.Lookup(req.From)
+		number, body = t.Body(req.Owner)
 	})
 	if !known || number == 0 {
 		return
 	}
-	if w.AcceptsPatches() {
+	if req.AcceptsPatches() {
 		if patch := wire.Diff(nil, body, len(body)); patch != nil {
-			s.cfg.Stream(to, wire.NumberFrame(core.MetadataVersion{Peer: w.Owner, Version: number}, patch))
+			s.cfg.SendStream(to, wire.RecordVersionFrame(core.MetadataVersion{Peer: req.Owner, Version: number}, patch))
 			return
 		}
 	}
-	s.cfg.Stream(to, wire.RecordFrame(w.Owner, number, body))
+	s.cfg.SendStream(to, wire.RecordFrame(req.Owner, number, body))
 }

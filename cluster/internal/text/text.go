@@ -16,21 +16,21 @@ func Quote(s string) string {
 	if len(s) <= maxQuotedBytes {
 		return fmt.Sprintf("%q", s)
 	}
-	return fmt.Sprintf("%q…", head(s, maxQuotedBytes))
+	return fmt.Sprintf("%q…", truncate(s, maxQuotedBytes))
 }
 
-// Line returns s on one line of at most n bytes. A longer line is cut off with "…".
-func Line(s string, n int) string {
+// OneLine returns s on one line of at most n bytes. A longer line is cut off with "…".
+func OneLine(s string, n int) string {
 	s = strings.Join(strings.Fields(s), " ")
 	if len(s) <= n {
 		return s
 	}
-	return head(s, max(n-len("…"), 0)) + "…"
+	return truncate(s, max(n-len("…"), 0)) + "…"
 }
 
-// head returns at most the first n bytes of s, without splitting a character. s must be longer
+// truncate returns at most the first n bytes of s, without splitting a character. s must be longer
 // than n.
-func head(s string, n int) string {
+func truncate(s string, n int) string {
 	for n > 0 && !utf8.RuneStart(s[n]) {
 		n--
 	}

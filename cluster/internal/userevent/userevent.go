@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	MaxKept    = 32  // maximum number of events in one record
+	MaxEvents  = 32  // maximum number of events in one record
 	MaxPayload = 512 // maximum size of a payload, in bytes
 
 	retention = time.Minute // how long an event stays in the record
@@ -37,9 +37,9 @@ func ValidatePayload(payload string) error {
 	return errors.Join(errs...)
 }
 
-// Addresses reports whether an event with the tag filter want applies to a member with the tags
+// MatchesTags reports whether an event with the tag filter want applies to a member with the tags
 // have.
-func Addresses(want, have map[string]string) bool {
+func MatchesTags(want, have map[string]string) bool {
 	for k, v := range want {
 		if got, ok := have[k]; !ok || got != v {
 			return false
@@ -51,52 +51,52 @@ func Addresses(want, have map[string]string) bool {
 // Outgoing numbers the events that this peer sends, and tracks when they expire. It is not safe
 // for concurrent use.
 type Outgoing struct {
-	count        uint64
-	oldestExpiry time.Duration // when the oldest event in the record expires; 0 if there is none
-	fetchedBy    time.Duration // see Fetched
+	count         uint64
+	oldestExpiry  time.Duration // when the oldest event in the record expires; 0 if there is none
+	fetchDeadline time.Duration // see Fetched
 }
 
 // Add returns the number of a new event, and its timestamp in milliseconds.
 func (o *Outgoing) Add(now time.Duration) (number uint64, sent int64) {
 	o.count++
-	o.fetchedBy = now + fetchDelay
+	o.fetchDeadline = now + fetchDelay
 	return o.count, now.Milliseconds()
 }
 
-// Keep schedules the next expiry, given the timestamp of the oldest event in the record.
-func (o *Outgoing) Keep(sent int64) { o.oldestExpiry = expiry(sent) }
+// SetOldest schedules the next expiry, given the timestamp of the oldest event in the record.
+func (o *Outgoing) SetOldest(sent int64) { o.oldestExpiry = expiry(sent) }
 
-// Kept reports whether the record may have events.
-func (o *Outgoing) Kept() bool { return o.oldestExpiry != 0 }
+// HasEvents reports whether the record may have events.
+func (o *Outgoing) HasEvents() bool { return o.oldestExpiry != 0 }
 
-// Expire reports whether the oldest event has expired. If so, the caller must remove the events
+// ExpireOldest reports whether the oldest event has expired. If so, the caller must remove the events
 // for which Ended is true, and call Keep if any remain.
-func (o *Outgoing) Expire(now time.Duration) bool {
-	if !o.Kept() || now < o.oldestExpiry {
+func (o *Outgoing) ExpireOldest(now time.Duration) bool {
+	if !o.HasEvents() || now < o.oldestExpiry {
 		return false
 	}
 	o.oldestExpiry = 0
 	return true
 }
 
-// Fetched returns the time by which other members should have fetched the newest event.
-func (o *Outgoing) Fetched() time.Duration { return o.fetchedBy }
+// FetchDeadline returns the time by which other members should have fetched the newest event.
+func (o *Outgoing) FetchDeadline() time.Duration { return o.fetchDeadline }
 
-// Ended reports whether an event with the timestamp sent has expired.
-func Ended(sent int64, now time.Duration) bool { return expiry(sent) <= now }
+// Expired reports whether an event with the timestamp sent has expired.
+func Expired(sent int64, now time.Duration) bool { return expiry(sent) <= now }
 
 func expiry(sent int64) time.Duration { return time.Duration(sent)*time.Millisecond + retention }
 
 // Incoming deduplicates the events of one member, which every version of its record repeats. It
 // is not safe for concurrent use.
-type Incoming struct{ last uint64 }
+type Incoming struct{ highestSeen uint64 }
 
-// Take reports whether the event with this number is new, and marks it as seen.
-func (in *Incoming) Take(number uint64) bool {
-	if number <= in.last {
+// MarkSeen reports whether the event with this number is new, and marks it as seen.
+func (in *Incoming) MarkSeen(number uint64) bool {
+	if number <= in.highestSeen {
 		return false
 	}
-	in.last = number
+	in.highestSeen = number
 	return true
 }
 

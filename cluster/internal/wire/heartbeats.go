@@ -33,21 +33,21 @@ func ParseAck(b []byte) (a Ack, err error) {
 	}
 	a.Hash = binary.BigEndian.Uint64(b)
 	a.Beats, err = ParseBeats(b[8:])
-	a.Beats, a.Loads = CutLoads(a.Beats)
+	a.Beats, a.Loads = SplitLoads(a.Beats)
 	return a, err
 }
 
-// CutLoads splits a parsed list into heartbeats and loads. An entry for instance 0 separates
+// SplitLoads splits a parsed list into heartbeats and loads. An entry for instance 0 separates
 // them.
-func CutLoads(all []core.Beat) (beats, loads []core.Beat) {
+func SplitLoads(all []core.Beat) (beats, loads []core.Beat) {
 	if i := slices.IndexFunc(all, func(b core.Beat) bool { return b.Peer == 0 }); i >= 0 {
 		return all[:i], all[i+1:]
 	}
 	return all, nil
 }
 
-// BeatUnit is the resolution of the age of a heartbeat.
-const BeatUnit = 100 * time.Millisecond
+// BeatAgeUnit is the resolution of the age of a heartbeat.
+const BeatAgeUnit = 100 * time.Millisecond
 
 // AppendBeats appends the encoding of beats to b, adding elapsed to each age.
 func AppendBeats(b []byte, beats []core.Beat, elapsed time.Duration) []byte {
@@ -58,7 +58,7 @@ func AppendBeats(b []byte, beats []core.Beat, elapsed time.Duration) []byte {
 		if i == 0 && beat.Age == 0 {
 			age = 0 // the sender's own heartbeat is always new
 		}
-		b = binary.AppendUvarint(b, uint64(max(age, 0)/BeatUnit))
+		b = binary.AppendUvarint(b, uint64(max(age, 0)/BeatAgeUnit))
 	}
 	return b
 }
@@ -83,7 +83,7 @@ func ParseBeats(b []byte) ([]core.Beat, error) {
 			return nil, fmt.Errorf("%w: heartbeats", core.ErrWire)
 		}
 		b = b[n:]
-		beat.Age = time.Duration(min(age, 1<<32)) * BeatUnit
+		beat.Age = time.Duration(min(age, 1<<32)) * BeatAgeUnit
 		out = append(out, beat)
 	}
 	return out, nil

@@ -153,17 +153,17 @@ func Apply(base, patch []byte) ([]byte, error) {
 	return slices.Clone(body), nil
 }
 
-// NumberFrame returns the frame that announces the record version n, with patch unless it is nil.
-func NumberFrame(n core.MetadataVersion, patch []byte) []byte {
+// RecordVersionFrame returns the frame that announces the record version n, with patch unless it is nil.
+func RecordVersionFrame(n core.MetadataVersion, patch []byte) []byte {
 	if patch == nil {
 		return n.Append(nil)
 	}
 	return AppendFrame(n.Append(nil), patch)
 }
 
-// ParseNumber parses a NumberFrame without its first byte. patch aliases b, and is nil if there
+// ParseRecordVersion parses a NumberFrame without its first byte. patch aliases b, and is nil if there
 // is none.
-func ParseNumber(b []byte) (n core.MetadataVersion, patch []byte, err error) {
+func ParseRecordVersion(b []byte) (n core.MetadataVersion, patch []byte, err error) {
 	if n, err = core.ParseMetadataVersion(b); err != nil {
 		return n, nil, err
 	}

@@ -50,7 +50,7 @@ func TestPatchIsAsSmallAsItsChange(t *testing.T) {
 // Later versions must read these bytes.
 func TestGoldenPatch(t *testing.T) {
 	frame, _ := hex.DecodeString("410000000000000002ac021819fc214f037321530018210a637269746963616c227d0000")
-	n, patch, err := ParseNumber(frame[1:])
+	n, patch, err := ParseRecordVersion(frame[1:])
 	if n != (core.MetadataVersion{Peer: 2, Version: 300}) || err != nil {
 		t.Fatalf("got %+v, %v", n, err)
 	}

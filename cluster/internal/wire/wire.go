@@ -40,9 +40,9 @@ const (
 	FrameRecord = 'R' // a member's tags and services
 	FrameBeats  = 'B' // heartbeats and loads
 
-	FrameTold    = 'C' // a direct message to one member
-	FrameReach   = 'Q' // a probe request
-	FrameReached = 'q' // a probe reply
+	FrameDirect     = 'C' // a direct message to one member
+	FrameProbe      = 'Q' // a probe request
+	FrameProbeReply = 'q' // a probe reply
 
 	MaxRecord = 64 << 10 // bytes of JSON
 	MaxBeats  = 4096     // heartbeats in a push/pull
