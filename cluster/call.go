@@ -16,13 +16,14 @@ import (
 var ErrCalls = fmt.Errorf("%d events were sent within the last minute, and more are not kept", userevent.MaxEvents)
 
 // Call is a user event: a short message to all members, or to the members that have all of Tags.
+// It travels in the sender's record, the metadata that each member gossips about itself.
 type Call struct {
 	Number  uint64            `json:"n"` // sequence number, per sending instance
 	Name    string            `json:"name"`
 	Payload string            `json:"payload,omitempty"` // at most 512 bytes of text
 	Tags    map[string]string `json:"tags,omitempty"`
 
-	// Ticket is nonzero if the sender waits for answers; each answer quotes the ticket. The
+	// Ticket is a correlation ID, nonzero if the sender waits for answers, which quote it. The
 	// sender waits for WaitMS milliseconds. Members without Member.Answers receive the call but
 	// ignore both fields.
 	Ticket uint64 `json:"ticket,omitempty"`
@@ -57,7 +58,9 @@ func (c *Cluster) Call(name, payload string, tags map[string]string) (number uin
 	return c.Ask(Call{Name: name, Payload: payload, Tags: tags})
 }
 
-// Ask is like Call with the Name, Payload and Tags of call, and sends its Ticket and WaitMS too.
+// Ask sends a user event that requests answers (a query). It is like Call with the Name, Payload
+// and Tags of call, and sends Ticket and WaitMS too. It does not wait: members answer with Tell or
+// Stream, and their answers arrive at Config.OnTold.
 func (c *Cluster) Ask(call Call) (number uint64, err error) {
 	call.Tags = maps.Clone(call.Tags)
 	call.From = 0

@@ -14,13 +14,17 @@ import (
 
 // Candidate is a process on a member's host that campaigns in a leader election. This package
 // only gossips candidates; it does not run elections.
+//
+// A service is drained when it has been told to take no new work. A candidate is ineligible when it
+// is unhealthy, and so should lead only if no better candidate waits. Draining covers both cases,
+// because members of v0.3.0 do not read State.
 type Candidate struct {
 	Election string `json:"election"`
 	ID       string `json:"id"`
 	Shards   int    `json:"shards,omitempty"`   // number of shards; 0 means a plain election, with only shard 0
 	Service  string `json:"service,omitempty"`  // service announced for each shard that the candidate owns
 	Port     uint16 `json:"port,omitempty"`     // port of Service for shard 0
-	Draining bool   `json:"draining,omitempty"` // Service is drained on its host, or State.Ineligible is set
+	Draining bool   `json:"draining,omitempty"` // State.Drained or State.Ineligible is set; see ServiceDrained
 	Owned    Claims `json:"owned,omitempty"`    // shards whose locks the candidate holds
 
 	State *CandidateState `json:"state,omitempty"` // nil if it announces none; members of v0.3.0 ignore it
@@ -28,12 +32,12 @@ type Candidate struct {
 
 // CandidateState is the status that a candidate reports about itself.
 type CandidateState struct {
-	Drained    bool   `json:"drained,omitempty"`    // its service is drained on its host
-	Ineligible string `json:"ineligible,omitempty"` // short code that says why; empty if eligible
-	Reason     string `json:"reason,omitempty"`     // human-readable; omitted if the record is full
+	Drained    bool   `json:"drained,omitempty"`    // Candidate.Service is drained on its host
+	Ineligible string `json:"ineligible,omitempty"` // why it is a last resort, a code such as "no_redis"; empty if eligible
+	Reason     string `json:"reason,omitempty"`     // explains Ineligible to people; omitted if the member's metadata is full
 	Failing    []byte `json:"failing,omitempty"`    // bitmap of shards that keep failing: shard i is bit i%8 of byte i/8
-	Trial      *int   `json:"trial,omitempty"`      // shard that it asks to run on trial, to show that it has recovered
-	Slot       uint64 `json:"slot,omitempty"`       // fencing token of its slot, if the lock has several slots
+	Trial      *int   `json:"trial,omitempty"`      // shard that a failing candidate wants to retry, to show that it has recovered
+	Slot       uint64 `json:"slot,omitempty"`       // fencing token (not an index) of the semaphore slot that it holds; 0 if none
 }
 
 // Maximum lengths of CandidateState.Ineligible and CandidateState.Reason, in bytes.

@@ -127,8 +127,9 @@ func (d delegate) NotifyMerge(all []*memberlist.Node) error {
 	return incompatible
 }
 
-// protocolCompatible reports whether n's memberlist protocol versions are compatible with ours. While the
-// table has one incompatible member, memberlist refuses every push/pull in the whole cluster.
+// protocolCompatible reports whether n's memberlist protocol versions are compatible with ours.
+// While the table has one incompatible member, memberlist refuses every push/pull in the whole
+// cluster.
 func protocolCompatible(n *memberlist.Node) bool {
 	const ours = memberlist.ProtocolVersion2Compatible
 	return n.PMin <= ours && ours <= n.PMax && n.PMin <= n.PCur && n.PCur <= memberlist.ProtocolVersionMax &&

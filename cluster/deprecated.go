@@ -7,7 +7,7 @@ import "github.com/peerhq/peer/cluster/internal/address"
 // Deprecated: Leave the port out of an address, or use [DefaultBind].
 const DefaultPort = address.DefaultPort
 
-// DefaultLabel is the label of a cluster that names none.
+// DefaultLabel is the cluster label that is used if Config.Label is empty.
 //
 // Deprecated: Leave Config.Label empty.
 const DefaultLabel = defaultLabel
@@ -19,5 +19,5 @@ var ErrSealing = ErrSwitching
 
 // ParseInstance is the inverse of Instance.String.
 //
-// Deprecated: Compare the strings, which sort as the instances do.
+// Deprecated: Compare the results of Instance.String, which sort in the order of the instances.
 func ParseInstance(s string) (Instance, error) { return parseInstance(s) }

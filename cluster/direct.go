@@ -7,8 +7,8 @@ import (
 	"github.com/peerhq/peer/cluster/internal/userevent"
 )
 
-// Tell sends body, at most 1,024 bytes, directly to one member, which passes it to its
-// Config.OnTold. It is sent as a datagram and may be lost.
+// Tell sends a best-effort direct message of at most 1,024 bytes to the member m, which passes body
+// to its Config.OnTold callback. The message is not acknowledged, and may be lost.
 func (c *Cluster) Tell(m Member, body []byte) error {
 	if len(body) > userevent.MaxDatagramBody {
 		return fmt.Errorf("%d bytes for a member, at most %d fit", len(body), userevent.MaxDatagramBody)
@@ -17,8 +17,9 @@ func (c *Cluster) Tell(m Member, body []byte) error {
 	return nil
 }
 
-// Stream is like Tell, but sends up to 65,568 bytes over a new TCP connection. It returns once
-// the bytes are written, which does not prove that m has received them. m.Answers must be true.
+// Stream is like Tell, but sends one message of up to 65,568 bytes over a new TCP connection. It
+// returns once the bytes are written, which does not prove that m has received them. It fails
+// unless m.Answers is true, which means that m runs with Config.Answers.
 func (c *Cluster) Stream(m Member, body []byte) error {
 	switch {
 	case len(body) > userevent.MaxStreamBody:

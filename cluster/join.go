@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// joinAdapter adapts a Cluster to the join.Host interface.
+// joinAdapter adapts a Cluster to the join.LocalPeer interface.
 type joinAdapter struct{ *sessions }
 
 func (j joinAdapter) OthersAlive() int                { return j.othersAlive() }
@@ -32,8 +32,8 @@ func (j joinAdapter) HasMemberAt(addr netip.AddrPort, state core.State) bool {
 	})
 }
 
-// VerifySameCluster fetches the member table from the address of a lost member, and checks that the peer
-// answering there belongs to this cluster.
+// VerifySameCluster fetches the member table from the address of a failed member, and checks that
+// the peer answering there belongs to this cluster.
 func (j joinAdapter) VerifySameCluster(t core.PushPull) error {
 	state, err := j.port.Pull(t.Addr)
 	if err != nil {

@@ -16,7 +16,8 @@ const leaveTimeout = 600 * time.Millisecond
 const leaveLinger = 50 * time.Millisecond
 
 // leaveFanout is how many members get a memberlist leave message directly. They gossip it to the
-// rest. That only saves a ping, because the core has already notified every member.
+// rest. The message only spares them a failed ping: every member has already received this
+// peer's own leave announcement.
 const leaveFanout = 64
 
 // exchangeWait is how long Leave waits for table exchanges in progress.

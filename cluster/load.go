@@ -43,7 +43,7 @@ type loadTable struct {
 	byID      map[core.ID]load
 	remoteIDs []core.ID // services of other members, in the order in which they are forwarded
 	localIDs  []core.ID // services of this peer
-	cursor    int       // offset in both lists at which the next digest begins
+	cursor    int       // offset in both lists at which the next batch begins
 }
 
 type load struct {

@@ -17,7 +17,7 @@ import (
 type Reach struct {
 	Member Member
 	Err    error // why no TCP connection to the member could be opened
-	Asked  bool  // false if time ran out before the member was probed
+	Asked  bool  // the member was probed; false if time ran out first
 
 	Answered bool // at least one reply arrived; otherwise the fields below are unknown
 	ToTCP    bool // TCP from this peer to the member works
@@ -61,7 +61,7 @@ func newProber(rc *receiver) *probe.Prober {
 	return probe.New(probeAdapter{rc}, probe.Config{Now: rc.cfg.Now, Report: rc.cfg.Report, Overhead: overhead})
 }
 
-// probeAdapter adapts a Cluster to the probe.Host interface.
+// probeAdapter adapts a Cluster to the probe.LocalPeer interface.
 type probeAdapter struct{ *receiver }
 
 func (p probeAdapter) Self() core.ID          { return core.ID(p.instance()) }

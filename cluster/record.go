@@ -31,8 +31,8 @@ type record struct {
 }
 
 // recordBody is the JSON form of a record. Early releases reject a whole record if any service
-// fails their stricter validation. Such services are therefore sent in More, a field that those
-// releases ignore, so that they still see the rest.
+// fails their stricter validation. Such services are therefore sent in MoreServices, a field that
+// those releases ignore, so that they still see the rest.
 type recordBody struct {
 	record
 	MoreServices []Service `json:"more_services,omitempty"`

@@ -7,6 +7,10 @@ import (
 	"github.com/peerhq/peer/cluster/internal/watch"
 )
 
+// This peer exchanges heartbeats with a few members, its partners, over long-lived connections, the
+// watch streams. An echo is a partner's acknowledgement of a heartbeat. The core is the membership
+// state machine, and a tick is the periodic input that runs its timers.
+
 // tickSchedule decides when the core loop ticks and sends heartbeats. Waking an idle process
 // costs more than the tick itself. So an idle loop ticks only for each heartbeat, and once more
 // when the echoes of that heartbeat are due. After any activity it ticks every core.TickEvery

@@ -10,7 +10,8 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// sender encodes the core's messages and sends them to other members.
+// sender encodes the messages of the core (the membership state machine) and sends them to other
+// members. A partner is a member with which this peer exchanges heartbeats.
 type sender struct {
 	*env
 	outbox   *outbox

@@ -21,11 +21,12 @@ type Remembered struct {
 	Name     string
 	Instance Instance
 	Addr     netip.AddrPort
-	Left     bool          // it had left
+	Left     bool          // it had left gracefully
 	Absent   time.Duration // how long this peer has run without seeing it
 }
 
-// Stats contains the counters, state and warnings of a Cluster.
+// Stats contains the counters, state and warnings of a Cluster. A member is "in rotation" while it
+// is alive and so may be given work.
 type Stats struct {
 	Label          string
 	Encrypted      bool
@@ -34,7 +35,7 @@ type Stats struct {
 	HeartbeatLimit time.Duration // heartbeat ages above this are unusual
 	HeartbeatMax   time.Duration // the greatest heartbeat age of the members that are alive
 	Joined         bool          // another peer has answered, and the View shows its members with tags and services
-	CutOff         bool          // no partner answers: this peer is cut off, or the last one alive
+	CutOff         bool          // no watched member answers: this peer is isolated, or the last one alive
 	UDPBlocked     bool          // peers answer by TCP, but most or all not by UDP
 	Seeds          []SeedStat
 	Warnings       []Warning

@@ -3,8 +3,8 @@
 //
 // ParseBind, SplitAdvertise and ParseSeed parse settings without DNS. A Chooser chooses the
 // address to advertise, repeatedly for the life of the peer, because addresses, routes and names
-// can appear, change or disappear after the start. A Seed is resolved anew each time. Refuse
-// checks the address that another peer announces. Several combines many errors into a short one.
+// can appear, change or disappear after the start. A Seed is resolved anew each time. CheckAnnounced
+// checks the address that another peer announces. JoinErrors combines many errors into a short one.
 //
 // A wrong setting is an error that tells the fix. A host with unusual or missing
 // addresses still gets an address, with a warning. No error has more than one line. The
@@ -32,8 +32,8 @@ func (e MissingError) Unwrap() error { return e.error }
 // IsMissing reports whether err wraps a MissingError.
 func IsMissing(err error) bool { return errors.As(err, new(MissingError)) }
 
-// CheckAnnounced returns an error if the address that another peer announces cannot be dialled by a peer
-// that advertises own. A loopback address reaches only its own host, so it is accepted only if
+// CheckAnnounced returns an error if the address that another peer announces cannot be dialled by a
+// peer that advertises own. A loopback address reaches only its own host, so it is accepted only if
 // own is a loopback address too.
 func CheckAnnounced(announced, own netip.AddrPort) error {
 	ip := announced.Addr().Unmap()

@@ -153,8 +153,8 @@ func (c *Chooser) guess() Choice {
 	return Choice{Addr: best.Addr, Warning: fmt.Sprintf("advertising %s, a guess until there is a route to a seed or a member; candidates: %s", best.Addr, strings.Join(names, ", "))}
 }
 
-// compareLastResortAndFamily puts last resorts last, and otherwise IPv4 before IPv6, so that hosts with
-// both versions agree on one.
+// compareLastResortAndFamily puts last resorts last, and otherwise IPv4 before IPv6, so that hosts
+// with both versions agree on one.
 func compareLastResortAndFamily(a, b candidate) int {
 	return cmp.Or(trueFirst(a.rank < rankLinkLocal, b.rank < rankLinkLocal), trueFirst(a.Addr.Is4(), b.Addr.Is4()))
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/text"
 )
 
-// maxMultiErrorBytes bounds the length of the message of an error from Several.
+// maxMultiErrorBytes bounds the length of the message of an error from JoinErrors.
 const maxMultiErrorBytes = 200
 
 // multiError combines several errors.
@@ -45,7 +45,7 @@ func (e *multiError) Brief() string { return fmt.Sprintf("%d %s", len(e.errs), e
 func (e *multiError) Unwrap() []error { return e.errs }
 
 // SameFailure reports whether a and b describe the same failure, so that b need not be logged
-// after a. Two errors from Several are the same if their summaries are equal, because the address
+// after a. Two errors from JoinErrors are the same if their summaries are equal, because the address
 // that fails first changes with each attempt.
 func SameFailure(a, b error) bool {
 	if a == nil || b == nil {

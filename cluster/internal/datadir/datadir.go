@@ -76,8 +76,8 @@ type Peer struct {
 	Absent   time.Duration // how long this peer ran without seeing it; Save rounds it down to seconds
 }
 
-// LimitPeers returns a copy of peers without invalid entries, limited to MaxPeers in all and MaxAbsent
-// absent ones. It drops the longest absent peers first.
+// LimitPeers returns a copy of peers without invalid entries, limited to MaxPeers in all and
+// MaxAbsent absent ones. It drops the longest absent peers first.
 func LimitPeers(peers []Peer) []Peer {
 	out := slices.DeleteFunc(slices.Clone(peers), func(p Peer) bool { return !p.valid() })
 	slices.SortStableFunc(out, func(a, b Peer) int { return cmp.Compare(a.Absent, b.Absent) })

@@ -70,7 +70,7 @@ func (d *Dir) Load() (c Contents, warning, fix string) {
 	return c, warning, fix
 }
 
-// Save replaces the stored contents by c, limited by Bound. It waits for the disk: do not
+// Save replaces the stored contents by c, limited by LimitPeers. It waits for the disk: do not
 // call it from a goroutine that others wait for.
 func (d *Dir) Save(c Contents) error {
 	if d.path == "" {
@@ -135,8 +135,8 @@ func (d *Dir) quarantine(why error) (warning, fix string) {
 	return fmt.Sprintf("%s; it is kept as %s", warning, kept), "delete that file when it is no longer needed" + untilRestartNote
 }
 
-// rotateDamaged renames the file to members.json.bad, after shifting older damaged files to .bad.1 and
-// so on. It returns the new path. The caller holds d.mu.
+// rotateDamaged renames the file to members.json.bad, after shifting older damaged files to .bad.1
+// and so on. It returns the new path. The caller holds d.mu.
 func (d *Dir) rotateDamaged() (string, error) {
 	name := func(i int) string {
 		if i == 0 {

@@ -8,10 +8,10 @@ import (
 	"syscall"
 )
 
-// preserveOwner gives f, which will replace the file name, the owner of that file, or of its
-// directory if the file does not exist. It acts only as root, so that an agent that is run once
-// as root leaves files that the agent's usual user can read. If chown fails, as on some network
-// file systems, f is unchanged.
+// preserveOwner sets the owner of f, a temporary file that will be renamed to name. It copies the
+// owner of name, or of the directory if name does not exist. It acts only as root, so that files
+// written during one run as root stay readable for the agent's usual user. If chown fails, as on
+// some network file systems, f is unchanged.
 func preserveOwner(name string, f *os.File) {
 	if os.Geteuid() != 0 {
 		return

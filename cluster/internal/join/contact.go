@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	maxContacts        = 16              // concurrent exchanges started by ContactLater
+	maxContacts        = 16              // concurrent exchanges started by ContactAsync
 	maxUnrelatedLogs   = 256             // addresses that logUnrelated reports
 	resolveTimeout     = 8 * time.Second // per seed; a resolver tries its second server after 5 s
 	maxSeedDials       = 16              // addresses of one seed that are dialled concurrently
@@ -28,11 +28,15 @@ const (
 // add up to 8 s.
 const seedSlotTimeout = 100 * time.Millisecond
 
-// ErrUnrelated is returned by Host.Identify for a peer that may belong to another cluster.
+// ErrUnrelated is returned by LocalPeer.VerifySameCluster for a peer that may belong to another
+// cluster.
 var ErrUnrelated = errors.New("a member of another cluster has this address now")
 
 // ErrSelf is returned for an exchange that reached this peer itself.
 var ErrSelf error = &text.Explained{What: "it leads back to this peer itself", Why: "give the address of another one"}
+
+// To exchange tables is to do a full sync of the member lists, memberlist's push/pull. A lost member
+// is one that has failed or is known from an earlier run, and whose address is still dialled.
 
 // contactAll exchanges tables with the peers at addrs that are not live members. It fails
 // if there is no other peer at any of them.
@@ -152,9 +156,9 @@ type mismatch struct {
 	at time.Time
 }
 
-// RecentMismatch returns a recent refusal that shows that this peer has the wrong gossip key or cluster
-// label, or nil if there is none. If this peer sees other members, the refusing peer is taken to
-// be the misconfigured one, unless that peer has a key and this one has none.
+// RecentMismatch returns a recent refusal that shows that this peer has the wrong gossip key or
+// cluster label, or nil if there is none. If this peer sees other members, the refusing peer is
+// taken to be the misconfigured one, unless that peer has a key and this one has none.
 func (j *Joiner) RecentMismatch(hasKey bool) *port.MismatchError {
 	m := j.lastMismatch.Load()
 	if m == nil || time.Since(m.at) > mismatchWarningTTL {

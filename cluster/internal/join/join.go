@@ -1,6 +1,6 @@
 // Package join decides when and with whom this peer exchanges member tables (a full state sync,
 // memberlist's push/pull). It contacts the seeds for as long as the peer runs, addresses that an
-// operator gives, and members that the core asks for, including lost ones. A Host performs each
+// operator gives, and members that the core asks for, including lost ones. A LocalPeer performs each
 // exchange.
 //
 // An attempt succeeds only if another peer answers: a seed that is this peer itself has not
@@ -34,8 +34,8 @@ type LocalPeer interface {
 	// RefreshAddress updates this peer's advertised address before a seed is contacted. seedChanged
 	// is true if the seed has new addresses.
 	RefreshAddress(seedChanged bool)
-	// VerifySameCluster returns nil if the peer at the address of a lost member belongs to this cluster,
-	// and ErrUnrelated if it does not. It does not change the remote peer's state.
+	// VerifySameCluster returns nil if the peer at the address of a lost member belongs to this
+	// cluster, and ErrUnrelated if it does not. It does not change the remote peer's state.
 	VerifySameCluster(t core.PushPull) error
 	// Exchange exchanges tables with the peer at addr. It returns ErrSelf if that is this peer.
 	Exchange(addr netip.AddrPort) error
@@ -67,11 +67,11 @@ type Joiner struct {
 	lastMismatch atomic.Pointer[mismatch]
 
 	mu              sync.Mutex
-	contacting      map[netip.AddrPort]struct{} // addresses with a running ContactLater
+	contacting      map[netip.AddrPort]struct{} // addresses with a running ContactAsync
 	unrelatedLogged []netip.AddrPort            // addresses that logUnrelated has reported
 }
 
-// New returns a Joiner. It tries no seed before FollowSeeds.
+// New returns a Joiner. It tries no seed before RunSeedLoop.
 func New(local LocalPeer, cfg Config) *Joiner {
 	return &Joiner{local: local, cfg: cfg, seeds: newSeedList(cfg.Seeds), contacting: map[netip.AddrPort]struct{}{}}
 }

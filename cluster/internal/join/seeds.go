@@ -134,7 +134,7 @@ func (l *seedList) hasRemoteSeed() bool {
 	return slices.ContainsFunc(l.list, func(s *seedState) bool { return !s.isSelf() })
 }
 
-// WakeSeedLoop makes FollowSeeds look for seeds that are due.
+// WakeSeedLoop makes RunSeedLoop look for seeds that are due.
 func (j *Joiner) WakeSeedLoop() {
 	select {
 	case j.seeds.wake <- struct{}{}:
@@ -175,7 +175,7 @@ func (j *Joiner) RunSeedLoop() {
 	}
 }
 
-// logFailedSeeds waits for seedsLogged and writes one line about all seeds that have
+// logFailedSeeds waits for seedLogDelay and writes one line about all seeds that have
 // failed by then, because hundreds may be down at once.
 func (j *Joiner) logFailedSeeds() {
 	select {

@@ -91,8 +91,8 @@ func (r *Keyring) Install(ctx context.Context, key []byte) (Report, error) {
 }
 
 // Use makes every member encrypt with the installed key that has this fingerprint. The
-// previous key is accepted for another Config.Grace. It fails with ErrPlain, ErrSwitching
-// or ErrUnknown, and as Rotate does if a member cannot store the key.
+// previous key is accepted for another Config.Grace. It fails with ErrNotEncrypted, ErrSwitching
+// or ErrUnknownKey, and as Rotate does if a member cannot store the key.
 func (r *Keyring) Use(ctx context.Context, fingerprint string) (Report, error) {
 	set, err := r.encryptedSet()
 	if err != nil {
@@ -105,8 +105,8 @@ func (r *Keyring) Use(ctx context.Context, fingerprint string) (Report, error) {
 	return r.promote(ctx, opUse, set.keys[i].Key, set)
 }
 
-// Remove removes the key with this fingerprint from every member. A member that has no
-// other key is locked out. It fails with ErrPlain, ErrSwitching, ErrUnknown or ErrPrimary.
+// Remove removes the key with this fingerprint from every member. A member that has no other key is
+// locked out. It fails with ErrNotEncrypted, ErrSwitching, ErrUnknownKey or ErrPrimaryKey.
 func (r *Keyring) Remove(ctx context.Context, fingerprint string) (Report, error) {
 	set, err := r.encryptedSet()
 	if err != nil {
@@ -130,7 +130,7 @@ func (r *Keyring) Remove(ctx context.Context, fingerprint string) (Report, error
 // Rotate makes every member encrypt with key, and accept the previous keys for
 // Config.Grace, so that absent members can return. If key is empty, a random one is used.
 // It may be repeated: that changes nothing at members that succeeded before. It fails
-// with ErrPlain or ErrSwitching. If this peer has a key file, it also fails, and changes
+// with ErrNotEncrypted or ErrSwitching. If this peer has a key file, it also fails, and changes
 // nothing, unless every member that answers can restart with the key. If ctx ends, it takes
 // up to 3 s to finish the rotation or to roll it back.
 func (r *Keyring) Rotate(ctx context.Context, key []byte) (Report, error) {

@@ -28,9 +28,9 @@ type oldKeySender struct {
 	instance uint64
 }
 
-// HandleOldKey must be called for each message encrypted with a key that is being replaced. It sends the
-// new key to the sender in the background, and does not block. fingerprint identifies the old
-// key. from and instance identify the sender, and either may be zero.
+// HandleOldKey must be called for each message encrypted with a key that is being replaced. It
+// sends the new key to the sender in the background, and does not block. fingerprint identifies the
+// old key. from and instance identify the sender, and either may be zero.
 func (r *Keyring) HandleOldKey(fingerprint string, from netip.AddrPort, instance uint64) {
 	s := oldKeySender{from, instance}
 	if !r.handoffs.tryReserve(s) {

@@ -246,8 +246,8 @@ func (r *Keyring) Open(from netip.AddrPort, head, sealed, ad []byte) (message []
 	return message, k, nil
 }
 
-// HandleFrame handles a received frame, which begins with one of the Frame constants. It does not block,
-// and retains b. The error says why the frame was dropped.
+// HandleFrame handles a received frame, which begins with one of the Frame constants. It does not
+// block, and retains b. The error says why the frame was dropped.
 func (r *Keyring) HandleFrame(b []byte) error {
 	if len(b) == 0 {
 		return errMalformed
@@ -301,8 +301,8 @@ func (r *Keyring) idle(now time.Time) bool {
 	return !hasOldKeys && noSwitch
 }
 
-// removeExpired removes the old keys whose grace period has ended. If they stay in the key file, they
-// are ignored at the next start.
+// removeExpired removes the old keys whose grace period has ended. If they stay in the key file,
+// they are ignored at the next start.
 func (r *Keyring) removeExpired() {
 	r.changeMu.Lock()
 	defer r.changeMu.Unlock()

@@ -34,7 +34,7 @@ type requester struct {
 
 	mu           sync.Mutex
 	pending      map[uint64]*pendingCommand
-	highestEpoch uint64 // highest epoch reported by a member that refused a command as stale
+	highestEpoch uint64 // highest epoch (command timestamp) reported by a member that refused a command as stale
 }
 
 // request sends cmd, signed and encrypted with key, to each of targets, and resends it until they
@@ -172,7 +172,7 @@ func (r *Keyring) receiveCommand(b []byte) error {
 	return nil
 }
 
-// handleCommand applies cmd, and sends the result to the member to, signed and encrypted with
+// handleCommand applies cmd, and sends the result to its sender, signed and encrypted with
 // key.
 func (r *Keyring) handleCommand(from Member, cmd command, key *Key) {
 	a := answer{id: cmd.id, from: r.cfg.Members.Self().Instance}

@@ -10,7 +10,7 @@ import (
 // without a lock.
 type keySet struct {
 	keys  []keyEntry // the first encrypts, all decrypt
-	epoch uint64     // epoch of the last command; older commands are refused
+	epoch uint64     // logical timestamp of the last key command; older commands are refused
 	stage stage      // progress of the switch to encryption
 }
 
@@ -40,8 +40,8 @@ const (
 	stageSendEncrypted
 )
 
-// sendKey returns the key to encrypt with, or nil for plain text. sealed is true if the receiver
-// already encrypts.
+// sendKey returns the key to encrypt with, or nil for plain text. During a switch to
+// encryption, a receiver that already encrypts gets encrypted messages.
 func (s *keySet) sendKey(receiverEncrypts bool) *Key {
 	stillPlain := s.stage == stageAcceptEncrypted && !receiverEncrypts
 	if len(s.keys) == 0 || stillPlain {
@@ -82,7 +82,7 @@ func (s *keySet) fingerprints() []string {
 }
 
 // signingKeys returns the keys to sign and verify with; the first one signs. An empty key means
-// that messages are signed without a secret. sealed is true if the receiver already encrypts.
+// that messages are signed without a secret.
 func (s *keySet) signingKeys(receiverEncrypts bool) [][]byte {
 	var raw [][]byte
 	for _, k := range s.keys {
@@ -110,7 +110,7 @@ func (s *keySet) withKey(k *Key) *keySet {
 	return n
 }
 
-// withPrimary returns s with k as primary key. The previous primary key, or if all is true
+// withPrimary returns s with k as primary key. The previous primary key, or with retireAll
 // every other key, becomes old until the given time.
 func (s *keySet) withPrimary(k *Key, until time.Time, retireAll bool) *keySet {
 	n := s.withKey(k)

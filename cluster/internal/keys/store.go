@@ -16,7 +16,7 @@ import (
 
 // A peer that was started with a key file rewrites it when the keys change, so that it
 // restarts with them. The file remains readable for ReadFile: the time until which an old
-// key is accepted, and the epoch of the last command, are comments.
+// key is accepted, and the epoch (logical timestamp) of the last key command, are comments.
 
 const (
 	untilPrefix = "until "
@@ -87,7 +87,7 @@ func initialKeys(cfg Config) (set *keySet, stored []byte, err error) {
 	return set.withoutExpired(cfg.Now()), stored, nil
 }
 
-// keyStore keeps the key file up to date. It is used while Keyring.changing is held.
+// keyStore keeps the key file up to date. It is used while Keyring.changeMu is held.
 type keyStore struct {
 	ring        *Keyring
 	lastContent []byte // content of the file when this peer last read or wrote it

@@ -23,7 +23,7 @@ const (
 	minStageDuration      = 3 * time.Second      // gives new members time to become known
 	progressWait          = 3 * loopInterval / 2 // how long Install waits to hear other members' stages
 	finalAnnounceDuration = time.Minute          // how long the final stage is announced
-	stalledAfter          = 30 * time.Second     // time in one stage after which Status.Stalled is set
+	stalledAfter          = 30 * time.Second     // time in one stage after which Status.LaggingMembers is set
 
 	// progressFanout is how many live members a peer sends its stage to per loopInterval, in
 	// round-robin order. Members of v0.3.0 always send to the same members, and rely on gossip
@@ -41,7 +41,7 @@ type switcher struct {
 	cursor          int                         // round-robin position in the live members; used only by Keyring.loop
 }
 
-// begin begins the switch to encryption at this peer. It waits up to stageHear to
+// begin begins the switch to encryption at this peer. It waits up to progressWait to
 // learn which members have the key already.
 func (sw *switcher) begin(ctx context.Context, k *Key) (Report, error) {
 	report := Report{Fingerprint: k.fingerprint}
@@ -69,7 +69,7 @@ func (sw *switcher) membersWithoutKey() []string {
 	return out
 }
 
-// installFirst installs k as this peer's first key. While the switch is in stageAccept, k
+// installFirst installs k as this peer's first key. While the switch is in stageAcceptEncrypted, k
 // replaces a different key, which is assumed to be wrong: nothing is encrypted with it yet.
 func (sw *switcher) installFirst(k *Key) (note string, err error) {
 	sw.ring.changeMu.Lock()
@@ -210,8 +210,8 @@ func (sw *switcher) handleProgress(b []byte) error {
 	return nil
 }
 
-// progressBroadcastName returns the name under which an instance's progress is broadcast, so that a newer
-// broadcast replaces an older one.
+// progressBroadcastName returns the name under which an instance's progress is broadcast, so that a
+// newer broadcast replaces an older one.
 func progressBroadcastName(instance uint64) string { return fmt.Sprintf("encryption %016x", instance) }
 
 // rank orders the stages.
@@ -228,7 +228,7 @@ func (p progress) rank() int {
 }
 
 // peerEncrypts reports whether the last datagram from the peer at addr was encrypted. That matters
-// only in stageAccept, so it returns false in other stages.
+// only in stageAcceptEncrypted, so it returns false in other stages.
 func (sw *switcher) peerEncrypts(set *keySet, addr netip.AddrPort) bool {
 	if set.stage != stageAcceptEncrypted {
 		return false

@@ -15,10 +15,11 @@ import (
 //	answer    {id, instance of the sender, result, fingerprints, epoch, text}
 //	progress  {instance, stage, fingerprint of the key that it encrypts with}
 //
+// An epoch is the logical timestamp that orders commands. An instance identifies one run of a peer.
 // Instances, IDs and epochs have 8 bytes in big endian, the grace has 4. An answer has an
 // epoch only if its result is answerStaleEpoch.
 
-// The first bytes of the frames for Keyring.Take.
+// The first bytes of the frames for Keyring.HandleFrame.
 const (
 	FrameCommand  = 'K'
 	FrameAnswer   = 'k'

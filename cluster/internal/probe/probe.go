@@ -43,7 +43,7 @@ type transport string
 const (
 	byTCP         transport = "tcp"
 	byUDP         transport = "udp"
-	byFullSizeUDP transport = "long" // by UDP, in a datagram of LongestDatagram bytes
+	byFullSizeUDP transport = "long" // by UDP, in a datagram of MaxDatagramSize bytes
 )
 
 func (t transport) known() bool { return t == byTCP || t == byUDP || t == byFullSizeUDP }
@@ -51,7 +51,7 @@ func (t transport) known() bool { return t == byTCP || t == byUDP || t == byFull
 // Result describes which network paths to one member work.
 type Result struct {
 	Err    error // why no TCP connection to the member could be opened
-	Probed bool  // false if time ran out before the member was probed
+	Probed bool  // false if time ran out before this member's turn
 
 	Answered    bool // at least one reply arrived; otherwise the fields below are unknown
 	ToTCP       bool // TCP from this peer to the member works
@@ -67,17 +67,17 @@ type Result struct {
 	Report json.RawMessage
 }
 
-// request is the JSON body of a wire.FrameReach.
+// request is the JSON body of a wire.FrameProbe.
 type request struct {
 	From     core.ID     `json:"from"`
 	ID       uint64      `json:"id"`
 	Via      transport   `json:"way"`           // transport of this request
 	ReplyVia []transport `json:"back"`          // transports on which to reply
 	Sent     int64       `json:"sent"`          // Unix time in ns, by the clock of From
-	Pad      string      `json:"pad,omitempty"` // fills a byLong datagram
+	Pad      string      `json:"pad,omitempty"` // fills a byFullSizeUDP datagram
 }
 
-// reply is the JSON body of a wire.FrameReached. Times are Unix time in ns.
+// reply is the JSON body of a wire.FrameProbeReply. Times are Unix time in ns.
 type reply struct {
 	ID              uint64          `json:"id"`
 	RequestVia      transport       `json:"way"`     // transport of the request
@@ -94,7 +94,7 @@ type reply struct {
 
 // Target is a member to which frames are sent.
 type Target struct {
-	Name string // the name by which the Host addresses the member
+	Name string // the name by which the LocalPeer addresses the member
 	Addr netip.AddrPort
 }
 
@@ -105,10 +105,10 @@ type LocalPeer interface {
 	KeyFingerprint() string
 	// Lookup returns the address that an instance advertises.
 	Lookup(id core.ID) (to Target, ok bool)
-	// SendStream sends frame over TCP, and Datagram over UDP.
+	// SendStream sends frame over TCP, and SendDatagram over UDP.
 	SendStream(to Target, frame []byte) error
 	SendDatagram(to Target, frame []byte) error
-	// Spawn runs f on a goroutine, unless this peer is closed. Answer does the same, but drops f
+	// Spawn runs f on a goroutine, unless this peer is closed. SpawnReply does the same, but drops f
 	// while too many replies are in flight; the requesting member retries.
 	Spawn(f func())
 	SpawnReply(f func())
@@ -119,7 +119,7 @@ type LocalPeer interface {
 type Config struct {
 	Now      func() time.Time // the wall clock
 	Report   func() []byte    // JSON for the replies over TCP; may be nil
-	Overhead int              // bytes that Host.Datagram adds to a frame
+	Overhead int              // bytes that LocalPeer.SendDatagram adds to a frame
 }
 
 // Prober sends probe requests and replies to the requests of other members. It is safe for
@@ -276,8 +276,8 @@ func (r *Result) addReply(rep reply) {
 	r.KeyFingerprint = rep.KeyFingerprint
 }
 
-// send sends the JSON of body(pad) as a frame of the given kind. For byLong, pad fills the
-// datagram to LongestDatagram bytes; otherwise it is empty.
+// send sends the JSON of body(pad) as a frame of the given kind. For byFullSizeUDP, pad fills the
+// datagram to MaxDatagramSize bytes; otherwise it is empty.
 func (pr *Prober) send(to Target, via transport, kind byte, body func(pad string) any) error {
 	encode := func(pad string) ([]byte, error) {
 		b, err := json.Marshal(body(pad))

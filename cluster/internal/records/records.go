@@ -25,8 +25,8 @@ type Table interface {
 	Patch(core.ID) []byte
 }
 
-// BroadcastPatch returns the patch to broadcast when the local record changes from before to body. It
-// returns nil if body itself fits into a datagram, or if the patch does not.
+// BroadcastPatch returns the patch to broadcast when the local record changes from before to body.
+// It returns nil if body itself fits into a datagram, or if the patch does not.
 func BroadcastPatch(before, body []byte) []byte {
 	if len(body) <= maxDatagramBody {
 		return nil
@@ -68,7 +68,7 @@ func ApplyPatch(t Table, n core.MetadataVersion, patch []byte) (core.Metadata, b
 }
 
 // AppendState appends the records of the alive and suspect members to the state of a push/pull,
-// up to StateMost bytes.
+// up to MaxStateBytes bytes.
 func AppendState(state []byte, t Table, members []core.Record) []byte {
 	size := 0
 	for _, r := range members {

@@ -27,7 +27,8 @@ type Config struct {
 	SendStream func(to core.Record, frame []byte)
 }
 
-// Server answers the requests of other members for any record in the table.
+// Server answers the requests of other members for any record (the tags and services of a
+// member) in the Table.
 type Server struct {
 	cfg Config
 
@@ -43,7 +44,7 @@ type requestKey struct{ from, owner core.ID }
 // NewServer returns a Server. It runs goroutines only while it sends over streams.
 func NewServer(cfg Config) *Server { return &Server{cfg: cfg, pending: map[requestKey]bool{}} }
 
-// Serve answers the request w, unless t lacks the requested version too. It must be called on the
+// Serve answers the request req, unless t lacks the requested version too. It must be called on the
 // goroutine that owns t, and does not block.
 func (s *Server) Serve(t Table, req core.MetadataRequest) {
 	to, known := t.Lookup(req.From)
@@ -58,7 +59,7 @@ func (s *Server) Serve(t Table, req core.MetadataRequest) {
 	}
 }
 
-// datagramFor returns the answer to w as a datagram, or nil if the answer needs a stream.
+// datagramFor returns the answer to req as a datagram, or nil if the answer needs a stream.
 func datagramFor(t Table, req core.MetadataRequest) []byte {
 	if req.OverTCP || !req.AcceptsPatches() {
 		return nil
@@ -77,7 +78,7 @@ func datagramFor(t Table, req core.MetadataRequest) []byte {
 	return wire.RecordVersionFrame(core.MetadataVersion{Peer: req.Owner, Version: number}, patch)
 }
 
-// enqueue queues w for a stream, and reports whether the caller must start another worker.
+// enqueue queues req for a stream, and reports whether the caller must start another worker.
 func (s *Server) enqueue(req core.MetadataRequest) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -109,8 +110,8 @@ func (s *Server) runWorker() {
 	s.workers--
 }
 
-// answerOverStream sends the latest version of the requested record over TCP, compressed if the requester
-// supports patches.
+// answerOverStream sends the latest version of the requested record over TCP, compressed if the
+// requester supports patches.
 func (s *Server) answerOverStream(req core.MetadataRequest) {
 	var to core.Record
 	var known bool

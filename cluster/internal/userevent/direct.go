@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	MaxDatagramBody = 1024                // maximum size of an answer in a datagram, in bytes
-	MaxStreamBody   = wire.MaxRecord + 32 // maximum size of an answer on a stream: 64 KiB and a header
+	MaxDatagramBody = 1024                // maximum size of a message in a datagram, in bytes
+	MaxStreamBody   = wire.MaxRecord + 32 // maximum size of a message on a stream: 64 KiB and a header
 )
 
 // DirectMessage is a direct message from one member to another, such as the answer to a user event.
@@ -20,7 +20,7 @@ type DirectMessage struct {
 	Body []byte
 }
 
-// Frame returns the wire encoding of a.
+// Frame returns the wire encoding of m.
 func (m DirectMessage) Frame() []byte {
 	frame := binary.BigEndian.AppendUint64([]byte{wire.FrameDirect}, uint64(m.From))
 	frame = binary.BigEndian.AppendUint64(frame, uint64(m.To))

@@ -53,7 +53,7 @@ func MatchesTags(want, have map[string]string) bool {
 type Outgoing struct {
 	count         uint64
 	oldestExpiry  time.Duration // when the oldest event in the record expires; 0 if there is none
-	fetchDeadline time.Duration // see Fetched
+	fetchDeadline time.Duration // see FetchDeadline
 }
 
 // Add returns the number of a new event, and its timestamp in milliseconds.
@@ -69,8 +69,8 @@ func (o *Outgoing) SetOldest(sent int64) { o.oldestExpiry = expiry(sent) }
 // HasEvents reports whether the record may have events.
 func (o *Outgoing) HasEvents() bool { return o.oldestExpiry != 0 }
 
-// ExpireOldest reports whether the oldest event has expired. If so, the caller must remove the events
-// for which Ended is true, and call Keep if any remain.
+// ExpireOldest reports whether the oldest event has expired. If so, the caller must remove the
+// events for which Expired is true, and call SetOldest if any remain.
 func (o *Outgoing) ExpireOldest(now time.Duration) bool {
 	if !o.HasEvents() || now < o.oldestExpiry {
 		return false

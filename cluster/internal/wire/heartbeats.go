@@ -9,7 +9,8 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-// Ack is the payload of the answer to a ping.
+// Ack is the payload of the answer to a ping. A load says how busy a service is. It is stored in a
+// core.Beat, with the service's ID as Peer and the load in thousandths as Count.
 type Ack struct {
 	Hash  uint64        // hash of the sender's member table
 	Beats []core.Beat   // recent heartbeats of members

@@ -153,7 +153,8 @@ func Apply(base, patch []byte) ([]byte, error) {
 	return slices.Clone(body), nil
 }
 
-// RecordVersionFrame returns the frame that announces the record version n, with patch unless it is nil.
+// RecordVersionFrame returns the frame that announces the record version n, with patch unless it is
+// nil.
 func RecordVersionFrame(n core.MetadataVersion, patch []byte) []byte {
 	if patch == nil {
 		return n.Append(nil)
@@ -161,8 +162,8 @@ func RecordVersionFrame(n core.MetadataVersion, patch []byte) []byte {
 	return AppendFrame(n.Append(nil), patch)
 }
 
-// ParseRecordVersion parses a NumberFrame without its first byte. patch aliases b, and is nil if there
-// is none.
+// ParseRecordVersion parses a RecordVersionFrame without its first byte. patch aliases b, and is
+// nil if there is none.
 func ParseRecordVersion(b []byte) (n core.MetadataVersion, patch []byte, err error) {
 	if n, err = core.ParseMetadataVersion(b); err != nil {
 		return n, nil, err
