@@ -146,8 +146,8 @@ func (ae *antiEntropy) fallbackPartner() *row {
 }
 
 // needsFallbackSync reports whether to exchange tables with the partner r although no ack has shown
-// a difference. Missing acks from r alone suffice: r may be unable to reach the local member, which
-// would otherwise not learn that r shows it as unreachable.
+// a difference. It is enough that only r's acks are missing. r may be unable to reach the local
+// member and mark it as unreachable, which the local member would learn only from an exchange.
 func (ae *antiEntropy) needsFallbackSync(r *row) bool {
 	w := r.watch
 	firstSyncDue := !ae.syncedAtAddr && ae.now >= ae.firstSync.next

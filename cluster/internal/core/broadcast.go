@@ -5,15 +5,16 @@ import (
 	"time"
 )
 
-// A member that changes a record sends it directly to all members, unless many may be doing the
-// same: in a large cluster, suspicions and refutations go directly only to the members concerned.
-// Every member that makes or learns of a change also rebroadcasts it once to a few others. That
-// floods the change through the cluster despite packet loss, and costs each member the same however
-// many changes there are.
+// In a small cluster, a member that changes a membership record sends it directly to all members.
+// In a large cluster many members may make changes at once, so a suspicion goes directly only to
+// the suspect, and a refutation only to the ring neighbours. Every member that makes or learns of a
+// change also rebroadcasts it once to a few others. That floods the change through the cluster
+// despite packet loss, and costs each member the same however many changes there are.
 
 const (
 	// maxDirectClusterSize is the cluster size up to which every change is sent directly to all
-	// members. A partition makes each member decide on several others, which takes N² datagrams.
+	// members. In a partition each member suspects several others, so direct sends take N²
+	// datagrams.
 	maxDirectClusterSize = 64
 	// maxBroadcastTargets is the most members to which a member directly sends its own join, leave
 	// and metadata. Only that one member sends these datagrams.
@@ -26,8 +27,8 @@ const (
 	// rebroadcastBurst is how many batches may be sent without a pause, so that a single change is
 	// not delayed. After that, one batch is sent per rebroadcastEvery.
 	rebroadcastBurst = 3
-	// recsPerBatch is how many records of the usual 50 bytes fit into a datagram. The caller splits
-	// a batch of longer ones.
+	// recordsPerBatch is how many records of the usual 50 bytes fit into a datagram. The caller
+	// splits a batch of longer ones.
 	recordsPerBatch = 24
 )
 
@@ -119,8 +120,8 @@ func (bc *broadcaster) flush() {
 }
 
 // replay sends the recent changes to a new ring neighbour, because the batches that carried them
-// may have gone to dead members. A neighbour that has just rejoined gets only alive records: the
-// others may accuse its own side of a partition.
+// may have gone to dead members. A neighbour that has just rejoined gets only alive records,
+// because the other records may accuse members on its side of a partition.
 func (bc *broadcaster) replay() {
 	if bc.self.State == Left {
 		return
@@ -147,9 +148,9 @@ func (bc *broadcaster) replay() {
 	}
 }
 
-// sendRows sends the records of rows as News. While the local member doubts its view, it sends
-// suspicions without a sender, so that receivers confirm them first: it may belong to a group of
-// hosts that receives no packets from the rest.
+// sendRows sends the records of rows as Gossip. While the local member hears few partners, its
+// suspicions are unreliable: it may belong to a group of hosts that receives no packets from the
+// rest. It then sends them with From set to 0, which makes receivers confirm them first.
 func (bc *broadcaster) sendRows(to []ID, rows ...*row) {
 	var trusted, doubted []Record
 	for _, r := range rows {
@@ -167,7 +168,7 @@ func (bc *broadcaster) sendRows(to []ID, rows ...*row) {
 	}
 }
 
-// newsOf returns a News message with the record of r.
+// gossipAbout returns a Gossip message with the record of r.
 func (bc *broadcaster) gossipAbout(r *row) Gossip {
 	return Gossip{From: bc.self.ID, Records: []Record{bc.table.export(r)}}
 }

@@ -28,7 +28,7 @@ type confidence struct {
 	senders      [watchWidth + 1]gossipSender // the latest distinct senders of gossip, newest first
 }
 
-// newsSender records when gossip last arrived from a member.
+// gossipSender records when gossip last arrived from a member.
 type gossipSender struct {
 	id ID
 	at time.Duration
@@ -38,10 +38,10 @@ type gossipSender struct {
 // alive itself.
 func (cf *confidence) degraded() bool { return cf.fewHeardTicks > 0 || cf.self.State != Alive }
 
-// doubts reports whether the local member cannot tell which members are alive.
+// inDoubt reports whether the local member cannot tell which members are alive.
 func (cf *confidence) inDoubt() bool { return cf.fewHeardTicks > 0 || cf.doubtSince > 0 }
 
-// recordNewsFrom records that gossip from the member id has arrived, by moving id to the front of
+// recordGossipFrom records that gossip from the member id has arrived, by moving id to the front of
 // senders.
 func (cf *confidence) recordGossipFrom(id ID) {
 	if id == 0 {
@@ -55,7 +55,7 @@ func (cf *confidence) recordGossipFrom(id ID) {
 	cf.senders[0] = gossipSender{id, cf.now}
 }
 
-// hasRecentNews reports whether more than watchWidth members have sent gossip within d.
+// hasRecentGossip reports whether more than watchWidth members have sent gossip within d.
 func (cf *confidence) hasRecentGossip(d time.Duration) bool {
 	last := cf.senders[watchWidth]
 	return last.id != 0 && cf.now-last.at <= d
@@ -91,7 +91,7 @@ func (cf *confidence) extendDeadlines(d time.Duration) {
 	}
 }
 
-// countFewHeard records whether few partners were heard in this tick. It reports whether this is
+// recordFewHeard records whether few partners were heard in this tick. It reports whether this is
 // the second such tick in a row, at which the local member starts to doubt its view.
 func (cf *confidence) recordFewHeard(few bool) bool {
 	switch {

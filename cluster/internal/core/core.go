@@ -37,7 +37,7 @@ type Core struct {
 	identity    identityResolver
 }
 
-// wireParts gives each component pointers to the components that it calls.
+// connectComponents gives each component pointers to the components that it calls.
 func (c *Core) connectComponents() {
 	shared := &c.env
 	table := &c.table
@@ -149,7 +149,7 @@ func (c *Core) connectComponents() {
 // onMemberMissing is called when r becomes suspect, failed or forgotten; from is its previous
 // state. It updates the reconnect backoff and the detection of mass outages.
 func (c *Core) onMemberMissing(r *row, from State) {
-	if r.Cause == Crashed { // redial late: a restarted process announces itself
+	if r.Cause == Crashed { // no hurry to redial: a restarted process announces itself
 		r.retry.next = c.now + c.rng.jitter(maxReconnectWait)
 	}
 	if from == Alive && r != c.self {
@@ -157,14 +157,15 @@ func (c *Core) onMemberMissing(r *row, from State) {
 	}
 }
 
-// Stats contains the counters and the current condition of a Core.
+// Stats contains the counters and the current condition of a Core. A member is in rotation while it
+// is alive, so that load balancing may select it.
 type Stats struct {
-	Suspicions       uint64             // how often a member left rotation in this view
+	Suspicions       uint64             // how often another member or this one left rotation
 	Flaps            uint64             // how often a member returned to rotation
 	CutOff           bool               // no partner (ring neighbour) is heard
 	UDPBlocked       bool               // UDP is blocked: partners are heard over TCP, but pings fail
 	Fault            Cause              // the local member's fault, as diagnosed by itself or by others
-	DampingRemaining time.Duration      // time until the local member may return to rotation; 0 if it is in
+	DampingRemaining time.Duration      // flap damping left before the local member may return; 0 if none
 	Partners         int                // number of members that exchange heartbeats with this one
 	Known            int                // number of instances in the table
 	Unseen           []RememberedMember // members remembered from an earlier run and not seen since
@@ -269,14 +270,14 @@ func (c *Core) Step(now time.Duration, in Input) *Output {
 	c.identity.resolve()
 	for c.table.ringChanged {
 		c.detector.updatePartners()
-		c.identity.resolve() // a member that is no longer watched may be shown differently
+		c.identity.resolve() // dropping a partner may change the state shown for it
 	}
 	c.broadcaster.flush()
 	c.firstTable = false
 	return &c.out
 }
 
-// First returns the Output of New, which reports that the local member joined.
+// InitialOutput returns the Output of New, which reports that the local member joined.
 func (c *Core) InitialOutput() *Output { return &c.out }
 
 func (c *Core) tick(links []Link) {
@@ -302,8 +303,8 @@ func (c *Core) tick(links []Link) {
 	}
 }
 
-// Open reports whether a verdict, a metadata request or a rebroadcast is pending. While it is true,
-// the caller must send a Tick every TickEvery.
+// NeedsTick reports whether a decision on a member's state, a metadata request or a rebroadcast is
+// pending. While it is true, the caller must send a Tick every TickEvery.
 func (c *Core) NeedsTick() bool {
 	return len(c.broadcaster.queue) > 0 || slices.ContainsFunc(c.table.scheduled, (*row).needsTick)
 }

@@ -27,7 +27,8 @@ type detector struct {
 }
 
 // updatePartners starts and stops watches so that they match the current ring. The local member
-// dials its clockwise partners, and is dialled by the others.
+// dials the partners that follow it on the ring (clockwise), and is dialled by those that precede
+// it.
 func (dt *detector) updatePartners() {
 	dt.table.clearRingChanged()
 	if dt.self.State == Left {
@@ -43,8 +44,8 @@ func (dt *detector) updatePartners() {
 		}
 	}
 	for i, r := range wanted {
-		// A member beyond the usual partners does not expect to be watched from here, so the local
-		// member must dial it.
+		// The members from index usualEnd on are extra partners, watched in place of silent ones.
+		// They do not expect that, so the local member must dial them.
 		isDialer := i >= usualEnd || slices.Contains(wanted[:numClockwise], r)
 		if r.watch == nil {
 			dt.watches.startWatch(r)
@@ -225,7 +226,8 @@ func (dt *detector) readLinks(links []Link) {
 }
 
 // accuseSilent accuses the partners that are silent, and renews earlier accusations. It renews at
-// most watchWidth per tick, so that a member that is short of CPU time does not overload others.
+// most watchWidth per tick, so that an overloaded local member, to which all partners seem silent,
+// does not flood others with votes.
 func (dt *detector) accuseSilent() {
 	if dt.self.State == Left {
 		return

@@ -58,7 +58,8 @@ func (dt *detector) updateConfidence() {
 	if !anyHeard {
 		dt.antiEntropy.resetAckTimer()
 	}
-	// Streams that are still opening count against the view only if they replace silent partners.
+	// A stream that is still opening counts as an unheard partner only if some partner is silent.
+	// Otherwise the ring has merely changed.
 	if silent == 0 {
 		counted -= opening
 	}
@@ -101,7 +102,8 @@ func (dt *detector) sendRollCallIfDue(few bool) {
 		return
 	}
 	for _, id := range dt.watches.appendRandom(nil, rollCallSize) {
-		// Every version answers an accusation of an old incarnation with its current record.
+		// The request is an accusation of incarnation 0. Members of every release answer such an
+		// outdated accusation with their current record.
 		dt.broadcaster.send([]ID{id}, Vote{About: id, From: dt.self.ID, Evidence: Silent})
 	}
 }
@@ -121,8 +123,9 @@ func (dt *detector) updateDoubt(few bool) {
 	}
 }
 
-// unconfirmed reports whether the partner r is recorded as alive without a sign of life. Another
-// partner's vote counts as one; otherwise a single broken link would keep the doubt for ever.
+// unconfirmed reports whether the partner r is recorded as alive, but has given no sign of life
+// since the doubt began. Another partner's Hears vote counts as a sign of life; otherwise a single
+// broken link would keep the doubt for ever.
 func (dt *detector) unconfirmed(r *row) bool {
 	return r.State == Alive && !dt.watches.confirmedAlive(r) && dt.voting.countVotes(r).hearing == 0
 }
@@ -172,9 +175,9 @@ func (dt *detector) handleStall(gap time.Duration) {
 }
 
 // applyLocalHealth slows all timeouts by localHealthMultiplier while the local health budget lasts.
-// The budget equals the length of recent stalls, because an overloaded machine may stall other
-// members too. Without this, a cluster that is short of CPU time accuses healthy members, and the
-// resulting votes and dials keep it short of CPU time.
+// The budget is a time, equal to the length of this process's recent stalls: the overload that
+// stalled it may delay other members too. Without this, a cluster that is short of CPU time accuses
+// healthy members, and the resulting votes and dials keep it short of CPU time.
 func (dt *detector) applyLocalHealth() {
 	if passed := dt.confidence.spendLocalHealthBudget(); passed > 0 {
 		dt.extendDeadlines(passed - passed/localHealthMultiplier)

@@ -8,7 +8,7 @@ import (
 // are the member's partners, the ring neighbours that exchange heartbeats with it.
 
 // judge declares r suspect or failed if the votes justify it. Only a partner of r does so: other
-// members do not monitor r, and one mistaken vote would decide.
+// members do not monitor r, and might decide on a single mistaken vote.
 func (vt *voting) judge(r *row) {
 	if r == vt.self || r.State.gone() || vt.self.State == Left {
 		return
@@ -95,7 +95,8 @@ func (vt *voting) judgeSwim(r *row, t tally) {
 	mayFail := stable || vt.now-r.lastSeen >= dampedSuspectTimeout
 	switch {
 	case vt.self.State != Alive || vt.confidence.recentlyStalled():
-		// SWIM's messages may be lost or late here as well, so other members must decide.
+		// The local member is unhealthy itself, so its SWIM results are unreliable. Other members
+		// must decide.
 	case !r.swimAsked:
 		r.swimAsked = true
 		r.swimCheckedAt = vt.now
@@ -134,7 +135,7 @@ func (vt *voting) declare(r *row, s State, cause Cause) {
 }
 
 // requestConfirmation holds back the verdict rec, which may be outdated, and sends it to r so that
-// r can refute it. With ask it also asks r's partners for their votes.
+// r can refute it. With wantsReply it also asks r's partners for their votes.
 func (vt *voting) requestConfirmation(r *row, rec *Record, wantsReply bool) {
 	if r.pendingAt > 0 && !rec.supersedes(r.pending) {
 		return

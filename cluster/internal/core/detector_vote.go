@@ -36,7 +36,7 @@ type vote struct {
 	at          time.Duration // when the vote arrived
 }
 
-// valid reports whether v is unexpired and applies to the incarnation epoch. A vote may arrive
+// valid reports whether v is unexpired and applies to the given incarnation. A vote may arrive
 // before the record that raised the incarnation; it becomes valid once that record is here.
 func (v *vote) valid(incarnation uint64, now time.Duration) bool {
 	return v.incarnation == incarnation && now-v.at < voteTTL
@@ -71,9 +71,9 @@ func (r *row) voteIndex(id ID) int {
 	return slices.IndexFunc(r.votes, func(v vote) bool { return v.from == id })
 }
 
-// renewAccusation repeats the local accusation of r before it expires. Once a silent member is
-// suspect, the vote goes only to that member, which waits for the accusations to end before it
-// recovers. The other partners are asked again before the next verdict.
+// renewAccusation repeats the local accusation of r before it expires. If r is silent and already
+// suspect, the vote goes only to r, because r stays suspect for as long as it receives accusations.
+// Its other partners do not need the vote: they are asked again before r is declared failed.
 func (vt *voting) renewAccusation(r *row) {
 	if r.State == Alive || r.watch.evidence != Silent {
 		vt.castVote(r, true)
@@ -110,8 +110,8 @@ func (vt *voting) countVotes(r *row) (t tally) {
 	return t
 }
 
-// castVote sends the local vote on the partner r to r and to its other partners. With ask they
-// answer with their own votes.
+// castVote sends the local vote on the partner r to r and to its other partners. With wantsReply
+// they answer with their own votes.
 func (vt *voting) castVote(r *row, wantsReply bool) {
 	if vt.self.State == Left {
 		return

@@ -84,8 +84,9 @@ func (ws *watchSet) appendRandom(to []ID, n int) []ID {
 	return to
 }
 
-// confirmedAlive reports whether the local member is sure that r is alive: it does not doubt its
-// view, or it has had a sign of life from r since the doubt began.
+// confirmedAlive reports whether the local member is sure that r is alive: either it hears enough
+// partners to trust its table, or it has had a sign of life from r since it lost that trust
+// (confidence.doubtSince).
 func (ws *watchSet) confirmedAlive(r *row) bool {
 	if ws.confidence.doubtSince == 0 || ws.hears(r) {
 		return true
@@ -144,7 +145,8 @@ func (ws *watchSet) closeStreams(r *row, onlyOut bool) {
 	ws.out.Closes = append(ws.out.Closes, Close{Peer: r.ID, OnlyOutbound: onlyOut})
 }
 
-// dial requests a stream to r, or only a probe if r is the side that dials.
+// dial requests a stream to r. If opening the stream is r's job, it requests only a probe: a
+// connection that checks that r answers, and is then closed.
 func (ws *watchSet) dial(r *row) {
 	w := r.watch
 	w.dialing = true
@@ -193,21 +195,22 @@ func (w *watch) dialDue(now time.Duration) bool {
 	return !w.addrVerified && sinceDial > verifyAddrEvery
 }
 
-// skipsRedial randomly decides to put off a dial to r for a tick if r is one of many silent
-// suspects. The first dial that gets through ends a partition for all of them, so together they
-// need no more dials than maxSuspectDials suspects. A member that returns alone dials its partners.
+// shouldDeferRedial randomly decides to put off a dial to r for a tick if r is one of many silent
+// suspects. Many suspects indicate a partition, and one successful dial detects that it has healed.
+// So all of them together are dialled only as often as maxSuspectDials suspects would be. A suspect
+// that recovers on its own is not missed, because it dials its partners itself.
 func (ws *watchSet) shouldDeferRedial(r *row) bool {
 	suspects := uint64(len(ws.table.ring) - ws.table.numAlive)
 	return suspects > maxSuspectDials && r.overdue() && !ws.hears(r) && !ws.confidence.cutOff && ws.rng.next()%suspects >= maxSuspectDials
 }
 
-// walk appends to dst the members to watch in one ring direction, and returns the index in dst
-// after the last usual partner.
+// appendToWatch appends to dst the members to watch in one ring direction, and returns the index in
+// dst after the last usual partner.
 //
-// The usual partners are the next watchWidth members that have a vote, plus any members without a
-// vote between them. Members with equal tables agree on them. The walk goes one member further for
-// each partner that does not respond, and through a run of dead members twice as far each time,
-// until it finds live ones. These watch the same dead members from the other side.
+// The usual partners are the next watchWidth members that can vote, plus any members between them
+// that cannot. Members with equal tables agree on the usual partners. One extra partner is added
+// for each that does not respond. In a run of dead members this doubles the number watched in each
+// round, until it reaches live members, which watch the same run from its other end.
 func (ws *watchSet) appendToWatch(dst []*row, step int) (all []*row, usualEnd int) {
 	at, found := slices.BinarySearchFunc(ws.table.ring, ws.self, compareRing)
 	if !found {
@@ -244,7 +247,7 @@ func (ws *watchSet) responsive(o *row) bool {
 }
 
 // voters appends to dst the members whose votes on r are awaited, without duplicates. These are the
-// members within watchWidth ring positions of r that have a vote.
+// members within watchWidth ring positions of r that can vote.
 func (ws *watchSet) voters(dst []*row, r *row) []*row {
 	at, found := slices.BinarySearchFunc(ws.table.ring, r, compareRing)
 	if !found {
@@ -263,9 +266,9 @@ func (ws *watchSet) voters(dst []*row, r *row) []*row {
 	return dst
 }
 
-// partnersOf appends to dst the recipients of votes on r, without duplicates: the next watchWidth
-// members on either side of r that have a vote, and one more for each of them that does not respond
-// to the local member.
+// voteRecipients appends to dst the recipients of votes on r, without duplicates: the next
+// watchWidth members on either side of r that can vote, and one more for each of them that does not
+// respond to the local member.
 func (ws *watchSet) voteRecipients(dst []*row, r *row) []*row {
 	at, found := slices.BinarySearchFunc(ws.table.ring, r, compareRing)
 	if !found {
@@ -295,14 +298,15 @@ func (ws *watchSet) voteRecipients(dst []*row, r *row) []*row {
 	return dst
 }
 
-// hasVote reports whether o may vote on its neighbours: it is alive, and its address does not
+// canVote reports whether o may vote on its neighbours: it is alive, and its address does not
 // refuse the local member's dials.
 func (ws *watchSet) canVote(o *row) bool {
 	return o.State == Alive && (o.watch == nil || o.watch.evidence != Refuses)
 }
 
-// ownVote returns the local member's vote on r. After a stall the local member is slow to accuse,
-// but it does not contradict others with an old sign of life.
+// ownVote returns the local member's vote on r. A stall of this process extends its timeouts, so
+// the evidence may still be Hears although r was last seen long ago. ownVote then abstains, so that
+// it does not contradict the other partners.
 func (ws *watchSet) ownVote(r *row) Evidence {
 	w := r.watch
 	if w == nil {

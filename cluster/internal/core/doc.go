@@ -9,8 +9,8 @@
 //
 // # Terms
 //
-//   - An instance is one run of a member, from start to exit. Its record ([Rec]) is gossiped.
-//   - An epoch is SWIM's incarnation number. Only the instance itself raises it, to refute a
+//   - An instance is one run of a member, from start to exit. Its record ([Record]) is gossiped.
+//   - The incarnation number is SWIM's. Only the instance itself raises it, to refute a
 //     suspicion.
 //   - Metadata is a member's tags and services. It is versioned and sent apart from the record.
 //   - The ring orders the alive and suspect members by a hash of their ID. A member's partners are

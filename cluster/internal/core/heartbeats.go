@@ -5,7 +5,7 @@ import (
 )
 
 const (
-	// maxDigestBeats is the most heartbeats that are piggybacked on the ack of a ping.
+	// maxAckBeats is the most heartbeats that are piggybacked on the ack of a ping.
 	maxAckBeats = 64
 )
 
@@ -42,14 +42,14 @@ func (hb *heartbeats) handleBeats(beats []Beat) {
 	}
 }
 
-// Digest appends to dst the heartbeats to send with an ack, the local member's first. In a large
-// cluster successive calls cover the other members round robin.
+// AppendAckBeats appends to dst the heartbeats to send with an ack, the local member's first. In a
+// large cluster successive calls cover the other members round robin.
 func (c *Core) AppendAckBeats(dst []Beat, now time.Duration) []Beat {
 	return c.AppendBeats(dst, now, maxAckBeats)
 }
 
-// Beats is like Digest, with at most limit heartbeats. The Count of each is its member's uptime in
-// seconds, rounded up.
+// AppendBeats is like AppendAckBeats, with at most limit heartbeats. The Count of each is its
+// member's uptime in seconds, rounded up.
 func (c *Core) AppendBeats(dst []Beat, now time.Duration, limit int) []Beat {
 	return c.beats.appendBeats(dst, now, limit)
 }
@@ -68,9 +68,9 @@ func (hb *heartbeats) appendBeats(dst []Beat, now time.Duration, limit int) []Be
 	return dst
 }
 
-// Began returns the latest time at which the member id can have started, on the clock of Step. It
-// is negative if that member is older than the local one. In a large cluster it may be seconds too
-// late, because a forwarded heartbeat is older than its stated age.
+// StartedAt returns an upper bound on the start time of the member id, on the clock of Step. It is
+// negative if that member started before the local one. In a large cluster it may be seconds too
+// late, because the Age of a forwarded heartbeat omits the time in transit.
 func (c *Core) StartedAt(id ID) time.Duration {
 	r := c.table.rows[id]
 	switch {

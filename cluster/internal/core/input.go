@@ -9,31 +9,31 @@ import (
 type Input interface{ input() }
 
 type (
-	// Tick drives the timers. It is due every TickEvery while Core.Open is true, and otherwise at
-	// least once per heartbeat. Links is the state of the watch streams, the TCP connections over
-	// which members exchange heartbeats.
+	// Tick drives the timers. It is due every TickEvery while Core.NeedsTick is true, and otherwise
+	// at least once per heartbeat. Links is the state of the watch streams, the TCP connections
+	// over which members exchange heartbeats.
 	Tick struct{ Links []Link }
-	// Late reports that this process was stalled for Gap. The silence of other members during that
+	// Stall reports that this process was stalled for Gap. The silence of other members during that
 	// time proves nothing.
 	Stall struct{ Gap time.Duration }
-	// Up reports that a watch stream to or from Peer is open. Out is true if the local member
-	// dialled it, which proves that Peer's address is reachable.
+	// StreamUp reports that a watch stream to or from Peer is open. Outbound is true if the local
+	// member dialled it, which proves that Peer's address is reachable.
 	StreamUp struct {
 		Peer     ID
 		Outbound bool
 	}
-	// Heard reports that Peer was heard again after a second of silence.
+	// HeardAgain reports that a heartbeat of Peer arrived after a second of silence.
 	HeardAgain struct{ Peer ID }
-	// SaidLeave reports that Peer announced on its stream that it is leaving.
+	// LeaveAnnounced reports that Peer announced on its stream that it is leaving.
 	LeaveAnnounced struct{ Peer ID }
-	// Broke reports that Peer's stream ended without a closing message.
+	// StreamBroken reports that Peer's stream ended without a closing message.
 	StreamBroken struct{ Peer ID }
-	// Dialled is the result of a dial to Peer.
+	// DialDone is the result of a dial to Peer.
 	DialDone struct {
 		Peer   ID
 		Result DialResult
 	}
-	// Swim reports whether memberlist's SWIM failure detector considers Peer dead.
+	// SwimStatus reports whether memberlist's SWIM failure detector considers Peer dead.
 	SwimStatus struct {
 		Peer ID
 		Dead bool
@@ -44,13 +44,14 @@ type (
 		Hash  uint64 // hash of Peer's membership table
 		Beats []Beat
 	}
-	// Beats are heartbeats from a table exchange.
+	// Beats contains the heartbeats that arrived with an exchange of membership tables.
 	Beats struct{ Beats []Beat }
-	// VoteIn is another member's vote on whether some member is alive.
+	// VoteReceived is another member's vote on whether some member is alive.
 	VoteReceived struct{ Vote Vote }
-	// News contains gossiped records: verdicts on members, or a member's record of itself.
+	// Gossip contains gossiped membership records. Each is the sender's own record, or reports the
+	// state of another member.
 	Gossip struct {
-		From    ID // the sender; 0 if it doubts the records, so that they need confirmation
+		From    ID // the sender; 0 marks the records as unreliable, to be confirmed first
 		Records []Record
 	}
 	// Table is the full membership table of From, received in an anti-entropy exchange.
@@ -58,7 +59,7 @@ type (
 		From    ID
 		Records []Record
 	}
-	// Record is version Number of Peer's metadata (tags and services), already validated. Body is
+	// Metadata is one version of Peer's metadata (tags and services), already validated. Body is
 	// the encoded form and Data the decoded one, which Info returns unchanged.
 	Metadata struct {
 		Peer    ID
@@ -67,12 +68,12 @@ type (
 		Data    any
 		Patch   []byte // see Core.Patch
 	}
-	// Number announces the newest version number of Peer's metadata.
+	// MetadataVersion announces the newest version number of Peer's metadata.
 	MetadataVersion struct {
 		Peer    ID
 		Version uint64
 	}
-	// SetRecord replaces the local member's metadata.
+	// SetMetadata replaces the local member's metadata.
 	SetMetadata struct {
 		Body  []byte
 		Data  any
@@ -95,8 +96,8 @@ type Move struct {
 // Link is the state of the watch streams to and from one member.
 type Link struct {
 	Peer      ID
-	LastHeard time.Duration // when its last byte arrived, 0 if none has
-	// Pending is the age of the oldest heartbeat to it that has not been echoed.
+	LastHeard time.Duration // when Peer's last byte arrived, 0 if none has
+	// EchoWait is the age of the oldest heartbeat to Peer that has not been echoed.
 	EchoWait time.Duration
 	Outbound bool // the local member dialled one of the streams
 }
@@ -110,14 +111,15 @@ const (
 	TimedOut                   // no answer; packets may have been lost
 )
 
-// Beat is one heartbeat: the counter of an instance, and how long ago it was sent.
+// Beat is one heartbeat of Peer. Count is Peer's uptime in seconds when it sent the heartbeat, and
+// Age is the time since then.
 type Beat struct {
 	Peer  ID
 	Count uint64
 	Age   time.Duration
 }
 
-// Memory describes a member that is remembered across a restart.
+// RememberedMember describes a member that is remembered across a restart.
 type RememberedMember struct {
 	ID     ID
 	Name   string

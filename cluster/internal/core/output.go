@@ -9,7 +9,7 @@ import (
 // until the next Step.
 type Output struct {
 	Changes   []Change
-	Forgotten []RememberedMember // members of an earlier run that are no longer searched for
+	Forgotten []RememberedMember // remembered members that are no longer dialled
 	Sends     []Send
 	Closes    []Close // apply before Dials: a stream may be closed and dialled again
 	Dials     []Dial
@@ -19,15 +19,15 @@ type Output struct {
 	Stalled   time.Duration // how long this process was stalled; 0 if it was not
 }
 
-// ChangeKind is the type of a Change.
+// ChangeKind says what happened to an instance (one run of a member) in the member list.
 type ChangeKind uint8
 
 const (
-	Joined       ChangeKind = iota + 1 // a new instance is shown
+	Joined       ChangeKind = iota + 1 // it was added to the list
 	Updated                            // its metadata, address, version or name conflict changed
 	StateChanged                       // its state or cause changed
-	Dropped                            // it is no longer shown: an operator forgot it, or it was gone for too long
-	Superseded                         // it is no longer shown: another instance took its place
+	Dropped                            // it was removed by an operator, or expired
+	Superseded                         // it was removed because another instance took its place
 )
 
 // Change is one change in the member list that users see.
@@ -45,7 +45,7 @@ type Send struct {
 	Msg Message
 }
 
-// Message is Vote, News, Number, Want or RecordOf.
+// Message is a Vote, Gossip, MetadataVersion, MetadataRequest or MetadataOf.
 type Message interface{ message() }
 
 type (
@@ -57,13 +57,13 @@ type (
 		Evidence    Evidence
 		WantsReply  bool // the receiver should answer with its own vote
 	}
-	// Want asks a member for the metadata (tags and services) of Owner.
+	// MetadataRequest asks a member for the metadata (tags and services) of Owner.
 	MetadataRequest struct {
 		From, Owner ID
 		MinVersion  uint64 // the lowest metadata version that From lacks; 0 from v0.3.0
 		OverTCP     bool   // answer over TCP, because a datagram may not arrive
 	}
-	// RecordOf tells the caller to send the metadata of Peer, which Core.Body returns.
+	// MetadataOf tells the caller to send the metadata of Peer, which Core.Body returns.
 	MetadataOf struct{ Peer ID }
 )
 
@@ -73,7 +73,7 @@ func (MetadataVersion) message() {}
 func (MetadataRequest) message() {}
 func (MetadataOf) message()      {}
 
-// TakesPatches reports whether the sender of w accepts a delta in place of the full metadata.
+// AcceptsPatches reports whether the sender of w accepts a delta in place of the full metadata.
 func (w MetadataRequest) AcceptsPatches() bool { return w.MinVersion > 0 }
 
 // Dial asks for a watch stream (a TCP connection for heartbeats) to Peer. If Probe is true, the
@@ -84,19 +84,20 @@ type Dial struct {
 	Probe bool
 }
 
-// Close ends the streams of Peer with a closing message: only the outbound stream if OnlyOut is
-// true, otherwise both.
+// Close ends the streams of Peer with a closing message: only the outbound stream if OnlyOutbound
+// is true, otherwise both.
 type Close struct {
 	Peer         ID
 	OnlyOutbound bool
 }
 
-// Contact asks for an exchange of membership tables (push/pull) with Addr.
+// PushPull asks for an exchange of membership tables (push/pull) with Addr.
 type PushPull struct {
 	Peer ID
 	Addr netip.AddrPort
-	// Lost is the name of Peer if this is an attempt to reconnect to a lost member. The caller then
-	// first fetches the table at Addr, and exchanges tables only if Core.Related accepts it.
+	// LostName is the name of Peer if this is an attempt to reconnect to a lost member. The caller
+	// then first fetches the table at Addr, and exchanges tables only if Core.IsSameCluster accepts
+	// it.
 	LostName string
 }
 

@@ -64,17 +64,17 @@ func (c *Core) Departed(name string) (known, gone bool) {
 	return known || c.reconnector.remembers(name), gone
 }
 
-// Spent reports whether the local member needs a new ID, by a Move. There are three reasons: a
+// NeedsNewID reports whether the local member needs a new ID, by a Move. There are three reasons: a
 // forged record has exhausted its incarnation or metadata numbers, so that it cannot refute
 // anything; a member with another name has the same ID; or it cannot refute that it was replaced.
 func (c *Core) NeedsNewID() bool {
 	return c.self.Incarnation == maxIncarnation || c.self.bodyVersion == maxMetaVersion || c.selfState.duplicateID
 }
 
-// Senior detects a name conflict that a wrong clock has decided. It returns the greatest ID among
-// the live instances that have the local member's name and a greater ID, yet have run for longer,
-// or 0 if there is none. The lowest ID holds a name, so the local member wrongly holds it until a
-// Move to an ID above the result.
+// LongerRunningDuplicate returns the ID of a live instance that has the local member's name and has
+// run for longer, yet has a greater ID. It returns the greatest such ID, or 0 if there is none. IDs
+// derive from the start time and the lowest ID wins a name conflict, so a result means that a wrong
+// clock has given the name to the local member. A Move to an ID above the result corrects that.
 func (c *Core) LongerRunningDuplicate() (greatest ID) {
 	if !c.self.conflict {
 		return 0
@@ -90,9 +90,10 @@ func (c *Core) LongerRunningDuplicate() (greatest ID) {
 // Self returns the local member's ID.
 func (c *Core) Self() ID { return c.self.ID }
 
-// Whole reports whether the initial sync is complete: a table has been exchanged with another
-// member, and either the metadata of all alive members has arrived or maxMetadataWait has passed.
-// During newestMetadataWait it also waits for the metadata of suspects, and for newer versions.
+// InitialSyncDone reports whether the initial sync is complete: a table has been exchanged with
+// another member, and either the metadata of all alive members has arrived or maxMetadataWait has
+// passed. During newestMetadataWait it also waits for the metadata of suspects, and for newer
+// versions.
 func (c *Core) InitialSyncDone() bool {
 	waited := c.now - c.antiEntropy.joinedAt
 	missing := func(r *row) bool {
@@ -133,8 +134,8 @@ func (c *Core) Patch(id ID) []byte {
 	return nil
 }
 
-// Memories returns the members to remember across a restart: every other member that is shown and
-// not ephemeral, and the members of an earlier run that have not been seen since.
+// MembersToRemember returns the members to remember across a restart: every other member that is
+// shown and not ephemeral, and the members of an earlier run that have not been seen since.
 func (c *Core) MembersToRemember() []RememberedMember {
 	out := c.reconnector.unseen()
 	for _, r := range c.table.byID {
@@ -150,6 +151,6 @@ func (c *Core) MembersToRemember() []RememberedMember {
 	return out
 }
 
-// Usable reports whether addr can be the address of another host. It is used to validate addresses
-// from untrusted senders.
+// IsUsableAddr reports whether addr can be the address of another host. It is used to validate
+// addresses from untrusted senders.
 func IsUsableAddr(addr netip.AddrPort) bool { return usable(addr) }

@@ -11,9 +11,9 @@ const (
 	// reconnectBurst is how many dials may be made at once: enough to find ten members after a
 	// start without seeds.
 	reconnectBurst = 16
-	// shareReconnectsAbove is the number of alive members above which they share one dial rate. A
-	// member that finds a lost one tells the others, and more exchanges would only delay the
-	// recovery.
+	// shareReconnectsAbove is the number of alive members above which they share one dial rate. One
+	// successful dial suffices, because its result is gossiped; further table exchanges would only
+	// delay the recovery.
 	shareReconnectsAbove = 8
 	// While there are at least minAlivePerMissing alive members for each missing one, the shared
 	// rate grows with the number of failed members, up to a factor of maxReconnectRate. That is
@@ -22,8 +22,9 @@ const (
 	maxReconnectRate   = 8
 )
 
-// reconnector dials lost members, and the members remembered from an earlier run, so that the
-// cluster reunites after a partition or restart. It runs for the whole life of the local member.
+// reconnector dials lost members (failed, forgotten or unreachable), and the members remembered
+// from an earlier run, so that the cluster reunites after a partition or restart. It runs for the
+// whole life of the local member.
 type reconnector struct {
 	*env
 	table       *table
@@ -37,7 +38,7 @@ type reconnector struct {
 	pickedLatest bool               // the last dial went to the most recently seen target
 }
 
-// rememberedPeer is a member of an earlier run that has not been seen since.
+// rememberedTarget is a member of an earlier run that has not been seen since.
 type rememberedTarget struct {
 	RememberedMember
 	retry backoff
@@ -144,7 +145,8 @@ func (rc *reconnector) tick() {
 
 // clusterDialRate returns how many dials all members together make per reconnectEvery: one for each
 // failed member, up to maxReconnectRate. If many members are missing it returns 1: they may be
-// behind a partition, and each further dial would be one more exchange when that heals.
+// behind a partition, and each further dial would cause one more table exchange when the partition
+// heals.
 func (rc *reconnector) clusterDialRate() (n int) {
 	if len(rc.table.missing)*minAlivePerMissing > rc.table.numAlive {
 		return 1
@@ -157,7 +159,7 @@ func (rc *reconnector) clusterDialRate() (n int) {
 	return min(max(n, 1), maxReconnectRate)
 }
 
-// lost reports whether r should be dialled to reconnect.
+// isLost reports whether r should be dialled to reconnect.
 func (rc *reconnector) isLost(r *row) bool {
 	switch {
 	case r.State == Left || r.State == Replaced:
@@ -276,11 +278,11 @@ func (rc *reconnector) unseen() []RememberedMember {
 	return out
 }
 
-// Related reports whether recs, the table received from the address of the member named lost,
-// belongs to this cluster. Another cluster may have taken over the address. The table is related if
-// it contains an instance that is known here, contains only the lost member, or contains only
-// members that have restarted without their data. One matching name among others proves nothing,
-// because hosts may be named after their address.
+// IsSameCluster reports whether recs, the table received from the address of the member named
+// lostName, belongs to this cluster. Another cluster may have taken over the address. The table is
+// related if it contains an instance that is known here, contains only the lost member, or contains
+// only members that have restarted without their data. One matching name among others proves
+// nothing, because hosts may be named after their address.
 func (c *Core) IsSameCluster(lostName string, recs []Record) bool {
 	onlyLostMember := len(recs) == 1 && recs[0].Name == lostName
 	if onlyLostMember || c.reconnector.knowsAny(recs) {
@@ -295,8 +297,9 @@ func (rc *reconnector) knowsAny(recs []Record) bool {
 	return slices.ContainsFunc(recs, func(r Record) bool { return rc.knows(r.ID) || rc.knows(r.Prev) })
 }
 
-// restarted reports whether rec may be a new start of a member that is missing here. It is not if
-// its name was alive in both places at once: then two clusters use the same names.
+// mayBeRestart reports whether rec, from a remote table, may be a restart of a member that is
+// missing from the local table. It is no restart if both instances were alive at the same time:
+// then two clusters use the same names.
 func (rc *reconnector) mayBeRestart(rec Record) bool {
 	missing := rc.remembers(rec.Name)
 	for _, r := range rc.table.rowsNamed(rec.Name) {
@@ -308,9 +311,10 @@ func (rc *reconnector) mayBeRestart(rec Record) bool {
 	return missing
 }
 
-// Foreign reports whether news comes from another cluster, and is meant for a member of it that
-// used to have the local address. Such news must not be passed to Step. The announcement of a
-// joining member is never foreign, because it goes only to members that were just alive.
+// IsForeign reports whether g comes from another cluster. That happens when a member of that
+// cluster used to have the local address. IsForeign gossip must not be passed to Step. The
+// announcement of a joining member is never foreign, because it is sent only to members that were
+// alive a moment ago.
 func (c *Core) IsForeign(g Gossip) bool {
 	joins := slices.ContainsFunc(g.Records, func(r Record) bool { return r.ID == g.From && r.Incarnation == 1 && r.State == Alive })
 	return !joins && !c.reconnector.knows(g.From) && !c.reconnector.knowsAny(g.Records)

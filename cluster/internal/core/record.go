@@ -8,8 +8,8 @@ import (
 // ID identifies an instance: one run of a member, from start to exit. Later starts compare greater.
 type ID uint64
 
-// State is the membership state of an instance. Within one incarnation (Rec.Epoch) the greater
-// state wins.
+// State is the membership state of an instance. Within one incarnation (Record.Incarnation) the
+// greater state wins.
 type State uint8
 
 const (
@@ -17,7 +17,7 @@ const (
 	Suspect                    // not selected by load balancing, but may come back
 	Failed                     // gone without having left
 	Left                       // left gracefully
-	Forgotten                  // dropped by an operator, or because it failed long ago
+	Forgotten                  // removed by an operator, or because it failed long ago
 	Replaced                   // a later start took its place, for good
 )
 
@@ -36,8 +36,8 @@ const (
 	Deaf              // it hears no other member
 )
 
-// Evidence is one partner's observation of a member. Silent and all greater values accuse the
-// member of being down.
+// Evidence is an observation of a member by one of its partners, the ring neighbours that monitor
+// its heartbeats. Silent and all greater values accuse the member of being down.
 type Evidence uint8
 
 const (
@@ -50,7 +50,7 @@ const (
 
 func (e Evidence) accuses() bool { return e >= Silent }
 
-// Rec is the membership record of an instance, which members gossip.
+// Record is the membership record of an instance, which members gossip.
 type Record struct {
 	ID           ID
 	Prev         ID // the instance that this one replaces, 0 if none
@@ -59,22 +59,22 @@ type Record struct {
 	Incarnation  uint64         // SWIM's incarnation number; raised only by the instance itself
 	State        State
 	Cause        Cause
-	DampingLevel uint8         // flap damping level: the number of recent outages that counted
+	DampingLevel uint8         // number of recent outages; each one lengthens flap damping
 	MetaVersion  uint64        // version of its newest metadata (tags and services)
 	Age          time.Duration // how long it has been in State
 	Version      string        // release version of its binary
 	WireMin      uint8         // the oldest and the newest wire version that it speaks
 	WireMax      uint8
-	Ext          []byte // a byte of flags, then fields of later versions; all versions forward them
+	Ext          []byte // a byte of flags, then unknown fields, which are forwarded unchanged
 }
 
-// The bits of the first byte of Rec.Ext.
+// The bits of the first byte of Record.Ext.
 const (
 	flagEphemeral = 1 << iota
 	flagAcceptsCalls
 )
 
-// Answers reports whether the instance answers remote calls from other members.
+// AcceptsCalls reports whether the instance answers remote calls from other members.
 func (r *Record) AcceptsCalls() bool { return len(r.Ext) > 0 && r.Ext[0]&flagAcceptsCalls != 0 }
 
 // Ephemeral reports whether the instance has announced that its name will not be used again.
@@ -97,7 +97,8 @@ func (s State) gone() bool { return s >= Failed }
 // onRing reports whether an instance in state s is on the ring of monitored members.
 func (s State) onRing() bool { return s == Alive || s == Suspect }
 
-// missing reports whether an instance in state s may need a reconnect; see reconnector.lost.
+// missing reports whether an instance in state s is absent without having left or been replaced.
+// The local member may try to reconnect to it.
 func (s State) missing() bool { return s == Suspect || s == Failed || s == Forgotten }
 
 // selfReported reports whether r is a suspicion that only the instance itself can have raised.

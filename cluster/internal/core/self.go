@@ -5,8 +5,8 @@ import (
 )
 
 // selfState manages the local member's own record. It refutes suspicions by raising the incarnation
-// (Rec.Epoch), diagnoses local network faults, and damps flapping. During an outage the member is
-// suspect and therefore out of rotation: load balancing does not select it.
+// (Record.Incarnation), diagnoses local network faults, and damps flapping. During an outage the
+// member is suspect and therefore out of rotation: load balancing does not select it.
 type selfState struct {
 	*env
 	table       *table
@@ -29,11 +29,11 @@ type selfHealth struct {
 	requiredHealthy  time.Duration // how long the member must be healthy before it returns
 	dampingLevel     uint8         // number of recent penalized outages, at most 8
 	penalized        bool          // this outage counts towards dampingLevel
-	returnedTooEarly bool          // this outage soon followed a return, so no partition excuses it
+	returnedTooEarly bool          // the outage began soon after a return; penalized even in a partition
 
 	// Self-diagnosis.
 	fault        Cause         // the fault that the member has diagnosed, NoCause if none
-	lossy        bool          // trouble was Lossy and has not ended, though it may now be worse
+	lossy        bool          // packet loss persists, even if fault is now a worse cause
 	recovered    bool          // a diagnosed fault has ended during this outage
 	healthyTicks int           // consecutive ticks without a fault
 	accusedSince time.Duration // since when most partners have accused the member
@@ -44,11 +44,11 @@ type selfHealth struct {
 	downWindowStart   time.Duration // start of the current massOutageWindow
 	downInWindow      int           // members that left rotation in that window
 	aliveBeforeWindow int           // members that were alive at its start
-	clusterRecovered  bool          // that count was reached again after the last return
+	clusterRecovered  bool          // as many have been alive again since returnedAt
 	partitionAt       time.Duration // when the last partition was detected, 0 if never
 
 	refutedGoneAt time.Duration // when the member last refuted a record that says it is gone
-	duplicateID   bool          // another member has this ID, or irrefutably claims its place
+	duplicateID   bool          // another member has this ID, or has replaced this instance for good
 }
 
 // resetAfterMove clears the health history when the local member continues under a new ID.
@@ -57,9 +57,9 @@ func (me *selfState) resetAfterMove() { me.selfHealth = selfHealth{} }
 // markDuplicateID records that another member has the local member's ID.
 func (me *selfState) markDuplicateID() { me.duplicateID = true }
 
-// refute handles a record about the local member that the member from has sent. from is 0 if the
-// record was derived locally. A suspicion is refuted at once, unless damping or a diagnosed fault
-// keeps the member out of rotation.
+// refute handles a record about the local member. from is its sender, or 0 if the record was
+// derived locally. A suspicion is refuted at once, unless damping or a diagnosed fault keeps the
+// member out of rotation.
 func (me *selfState) refute(rec *Record, from ID) {
 	self := me.self
 	if self.State == Left {
@@ -76,8 +76,8 @@ func (me *selfState) refute(rec *Record, from ID) {
 		me.meta.publish(rec.MetaVersion + 1)
 	}
 	if !rec.supersedes(&self.Record) {
-		// A member that got an old verdict in a table exchange asks whether it still
-		// holds. Answer with the present record.
+		// The sender has an outdated suspicion of the local member, for example from a table
+		// exchange. Correct it with the current record.
 		if from != 0 && rec.State > Alive {
 			me.broadcaster.sendCorrection(from, self)
 		}
@@ -89,9 +89,10 @@ func (me *selfState) refute(rec *Record, from ID) {
 		me.raiseIncarnation(incarnation, self.State, self.Cause)
 		return
 	case rec.State >= Left:
-		// Only the local member may say that it has left, so refute the record. Do so at most once
-		// per refuteGoneEvery, unless there is a new predecessor to name: two instances that
-		// replace each other would never stop. A later table exchange brings the claim again.
+		// Only the local member may say that it has left, so refute the record. Two instances that
+		// each claim to replace the other would refute for ever, so do it at most once per
+		// refuteGoneEvery, unless Prev has just changed. A claim that is skipped here arrives again
+		// with a later table exchange.
 		newPredecessor := rec.State == Replaced && me.refuteReplaced()
 		if !newPredecessor && me.refutedGoneAt > 0 && me.now-me.refutedGoneAt < refuteGoneEvery {
 			return
@@ -163,8 +164,8 @@ func (me *selfState) refuteReplaced() bool {
 	return true
 }
 
-// raiseIncarnation announces the local member's record with the incarnation after epoch, which
-// refutes all records up to epoch.
+// raiseIncarnation announces the local member's record with the incarnation after incarnation,
+// which refutes all records up to incarnation.
 func (me *selfState) raiseIncarnation(incarnation uint64, s State, cause Cause) {
 	self := me.self
 	me.table.edit(self, func() {
@@ -192,6 +193,6 @@ func (me *selfState) leave() {
 	me.broadcaster.broadcast(me.broadcaster.gossipAbout(s))
 }
 
-// nextEpoch returns the incarnation after e. It saturates at maxEpoch, because members reject
-// records beyond it.
+// nextIncarnation returns the incarnation after e. It saturates at maxIncarnation, because members
+// reject records beyond it.
 func nextIncarnation(n uint64) uint64 { return min(n+1, maxIncarnation) }

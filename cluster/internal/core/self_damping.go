@@ -11,7 +11,8 @@ import (
 // that a network partition caused are not penalized. Partners are the ring neighbours that
 // monitor the member.
 
-// dampingRemaining returns how much longer the local member stays out of rotation, 0 if it is in.
+// dampingRemaining returns how much longer the local member stays out of rotation. It returns 0 if
+// there is no outage.
 func (me *selfState) dampingRemaining(now time.Duration) time.Duration {
 	if !me.inOutage {
 		return 0
@@ -38,9 +39,10 @@ func (me *selfState) beginOutage(at time.Duration) {
 	}
 	me.outageBeganAt = me.now
 	partitioned := me.partitionAt > 0 && (at-me.partitionAt).Abs() <= partitionWindow
-	// If one member bridges the two halves of a partition, each return is premature and must be
-	// penalized. That does not apply to a member that is cut off, which is in neither half, nor if
-	// the cluster had recovered in between: then the network broke a second time.
+	// If some member can reach both halves of a partition, it relays accusations and refutations
+	// between them, and the accused flap. So an outage soon after a return is penalized even in a
+	// partition. There are two exceptions: the local member is cut off, and so in neither half; or
+	// the cluster had recovered in between, so this is a new partition.
 	me.returnedTooEarly = me.returnedAt > 0 && at-me.returnedAt < partitionWindow && !me.confidence.cutOff && !me.clusterRecovered
 	// With fewer than two partners it is impossible to tell whose link broke.
 	atFault := me.returnedTooEarly || !partitioned
@@ -55,8 +57,8 @@ func (me *selfState) beginOutage(at time.Duration) {
 }
 
 // markRelapse penalizes an outage that had been treated as a continuation of the previous one. It
-// is called when the fault has ended and come back: a host that loses most packets seems healthy
-// for a second now and then.
+// is called when the fault ended and then recurred within one outage. A host that loses most
+// packets seems healthy for a second now and then.
 func (me *selfState) markRelapse() {
 	if !me.penalized && me.requiredHealthy > 0 {
 		me.penalized = true

@@ -27,7 +27,8 @@ const (
 // handleVote records a partner's vote on the local member.
 func (me *selfState) handleVote(v Vote) {
 	// When a partition heals, the other side's accusations arrive before its streams are open
-	// again. They show that their sender is back, not that the local member is mute.
+	// again. Such a vote shows that its sender is reachable again, and not that the local member's
+	// packets are lost. So ignore it, and let the sender refute its own suspicion.
 	if from := me.table.remote(v.From); from != nil && from.overdue() && v.Evidence == Silent && v.Incarnation == me.self.Incarnation {
 		if me.now-from.notifiedAt >= notifyEvery {
 			me.broadcaster.notify(from)
@@ -74,7 +75,7 @@ func (me *selfState) onReconnected() {
 	me.tryReturn()
 }
 
-// endTrouble clears the diagnosed fault.
+// clearFault clears the diagnosed fault.
 func (me *selfState) clearFault() {
 	me.fault = NoCause
 	me.lossy = false
@@ -152,9 +153,9 @@ func (me *selfState) diagnose() Cause {
 	return NoCause
 }
 
-// losesPackets reports whether the local member's links are lossy. To recover it must also hear
-// most partners, because links to the members that it watches in place of silent ones have no
-// recorded delays yet.
+// losesPackets reports whether the local member's links are lossy. A lossy member recovers only if
+// it also hears most partners. Silent partners cause further members to be watched, and these new
+// links have no recorded delays, so they would look healthy.
 func (me *selfState) losesPackets() bool {
 	if me.lossy {
 		return me.watches.lossy(lossyBelow) || !me.hearsMostPartners()
@@ -162,8 +163,8 @@ func (me *selfState) losesPackets() bool {
 	return me.watches.lossy(lossyAbove)
 }
 
-// suspectSelf takes the local member out of rotation for a fault that it has diagnosed. It keeps
-// the incarnation, within which a worse state always wins.
+// suspectSelf takes the local member out of rotation for a fault that it has diagnosed. It need not
+// raise the incarnation, because Suspect overrides Alive in the same incarnation.
 func (me *selfState) suspectSelf(cause Cause) {
 	me.fault = cause
 	me.lossy = me.lossy || cause == Lossy

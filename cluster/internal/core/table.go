@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// maxLive bounds the members that may be alive, because records can be forged.
+	// maxLive bounds the alive and suspect members, so that forged records cannot exhaust memory.
 	maxLive = 16_384
 
 	// maxGone bounds the instances that are gone (failed, left, forgotten or replaced). The oldest
@@ -19,7 +19,8 @@ const (
 )
 
 // table is the membership table. It has one row for each instance (one run of a member), and keeps
-// the indexes, the counters and the hash consistent with the rows.
+// the indexes, the counters and the hash consistent with the rows. Members compare hashes to find
+// out whether their tables differ. The ring determines which members monitor one another.
 type table struct {
 	*env
 
@@ -29,7 +30,7 @@ type table struct {
 	missing       []*row                  // suspect, failed and forgotten rows, sorted by ID
 	byName        map[string]*row         // head of a linked list, by lower-case name
 	byAddr        map[netip.AddrPort]*row // head of a linked list, by address
-	successors    map[ID][]*row           // rows by the ID of their predecessor (Rec.Prev)
+	successors    map[ID][]*row           // rows by the ID of their predecessor (Record.Prev)
 	numAlive      int                     // number of rows in state Alive
 	numGone       int                     // number of rows whose state is gone
 	nextExpiry    time.Duration           // when the next sweep of expired rows is due
@@ -78,7 +79,8 @@ func (tb *table) retention(s State) time.Duration {
 	return tb.cfg.ForgetAfter
 }
 
-// expiry returns when sweep is due to forget or drop r, never if r may be alive.
+// expiry returns when r's retention ends, at which identityResolver.sweep forgets or drops it. It
+// returns the constant never if r may be alive.
 func (tb *table) expiry(r *row) time.Duration {
 	ephemeral := r.Ephemeral() && r != tb.self
 	switch {
@@ -86,7 +88,7 @@ func (tb *table) expiry(r *row) time.Duration {
 		return r.stateSince + min(ephemeralRetention, tb.cfg.ForgetAfter)
 	case r.State.gone():
 		return r.stateSince + tb.retention(r.State)
-	case ephemeral && r.departed(): // only shown as failed: the last survivor reaches no verdict
+	case ephemeral && r.departed(): // shown as failed by a member that is cut off
 		return r.shownSince + ephemeralRetention
 	}
 	return never

@@ -21,8 +21,9 @@ type identityResolver struct {
 }
 
 // replaces reports whether r takes the place of o: r names o as its predecessor (Prev), or r is the
-// later start at the same address. If o is alive, it refutes that by naming r as its own
-// predecessor. The refutation also covers all starts between the two, because o can name only one.
+// later start at the same address. An o that is still alive refutes the claim by setting its own
+// Prev to r. Prev holds only one ID, so it also refutes every instance with an ID between o.ID and
+// o.Prev.
 func (r *row) replaces(o *row) bool {
 	startedBetween := o.ID < r.ID && r.ID < o.Prev
 	refuted := o.Prev == r.ID || startedBetween
@@ -81,9 +82,9 @@ func (ir *identityResolver) sweep() {
 				r.Cause = NoCause
 			})
 		case r.State == Left && r.Ephemeral():
-			// Members that do not know the ephemeral flag would bring a dropped record back. All
-			// versions hide a replaced instance, do not dial it, and drop it after
-			// replacedRetention.
+			// If the record were dropped, members of older releases, which ignore the ephemeral
+			// flag, would gossip it back. So mark it Replaced: all releases hide such an instance,
+			// do not dial it, and drop it after replacedRetention.
 			ir.table.edit(r, func() { r.State = Replaced })
 		default:
 			ir.drop(r)
@@ -160,8 +161,8 @@ func (ir *identityResolver) resolveReplacements(r *row) {
 	}
 }
 
-// replace marks old as replaced by successor. It sends both records to old, which needs the
-// successor's to refute the claim if it is still alive.
+// replace marks old as replaced by successor. It sends both records to old. If old is still alive,
+// it needs the successor's record to refute the claim.
 func (ir *identityResolver) replace(old, successor *row) {
 	if old.State >= Forgotten {
 		return

@@ -15,8 +15,9 @@ type merger struct {
 	voting      *voting
 }
 
-// handleNews merges gossiped records. It ignores the local member's own messages, which come back
-// when it writes to an earlier instance at its own address: answering them would loop.
+// handleGossip merges gossiped records. It ignores the local member's own messages, because
+// answering them would loop. They arrive when it writes to an earlier instance that had the same
+// address.
 func (mg *merger) handleGossip(in Gossip) {
 	if in.From == mg.self.ID {
 		return
@@ -26,8 +27,8 @@ func (mg *merger) handleGossip(in Gossip) {
 		if r := mg.merge(rec, !mg.needsConfirmation(rec, in.From), in.From); r != nil {
 			mg.voting.requestConfirmation(r, rec, true)
 		}
-		// The owner broadcasts its metadata, which is faster than a rebroadcast of the version
-		// number. If the number arrives first, the metadata was probably lost.
+		// A member sends its metadata directly to all others, which is faster than the gossip that
+		// carries the version number. If the number arrives first, the metadata was probably lost.
 		if r := mg.table.remote(rec.ID); r != nil && in.From != 0 && in.From != r.ID {
 			mg.meta.fetchFromSender(in.From, r, rec.MetaVersion)
 		}
@@ -42,8 +43,8 @@ func (mg *merger) needsConfirmation(rec *Record, from ID) bool {
 	case r == nil || r.State != Alive || r.ID == from || mg.watches.ownVote(r).accuses():
 		return false
 	case rec.overdue():
-		// The sender doubts its own verdict. If most members had really died, many local partners
-		// (ring neighbours) would be silent too.
+		// from == 0 means that the sender doubts its own verdict. Confirm it, unless many local
+		// partners (ring neighbours) are silent too, which suggests that most members did die.
 		return from == 0 && mg.confidence.silentPartners <= watchWidth
 	}
 	// A silent member would have been suspect before it failed. A sender that has just returned
@@ -68,9 +69,9 @@ func (mg *merger) handleTable(in Table) {
 		mg.table.grow(len(in.Records))
 		mg.log(LogInfo, "many members joined", "count", len(in.Records))
 	}
-	// A table from the other side of a partition accuses half of the members. Beyond the first few,
-	// they are only notified, and refute it: votes on all of them would cost more than the rest of
-	// the recovery.
+	// A table from the other side of a partition accuses half of the members. Only the first few
+	// are put to a vote, because votes on all would cost more than the rest of the recovery. The
+	// others are just sent the accusation, so that they refute it.
 	sender := mg.table.rows[in.From]
 	farSide := sender != nil && sender.State != Alive
 	accused := 0
@@ -101,7 +102,7 @@ func (mg *merger) handleTable(in Table) {
 	}
 }
 
-// merge merges one record. fresh means that the record was just decided, or comes from the member
+// merge merges one record. trusted means that the record was just decided, or comes from the member
 // that it describes. If it is a verdict that must be confirmed first, merge returns the row of the
 // accused member.
 func (mg *merger) merge(rec *Record, trusted bool, from ID) (unconfirmed *row) {
@@ -117,8 +118,8 @@ func (mg *merger) merge(rec *Record, trusted bool, from ID) (unconfirmed *row) {
 	case rec.MetaVersion > r.Record.MetaVersion:
 		mg.meta.noteVersion(r, rec.MetaVersion)
 	}
-	// Two members have the same ID: notify the one that the table knows under it. The message names
-	// no sender, so that it triggers no further message.
+	// Two members have the same ID: notify the member that the table lists under that ID. The
+	// message names no sender, so that it triggers no further message.
 	if rec.Name != r.Name && from != 0 {
 		mg.broadcaster.send([]ID{r.ID}, Gossip{Records: []Record{*rec, mg.table.export(r)}})
 	}

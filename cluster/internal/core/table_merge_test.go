@@ -160,7 +160,7 @@ func TestOutOfDateNewsIsAnswered(t *testing.T) {
 	}
 }
 
-// News that is known already is neither answered nor handed on, or it would circle for ever.
+// Gossip that is known already is neither answered nor handed on, or it would circle for ever.
 func TestKnownNewsEndsHere(t *testing.T) {
 	r := newFixture(t, 7)
 	r.apply(parseRec(t, "1 suspect overdue"))

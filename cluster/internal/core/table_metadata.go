@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// A member's metadata (its tags and services) does not fit into a Rec. The owner gives each version
-// a number, and its Rec carries the newest number. The owner broadcasts each change. A member that
-// learns of a number without receiving the metadata requests it from the member that reported the
-// number, and then alternately from the owner and from random members. This package interprets
-// neither metadata nor patches. The exported types call metadata a "record".
+// A member's metadata (its tags and services) does not fit into a Record. The owner gives each
+// version a number, and its Record carries the newest number. The owner broadcasts each change. A
+// member that learns of a number without receiving the metadata requests it from the member that
+// reported the number, and then alternately from the owner and from random members. This package
+// interprets neither metadata nor patches.
 
-// maxNumber bounds metadata version numbers, which an unauthenticated sender may forge.
+// maxMetaVersion bounds metadata version numbers, which an unauthenticated sender may forge.
 const maxMetaVersion = 1 << 40
 
 const (
@@ -38,7 +38,8 @@ type fetchState struct {
 	lastAsked ID            // the member that was asked last, 0 before the first request
 }
 
-// noteNumber records that r has metadata with this version number, and schedules a fetch if needed.
+// noteVersion records that r has metadata with this version number, and schedules a fetch if
+// needed.
 func (md *metadataSync) noteVersion(r *row, version uint64) {
 	if version > maxMetaVersion {
 		return
@@ -103,8 +104,8 @@ func (md *metadataSync) request(member ID, r *row) {
 	r.fetch.lastAsked = member
 }
 
-// handleRecord stores received metadata if it is newer than the local copy. Metadata that is forged
-// in the local member's name is refuted with a higher number.
+// handleMetadata stores received metadata if it is newer than the local copy. Metadata that is
+// forged in the local member's name is refuted with a higher number.
 func (md *metadataSync) handleMetadata(in Metadata) {
 	r := md.table.rows[in.Peer]
 	switch {

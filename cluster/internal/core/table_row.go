@@ -8,14 +8,14 @@ import (
 // Core work on rows. Timestamps are on the clock of Step.
 //
 // A member's partners are its neighbours on the ring. They monitor it by heartbeats and vote on
-// whether it is alive.
+// whether it is alive. A verdict is their decision that it is suspect or failed.
 type row struct {
 	Record
 	ringPos    uint64        // position on the ring
 	stateSince time.Duration // when State last changed
 	scheduled  bool          // the row is in table.scheduled
 
-	// The member as users see it, which may differ from Rec.
+	// The member as users see it, which may differ from Record.
 	visible    bool // the member is listed
 	shownState State
 	shownCause Cause
@@ -31,13 +31,13 @@ type row struct {
 
 	// Signs of life.
 	beatCount           uint64        // the highest heartbeat counter received
-	startedAt           time.Duration // latest possible start of the member, derived from beatCount
+	startedAt           time.Duration // upper bound on the member's start time, from beatCount
 	lastSeen            time.Duration // time of the last sign of life, direct or forwarded
 	announcedAt         time.Duration // when the member last announced itself or a new incarnation
 	announcedDirectlyAt time.Duration // when its current incarnation first arrived directly from it
 
 	// The member's metadata (tags and services).
-	bodyVersion uint64 // version of body; lower than Rec.Number while an update is missing
+	bodyVersion uint64 // version of body; lower than Record.MetaVersion while an update is missing
 	body        []byte // encoded metadata
 	data        any    // decoded metadata
 	patch       []byte // delta from the previous version to body; nil if there is none
@@ -51,7 +51,7 @@ type row struct {
 	pending    *Record       // an unconfirmed verdict that the member may still refute
 	pendingAt  time.Duration // when pending arrived, 0 if there is none
 	notifiedAt time.Duration // when the member was last sent its own record to refute
-	defendedAt time.Duration // when the local member last told all partners that it hears it
+	defendedAt time.Duration // when the local member last voted Hears to all its partners
 
 	retry         backoff       // schedules attempts to reconnect
 	rebroadcastAt time.Duration // when the last change was queued for rebroadcast, 0 if never

@@ -29,7 +29,8 @@ func (vw *view) refresh(r *row) {
 		cause = NoCause
 	}
 	if r != vw.self && !state.gone() {
-		// A member that is cut off reaches no verdicts, so it shows others as failed without one.
+		// Declaring a member failed takes votes, which do not arrive while the local member is cut
+		// off. It then shows others as failed without changing their records.
 		presumedDead := r.swimDead || vw.confidence.cutOffLong
 		switch {
 		case vw.confidence.cutOff && presumedDead:
@@ -39,13 +40,14 @@ func (vw *view) refresh(r *row) {
 			state = Suspect
 			cause = Overdue
 		case state == Alive && r.watch != nil && r.watch.evidence == Refuses && vw.now-r.watch.evidenceSince >= crashWait:
-			// Only the local view changes, because other members still hear r.
+			// r's address refuses the local member's dials, but other members still hear r. So only
+			// the shown state changes, not the record.
 			state = Suspect
 			cause = Unreachable
 		}
 	}
-	// A member that is cut off shows itself as alive, so that load balancing can still select it.
-	// That holds also after it has forgotten all other members.
+	// A member that is cut off shows itself as alive, so that its own load balancing can still
+	// select it. It keeps doing so when all other members have expired from its table.
 	lastMember := cause == Deaf && len(vw.table.ring) == 1
 	isolated := vw.confidence.cutOff || lastMember
 	if r == vw.self && state == Suspect && isolated {
@@ -70,7 +72,7 @@ func (vw *view) refresh(r *row) {
 		r.shownCause = cause
 		r.shownSince = r.stateSince
 		vw.out.Changes = append(vw.out.Changes, Change{Kind: Joined, Peer: r.ID, To: state, Cause: cause})
-		// For a large first table, merger.handleTable logs one line for all members.
+		// When a member joins a large cluster, merger.handleTable logs one line for all members.
 		if !vw.firstTable || len(vw.table.byID) <= maxDirectClusterSize {
 			vw.log(LogInfo, "member joined", "member", r.Name, "addr", r.Addr, "state", state)
 		}

@@ -8,8 +8,9 @@ import (
 // relate, and why. "(sim)" marks a value that was chosen in the simulator.
 //
 // A member's partners are its neighbours on the ring, which exchange heartbeats with it over TCP
-// connections (watch streams) and vote on whether it is alive. A member is in rotation while it is
-// alive, so that load balancing may select it.
+// connections (watch streams) and vote on whether it is alive. A verdict is their decision that it
+// is suspect or failed. A member is in rotation while it is alive, so that load balancing may
+// select it. memberlist's SWIM failure detector runs as well, more slowly.
 
 // Ticks and heartbeats. A silent member is redialled after redialAfter, accused after silentAfter,
 // and declared suspect one silenceWait later.
@@ -56,8 +57,8 @@ const (
 	// they may be about to notice it themselves, and a few round trips.
 	silenceWait = 300 * time.Millisecond
 
-	// askWait is how long a member and its partners may take to contradict a verdict of
-	// SWIM or of a table exchange: three tries of the answer.
+	// askWait is how long a member and its partners may take to contradict a verdict that came from
+	// SWIM or from a table exchange. It allows three attempts to answer.
 	askWait = time.Second
 
 	// doubtWait is how long partners may take to contradict an accuser that is out of rotation
@@ -104,8 +105,9 @@ const (
 	refuteGoneEvery = time.Second
 
 	// massOutageWindow is the time in which a third of the members must leave rotation for that to
-	// count as a partition. All partners notice a partition within two heartbeats, and decide. By
-	// then it is also known which of the members that should have announced it have failed.
+	// count as a partition. All partners notice a partition within two heartbeats and reach their
+	// verdicts. The window also covers the later verdicts on members whose own partners have all
+	// failed.
 	massOutageWindow = 3 * time.Second
 
 	// partitionWindow is how long after a partition the other side may still take the local member
@@ -140,8 +142,8 @@ const (
 
 	// minSyncInterval is how long two tables may differ before they are exchanged, because recent
 	// changes are still spreading. The interval between exchanges doubles from there up to
-	// maxSyncInterval, or syncIntervalPerMember for each member if that is longer. So a cluster in
-	// which something always changes costs the same at any size.
+	// maxSyncInterval, or syncIntervalPerMember for each member if that is longer. Larger tables
+	// are thus exchanged less often, and the traffic of one member does not grow with the cluster.
 	minSyncInterval       = time.Second
 	maxSyncInterval       = 5 * time.Second
 	syncIntervalPerMember = 100 * time.Millisecond
@@ -185,13 +187,14 @@ const (
 	// keeps the rate low even with 150 dead members.
 	reconnectEvery = 600 * time.Millisecond
 
-	// joinGrace is how long a new member may take to join its seeds. Until then its table does not
-	// show which cluster it belongs to. It is the smallest age that the wire format can carry.
+	// joinGrace is how long a new member may take to join its seeds. Until then its table lists no
+	// other members, so it cannot be told which cluster it belongs to. It is the smallest age that
+	// the wire format can carry.
 	joinGrace = time.Second
 
 	// verdictLag is how long after a member's exit its state may still change in the local table,
-	// with a margin: the slowest verdict takes a minute. The member's next instance may therefore
-	// be older than that state change by this much.
+	// with a margin: the slowest verdict takes a minute. The member may therefore have restarted
+	// this long before the state change.
 	verdictLag = 2 * time.Minute
 
 	// ephemeralRetention is how long an ephemeral member is shown after it has failed or left: long

@@ -15,13 +15,13 @@ import (
 // later version may append fields to a record or a frame. Unknown fields of a record are kept and
 // forwarded, and unknown fields of a frame are ignored.
 //
-//	'V' vote   about, from, epoch, seq, evidence (1), flags (1; bit 0: answer requested)
-//	'N' news   from, records
-//	'T' table  from, records
-//	'A' number owner, metadata version
-//	'W' want   from, owner; optionally lowest wanted version, flags (1; bit 0: answer over TCP)
+//	'V' vote              about, from, incarnation, seq, evidence (1), flags (1; bit 0: reply)
+//	'N' gossip            from, records
+//	'T' table             from, records
+//	'A' metadata version  owner, version
+//	'W' metadata request  from, owner; optionally lowest version, flags (1; bit 0: reply over TCP)
 //
-// A record is preceded by its length: id, prev, epoch, state (1), cause (1), level (1), wire
+// A record is preceded by its length: id, prev, incarnation, state (1), cause (1), level (1), wire
 // versions (2), number, age in seconds, then address, name and version, each preceded by its length
 // (1), and optionally flags (1; bit 0: ephemeral, bit 1: answers calls).
 //
@@ -29,7 +29,7 @@ import (
 // record that cannot be used is skipped alone, so that one bad record does not keep two tables from
 // converging. The caller checks whether a name is safe to show.
 
-// Kinds of frames.
+// These are the first bytes of the kinds of frames.
 const (
 	FrameVote            = 'V'
 	FrameGossip          = 'N'
@@ -38,7 +38,7 @@ const (
 	FrameMetadataRequest = 'W'
 )
 
-// Limits for received frames. Strings are in bytes.
+// These limits apply to received frames. Lengths are in bytes.
 const (
 	MaxName          = 128
 	MaxVersion       = 64
@@ -51,7 +51,7 @@ const (
 // ErrWire is returned for malformed frames.
 var ErrWire = errors.New("malformed gossip")
 
-// AppendRec appends rec to b.
+// AppendRecord appends rec to b.
 func AppendRecord(b []byte, rec *Record) []byte {
 	var scratch [512]byte
 	p := binary.BigEndian.AppendUint64(scratch[:0], uint64(rec.ID))
@@ -130,8 +130,8 @@ func (r *reader) shortBytes(limit int) []byte {
 	return r.take(n)
 }
 
-// rec reads a record. ok is false if it is malformed, or well-formed but unusable: its
-// state is unknown to this version, or its address cannot be another host's.
+// record reads a record. ok is false if it is malformed, or well-formed but unusable: its state is
+// unknown to this version, a field is out of range, or its address is not a valid unicast address.
 func (r *reader) record() (rec Record, ok bool) {
 	in := reader{b: r.take(int(r.uvarint(1 << 12)))}
 	rec.ID = in.id()
@@ -171,7 +171,7 @@ func usable(a netip.AddrPort) bool {
 		ip != netip.AddrFrom4([4]byte{255, 255, 255, 255}) && ip.Zone() == "" && a.Port() != 0
 }
 
-// AppendRecs appends a frame of kind FrameNews or FrameTable.
+// AppendRecords appends a frame of kind FrameGossip or FrameTable.
 func AppendRecords(b []byte, kind byte, from ID, recs []Record) []byte {
 	b = binary.BigEndian.AppendUint64(append(b, kind), uint64(from))
 	for i := range recs {
@@ -180,8 +180,8 @@ func AppendRecords(b []byte, kind byte, from ID, recs []Record) []byte {
 	return b
 }
 
-// JoinNews concatenates the records of two FrameNews frames into one frame of at most limit bytes.
-// It modifies neither a nor b. ok is false if they do not fit, or have different senders.
+// ConcatGossip concatenates the records of two FrameGossip frames into one frame of at most limit
+// bytes. It modifies neither a nor b. ok is false if they do not fit, or have different senders.
 func ConcatGossip(a, b []byte, limit int) (joined []byte, ok bool) {
 	sender := b[:1+8]
 	recs := b[1+8:]
@@ -191,7 +191,7 @@ func ConcatGossip(a, b []byte, limit int) (joined []byte, ok bool) {
 	return append(a[:len(a):len(a)], recs...), true
 }
 
-// ParseNews parses a FrameNews without its first byte.
+// ParseGossip parses a FrameGossip without its first byte.
 func ParseGossip(b []byte) (Gossip, error) {
 	from, recs, err := parseRecords(b, maxGossipRecords)
 	return Gossip{From: from, Records: recs}, err
@@ -257,7 +257,7 @@ func (n MetadataVersion) Append(b []byte) []byte {
 	return binary.AppendUvarint(b, n.Version)
 }
 
-// ParseNumber parses a FrameNumber without its first byte.
+// ParseMetadataVersion parses a FrameMetadataVersion without its first byte.
 func ParseMetadataVersion(b []byte) (MetadataVersion, error) {
 	r := reader{b: b}
 	n := MetadataVersion{Peer: r.id(), Version: r.uvarint(maxMetaVersion)}
@@ -281,7 +281,7 @@ func (w MetadataRequest) Append(b []byte) []byte {
 	return append(binary.AppendUvarint(b, w.MinVersion), flags)
 }
 
-// ParseWant parses a FrameWant without its first byte.
+// ParseMetadataRequest parses a FrameMetadataRequest without its first byte.
 func ParseMetadataRequest(b []byte) (MetadataRequest, error) {
 	r := reader{b: b}
 	w := MetadataRequest{From: r.id(), Owner: r.id()}

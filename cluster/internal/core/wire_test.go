@@ -221,7 +221,7 @@ func TestBoundsOfVotesAndNumbers(t *testing.T) {
 	}
 }
 
-// News of one sender are joined if they fit. The first frame may go to others as well, so
+// Gossip of one sender are joined if they fit. The first frame may go to others as well, so
 // nothing is written behind it.
 func TestJoinNews(t *testing.T) {
 	recs := tableOf(3)

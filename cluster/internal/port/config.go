@@ -21,23 +21,24 @@ type Config struct {
 	// MaxNodes limits the nodes in one push/pull, and MaxFrame the bytes of one user message on a
 	// stream.
 	MaxNodes, MaxFrame int
-	// Watch takes over each stream that begins with WatchMagic, after that byte was read.
-	// It runs on its own goroutine, owns conn, and must return soon after Context has
-	// ended. Default: such streams are closed.
+	// OnWatchStream takes over each heartbeat stream of package watch, after its first byte,
+	// WatchMagic, was read. It runs on its own goroutine, owns conn, and must return soon after
+	// Port.Context has ended. Default: such streams are closed.
 	OnWatchStream func(conn net.Conn)
-	// WatchPacket receives each datagram that begins with WatchMagic. It runs on the
+	// OnWatchPacket receives each datagram that begins with WatchMagic. It runs on the
 	// receiving goroutine, must not block and must not keep b. Default: such datagrams
 	// are dropped.
 	OnWatchPacket func(b []byte, from netip.AddrPort)
-	// Urgent is a fast path for datagrams that consist of one user message. It gets the body, and
-	// reports whether it handled it. It runs on the receiving goroutine and must not block, but may
-	// keep b. Other datagrams go to memberlist, which passes them through two more goroutines.
+	// FastPath receives the datagrams that consist of one memberlist user message. It gets the
+	// message's body, and reports whether it has handled the message. It runs on the receiving
+	// goroutine and must not block, but may keep b. Other datagrams go to memberlist, which passes
+	// them through two more goroutines.
 	// Default: all go to memberlist.
 	FastPath func(b []byte) bool
-	// Stale is called for each message encrypted with a key that is being replaced, with
-	// the key's fingerprint. The sender of a datagram is identified by from, its source
-	// address, and that of a stream by state, the user state in its push/pull, or nil. It
-	// runs on the receiving goroutine and must not block. Default: none.
+	// OnOldKey is called for each message encrypted with a key that is being replaced, with the
+	// key's fingerprint. For a datagram, from is the source address. For a stream, state is the
+	// user state of its push/pull, or nil; it identifies the sender. It runs on the receiving
+	// goroutine and must not block. Default: none.
 	OnOldKey func(fingerprint string, from netip.AddrPort, state []byte)
 	// Logger receives the lines of memberlist and the port, with corrected levels.
 	// Default: none.
@@ -56,7 +57,7 @@ type Network interface {
 // there is a key there always is one, and once plain text is refused it stays refused. All methods
 // are safe for concurrent use.
 type Sealer interface {
-	// Primary returns the fingerprint of the first key, "" if there is none.
+	// Primary returns the fingerprint of the primary key, "" if there is none.
 	Primary() string
 	// Sends returns the key for messages to this address, or nil to send plain text.
 	Sends(to netip.AddrPort) Key

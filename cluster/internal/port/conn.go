@@ -16,7 +16,7 @@ import (
 type limitedConn struct {
 	net.Conn
 	limiter *streamLimiter
-	source  netip.Addr // the remote source of an accepted stream; invalid for a dialled one
+	source  netip.Addr // the remote address (see sourceOf); invalid if the stream was dialled
 
 	// These fields are set for dialled streams only.
 	trace         *joinTrace  // nil unless the stream is an attempt to join
@@ -32,7 +32,7 @@ type limitedConn struct {
 
 	// limiter.mu guards these fields.
 	reserved    int  // bytes of memory reserved for the message
-	pendingFree int  // bytes reserved at eviction; 0 again once they are free
+	pendingFree int  // bytes that the stream still holds after its eviction
 	evicted     bool // the limiter has closed the stream to make room
 	untracked   bool // the stream no longer counts against the limits
 }
@@ -66,8 +66,8 @@ func (c *limitedConn) markFreed() {
 }
 
 // Write encrypts and sends b. memberlist calls it once with the label header, which is not
-// encrypted, and once with the message. Write closes the socket if it fails, because memberlist
-// does not when the label could not be sent.
+// encrypted, and once with the message. Write closes the socket after an error, because memberlist
+// leaks the connection if sending the label fails.
 func (c *limitedConn) Write(b []byte) (int, error) {
 	out := b
 	header, message, _ := cutLabel(b)

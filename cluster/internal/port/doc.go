@@ -5,7 +5,7 @@
 //
 //   - Multiplexing. The first byte of a stream or datagram identifies its protocol: memberlist's
 //     begin with a label, an encryption header or a message type, and those of package watch with
-//     WatchMagic. The latter go to Config.Watch and Config.WatchPacket.
+//     WatchMagic. The latter go to Config.OnWatchStream and Config.OnWatchPacket.
 //   - Validation. Each message is checked completely before memberlist gets it, because memberlist
 //     allocates as much memory as a message claims to need (message_reader.go).
 //   - Limits on the number of streams and on their memory. The source address that uses the most
@@ -17,8 +17,8 @@
 //   - Corrected levels and rate limits for memberlist's log lines (log.go).
 //
 // It promises that a sender without a key can neither read nor forge a message, exhaust the memory,
-// nor flood the log; that every goroutine has ended when Shutdown returns; and that Config.Stale is
-// called for each message encrypted with a key that is being replaced.
+// nor flood the log; that every goroutine has ended when Shutdown returns; and that Config.OnOldKey
+// is called for each message encrypted with a key that is being replaced.
 //
 // It does not know which hosts are members, which keys exist, or what messages mean.
 package port

@@ -28,8 +28,8 @@ const (
 	reasonNoKey       = "no gossip key here"
 )
 
-// Misfit is the cause of a failed join when the configurations do not match: the remote member has
-// another cluster label or another gossip key.
+// MismatchError is the cause of a failed join when the configurations do not match: the remote
+// member has another cluster label or another gossip key.
 type MismatchError struct {
 	Text            string // describes the mismatch
 	Fix             string // how to correct the local configuration
@@ -38,10 +38,11 @@ type MismatchError struct {
 
 func (m *MismatchError) Error() string { return m.Text + ": " + m.Fix }
 
-// Brief returns Text.
+// Brief returns the description of the mismatch without the fix.
 func (m *MismatchError) Brief() string { return m.Text }
 
-// IsMisfit identifies the type to packages that cannot import this one.
+// IsMisfit is a marker method. It identifies a MismatchError to packages that cannot import this
+// one.
 func (m *MismatchError) IsMisfit() {}
 
 // joinError says why the exchange with addr has failed.
@@ -58,7 +59,8 @@ func (e *joinError) Dialled() string { return e.addr.String() }
 
 const fixCopyKey = "copy a member's key file and give it with --encrypt-file"
 
-// Attempt is a traced attempt to join. It is not safe for concurrent use.
+// JoinAttempt records the dial and the answer of one attempt to join, to explain a failure. It is
+// not safe for concurrent use.
 type JoinAttempt struct {
 	// Name identifies the attempt to the transport. Pass NAME/ADDR to memberlist.Join. No member
 	// has such a name.
@@ -68,7 +70,7 @@ type JoinAttempt struct {
 	trace *joinTrace
 }
 
-// Attempt returns a new attempt to join. The caller must call Done after it.
+// NewJoinAttempt returns a new attempt to join. The caller must call Done after it.
 func (p *Port) NewJoinAttempt() *JoinAttempt {
 	a := &JoinAttempt{
 		Name:  "join " + strconv.FormatUint(p.numJoins.Add(1), 10), // names of members have no space
@@ -122,7 +124,7 @@ func (t *joinTrace) recordState(message []byte) {
 	t.state = append([]byte(nil), state[:min(len(state), tracedBytes)]...)
 }
 
-// State returns the first 256 bytes of the user state that the other end answered with,
+// RemoteState returns the first 256 bytes of the user state in the remote member's push/pull,
 // nil if there was no answer.
 func (a *JoinAttempt) RemoteState() []byte {
 	a.trace.mu.Lock()

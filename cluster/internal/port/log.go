@@ -306,7 +306,7 @@ func cutFrom(s string) (string, netip.AddrPort) {
 // sanitize returns p as one printable line of bounded length, because the names and errors in it
 // may come from unauthenticated senders.
 func sanitize(p []byte) string {
-	const maxLen = 4 * maxLogLine // the source at the end of a line must survive
+	const maxLen = 4 * maxLogLine // the middle is cut, to keep the source address at the end
 	s := strings.TrimSpace(string(p))
 	if len(s) > maxLen {
 		s = s[:maxLen/2] + "…" + s[len(s)-maxLen/2:]

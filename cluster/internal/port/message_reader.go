@@ -55,7 +55,7 @@ type messageReader struct {
 	r        io.Reader // the stream; nil if the message is in buffered
 	buffered []byte    // a message that is already in memory; needs no reserve or release
 	limits   limits
-	reserve  func(total int) error // asks for permission to store total bytes
+	reserve  func(total int) error // reserves memory for total bytes, or fails
 	chunks   []*chunk              // the bytes received
 	size     int                   // how many bytes were received
 	pos      int                   // how many of them were parsed

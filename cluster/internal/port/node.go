@@ -13,9 +13,9 @@ import (
 // memberlist has no function to add a node to its table, and none to leave without waiting for
 // its gossip. This file writes the two messages that do it.
 
-// Introduce tells the local memberlist that the node name is alive, by injecting an alive message.
-// memberlist ignores it if it knows the node in this incarnation or a later one. versions is the
-// result of memberlist.Config.BuildVsnArray.
+// InjectAlive tells the local memberlist that the node name is alive, by injecting an alive
+// message. memberlist ignores it if it knows the node in this incarnation or a later one. versions
+// is the result of memberlist.Config.BuildVsnArray.
 func (p *Port) InjectAlive(name string, incarnation uint32, addr netip.AddrPort, meta, versions []byte) {
 	b := append(p.labelHeader(), msgAlive, 0x86) // a MessagePack map of 6 fields
 	b = appendNumber(b, "Incarnation", incarnation)

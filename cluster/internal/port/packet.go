@@ -43,8 +43,8 @@ func (c packetConnAdapter) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int,
 	return c.WriteTo(b, net.UDPAddrFromAddrPort(to))
 }
 
-// readPackets receives datagrams until Shutdown. It passes each to Config.WatchPacket, or decrypts
-// and checks it and passes it to Config.Urgent or memberlist.
+// readPackets receives datagrams until Shutdown. It passes each to Config.OnWatchPacket, or
+// decrypts and checks it and passes it to Config.FastPath or memberlist.
 func (p *Port) readPackets() {
 	buf := make([]byte, maxDatagram)
 	for {
@@ -135,8 +135,9 @@ func (p *Port) WriteTo(b []byte, addr string) (time.Time, error) {
 }
 
 // SendWatch sends a heartbeat datagram of package watch without encryption. It ignores errors, and
-// drops the datagram if the write might block: the heartbeat is then sent over TCP. Datagrams to
-// dead hosts on a LAN fill the send buffer for the seconds that ARP takes.
+// drops the datagram if the write might block; package watch then resends the heartbeat over TCP. A
+// write can block because datagrams to dead hosts on a LAN stay in the send buffer until ARP times
+// out.
 func (p *Port) SendWatch(b []byte, to netip.AddrPort) {
 	if p.canSend() {
 		_, _ = p.packet.WriteToUDPAddrPort(b, to)
@@ -178,9 +179,8 @@ func checkPacket(b []byte) error {
 	return nil
 }
 
-// checkPart checks one message of a datagram. Only the first may be a ping, so that a
-// datagram gets one answer and not 255. Compressed messages are refused: 60 KB of them unpack
-// to 40 MB.
+// checkPart checks one message of a datagram. Only the first may be a ping, so that one datagram
+// cannot trigger up to 255 acks. Compressed messages are refused: 60 KB of them unpack to 40 MB.
 func checkPart(b []byte, first bool) error {
 	if len(b) == 0 {
 		return errTruncated

@@ -34,8 +34,8 @@ type Port struct {
 	streams  chan net.Conn
 	log      *memberlistWriter
 	limiter  *streamLimiter
-	traces   sync.Map      // *joinTrace by Attempt.Name
-	numJoins atomic.Uint64 // number of Attempts so far, to give each a unique name
+	traces   sync.Map      // *joinTrace by JoinAttempt.Name
+	numJoins atomic.Uint64 // number of JoinAttempts so far, to give each a unique name
 
 	ctx    context.Context // canceled by Shutdown
 	cancel context.CancelFunc
@@ -100,9 +100,8 @@ func explainBind(bind netip.AddrPort, err error) error {
 	return fmt.Errorf("listen for gossip on %s: %w", bind, err)
 }
 
-// Serve starts to receive, without blocking. It must be called once, after all callbacks
-// in Config may be called. memberlist must read PacketCh and StreamCh, at once or soon
-// after.
+// Serve starts to receive, without blocking. It must be called once, when the callbacks in Config
+// are ready to run. Receiving stalls until memberlist reads PacketCh and StreamCh.
 func (p *Port) Serve() {
 	p.wg.Go(p.readPackets)
 	p.wg.Go(p.accept)

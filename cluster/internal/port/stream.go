@@ -91,8 +91,8 @@ func (p *Port) DialTimeout(addr string, timeout time.Duration) (net.Conn, error)
 	return p.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
 }
 
-// DialAddressTimeout is like DialTimeout. The name in addr is a member's, or identifies an Attempt;
-// it plays no part in routing. Writes fail once timeout has passed after the dial.
+// DialAddressTimeout is like DialTimeout. The name in addr is a member's, or identifies a
+// JoinAttempt; it plays no part in routing. Writes fail once timeout has passed after the dial.
 func (p *Port) DialAddressTimeout(addr memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	to, err := netip.ParseAddrPort(addr.Addr)
 	if err != nil {
@@ -125,7 +125,7 @@ func (p *Port) Send(ctx context.Context, addr netip.AddrPort, frame []byte, key 
 	if err != nil {
 		return explainDial(err)
 	}
-	defer conn.Close() //nolint:errcheck // the error of Write counts
+	defer conn.Close() //nolint:errcheck // only the error of Write matters
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	_ = conn.SetDeadline(time.Now().Add(maxDialTime))
 	head := append([]byte{msgLabel, byte(len(p.cfg.Label))}, p.cfg.Label...)
@@ -133,8 +133,9 @@ func (p *Port) Send(ctx context.Context, addr netip.AddrPort, frame []byte, key 
 	return err
 }
 
-// Pull returns the user state of the member at addr. It sends a push/pull without nodes and state,
-// so that the other side learns nothing. An error is explained as by Attempt.Explain.
+// Pull returns the user state of the member at addr: the application's part of memberlist's
+// push/pull exchange. It sends a push/pull without nodes and state, so that the other side learns
+// nothing. An error is explained as by JoinAttempt.Explain.
 func (p *Port) Pull(addr netip.AddrPort) ([]byte, error) {
 	a := p.NewJoinAttempt()
 	defer a.Done()

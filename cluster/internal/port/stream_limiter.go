@@ -11,10 +11,10 @@ import (
 )
 
 // Any host that reaches the gossip port can open streams, with or without a key. The streamLimiter
-// counts accepted streams until they are closed or handed over to Config.Watch. It makes room for a
-// new stream by closing the oldest one of the source address that has the most. A legitimate
-// exchange takes a few round trips and ends before it becomes the oldest, so streams that claim a
-// large message and send nothing only displace one another.
+// counts accepted streams until they are closed or handed over to Config.OnWatchStream. It makes
+// room for a new stream by closing the oldest one of the source address that has the most. A
+// legitimate exchange takes a few round trips and ends before it becomes the oldest, so streams
+// that claim a large message and send nothing only displace one another.
 
 const (
 	maxStreams       = 256     // limit on open accepted streams
@@ -71,7 +71,7 @@ func (sl *streamLimiter) addDialled(conn net.Conn, trace *joinTrace) *limitedCon
 	return c
 }
 
-// inbound counts the accepted streams. The caller holds g.mu.
+// countInbound counts the accepted streams. The caller holds g.mu.
 func (sl *streamLimiter) countInbound() int {
 	n := 0
 	for _, c := range sl.streams {
@@ -156,7 +156,7 @@ func (c *limitedConn) reserve(total int) error {
 }
 
 // largestOfHeaviestSource returns the largest stream of the source whose streams take most memory
-// together. A dialled stream is a source of its own. The caller holds g.mu.
+// together. Each dialled stream counts as a separate source. The caller holds g.mu.
 func (sl *streamLimiter) largestOfHeaviestSource() *limitedConn {
 	sum := make(map[netip.Addr]int, len(sl.streams))
 	for _, c := range sl.streams {

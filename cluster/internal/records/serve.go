@@ -38,7 +38,7 @@ type Server struct {
 	workers int
 }
 
-// requestKey identifies a request (a core.Want), so that retries are not queued twice.
+// requestKey identifies a request (a core.MetadataRequest), so that retries are not queued twice.
 type requestKey struct{ from, owner core.ID }
 
 // NewServer returns a Server. It runs goroutines only while it sends over streams.

@@ -10,7 +10,7 @@ import (
 
 const (
 	// A stream may arrive before the gossip that announces the peer that dialled it. The acceptor
-	// therefore calls Config.Know every knownPeerPoll for up to knownPeerWait.
+	// therefore calls Config.IsKnown every knownPeerPoll for up to knownPeerWait.
 	knownPeerWait = time.Second
 	knownPeerPoll = 25 * time.Millisecond
 )
@@ -66,7 +66,7 @@ func (w *Watcher) acceptHandshake(conn net.Conn) (s *stream, from uint64, err er
 	_, err = io.ReadFull(conn, confirm[:])
 	switch {
 	case h.kind != kindWatch || h.want != w.cfg.Self:
-		return nil, 0, nil // the dialler has closed the connection, or had time to
+		return nil, 0, nil // a probe, or a dial meant for another peer: keep no stream
 	case r.version == 0:
 		return nil, 0, versionError(w.cfg.Versions, h.versions)
 	case err != nil:
@@ -77,7 +77,7 @@ func (w *Watcher) acceptHandshake(conn net.Conn) (s *stream, from uint64, err er
 	return newStream(conn, false, key, h.nonce, r.nonce), h.from, nil
 }
 
-// admit keeps s if Config.Know accepts the peer from within knownPeerWait, and ends s otherwise.
+// admit keeps s if Config.IsKnown accepts peerID within knownPeerWait, and ends s otherwise.
 func (w *Watcher) admit(s *stream, peerID uint64) {
 	known := w.cfg.IsKnown(peerID)
 	if !known {

@@ -6,15 +6,15 @@ import (
 )
 
 const (
-	// maxPending is how many heartbeats may lack their echo. With one every 750 ms that
-	// is 12 s, long after the caller has redialled. It keeps a stopped peer from filling
-	// its buffer.
+	// maxPending is how many heartbeats may lack their echo. With one every 750 ms that is 12 s,
+	// long after the caller has redialled. The limit keeps heartbeats from filling the socket
+	// buffer of a stopped peer.
 	maxPending = 16
 	// udpReliableAfter is how many consecutive datagrams must have been echoed before heartbeats
-	// are no longer copied to the TCP stream. With 20 % packet loss one attempt in forty gets that
-	// far, and not for long. Without loss it takes seconds.
+	// are no longer copied to the TCP stream. With 20 % packet loss only one streak in forty gets
+	// that long, and it soon ends. Without loss the streak is reached in seconds.
 	udpReliableAfter = 8
-	// repeatAfter is when a heartbeat that was sent as a datagram alone is repeated on
+	// retransmitAfter is when a heartbeat that was sent as a datagram alone is repeated on
 	// the stream: as early as TCP would have retransmitted it.
 	retransmitAfter = 150 * time.Millisecond
 	// udpBlockedAfter is how many consecutive heartbeats must be echoed only on the stream before
@@ -42,7 +42,7 @@ type beatTracker struct {
 }
 
 // next adds a heartbeat sent at now and returns its number, 0 if too many lack their
-// echo. It is to be sent as a datagram, and if stream is true on the stream as well.
+// echo. The caller sends the heartbeat as a datagram, and also on the TCP stream if stream is true.
 func (b *beatTracker) next(now int64) (n uint32, stream bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -62,8 +62,8 @@ func (b *beatTracker) next(now int64) (n uint32, stream bool) {
 	return b.sent, b.addToStream()
 }
 
-// tryRepeat reports whether to write the newest heartbeat to the stream, because its datagram or
-// the echo seems to be lost. If so, it records the heartbeat as written.
+// tryRetransmit reports whether to write the newest heartbeat to the stream, because its datagram
+// or the echo seems to be lost. If so, it records the heartbeat as written.
 func (b *beatTracker) tryRetransmit(now int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -76,7 +76,7 @@ func (b *beatTracker) tryRetransmit(now int64) bool {
 }
 
 // addToStream records that the newest heartbeat is written to the stream. It reports
-// false if too many there lack their echo. The caller holds b.mu.
+// false if too many heartbeats on the stream lack their echo. The caller holds b.mu.
 func (b *beatTracker) addToStream() bool {
 	if b.streamSent-b.streamEchoed >= maxPending {
 		return false
@@ -127,8 +127,8 @@ func (b *beatTracker) udpStatus() (works, blocked bool) {
 	return b.lastUDPEcho > 0 && !blocked, blocked
 }
 
-// pending returns how long the oldest missing echo is overdue, 0 if none is missing. The round-trip
-// time is subtracted, so that a distant peer does not look like packet loss.
+// echoWait returns how long the oldest missing echo is overdue, 0 if none is missing. The
+// round-trip time is subtracted, so that a distant peer does not look like packet loss.
 func (b *beatTracker) echoWait(now int64) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -44,7 +44,7 @@ func (d *datagramCodec) verify(b []byte) (n uint32, ok bool) {
 	return n, hmac.Equal(b[datagramHeadSize:datagramSize], d.verifier.sign(uint64(n), frameDatagram))
 }
 
-// Packet handles a datagram that begins with Magic, and echoes a heartbeat. Datagrams
+// HandlePacket handles a datagram that begins with Magic, and echoes a heartbeat. Datagrams
 // that belong to no stream, have a wrong MAC or are not newer than the last are dropped.
 // Only one goroutine at a time may call it.
 func (w *Watcher) HandlePacket(b []byte, from netip.AddrPort) {

@@ -19,9 +19,10 @@ const (
 	// staleDialAfter is the age at which a dial in progress no longer prevents a second one: its
 	// SYN may be lost, and the kernel repeats that only after a second.
 	staleDialAfter = 250 * time.Millisecond
-	// A dial that is reset is retried after redialWait, up to maxRedials times. Dials are reset
-	// while the kernel closes the files of a dead process, and refused a few milliseconds later.
-	// Without retries, the slowest crash detections took 472 ms instead of 25.
+	// A dial that is reset is retried after redialWait, up to maxRedials times. While the kernel
+	// closes the sockets of a dead process it resets connections; a few milliseconds later it
+	// refuses them, which proves the crash. Without retries, the slowest crash detections took 472
+	// ms instead of 25.
 	redialWait = 5 * time.Millisecond
 	maxRedials = 10
 )
@@ -37,7 +38,7 @@ type dialAttempt struct {
 	// Watcher.mu guards all below.
 	abandoned bool            // the result is no longer wanted
 	conn      net.Conn        // closed if the attempt is abandoned; nil once confirmed
-	confirmed bool            // the acceptor may have kept the stream
+	confirmed bool            // the handshake's last message is being or has been sent
 	leaveWait *sync.WaitGroup // set if Leave waits for the attempt to end
 }
 
@@ -174,7 +175,8 @@ func (w *Watcher) setConn(a *dialAttempt, conn net.Conn) bool {
 	return !a.abandoned
 }
 
-// confirm records that the acceptor will keep the stream. It reports false if a is
+// confirm is called before the handshake's last message, after which the acceptor keeps the stream.
+// From then on, abandoning a ends the stream with a closing frame. It reports false if a is
 // abandoned already.
 func (w *Watcher) confirm(a *dialAttempt) bool {
 	w.mu.Lock()

@@ -1,8 +1,8 @@
-// Package watch keeps authenticated TCP connections (streams) between cluster members, called
-// peers here, and reports which peer answers, fell silent, broke its stream or refuses
-// connections. A peer dials one stream to each member that it monitors. It sends a heartbeat
-// whenever the caller calls [Watcher.Beat], and the other end echoes it. When the process at the
-// other end dies, its kernel ends the stream within milliseconds.
+// Package watch keeps authenticated TCP connections (streams) between cluster members, called peers
+// here, and reports which peer answers, fell silent, broke its stream or refuses connections. A
+// peer dials one stream to each member that it monitors. It sends a heartbeat whenever the caller
+// calls [Watcher.SendHeartbeats], and the other end echoes it. When the process at the other end
+// dies, its kernel ends the stream within milliseconds.
 //
 // A heartbeat is a datagram. While datagrams are lost or blocked it is also written to
 // the stream, where TCP retransmits it. That costs almost twice as much, in bytes and in
@@ -10,7 +10,7 @@
 //
 // The package only collects evidence. It knows a peer as an ID and an address, has no
 // table of members and does not choose whom to watch: the caller calls [Watcher.Dial] and
-// [Watcher.Hang], and judges each [Event] and [Link]. It opens no port: [Config.Dial]
+// [Watcher.Disconnect], and judges each [Event] and [Link]. It opens no port: [Config.Dial]
 // makes connections, and the caller passes accepted ones to [Watcher.Accept].
 //
 // # Promises

@@ -10,20 +10,20 @@ type Kind int
 
 // The kinds of events.
 const (
-	// Up: a stream is open. Event.Out is true if this side dialled it.
+	// Up: a stream is open. Event.Outbound is true if this side dialled it.
 	Up Kind = iota + 1
 	// Heard: the peer is heard again after a second or more of silence. Ordinary
-	// heartbeats cause no event; [Link.Heard] has their time.
+	// heartbeats cause no event; [Link.LastHeard] has their time.
 	Heard
-	// Broke: the last stream to or from the peer ended, without a Goodbye. The process
-	// may be gone. While another stream is open, the process is there, and something
-	// between the two ended one connection, such as a new rule of a firewall.
+	// Broken: the last stream to or from the peer ended, without a Goodbye. The process may be
+	// gone. There is no event while another stream to the peer is open: then the process is alive,
+	// and something like a new firewall rule ended the one connection.
 	Broken
 	// Refused: the address refuses connections, or a process with another ID answers there
-	// (ErrInstance). The peer's process is gone, or a firewall refuses.
+	// (ErrWrongPeer). The peer's process is gone, or a firewall refuses.
 	Refused
 	// Failed: a dial or its handshake timed out, was reset repeatedly, or reached a
-	// process without a key (ErrStranger) or without a common version (ErrVersion). It
+	// process without a key (ErrAuth) or without a common version (ErrVersion). It
 	// says little about the peer.
 	Failed
 	// Left: the peer leaves the cluster.
@@ -48,26 +48,26 @@ func (k Kind) String() string {
 //
 // Events of one stream arrive in order. Events of two streams of one peer may arrive in
 // any order; Links tells which streams are open. Each dial ends in one of Up, Answered,
-// Refused and Failed, unless Hang, HangOut, Leave or Close abandoned it.
+// Refused and Failed, unless Disconnect, CloseOutbound, Leave or Close abandoned it.
 type Event struct {
 	Peer     uint64
 	Kind     Kind
-	Outbound bool  // for Up, Heard, Broke and Left: this side dialled the stream
-	Err      error // for Broke, Refused and Failed: the cause
+	Outbound bool  // for Up, Heard, Broken and Left: this side dialled the stream
+	Err      error // for Broken, Refused and Failed: the cause
 }
 
 // Link is the state of the streams to and from one peer.
 type Link struct {
 	Peer uint64
 
-	// Heard is when the last authenticated byte arrived, on either stream or in a datagram.
+	// LastHeard is when the last authenticated byte arrived, on either stream or in a datagram.
 	LastHeard time.Time
-	// Pending is the age of the oldest heartbeat without an echo, minus the round-trip time. It is
+	// EchoWait is the age of the oldest heartbeat without an echo, minus the round-trip time. It is
 	// 0 if there is none.
 	EchoWait time.Duration
 	// Out and In report whether the dialled and the accepted stream are open.
 	Out, In bool
-	// UDP is true if this side's heartbeats are echoed as datagrams, and NoUDP if they are echoed
-	// on the stream only. Both are false until that is known.
+	// UDPWorks is true if this side's heartbeats are echoed as datagrams, and UDPBlocked if they
+	// are echoed on the stream only. Both are false until that is known.
 	UDPWorks, UDPBlocked bool
 }

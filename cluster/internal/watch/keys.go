@@ -6,9 +6,9 @@ import (
 )
 
 // CheckKeys ends the streams that were authenticated with a key that has since been removed. The
-// caller calls it every few seconds. The first call that finds such a stream marks it and, if it is
-// outbound, dials a new one, which replaces it without a gap if the peer has a current key. The
-// next call ends it with Goodbye.
+// caller calls it every few seconds. Ending a stream takes two calls. The first marks the stream
+// and, if it is outbound, dials a replacement, so that there is no gap if the peer has a current
+// key. The second ends the marked stream with a Goodbye frame.
 func (w *Watcher) CheckKeys() {
 	secrets := w.secrets(netip.AddrPort{})
 	var redial []*stream

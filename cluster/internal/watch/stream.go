@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// The types of frames. Goodbye and Leaving end a stream, see Hang.
+// The types of frames. Goodbye and Leaving end a stream, see Disconnect.
 const (
 	frameBeat = 'b'
 	frameEcho = 'e'
@@ -59,8 +59,8 @@ type stream struct {
 	unsent  []byte        // frames that wait to be written; the first may be partly written
 }
 
-// newStream returns the stream after a handshake under k. out is true if this side
-// dialled.
+// newStream returns the stream after a handshake that k authenticated. outbound is true if this
+// side dialled.
 func newStream(conn net.Conn, outbound bool, k *secret, hello, reply nonce) *stream {
 	setUserTimeout(conn, tcpUserTimeout)
 	if c, ok := conn.(interface {
@@ -102,7 +102,7 @@ func (s *stream) send(typ byte) bool {
 	return true
 }
 
-// flush writes unsent frames, as many as the socket accepts. The caller holds s.write.
+// flush writes unsent frames, as many as the socket accepts. The caller holds s.writeMu.
 func (s *stream) flush() {
 	if len(s.unsent) == 0 {
 		return
@@ -126,7 +126,7 @@ func (s *stream) flushUnsent() {
 	s.flush()
 }
 
-// keepDialled installs the stream s that the attempt a has opened, or ends it if it is no longer
+// installDialled installs the stream s that the attempt a has opened, or ends it if it is no longer
 // wanted.
 func (w *Watcher) installDialled(s *stream, a *dialAttempt) {
 	w.mu.Lock()
@@ -142,7 +142,7 @@ func (w *Watcher) installDialled(s *stream, a *dialAttempt) {
 	}
 }
 
-// keepAccepted installs the stream s of a known peer, or ends it.
+// installAccepted installs the stream s of a known peer, or ends it.
 func (w *Watcher) installAccepted(s *stream, from uint64, known bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -156,7 +156,7 @@ func (w *Watcher) installAccepted(s *stream, from uint64, known bool) {
 	}
 }
 
-// lastFrame returns the frame that ends a stream: Leaving after Leave, otherwise Goodbye.
+// closingFrame returns the frame that ends a stream: Leaving after Leave, otherwise Goodbye.
 // The caller holds w.mu.
 func (w *Watcher) closingFrame() byte {
 	if w.left {
@@ -169,7 +169,7 @@ func (w *Watcher) closingFrame() byte {
 // caller holds w.mu.
 func (w *Watcher) install(s *stream, p *peer) {
 	s.peer = p
-	p.lastHeard.Store(w.now()) // a finished handshake
+	p.lastHeard.Store(w.now()) // the handshake counts as a sign of life
 	old := &p.in
 	if s.outbound {
 		old = &p.out
@@ -180,9 +180,9 @@ func (w *Watcher) install(s *stream, p *peer) {
 	w.wg.Go(func() { w.read(s) })
 }
 
-// endStream ends s, which may be nil, with the closing frame last, 0 for none. Another goroutine
-// writes the frame, because the buffer may be full; written, if not nil, waits for that. The caller
-// holds w.mu.
+// endStream sends closingFrame on s, unless it is 0, and closes s. s may be nil. Another goroutine
+// does the work, because the write may block; it is added to written, if that is not nil. The
+// caller holds w.mu.
 func (w *Watcher) endStream(s *stream, closingFrame byte, written *sync.WaitGroup) {
 	if s == nil {
 		return
@@ -300,8 +300,8 @@ func (w *Watcher) uninstall(s *stream, both bool) (last bool) {
 	return last
 }
 
-// setUserTimeout sets TCP_USER_TIMEOUT if it can. Without it a new dial replaces a
-// stalled stream.
+// setUserTimeout sets TCP_USER_TIMEOUT if it can. Failure is harmless: the caller then replaces a
+// stalled stream by dialling again.
 func setUserTimeout(conn net.Conn, d time.Duration) {
 	sc, ok := conn.(syscall.Conn)
 	if !ok {

@@ -357,7 +357,7 @@ func TestLeaveIsHeardOnce(t *testing.T) {
 }
 
 // The last word is out when Leave returns, whatever happens then; Close lets one
-// that Hang began be written.
+// that Disconnect began be written.
 func TestLastWordIsOut(t *testing.T) {
 	for name, end := range map[string]func(a *peer){
 		"Leave, then a crash": func(a *peer) { a.Leave(); a.host.Crash() },

@@ -13,15 +13,15 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Config configures a Watcher. Self, Dial, Know and On are required.
+// Config configures a Watcher. Self, Dial, IsKnown and OnEvent are required.
 type Config struct {
 	// Self is this peer's ID.
 	Self uint64
 	// Label is the cluster's label. Streams with another label are rejected.
 	Label string
 	// Keys returns the current MAC keys. When this side dials, to is the remote address and the
-	// first key signs the handshake; otherwise to is invalid. An empty key means that the label
-	// alone is used, and so does an empty slice. It is called once for each handshake and by
+	// first key signs the handshake; otherwise to is the zero value. With an empty key or no keys,
+	// the MACs are derived from the label alone. It is called once for each handshake and by
 	// CheckKeys, from any goroutine.
 	Keys func(to netip.AddrPort) [][]byte
 	// Dial opens a TCP connection. ctx ends when the dial times out.
@@ -32,10 +32,10 @@ type Config struct {
 	// Versions are the lowest and the highest wire version to speak. Default:
 	// Version, Version.
 	Versions [2]byte
-	// Know reports whether a stream from this ID may be kept. It is called from
+	// IsKnown reports whether a stream from this ID may be kept. It is called from
 	// the goroutines that accept. Streams of other IDs are ended with Goodbye.
 	IsKnown func(id uint64) bool
-	// On receives the events. It is called from the goroutines of streams and dials,
+	// OnEvent receives the events. It is called from the goroutines of streams and dials,
 	// several at a time, without a lock held. It must not block for long, because its
 	// stream is not read meanwhile, and must not call Leave or Close.
 	OnEvent func(Event)
@@ -62,7 +62,7 @@ func (c Config) withDefaults() Config {
 // Watcher manages the heartbeat streams (authenticated TCP connections) to and from other peers. It
 // has one goroutine for each stream, one for each dial in progress and one for each closing frame
 // being written. Its methods are safe for concurrent use, except that only one goroutine at a time
-// may call Beat and Repeat.
+// may call SendHeartbeats and Retransmit.
 type Watcher struct {
 	cfg   Config
 	log   hclog.Logger
@@ -107,11 +107,11 @@ func New(cfg Config) *Watcher {
 	return w
 }
 
-// Beat sends a heartbeat to each peer that this side has dialled, and flushes frames that could not
-// be written before. The caller calls it every 750 ms, or a little less often while all heartbeats
-// are echoed. A peer that does not read delays no other peer: bytes that the kernel does not accept
-// at once are written with the next heartbeat. No heartbeat is sent to a peer while 16 lack their
-// echo.
+// SendHeartbeats sends a heartbeat to each peer that this side has dialled, and flushes frames that
+// could not be written before. The caller calls it every 750 ms, or a little less often while all
+// heartbeats are echoed. A peer that does not read delays no other peer: bytes that the kernel does
+// not accept at once are written with the next heartbeat. The peer echoes each heartbeat; no more
+// are sent to it while 16 echoes are outstanding.
 func (w *Watcher) SendHeartbeats() {
 	for _, s := range w.openStreams() {
 		viaStream := false
@@ -128,8 +128,8 @@ func (w *Watcher) SendHeartbeats() {
 	}
 }
 
-// Repeat writes each heartbeat whose datagram was not echoed to its stream. The caller
-// calls it between two heartbeats, 200 ms after the first.
+// Retransmit resends over TCP each heartbeat whose datagram has not been echoed. The caller calls
+// it 200 ms after SendHeartbeats.
 func (w *Watcher) Retransmit() {
 	for _, s := range w.openStreams() {
 		if s.outbound && s.beats.tryRetransmit(w.now()) {
@@ -175,11 +175,11 @@ func (w *Watcher) Links(dst []Link) []Link {
 	return dst
 }
 
-// Strangers returns the number of handshakes, frames and datagrams that failed authentication.
+// AuthFailures returns the number of handshakes, frames and datagrams that failed authentication.
 func (w *Watcher) AuthFailures() uint64 { return w.badMACs.Load() }
 
-// Hang hangs up on a peer: it ends both streams with the closing frame last, Goodbye or Leaving,
-// and abandons the dials to it. It does not wait until the frame is written.
+// Disconnect ends both streams of the peer id with closingFrame, which is Goodbye or Leaving, and
+// abandons the dials to that peer. It does not wait until the frame is written.
 func (w *Watcher) Disconnect(id uint64, closingFrame byte) {
 	w.endStreams(id, func(p *peer) []*stream {
 		both := []*stream{p.out, p.in}
@@ -189,8 +189,8 @@ func (w *Watcher) Disconnect(id uint64, closingFrame byte) {
 	}, closingFrame, true)
 }
 
-// HangOut ends the dialled stream of a peer with Goodbye and abandons dials for such a
-// stream. Probes continue.
+// CloseOutbound ends the dialled stream of a peer with Goodbye and abandons dials for such a
+// stream. Probes, the dials that only check whether the peer answers, continue.
 func (w *Watcher) CloseOutbound(id uint64) {
 	w.endStreams(id, func(p *peer) []*stream {
 		out := p.out
@@ -199,7 +199,7 @@ func (w *Watcher) CloseOutbound(id uint64) {
 	}, Goodbye, false)
 }
 
-// endStreams ends the streams that detach removes from the peer id, with the closing frame last. It
+// endStreams ends the streams that detach removes from the peer id, with closingFrame. It
 // abandons the dials to that peer, and the probes too if probes is true.
 func (w *Watcher) endStreams(id uint64, detach func(*peer) []*stream, closingFrame byte, probes bool) {
 	w.mu.Lock()

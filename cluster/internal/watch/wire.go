@@ -26,10 +26,10 @@ const (
 )
 
 var (
-	// ErrStranger means that authentication failed: the other side has none of the current keys, or
+	// ErrAuth means that authentication failed: the other side has none of the current keys, or
 	// does not speak this protocol.
 	ErrAuth = errors.New("the other side holds no key of this cluster: check the key and the label on both")
-	// ErrInstance means that a peer with another ID than the wanted one answers.
+	// ErrWrongPeer means that a peer with another ID than the wanted one answers.
 	ErrWrongPeer = errors.New("another instance answers there")
 	// ErrVersion means that two peers have no wire version in common. The error
 	// that wraps it names both ranges.
@@ -73,7 +73,7 @@ func (h hello) encode(k *secret) []byte {
 	return append(b, k.mac("hello", b)...)
 }
 
-// parseHello parses b and returns the secret that signed it, ErrStranger if none did.
+// parseHello parses b and returns the secret that signed it, ErrAuth if none did.
 func parseHello(b []byte, secrets []secret) (h hello, signedBy *secret, err error) {
 	body, mac, err := splitMessage(b, helloBodySize)
 	if err != nil || b[0] != Magic {
