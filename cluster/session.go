@@ -112,7 +112,7 @@ func (ss *sessions) shutdown() error {
 }
 
 // supervise runs until Leave or Close. It starts a new session whenever this host's address
-// has changed, the instance has become unusable (see core.Core.Spent), or an older peer has the
+// has changed, the instance has become unusable (core.Core.NeedsNewID), or an older peer has the
 // same name.
 func (ss *sessions) supervise() {
 	t := time.NewTicker(addressCheckInterval)
