@@ -7,13 +7,13 @@ import (
 )
 
 // announcer updates the local member's record: its tags, services, drain state and user events.
-// Only the core loop's goroutine uses its fields.
+// Only the goroutine of the core loop, which runs the membership state machine, uses its fields.
 type announcer struct {
 	*env
 	loop      *coreLoop
 	publisher *publisher
 
-	calls userevent.Outgoing
+	calls userevent.Outgoing // numbers and expires the user events that this peer sends
 }
 
 // SetTags replaces this peer's tags. Like SetServices, SetDraining and Call it returns
@@ -23,14 +23,14 @@ func (c *Cluster) SetTags(tags map[string]string) error {
 	return c.announcer.announce(func(r *record) { r.Tags = tags })
 }
 
-// SetServices replaces this peer's services; see SetTags. Tags and services together may
-// take 64 KiB.
+// SetServices replaces this peer's services, and returns as SetTags does. Tags and services
+// together may take 64 KiB.
 func (c *Cluster) SetServices(services []Service) error {
 	return c.announcer.announce(func(r *record) { r.Services = services })
 }
 
-// SetDraining sets whether other members send new work to this peer and its services; see
-// SetTags. The reason is shown to people and has at most 200 bytes.
+// SetDraining sets whether this peer is draining: other members then send no new work to it or its
+// services. It returns as SetTags does. The reason is shown to people and has at most 200 bytes.
 func (c *Cluster) SetDraining(draining bool, reason string) error {
 	return c.announcer.announce(func(r *record) {
 		r.Draining = draining

@@ -24,14 +24,14 @@ type Call struct {
 	Tags    map[string]string `json:"tags,omitempty"`
 
 	// Ticket is a correlation ID, nonzero if the sender waits for answers, which quote it. The
-	// sender waits for WaitMS milliseconds. Members without Member.Answers receive the call but
-	// ignore both fields.
+	// sender waits for WaitMS milliseconds. Members that do not answer queries (Member.Answers is
+	// false) receive the call but ignore both fields.
 	Ticket uint64 `json:"ticket,omitempty"`
 	WaitMS int64  `json:"wait,omitempty"`
 
-	// From is the instance that first sent the call. It is 0 unless the sender has since become a
-	// new instance, for example after an address change. The new instance repeats the calls with
-	// the same Number.
+	// From is the instance (the ID of one run of a member) that first sent the call. It is 0 unless
+	// the sender has since become a new instance, for example after an address change. The new
+	// instance repeats the calls with the same Number.
 	From Instance `json:"from,omitempty"`
 	// Sent is the time of sending, in milliseconds since the start of the sending instance. It is
 	// 0 if the sender runs an older release.
@@ -59,8 +59,8 @@ func (c *Cluster) Call(name, payload string, tags map[string]string) (number uin
 }
 
 // Ask sends a user event that requests answers (a query). It is like Call with the Name, Payload
-// and Tags of call, and sends Ticket and WaitMS too. It does not wait: members answer with Tell or
-// Stream, and their answers arrive at Config.OnTold.
+// and Tags of call, and sends Ticket and WaitMS too. It does not wait: members answer with a direct
+// message, sent by Tell (UDP) or Stream (TCP), which arrives at the callback Config.OnTold.
 func (c *Cluster) Ask(call Call) (number uint64, err error) {
 	call.Tags = maps.Clone(call.Tags)
 	call.From = 0
@@ -90,8 +90,9 @@ func (an *announcer) expireCalls(now time.Duration) {
 	})
 }
 
-// setCallOrigin sets From on the pending calls, before a new instance takes over the record.
-// Setting it on every call would halve the number of calls that fit into a broadcast.
+// setCallOrigin sets From on the pending calls, before a new instance takes over the record. From
+// is not set when a call is sent, because the extra bytes would halve the number of calls that fit
+// into a broadcast.
 func (an *announcer) setCallOrigin(self Instance) {
 	if !an.calls.HasEvents() {
 		return
@@ -124,5 +125,6 @@ func (pb *publisher) emitCalls(m Member, r record) {
 	}
 }
 
-// Addresses reports whether m has all tags of the call.
+// Addresses reports whether the call is addressed to m, that is, whether m has all tags of the
+// call.
 func (c *Call) Addresses(m Member) bool { return userevent.MatchesTags(c.Tags, m.Tags) }

@@ -12,20 +12,21 @@ import (
 	"github.com/peerhq/peer/cluster/internal/text"
 )
 
-// Candidate is a process on a member's host that campaigns in a leader election. This package
-// only gossips candidates; it does not run elections.
+// Candidate is a process on a member's host that campaigns in a leader election. This package only
+// gossips candidates; it does not run elections. An election may be split into shards, each led by
+// the candidate that holds the shard's lock in Redis.
 //
 // A service is drained when it has been told to take no new work. A candidate is ineligible when it
-// is unhealthy, and so should lead only if no better candidate waits. Draining covers both cases,
-// because members of v0.3.0 do not read State.
+// is unhealthy, and so should lead only if no better candidate waits. The field Draining is set in
+// both cases, because members of v0.3.0 read only that field and not State.
 type Candidate struct {
 	Election string `json:"election"`
 	ID       string `json:"id"`
-	Shards   int    `json:"shards,omitempty"`   // number of shards; 0 means a plain election, with only shard 0
+	Shards   int    `json:"shards,omitempty"`   // number of shards; 0 means a single leader, which holds shard 0
 	Service  string `json:"service,omitempty"`  // service announced for each shard that the candidate owns
 	Port     uint16 `json:"port,omitempty"`     // port of Service for shard 0
-	Draining bool   `json:"draining,omitempty"` // State.Drained or State.Ineligible is set; see ServiceDrained
-	Owned    Claims `json:"owned,omitempty"`    // shards whose locks the candidate holds
+	Draining bool   `json:"draining,omitempty"` // State.Drained or State.Ineligible is set
+	Owned    Claims `json:"owned,omitempty"`    // shard locks that the candidate holds, with their fencing tokens
 
 	State *CandidateState `json:"state,omitempty"` // nil if it announces none; members of v0.3.0 ignore it
 }
@@ -33,9 +34,9 @@ type Candidate struct {
 // CandidateState is the status that a candidate reports about itself.
 type CandidateState struct {
 	Drained    bool   `json:"drained,omitempty"`    // Candidate.Service is drained on its host
-	Ineligible string `json:"ineligible,omitempty"` // why it is a last resort, a code such as "no_redis"; empty if eligible
+	Ineligible string `json:"ineligible,omitempty"` // why it should not lead, a code such as "no_redis"; empty if eligible
 	Reason     string `json:"reason,omitempty"`     // explains Ineligible to people; omitted if the member's metadata is full
-	Failing    []byte `json:"failing,omitempty"`    // bitmap of shards that keep failing: shard i is bit i%8 of byte i/8
+	Failing    []byte `json:"failing,omitempty"`    // bitmap of shards whose work keeps failing on it: shard i is bit i%8 of byte i/8
 	Trial      *int   `json:"trial,omitempty"`      // shard that a failing candidate wants to retry, to show that it has recovered
 	Slot       uint64 `json:"slot,omitempty"`       // fencing token (not an index) of the semaphore slot that it holds; 0 if none
 }
@@ -105,7 +106,7 @@ type Claim struct {
 }
 
 // MaxFence is the highest fencing token of a Claim. Tokens are Redis's time in microseconds, so
-// this lasts until the year 2255.
+// this limit is not reached until the year 2255.
 const MaxFence = 1<<53 - 1
 
 // Claims is a list of claims, sorted by shard. Its text form is base64 of two varints per claim:
@@ -168,7 +169,8 @@ func (c Candidate) Validate() error {
 	return nil
 }
 
-// SetCandidates replaces this peer's candidates and its services in one change; see SetTags.
+// SetCandidates replaces this peer's candidates and its services in one change. It returns when
+// this peer's own View shows the change, and does not wait for other members.
 func (c *Cluster) SetCandidates(candidates []Candidate, services []Service) error {
 	for _, candidate := range candidates {
 		if err := candidate.Validate(); err != nil {

@@ -30,10 +30,11 @@ var (
 // Cluster is the running membership of this peer, made by Start. All methods are safe for
 // concurrent use.
 //
-// A Cluster runs these goroutines: the core loop; one each to dispatch events, send datagrams,
-// retry seeds, save to the data directory and watch the host's address; one per table exchange
-// and per record being sent; and the goroutines of the port, the keyring, the watch streams and
-// the log queue. Close stops them and waits. memberlist's own probes may outlive Close by
+// A Cluster runs these goroutines: the core loop, which runs the membership state machine (the
+// core); one each to dispatch events, send datagrams, retry seeds, save to the data directory and
+// watch the host's address; one per table exchange and per record being sent; and the goroutines of
+// the gossip port, the keyring, the watch streams (long-lived connections that carry heartbeats)
+// and the log queue. Close stops them and waits. memberlist's own probes may outlive Close by
 // seconds, but have no effect.
 type Cluster struct {
 	*env
@@ -84,7 +85,7 @@ func newCluster(cfg Config, seeds []address.Seed) *Cluster {
 		nodes: nodeSet{instances: map[Instance]struct{}{}},
 		broadcasts: &memberlist.TransmitLimitedQueue{
 			RetransmitMult: retransmitMult,
-			NumNodes:       func() int { return max(len(e.view.Load().Members), 10) }, // with few nodes memberlist's random choice misses some
+			NumNodes:       func() int { return max(len(e.view.Load().Members), 10) }, // at least 10: with fewer retransmits, random gossip misses members
 		},
 	}
 	ss.newDelegate = func(inst Instance) delegate { return delegate{c, inst} }
@@ -129,8 +130,8 @@ func Start(cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// open binds the port, creates the core and starts the goroutines. body is the encoded local
-// record.
+// open binds the port, creates the core and starts the goroutines. inst identifies this run, saved
+// is the state from the data directory, and body is the encoding of this peer's tags and services.
 func (c *Cluster) open(inst Instance, saved datadir.Contents, body []byte) error {
 	bind, err := address.ParseBind(c.cfg.Bind)
 	if err != nil {

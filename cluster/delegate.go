@@ -16,11 +16,11 @@ import (
 )
 
 // delegate receives memberlist's callbacks. The event methods run with memberlist's table locked,
-// and the packet methods in its receive path. So they copy their arguments, block only on the
-// core loop's queue, and never call memberlist.
+// and the packet methods in its receive path. So they copy their arguments, block only on the input
+// queue of the core (the membership state machine), and never call memberlist.
 type delegate struct {
 	c       *Cluster
-	session Instance // the session whose memberlist makes the calls
+	session Instance // this peer's ID when the calling memberlist was created; a new ID gets a new memberlist
 }
 
 var (
@@ -40,7 +40,8 @@ var (
 // maxNodes bounds memberlist's own table, because announcements may be forged.
 const maxNodes = 16_384
 
-// nodeSet mirrors the instances in memberlist's table that memberlist does not consider dead.
+// nodeSet mirrors the instances (IDs of single runs of members) in memberlist's table that
+// memberlist does not consider dead.
 type nodeSet struct {
 	mu        sync.Mutex
 	instances map[Instance]struct{}
@@ -157,8 +158,8 @@ func (d delegate) NotifyLeave(n *memberlist.Node) { d.reportSwimState(n, true) }
 // reportSwimState tells the core whether memberlist's SWIM failure detector considers n dead.
 func (d delegate) reportSwimState(n *memberlist.Node, dead bool) {
 	if d.session != d.c.instance() {
-		// The timers of an old session's memberlist still fire after Shutdown, and nothing would
-		// revoke their verdicts.
+		// Ignore a memberlist that has been replaced. Its timers still fire after Shutdown, and
+		// nothing would revoke the deaths that they report.
 		return
 	}
 	_, inst, err := parseNodeName(n.Name)
@@ -198,8 +199,8 @@ func (d delegate) MergeRemoteState(buf []byte, _ bool) { d.c.receiver.mergeState
 // AckPayload is called in the receive path to answer a ping.
 func (d delegate) AckPayload() []byte { return d.c.publisher.ack.Load().Append(nil, d.c.now()) }
 
-// NotifyPingComplete is called for every ack that arrives over UDP. It records the round-trip
-// time and the heartbeats and loads in the payload.
+// NotifyPingComplete is called for every ack that arrives over UDP. It records the round-trip time
+// and the heartbeats and service loads that the payload carries.
 func (d delegate) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, payload []byte) {
 	_, inst, err := parseNodeName(n.Name)
 	if err != nil {

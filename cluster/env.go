@@ -21,9 +21,9 @@ type env struct {
 	started  time.Time
 	port     *port.Port
 	keys     *keys.Keyring
-	session  atomic.Pointer[session]
+	session  atomic.Pointer[session] // the current identity, address and memberlist
 	view     atomic.Pointer[View]
-	loads    loadTable
+	loads    loadTable     // how busy each service is
 	dropped  atomic.Uint64 // counts messages dropped because a queue was full
 
 	closing chan struct{} // closed by Close
@@ -61,6 +61,7 @@ func (e *env) spawn(f func()) bool {
 	return !e.closed
 }
 
+// isLeaving reports whether Leave or Close has been called.
 func (e *env) isLeaving() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -91,9 +92,11 @@ func (e *env) isSelf(addr netip.AddrPort) bool {
 	return sameHost && addr.Port() == bound.Port()
 }
 
-// now returns the time since Start, which is the clock that the core uses.
+// now returns the time since Start, which is the clock of the membership state machine.
 func (e *env) now() time.Duration { return time.Since(e.started) }
 
+// advertised returns the gossip address that this peer announces.
 func (e *env) advertised() netip.AddrPort { return e.session.Load().addr }
 
+// instance returns this peer's current ID, which changes with each restart or change of address.
 func (e *env) instance() Instance { return e.session.Load().instance }

@@ -13,22 +13,23 @@ const (
 	// fallbackQueueSize bounds the messages queued for one address. Each needs its own
 	// connection.
 	fallbackQueueSize = 64
-	// fallbackBeatInterval is how often the heartbeats and loads that an ack would carry are sent
-	// over TCP instead. It equals memberlist's probe interval.
+	// fallbackBeatInterval is how often the heartbeats and service loads that the ack of a UDP ping
+	// would carry are sent over TCP instead. It equals memberlist's probe interval.
 	fallbackBeatInterval = 2 * time.Second
 	// requestTCPAfter is how long UDP must be blocked before a member asks all others to use TCP.
 	// Over a shorter time, packet loss looks the same.
 	requestTCPAfter = 3 * time.Second
-	// overloadWindow is how long missing datagrams are ignored after this process ran late. A
-	// host that is short of CPU reads datagrams late, and a connection per message would add to
-	// its load.
+	// overloadWindow is how long missing datagrams are ignored after this process was paused or
+	// starved of CPU. A host that is short of CPU reads datagrams late, and a connection per
+	// message would add to its load.
 	overloadWindow = 10 * time.Second
 )
 
 // tcpFallback tracks the members that UDP does not reach, and queues messages for them to be sent
-// over TCP. Heartbeats show whether UDP reaches each partner (a neighbour that this peer
-// watches). If it fails for most partners, UDP is assumed to be blocked everywhere. The local
-// record then requests TCP, because members that are not partners cannot detect the block.
+// over TCP. Heartbeats show whether UDP reaches each partner (a neighbour that this peer watches).
+// If it fails for most partners, UDP is assumed to be blocked everywhere. This peer then asks for
+// TCP in its record (its gossiped metadata), because members that are not partners cannot detect
+// the block.
 type tcpFallback struct {
 	mu           sync.Mutex
 	allBlocked   bool                        // UDP is assumed to be blocked to every member
@@ -37,9 +38,10 @@ type tcpFallback struct {
 	queues       map[netip.AddrPort][][]byte // an entry exists while a goroutine sends to its address
 }
 
-// update recomputes the blocked partners from the state of the watch streams. It returns all
-// partners that UDP does not reach, and the ones that are newly blocked. While this peer is
-// overloaded, it marks no further partner as blocked. find looks up a partner's address.
+// update recomputes the blocked partners from links, the state of the heartbeat connection to each
+// partner. It returns all partners that UDP does not reach, and the ones that are newly blocked.
+// While this peer is overloaded, it marks no further partner as blocked. find looks up a partner's
+// address.
 func (f *tcpFallback) update(links []watch.Link, overloaded bool, find func(peer uint64) (destination, bool)) (blocked, newlyBlocked []destination) {
 	dialled := 0
 	for _, l := range links {

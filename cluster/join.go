@@ -15,7 +15,8 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// joinAdapter adapts a Cluster to the join.LocalPeer interface.
+// joinAdapter implements join.LocalPeer with sessions, the part of a Cluster that owns the running
+// memberlist and the advertised address.
 type joinAdapter struct{ *sessions }
 
 func (j joinAdapter) OthersAlive() int                { return j.othersAlive() }

@@ -20,7 +20,8 @@ func (c *Cluster) newKeyring() (*keys.Keyring, error) {
 	})
 }
 
-// keyMembers implements keys.Members. It reads the View, so it takes no lock.
+// keyMembers implements keys.Members. It gives the keyring the member list and the means to send to
+// members. It reads the immutable View, so it takes no lock.
 type keyMembers struct{ c *Cluster }
 
 var _ keys.Members = keyMembers{}
@@ -31,6 +32,7 @@ func keyMember(m Member) keys.Member {
 
 func (k keyMembers) Self() keys.Member { return keyMember(k.c.Self()) }
 
+// Live returns the other members that are alive or suspect.
 func (k keyMembers) Live() []keys.Member {
 	var out []keys.Member
 	for _, m := range k.c.View().Members {
@@ -41,6 +43,8 @@ func (k keyMembers) Live() []keys.Member {
 	return out
 }
 
+// Absent returns the sorted names of the members that have failed or left, or that are remembered
+// from an earlier run and have not been seen since.
 func (k keyMembers) Absent() []string {
 	var out []string
 	for _, m := range k.c.View().Members {
@@ -82,6 +86,7 @@ func (k keyMembers) SendDatagram(to []keys.Member, frame []byte) {
 	k.c.sender.outbox.send(all, frame)
 }
 
+// Broadcast gossips frame to all members. It replaces any queued frame with the same owner.
 func (k keyMembers) Broadcast(owner string, frame []byte) {
 	k.c.broadcasts.QueueBroadcast(broadcast{key: owner, frame: frame})
 }
@@ -90,8 +95,9 @@ func (k keyMembers) SendStream(ctx context.Context, to keys.Member, frame []byte
 	return k.c.port.Send(ctx, to.Addr, frame, key)
 }
 
-// onOldKey is called by the port for each message encrypted with a key that is being replaced.
-// state is the user state if the message is a push/pull.
+// onOldKey is called by the gossip port for each message encrypted with a key that is being
+// replaced. If the message is a memberlist push/pull, state is its application payload (the user
+// state).
 func (c *Cluster) onOldKey(fingerprint string, from netip.AddrPort, state []byte) {
 	c.keys.HandleOldKey(fingerprint, from, uint64(stateSender(state)))
 }

@@ -85,10 +85,9 @@ func (c *Cluster) Keys() []KeyInfo {
 	return out
 }
 
-// InstallKey makes every member accept messages encrypted with key. In a cluster without
-// keys it changes only this peer and must be called on each one; it begins the switch to
-// encryption, which completes when all members have the key. No member is excluded
-// meanwhile.
+// InstallKey makes every member accept messages encrypted with key. In a cluster without keys it
+// changes only this peer and must be called on each one; it begins the switch to encryption, which
+// completes when all members have the key. Members without the key stay in the cluster meanwhile.
 func (c *Cluster) InstallKey(ctx context.Context, key []byte) (KeyReport, error) {
 	return keyReport(c.keys.Install(ctx, key))
 }

@@ -11,8 +11,9 @@ import (
 // blocked. It allows for a TCP handshake on a slow link.
 const leaveTimeout = 600 * time.Millisecond
 
-// leaveLinger is how long Leave waits for its messages to arrive, because an operator who stops
-// an agent stops its services next. Within one site that is many round trips.
+// leaveLinger is how long Leave waits for its messages to arrive, so that other members stop
+// sending work before the operator goes on to stop this host's services. Within one data center 50
+// ms is many round trips.
 const leaveLinger = 50 * time.Millisecond
 
 // leaveFanout is how many members get a memberlist leave message directly. They gossip it to the
@@ -20,13 +21,13 @@ const leaveLinger = 50 * time.Millisecond
 // peer's own leave announcement.
 const leaveFanout = 64
 
-// exchangeWait is how long Leave waits for table exchanges in progress.
+// exchangeWait is how long Leave waits for full state syncs (memberlist's push/pull) in progress.
 const exchangeWait = 250 * time.Millisecond
 
 // Leave announces to all members that this peer is leaving, so that they show it as left at once.
 // It returns 50 ms after the announcement is sent, or within a second after ctx is done. The peer
-// keeps answering until Close, but cannot join again. Right after a Call, Leave first waits up to
-// half a second so that the other members get the event.
+// keeps answering until Close, but cannot join again. Right after a user event (Call), Leave first
+// waits up to half a second so that the other members get the event.
 func (c *Cluster) Leave(ctx context.Context) error {
 	c.mu.Lock()
 	if c.left || c.closed {
@@ -65,8 +66,8 @@ func (c *Cluster) Leave(ctx context.Context) error {
 }
 
 // leave stops memberlist from refuting the news that this peer has left. It does not wait for
-// memberlist's gossip, which takes several rounds. If the session has ended, memberlist panics
-// and leave recovers; a lock to prevent that would make Close wait.
+// memberlist's gossip, which takes several rounds. If a concurrent Close has shut memberlist down,
+// its Leave panics. That panic is recovered, because a lock to prevent it would make Close wait.
 func (s *session) leave() {
 	defer func() {
 		if p := recover(); p != nil && p != "leave after shutdown" {

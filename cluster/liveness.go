@@ -6,8 +6,9 @@ import (
 )
 
 const (
-	// stuckAfter is how long the core loop, which runs at least once a second, may make no
-	// progress. By then the other members have long declared this one failed.
+	// stuckAfter is how long the membership loop may make no progress before Live fails. A healthy
+	// loop runs at least once a second. After stuckAfter the other members have long declared this
+	// one failed.
 	stuckAfter = 30 * time.Second
 	// After the whole process was paused, the caller of Live may wake before the loop does, so
 	// Live checks several times. It counts checks rather than time, so a pause uses up only one.
@@ -22,7 +23,7 @@ const (
 func (c *Cluster) Live() error {
 	var idle time.Duration
 	for range liveChecks {
-		idle = c.now() - c.publisher.ack.Load().At // every iteration of the loop calls publishAck
+		idle = c.now() - c.publisher.ack.Load().At // the loop refreshes ack about once a second, so At shows its progress
 		if idle < stuckAfter {
 			return nil
 		}

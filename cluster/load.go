@@ -14,10 +14,10 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// Services report how busy they are. These loads travel with the heartbeats in the
-// answers to pings, which are sent anyway, and reach each member at a different time. If
-// all members learned at once which instance is idle, all would choose it: in a
-// simulation at 85 % load an eighth of the requests failed because of that.
+// Services report how busy they are. These loads travel with the heartbeats in the answers to
+// pings, which are sent anyway, and reach each member at a different time. That spread is intended.
+// If all members learned at once which instance is idle, all would choose it: in a simulation at 85
+// % load an eighth of the requests failed because of that.
 
 const (
 	// loadTTL is how long a load is valid after it was set.
@@ -51,8 +51,9 @@ type load struct {
 	setAt time.Duration // when it was set, on this peer's clock
 }
 
-// loadID identifies one service of one instance. It has the size of an ID in a heartbeat,
-// so that earlier releases treat a load as the heartbeat of an unknown member.
+// loadID identifies one service of one instance. It has the size of an ID in a heartbeat, because a
+// load is encoded as a heartbeat (core.Beat). Earlier releases then ignore it as the heartbeat of
+// an unknown member.
 func loadID(i Instance, key string) core.ID {
 	return core.ID(xxhash.Sum64String(i.String() + "/" + key))
 }
@@ -71,6 +72,7 @@ func (c *Cluster) SetLoad(key string, value float64) error {
 	return nil
 }
 
+// set stores the load of one of this peer's own services.
 func (l *loadTable) set(id core.ID, entry load) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -86,7 +86,7 @@ func (q *logQueue) put(l logLine) {
 	}
 	l.args = args
 	select {
-	case <-q.closed: // memberlist's last probes; their lines do not matter
+	case <-q.closed: // only memberlist's leftover probes log after close; drop their lines
 		return
 	default:
 	}

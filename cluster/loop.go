@@ -20,15 +20,16 @@ const (
 	maxInputBatch = 4096
 	// stallThreshold is the shortest pause of this process that causes a warning.
 	stallThreshold = time.Second
-	// keyCheckInterval is how often the keys of the watch streams are checked against the
-	// keyring.
+	// keyCheckInterval is how often the heartbeat connections are checked for gossip keys that have
+	// left the keyring.
 	keyCheckInterval = 5 * time.Second
 )
 
 // coreLoop runs the only goroutine that uses the core, the membership state machine. Other
 // goroutines send it tasks through a bounded queue and read the Views that it publishes. It never
 // calls memberlist, a callback, the log or the network directly: other goroutines send, dial and
-// exchange tables.
+// exchange member tables. Watch streams are the long-lived connections over which this peer
+// exchanges heartbeats with a few members, its partners. A link is the state of one such stream.
 type coreLoop struct {
 	*env
 	publisher *publisher
@@ -40,12 +41,12 @@ type coreLoop struct {
 	tasks chan task
 	done  chan struct{} // closed when run has ended
 
-	stalls, stalledFor, lastStall atomic.Int64 // count, total duration and time of the last; see reportStall
+	stalls, stalledFor, lastStall atomic.Int64 // pauses of this process: count, total ns, and ns since Start of the last
 
 	// The fields below are used only by the loop's goroutine.
 	core         *core.Core
 	schedule     tickSchedule
-	lastLateAt   time.Duration // when this process last ran late, 0 if never
+	lastLateAt   time.Duration // when a tick last came late because the process was paused, 0 if never
 	earlyUpdates []core.Gossip // held until the seed's table shows that they are from this cluster
 	nextKeyCheck time.Duration // when the keys of the watch streams are checked next
 	requestsTCP  bool          // the local record asks other members to use TCP
@@ -179,7 +180,7 @@ func (lp *coreLoop) updateFallback(now time.Duration) {
 	newlyBlocked, requestTCP := lp.sender.updateFallback(now, lp.watchLinks, overloaded, lp.publisher.ack.Load())
 	if requestTCP != lp.requestsTCP {
 		lp.requestsTCP = requestTCP
-		// If the flag does not fit into the record, the partners still relay messages.
+		// The update fails only if the record is full. The partners then still relay messages.
 		_ = lp.announcer.updateRecord(func(r *record) { r.NoUDP = requestTCP })
 	}
 	if newlyBlocked.IsValid() {

@@ -12,7 +12,7 @@ import (
 
 const (
 	maxOutboxMessages = 16_384 // bounds the queue of an outbox
-	maxNewsBytes      = 1200   // bounds the membership updates (news) packed into one datagram
+	maxNewsBytes      = 1200   // bounds the membership updates packed into one datagram
 )
 
 // destination is one instance of a peer, as memberlist addresses it.
@@ -35,10 +35,10 @@ type message struct {
 	frame []byte
 }
 
-// outbox queues outgoing messages so that the core loop never blocks on the network. One
+// outbox queues outgoing messages so that the membership loop never blocks on the network. One
 // goroutine sends them. If the network is too slow, the oldest messages are dropped and counted.
-// Queued membership updates for the same member are packed into one datagram, so a busy host
-// sends fewer packets.
+// Queued membership updates for the same member are packed into one datagram, so a busy host sends
+// fewer packets.
 type outbox struct {
 	mu      sync.Mutex
 	cond    *sync.Cond
@@ -102,9 +102,10 @@ type datagram struct {
 	frame []byte
 }
 
-// pack returns the datagrams for batch, merging the news frames for each destination.
+// pack returns the datagrams for batch, merging the frames of membership updates that have the same
+// destination.
 func pack(batch []message) (out []datagram) {
-	lastNews := map[destination]int{} // index in out of the last news datagram per destination
+	lastNews := map[destination]int{} // index in out of the last datagram of updates per destination
 	for _, m := range batch {
 		for _, d := range m.to {
 			if m.frame[0] == core.FrameGossip {
@@ -142,7 +143,7 @@ func (o *outbox) close() {
 }
 
 // broadcast is one frame in memberlist's gossip queue. It replaces an earlier broadcast with the
-// same owner.
+// same key.
 type broadcast struct {
 	key   string
 	frame []byte

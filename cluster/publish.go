@@ -18,15 +18,17 @@ import (
 // cluster every change is visible at once.
 const publishGapPerMember = 5 * time.Microsecond
 
-// ackRefreshInterval is how often the heartbeats in acks are refreshed.
+// ackRefreshInterval is how often the heartbeats that this peer relays in the acks of pings are
+// refreshed.
 const ackRefreshInterval = time.Second
 
-// maxEvents bounds the events queued for OnEvent. The largest member table causes half as many at
-// once.
+// maxEvents bounds the events queued for OnEvent. That is twice the number that merging a member
+// table of the maximum size causes.
 const maxEvents = 1 << 16
 
-// publisher turns the core's changes into Views and Events. It stores a View before it queues the
-// events, so the View already shows a change when OnEvent is called.
+// publisher turns the changes that the core (the membership state machine) reports into Views,
+// which are immutable member lists, and Events. It stores a View before it queues the events, so
+// the View already shows a change when OnEvent is called.
 type publisher struct {
 	*env
 	fallback *tcpFallback
@@ -35,20 +37,20 @@ type publisher struct {
 	onView func(needsSave bool)
 
 	ack           atomic.Pointer[wire.Ack] // payload for the acks of pings
-	joined        atomic.Bool              // see Stats.Joined
+	joined        atomic.Bool              // the first sync with another member is complete and published
 	droppedEvents atomic.Uint64            // events dropped because the queue was full
 
 	// These fields are used only on the core loop's goroutine.
 	core        *core.Core
 	table       map[Instance]Member
-	pulses      map[core.ID]*pulse
-	index       uint64           // Seq of the last event
-	pending     []Event          // events since the last View
-	lastMembers []Member         // the members of the last View; immutable
-	changed     []memberKey      // the members that have changed since the last View
-	needsEvent  bool             // a change since the last event has no event of its own
-	publishedAt time.Duration    // when the last View was published
-	delayed     <-chan time.Time // fires when a delayed View is due; otherwise nil
+	pulses      map[core.ID]*pulse // each member's latest heartbeat and round-trip time
+	index       uint64             // Seq of the last event
+	pending     []Event            // events since the last View
+	lastMembers []Member           // the members of the last View; immutable
+	changed     []memberKey        // the members that have changed since the last View
+	needsEvent  bool               // a change since the last event has no event of its own
+	publishedAt time.Duration      // when the last View was published
+	delayed     <-chan time.Time   // fires when a delayed View is due; otherwise nil
 
 	mu          sync.Mutex
 	viewChanged chan struct{} // closed, and replaced, when a View is published
@@ -112,8 +114,8 @@ func (pb *publisher) applyChange(ch core.Change) {
 	}
 }
 
-// emitForgotten emits an event for a member, remembered from an earlier run, that is no longer
-// searched for. No View contains that member, but the Index still advances to wake callers of
+// emitForgotten emits an event for a member, remembered from an earlier run, whose address is no
+// longer redialled. No View contains that member, but the Index still advances to wake callers of
 // Changed.
 func (pb *publisher) emitForgotten(m core.RememberedMember) {
 	old := Member{Name: m.Name, Instance: Instance(m.ID), Addr: m.Addr, Tags: noTags}
@@ -153,6 +155,7 @@ func (pb *publisher) member(info core.Info) Member {
 	return m
 }
 
+// noTags is the shared, read-only Tags of every member without tags.
 var noTags = map[string]string{}
 
 func stateOf(s core.State) State {
@@ -193,8 +196,8 @@ func (pb *publisher) publishNow() {
 	pb.publish()
 }
 
-// publish publishes a new View if members have changed. In a large cluster it may delay the View;
-// see publishGapPerMember.
+// publish publishes a new View if members have changed. In a large cluster it may delay the View,
+// to bound the time spent copying the member list.
 func (pb *publisher) publish() {
 	pb.publishAck()
 	if len(pb.changed) == 0 {
@@ -210,7 +213,7 @@ func (pb *publisher) publish() {
 		return
 	}
 	pb.publishedAt = pb.now()
-	if pb.needsEvent { // each new View needs an event
+	if pb.needsEvent { // only an event advances Index, and each new View needs a new Index
 		self := pb.table[Instance(pb.core.Self())]
 		pb.emit(Event{Type: Updated, Member: self, Before: self})
 	}

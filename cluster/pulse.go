@@ -8,8 +8,8 @@ import (
 )
 
 // pulse holds the frequently changing data of a member, which is kept outside the immutable View:
-// the time of its latest heartbeat and its round-trip time. The core loop writes it, and readers
-// need no lock.
+// the time of its latest heartbeat and its round-trip time. The goroutine of the membership state
+// machine (the core loop) writes it, and readers need no lock.
 type pulse struct {
 	lastHeartbeat atomic.Int64 // when the newest heartbeat was sent, in ns since base
 	rtt           atomic.Int64 // ns
@@ -35,11 +35,11 @@ func (p *pulse) recordHeartbeat(at time.Duration) {
 	}
 }
 
-// heartbeatLimit returns the heartbeat age that is never reached in a healthy cluster of
-// n members. Heartbeats travel with one ack in two seconds, so ages grow with n. In a
-// simulation with one ack a second and 5 % packet loss the greatest age was 11 s for 10
-// members, 18 s for 64, 37 s for 128, 114 s for 512 and 250 s for 1,024. The limit is
-// more than twice that.
+// heartbeatLimit returns the heartbeat age that is never reached in a healthy cluster of n members.
+// Members relay heartbeats in the acks of memberlist's pings, of which each sends one every two
+// seconds, so ages grow with n. In a simulation with one ack a second and 5 % packet loss the
+// greatest age was 11 s for 10 members, 18 s for 64, 37 s for 128, 114 s for 512 and 250 s for
+// 1,024. The limit is more than twice that.
 func heartbeatLimit(n int) time.Duration {
 	return 30*time.Second + time.Duration(n)*500*time.Millisecond
 }

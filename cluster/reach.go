@@ -29,7 +29,7 @@ type Reach struct {
 	RTT   time.Duration // round-trip time of the fastest reply
 	Ahead time.Duration // how far its wall clock is ahead of ours, with an error of up to RTT/2
 	Key   string        // fingerprint of its primary gossip key, "" if it has none
-	// Report is the result of the member's Config.Report.
+	// Report is application-defined JSON that the member supplies through its Config.Report.
 	Report json.RawMessage
 }
 
@@ -56,7 +56,8 @@ func (c *Cluster) Reach(ctx context.Context, members []Member) []Reach {
 }
 
 func newProber(rc *receiver) *probe.Prober {
-	// memberlist adds a type byte, and the port a label and encryption.
+	// Each datagram grows by the encryption overhead, the cluster label, two bytes of label header
+	// and memberlist's type byte.
 	overhead := keys.Overhead + len(rc.cfg.Label) + 3
 	return probe.New(probeAdapter{rc}, probe.Config{Now: rc.cfg.Now, Report: rc.cfg.Report, Overhead: overhead})
 }
@@ -76,6 +77,8 @@ func (p probeAdapter) Lookup(id core.ID) (probe.Target, bool) {
 }
 
 func (p probeAdapter) SendStream(to probe.Target, frame []byte) error {
+	// This is no join. A JoinAttempt is used because it traces the connection, and so can explain a
+	// failure.
 	a := p.port.NewJoinAttempt()
 	defer a.Done()
 	if err := p.session.Load().ml.SendReliable(destination{a.Name, to.Addr}.node(), frame); err != nil {

@@ -13,8 +13,10 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// receiver parses the frames and tables from other members into inputs for the core, and answers
-// their requests.
+// receiver parses the frames and tables from other members into inputs for the core (the membership
+// state machine), and answers their requests. A frame is one message, whose first byte is its kind.
+// A record is a member's tags and services, and a patch is a binary delta between two of its
+// versions; core.Record, however, is an entry of the member table.
 type receiver struct {
 	*env
 	prober *probe.Prober
@@ -27,10 +29,10 @@ type receiver struct {
 	addrWarnings map[string]string // last warning about an unusable address, by member name
 }
 
-// handleUrgent handles votes, membership updates and records directly, and reports whether b was
-// such a frame. It bypasses memberlist for two reasons. memberlist's goroutines would dominate
-// the latency when many members fail at once. And memberlist delivers the newest datagram first,
-// so a patch would overtake the record that it is based on.
+// handleUrgent handles failure detection votes, membership updates and records directly, and
+// reports whether b was such a frame. It bypasses memberlist for two reasons. memberlist's
+// goroutines would dominate the latency when many members fail at once. And memberlist delivers the
+// newest datagram first, so a patch would overtake the record that it is based on.
 func (rc *receiver) handleUrgent(b []byte) bool {
 	if len(b) == 0 {
 		return false
@@ -139,7 +141,8 @@ func (rc *receiver) filterUsable(recs []core.Record) []core.Record {
 			return true
 		}
 		if err := address.CheckAnnounced(r.Addr, own); err != nil {
-			// Do not warn about a dead instance: it may date from before its host had an address.
+			// Do not warn about a failed or left entry. It may stem from the boot of its host, when
+			// the peer had only a loopback address.
 			if r.State < core.Failed {
 				rc.warnUnusableAddr(r.Name, err)
 			}

@@ -25,7 +25,7 @@ type record struct {
 
 	Calls []Call `json:"calls,omitempty"` // user events of the last minute, oldest first
 
-	Candidates []Candidate `json:"candidates,omitempty"`
+	Candidates []Candidate `json:"candidates,omitempty"` // this host's candidates in leader elections
 
 	NoUDP bool `json:"no_udp,omitempty"` // asks other members to send over TCP
 }
@@ -112,7 +112,8 @@ func (r record) validate() error {
 }
 
 // encodeRecord returns the JSON of the local record, or an error if it is too large. If space is
-// short, it first omits the drain reasons of services and the reasons of candidates.
+// short, it first omits the drain reasons of services and the human-readable reasons why election
+// candidates are ineligible.
 func encodeRecord(r record) ([]byte, error) {
 	b, err := json.Marshal(r.body())
 	if err == nil && len(b) > wire.MaxRecord {
@@ -152,10 +153,10 @@ func decodeRecord(b []byte) (record, error) {
 		}
 		if long, ok := body.LongTags[s.Key()]; ok {
 			s.Tags = joinTags(s.Tags, long)
-			delete(body.LongTags, s.Key()) // a record that repeats a key must not multiply the list
+			delete(body.LongTags, s.Key()) // use each list once, or repeated service keys could inflate memory
 		}
 	}
-	// A candidate of a later version must not hide the rest of the record.
+	// Drop invalid candidates instead of rejecting the record: a later release may allow more.
 	r.Candidates = slices.DeleteFunc(r.Candidates, func(c Candidate) bool { return c.Validate() != nil })
 	if err := r.validate(); err != nil {
 		return record{}, fmt.Errorf("%w: record: %s", core.ErrWire, text.Safe(err.Error()))

@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// saveDelay is the delay after a change, so that one write covers several changes. It is
-	// short because a killed peer loses unsaved changes, and would then search for a member that
-	// has left.
+	// saveDelay is the delay after a change, so that one write covers several changes. It is short
+	// because a killed peer loses unsaved changes, and after a restart would keep redialling a
+	// member that has left.
 	saveDelay = 50 * time.Millisecond
-	// savePauseFactor bounds the time spent writing under constant churn: after a write, the
-	// saver pauses for this many times the write's duration. Writing 10,000 members takes 80 ms,
-	// and so does writing three to a slow disk. The pause is skipped if the number of members has
-	// doubled, so a killed peer still knows half of them.
+	// savePauseFactor bounds the time spent writing under constant churn: after a write, the saver
+	// pauses for this many times the write's duration. Writing 10,000 members takes 80 ms, and so
+	// does writing three to a slow disk. The pause is skipped if the number of members has doubled
+	// since the last write, so the file always has at least half of them.
 	savePauseFactor = 50
 	// saveRetryInterval is the delay before a failed write is retried. It also caps the pause,
 	// because one slow write does not predict the next.
@@ -47,7 +47,8 @@ type saver struct {
 	err       error                            // result of the last write; guarded by env.mu
 }
 
-// rememberedPeers converts the members saved by an earlier run to an input for the core.
+// rememberedPeers converts the members saved by an earlier run to an input for the membership state
+// machine.
 func rememberedPeers(s datadir.Contents) core.Remembered {
 	var out core.Remembered
 	for _, p := range s.Peers {

@@ -23,13 +23,13 @@ type tickSchedule struct {
 
 const (
 	// idleAfter is how long there must be no activity before the loop ticks less often. It is
-	// longer than the core repeats any message.
+	// longer than the time for which the core retransmits any message.
 	idleAfter = 10 * time.Second
-	// idleBeatInterval is the heartbeat interval while idle. Together with beatSlack it is one
-	// second, after which a silent partner is redialled.
+	// idleBeatInterval is the heartbeat interval while idle. A partner that is silent for one
+	// second is redialled, so this interval plus beatSlack must not exceed that.
 	idleBeatInterval = 900 * time.Millisecond
-	// clockSlack is how far the wall clock may be adjusted within an interval without
-	// causing a second heartbeat.
+	// clockSlack is the shortest wait for the next heartbeat. Heartbeats are aligned to the wall
+	// clock, so a small adjustment of that clock could otherwise cause two in a row.
 	clockSlack = 10 * time.Millisecond
 	// beatSlack is how late a heartbeat or its echo may be before that counts as a sign
 	// of trouble.
@@ -63,7 +63,7 @@ func (s *tickSchedule) beatDue(now time.Duration, clock time.Time) bool {
 	return true
 }
 
-// checkLinks counts a late heartbeat or echo as activity.
+// checkLinks counts a late heartbeat or echo on any watch stream (link) as activity.
 func (s *tickSchedule) checkLinks(now time.Duration, links []core.Link) {
 	for _, l := range links {
 		if now-l.LastHeard > idleBeatInterval+beatSlack || l.EchoWait > beatSlack {
@@ -93,7 +93,7 @@ func (s *tickSchedule) reschedule(now time.Duration) time.Duration {
 }
 
 // hasActivity reports whether out contains anything that does not occur in a stable cluster.
-// Searching for lost members does not count: it goes on for as long as they are remembered.
+// Redialling failed members does not count, because it goes on for as long as they are remembered.
 func hasActivity(out *core.Output) bool {
 	return len(out.Changes)+len(out.Sends)+len(out.Dials)+len(out.Closes) > 0 || out.Stalled > 0
 }

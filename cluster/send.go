@@ -11,7 +11,8 @@ import (
 )
 
 // sender encodes the messages of the core (the membership state machine) and sends them to other
-// members. A partner is a member with which this peer exchanges heartbeats.
+// members. A partner is a member with which this peer exchanges heartbeats directly. Heartbeats of
+// other members are relayed in acks, the replies to memberlist's UDP pings.
 type sender struct {
 	*env
 	outbox   *outbox
@@ -85,8 +86,9 @@ func (sd *sender) deliver(to destination, frame []byte) {
 
 // updateFallback finds the partners that UDP does not reach, and periodically sends them the
 // heartbeats in ack over TCP, in place of the acks that they miss. It returns the address of one
-// newly blocked partner, if any, and whether the local record should request TCP. It must run on
-// the core loop's goroutine.
+// newly blocked partner, if any, and whether this peer should ask all members to send to it over
+// TCP. overloaded means that this process was recently short of CPU, so missing datagrams prove
+// nothing. It must run on the core loop's goroutine.
 func (sd *sender) updateFallback(now time.Duration, links []watch.Link, overloaded bool, ack *wire.Ack) (newAddr netip.AddrPort, requestTCP bool) {
 	blocked, newlyBlocked := sd.fallback.update(links, overloaded, func(peer uint64) (destination, bool) {
 		rec, ok := sd.core.Lookup(core.ID(peer))

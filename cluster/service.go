@@ -13,8 +13,8 @@ import (
 
 // Service is a service on the host of a peer, which announces it.
 type Service struct {
-	// ID identifies the service on its host, so that a host can run several instances of
-	// one service. Empty means Name; see Key.
+	// ID identifies the service on its host, so that a host can run several instances of one
+	// service. If it is empty, Name is the ID.
 	ID     string            `json:"id,omitempty"`
 	Name   string            `json:"name"`
 	Addr   string            `json:"addr,omitempty"` // empty means the member's own address
@@ -47,13 +47,14 @@ type TaggedAddress struct {
 func (s Service) Key() string { return cmp.Or(s.ID, s.Name) }
 
 // ValidateRecord returns an error if tags and services are invalid, listing every problem, or too
-// large to be announced together. They must still fit when the host and every service are
-// draining and critical.
+// large for one record, the metadata that a member gossips about itself. They must still fit when
+// the host and every service are draining and critical.
 func ValidateRecord(tags map[string]string, services []Service) error {
 	return ValidateRecordWith(tags, services, nil)
 }
 
-// ValidateRecordWith is like ValidateRecord, but also counts the space that candidates take.
+// ValidateRecordWith is like ValidateRecord, but also counts the space that the host's leader
+// election candidates take.
 func ValidateRecordWith(tags map[string]string, services []Service, candidates []Candidate) error {
 	if err := errors.Join(validateTags(tags), validateServices(services)); err != nil {
 		return err
@@ -74,7 +75,7 @@ func ValidateRecordWith(tags map[string]string, services []Service, candidates [
 const (
 	maxServiceTags     = 64
 	maxText            = 255     // bytes of a service's name, id and each tagged address
-	maxServiceTagBytes = 8 << 10 // bytes; go-micro describes a method in a tag, from 250 bytes up
+	maxServiceTagBytes = 8 << 10 // large, because go-micro stores a method's description (250 bytes or more) in a tag
 	maxTaggedAddresses = 64
 	maxWeight          = 1000
 	maxReason          = 200 // bytes

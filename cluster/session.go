@@ -16,12 +16,14 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// memberlist and the watch streams cannot change their identity or address while running. So the
-// peer starts a new session, as a new instance that replaces the old one on every member, when:
+// An instance is the ID of one run of a peer; later instances are greater. memberlist and the watch
+// streams (the connections that carry heartbeats) cannot change their identity or address while
+// running. So the peer starts a new session, as a new instance that replaces the old one on every
+// member, when:
 //   - the address of this host changes,
 //   - a forged record has used up the old instance's version numbers,
 //   - another peer has generated the same instance ID, or
-//   - its instance must sort after an older peer that has the same name.
+//   - an older peer has the same name but a greater instance; the lower one keeps the name.
 
 const (
 	// addressCheckInterval is how often the address to advertise is chosen again.
@@ -126,10 +128,12 @@ func (ss *sessions) supervise() {
 			return
 		case <-t.C:
 			nameConflict = ss.nameConflict
-			// This shares the ticker, because every extra wake-up costs an idle peer CPU time.
+			// Repairing memberlist's node table shares this ticker, because every extra wake-up
+			// costs an idle peer CPU time.
 			ss.newDelegate(ss.instance()).introduceMissing()
 		case <-nameConflict:
-			// Handle at most one conflict per tick, because records can be forged.
+			// Handle at most one conflict per tick, because forged gossip could otherwise cause new
+			// sessions without pause.
 			nameConflict = nil
 		}
 		var spent bool

@@ -35,7 +35,7 @@ type Stats struct {
 	HeartbeatLimit time.Duration // heartbeat ages above this are unusual
 	HeartbeatMax   time.Duration // the greatest heartbeat age of the members that are alive
 	Joined         bool          // another peer has answered, and the View shows its members with tags and services
-	CutOff         bool          // no watched member answers: this peer is isolated, or the last one alive
+	CutOff         bool          // no member answers this peer's heartbeats: this peer is isolated, or the last one alive
 	UDPBlocked     bool          // peers answer by TCP, but most or all not by UDP
 	Seeds          []SeedStat
 	Warnings       []Warning
@@ -47,7 +47,7 @@ type Stats struct {
 	LogDropped      uint64        // log lines dropped because Config.Logger was too slow
 	MessagesDropped uint64        // votes and updates, sent or received, dropped at a full queue
 	EventsDropped   uint64        // events dropped because Config.OnEvent was too slow
-	Damped          time.Duration // how much longer flap damping keeps this peer out of rotation
+	Damped          time.Duration // how much longer this peer stays out of rotation as a penalty for flapping
 	Trouble         Cause         // this peer's own problem; CauseNone if it is healthy
 	Unseen          []Remembered  // members of an earlier run, not seen since this start
 	TableEntries    int           // known instances, including those that failed or left
@@ -107,7 +107,8 @@ func (c *Cluster) Stats() Stats {
 // ownWarnings returns the warnings about this peer itself.
 func (c *Cluster) ownWarnings(s Stats, coreStats core.Stats) (out []Warning) {
 	gossipPort := c.advertised().Port()
-	// An unreachable address also loses UDP replies, and has its own warning below.
+	// If this peer's advertised address is unreachable, UDP only seems blocked. That fault has its
+	// own warning below.
 	if s.UDPBlocked && coreStats.Fault != core.Unreachable {
 		out = append(out, Warning{
 			Code: "udp_blocked", Text: "other peers answer by TCP but not by UDP: gossip falls back to TCP, with a connection for each message",

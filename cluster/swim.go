@@ -12,18 +12,19 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// memberlist's SWIM failure detector runs beside the core, as a slower backstop. This file
-// configures its timing and keeps its node table complete.
+// memberlist's SWIM failure detector runs as a slower backstop beside the core, this project's
+// membership state machine, which detects failures by heartbeats. This file configures its timing
+// and keeps its node table complete.
 
 const (
 	// probeInterval is twice memberlist's LAN default, because the core's heartbeats detect
 	// failures long before SWIM does.
 	probeInterval = 2 * time.Second
-	// probeTimeout is how long to wait for an ack, which carries heartbeats, loads and a
-	// round-trip time. Some links take 600 ms. The nack of an indirect probe takes two members'
-	// timeouts plus a round trip. If that exceeds probeInterval, memberlist blames a dead
-	// neighbour on its own local health. This value leaves 400 ms for the round trip, or 200 ms
-	// with a member of v0.3.0, which waits 1 s.
+	// probeTimeout is how long to wait for an ack, which carries heartbeats, loads and a round-trip
+	// time. Some links take 600 ms. The nack of an indirect probe takes two members' timeouts plus
+	// a round trip. If that exceeds probeInterval, the nack is missed, and memberlist lowers its
+	// own Lifeguard health score although the probed member is at fault. This value leaves 400 ms
+	// for the round trip, or 200 ms with a member of v0.3.0, which waits 1 s.
 	probeTimeout = 800 * time.Millisecond
 
 	// gossipInterval is the time between two gossip datagrams; pings and acks carry gossip too.
@@ -40,18 +41,19 @@ const (
 	// UDPBufferSize.
 	checksumSize = 5
 
-	// maxIntroductions is how many members introduceMissing adds at once: half of memberlist's
-	// queue.
+	// maxIntroductions is how many members introduceMissing adds at once. It is half of
+	// memberlist's queue of received messages, to leave room for real ones.
 	maxIntroductions = 512
 )
 
-// swimConfig returns the settings of memberlist that are the same in each session.
+// swimConfig returns the settings of memberlist that do not depend on this peer's name or address.
 func swimConfig() *memberlist.Config {
 	m := memberlist.DefaultLANConfig()
 	m.ProbeInterval = probeInterval
 	m.ProbeTimeout = probeTimeout
-	// A suspicion lasts as long as with LAN timing, 4 s for ten members. It needs no
-	// confirmations, because the core asks the member's partners before it accepts the verdict.
+	// A suspicion lasts as long as with LAN timing, 4 s for ten members. It needs no confirmations,
+	// because the core asks the members that exchange heartbeats with the suspect before it accepts
+	// the verdict.
 	m.SuspicionMult = 2
 	m.GossipInterval = gossipInterval
 	m.GossipNodes = 1
@@ -94,8 +96,9 @@ func (d delegate) introduceMissing() {
 }
 
 // incarnationAt maps the epoch of a member (the core's incarnation number) to the memberlist
-// incarnation with which it is introduced. Only the member itself raises its epoch, so each raise
-// also refutes one SWIM verdict, without gossip.
+// incarnation with which it is introduced. Only the member itself raises its epoch, to refute a
+// suspicion. Introducing it again at the higher incarnation then also overrides memberlist's
+// verdict that it is dead.
 func incarnationAt(epoch uint64) uint32 {
 	const (
 		step     = 1 << 10 // leaves room for memberlist's own refutations

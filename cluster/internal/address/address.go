@@ -6,10 +6,9 @@
 // can appear, change or disappear after the start. A Seed is resolved anew each time. CheckAnnounced
 // checks the address that another peer announces. JoinErrors combines many errors into a short one.
 //
-// A wrong setting is an error that tells the fix. A host with unusual or missing
-// addresses still gets an address, with a warning. No error has more than one line. The
-// package does not know whether an address can be reached: except for DNS it opens no
-// connection and sends no packet.
+// A wrong setting is an error that says how to fix it. A host with unusual or missing addresses
+// still gets an address, with a warning. No error has more than one line. The package does not know
+// whether an address can be reached: except for DNS it opens no connection and sends no packet.
 //
 // No goroutine outlives a call. All functions are safe for concurrent use; a Chooser is
 // not.
@@ -24,7 +23,8 @@ import (
 // DefaultPort is the gossip port, UDP and TCP.
 const DefaultPort = 7946
 
-// MissingError means that a setting is valid but does not resolve to an address yet.
+// MissingError means that a setting is valid but does not resolve to an address yet, as happens at
+// boot before the network is up. A later attempt may succeed.
 type MissingError struct{ error }
 
 func (e MissingError) Unwrap() error { return e.error }

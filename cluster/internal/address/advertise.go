@@ -17,7 +17,7 @@ const (
 	// lookupTimeout is the timeout to resolve an advertised name.
 	lookupTimeout = 5 * time.Second
 	// lookupInterval is how often an advertised name is resolved again while the host's own
-	// addresses do not change: a common TTL of records that change.
+	// addresses do not change. One minute is a common TTL for dynamic DNS records.
 	lookupInterval = time.Minute
 )
 
@@ -26,8 +26,8 @@ const (
 type Chooser struct {
 	// Bind is the address to which the gossip port is bound.
 	Bind netip.Addr
-	// Advertise is the configured address, without a port: an IP address, a
-	// go-sockaddr template, a name, or empty. See SplitAdvertise.
+	// Advertise is the configured address, without a port: an IP address, a go-sockaddr template, a
+	// DNS name, or empty for none.
 	Advertise string
 	// Resolver resolves Advertise if it is a name. Default: net.DefaultResolver.
 	Resolver Resolver
@@ -42,13 +42,15 @@ type Chooser struct {
 	ifacesErr  error        // error from reading ifaces
 }
 
-// Automatic reports whether the choice depends on the peers: nothing is configured, and the
-// port is bound to a wildcard. Go opens such a port for IPv4 and IPv6 alike.
+// Automatic reports whether the address is chosen from the routes to other peers. That is so if
+// Advertise is empty and Bind is a wildcard. Go listens on both IPv4 and IPv6 for either wildcard,
+// so the chosen address may be of either version.
 func (c *Chooser) Automatic() bool { return c.Advertise == "" && c.Bind.IsUnspecified() }
 
-// Choose returns the address to advertise now, and is meant to be called every few seconds. A
-// configured address is used as it is, and so is a specific Bind; both are errors if other hosts
-// cannot dial them. With an error it also returns the previous choice.
+// Choose returns the address to advertise now, and is meant to be called every few seconds. It uses
+// Advertise if that is set, otherwise Bind unless that is a wildcard, and otherwise the address
+// from which this host reaches peers. It fails if other hosts cannot dial the configured address.
+// With an error it also returns the previous choice.
 //
 // A template or name is evaluated again once a minute, and when the host's addresses have
 // changed. A name may take five seconds; all else takes less than a millisecond.
@@ -85,7 +87,8 @@ func (c *Chooser) resolveDue() bool {
 	return time.Since(c.resolvedAt) >= lookupInterval
 }
 
-// refreshHostAddrs reports whether the host's addresses have changed since the last call.
+// refreshHostAddrs reads the host's addresses into hostAddrs, and reports whether they have changed
+// since the last call.
 func (c *Chooser) refreshHostAddrs() bool {
 	addrs, _ := c.host().Addrs() // if this fails, so does Interfaces, whose error is reported
 	slices.SortFunc(addrs, netip.Addr.Compare)
@@ -101,7 +104,8 @@ func (c *Chooser) host() Host {
 	return c.Host
 }
 
-// chooseConfigured returns the choice for a configured Advertise.
+// chooseConfigured resolves Advertise. The choice has a warning if traffic to that address would
+// not reach a port that is bound to bind, or could come only from this host.
 func (c *Chooser) chooseConfigured(ctx context.Context, bind netip.Addr) (Choice, error) {
 	addr, err := c.resolve(ctx, bind)
 	if err != nil {
@@ -123,7 +127,8 @@ func (c *Chooser) chooseConfigured(ctx context.Context, bind netip.Addr) (Choice
 }
 
 // resolve returns the address that Advertise resolves to. If a name has several, it prefers the
-// previous choice, and then an address with the same IP version as bind.
+// previous choice, and then an address with the same IP version as bind. A failed DNS lookup is
+// returned as an UnresolvedError, which tells the caller that a later attempt may succeed.
 func (c *Chooser) resolve(ctx context.Context, bind netip.Addr) (netip.Addr, error) {
 	s := c.Advertise
 	if isTemplate(s) {
@@ -202,7 +207,8 @@ func whyNotDialable(ip netip.Addr) string {
 	return ""
 }
 
-// isName reports whether s is neither a template nor an IP address, nor empty.
+// isName reports whether s must be resolved by DNS: it is neither a template nor an IP address, nor
+// empty.
 func isName(s string) bool {
 	if s == "" || isTemplate(s) {
 		return false

@@ -46,7 +46,7 @@ const (
 	rankPublic
 	// The ranks below are last resorts.
 	rankLinkLocal
-	rankHostOnly // leads to containers of this host
+	rankHostOnly // on a bridge that reaches only this host's containers or VMs
 	rankLoopback
 )
 
@@ -60,7 +60,7 @@ type candidate struct {
 }
 
 // candidates returns the addresses of this host that other hosts could dial, each with the number
-// of destinations in to that the kernel routes from it.
+// of destinations for which the kernel would use it as the source address.
 func (c *Chooser) candidates(destinations []netip.Addr) []candidate {
 	var all []candidate
 	for _, i := range c.ifaces {
@@ -89,13 +89,14 @@ func (c *Chooser) candidates(destinations []netip.Addr) []candidate {
 	return slices.DeleteFunc(all, func(k candidate) bool { return whyNotDialable(k.Addr) != "" })
 }
 
-// chooseAutomatic returns the address to advertise for a port that is bound to a wildcard. It
-// takes the first list of peers to which this host has a route, and returns the source address
-// that reaches most of them. Seeds come before members because an operator configured them, while
-// a member's address may be a guess.
+// chooseAutomatic returns the address to advertise for a port that is bound to a wildcard. It tries
+// the lists in p in the order of their declaration. For the first list with a routable peer, it
+// returns the source address that reaches most peers of that list. Seeds come before members
+// because an operator configured them, while a member's address may be a guess.
 func (c *Chooser) chooseAutomatic(p Peers) Choice {
-	// A seed that is this host shows the address at which other members look for it, unless it is
-	// a name that only this host maps to loopback, or a virtual address that every host has.
+	// If a seed resolves to an address of this host, other members will dial this host there, so
+	// that address is a good choice. Loopback, link-local and container bridge addresses are
+	// excluded, because every host may have the same ones.
 	isLocal := func(a netip.Addr) bool { return a.IsLoopback() || slices.Contains(c.hostAddrs, a) }
 	remote := func(all []netip.Addr) []netip.Addr { return slices.DeleteFunc(slices.Clone(all), isLocal) }
 	selfSeeds := slices.DeleteFunc(slices.Clone(p.Seeds), func(a netip.Addr) bool {
@@ -108,7 +109,8 @@ func (c *Chooser) chooseAutomatic(p Peers) Choice {
 			}).Addr}
 		}
 	}
-	// There is no route to any peer. Keep the previous address, which usually comes back.
+	// There is no route to any peer. Keep the previous address, because a host usually gets the
+	// same one again after a network outage.
 	if len(remote(p.Members)) > 0 && c.lastChoice.Addr.IsValid() && !c.lastChoice.Addr.IsLoopback() {
 		return c.lastChoice
 	}
@@ -120,7 +122,8 @@ func (c *Chooser) chooseAutomatic(p Peers) Choice {
 func (c *Chooser) guess() Choice {
 	all := c.candidates(internetAddrs)
 	for i, k := range all {
-		// The address of the default route is ranked without regard to its interface's name.
+		// The interface of the default route leads to other hosts even if it is named like a
+		// container bridge, so its name is ignored.
 		if k.routeCount > 0 {
 			all[i].rank = rankOf(Interface{Addr: k.Addr})
 			if all[i].rank == rankCGNAT {
@@ -153,8 +156,8 @@ func (c *Chooser) guess() Choice {
 	return Choice{Addr: best.Addr, Warning: fmt.Sprintf("advertising %s, a guess until there is a route to a seed or a member; candidates: %s", best.Addr, strings.Join(names, ", "))}
 }
 
-// compareLastResortAndFamily puts last resorts last, and otherwise IPv4 before IPv6, so that hosts
-// with both versions agree on one.
+// compareLastResortAndFamily sorts link-local, host-only and loopback addresses last, and otherwise
+// IPv4 before IPv6, so that hosts with both versions agree on one.
 func compareLastResortAndFamily(a, b candidate) int {
 	return cmp.Or(trueFirst(a.rank < rankLinkLocal, b.rank < rankLinkLocal), trueFirst(a.Addr.Is4(), b.Addr.Is4()))
 }

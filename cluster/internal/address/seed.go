@@ -99,7 +99,8 @@ func ParseSeed(s string, defaultPort uint16) (Seed, error) {
 	return out, nil
 }
 
-// withAddr returns s with the address ip, or an error if other hosts cannot dial ip.
+// withAddr returns s with the address ip, or an error if ip is not a unicast address that all hosts
+// can dial.
 func (s Seed) withAddr(ip netip.Addr) (Seed, error) {
 	ip = ip.Unmap()
 	if ip.IsUnspecified() || ip.IsMulticast() {
@@ -145,6 +146,7 @@ func (s Seed) Resolve(ctx context.Context, r Resolver) ([]netip.AddrPort, error)
 	return addrs, nil
 }
 
+// lookupHost resolves host to its distinct dialable addresses, each with port.
 func lookupHost(ctx context.Context, r Resolver, host string, port uint16) ([]netip.AddrPort, error) {
 	ips, err := r.LookupNetIP(ctx, "ip", host)
 	if err != nil {

@@ -64,7 +64,8 @@ func expandTemplate(s string) (netip.Addr, error) {
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("the template gives %s, which is no IP address: end it with | attr \"address\"", text.Quote(fields[0]))
 	}
-	// An interface gets its link-local address first, so a usable one may still follow.
+	// A link-local address cannot be used. But an interface that is coming up gets that address
+	// first, so report an error that callers retry.
 	if isLinkLocal6(ip) && ip.Zone() == "" {
 		return netip.Addr{}, MissingError{errors.New(whyNotDialable(ip))}
 	}

@@ -51,8 +51,9 @@ import (
 const (
 	// MaxPeers bounds the stored peers. It is twice the size of the largest expected cluster.
 	MaxPeers = 20_000
-	// MaxAbsent bounds the stored peers that are absent. With autoscaling, 139 names an hour come
-	// and go, and would pile up for three days. To rejoin, one peer that answers is enough.
+	// MaxAbsent bounds the stored peers that are absent. Absent peers are remembered for days, so a
+	// cluster that autoscales through 139 names an hour would store 10,000 in three days. Dropping
+	// most is safe, because one peer that answers is enough to rejoin.
 	MaxAbsent = 1_000
 
 	maxNameBytes  = 128
@@ -62,8 +63,8 @@ const (
 
 // Contents is the state that a peer keeps across a restart.
 type Contents struct {
-	Self  uint64 // the instance that wrote this, 0 if there was none
-	Prev  uint64 // the instance before it, 0 if there was none
+	Self  uint64 // ID of the run of this peer that wrote the file, 0 if there was none
+	Prev  uint64 // ID of the run before Self, 0 if there was none
 	Peers []Peer
 }
 

@@ -70,8 +70,8 @@ func (d *Dir) Load() (c Contents, warning, fix string) {
 	return c, warning, fix
 }
 
-// Save replaces the stored contents by c, limited by LimitPeers. It waits for the disk: do not
-// call it from a goroutine that others wait for.
+// Save replaces the stored contents by c, without the peers that are invalid or exceed MaxPeers or
+// MaxAbsent. It waits for the disk: do not call it from a goroutine that others wait for.
 func (d *Dir) Save(c Contents) error {
 	if d.path == "" {
 		return nil
@@ -88,7 +88,8 @@ func (d *Dir) Save(c Contents) error {
 	return nil
 }
 
-// replace writes the file. The caller holds d.mu.
+// replace writes data to members.json, after moving aside a damaged file that is still there. The
+// caller holds d.mu.
 func (d *Dir) replace(data []byte) error {
 	if !d.mayOverwrite {
 		if _, err := d.rotateDamaged(); err != nil {
@@ -119,6 +120,8 @@ func FixHint(err error) string {
 	return cmp.Or(sandbox.WriteHint(err), "make it a directory that this process may write to, or name another with --data-dir")
 }
 
+// untilRestartNote is appended to the advice about a damaged file, which is checked only at the
+// start.
 const untilRestartNote = "; this warning stays until this peer restarts"
 
 // quarantine renames the file, which is unusable because of the error why. It returns a warning and

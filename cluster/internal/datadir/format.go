@@ -21,7 +21,8 @@ const (
 
 var errDamaged = errors.New("is damaged")
 
-// fileJSON is the top-level JSON object of members.json. See the package documentation.
+// fileJSON is the top-level JSON object of members.json. Payload holds the instance IDs of this
+// peer ("self", "prev") and the remembered members ("peers").
 type fileJSON struct {
 	Version  int             `json:"version"`
 	Checksum string          `json:"checksum"`
@@ -34,7 +35,7 @@ type peerJSON struct {
 	Instance string `json:"instance"`
 	Addr     string `json:"addr"`
 	State    string `json:"state,omitempty"`
-	Absent   int64  `json:"absent,omitempty"` // seconds
+	Absent   int64  `json:"absent,omitempty"` // seconds for which this peer ran without seeing the member
 }
 
 // encode returns c as a file with one peer on each line, sorted by name.

@@ -17,15 +17,15 @@ import (
 
 const (
 	maxContacts        = 16              // concurrent exchanges started by ContactAsync
-	maxUnrelatedLogs   = 256             // addresses that logUnrelated reports
+	maxUnrelatedLogs   = 256             // addresses of other clusters' peers that are logged
 	resolveTimeout     = 8 * time.Second // per seed; a resolver tries its second server after 5 s
 	maxSeedDials       = 16              // addresses of one seed that are dialled concurrently
-	mismatchWarningTTL = 2 * time.Minute // longer than the interval at which lost members are dialled
+	mismatchWarningTTL = 2 * time.Minute // how long a key or label mismatch is reported; outlasts a redial interval
 )
 
-// seedSlotTimeout is how long a dial occupies one of the maxSeedDials slots. After all pods were
-// replaced, DNS lists dead addresses, and waiting out the dial timeout for each batch of 16 would
-// add up to 8 s.
+// seedSlotTimeout is how long a dial occupies one of the maxSeedDials slots. A slower dial
+// continues without its slot. A seed's DNS name may list 64 dead addresses, as after a Kubernetes
+// rollout, and waiting out the dial timeout for each batch of 16 would take 8 s.
 const seedSlotTimeout = 100 * time.Millisecond
 
 // ErrUnrelated is returned by LocalPeer.VerifySameCluster for a peer that may belong to another
@@ -68,8 +68,9 @@ func (j *Joiner) contactAll(addrs []netip.AddrPort) error {
 	return address.JoinErrors("addresses, none answers", errs)
 }
 
-// ContactAsync exchanges tables with contact in the background. It drops the request if
-// maxContacts exchanges are running; the core asks again if it still needs the exchange.
+// ContactAsync exchanges tables with contact in the background. It drops the request if maxContacts
+// exchanges are running; the caller, the membership state machine, asks again if it still needs the
+// exchange.
 func (j *Joiner) ContactAsync(contact core.PushPull) {
 	addr := contact.Addr
 	j.mu.Lock()
@@ -101,14 +102,16 @@ func (j *Joiner) ContactAsync(contact core.PushPull) {
 }
 
 // verifySameCluster checks that the peer at the address of a lost member belongs to this cluster.
+// It returns nil for a contact that is not a lost member.
 func (j *Joiner) verifySameCluster(contact core.PushPull) error {
 	if contact.LostName == "" {
 		return nil
 	}
 	err := j.local.VerifySameCluster(contact)
 	if errors.Is(err, ErrUnrelated) {
-		// A seed is trusted without this check, but its name may resolve to another address by
-		// now. So retry the seed instead of joining the address.
+		// If the address belongs to a seed, the peer there may be joined anyway, because an
+		// operator configured it. But the seed's name may resolve to another address by now. So
+		// make the seed due at once, which resolves it again.
 		j.scheduleWithin(0, func(s *seedState) bool { return slices.Contains(s.addrs, contact.Addr) })
 		j.logUnrelated(contact)
 	}
@@ -157,8 +160,9 @@ type mismatch struct {
 }
 
 // RecentMismatch returns a recent refusal that shows that this peer has the wrong gossip key or
-// cluster label, or nil if there is none. If this peer sees other members, the refusing peer is
-// taken to be the misconfigured one, unless that peer has a key and this one has none.
+// cluster label, or nil if there is none. hasKey says whether this peer has a gossip key now. If
+// this peer sees other members, the refusing peer is taken to be the misconfigured one, unless that
+// peer has a key and this one has none.
 func (j *Joiner) RecentMismatch(hasKey bool) *port.MismatchError {
 	m := j.lastMismatch.Load()
 	if m == nil || time.Since(m.at) > mismatchWarningTTL {

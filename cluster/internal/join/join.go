@@ -1,10 +1,11 @@
 // Package join decides when and with whom this peer exchanges member tables (a full state sync,
-// memberlist's push/pull). It contacts the seeds for as long as the peer runs, addresses that an
-// operator gives, and members that the core asks for, including lost ones. A LocalPeer performs each
-// exchange.
+// memberlist's push/pull). It contacts three kinds of address: the seeds, for as long as the peer
+// runs; addresses that an operator gives; and members that the core (the membership state machine)
+// names. These include lost members: members that have failed or are known only from an earlier
+// run, and whose addresses are redialled to heal a partition. A LocalPeer performs each exchange.
 //
-// An attempt succeeds only if another peer answers: a seed that is this peer itself has not
-// answered.
+// An attempt succeeds only if another peer answers. A seed that turns out to be this peer itself
+// counts as a failed attempt.
 package join
 
 import (
@@ -34,8 +35,9 @@ type LocalPeer interface {
 	// RefreshAddress updates this peer's advertised address before a seed is contacted. seedChanged
 	// is true if the seed has new addresses.
 	RefreshAddress(seedChanged bool)
-	// VerifySameCluster returns nil if the peer at the address of a lost member belongs to this
-	// cluster, and ErrUnrelated if it does not. It does not change the remote peer's state.
+	// VerifySameCluster returns nil if the peer at t.Addr belongs to this cluster, and ErrUnrelated
+	// if it does not. Another cluster may have taken over the address of a lost member. It does not
+	// change the remote peer's state.
 	VerifySameCluster(t core.PushPull) error
 	// Exchange exchanges tables with the peer at addr. It returns ErrSelf if that is this peer.
 	Exchange(addr netip.AddrPort) error
@@ -63,17 +65,18 @@ type Joiner struct {
 	cfg   Config
 
 	seeds        *seedList
-	exchanges    atomic.Int32 // number of exchanges in progress
-	lastMismatch atomic.Pointer[mismatch]
+	exchanges    atomic.Int32             // number of exchanges in progress
+	lastMismatch atomic.Pointer[mismatch] // latest refusal due to a different gossip key or cluster label
 
 	mu              sync.Mutex
-	contacting      map[netip.AddrPort]struct{} // addresses with a running ContactAsync
-	unrelatedLogged []netip.AddrPort            // addresses that logUnrelated has reported
+	contacting      map[netip.AddrPort]struct{} // addresses with a background exchange in progress
+	unrelatedLogged []netip.AddrPort            // addresses already logged as belonging to another cluster
 }
 
-// New returns a Joiner. It tries no seed before RunSeedLoop.
+// New returns a Joiner. It contacts no seed until RunSeedLoop is called.
 func New(local LocalPeer, cfg Config) *Joiner {
 	return &Joiner{local: local, cfg: cfg, seeds: newSeedList(cfg.Seeds), contacting: map[netip.AddrPort]struct{}{}}
 }
 
+// alone reports whether no other member is alive.
 func (j *Joiner) alone() bool { return j.local.OthersAlive() == 0 }

@@ -15,17 +15,20 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-// Seeds are resolved and tried again for as long as this peer runs.
+// A seed is a configured name or address through which to join the cluster. To try a seed is to
+// resolve it and exchange member tables with the peers there. Seeds are retried for as long as this
+// peer runs.
 
 const (
 	seedMinBackoff       = 250 * time.Millisecond // after the first failure; doubles up to seedMaxBackoff
 	seedMaxBackoff       = 2 * time.Second        // longest delay between retries in a small cluster
-	seedBackoffPerMember = 100 * time.Millisecond // raises that limit, because all members retry the same seed
+	seedBackoffPerMember = 100 * time.Millisecond // that delay per member in a large cluster, since all retry the same seed
 	seedLogDelay         = time.Second            // collects failures, so that one log line covers them all
 	seedRecheckInterval  = 30 * time.Second       // for a seed that answered; its name may resolve to other peers later
 )
 
-// errSeedSkipped means that a seed was skipped. The result of its previous try is kept.
+// errSeedSkipped means that a seed was not contacted because the member at its address is suspect.
+// The result of its previous try is kept.
 var errSeedSkipped = errors.New("the member at this address is suspect")
 
 // SeedStat is the state of one configured seed.
@@ -82,8 +85,8 @@ func (j *Joiner) SeedAddrs() (answered, all []netip.Addr) {
 	return answered, all
 }
 
-// ResolveSeeds resolves all seeds, for SeedAddrs. It ignores errors, which the next try of each
-// seed reports.
+// ResolveSeeds resolves all seeds, so that SeedAddrs can return their addresses before the first
+// try. It ignores errors, which the next try of each seed reports.
 func (j *Joiner) ResolveSeeds(ctx context.Context) {
 	j.seeds.mu.Lock()
 	list := j.seeds.list
@@ -127,6 +130,7 @@ func (j *Joiner) SetSeeds(seeds []address.Seed) {
 	}
 }
 
+// isSelf reports whether the last try of the seed reached this peer itself.
 func (s *seedState) isSelf() bool { return errors.Is(s.lastErr, ErrSelf) }
 
 // hasRemoteSeed reports whether any seed may be another peer. The caller holds l.mu.
@@ -218,7 +222,7 @@ func (j *Joiner) tryDueSeeds(now time.Time) time.Duration {
 			continue
 		}
 		if again := s.lastTry.Add(seedMaxBackoff); alone && s.nextTry.After(again) {
-			s.nextTry = again // it answered before, but no other member is left
+			s.nextTry = again // an isolated peer does not wait for seedRecheckInterval
 		}
 		if d := s.nextTry.Sub(now); d > 0 {
 			wait = min(wait, d)
@@ -239,10 +243,10 @@ func (j *Joiner) maxBackoff() time.Duration {
 	return min(max(seedMaxBackoff, time.Duration(j.local.OthersAlive())*seedBackoffPerMember), seedRecheckInterval)
 }
 
-// MemberLeft must be called when the member at addr has left. No member searches for a member that
-// left, and the first host of a cluster has no seed to rejoin through after a restart. So a seed
-// that resolves only to addr is retried before seedRecheckInterval. Each member picks a random
-// delay, whose minimum is longer than an ordinary restart.
+// MemberLeft must be called when the member at addr has left. It brings forward the next try of any
+// seed that resolves only to addr. That member may restart without seeds of its own, as the first
+// host of a cluster does, and then rejoins only when another member tries it as a seed. The delay
+// is random to spread the tries of all members, and is longer than an ordinary restart.
 func (j *Joiner) MemberLeft(addr netip.AddrPort) {
 	only := func(s *seedState) bool { return len(s.addrs) == 1 && s.addrs[0] == addr }
 	j.scheduleWithin(seedMaxBackoff/2+rand.N(j.maxBackoff()), only)

@@ -1,7 +1,7 @@
 // Package probe tests the network paths between this peer and another member. It sends requests
-// over UDP and over TCP. Each reply names the transport of the request and its own. Replies go to
-// the address that this peer advertises, as gossip does. A member of an earlier release ignores
-// the requests.
+// over UDP and over TCP. Each reply says over which transport the request arrived and over which
+// the reply was sent, so each direction is tested separately. Replies go to the address that this
+// peer advertises, as gossip does. A member of an earlier release ignores the requests.
 package probe
 
 import (
@@ -24,14 +24,14 @@ import (
 )
 
 const (
-	memberTimeout = 5 * time.Second        // allows for two dials and a lost packet
-	retryInterval = 250 * time.Millisecond // between two datagrams of one kind
-	// datagramTries is the number of datagrams sent of each size. With 10 % packet loss, one
-	// member in 10⁵ wrongly seems unreachable.
+	memberTimeout = 5 * time.Second        // per member; allows for a dial in each direction and a lost packet
+	retryInterval = 250 * time.Millisecond // between two rounds of requests to a member
+	// datagramTries is the number of datagrams sent of each size, small and full-size. With 10 %
+	// packet loss, one member in 10⁵ wrongly seems unreachable.
 	datagramTries       = 6
 	totalTimeout        = 20 * time.Second // for all members; HTTP clients wait half a minute
-	triesPerStream      = 3                // TCP is retried less often than UDP, because a member may be busy
-	maxConcurrentProbes = 64               // each member replies over a stream, and the port accepts 256
+	triesPerStream      = 3                // TCP is tried only in every third round, to spare a busy member
+	maxConcurrentProbes = 64               // each reply opens a TCP connection; the gossip port accepts 256 at once
 
 	// MaxDatagramSize is the maximum size of a gossip datagram, in bytes.
 	MaxDatagramSize = 1400
@@ -63,7 +63,7 @@ type Result struct {
 	RTT            time.Duration // round-trip time of the fastest reply
 	ClockOffset    time.Duration // how far its wall clock is ahead of ours, with an error of up to RTT/2
 	KeyFingerprint string        // fingerprint of its primary gossip key, "" if it has none
-	// Report is the result of the member's Config.Report.
+	// Report is application-defined JSON that the member supplies through its Config.Report.
 	Report json.RawMessage
 }
 
@@ -100,10 +100,11 @@ type Target struct {
 
 // LocalPeer gives a Prober access to the local peer. Its methods are called from many goroutines.
 type LocalPeer interface {
+	// Self returns the ID of this peer.
 	Self() core.ID
 	// KeyFingerprint returns the fingerprint of the primary gossip key, "" if there is none.
 	KeyFingerprint() string
-	// Lookup returns the address that an instance advertises.
+	// Lookup returns the name and advertised address of the member with this ID.
 	Lookup(id core.ID) (to Target, ok bool)
 	// SendStream sends frame over TCP, and SendDatagram over UDP.
 	SendStream(to Target, frame []byte) error
@@ -118,7 +119,7 @@ type LocalPeer interface {
 // Config holds the settings of a Prober.
 type Config struct {
 	Now      func() time.Time // the wall clock
-	Report   func() []byte    // JSON for the replies over TCP; may be nil
+	Report   func() []byte    // returns application-defined JSON to attach to TCP replies; may be nil
 	Overhead int              // bytes that LocalPeer.SendDatagram adds to a frame
 }
 
@@ -215,7 +216,7 @@ func (pr *Prober) probeMember(ctx context.Context, to Target) Result {
 		}
 		if try < datagramTries && !(r.FromTCP && r.ToUDP && r.FromUDP) {
 			back := []transport{byUDP}
-			if try > 0 { // streams may be blocked in one direction
+			if try > 0 { // also ask for a TCP reply, in case only outbound TCP is blocked
 				back = append(back, byTCP)
 			}
 			_ = sendRequest(byUDP, back...) // a failed send counts as a lost datagram
@@ -297,7 +298,8 @@ func (pr *Prober) send(to Target, via transport, kind byte, body func(pad string
 	return pr.local.SendDatagram(to, frame)
 }
 
-// HandleFrame handles a received request or reply frame. It is called in the receive path.
+// HandleFrame handles a received request or reply frame. It must not block, because it runs on the
+// goroutine that receives gossip.
 func (pr *Prober) HandleFrame(b []byte) error {
 	if b[0] == wire.FrameProbeReply {
 		rep := reply{receivedAt: pr.cfg.Now()}

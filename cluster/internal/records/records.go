@@ -1,7 +1,8 @@
 // Package records transfers the record of a member, its tags and services, to other members. The
-// core stores the records, each with a version number, and decides which members to notify and to
-// ask. This package turns those decisions into datagrams and streams, and treats the content of a
-// record as opaque.
+// core, the membership state machine, stores the records, each with a version number, and decides
+// which members to notify and to ask. This package turns those decisions into datagrams and
+// streams, and treats the content of a record as opaque bytes, its body. A patch is a binary delta
+// between two bodies; a patch from an empty base is a compressed body.
 package records
 
 import (
@@ -20,13 +21,17 @@ const (
 
 // Table is the part of [core.Core] that this package reads.
 type Table interface {
+	// Lookup returns a member's name, address and state.
 	Lookup(core.ID) (core.Record, bool)
+	// Body returns the version number and the body of a member's record; number is 0 if none is
+	// stored.
 	Body(core.ID) (number uint64, body []byte)
+	// Patch returns the patch that built the stored body from its previous version, or nil.
 	Patch(core.ID) []byte
 }
 
 // BroadcastPatch returns the patch to broadcast when the local record changes from before to body.
-// It returns nil if body itself fits into a datagram, or if the patch does not.
+// It returns nil if body itself fits into a datagram, or if even the patch is too large for one.
 func BroadcastPatch(before, body []byte) []byte {
 	if len(body) <= maxDatagramBody {
 		return nil

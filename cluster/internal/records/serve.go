@@ -27,8 +27,9 @@ type Config struct {
 	SendStream func(to core.Record, frame []byte)
 }
 
-// Server answers the requests of other members for any record (the tags and services of a
-// member) in the Table.
+// Server answers the requests of other members for any record (the tags and services of a member)
+// in the Table. A record that is too large for a datagram is sent as a patch (a binary delta or a
+// compressed copy), or over a TCP stream.
 type Server struct {
 	cfg Config
 
@@ -38,14 +39,15 @@ type Server struct {
 	workers int
 }
 
-// requestKey identifies a request (a core.MetadataRequest), so that retries are not queued twice.
+// requestKey identifies a request by the requesting member and the member whose record it wants, so
+// that retries are not queued twice.
 type requestKey struct{ from, owner core.ID }
 
 // NewServer returns a Server. It runs goroutines only while it sends over streams.
 func NewServer(cfg Config) *Server { return &Server{cfg: cfg, pending: map[requestKey]bool{}} }
 
-// Serve answers the request req, unless t lacks the requested version too. It must be called on the
-// goroutine that owns t, and does not block.
+// Serve answers the request req, unless the record in t is missing or older than the requested
+// version. It must be called on the goroutine that owns t, and does not block.
 func (s *Server) Serve(t Table, req core.MetadataRequest) {
 	to, known := t.Lookup(req.From)
 	number, _ := t.Body(req.Owner)
@@ -69,7 +71,7 @@ func datagramFor(t Table, req core.MetadataRequest) []byte {
 		return wire.RecordFrame(req.Owner, number, body)
 	}
 	patch := t.Patch(req.Owner)
-	if patch == nil || req.MinVersion != number { // the member lacks the base of that patch
+	if patch == nil || req.MinVersion != number { // the stored patch applies only to the previous version
 		patch = wire.Diff(nil, body, maxDatagramBody)
 	}
 	if patch == nil {

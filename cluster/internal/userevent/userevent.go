@@ -2,10 +2,11 @@
 // without I/O.
 //
 // A user event is a short message from an operator or a program to all members. It stays in the
-// gossiped record of the sending member for a minute. So it spreads as tags do, reaches members
-// that were cut off or start in that time, and needs no message of its own.
+// sending member's record (the metadata that it gossips about itself) for a minute. So it spreads
+// as tags do, reaches members that were cut off or start in that time, and needs no message of its
+// own.
 //
-// Times are on the core's clock, which counts from the start of this peer.
+// Times are durations since the start of this peer.
 package userevent
 
 import (
@@ -21,7 +22,8 @@ const (
 
 	retention = time.Minute // how long an event stays in the record
 	// fetchDelay is how long other members take to fetch a record that is too large to broadcast.
-	// They do not fetch the record of a member that has left.
+	// They do not fetch the record of a member that has left, so a sender must wait this long
+	// before it leaves.
 	fetchDelay = 500 * time.Millisecond
 )
 
@@ -53,7 +55,7 @@ func MatchesTags(want, have map[string]string) bool {
 type Outgoing struct {
 	count         uint64
 	oldestExpiry  time.Duration // when the oldest event in the record expires; 0 if there is none
-	fetchDeadline time.Duration // see FetchDeadline
+	fetchDeadline time.Duration // when other members should have fetched the newest event
 }
 
 // Add returns the number of a new event, and its timestamp in milliseconds.
@@ -69,8 +71,9 @@ func (o *Outgoing) SetOldest(sent int64) { o.oldestExpiry = expiry(sent) }
 // HasEvents reports whether the record may have events.
 func (o *Outgoing) HasEvents() bool { return o.oldestExpiry != 0 }
 
-// ExpireOldest reports whether the oldest event has expired. If so, the caller must remove the
-// events for which Expired is true, and call SetOldest if any remain.
+// ExpireOldest reports whether the oldest event has expired. If so, it clears the scheduled expiry,
+// and the caller must remove the events for which Expired is true, and call SetOldest if any
+// remain.
 func (o *Outgoing) ExpireOldest(now time.Duration) bool {
 	if !o.HasEvents() || now < o.oldestExpiry {
 		return false

@@ -15,7 +15,7 @@ type Ack struct {
 	Hash  uint64        // hash of the sender's member table
 	Beats []core.Beat   // recent heartbeats of members
 	Loads []core.Beat   // loads of services, encoded like heartbeats
-	At    time.Duration // when Beats and Loads were read, on the core's clock; not sent
+	At    time.Duration // when Beats and Loads were read, as time since this peer started; not sent
 }
 
 // Append appends the encoding of a to b, with all ages advanced to now.
@@ -38,8 +38,8 @@ func ParseAck(b []byte) (a Ack, err error) {
 	return a, err
 }
 
-// SplitLoads splits a parsed list into heartbeats and loads. An entry for instance 0 separates
-// them.
+// SplitLoads splits a parsed list into heartbeats and loads. An entry whose Peer is 0, which is no
+// valid ID, separates them.
 func SplitLoads(all []core.Beat) (beats, loads []core.Beat) {
 	if i := slices.IndexFunc(all, func(b core.Beat) bool { return b.Peer == 0 }); i >= 0 {
 		return all[:i], all[i+1:]
@@ -57,7 +57,7 @@ func AppendBeats(b []byte, beats []core.Beat, elapsed time.Duration) []byte {
 		b = binary.AppendUvarint(b, beat.Count)
 		age := beat.Age + elapsed
 		if i == 0 && beat.Age == 0 {
-			age = 0 // the sender's own heartbeat is always new
+			age = 0 // the first entry is the sender's own heartbeat, which does not age
 		}
 		b = binary.AppendUvarint(b, uint64(max(age, 0)/BeatAgeUnit))
 	}

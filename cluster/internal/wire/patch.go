@@ -10,11 +10,11 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-// A patch builds a record from an earlier version, its base, in the manner of LZ77. It consists
-// of the XXH64 of the result (8 bytes, big endian) and a list of steps. A step is the length of a
-// literal, the literal bytes, the length of a match to copy, and the distance back to that match
-// in the base followed by the result so far. A patch without a base is a compressed record, and
-// gives the same result with every base.
+// A patch builds a record (the JSON of a member's tags and services) from an earlier version, its
+// base, in the manner of LZ77. It consists of the XXH64 of the result (8 bytes, big endian) and a
+// list of steps. A step is the length of a literal, the literal bytes, the length of a match to
+// copy, and the distance back to that match in the base followed by the result so far. A patch
+// without a base is a compressed record, and gives the same result with every base.
 
 const (
 	// minMatch is the length of the shortest match, and the number of bytes hashed to find one.
@@ -76,8 +76,9 @@ func (f *matchFinder) hash(at int) uint64 {
 }
 
 // longestMatch returns the longest match that it finds for text[at:]. Besides the hash chain it
-// tries baseDistance, the distance of the last match in the base: among hundreds of similar
-// services, the search of the chain stops long before the right position.
+// tries baseDistance, the distance of the last match in the base, because unchanged text continues
+// at that distance. In a record with hundreds of similar services, maxChainSteps would end the
+// search of the chain long before that position.
 func (f *matchFinder) longestMatch(at, baseDistance int) (length, distance int) {
 	if at+minMatch > len(f.text) {
 		return 0, 0

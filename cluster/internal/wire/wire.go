@@ -1,6 +1,8 @@
-// Package wire defines the formats of the messages inside memberlist's packets, before
-// encryption. Package core defines the membership frames, and package keys the frames for key
-// changes.
+// Package wire defines the formats of the messages inside memberlist's packets, before encryption.
+// Package core defines the membership frames, and package keys the frames for key changes. An
+// instance is the ID of one run of a member. A record is the JSON of a member's tags and services,
+// and its number is its version. A patch is a binary delta between two records. A load says how
+// busy a service is.
 //
 //	node name   NAME#INSTANCE
 //	node meta   the lowest and the highest wire version that the member speaks,
@@ -44,8 +46,8 @@ const (
 	FrameProbe      = 'Q' // a probe request
 	FrameProbeReply = 'q' // a probe reply
 
-	MaxRecord = 64 << 10 // bytes of JSON
-	MaxBeats  = 4096     // heartbeats in a push/pull
+	MaxRecord = 64 << 10 // maximum size of a record's JSON, in bytes
+	MaxBeats  = 4096     // maximum number of heartbeats in one frame
 	MaxCount  = 1 << 40  // bounds heartbeat counters and record numbers
 	maxMeta   = 512      // bytes; the limit of memberlist
 )
