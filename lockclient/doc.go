@@ -72,96 +72,136 @@
 //
 // # Faults
 //
-// The table lists each fault, its effect on holders and waiters, and the tests that show it. "Told"
-// means that the lock's context ends, "kept" that the lock stays held, and a word in quotes is the
-// Cause of the error. The tests are in this package unless another one is named, and use a real
+// Each entry names a fault, its effect on holders and waiters, and the tests that show it. A holder
+// is "notified" of a loss when the lock's context ends. An error in quotes is the Cause of the
+// returned error. The tests are in this package unless another one is named, and use a real
 // redis-server, virtual time, or both.
 //
-//	the holder is cut off, at any phase of       told before the next is granted            TestToldBeforeTheNext
-//	 a renewal
-//	a waiter is cut off                          costs others its claim; keeps its place    TestWaiterCutOff, TestWaiterLongCutOff
-//	a process is gone                            a waiter's costs nothing if others wait, a TestProcessesGone
-//	                                             holder's the rest of its time to live
-//	the holder is stopped (SIGSTOP)              lost; stale writes refused; the new one    TestHolderStopped,
-//	                                             is left alone                              TestHistoryOfStoppedProcesses
-//	an answer is lost                            asked again; no hold that nobody knows of  TestLostReply, TestCancelCrossesGrant,
-//	                                             the place and the shared hold stay         TestResentKeepsItsPlace,
-//	                                                                                        TestResentTakesOneSlot
-//	the answer to a release is lost              released; "cut", and not a loss            TestResentReleaseIsNoLoss
-//	an answer comes late                         kept while a round trip is less than a     TestSlow, TestOneRoundTrip,
-//	                                             third of the time to live; waiters stay    TestHandedOverFarAway,
-//	                                                                                        TestLateGrantKeepsItsPlace,
-//	                                                                                        TestManyRenewedFarAway
-//	a firewall forgets the connections           kept; calls are sent again after 2 s       TestHolderWithDeadConnections,
-//	                                                                                        TestCallsWithDeadConnections
-//	Redis stalls for twice the time to live      told by the deadline; waiters stay         TestStalled
-//	Redis is cut off, its connections break      kept if it is back by the deadline         TestConnectionsReset, TestHistoryReal
-//	CLIENT KILL, of any kind                     kept; calls that broke are sent again      TestClientsKilled
-//	a proxy accepts and closes                   an error at once, few dials                TestCutAtOnce
-//	Redis is down for a minute                   errors at once, a dial a second, waiters   TestDownForAMinute,
-//	                                             stay                                       TestUpAndDownWhenIdle
-//	Redis is killed, comes back empty            told as soon as it is back; fences rise;   TestRestartedEmpty, TestToldOfRestart
-//	                                             waiters ask again, and nobody is granted   TestOrderKeptOverRestart
-//	                                             it for 2 s: they keep their order
-//	 and grants at once                          two may hold until the first is told,      TestQuietAfterStart,
-//	                                             but with QuietAfterStart                   TestHistoryReal
-//	FLUSHALL                                     told by the next renewal; fences rise      TestFlushed, TestKeyTampered
-//	a key is deleted, or becomes a list          told by the next renewal, or by the        TestKeyTampered,
-//	                                             waiter that gets it before; "wrong type"   TestDeletedUnderAWaiter
-//	another program's value is at its key        told at once, with the key, to newcomers   TestForeignValue
-//	                                             and waiters
-//	 and it expires, as a lock does              waited for; the first waiters poll         TestForeignLock
-//	maxclients is reached                        "too many clients"; waiters stay           TestTooManyClients
-//	no such database; a proxy without pub/sub    "database", "unsupported"; waiters end     TestNoSuchDatabase,
-//	                                                                                        TestProxyWithoutPubSub
-//	SCRIPT FLUSH                                 nothing                                    TestScriptsFlushed
-//	released by force                            told in a round trip, the next is called   TestForceRelease, TestForcedAtOnce,
-//	                                                                                        TestForcedBeforeItsGrantIsSeen
-//	out of memory                                "out of memory"; kept; waiters stay        TestUnavailable, TestRefusedWhileHeld
-//	read-only, too few replicas                  "read-only"; lost by the deadline;         TestUnavailable, TestRefusedWhileHeld
-//	                                             waiters stay; Stats says so while idle     TestIdleClientOfReplica
-//	loading its data                             "loading"; kept if that ends in time       TestLoading, TestRefusals
-//	wrong password, or it is changed             "password", never shown, rarely tried;     TestWrongPassword, TestUnavailable,
-//	                                             waiters end                                TestRefusedWhileHeld
-//	a right is missing, or taken away            "permission"; waiters end                  TestMinimalRights, TestUnavailable,
-//	                                                                                        TestRefusedWhileHeld
-//	any reply that passes, such as TRYAGAIN      asked again, by newcomers too              TestPassingReplies
-//	a renewal reaches a replica without data     asked again over a new connection          TestOnlyAPrimaryTellsOfALoss
-//	the name moves, the old server stays         followed within 10 s; calls finish first   TestNameMoves
-//	Redis pauses writes                          calls wait; told by the deadline           TestPausedWritesAreWaitedOut
-//	WAIT or the program blocks connections       kept                                       TestRenewalPassesWait,
-//	                                                                                        TestRenewalPassesABusyPool
-//	only one connection is to be had             kept                                       TestHolderWithOneConnection
-//	the answer to a release by force is lost     "cut"; not sent again                      TestForceReleaseRunsOnce
-//	no agreement on TLS                          "tls"                                      TestTLS
-//	the clock of Redis is set by an hour         fences rise; set forward, all holds end    TestClockOfRedisSet
-//	failover, the grant was replicated           kept                                       TestSentinelHistory
-//	failover under peer elect and peer watch     one at a time; goes on after some 1 s      TestCommandsOverFailovers
-//	switchover behind an address, or in a        kept; the waiters keep their order, except TestSwitchover
-//	 Cluster                                     those who find the new primary late
-//	failover, the grant was missed               told by the deadline; the fence rises;     TestSentinelFailover,
-//	                                             granted again within seconds               TestSentinelHistory
-//	a Sentinel has missed the failover           the others are believed                    TestSentinelStale
-//	failover, but the old primary goes on        left for the new one within seconds        TestSentinelOldPrimaryGoesOn
-//	 and can be reached
-//	a Cluster loses a primary, and promotes its   kept if that ends in time                  TestClusterFailover
-//	 replica
-//	a node of a Cluster hangs, also one to       the locks at other nodes are kept          TestClusterNodeHangs
-//	 which a renewal is redirected
-//	a Cluster moves the slot of a lock           kept; TryAcquire fails meanwhile           TestCluster
-//	too few replicas confirm                     given back, ErrNotReplicated               TestWaitReplicas
-//	faults at random                             one holder at a time, fences rise:         TestHistoryVirtual, TestHistoryReal;
-//	                                             checked with porcupine                     TestLockUnderRedisFaults in testcluster
-//	Redis down under an agent                    gossip and page go on, and say so          TestRedisDown, TestRedisRefusesForAReason
-//	                                                                                        in testcluster
-//	`peer lock` is killed, stopped, its Redis    COMMAND and its children are dead before   TestLockDeadBeforeTheNext,
-//	 cut, while COMMAND traps TERM               the next begins                            in cmd/peer
-//	`peer lock`, its guard or COMMAND is         the next begins at once then: another      TestKills in cmd/peer,
-//	 killed, at any moment                       process released it (Handle)               TestHandle
-//	a client that locks over HTTP is killed      given back when its connection ends, or    TestKilledOverHTTP in cmd/peer
-//	                                             after its time to live
-//	its terminal is closed                       COMMAND ends, and the lock with it; or it  TestLockTerminalClosed in cmd/peer,
-//	                                             does not care, and the lock stays          TestLockTerminalClosedOnStubbornCommand
+// Network and client processes:
+//
+//   - The holder is cut off, at any phase of a renewal. It is notified before the next client gets
+//     the lock. (TestToldBeforeTheNext)
+//   - A waiter is cut off. It keeps its place, and delays the waiters behind it by its claim (see
+//     above). (TestWaiterCutOff, TestWaiterLongCutOff)
+//   - A process dies. A dead waiter delays nobody if others wait. A dead holder delays the waiters
+//     by the rest of its time to live. (TestProcessesGone)
+//   - The holder is suspended (SIGSTOP). It loses the lock, its stale writes are refused, and it
+//     does not disturb the new holder. (TestHolderStopped, TestHistoryOfStoppedProcesses)
+//   - A reply is lost. The request is sent again. No orphaned hold is left, a waiter keeps its
+//     place, and a shared hold takes only one slot. (TestLostReply, TestCancelCrossesGrant,
+//     TestResentKeepsItsPlace, TestResentTakesOneSlot)
+//   - The reply to a release is lost. The lock is released. The error is "cut", and not a lost
+//     lock. (TestResentReleaseIsNoLoss)
+//   - The reply to ForceRelease is lost. The error is "cut", and the request is not sent again.
+//     (TestForceReleaseRunsOnce)
+//   - Replies are slow. The lock stays held while a round trip takes less than a third of the time
+//     to live. Waiters keep waiting. (TestSlow, TestOneRoundTrip, TestHandedOverFarAway,
+//     TestLateGrantKeepsItsPlace, TestManyRenewedFarAway)
+//   - A firewall silently drops open connections. The lock stays held. Calls are sent again after 2
+//     s. (TestHolderWithDeadConnections, TestCallsWithDeadConnections)
+//   - Redis is cut off and its connections break. The lock stays held if Redis is back by the
+//     deadline. (TestConnectionsReset, TestHistoryReal)
+//   - A proxy accepts connections and closes them. Calls fail at once, and the client dials rarely.
+//     (TestCutAtOnce)
+//   - WAIT or the program's own commands occupy the connections. The lock stays held.
+//     (TestRenewalPassesWait, TestRenewalPassesABusyPool)
+//   - Only one connection is available. The lock stays held. (TestHolderWithOneConnection)
+//   - The TLS handshake fails. The error is "tls". (TestTLS)
+//
+// Redis and its data:
+//
+//   - Redis stalls for twice the time to live. The holder is notified by its deadline. Waiters keep
+//     waiting. (TestStalled)
+//   - Redis pauses writes. Calls wait. The holder is notified by its deadline.
+//     (TestPausedWritesAreWaitedOut)
+//   - CLIENT KILL, of any kind. The lock stays held. Interrupted calls are sent again.
+//     (TestClientsKilled)
+//   - Redis is down for a minute. Calls fail at once, the client dials once a second, and waiters
+//     keep waiting. (TestDownForAMinute, TestUpAndDownWhenIdle)
+//   - Redis is killed and restarts empty. The holder is notified as soon as Redis is back, and
+//     fences still increase. Waiters queue again, and keep their order because the lock is not
+//     granted for 2 s. (TestRestartedEmpty, TestToldOfRestart, TestOrderKeptOverRestart)
+//   - Redis restarts empty and grants the lock at once. Two clients may hold it until the first is
+//     notified, unless QuietAfterStart is set. (TestQuietAfterStart, TestHistoryReal)
+//   - FLUSHALL. The holder is notified by its next renewal, and fences still increase.
+//     (TestFlushed, TestKeyTampered)
+//   - A lock's key is deleted, or replaced by a list. The holder is notified by its next renewal,
+//     or earlier if a waiter gets the lock. For a list the error is "wrong type". (TestKeyTampered,
+//     TestDeletedUnderAWaiter)
+//   - Another program has stored a value at a lock's key. New callers and waiters fail at once,
+//     with an error that names the key. (TestForeignValue)
+//   - That value has an expiry, like the lock of another library. Waiters wait for it, and the
+//     first of them poll. (TestForeignLock)
+//   - SCRIPT FLUSH. There is no effect. (TestScriptsFlushed)
+//   - The lock is released by ForceRelease. The holder is notified within a round trip, and the
+//     next waiter is woken. (TestForceRelease, TestForcedAtOnce, TestForcedBeforeItsGrantIsSeen)
+//   - The clock of Redis is stepped by an hour. Fences still increase. A step forward ends all
+//     holds. (TestClockOfRedisSet)
+//
+// Redis refuses commands:
+//
+//   - maxclients is reached. The error is "too many clients". Waiters keep waiting.
+//     (TestTooManyClients)
+//   - The database does not exist, or a proxy lacks pub/sub. The error is "database" or
+//     "unsupported". Waiters fail. (TestNoSuchDatabase, TestProxyWithoutPubSub)
+//   - Redis is out of memory. The error is "out of memory". The lock stays held, and waiters keep
+//     waiting. (TestUnavailable, TestRefusedWhileHeld)
+//   - Redis is read-only, or has too few replicas. The error is "read-only", and the lock is lost
+//     by its deadline. Waiters keep waiting. Stats shows the fault even while the client is idle.
+//     (TestUnavailable, TestRefusedWhileHeld, TestIdleClientOfReplica)
+//   - Redis is loading its data. The error is "loading". The lock stays held if loading ends in
+//     time. (TestLoading, TestRefusals)
+//   - The password is wrong, or is changed. The error is "password", and waiters fail. The password
+//     is never shown, and is retried rarely. (TestWrongPassword, TestUnavailable,
+//     TestRefusedWhileHeld)
+//   - An ACL permission is missing, or is revoked. The error is "permission". Waiters fail.
+//     (TestMinimalRights, TestUnavailable, TestRefusedWhileHeld)
+//   - Redis returns a transient error, such as TRYAGAIN. The request is sent again, also for new
+//     callers. (TestPassingReplies)
+//
+// Replication and failover:
+//
+//   - A renewal reaches a replica that lacks the lock. It is sent again over a new connection.
+//     (TestOnlyAPrimaryTellsOfALoss)
+//   - The DNS name moves while the old server still runs. The client follows within 10 s, after
+//     calls in progress have finished. (TestNameMoves)
+//   - A failover happens after the grant was replicated. The lock stays held. (TestSentinelHistory)
+//   - A failover loses the grant. The holder is notified by its deadline. The lock is granted again
+//     within seconds, with a higher fence. (TestSentinelFailover, TestSentinelHistory)
+//   - A failover happens under `peer elect` and `peer watch`. One command runs at a time, and work
+//     continues after about 1 s. (TestCommandsOverFailovers)
+//   - A planned switchover happens behind one address, or in a Cluster. The lock stays held.
+//     Waiters keep their order, except those that find the new primary late. (TestSwitchover)
+//   - One Sentinel has missed the failover. The client follows the other Sentinels.
+//     (TestSentinelStale)
+//   - The old primary is still reachable after a failover. The client moves to the new primary
+//     within seconds. (TestSentinelOldPrimaryGoesOn)
+//   - A Cluster loses a primary and promotes its replica. The lock stays held if the promotion ends
+//     in time. (TestClusterFailover)
+//   - A Cluster node hangs, even one to which a renewal is redirected. Locks on other nodes stay
+//     held. (TestClusterNodeHangs)
+//   - A Cluster moves the hash slot of a lock. The lock stays held. TryAcquire fails during the
+//     move. (TestCluster)
+//   - Too few replicas confirm a grant. The lock is released, and the error is ErrNotReplicated.
+//     (TestWaitReplicas)
+//
+// Whole programs:
+//
+//   - Faults occur at random. There is one holder at a time and fences increase, as the
+//     linearizability checker porcupine verifies. (TestHistoryVirtual, TestHistoryReal,
+//     TestLockUnderRedisFaults in testcluster)
+//   - An agent's Redis is down. Gossip and the web page keep working, and the agent reports the
+//     outage. (TestRedisDown in testcluster, TestRedisRefusesForAReason in testcluster)
+//   - `peer lock` is killed, suspended or cut off from Redis while COMMAND traps TERM. COMMAND and
+//     its children are dead before the next holder begins. (TestLockDeadBeforeTheNext in cmd/peer)
+//   - `peer lock`, its guard process or COMMAND is killed, at any moment. A surviving process
+//     releases the lock (see Handle), so the next holder begins at once. (TestKills in cmd/peer,
+//     TestHandle)
+//   - A client that locks over HTTP is killed. The lock is released when its connection ends, or
+//     after its time to live. (TestKilledOverHTTP in cmd/peer)
+//   - The terminal of `peer lock` is closed. If COMMAND ends, the lock is released. If COMMAND
+//     ignores the hangup, the lock stays held. (TestLockTerminalClosed in cmd/peer,
+//     TestLockTerminalClosedOnStubbornCommand in cmd/peer)
 //
 // # How it is stored
 //

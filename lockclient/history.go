@@ -23,7 +23,7 @@ type Run struct {
 	ExitCode int // set if the outcome is RunExited
 	Reason   string
 
-	number uint64 // RunReport.Number
+	number uint64 // orders the runs that share a Fence; later runs have higher numbers
 }
 
 // A HistoryQuery selects runs. The zero value selects the newest of all names.
@@ -109,7 +109,8 @@ func (c *Client) runsOf(ctx context.Context, names []string, perName int) ([]Run
 	return runs, err
 }
 
-// A holdKey identifies one hold of one lock.
+// A holdKey identifies a hold: one acquisition of a lock, until it is released or lost. Each hold
+// has its own fence (fencing token).
 type holdKey struct {
 	name  string
 	fence uint64
@@ -130,7 +131,7 @@ func (c *Client) markVanished(ctx context.Context, runs []Run) error {
 			run.Outcome = RunVanished
 			vanished[g] = append(vanished[g], run)
 		}
-		delete(held, g) // only the newest run under a grant can still run
+		delete(held, g) // runs are newest first, and only a hold's newest run can be running
 	}
 	// A run may have ended normally since it was read, so read the vanished ones again.
 	for names := range slices.Chunk(namesWith(runs, RunVanished), historyBatch) {

@@ -25,7 +25,8 @@ func Detection(n int) time.Duration {
 	return time.Duration((probeSeconds + suspicionSeconds) * float64(time.Second))
 }
 
-// loadAllowance is how long a busy machine may delay a peer, or the test.
+// loadAllowance is added to timeouts in real time, because a busy machine may delay an agent or the
+// test by that much.
 const loadAllowance = 4 * time.Second
 
 // Limit returns the timeout for an operation that takes d on an idle machine: d in virtual
@@ -56,8 +57,8 @@ func (w *World) Eventually(within time.Duration, description string, cond func()
 	}
 }
 
-// Never calls cond repeatedly for the duration during, and fails the test at once if it
-// returns an error.
+// Never asserts that cond never returns an error. It polls cond for the duration during, and fails
+// the test at the first error.
 func (w *World) Never(during time.Duration, description string, cond func() error) {
 	w.Helper()
 	interval := min(max(during/200, 2*time.Millisecond), 100*time.Millisecond)
@@ -69,7 +70,7 @@ func (w *World) Never(during time.Duration, description string, cond func() erro
 }
 
 // Members returns observer's member list, keyed by name. If two members share a name, the map
-// contains the one that is eligible for selection.
+// contains the one that load balancing may select (Member.Eligible).
 func (w *World) Members(observer *Node) (map[string]api.Member, error) {
 	ctx, cancel := context.WithTimeout(w.Context(), 5*time.Second)
 	defer cancel()

@@ -143,7 +143,7 @@ func DefaultParallel(n, withRace int) {
 	testenv.DefaultParallel(n, withRace)
 }
 
-// FreePort returns a loopback address with an unused port.
+// FreePort returns an unused port of 127.0.0.1.
 //
 // Deprecated: Use [testenv.FreePort].
 func FreePort() string {

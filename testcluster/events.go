@@ -138,8 +138,9 @@ func (w *World) Told(since time.Time, observers []*Node, kind, name string, with
 
 // Unharmed checks for false positives of failure detection: it fails the test if any node has
 // reported a member as suspect or failed at or after since. It ignores reports about and by the
-// nodes in except. In real time it also ignores a short suspicion, which a busy machine can cause.
-// A reset of an event stream also fails the test, because events may be missing.
+// nodes in except. In real time it also ignores a suspicion that is refuted within loadAllowance,
+// which a busy machine can cause. An api.EventReset also fails the test, because it means that the
+// stream has skipped events.
 func (w *World) Unharmed(since time.Time, except ...*Node) {
 	w.Helper()
 	falseAlarms := w.Events(since, func(s Seen) bool {

@@ -15,9 +15,9 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// Loopback runs a scenario in real time in this process: real agents on free ports of
-// 127.0.0.1, and a real redis-server if there is one. Its hosts cannot be switched off,
-// paused or isolated.
+// Loopback runs a test scenario in real time in this process: real agents on free ports of
+// 127.0.0.1, and a real redis-server if one is installed. The World that it passes to the scenario
+// cannot switch off, pause or isolate a host.
 func Loopback(t *testing.T, scenario func(*World)) {
 	t.Helper()
 	w := &World{TB: t, Name: "loopback", env: &loopback{t: t, dir: t.TempDir()}}
@@ -70,6 +70,7 @@ func (h *loopbackHost) start(n *Node, s Spec) (*api.Client, error) {
 	cfg.HTTP.Addr = "127.0.0.1:0"
 	cfg.HTTP.Socket = filepath.Join(testenv.ShortDir(h.t), "peer.sock")
 	cfg.DataDir = cmp.Or(s.DataDir, h.dir)
+	// Seams are the agent's injectable dependencies.
 	cfg.Seams.Logger = h.log.logger(s.Name)
 	if s.FS != nil {
 		cfg.Seams.FS = s.FS

@@ -41,7 +41,7 @@ func Namespaces(t *testing.T, scenario func(*World)) {
 	scenario(w)
 }
 
-// worldCount makes namespace names unique among the worlds of this process.
+// worldCount counts the calls of [Namespaces] in this process, to make namespace names unique.
 var worldCount atomic.Int64
 
 // namespaces is the environment of [Namespaces]: a bridge in a network namespace of its own, and
@@ -70,7 +70,7 @@ func (ns *namespaces) createBridge() error {
 			return err
 		}
 	}
-	// If the kernel has this setting, each packet would pass through iptables for nothing.
+	// Keep bridged packets out of iptables, which only costs CPU. Not every kernel has the setting.
 	_ = run("ip netns exec " + ns.name + " sysctl net.bridge.bridge-nf-call-iptables=0")
 	return ns.applyRules()
 }
@@ -133,7 +133,8 @@ func (ns *namespaces) startRedis() testredis.Redis {
 	return r
 }
 
-// cut drops IP packets, but not ARP, so that the other direction works.
+// cut drops the IP packets in one direction. It lets ARP pass, because traffic in the other
+// direction needs the ARP replies.
 func (ns *namespaces) cut(from, to []*Node) {
 	ns.changeRules(func() { ns.dropRules = append(ns.dropRules, matchPackets(from, to)+" drop") })
 }

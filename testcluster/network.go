@@ -26,9 +26,8 @@ func (w *World) BlockUDP() {
 	}
 }
 
-// LoseLong silently drops every packet between hosts that is longer than size bytes,
-// until Heal, like a tunnel behind a firewall that drops ICMP. In virtual time it applies
-// to datagrams only.
+// LoseLong simulates an MTU black hole: until Heal, it silently drops every packet between hosts
+// that is longer than size bytes. Under [Virtual] it applies to datagrams only.
 func (w *World) LoseLong(size int) {
 	switch m := w.env.(type) {
 	case *virtual:
@@ -94,8 +93,8 @@ func (n *Node) GiveAddress() {
 	ns.check(run(fmt.Sprintf("ip -n %s addr add %s/16 dev eth0", h.namespace, h.ip)))
 }
 
-// GiveLAN gives n's host a second network with the default route, which leads to no other
-// host.
+// GiveLAN adds a second network interface to n's host, and points the default route at it. No other
+// host can be reached through that interface.
 func (n *Node) GiveLAN() {
 	ns, h := n.namespaceHost()
 	for _, args := range []string{
@@ -136,9 +135,8 @@ func (n *Node) setLinkState(state string) {
 	ns.check(run(fmt.Sprintf("ip -n %s link set eth0 %s", h.namespace, state)))
 }
 
-// Resolve makes name resolve to the addresses of nodes, for every peer of the world. It
-// uses a name server in virtual time, and in namespaces the /etc/hosts of every host that
-// exists now.
+// Resolve makes the DNS name resolve to the addresses of nodes, for every agent. Under [Virtual] it
+// sets an in-memory resolver. Under [Namespaces] it edits /etc/hosts of every host that exists now.
 func (w *World) Resolve(name string, nodes ...*Node) {
 	w.Helper()
 	var addrs []netip.Addr
@@ -187,8 +185,8 @@ func (*nameServer) LookupSRV(_ context.Context, _, _, name string) (string, []*n
 	return "", nil, &net.DNSError{Err: "no such host", Name: name, IsNotFound: true}
 }
 
-// setHosts makes name resolve to addrs in a hosts file. It writes the file in place,
-// because the file is mounted.
+// setHosts makes name resolve to addrs in a hosts file. It writes the file in place, because the
+// file is bind-mounted as /etc/hosts, and the mount would not follow a rename.
 func setHosts(path, name string, addrs []netip.Addr) error {
 	b, err := os.ReadFile(path)
 	if err != nil {

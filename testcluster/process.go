@@ -21,9 +21,9 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// Processes runs a scenario with real binaries on free ports of 127.0.0.1, and with a
-// real redis-server if there is one. Its hosts cannot be switched off or isolated. It is
-// a slow test, see package slow.
+// Processes runs a test scenario with real binaries on free ports of 127.0.0.1, and with a real
+// redis-server if one is installed. The World that it passes to the scenario cannot switch off or
+// isolate a host. The test is skipped in the default tier of package slow.
 func Processes(t *testing.T, scenario func(*World)) {
 	t.Helper()
 	slow.Test(t)

@@ -28,8 +28,8 @@ func Virtual(t *testing.T, scenario func(*World)) {
 	testenv.Bubble(t, func(t *testing.T) {
 		v := &virtual{t: t, net: memnet.New(1, memnet.Wire)}
 		w := &World{TB: t, Name: "virtual", env: v}
-		// memberlist's probes and go-redis's dials end some time after their owners. The
-		// bubble must wait for all goroutines.
+		// memberlist's probes and go-redis's dials outlive the agents that started them.
+		// synctest fails if a goroutine is left, so give them time to end.
 		t.Cleanup(func() { time.Sleep(2 * time.Minute) })
 		t.Cleanup(w.shutdown)
 		scenario(w)
@@ -102,6 +102,7 @@ func (v *virtual) changeLink(from, to *memnet.Host, f func(*memnet.Link)) {
 	v.changedLinks = append(v.changedLinks, [2]*memnet.Host{from, to})
 }
 
+// lose drops the fraction share, from 0 to 1, of the packets in one direction, until heal.
 func (v *virtual) lose(from, to []*Node, share float64) {
 	for _, f := range hostsOf(from) {
 		for _, t := range hostsOf(to) {
@@ -132,13 +133,14 @@ const virtualHTTP = "127.0.0.1:7980"
 func (h *virtualHost) addr() string { return h.Host.String() + ":7946" }
 
 func (h *virtualHost) start(n *Node, s Spec) (*api.Client, error) {
-	h.Restart()
+	h.Restart() // the simulated host may have crashed or been powered off
 	h.files = cmp.Or(s.FS, h.files)
 	cfg := s.config(n.w)
 	cfg.Bind = cmp.Or(s.Bind, h.addr())
 	cfg.Insecure = s.KeyFile == ""
 	cfg.HTTP.Addr = virtualHTTP
 	cfg.DataDir = "/var/lib/peer"
+	// Seams are the agent's injectable dependencies; these replace the real network and disk.
 	cfg.Seams.Network = h.Host
 	cfg.Seams.Rand = memnet.Rand
 	cfg.Seams.Listen = h.ListenContext
@@ -160,7 +162,7 @@ func (h *virtualHost) start(n *Node, s Spec) (*api.Client, error) {
 	return api.NewClient(virtualHTTP, api.WithDialer(h.DialContext))
 }
 
-// config returns the configuration that all in-process worlds have in common.
+// config returns the agent configuration that [Virtual] and [Loopback] have in common.
 func (s Spec) config(w *World) agent.Config {
 	cfg := agent.DefaultConfig()
 	cfg.Name = s.Name

@@ -14,17 +14,18 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A World is the test environment in which a scenario starts agents and injects faults. It
-// observes the agents only from outside, through their HTTP endpoints and event streams.
+// A World is the test environment in which a scenario starts agents and injects faults. It observes
+// the agents only from outside, through their HTTP endpoints and event streams. "Peer" in this
+// package is another word for an agent.
 //
-// A scenario is a func(*World); [Virtual], [Loopback], [Processes] and [Namespaces] run
-// it. Only the goroutine of the scenario may use the World. When the scenario ends, the
-// World stops all peers, and after a failure it prints all events and the peers' logs.
+// A scenario is a func(*World); [Virtual], [Loopback], [Processes] and [Namespaces] run it. Only
+// the goroutine of the scenario may use the World. When the scenario ends, the World stops all
+// agents, and after a failure it prints all events and the agents' logs.
 type World struct {
 	testing.TB
 	Name     string          // "virtual", "loopback", "processes" or "namespaces"
 	Redis    testredis.Redis // set by StartRedis
-	recorder recorder
+	recorder recorder        // collects the agents' events
 	env      environment
 	nodes    []*Node
 }
@@ -36,7 +37,9 @@ type environment interface {
 	startRedis() testredis.Redis
 	// cut drops the packets that the nodes in from send to the nodes in to.
 	cut(from, to []*Node)
+	// isolate drops all packets from and to n.
 	isolate(n *Node)
+	// heal undoes all network faults.
 	heal()
 }
 
@@ -139,7 +142,7 @@ func (w *World) StartMany(n int) []*Node {
 	return out
 }
 
-// TryStart starts n with its spec and returns the error of the start.
+// TryStart starts n's agent. Unlike World.Start, it returns an error instead of failing the test.
 func (n *Node) TryStart() error {
 	client, err := n.host.start(n, n.spec)
 	if err != nil {
@@ -163,7 +166,7 @@ func (n *Node) Restart(change func(*Spec)) {
 	}
 }
 
-// Move gives n, which must not run, another host and address. It keeps its data dir.
+// Move gives n another host and address, but the same data directory. n must not be running.
 func (n *Node) Move() { n.host = n.w.env.newHost(n) }
 
 // Addr is the gossip address, HOST:PORT.

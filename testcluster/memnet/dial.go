@@ -17,7 +17,7 @@ const (
 	maxSYNAttempts    = 7           // the last attempt times out after 127 s
 )
 
-// listener is a listening stream socket.
+// listener is a simulated TCP listener. A stream is one end of a simulated TCP connection.
 type listener struct {
 	host *Host
 	addr netip.AddrPort
@@ -110,7 +110,7 @@ func (h *Host) DialContext(ctx context.Context, network, addr string) (net.Conn,
 	return h.Dial(ctx, a)
 }
 
-// Dial opens a stream to addr. See [cluster.Network].
+// Dial opens a simulated TCP connection to addr.
 func (h *Host) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 	h.n.mu.Lock()
 	defer h.n.mu.Unlock()
@@ -150,7 +150,7 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*stream, error) {
 			return nil, net.ErrClosed
 		}
 		if err == nil {
-			// A stopped process notices only later that its dial has succeeded.
+			// If the process was paused during the handshake, the dial returns only after Resume.
 			err = h.waitWhilePaused(ctx)
 			if err != nil {
 				c.close()

@@ -16,9 +16,10 @@ const (
 	hostOff
 )
 
-// Host is a machine on a [Net] with one process, which is under test. It is a
-// [cluster.Network]; ListenContext and DialContext are for HTTP and Redis. All methods
-// may be called from any goroutine.
+// Host is a simulated machine on a [Net]. It runs one simulated process: the code under test that
+// uses the host's sockets. A stream is a simulated TCP connection. Host implements
+// [cluster.Network]; ListenContext and DialContext are for HTTP and Redis. All methods may be
+// called from any goroutine.
 type Host struct {
 	n    *Net
 	addr netip.Addr
@@ -71,7 +72,7 @@ func (h *Host) Counters() Counters {
 
 // Crash kills the process, like kill -9. The kernel closes every socket, so that peers
 // read the remaining data and then EOF, or ECONNRESET if something was left unread; new
-// connections are refused. Calls of the process return net.ErrClosed until Restart.
+// connections are refused. Socket calls on h return net.ErrClosed until Restart.
 func (h *Host) Crash() {
 	h.n.mu.Lock()
 	defer h.n.mu.Unlock()
@@ -81,8 +82,8 @@ func (h *Host) Crash() {
 	h.terminate(hostCrashed, (*stream).close)
 }
 
-// PowerOff switches the host off. Dials to it time out and streams to it stall. Calls of
-// the process return net.ErrClosed.
+// PowerOff switches the host off. Dials to it time out and streams to it stall. Socket calls on h
+// return net.ErrClosed until Restart.
 func (h *Host) PowerOff() {
 	h.n.mu.Lock()
 	defer h.n.mu.Unlock()
@@ -177,7 +178,7 @@ func (h *Host) Streams() int {
 	return open
 }
 
-// ListenPacket opens a datagram socket. See [cluster.Network].
+// ListenPacket opens a simulated UDP socket at addr. Port 0 selects a free port.
 func (h *Host) ListenPacket(addr netip.AddrPort) (net.PacketConn, error) {
 	h.n.mu.Lock()
 	defer h.n.mu.Unlock()
@@ -190,7 +191,7 @@ func (h *Host) ListenPacket(addr netip.AddrPort) (net.PacketConn, error) {
 	return p, nil
 }
 
-// Listen opens a stream listener. See [cluster.Network].
+// Listen opens a simulated TCP listener at addr. Port 0 selects a free port.
 func (h *Host) Listen(addr netip.AddrPort) (net.Listener, error) {
 	h.n.mu.Lock()
 	defer h.n.mu.Unlock()
@@ -204,7 +205,7 @@ func (h *Host) Listen(addr netip.AddrPort) (net.Listener, error) {
 }
 
 // ListenContext is like Listen, with the signature of [net.ListenConfig.Listen]: network
-// is "tcp", and addr is a port with an IP address, localhost or nothing before it.
+// is "tcp", and addr is IP:PORT, localhost:PORT or :PORT.
 func (h *Host) ListenContext(_ context.Context, network, addr string) (net.Listener, error) {
 	a, err := resolve(network, addr)
 	if err != nil {
@@ -261,8 +262,8 @@ func (h *Host) target(addr netip.Addr) *Host {
 	return h.n.hosts[addr]
 }
 
-// source returns the source address of a packet that a socket with the address bound sends to the
-// address to.
+// source returns the source address of a packet for the destination to. bound is the address to
+// which the sending socket is bound, if any.
 func (h *Host) source(bound, to netip.Addr) netip.Addr {
 	switch {
 	case bound.IsValid() && !bound.IsUnspecified():

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Link is one direction of the connection between two hosts. The zero Link has no loss
-// and no latency.
+// Link is one direction of the network path between two hosts. It carries datagrams (UDP) and the
+// segments of streams (TCP). The zero Link has no loss and no latency.
 type Link struct {
 	Refuse   bool          // a firewall answers every stream segment with RST; datagrams pass
 	BlockUDP bool          // datagrams are lost, streams pass
@@ -69,7 +69,7 @@ func (n *Net) Host(addr string) *Host {
 	return h
 }
 
-// SetDefault changes the link of every pair without a SetLink.
+// SetDefault sets the link between all hosts whose link has not been set individually.
 func (n *Net) SetDefault(l Link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -162,8 +162,8 @@ type delivery struct {
 	delay   time.Duration
 }
 
-// route decides whether a packet is lost, refused or delayed. stream tells a TCP segment from a
-// datagram. Packets within one host always arrive at once. The caller holds n.mu.
+// route decides whether a packet is lost, refused or delayed. stream is true for a TCP
+// segment. Packets within one host always arrive at once. The caller holds n.mu.
 func (n *Net) route(from, to netip.Addr, stream bool) delivery {
 	if from == to || from.IsLoopback() || to.IsLoopback() {
 		return delivery{}

@@ -160,7 +160,8 @@ func (p *packetConn) SetReadDeadline(t time.Time) error {
 // SetWriteDeadline does nothing: writes do not wait.
 func (p *packetConn) SetWriteDeadline(time.Time) error { return nil }
 
-// SetReadBuffer and SetWriteBuffer are there because a *net.UDPConn has them.
+// SetReadBuffer and SetWriteBuffer do nothing. They exist for callers that expect the methods of a
+// *net.UDPConn.
 func (p *packetConn) SetReadBuffer(int) error  { return nil }
 func (p *packetConn) SetWriteBuffer(int) error { return nil }
 

@@ -8,9 +8,10 @@ import (
 )
 
 // Rand replaces crypto/rand.Reader for simulated agents, and keeps their instance IDs unique. An
-// ID consists of the start time and random bits. In virtual time all agents start in the same
-// millisecond, so two IDs would collide in one of 800 clusters of a hundred members. Resolving
-// the collision takes seconds that no test expects.
+// instance ID identifies one run of an agent, and consists of its start time and random bits. In
+// virtual time all agents start in the same millisecond, so two IDs would collide in one of 800
+// clusters of a hundred members. The agents need seconds to resolve a collision, which would exceed
+// the timeouts of tests.
 var Rand io.Reader = new(uniqueIDReader)
 
 // uniqueIDReader answers reads of four bytes, the size that instance IDs are drawn from, with

@@ -78,7 +78,8 @@ func (c *stream) Read(b []byte) (int, error) {
 		case c.closed:
 			return 0, c.error("read", net.ErrClosed)
 		case c.host.paused:
-			// Wait on the host: Resume does not signal a stream that has ended meanwhile.
+			// Wait on the host's Cond, not the stream's: a stream that is reset during the pause
+			// is removed from its host, so Resume would not wake it.
 			c.host.changed.Wait()
 			continue
 		case expiredOnEntry:
@@ -86,7 +87,7 @@ func (c *stream) Read(b []byte) (int, error) {
 		case len(c.inbox) > 0:
 			k := copy(b, c.inbox)
 			c.inbox = c.inbox[k:]
-			c.peer.transmit() // there is room again
+			c.peer.transmit() // the receive buffer has room again
 			return k, nil
 		case c.err != nil:
 			return 0, c.error("read", c.err)
@@ -101,8 +102,7 @@ func (c *stream) Read(b []byte) (int, error) {
 	}
 }
 
-// Write returns when the kernel has taken all of b, which says nothing about
-// its arrival.
+// Write returns when all of b is in the send buffer. The data may not have arrived yet.
 func (c *stream) Write(b []byte) (int, error) {
 	c.n.mu.Lock()
 	defer c.n.mu.Unlock()
@@ -357,7 +357,7 @@ func (c *stream) deliverDue() {
 	if c.closed && len(c.queue) == 0 && len(c.inFlight) == 0 {
 		c.teardown()
 	}
-	c.changed.Broadcast() // there is room again
+	c.changed.Broadcast() // the send buffer has room again
 	c.transmit()
 }
 

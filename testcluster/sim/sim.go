@@ -55,7 +55,7 @@ type instance struct {
 	fault       Fault
 	idleWorkers chan struct{} // a token for each idle worker
 	requests    int           // requests received since the end of the warm-up
-	window      window
+	window      window        // measures the load that the instance reports
 }
 
 // New returns a service with n healthy instances.
@@ -119,11 +119,12 @@ type Load struct {
 type window struct {
 	since            time.Time
 	requests, errors float64
-	busy             time.Duration
-	last             Load
+	busy             time.Duration // total service time of the requests
+	last             Load          // load of the previous window
 }
 
-// add records a request, and returns the load of the last complete window.
+// add records a request, and returns the load of the last complete window. taken is the number of
+// workers that outside traffic occupies.
 func (w *window) add(took time.Duration, failed bool, taken int) Load {
 	w.requests++
 	w.busy += took
@@ -188,7 +189,7 @@ type Outcome struct {
 	P50, P99 time.Duration // latency percentiles of the successful requests
 	Failed   float64       // fraction of the requests that failed
 	Tries    float64       // mean number of attempts per request
-	Spread   float64       // maximum of the requests per healthy instance, divided by their mean
+	Spread   float64       // imbalance: requests of the busiest healthy instance over the mean
 }
 
 // Run sends requests through the clients and returns the measurements. Requests arrive as a

@@ -3,7 +3,7 @@
 //
 //	fast  the default: tests of up to about a second, which need nothing but Go
 //	ci    real time, a real Redis, real binaries, network namespaces; .ci/run
-//	full  large simulations, third-party programs, repeats in real time; .ci/run full
+//	full  large simulations, third-party programs, real-time variants; .ci/run full
 //	long  minutes to hours for one test; run by hand
 //
 // The package imports nothing of the project, so that every test can use it.
@@ -34,6 +34,7 @@ func includes(tier string) bool {
 	return level >= slices.Index(tiers, tier)
 }
 
+// require skips t unless the selected tier includes tier.
 func require(t testing.TB, tier string) {
 	t.Helper()
 	if !includes(tier) {
@@ -69,9 +70,10 @@ func Long(t testing.TB) {
 	require(t, "long")
 }
 
-// Simulation skips a test that computes for seconds, below the tier ci and under the race
-// detector. The detector would make it ten times slower, and find nothing that the smaller tests
-// of the same code do not. .ci/run runs such tests in a phase without the detector.
+// Simulation marks a test that computes for seconds. It skips the test below the tier ci, and under
+// the race detector. The detector would make it ten times slower, and find nothing that the smaller
+// tests of the same code do not. The script .ci/run runs such tests in a phase without the
+// detector.
 func Simulation(t testing.TB) {
 	t.Helper()
 	Test(t)

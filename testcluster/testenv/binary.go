@@ -47,8 +47,9 @@ func Binary(t testing.TB) string {
 	return built.path
 }
 
-// readSources walks the source directories of the command, so that go test records them as inputs.
-// The test does not link them, and its cached result would otherwise outlive a change to them.
+// readSources walks the source directories of cmd/peer, so that go test records them as inputs of
+// the test. The test binary does not import that code, so go test would otherwise reuse a cached
+// result after the code has changed.
 func readSources() {
 	dir, _ := exec.Command("go", "list", "-f", "{{.Dir}}", peerCommand).Output() // the build reports errors
 	filepath.WalkDir(strings.TrimSpace(string(dir)), func(string, fs.DirEntry, error) error { return nil })

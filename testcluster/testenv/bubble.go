@@ -6,10 +6,11 @@ import (
 	"testing/synctest"
 )
 
-// Bubble is synctest.Test on one CPU, for tests that run long in virtual time. That saves a
-// quarter of their CPU time, and the race detector needs it: a bubble's timers share one stack
-// of the detector, and two timers that fire at the same time on two CPUs corrupt it and crash
-// the binary (golang/go#78156, open in Go 1.26). It must not be called from parallel tests.
+// Bubble runs f in a testing/synctest bubble (in virtual time) with GOMAXPROCS set to 1. One CPU
+// saves a quarter of the CPU time of long tests. It also avoids a crash of the race detector: all
+// timers of a bubble share one stack in the detector, and two timers that fire at once on two CPUs
+// corrupt it (golang/go#78156, open in Go 1.26). GOMAXPROCS is global, so parallel tests must not
+// call Bubble.
 func Bubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))

@@ -14,5 +14,5 @@ func DefaultParallel(n, withRace int) {
 	if slow.RaceDetector {
 		n = withRace
 	}
-	_ = flag.Set("test.parallel", strconv.Itoa(n)) // the command line is parsed later
+	_ = flag.Set("test.parallel", strconv.Itoa(n)) // -parallel is parsed later, and overrides this
 }

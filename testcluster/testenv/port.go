@@ -26,8 +26,8 @@ var ports struct {
 	next, end    int // the unused part of the newest block
 }
 
-// FreePort returns a port of 127.0.0.1 that is free for UDP and TCP now. It is for servers
-// that must keep their port over a restart, so that the kernel cannot choose one. FreePort never
+// FreePort returns a port of 127.0.0.1 that is free for UDP and TCP now. It is for servers that
+// must keep their port over a restart, and therefore cannot listen on port 0. FreePort never
 // returns a port twice, nor one that it has returned in another running process.
 func FreePort() string {
 	ports.Lock()
@@ -73,9 +73,9 @@ func isFree(port string) bool {
 	return true
 }
 
-// OnFreedPort calls f, which listens on a port that was closed a moment ago, until it
-// succeeds, for up to five seconds. A child process that is being started at the same
-// time has a copy of the old socket until it calls exec.
+// OnFreedPort calls f, which listens on a port that was closed a moment ago, and retries for up to
+// five seconds while f fails with EADDRINUSE. The port can still be in use because a child process
+// that is being started has a copy of the old socket until it calls exec.
 func OnFreedPort[T any](f func() (T, error)) (T, error) {
 	for end := time.Now().Add(5 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 		v, err := f()

@@ -9,8 +9,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// proxy is a TCP proxy that can stall, reset, refuse and delay.
-// Goroutines: one that accepts, and four for each stream; close waits for all.
+// proxy is a TCP proxy in front of Redis that can stall, reset, refuse and delay connections. It
+// runs one goroutine that accepts, and several for each connection; close waits for all of them.
 type proxy struct {
 	t         testing.TB
 	addr      string // listen address, which stays the same after cut and heal
@@ -21,9 +21,9 @@ type proxy struct {
 	mu       sync.Mutex        // guards all below
 	listener net.Listener      // nil while the proxy refuses connections
 	conns    map[net.Conn]bool // open client connections
-	stalled  bool
-	delay    time.Duration // added in each direction
-	changed  chan struct{} // closed and replaced by change
+	stalled  bool              // data is held back until heal
+	delay    time.Duration     // added in each direction
+	changed  chan struct{}     // closed and replaced when a fault is set or healed
 	closed   bool
 }
 

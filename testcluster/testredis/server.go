@@ -46,11 +46,12 @@ type Redis interface {
 	Heal()
 }
 
-// Server is a redis-server process or an embedded Redis, behind a proxy.
+// Server is a redis-server process or an embedded Redis (miniredis). Clients reach it through a TCP
+// proxy, which injects the network faults.
 type Server struct {
 	t     testing.TB
 	args  []string
-	dir   string
+	dir   string        // holds the socket and log of redis-server; empty when embedded
 	cmd   *exec.Cmd     // nil when embedded or killed
 	ended chan struct{} // closed when cmd has ended
 	mini  atomic.Pointer[miniredis.Miniredis]
@@ -146,7 +147,8 @@ func (r *Server) RestartEmpty() {
 	r.proxy.heal()
 }
 
-// Pause stops the process; the proxy goes on accepting, as its kernel would.
+// Pause suspends the server, like SIGSTOP. The proxy still accepts connections, as the kernel does
+// for a suspended process.
 func (r *Server) Pause() {
 	if r.cmd == nil {
 		r.proxy.stall()

@@ -89,7 +89,7 @@ func (r *Simulated) RestartEmpty() {
 func (r *Simulated) Pause()  { r.host.Pause() }
 func (r *Simulated) Resume() { r.host.Resume() }
 
-// Stall disconnects the host from the network.
+// Stall disconnects the host from the network, so that data is held back until Heal.
 func (r *Simulated) Stall() { r.host.SetIsolated(true) }
 
 // Cut resets all connections and refuses new ones, like a firewall that rejects.
@@ -98,6 +98,7 @@ func (r *Simulated) Cut() {
 	r.Reset()
 }
 
+// Reset resets all connections once.
 func (r *Simulated) Reset() { r.host.ResetStreams() }
 
 // Slow adds d/2 of latency in each direction.
@@ -105,7 +106,7 @@ func (r *Simulated) Slow(d time.Duration) {
 	r.host.ChangeLinks(func(l *memnet.Link) { l.Latency += d / 2 })
 }
 
-// Heal gives the host the network's default links.
+// Heal undoes Stall, Cut and Slow.
 func (r *Simulated) Heal() {
 	r.host.ChangeLinks(nil)
 	r.host.SetIsolated(false)

@@ -10,9 +10,14 @@ import (
 // is set.
 const suspendCheckInterval = 2 * time.Second
 
-// Timers calls Wake with the values whose time has come. It uses a single runtime timer, because
-// one for each lock would wake a thread for many locks that are released long before. For the same
-// reason Remove does not stop that timer. After a suspension of the machine all values are woken.
+// Timers is a set of values with a due time each, and calls Wake with the values that are due.
+//
+// All values share one runtime timer. Most locks are released long before they are due, and setting
+// a runtime timer for each would wake a thread for nothing. Remove leaves the shared timer running,
+// so that the next Set usually need not set it again.
+//
+// After the machine was suspended, Wake gets all values, due or not, because the runtime timer does
+// not count the suspension.
 type Timers[T any] struct {
 	Wake func([]T)
 

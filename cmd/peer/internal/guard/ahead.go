@@ -13,10 +13,9 @@ import (
 	"time"
 )
 
-// Ahead prestarts a guard, the process that supervises a command under a lock. Starting the
-// guard is the slowest step, so with Ahead the command starts as soon as the lock is held.
-// The zero value has no process yet. The process ends with this process, or with
-// Close.
+// Ahead prestarts a guard, the process that supervises a command under a lock. Starting the guard
+// is the slowest step, so with Ahead the command starts as soon as the lock is held. The zero value
+// has no guard yet. An unused guard exits on Close, or when this process exits.
 type Ahead struct {
 	mu      sync.Mutex
 	waiting *standby
@@ -47,7 +46,7 @@ func (a *Ahead) Close() {
 		return
 	}
 	send(s.orders, order{Kind: orderDismiss})
-	_ = syscall.Kill(s.pid, syscall.SIGCONT) // a stopped guard would not read it
+	_ = syscall.Kill(s.pid, syscall.SIGCONT) // a stopped guard would not read the order
 	s.orders.Close()
 	s.reports.Close()
 	_ = wait(s.pid)
@@ -67,8 +66,8 @@ func (a *Ahead) Start(cfg Config) (*Guard, error) {
 	return Start(cfg)
 }
 
-// standby is a guard process that waits for its command. It reads messages from the pipe orders,
-// and writes its own to the pipe reports.
+// standby is a guard process that has no command yet. This process sends it messages through the
+// pipe orders, and reads its messages from the pipe reports.
 type standby struct {
 	pid             int
 	orders, reports *os.File
@@ -93,7 +92,7 @@ func prepare(cfg Config) (*standby, error) {
 		return nil, fmt.Errorf("open the guard's pipe: %w", err)
 	}
 	pid, err := launch(cfg, ordersOut, reportsIn)
-	// The guard has copies. When it dies, writing orders fails and its reports end.
+	// Only the guard may keep these ends open, so that its death shows here as EPIPE and EOF.
 	ordersOut.Close()
 	reportsIn.Close()
 	if err != nil {
@@ -155,8 +154,8 @@ func (s *standby) start(cfg Config) (*Guard, error) {
 	return g, nil
 }
 
-// keepRunning sends SIGCONT to the guard each second, in case a signal has stopped it, until
-// the caller calls stop. Once the command runs, Extend does that.
+// keepRunning sends SIGCONT to the guard each second, in case a signal has stopped it, until the
+// caller calls stop. Once the command runs, Guard.Extend sends SIGCONT instead.
 func (s *standby) keepRunning() (stop func()) {
 	done := make(chan struct{})
 	go func() {

@@ -9,8 +9,9 @@ import (
 	"syscall"
 )
 
-// A job is a running command: its process ID, and the process group in which it was started.
-// If they differ, the command may make a group of its own, as setsid and timeout do.
+// A job is a running command: its process ID, and the process group in which it was started. If pid
+// and pgid differ, the command is not the group's leader, and may later create a second group whose
+// ID is pid, as setsid(1) and timeout(1) do.
 type job struct{ pid, pgid int }
 
 // kill sends sig to the group in which the command was started, and to the group that it may
@@ -29,7 +30,7 @@ func (j job) kill(sig syscall.Signal) error {
 	return err
 }
 
-// has reports whether group is one of the two process groups of j.
+// has reports whether group is the process group in which j started, or the one that j may create.
 func (j job) has(group int) bool { return group == j.pgid || group == j.pid }
 
 // group returns the group in which the command is now.
@@ -40,10 +41,10 @@ func (j job) group() int {
 	return j.pgid
 }
 
-// startJob starts cmd in a new process group. As under flock(1), the command is not the group's
-// leader, because a leader cannot start a session: setsid(1) would fork and exit at once. Only
-// a command that gets the terminal is the leader, like a shell's job, so that it cannot escape
-// ^C.
+// startJob starts cmd in a new process group. Normally the command is not the group's leader, as
+// under flock(1). A leader cannot start a session, so a command such as setsid(1) would fork and
+// exit at once. Only a command that starts in the terminal's foreground is the leader, like a
+// shell's job, so that it cannot leave the group that receives ^C.
 func startJob(cmd runOrder, attr *syscall.SysProcAttr) (job, error) {
 	if !attr.Foreground {
 		// A group needs a process to create it. This placeholder is stopped at once, and killed

@@ -10,6 +10,8 @@
 //	 └─ lock-guard demo          knows the deadline, reaps, signals, kills
 //	     └─ make                 own process group, killed by the kernel with its guard
 //
+// The holder's messages to the guard are called orders, and the guard's messages reports.
+//
 // The guard stops the command shortly before its deadline, when the holder orders it, and
 // when the holder has died, also by kill -9. A holder that is stopped (SIGSTOP) or gets
 // no CPU time sends no new deadline, so the old one applies: TERM comes one grace period before
@@ -55,7 +57,7 @@ type Config struct {
 	Output *os.File      // the command's standard output and error; nil means this process's own
 	Stderr *os.File      // the command's standard error, if that is not Output
 	Grace  time.Duration // the time between TERM and KILL
-	All    bool          // when the command has ended, stop also its descendants in other sessions
+	All    bool          // when the command has ended, stop also its daemons (other sessions)
 
 	// NoTerminal denies the command the controlling terminal, for a process that runs several
 	// commands.
@@ -65,13 +67,13 @@ type Config struct {
 	// Default: none.
 	Deadlines lockclient.Deadlines
 
-	// Hold identifies the held lock, which the guard releases if this process dies. If it is set, the caller must
-	// call Dismiss when the lock is released or lost. Default: none.
+	// Hold identifies one acquisition of the lock. The guard releases it if this process dies. If
+	// Hold is set, the caller must call Dismiss when the lock is released or lost. Default: none.
 	Hold lockclient.Handle
 
-	// Conn is a connection that keeps the lock held as long as it is open, as with an
-	// agent. The guard, the command and its children have copies of it, so it closes when
-	// the last of them is dead, or at the deadline. Default: none.
+	// Conn is the connection to an agent that holds the lock for this process for as long as the
+	// connection is open. The guard, the command and its children have copies of Conn, so it closes
+	// when the last of them is dead, or at the deadline. Default: none.
 	Conn syscall.RawConn
 }
 
@@ -94,26 +96,26 @@ type Result struct {
 	Code    int            // the exit code, or 128 + Signal
 	Signal  syscall.Signal // the signal that ended the command, or 0
 	Stopped bool           // the guard stopped it, by Stop or because of the deadline
-	Planned bool           // the guard stopped it by StopWithin
+	Planned bool           // the guard stopped it gracefully by StopWithin, with the lock held
 	Killed  bool           // the command or a leftover process survived TERM and got KILL
-	Defied  bool           // KILL was denied, because the command ran as another user
+	Defied  bool           // KILL failed with EPERM, because the command ran as another user
 
-	// Foreground says that the command had the terminal when it ended, so this process's group
-	// did not get a ^C that ended it.
+	// Foreground is true if the command was the terminal's foreground process group when it ended.
+	// If ^C ended the command, this process has then not received that SIGINT.
 	Foreground bool
 }
 
 // Guard is one running command. It has a goroutine that reads the reports of the guard
 // process and ends with it. All methods are safe for concurrent use.
 type Guard struct {
-	pid     int           // the guard's process ID
-	job     job           // the command; zero if the guard died before reporting it
-	done    chan struct{} // closed when nothing of the command is left
-	ended   chan struct{} // closed when the guard process is reaped
-	suspend chan syscall.Signal
+	pid     int                 // the guard's process ID
+	job     job                 // the command; zero if the guard died before reporting it
+	done    chan struct{}       // closed when nothing of the command is left
+	ended   chan struct{}       // closed when the guard process is reaped
+	suspend chan syscall.Signal // returned by Suspended
 
-	mu     sync.Mutex // protects the fields below
-	orders io.WriteCloser
+	mu     sync.Mutex     // protects the fields below
+	orders io.WriteCloser // the pipe to the guard process
 	result Result
 	err    error
 }
@@ -145,9 +147,12 @@ func (g *Guard) Signal(s syscall.Signal) { g.send(order{Kind: orderSignal, Signa
 // whichever is earlier. It does not wait.
 func (g *Guard) Stop(kill time.Time) { g.send(order{Kind: orderStop, Kill: toBootClock(kill)}) }
 
-// StopWithin begins a planned stop: TERM now, and KILL after timeout. The lease goes on, so Extend
-// is still needed, and Stop or the deadline may bring KILL forward. signalled says that a signal
-// to this process is the cause, whose sender may send TERM to the command too. It does not wait.
+// StopWithin begins a planned stop, a graceful shutdown during which the lock stays held: TERM now,
+// and KILL after timeout. Extend is still needed, and Stop or the deadline may bring KILL forward.
+// It does not wait.
+//
+// Set signalled if a signal to this process caused the stop. The sender, such as systemd, may
+// signal the command too, so the guard then tries to avoid a second TERM.
 func (g *Guard) StopWithin(timeout time.Duration, signalled bool) {
 	g.send(order{Kind: orderPlanned, Kill: toBootClock(time.Now().Add(min(timeout, maxStopTimeout))), Signalled: signalled})
 }
@@ -163,7 +168,7 @@ func (g *Guard) Kill() {
 	default:
 	}
 	g.Stop(time.Now())
-	_ = g.job.kill(syscall.SIGKILL) // first, because finding the others takes time
+	_ = g.job.kill(syscall.SIGKILL) // first, because finding its descendants takes time
 	killDescendantsOf(g.pid)
 	_ = syscall.Kill(g.pid, syscall.SIGCONT)
 }
@@ -177,8 +182,8 @@ func (g *Guard) Group() int { return g.job.pgid }
 // Done returns a channel that is closed when nothing of the command is left.
 func (g *Guard) Done() <-chan struct{} { return g.done }
 
-// Dismiss ends the guard after Done, when the hold is released or lost, and waits until
-// it has ended. A guard without a hold ends by itself.
+// Dismiss waits for Done, tells the guard process to exit, and waits until it has. Call it when the
+// lock is released or lost. Without Config.Hold the guard exits by itself.
 func (g *Guard) Dismiss() {
 	<-g.done
 	g.send(order{Kind: orderDismiss})
@@ -204,9 +209,9 @@ func (g *Guard) Result() (Result, error) {
 	return g.result, g.err
 }
 
-// send sends an order, a message to the guard process. It never blocks for long: the pipe has room for thousands of orders, and
-// the guard reads them at once. If the guard is dead the order is lost, and readReports handles
-// that.
+// send writes an order to the guard process. It never blocks for long: the pipe has room for
+// thousands of orders, and the guard reads them at once. If the guard is dead the order is lost;
+// readReports notices that death and kills the command.
 func (g *Guard) send(o order) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -218,7 +223,8 @@ func send(orders io.Writer, o order) {
 	_, _ = orders.Write(append(b, '\n'))
 }
 
-// readReports reads reports until the guard has ended.
+// readReports builds the Result from the reports of the guard process, and reaps that process when
+// it exits. If the guard dies before the command is gone, readReports kills the command.
 func (g *Guard) readReports(in *bufio.Reader, reports io.Closer) {
 	defer close(g.ended)
 	defer reports.Close()
@@ -284,7 +290,7 @@ func (g *Guard) finish(res Result, err error) {
 	close(g.done)
 }
 
-// wait reaps the guard. It returns an error if the guard did not exit with 0.
+// wait reaps a child process, usually a guard. It returns an error unless the child exited with 0.
 func wait(pid int) error {
 	defer func() {
 		guards.Lock()

@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Name is the name of a guard in the process list. A process that was started with this
-// name must call Main.
+// Name is the name in the process list of a guard, the child process that supervises a command
+// under a lock. A process that was started with this name must call Main.
 const Name = "lock-guard"
 
 // pipesVar is the environment variable with the guard's descriptors. The command does not
@@ -36,16 +36,15 @@ var guards = struct {
 	pids map[int]bool
 }{pids: map[int]bool{}}
 
-// singleCPUEnv saves a fifth of a guard's memory, 0.6 MB on two CPUs. The command does not get
-// it: its environment is sent separately, through a pipe.
+// singleCPUEnv limits the guard's Go runtime to one CPU, which saves a fifth of its memory, 0.6 MB
+// on two CPUs. The command does not inherit it: its environment is sent through a pipe.
 const singleCPUEnv = "GOMAXPROCS=1"
 
 // launch starts the guard process and returns its process ID. The guard reads messages from this
-// process, the lock holder, from the pipe orders, and writes its own to reports.
+// process, the lock holder, from the pipe orders, and writes its own to the pipe reports.
 //
-// The guard has its own
-// process group, so that a signal that kills the holder's group does not kill the guard
-// before it has stopped the command.
+// The guard has its own process group, so that a signal that kills the holder's group does not kill
+// the guard before it has stopped the command.
 func launch(cfg Config, orders, reports *os.File) (int, error) {
 	self, err := executable()
 	if err != nil {

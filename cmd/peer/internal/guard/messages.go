@@ -24,6 +24,7 @@ func (m *messages) print(text string) {
 	}()
 }
 
+// flush waits for the pending writes, at most messageWait for each.
 func (m *messages) flush() {
 	for _, written := range m.pending {
 		select {

@@ -12,10 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// drainOrders handles all orders (messages) that the guard's parent, the lock holder, has sent.
-// After this process was
-// stalled, select sees orders and later events as ready together and picks at random; calling
-// drainOrders first restores their sequence.
+// drainOrders handles all pending orders: the messages that the lock holder, this process's parent,
+// has sent. If this process was stalled, select finds an order and a later event ready together and
+// picks one at random. Calling drainOrders before handling the event restores their sequence.
 func (s *supervisor) drainOrders(pipe *orderPipe, orders <-chan order) {
 	for orders != nil && !pipe.empty() {
 		select {
@@ -24,7 +23,7 @@ func (s *supervisor) drainOrders(pipe *orderPipe, orders <-chan order) {
 				return
 			}
 			s.handleOrder(o)
-		case <-time.After(100 * time.Microsecond): // the reader is about to wait again
+		case <-time.After(100 * time.Microsecond): // no order is pending; check the pipe again
 		}
 	}
 }

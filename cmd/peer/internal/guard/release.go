@@ -13,12 +13,12 @@ import (
 // releaseTimeoutAfterTerm is how long a guard still tries to release the lock after it got TERM.
 const releaseTimeoutAfterTerm = 2 * time.Second
 
-// holdReleaser runs in the guard process, and releases the lock if the holder (the guard's
-// parent, which acquired the lock) dies. Its goroutine starts when the holder's
-// pipe is closed, and ends when the lock is released, or with the process.
+// holdReleaser runs in the guard process, and releases the lock if the holder (the guard's parent,
+// which acquired the lock) dies. The guard notices that death when the pipe from the holder closes.
+// The releasing goroutine starts then, and ends when the lock is released, or with the process.
 type holdReleaser struct {
 	commandGone chan struct{}  // closed when nothing of the command is left
-	released    chan struct{}  // closed when the hold is over; nil while the holder's pipe is open
+	released    chan struct{}  // closed when the release has ended; nil until startRelease
 	sigterm     chan os.Signal // receives TERM
 }
 
@@ -47,15 +47,15 @@ func (s *supervisor) startRelease() {
 	}()
 }
 
-// finishHold is called when nothing of the command is left. It waits until the holder dismisses
-// the guard or dies, and in the latter case releases the lock. While the holder is stopped, it
-// keeps waiting.
+// finishHold is called when no process of the command is left. It waits until the holder tells the
+// guard to exit (orderDismiss) or dies, and in the latter case releases the lock. A holder that is
+// suspended by SIGSTOP may still use the lock, so finishHold keeps waiting for it.
 func (s *supervisor) finishHold(orders <-chan order) {
 	if s.cmd.Hold.IsZero() {
 		return
 	}
 	s.sendReport(report{Kind: reportGone})
-	closeStdio() // before waiting for the holder
+	closeStdio() // a reader of the command's output must not wait for the holder
 	for s.releaser.released == nil {
 		o, ok := <-orders
 		switch {

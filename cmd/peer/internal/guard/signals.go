@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// caughtSignals are the signals that the guard catches, so that it ends only after its command.
-// They are caught, not ignored, because the command would inherit ignored signals.
+// caughtSignals are the signals that the guard, the process that supervises the command, catches so
+// that it outlives the command. They are caught, not ignored, because the command would inherit
+// ignored signals.
 var caughtSignals = []syscall.Signal{
 	syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGPIPE,
 	syscall.SIGALRM, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU,
@@ -37,23 +38,24 @@ func (s *supervisor) forwardSignal(sig syscall.Signal) {
 		case sig == syscall.SIGCONT && s.tty.foreground() == s.cmd.Group && s.tty.wanted:
 			s.tty.setForeground(s.group())
 		case sig == syscall.SIGWINCH && s.has(s.tty.foreground()):
-			return // it got the signal from the terminal
+			return // the terminal has already sent it to the command
 		}
 	}
 	s.deliver(sig)
 }
 
-// unitSignalDelay is how long signals for the command are delayed in a systemd unit. systemd
-// sends the signal that ends a unit to all its processes, the main one first. A forwarded copy
-// would be the command's second signal, which many programs take for "exit at once". So the
-// guard waits: if it gets the signal too, the command already has it. On a slow host systemd
-// has needed more than 50 ms from the first process to the last.
+// unitSignalDelay is how long signals for the command are delayed in a systemd unit. systemd sends
+// the signal that ends a unit to all its processes, the main one first. A forwarded copy would be
+// the command's second signal, which many programs take for "exit at once". So the guard waits. If
+// the guard gets the signal too, systemd has signalled the whole unit, and the copy is dropped. On
+// a slow host systemd has needed more than 50 ms from the first process to the last.
 const unitSignalDelay = 200 * time.Millisecond
 
-// termMergeDelay is how long TERM is delayed outside a unit. A wrapper such as timeout(1) sends
-// it to the holder and then to its own group, so the holder gets two, which are merged into
-// one. Sending the first at once and dropping the second would be faster, but could lose a TERM
-// that somebody sends on seeing the command react to the first.
+// termMergeDelay is how long TERM is delayed outside a unit, so that two TERMs in quick succession
+// reach the command as one. A wrapper such as timeout(1) sends two: one to the holder, and one to
+// the process group that contains the holder. Forwarding the first at once and dropping the second
+// would be faster. But it could drop a deliberate second TERM, sent because the command was seen to
+// react to the first.
 const termMergeDelay = 50 * time.Millisecond
 
 // duplicateWindow is how long after a signal to the whole unit the holder's forwarded copy may
@@ -99,8 +101,8 @@ func (s *supervisor) drainOwnSignals() {
 	}
 }
 
-// flushSignals returns when package signal has passed on what the runtime has caught. Its goroutine
-// may lag by many milliseconds, and signal.Stop waits for it.
+// flushSignals waits until os/signal has delivered all signals that the runtime has caught. The
+// delivering goroutine may lag by many milliseconds, and signal.Stop waits for it.
 func flushSignals() {
 	barrier := make(chan os.Signal, 1)
 	Catch(barrier, syscall.SIGTERM)
@@ -115,7 +117,7 @@ func (s *supervisor) unitReceived(sig syscall.Signal, at int64) bool {
 // sendDelayed sends the delayed signals that are due, and drops any that the command already
 // got from systemd.
 func (s *supervisor) sendDelayed() {
-	s.drainOwnSignals() // after a stall the timer may have been served first
+	s.drainOwnSignals() // after a stall, select may have picked the timer before a signal
 	wait := termMergeDelay
 	if s.watchesUnit() {
 		wait = unitSignalDelay
@@ -138,7 +140,7 @@ func (s *supervisor) sendDelayed() {
 }
 
 // terminate sends TERM to all processes that must be stopped, unless they have just got one. If
-// mayWait is true, it first waits to see whether systemd sends TERM to the whole unit.
+// mayWait is true and systemd may send TERM to the whole unit, it only queues TERM for sendDelayed.
 func (s *supervisor) terminate(mayWait bool) {
 	defer s.signal(syscall.SIGCONT) // a stopped process would not handle TERM
 	if mayWait && s.watchesUnit() {

@@ -25,7 +25,8 @@ func Main(args []string) (code int, guard bool) {
 	if len(args) == 0 || filepath.Base(args[0]) != Name {
 		return 0, false
 	}
-	// The kernel kills the command when the thread that started it ends, see commandAttr.
+	// The kernel kills the command when the thread that started it ends (Pdeathsig), so this
+	// goroutine must keep its thread.
 	runtime.LockOSThread()
 	nameProcess(Name)
 	orders, reports, conn, err := pipes()
@@ -47,12 +48,12 @@ func Main(args []string) (code int, guard bool) {
 	return 0, true
 }
 
-// supervisor is the state of the guard process, which runs a command for its parent, the holder
-// of the lock. The holder sends it orders, and it sends back reports.
+// supervisor is the state of the guard process, which runs a command for its parent, the holder of
+// the lock. The holder sends it messages called orders, and it sends back reports. A daemon is a
+// descendant of the command in another session. A unit is a systemd unit.
 //
-// Only the goroutine of run uses it. Other
-// goroutines read orders, reap children, and release the lock of a dead holder; they end with
-// the process.
+// Only the goroutine of run uses the supervisor. Other goroutines read orders, reap children, and
+// release the lock of a dead holder; they end with the process.
 type supervisor struct {
 	reports  *json.Encoder
 	tty      *terminal // nil if there is no controlling terminal
@@ -60,8 +61,9 @@ type supervisor struct {
 	conn     int // descriptor of Config.Conn, or -1
 	messages messages
 
-	cmd runOrder
-	job
+	cmd runOrder // what to run, as the holder has ordered it
+	job          // the running command's process ID and process group
+
 	termAt   int64 // when the command gets TERM; all times are ns since boot
 	deadline int64 // when the command gets KILL
 	ended    bool  // the command was reaped
@@ -69,20 +71,20 @@ type supervisor struct {
 
 	orphaned bool // the holder is dead
 
-	witness      int                      // PID of the idle shell that detects systemd's TERM, or 0
+	witness      int                      // PID of an idle shell that dies if the whole unit gets TERM, or 0
 	inUnit       bool                     // the holder is the main process of a systemd unit
 	ownSignals   chan os.Signal           // receives the signals to this process itself
 	unitSignalAt map[syscall.Signal]int64 // when the whole unit last got each signal
-	delayed      map[syscall.Signal]int64 // when each delayed signal was queued; see unitSignalDelay
+	delayed      map[syscall.Signal]int64 // when each signal was held back as a possible duplicate
 	lastTermAt   int64                    // when the command's group last got TERM
 
 	stopping   bool  // TERM has been sent, or is delayed
-	planned    bool  // only StopWithin has stopped the command, so the lock is not in danger
-	killed     bool  // KILL has hit a process
+	planned    bool  // the stop is a graceful one (StopWithin), and the lock is still held
+	killed     bool  // KILL was delivered to at least one process
 	killDenied bool  // KILL was not permitted
 	killAt     int64 // when KILL follows, while stopping or cleaning up
 	cleaningUp bool  // the command has ended, but others in its session have not
-	stopAll    bool  // stop also descendants in other sessions
+	stopAll    bool  // stop daemons too
 }
 
 // childStatus is a result of wait4; pid 0 means that no child is left.
@@ -157,8 +159,8 @@ func (s *supervisor) run(in *os.File) error {
 		}
 	}
 	if s.stopping && !s.planned && s.conn >= 0 {
-		// The deadline has passed, but the holder may be stopped and keep the connection
-		// open.
+		// The lock stays held while this connection is open, and a holder that got SIGSTOP
+		// cannot close its copy. Shutdown ends the connection for all copies.
 		_ = unix.Shutdown(s.conn, unix.SHUT_RDWR)
 	}
 	s.messages.flush() // before standard error is closed
@@ -191,6 +193,7 @@ func (s *supervisor) awaitRun(lines *bufio.Reader) error {
 
 var errNoOrder = errors.New("no run order")
 
+// start starts the command, unless its deadline has already passed.
 func (s *supervisor) start() error {
 	if clock() >= s.deadline {
 		return errTooLate
@@ -200,8 +203,8 @@ func (s *supervisor) start() error {
 		s.tty = nil
 	}
 	if s.tty != nil && s.tty.interactive() && s.tty.foreground() == s.cmd.Group {
-		// Give it the terminal before it starts. If it had to be stopped and continued
-		// for that, a ^Z in between would be lost.
+		// Make the command the foreground group before it starts. Doing so later means that
+		// the command is stopped and continued, and a ^Z in between would be lost.
 		attr.Foreground = true
 		attr.Ctty = int(s.tty.f.Fd())
 		s.tty.saveModes()
@@ -324,7 +327,7 @@ func (s *supervisor) handleExit(ws syscall.WaitStatus) {
 	if r.Foreground && (ws.Signaled() || s.stopping) {
 		s.tty.restoreModes()
 	}
-	if s.stopping && r.Signal == int(syscall.SIGKILL) { // the holder may have sent it
+	if s.stopping && r.Signal == int(syscall.SIGKILL) { // Guard.Kill sends KILL directly
 		s.reportKill()
 	}
 	s.sendReport(r)
@@ -360,9 +363,10 @@ func (s *supervisor) stop(kill int64) {
 	s.terminate(false)
 }
 
-// stopAsPlanned sends TERM once. KILL follows at kill, or earlier if the lease runs out. A stop
-// that is already in progress keeps its schedule: a command that is stopping may well fail its
-// health check, which orders another stop.
+// stopAsPlanned begins a graceful stop: it sends TERM once, and KILL follows at kill, or earlier if
+// the lease runs out. signalled is true if a signal to the holder caused the stop. A stop that is
+// already in progress keeps its schedule: a command that is stopping may well fail its health
+// check, which orders another stop.
 func (s *supervisor) stopAsPlanned(kill int64, signalled bool) {
 	if s.stopping {
 		return
@@ -375,7 +379,8 @@ func (s *supervisor) stopAsPlanned(kill int64, signalled bool) {
 	s.terminate(signalled)
 }
 
-// abandonPlan turns a planned stop into a stop for a lost lock.
+// abandonPlan turns a graceful stop into a stop for a lost lock: it reports that to the holder, and
+// sends TERM now if it was still held back.
 func (s *supervisor) abandonPlan() {
 	if !s.planned {
 		return
@@ -426,7 +431,7 @@ func (s *supervisor) checkDeadlines() {
 // pause returns how long the guard may sleep if no order or wait status arrives. It must poll
 // for delayed signals, and for leftover processes whose exit wait4 does not reveal.
 func (s *supervisor) pause() time.Duration {
-	if s.killDenied { // this may take hours
+	if s.killDenied { // a process that cannot be killed may run for hours, so poll slowly
 		return 50 * pollInterval
 	}
 	waitsForAllChildren := s.stopAll && subreaper

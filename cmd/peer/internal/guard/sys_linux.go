@@ -65,8 +65,8 @@ func ignoresSuspend() bool {
 	return ignored&tstpBit != 0
 }
 
-// outsideGroups returns the live descendants that are not in j's process groups. Descendants in
-// other sessions are included only if daemons is true.
+// outsideGroups returns the live descendants of this process that are in none of the process groups
+// of the command j. Descendants in other sessions are included only if daemons is true.
 func outsideGroups(j job, daemons bool) (pids []int) {
 	// Usually no child is left, which waitid tells without reading all of /proc.
 	if errors.Is(unix.Waitid(unix.P_ALL, 0, new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil), unix.ECHILD) {
@@ -81,7 +81,8 @@ func outsideGroups(j job, daemons bool) (pids []int) {
 	return pids
 }
 
-// killDescendants kills and reaps the descendants of this process, see descendants.
+// killDescendants kills and reaps the descendants of this process. It spares the subtrees of
+// running guards, and of children that started before since, in clock ticks since boot.
 func killDescendants(since uint64) {
 	for left := descendants(since); len(left) > 0; left = descendants(since) {
 		for _, p := range left {
@@ -99,7 +100,7 @@ func killDescendants(since uint64) {
 func killDescendantsOf(child int) {
 	seen := map[int]bool{child: true}
 	again := true
-	// The rounds are bounded, because a process that may not be killed can fork forever.
+	// The rounds are bounded, because a process of another user survives and can fork forever.
 	for i := 0; again && i < 10; i++ {
 		again = false
 		for _, p := range processTrees(func(p process) bool { return p.pid != child }) {
@@ -183,7 +184,7 @@ func processes(list func() []string, lookup func(name string) (process, bool)) m
 			if ok {
 				byParent[p.parent] = append(byParent[p.parent], p)
 			} else if pid, err := strconv.Atoi(name); err == nil {
-				for _, orphan := range byParent[pid] { // it has another parent now
+				for _, orphan := range byParent[pid] { // reparented, so read it again
 					delete(read, strconv.Itoa(orphan.pid))
 				}
 			}
@@ -193,8 +194,9 @@ func processes(list func() []string, lookup func(name string) (process, bool)) m
 	return byParent
 }
 
-// descendants returns the descendants of this process. It skips the subtrees of its guards and
-// of children started before since. Children that are forked meanwhile may be missing.
+// descendants returns the descendants of this process. It skips the subtrees of its guards (the
+// children that supervise commands) and of children that started before since, in clock ticks since
+// boot. Children that are forked meanwhile may be missing.
 func descendants(since uint64) []process {
 	return processTrees(func(p process) bool {
 		guards.Lock()

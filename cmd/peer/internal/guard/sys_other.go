@@ -30,13 +30,14 @@ func replaceFile(from, fd int) error { return unix.Dup2(from, fd) }
 
 func nameProcess(string) {}
 
-func ignoresSuspend() bool { return false } // unknown
+func ignoresSuspend() bool { return false } // cannot be detected without /proc
 
 func becomeSubreaper() error { return nil }
 
 func commandAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
-// Without a subreaper only the processes in the command's group are known to be its own.
+// These systems have no child subreaper, so descendants that leave the command's process group
+// cannot be found. The functions below therefore find and kill nothing.
 
 func outsideGroups(job, bool) []int { return nil }
 

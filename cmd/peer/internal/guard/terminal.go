@@ -14,8 +14,8 @@ import (
 // signals such as ^C.
 type terminal struct {
 	f      *os.File
-	wanted bool          // the command had the terminal, or tried to use it
-	modes  *unix.Termios // the modes to restore, if the command had the terminal from the start
+	wanted bool          // the command was in the foreground, or tried to use the terminal
+	modes  *unix.Termios // saved by saveModes if the command starts in the foreground
 }
 
 // openTerminal returns nil if this process has no controlling terminal.
@@ -27,9 +27,10 @@ func openTerminal() *terminal {
 	return &terminal{f: f}
 }
 
-// interactive reports whether the command should have the terminal from the start: if its
-// input and output are terminals. In a pipeline (`peer lock … | less`) the other program
-// may read it; then the command gets it when it tries to use it.
+// interactive reports whether standard input and output are both terminals, and records that in
+// t.wanted. Only then does the command start in the foreground. In a pipeline (`peer lock … |
+// less`) the other program may need the terminal, so the command gets it only when it tries to use
+// it.
 func (t *terminal) interactive() bool {
 	t.wanted = isTerminal(0) && isTerminal(1)
 	return t.wanted
@@ -68,9 +69,9 @@ func (t *terminal) restoreModes() {
 	}
 }
 
-// change calls f, which changes the terminal, with SIGTTOU ignored. The guard is in a
-// background group, so that signal would stop it. No process may be started meanwhile, because
-// it would inherit the ignored signal.
+// change calls f, which changes the terminal, with SIGTTOU ignored. This process is in a background
+// group, so the change would otherwise raise SIGTTOU and stop it. No process may be started
+// meanwhile, because it would inherit the ignored signal.
 func (t *terminal) change(f func(fd int) error) {
 	signal.Ignore(syscall.SIGTTOU)
 	defer signal.Reset(syscall.SIGTTOU)

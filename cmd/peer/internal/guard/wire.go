@@ -19,22 +19,22 @@ import (
 // order is a message from the holder to the guard.
 type order struct {
 	Kind   string    `json:"kind"`
-	Term   int64     `json:"term,omitempty"`
-	Kill   int64     `json:"kill,omitempty"`
+	Term   int64     `json:"term,omitempty"` // when to send TERM
+	Kill   int64     `json:"kill,omitempty"` // when to send KILL
 	Signal int       `json:"signal,omitempty"`
 	Run    *runOrder `json:"run,omitempty"`
 
-	Signalled bool `json:"signalled,omitempty"` // a signal to the holder has caused this planned stop
+	Signalled bool `json:"signalled,omitempty"` // a signal to the holder caused this orderPlanned
 }
 
 const (
-	orderWait     = "wait"     // before run, while the holder waits for the lock; Run has only Holder and Hold
+	orderWait     = "wait"     // the lock is not yet acquired; Run has only Holder and Hold
 	orderRun      = "run"      // start the command; with Run, Term and Kill
 	orderDeadline = "deadline" // Term and Kill are the new deadlines
 	orderSignal   = "signal"   // send Signal to the command's group
 	orderStop     = "stop"     // send TERM now, and KILL at Kill
-	orderPlanned  = "planned"  // send TERM, and KILL at Kill or at the deadline, which still moves
-	orderDismiss  = "dismiss"  // the holder has released or lost the lock
+	orderPlanned  = "planned"  // graceful stop: TERM now, KILL at Kill or when the lease ends
+	orderDismiss  = "dismiss"  // exit: the holder has released or lost the lock
 )
 
 // runOrder describes the command to run, and the holder.
@@ -42,14 +42,14 @@ type runOrder struct {
 	Path  []byte        `json:"path"` // bytes, because names need not be UTF-8
 	Args  [][]byte      `json:"args"`
 	Env   [][]byte      `json:"env"`
-	Grace time.Duration `json:"grace"`
-	All   bool          `json:"all,omitempty"`
-	Group int           `json:"group"` // the holder's process group, which gets the terminal back
+	Grace time.Duration `json:"grace"`         // the time between TERM and KILL
+	All   bool          `json:"all,omitempty"` // after the command, stop its descendants in other sessions too
+	Group int           `json:"group"`         // the holder's process group, which gets the terminal back
 
 	Holder int               `json:"holder"` // the holder's process ID
-	Hold   lockclient.Handle `json:"hold"`   // released if the holder dies
+	Hold   lockclient.Handle `json:"hold"`   // the lock to release if the holder dies
 
-	NoTerminal bool
+	NoTerminal bool // never give the command the controlling terminal
 }
 
 // report is a message from the guard to the holder.
@@ -71,11 +71,11 @@ const (
 	reportFailed    = "failed"    // the command could not be started; with Code, Text and Errno
 	reportSuspended = "suspended" // the terminal stopped the command by Signal
 	reportStopping  = "stopping"  // the guard has begun to stop the command
-	reportPlanned   = "planned"   // the guard has begun a planned stop
+	reportPlanned   = "planned"   // the guard has begun a graceful stop (orderPlanned)
 	reportKilled    = "killed"    // KILL was sent to the command or a leftover process
 	reportDefied    = "defied"    // the command runs as another user and could not be killed
 	reportEnded     = "ended"     // the command has ended with Code, or by Signal
-	reportGone      = "gone"      // nothing of the command is left; the guard waits for dismiss
+	reportGone      = "gone"      // nothing of the command is left; the guard waits for orderDismiss
 )
 
 // read returns the next order or report. It clears the line, which may contain secrets.

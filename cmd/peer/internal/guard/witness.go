@@ -8,14 +8,13 @@ import (
 )
 
 // startWitness starts the witness: an idle shell whose only purpose is to detect a TERM that
-// systemd sends to the whole unit. If the witness dies of TERM, the command has got one too,
-// and the guard need not forward a second. A TERM to the guard itself would not prove that,
-// because scripts also find the guard by its executable or by the lock's name.
+// systemd sends to all processes of the unit. If the witness dies of TERM, the command has got one
+// too, and the guard (this process) need not forward a second. A TERM to the guard would not prove
+// that, because a script may signal only the guard, as pkill does by executable or lock name.
 //
 // The witness is needed only if the holder (the guard's parent, which holds the lock) is in a
-// systemd unit but not known to be its main process (s.inUnit is false). That is the case
-// behind a script, or before systemd 248. If it cannot be started, the command may get TERM
-// twice.
+// systemd unit but not known to be its main process. That is the case if a script starts the
+// holder, or before systemd 248. If the witness cannot be started, the command may get TERM twice.
 func (s *supervisor) startWitness() {
 	if s.inUnit || s.tty != nil || os.Getenv("INVOCATION_ID") == "" {
 		return
@@ -45,8 +44,8 @@ func (s *supervisor) witnessChanged(status syscall.WaitStatus) {
 	}
 }
 
-// dismissWitness kills the witness, because the guard waits for all its children. If a TERM
-// came first, the wait status still shows it.
+// dismissWitness kills the witness, because the guard exits only after all its children. If TERM
+// reached the witness first, its wait status still shows TERM.
 func (s *supervisor) dismissWitness() {
 	if s.witness != 0 {
 		_ = syscall.Kill(s.witness, syscall.SIGKILL)

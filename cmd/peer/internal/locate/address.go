@@ -32,7 +32,11 @@ func (l *Locator) envAddr() string {
 		return addr
 	case !IsLocalAddr(addr):
 		return "https://" + addr
-	default: // the agent's own environment, as in a container
+	default:
+		// A local address with a server certificate means that this is the agent's own
+		// environment, as in a container. Prefer the agent's configured socket or TCP address.
+		// AgentAddr is empty if both are the defaults; then look for the agent at its default
+		// sockets, which need no token. If it answers at none of them, use addr with TLS.
 		return cmp.Or(AgentAddr(cfg), findAgent(cfg, defaultSockets(cfg.Name)), "https://"+addr)
 	}
 }
