@@ -5,10 +5,11 @@ import (
 	"time"
 )
 
-// antiEntropy decides when to exchange full membership tables (push/pull) with a reachable member,
-// to repair updates that gossip has missed. The ack of each SWIM ping carries a hash of the
-// sender's table, and a lasting difference triggers an exchange. Where no acks arrive, it falls
-// back to periodic exchanges with partners, the ring neighbours that are monitored over TCP.
+// antiEntropy decides when to sync, that is, to exchange full membership tables (push/pull), with a
+// reachable member, to repair updates that gossip has missed. The ack of each SWIM ping carries a
+// hash of the sender's table, and a lasting difference triggers an exchange. Where no acks arrive,
+// it falls back to periodic exchanges with partners, the ring neighbours that are monitored over
+// TCP. A partner is heard while its heartbeats arrive.
 type antiEntropy struct {
 	*env
 	table      *table
@@ -19,7 +20,7 @@ type antiEntropy struct {
 
 	joined         bool          // at least one table has been exchanged
 	joinedAt       time.Duration // when joined became true
-	requested      ID            // a member to sync with once nextSyncAt allows, 0 if none
+	requested      ID            // a member to exchange with once nextSyncAt allows, 0 if none
 	differsSince   time.Duration // since when received hashes have differed, 0 if they match
 	interval       time.Duration // current backoff between two exchanges
 	nextSyncAt     time.Duration // when the next exchange may start
@@ -35,8 +36,8 @@ func (ae *antiEntropy) start() {
 	ae.interval = minSyncInterval
 }
 
-// resetAfterMove schedules an early exchange, because SWIM knows no members yet at the local
-// member's new address.
+// resetAfterMove schedules an early exchange after the local member has taken a new ID or address
+// (a Move). SWIM then knows no members yet, so no ack would trigger an exchange.
 func (ae *antiEntropy) resetAfterMove() {
 	ae.syncedAtAddr = false
 	ae.firstSync = backoff{}
@@ -64,8 +65,8 @@ func (ae *antiEntropy) recordSync(from ID) {
 // requestSync schedules an exchange of tables with r for the next tick that the backoff allows.
 func (ae *antiEntropy) requestSync(r *row) { ae.requested = r.ID }
 
-// handleAck handles the ack of a ping. It carries heartbeats, and a hash that shows whether the
-// tables differ.
+// handleAck handles the ack of a ping. The ack carries the last-seen times of members (Beats), and
+// a hash that shows whether the tables differ.
 func (ae *antiEntropy) handleAck(in Ack) {
 	ae.lastAckAt = ae.now
 	ae.beats.handleBeats(in.Beats)
@@ -146,8 +147,9 @@ func (ae *antiEntropy) fallbackPartner() *row {
 }
 
 // needsFallbackSync reports whether to exchange tables with the partner r although no ack has shown
-// a difference. It is enough that only r's acks are missing. r may be unable to reach the local
-// member and mark it as unreachable, which the local member would learn only from an exchange.
+// a difference. That is so before the first exchange, and when acks are missing, from all members
+// or from r alone. In the last case r may have marked the local member as unreachable, and only an
+// exchange would reveal that.
 func (ae *antiEntropy) needsFallbackSync(r *row) bool {
 	w := r.watch
 	firstSyncDue := !ae.syncedAtAddr && ae.now >= ae.firstSync.next
@@ -158,7 +160,7 @@ func (ae *antiEntropy) needsFallbackSync(r *row) bool {
 	return ae.watches.hears(r) && due
 }
 
-// udpBlocked reports whether partners are heard on their streams while no ping is answered:
+// udpBlocked reports whether partners are heard over TCP while no ping is answered:
 // UDP is blocked.
 func (ae *antiEntropy) udpBlocked() bool {
 	return ae.now-ae.lastAckAt > udpBlockedAfter && slices.ContainsFunc(ae.watches.partners, ae.watches.hears)

@@ -7,9 +7,10 @@ import (
 
 // In a small cluster, a member that changes a membership record sends it directly to all members.
 // In a large cluster many members may make changes at once, so a suspicion goes directly only to
-// the suspect, and a refutation only to the ring neighbours. Every member that makes or learns of a
-// change also rebroadcasts it once to a few others. That floods the change through the cluster
-// despite packet loss, and costs each member the same however many changes there are.
+// the suspect. Its refutation goes only to the suspect's partners: its neighbours on the hash ring
+// of members, which monitor its heartbeats. Every member that makes or learns of a change also
+// rebroadcasts it once to a few others. That floods the change through the cluster despite packet
+// loss, and costs each member the same however many changes there are.
 
 const (
 	// maxDirectClusterSize is the cluster size up to which every change is sent directly to all
@@ -21,7 +22,7 @@ const (
 	maxBroadcastTargets = 1024
 
 	// rebroadcastFanout is how many random members get each batch, which reaches all members in log
-	// N hops. A batch also goes to the nearest partner (monitored ring neighbour) on either side,
+	// N hops. A batch also goes to the nearest partner on either side,
 	// so that no member is missed.
 	rebroadcastFanout = 2
 	// rebroadcastBurst is how many batches may be sent without a pause, so that a single change is
@@ -40,7 +41,7 @@ type broadcaster struct {
 	confidence *confidence
 	watches    *watchSet
 
-	queue           []*row        // rows that changed since the last batch
+	queue           []*row        // table entries that changed since the last batch
 	burstRefilledAt time.Duration // when a full rebroadcastBurst is available again
 	neighbours      [2]*row       // the nearest partners that were heard at the last tick
 }
@@ -87,8 +88,8 @@ func (bc *broadcaster) allMembers(includeFailed bool) []ID {
 }
 
 // rebroadcast queues the record of r for the next batch. Records from the first table after a join
-// are skipped, because the cluster knows them already. Very recent ones are not: other members may
-// be joining at the same time.
+// are skipped, because the cluster knows them already. Very recent records are still queued: other
+// members may be joining at the same time, and may have missed them.
 func (bc *broadcaster) rebroadcast(r *row) {
 	if bc.firstTable && r != bc.self && bc.now-r.stateSince > minSyncInterval {
 		return
@@ -148,9 +149,9 @@ func (bc *broadcaster) replay() {
 	}
 }
 
-// sendRows sends the records of rows as Gossip. While the local member hears few partners, its
-// suspicions are unreliable: it may belong to a group of hosts that receives no packets from the
-// rest. It then sends them with From set to 0, which makes receivers confirm them first.
+// sendRows sends the records of rows as Gossip. While most of the local member's partners are
+// silent, its suspicions are unreliable: it may belong to a group of hosts that receives no packets
+// from the rest. It then sends them with From set to 0, which makes receivers confirm them first.
 func (bc *broadcaster) sendRows(to []ID, rows ...*row) {
 	var trusted, doubted []Record
 	for _, r := range rows {
@@ -176,14 +177,14 @@ func (bc *broadcaster) gossipAbout(r *row) Gossip {
 // sendCorrection sends the record of r to a member that has an outdated one.
 func (bc *broadcaster) sendCorrection(to ID, r *row) { bc.send([]ID{to}, bc.gossipAbout(r)) }
 
-// notify sends r its own record, so that r can refute it.
+// notify sends r the local record of r, so that r can refute a suspicion in it.
 func (bc *broadcaster) notify(r *row) {
 	r.notifiedAt = bc.now
 	bc.sendCorrection(r.ID, r)
 }
 
-// notifyIfFailed notifies the sender of a message if it is recorded as failed, at most once per
-// notifyEvery.
+// notifyIfFailed tells the sender of a message that it is recorded as failed, if it is, so that it
+// can refute that. It does so at most once per notifyEvery.
 func (bc *broadcaster) notifyIfFailed(sender ID) {
 	if r := bc.table.remote(sender); r != nil && r.State == Failed && bc.now-r.notifiedAt >= notifyEvery {
 		bc.notify(r)

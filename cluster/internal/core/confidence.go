@@ -4,10 +4,11 @@ import (
 	"time"
 )
 
-// confidence tracks how far the local member can trust its own failure detection. It doubts its
-// view when it hears few of its partners (the ring neighbours with which it exchanges heartbeats),
-// and is cut off when it hears none. In a large cluster it first makes a roll call: it asks random
-// members for a sign of life.
+// confidence tracks how far the local member can trust its own failure detection. Its partners are
+// the ring neighbours with which it exchanges heartbeats. When it hears few of them (at most a
+// third), it is in doubt: it shows members without a newer sign of life as suspect. When it hears
+// none, it is cut off. In a large cluster a roll call precedes the doubt: the local member asks
+// random members for a sign of life.
 type confidence struct {
 	*env
 
@@ -55,7 +56,8 @@ func (cf *confidence) recordGossipFrom(id ID) {
 	cf.senders[0] = gossipSender{id, cf.now}
 }
 
-// hasRecentGossip reports whether more than watchWidth members have sent gossip within d.
+// hasRecentGossip reports whether more than watchWidth members (half the usual number of partners)
+// have sent gossip within d. That shows that the network of the local member works.
 func (cf *confidence) hasRecentGossip(d time.Duration) bool {
 	last := cf.senders[watchWidth]
 	return last.id != 0 && cf.now-last.at <= d
@@ -106,9 +108,11 @@ func (cf *confidence) recordFewHeard(few bool) bool {
 
 func (cf *confidence) setSilentPartners(n int) { cf.silentPartners = n }
 
+// setDoubt records when the doubt began; 0 ends it.
 func (cf *confidence) setDoubt(since time.Duration) { cf.doubtSince = since }
 
 // tryStartRollCall reports whether the caller should send a roll call now, and if so counts it.
+// needed is true if most partners are silent or late.
 func (cf *confidence) tryStartRollCall(needed bool) bool {
 	if !needed || cf.hasRecentGossip(redialAfter) {
 		cf.rollCalls = 0

@@ -18,7 +18,8 @@ type Config struct {
 	Seed         uint64        // seeds the jitter; the same seed gives the same run
 }
 
-// Core is one member's membership table and failure detector. It is not safe for concurrent use.
+// Core is one member's membership table and failure detector. The table has one row for each
+// instance (one run of a member). It is not safe for concurrent use.
 type Core struct {
 	env
 	table       table
@@ -160,9 +161,9 @@ func (c *Core) onMemberMissing(r *row, from State) {
 // Stats contains the counters and the current condition of a Core. A member is in rotation while it
 // is alive, so that load balancing may select it.
 type Stats struct {
-	Suspicions       uint64             // how often another member or this one left rotation
+	Suspicions       uint64             // how often any member went from alive to suspect or failed
 	Flaps            uint64             // how often a member returned to rotation
-	CutOff           bool               // no partner (ring neighbour) is heard
+	CutOff           bool               // no heartbeats arrive from any partner (ring neighbour)
 	UDPBlocked       bool               // UDP is blocked: partners are heard over TCP, but pings fail
 	Fault            Cause              // the local member's fault, as diagnosed by itself or by others
 	DampingRemaining time.Duration      // flap damping left before the local member may return; 0 if none
@@ -186,7 +187,7 @@ func New(cfg Config, now time.Duration) *Core {
 	rec.Incarnation = max(rec.Incarnation, 1)
 	rec.State = Alive
 	rec.MetaVersion = max(rec.MetaVersion, 1)
-	rec.Version = rec.Version[:min(len(rec.Version), MaxVersion)] // others refuse a longer one
+	rec.Version = rec.Version[:min(len(rec.Version), MaxVersion)] // other members reject a longer version
 	var flags byte
 	if cfg.Ephemeral {
 		flags |= flagEphemeral
@@ -319,7 +320,8 @@ func (c *Core) Stats() Stats {
 	s.Partners = len(c.watches.partners)
 	s.Known = len(c.table.byID)
 	s.Joined = c.antiEntropy.joined
-	// A remembered member with the local member's name was a duplicate, and is not missing.
+	// A remembered member with the local member's name had a name conflict with it. That name is
+	// present, so it is not reported as unseen.
 	s.Unseen = slices.DeleteFunc(c.reconnector.unseen(), func(m RememberedMember) bool { return m.Name == c.self.Name })
 	return s
 }

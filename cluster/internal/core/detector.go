@@ -12,7 +12,9 @@ const (
 
 // detector is the local failure detector. It monitors the partners, the ring neighbours with which
 // the local member exchanges heartbeats over TCP connections (watch streams). It turns heartbeats,
-// broken streams and dial results into Evidence, on which voting decides.
+// broken streams and dial results into Evidence, on which voting decides. A partner is heard while
+// its heartbeats arrive. To accuse it is to vote that it is silent or cannot be dialled. A watch is
+// the monitoring state for one partner.
 type detector struct {
 	*env
 	table       *table
@@ -67,7 +69,8 @@ func (dt *detector) updatePartners() {
 	}
 }
 
-// handleStreamUp handles a new stream to or from id. out is true if the local member dialled it.
+// handleStreamUp handles a new stream to or from id. outbound is true if the local member dialled
+// it.
 func (dt *detector) handleStreamUp(id ID, outbound bool) {
 	r := dt.table.remote(id)
 	if r == nil {
@@ -120,8 +123,8 @@ func (dt *detector) handleDialResult(id ID, result DialResult) {
 	}
 }
 
-// reportNoRoute handles a failed dial to a partner that is heard. It ignores failures in the first
-// second of a watch, which may be a single lost packet.
+// reportNoRoute sets the evidence NoRoute after a failed dial to a partner that is heard. It
+// ignores failures in the first second of a watch, which may be a single lost packet.
 func (dt *detector) reportNoRoute(r *row) {
 	if w := r.watch; !w.addrVerified && dt.now-w.startedAt > redialAfter {
 		dt.setEvidence(r, NoRoute)
@@ -161,7 +164,8 @@ func (dt *detector) markHeard(r *row, at time.Duration) {
 	}
 	if r.State == Suspect && dt.now-r.notifiedAt >= notifyEvery {
 		dt.broadcaster.notify(r)
-		// r cannot itself refute that it is unreachable. A partner that has dialled it can.
+		// r cannot test whether its own address can be dialled. The local member has dialled it, so
+		// it sends a vote that lets r end the suspicion.
 		if r.Cause == Unreachable && w.addrVerified && dt.voting.countVotes(r).noRoute == 0 {
 			dt.voting.castVote(r, false)
 		}
@@ -215,7 +219,7 @@ func (dt *detector) readLinks(links []Link) {
 		if l.Outbound && l.EchoWait <= streamBrokenAfter && !dt.confidence.cutOff && !dt.confidence.recentlyStalled() {
 			updateAverage(&w.sendDelayShare, l.EchoWait > echoDelayedAfter)
 		}
-		r.lastSeen = max(r.lastSeen, l.LastHeard) // w.lastHeard may be later: see extendDeadlines
+		r.lastSeen = max(r.lastSeen, l.LastHeard) // not w.lastHeard, which local stalls move forward
 		if l.LastHeard > w.lastHeard {
 			dt.markHeard(r, l.LastHeard)
 		}
@@ -237,7 +241,8 @@ func (dt *detector) accuseSilent() {
 	renewed := 0
 	for _, r := range dt.watches.partners { // partners change at the end of a Step only
 		w := r.watch
-		// A member that has just returned needs a new stream: a redial and two round trips.
+		// A member that has just refuted a suspicion is not accused while its new stream opens,
+		// which takes a redial and two round trips.
 		opening := w.lastHeard == 0 && r.Incarnation > 1 && r.announcedDirectlyAt > w.brokenAt && dt.now-r.announcedDirectlyAt <= 2*silentAfter
 		if dt.now-max(w.lastHeard, w.startedAt) > silentAfter && !opening {
 			dt.setEvidence(r, Silent)
@@ -250,7 +255,8 @@ func (dt *detector) accuseSilent() {
 }
 
 // updateAverage adds a sample to avg, an exponential moving average of the share of bad samples, in
-// 1/1024. Integer rounding stops its decay just below lossyTicks, which is below all thresholds.
+// 1/1024. Because of integer division, avg stops falling once it is below lossyTicks. That is
+// harmless: the thresholds for packet loss are all higher.
 func updateAverage(avg *int, bad bool) {
 	sample := 0
 	if bad {

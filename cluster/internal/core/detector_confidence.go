@@ -22,7 +22,9 @@ const (
 
 // A member that hears few or none of its partners (the ring neighbours with which it exchanges
 // heartbeats) cannot tell which members are alive: they may be gone, or it may be cut off. It then
-// doubts its view, and shows the others as suspect without gossiping that.
+// doubts its view, and shows the others as suspect without gossiping that. If it hears no partner,
+// it is cut off. In a large cluster it first makes a roll call: it asks random members for a sign
+// of life.
 
 // updateConfidence counts the partners that are heard, and decides whether the local member doubts
 // its view or is cut off.
@@ -50,7 +52,7 @@ func (dt *detector) updateConfidence() {
 			}
 		}
 	}
-	// One more member is watched for each partner that does not answer.
+	// An extra partner is chosen for each one that does not answer, so choose the partners again.
 	if counted-heard != dt.confidence.silentPartners {
 		dt.confidence.setSilentPartners(counted - heard)
 		dt.table.markRingChanged()
@@ -130,6 +132,7 @@ func (dt *detector) unconfirmed(r *row) bool {
 	return r.State == Alive && !dt.watches.confirmedAlive(r) && dt.voting.countVotes(r).hearing == 0
 }
 
+// setDoubt records when the doubt began (0 ends it), and updates the states that users see.
 func (dt *detector) setDoubt(since time.Duration) {
 	dt.confidence.setDoubt(since)
 	dt.view.refreshAll()
@@ -164,7 +167,7 @@ func (dt *detector) handleStall(gap time.Duration) {
 	dt.extendDeadlines(gap)
 	for _, r := range dt.table.scheduled {
 		for i, v := range r.votes {
-			if v.evidence.accuses() { // extendDeadlines has moved only the other votes
+			if v.evidence.accuses() { // extendDeadlines skips accusing votes
 				dt.postpone(&r.votes[i].at, gap)
 			}
 		}
@@ -174,10 +177,10 @@ func (dt *detector) handleStall(gap time.Duration) {
 	dt.out.Stalled = gap
 }
 
-// applyLocalHealth slows all timeouts by localHealthMultiplier while the local health budget lasts.
-// The budget is a time, equal to the length of this process's recent stalls: the overload that
-// stalled it may delay other members too. Without this, a cluster that is short of CPU time accuses
-// healthy members, and the resulting votes and dials keep it short of CPU time.
+// applyLocalHealth slows all timeouts by localHealthMultiplier after this process has stalled, for
+// as long as the recent stalls lasted (confidence.localHealthBudget). The overload that stalled
+// this process may delay other members too. Without this, a cluster that is short of CPU time
+// accuses healthy members, and the resulting votes and dials keep it short of CPU time.
 func (dt *detector) applyLocalHealth() {
 	if passed := dt.confidence.spendLocalHealthBudget(); passed > 0 {
 		dt.extendDeadlines(passed - passed/localHealthMultiplier)

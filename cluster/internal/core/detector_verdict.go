@@ -5,7 +5,9 @@ import (
 )
 
 // This file turns votes into verdicts: decisions that a member is suspect or failed. The voters
-// are the member's partners, the ring neighbours that exchange heartbeats with it.
+// are the member's partners, the ring neighbours that exchange heartbeats with it. A vote either
+// accuses the member (it is silent, or dials to it fail) or says that the voter hears its
+// heartbeats. In each function, r is the row of the membership table for the member being judged.
 
 // judge declares r suspect or failed if the votes justify it. Only a partner of r does so: other
 // members do not monitor r, and might decide on a single mistaken vote.
@@ -19,6 +21,8 @@ func (vt *voting) judge(r *row) {
 	if r.State.gone() || r.watch == nil {
 		return
 	}
+	// A refused connection means that the process is gone, unless a firewall refused it. So r has
+	// crashed if most voters were refused, or if after crashWait more were refused than hear r.
 	if t.refused > 0 {
 		if r.refusedAt == 0 {
 			r.refusedAt = vt.now
@@ -85,12 +89,13 @@ func (vt *voting) handleSwim(in SwimStatus) {
 }
 
 // judgeSwim decides on r after SWIM declared it dead, or after it has been suspect for
-// suspectTimeout. It asks the partners, and the verdict stands if at least one accuses r and none
-// hears it. An alive member becomes suspect first, so that every member takes the same path to
-// failed.
+// suspectTimeout. It asks the partners, and confirms the verdict if at least one partner accuses r
+// and none hears it. An alive member becomes suspect first, so that every member takes the same
+// path to failed.
 func (vt *voting) judgeSwim(r *row, t tally) {
 	unheard := t.accusing > 0 && t.hearing == 0 && t.noRoute == 0
-	// A member that has been flapping, or has reported its own fault, gets a longer timeout.
+	// A member that has been flapping, or has reported its own fault, may be partly reachable. It
+	// is declared failed only after dampedSuspectTimeout without a sign of life.
 	stable := r.DampingLevel == 0 && !r.selfReported()
 	mayFail := stable || vt.now-r.lastSeen >= dampedSuspectTimeout
 	switch {
@@ -103,7 +108,8 @@ func (vt *voting) judgeSwim(r *row, t tally) {
 		vt.askPartners(r)
 	case vt.now-r.swimCheckedAt < askWait: // wait for the answers
 	case r.State == Alive && r.watch.evidence.accuses() && vt.now-r.watch.evidenceSince < askWait:
-		// A new local accusation has asked the partners again; wait for those answers.
+		// The local member has just accused r, which asked the partners for new votes. Wait for
+		// them.
 	case unheard && r.State == Alive:
 		vt.declare(r, Suspect, Overdue)
 	case unheard && mayFail:
@@ -118,7 +124,7 @@ func (vt *voting) judgeSwim(r *row, t tally) {
 }
 
 // declare changes the state of r to a worse one and gossips the verdict. While the local member is
-// cut off, it declares only crashes.
+// cut off (hears no partner), the silence of others proves nothing, so it declares only crashes.
 func (vt *voting) declare(r *row, s State, cause Cause) {
 	if vt.confidence.cutOff && cause != Crashed {
 		return
@@ -134,8 +140,9 @@ func (vt *voting) declare(r *row, s State, cause Cause) {
 	vt.broadcaster.announce(r)
 }
 
-// requestConfirmation holds back the verdict rec, which may be outdated, and sends it to r so that
-// r can refute it. With wantsReply it also asks r's partners for their votes.
+// requestConfirmation stores the received verdict rec as pending instead of applying it, because it
+// may be outdated. It sends rec to r so that r can refute it. With requestVotes it also asks r's
+// partners for their votes.
 func (vt *voting) requestConfirmation(r *row, rec *Record, wantsReply bool) {
 	if r.pendingAt > 0 && !rec.supersedes(r.pending) {
 		return
@@ -152,7 +159,8 @@ func (vt *voting) requestConfirmation(r *row, rec *Record, wantsReply bool) {
 	vt.table.schedule(r)
 }
 
-// judgePending applies a held-back verdict after askWait, unless r's partners hear it.
+// judgePending applies the pending verdict on r after askWait. It discards the verdict instead if
+// some partners hear r, and they are at least as many as the accusers.
 func (vt *voting) judgePending(r *row, t tally) {
 	if r.pendingAt == 0 || vt.now-r.pendingAt < askWait {
 		return
@@ -168,8 +176,8 @@ func (vt *voting) judgePending(r *row, t tally) {
 	}
 }
 
-// adopt overwrites r with the newer record rec. A higher incarnation also clears the evidence
-// against r.
+// adopt overwrites r with the newer record rec. If rec has a higher incarnation, r has refuted the
+// accusations, so the evidence against r is cleared too.
 func (vt *voting) adopt(r *row, rec *Record) {
 	raised := rec.Incarnation > r.Incarnation
 	oldAddr := r.Addr

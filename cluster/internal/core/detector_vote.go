@@ -12,7 +12,9 @@ const (
 
 // voting decides whether members are suspect or failed. Each member is monitored by its partners,
 // its neighbours on the ring. They send one another their Evidence as votes, and each partner
-// reaches a verdict from the votes that it has.
+// reaches a verdict (suspect or failed) from the votes that it has. A vote either accuses the
+// member of being down, or says that the voter hears its heartbeats. In each function, r is the row
+// of the membership table for the member being voted on.
 type voting struct {
 	*env
 	table       *table
@@ -46,9 +48,9 @@ func (v *vote) valid(incarnation uint64, now time.Duration) bool {
 type tally struct {
 	voters   int // partners, plus other members that voted
 	accusing int // votes of Silent, NoRoute or Refuses
-	refused  int // votes of Refuses
-	hearing  int // votes of Hears
-	noRoute  int // votes of NoRoute
+	refused  int // votes of Refuses: the member's address refused a connection
+	hearing  int // votes of Hears: the member's heartbeats arrive
+	noRoute  int // votes of NoRoute: its heartbeats arrive, but dials to it fail
 }
 
 func (t *tally) add(e Evidence) {
@@ -110,7 +112,7 @@ func (vt *voting) countVotes(r *row) (t tally) {
 	return t
 }
 
-// castVote sends the local vote on the partner r to r and to its other partners. With wantsReply
+// castVote sends the local vote on the partner r to r and to its other partners. With requestVotes
 // they answer with their own votes.
 func (vt *voting) castVote(r *row, wantsReply bool) {
 	if vt.self.State == Left {
@@ -121,8 +123,9 @@ func (vt *voting) castVote(r *row, wantsReply bool) {
 }
 
 // answer sends the local vote on r to asker. If the local member hears r, it also tells r's other
-// partners from time to time, so that mistaken votes do not decide. It skips that after a stall,
-// because the extra messages would keep an overloaded machine busy.
+// partners from time to time, so that they do not reach a verdict from mistaken accusations alone.
+// It skips that after a stall of this process, because the extra messages would keep an overloaded
+// machine busy.
 func (vt *voting) answer(r *row, asker ID) {
 	evidence := vt.watches.ownVote(r)
 	if evidence == Hears && !vt.confidence.recentlyStalled() && vt.now-r.defendedAt >= crashWait/2 {
@@ -138,7 +141,8 @@ func (vt *voting) answer(r *row, asker ID) {
 	}
 }
 
-// sendVote sends a vote on r to r and to its other partners.
+// sendVote sends a vote on r to r and to its other partners. With requestVotes they answer with
+// their own votes.
 func (vt *voting) sendVote(r *row, evidence Evidence, wantsReply bool) {
 	vt.seq++
 	to := make([]ID, 0, 2*watchWidth+1)
@@ -167,7 +171,7 @@ func (vt *voting) handleVote(v Vote) {
 		}
 		return
 	}
-	// One side has missed that r raised its incarnation, or that r is gone. The correction updates
+	// The sender or the local member has an outdated record of r. Send the local record: it updates
 	// the sender, or makes the sender answer with its newer record.
 	asksAboutGone := v.WantsReply && r.State.gone()
 	if v.Incarnation != r.Incarnation || asksAboutGone {

@@ -7,7 +7,8 @@ import (
 
 const (
 	// watchWidth is how many members are watched on either side of the local member on the ring.
-	// These are its partners. Six partners still have a majority if two of them are dead.
+	// These are its partners: it monitors their heartbeats, and votes on whether they are alive.
+	// Six partners still have a majority if two of them are dead.
 	watchWidth = 3
 
 	// maxSuspectDials is the number of suspects up to which every due redial is made. With more
@@ -19,7 +20,7 @@ const (
 )
 
 // watch is the local member's monitoring state for one partner. Partners exchange heartbeats over
-// a TCP connection, the watch stream.
+// a TCP connection, the watch stream. A partner is heard while its heartbeats arrive.
 type watch struct {
 	isDialer     bool          // the local member dials the stream and keeps it open
 	outboundOpen bool          // the dialled stream was open at the last tick
@@ -95,9 +96,10 @@ func (ws *watchSet) confirmedAlive(r *row) bool {
 	return r.lastSeen > ws.confidence.doubtSince && !silent
 }
 
-// lossy reports whether most links of the local member lose packets, by comparing their median
-// delay shares with limit. Both outgoing and incoming heartbeats must be delayed: if only the
-// dialled streams were slow, the fault might be the neighbours'.
+// lossy reports whether most links of the local member lose packets, which shows as delayed
+// heartbeats. limit is the highest acceptable median share of time with delays, in 1/1024. Both
+// outgoing and incoming heartbeats must be delayed: if only the dialled streams were slow, the
+// fault might be the neighbours'.
 func (ws *watchSet) lossy(limit int) bool {
 	var scratch [2][4 * watchWidth]int
 	sendDelays := scratch[0][:0]
@@ -209,8 +211,8 @@ func (ws *watchSet) shouldDeferRedial(r *row) bool {
 //
 // The usual partners are the next watchWidth members that can vote, plus any members between them
 // that cannot. Members with equal tables agree on the usual partners. One extra partner is added
-// for each that does not respond. In a run of dead members this doubles the number watched in each
-// round, until it reaches live members, which watch the same run from its other end.
+// for each partner that does not respond. If many adjacent members are dead, the number of partners
+// therefore keeps doubling until it includes live members beyond the dead ones.
 func (ws *watchSet) appendToWatch(dst []*row, step int) (all []*row, usualEnd int) {
 	at, found := slices.BinarySearchFunc(ws.table.ring, ws.self, compareRing)
 	if !found {
@@ -306,7 +308,7 @@ func (ws *watchSet) canVote(o *row) bool {
 
 // ownVote returns the local member's vote on r. A stall of this process extends its timeouts, so
 // the evidence may still be Hears although r was last seen long ago. ownVote then abstains, so that
-// it does not contradict the other partners.
+// this outdated evidence does not contradict the other partners.
 func (ws *watchSet) ownVote(r *row) Evidence {
 	w := r.watch
 	if w == nil {

@@ -10,7 +10,8 @@ const (
 )
 
 // heartbeats gossips when each member was last alive. Members piggyback the heartbeats that they
-// know on their acks to SWIM pings.
+// know on their acks to SWIM pings. A heartbeat here is a Beat: a member's uptime counter, and the
+// time since the member reported it.
 type heartbeats struct {
 	*env
 	table      *table

@@ -48,8 +48,7 @@ type (
 	Beats struct{ Beats []Beat }
 	// VoteReceived is another member's vote on whether some member is alive.
 	VoteReceived struct{ Vote Vote }
-	// Gossip contains gossiped membership records. Each is the sender's own record, or reports the
-	// state of another member.
+	// Gossip contains gossiped membership records. A record describes the sender or another member.
 	Gossip struct {
 		From    ID // the sender; 0 marks the records as unreliable, to be confirmed first
 		Records []Record
@@ -66,7 +65,7 @@ type (
 		Version uint64
 		Body    []byte
 		Data    any
-		Patch   []byte // see Core.Patch
+		Patch   []byte // delta from the previous version; nil if there is none
 	}
 	// MetadataVersion announces the newest version number of Peer's metadata.
 	MetadataVersion struct {
@@ -77,7 +76,7 @@ type (
 	SetMetadata struct {
 		Body  []byte
 		Data  any
-		Patch []byte // see Core.Patch
+		Patch []byte // delta from the previous version; nil if there is none
 	}
 	// Leave makes the local member leave the cluster.
 	Leave struct{}
@@ -97,7 +96,7 @@ type Move struct {
 type Link struct {
 	Peer      ID
 	LastHeard time.Duration // when Peer's last byte arrived, 0 if none has
-	// EchoWait is the age of the oldest heartbeat to Peer that has not been echoed.
+	// EchoWait is the age of the oldest heartbeat to Peer that Peer has not acknowledged.
 	EchoWait time.Duration
 	Outbound bool // the local member dialled one of the streams
 }

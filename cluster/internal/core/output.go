@@ -9,7 +9,7 @@ import (
 // until the next Step.
 type Output struct {
 	Changes   []Change
-	Forgotten []RememberedMember // remembered members that are no longer dialled
+	Forgotten []RememberedMember // members of an earlier run that are no longer dialled
 	Sends     []Send
 	Closes    []Close // apply before Dials: a stream may be closed and dialled again
 	Dials     []Dial
@@ -60,7 +60,7 @@ type (
 	// MetadataRequest asks a member for the metadata (tags and services) of Owner.
 	MetadataRequest struct {
 		From, Owner ID
-		MinVersion  uint64 // the lowest metadata version that From lacks; 0 from v0.3.0
+		MinVersion  uint64 // the lowest metadata version that From lacks; v0.3.0 senders leave it 0
 		OverTCP     bool   // answer over TCP, because a datagram may not arrive
 	}
 	// MetadataOf tells the caller to send the metadata of Peer, which Core.Body returns.
@@ -95,9 +95,9 @@ type Close struct {
 type PushPull struct {
 	Peer ID
 	Addr netip.AddrPort
-	// LostName is the name of Peer if this is an attempt to reconnect to a lost member. The caller
-	// then first fetches the table at Addr, and exchanges tables only if Core.IsSameCluster accepts
-	// it.
+	// LostName is the name of Peer if this is an attempt to reconnect to a lost (failed, forgotten
+	// or unreachable) member, and empty otherwise. The caller then first fetches the table at Addr,
+	// and exchanges tables only if Core.IsSameCluster accepts it.
 	LostName string
 }
 

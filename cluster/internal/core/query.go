@@ -10,8 +10,8 @@ import (
 type Info struct {
 	Record
 	ShownState  State         // Alive, Suspect, Failed or Left
-	ShownCause  Cause         // the cause of the state Shown
-	Since       time.Duration // when Shown last changed, on the clock of Step
+	ShownCause  Cause         // the cause of ShownState
+	Since       time.Duration // when ShownState last changed, on the clock of Step
 	Body        []byte        // encoded metadata (tags and services)
 	Data        any           // decoded metadata
 	BodyVersion uint64        // version of Body
@@ -52,7 +52,7 @@ func (c *Core) Table(dst []Record) []Record {
 // Hash returns the hash of the table.
 func (c *Core) Hash() uint64 { return c.table.hash }
 
-// Departed reports whether name is known, and whether all its instances are gone.
+// Departed reports whether name is known, and whether all its instances have failed or left.
 func (c *Core) Departed(name string) (known, gone bool) {
 	gone = true
 	for _, r := range c.table.rowsNamed(name) {
@@ -64,9 +64,10 @@ func (c *Core) Departed(name string) (known, gone bool) {
 	return known || c.reconnector.remembers(name), gone
 }
 
-// NeedsNewID reports whether the local member needs a new ID, by a Move. There are three reasons: a
-// forged record has exhausted its incarnation or metadata numbers, so that it cannot refute
-// anything; a member with another name has the same ID; or it cannot refute that it was replaced.
+// NeedsNewID reports whether the local member needs a new ID, which the caller assigns with the
+// input Move. There are three reasons: a forged record has exhausted its incarnation or metadata
+// numbers, so that it cannot refute anything; a member with another name has the same ID; or
+// another instance claims to have replaced it, and it cannot refute the claim.
 func (c *Core) NeedsNewID() bool {
 	return c.self.Incarnation == maxIncarnation || c.self.bodyVersion == maxMetaVersion || c.selfState.duplicateID
 }
@@ -92,7 +93,7 @@ func (c *Core) Self() ID { return c.self.ID }
 
 // InitialSyncDone reports whether the initial sync is complete: a table has been exchanged with
 // another member, and either the metadata of all alive members has arrived or maxMetadataWait has
-// passed. During newestMetadataWait it also waits for the metadata of suspects, and for newer
+// passed. For the first newestMetadataWait it also waits for the metadata of suspects, and for newer
 // versions.
 func (c *Core) InitialSyncDone() bool {
 	waited := c.now - c.antiEntropy.joinedAt
@@ -135,7 +136,8 @@ func (c *Core) Patch(id ID) []byte {
 }
 
 // MembersToRemember returns the members to remember across a restart: every other member that is
-// shown and not ephemeral, and the members of an earlier run that have not been seen since.
+// shown and not ephemeral (its name may be used again), and the members of an earlier run that have
+// not been seen since.
 func (c *Core) MembersToRemember() []RememberedMember {
 	out := c.reconnector.unseen()
 	for _, r := range c.table.byID {

@@ -11,13 +11,14 @@ const (
 	// reconnectBurst is how many dials may be made at once: enough to find ten members after a
 	// start without seeds.
 	reconnectBurst = 16
-	// shareReconnectsAbove is the number of alive members above which they share one dial rate. One
-	// successful dial suffices, because its result is gossiped; further table exchanges would only
-	// delay the recovery.
+	// shareReconnectsAbove is the number of alive members above which the rate limit on dials
+	// applies to the whole cluster instead of each member. One successful dial suffices, because
+	// its result is gossiped; further table exchanges would only delay the recovery.
 	shareReconnectsAbove = 8
-	// While there are at least minAlivePerMissing alive members for each missing one, the shared
-	// rate grows with the number of failed members, up to a factor of maxReconnectRate. That is
-	// about the rate at which a seed that is down is dialled.
+	// While there are at least minAlivePerMissing alive members for each missing (suspect, failed
+	// or forgotten) one, the cluster-wide rate grows with the number of failed members, up to a
+	// factor of maxReconnectRate. Each failed member is then dialled about as often as a seed that
+	// is down.
 	minAlivePerMissing = 3
 	maxReconnectRate   = 8
 )
@@ -84,6 +85,7 @@ func (rc *reconnector) remember(peers []RememberedMember) {
 	}
 }
 
+// remembers reports whether a member of an earlier run with this name is still to be dialled.
 func (rc *reconnector) remembers(name string) bool {
 	return slices.ContainsFunc(rc.remembered, func(m rememberedTarget) bool { return m.Name == name })
 }
@@ -181,7 +183,7 @@ func (rc *reconnector) addrInUse(addr netip.AddrPort) bool {
 }
 
 // knownAlive reports whether r is the local member, or is alive by a record that can be trusted.
-// No record can be trusted while the local member is cut off.
+// No record can be trusted while the local member is cut off (receives no heartbeats).
 func (rc *reconnector) knownAlive(r *row) bool {
 	if r == rc.self {
 		return true
@@ -231,7 +233,7 @@ func (rc *reconnector) targetAt(rows []*row, at int) (target reconnectTarget, du
 }
 
 // pruneRemembered drops the remembered members that are now in the table, that an operator has
-// forgotten, or that have been absent for longer than ForgetAfter. It adds passed to the absence of
+// forgotten, or that have been absent for longer than ForgetAfter. It adds elapsed to the absence of
 // the others.
 func (rc *reconnector) pruneRemembered(elapsed time.Duration) {
 	rc.remembered = slices.DeleteFunc(rc.remembered, func(m rememberedTarget) bool {
@@ -279,10 +281,10 @@ func (rc *reconnector) unseen() []RememberedMember {
 }
 
 // IsSameCluster reports whether recs, the table received from the address of the member named
-// lostName, belongs to this cluster. Another cluster may have taken over the address. The table is
-// related if it contains an instance that is known here, contains only the lost member, or contains
-// only members that have restarted without their data. One matching name among others proves
-// nothing, because hosts may be named after their address.
+// lostName, belongs to this cluster. Another cluster may have taken over the address. The table
+// belongs to this cluster if it contains an instance that is known here, contains only the lost
+// member, or contains only members that have restarted without their data. One matching name among
+// others proves nothing, because hosts may be named after their address.
 func (c *Core) IsSameCluster(lostName string, recs []Record) bool {
 	onlyLostMember := len(recs) == 1 && recs[0].Name == lostName
 	if onlyLostMember || c.reconnector.knowsAny(recs) {
@@ -292,7 +294,8 @@ func (c *Core) IsSameCluster(lostName string, recs []Record) bool {
 	return settled && !slices.ContainsFunc(recs, func(r Record) bool { return !c.reconnector.mayBeRestart(r) })
 }
 
-// knowsAny reports whether one of recs, or its predecessor, is or was a member of this cluster.
+// knowsAny reports whether one of recs, or the instance that it replaces, is or was a member of
+// this cluster.
 func (rc *reconnector) knowsAny(recs []Record) bool {
 	return slices.ContainsFunc(recs, func(r Record) bool { return rc.knows(r.ID) || rc.knows(r.Prev) })
 }
@@ -312,7 +315,7 @@ func (rc *reconnector) mayBeRestart(rec Record) bool {
 }
 
 // IsForeign reports whether g comes from another cluster. That happens when a member of that
-// cluster used to have the local address. IsForeign gossip must not be passed to Step. The
+// cluster used to have the local address. Foreign gossip must not be passed to Step. The
 // announcement of a joining member is never foreign, because it is sent only to members that were
 // alive a moment ago.
 func (c *Core) IsForeign(g Gossip) bool {

@@ -13,12 +13,12 @@ type ID uint64
 type State uint8
 
 const (
-	Alive     State = iota + 1 // heard from in time
+	Alive     State = iota + 1 // its heartbeats arrive in time
 	Suspect                    // not selected by load balancing, but may come back
 	Failed                     // gone without having left
 	Left                       // left gracefully
 	Forgotten                  // removed by an operator, or because it failed long ago
-	Replaced                   // a later start took its place, for good
+	Replaced                   // permanently replaced by a later instance
 )
 
 // Cause is the reason why an instance is suspect or failed. Within one state the greater cause
@@ -32,12 +32,13 @@ const (
 	Crashed           // its address refuses connections, or another instance answers there
 	Stalled           // its process did not run for a while
 	Lossy             // most of its links lose packets
-	Mute              // it hears others, and they do not hear it
-	Deaf              // it hears no other member
+	Mute              // it receives packets, but its own packets are lost
+	Deaf              // it receives no heartbeats from any member
 )
 
 // Evidence is an observation of a member by one of its partners, the ring neighbours that monitor
-// its heartbeats. Silent and all greater values accuse the member of being down.
+// its heartbeats. Silent and all greater values accuse the member of being down. To hear a member
+// is to receive its heartbeats.
 type Evidence uint8
 
 const (
@@ -45,7 +46,7 @@ const (
 	Hears                      // the partner heard the member within silentAfter
 	Silent                     // the partner did not hear the member within silentAfter
 	NoRoute                    // the partner hears the member but cannot dial its address
-	Refuses                    // the member's address refuses, or another instance answers there
+	Refuses                    // its address refuses connections, or another instance answers there
 )
 
 func (e Evidence) accuses() bool { return e >= Silent }

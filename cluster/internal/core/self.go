@@ -6,7 +6,8 @@ import (
 
 // selfState manages the local member's own record. It refutes suspicions by raising the incarnation
 // (Record.Incarnation), diagnoses local network faults, and damps flapping. During an outage the
-// member is suspect and therefore out of rotation: load balancing does not select it.
+// member is suspect and therefore out of rotation: load balancing does not select it. Damping means
+// that after repeated outages the member must stay healthy for a while before it returns.
 type selfState struct {
 	*env
 	table       *table
@@ -44,7 +45,7 @@ type selfHealth struct {
 	downWindowStart   time.Duration // start of the current massOutageWindow
 	downInWindow      int           // members that left rotation in that window
 	aliveBeforeWindow int           // members that were alive at its start
-	clusterRecovered  bool          // as many have been alive again since returnedAt
+	clusterRecovered  bool          // aliveBeforeWindow was reached again since returnedAt
 	partitionAt       time.Duration // when the last partition was detected, 0 if never
 
 	refutedGoneAt time.Duration // when the member last refuted a record that says it is gone
@@ -91,8 +92,8 @@ func (me *selfState) refute(rec *Record, from ID) {
 	case rec.State >= Left:
 		// Only the local member may say that it has left, so refute the record. Two instances that
 		// each claim to replace the other would refute for ever, so do it at most once per
-		// refuteGoneEvery, unless Prev has just changed. A claim that is skipped here arrives again
-		// with a later table exchange.
+		// refuteGoneEvery, unless refuteReplaced has just named a new predecessor. A claim that is
+		// skipped here arrives again with a later table exchange.
 		newPredecessor := rec.State == Replaced && me.refuteReplaced()
 		if !newPredecessor && me.refutedGoneAt > 0 && me.now-me.refutedGoneAt < refuteGoneEvery {
 			return
@@ -141,8 +142,9 @@ func (me *selfState) refute(rec *Record, from ID) {
 }
 
 // refuteReplaced refutes the claim that another instance has replaced the local member, by naming
-// the claimant as its own predecessor. It reports whether the predecessor changed. The claimant was
-// started with a clock that was ahead, or runs from a copy of the local data directory.
+// the claimant as the local member's predecessor (Record.Prev), which reverses the claim. It
+// reports whether the predecessor changed. The claimant was started with a clock that was ahead, or
+// runs from a copy of the local data directory.
 func (me *selfState) refuteReplaced() bool {
 	self := me.self
 	claimant := self.Prev
@@ -164,8 +166,8 @@ func (me *selfState) refuteReplaced() bool {
 	return true
 }
 
-// raiseIncarnation announces the local member's record with the incarnation after incarnation,
-// which refutes all records up to incarnation.
+// raiseIncarnation sets the local member's incarnation to one more than the given one, and
+// announces its record with state s. That refutes all records up to the given incarnation.
 func (me *selfState) raiseIncarnation(incarnation uint64, s State, cause Cause) {
 	self := me.self
 	me.table.edit(self, func() {
@@ -193,6 +195,6 @@ func (me *selfState) leave() {
 	me.broadcaster.broadcast(me.broadcaster.gossipAbout(s))
 }
 
-// nextIncarnation returns the incarnation after e. It saturates at maxIncarnation, because members
+// nextIncarnation returns the incarnation after n. It saturates at maxIncarnation, because members
 // reject records beyond it.
 func nextIncarnation(n uint64) uint64 { return min(n+1, maxIncarnation) }

@@ -7,9 +7,10 @@ import (
 
 // This file implements flap damping for the local member. During an outage the member is out of
 // rotation: load balancing does not select it. It returns at once from a first outage. After a
-// relapse it must first stay healthy for a time that doubles with each further relapse. Outages
-// that a network partition caused are not penalized. Partners are the ring neighbours that
-// monitor the member.
+// relapse (another outage within relapseWindow) it must first stay healthy for a time that doubles
+// with each further relapse. An outage is penalized if it counts towards that time; outages that a
+// network partition caused do not. Partners are the ring neighbours that monitor the member's
+// heartbeats. They accuse it by voting that it is down.
 
 // dampingRemaining returns how much longer the local member stays out of rotation. It returns 0 if
 // there is no outage.
@@ -41,8 +42,8 @@ func (me *selfState) beginOutage(at time.Duration) {
 	partitioned := me.partitionAt > 0 && (at-me.partitionAt).Abs() <= partitionWindow
 	// If some member can reach both halves of a partition, it relays accusations and refutations
 	// between them, and the accused flap. So an outage soon after a return is penalized even in a
-	// partition. There are two exceptions: the local member is cut off, and so in neither half; or
-	// the cluster had recovered in between, so this is a new partition.
+	// partition. There are two exceptions: the local member is cut off (hears no partner), and so
+	// is in neither half; or the cluster had recovered in between, so this is a new partition.
 	me.returnedTooEarly = me.returnedAt > 0 && at-me.returnedAt < partitionWindow && !me.confidence.cutOff && !me.clusterRecovered
 	// With fewer than two partners it is impossible to tell whose link broke.
 	atFault := me.returnedTooEarly || !partitioned
@@ -57,8 +58,8 @@ func (me *selfState) beginOutage(at time.Duration) {
 }
 
 // markRelapse penalizes an outage that had been treated as a continuation of the previous one. It
-// is called when the fault ended and then recurred within one outage. A host that loses most
-// packets seems healthy for a second now and then.
+// is called when the fault ended and then recurred within one outage. That happens on a host that
+// loses most packets, which seems healthy for a second now and then.
 func (me *selfState) markRelapse() {
 	if !me.penalized && me.requiredHealthy > 0 {
 		me.penalized = true

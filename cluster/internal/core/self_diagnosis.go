@@ -6,18 +6,21 @@ import (
 
 // This file diagnoses network faults of the local member from the heartbeats and votes of its
 // partners, the ring neighbours that monitor it. A member with a fault declares itself suspect,
-// which takes it out of rotation: load balancing does not select it.
+// which takes it out of rotation: load balancing does not select it. The faults are Deaf (no
+// heartbeats arrive, so the member is cut off), Mute (its outbound packets are lost) and Lossy
+// (most of its links lose packets). A partner accuses the member by voting that it is down.
 
 const (
 	// lossyAbove and lossyBelow are thresholds, in 1/1024, on the share of time in which heartbeats
 	// are delayed. The member becomes lossy when the median over its partners exceeds lossyAbove,
-	// and recovers below lossyBelow. Uniform loss of 30 % almost always stays below 0.37, and
-	// one-way loss of 80 % exceeds 0.5 in nine samples of ten. (Measured in the simulator.)
+	// and recovers below lossyBelow. Uniform loss of 30 % almost always stays below a share of
+	// 0.37, and one-way loss of 80 % exceeds 0.5 in nine samples of ten. (Measured in the
+	// simulator.)
 	lossyAbove = 512
 	lossyBelow = 154
 
-	// recvLimitDivisor lowers these thresholds for incoming heartbeats, which count as late only
-	// after BeatEvery plus echoDelayedAfter.
+	// recvLimitDivisor lowers these thresholds for incoming heartbeats. Their delays are noticed
+	// less often, because they count as late only after BeatEvery plus echoDelayedAfter.
 	recvLimitDivisor = 3
 
 	// recoverTicks is how many consecutive healthy ticks end a diagnosed fault.
@@ -28,7 +31,8 @@ const (
 func (me *selfState) handleVote(v Vote) {
 	// When a partition heals, the other side's accusations arrive before its streams are open
 	// again. Such a vote shows that its sender is reachable again, and not that the local member's
-	// packets are lost. So ignore it, and let the sender refute its own suspicion.
+	// packets are lost. So ignore the vote, and tell the sender that it is suspect here, so that it
+	// can refute that.
 	if from := me.table.remote(v.From); from != nil && from.overdue() && v.Evidence == Silent && v.Incarnation == me.self.Incarnation {
 		if me.now-from.notifiedAt >= notifyEvery {
 			me.broadcaster.notify(from)
@@ -118,7 +122,8 @@ func (me *selfState) tick() {
 			}
 		}
 	}
-	// Waiting for massOutageWindow gives a further partition time to be detected.
+	// The cluster has recovered when as many members are alive as before the last mass outage. Wait
+	// for massOutageWindow first, because another partition takes that long to detect.
 	if me.table.numAlive >= me.aliveBeforeWindow && me.now-me.returnedAt >= massOutageWindow {
 		me.clusterRecovered = true
 	}

@@ -20,7 +20,8 @@ const (
 
 // table is the membership table. It has one row for each instance (one run of a member), and keeps
 // the indexes, the counters and the hash consistent with the rows. Members compare hashes to find
-// out whether their tables differ. The ring determines which members monitor one another.
+// out whether their tables differ. The ring orders the alive and suspect members by a hash of their
+// ID, and neighbours on it monitor one another. A Step is the handling of one input by Core.
 type table struct {
 	*env
 
@@ -61,7 +62,7 @@ func (tb *table) nameInUse(name string) bool {
 	return slices.ContainsFunc(tb.rowsNamed(name), func(r *row) bool { return r.State <= Left })
 }
 
-// export returns r's record as it is sent to others.
+// export returns r's record as it is sent to others, with its current Age.
 func (tb *table) export(r *row) Record {
 	rec := r.Record
 	rec.Age = tb.now - r.stateSince
@@ -88,7 +89,7 @@ func (tb *table) expiry(r *row) time.Duration {
 		return r.stateSince + min(ephemeralRetention, tb.cfg.ForgetAfter)
 	case r.State.gone():
 		return r.stateSince + tb.retention(r.State)
-	case ephemeral && r.departed(): // shown as failed by a member that is cut off
+	case ephemeral && r.departed(): // only shown as failed: the local member is isolated
 		return r.shownSince + ephemeralRetention
 	}
 	return never
@@ -145,7 +146,8 @@ func (tb *table) unscheduleIdle() {
 	})
 }
 
-// markDirty queues r for name resolution and a refresh of the view at the end of the Step.
+// markDirty queues r for the end of the Step, which checks it for name conflicts and updates the
+// state that users see.
 func (tb *table) markDirty(r *row) { tb.dirty = append(tb.dirty, r) }
 
 // drainDirty calls resolve for each dirty row that is still in the table, including the rows that

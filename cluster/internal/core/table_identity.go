@@ -21,9 +21,9 @@ type identityResolver struct {
 }
 
 // replaces reports whether r takes the place of o: r names o as its predecessor (Prev), or r is the
-// later start at the same address. An o that is still alive refutes the claim by setting its own
-// Prev to r. Prev holds only one ID, so it also refutes every instance with an ID between o.ID and
-// o.Prev.
+// later start at the same address. If o is still alive, it refutes that claim by setting o.Prev to
+// r.ID. Several instances may make the claim, but Prev holds only one ID. So o.Prev also refutes
+// the claim of every instance with an ID between o.ID and o.Prev.
 func (r *row) replaces(o *row) bool {
 	startedBetween := o.ID < r.ID && r.ID < o.Prev
 	refuted := o.Prev == r.ID || startedBetween
@@ -40,7 +40,7 @@ func (r *row) replaces(o *row) bool {
 func (ir *identityResolver) forget(name string) {
 	for _, m := range ir.reconnector.remembered {
 		if m.Name == name && ir.table.rows[m.ID] == nil {
-			ir.table.insert(Record{ // others accept only records with wire versions that they speak
+			ir.table.insert(Record{ // other members reject a record without wire versions
 				ID: m.ID, Name: m.Name, Addr: m.Addr, Incarnation: 1, State: Failed, Cause: Unreachable,
 				WireMin: ir.self.WireMin, WireMax: ir.self.WireMax,
 			})
@@ -59,8 +59,8 @@ func (ir *identityResolver) forget(name string) {
 }
 
 // sweep drops the instances whose retention has ended, and the oldest ones if more than maxGone are
-// gone. A failed instance first becomes Forgotten, and so is still dialled now and then: it may be
-// on the other side of a partition.
+// gone (failed, left, forgotten or replaced). A failed instance first becomes Forgotten, and so is
+// still dialled now and then: it may be on the other side of a partition.
 func (ir *identityResolver) sweep() {
 	var gone []*row
 	for _, r := range ir.table.byID {
@@ -83,8 +83,9 @@ func (ir *identityResolver) sweep() {
 			})
 		case r.State == Left && r.Ephemeral():
 			// If the record were dropped, members of older releases, which ignore the ephemeral
-			// flag, would gossip it back. So mark it Replaced: all releases hide such an instance,
-			// do not dial it, and drop it after replacedRetention.
+			// flag (the name will not be used again), would gossip it back. So mark it Replaced:
+			// all releases hide such an instance, do not dial it, and drop it after
+			// replacedRetention.
 			ir.table.edit(r, func() { r.State = Replaced })
 		default:
 			ir.drop(r)
@@ -181,7 +182,8 @@ func (ir *identityResolver) replace(old, successor *row) {
 }
 
 // resolveName decides which instance holds a name (the earliest that is alive) and which instances
-// are hidden, and refreshes the shown state of all of them.
+// are hidden from users (those that failed or left, if another has taken over the name), and
+// refreshes the shown state of all of them.
 func (ir *identityResolver) resolveName(name string) {
 	var earliestAlive *row
 	var latestID ID // the latest instance that is neither forgotten nor replaced

@@ -16,8 +16,8 @@ type merger struct {
 }
 
 // handleGossip merges gossiped records. It ignores the local member's own messages, because
-// answering them would loop. They arrive when it writes to an earlier instance that had the same
-// address.
+// answering them would loop. Such a message arrives when the local member sends to an earlier
+// instance (run of a member) that had its address.
 func (mg *merger) handleGossip(in Gossip) {
 	if in.From == mg.self.ID {
 		return
@@ -27,8 +27,9 @@ func (mg *merger) handleGossip(in Gossip) {
 		if r := mg.merge(rec, !mg.needsConfirmation(rec, in.From), in.From); r != nil {
 			mg.voting.requestConfirmation(r, rec, true)
 		}
-		// A member sends its metadata directly to all others, which is faster than the gossip that
-		// carries the version number. If the number arrives first, the metadata was probably lost.
+		// A member sends its metadata (tags and services) directly to all others, which is faster
+		// than the gossip that carries the version number. If the number arrives first, the
+		// metadata was probably lost, so request it at once.
 		if r := mg.table.remote(rec.ID); r != nil && in.From != 0 && in.From != r.ID {
 			mg.meta.fetchFromSender(in.From, r, rec.MetaVersion)
 		}
@@ -47,8 +48,9 @@ func (mg *merger) needsConfirmation(rec *Record, from ID) bool {
 		// partners (ring neighbours) are silent too, which suggests that most members did die.
 		return from == 0 && mg.confidence.silentPartners <= watchWidth
 	}
-	// A silent member would have been suspect before it failed. A sender that has just returned
-	// may have mistaken a rejecting firewall for a crash.
+	// Two verdicts of Failed need confirmation. Unreachable is doubtful because r is alive here,
+	// and a silent member becomes suspect first. A crash is doubtful if r's heartbeats still arrive
+	// and the sender has just rejoined: it may have mistaken a rejecting firewall for a crash.
 	sender := mg.table.rows[from]
 	doubtfulCrash := sender != nil && sender.rejoining(mg.now) && mg.watches.hears(r)
 	doubtful := rec.Cause == Unreachable || doubtfulCrash
@@ -102,9 +104,9 @@ func (mg *merger) handleTable(in Table) {
 	}
 }
 
-// merge merges one record. trusted means that the record was just decided, or comes from the member
-// that it describes. If it is a verdict that must be confirmed first, merge returns the row of the
-// accused member.
+// merge merges one record. trusted means that the record needs no confirmation: it is fresh gossip,
+// or comes from the member that it describes. If it is a verdict that must be confirmed first,
+// merge returns the table row of the accused member, and otherwise nil.
 func (mg *merger) merge(rec *Record, trusted bool, from ID) (unconfirmed *row) {
 	if rec.ID == mg.self.ID {
 		mg.selfState.refute(rec, from)
@@ -155,8 +157,8 @@ func (mg *merger) merge(rec *Record, trusted bool, from ID) (unconfirmed *row) {
 // addUnknown adds a row for an instance that is not in the table yet, unless the table is full.
 func (mg *merger) addUnknown(rec *Record, trusted bool) {
 	if rec.State.gone() {
-		// Skip a record that is about to expire: the local member may have dropped it already, a
-		// little earlier than others.
+		// Skip a record that is about to expire: the local member may have just dropped it, a
+		// little earlier than others, and must not add it again.
 		if retention := mg.table.retention(rec.State); rec.Age >= retention-retention/16 || mg.table.numGone >= maxGone {
 			return
 		}

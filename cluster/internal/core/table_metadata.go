@@ -5,11 +5,12 @@ import (
 	"time"
 )
 
-// A member's metadata (its tags and services) does not fit into a Record. The owner gives each
-// version a number, and its Record carries the newest number. The owner broadcasts each change. A
-// member that learns of a number without receiving the metadata requests it from the member that
-// reported the number, and then alternately from the owner and from random members. This package
-// interprets neither metadata nor patches.
+// A member's metadata (its tags and services) does not fit into a Record. The owner, the member
+// that the metadata describes, gives each version a number, and its Record carries the newest
+// number. The owner broadcasts each change. A member that learns of a number without receiving the
+// metadata requests it from the member that reported the number, and then alternately from the
+// owner and from random members. This package interprets neither metadata nor patches (deltas
+// between two versions). A row stores the encoded metadata as body, and its version as bodyVersion.
 
 // maxMetaVersion bounds metadata version numbers, which an unauthenticated sender may forge.
 const maxMetaVersion = 1 << 40
@@ -105,7 +106,8 @@ func (md *metadataSync) request(member ID, r *row) {
 }
 
 // handleMetadata stores received metadata if it is newer than the local copy. Metadata that is
-// forged in the local member's name is refuted with a higher number.
+// forged in the local member's name is overridden by publishing the real metadata with a higher
+// version number.
 func (md *metadataSync) handleMetadata(in Metadata) {
 	r := md.table.rows[in.Peer]
 	switch {
@@ -143,7 +145,7 @@ func (md *metadataSync) setLocal(in SetMetadata) {
 	md.view.reportUpdate(md.self)
 }
 
-// publish gives the local member's metadata the version number n, and broadcasts it.
+// publish gives the local member's metadata the given version number, and broadcasts it.
 func (md *metadataSync) publish(version uint64) {
 	s := md.self
 	md.table.edit(s, func() { s.Record.MetaVersion = min(version, maxMetaVersion) })

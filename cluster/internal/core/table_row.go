@@ -4,8 +4,8 @@ import (
 	"time"
 )
 
-// row is the local member's knowledge of one instance (one run of a member). All components of
-// Core work on rows. Timestamps are on the clock of Step.
+// row is one row of the membership table: the local member's knowledge of one instance (one run of
+// a member). All components of Core work on rows. Timestamps are on the clock of Step.
 //
 // A member's partners are its neighbours on the ring. They monitor it by heartbeats and vote on
 // whether it is alive. A verdict is their decision that it is suspect or failed.
@@ -46,12 +46,12 @@ type row struct {
 	// Failure detection.
 	watch      *watch        // nil unless the member is a partner of the local member
 	votes      []vote        // other members' votes on this member
-	refusedAt  time.Duration // when the first partner voted Refuses, 0 if none does
-	accusedAt  time.Duration // when the second partner accused the member, 0 if fewer do
+	refusedAt  time.Duration // since when a partner's dials are refused, 0 if none are
+	accusedAt  time.Duration // since when two partners vote that it is down, 0 if fewer do
 	pending    *Record       // an unconfirmed verdict that the member may still refute
 	pendingAt  time.Duration // when pending arrived, 0 if there is none
 	notifiedAt time.Duration // when the member was last sent its own record to refute
-	defendedAt time.Duration // when the local member last voted Hears to all its partners
+	defendedAt time.Duration // when its partners were last told that it is heard here
 
 	retry         backoff       // schedules attempts to reconnect
 	rebroadcastAt time.Duration // when the last change was queued for rebroadcast, 0 if never
@@ -85,7 +85,8 @@ func (r *row) checksum() uint64 {
 // other, and an instance that is still alive refutes it with a higher incarnation.
 
 // departed reports whether r has failed or left, so that an operator may forget it. The shown state
-// counts too: a member that is cut off shows others as failed while their records still say alive.
+// counts too: a member that is cut off from the network shows others as failed while their records
+// still say alive.
 func (r *row) departed() bool {
 	shownAsGone := r.visible && r.shownState.gone()
 	return r.State == Failed || r.State == Left || shownAsGone

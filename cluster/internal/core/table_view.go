@@ -9,7 +9,7 @@ type view struct {
 	confidence *confidence
 	watches    *watchSet
 
-	stats Stats // only Suspicions and Flaps are kept here
+	stats Stats // only the counters Suspicions and Flaps are kept here
 }
 
 // refreshAll refreshes every alive or suspect member.
@@ -40,14 +40,15 @@ func (vw *view) refresh(r *row) {
 			state = Suspect
 			cause = Overdue
 		case state == Alive && r.watch != nil && r.watch.evidence == Refuses && vw.now-r.watch.evidenceSince >= crashWait:
-			// r's address refuses the local member's dials, but other members still hear r. So only
-			// the shown state changes, not the record.
+			// r's address refuses the local member's dials, but others still get its heartbeats. So
+			// only the shown state changes, not the record.
 			state = Suspect
 			cause = Unreachable
 		}
 	}
 	// A member that is cut off shows itself as alive, so that its own load balancing can still
-	// select it. It keeps doing so when all other members have expired from its table.
+	// select it. It keeps doing so when all other members have expired from its table, and only its
+	// cause Deaf (no heartbeats arrive) shows the isolation.
 	lastMember := cause == Deaf && len(vw.table.ring) == 1
 	isolated := vw.confidence.cutOff || lastMember
 	if r == vw.self && state == Suspect && isolated {

@@ -9,7 +9,8 @@ import (
 //
 // A member's partners are its neighbours on the ring, which exchange heartbeats with it over TCP
 // connections (watch streams) and vote on whether it is alive. A verdict is their decision that it
-// is suspect or failed. A member is in rotation while it is alive, so that load balancing may
+// is suspect or failed. A partner accuses a member by voting that it is down, and hears it while
+// its heartbeats arrive. A member is in rotation while it is alive, so that load balancing may
 // select it. memberlist's SWIM failure detector runs as well, more slowly.
 
 // Ticks and heartbeats. A silent member is redialled after redialAfter, accused after silentAfter,
@@ -23,8 +24,8 @@ const (
 	// BeatEvery is the heartbeat interval of a watch stream. Two intervals fit into silentAfter.
 	BeatEvery = 750 * time.Millisecond
 
-	// echoDelayedAfter is the age at which a heartbeat without an echo counts as delayed. It is
-	// longer than TCP's first retransmission timeout.
+	// echoDelayedAfter is the age at which a heartbeat without an echo (the receiver's
+	// acknowledgement) counts as delayed. It is longer than TCP's first retransmission timeout.
 	echoDelayedAfter = 250 * time.Millisecond
 
 	// redialAfter is the silence after which a partner is dialled again: its stream may
@@ -49,20 +50,20 @@ const (
 // Votes and verdicts: how long other members may take to contradict an accusation. The less
 // reliable the accuser, the longer the wait. Every wait ends before the votes expire.
 const (
-	// crashWait is how long partners may take to contradict a refused connection: a few
-	// round trips within one site.
+	// crashWait is how long partners may take to contradict a vote that a member's address refuses
+	// connections: a few round trips within one site.
 	crashWait = 100 * time.Millisecond
 
-	// silenceWait is how long partners may take to contradict silence: one tick, because
-	// they may be about to notice it themselves, and a few round trips.
+	// silenceWait is how long partners may take to contradict a vote that a member is silent: one
+	// tick, because they may be about to notice it themselves, and a few round trips.
 	silenceWait = 300 * time.Millisecond
 
 	// askWait is how long a member and its partners may take to contradict a verdict that came from
 	// SWIM or from a table exchange. It allows three attempts to answer.
 	askWait = time.Second
 
-	// doubtWait is how long partners may take to contradict an accuser that is out of rotation
-	// itself: if it loses four of five packets, one of five answers arrives.
+	// doubtWait replaces silenceWait if the accuser is out of rotation itself, or hears few
+	// partners. Such an accuser may lose four of five packets, so it needs time to ask repeatedly.
 	doubtWait = 2 * time.Second
 
 	// renewEvery is how often a partner repeats an accusation that still holds.
@@ -89,7 +90,7 @@ const (
 
 	// stallWindow is how long after a stall of this process an accusation is attributed to the
 	// stall. It covers the silence until it is noticed, a vote and its answer. It also bounds how
-	// long the local health multiplier stretches timeouts.
+	// long timeouts run slower after a stall.
 	stallWindow = 3 * time.Second
 )
 
@@ -173,7 +174,8 @@ const (
 	maxMetadataWait = 30 * time.Second
 )
 
-// Lost members: how often they are dialled, and how long they are remembered.
+// Lost (failed, forgotten or unreachable) members: how often they are dialled, and how long they
+// are remembered.
 const (
 	// A lost member is dialled again after minReconnectWait, doubling up to maxReconnectWait.
 	minReconnectWait = 250 * time.Millisecond
@@ -188,8 +190,8 @@ const (
 	reconnectEvery = 600 * time.Millisecond
 
 	// joinGrace is how long a new member may take to join its seeds. Until then its table lists no
-	// other members, so it cannot be told which cluster it belongs to. It is the smallest age that
-	// the wire format can carry.
+	// other members, so the table does not show which cluster the member belongs to. It is the
+	// smallest age that the wire format can carry.
 	joinGrace = time.Second
 
 	// verdictLag is how long after a member's exit its state may still change in the local table,
@@ -197,8 +199,9 @@ const (
 	// this long before the state change.
 	verdictLag = 2 * time.Minute
 
-	// ephemeralRetention is how long an ephemeral member is shown after it has failed or left: long
-	// enough to be seen by a person, and by a scrape of the metrics.
+	// ephemeralRetention is how long an ephemeral member (one whose name will not be used again) is
+	// shown after it has failed or left: long enough to be seen by a person, and by a scrape of the
+	// metrics.
 	ephemeralRetention = time.Minute
 
 	// replacedRetention is how long a replaced instance is remembered, so that no late message

@@ -21,13 +21,13 @@ import (
 //	'A' metadata version  owner, version
 //	'W' metadata request  from, owner; optionally lowest version, flags (1; bit 0: reply over TCP)
 //
-// A record is preceded by its length: id, prev, incarnation, state (1), cause (1), level (1), wire
-// versions (2), number, age in seconds, then address, name and version, each preceded by its length
-// (1), and optionally flags (1; bit 0: ephemeral, bit 1: answers calls).
+// A record is preceded by its length: id, prev, incarnation, state (1), cause (1), damping level
+// (1), wire versions (2), metadata version, age in seconds, then address, name and version, each
+// preceded by its length (1), and optionally flags (1; bit 0: ephemeral, bit 1: answers calls).
 //
 // A malformed record invalidates its frame, because the sender's meaning is unknown. A well-formed
-// record that cannot be used is skipped alone, so that one bad record does not keep two tables from
-// converging. The caller checks whether a name is safe to show.
+// record that cannot be used is skipped while the rest of its frame is used, so that one bad record
+// does not keep two tables from converging. The caller checks whether a name is safe to show.
 
 // These are the first bytes of the kinds of frames.
 const (
@@ -235,8 +235,8 @@ func (v Vote) Append(b []byte) []byte {
 	return append(b, byte(v.Evidence), flags)
 }
 
-// ParseVote parses a FrameVote without its first byte. Evidence of a later version is
-// read as Nothing.
+// ParseVote parses a FrameVote without its first byte. An Evidence value that this version does not
+// know is read as NoEvidence.
 func ParseVote(b []byte) (Vote, error) {
 	r := reader{b: b}
 	v := Vote{About: r.id(), From: r.id(), Incarnation: r.uvarint(maxIncarnation), Seq: r.uvarint(1 << 62)}
@@ -295,7 +295,7 @@ func ParseMetadataRequest(b []byte) (MetadataRequest, error) {
 	return w, nil
 }
 
-// MarshalText is String, for logs in JSON.
+// MarshalText returns the result of String, so that JSON logs show the name.
 func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // String returns the name of s that users see.
@@ -317,7 +317,7 @@ func (s State) String() string {
 	return "unknown"
 }
 
-// MarshalText is String, for logs in JSON.
+// MarshalText returns the result of String, so that JSON logs show the name.
 func (c Cause) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
 
 // String returns the name of c that users see.
