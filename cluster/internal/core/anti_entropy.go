@@ -18,16 +18,16 @@ type antiEntropy struct {
 	view       *view
 	beats      *heartbeats
 
-	joined         bool          // at least one table has been exchanged
-	joinedAt       time.Duration // when joined became true
-	requested      ID            // a member to exchange with once nextSyncAt allows, 0 if none
-	differsSince   time.Duration // since when received hashes have differed, 0 if they match
-	interval       time.Duration // current backoff between two exchanges
-	nextSyncAt     time.Duration // when the next exchange may start
-	lastAckAt      time.Duration // when a ping was last answered, or no partner could answer
-	nextFallbackAt time.Duration // when the next fallback exchange is due
-	syncedAtAddr   bool          // a table has been exchanged from the current local address
-	firstSync      backoff       // paces the attempts until syncedAtAddr is true
+	joined                bool          // at least one table has been exchanged
+	joinedAt              time.Duration // when joined became true
+	requestedPeer         ID            // a member to exchange with once nextSyncAt allows, 0 if none
+	differsSince          time.Duration // since when received hashes have differed, 0 if they match
+	interval              time.Duration // current backoff between two exchanges
+	nextSyncAt            time.Duration // when the next exchange may start
+	lastAckAt             time.Duration // when a ping was last answered, or no partner could answer
+	nextFallbackAt        time.Duration // when the next fallback exchange is due
+	syncedFromCurrentAddr bool          // a table has been exchanged from the current local address
+	firstSyncBackoff      backoff       // paces the attempts until syncedFromCurrentAddr is true
 }
 
 // start sets the timers of a new Core.
@@ -39,8 +39,8 @@ func (ae *antiEntropy) start() {
 // resetAfterMove schedules an early exchange after the local member has taken a new ID or address
 // (a Move). SWIM then knows no members yet, so no ack would trigger an exchange.
 func (ae *antiEntropy) resetAfterMove() {
-	ae.syncedAtAddr = false
-	ae.firstSync = backoff{}
+	ae.syncedFromCurrentAddr = false
+	ae.firstSyncBackoff = backoff{}
 }
 
 // resetAckTimer restarts the wait for an ack. It is called while no partner is heard, so that the
@@ -56,14 +56,14 @@ func (ae *antiEntropy) recordSync(from ID) {
 		ae.joined = true
 		ae.joinedAt = ae.now
 	}
-	ae.syncedAtAddr = true
+	ae.syncedFromCurrentAddr = true
 	if r := ae.table.rows[from]; r != nil {
 		r.retry = backoff{}
 	}
 }
 
 // requestSync schedules an exchange of tables with r for the next tick that the backoff allows.
-func (ae *antiEntropy) requestSync(r *row) { ae.requested = r.ID }
+func (ae *antiEntropy) requestSync(r *memberRow) { ae.requestedPeer = r.ID }
 
 // handleAck handles the ack of a ping. The ack carries the last-seen times of members (Beats), and
 // a hash that shows whether the tables differ.
@@ -92,7 +92,7 @@ func (ae *antiEntropy) handleAck(in Ack) {
 
 // compareHash starts an exchange with r once the received hashes have differed from the local one
 // for minSyncInterval.
-func (ae *antiEntropy) compareHash(r *row, hash uint64) {
+func (ae *antiEntropy) compareHash(r *memberRow, hash uint64) {
 	if hash == ae.table.hash {
 		ae.differsSince = 0
 		ae.interval = minSyncInterval
@@ -110,7 +110,7 @@ func (ae *antiEntropy) compareHash(r *row, hash uint64) {
 }
 
 // startSync asks for an exchange of tables with r, and schedules the earliest next one.
-func (ae *antiEntropy) startSync(r *row) {
+func (ae *antiEntropy) startSync(r *memberRow) {
 	ae.nextSyncAt = ae.now + ae.rng.jitter(ae.interval)
 	ae.interval = min(2*ae.interval, max(maxSyncInterval, time.Duration(len(ae.table.byID))*syncIntervalPerMember))
 	ae.out.PushPulls = append(ae.out.PushPulls, PushPull{Peer: r.ID, Addr: r.Addr})
@@ -121,24 +121,24 @@ func (ae *antiEntropy) tick() {
 	if ae.self.State == Left {
 		return
 	}
-	if r := ae.table.remote(ae.requested); r != nil && ae.now >= ae.nextSyncAt {
-		ae.requested = 0
+	if r := ae.table.remote(ae.requestedPeer); r != nil && ae.now >= ae.nextSyncAt {
+		ae.requestedPeer = 0
 		ae.startSync(r)
 	}
 	// Hashes arrive only with acks. There are none while UDP is blocked, or before SWIM knows any
 	// member at the current address.
 	if r := ae.fallbackPartner(); r != nil {
 		ae.nextFallbackAt = ae.now + ae.rng.jitter(fallbackSyncEvery)
-		ae.firstSync.recordAttempt(ae.env, maxReconnectWait)
+		ae.firstSyncBackoff.recordAttempt(ae.env, maxReconnectWait)
 		ae.out.PushPulls = append(ae.out.PushPulls, PushPull{Peer: r.ID, Addr: r.Addr})
 	}
 }
 
 // fallbackPartner returns a partner that needs a fallback exchange, or nil if there is none.
 // Attempts rotate through the partners, because some may be impossible to dial.
-func (ae *antiEntropy) fallbackPartner() *row {
+func (ae *antiEntropy) fallbackPartner() *memberRow {
 	for i := range ae.watches.partners {
-		r := ae.watches.partners[(ae.firstSync.tries+i)%len(ae.watches.partners)]
+		r := ae.watches.partners[(ae.firstSyncBackoff.tries+i)%len(ae.watches.partners)]
 		if ae.needsFallbackSync(r) {
 			return r
 		}
@@ -150,9 +150,9 @@ func (ae *antiEntropy) fallbackPartner() *row {
 // a difference. That is so before the first exchange, and when acks are missing, from all members
 // or from r alone. In the last case r may have marked the local member as unreachable, and only an
 // exchange would reveal that.
-func (ae *antiEntropy) needsFallbackSync(r *row) bool {
+func (ae *antiEntropy) needsFallbackSync(r *memberRow) bool {
 	w := r.watch
-	firstSyncDue := !ae.syncedAtAddr && ae.now >= ae.firstSync.next
+	firstSyncDue := !ae.syncedFromCurrentAddr && ae.now >= ae.firstSyncBackoff.next
 	rounds := time.Duration(len(ae.table.ring)) * ackWaitPerMember
 	unanswered := ae.now-ae.lastAckAt > udpBlockedAfter || ae.now-max(w.lastAckAt, w.startedAt) > udpBlockedAfter+rounds
 	fallbackDue := unanswered && ae.now >= ae.nextFallbackAt

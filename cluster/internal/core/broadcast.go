@@ -41,13 +41,13 @@ type broadcaster struct {
 	confidence *confidence
 	watches    *watchSet
 
-	queue           []*row        // table entries that changed since the last batch
+	queue           []*memberRow  // table entries that changed since the last batch
 	burstRefilledAt time.Duration // when a full rebroadcastBurst is available again
-	neighbours      [2]*row       // the nearest partners that were heard at the last tick
+	neighbours      [2]*memberRow // the nearest partners that were heard at the last tick
 }
 
 // announce gossips a change of r that the local member has made.
-func (bc *broadcaster) announce(r *row) {
+func (bc *broadcaster) announce(r *memberRow) {
 	var to []ID
 	switch {
 	case bc.table.numAlive+len(bc.table.missing) <= maxDirectClusterSize:
@@ -60,7 +60,7 @@ func (bc *broadcaster) announce(r *row) {
 	if r != bc.self && !slices.Contains(to, r.ID) {
 		to = append(to, r.ID)
 	}
-	r.notifiedAt = bc.now
+	r.refutePromptedAt = bc.now
 	bc.sendRows(to, r)
 	bc.rebroadcast(r)
 }
@@ -90,7 +90,7 @@ func (bc *broadcaster) allMembers(includeFailed bool) []ID {
 // rebroadcast queues the record of r for the next batch. Records from the first table after a join
 // are skipped, because the cluster knows them already. Very recent records are still queued: other
 // members may be joining at the same time, and may have missed them.
-func (bc *broadcaster) rebroadcast(r *row) {
+func (bc *broadcaster) rebroadcast(r *memberRow) {
 	if bc.firstTable && r != bc.self && bc.now-r.stateSince > minSyncInterval {
 		return
 	}
@@ -120,10 +120,10 @@ func (bc *broadcaster) flush() {
 	bc.queue = bc.queue[:0]
 }
 
-// replay sends the recent changes to a new ring neighbour, because the batches that carried them
-// may have gone to dead members. A neighbour that has just rejoined gets only alive records,
-// because the other records may accuse members on its side of a partition.
-func (bc *broadcaster) replay() {
+// replayToNewNeighbours sends the recent changes to a new ring neighbour, because the batches that
+// carried them may have gone to dead members. A neighbour that has just rejoined gets only alive
+// records, because the other records may accuse members on its side of a partition.
+func (bc *broadcaster) replayToNewNeighbours() {
 	if bc.self.State == Left {
 		return
 	}
@@ -136,11 +136,11 @@ func (bc *broadcaster) replay() {
 		if o == nil {
 			continue
 		}
-		returned := o.rejoining(bc.now)
-		var recent []*row
+		rejoined := o.rejoining(bc.now)
+		var recent []*memberRow
 		for _, r := range bc.table.byID {
 			changedRecently := r.rebroadcastAt > 0 && bc.now-r.rebroadcastAt <= replayWindow
-			withheld := returned && r.State != Alive
+			withheld := rejoined && r.State != Alive
 			if changedRecently && !withheld {
 				recent = append(recent, r)
 			}
@@ -152,7 +152,7 @@ func (bc *broadcaster) replay() {
 // sendRows sends the records of rows as Gossip. While most of the local member's partners are
 // silent, its suspicions are unreliable: it may belong to a group of hosts that receives no packets
 // from the rest. It then sends them with From set to 0, which makes receivers confirm them first.
-func (bc *broadcaster) sendRows(to []ID, rows ...*row) {
+func (bc *broadcaster) sendRows(to []ID, rows ...*memberRow) {
 	var trusted, doubted []Record
 	for _, r := range rows {
 		if r.overdue() && bc.confidence.inDoubt() {
@@ -170,24 +170,24 @@ func (bc *broadcaster) sendRows(to []ID, rows ...*row) {
 }
 
 // gossipAbout returns a Gossip message with the record of r.
-func (bc *broadcaster) gossipAbout(r *row) Gossip {
+func (bc *broadcaster) gossipAbout(r *memberRow) Gossip {
 	return Gossip{From: bc.self.ID, Records: []Record{bc.table.export(r)}}
 }
 
 // sendCorrection sends the record of r to a member that has an outdated one.
-func (bc *broadcaster) sendCorrection(to ID, r *row) { bc.send([]ID{to}, bc.gossipAbout(r)) }
+func (bc *broadcaster) sendCorrection(to ID, r *memberRow) { bc.send([]ID{to}, bc.gossipAbout(r)) }
 
-// notify sends r the local record of r, so that r can refute a suspicion in it.
-func (bc *broadcaster) notify(r *row) {
-	r.notifiedAt = bc.now
+// promptRefutation sends r the local record of r, so that r can refute a suspicion in it.
+func (bc *broadcaster) promptRefutation(r *memberRow) {
+	r.refutePromptedAt = bc.now
 	bc.sendCorrection(r.ID, r)
 }
 
-// notifyIfFailed tells the sender of a message that it is recorded as failed, if it is, so that it
-// can refute that. It does so at most once per notifyEvery.
-func (bc *broadcaster) notifyIfFailed(sender ID) {
-	if r := bc.table.remote(sender); r != nil && r.State == Failed && bc.now-r.notifiedAt >= notifyEvery {
-		bc.notify(r)
+// promptRefutationIfFailed tells the sender of a message that it is recorded as failed, if it is,
+// so that it can refute that. It does so at most once per refutePromptEvery.
+func (bc *broadcaster) promptRefutationIfFailed(sender ID) {
+	if r := bc.table.remote(sender); r != nil && r.State == Failed && bc.now-r.refutePromptedAt >= refutePromptEvery {
+		bc.promptRefutation(r)
 	}
 }
 

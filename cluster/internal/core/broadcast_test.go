@@ -19,7 +19,7 @@ func (r *fixture) receiveOwnNews(s string, ids ...ID) {
 }
 
 // ringMemberAt returns the member so many places after this peer on the ring, or before it.
-func (r *fixture) ringMemberAt(places int) *row {
+func (r *fixture) ringMemberAt(places int) *memberRow {
 	return r.table.ring[(slices.Index(r.table.ring, r.self)+places+len(r.table.ring))%len(r.table.ring)]
 }
 
@@ -49,7 +49,7 @@ func TestWhoIsToldOfAVerdict(t *testing.T) {
 		r.subject = r.ringMemberAt(2)
 		r.quiet[r.subject.ID] = true
 		r.refuse(r.subject)
-		r.wait(crashWait)
+		r.wait(crashObjectionWait)
 		to := slices.Compact(slices.Sorted(slices.Values(r.newsRecipients(r.subject.ID))))
 		if len(to) != want || !slices.Contains(to, r.subject.ID) {
 			t.Errorf("%d members: tells %d, want %d and the member among them", members, len(to), want)

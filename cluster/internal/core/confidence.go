@@ -12,21 +12,21 @@ import (
 type confidence struct {
 	*env
 
-	cutOff         bool          // no partner is heard
-	cutOffAt       time.Duration // when cutOff became true
-	cutOffLong     bool          // cut off for suspectTimeout: all others are shown as failed
-	silentPartners int           // number of partners that do not answer
-	fewHeardTicks  int           // consecutive ticks in which few partners were heard, at most 2
-	doubtSince     time.Duration // since when the view has been in doubt, 0 if it is not
+	cutOff                  bool          // no partner is heard
+	cutOffAt                time.Duration // when cutOff became true
+	cutOffLong              bool          // cut off for suspectTimeout: all others are shown as failed
+	silentPartners          int           // number of partners that do not answer
+	mostPartnersSilentTicks int           // consecutive ticks with at most a third heard; stops at 2
+	doubtSince              time.Duration // since when the view has been in doubt, 0 if it is not
 
 	// Local health, as in Lifeguard: after a stall of this process, timeouts run slower.
 	stalledAt         time.Duration // when the last stall was reported
 	localHealthBudget time.Duration // how much longer timeouts run slower, at most stallWindow
 	lastTick          time.Duration // time of the last Tick, moved forward by any stalls since
 
-	lastRollCall time.Duration                // when the last roll call was sent
-	rollCalls    int                          // consecutive roll calls with too few answers so far
-	senders      [watchWidth + 1]gossipSender // the latest distinct senders of gossip, newest first
+	lastRollCall  time.Duration                // when the last roll call was sent
+	rollCalls     int                          // consecutive roll calls with too few answers so far
+	gossipSenders [watchWidth + 1]gossipSender // the latest distinct senders of gossip, newest first
 }
 
 // gossipSender records when gossip last arrived from a member.
@@ -37,29 +37,31 @@ type gossipSender struct {
 
 // degraded reports whether the local member may be missing votes: it hears few partners, or is not
 // alive itself.
-func (cf *confidence) degraded() bool { return cf.fewHeardTicks > 0 || cf.self.State != Alive }
+func (cf *confidence) degraded() bool {
+	return cf.mostPartnersSilentTicks > 0 || cf.self.State != Alive
+}
 
 // inDoubt reports whether the local member cannot tell which members are alive.
-func (cf *confidence) inDoubt() bool { return cf.fewHeardTicks > 0 || cf.doubtSince > 0 }
+func (cf *confidence) inDoubt() bool { return cf.mostPartnersSilentTicks > 0 || cf.doubtSince > 0 }
 
 // recordGossipFrom records that gossip from the member id has arrived, by moving id to the front of
-// senders.
+// gossipSenders.
 func (cf *confidence) recordGossipFrom(id ID) {
 	if id == 0 {
 		return
 	}
 	at := 0
-	for at < watchWidth && cf.senders[at].id != id {
+	for at < watchWidth && cf.gossipSenders[at].id != id {
 		at++
 	}
-	copy(cf.senders[1:at+1], cf.senders[:at])
-	cf.senders[0] = gossipSender{id, cf.now}
+	copy(cf.gossipSenders[1:at+1], cf.gossipSenders[:at])
+	cf.gossipSenders[0] = gossipSender{id, cf.now}
 }
 
 // hasRecentGossip reports whether more than watchWidth members (half the usual number of partners)
 // have sent gossip within d. That shows that the network of the local member works.
 func (cf *confidence) hasRecentGossip(d time.Duration) bool {
-	last := cf.senders[watchWidth]
+	last := cf.gossipSenders[watchWidth]
 	return last.id != 0 && cf.now-last.at <= d
 }
 
@@ -88,20 +90,21 @@ func (cf *confidence) spendLocalHealthBudget() time.Duration {
 // extendDeadlines extends by d the timeouts for being cut off and for missing gossip.
 func (cf *confidence) extendDeadlines(d time.Duration) {
 	cf.postpone(&cf.cutOffAt, d)
-	for i := range cf.senders {
-		cf.postpone(&cf.senders[i].at, d)
+	for i := range cf.gossipSenders {
+		cf.postpone(&cf.gossipSenders[i].at, d)
 	}
 }
 
-// recordFewHeard records whether few partners were heard in this tick. It reports whether this is
-// the second such tick in a row, at which the local member starts to doubt its view.
-func (cf *confidence) recordFewHeard(few bool) bool {
+// recordMostPartnersSilent records whether most partners were silent in this tick. It reports
+// whether this is the second such tick in a row, at which the local member starts to doubt its
+// view.
+func (cf *confidence) recordMostPartnersSilent(mostSilent bool) bool {
 	switch {
-	case !few:
-		cf.fewHeardTicks = 0
-	case cf.fewHeardTicks < 2:
-		cf.fewHeardTicks++
-		return cf.fewHeardTicks == 2
+	case !mostSilent:
+		cf.mostPartnersSilentTicks = 0
+	case cf.mostPartnersSilentTicks < 2:
+		cf.mostPartnersSilentTicks++
+		return cf.mostPartnersSilentTicks == 2
 	}
 	return false
 }
@@ -118,7 +121,7 @@ func (cf *confidence) tryStartRollCall(needed bool) bool {
 		cf.rollCalls = 0
 		return false
 	}
-	wait := silenceWait
+	wait := silenceObjectionWait
 	if cf.recentlyStalled() && cf.rollCalls > 0 { // the answers are late, not lost
 		wait = stallWindow
 	}
@@ -146,9 +149,9 @@ func (cf *confidence) setCutOff(cut bool) {
 	}
 }
 
-// checkCutOffLong sets cutOffLong when the local member has been cut off for suspectTimeout. It
+// markCutOffLongIfDue sets cutOffLong when the local member has been cut off for suspectTimeout. It
 // returns true only for the call that sets it.
-func (cf *confidence) checkCutOffLong() bool {
+func (cf *confidence) markCutOffLongIfDue() bool {
 	if !cf.cutOff || cf.cutOffLong || cf.now-cf.cutOffAt < suspectTimeout {
 		return false
 	}

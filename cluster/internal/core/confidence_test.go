@@ -8,7 +8,7 @@ import (
 )
 
 // hearOnly makes all members quiet but these.
-func (r *fixture) hearOnly(heard ...*row) {
+func (r *fixture) hearOnly(heard ...*memberRow) {
 	for _, o := range r.table.byID {
 		r.quiet[o.ID] = !slices.Contains(heard, o)
 	}
@@ -75,7 +75,7 @@ func TestDoubtBeginsAtAThird(t *testing.T) {
 	} {
 		r := newFixture(t, tt.members)
 		r.hearOnly(r.watches.partners[:tt.heard]...)
-		r.wait(silentAfter + 4*TickEvery + maxFailedRollCalls*silenceWait)
+		r.wait(silentAfter + 4*TickEvery + maxFailedRollCalls*silenceObjectionWait)
 		if got := r.confidence.doubtSince > 0; got != tt.want {
 			t.Errorf("%d of %d partners heard: in doubt %v, want %v", tt.heard, len(r.watches.partners), got, tt.want)
 		}
@@ -181,20 +181,20 @@ func TestDoubtEnds(t *testing.T) {
 	}
 }
 
-// A peer that hears few partners decides only when nobody contradicted it for doubtWait,
+// A peer that hears few partners decides only when nobody contradicted it for degradedObjectionWait,
 // even with a majority.
 func TestDoubtWaitsLonger(t *testing.T) {
 	r := newFixture(t, 7)
 	r.hearOnly(r.table.rows[recOf(1).ID], r.table.rows[recOf(2).ID])
 	r.wait(silentAfter + TickEvery)
 	r.votes("ssss..")
-	r.wait(doubtWait - 50*time.Millisecond)
+	r.wait(degradedObjectionWait - 50*time.Millisecond)
 	if r.subject.State != Alive {
-		t.Errorf("%v before doubtWait", r.subject.State)
+		t.Errorf("%v before degradedObjectionWait", r.subject.State)
 	}
 	r.wait(50 * time.Millisecond)
 	if r.subject.State != Suspect {
-		t.Errorf("%v after doubtWait", r.subject.State)
+		t.Errorf("%v after degradedObjectionWait", r.subject.State)
 	}
 }
 
@@ -209,7 +209,7 @@ func TestCutOff(t *testing.T) {
 		t.Fatal("cut off before the silence is over")
 	}
 	r.sends = nil
-	r.wait(silenceWait + 100*time.Millisecond)
+	r.wait(silenceObjectionWait + 100*time.Millisecond)
 	for _, s := range r.sends {
 		if v, ok := s.Msg.(Vote); ok && v.Evidence.accuses() {
 			t.Errorf("accuses %d", v.About)
@@ -287,7 +287,7 @@ func TestCutOffDecidesNothing(t *testing.T) {
 		for i := 1; i < members-1; i++ {
 			r.receiveVote(Vote{From: recOf(i).ID, Evidence: Silent, WantsReply: true})
 		}
-		r.wait(doubtWait)
+		r.wait(degradedObjectionWait)
 		if r.subject.State != Alive || !r.confidence.cutOff {
 			t.Errorf("%d members: cut off %v, the member is %v in the table, want alive", members, r.confidence.cutOff, r.subject.State)
 		}
@@ -382,10 +382,10 @@ func TestDoubtBeginsAgain(t *testing.T) {
 		far := r.ringMemberAt(100).ID
 		r.hearOnly(r.ringMemberAt(1))
 		r.wait(silentAfter + TickEvery)
-		var last []*row
+		var last []*memberRow
 		if recovers {
 			r.quiet = map[ID]bool{r.ringMemberAt(2).ID: true}
-			last = []*row{r.ringMemberAt(1)}
+			last = []*memberRow{r.ringMemberAt(1)}
 		}
 		r.wait(time.Second)
 		r.step(Beats{[]Beat{{Peer: far, Count: 1}}})

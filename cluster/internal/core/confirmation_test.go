@@ -66,7 +66,7 @@ func TestVouching(t *testing.T) {
 		r := newFixture(t, 7)
 		r.apply(parseRec(t, tt.rec))
 		r.confidence.doubtSince = tt.doubt
-		r.confidence.fewHeardTicks = tt.few
+		r.confidence.mostPartnersSilentTicks = tt.few
 		r.out.reset()
 		r.broadcaster.sendRows([]ID{recOf(1).ID}, r.subject)
 		if got := r.out.Sends[0].Msg.(Gossip).From == r.self.ID; got != tt.vouches {
@@ -76,7 +76,7 @@ func TestVouching(t *testing.T) {
 }
 
 // A verdict that does not count at once is put to the member and its partners. The worst
-// one counts after askWait, measured from the first.
+// one counts after verdictConfirmWait, measured from the first.
 func TestPendingVerdict(t *testing.T) {
 	r := newFixture(t, 7)
 	r.setOwnEvidence(NoEvidence)
@@ -91,12 +91,12 @@ func TestPendingVerdict(t *testing.T) {
 	if newsTo(r.sends, r.subject.ID, r.subject.ID) == nil || !r.askedForVotes() {
 		t.Error("the member or its partners were not asked")
 	}
-	r.wait(askWait / 2)
+	r.wait(verdictConfirmWait / 2)
 	table("1 failed crashed")
 	table("1 suspect overdue")
-	r.wait(askWait/2 - 50*time.Millisecond)
+	r.wait(verdictConfirmWait/2 - 50*time.Millisecond)
 	if r.subject.State != Alive {
-		t.Errorf("%v before askWait", r.subject.State)
+		t.Errorf("%v before verdictConfirmWait", r.subject.State)
 	}
 	r.wait(50 * time.Millisecond)
 	if got := formatRec(&r.subject.Record); got != "1 failed crashed" {
@@ -104,7 +104,7 @@ func TestPendingVerdict(t *testing.T) {
 	}
 }
 
-// Each row is a verdict in a table, what happens while it waits, and the record after askWait.
+// Each row is a verdict in a table, what happens while it waits, and the record after verdictConfirmWait.
 func TestPendingVerdictAndOtherNews(t *testing.T) {
 	votes := func(line string) func(*fixture) { return func(r *fixture) { r.votes(line) } }
 	for _, tt := range []struct {
@@ -118,7 +118,7 @@ func TestPendingVerdictAndOtherNews(t *testing.T) {
 		{"its partners decide something worse", "1 suspect overdue", votes(".nnnn."), "1 suspect unreachable"},
 		{"a verdict that was refuted does not come back", "1 failed crashed", func(r *fixture) {
 			r.vote(1, Hears)
-			r.wait(askWait)
+			r.wait(verdictConfirmWait)
 			r.vote(1, Silent)
 		}, "1 alive"},
 	} {
@@ -130,7 +130,7 @@ func TestPendingVerdictAndOtherNews(t *testing.T) {
 		rec.Cause = in.Cause
 		r.step(Table{From: recOf(1).ID, Records: []Record{rec}})
 		tt.then(r)
-		r.wait(askWait)
+		r.wait(verdictConfirmWait)
 		if got := formatRec(&r.subject.Record); got != tt.want {
 			t.Errorf("%s: got %q, want %q", tt.why, got, tt.want)
 		}
@@ -147,7 +147,7 @@ func TestRefusalAfterNews(t *testing.T) {
 		r.quiet[rec.ID] = true
 		r.step(Gossip{From: rec.ID, Records: []Record{rec}})
 		r.step(DialDone{Peer: rec.ID, Result: Refused})
-		r.wait(2 * crashWait)
+		r.wait(2 * crashObjectionWait)
 		if r.table.rows[rec.ID].State != Alive {
 			t.Errorf("%s: got %v, want alive", why, r.table.rows[rec.ID].State)
 		}
@@ -203,8 +203,8 @@ func TestEpochVoidsEvidence(t *testing.T) {
 		r.vote(1, Silent)
 		r.receiveNews(r.subject.ID, "2 alive")
 		r.tickNow()
-		if a := r.subject; r.watches.ownVote(a) != want || len(a.votes) > 0 || a.accusedAt != 0 || a.refusedAt != 0 {
-			t.Errorf("after %v it says %v, want %v; %d votes, accused at %v", said, r.watches.ownVote(a), want, len(a.votes), a.accusedAt)
+		if a := r.subject; r.watches.ownVote(a) != want || len(a.votes) > 0 || a.accusedSince != 0 || a.dialRefusedSince != 0 {
+			t.Errorf("after %v it says %v, want %v; %d votes, accused at %v", said, r.watches.ownVote(a), want, len(a.votes), a.accusedSince)
 		}
 	}
 }
@@ -259,13 +259,13 @@ func TestOutOfRotationWaitsLonger(t *testing.T) {
 	r := newFixture(t, 7)
 	r.leaveRotation()
 	r.votes("ss....")
-	r.wait(doubtWait - 50*time.Millisecond)
+	r.wait(degradedObjectionWait - 50*time.Millisecond)
 	if r.subject.State != Alive {
-		t.Errorf("%v before doubtWait", r.subject.State)
+		t.Errorf("%v before degradedObjectionWait", r.subject.State)
 	}
 	r.wait(50 * time.Millisecond)
 	if r.subject.State != Suspect {
-		t.Errorf("%v after doubtWait", r.subject.State)
+		t.Errorf("%v after degradedObjectionWait", r.subject.State)
 	}
 }
 
@@ -278,7 +278,7 @@ func TestSuspectFailsWithoutSwim(t *testing.T) {
 		r.vote(1, Silent)
 		r.wait(TickEvery)
 	}
-	if took := r.now - began; r.subject.State != Failed || took < suspectTimeout+askWait || took > suspectTimeout+askWait+2*TickEvery {
-		t.Errorf("%v after %v, want failed after %v", r.subject.State, took, suspectTimeout+askWait)
+	if took := r.now - began; r.subject.State != Failed || took < suspectTimeout+verdictConfirmWait || took > suspectTimeout+verdictConfirmWait+2*TickEvery {
+		t.Errorf("%v after %v, want failed after %v", r.subject.State, took, suspectTimeout+verdictConfirmWait)
 	}
 }

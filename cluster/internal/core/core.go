@@ -149,7 +149,7 @@ func (c *Core) connectComponents() {
 
 // onMemberMissing is called when r becomes suspect, failed or forgotten; from is its previous
 // state. It updates the reconnect backoff and the detection of mass outages.
-func (c *Core) onMemberMissing(r *row, from State) {
+func (c *Core) onMemberMissing(r *memberRow, from State) {
 	if r.Cause == Crashed { // no hurry to redial: a restarted process announces itself
 		r.retry.next = c.now + c.rng.jitter(maxReconnectWait)
 	}
@@ -242,12 +242,12 @@ func (c *Core) Step(now time.Duration, in Input) *Output {
 	case Beats:
 		c.beats.handleBeats(in.Beats)
 	case VoteReceived:
-		c.broadcaster.notifyIfFailed(in.Vote.From)
+		c.broadcaster.promptRefutationIfFailed(in.Vote.From)
 		c.voting.handleVote(in.Vote)
 	case Gossip:
 		c.confidence.recordGossipFrom(in.From)
 		c.merger.handleGossip(in)
-		c.broadcaster.notifyIfFailed(in.From)
+		c.broadcaster.promptRefutationIfFailed(in.From)
 	case Table:
 		c.merger.handleTable(in)
 	case Metadata:
@@ -284,7 +284,7 @@ func (c *Core) InitialOutput() *Output { return &c.out }
 func (c *Core) tick(links []Link) {
 	c.detector.applyLocalHealth()
 	c.detector.readLinks(links)
-	c.broadcaster.replay()
+	c.broadcaster.replayToNewNeighbours()
 	c.detector.accuseSilent()
 	c.meta.beginTick()
 	for i := 0; i < len(c.table.scheduled); i++ { // judge may append rows, but removes none
@@ -307,7 +307,7 @@ func (c *Core) tick(links []Link) {
 // NeedsTick reports whether a decision on a member's state, a metadata request or a rebroadcast is
 // pending. While it is true, the caller must send a Tick every TickEvery.
 func (c *Core) NeedsTick() bool {
-	return len(c.broadcaster.queue) > 0 || slices.ContainsFunc(c.table.scheduled, (*row).needsTick)
+	return len(c.broadcaster.queue) > 0 || slices.ContainsFunc(c.table.scheduled, (*memberRow).needsTick)
 }
 
 // Stats returns the current counters and condition.

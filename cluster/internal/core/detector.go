@@ -6,8 +6,9 @@ import (
 )
 
 const (
-	// lossyTicks is the time constant, in ticks (6 s), of the moving averages of heartbeat delay.
-	lossyTicks = 30
+	// delayAverageTicks is the time constant, in ticks (6 s), of the moving averages of heartbeat
+	// delay.
+	delayAverageTicks = 30
 )
 
 // detector is the local failure detector. It monitors the partners, the ring neighbours with which
@@ -36,7 +37,7 @@ func (dt *detector) updatePartners() {
 	if dt.self.State == Left {
 		return
 	}
-	var scratch [4 * watchWidth]*row
+	var scratch [4 * watchWidth]*memberRow
 	clockwise, _ := dt.watches.appendToWatch(scratch[:0], 1)
 	wanted, usualEnd := dt.watches.appendToWatch(clockwise, -1)
 	numClockwise := len(clockwise)
@@ -77,7 +78,7 @@ func (dt *detector) handleStreamUp(id ID, outbound bool) {
 		return
 	}
 	if r.State.gone() { // r is alive after all: send it its record to refute
-		dt.broadcaster.notify(r)
+		dt.broadcaster.promptRefutation(r)
 		return
 	}
 	w := r.watch
@@ -125,7 +126,7 @@ func (dt *detector) handleDialResult(id ID, result DialResult) {
 
 // reportNoRoute sets the evidence NoRoute after a failed dial to a partner that is heard. It
 // ignores failures in the first second of a watch, which may be a single lost packet.
-func (dt *detector) reportNoRoute(r *row) {
+func (dt *detector) reportNoRoute(r *memberRow) {
 	if w := r.watch; !w.addrVerified && dt.now-w.startedAt > redialAfter {
 		dt.setEvidence(r, NoRoute)
 	}
@@ -149,7 +150,7 @@ func (dt *detector) handleStreamBroken(id ID) {
 
 // markHeard records that the partner r was heard at the given time, and withdraws accusations that
 // this disproves.
-func (dt *detector) markHeard(r *row, at time.Duration) {
+func (dt *detector) markHeard(r *memberRow, at time.Duration) {
 	w := r.watch
 	if w == nil || at < max(w.lastHeard, w.startedAt, w.brokenAt) {
 		return
@@ -162,8 +163,8 @@ func (dt *detector) markHeard(r *row, at time.Duration) {
 	if w.evidence != NoRoute || w.addrVerified {
 		dt.setEvidence(r, Hears)
 	}
-	if r.State == Suspect && dt.now-r.notifiedAt >= notifyEvery {
-		dt.broadcaster.notify(r)
+	if r.State == Suspect && dt.now-r.refutePromptedAt >= refutePromptEvery {
+		dt.broadcaster.promptRefutation(r)
 		// r cannot test whether its own address can be dialled. The local member has dialled it, so
 		// it sends a vote that lets r end the suspicion.
 		if r.Cause == Unreachable && w.addrVerified && dt.voting.countVotes(r).noRoute == 0 {
@@ -178,7 +179,7 @@ func (dt *detector) markHeard(r *row, at time.Duration) {
 
 // setEvidence sets the local evidence on r to e. It sends a vote to r's other partners if e accuses
 // r, withdraws an accusation, or answers their votes.
-func (dt *detector) setEvidence(r *row, e Evidence) {
+func (dt *detector) setEvidence(r *memberRow, e Evidence) {
 	w := r.watch
 	if w == nil || w.evidence == e {
 		return
@@ -243,11 +244,11 @@ func (dt *detector) accuseSilent() {
 		w := r.watch
 		// A member that has just refuted a suspicion is not accused while its new stream opens,
 		// which takes a redial and two round trips.
-		opening := w.lastHeard == 0 && r.Incarnation > 1 && r.announcedDirectlyAt > w.brokenAt && dt.now-r.announcedDirectlyAt <= 2*silentAfter
-		if dt.now-max(w.lastHeard, w.startedAt) > silentAfter && !opening {
+		streamOpening := w.lastHeard == 0 && r.Incarnation > 1 && r.announcedDirectlyAt > w.brokenAt && dt.now-r.announcedDirectlyAt <= 2*silentAfter
+		if dt.now-max(w.lastHeard, w.startedAt) > silentAfter && !streamOpening {
 			dt.setEvidence(r, Silent)
 		}
-		if w.evidence.accuses() && !dt.confidence.cutOff && dt.now-w.lastVoteAt > renewEvery && renewed < watchWidth {
+		if w.evidence.accuses() && !dt.confidence.cutOff && dt.now-w.lastVoteAt > renewAccusationEvery && renewed < watchWidth {
 			renewed++
 			dt.voting.renewAccusation(r)
 		}
@@ -255,12 +256,12 @@ func (dt *detector) accuseSilent() {
 }
 
 // updateAverage adds a sample to avg, an exponential moving average of the share of bad samples, in
-// 1/1024. Because of integer division, avg stops falling once it is below lossyTicks. That is
+// 1/1024. Because of integer division, avg stops falling once it is below delayAverageTicks. That is
 // harmless: the thresholds for packet loss are all higher.
 func updateAverage(avg *int, bad bool) {
 	sample := 0
 	if bad {
 		sample = 1024
 	}
-	*avg += (sample - *avg) / lossyTicks
+	*avg += (sample - *avg) / delayAverageTicks
 }

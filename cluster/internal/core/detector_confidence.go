@@ -65,16 +65,16 @@ func (dt *detector) updateConfidence() {
 	if silent == 0 {
 		counted -= opening
 	}
-	// "Few" means at most a third of the counted partners, and at most watchWidth.
-	fewHeard := counted > 2 && 3*heard <= min(counted, 3*watchWidth)
+	// Most partners are silent if at most a third, and at most watchWidth, are heard.
+	mostSilent := counted > 2 && 3*heard <= min(counted, 3*watchWidth)
 	if len(dt.table.ring) > rollCallSize {
-		dt.sendRollCallIfDue(fewHeard)
+		dt.sendRollCallIfDue(mostSilent)
 		// If gossip still arrives, only the local part of the ring is gone.
-		hasGossip := dt.confidence.hasRecentGossip(doubtWait)
+		hasGossip := dt.confidence.hasRecentGossip(degradedObjectionWait)
 		anyHeard = anyHeard || hasGossip
-		fewHeard = fewHeard && !hasGossip && !dt.confidence.awaitsRollCall()
+		mostSilent = mostSilent && !hasGossip && !dt.confidence.awaitsRollCall()
 	}
-	dt.updateDoubt(fewHeard)
+	dt.updateDoubt(mostSilent)
 	// The cut-off state ends in markHeard, or here once all other members are known to be gone.
 	switch {
 	case !anyHeard && silent > 1:
@@ -82,14 +82,14 @@ func (dt *detector) updateConfidence() {
 	case len(dt.watches.partners) == 0:
 		dt.setCutOff(false)
 	}
-	if dt.confidence.checkCutOffLong() {
+	if dt.confidence.markCutOffLongIfDue() {
 		dt.view.refreshAll()
 	}
 }
 
 // sendRollCallIfDue asks random members for a sign of life when few partners are heard or most are
 // late. In a large partition some members have all their partners on the other side.
-func (dt *detector) sendRollCallIfDue(few bool) {
+func (dt *detector) sendRollCallIfDue(mostSilent bool) {
 	timely := 0
 	late := 0
 	for _, r := range dt.watches.partners {
@@ -100,7 +100,7 @@ func (dt *detector) sendRollCallIfDue(few bool) {
 		}
 	}
 	mostLate := timely <= watchWidth && late >= max(2*timely, 1)
-	if !dt.confidence.tryStartRollCall(few || mostLate) {
+	if !dt.confidence.tryStartRollCall(mostSilent || mostLate) {
 		return
 	}
 	for _, id := range dt.watches.appendRandom(nil, rollCallSize) {
@@ -113,11 +113,11 @@ func (dt *detector) sendRollCallIfDue(few bool) {
 // updateDoubt starts or ends the doubt in the local view. A doubt starts when few partners are
 // heard in two consecutive ticks, even if an earlier doubt has not ended. From then on only members
 // with a newer sign of life are shown as alive.
-func (dt *detector) updateDoubt(few bool) {
-	if dt.confidence.recordFewHeard(few) {
+func (dt *detector) updateDoubt(mostSilent bool) {
+	if dt.confidence.recordMostPartnersSilent(mostSilent) {
 		dt.setDoubt(dt.now)
 	}
-	if dt.confidence.fewHeardTicks == 0 && dt.confidence.doubtSince > 0 && !dt.confidence.cutOff && !slices.ContainsFunc(dt.watches.partners, dt.unconfirmed) {
+	if dt.confidence.mostPartnersSilentTicks == 0 && dt.confidence.doubtSince > 0 && !dt.confidence.cutOff && !slices.ContainsFunc(dt.watches.partners, dt.lacksSignOfLife) {
 		dt.setDoubt(0)
 		if r := dt.watches.nearestHeard(1); r != nil { // catch up on gossip that was missed
 			dt.antiEntropy.requestSync(r)
@@ -125,10 +125,10 @@ func (dt *detector) updateDoubt(few bool) {
 	}
 }
 
-// unconfirmed reports whether the partner r is recorded as alive, but has given no sign of life
+// lacksSignOfLife reports whether the partner r is recorded as alive, but has given no sign of life
 // since the doubt began. Another partner's Hears vote counts as a sign of life; otherwise a single
 // broken link would keep the doubt for ever.
-func (dt *detector) unconfirmed(r *row) bool {
+func (dt *detector) lacksSignOfLife(r *memberRow) bool {
 	return r.State == Alive && !dt.watches.confirmedAlive(r) && dt.voting.countVotes(r).hearing == 0
 }
 
@@ -202,9 +202,9 @@ func (dt *detector) extendDeadlines(d time.Duration) {
 				extend(&r.votes[i].at)
 			}
 		}
-		extend(&r.refusedAt)
-		extend(&r.accusedAt)
-		extend(&r.pendingAt)
+		extend(&r.dialRefusedSince)
+		extend(&r.accusedSince)
+		extend(&r.pendingVerdictAt)
 	}
 	dt.confidence.extendDeadlines(d)
 	dt.antiEntropy.extendDeadlines(d)

@@ -224,7 +224,7 @@ func TestRenewedAccusations(t *testing.T) {
 	r.step(Gossip{From: recOf(1).ID, Records: []Record{rec}})
 	r.wait(TickEvery)
 	r.sends = nil
-	r.wait(3 * renewEvery)
+	r.wait(3 * renewAccusationEvery)
 	n := 0
 	for _, s := range r.sends {
 		if v, ok := s.Msg.(Vote); ok && v.About == r.subject.ID {
@@ -232,7 +232,7 @@ func TestRenewedAccusations(t *testing.T) {
 		}
 	}
 	if n < 2 || n > 3 {
-		t.Errorf("%d datagrams in %v, want one in %v", n, 3*renewEvery, renewEvery)
+		t.Errorf("%d datagrams in %v, want one in %v", n, 3*renewAccusationEvery, renewAccusationEvery)
 	}
 }
 
@@ -244,7 +244,7 @@ func TestTellTheSuspect(t *testing.T) {
 	rec.Cause = Overdue
 	r.step(Gossip{From: recOf(1).ID, Records: []Record{rec}})
 	r.sends = nil
-	r.wait(3 * notifyEvery)
+	r.wait(3 * refutePromptEvery)
 	n := 0
 	for _, s := range r.sends {
 		if newsTo([]Send{s}, rec.ID, rec.ID) != nil {
@@ -252,7 +252,7 @@ func TestTellTheSuspect(t *testing.T) {
 		}
 	}
 	if n < 3 || n > 4 {
-		t.Errorf("told %d times in %v, want one in %v", n, 3*notifyEvery, notifyEvery)
+		t.Errorf("told %d times in %v, want one in %v", n, 3*refutePromptEvery, refutePromptEvery)
 	}
 }
 
@@ -261,7 +261,7 @@ func TestTellTheSuspect(t *testing.T) {
 func TestUnreachableForMeAlone(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("rhhhhh")
-	r.wait(crashWait)
+	r.wait(crashObjectionWait)
 	r.wait(TickEvery)
 	in, _ := r.Shown(r.subject.ID)
 	if got := verdict(in.ShownState, in.ShownCause); got != "suspect unreachable" || r.subject.State != Alive {
@@ -356,7 +356,7 @@ func (r *fixture) playPartnerEvents(story string) {
 }
 
 // dialsTo returns the dials to p: s for a stream, p for a probe.
-func (r *fixture) dialsTo(p *row) (dials string) {
+func (r *fixture) dialsTo(p *memberRow) (dials string) {
 	for _, d := range r.dials {
 		if d.Peer == p.ID {
 			dials += map[bool]string{false: "s", true: "p"}[d.Probe]
@@ -484,7 +484,7 @@ func TestWhoGetsARenewal(t *testing.T) {
 		r.setOwnEvidence(tt.says)
 		first := r.sentVotes()[0]
 		r.receiveOwnNews(tt.rec, r.subject.ID)
-		r.wait(renewEvery + TickEvery)
+		r.wait(renewAccusationEvery + TickEvery)
 		got := 0
 		for _, s := range r.sends {
 			if v, ok := s.Msg.(Vote); ok && v.Seq > first.Seq {
@@ -514,7 +514,7 @@ func TestHeartbeatDelaysFailure(t *testing.T) {
 	r.now += dampedSuspectTimeout
 	r.tickNow()
 	r.votes("ss.")
-	r.wait(askWait + TickEvery)
+	r.wait(verdictConfirmWait + TickEvery)
 	if r.subject.State != Suspect {
 		t.Errorf("got %v, want suspect", r.subject.State)
 	}
@@ -548,7 +548,7 @@ func TestWhichDelaysAreLoss(t *testing.T) {
 		{"this peer was cut off, and returns with the first byte", true, 2 * echoDelayedAfter, time.Minute, NoCause},
 	} {
 		r := newFixture(t, 7)
-		for range 2 * lossyTicks {
+		for range 2 * delayAverageTicks {
 			r.now += TickEvery
 			var links []Link
 			for _, p := range r.watches.partners {
@@ -573,9 +573,9 @@ func TestWaitsPauseWhileHeldUp(t *testing.T) {
 		wait time.Duration
 		want string
 	}{
-		{"two accusers", func(r *fixture) { r.votes("ss....") }, silenceWait, "suspect overdue"},
-		{"a refusal", func(r *fixture) { r.votes("r.....") }, crashWait, "failed crashed"},
-		{"hearsay", func(r *fixture) { r.playPartnerEvents("broke"); r.receiveNews(recOf(1).ID, "1 failed unreachable") }, askWait, "failed unreachable"},
+		{"two accusers", func(r *fixture) { r.votes("ss....") }, silenceObjectionWait, "suspect overdue"},
+		{"a refusal", func(r *fixture) { r.votes("r.....") }, crashObjectionWait, "failed crashed"},
+		{"hearsay", func(r *fixture) { r.playPartnerEvents("broke"); r.receiveNews(recOf(1).ID, "1 failed unreachable") }, verdictConfirmWait, "failed unreachable"},
 	} {
 		r := newFixture(t, 7)
 		tt.do(r)

@@ -11,7 +11,7 @@ import (
 
 // judge declares r suspect or failed if the votes justify it. Only a partner of r does so: other
 // members do not monitor r, and might decide on a single mistaken vote.
-func (vt *voting) judge(r *row) {
+func (vt *voting) judge(r *memberRow) {
 	if r == vt.self || r.State.gone() || vt.self.State == Left {
 		return
 	}
@@ -22,37 +22,38 @@ func (vt *voting) judge(r *row) {
 		return
 	}
 	// A refused connection means that the process is gone, unless a firewall refused it. So r has
-	// crashed if most voters were refused, or if after crashWait more were refused than hear r.
-	if t.refused > 0 {
-		if r.refusedAt == 0 {
-			r.refusedAt = vt.now
+	// crashed if most voters were refused, or if after crashObjectionWait more were refused than
+	// hear r.
+	if t.dialsRefused > 0 {
+		if r.dialRefusedSince == 0 {
+			r.dialRefusedSince = vt.now
 		}
-		refusedByMajority := 2*t.refused > t.voters
-		refusalStands := vt.now-r.refusedAt >= crashWait && t.refused > t.hearing+t.noRoute
-		if refusedByMajority || refusalStands {
+		refusedByMajority := 2*t.dialsRefused > t.voters
+		refusalsOutweighHearing := vt.now-r.dialRefusedSince >= crashObjectionWait && t.dialsRefused > t.hearing+t.noRoute
+		if refusedByMajority || refusalsOutweighHearing {
 			vt.declare(r, Failed, Crashed)
 			return
 		}
 	} else {
-		r.refusedAt = 0
+		r.dialRefusedSince = 0
 	}
 	if t.accusing < 2 {
-		r.accusedAt = 0
-	} else if r.accusedAt == 0 {
-		r.accusedAt = vt.now
+		r.accusedSince = 0
+	} else if r.accusedSince == 0 {
+		r.accusedSince = vt.now
 	}
 	// Two accusers suffice if no partner hears r. The local member waits longer if it is suspect
 	// itself or hears few partners, because it may be missing votes.
-	wait := silenceWait
+	wait := silenceObjectionWait
 	if vt.confidence.degraded() {
-		wait = doubtWait
+		wait = degradedObjectionWait
 	}
-	waitElapsed := r.accusedAt > 0 && vt.now-r.accusedAt >= wait
-	unheard := vt.watches.ownVote(r).accuses() && waitElapsed && t.hearing == 0 && vt.selfState.fault == NoCause
-	// A majority needs two accusers where the cluster has them: if r's other neighbours are
+	waitElapsed := r.accusedSince > 0 && vt.now-r.accusedSince >= wait
+	silentToAll := vt.watches.ownVote(r).accuses() && waitElapsed && t.hearing == 0 && vt.selfState.fault == NoCause
+	// A accusedByMajority needs two accusers where the cluster has them: if r's other neighbours are
 	// suspect, a single vote would be a majority.
-	majority := 2*t.accusing > t.voters && t.accusing >= min(2, vt.table.numAlive-1) && vt.confidence.fewHeardTicks == 0
-	shouldSuspect := majority || unheard
+	accusedByMajority := 2*t.accusing > t.voters && t.accusing >= min(2, vt.table.numAlive-1) && vt.confidence.mostPartnersSilentTicks == 0
+	shouldSuspect := accusedByMajority || silentToAll
 	if r.State == Alive && shouldSuspect {
 		cause := Overdue
 		if t.noRoute > 0 {
@@ -69,10 +70,10 @@ func (vt *voting) judge(r *row) {
 
 // askAgainIfUndecided asks the partners of an accused member for their votes in each tick until
 // there is a verdict, because answers may be lost.
-func (vt *voting) askAgainIfUndecided(r *row) {
-	if w := r.watch; w != nil && r.State == Alive && r.accusedAt > 0 && !vt.confidence.cutOff && w.lastVoteAt < vt.now {
+func (vt *voting) askAgainIfUndecided(r *memberRow) {
+	if w := r.watch; w != nil && r.State == Alive && r.accusedSince > 0 && !vt.confidence.cutOff && w.lastVoteAt < vt.now {
 		w.lastVoteAt = vt.now
-		vt.askPartners(r)
+		vt.requestPartnerVotes(r)
 	}
 }
 
@@ -81,7 +82,7 @@ func (vt *voting) handleSwim(in SwimStatus) {
 	if r := vt.table.remote(in.Peer); r != nil && r.swimDead != in.Dead {
 		r.swimDead = in.Dead
 		r.swimCheckedAt = vt.now
-		r.swimAsked = false
+		r.swimVotesRequested = false
 		vt.table.schedule(r)
 		vt.judge(r)
 		vt.view.refresh(r)
@@ -92,8 +93,8 @@ func (vt *voting) handleSwim(in SwimStatus) {
 // suspectTimeout. It asks the partners, and confirms the verdict if at least one partner accuses r
 // and none hears it. An alive member becomes suspect first, so that every member takes the same
 // path to failed.
-func (vt *voting) judgeSwim(r *row, t tally) {
-	unheard := t.accusing > 0 && t.hearing == 0 && t.noRoute == 0
+func (vt *voting) judgeSwim(r *memberRow, t tally) {
+	silentToAll := t.accusing > 0 && t.hearing == 0 && t.noRoute == 0
 	// A member that has been flapping, or has reported its own fault, may be partly reachable. It
 	// is declared failed only after dampedSuspectTimeout without a sign of life.
 	stable := r.DampingLevel == 0 && !r.selfReported()
@@ -102,21 +103,21 @@ func (vt *voting) judgeSwim(r *row, t tally) {
 	case vt.self.State != Alive || vt.confidence.recentlyStalled():
 		// The local member is unhealthy itself, so its SWIM results are unreliable. Other members
 		// must decide.
-	case !r.swimAsked:
-		r.swimAsked = true
+	case !r.swimVotesRequested:
+		r.swimVotesRequested = true
 		r.swimCheckedAt = vt.now
-		vt.askPartners(r)
-	case vt.now-r.swimCheckedAt < askWait: // wait for the answers
-	case r.State == Alive && r.watch.evidence.accuses() && vt.now-r.watch.evidenceSince < askWait:
+		vt.requestPartnerVotes(r)
+	case vt.now-r.swimCheckedAt < verdictConfirmWait: // wait for the answers
+	case r.State == Alive && r.watch.evidence.accuses() && vt.now-r.watch.evidenceSince < verdictConfirmWait:
 		// The local member has just accused r, which asked the partners for new votes. Wait for
 		// them.
-	case unheard && r.State == Alive:
+	case silentToAll && r.State == Alive:
 		vt.declare(r, Suspect, Overdue)
-	case unheard && mayFail:
+	case silentToAll && mayFail:
 		vt.declare(r, Failed, Unreachable)
-	case vt.now-r.swimCheckedAt >= askAgainEvery:
+	case vt.now-r.swimCheckedAt >= voteRequestRetryEvery:
 		r.swimCheckedAt = vt.now
-		vt.askPartners(r)
+		vt.requestPartnerVotes(r)
 		if t.hearing > 0 { // SWIM is wrong; a table exchange corrects it
 			vt.antiEntropy.requestSync(r)
 		}
@@ -125,7 +126,7 @@ func (vt *voting) judgeSwim(r *row, t tally) {
 
 // declare changes the state of r to a worse one and gossips the verdict. While the local member is
 // cut off (hears no partner), the silence of others proves nothing, so it declares only crashes.
-func (vt *voting) declare(r *row, s State, cause Cause) {
+func (vt *voting) declare(r *memberRow, s State, cause Cause) {
 	if vt.confidence.cutOff && cause != Crashed {
 		return
 	}
@@ -143,49 +144,49 @@ func (vt *voting) declare(r *row, s State, cause Cause) {
 // requestConfirmation stores the received verdict rec as pending instead of applying it, because it
 // may be outdated. It sends rec to r so that r can refute it. With requestVotes it also asks r's
 // partners for their votes.
-func (vt *voting) requestConfirmation(r *row, rec *Record, wantsReply bool) {
-	if r.pendingAt > 0 && !rec.supersedes(r.pending) {
+func (vt *voting) requestConfirmation(r *memberRow, rec *Record, requestVotes bool) {
+	if r.pendingVerdictAt > 0 && !rec.supersedes(r.pendingVerdict) {
 		return
 	}
-	if r.pendingAt == 0 {
-		r.pendingAt = vt.now
-		if wantsReply {
-			vt.askPartners(r)
+	if r.pendingVerdictAt == 0 {
+		r.pendingVerdictAt = vt.now
+		if requestVotes {
+			vt.requestPartnerVotes(r)
 		}
 	}
 	pending := *rec
-	r.pending = &pending
+	r.pendingVerdict = &pending
 	vt.broadcaster.send([]ID{r.ID}, Gossip{From: vt.self.ID, Records: []Record{pending}})
 	vt.table.schedule(r)
 }
 
-// judgePending applies the pending verdict on r after askWait. It discards the verdict instead if
-// some partners hear r, and they are at least as many as the accusers.
-func (vt *voting) judgePending(r *row, t tally) {
-	if r.pendingAt == 0 || vt.now-r.pendingAt < askWait {
+// judgePending applies the pending verdict on r after verdictConfirmWait. It discards the verdict
+// instead if some partners hear r, and they are at least as many as the accusers.
+func (vt *voting) judgePending(r *memberRow, t tally) {
+	if r.pendingVerdictAt == 0 || vt.now-r.pendingVerdictAt < verdictConfirmWait {
 		return
 	}
-	p := r.pending
-	r.pending = nil
-	r.pendingAt = 0
+	p := r.pendingVerdict
+	r.pendingVerdict = nil
+	r.pendingVerdictAt = 0
 	if t.hearing > 0 && t.hearing >= t.accusing {
 		return // r is heard, so its refutation or another table exchange will follow
 	}
 	if p.supersedes(&r.Record) {
-		vt.adopt(r, p)
+		vt.adoptRecord(r, p)
 	}
 }
 
-// adopt overwrites r with the newer record rec. If rec has a higher incarnation, r has refuted the
-// accusations, so the evidence against r is cleared too.
-func (vt *voting) adopt(r *row, rec *Record) {
-	raised := rec.Incarnation > r.Incarnation
+// adoptRecord overwrites r with the newer record rec. If rec has a higher incarnation, r has
+// refuted the accusations, so the evidence against r is cleared too.
+func (vt *voting) adoptRecord(r *memberRow, rec *Record) {
+	incarnationRaised := rec.Incarnation > r.Incarnation
 	oldAddr := r.Addr
-	if raised && r.State == Alive && rec.State == Alive {
+	if incarnationRaised && r.State == Alive && rec.State == Alive {
 		vt.selfState.recordMemberDown(vt.now, vt.table.numAlive) // r had an outage and has already recovered
 	}
 	detailsDiffer := r.Version != rec.Version || r.Addr != rec.Addr
-	detailsChanged := raised && detailsDiffer
+	detailsChanged := incarnationRaised && detailsDiffer
 	vt.table.edit(r, func() {
 		if r.State != rec.State {
 			r.stateSince = vt.now - rec.Age
@@ -193,7 +194,7 @@ func (vt *voting) adopt(r *row, rec *Record) {
 		r.Incarnation = rec.Incarnation
 		r.State = rec.State
 		r.Cause = rec.Cause
-		if raised {
+		if incarnationRaised {
 			r.Prev = rec.Prev
 			r.Addr = rec.Addr
 			r.DampingLevel = rec.DampingLevel
@@ -203,8 +204,8 @@ func (vt *voting) adopt(r *row, rec *Record) {
 			r.Ext = rec.Ext
 		}
 	})
-	r.pendingAt = 0
-	if raised {
+	r.pendingVerdictAt = 0
+	if incarnationRaised {
 		r.announcedAt = vt.now
 		vt.clearEvidence(r)
 		vt.table.schedule(r) // SWIM may still consider r dead
@@ -220,13 +221,13 @@ func (vt *voting) adopt(r *row, rec *Record) {
 }
 
 // clearEvidence discards the evidence against r from before it raised its incarnation.
-func (vt *voting) clearEvidence(r *row) {
+func (vt *voting) clearEvidence(r *memberRow) {
 	r.votes = slices.DeleteFunc(r.votes, func(v vote) bool { return v.incarnation < r.Incarnation })
-	r.refusedAt = 0
-	r.accusedAt = 0
-	r.pendingAt = 0
-	r.notifiedAt = 0
-	r.swimAsked = false
+	r.dialRefusedSince = 0
+	r.accusedSince = 0
+	r.pendingVerdictAt = 0
+	r.refutePromptedAt = 0
+	r.swimVotesRequested = false
 	if w := r.watch; w != nil {
 		switch {
 		case w.evidence == NoRoute: // a new incarnation does not make the address reachable

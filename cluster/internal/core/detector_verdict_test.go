@@ -17,7 +17,7 @@ type fixture struct {
 	*Core
 	t       testing.TB
 	now     time.Duration
-	subject *row
+	subject *memberRow
 	quiet   map[ID]bool // members that are not heard
 	seq     uint64
 	sends   []Send
@@ -132,9 +132,9 @@ func TestJudge(t *testing.T) {
 		{"whatever the others say", "sssshh", 0, "suspect overdue"},
 		{"this peer's own voice is one of them", "hssss.", 0, "suspect overdue"},
 		{"half is no majority", "sss...", 0, "alive"},
-		{"half is more than none after the wait", "sss...", silenceWait, "suspect overdue"},
-		{"two are enough after the wait", "ss....", silenceWait, "suspect overdue"},
-		{"not before", "ss....", silenceWait - 50*time.Millisecond, "alive"},
+		{"half is more than none after the wait", "sss...", silenceObjectionWait, "suspect overdue"},
+		{"two are enough after the wait", "ss....", silenceObjectionWait, "suspect overdue"},
+		{"not before", "ss....", silenceObjectionWait - 50*time.Millisecond, "alive"},
 		{"one never is", "s.....", 3 * time.Second, "alive"},
 		{"nor one other", ".s....", 3 * time.Second, "alive"},
 		{"nor two others: this peer must miss it too", ".ss...", time.Second, "alive"},
@@ -145,23 +145,23 @@ func TestJudge(t *testing.T) {
 		{"more hear it", "sshhh.", time.Second, "alive"},
 		{"fewer hear it, and one is enough: half the packets to them may be lost", "ssshh.", time.Second, "alive"},
 
-		{"it is heard, and nobody can dial it", "nn....", silenceWait, "suspect unreachable"},
-		{"one of those who accuse it hears it", "ns....", silenceWait, "suspect unreachable"},
+		{"it is heard, and nobody can dial it", "nn....", silenceObjectionWait, "suspect unreachable"},
+		{"one of those who accuse it hears it", "ns....", silenceObjectionWait, "suspect unreachable"},
 		{"one dials in vain", "n.....", 3 * time.Second, "alive"},
 		{"others get through", "nnhh..", time.Second, "alive"},
 
 		{"its address refuses one", "r.....", 0, "alive"},
-		{"and nobody contradicts in time", "r.....", crashWait, "failed crashed"},
-		{"not before", "r.....", crashWait - 50*time.Millisecond, "alive"},
-		{"it refuses another", ".r....", crashWait, "failed crashed"},
-		{"somebody hears it: a firewall refuses", "rh....", 2 * crashWait, "alive"},
-		{"it refuses more than hear it", "rhr...", crashWait, "failed crashed"},
-		{"somebody hears it and cannot dial it", "rn....", crashWait, "alive"},
+		{"and nobody contradicts in time", "r.....", crashObjectionWait, "failed crashed"},
+		{"not before", "r.....", crashObjectionWait - 50*time.Millisecond, "alive"},
+		{"it refuses another", ".r....", crashObjectionWait, "failed crashed"},
+		{"somebody hears it: a firewall refuses", "rh....", 2 * crashObjectionWait, "alive"},
+		{"it refuses more than hear it", "rhr...", crashObjectionWait, "failed crashed"},
+		{"somebody hears it and cannot dial it", "rn....", crashObjectionWait, "alive"},
 		{"half is no majority", "rrr...", 0, "alive"},
 		{"it refuses a majority", "rrrr..", 0, "failed crashed"},
 		{"whatever the others say", "rrrrhh", 0, "failed crashed"},
 		{"silence beside a refusal is none", "rssh..", 0, "alive"},
-		{"refusals alone count against who hears it", "rsshh.", 2 * crashWait, "alive"},
+		{"refusals alone count against who hears it", "rsshh.", 2 * crashObjectionWait, "alive"},
 	} {
 		t.Run(tt.why+" "+tt.votes, func(t *testing.T) {
 			r := newFixture(t, len(tt.votes)+1)
@@ -300,18 +300,18 @@ func TestJudgeSwim(t *testing.T) {
 		wait       time.Duration
 		want       string
 	}{
-		{"the partners are asked first", ".s....", 0, 0, askWait - 50*time.Millisecond, "alive"},
-		{"and another does not hear it either", ".s....", 0, 0, askWait, "suspect overdue"},
-		{"from there it fails", ".s....", 0, 0, askWait + TickEvery, "failed unreachable"},
-		{"that nobody answers proves nothing", "......", 0, 0, 3 * askAgainEvery, "alive"},
-		{"this peer's own silence is enough: the answers may be blocked", "s.....", 0, 0, askWait + TickEvery, "failed unreachable"},
-		{"it has no other partner", "s", 0, 0, askWait, "failed unreachable"},
-		{"a single partner that says nothing proves nothing", ".", 0, 0, askWait, "alive"},
-		{"somebody hears it and cannot dial it", ".sn...", 0, 0, askWait, "alive"},
-		{"somebody hears it", ".sh...", 0, 0, askWait, "alive"},
-		{"this peer hears it", "hs....", 0, 0, 3 * askAgainEvery, "alive"},
-		{"it was damped, and was heard of late", ".s....", 1, 0, askWait + TickEvery, "suspect overdue"},
-		{"it was damped, and not heard of for long", ".s....", 1, dampedSuspectTimeout, askWait + TickEvery, "failed unreachable"},
+		{"the partners are asked first", ".s....", 0, 0, verdictConfirmWait - 50*time.Millisecond, "alive"},
+		{"and another does not hear it either", ".s....", 0, 0, verdictConfirmWait, "suspect overdue"},
+		{"from there it fails", ".s....", 0, 0, verdictConfirmWait + TickEvery, "failed unreachable"},
+		{"that nobody answers proves nothing", "......", 0, 0, 3 * voteRequestRetryEvery, "alive"},
+		{"this peer's own silence is enough: the answers may be blocked", "s.....", 0, 0, verdictConfirmWait + TickEvery, "failed unreachable"},
+		{"it has no other partner", "s", 0, 0, verdictConfirmWait, "failed unreachable"},
+		{"a single partner that says nothing proves nothing", ".", 0, 0, verdictConfirmWait, "alive"},
+		{"somebody hears it and cannot dial it", ".sn...", 0, 0, verdictConfirmWait, "alive"},
+		{"somebody hears it", ".sh...", 0, 0, verdictConfirmWait, "alive"},
+		{"this peer hears it", "hs....", 0, 0, 3 * voteRequestRetryEvery, "alive"},
+		{"it was damped, and was heard of late", ".s....", 1, 0, verdictConfirmWait + TickEvery, "suspect overdue"},
+		{"it was damped, and not heard of for long", ".s....", 1, dampedSuspectTimeout, verdictConfirmWait + TickEvery, "failed unreachable"},
 	} {
 		t.Run(tt.why, func(t *testing.T) {
 			r := newFixture(t, len(tt.votes)+1)
@@ -358,11 +358,11 @@ func TestAnswer(t *testing.T) {
 	if got := answers(Silent); got != 1 {
 		t.Errorf("%d are answered when one asks again at once, want 1", got)
 	}
-	r.now += crashWait
+	r.now += crashObjectionWait
 	if got := answers(Silent); got != all {
 		t.Errorf("%d are answered a while later, want %d", got, all)
 	}
-	r.now += crashWait
+	r.now += crashObjectionWait
 	r.step(Stall{Gap: time.Second})
 	if got := answers(Silent); got != 1 {
 		t.Errorf("%d are answered by a peer that was held up, want 1", got)
@@ -385,7 +385,7 @@ func TestOnlyPartnersDecide(t *testing.T) {
 	for i := range 3 {
 		r.vote(i+1, Refuses)
 	}
-	r.wait(2 * crashWait)
+	r.wait(2 * crashObjectionWait)
 	if r.subject.State != Alive {
 		t.Errorf("a member that it does not watch is %v, want alive", r.subject.State)
 	}
@@ -399,7 +399,7 @@ func TestRenewals(t *testing.T) {
 	}
 	r.wait(5 * time.Second)
 	all := map[ID]bool{}
-	for end := r.now + 2*renewEvery; r.now < end; {
+	for end := r.now + 2*renewAccusationEvery; r.now < end; {
 		r.sends = nil
 		r.wait(50 * time.Millisecond)
 		n := 0
@@ -493,7 +493,7 @@ func TestVerdictEndsTheDoubt(t *testing.T) {
 
 // The wait for a contradiction starts again after an accusation was taken back.
 func TestWaitStartsAgain(t *testing.T) {
-	for votes, wait := range map[string]time.Duration{".r": crashWait, "ss": silenceWait} {
+	for votes, wait := range map[string]time.Duration{".r": crashObjectionWait, "ss": silenceObjectionWait} {
 		r := newFixture(t, 7)
 		r.votes(votes)
 		r.vote(1, Hears)
@@ -516,7 +516,7 @@ func TestLossyPeerNeedsAMajority(t *testing.T) {
 		r := newFixture(t, 7)
 		r.votes("ss")
 		r.Core.selfState.suspectSelf(Lossy)
-		r.now += doubtWait
+		r.now += degradedObjectionWait
 		for i := 1; i < accusers; i++ {
 			r.vote(i, Silent)
 		}
@@ -537,7 +537,7 @@ func TestLeftPeerDecidesNothing(t *testing.T) {
 }
 
 // SWIM holds a member dead, and one other partner misses it. Each row is what else happens,
-// half of askWait later, and the record when askWait is over.
+// half of verdictConfirmWait later, and the record when verdictConfirmWait is over.
 func TestSwimAndOtherNews(t *testing.T) {
 	for _, tt := range []struct {
 		why  string
@@ -555,23 +555,23 @@ func TestSwimAndOtherNews(t *testing.T) {
 		r := newFixture(t, 7)
 		r.votes(".s....")
 		r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
-		r.wait(askWait / 2)
+		r.wait(verdictConfirmWait / 2)
 		tt.then(r)
-		r.wait(askWait / 2)
+		r.wait(verdictConfirmWait / 2)
 		if got := formatRec(&r.subject.Record); got != tt.want {
 			t.Errorf("%s: got %q, want %q", tt.why, got, tt.want)
 		}
 	}
 }
 
-// While SWIM's verdict is not confirmed, the partners are asked every askAgainEvery. If the member
+// While SWIM's verdict is not confirmed, the partners are asked every voteRequestRetryEvery. If the member
 // is heard, a table exchange with it corrects SWIM.
 func TestUnconfirmedSwimVerdict(t *testing.T) {
 	for says, exchanges := range map[Evidence]int{Hears: 2, NoEvidence: 0} {
 		r := newFixture(t, 7)
 		r.setOwnEvidence(says)
 		r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
-		if got := r.contacted(2*askAgainEvery + TickEvery)[r.subject.ID]; got != exchanges {
+		if got := r.contacted(2*voteRequestRetryEvery + TickEvery)[r.subject.ID]; got != exchanges {
 			t.Errorf("says %v: %d exchanges, want %d", says, got, exchanges)
 		}
 		votes := r.sentVotes()
@@ -601,7 +601,7 @@ func TestOneAccuserBuriesNobody(t *testing.T) {
 	r := newFixture(t, 7)
 	r.wait(suspectTimeout)
 	r.votes(".s....")
-	r.wait(2 * askWait)
+	r.wait(2 * verdictConfirmWait)
 	if r.subject.State != Alive {
 		t.Errorf("got %v, want alive", r.subject.State)
 	}
@@ -637,7 +637,7 @@ func TestOldVerdictOfSwimWaitsForAnswers(t *testing.T) {
 	if says := r.watches.ownVote(r.subject); says != Silent || r.subject.State != Alive {
 		t.Fatalf("this peer says %q, and the member is %v: want it accused and alive", says, r.subject.State)
 	}
-	r.wait(askWait)
+	r.wait(verdictConfirmWait)
 	if r.subject.State == Alive {
 		t.Error("the member is in rotation although nobody hears it")
 	}

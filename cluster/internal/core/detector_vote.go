@@ -46,11 +46,11 @@ func (v *vote) valid(incarnation uint64, now time.Duration) bool {
 
 // tally counts the votes on a member.
 type tally struct {
-	voters   int // partners, plus other members that voted
-	accusing int // votes of Silent, NoRoute or Refuses
-	refused  int // votes of Refuses: the member's address refused a connection
-	hearing  int // votes of Hears: the member's heartbeats arrive
-	noRoute  int // votes of NoRoute: its heartbeats arrive, but dials to it fail
+	voters       int // partners, plus other members that voted
+	accusing     int // votes of Silent, NoRoute or Refuses
+	dialsRefused int // votes of Refuses: the member's address refused a connection
+	hearing      int // votes of Hears: the member's heartbeats arrive
+	noRoute      int // votes of NoRoute: its heartbeats arrive, but dials to it fail
 }
 
 func (t *tally) add(e Evidence) {
@@ -60,7 +60,7 @@ func (t *tally) add(e Evidence) {
 	case e.accuses():
 		t.accusing++
 		if e == Refuses {
-			t.refused++
+			t.dialsRefused++
 		}
 		if e == NoRoute {
 			t.noRoute++
@@ -69,14 +69,14 @@ func (t *tally) add(e Evidence) {
 }
 
 // voteIndex returns the index in r.votes of the vote from id, -1 if there is none.
-func (r *row) voteIndex(id ID) int {
+func (r *memberRow) voteIndex(id ID) int {
 	return slices.IndexFunc(r.votes, func(v vote) bool { return v.from == id })
 }
 
 // renewAccusation repeats the local accusation of r before it expires. If r is silent and already
 // suspect, the vote goes only to r, because r stays suspect for as long as it receives accusations.
 // Its other partners do not need the vote: they are asked again before r is declared failed.
-func (vt *voting) renewAccusation(r *row) {
+func (vt *voting) renewAccusation(r *memberRow) {
 	if r.State == Alive || r.watch.evidence != Silent {
 		vt.castVote(r, true)
 		return
@@ -88,8 +88,8 @@ func (vt *voting) renewAccusation(r *row) {
 
 // countVotes counts the votes on r. A partner whose own address refuses connections is left out: it
 // cannot vote, and waiting for it would only delay the verdict.
-func (vt *voting) countVotes(r *row) (t tally) {
-	var scratch [2 * watchWidth]*row
+func (vt *voting) countVotes(r *memberRow) (t tally) {
+	var scratch [2 * watchWidth]*memberRow
 	partners := vt.watches.voters(scratch[:0], r)
 	for _, p := range partners {
 		t.voters++
@@ -102,7 +102,7 @@ func (vt *voting) countVotes(r *row) (t tally) {
 		}
 	}
 	for _, v := range r.votes { // add the votes of former partners of r
-		if v.valid(r.Incarnation, vt.now) && !slices.ContainsFunc(partners, func(p *row) bool { return p.ID == v.from }) {
+		if v.valid(r.Incarnation, vt.now) && !slices.ContainsFunc(partners, func(p *memberRow) bool { return p.ID == v.from }) {
 			if p := vt.table.rows[v.from]; p != nil && p.State == Alive {
 				t.voters++
 				t.add(v.evidence)
@@ -114,24 +114,24 @@ func (vt *voting) countVotes(r *row) (t tally) {
 
 // castVote sends the local vote on the partner r to r and to its other partners. With requestVotes
 // they answer with their own votes.
-func (vt *voting) castVote(r *row, wantsReply bool) {
+func (vt *voting) castVote(r *memberRow, requestVotes bool) {
 	if vt.self.State == Left {
 		return
 	}
 	r.watch.lastVoteAt = vt.now
-	vt.sendVote(r, r.watch.evidence, wantsReply)
+	vt.sendVote(r, r.watch.evidence, requestVotes)
 }
 
-// answer sends the local vote on r to asker. If the local member hears r, it also tells r's other
-// partners from time to time, so that they do not reach a verdict from mistaken accusations alone.
-// It skips that after a stall of this process, because the extra messages would keep an overloaded
-// machine busy.
-func (vt *voting) answer(r *row, asker ID) {
+// answerVoteRequest sends the local vote on r to asker. If the local member hears r, it also tells
+// r's other partners from time to time, so that they do not reach a verdict from mistaken
+// accusations alone. It skips that after a stall of this process, because the extra messages would
+// keep an overloaded machine busy.
+func (vt *voting) answerVoteRequest(r *memberRow, asker ID) {
 	evidence := vt.watches.ownVote(r)
-	if evidence == Hears && !vt.confidence.recentlyStalled() && vt.now-r.defendedAt >= crashWait/2 {
-		r.defendedAt = vt.now
+	if evidence == Hears && !vt.confidence.recentlyStalled() && vt.now-r.hearsVoteSentAt >= crashObjectionWait/2 {
+		r.hearsVoteSentAt = vt.now
 		vt.sendVote(r, evidence, false)
-		if slices.ContainsFunc(vt.watches.voteRecipients(nil, r), func(p *row) bool { return p.ID == asker }) {
+		if slices.ContainsFunc(vt.watches.voteRecipients(nil, r), func(p *memberRow) bool { return p.ID == asker }) {
 			return
 		}
 	}
@@ -143,7 +143,7 @@ func (vt *voting) answer(r *row, asker ID) {
 
 // sendVote sends a vote on r to r and to its other partners. With requestVotes they answer with
 // their own votes.
-func (vt *voting) sendVote(r *row, evidence Evidence, wantsReply bool) {
+func (vt *voting) sendVote(r *memberRow, evidence Evidence, requestVotes bool) {
 	vt.seq++
 	to := make([]ID, 0, 2*watchWidth+1)
 	for _, p := range vt.watches.voteRecipients(nil, r) {
@@ -152,7 +152,7 @@ func (vt *voting) sendVote(r *row, evidence Evidence, wantsReply bool) {
 		}
 	}
 	to = append(to, r.ID)
-	vt.broadcaster.send(to, Vote{About: r.ID, From: vt.self.ID, Incarnation: r.Incarnation, Seq: vt.seq, Evidence: evidence, WantsReply: wantsReply})
+	vt.broadcaster.send(to, Vote{About: r.ID, From: vt.self.ID, Incarnation: r.Incarnation, Seq: vt.seq, Evidence: evidence, WantsReply: requestVotes})
 }
 
 // handleVote handles the vote of another member.
@@ -188,13 +188,13 @@ func (vt *voting) handleVote(v Vote) {
 		vt.watches.dial(r) // check the reported refusal at first hand
 	}
 	if v.WantsReply {
-		vt.answer(r, v.From)
+		vt.answerVoteRequest(r, v.From)
 	}
 	vt.judge(r)
 }
 
 // storeVote keeps the newest vote of each member on r, and at most maxVotes of them.
-func (vt *voting) storeVote(r *row, v Vote) {
+func (vt *voting) storeVote(r *memberRow, v Vote) {
 	i := r.voteIndex(v.From)
 	switch {
 	case i < 0 && len(r.votes) < maxVotes:
@@ -213,5 +213,5 @@ func (vt *voting) storeVote(r *row, v Vote) {
 	vt.table.schedule(r)
 }
 
-// askPartners asks the partners of r whether they hear it.
-func (vt *voting) askPartners(r *row) { vt.sendVote(r, vt.watches.ownVote(r), true) }
+// requestPartnerVotes asks the partners of r whether they hear it.
+func (vt *voting) requestPartnerVotes(r *memberRow) { vt.sendVote(r, vt.watches.ownVote(r), true) }

@@ -15,8 +15,8 @@ const (
 	// suspects, redials are sampled. It was chosen in the simulator.
 	maxSuspectDials = 4
 
-	// walkLimit is the most ring positions that a search for partners visits in one direction.
-	walkLimit = 64
+	// maxRingWalk is the most ring positions that a search for partners visits in one direction.
+	maxRingWalk = 64
 )
 
 // watch is the local member's monitoring state for one partner. Partners exchange heartbeats over
@@ -48,23 +48,23 @@ type watchSet struct {
 	table      *table
 	confidence *confidence
 
-	partners   []*row
+	partners   []*memberRow
 	nextRedial int // index in partners of the next one to redial
 }
 
 // ringAt returns the member that is offset positions from index at, wrapping around the ring.
 // offset may be negative.
-func ringAt(ring []*row, at, offset int) *row {
+func ringAt(ring []*memberRow, at, offset int) *memberRow {
 	n := len(ring)
 	return ring[((at+offset)%n+n)%n]
 }
 
 // nearestHeard returns the nearest partner that is heard, or nil if there is none. step is the
 // direction on the ring: 1 or -1.
-func (ws *watchSet) nearestHeard(step int) *row {
+func (ws *watchSet) nearestHeard(step int) *memberRow {
 	ring := ws.table.ring
 	at, _ := slices.BinarySearchFunc(ring, ws.self, compareRing)
-	for i := 1; i < len(ring) && i <= walkLimit; i++ {
+	for i := 1; i < len(ring) && i <= maxRingWalk; i++ {
 		if o := ringAt(ring, at, i*step); ws.hears(o) {
 			return o
 		}
@@ -88,7 +88,7 @@ func (ws *watchSet) appendRandom(to []ID, n int) []ID {
 // confirmedAlive reports whether the local member is sure that r is alive: either it hears enough
 // partners to trust its table, or it has had a sign of life from r since it lost that trust
 // (confidence.doubtSince).
-func (ws *watchSet) confirmedAlive(r *row) bool {
+func (ws *watchSet) confirmedAlive(r *memberRow) bool {
 	if ws.confidence.doubtSince == 0 || ws.hears(r) {
 		return true
 	}
@@ -124,32 +124,32 @@ func (ws *watchSet) countHeard() (n int) {
 }
 
 // startWatch makes r a partner.
-func (ws *watchSet) startWatch(r *row) {
+func (ws *watchSet) startWatch(r *memberRow) {
 	r.watch = &watch{startedAt: ws.now}
 	ws.partners = append(ws.partners, r)
 }
 
 // unwatch stops watching r, and closes its streams.
-func (ws *watchSet) unwatch(r *row) {
+func (ws *watchSet) unwatch(r *memberRow) {
 	ws.partners = deleteRow(ws.partners, r)
 	r.watch = nil
 	// Only a partner of r keeps these times up to date.
-	r.refusedAt = 0
-	r.accusedAt = 0
+	r.dialRefusedSince = 0
+	r.accusedSince = 0
 	ws.closeStreams(r, false)
 	ws.table.markDirty(r)
 }
 
 // closeStreams closes the streams of r, or only the outbound one, and cancels any dial to r that
 // this Step has requested.
-func (ws *watchSet) closeStreams(r *row, onlyOut bool) {
+func (ws *watchSet) closeStreams(r *memberRow, onlyOutbound bool) {
 	ws.out.Dials = slices.DeleteFunc(ws.out.Dials, func(d Dial) bool { return d.Peer == r.ID })
-	ws.out.Closes = append(ws.out.Closes, Close{Peer: r.ID, OnlyOutbound: onlyOut})
+	ws.out.Closes = append(ws.out.Closes, Close{Peer: r.ID, OnlyOutbound: onlyOutbound})
 }
 
 // dial requests a stream to r. If opening the stream is r's job, it requests only a probe: a
 // connection that checks that r answers, and is then closed.
-func (ws *watchSet) dial(r *row) {
+func (ws *watchSet) dial(r *memberRow) {
 	w := r.watch
 	w.dialing = true
 	w.lastDialAt = ws.now
@@ -157,7 +157,7 @@ func (ws *watchSet) dial(r *row) {
 }
 
 // hears reports whether r is a partner that was heard within silentAfter.
-func (ws *watchSet) hears(r *row) bool {
+func (ws *watchSet) hears(r *memberRow) bool {
 	w := r.watch
 	return w != nil && w.lastHeard > 0 && ws.now-w.lastHeard <= silentAfter
 }
@@ -201,7 +201,7 @@ func (w *watch) dialDue(now time.Duration) bool {
 // suspects. Many suspects indicate a partition, and one successful dial detects that it has healed.
 // So all of them together are dialled only as often as maxSuspectDials suspects would be. A suspect
 // that recovers on its own is not missed, because it dials its partners itself.
-func (ws *watchSet) shouldDeferRedial(r *row) bool {
+func (ws *watchSet) shouldDeferRedial(r *memberRow) bool {
 	suspects := uint64(len(ws.table.ring) - ws.table.numAlive)
 	return suspects > maxSuspectDials && r.overdue() && !ws.hears(r) && !ws.confidence.cutOff && ws.rng.next()%suspects >= maxSuspectDials
 }
@@ -213,7 +213,7 @@ func (ws *watchSet) shouldDeferRedial(r *row) bool {
 // that cannot. Members with equal tables agree on the usual partners. One extra partner is added
 // for each partner that does not respond. If many adjacent members are dead, the number of partners
 // therefore keeps doubling until it includes live members beyond the dead ones.
-func (ws *watchSet) appendToWatch(dst []*row, step int) (all []*row, usualEnd int) {
+func (ws *watchSet) appendToWatch(dst []*memberRow, step int) (all []*memberRow, usualEnd int) {
 	at, found := slices.BinarySearchFunc(ws.table.ring, ws.self, compareRing)
 	if !found {
 		return dst, len(dst)
@@ -221,7 +221,7 @@ func (ws *watchSet) appendToWatch(dst []*row, step int) (all []*row, usualEnd in
 	n := len(ws.table.ring)
 	responsive := 0
 	silent := 0
-	for i := 1; i < n && i <= walkLimit && responsive < max(watchWidth, silent); i++ {
+	for i := 1; i < n && i <= maxRingWalk && responsive < max(watchWidth, silent); i++ {
 		o := ringAt(ws.table.ring, at, i*step)
 		dst = append(dst, o)
 		if ws.canVote(o) {
@@ -243,14 +243,14 @@ func (ws *watchSet) appendToWatch(dst []*row, step int) (all []*row, usualEnd in
 
 // responsive reports whether o may be alive: it is heard, is not watched, or its watch is too new
 // to have had an answer.
-func (ws *watchSet) responsive(o *row) bool {
+func (ws *watchSet) responsive(o *memberRow) bool {
 	w := o.watch
 	return w == nil || ws.hears(o) || ws.now-max(w.lastHeard, w.startedAt) <= silentAfter-redialAfter
 }
 
 // voters appends to dst the members whose votes on r are awaited, without duplicates. These are the
 // members within watchWidth ring positions of r that can vote.
-func (ws *watchSet) voters(dst []*row, r *row) []*row {
+func (ws *watchSet) voters(dst []*memberRow, r *memberRow) []*memberRow {
 	at, found := slices.BinarySearchFunc(ws.table.ring, r, compareRing)
 	if !found {
 		return dst
@@ -258,7 +258,7 @@ func (ws *watchSet) voters(dst []*row, r *row) []*row {
 	n := len(ws.table.ring)
 	first := len(dst)
 	for i := 1; i <= watchWidth && i < n; i++ {
-		for _, o := range []*row{ringAt(ws.table.ring, at, i), ringAt(ws.table.ring, at, -i)} {
+		for _, o := range []*memberRow{ringAt(ws.table.ring, at, i), ringAt(ws.table.ring, at, -i)} {
 			isVoter := o == ws.self || ws.canVote(o)
 			if isVoter && !slices.Contains(dst[first:], o) {
 				dst = append(dst, o)
@@ -271,7 +271,7 @@ func (ws *watchSet) voters(dst []*row, r *row) []*row {
 // voteRecipients appends to dst the recipients of votes on r, without duplicates: the next
 // watchWidth members on either side of r that can vote, and one more for each of them that does not
 // respond to the local member.
-func (ws *watchSet) voteRecipients(dst []*row, r *row) []*row {
+func (ws *watchSet) voteRecipients(dst []*memberRow, r *memberRow) []*memberRow {
 	at, found := slices.BinarySearchFunc(ws.table.ring, r, compareRing)
 	if !found {
 		return dst
@@ -281,7 +281,7 @@ func (ws *watchSet) voteRecipients(dst []*row, r *row) []*row {
 	for _, step := range []int{1, -1} {
 		voters := 0
 		numResponsive := 0
-		for i := 1; i < n && i <= walkLimit && numResponsive < watchWidth; i++ {
+		for i := 1; i < n && i <= maxRingWalk && numResponsive < watchWidth; i++ {
 			o := ringAt(ws.table.ring, at, i*step)
 			if o != ws.self && !ws.canVote(o) {
 				continue
@@ -302,14 +302,14 @@ func (ws *watchSet) voteRecipients(dst []*row, r *row) []*row {
 
 // canVote reports whether o may vote on its neighbours: it is alive, and its address does not
 // refuse the local member's dials.
-func (ws *watchSet) canVote(o *row) bool {
+func (ws *watchSet) canVote(o *memberRow) bool {
 	return o.State == Alive && (o.watch == nil || o.watch.evidence != Refuses)
 }
 
 // ownVote returns the local member's vote on r. A stall of this process extends its timeouts, so
 // the evidence may still be Hears although r was last seen long ago. ownVote then abstains, so that
 // this outdated evidence does not contradict the other partners.
-func (ws *watchSet) ownVote(r *row) Evidence {
+func (ws *watchSet) ownVote(r *memberRow) Evidence {
 	w := r.watch
 	if w == nil {
 		return NoEvidence

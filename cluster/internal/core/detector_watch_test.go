@@ -7,7 +7,7 @@ import (
 )
 
 // refuse ends the streams of p, and lets its address refuse the next dial.
-func (r *fixture) refuse(p *row) {
+func (r *fixture) refuse(p *memberRow) {
 	r.step(StreamBroken{Peer: p.ID})
 	r.step(DialDone{Peer: p.ID, Result: Refused})
 }
@@ -120,19 +120,19 @@ func TestUsualPartnerTakesOverTheDial(t *testing.T) {
 	}
 }
 
-// Among very many suspects a peer neither watches nor asks members beyond walkLimit.
+// Among very many suspects a peer neither watches nor asks members beyond maxRingWalk.
 func TestReachIsBounded(t *testing.T) {
 	r := newFixture(t, 200)
-	for i := 1; i <= walkLimit+watchWidth; i++ {
+	for i := 1; i <= maxRingWalk+watchWidth; i++ {
 		r.receiveOwnNews("1 suspect deaf", r.ringMemberAt(i).ID, r.ringMemberAt(-i).ID)
 	}
 	r.receiveOwnNews("1 left", r.ringMemberAt(100).ID)
 	for side, want := range map[int]string{1: "d.", -1: "w."} {
-		if got := r.watching(side, walkLimit+1)[walkLimit-1:]; got != want {
+		if got := r.watching(side, maxRingWalk+1)[maxRingWalk-1:]; got != want {
 			t.Errorf("at the limit on side %d: got %s, want %s", side, got, want)
 		}
 	}
-	if asked := r.watches.voteRecipients(nil, r.ringMemberAt(1)); !slices.Equal(asked, []*row{r.self}) {
+	if asked := r.watches.voteRecipients(nil, r.ringMemberAt(1)); !slices.Equal(asked, []*memberRow{r.self}) {
 		t.Errorf("%d members decide on the next one, want this peer alone", len(asked))
 	}
 }
@@ -165,8 +165,8 @@ func TestWhoIsToldOfAnAccusation(t *testing.T) {
 
 // Two of six partners are a majority if three others are suspect or refuse.
 func TestPartnersWithoutAVoteAreNotWaitedFor(t *testing.T) {
-	for why, disable := range map[string]func(*fixture, *row){
-		"suspect": func(r *fixture, p *row) { r.receiveOwnNews("1 suspect lossy", p.ID) },
+	for why, disable := range map[string]func(*fixture, *memberRow){
+		"suspect": func(r *fixture, p *memberRow) { r.receiveOwnNews("1 suspect lossy", p.ID) },
 		"refuses": (*fixture).refuse,
 	} {
 		r := newFixture(t, 7)

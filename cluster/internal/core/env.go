@@ -15,7 +15,7 @@ type env struct {
 	cfg       Config
 	startedAt time.Duration // when New was called
 	now       time.Duration // the time of the current Step
-	self      *row          // the local member's table entry
+	self      *memberRow    // the local member's table entry
 	// firstTable is true while the current input is the first membership table received. Its
 	// records are new to the local member only, so most need no rebroadcast.
 	firstTable bool

@@ -182,7 +182,7 @@ func (w *modelCluster) crash(i int) {
 }
 
 // injectMistake lets core i act on member j by f, as if it had reason to.
-func (w *modelCluster) injectMistake(i, j int, f func(c *Core, r *row)) {
+func (w *modelCluster) injectMistake(i, j int, f func(c *Core, r *memberRow)) {
 	w.do(i, func(c *Core) *Output {
 		c.now = w.now
 		c.out.reset()
@@ -230,10 +230,10 @@ func (w *modelCluster) actions(f func(what func() string, next *modelCluster) bo
 	_ = try(say("tick"), w.left.ticks, func(b *budget) *uint8 { return &b.ticks }, (*modelCluster).tick) &&
 		try(say("0 crashes"), w.left.crashes, func(b *budget) *uint8 { return &b.crashes }, func(n *modelCluster) { n.crash(0) }) &&
 		try(say("1 does not hear 2"), w.left.accusations, func(b *budget) *uint8 { return &b.accusations }, func(n *modelCluster) {
-			n.injectMistake(1, 2, func(c *Core, r *row) { c.detector.setEvidence(r, Silent) })
+			n.injectMistake(1, 2, func(c *Core, r *memberRow) { c.detector.setEvidence(r, Silent) })
 		}) &&
 		try(say("1 takes 2 out"), w.left.verdicts, func(b *budget) *uint8 { return &b.verdicts }, func(n *modelCluster) {
-			n.injectMistake(1, 2, func(c *Core, r *row) { c.voting.declare(r, Failed, Crashed) })
+			n.injectMistake(1, 2, func(c *Core, r *memberRow) { c.voting.declare(r, Failed, Crashed) })
 		})
 }
 
@@ -293,7 +293,7 @@ func (w *modelCluster) converge() error {
 		if err := drain(); err != nil {
 			return err
 		}
-		for range int(askWait/TickEvery) + 1 {
+		for range int(verdictConfirmWait/TickEvery) + 1 {
 			w.tick()
 			if err := drain(); err != nil {
 				return err
@@ -493,11 +493,11 @@ func (k *walker) hash(w *modelCluster) uint64 {
 		votes(o.votes)
 		for _, r := range c.table.byID {
 			rec(&r.Record)
-			flag(r.scheduled, r.visible, r.swimDead, r.hidden, r.conflict, r.shadowed, r.pendingAt > 0, r.watch != nil)
+			flag(r.scheduled, r.visible, r.swimDead, r.hidden, r.conflict, r.shadowed, r.pendingVerdictAt > 0, r.watch != nil)
 			num(uint64(r.shownState), uint64(r.shownCause))
-			when(r.stateSince, r.refusedAt, r.accusedAt, r.pendingAt, r.notifiedAt, r.defendedAt)
-			if r.pendingAt > 0 {
-				rec(r.pending)
+			when(r.stateSince, r.dialRefusedSince, r.accusedSince, r.pendingVerdictAt, r.refutePromptedAt, r.hearsVoteSentAt)
+			if r.pendingVerdictAt > 0 {
+				rec(r.pendingVerdict)
 			}
 			votes(r.votes)
 			if m := r.watch; m != nil {
@@ -551,18 +551,18 @@ func (c *Core) clone() *Core {
 	n := *c
 	n.connectComponents()
 	n.out = Output{}
-	rows := make([]row, len(c.table.byID))
-	n.table.byID = make([]*row, len(c.table.byID))
-	n.table.rows = make(map[ID]*row, len(c.table.byID))
-	to := func(r *row) *row {
+	rows := make([]memberRow, len(c.table.byID))
+	n.table.byID = make([]*memberRow, len(c.table.byID))
+	n.table.rows = make(map[ID]*memberRow, len(c.table.byID))
+	to := func(r *memberRow) *memberRow {
 		if r == nil {
 			return nil
 		}
 		at, _ := slices.BinarySearchFunc(c.table.byID, r.ID, compareID)
 		return &rows[at]
 	}
-	all := func(rs []*row) []*row {
-		out := make([]*row, 0, len(rs)+1)
+	all := func(rs []*memberRow) []*memberRow {
+		out := make([]*memberRow, 0, len(rs)+1)
 		for _, r := range rs {
 			out = append(out, to(r))
 		}
@@ -592,7 +592,7 @@ func (c *Core) clone() *Core {
 	n.table.successors = cloneMap(c.table.successors, all)
 	n.selfState.votes = slices.Clone(c.selfState.votes)
 	n.broadcaster.queue = all(c.broadcaster.queue)
-	n.broadcaster.neighbours = [2]*row{to(c.broadcaster.neighbours[0]), to(c.broadcaster.neighbours[1])}
+	n.broadcaster.neighbours = [2]*memberRow{to(c.broadcaster.neighbours[0]), to(c.broadcaster.neighbours[1])}
 	n.reconnector.remembered = slices.Clone(c.reconnector.remembered)
 	return &n
 }

@@ -97,7 +97,7 @@ func (c *Core) Self() ID { return c.self.ID }
 // versions.
 func (c *Core) InitialSyncDone() bool {
 	waited := c.now - c.antiEntropy.joinedAt
-	missing := func(r *row) bool {
+	missing := func(r *memberRow) bool {
 		essential := r.State == Alive && r.bodyVersion == 0
 		worthWaiting := !r.State.gone() && waited <= newestMetadataWait
 		wanted := essential || worthWaiting
@@ -155,4 +155,4 @@ func (c *Core) MembersToRemember() []RememberedMember {
 
 // IsUsableAddr reports whether addr can be the address of another host. It is used to validate
 // addresses from untrusted senders.
-func IsUsableAddr(addr netip.AddrPort) bool { return usable(addr) }
+func IsUsableAddr(addr netip.AddrPort) bool { return isUnicastAddr(addr) }

@@ -326,7 +326,7 @@ func (c *Core) check() string {
 		return fmt.Sprintf("the counts are wrong: live %d %d, gone %d %d, ring %d %d", live, ring, gone, c.table.numGone, ring, len(c.table.ring))
 	case len(c.selfState.votes) > maxVotes || len(c.broadcaster.queue) > len(c.table.byID):
 		return "a queue is too long"
-	case len(c.watches.partners) > 4*walkLimit:
+	case len(c.watches.partners) > 4*maxRingWalk:
 		return "too many partners"
 	case c.self.State >= Failed && c.self.State != Left:
 		return "this peer holds itself " + c.self.State.String()
@@ -357,7 +357,7 @@ func (s *scenario) differences() string {
 	return b.String()
 }
 
-func (c *Core) hasAddr(r *row) bool {
+func (c *Core) hasAddr(r *memberRow) bool {
 	for o := c.table.byAddr[r.Addr]; o != nil; o = o.nextByAddr {
 		if o == r {
 			return true

@@ -32,11 +32,11 @@ type reconnector struct {
 	confidence  *confidence
 	antiEntropy *antiEntropy
 
-	remembered   []rememberedTarget // members of an earlier run that have not been seen since
-	lastTick     time.Duration      // when tick last ran
-	nextDialAt   time.Duration      // when the next dial is due; in the past during a burst
-	nextIndex    int                // round-robin position among the targets, modulo their number
-	pickedLatest bool               // the last dial went to the most recently seen target
+	remembered     []rememberedTarget // members of an earlier run that have not been seen since
+	lastTick       time.Duration      // when tick last ran
+	nextDialAt     time.Duration      // when the next dial is due; in the past during a burst
+	nextIndex      int                // round-robin position among the targets, modulo their number
+	pickedLastSeen bool               // the last dial went to the most recently seen target
 }
 
 // rememberedTarget is a member of an earlier run that has not been seen since.
@@ -113,9 +113,9 @@ func (rc *reconnector) tick() {
 	rc.pruneRemembered(elapsed)
 	pause := func() time.Duration { return reconnectEvery }
 	maxPause := reconnectEvery
-	shared := rc.table.numAlive > shareReconnectsAbove && !rc.confidence.cutOff
+	clusterWideLimit := rc.table.numAlive > shareReconnectsAbove && !rc.confidence.cutOff
 	rate := 1
-	if shared {
+	if clusterWideLimit {
 		// All alive members together make rate dials per reconnectEvery. Each pauses for a random
 		// time of up to twice its mean interval.
 		rate = rc.clusterDialRate()
@@ -129,11 +129,11 @@ func (rc *reconnector) tick() {
 		rc.nextDialAt = oldest + pause() // unused dials expire, or all members would dial at once
 	}
 	for ; rc.nextDialAt <= rc.now; rc.nextDialAt += pause() {
-		if shared && len(rc.table.missing)+len(rc.remembered) > 1 {
+		if clusterWideLimit && len(rc.table.missing)+len(rc.remembered) > 1 {
 			// Each member dials rarely, so it picks a random position. With a common order all
 			// members would dial the same target for minutes.
 			draw := rc.rng.next()
-			rc.pickedLatest = draw%2 == 0 || rate > 1 // if true, nextTarget goes round robin
+			rc.pickedLastSeen = draw%2 == 0 || rate > 1 // if true, nextTarget goes round robin
 			rc.nextIndex = int(draw >> 34)
 		}
 		target, ok := rc.nextTarget()
@@ -162,7 +162,7 @@ func (rc *reconnector) clusterDialRate() (n int) {
 }
 
 // isLost reports whether r should be dialled to reconnect.
-func (rc *reconnector) isLost(r *row) bool {
+func (rc *reconnector) isLost(r *memberRow) bool {
 	switch {
 	case r.State == Left || r.State == Replaced:
 		return false
@@ -184,7 +184,7 @@ func (rc *reconnector) addrInUse(addr netip.AddrPort) bool {
 
 // knownAlive reports whether r is the local member, or is alive by a record that can be trusted.
 // No record can be trusted while the local member is cut off (receives no heartbeats).
-func (rc *reconnector) knownAlive(r *row) bool {
+func (rc *reconnector) knownAlive(r *memberRow) bool {
 	if r == rc.self {
 		return true
 	}
@@ -196,7 +196,7 @@ func (rc *reconnector) knownAlive(r *row) bool {
 // likeliest to be back: when a partition heals in a cluster with 150 dead members, that target is
 // on the other side.
 func (rc *reconnector) nextTarget() (next reconnectTarget, ok bool) {
-	rc.pickedLatest = !rc.pickedLatest
+	rc.pickedLastSeen = !rc.pickedLastSeen
 	rows := rc.table.missing
 	if rc.confidence.cutOff {
 		rows = rc.table.byID
@@ -206,7 +206,7 @@ func (rc *reconnector) nextTarget() (next reconnectTarget, ok bool) {
 		at := (rc.nextIndex + i) % n
 		switch target, due := rc.targetAt(rows, at); {
 		case !due:
-		case !rc.pickedLatest:
+		case !rc.pickedLastSeen:
 			rc.nextIndex = (rc.nextIndex + i + 1) % (1 << 30)
 			return target, true
 		case !ok || target.lastSeen > next.lastSeen:
@@ -219,7 +219,7 @@ func (rc *reconnector) nextTarget() (next reconnectTarget, ok bool) {
 
 // targetAt returns the target with index at, counting rows first and then the remembered members,
 // and whether a dial to it is due.
-func (rc *reconnector) targetAt(rows []*row, at int) (target reconnectTarget, due bool) {
+func (rc *reconnector) targetAt(rows []*memberRow, at int) (target reconnectTarget, due bool) {
 	if at >= len(rows) {
 		m := &rc.remembered[at-len(rows)]
 		return reconnectTarget{m.ID, m.Name, m.Addr, -m.Absent, &m.retry, maxReconnectWait}, rc.now >= m.retry.next

@@ -35,7 +35,7 @@ func TestOwnHalfStaysInRotation(t *testing.T) {
 			}
 			r.tickNow()
 			r.answerRollCalls()
-			if slices.ContainsFunc(r.table.ring, func(o *row) bool { return !r.quiet[o.ID] && o.shownState != Alive }) {
+			if slices.ContainsFunc(r.table.ring, func(o *memberRow) bool { return !r.quiet[o.ID] && o.shownState != Alive }) {
 				t.Errorf("neighbours %09b cut off: healthy members are out of rotation", cut)
 				break
 			}
@@ -50,7 +50,7 @@ func TestAccusationsOfSuspectsAreOutdated(t *testing.T) {
 	for i := 1; i <= 4; i++ {
 		r.receiveOwnNews("1 suspect overdue", recOf(i).ID)
 	}
-	r.now += notifyEvery
+	r.now += refutePromptEvery
 	r.sends = nil
 	for i := 1; i <= 4; i++ {
 		id := recOf(i).ID

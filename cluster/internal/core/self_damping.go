@@ -118,7 +118,7 @@ func (me *selfState) tryReturn() bool {
 // healthy reports whether the local member hears most partners, and none has recently accused it.
 func (me *selfState) healthy() bool {
 	recentAccusation := func(v vote) bool {
-		return v.evidence.accuses() && me.now-v.at < renewEvery+TickEvery
+		return v.evidence.accuses() && me.now-v.at < renewAccusationEvery+TickEvery
 	}
 	return me.hearsMostPartners() && !slices.ContainsFunc(me.votes, recentAccusation)
 }

@@ -34,8 +34,8 @@ func (me *selfState) handleVote(v Vote) {
 	// packets are lost. So ignore the vote, and tell the sender that it is suspect here, so that it
 	// can refute that.
 	if from := me.table.remote(v.From); from != nil && from.overdue() && v.Evidence == Silent && v.Incarnation == me.self.Incarnation {
-		if me.now-from.notifiedAt >= notifyEvery {
-			me.broadcaster.notify(from)
+		if me.now-from.refutePromptedAt >= refutePromptEvery {
+			me.broadcaster.promptRefutation(from)
 		}
 		return
 	}

@@ -357,7 +357,7 @@ func TestDampingBeginsAnew(t *testing.T) {
 	}{
 		{"all is well", func(*fixture) {}, 0},
 		{"a partner hears it", func(r *fixture) { r.accuse("h") }, 0},
-		{"a partner accuses it", func(r *fixture) { r.accuse("s") }, 10*time.Second + renewEvery + TickEvery},
+		{"a partner accuses it", func(r *fixture) { r.accuse("s") }, 10*time.Second + renewAccusationEvery + TickEvery},
 		{"it misses a third of its partners", func(r *fixture) { r.silencePartners(2, 5*time.Second) }, 0},
 		{"it misses half of them", func(r *fixture) { r.silencePartners(3, 5*time.Second) }, 15 * time.Second},
 	} {

@@ -194,9 +194,9 @@ func TestSwimIsCorrectedBesideLostMembers(t *testing.T) {
 		r.step(Gossip{Records: failedRecs(50)})
 		r.contacted(time.Second + time.Duration(phase)*TickEvery)
 		r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
-		got := r.contacted(10 * askAgainEvery)
+		got := r.contacted(10 * voteRequestRetryEvery)
 		n := got[r.subject.ID]
-		most := int(10*askAgainEvery/reconnectEvery) + 11
+		most := int(10*voteRequestRetryEvery/reconnectEvery) + 11
 		if n < 5 || total(got) > most {
 			t.Errorf("phase %d: %d exchanges with it and %d in all, want at least 5 and at most %d", phase, n, total(got), most)
 		}
@@ -375,7 +375,7 @@ func checkIndexes(t testing.TB, c *Core) {
 	for _, h := range c.table.successors {
 		heirs -= len(h)
 	}
-	ids := func(rows []*row) (out []ID) {
+	ids := func(rows []*memberRow) (out []ID) {
 		for _, r := range rows {
 			out = append(out, r.ID)
 		}

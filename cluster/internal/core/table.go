@@ -25,32 +25,32 @@ const (
 type table struct {
 	*env
 
-	rows          map[ID]*row
-	byID          []*row                  // sorted by ID
-	ring          []*row                  // alive and suspect rows, sorted by ringPos
-	missing       []*row                  // suspect, failed and forgotten rows, sorted by ID
-	byName        map[string]*row         // head of a linked list, by lower-case name
-	byAddr        map[netip.AddrPort]*row // head of a linked list, by address
-	successors    map[ID][]*row           // rows by the ID of their predecessor (Record.Prev)
-	numAlive      int                     // number of rows in state Alive
-	numGone       int                     // number of rows whose state is gone
-	nextExpiry    time.Duration           // when the next sweep of expired rows is due
-	hash          uint64                  // sum of the rows' checksums
-	hashChangedAt time.Duration           // when hash last changed
+	rows          map[ID]*memberRow
+	byID          []*memberRow                  // sorted by ID
+	ring          []*memberRow                  // alive and suspect rows, sorted by ringPos
+	missing       []*memberRow                  // suspect, failed and forgotten rows, sorted by ID
+	byName        map[string]*memberRow         // head of a linked list, by lower-case name
+	byAddr        map[netip.AddrPort]*memberRow // head of a linked list, by address
+	successors    map[ID][]*memberRow           // rows by the ID of their predecessor (Record.Prev)
+	numAlive      int                           // number of rows in state Alive
+	numGone       int                           // number of rows whose state is gone
+	nextExpiry    time.Duration                 // when the next sweep of expired rows is due
+	hash          uint64                        // sum of the rows' checksums
+	hashChangedAt time.Duration                 // when hash last changed
 
-	scheduled   []*row // rows with a pending timeout; each tick checks them
-	dirty       []*row // rows changed in this Step; identityResolver checks them
-	ringChanged bool   // the ring neighbours to monitor must be chosen again
+	scheduled   []*memberRow // rows with a pending timeout; each tick checks them
+	dirty       []*memberRow // rows changed in this Step; identityResolver checks them
+	ringChanged bool         // the ring neighbours to monitor must be chosen again
 
-	onMissing func(r *row, from State) // called when a row is added to missing
+	onMissing func(r *memberRow, from State) // called when a row is added to missing
 }
 
 func newTable() table {
-	return table{rows: map[ID]*row{}, byName: map[string]*row{}, byAddr: map[netip.AddrPort]*row{}, successors: map[ID][]*row{}, nextExpiry: never}
+	return table{rows: map[ID]*memberRow{}, byName: map[string]*memberRow{}, byAddr: map[netip.AddrPort]*memberRow{}, successors: map[ID][]*memberRow{}, nextExpiry: never}
 }
 
 // remote returns the row of id, or nil if id is unknown or is the local member.
-func (tb *table) remote(id ID) *row {
+func (tb *table) remote(id ID) *memberRow {
 	if r := tb.rows[id]; r != tb.self {
 		return r
 	}
@@ -59,11 +59,11 @@ func (tb *table) remote(id ID) *row {
 
 // nameInUse reports whether an instance of this name is neither forgotten nor replaced.
 func (tb *table) nameInUse(name string) bool {
-	return slices.ContainsFunc(tb.rowsNamed(name), func(r *row) bool { return r.State <= Left })
+	return slices.ContainsFunc(tb.rowsNamed(name), func(r *memberRow) bool { return r.State <= Left })
 }
 
 // export returns r's record as it is sent to others, with its current Age.
-func (tb *table) export(r *row) Record {
+func (tb *table) export(r *memberRow) Record {
 	rec := r.Record
 	rec.Age = tb.now - r.stateSince
 	return rec
@@ -82,7 +82,7 @@ func (tb *table) retention(s State) time.Duration {
 
 // expiry returns when r's retention ends, at which identityResolver.sweep forgets or drops it. It
 // returns the constant never if r may be alive.
-func (tb *table) expiry(r *row) time.Duration {
+func (tb *table) expiry(r *memberRow) time.Duration {
 	ephemeral := r.Ephemeral() && r != tb.self
 	switch {
 	case ephemeral && (r.State == Failed || r.State == Left):
@@ -96,8 +96,8 @@ func (tb *table) expiry(r *row) time.Duration {
 }
 
 // rowsNamed returns the rows whose name is exactly name.
-func (tb *table) rowsNamed(name string) []*row {
-	var out []*row
+func (tb *table) rowsNamed(name string) []*memberRow {
+	var out []*memberRow
 	for r := tb.byName[strings.ToLower(name)]; r != nil; r = r.nextByName {
 		if r.Name == name {
 			out = append(out, r)
@@ -107,7 +107,7 @@ func (tb *table) rowsNamed(name string) []*row {
 }
 
 // warnCaseConflict warns if the name of a new member differs from another one in case only.
-func (tb *table) warnCaseConflict(r *row) {
+func (tb *table) warnCaseConflict(r *memberRow) {
 	for o := r.nextByName; o != nil; o = o.nextByName { // r is the head, so these are older rows
 		if o.Name != r.Name && !o.State.gone() {
 			tb.log(LogWarn, "two members have names that differ in case only: rename one of them", "member", r.Name, "other", o.Name)
@@ -115,7 +115,7 @@ func (tb *table) warnCaseConflict(r *row) {
 	}
 }
 
-func (tb *table) addToRing(r *row) {
+func (tb *table) addToRing(r *memberRow) {
 	at, found := slices.BinarySearchFunc(tb.ring, r, compareRing)
 	if !found {
 		tb.ring = slices.Insert(tb.ring, at, r)
@@ -123,7 +123,7 @@ func (tb *table) addToRing(r *row) {
 	}
 }
 
-func (tb *table) removeFromRing(r *row) {
+func (tb *table) removeFromRing(r *memberRow) {
 	if at, found := slices.BinarySearchFunc(tb.ring, r, compareRing); found {
 		tb.ring = slices.Delete(tb.ring, at, at+1)
 		tb.ringChanged = true
@@ -131,7 +131,7 @@ func (tb *table) removeFromRing(r *row) {
 }
 
 // schedule makes each tick check r, until r has no pending timeout.
-func (tb *table) schedule(r *row) {
+func (tb *table) schedule(r *memberRow) {
 	if !r.scheduled {
 		r.scheduled = true
 		tb.scheduled = append(tb.scheduled, r)
@@ -140,7 +140,7 @@ func (tb *table) schedule(r *row) {
 
 // unscheduleIdle removes the rows without a pending timeout from the scheduled list.
 func (tb *table) unscheduleIdle() {
-	tb.scheduled = slices.DeleteFunc(tb.scheduled, func(r *row) bool {
+	tb.scheduled = slices.DeleteFunc(tb.scheduled, func(r *memberRow) bool {
 		r.scheduled = r.needsTick()
 		return !r.scheduled
 	})
@@ -148,11 +148,11 @@ func (tb *table) unscheduleIdle() {
 
 // markDirty queues r for the end of the Step, which checks it for name conflicts and updates the
 // state that users see.
-func (tb *table) markDirty(r *row) { tb.dirty = append(tb.dirty, r) }
+func (tb *table) markDirty(r *memberRow) { tb.dirty = append(tb.dirty, r) }
 
 // drainDirty calls resolve for each dirty row that is still in the table, including the rows that
 // resolve itself marks as dirty.
-func (tb *table) drainDirty(resolve func(r *row)) {
+func (tb *table) drainDirty(resolve func(r *memberRow)) {
 	for i := 0; i < len(tb.dirty); i++ {
 		if r := tb.dirty[i]; tb.rows[r.ID] == r {
 			resolve(r)
@@ -168,14 +168,14 @@ func (tb *table) markRingChanged() { tb.ringChanged = true }
 func (tb *table) clearRingChanged() { tb.ringChanged = false }
 
 // noteExpiry makes the next sweep due no later than r's expiry.
-func (tb *table) noteExpiry(r *row) { tb.nextExpiry = min(tb.nextExpiry, tb.expiry(r)) }
+func (tb *table) noteExpiry(r *memberRow) { tb.nextExpiry = min(tb.nextExpiry, tb.expiry(r)) }
 
 // beginSweep resets nextExpiry. The sweep then calls noteExpiry for each row that stays.
 func (tb *table) beginSweep() { tb.nextExpiry = never }
 
 // insert adds a row for rec to the table.
-func (tb *table) insert(rec Record) *row {
-	r := &row{Record: rec, ringPos: ringPosition(rec.ID), stateSince: tb.now - rec.Age}
+func (tb *table) insert(rec Record) *memberRow {
+	r := &memberRow{Record: rec, ringPos: ringPosition(rec.ID), stateSince: tb.now - rec.Age}
 	r.Age = 0
 	tb.rows[r.ID] = r
 	tb.byID = insertByID(tb.byID, r)
@@ -194,7 +194,7 @@ func (tb *table) insert(rec Record) *row {
 
 // onStateChange updates the ring, the missing list and the counters after r changed its state.
 // State 0 means that r is not in the table.
-func (tb *table) onStateChange(r *row, from, to State) {
+func (tb *table) onStateChange(r *memberRow, from, to State) {
 	switch {
 	case from.onRing() && !to.onRing():
 		tb.removeFromRing(r)
@@ -237,11 +237,11 @@ func (tb *table) grow(n int) {
 }
 
 // remove removes r from the table.
-func (tb *table) remove(r *row) {
+func (tb *table) remove(r *memberRow) {
 	delete(tb.rows, r.ID)
 	tb.byID = deleteByID(tb.byID, r)
 	key := strings.ToLower(r.Name)
-	if first := unlink(tb.byName[key], r, (*row).nameLink); first != nil {
+	if first := unlink(tb.byName[key], r, (*memberRow).nameLink); first != nil {
 		tb.byName[key] = first
 	} else {
 		delete(tb.byName, key)
@@ -255,26 +255,26 @@ func (tb *table) remove(r *row) {
 	}
 }
 
-func (tb *table) indexAddr(r *row) {
+func (tb *table) indexAddr(r *memberRow) {
 	r.nextByAddr = tb.byAddr[r.Addr]
 	tb.byAddr[r.Addr] = r
 }
 
-func (tb *table) unindexAddr(r *row, addr netip.AddrPort) {
-	if first := unlink(tb.byAddr[addr], r, (*row).addrLink); first != nil {
+func (tb *table) unindexAddr(r *memberRow, addr netip.AddrPort) {
+	if first := unlink(tb.byAddr[addr], r, (*memberRow).addrLink); first != nil {
 		tb.byAddr[addr] = first
 	} else {
 		delete(tb.byAddr, addr)
 	}
 }
 
-func (tb *table) indexSuccessor(r *row) {
+func (tb *table) indexSuccessor(r *memberRow) {
 	if r.Prev != 0 {
 		tb.successors[r.Prev] = append(tb.successors[r.Prev], r)
 	}
 }
 
-func (tb *table) unindexSuccessor(r *row, prev ID) {
+func (tb *table) unindexSuccessor(r *memberRow, prev ID) {
 	tb.successors[prev] = deleteRow(tb.successors[prev], r)
 	if len(tb.successors[prev]) == 0 {
 		delete(tb.successors, prev)
@@ -282,7 +282,7 @@ func (tb *table) unindexSuccessor(r *row, prev ID) {
 }
 
 // edit calls f, which modifies r, and then updates the hash, the indexes and the counters.
-func (tb *table) edit(r *row, f func()) {
+func (tb *table) edit(r *memberRow, f func()) {
 	state := r.State
 	addr := r.Addr
 	prev := r.Prev
@@ -323,13 +323,13 @@ func mix(x uint64) uint64 {
 	return x ^ x>>33
 }
 
-func compareRing(o, r *row) int {
+func compareRing(o, r *memberRow) int {
 	return cmp.Or(cmp.Compare(o.ringPos, r.ringPos), cmp.Compare(o.ID, r.ID))
 }
 
 // growMap returns a copy of m with room for n more entries.
-func growMap[K comparable](m map[K]*row, n int) map[K]*row {
-	out := make(map[K]*row, len(m)+n)
+func growMap[K comparable](m map[K]*memberRow, n int) map[K]*memberRow {
+	out := make(map[K]*memberRow, len(m)+n)
 	maps.Copy(out, m)
 	return out
 }
@@ -337,13 +337,13 @@ func growMap[K comparable](m map[K]*row, n int) map[K]*row {
 // Rows of one name form a linked list, and so do rows of one address. Nearly all lists
 // have one row.
 
-func (r *row) nameLink() **row { return &r.nextByName }
+func (r *memberRow) nameLink() **memberRow { return &r.nextByName }
 
-func (r *row) addrLink() **row { return &r.nextByAddr }
+func (r *memberRow) addrLink() **memberRow { return &r.nextByAddr }
 
 // unlink removes r from the linked list that starts at first, and returns the new head. next
 // returns the address of a row's link field.
-func unlink(first, r *row, next func(*row) **row) *row {
+func unlink(first, r *memberRow, next func(*memberRow) **memberRow) *memberRow {
 	for at := &first; *at != nil; at = next(*at) {
 		if *at == r {
 			*at = *next(r)
@@ -354,21 +354,21 @@ func unlink(first, r *row, next func(*row) **row) *row {
 	return first
 }
 
-func compareID(o *row, id ID) int { return cmp.Compare(o.ID, id) }
+func compareID(o *memberRow, id ID) int { return cmp.Compare(o.ID, id) }
 
-func insertByID(rows []*row, r *row) []*row {
+func insertByID(rows []*memberRow, r *memberRow) []*memberRow {
 	at, _ := slices.BinarySearchFunc(rows, r.ID, compareID)
 	return slices.Insert(rows, at, r)
 }
 
-func deleteByID(rows []*row, r *row) []*row {
+func deleteByID(rows []*memberRow, r *memberRow) []*memberRow {
 	if at, found := slices.BinarySearchFunc(rows, r.ID, compareID); found {
 		return slices.Delete(rows, at, at+1)
 	}
 	return rows
 }
 
-func deleteRow(rows []*row, r *row) []*row {
+func deleteRow(rows []*memberRow, r *memberRow) []*memberRow {
 	if at := slices.Index(rows, r); at >= 0 {
 		return slices.Delete(rows, at, at+1)
 	}

@@ -24,7 +24,7 @@ type identityResolver struct {
 // later start at the same address. If o is still alive, it refutes that claim by setting o.Prev to
 // r.ID. Several instances may make the claim, but Prev holds only one ID. So o.Prev also refutes
 // the claim of every instance with an ID between o.ID and o.Prev.
-func (r *row) replaces(o *row) bool {
+func (r *memberRow) replaces(o *memberRow) bool {
 	startedBetween := o.ID < r.ID && r.ID < o.Prev
 	refuted := o.Prev == r.ID || startedBetween
 	if r.State >= Forgotten || refuted {
@@ -62,13 +62,13 @@ func (ir *identityResolver) forget(name string) {
 // gone (failed, left, forgotten or replaced). A failed instance first becomes Forgotten, and so is
 // still dialled now and then: it may be on the other side of a partition.
 func (ir *identityResolver) sweep() {
-	var gone []*row
+	var gone []*memberRow
 	for _, r := range ir.table.byID {
 		if ir.table.expiry(r) != never {
 			gone = append(gone, r)
 		}
 	}
-	slices.SortStableFunc(gone, func(a, b *row) int { return cmp.Compare(a.stateSince, b.stateSince) })
+	slices.SortStableFunc(gone, func(a, b *memberRow) int { return cmp.Compare(a.stateSince, b.stateSince) })
 	ir.table.beginSweep()
 	for i, r := range gone {
 		switch at := ir.table.expiry(r); {
@@ -94,7 +94,7 @@ func (ir *identityResolver) sweep() {
 }
 
 // drop removes r from the table and from the member list that users see.
-func (ir *identityResolver) drop(r *row) {
+func (ir *identityResolver) drop(r *memberRow) {
 	ir.table.remove(r)
 	if r.watch != nil {
 		ir.watches.unwatch(r)
@@ -135,7 +135,7 @@ func (ir *identityResolver) move(in Move) {
 // refreshes their shown state. It looks at whole sets of records, so the order in which they
 // arrived does not matter.
 func (ir *identityResolver) resolve() {
-	ir.table.drainDirty(func(r *row) {
+	ir.table.drainDirty(func(r *memberRow) {
 		ir.resolveReplacements(r)
 		ir.resolveName(r.Name)
 	})
@@ -143,7 +143,7 @@ func (ir *identityResolver) resolve() {
 
 // resolveReplacements marks as replaced every instance whose place r took, and r itself if another
 // instance took its place.
-func (ir *identityResolver) resolveReplacements(r *row) {
+func (ir *identityResolver) resolveReplacements(r *memberRow) {
 	for o := ir.table.byAddr[r.Addr]; o != nil; o = o.nextByAddr { // replace changes no address
 		if r.replaces(o) {
 			ir.replace(o, r)
@@ -164,7 +164,7 @@ func (ir *identityResolver) resolveReplacements(r *row) {
 
 // replace marks old as replaced by successor. It sends both records to old. If old is still alive,
 // it needs the successor's record to refute the claim.
-func (ir *identityResolver) replace(old, successor *row) {
+func (ir *identityResolver) replace(old, successor *memberRow) {
 	if old.State >= Forgotten {
 		return
 	}
@@ -185,7 +185,7 @@ func (ir *identityResolver) replace(old, successor *row) {
 // are hidden from users (those that failed or left, if another has taken over the name), and
 // refreshes the shown state of all of them.
 func (ir *identityResolver) resolveName(name string) {
-	var earliestAlive *row
+	var earliestAlive *memberRow
 	var latestID ID // the latest instance that is neither forgotten nor replaced
 	live := 0
 	rows := ir.table.rowsNamed(name)

@@ -75,7 +75,7 @@ func (mg *merger) handleTable(in Table) {
 	// are put to a vote, because votes on all would cost more than the rest of the recovery. The
 	// others are just sent the accusation, so that they refute it.
 	sender := mg.table.rows[in.From]
-	farSide := sender != nil && sender.State != Alive
+	acrossPartition := sender != nil && sender.State != Alive
 	accused := 0
 	for i := range in.Records {
 		rec := &in.Records[i]
@@ -92,7 +92,7 @@ func (mg *merger) handleTable(in Table) {
 			continue
 		}
 		accused++
-		if accused > watchWidth && farSide {
+		if accused > watchWidth && acrossPartition {
 			mg.broadcaster.send([]ID{r.ID}, Gossip{From: mg.self.ID, Records: []Record{*rec}})
 		} else {
 			mg.voting.requestConfirmation(r, rec, accused <= watchWidth)
@@ -107,7 +107,7 @@ func (mg *merger) handleTable(in Table) {
 // merge merges one record. trusted means that the record needs no confirmation: it is fresh gossip,
 // or comes from the member that it describes. If it is a verdict that must be confirmed first,
 // merge returns the table row of the accused member, and otherwise nil.
-func (mg *merger) merge(rec *Record, trusted bool, from ID) (unconfirmed *row) {
+func (mg *merger) merge(rec *Record, trusted bool, from ID) (unconfirmed *memberRow) {
 	if rec.ID == mg.self.ID {
 		mg.selfState.refute(rec, from)
 		return nil
@@ -141,7 +141,7 @@ func (mg *merger) merge(rec *Record, trusted bool, from ID) (unconfirmed *row) {
 		}
 	case r.State.gone() && !rec.State.gone() && len(mg.table.ring) >= maxLive: // the table is full
 	case trusted || rec.selfReported() || final || r.State >= rec.State:
-		mg.voting.adopt(r, rec)
+		mg.voting.adoptRecord(r, rec)
 		if trusted || rec.State == Alive {
 			mg.broadcaster.rebroadcast(r)
 		}

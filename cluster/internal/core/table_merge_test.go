@@ -47,7 +47,7 @@ func (r *fixture) apply(rec Record) {
 }
 
 // Each row is the record of a member here, the one that comes, what is made of it
-// at once, and after askWait in which the member is silent or heard.
+// at once, and after verdictConfirmWait in which the member is silent or heard.
 func TestMerge(t *testing.T) {
 	for _, tt := range []struct {
 		have, got, how string // how: news, table of another, its own table
@@ -126,13 +126,13 @@ func TestMerge(t *testing.T) {
 			if got := formatRec(&r.subject.Record); got != tt.now {
 				t.Errorf("at once: got %q, want %q", got, tt.now)
 			}
-			heldBack := tt.how == "table" && r.subject.pending != nil
+			heldBack := tt.how == "table" && r.subject.pendingVerdict != nil
 			if tt.now != tt.later || heldBack {
 				if n := newsTo(r.sends, rec.ID, rec.ID); n == nil || formatRec(n) != tt.got || n.DampingLevel != rec.DampingLevel {
 					t.Errorf("the member is told %+v, want %+v", n, rec)
 				}
 			}
-			r.wait(askWait)
+			r.wait(verdictConfirmWait)
 			if got := formatRec(&r.subject.Record); got != tt.later {
 				t.Errorf("after the wait: got %q, want %q", got, tt.later)
 			}
@@ -305,8 +305,8 @@ func TestTablesBecomeEqual(t *testing.T) {
 			ty := y.Table(nil)
 			x.step(Table{From: recOf(1).ID, Records: ty})
 			y.step(Table{From: recOf(1).ID, Records: tx})
-			x.wait(askWait)
-			y.wait(askWait)
+			x.wait(verdictConfirmWait)
+			y.wait(verdictConfirmWait)
 			gx := formatRec(&x.subject.Record)
 			gy := formatRec(&y.subject.Record)
 			if gx != gy || x.Hash() != y.Hash() {
@@ -401,7 +401,7 @@ func TestAdmit(t *testing.T) {
 func TestNewMemberIsAskedForItsRecord(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(Gossip{Records: []Record{recOf(3)}})
-	r.wait(2 * fetchAfter)
+	r.wait(2 * fetchMetadataAfter)
 	if !slices.ContainsFunc(r.sends, func(s Send) bool { return s.Msg == MetadataRequest{From: r.self.ID, Owner: recOf(3).ID, MinVersion: 1} }) {
 		t.Errorf("sends %+v, want a request", r.sends)
 	}

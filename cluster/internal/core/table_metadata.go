@@ -41,7 +41,7 @@ type fetchState struct {
 
 // noteVersion records that r has metadata with this version number, and schedules a fetch if
 // needed.
-func (md *metadataSync) noteVersion(r *row, version uint64) {
+func (md *metadataSync) noteVersion(r *memberRow, version uint64) {
 	if version > maxMetaVersion {
 		return
 	}
@@ -54,9 +54,9 @@ func (md *metadataSync) noteVersion(r *row, version uint64) {
 
 // scheduleFetch schedules a request for r's metadata if the local copy is outdated and r is not
 // gone. It must be called whenever either condition may have become true.
-func (md *metadataSync) scheduleFetch(r *row) {
+func (md *metadataSync) scheduleFetch(r *memberRow) {
 	if r.Record.MetaVersion > r.bodyVersion && r.fetch.due == 0 && !r.State.gone() {
-		r.fetch = fetchState{due: md.now + md.rng.jitter(fetchAfter), wait: fetchAfter}
+		r.fetch = fetchState{due: md.now + md.rng.jitter(fetchMetadataAfter), wait: fetchMetadataAfter}
 		md.table.schedule(r)
 	}
 }
@@ -65,7 +65,7 @@ func (md *metadataSync) scheduleFetch(r *row) {
 func (md *metadataSync) beginTick() { md.requestsThisTick = 0 }
 
 // fetchIfDue requests r's metadata if a request is due.
-func (md *metadataSync) fetchIfDue(r *row) {
+func (md *metadataSync) fetchIfDue(r *memberRow) {
 	f := &r.fetch
 	switch {
 	case f.due == 0 || md.now < f.due:
@@ -81,7 +81,7 @@ func (md *metadataSync) fetchIfDue(r *row) {
 
 // nextSource returns the member to ask for r's metadata: alternately r itself and a random member.
 // r certainly has the metadata, but may be unreachable from here.
-func (md *metadataSync) nextSource(r *row) ID {
+func (md *metadataSync) nextSource(r *memberRow) ID {
 	if r.fetch.lastAsked != r.ID {
 		return r.ID
 	}
@@ -91,7 +91,7 @@ func (md *metadataSync) nextSource(r *row) ID {
 
 // fetchFromSender handles a report by sender that r has metadata with this number. If that version
 // is missing and has not been requested yet, it is requested from sender at once.
-func (md *metadataSync) fetchFromSender(sender ID, r *row, version uint64) {
+func (md *metadataSync) fetchFromSender(sender ID, r *memberRow, version uint64) {
 	if version > r.bodyVersion && r.fetch.due > 0 && r.fetch.lastAsked == 0 && !r.State.gone() && md.requestsThisTick < fetchBurst {
 		md.request(sender, r)
 	}
@@ -99,7 +99,7 @@ func (md *metadataSync) fetchFromSender(sender ID, r *row, version uint64) {
 
 // request asks member for r's metadata. Retries ask for an answer over TCP, because the network
 // path may lose large datagrams.
-func (md *metadataSync) request(member ID, r *row) {
+func (md *metadataSync) request(member ID, r *memberRow) {
 	md.requestsThisTick++
 	md.broadcaster.send([]ID{member}, MetadataRequest{From: md.self.ID, Owner: r.ID, MinVersion: r.bodyVersion + 1, OverTCP: r.fetch.lastAsked != 0})
 	r.fetch.lastAsked = member

@@ -64,11 +64,11 @@ func TestRequestsBackOff(t *testing.T) {
 		lasts       time.Duration
 		least, most int
 	}{
-		{fetchAfter / 2, 1, 1},
+		{fetchMetadataAfter / 2, 1, 1},
 		{2 * time.Second, 3, 4},
 		{12 * maxSyncInterval, 10, 17},
 	} {
-		for end := r.now + tt.lasts; r.now < end; r.wait(fetchAfter / 2) {
+		for end := r.now + tt.lasts; r.now < end; r.wait(fetchMetadataAfter / 2) {
 			r.step(MetadataVersion{Peer: id, Version: 2})
 		}
 		if n := r.requests(id); n < tt.least || n > tt.most {

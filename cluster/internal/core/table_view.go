@@ -22,7 +22,7 @@ func (vw *view) refreshAll() {
 }
 
 // refresh recomputes the shown state of r, and reports and logs any change.
-func (vw *view) refresh(r *row) {
+func (vw *view) refresh(r *memberRow) {
 	state := r.State
 	cause := r.Cause
 	if state == Alive {
@@ -39,7 +39,7 @@ func (vw *view) refresh(r *row) {
 		case state == Alive && !vw.watches.confirmedAlive(r):
 			state = Suspect
 			cause = Overdue
-		case state == Alive && r.watch != nil && r.watch.evidence == Refuses && vw.now-r.watch.evidenceSince >= crashWait:
+		case state == Alive && r.watch != nil && r.watch.evidence == Refuses && vw.now-r.watch.evidenceSince >= crashObjectionWait:
 			// r's address refuses the local member's dials, but others still get its heartbeats. So
 			// only the shown state changes, not the record.
 			state = Suspect
@@ -105,7 +105,7 @@ func (vw *view) refresh(r *row) {
 }
 
 // reportUpdate reports a change of r other than its state, such as new tags or a new address.
-func (vw *view) reportUpdate(r *row) {
+func (vw *view) reportUpdate(r *memberRow) {
 	if r.visible {
 		vw.out.Changes = append(vw.out.Changes, Change{Kind: Updated, Peer: r.ID, From: r.shownState, To: r.shownState, Cause: r.shownCause})
 	}

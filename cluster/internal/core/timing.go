@@ -14,7 +14,7 @@ import (
 // select it. memberlist's SWIM failure detector runs as well, more slowly.
 
 // Ticks and heartbeats. A silent member is redialled after redialAfter, accused after silentAfter,
-// and declared suspect one silenceWait later.
+// and declared suspect one silenceObjectionWait later.
 const (
 	// TickEvery is how often the caller steps the core with a Tick. Silence is noticed at
 	// most one tick late, and five wake-ups a second cost an idle agent less CPU time
@@ -50,31 +50,32 @@ const (
 // Votes and verdicts: how long other members may take to contradict an accusation. The less
 // reliable the accuser, the longer the wait. Every wait ends before the votes expire.
 const (
-	// crashWait is how long partners may take to contradict a vote that a member's address refuses
-	// connections: a few round trips within one site.
-	crashWait = 100 * time.Millisecond
+	// crashObjectionWait is how long partners may take to contradict a vote that a member's address
+	// refuses connections: a few round trips within one site.
+	crashObjectionWait = 100 * time.Millisecond
 
-	// silenceWait is how long partners may take to contradict a vote that a member is silent: one
-	// tick, because they may be about to notice it themselves, and a few round trips.
-	silenceWait = 300 * time.Millisecond
+	// silenceObjectionWait is how long partners may take to contradict a vote that a member is
+	// silent: one tick, because they may be about to notice it themselves, and a few round trips.
+	silenceObjectionWait = 300 * time.Millisecond
 
-	// askWait is how long a member and its partners may take to contradict a verdict that came from
-	// SWIM or from a table exchange. It allows three attempts to answer.
-	askWait = time.Second
+	// verdictConfirmWait is how long a member and its partners may take to contradict a verdict
+	// that came from SWIM or from a table exchange. It allows three attempts to answer.
+	verdictConfirmWait = time.Second
 
-	// doubtWait replaces silenceWait if the accuser is out of rotation itself, or hears few
-	// partners. Such an accuser may lose four of five packets, so it needs time to ask repeatedly.
-	doubtWait = 2 * time.Second
+	// degradedObjectionWait replaces silenceObjectionWait if the accuser is out of rotation itself,
+	// or hears few partners. Such an accuser may lose four of five packets, so it needs time to ask
+	// repeatedly.
+	degradedObjectionWait = 2 * time.Second
 
-	// renewEvery is how often a partner repeats an accusation that still holds.
-	renewEvery = 2 * time.Second
+	// renewAccusationEvery is how often a partner repeats an accusation that still holds.
+	renewAccusationEvery = 2 * time.Second
 
-	// askAgainEvery is how often partners are asked again while they disagree with SWIM. Together
-	// with askWait it is less than voteTTL; otherwise the last answers would expire before the next
-	// ones arrive.
-	askAgainEvery = 3 * time.Second
+	// voteRequestRetryEvery is how often partners are asked again while they disagree with SWIM.
+	// Together with verdictConfirmWait it is less than voteTTL; otherwise the last answers would
+	// expire before the next ones arrive.
+	voteRequestRetryEvery = 3 * time.Second
 
-	// voteTTL is how long a vote counts. Its sender renews it every renewEvery, so one
+	// voteTTL is how long a vote counts. Its sender renews it every renewAccusationEvery, so one
 	// renewal may be lost.
 	voteTTL = 5 * time.Second
 
@@ -129,9 +130,9 @@ const (
 // Gossip and anti-entropy. An exchange of tables waits for minSyncInterval, which is longer than
 // the pause between two rebroadcast batches.
 const (
-	// notifyEvery is how often a member that is heard but out of rotation is sent its own record,
-	// so that it can refute it.
-	notifyEvery = time.Second
+	// refutePromptEvery is how often a member that is heard but out of rotation is sent its own
+	// record, so that it can refute it.
+	refutePromptEvery = time.Second
 
 	// rebroadcastEvery is the pause between two batches after the first rebroadcastBurst. When many
 	// members change at once, each hop takes that long. (sim)
@@ -158,10 +159,10 @@ const (
 	fallbackSyncEvery = 30 * time.Second
 	ackWaitPerMember  = 4 * time.Second
 
-	// fetchAfter is how long announced metadata (tags and services) may take to arrive before a
-	// tick requests it. The interval doubles up to maxSyncInterval, and the requests continue while
-	// the owner may be alive.
-	fetchAfter = 100 * time.Millisecond
+	// fetchMetadataAfter is how long announced metadata (tags and services) may take to arrive
+	// before a tick requests it. The interval doubles up to maxSyncInterval, and the requests
+	// continue while the owner may be alive.
+	fetchMetadataAfter = 100 * time.Millisecond
 
 	// newestMetadataWait is how long after its first table a new member waits for metadata that is
 	// not essential: newer versions, and the metadata of suspects. In a large cluster some metadata

@@ -61,15 +61,15 @@ func AppendRecord(b []byte, rec *Record) []byte {
 	p = binary.AppendUvarint(p, rec.MetaVersion)
 	p = binary.AppendUvarint(p, uint64(max(rec.Age, 0)/time.Second))
 	addr, _ := rec.Addr.MarshalBinary() // never fails
-	p = appendShort(p, addr)
-	p = appendShort(p, rec.Name)
-	p = appendShort(p, rec.Version)
+	p = appendLengthPrefixed(p, addr)
+	p = appendLengthPrefixed(p, rec.Name)
+	p = appendLengthPrefixed(p, rec.Version)
 	p = append(p, rec.Ext...)
 	return append(binary.AppendUvarint(b, uint64(len(p))), p...)
 }
 
-// appendShort appends s, truncated to 255 bytes, after a one-byte length.
-func appendShort[T []byte | string](b []byte, s T) []byte {
+// appendLengthPrefixed appends s, truncated to 255 bytes, after a one-byte length.
+func appendLengthPrefixed[T []byte | string](b []byte, s T) []byte {
 	n := min(len(s), 255)
 	return append(append(b, byte(n)), s[:n]...)
 }
@@ -161,11 +161,12 @@ func (r *reader) record() (rec Record, ok bool) {
 	identified := rec.ID != 0 && rec.Name != ""
 	validIncarnation := 0 < rec.Incarnation && rec.Incarnation <= maxIncarnation
 	knownState := 0 < rec.State && rec.State <= Replaced
-	return rec, usable(rec.Addr) && identified && validIncarnation && knownState && rec.MetaVersion <= maxMetaVersion
+	return rec, isUnicastAddr(rec.Addr) && identified && validIncarnation && knownState && rec.MetaVersion <= maxMetaVersion
 }
 
-// usable reports whether a is a unicast address with a port, in canonical form and without a zone.
-func usable(a netip.AddrPort) bool {
+// isUnicastAddr reports whether a is a unicast address with a port, in canonical form and without a
+// zone.
+func isUnicastAddr(a netip.AddrPort) bool {
 	ip := a.Addr()
 	return ip.IsValid() && ip == ip.Unmap() && !ip.IsUnspecified() && !ip.IsMulticast() &&
 		ip != netip.AddrFrom4([4]byte{255, 255, 255, 255}) && ip.Zone() == "" && a.Port() != 0

@@ -325,7 +325,7 @@ func FuzzRecs(f *testing.F) {
 		}
 		for i := range table.Records {
 			r := &table.Records[i]
-			if !usable(r.Addr) || r.ID == 0 || r.Incarnation == 0 || r.Incarnation > maxIncarnation || r.State == 0 || r.State > Replaced ||
+			if !isUnicastAddr(r.Addr) || r.ID == 0 || r.Incarnation == 0 || r.Incarnation > maxIncarnation || r.State == 0 || r.State > Replaced ||
 				r.Name == "" || len(r.Name) > MaxName || len(r.Version) > MaxVersion || len(r.Ext) > maxExt || r.Age < 0 || r.Age > maxAge {
 				t.Fatalf("unusable record %+v", r)
 			}
