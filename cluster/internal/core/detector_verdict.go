@@ -50,7 +50,7 @@ func (vt *voting) judge(r *memberRow) {
 	}
 	waitElapsed := r.accusedSince > 0 && vt.now-r.accusedSince >= wait
 	silentToAll := vt.watches.ownVote(r).accuses() && waitElapsed && t.hearing == 0 && vt.selfState.fault == NoCause
-	// A accusedByMajority needs two accusers where the cluster has them: if r's other neighbours are
+	// A majority needs two accusers where the cluster has them: if r's other neighbours are
 	// suspect, a single vote would be a majority.
 	accusedByMajority := 2*t.accusing > t.voters && t.accusing >= min(2, vt.table.numAlive-1) && vt.confidence.mostPartnersSilentTicks == 0
 	shouldSuspect := accusedByMajority || silentToAll
