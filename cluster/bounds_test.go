@@ -10,15 +10,15 @@ func TestEventsBehindABlockedCallbackAreBounded(t *testing.T) {
 	c := newOfflineCluster(t) // nobody takes its events
 	pb := c.publisher
 	self := c.Self()
-	for len(pb.queue)+len(pb.pending) < maxEvents+7 {
+	for len(pb.queue)+len(pb.pending) < maxQueuedEvents+7 {
 		pb.emit(Event{Type: Updated, Member: self, Before: self})
 	}
 	pb.changed = append(pb.changed, memberKey{self.Name, self.Instance})
 	c.runQueuedTasks()
-	if len(pb.queue) != maxEvents || pb.droppedEvents.Load() != 7 {
-		t.Fatalf("%d events wait and %d were dropped, want %d and 7", len(pb.queue), pb.droppedEvents.Load(), maxEvents)
+	if len(pb.queue) != maxQueuedEvents || pb.droppedEvents.Load() != 7 {
+		t.Fatalf("%d events wait and %d were dropped, want %d and 7", len(pb.queue), pb.droppedEvents.Load(), maxQueuedEvents)
 	}
-	if last := pb.queue[maxEvents-1].Seq; last != c.View().Index {
+	if last := pb.queue[maxQueuedEvents-1].Seq; last != c.View().Index {
 		t.Errorf("the last event is %d, want the newest, %d", last, c.View().Index)
 	}
 }

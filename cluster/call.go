@@ -114,7 +114,7 @@ func (pb *publisher) emitCalls(m Member, r record) {
 	p := pb.pulses[core.ID(m.Instance)]
 	ownTags := pb.table[pb.instance()].Tags
 	for _, call := range r.Calls {
-		if !p.calls.MarkSeen(call.Number) {
+		if !p.seenUserEvents.MarkSeen(call.Number) {
 			continue
 		}
 		call.Age = userevent.Age(call.Sent, pb.now()-pb.core.StartedAt(core.ID(m.Instance)))

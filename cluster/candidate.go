@@ -144,10 +144,10 @@ func (cs *Claims) UnmarshalText(encoded []byte) error {
 
 // Validate returns the first error in c.
 func (c Candidate) Validate() error {
-	if err := validateText(c.Election, maxText); err != nil {
+	if err := validateText(c.Election, maxTextBytes); err != nil {
 		return fmt.Errorf("the name %q of the election %w", text.Safe(c.Election), err)
 	}
-	if err := validateText(c.ID, maxText); err != nil {
+	if err := validateText(c.ID, maxTextBytes); err != nil {
 		return fmt.Errorf("the id %q of the candidate %w", text.Safe(c.ID), err)
 	}
 	if c.Shards < 0 || c.Shards > math.MaxUint16 {

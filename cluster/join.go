@@ -42,13 +42,13 @@ func (j joinAdapter) VerifySameCluster(t core.PushPull) error {
 	}
 	frame, _, err := wire.CutFrame(state)
 	if err != nil || frame[0] != core.FrameTable {
-		return join.ErrUnrelated
+		return join.ErrForeignCluster
 	}
 	table, err := core.ParseTable(frame[1:])
 	related := false
 	j.loop.exec(func(k *core.Core) { related = k.IsSameCluster(t.LostName, table.Records) })
 	if !related {
-		return cmp.Or(err, join.ErrUnrelated)
+		return cmp.Or(err, join.ErrForeignCluster)
 	}
 	return nil
 }

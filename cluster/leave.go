@@ -21,8 +21,8 @@ const leaveLinger = 50 * time.Millisecond
 // peer's own leave announcement.
 const leaveFanout = 64
 
-// exchangeWait is how long Leave waits for full state syncs (memberlist's push/pull) in progress.
-const exchangeWait = 250 * time.Millisecond
+// leaveSyncTimeout is how long Leave waits for full state syncs (memberlist's push/pull) in progress.
+const leaveSyncTimeout = 250 * time.Millisecond
 
 // Leave announces to all members that this peer is leaving, so that they show it as left at once.
 // It returns 50 ms after the announcement is sent, or within a second after ctx is done. The peer
@@ -40,7 +40,7 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	c.keys.Leave()
 	c.announcer.waitForCallDelivery(ctx)
 	// The other side of an exchange may know this peer by now, and must learn that it leaves.
-	waitWhile(exchangeWait, c.joiner.Exchanging)
+	waitWhile(leaveSyncTimeout, c.joiner.Exchanging)
 	alone := c.alone()
 	c.loop.exec(func(k *core.Core) {
 		c.loop.apply(k.Step(c.now(), core.Leave{}))

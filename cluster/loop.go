@@ -41,7 +41,7 @@ type coreLoop struct {
 	tasks chan task
 	done  chan struct{} // closed when run has ended
 
-	stalls, stalledFor, lastStall atomic.Int64 // pauses of this process: count, total ns, and ns since Start of the last
+	stalls, stalledFor, lastStallAt atomic.Int64 // pauses of this process: count, total ns, and ns since Start of the last
 
 	// The fields below are used only by the loop's goroutine.
 	core         *core.Core
@@ -126,8 +126,8 @@ func (lp *coreLoop) run() {
 			}
 		case <-tick.C:
 			tick.Reset(lp.tick(lp.now()))
-		case <-lp.publisher.delayed:
-			lp.publisher.delayed = nil
+		case <-lp.publisher.delayedViewDue:
+			lp.publisher.delayedViewDue = nil
 		}
 		lp.publisher.publish()
 		// Another instance with this peer's name has run for longer, so this peer must yield the
@@ -272,7 +272,7 @@ func (lp *coreLoop) apply(out *core.Output) {
 func (lp *coreLoop) reportStall(took time.Duration) {
 	lp.stalls.Add(1)
 	lp.stalledFor.Add(int64(took))
-	lp.lastStall.Store(int64(lp.now()))
+	lp.lastStallAt.Store(int64(lp.now()))
 	lp.logger.Warn("this host or process was held up: others may have taken it out of rotation",
 		"took", took.String(), "fix", stallFix)
 	lp.publisher.emitStalled(took)

@@ -60,7 +60,7 @@ func (c *Cluster) runQueuedTasks() {
 		break
 	}
 	c.publisher.publishedAt = 0
-	c.publisher.delayed = nil
+	c.publisher.delayedViewDue = nil
 	c.publisher.publish()
 	c.sender.outbox.discard()
 }

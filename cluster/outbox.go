@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	maxOutboxMessages = 16_384 // bounds the queue of an outbox
-	maxNewsBytes      = 1200   // bounds the membership updates packed into one datagram
+	maxOutboxMessages   = 16_384 // bounds the queue of an outbox
+	maxGossipFrameBytes = 1200   // bounds the membership updates packed into one datagram
 )
 
 // destination is one instance of a peer, as memberlist addresses it.
@@ -105,17 +105,17 @@ type datagram struct {
 // pack returns the datagrams for batch, merging the frames of membership updates that have the same
 // destination.
 func pack(batch []message) (out []datagram) {
-	lastNews := map[destination]int{} // index in out of the last datagram of updates per destination
+	lastGossip := map[destination]int{} // index in out of the last datagram of updates per destination
 	for _, m := range batch {
 		for _, d := range m.to {
 			if m.frame[0] == core.FrameGossip {
-				if i, ok := lastNews[d]; ok {
-					if joined, ok := core.ConcatGossip(out[i].frame, m.frame, maxNewsBytes); ok {
+				if i, ok := lastGossip[d]; ok {
+					if joined, ok := core.ConcatGossip(out[i].frame, m.frame, maxGossipFrameBytes); ok {
 						out[i].frame = joined
 						continue
 					}
 				}
-				lastNews[d] = len(out)
+				lastGossip[d] = len(out)
 			}
 			out = append(out, datagram{d, m.frame})
 		}

@@ -40,7 +40,7 @@ func TestPack(t *testing.T) {
 		case d.frame[0] == core.FrameVote:
 			got = append(got, d.to.name+" vote")
 			continue
-		case len(d.frame) > maxNewsBytes:
+		case len(d.frame) > maxGossipFrameBytes:
 			t.Errorf("a datagram of %d bytes", len(d.frame))
 		}
 		n, err := core.ParseGossip(d.frame[1:])

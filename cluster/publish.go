@@ -22,9 +22,9 @@ const publishGapPerMember = 5 * time.Microsecond
 // refreshed.
 const ackRefreshInterval = time.Second
 
-// maxEvents bounds the events queued for OnEvent. That is twice the number that merging a member
+// maxQueuedEvents bounds the events queued for OnEvent. That is twice the number that merging a member
 // table of the maximum size causes.
-const maxEvents = 1 << 16
+const maxQueuedEvents = 1 << 16
 
 // publisher turns the changes that the core (the membership state machine) reports into Views,
 // which are immutable member lists, and Events. It stores a View before it queues the events, so
@@ -41,16 +41,16 @@ type publisher struct {
 	droppedEvents atomic.Uint64            // events dropped because the queue was full
 
 	// These fields are used only on the core loop's goroutine.
-	core        *core.Core
-	table       map[Instance]Member
-	pulses      map[core.ID]*pulse // each member's latest heartbeat and round-trip time
-	index       uint64             // Seq of the last event
-	pending     []Event            // events since the last View
-	lastMembers []Member           // the members of the last View; immutable
-	changed     []memberKey        // the members that have changed since the last View
-	needsEvent  bool               // a change since the last event has no event of its own
-	publishedAt time.Duration      // when the last View was published
-	delayed     <-chan time.Time   // fires when a delayed View is due; otherwise nil
+	core                  *core.Core
+	table                 map[Instance]Member
+	pulses                map[core.ID]*pulse // each member's latest heartbeat and round-trip time
+	index                 uint64             // Seq of the last event
+	pending               []Event            // events since the last View
+	lastMembers           []Member           // the members of the last View; immutable
+	changed               []memberKey        // the members that have changed since the last View
+	hasChangeWithoutEvent bool               // a change since the last event has no event of its own
+	publishedAt           time.Duration      // when the last View was published
+	delayedViewDue        <-chan time.Time   // fires when a delayed View is due; otherwise nil
 
 	mu          sync.Mutex
 	viewChanged chan struct{} // closed, and replaced, when a View is published
@@ -80,7 +80,7 @@ func (pb *publisher) applyChange(ch core.Change) {
 		if ch.Kind == core.Dropped {
 			pb.emit(Event{Type: Forgot, Member: old, Before: old})
 		} else {
-			pb.needsEvent = true // the event about the instance that replaces it is enough
+			pb.hasChangeWithoutEvent = true // the event about the instance that replaces it is enough
 		}
 		return
 	}
@@ -183,7 +183,7 @@ func causeOf(s core.State, why core.Cause, conflict bool) Cause {
 // emit numbers and queues an event. It must run on the core loop's goroutine.
 func (pb *publisher) emit(e Event) {
 	pb.index++
-	pb.needsEvent = false
+	pb.hasChangeWithoutEvent = false
 	e.Seq = pb.index
 	e.At = pb.cfg.Now()
 	pb.pending = append(pb.pending, e)
@@ -191,7 +191,7 @@ func (pb *publisher) emit(e Event) {
 
 // publishNow publishes without rate limiting, for a change that a caller expects to see at once.
 func (pb *publisher) publishNow() {
-	pb.delayed = nil
+	pb.delayedViewDue = nil
 	pb.publishedAt = pb.now() - time.Hour
 	pb.publish()
 }
@@ -204,16 +204,16 @@ func (pb *publisher) publish() {
 		pb.checkJoined()
 		return
 	}
-	if pb.delayed != nil {
+	if pb.delayedViewDue != nil {
 		return
 	}
 	gap := time.Duration(len(pb.table)) * publishGapPerMember
 	if wait := pb.publishedAt + gap - pb.now(); wait > 0 && gap > time.Millisecond {
-		pb.delayed = time.After(wait)
+		pb.delayedViewDue = time.After(wait)
 		return
 	}
 	pb.publishedAt = pb.now()
-	if pb.needsEvent { // only an event advances Index, and each new View needs a new Index
+	if pb.hasChangeWithoutEvent { // only an event advances Index, and each new View needs a new Index
 		self := pb.table[Instance(pb.core.Self())]
 		pb.emit(Event{Type: Updated, Member: self, Before: self})
 	}
@@ -221,7 +221,7 @@ func (pb *publisher) publish() {
 	pb.checkJoined()
 	pb.mu.Lock()
 	pb.queue = append(pb.queue, pb.pending...)
-	if n := len(pb.queue) - maxEvents; n > 0 {
+	if n := len(pb.queue) - maxQueuedEvents; n > 0 {
 		clear(pb.queue[:n])
 		pb.queue = pb.queue[n:]
 		pb.droppedEvents.Add(uint64(n))

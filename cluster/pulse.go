@@ -16,7 +16,7 @@ type pulse struct {
 	base          time.Time    // when the local Cluster started
 	loads         *loadTable   // shared by all members
 
-	calls userevent.Incoming // deduplicates user events; used only by the core loop
+	seenUserEvents userevent.Incoming // deduplicates user events; used only by the core loop
 }
 
 func newPulse(base time.Time, at time.Duration) *pulse {

@@ -21,7 +21,7 @@ type sender struct {
 	// These fields are used only on the core loop's goroutine.
 	core         *core.Core
 	nextTCPBeats time.Duration // when heartbeats are next sent over TCP
-	lastUDPOK    time.Duration // last time at which UDP was not blocked everywhere
+	udpWorkedAt  time.Duration // last time at which UDP was not blocked everywhere
 }
 
 // destinations returns the addresses of the known instances among ids. It must run on the core
@@ -47,7 +47,7 @@ func (sd *sender) encode(m core.Message) [][]byte {
 		return [][]byte{m.Append(nil)}
 	case core.Gossip:
 		frame := core.AppendRecords(nil, core.FrameGossip, m.From, m.Records)
-		if half := len(m.Records) / 2; len(frame) > maxNewsBytes && half > 0 {
+		if half := len(m.Records) / 2; len(frame) > maxGossipFrameBytes && half > 0 {
 			return append(sd.encode(core.Gossip{From: m.From, Records: m.Records[:half]}), sd.encode(core.Gossip{From: m.From, Records: m.Records[half:]})...)
 		}
 		return [][]byte{frame}
@@ -95,7 +95,7 @@ func (sd *sender) updateFallback(now time.Duration, links []watch.Link, overload
 		return destinationOf(rec), ok
 	})
 	if !sd.fallback.blockedEverywhere() {
-		sd.lastUDPOK = now
+		sd.udpWorkedAt = now
 	}
 	if len(blocked) > 0 && now >= sd.nextTCPBeats {
 		sd.nextTCPBeats = now + fallbackBeatInterval
@@ -104,5 +104,5 @@ func (sd *sender) updateFallback(now time.Duration, links []watch.Link, overload
 	if len(newlyBlocked) > 0 {
 		newAddr = newlyBlocked[0].addr
 	}
-	return newAddr, now-sd.lastUDPOK >= requestTCPAfter
+	return newAddr, now-sd.udpWorkedAt >= requestTCPAfter
 }

@@ -66,19 +66,19 @@ func ValidateRecordWith(tags map[string]string, services []Service, candidates [
 		s.Draining = true
 		s.DrainReason = ""
 	}
-	_, err := encodeRecord(record{Tags: tags, Services: services, Candidates: candidates, Draining: true, DrainReason: strings.Repeat("<", maxReason)})
+	_, err := encodeRecord(record{Tags: tags, Services: services, Candidates: candidates, Draining: true, DrainReason: strings.Repeat("<", maxDrainReasonBytes)})
 	return err
 }
 
 // The number of services is limited only by the size of the record, wire.MaxRecord: some 500
 // fit.
 const (
-	maxServiceTags     = 64
-	maxText            = 255     // bytes of a service's name, id and each tagged address
-	maxServiceTagBytes = 8 << 10 // large, because go-micro stores a method's description (250 bytes or more) in a tag
-	maxTaggedAddresses = 64
-	maxWeight          = 1000
-	maxReason          = 200 // bytes
+	maxServiceTags      = 64
+	maxTextBytes        = 255     // bytes of a service's name, id and each tagged address
+	maxServiceTagBytes  = 8 << 10 // large, because go-micro stores a method's description (250 bytes or more) in a tag
+	maxTaggedAddresses  = 64
+	maxWeight           = 1000
+	maxDrainReasonBytes = 200 // bytes
 )
 
 // fieldError is an error in one field of a Service, or in one tag.
@@ -98,10 +98,10 @@ func validateServices(services []Service) error {
 		bad := func(field, format string, args ...any) {
 			errs = append(errs, fieldError{field, fmt.Errorf("service %q: %s", text.Safe(s.Name), fmt.Sprintf(format, args...))})
 		}
-		if err := validateText(s.Name, maxText); err != nil {
+		if err := validateText(s.Name, maxTextBytes); err != nil {
 			bad("name", "its name %v", err)
 		}
-		if err := validateText(s.Key(), maxText); err != nil && s.ID != "" {
+		if err := validateText(s.Key(), maxTextBytes); err != nil && s.ID != "" {
 			bad("id", "its id %q %v", text.Safe(s.ID), err)
 		}
 		if other, taken := seen[s.Key()]; taken && s.Name != "" {
@@ -148,11 +148,11 @@ func validateTaggedAddresses(all map[string]TaggedAddress) error {
 		return fmt.Errorf("%d tagged addresses, at most %d fit", len(all), maxTaggedAddresses)
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if err := validateText(name, maxText); err != nil {
+		if err := validateText(name, maxTextBytes); err != nil {
 			return fmt.Errorf("the name %q of a tagged address %w", text.Safe(name), err)
 		}
 		addr := all[name].Address
-		if err := validateText(addr, maxText); err != nil && addr != "" {
+		if err := validateText(addr, maxTextBytes); err != nil && addr != "" {
 			return fmt.Errorf("the tagged address %q %w", text.Safe(name), err)
 		}
 	}
@@ -177,8 +177,8 @@ func validateText(s string, limit int) error {
 
 // ValidateReason returns an error if s cannot be the reason of a drain.
 func ValidateReason(s string) error {
-	if len(s) > maxReason {
-		return fmt.Errorf("the reason of a drain has %d bytes, shorten it to %d", len(s), maxReason)
+	if len(s) > maxDrainReasonBytes {
+		return fmt.Errorf("the reason of a drain has %d bytes, shorten it to %d", len(s), maxDrainReasonBytes)
 	}
 	if text.Unprintable(s) >= 0 {
 		return fmt.Errorf("the reason of a drain has %s that cannot be printed, remove it", text.NameUnprintable(s))

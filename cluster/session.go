@@ -136,21 +136,21 @@ func (ss *sessions) supervise() {
 			// sessions without pause.
 			nameConflict = nil
 		}
-		var spent bool
-		var senior core.ID
+		var needsNewID bool
+		var olderDuplicate core.ID
 		ss.loop.exec(func(k *core.Core) {
-			spent = k.NeedsNewID()
-			senior = k.LongerRunningDuplicate()
+			needsNewID = k.NeedsNewID()
+			olderDuplicate = k.LongerRunningDuplicate()
 		})
 		ss.chooser.mu.Lock()
-		ss.checkAddress(spent, Instance(senior))
+		ss.checkAddress(needsNewID, Instance(olderDuplicate))
 		ss.chooser.mu.Unlock()
 	}
 }
 
 // move starts a new session at the address ip. The new instance sorts after the current one and
-// after senior, which is an older peer with the same name, or 0.
-func (ss *sessions) move(ip netip.Addr, senior Instance) error {
+// after olderDuplicate, an older peer with the same name, or 0.
+func (ss *sessions) move(ip netip.Addr, olderDuplicate Instance) error {
 	ss.changeMu.Lock()
 	defer ss.changeMu.Unlock()
 	if ss.isLeaving() {
@@ -158,14 +158,14 @@ func (ss *sessions) move(ip netip.Addr, senior Instance) error {
 	}
 	old := ss.session.Load()
 	addr := netip.AddrPortFrom(ip, old.addr.Port())
-	inst, err := newInstance(ss.cfg.Now(), max(old.instance, senior), ss.cfg.Rand)
+	inst, err := newInstance(ss.cfg.Now(), max(old.instance, olderDuplicate), ss.cfg.Rand)
 	if err != nil {
 		return err
 	}
 	switch {
 	case addr != old.addr:
 		ss.logger.Warn("the address of this host has changed, taking the new one", "addr", addr.String(), "old", old.addr.String())
-	case senior != 0:
+	case olderDuplicate != 0:
 		ss.logger.Warn("another peer with this name started earlier, although the clocks disagree: leaving the name to it", "fix", "rename one of them")
 	default:
 		ss.logger.Warn("another peer has drawn the same instance, or somebody forged a record of this one: continuing as a new instance", "fix", "if this repeats, encrypt gossip or change its key")

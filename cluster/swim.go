@@ -22,7 +22,7 @@ const (
 	probeInterval = 2 * time.Second
 	// probeTimeout is how long to wait for an ack, which carries heartbeats, loads and a round-trip
 	// time. Some links take 600 ms. The nack of an indirect probe takes two members' timeouts plus
-	// a round trip. If that exceeds probeInterval, the nack is missed, and memberlist lowers its
+	// a round trip. If that exceeds probeInterval, the nack is missed, and memberlist worsens its
 	// own Lifeguard health score although the probed member is at fault. This value leaves 400 ms
 	// for the round trip, or 200 ms with a member of v0.3.0, which waits 1 s.
 	probeTimeout = 800 * time.Millisecond

@@ -316,7 +316,7 @@ func TestHostileRecords(t *testing.T) {
 		{"service twice", `{"services":[{"name":"web"},{"name":"web"}]}`},
 		{"service twice, by its id", `{"services":[{"name":"web"}],"more_services":[{"name":"api","id":"web"}]}`},
 		{"service without a name", `{"services":[{"port":80}]}`},
-		{"long service", `{"services":[{"name":"` + strings.Repeat("a", maxText+1) + `"}]}`},
+		{"long service", `{"services":[{"name":"` + strings.Repeat("a", maxTextBytes+1) + `"}]}`},
 		{"service id with a line end", `{"services":[{"name":"a","id":"b\nc"}]}`},
 		{"service with a control character", `{"services":[{"name":"a\u0000"}]}`},
 		{"service that begins with a space", `{"services":[{"name":" web"}]}`},
@@ -479,23 +479,23 @@ func checkRecord(t *testing.T, r record) {
 		}
 	}
 	tags("tags", r.Tags)
-	shown("reason", r.DrainReason, maxReason)
+	shown("reason", r.DrainReason, maxDrainReasonBytes)
 	if hasExcessCapacity(r.Services) || hasExcessCapacity(r.Calls) || len(r.Calls) > userevent.MaxEvents {
 		t.Errorf("room for %d services and %d calls, with %d and %d in it", cap(r.Services), cap(r.Calls), len(r.Services), len(r.Calls))
 	}
 	seen := map[string]bool{}
 	for _, s := range r.Services {
-		shown("name", s.Name, maxText)
-		shown("id", s.ID, maxText)
-		shown("address", s.Addr, maxText)
-		shown("reason of a service", s.DrainReason, maxReason)
+		shown("name", s.Name, maxTextBytes)
+		shown("id", s.ID, maxTextBytes)
+		shown("address", s.Addr, maxTextBytes)
+		shown("reason of a service", s.DrainReason, maxDrainReasonBytes)
 		tags("meta", s.Meta)
 		for _, tag := range s.Tags {
 			shown("tag of a service", tag, maxServiceTagBytes)
 		}
 		for name, a := range s.TaggedAddresses {
-			shown("name of a tagged address", name, maxText)
-			shown("tagged address", a.Address, maxText)
+			shown("name of a tagged address", name, maxTextBytes)
+			shown("tagged address", a.Address, maxTextBytes)
 		}
 		if hasExcessCapacity(s.Tags) || len(s.Tags) > maxServiceTags {
 			t.Errorf("room for %d tags of a service, with %d in it", cap(s.Tags), len(s.Tags))

@@ -23,14 +23,14 @@ import (
 // DefaultPort is the gossip port, UDP and TCP.
 const DefaultPort = 7946
 
-// MissingError means that a setting is valid but does not resolve to an address yet, as happens at
+// UnresolvedError means that a setting is valid but does not resolve to an address yet, as happens at
 // boot before the network is up. A later attempt may succeed.
-type MissingError struct{ error }
+type UnresolvedError struct{ error }
 
-func (e MissingError) Unwrap() error { return e.error }
+func (e UnresolvedError) Unwrap() error { return e.error }
 
-// IsMissing reports whether err wraps a MissingError.
-func IsMissing(err error) bool { return errors.As(err, new(MissingError)) }
+// IsMissing reports whether err wraps an UnresolvedError.
+func IsMissing(err error) bool { return errors.As(err, new(UnresolvedError)) }
 
 // CheckAnnounced returns an error if the address that another peer announces cannot be dialled by a
 // peer that advertises own. A loopback address reaches only its own host, so it is accepted only if

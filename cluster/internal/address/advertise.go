@@ -34,12 +34,12 @@ type Chooser struct {
 	// Host provides the addresses and routes of the machine. Default: the local machine.
 	Host Host
 
-	lastChoice Choice
-	resolvedAt time.Time    // when Advertise was last resolved
-	hostAddrs  []netip.Addr // the host's addresses at the last check
-	ifaces     []Interface  // cached result of Host.Interfaces
-	ifacesAt   time.Time    // when ifaces was read
-	ifacesErr  error        // error from reading ifaces
+	lastChoice   Choice
+	resolvedAt   time.Time    // when Advertise was last resolved
+	hostAddrs    []netip.Addr // the host's addresses at the last check
+	ifaces       []Interface  // cached result of Host.Interfaces
+	ifacesReadAt time.Time    // when ifaces was read
+	ifacesErr    error        // error from reading ifaces
 }
 
 // Automatic reports whether the address is chosen from the routes to other peers. That is so if
@@ -58,9 +58,9 @@ func (c *Chooser) Choose(ctx context.Context, peers Peers) (Choice, error) {
 	switch bind := c.Bind.Unmap(); {
 	case c.Automatic():
 		// Also refresh periodically: an interface can go up or down without an address change.
-		if c.refreshHostAddrs() || time.Since(c.ifacesAt) >= lookupInterval {
+		if c.refreshHostAddrs() || time.Since(c.ifacesReadAt) >= lookupInterval {
 			c.ifaces, c.ifacesErr = c.host().Interfaces()
-			c.ifacesAt = time.Now()
+			c.ifacesReadAt = time.Now()
 		}
 		c.lastChoice = c.chooseAutomatic(peers)
 	case c.Advertise == "" && isLinkLocal6(bind):
@@ -80,7 +80,7 @@ func (c *Chooser) Choose(ctx context.Context, peers Peers) (Choice, error) {
 
 // resolveDue reports whether Advertise must be evaluated again.
 func (c *Chooser) resolveDue() bool {
-	dynamic := isName(c.Advertise) || isTemplate(c.Advertise)
+	dynamic := isDNSName(c.Advertise) || isTemplate(c.Advertise)
 	if dynamic && c.refreshHostAddrs() {
 		return true
 	}
@@ -145,10 +145,10 @@ func (c *Chooser) resolve(ctx context.Context, bind netip.Addr) (netip.Addr, err
 	defer cancel()
 	addrs, err := lookupHost(ctx, r, s, 0)
 	if err != nil {
-		return netip.Addr{}, MissingError{fmt.Errorf("%w%s", err, dnsFix(err))}
+		return netip.Addr{}, UnresolvedError{fmt.Errorf("%w%s", err, dnsErrorAdvice(err))}
 	}
 	if len(addrs) == 0 {
-		return netip.Addr{}, MissingError{errors.New("the name has no usable address: give an IP address")}
+		return netip.Addr{}, UnresolvedError{errors.New("the name has no usable address: give an IP address")}
 	}
 	if c.lastChoice.Addr.IsValid() && slices.Contains(addrs, netip.AddrPortFrom(c.lastChoice.Addr, 0)) {
 		return c.lastChoice.Addr, nil
@@ -186,7 +186,7 @@ func SplitAdvertise(s string) (host string, port uint16, err error) {
 		if _, err := parseTemplate(host); err != nil {
 			return "", 0, fmt.Errorf("advertise %s: %w", text.Quote(s), err)
 		}
-	} else if isName(host) {
+	} else if isDNSName(host) {
 		if why := whyInvalidHost(host); why != "" {
 			return "", 0, fmt.Errorf("advertise %s: %s", text.Quote(s), why)
 		}
@@ -207,9 +207,9 @@ func whyNotDialable(ip netip.Addr) string {
 	return ""
 }
 
-// isName reports whether s must be resolved by DNS: it is neither a template nor an IP address, nor
+// isDNSName reports whether s must be resolved by DNS: it is neither a template nor an IP address, nor
 // empty.
-func isName(s string) bool {
+func isDNSName(s string) bool {
 	if s == "" || isTemplate(s) {
 		return false
 	}

@@ -130,7 +130,7 @@ func (s Seed) Resolve(ctx context.Context, r Resolver) ([]netip.AddrPort, error)
 		addrs, err = lookupHost(ctx, r, s.host, s.port)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("resolve seed %s: %w%s", text.Quote(s.text), err, dnsFix(err))
+		return nil, fmt.Errorf("resolve seed %s: %w%s", text.Quote(s.text), err, dnsErrorAdvice(err))
 	}
 	if len(addrs) == 0 {
 		return nil, fmt.Errorf("resolve seed %s: the name has no usable address: check its DNS records", text.Quote(s.text))
@@ -206,8 +206,8 @@ func lookupSRV(ctx context.Context, r Resolver, name string) ([]netip.AddrPort, 
 	return addrs, nil
 }
 
-// dnsFix returns advice to append to the error of a DNS query, or "" if there is none.
-func dnsFix(err error) string {
+// dnsErrorAdvice returns advice to append to the error of a DNS query, or "" if there is none.
+func dnsErrorAdvice(err error) string {
 	var dns *net.DNSError
 	switch {
 	case errors.As(err, &dns) && dns.IsNotFound:

@@ -22,18 +22,18 @@ func parseTemplate(s string) (*texttemplate.Template, error) {
 	return texttemplate.New("address").Option("missingkey=error").
 		Funcs(template.SourceFuncs).Funcs(template.SortFuncs).Funcs(template.FilterFuncs).Funcs(template.HelperFuncs).
 		Funcs(texttemplate.FuncMap{ // these two fail while a route or an address is missing
-			"GetDefaultInterfaces": func() (sockaddr.IfAddrs, error) { return wrapMissing(sockaddr.GetDefaultInterfaces()) },
+			"GetDefaultInterfaces": func() (sockaddr.IfAddrs, error) { return wrapUnresolved(sockaddr.GetDefaultInterfaces()) },
 			"offset": func(n int, in sockaddr.IfAddrs) (sockaddr.IfAddrs, error) {
-				return wrapMissing(sockaddr.OffsetIfAddrs(n, in))
+				return wrapUnresolved(sockaddr.OffsetIfAddrs(n, in))
 			},
 		}).Parse(s)
 }
 
-// wrapMissing marks err as a MissingError, because waiting for the network may fix it. The
+// wrapUnresolved marks err as an UnresolvedError, because waiting for the network may fix it. The
 // exception is fs.ErrNotExist, which means that the ip command is not installed.
-func wrapMissing(addrs sockaddr.IfAddrs, err error) (sockaddr.IfAddrs, error) {
+func wrapUnresolved(addrs sockaddr.IfAddrs, err error) (sockaddr.IfAddrs, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		err = MissingError{err}
+		err = UnresolvedError{err}
 	}
 	return addrs, err
 }
@@ -55,7 +55,7 @@ func expandTemplate(s string) (netip.Addr, error) {
 	fields := strings.Fields(out.String())
 	switch len(fields) {
 	case 0:
-		return netip.Addr{}, MissingError{errors.New("the template gives no address on this host: check the interface that it names, or give an IP address")}
+		return netip.Addr{}, UnresolvedError{errors.New("the template gives no address on this host: check the interface that it names, or give an IP address")}
 	case 1:
 	default:
 		return netip.Addr{}, fmt.Errorf("the template gives %d addresses (%s): narrow it to one, such as with | limit 1", len(fields), strings.Join(fields, ", "))
@@ -67,7 +67,7 @@ func expandTemplate(s string) (netip.Addr, error) {
 	// A link-local address cannot be used. But an interface that is coming up gets that address
 	// first, so report an error that callers retry.
 	if isLinkLocal6(ip) && ip.Zone() == "" {
-		return netip.Addr{}, MissingError{errors.New(whyNotDialable(ip))}
+		return netip.Addr{}, UnresolvedError{errors.New(whyNotDialable(ip))}
 	}
 	return ip.Unmap(), nil
 }

@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	maxContacts        = 16              // concurrent exchanges started by ContactAsync
-	maxUnrelatedLogs   = 256             // addresses of other clusters' peers that are logged
-	resolveTimeout     = 8 * time.Second // per seed; a resolver tries its second server after 5 s
-	maxSeedDials       = 16              // addresses of one seed that are dialled concurrently
-	mismatchWarningTTL = 2 * time.Minute // how long a key or label mismatch is reported; outlasts a redial interval
+	maxAsyncExchanges     = 16              // concurrent exchanges started by ContactAsync
+	maxLoggedForeignAddrs = 256             // addresses of other clusters' peers that are logged
+	resolveTimeout        = 8 * time.Second // per seed; a resolver tries its second server after 5 s
+	maxSeedDials          = 16              // addresses of one seed that are dialled concurrently
+	mismatchWarningTTL    = 2 * time.Minute // how long a key or label mismatch is reported; outlasts a redial interval
 )
 
 // seedSlotTimeout is how long a dial occupies one of the maxSeedDials slots. A slower dial
@@ -28,9 +28,9 @@ const (
 // rollout, and waiting out the dial timeout for each batch of 16 would take 8 s.
 const seedSlotTimeout = 100 * time.Millisecond
 
-// ErrUnrelated is returned by LocalPeer.VerifySameCluster for a peer that may belong to another
+// ErrForeignCluster is returned by LocalPeer.VerifySameCluster for a peer that may belong to another
 // cluster.
-var ErrUnrelated = errors.New("a member of another cluster has this address now")
+var ErrForeignCluster = errors.New("a member of another cluster has this address now")
 
 // ErrSelf is returned for an exchange that reached this peer itself.
 var ErrSelf error = &text.Explained{What: "it leads back to this peer itself", Why: "give the address of another one"}
@@ -68,14 +68,14 @@ func (j *Joiner) contactAll(addrs []netip.AddrPort) error {
 	return address.JoinErrors("addresses, none answers", errs)
 }
 
-// ContactAsync exchanges tables with contact in the background. It drops the request if maxContacts
+// ContactAsync exchanges tables with contact in the background. It drops the request if maxAsyncExchanges
 // exchanges are running; the caller, the membership state machine, asks again if it still needs the
 // exchange.
 func (j *Joiner) ContactAsync(contact core.PushPull) {
 	addr := contact.Addr
 	j.mu.Lock()
 	_, busy := j.contacting[addr]
-	if busy || len(j.contacting) >= maxContacts || j.local.IsSelf(addr) {
+	if busy || len(j.contacting) >= maxAsyncExchanges || j.local.IsSelf(addr) {
 		j.mu.Unlock()
 		return
 	}
@@ -108,22 +108,22 @@ func (j *Joiner) verifySameCluster(contact core.PushPull) error {
 		return nil
 	}
 	err := j.local.VerifySameCluster(contact)
-	if errors.Is(err, ErrUnrelated) {
+	if errors.Is(err, ErrForeignCluster) {
 		// If the address belongs to a seed, the peer there may be joined anyway, because an
 		// operator configured it. But the seed's name may resolve to another address by now. So
 		// make the seed due at once, which resolves it again.
-		j.scheduleWithin(0, func(s *seedState) bool { return slices.Contains(s.addrs, contact.Addr) })
-		j.logUnrelated(contact)
+		j.retrySeedsWithin(0, func(s *seedState) bool { return slices.Contains(s.addrs, contact.Addr) })
+		j.logForeignPeer(contact)
 	}
 	return j.recordMismatch(err)
 }
 
-// logUnrelated logs, once per address, why the peer there is not joined.
-func (j *Joiner) logUnrelated(contact core.PushPull) {
+// logForeignPeer logs, once per address, why the peer there is not joined.
+func (j *Joiner) logForeignPeer(contact core.PushPull) {
 	j.mu.Lock()
-	first := len(j.unrelatedLogged) < maxUnrelatedLogs && !slices.Contains(j.unrelatedLogged, contact.Addr)
+	first := len(j.loggedForeignAddrs) < maxLoggedForeignAddrs && !slices.Contains(j.loggedForeignAddrs, contact.Addr)
 	if first {
-		j.unrelatedLogged = append(j.unrelatedLogged, contact.Addr)
+		j.loggedForeignAddrs = append(j.loggedForeignAddrs, contact.Addr)
 	}
 	j.mu.Unlock()
 	if first {
@@ -135,7 +135,7 @@ func (j *Joiner) logUnrelated(contact core.PushPull) {
 // recordMismatch records err if it is a refusal due to a different key or label. It returns err.
 func (j *Joiner) recordMismatch(err error) error {
 	if m, ok := errors.AsType[*port.MismatchError](err); ok {
-		j.lastMismatch.Store(&mismatch{m, time.Now()})
+		j.lastKeyOrLabelMismatch.Store(&keyOrLabelMismatch{m, time.Now()})
 	}
 	return err
 }
@@ -153,8 +153,8 @@ func (j *Joiner) exchange(addr netip.AddrPort) error {
 // Exchanging reports whether an exchange of tables is in progress.
 func (j *Joiner) Exchanging() bool { return j.exchanges.Load() > 0 }
 
-// mismatch is a refusal due to a different gossip key or cluster label, with its time.
-type mismatch struct {
+// keyOrLabelMismatch is a refusal due to a different gossip key or cluster label, with its time.
+type keyOrLabelMismatch struct {
 	*port.MismatchError
 	at time.Time
 }
@@ -164,7 +164,7 @@ type mismatch struct {
 // this peer sees other members, the refusing peer is taken to be the misconfigured one, unless that
 // peer has a key and this one has none.
 func (j *Joiner) RecentMismatch(hasKey bool) *port.MismatchError {
-	m := j.lastMismatch.Load()
+	m := j.lastKeyOrLabelMismatch.Load()
 	if m == nil || time.Since(m.at) > mismatchWarningTTL {
 		return nil
 	}

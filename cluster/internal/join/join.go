@@ -35,7 +35,7 @@ type LocalPeer interface {
 	// RefreshAddress updates this peer's advertised address before a seed is contacted. seedChanged
 	// is true if the seed has new addresses.
 	RefreshAddress(seedChanged bool)
-	// VerifySameCluster returns nil if the peer at t.Addr belongs to this cluster, and ErrUnrelated
+	// VerifySameCluster returns nil if the peer at t.Addr belongs to this cluster, and ErrForeignCluster
 	// if it does not. Another cluster may have taken over the address of a lost member. It does not
 	// change the remote peer's state.
 	VerifySameCluster(t core.PushPull) error
@@ -64,13 +64,13 @@ type Joiner struct {
 	local LocalPeer
 	cfg   Config
 
-	seeds        *seedList
-	exchanges    atomic.Int32             // number of exchanges in progress
-	lastMismatch atomic.Pointer[mismatch] // latest refusal due to a different gossip key or cluster label
+	seeds                  *seedList
+	exchanges              atomic.Int32                       // number of exchanges in progress
+	lastKeyOrLabelMismatch atomic.Pointer[keyOrLabelMismatch] // latest refusal due to a different gossip key or cluster label
 
-	mu              sync.Mutex
-	contacting      map[netip.AddrPort]struct{} // addresses with a background exchange in progress
-	unrelatedLogged []netip.AddrPort            // addresses already logged as belonging to another cluster
+	mu                 sync.Mutex
+	contacting         map[netip.AddrPort]struct{} // addresses with a background exchange in progress
+	loggedForeignAddrs []netip.AddrPort            // addresses already logged as belonging to another cluster
 }
 
 // New returns a Joiner. It contacts no seed until RunSeedLoop is called.

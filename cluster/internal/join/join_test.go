@@ -35,7 +35,7 @@ func (*fakeHost) HasMemberAt(netip.AddrPort, core.State) bool { return false }
 func (*fakeHost) IsSelf(netip.AddrPort) bool                  { return false }
 func (*fakeHost) IsLeaving() bool                             { return false }
 func (*fakeHost) RefreshAddress(bool)                         {}
-func (*fakeHost) VerifySameCluster(core.PushPull) error       { return ErrUnrelated }
+func (*fakeHost) VerifySameCluster(core.PushPull) error       { return ErrForeignCluster }
 func (*fakeHost) Context() context.Context                    { return context.Background() }
 func (*fakeHost) Logger() hclog.Logger                        { return hclog.NewNullLogger() }
 

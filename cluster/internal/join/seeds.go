@@ -249,11 +249,11 @@ func (j *Joiner) maxBackoff() time.Duration {
 // is random to spread the tries of all members, and is longer than an ordinary restart.
 func (j *Joiner) MemberLeft(addr netip.AddrPort) {
 	only := func(s *seedState) bool { return len(s.addrs) == 1 && s.addrs[0] == addr }
-	j.scheduleWithin(seedMaxBackoff/2+rand.N(j.maxBackoff()), only)
+	j.retrySeedsWithin(seedMaxBackoff/2+rand.N(j.maxBackoff()), only)
 }
 
-// scheduleWithin moves the next try of each matching seed to at most wait from now.
-func (j *Joiner) scheduleWithin(wait time.Duration, match func(*seedState) bool) {
+// retrySeedsWithin moves the next try of each matching seed to at most wait from now.
+func (j *Joiner) retrySeedsWithin(wait time.Duration, match func(*seedState) bool) {
 	at := time.Now().Add(wait)
 	j.seeds.mu.Lock()
 	defer j.seeds.mu.Unlock()

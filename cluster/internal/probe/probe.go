@@ -30,7 +30,7 @@ const (
 	// packet loss, one member in 10⁵ wrongly seems unreachable.
 	datagramTries       = 6
 	totalTimeout        = 20 * time.Second // for all members; HTTP clients wait half a minute
-	triesPerStream      = 3                // TCP is tried only in every third round, to spare a busy member
+	roundsPerTCPTry     = 3                // TCP is tried only in every third round, to spare a busy member
 	maxConcurrentProbes = 64               // each reply opens a TCP connection; the gossip port accepts 256 at once
 
 	// MaxDatagramSize is the maximum size of a gossip datagram, in bytes.
@@ -206,7 +206,7 @@ func (pr *Prober) probeMember(ctx context.Context, to Target) Result {
 	retry := time.NewTicker(retryInterval)
 	defer retry.Stop()
 	for try := 0; ; try++ {
-		if try%triesPerStream == 0 && !(r.ToTCP && r.FromTCP) {
+		if try%roundsPerTCPTry == 0 && !(r.ToTCP && r.FromTCP) {
 			pr.local.Spawn(func() { // do not wait for earlier dials, whose first packets may be lost
 				select {
 				case streamErrs <- sendRequest(byTCP, byUDP, byTCP):
