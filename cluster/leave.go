@@ -21,7 +21,8 @@ const leaveLinger = 50 * time.Millisecond
 // peer's own leave announcement.
 const leaveFanout = 64
 
-// leaveSyncTimeout is how long Leave waits for full state syncs (memberlist's push/pull) in progress.
+// leaveSyncTimeout is how long Leave waits for full state syncs (memberlist's push/pull) in
+// progress.
 const leaveSyncTimeout = 250 * time.Millisecond
 
 // Leave announces to all members that this peer is leaving, so that they show it as left at once.

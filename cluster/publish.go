@@ -22,8 +22,8 @@ const publishGapPerMember = 5 * time.Microsecond
 // refreshed.
 const ackRefreshInterval = time.Second
 
-// maxQueuedEvents bounds the events queued for OnEvent. That is twice the number that merging a member
-// table of the maximum size causes.
+// maxQueuedEvents bounds the events queued for OnEvent. That is twice the number that merging a
+// member table of the maximum size causes.
 const maxQueuedEvents = 1 << 16
 
 // publisher turns the changes that the core (the membership state machine) reports into Views,

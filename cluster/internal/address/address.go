@@ -23,13 +23,13 @@ import (
 // DefaultPort is the gossip port, UDP and TCP.
 const DefaultPort = 7946
 
-// UnresolvedError means that a setting is valid but does not resolve to an address yet, as happens at
-// boot before the network is up. A later attempt may succeed.
+// UnresolvedError means that a setting is valid but does not resolve to an address yet, as happens
+// at boot before the network is up. A later attempt may succeed.
 type UnresolvedError struct{ error }
 
 func (e UnresolvedError) Unwrap() error { return e.error }
 
-// IsMissing reports whether err wraps an UnresolvedError.
+// IsMissing reports whether err wraps an UnresolvedError: the address is missing for now.
 func IsMissing(err error) bool { return errors.As(err, new(UnresolvedError)) }
 
 // CheckAnnounced returns an error if the address that another peer announces cannot be dialled by a

@@ -207,8 +207,8 @@ func whyNotDialable(ip netip.Addr) string {
 	return ""
 }
 
-// isDNSName reports whether s must be resolved by DNS: it is neither a template nor an IP address, nor
-// empty.
+// isDNSName reports whether s must be resolved by DNS: it is neither a template nor an IP address,
+// nor empty.
 func isDNSName(s string) bool {
 	if s == "" || isTemplate(s) {
 		return false

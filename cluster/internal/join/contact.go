@@ -68,9 +68,9 @@ func (j *Joiner) contactAll(addrs []netip.AddrPort) error {
 	return address.JoinErrors("addresses, none answers", errs)
 }
 
-// ContactAsync exchanges tables with contact in the background. It drops the request if maxAsyncExchanges
-// exchanges are running; the caller, the membership state machine, asks again if it still needs the
-// exchange.
+// ContactAsync exchanges tables with contact in the background. It drops the request if
+// maxAsyncExchanges exchanges are running; the caller, the membership state machine, asks again if
+// it still needs the exchange.
 func (j *Joiner) ContactAsync(contact core.PushPull) {
 	addr := contact.Addr
 	j.mu.Lock()

@@ -35,9 +35,9 @@ type LocalPeer interface {
 	// RefreshAddress updates this peer's advertised address before a seed is contacted. seedChanged
 	// is true if the seed has new addresses.
 	RefreshAddress(seedChanged bool)
-	// VerifySameCluster returns nil if the peer at t.Addr belongs to this cluster, and ErrForeignCluster
-	// if it does not. Another cluster may have taken over the address of a lost member. It does not
-	// change the remote peer's state.
+	// VerifySameCluster returns nil if the peer at t.Addr belongs to this cluster, and
+	// ErrForeignCluster if it does not. Another cluster may have taken over the address of a lost
+	// member. It does not change the remote peer's state.
 	VerifySameCluster(t core.PushPull) error
 	// Exchange exchanges tables with the peer at addr. It returns ErrSelf if that is this peer.
 	Exchange(addr netip.AddrPort) error
