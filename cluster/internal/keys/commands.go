@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-// Outcome is the result of a command at one member.
+// Outcome is the result at one member of a key command: install, use, rotate, remove or list.
 type Outcome struct {
 	Name string
 	Addr netip.AddrPort
 	Keys []string // fingerprints of the member's current keys, the primary first
-	Note string   // set if the command succeeded, but something needs attention
+	Note string   // a warning: the command succeeded, but the change is lost at a restart
 	Err  error    // nil if the command succeeded
 }
 
@@ -23,11 +23,10 @@ type Outcome struct {
 type Report struct {
 	Fingerprint string    // identifies the key that the command was about
 	Members     []Outcome // this peer and all live members, sorted by name
-	// Absent lists the known members that were not contacted because they are down. They can
-	// rejoin with the old key until Until. If gossip is not encrypted yet, it lists all members
-	// that may lack the key.
+	// Absent lists the known members that were not contacted because they are down. If gossip is
+	// not encrypted yet, it lists all members that may lack the key.
 	Absent []string
-	Until  time.Time // zero if no key was retired
+	Until  time.Time // until when absent members can rejoin with the replaced key; zero if there is none
 }
 
 // firstRefusal returns the first member that refused the command, nil if there is none.
@@ -48,16 +47,18 @@ var (
 	ErrUnknownKey = errors.New("no installed key has this fingerprint")
 	// ErrPrimaryKey is returned for an attempt to remove the key that encrypts.
 	ErrPrimaryKey = errors.New("this key encrypts: use another one first")
-	// ErrSwitching means that the cluster is still being switched to encryption.
+	// ErrSwitching means that the cluster is still changing from unencrypted to encrypted gossip.
 	ErrSwitching = errors.New("gossip is just being switched to encryption: wait until status says that it is encrypted")
 )
 
 const (
 	// answerTimeout is how long one command waits for the answers of all members. A rotation may
-	// send three commands, and clients of the HTTP API wait for 10 s.
+	// send three commands, which must fit into the 10 s that clients of the HTTP API wait.
 	answerTimeout = 3 * time.Second
 
-	epochRandomBits = 10 // random low bits of an epoch, which order commands of the same millisecond
+	// An epoch is the timestamp that orders commands: Unix milliseconds, followed by
+	// epochRandomBits random bits that break ties.
+	epochRandomBits = 10
 
 	readOnlyFix = "Where key files are read-only, put the new key first into them, and then rotate to that file: see `peer help keys`"
 )
@@ -158,15 +159,16 @@ func (r *Keyring) promote(ctx context.Context, op operation, k *Key, before *key
 	// restart, a member that cannot store it.
 	report, err := r.runCommand(ctx, opInstall, k, 0)
 	if err == nil && report.firstRefusal() != nil && ctx.Err() == nil {
-		// This peer may have missed the last key change. The refusal carried its epoch, so retry.
+		// This peer may have missed the last key change, and so have sent too old an epoch. The
+		// refusal has told it the later epoch, so a retry can succeed.
 		report, err = r.runCommand(ctx, opInstall, k, 0)
 	}
 	if err != nil {
 		return report, err
 	}
 	err = context.Cause(ctx)
-	// A note means that a member cannot store the key. Without a key file that is expected: the
-	// calling program stores the keys itself.
+	// A note means that a member cannot store the key. If this peer has no key file, that is
+	// expected: the program that embeds the cluster stores the keys itself.
 	if i := slices.IndexFunc(report.Members, func(m Outcome) bool { return m.Note != "" }); i >= 0 && r.cfg.File != "" {
 		m := report.Members[i]
 		err = fmt.Errorf("because %s would be locked out at its next restart: %s. %s", m.Name, m.Note, readOnlyFix)
@@ -174,7 +176,7 @@ func (r *Keyring) promote(ctx context.Context, op operation, k *Key, before *key
 	if m := report.firstRefusal(); m != nil {
 		err = fmt.Errorf("%s did not take it: %w", m.Name, m.Err)
 	}
-	// The removal and the rotation must reach all members, even if the caller gives up.
+	// The next command, the rollback or the promotion, must reach all members even if ctx ends.
 	ctx = context.WithoutCancel(ctx)
 	if err != nil {
 		if before.find(k.fingerprint) < 0 {
@@ -211,7 +213,8 @@ func (r *Keyring) ownOutcome() Outcome {
 	return Outcome{Name: self.Name, Addr: self.Addr, Keys: r.set.Load().fingerprints()}
 }
 
-// runCommand applies a command at this peer, and then at all other live members.
+// runCommand applies op with the key k at this peer, and then at all other live members. grace is
+// how long the keys that op replaces are still accepted.
 func (r *Keyring) runCommand(ctx context.Context, op operation, k *Key, grace time.Duration) (Report, error) {
 	if err := context.Cause(ctx); err != nil { // otherwise only this peer would change
 		return Report{}, err

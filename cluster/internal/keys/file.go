@@ -15,18 +15,18 @@ import (
 
 const (
 	newKeyBytes     = 32
-	maxKeys         = 16        // a packet may have to be tried with each of them
+	maxKeys         = 16        // kept small, because decrypting a packet may try every key
 	maxKeyFileBytes = 64 * 1024 // room for maxKeys and many comments
 
-	// missingKeyFix is the advice for a file without a valid key. A new key would cut the host
-	// off from an existing cluster.
+	// missingKeyFix is the advice for a file without a valid key. It recommends copying, because a
+	// newly generated key would cut the host off from an existing cluster.
 	missingKeyFix = "copy the line from another member's key file; only for a new cluster make one with: peer keygen"
 )
 
-// ReadFile returns the gossip keys in the file at path. The first one encrypts, all
-// decrypt. The file has one key on each line, in base64, of 16, 24 or 32 bytes; '#'
-// begins a comment. A file that is not private is refused, and so is one without a key or
-// with anything else in it. The error tells how to fix it, and never quotes the content.
+// ReadFile returns the gossip keys in the file at path. The first key encrypts, and all keys
+// decrypt. The file has one key on each line, in base64, of 16, 24 or 32 bytes; '#' begins a
+// comment. A file is refused if its permissions expose it to other users, if it has no key, or if
+// it has other content. The error suggests a fix, and never quotes the content.
 func ReadFile(path string) ([][]byte, error) {
 	data, err := secret.ReadRegular(path)
 	if errors.Is(err, fs.ErrNotExist) && sandbox.Hint(path, err) == "" {

@@ -7,7 +7,8 @@ import (
 )
 
 // A member that was down during a key rotation comes back with the old key. That key is accepted
-// for a grace period, and members that receive a message encrypted with it send the new key.
+// for a grace period. A member that receives a message encrypted with it sends the sender the new
+// primary key, the one that now encrypts. This is called a handoff.
 
 const (
 	handoffInterval = 5 * time.Second // minimum time between two handoffs to one member
@@ -25,7 +26,7 @@ type handoffs struct {
 // oldKeySender is the sender of a message with an old key. Either field may be zero.
 type oldKeySender struct {
 	addr     netip.AddrPort
-	instance uint64
+	instance uint64 // the ID of one run of a member
 }
 
 // HandleOldKey must be called for each message encrypted with a key that is being replaced. It
@@ -37,8 +38,8 @@ func (r *Keyring) HandleOldKey(fingerprint string, from netip.AddrPort, instance
 		return
 	}
 	r.spawn(func() {
-		// Retry the lookup: a new member becomes known only after its first message has passed
-		// through this call.
+		// Retry the lookup: this call comes before the message is processed, and that message may
+		// be the one that introduces its sender as a member.
 		for range 3 {
 			if m, ok := r.handoffs.findMember(s); ok {
 				r.handoffs.handOff(m, fingerprint)
@@ -95,6 +96,7 @@ func (ho *handoffs) tryReserve(s oldKeySender) bool {
 	return true
 }
 
+// release undoes tryReserve, so that the next message from s may cause a handoff at once.
 func (ho *handoffs) release(s oldKeySender) {
 	ho.mu.Lock()
 	defer ho.mu.Unlock()

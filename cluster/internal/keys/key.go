@@ -9,8 +9,9 @@ import (
 	"fmt"
 )
 
-// The encrypted form of a message is memberlist's: a version byte, a nonce of 12 bytes (see
-// replay.go), and the output of AES-GCM.
+// The encrypted form of a message is memberlist's: a version byte, a nonce of 12 bytes, and the
+// output of AES-GCM. The nonce holds a sender ID and a timestamp, by which receivers detect
+// replays.
 
 const (
 	formatVersion = 1
@@ -62,7 +63,7 @@ func (k *Key) open(dst, sealed, ad []byte) ([]byte, error) {
 // Overhead returns the number of bytes that Seal adds to a message.
 func (k *Key) Overhead() int { return Overhead }
 
-// Fingerprint identifies k without revealing it, see the function Fingerprint.
+// Fingerprint returns 16 hexadecimal digits that identify k without revealing it.
 func (k *Key) Fingerprint() string { return k.fingerprint }
 
 // Fingerprint returns 16 hexadecimal digits that identify key without revealing it.

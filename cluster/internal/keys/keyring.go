@@ -15,23 +15,23 @@ import (
 )
 
 const (
-	loopInterval      = time.Second      // while old keys remain or a switch to encryption is in progress
-	saveRetryInterval = 30 * time.Second // after a failed write of the key file
+	loopInterval      = time.Second      // period of Keyring.loop while it has work
+	saveRetryInterval = 30 * time.Second // wait before a failed write of the key file is repeated
 
 	noKeyFileNote = "it was started without a key file: the change is lost when it restarts"
 )
 
 // Config configures a Keyring. New reads it; nothing can be changed later.
 type Config struct {
-	// Label is the cluster's label, which signatures cover.
+	// Label is the name of the cluster. It is part of each signature.
 	Label string
-	// Keys are the initial keys. The first encrypts, all decrypt. Default: none, which means
-	// plain text.
+	// Keys are the initial keys. The first, the primary key, encrypts; all decrypt. Default: none,
+	// which leaves gossip unencrypted.
 	Keys [][]byte
 	// File is the file that Keys were read from. It is rewritten when they change.
 	// Default: none; changes are lost at a restart.
 	File string
-	// Grace is how long a key that was replaced is still accepted.
+	// Grace is how long an old key, one that a new primary key has replaced, is still accepted.
 	Grace time.Duration
 	// Members gives access to the other members. It is called with no lock held.
 	Members Members
@@ -42,7 +42,7 @@ type Config struct {
 	Logger hclog.Logger     // default: none
 }
 
-// Member is one instance of a peer.
+// Member is one run of a peer process. Instance is the ID of that run; it changes at a restart.
 type Member struct {
 	Name     string
 	Instance uint64
@@ -64,8 +64,9 @@ type Members interface {
 	ByAddr(addr netip.AddrPort) (Member, bool)
 	// SendDatagram sends frame to each of to as a datagram, which may be lost.
 	SendDatagram(to []Member, frame []byte)
-	// Broadcast gossips frame to all members. It replaces a queued frame with the same owner.
-	Broadcast(owner string, frame []byte)
+	// Broadcast gossips frame to all members. It replaces a frame that is still queued under the
+	// same name.
+	Broadcast(name string, frame []byte)
 	// SendStream sends frame to one member over a new stream, encrypted with key. Its error
 	// is meant for an operator.
 	SendStream(ctx context.Context, to Member, frame []byte, key *Key) error
@@ -79,13 +80,14 @@ type FS interface {
 
 // Keyring holds the keys of one peer. All methods are safe for concurrent use.
 //
-// It runs one goroutine that removes old keys, advances a switch to encryption and retries failed
-// writes of the key file, and one goroutine per received command and per key handoff. Close stops
-// them and waits.
+// A running cluster can be switched from unencrypted to encrypted gossip, in stages. A Keyring runs
+// one goroutine that advances this switch, removes expired keys and retries failed writes of the
+// key file. It runs another for each key command that it receives, and for each handoff: the
+// sending of the new key to a member that still uses an old one. Close stops them and waits.
 type Keyring struct {
 	cfg     Config
 	set     atomic.Pointer[keySet]
-	leaving chan struct{}
+	leaving chan struct{}   // closed by Leave
 	changed chan struct{}   // signals that set was replaced
 	ctx     context.Context // canceled by Close
 	cancel  context.CancelFunc
@@ -101,10 +103,10 @@ type Keyring struct {
 	changeMu sync.Mutex
 
 	mu            sync.Mutex
-	stageStart    time.Time // when the stage of the switch to encryption began
+	stageStart    time.Time // when the current stage of the switch to encryption began
 	fileErr       error     // error of the last write of the key file; nil if it succeeded
 	fileWrittenAt time.Time // when that write ended
-	left          bool
+	left          bool      // Leave was called
 	closed        bool
 }
 
@@ -142,8 +144,9 @@ func New(cfg Config) (*Keyring, error) {
 // on.
 func (r *Keyring) Start() { r.spawn(r.loop) }
 
-// Leave stops this peer's own retries and announcements. Commands from other members are still
-// executed. Leave may be called more than once.
+// Leave is called when this peer leaves the cluster. It stops resending commands and announcing the
+// stage of a switch to encryption. Commands from other members are still executed. Leave may be
+// called more than once.
 func (r *Keyring) Leave() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -181,7 +184,7 @@ func (r *Keyring) Keys() []Info {
 
 // Status is the state of the encryption.
 type Status struct {
-	Encrypted bool   // plain text is neither sent nor accepted
+	Encrypted bool   // unencrypted messages are neither sent nor accepted
 	Primary   string // fingerprint of the first key, "" if there is none
 	Switching bool   // gossip is being switched to encryption
 	// LaggingMembers lists the members that have held up the switch for more than 30 s.
@@ -211,7 +214,8 @@ func (r *Keyring) Primary() string {
 	return ""
 }
 
-// Cipher is a key in the form that package port uses.
+// Cipher is a key that encrypts messages. It is the same type as port.Key, so that a Keyring
+// implements port.Sealer without importing that package.
 type Cipher = interface {
 	Seal(dst, message, ad []byte) []byte
 	Overhead() int
@@ -219,7 +223,8 @@ type Cipher = interface {
 	Old() bool
 }
 
-// Sends returns the key that encrypts messages to the given address, or nil for plain text.
+// Sends returns the key that encrypts messages to the given address, or nil if they are
+// to be sent unencrypted.
 func (r *Keyring) Sends(to netip.AddrPort) Cipher {
 	set := r.set.Load()
 	if set.sendKey(r.switcher.peerEncrypts(set, to)) == nil {
@@ -228,12 +233,12 @@ func (r *Keyring) Sends(to netip.AddrPort) Cipher {
 	return &set.keys[0] // no copy, because this runs for every packet
 }
 
-// TakesPlain reports whether plain text is accepted.
+// TakesPlain reports whether unencrypted messages are accepted.
 func (r *Keyring) TakesPlain() bool { return r.set.Load().acceptsPlain() }
 
-// Open decrypts sealed, which was authenticated together with ad. It returns head followed by the
-// message, in a new slice, and the key that decrypted it. from is the source of a datagram, and
-// invalid for a stream.
+// Open decrypts sealed, which was authenticated together with the additional data ad. It returns a
+// new slice with a copy of prefix followed by the decrypted message, and the key that decrypted it.
+// from is the source address of a datagram, and the zero value for a stream.
 func (r *Keyring) Open(from netip.AddrPort, head, sealed, ad []byte) (message []byte, key Cipher, err error) {
 	set := r.set.Load()
 	message, k, err := set.open(head, sealed, ad)
@@ -246,8 +251,9 @@ func (r *Keyring) Open(from netip.AddrPort, head, sealed, ad []byte) (message []
 	return message, k, nil
 }
 
-// HandleFrame handles a received frame, which begins with one of the Frame constants. It does not
-// block, and retains b. The error says why the frame was dropped.
+// HandleFrame handles a message from another member's Keyring, which begins with FrameCommand,
+// FrameAnswer or FrameProgress. It does not block, and retains b. The error says why the frame was
+// dropped.
 func (r *Keyring) HandleFrame(b []byte) error {
 	if len(b) == 0 {
 		return errMalformed
@@ -323,8 +329,10 @@ func (r *Keyring) removeExpired() {
 	}
 }
 
-// commit makes next the current key set and saves it; see keyStore.save for installed. It returns
-// the persistenceNote. The caller holds r.changeMu.
+// commit makes next the current key set and writes it to the key file. installed is the key that an
+// install command has just added, or nil; a read-only file that already begins with it counts as
+// saved. note says why the keys would be lost at a restart, and is "" if they are saved. The caller
+// holds r.changeMu.
 func (r *Keyring) commit(next *keySet, installed *Key) (note string) {
 	old := r.set.Load()
 	if next.equal(old) {

@@ -15,21 +15,23 @@ import (
 //	sender  5 random bytes, generated for each start and each key
 //	time    7 bytes, nanoseconds, always rising by a random amount
 //
-// No nonce is used twice, because the timestamp always increases. Two clones of a running virtual
-// machine share one sender ID, and their timers fire at the same times. Because of the random
-// increments they choose the same nonce only once in four months if each sends ten messages a
-// second. The kernels of clones produce different random numbers at once since Linux 5.18, and
-// after minutes before that version.
+// A sender never uses a nonce twice, because its timestamp always increases. But two clones of a
+// running virtual machine share one sender ID, and their timers fire at the same times. That is why
+// the increments are random: if each clone sends ten messages a second, they choose the same nonce
+// only once in four months. This requires the clones' kernels to produce different random numbers,
+// which Linux does at once since 5.18, and after some minutes in earlier versions.
 //
-// Earlier builds use fully random nonces, so each of their messages appears to come from a new
+// Earlier versions use fully random nonces, so each of their messages appears to come from a new
 // sender.
 
 const (
 	// replayWindow is how much older than the sender's newest message a message may be and still
-	// be accepted. It exceeds the time for which the port waits for the end of a stream.
+	// be accepted. It exceeds the read timeout of a TCP stream, so that a slow message that
+	// datagrams have overtaken is not taken for a replay.
 	replayWindow = 30 * time.Second
-	// maxLead is how far timestamps may run ahead of the clock. Each message uses at most
-	// 1/leadDivisor of the remaining lead, so that a burst of hundreds leaves room for more.
+	// maxLead is how far the random increments may push timestamps ahead of the clock. One
+	// increment is at most 1/leadDivisor of the lead that remains, so that even a burst of hundreds
+	// of messages leaves room for random increments.
 	maxLead     = 10 * time.Second
 	leadDivisor = 64
 	// senderIDLifetime is how long a sender ID is used: 7 bytes of nanoseconds are 834 days.
@@ -100,8 +102,9 @@ type senderWindow struct {
 	floor time.Duration   // timestamps at or below this are rejected
 }
 
-// Fresh reports whether sealed, which Open has opened, was not received before and is not
-// much older than its sender's newest message. It must be called once for each message.
+// Fresh records the nonce of sealed, a message that Open has decrypted. It reports false if the
+// message was received before, or is more than replayWindow older than its sender's newest one. It
+// must be called once for each message.
 func (r *Keyring) Fresh(sealed []byte) bool {
 	nonce := sealed[1 : 1+nonceSize]
 	from := senderID(nonce)

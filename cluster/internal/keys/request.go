@@ -8,23 +8,26 @@ import (
 	"time"
 )
 
-// A key command is sent to each member over its own TCP stream, and each member answers over
-// another. A retry does not wait for the previous attempt, which may be dialling a dead host or
-// may have lost its first packets; the kernel retransmits those only after 1 and 3 s.
+// A key command (install, use, rotate, remove or list) is sent to each member over its own TCP
+// stream, and each member answers over another. A retry does not wait for the previous attempt,
+// which may be dialling a dead host or may have lost its first packets; the kernel retransmits
+// those only after 1 and 3 s.
 
 const (
 	resendAfter = 700 * time.Millisecond // delay before a command is resent to members that have not answered
 
-	// maxConcurrentSends bounds the streams being opened, not counting sends that have taken
-	// longer than sendSlotTimeout. So 1,000 members are contacted within a second on any network.
+	// maxConcurrentSends is the number of slots for sends in progress. A send gives up its slot
+	// after sendSlotTimeout, even if it has not finished. So at least 32 sends begin every 30 ms,
+	// and 1,000 members are contacted within a second however slow the network is.
 	maxConcurrentSends = 32
 	sendSlotTimeout    = 30 * time.Millisecond
 )
 
-// pendingCommand is a command that waits for answers. It is guarded by requester.mu.
+// pendingCommand is a command that waits for answers. Its maps are keyed by Member.Instance, the ID
+// of a member's current run. It is guarded by requester.mu.
 type pendingCommand struct {
-	answers  map[uint64]*answer // by instance, for each member that was asked; nil until it answers
-	sendErrs map[uint64]error   // by instance; nil if any attempt to send succeeded
+	answers  map[uint64]*answer // an entry for each target; nil until it answers
+	sendErrs map[uint64]error   // nil if any attempt to send succeeded
 	answered chan struct{}      // signals a new answer
 }
 
@@ -81,7 +84,7 @@ func (rq *requester) request(ctx context.Context, cmd command, key *Key, targets
 	return rq.outcomes(pending, cmd.op, targets)
 }
 
-// recordSend records the result of an attempt to send q's command to m.
+// recordSend records the result of an attempt to send the pending command to m.
 func (rq *requester) recordSend(pending *pendingCommand, m Member, err error) {
 	rq.mu.Lock()
 	defer rq.mu.Unlock()
@@ -127,8 +130,8 @@ func (rq *requester) unanswered(pending *pendingCommand, targets []Member) (out 
 	return out
 }
 
-// addPending registers q under a new random ID, which it returns. The ID is odd and so never 0,
-// which means that no answer is wanted.
+// addPending registers pending under a new random ID, which it returns. The ID is made odd to avoid
+// 0, because a command with the ID 0 gets no answer.
 func (rq *requester) addPending(pending *pendingCommand) uint64 {
 	id := rq.ring.randomUint64() | 1
 	rq.mu.Lock()
@@ -157,8 +160,8 @@ func (r *Keyring) receiveCommand(b []byte) error {
 		return err
 	}
 	if key.Old() {
-		// An old key is accepted only for a retry of the last command, whose answer may have been
-		// lost.
+		// A key that was replaced may have leaked, so it must not authorize a change. It is
+		// accepted only for a resend of the last command, whose answer may have been lost.
 		if cmd.epoch != r.set.Load().epoch {
 			return errNotCurrentKey
 		}
@@ -196,7 +199,7 @@ func (r *Keyring) handleCommand(from Member, cmd command, key *Key) {
 
 // handleAnswer records the answer of a member.
 func (rq *requester) handleAnswer(b []byte) error {
-	body, _, err := rq.ring.verifyFrame(b) // signed with the key of the command, which may just have become old
+	body, _, err := rq.ring.verifyFrame(b) // accepts a replaced key too: the command may have replaced its own key
 	if err != nil {
 		return err
 	}

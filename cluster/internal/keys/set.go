@@ -9,7 +9,7 @@ import (
 // keySet is the set of installed gossip keys. It is immutable, so that the packet path reads it
 // without a lock.
 type keySet struct {
-	keys  []keyEntry // the first encrypts, all decrypt
+	keys  []keyEntry // the first, the primary key, encrypts; all decrypt
 	epoch uint64     // logical timestamp of the last key command; older commands are refused
 	stage stage      // progress of the switch to encryption
 }
@@ -17,8 +17,9 @@ type keySet struct {
 // keyEntry is one key of a set.
 type keyEntry struct {
 	*Key
-	// until is when an old (retired) key is removed. Until then, members that use it are accepted
-	// and are sent the new key. It is zero for keys that are not old.
+	// until is when an old key, one that a new primary key has replaced, is removed. During this
+	// grace period, members that use it are accepted and are sent the new key. It is zero for keys
+	// that are not old.
 	until time.Time
 }
 
@@ -33,8 +34,8 @@ const (
 	// stageStable means that no switch is in progress: with keys everything is encrypted, without
 	// keys nothing is.
 	stageStable stage = iota
-	// stageAcceptEncrypted accepts both forms and sends plain text, except to members that already
-	// encrypt.
+	// stageAcceptEncrypted accepts encrypted messages and plain text. It sends plain text, except
+	// to members that already encrypt.
 	stageAcceptEncrypted
 	// stageSendEncrypted accepts both forms and sends encrypted messages.
 	stageSendEncrypted
@@ -53,8 +54,8 @@ func (s *keySet) sendKey(receiverEncrypts bool) *Key {
 // acceptsPlain reports whether plain text is accepted.
 func (s *keySet) acceptsPlain() bool { return len(s.keys) == 0 || s.stage != stageStable }
 
-// open decrypts sealed, which was authenticated together with ad. It returns head followed by the
-// message, in a new slice, and the key that decrypted it.
+// open decrypts sealed, which was authenticated together with the additional data ad. It returns a
+// new slice with a copy of prefix followed by the decrypted message, and the key that decrypted it.
 func (s *keySet) open(head, sealed, ad []byte) (message []byte, key *keyEntry, err error) {
 	// Do not decrypt in place: a wrong key would overwrite the ciphertext before the next is
 	// tried.
@@ -110,8 +111,8 @@ func (s *keySet) withKey(k *Key) *keySet {
 	return n
 }
 
-// withPrimary returns s with k as primary key. The previous primary key, or with retireAll
-// every other key, becomes old until the given time.
+// withPrimary returns a copy of s with k as the primary key. The previous primary key becomes old,
+// and expires at until. If retireAll is true, so does every other key.
 func (s *keySet) withPrimary(k *Key, until time.Time, retireAll bool) *keySet {
 	n := s.withKey(k)
 	first := n.find(k.fingerprint)

@@ -14,9 +14,10 @@ import (
 	"time"
 )
 
-// A peer that was started with a key file rewrites it when the keys change, so that it
-// restarts with them. The file remains readable for ReadFile: the time until which an old
-// key is accepted, and the epoch (logical timestamp) of the last key command, are comments.
+// A peer that was started with a key file rewrites it when the keys change, so that it restarts
+// with them. The file has one key on each line; the first, the primary key, encrypts. Two more
+// facts are stored as comments, which ReadFile ignores: the time until which a replaced (old) key
+// is accepted, and the epoch (logical timestamp) of the last command that changed the keys.
 
 const (
 	untilPrefix = "until "
@@ -93,9 +94,10 @@ type keyStore struct {
 	lastContent []byte // content of the file when this peer last read or wrote it
 }
 
-// save writes the key file, if there is one. installed is a key that may become the primary key
-// next, or nil. A failed write is not an error if an operator has already put that key, or else
-// the primary key, first in the file. The caller holds Keyring.changeMu.
+// save writes set to the key file, if there is one. installed is a key that was just added and may
+// become the primary key next, or nil. The file may be read-only and maintained by an operator. So
+// a failed write is not an error if the file already begins with the right key: installed, or the
+// primary key if installed is nil. The caller holds Keyring.changeMu.
 func (ks *keyStore) save(set *keySet, installed *Key) error {
 	if ks.ring.cfg.File == "" {
 		return nil
@@ -122,16 +124,18 @@ func (ks *keyStore) save(set *keySet, installed *Key) error {
 	return err
 }
 
-// fileSuffices reports whether the key file content data begins with the key first, and has no
-// key that set lacks. A restart would bring such a key back.
+// fileSuffices reports whether a key file with the content data is good enough for a restart. It
+// must begin with the key wantFirst, and it must have no key that set lacks, because a restart
+// would bring such a removed key back.
 func fileSuffices(data []byte, set *keySet, first *Key) bool {
 	keys, err := parseKeys(data)
 	return err == nil && bytes.Equal(keys[0], first.raw) &&
 		!slices.ContainsFunc(keys, func(k []byte) bool { return set.find(Fingerprint(k)) < 0 })
 }
 
-// wasReplaced reports whether an operator has replaced the key file, for example because a key
-// leaked. Only a key command overwrites such a file. The caller holds Keyring.changeMu.
+// wasReplaced reports whether an operator has changed the key file since this peer last read or
+// wrote it, for example because a key leaked. Background writes must leave such a file alone; only
+// an explicit change of keys overwrites it. The caller holds Keyring.changeMu.
 func (ks *keyStore) wasReplaced() (bool, error) {
 	if ks.ring.cfg.File == "" {
 		return false, nil

@@ -20,14 +20,14 @@ import (
 // helps a member that was restarted with the key too early.
 
 const (
-	minStageDuration      = 3 * time.Second      // gives new members time to become known
-	progressWait          = 3 * loopInterval / 2 // how long Install waits to hear other members' stages
+	minStageDuration      = 3 * time.Second      // least time in a stage, so that new members become known
+	progressWait          = 3 * loopInterval / 2 // how long Keyring.Install waits to hear other members' stages
 	finalAnnounceDuration = time.Minute          // how long the final stage is announced
 	stalledAfter          = 30 * time.Second     // time in one stage after which Status.LaggingMembers is set
 
 	// progressFanout is how many live members a peer sends its stage to per loopInterval, in
-	// round-robin order. Members of v0.3.0 always send to the same members, and rely on gossip
-	// for the rest.
+	// round-robin order. With that many live members or more, the stage is also gossiped, because
+	// peers of version 0.3.0 always send to the same members and rely on gossip for the rest.
 	progressFanout = 64
 	// maxTrackedMembers bounds the maps of a switcher.
 	maxTrackedMembers = 10_000
@@ -36,7 +36,7 @@ const (
 // switcher moves a cluster from plain text to encryption. ring.mu guards its maps.
 type switcher struct {
 	ring            *Keyring
-	progress        map[uint64]progress         // last announced stage, by instance
+	progress        map[uint64]progress         // last announced stage, by Member.Instance
 	encryptingPeers map[netip.AddrPort]struct{} // the sources whose last datagram was encrypted
 	cursor          int                         // round-robin position in the live members; used only by Keyring.loop
 }
@@ -103,7 +103,8 @@ func (sw *switcher) laggingMembers() []string {
 	return out
 }
 
-// hasReached reports whether a member with this progress has reached the stage of set.
+// hasReached reports whether a member that announced p has the primary key of set, and is at the
+// stage of set or a later one.
 func (p progress) hasReached(set *keySet) bool {
 	if len(set.keys) == 0 || p.fingerprint != set.keys[0].fingerprint {
 		return false
@@ -192,6 +193,8 @@ func (sw *switcher) handleProgress(b []byte) error {
 	old := sw.progress[p.from]
 	done := set.stage == stageStable && time.Since(sw.ring.stageStart) > finalAnnounceDuration
 	sw.ring.mu.Unlock()
+	// This peer no longer announces its stage, so answer a member that is still switching. The rate
+	// limit of the key handoffs is reused for these answers.
 	if done && p.stage != stageStable && sw.ring.handoffs.tryReserve(oldKeySender{instance: p.from}) {
 		sw.ring.cfg.Members.SendDatagram([]Member{from}, sw.progressFrame(set))
 	}
@@ -214,7 +217,8 @@ func (sw *switcher) handleProgress(b []byte) error {
 // newer broadcast replaces an older one.
 func progressBroadcastName(instance uint64) string { return fmt.Sprintf("encryption %016x", instance) }
 
-// rank orders the stages.
+// rank returns the position of p's stage in the order in which a member passes the stages, or 0 if
+// nothing was announced. The stage values lack this order: the final stage, stageStable, is 0.
 func (p progress) rank() int {
 	switch {
 	case p.fingerprint == "":

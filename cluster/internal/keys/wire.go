@@ -9,7 +9,9 @@ import (
 	"github.com/peerhq/peer/cluster/internal/text"
 )
 
-// The frames of this package, all signed with an installed key:
+// Members exchange three kinds of frames (messages) about keys, all signed with an installed key.
+// A command changes or lists the keys, an answer reports its result, and a progress frame announces
+// the sender's stage in the switch from unencrypted to encrypted gossip:
 //
 //	command   {id, instance of the sender, epoch, op, grace in seconds, key}
 //	answer    {id, instance of the sender, result, fingerprints, epoch, text}
@@ -38,8 +40,8 @@ type operation byte
 
 const (
 	opInstall operation = 'i'
-	opUse     operation = 'u' // installs the key if it is missing; the previous primary becomes old
-	opRotate  operation = 'o' // the same, but all other keys become old
+	opUse     operation = 'u' // installs the key if it is missing; it replaces the primary (encrypting) key
+	opRotate  operation = 'o' // like opUse, but it replaces all other keys
 	opRemove  operation = 'r'
 	opList    operation = 'l'
 )
@@ -47,10 +49,10 @@ const (
 // command is a FrameCommand, before it is signed.
 type command struct {
 	id    uint64 // identifies the answers; 0 if none is wanted
-	from  uint64 // instance
+	from  uint64 // the sender's instance ID
 	epoch uint64
 	op    operation
-	grace uint32 // seconds until old keys are removed
+	grace uint32 // seconds for which replaced keys are still accepted
 	key   []byte // the raw key, or its fingerprint for opRemove
 
 	alreadyApplied bool // the receiver has already applied the command; not sent on the wire
@@ -66,7 +68,7 @@ const (
 // answer is a FrameAnswer, before it is signed.
 type answer struct {
 	id           uint64
-	from         uint64 // instance
+	from         uint64 // the sender's instance ID
 	failed       bool
 	laterEpoch   uint64 // epoch of the later command, for answerStaleEpoch; otherwise 0
 	fingerprints []string
@@ -76,7 +78,7 @@ type answer struct {
 // progress is the stage of a member in the switch to encryption. It is a FrameProgress
 // before it is signed.
 type progress struct {
-	from        uint64 // instance
+	from        uint64 // the sender's instance ID
 	stage       stage
 	fingerprint string
 }

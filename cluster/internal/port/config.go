@@ -10,16 +10,17 @@ import (
 
 // Config configures a Port. Open reads it; nothing can be changed later.
 type Config struct {
-	// Network opens the sockets. Default: Machine.
+	// Network opens the sockets. Default: the operating system's network.
 	Network Network
 	// Bind is the address to listen on; port 0 picks a free one.
 	Bind netip.AddrPort
-	// Label is the cluster's label. Messages with another label are refused.
+	// Label is the name of the cluster, which precedes each message. Messages with another label
+	// are refused.
 	Label string
-	// Keys encrypts and decrypts. Default: plain text.
+	// Keys encrypts and decrypts the messages. Default: no encryption.
 	Keys Sealer
-	// MaxNodes limits the nodes in one push/pull, and MaxFrame the bytes of one user message on a
-	// stream.
+	// MaxNodes limits the nodes in one push/pull, memberlist's exchange of its full state. MaxFrame
+	// limits the bytes of one user (application) message on a TCP stream.
 	MaxNodes, MaxFrame int
 	// OnWatchStream takes over each heartbeat stream of package watch, after its first byte,
 	// WatchMagic, was read. It runs on its own goroutine, owns conn, and must return soon after
@@ -35,13 +36,13 @@ type Config struct {
 	// them through two more goroutines.
 	// Default: all go to memberlist.
 	FastPath func(b []byte) bool
-	// OnOldKey is called for each message encrypted with a key that is being replaced, with the
-	// key's fingerprint. For a datagram, from is the source address. For a stream, state is the
-	// user state of its push/pull, or nil; it identifies the sender. It runs on the receiving
-	// goroutine and must not block. Default: none.
+	// OnOldKey is called for each message encrypted with an old key, one that a key rotation is
+	// replacing. Either from or state identifies the sender. For a datagram, from is the source
+	// address. For a stream, state is the application's data in its push/pull, or nil. OnOldKey
+	// runs on the receiving goroutine and must not block. Default: none.
 	OnOldKey func(fingerprint string, from netip.AddrPort, state []byte)
-	// Logger receives the lines of memberlist and the port, with corrected levels.
-	// Default: none.
+	// Logger receives the log lines of the port and of memberlist. memberlist logs routine events
+	// as warnings or errors, so the port lowers the level of such lines. Default: none.
 	Logger hclog.Logger
 }
 
@@ -54,21 +55,24 @@ type Network interface {
 }
 
 // Sealer encrypts and decrypts gossip with the current keys. Keys may change at any time, but once
-// there is a key there always is one, and once plain text is refused it stays refused. All methods
-// are safe for concurrent use.
+// there is a key there always is one, and once unencrypted messages are refused they stay refused.
+// All methods are safe for concurrent use.
 type Sealer interface {
-	// Primary returns the fingerprint of the primary key, "" if there is none.
+	// Primary returns the fingerprint of the primary key, the one that encrypts. It returns "" if
+	// there is no key.
 	Primary() string
-	// Sends returns the key for messages to this address, or nil to send plain text.
+	// Sends returns the key that encrypts messages to this address, or nil if they are to be sent
+	// unencrypted.
 	Sends(to netip.AddrPort) Key
-	// TakesPlain reports whether plain text is accepted.
+	// TakesPlain reports whether unencrypted messages are accepted.
 	TakesPlain() bool
 	// Open decrypts sealed, which was authenticated together with the additional data ad. It
-	// returns head followed by the message, in a new slice, and the key that decrypted it. from is
-	// the source of a datagram, and invalid for a stream.
+	// returns a new slice with a copy of prefix followed by the decrypted message, and the key that
+	// decrypted it. The port passes the unencrypted label header as prefix. from is the source
+	// address of a datagram, and the zero value for a stream.
 	Open(from netip.AddrPort, head, sealed, ad []byte) (message []byte, by Key, err error)
-	// Fresh reports whether sealed, which Open has decrypted, is new rather than a replay. It is
-	// called once for each message.
+	// Fresh records the nonce of sealed, which Open has decrypted, and reports whether the message
+	// is new rather than a replay. It is called once for each message.
 	Fresh(sealed []byte) bool
 }
 
@@ -123,7 +127,7 @@ func (plainText) Open(_ netip.AddrPort, _, _, _ []byte) ([]byte, Key, error) {
 }
 func (plainText) Fresh([]byte) bool { return true }
 
-// Machine returns the Network that uses the operating system's sockets.
+// Machine returns the real Network of this machine, which uses the operating system's sockets.
 func Machine() Network { return systemNetwork{} }
 
 type systemNetwork struct{}

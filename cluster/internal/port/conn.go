@@ -10,16 +10,17 @@ import (
 	"time"
 )
 
-// limitedConn is a memberlist stream that counts against the limits of a streamLimiter. It carries
-// one message in each direction. The received message is checked and decrypted completely before
-// Read returns any of it, and Write encrypts.
+// limitedConn is a TCP stream of memberlist. A streamLimiter caps the number and the memory of such
+// streams, and evicts (closes) one when a cap is exceeded. The stream carries one message in each
+// direction. A request may begin with a label, the name of the sender's cluster. The received
+// message is checked and decrypted completely before Read returns any of it, and Write encrypts.
 type limitedConn struct {
 	net.Conn
 	limiter *streamLimiter
-	source  netip.Addr // the remote address (see sourceOf); invalid if the stream was dialled
+	source  netip.Addr // the remote IP (for IPv6 its /64); zero if this side dialled
 
 	// These fields are set for dialled streams only.
-	trace         *joinTrace  // nil unless the stream is an attempt to join
+	trace         *joinTrace  // records the answer to explain a failed join; nil for other streams
 	stopAutoClose func() bool // cancels the closing of the stream at Shutdown
 
 	// These fields are used by one goroutine at a time.
@@ -28,11 +29,11 @@ type limitedConn struct {
 	recvKey Key            // the key that decrypted the message, nil if none
 	readPos int            // how many bytes of the message Read has returned
 	err     error          // why the message could not be received
-	sendKey Key            // the key that Write encrypts with; nil for plain text
+	sendKey Key            // the key that Write encrypts with; nil to write unencrypted
 
 	// limiter.mu guards these fields.
 	reserved    int  // bytes of memory reserved for the message
-	pendingFree int  // bytes that the stream still holds after its eviction
+	pendingFree int  // bytes of memory not yet freed after the eviction
 	evicted     bool // the limiter has closed the stream to make room
 	untracked   bool // the stream no longer counts against the limits
 }
@@ -47,7 +48,8 @@ func (c *limitedConn) release() {
 	c.limiter.untrack(c)
 }
 
-// Close may only be called by the goroutine that reads the stream.
+// Close frees the message's memory and closes the socket. Only the goroutine that reads the stream
+// may call it.
 func (c *limitedConn) Close() error {
 	c.release()
 	if c.in != nil {
@@ -173,7 +175,7 @@ func (c *limitedConn) decrypt(kind byte, start int) error {
 		return errNoKey
 	}
 	end := c.in.pos
-	if err := c.reserve(2 * end); err != nil { // room for the ciphertext and the plain text
+	if err := c.reserve(2 * end); err != nil { // room for the ciphertext and the decrypted copy
 		return err
 	}
 	sealed := make([]byte, end)
@@ -213,8 +215,8 @@ func (c *limitedConn) refuse(reason string) {
 	_, _ = io.CopyN(io.Discard, c.Conn, drainBytes)
 }
 
-// closeOnDone closes the socket when ctx ends. The returned function cancels that, and
-// reports whether it was in time.
+// closeOnDone closes the socket when ctx ends. The returned function cancels the closing; it
+// reports false if the closing has already begun.
 func (c *limitedConn) closeOnDone(ctx context.Context) func() bool {
 	return context.AfterFunc(ctx, func() { c.Conn.Close() })
 }

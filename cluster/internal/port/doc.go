@@ -11,10 +11,11 @@
 //   - Limits on the number of streams and on their memory. The source address that uses the most
 //     loses a stream first, so an attacker needs several addresses to displace a member: 40 if the
 //     membership table has 100 KB (stream_limiter.go).
-//   - Encryption in memberlist's own format, with the keys of a Sealer. memberlist sees only plain
-//     text.
+//   - Encryption in memberlist's own format, with the keys of a Sealer. memberlist sees only
+//     decrypted messages.
 //   - Diagnosis of failed joins, which turns "failed to join" into a cause and a fix (explain.go).
-//   - Corrected levels and rate limits for memberlist's log lines (log.go).
+//   - A filter for memberlist's log, which lowers the level of routine lines and rate limits
+//     warnings (log.go).
 //
 // It promises that a sender without a key can neither read nor forge a message, exhaust the memory,
 // nor flood the log; that every goroutine has ended when Shutdown returns; and that Config.OnOldKey

@@ -15,12 +15,12 @@ import (
 	"github.com/peerhq/peer/cluster/internal/text"
 )
 
-// memberlist returns a failed join as one line of text, in which a wrong key and a web
-// server look much the same. The bytes of the answer tell them apart, so the port keeps a
-// trace of each attempt.
+// memberlist reports a failed join as one line of text, which looks much the same whether the
+// remote side has another key or is a web server. The bytes of the answer tell these cases apart,
+// so the port keeps a trace (joinTrace) of each attempt.
 
-// These are the error messages sent to a stream that is refused, at most 31 bytes each. They reveal
-// neither labels nor keys.
+// These are the error messages sent to a stream that is refused. They reveal neither keys nor
+// labels (cluster names). Each must fit a MessagePack fixstr, which holds 31 bytes.
 const (
 	reasonWrongLabel  = "label of another cluster"
 	reasonWrongKey    = "another gossip key"
@@ -81,7 +81,7 @@ func (p *Port) NewJoinAttempt() *JoinAttempt {
 	return a
 }
 
-// Done releases the trace.
+// Done removes the attempt's trace from the port.
 func (a *JoinAttempt) Done() { a.port.traces.Delete(a.Name) }
 
 // Explain turns err, memberlist's error for the failed exchange with addr, into one with
@@ -96,13 +96,14 @@ type joinTrace struct {
 	mu       sync.Mutex
 	dialErr  error
 	dialDone bool   // the dial has ended, with dialErr
-	head     []byte // the first tracedBytes of the answer
+	head     []byte // the beginning of the answer, at most tracedBytes
 	size     int    // length of the answer in bytes
 	readErr  error
 	readDone bool   // reading the answer has ended, with readErr
-	state    []byte // the first tracedBytes of the user state in the answer
+	state    []byte // the beginning of the application's data in the answer
 }
 
+// tracedBytes is how many bytes a joinTrace keeps of the answer, and of its user state.
 const tracedBytes = 256
 
 // recordDial records the result of the dial. t may be nil.
@@ -124,8 +125,8 @@ func (t *joinTrace) recordState(message []byte) {
 	t.state = append([]byte(nil), state[:min(len(state), tracedBytes)]...)
 }
 
-// RemoteState returns the first 256 bytes of the user state in the remote member's push/pull,
-// nil if there was no answer.
+// RemoteState returns the first 256 bytes of the user state, the application's data in the remote
+// member's answer. It returns nil if there was no answer.
 func (a *JoinAttempt) RemoteState() []byte {
 	a.trace.mu.Lock()
 	defer a.trace.mu.Unlock()

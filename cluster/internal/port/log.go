@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	warnEvery     = time.Minute // at most one warning for each source and each kind
+	warnEvery     = time.Minute // minimum time between warnings of one source address or kind
 	maxLogSources = 64          // source addresses tracked at a time; all others share one limit
-	maxLogKinds   = 64          // kinds of lines tracked at a time
+	maxLogKinds   = 64          // kinds of lines (by their prefix) tracked at a time
 	maxLogLine    = 512         // longer lines are truncated to this many bytes
 )
 
@@ -40,16 +40,16 @@ const (
 	logOverloaded      = "gossip dropped: more arrives than this member can handle"
 )
 
-// The first rule that matches applies. A line that matches none keeps its level, but
-// becomes a warning at most.
+// memberlistRules are tried in order, and the first match applies. A line that matches no rule
+// keeps its level, except that an error becomes a warning.
 var memberlistRules = []memberlistRule{
 	// Written for each stream or each tick.
 	{"Stream connection", hclog.Trace, ""},
 	{"Initiating push/pull", hclog.Trace, ""},
 	{"configured Transport is not", hclog.Trace, ""},
-	{"Binding to public address without encryption", hclog.Trace, ""}, // wrong: the transport encrypts
+	{"Binding to public address without encryption", hclog.Trace, ""}, // memberlist is unaware that Port encrypts
 
-	// Normal failure detection. The cluster package logs the verdicts.
+	// Normal failure detection. Package cluster itself logs the members that fail.
 	{"Refuting ", hclog.Debug, ""},
 	{"Failed UDP ping", hclog.Debug, ""},
 	{"Failed fallback TCP ping", hclog.Debug, ""},
@@ -57,7 +57,7 @@ var memberlistRules = []memberlistRule{
 	{"Suspect ", hclog.Debug, ""},
 	{"Marking ", hclog.Debug, ""},
 	{"Updating address for", hclog.Debug, ""},
-	{"failed to join", hclog.Debug, ""}, // the caller of Join logs it with the seed
+	{"failed to join", hclog.Debug, ""}, // the caller of Join logs the failure
 	{"Push/Pull with", hclog.Debug, ""},
 	{"Leave but we're not in", hclog.Debug, ""},
 	{"Err: Could not set the deadline", hclog.Debug, ""}, // the connection is closed already
@@ -122,11 +122,11 @@ var memberlistRules = []memberlistRule{
 	{"Was able to connect to", hclog.Warn, "gossip over UDP fails while TCP works: open UDP on the gossip port in both directions"},
 }
 
-// newMemberlistWriter returns the output of memberlist.Config.Logger, which writes to log with
-// corrected levels. Warnings that unauthenticated senders can cause are limited to one a minute for
-// each source, with a count of the suppressed ones, and their text cannot forge a log line.
-// Suppressed lines are logged at trace level. now is the clock of the rate limit; it must be safe
-// for concurrent use.
+// newMemberlistWriter returns the writer behind memberlist.Config.Logger. It forwards each line to
+// log, at the level that memberlistRules assigns. Warnings that unauthenticated senders can cause
+// are limited to one a minute for each source address, with a count of the suppressed ones, and
+// their text cannot forge a log line. Suppressed lines are logged at trace level. now is the clock
+// of the rate limit; it must be safe for concurrent use.
 func newMemberlistWriter(log hclog.Logger, now func() time.Time) *memberlistWriter {
 	return &memberlistWriter{
 		log:     log,
@@ -142,8 +142,8 @@ type memberlistWriter struct {
 	now func() time.Time
 
 	mu      sync.Mutex
-	sources logLimiter[netip.Addr] // lines caused by a packet or stream
-	kinds   logLimiter[string]     // other lines, by rule
+	sources logLimiter[netip.Addr] // limits lines with a source address
+	kinds   logLimiter[string]     // limits the other lines, by memberlistLine.kind
 }
 
 // Write logs the one line in p. It never fails.
@@ -200,7 +200,7 @@ func (w *memberlistWriter) write(line memberlistLine) {
 type memberlistLine struct {
 	level   hclog.Level
 	message string
-	kind    string // the rule's prefix, or the beginning of a line without a rule
+	kind    string // rate-limit key: the prefix of the matching rule, or else the line's beginning
 	err     string
 	from    netip.AddrPort
 }
@@ -319,8 +319,8 @@ func sanitize(p []byte) string {
 	}, s)
 }
 
-// sourceOf returns the key that identifies a sender: for IPv6 its /64 network, because a
-// host can use any address in it.
+// sourceOf returns the address under which a sender is rate limited: an IPv4 address itself, or the
+// /64 network of an IPv6 address, because a host can use any address in that network.
 func sourceOf(a netip.Addr) netip.Addr {
 	a = a.Unmap().WithZone("")
 	if a.Is6() {
@@ -378,6 +378,7 @@ func (w *logWindow) active(now time.Time) bool {
 	return age >= 0 && age < warnEvery
 }
 
+// allow reports whether a line may be shown now, and if so how many were suppressed before it.
 func (w *logWindow) allow(now time.Time) (show bool, suppressed int) {
 	if w.active(now) {
 		w.suppressed++

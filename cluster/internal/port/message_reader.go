@@ -12,10 +12,12 @@ import (
 // allocate 100 MB before the first node has arrived. So each message is first read and checked here
 // completely, and memory is allocated only for bytes that have arrived.
 //
-// Its MessagePack decoder has the same weakness: 16 bytes make it allocate 4 GiB. So memberlist
-// gets only messages that were parsed here, whether datagram or stream, plain or decrypted.
+// memberlist's MessagePack decoder has the same weakness: 16 bytes make it allocate 4 GiB. So
+// memberlist gets only messages that were parsed here, whether they came as a datagram or on a
+// stream, encrypted or not.
 
-// The first byte of a memberlist message is its type.
+// The first byte of a memberlist message is its type. A push/pull is the exchange of a member's
+// full state: its nodes, and the application's data, which memberlist calls the user state.
 const (
 	msgPing         = 0
 	msgIndirectPing = 1
@@ -46,7 +48,8 @@ var (
 	errTruncated = fmt.Errorf("%w: cut off", errMalformed)
 )
 
-// limits are Config.MaxNodes and Config.MaxFrame.
+// limits are the configured maxima: the nodes in one push/pull (Config.MaxNodes) and the bytes of
+// one user message (Config.MaxFrame).
 type limits struct{ nodes, frame uint64 }
 
 // messageReader reads and validates one memberlist message, from a stream or from memory. It is not
@@ -55,7 +58,7 @@ type messageReader struct {
 	r        io.Reader // the stream; nil if the message is in buffered
 	buffered []byte    // a message that is already in memory; needs no reserve or release
 	limits   limits
-	reserve  func(total int) error // reserves memory for total bytes, or fails
+	reserve  func(total int) error // asks the stream limiter for total bytes of memory
 	chunks   []*chunk              // the bytes received
 	size     int                   // how many bytes were received
 	pos      int                   // how many of them were parsed
@@ -69,8 +72,8 @@ var chunkPool = sync.Pool{New: func() any { return new(chunk) }}
 
 const chunkSize = len(chunk{})
 
-// fill receives until at least n bytes follow pos. It allocates memory for bytes that
-// have arrived, not for what is claimed.
+// fill reads from the stream until at least n bytes follow pos. It allocates memory only as bytes
+// arrive, because n may be a length that the sender merely claims.
 func (in *messageReader) fill(n int) error {
 	want := in.pos + n
 	if want > maxMessage+maxSmallMessage {
@@ -104,7 +107,7 @@ func (in *messageReader) fill(n int) error {
 	return nil
 }
 
-// release releases the memory. in must not be used after it.
+// release returns the chunks to their pool. The reader must not be used afterwards.
 func (in *messageReader) release() {
 	for _, c := range in.chunks {
 		chunkPool.Put(c)
@@ -157,7 +160,7 @@ func (in *messageReader) readByte() (byte, error) {
 	return in.bytesAt(in.pos - 1)[0], nil
 }
 
-// readLabel reads the label before a message, "" if there is none.
+// readLabel reads the label (the cluster's name) before a message, "" if there is none.
 func (in *messageReader) readLabel() (string, error) {
 	kind, err := in.readByte()
 	if err != nil {

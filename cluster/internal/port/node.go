@@ -10,12 +10,13 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// memberlist has no function to add a node to its table, and none to leave without waiting for
-// its gossip. This file writes the two messages that do it.
+// memberlist has no function that adds a node to its table, and none that leaves the cluster
+// without waiting for gossip. This file encodes memberlist's alive and dead messages by hand to do
+// both.
 
-// InjectAlive tells the local memberlist that the node name is alive, by injecting an alive
-// message. memberlist ignores it if it knows the node in this incarnation or a later one. versions
-// is the result of memberlist.Config.BuildVsnArray.
+// InjectAlive tells the local memberlist that the node called name is alive, by injecting an alive
+// message. memberlist ignores the message if it knows the node in this incarnation or a later one.
+// meta is the node's metadata, and versions is the result of memberlist.Config.BuildVsnArray.
 func (p *Port) InjectAlive(name string, incarnation uint32, addr netip.AddrPort, meta, versions []byte) {
 	b := append(p.labelHeader(), msgAlive, 0x86) // a MessagePack map of 6 fields
 	b = appendNumber(b, "Incarnation", incarnation)
@@ -30,9 +31,10 @@ func (p *Port) InjectAlive(name string, incarnation uint32, addr netip.AddrPort,
 	}
 }
 
-// SendLeave tells the memberlist at the address to that the node name has left. The message carries
-// the highest possible incarnation, because memberlist does not expose the current one. The node
-// therefore cannot return under that name.
+// SendLeave sends one member a datagram which says that the node called name has left. memberlist
+// ignores such a message if its incarnation is below the node's, and does not expose the node's
+// incarnation. So the message carries the highest possible one, and the node can never return under
+// that name.
 func (p *Port) SendLeave(name string, to netip.AddrPort) {
 	b := append(p.labelHeader(), msgDead, 0x83) // a MessagePack map of 3 fields
 	b = appendNumber(b, "Incarnation", math.MaxUint32)

@@ -13,7 +13,7 @@ import (
 
 const maxDatagram = 64 << 10
 
-// packetConn is a datagram socket that allocates nothing for addresses.
+// packetConn is a datagram socket with netip addresses, which need no allocation, unlike net.Addr.
 type packetConn interface {
 	ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error)
 	WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error)
@@ -72,7 +72,7 @@ func (p *Port) readPackets() {
 			err = checkPacket(message)
 		}
 		if errors.Is(err, errReplayed) {
-			continue // not logged, because networks duplicate datagrams too
+			continue // not logged: a repeat may be a harmless duplicate made by the network
 		}
 		if err != nil {
 			p.log.logRefused(source, err)
@@ -89,8 +89,8 @@ func (p *Port) readPackets() {
 	}
 }
 
-// openPacket returns a decrypted copy of a datagram. It does not decrypt one with another
-// label; memberlist logs that.
+// openPacket returns a decrypted copy of a datagram. A datagram whose label (cluster name) is not
+// this cluster's is copied unchanged, so that memberlist logs and drops it.
 func (p *Port) openPacket(b []byte, from netip.AddrPort) ([]byte, error) {
 	header, sealed, label := cutLabel(b)
 	keys := p.cfg.Keys
@@ -179,8 +179,9 @@ func checkPacket(b []byte) error {
 	return nil
 }
 
-// checkPart checks one message of a datagram. Only the first may be a ping, so that one datagram
-// cannot trigger up to 255 acks. Compressed messages are refused: 60 KB of them unpack to 40 MB.
+// checkPart checks one message of a datagram; first is true for the datagram's first message. Only
+// that one may be a ping, so that one datagram cannot trigger up to 255 acks. Compressed messages
+// are refused: 60 KB of them unpack to 40 MB.
 func checkPart(b []byte, first bool) error {
 	if len(b) == 0 {
 		return errTruncated

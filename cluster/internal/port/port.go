@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	maxDialTime = 2 * time.Second // memberlist would wait 10 s for a dead host
+	maxDialTime = 2 * time.Second // caps memberlist's dial timeout, which is 10 s
 	bindTries   = 10              // attempts to find a port that is free for both UDP and TCP
 )
 
 // Port is an open gossip port. It implements memberlist.NodeAwareTransport. All methods
 // are safe for concurrent use.
 //
-// Its goroutines: one that reads datagrams, one that accepts streams, and one for each
-// stream that is being read or watched. Shutdown ends them all and waits.
+// A Port runs one goroutine that reads datagrams, one that accepts TCP streams, and one for each
+// accepted stream until it has been handed on. Shutdown ends them all and waits.
 type Port struct {
 	cfg      Config
 	packet   packetConn
@@ -34,7 +34,7 @@ type Port struct {
 	streams  chan net.Conn
 	log      *memberlistWriter
 	limiter  *streamLimiter
-	traces   sync.Map      // *joinTrace by JoinAttempt.Name
+	traces   sync.Map      // diagnostics (*joinTrace) of joins in progress, by JoinAttempt.Name
 	numJoins atomic.Uint64 // number of JoinAttempts so far, to give each a unique name
 
 	ctx    context.Context // canceled by Shutdown
@@ -44,8 +44,8 @@ type Port struct {
 
 var _ memberlist.NodeAwareTransport = (*Port)(nil)
 
-// Open binds the UDP and the TCP port. The kernel queues what arrives until Serve. The
-// error tells how to fix an address that cannot be bound.
+// Open binds the UDP and the TCP port. Nothing is read until Serve is called; meanwhile the kernel
+// queues incoming traffic. If the address cannot be bound, the error suggests a fix.
 func Open(cfg Config) (*Port, error) {
 	cfg = cfg.withDefaults()
 	p := &Port{

@@ -5,11 +5,14 @@ import (
 	"errors"
 )
 
-// The port encrypts messages in memberlist's own format. In a datagram, the part after the label is
-// encrypted. On a stream, the encrypted message is preceded by a type byte and its length, which
-// are authenticated together with the label. memberlist could encrypt too, but its settings cannot
-// be changed while it runs, it answers a message in an old key with the new one, and it does not
-// report which sender used a key.
+// The port encrypts (seals) messages in memberlist's own format. A message begins with a label, the
+// cluster's name, which stays unencrypted. In a datagram, everything after the label is encrypted.
+// On a stream, the ciphertext is preceded by a type byte and its length, which are authenticated
+// together with the label.
+//
+// memberlist's own encryption is not used, because it hinders key changes: its settings cannot be
+// changed while it runs, it answers with the new key a sender that has only the old one, and it
+// does not report which sender used which key.
 
 // encryptedHeaderSize is the size of the type byte and the length before a stream's ciphertext.
 const encryptedHeaderSize = 1 + 4

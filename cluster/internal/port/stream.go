@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	// WatchMagic is the first byte of the streams and datagrams of package watch. memberlist's
-	// begin with 244 (a label) or a message type below 15.
+	// WatchMagic is the first byte of the heartbeat streams and datagrams of package watch, which
+	// share the port with memberlist. memberlist's messages begin with 244 (a label header) or a
+	// message type below 15.
 	WatchMagic = 0xE7
 
 	// firstByteTimeout is how long an accepted stream may take to send its first byte.
@@ -73,7 +74,7 @@ func (p *Port) route(c *limitedConn) {
 	}
 }
 
-// Dial opens a plain TCP connection to another member's gossip port within timeout. The port
+// Dial opens a raw TCP connection to another member's gossip port within timeout. The port
 // neither encrypts it nor counts it against the stream limits.
 func (p *Port) Dial(to netip.AddrPort, timeout time.Duration) (net.Conn, error) {
 	return p.dial(context.Background(), to, timeout)
@@ -91,8 +92,9 @@ func (p *Port) DialTimeout(addr string, timeout time.Duration) (net.Conn, error)
 	return p.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
 }
 
-// DialAddressTimeout is like DialTimeout. The name in addr is a member's, or identifies a
-// JoinAttempt; it plays no part in routing. Writes fail once timeout has passed after the dial.
+// DialAddressTimeout is like DialTimeout. addr.Name does not affect where it dials. If it is the
+// Name of a JoinAttempt, the dial and the answer are recorded for that attempt. Writes fail once
+// timeout has passed after the dial.
 func (p *Port) DialAddressTimeout(addr memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	to, err := netip.ParseAddrPort(addr.Addr)
 	if err != nil {
@@ -112,7 +114,7 @@ func (p *Port) DialAddressTimeout(addr memberlist.Address, timeout time.Duration
 	_ = conn.SetWriteDeadline(time.Now().Add(timeout))
 	c := p.limiter.addDialled(conn, t)
 	c.sendKey = p.cfg.Keys.Sends(to)
-	// Without this, a member that hangs would delay the caller of Shutdown.
+	// Close the stream at Shutdown, or a remote member that hangs would delay the shutdown.
 	c.stopAutoClose = c.closeOnDone(p.ctx)
 	return c, nil
 }
@@ -135,7 +137,7 @@ func (p *Port) Send(ctx context.Context, addr netip.AddrPort, frame []byte, key 
 
 // Pull returns the user state of the member at addr: the application's part of memberlist's
 // push/pull exchange. It sends a push/pull without nodes and state, so that the other side learns
-// nothing. An error is explained as by JoinAttempt.Explain.
+// nothing. An error names the likely cause and a fix.
 func (p *Port) Pull(addr netip.AddrPort) ([]byte, error) {
 	a := p.NewJoinAttempt()
 	defer a.Done()

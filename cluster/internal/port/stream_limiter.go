@@ -10,19 +10,20 @@ import (
 	"time"
 )
 
-// Any host that reaches the gossip port can open streams, with or without a key. The streamLimiter
-// counts accepted streams until they are closed or handed over to Config.OnWatchStream. It makes
-// room for a new stream by closing the oldest one of the source address that has the most. A
-// legitimate exchange takes a few round trips and ends before it becomes the oldest, so streams
-// that claim a large message and send nothing only displace one another.
+// Any host that reaches the gossip port can open TCP streams, with or without a key. The
+// streamLimiter counts accepted streams until they are closed or handed over to
+// Config.OnWatchStream. When there are too many, it evicts (closes) the oldest stream of the source
+// address that has the most streams. A legitimate exchange takes a few round trips and ends before
+// it becomes the oldest. So an attacker's streams, which announce a large message and then stall,
+// only displace one another.
 
 const (
-	maxStreams       = 256     // limit on open accepted streams
-	maxReservedBytes = 8 << 20 // limit on the memory of all streams' messages
-	readTimeout      = 10 * time.Second
-	evictionWait     = 50 * time.Millisecond // the longest wait for the memory of evicted streams
-	drainTimeout     = time.Second           // the longest wait for the sender to read a refusal
-	drainBytes       = 1 << 20               // the most bytes discarded during that wait
+	maxStreams       = 256                   // limit on open accepted streams
+	maxReservedBytes = 8 << 20               // limit on the memory of all streams' messages
+	readTimeout      = 10 * time.Second      // the longest wait for a whole message
+	evictionWait     = 50 * time.Millisecond // the longest wait for evicted streams to free memory
+	drainTimeout     = time.Second           // the longest wait for a refused sender to read the error
+	drainBytes       = 1 << 20               // the most bytes read and discarded from a refused sender
 )
 
 var errEvicted = errors.New("closed to make room for others")
@@ -30,9 +31,9 @@ var errEvicted = errors.New("closed to make room for others")
 // streamLimiter bounds the number and the memory of one port's streams. Its methods are safe for
 // concurrent use.
 type streamLimiter struct {
-	label  string // the cluster's label
+	label  string // the cluster's name, which messages must carry
 	keys   Sealer
-	limits limits
+	limits limits // size limits of one message
 
 	mu          sync.Mutex
 	streams     []*limitedConn // the oldest first
@@ -62,7 +63,8 @@ func (sl *streamLimiter) admit(conn net.Conn) *limitedConn {
 	return c
 }
 
-// addDialled adds an outbound stream. trace may be nil.
+// addDialled adds an outbound stream. trace records the answer if the stream is an attempt to join,
+// and is nil otherwise.
 func (sl *streamLimiter) addDialled(conn net.Conn, trace *joinTrace) *limitedConn {
 	c := &limitedConn{Conn: conn, limiter: sl, trace: trace}
 	sl.mu.Lock()
@@ -71,7 +73,7 @@ func (sl *streamLimiter) addDialled(conn net.Conn, trace *joinTrace) *limitedCon
 	return c
 }
 
-// countInbound counts the accepted streams. The caller holds g.mu.
+// countInbound counts the accepted streams. The caller holds sl.mu.
 func (sl *streamLimiter) countInbound() int {
 	n := 0
 	for _, c := range sl.streams {
@@ -83,7 +85,7 @@ func (sl *streamLimiter) countInbound() int {
 }
 
 // oldestOfBusiestSource returns the oldest stream of the source that has the most streams. The
-// caller holds g.mu.
+// caller holds sl.mu.
 func (sl *streamLimiter) oldestOfBusiestSource() *limitedConn {
 	count := make(map[netip.Addr]int, len(sl.streams))
 	most := 0
@@ -101,7 +103,7 @@ func (sl *streamLimiter) oldestOfBusiestSource() *limitedConn {
 	return nil
 }
 
-// evict closes c. The caller holds g.mu; closing a socket does not block.
+// evict closes c. The caller holds sl.mu; closing a socket does not block.
 func (sl *streamLimiter) evict(c *limitedConn) {
 	c.evicted = true
 	c.pendingFree = c.reserved
@@ -110,7 +112,7 @@ func (sl *streamLimiter) evict(c *limitedConn) {
 	c.Conn.Close()
 }
 
-// untrack stops counting c. The caller holds g.mu.
+// untrack stops counting c. The caller holds sl.mu.
 func (sl *streamLimiter) untrack(c *limitedConn) {
 	if c.untracked {
 		return
@@ -156,7 +158,7 @@ func (c *limitedConn) reserve(total int) error {
 }
 
 // largestOfHeaviestSource returns the largest stream of the source whose streams take most memory
-// together. Each dialled stream counts as a separate source. The caller holds g.mu.
+// together. Each dialled stream counts as a separate source. The caller holds sl.mu.
 func (sl *streamLimiter) largestOfHeaviestSource() *limitedConn {
 	sum := make(map[netip.Addr]int, len(sl.streams))
 	for _, c := range sl.streams {

@@ -9,15 +9,17 @@ import (
 )
 
 const (
-	// A stream may arrive before the gossip that announces the peer that dialled it. The acceptor
-	// therefore calls Config.IsKnown every knownPeerPoll for up to knownPeerWait.
+	// A peer's heartbeat connection (stream) may arrive before the gossip that announces that peer.
+	// The accepting side therefore calls Config.IsKnown every knownPeerPoll for up to
+	// knownPeerWait.
 	knownPeerWait = time.Second
 	knownPeerPoll = 25 * time.Millisecond
 )
 
 // Accept takes over an accepted connection whose first byte, Magic, has been read. The handshake
 // runs on the caller's goroutine and takes at most 2.5 s, so that the caller can limit the number
-// of unauthenticated connections. A stream that is kept is then read by a goroutine of the Watcher.
+// of unauthenticated connections. If the handshake succeeds and the peer is known, a goroutine of
+// the Watcher goes on reading the stream.
 func (w *Watcher) Accept(conn net.Conn) {
 	w.mu.Lock()
 	if w.closed {
@@ -46,8 +48,9 @@ func (w *Watcher) Accept(conn net.Conn) {
 	w.admit(s, from)
 }
 
-// acceptHandshake is the acceptor's half of the handshake. It returns no stream if the
-// dialler only probes.
+// acceptHandshake is the accepting side's half of the handshake: it reads a hello, writes a reply
+// and reads a confirmation. from is the ID of the dialling peer. It returns no stream for a probe,
+// a dial that only checks which peer answers.
 func (w *Watcher) acceptHandshake(conn net.Conn) (s *stream, from uint64, err error) {
 	helloBytes, err := readMessage(conn, helloBodySize, Magic)
 	if err != nil {
@@ -77,7 +80,8 @@ func (w *Watcher) acceptHandshake(conn net.Conn) (s *stream, from uint64, err er
 	return newStream(conn, false, key, h.nonce, r.nonce), h.from, nil
 }
 
-// admit keeps s if Config.IsKnown accepts peerID within knownPeerWait, and ends s otherwise.
+// admit starts to use s if Config.IsKnown accepts peerID within knownPeerWait, and closes s
+// otherwise.
 func (w *Watcher) admit(s *stream, peerID uint64) {
 	known := w.cfg.IsKnown(peerID)
 	if !known {

@@ -6,13 +6,15 @@ import (
 )
 
 const (
-	// maxPending is how many heartbeats may lack their echo. With one every 750 ms that is 12 s,
-	// long after the caller has redialled. The limit keeps heartbeats from filling the socket
-	// buffer of a stopped peer.
+	// maxPending is how many heartbeats may be waiting for their echo, the receiver's
+	// acknowledgement. With one heartbeat every 750 ms the limit is reached after 12 s, long after
+	// the user of the Watcher has dialled a new connection. The limit keeps heartbeats from filling
+	// the socket buffer of a stopped peer.
 	maxPending = 16
 	// udpReliableAfter is how many consecutive datagrams must have been echoed before heartbeats
-	// are no longer copied to the TCP stream. With 20 % packet loss only one streak in forty gets
-	// that long, and it soon ends. Without loss the streak is reached in seconds.
+	// are no longer copied to the TCP stream. With 20 % packet loss only one streak of echoes in
+	// forty gets that long, and the next loss turns copying on again. Without loss, copying ends
+	// after a few seconds.
 	udpReliableAfter = 8
 	// retransmitAfter is when a heartbeat that was sent as a datagram alone is repeated on
 	// the stream: as early as TCP would have retransmitted it.
@@ -41,8 +43,9 @@ type beatTracker struct {
 	streamBeats  [maxPending]uint32 // heartbeat numbers, by streamSent % maxPending
 }
 
-// next adds a heartbeat sent at now and returns its number, 0 if too many lack their
-// echo. The caller sends the heartbeat as a datagram, and also on the TCP stream if stream is true.
+// next records a heartbeat sent at now and returns its number, or 0 if maxPending heartbeats are
+// waiting for their echo. The caller sends the heartbeat as a datagram, and also on the TCP stream
+// if stream is true.
 func (b *beatTracker) next(now int64) (n uint32, stream bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -6,15 +6,17 @@ import (
 	"net/netip"
 )
 
-// Heartbeats are sent over UDP because that is cheaper. A heartbeat and its echo are two datagrams
-// of 59 bytes with headers. On the TCP stream they take three segments of 72 bytes, because TCP
-// acknowledges the echo as well.
+// Two peers that exchange heartbeats have an authenticated TCP connection, the stream. The peer
+// that dialled it (the dialler) sends heartbeats, and the other (the acceptor) echoes them. Both
+// use UDP where possible, because that is cheaper: a heartbeat and its echo are two datagrams of 59
+// bytes with headers. On the stream they take three segments of 72 bytes, because TCP acknowledges
+// the echo as well.
 
 const (
 	datagramHeadSize = 1 + 4 + 4 // Magic, stream ID, heartbeat number
 	datagramSize     = datagramHeadSize + frameMACSize
-	// frameDatagram replaces the frame type in the MAC of a datagram, which has no type:
-	// the dialler sends heartbeats, the acceptor echoes.
+	// frameDatagram is the type byte that goes into a datagram's MAC, where a frame on the stream
+	// has its own type. It is not sent: the direction of a datagram tells a heartbeat from an echo.
 	frameDatagram = 'd'
 )
 
@@ -22,10 +24,10 @@ const (
 // may send and one may receive.
 type datagramCodec struct {
 	id           uint32         // identifies the stream at both ends
-	to           netip.AddrPort // the acceptor's gossip port; unused by the acceptor
+	to           netip.AddrPort // where heartbeats are sent; set only at the dialler
 	signer       signer
 	verifier     signer
-	lastReceived uint32 // the highest number received
+	lastReceived uint32 // the highest heartbeat number received
 	buf          [datagramSize]byte
 }
 

@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// helloTimeout bounds a dial with its handshake and all its tries. The kernel repeats
-	// a lost SYN after a second.
+	// helloTimeout bounds a dial, including its handshake and all retries. It leaves time for the
+	// kernel to repeat a lost SYN, which happens after a second.
 	helloTimeout = 1500 * time.Millisecond
 	// staleDialAfter is the age at which a dial in progress no longer prevents a second one: its
 	// SYN may be lost, and the kernel repeats that only after a second.
 	staleDialAfter = 250 * time.Millisecond
-	// A dial that is reset is retried after redialWait, up to maxRedials times. While the kernel
-	// closes the sockets of a dead process it resets connections; a few milliseconds later it
-	// refuses them, which proves the crash. Without retries, the slowest crash detections took 472
-	// ms instead of 25.
+	// A dial that is reset is retried after redialWait, up to maxRedials times. The kernel resets
+	// connections while it closes the sockets of a dead process, and a reset proves nothing. A few
+	// milliseconds later it refuses connections, which proves the crash. Without retries, the
+	// slowest crash detections took 472 ms instead of 25.
 	redialWait = 5 * time.Millisecond
 	maxRedials = 10
 )
@@ -38,14 +38,14 @@ type dialAttempt struct {
 	// Watcher.mu guards all below.
 	abandoned bool            // the result is no longer wanted
 	conn      net.Conn        // closed if the attempt is abandoned; nil once confirmed
-	confirmed bool            // the handshake's last message is being or has been sent
+	confirmed bool            // the confirmation, which ends the handshake, is being or was sent
 	leaveWait *sync.WaitGroup // set if Leave waits for the attempt to end
 }
 
-// Dial opens a stream to a peer, or if probe is true only asks whether it is there. It
-// returns at once; the result is an event. It does nothing while another dial to the peer
-// is in progress, unless that one is older than 250 ms, or is a probe and a stream is
-// wanted.
+// Dial opens a stream, an authenticated TCP connection for heartbeats, to the peer id. If probe is
+// true, it only checks that the peer answers, and keeps no stream. It returns at once;
+// Config.OnEvent gets the result. It does nothing while another dial to the peer is in progress,
+// unless that dial is older than 250 ms, or is a probe while a stream is wanted.
 func (w *Watcher) Dial(id uint64, to netip.AddrPort, probe bool) {
 	now := time.Now()
 	w.mu.Lock()
@@ -175,9 +175,10 @@ func (w *Watcher) setConn(a *dialAttempt, conn net.Conn) bool {
 	return !a.abandoned
 }
 
-// confirm is called before the handshake's last message, after which the acceptor keeps the stream.
-// From then on, abandoning a ends the stream with a closing frame. It reports false if a is
-// abandoned already.
+// confirm marks a as confirmed, just before the handshake's last message is sent. The remote side
+// keeps the stream once it gets that message. Simply closing the connection would then look like a
+// crash, so from now on abandoning a sends a Goodbye or Leaving frame first. It reports false if a
+// is abandoned already.
 func (w *Watcher) confirm(a *dialAttempt) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

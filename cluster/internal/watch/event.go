@@ -8,27 +8,28 @@ import (
 // Kind is what an [Event] reports.
 type Kind int
 
-// The kinds of events.
+// The kinds of events. A stream is an authenticated TCP connection between two peers. The side that
+// dialled it sends heartbeats, and the other side echoes them.
 const (
 	// Up: a stream is open. Event.Outbound is true if this side dialled it.
 	Up Kind = iota + 1
-	// Heard: the peer is heard again after a second or more of silence. Ordinary
-	// heartbeats cause no event; [Link.LastHeard] has their time.
+	// Heard: the peer has sent something again after a second or more of silence. Ordinary
+	// heartbeats cause no event; they only update [Link.LastHeard].
 	Heard
-	// Broken: the last stream to or from the peer ended, without a Goodbye. The process may be
+	// Broken: the last stream to or from the peer ended without a closing frame. The process may be
 	// gone. There is no event while another stream to the peer is open: then the process is alive,
 	// and something like a new firewall rule ended the one connection.
 	Broken
 	// Refused: the address refuses connections, or a process with another ID answers there
 	// (ErrWrongPeer). The peer's process is gone, or a firewall refuses.
 	Refused
-	// Failed: a dial or its handshake timed out, was reset repeatedly, or reached a
-	// process without a key (ErrAuth) or without a common version (ErrVersion). It
-	// says little about the peer.
+	// Failed: a dial or its handshake timed out, was reset repeatedly, or reached a process without
+	// the cluster's key (ErrAuth) or without a common version (ErrVersion). It does not show
+	// whether the peer is alive.
 	Failed
-	// Left: the peer leaves the cluster.
+	// Left: the peer has announced that it leaves the cluster.
 	Left
-	// Answered: the wanted instance answered a probe.
+	// Answered: the peer answered a probe, a dial that only checks that the peer is there.
 	Answered
 )
 
@@ -47,7 +48,7 @@ func (k Kind) String() string {
 // Event is one observation of a peer.
 //
 // Events of one stream arrive in order. Events of two streams of one peer may arrive in
-// any order; Links tells which streams are open. Each dial ends in one of Up, Answered,
+// any order; Watcher.Links tells which streams are open. Each dial ends in one of Up, Answered,
 // Refused and Failed, unless Disconnect, CloseOutbound, Leave or Close abandoned it.
 type Event struct {
 	Peer     uint64

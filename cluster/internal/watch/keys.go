@@ -5,10 +5,11 @@ import (
 	"slices"
 )
 
-// CheckKeys ends the streams that were authenticated with a key that has since been removed. The
-// caller calls it every few seconds. Ending a stream takes two calls. The first marks the stream
-// and, if it is outbound, dials a replacement, so that there is no gap if the peer has a current
-// key. The second ends the marked stream with a Goodbye frame.
+// CheckKeys ends the streams (heartbeat connections) that were authenticated with a key that has
+// since been removed. It must be called every few seconds. Ending a stream takes two calls. The
+// first marks the stream and, if this side dialled it, dials a replacement, so that heartbeats
+// continue without a gap if the peer has a current key. The second closes the marked stream after a
+// Goodbye frame, which tells the peer that this is no crash.
 func (w *Watcher) CheckKeys() {
 	secrets := w.secrets(netip.AddrPort{})
 	var redial []*stream

@@ -12,12 +12,13 @@ const (
 	macSize   = 16
 	nonceSize = 16
 
-	// The MAC of a frame is shorter than that of a handshake: a forger has only one try,
-	// because a wrong MAC ends the stream.
+	// A frame is a message on a stream (a heartbeat connection) after its handshake: a type byte
+	// and a MAC. That MAC is shorter than the MAC of a handshake message, because a wrong MAC ends
+	// the stream and so a forger has only one try.
 	frameMACSize = 8
 	frameSize    = 1 + frameMACSize
 
-	// Each direction of a stream has its own key, derived with one of these labels.
+	// Each direction of a stream has its own key, derived with one of these strings.
 	fromDialler  = "dialler"
 	fromAcceptor = "acceptor"
 )
@@ -30,7 +31,8 @@ func newNonce() (n nonce) {
 	return n
 }
 
-// secret is derived from a key for this protocol and the cluster's label.
+// secret is the key for handshakes. It is derived from a gossip key and the cluster's label (its
+// name), so that its MACs are valid for no other protocol or cluster.
 type secret [sha256.Size]byte
 
 func newSecret(key []byte, label string) secret {

@@ -9,10 +9,11 @@ import (
 	"time"
 )
 
-// The types of frames. Goodbye and Leaving end a stream, see Disconnect.
+// The types of frames. A frame is a message on a stream: a type byte and a MAC. Goodbye and Leaving
+// are the closing frames, which tell the receiver that the end of the stream is no crash.
 const (
-	frameBeat = 'b'
-	frameEcho = 'e'
+	frameBeat = 'b' // a heartbeat
+	frameEcho = 'e' // the answer to a heartbeat
 
 	// Goodbye ends a stream that is no longer needed.
 	Goodbye byte = 'G'
@@ -23,8 +24,8 @@ const (
 const (
 	// heardEventGap is the silence after which the next frame or datagram causes a Heard event.
 	heardEventGap = time.Second
-	// writeTimeout bounds a write to a peer that does not read, where writing without
-	// blocking is impossible. A healthy kernel accepts a frame at once.
+	// writeTimeout bounds a write on a connection that has no non-blocking write (no socketWriter).
+	// A write takes that long only if the peer does not read.
 	writeTimeout = 20 * time.Millisecond
 	// tcpUserTimeout is how long sent bytes may stay unacknowledged. Without it, TCP would
 	// retransmit ever more slowly after an outage, and the stream would stay silent for minutes.
@@ -45,7 +46,7 @@ type stream struct {
 	retired  bool // this side has ended the stream, so its end is not reported
 	keyStale bool // CheckKeys has found that its key was removed
 
-	beats     beatTracker // used by the dialler
+	beats     beatTracker // heartbeats sent and their echoes; used only if outbound
 	datagrams datagramCodec
 
 	// Only the reading goroutine uses these fields.
@@ -126,8 +127,8 @@ func (s *stream) flushUnsent() {
 	s.flush()
 }
 
-// installDialled installs the stream s that the attempt a has opened, or ends it if it is no longer
-// wanted.
+// installDialled makes s, which the attempt a has opened, the outbound stream of its peer. It ends
+// s instead if the stream is no longer wanted.
 func (w *Watcher) installDialled(s *stream, a *dialAttempt) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -142,7 +143,8 @@ func (w *Watcher) installDialled(s *stream, a *dialAttempt) {
 	}
 }
 
-// installAccepted installs the stream s of a known peer, or ends it.
+// installAccepted makes s the inbound stream of the peer with the ID from. It ends s instead if
+// that peer is not known, or after Leave or Close.
 func (w *Watcher) installAccepted(s *stream, from uint64, known bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -180,9 +182,9 @@ func (w *Watcher) install(s *stream, p *peer) {
 	w.wg.Go(func() { w.read(s) })
 }
 
-// endStream sends closingFrame on s, unless it is 0, and closes s. s may be nil. Another goroutine
-// does the work, because the write may block; it is added to written, if that is not nil. The
-// caller holds w.mu.
+// endStream sends closingFrame on s, unless closingFrame is 0, and closes s. s may be nil. The
+// write may block, so a new goroutine does both. If written is not nil, the caller can wait on it
+// for that goroutine. The caller holds w.mu.
 func (w *Watcher) endStream(s *stream, closingFrame byte, written *sync.WaitGroup) {
 	if s == nil {
 		return
@@ -277,8 +279,9 @@ func (w *Watcher) isActive(s *stream) bool {
 	return !s.retired
 }
 
-// uninstall closes s, and if both is true also the other stream of its peer. It reports whether s
-// was still active and its peer now has no stream left.
+// uninstall closes s and removes it from its peer. If both is true, it does the same to the peer's
+// other stream. It reports whether the peer has thereby lost its last stream, and always false if
+// this side had ended s before.
 func (w *Watcher) uninstall(s *stream, both bool) (last bool) {
 	w.mu.Lock()
 	ended := []net.Conn{s.conn}
@@ -300,8 +303,8 @@ func (w *Watcher) uninstall(s *stream, both bool) (last bool) {
 	return last
 }
 
-// setUserTimeout sets TCP_USER_TIMEOUT if it can. Failure is harmless: the caller then replaces a
-// stalled stream by dialling again.
+// setUserTimeout sets TCP_USER_TIMEOUT if it can. Failure is harmless: the user of the Watcher
+// notices a stalled stream by its missing echoes, and dials again.
 func setUserTimeout(conn net.Conn, d time.Duration) {
 	sc, ok := conn.(syscall.Conn)
 	if !ok {

@@ -17,7 +17,8 @@ import (
 type Config struct {
 	// Self is this peer's ID.
 	Self uint64
-	// Label is the cluster's label. Streams with another label are rejected.
+	// Label is the name of the cluster. Streams (heartbeat connections) from a cluster with another
+	// label are rejected.
 	Label string
 	// Keys returns the current MAC keys. When this side dials, to is the remote address and the
 	// first key signs the handshake; otherwise to is the zero value. With an empty key or no keys,
@@ -32,8 +33,8 @@ type Config struct {
 	// Versions are the lowest and the highest wire version to speak. Default:
 	// Version, Version.
 	Versions [2]byte
-	// IsKnown reports whether a stream from this ID may be kept. It is called from
-	// the goroutines that accept. Streams of other IDs are ended with Goodbye.
+	// IsKnown reports whether the peer with this ID is a known member, whose stream may be kept.
+	// Streams of other peers are closed with a Goodbye frame. It is called from Accept.
 	IsKnown func(id uint64) bool
 	// OnEvent receives the events. It is called from the goroutines of streams and dials,
 	// several at a time, without a lock held. It must not block for long, because its
@@ -178,8 +179,9 @@ func (w *Watcher) Links(dst []Link) []Link {
 // AuthFailures returns the number of handshakes, frames and datagrams that failed authentication.
 func (w *Watcher) AuthFailures() uint64 { return w.badMACs.Load() }
 
-// Disconnect ends both streams of the peer id with closingFrame, which is Goodbye or Leaving, and
-// abandons the dials to that peer. It does not wait until the frame is written.
+// Disconnect closes both streams of the peer id, and abandons the dials to that peer. It first
+// sends closingFrame, so that the peer does not suspect a crash: Goodbye if the streams are just no
+// longer needed, or Leaving if this peer leaves the cluster. It does not wait for that write.
 func (w *Watcher) Disconnect(id uint64, closingFrame byte) {
 	w.endStreams(id, func(p *peer) []*stream {
 		both := []*stream{p.out, p.in}
@@ -217,9 +219,9 @@ func (w *Watcher) endStreams(id uint64, detach func(*peer) []*stream, closingFra
 	closeAll(abandoned)
 }
 
-// Leave announces on every stream that this peer leaves. It returns when that is written,
-// or after 20 ms for a peer that does not read. From then on no dial begins, and new
-// streams from others are ended the same way.
+// Leave announces on every stream that this peer leaves the cluster, and closes the streams. It
+// returns when the announcements are written, or after 20 ms for a peer that does not read. From
+// then on no dial begins, and a newly accepted stream gets the announcement and is closed.
 func (w *Watcher) Leave() {
 	var written sync.WaitGroup
 	w.mu.Lock()
@@ -291,9 +293,7 @@ func (w *Watcher) closeConn(conn net.Conn) {
 	w.mu.Unlock()
 }
 
-// The caller of the methods below holds w.mu.
-
-// peerFor returns the entry of id, a new one if there is none.
+// peerFor returns the peer with this ID, and adds it if it is missing. The caller holds w.mu.
 func (w *Watcher) peerFor(id uint64) *peer {
 	p := w.peers[id]
 	if p == nil {
@@ -303,7 +303,7 @@ func (w *Watcher) peerFor(id uint64) *peer {
 	return p
 }
 
-// removeIfIdle forgets p if it has neither a stream nor a dial.
+// removeIfIdle forgets p if it has neither a stream nor a dial. The caller holds w.mu.
 func (w *Watcher) removeIfIdle(p *peer) {
 	if p.out == nil && p.in == nil && len(p.dials) == 0 {
 		delete(w.peers, p.id)

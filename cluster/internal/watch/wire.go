@@ -7,8 +7,10 @@ import (
 	"io"
 )
 
-// This file encodes the two messages of the handshake, hello and reply. The package documentation
-// has their layout.
+// This file encodes the first two messages of the handshake that opens a stream, a TCP connection
+// for heartbeats. The side that dials (the dialler) sends a hello, and the side that accepts (the
+// acceptor) sends a reply. Each has a header, a body and a MAC; the package documentation has the
+// byte layout.
 
 const (
 	// Magic is the first byte of a watch stream.
@@ -16,6 +18,7 @@ const (
 	// Version is the wire version of this package.
 	Version = 2
 
+	// The kind of a hello says what the dialler wants.
 	kindWatch = 1 // keep the stream, and exchange heartbeats
 	kindProbe = 2 // only report the acceptor's ID, and keep no stream
 
@@ -101,7 +104,8 @@ func (r reply) encode(k *secret, hello []byte) []byte {
 	return append(b, k.mac("reply", hello, b)...)
 }
 
-// parseReply parses the reply to hello, which k signed.
+// parseReply parses b, the reply to the encoded message hello. It returns ErrAuth unless b was
+// signed with k.
 func parseReply(b []byte, k *secret, hello []byte) (reply, error) {
 	body, mac, err := splitMessage(b, replyBodySize)
 	if err != nil || !k.verify(mac, "reply", hello, b[:len(b)-macSize]) {

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// socketWriter writes to a socket as much as the kernel accepts without blocking. A
-// deadline would work too, but its timer wakes the process for nothing at every
+// socketWriter writes to a socket as much as the kernel accepts without blocking. A write deadline
+// would also prevent blocking, but its timer would wake the idle process once more after every
 // heartbeat.
 type socketWriter struct {
 	raw       syscall.RawConn
@@ -41,7 +41,7 @@ func newSocketWriter(conn net.Conn) *socketWriter {
 func (w *socketWriter) write(b []byte) int {
 	w.buf = b
 	w.written = 0
-	_ = w.raw.Write(w.writeFunc) // the reader gets the error too, and reports it
+	_ = w.raw.Write(w.writeFunc) // the goroutine that reads the socket reports a failure
 	w.buf = nil
 	return w.written
 }
