@@ -59,7 +59,7 @@ func (ss *sessions) start(inst Instance, addr netip.AddrPort) error {
 	s := &session{instance: inst, addr: addr}
 	s.watch = watch.New(watch.Config{
 		Self: uint64(inst), Label: ss.cfg.Label, Keys: ss.keys.SigningKeys, Versions: [2]byte{wire.MinVersion, wire.MaxVersion},
-		Dial: ss.cfg.Network.Dial, Send: ss.port.SendWatch, IsKnown: ss.loop.mayBeAlive, OnEvent: ss.loop.onWatchEvent, Logger: ss.logger.Named("watch"),
+		Dial: ss.cfg.Network.Dial, Send: ss.port.SendWatchPacket, IsKnown: ss.loop.mayBeAlive, OnEvent: ss.loop.onWatchEvent, Logger: ss.logger.Named("watch"),
 	})
 	if old := ss.session.Load(); old != nil {
 		s.ml = old.ml // serves senders until the new memberlist exists

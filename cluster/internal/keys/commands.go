@@ -241,7 +241,7 @@ func (r *Keyring) runCommand(ctx context.Context, op operation, k *Key, grace ti
 	own.Note = note
 	if op == opUse || op == opRotate {
 		for _, k := range r.set.Load().keys {
-			if k.Old() {
+			if k.IsOld() {
 				report.Until = k.until
 			}
 		}

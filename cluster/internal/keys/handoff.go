@@ -65,7 +65,7 @@ func (ho *handoffs) findMember(s oldKeySender) (Member, bool) {
 func (ho *handoffs) handOff(m Member, fingerprint string) {
 	set := ho.ring.set.Load()
 	i := set.find(fingerprint)
-	if i < 0 || !set.keys[i].Old() {
+	if i < 0 || !set.keys[i].IsOld() {
 		return
 	}
 	oldKey := set.keys[i].Key

@@ -195,7 +195,7 @@ type Status struct {
 // Status returns the current state.
 func (r *Keyring) Status() Status {
 	set := r.set.Load()
-	s := Status{Primary: r.Primary(), Encrypted: len(set.keys) > 0 && set.stage == stageStable, Switching: set.stage != stageStable}
+	s := Status{Primary: r.PrimaryFingerprint(), Encrypted: len(set.keys) > 0 && set.stage == stageStable, Switching: set.stage != stageStable}
 	r.mu.Lock()
 	s.FileErr = r.fileErr
 	overdue := time.Since(r.stageStart) > stalledAfter
@@ -206,8 +206,8 @@ func (r *Keyring) Status() Status {
 	return s
 }
 
-// Primary returns the fingerprint of the first key, "" if there is none.
-func (r *Keyring) Primary() string {
+// PrimaryFingerprint returns the fingerprint of the first key, "" if there is none.
+func (r *Keyring) PrimaryFingerprint() string {
 	if set := r.set.Load(); len(set.keys) > 0 {
 		return set.keys[0].fingerprint
 	}
@@ -220,12 +220,12 @@ type Cipher = interface {
 	Seal(dst, message, ad []byte) []byte
 	Overhead() int
 	Fingerprint() string
-	Old() bool
+	IsOld() bool
 }
 
-// Sends returns the key that encrypts messages to the given address, or nil if they are
+// SendKey returns the key that encrypts messages to the given address, or nil if they are
 // to be sent unencrypted.
-func (r *Keyring) Sends(to netip.AddrPort) Cipher {
+func (r *Keyring) SendKey(to netip.AddrPort) Cipher {
 	set := r.set.Load()
 	if set.sendKey(r.switcher.peerEncrypts(set, to)) == nil {
 		return nil
@@ -233,15 +233,15 @@ func (r *Keyring) Sends(to netip.AddrPort) Cipher {
 	return &set.keys[0] // no copy, because this runs for every packet
 }
 
-// TakesPlain reports whether unencrypted messages are accepted.
-func (r *Keyring) TakesPlain() bool { return r.set.Load().acceptsPlain() }
+// AcceptsUnencrypted reports whether unencrypted messages are accepted.
+func (r *Keyring) AcceptsUnencrypted() bool { return r.set.Load().acceptsPlain() }
 
 // Open decrypts sealed, which was authenticated together with the additional data ad. It returns a
 // new slice with a copy of prefix followed by the decrypted message, and the key that decrypted it.
 // from is the source address of a datagram, and the zero value for a stream.
-func (r *Keyring) Open(from netip.AddrPort, head, sealed, ad []byte) (message []byte, key Cipher, err error) {
+func (r *Keyring) Open(from netip.AddrPort, prefix, sealed, ad []byte) (message []byte, key Cipher, err error) {
 	set := r.set.Load()
-	message, k, err := set.open(head, sealed, ad)
+	message, k, err := set.open(prefix, sealed, ad)
 	if set.stage == stageAcceptEncrypted && from.IsValid() {
 		r.switcher.setPeerEncrypts(from, err == nil)
 	}
@@ -301,7 +301,7 @@ func (r *Keyring) idle(now time.Time) bool {
 	set := r.set.Load()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	hasOldKeys := slices.ContainsFunc(set.keys, func(k keyEntry) bool { return k.Old() })
+	hasOldKeys := slices.ContainsFunc(set.keys, func(k keyEntry) bool { return k.IsOld() })
 	switchOver := set.stage == stageStable && now.Sub(r.stageStart) > finalAnnounceDuration
 	noSwitch := r.stageStart.IsZero() || switchOver
 	return !hasOldKeys && noSwitch

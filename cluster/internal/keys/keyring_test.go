@@ -164,7 +164,7 @@ func (p *fakeCluster) keys() string {
 		var ks []string
 		for _, k := range p.rings[name].set.Load().keys {
 			s := fmt.Sprint(k.raw[0])
-			if k.Old() {
+			if k.IsOld() {
 				s += "*"
 			}
 			ks = append(ks, s)
@@ -287,7 +287,7 @@ func TestCommandsSayWhoDidNot(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "b did not take it") || !strings.Contains(formatOutcomes(r), "b!refused: it has") {
 			t.Errorf("%v, %s", err, formatOutcomes(r))
 		}
-		if p.rings["a"].Primary() != key(t, 2).fingerprint {
+		if p.rings["a"].PrimaryFingerprint() != key(t, 2).fingerprint {
 			t.Error("a key that one member refused is used")
 		}
 		if got := p.rings["a"].set.Load().fingerprints(); slices.Contains(got, key(t, 3).fingerprint) {
@@ -470,7 +470,7 @@ func TestSwitch(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 		}
-		if a := p.rings["a"]; a.Status().Encrypted || !a.TakesPlain() || a.Sends(netip.AddrPort{}) != nil {
+		if a := p.rings["a"]; a.Status().Encrypted || !a.AcceptsUnencrypted() || a.SendKey(netip.AddrPort{}) != nil {
 			t.Error("encrypted before all have the key")
 		}
 		if got := p.rings["a"].Status().LaggingMembers; !slices.Equal(got, []string{"c"}) {
@@ -487,7 +487,7 @@ func TestSwitch(t *testing.T) {
 		if all(func(s Status) bool { return s.Encrypted }) {
 			t.Error("encrypted without the steps between")
 		}
-		for p.rings["a"].Sends(netip.AddrPort{}) == nil {
+		for p.rings["a"].SendKey(netip.AddrPort{}) == nil {
 			time.Sleep(100 * time.Millisecond)
 		}
 		if err := errOnly(p.rings["a"].Install(t.Context(), key(t, 2).raw)); !errors.Is(err, ErrSwitching) {
@@ -501,7 +501,7 @@ func TestSwitch(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		t.Logf("encrypted %v after the last key", time.Since(start))
-		if p.rings["b"].TakesPlain() || p.rings["b"].Sends(netip.AddrPort{}) == nil {
+		if p.rings["b"].AcceptsUnencrypted() || p.rings["b"].SendKey(netip.AddrPort{}) == nil {
 			t.Error("plain text is taken in or sent")
 		}
 	})
@@ -543,7 +543,7 @@ func TestCommandsAreNotReplayed(t *testing.T) {
 		} {
 			before := b.set.Load()
 			err := do(tt.by, tt.cmd)
-			if tt.by.fingerprint != b.Primary() && tt.cmd.epoch != before.epoch && !errors.Is(err, errNotCurrentKey) {
+			if tt.by.fingerprint != b.PrimaryFingerprint() && tt.cmd.epoch != before.epoch && !errors.Is(err, errNotCurrentKey) {
 				t.Errorf("%s: got %v, want it refused unheard", tt.what, err)
 			}
 			if now := b.set.Load(); !now.equal(before) {
@@ -605,7 +605,7 @@ func TestClose(t *testing.T) {
 		if got := b.set.Load().keys[0].raw[0]; got != 2 {
 			t.Errorf("it uses %d: a command after Close was obeyed", got)
 		}
-		if m, _, err := b.Open(netip.AddrPort{}, nil, b.Sends(netip.AddrPort{}).Seal(nil, []byte("x"), nil), nil); string(m) != "x" || err != nil {
+		if m, _, err := b.Open(netip.AddrPort{}, nil, b.SendKey(netip.AddrPort{}).Seal(nil, []byte("x"), nil), nil); string(m) != "x" || err != nil {
 			t.Errorf("after Close: %q, %v", m, err)
 		}
 	})
@@ -622,7 +622,7 @@ func BenchmarkPacket(b *testing.B) {
 	buf := make([]byte, 0, 2000)
 	b.ReportAllocs()
 	for b.Loop() {
-		sealed := r.Sends(netip.AddrPort{}).Seal(buf, message, ad)
+		sealed := r.SendKey(netip.AddrPort{}).Seal(buf, message, ad)
 		if _, _, err := r.Open(netip.AddrPort{}, nil, sealed, ad); err != nil {
 			b.Fatal(err)
 		}

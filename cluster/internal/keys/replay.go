@@ -102,10 +102,10 @@ type senderWindow struct {
 	floor time.Duration   // timestamps at or below this are rejected
 }
 
-// Fresh records the nonce of sealed, a message that Open has decrypted. It reports false if the
-// message was received before, or is more than replayWindow older than its sender's newest one. It
-// must be called once for each message.
-func (r *Keyring) Fresh(sealed []byte) bool {
+// RecordIfNew records the nonce of sealed, a message that Open has decrypted. It reports false if
+// the message was received before, or is more than replayWindow older than its sender's newest one.
+// It must be called once for each message.
+func (r *Keyring) RecordIfNew(sealed []byte) bool {
 	nonce := sealed[1 : 1+nonceSize]
 	from := senderID(nonce)
 	at := time.Duration(binary.BigEndian.Uint64(nonce[nonceSize-8:]) & (1<<56 - 1))

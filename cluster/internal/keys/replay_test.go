@@ -21,10 +21,10 @@ func TestFresh(t *testing.T) {
 		a := ring()
 		b := ring()
 		receiver := ring()
-		seal := func(r *Keyring) []byte { return r.Sends(netip.AddrPort{}).Seal(nil, []byte("m"), nil) }
+		seal := func(r *Keyring) []byte { return r.SendKey(netip.AddrPort{}).Seal(nil, []byte("m"), nil) }
 		take := func(name string, sealed []byte, want bool) {
 			t.Helper()
-			if got := receiver.Fresh(sealed); got != want {
+			if got := receiver.RecordIfNew(sealed); got != want {
 				t.Errorf("%s: fresh %v, want %v", name, got, want)
 			}
 		}
@@ -60,7 +60,7 @@ func TestFresh(t *testing.T) {
 			}
 		}
 		for range maxSenders + 10 {
-			receiver.Fresh(newNonceSource().sealed())
+			receiver.RecordIfNew(newNonceSource().sealed())
 		}
 		if n := len(receiver.replays.windows); n != maxSenders {
 			t.Errorf("%d senders are remembered, want %d", n, maxSenders)
@@ -128,7 +128,7 @@ func TestNoncesRise(t *testing.T) {
 	}
 }
 
-// sealed returns the prefix of a sealed message that Fresh reads.
+// sealed returns the prefix of a sealed message that RecordIfNew reads.
 func (n *nonceSource) sealed() []byte {
 	nonce := n.next()
 	return append([]byte{formatVersion}, nonce[:]...)
@@ -142,7 +142,7 @@ func BenchmarkFresh(b *testing.B) {
 	n := newNonceSource()
 	b.ReportAllocs()
 	for b.Loop() {
-		if !r.Fresh(n.sealed()) {
+		if !r.RecordIfNew(n.sealed()) {
 			b.Fatal("refused")
 		}
 	}
@@ -185,7 +185,7 @@ func FuzzOpen(f *testing.F) {
 		for range 2 {
 			for rest := b; len(rest) >= nonceSize; rest = rest[nonceSize:] {
 				nonce := [nonceSize]byte(rest)
-				fresh := r.Fresh(append([]byte{formatVersion}, nonce[:]...))
+				fresh := r.RecordIfNew(append([]byte{formatVersion}, nonce[:]...))
 				acceptedReplay := fresh && seen[nonce]
 				rejectedNewSender := !fresh && !senders[senderID(rest)]
 				if acceptedReplay || rejectedNewSender {

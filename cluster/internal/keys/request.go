@@ -159,7 +159,7 @@ func (r *Keyring) receiveCommand(b []byte) error {
 	if err != nil {
 		return err
 	}
-	if key.Old() {
+	if key.IsOld() {
 		// A key that was replaced may have leaked, so it must not authorize a change. It is
 		// accepted only for a resend of the last command, whose answer may have been lost.
 		if cmd.epoch != r.set.Load().epoch {

@@ -23,8 +23,8 @@ type keyEntry struct {
 	until time.Time
 }
 
-// Old reports whether the key is being replaced.
-func (k keyEntry) Old() bool { return !k.until.IsZero() }
+// IsOld reports whether the key is being replaced.
+func (k keyEntry) IsOld() bool { return !k.until.IsZero() }
 
 // stage is a step in the switch from plain text to encryption. A member enters the next stage
 // when all members have reached its current one.
@@ -56,10 +56,10 @@ func (s *keySet) acceptsPlain() bool { return len(s.keys) == 0 || s.stage != sta
 
 // open decrypts sealed, which was authenticated together with the additional data ad. It returns a
 // new slice with a copy of prefix followed by the decrypted message, and the key that decrypted it.
-func (s *keySet) open(head, sealed, ad []byte) (message []byte, key *keyEntry, err error) {
+func (s *keySet) open(prefix, sealed, ad []byte) (message []byte, key *keyEntry, err error) {
 	// Do not decrypt in place: a wrong key would overwrite the ciphertext before the next is
 	// tried.
-	buf := append(make([]byte, 0, len(head)+len(sealed)), head...)
+	buf := append(make([]byte, 0, len(prefix)+len(sealed)), prefix...)
 	for i := range s.keys {
 		if message, err := s.keys[i].open(buf, sealed, ad); err == nil {
 			return message, &s.keys[i], nil
@@ -118,7 +118,7 @@ func (s *keySet) withPrimary(k *Key, until time.Time, retireAll bool) *keySet {
 	first := n.find(k.fingerprint)
 	for i := range n.keys {
 		replaced := retireAll || i == 0
-		if replaced && i != first && !n.keys[i].Old() {
+		if replaced && i != first && !n.keys[i].IsOld() {
 			n.keys[i].until = until
 		}
 	}
@@ -132,7 +132,7 @@ func (s *keySet) withPrimary(k *Key, until time.Time, retireAll bool) *keySet {
 func (s *keySet) withFreeSlot() *keySet {
 	oldest := -1
 	for i, k := range s.keys {
-		if !k.Old() {
+		if !k.IsOld() {
 			continue
 		}
 		if oldest < 0 || !k.until.After(s.keys[oldest].until) {
@@ -156,7 +156,7 @@ func (s *keySet) withoutKey(fingerprint string) *keySet {
 
 // withoutExpired returns s without the old keys whose grace period has ended at now.
 func (s *keySet) withoutExpired(now time.Time) *keySet {
-	expired := func(k keyEntry) bool { return k.Old() && now.After(k.until) }
+	expired := func(k keyEntry) bool { return k.IsOld() && now.After(k.until) }
 	if len(s.keys) == 0 || !slices.ContainsFunc(s.keys[1:], expired) {
 		return s
 	}

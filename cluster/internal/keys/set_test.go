@@ -13,7 +13,7 @@ func TestKeySet(t *testing.T) {
 		var out []string
 		for _, k := range s.keys {
 			text := fmt.Sprint(k.raw[0])
-			if k.Old() {
+			if k.IsOld() {
 				text += "*"
 			}
 			out = append(out, text)

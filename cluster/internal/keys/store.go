@@ -31,7 +31,7 @@ func encodeKeys(set *keySet, now time.Time) []byte {
 	fmt.Fprintf(&b, "# Written by peer at %s, %s%d\n", now.UTC().Format(time.RFC3339), epochPrefix, set.epoch)
 	for _, k := range set.keys {
 		b.WriteString(base64.StdEncoding.EncodeToString(k.raw))
-		if k.Old() {
+		if k.IsOld() {
 			fmt.Fprintf(&b, " # %s%s", untilPrefix, k.until.UTC().Format(time.RFC3339))
 		}
 		b.WriteByte('\n')
@@ -127,9 +127,9 @@ func (ks *keyStore) save(set *keySet, installed *Key) error {
 // fileSuffices reports whether a key file with the content data is good enough for a restart. It
 // must begin with the key wantFirst, and it must have no key that set lacks, because a restart
 // would bring such a removed key back.
-func fileSuffices(data []byte, set *keySet, first *Key) bool {
+func fileSuffices(data []byte, set *keySet, wantFirst *Key) bool {
 	keys, err := parseKeys(data)
-	return err == nil && bytes.Equal(keys[0], first.raw) &&
+	return err == nil && bytes.Equal(keys[0], wantFirst.raw) &&
 		!slices.ContainsFunc(keys, func(k []byte) bool { return set.find(Fingerprint(k)) < 0 })
 }
 

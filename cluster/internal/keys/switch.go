@@ -191,11 +191,11 @@ func (sw *switcher) handleProgress(b []byte) error {
 	set := sw.ring.set.Load()
 	sw.ring.mu.Lock()
 	old := sw.progress[p.from]
-	done := set.stage == stageStable && time.Since(sw.ring.stageStart) > finalAnnounceDuration
+	stoppedAnnouncing := set.stage == stageStable && time.Since(sw.ring.stageStart) > finalAnnounceDuration
 	sw.ring.mu.Unlock()
 	// This peer no longer announces its stage, so answer a member that is still switching. The rate
 	// limit of the key handoffs is reused for these answers.
-	if done && p.stage != stageStable && sw.ring.handoffs.tryReserve(oldKeySender{instance: p.from}) {
+	if stoppedAnnouncing && p.stage != stageStable && sw.ring.handoffs.tryReserve(oldKeySender{instance: p.from}) {
 		sw.ring.cfg.Members.SendDatagram([]Member{from}, sw.progressFrame(set))
 	}
 	if old == p || old.rank() > p.rank() {

@@ -93,8 +93,8 @@ func (cmd command) encode() []byte {
 }
 
 func parseCommand(b []byte) (command, error) {
-	const head = 8 + 8 + 8 + 1 + 4
-	if len(b) < head {
+	const headerSize = 8 + 8 + 8 + 1 + 4
+	if len(b) < headerSize {
 		return command{}, fmt.Errorf("%w: key command", errMalformed)
 	}
 	cmd := command{
@@ -103,7 +103,7 @@ func parseCommand(b []byte) (command, error) {
 		epoch: binary.BigEndian.Uint64(b[16:]),
 		op:    operation(b[24]),
 		grace: binary.BigEndian.Uint32(b[25:]),
-		key:   b[head:],
+		key:   b[headerSize:],
 	}
 	n := len(cmd.key)
 	switch cmd.op {
@@ -144,14 +144,14 @@ func (a answer) encode() []byte {
 }
 
 func parseAnswer(b []byte) (answer, error) {
-	const head = 8 + 8 + 2
-	if len(b) < head || b[16] > answerStaleEpoch || b[17] > maxKeys {
+	const headerSize = 8 + 8 + 2
+	if len(b) < headerSize || b[16] > answerStaleEpoch || b[17] > maxKeys {
 		return answer{}, fmt.Errorf("%w: answer about keys", errMalformed)
 	}
 	a := answer{id: binary.BigEndian.Uint64(b), from: binary.BigEndian.Uint64(b[8:]), failed: b[16] != answerDone}
 	staleEpoch := b[16] == answerStaleEpoch
 	n := int(b[17])
-	b = b[head:]
+	b = b[headerSize:]
 	minSize := fingerprintSize * n
 	if staleEpoch {
 		minSize += 8

@@ -77,7 +77,7 @@ func takeSigned(t *testing.T, body []byte) {
 	take(2)
 	for range 2 { // before and after a short grace
 		set := r.set.Load()
-		if len(set.keys) == 0 || set.keys[0].Old() || r.TakesPlain() {
+		if len(set.keys) == 0 || set.keys[0].IsOld() || r.AcceptsUnencrypted() {
 			t.Fatalf("no primary key remains: %s", p.keys())
 		}
 		if cmd, _ := parseCommand(body); cmd.op != opUse && cmd.op != opRotate && set.keys[0].raw[0] != 2 {
@@ -86,7 +86,7 @@ func takeSigned(t *testing.T, body []byte) {
 		if all := slices.Sorted(slices.Values(set.fingerprints())); len(slices.Compact(all)) != len(set.keys) {
 			t.Fatalf("a key is there twice: %s", p.keys())
 		}
-		if _, _, err := r.Open(netip.AddrPort{}, nil, r.Sends(netip.AddrPort{}).Seal(nil, body, nil), nil); err != nil {
+		if _, _, err := r.Open(netip.AddrPort{}, nil, r.SendKey(netip.AddrPort{}).Seal(nil, body, nil), nil); err != nil {
 			t.Fatalf("it cannot read what it sends: %v", err)
 		}
 		time.Sleep(3 * loopInterval)

@@ -58,22 +58,22 @@ type Network interface {
 // there is a key there always is one, and once unencrypted messages are refused they stay refused.
 // All methods are safe for concurrent use.
 type Sealer interface {
-	// Primary returns the fingerprint of the primary key, the one that encrypts. It returns "" if
-	// there is no key.
-	Primary() string
-	// Sends returns the key that encrypts messages to this address, or nil if they are to be sent
+	// PrimaryFingerprint returns the fingerprint of the primary key, the one that encrypts. It
+	// returns "" if there is no key.
+	PrimaryFingerprint() string
+	// SendKey returns the key that encrypts messages to this address, or nil if they are to be sent
 	// unencrypted.
-	Sends(to netip.AddrPort) Key
-	// TakesPlain reports whether unencrypted messages are accepted.
-	TakesPlain() bool
+	SendKey(to netip.AddrPort) Key
+	// AcceptsUnencrypted reports whether unencrypted messages are accepted.
+	AcceptsUnencrypted() bool
 	// Open decrypts sealed, which was authenticated together with the additional data ad. It
 	// returns a new slice with a copy of prefix followed by the decrypted message, and the key that
 	// decrypted it. The port passes the unencrypted label header as prefix. from is the source
 	// address of a datagram, and the zero value for a stream.
-	Open(from netip.AddrPort, head, sealed, ad []byte) (message []byte, by Key, err error)
-	// Fresh records the nonce of sealed, which Open has decrypted, and reports whether the message
-	// is new rather than a replay. It is called once for each message.
-	Fresh(sealed []byte) bool
+	Open(from netip.AddrPort, prefix, sealed, ad []byte) (message []byte, key Key, err error)
+	// RecordIfNew records the nonce of sealed, which Open has decrypted, and reports whether the
+	// message is new rather than a replay. It is called once for each message.
+	RecordIfNew(sealed []byte) bool
 }
 
 // Encrypter encrypts messages with one key.
@@ -90,8 +90,8 @@ type Key = interface {
 	Encrypter
 	// Fingerprint identifies the key without revealing it.
 	Fingerprint() string
-	// Old reports whether the key is being replaced.
-	Old() bool
+	// IsOld reports whether the key is being replaced.
+	IsOld() bool
 }
 
 func (c Config) withDefaults() Config {
@@ -99,7 +99,7 @@ func (c Config) withDefaults() Config {
 		c.Network = Machine()
 	}
 	if c.Keys == nil {
-		c.Keys = plainText{}
+		c.Keys = noKeys{}
 	}
 	if c.OnWatchPacket == nil {
 		c.OnWatchPacket = func([]byte, netip.AddrPort) {}
@@ -116,16 +116,16 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// plainText is a Sealer without keys.
-type plainText struct{}
+// noKeys is a Sealer without keys.
+type noKeys struct{}
 
-func (plainText) Primary() string          { return "" }
-func (plainText) Sends(netip.AddrPort) Key { return nil }
-func (plainText) TakesPlain() bool         { return true }
-func (plainText) Open(_ netip.AddrPort, _, _, _ []byte) ([]byte, Key, error) {
+func (noKeys) PrimaryFingerprint() string { return "" }
+func (noKeys) SendKey(netip.AddrPort) Key { return nil }
+func (noKeys) AcceptsUnencrypted() bool   { return true }
+func (noKeys) Open(_ netip.AddrPort, _, _, _ []byte) ([]byte, Key, error) {
 	return nil, nil, errWrongKey
 }
-func (plainText) Fresh([]byte) bool { return true }
+func (noKeys) RecordIfNew([]byte) bool { return true }
 
 // Machine returns the real Network of this machine, which uses the operating system's sockets.
 func Machine() Network { return systemNetwork{} }

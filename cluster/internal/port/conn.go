@@ -24,12 +24,12 @@ type limitedConn struct {
 	stopAutoClose func() bool // cancels the closing of the stream at Shutdown
 
 	// These fields are used by one goroutine at a time.
-	in      *messageReader // nil until reading has begun
-	plain   []byte         // the decrypted message with its label; nil if it was not encrypted
-	recvKey Key            // the key that decrypted the message, nil if none
-	readPos int            // how many bytes of the message Read has returned
-	err     error          // why the message could not be received
-	sendKey Key            // the key that Write encrypts with; nil to write unencrypted
+	reader    *messageReader // nil until reading has begun
+	decrypted []byte         // the decrypted message with its label; nil if it was not encrypted
+	recvKey   Key            // the key that decrypted the message, nil if none
+	readPos   int            // how many bytes of the message Read has returned
+	recvErr   error          // why the message could not be received
+	sendKey   Key            // the key that Write encrypts with; nil to write unencrypted
 
 	// limiter.mu guards these fields.
 	reserved    int  // bytes of memory reserved for the message
@@ -52,8 +52,8 @@ func (c *limitedConn) release() {
 // may call it.
 func (c *limitedConn) Close() error {
 	c.release()
-	if c.in != nil {
-		c.in.release()
+	if c.reader != nil {
+		c.reader.release()
 	}
 	c.markFreed()
 	return c.Conn.Close()
@@ -89,27 +89,27 @@ func (c *limitedConn) Write(b []byte) (int, error) {
 // Read returns bytes of the checked and decrypted message. On a dialled stream the first call
 // receives the whole message.
 func (c *limitedConn) Read(b []byte) (n int, err error) {
-	if c.in == nil {
-		c.in = &messageReader{r: c.Conn, limits: c.limiter.limits, reserve: c.reserve}
-		kind, err := c.in.readMessage()
+	if c.reader == nil {
+		c.reader = &messageReader{r: c.Conn, limits: c.limiter.limits, reserve: c.reserve}
+		kind, err := c.reader.readMessage()
 		if err == nil {
 			err = c.decrypt(kind, 0)
 		}
-		c.err = err
+		c.recvErr = err
 		if c.trace != nil {
-			c.trace.recordAnswer(c.in, err)
+			c.trace.recordAnswer(c.reader, err)
 			if err == nil {
 				c.trace.recordState(c.message())
 			}
 		}
 	}
 	switch {
-	case c.err != nil:
-		return 0, c.err
-	case c.plain != nil:
-		n = copy(b, c.plain[c.readPos:])
+	case c.recvErr != nil:
+		return 0, c.recvErr
+	case c.decrypted != nil:
+		n = copy(b, c.decrypted[c.readPos:])
 	default:
-		n = c.in.copyAt(b, c.readPos)
+		n = c.reader.copyAt(b, c.readPos)
 	}
 	c.readPos += n
 	if n == 0 && len(b) > 0 {
@@ -123,8 +123,8 @@ func (c *limitedConn) Read(b []byte) (n int, err error) {
 // passed to memberlist. A sender with the wrong label or key gets an error message.
 func (c *limitedConn) readRequest(first []byte) error {
 	_ = c.Conn.SetDeadline(time.Now().Add(readTimeout))
-	c.in = &messageReader{r: io.MultiReader(bytes.NewReader(first), c.Conn), limits: c.limiter.limits, reserve: c.reserve}
-	label, err := c.in.readLabel()
+	c.reader = &messageReader{r: io.MultiReader(bytes.NewReader(first), c.Conn), limits: c.limiter.limits, reserve: c.reserve}
+	label, err := c.reader.readLabel()
 	if err != nil {
 		return err
 	}
@@ -134,21 +134,21 @@ func (c *limitedConn) readRequest(first []byte) error {
 		}
 		return nil // memberlist logs the wrong label
 	}
-	start := c.in.pos
-	kind, err := c.in.peek()
+	start := c.reader.pos
+	kind, err := c.reader.peek()
 	keys := c.limiter.keys
-	plainRequest := kind == msgPushPull || kind == msgUser || kind == msgPing
+	unencryptedRequest := kind == msgPushPull || kind == msgUser || kind == msgPing
 	switch {
 	case err != nil:
 		return err
-	case kind == msgEncrypted && keys.Primary() == "":
+	case kind == msgEncrypted && keys.PrimaryFingerprint() == "":
 		c.refuse(reasonNoKey)
 		return errNoKey
-	case plainRequest && !keys.TakesPlain():
+	case unencryptedRequest && !keys.AcceptsUnencrypted():
 		c.refuse(reasonKeyRequired)
 		return errNotEncrypted
 	}
-	if _, err := c.in.readMessage(); err != nil {
+	if _, err := c.reader.readMessage(); err != nil {
 		return err
 	}
 	err = c.decrypt(kind, start)
@@ -166,34 +166,34 @@ func (c *limitedConn) decrypt(kind byte, start int) error {
 		if c.source.IsValid() {
 			c.sendKey = nil
 		}
-		if !keys.TakesPlain() {
+		if !keys.AcceptsUnencrypted() {
 			return errNotEncrypted
 		}
 		return nil
 	}
-	if keys.Primary() == "" {
+	if keys.PrimaryFingerprint() == "" {
 		return errNoKey
 	}
-	end := c.in.pos
+	end := c.reader.pos
 	if err := c.reserve(2 * end); err != nil { // room for the ciphertext and the decrypted copy
 		return err
 	}
 	sealed := make([]byte, end)
-	c.in.copyAt(sealed, 0)
+	c.reader.copyAt(sealed, 0)
 	bodyStart := start + encryptedHeaderSize
 	ad := append(sealed[start:bodyStart:bodyStart], c.limiter.label...)
-	plain, key, err := keys.Open(netip.AddrPort{}, sealed[:start], sealed[bodyStart:], ad)
+	decrypted, key, err := keys.Open(netip.AddrPort{}, sealed[:start], sealed[bodyStart:], ad)
 	if err != nil {
 		return errWrongKey
 	}
-	if !keys.Fresh(sealed[bodyStart:]) {
+	if !keys.RecordIfNew(sealed[bodyStart:]) {
 		return errReplayed
 	}
-	inner := messageReader{buffered: plain, pos: start, limits: c.limiter.limits}
+	inner := messageReader{buffered: decrypted, pos: start, limits: c.limiter.limits}
 	if _, err := inner.readMessage(); err != nil {
 		return err
 	}
-	c.plain = plain[:inner.pos]
+	c.decrypted = decrypted[:inner.pos]
 	c.recvKey = key
 	if c.source.IsValid() {
 		c.sendKey = key
@@ -223,9 +223,9 @@ func (c *limitedConn) closeOnDone(ctx context.Context) func() bool {
 
 // message returns the whole message, decrypted.
 func (c *limitedConn) message() []byte {
-	if c.plain != nil {
-		return c.plain
+	if c.decrypted != nil {
+		return c.decrypted
 	}
-	b := make([]byte, c.in.size)
-	return b[:c.in.copyAt(b, 0)]
+	b := make([]byte, c.reader.size)
+	return b[:c.reader.copyAt(b, 0)]
 }

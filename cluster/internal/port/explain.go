@@ -87,20 +87,20 @@ func (a *JoinAttempt) Done() { a.port.traces.Delete(a.Name) }
 // Explain turns err, memberlist's error for the failed exchange with addr, into one with
 // a cause and a fix.
 func (a *JoinAttempt) Explain(addr netip.AddrPort, err error) error {
-	return explainJoin(addr, err, a.trace, a.port.cfg.Label, a.port.cfg.Keys.Primary())
+	return explainJoin(addr, err, a.trace, a.port.cfg.Label, a.port.cfg.Keys.PrimaryFingerprint())
 }
 
 // joinTrace records the dial and the answer of one attempt to join. memberlist passes the name
 // before the '/' of an address to the transport, which finds the trace by it.
 type joinTrace struct {
-	mu       sync.Mutex
-	dialErr  error
-	dialDone bool   // the dial has ended, with dialErr
-	head     []byte // the beginning of the answer, at most tracedBytes
-	size     int    // length of the answer in bytes
-	readErr  error
-	readDone bool   // reading the answer has ended, with readErr
-	state    []byte // the beginning of the application's data in the answer
+	mu          sync.Mutex
+	dialErr     error
+	dialDone    bool   // the dial has ended, with dialErr
+	answerStart []byte // the beginning of the answer, at most tracedBytes
+	answerSize  int    // length of the answer in bytes
+	readErr     error
+	readDone    bool   // reading the answer has ended, with readErr
+	userState   []byte // the beginning of the application's data in the answer
 }
 
 // tracedBytes is how many bytes a joinTrace keeps of the answer, and of its user state.
@@ -122,7 +122,7 @@ func (t *joinTrace) recordState(message []byte) {
 	state := userState(message)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.state = append([]byte(nil), state[:min(len(state), tracedBytes)]...)
+	t.userState = append([]byte(nil), state[:min(len(state), tracedBytes)]...)
 }
 
 // RemoteState returns the first 256 bytes of the user state, the application's data in the remote
@@ -130,7 +130,7 @@ func (t *joinTrace) recordState(message []byte) {
 func (a *JoinAttempt) RemoteState() []byte {
 	a.trace.mu.Lock()
 	defer a.trace.mu.Unlock()
-	return a.trace.state
+	return a.trace.userState
 }
 
 // recordAnswer records the start and the length of the answer, and the error of reading it.
@@ -140,9 +140,9 @@ func (t *joinTrace) recordAnswer(in *messageReader, err error) {
 	t.readDone = true
 	t.readErr = err
 	if len(in.chunks) > 0 {
-		t.head = append([]byte(nil), in.chunks[0][:min(in.size, tracedBytes)]...)
+		t.answerStart = append([]byte(nil), in.chunks[0][:min(in.size, tracedBytes)]...)
 	}
-	t.size = in.size
+	t.answerSize = in.size
 }
 
 // explainJoin turns err, the error of a failed exchange with addr, into one with a cause and a fix.
@@ -158,40 +158,40 @@ func explainJoin(addr netip.AddrPort, err error, t *joinTrace, label, key string
 	case t.dialErr != nil:
 		return errorf("%w", explainDial(t.dialErr))
 	case !t.readDone: // the stream broke during the request
-		return errorf("the stream broke before all was sent: %s", lastCause(err))
-	case len(t.head) == 0:
+		return errorf("the stream broke before all was sent: %s", causeAfterAddress(err))
+	case len(t.answerStart) == 0:
 		return errorf("%w", explainNoAnswer(t.readErr))
-	case t.head[0] == msgEncrypted && key == "", t.refusedWith(reasonKeyRequired) && key == "":
+	case t.answerStart[0] == msgEncrypted && key == "", t.refusedWith(reasonKeyRequired) && key == "":
 		return errorf("%w", &MismatchError{Text: "the cluster there is encrypted and this peer has no key", Fix: fixCopyKey, LocalKeyMissing: true})
 	case t.refusedWith(reasonKeyRequired):
 		return errorf("the member there already requires encryption, and this one still sends plain text for members without the key: see `peer keyring list`")
 	case errors.Is(t.readErr, errWrongKey), t.refusedWith(reasonWrongKey):
-		return errorf("%w", &MismatchError{Text: "the cluster there uses another gossip key" + withFingerprint(key), Fix: fixCopyKey})
+		return errorf("%w", &MismatchError{Text: "the cluster there uses another gossip key" + fingerprintRemark(key), Fix: fixCopyKey})
 	case t.refusedWith(reasonWrongLabel):
 		return errorf("%w", &MismatchError{Text: fmt.Sprintf("the cluster there has another label than %q", label), Fix: "give --cluster the label that its members have"})
 	case t.refusedWith(reasonNoKey), errors.Is(t.readErr, errNotEncrypted):
 		return errorf("%w", &MismatchError{
-			Text: "the cluster there is not encrypted and this peer has a key" + withFingerprint(key),
+			Text: "the cluster there is not encrypted and this peer has a key" + fingerprintRemark(key),
 			Fix:  "give its members this peer's key file, or start this peer without --encrypt-file",
 		})
-	case t.head[0] == msgError:
-		return errorf("refused by the peer there: %s", text.Safe(errorText(t.head)))
-	case !knownKind(t.head[0]):
-		return errorf("that is not a gossip port, it answered %.20q: give the HOST:PORT of a member's --bind", text.Safe(string(t.head)))
+	case t.answerStart[0] == msgError:
+		return errorf("refused by the peer there: %s", text.Safe(errorText(t.answerStart)))
+	case !isAnswerType(t.answerStart[0]):
+		return errorf("that is not a gossip port, it answered %.20q: give the HOST:PORT of a member's --bind", text.Safe(string(t.answerStart)))
 	case t.readErr != nil && !errors.Is(t.readErr, errMalformed):
-		return errorf("the answer broke off after %d bytes: %w", t.size, t.readErr)
+		return errorf("the answer broke off after %d bytes: %w", t.answerSize, t.readErr)
 	}
-	return errorf("%s", lastCause(err))
+	return errorf("%s", causeAfterAddress(err))
 }
 
 // refusedWith reports whether the answer is an error message with the text why. The caller holds
 // t.mu.
 func (t *joinTrace) refusedWith(why string) bool {
-	return len(t.head) > 0 && t.head[0] == msgError && errorText(t.head) == why
+	return len(t.answerStart) > 0 && t.answerStart[0] == msgError && errorText(t.answerStart) == why
 }
 
-// withFingerprint returns a remark on the local key's fingerprint for an error message.
-func withFingerprint(key string) string {
+// fingerprintRemark returns a remark on the local key's fingerprint for an error message.
+func fingerprintRemark(key string) string {
 	if key == "" {
 		return ""
 	}
@@ -224,8 +224,8 @@ func explainNoAnswer(err error) error {
 	return fmt.Errorf("connected, and nothing came back: %w", err)
 }
 
-// knownKind reports whether b can be the first byte of an answer from memberlist.
-func knownKind(b byte) bool {
+// isAnswerType reports whether b can be the first byte of an answer from memberlist.
+func isAnswerType(b byte) bool {
 	switch b {
 	case msgPushPull, msgError, msgEncrypted, msgCompress, msgLabel:
 		return true
@@ -233,8 +233,8 @@ func knownKind(b byte) bool {
 	return false
 }
 
-// lastCause returns the part of memberlist's error that follows the address.
-func lastCause(err error) string {
+// causeAfterAddress returns the part of memberlist's error that follows the address.
+func causeAfterAddress(err error) string {
 	line := strings.Join(strings.Fields(err.Error()), " ")
 	if _, cause, ok := strings.Cut(line, "failed to join "); ok {
 		if _, rest, ok := strings.Cut(cause, ": "); ok {

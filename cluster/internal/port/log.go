@@ -155,13 +155,13 @@ func (w *memberlistWriter) Write(p []byte) (int, error) {
 // logRefused logs why the port has dropped a datagram or a stream.
 func (w *memberlistWriter) logRefused(from netip.AddrPort, err error) {
 	line := memberlistLine{level: hclog.Warn, message: logMalformed, err: sanitize([]byte(err.Error())), from: from}
-	_, broken := errors.AsType[net.Error](err)
+	_, isNetError := errors.AsType[net.Error](err)
 	switch {
 	case errors.Is(err, errWrongKey), errors.Is(err, errNotEncrypted):
 		line.message = logWrongKey
 	case errors.Is(err, errNoKey):
 		line.message = logNoKey
-	case broken, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF): // its sender died, or was too slow
+	case isNetError, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF): // its sender died, or was too slow
 		line.level = hclog.Debug
 		line.message = "gossip stream ended early"
 	}

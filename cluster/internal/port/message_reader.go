@@ -50,7 +50,7 @@ var (
 
 // limits are the configured maxima: the nodes in one push/pull (Config.MaxNodes) and the bytes of
 // one user message (Config.MaxFrame).
-type limits struct{ nodes, frame uint64 }
+type limits struct{ maxNodes, maxUserMessage uint64 }
 
 // messageReader reads and validates one memberlist message, from a stream or from memory. It is not
 // safe for concurrent use.
@@ -218,7 +218,7 @@ func (in *messageReader) readMessage() (byte, error) {
 			return kind, err
 		}
 		n := h["UserMsgLen"]
-		if n > in.limits.frame {
+		if n > in.limits.maxUserMessage {
 			return kind, fmt.Errorf("%w: it claims a message of %d bytes, more than any member sends", errMalformed, n)
 		}
 		return kind, in.skip(int(n))
@@ -241,7 +241,7 @@ func (in *messageReader) readPushPull() error {
 	if err != nil {
 		return err
 	}
-	if h["Nodes"] > in.limits.nodes || h["UserStateLen"] > maxUserState {
+	if h["Nodes"] > in.limits.maxNodes || h["UserStateLen"] > maxUserState {
 		return fmt.Errorf("%w: it claims %d nodes and %d bytes, more than any cluster has", errMalformed, h["Nodes"], h["UserStateLen"])
 	}
 	for range h["Nodes"] {

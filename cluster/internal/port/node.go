@@ -41,7 +41,7 @@ func (p *Port) SendLeave(name string, to netip.AddrPort) {
 	b = appendBytes(b, "Node", []byte(name))
 	b = appendBytes(b, "From", []byte(name))
 	// If the datagram is lost, the receiver learns of the leave by gossip or a failed ping.
-	_, _ = p.packet.WriteToUDPAddrPort(p.sealPacket(b, to), to)
+	_, _ = p.udp.WriteToUDPAddrPort(p.sealPacket(b, to), to)
 }
 
 // labelHeader returns the header with the cluster's label that precedes each message.

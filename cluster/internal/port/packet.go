@@ -48,7 +48,7 @@ func (c packetConnAdapter) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int,
 func (p *Port) readPackets() {
 	buf := make([]byte, maxDatagram)
 	for {
-		n, source, err := p.packet.ReadFromUDPAddrPort(buf)
+		n, source, err := p.udp.ReadFromUDPAddrPort(buf)
 		at := time.Now()
 		if err != nil {
 			if p.ctx.Err() != nil || !p.backOff(err) {
@@ -67,8 +67,8 @@ func (p *Port) readPackets() {
 		// openPacket copies, because memberlist keeps parts of the datagram.
 		b, err := p.openPacket(buf[:n], source)
 		_, message, label := cutLabel(b)
-		ours := label == p.cfg.Label // memberlist logs and drops datagrams with other labels unread
-		if err == nil && ours {
+		hasOwnLabel := label == p.cfg.Label // memberlist logs and drops datagrams with other labels unread
+		if err == nil && hasOwnLabel {
 			err = checkPacket(message)
 		}
 		if errors.Is(err, errReplayed) {
@@ -78,7 +78,7 @@ func (p *Port) readPackets() {
 			p.log.logRefused(source, err)
 			continue
 		}
-		if ours && message[0] == msgUser && p.cfg.FastPath(message[1:]) {
+		if hasOwnLabel && message[0] == msgUser && p.cfg.FastPath(message[1:]) {
 			continue
 		}
 		select {
@@ -94,20 +94,20 @@ func (p *Port) readPackets() {
 func (p *Port) openPacket(b []byte, from netip.AddrPort) ([]byte, error) {
 	header, sealed, label := cutLabel(b)
 	keys := p.cfg.Keys
-	if label != p.cfg.Label || keys.Primary() == "" {
+	if label != p.cfg.Label || keys.PrimaryFingerprint() == "" {
 		return append([]byte(nil), b...), nil
 	}
 	message, key, err := keys.Open(from, header, sealed, []byte(label))
 	if err != nil {
-		if keys.TakesPlain() {
+		if keys.AcceptsUnencrypted() {
 			return append([]byte(nil), b...), nil
 		}
 		return nil, errWrongKey
 	}
-	if !keys.Fresh(sealed) {
+	if !keys.RecordIfNew(sealed) {
 		return nil, errReplayed
 	}
-	if key.Old() {
+	if key.IsOld() {
 		p.cfg.OnOldKey(key.Fingerprint(), from, nil)
 	}
 	return message, nil
@@ -115,7 +115,7 @@ func (p *Port) openPacket(b []byte, from netip.AddrPort) ([]byte, error) {
 
 // sealPacket encrypts the part of the datagram b after its label, with the key for the address to.
 func (p *Port) sealPacket(b []byte, to netip.AddrPort) []byte {
-	key := p.cfg.Keys.Sends(to)
+	key := p.cfg.Keys.SendKey(to)
 	if key == nil {
 		return b
 	}
@@ -130,17 +130,17 @@ func (p *Port) WriteTo(b []byte, addr string) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, fmt.Errorf("send to %s: %w", addr, err)
 	}
-	_, err = p.packet.WriteToUDPAddrPort(p.sealPacket(b, to), to)
+	_, err = p.udp.WriteToUDPAddrPort(p.sealPacket(b, to), to)
 	return time.Now(), err
 }
 
-// SendWatch sends a heartbeat datagram of package watch without encryption. It ignores errors, and
-// drops the datagram if the write might block; package watch then resends the heartbeat over TCP. A
-// write can block because datagrams to dead hosts on a LAN stay in the send buffer until ARP times
-// out.
-func (p *Port) SendWatch(b []byte, to netip.AddrPort) {
+// SendWatchPacket sends a heartbeat datagram of package watch without encryption. It ignores
+// errors, and drops the datagram if the write might block; package watch then resends the heartbeat
+// over TCP. A write can block because datagrams to dead hosts on a LAN stay in the send buffer
+// until ARP times out.
+func (p *Port) SendWatchPacket(b []byte, to netip.AddrPort) {
 	if p.canSend() {
-		_, _ = p.packet.WriteToUDPAddrPort(b, to)
+		_, _ = p.udp.WriteToUDPAddrPort(b, to)
 	}
 }
 

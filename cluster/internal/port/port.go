@@ -27,7 +27,7 @@ const (
 // accepted stream until it has been handed on. Shutdown ends them all and waits.
 type Port struct {
 	cfg      Config
-	packet   packetConn
+	udp      packetConn
 	canSend  func() bool // reports whether a write to packet would not block
 	listener net.Listener
 	packets  chan *memberlist.Packet
@@ -82,8 +82,8 @@ func (p *Port) bind(addr netip.AddrPort) error {
 		return err
 	}
 	p.listener = l
-	p.packet = asPacketConn(packet)
-	p.canSend = sendBufferCheck(packet)
+	p.udp = asPacketConn(packet)
+	p.canSend = newSendBufferCheck(packet)
 	return nil
 }
 
@@ -121,7 +121,7 @@ func (p *Port) Context() context.Context { return p.ctx }
 func (p *Port) Shutdown() error {
 	p.cancel()
 	p.listener.Close()
-	p.packet.Close()
+	p.udp.Close()
 	p.wg.Wait()
 	return nil
 }

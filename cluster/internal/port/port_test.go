@@ -46,7 +46,7 @@ func (k *aesKey) Seal(dst, message, ad []byte) []byte {
 }
 func (k *aesKey) Overhead() int       { return 29 }
 func (k *aesKey) Fingerprint() string { return k.name }
-func (k *aesKey) Old() bool           { return k.old }
+func (k *aesKey) IsOld() bool         { return k.old }
 
 // aesKeys is a Sealer of such keys, the first of which encrypts.
 type aesKeys struct {
@@ -54,14 +54,14 @@ type aesKeys struct {
 	plain bool // plain text is taken in, and sent
 }
 
-func (s aesKeys) Primary() string { return s.keys[0].name }
-func (s aesKeys) Sends(netip.AddrPort) Key {
+func (s aesKeys) PrimaryFingerprint() string { return s.keys[0].name }
+func (s aesKeys) SendKey(netip.AddrPort) Key {
 	if s.plain {
 		return nil
 	}
 	return s.keys[0]
 }
-func (s aesKeys) TakesPlain() bool { return s.plain }
+func (s aesKeys) AcceptsUnencrypted() bool { return s.plain }
 func (s aesKeys) Open(_ netip.AddrPort, head, sealed, ad []byte) ([]byte, Key, error) {
 	if len(sealed) < 29 {
 		return nil, nil, errors.New("short")
@@ -73,7 +73,7 @@ func (s aesKeys) Open(_ netip.AddrPort, head, sealed, ad []byte) ([]byte, Key, e
 	}
 	return nil, nil, errors.New("no key")
 }
-func (aesKeys) Fresh([]byte) bool { return true }
+func (aesKeys) RecordIfNew([]byte) bool { return true }
 
 func openTestPort(t *testing.T, edit func(*Config)) *Port {
 	t.Helper()
@@ -145,14 +145,14 @@ func TestMessagesArrive(t *testing.T) {
 		stale        string // fingerprint that Stale is told
 		log, explain string // the expected log line and join error if the message is refused
 	}{
-		{"plain", plainText{}, plainText{}, "", "", ""},
+		{"plain", noKeys{}, noKeys{}, "", "", ""},
 		{"one key", aesKeys{keys: []*aesKey{one}}, aesKeys{keys: []*aesKey{one}}, "", "", ""},
 		{"the second of two", aesKeys{keys: []*aesKey{one}}, aesKeys{keys: []*aesKey{two, one}}, "", "", ""},
 		{"an old one", aesKeys{keys: []*aesKey{one}}, aesKeys{keys: []*aesKey{two, old}}, "1", "", ""},
-		{"a switch, plain", plainText{}, aesKeys{[]*aesKey{one}, true}, "", "", ""},
+		{"a switch, plain", noKeys{}, aesKeys{[]*aesKey{one}, true}, "", "", ""},
 		{"a switch, encrypted", aesKeys{keys: []*aesKey{one}}, aesKeys{[]*aesKey{one}, true}, "", "", ""},
 		{"another key", aesKeys{keys: []*aesKey{one}}, aesKeys{keys: []*aesKey{two}}, "", logWrongKey, "uses another gossip key"},
-		{"none", plainText{}, aesKeys{keys: []*aesKey{two}}, "", logWrongKey, "this peer has no key"},
+		{"none", noKeys{}, aesKeys{keys: []*aesKey{two}}, "", logWrongKey, "this peer has no key"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var out lockedBuffer

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sendBufferCheck returns a function that reports whether the send buffer of c is at most half
+// newSendBufferCheck returns a function that reports whether the send buffer of c is at most half
 // full, so that a write will not block. The function reports true if the check fails.
-func sendBufferCheck(c net.PacketConn) func() bool {
+func newSendBufferCheck(c net.PacketConn) func() bool {
 	var raw syscall.RawConn
 	if s, ok := c.(syscall.Conn); ok {
 		raw, _ = s.SyscallConn()

@@ -17,8 +17,8 @@ func TestSendWatchWithAFullBuffer(t *testing.T) {
 	}
 	defer c.Close()
 	self := c.LocalAddr().(*net.UDPAddr).AddrPort()
-	p := &Port{packet: c, canSend: sendBufferCheck(c)}
-	p.SendWatch([]byte("beat"), self)
+	p := &Port{udp: c, canSend: newSendBufferCheck(c)}
+	p.SendWatchPacket([]byte("beat"), self)
 	_ = c.SetReadDeadline(time.Now().Add(20 * time.Second))
 	if n, err := c.Read(make([]byte, 10)); n != 4 {
 		t.Fatalf("with an empty buffer: got %d bytes, %v", n, err)
@@ -39,7 +39,7 @@ func TestSendWatchWithAFullBuffer(t *testing.T) {
 	if p.canSend() {
 		t.Fatal("the buffer has room")
 	}
-	p.SendWatch([]byte("beat"), self) // would finish the datagram, or wait
+	p.SendWatchPacket([]byte("beat"), self) // would finish the datagram, or wait
 	if p.canSend() {
 		t.Error("the heartbeat was written")
 	}

@@ -4,6 +4,6 @@ package port
 
 import "net"
 
-// sendBufferCheck returns a function that always reports room in the socket's send buffer. Only
+// newSendBufferCheck returns a function that always reports room in the socket's send buffer. Only
 // Linux is known to fill that buffer with datagrams that wait for ARP resolution.
-func sendBufferCheck(net.PacketConn) func() bool { return func() bool { return true } }
+func newSendBufferCheck(net.PacketConn) func() bool { return func() bool { return true } }

@@ -64,8 +64,8 @@ func (p *Port) route(c *limitedConn) {
 		c.Close()
 		return
 	}
-	if c.recvKey != nil && c.recvKey.Old() {
-		p.cfg.OnOldKey(c.recvKey.Fingerprint(), netip.AddrPort{}, userState(c.plain))
+	if c.recvKey != nil && c.recvKey.IsOld() {
+		p.cfg.OnOldKey(c.recvKey.Fingerprint(), netip.AddrPort{}, userState(c.decrypted))
 	}
 	select {
 	case p.streams <- c:
@@ -113,7 +113,7 @@ func (p *Port) DialAddressTimeout(addr memberlist.Address, timeout time.Duration
 	// the sender for ever. On its other streams memberlist overrides this deadline.
 	_ = conn.SetWriteDeadline(time.Now().Add(timeout))
 	c := p.limiter.addDialled(conn, t)
-	c.sendKey = p.cfg.Keys.Sends(to)
+	c.sendKey = p.cfg.Keys.SendKey(to)
 	// Close the stream at Shutdown, or a remote member that hangs would delay the shutdown.
 	c.stopAutoClose = c.closeOnDone(p.ctx)
 	return c, nil
@@ -130,8 +130,8 @@ func (p *Port) Send(ctx context.Context, addr netip.AddrPort, frame []byte, key 
 	defer conn.Close() //nolint:errcheck // only the error of Write matters
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	_ = conn.SetDeadline(time.Now().Add(maxDialTime))
-	head := append([]byte{msgLabel, byte(len(p.cfg.Label))}, p.cfg.Label...)
-	_, err = conn.Write(append(head, sealStream(key, userMessage(frame), p.cfg.Label)...))
+	labelHeader := append([]byte{msgLabel, byte(len(p.cfg.Label))}, p.cfg.Label...)
+	_, err = conn.Write(append(labelHeader, sealStream(key, userMessage(frame), p.cfg.Label)...))
 	return err
 }
 

@@ -44,7 +44,7 @@ type streamLimiter struct {
 func newStreamLimiter(cfg Config) *streamLimiter {
 	return &streamLimiter{
 		label: cfg.Label, keys: cfg.Keys,
-		limits: limits{nodes: uint64(cfg.MaxNodes), frame: uint64(cfg.MaxFrame)},
+		limits: limits{maxNodes: uint64(cfg.MaxNodes), maxUserMessage: uint64(cfg.MaxFrame)},
 	}
 }
 

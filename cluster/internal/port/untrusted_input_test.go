@@ -96,7 +96,7 @@ func newTarget(t *testing.T) *target {
 	t.Helper()
 	s := &fakeNetwork{datagrams: make(chan []byte), streams: make(chan []byte), sent: make(chan []byte, 8)}
 	s.closed, s.close = context.WithCancel(context.Background())
-	keys := &struct{ Sealer }{plainText{}}
+	keys := &struct{ Sealer }{noKeys{}}
 	p, err := Open(Config{Network: s, Bind: targetAddr, Label: "peer", Keys: keys, MaxNodes: testNodes, MaxFrame: testFrame})
 	if err != nil {
 		t.Fatal(err)
@@ -158,8 +158,8 @@ func attack(t *testing.T, b []byte) {
 			keys                     Sealer
 			datagram, stream, answer []byte
 		}{
-			{"as it is", plainText{}, b, b, nil},
-			{"labelled", plainText{}, plain, plain, message},
+			{"as it is", noKeys{}, b, b, nil},
+			{"labelled", noKeys{}, plain, plain, message},
 			{"without the key", keyed, plain, plain, message},
 			{"encrypted", keyed, key.Seal(slices.Clone(head), message, []byte("peer")), slices.Concat(head, sealed), sealed},
 		} {

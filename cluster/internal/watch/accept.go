@@ -32,7 +32,7 @@ func (w *Watcher) Accept(conn net.Conn) {
 	w.mu.Unlock()
 	defer w.wg.Done()
 
-	_ = conn.SetDeadline(time.Now().Add(helloTimeout))
+	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	s, from, err := w.acceptHandshake(conn)
 	if err != nil {
 		if errors.Is(err, ErrAuth) {
@@ -68,7 +68,7 @@ func (w *Watcher) acceptHandshake(conn net.Conn) (s *stream, from uint64, err er
 	var confirm [macSize]byte
 	_, err = io.ReadFull(conn, confirm[:])
 	switch {
-	case h.kind != kindWatch || h.want != w.cfg.Self:
+	case h.kind != kindWatch || h.wantID != w.cfg.Self:
 		return nil, 0, nil // a probe, or a dial meant for another peer: keep no stream
 	case r.version == 0:
 		return nil, 0, versionError(w.cfg.Versions, h.versions)

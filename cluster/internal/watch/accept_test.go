@@ -40,7 +40,7 @@ func FuzzAccept(f *testing.F) {
 	f.Add(good, byte(2), []byte{stepDatagram, 2, stepDatagram, 2, stepDatagram, 1, stepFrame, Goodbye, stepDatagram, 3})
 	f.Add(good, byte(2), append([]byte{stepForgedDatagram, 8, stepForgedDatagram, datagramSize}, bytes.Repeat([]byte{stepWait}, 12)...))
 	f.Add(unsigned(func(h *hello) { h.kind = kindProbe }), byte(2), []byte{})
-	f.Add(unsigned(func(h *hello) { h.want++ }), byte(2), []byte{})
+	f.Add(unsigned(func(h *hello) { h.wantID++ }), byte(2), []byte{})
 	f.Add(unsigned(func(h *hello) { h.versions = [2]byte{8, 9} }), byte(2), []byte{})
 	f.Fuzz(func(t *testing.T, hi []byte, signs byte, script []byte) {
 		synctest.Test(t, func(t *testing.T) {
@@ -75,7 +75,7 @@ func FuzzAccept(f *testing.F) {
 				confirm = goldenKey.mac("confirm", sent, got)
 			}
 			_, _ = conn.Write(confirm)
-			if signs < 2 || h.kind != kindWatch || h.want != goldenHello.want || h.versions[0] > Version || h.versions[1] < Version {
+			if signs < 2 || h.kind != kindWatch || h.wantID != goldenHello.wantID || h.versions[0] > Version || h.versions[1] < Version {
 				a.want(t)
 				return
 			}
@@ -98,7 +98,7 @@ type acceptor struct {
 func newAcceptor() *acceptor {
 	a := &acceptor{}
 	a.Watcher = New(Config{
-		Self: goldenHello.want, Label: "golden",
+		Self: goldenHello.wantID, Label: "golden",
 		Keys:    func(netip.AddrPort) [][]byte { return [][]byte{[]byte("0123456789abcdef0123456789abcdef")} },
 		IsKnown: func(uint64) bool { return true },
 		Send:    func([]byte, netip.AddrPort) { a.echoes++ },

@@ -29,7 +29,7 @@ const (
 // echo acknowledges all earlier heartbeats too.
 type beatTracker struct {
 	mu         sync.Mutex
-	sent       uint32            // number of the newest heartbeat sent
+	lastSent   uint32            // number of the newest heartbeat sent
 	lastEchoed uint32            // number of the newest heartbeat echoed
 	sentAt     [maxPending]int64 // by heartbeat number % maxPending, in ns since Watcher.start
 	minRTT     int64             // shortest round trip in ns, 0 before the first echo
@@ -43,26 +43,26 @@ type beatTracker struct {
 	streamBeats  [maxPending]uint32 // heartbeat numbers, by streamSent % maxPending
 }
 
-// next records a heartbeat sent at now and returns its number, or 0 if maxPending heartbeats are
-// waiting for their echo. The caller sends the heartbeat as a datagram, and also on the TCP stream
-// if stream is true.
-func (b *beatTracker) next(now int64) (n uint32, stream bool) {
+// recordSend records a heartbeat sent at now and returns its number, or 0 if maxPending heartbeats
+// are waiting for their echo. The caller sends the heartbeat as a datagram, and also on the TCP
+// stream if stream is true.
+func (b *beatTracker) recordSend(now int64) (n uint32, stream bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.sent-b.lastEchoed >= maxPending {
+	if b.lastSent-b.lastEchoed >= maxPending {
 		return 0, false
 	}
-	if b.lastUDPEcho == b.sent {
+	if b.lastUDPEcho == b.lastSent {
 		b.udpEchoStreak++
 	} else {
 		b.udpEchoStreak = 0
 	}
-	b.sent++
-	b.sentAt[b.sent%maxPending] = now
+	b.lastSent++
+	b.sentAt[b.lastSent%maxPending] = now
 	if b.udpEchoStreak > udpReliableAfter {
-		return b.sent, false
+		return b.lastSent, false
 	}
-	return b.sent, b.addToStream()
+	return b.lastSent, b.addToStream()
 }
 
 // tryRetransmit reports whether to write the newest heartbeat to the stream, because its datagram
@@ -70,8 +70,8 @@ func (b *beatTracker) next(now int64) (n uint32, stream bool) {
 func (b *beatTracker) tryRetransmit(now int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	overdue := b.lastEchoed != b.sent && now-b.sentAt[b.sent%maxPending] >= int64(retransmitAfter)
-	alreadyOnStream := b.streamSent != 0 && b.streamBeats[b.streamSent%maxPending] == b.sent
+	overdue := b.lastEchoed != b.lastSent && now-b.sentAt[b.lastSent%maxPending] >= int64(retransmitAfter)
+	alreadyOnStream := b.streamSent != 0 && b.streamBeats[b.streamSent%maxPending] == b.lastSent
 	if !overdue || alreadyOnStream {
 		return false
 	}
@@ -85,7 +85,7 @@ func (b *beatTracker) addToStream() bool {
 		return false
 	}
 	b.streamSent++
-	b.streamBeats[b.streamSent%maxPending] = b.sent
+	b.streamBeats[b.streamSent%maxPending] = b.lastSent
 	return true
 }
 
@@ -103,7 +103,7 @@ func (b *beatTracker) recordStreamEcho(now int64) {
 func (b *beatTracker) recordUDPEcho(n uint32, now int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if n <= b.sent {
+	if n <= b.lastSent {
 		b.lastUDPEcho = max(b.lastUDPEcho, n)
 		b.markEchoed(n, now)
 	}
@@ -135,7 +135,7 @@ func (b *beatTracker) udpStatus() (works, blocked bool) {
 func (b *beatTracker) echoWait(now int64) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.lastEchoed == b.sent {
+	if b.lastEchoed == b.lastSent {
 		return 0
 	}
 	oldestSentAt := b.sentAt[(b.lastEchoed+1)%maxPending]

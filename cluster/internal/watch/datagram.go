@@ -13,8 +13,8 @@ import (
 // the echo as well.
 
 const (
-	datagramHeadSize = 1 + 4 + 4 // Magic, stream ID, heartbeat number
-	datagramSize     = datagramHeadSize + frameMACSize
+	datagramHeaderSize = 1 + 4 + 4 // Magic, stream ID, heartbeat number
+	datagramSize       = datagramHeaderSize + frameMACSize
 	// frameDatagram is the type byte that goes into a datagram's MAC, where a frame on the stream
 	// has its own type. It is not sent: the direction of a datagram tells a heartbeat from an echo.
 	frameDatagram = 'd'
@@ -43,7 +43,7 @@ func (d *datagramCodec) encode(n uint32) []byte {
 // verify returns the heartbeat number in the datagram b, and whether its MAC is valid.
 func (d *datagramCodec) verify(b []byte) (n uint32, ok bool) {
 	n = binary.BigEndian.Uint32(b[5:])
-	return n, hmac.Equal(b[datagramHeadSize:datagramSize], d.verifier.sign(uint64(n), frameDatagram))
+	return n, hmac.Equal(b[datagramHeaderSize:datagramSize], d.verifier.sign(uint64(n), frameDatagram))
 }
 
 // HandlePacket handles a datagram that begins with Magic, and echoes a heartbeat. Datagrams

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// helloTimeout bounds a dial, including its handshake and all retries. It leaves time for the
+	// handshakeTimeout bounds a dial, including its handshake and all retries. It leaves time for the
 	// kernel to repeat a lost SYN, which happens after a second.
-	helloTimeout = 1500 * time.Millisecond
+	handshakeTimeout = 1500 * time.Millisecond
 	// staleDialAfter is the age at which a dial in progress no longer prevents a second one: its
 	// SYN may be lost, and the kernel repeats that only after a second.
 	staleDialAfter = 250 * time.Millisecond
@@ -60,7 +60,7 @@ func (w *Watcher) Dial(id uint64, to netip.AddrPort, probe bool) {
 			return
 		}
 	}
-	ctx, cancel := context.WithTimeout(w.ctx, helloTimeout)
+	ctx, cancel := context.WithTimeout(w.ctx, handshakeTimeout)
 	a := &dialAttempt{peer: p, to: to, probe: probe, began: now, cancel: cancel}
 	p.dials = append(p.dials, a)
 	w.wg.Go(func() { w.dial(ctx, a) })
@@ -87,7 +87,7 @@ func (p *peer) abandonDials(probes bool) (conns []net.Conn) {
 func (w *Watcher) dial(ctx context.Context, a *dialAttempt) {
 	defer a.cancel()
 	for try := 0; ; try++ {
-		s, err := w.open(ctx, a)
+		s, err := w.connect(ctx, a)
 		e := Event{Peer: a.peer.id, Kind: Failed, Err: err}
 		switch {
 		case err == nil && a.probe:
@@ -146,8 +146,8 @@ func (w *Watcher) removeAttempt(a *dialAttempt) {
 	}
 }
 
-// open dials and does the handshake. A probe returns no stream.
-func (w *Watcher) open(ctx context.Context, a *dialAttempt) (*stream, error) {
+// connect dials and does the handshake. A probe returns no stream.
+func (w *Watcher) connect(ctx context.Context, a *dialAttempt) (*stream, error) {
 	conn, err := w.cfg.Dial(ctx, a.to)
 	if err != nil {
 		return nil, err
@@ -175,11 +175,11 @@ func (w *Watcher) setConn(a *dialAttempt, conn net.Conn) bool {
 	return !a.abandoned
 }
 
-// confirm marks a as confirmed, just before the handshake's last message is sent. The remote side
-// keeps the stream once it gets that message. Simply closing the connection would then look like a
-// crash, so from now on abandoning a sends a Goodbye or Leaving frame first. It reports false if a
-// is abandoned already.
-func (w *Watcher) confirm(a *dialAttempt) bool {
+// markConfirmed marks a as confirmed, just before the handshake's last message is sent. The remote
+// side keeps the stream once it gets that message. Simply closing the connection would then look
+// like a crash, so from now on abandoning a sends a Goodbye or Leaving frame first. It reports
+// false if a is abandoned already.
+func (w *Watcher) markConfirmed(a *dialAttempt) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	a.conn = nil
@@ -190,7 +190,7 @@ func (w *Watcher) confirm(a *dialAttempt) bool {
 // dialHandshake is the dialler's half of the handshake.
 func (w *Watcher) dialHandshake(conn net.Conn, a *dialAttempt) (*stream, error) {
 	key := w.secrets(a.to)[0]
-	h := hello{versions: w.cfg.Versions, kind: kindWatch, from: w.cfg.Self, want: a.peer.id, nonce: newNonce()}
+	h := hello{versions: w.cfg.Versions, kind: kindWatch, from: w.cfg.Self, wantID: a.peer.id, nonce: newNonce()}
 	if a.probe {
 		h.kind = kindProbe
 	}
@@ -213,7 +213,7 @@ func (w *Watcher) dialHandshake(conn net.Conn, a *dialAttempt) (*stream, error) 
 		return nil, nil
 	case r.version == 0 || r.version != commonVersion(w.cfg.Versions, r.versions):
 		return nil, versionError(w.cfg.Versions, r.versions)
-	case !w.confirm(a):
+	case !w.markConfirmed(a):
 		return nil, context.Canceled
 	}
 	if _, err := conn.Write(key.mac("confirm", helloBytes, replyBytes)); err != nil {

@@ -43,8 +43,8 @@ type stream struct {
 	key      secret // the secret that authenticated the handshake
 
 	// Watcher.mu guards these.
-	retired  bool // this side has ended the stream, so its end is not reported
-	keyStale bool // CheckKeys has found that its key was removed
+	endedLocally bool // this side has ended the stream, so its end is not reported
+	keyStale     bool // CheckKeys has found that its key was removed
 
 	beats     beatTracker // heartbeats sent and their echoes; used only if outbound
 	datagrams datagramCodec
@@ -189,7 +189,7 @@ func (w *Watcher) endStream(s *stream, closingFrame byte, written *sync.WaitGrou
 	if s == nil {
 		return
 	}
-	w.retire(s)
+	w.markEnded(s)
 	if written != nil {
 		written.Add(1)
 	}
@@ -204,9 +204,9 @@ func (w *Watcher) endStream(s *stream, closingFrame byte, written *sync.WaitGrou
 	})
 }
 
-// retire marks s as ended by this side. The caller holds w.mu.
-func (w *Watcher) retire(s *stream) {
-	s.retired = true
+// markEnded marks s as ended by this side. The caller holds w.mu.
+func (w *Watcher) markEnded(s *stream) {
+	s.endedLocally = true
 	delete(w.conns, s.conn)
 	if w.byDatagramID[s.datagrams.id] == s {
 		delete(w.byDatagramID, s.datagrams.id)
@@ -276,7 +276,7 @@ func (w *Watcher) markHeard(s *stream) {
 func (w *Watcher) isActive(s *stream) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return !s.retired
+	return !s.endedLocally
 }
 
 // uninstall closes s and removes it from its peer. If both is true, it does the same to the peer's
@@ -285,13 +285,13 @@ func (w *Watcher) isActive(s *stream) bool {
 func (w *Watcher) uninstall(s *stream, both bool) (last bool) {
 	w.mu.Lock()
 	ended := []net.Conn{s.conn}
-	if p := s.peer; !s.retired {
+	if p := s.peer; !s.endedLocally {
 		for _, slot := range []**stream{&p.out, &p.in} {
 			t := *slot
 			affected := t == s || both
 			if t != nil && affected {
 				*slot = nil
-				w.retire(t)
+				w.markEnded(t)
 				ended = append(ended, t.conn)
 			}
 		}

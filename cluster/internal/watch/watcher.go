@@ -118,7 +118,7 @@ func (w *Watcher) SendHeartbeats() {
 		viaStream := false
 		if s.outbound {
 			var n uint32
-			n, viaStream = s.beats.next(w.now())
+			n, viaStream = s.beats.recordSend(w.now())
 			if n > 0 {
 				w.cfg.Send(s.datagrams.encode(n), s.datagrams.to)
 			}

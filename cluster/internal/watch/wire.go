@@ -22,7 +22,7 @@ const (
 	kindWatch = 1 // keep the stream, and exchange heartbeats
 	kindProbe = 2 // only report the acceptor's ID, and keep no stream
 
-	headSize      = 5                     // three bytes of magic or versions, and the body's length
+	headerSize    = 5                     // three bytes of magic or versions, and the body's length
 	helloBodySize = 1 + 8 + 8 + nonceSize // kind, dialler's ID, wanted ID, nonce
 	replyBodySize = 8 + nonceSize         // acceptor's ID, nonce
 	maxBody       = 512                   // bounds the bytes read before authentication
@@ -54,10 +54,10 @@ func commonVersion(a, b [2]byte) byte {
 
 // hello is the dialler's first message.
 type hello struct {
-	versions   [2]byte // the lowest and the highest wire version of the dialler
-	kind       byte
-	from, want uint64 // the dialler's ID, and the ID that it expects to answer
-	nonce      nonce
+	versions     [2]byte // the lowest and the highest wire version of the dialler
+	kind         byte
+	from, wantID uint64 // the dialler's ID, and the ID that it expects to answer
+	nonce        nonce
 }
 
 // reply answers a hello.
@@ -69,9 +69,9 @@ type reply struct {
 }
 
 func (h hello) encode(k *secret) []byte {
-	b := append(make([]byte, 0, headSize+helloBodySize+macSize), Magic, h.versions[0], h.versions[1], 0, helloBodySize, h.kind)
+	b := append(make([]byte, 0, headerSize+helloBodySize+macSize), Magic, h.versions[0], h.versions[1], 0, helloBodySize, h.kind)
 	b = binary.BigEndian.AppendUint64(b, h.from)
-	b = binary.BigEndian.AppendUint64(b, h.want)
+	b = binary.BigEndian.AppendUint64(b, h.wantID)
 	b = append(b, h.nonce[:]...)
 	return append(b, k.mac("hello", b)...)
 }
@@ -88,7 +88,7 @@ func parseHello(b []byte, secrets []secret) (h hello, signedBy *secret, err erro
 				versions: [2]byte{b[1], b[2]},
 				kind:     body[0],
 				from:     binary.BigEndian.Uint64(body[1:]),
-				want:     binary.BigEndian.Uint64(body[9:]),
+				wantID:   binary.BigEndian.Uint64(body[9:]),
 				nonce:    nonce(body[17:]),
 			}
 			return h, &secrets[i], nil
@@ -98,7 +98,7 @@ func parseHello(b []byte, secrets []secret) (h hello, signedBy *secret, err erro
 }
 
 func (r reply) encode(k *secret, hello []byte) []byte {
-	b := append(make([]byte, 0, headSize+replyBodySize+macSize), r.version, r.versions[0], r.versions[1], 0, replyBodySize)
+	b := append(make([]byte, 0, headerSize+replyBodySize+macSize), r.version, r.versions[0], r.versions[1], 0, replyBodySize)
 	b = binary.BigEndian.AppendUint64(b, r.id)
 	b = append(b, r.nonce[:]...)
 	return append(b, k.mac("reply", hello, b)...)
@@ -122,20 +122,20 @@ func parseReply(b []byte, k *secret, hello []byte) (reply, error) {
 // splitMessage returns the body and the MAC of a complete hello or reply. The body must have at
 // least minBody bytes.
 func splitMessage(b []byte, minBody int) (body, mac []byte, err error) {
-	if len(b) < headSize+minBody+macSize {
+	if len(b) < headerSize+minBody+macSize {
 		return nil, nil, ErrAuth
 	}
 	n := int(binary.BigEndian.Uint16(b[3:]))
-	if n < minBody || n > maxBody || len(b) != headSize+n+macSize {
+	if n < minBody || n > maxBody || len(b) != headerSize+n+macSize {
 		return nil, nil, ErrAuth
 	}
-	return b[headSize : headSize+n], b[headSize+n:], nil
+	return b[headerSize : headerSize+n], b[headerSize+n:], nil
 }
 
 // readMessage reads a complete hello or reply with a body of at least minBody bytes. first contains
 // the bytes that were already read.
 func readMessage(r io.Reader, minBody int, first ...byte) ([]byte, error) {
-	b := make([]byte, headSize, headSize+minBody+macSize)
+	b := make([]byte, headerSize, headerSize+minBody+macSize)
 	have := copy(b, first)
 	if _, err := io.ReadFull(r, b[have:]); err != nil {
 		return nil, err
@@ -145,6 +145,6 @@ func readMessage(r io.Reader, minBody int, first ...byte) ([]byte, error) {
 		return nil, ErrAuth
 	}
 	b = append(b, make([]byte, n+macSize)...)
-	_, err := io.ReadFull(r, b[headSize:])
+	_, err := io.ReadFull(r, b[headerSize:])
 	return b, err
 }

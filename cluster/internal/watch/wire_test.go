@@ -21,7 +21,7 @@ var update = flag.Bool("update", false, "rewrite the golden frames")
 
 var (
 	goldenKey   = newSecret([]byte("0123456789abcdef0123456789abcdef"), "golden")
-	goldenHello = hello{versions: [2]byte{2, 3}, kind: kindWatch, from: 0x1111111111111111, want: 0x2222222222222222, nonce: nonce([]byte("nonce of dialler"))}
+	goldenHello = hello{versions: [2]byte{2, 3}, kind: kindWatch, from: 0x1111111111111111, wantID: 0x2222222222222222, nonce: nonce([]byte("nonce of dialler"))}
 	goldenReply = reply{version: 2, versions: [2]byte{2, 2}, id: 0x2222222222222222, nonce: nonce([]byte("nonce, acceptor."))}
 )
 
@@ -69,7 +69,7 @@ func TestGolden(t *testing.T) {
 // it anew.
 func appendFutureFields(b, more []byte, k *secret, what string, before ...[]byte) []byte {
 	b = append(bytes.Clone(b[:len(b)-macSize]), more...)
-	binary.BigEndian.PutUint16(b[3:], uint16(len(b)-headSize))
+	binary.BigEndian.PutUint16(b[3:], uint16(len(b)-headerSize))
 	return append(b, k.mac(what, append(before, b)...)...)
 }
 
@@ -186,7 +186,7 @@ func FuzzHello(f *testing.F) {
 		if len(b) == 0 {
 			return
 		}
-		if m, err := readMessage(bytes.NewReader(b[1:]), helloBodySize, b[0]); err == nil && len(m) > headSize+maxBody+macSize {
+		if m, err := readMessage(bytes.NewReader(b[1:]), helloBodySize, b[0]); err == nil && len(m) > headerSize+maxBody+macSize {
 			t.Fatalf("read %d bytes of a stranger", len(m))
 		}
 		h, by, err := parseHello(b, []secret{goldenKey})
@@ -221,7 +221,7 @@ func FuzzReply(f *testing.F) {
 	f.Add(whole[:len(whole)-macSize])
 	f.Add([]byte{0, 1, 1, 0, 24})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if m, err := readMessage(bytes.NewReader(b), replyBodySize); err == nil && len(m) > headSize+maxBody+macSize {
+		if m, err := readMessage(bytes.NewReader(b), replyBodySize); err == nil && len(m) > headerSize+maxBody+macSize {
 			t.Fatalf("read %d bytes of a stranger", len(m))
 		}
 		if r, err := parseReply(b, &goldenKey, to); err != nil && r != (reply{}) {
@@ -303,7 +303,7 @@ func TestWhatAConfirmationKeeps(t *testing.T) {
 			defer mine.Close()
 			go w.Accept(its)
 			key := newSecret(nil, "")
-			h := hello{versions: [2]byte{2, 2}, kind: tt.kind, from: 1, want: tt.want, nonce: newNonce()}
+			h := hello{versions: [2]byte{2, 2}, kind: tt.kind, from: 1, wantID: tt.want, nonce: newNonce()}
 			sent := h.encode(&key)
 			_, _ = mine.Write(sent[1:])
 			got, err := readMessage(mine, replyBodySize)
