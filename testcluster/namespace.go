@@ -139,8 +139,8 @@ func (ns *namespaces) cut(from, to []*Node) {
 	ns.changeRules(func() { ns.dropRules = append(ns.dropRules, matchPackets(from, to)+" drop") })
 }
 
-// lose drops a fraction, from 0 to 1, of the IP packets in one direction.
-func (ns *namespaces) lose(from, to []*Node, share float64) {
+// dropFraction drops a fraction, from 0 to 1, of the IP packets in one direction.
+func (ns *namespaces) dropFraction(from, to []*Node, share float64) {
 	ns.changeRules(func() {
 		ns.dropRules = append(ns.dropRules, fmt.Sprintf("%s numgen random mod 100 < %.0f drop", matchPackets(from, to), 100*share))
 	})

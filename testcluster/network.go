@@ -44,9 +44,9 @@ func (w *World) LoseLong(size int) {
 func (w *World) Lose(from, to []*Node, share float64) {
 	switch m := w.env.(type) {
 	case *virtual:
-		m.lose(from, to, share)
+		m.dropFraction(from, to, share)
 	case *namespaces:
-		m.lose(from, to, share)
+		m.dropFraction(from, to, share)
 	default:
 		w.Fatal("this world's network cannot be changed")
 	}

@@ -102,8 +102,8 @@ func (v *virtual) changeLink(from, to *memnet.Host, f func(*memnet.Link)) {
 	v.changedLinks = append(v.changedLinks, [2]*memnet.Host{from, to})
 }
 
-// lose drops the fraction share, from 0 to 1, of the packets in one direction, until heal.
-func (v *virtual) lose(from, to []*Node, share float64) {
+// dropFraction drops the fraction share, from 0 to 1, of the packets in one direction, until heal.
+func (v *virtual) dropFraction(from, to []*Node, share float64) {
 	for _, f := range hostsOf(from) {
 		for _, t := range hostsOf(to) {
 			v.changeLink(f, t, func(l *memnet.Link) { l.Loss = share })

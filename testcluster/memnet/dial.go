@@ -121,8 +121,8 @@ func (h *Host) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) 
 	return c, nil
 }
 
-// errLost means that a packet of the handshake was lost.
-var errLost = errors.New("handshake lost")
+// errHandshakeLost means that a packet of the handshake was lost.
+var errHandshakeLost = errors.New("handshake lost")
 
 // dial repeats the handshake with exponential backoff while its packets are lost. It fails if the
 // dialing process dies meanwhile. The caller holds n.mu.
@@ -138,7 +138,7 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*stream, error) {
 	}
 	h.counters.Dials++
 	generation := h.generation
-	from := netip.AddrPortFrom(h.source(netip.Addr{}, to.Addr()), h.freePort())
+	from := netip.AddrPortFrom(h.sourceAddr(netip.Addr{}, to.Addr()), h.nextEphemeralPort())
 	synTimeout := initialSYNTimeout
 	for range maxSYNAttempts {
 		start := time.Now()
@@ -156,7 +156,7 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*stream, error) {
 				c.close()
 			}
 		}
-		if !errors.Is(err, errLost) {
+		if !errors.Is(err, errHandshakeLost) {
 			return c, err
 		}
 		if err := h.sleep(ctx, synTimeout-time.Since(start)); err != nil {
@@ -170,8 +170,8 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*stream, error) {
 // handshake tries to connect once. It releases n.mu while packets travel.
 func (h *Host) handshake(ctx context.Context, from, to netip.AddrPort) (*stream, error) {
 	syn := h.n.route(from.Addr(), to.Addr(), true)
-	if syn.lost || h.n.linkOf(pair{from.Addr(), to.Addr()}).BlockNew {
-		return nil, errLost
+	if syn.lost || h.n.linkOf(direction{from.Addr(), to.Addr()}).BlockNew {
+		return nil, errHandshakeLost
 	}
 	if err := h.sleep(ctx, syn.delay); err != nil {
 		return nil, err
@@ -179,17 +179,17 @@ func (h *Host) handshake(ctx context.Context, from, to netip.AddrPort) (*stream,
 	if syn.refused {
 		return nil, syscall.ECONNREFUSED
 	}
-	server := h.target(to.Addr())
+	server := h.hostAt(to.Addr())
 	if server == nil || server.state == hostOff {
-		return nil, errLost
+		return nil, errHandshakeLost
 	}
 	l, listening := findSocket(server.listeners, to)
 	if listening && len(l.queue) >= backlog {
-		return nil, errLost
+		return nil, errHandshakeLost
 	}
 	synAck := h.n.route(to.Addr(), from.Addr(), true)
 	if synAck.lost || synAck.refused {
-		return nil, errLost
+		return nil, errHandshakeLost
 	}
 	if err := h.sleep(ctx, synAck.delay); err != nil {
 		return nil, err

@@ -25,16 +25,16 @@ type Host struct {
 	addr netip.Addr
 
 	// n.mu guards all below.
-	state      hostState
-	paused     bool
-	isolated   bool
-	generation int        // incremented when the process dies, which fails its pending dials
-	changed    *sync.Cond // signaled when state or paused changes
-	packets    map[netip.AddrPort]*packetConn
-	listeners  map[netip.AddrPort]*listener
-	streams    map[*stream]struct{}
-	lastPort   uint16 // the ephemeral port that was allocated last
-	counters   Counters
+	state       hostState
+	paused      bool
+	isolated    bool
+	generation  int        // incremented when the process dies, which fails its pending dials
+	changed     *sync.Cond // signaled when state or paused changes
+	packetConns map[netip.AddrPort]*packetConn
+	listeners   map[netip.AddrPort]*listener
+	streams     map[*stream]struct{}
+	lastPort    uint16 // the ephemeral port that was allocated last
+	counters    Counters
 }
 
 // Counters contains the traffic that a host has sent since it was created.
@@ -47,13 +47,13 @@ type Counters struct {
 
 func newHost(n *Net, addr netip.Addr) *Host {
 	return &Host{
-		n:         n,
-		addr:      addr,
-		changed:   sync.NewCond(&n.mu),
-		packets:   map[netip.AddrPort]*packetConn{},
-		listeners: map[netip.AddrPort]*listener{},
-		streams:   map[*stream]struct{}{},
-		lastPort:  32767,
+		n:           n,
+		addr:        addr,
+		changed:     sync.NewCond(&n.mu),
+		packetConns: map[netip.AddrPort]*packetConn{},
+		listeners:   map[netip.AddrPort]*listener{},
+		streams:     map[*stream]struct{}{},
+		lastPort:    32767,
 	}
 }
 
@@ -102,7 +102,7 @@ func (h *Host) terminate(s hostState, closeStream func(*stream)) {
 		closeStream(c)
 	}
 	h.state = s
-	for _, p := range h.packets {
+	for _, p := range h.packetConns {
 		p.close()
 	}
 	for _, l := range h.listeners {
@@ -140,7 +140,7 @@ func (h *Host) Resume() {
 	}
 	h.paused = false
 	h.changed.Broadcast()
-	for _, p := range h.packets {
+	for _, p := range h.packetConns {
 		p.changed.Broadcast()
 	}
 	for _, l := range h.listeners {
@@ -182,12 +182,12 @@ func (h *Host) Streams() int {
 func (h *Host) ListenPacket(addr netip.AddrPort) (net.PacketConn, error) {
 	h.n.mu.Lock()
 	defer h.n.mu.Unlock()
-	addr, err := bind(h, addr, h.packets)
+	addr, err := bind(h, addr, h.packetConns)
 	if err != nil {
 		return nil, opError("listen", "udp", nil, udpAddr(addr), err)
 	}
 	p := newPacketConn(h, addr)
-	h.packets[addr] = p
+	h.packetConns[addr] = p
 	return p, nil
 }
 
@@ -234,9 +234,9 @@ func bind[S any](h *Host, addr netip.AddrPort, taken map[netip.AddrPort]S) (neti
 	}
 	port := addr.Port()
 	if port == 0 {
-		port = h.freePort()
+		port = h.nextEphemeralPort()
 		for inUse(port) {
-			port = h.freePort()
+			port = h.nextEphemeralPort()
 		}
 	} else if inUse(port) {
 		return addr, syscall.EADDRINUSE
@@ -244,8 +244,8 @@ func bind[S any](h *Host, addr netip.AddrPort, taken map[netip.AddrPort]S) (neti
 	return netip.AddrPortFrom(ip, port), nil
 }
 
-// freePort returns the next ephemeral port. The caller holds n.mu.
-func (h *Host) freePort() uint16 {
+// nextEphemeralPort returns the next ephemeral port. The caller holds n.mu.
+func (h *Host) nextEphemeralPort() uint16 {
 	h.lastPort++
 	if h.lastPort < 32768 {
 		h.lastPort = 32768
@@ -253,18 +253,18 @@ func (h *Host) freePort() uint16 {
 	return h.lastPort
 }
 
-// target returns the host that h reaches at addr, or nil if there is none. The caller
+// hostAt returns the host that h reaches at addr, or nil if there is none. The caller
 // holds n.mu.
-func (h *Host) target(addr netip.Addr) *Host {
+func (h *Host) hostAt(addr netip.Addr) *Host {
 	if addr.IsLoopback() || addr.IsUnspecified() {
 		return h
 	}
 	return h.n.hosts[addr]
 }
 
-// source returns the source address of a packet for the destination to. bound is the address to
+// sourceAddr returns the source address of a packet for the destination to. bound is the address to
 // which the sending socket is bound, if any.
-func (h *Host) source(bound, to netip.Addr) netip.Addr {
+func (h *Host) sourceAddr(bound, to netip.Addr) netip.Addr {
 	switch {
 	case bound.IsValid() && !bound.IsUnspecified():
 		return bound
@@ -306,7 +306,7 @@ func (h *Host) ChangeLinks(change func(*Link)) {
 		if a == h.addr {
 			continue
 		}
-		for _, p := range []pair{{a, h.addr}, {h.addr, a}} {
+		for _, p := range []direction{{a, h.addr}, {h.addr, a}} {
 			if change == nil {
 				delete(n.links, p)
 				continue

@@ -30,13 +30,13 @@ type Net struct {
 	mu          sync.Mutex // guards all below, and every Host, socket and stream of this Net
 	hosts       map[netip.Addr]*Host
 	defaultLink Link
-	links       map[pair]Link   // overrides of defaultLink
-	cuts        map[pair]bool   // directions in which all packets are dropped
-	seq         map[pair]uint64 // packets sent so far in each direction
+	links       map[direction]Link   // overrides of defaultLink
+	cuts        map[direction]bool   // directions in which all packets are dropped
+	seq         map[direction]uint64 // packets sent so far in each direction
 }
 
-// pair identifies one direction between two hosts.
-type pair struct{ from, to netip.Addr }
+// A direction is an ordered pair of hosts: a sender and a receiver.
+type direction struct{ from, to netip.Addr }
 
 // New returns an empty network in which link connects every pair of hosts. Loss and
 // jitter of a packet depend only on seed, the pair of hosts, and the packet's number
@@ -46,9 +46,9 @@ func New(seed uint64, link Link) *Net {
 		seed:        seed,
 		defaultLink: link,
 		hosts:       map[netip.Addr]*Host{},
-		links:       map[pair]Link{},
-		cuts:        map[pair]bool{},
-		seq:         map[pair]uint64{},
+		links:       map[direction]Link{},
+		cuts:        map[direction]bool{},
+		seq:         map[direction]uint64{},
 	}
 }
 
@@ -80,14 +80,14 @@ func (n *Net) SetDefault(l Link) {
 func (n *Net) SetLink(from, to *Host, l Link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.links[pair{from.addr, to.addr}] = l
+	n.links[direction{from.addr, to.addr}] = l
 }
 
 // ChangeLink calls f to modify the current link from one host to another.
 func (n *Net) ChangeLink(from, to *Host, f func(*Link)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	p := pair{from.addr, to.addr}
+	p := direction{from.addr, to.addr}
 	l := n.linkOf(p)
 	f(&l)
 	n.links[p] = l
@@ -97,7 +97,7 @@ func (n *Net) ChangeLink(from, to *Host, f func(*Link)) {
 func (n *Net) ResetLink(from, to *Host) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	delete(n.links, pair{from.addr, to.addr})
+	delete(n.links, direction{from.addr, to.addr})
 }
 
 // ChangeLinks calls f to modify the default link and every override of it.
@@ -124,7 +124,7 @@ func (n *Net) CutOneWay(from, to []*Host) {
 	for _, f := range from {
 		for _, t := range to {
 			if f != t {
-				n.cuts[pair{f.addr, t.addr}] = true
+				n.cuts[direction{f.addr, t.addr}] = true
 			}
 		}
 	}
@@ -168,7 +168,7 @@ func (n *Net) route(from, to netip.Addr, stream bool) delivery {
 	if from == to || from.IsLoopback() || to.IsLoopback() {
 		return delivery{}
 	}
-	p := pair{from, to}
+	p := direction{from, to}
 	l := n.linkOf(p)
 	src := n.hosts[from]
 	dst := n.hosts[to]
@@ -191,7 +191,7 @@ func (n *Net) route(from, to netip.Addr, stream bool) delivery {
 }
 
 // linkOf returns the link of p. The caller holds n.mu.
-func (n *Net) linkOf(p pair) Link {
+func (n *Net) linkOf(p direction) Link {
 	if l, ok := n.links[p]; ok {
 		return l
 	}
@@ -200,7 +200,7 @@ func (n *Net) linkOf(p pair) Link {
 
 // random returns a pseudo-random number in [0, 1) by hashing its arguments with the seed. salt
 // separates the draws for one packet, such as jitter and loss.
-func (n *Net) random(p pair, seq, salt uint64) float64 {
+func (n *Net) random(p direction, seq, salt uint64) float64 {
 	x := mix(n.seed ^ salt)
 	for _, a := range []netip.Addr{p.from, p.to} {
 		b := a.As16()

@@ -88,13 +88,13 @@ func (p *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 	}
 	h.counters.Packets++
 	h.counters.PacketBytes += uint64(len(b))
-	dst := h.target(to.Addr())
+	dst := h.hostAt(to.Addr())
 	if dst == nil {
 		return len(b), nil
 	}
-	source := netip.AddrPortFrom(h.source(p.addr.Addr(), to.Addr()), p.addr.Port())
+	source := netip.AddrPortFrom(h.sourceAddr(p.addr.Addr(), to.Addr()), p.addr.Port())
 	f := n.route(source.Addr(), to.Addr(), false)
-	mtu := n.linkOf(pair{source.Addr(), to.Addr()}).MTU
+	mtu := n.linkOf(direction{source.Addr(), to.Addr()}).MTU
 	exceedsMTU := mtu > 0 && len(b) > mtu
 	if f.lost || exceedsMTU {
 		return len(b), nil
@@ -110,7 +110,7 @@ func (h *Host) receive(from, to netip.AddrPort, data []byte) {
 	if h.state != hostUp {
 		return
 	}
-	p, ok := findSocket(h.packets, to)
+	p, ok := findSocket(h.packetConns, to)
 	if !ok || p.queuedBytes+len(data) > packetBufferSize {
 		return
 	}
@@ -136,7 +136,7 @@ func (p *packetConn) close() {
 	p.queue = nil
 	p.queuedBytes = 0
 	p.readDeadline.stop()
-	delete(p.host.packets, p.addr)
+	delete(p.host.packetConns, p.addr)
 	p.changed.Broadcast()
 }
 

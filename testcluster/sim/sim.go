@@ -55,7 +55,7 @@ type instance struct {
 	fault       Fault
 	idleWorkers chan struct{} // a token for each idle worker
 	requests    int           // requests received since the end of the warm-up
-	window      window        // measures the load that the instance reports
+	window      loadWindow    // measures the load that the instance reports
 }
 
 // New returns a service with n healthy instances.
@@ -115,8 +115,8 @@ type Load struct {
 	Utilization float64 `json:"application_utilization"` // share of the workers that were busy
 }
 
-// window counts the requests of an instance in one second.
-type window struct {
+// loadWindow counts the requests of an instance in one second.
+type loadWindow struct {
 	since            time.Time
 	requests, errors float64
 	busy             time.Duration // total service time of the requests
@@ -125,7 +125,7 @@ type window struct {
 
 // add records a request, and returns the load of the last complete window. taken is the number of
 // workers that outside traffic occupies.
-func (w *window) add(took time.Duration, failed bool, taken int) Load {
+func (w *loadWindow) add(took time.Duration, failed bool, taken int) Load {
 	w.requests++
 	w.busy += took
 	if failed {
@@ -134,7 +134,7 @@ func (w *window) add(took time.Duration, failed bool, taken int) Load {
 	if d := time.Since(w.since).Seconds(); d >= 1 {
 		busyWorkers := w.busy.Seconds()/d + float64(taken)
 		w.last = Load{Requests: w.requests / d, Errors: w.errors / d, Utilization: min(1, busyWorkers/workers)}
-		*w = window{since: time.Now(), last: w.last}
+		*w = loadWindow{since: time.Now(), last: w.last}
 	}
 	return w.last
 }

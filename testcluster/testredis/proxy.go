@@ -131,7 +131,7 @@ func (p *proxy) forward(from, to net.Conn, done <-chan struct{}) {
 	})
 	defer from.Close()
 	for c := range chunks {
-		if !p.wait(c.due, done) {
+		if !p.waitToForward(c.due, done) {
 			return
 		}
 		if _, err := to.Write(c.data); err != nil {
@@ -140,9 +140,9 @@ func (p *proxy) forward(from, to net.Conn, done <-chan struct{}) {
 	}
 }
 
-// wait waits until due, and while the proxy is stalled. It returns false if done is
+// waitToForward waits until due, and while the proxy is stalled. It returns false if done is
 // closed first.
-func (p *proxy) wait(due time.Time, done <-chan struct{}) bool {
+func (p *proxy) waitToForward(due time.Time, done <-chan struct{}) bool {
 	select {
 	case <-time.After(time.Until(due)):
 	case <-done:
@@ -164,7 +164,7 @@ func (p *proxy) wait(due time.Time, done <-chan struct{}) bool {
 	}
 }
 
-// change calls f and wakes all calls of wait.
+// change calls f and wakes all calls of waitToForward.
 func (p *proxy) change(f func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -173,8 +173,8 @@ func (p *proxy) change(f func()) {
 	p.changed = make(chan struct{})
 }
 
-func (p *proxy) stall()               { p.change(func() { p.stalled = true }) }
-func (p *proxy) slow(d time.Duration) { p.change(func() { p.delay = d / 2 }) }
+func (p *proxy) stall()                   { p.change(func() { p.stalled = true }) }
+func (p *proxy) setDelay(d time.Duration) { p.change(func() { p.delay = d / 2 }) }
 
 // reset aborts all client connections.
 func (p *proxy) reset() {
@@ -196,7 +196,7 @@ func (p *proxy) cut() {
 	p.reset()
 }
 
-// heal undoes stall, slow and cut.
+// heal undoes stall, setDelay and cut.
 func (p *proxy) heal() {
 	p.t.Helper()
 	p.change(func() {

@@ -169,7 +169,7 @@ func (r *Server) Resume() {
 func (r *Server) Stall()               { r.proxy.stall() }
 func (r *Server) Cut()                 { r.proxy.cut() }
 func (r *Server) Reset()               { r.proxy.reset() }
-func (r *Server) Slow(d time.Duration) { r.proxy.slow(d) }
+func (r *Server) Slow(d time.Duration) { r.proxy.setDelay(d) }
 func (r *Server) Heal()                { r.proxy.heal() }
 
 func (r *Server) socket() string { return filepath.Join(r.dir, "redis.sock") }

@@ -18,7 +18,7 @@ import (
 // has no guard yet. An unused guard exits on Close, or when this process exits.
 type Ahead struct {
 	mu      sync.Mutex
-	waiting *standby
+	waiting *idleGuard
 }
 
 // Prepare starts the guard process unless it is running already. It uses cfg.Title, cfg.Stdin,
@@ -29,10 +29,10 @@ func (a *Ahead) Prepare(cfg Config) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.waiting == nil {
-		a.waiting, _ = prepare(cfg)
+		a.waiting, _ = startIdleGuard(cfg)
 	}
 	if a.waiting != nil {
-		send(a.waiting.orders, order{Kind: orderWait, Run: &runOrder{Holder: os.Getpid(), Hold: cfg.Hold}})
+		writeOrder(a.waiting.orders, order{Kind: orderWait, Run: &runOrder{Holder: os.Getpid(), Hold: cfg.Hold}})
 	}
 }
 
@@ -45,11 +45,11 @@ func (a *Ahead) Close() {
 	if s == nil {
 		return
 	}
-	send(s.orders, order{Kind: orderDismiss})
+	writeOrder(s.orders, order{Kind: orderDismiss})
 	_ = syscall.Kill(s.pid, syscall.SIGCONT) // a stopped guard would not read the order
 	s.orders.Close()
 	s.reports.Close()
-	_ = wait(s.pid)
+	_ = reapChild(s.pid)
 }
 
 // Start is like the function Start, but uses the waiting guard process if it is alive.
@@ -66,9 +66,9 @@ func (a *Ahead) Start(cfg Config) (*Guard, error) {
 	return Start(cfg)
 }
 
-// standby is a guard process that has no command yet. This process sends it messages through the
+// idleGuard is a guard process that has no command yet. This process sends it messages through the
 // pipe orders, and reads its messages from the pipe reports.
-type standby struct {
+type idleGuard struct {
 	pid             int
 	orders, reports *os.File
 }
@@ -76,8 +76,8 @@ type standby struct {
 // errNoGuard means that the guard ended before it started the command.
 var errNoGuard = errors.New("start the guard: it ended at once")
 
-// prepare starts a guard process.
-func prepare(cfg Config) (*standby, error) {
+// startIdleGuard starts a guard process.
+func startIdleGuard(cfg Config) (*idleGuard, error) {
 	if err := becomeSubreaper(); err != nil {
 		return nil, fmt.Errorf("become subreaper: %w", err)
 	}
@@ -100,22 +100,22 @@ func prepare(cfg Config) (*standby, error) {
 		reports.Close()
 		return nil, err
 	}
-	return &standby{pid, orders, reports}, nil
+	return &idleGuard{pid, orders, reports}, nil
 }
 
 // start runs cfg's command under the waiting guard.
-func (s *standby) start(cfg Config) (*Guard, error) {
+func (s *idleGuard) start(cfg Config) (*Guard, error) {
 	g := &Guard{
-		pid:     s.pid,
-		done:    make(chan struct{}),
-		ended:   make(chan struct{}),
-		suspend: make(chan syscall.Signal, 1),
-		orders:  s.orders,
+		pid:         s.pid,
+		done:        make(chan struct{}),
+		guardExited: make(chan struct{}),
+		suspended:   make(chan syscall.Signal, 1),
+		orders:      s.orders,
 	}
 	g.send(order{Kind: orderRun, Term: toBootClock(cfg.Deadlines.Term), Kill: toBootClock(cfg.Deadlines.Kill), Run: &runOrder{
 		Path:   []byte(cfg.Path),
-		Args:   bytesOf(cfg.Args),
-		Env:    bytesOf(cfg.Env),
+		Args:   toByteSlices(cfg.Args),
+		Env:    toByteSlices(cfg.Env),
 		Grace:  cfg.Grace,
 		All:    cfg.All,
 		Group:  syscall.Getpgrp(),
@@ -124,11 +124,11 @@ func (s *standby) start(cfg Config) (*Guard, error) {
 
 		NoTerminal: cfg.NoTerminal,
 	}})
-	defer s.keepRunning()()
+	defer s.keepResuming()()
 	in := bufio.NewReader(s.reports)
-	first, err := read[report](in)
+	first, err := readMessage[report](in)
 	if first.Kind == reportStarting {
-		first, err = read[report](in)
+		first, err = readMessage[report](in)
 		if err != nil {
 			go g.readReports(in, s.reports) // the guard died, but the command may have run: do not run it again
 			return g, nil
@@ -144,7 +144,7 @@ func (s *standby) start(cfg Config) (*Guard, error) {
 	if err != nil {
 		s.orders.Close()
 		s.reports.Close()
-		if werr := wait(s.pid); errors.Is(err, io.EOF) {
+		if werr := reapChild(s.pid); errors.Is(err, io.EOF) {
 			err = fmt.Errorf("%w: %w", errNoGuard, errOr(werr, err))
 		}
 		return nil, err
@@ -154,9 +154,9 @@ func (s *standby) start(cfg Config) (*Guard, error) {
 	return g, nil
 }
 
-// keepRunning sends SIGCONT to the guard each second, in case a signal has stopped it, until the
+// keepResuming sends SIGCONT to the guard each second, in case a signal has stopped it, until the
 // caller calls stop. Once the command runs, Guard.Extend sends SIGCONT instead.
-func (s *standby) keepRunning() (stop func()) {
+func (s *idleGuard) keepResuming() (stop func()) {
 	done := make(chan struct{})
 	go func() {
 		t := time.NewTicker(time.Second)

@@ -14,10 +14,10 @@ import (
 // ID is pid, as setsid(1) and timeout(1) do.
 type job struct{ pid, pgid int }
 
-// kill sends sig to the group in which the command was started, and to the group that it may
+// signalGroups sends sig to the group in which the command was started, and to the group that it may
 // have created. The error is ESRCH only if neither exists. This is safe after the command has
 // ended: the system does not reuse the ID of a group while the group exists.
-func (j job) kill(sig syscall.Signal) error {
+func (j job) signalGroups(sig syscall.Signal) error {
 	if j.pgid == 0 { // 0 would be our own group
 		return syscall.ESRCH
 	}
@@ -30,12 +30,13 @@ func (j job) kill(sig syscall.Signal) error {
 	return err
 }
 
-// has reports whether group is the process group in which j started, or the one that j may create.
-func (j job) has(group int) bool { return group == j.pgid || group == j.pid }
+// ownsGroup reports whether group is the process group in which j started, or the one that j may
+// create.
+func (j job) ownsGroup(group int) bool { return group == j.pgid || group == j.pid }
 
-// group returns the group in which the command is now.
-func (j job) group() int {
-	if now, err := syscall.Getpgid(j.pid); err == nil && j.has(now) {
+// currentGroup returns the group in which the command is now.
+func (j job) currentGroup() int {
+	if now, err := syscall.Getpgid(j.pid); err == nil && j.ownsGroup(now) {
 		return now
 	}
 	return j.pgid
@@ -59,12 +60,12 @@ func startJob(cmd runOrder, attr *syscall.SysProcAttr) (job, error) {
 		_ = syscall.Kill(attr.Pgid, syscall.SIGSTOP)
 		defer func() {
 			_ = syscall.Kill(attr.Pgid, syscall.SIGKILL)
-			_ = wait(attr.Pgid)
+			_ = reapChild(attr.Pgid)
 		}()
 	}
 	path := string(cmd.Path)
-	args := stringsOf(cmd.Args)
-	proc := &syscall.ProcAttr{Env: stringsOf(cmd.Env), Files: []uintptr{0, 1, 2}, Sys: attr}
+	args := toStrings(cmd.Args)
+	proc := &syscall.ProcAttr{Env: toStrings(cmd.Env), Files: []uintptr{0, 1, 2}, Sys: attr}
 	pid, err := syscall.ForkExec(path, args, proc)
 	if errors.Is(err, syscall.ENOEXEC) && isText(path) { // a script without #!, see execvp(3)
 		pid, err = syscall.ForkExec("/bin/sh", append([]string{"/bin/sh", path}, args[1:]...), proc)

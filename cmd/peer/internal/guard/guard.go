@@ -108,11 +108,11 @@ type Result struct {
 // Guard is one running command. It has a goroutine that reads the reports of the guard
 // process and ends with it. All methods are safe for concurrent use.
 type Guard struct {
-	pid     int                 // the guard's process ID
-	job     job                 // the command; zero if the guard died before reporting it
-	done    chan struct{}       // closed when nothing of the command is left
-	ended   chan struct{}       // closed when the guard process is reaped
-	suspend chan syscall.Signal // returned by Suspended
+	pid         int                 // the guard's process ID
+	job         job                 // the command; zero if the guard died before reporting it
+	done        chan struct{}       // closed when nothing of the command is left
+	guardExited chan struct{}       // closed when the guard process is reaped
+	suspended   chan syscall.Signal // returned by Suspended
 
 	mu     sync.Mutex     // protects the fields below
 	orders io.WriteCloser // the pipe to the guard process
@@ -126,7 +126,7 @@ type Guard struct {
 //
 // On Linux this process becomes the subreaper of its descendants.
 func Start(cfg Config) (*Guard, error) {
-	s, err := prepare(cfg)
+	s, err := startIdleGuard(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +154,7 @@ func (g *Guard) Stop(kill time.Time) { g.send(order{Kind: orderStop, Kill: toBoo
 // Set signalled if a signal to this process caused the stop. The sender, such as systemd, may
 // signal the command too, so the guard then tries to avoid a second TERM.
 func (g *Guard) StopWithin(timeout time.Duration, signalled bool) {
-	g.send(order{Kind: orderPlanned, Kill: toBootClock(time.Now().Add(min(timeout, maxStopTimeout))), Signalled: signalled})
+	g.send(order{Kind: orderGracefulStop, Kill: toBootClock(time.Now().Add(min(timeout, maxStopTimeout))), Signalled: signalled})
 }
 
 // maxStopTimeout keeps the time of KILL from overflowing.
@@ -168,7 +168,7 @@ func (g *Guard) Kill() {
 	default:
 	}
 	g.Stop(time.Now())
-	_ = g.job.kill(syscall.SIGKILL) // first, because finding its descendants takes time
+	_ = g.job.signalGroups(syscall.SIGKILL) // first, because finding its descendants takes time
 	killDescendantsOf(g.pid)
 	_ = syscall.Kill(g.pid, syscall.SIGCONT)
 }
@@ -188,17 +188,17 @@ func (g *Guard) Dismiss() {
 	<-g.done
 	g.send(order{Kind: orderDismiss})
 	select {
-	case <-g.ended:
+	case <-g.guardExited:
 	default:
 		_ = syscall.Kill(g.pid, syscall.SIGCONT) // a stopped guard would not read the order
-		<-g.ended
+		<-g.guardExited
 	}
 }
 
 // Suspended returns a channel with the signal by which the terminal stopped the command
 // (^Z). The terminal belongs to this process group again. The receiver should stop
 // itself, as a shell expects of its job, and forward SIGCONT when it continues.
-func (g *Guard) Suspended() <-chan syscall.Signal { return g.suspend }
+func (g *Guard) Suspended() <-chan syscall.Signal { return g.suspended }
 
 // Result waits for Done and returns how the command ended. An error means that the guard
 // died; the command was killed then.
@@ -215,10 +215,10 @@ func (g *Guard) Result() (Result, error) {
 func (g *Guard) send(o order) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	send(g.orders, o)
+	writeOrder(g.orders, o)
 }
 
-func send(orders io.Writer, o order) {
+func writeOrder(orders io.Writer, o order) {
 	b, _ := json.Marshal(o)
 	_, _ = orders.Write(append(b, '\n'))
 }
@@ -226,13 +226,13 @@ func send(orders io.Writer, o order) {
 // readReports builds the Result from the reports of the guard process, and reaps that process when
 // it exits. If the guard dies before the command is gone, readReports kills the command.
 func (g *Guard) readReports(in *bufio.Reader, reports io.Closer) {
-	defer close(g.ended)
+	defer close(g.guardExited)
 	defer reports.Close()
 	var res Result
 	ended := false
 	gone := false
 	for {
-		r, err := read[report](in)
+		r, err := readMessage[report](in)
 		if err != nil {
 			break
 		}
@@ -244,24 +244,24 @@ func (g *Guard) readReports(in *bufio.Reader, reports io.Closer) {
 			res.Foreground = r.Foreground
 		case reportStopping:
 			res.Stopped = true
-		case reportPlanned:
+		case reportGracefulStop:
 			res.Planned = true
 		case reportKilled:
 			res.Killed = true
-		case reportDefied:
+		case reportKillDenied:
 			res.Defied = true
 		case reportGone:
 			gone = true
 			g.finish(res, nil)
 		case reportSuspended:
 			select {
-			case g.suspend <- syscall.Signal(r.Signal):
+			case g.suspended <- syscall.Signal(r.Signal):
 			default:
 			}
 		}
 	}
 	started := startTime(g.pid)
-	werr := wait(g.pid)
+	werr := reapChild(g.pid)
 	defer g.orders.Close()
 	if gone {
 		return
@@ -270,7 +270,7 @@ func (g *Guard) readReports(in *bufio.Reader, reports io.Closer) {
 	if !ended || werr != nil {
 		// Without a guard this process must kill the command. Descendants that are older than
 		// the guard are daemons of earlier commands, and are spared.
-		_ = g.job.kill(syscall.SIGKILL)
+		_ = g.job.signalGroups(syscall.SIGKILL)
 		killDescendants(started)
 		if !ended {
 			res.Code = 128 + int(syscall.SIGKILL)
@@ -290,8 +290,9 @@ func (g *Guard) finish(res Result, err error) {
 	close(g.done)
 }
 
-// wait reaps a child process, usually a guard. It returns an error unless the child exited with 0.
-func wait(pid int) error {
+// reapChild reaps a child process, usually a guard. It returns an error unless the child exited
+// with 0.
+func reapChild(pid int) error {
 	defer func() {
 		guards.Lock()
 		defer guards.Unlock()
@@ -314,7 +315,7 @@ func wait(pid int) error {
 	}
 }
 
-func bytesOf(in []string) [][]byte {
+func toByteSlices(in []string) [][]byte {
 	out := make([][]byte, len(in))
 	for i, s := range in {
 		out[i] = []byte(s)
@@ -322,7 +323,7 @@ func bytesOf(in []string) [][]byte {
 	return out
 }
 
-func stringsOf(in [][]byte) []string {
+func toStrings(in [][]byte) []string {
 	out := make([]string, len(in))
 	for i, b := range in {
 		out[i] = string(b)

@@ -25,19 +25,19 @@ func TestPause(t *testing.T) {
 		s    supervisor
 		want time.Duration
 	}{
-		"running":             {supervisor{termAt: far, deadline: far}, maxPause},
+		"running":             {supervisor{termAt: far, deadline: far}, maxSleep},
 		"TERM is due":         {supervisor{termAt: past, deadline: far, killAt: far}, pollInterval},
 		"a signal is held":    {supervisor{termAt: far, deadline: far, delayed: map[syscall.Signal]int64{syscall.SIGHUP: 1}}, pollInterval},
-		"stopping":            {supervisor{stopping: true, stopAll: true, termAt: past, deadline: far, killAt: far}, maxPause},
-		"stopping, KILL due":  {supervisor{stopping: true, stopAll: true, termAt: far, deadline: far, killAt: past}, pollInterval},
-		"stopping, deadline":  {supervisor{stopping: true, stopAll: true, termAt: past, deadline: past, killAt: far}, pollInterval},
-		"clearing a session":  {supervisor{ended: true, cleaningUp: true, termAt: far, deadline: far, killAt: far}, pollInterval},
-		"clearing all":        {supervisor{ended: true, cleaningUp: true, stopAll: true, termAt: far, deadline: far, killAt: far}, maxPause},
-		"clearing, KILL due":  {supervisor{ended: true, cleaningUp: true, stopAll: true, termAt: far, deadline: far, killAt: past}, pollInterval},
-		"clearing, TERM due":  {supervisor{ended: true, cleaningUp: true, stopAll: true, termAt: past, deadline: far, killAt: far}, pollInterval},
-		"KILL is not allowed": {supervisor{ended: true, cleaningUp: true, killDenied: true, termAt: far, deadline: far, killAt: past}, 250 * time.Millisecond},
+		"stopping":            {supervisor{stopping: true, stopDaemons: true, termAt: past, deadline: far, killAt: far}, maxSleep},
+		"stopping, KILL due":  {supervisor{stopping: true, stopDaemons: true, termAt: far, deadline: far, killAt: past}, pollInterval},
+		"stopping, deadline":  {supervisor{stopping: true, stopDaemons: true, termAt: past, deadline: past, killAt: far}, pollInterval},
+		"clearing a session":  {supervisor{commandExited: true, cleaningUp: true, termAt: far, deadline: far, killAt: far}, pollInterval},
+		"clearing all":        {supervisor{commandExited: true, cleaningUp: true, stopDaemons: true, termAt: far, deadline: far, killAt: far}, maxSleep},
+		"clearing, KILL due":  {supervisor{commandExited: true, cleaningUp: true, stopDaemons: true, termAt: far, deadline: far, killAt: past}, pollInterval},
+		"clearing, TERM due":  {supervisor{commandExited: true, cleaningUp: true, stopDaemons: true, termAt: past, deadline: far, killAt: far}, pollInterval},
+		"KILL is not allowed": {supervisor{commandExited: true, cleaningUp: true, killDenied: true, termAt: far, deadline: far, killAt: past}, 250 * time.Millisecond},
 	} {
-		if got := c.s.pause(); got != c.want {
+		if got := c.s.sleepDuration(); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
@@ -62,7 +62,7 @@ func TestPassHeld(t *testing.T) {
 		if c.ago > 0 {
 			own = at - int64(c.ago)
 		}
-		s := supervisor{job: job{unusedPID, unusedPID}, inUnit: true, unitSignalAt: map[syscall.Signal]int64{c.sig: own}, delayed: map[syscall.Signal]int64{c.sig: at}}
+		s := supervisor{job: job{unusedPID, unusedPID}, holderIsUnitMain: true, unitSignalAt: map[syscall.Signal]int64{c.sig: own}, delayed: map[syscall.Signal]int64{c.sig: at}}
 		for ; len(s.delayed) > 0; time.Sleep(time.Millisecond) {
 			if clock() > at+int64(10*time.Second) {
 				t.Fatalf("%s: it is still held", name)
@@ -77,8 +77,8 @@ func TestPassHeld(t *testing.T) {
 
 // The guard cannot tell whether systemd has sent a signal that it does not catch.
 func TestOnlyCaughtSignalsAreHeld(t *testing.T) {
-	s := supervisor{job: job{unusedPID, unusedPID}, inUnit: true, delayed: map[syscall.Signal]int64{}}
-	s.deliver(syscall.SIGCONT)
+	s := supervisor{job: job{unusedPID, unusedPID}, holderIsUnitMain: true, delayed: map[syscall.Signal]int64{}}
+	s.sendOrDelay(syscall.SIGCONT)
 	if len(s.delayed) > 0 {
 		t.Errorf("got %v held, want none", s.delayed)
 	}
@@ -111,24 +111,24 @@ func TestReports(t *testing.T) {
 		orderDismiss: {"exit status 1"},
 		orderWait:    {"exit status 1"}, // and then the holder dies
 	} {
-		s, err := prepare(Config{Env: os.Environ()})
+		s, err := startIdleGuard(Config{Env: os.Environ()})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer s.orders.Close()
 		defer s.reports.Close()
 		never := toBootClock(time.Time{})
-		send(s.orders, order{Kind: kind, Term: never, Kill: never, Run: &runOrder{Path: []byte("/bin/true"), Args: bytesOf([]string{"true"})}})
+		writeOrder(s.orders, order{Kind: kind, Term: never, Kill: never, Run: &runOrder{Path: []byte("/bin/true"), Args: toByteSlices([]string{"true"})}})
 		if kind == orderWait {
 			s.orders.Close()
 		}
 		defer time.AfterFunc(20*time.Second, func() { _ = syscall.Kill(s.pid, syscall.SIGKILL) }).Stop()
 		var got []string
 		in := bufio.NewReader(s.reports)
-		for r, err := read[report](in); err == nil; r, err = read[report](in) {
+		for r, err := readMessage[report](in); err == nil; r, err = readMessage[report](in) {
 			got = append(got, r.Kind)
 		}
-		if err := wait(s.pid); err != nil {
+		if err := reapChild(s.pid); err != nil {
 			got = append(got, err.Error())
 		}
 		if !slices.Equal(got, want) {
@@ -175,7 +175,7 @@ func TestKillNeedsNoGuard(t *testing.T) {
 	g := Guard{pid: unusedPID, job: job{cmd.Process.Pid, cmd.Process.Pid}, orders: orders}
 	g.Kill()
 	orders.Close()
-	if o, _ := read[order](bufio.NewReader(in)); o.Kind != orderStop || o.Kill > clock() {
+	if o, _ := readMessage[order](bufio.NewReader(in)); o.Kind != orderStop || o.Kill > clock() {
 		t.Errorf("got %+v, want an order to kill now", o)
 	}
 	if cmd.Wait() == nil {

@@ -54,7 +54,7 @@ func launch(cfg Config, orders, reports *os.File) (int, error) {
 	defer guards.Unlock()
 	var nums []string
 	for _, f := range []*os.File{orders, reports} {
-		fd, err := inheritable(f)
+		fd, err := inheritableFD(f)
 		if err != nil {
 			return 0, fmt.Errorf("place the guard's pipe: %w", err)
 		}
@@ -62,7 +62,7 @@ func launch(cfg Config, orders, reports *os.File) (int, error) {
 		nums = append(nums, strconv.Itoa(fd))
 	}
 	if cfg.Conn != nil {
-		fd, err := inheritableConn(cfg.Conn)
+		fd, err := inheritableConnFD(cfg.Conn)
 		if err != nil {
 			return 0, fmt.Errorf("place the hold's connection: %w", err)
 		}
@@ -94,17 +94,17 @@ func launch(cfg Config, orders, reports *os.File) (int, error) {
 	return pid, nil
 }
 
-// inheritable returns a copy of f that the guard inherits. The caller must close it.
-func inheritable(f *os.File) (int, error) { return duplicate(f.Fd()) }
+// inheritableFD returns a copy of f that the guard inherits. The caller must close it.
+func inheritableFD(f *os.File) (int, error) { return duplicateFD(f.Fd()) }
 
-// inheritableConn is inheritable for a connection, which must stay non-blocking.
-func inheritableConn(c syscall.RawConn) (fd int, err error) {
-	cerr := c.Control(func(from uintptr) { fd, err = duplicate(from) })
+// inheritableConnFD is inheritableFD for a connection, which must stay non-blocking.
+func inheritableConnFD(c syscall.RawConn) (fd int, err error) {
+	cerr := c.Control(func(from uintptr) { fd, err = duplicateFD(from) })
 	return fd, errors.Join(cerr, err)
 }
 
-// duplicate copies a descriptor to the lowest free number at or above one of minPipeFDs.
-func duplicate(from uintptr) (fd int, err error) {
+// duplicateFD copies a descriptor to the lowest free number at or above one of minPipeFDs.
+func duplicateFD(from uintptr) (fd int, err error) {
 	for _, first := range minPipeFDs {
 		fd, err = unix.FcntlInt(from, unix.F_DUPFD, first)
 		if !errors.Is(err, unix.EINVAL) {
@@ -114,10 +114,10 @@ func duplicate(from uintptr) (fd int, err error) {
 	return fd, err
 }
 
-// pipes returns the guard's pipes from the environment, and the descriptor of
+// inheritedPipes returns the guard's pipes from the environment, and the descriptor of
 // Config.Conn, -1 without one. The command must not inherit the pipes: as long as it had
 // a copy, the guard would not notice the holder's death.
-func pipes() (orders, reports *os.File, conn int, err error) {
+func inheritedPipes() (orders, reports *os.File, conn int, err error) {
 	var fds []int
 	for s := range strings.SplitSeq(os.Getenv(pipesVar), ",") {
 		fd, err := strconv.Atoi(s)

@@ -47,10 +47,10 @@ func (s *supervisor) startRelease() {
 	}()
 }
 
-// finishHold is called when no process of the command is left. It waits until the holder tells the
-// guard to exit (orderDismiss) or dies, and in the latter case releases the lock. A holder that is
-// suspended by SIGSTOP may still use the lock, so finishHold keeps waiting for it.
-func (s *supervisor) finishHold(orders <-chan order) {
+// awaitDismissOrRelease is called when no process of the command is left. It waits until the holder
+// tells the guard to exit (orderDismiss) or dies, and in the latter case releases the lock. A
+// holder that is suspended by SIGSTOP may still use the lock, so the guard keeps waiting for it.
+func (s *supervisor) awaitDismissOrRelease(orders <-chan order) {
 	if s.cmd.Hold.IsZero() {
 		return
 	}

@@ -35,13 +35,13 @@ func Catch(c chan<- os.Signal, sigs ...syscall.Signal) {
 func (s *supervisor) forwardSignal(sig syscall.Signal) {
 	if s.tty != nil {
 		switch {
-		case sig == syscall.SIGCONT && s.tty.foreground() == s.cmd.Group && s.tty.wanted:
-			s.tty.setForeground(s.group())
-		case sig == syscall.SIGWINCH && s.has(s.tty.foreground()):
+		case sig == syscall.SIGCONT && s.tty.foreground() == s.cmd.Group && s.tty.commandUsesIt:
+			s.tty.setForeground(s.currentGroup())
+		case sig == syscall.SIGWINCH && s.ownsGroup(s.tty.foreground()):
 			return // the terminal has already sent it to the command
 		}
 	}
-	s.deliver(sig)
+	s.sendOrDelay(sig)
 }
 
 // unitSignalDelay is how long signals for the command are delayed in a systemd unit. systemd sends
@@ -62,15 +62,15 @@ const termMergeDelay = 50 * time.Millisecond
 // arrive on a busy host. Any signal of that kind within this time is taken for a copy.
 const duplicateWindow = time.Second
 
-// deliver sends sig to the command's group, or delays it if it may be a duplicate.
-func (s *supervisor) deliver(sig syscall.Signal) {
-	mayBeCopy := s.inUnit && slices.Contains(caughtSignals, sig)
+// sendOrDelay sends sig to the command's group, or delays it if it may be a duplicate.
+func (s *supervisor) sendOrDelay(sig syscall.Signal) {
+	mayBeCopy := s.holderIsUnitMain && slices.Contains(caughtSignals, sig)
 	switch {
 	case sig == syscall.SIGTERM && s.stopping: // the stop sends its own TERM
 	case sig == syscall.SIGTERM || mayBeCopy:
 		s.delaySignal(sig)
 	default:
-		s.signal(sig)
+		s.signalCommand(sig)
 	}
 }
 
@@ -81,16 +81,16 @@ func (s *supervisor) delaySignal(sig syscall.Signal) {
 	}
 }
 
-// watchesUnit reports whether the guard can detect a signal that systemd sends to all processes of
-// the unit. It can if the holder is the unit's main process (inUnit), or through the witness, an
-// idle child process that such a signal kills.
-func (s *supervisor) watchesUnit() bool { return s.inUnit || s.witness != 0 }
+// detectsUnitSignals reports whether the guard can detect a signal that systemd sends to all
+// processes of the unit. It can if the holder is the unit's main process, or through the witness,
+// an idle child process that such a signal kills.
+func (s *supervisor) detectsUnitSignals() bool { return s.holderIsUnitMain || s.witnessPID != 0 }
 
 // recordOwnSignal records a signal to the guard as a signal to the whole systemd unit. Outside
 // a unit it says nothing about the command: `kill $(pidof peer)` reaches only the holder and
 // the guard.
 func (s *supervisor) recordOwnSignal(sig os.Signal) {
-	if s.inUnit {
+	if s.holderIsUnitMain {
 		s.unitSignalAt[sig.(syscall.Signal)] = clock()
 	}
 }
@@ -119,7 +119,7 @@ func (s *supervisor) unitReceived(sig syscall.Signal, at int64) bool {
 func (s *supervisor) sendDelayed() {
 	s.drainOwnSignals() // after a stall, select may have picked the timer before a signal
 	wait := termMergeDelay
-	if s.watchesUnit() {
+	if s.detectsUnitSignals() {
 		wait = unitSignalDelay
 	}
 	for sig, at := range s.delayed {
@@ -134,7 +134,7 @@ func (s *supervisor) sendDelayed() {
 			s.terminate(false)
 		default:
 			delete(s.delayed, sig)
-			s.signal(sig)
+			s.signalCommand(sig)
 		}
 	}
 }
@@ -142,13 +142,13 @@ func (s *supervisor) sendDelayed() {
 // terminate sends TERM to all processes that must be stopped, unless they have just got one. If
 // mayWait is true and systemd may send TERM to the whole unit, it only queues TERM for sendDelayed.
 func (s *supervisor) terminate(mayWait bool) {
-	defer s.signal(syscall.SIGCONT) // a stopped process would not handle TERM
-	if mayWait && s.watchesUnit() {
+	defer s.signalCommand(syscall.SIGCONT) // a stopped process would not handle TERM
+	if mayWait && s.detectsUnitSignals() {
 		s.delaySignal(syscall.SIGTERM)
 		return
 	}
 	delete(s.delayed, syscall.SIGTERM)
-	if s.inUnit {
+	if s.holderIsUnitMain {
 		flushSignals()
 	}
 	s.drainOwnSignals()
@@ -157,24 +157,24 @@ func (s *supervisor) terminate(mayWait bool) {
 		return
 	}
 	if s.lastTermAt == 0 || now-s.lastTermAt > int64(s.cmd.Grace) {
-		s.signal(syscall.SIGTERM)
+		s.signalCommand(syscall.SIGTERM)
 	}
-	s.signalOutside(syscall.SIGTERM)
+	s.signalOutsideGroups(syscall.SIGTERM)
 }
 
-// signal sends sig to the command's group.
-func (s *supervisor) signal(sig syscall.Signal) {
+// signalCommand sends sig to the command's group.
+func (s *supervisor) signalCommand(sig syscall.Signal) {
 	if sig == syscall.SIGTERM {
 		s.lastTermAt = clock()
 	}
-	_ = s.kill(sig)
+	_ = s.signalGroups(sig)
 }
 
-// signalOutside sends sig to the descendants that must be stopped and are not in the command's
+// signalOutsideGroups sends sig to the descendants that must be stopped and are not in the command's
 // group. hit reports whether any got the signal, and denied whether any failed with EPERM.
-func (s *supervisor) signalOutside(sig syscall.Signal) (hit, denied bool) {
-	for _, pid := range outsideGroups(s.job, s.stopAll) {
-		if pid == s.witness {
+func (s *supervisor) signalOutsideGroups(sig syscall.Signal) (hit, denied bool) {
+	for _, pid := range outsideGroups(s.job, s.stopDaemons) {
+		if pid == s.witnessPID {
 			continue
 		}
 		err := syscall.Kill(pid, sig)

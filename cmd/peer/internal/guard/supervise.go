@@ -29,7 +29,7 @@ func Main(args []string) (code int, guard bool) {
 	// goroutine must keep its thread.
 	runtime.LockOSThread()
 	nameProcess(Name)
-	orders, reports, conn, err := pipes()
+	orders, reports, conn, err := inheritedPipes()
 	if err == nil {
 		err = becomeSubreaper()
 	}
@@ -38,10 +38,10 @@ func Main(args []string) (code int, guard bool) {
 		return 64, true
 	}
 	s := &supervisor{
-		reports: json.NewEncoder(reports), tty: openTerminal(), releaser: newHoldReleaser(), conn: conn,
+		reports: json.NewEncoder(reports), tty: openTerminal(), releaser: newHoldReleaser(), connFD: conn,
 		ownSignals: make(chan os.Signal, 16), unitSignalAt: map[syscall.Signal]int64{}, delayed: map[syscall.Signal]int64{},
 	}
-	defer s.messages.flush()
+	defer s.stderr.flush()
 	if err := s.run(orders); err != nil {
 		return 1, true
 	}
@@ -58,33 +58,33 @@ type supervisor struct {
 	reports  *json.Encoder
 	tty      *terminal // nil if there is no controlling terminal
 	releaser *holdReleaser
-	conn     int // descriptor of Config.Conn, or -1
-	messages messages
+	connFD   int // descriptor of Config.Conn, or -1
+	stderr   stderrWriter
 
 	cmd runOrder // what to run, as the holder has ordered it
 	job          // the running command's process ID and process group
 
-	termAt   int64 // when the command gets TERM; all times are ns since boot
-	deadline int64 // when the command gets KILL
-	ended    bool  // the command was reaped
-	reaped   bool  // no child of this process is left
+	termAt        int64 // when the command gets TERM; all times are ns since boot
+	deadline      int64 // when the command gets KILL
+	commandExited bool  // the command was reaped
+	noChildren    bool  // no child of this process is left
 
-	orphaned bool // the holder is dead
+	holderDead bool // the holder is dead
 
-	witness      int                      // PID of an idle shell that dies if the whole unit gets TERM, or 0
-	inUnit       bool                     // the holder is the main process of a systemd unit
-	ownSignals   chan os.Signal           // receives the signals to this process itself
-	unitSignalAt map[syscall.Signal]int64 // when the whole unit last got each signal
-	delayed      map[syscall.Signal]int64 // when each signal was held back as a possible duplicate
-	lastTermAt   int64                    // when the command's group last got TERM
+	witnessPID       int                      // PID of an idle shell that dies if the whole unit gets TERM, or 0
+	holderIsUnitMain bool                     // the holder is the main process of a systemd unit
+	ownSignals       chan os.Signal           // receives the signals to this process itself
+	unitSignalAt     map[syscall.Signal]int64 // when the whole unit last got each signal
+	delayed          map[syscall.Signal]int64 // when each signal was held back as a possible duplicate
+	lastTermAt       int64                    // when the command's group last got TERM
 
-	stopping   bool  // TERM has been sent, or is delayed
-	planned    bool  // the stop is a graceful one (StopWithin), and the lock is still held
-	killed     bool  // KILL was delivered to at least one process
-	killDenied bool  // KILL was not permitted
-	killAt     int64 // when KILL follows, while stopping or cleaning up
-	cleaningUp bool  // the command has ended, but others in its session have not
-	stopAll    bool  // stop daemons too
+	stopping    bool  // TERM has been sent, or is delayed
+	graceful    bool  // the stop is a graceful one (StopWithin), and the lock is still held
+	killed      bool  // KILL was delivered to at least one process
+	killDenied  bool  // KILL was not permitted
+	killAt      int64 // when KILL follows, while stopping or cleaning up
+	cleaningUp  bool  // the command has ended, but others in its session have not
+	stopDaemons bool  // stop daemons too
 }
 
 // childStatus is a result of wait4; pid 0 means that no child is left.
@@ -96,8 +96,8 @@ type childStatus struct {
 // pollInterval is how often the guard checks conditions for which it gets no event.
 const pollInterval = 5 * time.Millisecond
 
-// maxPause caps the sleep of a guard without a deadline at a value that every timer accepts.
-const maxPause = time.Hour
+// maxSleep caps the sleep of a guard without a deadline at a value that every timer accepts.
+const maxSleep = time.Hour
 
 // run is the guard's main loop: it starts the command and supervises it until nothing of it is
 // left.
@@ -108,11 +108,11 @@ func (s *supervisor) run(in *os.File) error {
 	if err := s.awaitRun(lines); err != nil {
 		return err
 	}
-	s.inUnit = os.Getenv("SYSTEMD_EXEC_PID") == strconv.Itoa(s.cmd.Holder)
+	s.holderIsUnitMain = os.Getenv("SYSTEMD_EXEC_PID") == strconv.Itoa(s.cmd.Holder)
 	s.sendReport(report{Kind: reportStarting})
 	if err := s.start(); err != nil {
 		errno, _ := errors.AsType[syscall.Errno](err)
-		s.sendReport(report{Kind: reportFailed, Code: startCode(err), Text: err.Error(), Errno: int(errno)})
+		s.sendReport(report{Kind: reportFailed, Code: startExitCode(err), Text: err.Error(), Errno: int(errno)})
 		return nil
 	}
 	s.startWitness()
@@ -124,7 +124,7 @@ func (s *supervisor) run(in *os.File) error {
 	go func() {
 		defer close(orders)
 		for {
-			o, err := read[order](lines)
+			o, err := readMessage[order](lines)
 			if err != nil {
 				return
 			}
@@ -132,14 +132,14 @@ func (s *supervisor) run(in *os.File) error {
 		}
 	}()
 	children := make(chan childStatus)
-	go reap(children)
+	go reapChildren(children)
 	alarm := newAlarm()
 	for !s.commandGone() {
 		select {
 		case o, ok := <-orders:
 			if !ok {
 				orders = nil
-				s.orphaned = true
+				s.holderDead = true
 				s.stop(s.deadline)
 				s.startRelease()
 				break
@@ -150,7 +150,7 @@ func (s *supervisor) run(in *os.File) error {
 			s.handleChild(c)
 		case sig := <-s.ownSignals:
 			s.recordOwnSignal(sig)
-		case <-alarm.after(s.pause()):
+		case <-alarm.after(s.sleepDuration()):
 			s.drainOrders(pipe, orders) // there may be new deadlines
 		}
 		s.sendDelayed()
@@ -158,13 +158,13 @@ func (s *supervisor) run(in *os.File) error {
 			s.checkDeadlines()
 		}
 	}
-	if s.stopping && !s.planned && s.conn >= 0 {
+	if s.stopping && !s.graceful && s.connFD >= 0 {
 		// The lock stays held while this connection is open, and a holder that got SIGSTOP
 		// cannot close its copy. Shutdown ends the connection for all copies.
-		_ = unix.Shutdown(s.conn, unix.SHUT_RDWR)
+		_ = unix.Shutdown(s.connFD, unix.SHUT_RDWR)
 	}
-	s.messages.flush() // before standard error is closed
-	s.finishHold(orders)
+	s.stderr.flush() // before standard error is closed
+	s.awaitDismissOrRelease(orders)
 	return nil
 }
 
@@ -172,7 +172,7 @@ func (s *supervisor) run(in *os.File) error {
 // releases the lock, because the holder may have acquired it or be in its queue.
 func (s *supervisor) awaitRun(lines *bufio.Reader) error {
 	for {
-		o, err := read[order](lines)
+		o, err := readMessage[order](lines)
 		switch {
 		case err != nil:
 			s.startRelease()
@@ -196,13 +196,13 @@ var errNoOrder = errors.New("no run order")
 // start starts the command, unless its deadline has already passed.
 func (s *supervisor) start() error {
 	if clock() >= s.deadline {
-		return errTooLate
+		return errDeadlinePassed
 	}
 	attr := commandAttr()
 	if s.cmd.NoTerminal {
 		s.tty = nil
 	}
-	if s.tty != nil && s.tty.interactive() && s.tty.foreground() == s.cmd.Group {
+	if s.tty != nil && s.tty.detectInteractive() && s.tty.foreground() == s.cmd.Group {
 		// Make the command the foreground group before it starts. Doing so later means that
 		// the command is stopped and continued, and a ^Z in between would be lost.
 		attr.Foreground = true
@@ -220,12 +220,12 @@ func (s *supervisor) start() error {
 	return nil
 }
 
-var errTooLate = errors.New("the deadline passed before it was started")
+var errDeadlinePassed = errors.New("the deadline passed before it was started")
 
-// startCode returns StartError.Code for an error of start.
-func startCode(err error) int {
+// startExitCode returns StartError.Code for an error of start.
+func startExitCode(err error) int {
 	switch {
-	case errors.Is(err, errTooLate):
+	case errors.Is(err, errDeadlinePassed):
 		return 76
 	case errors.Is(err, fs.ErrNotExist):
 		return 127
@@ -233,8 +233,8 @@ func startCode(err error) int {
 	return 126
 }
 
-// reap sends each wait status of each child, and one with pid 0 when no child is left.
-func reap(children chan<- childStatus) {
+// reapChildren sends each wait status of each child, and one with pid 0 when no child is left.
+func reapChildren(children chan<- childStatus) {
 	for {
 		var ws syscall.WaitStatus
 		pid, err := syscall.Wait4(-1, &ws, syscall.WUNTRACED, nil)
@@ -257,8 +257,8 @@ func (s *supervisor) handleOrder(o order) {
 		s.deadline = o.Kill
 	case orderStop:
 		s.stop(o.Kill)
-	case orderPlanned:
-		s.stopAsPlanned(o.Kill, o.Signalled)
+	case orderGracefulStop:
+		s.stopGracefully(o.Kill, o.Signalled)
 	case orderSignal:
 		s.forwardSignal(syscall.Signal(o.Signal))
 	}
@@ -268,9 +268,9 @@ func (s *supervisor) handleOrder(o order) {
 func (s *supervisor) handleChild(c childStatus) {
 	switch {
 	case c.pid == 0:
-		s.reaped = true
-	case c.pid == s.witness:
-		s.witnessChanged(c.status)
+		s.noChildren = true
+	case c.pid == s.witnessPID:
+		s.handleWitnessStatus(c.status)
 	case c.pid != s.pid:
 	case c.status.Stopped():
 		s.handleSuspend(c.status.StopSignal())
@@ -288,12 +288,12 @@ func (s *supervisor) handleSuspend(sig syscall.Signal) {
 	}
 	switch sig {
 	case syscall.SIGTTIN, syscall.SIGTTOU:
-		s.tty.wanted = true
+		s.tty.commandUsesIt = true
 		if s.tty.foreground() == s.cmd.Group {
-			s.tty.setForeground(s.group())
+			s.tty.setForeground(s.currentGroup())
 		}
-		if s.has(s.tty.foreground()) {
-			s.signal(syscall.SIGCONT)
+		if s.ownsGroup(s.tty.foreground()) {
+			s.signalCommand(syscall.SIGCONT)
 			return
 		}
 	case syscall.SIGTSTP:
@@ -307,9 +307,9 @@ func (s *supervisor) handleSuspend(sig syscall.Signal) {
 // reclaimTerminal returns the terminal to the holder's group if the command has it, and reports
 // whether it did.
 func (s *supervisor) reclaimTerminal() (had bool) {
-	had = s.tty != nil && s.has(s.tty.foreground())
+	had = s.tty != nil && s.ownsGroup(s.tty.foreground())
 	if had {
-		s.tty.wanted = true
+		s.tty.commandUsesIt = true
 		s.tty.setForeground(s.cmd.Group)
 	}
 	return had
@@ -318,7 +318,7 @@ func (s *supervisor) reclaimTerminal() (had bool) {
 // handleExit reports how the command ended, and stops the processes that it has left in its
 // session, because none of them may run after the lock is released.
 func (s *supervisor) handleExit(ws syscall.WaitStatus) {
-	s.ended = true
+	s.commandExited = true
 	r := report{Kind: reportEnded, Code: ws.ExitStatus(), Foreground: s.reclaimTerminal()}
 	if ws.Signaled() {
 		r.Code = 128 + int(ws.Signal())
@@ -331,20 +331,20 @@ func (s *supervisor) handleExit(ws syscall.WaitStatus) {
 		s.reportKill()
 	}
 	s.sendReport(r)
-	s.dismissWitness()
+	s.killWitness()
 	if s.stopping {
 		return
 	}
 	s.cleaningUp = true
-	s.stopAll = s.cmd.All
+	s.stopDaemons = s.cmd.All
 	s.killAt = clock() + int64(s.cmd.Grace)
 	s.terminate(true)
 }
 
-// onlyDaemons reports whether nothing is left of the command but descendants in other
+// onlyDaemonsLeft reports whether nothing is left of the command but descendants in other
 // sessions.
-func (s *supervisor) onlyDaemons() bool {
-	return errors.Is(s.kill(0), syscall.ESRCH) && len(outsideGroups(s.job, false)) == 0
+func (s *supervisor) onlyDaemonsLeft() bool {
+	return errors.Is(s.signalGroups(0), syscall.ESRCH) && len(outsideGroups(s.job, false)) == 0
 }
 
 // stop sends TERM once, and schedules KILL for the earliest of kill, the deadline, and the end
@@ -353,39 +353,39 @@ func (s *supervisor) stop(kill int64) {
 	at := min(kill, s.deadline, clock()+int64(s.cmd.Grace))
 	if s.stopping {
 		s.killAt = min(s.killAt, at)
-		s.abandonPlan()
+		s.escalateStop()
 		return
 	}
 	s.stopping = true
-	s.stopAll = true
+	s.stopDaemons = true
 	s.killAt = at
 	s.sendReport(report{Kind: reportStopping})
 	s.terminate(false)
 }
 
-// stopAsPlanned begins a graceful stop: it sends TERM once, and KILL follows at kill, or earlier if
+// stopGracefully begins a graceful stop: it sends TERM once, and KILL follows at kill, or earlier if
 // the lease runs out. signalled is true if a signal to the holder caused the stop. A stop that is
 // already in progress keeps its schedule: a command that is stopping may well fail its health
 // check, which orders another stop.
-func (s *supervisor) stopAsPlanned(kill int64, signalled bool) {
+func (s *supervisor) stopGracefully(kill int64, signalled bool) {
 	if s.stopping {
 		return
 	}
 	s.stopping = true
-	s.planned = true
-	s.stopAll = true
+	s.graceful = true
+	s.stopDaemons = true
 	s.killAt = kill
-	s.sendReport(report{Kind: reportPlanned})
+	s.sendReport(report{Kind: reportGracefulStop})
 	s.terminate(signalled)
 }
 
-// abandonPlan turns a graceful stop into a stop for a lost lock: it reports that to the holder, and
+// escalateStop turns a graceful stop into a stop for a lost lock: it reports that to the holder, and
 // sends TERM now if it was still held back.
-func (s *supervisor) abandonPlan() {
-	if !s.planned {
+func (s *supervisor) escalateStop() {
+	if !s.graceful {
 		return
 	}
-	s.planned = false
+	s.graceful = false
 	s.sendReport(report{Kind: reportStopping})
 	if _, held := s.delayed[syscall.SIGTERM]; held {
 		s.terminate(false)
@@ -399,8 +399,8 @@ func (s *supervisor) reportKill() {
 	}
 	s.killed = true
 	s.sendReport(report{Kind: reportKilled})
-	if s.orphaned {
-		s.messages.print("peer has died, and a process of COMMAND did not end in time after TERM: it was killed")
+	if s.holderDead {
+		s.stderr.print("peer has died, and a process of COMMAND did not end in time after TERM: it was killed")
 	}
 }
 
@@ -411,31 +411,31 @@ func (s *supervisor) checkDeadlines() {
 		s.stop(s.deadline)
 	}
 	if now >= s.deadline {
-		s.abandonPlan()
+		s.escalateStop()
 	}
 	if (s.stopping || s.cleaningUp) && now >= min(s.killAt, s.deadline) {
-		err := s.kill(syscall.SIGKILL)
-		hit, denied := s.signalOutside(syscall.SIGKILL)
+		err := s.signalGroups(syscall.SIGKILL)
+		hit, denied := s.signalOutsideGroups(syscall.SIGKILL)
 		if hit || err == nil {
 			s.reportKill()
 		}
 		denied = denied || errors.Is(err, syscall.EPERM)
 		if denied && !s.killDenied {
 			s.killDenied = true
-			s.sendReport(report{Kind: reportDefied})
-			s.messages.print("a process of COMMAND runs as another user and cannot be stopped: it goes on even if the lock is lost; use `sudo peer lock … -- COMMAND`, not `peer lock … -- sudo COMMAND`")
+			s.sendReport(report{Kind: reportKillDenied})
+			s.stderr.print("a process of COMMAND runs as another user and cannot be stopped: it goes on even if the lock is lost; use `sudo peer lock … -- COMMAND`, not `peer lock … -- sudo COMMAND`")
 		}
 	}
 }
 
-// pause returns how long the guard may sleep if no order or wait status arrives. It must poll
+// sleepDuration returns how long the guard may sleep if no order or wait status arrives. It must poll
 // for delayed signals, and for leftover processes whose exit wait4 does not reveal.
-func (s *supervisor) pause() time.Duration {
+func (s *supervisor) sleepDuration() time.Duration {
 	if s.killDenied { // a process that cannot be killed may run for hours, so poll slowly
 		return 50 * pollInterval
 	}
-	waitsForAllChildren := s.stopAll && subreaper
-	pollsLeftovers := s.ended && !waitsForAllChildren
+	waitsForAllChildren := s.stopDaemons && subreaper
+	pollsLeftovers := s.commandExited && !waitsForAllChildren
 	if pollsLeftovers || len(s.delayed) > 0 {
 		return pollInterval
 	}
@@ -446,20 +446,20 @@ func (s *supervisor) pause() time.Duration {
 	if s.stopping || s.cleaningUp {
 		next = min(next, s.killAt)
 	}
-	return min(max(time.Duration(next-clock()), pollInterval), maxPause)
+	return min(max(time.Duration(next-clock()), pollInterval), maxSleep)
 }
 
 // commandGone reports whether nothing of the command is left.
 func (s *supervisor) commandGone() bool {
 	switch {
-	case !s.ended:
+	case !s.commandExited:
 		return false
-	case s.reaped && subreaper:
+	case s.noChildren && subreaper:
 		return true
-	case s.stopAll && subreaper:
+	case s.stopDaemons && subreaper:
 		return false
 	}
-	return s.onlyDaemons()
+	return s.onlyDaemonsLeft()
 }
 
 func (s *supervisor) sendReport(r report) { _ = s.reports.Encode(r) }

@@ -74,7 +74,7 @@ func outsideGroups(j job, daemons bool) (pids []int) {
 	}
 	session, _ := unix.Getsid(0)
 	for _, p := range descendants(0) {
-		if !j.has(p.group) && !p.dead && (daemons || p.session == session) {
+		if !j.ownsGroup(p.group) && !p.dead && (daemons || p.session == session) {
 			pids = append(pids, p.pid)
 		}
 	}
@@ -163,13 +163,13 @@ func listProc() []string {
 	return names
 }
 
-// maxListings bounds how often processes lists /proc on a host that forks without a pause.
+// maxListings bounds how often processesByParent lists /proc on a host that forks without a pause.
 const maxListings = 1000
 
-// processes returns all processes, keyed by their parent's ID. A process that ended before it
+// processesByParent returns all processes, keyed by their parent's ID. A process that ended before it
 // was read may have forked after /proc was listed, so in that case /proc is listed again. The
 // arguments are listProc and readProcess, except in tests.
-func processes(list func() []string, lookup func(name string) (process, bool)) map[int][]process {
+func processesByParent(list func() []string, lookup func(name string) (process, bool)) map[int][]process {
 	byParent := make(map[int][]process)
 	read := make(map[string]bool)
 	again := true
@@ -208,7 +208,7 @@ func descendants(since uint64) []process {
 // processTrees returns the children of this process for which skip is false, and their
 // descendants.
 func processTrees(skip func(child process) bool) []process {
-	byParent := processes(listProc, readProcess)
+	byParent := processesByParent(listProc, readProcess)
 	out := slices.DeleteFunc(byParent[os.Getpid()], skip)
 	for i := 0; i < len(out); i++ {
 		out = append(out, byParent[out[i].pid]...)

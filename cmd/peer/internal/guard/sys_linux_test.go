@@ -102,7 +102,7 @@ func TestProcessesThatChange(t *testing.T) {
 			return names
 		}
 		var got []int
-		for _, p := range processes(list, func(name string) (process, bool) { p, ok := now[name]; return p, ok })[1] {
+		for _, p := range processesByParent(list, func(name string) (process, bool) { p, ok := now[name]; return p, ok })[1] {
 			got = append(got, p.pid)
 		}
 		if !slices.Equal(got, c.want) || listed != len(c.listings) {
@@ -113,7 +113,7 @@ func TestProcessesThatChange(t *testing.T) {
 
 func TestProcessesNeverRest(t *testing.T) {
 	listed := 0
-	processes(
+	processesByParent(
 		func() []string { listed++; return []string{strconv.Itoa(min(listed, 2*maxListings))} },
 		func(string) (process, bool) { return process{}, false },
 	)

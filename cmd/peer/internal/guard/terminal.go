@@ -13,9 +13,9 @@ import (
 // terminal is the controlling terminal. Its foreground process group may read it and gets
 // signals such as ^C.
 type terminal struct {
-	f      *os.File
-	wanted bool          // the command was in the foreground, or tried to use the terminal
-	modes  *unix.Termios // saved by saveModes if the command starts in the foreground
+	f             *os.File
+	commandUsesIt bool          // the command was in the foreground, or tried to use the terminal
+	modes         *unix.Termios // saved by saveModes if the command starts in the foreground
 }
 
 // openTerminal returns nil if this process has no controlling terminal.
@@ -27,13 +27,13 @@ func openTerminal() *terminal {
 	return &terminal{f: f}
 }
 
-// interactive reports whether standard input and output are both terminals, and records that in
-// t.wanted. Only then does the command start in the foreground. In a pipeline (`peer lock … |
+// detectInteractive reports whether standard input and output are both terminals, and records that in
+// t.commandUsesIt. Only then does the command start in the foreground. In a pipeline (`peer lock … |
 // less`) the other program may need the terminal, so the command gets it only when it tries to use
 // it.
-func (t *terminal) interactive() bool {
-	t.wanted = isTerminal(0) && isTerminal(1)
-	return t.wanted
+func (t *terminal) detectInteractive() bool {
+	t.commandUsesIt = isTerminal(0) && isTerminal(1)
+	return t.commandUsesIt
 }
 
 func isTerminal(fd int) bool {
@@ -52,7 +52,7 @@ func (t *terminal) foreground() int {
 
 // setForeground makes pgid the foreground group.
 func (t *terminal) setForeground(pgid int) {
-	t.change(func(fd int) error { return unix.IoctlSetPointerInt(fd, unix.TIOCSPGRP, pgid) })
+	t.changeIgnoringTTOU(func(fd int) error { return unix.IoctlSetPointerInt(fd, unix.TIOCSPGRP, pgid) })
 }
 
 // saveModes remembers modes such as echo, for restoreModes.
@@ -65,14 +65,14 @@ func (t *terminal) saveModes() {
 // restoreModes restores the saved modes, as a shell does after a job was killed.
 func (t *terminal) restoreModes() {
 	if t.modes != nil {
-		t.change(func(fd int) error { return unix.IoctlSetTermios(fd, setTermios, t.modes) })
+		t.changeIgnoringTTOU(func(fd int) error { return unix.IoctlSetTermios(fd, setTermios, t.modes) })
 	}
 }
 
-// change calls f, which changes the terminal, with SIGTTOU ignored. This process is in a background
-// group, so the change would otherwise raise SIGTTOU and stop it. No process may be started
-// meanwhile, because it would inherit the ignored signal.
-func (t *terminal) change(f func(fd int) error) {
+// changeIgnoringTTOU calls f, which changes the terminal, with SIGTTOU ignored. This process is in
+// a background group, so the change would otherwise raise SIGTTOU and stop it. No process may be
+// started meanwhile, because it would inherit the ignored signal.
+func (t *terminal) changeIgnoringTTOU(f func(fd int) error) {
 	signal.Ignore(syscall.SIGTTOU)
 	defer signal.Reset(syscall.SIGTTOU)
 	_ = f(int(t.f.Fd())) // the terminal may be gone

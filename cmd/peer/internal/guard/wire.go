@@ -24,17 +24,17 @@ type order struct {
 	Signal int       `json:"signal,omitempty"`
 	Run    *runOrder `json:"run,omitempty"`
 
-	Signalled bool `json:"signalled,omitempty"` // a signal to the holder caused this orderPlanned
+	Signalled bool `json:"signalled,omitempty"` // a signal to the holder caused this orderGracefulStop
 }
 
 const (
-	orderWait     = "wait"     // the lock is not yet acquired; Run has only Holder and Hold
-	orderRun      = "run"      // start the command; with Run, Term and Kill
-	orderDeadline = "deadline" // Term and Kill are the new deadlines
-	orderSignal   = "signal"   // send Signal to the command's group
-	orderStop     = "stop"     // send TERM now, and KILL at Kill
-	orderPlanned  = "planned"  // graceful stop: TERM now, KILL at Kill or when the lease ends
-	orderDismiss  = "dismiss"  // exit: the holder has released or lost the lock
+	orderWait         = "wait"     // the lock is not yet acquired; Run has only Holder and Hold
+	orderRun          = "run"      // start the command; with Run, Term and Kill
+	orderDeadline     = "deadline" // Term and Kill are the new deadlines
+	orderSignal       = "signal"   // send Signal to the command's group
+	orderStop         = "stop"     // send TERM now, and KILL at Kill
+	orderGracefulStop = "planned"  // graceful stop: TERM now, KILL at Kill or when the lease ends
+	orderDismiss      = "dismiss"  // exit: the holder has released or lost the lock
 )
 
 // runOrder describes the command to run, and the holder.
@@ -66,20 +66,20 @@ type report struct {
 }
 
 const (
-	reportStarting  = "starting"  // the command may run from now on
-	reportStarted   = "started"   // the command runs as PID in Group
-	reportFailed    = "failed"    // the command could not be started; with Code, Text and Errno
-	reportSuspended = "suspended" // the terminal stopped the command by Signal
-	reportStopping  = "stopping"  // the guard has begun to stop the command
-	reportPlanned   = "planned"   // the guard has begun a graceful stop (orderPlanned)
-	reportKilled    = "killed"    // KILL was sent to the command or a leftover process
-	reportDefied    = "defied"    // the command runs as another user and could not be killed
-	reportEnded     = "ended"     // the command has ended with Code, or by Signal
-	reportGone      = "gone"      // nothing of the command is left; the guard waits for orderDismiss
+	reportStarting     = "starting"  // the command may run from now on
+	reportStarted      = "started"   // the command runs as PID in Group
+	reportFailed       = "failed"    // the command could not be started; with Code, Text and Errno
+	reportSuspended    = "suspended" // the terminal stopped the command by Signal
+	reportStopping     = "stopping"  // the guard has begun to stop the command
+	reportGracefulStop = "planned"   // the guard has begun a graceful stop (orderGracefulStop)
+	reportKilled       = "killed"    // KILL was sent to the command or a leftover process
+	reportKillDenied   = "defied"    // the command runs as another user and could not be killed
+	reportEnded        = "ended"     // the command has ended with Code, or by Signal
+	reportGone         = "gone"      // nothing of the command is left; the guard waits for orderDismiss
 )
 
-// read returns the next order or report. It clears the line, which may contain secrets.
-func read[T order | report](in *bufio.Reader) (T, error) {
+// readMessage returns the next order or report. It clears the line, which may contain secrets.
+func readMessage[T order | report](in *bufio.Reader) (T, error) {
 	var m T
 	line, err := in.ReadBytes('\n')
 	defer clear(line)

@@ -16,7 +16,7 @@ import (
 // systemd unit but not known to be its main process. That is the case if a script starts the
 // holder, or before systemd 248. If the witness cannot be started, the command may get TERM twice.
 func (s *supervisor) startWitness() {
-	if s.inUnit || s.tty != nil || os.Getenv("INVOCATION_ID") == "" {
+	if s.holderIsUnitMain || s.tty != nil || os.Getenv("INVOCATION_ID") == "" {
 		return
 	}
 	var input [2]int // the guard keeps the writing end open, and never writes
@@ -27,27 +27,27 @@ func (s *supervisor) startWitness() {
 	syscall.CloseOnExec(input[0])
 	syscall.CloseOnExec(input[1])
 	const closed = ^uintptr(0)
-	s.witness, _ = syscall.ForkExec("/bin/sh", []string{"sh", "-c", "read witness"}, &syscall.ProcAttr{
+	s.witnessPID, _ = syscall.ForkExec("/bin/sh", []string{"sh", "-c", "read witness"}, &syscall.ProcAttr{
 		Files: []uintptr{uintptr(input[0]), closed, closed},
 		Sys:   commandAttr(),
 	})
 }
 
-// witnessChanged handles a wait status of the witness, and records a death by TERM.
-func (s *supervisor) witnessChanged(status syscall.WaitStatus) {
+// handleWitnessStatus handles a wait status of the witness, and records a death by TERM.
+func (s *supervisor) handleWitnessStatus(status syscall.WaitStatus) {
 	if status.Stopped() {
 		return
 	}
-	s.witness = 0
+	s.witnessPID = 0
 	if status.Signaled() && status.Signal() == syscall.SIGTERM {
 		s.unitSignalAt[syscall.SIGTERM] = clock()
 	}
 }
 
-// dismissWitness kills the witness, because the guard exits only after all its children. If TERM
+// killWitness kills the witness, because the guard exits only after all its children. If TERM
 // reached the witness first, its wait status still shows TERM.
-func (s *supervisor) dismissWitness() {
-	if s.witness != 0 {
-		_ = syscall.Kill(s.witness, syscall.SIGKILL)
+func (s *supervisor) killWitness() {
+	if s.witnessPID != 0 {
+		_ = syscall.Kill(s.witnessPID, syscall.SIGKILL)
 	}
 }
