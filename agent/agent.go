@@ -17,7 +17,7 @@ import (
 // An Agent only wires its components together. Each component owns its state and goroutines,
 // and the parts method lists them in start order.
 type Agent struct {
-	cfg    Config // the configuration at the start; the settings field has it after reloads
+	cfg    Config // as of the start; the reloader holds the current configuration
 	logger hclog.Logger
 
 	lifecycle *lifecycle
@@ -43,6 +43,7 @@ func Start(cfg Config) (*Agent, error) {
 	if err != nil {
 		return nil, err
 	}
+	// cfg.Seams holds the injected dependencies, such as the logger and the clock.
 	a := &Agent{cfg: cfg, logger: cmp.Or(cfg.Seams.Logger, hclog.NewNullLogger())}
 	a.log = newLogging(a.logger, cfg.Seams.Now)
 	a.endpoint = &endpoint{cfg: &a.cfg, logger: a.logger}
@@ -82,8 +83,9 @@ func (a *Agent) Members() api.Members { return a.node.Members() }
 // metrics are based on it.
 func (a *Agent) Status(ctx context.Context) api.Status { return a.monitor.Status(ctx) }
 
-// Live is the liveness check. It returns why this process should be restarted, or nil: see
-// [cluster.Cluster.Live]. It does not depend on other members, on Redis or on the disk.
+// Live is the liveness check. It returns an error if the membership loop is stuck, which only a
+// restart fixes (see [cluster.Cluster.Live]). It does not depend on other members, on Redis or on
+// the disk.
 func (a *Agent) Live() error { return a.node.Live() }
 
 // Ready reports whether this agent should get work, with the result of each check.

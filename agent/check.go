@@ -35,8 +35,8 @@ type CheckConfig struct {
 	Name   string `yaml:"name,omitempty"`   // shown by Consul's API
 	Notes  string `yaml:"notes,omitempty"`  // shown by Consul's API
 	Status string `yaml:"status,omitempty"` // the health before the first result; default critical
-	// ExpireAfter is like ServiceConfig.ExpireAfter, but counts only while this check
-	// is critical.
+	// ExpireAfter is like ServiceConfig.ExpireAfter, but applies to this check alone: the service
+	// expires when this check has been critical for so long.
 	ExpireAfter time.Duration `yaml:"expire_after,omitempty"`
 }
 
@@ -60,7 +60,7 @@ func (c CheckConfig) redacted() CheckConfig {
 	}
 	shown := http.Header{}
 	for name, values := range *c.Header {
-		for range values { // a name without a value may be a whole header line with a secret
+		for range values { // omits a name without values: it may be a mistyped line with a secret
 			shown[name] = append(shown[name], config.RedactedText)
 		}
 	}

@@ -130,7 +130,7 @@ func consulInstance(e *catalog.Endpoint) consul.Instance {
 		ID: s.Key(), Service: s.Name, Node: consulNode(e.Member), Addr: s.Addr, Port: s.Port, Tags: s.Tags, Meta: s.Meta, Weight: e.Weight(),
 		Health: s.Health, Drain: consul.Drain{Enabled: s.Draining, Reason: s.DrainReason}, TaggedAddresses: s.TaggedAddresses,
 	}
-	if _, elected := election.CandidateOf(&e.Member, &s); elected { // a drained host's leader serves until it has handed over
+	if _, elected := election.CandidateOf(&e.Member, &s); elected { // an elected leader keeps serving on a drained host until it hands over
 		i.Node.Drain = consul.Drain{}
 	}
 	return i
@@ -141,15 +141,16 @@ func (src consulSource) ServicesChanged(ctx context.Context, service string, ind
 	return src.catalog.ServicesChanged(ctx, service, index)
 }
 
-// consulNode converts m. UnhealthyReason and Drain are part of the health of m's services, so
-// they may depend only on fields whose changes also raise the index of those services.
+// consulNode converts m. Consul's API shows UnhealthyReason and Drain in the health of m's
+// services, and a blocking query wakes only when the change index of a service rises. So these two
+// fields must depend only on fields of m whose changes raise that index.
 func consulNode(m cluster.Member) consul.Node {
 	n := consul.Node{Name: m.Name, IP: m.Addr.Addr(), Port: m.Addr.Port(), Tags: m.Tags, RTT: m.RTT(), Self: m.Self}
 	n.Drain = consul.Drain{Enabled: m.Draining, Reason: m.DrainReason}
 	switch {
 	case m.State != cluster.Alive:
 		n.UnhealthyReason = "the peer is " + string(m.State)
-	case m.Shadowed:
+	case m.Shadowed: // an older live member has the same name
 		n.UnhealthyReason = "another live member has its name"
 	}
 	return n

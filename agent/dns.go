@@ -26,8 +26,8 @@ type DNSConfig struct {
 	ARecordLimit int `yaml:"a_record_limit"` // the most addresses in an answer; default: all
 }
 
-// dnsServer is a running DNS server. Its methods accept nil, which means that none is
-// configured.
+// dnsServer is a running DNS server. Its own methods accept a nil receiver, which means that no
+// server is configured.
 type dnsServer struct {
 	*dns.Server
 	addr string
@@ -159,13 +159,13 @@ func (d *dnsEndpoint) warnings() (out []api.Warning) {
 // only half of the instances in first place.
 type dnsSource struct {
 	*membership
-	rounds *dns.RoundRandomizer
+	rounds *dns.RoundRandomizer // says how many extra steps the round-robin takes after an answer
 }
 
 // Ready implements dns.Source.
 func (src dnsSource) Ready() error { return src.requireJoined() }
 
-// Service implements dns.Source.
+// Service implements dns.Source. kind is the record type of the query, such as "A".
 func (src dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
 	service := src.catalog.State().FindFold(name)
 	tagged := func(e *catalog.Endpoint) bool {
@@ -183,7 +183,7 @@ func (src dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
 	var out []dns.Target
 	havePreferred := false
 	for e, tier := range rotation.Order(selector.Want{}) {
-		// Last-resort instances are returned only if there are no others.
+		// Instances in the selector's lowest tier are returned only if there are no others.
 		if tier == selector.LastResort && havePreferred {
 			break
 		}
@@ -247,7 +247,7 @@ func (src dnsSource) Node(name string) (ip netip.Addr, live, known bool) {
 // Self implements dns.Source.
 func (src dnsSource) Self() string { return src.cfg.Name }
 
-// Datacenter implements dns.Source. It is the one that Consul's API reports.
+// Datacenter implements dns.Source. It returns the cluster's name, as the agent's Consul API does.
 func (src dnsSource) Datacenter() string { return src.cfg.Cluster }
 
 // ReverseNames implements dns.Source.

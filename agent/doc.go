@@ -1,5 +1,5 @@
-// Package agent is the peer that runs on each host. It combines membership (package
-// cluster), load balancing (package selector) and locks (package lockclient), and serves
+// Package agent implements the daemon that runs on each host of a cluster. It combines membership
+// (package cluster), load balancing (package selector) and locks (package lockclient), and serves
 // them on a local HTTP endpoint.
 //
 // Those three packages do not import one another. The agent passes the eligible members

@@ -11,8 +11,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 )
 
-// listScanWait is how long a request for the list of elections waits for a scan of
-// Redis. It uses a third of the time that the status page allows for a request.
+// listScanWait is how long a request for the list of elections waits for a scan of Redis. It is a
+// third of the status page's request timeout.
 const listScanWait = 500 * time.Millisecond
 
 // statusScanWait is how long a status request waits for a scan that has just begun. A
@@ -20,14 +20,14 @@ const listScanWait = 500 * time.Millisecond
 // next status.
 const statusScanWait = 100 * time.Millisecond
 
-// maxScanners is how many members scan Redis for plain elections when Prometheus scrapes their
-// metrics. A plain election exists only as locks in Redis; no agent announces it. One scanner
-// would be enough to raise an alert, but Prometheus may not reach that member.
+// maxScanners is how many members scan Redis for Redis-only elections when Prometheus scrapes
+// their metrics. A Redis-only election exists only as locks in Redis; no agent announces it. One
+// scanner would be enough to raise an alert, but Prometheus may not reach that member.
 const maxScanners = 3
 
-// plainElections returns the elections that exist only in Redis and that no agent
-// announces. agents is the number of agents that may scan at the same time; see
-// election.Finder.Find.
+// plainElections returns the elections that exist only in Redis and that no agent announces.
+// agents is the number of agents that may be scanning Redis. The more there are, the less often
+// this one scans.
 func (mon *monitor) plainElections(agents int) election.ScanResult {
 	if mon.locks.finder == nil || !mon.locks.stats().Up {
 		return election.ScanResult{}
@@ -35,8 +35,8 @@ func (mon *monitor) plainElections(agents int) election.ScanResult {
 	return mon.locks.finder.Find(statusScanWait, agents)
 }
 
-// scrapedStatus returns the status for the metrics. Every agent is scraped, so to spare
-// Redis only the first maxScanners live members by name scan for plain elections.
+// scrapedStatus returns the status for the metrics. Every agent is scraped, so to spare Redis only
+// the first maxScanners live members by name scan for Redis-only elections.
 func (mon *monitor) scrapedStatus() api.Status {
 	rank := 0
 	for _, m := range mon.node.cluster.View().Members {
@@ -50,16 +50,17 @@ func (mon *monitor) scrapedStatus() api.Status {
 	return mon.status(mon.plainElections(maxScanners))
 }
 
-// allElections merges the elections that gossip announces with the plain ones in Redis.
+// allElections merges the elections that gossip announces with the Redis-only ones.
 type allElections struct {
 	registry.Elections
 	finder *election.Finder // nil without Redis
 }
 
-// GossipedShards returns the elections that gossip shows.
+// GossipedShards returns the shard owners of the elections that gossip announces. An election of a
+// single leader counts as one shard.
 func (e allElections) GossipedShards() (api.Shards, error) { return e.Elections.Shards() }
 
-// Shards returns all elections.
+// Shards returns the shard owners of all elections, including the Redis-only ones.
 func (e allElections) Shards() (api.Shards, error) {
 	doc, err := e.GossipedShards()
 	if err != nil || e.finder == nil {

@@ -28,8 +28,8 @@ type endpoint struct {
 	cfg    *Config
 	logger hclog.Logger
 
-	listeners   httpserver.Config
-	tcp, socket string // the listening address and socket path; either may be empty
+	listeners   httpserver.Config // the server's configuration, including its open listeners
+	tcp, socket string            // the listening address and socket path; either may be empty
 	tls         atomic.Pointer[tls.Config]
 	server      *httpserver.Server
 }
@@ -98,8 +98,8 @@ func closeAll(listeners ...net.Listener) {
 	}
 }
 
-// explainListen adds a suggested fix to err, the error of listening at addr. path and
-// flag name the setting that addr comes from.
+// explainListen adds a suggested fix to err, the error of listening at addr. path is the YAML key
+// of the setting that addr comes from, such as http.addr, and flag is its command-line flag.
 func explainListen(path, flag, addr string, err error) error {
 	var fix string
 	if path == "http.socket" {

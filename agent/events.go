@@ -12,7 +12,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// Send sends an event to all members, or to the members that have all tags in r.Tags.
+// Send broadcasts a user-defined event to all members, or to the members that have all tags in
+// r.Tags.
 func (ms *membership) Send(_ context.Context, r api.SendRequest) (api.Sent, error) {
 	number, err := ms.cluster.Call(r.Name, r.Payload, r.Tags)
 	if err != nil {
@@ -21,7 +22,8 @@ func (ms *membership) Send(_ context.Context, r api.SendRequest) (api.Sent, erro
 	return api.Sent{Schema: api.SchemaSent, ID: fmt.Sprintf("%s.%d", ms.cluster.Self().Instance, number), Name: r.Name}, nil
 }
 
-// answersBackend adapts an answers.Exchange to the HTTP endpoint.
+// answersBackend adapts an answers.Exchange, which collects the members' replies to an event, to
+// the HTTP endpoint.
 type answersBackend struct {
 	*answers.Exchange
 	requireJoined func() error
@@ -40,10 +42,10 @@ func (b answersBackend) Ask(ctx context.Context, r api.SendRequest, wait time.Du
 	return nil
 }
 
-// sendProblem returns the problem for an event that could not be sent.
+// sendProblem converts the error of sending an event to an *api.Problem, the API's error type.
 func sendProblem(err error) error {
 	switch {
-	case errors.Is(err, cluster.ErrCalls):
+	case errors.Is(err, cluster.ErrCalls): // the rate limit for events
 		return api.KindTooManyEvents.Problem(text.OneLine(err), "wait, or put more into one event")
 	case errors.Is(err, answers.ErrNoMatchingMember):
 		return api.KindNoMatch.Problem(text.OneLine(err), "nothing was sent; `peer members` shows the tags")

@@ -20,9 +20,9 @@ var (
 		"cluster", "name", "kind")
 )
 
-// historyCollector exports metrics about the runs of commands under locks. At each scrape it
-// reads one summary per lock name from Redis. Redis keeps at most 200 summaries, which bounds
-// the number of series.
+// historyCollector exports metrics from the run history, in which Redis records each execution of
+// a command under a lock. At each scrape it reads one summary per lock name from Redis. Redis
+// keeps at most 200 summaries, which bounds the number of series.
 type historyCollector struct {
 	client  *lockclient.Client
 	cluster string
@@ -32,7 +32,8 @@ type historyCollector struct {
 // go.
 func (historyCollector) Describe(chan<- *prometheus.Desc) {}
 
-// Collect sends nothing while Redis is down; peer_redis_up reports that.
+// Collect sends the metrics of each lock name. It sends nothing while Redis is down, which the
+// metric peer_redis_up reports.
 func (c historyCollector) Collect(ch chan<- prometheus.Metric) {
 	if stats := c.client.Stats(); !stats.Up && stats.LastError != nil {
 		return

@@ -11,10 +11,9 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// requireJoined returns nil if this agent knows the cluster, or else a problem of kind
-// api.KindNotJoined. All code that returns members or services to clients must call it
-// first: an agent that has not joined knows only itself, and one that is leaving gets
-// no more updates.
+// requireJoined returns nil if this agent knows the cluster, or else an *api.Problem of kind
+// api.KindNotJoined. All code that returns members or services to clients must call it first: an
+// agent that has not joined knows only itself, and one that is leaving gets no more updates.
 func (ms *membership) requireJoined() error {
 	if phase := ms.phase.Load().(api.Phase); phase != api.PhaseAlive {
 		return api.KindNotJoined.Problem(describePhase(phase), "ask another agent")
@@ -25,7 +24,7 @@ func (ms *membership) requireJoined() error {
 	if c := checkJoined(ms.cluster.View(), ms.cluster.Stats(), ms.aloneAfterElapsed()); c.Status == api.CheckFail {
 		return api.KindNotJoined.Problem(c.Text, "wait, or see `peer status` for what keeps it from joining")
 	}
-	ms.joined.Store(true) // it does not become false again, even if all others fail
+	ms.joined.Store(true) // never reset, even if all other members fail
 	return nil
 }
 
@@ -37,8 +36,8 @@ func describePhase(phase api.Phase) string {
 	return "this member is " + string(phase)
 }
 
-// aloneAfterElapsed reports whether the agent has run for longer than the alone_after
-// setting.
+// aloneAfterElapsed reports whether the agent has run for longer than the alone_after setting, the
+// time after which an agent that finds no other member serves as a cluster of one.
 func (ms *membership) aloneAfterElapsed() bool {
 	return ms.cfg.AloneAfter > 0 && time.Since(ms.started) >= ms.cfg.AloneAfter
 }
@@ -60,7 +59,8 @@ func checkJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check
 		}
 	}
 	missing := unseenMembers(cs.Unseen, time.Time{})
-	// A Misfit warning means that another member refuses this one.
+	// This warning means that another member refuses this one because their gossip settings
+	// differ.
 	misfit := slices.IndexFunc(cs.Warnings, func(w cluster.Warning) bool { return w.Code == doctor.CodeGossipMismatch })
 	switch n := len(cs.Seeds); {
 	case cs.Joined:

@@ -45,7 +45,8 @@ func (ms *membership) ChangeKeyring(ctx context.Context, q api.KeyringRequest) (
 	return ms.apiKeyring(r), keyProblem(err)
 }
 
-// keyProblem converts an error of the cluster to a problem.
+// keyProblem converts the error of a keyring operation to an *api.Problem with a suggested fix.
+// KindKeysKept means that the change was refused and the keys are unchanged.
 func keyProblem(err error) error {
 	fix := "see `peer keyring list`"
 	switch {
@@ -62,6 +63,7 @@ func keyProblem(err error) error {
 	return api.KindKeysKept.Problem(err.Error(), fix)
 }
 
+// apiKeyring combines this member's keys and the members' replies in r into the API's type.
 func (ms *membership) apiKeyring(r cluster.KeyReport) api.Keyring {
 	k := api.Keyring{Schema: api.SchemaKeyring, Encrypted: ms.cluster.Stats().Encrypted, Fingerprint: r.Fingerprint, Absent: r.Absent}
 	for _, i := range ms.cluster.Keys() {

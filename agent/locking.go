@@ -22,9 +22,9 @@ import (
 type locking struct {
 	cfg     *Config
 	client  *lockclient.Client
-	leases  *leases.Table
+	leases  *leases.Table // the locks held for HTTP clients
 	metrics *lockMetrics
-	finder  *election.Finder
+	finder  *election.Finder // scans Redis for elections that gossip does not announce
 }
 
 func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
@@ -52,7 +52,7 @@ func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 	return nil
 }
 
-// maxListedLocks bounds how many locks list reads, to limit its memory. The finder calls list
+// maxListedLocks bounds how many locks list reads, to limit its memory. locking.finder calls list
 // to discover elections that exist only in Redis.
 const maxListedLocks = 10_000
 

@@ -95,7 +95,7 @@ func (l *logLevels) close() {
 // logging holds the level and the newest lines of an agent's log.
 type logging struct {
 	logLevels
-	lines *logs.Ring
+	lines *logs.Ring // ring buffer of the newest lines
 }
 
 func newLogging(logger hclog.Logger, now func() time.Time) *logging {
@@ -118,7 +118,7 @@ func (lg *logging) stop() {
 	}
 }
 
-// SetLogLevel overrides the log level for l.ForMS or, if that is 0, until a reload or
+// SetLogLevel overrides the log level for l.ForMS milliseconds or, if that is 0, until a reload or
 // restart.
 func (lg *logging) SetLogLevel(l api.LogLevel) (api.LogLevel, error) {
 	level := hclog.LevelFromString(string(l.Level))
@@ -128,8 +128,8 @@ func (lg *logging) SetLogLevel(l api.LogLevel) (api.LogLevel, error) {
 	return l, nil
 }
 
-// Logs returns the log lines after sequence number since, and the sequence number of
-// the newest. Lines are buffered only if Seams.Logger is an hclog.InterceptLogger.
+// Logs returns the log lines after sequence number since, and the sequence number of the newest.
+// Lines are buffered only if the agent's logger is an hclog.InterceptLogger.
 func (lg *logging) Logs(since uint64) ([]api.LogLine, uint64) { return lg.lines.After(since) }
 
 // LogsChanged blocks while index is the sequence number of the newest line. It returns ctx's

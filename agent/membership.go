@@ -20,8 +20,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// membership owns this agent's gossip membership and the components that derive from
-// the cluster's View: the service catalog, the event feed, answers to events, and
+// membership owns this agent's gossip membership and the components that derive from the cluster's
+// View: the service catalog, the event feed, the members' replies to user-defined events, and
 // outlier detection.
 type membership struct {
 	cfg     *Config
@@ -31,9 +31,9 @@ type membership struct {
 	joined  atomic.Bool  // requireJoined has succeeded once
 
 	// The start method sets the following fields.
-	registry *registry.Registry // the source of this host's announcement
+	registry *registry.Registry // holds the tags, services and drain state to gossip
 	cluster  *cluster.Cluster
-	resolver *election.Resolver
+	resolver *election.Resolver // picks one owner when several members report owning a shard
 	catalog  *catalog.Catalog
 	feed     *feed.Feed
 	answers  *answers.Exchange
@@ -51,8 +51,9 @@ func (ms *membership) start(cc cluster.Config, r *registry.Registry, report func
 	cc.DrainReason = own.Reason
 	cc.Logger = ms.logger.Named("gossip")
 	cc.Report = report
-	cc.Answers = true
+	cc.Answers = true            // tell other members that this one replies to events
 	ready := make(chan struct{}) // closed when the fields are set
+	// OnTold receives direct messages. Those that arrive before the fields are set are dropped.
 	cc.OnTold = func(from cluster.Instance, body []byte) {
 		select {
 		case <-ready:
@@ -62,7 +63,7 @@ func (ms *membership) start(cc cluster.Config, r *registry.Registry, report func
 	}
 	cc.OnEvent = func(e cluster.Event, _ *cluster.View) {
 		<-ready
-		ms.resolver.View() // the Resolver must see every change of the cluster
+		ms.resolver.View() // called for its side effect: the resolver must see every change
 		out := feed.FromClusterEvent(e)
 		ms.answers.HandleEvent(e, out)
 		if out.Text != "" {
@@ -124,9 +125,9 @@ func (ms *membership) addr() string { return ms.cluster.Self().Addr.String() }
 // Live returns why this process should be restarted, or nil.
 func (ms *membership) Live() error { return ms.cluster.Live() }
 
-// startedAt returns the time of this agent's start according to the current wall clock,
-// because many hosts set their clock shortly after boot. Truncating to seconds keeps
-// the result stable between calls.
+// startedAt returns the time of this agent's start, computed as the current wall clock minus the
+// uptime. A timestamp taken at the start could be wrong, because many hosts set their clock
+// shortly after boot. Truncating to seconds keeps the result stable between calls.
 func (ms *membership) startedAt() time.Time {
 	return ms.cfg.Seams.Now().Add(-time.Since(ms.started)).UTC().Truncate(time.Second)
 }

@@ -69,8 +69,8 @@ var (
 	descRenewed        = desc("lock_renewals_total", "Renewals by this agent.", "result")
 )
 
-// Describe sends nothing, which makes this an unchecked collector: the lock and DNS
-// metrics are not always there.
+// Describe sends nothing, which makes this an unchecked collector. That is needed because the lock
+// and DNS metrics exist only if Redis and DNS are configured.
 func (collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect is called for each scrape.

@@ -12,9 +12,9 @@ import (
 // networkPollInterval is how often WaitForNetwork checks the addresses.
 const networkPollInterval = 500 * time.Millisecond
 
-// WaitForNetwork waits until this host has the addresses that c listens on, and until
-// Advertise resolves to an address; Start fails before that. It logs the missing
-// address once a minute. It returns only nil or ctx.Err().
+// WaitForNetwork waits until this host has the addresses that c listens on, and until c.Advertise
+// resolves to an address. Start would fail if it were called earlier. It logs the missing address
+// once a minute. It returns only nil or ctx.Err().
 func (c Config) WaitForNetwork(ctx context.Context) error {
 	c = c.withDefaults()
 	for try := 0; ; try++ {
@@ -35,7 +35,8 @@ func (c Config) WaitForNetwork(ctx context.Context) error {
 	}
 }
 
-// missingAddress returns the first address of c that does not exist yet, as an error.
+// missingAddress returns an error that names the first configured address that this host does not
+// have yet, or nil if it has them all.
 func (c Config) missingAddress(ctx context.Context) error {
 	for _, s := range [][2]string{{"http.addr", c.HTTP.Addr}, {"dns.addr", c.DNS.Addr}, {"consul.addr", c.Consul.Addr}} {
 		host, _, err := net.SplitHostPort(s[1])

@@ -15,14 +15,15 @@ import (
 // consulShutdownTimeout is how long a stopping agent waits for clients of Consul's API.
 const consulShutdownTimeout = 250 * time.Millisecond
 
-// parts returns the components of an agent. They start in this order, and stop in
-// reverse.
+// parts returns the components of an agent. They start in this order, and stop in reverse. r holds
+// the validated services and the contents of the key, token and certificate files.
 func (a *Agent) parts(r resolved) []part {
 	return []part{
 		{start: startFunc(a.log.start), stop: stopFunc(a.log.stop)},
 		{start: startFunc(a.settings.start)},
 		// The listeners open first, so that a port in use is an error before the agent joins the
-		// cluster. The endpoint stops last, and reports until then that the agent is leaving.
+		// cluster. The endpoint stops after the components below, so that it can tell clients that
+		// the agent is leaving.
 		{start: func() error { return a.endpoint.listen(r) }, stop: a.endpoint.close},
 		{
 			start: startFunc(func() {
@@ -92,7 +93,8 @@ type apiBackend struct {
 	*lifecycle
 }
 
-// picker selects instances, and passes the outcomes of requests to outlier detection.
+// picker selects service instances for load balancing, and passes the outcomes of requests to
+// outlier detection.
 type picker struct {
 	*catalog.Catalog
 	*outlier.Detector

@@ -22,8 +22,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// reloader holds the current settings and applies reloads. Settings that a reload may
-// change must be read from current; for the others Agent.cfg has the same values.
+// reloader holds the current settings and applies reloads. Settings that a reload may change must
+// be read from the current field. All other settings may also be read from Agent.cfg.
 type reloader struct {
 	cfg      *Config // the settings at the start
 	logger   hclog.Logger
@@ -37,7 +37,7 @@ type reloader struct {
 	mu       sync.Mutex         // held during a reload
 	contents config.FileDigests // digests of the files that the settings refer to, such as the token file
 	consul   *httpserver.Server // nil if not configured
-	disk     diskqueue.Queue    // bounds the time for reading the settings
+	disk     diskqueue.Queue    // runs the reads of the settings with a timeout, in case the disk hangs
 
 	failed      atomic.Bool  // the last reload failed
 	lastSuccess atomic.Int64 // time of the last successful reload or of the start, in Unix nanoseconds
@@ -126,8 +126,8 @@ func (r *reloader) reread(disk *diskqueue.Queue) (Config, error) {
 	return next, err
 }
 
-// readSettings reads the settings without a timeout. It rejects a gossip key that
-// differs from the key of the other members.
+// readSettings reads the settings without a timeout. It rejects a key file whose primary gossip
+// key differs from the one that the cluster uses now.
 func (r *reloader) readSettings() (Config, error) {
 	next, err := r.cfg.Reload()
 	if err != nil || len(r.node.cluster.View().Members) < 2 {
@@ -163,8 +163,9 @@ func (r *reloader) apply(ctx context.Context, next Config) (config.Changes, erro
 		dnsNeedsRestart := dnsPortInUse && (path == "dns.addr" || path == "dns.insecure")
 		return tlsNeedsRestart || dnsNeedsRestart
 	})
-	// merged keeps the old paths of files that are read only at the start, and these files may
-	// have moved since. So validate a copy with the new paths.
+	// The Redis and gossip key settings need a restart, so merged still has their old file paths.
+	// Those files may have been moved, which would fail the validation. So validate a copy with
+	// the new paths.
 	checked := merged
 	checked.Redis = next.Redis
 	checked.EncryptFile = next.EncryptFile

@@ -52,7 +52,7 @@ func (c ServiceConfig) toService() registry.Service {
 func (c ServiceConfig) errorPath(e *registry.FieldError) string {
 	check := ""
 	switch single := c.Check != (CheckConfig{}); {
-	case e.Check < 0:
+	case e.Check < 0: // the error is not about a check
 	case !single:
 		check = fmt.Sprintf(".checks[%d]", e.Check)
 	case e.Check > 0:
@@ -105,8 +105,8 @@ func (ms *membership) ChangeTags(_ context.Context, q api.TagsRequest) (api.Tags
 	return ms.registry.ChangeTags(q)
 }
 
-// Drain takes this host, or its service called name if name is not empty, out of
-// rotation, or puts it back. Requests in progress continue, and the agent stays ready.
+// Drain takes a service of this host out of load balancing, or puts it back. An empty name selects
+// the whole host. Requests in progress continue, and the agent stays ready.
 func (ms *membership) Drain(_ context.Context, name string, q api.DrainRequest) (api.Drain, error) {
 	stored, err := ms.registry.Drain(name, q)
 	if err != nil {

@@ -34,9 +34,9 @@ type Setting struct {
 	Variable string // the environment variable, such as PEER_HTTP_ADDR
 	Flag     string // the flag's name, such as http; empty if there is none
 	Usage    string // one line; the word in backquotes stands for the value
-	Switch   bool   // it is a boolean
+	Switch   bool   // the setting is a boolean, so its flag takes no value
 	List     bool   // it may be given more than once
-	Live     bool   // a reload applies it; else it needs a restart
+	Live     bool   // a reload applies a change; if false, a change needs a restart
 }
 
 // Settings returns all settings of an agent.
@@ -55,7 +55,7 @@ var settings = sync.OnceValue(func() []Setting {
 	return out
 })
 
-// StrayVariables returns a warning for every variable in environ that looks like a
+// StrayVariables returns a warning for every environment variable in environ that looks like a
 // misspelt setting. Config.Warnings includes them.
 func StrayVariables(environ []string) []string {
 	return config.FormatWarnings(config.CheckUnknownVariables(environ))
@@ -76,7 +76,7 @@ func SampleConfig() string { return config.Sample() }
 type Effective struct {
 	Config Config // defaults included
 	Values []Value
-	Files  []string // the configuration files in the order read, then the files that they name
+	Files  []string // the configuration files in the order read, then the key, token and other files they refer to
 }
 
 // Value is the value of one setting.
@@ -97,7 +97,7 @@ func Load(src Sources) (Effective, error) {
 	if err == nil {
 		err = e.Config.Validate()
 	} else { // skip the checks that involve several settings: some could not be read
-		_, found := e.Config.each()
+		_, found := e.Config.each() // validates each setting by itself
 		err = errors.Join(err, config.Join(found))
 	}
 	err = from.Origins().Locate(err)

@@ -17,9 +17,9 @@ import (
 )
 
 // monitor reads the state of the agent's other components, for the status, readiness checks,
-// metrics and `peer doctor`.
+// metrics and `peer doctor` (the command that diagnoses a cluster).
 type monitor struct {
-	cfg      *Config
+	cfg      *Config // cfg.Seams holds the clock, dialer and other injected dependencies
 	endpoint *endpoint
 	node     *membership
 	locks    *locking
@@ -27,7 +27,7 @@ type monitor struct {
 	settings *reloader
 
 	doctor    *doctor.Doctor
-	elections *election.Monitor
+	elections *election.Monitor // detects elections that stay without a working leader
 }
 
 func (mon *monitor) start() {
@@ -51,7 +51,8 @@ func (mon *monitor) stop() {
 	mon.elections.Stop()
 }
 
-// report returns this agent's report for the diagnosis of another member, or nil.
+// report returns this agent's encoded self-report, which another member requests when it runs
+// `peer doctor`. It returns nil while the agent is starting or stopping.
 func (mon *monitor) report() []byte {
 	if mon.node.phase.Load() != api.PhaseAlive {
 		return nil // some parts of the agent do not run yet, or no longer
@@ -59,13 +60,14 @@ func (mon *monitor) report() []byte {
 	return mon.doctor.Report()
 }
 
-// Status summarises this agent and its cluster. It may scan Redis for plain elections, which
-// exist only there and are not announced by gossip.
+// Status summarises this agent and its cluster. It may scan Redis for Redis-only elections: leader
+// elections that exist only as locks, and that gossip does not announce.
 func (mon *monitor) Status(context.Context) api.Status {
 	return mon.status(mon.plainElections(mon.node.cluster.View().Count(cluster.Alive)))
 }
 
-// status returns the status, given the plain elections. It does not use Redis.
+// status builds the status without calling Redis. Its argument is the result of an earlier scan
+// for Redis-only elections; the zero value leaves those elections out.
 func (mon *monitor) status(plain election.ScanResult) api.Status {
 	mon.node.registry.Sync()
 	v := mon.node.cluster.View()
@@ -96,7 +98,7 @@ func (mon *monitor) status(plain election.ScanResult) api.Status {
 		Events:   mon.node.feed.Status(),
 		Warnings: mon.warnings(v, cs),
 	}
-	if mon.node.requireJoined() == nil { // before that, the other members' services are unknown
+	if mon.node.requireJoined() == nil { // until it has joined, the agent knows no remote services
 		mon.fillRotation(&s)
 		s.Elections = mon.elections.Status(plain, v)
 	}
@@ -134,8 +136,9 @@ func (mon *monitor) fillRotation(s *api.Status) {
 	}
 }
 
-// unseenMembers converts the members that the agent remembers from an earlier run and has not
-// seen since its start at since. It omits members that had left, and sorts the rest by name.
+// unseenMembers converts the members that the agent remembers from an earlier run and has not seen
+// since it started. since is the time of that start. Members that had left are omitted, and the
+// rest are sorted by name.
 func unseenMembers(remembered []cluster.Remembered, since time.Time) []api.StatusUnseen {
 	out := []api.StatusUnseen{}
 	for _, r := range remembered {

@@ -18,9 +18,10 @@ import (
 // terminal.
 const maxReasons = 3
 
-// verdict summarises s in one sentence. Its reasons are, in this order: problems of
-// this member, problems of the other members in v, unseen members, stalled elections,
-// services that are down, members that use different Redis servers, and failed checks.
+// verdict summarises the status s in one sentence, and lists the reasons why the cluster is not
+// OK. They are, in this order: problems of this member, problems of the other members in v,
+// members of an earlier run that have not been seen since the start, elections without a working
+// leader, services that are down, members that use different Redis servers, and failed checks.
 func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 	reasons := []string{}
 	drained := []string{}
@@ -43,7 +44,7 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 		}
 		reasons = append(reasons, text.ShortList(names)+" remembered, not seen since this start")
 	}
-	details := map[int]string{} // by the index of the reason; too long for the sentence
+	details := map[int]string{} // explanations too long for the sentence, by index in reasons
 	for _, e := range s.Elections.Stalled {
 		details[len(reasons)] = election.ExplainStall(e)
 		reasons = append(reasons, e.Text)
@@ -86,7 +87,8 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 	return api.Verdict{OK: len(reasons) == 0, Text: strings.Join(parts, "; "), Reasons: reasons}
 }
 
-// memberProblem describes why m is unhealthy or out of rotation, or returns "".
+// memberProblem describes why m is unhealthy or out of rotation (excluded from load balancing), or
+// returns "".
 func memberProblem(m cluster.Member, now time.Time) string {
 	since := text.ShortDuration(now.Sub(m.Since))
 	why := describe.Cause(api.State(m.State), api.Cause(m.Cause), m.Addr.String())
@@ -98,7 +100,7 @@ func memberProblem(m cluster.Member, now time.Time) string {
 		return fmt.Sprintf("this member is out of rotation: %s, for %s", why, since)
 	case m.State == cluster.Suspect:
 		return fmt.Sprintf("%s suspect: %s, for %s", m.Name, why, since)
-	case m.Shadowed && m.Self:
+	case m.Shadowed && m.Self: // shadowed: an older live member has the same name
 		return fmt.Sprintf("this member is out of rotation: another %s started before it", m.Name)
 	case m.Shadowed:
 		return fmt.Sprintf("another %s runs at %s", m.Name, m.Addr)

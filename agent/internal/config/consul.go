@@ -63,8 +63,10 @@ func (l *loader) decodeService(n *node, path string, v reflect.Value) {
 	case consulOnlyKey == "":
 		l.decodeStruct(n, path, v)
 	case len(nonConsulKeys) > 0:
-		// The entry stays empty, which validation will report too. With this origin,
-		// Origins.Locate recognizes those errors as duplicates and drops them.
+		// The entry is not decoded, so validation will later complain about its missing fields
+		// too. Record the position of the first bad key as the entry's origin. The later errors
+		// then have the same position as the error below, and Origins.Locate drops them as
+		// duplicates.
 		l.origins[path] = nonConsulKeys[0].at
 		for _, key := range nonConsulKeys {
 			l.fail(key, path, "the key %s makes this a Consul service definition, which has no key %s here: use either Consul's keys or peer's (see `peer help moving`)", quote(consulOnlyKey), quote(key.text))

@@ -2,9 +2,11 @@
 // builds the announcement for the host's candidates, resolves conflicting claims to a
 // shard, and lists the owners.
 //
-// It takes no locks and assigns no shards. Candidates do both and report the shards
-// that they own as claims, which their agent verifies in Redis. The views here lag by
-// the gossip delay, and only the fence (the lock's fencing token) proves ownership.
+// A candidate is a client process that competes for leadership or for shards. It owns a shard
+// while it holds that shard's lock in Redis. A claim is a candidate's report that it owns a shard,
+// with the lock's fence (fencing token). The candidate's agent verifies each claim in Redis and
+// gossips it. This package itself takes no locks and assigns no shards. Its results lag by the
+// gossip delay, so only the fence proves ownership.
 package election
 
 import (
@@ -25,7 +27,7 @@ import (
 
 // Entry is a candidate of this host. Only its claims and its state change after creation.
 type Entry struct {
-	cluster.Candidate      // without Owned, Draining and State
+	cluster.Candidate      // the immutable fields; Owned, Draining and State are unset
 	Owner             *int // the uid that may change the entry; nil means any caller
 	// Verifier decides which claims are announced. If it is nil, all are.
 	Verifier *Verifier
@@ -33,13 +35,14 @@ type Entry struct {
 	tags          []string
 	check         *checks.WorkerURL                 // nil if the instances have no health check
 	checkInterval time.Duration                     // 0 means the default
-	current       atomic.Pointer[cluster.Candidate] // with Owned and State
+	current       atomic.Pointer[cluster.Candidate] // Candidate plus the latest Owned (claims) and State
 }
 
 // maxRecordBytes is how many bytes a host can announce; see cluster.ValidateRecord.
 const maxRecordBytes = 64 << 10
 
-// NewEntry validates c, a candidacy in the election called name.
+// NewEntry validates c, a client's request to be a candidate in the election called name, and
+// returns its Entry.
 func NewEntry(name string, c api.Candidacy) (*Entry, error) {
 	if c.Shards < 0 || c.Shards > api.MaxShards {
 		return nil, fmt.Errorf("%d shards: want 1 to %d, or 0 for one leader", c.Shards, api.MaxShards)
@@ -106,7 +109,8 @@ func (e *Entry) Update(req api.OwnRequest) error {
 // Claims returns the shards that the candidate claims to own, verified or not.
 func (e *Entry) Claims() []cluster.Claim { return e.current.Load().Owned }
 
-// announced returns the candidate without the claims that its Verifier withholds.
+// announced returns the candidate as it is gossiped: with only the claims that its Verifier
+// accepts.
 func (e *Entry) announced() *cluster.Candidate {
 	c := *e.current.Load()
 	if e.Verifier != nil {
@@ -117,7 +121,7 @@ func (e *Entry) announced() *cluster.Candidate {
 
 func (e *Entry) shardCount() int { return max(e.Shards, 1) }
 
-// InstanceID returns the id of the instance that c announces for a shard.
+// InstanceID returns the id of the service instance that c announces while it owns shard.
 func InstanceID(c cluster.Candidate, shard int) string {
 	if c.Shards == 0 {
 		return c.Election + "/leader"
@@ -153,7 +157,7 @@ func (e *Entry) checkSpec(shard int) checks.Spec {
 // Announcement is the part of a host's gossip record that describes its candidates.
 type Announcement struct {
 	Candidates []cluster.Candidate
-	Instances  []cluster.Service      // without Health
+	Instances  []cluster.Service      // one service instance per owned shard; Health is unset
 	Checks     map[string]checks.Spec // by the id of the instance
 }
 
@@ -197,8 +201,8 @@ func NewAnnouncement(entries []*Entry, superseded func(election string, c cluste
 }
 
 // LargestAnnouncement returns the largest announcement that entries can need, which is the one
-// where this host owns all shards. If that fits into the record, no later claim is
-// refused.
+// where this host owns all shards. If that fits into the size limit of the host's gossip record,
+// every later claim fits too.
 func LargestAnnouncement(entries []*Entry) Announcement {
 	var out Announcement
 	reserved := map[string]int{}  // the number of shards reserved so far, by election
@@ -207,9 +211,9 @@ func LargestAnnouncement(entries []*Entry) Announcement {
 		c := e.Candidate
 		c.Draining = true
 		c.State = largestState(e.shardCount())
-		// Splitting the shards among several candidates costs up to two more claims for
-		// each. Fences alternate between the extremes, which takes the most space when
-		// encoded.
+		// The first candidate of an election reserves space for all shards. Each further one
+		// reserves two claims, which covers the overhead of splitting the shards among candidates.
+		// Fences alternate between 0 and the maximum, which gives the longest encoding.
 		for i := range max(e.shardCount()-reserved[e.Election], 2) {
 			claim := cluster.Claim{Shard: i}
 			if i%2 == 0 {

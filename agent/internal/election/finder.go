@@ -16,7 +16,7 @@ const (
 	// time t is not repeated within scanPauseFactor*t, so scans take at most 5 % of the
 	// time.
 	scanPauseFactor = 20
-	// scanTimeout equals the timeout of GET /v1/locks.
+	// scanTimeout bounds one scan. It equals the timeout of GET /v1/locks, which scans too.
 	scanTimeout = 25 * time.Second
 	// scanResultTTL is how long a result stays usable after the next scan became due. It
 	// covers a Prometheus scrape interval of one minute.
@@ -25,10 +25,9 @@ const (
 
 var errScanning = errors.New("the list of locks is still being read from Redis")
 
-// A Finder discovers plain elections: leader elections that exist only as locks in Redis and
-// are not announced by gossip. Finding them takes a scan of all Redis keys, so the Finder
-// scans only on request, and concurrent requests share one scan. A Finder is safe for
-// concurrent use.
+// A Finder discovers Redis-only elections: leader elections that exist only as locks in Redis and
+// are not announced by gossip. Finding them takes a scan of all Redis keys, so the Finder scans
+// only on request, and concurrent requests share one scan. A Finder is safe for concurrent use.
 type Finder struct {
 	list func(context.Context) ([]api.Lock, error)
 	ctx  context.Context
@@ -44,7 +43,7 @@ type Finder struct {
 // ScanResult is the result of a scan.
 type ScanResult struct {
 	Elections []Plain
-	At        time.Time
+	At        time.Time // when the scan ended
 	Err       error
 }
 
@@ -66,8 +65,8 @@ func (f *Finder) Close() {
 }
 
 // Find returns the newest result. It starts a scan if one is due, and waits for a running scan
-// until maxWait after its start. agents is the number of agents that may be scanning the same
-// Redis server. The pause between scans is multiplied by that number, so that together they
+// until that scan has run for maxWait. agents is the number of agents that may be scanning the
+// same Redis server. The pause between scans is multiplied by that number, so that together they
 // load Redis no more than one agent would.
 func (f *Finder) Find(maxWait time.Duration, agents int) ScanResult {
 	f.mu.Lock()

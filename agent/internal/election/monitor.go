@@ -16,7 +16,7 @@ import (
 	"github.com/peerhq/peer/internal/stall"
 )
 
-// observeInterval is how often stall.Detector expects to be called.
+// observeInterval is the time between two checks for stalls. stall.Detector assumes this rate.
 const observeInterval = time.Second
 
 // A Monitor watches the elections in gossip and detects stalled ones, whose shards stay
@@ -35,13 +35,14 @@ type Monitor struct {
 // watchedElection is the state of one election in the last view.
 type watchedElection struct {
 	watch      stall.Detector
-	set        api.ShardSet
-	shards     int // 0 for a single leader
+	set        api.ShardSet // the owner of each shard, and the hosts with candidates
+	shards     int          // 0 for a single leader
 	candidates []api.Candidate
 	unhealthy  map[int]bool // the shards whose service instance fails its health check
 }
 
-// StartMonitor starts a Monitor of the views of r. changed waits for a view with a higher index.
+// StartMonitor starts a Monitor of the cluster views that r returns. changed must block until the
+// view's change index exceeds index.
 func StartMonitor(r *Resolver, changed func(ctx context.Context, index uint64) error) *Monitor {
 	ctx, stop := context.WithCancel(context.Background())
 	m := &Monitor{stop: stop, done: make(chan struct{})}
@@ -65,8 +66,8 @@ func (m *Monitor) Stop() {
 	<-m.done
 }
 
-// Status counts the elections that gossip announces (v) and that a scan of Redis has found,
-// and lists the stalled ones.
+// Status counts the elections and lists the stalled ones. It covers the elections that gossip
+// announces in v, and those in found, which exist only as locks in Redis.
 func (m *Monitor) Status(found ScanResult, v *cluster.View) api.StatusElections {
 	out := api.StatusElections{Stalled: slices.Clone(m.status.Load().Stalled)}
 	announced := candidatesByElection(v)
@@ -102,7 +103,8 @@ func (m *Monitor) update(v *cluster.View) {
 	}
 }
 
-// unhealthyShards returns the shards whose owner announces a critical instance.
+// unhealthyShards returns the shards whose owner announces a service instance with a failing
+// health check.
 func unhealthyShards(candidates []memberCandidate) map[int]bool {
 	out := map[int]bool{}
 	for _, c := range candidates {
@@ -130,9 +132,10 @@ func (m *Monitor) observe(now time.Time) {
 	m.status.Store(&status)
 }
 
-// mayHoldSlots reports whether a candidate may be working without announcing it. An election
-// may have several slots (concurrent leaders), and a v0.3.0 candidate, which has no State,
-// does not announce that it holds one.
+// mayHoldSlots reports whether the election may have a leader that gossip does not show, so that
+// it must not be reported as stalled. An election can allow several concurrent leaders, each of
+// which holds a slot of a semaphore. A v0.3.0 candidate, recognized by its nil State, does not
+// announce the slot that it holds.
 func (w *watchedElection) mayHoldSlots() bool {
 	return w.shards == 0 && w.set.Service == "" && slices.ContainsFunc(w.candidates, func(c api.Candidate) bool { return c.State == nil })
 }
@@ -189,6 +192,8 @@ func (w *watchedElection) reason(h api.ShardHost, stalled []int) string {
 	return "it reports no fault, and does not get the lock"
 }
 
+// describeWorkers names the workers of shards in a message. A worker is the process that a
+// candidate runs for a shard that it owns.
 func (w *watchedElection) describeWorkers(shards []string) string {
 	if w.shards == 0 {
 		return "its worker"

@@ -11,12 +11,12 @@ import (
 	"github.com/peerhq/peer/internal/elector"
 )
 
-// A Plain is a leader election that no agent announces. It is reconstructed from its
-// two locks in Redis.
+// A Plain is a leader election that no agent announces. It exists only as two locks in Redis, from
+// which it is reconstructed. A candidate is a process that competes for the leadership.
 type Plain struct {
 	Name         string
-	Lock         api.Lock // held by the leader; the standbys wait for it
-	Registration api.Lock // the shared lock NAME/.candidates, held by the leader and by failing candidates
+	Lock         api.Lock // held by the leader; the other candidates wait for it
+	Registration api.Lock // the shared lock NAME/.candidates, held by the leader and by candidates whose work keeps failing
 }
 
 // FindPlain returns the single-leader elections among locks, sorted by name.
@@ -36,15 +36,17 @@ func FindPlain(locks []api.Lock) []Plain {
 	return out
 }
 
-// hasCandidates reports whether any candidate leads, waits or keeps failing. A failing
-// candidate says so in the Command of its hold of the Registration lock. Other holds of that
-// lock prove nothing, because the hold of a leader that has exited stays until it expires.
+// hasCandidates reports whether any candidate leads, waits or keeps failing. A failing candidate
+// holds the shared lock NAME/.candidates with the Command api.IneligibleFailing. Other holders of
+// that lock do not prove that a candidate exists, because a leader that has exited stays a holder
+// until its lease expires.
 func (p Plain) hasCandidates() bool {
 	failing := slices.ContainsFunc(p.Registration.Holds(), func(hold api.LockHold) bool { return hold.Command == string(api.IneligibleFailing) })
 	return failing || len(p.Lock.Holds()) > 0 || len(p.Lock.Waiters) > 0
 }
 
-// ShardSet converts p to the type that also describes announced elections.
+// ShardSet converts p to the API's description of an election, in which the leader is the owner of
+// the only shard.
 func (p Plain) ShardSet() api.ShardSet {
 	out := api.ShardSet{Name: p.Name, Plain: true, Shards: make([]api.Shard, 1), Hosts: []api.ShardHost{}, Unowned: []int{0}, Conflicts: []api.ShardConflict{}}
 	hosts := map[string]*api.ShardHost{}
@@ -75,8 +77,8 @@ func (p Plain) ShardSet() api.ShardSet {
 	return out
 }
 
-// ownedShard returns a shard with an owner. A fence (fencing token) is the Unix time in
-// microseconds at which the lock was granted, so it also gives Since.
+// ownedShard returns a shard that the member called node owns. A fence (fencing token) is the Unix
+// time in microseconds at which the lock was granted, so it also gives Since.
 func ownedShard(node string, fence uint64) api.Shard {
 	return api.Shard{Node: node, Fence: fence, Since: new(time.UnixMicro(int64(fence)).UTC())}
 }

@@ -13,7 +13,7 @@ type shardKey struct {
 	shard    int
 }
 
-// claimKey identifies one member's claim to a shard.
+// claimKey identifies a claim: one member's gossiped report that it owns a shard.
 type claimKey struct {
 	shardKey
 	fence  uint64
@@ -40,7 +40,7 @@ type Resolver struct {
 // memberFilter lists the claims that View hides from one member's record.
 type memberFilter struct {
 	hidden []claimKey
-	index  uint64 // the index of the View in which hidden last changed
+	index  uint64 // the View.Index (change counter) at which hidden last changed
 }
 
 // NewResolver returns a Resolver of the Views that source returns.
@@ -48,9 +48,9 @@ func NewResolver(source func() *cluster.View) *Resolver {
 	return &Resolver{source: source, view: &cluster.View{}}
 }
 
-// View returns the newest View without the losing claims and their instances. A
-// member's Index also rises when another member's claim changes which of its claims are
-// hidden.
+// View returns the newest View without the losing claims and the service instances announced for
+// them. It raises a member's Index (change counter) whenever the set of that member's hidden
+// claims changes, even if the member's own record has not changed.
 func (r *Resolver) View() *cluster.View {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -67,6 +67,8 @@ func (r *Resolver) Superseded(member cluster.Instance, election string, c cluste
 	return r.superseded[claimKey{shardKey{election, c.Shard}, c.Fence, member}]
 }
 
+// resolve returns v without the losing claims, and updates r.superseded and r.filters. The caller
+// holds r.mu.
 func (r *Resolver) resolve(v *cluster.View) *cluster.View {
 	type winner struct {
 		fence  uint64
@@ -77,8 +79,8 @@ func (r *Resolver) resolve(v *cluster.View) *cluster.View {
 		m := &v.Members[i]
 		for _, c := range m.Candidates {
 			for _, o := range c.Owned {
-				// After a restart of an agent, its old and its new member announce the same
-				// claim. The live member wins the tie.
+				// A restarted agent appears as two members, the old and the new incarnation, which
+				// announce the same claim. The live member wins the tie.
 				k := shardKey{c.Election, o.Shard}
 				w := winners[k]
 				winsTie := o.Fence == w.fence && m.Live() && !w.member.Live()

@@ -10,8 +10,9 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// encodeState converts a candidate's state to its gossip form, in which the failing
-// shards are a bitmap. shards is the election's number of shards.
+// encodeState converts the health that an election candidate reports about itself to its gossip
+// form, in which the shards whose work keeps failing are a bitmap. shards is the election's number
+// of shards.
 func encodeState(s api.CandidateState, shards int) (*cluster.CandidateState, error) {
 	out := &cluster.CandidateState{Ineligible: string(s.Ineligible), Reason: shortReason(s.Reason), Slot: s.Slot}
 	if s.Trial != nil {
@@ -64,17 +65,17 @@ func largestState(shards int) *cluster.CandidateState {
 		Drained:    true,
 		Ineligible: strings.Repeat("x", cluster.MaxIneligible),
 		Failing:    bytes.Repeat([]byte{0xff}, (shards+7)/8),
-		Trial:      new(shards - 1),
+		Trial:      new(shards - 1), // the shard that a failing candidate wants to retry
 	}
 	if shards == 1 {
-		state.Slot = cluster.MaxFence
+		state.Slot = cluster.MaxFence // Slot is the fencing token of a held semaphore slot
 	}
 	return state
 }
 
-// WithDrain returns the candidate c, marked with whether its service is drained. It also sets
-// Draining for an ineligible candidate, because v0.3.0 members read only that field and not
-// State.
+// WithDrain returns the candidate c, marked with whether its service is drained. Members of v0.3.0
+// do not read State, so WithDrain also sets Draining if State says that the candidate is
+// ineligible (unable to take work). They then treat the candidate as drained.
 func WithDrain(c cluster.Candidate, drained bool) cluster.Candidate {
 	c.Draining = drained
 	if c.State != nil {

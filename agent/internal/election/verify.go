@@ -19,12 +19,13 @@ const (
 	// each claim. That limits a candidate to 50 Redis reads a second.
 	verifyInterval         = 2 * time.Second
 	verifyIntervalPerClaim = 20 * time.Millisecond
-	// contestedInterval is the interval while a claim is withheld because another
-	// member claims the same shard.
+	// contestedInterval replaces verifyInterval while an unconfirmed claim is not announced
+	// because another member claims the same shard.
 	contestedInterval = 250 * time.Millisecond
 )
 
-// A verdict is the result of checking a local claim against its lock in Redis.
+// A verdict is the result of checking a claim (a local candidate's report that it owns a shard)
+// against the shard's lock in Redis.
 type verdict int
 
 const (
@@ -32,8 +33,8 @@ const (
 	// different Redis server than its agent.
 	unconfirmed verdict = iota
 	confirmed           // the claimant holds the lock
-	lost                // it was confirmed, and the lock is free or has another holder now
-	refuted             // it was never confirmed, and the lock has another holder
+	lost                // the claim was confirmed earlier, but the lock is free or has another holder now
+	refuted             // the claim was never confirmed, and the lock has another holder
 )
 
 // A Verifier decides which claims of one candidate are announced. A claim is the candidate's
@@ -41,9 +42,11 @@ const (
 // withheld from the announcement
 //
 //   - if the agent's Redis shows another holder of its lock, or shows that the claimant has lost it;
-//   - if Redis does not confirm it, the claimant is no operator, and another member claims the shard;
+//   - if Redis does not confirm it, no operator (privileged user) registered the candidate, and
+//     another member claims the shard;
 //   - until the next VerifyAll, if Redis confirms it although gossip has shown a higher fence.
-//     That fence must be false, and withdrawing the claim makes all members forget it.
+//     The higher fence must then be bogus. Members hide a superseded claim for as long as it is
+//     announced, so withholding it once clears that mark.
 //
 // While Redis does not answer, the earlier verdicts remain valid. A Verifier is safe for
 // concurrent use.
@@ -73,8 +76,8 @@ func (v *Verifier) VerifyNew(ctx context.Context, claims []cluster.Claim) {
 	v.updateVerdicts(v.readLocks(ctx, fresh), fresh, false)
 }
 
-// VerifyAll verifies all current claims of the candidate, which claims returns, and
-// forgets the verdicts on withdrawn ones. It reports whether any claim is or was
+// VerifyAll verifies all current claims of the candidate, which claims returns, and forgets the
+// verdicts on claims that the candidate no longer makes. It reports whether any claim is or was
 // withheld, in which case the announcement may have changed.
 func (v *Verifier) VerifyAll(ctx context.Context, claims func() []cluster.Claim) (changed bool) {
 	before := claims()
@@ -170,9 +173,9 @@ func (v *Verifier) updateVerdicts(locks []*api.Lock, claims []cluster.Claim, per
 	return withholds
 }
 
-// verdictOn compares a claim with its lock. before is the previous verdict. Any client can
-// read a fence and claim it, so a hold with the same fence confirms the claim only if its
-// holder is not one of otherMembers.
+// verdictOn compares a claim with its lock. before is the previous verdict. Any client can read a
+// lock's fence and put it into a false claim. So a matching fence confirms the claim only if the
+// lock's holder is not on one of otherMembers.
 func verdictOn(c cluster.Claim, lock api.Lock, before verdict, otherMembers map[string]bool) verdict {
 	holds := lock.Holds()
 	switch {
@@ -189,9 +192,9 @@ func verdictOn(c cluster.Claim, lock api.Lock, before verdict, otherMembers map[
 // gossipState is the part of the cluster's view that matters for verifying a
 // candidate's claims.
 type gossipState struct {
-	others     map[string]bool // the names of the other members
-	claimed    map[int]bool    // the shards that another live member claims
-	superseded map[cluster.Claim]bool
+	others     map[string]bool        // the names of the other members
+	claimed    map[int]bool           // the shards that another live member claims
+	superseded map[cluster.Claim]bool // the local claims for whose shard gossip has shown a higher fence
 }
 
 func (v *Verifier) readGossip(claims []cluster.Claim) gossipState {
@@ -216,6 +219,6 @@ func (v *Verifier) readGossip(claims []cluster.Claim) gossipState {
 			}
 		}
 	}
-	delete(s.others, self) // an earlier start of this agent
+	delete(s.others, self) // an earlier incarnation of this agent is not another member
 	return s
 }

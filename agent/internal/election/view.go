@@ -11,7 +11,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// Snapshot returns the election called name. v must come from Resolver.View.
+// Snapshot returns the candidates of the election called name, with the shards that each owns. v
+// must come from Resolver.View, which leaves at most one owner per shard.
 func Snapshot(v *cluster.View, name string) api.Election {
 	out := api.Election{Name: name, Candidates: []api.Candidate{}, Draining: []string{}}
 	for _, m := range v.Members {
@@ -62,8 +63,9 @@ func candidatesByElection(v *cluster.View) map[string][]memberCandidate {
 	return out
 }
 
-// ShardSets returns the owners in all elections of v, a View of a Resolver, sorted by name. An
-// election is listed even if all its candidates are on failed members, but these own nothing.
+// ShardSets returns the shard owners of each election in v, sorted by the election's name. v must
+// come from Resolver.View. Candidates on failed members own nothing, but their election is still
+// listed.
 func ShardSets(v *cluster.View) []api.ShardSet {
 	elections := candidatesByElection(v)
 	out := []api.ShardSet{}
@@ -90,7 +92,8 @@ func agreedShardCount(candidates []memberCandidate) (shards int) {
 	return slices.MaxFunc(slices.Sorted(maps.Keys(votes)), func(a, b int) int { return cmp.Compare(votes[a], votes[b]) })
 }
 
-// shardSet returns the owners, hosts and conflicts of the election called name.
+// shardSet returns the shard owners and the hosts of the election called name. A candidate that
+// disagrees about the number of shards is listed as a conflict instead.
 func shardSet(name string, candidates []memberCandidate) api.ShardSet {
 	shards := agreedShardCount(candidates)
 	out := api.ShardSet{Name: name, Shards: make([]api.Shard, max(shards, 1)), Hosts: []api.ShardHost{}, Unowned: []int{}, Conflicts: []api.ShardConflict{}}
@@ -117,7 +120,7 @@ func shardSet(name string, candidates []memberCandidate) api.ShardSet {
 			host.Ineligible = api.Ineligibility(c.State.Ineligible)
 			host.Reason = c.State.Reason
 		}
-		if c.State != nil && c.State.Slot != 0 {
+		if c.State != nil && c.State.Slot != 0 { // one of several concurrent leaders; Slot is its fencing token
 			host.Owned++
 			out.Shards[0] = ownedShard(m.Name, c.State.Slot)
 		}

@@ -22,9 +22,9 @@ func (t *Table) History(ctx context.Context, q api.HistoryQuery) (api.History, e
 	return history, nil
 }
 
-// RecordRun writes a run to the history. The run's fence (fencing token) comes from the lease
-// that r names, so a client can write only its own runs. A lease from before a restart of the
-// agent is not resumed here, because resuming renews the lock, which the client may no longer
+// RecordRun writes a run to the history. The run's fence (fencing token) comes from the lease that
+// r names, so a client can write only its own runs. Unlike RenewLock, RecordRun does not recover a
+// lease from before a restart of the agent: that would renew a lock that the client may no longer
 // need.
 func (t *Table) RecordRun(ctx context.Context, name string, r api.RunReport) error {
 	if t == nil {

@@ -25,8 +25,8 @@ const waitingEventInterval = 15 * time.Second
 // the wait or a renewal fails for a new reason, and when the lock is lost.
 //
 // Calls of send do not overlap. send may block, and returns an error if the client does not
-// receive the event. syscall.EAGAIN means that nothing was sent because earlier events are
-// still buffered. The hold then ends at the last deadline that was sent, unless the client
+// receive the event. syscall.EAGAIN means that nothing was sent because earlier events are still
+// buffered. hold then gives up the lock at the last deadline that was sent, unless the client
 // reads the buffered events before that.
 //
 // hold returns an error only if it did not get the lock.
@@ -49,7 +49,7 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 	if err != nil {
 		return err
 	}
-	l.TopUp(ctx)
+	l.TopUp(ctx) // a lock handed over from the queue starts with a short lease, so renew it
 	if err := t.addLease(ctx, id, l, u, q); err != nil {
 		return err
 	}
@@ -116,13 +116,12 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 	return nil
 }
 
-// stopGrace is how long a client has to stop its work when the agent stops. `peer lock`
-// ends its command within half a second after it lost its lock; the rest is for a busy
-// host.
+// stopGrace is how long a client has to stop its work when the agent stops. `peer lock` ends its
+// command within half a second of losing its lock. The remaining time is a margin for a busy host.
 const stopGrace = 1800 * time.Millisecond
 
-// untilRenewed returns how long to wait before checking whether a lock that expires at
-// until was renewed. The renewal is due when a third of the TTL has passed.
+// untilRenewed returns how long to wait before checking whether a lock was renewed. until is the
+// lock's current expiry time. The renewal is due when a third of the TTL has passed.
 func untilRenewed(until time.Time, ttl time.Duration) time.Duration {
 	untilDue := max(time.Until(until)-ttl*2/3, 0)
 	margin := max(ttl/50, 5*time.Millisecond)

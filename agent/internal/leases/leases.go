@@ -1,9 +1,9 @@
 // Package leases takes locks in the shared Redis on behalf of the agent's HTTP clients.
 //
-// A client either gets a lease and renews it itself (AcquireLock), or holds the lock for as
-// long as its connection is open (HoldLock). If the client asks for it, either kind can be
-// resumed after the agent restarts. The package's errors are api.Problems, with HTTP status
-// codes; otherwise it knows nothing about HTTP.
+// A client either gets a lease and renews it itself (AcquireLock), or holds the lock for as long
+// as its connection is open (HoldLock). If the client asks for it, either kind can be resumed
+// after the agent restarts. Errors are "problems": values of *api.Problem, which carry an HTTP
+// status code. The package knows nothing else about HTTP.
 package leases
 
 import (
@@ -33,11 +33,12 @@ const (
 	maxLeases = 10_000
 	// maxEnded bounds how many ended leases are remembered.
 	maxEnded = 1024
-	// leaseBytes is the length of a lease's id, which must not be guessable.
+	// leaseBytes is the number of random bytes in a lease's id, which must not be guessable.
 	leaseBytes = 16
 	// redisTimeout bounds one call to Redis for an HTTP client.
 	redisTimeout = 5 * time.Second
-	// tryTimeout bounds an attempt without waiting, whose client wants an answer soon.
+	// tryTimeout bounds a TryAcquire. It is short, because a client that does not wait for the
+	// lock expects a quick answer.
 	tryTimeout = redisTimeout / 2
 )
 
@@ -48,7 +49,8 @@ const (
 // The lock client decides when a lease expires. The table gives leases their ids, limits
 // how many clients wait and how many hold a lock, and remembers how leases ended.
 //
-// A Table runs one goroutine for each lease whose client process it watches.
+// A client may ask that its lease be released when its process exits. The Table runs one goroutine
+// for each such lease.
 type Table struct {
 	locks   *lockclient.Client
 	logger  hclog.Logger
@@ -115,16 +117,16 @@ func New(cfg Config) *Table {
 	return t
 }
 
-// errStopping ends the holds and waits when the agent stops.
+// errStopping is the cause with which HoldLock calls and waiting requests end when the agent
+// stops.
 var errStopping = errors.New("the agent is stopping")
 
 // closeTimeout is how long Close waits for clients.
 const closeTimeout = stopGrace + 200*time.Millisecond
 
-// Close refuses new requests, notifies the clients of HoldLock that their holds end,
-// and waits up to closeTimeout for them to disconnect. It does not release the
-// remaining leases, because their clients may still be working: Redis keeps those locks
-// until they expire.
+// Close refuses new requests, tells the clients of HoldLock that this agent no longer holds their
+// locks, and waits up to closeTimeout for them to disconnect. It does not release the remaining
+// leases, because their clients may still be working: Redis keeps those locks until they expire.
 func (t *Table) Close() {
 	t.mu.Lock()
 	t.closed = true
@@ -215,15 +217,15 @@ func (t *Table) acquire(ctx context.Context, name string, q lockRequest) (api.Le
 		return api.Lease{}, err
 	}
 	l.DisableAutoRenew()
-	l.TopUp(ctx)
+	l.TopUp(ctx) // a lock handed over from the queue starts with a short lease, so renew it
 	if err := t.addLease(ctx, id, l, u, q); err != nil {
 		return api.Lease{}, err
 	}
 	return toAPILease(id, l, q.ttl, began), nil
 }
 
-// addLease records l, which was acquired for u's request q, as the live lease id. If
-// that fails, or the client is gone, it releases l.
+// addLease registers l, which was acquired for u's request q, as a live lease under id. If that
+// fails, or the client is gone, it releases l.
 func (t *Table) addLease(ctx context.Context, id string, l *lockclient.Lock, u access.User, q lockRequest) (err error) {
 	defer func() {
 		if err != nil {
@@ -247,7 +249,8 @@ func (t *Table) addLease(ctx context.Context, id string, l *lockclient.Lock, u a
 	return nil
 }
 
-// add makes h the live lease id until its lock ends.
+// add registers l as a live lease under id, and moves it to the ended leases when its lock is
+// released or lost.
 func (t *Table) add(id string, l *liveLease) {
 	t.mu.Lock()
 	t.live[id] = l
@@ -375,7 +378,7 @@ func (t *Table) release(ctx context.Context, name string, r api.LeaseRequest) (a
 	ctx, cancel := context.WithTimeoutCause(ctx, redisTimeout, errSlowRedis)
 	defer cancel()
 	if r.AtLeastMS != nil {
-		_ = setAtLeast(ctx, l.Lock, time.Duration(*r.AtLeastMS)*time.Millisecond) // the release stores it too
+		_ = setAtLeast(ctx, l.Lock, time.Duration(*r.AtLeastMS)*time.Millisecond) // on failure, Release stores the minimum hold time
 	}
 	err = l.Release(ctx)
 	if resumable(r.Lease) && errors.Is(err, lockclient.ErrClosed) {
@@ -425,10 +428,10 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 	return l, nil
 }
 
-// acquireWithin waits for a lock for at most wait, or without a limit if wait is negative. A
-// short wait could end before Redis answers, even if the lock is free. So a TryAcquire with a
-// longer timeout comes first. It cannot come after the wait, because it might then find the
-// lock held by the wait's own canceled request.
+// acquireWithin waits for a lock for at most wait, or without a limit if wait is negative. A short
+// wait could end before Redis answers, even if the lock is free. So a TryAcquire with a longer
+// timeout comes first. The opposite order would not work: the canceled wait might have acquired
+// the lock in Redis, and TryAcquire would then report it as held.
 func (t *Table) acquireWithin(ctx context.Context, name string, wait time.Duration, opts []lockclient.Option) (*lockclient.Lock, error) {
 	if wait < 0 {
 		return t.locks.Acquire(ctx, name, opts...)

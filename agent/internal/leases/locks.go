@@ -32,8 +32,8 @@ func (t *Table) Locks(ctx context.Context, after string, limit int) (api.Locks, 
 	return out, nil
 }
 
-// Lock returns the holder and waiters of one lock. If it has neither, the error is a
-// problem of kind api.KindNoLock.
+// Lock returns the holder and waiters of one lock. If it has neither, the error is an *api.Problem
+// of kind api.KindNoLock.
 func (t *Table) Lock(ctx context.Context, name string) (api.Lock, error) {
 	if t == nil {
 		return api.Lock{}, noRedisProblem()
@@ -64,7 +64,8 @@ func (t *Table) AcquireLock(ctx context.Context, name string, r api.LockRequest)
 }
 
 // authorize returns a problem if the caller may not take the lock called name. Only operators
-// may take an election's api.RequestsLock, whose holders make the leader step down.
+// (privileged users of the agent) may take an election's api.RequestsLock, because holding that
+// lock asks the election's leader to step down.
 func (t *Table) authorize(ctx context.Context, name string) error {
 	if !strings.HasSuffix(name, api.RequestsLock("")) || t.user(ctx).IsOperator {
 		return nil
@@ -89,7 +90,8 @@ func (t *Table) ReleaseLock(ctx context.Context, name string, r api.LeaseRequest
 	return t.release(ctx, name, r)
 }
 
-// HoldLock holds a lock until ctx is done, and calls send for each event; see hold.
+// HoldLock acquires a lock and keeps renewing it until ctx is done. It calls send when the queue
+// position changes, and when the lock is acquired, renewed or lost.
 func (t *Table) HoldLock(ctx context.Context, name string, r api.LockRequest, send func(api.HoldEvent) error) error {
 	if t == nil {
 		return noRedisProblem()

@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// lockError converts an error of the lock client about the lock called name to a problem.
-// It returns context.Canceled as it is.
+// lockError converts an error of the lock client about the lock called name to an *api.Problem,
+// the API's error type, which includes a suggested fix. It returns context.Canceled as it is.
 func lockError(name string, err error) error {
 	var p *api.Problem
 	var held *lockclient.HeldError
@@ -21,7 +21,7 @@ func lockError(name string, err error) error {
 	switch {
 	case errors.As(err, &p):
 		return p
-	case errors.As(err, &slots):
+	case errors.As(err, &slots): // the request and the holders disagree about a semaphore's size
 		return api.KindSlotsDiffer.Problem(slots.Error(), lockinfo.SlotsAdvice)
 	case errors.Is(err, lockclient.ErrBadName):
 		return api.KindBadRequest.Problem(text.OneLine(lockinfo.TrimOperation(err)),

@@ -30,10 +30,10 @@ type lockRequest struct {
 	atLeast  time.Duration       // the minimum time that the lock stays taken
 	sharing  []lockclient.Option // the options for a shared lock or semaphore; nil if exclusive
 
-	resumable bool
+	resumable bool // the lease can be recovered after a restart of the agent
 }
 
-// parseLockRequest validates r. wait is the default if r has no WaitMS.
+// parseLockRequest validates r. wait is how long to wait for the lock if r has no WaitMS.
 func parseLockRequest(r api.LockRequest, wait time.Duration) (lockRequest, error) {
 	q := lockRequest{ttl: lockclient.DefaultTTL, wait: wait, command: cmp.Or(sanitizeCommand(r.Command), "http"), pid: r.PID, watchPID: r.Process}
 	q.resumable = r.Resumable
@@ -72,6 +72,7 @@ func parseLockRequest(r api.LockRequest, wait time.Duration) (lockRequest, error
 	return q, nil
 }
 
+// sharedAtLeastProblem returns the error for a minimum hold time on a shared lock or semaphore.
 func sharedAtLeastProblem() error {
 	return badLockRequest("leave out at_least_ms, or slots and shared", "only an exclusive lock can be kept after its holder has ended")
 }
@@ -88,7 +89,7 @@ func sanitizeCommand(name string) string {
 	return strings.ToValidUTF8(name[:min(len(name), maxCommand)], "")
 }
 
-// parseAtLeast validates at_least_ms, which may be missing.
+// parseAtLeast validates at_least_ms, the optional minimum time that a lock stays taken.
 func parseAtLeast(ms *int64) (time.Duration, error) {
 	if ms == nil {
 		return 0, nil

@@ -14,16 +14,17 @@ import (
 
 // A resumable lease survives a restart of the agent without a state file: the lock's entry in
 // Redis contains a hash of the lease id and its user, so the restarted agent can verify both.
-// After resuming, the client must renew the lease itself. A resumed lease is not tied to a
-// connection: the client's child processes inherited the original connection to keep the lock
-// alive, and they would not have a new one.
+// After resuming, the client must renew the lease itself. That is true even if the lock was first
+// held through an open connection (HoldLock). The client's child processes inherit that
+// connection, so that the lock stays held while any of them runs. They could not inherit a new
+// connection, so none is used.
 
 // resumablePrefix starts the id of a resumable lease. It is not a hex digit, so no
 // other id starts with it.
 const resumablePrefix = "r"
 
-// finalRenewalTimeout bounds the renewal of a resumable hold when the agent stops. It is
-// shorter than closeTimeout, for which Close waits.
+// finalRenewalTimeout bounds the last renewal of a resumable lock when the agent stops. It is
+// shorter than closeTimeout, so that the renewal ends before Close stops waiting.
 const finalRenewalTimeout = time.Second
 
 func resumable(id string) bool { return strings.HasPrefix(id, resumablePrefix) }
@@ -32,8 +33,9 @@ func resumable(id string) bool { return strings.HasPrefix(id, resumablePrefix) }
 // format must stay stable, because later versions of the agent derive it again.
 func secretOf(id string, u access.User) string { return fmt.Sprintf("%d/%s", u.UID, id) }
 
-// findOrResume is like find, but also resumes from Redis a resumable lease that was
-// granted before the agent restarted.
+// findOrResume returns the live lease that r names, or else how it ended. If the lease is
+// resumable and was granted before the agent restarted, it is first recovered from Redis, and
+// resumed is true.
 func (t *Table) findOrResume(ctx context.Context, name string, r api.LeaseRequest) (l *liveLease, e endedLease, resumed bool, err error) {
 	if !resumable(r.Lease) {
 		l, e, err = t.find(name, r)
@@ -81,7 +83,7 @@ func (t *Table) lockLeaseID(ctx context.Context, id string) (done func(), err er
 	}
 }
 
-// resume adds u's lease id to the live leases again, if its lock is still held in Redis.
+// resume makes u's lease with the given id a live lease again, if its lock is still held in Redis.
 func (t *Table) resume(ctx context.Context, name, id string, u access.User) error {
 	if err := t.beginRequest(u, false); err != nil {
 		return err
@@ -108,9 +110,9 @@ func notResumedProblem(name string) error {
 		"stop the work that needs the lock, and acquire it again; resume a lease before its deadline, as the same user, and at the unix socket if it came from there")
 }
 
-// awaitRenewal returns when a third of l's time to live has passed, l has ended, or the agent
-// stops. A later call for l ends the wait too, so that each lease has at most one waiting
-// request.
+// awaitRenewal blocks a long-polling renewal request until the renewal is due. It returns when a
+// third of l's time to live has passed, l has ended, or the agent stops. A later call for l ends
+// the wait too, so that each lease has at most one waiting request.
 func (t *Table) awaitRenewal(ctx context.Context, l *liveLease) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -133,8 +135,7 @@ func detach(l *lockclient.Lock) api.HoldEvent {
 	return finalEvent(l, true)
 }
 
-// finalEvent returns the event that tells a client how its hold of l has ended at this
-// agent.
+// finalEvent returns the event that tells a client why this agent no longer holds l for it.
 func finalEvent(l *lockclient.Lock, resumable bool) api.HoldEvent {
 	cause := l.Err()
 	switch {

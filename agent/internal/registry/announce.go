@@ -15,10 +15,11 @@ import (
 	"github.com/peerhq/peer/internal/checks"
 )
 
-// A single change is announced at once. The changes of a burst, such as a deployment or
-// a rebalancing, are batched, unless a reader waits for them in Sync. Every
-// announcement contains all services of the host, and every member decodes it, so the
-// gap between two announcements grows with the number of services, to 100 ms for 500.
+// To announce is to publish this host's state through gossip. A single change is announced at
+// once. The changes of a burst, such as a deployment or a rebalancing, are batched, unless a
+// reader waits for them in Sync. Every announcement contains all services of the host, and every
+// member decodes it, so the minimum interval between two announcements grows with the number of
+// services, to 100 ms for 500.
 const (
 	minGap        = 20 * time.Millisecond
 	gapPerService = 200 * time.Microsecond
@@ -77,10 +78,11 @@ type announcer struct {
 
 	mu              sync.Mutex // held during an announcement, to keep announcements in order
 	running         bool
-	candidateChecks map[string]checks.Spec // the running checks of candidates' instances, by id
+	candidateChecks map[string]checks.Spec // the running health checks of elected owners' instances, by id
 }
 
-// changed requests an announcement that Sync waits for. It does not block.
+// changed records a change and wakes the announcer, without blocking. A later Sync waits until the
+// change is announced.
 func (a *announcer) changed() {
 	a.changes.Add(1)
 	a.wake.send()
@@ -148,8 +150,9 @@ func (a *announcer) announce() bool {
 	return a.cluster.Self().Index != self.Index
 }
 
-// syncChecks starts the health checks in specs, and stops the ones that are no longer in it.
-// specs has the checks of the service instances that candidates announce, by id.
+// syncChecks starts the health checks in specs, and stops the ones that are no longer in it. A
+// candidate announces one service instance for each shard that it owns; specs has the checks of
+// those instances, by instance id.
 func (a *announcer) syncChecks(h *host, specs map[string]checks.Spec) {
 	for id := range a.candidateChecks {
 		_, wanted := specs[id]

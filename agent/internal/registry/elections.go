@@ -16,12 +16,13 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// Elections manages the leader election candidates of this host. Candidates count toward the
-// same size limit of the host's announcement as services, and have the same rules about which
-// user may change them. They are not persisted.
+// Elections manages the leader election candidates of this host. A candidate is a client process
+// that competes for leadership or for shards. Candidates and services share the size limit of the
+// host's gossip record, and the rules about which user may change them. Candidates are not
+// persisted.
 type Elections struct {
 	Registry     *Registry    // must have been started
-	CheckSettled func() error // returns an error while the cluster's View is too incomplete to act on
+	CheckSettled func() error // returns an error unless this agent has joined the cluster
 	// Inspect reads a lock from Redis. It is nil if the agent has no Redis configured.
 	Inspect func(ctx context.Context, name string) (api.Lock, error)
 	// IsLeaving reports whether an operator has asked the agent to leave. Any other stop may be a
@@ -39,9 +40,8 @@ const (
 )
 
 // Campaign registers and announces a candidate in the election called name, replacing any
-// candidate with the same id. It calls send with each new view of the election, or with
-// nil as a keep-alive after candidateKeepAlive. When ctx is done or send fails, it
-// withdraws the candidate.
+// candidate with the same id. It calls send with each new view of the election, or with nil as a
+// keep-alive after candidateKeepAlive. When ctx is done or send fails, it removes the candidate.
 func (el Elections) Campaign(ctx context.Context, name string, c api.Candidacy, send func(*api.Election) error) error {
 	r := el.Registry
 	e, err := election.NewEntry(name, c)
@@ -80,7 +80,7 @@ func (el Elections) Campaign(ctx context.Context, name string, c api.Candidacy, 
 			lastSent = time.Now()
 			err = send(&current)
 			if c.Service != nil {
-				r.announcer.wake.send() // another candidate may own one of its shards now
+				r.announcer.wake.send() // if a shard has moved, its local service instance must be removed
 			}
 			time.Sleep(minViewInterval)
 		case time.Since(lastSent) < candidateKeepAlive:
@@ -103,17 +103,18 @@ func (el Elections) Campaign(ctx context.Context, name string, c api.Candidacy, 
 	return api.KindNotPossible.Problem("another connection has taken the id of this candidate", "give each candidate an id of its own")
 }
 
-// mayRestart reports whether v is the view of an agent that is stopping and may be back soon.
-// Such a view shows the host as drained and would make the candidate give up its work, so
-// Campaign does not send it. mayRestart returns false for a v0.3.0 client, recognized by its
-// missing State: without that view it would keep its work even if the agent never came back.
+// mayRestart reports whether v shows that this agent has left the cluster for what may be a
+// restart. Campaign does not send such a view, because it shows the host as drained, and the
+// candidate would give up its work needlessly. A v0.3.0 client, recognized by its nil State, does
+// need the view: otherwise it would keep its work even if the agent never came back. So for such a
+// client mayRestart returns false.
 func (el Elections) mayRestart(c api.Candidacy, v *cluster.View) bool {
 	hasLeft := slices.ContainsFunc(v.Members, func(m cluster.Member) bool { return m.Self && m.State == cluster.Left })
 	return hasLeft && c.State != nil && !el.IsLeaving()
 }
 
-// keepVerifying checks periodically in Redis that e still holds the locks of the shards that
-// it claims, until stop is called. An open connection does not prove that: a frozen candidate
+// keepVerifying checks periodically in Redis that e still holds the locks of the shards that it
+// reports to own, until stop is called. An open connection does not prove that: a frozen candidate
 // keeps its connection, but loses its locks.
 func (el Elections) keepVerifying(ctx context.Context, e *election.Entry) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)

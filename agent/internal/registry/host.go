@@ -13,13 +13,13 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// host is a snapshot of this host's tags, services, drains and candidates. A published
-// host is immutable: the registry changes a clone and swaps it in.
+// host is a snapshot of this host's tags, services, drains and election candidates. Once readers
+// can see a snapshot, it is immutable: the registry changes a clone and swaps it in.
 type host struct {
 	tags       map[string]string // the configured tags
-	services   []*entry          // sorted by key
+	services   []*entry          // sorted by key: the instance's id, or its name if it has no id
 	overrides  overrides
-	failing    map[string]string // why a service is ejected for errors, by service key
+	failing    map[string]string // why outlier detection has ejected a service, by service key
 	candidates []*election.Entry
 }
 
@@ -30,8 +30,8 @@ type entry struct {
 	added         time.Time
 	foldedName    string // foldCase(Name)
 	encoded       []byte // the service's JSON in the state file; nil if FromConfig
-	schema        string // the lowest state file schema that can hold encoded
-	announcedSize int    // bytes in the announcement, while unchecked and not drained
+	schema        string // the oldest format version of the state file that can represent the service
+	announcedSize int    // bytes in the gossip record, without the health and drain fields
 }
 
 func newEntry(s Service) *entry {
@@ -41,7 +41,7 @@ func newEntry(s Service) *entry {
 	}
 	if !s.Local {
 		e.announcedSize = jsonSize(s.Service) + len(",")
-		if s.hasLongTag() { // long tags are announced in a second list, with "" for each short one
+		if s.hasLongTag() { // gossip has a second list for tags too long for v0.3.0, with "" for each short tag
 			e.announcedSize += jsonSize(s.Key()) + len(":[],") + len(s.Tags)*len(`"",`)
 		}
 	}
@@ -109,8 +109,9 @@ func (h *host) instancesOf(name string) (out []*entry) {
 	return out
 }
 
-// restore adds a service from the state file. It fails if the service is invalid, its id is
-// taken, or the announcement has no room. singleHost is as in Service.Validate.
+// restore adds a service from the state file. It fails if the service is invalid, its id is taken,
+// or the host's gossip record would exceed its size limit. singleHost means that the whole cluster
+// runs on this host, which allows loopback addresses.
 func (h *host) restore(s Service, singleHost bool) error {
 	if errs := s.Validate(singleHost); errs != nil {
 		return errs
@@ -130,15 +131,16 @@ func (h *host) restore(s Service, singleHost bool) error {
 const (
 	// maxRecordBytes is how many bytes a host can announce; see cluster.ValidateRecord.
 	maxRecordBytes = 64 << 10
-	// cluster.ValidateRecord reserves space for the longest state of each service, and
-	// for the host's drain.
+	// These two are the bytes that cluster.ValidateRecord reserves in the record: for the longest
+	// health and drain fields of each service, and for the host's drain reason.
 	serviceReserve = len(`,"health":"critical","draining":true`)
 	hostReserve    = 2 << 10
 )
 
-// validateRecord returns an error if the tags, drains, services and candidates cannot be
-// announced together in one gossip record. Each service is known to be valid, so the services
-// are encoded again only if the host has candidates or the estimated size exceeds the limit.
+// validateRecord returns an error if the tags, drains, services and candidates cannot be announced
+// together in one gossip record. Each service was validated when it was added, so only their total
+// size matters here. Encoding them is slow, and is skipped if the host has no candidates and the
+// estimated size is within the limit.
 func (h *host) validateRecord() error {
 	tags := h.overrides.apply(h.tags)
 	reserved := election.LargestAnnouncement(h.candidates)

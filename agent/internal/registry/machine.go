@@ -14,10 +14,11 @@ import (
 	"github.com/peerhq/peer/agent/internal/diskqueue"
 )
 
-// machine.json records the machine on which the state file (the stored services, tags and
-// drains) was created. When the member's name differs from the one in the state file, this
-// distinguishes a renamed host from a clone of its disk. It is a separate file so that the
-// format of the state file stays unchanged.
+// machine.json records the machine on which the state file (the stored services, tags and drains)
+// was created. If the member's name differs from the name in the state file, the host was either
+// renamed or cloned from another host's disk. The same fingerprint means renamed; a different one
+// means cloned. machine.json is a separate file so that the format of the state file stays
+// unchanged.
 const (
 	machineFileName = "machine.json"
 	schemaMachine   = "peer.machine/v1"
@@ -29,7 +30,7 @@ type machineRecord struct {
 	Fingerprint string `json:"fingerprint"`
 }
 
-// localFingerprint returns the fingerprint of this machine for a data dir on its disk.
+// localFingerprint returns the fingerprint of this machine combined with the path dataDir.
 func localFingerprint(dataDir string) string {
 	dir, _ := filepath.Abs(dataDir)
 	return fingerprint(os.DirFS("/"), dir)
@@ -81,9 +82,10 @@ func (f *stateFile) recordedMachine() string {
 	return m.Fingerprint
 }
 
-// recordMachine stores this machine's fingerprint. It keeps the fingerprint of another machine
-// while that machine's state file is in use: a clone may boot once under its original's name,
-// and must still be recognized as a clone after it is renamed.
+// recordMachine stores this machine's fingerprint. It does not overwrite a stored fingerprint if a
+// state file was loaded too. A clone may first boot under the original host's name, and so load
+// the original's state file. When the clone is renamed later, the original's fingerprint must
+// still be there to show that the file is not the clone's own.
 func (f *stateFile) recordMachine() error {
 	if f.path == "" || f.machine == "" || f.unusable {
 		return nil

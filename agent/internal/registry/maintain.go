@@ -14,8 +14,8 @@ import (
 const (
 	// storeRetryInterval is the wait before a file is written again after an error, such as a full disk.
 	storeRetryInterval = 30 * time.Second
-	// minRoundInterval is the minimum time between two rounds of the maintainer, each
-	// of which visits all services.
+	// minRoundInterval is the minimum time between two iterations of maintainer.run. It limits CPU
+	// use, because each iteration visits all services.
 	minRoundInterval = 100 * time.Millisecond
 )
 
@@ -55,9 +55,9 @@ func (m *maintainer) run(ctx context.Context) {
 // never is a duration longer than any expiry. It means that nothing is due.
 const never = maxExpireAfter + time.Hour
 
-// untilExpiry returns how much longer e may stay critical before it expires. The time
-// counts from its registration or the agent's start at the earliest, so an instance
-// that has just registered again gets the full period.
+// untilExpiry returns how much longer the health checks of e may stay critical before e expires.
+// Time before e was registered, or before the agent started, does not count, so an instance that
+// has just registered again gets the full period.
 func (e *entry) untilExpiry(c *checks.Checker) time.Duration {
 	left := never
 	statuses := c.Statuses(e.Key())
@@ -70,10 +70,9 @@ func (e *entry) untilExpiry(c *checks.Checker) time.Duration {
 	return left
 }
 
-// expire deregisters the services that have been critical for their ExpireAfter, and
-// returns the time until the next expiry. A service from the configuration would never
-// be registered again, so it is only left out of the Announcement until its checks
-// pass.
+// expire deregisters the services that have been critical for their ExpireAfter, and returns the
+// time until the next expiry. A service from the configuration is not deregistered, because no
+// client would register it again. It is only left out of gossip until its checks pass.
 func (m *maintainer) expire() time.Duration {
 	r := m.registry
 	next := never

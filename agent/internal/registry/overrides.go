@@ -10,15 +10,16 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// overrides contains the tags and drains that operators have set at run time. They take
-// precedence over the configuration. The registry stores them in the data dir.
+// overrides contains the tags and drains that operators have set at run time. A drain takes a
+// host, a service or one instance out of load balancing. Overrides take precedence over the
+// configuration. The registry stores them in the data dir.
 type overrides struct {
 	Tags      map[string]*string `json:"tags,omitempty"`    // null removes a configured tag
 	HostDrain *string            `json:"drained,omitempty"` // the reason, if the whole host is drained
 
 	// InstanceDrains and ServiceDrains hold drain reasons. An entry stays when its service is
 	// deregistered.
-	InstanceDrains map[string]string `json:"drained_services,omitempty"` // single instances, by key
+	InstanceDrains map[string]string `json:"drained_services,omitempty"` // single instances, by key (instance id)
 	ServiceDrains  map[string]string `json:"drained_names,omitempty"`    // whole services, by name
 	// Undrained lists the instances that were undrained while their service is in ServiceDrains.
 	// It maps the instance's key to the service's name.
@@ -177,6 +178,8 @@ func (r *Registry) DrainInstance(key string, q api.DrainRequest) (stored bool, e
 	return r.drain(q, func(h *host) error { return h.drainInstance(key, q) })
 }
 
+// drain applies f, the change that q asks for, even if it cannot be stored, and waits until it is
+// announced. stored reports whether the change survives a restart.
 func (r *Registry) drain(q api.DrainRequest, f func(*host) error) (stored bool, err error) {
 	defer r.Sync()
 	err = r.applyAndStore(true, f)
@@ -199,7 +202,7 @@ func (h *host) drainService(name string, instances []*entry, q api.DrainRequest)
 	}
 	if q.Draining {
 		o.ServiceDrains = withEntry(o.ServiceDrains, name, q.Reason)
-	} else if h.find(name) == nil { // an instance that is gone had the name as its key
+	} else if h.find(name) == nil { // also clear the drain of a deregistered instance whose key was name
 		delete(o.InstanceDrains, name)
 	}
 }
@@ -225,7 +228,8 @@ func (h *host) drainInstance(key string, q api.DrainRequest) error {
 	return nil
 }
 
-// clearRegisteredDrain clears the Draining flag that e's registration has set.
+// clearRegisteredDrain ends a drain that was requested in e's registration, and not by an
+// operator.
 func (h *host) clearRegisteredDrain(e *entry) {
 	if s := e.Service; s.Draining {
 		s.Draining = false

@@ -11,12 +11,12 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 )
 
-// A service, with all instances of its name on this host, belongs to the user who registered
-// it first. As in DNS, names are case-insensitive. Only that user and operators may replace or
-// remove instances, or add new ones. Services in the configuration, and those registered with
-// the agent's API token, belong to the agent's own user. A service that was registered over
-// TCP without the token has no owner, and any caller may change it, until a user registers it
-// again at the unix socket.
+// A service, with all instances of its name on this host, belongs to the user who registered it
+// first. As in DNS, names are case-insensitive. Only that user and operators (privileged users of
+// the agent) may replace or remove instances, or add new ones. Services in the configuration, and
+// those registered with the agent's API token, belong to the agent's own user. A service that was
+// registered over TCP without the token has no owner, and any caller may change it, until a user
+// registers it again at the unix socket.
 
 // ownerOf returns the owner of a new registration by c, or nil if the user is unknown.
 func ownerOf(c access.Caller) *int {
@@ -29,9 +29,9 @@ func ownerOf(c access.Caller) *int {
 	return nil
 }
 
-// owner returns the uid that owns an instance of the service called name, or nil if any
-// caller may change it. own is the instance's recorded owner. If own is nil, the
-// instance belongs to the owner of the service's other instances.
+// owner returns the uid that owns an instance of the service called name, or nil if any caller may
+// change it. The last argument is the owner recorded for the instance. If it is nil, the instance
+// belongs to the owner of the service's other instances.
 func (h *host) owner(name string, own *int) (owner *int) {
 	if own != nil {
 		return own
@@ -54,7 +54,8 @@ func (h *host) owner(name string, own *int) (owner *int) {
 	return owner
 }
 
-// authorize returns a problem unless c may change the service called name, which belongs to owner.
+// authorize returns an *api.Problem unless c may change the service called name, which belongs to
+// owner.
 func authorize(c access.Caller, name string, owner *int) error {
 	isOwner := owner != nil && c.HasUID && c.UID == *owner
 	if owner == nil || c.IsOperator() || isOwner {
@@ -68,9 +69,9 @@ func authorize(c access.Caller, name string, owner *int) error {
 		"ask at the agent's unix socket, as that user or as an operator; or "+access.TokenFix)
 }
 
-// userQuotaUsage returns the fraction of their quota that unprivileged users (all but
-// root and the agent's user) consume; 1 means that it is used up. Together they may
-// take half of the announcement and half of the space for stored registrations. The
+// userQuotaUsage returns the fraction of their quota that unprivileged users (all but root and the
+// agent's user) consume; 1 means that it is used up. Together they may take half of the host's
+// size-limited gossip record, and half of the space for registrations in the state file. The
 // higher of the two usages counts.
 func (h *host) userQuotaUsage() float64 {
 	self := os.Geteuid()
@@ -87,9 +88,9 @@ func (h *host) userQuotaUsage() float64 {
 	return max(float64(stored)/(maxRegisteredBytes/2), float64(announced)/(maxRecordBytes/2))
 }
 
-// checkUserQuota returns a problem with the given fix if a change by c exceeds the quota.
-// before is userQuotaUsage prior to the change. Operators are exempt, and so is a change that
-// does not raise the usage.
+// checkUserQuota returns an *api.Problem if a change by c exceeds the quota. fix is the advice in
+// that error, and before is userQuotaUsage prior to the change. Operators are exempt, and so is a
+// change that does not raise the usage.
 func (h *host) checkUserQuota(c access.Caller, before float64, fix string) error {
 	if c.IsOperator() || h.userQuotaUsage() <= max(before, 1) {
 		return nil

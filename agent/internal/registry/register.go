@@ -16,7 +16,8 @@ import (
 	"github.com/peerhq/peer/internal/sandbox"
 )
 
-// Register adds a service for the caller in ctx, or replaces the one with the same key.
+// Register adds a service for the caller in ctx, or replaces the one with the same key. A
+// service's key is its instance id, or its name if it has no id.
 func (r *Registry) Register(ctx context.Context, name string, reg api.Registration) error {
 	s := FromAPI(name, reg)
 	return r.Update(ctx, s.Key(), func(*Service) (Service, error) { return s, nil })
@@ -56,8 +57,9 @@ func (h *host) register(caller access.Caller, s Service) error {
 	}
 	switch old := h.find(key); {
 	case old == nil:
-		// The API looks up an argument as an instance id first, and then as a service name. So
-		// one user's id must not equal another user's service name, which it would shadow.
+		// The API looks up an argument as an instance id first, and then as a service name. So one
+		// user's instance id must not equal another user's service name: lookups of that name
+		// would find the wrong service.
 		if other := h.find(s.Name); other != nil && other.Name != s.Name && !reflect.DeepEqual(h.owner(other.Name, other.Owner), ownerOf(caller)) {
 			return api.KindServiceID.Problem(fmt.Sprintf("the name %q is the id of the service %q of this host", text.Clip(s.Name), text.Clip(other.Name)),
 				"give that service another id, or this one another name")
@@ -112,8 +114,8 @@ func (r *Registry) Deregister(ctx context.Context, name string) error {
 // maxOutput is the maximum length of a TTL report's output, in bytes.
 const maxOutput = 500
 
-// ReportCheck records a health report (passing, warning or critical) for a service's TTL
-// checks. name is as in Deregister.
+// ReportCheck records a health report (passing, warning or critical) for a service's TTL checks.
+// name is the service's key, or its name if this host runs one instance of it.
 func (r *Registry) ReportCheck(ctx context.Context, name string, p api.PassRequest) error {
 	return r.ReportCheckAt(ctx, name, -1, p)
 }
@@ -142,8 +144,8 @@ func isHealth(s string) bool {
 	return s == checks.Passing || s == checks.Warning || s == checks.Critical
 }
 
-// ReportLoad records a service's load report: 0 is idle, 1 is fully loaded. name is as in
-// Deregister. Gossip carries the load to all members within seconds.
+// ReportLoad records a service's load report: 0 is idle, 1 is fully loaded. name is a key or a
+// name, as in ReportCheck. Gossip carries the load to all members within seconds.
 func (r *Registry) ReportLoad(_ context.Context, name string, q api.LoadRequest) error {
 	key, err := r.resolveExisting(name)
 	if err != nil {

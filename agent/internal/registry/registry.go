@@ -2,11 +2,13 @@
 // host.
 //
 // The registry validates each service, whatever its source, authorizes changes, and runs the
-// health checks. It stores a change in the state file before it announces the change to the
-// cluster. After an error nothing has changed. Errors of requests are an *api.Problem. The
+// health checks. It stores a change in the state file (services.json in the data dir) before it
+// announces the change to the cluster through gossip. A drain takes a host or service out of load
+// balancing. After an error nothing has changed. Errors of requests are an *api.Problem. The
 // package does not deal with other hosts or with network protocols.
 //
-// A Registry has two goroutines from Start to Stop: the announcer's and the maintainer's.
+// A Registry has two goroutines from Start to Stop: the announcer gossips changes, and the
+// maintainer expires services and retries failed writes.
 package registry
 
 import (
@@ -47,7 +49,7 @@ type Config struct {
 	Dial   func(ctx context.Context, network, addr string) (net.Conn, error)
 	Logger hclog.Logger
 
-	machine string // the machine's fingerprint; computed by Open if FS is the real disk
+	machine string // hash of the machine's id and MAC addresses; set by Open if FS is nil
 }
 
 // Registry holds, persists and announces the state of this host. It is safe for
@@ -149,7 +151,7 @@ func (r *Registry) Start(c *cluster.Cluster, resolver *election.Resolver) {
 // Stop ends the checks and announcements, and writes any unsaved state.
 func (r *Registry) Stop() {
 	r.Kill()
-	_ = r.flush() // the failed change has reported the error already
+	_ = r.flush() // the error was reported when the first write failed
 	r.maintainer.reports.store(r, true)
 }
 
@@ -172,8 +174,9 @@ func (r *Registry) DataDir() string { return r.cfg.DataDir }
 // its state.
 func (r *Registry) Warnings() []api.Warning { return r.warnings }
 
-// restore adds the stored state to h, and returns a warning for each loss. An unusable
-// file is renamed, and an invalid registration is dropped; the agent starts anyway.
+// restore adds the stored state to h, and returns a warning for each part of it that could not be
+// restored. An unusable file is renamed, and an invalid registration is dropped; the agent starts
+// anyway.
 func (r *Registry) restore(h *host) (warnings []string) {
 	path := r.file.path
 	st, err := r.file.read()
@@ -333,8 +336,8 @@ func (r *Registry) flush() (err error) {
 	return err
 }
 
-// SetFailing replaces the set of services that are ejected for errors. failing maps a
-// service's key to the reason.
+// SetFailing replaces the set of services that outlier detection has ejected because their
+// requests fail. failing maps a service's key to the reason.
 func (r *Registry) SetFailing(failing map[string]string) {
 	if maps.Equal(r.host.Load().failing, failing) {
 		return
@@ -375,7 +378,7 @@ func (r *Registry) Checks() *checks.Checker { return r.checks }
 func (r *Registry) LocalDetails(key string) *api.LocalService {
 	s := r.host.Load().find(key)
 	worst, checked := r.checks.Status(key)
-	if s == nil && !checked { // the instance of a candidate has no entry
+	if s == nil && !checked { // an election candidate's instance has a check but no entry
 		return nil
 	}
 	out := &api.LocalService{Origin: api.OriginRuntime, Checks: []api.CheckStatus{}, HostOnly: s != nil && s.Local}

@@ -11,40 +11,41 @@ import (
 )
 
 // A service with a TTL check reports its own health, and each report is valid for the TTL. The
-// latest reports are stored in reports.json, so that they stay valid across a restart. The
-// file is written when a health status changes and when the agent stops. Reports that only
-// renew a status are batched, once per reportsWriteInterval: after a crash they expire at most
-// that much earlier, and never later. An unusable file loses only its reports.
+// latest reports are stored in reports.json, so that they stay valid across a restart. The file is
+// written when a health status changes and when the agent stops. A report that repeats the current
+// status is written at most once per reportsWriteInterval. So after a crash the stored report may
+// be older than the last one received, and the check may expire up to that interval too early, but
+// never too late. If the file cannot be read, it is ignored, and the checks start without reports.
 const (
 	reportsFileName      = "reports.json"
 	schemaReports        = "peer.ttl-reports/v1"
 	reportsWriteInterval = 30 * time.Second
 )
 
-// reports is the content of the file.
+// reports is the content of reports.json.
 type reports struct {
 	Schema  string   `json:"schema"`
-	Node    string   `json:"node"`
+	Node    string   `json:"node"` // the name of the member that wrote the file
 	Reports []report `json:"reports"`
 }
 
-// report is the last report for one check.
+// report is the last health report that a service sent for one of its TTL checks.
 type report struct {
-	ID     string    `json:"id"`
+	ID     string    `json:"id"` // the service's instance id, or its name if it has no id
 	Name   string    `json:"name"`
 	Check  int       `json:"check"` // the check's index in the service
 	Health string    `json:"health"`
 	Output string    `json:"output,omitempty"`
-	At     time.Time `json:"at"`
+	At     time.Time `json:"at"` // when the report was received
 }
 
 // reportFile reads and writes reports.json. It needs no lock: while the registry runs, only
 // its maintainer goroutine uses the reportFile.
 type reportFile struct {
-	stored      []report
-	lastAttempt time.Time // when the last write ended
-	lastFailed  bool
-	disk        diskqueue.Queue
+	stored      []report        // the reports that the file contains
+	lastAttempt time.Time       // when the last write ended
+	lastFailed  bool            // the last write failed
+	disk        diskqueue.Queue // runs writes with a timeout, in case the disk hangs
 }
 
 // restore passes the stored reports to the checks of the services that still exist.
@@ -90,7 +91,7 @@ func (f *reportFile) store(r *Registry, force bool) time.Duration {
 		return wait
 	}
 	doc := reports{schemaReports, r.cfg.Node, slices.Clone(current)}
-	for i, p := range current { // convert the monotonic age to the current wall clock
+	for i, p := range current { // recompute each time from its age, in case the wall clock was set
 		doc.Reports[i].At = time.Now().Add(-time.Since(p.At)).UTC()
 	}
 	data, _ := json.Marshal(doc) // cannot fail: strings, integers and recent times

@@ -16,9 +16,10 @@ import (
 // Service is the record of one instance on this host, whether it comes from the configuration,
 // a request or the state file.
 type Service struct {
-	// Service is the announced record, without Health and Failing. Weight is at least 1.
-	// Draining and DrainReason come from the registration. Unlike an operator's drain, they
-	// end when the instance is deregistered.
+	// The embedded Service is the part that is gossiped. Its Health and Failing fields are unset
+	// here, and are filled in when it is announced. Weight is at least 1. Draining and DrainReason
+	// come from the registration. Unlike a drain by an operator, such a drain ends when the
+	// instance is deregistered.
 	cluster.Service
 	Checks      []checks.Spec // without checks the service is always healthy
 	ExpireAfter time.Duration // how long it may be critical before it is removed; 0 means forever
@@ -69,7 +70,7 @@ const (
 
 // FieldError is one error in a Service.
 type FieldError struct {
-	Check int    // the index in Checks, or -1 if it is about no check
+	Check int    // the index in Checks, or -1 if the error is not about a check
 	Field string // the YAML path within the service or check, such as tags[1]; may be empty
 	Err   error
 }

@@ -16,14 +16,14 @@ import (
 	"github.com/peerhq/peer/internal/checks"
 )
 
-// stateFile is the file in the data dir with the services, tags and drains that were
-// registered or set while the agent runs. The headers of checks in it are secrets: cluster.Disk
-// writes files that only their owner can read.
+// stateFile is the file in the data dir with the services, tags and drains that were registered or
+// set while the agent runs. The file contains the HTTP headers of health checks, which may be
+// secrets. That is safe because cluster.Disk creates files that only their owner can read.
 type stateFile struct {
 	fs       cluster.FS
 	path     string // empty: nothing is stored
 	node     string // the name of this member
-	machine  string // the fingerprint of this machine, if it has one
+	machine  string // hash that tells this machine from a clone of its disk; may be empty
 	unusable bool   // the file could not be read, and has not been renamed yet
 	last     []byte // the content that was last read or written
 	spareBuf []byte // the previous buffer, reused for the next write
@@ -36,9 +36,9 @@ const (
 	maxStateBytes      = 1 << 20
 	maxRegisteredBytes = maxStateBytes / 2 // the other half is for tags and drains
 
-	// The file is written with the oldest schema that can represent its services. So an
-	// earlier release can still read the file, unless a service uses a newer feature, which
-	// that release would silently drop.
+	// The file is written with the oldest schema that can represent its services. So an earlier
+	// release can still read the file after a downgrade. If a service uses a newer feature, that
+	// release rejects the newer schema instead of silently dropping the feature.
 	schemaV1 = "peer.kept-services/v1"
 	schemaV2 = "peer.kept-services/v2"
 	schemaV3 = "peer.kept-services/v3"
@@ -54,7 +54,7 @@ type state struct {
 	Node     string          `json:"node,omitempty"` // the member that wrote the file; empty in early versions
 	Services []storedService `json:"services"`
 	overrides
-	Draining []string `json:"draining,omitempty"` // the drained services of the configuration, as v0.1.0 stores them
+	Draining []string `json:"draining,omitempty"` // legacy (v0.1.0): names of drained services; read but never written
 }
 
 // storedService is a Service in the file.
@@ -80,8 +80,8 @@ type storedService struct {
 	TaggedAddresses map[string]cluster.TaggedAddress `json:"tagged_addresses,omitempty"`
 }
 
-// storedCheck is a checks.Spec in the file. Spec.Initial, the health before the first result,
-// is not stored: after a restart it would replace newer results.
+// storedCheck is a checks.Spec in the file. Spec.Initial, the health before the first result, is
+// not stored. It applies only at registration, and would be out of date after a restart.
 type storedCheck struct {
 	api.ServiceCheck
 	ID    string `json:"id,omitempty"`
@@ -241,9 +241,9 @@ func (f *stateFile) owns(st state) bool {
 	return f.machine != "" && f.machine == f.recordedMachine()
 }
 
-// restoreSetAside undoes an earlier setAside if the renamed file carries this member's name.
-// It reports whether the state file should be read again. If swap is true, a state file
-// exists, and the two files are exchanged.
+// restoreSetAside moves services.json.unused, which setAside created, back to services.json if a
+// member with this member's name wrote it. It reports whether the state file should be read again.
+// If swap is true, a state file exists, and the two files are exchanged.
 func (f *stateFile) restoreSetAside(swap bool) bool {
 	aside := f.path + asideSuffix
 	spare := f.path + ".swap"
@@ -254,7 +254,7 @@ func (f *stateFile) restoreSetAside(swap bool) bool {
 		return false
 	}
 	if f.fs.Rename(aside, f.path) == nil && swap {
-		_ = f.fs.Rename(spare, aside) // after an error it stays on the disk as spare
+		_ = f.fs.Rename(spare, aside) // if this fails, the other file keeps the suffix .swap
 	}
 	return true
 }
@@ -276,7 +276,7 @@ func (f *stateFile) write(h *host) error {
 	}
 	data := f.encode(f.spareBuf[:0], h)
 	same := bytes.Equal(f.last, data)
-	f.spareBuf = nil // a hung write keeps using the buffer
+	f.spareBuf = nil // do not reuse the buffer: a write that times out may still read it
 	if err := f.disk.Do(diskqueue.Timeout, func() error { return f.writeBlocking(data, same) }); err != nil {
 		return fmt.Errorf("%w: %w", errNotStored, err)
 	}
