@@ -20,15 +20,15 @@ type Agent struct {
 	cfg    Config // as of the start; the reloader holds the current configuration
 	logger hclog.Logger
 
-	lifecycle *lifecycle
-	log       *logging
-	endpoint  *endpoint
-	registry  *registry.Registry
-	node      *membership
-	locks     *locking
-	dns       *dnsEndpoint
-	settings  *reloader
-	monitor   *monitor
+	lifecycle  *lifecycle
+	log        *logging
+	endpoint   *endpoint
+	registry   *registry.Registry
+	membership *membership
+	locks      *locking
+	dns        *dnsEndpoint
+	reloader   *reloader
+	monitor    *monitor
 
 	consul     *httpserver.Server // nil if not configured
 	consulAddr string
@@ -47,17 +47,17 @@ func Start(cfg Config) (*Agent, error) {
 	a := &Agent{cfg: cfg, logger: cmp.Or(cfg.Seams.Logger, hclog.NewNullLogger())}
 	a.log = newLogging(a.logger, cfg.Seams.Now)
 	a.endpoint = &endpoint{cfg: &a.cfg, logger: a.logger}
-	a.node = &membership{cfg: &a.cfg, logger: a.logger, started: time.Now()}
-	a.node.phase.Store(api.PhaseStarting)
+	a.membership = &membership{cfg: &a.cfg, logger: a.logger, started: time.Now()}
+	a.membership.phase.Store(api.PhaseStarting)
 	a.locks = &locking{cfg: &a.cfg}
-	a.dns = &dnsEndpoint{node: a.node}
-	a.settings = &reloader{cfg: &a.cfg, logger: a.logger, log: a.log, endpoint: a.endpoint, node: a.node, dns: a.dns}
-	a.monitor = &monitor{cfg: &a.cfg, endpoint: a.endpoint, node: a.node, locks: a.locks, dns: a.dns, settings: a.settings}
-	a.lifecycle = &lifecycle{node: a.node, logger: a.logger, done: make(chan struct{}), left: make(chan struct{})}
+	a.dns = &dnsEndpoint{membership: a.membership}
+	a.reloader = &reloader{cfg: &a.cfg, logger: a.logger, log: a.log, endpoint: a.endpoint, membership: a.membership, dns: a.dns}
+	a.monitor = &monitor{cfg: &a.cfg, endpoint: a.endpoint, membership: a.membership, locks: a.locks, dns: a.dns, reloader: a.reloader}
+	a.lifecycle = &lifecycle{membership: a.membership, logger: a.logger, done: make(chan struct{}), left: make(chan struct{})}
 	if err := a.lifecycle.start(a.parts(r)); err != nil {
 		return nil, cfg.origins.Locate(err)
 	}
-	a.logger.Info("agent is up", "member", cfg.Name, "addr", a.GossipAddr(), "http", a.endpoint.tcp, "socket", a.Socket())
+	a.logger.Info("agent is up", "member", cfg.Name, "addr", a.GossipAddr(), "http", a.endpoint.tcpAddr, "socket", a.Socket())
 	return a, nil
 }
 
@@ -69,7 +69,7 @@ func (a *Agent) HTTPAddr() string { return a.endpoint.addr() }
 func (a *Agent) Socket() string { return a.endpoint.socket }
 
 // GossipAddr returns the gossip address that other members use, HOST:PORT.
-func (a *Agent) GossipAddr() string { return a.node.addr() }
+func (a *Agent) GossipAddr() string { return a.membership.addr() }
 
 // DNSAddr returns the address of the DNS server, HOST:PORT, or "" if there is none.
 func (a *Agent) DNSAddr() string { return a.dns.addr() }
@@ -77,7 +77,7 @@ func (a *Agent) DNSAddr() string { return a.dns.addr() }
 // Members returns all members as this agent sees them, sorted by name. The list
 // includes members that it remembers from an earlier run but has not seen since it
 // started.
-func (a *Agent) Members() api.Members { return a.node.Members() }
+func (a *Agent) Members() api.Members { return a.membership.Members() }
 
 // Status summarises this agent and its cluster. The status page, the command line and the
 // metrics are based on it.
@@ -86,14 +86,14 @@ func (a *Agent) Status(ctx context.Context) api.Status { return a.monitor.Status
 // Live is the liveness check. It returns an error if the membership loop is stuck, which only a
 // restart fixes (see [cluster.Cluster.Live]). It does not depend on other members, on Redis or on
 // the disk.
-func (a *Agent) Live() error { return a.node.Live() }
+func (a *Agent) Live() error { return a.membership.Live() }
 
 // Ready reports whether this agent should get work, with the result of each check.
 func (a *Agent) Ready() (bool, []api.Check) { return a.monitor.Ready() }
 
 // Reload reads the settings again, with Config.Reload, and applies those that need no
 // restart. The error is an *api.Problem; nothing is changed then.
-func (a *Agent) Reload(ctx context.Context) (api.Reload, error) { return a.settings.Reload(ctx) }
+func (a *Agent) Reload(ctx context.Context) (api.Reload, error) { return a.reloader.Reload(ctx) }
 
 // Done returns a channel that is closed when the agent has left the cluster because a client
 // asked it to (`peer leave`). The process should then exit.

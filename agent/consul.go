@@ -29,7 +29,7 @@ func (a *Agent) startConsul(r resolved) error {
 		return explainListen("consul.addr", "--consul", c.Addr, err)
 	}
 	logger := a.logger.Named("consul")
-	api := consul.New(consulSource{a.node}, consul.WriteHandler{Registry: a.registry, SingleHost: a.cfg.alone(), Insecure: a.cfg.HTTP.Insecure, Logger: logger}, httpserver.AcquireWaitSlot)
+	api := consul.New(consulSource{a.membership}, consul.WriteHandler{Registry: a.registry, SingleHost: a.cfg.singleHost(), Insecure: a.cfg.HTTP.Insecure, Logger: logger}, httpserver.AcquireWaitSlot)
 	routes := api.Handler
 	api.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, done := httpserver.CancelOnClose(r.Context())

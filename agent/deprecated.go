@@ -53,14 +53,14 @@ func (a *Agent) Name() string { return a.cfg.Name }
 //
 // Deprecated: Use [api.Client.FollowMembers].
 func (a *Agent) MembersChanged(ctx context.Context, index uint64) error {
-	return a.node.MembersChanged(ctx, index)
+	return a.membership.MembersChanged(ctx, index)
 }
 
 // Events returns the events after the one numbered since, and waits until there is one.
 //
 // Deprecated: Use [api.Client.Events].
 func (a *Agent) Events(ctx context.Context, since uint64) ([]api.Event, error) {
-	events, err := a.node.feed.Events(ctx, api.EventID{Seq: since})
+	events, err := a.membership.feed.Events(ctx, api.EventID{Seq: since})
 	if errors.Is(err, feed.ErrClosed) {
 		err = context.Canceled
 	}
@@ -71,7 +71,7 @@ func (a *Agent) Events(ctx context.Context, since uint64) ([]api.Event, error) {
 //
 // Deprecated: Use [api.Client.Join].
 func (a *Agent) Join(ctx context.Context, addrs []string) api.JoinResult {
-	return a.node.Join(ctx, addrs)
+	return a.membership.Join(ctx, addrs)
 }
 
 // Leave starts a graceful leave and returns at once. Done is closed when it has finished.
@@ -83,20 +83,20 @@ func (a *Agent) Leave() error { return a.lifecycle.Leave() }
 //
 // Deprecated: Use [api.Client.Forget].
 func (a *Agent) Forget(name string) error {
-	_, err := a.node.Forget(name)
+	_, err := a.membership.Forget(name)
 	return err
 }
 
 // Keyring asks every member which gossip keys it has.
 //
 // Deprecated: Use [api.Client.Keyring].
-func (a *Agent) Keyring(ctx context.Context) (api.Keyring, error) { return a.node.Keyring(ctx) }
+func (a *Agent) Keyring(ctx context.Context) (api.Keyring, error) { return a.membership.Keyring(ctx) }
 
 // ChangeKeyring changes the gossip keys of every member.
 //
 // Deprecated: Use [api.Client.ChangeKeyring].
 func (a *Agent) ChangeKeyring(ctx context.Context, q api.KeyringRequest) (api.Keyring, error) {
-	return a.node.ChangeKeyring(ctx, q)
+	return a.membership.ChangeKeyring(ctx, q)
 }
 
 // Register adds a service of this host, or replaces it.
@@ -124,40 +124,42 @@ func (a *Agent) Pass(ctx context.Context, name string, p api.PassRequest) error 
 //
 // Deprecated: Use [api.Client.Drain] and [api.Client.Undrain].
 func (a *Agent) Drain(ctx context.Context, name string, draining bool) error {
-	if name == "" { // a.node.Drain would drain the host
+	if name == "" { // a.membership.Drain would drain the host
 		return registry.NoServiceProblem(name)
 	}
-	_, err := a.node.Drain(ctx, name, api.DrainRequest{Draining: draining})
+	_, err := a.membership.Drain(ctx, name, api.DrainRequest{Draining: draining})
 	return err
 }
 
 // Services returns the services that this agent knows, even before it has joined the cluster.
 //
 // Deprecated: Use [api.Client.Services].
-func (a *Agent) Services() api.Services { return a.node.catalog.KnownServices() }
+func (a *Agent) Services() api.Services { return a.membership.catalog.KnownServices() }
 
 // ServiceIndex returns the index (change counter) of the service called name, or of all
 // services if name is empty.
 //
 // Deprecated: Use the Index in the result of [api.Client.Service].
-func (a *Agent) ServiceIndex(name string) uint64 { return a.node.catalog.State().ChangeIndex(name) }
+func (a *Agent) ServiceIndex(name string) uint64 {
+	return a.membership.catalog.State().ChangeIndex(name)
+}
 
 // ServicesChanged blocks until ServiceIndex(name) is no longer index.
 //
 // Deprecated: Use [api.Client.FollowService].
 func (a *Agent) ServicesChanged(ctx context.Context, name string, index uint64) error {
-	return a.node.catalog.ServicesChanged(ctx, name, index)
+	return a.membership.catalog.ServicesChanged(ctx, name, index)
 }
 
 // Next selects peers.
 //
 // Deprecated: Use [api.Client.Next].
-func (a *Agent) Next(q api.NextQuery) (api.Next, error) { return a.node.catalog.Next(q) }
+func (a *Agent) Next(q api.NextQuery) (api.Next, error) { return a.membership.catalog.Next(q) }
 
 // Report records the outcome of a request to a peer that Next returned.
 //
 // Deprecated: Use [api.Client.Report].
-func (a *Agent) Report(r api.NextReport) error { return a.node.catalog.Report(r) }
+func (a *Agent) Report(r api.NextReport) error { return a.membership.catalog.Report(r) }
 
 // Locks returns all locks that are held or waited for.
 //

@@ -35,12 +35,12 @@ type dnsServer struct {
 
 // dnsEndpoint holds the current DNS server, which a reload may replace.
 type dnsEndpoint struct {
-	node   *membership
-	server atomic.Pointer[dnsServer]
+	membership *membership
+	server     atomic.Pointer[dnsServer]
 }
 
 func (d *dnsEndpoint) start() error {
-	s, err := d.open(d.node.cfg.DNS)
+	s, err := d.open(d.membership.cfg.DNS)
 	d.server.Store(s)
 	return err
 }
@@ -52,7 +52,7 @@ func (d *dnsEndpoint) open(c DNSConfig) (*dnsServer, error) {
 	if c.Addr == "" {
 		return nil, nil
 	}
-	tcp, err := d.node.cfg.Seams.Listen(context.Background(), "tcp", c.Addr)
+	tcp, err := d.membership.cfg.Seams.Listen(context.Background(), "tcp", c.Addr)
 	if err != nil {
 		return nil, explainListen("dns.addr", "--dns", c.Addr, err)
 	}
@@ -61,7 +61,7 @@ func (d *dnsEndpoint) open(c DNSConfig) (*dnsServer, error) {
 		tcp.Close()
 		return nil, explainListen("dns.addr", "--dns", c.Addr, err)
 	}
-	s, err := dns.Start(dns.Config{UDP: udp, TCP: tcp, Domain: c.Domain, Limit: c.ARecordLimit, Logger: d.node.logger.Named("dns")}, dnsSource{d.node, new(dns.RoundRandomizer)})
+	s, err := dns.Start(dns.Config{UDP: udp, TCP: tcp, Domain: c.Domain, Limit: c.ARecordLimit, Logger: d.membership.logger.Named("dns")}, dnsSource{d.membership, new(dns.RoundRandomizer)})
 	if err != nil {
 		tcp.Close()
 		udp.Close()
@@ -126,8 +126,8 @@ func dnsWarnings(service string, known []string) (out []api.Warning) {
 // names from the registry and the cluster, because a query of the catalog would wait until the
 // registration is announced.
 func (d *dnsEndpoint) nameWarnings(service string) []api.Warning {
-	known := d.node.registry.NamesEqualFold(service)
-	for _, m := range d.node.cluster.View().Members {
+	known := d.membership.registry.NamesEqualFold(service)
+	for _, m := range d.membership.cluster.View().Members {
 		for i := 0; i < len(m.Services) && !m.Self && m.State != cluster.Left; i++ {
 			if name := m.Services[i].Name; strings.EqualFold(name, service) {
 				known = append(known, name)
@@ -141,10 +141,10 @@ func (d *dnsEndpoint) nameWarnings(service string) []api.Warning {
 // labels only if this agent serves DNS.
 func (d *dnsEndpoint) warnings() (out []api.Warning) {
 	known := map[string][]string{} // by the name in lower case
-	for _, s := range d.node.catalog.State().Services {
+	for _, s := range d.membership.catalog.State().Services {
 		known[strings.ToLower(s.Name)] = append(known[strings.ToLower(s.Name)], s.Name)
 	}
-	for _, s := range d.node.cluster.Self().Services {
+	for _, s := range d.membership.cluster.Self().Services {
 		if api.HasDNSName(s.Name) || d.addr() != "" {
 			out = append(out, dnsWarnings(s.Name, known[strings.ToLower(s.Name)])...)
 		}
@@ -159,7 +159,7 @@ func (d *dnsEndpoint) warnings() (out []api.Warning) {
 // only half of the instances in first place.
 type dnsSource struct {
 	*membership
-	rounds *dns.RoundRandomizer // says how many extra steps the round-robin takes after an answer
+	randomizer *dns.RoundRandomizer // says how many extra steps the round-robin takes after an answer
 }
 
 // Ready implements dns.Source.
@@ -190,7 +190,7 @@ func (src dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
 		havePreferred = havePreferred || tier != selector.LastResort
 		out = append(out, dnsTarget(e))
 	}
-	for range src.rounds.ExtraSteps(service.Name+"\n"+key, kind, out) {
+	for range src.randomizer.ExtraSteps(service.Name+"\n"+key, kind, out) {
 		_, _ = rotation.Next()
 	}
 	return out, true

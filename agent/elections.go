@@ -25,29 +25,29 @@ const statusScanWait = 100 * time.Millisecond
 // scanner would be enough to raise an alert, but Prometheus may not reach that member.
 const maxScanners = 3
 
-// plainElections returns the elections that exist only in Redis and that no agent announces.
+// redisOnlyElections returns the elections that exist only in Redis and that no agent announces.
 // agents is the number of agents that may be scanning Redis. The more there are, the less often
 // this one scans.
-func (mon *monitor) plainElections(agents int) election.ScanResult {
+func (mon *monitor) redisOnlyElections(agents int) election.ScanResult {
 	if mon.locks.finder == nil || !mon.locks.stats().Up {
 		return election.ScanResult{}
 	}
 	return mon.locks.finder.Find(statusScanWait, agents)
 }
 
-// scrapedStatus returns the status for the metrics. Every agent is scraped, so to spare Redis only
+// statusForMetrics returns the status for the metrics. Every agent is scraped, so to spare Redis only
 // the first maxScanners live members by name scan for Redis-only elections.
-func (mon *monitor) scrapedStatus() api.Status {
+func (mon *monitor) statusForMetrics() api.Status {
 	rank := 0
-	for _, m := range mon.node.cluster.View().Members {
+	for _, m := range mon.membership.cluster.View().Members {
 		if m.Live() && m.Name < mon.cfg.Name {
 			rank++
 		}
 	}
 	if rank >= maxScanners {
-		return mon.status(election.ScanResult{})
+		return mon.buildStatus(election.ScanResult{})
 	}
-	return mon.status(mon.plainElections(maxScanners))
+	return mon.buildStatus(mon.redisOnlyElections(maxScanners))
 }
 
 // allElections merges the elections that gossip announces with the Redis-only ones.

@@ -28,13 +28,13 @@ type endpoint struct {
 	cfg    *Config
 	logger hclog.Logger
 
-	listeners   httpserver.Config // the server's configuration, including its open listeners
-	tcp, socket string            // the listening address and socket path; either may be empty
-	tls         atomic.Pointer[tls.Config]
-	server      *httpserver.Server
+	listeners       httpserver.Config // the server's configuration, including its open listeners
+	tcpAddr, socket string            // the listening address and socket path; either may be empty
+	tls             atomic.Pointer[tls.Config]
+	server          *httpserver.Server
 }
 
-func (e *endpoint) addr() string { return cmp.Or(e.tcp, e.socket) }
+func (e *endpoint) addr() string { return cmp.Or(e.tcpAddr, e.socket) }
 
 // listen opens the endpoint's listeners. After an error none is open.
 func (e *endpoint) listen(r resolved) error {
@@ -56,7 +56,7 @@ func (e *endpoint) listen(r resolved) error {
 			return explainListen("http.addr", "--http", e.cfg.HTTP.Addr, err)
 		}
 		hc.TCP = l
-		e.tcp = l.Addr().String()
+		e.tcpAddr = l.Addr().String()
 	} else {
 		hc.Addr = ""
 	}
@@ -69,7 +69,7 @@ func (e *endpoint) listen(r resolved) error {
 		return err
 	}
 	if l != nil {
-		hc.Socket = e.keepRecreating(l, path)
+		hc.Socket = e.newRecreatingListener(l, path)
 		hc.SocketPath = path
 		e.socket = path
 	}

@@ -3,7 +3,9 @@ package agent
 import "github.com/peerhq/peer/agent/api"
 
 // ReceiveFromSelf passes body to a as a direct message from a itself.
-func ReceiveFromSelf(a *Agent, body []byte) { a.node.receive(a.node.cluster.Self().Instance, body) }
+func ReceiveFromSelf(a *Agent, body []byte) {
+	a.membership.receive(a.membership.cluster.Self().Instance, body)
+}
 
 // These functions compute parts of the status, and need no running agent.
 var (
@@ -15,6 +17,6 @@ var (
 
 // ServicesOf returns the cluster's services as a reports them.
 func ServicesOf(a *Agent) api.Services {
-	s, _ := a.node.catalog.Services()
+	s, _ := a.membership.catalog.Services()
 	return s
 }

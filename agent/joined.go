@@ -58,10 +58,10 @@ func checkJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check
 			answered = true
 		}
 	}
-	missing := unseenMembers(cs.Unseen, time.Time{})
+	unseen := unseenMembers(cs.Unseen, time.Time{})
 	// This warning means that another member refuses this one because their gossip settings
 	// differ.
-	misfit := slices.IndexFunc(cs.Warnings, func(w cluster.Warning) bool { return w.Code == doctor.CodeGossipMismatch })
+	mismatch := slices.IndexFunc(cs.Warnings, func(w cluster.Warning) bool { return w.Code == doctor.CodeGossipMismatch })
 	switch n := len(cs.Seeds); {
 	case cs.Joined:
 		c.Status = api.CheckPass
@@ -70,21 +70,21 @@ func checkJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check
 		c.Text = "a seed has answered; waiting for its list of members"
 	case v.Count(cluster.Alive) > 1 && !aloneAllowed:
 		c.Text = "other members are known; their services are on their way"
-	case n == 0 && len(missing) == 0:
+	case n == 0 && len(unseen) == 0:
 		c.Status = api.CheckPass
 		c.Text = "alone, with no seeds configured"
-	case aloneAllowed && misfit >= 0:
-		w := cs.Warnings[misfit]
+	case aloneAllowed && mismatch >= 0:
+		w := cs.Warnings[mismatch]
 		c.Status = api.CheckWarn
 		c.Text = fmt.Sprintf("alone, because another member refuses this one: %s: %s", w.Text, w.Fix)
 	case aloneAllowed:
 		c.Status = api.CheckPass
 		c.Text = "alone: no other member was found within alone_after; the search goes on"
-	case n == 0 && misfit >= 0:
-		w := cs.Warnings[misfit]
-		c.Text = fmt.Sprintf("none of %d remembered members accepts this one: %s: %s", len(missing), w.Text, w.Fix)
+	case n == 0 && mismatch >= 0:
+		w := cs.Warnings[mismatch]
+		c.Text = fmt.Sprintf("none of %d remembered members accepts this one: %s: %s", len(unseen), w.Text, w.Fix)
 	case n == 0:
-		c.Text = fmt.Sprintf("none of %d remembered members has answered since this start: start one of them, or drop those that will not come back with `peer forget NAME`", len(missing))
+		c.Text = fmt.Sprintf("none of %d remembered members has answered since this start: start one of them, or drop those that will not come back with `peer forget NAME`", len(unseen))
 	case len(failures) == 0:
 		c.Text = fmt.Sprintf("none of %d seeds has answered yet", n)
 	case n == 1:

@@ -33,17 +33,17 @@ const stopTimeout = 5 * time.Second
 
 // lifecycle starts the parts of an agent in order, and stops them once, in reverse order.
 type lifecycle struct {
-	node   *membership // holds the agent's phase
-	logger hclog.Logger
+	membership *membership // holds the agent's phase
+	logger     hclog.Logger
 
 	running   []part
-	ended     atomic.Bool   // stop or kill has begun
+	stopBegun atomic.Bool   // stop or kill has begun
 	stopErr   error         // the result of stop
 	done      chan struct{} // closed when stop or kill has finished
 	leaveOnce sync.Once
 	left      chan struct{} // closed when Leave has finished
 
-	departing atomic.Bool // Leave was called, so the stop is not part of a restart
+	leaveRequested atomic.Bool // Leave was called, so the stop is not part of a restart
 }
 
 // start starts the parts. After an error none is running.
@@ -57,13 +57,13 @@ func (l *lifecycle) start(parts []part) error {
 			l.running = append(l.running, p)
 		}
 	}
-	l.node.phase.Store(api.PhaseAlive)
+	l.membership.phase.Store(api.PhaseAlive)
 	return nil
 }
 
 // endOnce runs f if this is its first call. Later calls wait for the first to finish.
 func (l *lifecycle) endOnce(f func()) {
-	if l.ended.CompareAndSwap(false, true) {
+	if l.stopBegun.CompareAndSwap(false, true) {
 		f()
 		close(l.done)
 	}
@@ -73,14 +73,14 @@ func (l *lifecycle) endOnce(f func()) {
 // stop stops the parts gracefully.
 func (l *lifecycle) stop(ctx context.Context) error {
 	l.endOnce(func() {
-		l.node.phase.Store(api.PhaseLeaving)
+		l.membership.phase.Store(api.PhaseLeaving)
 		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 		defer cancel()
 		var errs []error
 		for _, p := range slices.Backward(l.running) {
 			errs = append(errs, p.stop(ctx))
 		}
-		l.logger.Info("agent has left", "member", l.node.cfg.Name)
+		l.logger.Info("agent has left", "member", l.membership.cfg.Name)
 		l.stopErr = errors.Join(errs...)
 	})
 	return l.stopErr
@@ -104,8 +104,8 @@ func (l *lifecycle) kill() {
 // Leave starts a graceful stop and returns at once.
 func (l *lifecycle) Leave() error {
 	l.leaveOnce.Do(func() {
-		l.departing.Store(true)
-		l.node.phase.Store(api.PhaseLeaving)
+		l.leaveRequested.Store(true)
+		l.membership.phase.Store(api.PhaseLeaving)
 		go func() {
 			defer close(l.left)
 			time.Sleep(100 * time.Millisecond) // let the HTTP server send its answer first

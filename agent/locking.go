@@ -35,7 +35,7 @@ func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 	lc.Logger = logger.Named("lock")
 	lk.metrics = newLockMetrics()
 	lc.OnEvent = func(e lockclient.Event) {
-		lk.metrics.event(e)
+		lk.metrics.countLoss(e)
 		if !api.IsElectionLock(e.Name) {
 			events.Add(feed.FromLockEvent(e, lk.cfg.Name))
 		}
@@ -47,7 +47,7 @@ func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 	lk.finder = election.NewFinder(lk.list)
 	lk.leases = leases.New(leases.Config{
 		Locks: lk.client, User: func(ctx context.Context) access.User { return access.CallerOf(ctx).User() },
-		Waiters: lk.cfg.HTTP.LockWaiters, Observe: lk.metrics.observe, Logger: logger, Rand: lk.cfg.Seams.Rand,
+		Waiters: lk.cfg.HTTP.LockWaiters, Observe: lk.metrics.observeAcquire, Logger: logger, Rand: lk.cfg.Seams.Rand,
 	})
 	return nil
 }
@@ -111,9 +111,9 @@ func (lk *locking) stats() lockclient.Stats {
 	return st
 }
 
-// check returns the readiness check for Redis. Unless required is true, a failure is
+// checkRedis returns the readiness check for Redis. Unless required is true, a failure is
 // only a warning.
-func (lk *locking) check(required bool) api.Check {
+func (lk *locking) checkRedis(required bool) api.Check {
 	if lk.client == nil {
 		return api.Check{Name: "redis", Status: api.CheckPass, Text: "no Redis is configured, so there are no locks"}
 	}

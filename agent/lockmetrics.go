@@ -39,13 +39,13 @@ func newLockMetrics() *lockMetrics {
 	return m
 }
 
-// observe counts one attempt to get a lock. result is one of leases.AcquireResults.
-func (m *lockMetrics) observe(result string, took time.Duration) {
+// observeAcquire counts one attempt to get a lock. result is one of leases.AcquireResults.
+func (m *lockMetrics) observeAcquire(result string, took time.Duration) {
 	m.acquire.WithLabelValues(result).Observe(took.Seconds())
 }
 
-// event counts lost locks.
-func (m *lockMetrics) event(e lockclient.Event) {
+// countLoss counts lost locks.
+func (m *lockMetrics) countLoss(e lockclient.Event) {
 	if e.Type == lockclient.LockLost {
 		m.lost.WithLabelValues(lostLabel(e.Err)).Inc()
 	}

@@ -45,8 +45,8 @@ func (l *logLevels) restore() {
 	l.logger.SetLevel(l.configured)
 }
 
-// override returns the current level, and whether it is an override.
-func (l *logLevels) override() (level string, ok bool) {
+// currentLevel returns the current level, and whether it is an override.
+func (l *logLevels) currentLevel() (level string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.logger.GetLevel().String(), l.overridden
@@ -82,8 +82,8 @@ func (l *logLevels) stopResetTimer() {
 	}
 }
 
-// close ends a temporary override early.
-func (l *logLevels) close() {
+// endTemporaryOverride ends a temporary override early.
+func (l *logLevels) endTemporaryOverride() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.resetTimer != nil {
@@ -112,7 +112,7 @@ func (lg *logging) start() {
 // stop removes the sink and ends a temporary override, because the logger may outlive
 // the agent.
 func (lg *logging) stop() {
-	lg.close()
+	lg.endTemporaryOverride()
 	if l, ok := lg.logger.(hclog.InterceptLogger); ok {
 		l.DeregisterSink(lg.lines)
 	}

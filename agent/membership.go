@@ -48,7 +48,7 @@ func (ms *membership) start(cc cluster.Config, r *registry.Registry, report func
 	cc.Tags = own.Tags
 	cc.Services = own.Services
 	cc.Draining = own.Draining
-	cc.DrainReason = own.Reason
+	cc.DrainReason = own.DrainReason
 	cc.Logger = ms.logger.Named("gossip")
 	cc.Report = report
 	cc.Answers = true            // tell other members that this one replies to events

@@ -81,7 +81,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	count := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, v, labels...)
 	}
-	s := c.scrapedStatus()
+	s := c.statusForMetrics()
 	gauge(descBuild, 1, s.Node.Version, runtime.Version(), string(s.Node.Mode))
 	gauge(descMembers, float64(s.Cluster.Alive), s.Cluster.Label, string(cluster.Alive))
 	gauge(descMembers, float64(s.Cluster.Suspect), s.Cluster.Label, string(cluster.Suspect))
@@ -103,7 +103,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descServices, float64(s.Services.Known), s.Cluster.Label)
 	gauge(descDown, float64(len(s.Services.Down)), s.Cluster.Label)
 	var shards, unowned, owned, conflicts int
-	for _, set := range election.ShardSets(c.node.resolver.View()) {
+	for _, set := range election.ShardSets(c.membership.resolver.View()) {
 		shards += len(set.Shards)
 		unowned += len(set.Unowned)
 		conflicts += len(set.Conflicts)
@@ -124,8 +124,8 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descOwned, float64(owned))
 	gauge(descConflicts, float64(conflicts), s.Cluster.Label)
 	gauge(descTable, float64(s.Cluster.TableEntries))
-	count(descPicks, float64(c.node.catalog.PickCounts().OK.Load()), "ok")
-	count(descPicks, float64(c.node.catalog.PickCounts().NoPeer.Load()), "none")
+	count(descPicks, float64(c.membership.catalog.PickCounts().OK.Load()), "ok")
+	count(descPicks, float64(c.membership.catalog.PickCounts().NoPeer.Load()), "none")
 	if d := c.dns.server.Load(); d != nil {
 		count(descDNS, float64(d.QueryCounts().OK.Load()), "ok")
 		count(descDNS, float64(d.QueryCounts().Empty.Load()), "none")
@@ -133,7 +133,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	count(descLogLost, float64(s.Node.LogLinesDropped))
 	gauge(descReady, oneIf(noneFailed(s.Checks)))
-	reloaded, at := c.settings.lastReload()
+	reloaded, at := c.reloader.lastReload()
 	gauge(descReloadOK, oneIf(reloaded))
 	gauge(descReloadAt, float64(at.UnixMilli())/1000)
 	if c.locks.client == nil {

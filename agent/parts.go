@@ -20,7 +20,7 @@ const consulShutdownTimeout = 250 * time.Millisecond
 func (a *Agent) parts(r resolved) []part {
 	return []part{
 		{start: startFunc(a.log.start), stop: stopFunc(a.log.stop)},
-		{start: startFunc(a.settings.start)},
+		{start: startFunc(a.reloader.start)},
 		// The listeners open first, so that a port in use is an error before the agent joins the
 		// cluster. The endpoint stops after the components below, so that it can tell clients that
 		// the agent is leaving.
@@ -29,20 +29,20 @@ func (a *Agent) parts(r resolved) []part {
 			start: startFunc(func() {
 				c := &a.cfg
 				a.registry = registry.Open(registry.Config{
-					Node: c.Name, SingleHost: c.alone(), Tags: c.Tags, Services: r.services,
+					Node: c.Name, SingleHost: c.singleHost(), Tags: c.Tags, Services: r.services,
 					DataDir: c.DataDir, FS: c.Seams.FS, Dial: c.Seams.CheckDial, Logger: a.logger,
 				})
 				c.DataDir = a.registry.DataDir()
 			}),
 			stop: func(context.Context) error { return a.registry.Close() },
 		},
-		{start: func() error { return a.node.start(a.cfg.cluster(r), a.registry, a.monitor.report) }, stop: a.node.stop, kill: a.node.kill},
+		{start: func() error { return a.membership.start(a.cfg.cluster(r), a.registry, a.monitor.doctorReport) }, stop: a.membership.stop, kill: a.membership.kill},
 		{
-			start: startFunc(func() { a.registry.Start(a.node.cluster, a.node.resolver); a.node.outliers.Start() }),
-			stop:  stopFunc(func() { a.node.outliers.Stop(); a.registry.Stop() }),
-			kill:  func() { a.node.outliers.Stop(); a.registry.Kill() },
+			start: startFunc(func() { a.registry.Start(a.membership.cluster, a.membership.resolver); a.membership.outliers.Start() }),
+			stop:  stopFunc(func() { a.membership.outliers.Stop(); a.registry.Stop() }),
+			kill:  func() { a.membership.outliers.Stop(); a.registry.Kill() },
 		},
-		{start: func() error { return a.locks.start(a.logger, a.node.feed) }, stop: a.locks.stop, kill: a.locks.abandon},
+		{start: func() error { return a.locks.start(a.logger, a.membership.feed) }, stop: a.locks.stop, kill: a.locks.abandon},
 		{start: startFunc(a.monitor.start), stop: stopFunc(a.monitor.stop)},
 		{start: a.dns.start, stop: a.dns.stop},
 		{
@@ -66,14 +66,14 @@ func (a *Agent) parts(r resolved) []part {
 				if a.consul != nil {
 					metrics = append(metrics, a.consul.Metrics())
 				}
-				b := apiBackend{a.node, a.monitor, a.settings, a.log, a.lifecycle}
-				n := a.node
-				return a.settings.serve(a.consul, httpapi.Agent{
+				b := apiBackend{a.membership, a.monitor, a.reloader, a.log, a.lifecycle}
+				n := a.membership
+				return a.reloader.serve(a.consul, httpapi.Agent{
 					View: b, Host: b, Admin: b, Process: b, Metrics: metrics, Doctor: a.monitor.doctor, NameWarnings: a.dns.nameWarnings,
 					ZoneTag: a.cfg.ZoneTag,
 					Picker:  picker{n.catalog, n.outliers}, Services: n.catalog, Registry: a.registry, Locks: a.locks.leases, History: a.locks.leases, Feed: n.feed,
 					Elections: allElections{
-						registry.Elections{Registry: a.registry, CheckSettled: n.requireJoined, Inspect: a.locks.inspector(), IsLeaving: a.lifecycle.departing.Load},
+						registry.Elections{Registry: a.registry, RequireJoined: n.requireJoined, Inspect: a.locks.inspector(), IsLeaving: a.lifecycle.leaveRequested.Load},
 						a.locks.finder,
 					},
 					Answers: answersBackend{n.answers, n.requireJoined},

@@ -7,7 +7,7 @@ import (
 
 // Ready runs the readiness checks, and reports whether none of them failed.
 func (mon *monitor) Ready() (bool, []api.Check) {
-	checks := mon.checkReady(mon.node.cluster.View(), mon.node.cluster.Stats())
+	checks := mon.checkReady(mon.membership.cluster.View(), mon.membership.cluster.Stats())
 	return noneFailed(checks), checks
 }
 
@@ -23,5 +23,5 @@ func noneFailed(checks []api.Check) bool {
 // checkReady returns the readiness checks: gossip runs, the agent has joined, and Redis
 // works.
 func (mon *monitor) checkReady(v *cluster.View, cs cluster.Stats) []api.Check {
-	return []api.Check{mon.node.checkGossip(cs), checkJoined(v, cs, mon.node.aloneAfterElapsed()), mon.locks.check(mon.settings.current.Load().Ready.RequireRedis)}
+	return []api.Check{mon.membership.checkGossip(cs), checkJoined(v, cs, mon.membership.aloneAfterElapsed()), mon.locks.checkRedis(mon.reloader.current.Load().Ready.RequireRedis)}
 }

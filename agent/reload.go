@@ -25,27 +25,27 @@ import (
 // reloader holds the current settings and applies reloads. Settings that a reload may change must
 // be read from the current field. All other settings may also be read from Agent.cfg.
 type reloader struct {
-	cfg      *Config // the settings at the start
-	logger   hclog.Logger
-	log      *logging
-	endpoint *endpoint
-	node     *membership
-	dns      *dnsEndpoint
+	cfg        *Config // the settings at the start
+	logger     hclog.Logger
+	log        *logging
+	endpoint   *endpoint
+	membership *membership
+	dns        *dnsEndpoint
 
 	current atomic.Pointer[Config]
 
-	mu       sync.Mutex         // held during a reload
-	contents config.FileDigests // digests of the files that the settings refer to, such as the token file
-	consul   *httpserver.Server // nil if not configured
-	disk     diskqueue.Queue    // runs the reads of the settings with a timeout, in case the disk hangs
+	mu          sync.Mutex         // held during a reload
+	fileDigests config.FileDigests // digests of the files that the settings refer to, such as the token file
+	consul      *httpserver.Server // nil if not configured
+	disk        diskqueue.Queue    // runs the reads of the settings with a timeout, in case the disk hangs
 
-	failed      atomic.Bool  // the last reload failed
+	lastFailed  atomic.Bool  // the last reload failed
 	lastSuccess atomic.Int64 // time of the last successful reload or of the start, in Unix nanoseconds
 }
 
 func (r *reloader) start() {
 	r.current.Store(new(*r.cfg))
-	r.contents = config.ReadFileDigests(*r.cfg)
+	r.fileDigests = config.ReadFileDigests(*r.cfg)
 	r.lastSuccess.Store(r.cfg.Seams.Now().UnixNano())
 	r.logWarnings(*r.cfg)
 }
@@ -70,14 +70,14 @@ func (r *reloader) Reload(ctx context.Context) (api.Reload, error) {
 	if r.cfg.Reload == nil {
 		return api.Reload{}, api.KindNotReloadable.Problem("the settings of this agent come from a program such as `peer dev`", "change them in that program, or run `peer agent`, which reads peer.yaml")
 	}
-	next, err := r.reread(&r.disk)
+	next, err := r.readSettingsWithTimeout(&r.disk)
 	r.logWarnings(next)
 	var out config.Changes
 	if err == nil {
 		out, err = r.apply(ctx, next)
 		err = next.origins.Locate(err)
 	}
-	r.failed.Store(err != nil)
+	r.lastFailed.Store(err != nil)
 	if err != nil {
 		for line := range strings.SplitSeq(err.Error(), "\n") {
 			r.logger.Error("failed to reload the settings; keeping the old ones", "err", line)
@@ -112,9 +112,9 @@ func (r *reloader) logWarnings(c Config) {
 	}
 }
 
-// reread reads the settings that a restart of this agent would use. It gives up if the
+// readSettingsWithTimeout reads the settings that a restart of this agent would use. It gives up if the
 // disk hangs.
-func (r *reloader) reread(disk *diskqueue.Queue) (Config, error) {
+func (r *reloader) readSettingsWithTimeout(disk *diskqueue.Queue) (Config, error) {
 	var next Config
 	err := disk.Do(2*diskqueue.Timeout, func() (err error) {
 		next, err = r.readSettings()
@@ -130,10 +130,10 @@ func (r *reloader) reread(disk *diskqueue.Queue) (Config, error) {
 // key differs from the one that the cluster uses now.
 func (r *reloader) readSettings() (Config, error) {
 	next, err := r.cfg.Reload()
-	if err != nil || len(r.node.cluster.View().Members) < 2 {
+	if err != nil || len(r.membership.cluster.View().Members) < 2 {
 		return next, err
 	}
-	theirs := r.node.cluster.Stats().KeyFingerprint
+	theirs := r.membership.cluster.Stats().KeyFingerprint
 	ours := ""
 	if next.EncryptFile != "" {
 		keys, err := cluster.ReadKeyFile(next.EncryptFile)
@@ -158,7 +158,7 @@ func (r *reloader) apply(ctx context.Context, next Config) (config.Changes, erro
 	// HTTPS, and a new DNS listener cannot bind a port that the old one still holds.
 	tlsToggled := (old.HTTP.TLS.CertFile == "") != (next.HTTP.TLS.CertFile == "")
 	dnsPortInUse := next.DNS.Addr != old.DNS.Addr && collide(next.DNS.Addr, r.dns.addr())
-	changes := config.ApplyReload(&merged, next, r.contents, contents, func(path string) bool {
+	changes := config.ApplyReload(&merged, next, r.fileDigests, contents, func(path string) bool {
 		tlsNeedsRestart := tlsToggled && strings.HasPrefix(path, "http.tls.")
 		dnsNeedsRestart := dnsPortInUse && (path == "dns.addr" || path == "dns.insecure")
 		return tlsNeedsRestart || dnsNeedsRestart
@@ -181,7 +181,7 @@ func (r *reloader) apply(ctx context.Context, next Config) (config.Changes, erro
 			return changes, err
 		}
 	}
-	if err := r.node.registry.Configure(merged.Tags, res.services); err != nil {
+	if err := r.membership.registry.Configure(merged.Tags, res.services); err != nil {
 		if merged.DNS.Addr != old.DNS.Addr {
 			_ = dns.Close(ctx)
 		}
@@ -192,16 +192,16 @@ func (r *reloader) apply(ctx context.Context, next Config) (config.Changes, erro
 	r.current.Store(&merged)
 	for _, path := range changes.Applied {
 		if digest, ok := contents[path]; ok {
-			r.contents[path] = digest
+			r.fileDigests[path] = digest
 		} else {
-			delete(r.contents, path)
+			delete(r.fileDigests, path)
 		}
 	}
 	if r.log.setConfigured(merged.Log.Level) {
 		changes.MarkApplied("log.level")
 	}
 	r.endpoint.tls.Store(res.tls)
-	errs := []error{r.node.cluster.SetSeeds(merged.Join)}
+	errs := []error{r.membership.cluster.SetSeeds(merged.Join)}
 	for _, h := range []*httpserver.Server{r.endpoint.server, r.consul} {
 		if h != nil {
 			h.SetPolicy(httpserver.Policy{AllowedHosts: merged.HTTP.AllowedHosts, Token: res.token, Access: res.access})
@@ -211,7 +211,7 @@ func (r *reloader) apply(ctx context.Context, next Config) (config.Changes, erro
 	if was := r.dns.server.Swap(dns); was != dns {
 		_ = was.Close(ctx) // waits for the queries in progress
 	}
-	r.node.registry.Sync()
+	r.membership.registry.Sync()
 	return changes, errors.Join(errs...)
 }
 
@@ -222,12 +222,12 @@ func (r *reloader) effective() (Config, config.Origins) {
 	origins := config.Origins{}
 	maps.Copy(origins, c.origins)
 	runtime := config.Origin{Name: string(api.OriginRuntime)}
-	if level, ok := r.log.override(); ok {
+	if level, ok := r.log.currentLevel(); ok {
 		c.Log.Level = level
 		origins["log.level"] = runtime
 	}
 	c.Tags = map[string]string{}
-	for _, t := range r.node.registry.Tags().Tags {
+	for _, t := range r.membership.registry.Tags().Tags {
 		if t.Value != nil {
 			c.Tags[t.Key] = *t.Value
 		}
@@ -260,5 +260,5 @@ func (r *reloader) SettingsYAML() ([]byte, error) {
 // lastReload reports whether the last reload succeeded, and when the current settings
 // were read.
 func (r *reloader) lastReload() (ok bool, at time.Time) {
-	return !r.failed.Load(), time.Unix(0, r.lastSuccess.Load())
+	return !r.lastFailed.Load(), time.Unix(0, r.lastSuccess.Load())
 }

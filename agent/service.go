@@ -63,9 +63,9 @@ func (c ServiceConfig) errorPath(e *registry.FieldError) string {
 	return strings.TrimSuffix(check+"."+e.Field, ".")
 }
 
-// alone reports whether gossip is bound to loopback, so that all members run on this
+// singleHost reports whether gossip is bound to loopback, so that all members run on this
 // host.
-func (c Config) alone() bool {
+func (c Config) singleHost() bool {
 	host, _, err := net.SplitHostPort(cmp.Or(c.Bind, cluster.DefaultBind(c.EncryptFile != "")))
 	return err == nil && registry.IsLoopback(host) && c.Advertise == ""
 }
@@ -79,7 +79,7 @@ func (c Config) services() ([]registry.Service, error) {
 	for i, sc := range c.Services {
 		path := fmt.Sprintf("services[%d]", i)
 		s := sc.toService()
-		for _, e := range s.Validate(c.alone()) {
+		for _, e := range s.Validate(c.singleHost()) {
 			errs = append(errs, config.Wrong(path+sc.errorPath(e), e))
 		}
 		if seen[s.Key()] {

@@ -122,9 +122,9 @@ type recreatingListener struct {
 	closed  bool
 }
 
-// keepRecreating wraps l in a recreatingListener. Other kinds of listeners, which tests
+// newRecreatingListener wraps l in a recreatingListener. Other kinds of listeners, which tests
 // use, are returned unchanged.
-func (e *endpoint) keepRecreating(l net.Listener, path string) net.Listener {
+func (e *endpoint) newRecreatingListener(l net.Listener, path string) net.Listener {
 	u, ok := l.(*net.UnixListener)
 	if !ok {
 		return l

@@ -19,27 +19,27 @@ import (
 // monitor reads the state of the agent's other components, for the status, readiness checks,
 // metrics and `peer doctor` (the command that diagnoses a cluster).
 type monitor struct {
-	cfg      *Config // cfg.Seams holds the clock, dialer and other injected dependencies
-	endpoint *endpoint
-	node     *membership
-	locks    *locking
-	dns      *dnsEndpoint
-	settings *reloader
+	cfg        *Config // cfg.Seams holds the clock, dialer and other injected dependencies
+	endpoint   *endpoint
+	membership *membership
+	locks      *locking
+	dns        *dnsEndpoint
+	reloader   *reloader
 
 	doctor    *doctor.Doctor
 	elections *election.Monitor // detects elections that stay without a working leader
 }
 
 func (mon *monitor) start() {
-	mon.elections = election.StartMonitor(mon.node.resolver, mon.node.cluster.Changed)
+	mon.elections = election.StartMonitor(mon.membership.resolver, mon.membership.cluster.Changed)
 	c := doctor.Config{
-		Settings: mon.cfg.doctorSettings(nil), Version: mon.cfg.Version, Cluster: mon.node.cluster, Locks: mon.locks.client, Status: mon.Status, Members: mon.node.Members,
-		Summary: func() api.Status { return mon.status(election.ScanResult{}) }, Dial: mon.cfg.Seams.CheckDial,
+		Settings: mon.cfg.doctorSettings(nil), Version: mon.cfg.Version, Cluster: mon.membership.cluster, Locks: mon.locks.client, Status: mon.Status, Members: mon.membership.Members,
+		Summary: func() api.Status { return mon.buildStatus(election.ScanResult{}) }, Dial: mon.cfg.Seams.CheckDial,
 	}
 	if mon.cfg.Reload != nil {
 		var disk diskqueue.Queue // a separate queue, so that a hung diagnosis delays no reload
 		c.RereadSettings = func() doctor.Settings {
-			next, err := mon.settings.reread(&disk)
+			next, err := mon.reloader.readSettingsWithTimeout(&disk)
 			return next.doctorSettings(err)
 		}
 	}
@@ -51,10 +51,10 @@ func (mon *monitor) stop() {
 	mon.elections.Stop()
 }
 
-// report returns this agent's encoded self-report, which another member requests when it runs
+// doctorReport returns this agent's encoded self-report, which another member requests when it runs
 // `peer doctor`. It returns nil while the agent is starting or stopping.
-func (mon *monitor) report() []byte {
-	if mon.node.phase.Load() != api.PhaseAlive {
+func (mon *monitor) doctorReport() []byte {
+	if mon.membership.phase.Load() != api.PhaseAlive {
 		return nil // some parts of the agent do not run yet, or no longer
 	}
 	return mon.doctor.Report()
@@ -63,27 +63,27 @@ func (mon *monitor) report() []byte {
 // Status summarises this agent and its cluster. It may scan Redis for Redis-only elections: leader
 // elections that exist only as locks, and that gossip does not announce.
 func (mon *monitor) Status(context.Context) api.Status {
-	return mon.status(mon.plainElections(mon.node.cluster.View().Count(cluster.Alive)))
+	return mon.buildStatus(mon.redisOnlyElections(mon.membership.cluster.View().Count(cluster.Alive)))
 }
 
-// status builds the status without calling Redis. Its argument is the result of an earlier scan
+// buildStatus builds the status without calling Redis. Its argument is the result of an earlier scan
 // for Redis-only elections; the zero value leaves those elections out.
-func (mon *monitor) status(plain election.ScanResult) api.Status {
-	mon.node.registry.Sync()
-	v := mon.node.cluster.View()
-	cs := mon.node.cluster.Stats()
-	self := mon.node.cluster.Self()
+func (mon *monitor) buildStatus(redisOnly election.ScanResult) api.Status {
+	mon.membership.registry.Sync()
+	v := mon.membership.cluster.View()
+	cs := mon.membership.cluster.Stats()
+	self := mon.membership.cluster.Self()
 	now := time.Now()
-	started := mon.node.startedAt()
+	started := mon.membership.startedAt()
 	s := api.Status{
 		Schema: api.SchemaStatus,
 		AsOf:   mon.cfg.Seams.Now().UTC(),
 		Node: api.StatusNode{
 			Name: mon.cfg.Name, Instance: self.Instance.String(), Addr: self.Addr.String(), HTTPAddr: mon.endpoint.addr(),
 			Version: mon.cfg.Version, PID: os.Getpid(), Mode: mon.cfg.Mode,
-			StartedAt: started, State: mon.node.phase.Load().(api.Phase),
+			StartedAt: started, State: mon.membership.phase.Load().(api.Phase),
 			Draining: self.Draining, DrainReason: self.DrainReason,
-			Trouble: api.Cause(cs.Trouble), DampedMS: cs.Damped.Milliseconds(), LogLinesDropped: mon.logDropped(cs),
+			Trouble: api.Cause(cs.Trouble), DampedMS: cs.Damped.Milliseconds(), LogLinesDropped: mon.droppedLogLines(cs),
 		},
 		Cluster: api.StatusCluster{
 			Label: cs.Label, Alive: v.Count(cluster.Alive), Suspect: v.Count(cluster.Suspect),
@@ -95,12 +95,12 @@ func (mon *monitor) status(plain election.ScanResult) api.Status {
 		},
 		Services: api.StatusServices{Down: []string{}, Drained: []string{}},
 		Locks:    mon.locks.status(),
-		Events:   mon.node.feed.Status(),
+		Events:   mon.membership.feed.Status(),
 		Warnings: mon.warnings(v, cs),
 	}
-	if mon.node.requireJoined() == nil { // until it has joined, the agent knows no remote services
+	if mon.membership.requireJoined() == nil { // until it has joined, the agent knows no remote services
 		mon.fillRotation(&s)
-		s.Elections = mon.elections.Status(plain, v)
+		s.Elections = mon.elections.Status(redisOnly, v)
 	}
 	s.Cluster.Size = s.Cluster.Alive + s.Cluster.Suspect + s.Cluster.Failed + len(s.Cluster.Unseen)
 	for _, seed := range cs.Seeds {
@@ -122,7 +122,7 @@ func (mon *monitor) status(plain election.ScanResult) api.Status {
 // fillRotation sets the number of members in rotation (eligible for load balancing) in s, and
 // lists the services that have no instance in rotation.
 func (mon *monitor) fillRotation(s *api.Status) {
-	known := mon.node.catalog.State()
+	known := mon.membership.catalog.State()
 	s.Selector.Eligible = known.Find("").EligibleCount()
 	s.Services.Known = len(known.Services)
 	for _, service := range known.Services {
@@ -156,14 +156,14 @@ func (mon *monitor) warnings(v *cluster.View, cs cluster.Stats) []api.Warning {
 	for _, w := range cs.Warnings {
 		out = append(out, api.Warning{Code: w.Code, Text: w.Text, Fix: w.Fix})
 	}
-	out = append(out, mon.node.registry.Warnings()...)
-	if mon.settings.failed.Load() {
+	out = append(out, mon.membership.registry.Warnings()...)
+	if mon.reloader.lastFailed.Load() {
 		out = append(out, api.Warning{
 			Code: "reload_refused", Text: "the last reload was refused: the agent continues with the old settings, and may not start again with the new ones",
 			Fix: "`peer reload` says what is wrong with them",
 		})
 	}
-	if n := mon.logDropped(cs); n > 0 {
+	if n := mon.droppedLogLines(cs); n > 0 {
 		out = append(out, api.Warning{
 			Code: "log_dropped", Text: fmt.Sprintf("%d lines of this agent's log were dropped: the reader of its stderr is too slow, or gone", n),
 			Fix: "check the reader of the log (journald, the log driver, the pipe), or log less with log.level",
@@ -186,9 +186,9 @@ func (mon *monitor) warnings(v *cluster.View, cs cluster.Stats) []api.Warning {
 			Fix: "run `peer agent` on each host, with --redis for the locks",
 		})
 	}
-	if mon.cfg.HTTP.Insecure && mon.endpoint.tcp != "" && !isLoopbackAddr(mon.endpoint.tcp) {
+	if mon.cfg.HTTP.Insecure && mon.endpoint.tcpAddr != "" && !isLoopbackAddr(mon.endpoint.tcpAddr) {
 		out = append(out, api.Warning{
-			Code: "http_insecure", Text: "everybody who reaches " + mon.endpoint.tcp + " can control this agent",
+			Code: "http_insecure", Text: "everybody who reaches " + mon.endpoint.tcpAddr + " can control this agent",
 			Fix: "set http.token_file and http.tls, or listen on 127.0.0.1",
 		})
 	}
@@ -218,8 +218,8 @@ func nameCaseWarnings(v *cluster.View) (out []api.Warning) {
 	return out
 }
 
-// logDropped returns how many lines of the log were dropped.
-func (mon *monitor) logDropped(cs cluster.Stats) uint64 {
+// droppedLogLines returns how many lines of the log were dropped.
+func (mon *monitor) droppedLogLines(cs cluster.Stats) uint64 {
 	n := cs.LogDropped
 	if f := mon.cfg.Seams.LogDropped; f != nil {
 		n += f()

@@ -52,8 +52,8 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 	if down := s.Services.Down; len(down) > 0 {
 		reasons = append(reasons, "no instance of "+text.ShortList(down)+" is in rotation")
 	}
-	split := slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == doctor.CodeRedisDiffers })
-	if split {
+	redisDiffers := slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == doctor.CodeRedisDiffers })
+	if redisDiffers {
 		reasons = append(reasons, "members do not share their locks")
 	}
 	for _, c := range s.Checks {
@@ -78,7 +78,7 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 	switch {
 	case s.Locks.Backend.Kind == api.BackendNone:
 		parts = append(parts, "no locks")
-	case s.Locks.Backend.Up && !split:
+	case s.Locks.Backend.Up && !redisDiffers:
 		parts = append(parts, "locks ok")
 	}
 	for i, detail := range details {

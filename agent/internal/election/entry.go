@@ -28,7 +28,7 @@ import (
 // Entry is a candidate of this host. Only its claims and its state change after creation.
 type Entry struct {
 	cluster.Candidate      // the immutable fields; Owned, Draining and State are unset
-	Owner             *int // the uid that may change the entry; nil means any caller
+	OwnerUID          *int // the uid that may change the entry; nil means any caller
 	// Verifier decides which claims are announced. If it is nil, all are.
 	Verifier *Verifier
 
@@ -67,7 +67,7 @@ func NewEntry(name string, c api.Candidacy) (*Entry, error) {
 	e.Service = s.Name
 	e.Port = uint16(s.Port)
 	e.tags = s.Tags
-	if err := cluster.ValidateRecord(nil, []cluster.Service{e.instance(cluster.Claim{Shard: e.shardCount() - 1})}); err != nil || s.Check == "" {
+	if err := cluster.ValidateRecord(nil, []cluster.Service{e.serviceInstance(cluster.Claim{Shard: e.shardCount() - 1})}); err != nil || s.Check == "" {
 		return e, err
 	}
 	check, err := checks.ParseWorkerURL(s.Check, c.Shards)
@@ -140,8 +140,8 @@ func CandidateOf(m *cluster.Member, s *cluster.Service) (cluster.Candidate, bool
 	return cluster.Candidate{}, false
 }
 
-// instance returns the service instance that e announces while it has the claim c.
-func (e *Entry) instance(c cluster.Claim) cluster.Service {
+// serviceInstance returns the service instance that e announces while it has the claim c.
+func (e *Entry) serviceInstance(c cluster.Claim) cluster.Service {
 	return cluster.Service{
 		ID: InstanceID(e.Candidate, c.Shard), Name: e.Service, Port: e.Port + uint16(c.Shard), Tags: e.tags,
 		Meta: map[string]string{"shard": strconv.Itoa(c.Shard), "fence": strconv.FormatUint(c.Fence, 10)},
@@ -189,7 +189,7 @@ func NewAnnouncement(entries []*Entry, superseded func(election string, c cluste
 			if e.Service == "" || superseded(e.Election, c) {
 				continue
 			}
-			s := e.instance(c)
+			s := e.serviceInstance(c)
 			out.Instances = append(out.Instances, s)
 			if e.check != nil {
 				out.Checks[s.ID] = e.checkSpec(c.Shard)
@@ -224,7 +224,7 @@ func LargestAnnouncement(entries []*Entry) Announcement {
 		reserved[e.Election] = max(reserved[e.Election], e.shardCount())
 		out.Candidates = append(out.Candidates, c)
 		for i := 0; e.Service != "" && i < e.shardCount(); i++ {
-			s := e.instance(cluster.Claim{Shard: i, Fence: cluster.MaxFence})
+			s := e.serviceInstance(cluster.Claim{Shard: i, Fence: cluster.MaxFence})
 			if j, ok := indexByID[s.ID]; !ok {
 				indexByID[s.ID] = len(out.Instances)
 				out.Instances = append(out.Instances, s)

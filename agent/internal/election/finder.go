@@ -37,12 +37,12 @@ type Finder struct {
 	last         ScanResult
 	lastDuration time.Duration
 	scanStart    time.Time     // when the running scan began
-	scanning     chan struct{} // closed when the running scan ends; nil if none runs
+	scanDone     chan struct{} // closed when the running scan ends; nil if none runs
 }
 
 // ScanResult is the result of a scan.
 type ScanResult struct {
-	Elections []Plain
+	Elections []RedisOnly
 	At        time.Time // when the scan ended
 	Err       error
 }
@@ -57,7 +57,7 @@ func NewFinder(list func(context.Context) ([]api.Lock, error)) *Finder {
 func (f *Finder) Close() {
 	f.mu.Lock()
 	f.stop()
-	scanning := f.scanning
+	scanning := f.scanDone
 	f.mu.Unlock()
 	if scanning != nil {
 		<-scanning
@@ -74,12 +74,12 @@ func (f *Finder) Find(maxWait time.Duration, agents int) ScanResult {
 	if f.last.Err != nil {
 		pause = max(minScanInterval, f.lastDuration) // a failed scan mostly waited, and put little load on Redis
 	}
-	if f.scanning == nil && f.ctx.Err() == nil && time.Since(f.last.At) >= pause {
-		f.scanning = make(chan struct{})
+	if f.scanDone == nil && f.ctx.Err() == nil && time.Since(f.last.At) >= pause {
+		f.scanDone = make(chan struct{})
 		f.scanStart = time.Now()
 		go f.scan()
 	}
-	scanning := f.scanning
+	scanning := f.scanDone
 	left := maxWait - time.Since(f.scanStart)
 	f.mu.Unlock()
 	if scanning != nil && left > 0 {
@@ -100,11 +100,11 @@ func (f *Finder) scan() {
 	ctx, cancel := context.WithTimeout(f.ctx, scanTimeout)
 	defer cancel()
 	locks, err := f.list(ctx)
-	found := ScanResult{Elections: FindPlain(locks), At: time.Now(), Err: err}
+	found := ScanResult{Elections: FindRedisOnly(locks), At: time.Now(), Err: err}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.last = found
 	f.lastDuration = time.Since(f.scanStart)
-	close(f.scanning)
-	f.scanning = nil
+	close(f.scanDone)
+	f.scanDone = nil
 }

@@ -34,9 +34,9 @@ type Monitor struct {
 
 // watchedElection is the state of one election in the last view.
 type watchedElection struct {
-	watch      stall.Detector
+	detector   stall.Detector
 	set        api.ShardSet // the owner of each shard, and the hosts with candidates
-	shards     int          // 0 for a single leader
+	shardCount int          // 0 for a single leader
 	candidates []api.Candidate
 	unhealthy  map[int]bool // the shards whose service instance fails its health check
 }
@@ -51,7 +51,7 @@ func StartMonitor(r *Resolver, changed func(ctx context.Context, index uint64) e
 		defer close(m.done)
 		for retry.Sleep(ctx, observeInterval) {
 			m.update(r.View())
-			m.observe(time.Now())
+			m.detectStalls(time.Now())
 			if len(m.elections) == 0 && changed(ctx, m.index) != nil {
 				return
 			}
@@ -77,9 +77,9 @@ func (m *Monitor) Status(found ScanResult, v *cluster.View) api.StatusElections 
 			continue
 		}
 		out.Known++
-		if since := stall.DetectWithoutAgent(found.At, p.Lock, p.Registration); !since.IsZero() {
+		if since := stall.DetectWithoutAgent(found.At, p.LeaderLock, p.CandidatesLock); !since.IsZero() {
 			w := watchedElection{set: p.ShardSet()}
-			out.Stalled = append(out.Stalled, w.describe(stall.Stall{Shards: []int{0}, Since: since}, found.At))
+			out.Stalled = append(out.Stalled, w.describeStall(stall.Stall{Shards: []int{0}, Since: since}, found.At))
 		}
 	}
 	slices.SortFunc(out.Stalled, func(a, b api.StalledElection) int { return cmp.Compare(a.Name, b.Name) })
@@ -95,9 +95,9 @@ func (m *Monitor) update(v *cluster.View) {
 	before := m.elections
 	m.elections = map[string]*watchedElection{}
 	for name, candidates := range candidatesByElection(v) {
-		w := &watchedElection{set: shardSet(name, candidates), shards: agreedShardCount(candidates), candidates: Snapshot(v, name).Candidates, unhealthy: unhealthyShards(candidates)}
+		w := &watchedElection{set: shardSet(name, candidates), shardCount: agreedShardCount(candidates), candidates: Snapshot(v, name).Candidates, unhealthy: unhealthyShards(candidates)}
 		if last := before[name]; last != nil {
-			w.watch = last.watch
+			w.detector = last.detector
 		}
 		m.elections[name] = w
 	}
@@ -121,12 +121,12 @@ func unhealthyShards(candidates []memberCandidate) map[int]bool {
 	return out
 }
 
-// observe checks each election for a stall, and publishes the result for Status.
-func (m *Monitor) observe(now time.Time) {
+// detectStalls checks each election for a stall, and publishes the result for Status.
+func (m *Monitor) detectStalls(now time.Time) {
 	var status api.StatusElections
 	for _, w := range m.elections {
-		if s := w.watch.Observe(now, w.shards, w.candidates, w.unhealthy); len(s.Shards) > 0 && !w.mayHoldSlots() {
-			status.Stalled = append(status.Stalled, w.describe(s, now))
+		if s := w.detector.Observe(now, w.shardCount, w.candidates, w.unhealthy); len(s.Shards) > 0 && !w.mayHoldSlots() {
+			status.Stalled = append(status.Stalled, w.describeStall(s, now))
 		}
 	}
 	m.status.Store(&status)
@@ -137,17 +137,17 @@ func (m *Monitor) observe(now time.Time) {
 // which holds a slot of a semaphore. A v0.3.0 candidate, recognized by its nil State, does not
 // announce the slot that it holds.
 func (w *watchedElection) mayHoldSlots() bool {
-	return w.shards == 0 && w.set.Service == "" && slices.ContainsFunc(w.candidates, func(c api.Candidate) bool { return c.State == nil })
+	return w.shardCount == 0 && w.set.Service == "" && slices.ContainsFunc(w.candidates, func(c api.Candidate) bool { return c.State == nil })
 }
 
-func (w *watchedElection) describe(s stall.Stall, now time.Time) api.StalledElection {
+func (w *watchedElection) describeStall(s stall.Stall, now time.Time) api.StalledElection {
 	out := api.StalledElection{Name: w.set.Name, Shards: s.Shards, ForMS: now.Sub(s.Since).Milliseconds(), Candidates: []api.StalledCandidate{}}
 	out.Text = w.set.Name + " has no leader that works"
-	if w.shards > 0 {
-		out.Text = fmt.Sprintf("%s has no owner that works for %d of %d shards", w.set.Name, len(s.Shards), w.shards)
+	if w.shardCount > 0 {
+		out.Text = fmt.Sprintf("%s has no owner that works for %d of %d shards", w.set.Name, len(s.Shards), w.shardCount)
 	}
 	for _, h := range w.set.Hosts {
-		out.Candidates = append(out.Candidates, api.StalledCandidate{Node: h.Node, Reason: w.reason(h, s.Shards)})
+		out.Candidates = append(out.Candidates, api.StalledCandidate{Node: h.Node, Reason: w.stallReason(h, s.Shards)})
 	}
 	for _, c := range w.set.Conflicts {
 		out.Candidates = append(out.Candidates, api.StalledCandidate{Node: c.Node, Reason: fmt.Sprintf("it wants %d shards", max(c.Shards, 1))})
@@ -155,8 +155,8 @@ func (w *watchedElection) describe(s stall.Stall, now time.Time) api.StalledElec
 	return out
 }
 
-// reason explains why the candidates of host h do not run the stalled shards.
-func (w *watchedElection) reason(h api.ShardHost, stalled []int) string {
+// stallReason explains why the candidates of host h do not run the stalled shards.
+func (w *watchedElection) stallReason(h api.ShardHost, stalled []int) string {
 	failing := map[int]bool{}
 	for _, c := range w.candidates {
 		if c.Node == h.Node && c.State != nil {
@@ -195,7 +195,7 @@ func (w *watchedElection) reason(h api.ShardHost, stalled []int) string {
 // describeWorkers names the workers of shards in a message. A worker is the process that a
 // candidate runs for a shard that it owns.
 func (w *watchedElection) describeWorkers(shards []string) string {
-	if w.shards == 0 {
+	if w.shardCount == 0 {
 		return "its worker"
 	}
 	return "its worker for shard " + text.ShortList(shards)

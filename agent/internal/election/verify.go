@@ -33,7 +33,7 @@ const (
 	// different Redis server than its agent.
 	unconfirmed verdict = iota
 	confirmed           // the claimant holds the lock
-	lost                // the claim was confirmed earlier, but the lock is free or has another holder now
+	lockLost            // the claim was confirmed earlier, but the lock is free or has another holder now
 	refuted             // the claim was never confirmed, and the lock has another holder
 )
 
@@ -161,11 +161,11 @@ func (v *Verifier) updateVerdicts(locks []*api.Lock, claims []cluster.Claim, per
 			current = verdictOn(c, *locks[i], current, gossip.others)
 		}
 		v.verdicts[c] = current
-		contested := current == unconfirmed && !v.ByOperator && gossip.claimed[c.Shard]
+		contested := current == unconfirmed && !v.ByOperator && gossip.claimedByOthers[c.Shard]
 		falselyHidden := periodic && locks[i] != nil && current == confirmed && gossip.superseded[c]
 		v.contested = v.contested || contested
 		delete(v.withheld, c)
-		if current == lost || current == refuted || contested || falselyHidden {
+		if current == lockLost || current == refuted || contested || falselyHidden {
 			v.withheld[c] = true
 			withholds = true
 		}
@@ -181,8 +181,8 @@ func verdictOn(c cluster.Claim, lock api.Lock, before verdict, otherMembers map[
 	switch {
 	case slices.ContainsFunc(holds, func(h api.LockHold) bool { return h.Fence == c.Fence && !otherMembers[h.Node] }):
 		return confirmed
-	case before == confirmed || before == lost:
-		return lost
+	case before == confirmed || before == lockLost:
+		return lockLost
 	case len(holds) > 0:
 		return refuted
 	}
@@ -192,13 +192,13 @@ func verdictOn(c cluster.Claim, lock api.Lock, before verdict, otherMembers map[
 // gossipState is the part of the cluster's view that matters for verifying a
 // candidate's claims.
 type gossipState struct {
-	others     map[string]bool        // the names of the other members
-	claimed    map[int]bool           // the shards that another live member claims
-	superseded map[cluster.Claim]bool // the local claims for whose shard gossip has shown a higher fence
+	others          map[string]bool        // the names of the other members
+	claimedByOthers map[int]bool           // the shards that another live member claims
+	superseded      map[cluster.Claim]bool // the local claims for whose shard gossip has shown a higher fence
 }
 
 func (v *Verifier) readGossip(claims []cluster.Claim) gossipState {
-	s := gossipState{others: map[string]bool{}, claimed: map[int]bool{}, superseded: map[cluster.Claim]bool{}}
+	s := gossipState{others: map[string]bool{}, claimedByOthers: map[int]bool{}, superseded: map[cluster.Claim]bool{}}
 	view := v.Resolver.View()
 	self := ""
 	for i := range view.Members {
@@ -214,7 +214,7 @@ func (v *Verifier) readGossip(claims []cluster.Claim) gossipState {
 		for _, candidate := range m.Candidates {
 			if candidate.Election == v.Election && m.Live() {
 				for _, c := range candidate.Owned {
-					s.claimed[c.Shard] = true
+					s.claimedByOthers[c.Shard] = true
 				}
 			}
 		}

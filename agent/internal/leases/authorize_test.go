@@ -11,7 +11,7 @@ import (
 
 func TestRequestsLockIsForOperators(t *testing.T) {
 	var user access.User
-	table := &Table{user: func(context.Context) access.User { return user }}
+	table := &Table{userOf: func(context.Context) access.User { return user }}
 	name := api.RequestsLock("db")
 	_, acquireErr := table.AcquireLock(t.Context(), name, api.LockRequest{})
 	for _, err := range []error{acquireErr, table.HoldLock(t.Context(), name, api.LockRequest{}, nil)} {

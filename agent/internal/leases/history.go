@@ -15,7 +15,7 @@ func (t *Table) History(ctx context.Context, q api.HistoryQuery) (api.History, e
 	if t == nil {
 		return api.History{}, noRedisProblem()
 	}
-	history, err := lockinfo.ReadHistory(ctx, t.locks, q)
+	history, err := lockinfo.ReadHistory(ctx, t.client, q)
 	if err != nil {
 		return history, lockError(q.Name, err)
 	}
@@ -30,7 +30,7 @@ func (t *Table) RecordRun(ctx context.Context, name string, r api.RunReport) err
 	if t == nil {
 		return noRedisProblem()
 	}
-	live, ended, err := t.find(name, api.LeaseRequest{Lease: r.Lease})
+	live, ended, err := t.findLease(name, api.LeaseRequest{Lease: r.Lease})
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (t *Table) RecordRun(ctx context.Context, name string, r api.RunReport) err
 	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), redisTimeout, errSlowRedis)
 	defer cancel()
 	defer context.AfterFunc(t.stopped, cancel)()
-	switch err := t.locks.RecordRun(ctx, lockinfo.RunReport(name, fence, r)); {
+	switch err := t.client.RecordRun(ctx, lockinfo.RunReport(name, fence, r)); {
 	case errors.Is(err, lockclient.ErrBadReport):
 		return api.KindBadRequest.Problem(err.Error(), "see RunReport in /openapi.json")
 	case err != nil:

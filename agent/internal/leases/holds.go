@@ -36,8 +36,8 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 		e.ElapsedMS = time.Since(began).Milliseconds()
 		return send(e)
 	}
-	u := t.user(ctx)
-	id, opts, err := t.newLease(u, q)
+	u := t.userOf(ctx)
+	id, opts, err := t.newLeaseID(u, q)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 		_ = l.AtLeast(0) // the client never learned of the lock, so drop the minimum hold time
 	}
 	for err == nil {
-		next := time.NewTimer(untilRenewed(sentDeadline, q.ttl))
+		next := time.NewTimer(renewalCheckDelay(sentDeadline, q.ttl))
 		select {
 		case <-next.C:
 			deadline := l.Deadline()
@@ -120,9 +120,9 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 // command within half a second of losing its lock. The remaining time is a margin for a busy host.
 const stopGrace = 1800 * time.Millisecond
 
-// untilRenewed returns how long to wait before checking whether a lock was renewed. until is the
+// renewalCheckDelay returns how long to wait before checking whether a lock was renewed. until is the
 // lock's current expiry time. The renewal is due when a third of the TTL has passed.
-func untilRenewed(until time.Time, ttl time.Duration) time.Duration {
+func renewalCheckDelay(until time.Time, ttl time.Duration) time.Duration {
 	untilDue := max(time.Until(until)-ttl*2/3, 0)
 	margin := max(ttl/50, 5*time.Millisecond)
 	return untilDue + margin

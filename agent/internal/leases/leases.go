@@ -31,10 +31,10 @@ const (
 	// maxLeases bounds the number of locks that HTTP clients hold; one user may have
 	// half of them. Each lease takes about 2 KB.
 	maxLeases = 10_000
-	// maxEnded bounds how many ended leases are remembered.
-	maxEnded = 1024
-	// leaseBytes is the number of random bytes in a lease's id, which must not be guessable.
-	leaseBytes = 16
+	// maxEndedLeases bounds how many ended leases are remembered.
+	maxEndedLeases = 1024
+	// leaseIDBytes is the number of random bytes in a lease's id, which must not be guessable.
+	leaseIDBytes = 16
 	// redisTimeout bounds one call to Redis for an HTTP client.
 	redisTimeout = 5 * time.Second
 	// tryTimeout bounds a TryAcquire. It is short, because a client that does not wait for the
@@ -52,9 +52,9 @@ const (
 // A client may ask that its lease be released when its process exits. The Table runs one goroutine
 // for each such lease.
 type Table struct {
-	locks   *lockclient.Client
+	client  *lockclient.Client
 	logger  hclog.Logger
-	user    func(context.Context) access.User
+	userOf  func(context.Context) access.User
 	waiters *access.Pool // one slot per waiting request
 	holders *access.Pool // one slot per live lease
 	rand    io.Reader
@@ -109,7 +109,7 @@ func New(cfg Config) *Table {
 		cfg.Rand = rand.Reader
 	}
 	t := &Table{
-		locks: cfg.Locks, logger: cfg.Logger, user: cfg.User,
+		client: cfg.Locks, logger: cfg.Logger, userOf: cfg.User,
 		waiters: access.NewPool(cfg.Waiters), holders: access.NewPool(maxLeases), rand: cfg.Rand, observe: cfg.Observe,
 		live: map[string]*liveLease{}, ended: map[string]endedLease{},
 	}
@@ -184,10 +184,10 @@ func (t *Table) delayClose() bool {
 	return !t.closed
 }
 
-// newLease generates the lease id for u's request q, and returns it with the lock
+// newLeaseID generates the lease id for u's request q, and returns it with the lock
 // options that make it resumable if q asks for that.
-func (t *Table) newLease(u access.User, q lockRequest) (id string, opts []lockclient.Option, err error) {
-	b := make([]byte, leaseBytes)
+func (t *Table) newLeaseID(u access.User, q lockRequest) (id string, opts []lockclient.Option, err error) {
+	b := make([]byte, leaseIDBytes)
 	if _, err := io.ReadFull(t.rand, b); err != nil {
 		return "", nil, fmt.Errorf("create lease id: %w", err)
 	}
@@ -203,8 +203,8 @@ func (t *Table) newLease(u access.User, q lockRequest) (id string, opts []lockcl
 // context of the client's connection.
 func (t *Table) acquire(ctx context.Context, name string, q lockRequest) (api.Lease, error) {
 	began := time.Now()
-	u := t.user(ctx)
-	id, opts, err := t.newLease(u, q)
+	u := t.userOf(ctx)
+	id, opts, err := t.newLeaseID(u, q)
 	if err != nil {
 		return api.Lease{}, err
 	}
@@ -241,22 +241,22 @@ func (t *Table) addLease(ctx context.Context, id string, l *lockclient.Lock, u a
 	if err := cmp.Or(setAtLeast(ctx, l, q.atLeast), l.Err()); err != nil {
 		return lockError(l.Name(), err)
 	}
-	h := &liveLease{Lock: l, user: u, ttl: q.ttl, shared: q.sharing != nil, unwatch: func() {}}
+	lease := &liveLease{Lock: l, user: u, ttl: q.ttl, shared: q.sharing != nil, unwatch: func() {}}
 	if q.watchPID != 0 {
-		h.unwatch = onExit(q.watchPID, func() { t.releaseQuietly(l) })
+		lease.unwatch = onExit(q.watchPID, func() { t.releaseQuietly(l) })
 	}
-	t.add(id, h)
+	t.trackLease(id, lease)
 	return nil
 }
 
-// add registers l as a live lease under id, and moves it to the ended leases when its lock is
+// trackLease registers l as a live lease under id, and moves it to the ended leases when its lock is
 // released or lost.
-func (t *Table) add(id string, l *liveLease) {
+func (t *Table) trackLease(id string, l *liveLease) {
 	t.mu.Lock()
 	t.live[id] = l
 	t.mu.Unlock()
 	t.holders.ForceAcquire(l.user)
-	context.AfterFunc(l.Context(), func() { t.end(id, context.Cause(l.Context())) })
+	context.AfterFunc(l.Context(), func() { t.endLease(id, context.Cause(l.Context())) })
 }
 
 // setAtLeast calls l.AtLeast, which sets the minimum time that the lock stays taken,
@@ -277,9 +277,9 @@ func setAtLeast(ctx context.Context, l *lockclient.Lock, d time.Duration) error 
 	}
 }
 
-// end moves a lease from live to ended. cause is the cause of its lock's context, or
+// endLease moves a lease from live to ended. cause is the cause of its lock's context, or
 // the error of its release.
-func (t *Table) end(id string, cause error) {
+func (t *Table) endLease(id string, cause error) {
 	if errors.Is(cause, lockclient.ErrReleased) {
 		cause = nil
 	}
@@ -296,7 +296,7 @@ func (t *Table) end(id string, cause error) {
 	delete(t.live, id)
 	t.holders.Release(l.user)
 	l.unwatch()
-	if len(t.endedOrder) == maxEnded {
+	if len(t.endedOrder) == maxEndedLeases {
 		delete(t.ended, t.endedOrder[0])
 		t.endedOrder = slices.Delete(t.endedOrder, 0, 1)
 	}
@@ -304,9 +304,9 @@ func (t *Table) end(id string, cause error) {
 	t.ended[id] = endedLease{name: l.Name(), fence: l.Fence(), err: cause}
 }
 
-// find returns the live lease that r names. If it has ended, find returns nil and how it
-// ended. If it is unknown, or r is invalid, find returns a problem.
-func (t *Table) find(name string, r api.LeaseRequest) (*liveLease, endedLease, error) {
+// findLease returns the live lease that r names. If it has ended, findLease returns nil and how it
+// ended. If it is unknown, or r is invalid, findLease returns a problem.
+func (t *Table) findLease(name string, r api.LeaseRequest) (*liveLease, endedLease, error) {
 	atLeast, err := parseAtLeast(r.AtLeastMS)
 	if err != nil {
 		return nil, endedLease{}, err
@@ -329,7 +329,7 @@ func (t *Table) find(name string, r api.LeaseRequest) (*liveLease, endedLease, e
 // renew extends a lease to its full TTL from now.
 func (t *Table) renew(ctx context.Context, name string, r api.LeaseRequest) (api.Lease, error) {
 	began := time.Now()
-	if r.Wait || resumable(r.Lease) {
+	if r.Wait || isResumable(r.Lease) {
 		if !t.delayClose() {
 			return api.Lease{}, stoppingProblem()
 		}
@@ -381,15 +381,15 @@ func (t *Table) release(ctx context.Context, name string, r api.LeaseRequest) (a
 		_ = setAtLeast(ctx, l.Lock, time.Duration(*r.AtLeastMS)*time.Millisecond) // on failure, Release stores the minimum hold time
 	}
 	err = l.Release(ctx)
-	if resumable(r.Lease) && errors.Is(err, lockclient.ErrClosed) {
+	if isResumable(r.Lease) && errors.Is(err, lockclient.ErrClosed) {
 		return api.Released{}, stoppingProblem() // the client can release it after the agent's restart
 	}
 	var lost *lockclient.LostError
 	if errors.As(err, &lost) {
-		t.end(r.Lease, err)
+		t.endLease(r.Lease, err)
 		return api.Released{}, lostProblem(name, err)
 	}
-	t.end(r.Lease, nil)
+	t.endLease(r.Lease, nil)
 	if err != nil {
 		return api.Released{}, lockError(name, err)
 	}
@@ -416,7 +416,7 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 	defer context.AfterFunc(t.stopped, func() { cancel(errStopping) })()
 	opts = append(opts, lockclient.WithTTL(q.ttl), lockclient.WithCommand(q.command), lockclient.WithPID(q.pid), lockclient.Via(string(api.ViaAgent)))
 	l, err := t.acquireWithin(ctx, name, q.wait, append(opts, q.sharing...))
-	if result := resultOf(err); result != "" {
+	if result := acquireResult(err); result != "" {
 		t.observe(result, time.Since(began))
 	}
 	if held, ok := errors.AsType[*lockclient.HeldError](err); ok && q.wait > 0 {
@@ -434,7 +434,7 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 // the lock in Redis, and TryAcquire would then report it as held.
 func (t *Table) acquireWithin(ctx context.Context, name string, wait time.Duration, opts []lockclient.Option) (*lockclient.Lock, error) {
 	if wait < 0 {
-		return t.locks.Acquire(ctx, name, opts...)
+		return t.client.Acquire(ctx, name, opts...)
 	}
 	waitCtx, cancel := context.WithTimeoutCause(ctx, wait, errWaitTimeout)
 	defer cancel()
@@ -442,17 +442,17 @@ func (t *Table) acquireWithin(ctx context.Context, name string, wait time.Durati
 	if wait < tryTimeout {
 		tryCtx, cancel := context.WithTimeoutCause(ctx, tryTimeout, errWaitTimeout)
 		defer cancel()
-		l, err := t.locks.TryAcquire(tryCtx, name, opts...)
+		l, err := t.client.TryAcquire(tryCtx, name, opts...)
 		// If Redis was unavailable, go on to wait, because it may recover in time. But do not
 		// repeat a request that was interrupted (CauseCut): it may have acquired the lock.
 		u, ok := errors.AsType[*lockclient.UnavailableError](err)
-		refused := ok && u.Cause != lockclient.CauseCut && waitCtx.Err() == nil
+		mayRecover := ok && u.Cause != lockclient.CauseCut && waitCtx.Err() == nil
 		tryErr = err
-		if !refused && !errors.Is(err, lockclient.ErrHeld) {
+		if !mayRecover && !errors.Is(err, lockclient.ErrHeld) {
 			return l, err
 		}
 	}
-	l, err := t.locks.Acquire(waitCtx, name, opts...)
+	l, err := t.client.Acquire(waitCtx, name, opts...)
 	if tryErr != nil && errors.Is(err, errWaitTimeout) && !errors.Is(err, lockclient.ErrHeld) {
 		return nil, tryErr
 	}
@@ -467,6 +467,6 @@ func toAPILease(id string, l *lockclient.Lock, ttl time.Duration, began time.Tim
 	return api.Lease{
 		Schema: api.SchemaLease, Name: l.Name(), Lease: id, Fence: l.Fence(), TTLMS: ttl.Milliseconds(),
 		ExpiresInMS: max(l.Deadline().Sub(now), 0).Milliseconds(), ElapsedMS: now.Sub(began).Milliseconds(),
-		Resumable: resumable(id),
+		Resumable: isResumable(id),
 	}
 }

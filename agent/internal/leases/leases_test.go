@@ -55,7 +55,7 @@ func withFixture(t *testing.T, f func(t *testing.T, w *fixture)) {
 		w.other = w.client("there")
 		f(t, w)
 		w.table.Close()
-		_ = w.table.locks.Close()
+		_ = w.table.client.Close()
 		_ = w.other.Close()
 		w.redis.Close()
 	})
@@ -185,7 +185,7 @@ func TestLease(t *testing.T) {
 				t.Fatalf("renewed: %+v, %v", r, err)
 			}
 		}
-		if st := w.table.locks.Stats(); st.Held != 1 || st.Renewed != 10 {
+		if st := w.table.client.Stats(); st.Held != 1 || st.Renewed != 10 {
 			t.Errorf("%d held, %d renewals, want 1 and the 10 of the client", st.Held, st.Renewed)
 		}
 		out, err := w.table.release(ctx, "demo", api.LeaseRequest{Lease: l.Lease})
@@ -244,7 +244,7 @@ func TestLeaseTakenByForce(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if n := w.table.locks.Stats().Held; n != 0 {
+		if n := w.table.client.Stats().Held; n != 0 {
 			t.Errorf("%d held at once afterwards", n)
 		}
 		_, err := w.table.renew(t.Context(), "demo", api.LeaseRequest{Lease: l.Lease})
@@ -311,8 +311,8 @@ func TestLeasesAreBounded(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		var all []api.Lease
-		w.table.holders = access.NewPool(maxEnded + 1)
-		for i := range maxEnded + 1 {
+		w.table.holders = access.NewPool(maxEndedLeases + 1)
+		for i := range maxEndedLeases + 1 {
 			all = append(all, w.acquire(fmt.Sprint("lock", i), 60000, 0))
 		}
 		_, err := w.table.acquire(ctx, "one more", mustQuery(t, 60000, 0))
@@ -326,8 +326,8 @@ func TestLeasesAreBounded(t *testing.T) {
 		if len(w.table.live) != 0 {
 			t.Errorf("%d leases live after their time", len(w.table.live))
 		}
-		if len(w.table.ended) != maxEnded || len(w.table.endedOrder) != maxEnded {
-			t.Errorf("%d ends remembered, want %d", len(w.table.ended), maxEnded)
+		if len(w.table.ended) != maxEndedLeases || len(w.table.endedOrder) != maxEndedLeases {
+			t.Errorf("%d ends remembered, want %d", len(w.table.ended), maxEndedLeases)
 		}
 		_, err = w.table.renew(ctx, "lock9", api.LeaseRequest{Lease: all[9].Lease})
 		wantProblem(t, "renewed late", err, 409, api.KindLockLost, "")
@@ -349,7 +349,7 @@ func TestWaitersAreBounded(t *testing.T) {
 		synctest.Wait()
 		_, err := w.table.acquire(ctx, "free", mustQuery(t, 3000, 1000))
 		wantProblem(t, "one more", err, 503, api.KindTooManyLeases, "http.lock_waiters")
-		err = w.table.hold(ctx, "free", lockRequest{ttl: time.Second, wait: forever}, nil)
+		err = w.table.hold(ctx, "free", lockRequest{ttl: time.Second, wait: waitForever}, nil)
 		wantProblem(t, "a hold", err, 503, api.KindTooManyLeases, "wait_ms 0")
 		w.acquire("free", 3000, 0)
 		_, err = w.table.acquire(ctx, "hot", mustQuery(t, 3000, 0))
@@ -513,13 +513,13 @@ func TestLeaseRequests(t *testing.T) {
 			_, err := parseLockRequest(c.r, 0)
 			wantProblem(t, fmt.Sprintf("%+v", c.r), err, 400, api.KindBadRequest, c.says)
 		}
-		q, err := parseLockRequest(api.LockRequest{}, forever)
-		if err != nil || q.ttl != 15*time.Second || q.wait != forever || q.command == "" {
+		q, err := parseLockRequest(api.LockRequest{}, waitForever)
+		if err != nil || q.ttl != 15*time.Second || q.wait != waitForever || q.command == "" {
 			t.Errorf("an empty one: %+v, %v", q, err)
 		}
 		// `peer lock` sends any --wait, and the name of any COMMAND.
 		long := strings.Repeat("x", 63)
-		q, err = parseLockRequest(api.LockRequest{WaitMS: new(int64(9999 * 3600 * 1000)), Command: "\n" + long + "üü"}, forever)
+		q, err = parseLockRequest(api.LockRequest{WaitMS: new(int64(9999 * 3600 * 1000)), Command: "\n" + long + "üü"}, waitForever)
 		if err != nil || q.wait != 9999*time.Hour || q.command != long {
 			t.Errorf("a long one: %+v, %v", q, err)
 		}
@@ -602,7 +602,7 @@ func TestLeasesWhenTheAgentStops(t *testing.T) {
 		wantProblem(t, "a wait", wait, 503, api.KindStopping, "another agent")
 		_, err := w.table.acquire(ctx, "new", mustQuery(t, 3000, 0))
 		wantProblem(t, "a new one", err, 503, api.KindStopping, "another agent")
-		_ = w.table.locks.Close()
+		_ = w.table.client.Close()
 		for _, name := range []string{"demo", "busy"} {
 			if h := w.info(name).Holder; h == nil {
 				t.Errorf("%s: released while its client may work", name)
@@ -635,7 +635,7 @@ func TestLocksOutliveTheAgent(t *testing.T) {
 		w.acquire("leased", 60_000, 0)
 		time.Sleep(time.Second)
 		w.table.Close()
-		_ = w.table.locks.Close()
+		_ = w.table.client.Close()
 		names := []string{"deaf", "stopped", "leased"}
 		for _, name := range names {
 			if h := w.info(name).Holder; h == nil {
@@ -665,7 +665,7 @@ func TestHold(t *testing.T) {
 		good := time.Duration(0)
 		var told []api.HoldEventType
 		held := 0
-		err = w.table.hold(conn, "demo", lockRequest{ttl: 3 * time.Second, wait: forever, command: "c"}, func(e api.HoldEvent) error {
+		err = w.table.hold(conn, "demo", lockRequest{ttl: 3 * time.Second, wait: waitForever, command: "c"}, func(e api.HoldEvent) error {
 			if n := len(told); n == 0 || told[n-1] != e.Type {
 				told = append(told, e.Type)
 			}
@@ -821,8 +821,8 @@ func TestShortWaitForAFreeLock(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = w.table.locks.Close()
-		w.table.locks = far
+		_ = w.table.client.Close()
+		w.table.client = far
 		w.acquire("warm", 60000, 0)
 		time.Sleep(time.Second)
 		if _, err := w.table.acquire(t.Context(), "demo", mustQuery(t, 3000, 5)); err != nil {
@@ -861,8 +861,8 @@ func TestCloseWhileRedisIsSilent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = w.table.locks.Close()
-		w.table.locks = c
+		_ = w.table.client.Close()
+		w.table.client = c
 		q := mustQuery(t, 600_000, 0)
 		q.atLeast = time.Hour
 		for i := range 5 {

@@ -19,7 +19,7 @@ func (t *Table) Locks(ctx context.Context, after string, limit int) (api.Locks, 
 	if t == nil {
 		return out, noRedisProblem()
 	}
-	infos, next, err := t.locks.Page(ctx, after, limit)
+	infos, next, err := t.client.Page(ctx, after, limit)
 	if err != nil {
 		return out, redisProblem(err)
 	}
@@ -38,7 +38,7 @@ func (t *Table) Lock(ctx context.Context, name string) (api.Lock, error) {
 	if t == nil {
 		return api.Lock{}, noRedisProblem()
 	}
-	info, err := t.locks.Inspect(ctx, name)
+	info, err := t.client.Inspect(ctx, name)
 	if err == nil && info.Holder == nil && len(info.Waiters) == 0 {
 		err = lockclient.ErrNotHeld
 	}
@@ -67,7 +67,7 @@ func (t *Table) AcquireLock(ctx context.Context, name string, r api.LockRequest)
 // (privileged users of the agent) may take an election's api.RequestsLock, because holding that
 // lock asks the election's leader to step down.
 func (t *Table) authorize(ctx context.Context, name string) error {
-	if !strings.HasSuffix(name, api.RequestsLock("")) || t.user(ctx).IsOperator {
+	if !strings.HasSuffix(name, api.RequestsLock("")) || t.userOf(ctx).IsOperator {
 		return nil
 	}
 	return api.KindNotAllowed.Problem("only operators of the agent may set a priority or ask for a handover",
@@ -96,7 +96,7 @@ func (t *Table) HoldLock(ctx context.Context, name string, r api.LockRequest, se
 	if t == nil {
 		return noRedisProblem()
 	}
-	q, err := parseLockRequest(r, forever)
+	q, err := parseLockRequest(r, waitForever)
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (t *Table) ForceReleaseLock(ctx context.Context, name string) (api.Released
 	if t == nil {
 		return api.Released{}, noRedisProblem()
 	}
-	info, err := t.locks.ForceRelease(ctx, name)
+	info, err := t.client.ForceRelease(ctx, name)
 	if err != nil {
 		return api.Released{}, lockError(name, err)
 	}
@@ -126,8 +126,8 @@ func (t *Table) ForceReleaseLock(ctx context.Context, name string) (api.Released
 // AcquireResults are the possible results of an attempt to get a lock.
 var AcquireResults = []string{"acquired", "held", "unavailable", "cancelled"}
 
-// resultOf maps err to an element of AcquireResults, or to "" if the request was invalid.
-func resultOf(err error) string {
+// acquireResult maps err to an element of AcquireResults, or to "" if the request was invalid.
+func acquireResult(err error) string {
 	_, differs := errors.AsType[*lockclient.SlotsError](err)
 	switch {
 	case err == nil:

@@ -16,14 +16,14 @@ import (
 const (
 	// maxCommand bounds the name of a client's command, in bytes.
 	maxCommand = 64
-	// forever is a wait without a limit.
-	forever time.Duration = -1
+	// waitForever is a wait without a limit.
+	waitForever time.Duration = -1
 )
 
 // lockRequest is a validated api.LockRequest.
 type lockRequest struct {
 	ttl      time.Duration
-	wait     time.Duration // 0 means no waiting, forever means no limit
+	wait     time.Duration // 0 means no waiting, waitForever means no limit
 	command  string
 	pid      int                 // the pid shown as holder, sent by the client; 0 means the agent's pid
 	watchPID int                 // the pid whose exit releases the lease, or 0

@@ -27,7 +27,7 @@ const resumablePrefix = "r"
 // shorter than closeTimeout, so that the renewal ends before Close stops waiting.
 const finalRenewalTimeout = time.Second
 
-func resumable(id string) bool { return strings.HasPrefix(id, resumablePrefix) }
+func isResumable(id string) bool { return strings.HasPrefix(id, resumablePrefix) }
 
 // secretOf returns the secret that proves ownership of a resumable lock in Redis. Its
 // format must stay stable, because later versions of the agent derive it again.
@@ -37,8 +37,8 @@ func secretOf(id string, u access.User) string { return fmt.Sprintf("%d/%s", u.U
 // resumable and was granted before the agent restarted, it is first recovered from Redis, and
 // resumed is true.
 func (t *Table) findOrResume(ctx context.Context, name string, r api.LeaseRequest) (l *liveLease, e endedLease, resumed bool, err error) {
-	if !resumable(r.Lease) {
-		l, e, err = t.find(name, r)
+	if !isResumable(r.Lease) {
+		l, e, err = t.findLease(name, r)
 		return l, e, false, err
 	}
 	done, err := t.lockLeaseID(ctx, r.Lease)
@@ -46,10 +46,10 @@ func (t *Table) findOrResume(ctx context.Context, name string, r api.LeaseReques
 		return nil, endedLease{}, false, lockError(name, err)
 	}
 	defer done()
-	u := t.user(ctx)
-	l, e, err = t.find(name, r)
-	p, refused := errors.AsType[*api.Problem](err)
-	unknown := refused && p.Kind() == api.KindNoLease
+	u := t.userOf(ctx)
+	l, e, err = t.findLease(name, r)
+	p, isProblem := errors.AsType[*api.Problem](err)
+	unknown := isProblem && p.Kind() == api.KindNoLease
 	switch {
 	case l != nil && l.user.UID != u.UID:
 		return nil, endedLease{}, false, notResumedProblem(name)
@@ -59,7 +59,7 @@ func (t *Table) findOrResume(ctx context.Context, name string, r api.LeaseReques
 	if err := t.resume(ctx, name, r.Lease, u); err != nil {
 		return nil, endedLease{}, false, err
 	}
-	l, e, err = t.find(name, r)
+	l, e, err = t.findLease(name, r)
 	return l, e, true, err
 }
 
@@ -91,7 +91,7 @@ func (t *Table) resume(ctx context.Context, name, id string, u access.User) erro
 	defer t.inFlight.Done()
 	ctx, cancel := context.WithTimeoutCause(ctx, redisTimeout, errSlowRedis)
 	defer cancel()
-	l, err := t.locks.Resume(ctx, name, secretOf(id, u))
+	l, err := t.client.Resume(ctx, name, secretOf(id, u))
 	if errors.Is(err, lockclient.ErrNotHeld) {
 		return notResumedProblem(name)
 	}
@@ -100,7 +100,7 @@ func (t *Table) resume(ctx context.Context, name, id string, u access.User) erro
 	}
 	l.DisableAutoRenew()
 	shared := l.AtLeast(0) != nil // sends no request, and fails only for a shared lock
-	t.add(id, &liveLease{Lock: l, user: u, ttl: l.TTL(), shared: shared, unwatch: func() {}})
+	t.trackLease(id, &liveLease{Lock: l, user: u, ttl: l.TTL(), shared: shared, unwatch: func() {}})
 	t.logger.Debug("lease resumed", "lock", name, "fence", l.Fence())
 	return nil
 }

@@ -21,32 +21,32 @@ import (
 // member decodes it, so the minimum interval between two announcements grows with the number of
 // services, to 100 ms for 500.
 const (
-	minGap        = 20 * time.Millisecond
-	gapPerService = 200 * time.Microsecond
+	minAnnounceInterval        = 20 * time.Millisecond
+	announceIntervalPerService = 200 * time.Microsecond
 )
 
 // Announcement is the state that this host announces to the cluster.
 type Announcement struct {
-	Tags     map[string]string
-	Services []cluster.Service
-	Draining bool
-	Reason   string
+	Tags        map[string]string
+	Services    []cluster.Service
+	Draining    bool
+	DrainReason string
 }
 
 // Announcement returns the state that this host should announce now, without its election
 // candidates.
 func (r *Registry) Announcement() Announcement {
 	h := r.host.Load()
-	out := Announcement{Tags: h.overrides.apply(h.tags)}
+	out := Announcement{Tags: h.overrides.applyTags(h.tags)}
 	if d := h.overrides.HostDrain; d != nil {
 		out.Draining = true
-		out.Reason = *d
+		out.DrainReason = *d
 	}
 	for _, e := range h.services {
 		if e.FromConfig && e.untilExpiry(r.checks) <= 0 {
 			continue
 		}
-		s := h.announced(e)
+		s := h.announcedService(e)
 		if len(e.Checks) > 0 {
 			st, _ := r.checks.Status(s.Key())
 			s.Health = cmp.Or(st.Health, checks.Critical)
@@ -60,7 +60,7 @@ func (r *Registry) Announcement() Announcement {
 // call. Handlers of service queries call it first, so that a client can read its own
 // writes. Without a pending change it costs two atomic loads.
 func (r *Registry) Sync() {
-	if a := &r.announcer; a.announced.Load() < a.changes.Load() {
+	if a := &r.announcer; a.announcedChanges.Load() < a.changes.Load() {
 		a.announce()
 	}
 }
@@ -73,17 +73,17 @@ type announcer struct {
 	resolver *election.Resolver
 	wake     signal
 
-	changes   atomic.Uint64 // counts the changes
-	announced atomic.Uint64 // the value of changes at the last announcement
+	changes          atomic.Uint64 // counts the changes
+	announcedChanges atomic.Uint64 // the value of changes at the last announcement
 
 	mu              sync.Mutex // held during an announcement, to keep announcements in order
 	running         bool
 	candidateChecks map[string]checks.Spec // the running health checks of elected owners' instances, by id
 }
 
-// changed records a change and wakes the announcer, without blocking. A later Sync waits until the
+// markChanged records a change and wakes the announcer, without blocking. A later Sync waits until the
 // change is announced.
-func (a *announcer) changed() {
+func (a *announcer) markChanged() {
 	a.changes.Add(1)
 	a.wake.send()
 }
@@ -105,11 +105,11 @@ func (a *announcer) run(ctx context.Context) {
 		if !a.announce() {
 			continue
 		}
-		gap := minGap
+		gap := minAnnounceInterval
 		// On a host with election candidates the gap stays short, because a longer one would
 		// delay the announcement of a new leader.
 		if h := a.registry.host.Load(); len(h.candidates) == 0 {
-			gap = max(gap, time.Duration(len(h.services))*gapPerService)
+			gap = max(gap, time.Duration(len(h.services))*announceIntervalPerService)
 		}
 		select {
 		case <-ctx.Done():
@@ -127,7 +127,7 @@ func (a *announcer) announce() bool {
 		return false
 	}
 	r := a.registry
-	defer a.announced.Store(a.changes.Load())
+	defer a.announcedChanges.Store(a.changes.Load())
 	self := a.cluster.Self()
 	announcement := r.Announcement()
 	h := r.host.Load()
@@ -153,7 +153,7 @@ func (a *announcer) announce() bool {
 // syncChecks starts the health checks in specs, and stops the ones that are no longer in it. A
 // candidate announces one service instance for each shard that it owns; specs has the checks of
 // those instances, by instance id.
-func (a *announcer) syncChecks(h *host, specs map[string]checks.Spec) {
+func (a *announcer) syncChecks(h *hostState, specs map[string]checks.Spec) {
 	for id := range a.candidateChecks {
 		_, wanted := specs[id]
 		service := h.find(id)
@@ -172,8 +172,8 @@ func (a *announcer) syncChecks(h *host, specs map[string]checks.Spec) {
 // record.
 func (a *announcer) send(self cluster.Member, want Announcement, candidates []cluster.Candidate) error {
 	var errs []error
-	if want.Draining != self.Draining || want.Reason != self.DrainReason {
-		errs = append(errs, a.cluster.SetDraining(want.Draining, want.Reason))
+	if want.Draining != self.Draining || want.DrainReason != self.DrainReason {
+		errs = append(errs, a.cluster.SetDraining(want.Draining, want.DrainReason))
 	}
 	// The record has a size limit. New tags may need the space that removed services free, and
 	// vice versa. So tags that do not fit yet are set again after the services.

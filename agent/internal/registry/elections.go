@@ -21,8 +21,8 @@ import (
 // host's gossip record, and the rules about which user may change them. Candidates are not
 // persisted.
 type Elections struct {
-	Registry     *Registry    // must have been started
-	CheckSettled func() error // returns an error unless this agent has joined the cluster
+	Registry      *Registry    // must have been started
+	RequireJoined func() error // returns an error unless this agent has joined the cluster
 	// Inspect reads a lock from Redis. It is nil if the agent has no Redis configured.
 	Inspect func(ctx context.Context, name string) (api.Lock, error)
 	// IsLeaving reports whether an operator has asked the agent to leave. Any other stop may be a
@@ -48,19 +48,19 @@ func (el Elections) Campaign(ctx context.Context, name string, c api.Candidacy, 
 	if err != nil {
 		return toProblem(err, fixInput)
 	}
-	if err := el.CheckSettled(); err != nil {
+	if err := el.RequireJoined(); err != nil {
 		return err
 	}
 	e.Verifier = &election.Verifier{
 		Election: name, Shards: c.Shards, ByOperator: access.CallerOf(ctx).IsOperator(), Inspect: el.Inspect, Resolver: r.announcer.resolver,
 	}
 	e.Verifier.VerifyNew(ctx, e.Claims())
-	if err := r.applyInMemory(func(h *host) error { return h.addCandidate(access.CallerOf(ctx), e) }); err != nil {
+	if err := r.applyInMemory(func(h *hostState) error { return h.addCandidate(access.CallerOf(ctx), e) }); err != nil {
 		return err
 	}
 	defer el.keepVerifying(ctx, e)()
 	defer func() {
-		_ = r.applyInMemory(func(h *host) error {
+		_ = r.applyInMemory(func(h *hostState) error {
 			h.candidates = slices.DeleteFunc(h.candidates, func(x *election.Entry) bool { return x == e })
 			return nil
 		})
@@ -142,7 +142,7 @@ func (el Elections) SetOwnedShards(ctx context.Context, name, id string, req api
 		return api.KindNotPossible.Problem(fmt.Sprintf("this host has no candidate %q in the election %q", text.Clip(id), text.Clip(name)),
 			"POST it to …/candidates, and keep that connection open")
 	}
-	if err := authorize(access.CallerOf(ctx), name, e.Owner); err != nil {
+	if err := authorize(access.CallerOf(ctx), name, e.OwnerUID); err != nil {
 		return err
 	}
 	if err := e.Update(req); err != nil {
@@ -155,14 +155,14 @@ func (el Elections) SetOwnedShards(ctx context.Context, name, id string, req api
 
 // Shards returns the shard owners of all elections.
 func (el Elections) Shards() (api.Shards, error) {
-	if err := el.CheckSettled(); err != nil {
+	if err := el.RequireJoined(); err != nil {
 		return api.Shards{}, err
 	}
 	return api.Shards{Schema: api.SchemaShards, SeenBy: el.Registry.cfg.Node, Elections: election.ShardSets(el.Registry.announcer.resolver.View())}, nil
 }
 
 // candidate returns the candidate with that id in the election called name, or nil.
-func (h *host) candidate(name, id string) *election.Entry {
+func (h *hostState) candidate(name, id string) *election.Entry {
 	if i := slices.IndexFunc(h.candidates, func(e *election.Entry) bool { return e.Election == name && e.ID == id }); i >= 0 {
 		return h.candidates[i]
 	}
@@ -170,25 +170,25 @@ func (h *host) candidate(name, id string) *election.Entry {
 }
 
 // hasCandidateFor reports whether a candidate announces the service called name.
-func (h *host) hasCandidateFor(name string) bool {
+func (h *hostState) hasCandidateFor(name string) bool {
 	return slices.ContainsFunc(h.candidates, func(e *election.Entry) bool { return e.Service == name })
 }
 
 // addCandidate adds e if caller is authorized and the announcement has room for all
 // shards of e. The error is an *api.Problem.
-func (h *host) addCandidate(caller access.Caller, e *election.Entry) error {
+func (h *hostState) addCandidate(caller access.Caller, e *election.Entry) error {
 	old := h.candidate(e.Election, e.ID)
 	before := h.userQuotaUsage()
 	// All candidates of one election on this host must belong to the caller. Otherwise the new
 	// one could claim a higher fence (fencing token), and so hide the service instances of
 	// another user's candidate.
 	for _, other := range h.candidates {
-		if err := authorize(caller, e.Election, other.Owner); err != nil && other.Election == e.Election {
+		if err := authorize(caller, e.Election, other.OwnerUID); err != nil && other.Election == e.Election {
 			return err
 		}
 	}
-	e.Owner = cmp.Or(h.owner(e.Service, nil), ownerOf(caller))
-	if err := authorize(caller, e.Service, e.Owner); err != nil {
+	e.OwnerUID = cmp.Or(h.owner(e.Service, nil), ownerOf(caller))
+	if err := authorize(caller, e.Service, e.OwnerUID); err != nil {
 		return err
 	}
 	h.candidates = append(slices.DeleteFunc(h.candidates, func(x *election.Entry) bool { return x == old }), e)

@@ -13,9 +13,9 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// host is a snapshot of this host's tags, services, drains and election candidates. Once readers
+// hostState is a snapshot of this host's tags, services, drains and election candidates. Once readers
 // can see a snapshot, it is immutable: the registry changes a clone and swaps it in.
-type host struct {
+type hostState struct {
 	tags       map[string]string // the configured tags
 	services   []*entry          // sorted by key: the instance's id, or its name if it has no id
 	overrides  overrides
@@ -56,9 +56,9 @@ func jsonSize(v any) int {
 	return len(data)
 }
 
-// newHost returns a host with the tags and services of the configuration.
-func newHost(tags map[string]string, services []Service) *host {
-	h := &host{tags: tags}
+// newHost returns a hostState with the tags and services of the configuration.
+func newHost(tags map[string]string, services []Service) *hostState {
+	h := &hostState{tags: tags}
 	for _, s := range services {
 		s.FromConfig = true
 		h.put(newEntry(s))
@@ -66,7 +66,7 @@ func newHost(tags map[string]string, services []Service) *host {
 	return h
 }
 
-func (h *host) clone() *host {
+func (h *hostState) clone() *hostState {
 	out := *h
 	out.services = slices.Clone(h.services)
 	out.overrides = h.overrides.clone()
@@ -74,12 +74,12 @@ func (h *host) clone() *host {
 	return &out
 }
 
-func (h *host) search(key string) (int, bool) {
+func (h *hostState) search(key string) (int, bool) {
 	return slices.BinarySearchFunc(h.services, key, func(e *entry, key string) int { return strings.Compare(e.Key(), key) })
 }
 
 // find returns the service with that key, or nil.
-func (h *host) find(key string) *entry {
+func (h *hostState) find(key string) *entry {
 	if i, ok := h.search(key); ok {
 		return h.services[i]
 	}
@@ -87,7 +87,7 @@ func (h *host) find(key string) *entry {
 }
 
 // put adds e, in place of the service with the same key.
-func (h *host) put(e *entry) {
+func (h *hostState) put(e *entry) {
 	if i, ok := h.search(e.Key()); ok {
 		h.services[i] = e
 	} else {
@@ -95,12 +95,12 @@ func (h *host) put(e *entry) {
 	}
 }
 
-func (h *host) remove(e *entry) {
+func (h *hostState) remove(e *entry) {
 	h.services = slices.DeleteFunc(h.services, func(x *entry) bool { return x == e })
 }
 
 // instancesOf returns the instances of the service called name.
-func (h *host) instancesOf(name string) (out []*entry) {
+func (h *hostState) instancesOf(name string) (out []*entry) {
 	for _, e := range h.services {
 		if e.Name == name {
 			out = append(out, e)
@@ -112,7 +112,7 @@ func (h *host) instancesOf(name string) (out []*entry) {
 // restore adds a service from the state file. It fails if the service is invalid, its id is taken,
 // or the host's gossip record would exceed its size limit. singleHost means that the whole cluster
 // runs on this host, which allows loopback addresses.
-func (h *host) restore(s Service, singleHost bool) error {
+func (h *hostState) restore(s Service, singleHost bool) error {
 	if errs := s.Validate(singleHost); errs != nil {
 		return errs
 	}
@@ -141,8 +141,8 @@ const (
 // together in one gossip record. Each service was validated when it was added, so only their total
 // size matters here. Encoding them is slow, and is skipped if the host has no candidates and the
 // estimated size is within the limit.
-func (h *host) validateRecord() error {
-	tags := h.overrides.apply(h.tags)
+func (h *hostState) validateRecord() error {
+	tags := h.overrides.applyTags(h.tags)
 	reserved := election.LargestAnnouncement(h.candidates)
 	size := hostReserve + jsonSize(tags)
 	for _, e := range h.services {
@@ -157,8 +157,8 @@ func (h *host) validateRecord() error {
 	return errors.Join(h.overrides.validate(), cluster.ValidateRecordWith(tags, append(services, reserved.Instances...), reserved.Candidates))
 }
 
-// announced returns e as it is announced, without its health.
-func (h *host) announced(e *entry) cluster.Service {
+// announcedService returns e as it is announced, without its health.
+func (h *hostState) announcedService(e *entry) cluster.Service {
 	s := e.Service.Service
 	if reason, ok := h.overrides.drained(s); ok {
 		s.Draining = true

@@ -87,14 +87,14 @@ func (f *stateFile) recordedMachine() string {
 // the original's state file. When the clone is renamed later, the original's fingerprint must
 // still be there to show that the file is not the clone's own.
 func (f *stateFile) recordMachine() error {
-	if f.path == "" || f.machine == "" || f.unusable {
+	if f.path == "" || f.machineFingerprint == "" || f.unusable {
 		return nil
 	}
 	recorded := f.recordedMachine()
-	inherited := recorded != "" && f.last != nil
-	if inherited || recorded == f.machine {
+	inherited := recorded != "" && f.lastContent != nil
+	if inherited || recorded == f.machineFingerprint {
 		return nil
 	}
-	data, _ := json.Marshal(machineRecord{schemaMachine, f.machine}) // cannot fail: only strings
+	data, _ := json.Marshal(machineRecord{schemaMachine, f.machineFingerprint}) // cannot fail: only strings
 	return f.disk.Do(diskqueue.Timeout, func() error { return f.fs.WriteFile(f.machinePath(), data) })
 }

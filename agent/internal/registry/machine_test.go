@@ -56,7 +56,7 @@ func TestStateAfterANewName(t *testing.T) {
 	} {
 		disk := newDisk()
 		for i, b := range boots {
-			r := Open(Config{Node: b.node, machine: b.machine, DataDir: "/data", FS: disk, Dial: refuseDial, Logger: hclog.NewNullLogger()})
+			r := Open(Config{Node: b.node, machineFingerprint: b.machine, DataDir: "/data", FS: disk, Dial: refuseDial, Logger: hclog.NewNullLogger()})
 			var got []string
 			for _, s := range r.Services() {
 				got = append(got, s.Name)

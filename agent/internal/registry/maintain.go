@@ -14,19 +14,19 @@ import (
 const (
 	// storeRetryInterval is the wait before a file is written again after an error, such as a full disk.
 	storeRetryInterval = 30 * time.Second
-	// minRoundInterval is the minimum time between two iterations of maintainer.run. It limits CPU
+	// minMaintenanceInterval is the minimum time between two iterations of maintainer.run. It limits CPU
 	// use, because each iteration visits all services.
-	minRoundInterval = 100 * time.Millisecond
+	minMaintenanceInterval = 100 * time.Millisecond
 )
 
 // maintainer does the background work of a Registry that may block on the disk: it removes
 // expired services, stores the health reports of TTL checks, and retries failed writes of the
 // state file.
 type maintainer struct {
-	registry  *Registry
-	wake      signal
-	reports   reportFile
-	withdrawn map[string]bool // keys of configured services that have expired and are not announced
+	registry          *Registry
+	wake              signal
+	reports           reportFile
+	expiredConfigured map[string]bool // keys of configured services that have expired and are not announced
 }
 
 func (m *maintainer) run(ctx context.Context) {
@@ -41,7 +41,7 @@ func (m *maintainer) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(minRoundInterval):
+		case <-time.After(minMaintenanceInterval):
 		}
 		select {
 		case <-ctx.Done():
@@ -52,14 +52,14 @@ func (m *maintainer) run(ctx context.Context) {
 	}
 }
 
-// never is a duration longer than any expiry. It means that nothing is due.
-const never = maxExpireAfter + time.Hour
+// nothingDue is a duration longer than any expiry. It means that nothing is due.
+const nothingDue = maxExpireAfter + time.Hour
 
 // untilExpiry returns how much longer the health checks of e may stay critical before e expires.
 // Time before e was registered, or before the agent started, does not count, so an instance that
 // has just registered again gets the full period.
 func (e *entry) untilExpiry(c *checks.Checker) time.Duration {
-	left := never
+	left := nothingDue
 	statuses := c.Statuses(e.Key())
 	for i, st := range statuses[:min(len(statuses), len(e.Checks))] {
 		if after := cmp.Or(e.Checks[i].ExpireAfter, e.ExpireAfter); after > 0 && st.Health == checks.Critical {
@@ -75,8 +75,8 @@ func (e *entry) untilExpiry(c *checks.Checker) time.Duration {
 // client would register it again. It is only left out of gossip until its checks pass.
 func (m *maintainer) expire() time.Duration {
 	r := m.registry
-	next := never
-	withdrawn := map[string]bool{}
+	next := nothingDue
+	expiredConfigured := map[string]bool{}
 	var expired []*entry
 	for _, e := range r.host.Load().services {
 		switch left := e.untilExpiry(r.checks); {
@@ -85,19 +85,19 @@ func (m *maintainer) expire() time.Duration {
 		case !e.FromConfig:
 			expired = append(expired, e)
 		default:
-			withdrawn[e.Key()] = true
-			if !m.withdrawn[e.Key()] {
+			expiredConfigured[e.Key()] = true
+			if !m.expiredConfigured[e.Key()] {
 				r.logger.Warn("a service has been critical for expire_after, and is not announced until it passes", "service", text.Clip(e.Key()))
-				r.announcer.changed()
+				r.announcer.markChanged()
 			}
 		}
 	}
-	m.withdrawn = withdrawn
+	m.expiredConfigured = expiredConfigured
 	if expired == nil {
 		return next
 	}
 	// The removal takes effect even if the disk is full; flush stores it later.
-	_ = r.applyAndStore(true, func(h *host) error {
+	_ = r.applyAndStore(true, func(h *hostState) error {
 		for _, e := range expired {
 			if h.find(e.Key()) == e { // else it was registered again just now
 				h.remove(e)

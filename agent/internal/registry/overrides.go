@@ -43,8 +43,8 @@ func (o overrides) drained(s cluster.Service) (reason string, ok bool) {
 	return reason, ok
 }
 
-// apply returns a copy of tags with o applied.
-func (o overrides) apply(tags map[string]string) map[string]string {
+// applyTags returns a copy of tags with o applied.
+func (o overrides) applyTags(tags map[string]string) map[string]string {
 	out := maps.Clone(tags)
 	if out == nil {
 		out = map[string]string{}
@@ -110,7 +110,7 @@ func (r *Registry) Tags() api.Tags {
 // list shows the change. The changes take precedence over the configuration. A tag that
 // is set to its configured value follows the configuration again.
 func (r *Registry) ChangeTags(q api.TagsRequest) (api.Tags, error) {
-	err := r.applyAndStore(false, func(h *host) error {
+	err := r.applyAndStore(false, func(h *hostState) error {
 		o := &h.overrides
 		if o.Tags == nil {
 			o.Tags = map[string]*string{}
@@ -147,7 +147,7 @@ func (r *Registry) ChangeTags(q api.TagsRequest) (api.Tags, error) {
 // The change takes effect even if it cannot be stored, because a full or broken disk may be
 // the reason for the drain. stored reports whether the change survives a restart.
 func (r *Registry) Drain(name string, q api.DrainRequest) (stored bool, err error) {
-	return r.drain(q, func(h *host) error {
+	return r.drain(q, func(h *hostState) error {
 		switch named := h.instancesOf(name); {
 		case name == "" && q.Draining:
 			h.overrides.HostDrain = &q.Reason
@@ -175,12 +175,12 @@ func (r *Registry) IsDrained(s Service) bool {
 
 // DrainInstance is like Drain, but selects only the instance with the given key.
 func (r *Registry) DrainInstance(key string, q api.DrainRequest) (stored bool, err error) {
-	return r.drain(q, func(h *host) error { return h.drainInstance(key, q) })
+	return r.drain(q, func(h *hostState) error { return h.drainInstance(key, q) })
 }
 
 // drain applies f, the change that q asks for, even if it cannot be stored, and waits until it is
 // announced. stored reports whether the change survives a restart.
-func (r *Registry) drain(q api.DrainRequest, f func(*host) error) (stored bool, err error) {
+func (r *Registry) drain(q api.DrainRequest, f func(*hostState) error) (stored bool, err error) {
 	defer r.Sync()
 	err = r.applyAndStore(true, f)
 	if errors.Is(err, errNotStored) {
@@ -191,7 +191,7 @@ func (r *Registry) drain(q api.DrainRequest, f func(*host) error) (stored bool, 
 }
 
 // drainService starts or ends the drain of the service called name, which has these instances.
-func (h *host) drainService(name string, instances []*entry, q api.DrainRequest) {
+func (h *hostState) drainService(name string, instances []*entry, q api.DrainRequest) {
 	o := &h.overrides
 	o.clearServiceDrain(name)
 	for _, e := range instances {
@@ -209,7 +209,7 @@ func (h *host) drainService(name string, instances []*entry, q api.DrainRequest)
 
 // drainInstance starts or ends the drain of the instance with that key. A drain can be ended
 // even if the instance is no longer registered.
-func (h *host) drainInstance(key string, q api.DrainRequest) error {
+func (h *hostState) drainInstance(key string, q api.DrainRequest) error {
 	e := h.find(key)
 	o := &h.overrides
 	switch _, was := o.InstanceDrains[key]; {
@@ -230,7 +230,7 @@ func (h *host) drainInstance(key string, q api.DrainRequest) error {
 
 // clearRegisteredDrain ends a drain that was requested in e's registration, and not by an
 // operator.
-func (h *host) clearRegisteredDrain(e *entry) {
+func (h *hostState) clearRegisteredDrain(e *entry) {
 	if s := e.Service; s.Draining {
 		s.Draining = false
 		s.DrainReason = ""

@@ -32,9 +32,9 @@ func ownerOf(c access.Caller) *int {
 // owner returns the uid that owns an instance of the service called name, or nil if any caller may
 // change it. The last argument is the owner recorded for the instance. If it is nil, the instance
 // belongs to the owner of the service's other instances.
-func (h *host) owner(name string, own *int) (owner *int) {
-	if own != nil {
-		return own
+func (h *hostState) owner(name string, recorded *int) (owner *int) {
+	if recorded != nil {
+		return recorded
 	}
 	name = foldCase(name)
 	for _, other := range h.services {
@@ -48,7 +48,7 @@ func (h *host) owner(name string, own *int) (owner *int) {
 	}
 	for _, e := range h.candidates {
 		if owner == nil && e.Service != "" && foldCase(e.Service) == name {
-			owner = e.Owner
+			owner = e.OwnerUID
 		}
 	}
 	return owner
@@ -73,10 +73,10 @@ func authorize(c access.Caller, name string, owner *int) error {
 // agent's user) consume; 1 means that it is used up. Together they may take half of the host's
 // size-limited gossip record, and half of the space for registrations in the state file. The
 // higher of the two usages counts.
-func (h *host) userQuotaUsage() float64 {
+func (h *hostState) userQuotaUsage() float64 {
 	self := os.Geteuid()
 	privileged := func(owner *int) bool { return owner != nil && (*owner == 0 || *owner == self) }
-	reserved := election.LargestAnnouncement(slices.DeleteFunc(slices.Clone(h.candidates), func(e *election.Entry) bool { return privileged(e.Owner) }))
+	reserved := election.LargestAnnouncement(slices.DeleteFunc(slices.Clone(h.candidates), func(e *election.Entry) bool { return privileged(e.OwnerUID) }))
 	stored := 0
 	announced := jsonSize(reserved.Instances) + jsonSize(reserved.Candidates)
 	for _, e := range h.services {
@@ -91,7 +91,7 @@ func (h *host) userQuotaUsage() float64 {
 // checkUserQuota returns an *api.Problem if a change by c exceeds the quota. fix is the advice in
 // that error, and before is userQuotaUsage prior to the change. Operators are exempt, and so is a
 // change that does not raise the usage.
-func (h *host) checkUserQuota(c access.Caller, before float64, fix string) error {
+func (h *hostState) checkUserQuota(c access.Caller, before float64, fix string) error {
 	if c.IsOperator() || h.userQuotaUsage() <= max(before, 1) {
 		return nil
 	}

@@ -27,7 +27,7 @@ func (r *Registry) Register(ctx context.Context, name string, reg api.Registrati
 // the same validation and authorization as Register. old is the current service, or
 // nil. f must keep the key, and must not modify the slices and maps of old.
 func (r *Registry) Update(ctx context.Context, key string, f func(old *Service) (Service, error)) error {
-	return toProblem(r.applyAndStore(false, func(h *host) error {
+	return toProblem(r.applyAndStore(false, func(h *hostState) error {
 		var old *Service
 		if e := h.find(key); e != nil {
 			old = new(e.Service)
@@ -45,7 +45,7 @@ func (r *Registry) Update(ctx context.Context, key string, f func(old *Service) 
 
 // register adds the validated service s if caller is authorized and the state file has
 // room.
-func (h *host) register(caller access.Caller, s Service) error {
+func (h *hostState) register(caller access.Caller, s Service) error {
 	key := s.Key()
 	s.FromConfig = false
 	s.Owner = nil
@@ -73,7 +73,7 @@ func (h *host) register(caller access.Caller, s Service) error {
 		return api.KindServiceID.Problem(fmt.Sprintf("the id %q belongs to the service %q of this host", text.Clip(key), text.Clip(old.Name)),
 			"give this one another id: `peer services register NAME --id ID`, or id in the body")
 	case old.FromConfig:
-		return fixedServiceProblem(key)
+		return configuredServiceProblem(key)
 	default:
 		s.Owner = old.Owner // an operator's change does not change the owner
 	}
@@ -95,7 +95,7 @@ func (h *host) register(caller access.Caller, s Service) error {
 // Deregister removes a service that was registered while the agent runs. name is its key,
 // or the name of a service of which this host runs one instance.
 func (r *Registry) Deregister(ctx context.Context, name string) error {
-	return toProblem(r.applyAndStore(false, func(h *host) error {
+	return toProblem(r.applyAndStore(false, func(h *hostState) error {
 		key, err := h.resolveKey(name)
 		old := h.find(key)
 		switch {
@@ -104,7 +104,7 @@ func (r *Registry) Deregister(ctx context.Context, name string) error {
 		case old == nil:
 			return NoServiceProblem(key)
 		case old.FromConfig:
-			return fixedServiceProblem(key)
+			return configuredServiceProblem(key)
 		}
 		h.remove(old)
 		return authorize(access.CallerOf(ctx), old.Name, h.owner(old.Name, old.Owner))
@@ -174,7 +174,7 @@ func (r *Registry) resolveExisting(name string) (string, error) {
 // resolveKey returns the key of the service that name refers to. name is either a key,
 // or the name of a service of which this host runs one instance. An unknown name is
 // returned unchanged.
-func (h *host) resolveKey(name string) (string, error) {
+func (h *hostState) resolveKey(name string) (string, error) {
 	if h.find(name) != nil {
 		return name, nil
 	}
@@ -195,7 +195,7 @@ func NoServiceProblem(name string) error {
 		"see `peer services --local` for those of this host; another host's are changed by its own agent")
 }
 
-func fixedServiceProblem(key string) error {
+func configuredServiceProblem(key string) error {
 	return api.KindServiceFixed.Problem(fmt.Sprintf("the service %q is defined in the agent's configuration", text.Clip(key)),
 		"change it there and run `peer reload`, or drain it")
 }

@@ -49,7 +49,7 @@ type Config struct {
 	Dial   func(ctx context.Context, network, addr string) (net.Conn, error)
 	Logger hclog.Logger
 
-	machine string // hash of the machine's id and MAC addresses; set by Open if FS is nil
+	machineFingerprint string // hash of the machine's id and MAC addresses; set by Open if FS is nil
 }
 
 // Registry holds, persists and announces the state of this host. It is safe for
@@ -64,7 +64,7 @@ type Registry struct {
 	warnings   []api.Warning // problems found by Open
 	stop       func()        // ends the goroutines
 
-	host atomic.Pointer[host] // the current immutable snapshot
+	host atomic.Pointer[hostState] // the current immutable snapshot
 
 	mu    sync.Mutex // held during a change
 	file  stateFile
@@ -87,13 +87,13 @@ func Open(cfg Config) *Registry {
 			cfg.DataDir = ""
 		}
 		if cfg.DataDir != "" {
-			cfg.machine = localFingerprint(cfg.DataDir)
+			cfg.machineFingerprint = localFingerprint(cfg.DataDir)
 		}
 	}
 	r.cfg = cfg
 	r.file.fs = cfg.FS
-	r.file.node = cfg.Node
-	r.file.machine = cfg.machine
+	r.file.memberName = cfg.Node
+	r.file.machineFingerprint = cfg.machineFingerprint
 	if cfg.DataDir != "" {
 		r.file.path = filepath.Join(cfg.DataDir, stateFileName)
 	}
@@ -101,7 +101,7 @@ func Open(cfg Config) *Registry {
 	r.announcer.wake = newSignal()
 	r.maintainer.registry = r
 	r.maintainer.wake = newSignal()
-	r.checks = checks.Start(checks.Config{Dial: cfg.Dial, OnChange: func(string) { r.changed() }, Logger: cfg.Logger.Named("checks")})
+	r.checks = checks.Start(checks.Config{Dial: cfg.Dial, OnChange: func(string) { r.notifyChanged() }, Logger: cfg.Logger.Named("checks")})
 	h := newHost(cfg.Tags, cfg.Services)
 	if lost := strings.Join(r.restore(h), "; "); lost != "" {
 		r.logger.Warn("failed to restore stored services, tags or drains; continuing without them", "cause", lost)
@@ -113,7 +113,7 @@ func Open(cfg Config) *Registry {
 	if err := r.file.recordMachine(); err != nil {
 		r.logger.Debug("failed to record the machine", "err", err) // a later write reports a broken data dir
 	}
-	r.publish(&host{}, h)
+	r.publish(&hostState{}, h)
 	r.maintainer.reports.restore(r)
 	return r
 }
@@ -177,7 +177,7 @@ func (r *Registry) Warnings() []api.Warning { return r.warnings }
 // restore adds the stored state to h, and returns a warning for each part of it that could not be
 // restored. An unusable file is renamed, and an invalid registration is dropped; the agent starts
 // anyway.
-func (r *Registry) restore(h *host) (warnings []string) {
+func (r *Registry) restore(h *hostState) (warnings []string) {
 	path := r.file.path
 	st, err := r.file.read()
 	if err != nil {
@@ -223,7 +223,7 @@ func (r *Registry) restore(h *host) (warnings []string) {
 // Configure replaces the tags and services from the configuration, which must be valid.
 // It keeps the services that were registered at run time.
 func (r *Registry) Configure(tags map[string]string, services []Service) error {
-	return r.applyAndStore(false, func(h *host) error {
+	return r.applyAndStore(false, func(h *hostState) error {
 		old := h.services
 		h.tags = tags
 		h.services = newHost(tags, services).services
@@ -247,7 +247,7 @@ func (r *Registry) Configure(tags map[string]string, services []Service) error {
 // applyAndStore applies f to a clone of the host, stores the result and publishes it.
 // After an error nothing has changed, with one exception: if bestEffort is true, a
 // change that cannot be stored still takes effect, and the error is errNotStored.
-func (r *Registry) applyAndStore(bestEffort bool, f func(h *host) error) error {
+func (r *Registry) applyAndStore(bestEffort bool, f func(h *hostState) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old := r.host.Load()
@@ -277,7 +277,7 @@ func (r *Registry) applyAndStore(bestEffort bool, f func(h *host) error) error {
 
 // applyInMemory is like applyAndStore, for state that is not persisted. After an error
 // nothing has changed.
-func (r *Registry) applyInMemory(f func(*host) error) error {
+func (r *Registry) applyInMemory(f func(*hostState) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	next := r.host.Load().clone()
@@ -291,7 +291,7 @@ func (r *Registry) applyInMemory(f func(*host) error) error {
 
 // publish replaces the snapshot old with next, and updates the checks of the services
 // that differ.
-func (r *Registry) publish(old, next *host) {
+func (r *Registry) publish(old, next *hostState) {
 	r.host.Store(next)
 	before := old.services
 	after := next.services
@@ -312,12 +312,12 @@ func (r *Registry) publish(old, next *host) {
 			after = after[1:]
 		}
 	}
-	r.changed()
+	r.notifyChanged()
 }
 
-// changed is called after each change of the host, or of the health of a service.
-func (r *Registry) changed() {
-	r.announcer.changed()
+// notifyChanged is called after each change of the host, or of the health of a service.
+func (r *Registry) notifyChanged() {
+	r.announcer.markChanged()
 	r.maintainer.wake.send()
 }
 
@@ -342,7 +342,7 @@ func (r *Registry) SetFailing(failing map[string]string) {
 	if maps.Equal(r.host.Load().failing, failing) {
 		return
 	}
-	_ = r.applyInMemory(func(h *host) error {
+	_ = r.applyInMemory(func(h *hostState) error {
 		for key, why := range failing {
 			if h.failing[key] == "" {
 				r.logger.Warn("a service is out of rotation", "service", text.Clip(key), "cause", why, "fix", "check the errors that its callers get; peer retries the service by itself")

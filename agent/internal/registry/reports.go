@@ -22,27 +22,27 @@ const (
 	reportsWriteInterval = 30 * time.Second
 )
 
-// reports is the content of reports.json.
-type reports struct {
-	Schema  string   `json:"schema"`
-	Node    string   `json:"node"` // the name of the member that wrote the file
-	Reports []report `json:"reports"`
+// storedReports is the content of reports.json.
+type storedReports struct {
+	Schema  string      `json:"schema"`
+	Node    string      `json:"node"` // the name of the member that wrote the file
+	Reports []ttlReport `json:"reports"`
 }
 
-// report is the last health report that a service sent for one of its TTL checks.
-type report struct {
-	ID     string    `json:"id"` // the service's instance id, or its name if it has no id
-	Name   string    `json:"name"`
-	Check  int       `json:"check"` // the check's index in the service
-	Health string    `json:"health"`
-	Output string    `json:"output,omitempty"`
-	At     time.Time `json:"at"` // when the report was received
+// ttlReport is the last health report that a service sent for one of its TTL checks.
+type ttlReport struct {
+	ServiceKey  string    `json:"id"` // the service's instance id, or its name if it has no id
+	ServiceName string    `json:"name"`
+	CheckIndex  int       `json:"check"` // the check's index in the service
+	Health      string    `json:"health"`
+	Output      string    `json:"output,omitempty"`
+	At          time.Time `json:"at"` // when the report was received
 }
 
 // reportFile reads and writes reports.json. It needs no lock: while the registry runs, only
 // its maintainer goroutine uses the reportFile.
 type reportFile struct {
-	stored      []report        // the reports that the file contains
+	stored      []ttlReport     // the reports that the file contains
 	lastAttempt time.Time       // when the last write ended
 	lastFailed  bool            // the last write failed
 	disk        diskqueue.Queue // runs writes with a timeout, in case the disk hangs
@@ -53,15 +53,15 @@ func (f *reportFile) restore(r *Registry) {
 	if r.cfg.DataDir == "" {
 		return
 	}
-	var doc reports
+	var doc storedReports
 	data, err := r.cfg.FS.ReadFile(filepath.Join(r.cfg.DataDir, reportsFileName))
 	if err != nil || json.Unmarshal(data, &doc) != nil || doc.Schema != schemaReports || doc.Node != r.cfg.Node {
 		return
 	}
 	f.stored = doc.Reports
 	for _, p := range doc.Reports {
-		if e := r.host.Load().find(p.ID); e != nil && e.Name == p.Name && p.Check >= 0 && isHealth(p.Health) {
-			r.checks.Restore(p.ID, p.Check, p.Health, p.Output, p.At)
+		if e := r.host.Load().find(p.ServiceKey); e != nil && e.Name == p.ServiceName && p.CheckIndex >= 0 && isHealth(p.Health) {
+			r.checks.Restore(p.ServiceKey, p.CheckIndex, p.Health, p.Output, p.At)
 		}
 	}
 }
@@ -69,28 +69,28 @@ func (f *reportFile) restore(r *Registry) {
 // store writes the file if a write is due or, with force, if any report has changed. It
 // returns the time until it should be called again.
 func (f *reportFile) store(r *Registry, force bool) time.Duration {
-	var current []report
+	var current []ttlReport
 	for _, e := range r.host.Load().services {
 		for i, st := range r.checks.Statuses(e.Key()) {
 			if st.Kind == "ttl" && !st.Checked.IsZero() {
-				current = append(current, report{e.Key(), e.Name, i, st.Health, st.Output, st.Checked})
+				current = append(current, ttlReport{e.Key(), e.Name, i, st.Health, st.Output, st.Checked})
 			}
 		}
 	}
 	if r.cfg.DataDir == "" || len(current)+len(f.stored) == 0 {
-		return never
+		return nothingDue
 	}
 	if slices.Equal(current, f.stored) {
 		return reportsWriteInterval
 	}
-	onlyRenewed := slices.EqualFunc(current, f.stored, func(a, b report) bool {
-		return a.ID == b.ID && a.Name == b.Name && a.Check == b.Check && a.Health == b.Health
+	onlyRenewed := slices.EqualFunc(current, f.stored, func(a, b ttlReport) bool {
+		return a.ServiceKey == b.ServiceKey && a.ServiceName == b.ServiceName && a.CheckIndex == b.CheckIndex && a.Health == b.Health
 	})
 	canWait := onlyRenewed || f.lastFailed
 	if wait := reportsWriteInterval - time.Since(f.lastAttempt); !force && wait > 0 && canWait {
 		return wait
 	}
-	doc := reports{schemaReports, r.cfg.Node, slices.Clone(current)}
+	doc := storedReports{schemaReports, r.cfg.Node, slices.Clone(current)}
 	for i, p := range current { // recompute each time from its age, in case the wall clock was set
 		doc.Reports[i].At = time.Now().Add(-time.Since(p.At)).UTC()
 	}

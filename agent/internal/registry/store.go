@@ -20,14 +20,14 @@ import (
 // set while the agent runs. The file contains the HTTP headers of health checks, which may be
 // secrets. That is safe because cluster.Disk creates files that only their owner can read.
 type stateFile struct {
-	fs       cluster.FS
-	path     string // empty: nothing is stored
-	node     string // the name of this member
-	machine  string // hash that tells this machine from a clone of its disk; may be empty
-	unusable bool   // the file could not be read, and has not been renamed yet
-	last     []byte // the content that was last read or written
-	spareBuf []byte // the previous buffer, reused for the next write
-	disk     diskqueue.Queue
+	fs                 cluster.FS
+	path               string // empty: nothing is stored
+	memberName         string // the name of this member
+	machineFingerprint string // hash that tells this machine from a clone of its disk; may be empty
+	unusable           bool   // the file could not be read, and has not been renamed yet
+	lastContent        []byte // the content that was last read or written
+	spareBuf           []byte // the previous buffer, reused for the next write
+	disk               diskqueue.Queue
 }
 
 const (
@@ -48,8 +48,8 @@ const (
 // previous one.
 var schemas = []string{schemaV1, schemaV2, schemaV3}
 
-// state is the content of the file.
-type state struct {
+// storedState is the content of the file.
+type storedState struct {
 	Schema   string          `json:"schema"`
 	Node     string          `json:"node,omitempty"` // the member that wrote the file; empty in early versions
 	Services []storedService `json:"services"`
@@ -150,7 +150,7 @@ func encodeService(s Service) (data []byte, schema string) {
 }
 
 // storedSize returns how many bytes the services take in the file.
-func (h *host) storedSize() (n int) {
+func (h *hostState) storedSize() (n int) {
 	for _, e := range h.services {
 		n += len(e.encoded)
 	}
@@ -159,8 +159,8 @@ func (h *host) storedSize() (n int) {
 
 // encode appends the state file for h to out. The output equals that of
 // json.MarshalIndent, but reuses the cached encoding of each service.
-func (f *stateFile) encode(out []byte, h *host) []byte {
-	st := state{Schema: schemaV1, Node: f.node, Services: []storedService{}, overrides: h.overrides}
+func (f *stateFile) encode(out []byte, h *hostState) []byte {
+	st := storedState{Schema: schemaV1, Node: f.memberName, Services: []storedService{}, overrides: h.overrides}
 	for _, schema := range schemas {
 		if slices.ContainsFunc(h.services, func(e *entry) bool { return e.schema == schema }) {
 			st.Schema = schema
@@ -181,15 +181,15 @@ func (f *stateFile) encode(out []byte, h *host) []byte {
 	return append(append(out, frame[start:]...), '\n')
 }
 
-func decode(data []byte) (st state, err error) {
+func decode(data []byte) (st storedState, err error) {
 	if len(data) > maxStateBytes {
-		return state{}, fmt.Errorf("has %d bytes, more than an agent writes", len(data))
+		return storedState{}, fmt.Errorf("has %d bytes, more than an agent writes", len(data))
 	}
 	if err := json.NewDecoder(bytes.NewReader(data)).Decode(&st); err != nil {
-		return state{}, fmt.Errorf("is damaged: %w", err)
+		return storedState{}, fmt.Errorf("is damaged: %w", err)
 	}
 	if !slices.Contains(schemas, st.Schema) {
-		return state{}, fmt.Errorf("has the schema %q, but this agent reads %s to %s", text.Clip(st.Schema), schemaV1, schemaV3)
+		return storedState{}, fmt.Errorf("has the schema %q, but this agent reads %s to %s", text.Clip(st.Schema), schemaV1, schemaV3)
 	}
 	for _, name := range st.Draining {
 		st.ServiceDrains = withEntry(st.ServiceDrains, name, "")
@@ -200,31 +200,31 @@ func decode(data []byte) (st state, err error) {
 var errNotStored = errors.New("cannot write to the data dir")
 
 // read returns the content of the file, which is empty if there is no file.
-func (f *stateFile) read() (st state, err error) {
+func (f *stateFile) read() (st storedState, err error) {
 	if f.path == "" {
-		return state{}, nil
+		return storedState{}, nil
 	}
 	st, data, err := f.load(f.path)
 	missing := errors.Is(err, fs.ErrNotExist)
-	foreign := err == nil && !f.owns(st)
+	foreign := err == nil && !f.writtenByThisHost(st)
 	if (missing || foreign) && f.restoreSetAside(foreign) {
 		st, data, err = f.load(f.path)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return state{}, nil
+		return storedState{}, nil
 	}
-	if err == nil && !f.owns(st) {
-		err = fmt.Errorf("belongs to the member %s, and this one is called %s (if it is the same host, set `name: %[1]s` and restart the agent)", text.Clip(st.Node), text.Clip(f.node))
+	if err == nil && !f.writtenByThisHost(st) {
+		err = fmt.Errorf("belongs to the member %s, and this one is called %s (if it is the same host, set `name: %[1]s` and restart the agent)", text.Clip(st.Node), text.Clip(f.memberName))
 	}
 	f.unusable = err != nil
 	if err != nil {
-		return state{}, err
+		return storedState{}, err
 	}
-	f.last = bytes.Clone(data)
+	f.lastContent = bytes.Clone(data)
 	return st, nil
 }
 
-func (f *stateFile) load(path string) (st state, data []byte, err error) {
+func (f *stateFile) load(path string) (st storedState, data []byte, err error) {
 	data, err = f.fs.ReadFile(path)
 	if err == nil {
 		st, err = decode(data)
@@ -232,13 +232,13 @@ func (f *stateFile) load(path string) (st state, data []byte, err error) {
 	return st, data, err
 }
 
-// owns reports whether this host wrote st, under its current name or an earlier one. If
+// writtenByThisHost reports whether this host wrote st, under its current name or an earlier one. If
 // not, the data dir may have been copied from another host.
-func (f *stateFile) owns(st state) bool {
-	if st.Node == "" || st.Node == f.node {
+func (f *stateFile) writtenByThisHost(st storedState) bool {
+	if st.Node == "" || st.Node == f.memberName {
 		return true
 	}
-	return f.machine != "" && f.machine == f.recordedMachine()
+	return f.machineFingerprint != "" && f.machineFingerprint == f.recordedMachine()
 }
 
 // restoreSetAside moves services.json.unused, which setAside created, back to services.json if a
@@ -247,7 +247,7 @@ func (f *stateFile) owns(st state) bool {
 func (f *stateFile) restoreSetAside(swap bool) bool {
 	aside := f.path + asideSuffix
 	spare := f.path + ".swap"
-	if st, _, err := f.load(aside); err != nil || st.Node == "" || st.Node != f.node {
+	if st, _, err := f.load(aside); err != nil || st.Node == "" || st.Node != f.memberName {
 		return false
 	}
 	if swap && f.fs.Rename(f.path, spare) != nil {
@@ -270,19 +270,19 @@ func (f *stateFile) setAside() (string, error) {
 // write stores h, unless the file already has that content. Its error wraps
 // errNotStored. After diskqueue.ErrTimeout the write may still complete, and until then
 // further writes fail quickly.
-func (f *stateFile) write(h *host) error {
+func (f *stateFile) write(h *hostState) error {
 	if f.path == "" {
 		return nil
 	}
 	data := f.encode(f.spareBuf[:0], h)
-	same := bytes.Equal(f.last, data)
+	same := bytes.Equal(f.lastContent, data)
 	f.spareBuf = nil // do not reuse the buffer: a write that times out may still read it
 	if err := f.disk.Do(diskqueue.Timeout, func() error { return f.writeBlocking(data, same) }); err != nil {
 		return fmt.Errorf("%w: %w", errNotStored, err)
 	}
 	if !same {
-		f.spareBuf = f.last
-		f.last = data
+		f.spareBuf = f.lastContent
+		f.lastContent = data
 	}
 	return nil
 }

@@ -11,28 +11,28 @@ import (
 	"github.com/peerhq/peer/internal/elector"
 )
 
-// A Plain is a leader election that no agent announces. It exists only as two locks in Redis, from
+// RedisOnly is a leader election that no agent announces. It exists only as two locks in Redis, from
 // which it is reconstructed. A candidate is a process that competes for the leadership.
-type Plain struct {
-	Name         string
-	Lock         api.Lock // held by the leader; the other candidates wait for it
-	Registration api.Lock // the shared lock NAME/.candidates, held by the leader and by candidates whose work keeps failing
+type RedisOnly struct {
+	Name           string
+	LeaderLock     api.Lock // held by the leader; the other candidates wait for it
+	CandidatesLock api.Lock // the shared lock NAME/.candidates, held by the leader and by candidates whose work keeps failing
 }
 
-// FindPlain returns the single-leader elections among locks, sorted by name.
-func FindPlain(locks []api.Lock) []Plain {
+// FindRedisOnly returns the single-leader elections among locks, sorted by name.
+func FindRedisOnly(locks []api.Lock) []RedisOnly {
 	byName := map[string]api.Lock{}
 	for _, l := range locks {
 		byName[l.Name] = l
 	}
-	var out []Plain
+	var out []RedisOnly
 	for _, l := range locks {
 		name, ok := strings.CutSuffix(l.Name, api.RosterLock(""))
-		if p := (Plain{Name: name, Lock: byName[name], Registration: l}); ok && elector.IsLeaderRoster(l) && p.hasCandidates() {
+		if p := (RedisOnly{Name: name, LeaderLock: byName[name], CandidatesLock: l}); ok && elector.IsLeaderRoster(l) && p.hasCandidates() {
 			out = append(out, p)
 		}
 	}
-	slices.SortFunc(out, func(a, b Plain) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(out, func(a, b RedisOnly) int { return cmp.Compare(a.Name, b.Name) })
 	return out
 }
 
@@ -40,14 +40,14 @@ func FindPlain(locks []api.Lock) []Plain {
 // holds the shared lock NAME/.candidates with the Command api.IneligibleFailing. Other holders of
 // that lock do not prove that a candidate exists, because a leader that has exited stays a holder
 // until its lease expires.
-func (p Plain) hasCandidates() bool {
-	failing := slices.ContainsFunc(p.Registration.Holds(), func(hold api.LockHold) bool { return hold.Command == string(api.IneligibleFailing) })
-	return failing || len(p.Lock.Holds()) > 0 || len(p.Lock.Waiters) > 0
+func (p RedisOnly) hasCandidates() bool {
+	failing := slices.ContainsFunc(p.CandidatesLock.Holds(), func(hold api.LockHold) bool { return hold.Command == string(api.IneligibleFailing) })
+	return failing || len(p.LeaderLock.Holds()) > 0 || len(p.LeaderLock.Waiters) > 0
 }
 
 // ShardSet converts p to the API's description of an election, in which the leader is the owner of
 // the only shard.
-func (p Plain) ShardSet() api.ShardSet {
+func (p RedisOnly) ShardSet() api.ShardSet {
 	out := api.ShardSet{Name: p.Name, Plain: true, Shards: make([]api.Shard, 1), Hosts: []api.ShardHost{}, Unowned: []int{0}, Conflicts: []api.ShardConflict{}}
 	hosts := map[string]*api.ShardHost{}
 	host := func(node string) *api.ShardHost {
@@ -56,15 +56,15 @@ func (p Plain) ShardSet() api.ShardSet {
 		}
 		return hosts[node]
 	}
-	for _, h := range slices.Backward(p.Lock.Holds()) { // of several concurrent leaders the oldest is shown
+	for _, h := range slices.Backward(p.LeaderLock.Holds()) { // of several concurrent leaders the oldest is shown
 		host(h.Node).Owned++
 		out.Shards[0] = ownedShard(h.Node, h.Fence)
 		out.Unowned = []int{}
 	}
-	for _, w := range p.Lock.Waiters {
+	for _, w := range p.LeaderLock.Waiters {
 		host(w.Node)
 	}
-	for _, hold := range p.Registration.Holds() {
+	for _, hold := range p.CandidatesLock.Holds() {
 		if hold.Command == string(api.IneligibleFailing) {
 			h := host(hold.Node)
 			h.Ineligible = api.IneligibleFailing
