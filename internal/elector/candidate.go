@@ -31,7 +31,7 @@ type Candidate struct {
 	// Only the event loop may use the fields below.
 	machine                     *rules.Machine
 	shards                      []shardResources
-	rosterPoster, requestPoster *poster // nil without a Publisher
+	rosterPoster, requestPoster *poster // they publish eligibility and priority; nil without a Publisher
 	lastDecision                *rules.Decision
 	rollout                     rollout
 	shuttingDown                bool
@@ -160,7 +160,8 @@ func (c *Candidate) run(stop context.CancelFunc) {
 	}
 }
 
-// readAgent passes the agent's latest view, or its error, to the state machine.
+// readAgent passes the local agent's latest gossip view of the election, or its error, to the state
+// machine.
 func (c *Candidate) readAgent(now time.Time) {
 	if c.shuttingDown && c.lastDecision.Withdrawn {
 		return
@@ -211,7 +212,7 @@ func (c *Candidate) apply(d rules.Decision) {
 	}
 }
 
-// announce updates the Announcer if the claims (the owned shards) or the state have changed since
+// announce updates the Announcer if the owned shards or the state have changed since
 // the last decision.
 func (c *Candidate) announce(d rules.Decision) {
 	last := c.lastDecision

@@ -8,7 +8,7 @@
 // The election NAME uses these locks:
 //
 //	NAME, or NAME/i      the leader, or shard i
-//	NAME/.candidates     the roster (list of candidates): shared; its slot count encodes the shard count
+//	NAME/.candidates     the roster (list of candidates): shared; its holder limit encodes the shard count
 //	NAME/.requests       priorities and handover requests: shared
 package elector
 
@@ -37,17 +37,18 @@ type Locker interface {
 	Inspect(ctx context.Context, name string) (api.Lock, error)
 }
 
-// A Publisher publishes posts. A post is a short text that other processes can read, stored in the
-// Command field of a hold on a shared lock.
+// A Publisher publishes entries. An entry is a short text that other processes can read. The
+// publishing process holds a shared lock, and stores the text in the Command field of its holder
+// record.
 type Publisher interface {
 	// Post publishes text on the lock name, without queueing. slots is the lock's maximum number of
 	// holders, or 0 for no limit. If the other holders use a different number, the error wraps
-	// ErrSlotsDiffer. If the process dies or loses Redis, its posts must expire later than its
+	// ErrSlotsDiffer. If the process dies or loses Redis, its entries must expire later than its
 	// other locks.
 	Post(ctx context.Context, name, node, text string, slots int) (Lock, error)
 }
 
-// ErrSlotsDiffer means that a Publisher has refused a post because of its number of slots.
+// ErrSlotsDiffer means that a Publisher has refused an entry because of its number of slots.
 var ErrSlotsDiffer = errors.New("the other holders state another number of slots")
 
 // An Announcer announces a candidate by gossip, and provides a view of the other candidates.
@@ -60,7 +61,7 @@ type Announcer interface {
 	Close()
 }
 
-// A Term is one run of a worker under a lock.
+// A Term is one run of a worker (one call of Config.Run) under a lock.
 type Term struct {
 	Shard    int
 	LockName string // the name of the lock

@@ -9,33 +9,34 @@ import (
 )
 
 const (
-	// postTimeout bounds the writing of a post, and a read of the list of candidates.
+	// postTimeout bounds the writing of an entry, and a read of the list of candidates. An entry is
+	// a short text that a process publishes in Redis by holding a shared lock.
 	postTimeout = 3 * time.Second
-	// postReleaseTimeout bounds the release of a post. A post that is not released expires.
+	// postReleaseTimeout bounds the release of an entry. An entry that is not released expires.
 	postReleaseTimeout = 500 * time.Millisecond
 )
 
 var postBackoff = retry.Backoff{First: 250 * time.Millisecond, Max: time.Second}
 
-// A poster keeps one post (a text stored as a hold on a shared lock, see Publisher) up to date in
-// Redis. It creates the new post before it releases the old one, so readers never see a gap.
+// A poster keeps one entry up to date in
+// Redis. It creates the new entry before it releases the old one, so readers never see a gap.
 type poster struct {
 	post        func(ctx context.Context, text string) (Lock, error)
-	onPosted    func(text string) // called with the current text, or "" when there is no post
+	onPosted    func(text string) // called with the current text, or "" when there is no entry
 	onError     func(err error)
-	desiredText atomic.Pointer[string] // the text that the post should have
-	forceRepost atomic.Bool            // post again even if the text is the same
+	desiredText atomic.Pointer[string] // the text that the entry should have
+	forceRepost atomic.Bool            // publish again even if the text is the same
 	changed     chan struct{}
 }
 
-// setText sets the text of the post. An empty text removes the post.
+// setText sets the text of the entry. An empty text removes the entry.
 func (p *poster) setText(text string) {
 	if last := p.desiredText.Swap(&text); last == nil || *last != text {
 		p.wake()
 	}
 }
 
-// repost writes the post again, which tests whether Redis accepts writes.
+// repost writes the entry again, which tests whether Redis accepts writes.
 func (p *poster) repost() {
 	p.forceRepost.Store(true)
 	p.wake()
@@ -48,8 +49,8 @@ func (p *poster) wake() {
 	}
 }
 
-// run keeps the post up to date until ctx ends, and then releases it. It retries failures with a
-// backoff, and replaces a lost post.
+// run keeps the entry up to date until ctx ends, and then releases it. It retries failures with a
+// backoff, and replaces a lost entry.
 func (p *poster) run(ctx context.Context) {
 	var held Lock
 	var lost <-chan struct{}
@@ -97,12 +98,12 @@ func (p *poster) run(ctx context.Context) {
 			continue
 		}
 		failures = 0
-		p.onPosted(desired) // before the slow release of the old post, so a worker can start
+		p.onPosted(desired) // before the slow release of the old entry, so a worker can start
 		replace(next, desired)
 	}
 }
 
-// tryPost makes one attempt to post text. It returns a nil Lock for an empty text.
+// tryPost makes one attempt to publish text. It returns a nil Lock for an empty text.
 func (p *poster) tryPost(ctx context.Context, text string) (Lock, error) {
 	if text == "" {
 		return nil, nil
@@ -112,7 +113,7 @@ func (p *poster) tryPost(ctx context.Context, text string) (Lock, error) {
 	return p.post(ctx, text)
 }
 
-// releasePost releases a post, even if ctx has ended.
+// releasePost releases an entry, even if ctx has ended.
 func releasePost(ctx context.Context, post Lock) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), postReleaseTimeout)
 	defer cancel()

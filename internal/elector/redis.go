@@ -13,16 +13,17 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// PostTTL returns the TTL for the posts (see Publisher) of a candidate whose locks have the time to
-// live ttl. A lease is renewed when two thirds of its TTL are left, so a post with twice the TTL
-// outlasts every lock of its process.
+// PostTTL returns the TTL for the entries of a candidate whose locks have the time to live ttl. An
+// entry is a short text that a candidate publishes by holding a shared lock. If the candidate dies,
+// its entries must expire after its locks. A lease is renewed when two thirds of its TTL are left,
+// so an entry with twice the TTL always has more than ttl left.
 func PostTTL(ttl time.Duration) time.Duration { return min(2*ttl, lockclient.MaxTTL) }
 
 // Redis implements Locker and Publisher on a direct connection to Redis.
 type Redis struct {
 	client  *lockclient.Client
 	opts    []lockclient.Option
-	postTTL atomic.Int64 // a time.Duration; 0 until SetTTL or the first post sets it
+	postTTL atomic.Int64 // a time.Duration; 0 until SetLockTTL or the first Post sets it
 }
 
 // NewRedis returns a Redis that takes locks with these options.
@@ -37,7 +38,7 @@ func withNode(opts []lockclient.Option, node string) []lockclient.Option {
 	return append(opts, lockclient.WithNode(node))
 }
 
-// Acquire waits for the lock name.
+// Acquire waits for the lock name. node is the member name to show as its holder, or empty.
 func (r *Redis) Acquire(ctx context.Context, name, node string) (Lock, error) {
 	lock, err := r.client.Acquire(ctx, name, withNode(r.opts, node)...)
 	if err != nil {
@@ -52,16 +53,18 @@ func (r *Redis) Inspect(ctx context.Context, name string) (api.Lock, error) {
 	return lockinfo.APILock(info), err
 }
 
-// Post implements Publisher.
+// Post publishes text as an entry on the shared lock name, until the returned Lock is released.
+// slots is the lock's maximum number of holders, or 0 for no limit.
 func (r *Redis) Post(ctx context.Context, name, node, text string, slots int) (Lock, error) {
 	opts := slices.Concat(withNode(r.opts, node), lockinfo.SharingOptions(slots, true), []lockclient.Option{lockclient.WithCommand(text)})
 	if r.postTTL.Load() == 0 {
-		// The TTL of the locks is unknown, so a temporary hold is acquired to measure it.
+		// The TTL of the locks is unknown, so acquire the lock once with that TTL and read its
+		// deadline.
 		probe, err := r.tryAcquire(ctx, name, opts)
 		if err != nil {
 			return nil, err
 		}
-		defer probe.Release(ctx) // if the release fails, the hold expires
+		defer probe.Release(ctx) // if the release fails, the lock expires
 		lockTTL := max(time.Until(probe.Deadline()), lockclient.MinTTL)
 		r.postTTL.Store(int64(PostTTL(lockTTL)))
 	}

@@ -23,8 +23,8 @@ type rollout struct {
 // RestartWorkers performs a rolling restart of the running workers, each under its lock. The next
 // worker is stopped when the health check of the previous one has passed. If a new worker fails
 // before that, the remaining workers keep running. A call during a rollout starts a new one,
-// beginning with the worker that is not ready yet. So a second bad deploy does not take down a
-// second worker.
+// beginning with the worker that is not ready yet. So if the next version is broken too, still only
+// that one worker is down.
 func (c *Candidate) RestartWorkers() { c.enqueue(c.beginRollout) }
 
 func (c *Candidate) beginRollout(now time.Time) {
@@ -88,6 +88,7 @@ func (c *Candidate) abortRollout(shard int, reason string) {
 	c.rollout = rollout{}
 }
 
+// notifyRolloutBlocked tells the user if the failing health check of shard holds up the rollout.
 func (c *Candidate) notifyRolloutBlocked(shard int) {
 	if remaining := len(c.rollout.pending); remaining > 0 && c.rolloutAwaits(shard) {
 		c.notify(shard, fmt.Sprintf("the restart of %d more waits until this check passes", remaining), false)

@@ -11,12 +11,14 @@ import (
 )
 
 // The roster is the list of an election's candidates, stored as a shared lock in Redis. Each
-// candidate holds the lock, and publishes its eligibility as the text of its hold (a post). The
-// roster also ensures that all candidates use the same number of shards.
+// candidate holds the lock, and stores a short text with it, its entry. The entry states the
+// candidate's eligibility (its fitness to run workers). The roster also ensures that all candidates
+// use the same number of shards.
 const (
-	// The roster has rosterSlots slots plus one for each shard. All holders of a lock must request
-	// the same number of slots, so a candidate with another number of shards is refused.
-	// rosterSlots is so large that the slots never run out.
+	// A shared lock's slots are its maximum number of holders. The roster has rosterSlots slots
+	// plus one for each shard. All holders of a lock must request the same number of slots, so a
+	// candidate with another number of shards is refused. rosterSlots is so large that the slots
+	// never run out.
 	rosterSlots = 1_000_000
 	// The time between two reads of the roster is rosterInterval plus rosterIntervalPerCandidate
 	// for each candidate, so that all candidates together read it at most 50 times a second.
@@ -38,7 +40,7 @@ func (c *Candidate) startPosters() {
 		onError:  c.onRosterError,
 		changed:  make(chan struct{}, 1),
 	}
-	lastError := "" // only the poster's goroutine uses it
+	lastError := "" // only requestPoster's goroutine uses it
 	c.requestPoster = &poster{
 		post: func(ctx context.Context, text string) (Lock, error) {
 			return c.cfg.Publisher.Post(ctx, api.RequestsLock(c.cfg.Name), c.node, text, 0)
@@ -59,8 +61,8 @@ func (c *Candidate) startPosters() {
 	}
 }
 
-// onRosterError passes a failed roster post to the state machine, or ends the candidate if the
-// error is permanent.
+// onRosterError passes a failed write of the roster entry to the state machine, or ends the
+// candidate if the error is permanent.
 func (c *Candidate) onRosterError(err error) {
 	if errors.Is(err, ErrSlotsDiffer) {
 		if roster, err := c.readRoster(); err == nil && roster.Holder != nil {
@@ -69,7 +71,7 @@ func (c *Candidate) onRosterError(err error) {
 		return
 	}
 	if c.cfg.Announcer != nil && agentMayRestart(err) {
-		return // the agent that relays the post is down; Redis itself may be fine
+		return // the agent that relays the write is down; Redis itself may be fine
 	}
 	c.enqueue(func(time.Time) {
 		transient := c.cfg.Retryable(err) || errors.Is(err, context.DeadlineExceeded)
@@ -94,7 +96,7 @@ func (c *Candidate) watchRoster() {
 	for retry.Sleep(c.ctx, rosterInterval+time.Duration(holders)*rosterIntervalPerCandidate) {
 		roster, err := c.readRoster()
 		if err != nil {
-			c.rosterPoster.repost() // if the post fails too, onRosterError reports the cause
+			c.rosterPoster.repost() // if the write fails too, onRosterError reports the cause
 			continue
 		}
 		holders = len(roster.Holds())

@@ -98,16 +98,16 @@ func (c *Candidate) errorText(err error) string {
 	return c.cfg.DescribeError(err)
 }
 
-// readQueue reads what the state machine needs to find a successor for shard i: the lock's waiters,
-// the priority and handover requests and, if withRoster is set, the roster (the list of candidates
-// with their eligibility). It skips reads whose result would be unused, because a healthy leader
-// calls it every second and usually finds no request.
+// readQueue reads what the state machine needs to decide whether a waiter should get the lock of
+// shard i: the lock's waiters, the priority and handover requests and, if withRoster is set, the
+// roster (the list of candidates with their eligibility). It skips reads whose result would be
+// unused, because a healthy leader calls it every second and usually finds no request.
 func (c *Candidate) readQueue(i int, withRoster bool) (q rules.Queue, err error) {
 	ctx, cancel := context.WithTimeout(c.ctx, queueReadTimeout)
 	defer cancel()
 	if c.cfg.Shards == 0 && c.cfg.Publisher != nil {
-		// An error does not stop the other reads: a leader that may not read the requests must
-		// still find a successor when its host is drained.
+		// An error does not stop the other reads: a leader that lacks permission to read the
+		// requests must still hand over its lock when its host is drained.
 		q.Requests, err = c.cfg.Locker.Inspect(ctx, api.RequestsLock(c.cfg.Name))
 		if len(q.Requests.Holds()) == 0 && !withRoster {
 			return q, err

@@ -9,29 +9,30 @@ import (
 // ErrShardCount means that other candidates of this election use a different number of shards.
 var ErrShardCount = errors.New("candidates disagree about the number of shards")
 
-// conflictPause is how long a leader candidate without an agent waits before it checks again
-// whether a sharded election of the same name is still running.
+// conflictPause is how long a candidate without an agent waits before it tries again, after it has
+// found that its leader election has the same name as a running sharded election.
 const conflictPause = 5 * time.Second
 
-// admission is the state of a candidate's entry on the roster. Writing the entry is called posting.
-// The roster is a shared lock in Redis that lists the candidates. It refuses a candidate whose
-// number of shards differs from that of the current holders.
+// admission is the state of a candidate's entry on the roster. The roster lists the candidates of
+// an election: it is a shared lock in Redis, and each holder stores a short text, its entry. The
+// roster refuses a candidate whose number of shards differs from that of the current holders.
 type admission struct {
 	posted     string // the text of the entry; empty if there is none
 	everPosted bool   // the roster has admitted the candidate at least once
 	conflict   string // why the roster refuses the candidate, or empty
-	postFailed bool   // the last attempt to post failed for a reason other than a conflict
+	postFailed bool   // the last write of the entry failed for a reason other than a conflict
 }
 
 // rosterText returns the text that this candidate should have on the roster, or "" for no entry.
+// The text is the name of its eligibility, such as "eligible" or "drained".
 func (m *Machine) rosterText() string {
 	switch {
 	case !m.cfg.CanPost:
 		return ""
-	case m.failures.hostFailing: // posted even by a standby, so that agents see a crash loop
+	case m.failures.hostFailing: // written even without the lock, so that agents see a crash loop
 		return Failing.String()
 	case !m.cfg.HasAgent && !m.shards[0].phase.holdsLock():
-		return "" // a standby without an agent does not post, to save load on Redis
+		return "" // without an agent only the leader writes an entry, to save load on Redis
 	}
 	return m.assessHost().String()
 }
@@ -45,7 +46,7 @@ func (m *Machine) mayQueue() bool {
 }
 
 // mayStart reports whether a worker may start. A leader without an agent needs only its lock from
-// Redis, so it starts even if posting to the roster has failed.
+// Redis, so it starts even if writing its roster entry has failed.
 func (m *Machine) mayStart() bool {
 	if !m.cfg.CanPost || !m.enabled(ruleShardCount) {
 		return true
@@ -54,9 +55,11 @@ func (m *Machine) mayStart() bool {
 }
 
 // CheckShardCount returns an error if this candidate must exit because gossip shows a candidate
-// with a different number of shards. A candidate that has just started always exits. Once the
-// roster has admitted it, it exits only if the other candidate is older and owns shards, and one of
-// the two does not use the roster.
+// with a different number of shards. The candidate that came later exits. Before its first Step,
+// that is always this candidate. Afterwards this candidate exits only if the other one owns shards,
+// and one of these is true:   - The roster has never admitted this candidate.   - One of the two
+// does not use the roster, both have shards, and the other one started before     every candidate
+// that agrees with this one. Candidate IDs sort by start time.
 func (m *Machine) CheckShardCount() error {
 	for _, c := range m.connectivity.view.Candidates {
 		if c.Shards == m.cfg.Shards {

@@ -14,9 +14,9 @@ const None = -1
 // An Assignment maps shards to candidates. Each slice is indexed by shard, and contains candidate
 // indexes or None.
 type Assignment struct {
-	Holder []int // the candidate that announces the shard as owned, with the highest fence
-	Owner  []int // the candidate that should own the shard
-	Backup []int // the standby: the candidate that should take over if Owner leaves
+	Holder []int // the candidate that holds the lock now; of several, the highest fencing token wins
+	Owner  []int // the candidate that should hold the lock
+	Backup []int // the candidate that should take over if Owner leaves
 }
 
 // AssignByIndex is the assignment algorithm of v0.3.0. An election uses it while any of its
@@ -65,7 +65,8 @@ func newAssigner(shards int, candidates []api.Candidate, eligibilities []Eligibi
 // unassigned returns a slice with None for each shard.
 func unassigned(shards int) []int { return slices.Repeat([]int{None}, shards) }
 
-// bestHosts returns the hosts with the best eligibility, leaving out except.
+// bestHosts returns the hosts with the best eligibility (fitness to run workers), leaving out the
+// host except, which may be None.
 func (a assigner) bestHosts(except int) []int {
 	var hosts []int
 	for h, eligibility := range a.eligibilities {
@@ -168,8 +169,8 @@ func (a assigner) keepOldest(hosts []int) []int {
 	return a.assignRest(owners, hosts, capacity)
 }
 
-// claimedByAge returns the shards that have a holder, longest-held first. It sorts by fence, which
-// is the time at which the lock was granted.
+// claimedByAge returns the shards that have a holder, longest-held first. It sorts by fencing
+// token, which is the time at which the lock was granted.
 func (a assigner) claimedByAge() []int {
 	var shards []int
 	for shard, h := range a.holders {
@@ -200,6 +201,7 @@ func (a assigner) assignRest(owners, hosts, capacity []int) []int {
 	return owners
 }
 
+// seedOf hashes a candidate's ID, for score.
 func seedOf(c api.Candidate) uint64 {
 	h := fnv.New64a()
 	h.Write([]byte(c.ID))

@@ -12,7 +12,7 @@
 //
 // Eligibility (eligibility.go). A candidate is eligible unless it is drained, is unreachable by
 // gossip, has workers that keep failing, or cannot reach Redis. It announces this eligibility by
-// gossip, from which all candidates compute the same plan. It also posts its eligibility to the
+// gossip, from which all candidates compute the same plan. It also writes its eligibility to the
 // roster (the list of candidates in Redis, stored as a shared lock), so that candidates without
 // gossip can read it.
 //
@@ -20,8 +20,8 @@
 // A candidate with too many gives up its newest. A shard that fails at its owner goes to another
 // candidate, and no other shard moves for that.
 //
-// Waiting (shard.go). The planned owner of a shard and its backup (the standby that takes over from
-// the owner) wait for its lock. All candidates wait for a shard that stays unowned.
+// Waiting (shard.go). The planned owner of a shard and its backup (the candidate that takes over if
+// the owner leaves) wait for its lock. All candidates wait for a shard that stays unowned.
 //
 // Yielding (yield.go). A holder gives a lock up only to a better candidate that is in its queue,
 // so the last candidate keeps working.

@@ -67,8 +67,9 @@ func drained(c api.Candidate) bool {
 }
 
 const (
-	// AgentRestartGrace is how long the agent may be unavailable before its candidate becomes
-	// Unreachable. A restart by a package or a supervisor takes a few seconds.
+	// AgentRestartGrace is how long the agent (the local daemon that gossips for the candidate) may
+	// be unavailable before its candidate becomes Unreachable. A restart by a package or a
+	// supervisor takes a few seconds.
 	AgentRestartGrace = 10 * time.Second
 	// isolatedAfter is how long gossip must show a minority of the hosts before a candidate counts
 	// as isolated. It equals AgentRestartGrace, because a candidate cannot distinguish its own

@@ -11,7 +11,7 @@ import (
 // acquirePause is the maximum pause before a failed attempt to join a lock's queue is retried.
 const acquirePause = time.Second
 
-// An Outcome says how a worker has ended.
+// An Outcome says how a worker, the work that runs under a shard's lock, has ended.
 type Outcome int
 
 // The outcomes of a worker.
@@ -22,7 +22,8 @@ const (
 	Lost                   // the worker was stopped because its lock was lost
 )
 
-// OnView records the agent's latest view of the election. It also marks the agent as available.
+// OnView records the latest view of the election from the agent, the local daemon that gossips for
+// this candidate. It also marks the agent as available.
 func (m *Machine) OnView(view api.Election) {
 	m.connectivity.view = view
 	m.connectivity.agentLostAt = time.Time{}
@@ -74,7 +75,7 @@ func (m *Machine) OnRosterRead(now time.Time, roster api.Lock) {
 	m.connectivity.observeRoster(now, roster)
 }
 
-// OnGranted records that the Acquire action has obtained the lock.
+// OnGranted records that the Acquire action has obtained the lock, with the fencing token fence.
 func (m *Machine) OnGranted(shard int, fence uint64) {
 	s := &m.shards[shard]
 	s.phase = granted
@@ -105,8 +106,9 @@ func (m *Machine) OnNotGranted(now time.Time, shard int, reason string) {
 // failed, failure describes the error and q is empty.
 func (m *Machine) OnQueueRead(now time.Time, shard int, q Queue, failure string) {
 	m.now = now
-	// Only a candidate that must yield (hand its lock to a fitter waiter) reports a failed read.
-	// Other candidates learn of a Redis failure when they lose their lock or their roster entry.
+	// Only a candidate that must yield (hand its lock to a waiter, for example because this host is
+	// drained) tells the user about a failed read. Other candidates learn of a Redis failure when
+	// they lose their lock or their roster entry.
 	mustYield := m.assessHost().Eligibility != Eligible && m.connectivity.redisError == ""
 	if failure != "" && failure != m.lastQueueError && mustYield {
 		m.notifyf(None, "failed to look for a successor, retrying: %s", failure)
@@ -115,7 +117,7 @@ func (m *Machine) OnQueueRead(now time.Time, shard int, q Queue, failure string)
 	s := &m.shards[shard]
 	s.readingQueue = false
 	if s.queueReadFence != s.fence {
-		return // the read belongs to an earlier grant
+		return // the lock was released after this read began
 	}
 	s.queueWasRead = true
 	s.queue = &q
@@ -126,7 +128,8 @@ func (m *Machine) OnQueueRead(now time.Time, shard int, q Queue, failure string)
 	}
 }
 
-// OnLockLost records that the lock of a shard is lost. The driver stops the worker on its own.
+// OnLockLost records that the lock of a shard is lost. No Stop action follows, because the caller
+// stops the worker itself.
 func (m *Machine) OnLockLost(shard int) {
 	s := &m.shards[shard]
 	s.lockLost = true
@@ -140,7 +143,8 @@ func (m *Machine) OnWorkerHung(now time.Time, shard int, reason string) {
 	if s.phase != running {
 		return
 	}
-	// One hang reaches failureThreshold at once, because it has taken as long as many restarts.
+	// A hang counts as failureThreshold failures, so the shard is left to other candidates at once.
+	// Detecting the hang has already cost as much downtime as several crashes would.
 	s.pauseAfterRelease = m.pauseAfter(m.failures.record(now, shard, now.Sub(s.startedAt), failureThreshold, reason))
 	m.giveUp(shard, reason)
 }
@@ -200,6 +204,7 @@ func (m *Machine) handleFailedWorker(shard int, runTime time.Duration, reason st
 	}
 }
 
+// restart tells the user the reason, and schedules a restart of the worker under the same lock.
 func (m *Machine) restart(shard int, reason string) {
 	m.notifyf(shard, "%s; restarting it", reason)
 	m.withdraw(shard)
@@ -219,7 +224,7 @@ func (m *Machine) OnReleased(now time.Time, shard int) {
 	s := &m.shards[shard]
 	*s = shardState{
 		pausedUntil:  now.Add(s.pauseAfterRelease),
-		backupSince:  now.Add(-backupAfter), // after a release, queue as the standby at once
+		backupSince:  now.Add(-backupAfter), // backdated, so that rejoining the queue is not delayed
 		readingQueue: s.readingQueue,
 		damping:      s.damping,
 	}
@@ -239,11 +244,12 @@ func (m *Machine) Restart(now time.Time, shard int) bool {
 	return true
 }
 
-// WithdrawClaims permanently takes the workers out of load balancing, but lets them run.
+// WithdrawClaims permanently stops announcing this candidate's shards by gossip. The workers keep
+// running, but load balancers no longer send them requests.
 func (m *Machine) WithdrawClaims() { m.claimsWithdrawn = true }
 
-// Leave makes the candidate stop its workers and release its locks. It has ended when Step
-// returns Decision.Done.
+// Leave makes the candidate stop its workers and release its locks. The candidate has ended when
+// Step returns Decision.Done.
 func (m *Machine) Leave() { m.leaving = true }
 
 func (m *Machine) jitter(d time.Duration) time.Duration { return retry.Jitter(d, m.cfg.Random()) }

@@ -9,13 +9,14 @@ import (
 )
 
 const (
-	// failureThreshold is the number of consecutive failures after which a candidate leaves a shard
-	// to other candidates.
+	// failureThreshold is the number of consecutive failures of a shard's worker after which a
+	// candidate leaves a shard to other candidates.
 	failureThreshold = 2
-	// stableAfter is the minimum time that a worker must run to count as stable.
+	// stableAfter is the minimum time that a worker must run to count as stable, which clears the
+	// shard's failures.
 	stableAfter = 10 * time.Second
 	// maxTimeToStable caps the time that a worker must run to count as stable. A worker that fails
-	// once an hour still does most of its work.
+	// less often than this is not worth moving to another host.
 	maxTimeToStable = time.Hour
 )
 
@@ -24,8 +25,9 @@ var (
 	// lock again. The leader's pause is long enough for the next waiter to be elected.
 	shardBackoff  = retry.Backoff{First: 250 * time.Millisecond, Max: 30 * time.Second}
 	leaderBackoff = retry.Backoff{First: time.Second, Max: 30 * time.Second}
-	// trialBackoff is the pause before a trial: a candidate takes a shard that has failed here back
-	// from the host where it now runs. Each trial interrupts a healthy worker.
+	// trialBackoff is the pause before a trial. In a trial, this candidate takes back a shard that
+	// has failed here, to see whether it works again. The pause is long, because each trial
+	// interrupts a healthy worker on another host.
 	trialBackoff = retry.Backoff{First: 10 * time.Second, Max: 5 * time.Minute}
 )
 
@@ -106,8 +108,8 @@ func (f *failureTracker) timeToStable(shard int) time.Duration {
 	return min(max(2*runTime, stableAfter), maxTimeToStable)
 }
 
-// markStable records that a worker of shard is stable. A failing host gets its share of the shards
-// back.
+// markStable records that a worker of shard is stable. It also clears hostFailing, so that the host
+// gets its share of the shards back.
 func (f *failureTracker) markStable(shard int) {
 	delete(f.streaks, shard)
 	if f.hostFailing {
@@ -129,7 +131,8 @@ func (f *failureTracker) failingShards() []int {
 }
 
 // updateFailures updates the failure state from the elapsed time and from the current holders of
-// the failed shards: it clears stable workers, marks the host as failing, or starts a trial.
+// the failed shards: it clears the failures of stable workers, marks the host as failing, or starts
+// a trial.
 func (m *Machine) updateFailures() {
 	f := &m.failures
 	if len(f.streaks) == 0 {
@@ -150,7 +153,7 @@ func (m *Machine) updateFailures() {
 	switch {
 	case m.isLeaderElection():
 		m.updateLeaderFailures()
-	case m.plan.legacy: // candidates of v0.3.0 would not grant a trial
+	case m.plan.legacy: // some candidate runs v0.3.0, which knows no trials
 		f.hostFailing = false
 		f.trial = None
 	case f.hostFailing:
@@ -211,7 +214,7 @@ func (m *Machine) chooseTrial(failing []int) {
 		f.trial = None
 		return
 	}
-	// A worker that runs here is a trial already.
+	// A worker that already runs here tests the host as well, so it needs no separate trial.
 	if f.trial != None || m.anyShard(phase.isActive) || !m.reachedOrWakeAt(f.trialAt) {
 		return
 	}

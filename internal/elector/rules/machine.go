@@ -14,7 +14,7 @@ type Config struct {
 	Shards    int  // 0 elects a single leader
 	HasAgent  bool // an agent announces the candidate by gossip; required with Shards
 	Service   bool // the workers are instances of a service
-	Semaphore bool // the lock has several holders, so no holder claims to be the owner
+	Semaphore bool // the lock has several holders, so none is announced as its owner
 	CanPost   bool // the candidate can publish its eligibility and its priority in Redis
 	Priority  int  // in a leader election, a higher priority displaces a lower one
 
@@ -24,7 +24,8 @@ type Config struct {
 	Random        func() float64 // returns a number from 0 to 1, for jitter
 }
 
-// An ActionKind is an operation that the driver performs for a shard.
+// An ActionKind is an operation that the driver (the caller of Step, which does all I/O) performs
+// for a shard. A shard has one lock, whose holder runs the shard's worker.
 type ActionKind int
 
 // The kinds of actions. The names after a colon are the Machine methods with which the driver
@@ -53,14 +54,15 @@ type Action struct {
 type Decision struct {
 	Actions []Action
 
-	// The agent should announce Claims (the owned shards) and State by gossip. If Withdrawn is set,
+	// The agent should announce Claims and State by gossip. If Withdrawn is set,
 	// it should stop announcing the candidate.
 	Claims    []api.Owned
 	State     api.CandidateState
 	Withdrawn bool
 
 	// The driver should keep these texts published in Redis. RosterText is the candidate's
-	// eligibility, for the roster (the list of candidates), and RequestText is its priority. An
+	// eligibility (its fitness to run workers), for the roster (the list of candidates).
+	// RequestText states its priority, which asks a leader with a lower priority to step down. An
 	// empty text removes the entry.
 	RosterText, RequestText string
 
@@ -68,7 +70,8 @@ type Decision struct {
 	Done   bool      // Leave has finished: no worker runs, and no lock is held
 }
 
-// A Machine is the state of one candidate. It is not safe for concurrent use.
+// A Machine holds the state of one candidate in an election. The driver reports events with the On
+// methods, and then calls Step. It is not safe for concurrent use.
 type Machine struct {
 	cfg          Config
 	shards       []shardState
@@ -80,7 +83,7 @@ type Machine struct {
 	planIsStale    bool
 	lastAssessment assessment // the eligibility in the previous step
 
-	requestFirstSeen map[uint64]time.Time // by the fencing token of a priority request
+	requestFirstSeen map[uint64]time.Time // when each request in Redis was first read, by its fencing token
 	nextYield        time.Time            // the earliest time for the next yield
 	started          bool                 // Step has been called
 	claimsWithdrawn  bool                 // WithdrawClaims has been called
@@ -206,7 +209,7 @@ func (m *Machine) state() api.CandidateState {
 	return state
 }
 
-// requestText returns the priority request to keep posted in Redis, or "" for none.
+// requestText returns the priority request to keep published in Redis, or "" for none.
 func (m *Machine) requestText() string {
 	paused := m.now.Before(m.shards[0].pausedUntil)
 	if m.cfg.Priority == 0 || !m.cfg.CanPost || m.leaving || paused || m.assess().Eligibility != Eligible {

@@ -8,19 +8,25 @@ import (
 )
 
 // A Plan lists the candidates of an election and assigns the shards to them. Candidates with the
-// same view compute the same Plan. A Plan is immutable.
+// same gossip view compute the same Plan. A Plan is immutable.
+//
+// For each shard, the embedded Assignment names three candidates: Holder holds the shard's lock
+// now, Owner should hold it, and Backup should take over if Owner leaves. Holder differs from Owner
+// while the shard moves.
 type Plan struct {
 	Assignment
 	Candidates []api.Candidate // sorted by ID; only those that agree on the number of shards
 	Self       int             // this candidate's index in Candidates
 
-	// legacy is true if any candidate or its agent runs v0.3.0, and so announces no state.
+	// legacy is true if any candidate or its agent runs v0.3.0, a release that does not gossip
+	// api.CandidateState.
 	legacy bool
 }
 
 // newPlan computes the plan for the candidates in a view. self replaces this candidate's entry in
-// the view, because the agent may not know yet which shards this candidate owns now. keepOldest is
-// false only in tests that disable ruleOldestStay.
+// the view, because the agent may not know yet which shards this candidate holds now. If keepOldest
+// is true, a candidate with too many shards keeps those that it has held longest, and otherwise the
+// lowest-numbered ones. Only tests pass false.
 func newPlan(view []api.Candidate, self api.Candidate, keepOldest bool) *Plan {
 	p := new(Plan)
 	for _, c := range view {
@@ -72,10 +78,11 @@ func (p *Plan) avoidFailures(eligibilities []Eligibility) {
 	}
 }
 
-// substitute returns the candidate with the best eligibility at which shard does not fail, or None.
-// A host that is marked as failing is not excluded, because it may be healthy: a host also gets
-// that mark if its only shard fails on every host. Ties go to the current holder, then to the
-// backup (the shard's standby), and then to the highest hash score.
+// substitute returns the candidate that should own shard instead of its failing owner, or None. It
+// picks the best eligibility (fitness to run workers) among the candidates that reach Redis and do
+// not report shard as failing. A candidate whose eligibility is Failing may be picked, because the
+// fault may lie with its only shard and not with its host. Ties go to the shard's holder, then to
+// its backup, and then to the highest rendezvous hash.
 func (p *Plan) substitute(shard int, eligibilities []Eligibility) int {
 	preference := func(c int) int {
 		switch c {
@@ -133,7 +140,7 @@ func (p *Plan) ownerID(shard int) string {
 	return p.Candidates[p.Owner[shard]].ID
 }
 
-// heldElsewhere reports whether another candidate announces that it owns shard.
+// heldElsewhere reports whether another candidate announces that it holds the lock of shard.
 func (p *Plan) heldElsewhere(shard int) bool {
 	return p.Holder[shard] != None && p.Holder[shard] != p.Self
 }

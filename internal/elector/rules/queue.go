@@ -8,24 +8,25 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A Queue is a snapshot from Redis of a lock's waiters and of the candidates' posts. A post is a
-// short text that a process publishes by holding a shared lock. The text is stored in the Command
-// field of the hold, so it disappears with the process.
+// A Queue is a snapshot from Redis of a lock's waiters and of the candidates' entries. An entry is
+// a short text that a process publishes by holding a shared lock. The text is stored in the Command
+// field of its api.LockHold, so it disappears with the process.
 type Queue struct {
 	Lock     api.Lock
-	Roster   api.Lock // one post per candidate, with its eligibility; empty if not read
-	Requests api.Lock // posts with priorities and handover requests; empty if not read
+	Roster   api.Lock // one entry per candidate, with its fitness to run workers; empty if not read
+	Requests api.Lock // entries with priorities and handover requests; empty if not read
 }
 
 const (
 	priorityFormat = "priority %d"
-	// handoverFormat contains the fence of the leader that must step down, and a checksum of the
-	// successor's member name, or 0 for any successor. The name itself may be too long for a post.
+	// handoverFormat contains the fence (fencing token) of the leader that must step down, and a
+	// checksum of the successor's member name, or 0 for any successor. The name itself may be too
+	// long for an entry.
 	handoverFormat = "handover %d %x"
 )
 
-// HandoverRequest returns the text of a post that asks the leader with this fence to step down. to
-// is the member name of the successor, or "" for any.
+// HandoverRequest returns the text of an entry that asks the leader with this fence to step down.
+// to is the member name of the successor, or "" for any.
 func HandoverRequest(fence uint64, to string) string {
 	return fmt.Sprintf(handoverFormat, fence, checksum(to))
 }
@@ -51,8 +52,8 @@ func (q Queue) handover() (h handover, found bool) {
 	return handover{}, false
 }
 
-// Priority returns the priority that a process has posted, and the fence of that post. Both are 0
-// if the process has posted no priority.
+// Priority returns the priority that a process has published, and the fence of that entry. Both are
+// 0 if the process has published no priority.
 func (q Queue) Priority(node string, pid int) (priority int, fence uint64) {
 	for _, post := range slices.Backward(q.Requests.Holds()) {
 		if post.Node != node || post.PID != pid {
@@ -65,9 +66,9 @@ func (q Queue) Priority(node string, pid int) (priority int, fence uint64) {
 	return 0, 0
 }
 
-// Eligibility returns the eligibility of a waiter: the worse of its roster post and its host's
+// Eligibility returns the eligibility of a waiter: the worse of its roster entry and its host's
 // eligibility in the gossip view. known is false if neither source mentions the waiter. If stale is
-// true, the view is out of date, and is used only for a waiter without a post.
+// true, the view is out of date, and is used only for a waiter without an entry.
 func (q Queue) Eligibility(w api.LockWaiter, view api.Election, stale bool) (eligibility Eligibility, known bool) {
 	for _, post := range q.Roster.Holds() { // the newest is last
 		if post.Node == w.Node && post.PID == w.PID {

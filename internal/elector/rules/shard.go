@@ -8,13 +8,15 @@ import (
 )
 
 const (
-	// backupAfter is how long a shard's backup (the standby behind its planned owner) waits before
-	// it queues for the lock. The delay lets the planned owner request a free lock first.
+	// backupAfter is how long a shard's backup (the candidate that takes over if the planned owner
+	// leaves) waits before it queues for the lock. The delay lets the planned owner request a free
+	// lock first.
 	backupAfter = 200 * time.Millisecond
 	// unownedAfter is how long a shard may be unowned before every candidate waits for it. A planned
 	// move takes a small fraction of this time.
 	unownedAfter = time.Second
-	// WithdrawTimeout bounds the wait until the agent has taken a worker out of load balancing.
+	// WithdrawTimeout bounds the wait until the local agent has taken a worker out of load
+	// balancing.
 	WithdrawTimeout = 250 * time.Millisecond
 )
 
@@ -26,8 +28,8 @@ const (
 	waiting           // the candidate is in the lock's queue
 	cancelling        // the candidate is leaving the queue
 	granted           // the lock is held; the worker has not started
-	running           // the worker runs, and the shard is claimed (announced as owned)
-	withdrawing       // the claim is withdrawn; the worker is stopped or restarted next
+	running           // the worker runs, and gossip announces the shard as owned
+	withdrawing       // the shard is no longer announced; the worker is stopped or restarted next
 	stopping          // the worker has been told to stop
 	ended             // the worker has ended; the lock is released next
 	releasing
@@ -51,12 +53,13 @@ type shardState struct {
 	lockLost          bool          // the lock has been lost
 	startedAt         time.Time     // when the worker started
 	workerAlive       bool          // the worker has not ended
-	withdrawnAt       time.Time     // when the claim was withdrawn
-	restart           bool          // start the worker again once the claim is withdrawn
+	withdrawnAt       time.Time     // when the withdrawing phase began
+	restart           bool          // start the worker again after the withdrawing phase
 	stopReason        string        // why the worker is stopped
 	pauseAfterRelease time.Duration // how long to wait after the release before queueing again
 
-	// These fields track the holder's polling of the lock's queue for a successor.
+	// These fields track the holder's polling of the lock's queue, in which it looks for a waiter
+	// that should get the lock instead.
 	readingQueue   bool
 	queueReadFence uint64 // the value of fence when the last read began
 	queueWasRead   bool   // a read has finished since the grant
@@ -65,6 +68,7 @@ type shardState struct {
 	nextQueueRead  time.Time
 
 	yieldAt time.Time // when the lock is to be handed to a waiter, or zero
+	// damping delays yields if the shard keeps moving between candidates.
 	damping damping
 }
 
@@ -113,8 +117,9 @@ func (m *Machine) shouldQueue(i int) bool {
 }
 
 // shouldQueueAsOwner reports whether this candidate should wait for a shard as its planned owner.
-// If any candidate runs v0.3.0, the plan ignores failures. An owner whose worker keeps failing then
-// stays out of the queue by itself, until its next attempt (a trial) is due.
+// If any candidate runs v0.3.0, the plan ignores failures. So that the shard can keep running
+// elsewhere, an owner whose worker keeps failing then stays out of the queue until its next attempt
+// (a trial) is due.
 func (m *Machine) shouldQueueAsOwner(i int) bool {
 	if m.plan.Owner[i] != m.plan.Self {
 		return false
@@ -271,6 +276,7 @@ func (m *Machine) giveUp(i int, reason string) {
 	m.shards[i].stopReason = reason
 }
 
+// withdraw stops announcing shard i as owned, which takes its worker out of load balancing.
 func (m *Machine) withdraw(i int) {
 	s := &m.shards[i]
 	s.phase = withdrawing

@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	// PreemptAfter is how long a candidate must be eligible before it displaces a leader with a
-	// lower priority, so that a flapping host does not take the leadership each time.
+	// PreemptAfter is how long a candidate must be eligible (fit to run workers) before it
+	// displaces a leader with a lower priority, so that a flapping host does not take the
+	// leadership each time.
 	PreemptAfter = 10 * time.Second
 	// undampedYields is how many consecutive yields of one shard are not delayed. To yield is to
 	// release a lock voluntarily for a waiting candidate. A change of any candidate's eligibility
@@ -40,8 +41,8 @@ func (m *Machine) needsRoster(shard int) bool {
 }
 
 // holderEligibility returns the eligibility with which this candidate compares itself to the
-// waiters for a shard. A worker that already runs on a failing host is kept: the worker soon either
-// fails too, or shows that the host has recovered.
+// waiters for a shard. Failures on this host count only before the worker starts. A worker that
+// already runs is kept: the worker soon either fails too, or shows that the host has recovered.
 func (m *Machine) holderEligibility(shard int) assessment {
 	aboutToStart := m.shards[shard].phase == granted && m.failures.trial != shard
 	if m.cfg.HasAgent && m.failures.hostFailing && aboutToStart {
@@ -80,11 +81,11 @@ func (m *Machine) yieldReason(shard int, q Queue) string {
 	damped := m.shards[shard].damping.blocksYield(m.now)
 	for _, w := range q.Lock.Waiters {
 		eligibility, known := q.Eligibility(w, m.connectivity.view, m.connectivity.agentUnavailable())
-		// A leader's standby may run without --yield-on-drain. Then neither gossip nor the roster
-		// lists it.
+		// In a leader election, a waiter that runs without --yield-on-drain is neither in gossip
+		// nor on the roster. Such an unknown waiter counts as eligible.
 		better := eligibility < own.Eligibility && (known || m.isLeaderElection())
-		// Two candidates that both post their eligibility agree on which is better, so they need no
-		// damping.
+		// Two candidates that both publish their eligibility agree on which is better. The lock
+		// cannot bounce between them, so the yield need not be delayed.
 		bothPosted := slices.ContainsFunc(q.Roster.Holds(), func(post api.LockHold) bool { return post.Node == w.Node && post.PID == w.PID })
 		allowed := bothPosted || !damped
 		if better && published && allowed && m.enabled(ruleYieldToBetter) {
@@ -106,7 +107,7 @@ func (m *Machine) yieldReason(shard int, q Queue) string {
 }
 
 // plannedReason returns why a shard should move to its planned owner, which is waiting, or "" if it
-// should stay. asGood is true if the owner's eligibility is no worse than the holder's.
+// should stay. noWorse is true if the owner's eligibility is no worse than the holder's.
 func plannedReason(shard int, owner api.Candidate, noWorse bool) string {
 	onTrial := owner.State != nil && owner.State.Trial != nil && *owner.State.Trial == shard
 	switch {
@@ -141,8 +142,8 @@ func (m *Machine) requestedReason(w api.LockWaiter, noWorse bool, q Queue) strin
 	return ""
 }
 
-// trackRequests records when each request was first seen. The post's own timestamp cannot be used,
-// because the clock of Redis may differ from the local one.
+// trackRequests records when each priority or handover request was first seen. The request's own
+// timestamp cannot be used, because the clock of Redis may differ from the local one.
 func (m *Machine) trackRequests(requests api.Lock) {
 	firstSeen := map[uint64]time.Time{}
 	for _, post := range requests.Holds() {
@@ -158,7 +159,7 @@ func (m *Machine) trackRequests(requests api.Lock) {
 // which no candidate's eligibility changed.
 type damping struct {
 	yields    int
-	keepUntil time.Time // before this time the shard is yielded only on request
+	keepUntil time.Time // before this time the shard is not yielded merely because gossip suggests it
 
 	// A decline is a yield before the worker has started. Declines are counted separately: they
 	// interrupt no work, and mostly mean that one view is a few milliseconds behind.
@@ -172,6 +173,8 @@ func (d *damping) blocksYield(now time.Time) bool {
 	return keepsDeclining || now.Before(d.keepUntil)
 }
 
+// countDecline records a decline, and delays the next decision. A second without one resets the
+// count.
 func (d *damping) countDecline(now time.Time) {
 	if now.Sub(d.decideAfter) >= time.Second {
 		d.declines = 0
@@ -180,6 +183,7 @@ func (d *damping) countDecline(now time.Time) {
 	d.declines++
 }
 
+// countYield records a yield of shard. After undampedYields in a row it delays the next one.
 func (m *Machine) countYield(shard int) {
 	d := &m.shards[shard].damping
 	if m.now.Sub(d.keepUntil) > time.Minute {

@@ -18,13 +18,13 @@ import (
 
 var errWaitTimeout = errors.New("time is up")
 
-// redisReplyTimeout is how long Redis may take to answer with --wait 0. A TLS connection to another
-// continent takes one second.
+// redisReplyTimeout is how long Redis may take to answer, even if --wait is shorter. It leaves room
+// for opening a TLS connection to another continent, which takes about one second.
 const redisReplyTimeout = 2 * time.Second
 
 // Acquire waits until it gets the lock, a signal asks this process to exit, or --wait has elapsed.
-// On success, Redis has already stored the minimum hold time (--at-least). sigs may be nil. The
-// caller must call Close when it is done with the Job.
+// On success, Redis has already stored the minimum hold time (--at-least), before which the lock is
+// not freed. sigs may be nil. The caller must call Close when it is done with the Job.
 func (j *Job) Acquire(ctx context.Context, locks Locker, sigs <-chan os.Signal) (Hold, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -153,8 +153,8 @@ func (j *Job) showWaiting(name string, position int, holder lockclient.Holder) {
 // runsUnder reports whether this process descends from the COMMAND that holder runs under the lock.
 // Such a process inherits the lock's name and fence (fencing token) in its environment. The name
 // alone is no proof, because a daemon may have inherited it from an earlier grant, so the fence
-// must match the current grant. A fence is the time of its grant in µs, unless the clock of Redis
-// was set back.
+// must match the current grant. The comparison uses the time of the grant, because a fence is that
+// time in µs, unless the clock of Redis was set back.
 func (j *Job) runsUnder(name string, holder lockclient.Holder) bool {
 	return slices.ContainsFunc(j.Environ.EnclosingFences(name), func(fence int64) bool {
 		return holder.Since.UnixMilli() == fence/1000
@@ -162,8 +162,8 @@ func (j *Job) runsUnder(name string, holder lockclient.Holder) bool {
 }
 
 // showRetry prints why a lock currently cannot be acquired or renewed or, if why is nil, that Redis
-// has recovered. It prints nothing for a shard, because the candidate reports the error once for
-// all shards.
+// has recovered. It prints nothing if the job runs one shard of an election, because the candidate
+// reports the error once for all shards.
 func (j *Job) showRetry(action, name string, why error) {
 	j.systemd.SetBlocked(why)
 	if j.isShard {

@@ -24,12 +24,13 @@ import (
 )
 
 // agentLocker acquires locks through the agent of this host, which holds each lock for as long as a
-// connection is open. COMMAND and its guard process inherit that connection, so the lock is
-// released when the last of these processes has ended, however it ended.
+// connection is open. COMMAND (the user's program) and its guard (the helper process that
+// supervises it) inherit that connection, so the lock is released when the last of these processes
+// has ended, however it ended.
 //
-// If the agent restarts, this process resumes the lock through the new agent. A resumed lock is no
-// longer tied to the inherited connection. If this process then dies, the guard stops COMMAND, and
-// the lock expires.
+// If the agent restarts, this process resumes the lock: it has the new agent take over the same
+// lease. A resumed lock is no longer tied to the inherited connection. If this process then dies,
+// the guard stops COMMAND, and the lock expires.
 type agentLocker struct {
 	AgentPublisher
 	recorder *recorder
@@ -92,7 +93,7 @@ func agentGone(err error) bool {
 }
 
 // acquireOnce waits for the lock with a single request, which fails if the agent ends. It returns a
-// non-nil hold even with an error, so that the caller can see how far the wait got.
+// non-nil agentHold even with an error, so that the caller can see how far the wait got.
 func (a agentLocker) acquireOnce(ctx context.Context, j *Job, wait time.Duration) (*agentHold, error) {
 	h := &agentHold{name: j.Name, lost: make(chan struct{}), ended: make(chan struct{})}
 	var dialer leaseDialer
@@ -117,7 +118,7 @@ func (a agentLocker) acquireOnce(ctx context.Context, j *Job, wait time.Duration
 		return h, err
 	}
 	o := api.LockOptions{TTL: j.TTL, Wait: wait, Command: j.commandName(), Slots: j.Slots, Shared: j.Shared, Resumable: true}
-	var stream context.Context // lasts for the whole hold, whereas ctx ends with the wait
+	var stream context.Context // lasts while the lock is held, whereas ctx ends with the wait
 	stream, h.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	if !j.WaitForever {
 		o.Wait = cmp.Or(wait, -1)
@@ -198,7 +199,7 @@ func isUnknownLockModeError(p *api.Problem) bool {
 type inheritedConn struct {
 	net.Conn
 	raw syscall.RawConn
-	// keepOpen makes Close leave the descriptor open until closeFully. A resumed hold outlives its
+	// keepOpen makes Close leave the descriptor open until closeFully. A resumed lock outlives its
 	// connection, and a COMMAND that starts under it still needs a descriptor to inherit.
 	keepOpen bool
 }
@@ -247,8 +248,8 @@ type agentHold struct {
 	minHold   time.Duration
 }
 
-// readEvents reads the agent's events until the hold ends. It sends the outcome of the wait to
-// result, exactly once.
+// readEvents reads the agent's events until the lock is released or lost. It sends the outcome of
+// the wait to result, exactly once.
 func (h *agentHold) readEvents(ctx context.Context, o api.LockOptions, result chan<- error, onWait func(api.HoldEvent)) {
 	defer close(h.ended)
 	defer func() {
@@ -373,7 +374,7 @@ func (j *Job) showRenewal(previous, current error) {
 	j.showRetry("renew", j.Name, current)
 }
 
-// errAgentAway is the RenewErr of a hold that is waiting for the agent to restart.
+// errAgentAway is the RenewErr of a lock that is waiting for the agent to restart.
 var errAgentAway = errors.New(api.ReasonNoAgent)
 
 // Deadlines implements Hold.

@@ -12,15 +12,15 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// An AgentPublisher inspects locks and publishes posts (texts stored as holds on a shared lock, see
-// elector.Publisher) through the agent of this host.
+// An AgentPublisher inspects locks and publishes entries through the agent of this host. An entry
+// is a short text that a candidate of an election publishes by holding a shared lock.
 type AgentPublisher struct {
 	connector Connector
 	postTTL   time.Duration
 }
 
-// NewAgentPublisher returns an AgentBoard for a candidate whose locks have the time to live ttl.
-// Its posts expire later than those locks.
+// NewAgentPublisher returns an AgentPublisher for a candidate whose locks have the time to live
+// ttl. Its entries expire later than those locks.
 func NewAgentPublisher(connector Connector, ttl time.Duration) AgentPublisher {
 	return AgentPublisher{connector: connector, postTTL: elector.PostTTL(ttl)}
 }
@@ -39,9 +39,10 @@ func (a AgentPublisher) Inspect(ctx context.Context, name string) (api.Lock, err
 	return lock, err
 }
 
-// Post implements elector.Publisher. The post is a lease that this process renews, not a hold tied
-// to a connection: the agent would release such a hold as soon as this process dies, while its
-// COMMANDs may still be stopping. The lease also survives a restart of the agent.
+// Post publishes text as an entry on the shared lock name. The entry is a lease that this process
+// renews, not a lock tied to a connection: the agent would release such a lock as soon as this
+// process dies, while its COMMANDs may still be stopping. The lease also survives a restart of the
+// agent.
 func (a AgentPublisher) Post(ctx context.Context, name, _, text string, slots int) (elector.Lock, error) {
 	client, err := a.connector.Client(api.WithDialer(new(leaseDialer).dial))
 	if err != nil {
@@ -61,7 +62,7 @@ func (a AgentPublisher) Post(ctx context.Context, name, _, text string, slots in
 	return post, nil
 }
 
-// An agentPost is the lease of a post. It implements elector.Lock, and one goroutine renews it.
+// An agentPost is the lease of an entry. It implements elector.Lock, and one goroutine renews it.
 type agentPost struct {
 	client *api.Client
 	lease  api.Lease       // the lease as first granted; renewals do not update it

@@ -22,8 +22,9 @@ import (
 // another takes about 20 ms of CPU time.
 const yieldInterval = 40 * time.Millisecond
 
-// Elect implements `peer elect`. A leader candidate campaigns until it has run COMMAND once or,
-// with --restart, indefinitely. Shards run until a signal arrives. If Redis or the agent does not
+// Elect implements `peer elect`. Without shards, the process waits to become the leader, runs
+// COMMAND (the user's program) and exits; with --restart it stays a candidate. With shards, it runs
+// one COMMAND for each shard that it owns, until a signal arrives. If Redis or the agent does not
 // answer, Elect waits instead of failing, because a supervisor such as systemd gives up after a few
 // failed starts.
 func Elect(ctx context.Context, connector Connector, j *Job, o ElectOptions) error {

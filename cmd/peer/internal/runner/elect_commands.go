@@ -46,8 +46,8 @@ func (c *commandRunner) leaderRunning() bool {
 	return c.options.Shards == 0 && len(c.running) > 0
 }
 
-// forward forwards s, and reports whether a COMMAND got it. Terminating signals are not forwarded
-// to shards, because the candidate shuts those down gracefully itself.
+// forward forwards s, and reports whether a COMMAND got it. The COMMANDs of shards get no
+// terminating signals, because the candidate stops them gracefully itself.
 func (c *commandRunner) forward(s os.Signal) bool {
 	if c.options.Shards > 0 && isTerminating(s) {
 		return false

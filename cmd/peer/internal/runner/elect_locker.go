@@ -100,16 +100,16 @@ func (l *jobLock) Release(context.Context) error {
 	return l.job.release(l.Hold)
 }
 
-// A postLock is the shared lock hold that publishes a candidate's text (a post, see
-// elector.Publisher). It keeps its Locker open until the hold is released.
+// A postLock is the shared lock that a candidate holds to publish an entry, a short text for the
+// other candidates. It keeps its Locker open until the lock is released.
 type postLock struct {
 	elector.Lock
 	locker *sharedLocker
 }
 
-// Release releases the post. On a direct connection to Redis it does not wait for the answer,
-// because closing the connection releases the post too. So an unresponsive Redis delays the exit by
-// the timeout for closing only, not by a second one here.
+// Release removes the entry. On a direct connection to Redis it does not wait for the answer,
+// because closing the connection removes the entry too. Waiting here would delay the exit by one
+// more timeout if Redis is unresponsive.
 func (p *postLock) Release(ctx context.Context) error {
 	if _, direct := p.locker.Locker.(redisLocker); direct {
 		go func() {

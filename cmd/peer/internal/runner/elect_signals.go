@@ -10,9 +10,11 @@ import (
 	"github.com/peerhq/peer/internal/elector"
 )
 
-// superviseCandidate handles the signals of this process until the candidate has ended. While a
-// leader's COMMAND runs, all signals are forwarded to it, and COMMAND decides whether to exit.
-// Otherwise a terminating signal stops the candidate. For SIGHUP, --on-hup overrides both rules.
+// superviseCandidate handles the signals of this process until the candidate has ended. COMMAND is
+// the user's program, which the candidate runs as the leader or once for each of its shards. While
+// a leader's COMMAND runs, all signals are forwarded to it, and COMMAND decides whether to exit.
+// Otherwise a terminating signal stops the candidate. If --on-hup is set, SIGHUP instead restarts
+// the COMMANDs, is forwarded to them, or stops the candidate, as the flag says.
 func superviseCandidate(ctx context.Context, candidate *elector.Candidate, commands *commandRunner, sigs *Signals) error {
 	cancelled := ctx.Done()
 	for {
@@ -30,6 +32,7 @@ func superviseCandidate(ctx context.Context, candidate *elector.Candidate, comma
 			}
 		case s := <-sigs.filtered:
 			if commands.leaderRunning() && s == syscall.SIGTERM {
+				// Take COMMAND out of load balancing before it gets the signal.
 				candidate.WithdrawInstances()
 			}
 			if !commands.forward(s) && interruptsWait(s) {

@@ -93,7 +93,8 @@ func lostReport(why error) api.RunReport {
 	return api.RunReport{Outcome: api.RunLost, Reason: why.Error()}
 }
 
-// yieldedReport returns the final report of a run that peer stopped because of cause.
+// yieldedReport returns the final report of a run that this process stopped on purpose, for example
+// to hand the lock to another host. cause says why.
 func yieldedReport(cause error) api.RunReport {
 	report := api.RunReport{Outcome: api.RunYielded, Reason: stopErrorOf(cause).Reason}
 	if stopErrorOf(cause).Hung { // the reason may quote a health check's response; do not store it

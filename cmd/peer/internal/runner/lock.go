@@ -35,7 +35,7 @@ var (
 	baseReleaseTimeout = extendedInTests(600 * time.Millisecond)
 	closeTimeout       = extendedInTests(300 * time.Millisecond)
 	// leaveQueueTimeout bounds the removal of this process from the lock's queue after a signal.
-	// Giving up is safe, because a stale entry does not block other waiters.
+	// Giving up is safe, because a dead waiter does not block the waiters behind it.
 	leaveQueueTimeout = extendedInTests(500 * time.Millisecond)
 )
 

@@ -49,8 +49,8 @@ type Hold interface {
 	Release(ctx context.Context) error
 }
 
-// attachHold configures the guard so that the lock is released once this process, the guard and
-// COMMAND have all ended. With direct Redis access the guard gets a handle to release the lock.
+// attachHold configures the guard process so that the lock is released once this process, the guard
+// and COMMAND have all ended. With direct Redis access the guard gets a handle to release the lock.
 // With the agent, all three processes share the connection that holds it.
 func attachHold(cfg *guard.Config, held Hold) {
 	switch h := held.(type) {

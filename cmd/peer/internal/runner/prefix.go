@@ -23,7 +23,8 @@ const (
 	// strayBytes, the largest pipe buffer that a user can set on Linux.
 	strayWait  = 500 * time.Millisecond
 	strayBytes = 1 << 20
-	// flushWait lets a slow reader take the last lines of a COMMAND before the next one starts.
+	// flushWait is how long the next run of COMMAND waits until the last lines of the previous run
+	// are written.
 	flushWait = 5 * time.Second
 )
 
@@ -179,7 +180,7 @@ func (p *linePipe) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// copyLines copies each line of from to to, with prefix in front, until from ends or fails.
+// copyLines copies each line of src to dst, with prefix in front, until src ends or fails.
 func copyLines(dst io.Writer, prefix string, src io.Reader) {
 	lines := bufio.NewScanner(src)
 	lines.Buffer(nil, maxLine+1)

@@ -14,32 +14,34 @@ import (
 )
 
 const (
-	// reportTimeout bounds one attempt to write a report.
+	// reportTimeout bounds one attempt to write a report. A report creates or updates the record of
+	// one run of COMMAND (the user's program) in the run history in Redis.
 	reportTimeout = 5 * time.Second
-	// reportRetryWindow is how long the final report of a run is retried. Retries matter, because a
-	// lock is usually lost exactly when Redis does not answer.
+	// reportRetryWindow is how long the final report of a run is retried. A run that has lost its
+	// lock usually ends during an outage of Redis, so its first attempt fails.
 	reportRetryWindow = 10 * time.Minute
 	// reportRefreshInterval is how often an ongoing run is written again, so that its record does
 	// not expire.
 	reportRefreshInterval = time.Hour
-	// maxPendingFinalReports bounds the final reports that wait for Redis: two for each shard of the
-	// largest election.
+	// maxPendingFinalReports bounds the final reports that wait for Redis: two for each shard of an
+	// election with the maximum number of shards. Further reports are dropped.
 	maxPendingFinalReports = 2 * api.MaxShards
 )
 
 var (
 	reportBackoff = retry.Backoff{First: time.Second, Max: time.Minute}
-	// flushTimeout bounds the wait for pending final reports when the process exits. It is part of
-	// closeTimeout. Redis still performs a write whose answer arrives too late.
+	// flushTimeout bounds the wait for pending final reports when the process exits. It must be
+	// shorter than closeTimeout, which bounds this wait together with the closing of the
+	// connections. A report that was sent in time is stored even if the process exits before the
+	// answer.
 	flushTimeout = extendedInTests(200 * time.Millisecond)
 )
 
 // errNoHistory means that the history cannot be written, and that retrying will not help.
 var errNoHistory = errors.New("no history is kept")
 
-// A recorder writes the runs of COMMAND to the run history in Redis, in the background. A report is
-// one write of a run's record. Failures are silent: they must not stop a job, and under cron any
-// output causes a mail.
+// A recorder writes the runs of COMMAND to the run history in Redis, in the background. Failures
+// are silent: they must not stop a job, and under cron any output causes a mail.
 type recorder struct {
 	send                func(ctx context.Context, held Hold, r api.RunReport) error
 	lastNumber          atomic.Uint64 // the sequence number of the latest run
@@ -75,7 +77,7 @@ func (r *recorder) begin(held Hold, kind string) *recordedRun {
 	return run
 }
 
-// end notes when and how the run has ended.
+// end stores when and how the run has ended. It writes nothing to Redis; submit does.
 func (run *recordedRun) end(report api.RunReport) {
 	if run == nil {
 		return

@@ -21,8 +21,8 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// Control connects a running COMMAND to the signals and the terminal of this process. With the zero
-// Control, COMMAND gets neither.
+// Control connects a running COMMAND (the user's program) to the signals and the terminal of this
+// process. With the zero Control, COMMAND gets neither.
 type Control struct {
 	Signals   <-chan os.Signal // signals to forward to COMMAND
 	OnStarted func()           // called once COMMAND has started
@@ -42,8 +42,9 @@ type Control struct {
 // When ctx ends, COMMAND gets SIGTERM, and SIGKILL after StopTimeout. Run then returns the cause of
 // ctx, unless the lock was lost first.
 //
-// A shard keeps its lock if COMMAND has ended by itself or could not be started. Any job keeps its
-// lock if it is stopped for a restart.
+// A job that runs one shard of an election keeps its lock if COMMAND has ended by itself or could
+// not be started, so that the caller can start COMMAND again. Any job keeps its lock if it is
+// stopped for a restart.
 func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 	notifyEnded := j.systemd.TrackCommand(ctx, held.Name(), held.Fence())
 	defer notifyEnded()
@@ -107,8 +108,8 @@ func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 // expire. lost and pastTermDeadline are the results of supervise.
 func (j *Job) lossReason(held Hold, lost, pastTermDeadline bool) error {
 	why := held.Err()
-	// At the deadline the guard itself closes the connection to the agent, so ErrHoldEnded after
-	// that deadline is only a symptom of the failed renewal.
+	// If the lock is not renewed by the deadline for SIGTERM, the guard closes the connection to
+	// the agent, which causes ErrHoldEnded. The failed renewal is then the real cause to report.
 	endedByGuard := pastTermDeadline && errors.Is(why, api.ErrHoldEnded)
 	if !lost || why == nil || errors.Is(why, lockclient.ErrReleased) || endedByGuard {
 		why = fmt.Errorf("lock %q could not be renewed in time", j.Name)
@@ -131,8 +132,8 @@ type transientStartError struct{ error }
 
 func (e transientStartError) Unwrap() error { return e.error }
 
-// startLocked starts COMMAND under held. It also returns the deadlines that it passed to
-// the guard.
+// startLocked starts COMMAND under held. It also returns the deadlines that it passed to the guard:
+// when to stop COMMAND unless the lock is renewed.
 func (j *Job) startLocked(ctx context.Context, held Hold, ctl Control) (*guard.Guard, lockclient.Deadlines, error) {
 	for end := time.Now().Add(startRetryWindow); ; retry.Sleep(ctx, startRetryInterval) {
 		held.TopUp(ctx)
@@ -411,6 +412,6 @@ func (j *Job) pollInterval(guardDeadlines lockclient.Deadlines, lost bool) time.
 	return max(time.Until(guardDeadlines.Term)/3, shortest)
 }
 
-// killInterval is the time between two SIGKILLs while processes of COMMAND remain. Each round scans
-// all processes of the host.
+// killInterval is the time between two SIGKILLs while processes of COMMAND remain. It is not
+// shorter, because each round scans all processes of the host.
 const killInterval = 250 * time.Millisecond

@@ -18,15 +18,15 @@ import (
 	"github.com/peerhq/peer/internal/elector"
 )
 
-// survivedAfter is how long a COMMAND must outlive SIGHUP or SIGQUIT for the signal to count as
-// handled, for example by a reload or a thread dump, rather than as a request to exit. It equals
-// the default of --grace.
+// survivedAfter is how long COMMAND (the user's program) must outlive SIGHUP or SIGQUIT for the
+// signal to count as handled, for example by a reload or a thread dump, rather than as a request to
+// exit. It equals the default of --grace.
 const survivedAfter = 5 * time.Second
 
 // Signals catches the signals of this process, and remembers the ones that ask it to exit.
 type Signals struct {
 	raw      chan os.Signal // filled by package signal
-	filtered chan os.Signal // the signals from raw, except SIGHUPs that go to reloads
+	filtered chan os.Signal // the signals from raw, except each SIGHUP that is sent on reloads
 	reloads  chan struct{}  // gets each SIGHUP that --on-hup turns into a reload
 
 	mu          sync.Mutex
@@ -119,9 +119,9 @@ func isTerminating(s os.Signal) bool {
 	return slices.Contains([]os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}, s)
 }
 
-// interruptsWait reports whether s interrupts a wait during which no COMMAND runs. As a side effect
-// it suspends the process group on ^Z: once a COMMAND has run, this process catches SIGTSTP, so the
-// kernel no longer suspends it.
+// interruptsWait handles a signal that is not passed on to a COMMAND, and reports whether s asks
+// this process to exit. On ^Z it suspends the process group: once a COMMAND has run, this process
+// catches SIGTSTP, so the kernel no longer suspends it.
 func interruptsWait(s os.Signal) bool {
 	if s == syscall.SIGTSTP && hasShell() {
 		_ = syscall.Kill(0, syscall.SIGSTOP)

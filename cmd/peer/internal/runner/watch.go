@@ -26,8 +26,8 @@ type watcher struct {
 	sigs      *Signals
 }
 
-// Watch implements `peer watch`: it runs COMMAND for each change or event, under a lock if j has a
-// Name.
+// Watch implements `peer watch`: it runs COMMAND (the user's program) for each user event, or for
+// each change of the cluster's members or of a service's instances, under a lock if j has a Name.
 func Watch(ctx context.Context, connector Connector, j *Job, o WatchOptions) error {
 	w := &watcher{WatchOptions: o, job: j, connector: connector, sigs: CatchSignals()}
 	c, err := connector.Client()
@@ -77,7 +77,7 @@ func (w *watcher) run(ctx context.Context) error {
 		if ran {
 			runs++
 		}
-		senderDecides := ran && current.handler != nil // the sender has been told the result, and may resend
+		senderDecides := ran && current.handler != nil // the event's sender got the result, so any retry is up to the sender
 		exhausted := w.Attempts > 0 && runs >= w.Attempts
 		switch s := w.sigs.ExitSignal(err); {
 		case w.Once, interruptedAtTerminal(err):

@@ -41,7 +41,7 @@ const maxQueuedEvents = 64
 // ends the goroutine.
 type triggerQueue struct {
 	changed chan struct{} // signals that the result of peek has changed; capacity 1
-	failed  chan error    // receives the error that ends the watch; see follow
+	failed  chan error    // receives the fatal error that ends the watch
 
 	connector  Connector
 	out        *output.Printer
@@ -162,8 +162,8 @@ func (q *triggerQueue) hasAgentAnswered() bool {
 	return q.agentAnswered
 }
 
-// follow fills the queue until ctx ends or an error is fatal. A refusal by the agent is always
-// fatal. Other errors are fatal only before the first answer: all of them with --once, and
+// follow fills the queue until ctx ends or an error is fatal. A denial of access by the agent is
+// always fatal. Other errors are fatal only before the first answer: all of them with --once, and
 // otherwise the errors that waiting cannot fix.
 func (q *triggerQueue) follow(ctx context.Context, c *api.Client, o WatchOptions) {
 	began := time.Now()
@@ -217,8 +217,8 @@ func (q *triggerQueue) reportStatus(status agentStatus, why error) {
 }
 
 // updates yields, for each snapshot or event, a function that adds it to the queue. Until the agent
-// has answered, updates looks up the agent's address again after each error, because the socket's
-// path may be known only once the agent runs.
+// has answered, it looks up the agent's address again after each error, because the socket's path
+// may be known only once the agent runs.
 func (q *triggerQueue) updates(ctx context.Context, c *api.Client, o WatchOptions) iter.Seq2[func(*triggerQueue) error, error] {
 	return func(yield func(func(*triggerQueue) error, error) bool) {
 		start := time.Now()
@@ -268,9 +268,9 @@ func updatesFrom(ctx context.Context, c *api.Client, o WatchOptions, start time.
 	}
 }
 
-// followEvents yields the events with these names. Events sent before the watch began are marked as
-// past: the events that the agent already had then, and any event older than start. An agent learns
-// of such older events when it joins the cluster.
+// followEvents yields the events with these names. COMMAND does not run for events from before the
+// watch began: the events that the agent already had then, and any event sent before start. The
+// agent can receive such old events late, when it joins the cluster.
 func followEvents(ctx context.Context, c *api.Client, names []string, start time.Time, agentStartedLater bool, yield func(func(*triggerQueue) error, error) bool) {
 	markAnswered := func(q *triggerQueue) error {
 		q.mu.Lock()
@@ -316,7 +316,7 @@ func followEvents(ctx context.Context, c *api.Client, names []string, start time
 				handler := handlers[e.User.Name]
 				known := e.Instance == last.Instance && e.Seq <= last.Seq
 				age := time.Duration(e.User.AgeMS) * time.Millisecond
-				if known { // add the time since the agent received it; unsafe for later events, as the clock may step
+				if known { // add the time that the event had spent at the agent when status was read
 					age += max(status.AsOf.Sub(e.At), 0)
 				}
 				knownAtStart := known && !agentStartedLater
