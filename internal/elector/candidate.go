@@ -29,13 +29,13 @@ type Candidate struct {
 	goroutines sync.WaitGroup
 
 	// Only the event loop may use the fields below.
-	machine                     *rules.Machine
-	shards                      []shardResources
-	rosterPoster, requestPoster *poster // they publish eligibility and priority; nil without a Publisher
-	lastDecision                *rules.Decision
-	rollout                     rollout
-	shuttingDown                bool
-	err                         error // why the candidate ends; readable by others once done is closed
+	machine                      *rules.StateMachine
+	shards                       []shardResources
+	rosterWriter, priorityWriter *entryWriter // they publish eligibility and priority; nil without a Publisher
+	lastDecision                 *rules.Decision
+	rollout                      rollout
+	shuttingDown                 bool
+	err                          error // why the candidate ends; readable by others once done is closed
 }
 
 // Start makes this process a candidate, until Stop or an error ends it. Only the values of ctx are
@@ -57,7 +57,7 @@ func Start(ctx context.Context, cfg Config) (*Candidate, error) {
 		shards: make([]shardResources, max(cfg.Shards, 1)),
 		machine: rules.New(rules.Config{
 			ID: cfg.ID, Shards: cfg.Shards, HasAgent: cfg.Announcer != nil, Service: cfg.Service, Semaphore: cfg.Semaphore,
-			CanPost: cfg.Publisher != nil, Priority: cfg.Priority, YieldInterval: cfg.YieldInterval, Random: rand.Float64,
+			CanPublish: cfg.Publisher != nil, Priority: cfg.Priority, YieldInterval: cfg.YieldInterval, Random: rand.Float64,
 		}, view),
 	}
 	if err := c.machine.CheckShardCount(); err != nil {
@@ -85,7 +85,7 @@ func (c *Candidate) WithdrawInstances() {
 	if !c.cfg.Service {
 		return
 	}
-	c.enqueue(func(time.Time) { c.machine.WithdrawClaims() })
+	c.enqueue(func(time.Time) { c.machine.StopAnnouncingShards() })
 	inRotation := func(other api.Candidate) bool { return other.ID == c.cfg.ID && len(other.Owned) > 0 }
 	ctx, cancel := context.WithTimeout(c.ctx, rules.WithdrawTimeout)
 	defer cancel()
@@ -133,7 +133,7 @@ func (c *Candidate) run(stop context.CancelFunc) {
 		changed = c.cfg.Announcer.Changed()
 	}
 	if c.cfg.Publisher != nil {
-		c.startPosters()
+		c.startEntryWriters()
 	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -163,7 +163,7 @@ func (c *Candidate) run(stop context.CancelFunc) {
 // readAgent passes the local agent's latest gossip view of the election, or its error, to the state
 // machine.
 func (c *Candidate) readAgent(now time.Time) {
-	if c.shuttingDown && c.lastDecision.Withdrawn {
+	if c.shuttingDown && c.lastDecision.CandidacyWithdrawn {
 		return
 	}
 	c.machine.OnView(c.cfg.Announcer.Election())
@@ -188,8 +188,8 @@ func (c *Candidate) apply(d rules.Decision) {
 	c.plan.Store(c.machine.Plan())
 	c.announce(d)
 	if c.cfg.Publisher != nil {
-		c.rosterPoster.setText(d.RosterText)
-		c.requestPoster.setText(d.RequestText)
+		c.rosterWriter.setText(d.RosterText)
+		c.priorityWriter.setText(d.RequestText)
 	}
 	for _, a := range d.Actions {
 		switch a.Kind {
@@ -218,11 +218,11 @@ func (c *Candidate) announce(d rules.Decision) {
 	last := c.lastDecision
 	c.lastDecision = &d
 	switch {
-	case c.cfg.Announcer == nil, last != nil && last.Withdrawn:
-	case d.Withdrawn:
+	case c.cfg.Announcer == nil, last != nil && last.CandidacyWithdrawn:
+	case d.CandidacyWithdrawn:
 		c.cfg.Announcer.Close()
-	case last == nil || !slices.Equal(d.Claims, last.Claims) || !reflect.DeepEqual(d.State, last.State):
-		c.cfg.Announcer.Announce(d.Claims, d.State)
+	case last == nil || !slices.Equal(d.OwnedShards, last.OwnedShards) || !reflect.DeepEqual(d.State, last.State):
+		c.cfg.Announcer.Announce(d.OwnedShards, d.State)
 	}
 }
 

@@ -41,11 +41,11 @@ type Locker interface {
 // publishing process holds a shared lock, and stores the text in the Command field of its holder
 // record.
 type Publisher interface {
-	// Post publishes text on the lock name, without queueing. slots is the lock's maximum number of
+	// Publish publishes text on the lock name, without queueing. slots is the lock's maximum number of
 	// holders, or 0 for no limit. If the other holders use a different number, the error wraps
 	// ErrSlotsDiffer. If the process dies or loses Redis, its entries must expire later than its
 	// other locks.
-	Post(ctx context.Context, name, node, text string, slots int) (Lock, error)
+	Publish(ctx context.Context, name, node, text string, slots int) (Lock, error)
 }
 
 // ErrSlotsDiffer means that a Publisher has refused an entry because of its number of slots.

@@ -13,17 +13,17 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// PostTTL returns the TTL for the entries of a candidate whose locks have the time to live ttl. An
+// EntryTTL returns the TTL for the entries of a candidate whose locks have the time to live ttl. An
 // entry is a short text that a candidate publishes by holding a shared lock. If the candidate dies,
 // its entries must expire after its locks. A lease is renewed when two thirds of its TTL are left,
 // so an entry with twice the TTL always has more than ttl left.
-func PostTTL(ttl time.Duration) time.Duration { return min(2*ttl, lockclient.MaxTTL) }
+func EntryTTL(ttl time.Duration) time.Duration { return min(2*ttl, lockclient.MaxTTL) }
 
 // Redis implements Locker and Publisher on a direct connection to Redis.
 type Redis struct {
-	client  *lockclient.Client
-	opts    []lockclient.Option
-	postTTL atomic.Int64 // a time.Duration; 0 until SetLockTTL or the first Post sets it
+	client   *lockclient.Client
+	opts     []lockclient.Option
+	entryTTL atomic.Int64 // a time.Duration; 0 until SetLockTTL or the first Post sets it
 }
 
 // NewRedis returns a Redis that takes locks with these options.
@@ -55,9 +55,9 @@ func (r *Redis) Inspect(ctx context.Context, name string) (api.Lock, error) {
 
 // Post publishes text as an entry on the shared lock name, until the returned Lock is released.
 // slots is the lock's maximum number of holders, or 0 for no limit.
-func (r *Redis) Post(ctx context.Context, name, node, text string, slots int) (Lock, error) {
+func (r *Redis) Publish(ctx context.Context, name, node, text string, slots int) (Lock, error) {
 	opts := slices.Concat(withNode(r.opts, node), lockinfo.SharingOptions(slots, true), []lockclient.Option{lockclient.WithCommand(text)})
-	if r.postTTL.Load() == 0 {
+	if r.entryTTL.Load() == 0 {
 		// The TTL of the locks is unknown, so acquire the lock once with that TTL and read its
 		// deadline.
 		probe, err := r.tryAcquire(ctx, name, opts)
@@ -66,18 +66,18 @@ func (r *Redis) Post(ctx context.Context, name, node, text string, slots int) (L
 		}
 		defer probe.Release(ctx) // if the release fails, the lock expires
 		lockTTL := max(time.Until(probe.Deadline()), lockclient.MinTTL)
-		r.postTTL.Store(int64(PostTTL(lockTTL)))
+		r.entryTTL.Store(int64(EntryTTL(lockTTL)))
 	}
-	post, err := r.tryAcquire(ctx, name, append(opts, lockclient.WithTTL(time.Duration(r.postTTL.Load()))))
+	entry, err := r.tryAcquire(ctx, name, append(opts, lockclient.WithTTL(time.Duration(r.entryTTL.Load()))))
 	if err != nil {
 		return nil, err
 	}
-	return post, nil
+	return entry, nil
 }
 
 // SetLockTTL declares the TTL of the locks, so that the first Post need not spend two round trips
 // on measuring it.
-func (r *Redis) SetLockTTL(ttl time.Duration) { r.postTTL.Store(int64(PostTTL(ttl))) }
+func (r *Redis) SetLockTTL(ttl time.Duration) { r.entryTTL.Store(int64(EntryTTL(ttl))) }
 
 func (r *Redis) tryAcquire(ctx context.Context, name string, opts []lockclient.Option) (*lockclient.Lock, error) {
 	lock, err := r.client.TryAcquire(ctx, name, opts...)

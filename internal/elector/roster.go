@@ -29,23 +29,23 @@ const (
 // IsLeaderRoster reports whether roster belongs to an election without shards.
 func IsLeaderRoster(roster api.Lock) bool { return roster.Slots == rosterSlots }
 
-// startPosters starts the goroutines that keep this candidate's roster entry and priority request
+// startEntryWriters starts the goroutines that keep this candidate's roster entry and priority request
 // in Redis and, with an Announcer, the goroutine that reads the roster.
-func (c *Candidate) startPosters() {
-	c.rosterPoster = &poster{
-		post: func(ctx context.Context, text string) (Lock, error) {
-			return c.cfg.Publisher.Post(ctx, api.RosterLock(c.cfg.Name), c.node, text, rosterSlots+c.cfg.Shards)
+func (c *Candidate) startEntryWriters() {
+	c.rosterWriter = &entryWriter{
+		publish: func(ctx context.Context, text string) (Lock, error) {
+			return c.cfg.Publisher.Publish(ctx, api.RosterLock(c.cfg.Name), c.node, text, rosterSlots+c.cfg.Shards)
 		},
-		onPosted: func(text string) { c.enqueue(func(time.Time) { c.machine.OnPosted(text) }) },
-		onError:  c.onRosterError,
-		changed:  make(chan struct{}, 1),
+		onPublished: func(text string) { c.enqueue(func(time.Time) { c.machine.OnRosterEntryWritten(text) }) },
+		onError:     c.onRosterError,
+		changed:     make(chan struct{}, 1),
 	}
 	lastError := "" // only requestPoster's goroutine uses it
-	c.requestPoster = &poster{
-		post: func(ctx context.Context, text string) (Lock, error) {
-			return c.cfg.Publisher.Post(ctx, api.RequestsLock(c.cfg.Name), c.node, text, 0)
+	c.priorityWriter = &entryWriter{
+		publish: func(ctx context.Context, text string) (Lock, error) {
+			return c.cfg.Publisher.Publish(ctx, api.RequestsLock(c.cfg.Name), c.node, text, 0)
 		},
-		onPosted: func(string) { lastError = "" },
+		onPublished: func(string) { lastError = "" },
 		onError: func(err error) {
 			if reason := c.cfg.DescribeError(err); reason != lastError {
 				lastError = reason
@@ -54,8 +54,8 @@ func (c *Candidate) startPosters() {
 		},
 		changed: make(chan struct{}, 1),
 	}
-	c.goroutines.Go(func() { c.rosterPoster.run(c.ctx) })
-	c.goroutines.Go(func() { c.requestPoster.run(c.ctx) })
+	c.goroutines.Go(func() { c.rosterWriter.run(c.ctx) })
+	c.goroutines.Go(func() { c.priorityWriter.run(c.ctx) })
 	if c.cfg.Announcer != nil {
 		c.goroutines.Go(c.watchRoster)
 	}
@@ -66,7 +66,7 @@ func (c *Candidate) startPosters() {
 func (c *Candidate) onRosterError(err error) {
 	if errors.Is(err, ErrSlotsDiffer) {
 		if roster, err := c.readRoster(); err == nil && roster.Holder != nil {
-			c.enqueue(func(time.Time) { c.machine.OnPostRefused(roster.Slots-rosterSlots, roster.Holder.Node) })
+			c.enqueue(func(time.Time) { c.machine.OnRosterRefused(roster.Slots-rosterSlots, roster.Holder.Node) })
 		}
 		return
 	}
@@ -79,12 +79,12 @@ func (c *Candidate) onRosterError(err error) {
 			c.beginShutdown(err)
 			return
 		}
-		c.machine.OnPostFailed(c.cfg.DescribeError(err))
+		c.machine.OnRosterFailed(c.cfg.DescribeError(err))
 	})
 }
 
 func (c *Candidate) readRoster() (api.Lock, error) {
-	ctx, cancel := context.WithTimeout(c.ctx, postTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, publishTimeout)
 	defer cancel()
 	return c.cfg.Locker.Inspect(ctx, api.RosterLock(c.cfg.Name))
 }
@@ -96,7 +96,7 @@ func (c *Candidate) watchRoster() {
 	for retry.Sleep(c.ctx, rosterInterval+time.Duration(holders)*rosterIntervalPerCandidate) {
 		roster, err := c.readRoster()
 		if err != nil {
-			c.rosterPoster.repost() // if the write fails too, onRosterError reports the cause
+			c.rosterWriter.rewrite() // if the write fails too, onRosterError reports the cause
 			continue
 		}
 		holders = len(roster.Holds())

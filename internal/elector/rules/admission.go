@@ -17,17 +17,17 @@ const conflictPause = 5 * time.Second
 // an election: it is a shared lock in Redis, and each holder stores a short text, its entry. The
 // roster refuses a candidate whose number of shards differs from that of the current holders.
 type admission struct {
-	posted     string // the text of the entry; empty if there is none
-	everPosted bool   // the roster has admitted the candidate at least once
-	conflict   string // why the roster refuses the candidate, or empty
-	postFailed bool   // the last write of the entry failed for a reason other than a conflict
+	entryText    string // the text of the entry; empty if there is none
+	everAdmitted bool   // the roster has admitted the candidate at least once
+	conflict     string // why the roster refuses the candidate, or empty
+	writeFailed  bool   // the last write of the entry failed for a reason other than a conflict
 }
 
 // rosterText returns the text that this candidate should have on the roster, or "" for no entry.
 // The text is the name of its eligibility, such as "eligible" or "drained".
-func (m *Machine) rosterText() string {
+func (m *StateMachine) rosterText() string {
 	switch {
-	case !m.cfg.CanPost:
+	case !m.cfg.CanPublish:
 		return ""
 	case m.failures.hostFailing: // written even without the lock, so that agents see a crash loop
 		return Failing.String()
@@ -38,20 +38,20 @@ func (m *Machine) rosterText() string {
 }
 
 // mayQueue reports whether this candidate may join the queues of the locks.
-func (m *Machine) mayQueue() bool {
-	if !m.cfg.CanPost || !m.cfg.HasAgent || !m.enabled(ruleShardCount) {
+func (m *StateMachine) mayQueue() bool {
+	if !m.cfg.CanPublish || !m.cfg.HasAgent || !m.enabled(ruleShardCount) {
 		return true
 	}
-	return m.admission.everPosted && m.admission.conflict == ""
+	return m.admission.everAdmitted && m.admission.conflict == ""
 }
 
 // mayStart reports whether a worker may start. A leader without an agent needs only its lock from
 // Redis, so it starts even if writing its roster entry has failed.
-func (m *Machine) mayStart() bool {
-	if !m.cfg.CanPost || !m.enabled(ruleShardCount) {
+func (m *StateMachine) mayStart() bool {
+	if !m.cfg.CanPublish || !m.enabled(ruleShardCount) {
 		return true
 	}
-	return m.admission.posted != "" || (m.admission.postFailed && !m.cfg.HasAgent)
+	return m.admission.entryText != "" || (m.admission.writeFailed && !m.cfg.HasAgent)
 }
 
 // CheckShardCount returns an error if this candidate must exit because gossip shows a candidate
@@ -60,16 +60,16 @@ func (m *Machine) mayStart() bool {
 // and one of these is true:   - The roster has never admitted this candidate.   - One of the two
 // does not use the roster, both have shards, and the other one started before     every candidate
 // that agrees with this one. Candidate IDs sort by start time.
-func (m *Machine) CheckShardCount() error {
+func (m *StateMachine) CheckShardCount() error {
 	for _, c := range m.connectivity.view.Candidates {
 		if c.Shards == m.cfg.Shards {
 			continue
 		}
 		ownsShards := len(c.Owned) > 0
-		newcomer := !m.started || (ownsShards && m.cfg.CanPost && !m.admission.everPosted)
-		bypassesRoster := c.State == nil || !m.cfg.CanPost
-		older := c.Shards > 0 && m.cfg.Shards > 0 && c.ID < m.plan.Candidates[0].ID
-		if newcomer || (ownsShards && bypassesRoster && older) {
+		newcomer := !m.started || (ownsShards && m.cfg.CanPublish && !m.admission.everAdmitted)
+		bypassesRoster := c.State == nil || !m.cfg.CanPublish
+		otherStartedFirst := c.Shards > 0 && m.cfg.Shards > 0 && c.ID < m.plan.Candidates[0].ID
+		if newcomer || (ownsShards && bypassesRoster && otherStartedFirst) {
 			return fmt.Errorf("%w: %s here, %s on %s: stop all candidates before you change it", ErrShardCount, FormatShardCount(m.cfg.Shards), FormatShardCount(c.Shards), c.Node)
 		}
 	}

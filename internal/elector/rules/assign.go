@@ -30,14 +30,14 @@ func AssignByIndex(shards int, candidates []api.Candidate) Assignment {
 		}
 	}
 	a := newAssigner(shards, candidates, eligibilities)
-	return a.withBackups(a.keepLowest(a.holders, a.bestHosts(None)))
+	return a.withBackups(a.ownersByIndex(a.holders, a.bestHosts(None)))
 }
 
 // assignByAge spreads shards evenly. A candidate with too many shards keeps the ones that it has
 // held longest. So when a failed host recovers, the shards that were taken from it move first.
 func assignByAge(shards int, candidates []api.Candidate, eligibilities []Eligibility) Assignment {
 	a := newAssigner(shards, candidates, eligibilities)
-	return a.withBackups(a.keepOldest(a.bestHosts(None)))
+	return a.withBackups(a.ownersByAge(a.bestHosts(None)))
 }
 
 // An assigner holds the input of an assignment. In its methods a host is the index of a candidate.
@@ -89,7 +89,7 @@ func (a assigner) withBackups(owners []int) Assignment {
 		if !slices.Contains(owners, leaver) {
 			continue
 		}
-		for shard, next := range a.keepLowest(owners, a.bestHosts(leaver)) {
+		for shard, next := range a.ownersByIndex(owners, a.bestHosts(leaver)) {
 			if owners[shard] == leaver {
 				result.Backup[shard] = next
 			}
@@ -98,9 +98,9 @@ func (a assigner) withBackups(owners []int) Assignment {
 	return result
 }
 
-// keepLowest returns the owner of each shard. Each of hosts gets an equal quota, and a current
+// ownersByIndex returns the owner of each shard. Each of hosts gets an equal quota, and a current
 // holder keeps its lowest-numbered shards up to the quota.
-func (a assigner) keepLowest(holders, hosts []int) []int {
+func (a assigner) ownersByIndex(holders, hosts []int) []int {
 	owners := unassigned(len(holders))
 	if len(hosts) == 0 {
 		return owners
@@ -133,10 +133,10 @@ func (a assigner) keepLowest(holders, hosts []int) []int {
 	return a.assignRest(owners, hosts, capacity)
 }
 
-// keepOldest returns the owner of each shard. Each of hosts gets an equal quota, and keeps its
+// ownersByAge returns the owner of each shard. Each of hosts gets an equal quota, and keeps its
 // longest-held shards up to the quota. If the shards do not divide evenly, the holders of the
 // oldest surplus shards get one more each.
-func (a assigner) keepOldest(hosts []int) []int {
+func (a assigner) ownersByAge(hosts []int) []int {
 	owners := unassigned(len(a.holders))
 	if len(hosts) == 0 {
 		return owners
@@ -148,7 +148,7 @@ func (a assigner) keepOldest(hosts []int) []int {
 		capacity[h] = len(owners) / len(hosts)
 		mayExceed[h] = true
 	}
-	for _, shard := range a.claimedByAge() {
+	for _, shard := range a.heldShardsByAge() {
 		h := a.holders[shard]
 		if capacity[h] == 0 && mayExceed[h] && remainder > 0 {
 			mayExceed[h] = false
@@ -169,9 +169,9 @@ func (a assigner) keepOldest(hosts []int) []int {
 	return a.assignRest(owners, hosts, capacity)
 }
 
-// claimedByAge returns the shards that have a holder, longest-held first. It sorts by fencing
+// heldShardsByAge returns the shards that have a holder, longest-held first. It sorts by fencing
 // token, which is the time at which the lock was granted.
-func (a assigner) claimedByAge() []int {
+func (a assigner) heldShardsByAge() []int {
 	var shards []int
 	for shard, h := range a.holders {
 		if h != None {

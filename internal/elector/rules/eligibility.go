@@ -126,7 +126,7 @@ type assessment struct {
 }
 
 // assessHost returns the eligibility of this host, ignoring failed workers and Redis errors.
-func (m *Machine) assessHost() assessment {
+func (m *StateMachine) assessHost() assessment {
 	if !m.cfg.HasAgent {
 		return assessment{}
 	}
@@ -144,7 +144,7 @@ func (m *Machine) assessHost() assessment {
 }
 
 // assess returns the worst eligibility that applies to this candidate.
-func (m *Machine) assess() assessment {
+func (m *StateMachine) assess() assessment {
 	switch {
 	case m.connectivity.redisError != "":
 		return assessment{NoRedis, "it cannot use Redis: " + m.connectivity.redisError}
@@ -156,7 +156,7 @@ func (m *Machine) assess() assessment {
 
 // selfInView returns this candidate's entry in the agent's latest view, or a minimal entry if the
 // view has none.
-func (m *Machine) selfInView() api.Candidate {
+func (m *StateMachine) selfInView() api.Candidate {
 	view := m.connectivity.view
 	for _, c := range view.Candidates {
 		if c.ID == m.cfg.ID && c.Node == view.Node {

@@ -24,7 +24,7 @@ const (
 
 // OnView records the latest view of the election from the agent, the local daemon that gossips for
 // this candidate. It also marks the agent as available.
-func (m *Machine) OnView(view api.Election) {
+func (m *StateMachine) OnView(view api.Election) {
 	m.connectivity.view = view
 	m.connectivity.agentLostAt = time.Time{}
 	m.planIsStale = true
@@ -32,7 +32,7 @@ func (m *Machine) OnView(view api.Election) {
 
 // OnAgentLost records that the agent no longer announces this candidate. mayRestart is true if the
 // error, described by reason, is one that a restarting agent causes.
-func (m *Machine) OnAgentLost(now time.Time, reason string, mayRestart bool) {
+func (m *StateMachine) OnAgentLost(now time.Time, reason string, mayRestart bool) {
 	c := &m.connectivity
 	if !c.agentUnavailable() {
 		c.agentLostAt = now
@@ -41,42 +41,42 @@ func (m *Machine) OnAgentLost(now time.Time, reason string, mayRestart bool) {
 	c.agentMayRestart = mayRestart
 }
 
-// OnPosted records the text that this candidate now has on the roster (the list of candidates in
+// OnRosterEntryWritten records the text that this candidate now has on the roster (the list of candidates in
 // Redis), or "" if it has no entry.
-func (m *Machine) OnPosted(text string) {
-	m.admission.posted = text
-	m.admission.postFailed = false
+func (m *StateMachine) OnRosterEntryWritten(text string) {
+	m.admission.entryText = text
+	m.admission.writeFailed = false
 	if text != "" {
-		m.admission.everPosted = true
+		m.admission.everAdmitted = true
 		m.admission.conflict = ""
 		m.lastConflictNote = ""
 		m.connectivity.redisError = ""
 	}
 }
 
-// OnPostFailed records that Redis failed to store the roster entry or to return the roster.
-func (m *Machine) OnPostFailed(reason string) {
-	m.admission.postFailed = true
+// OnRosterFailed records that Redis failed to store the roster entry or to return the roster.
+func (m *StateMachine) OnRosterFailed(reason string) {
+	m.admission.writeFailed = true
 	if m.cfg.HasAgent {
 		m.connectivity.redisError = reason
 	}
 }
 
-// OnPostRefused records that the roster refused this candidate, because the candidate on node uses a
+// OnRosterRefused records that the roster refused this candidate, because the candidate on node uses a
 // different number of shards.
-func (m *Machine) OnPostRefused(shards int, node string) {
-	m.admission.postFailed = false
+func (m *StateMachine) OnRosterRefused(shards int, node string) {
+	m.admission.writeFailed = false
 	m.connectivity.redisError = ""
 	m.admission.conflict = fmt.Sprintf("%v: %s here, %s on %s", ErrShardCount, FormatShardCount(m.cfg.Shards), FormatShardCount(shards), node)
 }
 
 // OnRosterRead records the result of reading the roster.
-func (m *Machine) OnRosterRead(now time.Time, roster api.Lock) {
+func (m *StateMachine) OnRosterRead(now time.Time, roster api.Lock) {
 	m.connectivity.observeRoster(now, roster)
 }
 
 // OnGranted records that the Acquire action has obtained the lock, with the fencing token fence.
-func (m *Machine) OnGranted(shard int, fence uint64) {
+func (m *StateMachine) OnGranted(shard int, fence uint64) {
 	s := &m.shards[shard]
 	s.phase = granted
 	s.fence = fence
@@ -88,7 +88,7 @@ func (m *Machine) OnGranted(shard int, fence uint64) {
 
 // OnNotGranted records that the Acquire action has ended without the lock. reason describes a
 // transient error, or is empty if the wait was cancelled.
-func (m *Machine) OnNotGranted(now time.Time, shard int, reason string) {
+func (m *StateMachine) OnNotGranted(now time.Time, shard int, reason string) {
 	s := &m.shards[shard]
 	s.phase = idle
 	if reason == "" {
@@ -104,7 +104,7 @@ func (m *Machine) OnNotGranted(now time.Time, shard int, reason string) {
 
 // OnQueueRead records the result of the ReadQueue action, which reads a lock's queue. If the read
 // failed, failure describes the error and q is empty.
-func (m *Machine) OnQueueRead(now time.Time, shard int, q Queue, failure string) {
+func (m *StateMachine) OnQueueRead(now time.Time, shard int, q Queue, failure string) {
 	m.now = now
 	// Only a candidate that must yield (hand its lock to a waiter, for example because this host is
 	// drained) tells the user about a failed read. Other candidates learn of a Redis failure when
@@ -130,14 +130,14 @@ func (m *Machine) OnQueueRead(now time.Time, shard int, q Queue, failure string)
 
 // OnLockLost records that the lock of a shard is lost. No Stop action follows, because the caller
 // stops the worker itself.
-func (m *Machine) OnLockLost(shard int) {
+func (m *StateMachine) OnLockLost(shard int) {
 	s := &m.shards[shard]
 	s.lockLost = true
 	m.planIsStale = true
 }
 
 // OnWorkerHung records that the health check of a running worker has been failing for too long.
-func (m *Machine) OnWorkerHung(now time.Time, shard int, reason string) {
+func (m *StateMachine) OnWorkerHung(now time.Time, shard int, reason string) {
 	m.now = now
 	s := &m.shards[shard]
 	if s.phase != running {
@@ -145,12 +145,12 @@ func (m *Machine) OnWorkerHung(now time.Time, shard int, reason string) {
 	}
 	// A hang counts as failureThreshold failures, so the shard is left to other candidates at once.
 	// Detecting the hang has already cost as much downtime as several crashes would.
-	s.pauseAfterRelease = m.pauseAfter(m.failures.record(now, shard, now.Sub(s.startedAt), failureThreshold, reason))
-	m.giveUp(shard, reason)
+	s.pauseAfterRelease = m.pauseAfterFailures(m.failures.record(now, shard, now.Sub(s.startedAt), failureThreshold, reason))
+	m.giveUpShard(shard, reason)
 }
 
 // OnWorkerEnded records that a shard's worker has ended. The reason is shown to the user.
-func (m *Machine) OnWorkerEnded(now time.Time, shard int, outcome Outcome, reason string) {
+func (m *StateMachine) OnWorkerEnded(now time.Time, shard int, outcome Outcome, reason string) {
 	m.now = now
 	m.planIsStale = true
 	s := &m.shards[shard]
@@ -159,8 +159,8 @@ func (m *Machine) OnWorkerEnded(now time.Time, shard int, outcome Outcome, reaso
 	s.phase = ended
 	runTime := now.Sub(s.startedAt)
 	switch {
-	case outcome == Stopped && s.restart:
-		m.withdraw(shard)
+	case outcome == Stopped && s.restartPending:
+		m.stopAnnouncingShard(shard)
 	case outcome == Stopped:
 	case outcome == Lost || s.lockLost:
 		s.lockLost = true
@@ -168,7 +168,7 @@ func (m *Machine) OnWorkerEnded(now time.Time, shard int, outcome Outcome, reaso
 	case !wasRunning:
 	case outcome == Exited && runTime >= stableAfter:
 		m.failures.markStable(shard)
-		m.restart(shard, reason)
+		m.restartWorker(shard, reason)
 	default:
 		m.handleFailedWorker(shard, runTime, reason)
 	}
@@ -176,7 +176,7 @@ func (m *Machine) OnWorkerEnded(now time.Time, shard int, outcome Outcome, reaso
 
 // handleLostWorker tells the user that a worker has lost its lock. In a leader election it also
 // sets a pause before the candidate queues for the lock again.
-func (m *Machine) handleLostWorker(shard int, reason string) {
+func (m *StateMachine) handleLostWorker(shard int, reason string) {
 	if !m.isLeaderElection() {
 		m.notifyf(shard, "%s", reason)
 		return
@@ -189,30 +189,30 @@ func (m *Machine) handleLostWorker(shard int, reason string) {
 // handleFailedWorker restarts a shard's worker under the same lock after its first failure, and
 // gives up the shard after repeated failures. A leader always gives up its lock, so that the next
 // candidate in the queue gets a chance.
-func (m *Machine) handleFailedWorker(shard int, runTime time.Duration, reason string) {
+func (m *StateMachine) handleFailedWorker(shard int, runTime time.Duration, reason string) {
 	s := &m.shards[shard]
 	streak := m.failures.record(m.now, shard, runTime, 1, reason)
 	switch {
 	case m.isLeaderElection():
-		s.pauseAfterRelease = m.pauseAfter(streak)
+		s.pauseAfterRelease = m.pauseAfterFailures(streak)
 		m.notifyf(None, "%s; retrying in %v", reason, roundPause(s.pauseAfterRelease))
 	case streak.count < failureThreshold || !m.enabled(ruleGiveUpFailing):
-		m.restart(shard, reason)
+		m.restartWorker(shard, reason)
 	default:
-		s.pauseAfterRelease = m.pauseAfter(streak)
+		s.pauseAfterRelease = m.pauseAfterFailures(streak)
 		m.notifyf(shard, "%s again; leaving it to others, or retrying in %v", reason, roundPause(s.pauseAfterRelease))
 	}
 }
 
-// restart tells the user the reason, and schedules a restart of the worker under the same lock.
-func (m *Machine) restart(shard int, reason string) {
+// restartWorker tells the user the reason, and schedules a restart of the worker under the same lock.
+func (m *StateMachine) restartWorker(shard int, reason string) {
 	m.notifyf(shard, "%s; restarting it", reason)
-	m.withdraw(shard)
-	m.shards[shard].restart = true
+	m.stopAnnouncingShard(shard)
+	m.shards[shard].restartPending = true
 }
 
-// pauseAfter returns how long to wait after the failures in s before requesting the lock again.
-func (m *Machine) pauseAfter(s *failureStreak) time.Duration {
+// pauseAfterFailures returns how long to wait after the failures in s before requesting the lock again.
+func (m *StateMachine) pauseAfterFailures(s *failureStreak) time.Duration {
 	if m.isLeaderElection() {
 		return m.jitter(leaderBackoff.Delay(s.backoffCount - 1))
 	}
@@ -220,11 +220,11 @@ func (m *Machine) pauseAfter(s *failureStreak) time.Duration {
 }
 
 // OnReleased records that the Release action has finished.
-func (m *Machine) OnReleased(now time.Time, shard int) {
+func (m *StateMachine) OnReleased(now time.Time, shard int) {
 	s := &m.shards[shard]
 	*s = shardState{
 		pausedUntil:  now.Add(s.pauseAfterRelease),
-		backupSince:  now.Add(-backupAfter), // backdated, so that rejoining the queue is not delayed
+		backupSince:  now.Add(-backupQueueDelay), // backdated, so that rejoining the queue is not delayed
 		readingQueue: s.readingQueue,
 		damping:      s.damping,
 	}
@@ -233,25 +233,25 @@ func (m *Machine) OnReleased(now time.Time, shard int) {
 
 // Restart stops a running worker and starts it again under the same lock, which does not count as a
 // failure. It reports whether the worker was running.
-func (m *Machine) Restart(now time.Time, shard int) bool {
+func (m *StateMachine) Restart(now time.Time, shard int) bool {
 	m.now = now
 	s := &m.shards[shard]
 	if s.phase != running || s.lockLost || m.leaving {
 		return false
 	}
-	m.restart(shard, "a restart was requested")
+	m.restartWorker(shard, "a restart was requested")
 	s.stopReason = "it is restarted"
 	return true
 }
 
-// WithdrawClaims permanently stops announcing this candidate's shards by gossip. The workers keep
+// StopAnnouncingShards permanently stops announcing this candidate's shards by gossip. The workers keep
 // running, but load balancers no longer send them requests.
-func (m *Machine) WithdrawClaims() { m.claimsWithdrawn = true }
+func (m *StateMachine) StopAnnouncingShards() { m.hideOwnedShards = true }
 
 // Leave makes the candidate stop its workers and release its locks. The candidate has ended when
 // Step returns Decision.Done.
-func (m *Machine) Leave() { m.leaving = true }
+func (m *StateMachine) Leave() { m.leaving = true }
 
-func (m *Machine) jitter(d time.Duration) time.Duration { return retry.Jitter(d, m.cfg.Random()) }
+func (m *StateMachine) jitter(d time.Duration) time.Duration { return retry.Jitter(d, m.cfg.Random()) }
 
 func roundPause(d time.Duration) time.Duration { return d.Round(50 * time.Millisecond) }

@@ -133,7 +133,7 @@ func (f *failureTracker) failingShards() []int {
 // updateFailures updates the failure state from the elapsed time and from the current holders of
 // the failed shards: it clears the failures of stable workers, marks the host as failing, or starts
 // a trial.
-func (m *Machine) updateFailures() {
+func (m *StateMachine) updateFailures() {
 	f := &m.failures
 	if len(f.streaks) == 0 {
 		return
@@ -141,8 +141,8 @@ func (m *Machine) updateFailures() {
 	working := false
 	for i := range m.shards {
 		s := &m.shards[i]
-		inDoubt := f.hostFailing || f.streaks[i] != nil
-		if s.phase == running && inDoubt && m.reachedOrWakeAt(m.stableAt(i)) {
+		hasFailures := f.hostFailing || f.streaks[i] != nil
+		if s.phase == running && hasFailures && m.reachedOrWakeAt(m.stableAt(i)) {
 			f.markStable(i)
 		}
 		if s.phase.isActive() && f.streaks[i] == nil {
@@ -163,13 +163,13 @@ func (m *Machine) updateFailures() {
 		f.failingSince = m.now
 		f.scheduleTrial(m.now)
 	default:
-		m.reclaimOne(failing)
+		m.reclaimOneShard(failing)
 	}
 }
 
-// reclaimOne takes back a shard that has failed here and runs elsewhere, once its trial is due. It
+// reclaimOneShard takes back a shard that has failed here and runs elsewhere, once its trial is due. It
 // takes one shard at a time, because the workers that run here may be about to fail as well.
-func (m *Machine) reclaimOne(failing []int) {
+func (m *StateMachine) reclaimOneShard(failing []int) {
 	f := &m.failures
 	for shard, s := range f.streaks {
 		if s.reclaiming && m.plan.Owner[shard] == m.plan.Self {
@@ -187,7 +187,7 @@ func (m *Machine) reclaimOne(failing []int) {
 
 // stableAt returns when the running worker of a shard counts as stable. If the host is marked as
 // failing, the worker's run time is measured from that moment at the earliest.
-func (m *Machine) stableAt(shard int) time.Time {
+func (m *StateMachine) stableAt(shard int) time.Time {
 	from := m.shards[shard].startedAt
 	if m.failures.hostFailing && from.Before(m.failures.failingSince) {
 		from = m.failures.failingSince
@@ -200,7 +200,7 @@ func (m *Machine) stableAt(shard int) time.Time {
 
 // updateLeaderFailures makes a candidate whose leader worker keeps failing ineligible for a while.
 // There is no other shard for a trial, so the candidate simply becomes eligible again afterwards.
-func (m *Machine) updateLeaderFailures() {
+func (m *StateMachine) updateLeaderFailures() {
 	f := &m.failures
 	f.hostFailing = f.keepsFailing(0) && !m.reachedOrWakeAt(f.streaks[0].trialAt)
 }
@@ -208,7 +208,7 @@ func (m *Machine) updateLeaderFailures() {
 // chooseTrial picks the shard for a failing host's trial, once the trial is due. It picks a shard
 // that has failed here and runs on another host. So a shard that fails on every host never causes a
 // trial, and no healthy worker is interrupted for it.
-func (m *Machine) chooseTrial(failing []int) {
+func (m *StateMachine) chooseTrial(failing []int) {
 	f := &m.failures
 	if m.assessHost().Eligibility != Eligible {
 		f.trial = None
@@ -231,7 +231,7 @@ func (m *Machine) chooseTrial(failing []int) {
 	}
 }
 
-func (m *Machine) onTrialElsewhere(shard int) bool {
+func (m *StateMachine) onTrialElsewhere(shard int) bool {
 	for i, c := range m.plan.Candidates {
 		if i != m.plan.Self && c.State.Trial != nil && *c.State.Trial == shard {
 			return true

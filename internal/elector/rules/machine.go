@@ -10,13 +10,13 @@ import (
 
 // Config describes a candidate.
 type Config struct {
-	ID        string
-	Shards    int  // 0 elects a single leader
-	HasAgent  bool // an agent announces the candidate by gossip; required with Shards
-	Service   bool // the workers are instances of a service
-	Semaphore bool // the lock has several holders, so none is announced as its owner
-	CanPost   bool // the candidate can publish its eligibility and its priority in Redis
-	Priority  int  // in a leader election, a higher priority displaces a lower one
+	ID         string
+	Shards     int  // 0 elects a single leader
+	HasAgent   bool // an agent announces the candidate by gossip; required with Shards
+	Service    bool // the workers are instances of a service
+	Semaphore  bool // the lock has several holders, so none is announced as its owner
+	CanPublish bool // the candidate can publish its eligibility and its priority in Redis
+	Priority   int  // in a leader election, a higher priority displaces a lower one
 
 	// YieldInterval is the minimum time between two yields (voluntary releases of a shard). It
 	// spreads the starts of the workers at the successors.
@@ -56,9 +56,9 @@ type Decision struct {
 
 	// The agent should announce Claims and State by gossip. If Withdrawn is set,
 	// it should stop announcing the candidate.
-	Claims    []api.Owned
-	State     api.CandidateState
-	Withdrawn bool
+	OwnedShards        []api.Owned
+	State              api.CandidateState
+	CandidacyWithdrawn bool
 
 	// The driver should keep these texts published in Redis. RosterText is the candidate's
 	// eligibility (its fitness to run workers), for the roster (the list of candidates).
@@ -70,9 +70,9 @@ type Decision struct {
 	Done   bool      // Leave has finished: no worker runs, and no lock is held
 }
 
-// A Machine holds the state of one candidate in an election. The driver reports events with the On
+// A StateMachine holds the state of one candidate in an election. The driver reports events with the On
 // methods, and then calls Step. It is not safe for concurrent use.
-type Machine struct {
+type StateMachine struct {
 	cfg          Config
 	shards       []shardState
 	connectivity connectivity
@@ -86,7 +86,7 @@ type Machine struct {
 	requestFirstSeen map[uint64]time.Time // when each request in Redis was first read, by its fencing token
 	nextYield        time.Time            // the earliest time for the next yield
 	started          bool                 // Step has been called
-	claimsWithdrawn  bool                 // WithdrawClaims has been called
+	hideOwnedShards  bool                 // WithdrawClaims has been called
 	leaving          bool                 // Leave has been called
 
 	// These are the last messages shown to the user, kept so that none is repeated.
@@ -102,8 +102,8 @@ type Machine struct {
 
 // New returns a candidate that holds no lock. view is the agent's first view of the election, or
 // the zero value if no agent announces the candidate.
-func New(cfg Config, view api.Election) *Machine {
-	m := &Machine{
+func New(cfg Config, view api.Election) *StateMachine {
+	m := &StateMachine{
 		cfg:          cfg,
 		shards:       make([]shardState, max(cfg.Shards, 1)),
 		connectivity: connectivity{view: view},
@@ -115,11 +115,11 @@ func New(cfg Config, view api.Election) *Machine {
 }
 
 // Plan returns the plan of the last step.
-func (m *Machine) Plan() *Plan { return m.plan }
+func (m *StateMachine) Plan() *Plan { return m.plan }
 
 // Step returns the decision that follows from the current time and from the events reported since
 // the last step.
-func (m *Machine) Step(now time.Time) Decision {
+func (m *StateMachine) Step(now time.Time) Decision {
 	m.now = now
 	m.wakeAt = time.Time{}
 	m.started = true
@@ -134,23 +134,23 @@ func (m *Machine) Step(now time.Time) Decision {
 	m.replan()
 
 	d := Decision{
-		Actions:     m.actions,
-		Claims:      m.claims(),
-		State:       m.state(),
-		Withdrawn:   m.leaving && !m.anyShard(phase.needsAnnouncement),
-		RosterText:  m.rosterText(),
-		RequestText: m.requestText(),
-		WakeAt:      m.wakeAt,
-		Done:        m.leaving && !m.anyShard(func(p phase) bool { return p != idle }),
+		Actions:            m.actions,
+		OwnedShards:        m.ownedShards(),
+		State:              m.state(),
+		CandidacyWithdrawn: m.leaving && !m.anyShard(phase.needsAnnouncement),
+		RosterText:         m.rosterText(),
+		RequestText:        m.requestText(),
+		WakeAt:             m.wakeAt,
+		Done:               m.leaving && !m.anyShard(func(p phase) bool { return p != idle }),
 	}
 	m.actions = nil
 	return d
 }
 
-func (m *Machine) isLeaderElection() bool { return m.cfg.Shards == 0 }
+func (m *StateMachine) isLeaderElection() bool { return m.cfg.Shards == 0 }
 
 // reachedOrWakeAt reports whether the time t has come. If not, it schedules a step at t.
-func (m *Machine) reachedOrWakeAt(t time.Time) bool {
+func (m *StateMachine) reachedOrWakeAt(t time.Time) bool {
 	if !m.now.Before(t) {
 		return true
 	}
@@ -160,23 +160,23 @@ func (m *Machine) reachedOrWakeAt(t time.Time) bool {
 	return false
 }
 
-func (m *Machine) addAction(kind ActionKind, shard int) {
+func (m *StateMachine) addAction(kind ActionKind, shard int) {
 	m.actions = append(m.actions, Action{Kind: kind, Shard: shard})
 }
 
 // notifyf adds an action that shows a message to the user.
-func (m *Machine) notifyf(shard int, format string, args ...any) {
+func (m *StateMachine) notifyf(shard int, format string, args ...any) {
 	m.actions = append(m.actions, Action{Kind: Notify, Shard: shard, Text: fmt.Sprintf(format, args...)})
 }
 
 // anyShard reports whether the phase of any shard satisfies match.
-func (m *Machine) anyShard(match func(phase) bool) bool {
+func (m *StateMachine) anyShard(match func(phase) bool) bool {
 	return slices.ContainsFunc(m.shards, func(s shardState) bool { return match(s.phase) })
 }
 
-// claims returns the shards to announce as owned: their worker runs and is not being stopped.
-func (m *Machine) claims() []api.Owned {
-	if m.cfg.Semaphore || m.claimsWithdrawn {
+// ownedShards returns the shards to announce as owned: their worker runs and is not being stopped.
+func (m *StateMachine) ownedShards() []api.Owned {
+	if m.cfg.Semaphore || m.hideOwnedShards {
 		return nil
 	}
 	var owned []api.Owned
@@ -189,7 +189,7 @@ func (m *Machine) claims() []api.Owned {
 }
 
 // state returns the state that the candidate announces by gossip.
-func (m *Machine) state() api.CandidateState {
+func (m *StateMachine) state() api.CandidateState {
 	var state api.CandidateState
 	// The state leaves out a drain: the agent announces drains itself, and does so sooner.
 	if a := m.assess(); a.Eligibility > Drained {
@@ -210,16 +210,16 @@ func (m *Machine) state() api.CandidateState {
 }
 
 // requestText returns the priority request to keep published in Redis, or "" for none.
-func (m *Machine) requestText() string {
+func (m *StateMachine) requestText() string {
 	paused := m.now.Before(m.shards[0].pausedUntil)
-	if m.cfg.Priority == 0 || !m.cfg.CanPost || m.leaving || paused || m.assess().Eligibility != Eligible {
+	if m.cfg.Priority == 0 || !m.cfg.CanPublish || m.leaving || paused || m.assess().Eligibility != Eligible {
 		return ""
 	}
 	return fmt.Sprintf(priorityFormat, m.cfg.Priority)
 }
 
 // replan recomputes the plan if any of its inputs has changed.
-func (m *Machine) replan() {
+func (m *StateMachine) replan() {
 	self := m.selfInView()
 	// State is nil if the agent runs v0.3.0, which does not gossip the states of candidates.
 	if self.State != nil {
@@ -231,7 +231,7 @@ func (m *Machine) replan() {
 		return
 	}
 	m.planIsStale = false
-	self.Owned = m.claims()
+	self.Owned = m.ownedShards()
 	m.plan = newPlan(m.connectivity.view.Candidates, self, m.enabled(ruleKeepOldest))
 	changed := eligibilitiesChanged(before, m.plan)
 	for i := range m.shards {
@@ -247,7 +247,7 @@ func (m *Machine) replan() {
 }
 
 // notifyChanges tells the user why this candidate cannot work, once for each reason.
-func (m *Machine) notifyChanges() {
+func (m *StateMachine) notifyChanges() {
 	if c := m.admission.conflict; c != "" && c != m.lastConflictNote {
 		m.lastConflictNote = c
 		m.notifyf(None, "%s; waiting until the others have stopped", c)
@@ -274,7 +274,7 @@ func (m *Machine) notifyChanges() {
 // notifyAgentChange tells the user when the agent becomes unavailable and when it returns. A
 // restart causes several errors that need no fix, so errors are shown only if the agent stays
 // unavailable.
-func (m *Machine) notifyAgentChange() {
+func (m *StateMachine) notifyAgentChange() {
 	c := &m.connectivity
 	var text string
 	switch {

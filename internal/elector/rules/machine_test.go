@@ -11,8 +11,8 @@ func TestHolderOfASlotAnnouncesItWhileItWorks(t *testing.T) {
 	m := New(Config{ID: "1", HasAgent: true, Semaphore: true, Random: func() float64 { return 0 }}, view)
 	m.Step(simEpoch)
 	m.OnGranted(0, 7)
-	if d := m.Step(simEpoch); d.State.Slot != 7 || len(d.Claims) > 0 {
-		t.Errorf("while it works: slot %d, claims %v", d.State.Slot, d.Claims)
+	if d := m.Step(simEpoch); d.State.Slot != 7 || len(d.OwnedShards) > 0 {
+		t.Errorf("while it works: slot %d, claims %v", d.State.Slot, d.OwnedShards)
 	}
 	m.OnLockLost(0)
 	if d := m.Step(simEpoch); d.State.Slot != 0 {

@@ -27,7 +27,7 @@ type Plan struct {
 // the view, because the agent may not know yet which shards this candidate holds now. If keepOldest
 // is true, a candidate with too many shards keeps those that it has held longest, and otherwise the
 // lowest-numbered ones. Only tests pass false.
-func newPlan(view []api.Candidate, self api.Candidate, keepOldest bool) *Plan {
+func newPlan(view []api.Candidate, self api.Candidate, keepOldestShards bool) *Plan {
 	p := new(Plan)
 	for _, c := range view {
 		if c.ID != self.ID && c.Shards == self.Shards {
@@ -49,7 +49,7 @@ func newPlan(view []api.Candidate, self api.Candidate, keepOldest bool) *Plan {
 			eligibilities[i] = announcedEligibility(c)
 		}
 		p.Assignment = assignByAge(self.Shards, p.Candidates, eligibilities)
-		if !keepOldest {
+		if !keepOldestShards {
 			p.Assignment = AssignByIndex(self.Shards, p.Candidates)
 		}
 		p.avoidFailures(eligibilities)
@@ -73,17 +73,17 @@ func (p *Plan) failsAt(candidate, shard int) bool {
 func (p *Plan) avoidFailures(eligibilities []Eligibility) {
 	for shard, owner := range p.Owner {
 		if p.failsAt(owner, shard) {
-			p.Owner[shard] = p.substitute(shard, eligibilities)
+			p.Owner[shard] = p.substituteOwner(shard, eligibilities)
 		}
 	}
 }
 
-// substitute returns the candidate that should own shard instead of its failing owner, or None. It
+// substituteOwner returns the candidate that should own shard instead of its failing owner, or None. It
 // picks the best eligibility (fitness to run workers) among the candidates that reach Redis and do
 // not report shard as failing. A candidate whose eligibility is Failing may be picked, because the
 // fault may lie with its only shard and not with its host. Ties go to the shard's holder, then to
 // its backup, and then to the highest rendezvous hash.
-func (p *Plan) substitute(shard int, eligibilities []Eligibility) int {
+func (p *Plan) substituteOwner(shard int, eligibilities []Eligibility) int {
 	preference := func(c int) int {
 		switch c {
 		case p.Holder[shard]:

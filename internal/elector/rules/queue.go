@@ -44,8 +44,8 @@ func (h handover) allows(node string) bool { return h.to == 0 || h.to == checksu
 
 // handover returns the newest handover request.
 func (q Queue) handover() (h handover, found bool) {
-	for _, post := range slices.Backward(q.Requests.Holds()) {
-		if _, err := fmt.Sscanf(post.Command, handoverFormat, &h.fence, &h.to); err == nil {
+	for _, entry := range slices.Backward(q.Requests.Holds()) {
+		if _, err := fmt.Sscanf(entry.Command, handoverFormat, &h.fence, &h.to); err == nil {
 			return h, true
 		}
 	}
@@ -55,12 +55,12 @@ func (q Queue) handover() (h handover, found bool) {
 // Priority returns the priority that a process has published, and the fence of that entry. Both are
 // 0 if the process has published no priority.
 func (q Queue) Priority(node string, pid int) (priority int, fence uint64) {
-	for _, post := range slices.Backward(q.Requests.Holds()) {
-		if post.Node != node || post.PID != pid {
+	for _, entry := range slices.Backward(q.Requests.Holds()) {
+		if entry.Node != node || entry.PID != pid {
 			continue
 		}
-		if _, err := fmt.Sscanf(post.Command, priorityFormat, &priority); err == nil {
-			return priority, post.Fence
+		if _, err := fmt.Sscanf(entry.Command, priorityFormat, &priority); err == nil {
+			return priority, entry.Fence
 		}
 	}
 	return 0, 0
@@ -70,9 +70,9 @@ func (q Queue) Priority(node string, pid int) (priority int, fence uint64) {
 // eligibility in the gossip view. known is false if neither source mentions the waiter. If stale is
 // true, the view is out of date, and is used only for a waiter without an entry.
 func (q Queue) Eligibility(w api.LockWaiter, view api.Election, stale bool) (eligibility Eligibility, known bool) {
-	for _, post := range q.Roster.Holds() { // the newest is last
-		if post.Node == w.Node && post.PID == w.PID {
-			eligibility = parseEligibility(post.Command)
+	for _, entry := range q.Roster.Holds() { // the newest is last
+		if entry.Node == w.Node && entry.PID == w.PID {
+			eligibility = parseEligibility(entry.Command)
 			known = true
 		}
 	}

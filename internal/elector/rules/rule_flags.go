@@ -18,4 +18,4 @@ const (
 	ruleDamping                        // handovers of a shard that bounces between candidates are delayed
 )
 
-func (m *Machine) enabled(r rule) bool { return m.disabled&r == 0 }
+func (m *StateMachine) enabled(r rule) bool { return m.disabled&r == 0 }

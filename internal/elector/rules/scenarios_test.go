@@ -147,9 +147,9 @@ func TestOutOfRotationFirst(t *testing.T) {
 	view := func(owned ...api.Owned) api.Election {
 		return api.Election{Node: "a", Candidates: []api.Candidate{{ID: "1", Node: "a", Shards: 1, State: new(api.CandidateState), Owned: owned}}}
 	}
-	for next, event := range map[ActionKind]func(*Machine){
-		Stop:  (*Machine).Leave,
-		Start: func(m *Machine) { m.OnWorkerEnded(simEpoch, 0, Failed, "exit status 1") },
+	for next, event := range map[ActionKind]func(*StateMachine){
+		Stop:  (*StateMachine).Leave,
+		Start: func(m *StateMachine) { m.OnWorkerEnded(simEpoch, 0, Failed, "exit status 1") },
 	} {
 		for _, agentAnswers := range []bool{true, false} {
 			does := func(d Decision) bool {
@@ -158,9 +158,9 @@ func TestOutOfRotationFirst(t *testing.T) {
 			m := New(Config{ID: "1", Shards: 1, HasAgent: true, Service: true}, view())
 			m.Step(simEpoch)
 			m.OnGranted(0, 7)
-			m.OnView(view(m.Step(simEpoch).Claims...))
+			m.OnView(view(m.Step(simEpoch).OwnedShards...))
 			event(m)
-			if d := m.Step(simEpoch); does(d) || len(d.Claims) > 0 {
+			if d := m.Step(simEpoch); does(d) || len(d.OwnedShards) > 0 {
 				t.Errorf("action %d: got %+v, want only the claim withdrawn", next, d)
 			}
 			now := simEpoch.Add(WithdrawTimeout)

@@ -8,13 +8,13 @@ import (
 )
 
 const (
-	// backupAfter is how long a shard's backup (the candidate that takes over if the planned owner
+	// backupQueueDelay is how long a shard's backup (the candidate that takes over if the planned owner
 	// leaves) waits before it queues for the lock. The delay lets the planned owner request a free
 	// lock first.
-	backupAfter = 200 * time.Millisecond
-	// unownedAfter is how long a shard may be unowned before every candidate waits for it. A planned
+	backupQueueDelay = 200 * time.Millisecond
+	// unownedQueueDelay is how long a shard may be unowned before every candidate waits for it. A planned
 	// move takes a small fraction of this time.
-	unownedAfter = time.Second
+	unownedQueueDelay = time.Second
 	// WithdrawTimeout bounds the wait until the local agent has taken a worker out of load
 	// balancing.
 	WithdrawTimeout = 250 * time.Millisecond
@@ -54,7 +54,7 @@ type shardState struct {
 	startedAt         time.Time     // when the worker started
 	workerAlive       bool          // the worker has not ended
 	withdrawnAt       time.Time     // when the withdrawing phase began
-	restart           bool          // start the worker again after the withdrawing phase
+	restartPending    bool          // start the worker again after the withdrawing phase
 	stopReason        string        // why the worker is stopped
 	pauseAfterRelease time.Duration // how long to wait after the release before queueing again
 
@@ -79,7 +79,7 @@ func (s *shardState) resetQueuePolling() {
 }
 
 // stepShard advances shard i through its phases.
-func (m *Machine) stepShard(i int) {
+func (m *StateMachine) stepShard(i int) {
 	s := &m.shards[i]
 	switch s.phase {
 	case idle:
@@ -106,7 +106,7 @@ func (m *Machine) stepShard(i int) {
 }
 
 // shouldQueue reports whether this candidate should be in the queue of a shard's lock.
-func (m *Machine) shouldQueue(i int) bool {
+func (m *StateMachine) shouldQueue(i int) bool {
 	s := &m.shards[i]
 	unowned := m.isUnowned(i)
 	backup := m.shouldQueueAsBackup(i)
@@ -120,7 +120,7 @@ func (m *Machine) shouldQueue(i int) bool {
 // If any candidate runs v0.3.0, the plan ignores failures. So that the shard can keep running
 // elsewhere, an owner whose worker keeps failing then stays out of the queue until its next attempt
 // (a trial) is due.
-func (m *Machine) shouldQueueAsOwner(i int) bool {
+func (m *StateMachine) shouldQueueAsOwner(i int) bool {
 	if m.plan.Owner[i] != m.plan.Self {
 		return false
 	}
@@ -131,7 +131,7 @@ func (m *Machine) shouldQueueAsOwner(i int) bool {
 // isUnowned reports whether a shard has had no owner for so long that every candidate should queue
 // for it. A candidate that has lost its agent cannot see the owners, and treats all shards as
 // unowned.
-func (m *Machine) isUnowned(i int) bool {
+func (m *StateMachine) isUnowned(i int) bool {
 	s := &m.shards[i]
 	if m.isLeaderElection() || !m.enabled(ruleUnownedShards) {
 		return false
@@ -146,11 +146,11 @@ func (m *Machine) isUnowned(i int) bool {
 	if s.unownedSince.IsZero() {
 		s.unownedSince = m.now
 	}
-	return m.plan.Owner[i] == None || m.reachedOrWakeAt(s.unownedSince.Add(unownedAfter))
+	return m.plan.Owner[i] == None || m.reachedOrWakeAt(s.unownedSince.Add(unownedQueueDelay))
 }
 
 // shouldQueueAsBackup reports whether this candidate should wait behind the owner of a shard.
-func (m *Machine) shouldQueueAsBackup(i int) bool {
+func (m *StateMachine) shouldQueueAsBackup(i int) bool {
 	s := &m.shards[i]
 	wouldFail := !m.plan.legacy && (m.failures.hostFailing || m.failures.keepsFailing(i))
 	if m.plan.Backup[i] != m.plan.Self || wouldFail {
@@ -160,11 +160,11 @@ func (m *Machine) shouldQueueAsBackup(i int) bool {
 	if s.backupSince.IsZero() {
 		s.backupSince = m.now
 	}
-	return s.phase == waiting || m.reachedOrWakeAt(s.backupSince.Add(backupAfter))
+	return s.phase == waiting || m.reachedOrWakeAt(s.backupSince.Add(backupQueueDelay))
 }
 
 // stepGranted starts the worker, unless a better candidate waits.
-func (m *Machine) stepGranted(i int) {
+func (m *StateMachine) stepGranted(i int) {
 	s := &m.shards[i]
 	if m.admission.conflict != "" && !m.cfg.HasAgent {
 		m.admission.conflict = "" // check the number of shards again after the next grant
@@ -195,12 +195,12 @@ func (m *Machine) stepGranted(i int) {
 	}
 }
 
-func (m *Machine) start(i int) {
+func (m *StateMachine) start(i int) {
 	s := &m.shards[i]
 	s.phase = running
 	s.startedAt = m.now
 	s.workerAlive = true
-	s.restart = false
+	s.restartPending = false
 	s.queue = nil
 	m.planIsStale = true
 	m.wakeAt = m.now // for the timers of a running worker
@@ -208,17 +208,17 @@ func (m *Machine) start(i int) {
 }
 
 // stepRunning keeps the worker running, unless a better candidate waits.
-func (m *Machine) stepRunning(i int) {
+func (m *StateMachine) stepRunning(i int) {
 	s := &m.shards[i]
 	switch {
 	case s.lockLost:
 		s.phase = stopping
 		return
 	case m.leaving:
-		m.giveUp(i, "this candidate ends")
+		m.giveUpShard(i, "this candidate ends")
 		return
 	case m.admission.conflict != "" && m.enabled(ruleShardCount):
-		m.giveUp(i, m.admission.conflict)
+		m.giveUpShard(i, m.admission.conflict)
 		return
 	}
 	q := s.queue
@@ -242,7 +242,7 @@ func (m *Machine) stepRunning(i int) {
 
 // yield gives up a shard for a waiter. Yields are YieldInterval apart: if this one is not due yet,
 // yield reserves a time and has the queue read again then.
-func (m *Machine) yield(i int, reason string) {
+func (m *StateMachine) yield(i int, reason string) {
 	s := &m.shards[i]
 	if s.yieldAt.IsZero() {
 		if m.nextYield.Before(m.now) {
@@ -256,11 +256,11 @@ func (m *Machine) yield(i int, reason string) {
 		return
 	}
 	m.countYield(i)
-	m.giveUp(i, reason)
+	m.giveUpShard(i, reason)
 }
 
 // readQueue requests a read of the lock's queue, unless a read is in flight.
-func (m *Machine) readQueue(i int) {
+func (m *StateMachine) readQueue(i int) {
 	s := &m.shards[i]
 	if !s.readingQueue {
 		s.readingQueue = true
@@ -269,15 +269,15 @@ func (m *Machine) readQueue(i int) {
 	}
 }
 
-// giveUp takes a running worker out of load balancing. stepWithdrawing then stops it.
-func (m *Machine) giveUp(i int, reason string) {
+// giveUpShard takes a running worker out of load balancing. stepWithdrawing then stops it.
+func (m *StateMachine) giveUpShard(i int, reason string) {
 	m.actions = append(m.actions, Action{Kind: Notify, Shard: i, Text: reason, IsReleaseReason: true})
-	m.withdraw(i)
+	m.stopAnnouncingShard(i)
 	m.shards[i].stopReason = reason
 }
 
-// withdraw stops announcing shard i as owned, which takes its worker out of load balancing.
-func (m *Machine) withdraw(i int) {
+// stopAnnouncingShard stops announcing shard i as owned, which takes its worker out of load balancing.
+func (m *StateMachine) stopAnnouncingShard(i int) {
 	s := &m.shards[i]
 	s.phase = withdrawing
 	s.withdrawnAt = m.now
@@ -287,7 +287,7 @@ func (m *Machine) withdraw(i int) {
 // stepWithdrawing waits until the agent has removed the worker's service instance. It then stops or
 // restarts the worker. So a stopping worker gets no new requests, and a restarted worker gets none
 // until its health check passes.
-func (m *Machine) stepWithdrawing(i int) {
+func (m *StateMachine) stepWithdrawing(i int) {
 	s := &m.shards[i]
 	inRotation := m.cfg.Service && !m.connectivity.agentUnavailable() &&
 		slices.ContainsFunc(m.selfInView().Owned, func(o api.Owned) bool { return o.Shard == i })
@@ -298,14 +298,14 @@ func (m *Machine) stepWithdrawing(i int) {
 	case s.workerAlive:
 		s.phase = stopping
 		m.actions = append(m.actions, Action{Kind: Stop, Shard: i, Text: s.stopReason})
-	case s.restart && !s.lockLost && !m.leaving && m.mayQueue():
+	case s.restartPending && !s.lockLost && !m.leaving && m.mayQueue():
 		m.start(i)
 	default:
 		s.phase = ended
 	}
 }
 
-func (m *Machine) release(i int) {
+func (m *StateMachine) release(i int) {
 	m.shards[i].phase = releasing
 	m.planIsStale = true
 	m.addAction(Release, i)

@@ -21,7 +21,7 @@ type process struct {
 	pid        int
 	id         string
 	shardCount int
-	machine    *Machine
+	machine    *StateMachine
 	dead       bool
 
 	decision  Decision // the latest decision
@@ -77,7 +77,7 @@ func (w *world) startProcess(h *host) {
 		view = w.view(h)
 	}
 	p.machine = New(Config{
-		ID: p.id, Shards: p.shardCount, HasAgent: w.announced, Service: w.service, CanPost: !w.noPosts,
+		ID: p.id, Shards: p.shardCount, HasAgent: w.announced, Service: w.service, CanPublish: !w.noPosts,
 		Priority: h.priority, YieldInterval: 20 * ms, Random: w.rng.Float64,
 	}, view)
 	p.machine.disabled = w.disabled
@@ -115,7 +115,7 @@ func (p *process) step() {
 	if !sameState(&d.State, &last.State) {
 		w.log(p.host.name, None, "announces %v", printableState(d.State))
 	}
-	changed := d.Withdrawn != last.Withdrawn || !slices.Equal(d.Claims, last.Claims) || !sameState(&d.State, &last.State)
+	changed := d.CandidacyWithdrawn != last.CandidacyWithdrawn || !slices.Equal(d.OwnedShards, last.OwnedShards) || !sameState(&d.State, &last.State)
 	if changed && p.attached {
 		w.publish(p.host)
 	}
@@ -218,7 +218,7 @@ func (p *process) attach() {
 
 func (p *process) readAgent() {
 	p.viewIsDue = false
-	if !p.attached || p.decision.Withdrawn {
+	if !p.attached || p.decision.CandidacyWithdrawn {
 		return
 	}
 	p.machine.OnView(p.w.view(p.host))
@@ -335,7 +335,7 @@ func (o *poster) want(text string) {
 func (o *poster) lost() {
 	o.held = nil
 	if o.isRoster {
-		o.process.machine.OnPosted("")
+		o.process.machine.OnRosterEntryWritten("")
 	}
 	o.post()
 }
@@ -373,12 +373,12 @@ func (o *poster) try(text string) bool {
 	if text != "" {
 		if !p.reachesRedis() {
 			if o.isRoster {
-				p.machine.OnPostFailed(redisDown)
+				p.machine.OnRosterFailed(redisDown)
 			}
 			return false
 		}
 		if other := r.rosterConflict(p.shardCount); o.isRoster && other != nil {
-			p.machine.OnPostRefused(other.shardCount, other.host.name)
+			p.machine.OnRosterRefused(other.shardCount, other.host.name)
 			return false
 		}
 		next = &lease{process: p, text: text, ttl: 2 * simTTL, fence: r.nextFence()}
@@ -391,7 +391,7 @@ func (o *poster) try(text string) bool {
 	r.release(o.held)
 	o.held = next
 	if o.isRoster {
-		p.machine.OnPosted(text)
+		p.machine.OnRosterEntryWritten(text)
 	}
 	return true
 }

@@ -142,9 +142,9 @@ func (w *world) handOver(to string) {
 		return
 	}
 	operator := &process{host: &host{name: "operator"}}
-	post := &lease{process: operator, text: HandoverRequest(leader.fence, to), fence: w.redis.nextFence()}
-	w.redis.requests = append(w.redis.requests, post)
-	w.after(3*time.Second+w.slowStop, func() { w.redis.remove(post) })
+	entry := &lease{process: operator, text: HandoverRequest(leader.fence, to), fence: w.redis.nextFence()}
+	w.redis.requests = append(w.redis.requests, entry)
+	w.after(3*time.Second+w.slowStop, func() { w.redis.remove(entry) })
 }
 
 func drawScenario(rng *rand.Rand) scenario {

@@ -395,7 +395,7 @@ func (j *invariantChecker) onWorkerEnded(k *worker) {
 
 func (j *invariantChecker) onCountError(p *process, err error) {
 	j.w.log(p.host.name, None, "%q", err)
-	if len(p.decision.Claims) > 0 {
+	if len(p.decision.OwnedShards) > 0 {
 		j.measure(groupEnded, None, 1)
 	}
 }
@@ -444,12 +444,12 @@ func (j *invariantChecker) settled() bool {
 			return false
 		}
 		d := h.process.decision
-		outranked := len(d.Claims) > 0 && h.priority < highest
+		outranked := len(d.OwnedShards) > 0 && h.priority < highest
 		if d.State.Ineligible != "" || outranked {
 			return false
 		}
-		counts = append(counts, len(d.Claims))
-		total += len(d.Claims)
+		counts = append(counts, len(d.OwnedShards))
+		total += len(d.OwnedShards)
 	}
 	return total == max(j.w.shards, 1) && slices.Max(counts)-slices.Min(counts) <= 1
 }

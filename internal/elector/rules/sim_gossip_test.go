@@ -106,8 +106,8 @@ func (w *world) publish(h *host) {
 	}
 	h.agent.version++
 	r := gossipRecord{version: h.agent.version, drained: h.drained || h.agent.stopping}
-	if p := h.process; p != nil && p.attached && !p.decision.Withdrawn {
-		c := api.Candidate{ID: p.id, Node: h.name, Shards: p.shardCount, Owned: p.decision.Claims, Draining: r.drained, Drained: r.drained}
+	if p := h.process; p != nil && p.attached && !p.decision.CandidacyWithdrawn {
+		c := api.Candidate{ID: p.id, Node: h.name, Shards: p.shardCount, Owned: p.decision.OwnedShards, Draining: r.drained, Drained: r.drained}
 		if !h.agent.old {
 			c.State = new(p.decision.State)
 			c.Draining = c.Drained || c.State.Ineligible != ""

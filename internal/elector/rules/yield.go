@@ -36,14 +36,14 @@ var (
 
 // needsRoster reports whether a read of a shard's queue should also read the roster, the list in
 // Redis on which the candidates publish their eligibilities.
-func (m *Machine) needsRoster(shard int) bool {
-	return m.cfg.CanPost && m.holderEligibility(shard).Eligibility != Eligible
+func (m *StateMachine) needsRoster(shard int) bool {
+	return m.cfg.CanPublish && m.holderEligibility(shard).Eligibility != Eligible
 }
 
 // holderEligibility returns the eligibility with which this candidate compares itself to the
 // waiters for a shard. Failures on this host count only before the worker starts. A worker that
 // already runs is kept: the worker soon either fails too, or shows that the host has recovered.
-func (m *Machine) holderEligibility(shard int) assessment {
+func (m *StateMachine) holderEligibility(shard int) assessment {
 	aboutToStart := m.shards[shard].phase == granted && m.failures.trial != shard
 	if m.cfg.HasAgent && m.failures.hostFailing && aboutToStart {
 		return assessment{Failing, "the workers here keep failing"}
@@ -52,15 +52,15 @@ func (m *Machine) holderEligibility(shard int) assessment {
 }
 
 // mayHaveSuccessor reports whether reading the queue of a held lock could lead to a yield.
-func (m *Machine) mayHaveSuccessor(shard int) bool {
-	if m.isLeaderElection() && m.cfg.CanPost {
+func (m *StateMachine) mayHaveSuccessor(shard int) bool {
+	if m.isLeaderElection() && m.cfg.CanPublish {
 		return true // a handover or priority request may come at any time
 	}
 	return m.holderEligibility(shard).Eligibility != Eligible || m.plannedSuccessor(shard) != None
 }
 
 // plannedSuccessor returns the candidate to which the plan gives a shard that is held here, or None.
-func (m *Machine) plannedSuccessor(shard int) int {
+func (m *StateMachine) plannedSuccessor(shard int) int {
 	onTrial := m.failures.hostFailing && m.shards[shard].phase == running
 	owner := m.plan.Owner[shard]
 	if owner == m.plan.Self || onTrial || m.connectivity.agentUnavailable() {
@@ -71,13 +71,13 @@ func (m *Machine) plannedSuccessor(shard int) int {
 
 // yieldReason returns why this candidate should yield a held lock to a waiter, or "" if it should
 // keep the lock.
-func (m *Machine) yieldReason(shard int, q Queue) string {
+func (m *StateMachine) yieldReason(shard int, q Queue) string {
 	own := m.holderEligibility(shard)
 	if !m.enabled(ruleOnlyToWaiters) && (own.Eligibility != Eligible || m.plannedSuccessor(shard) != None) {
 		return "it should be elsewhere"
 	}
 	// The successor must find this candidate's eligibility on the roster, or it might yield back.
-	published := !m.cfg.CanPost || m.admission.posted == m.rosterText()
+	published := !m.cfg.CanPublish || m.admission.entryText == m.rosterText()
 	damped := m.shards[shard].damping.blocksYield(m.now)
 	for _, w := range q.Lock.Waiters {
 		eligibility, known := q.Eligibility(w, m.connectivity.view, m.connectivity.agentUnavailable())
@@ -86,19 +86,19 @@ func (m *Machine) yieldReason(shard int, q Queue) string {
 		better := eligibility < own.Eligibility && (known || m.isLeaderElection())
 		// Two candidates that both publish their eligibility agree on which is better. The lock
 		// cannot bounce between them, so the yield need not be delayed.
-		bothPosted := slices.ContainsFunc(q.Roster.Holds(), func(post api.LockHold) bool { return post.Node == w.Node && post.PID == w.PID })
-		allowed := bothPosted || !damped
+		waiterOnRoster := slices.ContainsFunc(q.Roster.Holds(), func(entry api.LockHold) bool { return entry.Node == w.Node && entry.PID == w.PID })
+		allowed := waiterOnRoster || !damped
 		if better && published && allowed && m.enabled(ruleYieldToBetter) {
 			return fmt.Sprintf("%s, and %s waits", own.reason, w.Node)
 		}
 		if m.isLeaderElection() {
-			if reason := m.requestedReason(w, eligibility <= own.Eligibility, q); reason != "" {
+			if reason := m.requestedYieldReason(w, eligibility <= own.Eligibility, q); reason != "" {
 				return reason
 			}
 			continue
 		}
 		if next := m.plannedSuccessor(shard); next != None && m.plan.Candidates[next].Node == w.Node && !damped {
-			if reason := plannedReason(shard, m.plan.Candidates[next], eligibility <= own.Eligibility); reason != "" {
+			if reason := plannedYieldReason(shard, m.plan.Candidates[next], eligibility <= own.Eligibility); reason != "" {
 				return reason
 			}
 		}
@@ -106,9 +106,9 @@ func (m *Machine) yieldReason(shard int, q Queue) string {
 	return ""
 }
 
-// plannedReason returns why a shard should move to its planned owner, which is waiting, or "" if it
+// plannedYieldReason returns why a shard should move to its planned owner, which is waiting, or "" if it
 // should stay. noWorse is true if the owner's eligibility is no worse than the holder's.
-func plannedReason(shard int, owner api.Candidate, noWorse bool) string {
+func plannedYieldReason(shard int, owner api.Candidate, noWorse bool) string {
 	onTrial := owner.State != nil && owner.State.Trial != nil && *owner.State.Trial == shard
 	switch {
 	case onTrial:
@@ -119,9 +119,9 @@ func plannedReason(shard int, owner api.Candidate, noWorse bool) string {
 	return ""
 }
 
-// requestedReason returns why a handover request or a higher priority makes the leader yield to the
+// requestedYieldReason returns why a handover request or a higher priority makes the leader yield to the
 // waiter w, or "" if neither does.
-func (m *Machine) requestedReason(w api.LockWaiter, noWorse bool, q Queue) string {
+func (m *StateMachine) requestedYieldReason(w api.LockWaiter, noWorse bool, q Queue) string {
 	s := &m.shards[0]
 	if !noWorse {
 		return ""
@@ -133,10 +133,10 @@ func (m *Machine) requestedReason(w api.LockWaiter, noWorse bool, q Queue) strin
 			return "an operator has asked for a handover"
 		}
 	}
-	priority, postFence := q.Priority(w.Node, w.PID)
+	priority, requestFence := q.Priority(w.Node, w.PID)
 	// A leader whose worker has not started loses nothing by yielding at once.
-	settled := s.phase == granted || m.now.Sub(m.requestFirstSeen[postFence]) >= PreemptAfter
-	if priority > m.cfg.Priority && settled {
+	mayPreempt := s.phase == granted || m.now.Sub(m.requestFirstSeen[requestFence]) >= PreemptAfter
+	if priority > m.cfg.Priority && mayPreempt {
 		return fmt.Sprintf("%s waits with the priority %d", w.Node, priority)
 	}
 	return ""
@@ -144,12 +144,12 @@ func (m *Machine) requestedReason(w api.LockWaiter, noWorse bool, q Queue) strin
 
 // trackRequests records when each priority or handover request was first seen. The request's own
 // timestamp cannot be used, because the clock of Redis may differ from the local one.
-func (m *Machine) trackRequests(requests api.Lock) {
+func (m *StateMachine) trackRequests(requests api.Lock) {
 	firstSeen := map[uint64]time.Time{}
-	for _, post := range requests.Holds() {
-		firstSeen[post.Fence] = m.now
-		if earlier, found := m.requestFirstSeen[post.Fence]; found {
-			firstSeen[post.Fence] = earlier
+	for _, entry := range requests.Holds() {
+		firstSeen[entry.Fence] = m.now
+		if earlier, found := m.requestFirstSeen[entry.Fence]; found {
+			firstSeen[entry.Fence] = earlier
 		}
 	}
 	m.requestFirstSeen = firstSeen
@@ -184,7 +184,7 @@ func (d *damping) countDecline(now time.Time) {
 }
 
 // countYield records a yield of shard. After undampedYields in a row it delays the next one.
-func (m *Machine) countYield(shard int) {
+func (m *StateMachine) countYield(shard int) {
 	d := &m.shards[shard].damping
 	if m.now.Sub(d.keepUntil) > time.Minute {
 		d.yields = 0

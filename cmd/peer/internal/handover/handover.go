@@ -137,7 +137,7 @@ func (h handover) inspect(ctx context.Context, name string) (api.Lock, error) {
 func (h handover) requestStepDown(ctx context.Context, before api.Lock, successor string) (api.Lock, error) {
 	publishCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	requestHold, err := h.locks.Post(publishCtx, api.RequestsLock(h.Name), "", rules.HandoverRequest(before.Fence, successor), 0)
+	requestHold, err := h.locks.Publish(publishCtx, api.RequestsLock(h.Name), "", rules.HandoverRequest(before.Fence, successor), 0)
 	if err != nil {
 		return api.Lock{}, err
 	}

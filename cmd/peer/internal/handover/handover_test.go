@@ -94,7 +94,7 @@ func (s *fakeElection) Inspect(_ context.Context, name string) (api.Lock, error)
 	return heldBy(append([]string{"a"}, s.holders...)[term], uint64(term)), nil
 }
 
-func (s *fakeElection) Post(context.Context, string, string, string, int) (elector.Lock, error) {
+func (s *fakeElection) Publish(context.Context, string, string, string, int) (elector.Lock, error) {
 	s.postedAt = time.Now()
 	return s, nil
 }

@@ -49,7 +49,7 @@ func (j *Job) Acquire(ctx context.Context, locks Locker, sigs <-chan os.Signal) 
 		case <-ctx.Done():
 			interrupted = j.acquireError(context.Cause(ctx))
 		case s := <-sigs:
-			if interruptsWait(s) {
+			if handleIdleSignal(s) {
 				interrupted = exit.BySignal(s)
 			}
 		}

@@ -96,8 +96,8 @@ func awaitOutput(p *prefixer, sigs *Signals) {
 		select {
 		case <-written:
 			return
-		case s := <-sigs.filtered:
-			if interruptsWait(s) {
+		case s := <-sigs.exceptReloads:
+			if handleIdleSignal(s) {
 				return
 			}
 		}
@@ -127,7 +127,7 @@ func (j *Job) campaign(ctx context.Context, connector Connector, candidacy api.C
 			j.Out.Note("waiting for the agent, which announces this candidate: %v", err)
 			j.systemd.SetBlocked(fmt.Errorf("waiting for the agent: %w", err))
 		}
-		if s := sleepUnlessSignaled(sigs.filtered, agentRetryInterval); s != 0 {
+		if s := sleepUnlessSignaled(sigs.exceptReloads, agentRetryInterval); s != 0 {
 			return nil, exit.BySignal(s)
 		}
 	}

@@ -46,7 +46,7 @@ func (l electionLocker) Acquire(ctx context.Context, name, node string) (elector
 	if err != nil {
 		j.Close()
 		l.lockers.reopenIfRefused(err, locker)
-		locker.put()
+		locker.unref()
 		return nil, err
 	}
 	return &jobLock{Hold: held, job: j, locker: locker}, nil
@@ -54,7 +54,7 @@ func (l electionLocker) Acquire(ctx context.Context, name, node string) (elector
 
 func (l electionLocker) Inspect(ctx context.Context, name string) (api.Lock, error) {
 	locker := l.lockers.get()
-	defer locker.put()
+	defer locker.unref()
 	lock, err := locker.Inspect(ctx, name)
 	if err != nil {
 		return lock, l.handleError(err, locker)
@@ -62,17 +62,17 @@ func (l electionLocker) Inspect(ctx context.Context, name string) (api.Lock, err
 	return lock, nil
 }
 
-func (l electionLocker) Post(ctx context.Context, name, node, text string, slots int) (elector.Lock, error) {
+func (l electionLocker) Publish(ctx context.Context, name, node, text string, slots int) (elector.Lock, error) {
 	locker := l.lockers.get()
-	post, err := locker.Post(ctx, name, node, text, slots)
+	entry, err := locker.Publish(ctx, name, node, text, slots)
 	if err != nil {
-		defer locker.put()
+		defer locker.unref()
 		if errors.Is(err, elector.ErrSlotsDiffer) {
 			return nil, err
 		}
 		return nil, l.handleError(err, locker)
 	}
-	return &postLock{post, locker}, nil
+	return &entryLock{entry, locker}, nil
 }
 
 // handleError adds an exit code to an error of locker. If access was refused, it also has the pool
@@ -95,14 +95,14 @@ type jobLock struct {
 
 // Release releases the lock, unless Job.Run has done so.
 func (l *jobLock) Release(context.Context) error {
-	defer l.locker.put()
+	defer l.locker.unref()
 	defer l.job.Close()
 	return l.job.release(l.Hold)
 }
 
-// A postLock is the shared lock that a candidate holds to publish an entry, a short text for the
+// A entryLock is the shared lock that a candidate holds to publish an entry, a short text for the
 // other candidates. It keeps its Locker open until the lock is released.
-type postLock struct {
+type entryLock struct {
 	elector.Lock
 	locker *sharedLocker
 }
@@ -110,14 +110,14 @@ type postLock struct {
 // Release removes the entry. On a direct connection to Redis it does not wait for the answer,
 // because closing the connection removes the entry too. Waiting here would delay the exit by one
 // more timeout if Redis is unresponsive.
-func (p *postLock) Release(ctx context.Context) error {
-	if _, direct := p.locker.Locker.(redisLocker); direct {
+func (l *entryLock) Release(ctx context.Context) error {
+	if _, direct := l.locker.Locker.(redisLocker); direct {
 		go func() {
-			defer p.locker.put()
-			_ = p.Lock.Release(context.WithoutCancel(ctx))
+			defer l.locker.unref()
+			_ = l.Lock.Release(context.WithoutCancel(ctx))
 		}()
 		return nil
 	}
-	defer p.locker.put()
-	return p.Lock.Release(ctx)
+	defer l.locker.unref()
+	return l.Lock.Release(ctx)
 }

@@ -30,12 +30,12 @@ func superviseCandidate(ctx context.Context, candidate *elector.Candidate, comma
 			} else {
 				commands.broadcast(syscall.SIGHUP)
 			}
-		case s := <-sigs.filtered:
+		case s := <-sigs.exceptReloads:
 			if commands.leaderRunning() && s == syscall.SIGTERM {
 				// Take COMMAND out of load balancing before it gets the signal.
 				candidate.WithdrawInstances()
 			}
-			if !commands.forward(s) && interruptsWait(s) {
+			if !commands.forward(s) && handleIdleSignal(s) {
 				candidate.Stop(exit.BySignal(s))
 			}
 		}

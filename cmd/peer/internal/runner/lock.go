@@ -21,7 +21,7 @@ func Lock(ctx context.Context, connector Connector, j *Job) error {
 	defer func() { runWithTimeout(timeout, func() { _ = locks.Close() }) }()
 
 	defer j.Close()
-	held, err := j.Acquire(ctx, locks, sigs.filtered)
+	held, err := j.Acquire(ctx, locks, sigs.exceptReloads)
 	if err != nil {
 		timeout = leaveQueueTimeout
 		return err
@@ -32,17 +32,17 @@ func Lock(ctx context.Context, connector Connector, j *Job) error {
 var (
 	// baseReleaseTimeout bounds the release of the lock, and closeTimeout the closing of
 	// connections after it. Together they delay the exit by less than a second.
-	baseReleaseTimeout = extendedInTests(600 * time.Millisecond)
-	closeTimeout       = extendedInTests(300 * time.Millisecond)
+	baseReleaseTimeout = extendTimeoutInTests(600 * time.Millisecond)
+	closeTimeout       = extendTimeoutInTests(300 * time.Millisecond)
 	// leaveQueueTimeout bounds the removal of this process from the lock's queue after a signal.
 	// Giving up is safe, because a dead waiter does not block the waiters behind it.
-	leaveQueueTimeout = extendedInTests(500 * time.Millisecond)
+	leaveQueueTimeout = extendTimeoutInTests(500 * time.Millisecond)
 )
 
-// extendedInTests returns d, unless PEER_TEST_EXIT_TIMEOUT is set to a longer duration. End-to-end
+// extendTimeoutInTests returns d, unless PEER_TEST_EXIT_TIMEOUT is set to a longer duration. End-to-end
 // tests set the variable, because on a busy machine even a healthy Redis exceeds the timeouts
 // above.
-func extendedInTests(d time.Duration) time.Duration {
+func extendTimeoutInTests(d time.Duration) time.Duration {
 	longer, err := time.ParseDuration(os.Getenv("PEER_TEST_EXIT_TIMEOUT"))
 	if err != nil {
 		return d

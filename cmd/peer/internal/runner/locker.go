@@ -112,9 +112,9 @@ func (r redisLocker) Inspect(ctx context.Context, name string) (api.Lock, error)
 	return r.publisher.Inspect(ctx, name)
 }
 
-// Post implements elector.Publisher.
-func (r redisLocker) Post(ctx context.Context, name, node, text string, slots int) (elector.Lock, error) {
-	return r.publisher.Post(ctx, name, node, text, slots)
+// Publish implements elector.Publisher.
+func (r redisLocker) Publish(ctx context.Context, name, node, text string, slots int) (elector.Lock, error) {
+	return r.publisher.Publish(ctx, name, node, text, slots)
 }
 
 // acquireLock acquires the lock. If --wait is shorter than Redis may take to answer, it first tries
@@ -145,9 +145,9 @@ func (r redisLocker) acquireLock(ctx context.Context, j *Job) (*lockclient.Lock,
 		// If Redis was unavailable, it may recover during the wait. But a request whose connection
 		// broke (CauseCut) is not retried, because it may have acquired the lock.
 		u, ok := errors.AsType[*lockclient.UnavailableError](err)
-		refused := ok && u.Cause != lockclient.CauseCut && waitCtx.Err() == nil
+		mayRecover := ok && u.Cause != lockclient.CauseCut && waitCtx.Err() == nil
 		tryErr = err
-		if !refused && !errors.Is(err, lockclient.ErrHeld) {
+		if !mayRecover && !errors.Is(err, lockclient.ErrHeld) {
 			return l, err
 		}
 	}

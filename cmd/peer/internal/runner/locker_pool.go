@@ -34,8 +34,8 @@ type sharedLocker struct {
 	users sync.WaitGroup
 }
 
-// put releases a reference obtained from lockerPool.get.
-func (s *sharedLocker) put() { s.users.Done() }
+// unref releases a reference obtained from lockerPool.get.
+func (s *sharedLocker) unref() { s.users.Done() }
 
 func openLockerPool(ctx context.Context, connector Connector, j *Job) (*lockerPool, error) {
 	p := &lockerPool{open: func() (Locker, error) { return j.OpenLocker(ctx, connector) }}

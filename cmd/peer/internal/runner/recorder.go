@@ -34,7 +34,7 @@ var (
 	// shorter than closeTimeout, which bounds this wait together with the closing of the
 	// connections. A report that was sent in time is stored even if the process exits before the
 	// answer.
-	flushTimeout = extendedInTests(200 * time.Millisecond)
+	flushTimeout = extendTimeoutInTests(200 * time.Millisecond)
 )
 
 // errNoHistory means that the history cannot be written, and that retrying will not help.

@@ -25,9 +25,9 @@ const survivedAfter = 5 * time.Second
 
 // Signals catches the signals of this process, and remembers the ones that ask it to exit.
 type Signals struct {
-	raw      chan os.Signal // filled by package signal
-	filtered chan os.Signal // the signals from raw, except each SIGHUP that is sent on reloads
-	reloads  chan struct{}  // gets each SIGHUP that --on-hup turns into a reload
+	raw           chan os.Signal // filled by package signal
+	exceptReloads chan os.Signal // the signals from raw, except each SIGHUP that is sent on reloads
+	reloads       chan struct{}  // gets each SIGHUP that --on-hup turns into a reload
 
 	mu          sync.Mutex
 	terminating syscall.Signal // the last SIGINT or SIGTERM
@@ -39,7 +39,7 @@ type Signals struct {
 func CatchSignals() *Signals { return catchSignals("") }
 
 func catchSignals(onHUP HUPAction) *Signals {
-	s := &Signals{filtered: make(chan os.Signal, 16), raw: make(chan os.Signal, 16), reloads: make(chan struct{}, 1)}
+	s := &Signals{exceptReloads: make(chan os.Signal, 16), raw: make(chan os.Signal, 16), reloads: make(chan struct{}, 1)}
 	guard.Catch(s.raw, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
 	guard.Catch(make(chan os.Signal, 1), syscall.SIGPIPE) // continue if the reader of stderr is gone
 	if onHUP != "" {
@@ -56,7 +56,7 @@ func catchSignals(onHUP HUPAction) *Signals {
 				continue
 			}
 			s.record(sig.(syscall.Signal), time.Now())
-			s.filtered <- sig
+			s.exceptReloads <- sig
 		}
 	}()
 	return s
@@ -107,7 +107,7 @@ func (s *Signals) gotSIGTERM() bool {
 func (s *Signals) ForegroundControl() Control {
 	guard.Catch(s.raw, syscall.SIGCONT, syscall.SIGTSTP, syscall.SIGWINCH)
 	return Control{
-		Signals: s.filtered,
+		Signals: s.exceptReloads,
 		// Writing to the terminal must not stop this process while COMMAND is in the foreground.
 		OnStarted: func() { signal.Ignore(syscall.SIGTTOU) },
 		Suspend:   suspendJob,
@@ -119,10 +119,10 @@ func isTerminating(s os.Signal) bool {
 	return slices.Contains([]os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}, s)
 }
 
-// interruptsWait handles a signal that is not passed on to a COMMAND, and reports whether s asks
+// handleIdleSignal handles a signal that is not passed on to a COMMAND, and reports whether s asks
 // this process to exit. On ^Z it suspends the process group: once a COMMAND has run, this process
 // catches SIGTSTP, so the kernel no longer suspends it.
-func interruptsWait(s os.Signal) bool {
+func handleIdleSignal(s os.Signal) bool {
 	if s == syscall.SIGTSTP && hasShell() {
 		_ = syscall.Kill(0, syscall.SIGSTOP)
 	}
@@ -137,7 +137,7 @@ func sleepUnlessSignaled(sigs <-chan os.Signal, d time.Duration) syscall.Signal 
 	for {
 		select {
 		case s := <-sigs:
-			if interruptsWait(s) {
+			if handleIdleSignal(s) {
 				return s.(syscall.Signal)
 			}
 		case <-t.C:

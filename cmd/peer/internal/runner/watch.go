@@ -59,8 +59,8 @@ func (w *watcher) run(ctx context.Context) error {
 		case <-retryTimer:
 		case err := <-w.triggers.failed:
 			return err
-		case s := <-w.sigs.filtered:
-			if interruptsWait(s) {
+		case s := <-w.sigs.exceptReloads:
+			if handleIdleSignal(s) {
 				return exit.BySignal(s)
 			}
 			continue
@@ -69,7 +69,7 @@ func (w *watcher) run(ctx context.Context) error {
 			continue // the snapshot has changed back, or COMMAND has already run for it
 		}
 		if !first && w.Splay > 0 {
-			if s := sleepUnlessSignaled(w.sigs.filtered, rand.N(w.Splay)); s != 0 {
+			if s := sleepUnlessSignaled(w.sigs.exceptReloads, rand.N(w.Splay)); s != 0 {
 				return exit.BySignal(s)
 			}
 		}
@@ -77,7 +77,7 @@ func (w *watcher) run(ctx context.Context) error {
 		if ran {
 			runs++
 		}
-		senderDecides := ran && current.handler != nil // the event's sender got the result, so any retry is up to the sender
+		senderMayRetry := ran && current.handler != nil // the event's sender got the result, so any retry is up to the sender
 		exhausted := w.Attempts > 0 && runs >= w.Attempts
 		switch s := w.sigs.ExitSignal(err); {
 		case w.Once, interruptedAtTerminal(err):
@@ -86,8 +86,8 @@ func (w *watcher) run(ctx context.Context) error {
 			return exit.BySignal(s)
 		case first && err != nil && !retryable(err, ran):
 			return err
-		case err == nil, senderDecides, exhausted:
-			if err != nil && senderDecides {
+		case err == nil, senderMayRetry, exhausted:
+			if err != nil && senderMayRetry {
 				w.job.Out.Note("%s; event %s is not repeated", w.job.retryReason(err), current.key)
 			} else if err != nil {
 				w.job.Out.Note("%s; event %s is given up after attempt %d", w.job.retryReason(err), current.key, runs)
@@ -141,8 +141,8 @@ func (w *watcher) attempt(ctx context.Context, handledKey string) (current trigg
 	var held Hold
 	if w.lockers != nil {
 		locker := w.lockers.get()
-		defer locker.put()
-		if held, err = j.Acquire(ctx, locker, w.sigs.filtered); err != nil {
+		defer locker.unref()
+		if held, err = j.Acquire(ctx, locker, w.sigs.exceptReloads); err != nil {
 			w.lockers.reopenIfRefused(err, locker)
 			return current, false, err
 		}

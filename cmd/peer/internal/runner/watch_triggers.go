@@ -314,12 +314,12 @@ func followEvents(ctx context.Context, c *api.Client, names []string, start time
 		apply := func(q *triggerQueue) error {
 			if e.User != nil && handlers[e.User.Name] != nil {
 				handler := handlers[e.User.Name]
-				known := e.Instance == last.Instance && e.Seq <= last.Seq
+				precedesStatus := e.Instance == last.Instance && e.Seq <= last.Seq
 				age := time.Duration(e.User.AgeMS) * time.Millisecond
-				if known { // add the time that the event had spent at the agent when status was read
+				if precedesStatus { // add the time that the event had spent at the agent when status was read
 					age += max(status.AsOf.Sub(e.At), 0)
 				}
-				knownAtStart := known && !agentStartedLater
+				knownAtStart := precedesStatus && !agentStartedLater
 				past := knownAtStart || age > time.Since(start)
 				t := trigger{key: e.User.ID, body: []byte(e.User.Payload), env: []string{
 					"PEER_EVENT_ID=" + e.User.ID, "PEER_EVENT_NAME=" + e.User.Name, "PEER_EVENT_FROM=" + e.Member.Name,
@@ -327,7 +327,7 @@ func followEvents(ctx context.Context, c *api.Client, names []string, start time
 				if e.User.WaitMS > 0 {
 					t.handler = handler
 				}
-				if q.addEvent(t, past) && t.handler != nil && !known {
+				if q.addEvent(t, past) && t.handler != nil && !precedesStatus {
 					_ = handler.Answer(ctx, t.key, -1, nil) // otherwise the sender waits in vain
 				}
 			}

@@ -16,13 +16,13 @@ import (
 // is a short text that a candidate of an election publishes by holding a shared lock.
 type AgentPublisher struct {
 	connector Connector
-	postTTL   time.Duration
+	entryTTL  time.Duration
 }
 
 // NewAgentPublisher returns an AgentPublisher for a candidate whose locks have the time to live
 // ttl. Its entries expire later than those locks.
 func NewAgentPublisher(connector Connector, ttl time.Duration) AgentPublisher {
-	return AgentPublisher{connector: connector, postTTL: elector.PostTTL(ttl)}
+	return AgentPublisher{connector: connector, entryTTL: elector.EntryTTL(ttl)}
 }
 
 // Inspect returns the holders and waiters of the lock name.
@@ -39,16 +39,16 @@ func (a AgentPublisher) Inspect(ctx context.Context, name string) (api.Lock, err
 	return lock, err
 }
 
-// Post publishes text as an entry on the shared lock name. The entry is a lease that this process
+// Publish publishes text as an entry on the shared lock name. The entry is a lease that this process
 // renews, not a lock tied to a connection: the agent would release such a lock as soon as this
 // process dies, while its COMMANDs may still be stopping. The lease also survives a restart of the
 // agent.
-func (a AgentPublisher) Post(ctx context.Context, name, _, text string, slots int) (elector.Lock, error) {
+func (a AgentPublisher) Publish(ctx context.Context, name, _, text string, slots int) (elector.Lock, error) {
 	client, err := a.connector.Client(api.WithDialer(new(leaseDialer).dial))
 	if err != nil {
 		return nil, err
 	}
-	lease, err := client.Acquire(ctx, name, api.LockOptions{TTL: a.postTTL, Command: text, Slots: slots, Shared: slots == 0, Resumable: true})
+	lease, err := client.Acquire(ctx, name, api.LockOptions{TTL: a.entryTTL, Command: text, Slots: slots, Shared: slots == 0, Resumable: true})
 	if err != nil {
 		client.Close()
 		if p, ok := errors.AsType[*api.Problem](err); ok && p.Kind() == api.KindSlotsDiffer {
@@ -56,14 +56,14 @@ func (a AgentPublisher) Post(ctx context.Context, name, _, text string, slots in
 		}
 		return nil, err
 	}
-	post := &agentPost{client: client, lease: lease, lost: make(chan struct{}), ended: make(chan struct{})}
-	post.ctx, post.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	go post.renew(a.postTTL)
-	return post, nil
+	entry := &agentEntry{client: client, lease: lease, lost: make(chan struct{}), ended: make(chan struct{})}
+	entry.ctx, entry.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	go entry.renew(a.entryTTL)
+	return entry, nil
 }
 
-// An agentPost is the lease of an entry. It implements elector.Lock, and one goroutine renews it.
-type agentPost struct {
+// An agentEntry is the lease of an entry. It implements elector.Lock, and one goroutine renews it.
+type agentEntry struct {
 	client *api.Client
 	lease  api.Lease       // the lease as first granted; renewals do not update it
 	ctx    context.Context // cancelled when the lease is lost or released
@@ -74,13 +74,13 @@ type agentPost struct {
 
 // renew renews the lease every third of ttl, and sooner after an error, until the lease is lost or
 // released.
-func (p *agentPost) renew(ttl time.Duration) {
-	defer close(p.ended)
-	deadline := p.lease.Deadline
+func (e *agentEntry) renew(ttl time.Duration) {
+	defer close(e.ended)
+	deadline := e.lease.Deadline
 	pause := ttl / 3
-	for retry.Sleep(p.ctx, pause) {
-		ctx, cancel := context.WithDeadline(p.ctx, deadline)
-		renewed, err := p.client.Renew(ctx, p.lease)
+	for retry.Sleep(e.ctx, pause) {
+		ctx, cancel := context.WithDeadline(e.ctx, deadline)
+		renewed, err := e.client.Renew(ctx, e.lease)
 		cancel()
 		problem, answered := errors.AsType[*api.Problem](err)
 		gone := answered && (problem.Kind() == api.KindLockLost || problem.Kind() == api.KindNoLease)
@@ -88,25 +88,25 @@ func (p *agentPost) renew(ttl time.Duration) {
 		case err == nil:
 			deadline = renewed.Deadline
 			pause = ttl / 3
-		case p.ctx.Err() != nil:
+		case e.ctx.Err() != nil:
 		case gone || !time.Now().Before(deadline):
-			p.cancel(err)
-			close(p.lost)
+			e.cancel(err)
+			close(e.lost)
 		default:
 			pause = min(ttl/10, time.Until(deadline))
 		}
 	}
 }
 
-func (p *agentPost) Fence() uint64 { return p.lease.Fence }
+func (e *agentEntry) Fence() uint64 { return e.lease.Fence }
 
-func (p *agentPost) Lost() <-chan struct{} { return p.lost }
+func (e *agentEntry) Lost() <-chan struct{} { return e.lost }
 
-func (p *agentPost) Err() error { return context.Cause(p.ctx) }
+func (e *agentEntry) Err() error { return context.Cause(e.ctx) }
 
-func (p *agentPost) Release(ctx context.Context) error {
-	defer p.client.Close()
-	p.cancel(lockclient.ErrReleased)
-	<-p.ended
-	return p.client.Release(ctx, p.lease)
+func (e *agentEntry) Release(ctx context.Context) error {
+	defer e.client.Close()
+	e.cancel(lockclient.ErrReleased)
+	<-e.ended
+	return e.client.Release(ctx, e.lease)
 }
