@@ -18,7 +18,7 @@ const (
 
 var publishBackoff = retry.Backoff{First: 250 * time.Millisecond, Max: time.Second}
 
-// A entryWriter keeps one entry up to date in
+// An entryWriter keeps one entry up to date in
 // Redis. It creates the new entry before it releases the old one, so readers never see a gap.
 type entryWriter struct {
 	publish      func(ctx context.Context, text string) (Lock, error)

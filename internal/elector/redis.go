@@ -23,7 +23,7 @@ func EntryTTL(ttl time.Duration) time.Duration { return min(2*ttl, lockclient.Ma
 type Redis struct {
 	client   *lockclient.Client
 	opts     []lockclient.Option
-	entryTTL atomic.Int64 // a time.Duration; 0 until SetLockTTL or the first Post sets it
+	entryTTL atomic.Int64 // a time.Duration; 0 until SetLockTTL or the first Publish sets it
 }
 
 // NewRedis returns a Redis that takes locks with these options.
@@ -53,7 +53,7 @@ func (r *Redis) Inspect(ctx context.Context, name string) (api.Lock, error) {
 	return lockinfo.APILock(info), err
 }
 
-// Post publishes text as an entry on the shared lock name, until the returned Lock is released.
+// Publish publishes text as an entry on the shared lock name, until the returned Lock is released.
 // slots is the lock's maximum number of holders, or 0 for no limit.
 func (r *Redis) Publish(ctx context.Context, name, node, text string, slots int) (Lock, error) {
 	opts := slices.Concat(withNode(r.opts, node), lockinfo.SharingOptions(slots, true), []lockclient.Option{lockclient.WithCommand(text)})
@@ -75,8 +75,8 @@ func (r *Redis) Publish(ctx context.Context, name, node, text string, slots int)
 	return entry, nil
 }
 
-// SetLockTTL declares the TTL of the locks, so that the first Post need not spend two round trips
-// on measuring it.
+// SetLockTTL declares the TTL of the locks, so that the first Publish need not spend two round
+// trips on measuring it.
 func (r *Redis) SetLockTTL(ttl time.Duration) { r.entryTTL.Store(int64(EntryTTL(ttl))) }
 
 func (r *Redis) tryAcquire(ctx context.Context, name string, opts []lockclient.Option) (*lockclient.Lock, error) {

@@ -40,7 +40,7 @@ func (c *Candidate) startEntryWriters() {
 		onError:     c.onRosterError,
 		changed:     make(chan struct{}, 1),
 	}
-	lastError := "" // only requestPoster's goroutine uses it
+	lastError := "" // only priorityWriter's goroutine uses it
 	c.priorityWriter = &entryWriter{
 		publish: func(ctx context.Context, text string) (Lock, error) {
 			return c.cfg.Publisher.Publish(ctx, api.RequestsLock(c.cfg.Name), c.node, text, 0)

@@ -28,7 +28,7 @@ type Config struct {
 // for a shard. A shard has one lock, whose holder runs the shard's worker.
 type ActionKind int
 
-// The kinds of actions. The names after a colon are the Machine methods with which the driver
+// The kinds of actions. The names after a colon are the StateMachine methods with which the driver
 // reports the result.
 const (
 	Acquire   ActionKind = iota // wait for the lock: OnGranted or OnNotGranted, later OnLockLost
@@ -54,7 +54,7 @@ type Action struct {
 type Decision struct {
 	Actions []Action
 
-	// The agent should announce Claims and State by gossip. If Withdrawn is set,
+	// The agent should announce OwnedShards and State by gossip. If CandidacyWithdrawn is set,
 	// it should stop announcing the candidate.
 	OwnedShards        []api.Owned
 	State              api.CandidateState
@@ -86,7 +86,7 @@ type StateMachine struct {
 	requestFirstSeen map[uint64]time.Time // when each request in Redis was first read, by its fencing token
 	nextYield        time.Time            // the earliest time for the next yield
 	started          bool                 // Step has been called
-	hideOwnedShards  bool                 // WithdrawClaims has been called
+	hideOwnedShards  bool                 // StopAnnouncingShards has been called
 	leaving          bool                 // Leave has been called
 
 	// These are the last messages shown to the user, kept so that none is repeated.

@@ -24,9 +24,9 @@ type Plan struct {
 }
 
 // newPlan computes the plan for the candidates in a view. self replaces this candidate's entry in
-// the view, because the agent may not know yet which shards this candidate holds now. If keepOldest
-// is true, a candidate with too many shards keeps those that it has held longest, and otherwise the
-// lowest-numbered ones. Only tests pass false.
+// the view, because the agent may not know yet which shards this candidate holds now. If
+// keepOldestShards is true, a candidate with too many shards keeps those that it has held longest,
+// and otherwise the lowest-numbered ones. Only tests pass false.
 func newPlan(view []api.Candidate, self api.Candidate, keepOldestShards bool) *Plan {
 	p := new(Plan)
 	for _, c := range view {

@@ -1,7 +1,7 @@
 package rules
 
-// A rule is a bit that identifies one behaviour of the Machine. The simulation tests disable one
-// rule at a time, to prove that they detect its absence. Outside tests all rules are enabled.
+// A rule is a bit that identifies one behaviour of the StateMachine. The simulation tests disable
+// one rule at a time, to prove that they detect its absence. Outside tests all rules are enabled.
 type rule uint
 
 const (

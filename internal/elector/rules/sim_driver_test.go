@@ -14,7 +14,7 @@ const (
 	redisDown    = "Redis does not answer"
 )
 
-// A process is a candidate: a real Machine, and a model of package elector.
+// A process is a candidate: a real StateMachine, and a model of package elector.
 type process struct {
 	w          *world
 	host       *host
@@ -93,7 +93,7 @@ func (w *world) startProcess(h *host) {
 	}
 }
 
-// after schedules an event for the Machine, followed by a step.
+// after schedules an event for the StateMachine, followed by a step.
 func (p *process) after(d time.Duration, event func()) {
 	p.w.after(d, func() {
 		if !p.dead {

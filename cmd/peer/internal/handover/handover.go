@@ -1,6 +1,6 @@
 // Package handover is the operator's side of `peer handover`. It chooses the successor, publishes a
 // request that the leader reads, and waits for the result. The request is a hold on a shared lock
-// (api.RequestsLock), taken with elector.Board's method Post.
+// (api.RequestsLock), taken with elector.Publisher.Publish.
 //
 // The package never releases a lock by force: the leader stops its child process (COMMAND) and
 // releases the lock itself. The request is withdrawn when Run returns, but a leader that has

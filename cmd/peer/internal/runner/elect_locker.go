@@ -100,7 +100,7 @@ func (l *jobLock) Release(context.Context) error {
 	return l.job.release(l.Hold)
 }
 
-// A entryLock is the shared lock that a candidate holds to publish an entry, a short text for the
+// An entryLock is the shared lock that a candidate holds to publish an entry, a short text for the
 // other candidates. It keeps its Locker open until the lock is released.
 type entryLock struct {
 	elector.Lock

@@ -47,7 +47,7 @@ func openLockerPool(ctx context.Context, connector Connector, j *Job) (*lockerPo
 	return p, nil
 }
 
-// get returns the current Locker, which stays open until the caller calls its put method.
+// get returns the current Locker, which stays open until the caller calls its unref method.
 func (p *lockerPool) get() *sharedLocker {
 	p.mu.Lock()
 	defer p.mu.Unlock()
