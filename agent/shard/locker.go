@@ -47,7 +47,7 @@ func (r inRedis) Waiters(ctx context.Context, name string) (nodes []string, err 
 	return nodes, err
 }
 
-// toElectorLocker adapts l to package elector. Only InRedis provides a Board, the shared locks
+// toElectorLocker adapts l to package elector. Only InRedis provides a Publisher, the shared locks
 // through which Redis checks that the candidates agree on the number of shards.
 func toElectorLocker(l Locker) (elector.Locker, elector.Publisher) {
 	if r, ok := l.(inRedis); ok {

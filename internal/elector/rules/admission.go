@@ -57,9 +57,10 @@ func (m *StateMachine) mayStart() bool {
 // CheckShardCount returns an error if this candidate must exit because gossip shows a candidate
 // with a different number of shards. The candidate that came later exits. Before its first Step,
 // that is always this candidate. Afterwards this candidate exits only if the other one owns shards,
-// and one of these is true:   - The roster has never admitted this candidate.   - One of the two
-// does not use the roster, both have shards, and the other one started before     every candidate
-// that agrees with this one. Candidate IDs sort by start time.
+// and one of these is true:
+//   - The roster has never admitted this candidate.
+//   - One of the two does not use the roster, both have shards, and the other one started before
+//     every candidate that agrees with this one. Candidate IDs sort by start time.
 func (m *StateMachine) CheckShardCount() error {
 	for _, c := range m.connectivity.view.Candidates {
 		if c.Shards == m.cfg.Shards {

@@ -1,6 +1,6 @@
 // Package rules is the state machine of one candidate in an election. It has no goroutine, clock or
-// socket: a driver (package elector) reports events to a [StateMachine], and [StateMachine.Step] returns the
-// actions to perform.
+// socket: a driver (package elector) reports events to a [StateMachine], and [StateMachine.Step]
+// returns the actions to perform.
 //
 // An election assigns shards. Each shard has a lock in Redis, and the lock's holder runs a worker.
 // A leader election has one shard, for which all candidates wait. Each shard goes through the
