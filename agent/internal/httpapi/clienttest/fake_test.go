@@ -26,7 +26,7 @@ type fakeAgent struct {
 }
 
 func newFakeAgent() *fakeAgent {
-	a := &fakeAgent{feed: feed.New("this", feed.Kept, time.Now)}
+	a := &fakeAgent{feed: feed.New("this", feed.DefaultCapacity, time.Now)}
 	a.status = api.Status{
 		AsOf:    time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC),
 		Verdict: api.Verdict{OK: true, Text: "3 of 3 peers alive"},
