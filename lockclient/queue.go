@@ -77,8 +77,8 @@ func (rt *requestTable) lockOf(id string) *Lock {
 }
 
 // notifyTarget returns the arguments with which the scripts send messages to this process on ch.
-func (rt *requestTable) notifyTarget(ch *backend.Channel) script.NotifyTarget {
-	return script.NotifyTarget{Channel: ch.Name, Sharded: rt.channel == nil, Subscribed: ch.Subscribed()}
+func (rt *requestTable) notifyTarget(ch *backend.Channel) script.Notify {
+	return script.Notify{Channel: ch.Name, Sharded: rt.channel == nil, Subscribed: ch.Subscribed()}
 }
 
 // markHeld removes l's request from its queue and starts l's renewal timer. ok is false if the

@@ -10,7 +10,7 @@ var ErrNoHold = errors.New("no such hold")
 
 // Adopt searches the reply to Inspect for the hold whose ID ends in suffix, and fills in r so that
 // r continues that hold. A released hold stays in Redis until its minimum duration (see
-// RenewAtLeast) has passed, and leave.lua prefixes its ID with "=". Adopt skips such holds.
+// Keep) has passed, and leave.lua prefixes its ID with "=". Adopt skips such holds.
 func (r *Request) Adopt(reply any, suffix string) (Hold, error) {
 	state, err := DecodeState(reply)
 	if err != nil {

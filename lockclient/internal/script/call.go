@@ -41,8 +41,8 @@ type Request struct {
 	Strict bool // refuse the request if others share the lock with another Limit
 }
 
-// A NotifyTarget says how the scripts send messages to a process.
-type NotifyTarget struct {
+// A Notify says how the scripts send messages to a process.
+type Notify struct {
 	Channel string
 	Sharded bool // publish with SPUBLISH instead of PUBLISH
 	// Subscribed is true once the subscription is confirmed. Then a message without a receiver
@@ -51,7 +51,7 @@ type NotifyTarget struct {
 }
 
 // mode returns the letter that encodes n in a waiter's record, see handover.lua.
-func (n NotifyTarget) mode() string {
+func (n Notify) mode() string {
 	switch {
 	case n.Sharded && n.Subscribed:
 		return "S"
@@ -66,7 +66,7 @@ func (n NotifyTarget) mode() string {
 // Acquire returns the call that takes the lock, or joins its queue. ticket is the Answer.Ticket of
 // an earlier attempt, which restores the queue position, or is 0. The call is refused while Redis
 // has run for less than minUptime. See DecodeAnswer.
-func (r *Request) Acquire(ticket uint64, n NotifyTarget, minUptime time.Duration) Call {
+func (r *Request) Acquire(ticket uint64, n Notify, minUptime time.Duration) Call {
 	// Build the script's fourth argument: "limit claim ticket mode channel".
 	b := make([]byte, 0, 128)
 	if r.Limit == Exclusive {
@@ -112,9 +112,9 @@ func (r *Request) Renew(value string) Call {
 	return renewShared.call(&r.Keys, r.Keys.all[4:], value, r.TTL.Milliseconds())
 }
 
-// RenewAtLeast returns the call that renews an exclusive hold, so that it lasts until atLeast after
+// Keep returns the call that renews an exclusive hold, so that it lasts until atLeast after
 // its grant even if nothing more is sent. See DecodeOutcome.
-func (r *Request) RenewAtLeast(atLeast time.Duration) Call {
+func (r *Request) Keep(atLeast time.Duration) Call {
 	return keep.call(&r.Keys, r.Keys.all[:1], r.ID, r.TTL.Milliseconds(), atLeast.Milliseconds())
 }
 
@@ -125,7 +125,7 @@ const MaxHeartbeatWaiters = 500
 // Heartbeat returns the heartbeat call that keeps the waiters with these IDs in the queue. The reply
 // contains the position of waiter i if wantsPosition(i) is true. holder is the stored value of the
 // last known holder. See DecodeHeartbeat.
-func (k *Keys) Heartbeat(n NotifyTarget, ids []string, wantsPosition func(i int) bool, holder string) Call {
+func (k *Keys) Heartbeat(n Notify, ids []string, wantsPosition func(i int) bool, holder string) Call {
 	digits := make([]byte, len(ids))
 	for i := range ids {
 		digits[i] = '0'

@@ -102,7 +102,7 @@ func DecodeHeartbeat(reply any, n int) ([]Answer, error) {
 	return answers, nil
 }
 
-// An Outcome is the reply to Release, Leave, Renew and RenewAtLeast. A replica answers these calls
+// An Outcome is the reply to Release, Leave, Renew and Keep. A replica answers these calls
 // with an error instead.
 type Outcome int64
 
