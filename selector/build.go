@@ -8,7 +8,8 @@ import (
 // A builder builds the rings of one selector. A ring is an immutable snapshot of the rotation:
 // a cycle of positions, each of which belongs to a peer. A turn is one pick, and advances the
 // rotation by one position. A place is the entry of one peer, which lasts from one ring to the
-// next; place.seat points to the peer's state.
+// next; place.seat points to the peer's state. The pool is the set of peers in the rotation;
+// the other peers are fallbacks.
 //
 // A builder is guarded by peerSet.mu; picks only read the rings.
 type builder[T any] struct {
@@ -32,9 +33,9 @@ func (s *Selector[T]) rebuild() *ring[T] {
 // of old. resumeAt(k) is the position at which next resumes after k turns of old, counted from
 // there.
 func (s *Selector[T]) publish(old, next *ring[T], from int, resumeAt func(turnsTaken int) int) {
-	old.hand(next, from, resumeAt)
+	old.hand(next, from, resumeAt) // atomically closes old and redirects its picks to next
 	s.ring.Store(next)
-	old.heir.Store(nil) // drop the link to next, so that old keeps no later ring alive
+	old.heir.Store(nil) // heir is the link to next; drop it, so that old keeps no later ring alive
 }
 
 // build returns the ring that continues the rotation of old. from is the position of old's next
@@ -44,6 +45,7 @@ func (b *builder[T]) build(old *ring[T]) (next *ring[T], from int, resumeAt []in
 	ps := b.roster
 	ps.builds++
 	next = &ring[T]{version: ps.version.Load(), known: len(ps.byID)}
+	// ps.builds is the ID of this build. A place is marked by storing that ID in one of its fields.
 	pool, fallback := b.classify(old, next) // pool holds the peers in the rotation
 	for _, p := range pool {
 		p.pool = ps.builds // marks p as in the new rotation
@@ -110,6 +112,7 @@ func (b *builder[T]) setFastPaths(r *ring[T]) {
 	if b.policy.isRandom() {
 		r.salt = b.rand.Uint64()
 	}
+	// r.due is the time at which r must be rebuilt, or 0 for never.
 	r.steady = b.root && r.due == 0
 	r.plain = r.steady && r.size > 0 && !b.policy.isRandom()
 	if r.plain && r.slots == nil {
@@ -155,7 +158,7 @@ func (r *ring[T]) resumePositions(next *ring[T], at int, build uint64) []int {
 	positions := next.positionsByPeer()
 	for k := range r.size {
 		p := r.places[r.owner(r.wrap(at, k))]
-		if p.pool != build {
+		if p.pool != build { // p is not in the rotation of next
 			out[k+1] = out[k]
 			continue
 		}
@@ -173,7 +176,7 @@ func (r *ring[T]) resumePositions(next *ring[T], at int, build uint64) []int {
 // upcoming turns. It sets place.first to the start of the peer's group, and uses place.seen as
 // the offset within the group. It returns nil if each peer has one position.
 func (r *ring[T]) positionsByPeer() []int {
-	if r.slots == nil {
+	if r.slots == nil { // slots maps positions to peers; nil means one position each
 		return nil
 	}
 	n := 0

@@ -4,8 +4,8 @@ import "slices"
 
 // Change adds or replaces the peers in upserts, and removes the peers whose IDs are in
 // removeIDs. The result is the same as that of [Selector.Set] with the full list.
-// With thousands of peers Change is much
-// faster, as long as all are live and have equal weights.
+// With thousands of peers Change is much faster, as long as all are live and have equal
+// weights.
 func (s *Selector[T]) Change(upserts []T, removeIDs []string) {
 	ps := s.roster // the peerSet that s shares with related selectors
 	ps.mu.Lock()
@@ -18,7 +18,7 @@ func (s *Selector[T]) Change(upserts []T, removeIDs []string) {
 		}
 	}
 	ps.cooling = slices.DeleteFunc(ps.cooling, isRemoved)
-	slowStart := len(ps.byID) > 0
+	slowStart := len(ps.byID) > 0 // slow start does not apply to the first peers
 	for _, p := range upserts {
 		id := ps.cfg.ID(p)
 		state := ps.byID[id]
@@ -45,7 +45,9 @@ func (s *Selector[T]) Change(upserts []T, removeIDs []string) {
 
 // A ring is an immutable snapshot of the rotation: a cycle of positions, each of which belongs to
 // a peer. ring.slots maps a position to an index in ring.peers and in ring.places, which holds
-// each peer's entry. The functions below derive a ring from the previous one.
+// each peer's entry (a place; its seat is the peer's state, its rate the peer's effective weight).
+// A turn is one pick. The root is the selector that New returned.
+// The functions below derive a ring from the previous one.
 
 // delta lists the peers that one call of Change affects.
 type delta[T any] struct{ removed, updated, added []*peerState[T] }
@@ -56,8 +58,8 @@ func (b *builder[T]) canPatch(old *ring[T], d delta[T]) bool {
 	ps := b.roster
 	allLive := old.live == len(old.places)
 	weighted := old.counts != nil
-	tooManyStale := old.gone > old.size/4 // gone counts the stale entries
-	expired := old.due != 0 && ps.now() >= old.due
+	tooManyStale := old.gone > old.size/4          // gone counts the entries of removed or replaced peers
+	expired := old.due != 0 && ps.now() >= old.due // due is when old must be rebuilt
 	byLocation := b.policy == Nearest || ps.cfg.Zone != nil
 	removesAll := len(d.removed) >= old.size
 	if !allLive || weighted || tooManyStale || expired || byLocation || removesAll {
@@ -130,7 +132,8 @@ func (b *builder[T]) patch(old *ring[T], d delta[T]) (next *ring[T], from int, r
 		b.setPlaces(next, places)
 		next.slots = nil
 	}
-	// All entries count as live and in the rotation; the stale ones have no position.
+	// pool, live and cool are the indexes at which the rotation, the live peers and the cooling
+	// peers end. All entries count as live and in the rotation; the stale ones have no position.
 	n := len(next.places)
 	next.pool = n
 	next.live = n

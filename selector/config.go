@@ -11,9 +11,8 @@ type Config[T any] struct {
 	ID func(T) string
 
 	// Seed determines the order of the rotation; use the name of this client. Clients with
-	// different seeds have different orders.
-	// With the same seed and the same peers the order is the same after a
-	// restart. Default: random.
+	// different seeds have different orders. With the same seed and the same peers the order is
+	// the same after a restart. Default: random.
 	Seed string
 
 	// Policy is the rule for picking peers. Default: RoundRobin.
@@ -25,7 +24,7 @@ type Config[T any] struct {
 	// RoundRobin ignores weights. Default: 1 for all.
 	Weight func(T) int
 
-	// Standby reports whether a peer is a last resort. Default: none is.
+	// Standby reports whether a peer is a last resort, whatever its weight. Default: none is.
 	Standby func(T) bool
 
 	// RTT returns the round-trip time to a peer for Nearest, 0 if it is unknown. For an
@@ -39,7 +38,8 @@ type Config[T any] struct {
 	Zone func(T) string
 	Home string
 	// HomeEnough is the number of live peers that the home zone needs to get all turns. With
-	// fewer, the missing share spills over to other zones: a third, if 2 of 3 peers are live.
+	// fewer, other zones get turns in proportion to the shortfall: a third of all turns, if
+	// HomeEnough is 3 and 2 peers are live.
 	// Default: 70 % of the peers at home, including those that cool down or are a last
 	// resort. See also SetHome.
 	HomeEnough int
@@ -51,11 +51,11 @@ type Config[T any] struct {
 
 	// Cooldown is how long a failing peer is avoided. The time doubles with each further
 	// cool-down in a row, up to a factor of 32. A successful request ends a cool-down early.
-	// Negative: failures have
-	// no effect. Default: 1 s.
+	// If Cooldown is negative, no peer cools down. Default: 1 s.
 	Cooldown time.Duration
 	// MaxCooling is the share of the peers that may cool down at a time, rounded down.
-	// So by default a selector's only peer never cools down. Negative: none. Default: 0.5.
+	// So by default a selector's only peer never cools down. If MaxCooling is negative, the share is
+	// 0. Default: 0.5.
 	MaxCooling float64
 
 	// SlowStart is how long a new peer's weight takes to grow from 10 % to 100 %. It does

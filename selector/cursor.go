@@ -11,7 +11,7 @@ import "math/rand/v2"
 type Cursor[T any] struct {
 	selector  *Selector[T]
 	ring      *ring[T] // snapshot of the rotation: a cycle of positions, each owned by a peer
-	fastPeers []T      // the peers in order if the fast path applies, else empty
+	fastPeers []T      // the peers in order if a pick need only index them, else empty
 	pos       int      // position of the next pick in ring
 }
 
@@ -19,7 +19,7 @@ type Cursor[T any] struct {
 // follows later changes of the peers.
 func (s *Selector[T]) Cursor() *Cursor[T] {
 	c := &Cursor[T]{selector: s, ring: new(ring[T])}
-	c.switchTo(s.fresh())
+	c.switchTo(s.fresh()) // fresh returns the selector's current ring
 	if n := c.ring.size; n > 0 {
 		c.pos = rand.IntN(n)
 	}
@@ -43,7 +43,7 @@ func (c *Cursor[T]) nextSlow() (T, error) {
 	r := c.ring
 	if r.size == 0 {
 		var zero T
-		return zero, r.none()
+		return zero, r.none() // ErrNoPeers or a *NoMatchError
 	}
 	if c.pos >= r.size {
 		c.pos = 0
@@ -65,14 +65,14 @@ func (c *Cursor[T]) switchTo(to *ring[T]) {
 	at := c.pos
 	c.ring = to
 	c.pos = 0
-	c.fastPeers = to.quick
+	c.fastPeers = to.quick // empty with weights, slow start or a random policy
 	if to.size == 0 || old.size == 0 {
 		return
 	}
 	if at == old.size {
 		at = 0
 	}
-	if old.counts != nil && to.counts != nil {
+	if old.counts != nil && to.counts != nil { // both rings are weighted
 		c.pos = to.positionAfter(old.markBefore(at))
 		return
 	}

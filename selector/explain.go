@@ -9,7 +9,7 @@ import (
 type Standing[T any] struct {
 	Peer T
 	ID   string
-	Tier Tier
+	Tier Tier // priority class: Live, Cooling or LastResort
 	// Rank is the position in the order of Selector.Order, from 0, or -1 if Order leaves
 	// the peer out.
 	Rank    int
@@ -20,9 +20,10 @@ type Standing[T any] struct {
 	Why     string        // human-readable reason for Tier and Rank
 }
 
-// Explain returns the state of every peer: first those that Order would yield for w, in
-// that order, and then the others. It does not advance the rotation. LeastLoaded, Random and
-// Fastest pick at random, so their next pick may differ from the first peer listed.
+// Explain returns the state of every peer: first those that Order would yield for the
+// pick options w, in that order, and then the others. It does not advance the rotation.
+// LeastLoaded, Random and Fastest pick at random, so their next pick may differ from the first
+// peer listed.
 func (s *Selector[T]) Explain(w Want) []Standing[T] {
 	// r is the current snapshot of the rotation. r.places holds an entry for each of its peers,
 	// and the field seat of an entry is the state of that peer in ps.
@@ -53,7 +54,7 @@ func (s *Selector[T]) Explain(w Want) []Standing[T] {
 		st.Share = shares[i]
 		st.Why = s.reason(r, i, now)
 	}
-	for i := range r.from(0, 0, nil) {
+	for i := range r.from(0, 0, nil) { // all peers of r
 		if r.excludes(i, w.Exclude) {
 			add(i).Why = "excluded by the caller"
 		}
@@ -73,6 +74,7 @@ func (s *Selector[T]) Explain(w Want) []Standing[T] {
 	return out
 }
 
+// standing returns the fields of a Standing that are the same in every selector.
 func (state *peerState[T]) standing() Standing[T] {
 	return Standing[T]{
 		Peer:    state.peer,
@@ -87,7 +89,7 @@ func (state *peerState[T]) standing() Standing[T] {
 // without taking the turn. It also returns exclude, so that its results can be passed directly
 // to [ring.from], which iterates over the peers from that position.
 func (r *ring[T]) upcoming(exclude []string) (at int, t uint64, _ []string) {
-	t = r.turn.Load() &^ closed
+	t = r.turn.Load() &^ closed // clear the flag bit that marks a replaced ring
 	if r.size == 0 {
 		return 0, t, exclude
 	}
@@ -117,7 +119,8 @@ func (r *ring[T]) shares(exclude []string) []float64 {
 		sum += out[i]
 	}
 	if sum == 0 {
-		// The whole rotation is excluded, so the best tier outside it gets the turns.
+		// The whole rotation is excluded, so the best tier outside it gets the turns. r.rest
+		// yields those fallback peers. In a tier that is ordered by preference, the first gets all.
 		var tier Tier
 		for i := range r.rest(0, exclude) {
 			if sum > 0 && (r.tier(i) != tier || r.ordered(tier)) {

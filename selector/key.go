@@ -7,9 +7,9 @@ import (
 
 // NextFor returns the peer that key belongs to under ByKey. It is the same on every
 // client with the same peers. When a peer is removed, only its own keys move. There is one
-// exception: when the mean weight of the peers crosses 5.7, 45 or 362, the hash ring is
-// rescaled, and up to half of all keys move. With another policy or an empty key, NextFor is
-// like Next.
+// exception: the hash ring is rescaled when the mean weight of the peers crosses 5.7, 45 or 362
+// (steps of a factor of eight), and then up to half of all keys move. With another policy or an
+// empty key, NextFor is like Next.
 //
 // If callers use [Selector.Take] with Want.Key, the load is bounded: when a peer has more
 // than 5/4 of its share of the requests in flight, further requests for its keys go to the
@@ -19,15 +19,15 @@ func (s *Selector[T]) NextFor(key string) (T, error) {
 	if s.policy != ByKey || key == "" {
 		return s.Next()
 	}
-	r := s.fresh()
+	r := s.fresh() // the current snapshot of the peers
 	if i := s.byKey(r, key, nil); i >= 0 {
 		return r.peers[i], nil
 	}
 	var zero T
-	return zero, r.none()
+	return zero, r.none() // ErrNoPeers or a *NoMatchError
 }
 
-// keyed reports whether the pick for w goes by key.
+// keyed reports whether a pick with the options w uses consistent hashing of w.Key.
 func (s *Selector[T]) keyed(w Want) bool { return s.policy == ByKey && w.Key != "" }
 
 // byKey returns the index of the first peer for key that is not excluded and has capacity. It
@@ -54,6 +54,7 @@ func (s *Selector[T]) byKey(r *ring[T], key string, exclude []string) int {
 			continue
 		}
 		if r.hasCapacity(i, load) {
+			// A busy peer is better than an idle one that fails clearly more requests.
 			if overloaded >= 0 && s.roster.failsMore(r.places[i].seat, r.places[overloaded].seat) {
 				return overloaded
 			}
@@ -64,6 +65,7 @@ func (s *Selector[T]) byKey(r *ring[T], key string, exclude []string) int {
 		}
 	}
 	if overloaded < 0 {
+		// The whole rotation is excluded. r.rest yields the peers outside it.
 		for i := range r.rest(hash(keySeed, key), exclude) {
 			return i
 		}
@@ -106,8 +108,8 @@ func (r *ring[T]) keyOrder(key string, exclude []string) iter.Seq[int] {
 	}
 }
 
-// buildHashRing returns the hash ring for next, derived from the hash ring of old. removedPeers
-// lists the peers that have left the rotation. The caller holds ps.mu.
+// buildHashRing returns the hash ring for the snapshot next, derived from that of the previous
+// snapshot old. removedPeers lists the peers that have left the rotation. The caller holds ps.mu.
 func (ps *peerSet[T]) buildHashRing(old, next *ring[T], removedPeers []*place[T]) *hashRing {
 	sum := 0.0
 	for i := range next.rotation(0) {

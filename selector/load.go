@@ -13,7 +13,7 @@ const loadOutlierRatio = 3
 
 // reportedLoad is the load that a peer reports about itself, see [Selector.SetLoads].
 type reportedLoad struct {
-	load   atomicFloat // the median of the other peers if this one reports none
+	load   atomicFloat // the reported value, or the median of all reports if there is none
 	excess atomicFloat // load/median - 1 if the load is an outlier, else 0
 }
 
@@ -28,10 +28,10 @@ func (f *atomicFloat) set(x float64) { f.bits.Store(math.Float64bits(x)) }
 // [LeastLoaded] adds them to the load that this client causes, and [Fastest] avoids peers
 // that are much busier than most.
 //
-// Clients should not get new values all at the same time, because they would all turn to
-// the same idle peer.
+// Stagger the calls of SetLoads among clients. If all got new values at the same time, they
+// would all turn to the same idle peer.
 func (s *Selector[T]) SetLoads(load func(T) (float64, bool)) {
-	ps := s.roster
+	ps := s.roster // the peerSet that s shares with related selectors
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	loads := make([]float64, len(ps.byID))

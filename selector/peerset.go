@@ -13,14 +13,15 @@ import (
 // it with all selectors that Where and With derive from it, through the field Selector.roster.
 //
 // Each selector picks from a ring: an immutable snapshot of its rotation, rebuilt when the peers
-// change. The type place is a peer's entry in the rings of one selector.
+// change. The type place is a peer's entry in the rings of one selector. A cool-down is the time
+// for which a peer is avoided after failed requests.
 type peerSet[T any] struct {
 	cfg      Config[T]
 	seed     uint64
 	start    time.Time
 	version  atomic.Uint64 // incremented when the peers change, or a cool-down begins or is cut short
 	latency  movingAverage // latency of all successful requests, in ns
-	baseline movingAverage // the usual latency in ns, see updateBaseline
+	baseline movingAverage // long-term latency in ns; overload is measured against it
 	clock    atomic.Int64  // now() at the last reported result; cheaper to read than the time
 
 	mu           sync.Mutex
@@ -33,7 +34,7 @@ type peerSet[T any] struct {
 	freeSerials  []uint32                // serials of removed peers, for reuse
 	builds       uint64                  // number of ring builds; also the ID of the current build
 	cooling      []*peerState[T]         // peers in cool-down; may include expired ones
-	homeZoneSize int                     // number of peers in the client's zone, see SetHome
+	homeZoneSize int                     // peers in the client's zone, including failed ones
 	changed      chan struct{}           // closed by the next Set or Change; nil without waiters
 	root         *Selector[T]            // the selector that New returned
 	derived      map[string]*Selector[T] // selectors from Where and With, by name
@@ -57,7 +58,7 @@ type peerState[T any] struct {
 
 	// The rest is guarded by peerSet.mu.
 	peer       T
-	rank       uint64 // sort key of the peers; depends on the client's seed
+	rank       uint64 // sort key: a hash of id and the client's seed
 	weight     int
 	standby    bool // picked only as a last resort
 	rtt        time.Duration

@@ -8,7 +8,7 @@ import (
 )
 
 // Report reports the result of a request to a peer: its error, nil for a success, and the
-// latency of a success, 0 if unknown. Use it with Next; [Turn.Done] does the same.
+// latency of a success, 0 if unknown. Use it after Next; after Take, use [Turn.Done].
 // Reports about unknown peers are ignored.
 //
 // Report errors that tell something about the peer, such as refused connections, time-outs
@@ -22,8 +22,8 @@ import (
 //
 // A cooling peer is picked only if no live peer is left. It is live again after
 // [Config].Cooldown, or after a successful request. Failures reported meanwhile have no
-// effect. At most [Config].MaxCooling of all peers cool down at a time, unless another
-// peer is known to work.
+// effect. At most [Config].MaxCooling of all peers cool down at a time. That limit
+// is lifted while some peer has recent successes and a low error rate.
 func (s *Selector[T]) Report(peer T, err error, latency time.Duration) {
 	ps := s.roster // the peerSet that s shares with related selectors
 	id := ps.cfg.ID(peer)
@@ -112,12 +112,14 @@ func (ps *peerSet[T]) recordFailure(state *peerState[T], now time.Duration) {
 	state.coolUntil = now + ps.cfg.Cooldown<<doublings
 	state.cooldowns++
 	ps.cooling = append(ps.cooling, state)
+	// Take the peer out of the rotation: at once in the selector that New returned (the root), and
+	// in derived selectors when they see the new version.
 	ps.version.Add(1)
 	ps.root.rebuild()
 }
 
 // Strained reports whether the peers answer twice as slowly as usual, because they or the
-// servers behind them are overloaded. Then leave out requests that are not necessary.
+// servers behind them are overloaded. Callers should then shed optional requests.
 func (s *Selector[T]) Strained() bool { return s.roster.strained() }
 
 func (ps *peerSet[T]) strained() bool { return ps.latency.mean() > strainRatio*ps.baseline.mean() }

@@ -12,7 +12,7 @@ import (
 type peerStats struct {
 	latency             movingAverage // latency of successful requests, in ns
 	errors              movingAverage // share of the requests that failed, 0 to 1
-	unserved            atomicFloat   // share of recent requests that failed or were rejected
+	unserved            atomicFloat   // share of recent requests that failed or ended in ErrRejected
 	lastSuccess         atomic.Int64  // time since the peerSet was created; 0 is never
 	consecutiveFailures atomic.Int64
 	requests            atomic.Int64 // requests reported since the last Selector.Tally
@@ -52,6 +52,7 @@ func (st *peerStats) recordServed(served bool) {
 	}
 }
 
+// succeededWithin reports whether a request succeeded less than d before now.
 func (st *peerStats) succeededWithin(d, now time.Duration) bool {
 	last := time.Duration(st.lastSuccess.Load())
 	return last != 0 && now-last < d
@@ -82,8 +83,8 @@ func (st *peerStats) sporadic(n int64, now time.Duration) bool {
 const decayTime = 10 * time.Second
 
 // maxLatencyRatio caps a reported latency at this multiple of the mean of all peers. So a
-// single request that was held open for hours does not make all peers seem slow, and its peer
-// is tried again after half a minute: exp(30 s / decayTime) is 20.
+// single request that was held open for hours does not make all peers seem slow. Its peer is tried
+// again after half a minute, because an average decays by a factor of 20 in that time.
 const maxLatencyRatio = 20
 
 // movingAverage is an exponentially weighted average over time, see [decayTime]. While it has
@@ -122,9 +123,9 @@ func (a *movingAverage) decayed(now time.Duration) float64 {
 
 func (a *movingAverage) hasSamples() bool { return a.count.Load() > 0 }
 
-// decay returns exp(-d/decayTime), from a table with steps of a quarter of a second. After 68 s
-// it returns 0: a thousandth of a high latency can still exceed the latency of the other peers,
-// and the peer would never be tried again.
+// decay returns exp(-d/decayTime), from a table with steps of a quarter of a second. The table
+// ends after 68 s, and its last entry is 0 instead of about a thousandth. A thousandth of a high
+// latency could still exceed the latency of other peers, and the peer would never be tried again.
 func decay(d time.Duration) float64 {
 	if d <= 0 {
 		return 1
@@ -148,7 +149,8 @@ const errorCost = 10
 
 // cost returns the expected cost of a request to a peer, for Fastest: its latency plus a
 // penalty for errors, scaled by the number of its requests in flight. A peer without reported
-// results has the mean latency of all peers.
+// results has the mean latency of all peers. The cost also grows if the peer itself reports a load
+// far above the median (reported.excess).
 func (ps *peerSet[T]) cost(state *peerState[T], inFlight float64, now time.Duration) float64 {
 	mean := ps.latency.mean()
 	cost := mean

@@ -49,8 +49,8 @@ func Subset[T any](peers []T, id func(T) string, clients []string, self string, 
 			chosen[m.peerHashes[p]] = true
 		}
 	}
-	// With few peers, the matching may give self fewer than k, because all its other candidates
-	// are full. Self then exceeds their capacity, in its order of preference.
+	// With few peers, the matching may give this client fewer than k, because all its other
+	// candidates are full. The client then takes full peers too, in its order of preference.
 	for prefs := (preferences{clientHash: clientHashes[selfIndex]}); len(chosen) < k; {
 		cand, ok := prefs.nextCandidate(m.peerHashes)
 		if !ok {
@@ -93,6 +93,7 @@ func (m *matching) setCapacities(pairs int) {
 	for mean := (1 + subsetHeadroom) * float64(pairs) / float64(len(m.peerHashes)); ; mean *= 1.01 {
 		sum := 0
 		for i, p := range m.peerHashes {
+			// fold rehashes p with the mixing constant mulC.
 			rounding := float64(fold(p, mulC)>>11) / (1 << 53) // uniform in [0, 1)
 			m.capacity[i] = max(1, int(mean+rounding))
 			sum += m.capacity[i]

@@ -19,7 +19,7 @@ type Want struct {
 // and so toward the load of the peer, until Done or Cancel is called.
 type Turn[T any] struct {
 	Peer T
-	// Tier is the peer's tier. It is Live unless no live peer was left.
+	// Tier is the peer's priority class. It is Live unless no live peer was left.
 	Tier Tier
 
 	selector *Selector[T] // selector.roster is the shared peerSet
@@ -30,7 +30,7 @@ type Turn[T any] struct {
 // until [Turn.Done] or [Turn.Cancel]. The turns of excluded peers are spread over all
 // others. If all are excluded, the error is a *NoMatchError.
 func (s *Selector[T]) Take(w Want) (Turn[T], error) {
-	r := s.fresh()
+	r := s.fresh() // the current snapshot of the rotation
 	i := 0
 	if s.keyed(w) {
 		i = s.byKey(r, w.Key, w.Exclude)
@@ -41,7 +41,7 @@ func (s *Selector[T]) Take(w Want) (Turn[T], error) {
 		i = r.resolve(at, t, w.Exclude)
 	}
 	if i < 0 {
-		return Turn[T]{}, r.none()
+		return Turn[T]{}, r.none() // ErrNoPeers or a *NoMatchError
 	}
 	p := r.places[i]
 	p.load.Add(1)
@@ -63,9 +63,10 @@ func (t Turn[T]) Cancel() {
 	t.selector.load.Add(-1)
 }
 
-// Order is like All, with the restrictions of w and the tier of each peer. Under ByKey
-// it yields the key's owner, then the peers that the key falls back to. Unlike Take, it
-// counts no request as in flight.
+// Order yields the next peer and then the others, in failover order and each with its tier. It
+// skips the peers in w.Exclude. Under ByKey it
+// yields the key's owner, then the peers that the key falls back to. Unlike Take, it counts no
+// request as in flight.
 func (s *Selector[T]) Order(w Want) iter.Seq2[T, Tier] {
 	return func(yield func(T, Tier) bool) {
 		r := s.fresh()
@@ -99,6 +100,7 @@ func (s *Selector[T]) choose(r *ring[T], exclude []string) (_ *ring[T], at int, 
 		r, t = s.take(r)
 		at = s.positionFor(r, t, exclude)
 		if r.cold { // some peer is in slow start
+			// fold hashes two words; mulA, mulB and mulC are its mixing constants.
 			at = s.applySlowStart(r, at, fold(t^mulA, mulC))
 		}
 		if at < 0 || !r.excludes(r.owner(at), exclude) || !r.anyAllowed(exclude) {
@@ -118,7 +120,7 @@ func (s *Selector[T]) applySlowStart(r *ring[T], at int, random uint64) int {
 	ps := s.roster
 	for range maxRedirects {
 		state := r.places[r.owner(at)].seat
-		if state.joinedAt < 0 {
+		if state.joinedAt < 0 { // slow start does not apply to this peer
 			break
 		}
 		age := ps.now() - state.joinedAt
@@ -198,7 +200,7 @@ func scaleRandom(random uint64, n int) int { return int((random >> 32) * uint64(
 // them already draw their candidates by weight.
 func (r *ring[T]) inFlight(i int) float64 {
 	n := float64(r.places[i].load.Load())
-	if r.counts != nil {
+	if r.counts != nil { // weighted: peer i has counts[i] of size positions, among pool peers
 		n *= float64(r.size) / float64(r.pool) / float64(r.counts[i])
 	}
 	return n

@@ -10,7 +10,8 @@ import (
 // This file decides which peers are in the rotation, from which picks are made, and which are
 // only fallbacks. A ring is a snapshot of that decision. A place is the entry of one peer in it:
 // place.seat is the peer's state, and place.rate its effective weight. The home zone is the
-// client's own zone, Config.Home.
+// client's own zone, Config.Home. A tier is a priority class: Live, then Cooling (avoided after
+// failures), then LastResort. A peer's rank is a seeded hash of its ID.
 
 // classify sorts the peers that match the filter into tiers, and returns their entries
 // (places), reusing the entries of old. pool holds the peers in the rotation, sorted by rank.
@@ -19,6 +20,7 @@ import (
 func (b *builder[T]) classify(old, next *ring[T]) (pool, fallback []*place[T]) {
 	ps := b.roster
 	now := ps.now()
+	// Link each peer to its existing entry. ps.builds, the ID of this build, marks the link valid.
 	for _, p := range old.places {
 		p.seat.buildPlace = p
 		p.seat.build = ps.builds
@@ -56,6 +58,7 @@ func (b *builder[T]) classify(old, next *ring[T]) (pool, fallback []*place[T]) {
 		}
 	}
 	slices.SortStableFunc(tiers[Cooling], func(p, q *place[T]) int { return cmp.Compare(p.seat.coolUntil, q.seat.coolUntil) })
+	// live and cool are the indexes at which the Live and Cooling tiers end.
 	next.live = len(tiers[Live])
 	next.cool = next.live + len(tiers[Cooling])
 
@@ -68,7 +71,7 @@ func (b *builder[T]) classify(old, next *ring[T]) (pool, fallback []*place[T]) {
 	case b.policy == Nearest:
 		pool, fallback = ps.splitByDistance(pool, now)
 		next.byDistance = true
-		if ps.cfg.RTT == nil {
+		if ps.cfg.RTT == nil { // distances then come from reported latencies, which keep changing
 			next.expireBy(now + time.Second)
 		}
 	case ps.cfg.Zone != nil:

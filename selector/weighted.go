@@ -15,8 +15,8 @@ func maxPositions(n int) int { return max(4096, 8*n) }
 
 // allotPositions converts the relative weights (place.rate) of the peers in pool into whole
 // numbers of positions, and stores those in place.want.
-// If all rates are equal, it sets nothing and returns true: each peer
-// then has one position.
+// pool lists the peers in the rotation. If all weights are equal, allotPositions sets nothing and
+// returns true: each peer then has one position.
 func allotPositions[T any](pool []*place[T]) (allEqual bool) {
 	allEqual = true
 	sum := 0.0
@@ -36,9 +36,9 @@ func allotPositions[T any](pool []*place[T]) (allEqual bool) {
 	return false
 }
 
-// schedule assigns the positions of the weighted ring next. Each peer has place.count evenly
-// spaced marks on a circle of 2^64 steps, the first at place.phase, and the rotation visits all
-// marks in order. It continues from position from of old.
+// schedule assigns the positions of the weighted ring next. A mark is one scheduled pick: a
+// point on a circle of 2^64 units. Each peer has place.count evenly spaced marks, the first at
+// place.phase. The rotation visits all marks in order, and continues from position from of old.
 //
 // The first numKept peers of next were also in old, and keep their marks. If the share of such a
 // peer has changed, the distance to its next mark is scaled in proportion. A new peer gets a
@@ -117,8 +117,7 @@ func advance(point uint64, fraction float64, count int) uint64 {
 }
 
 // evenOffset returns the fraction of a step at which peer k of n starts, so that the peers are
-// spread evenly. A small jitter from rank, a hash of the peer,
-// keeps their marks from coinciding.
+// spread evenly. A small jitter from rank, a hash of the peer, keeps their marks from coinciding.
 func evenOffset(k, n int, rank uint64) float64 {
 	return (float64(k) + 0.5 + float64(rank)/(1<<66)) / float64(n)
 }

@@ -23,7 +23,8 @@ type Config struct {
 	View func() *cluster.View
 	// WaitForChange blocks until there is a View whose Index differs from index.
 	WaitForChange func(ctx context.Context, index uint64) error
-	// CheckSettled returns an error while the View is incomplete and must not be used for answers.
+	// CheckSettled returns an error while the View is incomplete, as before the agent has joined.
+	// Such a View must not be used for answers.
 	CheckSettled func() error
 	// Name is the name of the local member. It seeds the selectors, so that each agent has a
 	// different round-robin order.
@@ -76,12 +77,12 @@ func (c *Catalog) refresh() *State {
 	return c.state
 }
 
-// cachedSelector is the selector of one service, with the inputs that it was last filled from.
+// cachedSelector is the selector of one service, with the inputs of its last Set call.
 type cachedSelector struct {
 	selector   *selector.Selector[*Endpoint]
 	service    *Service
 	zone       string
-	filledAt   time.Time
+	filledAt   time.Time // when the instances were last passed to the selector
 	loadsSetAt time.Time // when the reported loads were last passed to the selector
 }
 
@@ -150,7 +151,8 @@ func (c *Catalog) newSelector() *selector.Selector[*Endpoint] {
 		},
 	}
 	if tag := c.cfg.ZoneTag; tag != "" {
-		// The selector only needs to know whether an instance is in the local zone.
+		// cfg.Home, the selector's preferred zone, is fixed, but the local zone may change. So the
+		// selector gets two pseudo-zones: "home" for the local zone, and "away" for all others.
 		cfg.Home = "home"
 		cfg.Zone = func(e *Endpoint) string {
 			if zone := c.localZone(); zone == "" || zone == e.Member.Tags[tag] {

@@ -28,8 +28,8 @@ func (e *Endpoint) id() string {
 	return e.Member.Name + "/" + e.Service.ID
 }
 
-// matchesName reports whether ref refers to e. A member's name refers to all instances on that
-// member, and NAME/ID to one instance.
+// matchesName reports whether ref, a reference from a query, refers to e. A member's name refers
+// to all instances on that member, and NAME/ID to one instance.
 func (e *Endpoint) matchesName(ref string) bool {
 	name, id, hasID := strings.Cut(ref, "/")
 	return name == e.Member.Name && (!hasID || id == e.Service.Key())
@@ -125,12 +125,14 @@ func (e *Endpoint) recoveryHint() string {
 	return ""
 }
 
-// sameEndpoint reports whether a and b look the same to clients. It ignores how often the
-// member has failed and rejoined, round-trip times and heartbeats.
+// sameEndpoint reports whether a and b look the same to clients. It ignores round-trip times,
+// heartbeats, and the number of times that the member has failed and rejoined.
 func sameEndpoint(a, b *Endpoint) bool {
 	return sameMember(&a.Member, &b.Member) && reflect.DeepEqual(a.Service, b.Service)
 }
 
+// sameMember reports whether m and n are the same agent process (Member.Instance), with the same
+// address, state, drain and tags. A member is shadowed if another live member has its name.
 func sameMember(m, n *cluster.Member) bool {
 	return m.Instance == n.Instance && m.Addr == n.Addr && m.State == n.State && m.Shadowed == n.Shadowed &&
 		m.Draining == n.Draining && m.DrainReason == n.DrainReason && maps.Equal(m.Tags, n.Tags)

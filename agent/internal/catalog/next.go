@@ -37,7 +37,7 @@ func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 	if byKey && election.IsSharded(c.State().view, q.Service) {
 		q.Policy = api.PolicyOwner
 	}
-	if q.Policy == api.PolicyOwner {
+	if q.Policy == api.PolicyOwner { // route to the elected owner of the key's shard
 		return c.nextOwner(q)
 	}
 	policy := selector.RoundRobin
@@ -107,6 +107,7 @@ func hasTag(tags map[string]string, key, value string) bool {
 	return ok && got == value
 }
 
+// apiPeer converts e to its API form. tier is e's priority class in the selector.
 func apiPeer(e *Endpoint, tier selector.Tier) api.NextPeer {
 	return api.NextPeer{
 		Name: e.Member.Name, Addr: e.Addr(), Service: e.Service.Name, ID: e.Service.Key(), Port: e.Port(),
@@ -129,7 +130,7 @@ func (c *Catalog) explain(out *api.Next, s *selector.Selector[*Endpoint], q api.
 			seen[key{e.Member.Instance, e.id()}] = true
 			entry := e.explainEntry(st.Rank, st.Why)
 			entry.Share = st.Share
-			entry.Strikes = st.Strikes
+			entry.Strikes = st.Strikes // consecutive failed requests
 			entry.LatencyMS = text.Millis(st.Latency)
 			if st.Rank >= 0 {
 				entry.Tier = api.Tier(st.Tier.String())
@@ -189,8 +190,8 @@ func (c *Catalog) Report(r api.NextReport) error {
 	if !r.OK {
 		err = errReported
 	}
-	// The selector ignores reports about an instance that may not be selected. A report without an ID
-	// applies to all instances on the host.
+	// A report without an ID applies to all instances on the host. Ineligible instances need no
+	// check here, because the selector ignores reports about peers that it does not have.
 	if service := c.State().Find(r.Service); service != nil {
 		for _, e := range service.OnMember(r.Name) {
 			if r.ID == "" || r.ID == e.Service.Key() {

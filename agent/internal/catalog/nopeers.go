@@ -11,8 +11,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 )
 
-// noPeersError explains why no peer could be selected for q: it counts the instances by reason,
-// and names a few of them.
+// noPeersError explains why no peer could be selected for q: it groups the instances by the
+// reason why each was skipped, and gives each group's size and a few member names.
 func (c *Catalog) noPeersError(q api.NextQuery) error {
 	s := c.State()
 	live := s.Find("").EligibleCount() // the unnamed service lists the members themselves
@@ -100,7 +100,7 @@ func (e *Endpoint) skipReason(q api.NextQuery) string {
 		return "with a name conflict"
 	case !e.Member.Live():
 		return string(e.Member.State)
-	case e.Service.Failing && !e.Member.Draining:
+	case e.Service.Failing && !e.Member.Draining: // ejected by outlier detection
 		return "failing its callers"
 	case draining:
 		return "draining"

@@ -9,7 +9,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 )
 
-// Services returns the services of the whole cluster, sorted by name.
+// Services returns the services of the whole cluster, sorted by name. It fails while the agent's
+// view of the cluster is incomplete.
 func (c *Catalog) Services() (api.Services, error) {
 	if err := c.cfg.CheckSettled(); err != nil {
 		return api.Services{}, err
@@ -41,7 +42,7 @@ func (c *Catalog) Service(name string, since uint64) (api.ServiceGroup, error) {
 	if service == nil {
 		return api.ServiceGroup{Name: name, Index: s.Index}, nil
 	}
-	nodes, known := service.ChangedSince(since)
+	nodes, known := service.ChangedSince(since) // nodes are the names of the changed members
 	if since == 0 || !known || len(nodes) == 0 {
 		return c.apiGroup(service), nil
 	}
@@ -85,6 +86,7 @@ func (c *Catalog) apiInstance(e *Endpoint) api.ServiceInstance {
 		NodeTags: e.Member.Tags, RTTMS: text.Millis(e.Member.RTT()), Self: e.Member.Self,
 	}
 	out.Draining, out.DrainReason = e.Draining()
+	// An instance that an elected leader or shard owner registered reports the number of shards.
 	if candidate, ok := election.CandidateOf(&e.Member, &e.Service); ok {
 		out.Shards = max(candidate.Shards, 1) // an election without shards counts as one shard
 	}

@@ -25,7 +25,7 @@ type Service struct {
 	Endpoints []*Endpoint // sorted by member, then by service key
 
 	changes       []change // the most recent changes, oldest first
-	completeAfter uint64   // changes lists every change with an index greater than this
+	completeAfter uint64   // the field changes is complete for View indexes above this one
 }
 
 // A change records that a service's instances changed on the member called node.
@@ -134,6 +134,7 @@ func (s *Service) countWithTag(tag, value string) (n int) {
 	return n
 }
 
+// eligible returns the instances of s that may be selected.
 func (s *Service) eligible() []*Endpoint {
 	out := make([]*Endpoint, 0, len(s.Endpoints))
 	for _, e := range s.Endpoints {
@@ -267,12 +268,12 @@ type difference struct{ before, after *cluster.Member }
 // member order.
 func differences(before, after *cluster.View) (out []difference) {
 	order := func(a cluster.Member, b *cluster.Member) int { return compareMembers(&a, b) }
-	// The number of removed members is the net decrease, plus the number of added members. The
-	// loop counts the latter.
+	// Counting the removed members lets the search for them stop early, or be skipped. Their number
+	// is the net decrease plus the number of added members, which the loop counts.
 	removed := len(before.Members) - len(after.Members)
 	for i := range after.Members {
 		m := &after.Members[i]
-		if m.Index <= before.Index {
+		if m.Index <= before.Index { // m has not changed since the earlier View
 			continue
 		}
 		d := difference{after: m}

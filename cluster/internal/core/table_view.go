@@ -6,8 +6,8 @@ package core
 type view struct {
 	*env
 	table      *table
-	confidence *confidence
-	watches    *watchSet
+	confidence *confidence // tells whether the local member is cut off (hears no heartbeats)
+	watches    *watchSet   // heartbeat monitoring of other members
 
 	stats Stats // only the counters Suspicions and Flaps are kept here
 }
@@ -30,7 +30,8 @@ func (vw *view) refresh(r *memberRow) {
 	}
 	if r != vw.self && !state.gone() {
 		// Declaring a member failed takes votes, which do not arrive while the local member is cut
-		// off. It then shows others as failed without changing their records.
+		// off. It then shows others as failed without changing their records: those that
+		// the SWIM probes have declared dead (swimDead), and after a long isolation all of them.
 		presumedDead := r.swimDead || vw.confidence.cutOffLong
 		switch {
 		case vw.confidence.cutOff && presumedDead:
@@ -40,15 +41,16 @@ func (vw *view) refresh(r *memberRow) {
 			state = Suspect
 			cause = Overdue
 		case state == Alive && r.watch != nil && r.watch.evidence == Refuses && vw.now-r.watch.evidenceSince >= crashObjectionWait:
-			// r's address refuses the local member's dials, but others still get its heartbeats. So
-			// only the shown state changes, not the record.
+			// r's address has refused the local member's dials for crashObjectionWait, the time that
+			// other members have to contradict a report of a crash. The record is still Alive, as when
+			// others get r's heartbeats. So only the shown state changes.
 			state = Suspect
 			cause = Unreachable
 		}
 	}
 	// A member that is cut off shows itself as alive, so that its own load balancing can still
-	// select it. It keeps doing so when all other members have expired from its table, and only its
-	// cause Deaf (no heartbeats arrive) shows the isolation.
+	// select it. Once all other members have expired from its table, cutOff no longer indicates the
+	// isolation. The member then recognizes it by its own cause, Deaf (no heartbeats arrive).
 	lastMember := cause == Deaf && len(vw.table.ring) == 1
 	isolated := vw.confidence.cutOff || lastMember
 	if r == vw.self && state == Suspect && isolated {
@@ -73,7 +75,8 @@ func (vw *view) refresh(r *memberRow) {
 		r.shownCause = cause
 		r.shownSince = r.stateSince
 		vw.out.Changes = append(vw.out.Changes, Change{Kind: Joined, Peer: r.ID, To: state, Cause: cause})
-		// When a member joins a large cluster, merger.handleTable logs one line for all members.
+		// firstTable is true while the local member merges the member list that it got on joining.
+		// In a large cluster, merger.handleTable logs one line for that list, not one per member.
 		if !vw.firstTable || len(vw.table.byID) <= maxDirectClusterSize {
 			vw.log(LogInfo, "member joined", "member", r.Name, "addr", r.Addr, "state", state)
 		}

@@ -105,7 +105,7 @@ type Keyring struct {
 	mu            sync.Mutex
 	stageStart    time.Time // when the current stage of the switch to encryption began
 	fileErr       error     // error of the last write of the key file; nil if it succeeded
-	fileWrittenAt time.Time // when that write ended
+	fileWrittenAt time.Time // when that write ended, successfully or not
 	left          bool      // Leave was called
 	closed        bool
 }

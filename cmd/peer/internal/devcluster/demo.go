@@ -79,7 +79,9 @@ func (d demo) runForAgent(ctx context.Context, a *agent.Agent) error {
 			Name: name, Shards: shards, Locks: shard.InRedis(locks), Agent: client,
 			Service: &api.ElectedService{Name: name, Port: port},
 			Run: func(ctx context.Context, s shard.Shard) error {
-				defer d.server.setOwner(port+s.Index, name, s, node)()
+				// The shard's port answers with this owner's name until Run returns.
+				stopAnswering := d.server.setOwner(port+s.Index, name, s, node)
+				defer stopAnswering()
 				end := recordRun(locks, fmt.Sprint(name, "/", s.Index), s.Fence, lockclient.KindShard)
 				<-ctx.Done()
 				if err := s.Lock.Err(); err != nil {
@@ -166,6 +168,8 @@ func recordRun(locks *lockclient.Client, name string, fence uint64, kind lockcli
 		r.Name = name
 		r.Fence = fence
 		r.Kind = kind
+		// Age is the time since the run began, and Lasted its duration. They are equal, because
+		// the report is written at the moment when the run starts or ends.
 		r.Age = time.Since(began)
 		r.Lasted = r.Age
 		_ = locks.RecordRun(ctx, r)

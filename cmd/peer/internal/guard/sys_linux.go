@@ -39,7 +39,7 @@ func clock() int64 {
 	return ts.Nano()
 }
 
-// replaceFile makes fd a copy of from.
+// replaceFile makes the file descriptor fd refer to the same open file as the descriptor from.
 func replaceFile(from, fd int) error { return unix.Dup3(from, fd, 0) }
 
 // nameProcess sets the name of this process for ps and pkill. PR_SET_NAME would name the
@@ -65,8 +65,9 @@ func ignoresSuspend() bool {
 	return ignored&tstpBit != 0
 }
 
-// outsideGroups returns the live descendants of this process that are in none of the process groups
-// of the command j. Descendants in other sessions are included only if daemons is true.
+// outsideGroups returns the IDs of this process's live descendants that are outside the
+// process groups of j. A job is the running command that this process supervises. Descendants in
+// other sessions are included only if daemons is true.
 func outsideGroups(j job, daemons bool) (pids []int) {
 	// Usually no child is left, which waitid tells without reading all of /proc.
 	if errors.Is(unix.Waitid(unix.P_ALL, 0, new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil), unix.ECHILD) {
@@ -81,8 +82,9 @@ func outsideGroups(j job, daemons bool) (pids []int) {
 	return pids
 }
 
-// killDescendants kills and reaps the descendants of this process. It spares the subtrees of
-// running guards, and of children that started before since, in clock ticks since boot.
+// killDescendants kills and reaps the descendants of this process. It spares two kinds of
+// children, with their subtrees: guards (helper processes that each supervise a command), and
+// children that started before the time since. That time is in clock ticks after boot.
 func killDescendants(since uint64) {
 	for left := descendants(since); len(left) > 0; left = descendants(since) {
 		for _, p := range left {
@@ -127,7 +129,8 @@ func startTime(pid int) uint64 {
 	return p.started
 }
 
-// readProcess returns the process with that name in /proc.
+// readProcess parses /proc/NAME/stat. ok is false if name is not a process ID, or if the file
+// cannot be read or parsed, as when the process is gone.
 func readProcess(name string) (p process, ok bool) {
 	pid, err := strconv.Atoi(name)
 	if err != nil {

@@ -25,7 +25,7 @@ func clock() int64 {
 	return ts.Nano()
 }
 
-// replaceFile makes fd a copy of from.
+// replaceFile makes the file descriptor fd refer to the same open file as the descriptor from.
 func replaceFile(from, fd int) error { return unix.Dup2(from, fd) }
 
 func nameProcess(string) {}

@@ -39,10 +39,12 @@ func (a AgentPublisher) Inspect(ctx context.Context, name string) (api.Lock, err
 	return lock, err
 }
 
-// Publish publishes text as an entry on the shared lock name. The entry is a lease that this process
-// renews, not a lock tied to a connection: the agent would release such a lock as soon as this
-// process dies, while its COMMANDs may still be stopping. The lease also survives a restart of the
-// agent.
+// Publish publishes text as an entry on the shared lock name. slots is the lock's maximum number
+// of holders, or 0 for no limit.
+//
+// The entry is a lease that this process renews, not a lock tied to a connection. The agent would
+// release such a lock as soon as this process dies, while the user's commands that this process
+// started may still be stopping. The lease also survives a restart of the agent.
 func (a AgentPublisher) Publish(ctx context.Context, name, _, text string, slots int) (elector.Lock, error) {
 	client, err := a.connector.Client(api.WithDialer(new(leaseDialer).dial))
 	if err != nil {
