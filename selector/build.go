@@ -13,11 +13,11 @@ import (
 //
 // A builder is guarded by peerSet.mu; picks only read the rings.
 type builder[T any] struct {
-	roster *peerSet[T] // the peers to build from
-	root   bool        // the selector is the one that New returned
-	policy Policy
-	match  func(T) bool // the filter; nil matches all peers
-	rand   *rand.Rand
+	peerSet *peerSet[T] // the peers to build from
+	isRoot  bool        // the selector is the one that New returned
+	policy  Policy
+	match   func(T) bool // the filter; nil matches all peers
+	rand    *rand.Rand
 }
 
 // rebuild builds and publishes a ring for the current peers, which continues the rotation of
@@ -42,7 +42,7 @@ func (s *Selector[T]) publish(old, next *ring[T], from int, resumeAt func(turnsT
 // turn. resumeAt[k] is the position at which next resumes if concurrent picks have taken k more
 // turns from old.
 func (b *builder[T]) build(old *ring[T]) (next *ring[T], from int, resumeAt []int) {
-	ps := b.roster
+	ps := b.peerSet
 	ps.builds++
 	next = &ring[T]{version: ps.version.Load(), known: len(ps.byID)}
 	// ps.builds is the ID of this build. A place is marked by storing that ID in one of its fields.
@@ -83,7 +83,7 @@ func (b *builder[T]) build(old *ring[T]) (next *ring[T], from int, resumeAt []in
 	if b.policy == ByKey {
 		next.keys = ps.buildHashRing(old, next, removed)
 	}
-	if !b.root && old.size == 0 && next.size > 0 {
+	if !b.isRoot && old.size == 0 && next.size > 0 {
 		// Start at a random position. Otherwise many derived selectors with few picks each
 		// would all favor the first peer.
 		next.turn.Store(uint64(b.rand.IntN(next.size)))
@@ -99,7 +99,7 @@ func (b *builder[T]) setPlaces(r *ring[T], places []*place[T]) {
 	for i, p := range places {
 		r.peers[i] = p.seat.peer
 		p.index = i
-		if b.root {
+		if b.isRoot {
 			p.seat.rootPlace = p
 		}
 	}
@@ -113,7 +113,7 @@ func (b *builder[T]) setFastPaths(r *ring[T]) {
 		r.salt = b.rand.Uint64()
 	}
 	// r.due is the time at which r must be rebuilt, or 0 for never.
-	r.steady = b.root && r.due == 0
+	r.steady = b.isRoot && r.due == 0
 	r.plain = r.steady && r.size > 0 && !b.policy.isRandom()
 	if r.plain && r.slots == nil {
 		r.quick = r.peers[:r.size]

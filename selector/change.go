@@ -55,7 +55,7 @@ type delta[T any] struct{ removed, updated, added []*peerState[T] }
 // canPatch reports whether applying d to old only inserts and removes positions. That
 // requires all peers to be live and to have one position each.
 func (b *builder[T]) canPatch(old *ring[T], d delta[T]) bool {
-	ps := b.roster
+	ps := b.peerSet
 	allLive := old.live == len(old.places)
 	weighted := old.counts != nil
 	tooManyStale := old.gone > old.size/4          // gone counts the entries of removed or replaced peers
@@ -83,7 +83,7 @@ func (b *builder[T]) canPatch(old *ring[T], d delta[T]) bool {
 // from is the position of old's next pick. resumeAt(k) is the position at which next resumes if
 // concurrent picks have taken k more turns from old.
 func (b *builder[T]) patch(old *ring[T], d delta[T]) (next *ring[T], from int, resumeAt func(turnsTaken int) int) {
-	ps := b.roster
+	ps := b.peerSet
 	if !b.canPatch(old, d) {
 		return nil, 0, nil
 	}

@@ -32,7 +32,7 @@ func (s *Selector[T]) Explain(w Want) []Standing[T] {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	order := r.from(r.upcoming(w.Exclude))
-	if s.keyed(w) {
+	if s.picksByKey(w) {
 		order = r.keyOrder(w.Key, w.Exclude)
 	}
 	now := ps.now()

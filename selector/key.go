@@ -20,23 +20,23 @@ func (s *Selector[T]) NextFor(key string) (T, error) {
 		return s.Next()
 	}
 	r := s.fresh() // the current snapshot of the peers
-	if i := s.byKey(r, key, nil); i >= 0 {
+	if i := s.peerForKey(r, key, nil); i >= 0 {
 		return r.peers[i], nil
 	}
 	var zero T
 	return zero, r.none() // ErrNoPeers or a *NoMatchError
 }
 
-// keyed reports whether a pick with the options w uses consistent hashing of w.Key.
-func (s *Selector[T]) keyed(w Want) bool { return s.policy == ByKey && w.Key != "" }
+// picksByKey reports whether a pick with the options w uses consistent hashing of w.Key.
+func (s *Selector[T]) picksByKey(w Want) bool { return s.policy == ByKey && w.Key != "" }
 
-// byKey returns the index of the first peer for key that is not excluded and has capacity. It
+// peerForKey returns the index of the first peer for key that is not excluded and has capacity. It
 // falls back to an overloaded peer, then to a peer outside the rotation, and returns -1 if
 // there is none.
 //
 // r is a snapshot of the selector's peers. Its first r.pool peers are in the rotation, and
 // r.keys is their hash ring. r.places holds the entry of each peer, whose seat is the peer's state.
-func (s *Selector[T]) byKey(r *ring[T], key string, exclude []string) int {
+func (s *Selector[T]) peerForKey(r *ring[T], key string, exclude []string) int {
 	if r.pool == 0 {
 		return -1
 	}

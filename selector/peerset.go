@@ -96,7 +96,7 @@ func (ps *peerSet[T]) now() time.Duration { return time.Since(ps.start) }
 func (ps *peerSet[T]) selector(name string, p Policy, match func(T) bool) *Selector[T] {
 	s := &Selector[T]{roster: ps, name: name, policy: p}
 	s.builder = builder[T]{
-		roster: ps, root: name == "", policy: p, match: match,
+		peerSet: ps, isRoot: name == "", policy: p, match: match,
 		rand: rand.New(rand.NewPCG(ps.seed, hash(ps.seed, name))),
 	}
 	s.ring.Store(new(ring[T]))

@@ -99,7 +99,7 @@ func (ps *peerSet[T]) recordFailure(state *peerState[T], now time.Duration) {
 	}
 	n := state.stats.consecutiveFailures.Add(1)
 	succeededRecently := state.stats.succeededWithin(decayTime, now)
-	if succeededRecently && (ps.strained() || state.stats.sporadic(n, now)) {
+	if succeededRecently && (ps.strained() || state.stats.failuresMayBeChance(n, now)) {
 		return
 	}
 	ps.cooling = slices.DeleteFunc(ps.cooling, func(state *peerState[T]) bool { return state.coolUntil <= now })

@@ -69,7 +69,7 @@ func TestHandOverChange(t *testing.T) {
 	t.Run("Set", func(t *testing.T) {
 		handOverChange(t, func(b *builder[string], old *ring[string], e delta[string]) (*ring[string], int, func(int) int) {
 			for _, c := range e.removed {
-				b.roster.remove(c)
+				b.peerSet.remove(c)
 			}
 			next, from, follow := b.build(old)
 			return next, from, func(passed int) int { return follow[passed] }

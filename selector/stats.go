@@ -68,8 +68,8 @@ const (
 	streakMinErrorRate = 0.25
 )
 
-// sporadic reports whether n consecutive failures may be due to chance.
-func (st *peerStats) sporadic(n int64, now time.Duration) bool {
+// failuresMayBeChance reports whether n consecutive failures may be due to chance.
+func (st *peerStats) failuresMayBeChance(n int64, now time.Duration) bool {
 	if n < streakMinFailures {
 		return true
 	}

@@ -32,13 +32,13 @@ type Turn[T any] struct {
 func (s *Selector[T]) Take(w Want) (Turn[T], error) {
 	r := s.fresh() // the current snapshot of the rotation
 	i := 0
-	if s.keyed(w) {
-		i = s.byKey(r, w.Key, w.Exclude)
+	if s.picksByKey(w) {
+		i = s.peerForKey(r, w.Key, w.Exclude)
 	} else {
 		var at int
 		var t uint64
 		r, at, t = s.choose(r, w.Exclude)
-		i = r.resolve(at, t, w.Exclude)
+		i = r.peerForTurn(at, t, w.Exclude)
 	}
 	if i < 0 {
 		return Turn[T]{}, r.none() // ErrNoPeers or a *NoMatchError
@@ -71,7 +71,7 @@ func (s *Selector[T]) Order(w Want) iter.Seq2[T, Tier] {
 	return func(yield func(T, Tier) bool) {
 		r := s.fresh()
 		var order iter.Seq[int]
-		if s.keyed(w) {
+		if s.picksByKey(w) {
 			order = r.keyOrder(w.Key, w.Exclude)
 		} else {
 			var at int
@@ -228,9 +228,9 @@ func (r *ring[T]) anyAllowed(exclude []string) bool {
 	return false
 }
 
-// resolve returns the index of the peer for turn t, which fell on position at. If that peer is
+// peerForTurn returns the index of the peer for turn t, which fell on position at. If that peer is
 // excluded, it returns the first fallback peer that is not, or -1.
-func (r *ring[T]) resolve(at int, t uint64, exclude []string) int {
+func (r *ring[T]) peerForTurn(at int, t uint64, exclude []string) int {
 	if at < 0 {
 		return -1
 	}

@@ -18,7 +18,7 @@ import (
 // fallback holds the fallback peers, in the order in which to try them. classify also sets the tier
 // boundaries of next and the time at which next must be rebuilt.
 func (b *builder[T]) classify(old, next *ring[T]) (pool, fallback []*place[T]) {
-	ps := b.roster
+	ps := b.peerSet
 	now := ps.now()
 	// Link each peer to its existing entry. ps.builds, the ID of this build, marks the link valid.
 	for _, p := range old.places {

@@ -9,11 +9,11 @@ import (
 // wraps that of Next and the cause of ctx.
 func (s *Selector[T]) NextWait(ctx context.Context) (T, error) {
 	if p, err := s.Next(); err == nil {
-		return p, nil // the fast path avoids the lock that peerSet.changes takes
+		return p, nil // the fast path avoids the lock that peerSet.nextChange takes
 	}
 	for {
 		// s.roster is the peerSet. Subscribe before picking, so that no change is missed.
-		changed := s.roster.changes()
+		changed := s.roster.nextChange()
 		p, err := s.Next()
 		if err == nil {
 			return p, nil
@@ -26,8 +26,8 @@ func (s *Selector[T]) NextWait(ctx context.Context) (T, error) {
 	}
 }
 
-// changes returns a channel that the next Set or Change closes.
-func (ps *peerSet[T]) changes() <-chan struct{} {
+// nextChange returns a channel that the next Set or Change closes.
+func (ps *peerSet[T]) nextChange() <-chan struct{} {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if ps.changed == nil {

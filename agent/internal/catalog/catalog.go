@@ -82,7 +82,7 @@ type cachedSelector struct {
 	selector   *selector.Selector[*Endpoint]
 	service    *Service
 	zone       string
-	filledAt   time.Time // when the instances were last passed to the selector
+	peersSetAt time.Time // when the instances were last passed to the selector
 	loadsSetAt time.Time // when the reported loads were last passed to the selector
 }
 
@@ -105,14 +105,14 @@ func (c *Catalog) Selector(name string, needRTTs bool) *selector.Selector[*Endpo
 		c.selectors[name] = cached
 	}
 	zone := c.localZone()
-	staleRTTs := needRTTs && time.Since(cached.filledAt) > refreshInterval
+	staleRTTs := needRTTs && time.Since(cached.peersSetAt) > refreshInterval
 	if cached.service != service || cached.zone != zone || staleRTTs {
 		// SetHome takes the size of the local zone, including its failed instances.
 		cached.selector.SetHome(service.countWithTag(c.cfg.ZoneTag, zone))
 		cached.selector.Set(service.eligible())
 		cached.service = service
 		cached.zone = zone
-		cached.filledAt = time.Now()
+		cached.peersSetAt = time.Now()
 	}
 	return cached.selector
 }

@@ -28,9 +28,9 @@ func (e *Endpoint) id() string {
 	return e.Member.Name + "/" + e.Service.ID
 }
 
-// matchesName reports whether ref, a reference from a query, refers to e. A member's name refers
+// matchesRef reports whether ref, a reference from a query, refers to e. A member's name refers
 // to all instances on that member, and NAME/ID to one instance.
-func (e *Endpoint) matchesName(ref string) bool {
+func (e *Endpoint) matchesRef(ref string) bool {
 	name, id, hasID := strings.Cut(ref, "/")
 	return name == e.Member.Name && (!hasID || id == e.Service.Key())
 }

@@ -31,8 +31,8 @@ func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 	if err := c.cfg.CheckSettled(); err != nil {
 		return api.Next{}, err
 	}
-	q.Exclude = c.splitValues(q.Service, q.Exclude, (*Endpoint).matchesName)
-	q.ServiceTags = c.splitValues(q.Service, q.ServiceTags, func(e *Endpoint, tag string) bool { return slices.Contains(e.Service.Tags, tag) })
+	q.Exclude = c.splitAtCommas(q.Service, q.Exclude, (*Endpoint).matchesRef)
+	q.ServiceTags = c.splitAtCommas(q.Service, q.ServiceTags, func(e *Endpoint, tag string) bool { return slices.Contains(e.Service.Tags, tag) })
 	byKey := q.Policy == "" && q.Key != "" && !q.Explain
 	if byKey && election.IsSharded(c.State().view, q.Service) {
 		q.Policy = api.PolicyOwner
@@ -205,10 +205,10 @@ func (c *Catalog) Report(r api.NextReport) error {
 	return nil
 }
 
-// splitValues splits the values of a query parameter at commas. Tags and IDs may contain
+// splitAtCommas splits the values of a query parameter at commas. Tags and IDs may contain
 // commas themselves. So a value is not split if isKnownValue returns true for the whole value and
 // some instance of the service.
-func (c *Catalog) splitValues(service string, values []string, isKnownValue func(*Endpoint, string) bool) (out []string) {
+func (c *Catalog) splitAtCommas(service string, values []string, isKnownValue func(*Endpoint, string) bool) (out []string) {
 	for _, v := range values {
 		if s := c.State().Find(service); s != nil && strings.Contains(v, ",") && slices.ContainsFunc(s.Endpoints, func(e *Endpoint) bool { return isKnownValue(e, v) }) {
 			out = append(out, v)
@@ -234,7 +234,7 @@ func (c *Catalog) excludedIDs(q api.NextQuery) []string {
 	for _, ref := range q.Exclude {
 		name, _, _ := strings.Cut(ref, "/")
 		for _, e := range service.OnMember(name) {
-			if e.matchesName(ref) {
+			if e.matchesRef(ref) {
 				out = append(out, e.id())
 			}
 		}

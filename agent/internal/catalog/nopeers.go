@@ -106,7 +106,7 @@ func (e *Endpoint) skipReason(q api.NextQuery) string {
 		return "draining"
 	case !e.Eligible():
 		return "critical"
-	case slices.ContainsFunc(q.Exclude, e.matchesName):
+	case slices.ContainsFunc(q.Exclude, e.matchesRef):
 		return "excluded"
 	}
 	for _, k := range slices.Sorted(maps.Keys(q.Tags)) {

@@ -49,5 +49,5 @@ func (e *Endpoint) matches(q api.NextQuery) bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(q.Exclude, e.matchesName) && !slices.ContainsFunc(q.ServiceTags, func(t string) bool { return !slices.Contains(e.Service.Tags, t) })
+	return !slices.ContainsFunc(q.Exclude, e.matchesRef) && !slices.ContainsFunc(q.ServiceTags, func(t string) bool { return !slices.Contains(e.Service.Tags, t) })
 }

@@ -102,12 +102,12 @@ type Keyring struct {
 	// changeMu is held while keys change and the key file is written. It is locked before mu.
 	changeMu sync.Mutex
 
-	mu            sync.Mutex
-	stageStart    time.Time // when the current stage of the switch to encryption began
-	fileErr       error     // error of the last write of the key file; nil if it succeeded
-	fileWrittenAt time.Time // when that write ended, successfully or not
-	left          bool      // Leave was called
-	closed        bool
+	mu              sync.Mutex
+	stageStart      time.Time // when the current stage of the switch to encryption began
+	fileErr         error     // error of the last write of the key file; nil if it succeeded
+	lastSaveAttempt time.Time // when that write ended, successfully or not
+	left            bool      // Leave was called
+	closed          bool
 }
 
 // New returns a Keyring that can encrypt and decrypt. It starts no goroutine.

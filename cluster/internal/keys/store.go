@@ -120,7 +120,7 @@ func (ks *keyStore) save(set *keySet, installed *Key) error {
 	ks.ring.mu.Lock()
 	defer ks.ring.mu.Unlock()
 	ks.ring.fileErr = err
-	ks.ring.fileWrittenAt = time.Now()
+	ks.ring.lastSaveAttempt = time.Now()
 	return err
 }
 
@@ -154,7 +154,7 @@ func (ks *keyStore) retrySave(now time.Time) bool {
 	defer ks.ring.changeMu.Unlock()
 	ks.ring.mu.Lock()
 	failed := ks.ring.fileErr != nil
-	due := now.Sub(ks.ring.fileWrittenAt) >= saveRetryInterval
+	due := now.Sub(ks.ring.lastSaveAttempt) >= saveRetryInterval
 	ks.ring.mu.Unlock()
 	if !failed || !due {
 		return !failed

@@ -95,6 +95,6 @@ func closeStdio() {
 	}
 	defer null.Close()
 	for fd := range 3 {
-		_ = replaceFile(int(null.Fd()), fd)
+		_ = dup2(int(null.Fd()), fd)
 	}
 }

@@ -173,7 +173,7 @@ func (s *supervisor) signalCommand(sig syscall.Signal) {
 // signalOutsideGroups sends sig to the descendants that must be stopped and are not in the command's
 // group. hit reports whether any got the signal, and denied whether any failed with EPERM.
 func (s *supervisor) signalOutsideGroups(sig syscall.Signal) (hit, denied bool) {
-	for _, pid := range outsideGroups(s.job, s.stopDaemons) {
+	for _, pid := range pidsOutsideJob(s.job, s.stopDaemons) {
 		if pid == s.witnessPID {
 			continue
 		}

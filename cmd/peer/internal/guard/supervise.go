@@ -344,7 +344,7 @@ func (s *supervisor) handleExit(ws syscall.WaitStatus) {
 // onlyDaemonsLeft reports whether nothing is left of the command but descendants in other
 // sessions.
 func (s *supervisor) onlyDaemonsLeft() bool {
-	return errors.Is(s.signalGroups(0), syscall.ESRCH) && len(outsideGroups(s.job, false)) == 0
+	return errors.Is(s.signalGroups(0), syscall.ESRCH) && len(pidsOutsideJob(s.job, false)) == 0
 }
 
 // stop sends TERM once, and schedules KILL for the earliest of kill, the deadline, and the end

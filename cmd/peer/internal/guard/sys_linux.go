@@ -39,8 +39,8 @@ func clock() int64 {
 	return ts.Nano()
 }
 
-// replaceFile makes the file descriptor fd refer to the same open file as the descriptor from.
-func replaceFile(from, fd int) error { return unix.Dup3(from, fd, 0) }
+// dup2 makes the file descriptor fd refer to the same open file as the descriptor from.
+func dup2(from, fd int) error { return unix.Dup3(from, fd, 0) }
 
 // nameProcess sets the name of this process for ps and pkill. PR_SET_NAME would name the
 // calling thread, which may not be the main one.
@@ -65,10 +65,10 @@ func ignoresSuspend() bool {
 	return ignored&tstpBit != 0
 }
 
-// outsideGroups returns the IDs of this process's live descendants that are outside the
+// pidsOutsideJob returns the IDs of this process's live descendants that are outside the
 // process groups of j. A job is the running command that this process supervises. Descendants in
 // other sessions are included only if daemons is true.
-func outsideGroups(j job, daemons bool) (pids []int) {
+func pidsOutsideJob(j job, daemons bool) (pids []int) {
 	// Usually no child is left, which waitid tells without reading all of /proc.
 	if errors.Is(unix.Waitid(unix.P_ALL, 0, new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil), unix.ECHILD) {
 		return nil

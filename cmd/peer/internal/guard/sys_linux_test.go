@@ -40,15 +40,15 @@ func TestZombies(t *testing.T) {
 			t.Fatal("the main thread does not end")
 		}
 	}
-	if !slices.Contains(outsideGroups(job{unusedPID, unusedPID}, true), pid) {
+	if !slices.Contains(pidsOutsideJob(job{unusedPID, unusedPID}, true), pid) {
 		t.Error("a process with threads counts as dead")
 	}
-	if slices.Contains(outsideGroups(job{pgid: syscall.Getpgrp()}, true), pid) {
+	if slices.Contains(pidsOutsideJob(job{pgid: syscall.Getpgrp()}, true), pid) {
 		t.Error("it counts as outside its own group")
 	}
 	_ = cmd.Process.Kill()
 	_ = unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil)
-	if slices.Contains(outsideGroups(job{unusedPID, unusedPID}, true), pid) {
+	if slices.Contains(pidsOutsideJob(job{unusedPID, unusedPID}, true), pid) {
 		t.Error("a zombie counts as alive")
 	}
 }

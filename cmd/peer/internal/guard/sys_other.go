@@ -25,8 +25,8 @@ func clock() int64 {
 	return ts.Nano()
 }
 
-// replaceFile makes the file descriptor fd refer to the same open file as the descriptor from.
-func replaceFile(from, fd int) error { return unix.Dup2(from, fd) }
+// dup2 makes the file descriptor fd refer to the same open file as the descriptor from.
+func dup2(from, fd int) error { return unix.Dup2(from, fd) }
 
 func nameProcess(string) {}
 
@@ -39,7 +39,7 @@ func commandAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: t
 // These systems have no child subreaper, so descendants that leave the command's process group
 // cannot be found. The functions below therefore find and kill nothing.
 
-func outsideGroups(job, bool) []int { return nil }
+func pidsOutsideJob(job, bool) []int { return nil }
 
 func killDescendants(uint64) { time.Sleep(pollInterval) }
 
