@@ -20,8 +20,9 @@ const maxReasons = 3
 
 // verdict summarises the status s in one sentence, and lists the reasons why the cluster is not
 // OK. They are, in this order: problems of this member, problems of the other members in v,
-// members of an earlier run that have not been seen since the start, elections without a working
-// leader, services that are down, members that use different Redis servers, and failed checks.
+// members that this agent knew before its restart and has not seen since, elections without a
+// working leader, services that are down, members that use different Redis servers, and failed
+// readiness checks.
 func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 	reasons := []string{}
 	drained := []string{}
@@ -29,12 +30,12 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 		if m.Draining && m.Live() {
 			drained = append(drained, describe.WithDrainReason(m.Name+" draining", m.DrainReason))
 		}
-		why := memberProblem(m, now)
+		problem := memberProblem(m, now)
 		switch {
-		case why != "" && m.Self:
-			reasons = append([]string{why}, reasons...)
-		case why != "":
-			reasons = append(reasons, why)
+		case problem != "" && m.Self:
+			reasons = append([]string{problem}, reasons...)
+		case problem != "":
+			reasons = append(reasons, problem)
 		}
 	}
 	if len(s.Cluster.Unseen) > 0 {

@@ -247,7 +247,7 @@ func instanceRow(firstCell Cell, service string, i api.ServiceInstance) Row {
 	}
 	return Row{
 		Key:   service + " " + i.Node + " " + i.ID,
-		State: map[string]string{"unwell": "failed", "standby": "suspect", "service": "alive"}[kind],
+		State: map[string]string{styleUnhealthy: "failed", styleStandby: "suspect", styleHealthy: "alive"}[kind],
 		Cells: []Cell{
 			firstCell, textCell(id), textCell(addrOf(i)), textCell(strings.Join(words, ", ")), textCell(checkFailureReason(service, i)),
 			textCell(strconv.Itoa(weight(i))), textCell(strings.TrimSpace(strings.Join(i.Tags, " ") + " " + formatPairs(i.Meta))),

@@ -131,12 +131,12 @@ func (b timelineBuilder) list(rows []Timeline, noun string) TimelineList {
 		laneLimit = maxLanes
 	}
 	for _, t := range rows {
-		rest := newFilter(b.query.Filter).without(t.Name, t.Note)
+		unmatchedWords := newFilter(b.query.Filter).wordsNotIn(t.Name, t.Note)
 		t.Lanes = slices.DeleteFunc(t.Lanes, func(l Lane) bool {
 			otherHost := b.query.Kind == KindMember && l.Key != "host "+b.query.Name
-			return otherHost || !rest.matches(l.Name, l.Note)
+			return otherHost || !unmatchedWords.matches(l.Name, l.Note)
 		})
-		if b.query.Kind == KindMember || len(rest) > 0 {
+		if b.query.Kind == KindMember || len(unmatchedWords) > 0 {
 			t.Incidents = []Event{} // the incidents cover all hosts, so a filtered row omits them
 			if len(t.Lanes) == 0 {
 				continue

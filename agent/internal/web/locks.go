@@ -70,11 +70,11 @@ func locksTable(s Snapshot, f filter) Locks {
 		}
 		all++
 		rows := filterSlice(lockRows(l, states, s.Status.AsOf), func(r Lock) bool {
-			rest := f.without(r.Name, r.Node, r.Process, r.HolderState)
+			unmatchedWords := f.wordsNotIn(r.Name, r.Node, r.Process, r.HolderState)
 			for _, w := range r.Waiters {
-				rest = rest.without(w.Text)
+				unmatchedWords = unmatchedWords.wordsNotIn(w.Text)
 			}
-			return len(rest) == 0
+			return len(unmatchedWords) == 0
 		})
 		if len(rows) == 0 {
 			continue

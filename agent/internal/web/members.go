@@ -43,38 +43,41 @@ type Member struct {
 	Key            string    `json:"key"`
 	Name           string    `json:"name"`
 	Link           string    `json:"link"`
-	Self           bool      `json:"self"`
+	Self           bool      `json:"self"` // the member is this agent
 	State          string    `json:"state"`
-	Cause          string    `json:"cause"`
-	OutOfRotation  bool      `json:"held"` // alive, but excluded from load balancing
+	Cause          string    `json:"cause"` // why the member is in State, or why it is draining
+	OutOfRotation  bool      `json:"held"`  // alive, but excluded from load balancing
 	Since          Timestamp `json:"since"`
 	RTT            string    `json:"rtt"`
 	Version        string    `json:"version"`
 	VersionDiffers bool      `json:"skew"` // Version differs from this agent's
 	Addr           string    `json:"addr"`
 	Tags           []Tag     `json:"tags"`
-	Instance       string    `json:"instance"`
+	Instance       string    `json:"instance"` // ID of the agent process; distinguishes members with the same name
 
 	age   time.Duration // time since the last change of State
 	rttMS float64       // negative if unknown
 }
 
+// stateAgeColumn names the column that shows for how long a member has been in its state.
+const stateAgeColumn = "for"
+
 // MemberSortColumns maps the name of each sortable column to its comparison function.
 var MemberSortColumns = map[string]func(a, b Member) int{
-	"name":    func(a, b Member) int { return compareNatural(a.Name, b.Name) },
-	"state":   func(a, b Member) int { return cmp.Compare(stateOrder[a.State], stateOrder[b.State]) },
-	"for":     func(a, b Member) int { return cmp.Compare(a.age, b.age) },
-	"rtt":     func(a, b Member) int { return cmp.Compare(a.rttMS, b.rttMS) },
-	"version": func(a, b Member) int { return compareNatural(a.Version, b.Version) },
-	"addr":    func(a, b Member) int { return compareNatural(a.Addr, b.Addr) },
+	"name":         func(a, b Member) int { return compareNatural(a.Name, b.Name) },
+	"state":        func(a, b Member) int { return cmp.Compare(stateOrder[a.State], stateOrder[b.State]) },
+	stateAgeColumn: func(a, b Member) int { return cmp.Compare(a.age, b.age) },
+	"rtt":          func(a, b Member) int { return cmp.Compare(a.rttMS, b.rttMS) },
+	"version":      func(a, b Member) int { return compareNatural(a.Version, b.Version) },
+	"addr":         func(a, b Member) int { return compareNatural(a.Addr, b.Addr) },
 }
 
 // Tag is one label in a member's row: a member tag, or a service that the member runs.
 type Tag struct {
 	Key  string `json:"key"`
 	Text string `json:"text"`
-	// Kind selects the style: "tag", "service" (healthy), "standby" (a service that is selected
-	// only as a last resort) or "unwell" (an unhealthy service, which is never selected).
+	// Kind selects the style: styleMemberTag, or for a service styleHealthy, styleStandby or
+	// styleUnhealthy.
 	Kind string `json:"kind"`
 }
 
@@ -93,11 +96,12 @@ func membersTable(ms api.Members, st api.Status, q Query) Members {
 	all := len(out.Rows)
 	out.Alone = all+len(out.Unseen) <= 1
 	out.Rows = filterSlice(out.Rows, func(m Member) bool {
-		rest := f.without(m.Name, m.State, m.Cause, m.Version, m.Addr)
+		// A row matches if each word of the filter occurs in one of its columns or tags.
+		unmatchedWords := f.wordsNotIn(m.Name, m.State, m.Cause, m.Version, m.Addr)
 		for _, t := range m.Tags {
-			rest = rest.without(t.Text)
+			unmatchedWords = unmatchedWords.wordsNotIn(t.Text)
 		}
-		return len(rest) == 0
+		return len(unmatchedWords) == 0
 	})
 	out.Unseen = filterSlice(out.Unseen, func(u Unseen) bool { return f.matches(u.Name, u.Text) })
 	column, descending := strings.CutPrefix(q.Sort, "-")
@@ -148,17 +152,18 @@ func memberRow(m api.Member, st api.Status, now time.Time) Member {
 	}
 	// A member announces one service instance for each election shard that it owns. The healthy
 	// ones of each service are collapsed into a single tag. shards counts them by service name; -1
-	// means that the tag has been added.
+	// means that the tag has been added. Such an instance has the shard's number and its fencing
+	// token in Meta.
 	shards := map[string]int{}
 	for _, s := range m.Services {
-		if _, kind := serviceTag(s); kind == "service" && s.Meta["shard"] != "" && s.Meta["fence"] != "" {
+		if _, kind := serviceTag(s); kind == styleHealthy && s.Meta["shard"] != "" && s.Meta["fence"] != "" {
 			shards[s.Name]++
 		}
 	}
 	for _, s := range m.Services {
 		text, kind := serviceTag(s)
 		switch n := shards[s.Name]; {
-		case kind != "service":
+		case kind != styleHealthy:
 		case n < 0:
 			continue
 		case n > 1:
@@ -170,7 +175,7 @@ func memberRow(m api.Member, st api.Status, now time.Time) Member {
 		r.Tags = append(r.Tags, Tag{Key: "service " + text, Text: sanitize(text), Kind: kind})
 	}
 	for _, k := range slices.Sorted(maps.Keys(m.Tags)) {
-		r.Tags = append(r.Tags, Tag{Key: "tag " + k, Text: sanitize(k + "=" + m.Tags[k]), Kind: "tag"})
+		r.Tags = append(r.Tags, Tag{Key: "tag " + k, Text: sanitize(k + "=" + m.Tags[k]), Kind: styleMemberTag})
 	}
 	return r
 }
@@ -178,21 +183,21 @@ func memberRow(m api.Member, st api.Status, now time.Time) Member {
 // serviceTag returns the Text and Kind of the Tag for s.
 func serviceTag(s api.Service) (text, kind string) {
 	text = describe.Instance(s.Name, s.ID)
-	kind = "service"
+	kind = styleHealthy
 	if s.Port != 0 {
 		text += ":" + strconv.Itoa(int(s.Port))
 	}
 	if s.Health != "" && s.Health != api.HealthPassing {
 		text = text + " " + string(s.Health)
-		kind = "unwell"
+		kind = styleUnhealthy
 	}
 	if s.Health == api.HealthWarning {
-		kind = "standby"
+		kind = styleStandby
 	}
 	if s.Draining {
 		text += " " + describe.WithDrainReason("draining", s.DrainReason)
-		if kind == "service" {
-			kind = "standby"
+		if kind == styleHealthy {
+			kind = styleStandby
 		}
 	}
 	return text, kind

@@ -93,9 +93,9 @@ type filter []string
 
 func newFilter(s string) filter { return strings.Fields(strings.ToLower(s)) }
 
-// without returns the words of f that occur in none of texts. Callers match a table row first, and
+// wordsNotIn returns the words of f that occur in none of texts. Callers match a table row first, and
 // then its nested items, such as a service's instances, against the remaining words.
-func (f filter) without(texts ...string) filter {
+func (f filter) wordsNotIn(texts ...string) filter {
 	if len(f) == 0 {
 		return nil
 	}
@@ -104,4 +104,4 @@ func (f filter) without(texts ...string) filter {
 }
 
 // matches reports whether every word of f occurs in at least one of texts.
-func (f filter) matches(texts ...string) bool { return len(f.without(texts...)) == 0 }
+func (f filter) matches(texts ...string) bool { return len(f.wordsNotIn(texts...)) == 0 }

@@ -15,8 +15,8 @@ import (
 
 // Services is the view model of the status page's table of services.
 type Services struct {
-	Total   string    `json:"total"` // the row count as text, such as "3 of 12 services"
-	Empty   bool      `json:"empty"`
+	Total   string    `json:"total"`   // the row count as text, such as "3 of 12 services"
+	Empty   bool      `json:"empty"`   // the cluster has no services, whatever the filter
 	Problem string    `json:"problem"` // why the services could not be read, or ""
 	Fix     string    `json:"fix"`     // advice on how to solve Problem
 	Rows    []Service `json:"rows"`    // services with a problem first
@@ -38,13 +38,13 @@ type Service struct {
 	Instances     []Instance `json:"instances"` // instances with a problem first
 }
 
-// Instance is one service instance in a Service row.
+// Instance is one label in a Service row: a service instance, or the final link "and N more".
 type Instance struct {
 	Key   string `json:"key"`
 	Text  string `json:"text"`
-	Title string `json:"title"`
+	Title string `json:"title"` // the tooltip
 	Link  string `json:"link"`
-	Kind  string `json:"kind"` // the style: "service" (healthy), "standby", "unwell" (unhealthy) or "more"
+	Kind  string `json:"kind"` // styleHealthy, styleStandby, styleUnhealthy or styleOverflow
 }
 
 // servicesTable returns the services that match f, or only the error text if problem is not nil.
@@ -57,10 +57,11 @@ func servicesTable(doc api.Services, problem *api.Problem, f filter) Services {
 	}
 	out.Empty = len(doc.Services) == 0
 	for _, g := range doc.Services {
-		rest := f.without(g.Name)
-		if row := serviceRow(g, rest); len(rest) == 0 || len(row.Instances) > 0 {
-			if more := len(row.Instances) - maxInstances; more > 0 {
-				row.Instances = append(row.Instances[:maxInstances], Instance{Key: "more", Kind: "more", Text: fmt.Sprintf("and %d more", more), Link: row.Link})
+		// The words of the filter that are not in the service's name must match an instance.
+		unmatchedWords := f.wordsNotIn(g.Name)
+		if row := serviceRow(g, unmatchedWords); len(unmatchedWords) == 0 || len(row.Instances) > 0 {
+			if omitted := len(row.Instances) - maxInstances; omitted > 0 {
+				row.Instances = append(row.Instances[:maxInstances], Instance{Key: styleOverflow, Kind: styleOverflow, Text: fmt.Sprintf("and %d more", omitted), Link: row.Link})
 			}
 			out.Rows = append(out.Rows, row)
 		}
@@ -80,7 +81,7 @@ const maxInstances = 16
 func serviceRow(g api.ServiceGroup, f filter) Service {
 	shards := map[string]int{}
 	for _, i := range g.Instances {
-		if _, kind := instanceCondition(i); i.Shards > 1 && kind == "service" {
+		if _, kind := instanceCondition(i); i.Shards > 1 && kind == styleHealthy {
 			shards[i.Node]++
 		}
 	}
@@ -104,7 +105,7 @@ func serviceRow(g api.ServiceGroup, f filter) Service {
 		if i.Draining {
 			drained++
 		}
-		if kind == "unwell" || i.Health == api.HealthWarning {
+		if kind == styleUnhealthy || i.Health == api.HealthWarning {
 			out.State = "suspect"
 		}
 		name := i.Node
@@ -122,7 +123,7 @@ func serviceRow(g api.ServiceGroup, f filter) Service {
 				out.FailureReason = sanitize(i.Node + ": " + reason)
 			}
 		}
-		if i.Shards > 1 && kind == "service" && shards[i.Node] > 1 {
+		if i.Shards > 1 && kind == styleHealthy && shards[i.Node] > 1 {
 			if collapsed[i.Node] {
 				continue
 			}
@@ -159,7 +160,7 @@ func serviceRow(g api.ServiceGroup, f filter) Service {
 }
 
 // kindOrder gives the sort order of Instance.Kind: unhealthy instances first.
-var kindOrder = map[string]int{"unwell": 0, "standby": 1, "service": 2}
+var kindOrder = map[string]int{styleUnhealthy: 0, styleStandby: 1, styleHealthy: 2}
 
 // A rotation summarizes the instances of a service that receive traffic.
 type rotation struct {
@@ -194,24 +195,24 @@ func (r rotation) includes(i api.ServiceInstance) bool {
 // healthy), and its Instance.Kind.
 func instanceCondition(i api.ServiceInstance) (words []string, kind string) {
 	if i.State != api.StateAlive { // the last result of its check is outdated
-		return []string{"host " + string(i.State)}, "unwell"
+		return []string{"host " + string(i.State)}, styleUnhealthy
 	}
-	kind = "service"
+	kind = styleHealthy
 	if i.Draining {
 		words = append(words, describe.WithDrainReason("draining", i.DrainReason))
-		kind = "standby"
+		kind = styleStandby
 	}
 	switch i.Health {
 	case api.HealthCritical:
 		words = append(words, "critical")
-		kind = "unwell"
+		kind = styleUnhealthy
 	case api.HealthWarning:
 		words = append(words, "warning")
-		kind = "standby"
+		kind = styleStandby
 	}
 	if !i.Eligible && len(words) == 0 { // the instance's member shares its name with another live member
 		words = append(words, "name conflict")
-		kind = "unwell"
+		kind = styleUnhealthy
 	}
 	return words, kind
 }

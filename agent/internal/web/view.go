@@ -86,7 +86,7 @@ type StateCount struct {
 	Zero  bool   `json:"zero"` // N is 0
 }
 
-// Fact is a labelled value; Key is the label. Tone is "bad" to highlight a problem, otherwise
+// Fact is a labelled value on the page; Key is the label. Tone is "bad" to highlight a problem, otherwise
 // "".
 type Fact struct {
 	Key   string `json:"key"`
@@ -310,7 +310,7 @@ func checkRows(cs []api.Check) []Check {
 type Seed struct {
 	Key   string `json:"key"`
 	Addr  string `json:"addr"`
-	State string `json:"state"` // pass, fail or new
+	State string `json:"state"` // result of the last join attempt: pass, fail or new (not tried)
 	Text  string `json:"text"`
 }
 
