@@ -47,8 +47,9 @@ func (r inRedis) Waiters(ctx context.Context, name string) (nodes []string, err 
 	return nodes, err
 }
 
-// toElectorLocker adapts l to package elector. Only InRedis provides a Publisher, the shared locks
-// through which Redis checks that the candidates agree on the number of shards.
+// toElectorLocker adapts l to package elector. The second result lets candidates publish their
+// number of shards in Redis, which rejects a candidate whose number differs from the others'. It is
+// nil unless l comes from InRedis, so the candidates of a custom Locker are not checked in this way.
 func toElectorLocker(l Locker) (elector.Locker, elector.Publisher) {
 	if r, ok := l.(inRedis); ok {
 		return r.redis, r.redis

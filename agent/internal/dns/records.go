@@ -27,8 +27,8 @@ func (z *zone) apexRecords(q dns.Question) (r records) {
 	return r
 }
 
-// serviceRecords returns the records for the first selector that names a known service. exists
-// is false if none does.
+// serviceRecords returns the records for the first selector that names a known service. The
+// selectors are the possible meanings of q's name. exists is false if none names a known service.
 func (z *zone) serviceRecords(q dns.Question, selectors []instanceSelector) (r records, exists bool) {
 	recordType := ""
 	if q.Qtype == dns.TypeA || q.Qtype == dns.TypeAAAA || q.Qtype == dns.TypeSRV {

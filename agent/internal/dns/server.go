@@ -38,7 +38,7 @@ const DefaultDomain = "peer"
 type Target struct {
 	Node   string     // the member's name
 	NodeIP netip.Addr // the member's address
-	Addr   string     // the service's own IP address or host name; if empty, IP is used
+	Addr   string     // the service's own IP address or host name; if empty, NodeIP is used
 	Port   uint16
 	Weight int // relative to the other instances; less than 1 means 1
 }
@@ -94,7 +94,7 @@ type Config struct {
 	Logger hclog.Logger
 }
 
-// QueryCounts counts queries by result: answered with records (OK), answered without records (None),
+// QueryCounts counts queries by result: answered with records (OK), answered without records (Empty),
 // and refused or failed (Failed).
 type QueryCounts struct{ OK, Empty, Failed atomic.Uint64 }
 

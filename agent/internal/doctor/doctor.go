@@ -282,7 +282,7 @@ func (dr *Doctor) redialAbsent(ctx context.Context, d *diagnosis, absent map[str
 }
 
 // checkConnectivity adds findings from r, the result of probing one member: its network paths,
-// version, clock, gossip key and own warnings. It returns the summary of that member. clock is
+// version, clock, gossip key and own warnings. It returns that member's probe results. clock is
 // the result of checkOwnClock.
 func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach, clock clockOffset) api.MemberWays {
 	m := r.Member
@@ -348,7 +348,7 @@ func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach,
 	checkClock(d, m.Name, r.Ahead+clock.ahead, r.RTT/2, clock.soleReference)
 	if r.Key != s.Cluster.KeyFingerprint {
 		fix := "run `peer keyring rotate`: it gives all members the same key"
-		if !s.Cluster.Encrypted { // rotation refuses to send keys over unencrypted gossip
+		if !s.Cluster.Encrypted { // gossip key rotation refuses to send keys over unencrypted gossip
 			fix = "run `peer keyring install FILE` on both hosts, with the same key file"
 		}
 		d.addFinding(m.Name, "key", fmt.Sprintf("its key is %s, and that of %s is %s", cmp.Or(r.Key, "none"), dr.cfg.Name, cmp.Or(s.Cluster.KeyFingerprint, "none")), fix)

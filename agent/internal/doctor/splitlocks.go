@@ -73,8 +73,8 @@ type lockComparison struct {
 	nextCheck  time.Time
 }
 
-// watchSplits periodically probes the successors of this member, and publishes a warning for
-// each that does not share this agent's locks. It runs until ctx is done.
+// watchSplits periodically probes the members that follow this one in name order, and publishes a
+// warning for each that does not share this agent's locks. It runs until ctx is done.
 func (dr *Doctor) watchSplits(ctx context.Context) {
 	comparisons := map[cluster.Instance]*lockComparison{}
 	for {

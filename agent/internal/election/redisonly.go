@@ -11,15 +11,18 @@ import (
 	"github.com/peerhq/peer/internal/elector"
 )
 
-// RedisOnly is a leader election that no agent announces. It exists only as two locks in Redis, from
-// which it is reconstructed. A candidate is a process that competes for the leadership.
+// RedisOnly is a leader election whose candidates, the processes that compete for the leadership,
+// are not announced through gossip. It is reconstructed from its two locks in Redis: the leader
+// lock NAME, and the shared lock NAME/.candidates, which other packages call the roster.
 type RedisOnly struct {
 	Name           string
 	LeaderLock     api.Lock // held by the leader; the other candidates wait for it
 	CandidatesLock api.Lock // the shared lock NAME/.candidates, held by the leader and by candidates whose work keeps failing
 }
 
-// FindRedisOnly returns the single-leader elections among locks, sorted by name.
+// FindRedisOnly returns the single-leader elections among locks, sorted by name. It
+// recognizes one by its roster, whose number of slots (the limit on its holders) distinguishes a
+// single-leader election from a sharded one.
 func FindRedisOnly(locks []api.Lock) []RedisOnly {
 	byName := map[string]api.Lock{}
 	for _, l := range locks {
@@ -46,7 +49,7 @@ func (p RedisOnly) hasCandidates() bool {
 }
 
 // ShardSet converts p to the API's description of an election, in which the leader is the owner of
-// the only shard.
+// the only shard. The result has Plain set, which is the API's flag for a Redis-only election.
 func (p RedisOnly) ShardSet() api.ShardSet {
 	out := api.ShardSet{Name: p.Name, Plain: true, Shards: make([]api.Shard, 1), Hosts: []api.ShardHost{}, Unowned: []int{0}, Conflicts: []api.ShardConflict{}}
 	hosts := map[string]*api.ShardHost{}

@@ -103,7 +103,7 @@ func (l *connLimiter) Close() error {
 	return l.Listener.Close()
 }
 
-// drop removes c from the count and from the idle list. The caller holds l.mu.
+// drop removes c from the count of open connections and from the idle list. The caller holds l.mu.
 func (l *connLimiter) drop(c *Conn) {
 	if c.dropped {
 		return
@@ -124,7 +124,7 @@ type Conn struct {
 	limiter  *connLimiter
 	caller   access.Caller // Level is unset: it is determined for each request
 	reading  atomic.Bool   // a Read is in progress
-	timedOut atomic.Bool   // TCP has given up on the client; set by recordError
+	timedOut atomic.Bool   // TCP retransmission to the client has failed; set by recordError
 	// Guarded by limiter.mu.
 	idleElem    *list.Element // element of limiter.idle; nil while a request is being handled
 	idleSince   time.Time     // when idleElem was set

@@ -34,7 +34,7 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	c := ConnOf(r.Context())
 	rec := &statusRecorder{ResponseWriter: w}
 	rt := s.api.Route(r)
-	c.beginRequest() // connState calls c.endRequest when the response is sent
+	c.beginRequest() // net/http's ConnState hook calls c.endRequest when the response is sent
 	var err error
 	if r.ContentLength != 0 {
 		c.endRequest() // until the body has arrived, the connection is idle and may be evicted
