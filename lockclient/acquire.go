@@ -22,13 +22,13 @@ func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*
 // or until ctx is done; then the error wraps ctx's cause. Waiters of all processes get
 // the lock in the order in which they asked.
 //
-// If ctx's deadline passes, the error is a *HeldError if Redis said recently that others
-// have the lock, and an *UnavailableError if Redis has not answered. This applies to
-// TryAcquire, too.
+// If ctx's deadline passes, the error is a *HeldError if Redis said recently that other clients
+// hold the lock, and an *UnavailableError if Redis has not answered. This applies to TryAcquire,
+// too.
 //
 // If Redis cannot carry out the first request, Acquire returns an *UnavailableError at once, unless
 // Redis reports a transient condition, such as a failover or a slot migration. Then it asks again
-// until ctx's deadline, or for a time to live if there is none. A waiter that is in the queue
+// until ctx's deadline, or for the lock's TTL if ctx has no deadline. A waiter that is in the queue
 // already keeps its place and asks again until Redis is back. See OnRetry.
 func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lock, error) {
 	return c.acquire(ctx, name, true, opts)
@@ -68,7 +68,9 @@ func (e acquireError) Unwrap() error { return e.err }
 func (e acquireError) Cause() error { return e.err }
 
 // obtain requests r's lock, retrying after transient errors. If the lock is held, it waits in the
-// queue, unless r comes from TryAcquire, which sets no queue timeout (r.Claim is 0).
+// queue, unless r comes from TryAcquire, for which r.Claim is 0. r.Claim is how long Redis keeps a
+// waiter that sends no heartbeat, and the duration of the first lease of a lock that is handed to a
+// waiter.
 func (c *Client) obtain(ctx context.Context, r *request) (*Lock, error) {
 	for failures := 0; ; failures++ {
 		a, sent, err := c.sendAcquire(ctx, r)
@@ -93,11 +95,13 @@ func (c *Client) obtain(ctx context.Context, r *request) (*Lock, error) {
 	}
 }
 
-// maxLateGrants is how many times a lock is requested if each grant has expired by the time it
-// arrives. The first request may have had to wait for a connection.
+// maxLateGrants bounds the attempts when the lease in each reply has expired before the reply
+// arrives. Another attempt is worthwhile because the first may have been slow only from opening a
+// connection.
 const maxLateGrants = 3
 
-// sendAcquire runs acquire.lua for r. sent is the time at which the answered request was sent.
+// sendAcquire runs acquire.lua for r. sent is when the answered attempt was sent; a granted lease
+// is counted from then.
 func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, sent lease.Moment, err error) {
 	for attempt := 1; ; attempt++ {
 		if c.closing.Load() {
@@ -144,7 +148,7 @@ func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 			return nil, fmt.Errorf("wait for %q: %w", r.name, context.Cause(ctx))
 		case isFinal(failure):
 			return nil, failure
-		case grant.Fence != 0 && c.cfg.QuietAfterStart == 0: // only acquire.lua checks QuietAfterStart
+		case grant.Fence != 0 && c.cfg.QuietAfterStart == 0: // otherwise acquire.lua must check the uptime of Redis
 			if l, err := c.acceptGrant(ctx, r, grant, w.SentAt, r.Claim); !errors.Is(err, errLateGrant) {
 				return l, err
 			}

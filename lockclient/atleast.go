@@ -14,11 +14,11 @@ const MaxAtLeast = 7 * 24 * time.Hour
 
 // AtLeast keeps l locked until d after its grant. This makes a short job run only once when many
 // hosts start it at slightly different times. Call it before the work: when it has returned nil,
-// Redis has stored the time, and keeps the lock whether it is released earlier, is lost, or its
-// host dies. If the work does not begin after all, call AtLeast(0) before Release.
+// Redis has stored d, and keeps the lock for that long even if the holder releases it, loses it or
+// dies. If the work does not begin after all, call AtLeast(0) before Release.
 //
-// While Redis does not confirm it, AtLeast asks again until l is lost, and then returns that error.
-// It returns ErrBadTTL if d is greater than MaxAtLeast or l is shared.
+// AtLeast retries until Redis confirms d. If l is lost first, it returns the error of the loss. It
+// returns ErrBadTTL if d is greater than MaxAtLeast or l is shared.
 func (l *Lock) AtLeast(d time.Duration) error {
 	if l == nil {
 		return errNilLock

@@ -26,7 +26,7 @@ type Client struct {
 	cfg  Config
 	id   string        // "node/instance"; the prefix of this client's request IDs
 	seq  atomic.Uint64 // sequence number of the last request
-	meta string        // encoded holder description, for requests without options
+	meta string        // default holder metadata (node, PID, command), encoded for Redis
 
 	store    store
 	requests requestTable
@@ -64,6 +64,7 @@ func (c *Client) open() (err error) {
 	cfg.OnMessage = c.requests.receive
 	cfg.OnChannel = c.requests.channelChanged
 	cfg.OnHealth = c.healthChanged
+	// Mark takes and releases a test lock. The backend sees from that whether Redis accepts writes.
 	cfg.ProbeWrite = func() { _, _ = c.Mark(c.store.lifetime) }
 	if c.store.Backend, err = backend.Open(cfg); err != nil {
 		return err
@@ -77,11 +78,14 @@ func (c *Client) open() (err error) {
 	return nil
 }
 
-// Close releases every lock held, leaves every queue and returns when the last goroutine
-// of the client has ended, after about two seconds at most. Locks that Redis does not
-// release in that time expire. Resumable locks are abandoned. It may be called more than once.
+// Close releases every lock held, leaves every queue and returns when the last goroutine of the
+// client has ended, after about two seconds at most. Locks that Redis does not release in that time
+// expire. Locks acquired with Resumable are not released: they stay in Redis until they expire, so
+// that another client can resume them. Close may be called more than once.
 //
-// Config.Redis stays open. A command that hangs in it is left to that client's timeouts.
+// Close does not close a go-redis client that the caller has supplied as Config.Redis, and so
+// cannot interrupt a command that hangs in that client. Such a command may outlive Close, until the
+// go-redis client's own timeout.
 func (c *Client) Close() error {
 	c.shutdown(closeGrace, func(ctx context.Context, l *Lock) {
 		if l.req.resumable() {
@@ -93,18 +97,19 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// Abandon ends the client like the death of its process: it closes the connections
-// without releasing a lock or leaving a queue, and calls OnEvent no more. The locks are
-// lost here at once, with ErrClosed as the reason, but Redis keeps them and the waiters
-// until they expire. It returns when the last goroutine has ended. It is meant for tests,
-// and to cut short a Close that is running.
+// Abandon ends the client like the death of its process: it closes the connections without
+// releasing a lock or leaving a queue, and calls OnEvent no more. In this process the locks are
+// lost at once, with ErrClosed as the reason, but Redis keeps them and the waiters until they
+// expire. It returns when the last goroutine has ended. It is meant for tests, and to cut short a
+// Close that is running.
 func (c *Client) Abandon() {
 	c.events.discard()
 	c.store.Disconnect() // first, so that nothing more is sent
 	c.shutdown(0, func(_ context.Context, l *Lock) { l.markLost(ErrClosed, false) })
 }
 
-// shutdown calls end for each lock held, gives all calls grace to finish, and ends the client.
+// shutdown wakes the waiters and calls end for each lock held. It waits up to grace for pending
+// calls to Redis, then disconnects and stops the client's goroutines.
 func (c *Client) shutdown(grace time.Duration, end func(context.Context, *Lock)) {
 	if c.closing.Swap(true) {
 		<-c.closed

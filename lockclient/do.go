@@ -23,7 +23,8 @@ func (c *Client) Do(ctx context.Context, name string, f func(context.Context, *L
 }
 
 // Temporary reports whether an error of Acquire may go away by itself, or when an operator repairs
-// Redis. Elect retries after such errors. A wrong password or a missing right is not temporary.
+// Redis. Elect retries after such errors. A wrong password or a missing ACL permission is not
+// temporary.
 func Temporary(err error) bool {
 	retryable := err != nil && !isFinal(err)
 	return retryable || errors.Is(err, ErrNotReplicated)
@@ -36,10 +37,11 @@ func Temporary(err error) bool {
 // done, Elect returns its cause. While Redis or its replicas cannot be reached, it tries
 // again; it returns errors that waiting does not fix.
 //
-// Two leaders can overlap only where two holders of a lock can, see the package documentation.
-// Their writes can be told apart by Fence.
+// Two leaders can overlap only where two holders of a lock can, see the package documentation. The
+// protected resource can reject the older leader's writes by their fencing token (Lock.Fence).
 func (c *Client) Elect(ctx context.Context, name string, lead func(context.Context, *Lock) error, opts ...Option) error {
-	// retryState outlives the attempts, so that OnRetry is called only when the reason changes.
+	// retryState is never sent to Redis. It keeps the caller's OnRetry and the last error across
+	// attempts, so that OnRetry is called only when the reason changes.
 	var retryState request
 	for _, o := range opts {
 		o(&retryState)

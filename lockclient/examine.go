@@ -13,7 +13,7 @@ import (
 
 const (
 	// testLock is the name of the lock that Examine and Mark take. They share one name, because
-	// each name leaves a fence counter in Redis for a day.
+	// each name leaves a fencing token counter in Redis for a day.
 	testLock    = "peer doctor"
 	testLockTTL = 2 * time.Second // frees the test lock if the process is killed
 )
@@ -22,12 +22,13 @@ const (
 type Server struct {
 	Addr      string        // address of Redis, without credentials
 	RoundTrip time.Duration // shortest of three pings
-	// Facts are the fields of Redis's INFO that matter for locks, by their names there.
-	// Nil if the user has no right to INFO, which locks do not need.
+	// Facts are the fields of Redis's INFO that matter for locks, by their names there. Nil if the
+	// user may not run INFO, which locks do not need.
 	Facts map[string]string
 	// Replicas are the connected replicas, from INFO.
 	Replicas []Replica
-	// Keys is nil unless Redis is out of memory, or uses four fifths of its maxmemory.
+	// Keys counts the keys in the database, to show what fills it. It is nil unless Redis is out of
+	// memory, or uses four fifths of its maxmemory.
 	Keys *KeyCount
 }
 
@@ -46,9 +47,9 @@ var infoFields = []string{
 	"connected_clients", "blocked_clients", "maxclients", "rejected_connections", "instantaneous_ops_per_sec",
 }
 
-// Examine checks whether locks work in the Redis of cfg, with all the rights that they
-// need. Over new connections it pings all primaries, acquires a test lock, waits for it,
-// hands it over and releases it. The error tells why locks do not work, and where.
+// Examine checks whether locks work in the Redis of cfg, including the ACL permissions that they
+// need. Over new connections it pings all primaries, acquires a test lock, waits for it, hands it
+// over and releases it. The error tells why locks do not work, and where.
 func Examine(ctx context.Context, cfg Config) (Server, error) {
 	cfg.OnEvent = nil
 	cfg.Logger = nil
@@ -105,7 +106,8 @@ func (c *Client) Mark(ctx context.Context) (fence uint64, err error) {
 	if r.mayBeInRedis {
 		c.store.withdraw(&r.Request, 0)
 	}
-	// If another client holds testLock, this is the fence of its grant, which is just as recent.
+	// If another client holds testLock, a.Fence is that client's token. It was issued within
+	// testLockTTL, so it serves as a marker too.
 	return a.Fence, err
 }
 

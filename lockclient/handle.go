@@ -16,9 +16,9 @@ import (
 // through a pipe, never as an argument, in the environment or in a file. Its String is
 // only the lock's name. The zero Handle is for no lock.
 //
-// If the holder is still alive, releasing by a Handle is like ForceRelease, except that the holder
-// is not notified. A Handle cannot release the lock of another holder, because it contains the
-// holder's ID, with 64 random bits.
+// If the holder is still alive, Handle.Release is like ForceRelease, except that the holder is not
+// notified. A Handle cannot release the lock of another holder, because it contains the holder's
+// ID, with 64 random bits.
 type Handle struct{ h *handle }
 
 // handle is the content of a Handle, in the form in which it is marshalled.
@@ -26,12 +26,12 @@ type handle struct {
 	URL           string           `json:"url"`
 	Username      string           `json:"username,omitempty"`
 	ServerName    string           `json:"server_name,omitempty"`
-	backend.Paths                  // read again, since the files may change
+	backend.Paths                  // password and TLS files; reread in case they change
 	Files         backend.Contents `json:"files"`
 	Prefix        string           `json:"prefix"`
 	Name          string           `json:"name"`
 	ID            string           `json:"id"`
-	Value         string           `json:"value,omitempty"` // stored value of a shared hold
+	Value         string           `json:"value,omitempty"` // Redis entry of this holder of a shared lock
 	TTL           time.Duration    `json:"ttl"`
 	Keep          time.Duration    `json:"keep,omitempty"`  // duration given to Lock.AtLeast
 	Empty         bool             `json:"empty,omitempty"` // no other process can reach this Redis
@@ -93,11 +93,12 @@ func (h Handle) MarshalJSON() ([]byte, error) { return json.Marshal(h.h) }
 // UnmarshalJSON parses the result of MarshalJSON.
 func (h *Handle) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &h.h) }
 
-// Release connects to Redis, waits until dead is closed, and then releases the lock, which hands it
-// to the next waiter. It returns nil if the lock is no longer held by this holder, also if it was
-// not before. While Redis does not answer, Release tries again until the lock has expired, a time
-// to live after dead was closed. It returns the last error earlier if ctx is done or if an operator
-// must fix something. A Handle for no lock has nothing to release, and returns nil.
+// Release connects to Redis, waits until the caller closes dead to signal the holder's death, and
+// then releases the lock, which hands it to the next waiter. It returns nil once this holder does
+// not hold the lock, even if there was nothing to release. While Redis does not answer, Release
+// tries again until the lock has expired, a time to live after dead was closed. It returns the last
+// error earlier if ctx is done or if an operator must fix something. A Handle for no lock has
+// nothing to release, and returns nil.
 func (h Handle) Release(ctx context.Context, dead <-chan struct{}) error {
 	switch {
 	case h.h == nil:

@@ -13,13 +13,13 @@ const (
 	// countTimeLimit bounds the counting of keys. It is enough for one or two million keys in a
 	// nearby Redis.
 	countTimeLimit = 3 * time.Second
-	// fenceSample is how many fence counters are checked for an expiry, in one round trip.
+	// fenceSample is how many fencing token counters are checked for an expiry, in one round trip.
 	fenceSample = 200
 )
 
-// KeyCount counts the keys in the Redis database of the locks, by their owner.
+// KeyCount counts the keys in the Redis database of the locks, by their purpose.
 type KeyCount struct {
-	Locks  int // keys of holds and queues
+	Locks  int // keys that store the holders and waiters of locks
 	Fences int // fencing token counters: one per lock name used in the last day
 	Others int // keys of other programs, or with another prefix
 	// PermanentFences is how many of Fences never expire, estimated from a sample. Clients of

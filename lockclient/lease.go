@@ -7,13 +7,14 @@ import (
 )
 
 const (
-	// killMargin is how long before the end of a lease a command gets SIGKILL, unless its grace
-	// period is short: on a busy host a process takes a while to die.
+	// killMargin is how long before the end of a lease a command (a child process that runs under
+	// the lock) gets SIGKILL, unless its grace period is short: on a busy host a process takes a
+	// while to die.
 	killMargin = 50 * time.Millisecond
-	// maxGraceAfterLoss is the longest grace period of a command whose lock is known to be lost,
-	// because it may run at the same time as the next holder's. The command should be dead within
-	// half a second, and on a host that is overloaded fourfold a killed process takes up to 230 ms
-	// to exit.
+	// maxGraceAfterLoss is the longest time from SIGTERM to SIGKILL once the lock is known to be
+	// lost. It is short because the next holder's command may be running already. The command
+	// should be dead within half a second, and on a host that is overloaded fourfold a killed
+	// process takes up to 230 ms to exit.
 	maxGraceAfterLoss = 250 * time.Millisecond
 )
 
@@ -32,15 +33,16 @@ type Deadlines struct {
 	Next time.Time // the next holder may begin
 }
 
-// Deadlines returns the deadlines of a lease at now, for a command that has grace between
-// TERM and KILL. All code that stops work under a lock uses these deadlines.
+// Deadlines returns the deadlines of a lease at now, for a child process that is allowed the
+// duration grace between SIGTERM and SIGKILL. All code that stops work under a lock uses these
+// deadlines.
 //
-// Hold precedes the end of the lease by 1% of the time to live, at least 2 ms, because clocks
-// do not run equally fast and Redis counts in milliseconds. As long as no loss is known, KILL comes
-// before Hold. TERM comes grace before KILL, but not in the first half of the remaining time: a
-// lock that was handed over to a waiter starts with a short lease, and needs time for its first
-// renewal. Once the loss is known the next holder may begin at any moment: TERM comes at once, and
-// KILL soon after.
+// Deadlines.Hold precedes the end of the lease by 1% of the time to live, at least 2 ms, because
+// clocks do not run equally fast and Redis counts in milliseconds. As long as no loss is known,
+// KILL comes before Hold. TERM comes grace before KILL, but not in the first half of the remaining
+// time: a lock that was handed over to a waiter starts with a short lease, and needs time for its
+// first renewal. Once the loss is known the next holder may begin at any moment: TERM comes at
+// once, and KILL soon after.
 func (l Lease) Deadlines(now time.Time, grace time.Duration) Deadlines {
 	hold := l.Sent.Add(lease.SafeDuration(l.TTL))
 	kill := hold.Add(-min(killMargin, grace/10))

@@ -27,7 +27,7 @@ type Lock struct {
 	client      *Client
 	req         *request
 	fence       uint64
-	sharedValue string          // value of a shared hold in Redis; empty for an exclusive one
+	sharedValue string          // this holder's entry in Redis if the lock is shared; else empty
 	valueCtx    context.Context // supplies the values of the context that Context returns
 	acquiredAt  time.Time
 	timer       lease.Timer[*Lock]
@@ -70,9 +70,9 @@ func (l *Lock) Name() string {
 	return l.req.name
 }
 
-// Fence returns the fencing token of this hold, which is greater than the token of any earlier hold
-// of this lock. Give it to the protected resource, so that it can reject requests with a smaller
-// one.
+// Fence returns the fencing token of this acquisition, which is greater than the token of any
+// earlier acquisition of this lock. Give it to the protected resource, so that it can reject
+// requests with a smaller one.
 func (l *Lock) Fence() uint64 {
 	if l == nil {
 		return 0
@@ -101,8 +101,8 @@ func (l *Lock) Context() context.Context {
 	return l.ctx
 }
 
-// checkExpiry marks l as lost if its time is over. A process that was stopped may run
-// before its timer has fired.
+// checkExpiry marks l as lost if its lease has expired. The timer alone is not enough: after the
+// process was suspended, the caller may run before the timer fires.
 func (l *Lock) checkExpiry() {
 	if !l.Valid() {
 		l.markLost(ErrExpired, true)
@@ -177,8 +177,9 @@ func (l *Lock) end(err error) bool {
 	return true
 }
 
-// markLost marks l as lost for reason, if it is still held. If withdraw is true, it also releases
-// any hold that Redis still has for l, unless another client may have resumed that hold.
+// markLost marks l as lost for reason, if it is still held. If releaseInRedis is true, it also
+// releases the lock in the background in case Redis still has it. A Resumable lock is never
+// released that way, because another client may have taken it over.
 func (l *Lock) markLost(reason error, withdraw bool) {
 	if lost := (&LostError{Name: l.req.name, Fence: l.fence, Reason: reason}); l.end(lost) {
 		l.reportLoss(lost)

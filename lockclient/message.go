@@ -6,7 +6,8 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// A loss is another client's report that the hold with this fence has ended.
+// A loss is another client's report that the lock granted with this fencing token was released by
+// force, or that its key is gone.
 type loss struct {
 	fence  uint64
 	reason error
@@ -19,8 +20,8 @@ func lossOf(m script.Message) loss {
 	return loss{m.Fence, ErrForced}
 }
 
-// receive handles a pub/sub message from the scripts: a grant, a loss, or a request to repeat an
-// acquisition.
+// receive handles a pub/sub message from the Lua scripts in Redis: a grant, a loss, or a request to
+// repeat an acquisition.
 func (rt *requestTable) receive(payload string) {
 	m, ok := script.DecodeMessage(payload)
 	if !ok {
@@ -43,13 +44,14 @@ func (rt *requestTable) receive(payload string) {
 	}
 	rt.mu.Unlock()
 	prefix := rt.c.cfg.Prefix
-	// Resume subscribes to the channel of the hold's original client, so this client may also
-	// receive grants that are meant for that one.
+	// Client.Resume takes over a lock from another client and subscribes to that client's channel.
+	// So a grant that arrives here may be meant for the other client.
 	own := clientOf(m.ID) == rt.c.id
 	if m.Kind == script.KindLost && l != nil && l.fence == m.Fence {
 		l.handleReportedLoss(lossOf(m).reason)
 	} else if name, ok := script.NameOf(prefix, m.Key); ok && m.Kind == script.KindGrant && r == nil && own {
-		// A delayed call has queued the request again after it was withdrawn, so withdraw it again.
+		// Nobody waits for this grant: a delayed call has queued the request again after this
+		// client gave it up. Release the lock.
 		rt.c.store.withdraw(&script.Request{Keys: script.KeysOf(prefix, name), ID: m.ID, TTL: max(m.Claim, MinTTL)}, 0)
 	}
 }

@@ -156,8 +156,9 @@ func (rt *requestTable) dequeue(r *request) {
 	}
 }
 
-// nextStep returns the pending grant of the waiter r, or whether r must repeat its acquisition. It
-// also returns a copy of r's state, and its last failure.
+// nextStep tells the waiter r what to do next: accept the grant g if g.Fence is not 0, repeat its
+// acquisition if retry is true, and otherwise keep waiting. It also returns a copy of r's state,
+// and its last failure.
 func (rt *requestTable) nextStep(r *request) (g lease.Grant, retry bool, w lease.Waiter, failure error) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
@@ -177,8 +178,8 @@ func (rt *requestTable) retryAfter(r *request, err error, pause time.Duration) {
 	})
 }
 
-// setFailure records err as the last failure of r and wakes r; nil clears the failure. A final
-// failure is never replaced. The caller holds requestTable.mu.
+// setFailure records err as the last failure of r and wakes r; nil clears the failure. A failure
+// that retrying cannot fix (isFinal) is never replaced. The caller holds requestTable.mu.
 func (r *request) setFailure(err error) {
 	if !isFinal(r.failure) && (err != nil || r.failure != nil) {
 		r.failure = err
@@ -269,7 +270,7 @@ func (rt *requestTable) sendHeartbeats(q *queue) {
 }
 
 // sendHeartbeatBatch sends one heartbeat call for waiters, and records the answers. holder is the
-// stored value of the last known holder.
+// last known holder of the lock, as encoded in Redis.
 func (rt *requestTable) sendHeartbeatBatch(waiters []*request, holder string) error {
 	first := waiters[0]
 	ids := make([]string, len(waiters))

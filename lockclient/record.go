@@ -23,7 +23,7 @@ const (
 	KindPeriodic RunKind = "periodic" // a job that is expected again and again
 	KindLeader   RunKind = "leader"   // the leader of an election
 	KindShard    RunKind = "shard"    // the owner of shard i, whose lock is named ELECTION/i
-	KindSlots    RunKind = "slots"    // one of several holders; owner changes are not counted
+	KindSlots    RunKind = "slots"    // a holder of a semaphore; changes of holder are not counted
 )
 
 // A RunOutcome says how a run has ended.
@@ -44,7 +44,7 @@ const (
 type RunReport struct {
 	Name   string // name of the lock
 	Fence  uint64
-	Number uint64  // distinguishes the runs under one grant; later ones are higher
+	Number uint64  // distinguishes runs with the same Fence; later ones are higher
 	Kind   RunKind // default: KindJob
 	Node   string  // default: Config.Node
 
@@ -61,10 +61,10 @@ var ErrBadReport = errors.New("bad report of a run")
 // maxRunText bounds the reason and the node of a run, in bytes.
 const maxRunText = 200
 
-// RecordRun writes a run to the history, which History reads. Locks alone record nothing. A report
-// may be repeated, and an end may be reported without a start. Once its end is recorded, a run
-// never changes. A run that lasts for weeks must be reported again now and then, or it is
-// forgotten.
+// RecordRun writes a run to the history, which History reads. Acquiring or releasing a lock does
+// not write to the history. A report may be repeated, and an end may be reported without a start.
+// Once its end is recorded, a run never changes. A run that lasts for weeks must be reported again
+// periodically, or its record expires.
 //
 // The history keeps 100 runs of a name, for 40 days, and 10,000 names or 16 MB in all. The newest
 // run and the last successful run of a name are kept until the name itself is evicted.

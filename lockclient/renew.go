@@ -14,8 +14,8 @@ import (
 )
 
 // earlyRenewDivisor lets a renewal be sent up to TTL/earlyRenewDivisor early, in a batch with
-// others. So a process renews any number of locks with the same time to live in at most that many
-// batches per time to live.
+// others. So a process renews any number of locks with the same time to live in at most
+// earlyRenewDivisor batches per time to live.
 const earlyRenewDivisor = 12
 
 // A renewer renews the locks of a client, and ends them at their deadlines.
@@ -47,12 +47,13 @@ func (rn *renewer) wake(woken []*Lock) {
 	})
 }
 
-// tick reports whether to renew l now. A renewal that is due within early counts as due.
+// tick advances l's renewal schedule, resets its timer, and reports whether to renew l now. A
+// renewal that is due within early counts as due.
 func (rn *renewer) tick(l *Lock, early time.Duration) (renew bool) {
 	var becameLong bool
 	l.update(func(h *lease.Holder) { renew, becameLong = h.Tick(lease.Now(), early) })
-	// The lock has been held for lease.LongHoldAfter: subscribe to loss messages, and open a
-	// connection for renewals.
+	// Only a lock that has been held for lease.LongHoldAfter is worth the cost of a subscription to
+	// loss messages and of a spare connection for renewals.
 	if becameLong {
 		rn.c.store.Subscribe(l.req.channel)
 		rn.c.store.Warm(l.req.Keys.Lock)
@@ -62,8 +63,8 @@ func (rn *renewer) tick(l *Lock, early time.Duration) (renew bool) {
 
 // send sends a renewal for each of locks, and returns the outcome of the last.
 func (rn *renewer) send(ctx context.Context, locks []*Lock, cmds []backend.Command) (last error) {
-	// The first lock has the shortest time to live. A command that runs under that lock is stopped
-	// about TTL/3 after a renewal goes unanswered (see Lease.Deadlines). Probing for a dead
+	// The first lock has the shortest time to live. A child process that runs under that lock is
+	// stopped about TTL/3 after a renewal goes unanswered (see Lease.Deadlines). Probing for a dead
 	// connection after TTL/8 leaves time to try three connections.
 	sent := lease.Now()
 	probeAfter := locks[0].req.TTL / 8

@@ -43,18 +43,18 @@ type request struct {
 	channel    *backend.Channel
 	wake       chan struct{} // capacity 1; nil for TryAcquire
 
-	resumeTag string // ID suffix of a resumable hold, from the hash of its secret
+	resumeTag string // suffix of the ID: the hash of the secret given to Resumable, or empty
 
 	// Used only by the goroutine that acquires.
 	ticket       uint64 // sort key in the queue; restores the position on a retry
-	mayBeInRedis bool   // Redis may have queued or granted it, so a failure must withdraw it
+	mayBeInRedis bool   // Redis may have queued or granted it, so a failure must remove it there
 	lastRetryErr error  // last error passed to reportRetry
 
 	// Guarded by requestTable.mu.
 	waiter    lease.Waiter
 	lock      *Lock // set when it is granted
 	earlyLoss loss  // loss that was reported before its grant arrived
-	failure   error // last heartbeat or subscription error; a final one ends the wait
+	failure   error // last heartbeat or subscription error; a permanent one ends the wait
 }
 
 // newRequest returns a new request, or an error if name or an option is invalid.

@@ -13,20 +13,21 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// Resumable lets any client that knows secret continue the hold with Resume. It is for a process
-// that holds a lock for another one, and may be restarted meanwhile. Use a new random secret for
-// each call. Redis stores only its hash.
+// Resumable lets any client that knows secret take over the hold with Resume. A hold is one
+// holder's possession of a lock, from the grant until the release or expiry. The option is for a
+// process that holds a lock on behalf of another process, and may be restarted meanwhile. Use a new
+// random secret for each call. Redis stores only its hash.
 //
-// Only Release and ForceRelease free such a lock before it expires. Client.Close abandons it,
-// and so does a client that fails to renew it, because another client may have resumed it.
+// Only Release and ForceRelease free such a lock before it expires. Neither Client.Close nor a
+// client that fails to renew it releases it, because another client may have resumed it.
 func Resumable(secret string) Option {
 	sum := sha256.Sum256([]byte(secret))
 	return func(r *request) { r.resumeTag = "." + hex.EncodeToString(sum[:16]) }
 }
 
 // Resume continues the hold of the lock name that was acquired with Resumable(secret), and renews
-// it. Its fence, time to live and kind stay the same. Call Lock.AtLeast again if it was called
-// before: otherwise Release frees the lock at once.
+// it. Its fencing token, time to live and mode (exclusive or shared) stay the same. Call
+// Lock.AtLeast again if it was called before: otherwise Release frees the lock at once.
 //
 // Resume never takes a lock. If the hold has ended, or has another secret, the error wraps
 // ErrNotHeld. After any other error the hold lasts at least as long as before.

@@ -42,7 +42,7 @@ func outcomeErr(r backend.Result) error {
 	return nil
 }
 
-// isNotHeld reports whether Redis has said that a hold no longer exists.
+// isNotHeld reports whether Redis has said that this client no longer holds the lock.
 func isNotHeld(outcome error) bool {
 	return errors.Is(outcome, ErrExpired) || errors.Is(outcome, ErrStolen)
 }
@@ -50,20 +50,20 @@ func isNotHeld(outcome error) bool {
 const (
 	// maxHang is how long a hung Redis is assumed to go on executing commands that it has received.
 	maxHang = time.Minute
-	// quickWithdrawals is the number of attempts after which withdraw slows down: an outage may
-	// leave thousands of locks to withdraw.
+	// quickWithdrawals is the number of attempts after which withdrawRequest uses long pauses,
+	// because an outage may leave thousands of requests retrying at once.
 	quickWithdrawals = 100
 )
 
-// withdraw removes r from the queue in Redis, and releases any hold that r was granted, but not
-// before atLeast after the grant. It runs in the background, and retries until a grant that Redis
-// makes within maxHang would have expired.
+// withdraw removes r from the queue in Redis, and releases the lock if r was granted it. Redis
+// keeps such a lock until atLeast after the grant. It runs in the background and retries for
+// maxHang plus r.TTL: by then even a lock that a hung Redis granted late has expired.
 func (s *store) withdraw(r *script.Request, atLeast time.Duration) {
 	s.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), maxHang+r.TTL)
 		defer cancel()
-		// Leave must succeed twice. An acquisition that was sent on a broken connection may reach
-		// Redis after the first Leave, and queue r again.
+		// The Leave script, which dequeues or releases, must succeed twice. An acquisition that was
+		// sent on a broken connection may reach Redis after the first Leave, and queue r again.
 		successesNeeded := 2
 		for attempt := 0; ; attempt++ {
 			err := s.run(ctx, r.Leave("", atLeast), 0).Err

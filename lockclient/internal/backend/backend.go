@@ -43,7 +43,7 @@ type Config struct {
 	Lookup  func(ctx context.Context, host string) ([]netip.Addr, error)
 	Timeout time.Duration // how long to wait for a reply
 
-	// The callbacks must not block, except Probe.
+	// The callbacks must not block, except ProbeWrite.
 	OnMessage func(payload string)
 	// OnChannel is called when Redis has confirmed a subscription (earlier messages may have been
 	// missed), or has refused it permanently.
@@ -51,7 +51,8 @@ type Config struct {
 	// OnHealth is called when Redis goes up or down, or begins or ceases to refuse commands. The
 	// calls are in order.
 	OnHealth func(before, now Health)
-	// ProbeWrite finds out whether Redis takes writes, by sending one: a replica answers pings, too.
+	// ProbeWrite must send a write through the Backend, whose result updates Health. A ping cannot
+	// show that Redis accepts writes, because a read-only replica answers pings too.
 	ProbeWrite func()
 }
 
@@ -131,7 +132,8 @@ func (b *Backend) Start() {
 	}
 }
 
-// IsCluster reports whether Redis is a Cluster, whose channels belong to slots.
+// IsCluster reports whether Redis is a Cluster, where each pub/sub channel is served by the node of
+// its hash slot.
 func (b *Backend) IsCluster() bool { return b.cluster != nil }
 
 // Disconnect ends all calls with ErrClosed, and sends nothing more. The user-supplied client stays
@@ -190,7 +192,8 @@ func (b *Backend) serverOf(node *redis.Client) *Server {
 	return s
 }
 
-// A slotsLoad is one reading of the slots of a Cluster, shared by all callers that wait for it.
+// A slotsLoad is one fetch of a Cluster's map from hash slots to nodes, shared by all callers that
+// wait for it.
 type slotsLoad struct {
 	done    chan struct{}
 	servers []*Server

@@ -11,9 +11,10 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A lane is a queue of calls with one priority. An ordinary batch waits for the one before, so one
-// connection is enough, and the calls that gather meanwhile make the next batch. Urgent calls
-// (renewals) never wait for ordinary ones.
+// A lane is a queue of calls with one priority. Calls are sent in batches (pipelines). In the
+// ordinary lane a batch normally waits for the previous batch, so one connection is enough; the
+// calls that are queued meanwhile form the next batch. Urgent calls (renewals) never wait for
+// ordinary ones.
 type lane int
 
 const (
@@ -43,8 +44,8 @@ type Server struct {
 	addr string // node address in a Cluster; otherwise empty
 
 	warming atomic.Bool // Warm is opening a connection
-	waits   waitQueue
-	inline  inlineWatch
+	waits   waitQueue   // callers of Replicate that need a WAIT command
+	inline  inlineWatch // interrupts a call that runs on its caller's goroutine
 
 	mu          sync.Mutex
 	queues      [2][]*call   // calls that are not sent yet, by lane
@@ -61,7 +62,7 @@ type batch struct {
 	cmds  []redis.Cmder
 	began time.Time
 
-	usePipelinePool bool            // copied from the first call
+	usePipelinePool bool            // send even a single command as a pipeline
 	ctx             context.Context // context with which the batch is sent
 	// cancel ends the wait for a pooled connection. It is nil unless the client is user-supplied.
 	cancel context.CancelFunc
@@ -85,9 +86,9 @@ func newAttempt(ctx context.Context, args ...any) *attemptCmd {
 // options of the user-supplied client (Config.Redis) say. It still follows redirections.
 func (*attemptCmd) NoRetry() bool { return true }
 
-// SetErr is called by go-redis after each reply. It calls onValue to deliver a result early: a
-// Cluster pipeline returns only when its redirected commands have finished too, and their new node
-// may hang.
+// SetErr is called by go-redis after each reply. It calls onValue so that the caller need not wait
+// for the whole pipeline. In a Cluster, a pipeline returns only after its redirected commands have
+// finished, and the node that they were redirected to may hang.
 func (a *attemptCmd) SetErr(err error) {
 	a.Cmd.SetErr(err)
 	if err == nil && a.onValue != nil && a.Val() != nil {
@@ -145,7 +146,8 @@ func (s *Server) enqueue(calls ...*call) (bt *batch, alone bool) {
 	return bt, bt != nil && len(bt.calls) == 1 && len(s.inFlight) == 1
 }
 
-// start runs bt, if it is not nil, and the batches that gather behind it.
+// start runs bt, if it is not nil, on a new goroutine, followed by the batches that are queued in
+// its lane meanwhile.
 func (s *Server) start(bt *batch) {
 	if bt != nil {
 		s.b.tasks.Go(func() {
@@ -423,7 +425,7 @@ func (s *Server) abandon(c *call, cause error) {
 }
 
 // classifyError converts err to an *Error with the current address of s. A redirection from a
-// server that is not used as a Cluster becomes a final error.
+// server that is not used as a Cluster becomes an error that is not retried.
 func (s *Server) classifyError(err error) error {
 	addr := s.b.Addr
 	switch {

@@ -8,8 +8,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// defaultProbeAfter is how long a reply may be missing before the watchdog probes whether its
-// connection is dead. It is this long because the server may be busy with a slow script.
+// defaultProbeAfter is how long a reply may be missing before the watchdog (watchdog.go) tests over
+// another connection whether the first one is dead. It is this long because the server may be busy
+// with a slow script.
 const defaultProbeAfter = 2 * time.Second
 
 // A Command is a command for Redis.
@@ -48,8 +49,8 @@ type call struct {
 	attempts      int
 	extraAttempts int // further resends allowed: one per idle connection, as each may be stale
 	// usePipelinePool is set once the watchdog has declared the call's connection dead. go-redis
-	// has one connection pool for commands and one for pipelines. The call may really have been
-	// waiting for the first pool, so its resend uses the second.
+	// has one connection pool for commands and one for pipelines. The real cause of the silence may
+	// have been an exhausted command pool, so the resend uses the pipeline pool.
 	usePipelinePool bool
 	batch           *batch // batch in flight; nil while the call is queued, and after it has ended
 	ended           bool
@@ -62,8 +63,9 @@ func (b *Backend) Do(ctx context.Context, cmd Command, grace time.Duration) Resu
 	if err != nil {
 		return Result{Err: err}
 	}
-	// cmd cannot be resent, so send a ping first. The ping is resent until the stale connections in
-	// the pool are used up.
+	// The pool of a user-supplied client may contain dead connections, and cmd cannot be resent if
+	// it gets one. So send a ping first: each failed attempt of the ping discards a dead
+	// connection.
 	if cmd.NoResend && b.cfg.Redis != nil {
 		s.do(ctx, Command{Args: []any{"ping"}, ReadOnly: true}, defaultProbeAfter, 0)
 		if ctx.Err() != nil {
@@ -169,8 +171,8 @@ func (b *Backend) doAll(ctx context.Context, cmds []Command, l lane, probeAfter 
 	}
 }
 
-// Warm opens a second connection to the server of key, so that the first urgent command does not
-// have to wait for one.
+// Warm opens a second connection to the server of key, so that the first command of DoUrgent does
+// not have to wait for one.
 func (b *Backend) Warm(key string) {
 	b.tasks.Go(func() {
 		s, err := b.serverFor(b.lifetime, key)

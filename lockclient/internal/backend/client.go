@@ -39,9 +39,9 @@ func clientOptions(cfg Config) (*redis.UniversalOptions, error) {
 	opt.ReadTimeout = cfg.Timeout
 	opt.WriteTimeout = cfg.Timeout
 	opt.PoolTimeout = cfg.Timeout
-	opt.PoolSize = 64                                          // enough for all batches, WAITs and probes
-	opt.PipelinePoolSize = -1                                  // one pool, so that one connection is enough
-	opt.MaxIdleConns = maxFullBatches + maxConcurrentWaits + 1 // a burst, plus one for lock renewals
+	opt.PoolSize = 64                                          // exceeds all concurrent pipelines, WAITs and liveness probes
+	opt.PipelinePoolSize = -1                                  // no separate pipeline pool, which would dial again
+	opt.MaxIdleConns = maxFullBatches + maxConcurrentWaits + 1 // concurrent batches and WAITs, plus a renewal
 	// Use the connections in rotation and close idle ones, before a firewall forgets them.
 	opt.PoolFIFO = true
 	opt.ConnMaxIdleTime = time.Minute
@@ -56,8 +56,9 @@ func noNotifications() *maintnotifications.Config {
 	return &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 }
 
-// credentials returns a go-redis credentials provider. It yields user, and the password that pick
-// selects from the contents of f; without such a file, it yields password.
+// credentials returns a go-redis credentials provider. The provider returns user and the content of
+// the password file that pick selects from f. If that file is not configured, it returns password
+// instead.
 func credentials(f *Files, user, password string, pick func(Contents) *string) func() (string, string) {
 	return func() (string, string) {
 		if p := pick(f.Contents()); p != nil { // the preceding dial has reloaded the files

@@ -18,9 +18,9 @@ var clockOrigin = time.Now()
 type socket struct {
 	net.Conn
 	dialer       *dialer
-	server, host string        // key of its Server or Sentinel, and the dialled host
+	server, host string        // Cluster node or Sentinel address (else empty); dialled host
 	pubSub       bool          // the connection belongs to a subscription
-	stopFuncs    []func() bool // cancel the callbacks that close it; guarded by dialer.mu
+	stopFuncs    []func() bool // unregister the context.AfterFuncs that close it; guarded by dialer.mu
 
 	lastRead      atomic.Int64 // time of the dial or the last read, in ns since clockOrigin
 	gotFirstReply atomic.Bool
@@ -126,12 +126,13 @@ func (c *pooledConn) SyscallConn() (syscall.RawConn, error) {
 	return noDescriptor{}, nil
 }
 
-// noDescriptor is the syscall.RawConn of a connection that is not checked.
+// noDescriptor is a syscall.RawConn whose Read does nothing, so that go-redis's check of an idle
+// connection passes without a system call.
 type noDescriptor struct{ syscall.RawConn }
 
 func (noDescriptor) Read(func(uintptr) bool) error { return nil }
 
-// A failedConn stands for a failed dial: each use returns its error.
+// A failedConn is given to go-redis in place of a dial error. Its Read and Write return that error.
 type failedConn struct{ err error }
 
 func (c failedConn) Read([]byte) (int, error)         { return 0, c.err }

@@ -32,7 +32,7 @@ type Health struct {
 	Latency time.Duration // round trip of the last ping; 0 before the first answer
 }
 
-// health derives Health from the results of all calls, and pings while there are none.
+// health derives Health from the results of all calls, and pings Redis while no calls are made.
 type health struct {
 	b         *Backend
 	healthy   atomic.Bool  // Redis is up and reports no error
@@ -73,13 +73,14 @@ func (h *health) recordReply(wrote bool) {
 	}
 }
 
-// recordFailure updates the health from the error of a call. readOnly is Command.ReadOnly.
+// recordFailure updates the health from the error of a call. readOnly says that the failed command
+// was not a write.
 func (h *health) recordFailure(err error, readOnly bool) {
 	e, ok := errors.AsType[*Error](err)
 	if !ok {
 		return
 	}
-	if e.Cause == CausePassword || e.Action == Reconnect { // each attempt takes a new connection
+	if e.Cause == CausePassword || e.Action == Reconnect { // each retry dials, so rate-limit it like a failed dial
 		h.b.dialer.limiter.recordFailure(&dialError{addr: e.Addr, err: e})
 	} else if e.replied {
 		h.b.dialer.limiter.reset()

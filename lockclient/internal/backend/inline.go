@@ -10,7 +10,8 @@ import (
 
 const (
 	// localRoundTrip is the round trip below which a call runs inline, on its caller's goroutine.
-	// Handing it to another goroutine and back takes 20 to 40 µs, which matters only then.
+	// Handing it to another goroutine and back takes 20 to 40 µs, which is significant only next to
+	// such a short round trip.
 	localRoundTrip = time.Millisecond
 	// watchAfter is how long an inline call runs before its context is watched for cancellation.
 	// Watching takes six allocations, and nearly all calls have returned by then.
@@ -57,7 +58,7 @@ func (s *Server) runInline(bt *batch, grace time.Duration) {
 
 // An inlineWatch interrupts an inline call when its context ends. go-redis does not abort a read
 // when a context is cancelled. So if the reply is still missing at that time, the connections to
-// the server are closed. They are cheap to replace.
+// the server are closed. Inline calls go only to a nearby server, so dialling again is cheap.
 type inlineWatch struct {
 	mu           sync.Mutex
 	call         *call           // call that is running inline, or nil
@@ -65,11 +66,12 @@ type inlineWatch struct {
 	ctx          context.Context // passed to go-redis; reused until a call is watched
 	cancel       context.CancelFunc
 	stopWatching func() bool // ends the watching of call; nil unless it is watched
-	timer        *time.Timer // calls watch; exit does not stop it, which would wake a thread
+	timer        *time.Timer // calls watch; left running by exit, as restarting it wakes a thread
 	armed        bool        // timer is running
 }
 
-// enter returns the context with which to send c, or nil if another inline call is still running.
+// enter registers c as the running inline call. It returns the context with which to send c, or nil
+// if another inline call is still running.
 func (w *inlineWatch) enter(c *call, grace time.Duration) context.Context {
 	w.mu.Lock()
 	defer w.mu.Unlock()

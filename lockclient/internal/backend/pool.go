@@ -84,8 +84,8 @@ func (d divertHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.Process
 	return func(ctx context.Context, cmds []redis.Cmder) error { return execute(ctx, d.to, cmds) }
 }
 
-// reconnect makes the next commands to s use new connections, after the error reply err. Commands
-// in flight still finish.
+// reconnect makes the next commands to s use new connections, after the error reply err has shown
+// that the present ones lead to a replica. Commands in flight still finish.
 func (s *Server) reconnect(ctx context.Context, err error) {
 	if s.b.cfg.Redis == nil {
 		s.b.dialer.retire(func(c *socket) bool { return c.server == s.addr && !c.pubSub })
@@ -103,8 +103,9 @@ func (s *Server) reconnect(ctx context.Context, err error) {
 	}
 }
 
-// unwritable is an argument that makes go-redis close a connection of its pool without sending
-// anything. go-redis has no method for that.
+// unwritable is a command argument that fails to marshal, which makes go-redis close the pooled
+// connection without sending anything. go-redis has no method that closes a single pooled
+// connection.
 type unwritable struct{}
 
 func (unwritable) MarshalBinary() ([]byte, error) {

@@ -15,8 +15,9 @@ import (
 // pool.
 const maxConcurrentWaits = 3
 
-// A waitQueue gathers the callers of Replicate, so that one WAIT serves many. Their commands are
-// not batched with other commands, because WAIT blocks its connection.
+// A waitQueue gathers the callers of Replicate, so that one WAIT command of Redis, which waits for
+// replicas, serves many of them. Their commands are not batched with other commands, because WAIT
+// blocks its connection.
 type waitQueue struct {
 	mu      sync.Mutex
 	queued  []*replication
@@ -60,7 +61,8 @@ func (b *Backend) Replicate(ctx context.Context, cmd Command, replicas int, time
 	return rp.result, rp.confirmed
 }
 
-// add queues rp, and reports whether the caller must start a sender.
+// add queues rp, and reports whether the caller must start another goroutine to send the queued
+// calls.
 func (q *waitQueue) add(rp *replication) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

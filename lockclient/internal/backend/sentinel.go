@@ -26,8 +26,8 @@ const (
 	// already.
 	majorityWait = time.Second
 	// answerTTL is how long the last answer of a silent Sentinel is used in choosing the primary.
-	// It must expire, because reinstalled Sentinels restart at epoch 0, and the old answer would
-	// outrank theirs.
+	// It must expire, because reinstalled Sentinels restart their configuration epoch (a failover
+	// counter) at 0, and the old answer would outrank theirs.
 	answerTTL = 30 * time.Second
 	// discoveryInterval is how often a Sentinel from the URL is asked for the other Sentinels.
 	discoveryInterval = time.Minute
@@ -72,7 +72,7 @@ type sentinel struct {
 	view          primaryView // its last answer
 	viewChanged   time.Time   // when view last changed; zero if it never has
 	lastReply     time.Time   // when it last answered
-	lastDiscovery time.Time   // when it last listed the other Sentinels, or failed after that
+	lastDiscovery time.Time   // start of discoveryInterval: its last discovery, or a later failure
 }
 
 // A primaryView is one Sentinel's view of the primary.
@@ -84,8 +84,8 @@ type primaryView struct {
 // A poll is one request to a Sentinel. It is guarded by sentinels.mu.
 type poll struct {
 	began time.Time
-	// worthWaiting is true if the previous poll of this Sentinel did not fail, or if all are
-	// failing.
+	// worthWaiting says whether findPrimary waits for this poll although a primary is known. It is
+	// true if the previous poll of this Sentinel did not fail, or if all are failing.
 	worthWaiting bool
 	ended        bool
 	err          error
@@ -118,7 +118,8 @@ func (s *sentinels) term() term {
 // describe returns the address of the primary for display.
 func (s *sentinels) describe() string { return cmp.Or(s.term().addr, s.b.Addr) }
 
-// pollLoop polls the Sentinels until s.lifetime is done. While none answers, the primary stays.
+// pollLoop polls the Sentinels until s.lifetime is done. While none answers, the last known primary
+// remains in use.
 func (s *sentinels) pollLoop() {
 	for {
 		every := pollInterval
@@ -291,12 +292,13 @@ func (s *sentinels) runPoll(node *sentinel, discover bool) {
 	}
 }
 
-// choose makes the address with the highest epoch the primary. A manual switch raises no epoch:
-// then most votes win, and then the latest change. The caller holds s.mu.
+// choose makes the address with the highest epoch the primary. Epochs can tie, because
+// reconfiguring the Sentinels by hand does not raise them. Then the address that most Sentinels
+// report wins, and after that the most recently changed view. The caller holds s.mu.
 //
 // Ending the old term closes its connections. They are dialled again, and the new subscription
 // makes all holders renew and all waiters retry. The failures of the old primary say nothing about
-// the new one, so they delay no dial and no retry.
+// the new one, so the dial rate limit is reset and retries that are backing off are woken.
 func (s *sentinels) choose(now time.Time) {
 	recent := s.recentlyAnswered(now)
 	if len(recent) == 0 {

@@ -19,7 +19,7 @@ const (
 	// subscriptionTimeout how long the answer may take.
 	subscriptionPingInterval = 10 * time.Second
 	subscriptionTimeout      = 7 * time.Second
-	// maxUnusedChannels bounds the channels in a subscription that are no longer used.
+	// maxUnusedChannels is how many channels without users may stay subscribed on one connection.
 	maxUnusedChannels = 1000
 )
 
@@ -139,8 +139,8 @@ func (ss *subscriptions) restart(server *Server) {
 	}
 }
 
-// reroute restarts the subscriptions to nodes of a Cluster that have lost the slot of a channel. A
-// node that has become a replica does not disconnect its subscribers by itself.
+// reroute restarts the subscriptions to Cluster nodes that no longer serve the hash slot of one of
+// their channels. A node that has become a replica does not disconnect its subscribers by itself.
 func (ss *subscriptions) reroute() {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()

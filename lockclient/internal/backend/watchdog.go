@@ -10,8 +10,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// maxProbes bounds, for each server, the probes that await a ping, and separately the probes that
-// await a script.
+// maxProbes bounds the concurrent probes of a server. A probe tests the server in two steps, first
+// with pings and then with a trivial Lua script. The limit applies to each step separately.
 const maxProbes = 3
 
 // A watchdog distinguishes a dead connection from a slow server. A firewall may drop a connection
@@ -25,7 +25,7 @@ type watchdog struct {
 	lastProbe      time.Time     // when the last probe began
 	pendingPings   int           // probes that await their pings
 	pendingScripts int           // probes that await their script
-	pingOnlyAt     time.Time     // last answered ping with no script run since; else zero
+	pingOnlyAt     time.Time     // when a probe's ping was last answered; zeroed when a script runs
 }
 
 // armWatchdog makes the watchdog check a new call no later than probeAfter from now. The caller
@@ -97,8 +97,8 @@ func (s *Server) inFlightCalls() (all [][]*call) {
 }
 
 // probe tests whether the server runs a script within timeout on another connection. If it does,
-// the batches that were overdue at start fail as if their connection had broken, which resends
-// them.
+// the batches that were already overdue at the time start are failed as if their connection had
+// broken, so that their commands are resent.
 func (s *Server) probe(start time.Time, timeout time.Duration) {
 	if !s.admitScript(s.anyPingAnswered()) {
 		return
@@ -136,8 +136,9 @@ func (s *Server) probe(start time.Time, timeout time.Duration) {
 	}
 }
 
-// anyPingAnswered reports whether s answers a ping on any idle connection, or on a new one. A dead
-// connection stays busy with its ping until its timeout, so no later command gets it.
+// anyPingAnswered reports whether s answers a ping on any idle connection, or on a new one. It
+// pings on all of them at once. That also takes dead connections out of the pool: each stays busy
+// with its ping until it times out.
 func (s *Server) anyPingAnswered() bool {
 	commands, pipelines := s.idleByPool()
 	pings := commands + pipelines + 1
