@@ -51,7 +51,7 @@ func (c *Client) acquire(ctx context.Context, name string, wait bool, opts []Opt
 		}
 		c.requests.remove(r)
 		if r.mayBeInRedis {
-			c.store.withdraw(&r.Request, 0)
+			c.store.withdrawRequest(&r.Request, 0)
 		}
 		err = c.explainDeadline(ctx, r, err)
 	}
@@ -89,7 +89,7 @@ func (c *Client) obtain(ctx context.Context, r *request) (*Lock, error) {
 			return nil, err
 		}
 		r.reportRetry(err)
-		if !c.store.backoff(ctx, failures) {
+		if !c.store.waitBeforeRetry(ctx, failures) {
 			return nil, cmp.Or(context.Cause(ctx), ErrClosed)
 		}
 	}

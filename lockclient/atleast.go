@@ -34,7 +34,7 @@ func (l *Lock) AtLeast(d time.Duration) error {
 	for failures := 0; !stored; failures++ {
 		err := l.client.renewer.renewNow(context.Background(), l, l.req.Keep(d))
 		stored = err == nil
-		if !stored && (isFinal(err) || !l.client.store.backoff(l.Context(), failures)) {
+		if !stored && (isFinal(err) || !l.client.store.waitBeforeRetry(l.Context(), failures)) {
 			return fmt.Errorf("keep lock %q for %v: %w", l.req.name, d, cmp.Or(l.Err(), err))
 		}
 	}

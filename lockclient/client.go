@@ -72,7 +72,7 @@ func (c *Client) open() (err error) {
 	c.store.lifetime, c.store.cancel = context.WithCancel(context.Background())
 	c.requests.init(c)
 	c.renewer.c = c
-	c.renewer.Wake = c.renewer.wake
+	c.renewer.Wake = c.renewer.renewDue
 	c.events = startEvents(c.cfg.OnEvent)
 	c.store.Start()
 	return nil
@@ -119,7 +119,7 @@ func (c *Client) shutdown(grace time.Duration, end func(context.Context, *Lock))
 	c.store.cancel()
 	ctx, cancel := context.WithTimeout(context.Background(), grace)
 	defer cancel()
-	for _, l := range c.requests.wakeForClose() {
+	for _, l := range c.requests.wakeWaitersAndListLocks() {
 		end(ctx, l)
 	}
 	c.store.tasks.Wait(ctx)

@@ -52,7 +52,7 @@ func (c *Client) Elect(ctx context.Context, name string, lead func(context.Conte
 		if err != nil {
 			if ctx.Err() == nil && Temporary(err) {
 				retryState.reportRetry(err)
-				if c.store.backoff(ctx, attempt) {
+				if c.store.waitBeforeRetry(ctx, attempt) {
 					continue
 				}
 			}
@@ -71,7 +71,7 @@ func (c *Client) Elect(ctx context.Context, name string, lead func(context.Conte
 		}
 		c.cfg.Logger.Warn("leadership lost; campaigning again", "lock", name, "fence", l.fence, "err", l.Err())
 		// Wait, because the cause of the loss may still exist.
-		if !c.store.backoff(ctx, 0) {
+		if !c.store.waitBeforeRetry(ctx, 0) {
 			return fmt.Errorf("elect for %q: %w", name, cmp.Or(context.Cause(ctx), ErrClosed))
 		}
 	}

@@ -76,7 +76,7 @@ func Examine(ctx context.Context, cfg Config) (Server, error) {
 	}
 	info, err := c.store.Info(ctx)
 	if info != "" {
-		s.Facts = factsOf(info)
+		s.Facts = parseInfoFields(info)
 		s.Replicas = replicasOf(info)
 	}
 	if nearlyFull(s.Facts) {
@@ -104,7 +104,7 @@ func (c *Client) Mark(ctx context.Context) (fence uint64, err error) {
 	a, _, err := c.sendAcquire(ctx, r)
 	c.requests.remove(r)
 	if r.mayBeInRedis {
-		c.store.withdraw(&r.Request, 0)
+		c.store.withdrawRequest(&r.Request, 0)
 	}
 	// If another client holds testLock, a.Fence is that client's token. It was issued within
 	// testLockTTL, so it serves as a marker too.
@@ -147,8 +147,8 @@ func (c *Client) checkHandover(ctx context.Context) error {
 	return errors.Join(first.Release(ctx), <-done)
 }
 
-// factsOf extracts infoFields from the KEY:VALUE lines of an INFO reply.
-func factsOf(info string) map[string]string {
+// parseInfoFields extracts infoFields from the KEY:VALUE lines of an INFO reply.
+func parseInfoFields(info string) map[string]string {
 	out := map[string]string{}
 	for line := range strings.Lines(info) {
 		if k, v, ok := strings.Cut(strings.TrimSpace(line), ":"); ok && slices.Contains(infoFields, k) {

@@ -11,7 +11,7 @@ func FuzzServerInfo(f *testing.F) {
 				t.Errorf("%q: got %+v", s, r)
 			}
 		}
-		if got := factsOf(s + "\r\nrole:slave\r\nother:x\r\n"); got["role"] != "slave" || got["other"] != "" {
+		if got := parseInfoFields(s + "\r\nrole:slave\r\nother:x\r\n"); got["role"] != "slave" || got["other"] != "" {
 			t.Errorf("%q: got %v", s, got)
 		}
 	})

@@ -134,7 +134,7 @@ func (h *handle) release(ctx context.Context, dead <-chan struct{}) error {
 		switch err := outcomeErr(c.store.run(ctx, r.Leave(h.Value, h.Keep), 0)); {
 		case err == nil, isNotHeld(err):
 			return nil
-		case isFinal(err), !c.store.backoff(ctx, failures):
+		case isFinal(err), !c.store.waitBeforeRetry(ctx, failures):
 			return err
 		}
 	}

@@ -46,9 +46,9 @@ type Lock struct {
 	releaseErr  error
 }
 
-// update applies change to the lease state of l and reschedules its timer. It reports whether l is
+// updateLease applies change to the lease state of l and reschedules its timer. It reports whether l is
 // still held; if not, change is not called, and an expired lock is marked as lost.
-func (l *Lock) update(change func(*lease.Holder)) bool {
+func (l *Lock) updateLease(change func(*lease.Holder)) bool {
 	l.mu.Lock()
 	held := l.err == nil && l.leaseState.Valid(lease.Now())
 	if held {
@@ -180,11 +180,11 @@ func (l *Lock) end(err error) bool {
 // markLost marks l as lost for reason, if it is still held. If releaseInRedis is true, it also
 // releases the lock in the background in case Redis still has it. A Resumable lock is never
 // released that way, because another client may have taken it over.
-func (l *Lock) markLost(reason error, withdraw bool) {
+func (l *Lock) markLost(reason error, releaseInRedis bool) {
 	if lost := (&LostError{Name: l.req.name, Fence: l.fence, Reason: reason}); l.end(lost) {
 		l.reportLoss(lost)
-		if withdraw && !l.req.resumable() {
-			l.client.store.withdraw(&l.req.Request, l.currentAtLeast())
+		if releaseInRedis && !l.req.resumable() {
+			l.client.store.withdrawRequest(&l.req.Request, l.currentAtLeast())
 		}
 	}
 }
@@ -231,7 +231,7 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 	atLeast := l.currentAtLeast()
 	r := l.client.store.run(ctx, l.req.Release(l.sharedValue, atLeast), releaseGrace)
 	if r.Err != nil && !errors.Is(r.Err, ErrClosed) {
-		l.client.store.withdraw(&l.req.Request, atLeast)
+		l.client.store.withdrawRequest(&l.req.Request, atLeast)
 	}
 	err := outcomeErr(r)
 	// If a resent release finds no lock, the first attempt may have removed it, so this is no proof

@@ -6,18 +6,18 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// A loss is another client's report that the lock granted with this fencing token was released by
+// A lossReport is another client's report that the lock granted with this fencing token was released by
 // force, or that its key is gone.
-type loss struct {
+type lossReport struct {
 	fence  uint64
 	reason error
 }
 
-func lossOf(m script.Message) loss {
+func lossOf(m script.Message) lossReport {
 	if m.KeyWasMissing() {
-		return loss{m.Fence, goneError{}}
+		return lossReport{m.Fence, goneError{}}
 	}
-	return loss{m.Fence, ErrForced}
+	return lossReport{m.Fence, ErrForced}
 }
 
 // receive handles a pub/sub message from the Lua scripts in Redis: a grant, a loss, or a request to
@@ -52,7 +52,7 @@ func (rt *requestTable) receive(payload string) {
 	} else if name, ok := script.NameOf(prefix, m.Key); ok && m.Kind == script.KindGrant && r == nil && own {
 		// Nobody waits for this grant: a delayed call has queued the request again after this
 		// client gave it up. Release the lock.
-		rt.c.store.withdraw(&script.Request{Keys: script.KeysOf(prefix, name), ID: m.ID, TTL: max(m.Claim, MinTTL)}, 0)
+		rt.c.store.withdrawRequest(&script.Request{Keys: script.KeysOf(prefix, name), ID: m.ID, TTL: max(m.Claim, MinTTL)}, 0)
 	}
 }
 
@@ -82,7 +82,7 @@ func (rt *requestTable) retryAll(ch *backend.Channel) {
 	rt.mu.Unlock()
 	for _, l := range held {
 		if ch == nil || l.req.channel == ch {
-			l.update(func(h *lease.Holder) { h.RenewNow(lease.Now()) })
+			l.updateLease(func(h *lease.Holder) { h.RenewNow(lease.Now()) })
 		}
 	}
 }

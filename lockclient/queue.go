@@ -118,9 +118,9 @@ func (rt *requestTable) count() (held, waiting int) {
 	return len(rt.heldLocks()), waiting
 }
 
-// wakeForClose wakes the waiters, so that they see that the client is closing, and returns the
+// wakeWaitersAndListLocks wakes the waiters, so that they see that the client is closing, and returns the
 // locks held.
-func (rt *requestTable) wakeForClose() []*Lock {
+func (rt *requestTable) wakeWaitersAndListLocks() []*Lock {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	for _, r := range rt.byID {

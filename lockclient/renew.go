@@ -24,9 +24,9 @@ type renewer struct {
 	c *Client
 }
 
-// wake renews the locks whose timers have fired, in one batch with the locks that are nearly due.
+// renewDue renews the locks whose timers have fired, in one batch with the locks that are nearly due.
 // The locks have been removed from the timers; tick schedules each again unless it has ended.
-func (rn *renewer) wake(woken []*Lock) {
+func (rn *renewer) renewDue(woken []*Lock) {
 	due := slices.DeleteFunc(woken, func(l *Lock) bool { return !rn.tick(l, 0) })
 	if len(due) == 0 {
 		return
@@ -43,7 +43,7 @@ func (rn *renewer) wake(woken []*Lock) {
 		for i, l := range due {
 			cmds[i] = backend.Command(l.req.Renew(l.sharedValue))
 		}
-		_ = rn.send(rn.c.store.lifetime, due, cmds)
+		_ = rn.sendRenewals(rn.c.store.lifetime, due, cmds)
 	})
 }
 
@@ -51,18 +51,18 @@ func (rn *renewer) wake(woken []*Lock) {
 // renewal that is due within early counts as due.
 func (rn *renewer) tick(l *Lock, early time.Duration) (renew bool) {
 	var becameLong bool
-	l.update(func(h *lease.Holder) { renew, becameLong = h.Tick(lease.Now(), early) })
+	l.updateLease(func(h *lease.Holder) { renew, becameLong = h.Tick(lease.Now(), early) })
 	// Only a lock that has been held for lease.LongHoldAfter is worth the cost of a subscription to
 	// loss messages and of a spare connection for renewals.
 	if becameLong {
 		rn.c.store.Subscribe(l.req.channel)
-		rn.c.store.Warm(l.req.Keys.Lock)
+		rn.c.store.OpenSpareConn(l.req.Keys.Lock)
 	}
 	return renew
 }
 
-// send sends a renewal for each of locks, and returns the outcome of the last.
-func (rn *renewer) send(ctx context.Context, locks []*Lock, cmds []backend.Command) (last error) {
+// sendRenewals sends a renewal for each of locks, and returns the outcome of the last.
+func (rn *renewer) sendRenewals(ctx context.Context, locks []*Lock, cmds []backend.Command) (last error) {
 	// The first lock has the shortest time to live. A child process that runs under that lock is
 	// stopped about TTL/3 after a renewal goes unanswered (see Lease.Deadlines). Probing for a dead
 	// connection after TTL/8 leaves time to try three connections.
@@ -88,7 +88,7 @@ func (rn *renewer) handleAnswer(l *Lock, sent lease.Moment, err error) error {
 	} else if errors.Is(err, ErrExpired) {
 		l.markLost(ErrDeleted, false) // the lease had time left, so the key did not expire
 	}
-	held := l.update(func(h *lease.Holder) { h.EndRenewal(lease.Now(), sent, err, backend.Backoff) })
+	held := l.updateLease(func(h *lease.Holder) { h.EndRenewal(lease.Now(), sent, err, backend.Backoff) })
 	switch {
 	case !held:
 		return l.Err()
@@ -104,7 +104,7 @@ func (rn *renewer) handleAnswer(l *Lock, sent lease.Moment, err error) error {
 func (rn *renewer) renewNow(ctx context.Context, l *Lock, call script.Call) error {
 	var allowed bool
 	var until time.Time
-	held := l.update(func(h *lease.Holder) {
+	held := l.updateLease(func(h *lease.Holder) {
 		allowed = ctx.Err() == nil && h.BeginRenewal()
 		until = h.ValidUntil.Time
 	})
@@ -118,7 +118,7 @@ func (rn *renewer) renewNow(ctx context.Context, l *Lock, call script.Call) erro
 	started := rn.c.store.tasks.Go(func() {
 		ctx, cancel := context.WithDeadline(rn.c.store.lifetime, until)
 		defer cancel()
-		done <- rn.send(ctx, []*Lock{l}, []backend.Command{backend.Command(call)})
+		done <- rn.sendRenewals(ctx, []*Lock{l}, []backend.Command{backend.Command(call)})
 	})
 	if !started {
 		return ErrClosed
@@ -150,7 +150,7 @@ func (rn *renewer) replicate(ctx context.Context, l *Lock) error {
 		} else if err != nil {
 			return err
 		}
-		if !l.update(func(h *lease.Holder) { h.Extend(sent.Add(r.Delay)) }) {
+		if !l.updateLease(func(h *lease.Holder) { h.Extend(sent.Add(r.Delay)) }) {
 			return fmt.Errorf("%w: the grant is gone", ErrNotReplicated)
 		}
 		if n >= want {
@@ -169,7 +169,7 @@ func (l *Lock) DisableAutoRenew() {
 	if l == nil {
 		return
 	}
-	l.update((*lease.Holder).DisableAutoRenew)
+	l.updateLease((*lease.Holder).DisableAutoRenew)
 }
 
 // Renew keeps l for a whole time to live from now on, see Deadline. It returns a

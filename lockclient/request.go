@@ -52,9 +52,9 @@ type request struct {
 
 	// Guarded by requestTable.mu.
 	waiter    lease.Waiter
-	lock      *Lock // set when it is granted
-	earlyLoss loss  // loss that was reported before its grant arrived
-	failure   error // last heartbeat or subscription error; a permanent one ends the wait
+	lock      *Lock      // set when it is granted
+	earlyLoss lossReport // loss that was reported before its grant arrived
+	failure   error      // last heartbeat or subscription error; a permanent one ends the wait
 }
 
 // newRequest returns a new request, or an error if name or an option is invalid.

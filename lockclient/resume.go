@@ -59,7 +59,7 @@ func (c *Client) resume(ctx context.Context, name, secret string) (*Lock, error)
 	}
 	c.requests.add(r)
 	c.store.Subscribe(r.channel)
-	l, err := c.renewFound(ctx, r, grant)
+	l, err := c.renewResumedHold(ctx, r, grant)
 	if err != nil {
 		c.requests.remove(r)
 	}
@@ -82,9 +82,9 @@ func (c *Client) findHold(ctx context.Context, r *request) (lease.Grant, error) 
 	return lease.Grant{Fence: hold.Fence, Since: hold.Since.UnixMilli()}, checkTTL(r.TTL)
 }
 
-// renewFound renews the hold that findHold has found, and returns its Lock. Only a renewal proves
+// renewResumedHold renews the hold that findHold has found, and returns its Lock. Only a renewal proves
 // that the hold lasts: a replica may have answered findHold.
-func (c *Client) renewFound(ctx context.Context, r *request, g lease.Grant) (*Lock, error) {
+func (c *Client) renewResumedHold(ctx context.Context, r *request, g lease.Grant) (*Lock, error) {
 	sent := lease.Now()
 	reply := c.store.run(ctx, r.Renew(r.Value(g.Fence, g.Since)), 0)
 	err := outcomeErr(reply)

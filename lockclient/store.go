@@ -55,10 +55,10 @@ const (
 	quickWithdrawals = 100
 )
 
-// withdraw removes r from the queue in Redis, and releases the lock if r was granted it. Redis
+// withdrawRequest removes r from the queue in Redis, and releases the lock if r was granted it. Redis
 // keeps such a lock until atLeast after the grant. It runs in the background and retries for
 // maxHang plus r.TTL: by then even a lock that a hung Redis granted late has expired.
-func (s *store) withdraw(r *script.Request, atLeast time.Duration) {
+func (s *store) withdrawRequest(r *script.Request, atLeast time.Duration) {
 	s.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), maxHang+r.TTL)
 		defer cancel()
@@ -74,16 +74,16 @@ func (s *store) withdraw(r *script.Request, atLeast time.Duration) {
 			if attempt >= quickWithdrawals {
 				failures = backend.LongBackoff
 			}
-			if successesNeeded == 0 || isFinal(err) || !s.backoff(ctx, failures) {
+			if successesNeeded == 0 || isFinal(err) || !s.waitBeforeRetry(ctx, failures) {
 				return
 			}
 		}
 	})
 }
 
-// backoff waits before the next attempt, longer after more failures, or until a failover. It
+// waitBeforeRetry waits before the next attempt, longer after more failures, or until a failover. It
 // reports false if the caller should give up because ctx is done or the client closes.
-func (s *store) backoff(ctx context.Context, failures int) bool {
+func (s *store) waitBeforeRetry(ctx context.Context, failures int) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.lifetime, cancel)()

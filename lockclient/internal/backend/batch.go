@@ -18,8 +18,8 @@ import (
 type lane int
 
 const (
-	ordinary lane = iota
-	urgent
+	ordinaryLane lane = iota
+	urgentLane
 )
 
 const (
@@ -43,9 +43,9 @@ type Server struct {
 	node redis.UniversalClient
 	addr string // node address in a Cluster; otherwise empty
 
-	warming atomic.Bool // Warm is opening a connection
-	waits   waitQueue   // callers of Replicate that need a WAIT command
-	inline  inlineWatch // interrupts a call that runs on its caller's goroutine
+	openingSpare atomic.Bool // OpenSpareConn is opening a connection
+	waits        waitQueue   // callers of Replicate that need a WAIT command
+	inline       inlineWatch // interrupts a call that runs on its caller's goroutine
 
 	mu          sync.Mutex
 	queues      [2][]*call   // calls that are not sent yet, by lane
@@ -146,13 +146,13 @@ func (s *Server) enqueue(calls ...*call) (bt *batch, alone bool) {
 	return bt, bt != nil && len(bt.calls) == 1 && len(s.inFlight) == 1
 }
 
-// start runs bt, if it is not nil, on a new goroutine, followed by the batches that are queued in
+// startBatch runs bt, if it is not nil, on a new goroutine, followed by the batches that are queued in
 // its lane meanwhile.
-func (s *Server) start(bt *batch) {
+func (s *Server) startBatch(bt *batch) {
 	if bt != nil {
 		s.b.tasks.Go(func() {
 			for next := bt; next != nil; {
-				next = s.run(next.ctx, next)
+				next = s.runBatch(next.ctx, next)
 			}
 		})
 	}
@@ -170,7 +170,7 @@ func (s *Server) nextBatch(l lane) *batch {
 	}
 	n := len(queue)
 	maxInFlight := 1
-	if l == urgent {
+	if l == urgentLane {
 		maxInFlight = maxUrgentBatches
 	} else if took := time.Duration(s.b.lastRoundTrip.Load()); n >= fullBatchSize && took > 0 && took < fastRoundTrip {
 		n = fullBatchSize
@@ -248,11 +248,11 @@ func (s *Server) needsSource(c *call) bool {
 	case s.sentScripts[c.Args[1]]:
 		return false
 	}
-	return s.sawNoScript || c.lane == urgent
+	return s.sawNoScript || c.lane == urgentLane
 }
 
-// run sends bt, passes on its results, and returns the next batch of its lane.
-func (s *Server) run(ctx context.Context, bt *batch) *batch {
+// runBatch sends bt, passes on its results, and returns the next batch of its lane.
+func (s *Server) runBatch(ctx context.Context, bt *batch) *batch {
 	b := s.b
 	first := bt.calls[0]
 	rdb := b.rdb
@@ -263,7 +263,7 @@ func (s *Server) run(ctx context.Context, bt *batch) *batch {
 		rdb = s.node
 	}
 	switch {
-	case b.cfg.Redis != nil && first.lane == urgent:
+	case b.cfg.Redis != nil && first.lane == urgentLane:
 		s.sendUrgent(ctx, rdb, bt.cmds...)
 	case bt.usePipelinePool:
 		sendPipeline(ctx, rdb, bt.cmds...)
@@ -284,7 +284,7 @@ func (s *Server) run(ctx context.Context, bt *batch) *batch {
 			s.markWritePause(classified, bt.began)
 			if !demoted && ActionOf(classified) == Reconnect {
 				demoted = true
-				s.reconnect(ctx, err)
+				s.replaceConnections(ctx, err)
 			}
 		}
 		if err != nil {
@@ -307,12 +307,12 @@ func (s *Server) run(ctx context.Context, bt *batch) *batch {
 	if promoted { // the subscription may still be connected to the replica
 		b.subs.restart(s)
 	}
-	return s.finish(bt, errs)
+	return s.finishBatch(bt, errs)
 }
 
-// finish ends bt with an error or nil for each call, unless it has ended before. It returns the
+// finishBatch ends bt with an error or nil for each call, unless it has ended before. It returns the
 // next batch of its lane.
-func (s *Server) finish(bt *batch, errs []error) *batch {
+func (s *Server) finishBatch(bt *batch, errs []error) *batch {
 	var recorded error
 	for i, c := range bt.calls {
 		if err := errs[i]; err != nil && err != recorded && s.endsCall(c, bt, err) {

@@ -81,7 +81,7 @@ func (s *Server) do(ctx context.Context, cmd Command, probeAfter, grace time.Dur
 	if bt, alone := s.enqueue(c); alone && s.mayInline(ctx) {
 		s.runInline(bt, grace)
 	} else {
-		s.start(bt)
+		s.startBatch(bt)
 	}
 	if done := s.doneChan(c); done != nil {
 		if _, err := s.b.await(ctx, done, grace); err != nil {
@@ -124,13 +124,13 @@ func (b *Backend) await(ctx context.Context, done <-chan *call, grace time.Durat
 
 // DoAll sends commands together, and yields the result for each index as it arrives.
 func (b *Backend) DoAll(ctx context.Context, cmds []Command) iter.Seq2[int, Result] {
-	return b.doAll(ctx, cmds, ordinary, defaultProbeAfter)
+	return b.doAll(ctx, cmds, ordinaryLane, defaultProbeAfter)
 }
 
 // DoUrgent is like DoAll, but the commands do not wait for ordinary ones. The server is probed for
 // a dead connection when a reply has been missing for probeAfter.
 func (b *Backend) DoUrgent(ctx context.Context, cmds []Command, probeAfter time.Duration) iter.Seq2[int, Result] {
-	return b.doAll(ctx, cmds, urgent, probeAfter)
+	return b.doAll(ctx, cmds, urgentLane, probeAfter)
 }
 
 func (b *Backend) doAll(ctx context.Context, cmds []Command, l lane, probeAfter time.Duration) iter.Seq2[int, Result] {
@@ -151,7 +151,7 @@ func (b *Backend) doAll(ctx context.Context, cmds []Command, l lane, probeAfter 
 		}
 		for s, part := range byServer {
 			bt, _ := s.enqueue(part...)
-			s.start(bt)
+			s.startBatch(bt)
 		}
 		for range cmds {
 			c, err := b.await(ctx, done, 0)
@@ -171,15 +171,15 @@ func (b *Backend) doAll(ctx context.Context, cmds []Command, l lane, probeAfter 
 	}
 }
 
-// Warm opens a second connection to the server of key, so that the first command of DoUrgent does
+// OpenSpareConn opens a second connection to the server of key, so that the first command of DoUrgent does
 // not have to wait for one.
-func (b *Backend) Warm(key string) {
+func (b *Backend) OpenSpareConn(key string) {
 	b.tasks.Go(func() {
 		s, err := b.serverFor(b.lifetime, key)
-		if err != nil || b.cfg.Redis != nil || s.node.PoolStats().TotalConns != 1 || s.warming.Swap(true) {
+		if err != nil || b.cfg.Redis != nil || s.node.PoolStats().TotalConns != 1 || s.openingSpare.Swap(true) {
 			return
 		}
-		defer s.warming.Store(false)
+		defer s.openingSpare.Store(false)
 		first := s.node.(*redis.Client).Conn()
 		defer first.Close()
 		first.Ping(b.lifetime) // holds the only connection, so the next ping dials

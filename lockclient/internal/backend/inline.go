@@ -16,10 +16,10 @@ const (
 	// watchAfter is how long an inline call runs before its context is watched for cancellation.
 	// Watching takes six allocations, and nearly all calls have returned by then.
 	watchAfter = 3 * time.Millisecond
-	// A call through the user-supplied client (Config.Redis) runs inline only within recentReply of
+	// A call through the user-supplied client (Config.Redis) runs inline only within maxInlineSilence of
 	// a reply, when its connection is unlikely to be dead, and only if the client's ReadTimeout is
 	// at most maxInlineReadTimeout, which is the default of go-redis.
-	recentReply          = 100 * time.Millisecond
+	maxInlineSilence     = 100 * time.Millisecond
 	maxInlineReadTimeout = 5 * time.Second
 )
 
@@ -39,21 +39,21 @@ func (s *Server) mayInline(ctx context.Context) bool {
 		return false
 	}
 	timeout := client.Options().ReadTimeout
-	return timeout > 0 && timeout <= maxInlineReadTimeout && b.health.repliedWithin(recentReply)
+	return timeout > 0 && timeout <= maxInlineReadTimeout && b.health.repliedWithin(maxInlineSilence)
 }
 
 // runInline runs bt, which has one call, on the goroutine of its caller.
 func (s *Server) runInline(bt *batch, grace time.Duration) {
 	c := bt.calls[0]
 	if c.callerCtx.Done() == nil {
-		s.start(s.run(bt.ctx, bt))
+		s.startBatch(s.runBatch(bt.ctx, bt))
 		return
 	}
 	if ctx := s.inline.enter(c, grace); ctx != nil {
 		defer s.inline.exit()
-		bt = s.run(ctx, bt)
+		bt = s.runBatch(ctx, bt)
 	}
-	s.start(bt)
+	s.startBatch(bt)
 }
 
 // An inlineWatch interrupts an inline call when its context ends. go-redis does not abort a read

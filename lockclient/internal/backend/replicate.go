@@ -119,7 +119,7 @@ func (s *Server) replicate(all []*replication) {
 		}
 	}
 	if err := s.classifyError(cmp.Or(cmds[0].Err(), wait.Err())); ActionOf(err) == Reconnect {
-		s.reconnect(ctx, err)
+		s.replaceConnections(ctx, err)
 	}
 	for i, rp := range all {
 		script := cmds[i].(*attemptCmd)

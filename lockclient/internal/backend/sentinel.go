@@ -136,7 +136,7 @@ func (s *sentinels) pollLoop() {
 // dial calls dial for the primary, and again if the primary changes during a dial that fails.
 func (s *sentinels) dial(ctx context.Context, dial func(context.Context, term) (net.Conn, error)) (net.Conn, error) {
 	for {
-		primary, err := s.find(ctx)
+		primary, err := s.findPrimary(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -151,10 +151,10 @@ func (s *sentinels) dial(ctx context.Context, dial func(context.Context, term) (
 	}
 }
 
-// find polls the Sentinels, and returns the primary once a majority has answered, so that a
+// findPrimary polls the Sentinels, and returns the primary once a majority has answered, so that a
 // Sentinel that is cut off does not decide alone. If no more answers are likely, the recent answers
 // suffice. The error is an *Error, ErrClosed, or the error of ctx.
-func (s *sentinels) find(ctx context.Context) (term, error) {
+func (s *sentinels) findPrimary(ctx context.Context) (term, error) {
 	for polls := s.pollAll(); polls != nil; {
 		s.mu.Lock()
 		var answers int
@@ -283,7 +283,7 @@ func (s *sentinels) runPoll(node *sentinel, discover bool) {
 		node.viewChanged = node.lastReply
 	}
 	node.view = view
-	s.choose(node.lastReply)
+	s.choosePrimary(node.lastReply)
 	if discover {
 		node.lastDiscovery = node.lastReply
 	}
@@ -292,14 +292,14 @@ func (s *sentinels) runPoll(node *sentinel, discover bool) {
 	}
 }
 
-// choose makes the address with the highest epoch the primary. Epochs can tie, because
+// choosePrimary makes the address with the highest epoch the primary. Epochs can tie, because
 // reconfiguring the Sentinels by hand does not raise them. Then the address that most Sentinels
 // report wins, and after that the most recently changed view. The caller holds s.mu.
 //
 // Ending the old term closes its connections. They are dialled again, and the new subscription
 // makes all holders renew and all waiters retry. The failures of the old primary say nothing about
 // the new one, so the dial rate limit is reset and retries that are backing off are woken.
-func (s *sentinels) choose(now time.Time) {
+func (s *sentinels) choosePrimary(now time.Time) {
 	recent := s.recentlyAnswered(now)
 	if len(recent) == 0 {
 		return // the answer came from a Sentinel that has since been dropped

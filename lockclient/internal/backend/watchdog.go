@@ -100,7 +100,7 @@ func (s *Server) inFlightCalls() (all [][]*call) {
 // the batches that were already overdue at the time start are failed as if their connection had
 // broken, so that their commands are resent.
 func (s *Server) probe(start time.Time, timeout time.Duration) {
-	if !s.admitScript(s.anyPingAnswered()) {
+	if !s.beginScriptProbe(s.anyPingAnswered()) {
 		return
 	}
 	sent := time.Now()
@@ -132,7 +132,7 @@ func (s *Server) probe(start time.Time, timeout time.Duration) {
 	})
 	for _, bt := range silent {
 		errs := slices.Repeat([]error{s.classifyError(io.ErrUnexpectedEOF)}, len(bt.calls))
-		s.start(s.finish(bt, errs))
+		s.startBatch(s.finishBatch(bt, errs))
 	}
 }
 
@@ -161,8 +161,8 @@ func (s *Server) anyPingAnswered() bool {
 	return false
 }
 
-// admitScript records the result of a probe's pings, and reports whether it may send its script.
-func (s *Server) admitScript(answered bool) bool {
+// beginScriptProbe records the result of a probe's pings, and reports whether it may send its script.
+func (s *Server) beginScriptProbe(answered bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w := &s.watchdog
