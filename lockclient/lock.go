@@ -46,8 +46,8 @@ type Lock struct {
 	releaseErr  error
 }
 
-// updateLease applies change to the lease state of l and reschedules its timer. It reports whether l is
-// still held; if not, change is not called, and an expired lock is marked as lost.
+// updateLease applies change to the lease state of l and reschedules its timer. It reports whether
+// l is still held; if not, change is not called, and an expired lock is marked as lost.
 func (l *Lock) updateLease(change func(*lease.Holder)) bool {
 	l.mu.Lock()
 	held := l.err == nil && l.leaseState.Valid(lease.Now())

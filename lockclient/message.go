@@ -6,8 +6,8 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// A lossReport is another client's report that the lock granted with this fencing token was released by
-// force, or that its key is gone.
+// A lossReport is another client's report that the lock granted with this fencing token was
+// released by force, or that its key is gone.
 type lossReport struct {
 	fence  uint64
 	reason error

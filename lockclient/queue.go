@@ -118,8 +118,8 @@ func (rt *requestTable) count() (held, waiting int) {
 	return len(rt.heldLocks()), waiting
 }
 
-// wakeWaitersAndListLocks wakes the waiters, so that they see that the client is closing, and returns the
-// locks held.
+// wakeWaitersAndListLocks wakes the waiters, so that they see that the client is closing, and
+// returns the locks held.
 func (rt *requestTable) wakeWaitersAndListLocks() []*Lock {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()

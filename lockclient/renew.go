@@ -24,8 +24,8 @@ type renewer struct {
 	c *Client
 }
 
-// renewDue renews the locks whose timers have fired, in one batch with the locks that are nearly due.
-// The locks have been removed from the timers; tick schedules each again unless it has ended.
+// renewDue renews the locks whose timers have fired, in one batch with the locks that are nearly
+// due. The locks have been removed from the timers; tick schedules each again unless it has ended.
 func (rn *renewer) renewDue(woken []*Lock) {
 	due := slices.DeleteFunc(woken, func(l *Lock) bool { return !rn.tick(l, 0) })
 	if len(due) == 0 {

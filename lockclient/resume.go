@@ -82,8 +82,8 @@ func (c *Client) findHold(ctx context.Context, r *request) (lease.Grant, error) 
 	return lease.Grant{Fence: hold.Fence, Since: hold.Since.UnixMilli()}, checkTTL(r.TTL)
 }
 
-// renewResumedHold renews the hold that findHold has found, and returns its Lock. Only a renewal proves
-// that the hold lasts: a replica may have answered findHold.
+// renewResumedHold renews the hold that findHold has found, and returns its Lock. Only a renewal
+// proves that the hold lasts: a replica may have answered findHold.
 func (c *Client) renewResumedHold(ctx context.Context, r *request, g lease.Grant) (*Lock, error) {
 	sent := lease.Now()
 	reply := c.store.run(ctx, r.Renew(r.Value(g.Fence, g.Since)), 0)

@@ -55,8 +55,8 @@ const (
 	quickWithdrawals = 100
 )
 
-// withdrawRequest removes r from the queue in Redis, and releases the lock if r was granted it. Redis
-// keeps such a lock until atLeast after the grant. It runs in the background and retries for
+// withdrawRequest removes r from the queue in Redis, and releases the lock if r was granted it.
+// Redis keeps such a lock until atLeast after the grant. It runs in the background and retries for
 // maxHang plus r.TTL: by then even a lock that a hung Redis granted late has expired.
 func (s *store) withdrawRequest(r *script.Request, atLeast time.Duration) {
 	s.tasks.Go(func() {

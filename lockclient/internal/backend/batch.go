@@ -146,8 +146,8 @@ func (s *Server) enqueue(calls ...*call) (bt *batch, alone bool) {
 	return bt, bt != nil && len(bt.calls) == 1 && len(s.inFlight) == 1
 }
 
-// startBatch runs bt, if it is not nil, on a new goroutine, followed by the batches that are queued in
-// its lane meanwhile.
+// startBatch runs bt, if it is not nil, on a new goroutine, followed by the batches that are queued
+// in its lane meanwhile.
 func (s *Server) startBatch(bt *batch) {
 	if bt != nil {
 		s.b.tasks.Go(func() {

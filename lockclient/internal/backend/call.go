@@ -171,8 +171,8 @@ func (b *Backend) doAll(ctx context.Context, cmds []Command, l lane, probeAfter 
 	}
 }
 
-// OpenSpareConn opens a second connection to the server of key, so that the first command of DoUrgent does
-// not have to wait for one.
+// OpenSpareConn opens a second connection to the server of key, so that the first command of
+// DoUrgent does not have to wait for one.
 func (b *Backend) OpenSpareConn(key string) {
 	b.tasks.Go(func() {
 		s, err := b.serverFor(b.lifetime, key)

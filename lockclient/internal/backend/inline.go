@@ -16,9 +16,9 @@ const (
 	// watchAfter is how long an inline call runs before its context is watched for cancellation.
 	// Watching takes six allocations, and nearly all calls have returned by then.
 	watchAfter = 3 * time.Millisecond
-	// A call through the user-supplied client (Config.Redis) runs inline only within maxInlineSilence of
-	// a reply, when its connection is unlikely to be dead, and only if the client's ReadTimeout is
-	// at most maxInlineReadTimeout, which is the default of go-redis.
+	// A call through the user-supplied client (Config.Redis) runs inline only within
+	// maxInlineSilence of a reply, when its connection is unlikely to be dead, and only if the
+	// client's ReadTimeout is at most maxInlineReadTimeout, which is the default of go-redis.
 	maxInlineSilence     = 100 * time.Millisecond
 	maxInlineReadTimeout = 5 * time.Second
 )

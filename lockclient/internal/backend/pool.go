@@ -84,8 +84,8 @@ func (d divertHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.Process
 	return func(ctx context.Context, cmds []redis.Cmder) error { return execute(ctx, d.to, cmds) }
 }
 
-// replaceConnections makes the next commands to s use new connections, after the error reply err has shown
-// that the present ones lead to a replica. Commands in flight still finish.
+// replaceConnections makes the next commands to s use new connections, after the error reply err
+// has shown that the present ones lead to a replica. Commands in flight still finish.
 func (s *Server) replaceConnections(ctx context.Context, err error) {
 	if s.b.cfg.Redis == nil {
 		s.b.dialer.retire(func(c *socket) bool { return c.server == s.addr && !c.pubSub })

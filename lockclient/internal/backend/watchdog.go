@@ -161,7 +161,8 @@ func (s *Server) anyPingAnswered() bool {
 	return false
 }
 
-// beginScriptProbe records the result of a probe's pings, and reports whether it may send its script.
+// beginScriptProbe records the result of a probe's pings, and reports whether it may send its
+// script.
 func (s *Server) beginScriptProbe(answered bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
