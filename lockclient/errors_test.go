@@ -163,6 +163,30 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
+// A client that only reads, such as an agent that is scraped, learns that Redis accepts writes again.
+func TestRefusalEndsWhileReading(t *testing.T) {
+	inBubble(t, func(t *testing.T, w testEnv) {
+		c := w.client("a")
+		hold(t, c, "demo").Release(t.Context())
+		time.Sleep(time.Second) // the first ping is over
+		mini := w.redis.(*testredis.Simulated).Mini()
+		mini.SetError("MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk.")
+		if _, err := c.TryAcquire(t.Context(), "demo"); err == nil || c.Stats().LastError == nil {
+			t.Fatalf("got %v and the last error %v, want a refusal", err, c.Stats().LastError)
+		}
+		mini.SetError("")
+		for range 100 {
+			if _, err := c.List(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		if err := c.Stats().LastError; err != nil {
+			t.Errorf("ten seconds after the refusals ended: %v", err)
+		}
+	})
+}
+
 // A wrong password is never shown, and never tried often.
 func TestWrongPassword(t *testing.T) {
 	slow.Test(t)

@@ -128,13 +128,15 @@ func (h *health) set(up bool, err error) {
 }
 
 // pingLoop pings Redis while no other calls show that it is up. A Cluster is always pinged, because
-// other calls reach only some of its primaries.
+// other calls reach only some of its primaries. So is a Redis that refuses writes: successful reads
+// do not show when that ends.
 func (h *health) pingLoop() {
 	b := h.b
 	var replyAtLastPing int64 // h.lastReply after the last ping
 	for wait := firstPingDelay; sleep(b.lifetime, wait, nil); wait += jitter(wait / 10) {
 		before := b.Health()
-		if b.IsCluster() || !before.Up || before.Latency == 0 || h.lastReply.Load() == replyAtLastPing || !h.repliedWithin(pingInterval*3/2) {
+		idle := h.lastReply.Load() == replyAtLastPing || !h.repliedWithin(pingInterval*3/2)
+		if b.IsCluster() || !h.healthy.Load() || before.Latency == 0 || idle {
 			timeout := max(pingTimeout, 3*time.Duration(b.lastRoundTrip.Load()))
 			ctx, cancel := context.WithTimeoutCause(b.lifetime, timeout, fmt.Errorf("ping: no answer within %v: %w", timeout, context.DeadlineExceeded))
 			if _, err := b.Ping(ctx); ctx.Err() != nil {
