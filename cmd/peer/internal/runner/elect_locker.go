@@ -107,15 +107,15 @@ type entryLock struct {
 	locker *sharedLocker
 }
 
-// Release removes the entry. On a direct connection to Redis it does not wait for the answer,
-// because closing the connection removes the entry too. Waiting here would delay the exit by one
+// Release removes the entry. On a direct connection to Redis it does not wait for the answer:
+// lockerPool.close does that, within its own timeout. Waiting here too would delay the exit by one
 // more timeout if Redis is unresponsive.
 func (l *entryLock) Release(ctx context.Context) error {
 	if _, direct := l.locker.Locker.(redisLocker); direct {
-		go func() {
+		l.locker.releases.Go(func() {
 			defer l.locker.unref()
 			_ = l.Lock.Release(context.WithoutCancel(ctx))
-		}()
+		})
 		return nil
 	}
 	defer l.locker.unref()

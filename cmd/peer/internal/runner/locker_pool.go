@@ -31,7 +31,8 @@ type lockerPool struct {
 // A sharedLocker is a reference-counted Locker. Each call in flight and each held lock is a user.
 type sharedLocker struct {
 	Locker
-	users sync.WaitGroup
+	users    sync.WaitGroup
+	releases sync.WaitGroup // the releases of entries that run in the background
 }
 
 // unref releases a reference obtained from lockerPool.get.
@@ -92,6 +93,7 @@ func (p *lockerPool) close() {
 	p.mu.Lock()
 	current := p.current
 	p.mu.Unlock()
+	current.releases.Wait() // Close would cut off a release that has begun, and the lock would stay
 	_ = current.Close()
 	p.closing.Wait()
 }

@@ -1,0 +1,50 @@
+//go:build unix
+
+package runner
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/peerhq/peer/internal/elector"
+	"github.com/peerhq/peer/lockclient"
+)
+
+// slowLock is a lock whose release takes a round trip of 10 ms.
+type slowLock struct {
+	elector.Lock
+	released atomic.Bool
+}
+
+func (l *slowLock) Release(context.Context) error {
+	time.Sleep(10 * time.Millisecond)
+	l.released.Store(true)
+	return nil
+}
+
+// An entry that outlives its candidate keeps out other numbers of shards until it expires.
+func TestCloseWaitsForTheReleaseOfEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		refuse := func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
+		client, err := lockclient.Start(lockclient.Config{URL: "redis://127.0.0.1:1", Dial: refuse})
+		if err != nil {
+			t.Fatal(err)
+		}
+		pool := &lockerPool{current: &sharedLocker{Locker: redisLocker{Client: client, recorder: newRecorder(nil)}}}
+		lock := &slowLock{}
+		entry := &entryLock{lock, pool.get()}
+		if err := entry.Release(t.Context()); err != nil || lock.released.Load() {
+			t.Errorf("Release returned %v, and has waited for Redis: %v", err, lock.released.Load())
+		}
+		pool.close()
+		if !lock.released.Load() {
+			t.Error("the connection was closed before the entry was released")
+		}
+		time.Sleep(time.Second) // lets the release end if the test has failed
+	})
+}
