@@ -4,6 +4,7 @@
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}
 PATH=$PATH:/usr/sbin:/sbin:$cache/peer-ci/bin # conda's last: Valkey brings a redis-server too
+PATH=$cache/peer-ci-prometheus/bin:$PATH       # first: Debian's Prometheus lacks consul_sd_configs
 export NODE_PATH=$cache/peer-ci-npm/node_modules
 export PEER_TEST_REQUIRE=redis # or some tests would fall back to an embedded Redis
 
@@ -48,5 +49,7 @@ install_programs() {
 		dnsmasq:dnsmasq-base unbound:unbound npm:npm /usr/share/doc/python3-consul2:python3-consul2 \
 		qemu-system-x86_64:qemu-system-x86 debootstrap:debootstrap mkfs.ext4:e2fsprogs ssh:openssh-client
 	from_conda traefik kustomize valkey-server consul actionlint
+	[ -x "$cache/peer-ci-prometheus/bin/prometheus" ] ||
+		timeout 600 micromamba create -yq -p "$cache/peer-ci-prometheus" -c conda-forge prometheus >/dev/null
 	[ -d "$NODE_PATH/consul" ] || timeout 180 npm install --silent --ignore-scripts --prefix "$cache/peer-ci-npm" consul@2.0.1
 }

@@ -607,15 +607,15 @@ func TestExamplePrometheus(t *testing.T) {
 func TestExamplePrometheusAsFromConsul(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
-	promtool := requireTool(t, "promtool")
+	binary, err := os.ReadFile(requireTool(t, "prometheus"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(string(binary), "prometheus/discovery/consul") { // Debian's build leaves the package out
+		testenv.Unavailable(t, "consul_sd", "this Prometheus was built without consul_sd_configs: that example is not run")
+	}
 	at, _, b := startTwoBackends(t, func(c *agent.Config) { c.Consul.Addr = "127.0.0.1:0" })
 	cfg := copyExample(t, t.TempDir(), "prometheus/consul.yml", "127.0.0.1:8500", at.ConsulAddr(), "15s", "1s")
-	if out, err := exec.Command(promtool, "check", "config", cfg).CombinedOutput(); err != nil {
-		if strings.Contains(string(out), "field consul_sd_configs not found") {
-			testenv.Unavailable(t, "consul_sd", "this Prometheus was built without consul_sd_configs: that example is not run")
-		}
-		t.Fatalf("%v: %s", err, out)
-	}
 	addr := startPrometheus(t, cfg)
 	awaitTargets(t, addr, "consul a", "consul b")
 	b.unhealthy.Store(true)
