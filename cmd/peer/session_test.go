@@ -190,12 +190,15 @@ var (
 	sessionFence = regexp.MustCompile(`\b\d{16}\b`)
 	sessionLease = regexp.MustCompile(`(fence-\d+  )\S+`)
 	sessionGap   = regexp.MustCompile(` {2,}`)
+	// sessionProgress matches the lines of progress that a slow command shows, and then erases.
+	sessionProgress = regexp.MustCompile(`\r\x1b\[K.*\r\x1b\[K`)
 )
 
 // normalizedTranscript returns the transcript without the parts that differ between runs. Fences are
 // numbered in ascending order, so that their rise stays visible.
 func (s *session) normalizedTranscript() string {
 	text := strings.ReplaceAll(s.out.String(), s.redis.Addr(), "127.0.0.1:6379")
+	text = sessionProgress.ReplaceAllString(text, "")
 	text = sessionPID.ReplaceAllString(text, "${1}PID")
 	fences := sessionFence.FindAllString(text, -1)
 	slices.Sort(fences)
