@@ -14,6 +14,9 @@ import (
 // These stubs refuse to run a COMMAND, because package guard can stop a process with all its
 // descendants only on Unix.
 
+// A recorder writes the history of runs. No COMMAND runs here, so it has nothing to record.
+type recorder struct{}
+
 // Lock refuses to run on this system.
 func Lock(_ context.Context, _ Connector, j *Job) error { return j.refuse() }
 
