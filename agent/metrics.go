@@ -44,7 +44,7 @@ var (
 	descFlaps          = desc("flaps_total", "How often a member came back into rotation, as this agent sees it.")
 	descStalls         = desc("stalls_total", "How often this process was held up for a second or more.")
 	descStallSeconds   = desc("stall_seconds_total", "For how long this process was held up, in stalls of a second or more.")
-	descUnseen         = desc("members_unseen", "Members of an earlier run that were not seen since this start.", "cluster")
+	descUnseen         = desc("members_unseen", "Members that this agent remembers from before its restart, and has not seen since.", "cluster")
 	descServices       = desc("services", "Services that run somewhere.", "cluster")
 	descDown           = desc("services_down", "Services without an instance in rotation, not counting drained services.", "cluster")
 	descShards         = desc("shards", "Shards of all elections that have candidates; a leadership counts as one.", "cluster")
