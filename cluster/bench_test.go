@@ -22,7 +22,7 @@ func perSize(b *testing.B, f func(b *testing.B, n int)) {
 }
 
 // BenchmarkOneEvent is one announcement to the View that shows it, with a View of
-// its own each time. A large cluster puts several into one: see publishGap.
+// its own each time. A large cluster puts several into one: see publishGapPerMember.
 func BenchmarkOneEvent(b *testing.B) { benchEvents(b, 1) }
 
 // BenchmarkEvents is one announcement of 50 that one View shows.

@@ -46,5 +46,5 @@ func TestSendWhileMoving(t *testing.T) {
 	<-ended
 }
 
-// NewSession starts a new session at the same address, as followAddress does.
+// NewSession starts a new session at the same address, as sessions.supervise does.
 func (c *Cluster) NewSession() error { return c.sessions.move(c.advertised().Addr(), 0) }

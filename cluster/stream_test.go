@@ -75,7 +75,7 @@ func TestStrangersDisplaceNoMember(t *testing.T) {
 		seed := w.start("seed", 0, keyed(testKey))
 		late := w.start("late", 1, keyed(testKey), func(c *cluster.Config) { c.Services = servicesOf(80, "a") }) // 24 KB
 		a := w.attacker()
-		// It claims 1 MiB and sends 31 KiB: four chunks. 255 of them leave 32 KiB of maxHeld.
+		// It claims 1 MiB and sends 31 KiB: four chunks. 255 of them leave 32 KiB of maxReservedBytes.
 		b := append(labelled("peer", []byte{wireEncrypt, 0, 16, 0, 0}), make([]byte, 31<<10)...)
 		for range 255 {
 			a.stream(seed, b, 9*time.Second)
