@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/join"
+	"github.com/peerhq/peer/cluster/internal/port"
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
@@ -21,6 +23,7 @@ type joinAdapter struct{ *sessions }
 
 func (j joinAdapter) OthersAlive() int                { return j.othersAlive() }
 func (j joinAdapter) IsSelf(addr netip.AddrPort) bool { return j.isSelf(addr) }
+func (j joinAdapter) HasJoined() bool                 { return j.publisher.joined.Load() }
 func (j joinAdapter) IsLeaving() bool                 { return j.isLeaving() }
 func (j joinAdapter) RefreshAddress(seedChanged bool) { j.checkAddressBeforeJoin(seedChanged) }
 func (j joinAdapter) Spawn(f func()) bool             { return j.spawn(f) }
@@ -64,12 +67,24 @@ func (j joinAdapter) Exchange(addr netip.AddrPort) error {
 	a := j.port.NewJoinAttempt()
 	defer a.Done()
 	if _, err := j.session.Load().ml.Join([]string{a.Name + "/" + addr.String()}); err != nil {
-		return a.Explain(addr, err)
+		err = a.Explain(addr, err)
+		if errors.Is(err, port.ErrRefused) && j.isOwnPortOnLoopback(addr) {
+			return join.ErrSelf
+		}
+		return err
 	}
 	if stateSender(a.RemoteState()) == j.instance() {
 		return join.ErrSelf
 	}
 	return nil
+}
+
+// isOwnPortOnLoopback reports whether addr is this peer's port at a loopback address, while its
+// cluster is beyond loopback. Debian resolves the host's own name to 127.0.1.1, where a peer that
+// is bound to one interface does not listen.
+func (j joinAdapter) isOwnPortOnLoopback(addr netip.AddrPort) bool {
+	own := j.advertised()
+	return addr.Addr().IsLoopback() && !own.Addr().IsLoopback() && addr.Port() == own.Port()
 }
 
 // JoinOutcome is the result for one address given to Join.

@@ -203,8 +203,7 @@ func TestSeedIsLookedUpByTheResolverOfConfig(t *testing.T) {
 	})
 }
 
-// All hosts may have one list of seeds, themselves included. A peer whose only seed is
-// itself is told so.
+// All hosts may have one list of seeds, themselves included.
 func TestSeedThatIsThePeerItself(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		log := &logLines{}
@@ -218,12 +217,47 @@ func TestSeedThatIsThePeerItself(t *testing.T) {
 		if got := p.Stats().Seeds; len(got) != 1 || got[0].Err != nil || len(log.about("itself")) > 0 {
 			t.Errorf("seeds %v, log %q", got, log.about("itself"))
 		}
-		if err := p.SetSeeds([]string{ip(0)}); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Minute)
-		if got := p.Stats().Seeds; len(got) != 1 || got[0].Err == nil {
-			t.Errorf("the only seed is the peer itself: %v", got)
-		}
 	})
+}
+
+// All hosts may have the same single seed. The seed itself is told so only until another peer has
+// joined it. Each row has the addresses to which the name resolves on the seed's own host.
+func TestOnlySeedIsThePeerItself(t *testing.T) {
+	for _, tt := range []struct {
+		addrs  string
+		isSelf bool
+	}{
+		{ip(0), true},
+		{"127.0.1.1", true},
+		{"127.0.1.1 " + ip(0), true},
+		{ip(0) + " " + ip(9), false},
+	} {
+		inWorld(t, func(t *testing.T, w *world) {
+			dns := &fakeResolver{addrs: map[string][]netip.Addr{}}
+			for addr := range strings.FieldsSeq(tt.addrs) {
+				dns.addrs["a"] = append(dns.addrs["a"], netip.MustParseAddr(addr))
+			}
+			a := w.start("a", 0, func(c *cluster.Config) {
+				c.Resolver = dns
+				c.Seeds = []string{"a"}
+			})
+			time.Sleep(10 * time.Second)
+			got := a.Stats().Seeds
+			if len(got) != 1 || got[0].Err == nil || strings.Contains(got[0].Err.Error(), "itself") != tt.isSelf {
+				t.Errorf("%s, alone: seeds %v", tt.addrs, got)
+			}
+			b := w.start("b", 1, seeds(0))
+			w.within(5*time.Second, "b joins a", func() bool { return a.Stats().Joined })
+			if got := a.Stats().Seeds; (len(got) == 0) != tt.isSelf {
+				t.Errorf("%s, joined: seeds %v", tt.addrs, got)
+			}
+			if err := b.Leave(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(10 * time.Second)
+			if got := a.Stats().Seeds; (len(got) == 0) != tt.isSelf {
+				t.Errorf("%s, after the other has left: seeds %v", tt.addrs, got)
+			}
+		})
+	}
 }

@@ -33,7 +33,7 @@ const seedSlotTimeout = 100 * time.Millisecond
 var ErrForeignCluster = errors.New("a member of another cluster has this address now")
 
 // ErrSelf is returned for an exchange that reached this peer itself.
-var ErrSelf error = &text.Explained{What: "it leads back to this peer itself", Why: "give the address of another one"}
+var ErrSelf error = &text.Explained{What: "it leads back to this peer itself", Why: "start another peer that joins this one, or give the address of another one"}
 
 // To exchange tables is to do a full sync of the member lists, memberlist's push/pull. A lost member
 // is one that has failed or is known from an earlier run, and whose address is still dialled.
@@ -62,10 +62,30 @@ func (j *Joiner) contactAll(addrs []netip.AddrPort) error {
 	if slices.Contains(errs, nil) {
 		return nil
 	}
-	if others := slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return errors.Is(err, ErrSelf) }); len(others) > 0 {
-		errs = others
+	return address.JoinErrors("addresses, none answers", errorsToReport(addrs, errs))
+}
+
+// errorsToReport returns those of errs, one for each of addrs, that explain why no other peer
+// answered. If an address leads to this peer, a refusal in the other IP family does not count: a
+// name of this host, such as localhost, often has an address in each family, and this peer may
+// listen at only one of them.
+func errorsToReport(addrs []netip.AddrPort, errs []error) []error {
+	self := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, ErrSelf) })
+	if self < 0 {
+		return errs
 	}
-	return address.JoinErrors("addresses, none answers", errs)
+	var others []error
+	for i, err := range errs {
+		sameFamily := addrs[i].Addr().Is4() == addrs[self].Addr().Is4()
+		refusedInOtherFamily := !sameFamily && errors.Is(err, port.ErrRefused)
+		if !refusedInOtherFamily && !errors.Is(err, ErrSelf) {
+			others = append(others, err)
+		}
+	}
+	if len(others) == 0 {
+		return []error{ErrSelf}
+	}
+	return others
 }
 
 // ContactAsync exchanges tables with contact in the background. It drops the request if

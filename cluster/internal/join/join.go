@@ -5,7 +5,7 @@
 // run, and whose addresses are redialled to heal a partition. A LocalPeer performs each exchange.
 //
 // An attempt succeeds only if another peer answers. A seed that turns out to be this peer itself
-// counts as a failed attempt.
+// counts as a failed attempt, but is reported only while there is no other way into the cluster.
 package join
 
 import (
@@ -29,6 +29,9 @@ type LocalPeer interface {
 	HasMemberAt(addr netip.AddrPort, state core.State) bool
 	// IsSelf reports whether addr is known to lead to this peer.
 	IsSelf(addr netip.AddrPort) bool
+	// HasJoined reports whether this peer has ever received another member's table, whichever of the
+	// two began the exchange.
+	HasJoined() bool
 	// IsLeaving reports whether this peer is leaving or closed.
 	IsLeaving() bool
 

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/peerhq/peer/cluster/internal/address"
 	"github.com/peerhq/peer/cluster/internal/core"
+	"github.com/peerhq/peer/cluster/internal/port"
 )
 
 var (
@@ -33,6 +35,7 @@ type fakeHost struct {
 func (*fakeHost) OthersAlive() int                            { return 3 }
 func (*fakeHost) HasMemberAt(netip.AddrPort, core.State) bool { return false }
 func (*fakeHost) IsSelf(netip.AddrPort) bool                  { return false }
+func (*fakeHost) HasJoined() bool                             { return true }
 func (*fakeHost) IsLeaving() bool                             { return false }
 func (*fakeHost) RefreshAddress(bool)                         {}
 func (*fakeHost) VerifySameCluster(core.PushPull) error       { return ErrForeignCluster }
@@ -102,5 +105,23 @@ func TestWhenASeedThatAnsweredIsTriedAgain(t *testing.T) {
 				t.Errorf("%s: exchanges %v, want %v", tt.why, got, want)
 			}
 		})
+	}
+}
+
+// The first address of each row leads to this peer, and the second fails with err.
+func TestErrorOfANameThatLeadsToThisPeer(t *testing.T) {
+	for _, tt := range []struct {
+		second    string
+		err, want error
+	}{
+		{"[fd00::1]:7946", port.ErrRefused, ErrSelf},
+		{"[fd00::2]:7946", syscall.EHOSTUNREACH, syscall.EHOSTUNREACH},
+		{"10.0.0.2:7946", port.ErrRefused, port.ErrRefused},
+		{"127.0.1.1:7946", ErrSelf, ErrSelf},
+	} {
+		addrs := []netip.AddrPort{seedAddr, netip.MustParseAddrPort(tt.second)}
+		if got := errorsToReport(addrs, []error{ErrSelf, tt.err}); !slices.Equal(got, []error{tt.want}) {
+			t.Errorf("%s: got %v, want %v", tt.second, got, tt.want)
+		}
 	}
 }

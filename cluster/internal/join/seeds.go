@@ -133,9 +133,11 @@ func (j *Joiner) SetSeeds(seeds []address.Seed) {
 // isSelf reports whether the last try of the seed reached this peer itself.
 func (s *seedState) isSelf() bool { return errors.Is(s.lastErr, ErrSelf) }
 
-// hasRemoteSeed reports whether any seed may be another peer. The caller holds l.mu.
-func (l *seedList) hasRemoteSeed() bool {
-	return slices.ContainsFunc(l.list, func(s *seedState) bool { return !s.isSelf() })
+// hidesSelf reports whether seeds that lead to this peer are left out of reports. All hosts may
+// share one list, so such a seed is worth a word only if it explains why this peer is alone: it
+// has never joined, and has no other seed. The caller holds l.mu.
+func (l *seedList) hidesSelf(joined bool) bool {
+	return joined || slices.ContainsFunc(l.list, func(s *seedState) bool { return !s.isSelf() })
 }
 
 // WakeSeedLoop makes RunSeedLoop look for seeds that are due.
@@ -147,14 +149,15 @@ func (j *Joiner) WakeSeedLoop() {
 }
 
 // Seeds returns the state of the seeds. All hosts may share one list, so it omits seeds that lead
-// to this peer itself, unless there are no others.
+// to this peer itself, unless there are no others and this peer has never joined.
 func (j *Joiner) Seeds() (out []SeedStat) {
+	joined := j.local.HasJoined()
 	l := j.seeds
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	hasRemote := l.hasRemoteSeed()
+	hideSelf := l.hidesSelf(joined)
 	for _, s := range l.list {
-		if hasRemote && s.isSelf() {
+		if hideSelf && s.isSelf() {
 			continue
 		}
 		out = append(out, SeedStat{Addr: s.seed.String(), LastOK: s.lastOK, Err: s.lastErr})
@@ -187,13 +190,15 @@ func (j *Joiner) logFailedSeeds() {
 		return
 	case <-time.After(seedLogDelay):
 	}
+	joined := j.local.HasJoined()
 	l := j.seeds
 	l.mu.Lock()
 	l.logging = false
+	hideSelf := l.hidesSelf(joined)
 	var failed []string
 	var first error
 	for _, s := range l.list {
-		hidden := s.isSelf() && l.hasRemoteSeed() // all hosts may have the same list
+		hidden := hideSelf && s.isSelf()
 		if s.errUnlogged && !hidden {
 			failed = append(failed, s.seed.String())
 			first = cmp.Or(first, s.lastErr)

@@ -198,12 +198,15 @@ func fingerprintRemark(key string) string {
 	return " (the local key has fingerprint " + key + ")"
 }
 
+// ErrRefused is the cause of a failed join if the connection was refused.
+var ErrRefused error = &text.Explained{What: "connection refused", Why: "no agent listens there, or a firewall refuses"}
+
 // explainDial turns the error of a dial into a cause and a fix.
 func explainDial(err error) error {
 	var ne net.Error
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return &text.Explained{What: "connection refused", Why: "no agent listens there, or a firewall refuses"}
+		return ErrRefused
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
 		return fmt.Errorf("no route to it: check the address and this host's network: %w", err)
 	case errors.As(err, &ne) && ne.Timeout():
