@@ -139,11 +139,23 @@ func (l *workload) agrees(n *Node, running map[string]string, share int) error {
 }
 
 // Agents and candidates of the last release are replaced host by host, and go back. After each step
-// all work runs and stays where it is, also when a host of either version is drained.
+// all work runs and stays where it is, also when a host of either version is drained. Replacing an
+// agent restarts no worker.
 func TestElectionsThroughAnUpgrade(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	old := testcluster.LastRelease().Binary(t)
+	electionsThroughAnUpgrade(t, testcluster.LastRelease())
+}
+
+// Candidates of v0.3.0 announce no state, and take a stop of their agent for a drain.
+func TestElectionsThroughAnUpgradeFromV030(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	electionsThroughAnUpgrade(t, v030)
+}
+
+func electionsThroughAnUpgrade(t *testing.T, from testcluster.Release) {
+	old := from.Binary(t)
 	testcluster.Processes(t, func(w *World) {
 		w.StartRedis()
 		var nodes []*Node
@@ -167,6 +179,7 @@ func TestElectionsThroughAnUpgrade(t *testing.T) {
 		}
 		steady("before", nodes)
 		replace := func(n *Node, binary string) {
+			before := len(work.starts())
 			n.Stop()
 			n.Restart(func(s *Spec) {
 				s.Binary = binary
@@ -174,6 +187,9 @@ func TestElectionsThroughAnUpgrade(t *testing.T) {
 			})
 			w.Whole(nodes, 5*time.Second)
 			steady("with another agent on "+n.Name, nodes)
+			if moves := len(work.starts()) - before; moves != 0 && from != v030 {
+				w.Errorf("replacing the agent of %s moved %d workers", n.Name, moves)
+			}
 			work.stop(n)
 			work.start(n)
 			steady("with other candidates on "+n.Name, nodes)

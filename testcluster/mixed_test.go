@@ -18,19 +18,28 @@ import (
 func TestMixedVersions(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	testcluster.Namespaces(t, func(w *World) { mixedVersions(w, 10) })
+	testcluster.Namespaces(t, func(w *World) { mixedVersions(w, testcluster.LastRelease(), 10) })
 }
+
+// Records above 1,000 bytes reach an agent of v0.3.0 by other rules.
+func TestMixedVersionsWithV030(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	testcluster.Namespaces(t, func(w *World) { mixedVersions(w, v030, 10) })
+}
+
+var v030 = testcluster.Releases[2]
 
 func TestMixedVersionsLarge(t *testing.T) {
 	if !long() {
 		t.Skip("takes minutes: PEER_TEST_TIER=long")
 	}
-	testcluster.Namespaces(t, func(w *World) { mixedVersions(w, 70) })
+	testcluster.Namespaces(t, func(w *World) { mixedVersions(w, testcluster.LastRelease(), 70) })
 }
 
-func mixedVersions(w *World, agents int) {
+func mixedVersions(w *World, old testcluster.Release, agents int) {
 	c := mixedCluster{World: w, timeout: 2 * testcluster.Detection(agents)}
-	nodes := c.start(agents)
+	nodes := c.start(old.Binary(w.TB), agents)
 	// Each pair has one agent of either version, and no seed.
 	tagged := nodes[2:4]
 	killed := nodes[4:6]
@@ -95,10 +104,9 @@ type mixedCluster struct {
 	timeout time.Duration // timeout for one step; the test is not about speed
 }
 
-// start starts agents of the two versions alternately. Each version joins through each.
-func (c mixedCluster) start(agents int) []*Node {
+// start starts agents of the binary old and of this tree alternately. Each version joins through each.
+func (c mixedCluster) start(old string, agents int) []*Node {
 	key := keyFile(c.World, 'a')
-	old := testcluster.LastRelease().Binary(c.TB)
 	var nodes []*Node
 	for i := range agents {
 		s := Spec{Name: fmt.Sprint("new", i), KeyFile: key, Env: []string{"GOMAXPROCS=1"}}

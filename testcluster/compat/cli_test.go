@@ -117,7 +117,16 @@ lock --shared x -- env
 elect --slots 2 x -- env
 elect --yield-on-drain x -- env
 elect --service db --port 5432 db -- env
-shards nothing`
+shards nothing
+lock --no-history x -- env
+elect --priority 1 --stop-timeout 1m --on-hup restart x -- env
+elect --prefix-output x -- true
+history -o json
+history x -o json
+history nothing
+handover nothing
+drain --until-stopped --wait 1m
+undrain`
 
 // shardScript follows script, while the agent's host owns both shards of mail.
 const shardScript = `shards -o json

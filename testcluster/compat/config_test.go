@@ -21,6 +21,7 @@ var samples = []sample{
 	{`(_after|_grace|_start)$`, "1h2m3s", "1h2m3s"},
 	{`_(waiters|replicas|limit)$`, "7", "7"},
 	{`(insecure|pprof|require_redis|ephemeral)$`, "true", "true"},
+	{`history$`, "false", "false"},
 	{`(addr|bind|advertise)$`, "127.0.0.1:7", "127.0.0.1:7"},
 	{`(file|dir|socket)$`, "/sample", "/sample"},
 	{`(join|hosts)$`, "[one, two]", "one,two"},
@@ -33,7 +34,7 @@ var samples = []sample{
 }
 
 // services uses every key of a service that the first release has. Recording adds those of
-// v0.2.0 and v0.3.0 if the release accepts them.
+// later ones if the release accepts them.
 const (
 	services = `services:
   - {name: a, port: 1, addr: 192.0.2.1, tags: [x], weight: 3, meta: {k: v}, check: {ttl: 5s}}
@@ -49,13 +50,17 @@ const (
       - {http: "https://127.0.0.1:6/", method: HEAD, disable_redirects: true, tls_skip_verify: true}
       - {grpc: "127.0.0.1:6", grpc_use_tls: true, tls_server_name: f.example, ca_file: /sample}
 `
+	servicesV040 = `  - {name: g, port: 7, check: {ttl: 7s, id: alive, name: Alive, notes: a note, status: passing, expire_after: 1h}}
+`
 )
 
 // recordConfig keeps what peer config show prints, because people save that as their peer.yaml.
 func recordConfig(t *testing.T, p peer, release string) {
 	file := filepath.Join(t.TempDir(), "peer.yaml")
-	for _, config := range []string{services + servicesV020 + servicesV030, services + servicesV020, services} {
-		if p.run(t, nil, "config", "validate", "--config", writeFile(t, file, config)).code == 0 {
+	byRelease := []string{services, servicesV020, servicesV030, servicesV040}
+	for n := len(byRelease); n > 0; n-- {
+		writeFile(t, file, strings.Join(byRelease[:n], ""))
+		if p.run(t, nil, "config", "validate", "--config", file).code == 0 {
 			break
 		}
 	}

@@ -73,7 +73,13 @@ POST /v1/locks/readers {"wait_ms":0}
 POST /v1/locks/readers/release?force=true {}
 POST /v1/elections/db/candidates {"id":"c1"}
 PUT /v1/elections/db/candidates/nobody {"owned":[]}
-GET /v1/shards/nothing`
+GET /v1/shards/nothing
+POST /v1/locks/job {"ttl_ms":60000,"resumable":true}
+POST /v1/history/job {"lease":"LEASE","outcome":"exited","exit_code":3}
+POST /v1/history/job {"lease":"wrong"}
+GET /v1/history?limit=1
+GET /v1/history/job?per_name=1
+GET /v1/history/nothing`
 
 // shardRequests follow requests, while the agent's host owns both shards of mail.
 const shardRequests = `GET /v1/shards
@@ -168,7 +174,11 @@ func describeHTTP(t *testing.T, p peer, _ string) facts {
 	for request := range strings.SplitSeq(tcpRequests, "\n") {
 		f.add("answer over TCP to "+request, fmt.Sprint("status ", a.askAt("tcp", a.tcp, request).status))
 	}
-	f.addMetrics(a.await("GET /metrics").text, p.run(t, nil, "help", "metrics").stdout)
+	metrics := a.await("GET /metrics").text
+	if offers("GET /v1/history") {
+		metrics = a.metricsWithRuns()
+	}
+	f.addMetrics(metrics, p.run(t, nil, "help", "metrics").stdout)
 	f.addAnswer("answer to POST /v1/leave", a.ask("POST /v1/leave"))
 	return f
 }

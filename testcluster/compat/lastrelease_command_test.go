@@ -33,25 +33,6 @@ var inProcessTests = []string{
 // other two need third-party programs.
 var fullTierTests = []string{"TestKills", "TestExampleLeaderBehindHAProxy", "TestOneLockInFourLanguages"}
 
-// binaryPatches make the tests of a release start the peer on the PATH instead of their own
-// executable. A later release needs none, because its TestMain reads PEER_TEST_BINARY.
-// peer starts its guard from its own executable, so the guard is this tree's too. The test
-// binary still answers to the guard's name, or a job in its process would start all tests again.
-var binaryPatches = map[string][]edit{
-	"v0.3.0": {
-		{
-			file: "cmd/peer/main_test.go",
-			old:  "testscript.Main(m, map[string]func(){\n\t\t\"peer\":       main,\n\t\t\"lock-guard\": main,\n\t})",
-			new:  "if filepath.Base(os.Args[0]) == \"lock-guard\" {\n\t\tmain()\n\t}\n\tos.Exit(m.Run())",
-		},
-		{
-			file: "cmd/peer/lock_agent_test.go",
-			old:  `os.ReadFile("/proc/self/exe")`,
-			new:  `os.ReadFile(os.Getenv("PEER_TEST_BINARY"))`,
-		},
-	},
-}
-
 // TestLastReleaseCommand runs the last release's scripts, and its tests of lock, elect and
 // watch, against the binary of this tree. The agents and lock clients that those tests start in
 // their own process are the release's, so this also tests the two versions together.
@@ -70,7 +51,7 @@ func TestLastReleaseCommand(t *testing.T) {
 	broken := released
 	broken.env = envWithPeer(t, writeBrokenPeer(t))
 	if got := broken.run("TestScripts/version"); !strings.Contains(got.output, brokenPeerMessage) {
-		t.Fatalf("the tests of the release do not start the binary in PEER_TEST_BINARY: add to binaryPatches\n%s", got.output)
+		t.Fatalf("the tests of the release do not start the binary in PEER_TEST_BINARY\n%s", got.output)
 	}
 
 	names := slices.Sorted(maps.Keys(files))
@@ -107,7 +88,6 @@ func envWithPeer(t *testing.T, binary string) []string {
 	return []string{
 		"PATH=" + dir + string(filepath.ListSeparator) + os.Getenv("PATH"),
 		"PEER_TEST_BINARY=" + binary,
-		"PEER_TEST_SLOW=1", // v0.3.0 has no tiers
 	}
 }
 
@@ -144,8 +124,7 @@ func blackBoxTests(t *testing.T, source string, program testProgram) map[string]
 // buildCommandTests returns the release's tests of the command, with the edits. Edits of Go
 // files are compiled in. Edits of scripts and golden files go to a copy of the source.
 func buildCommandTests(t *testing.T, source string, edits []edit, env []string) testProgram {
-	codeEdits := slices.Clone(binaryPatches[testcluster.LastRelease().Name])
-	var dataEdits []edit
+	var codeEdits, dataEdits []edit
 	for _, e := range edits {
 		if strings.HasSuffix(e.file, ".go") {
 			codeEdits = append(codeEdits, e)

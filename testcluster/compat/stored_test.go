@@ -48,6 +48,7 @@ func recordDataDir(t *testing.T, p peer, release string) {
 	a.ask(`PUT /v1/services/web {"id":"web-2","port":84,"local":true,"checks":[{"ttl_ms":60000},{"http":"http://` + storedIP + `:84/"}]}`)
 	a.ask(`PUT /v1/services/job/drain {"draining":true,"reason":"migration"}`)
 	recordVersion2(t, a, dir)
+	recordVersion3(a)
 	a.ask(`PATCH /v1/tags {"set":{"rack":"r2","role":"db"},"unset":["old"]}`)
 	a.ask(`PUT /v1/drain {"draining":true,"reason":"new kernel"}`)
 	p.must(t, a.env, "keyring", "rotate")
@@ -84,6 +85,20 @@ func recordVersion2(t *testing.T, a *agent, dir string) {
 		return strings.Contains(string(reports), "slow")
 	}) {
 		t.Fatal("reports.json lacks the last report")
+	}
+}
+
+// recordVersion3 makes an agent of v0.4.0 or later store what needs version 3 of services.json.
+// Earlier releases refuse the long tag.
+func recordVersion3(a *agent) {
+	a.askConsul(`PUT /v1/agent/service/register {"Name":"rpc","Port":87,"Tags":["first","` + strings.Repeat("t", 256) + `","last"],` +
+		`"TaggedAddresses":{"grpc":{"Address":"grpc://192.0.2.1:87","Port":87}}}`)
+}
+
+// addVersion3 adds what recordVersion3 has stored, and addServices does not show.
+func (f facts) addVersion3(a *agent) {
+	if got := a.askConsul("GET /v1/agent/service/rpc"); got.status == 200 {
+		f.addValues("consul service rpc", got.json, "Tags", "TaggedAddresses")
 	}
 }
 
@@ -138,10 +153,10 @@ type redisDump struct {
 }
 
 // recordRedis keeps the keys of a held lock with two waiters, of one that --at-least keeps, of
-// a released one, of a semaphore and of a shared lock.
+// a released one, of a semaphore, of a shared lock, of an election and of the history.
 func recordRedis(t *testing.T, p peer, release string) {
 	addr := testredis.Start(t).Addr()
-	env := []string{"PEER_REDIS_URL=redis://" + addr}
+	env := []string{"PEER_REDIS_URL=redis://" + addr, "PEER_TEST_EXIT_TIMEOUT=10s"} // the history gets each run's end
 	path := "/v1/locks/" + url.PathEscape(heldLock)
 	a := p.start(t, p.agentDir(t, "{}"), "a", storedIP, "--redis", "redis://"+addr)
 	a.await("POST " + path + ` {"ttl_ms":300000,"command":"backup","pid":7}`)
@@ -151,13 +166,16 @@ func recordRedis(t *testing.T, p peer, release string) {
 			t.Fatal("a waiter is not listed")
 		}
 	}
-	p.must(t, env, "lock", "released", "--", "true")
+	p.must(t, append(env, "PEER_NAME=b"), "lock", "released", "--", "true")
 	p.run(t, append(env, "PEER_NAME=b"), "lock", "--at-least", "5m", "nightly", "--", "true") // not in every release
 	if a.ask("GET /v1/shards").status == 200 {                                                // since v0.3.0, as are slots
 		for pid := range 2 {
 			a.await(fmt.Sprintf(`POST /v1/locks/pool {"ttl_ms":300000,"slots":3,"command":"worker","pid":%d}`, 10+pid))
 			a.await(fmt.Sprintf(`POST /v1/locks/readers {"ttl_ms":300000,"shared":true,"command":"reader","pid":%d}`, 20+pid))
 		}
+	}
+	if a.ask("GET /v1/history").status == 200 { // since v0.4.0
+		recordRuns(t, p, a, env)
 	}
 
 	ctx := t.Context()
@@ -189,6 +207,42 @@ func recordRedis(t *testing.T, p peer, release string) {
 		t.Fatal(err)
 	}
 	writeFile(t, filepath.Join(release, "redis.json"), string(text)+"\n")
+}
+
+// recordRuns adds a job that has failed, a shard that has yielded and a leader that still runs to
+// the history, which has the jobs of recordRedis already.
+func recordRuns(t *testing.T, p peer, a *agent, env []string) {
+	p.run(t, append(env, "PEER_NAME=b"), "lock", "failed", "--", "sh", "-c", "exit 3")
+	lease := at(a.await(`POST /v1/locks/mail%2F0 {"ttl_ms":300000}`).json, "lease")
+	a.await(fmt.Sprintf(`POST /v1/history/mail%%2F0 {"lease":%q,"kind":"shard","age_ms":2000,"lasted_ms":1500,"outcome":"yielded","reason":"é \"drained\""}`, lease))
+	p.spawn(t, append(env, "PEER_NAME=b"), "elect", "--ttl", "5m", "scheduler", "--", "sleep", "600")
+	if !eventually(func() bool { return len(list(at(a.ask("GET /v1/history/scheduler").json, "runs"))) == 1 }) {
+		t.Fatal("the history lacks the leader")
+	}
+}
+
+var runMetric = regexp.MustCompile(`(?m)^peer_run_.*`)
+
+// addHistory adds the runs in Redis, and the metrics that sum them up.
+func (f facts) addHistory(a *agent) {
+	runs := list(at(a.ask("GET /v1/history").json, "runs"))
+	if len(runs) == 0 {
+		return // a release before v0.4.0
+	}
+	for _, run := range runs {
+		f.addValues(fmt.Sprint("run of ", at(run, "name")), run, "node", "fence", "started", "ended", "outcome", "exit_code", "reason")
+	}
+	f.add("metrics of runs", runMetric.FindAllString(a.metricsWithRuns(), -1)...)
+}
+
+// metricsWithRuns returns a scrape that has the metrics of runs. The agent leaves them out when
+// Redis takes more than a second.
+func (a *agent) metricsWithRuns() (text string) {
+	eventually(func() bool {
+		text = a.ask("GET /metrics").text
+		return runMetric.MatchString(text)
+	})
+	return text
 }
 
 // restoreRedis starts a Redis whose clock stands a minute before the time of the dump. So no
@@ -223,6 +277,7 @@ func describeStored(t *testing.T, p peer, release string) facts {
 
 	a := p.start(t, dir, "a", storedIP, "--redis", redisURL)
 	f.addMembersAndKeys("", a)
+	f.addHistory(a)
 	for _, lock := range list(at(a.await("GET /v1/locks").json, "locks")) {
 		subject := fmt.Sprint("lock ", at(lock, "name"))
 		f.addValues(subject, lock, "fence", "ttl_ms", "holder.node", "holder.pid", "holder.command", "holder.since")
@@ -261,6 +316,7 @@ func describeStored(t *testing.T, p peer, release string) facts {
 		f.addServices(" after undrain", a)
 	}
 	f.addVersion2(t, a, dir)
+	f.addVersion3(a)
 	return f
 }
 
