@@ -168,7 +168,7 @@ func (c *Cluster) open(inst Instance, saved datadir.Contents, body []byte) error
 			ID: core.ID(inst), Prev: core.ID(saved.Self), Name: c.cfg.Name, Addr: c.advertised(), Version: c.cfg.Version,
 			WireMin: wire.MinVersion, WireMax: wire.MaxVersion,
 		},
-		Body: body, Data: c.cfg.record().clone(),
+		PrevAddr: saved.Addr, Body: body, Data: c.cfg.record().clone(),
 		ForgetAfter: c.cfg.ForgetAfter, Ephemeral: c.cfg.Ephemeral, AcceptsCalls: c.cfg.Answers, Seed: uint64(inst),
 	}, c.now()))
 	c.loop.apply(c.loop.core.InitialOutput())

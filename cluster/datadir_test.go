@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -57,6 +58,58 @@ func TestCopiesOfADataDir(t *testing.T) {
 		time.Sleep(time.Minute)
 		if !whole() {
 			t.Error("not all see all a minute later")
+		}
+	})
+}
+
+// Hosts without seeds lose power, and each comes back at the address of another. Each row has the
+// new address of each host.
+func TestAllHostsSwapAddresses(t *testing.T) {
+	for _, addrs := range [][]int{{1, 0}, {1, 2, 0}, {1, 0, 3, 2}, {2, 3, 0, 1}, {1, 2, 3, 4, 0}} {
+		for _, pause := range []time.Duration{0, 5 * time.Second} {
+			t.Run(fmt.Sprint(addrs, " starting ", pause, " apart"), func(t *testing.T) {
+				inWorld(t, func(t *testing.T, w *world) {
+					disks := make([]memfs.FS, len(addrs))
+					ps := make([]*peer, len(addrs))
+					for i := range ps {
+						ps[i] = w.start(fmt.Sprint("p", i), i, inDir(&disks[i]), seeds(0))
+					}
+					w.awaitConverged(5*time.Second, ps...)
+					time.Sleep(time.Second)
+					crash(ps...)
+					for i, addr := range addrs {
+						time.Sleep(pause)
+						ps[i] = w.start(fmt.Sprint("p", i), addr, inDir(&disks[i]))
+					}
+					w.awaitConverged(5*time.Second, ps...)
+					time.Sleep(time.Second)
+					for _, p := range ps {
+						if unseen := p.Stats().Unseen; len(unseen) > 0 || len(p.View().Members) != len(ps) {
+							t.Errorf("%s has %d members, and misses %v", p.cfg.Name, len(p.View().Members), unseen)
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+// A host has taken the address of the only member that it remembers. Another cluster has taken its
+// own, even with the name of that member.
+func TestAnotherClusterAtTheOwnFormerAddress(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		disk := new(memfs.FS)
+		a := w.start("a", 0, inDir(disk))
+		b := w.start("b", 1, seeds(0))
+		w.awaitConverged(5*time.Second, a, b)
+		time.Sleep(time.Second)
+		crash(a, b)
+		others := []*peer{w.start("b", 0), w.start("x", 2, seeds(0))}
+		w.awaitConverged(5*time.Second, others...)
+		a = w.start("a", 1, inDir(disk))
+		time.Sleep(time.Minute)
+		if own, other := len(a.View().Members), len(others[0].View().Members); own != 1 || other != 2 {
+			t.Errorf("the clusters have %d and %d members, want 1 and 2", own, other)
 		}
 	})
 }

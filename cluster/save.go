@@ -61,6 +61,7 @@ func rememberedPeers(s datadir.Contents) core.Remembered {
 // closed.
 func (sv *saver) snapshot() (s datadir.Contents, ok bool) {
 	s.Self = uint64(sv.instance())
+	s.Addr = sv.advertised()
 	ok = sv.loop.exec(func(k *core.Core) {
 		for _, m := range k.MembersToRemember() {
 			state := Alive

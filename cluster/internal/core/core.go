@@ -1,6 +1,7 @@
 package core
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 )
@@ -10,12 +11,13 @@ type Config struct {
 	// Self is the local member's record. The caller sets ID, Prev, Name, Addr, Version, WireMin and
 	// WireMax.
 	Self         Record
-	Body         []byte        // the local member's encoded tags and services
-	Data         any           // Body in decoded form; opaque to this package
-	ForgetAfter  time.Duration // how long members that failed or left are remembered
-	Ephemeral    bool          // the local member's name will not be used again after it exits
-	AcceptsCalls bool          // the local member answers remote calls from other members
-	Seed         uint64        // seeds the jitter; the same seed gives the same run
+	PrevAddr     netip.AddrPort // the address of the instance Self.Prev; invalid if it is not known
+	Body         []byte         // the local member's encoded tags and services
+	Data         any            // Body in decoded form; opaque to this package
+	ForgetAfter  time.Duration  // how long members that failed or left are remembered
+	Ephemeral    bool           // the local member's name will not be used again after it exits
+	AcceptsCalls bool           // the local member answers remote calls from other members
+	Seed         uint64         // seeds the jitter; the same seed gives the same run
 }
 
 // Core is one member's membership table and failure detector. The table has one row for each

@@ -83,6 +83,22 @@ func (rc *reconnector) remember(peers []RememberedMember) {
 	for _, p := range peers {
 		rc.remembered = append(rc.remembered, rememberedTarget{RememberedMember: p})
 	}
+	rc.redirectDisplaced()
+}
+
+// redirectDisplaced makes the local member look for a remembered member whose address it has taken
+// at the address that it had itself. Hosts that get their addresses from one pool may have swapped
+// them. If the member were dropped as replaced, it would not be recognized at any address.
+func (rc *reconnector) redirectDisplaced() {
+	prev := rc.cfg.PrevAddr
+	if !prev.IsValid() || prev.Addr().IsLoopback() != rc.self.Addr.Addr().IsLoopback() {
+		return
+	}
+	for i, m := range rc.remembered {
+		if m.Addr == rc.self.Addr {
+			rc.remembered[i].Addr = prev
+		}
+	}
 }
 
 // remembers reports whether a member of an earlier run with this name is still to be dialled.
@@ -236,6 +252,7 @@ func (rc *reconnector) targetAt(rows []*memberRow, at int) (target reconnectTarg
 // forgotten, or that have been absent for longer than ForgetAfter. It adds elapsed to the absence of
 // the others.
 func (rc *reconnector) pruneRemembered(elapsed time.Duration) {
+	rc.redirectDisplaced() // the local address may have changed since the start
 	rc.remembered = slices.DeleteFunc(rc.remembered, func(m rememberedTarget) bool {
 		switch seen, forgotten := rc.findRemembered(m.RememberedMember); {
 		case seen, m.Left && rc.antiEntropy.joined:

@@ -1,5 +1,5 @@
 // Package datadir stores the state that outlives a restart of a peer: the members that it knew,
-// and its own last instance ID.
+// and its own last instance ID and address.
 //
 // Open creates the directory, Load reads it and Save replaces its content. A damaged file is
 // moved aside, never overwritten, and never fails the start, because a peer can still join
@@ -17,11 +17,12 @@
 // members.json is one JSON object, formatted for readers:
 //
 //	{
-//	  "version": 2,
+//	  "version": 3,
 //	  "checksum": "xxh64:0123456789abcdef",
 //	  "payload": {
 //	    "self": "0123456789abcdef",
 //	    "prev": "0123456789abcde0",
+//	    "addr": "10.0.0.2:7946",
 //	    "peers": [
 //	      {"name":"a","instance":"0123456789abcdef","addr":"10.0.0.1:7946","state":"failed","absent":3600}
 //	    ]
@@ -35,7 +36,7 @@
 // Later versions may only add fields, and a field keeps its meaning, so any version reads
 // any other: it ignores unknown fields, and skips a peer that it cannot read. Version 1
 // had "last_seen", a time of the wall clock, instead of "absent", and no "prev"; its
-// peers are read as not absent.
+// peers are read as not absent. Versions 1 and 2 had no "addr" of the peer itself.
 package datadir
 
 import (
@@ -63,8 +64,9 @@ const (
 
 // Contents is the state that a peer keeps across a restart.
 type Contents struct {
-	Self  uint64 // ID of the run of this peer that wrote the file, 0 if there was none
-	Prev  uint64 // ID of the run before Self, 0 if there was none
+	Self  uint64         // ID of the run of this peer that wrote the file, 0 if there was none
+	Prev  uint64         // ID of the run before Self, 0 if there was none
+	Addr  netip.AddrPort // address that Self advertised; invalid if it is not known
 	Peers []Peer
 }
 
@@ -91,11 +93,15 @@ func LimitPeers(peers []Peer) []Peer {
 
 // valid reports whether all fields of p can be used.
 func (p Peer) valid() bool {
-	ip := p.Addr.Addr()
-	return validName(p.Name) && p.Instance != 0 && p.Absent >= 0 &&
-		p.Addr.IsValid() && p.Addr.Port() != 0 && !ip.IsUnspecified() && !ip.IsMulticast() &&
-		text.Unprintable(ip.Zone()) < 0 && len(ip.Zone()) <= maxZoneBytes &&
+	return validName(p.Name) && p.Instance != 0 && p.Absent >= 0 && validAddr(p.Addr) &&
 		text.Unprintable(p.State) < 0 && len(p.State) <= maxStateBytes
+}
+
+// validAddr reports whether addr can be dialled and printed.
+func validAddr(addr netip.AddrPort) bool {
+	ip := addr.Addr()
+	return addr.IsValid() && addr.Port() != 0 && !ip.IsUnspecified() && !ip.IsMulticast() &&
+		text.Unprintable(ip.Zone()) < 0 && len(ip.Zone()) <= maxZoneBytes
 }
 
 // validName reports whether s can be the name of a peer, by the rules of package cluster.

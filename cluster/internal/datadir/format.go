@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	formatVersion = 2
+	formatVersion = 3
 	maxFileBytes  = 16 << 20 // twice the size of MaxPeers peers with the longest names
 )
 
 var errDamaged = errors.New("is damaged")
 
 // fileJSON is the top-level JSON object of members.json. Payload holds the instance IDs of this
-// peer ("self", "prev") and the remembered members ("peers").
+// peer ("self", "prev"), its address ("addr") and the remembered members ("peers").
 type fileJSON struct {
 	Version  int             `json:"version"`
 	Checksum string          `json:"checksum"`
@@ -52,6 +52,13 @@ func encode(c Contents) ([]byte, error) {
 	}
 	if c.Prev != 0 {
 		fmt.Fprintf(&b, "\n    \"prev\": \"%016x\",", c.Prev)
+	}
+	if c.Addr.IsValid() {
+		addr, err := json.Marshal(c.Addr)
+		if err != nil {
+			return nil, err
+		}
+		fmt.Fprintf(&b, "\n    \"addr\": %s,", addr)
 	}
 	b.WriteString("\n    \"peers\": [")
 	for i, p := range peers {
@@ -98,14 +105,15 @@ func decode(data []byte) (c Contents, skipped int, err error) {
 	// The checksum matches, so any unreadable field was written by another version, and the rest
 	// can be used.
 	var payload struct {
-		Self, Prev json.RawMessage
-		Peers      []json.RawMessage
+		Self, Prev, Addr json.RawMessage
+		Peers            []json.RawMessage
 	}
 	if err := json.Unmarshal(f.Payload, &payload); err != nil {
 		return Contents{}, 0, fmt.Errorf("%w (%v)", errDamaged, err)
 	}
 	c.Self = decodeInstance(payload.Self)
 	c.Prev = decodeInstance(payload.Prev)
+	c.Addr = decodeAddr(payload.Addr)
 	for _, raw := range payload.Peers {
 		var e peerJSON
 		if json.Unmarshal(raw, &e) != nil {
@@ -142,6 +150,15 @@ func decodeInstance(raw json.RawMessage) uint64 {
 	}
 	i, _ := parseInstance(s)
 	return i
+}
+
+// decodeAddr parses an address from JSON, and returns the zero value if it is missing or unusable.
+func decodeAddr(raw json.RawMessage) netip.AddrPort {
+	var addr netip.AddrPort
+	if json.Unmarshal(raw, &addr) != nil || !validAddr(addr) {
+		return netip.AddrPort{}
+	}
+	return addr
 }
 
 // parseInstance parses 16 hexadecimal digits that are not all 0.

@@ -18,7 +18,7 @@ var update = flag.Bool("update", false, "write the golden files anew")
 // The file as it lies on the disk. A difference is a change of the format:
 // other versions must still read it, and the package comment must tell of it.
 func TestFormatIsTheGoldenFile(t *testing.T) {
-	golden := filepath.Join("testdata", "members-v2.json")
+	golden := filepath.Join("testdata", "members-v3.json")
 	got, err := encode(sample())
 	if err != nil {
 		t.Fatal(err)
@@ -49,6 +49,7 @@ func TestFormatReadsVersion1(t *testing.T) {
 	}
 	want := sample()
 	want.Prev = 0
+	want.Addr = netip.AddrPort{}
 	for i := range want.Peers {
 		want.Peers[i].Absent = 0
 	}
@@ -57,10 +58,22 @@ func TestFormatReadsVersion1(t *testing.T) {
 	}
 }
 
+func TestFormatReadsVersion2(t *testing.T) {
+	data, err := os.ReadFile(filepath.Join("testdata", "members-v2.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := sample()
+	want.Addr = netip.AddrPort{}
+	if c, skipped, err := decode(data); err != nil || skipped != 0 || !reflect.DeepEqual(c, want) {
+		t.Errorf("got %+v, %d skipped, %v\nwant %+v", c, skipped, err, want)
+	}
+}
+
 // A newer version has fields that this one does not know, in the payload and in
 // a peer, and one peer that makes no sense here. The rest is read.
 func TestFormatReadsANewerVersion(t *testing.T) {
-	const payload = `{"self":"0123456789abcdef","prev":{"of":"another shape"},"epoch":9,"peers":[
+	const payload = `{"self":"0123456789abcdef","prev":{"of":"another shape"},"addr":[],"epoch":9,"peers":[
 		{"name":"a","instance":"0123456789abcde0","addr":"10.0.0.1:7946","state":"resting","absent":60,"zone":"x"},
 		{"name":"b","instance":"0123456789abcde1","addr":["10.0.0.2:7946","10.1.0.2:7946"]}
 	]}`
