@@ -2,8 +2,10 @@ package agent
 
 import (
 	"context"
+	"errors"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/config"
 	"github.com/peerhq/peer/agent/internal/doctor"
 )
 
@@ -19,7 +21,14 @@ func Diagnose(ctx context.Context, src Sources) api.Diagnosis {
 func (c Config) doctorSettings(err error) doctor.Settings {
 	s := doctor.Settings{
 		Name: c.Name, Gossip: c.cluster(resolved{}), HTTP: c.HTTP.Addr, DNS: c.DNS.Addr, Consul: c.Consul.Addr,
-		Redis: c.locks(), Warnings: c.Warnings(), Err: err,
+		Redis: c.locks(), Err: err,
+	}
+	for _, w := range c.warnings {
+		if errors.Is(w.Err, config.ErrConsulDefaults) {
+			s.Notes = append(s.Notes, w.Error())
+		} else {
+			s.Warnings = append(s.Warnings, w.Error())
+		}
 	}
 	if c.Seams.FS == nil {
 		s.DataDir = c.DataDir

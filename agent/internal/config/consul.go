@@ -44,11 +44,13 @@ func (l *loader) decodeConsulKey(key, value *node, root reflect.Value) bool {
 // all of it is read as a Consul definition, with the same meaning as in Consul's API.
 func (l *loader) decodeService(n *node, path string, v reflect.Value) {
 	consulOnlyKey := n.consulKey
+	var ambiguousKey *node // the key in the entry itself that makes it a Consul definition
 	var nonConsulKeys []*node
 	classifyKeys := func(entry *node, peerType reflect.Type, isConsulKey func(string) bool) {
 		for _, key := range entry.keys {
 			if consulOnlyKey == "" && isConsulKey(key.text) && !slices.Contains(keysOf(peerType), key.text) {
 				consulOnlyKey = key.text
+				ambiguousKey = key
 			}
 			if !isConsulKey(key.text) {
 				nonConsulKeys = append(nonConsulKeys, key)
@@ -73,6 +75,10 @@ func (l *loader) decodeService(n *node, path string, v reflect.Value) {
 		}
 	default:
 		l.decodeConsulService(n, path, v)
+		// A file in JSON was copied from Consul, so Consul's defaults are meant.
+		if ambiguousKey != nil && !l.inJSONFile {
+			l.warnConsulDefaults(n, ambiguousKey, path, v.Type())
+		}
 	}
 }
 

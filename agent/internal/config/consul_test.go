@@ -81,3 +81,42 @@ func TestConsulDefinitionsThatAreRefused(t *testing.T) {
 		}
 	}
 }
+
+// One key of Consul's changes the defaults of all checks of its service.
+func TestWarningAboutConsulDefaults(t *testing.T) {
+	const tcp = "tcp: 'h:1', interval: 10s"
+	service := func(keys string) string { return "services: [{name: a, port: 1, " + keys + "}]" }
+	for text, want := range map[string]string{
+		service("address: h, check: {" + tcp + "}"): `1:31: services[0]: the key "address" makes this a Consul service definition, so its checks have Consul's defaults ` +
+			`(fall 1 instead of 3, rise 1 instead of 2, timeout 10s instead of at most 5s): ` +
+			`write addr for peer's defaults, or set failures_before_critical, success_before_passing, timeout in each check`,
+		service("weights: {passing: 2}, checks: [{ttl: 5s}, {" + tcp + "}]"):                                   "write weight for",
+		service("Tags: [x], check: {" + tcp + "}"):                                                             "write tags for",
+		service("enable_tag_override: false, check: {" + tcp + "}"):                                            "remove it for",
+		service("check: {" + tcp + ", deregister_critical_service_after: 1h}"):                                 "write expire_after for",
+		service("check: {" + tcp + ", timeout: 1s, FailuresBeforeCritical: 4}"):                                "(rise 1 instead of 2): write fall for",
+		service("check: {" + tcp + ", timeout: 1s, success_before_passing: 1, failures_before_critical: 1}"):   "",
+		service("addr: h, check: {" + tcp + "}"):                                                               "",
+		service("address: h"):                                                                                  "",
+		service("address: h, check: {ttl: 5s}"):                                                                "",
+		"service: {name: a, port: 1, address: h, check: {" + tcp + "}}":                                        "",
+		`{"services": [{"name": "a", "port": 1, "address": "h", "check": {"tcp": "h:1", "interval": "10s"}}]}`: "",
+	} {
+		_, _, warnings, err := input{yaml: text}.load(t)
+		got := strings.Join(warnings, "\n")
+		if err != nil || (got == "") != (want == "") || !strings.Contains(got, want) {
+			t.Errorf("%s:\ngot  %s, %v\nwant %s", text, got, err, want)
+		}
+	}
+}
+
+// The definition may be meant as Consul's, so the doctor tells of it and finds no fault.
+func TestDoctorOnlyNotesConsulDefaults(t *testing.T) {
+	input{yaml: "bind: 127.0.0.1:0\nhttp: {addr: none}\nservices: [{name: a, port: 1, address: h, tags: ['${TAG}'], check: {tcp: 'h:1', interval: 10s}}]"}.load(t) // writes the file
+	d := agent.Diagnose(t.Context(), agent.Sources{File: "etc/peer.yaml"})
+	findings := fmt.Sprint(d.Findings)
+	const text = "Consul's defaults"
+	if !strings.Contains(fmt.Sprint(d.Notes), text) || strings.Contains(findings, text) || !strings.Contains(findings, "it has a variable") {
+		t.Errorf("findings %s\nnotes %v", findings, d.Notes)
+	}
+}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -41,6 +42,7 @@ func (l *loader) readFile(path string) bool {
 	root, err := parseYAML(path, data)
 	l.addError(err)
 	if root != nil {
+		l.inJSONFile = json.Valid(data)
 		l.decode(root, "", l.target)
 	}
 	if len(l.errs) > earlierErrs && looksLikeHCL(data) {

@@ -36,6 +36,8 @@ type loader struct {
 	dir  string // the directory of peer.yaml
 	errs []error
 
+	inJSONFile bool // the file being decoded is JSON
+
 	needs neededPaths // errors about other settings are dropped; empty means keep all
 }
 

@@ -12,31 +12,31 @@ import (
 	"github.com/peerhq/peer/agent/internal/registry"
 )
 
-// normalizeKey returns key in lower case and without underscores, as Consul compares keys.
-func normalizeKey(key string) string { return strings.ToLower(strings.ReplaceAll(key, "_", "")) }
+// NormalizeKey returns key in lower case and without underscores, as Consul compares keys.
+func NormalizeKey(key string) string { return strings.ToLower(strings.ReplaceAll(key, "_", "")) }
 
 // IsServiceKey reports whether key is valid in a service definition of a Consul configuration
 // file, even if peer does not support it.
 func IsServiceKey(key string) bool {
-	return isCommonKey(key) || slices.Contains([]string{"address", "port", "tags", "meta", "weights", "taggedaddresses", "check", "checks"}, normalizeKey(key))
+	return isCommonKey(key) || slices.Contains([]string{"address", "port", "tags", "meta", "weights", "taggedaddresses", "check", "checks"}, NormalizeKey(key))
 }
 
 // IsCheckKey reports whether key is valid in a check definition of a Consul configuration file,
 // even if peer does not support it.
 func IsCheckKey(key string) bool {
-	_, found := reflect.TypeFor[checkDefinition]().FieldByNameFunc(func(name string) bool { return normalizeKey(name) == normalizeKey(key) })
-	return found || isCommonKey(key) || normalizeKey(key) == "serviceid"
+	_, found := reflect.TypeFor[checkDefinition]().FieldByNameFunc(func(name string) bool { return NormalizeKey(name) == NormalizeKey(key) })
+	return found || isCommonKey(key) || NormalizeKey(key) == "serviceid"
 }
 
 // IsCheckListKey reports whether key is "check" or "checks", the keys of a service definition that
 // contain check definitions.
 func IsCheckListKey(key string) bool {
-	return normalizeKey(key) == "check" || normalizeKey(key) == "checks"
+	return NormalizeKey(key) == "check" || NormalizeKey(key) == "checks"
 }
 
 // isCommonKey reports whether key is recognized in both service and check definitions.
 func isCommonKey(key string) bool {
-	key = normalizeKey(key)
+	key = NormalizeKey(key)
 	return unsupportedKeys[key] != "" || slices.Contains(ignoredKeys, key) || slices.Contains([]string{"id", "name", "namespace", "partition"}, key)
 }
 
@@ -47,7 +47,7 @@ func ServiceFromFile(definition map[string]any) (s registry.Service, ignored []s
 	var d decoder
 	definition = maps.Clone(definition)
 	for _, key := range slices.Sorted(maps.Keys(definition)) {
-		if normalizeKey(key) == "taggedaddresses" { // peer.yaml has no such setting
+		if NormalizeKey(key) == "taggedaddresses" { // peer.yaml has no such setting
 			d.ignored = append(d.ignored, key)
 			delete(definition, key)
 		}
@@ -62,7 +62,7 @@ func ServiceFromFile(definition map[string]any) (s registry.Service, ignored []s
 // toRequestJSON converts the value of key in a configuration file to its form in an API request:
 // strings become numbers or booleans where needed, and a check's id becomes CheckID.
 func toRequestJSON(key string, value any) any {
-	if slices.Contains([]string{"id", "checkid", "name", "notes", "tags", "meta", "header"}, normalizeKey(key)) {
+	if slices.Contains([]string{"id", "checkid", "name", "notes", "tags", "meta", "header"}, NormalizeKey(key)) {
 		return value // always text, even if it looks like a number or boolean
 	}
 	switch value := value.(type) {
@@ -76,15 +76,15 @@ func toRequestJSON(key string, value any) any {
 		object := map[string]any{}
 		for inner, v := range value {
 			switch {
-			case IsCheckListKey(key) && normalizeKey(inner) == "id":
+			case IsCheckListKey(key) && NormalizeKey(inner) == "id":
 				object["CheckID"] = v
-			case normalizeKey(inner) != "serviceid": // dropped: a check belongs to the enclosing service
+			case NormalizeKey(inner) != "serviceid": // dropped: a check belongs to the enclosing service
 				object[inner] = toRequestJSON(inner, v)
 			}
 		}
 		return object
 	case string:
-		numericKey := slices.Contains([]string{"port", "passing", "warning", "successbeforepassing", "failuresbeforecritical"}, normalizeKey(key))
+		numericKey := slices.Contains([]string{"port", "passing", "warning", "successbeforepassing", "failuresbeforecritical"}, NormalizeKey(key))
 		if number, err := strconv.Atoi(value); err == nil && numericKey {
 			return number
 		}

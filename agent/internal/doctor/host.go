@@ -44,6 +44,7 @@ type Settings struct {
 	Redis             lockclient.Config
 
 	Warnings []string // warnings from loading the settings
+	Notes    []string // the warnings about what may well be intended, which are no findings
 	Err      error    // errors from loading the settings, one per line
 }
 
@@ -91,6 +92,9 @@ func (d *diagnosis) dropSettingsOKNote() {
 func (d *diagnosis) checkSettings(settings Settings, fix string) {
 	for _, w := range settings.Warnings {
 		d.addFinding("settings", "settings_warning", w, "correct it, and run `peer config validate --strict`")
+	}
+	for _, note := range settings.Notes {
+		d.addNote("settings", "%s", note)
 	}
 	switch {
 	case errors.Is(settings.Err, ErrReadOnce):
