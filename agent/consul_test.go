@@ -82,6 +82,11 @@ func TestConsul(t *testing.T) {
 	if status, _, body := consulGet(t, a, "catalog/services", func(r *http.Request) { r.Host = "evil.example" }); status != http.StatusMisdirectedRequest {
 		t.Errorf("a foreign host: %d %s", status, body)
 	}
+	// The agent's own port sends a client of Consul here.
+	_, err := client(t, a).Raw(t.Context(), http.MethodGet, "/v1/catalog/services", nil, nil)
+	if p, ok := errors.AsType[*api.Problem](err); !ok || !strings.Contains(p.Fix, "ask at "+a.ConsulAddr()) {
+		t.Errorf("a path of Consul's at the agent's own port: %v", err)
+	}
 	// It is counted beside the endpoint.
 	m, err := client(t, a).Raw(t.Context(), http.MethodGet, "/metrics", nil, nil)
 	if err != nil || !strings.Contains(string(m), `peer_consul_requests_total{code="200",route="/v1/health/service/{service}"}`) {

@@ -38,6 +38,8 @@ type Agent struct {
 	Metrics prometheus.Gatherer
 	// ZoneTag is the member tag that holds the availability zone. Default: "zone".
 	ZoneTag string
+	// ConsulAddr is the address at which the agent serves Consul's API; empty if it does not.
+	ConsulAddr string
 }
 
 // StateReader reads the state of the agent and of its cluster.

@@ -26,7 +26,7 @@ func Start(cfg httpserver.Config, a Agent) (*httpserver.Server, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
 	}
-	rt := newRouter(routes(a, pages, cfg.Logger))
+	rt := newRouter(routes(a, pages, cfg.Logger), a.ConsulAddr)
 	return httpserver.Start(cfg, httpserver.API{
 		MetricPrefix: "peer_http", Title: "the local HTTP endpoint",
 		Route: rt.routeOf, Handler: rt, WriteError: writeProblem,

@@ -18,10 +18,11 @@ type router struct {
 	mux         *http.ServeMux
 	levels      map[string]access.Level // required access level, by route pattern
 	suggestions []string                // GET paths without variables, suggested for a misspelt path
+	consulAddr  string                  // where Consul's API is served; empty if it is not
 }
 
-func newRouter(routes []route) *router {
-	ro := &router{mux: http.NewServeMux(), levels: map[string]access.Level{}}
+func newRouter(routes []route, consulAddr string) *router {
+	ro := &router{mux: http.NewServeMux(), levels: map[string]access.Level{}, consulAddr: consulAddr}
 	for _, rt := range routes {
 		ro.mux.Handle(rt.pattern, rt)
 		ro.levels[rt.pattern] = rt.level
@@ -76,11 +77,25 @@ func (ro *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			r.Method+" is not a method of "+r.URL.Path, "use "+allow))
 		return
 	}
-	fix := "see /openapi.json for all paths"
-	if near := spell.Nearest(r.URL.Path, ro.suggestions); near != "" {
-		fix = "did you mean " + near + "?"
+	writeProblem(w, api.KindNotFound.Problem("there is no "+truncatedPath(r.URL), ro.fixForUnknownPath(r.URL.Path)))
+}
+
+// consulPath matches the paths that clients of Consul ask for.
+var consulPath = regexp.MustCompile(`^/v1/((agent|catalog|health|kv|session)/|status/(leader|peers)$)`)
+
+// fixForUnknownPath returns the advice for a client that has asked for a path without a route.
+func (ro *router) fixForUnknownPath(p string) string {
+	if consulPath.MatchString(p) {
+		where := "start the agent with --consul 127.0.0.1:8500, and ask there"
+		if ro.consulAddr != "" {
+			where = "ask at " + ro.consulAddr + ", the address in --consul"
+		}
+		return "Consul's API has a port of its own: " + where + "; `peer help consul` lists the paths that peer answers"
 	}
-	writeProblem(w, api.KindNotFound.Problem("there is no "+truncatedPath(r.URL), fix))
+	if near := spell.Nearest(p, ro.suggestions); near != "" {
+		return "did you mean " + near + "?"
+	}
+	return "see /openapi.json for all paths"
 }
 
 // slashPlaceholder stands in for the resource name "/" during routing, because the mux treats
