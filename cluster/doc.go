@@ -160,6 +160,13 @@
 // partner. A member that sees no other in rotation does not wait. The member measures this
 // time, because only it may raise its epoch, and so all views agree.
 //
+// If two thirds of the others were out at about the same time, a member that has been healthy for
+// 3 s returns, and its relapses are forgotten: it is no worse than they are.
+//
+// While only damping holds a member back, it says so, and is shown as Suspect with CauseDamped. Its
+// partners judge its silence as they do that of an alive member, which replaces that cause. So all
+// members know which suspects are heard now, and can select them if nothing else is left.
+//
 // # Names
 //
 // A later start at the same address replaces the earlier one, and so does a start that

@@ -40,6 +40,9 @@ const (
 	CauseLossy   Cause = "lossy"
 	CauseMute    Cause = "mute"
 	CauseDeaf    Cause = "deaf"
+	// CauseDamped goes with Suspect: it is heard again, and only flap damping keeps it out of
+	// rotation. It may get work that no eligible member can take.
+	CauseDamped Cause = "damped"
 	// CauseLeft goes with Left.
 	CauseLeft Cause = "left"
 	// CauseConflict goes with Alive: another live instance has the same name.

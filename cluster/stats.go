@@ -134,6 +134,11 @@ func (c *Cluster) ownWarnings(s Stats, coreStats core.Stats) (out []Warning) {
 			Code: "not_heard", Text: "most members that watch this peer do not hear it, though it hears them" + wait,
 			Fix: "look for packets that are lost on their way out of this host",
 		})
+	case core.Damped:
+		out = append(out, Warning{
+			Code: "out_of_rotation", Text: "this peer was out of rotation repeatedly, and gets only requests that no other can take" + wait,
+			Fix: "look for a suspended machine, a starved CPU or a network that comes and goes; the log has the causes",
+		})
 	case core.Lossy:
 		out = append(out, Warning{
 			Code: "packets_lost", Text: "most heartbeats between this peer and the members that watch it are lost or late" + wait,

@@ -318,6 +318,9 @@ func (c *Core) Stats() Stats {
 	s.CutOff = c.confidence.cutOff
 	s.UDPBlocked = c.antiEntropy.udpBlocked()
 	s.Fault = c.self.Cause
+	if c.self.damped() {
+		s.Fault = Damped
+	}
 	s.DampingRemaining = c.selfState.dampingRemaining(c.now)
 	s.Partners = len(c.watches.partners)
 	s.Known = len(c.table.byID)

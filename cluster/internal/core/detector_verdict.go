@@ -54,7 +54,7 @@ func (vt *voting) judge(r *memberRow) {
 	// suspect, a single vote would be a majority.
 	accusedByMajority := 2*t.accusing > t.voters && t.accusing >= min(2, vt.table.numAlive-1) && vt.confidence.mostPartnersSilentTicks == 0
 	shouldSuspect := accusedByMajority || silentToAll
-	if r.State == Alive && shouldSuspect {
+	if r.presumedHeard() && shouldSuspect {
 		cause := Overdue
 		if t.noRoute > 0 {
 			cause = Unreachable
@@ -71,7 +71,7 @@ func (vt *voting) judge(r *memberRow) {
 // askAgainIfUndecided asks the partners of an accused member for their votes in each tick until
 // there is a verdict, because answers may be lost.
 func (vt *voting) askAgainIfUndecided(r *memberRow) {
-	if w := r.watch; w != nil && r.State == Alive && r.accusedSince > 0 && !vt.confidence.cutOff && w.lastVoteAt < vt.now {
+	if w := r.watch; w != nil && r.presumedHeard() && r.accusedSince > 0 && !vt.confidence.cutOff && w.lastVoteAt < vt.now {
 		w.lastVoteAt = vt.now
 		vt.requestPartnerVotes(r)
 	}
@@ -111,7 +111,7 @@ func (vt *voting) judgeSwim(r *memberRow, t tally) {
 	case r.State == Alive && r.watch.evidence.accuses() && vt.now-r.watch.evidenceSince < verdictConfirmWait:
 		// The local member has just accused r, which asked the partners for new votes. Wait for
 		// them.
-	case silentToAll && r.State == Alive:
+	case silentToAll && r.presumedHeard():
 		vt.declare(r, Suspect, Overdue)
 	case silentToAll && mayFail:
 		vt.declare(r, Failed, Unreachable)

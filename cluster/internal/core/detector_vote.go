@@ -77,7 +77,7 @@ func (r *memberRow) voteIndex(id ID) int {
 // suspect, the vote goes only to r, because r stays suspect for as long as it receives accusations.
 // Its other partners do not need the vote: they are asked again before r is declared failed.
 func (vt *voting) renewAccusation(r *memberRow) {
-	if r.State == Alive || r.watch.evidence != Silent {
+	if r.presumedHeard() || r.watch.evidence != Silent {
 		vt.castVote(r, true)
 		return
 	}

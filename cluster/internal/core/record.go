@@ -34,6 +34,9 @@ const (
 	Lossy             // most of its links lose packets
 	Mute              // it receives packets, but its own packets are lost
 	Deaf              // it receives no heartbeats from any member
+
+	// Damped is shown for a record that is damped. No record carries it.
+	Damped
 )
 
 // Evidence is an observation of a member by one of its partners, the ring neighbours that monitor
@@ -103,7 +106,14 @@ func (s State) onRing() bool { return s == Alive || s == Suspect }
 func (s State) missing() bool { return s == Suspect || s == Failed || s == Forgotten }
 
 // selfReported reports whether r is a suspicion that only the instance itself can have raised.
-func (r *Record) selfReported() bool { return r.State == Suspect && r.Cause >= Stalled }
+func (r *Record) selfReported() bool { return r.damped() || r.State == Suspect && r.Cause >= Stalled }
+
+// damped reports whether the instance has announced that only flap damping keeps it out of rotation.
+// Such a record has no cause, so that any new suspicion supersedes it, in every release.
+func (r *Record) damped() bool { return r.State == Suspect && r.Cause == NoCause }
+
+// presumedHeard reports whether r says that the instance is heard, so that its silence is news.
+func (r *Record) presumedHeard() bool { return r.State == Alive || r.damped() }
 
 // overdue reports whether the instance is suspect because its partners miss its heartbeats.
 func (r *Record) overdue() bool { return r.State == Suspect && r.Cause == Overdue }

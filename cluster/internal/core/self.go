@@ -27,6 +27,7 @@ type selfHealth struct {
 	outageBeganAt    time.Duration // when the last outage began, 0 if never
 	returnedAt       time.Duration // when the member last returned to rotation, 0 if never
 	healthySince     time.Duration // start of the current healthy period
+	heardSince       time.Duration // since when damping alone has kept the member out of rotation
 	requiredHealthy  time.Duration // how long the member must be healthy before it returns
 	dampingLevel     uint8         // number of recent penalized outages, at most 8
 	penalized        bool          // this outage counts towards dampingLevel
@@ -107,6 +108,7 @@ func (me *selfState) refute(rec *Record, from ID) {
 	if !me.inOutage {
 		me.beginOutage(me.now - rec.Age)
 	}
+	me.heardSince = me.now
 	me.noRoute = me.noRoute || noRoute
 	cause := max(rec.Cause, self.Cause)
 	if rec.State == Failed {

@@ -22,13 +22,17 @@ func (me *selfState) dampingRemaining(now time.Duration) time.Duration {
 }
 
 // recordStall excludes a stall of this process from the time for which it has been healthy.
-func (me *selfState) recordStall(gap time.Duration) { me.postpone(&me.healthySince, gap) }
+func (me *selfState) recordStall(gap time.Duration) {
+	me.postpone(&me.healthySince, gap)
+	me.postpone(&me.heardSince, gap)
+}
 
 // beginOutage starts an outage and computes how long the local member must be healthy to end it. at
 // is when the member was taken out of rotation.
 func (me *selfState) beginOutage(at time.Duration) {
 	me.inOutage = true
 	me.healthySince = me.now
+	me.heardSince = me.now
 	me.recovered = false
 	// A member refutes a suspicion as soon as it learns of it, which may be before the fault is
 	// over. An accusation within silentAfter of the last outage belongs to the same fault, because
@@ -92,6 +96,29 @@ func (me *selfState) recordMemberDown(now time.Duration, alive int) {
 	}
 }
 
+// excuseSharedTrouble ends the damping if two thirds of the other members were out of rotation at
+// about the same time. Unlike a partition, packet loss on the whole network takes the members out
+// one by one, and repeatedly. The local member must first be healthy for massOutageWindow, so that
+// damping still calms the cluster while the trouble lasts.
+func (me *selfState) excuseSharedTrouble() {
+	if !me.penalized || me.requiredHealthy == 0 || me.now-me.healthySince < massOutageWindow {
+		return
+	}
+	affected := 0
+	for _, r := range me.table.ring {
+		returnedRecently := r.Incarnation > 1 && r.announcedAt >= me.healthySince-partitionWindow
+		if r != me.self && (r.State == Suspect || returnedRecently) {
+			affected++
+		}
+	}
+	if others := len(me.table.ring) - 1; affected < 2 || 3*affected < 2*others {
+		return
+	}
+	me.penalized = false
+	me.requiredHealthy = 0
+	me.dampingLevel = 0
+}
+
 // tryReturn returns the local member to rotation and announces that, unless a fault or damping
 // prevents it. It reports whether the member returned.
 func (me *selfState) tryReturn() bool {
@@ -113,6 +140,37 @@ func (me *selfState) tryReturn() bool {
 	}
 	me.raiseIncarnation(me.self.Incarnation, Alive, NoCause)
 	return true
+}
+
+// announceIfOnlyDamped tells the cluster when nothing but damping has kept the local member out of
+// rotation for a heartbeat. Load balancing then selects it if nothing else is left. The member's
+// partners revoke that as they would its being alive: by a verdict, when it falls silent.
+func (me *selfState) announceIfOnlyDamped() {
+	onlyDamped := me.penalized && me.fault == NoCause && !me.noRoute && me.heardByHalf()
+	switch {
+	case !onlyDamped:
+		me.heardSince = me.now
+	case !me.self.damped() && me.now-me.heardSince >= BeatEvery:
+		me.raiseIncarnation(me.self.Incarnation, Suspect, NoCause)
+	}
+}
+
+// heardByHalf reports whether at least half of the alive partners are heard and do not accuse the
+// local member, so that the others cannot reach a verdict. Unlike healthy, it tolerates a broken link.
+func (me *selfState) heardByHalf() bool {
+	working := 0
+	all := 0
+	for _, r := range me.watches.partners {
+		if r.State != Alive {
+			continue
+		}
+		all++
+		accuses := slices.ContainsFunc(me.votes, func(v vote) bool { return v.from == r.ID && v.evidence.accuses() })
+		if me.watches.hears(r) && !accuses {
+			working++
+		}
+	}
+	return 2*working >= all
 }
 
 // healthy reports whether the local member hears most partners, and none has recently accused it.

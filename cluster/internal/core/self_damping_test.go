@@ -140,6 +140,11 @@ func TestWhichOutagesCount(t *testing.T) {
 		{"all were back before the next break", 7, "out 21s -1 -2 out +1 +2 10s -1 -2 1s out", free},
 		{"only for a moment", 7, "out 21s -1 -2 out +1 +2 1s out", minDamping},
 
+		{"most others were out too, one by one", 7, "out 21s out +1 4s +2 4s +3 4s +4 1s", free},
+		{"only half of them", 7, "out 21s out +1 4s +2 4s +3 5s", minDamping - 13*time.Second},
+		{"most, but long ago", 7, "+1 +2 +3 +4 21s out 21s out 5s", minDamping - 5*time.Second},
+		{"shared trouble does not count later", 7, "out 21s out +1 4s +2 4s +3 4s +4 31s out", free},
+
 		{"a worse verdict belongs to the same outage", 7, "out out miss=3 301s failed", minDamping},
 		{"so does a trouble that it notices", 7, "out out miss=3 301s deaf 2s", minDamping},
 		{"a damped member is better than none", 3, "out out -1 -2 1s", free},
@@ -197,6 +202,14 @@ func TestOwnRecord(t *testing.T) {
 		{"a stall does not explain failed dials", 7, "stall unreachable", "1 suspect unreachable"},
 		{"one that hears nobody does not call itself mute", 7, "deaf 2s failed", "2 suspect overdue"},
 
+		{"only damping keeps it out", 7, "out 21s out 1s", "3 suspect"},
+		{"but not yet for a heartbeat", 7, "out 21s out 0.5s", "2 suspect mute"},
+		{"one broken link does not hide that", 7, "out 21s out miss=1 :s 2s", "3 suspect"},
+		{"most still accuse it", 7, "out 21s out :ssss 0.9s", "2 suspect mute"},
+		{"nobody can dial it", 7, "out 21s unreachable 2s", "2 suspect unreachable"},
+		{"a new verdict revokes it", 7, "out 21s out 1s out", "3 suspect mute"},
+		{"so does a fault", 7, "out 21s out 1s lossy=4,10s", "3 suspect lossy"},
+
 		{"it stays out while nobody can dial it", 7, "unreachable 299s", "1 suspect unreachable"},
 		{"but not for ever", 7, "unreachable 301s", "2 alive"},
 		{"a partner dials it", 7, "unreachable dialled 50ms", "2 alive"},
@@ -218,6 +231,9 @@ func TestOwnRecord(t *testing.T) {
 		}
 		got := r.Stats().Fault
 		want := parseRec(t, tt.want).Cause
+		if r.self.damped() {
+			want = Damped
+		}
 		if got != want {
 			t.Errorf("%s: trouble %q, want %q", tt.why, got, want)
 		}

@@ -131,7 +131,10 @@ func (me *selfState) tick() {
 		if !me.healthy() {
 			me.healthySince = me.now
 		}
-		me.tryReturn()
+		me.excuseSharedTrouble()
+		if !me.tryReturn() {
+			me.announceIfOnlyDamped()
+		}
 	}
 }
 

@@ -1,5 +1,7 @@
 package core
 
+import "slices"
+
 // view derives the state that users see for each member, and reports changes in Output.Changes. The
 // shown state may differ from the gossiped record, for example while the local member is cut off
 // from the network.
@@ -28,6 +30,9 @@ func (vw *view) refresh(r *memberRow) {
 	if state == Alive {
 		cause = NoCause
 	}
+	if r.damped() && !vw.nameHasAliveMember(r.Name) {
+		cause = Damped
+	}
 	if r != vw.self && !state.gone() {
 		// Declaring a member failed takes votes, which do not arrive while the local member is cut
 		// off. It then shows others as failed without changing their records: those that
@@ -37,10 +42,10 @@ func (vw *view) refresh(r *memberRow) {
 		case vw.confidence.cutOff && presumedDead:
 			state = Failed
 			cause = Unreachable
-		case state == Alive && !vw.watches.confirmedAlive(r):
+		case r.presumedHeard() && !vw.watches.confirmedAlive(r):
 			state = Suspect
 			cause = Overdue
-		case state == Alive && r.watch != nil && r.watch.evidence == Refuses && vw.now-r.watch.evidenceSince >= crashObjectionWait:
+		case r.presumedHeard() && r.watch != nil && r.watch.evidence == Refuses && vw.now-r.watch.evidenceSince >= crashObjectionWait:
 			// r's address has refused the local member's dials for crashObjectionWait, the time that
 			// other members have to contradict a report of a crash. The record is still Alive, as when
 			// others get r's heartbeats. So only the shown state changes.
@@ -105,6 +110,12 @@ func (vw *view) refresh(r *memberRow) {
 		}
 		vw.out.Changes = append(vw.out.Changes, Change{Kind: kind, Peer: r.ID, From: from, To: state, Cause: cause})
 	}
+}
+
+// nameHasAliveMember reports whether an alive instance holds name. A damped instance of the same name
+// must not get its requests, even as a last resort.
+func (vw *view) nameHasAliveMember(name string) bool {
+	return slices.ContainsFunc(vw.table.rowsNamed(name), func(r *memberRow) bool { return r.State == Alive })
 }
 
 // reportUpdate reports a change of r other than its state, such as new tags or a new address.

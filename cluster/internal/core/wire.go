@@ -340,6 +340,8 @@ func (c Cause) String() string {
 		return "mute"
 	case Deaf:
 		return "deaf"
+	case Damped:
+		return "damped"
 	}
 	return "unknown"
 }
