@@ -100,9 +100,9 @@ var importRules = []struct {
 	},
 	{
 		"balance light",
-		"agent/balance imports agent/api, selector and the standard library only: programs that ask for a peer import it, and must not get an agent, a gossip port or a Redis client with it",
+		"agent/balance imports agent/api, agent/internal/rotation, selector and the standard library only: programs that ask for a peer import it, and must not get an agent, a gossip port or a Redis client with it",
 		func(e importEdge) bool {
-			return e.inDir("agent/balance") && !e.inDir("agent/balance/grpcresolver") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/balance", "agent/api", "selector")
+			return e.inDir("agent/balance") && !e.inDir("agent/balance/grpcresolver") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/balance", "agent/api", "agent/internal/rotation", "selector")
 		},
 	},
 	{
@@ -117,7 +117,7 @@ var importRules = []struct {
 		"Consul's shapes alone",
 		"agent/internal/consul writes through the registry, and knows neither gossip nor our own routes: what its clients read is fixed by others, and must not move when our own shapes do; the agent tells it what runs where",
 		func(e importEdge) bool {
-			allowed := []string{"agent/api", "agent/internal/access", "internal/checks", "agent/internal/consul", "agent/internal/httpserver", "agent/internal/registry"}
+			allowed := []string{"agent/api", "agent/internal/access", "internal/checks", "agent/internal/consul", "agent/internal/httpserver", "agent/internal/registry", "agent/internal/rotation"}
 			return e.inDir("agent/internal/consul") && !e.inTestFile() && !e.importsStdlib() && !slices.ContainsFunc(allowed, func(p string) bool { return e.importsOwn(p) }) &&
 				!e.imports("github.com/hashicorp/go-hclog") &&
 				!e.imports("github.com/hashicorp/go-bexpr") // the language of ?filter=

@@ -129,6 +129,10 @@ func consulInstance(e *catalog.Endpoint) consul.Instance {
 	i := consul.Instance{
 		ID: s.Key(), Service: s.Name, Node: consulNode(e.Member), Addr: s.Addr, Port: s.Port, Tags: s.Tags, Meta: s.Meta, Weight: e.Weight(),
 		Health: s.Health, Drain: consul.Drain{Enabled: s.Draining, Reason: s.DrainReason}, TaggedAddresses: s.TaggedAddresses,
+		Status: e.Status(),
+	}
+	if e.Eligible() { // the owner of a shard is in rotation on a damped host too
+		i.Node.UnhealthyReason = ""
 	}
 	if _, elected := election.CandidateOf(&e.Member, &s); elected { // an elected leader keeps serving on a drained host until it hands over
 		i.Node.Drain = consul.Drain{}

@@ -13,6 +13,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/catalog"
 	"github.com/peerhq/peer/agent/internal/dns"
+	"github.com/peerhq/peer/agent/internal/election"
+	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/selector"
 )
@@ -174,15 +176,15 @@ func (src dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
 	if service == nil || !slices.ContainsFunc(service.Endpoints, tagged) {
 		return nil, false
 	}
-	rotation := src.catalog.Selector(service.Name, false)
-	if rotation == nil {
+	roundRobin := src.catalog.Selector(service.Name, tagged, selector.RoundRobin)
+	if roundRobin == nil {
 		return nil, false
 	}
 	key := "dns " + kind + " " + tag
-	rotation = rotation.Where(key, tagged)
+	roundRobin = roundRobin.Where(key, tagged)
 	var out []dns.Target
 	havePreferred := false
-	for e, tier := range rotation.Order(selector.Want{}) {
+	for e, tier := range roundRobin.Order(selector.Want{}) {
 		// Instances in the selector's lowest tier are returned only if there are no others.
 		if tier == selector.LastResort && havePreferred {
 			break
@@ -191,7 +193,7 @@ func (src dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
 		out = append(out, dnsTarget(e))
 	}
 	for range src.randomizer.ExtraSteps(service.Name+"\n"+key, kind, out) {
-		_, _ = rotation.Next()
+		_, _ = roundRobin.Next()
 	}
 	return out, true
 }
@@ -235,7 +237,7 @@ func (src dnsSource) Node(name string) (ip netip.Addr, live, known bool) {
 			continue
 		}
 		known = true
-		if m.Live() && (!live || m.Instance < first) { // even if it is draining
+		if election.Serving(&m) && (!live || m.Instance < first) { // even if it is draining
 			ip = m.Addr.Addr()
 			live = true
 			first = m.Instance
@@ -253,13 +255,13 @@ func (src dnsSource) Datacenter() string { return src.cfg.Cluster }
 // ReverseNames implements dns.Source.
 func (src dnsSource) ReverseNames(ip netip.Addr) (out []string) {
 	for _, m := range src.cluster.View().Members {
-		if m.Live() && m.Addr.Addr().Unmap() == ip.Unmap() {
+		if election.Serving(&m) && m.Addr.Addr().Unmap() == ip.Unmap() {
 			out = append(out, m.Name+".node")
 		}
 	}
 	for _, s := range src.catalog.State().Services {
 		hasAddr := func(e *catalog.Endpoint) bool {
-			return e.Service.Addr != "" && e.Eligible() && dnsTarget(e).ServiceIP() == ip.Unmap()
+			return e.Service.Addr != "" && e.Status() != rotation.Out && dnsTarget(e).ServiceIP() == ip.Unmap()
 		}
 		if api.HasDNSName(s.Name) && slices.ContainsFunc(s.Endpoints, hasAddr) {
 			out = append(out, s.Name+".service")

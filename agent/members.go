@@ -11,6 +11,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/doctor"
 	"github.com/peerhq/peer/agent/internal/registry"
+	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 )
@@ -27,6 +28,10 @@ func (ms *membership) Members() api.Members {
 	}
 	for _, m := range v.Members {
 		out.Members = append(out.Members, apiMember(m, now, out.AsOf))
+	}
+	selected := rotation.Selected(out.Members, rotation.OfMember)
+	for i, m := range out.Members {
+		out.Members[i].Eligible = rotation.OfMember(m) == selected
 	}
 	missing := unseenMembers(ms.cluster.Stats().Unseen, ms.startedAt())
 	for _, u := range missing {

@@ -16,6 +16,7 @@
 //	kill -9; three of ten at once           V L P  TestKilledPeerIsNeverHandedOutAgain, TestThreeOfTenKilledInOneInstant
 //	power off, cable cut                    V P    TestSilentPeer
 //	SIGSTOP for 2, 4.5 and 30 s, an hour    V p, P TestStoppedPeerComesBack, TestStoppedProcessComesBack
+//	repeated pauses of one host, or of all  V      TestDampedHostIsLastResort, TestSharedTroubleDampsNobody
 //	graceful leave                          V L P  TestGracefulLeave
 //	one joins 8, 32, 128; 50, 100 at once   V, V p TestOneJoinsManySeeIt, TestManyJoinAtOnce
 //	8, 32, 72 (up to 1,000) members         V      TestScale in package cluster

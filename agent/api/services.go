@@ -78,6 +78,10 @@ type ServiceInstance struct {
 
 	DrainReason string `json:"drain_reason"` // the human-readable reason for the drain
 
+	// Damped is set if only the flap damping of its host keeps it out of rotation. It is eligible
+	// if no other instance is. A client that filters the list should use it if no other is left.
+	Damped bool `json:"damped,omitempty"`
+
 	// Shards is set only for an instance that the owner of an election's shard announces. It
 	// is the election's number of shards, or 1 for a single leader. The meta key "shard" has
 	// the index of the instance's shard.

@@ -29,6 +29,7 @@ const (
 	CauseLossy       Cause = "lossy"       // suspect, self-reported: it loses packets
 	CauseMute        Cause = "mute"        // suspect, self-reported: other members do not get its packets
 	CauseDeaf        Cause = "deaf"        // suspect, self-reported: it gets no packets
+	CauseDamped      Cause = "damped"      // suspect, self-reported: it is heard again, and gets only requests that nothing else can take
 	CauseLeft        Cause = "left"        // left: it has left gracefully
 	CauseConflict    Cause = "conflict"    // alive: another live instance has its name
 )

@@ -124,7 +124,7 @@ type Tier string
 const (
 	TierLive       Tier = "live"
 	TierCooling    Tier = "cooling"     // a request to it failed a short time ago
-	TierLastResort Tier = "last_resort" // its health is warning
+	TierLastResort Tier = "last_resort" // its health is warning, or its host is damped
 )
 
 // Standing is the state of one peer in a rotation.

@@ -38,8 +38,9 @@ type owners struct {
 func newOwners(instances []api.ServiceInstance, peers []*Peer) *owners {
 	var first api.ServiceInstance
 	for _, inst := range instances {
+		serving := inst.State == api.StateAlive || inst.Eligible // as on a damped host
 		switch {
-		case inst.Shards == 0 || inst.State != api.StateAlive:
+		case inst.Shards == 0 || !serving:
 		case first.Shards == 0:
 			first = inst
 		case inst.Shards != first.Shards || electionName(inst.ID) != electionName(first.ID):

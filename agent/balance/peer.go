@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/rotation"
 )
 
 // Peer is a target for requests: an instance of a service, or a member (an agent in the cluster)
@@ -82,7 +83,7 @@ func (c Config) filterAndInit(p *Peer, homeZone string) bool {
 // peersFromInstances returns the instances that match c's tags and are eligible for requests,
 // sorted by name. homeZoneSize counts the matching instances in homeZone, eligible or not.
 func (c Config) peersFromInstances(instances []api.ServiceInstance, homeZone string) (out []*Peer, homeZoneSize int) {
-	out = make([]*Peer, 0, len(instances))
+	matching := make([]candidate, 0, len(instances))
 	for _, inst := range instances {
 		p := &Peer{
 			Name: inst.Node, Addr: inst.Addr, Port: inst.Port, Service: c.Service, ID: inst.ID, Tags: inst.Tags, Meta: inst.Meta,
@@ -94,16 +95,14 @@ func (c Config) peersFromInstances(instances []api.ServiceInstance, homeZone str
 		if p.inHomeZone {
 			homeZoneSize++
 		}
-		if inst.Eligible {
-			out = append(out, p)
-		}
+		matching = append(matching, candidate{p, rotation.OfInstance(inst)})
 	}
-	return sorted(out), homeZoneSize
+	return selectable(matching), homeZoneSize
 }
 
 // peersFromMembers is like peersFromInstances, for members.
 func (c Config) peersFromMembers(members []api.Member, homeZone string) (out []*Peer, homeZoneSize int) {
-	out = make([]*Peer, 0, len(members))
+	matching := make([]candidate, 0, len(members))
 	for _, m := range members {
 		host, port, err := net.SplitHostPort(m.Addr)
 		n, perr := strconv.ParseUint(port, 10, 16)
@@ -119,11 +118,27 @@ func (c Config) peersFromMembers(members []api.Member, homeZone string) (out []*
 		if p.inHomeZone {
 			homeZoneSize++
 		}
-		if m.Eligible {
-			out = append(out, p)
+		matching = append(matching, candidate{p, rotation.OfMember(m)})
+	}
+	return selectable(matching), homeZoneSize
+}
+
+// A candidate is a peer that has the required tags.
+type candidate struct {
+	peer   *Peer
+	status rotation.Status
+}
+
+// selectable returns the peers that may get requests, sorted by name.
+func selectable(matching []candidate) []*Peer {
+	selected := rotation.Selected(matching, func(c candidate) rotation.Status { return c.status })
+	out := make([]*Peer, 0, len(matching))
+	for _, c := range matching {
+		if c.status == selected {
+			out = append(out, c.peer)
 		}
 	}
-	return sorted(out), homeZoneSize
+	return sorted(out)
 }
 
 func sorted(peers []*Peer) []*Peer {

@@ -25,6 +25,8 @@ func Cause(state api.State, cause api.Cause, addr string) string {
 		return "is not heard"
 	case api.CauseDeaf:
 		return "hears nobody"
+	case api.CauseDamped:
+		return "damped, used only as a last resort"
 	}
 	return string(cause)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/selector"
 )
@@ -51,12 +52,12 @@ type Catalog struct {
 
 	mu        sync.Mutex
 	state     *State
-	selectors map[string]*cachedSelector // keyed by service name; created on first use
+	selectors map[selectorKey]*cachedSelector // created on first use
 }
 
 // New returns the catalog of a cluster.
 func New(cfg Config) *Catalog {
-	return &Catalog{cfg: cfg, state: &State{view: &cluster.View{}, members: &Service{}}, selectors: map[string]*cachedSelector{}}
+	return &Catalog{cfg: cfg, state: &State{view: &cluster.View{}, members: &Service{}}, selectors: map[selectorKey]*cachedSelector{}}
 }
 
 // State returns a snapshot of the services and their instances.
@@ -73,8 +74,15 @@ func (c *Catalog) refresh() *State {
 		return c.state
 	}
 	c.state = c.state.withView(v)
-	maps.DeleteFunc(c.selectors, func(name string, _ *cachedSelector) bool { return c.state.Find(name) == nil })
+	maps.DeleteFunc(c.selectors, func(key selectorKey, _ *cachedSelector) bool { return c.state.Find(key.service) == nil })
 	return c.state
+}
+
+// selectorKey names a selector. A service has one for its instances in rotation, and one for its
+// damped instances.
+type selectorKey struct {
+	service string
+	status  rotation.Status
 }
 
 // cachedSelector is the selector of one service, with the inputs of its last Set call.
@@ -90,42 +98,38 @@ type cachedSelector struct {
 const refreshInterval = time.Second
 
 // Selector returns the selector that load-balances the service called name, or the members
-// themselves if name is empty. It returns nil if no member runs the service. If needRTTs is set,
-// the selector's round-trip times are at most refreshInterval old.
-func (c *Catalog) Selector(name string, needRTTs bool) *selector.Selector[*Endpoint] {
+// themselves if name is empty. It returns nil if no member runs the service. matches is the filter
+// that the caller will apply: if no instance in rotation passes it, the selector has the damped
+// instances instead. policy says whether its loads or round-trip times must be current.
+func (c *Catalog) Selector(name string, matches func(*Endpoint) bool, policy selector.Policy) *selector.Selector[*Endpoint] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	service := c.refresh().Find(name)
 	if service == nil {
 		return nil
 	}
-	cached := c.selectors[name]
+	key := selectorKey{name, service.selected(matches)}
+	cached := c.selectors[key]
 	if cached == nil {
 		cached = &cachedSelector{selector: c.newSelector()}
-		c.selectors[name] = cached
+		c.selectors[key] = cached
 	}
 	zone := c.localZone()
-	staleRTTs := needRTTs && time.Since(cached.peersSetAt) > refreshInterval
+	staleRTTs := policy == selector.Nearest && time.Since(cached.peersSetAt) > refreshInterval
 	if cached.service != service || cached.zone != zone || staleRTTs {
 		// SetHome takes the size of the local zone, including its failed instances.
 		cached.selector.SetHome(service.countWithTag(c.cfg.ZoneTag, zone))
-		cached.selector.Set(service.eligible())
+		cached.selector.Set(service.withStatus(key.status))
 		cached.service = service
 		cached.zone = zone
 		cached.peersSetAt = time.Now()
 	}
-	return cached.selector
-}
-
-// refreshLoads updates the selector of the service called name with the load that each instance
-// reports. It does so at most once per refreshInterval.
-func (c *Catalog) refreshLoads(name string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if cached := c.selectors[name]; cached != nil && time.Since(cached.loadsSetAt) > refreshInterval {
+	needsLoads := policy == selector.LeastLoaded || policy == selector.Fastest
+	if needsLoads && time.Since(cached.loadsSetAt) > refreshInterval {
 		cached.selector.SetLoads((*Endpoint).Load)
 		cached.loadsSetAt = time.Now()
 	}
+	return cached.selector
 }
 
 // localZone returns the zone of the local member, or "" without zones.

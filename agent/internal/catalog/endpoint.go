@@ -7,6 +7,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/election"
+	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/checks"
 	"github.com/peerhq/peer/internal/describe"
@@ -41,10 +42,30 @@ func (e *Endpoint) Weight() int { return max(e.Service.Weight, 1) }
 // Load returns the load that e reports, or false if it reports none.
 func (e *Endpoint) Load() (float64, bool) { return e.Member.Load(e.Service.Key()) }
 
-// Eligible reports whether e is in rotation, that is, whether it may be selected.
-func (e *Endpoint) Eligible() bool {
+// Eligible reports whether e is in rotation, that is, whether it may be selected for any query.
+func (e *Endpoint) Eligible() bool { return e.Status() == rotation.In }
+
+// Status returns whether e is in rotation, out of it, or kept out by flap damping alone. The owner
+// of a shard stays in rotation on a damped host, because no other instance can serve its shard.
+func (e *Endpoint) Status() rotation.Status {
 	draining, _ := e.Draining()
-	return e.Member.Live() && e.Service.Health != checks.Critical && !draining
+	switch {
+	case draining, e.Service.Health == checks.Critical:
+		return rotation.Out
+	case e.Member.Live():
+		return rotation.In
+	case e.Member.Cause != cluster.CauseDamped:
+		return rotation.Out
+	case e.ownsShard():
+		return rotation.In
+	}
+	return rotation.Damped
+}
+
+// ownsShard reports whether e is the instance of one shard of a sharded election.
+func (e *Endpoint) ownsShard() bool {
+	candidate, elected := election.CandidateOf(&e.Member, &e.Service)
+	return elected && candidate.Shards > 0
 }
 
 // Draining reports whether e or its host is taken out of rotation by an operator or by
@@ -132,8 +153,9 @@ func sameEndpoint(a, b *Endpoint) bool {
 }
 
 // sameMember reports whether m and n are the same agent process (Member.Instance), with the same
-// address, state, drain and tags. A member is shadowed if another live member has its name.
+// address, state, damping, drain and tags. A member is shadowed if another live member has its name.
 func sameMember(m, n *cluster.Member) bool {
-	return m.Instance == n.Instance && m.Addr == n.Addr && m.State == n.State && m.Shadowed == n.Shadowed &&
+	sameDamping := (m.Cause == cluster.CauseDamped) == (n.Cause == cluster.CauseDamped)
+	return sameDamping && m.Instance == n.Instance && m.Addr == n.Addr && m.State == n.State && m.Shadowed == n.Shadowed &&
 		m.Draining == n.Draining && m.DrainReason == n.DrainReason && maps.Equal(m.Tags, n.Tags)
 }

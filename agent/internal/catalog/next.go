@@ -12,6 +12,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/election"
+	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/selector"
@@ -81,12 +82,9 @@ func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 // selectorFor returns the selector for the instances that match the filters of q, or nil if no
 // member runs the service.
 func (c *Catalog) selectorFor(q api.NextQuery, policy selector.Policy) *selector.Selector[*Endpoint] {
-	s := c.Selector(q.Service, policy == selector.Nearest)
+	s := c.Selector(q.Service, func(e *Endpoint) bool { return e.matches(q) }, policy)
 	if s == nil {
 		return nil
-	}
-	if policy == selector.LeastLoaded || policy == selector.Fastest {
-		c.refreshLoads(q.Service)
 	}
 	for _, k := range slices.Sorted(maps.Keys(q.Tags)) {
 		v := q.Tags[k]
@@ -109,6 +107,9 @@ func hasTag(tags map[string]string, key, value string) bool {
 
 // apiPeer converts e to its API form. tier is e's priority class in the selector.
 func apiPeer(e *Endpoint, tier selector.Tier) api.NextPeer {
+	if e.Status() == rotation.Damped {
+		tier = selector.LastResort
+	}
 	return api.NextPeer{
 		Name: e.Member.Name, Addr: e.Addr(), Service: e.Service.Name, ID: e.Service.Key(), Port: e.Port(),
 		Tags: e.Member.Tags, RTTMS: text.Millis(e.Member.RTT()), Tier: api.Tier(tier.String()),
@@ -133,7 +134,7 @@ func (c *Catalog) explain(out *api.Next, s *selector.Selector[*Endpoint], q api.
 			entry.Strikes = st.Strikes // consecutive failed requests
 			entry.LatencyMS = text.Millis(st.Latency)
 			if st.Rank >= 0 {
-				entry.Tier = api.Tier(st.Tier.String())
+				entry.Tier = apiPeer(e, st.Tier).Tier
 				if len(out.Peers) < count {
 					out.Peers = append(out.Peers, apiPeer(e, st.Tier))
 				}
@@ -179,8 +180,8 @@ func (c *Catalog) Report(r api.NextReport) error {
 	if r.LatencyMS < 0 || r.LatencyMS > 1e9 || math.IsNaN(r.LatencyMS) {
 		return api.KindBadRequest.Problem(fmt.Sprintf("latency_ms %g", r.LatencyMS), "want milliseconds from 0 up, or leave it out")
 	}
-	s := c.Selector(r.Service, false)
-	if s == nil {
+	service := c.State().Find(r.Service)
+	if service == nil {
 		return api.KindNoService.Problem(fmt.Sprintf("no host runs a service %.80q", r.Service), "see /v1/services for those that are known here")
 	}
 	if len(c.cfg.View().Lookup(r.Name)) == 0 {
@@ -192,14 +193,16 @@ func (c *Catalog) Report(r api.NextReport) error {
 	}
 	// A report without an ID applies to all instances on the host. Ineligible instances need no
 	// check here, because the selector ignores reports about peers that it does not have.
-	if service := c.State().Find(r.Service); service != nil {
-		for _, e := range service.OnMember(r.Name) {
-			if r.ID == "" || r.ID == e.Service.Key() {
-				s.Report(e, err, time.Duration(r.LatencyMS*float64(time.Millisecond)))
-				if c.cfg.OnReport != nil {
-					c.cfg.OnReport(e, r.OK)
-				}
-			}
+	for _, e := range service.OnMember(r.Name) {
+		if r.ID != "" && r.ID != e.Service.Key() {
+			continue
+		}
+		sameStatus := func(o *Endpoint) bool { return o.Status() == e.Status() }
+		if s := c.Selector(r.Service, sameStatus, selector.RoundRobin); s != nil {
+			s.Report(e, err, time.Duration(r.LatencyMS*float64(time.Millisecond)))
+		}
+		if c.cfg.OnReport != nil {
+			c.cfg.OnReport(e, r.OK)
 		}
 	}
 	return nil

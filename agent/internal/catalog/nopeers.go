@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/election"
+	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/agent/internal/text"
 )
 
@@ -39,7 +41,7 @@ func (c *Catalog) noPeersError(q api.NextQuery) error {
 func recoveryHints(s *Service) string {
 	var out []string
 	for _, e := range s.Endpoints {
-		if hint := e.recoveryHint(); hint != "" && e.Member.Live() && !slices.Contains(out, hint) && len(out) < 3 {
+		if hint := e.recoveryHint(); hint != "" && election.Serving(&e.Member) && !slices.Contains(out, hint) && len(out) < 3 {
 			out = append(out, hint)
 		}
 	}
@@ -64,7 +66,8 @@ func (c *Catalog) ExplainOutOfRotation(node, name string) string {
 		for _, e := range service.OnMember(node) {
 			matchesID := !isServiceName && e.Service.Key() == name
 			selected := service.Name == name || matchesID
-			if why := e.IneligibleReason(); why != "" && e.Member.Self && selected {
+			inUse := e.Status() == service.selected(matchesAll)
+			if why := e.IneligibleReason(); !inUse && e.Member.Self && selected {
 				if key := e.Service.Key(); key != name {
 					why = key + ": " + why
 				}
@@ -98,13 +101,13 @@ func (e *Endpoint) skipReason(q api.NextQuery) string {
 	switch {
 	case !e.Member.Live() && e.Member.Shadowed:
 		return "with a name conflict"
-	case !e.Member.Live():
+	case !election.Serving(&e.Member):
 		return string(e.Member.State)
 	case e.Service.Failing && !e.Member.Draining: // ejected by outlier detection
 		return "failing its callers"
 	case draining:
 		return "draining"
-	case !e.Eligible():
+	case e.Status() == rotation.Out:
 		return "critical"
 	case slices.ContainsFunc(q.Exclude, e.matchesRef):
 		return "excluded"

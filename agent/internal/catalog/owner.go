@@ -6,6 +6,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/election"
+	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/selector"
 )
 
@@ -27,7 +28,7 @@ func (c *Catalog) nextOwner(q api.NextQuery) (api.Next, error) {
 		for _, e := range service.Endpoints {
 			switch {
 			case e.Service.ID != shardID:
-			case !e.Eligible():
+			case e.Status() == rotation.Out: // nothing else can serve the shard, so damping does not count
 				problem = fmt.Sprintf("is owned by %s, which is out of rotation: %s", e.Member.Name, e.IneligibleReason())
 			case !e.matches(q):
 				problem = fmt.Sprintf("is owned by %s, which the request excludes", e.Member.Name)

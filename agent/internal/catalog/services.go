@@ -6,6 +6,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/election"
+	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/agent/internal/text"
 )
 
@@ -43,13 +44,14 @@ func (c *Catalog) Service(name string, since uint64) (api.ServiceGroup, error) {
 		return api.ServiceGroup{Name: name, Index: s.Index}, nil
 	}
 	nodes, known := service.ChangedSince(since) // nodes are the names of the changed members
-	if since == 0 || !known || len(nodes) == 0 {
+	// Whether a damped instance is eligible depends on the others, so it is never left out.
+	if since == 0 || !known || len(nodes) == 0 || service.anyDamped {
 		return c.apiGroup(service), nil
 	}
 	group := api.ServiceGroup{Name: service.Name, Index: service.Index, Tags: service.Tags(), Eligible: service.EligibleCount(), Since: since, Nodes: nodes}
 	for _, node := range nodes {
 		for _, e := range service.OnMember(node) {
-			group.Instances = append(group.Instances, c.apiInstance(e))
+			group.Instances = append(group.Instances, c.apiInstance(e, rotation.In))
 		}
 	}
 	return group, nil
@@ -58,8 +60,9 @@ func (c *Catalog) Service(name string, since uint64) (api.ServiceGroup, error) {
 // apiGroup converts a service with all its instances to its API form.
 func (c *Catalog) apiGroup(service *Service) api.ServiceGroup {
 	group := api.ServiceGroup{Name: service.Name, Index: service.Index, Tags: service.Tags(), Instances: make([]api.ServiceInstance, 0, len(service.Endpoints))}
+	selected := service.selected(matchesAll)
 	for _, e := range service.Endpoints {
-		instance := c.apiInstance(e)
+		instance := c.apiInstance(e, selected)
 		if instance.Eligible {
 			group.Eligible++
 		}
@@ -78,11 +81,11 @@ func (s *Service) Tags() []string {
 	return slices.Compact(out)
 }
 
-// apiInstance converts an endpoint to its API form.
-func (c *Catalog) apiInstance(e *Endpoint) api.ServiceInstance {
+// apiInstance converts an endpoint to its API form. selected is the status of the eligible instances.
+func (c *Catalog) apiInstance(e *Endpoint, selected rotation.Status) api.ServiceInstance {
 	out := api.ServiceInstance{
 		ID: e.Service.Key(), Node: e.Member.Name, Addr: e.Addr(), Port: e.Port(), Tags: e.Service.Tags, Weight: e.Weight(), Health: api.ServiceHealth(e.Service.Health),
-		Meta: e.Service.Meta, State: api.State(e.Member.State), Eligible: e.Eligible(),
+		Meta: e.Service.Meta, State: api.State(e.Member.State), Eligible: e.Status() == selected, Damped: e.Status() == rotation.Damped,
 		NodeTags: e.Member.Tags, RTTMS: text.Millis(e.Member.RTT()), Self: e.Member.Self,
 	}
 	out.Draining, out.DrainReason = e.Draining()

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/cluster"
 )
 
@@ -24,6 +25,7 @@ type Service struct {
 	Index     uint64      // the index of the View in which the service last changed
 	Endpoints []*Endpoint // sorted by member, then by service key
 
+	anyDamped     bool     // flap damping alone keeps some instance out of rotation
 	changes       []change // the most recent changes, oldest first
 	completeAfter uint64   // the field changes is complete for View indexes above this one
 }
@@ -109,11 +111,29 @@ func (s *Service) OnMember(name string) []*Endpoint {
 	return s.Endpoints[at:end]
 }
 
-// EligibleCount returns the number of instances of s that may be selected.
-func (s *Service) EligibleCount() int { return len(s.eligible()) }
+// selected returns the status of the instances that a query gets. matches is its filter.
+func (s *Service) selected(matches func(*Endpoint) bool) rotation.Status {
+	if !s.anyDamped { // the usual case needs no search
+		return rotation.In
+	}
+	return rotation.Selected(s.Endpoints, func(e *Endpoint) rotation.Status {
+		if !matches(e) {
+			return rotation.Out
+		}
+		return e.Status()
+	})
+}
+
+// matchesAll is the filter of a query without conditions.
+func matchesAll(*Endpoint) bool { return true }
+
+// EligibleCount returns the number of instances of s that a query without filters selects from.
+func (s *Service) EligibleCount() int { return len(s.withStatus(s.selected(matchesAll))) }
 
 // AnyEligible reports whether any instance of s may be selected.
-func (s *Service) AnyEligible() bool { return slices.ContainsFunc(s.Endpoints, (*Endpoint).Eligible) }
+func (s *Service) AnyEligible() bool {
+	return s.anyDamped || slices.ContainsFunc(s.Endpoints, (*Endpoint).Eligible)
+}
 
 // Drained reports whether every instance of s is draining.
 func (s *Service) Drained() bool {
@@ -134,11 +154,11 @@ func (s *Service) countWithTag(tag, value string) (n int) {
 	return n
 }
 
-// eligible returns the instances of s that may be selected.
-func (s *Service) eligible() []*Endpoint {
+// withStatus returns the instances of s that have this status.
+func (s *Service) withStatus(status rotation.Status) []*Endpoint {
 	out := make([]*Endpoint, 0, len(s.Endpoints))
 	for _, e := range s.Endpoints {
-		if e.Eligible() {
+		if e.Status() == status {
 			out = append(out, e)
 		}
 	}
@@ -245,6 +265,9 @@ func (s *Service) withEdits(edits []edit, index uint64) *Service {
 		rest = rest[end:]
 	}
 	out.Endpoints = append(out.Endpoints, rest...)
+	out.anyDamped = slices.ContainsFunc(out.Endpoints, func(e *Endpoint) bool {
+		return e.Member.Cause == cluster.CauseDamped && e.Status() == rotation.Damped
+	})
 	if len(changes) > 0 {
 		out.appendChanges(changes)
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/peerhq/peer/agent/internal/rotation"
 )
 
 // catalogServices serves /v1/catalog/services: the names of all services with their tags. With
@@ -41,12 +43,25 @@ func readInstances[T any](h *handler, q query, convert func(Instance) (T, bool))
 	return readOp{
 		read: func() result {
 			instances, index := h.source.Instances(q.name)
+			match := func(i Instance) (doc T, ok bool) {
+				if !q.matchesTags(i.Tags) || !q.matchesNodeMeta(i.Node) {
+					return doc, false
+				}
+				doc, ok = convert(i)
+				return doc, ok && q.matchesFilter(doc)
+			}
+			selected := rotation.Selected(instances, func(i Instance) rotation.Status {
+				if _, ok := match(i); !ok {
+					return rotation.Out
+				}
+				return i.Status
+			})
 			var docs []nodeItem[T]
 			for _, i := range instances {
-				if !q.matchesTags(i.Tags) || !q.matchesNodeMeta(i.Node) {
-					continue
+				if i.Status == selected { // Consul's clients skip an instance whose node is critical
+					i.Node.UnhealthyReason = ""
 				}
-				if doc, ok := convert(i); ok && q.matchesFilter(doc) {
+				if doc, ok := match(i); ok {
 					docs = append(docs, nodeItem[T]{i.Node, doc})
 				}
 			}

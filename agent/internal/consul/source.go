@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/internal/registry"
+	"github.com/peerhq/peer/agent/internal/rotation"
 )
 
 // Node is a member of the cluster.
@@ -39,6 +40,7 @@ type Instance struct {
 	Weight  int
 	Health  string // passing, warning or critical; "" if unchecked
 	Drain   Drain
+	Status  rotation.Status
 
 	TaggedAddresses map[string]registry.TaggedAddress
 }

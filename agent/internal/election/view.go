@@ -47,6 +47,10 @@ func Snapshot(v *cluster.View, name string) api.Election {
 	return out
 }
 
+// Serving reports whether requests may reach the instances on m: it is live, or it is heard and only
+// damped. A damped member still holds its locks, so it owns what it claims.
+func Serving(m *cluster.Member) bool { return m.Live() || m.Cause == cluster.CauseDamped }
+
 // memberCandidate is a candidate together with the member that announces it.
 type memberCandidate struct {
 	cluster.Candidate
@@ -112,11 +116,11 @@ func shardSet(name string, candidates []memberCandidate) api.ShardSet {
 		if n := len(out.Hosts); n == 0 || out.Hosts[n-1].Node != m.Name {
 			out.Hosts = append(out.Hosts, api.ShardHost{Node: m.Name, State: api.State(m.State)})
 		}
-		if !m.Live() {
+		if !Serving(m) {
 			continue
 		}
 		host := &out.Hosts[len(out.Hosts)-1]
-		host.State = api.StateAlive
+		host.State = api.State(m.State)
 		host.Draining = m.Draining || c.ServiceDrained()
 		host.Owned += len(c.Owned)
 		if c.State != nil && c.State.Ineligible != "" {
@@ -145,7 +149,7 @@ func shardSet(name string, candidates []memberCandidate) api.ShardSet {
 func IsSharded(v *cluster.View, service string) bool {
 	announces := func(c cluster.Candidate) bool { return c.Shards > 0 && c.Service != "" && c.Service == service }
 	for i := range v.Members {
-		if m := &v.Members[i]; m.Live() && slices.ContainsFunc(m.Candidates, announces) {
+		if m := &v.Members[i]; Serving(m) && slices.ContainsFunc(m.Candidates, announces) {
 			return true
 		}
 	}
@@ -161,7 +165,7 @@ func InstanceForKey(v *cluster.View, service, key string) (id string, err error)
 		m := &v.Members[i]
 		for j := range m.Candidates {
 			switch c := &m.Candidates[j]; {
-			case c.Service != service || !m.Live():
+			case c.Service != service || !Serving(m):
 			case first != nil && first.Election != c.Election:
 				return "", fmt.Errorf("the elections %q and %q both announce the service %q", first.Election, c.Election, service)
 			case first == nil || len(first.Owned) == 0:

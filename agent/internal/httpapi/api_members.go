@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/rotation"
 )
 
 const (
@@ -29,7 +30,11 @@ type membersAPI struct {
 func (a membersAPI) list(r *request) (any, error) {
 	filter := r.query.memberFilter()
 	return a.blockingRead(r, func(m api.Members) (any, error) {
+		selected := rotation.Selected(m.Members, filter.status)
 		m.Members = slices.DeleteFunc(slices.Clone(m.Members), func(m api.Member) bool { return !filter.matches(m) })
+		for i, member := range m.Members {
+			m.Members[i].Eligible = filter.status(member) == selected
+		}
 		return normalizeMembers(m), nil
 	})
 }
@@ -195,6 +200,14 @@ func (q *query) memberFilter() memberFilter {
 		}
 	}
 	return memberFilter{states, q.tags(), q.single("service"), q.single("name")}
+}
+
+// status returns the status of m for a client that uses only the members with f's tags and service.
+func (f memberFilter) status(m api.Member) rotation.Status {
+	if usable := (memberFilter{tags: f.tags, service: f.service}); !usable.matches(m) {
+		return rotation.Out
+	}
+	return rotation.OfMember(m)
 }
 
 // matches reports whether f selects m.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/rotation"
 )
 
 // servicesAPI serves /v1/services: it reads the cluster's service catalog, and registers and
@@ -148,14 +149,28 @@ func (f serviceFilter) matches(i api.ServiceInstance) bool {
 	if f.eligible && !i.Eligible {
 		return false
 	}
+	return f.matchesTag(i)
+}
+
+func (f serviceFilter) matchesTag(i api.ServiceInstance) bool {
 	return f.tag == "" || slices.Contains(i.Tags, f.tag)
+}
+
+// status returns the status of i for a client that uses only the instances with f's tag.
+func (f serviceFilter) status(i api.ServiceInstance) rotation.Status {
+	if !f.matchesTag(i) {
+		return rotation.Out
+	}
+	return rotation.OfInstance(i)
 }
 
 // filterGroup returns a copy of g with only the instances that f selects, and with nil slices
 // and maps replaced by empty ones.
 func filterGroup(g api.ServiceGroup, f serviceFilter) api.ServiceGroup {
 	instances := make([]api.ServiceInstance, 0, len(g.Instances))
+	selected := rotation.Selected(g.Instances, f.status)
 	for _, i := range g.Instances {
+		i.Eligible = f.status(i) == selected
 		if f.matches(i) {
 			i.Tags = orEmpty(i.Tags)
 			i.Meta = orEmptyMap(i.Meta)

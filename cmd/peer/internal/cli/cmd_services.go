@@ -132,6 +132,9 @@ func drawServices(t *output.Table, doc api.Services, wide, local bool) {
 				health = "-"
 			}
 			switch {
+			case inst.Damped:
+				health = string(api.CauseDamped)
+				style = output.Warn
 			case inst.State != api.StateAlive:
 				health = string(inst.State)
 				style = output.Bad

@@ -1,0 +1,49 @@
+// Package rotation has the rule by which flap damping never leaves a caller with nothing: a damped
+// instance or member is selected if nothing in rotation matches the caller's query.
+//
+// Every way to ask applies the rule after its own filters, because an instance that a caller
+// cannot use is no replacement for one that it can. The package imports only agent/api, so that
+// agent/balance can use it.
+package rotation
+
+import (
+	"slices"
+
+	"github.com/peerhq/peer/agent/api"
+)
+
+// Status says whether an instance or a member may be selected for a query.
+type Status uint8
+
+const (
+	Out    Status = iota // drained, critical, not heard, or not matched by the query
+	Damped               // it would be in rotation, but for the flap damping of its host
+	In                   // in rotation
+)
+
+// OfInstance returns the Status of an instance that the agent has listed.
+func OfInstance(i api.ServiceInstance) Status { return of(i.Eligible, i.Damped) }
+
+// OfMember returns the Status of a member that the agent has listed.
+func OfMember(m api.Member) Status { return of(m.Eligible, m.Cause == api.CauseDamped && !m.Draining) }
+
+// of lets damped win over eligible, because the agent lists a damped candidate as eligible if it is
+// selected for a wider query.
+func of(eligible, damped bool) Status {
+	switch {
+	case damped:
+		return Damped
+	case eligible:
+		return In
+	}
+	return Out
+}
+
+// Selected returns the Status of the candidates that the caller gets: In, or Damped if no candidate
+// is in rotation.
+func Selected[T any](candidates []T, status func(T) Status) Status {
+	if slices.ContainsFunc(candidates, func(c T) bool { return status(c) == In }) {
+		return In
+	}
+	return Damped
+}

@@ -1,0 +1,171 @@
+package testcluster_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/balance"
+	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+const dampingConsulAddr = "127.0.0.1:8500"
+
+// pauseTwice pauses the nodes together, twice, for long enough to take one alone out of rotation.
+// They stop and resume lag apart.
+func pauseTwice(w *World, lag time.Duration, nodes ...*Node) {
+	for range 2 {
+		w.Sleep(8 * time.Second)
+		for _, n := range nodes {
+			n.Pause()
+			w.Sleep(lag)
+		}
+		w.Sleep(2500 * time.Millisecond)
+		for _, n := range nodes {
+			n.Resume()
+			w.Sleep(lag)
+		}
+	}
+}
+
+// instancesByNext and the functions after it return the hosts that n selects for a service and an
+// optional tag.
+func instancesByNext(w *World, n *Node, service, tag string) (hosts []string) {
+	next, _ := n.Client().Next(w.Context(), api.NextQuery{Service: service, ServiceTags: strings.Fields(tag), Count: 10})
+	for _, p := range next.Peers {
+		hosts = append(hosts, p.Name)
+	}
+	return hosts
+}
+
+func instancesByList(w *World, n *Node, service, tag string) (hosts []string) {
+	g, err := n.Client().Service(w.Context(), service, api.ServicesQuery{Eligible: true, Tag: tag})
+	noError(w, err)
+	for _, i := range g.Instances {
+		hosts = append(hosts, i.Node)
+	}
+	return hosts
+}
+
+func instancesByBalance(w *World, n *Node, service, tag string) (hosts []string) {
+	views := make(chan balance.View, 16)
+	watch, err := balance.Start(balance.Config{Service: service, Tags: strings.Fields(tag), Client: n.Client(), OnChange: func(v balance.View) { views <- v }})
+	noError(w, err)
+	defer watch.Close()
+	for _, p := range (<-views).Peers {
+		hosts = append(hosts, p.Name)
+	}
+	return hosts
+}
+
+func instancesByConsul(w *World, n *Node, service, tag string) (hosts []string) {
+	client := http.Client{Transport: &http.Transport{DialContext: n.Dial, DisableKeepAlives: true}}
+	resp, err := client.Get(strings.TrimSuffix("http://"+dampingConsulAddr+"/v1/health/service/"+service+"?passing&tag="+tag, "&tag="))
+	noError(w, err)
+	defer resp.Body.Close()
+	var entries []struct{ Node struct{ Node string } }
+	noError(w, json.NewDecoder(resp.Body).Decode(&entries))
+	for _, e := range entries {
+		hosts = append(hosts, e.Node.Node)
+	}
+	return hosts
+}
+
+// checkSelected checks that every way to ask each of nodes selects the hosts in want.
+func checkSelected(w *World, nodes []*Node, service, tag, want string) {
+	w.Helper()
+	for way, ask := range map[string]func(*World, *Node, string, string) []string{
+		"next": instancesByNext, "list": instancesByList, "balance": instancesByBalance, "Consul": instancesByConsul,
+	} {
+		for _, n := range nodes {
+			if got := strings.Join(slices.Sorted(slices.Values(ask(w, n, service, tag))), " "); got != want {
+				w.Errorf("%s at %s for %s, tag %q: got %q, want %q", way, n.Name, service, tag, got, want)
+			}
+		}
+	}
+}
+
+// Of ten members, three are not partners of the damped one, and know only by gossip that it is heard.
+func TestDampedHostIsLastResort(t *testing.T) {
+	testcluster.Virtual(t, func(w *World) {
+		services := map[int][]agent.ServiceConfig{
+			0: {{Name: "web", Port: 80}},
+			9: {{Name: "web", Port: 80, Tags: []string{"canary"}}, {Name: "db", Port: 5432}, {Name: "old", Port: 81}},
+		}
+		var nodes []*Node
+		for i := range 10 {
+			spec := testcluster.Spec{Name: fmt.Sprint("p", i), Config: func(c *agent.Config) {
+				c.Services = services[i]
+				c.Consul.Addr = dampingConsulAddr
+			}}
+			if i > 0 {
+				spec.Join = []string{nodes[0].Addr()}
+			}
+			nodes = append(nodes, w.Start(spec))
+		}
+		w.Whole(nodes, 5*time.Second)
+		bystander := nodes[0]
+		damped := nodes[9]
+		noError(w, damped.Client().Drain(w.Context(), "old", ""))
+		start := time.Now()
+
+		pauseTwice(w, 0, damped)
+		w.Sleep(1500 * time.Millisecond)
+		checkSelected(w, nodes, "db", "", "p9")
+		checkSelected(w, nodes, "web", "", "p0")
+		checkSelected(w, nodes, "web", "canary", "p9")
+		checkSelected(w, nodes, "old", "", "")
+		w.Rotation(bystander, nodes[:9])
+		if s := w.Status(bystander); s.Verdict.OK || len(s.Services.Down) > 0 || !strings.Contains(s.Verdict.Text, "p9 suspect: damped") {
+			w.Errorf("the status is %+v, and has %v as down", s.Verdict, s.Services.Down)
+		}
+
+		noError(w, bystander.Client().Drain(w.Context(), "web", ""))
+		w.Sleep(time.Second)
+		checkSelected(w, nodes, "web", "", "p9")
+
+		damped.Pause()
+		w.Sleep(testcluster.Detection(len(nodes)))
+		checkSelected(w, nodes[:9], "db", "", "")
+		damped.Resume()
+		w.Sleep(1500 * time.Millisecond)
+		checkSelected(w, nodes, "db", "", "p9")
+
+		w.Whole(nodes, 32*time.Second)
+		w.Unharmed(start, damped)
+	})
+}
+
+func TestSharedTroubleDampsNobody(t *testing.T) {
+	slow.Simulation(t)
+	loseTwice := func(w *World, nodes []*Node) {
+		for range 2 {
+			w.Sleep(20 * time.Second)
+			w.Lose(nodes, nodes, 0.7)
+			w.Sleep(15 * time.Second)
+			w.Heal()
+		}
+		w.Sleep(15 * time.Second) // a member needs that long to measure that its links are good
+	}
+	for name, trouble := range map[string]func(*World, []*Node){
+		"pause":           func(w *World, nodes []*Node) { pauseTwice(w, 0, nodes...) },
+		"staggered pause": func(w *World, nodes []*Node) { pauseTwice(w, 100*time.Millisecond, nodes...) },
+		"packet loss":     loseTwice,
+	} {
+		t.Run(name, func(t *testing.T) {
+			testcluster.Virtual(t, func(w *World) {
+				nodes := w.StartMany(5)
+				w.Whole(nodes, 5*time.Second)
+				trouble(w, nodes)
+				w.Logf("converged after %v", w.Whole(nodes, 5*time.Second))
+			})
+		})
+	}
+}
