@@ -27,6 +27,8 @@ type Timeline struct {
 	Link      string     `json:"link"`
 	State     string     `json:"state"` // same values as Lane.State
 	Note      string     `json:"note"`
+	Open      bool       `json:"open"`   // the lanes are shown without a click
+	Latest    string     `json:"latest"` // the first of Incidents, shown while the timeline is closed
 	Lanes     []Lane     `json:"lanes"`
 	More      string     `json:"more"` // "and N more" if lanes are omitted
 	Axis      []TextItem `json:"axis"`
@@ -142,6 +144,12 @@ func (b timelineBuilder) list(rows []Timeline, noun string) TimelineList {
 				continue
 			}
 		}
+		if len(t.Incidents) > 0 {
+			t.Latest = t.Incidents[0].At.Text + " " + t.Incidents[0].Text
+		}
+		isSubject := b.query.Kind != Overview && b.query.Kind != KindMember
+		filterMatchedLanes := len(unmatchedWords) > 0
+		t.Open = t.Open || isSubject || filterMatchedLanes
 		if more := len(t.Lanes) - laneLimit; more > 0 {
 			t.Lanes = slices.Clone(t.Lanes)
 			slices.SortStableFunc(t.Lanes, func(a, b Lane) int { return cmp.Compare(stateOrder[a.State], stateOrder[b.State]) })
@@ -187,8 +195,13 @@ func (b timelineBuilder) election(set api.ShardSet) Timeline {
 	if len(gaps) > 0 || len(set.Unowned) > 0 {
 		out.Lanes = slices.Insert(out.Lanes, 0, unownedLane(set, win.gapBars(gaps)))
 	}
+	// The lanes show every problem of an election, also a standby that could not take over.
+	out.Open = isProblem(out.State) || slices.ContainsFunc(out.Lanes, func(l Lane) bool { return isProblem(l.State) })
 	return out
 }
+
+// isProblem reports whether the state of a timeline or a lane needs attention.
+func isProblem(state string) bool { return state == "failed" || state == "suspect" }
 
 // withCurrentTerms returns terms plus a running term for each current shard owner in set that is
 // missing from the history.
@@ -338,6 +351,7 @@ func (b timelineBuilder) job(name string, all []api.Run) Timeline {
 	if runFailed(last.Run) {
 		out.State = "failed"
 	}
+	out.Open = isProblem(out.State) // a lane may show a failure from before the last success
 	return out
 }
 

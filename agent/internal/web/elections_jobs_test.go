@@ -281,3 +281,70 @@ Runs: 24 Nov 11:30:00 | b | 1 min | lost its lock | released by force | 9970`},
 		t.Errorf("the overview says %q", got)
 	}
 }
+
+func TestWhichTimelinesAreOpen(t *testing.T) {
+	election := func(name string, standby api.ShardHost, unowned ...int) api.ShardSet {
+		term := runBetween(name, "host-a", 15, 0, api.RunRunning, 0, "")
+		return api.ShardSet{Name: name, Shards: []api.Shard{owner(0, term)}, Hosts: []api.ShardHost{candidate("host-a", 1), standby}, Unowned: unowned}
+	}
+	s := web.Snapshot{
+		Status: api.Status{AsOf: asOf},
+		Shards: api.Shards{Elections: []api.ShardSet{
+			election("healthy", candidate("host-b", 0)),
+			election("leaderless", candidate("host-b", 0), 0),
+			election("no-standby", api.ShardHost{Node: "host-b", State: api.StateAlive, Ineligible: api.IneligibleFailing}),
+		}},
+		History: api.History{Runs: []api.Run{
+			runBetween("failing", "host-a", 30, 29, api.RunExited, 1, ""),
+			runBetween("recovered", "host-a", 30, 29, api.RunExited, 1, ""),
+			runBetween("recovered", "host-c", 20, 19, api.RunExited, 0, ""),
+		}},
+	}
+	for query, want := range map[web.Query]string{
+		{}:                    "leaderless no-standby failing",
+		{Filter: "recovered"}: "",
+		{Filter: "host-c"}:    "recovered", // only its lanes show the match
+		{Kind: web.KindElection, Name: "healthy"}: "healthy",
+		{Kind: web.KindLock, Name: "recovered"}:   "recovered",
+		{Kind: web.KindMember, Name: "host-c"}:    "",
+	} {
+		s.Query = query
+		v := web.NewView(s)
+		var open []string
+		for _, row := range slices.Concat(v.Elections.Rows, v.Jobs.Rows) {
+			if row.Open {
+				open = append(open, row.Name)
+			}
+		}
+		if got := strings.Join(open, " "); got != want {
+			t.Errorf("%+v: %q are open, want %q", query, got, want)
+		}
+	}
+	s.Query = web.Query{Filter: "recovered"}
+	if got := web.NewView(s).Jobs.Rows[0].Latest; got != "11:31:00 host-a exit 1" {
+		t.Errorf("the closed line says %q about the earlier failure", got)
+	}
+}
+
+func TestManyElectedServicesAreOneTag(t *testing.T) {
+	elected := func(name string, health api.ServiceHealth) api.Service {
+		return api.Service{Name: name, Health: health, Meta: map[string]string{"shard": "0", "fence": "1"}}
+	}
+	s := web.Snapshot{Members: api.Members{Members: []api.Member{{
+		Name: "a", State: api.StateAlive, Tags: map[string]string{"zone": "z1"},
+		Services: []api.Service{{Name: "api"}, elected("cron", ""), elected("db", api.HealthCritical), elected("mail", ""), elected("sync", "")},
+	}}}}
+	for filter, want := range map[string]string{
+		"":     "api, 3 elected services, db critical, zone=z1",
+		"mail": "api, cron: elected, db critical, mail: elected, sync: elected, zone=z1",
+	} {
+		s.Query.Filter = filter
+		var tags []string
+		for _, tag := range web.NewView(s).Members.Rows[0].Tags {
+			tags = append(tags, tag.Text)
+		}
+		if got := strings.Join(tags, ", "); got != want {
+			t.Errorf("filter %q: got %s, want %s", filter, got, want)
+		}
+	}
+}

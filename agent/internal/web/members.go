@@ -45,8 +45,9 @@ type Member struct {
 	Link           string    `json:"link"`
 	Self           bool      `json:"self"` // the member is this agent
 	State          string    `json:"state"`
-	Cause          string    `json:"cause"` // why the member is in State, or why it is draining
-	OutOfRotation  bool      `json:"held"`  // alive, but excluded from load balancing
+	Cause          string    `json:"cause"`    // why the member is in State, or why it is draining
+	OutOfRotation  bool      `json:"held"`     // alive, but excluded from load balancing
+	Rotation       string    `json:"rotation"` // whether load balancing selects it, in words
 	Since          Timestamp `json:"since"`
 	RTT            string    `json:"rtt"`
 	Version        string    `json:"version"`
@@ -55,8 +56,9 @@ type Member struct {
 	Tags           []Tag     `json:"tags"`
 	Instance       string    `json:"instance"` // ID of the agent process; distinguishes members with the same name
 
-	age   time.Duration // time since the last change of State
-	rttMS float64       // negative if unknown
+	age     time.Duration // time since the last change of State
+	rttMS   float64       // negative if unknown
+	elected []Tag         // those of Tags that are healthy services of elections
 }
 
 // stateAgeColumn names the column that shows for how long a member has been in its state.
@@ -90,14 +92,18 @@ func membersTable(ms api.Members, st api.Status, q Query) Members {
 	out := Members{Rows: make([]Member, 0, len(ms.Members)), Unseen: unseenRows(st.Cluster.Unseen)}
 	for _, m := range ms.Members {
 		if m.State != api.StateUnseen { // unseen members are listed in out.Unseen
-			out.Rows = append(out.Rows, memberRow(m, st, st.AsOf))
+			row := memberRow(m, st, st.AsOf)
+			if len(f) == 0 { // a filter must find each service, and show what it has found
+				row.Tags = foldElected(row.Tags, row.elected)
+			}
+			out.Rows = append(out.Rows, row)
 		}
 	}
 	all := len(out.Rows)
 	out.Alone = all+len(out.Unseen) <= 1
 	out.Rows = filterSlice(out.Rows, func(m Member) bool {
 		// A row matches if each word of the filter occurs in one of its columns or tags.
-		unmatchedWords := f.wordsNotIn(m.Name, m.State, m.Cause, m.Version, m.Addr)
+		unmatchedWords := f.wordsNotIn(m.Name, m.State, m.Cause, m.Rotation, m.Version, m.Addr)
 		for _, t := range m.Tags {
 			unmatchedWords = unmatchedWords.wordsNotIn(t.Text)
 		}
@@ -135,6 +141,7 @@ func memberRow(m api.Member, st api.Status, now time.Time) Member {
 		OutOfRotation:  m.State == api.StateAlive && !m.Eligible,
 		Since:          Timestamp{ISO: m.Since.UTC().Format(time.RFC3339), Text: formatDuration(now.Sub(m.Since))},
 		age:            now.Sub(m.Since),
+		Rotation:       "out of rotation",
 		RTT:            "–",
 		Version:        cmp.Or(sanitize(m.Version), "–"),
 		VersionDiffers: m.Version != "" && st.Node.Version != "" && m.Version != st.Node.Version && m.State != api.StateLeft,
@@ -142,6 +149,9 @@ func memberRow(m api.Member, st api.Status, now time.Time) Member {
 		Tags:           []Tag{},
 		Instance:       m.Instance,
 		rttMS:          -1,
+	}
+	if m.Eligible {
+		r.Rotation = "in rotation"
 	}
 	if m.Draining && r.Cause == "" {
 		r.Cause = sanitize(describe.WithDrainReason("draining", m.DrainReason))
@@ -172,12 +182,30 @@ func memberRow(m api.Member, st api.Status, now time.Time) Member {
 		case n == 1:
 			text = s.Name + ": elected"
 		}
-		r.Tags = append(r.Tags, Tag{Key: "service " + text, Text: sanitize(text), Kind: kind})
+		tag := Tag{Key: "service " + text, Text: sanitize(text), Kind: kind}
+		r.Tags = append(r.Tags, tag)
+		if kind == styleHealthy && shards[s.Name] != 0 {
+			r.elected = append(r.elected, tag)
+		}
 	}
 	for _, k := range slices.Sorted(maps.Keys(m.Tags)) {
 		r.Tags = append(r.Tags, Tag{Key: "tag " + k, Text: sanitize(k + "=" + m.Tags[k]), Kind: styleMemberTag})
 	}
 	return r
+}
+
+// maxElectedTags is how many services of elections a member's row names. One host often leads most
+// elections, and its row would then take several lines.
+const maxElectedTags = 2
+
+// foldElected returns tags with one tag in place of all in elected, if those are too many.
+func foldElected(tags, elected []Tag) []Tag {
+	if len(elected) <= maxElectedTags {
+		return tags
+	}
+	first := slices.Index(tags, elected[0])
+	others := filterSlice(tags, func(t Tag) bool { return !slices.Contains(elected, t) })
+	return slices.Insert(others, first, Tag{Key: "elected", Text: plural(len(elected), "elected service"), Kind: styleHealthy})
 }
 
 // serviceTag returns the Text and Kind of the Tag for s.

@@ -36,6 +36,10 @@ type Service struct {
 	// FailureReason explains the failing health check of one instance, preferably one on this host.
 	FailureReason string     `json:"why"`
 	Instances     []Instance `json:"instances"` // instances with a problem first
+
+	// rank is 1 for the service of an election, and otherwise 0. Elections have a section of their
+	// own, so their services must not push the registered ones off the first screen.
+	rank int
 }
 
 // Instance is one label in a Service row: a service instance, or the final link "and N more".
@@ -68,7 +72,7 @@ func servicesTable(doc api.Services, problem *api.Problem, f filter) Services {
 	}
 	out.Total = countShown(len(out.Rows), len(doc.Services), "service")
 	slices.SortStableFunc(out.Rows, func(a, b Service) int {
-		return cmp.Or(cmp.Compare(stateOrder[a.State], stateOrder[b.State]), compareNatural(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(stateOrder[a.State], stateOrder[b.State]), cmp.Compare(a.rank, b.rank), compareNatural(a.Name, b.Name))
 	})
 	return out
 }
@@ -104,6 +108,9 @@ func serviceRow(g api.ServiceGroup, f filter) Service {
 		}
 		if i.Draining {
 			drained++
+		}
+		if i.Shards > 0 {
+			out.rank = 1
 		}
 		if kind == styleUnhealthy || i.Health == api.HealthWarning {
 			out.State = "suspect"

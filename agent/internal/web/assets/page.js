@@ -32,10 +32,28 @@ function setAttr(el, name, value) {
   if (el.getAttribute(name) !== text) el.setAttribute(name, text);
 }
 
-// bind updates el and its descendants from item, as their data-text, data-attr, data-show and
-// data-each attributes specify. The top of page.html describes these attributes.
+const openedByReader = new WeakSet(); // of <details> elements
+
+// setOpen opens or closes a <details>, but only when the agent's choice has changed, so that a
+// refresh does not undo a click. It never closes one that the reader has opened.
+function setOpen(details, open) {
+  if (details.hasAttribute("data-opened") === open) return;
+  details.toggleAttribute("data-opened", open);
+  details.open = open || openedByReader.has(details);
+}
+
+document.addEventListener("click", (e) => {
+  const details = e.target.closest("summary")?.parentElement;
+  if (!details) return;
+  // The browser toggles it after this event.
+  if (details.open) openedByReader.delete(details);
+  else openedByReader.add(details);
+});
+
+// bind updates el and its descendants from item, as their data-text, data-attr, data-show,
+// data-open and data-each attributes specify. The top of page.html describes these attributes.
 function bind(el, item) {
-  const { text, attr, show, each } = el.dataset;
+  const { text, attr, show, open, each } = el.dataset;
   if (text) setText(el, getPath(item, text));
   if (attr) {
     for (const pair of attr.split(" ")) {
@@ -47,6 +65,7 @@ function bind(el, item) {
     const negated = show.startsWith("!");
     el.hidden = Boolean(getPath(item, negated ? show.slice(1) : show)) === negated;
   }
+  if (open) setOpen(el, Boolean(getPath(item, open)));
   if (each) {
     bindList(el, getPath(item, each) ?? []);
     return; // its rows are bound to their own items
@@ -227,6 +246,14 @@ for (const th of columns) {
   });
 }
 markSortColumn();
+
+// Following the link to another span would load the page again, and close the opened timelines.
+document.addEventListener("click", (e) => {
+  const link = e.target.closest(".spans a");
+  if (!link || e.ctrlKey || e.metaKey || e.shiftKey || e.altKey) return;
+  e.preventDefault();
+  setQueryParam("span", new URL(link.href).searchParams.get("span"));
+});
 
 const filter = byId("filter");
 let filterTimer = 0;
