@@ -4,12 +4,18 @@ package peer_test
 
 import (
 	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // shell runs a shell command line in dir, and returns its output. The command must succeed.
@@ -62,27 +68,76 @@ func publish(t *testing.T, dir string) (env []string) {
 	return env
 }
 
-// install installs peer in dir as a user without a checkout would. It runs the README's lines that
-// install peer to dir/bin and add its packages to a module, and gets the other public packages too.
-// Then it builds the README's Go code there, as dir/bin/readme.
-func install(t *testing.T, dir string, r readme) {
+// balancingProgram returns a program that runs the two blocks of Go in the manual's page on load
+// balancing, and then shows that the gRPC client connects.
+func balancingProgram(t *testing.T) string {
 	t.Helper()
-	env := append(publish(t, dir), "GOBIN="+filepath.Join(dir, "bin"))
-	app := t.TempDir()
-	shell(t, app, env, "go mod init example.com/app")
-	for _, c := range r.commands {
-		if c.installs() {
-			shell(t, app, env, c.line)
-		}
+	blocks := goBlocks(t, "cmd/peer/manual/balancing.md")
+	if len(blocks) != 2 {
+		t.Fatalf("the page has %d blocks of Go, and this test runs two", len(blocks))
 	}
-	if info := shell(t, dir, nil, "go version -m bin/peer"); !strings.Contains(info, "mod\t"+module+"\tv0.0.0-2001") || strings.Contains(info, "grpc") {
+	imports, dial, _ := strings.Cut(blocks[1], "\n\n")
+	return fmt.Sprintf(`package main
+import (
+	"context"; "fmt"; "log"; "net/http"; "time"
+	"github.com/peerhq/peer/agent/balance"
+	"google.golang.org/grpc"; "google.golang.org/grpc/connectivity"; "google.golang.org/grpc/credentials/insecure"
+)
+%s
+func run(ctx context.Context) error {
+	%s
+	%s
+	if err != nil { return err }
+	conn.Connect()
+	for s := conn.GetState(); s != connectivity.Ready && conn.WaitForStateChange(ctx, s); s = conn.GetState() {}
+	fmt.Println(conn.GetState())
+	return nil
+}
+func main() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	if err := run(ctx); err != nil { log.Fatal(err) }
+}`, imports, blocks[0], dial)
+}
+
+// TestInstallAsModule installs peer from a git URL, as a user without a checkout would. It builds
+// the manual's load balancing code in a module of its own, and runs that against the installed agent.
+func TestInstallAsModule(t *testing.T) {
+	slow.Full(t)
+	dir := t.TempDir()
+	env := append(publish(t, dir), "GOBIN="+dir)
+	app := t.TempDir()
+	shell(t, app, env, "go mod init example.com/app; go install "+module+"/cmd/peer@latest")
+	if info := shell(t, dir, nil, "go version -m peer"); !strings.Contains(info, "mod\t"+module+"\tv0.0.0-2001") || strings.Contains(info, "grpc") {
 		t.Errorf("want a binary of this checkout, without gRPC; got\n%s", info)
 	}
-	writeFile(t, filepath.Join(app, "main.go"), r.program(t))
-	shell(t, app, env, `go get .; go build -o "$GOBIN/readme" .`) // the program imports gRPC itself
-
+	writeFile(t, filepath.Join(app, "main.go"), balancingProgram(t))
 	all := module + "/" + strings.Join(publicPackages, " "+module+"/")
-	shell(t, app, env, "go get "+all+"; go list -deps "+all) // go install has compiled them
+	shell(t, app, env, "go get "+all+"; go list -deps "+all+`; go get .; go build -o "$GOBIN/app" .`)
+
+	// HTTP/2 is enough for gRPC to connect.
+	web := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	web.Config.Protocols = new(http.Protocols)
+	web.Config.Protocols.SetHTTP1(true)
+	web.Config.Protocols.SetUnencryptedHTTP2(true)
+	web.Start()
+	defer web.Close()
+	addr := web.Listener.Addr().(*net.TCPAddr)
+	writeFile(t, filepath.Join(dir, "peer.yaml"), fmt.Sprintf("services: [{name: web, port: %d}]", addr.Port))
+	socket := filepath.Join(testenv.ShortDir(t), "peer.sock")
+	agent := exec.CommandContext(t.Context(), filepath.Join(dir, "peer"), "agent", "--config", filepath.Join(dir, "peer.yaml"),
+		"--bind", "127.0.0.1:0", "--http", "none", "--socket", socket)
+	agent.Env = testenv.CleanEnv()
+	ended, err := testenv.StartProcess(agent)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { <-ended })
+
+	got := shell(t, dir, []string{"PEER_HTTP_ADDR=unix://" + socket}, "for i in $(seq 300); do ./peer health && break; sleep 0.1; done >/dev/null 2>&1; ./app")
+	if want := addr.String() + "\n200 OK\nREADY"; got != want {
+		t.Errorf("the program printed\n%s\nwant\n%s", got, want)
+	}
 }
 
 func writeFile(t *testing.T, file, text string) {

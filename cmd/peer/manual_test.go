@@ -23,7 +23,7 @@ import (
 
 // Every page is listed, has a title, and fits a terminal.
 func TestManual(t *testing.T) {
-	files, err := filepath.Glob("manual/*.md")
+	files, err := filepath.Glob("manual/[a-z]*.md")
 	if err != nil || len(files) != len(manual.Topics) {
 		t.Errorf("got %d pages and %d topics, %v", len(files), len(manual.Topics), err)
 	}
@@ -49,7 +49,7 @@ var (
 	codeLine     = regexp.MustCompile(`(?m)^ {4,}(.*)`)
 	substitution = regexp.MustCompile(`"\$\(.*\)"`)
 	// peerWord is where a command line of ours begins within a line of shell.
-	peerWord = regexp.MustCompile(`(?:^|^\w?[$>] |[;&|(] ?|\b(?:until|exec|sudo) |^docker run .* )peer ([a-z-]+(?:[^:a-z-].*)?)$`)
+	peerWord = regexp.MustCompile(`(?:^|^[\w-]*[$>] |[;&|(] ?|\b(?:until|exec|sudo) |^docker run .* )peer ([a-z-]+(?:[^:a-z-].*)?)$`)
 )
 
 // commandLines returns what follows the word peer in the code of a page: in blocks, which

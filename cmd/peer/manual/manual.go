@@ -11,8 +11,9 @@ import (
 
 // files contains the topic pages of the manual. They are the source of `peer help TOPIC` and of the
 // man pages, and are also readable as plain Markdown. The first line of a page is its title.
+// README.md is their index for readers of the source; `peer help` has its own.
 //
-//go:embed *.md
+//go:embed [a-z]*.md
 var files embed.FS
 
 // Topics are the names of the pages, in the order in which a new user needs them.
