@@ -286,6 +286,10 @@ func TestTurnsOfServices(t *testing.T) {
 			[]api.ServiceInstance{with("a", warns), with("b", warns), with("c", critical)},
 			"suspect 2 of 3 in rotation (): c critical!!, a warning!, b warning!",
 		},
+		{"damped", []api.ServiceInstance{with("a", func(i *api.ServiceInstance) {
+			i.State = api.StateSuspect
+			i.Damped = true
+		})}, "alive 1 of 1 in rotation (): a host damped: a last resort!"},
 		{"drained", []api.ServiceInstance{with("a", drains)}, "left 0 of 1 in rotation (): a draining (new kernel)!"},
 		{"down", []api.ServiceInstance{with("a", drains), with("b", critical)}, "failed 0 of 2 in rotation (): b critical!!, a draining (new kernel)!"},
 		{"many", slices.Repeat([]api.ServiceInstance{with("a", well)}, 300), "alive 300 of 300 in rotation (): a" + strings.Repeat(", a", 15) + ", and 284 more"},
