@@ -65,7 +65,11 @@ func (c *Client) open() (err error) {
 	cfg.OnChannel = c.requests.channelChanged
 	cfg.OnHealth = c.healthChanged
 	// Mark takes and releases a test lock. The backend sees from that whether Redis accepts writes.
-	cfg.ProbeWrite = func() { _, _ = c.Mark(c.store.lifetime) }
+	cfg.ProbeWrite = func(timeout time.Duration) {
+		ctx, cancel := context.WithTimeout(c.store.lifetime, timeout)
+		defer cancel()
+		_, _ = c.Mark(ctx)
+	}
 	if c.store.Backend, err = backend.Open(cfg); err != nil {
 		return err
 	}

@@ -43,7 +43,10 @@ func (rn *renewer) renewDue(woken []*Lock) {
 		for i, l := range due {
 			cmds[i] = backend.Command(l.req.Renew(l.sharedValue))
 		}
-		_ = rn.sendRenewals(rn.c.store.lifetime, due, cmds)
+		// An answer that takes longer than the longest time to live extends no lease.
+		ctx, cancel := context.WithTimeout(rn.c.store.lifetime, due[len(due)-1].req.TTL)
+		defer cancel()
+		_ = rn.sendRenewals(ctx, due, cmds)
 	})
 }
 

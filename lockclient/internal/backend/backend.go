@@ -52,8 +52,10 @@ type Config struct {
 	// calls are in order.
 	OnHealth func(before, now Health)
 	// ProbeWrite must send a write through the Backend, whose result updates Health. A ping cannot
-	// show that Redis accepts writes, because a read-only replica answers pings too.
-	ProbeWrite func()
+	// show that Redis accepts writes, because a read-only replica answers pings too. It must
+	// return after timeout: the loop that calls it also reloads the slots of a Cluster, and so finds
+	// the successor of a primary that hangs.
+	ProbeWrite func(timeout time.Duration)
 }
 
 // A clusterClient is a *redis.ClusterClient, or a type that embeds one.

@@ -144,7 +144,7 @@ func (h *health) pingLoop() {
 			}
 			cancel()
 			if b.Health().Up && !h.wrote.Load() && (!before.Up || !h.healthy.Load()) {
-				b.cfg.ProbeWrite()
+				b.cfg.ProbeWrite(timeout)
 			}
 			replyAtLastPing = h.lastReply.Load()
 		}
