@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -178,43 +178,83 @@ func TestOnlyAPrimaryTellsOfALoss(t *testing.T) {
 	t.Parallel()
 	primary := startRedis(t)
 	replica := startRedis(t, "--replicaof", "127.0.0.1", "1")
-	// askReplica holds a lock, moves its client to the replica, and returns the errors of Renew and Release.
-	askReplica := func(name string, opts []lockclient.Option) []error {
-		addr := atomic.Value{}
-		addr.Store(primary.addr)
-		dialled := make(chan net.Conn, 100)
+	for _, opts := range [][]lockclient.Option{nil, {lockclient.Shared()}} {
+		var mu sync.Mutex // held during a dial, so that no connection to the primary escapes the move
+		addr := primary.addr
+		var dialled []net.Conn
 		c := primary.client(t, func(cfg *lockclient.Config) {
 			cfg.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
-				to := addr.Load().(string)
-				conn, err := (&net.Dialer{}).DialContext(ctx, network, to)
-				if err == nil && to == primary.addr {
-					dialled <- conn
+				mu.Lock()
+				defer mu.Unlock()
+				conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
+				if err == nil {
+					dialled = append(dialled, conn)
 				}
 				return conn, err
 			}
 		})
-		l := hold(t, c, name, append(opts, lockclient.WithTTL(time.Minute))...)
-		addr.Store(replica.addr)
-		for len(dialled) > 0 {
-			(<-dialled).Close()
+		l := hold(t, c, fmt.Sprint("demo", len(opts)), append(opts, lockclient.WithTTL(time.Minute))...)
+		mu.Lock()
+		addr = replica.addr
+		for _, conn := range dialled {
+			conn.Close()
 		}
-		return []error{l.Renew(t.Context()), l.Release(t.Context())}
+		mu.Unlock()
+		wantReadOnly(t, "Renew", l.Renew(t.Context()))
+		wantReadOnly(t, "Release", l.Release(t.Context()))
 	}
-	// READONLY makes the client retire its connections, also one that another call is about to use.
-	// Such a call has not asked the replica, so the scenario is repeated.
-	wasNotSent := func(err error) bool { return errors.Is(err, net.ErrClosed) }
-	for _, opts := range [][]lockclient.Option{nil, {lockclient.Shared()}} {
-		var errs []error
-		for attempt := range 10 {
-			errs = askReplica(fmt.Sprint("demo", len(opts), "-", attempt), opts)
-			if !slices.ContainsFunc(errs, wasNotSent) {
-				break
-			}
-		}
-		for _, err := range errs {
-			if u, ok := errors.AsType[*lockclient.UnavailableError](err); !ok || u.Cause != lockclient.CauseReadOnly {
-				t.Errorf("got %v, want %q", err, lockclient.CauseReadOnly)
-			}
-		}
+}
+
+// READONLY makes the client retire its connections, also one that another call is about to use.
+// That call must still reach the replica, and name it as the cause.
+func TestConcurrentCallsNameTheReplica(t *testing.T) {
+	const roundTrip = 10 * time.Millisecond
+	for lead := roundTrip / 4; lead < 4*roundTrip; lead += roundTrip / 2 {
+		t.Run(fmt.Sprint(lead), func(t *testing.T) {
+			inBubble(t, func(t *testing.T, w testEnv) {
+				c := w.client("a")
+				w.redis.Slow(roundTrip)
+				l := hold(t, c, "demo")
+				time.Sleep(time.Second)
+				w.refuse("READONLY You can't write against a read only replica.")
+				var renewal sync.WaitGroup
+				renewal.Go(func() { wantReadOnly(t, "Renew", l.Renew(t.Context())) })
+				time.Sleep(lead)
+				_, err := c.ForceRelease(t.Context(), "other") // is not resent if it may have run
+				wantReadOnly(t, "ForceRelease", err)
+				renewal.Wait()
+			})
+		})
 	}
+}
+
+func wantReadOnly(t *testing.T, call string, err error) {
+	t.Helper()
+	if u, ok := errors.AsType[*lockclient.UnavailableError](err); !ok || u.Cause != lockclient.CauseReadOnly {
+		t.Errorf("%s: got %v, want %q", call, err, lockclient.CauseReadOnly)
+	}
+}
+
+// The loop that pings Redis also follows the failovers of a Cluster, so a write probe that gets no
+// answer must not stop it.
+func TestPingsContinueAfterUnansweredWriteProbe(t *testing.T) {
+	inBubble(t, func(t *testing.T, w testEnv) {
+		w.ttl = time.Minute // a call without a deadline waits for 30 s
+		var probed atomic.Bool
+		w.redis.(*testredis.Simulated).Mini().Server().SetPreHook(func(_ *server.Peer, cmd string, _ ...string) bool {
+			if strings.HasPrefix(cmd, "EVAL") && !probed.Swap(true) {
+				w.redis.Stall()
+			}
+			return false
+		})
+		c := w.client("a")
+		time.Sleep(time.Second)
+		if !probed.Load() || !c.Stats().Up {
+			t.Fatalf("want an answered ping and then a write probe: probed %v, %+v", probed.Load(), c.Stats())
+		}
+		time.Sleep(10 * time.Second)
+		if c.Stats().Up {
+			t.Error("no ping has noticed that Redis hangs")
+		}
+	})
 }

@@ -365,8 +365,12 @@ func (s *Server) endsCall(c *call, bt *batch, err error) bool {
 
 // shouldResend reports whether to resend c at once after err. That is the case if its connection
 // broke, unless c is NoResend, and if a new connection or the script's source may fix the error
-// reply. All other retries are left to the caller, which knows how long it can wait.
+// reply. A command that met a retired connection was not sent, so it is always resent. All other
+// retries are left to the caller, which knows how long it can wait.
 func (c *call) shouldResend(err error) bool {
+	if errors.Is(err, errRetired) {
+		return true
+	}
 	e, ok := errors.AsType[*Error](err)
 	if !ok || c.attempts >= maxResends+c.extraAttempts {
 		return false
@@ -394,6 +398,9 @@ func (s *Server) completeOrRequeue(c *call, bt *batch, value any, err error) {
 	}
 	if e, _ := errors.AsType[*Error](err); c.extraAttempts == 0 && e.Action != LoadScript && e.Cause != CauseTimeout {
 		c.extraAttempts = s.idleConns()
+	}
+	if errors.Is(err, errRetired) { // this attempt does not count towards the limit
+		c.extraAttempts++
 	}
 	c.attempts++
 	s.queues[c.lane] = append(s.queues[c.lane], c)

@@ -90,10 +90,14 @@ func (c *pooledConn) Write(b []byte) (int, error) {
 	return n, c.asDialError(err)
 }
 
+// errRetired means that a connection was retired after go-redis had taken it from the pool, and
+// before the command was written to it.
+var errRetired = errors.New("the connection was retired before the command was sent")
+
 func (c *pooledConn) SetWriteDeadline(t time.Time) error {
 	// SyscallConn rejects a retired connection, but go-redis does not always call it.
 	if c.socket.retired.Load() && c.answered.Load() {
-		return net.ErrClosed
+		return errRetired
 	}
 	return c.asDialError(c.Conn.SetWriteDeadline(t))
 }

@@ -115,6 +115,9 @@ func classifyError(addr string, err error) error {
 	case errors.Is(err, context.DeadlineExceeded), timeout != nil && timeout.Timeout():
 		e.Cause = CauseTimeout
 		e.Fix = TimeoutFix
+	case errors.Is(err, errRetired):
+		e.Cause = CauseCut
+		e.notExecuted = true
 	case isBroken(err):
 		e.Cause = CauseCut
 		e.Fix = "Redis or something between closed the connection"
@@ -126,7 +129,7 @@ func classifyError(addr string, err error) error {
 // isBroken reports whether err means that the connection was closed, by either side.
 func isBroken(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) ||
-		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, net.ErrClosed)
+		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, net.ErrClosed) || errors.Is(err, errRetired)
 }
 
 // A dialError is the error of a connection that could not be opened. It does not unwrap, because
