@@ -15,7 +15,7 @@ const (
 	// testLock is the name of the lock that Examine and Mark take. They share one name, because
 	// each name leaves a fencing token counter in Redis for a day.
 	testLock    = "peer doctor"
-	testLockTTL = 2 * time.Second // frees the test lock if the process is killed
+	testLockTTL = 2 * time.Second // frees the lock of Mark if the process is killed
 )
 
 // Server is the result of Examine.
@@ -106,8 +106,8 @@ func (c *Client) Mark(ctx context.Context) (fence uint64, err error) {
 	if r.mayBeInRedis {
 		c.store.withdrawRequest(&r.Request, 0)
 	}
-	// If another client holds testLock, a.Fence is that client's token. It was issued within
-	// testLockTTL, so it serves as a marker too.
+	// If another client holds testLock, a.Fence is that client's token. It is the newest, so it
+	// serves as a marker too.
 	return a.Fence, err
 }
 
@@ -120,7 +120,14 @@ func (c *Client) Marked(ctx context.Context) (fence uint64, err error) {
 // checkHandover acquires testLock twice, so that the second request waits in the queue and is
 // granted the lock when the first releases it.
 func (c *Client) checkHandover(ctx context.Context) error {
-	first, err := c.Acquire(ctx, testLock, WithTTL(testLockTTL))
+	// The test lock must survive the delays that the client's other locks survive. But if the
+	// process is killed, it should not keep the next check waiting for longer than this one may take.
+	ttl := c.cfg.TTL
+	if deadline, ok := ctx.Deadline(); ok {
+		ttl = min(ttl, time.Until(deadline))
+	}
+	withTTL := WithTTL(max(ttl, testLockTTL))
+	first, err := c.Acquire(ctx, testLock, withTTL)
 	if err != nil {
 		return err
 	}
@@ -128,7 +135,7 @@ func (c *Client) checkHandover(ctx context.Context) error {
 	queued := make(chan struct{}, 1)
 	done := make(chan error, 1)
 	go func() {
-		second, err := c.Acquire(ctx, testLock, WithTTL(testLockTTL), OnWait(func(Waiting) {
+		second, err := c.Acquire(ctx, testLock, withTTL, OnWait(func(Waiting) {
 			select {
 			case queued <- struct{}{}:
 			default:

@@ -48,6 +48,17 @@ func TestExamine(t *testing.T) {
 	}
 }
 
+// Locks work with a round trip of two seconds, so the test lock must not expire in that time.
+func TestExamineSlowRedis(t *testing.T) {
+	inBubble(t, func(t *testing.T, w testEnv) {
+		cfg := lockclient.Config{URL: "redis://" + w.redis.Addr(), Dial: w.host("a").DialContext}
+		w.redis.Slow(2 * time.Second)
+		if _, err := lockclient.Examine(t.Context(), cfg); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // A Redis that is full, or nearly so, is asked whose keys it has.
 func TestExamineCountsKeys(t *testing.T) {
 	t.Parallel()

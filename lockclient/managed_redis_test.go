@@ -394,9 +394,6 @@ func useEveryFeature(t *testing.T, config func(right string) lockclient.Config) 
 	}
 
 	_, err := lockclient.Examine(ctx, cfg)
-	if errors.Is(err, lockclient.ErrExpired) { // its lock lasts 2 s, and a busy machine may stall longer
-		_, err = lockclient.Examine(ctx, cfg)
-	}
 	check("Examine", err, nil)
 
 	replicated := config("-wait")
