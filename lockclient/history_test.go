@@ -240,6 +240,7 @@ func record(t *testing.T, w testEnv, clients int, length time.Duration) {
 // faults, or has fewer than enough grants to show anything.
 func (h *history) check(t *testing.T, model porcupine.Model, faults []string, enough int) {
 	t.Helper()
+	began := time.Now()
 	result, info := porcupine.CheckOperationsVerbose(model, h.ops, time.Minute)
 	held := 0
 	for _, o := range h.ops {
@@ -247,8 +248,11 @@ func (h *history) check(t *testing.T, model porcupine.Model, faults []string, en
 			held++
 		}
 	}
-	t.Logf("%d grants, %d faults: %v", held, len(faults), result)
-	if result == porcupine.Illegal {
+	t.Logf("%d grants, %d faults: %v, checked in %v", held, len(faults), result, time.Since(began))
+	switch result {
+	case porcupine.Unknown:
+		t.Errorf("the checker timed out on %d operations, so nothing is proved. Faults: %q", len(h.ops), faults)
+	case porcupine.Illegal:
 		t.Errorf("two held it at one time, or a fence fell. Faults: %q", faults)
 		if f := t.ArtifactDir(); f != "" {
 			_ = porcupine.VisualizePath(model, info, f+"/history.html")

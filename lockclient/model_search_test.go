@@ -354,6 +354,8 @@ func TestModelFurther(t *testing.T) {
 		t.Log(r)
 		if r.wrong != "" {
 			t.Errorf("%s, after %v", r.wrong, r.trace)
+		} else if !r.complete {
+			t.Error("the search is not complete: raise PEER_MODEL_STATES")
 		}
 	}
 }
