@@ -86,3 +86,18 @@ func (r *Redis) tryAcquire(ctx context.Context, name string, opts []lockclient.O
 	}
 	return lock, err
 }
+
+// releaseTimeout bounds the release of a lock in Redis, because a candidate does not ask for the
+// lock again before that has ended. The lock client completes the release in the background.
+const releaseTimeout = 3 * time.Second
+
+// releaseLock releases lock. Only a lock of package lockclient gets a deadline: other Lockers
+// decide themselves how long a release may take.
+func releaseLock(ctx context.Context, lock Lock) error {
+	if _, inRedis := lock.(*lockclient.Lock); inRedis {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, releaseTimeout)
+		defer cancel()
+	}
+	return lock.Release(ctx)
+}

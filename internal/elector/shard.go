@@ -79,7 +79,7 @@ func (c *Candidate) release(i int) {
 	*s = shardResources{}
 	c.abortRollout(i, "its lock is released")
 	c.goroutines.Go(func() {
-		_ = lock.Release(c.ctx) // if the release fails, the lock expires
+		_ = releaseLock(c.ctx, lock) // if the release fails, the lock expires
 		c.enqueue(func(now time.Time) { c.machine.OnReleased(now, i) })
 	})
 }
