@@ -136,13 +136,22 @@ func (c *Cluster) jobAgent(round int) *agent.Agent {
 	return nil
 }
 
+// redisTimeout bounds the acquisition and the release of the job's lock.
+const redisTimeout = 5 * time.Second
+
 // runJob runs the job once, unless a user holds its lock.
 func runJob(ctx context.Context, locks *lockclient.Client, round int) {
-	lock, err := locks.TryAcquire(ctx, JobLock)
+	acquireCtx, cancel := context.WithTimeout(ctx, redisTimeout)
+	defer cancel()
+	lock, err := locks.TryAcquire(acquireCtx, JobLock)
 	if err != nil {
 		return
 	}
-	defer lock.Release(context.WithoutCancel(ctx))
+	defer func() {
+		releaseCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), redisTimeout)
+		defer cancel()
+		_ = lock.Release(releaseCtx) // if the release fails, the lock expires
+	}()
 	end := recordRun(locks, JobLock, lock.Fence(), lockclient.KindPeriodic)
 	select {
 	case <-ctx.Done():
