@@ -40,6 +40,38 @@ func (p *process) suspend() {
 	eventually(p.t, "it is stopped", func() bool { return stateOf(p.Process.Pid) == "T" })
 }
 
+// A daemon inherits the connection to the agent, but must not keep the lock by it. One kill -9 may
+// hit COMMAND and peer in either order; suspending peer makes the guard see COMMAND's end first.
+func TestDaemonDoesNotKeepTheLockOfAKilledJob(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	requireTool(t, "setsid")
+	r := testredis.StartAny(t)
+	c := lockClient(t, r)
+	dir := t.TempDir()
+	const script = `setsid sh -c 'echo $$ >"$0/daemon"; exec sleep 600' "$0" >/dev/null 2>&1 &
+		echo $$ >"$0/command"; exec sleep 600`
+	p := peerLock(t, nil, "--ttl", "10m", "demo", "--", "sh", "-c", script, dir).viaAgent(startLockAgent(t, r)).start()
+	daemon := awaitNumber(t, dir+"/daemon")
+	t.Cleanup(func() { _ = syscall.Kill(daemon, syscall.SIGKILL) })
+	guardOutput := fmt.Sprintf("/proc/%d/fd/1", guardOf(t, p.Process.Pid))
+
+	p.suspend()
+	_ = syscall.Kill(awaitNumber(t, dir+"/command"), syscall.SIGKILL)
+	eventually(t, "the guard has closed COMMAND's output", func() bool {
+		target, err := os.Readlink(guardOutput)
+		return err != nil || target == os.DevNull
+	})
+	if inspect(t, c, "demo").Holder == nil {
+		t.Error("the lock is free although peer is alive")
+	}
+	_ = p.Process.Kill()
+	eventually(t, "the lock is free", func() bool { return inspect(t, c, "demo").Holder == nil })
+	if !isRunning(daemon) {
+		t.Error("the daemon was stopped")
+	}
+}
+
 // A peer that is only stopped has its lock until its lease ends, also when its
 // COMMAND is over and its guard has nothing left to guard.
 func TestLockStoppedIsNotDead(t *testing.T) {

@@ -53,7 +53,9 @@ var victims = []victimSet{
 	{name: "peer", peer: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild, scriptWithDaemon, "trap '' TERM; " + scriptWithDaemon}},
 	{name: "COMMAND", command: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild}},
 	{name: "guard", guard: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild, scriptWithDaemon}},
-	{name: "peer and COMMAND", peer: true, command: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild, scriptWithDaemon}},
+	// A daemon rightly goes on if the guard sees COMMAND's end before that of peer. That order is
+	// tested in TestDaemonDoesNotKeepTheLockOfAKilledJob, and the other one by the victim "peer".
+	{name: "peer and COMMAND", peer: true, command: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild}},
 	// No process is left to release the lock, so the lease must expire.
 	{name: "peer, guard and COMMAND", peer: true, guard: true, command: true, maxPause: killTTL * 2, scripts: []string{scriptAlone}},
 }
@@ -233,9 +235,9 @@ func (k killRound) killVictims(peer int) bool {
 	}
 	for _, guard := range guards {
 		if k.victim.command {
-			pids = append(pids, childrenOf(guard)...)
+			pids = append(pids, commandsOf(guard)...)
 		}
-		if k.victim.guard && (k.victim.peer || len(childrenOf(guard)) > 0) { // one without a COMMAND is replaced
+		if k.victim.guard && (k.victim.peer || len(commandsOf(guard)) > 0) { // one without a COMMAND is replaced
 			pids = append(pids, guard)
 		}
 	}
@@ -269,6 +271,15 @@ func (k killRound) lastAlive(file string, next *process) (last time.Time) {
 		case <-tick.C:
 		}
 	}
+}
+
+// commandsOf returns the children of a guard that belong to COMMAND. While a guard starts COMMAND it
+// also has a placeholder child, whose command line is the guard's name, or empty during its exec.
+func commandsOf(guard int) []int {
+	return slices.DeleteFunc(childrenOf(guard), func(pid int) bool {
+		cmdline, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+		return len(cmdline) == 0 || strings.HasPrefix(string(cmdline), "lock-guard")
+	})
 }
 
 // childrenOf returns the direct children of a process.

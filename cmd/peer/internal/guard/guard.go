@@ -21,8 +21,8 @@
 // guard is their subreaper and ends after the last of them. On other systems it is the
 // command's process group.
 //
-// If Config.Hold is set, the guard also releases the lock when the holder is dead and nothing of the
-// command is left, so that the next holder does not have to wait until the lease ends. It
+// With Config.Hold or Config.Conn, the guard also releases the lock when the holder is dead and
+// nothing of the command is left, so that the next holder does not have to wait for the lease. It
 // does not do so just because the command has ended, since the holder may still use the
 // lock, nor because the holder is silent, since it may be stopped. Credentials are sent
 // only through the guard's pipe. The guard connects to Redis only when the holder is
@@ -72,8 +72,9 @@ type Config struct {
 	Hold lockclient.Handle
 
 	// Conn is the connection to an agent that holds the lock for this process for as long as the
-	// connection is open. The guard, the command and its children have copies of Conn, so it closes
-	// when the last of them is dead, or at the deadline. Default: none.
+	// connection is open. The guard, the command and its children have copies of Conn. The guard
+	// shuts it down once the command is gone, if the deadline has passed or this process is dead. If
+	// Conn is set, the caller must call Dismiss, as for Hold. Default: none.
 	Conn syscall.RawConn
 }
 

@@ -211,6 +211,7 @@ func TestConn(t *testing.T) {
 		if r := result(t, g); script == inherits && r.Code != 0 {
 			t.Error("the command has no copy of the connection")
 		}
+		mustReturn(t, "Dismiss", g.Dismiss)
 		_, _ = near.WriteString("open")
 		near.Close()
 		if got, _ := io.ReadAll(far); string(got) != want {

@@ -8,6 +8,8 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // releaseTimeoutAfterTerm is how long a guard still tries to release the lock after it got TERM.
@@ -51,21 +53,29 @@ func (s *supervisor) startRelease() {
 // tells the guard to exit (orderDismiss) or dies, and in the latter case releases the lock. A
 // holder that is suspended by SIGSTOP may still use the lock, so the guard keeps waiting for it.
 func (s *supervisor) awaitDismissOrRelease(orders <-chan order) {
-	if s.cmd.Hold.IsZero() {
+	if s.cmd.Hold.IsZero() && s.connFD < 0 {
 		return
 	}
 	s.sendReport(report{Kind: reportGone})
 	closeStdio() // a reader of the command's output must not wait for the holder
-	for s.releaser.released == nil {
-		o, ok := <-orders
-		switch {
-		case !ok:
-			s.startRelease()
-		case o.Kind == orderDismiss:
-			return
+	if !s.holderDead {
+		for o := range orders {
+			if o.Kind == orderDismiss {
+				return
+			}
 		}
+		s.startRelease()
 	}
+	s.shutDownConn()
 	s.awaitRelease()
+}
+
+// shutDownConn ends the connection to the agent, which then releases the lock. Closing it would not
+// be enough: a daemon of the command, or a holder that got SIGSTOP, still has a copy.
+func (s *supervisor) shutDownConn() {
+	if s.connFD >= 0 {
+		_ = unix.Shutdown(s.connFD, unix.SHUT_RDWR)
+	}
 }
 
 // awaitRelease lets the release of a dead holder's lock proceed, and waits for it. It does

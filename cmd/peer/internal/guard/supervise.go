@@ -14,8 +14,6 @@ import (
 	"strconv"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // Main runs the guard if this process was started as one. The program must call it first,
@@ -158,10 +156,8 @@ func (s *supervisor) run(in *os.File) error {
 			s.checkDeadlines()
 		}
 	}
-	if s.stopping && !s.graceful && s.connFD >= 0 {
-		// The lock stays held while this connection is open, and a holder that got SIGSTOP
-		// cannot close its copy. Shutdown ends the connection for all copies.
-		_ = unix.Shutdown(s.connFD, unix.SHUT_RDWR)
+	if s.stopping && !s.graceful {
+		s.shutDownConn()
 	}
 	s.stderr.flush() // before standard error is closed
 	s.awaitDismissOrRelease(orders)

@@ -398,6 +398,13 @@ func (h *agentHold) Err() error {
 	return h.err
 }
 
+// disconnect ends the connection to which the lock is tied, also for the daemons that have inherited
+// it. Otherwise they would keep the lock after a release that did not reach the agent.
+func (h *agentHold) disconnect() {
+	h.cancel(lockclient.ErrReleased)
+	_ = h.conn.Close()
+}
+
 // Release releases the lock and waits for the agent's answer.
 func (h *agentHold) Release(ctx context.Context) error {
 	h.mu.Lock()

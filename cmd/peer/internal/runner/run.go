@@ -309,6 +309,9 @@ func (j *Job) startError(err error) error {
 // release releases the lock. It tries for at most releaseTimeout, and not after the lock has
 // expired.
 func (j *Job) release(held Hold) error {
+	if h, ok := held.(*agentHold); ok {
+		defer h.disconnect()
+	}
 	if held.Err() != nil {
 		return held.Release(context.Background()) // sends no request
 	}
