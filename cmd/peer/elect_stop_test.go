@@ -20,9 +20,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// restartableWorker is recordTerm, and also appends each start to the file "starts". It fails if the
-// file "broken" exists.
-const restartableWorker = `echo $1/${PEER_SHARD:-0} >>"$0/starts"; test -e "$0/broken" && exit 3; ` + recordTerm
+// restartableWorker is recordTerm, and also appends each start to the file "starts".
+const restartableWorker = `echo $1/${PEER_SHARD:-0} >>"$0/starts"; ` + recordTerm
 
 func (e *electionCluster) startRestartable(host string, flags ...string) *process {
 	return e.startCandidateWith(host, append(flags, "--on-hup=restart"), "sh", "-c", restartableWorker, e.dir, host)
@@ -90,13 +89,21 @@ func TestHUPRestartKeepsTheLeader(t *testing.T) {
 	}
 }
 
+// The new COMMAND is missing, and is tried for longer than a worker needs to count as ready. One that
+// exits must do so within a second, so package elector tests that in virtual time.
 func TestHUPRestartEndsAtAFailure(t *testing.T) {
 	e := newElectionCluster(t, "a")
-	p := e.startRestartable("a", "--shards=3")
+	shell := filepath.Join(t.TempDir(), "sh")
+	if err := os.Symlink("/bin/sh", shell); err != nil {
+		t.Fatal(err)
+	}
+	p := e.startCandidateWith("a", []string{"--shards=3", "--on-hup=restart"}, shell, "-c", recordTerm, e.dir, "a")
 	before := e.awaitOwners("a", map[string]int{"a": 3})
-	touch(t, e.dir+"/broken")
+	if err := os.Remove(shell); err != nil {
+		t.Fatal(err)
+	}
 	_ = p.Process.Signal(syscall.SIGHUP)
-	eventually(t, "it gives up", p.stderrContains("work/0: COMMAND ended with 3; the restart ends here, with 2 not restarted"))
+	eventually(t, "it gives up", p.stderrContains("no such file or directory; the restart ends here, with 2 not restarted"))
 	if !isRunning(before[1].pid) || !isRunning(before[2].pid) {
 		t.Error("a second worker was stopped")
 	}

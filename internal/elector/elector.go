@@ -66,6 +66,9 @@ type Term struct {
 	Shard    int
 	LockName string // the name of the lock
 	Lock     Lock
+	// OnStarted reports that the worker runs. exited is closed when it ends, which may be long
+	// before Run returns. Run must call OnStarted if Candidate.RestartWorkers is used.
+	OnStarted func(exited <-chan struct{})
 }
 
 // A Result says how a term has ended.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/internal/elector/rules"
-	"github.com/peerhq/peer/internal/retry"
 )
 
 // settleTime is how long a restarted worker without a health check must run to count as ready. A
@@ -95,9 +94,12 @@ func (c *Candidate) notifyRolloutBlocked(shard int) {
 	}
 }
 
-// readyAfterSettling calls ready after settleTime, unless ctx ends first.
-func readyAfterSettling(ctx context.Context, ready func()) {
-	if retry.Sleep(ctx, settleTime) {
+// readyAfterSettling calls ready after settleTime, unless ctx ends or the worker exits first.
+func readyAfterSettling(ctx context.Context, exited <-chan struct{}, ready func()) {
+	select {
+	case <-time.After(settleTime):
 		ready()
+	case <-exited:
+	case <-ctx.Done():
 	}
 }

@@ -143,8 +143,11 @@ func (c *Candidate) startWorker(i int) {
 		}
 		if c.cfg.Check != nil {
 			watchers.Go(func() { c.watchHealth(ctx, i, ready) })
-		} else if restarted {
-			watchers.Go(func() { readyAfterSettling(ctx, ready) })
+		}
+		term.OnStarted = func(exited <-chan struct{}) {
+			if restarted && c.cfg.Check == nil {
+				watchers.Go(func() { readyAfterSettling(ctx, exited, ready) })
+			}
 		}
 		result := Result{Outcome: rules.Lost, Reason: "its lock was lost before the work began"}
 		if c.cfg.RunWatchesLock || term.Lock.Err() == nil {

@@ -107,6 +107,7 @@ func startIdleGuard(cfg Config) (*idleGuard, error) {
 func (s *idleGuard) start(cfg Config) (*Guard, error) {
 	g := &Guard{
 		pid:         s.pid,
+		exited:      make(chan struct{}),
 		done:        make(chan struct{}),
 		guardExited: make(chan struct{}),
 		suspended:   make(chan syscall.Signal, 1),

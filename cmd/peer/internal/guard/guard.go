@@ -111,6 +111,7 @@ type Result struct {
 type Guard struct {
 	pid         int                 // the guard's process ID
 	job         job                 // the command; zero if the guard died before reporting it
+	exited      chan struct{}       // returned by Exited
 	done        chan struct{}       // closed when nothing of the command is left
 	guardExited chan struct{}       // closed when the guard process is reaped
 	suspended   chan syscall.Signal // returned by Suspended
@@ -180,11 +181,15 @@ func (g *Guard) PID() int { return g.job.pid }
 // Group returns the process group in which the command was started.
 func (g *Guard) Group() int { return g.job.pgid }
 
+// Exited returns a channel that is closed when the guard reports the end of the command's own
+// process. What it has left behind may run until Done. If the guard dies first, only Done is closed.
+func (g *Guard) Exited() <-chan struct{} { return g.exited }
+
 // Done returns a channel that is closed when nothing of the command is left.
 func (g *Guard) Done() <-chan struct{} { return g.done }
 
 // Dismiss waits for Done, tells the guard process to exit, and waits until it has. Call it when the
-// lock is released or lost. Without Config.Hold the guard exits by itself.
+// lock is released or lost. Without Config.Hold and Config.Conn the guard exits by itself.
 func (g *Guard) Dismiss() {
 	<-g.done
 	g.send(order{Kind: orderDismiss})
@@ -240,6 +245,7 @@ func (g *Guard) readReports(in *bufio.Reader, reports io.Closer) {
 		switch r.Kind {
 		case reportEnded:
 			ended = true
+			close(g.exited)
 			res.Code = r.Code
 			res.Signal = syscall.Signal(r.Signal)
 			res.Foreground = r.Foreground

@@ -164,6 +164,15 @@ func TestDeadlineOfALeftover(t *testing.T) {
 	}
 }
 
+func TestExitedComesBeforeTheEndOfALeftover(t *testing.T) {
+	t.Parallel()
+	g, dir := startWithoutTimeouts(t, leftover, false)
+	mustReturn(t, "the wait for Exited", func() { <-g.Exited() })
+	if !alive(pidIn(t, dir+"/left")) {
+		t.Error("the leftover is dead")
+	}
+}
+
 // The holder takes over if the guard dies while it waits for a leftover.
 func TestGuardKilledAfterTheCommand(t *testing.T) {
 	g, dir := startWithoutTimeouts(t, `sh -c 'trap "echo >$D/term" TERM; echo $$ >$D/left; while :; do sleep 0.01; done' 2>/dev/null &

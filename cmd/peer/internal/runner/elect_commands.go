@@ -118,16 +118,17 @@ func (c *commandRunner) run(ctx context.Context, term elector.Term) elector.Resu
 	lock := term.Lock.(*jobLock)
 	defer lock.job.prefixed.flush(ctx)
 	if c.options.Shards == 0 {
-		return c.runLeader(ctx, lock)
+		return c.runLeader(ctx, lock, term)
 	}
-	return c.runShard(ctx, lock, term.Shard)
+	return c.runShard(ctx, lock, term)
 }
 
-func (c *commandRunner) runLeader(ctx context.Context, lock *jobLock) elector.Result {
+func (c *commandRunner) runLeader(ctx context.Context, lock *jobLock, term elector.Term) elector.Result {
 	j := lock.job
 	ctl := c.withCallbacks(c.sigs.ForegroundControl())
 	signals, stop := c.subscribe()
 	ctl.Signals = signals
+	ctl.OnRunning = term.OnStarted
 	j.Out.Note("elected %s, fence %d: %s runs here", output.Cell(j.Name), lock.Fence(), output.Cell(j.commandName()))
 	err := j.Run(ctx, lock.Hold, ctl)
 	stop()
@@ -145,7 +146,7 @@ func (c *commandRunner) runLeader(ctx context.Context, lock *jobLock) elector.Re
 	return j.resultOf(err)
 }
 
-func (c *commandRunner) runShard(ctx context.Context, lock *jobLock, shard int) elector.Result {
+func (c *commandRunner) runShard(ctx context.Context, lock *jobLock, term elector.Term) elector.Result {
 	select {
 	case c.startSlots <- struct{}{}:
 	case <-ctx.Done():
@@ -155,14 +156,14 @@ func (c *commandRunner) runShard(ctx context.Context, lock *jobLock, shard int) 
 	defer releaseSlot()
 
 	j := lock.job
-	j.ExtraEnv = []string{fmt.Sprint("PEER_SHARD=", shard), fmt.Sprint("PEER_SHARDS=", c.options.Shards)}
+	j.ExtraEnv = []string{fmt.Sprint("PEER_SHARD=", term.Shard), fmt.Sprint("PEER_SHARDS=", c.options.Shards)}
 	if service := c.options.Service; service != nil {
-		j.ExtraEnv = append(j.ExtraEnv, fmt.Sprint("PEER_PORT=", service.Port+shard))
+		j.ExtraEnv = append(j.ExtraEnv, fmt.Sprint("PEER_PORT=", service.Port+term.Shard))
 	}
 	signals, stop := c.subscribe()
 	defer stop()
 	j.Out.Note("owns %s, fence %d: %s runs here", output.Cell(j.Name), lock.Fence(), output.Cell(j.commandName()))
-	err := j.Run(ctx, lock.Hold, c.withCallbacks(Control{Signals: signals, OnStarted: releaseSlot}))
+	err := j.Run(ctx, lock.Hold, c.withCallbacks(Control{Signals: signals, OnStarted: releaseSlot, OnRunning: term.OnStarted}))
 	if _, stopped := errors.AsType[*elector.StopError](err); stopped {
 		return elector.Result{Outcome: rules.Stopped}
 	}

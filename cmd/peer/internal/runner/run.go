@@ -29,6 +29,9 @@ type Control struct {
 	// Suspend is called when the terminal has stopped COMMAND with s. It must call warn and then
 	// stop this process too. If Suspend is nil, COMMAND does not get the terminal.
 	Suspend func(g *guard.Guard, s syscall.Signal, warn func())
+	// OnRunning is called once COMMAND has started under a lock, with a channel that is closed when
+	// COMMAND's own process has ended. It may be nil.
+	OnRunning func(exited <-chan struct{})
 	// GotSIGTERM reports whether this process has received SIGTERM. If so, the sender may have
 	// signalled COMMAND directly too. GotSIGTERM may be nil.
 	GotSIGTERM func() bool
@@ -59,6 +62,9 @@ func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 	// The guard is the helper process that supervises COMMAND. It is dismissed only after the lock
 	// is released, because it must release the lock if this process dies first.
 	defer g.Dismiss()
+	if ctl.OnRunning != nil {
+		ctl.OnRunning(g.Exited())
+	}
 	run := j.recordRun(held)
 	defer run.submit()
 	lost, pastTermDeadline, cancelled := j.supervise(ctx, held, deadlines, g, ctl)
