@@ -15,13 +15,8 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-const (
-	// oldTestsAtOnce is the default of -parallel in the tests of cmd/peer, which mostly wait.
-	oldTestsAtOnce = 10
-	// retriesEndAfter is the number of confirmed failures after which no test is retried. The
-	// result is certain by then, and a retry may wait for 30 s while nothing else runs.
-	retriesEndAfter = 3
-)
+// oldTestsAtOnce is the default of -parallel in the tests of cmd/peer, which mostly wait.
+const oldTestsAtOnce = 10
 
 // A testProgram is a compiled set of the last release's tests.
 type testProgram struct {
@@ -107,49 +102,20 @@ func (s oldSuite) prepare(t *testing.T, names []string) []oldTest {
 	return tests
 }
 
-// run runs the named tests as subtests of t, and starts them in that order. They run in real
-// time and cannot be changed any more, so one that fails is run once more, alone, before it counts.
+// run runs the named tests as subtests of t, and starts them in that order.
 func (s oldSuite) run(t *testing.T, names []string) {
-	tests := s.prepare(t, names)
-	var subtests, firstRuns sync.WaitGroup
-	var alone sync.Mutex
-	confirmed := 0 // guarded by alone
-	retry := func(t *testing.T, test oldTest, first outcome) outcome {
-		firstRuns.Wait()
-		alone.Lock()
-		defer alone.Unlock()
-		if confirmed >= retriesEndAfter {
-			t.Logf("not retried, because %d other tests have failed twice", confirmed)
-			return first
-		}
-		t.Logf("RETRY alone, after this failure:\n%s", first.output)
-		second := test.accepted.run(test.name)
-		if second.verdict == "FAIL" {
-			confirmed++
-		}
-		return second
-	}
-
+	var subtests sync.WaitGroup
 	slots := make(chan struct{}, oldTestsAtOnce)
-	firstRuns.Add(len(tests))
-	for _, test := range tests {
+	for _, test := range s.prepare(t, names) {
 		slots <- struct{}{}
-		endFirstRun := sync.OnceFunc(func() {
-			<-slots
-			firstRuns.Done()
-		})
 		subtests.Go(func() {
-			defer endFirstRun() // -run may leave out the subtest
+			defer func() { <-slots }()
 			t.Run(test.name, func(t *testing.T) {
 				result := test.accepted.run(test.name)
 				for _, c := range test.controls {
 					if c.program.run(test.name).verdict == "PASS" {
 						t.Errorf("%s: %s passes without this entry: remove the test from it, or the entry", c.lacks, test.name)
 					}
-				}
-				endFirstRun()
-				if result.verdict == "FAIL" {
-					result = retry(t, test, result)
 				}
 				switch result.verdict {
 				case "SKIP":
