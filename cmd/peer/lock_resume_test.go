@@ -155,9 +155,10 @@ func TestCommandEndsWhileTheAgentIsAway(t *testing.T) {
 		job := newGatedJob(t)
 		p := peerLock(t, nil, append([]string{"--ttl", "1m", "demo", "--"}, job.command()...)...).viaAgent(a.socket).start()
 		job.fences.await(1)
+		guard := guardOf(t, p.Process.Pid)
 		a.stop(syscall.SIGTERM)
 		job.open()
-		eventually(t, "COMMAND has ended", func() bool { return len(childrenOf(p.Process.Pid)) == 0 })
+		eventually(t, "COMMAND has ended", func() bool { return len(childrenOf(guard)) == 0 })
 		if returns {
 			a.start()
 		}
