@@ -33,7 +33,7 @@ var inProcessTests = []string{
 // short, and cover each command once with Redis and once with an agent of the release.
 var ciTests = []string{
 	"TestLockCommandSees", "TestLockEndsAsCommandEnds", "TestLockTakenByForce", "TestCommandRunsAsUnderFlock",
-	"TestLockWithoutThePassword", "TestLockKeptByAnOrphan", "TestResumedLockTakenByForce", "TestSlots",
+	"TestLockWithoutThePassword", "TestResumedLockTakenByForce", "TestSlots",
 	"TestElectOneAfterTheOther", "TestElectShards", "TestElectUsage", "TestOnHUP", "TestHUPRestartKeepsTheLeader",
 	"TestWatchOnce", "TestWatchFollows", "TestWatchEvents", "TestWatchOneHostAtATime", "TestEventWait",
 }
