@@ -209,7 +209,7 @@ var importRules = []struct {
 		"fakes without the agent",
 		"the tests of cluster and lockclient, and the leaf packages below testcluster that they use, do not import testcluster itself, which links the agent: an edit of the agent must not compile, link and run them again",
 		func(e importEdge) bool {
-			leaf := e.inDir("testcluster/memnet", "testcluster/memfs", "testcluster/testenv", "testcluster/testredis", "testcluster/slow")
+			leaf := e.inDir("testcluster/memnet", "testcluster/memfs", "testcluster/testenv", "testcluster/testredis", "testcluster/slow", "testcluster/seeds")
 			if leaf && e.importsOwn("agent", "cluster", "lockclient") {
 				return true
 			}

@@ -18,6 +18,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/outlier"
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 // FuzzBodies sends arbitrary bodies to the routes that take one. The agent must answer,
@@ -107,6 +108,7 @@ func FuzzBodies(f *testing.F) {
 	f.Add(uint8(1), `{"name":"a","service":"web","id":"web","ok":true,"latency_ms":1e308}`)
 	f.Add(uint8(2), `{"load":-1}`)
 	f.Add(uint8(9), `{"ttl_ms":-1}`)
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, i uint8, body string) {
 		route := routes[int(i)%len(routes)].route
 		code, answer := try(t, route, body)
@@ -139,6 +141,7 @@ func FuzzOutcomeReports(f *testing.F) {
 	f.Add([]byte(`{"key":"web","here":{"n":9,"e":1}}`), 1e12, 1e12, 1e12, 0.0)
 	f.Add([]byte(`null`), 1e12, 0.0, 1e12, 1e12)
 	f.Add([]byte(`{"key":1}`), 1e308, -1.0, 0.0, 0.0)
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, body []byte, here, hereFailed, others, othersFailed float64) {
 		r := outlier.Report{Key: "web", Instance: outlier.Count{Requests: here, Failed: hereFailed}, Others: outlier.Count{Requests: others, Failed: othersFailed}}
 		told, _ := json.Marshal(r) // nothing for NaN

@@ -12,6 +12,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 // writeConfigFiles puts files into a new directory and returns the path of peer.yaml.
@@ -245,6 +246,7 @@ func FuzzReadConfigFile(f *testing.F) {
 	f.Add("name: a\nhttp: {addr: b}\njoin: [c]\ntags: {d: e}\nforget_after: 1h\n")
 	f.Add("a: &b [*b]\n<<: *b\n? [x]\n: !!int y\n")
 	f.Add("redis: |\n  x\nname: >-\n  y\n")
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, text string) {
 		_, err := readConfigFile(writeConfigFiles(t, map[string]string{"peer.yaml": text}))
 		if err != nil && !strings.Contains(err.Error(), "peer.yaml") {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/wire"
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 // What a peer tells in a push/pull is what another one then knows.
@@ -310,6 +311,7 @@ func FuzzNotifyAlive(f *testing.F) {
 	f.Add(nodeName("self", 8<<22), []byte{10, 0, 0, 7}, uint16(7946), good, []byte{1, 5, 2, 0, 0, 0})
 	f.Add(nodeName("host-00001", testInstance(1)), []byte{10, 0, 0, 13}, uint16(7946), good, []byte{1, 5, 2, 0, 0, 0})
 	f.Add("p\x00#", []byte(nil), uint16(0), []byte(nil), []byte{0, 0, 0, 0, 0, 0})
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, name string, addr []byte, port uint16, meta, vsn []byte) {
 		if len(vsn) < 6 {
 			return // memberlist refuses those

@@ -21,6 +21,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/probe"
 	"github.com/peerhq/peer/cluster/internal/userevent"
 	"github.com/peerhq/peer/cluster/internal/wire"
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 // The tests of this file send forged frames to an offline cluster.
@@ -192,6 +193,7 @@ func FuzzFrame(f *testing.F) {
 		f.Add(frame)
 	}
 	s := newSinkNetwork(f)
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, b []byte) { s.forge(t, b, false) })
 }
 
@@ -207,6 +209,7 @@ func FuzzState(f *testing.F) {
 	}
 	f.Add(state)
 	s := newSinkNetwork(f)
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, b []byte) { s.forge(t, b, true) })
 }
 

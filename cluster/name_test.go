@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/peerhq/peer/cluster/internal/text"
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 // wantErr checks that err is nil when want is empty, and otherwise holds every
@@ -112,6 +113,7 @@ func TestValidateTags(t *testing.T) {
 func FuzzValidateName(f *testing.F) {
 	f.Add("web-1")
 	f.Add("a#b")
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, s string) {
 		err := validateName(s)
 		ok := s != "" && len(s) <= 128 && !strings.ContainsFunc(s, func(r rune) bool {

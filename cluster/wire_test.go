@@ -22,6 +22,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/userevent"
 	"github.com/peerhq/peer/cluster/internal/wire"
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -192,6 +193,7 @@ func FuzzNodeName(f *testing.F) {
 	f.Add("p1#0000000000000001")
 	f.Add("p1#000000000000000A")
 	f.Add("p\x1b#0000000000000001")
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, s string) {
 		name, inst, err := parseNodeName(s)
 		if err != nil {
@@ -523,6 +525,7 @@ func FuzzRecord(f *testing.F) {
 	}
 	f.Add([]byte(`{"tags":{"zone":"\u001b\u202e"}}`))
 	f.Add([]byte(`[[[[[[[[`))
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := decodeRecord(b)
 		if err != nil {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/seeds"
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
@@ -65,6 +66,7 @@ func FuzzEventsDecode(f *testing.F) {
 		}
 		return out
 	}
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, stream string) {
 		want := decode(strings.NewReader(stream))
 		if got := decode(iotest.OneByteReader(strings.NewReader(stream))); !slices.Equal(got, want) {

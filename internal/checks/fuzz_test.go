@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 // FuzzProbe gives a check any answer, over HTTP and over gRPC. Of gRPC only a whole message
@@ -49,6 +51,7 @@ func FuzzProbe(f *testing.F) {
 			t.Errorf("%q is accepted with an end that is cut off", b)
 		}
 	}
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, b []byte, v uint64) {
 		checkHTTP(t, b)
 		checkGRPC(t, b, "0")

@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/go-bexpr"
 
 	"github.com/peerhq/peer/agent/internal/consul"
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 // Whatever is asked for, the answer is JSON with an index, or a line of text that
@@ -33,6 +34,7 @@ func FuzzRead(f *testing.F) {
 	source := newFakeSource()
 	source.set("web", source.instanceOn(0, nil), source.instanceOn(1, func(i *consul.Instance) { i.Tags = []string{"v1"} }))
 	h := handlerOf(source, unlimitedWaiting)
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, s string) { checkRead(t, h, s) })
 }
 
@@ -51,6 +53,7 @@ func FuzzFilter(f *testing.F) {
 		i.Meta = map[string]string{"k": "v"}
 	}))
 	h := handlerOf(source, unlimitedWaiting)
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, filter string) {
 		for _, p := range []string{"health/service/web", "health/state/any", "catalog/service/web", "catalog/nodes", "agent/members"} {
 			checkRead(t, h, p+"?filter="+url.QueryEscape(filter))

@@ -9,6 +9,7 @@ import (
 	mdns "github.com/miekg/dns"
 
 	"github.com/peerhq/peer/agent/internal/dns"
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 // sourceWithExtraMember is a fakeSource with one more member, which runs every service and has
@@ -82,6 +83,7 @@ func FuzzAnswer(f *testing.F) {
 			f.Add(b, "c", "fe80::1%eth0")
 		}
 	}
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, b []byte, node, addr string) {
 		req := new(mdns.Msg)
 		if req.Unpack(b) != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 // FuzzReports gives a diagnosis any report of another member. It says nothing about other
@@ -25,6 +26,7 @@ func FuzzReports(f *testing.F) {
 	f.Add([]byte(`null`), "2000-01-01T00:00:00+24:00") // Go reads this time, and cannot write it
 	f.Add([]byte(`{"schema":1}`), "dev")
 	// Random bytes are rarely a report, so text goes into well-formed ones.
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, body []byte, text string) {
 		quoted, _ := json.Marshal(text)
 		made := func(fields string) []byte {

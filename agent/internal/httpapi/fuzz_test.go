@@ -21,6 +21,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/agent/internal/httpserver"
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 // A permission is an access level, as `peer help security` defines them.
@@ -67,6 +68,7 @@ func FuzzRequest(f *testing.F) {
 			f.Add(uint8(i), r[0], r[1])
 		}
 	}
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, who uint8, head, body string) {
 		i := int(who) % len(callers)
 		r, err := http.ReadRequest(bufio.NewReader(strings.NewReader(fmt.Sprintf("%s\nContent-Length: %d\n\n%s", head, len(body), body))))

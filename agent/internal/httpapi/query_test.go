@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 	"unicode/utf8"
+
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 func TestWildcard(t *testing.T) {
@@ -48,6 +50,7 @@ func FuzzQuery(f *testing.F) {
 	for _, rt := range allRoutes {
 		all = append(all, rt.params...)
 	}
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, raw string) {
 		q := parseQuery(raw, all)
 		// valid reports whether q has no error, and clears the error.

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/net/http/httpguts"
+
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 // FuzzHost checks that no Host header but a known name or a loopback address is
@@ -17,6 +19,7 @@ func FuzzHost(f *testing.F) {
 		f.Add(s)
 	}
 	l := newHostAllowlist("10.0.0.1:7980", []string{"peer.example"})
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, host string) {
 		if !l.allows(host, nil) || host == "" || !httpguts.ValidHostHeader(host) { // net/http refuses the last
 			return

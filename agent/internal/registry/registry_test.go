@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 // memFS is a data dir in memory.
@@ -100,6 +101,7 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 // Any state that was read can be written and read again.
 func FuzzKeptServices(f *testing.F) {
 	f.Add(`{"schema":"peer.kept-services/v1","services":[{"name":"web","port":80,"weight":1,"check":{"ttl_ms":1000}}],"draining":["x"]}`)
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, content string) {
 		read := func(content string) (int, string) {
 			disk := &memFS{files: map[string]string{stateFileName: content}}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/web"
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 var asOf = time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)
@@ -130,6 +131,7 @@ func FuzzRender(f *testing.F) {
 		f.Add(s)
 	}
 	want := htmlStructure(f, strings.Join(renderAll(f, "a"), ""))
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, s string) {
 		if s == "" || s == "alive" || s == "left" || s == "suspect" || s == "failed" || s == "unseen" {
 			return // these mean something

@@ -3,6 +3,8 @@ package address
 import (
 	"strings"
 	"testing"
+
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 func TestParseBind(t *testing.T) {
@@ -62,6 +64,7 @@ func FuzzParseBind(f *testing.F) {
 	for _, s := range []string{":7946", "[::1]:1", "localhost:0", "{{x}}:1", "}}:{{", "[", "]:1", "::"} {
 		f.Add(s)
 	}
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, s string) {
 		if strings.Contains(s, "{{") { // a template language is its library's to fuzz
 			host, port, ok := splitHostPort(s)

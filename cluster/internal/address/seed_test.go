@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 var _ Resolver = (*net.Resolver)(nil)
@@ -306,6 +308,7 @@ func FuzzParseSeed(f *testing.F) {
 	for _, s := range []string{"seed", "seed:7946", "[::1]:7946", "dns+a", "dnssrv+_a._b.c", "10.0.0.1", "fe80::1%eth0", "a+b", "[", "::ffff:1.2.3.4"} {
 		f.Add(s)
 	}
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, text string) {
 		s, err := ParseSeed(text, 7946)
 		if err != nil {

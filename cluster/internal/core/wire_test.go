@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 func sampleRec() Record {
@@ -312,6 +314,7 @@ func FuzzRecs(f *testing.F) {
 	for _, fr := range frames() {
 		f.Add(fr.frame[1:])
 	}
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		table, err := ParseTable(b)
 		if len(table.Records)*minRecSize > len(b) {
@@ -341,6 +344,7 @@ func FuzzVote(f *testing.F) {
 	for _, fr := range frames() {
 		f.Add(fr.frame[1:])
 	}
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if v, err := ParseVote(b); err == nil {
 			if again, err := ParseVote(v.Append(nil)[1:]); err != nil || again != v {

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 func sample() Contents {
@@ -391,6 +393,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"version":1,"checksum":"xxh64:0","payload":{"self":"","peers":[{}]}}`))
 	f.Add([]byte(`{"version":99}`))
 	f.Add([]byte(`{"peers":[{"name":"a","instance":"0123456789abcde0","addr":"10.0.0.1:7946","absent":1e99}]}`))
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		check := func(data []byte) {
 			r, _, err := decode(data)

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"testing/iotest"
+
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 func keyLine(t testing.TB, n int, fill byte) string {
@@ -163,6 +165,7 @@ func TestFingerprint(t *testing.T) {
 func FuzzParseKeys(f *testing.F) {
 	f.Add([]byte("# c\n" + base64.StdEncoding.EncodeToString(make([]byte, 32)) + "\n"))
 	f.Add([]byte("AAAA\r\n=#"))
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		keys, err := parseKeys(data)
 		if (err == nil) != (len(keys) > 0) || len(keys) > maxKeys {

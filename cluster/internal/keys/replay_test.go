@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 func TestFresh(t *testing.T) {
@@ -162,6 +164,7 @@ func FuzzOpen(f *testing.F) {
 	f.Add([]byte{}, "other")
 	f.Add([]byte{formatVersion}, label)
 	f.Add(append([]byte{formatVersion}, make([]byte, 3*nonceSize)...), label)
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, b []byte, ad string) {
 		open := func(sealed []byte) (string, error) {
 			message, _, err := r.Open(netip.AddrPort{}, []byte("head "), sealed, []byte(ad))

@@ -11,6 +11,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 const p1 = 1 << 22
@@ -112,6 +114,7 @@ func FuzzKeyFrames(f *testing.F) {
 	f.Add(command{id: 1, from: from, epoch: 1, op: opList}.encode()[1:])
 	f.Add(answer{id: 1, from: from, failed: true, laterEpoch: 5, text: "no"}.encode()[1:])
 	f.Add(progress{from, stageAcceptEncrypted, "0123456789abcdef"}.encode()[1:])
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		synctest.Test(t, func(t *testing.T) { takeSigned(t, b) })
 		if cmd, err := parseCommand(b); err == nil && !bytes.Equal(cmd.encode()[1:], b) {

@@ -19,6 +19,8 @@ import (
 	"unicode"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 // newTestLog returns memberlist's end of a logger and what comes out of it.
@@ -351,6 +353,7 @@ func FuzzMemberlistLine(f *testing.F) {
 	} {
 		f.Add([]byte(s))
 	}
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, p []byte) {
 		var out bytes.Buffer
 		w := &memberlistWriter{

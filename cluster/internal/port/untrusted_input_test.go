@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 // The tests of this file send a stranger's bytes through a port to a real memberlist.
@@ -255,6 +257,7 @@ func FuzzIntake(f *testing.F) {
 	f.Add(append(encodeMessage(msgUser, userHeader{3}), "abc"...))
 	f.Add(append(binary.BigEndian.AppendUint32([]byte{msgEncrypted}, 4), "abcd"...))
 	f.Add(errorMessage(reasonWrongKey))
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		held := 0
 		in := &messageReader{r: bytes.NewReader(b), limits: testLimits, reserve: func(n int) error { held = n; return nil }}

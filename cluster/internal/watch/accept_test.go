@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 // The steps of a script of FuzzAccept. Each is followed by one byte, its argument.
@@ -42,6 +44,7 @@ func FuzzAccept(f *testing.F) {
 	f.Add(unsigned(func(h *hello) { h.kind = kindProbe }), byte(2), []byte{})
 	f.Add(unsigned(func(h *hello) { h.wantID++ }), byte(2), []byte{})
 	f.Add(unsigned(func(h *hello) { h.versions = [2]byte{8, 9} }), byte(2), []byte{})
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, hi []byte, signs byte, script []byte) {
 		synctest.Test(t, func(t *testing.T) {
 			var wg sync.WaitGroup

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden frames")
@@ -182,6 +184,7 @@ func FuzzHello(f *testing.F) {
 	f.Add(appendFutureFields(whole, []byte("and more"), &goldenKey, "hello"))
 	f.Add(whole[:len(whole)-macSize])
 	f.Add([]byte{Magic, 1, 1, 0xff, 0xff})
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) == 0 {
 			return
@@ -220,6 +223,7 @@ func FuzzReply(f *testing.F) {
 	f.Add(appendFutureFields(whole, []byte("and more"), &goldenKey, "reply", to))
 	f.Add(whole[:len(whole)-macSize])
 	f.Add([]byte{0, 1, 1, 0, 24})
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if m, err := readMessage(bytes.NewReader(b), replyBodySize); err == nil && len(m) > headerSize+maxBody+macSize {
 			t.Fatalf("read %d bytes of a stranger", len(m))

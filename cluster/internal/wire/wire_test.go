@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/peerhq/peer/cluster/internal/core"
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 const p1 = 1 << 22
@@ -102,6 +103,7 @@ func TestBeatsRoundTrip(t *testing.T) {
 func FuzzBeats(f *testing.F) {
 	f.Add(AppendBeats(nil, someBeats, 0))
 	f.Add(append(bytes.Repeat([]byte{1}, 9), 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01))
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		beats, err := ParseBeats(b)
 		if err != nil {
@@ -137,6 +139,7 @@ func FuzzAck(f *testing.F) {
 	f.Add(someAck.Append(nil, 0))
 	f.Add(make([]byte, 8))
 	f.Add((&Ack{Beats: someBeats, Loads: []core.Beat{{Peer: 9, Count: 850}, {Peer: 10, Count: 1, Age: time.Second}}}).Append(nil, 0))
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		a, err := ParseAck(b)
 		if err != nil {

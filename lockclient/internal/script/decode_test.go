@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/peerhq/peer/testcluster/seeds"
 )
 
 // FuzzDecodeText gives any text to all that reads a text of Redis.
@@ -20,6 +22,7 @@ func FuzzDecodeText(f *testing.F) {
 	} {
 		f.Add(s, 2)
 	}
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, s string, n int) {
 		checkAnswer(t, s)
 		checkBeat(t, s, n)
@@ -104,6 +107,7 @@ func FuzzDecodeMessage(f *testing.F) {
 	f.Add("lost a/b/1 5 0 0 peer:{a b}")
 	f.Add("ask a/b/1 5 0 0 peer:{demo}")
 	f.Add("grant     ")
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, s string) {
 		m, ok := DecodeMessage(s)
 		knownKind := m.Kind == KindGrant || m.Kind == KindLost || m.Kind == KindRetry
@@ -122,6 +126,7 @@ func FuzzDecodeInfo(f *testing.F) {
 	f.Add("5", int64(1), "a/b/1|4|99|{}", int64(20), "c/d/2", "9|5|P|x|ch|{}")
 	f.Add("x", int64(-1), "", int64(-1), "", "")
 	f.Add("1", int64(1<<62), "", int64(-1), "", "")
+	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, fence string, holders int64, v string, pttl int64, id, record string) {
 		h := int(uint64(holders) % 3)
 		whole := append([]any{fence, int64(h)}, []any{`a/b/1|4|99|{"ttl_ms":5}`, int64(20), v, pttl}[:2*h]...)
