@@ -3,6 +3,7 @@ package cmdline
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -25,12 +26,24 @@ func (cmd *Command) Help() string {
 // Man returns the name and the content of the command's man page.
 func (cmd *Command) Man() (name string, page []byte) {
 	var text strings.Builder
-	fmt.Fprintf(&text, "# SYNOPSIS\n\n%s\n# DESCRIPTION\n\n%s\n\n", CodeBlock(cmd.FullName()+" "+cmd.Synopsis), strings.TrimSpace(cmd.Description))
+	fmt.Fprintf(&text, "# SYNOPSIS\n\n%s\n# DESCRIPTION\n\n%s\n\n", CodeBlock(cmd.FullName()+" "+cmd.Synopsis), escapeEmphasis(strings.TrimSpace(cmd.Description)))
 	for _, s := range cmd.sections() {
 		fmt.Fprintf(&text, "# %s\n\n%s\n", strings.ToUpper(s.heading), CodeBlock(s.text))
 	}
 	name = strings.ReplaceAll(cmd.FullName(), " ", "-")
 	return name, ManPage(name, 1, cmd.Summary, text.String())
+}
+
+// escapeEmphasis keeps Markdown from reading names such as PEER_* as emphasis. It leaves code
+// blocks and code spans as they are.
+func escapeEmphasis(text string) string {
+	codeOrMark := regexp.MustCompile("(?m)^    .*|`[^`]*`|[_*]")
+	return codeOrMark.ReplaceAllStringFunc(text, func(match string) string {
+		if len(match) > 1 {
+			return match
+		}
+		return `\` + match
+	})
 }
 
 // ManPage renders Markdown as a man page.
