@@ -117,6 +117,7 @@ func TestScripts(t *testing.T) {
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exits":      cmdExits,
+			"returns":    cmdReturns,
 			"dev":        cmdDev,
 			"answer":     cmdAnswer,
 			"signal":     cmdSignal,
@@ -147,6 +148,28 @@ func cmdExits(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 	if got != want {
 		ts.Fatalf("exit code %d, want %d", got, want)
+	}
+}
+
+// returns CODE peer ARG...: like exits, but it calls the command in this process, which saves the
+// start of a large binary. It is for commands that use no file, signal or child, and no variable
+// but those below. With PEER_TEST_BINARY, as in .ci/run, it starts that binary all the same.
+func cmdReturns(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) < 2 || args[1] != "peer" {
+		ts.Fatalf("usage: returns CODE peer ARG...")
+	}
+	if os.Getenv("PEER_TEST_BINARY") != "" {
+		cmdExits(ts, neg, args)
+		return
+	}
+	p := cmdline.Process{Stdin: strings.NewReader(""), Stdout: ts.Stdout(), Stderr: ts.Stderr()}
+	for _, name := range []string{"PEER_CONFIG", "PEER_HTTP_ADDR"} {
+		if value := ts.Getenv(name); value != "" {
+			p.Environ = append(p.Environ, name+"="+value)
+		}
+	}
+	if got := cli.Run(context.Background(), p, args[2:]); strconv.Itoa(got) != args[0] {
+		ts.Fatalf("exit code %d, want %s", got, args[0])
 	}
 }
 
