@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -57,15 +58,24 @@ func (c *latePongConn) Close() error {
 // go-redis writes to standard error if its pool is closed under a command that succeeds. From
 // cron that is a mail. The test is not parallel, because the logger is global.
 func TestCloseWritesNothingToGoRedisLog(t *testing.T) {
+	t.Run("bubble", func(t *testing.T) {
+		inBubble(t, func(t *testing.T, w testEnv) { closeUnderPing(t, w.redis.Addr(), w.host("a").DialContext) })
+	})
+	t.Run("loopback", func(t *testing.T) {
+		slow.Test(t) // Close waits two seconds for the answer
+		closeUnderPing(t, testredis.StartAny(t).Addr(), new(net.Dialer).DialContext)
+	})
+}
+
+func closeUnderPing(t *testing.T, redisAddr string, dial func(ctx context.Context, network, addr string) (net.Conn, error)) {
 	var log poolLog
 	redis.SetLogger(&log)
 	defer logging.Enable()
 	var holding atomic.Bool
-	server := testredis.StartAny(t)
 	client, err := lockclient.Start(lockclient.Config{
-		URL: "redis://" + server.Addr(),
+		URL: "redis://" + redisAddr,
 		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+			conn, err := dial(ctx, network, addr)
 			if err != nil {
 				return nil, err
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/shard"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // A simulatedGroup is candidates whose shards move as their Assignment says.
@@ -45,61 +46,73 @@ func (f *simulatedGroup) fewestMoves() int {
 	return moves
 }
 
-// Hosts join, go and are drained at random.
 func TestAssign(t *testing.T) {
-	for seed := range uint64(24) {
-		rng := rand.New(rand.NewPCG(seed, 0))
-		size := []struct{ shards, hosts int }{{1, 3}, {12, 3}, {64, 5}, {7, 12}, {64, 30}, {1000, 30}}[seed%6]
-		f := &simulatedGroup{shards: size.shards}
-		for step := range size.hosts + 10 {
-			before := shard.Assign(f.shards, f.candidates)
-			gone := shard.None
-			ids := func(indexes []int) (out []string) {
-				for _, i := range indexes {
-					out = append(out, append([]api.Candidate{{}}, f.candidates...)[i+1].ID)
+	sizes := []struct{ shards, hosts int }{{1, 3}, {12, 3}, {64, 5}, {7, 12}, {64, 30}}
+	for seed := range 20 {
+		size := sizes[seed%len(sizes)]
+		checkAssign(t, uint64(seed), size.shards, size.hosts)
+	}
+}
+
+func TestAssignThousandShards(t *testing.T) {
+	slow.Simulation(t)
+	for seed := range uint64(4) {
+		checkAssign(t, seed, 1000, 30)
+	}
+}
+
+// checkAssign lets hosts join, go and be drained at random, and checks each assignment.
+func checkAssign(t *testing.T, seed uint64, shards, hosts int) {
+	rng := rand.New(rand.NewPCG(seed, 0))
+	f := &simulatedGroup{shards: shards}
+	for step := range hosts + 10 {
+		before := shard.Assign(f.shards, f.candidates)
+		gone := shard.None
+		ids := func(indexes []int) (out []string) {
+			for _, i := range indexes {
+				out = append(out, append([]api.Candidate{{}}, f.candidates...)[i+1].ID)
+			}
+			return out
+		}
+		backups := ids(before.Backup)
+		switch at := rng.IntN(max(len(f.candidates), 1)); {
+		case step < hosts || rng.IntN(2) == 0 || len(f.candidates) < 3:
+			f.candidates = append(f.candidates, api.Candidate{ID: fmt.Sprint(rng.Uint64())})
+			slices.SortFunc(f.candidates, func(a, b api.Candidate) int { return strings.Compare(a.ID, b.ID) })
+		case rng.IntN(2) == 0 && !slices.ContainsFunc(f.candidates, func(c api.Candidate) bool { return c.Draining }):
+			f.candidates[at].Draining = true
+			gone = at
+		default:
+			f.candidates = slices.Delete(f.candidates, at, at+1)
+			gone = at
+		}
+		a := shard.Assign(f.shards, f.candidates)
+		var moving []int
+		for s, owner := range ids(a.Owner) {
+			if a.Owner[s] != a.Holder[s] {
+				moving = append(moving, s)
+			}
+			if gone != shard.None && before.Owner[s] == gone && owner != backups[s] {
+				t.Fatalf("seed %d, step %d: shard %d goes to %s, not to its backup %s", seed, step, s, owner, backups[s])
+			}
+			if len(f.candidates) > 1 && (a.Backup[s] == shard.None || a.Backup[s] == a.Owner[s]) {
+				t.Fatalf("seed %d, step %d: shard %d has no backup", seed, step, s)
+			}
+		}
+		if want := f.fewestMoves(); len(moving) != want {
+			t.Fatalf("seed %d, step %d: %d moves, want %d", seed, step, len(moving), want)
+		}
+		rng.Shuffle(len(moving), func(i, j int) { moving[i], moving[j] = moving[j], moving[i] })
+		for i, s := range moving {
+			for _, to := range []int{shard.None, a.Owner[s]} {
+				f.move(s, to)
+				if i%(1+len(moving)/4) == 0 && !slices.Equal(shard.Assign(f.shards, f.candidates).Owner, a.Owner) {
+					t.Fatalf("seed %d, step %d: the owners change while shard %d moves", seed, step, s)
 				}
-				return out
 			}
-			backups := ids(before.Backup)
-			switch at := rng.IntN(max(len(f.candidates), 1)); {
-			case step < size.hosts || rng.IntN(2) == 0 || len(f.candidates) < 3:
-				f.candidates = append(f.candidates, api.Candidate{ID: fmt.Sprint(rng.Uint64())})
-				slices.SortFunc(f.candidates, func(a, b api.Candidate) int { return strings.Compare(a.ID, b.ID) })
-			case rng.IntN(2) == 0 && !slices.ContainsFunc(f.candidates, func(c api.Candidate) bool { return c.Draining }):
-				f.candidates[at].Draining = true
-				gone = at
-			default:
-				f.candidates = slices.Delete(f.candidates, at, at+1)
-				gone = at
-			}
-			a := shard.Assign(f.shards, f.candidates)
-			var moving []int
-			for s, owner := range ids(a.Owner) {
-				if a.Owner[s] != a.Holder[s] {
-					moving = append(moving, s)
-				}
-				if gone != shard.None && before.Owner[s] == gone && owner != backups[s] {
-					t.Fatalf("seed %d, step %d: shard %d goes to %s, not to its backup %s", seed, step, s, owner, backups[s])
-				}
-				if len(f.candidates) > 1 && (a.Backup[s] == shard.None || a.Backup[s] == a.Owner[s]) {
-					t.Fatalf("seed %d, step %d: shard %d has no backup", seed, step, s)
-				}
-			}
-			if want := f.fewestMoves(); len(moving) != want {
-				t.Fatalf("seed %d, step %d: %d moves, want %d", seed, step, len(moving), want)
-			}
-			rng.Shuffle(len(moving), func(i, j int) { moving[i], moving[j] = moving[j], moving[i] })
-			for i, s := range moving {
-				for _, to := range []int{shard.None, a.Owner[s]} {
-					f.move(s, to)
-					if i%(1+len(moving)/4) == 0 && !slices.Equal(shard.Assign(f.shards, f.candidates).Owner, a.Owner) {
-						t.Fatalf("seed %d, step %d: the owners change while shard %d moves", seed, step, s)
-					}
-				}
-			}
-			if n := f.fewestMoves(); n != 0 {
-				t.Fatalf("seed %d, step %d: the counts are uneven by %d shards", seed, step, n)
-			}
+		}
+		if n := f.fewestMoves(); n != 0 {
+			t.Fatalf("seed %d, step %d: the counts are uneven by %d shards", seed, step, n)
 		}
 	}
 }

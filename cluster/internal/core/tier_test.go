@@ -59,5 +59,8 @@ func walkFor(t *testing.T) time.Duration {
 		return 2 * time.Minute
 	}
 	slow.WithoutRace(t)
-	return time.Second
+	if slow.Enabled() {
+		return time.Second
+	}
+	return 200 * time.Millisecond
 }
