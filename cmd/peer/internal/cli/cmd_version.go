@@ -16,9 +16,9 @@ import (
 // release, and the next commit sets it to the following version with the suffix "-dev".
 const sourceVersion = "v0.5.0-dev"
 
-// versionOf returns the version of a binary, given sourceVersion and the module version that Go has
+// VersionOf returns the version of a binary, given sourceVersion and the module version that Go has
 // recorded. Go records a git tag, a pseudo-version, or nothing useful.
-func versionOf(source, module string) string {
+func VersionOf(source, module string) string {
 	module, modified := strings.CutSuffix(module, "+dirty")
 	// A pseudo-version ends with the time and the hash of the commit, so later builds sort later.
 	commit := regexp.MustCompile(`\d{14}-[0-9a-f]{12}$`).FindString(module)
@@ -53,7 +53,7 @@ func readBuildInfo() buildInfo {
 	if !ok {
 		return b
 	}
-	b.Version = versionOf(sourceVersion, info.Main.Version)
+	b.Version = VersionOf(sourceVersion, info.Main.Version)
 	for _, s := range info.Settings {
 		switch s.Key {
 		case "vcs.revision":

@@ -1,6 +1,10 @@
-package cli
+package main
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/peerhq/peer/cmd/peer/internal/cli"
+)
 
 func TestVersionOf(t *testing.T) {
 	const commit = "20261228033632-0123456789ab"
@@ -15,7 +19,7 @@ func TestVersionOf(t *testing.T) {
 		{"a release without tags", "v0.4.0", "v0.0.0-" + commit, "v0.4.0"},
 		{"a modified release", "v0.4.0", "v0.4.0+dirty", "v0.4.0+dirty"},
 	} {
-		if got := versionOf(c.source, c.module); got != c.want {
+		if got := cli.VersionOf(c.source, c.module); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}

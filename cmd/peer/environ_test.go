@@ -1,13 +1,16 @@
-package environ
+package main
 
 import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/peerhq/peer/cmd/peer/internal/environ"
 )
 
 func TestEnclosingLocks(t *testing.T) {
-	var env List
+	const maxEnclosing = 32
+	var env environ.List
 	for i := range maxEnclosing + 2 {
 		env = append(env.ForChild(), fmt.Sprint("PEER_LOCK_NAME=a b=", i), fmt.Sprint("PEER_LOCK_FENCE=", 100+i))
 	}
@@ -17,7 +20,7 @@ func TestEnclosingLocks(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", name, got, want)
 		}
 	}
-	if got := (List{"A=1"}).ForChild(); !slices.Equal(got, []string{"A=1"}) {
+	if got := (environ.List{"A=1"}).ForChild(); !slices.Equal(got, []string{"A=1"}) {
 		t.Errorf("got %q outside any lock", got)
 	}
 }

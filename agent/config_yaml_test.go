@@ -1,4 +1,4 @@
-package config_test
+package agent_test
 
 import (
 	"fmt"

@@ -1,23 +1,25 @@
-package cmdline
+package main
 
 import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 )
 
 // A flag that is given twice counts twice, or a warning says that it does not. The command runs.
 func TestRepeatedFlags(t *testing.T) {
-	flags := []Flag{{Name: "output", Alias: "o"}, {Name: "tag", Kind: List}, {Name: "wide", Kind: Switch}, {Name: "meta", Kind: List, Keyed: true}}
-	show := func(c *Call) error {
+	flags := []cmdline.Flag{{Name: "output", Alias: "o"}, {Name: "tag", Kind: cmdline.List}, {Name: "wide", Kind: cmdline.Switch}, {Name: "meta", Kind: cmdline.List, Keyed: true}}
+	show := func(c *cmdline.Call) error {
 		_, err := fmt.Fprint(c.Stdout, c.Flag("output"), c.List("tag"))
 		return err
 	}
-	app := App{Commands: LinkParents(
-		&Command{Name: "list", Flags: flags, Args: []Arg{{Name: "NAME", Optional: true}}, Run: show},
-		&Command{Name: "group", Subcommands: []*Command{{Name: "list", Flags: flags, Run: show}}},
-		&Command{Name: "set", Flags: flags, Args: []Arg{{Name: "K=V", Repeats: true, Keyed: true}}, Run: show},
-		&Command{Name: "run", Flags: flags, RunsChild: true, Run: show},
+	app := cmdline.App{Commands: cmdline.LinkParents(
+		&cmdline.Command{Name: "list", Flags: flags, Args: []cmdline.Arg{{Name: "NAME", Optional: true}}, Run: show},
+		&cmdline.Command{Name: "group", Subcommands: []*cmdline.Command{{Name: "list", Flags: flags, Run: show}}},
+		&cmdline.Command{Name: "set", Flags: flags, Args: []cmdline.Arg{{Name: "K=V", Repeats: true, Keyed: true}}, Run: show},
+		&cmdline.Command{Name: "run", Flags: flags, RunsChild: true, Run: show},
 	)}
 	for _, c := range []struct{ line, values, warns string }{
 		{"list --tag a --tag b", "[a b]", ""},
@@ -36,7 +38,7 @@ func TestRepeatedFlags(t *testing.T) {
 		{"run -o a -- -o b", "a[]", ""},
 	} {
 		var out, errOut strings.Builder
-		err := app.Run(t.Context(), Process{Stdout: &out, Stderr: &errOut}, strings.Fields(c.line))
+		err := app.Run(t.Context(), cmdline.Process{Stdout: &out, Stderr: &errOut}, strings.Fields(c.line))
 		if err != nil || out.String() != c.values {
 			t.Errorf("%s: got %q, %v; want %q", c.line, &out, err, c.values)
 		}
