@@ -425,16 +425,31 @@ func TestManagedSecretsReplaced(t *testing.T) {
 	cfg.URL = "rediss://" + s.tlsAddr
 	cfg.Username = "peer"
 	cfg.PasswordFile = putPrivate(t, dir+"/password", "OLD")
+	var dialGate sync.Mutex
+	dials := 0
+	cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		dialGate.Lock()
+		defer dialGate.Unlock()
+		dials++
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}
 	c := started(t, cfg)
 	l := hold(t, c, "demo")
 	next := acquireInBackground(t, c, "demo")
 	awaitSubscribers(t, s.root, 1)
 
-	writeCertificate(t, dir)
-	s.run("ACL SETUSER peer >NEW")
-	putPrivate(t, cfg.PasswordFile, "NEW")
-	s.run("CONFIG SET tls-ca-cert-file", dir+"/./cert.pem") // another path makes it read all three again
-	s.run("ACL SETUSER peer <OLD")
+	// The old and the new CA do not overlap here, so no connection may be opened while only one
+	// side has the new files.
+	func() {
+		dialGate.Lock()
+		defer dialGate.Unlock()
+		(&failoverSet{t: t}).await("all handshakes", func() bool { return strings.Count(s.run("CLIENT LIST"), "user=peer") == dials })
+		writeCertificate(t, dir)
+		s.run("ACL SETUSER peer >NEW")
+		putPrivate(t, cfg.PasswordFile, "NEW")
+		s.run("CONFIG SET tls-ca-cert-file", dir+"/./cert.pem") // another path makes it read all three again
+		s.run("ACL SETUSER peer <OLD")
+	}()
 	if n := s.run("CLIENT KILL USER peer"); n == "0" {
 		t.Fatal("no connection was closed")
 	}
