@@ -43,6 +43,34 @@ func TestOwnHalfStaysInRotation(t *testing.T) {
 	}
 }
 
+// A roll call may reach too few members of the own half. A peer that still hears a partner keeps
+// that half in rotation through two such calls, and doubts its view only if the third fails too.
+func TestDoubtAwaitsRollCalls(t *testing.T) {
+	for unanswered, wantDoubt := range []bool{false, false, false, true} {
+		r := newFixture(t, 60)
+		for i := range 30 { // one side of the ring is beyond the partition
+			r.quiet[r.ringMemberAt(1+i).ID] = true
+		}
+		calls := 0
+		doubted := false
+		for range 6 * time.Second / TickEvery {
+			r.now += TickEvery
+			r.tickNow()
+			if r.confidence.lastRollCall == r.now {
+				calls++
+			}
+			if calls <= unanswered {
+				r.sends = nil
+			}
+			r.answerRollCalls()
+			doubted = doubted || r.confidence.doubtSince > 0
+		}
+		if doubted != wantDoubt {
+			t.Errorf("the first %d of %d roll calls unanswered: doubted %v, want %v", unanswered, calls, doubted, wantDoubt)
+		}
+	}
+}
+
 // After a partition the datagrams of the other side arrive before its streams are open. Its
 // accusations are answered, and do not make this peer mute.
 func TestAccusationsOfSuspectsAreOutdated(t *testing.T) {

@@ -194,6 +194,8 @@ func TestOwnRecord(t *testing.T) {
 		{"then it measures them anew", 7, "lossy=4,10s lossy=0,11s lossy=4,4s", "2 alive"},
 		{"it hears nobody for a while, and they are as bad as before", 7, "lossy=4,10s deaf 2.2s hear lossy=4,5s", "1 suspect deaf"},
 		{"or good", 7, "lossy=4,10s deaf 2.2s hear lossy=0,11s", "2 alive"},
+		{"a first outage ends before the loss is known", 7, "lossy=4,2s out lossy=4,1s", "2 alive"},
+		{"once it is known, a verdict brings no return", 7, "lossy=4,2s out lossy=4,10s out lossy=4,1m", "2 suspect lossy"},
 		{"a worse trouble follows", 7, ":ssss 2s deaf 2s", "1 suspect deaf"},
 
 		{"it is accused after a stall", 7, "10s out stall out", "2 suspect stalled"},
