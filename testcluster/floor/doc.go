@@ -6,7 +6,8 @@
 // memberlist in its default LAN configuration, without compression. It passes if
 //
 //   - every observer sees the expected member state within a time limit, and keeps seeing it;
-//   - that happens no later than with memberlist, if memberlist has such a state;
+//   - that happens no later than with memberlist, if memberlist has such a state (in one
+//     combination, a TCP handshake later);
 //   - no member stops selecting a healthy member that it can reach.
 //
 // With -v the test prints the times as a Markdown table:

@@ -125,10 +125,13 @@ func (s scenario) boundsIn(env environment) []bound {
 	return s.bounds
 }
 
-// knownFailures are the cells, as "environment/scenario", in which peer is wrong, with the
-// cause. The test fails if one of them passes.
-var knownFailures = map[string]string{
-	"no UDP to it/message": "a member that receives no datagrams cannot tell that its own arrive, so Tell waits for a TCP handshake",
+// handicapIn returns by how much peer may be later than memberlist. That is so in one cell: a member
+// that receives no datagrams cannot tell that its own arrive, so Tell waits for a TCP handshake.
+func (s scenario) handicapIn(env environment) time.Duration {
+	if env.name == "no UDP to it" && s.name == "message" {
+		return 2 * env.delay()
+	}
+	return 0
 }
 
 func TestFloor(t *testing.T) {
@@ -145,14 +148,8 @@ func TestFloor(t *testing.T) {
 					key := env.name + "/" + s.name
 					c := runCell(t, env, s)
 					results[key] = c
-					faults := strings.Join(c.faults(env, s), "\n")
-					switch cause, listed := knownFailures[key]; {
-					case listed && faults == "":
-						t.Error("passes: remove it from knownFailures")
-					case listed:
-						t.Skipf("known failure: %s\n%s", cause, faults)
-					case faults != "":
-						t.Error(faults)
+					for _, fault := range c.faults(env, s) {
+						t.Error(fault)
 					}
 				})
 			}
@@ -186,7 +183,7 @@ func (r runs) median(conclusion string) (time.Duration, bool) {
 // runCell runs s once with peers and once with memberlist. Both draw random numbers, so
 // memberlist may win by luck: then the medians of more runs decide.
 func runCell(t *testing.T, env environment, s scenario) (c cell) {
-	undecided := func() bool { return len(c.peer) < 9 && len(c.later(s)) > 0 }
+	undecided := func() bool { return len(c.peer) < 9 && len(c.later(env, s)) > 0 }
 	for len(c.peer)%2 == 0 || undecided() {
 		c.peer = append(c.peer, runScenario(t, env, s, false))
 		if s.peerOnly {
@@ -198,10 +195,10 @@ func runCell(t *testing.T, env environment, s scenario) (c cell) {
 }
 
 // later lists the conclusions that peer reaches later than memberlist.
-func (c cell) later(s scenario) (out []string) {
+func (c cell) later(env environment, s scenario) (out []string) {
 	for _, b := range s.bounds {
 		ours, _ := c.peer.median(b.conclusion)
-		if theirs, ok := c.bare.median(b.conclusion); ok && ours > theirs {
+		if theirs, ok := c.bare.median(b.conclusion); ok && ours > theirs+s.handicapIn(env) {
 			out = append(out, fmt.Sprintf("%s: after %s, memberlist after %s (medians of %d)", b.conclusion, short(ours), short(theirs), len(c.peer)))
 		}
 	}
@@ -221,7 +218,7 @@ func (c cell) faults(env environment, s scenario) (out []string) {
 			break
 		}
 	}
-	return append(out, c.later(s)...)
+	return append(out, c.later(env, s)...)
 }
 
 // table returns the times in Markdown, as "peer / memberlist".
