@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -37,7 +38,16 @@ const maxRecordCopies = 1 << 16
 // size.
 const idleBytes = 1200
 
-// idle measures the traffic of the peers while nothing changes.
+// backlogLasts bounds how long memberlist still gossips after n members have started at once. Each
+// member repeats every member that is new to it twice for each decimal digit of n. Its gossip, pings
+// and acks have room for 26 such messages a second (measured with 512); the bound assumes 22.
+func backlogLasts(n int) time.Duration {
+	repeats := 2 * int(math.Ceil(math.Log10(float64(n+1))))
+	return time.Duration(n*repeats) * time.Second / 22
+}
+
+// idle measures the traffic of the peers while nothing changes. It first waits for the end of
+// memberlist's backlog, which is a cost of the start.
 func idle(t *testing.T, ps []*peer) {
 	sent := func() (sum uint64) {
 		for _, p := range ps {
@@ -46,11 +56,18 @@ func idle(t *testing.T, ps []*peer) {
 		}
 		return sum
 	}
-	time.Sleep(time.Minute) // what a start has to repeat is over
-	before := sent()
-	const lasts = 3 * time.Minute
-	time.Sleep(lasts)
-	rate := float64(sent()-before) / lasts.Seconds() / float64(len(ps))
+	measure := func(d time.Duration) (bytesPerSecond float64) {
+		before := sent()
+		time.Sleep(d)
+		return float64(sent()-before) / d.Seconds() / float64(len(ps))
+	}
+	const step = 15 * time.Second
+	var draining []int
+	for left := max(time.Minute, backlogLasts(len(ps))); left > 0; left -= step {
+		draining = append(draining, int(measure(step)))
+	}
+	t.Logf("after the start, in steps of %v, each sends %v bytes a second", step, draining)
+	rate := measure(3 * time.Minute)
 	t.Logf("idle, each sends %.0f bytes a second", rate)
 	if rate > idleBytes {
 		t.Errorf("idle, each sends %.0f bytes a second, want at most %d", rate, idleBytes)
