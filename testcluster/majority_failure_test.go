@@ -8,6 +8,13 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
+// majorityLimit is how long dead hosts may stay in rotation when most have lost their power. A
+// survivor that still hears a partner first has to rule out a partition with half of the cluster on
+// its side. After silenceLimit the members that it watches in place of the silent ones get 600 ms to
+// answer, two roll calls fail in 400 ms each, and the doubt takes two ticks of 200 ms. The slowest of
+// 20 runs took 3.1 s; the manual promises 5 s.
+const majorityLimit = silenceLimit + 600*ms + 2*400*ms + 2*200*ms
+
 // Most hosts lose their power in one instant. Those that are left have lost most
 // of the ones they watch, and those that watch them; they must find all the same
 // that the others are gone.
@@ -33,7 +40,7 @@ func TestMostLosePower(t *testing.T) {
 				}
 				// A peer that hears no other cannot tell which are left: the survivors may lose
 				// each other for a moment, but no dead one is handed out.
-				w.Eventually(silenceLimit+500*ms, "none of the dead is handed out", func() error {
+				w.Eventually(majorityLimit, "none of the dead is handed out", func() error {
 					for _, n := range rest {
 						if c := w.Status(n).Cluster; c.Alive > tt.left {
 							return fmt.Errorf("%v", counts())
