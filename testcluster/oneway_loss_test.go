@@ -3,6 +3,7 @@ package testcluster_test
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -87,6 +88,10 @@ func TestDeafRack(t *testing.T) {
 // four minutes: it leaves rotation, returns for a moment, and then stays out.
 const maxStateChanges = 3
 
+// diagnosisLimit is how long a member may need to find that it loses 80 % of what it receives. The
+// core's scenarios rapid-ingress assert the same limit.
+const diagnosisLimit = 2 * time.Minute
+
 // run starts n members, and applies the fault to the members at the indexes in which.
 func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 	nodes := w.StartMany(n)
@@ -109,19 +114,29 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 		}
 	}
 
+	settled := start // the changes of the sick members count from here on
 	if 3*len(sick) >= n {
-		// So many at once look like a break of the network, after which members return without
-		// damping. Until they are out, they can also outvote a healthy member for a moment.
+		// So many at once look like a partition, which is not damped. So each returns after every
+		// verdict, until it has measured its own loss. Until they are first out, they can also
+		// outvote a healthy member for a moment.
+		settled = start.Add(diagnosisLimit)
 		start = start.Add(20 * time.Second)
+		for _, o := range nodes {
+			if c := w.Status(o).Cluster; !isOneOf(o.Name, sick) && c.Alive != n-len(sick) {
+				w.Errorf("%s has %d members in rotation, want the %d healthy ones", o.Name, c.Alive, n-len(sick))
+			}
+		}
 	}
 	states := map[string]bool{"suspect": true, "failed": true, "alive": true, "left": true}
-	about := map[string]int{} // number of events for each observer and subject
+	about := map[string][]string{} // the events for each observer and subject
 	healthy := 0
 	for _, s := range w.Events(start, func(s testcluster.Seen) bool { return s.Event.Member != nil && states[string(s.Event.Type)] }) {
 		switch {
 		case isOneOf(s.By, sick):
+		case isOneOf(s.Event.Member.Name, sick) && s.At.Before(settled):
 		case isOneOf(s.Event.Member.Name, sick):
-			about[s.By+" about "+s.Event.Member.Name]++
+			pair := s.By + " about " + s.Event.Member.Name
+			about[pair] = append(about[pair], s.String())
 		default:
 			healthy++
 			if healthy <= 5 {
@@ -132,15 +147,17 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 	if want := (n - len(sick)) * len(sick); 3*len(sick) < n && len(about) != want {
 		w.Errorf("a sick one has left the rotation of a healthy one in %d cases, want %d: %v", len(about), want, about)
 	}
-	most := 0
+	var most []string
 	all := 0
-	for _, k := range about {
-		most = max(most, k)
-		all = all + k
+	for _, events := range about {
+		if len(events) > len(most) {
+			most = events
+		}
+		all += len(events)
 	}
-	w.Logf("%s: %d changes of state about %d, at most %d in one view, %d about healthy ones", f.name, all, len(sick), most, healthy)
-	if most > maxStateChanges {
-		w.Errorf("%d changes of state about one in one view, want at most %d", most, maxStateChanges)
+	w.Logf("%s: %d changes of state about %d, at most %d in one view, %d about healthy ones", f.name, all, len(sick), len(most), healthy)
+	if len(most) > maxStateChanges {
+		w.Errorf("%d changes of state about one in one view, want at most %d:\n%s", len(most), maxStateChanges, strings.Join(most, "\n"))
 	}
 	for _, n := range sick {
 		if len(f.wantWarnings) > 0 {
