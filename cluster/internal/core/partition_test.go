@@ -58,13 +58,26 @@ func TestPartitionCostIsBounded(t *testing.T) {
 	if 2*large > 3*small {
 		t.Errorf("%d datagrams a member among 200, %d among 50: want at most 1.5 times as many", large, small)
 	}
+	checkPartition(t, cut, heal, wronged+smallWronged)
+}
+
+// checkPartition asserts the limits that hold at every size.
+func checkPartition(t *testing.T, cut, heal cost, wronged int) {
+	t.Helper()
 	if cut.dials > 25 {
 		t.Errorf("%d dials a member in the cut, want at most 25", cut.dials)
 	}
-	wronged += smallWronged
 	if cut.took > 6*time.Second || heal.took > 4*time.Second || wronged > 0 {
 		t.Errorf("noticed after %v, healed after %v, %d false suspicions: want 6 s, 4 s and none", cut.took, heal.took, wronged)
 	}
+}
+
+// A cluster of the largest stated size notices a partition and heals within the limits of a small one.
+func TestPartitionOfAThousand(t *testing.T) {
+	slow.Long(t)
+	slow.WithoutRace(t)
+	cut, heal, wronged := partition(t, 1000)
+	checkPartition(t, cut, heal, wronged)
 }
 
 // All members together dial a failed host at most twice a second, from the start.
