@@ -27,10 +27,16 @@ func partition(t *testing.T, n int) (cut, heal cost, falseSuspicions int) {
 		packets := w.packets
 		clear(w.dials)
 		s.do(command)
-		took, ok := w.until(time.Minute, func() bool { return s.holds("whole", nil) })
-		if !ok {
-			t.Fatalf("%s: not converged", command)
+		// A look at all views costs n² steps, and so many views change: look by the clock.
+		const lookEvery = 20 * time.Millisecond
+		var took time.Duration
+		for ; !s.holds("whole", nil); took += lookEvery {
+			if took > time.Minute {
+				t.Fatalf("%s: not converged", command)
+			}
+			w.run(lookEvery)
 		}
+		t.Logf("%s: converged after %v", command, took)
 		w.run(5 * time.Second)
 		for _, d := range w.dials {
 			c.dials += d
