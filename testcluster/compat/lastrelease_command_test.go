@@ -42,6 +42,9 @@ var ciTests = []string{
 var unsteadyTests = []string{
 	// It needs a shell to start and fail within a second. Today's test of that name does not.
 	"TestHUPRestartEndsAtAFailure",
+	// It kills the guard's placeholder process for COMMAND, relies on the order in which the guard
+	// sees two deaths, and allows 3 s of real time. Today's test of that name covers the same kills.
+	"TestKills",
 }
 
 // patches correct faults of the release's tests that show only now and then. So, unlike an accepted
@@ -49,20 +52,6 @@ var unsteadyTests = []string{
 var patches = []edit{
 	// These bounds of real time hold only on an idle machine. The tests also assert the causes.
 	{"cmd/peer/main_test.go", "slow.FullEnabled() && took > limit", "slow.FullEnabled() && false"},
-	// TestKills takes the guard's placeholder process for COMMAND.
-	{"cmd/peer/lock_kill_test.go", "pids = append(pids, childrenOf(guard)...)", `
-		for _, pid := range childrenOf(guard) {
-			cmdline, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-			if len(cmdline) > 0 && !strings.HasPrefix(string(cmdline), "lock-guard") {
-				pids = append(pids, pid)
-			}
-		}`},
-	// TestKills wants a daemon stopped even if the guard sees COMMAND's end before that of peer.
-	{
-		"cmd/peer/lock_kill_test.go",
-		"command: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild, scriptWithDaemon}",
-		"command: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild}",
-	},
 }
 
 // TestLastReleaseCommand runs the last release's scripts, and its tests of lock, elect and
