@@ -30,7 +30,10 @@ const killsVar = "PEER_TEST_KILLS"
 
 // killTTL is the lock's TTL. A renewed lease always has at least a third of it left, so a shorter
 // pause proves that the next holder did not wait for the lease to expire.
-const killTTL = 12 * time.Second
+const killTTL = time.Minute
+
+// expiringTTL is the lock's TTL in the rounds that must wait for the lease to expire.
+const expiringTTL = 12 * time.Second
 
 // A victimSet selects which of a holder's processes are killed with SIGKILL.
 type victimSet struct {
@@ -57,7 +60,7 @@ var victims = []victimSet{
 	// tested in TestDaemonDoesNotKeepTheLockOfAKilledJob, and the other one by the victim "peer".
 	{name: "peer and COMMAND", peer: true, command: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild}},
 	// No process is left to release the lock, so the lease must expire.
-	{name: "peer, guard and COMMAND", peer: true, guard: true, command: true, maxPause: killTTL * 2, scripts: []string{scriptAlone}},
+	{name: "peer, guard and COMMAND", peer: true, guard: true, command: true, maxPause: expiringTTL * 2, scripts: []string{scriptAlone}},
 }
 
 // killMoments are the times of the kill, counted from the grant of the lock: during the handover and
@@ -103,9 +106,13 @@ func TestKills(t *testing.T) {
 					if rounds == 0 && m.name != "rest" && oneMomentOnly {
 						continue
 					}
+					ttl := killTTL
+					if waitsForLease {
+						ttl = expiringTTL
+					}
 					var pauses []time.Duration
 					for i := range max(rounds, 1) {
-						k := killRound{t: t, r: r, c: c, addr: addr, victim: v, name: fmt.Sprintf("%s-%s-%d", v.name, m.name, i)}
+						k := killRound{t: t, r: r, c: c, addr: addr, ttl: ttl, victim: v, name: fmt.Sprintf("%s-%s-%d", v.name, m.name, i)}
 						if pause, ran := k.run(m.wait(), m.slow, m.ends, v.scripts[(len(v.scripts)-1+i)%len(v.scripts)]); ran {
 							pauses = append(pauses, pause)
 						}
@@ -127,6 +134,7 @@ type killRound struct {
 	r      *testredis.Server
 	c      *lockclient.Client
 	addr   string // the agent's address, or "" to use Redis directly
+	ttl    time.Duration
 	victim victimSet
 	name   string // the name of the lock
 }
@@ -208,7 +216,7 @@ func (k killRound) run(wait, slow time.Duration, ends bool, script string) (paus
 
 func (k killRound) lock(command ...string) *process {
 	k.t.Helper()
-	p := peerLock(k.t, k.r, append([]string{"--ttl", killTTL.String(), "--grace", "300ms", k.name, "--"}, command...)...)
+	p := peerLock(k.t, k.r, append([]string{"--ttl", k.ttl.String(), "--grace", "300ms", k.name, "--"}, command...)...)
 	if k.addr != "" {
 		p.viaAgent(k.addr)
 	}
@@ -256,7 +264,7 @@ func (k killRound) lastAlive(file string, next *process) (last time.Time) {
 	defer f.Close()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	timeout := time.After(10 * killTTL)
+	timeout := time.After(2 * killTTL)
 	for {
 		if syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
 			last = time.Now()
