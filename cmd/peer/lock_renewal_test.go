@@ -18,8 +18,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A waiter exits on a signal, even if Redis is stalled, cut off or dead. TestSignalWithSilentRedis
-// of package runner has the exact time.
+// A waiter exits on a signal, even if Redis is stalled, cut off or dead.
 func TestLockSignalWhileWaitingForASickRedis(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -43,10 +42,13 @@ func TestLockSignalWhileWaitingForASickRedis(t *testing.T) {
 			eventually(t, "and knows it", func() bool { return r.Listeners() == 2 }) // else it ends with 69
 			c.hurt(r)
 			time.Sleep(100 * time.Millisecond) // the signal must end it before and after its client notices
+			start := time.Now()
 			_ = p.Process.Signal(syscall.SIGTERM)
 			if got := p.code(); got != 128+int(syscall.SIGTERM) {
 				t.Errorf("got code %d: %s", got, &p.errOut)
 			}
+			// A call may take 5 s. TestSignalWithSilentRedis of package runner has the exact time.
+			checkPromptness(t, "the exit", time.Since(start), 4*time.Second)
 		})
 	}
 }

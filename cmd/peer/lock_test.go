@@ -745,14 +745,15 @@ func TestLockKnownLossIsShort(t *testing.T) {
 	if _, err := lockClient(t, r).ForceRelease(context.Background(), "demo"); err != nil {
 		t.Fatal(err)
 	}
+	start := time.Now()
 	if got := p.code(); got != exit.LockLost { // code does not wait as long as the grace
 		t.Errorf("got code %d, want %d", got, exit.LockLost)
 	}
+	checkPromptness(t, "the end of COMMAND", time.Since(start), 5*time.Second)
 }
 
 // A caller that waits for the exit code does not wait for a Redis that is gone: not when
-// the lock was lost, nor when COMMAND has ended by itself. TestExitWithSilentRedis of package
-// runner has the exact times.
+// the lock was lost, nor when COMMAND has ended by itself.
 func TestLockEndsWithoutRedis(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -761,8 +762,8 @@ func TestLockEndsWithoutRedis(t *testing.T) {
 		code        int
 		says        string
 	}{
-		{`echo >"$0/ready"; while :; do sleep 0.02; done`, "3s", exit.LockLost, "COMMAND was stopped"},
-		{`echo >"$0/ready"; until test -e "$0/end"; do sleep 0.02; done; exit 3`, "10m", 3, "no answer within 600ms"},
+		{`echo >"$0/ready"; while :; do touch "$0/last"; sleep 0.02; done`, "3s", exit.LockLost, "COMMAND was stopped"},
+		{`echo >"$0/ready"; until test -e "$0/end"; do sleep 0.02; done; touch "$0/last"; exit 3`, "10m", 3, "no answer within 600ms"},
 	} {
 		r := testredis.StartAny(t)
 		t.Cleanup(r.Heal)
@@ -774,6 +775,11 @@ func TestLockEndsWithoutRedis(t *testing.T) {
 		if got := p.code(); got != c.code || !p.stderrContains(c.says)() {
 			t.Errorf("%s: got code %d, want %d and %q: %s", c.script, got, c.code, c.says, &p.errOut)
 		}
+		last, err := os.Stat(dir + "/last")
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkPromptness(t, c.script+": the exit after COMMAND", time.Since(last.ModTime()), 1500*time.Millisecond)
 	}
 }
 

@@ -31,6 +31,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/cmd/peer/manual"
+	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
@@ -401,6 +402,15 @@ func eventually(t testing.TB, what string, ok func() bool) {
 		if time.Now().After(end) {
 			t.Fatalf("never: %s", what)
 		}
+	}
+}
+
+// checkPromptness fails the test if what took longer than limit. Only an idle machine keeps to
+// such a limit, so it applies in the tier full. The caller asserts the cause in every tier.
+func checkPromptness(t testing.TB, what string, took, limit time.Duration) {
+	t.Helper()
+	if slow.FullEnabled() && took > limit {
+		t.Errorf("%s took %v, want at most %v", what, took, limit)
 	}
 }
 
