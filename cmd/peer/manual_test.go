@@ -81,6 +81,7 @@ func commandLines(page string) (blocks, text []string) {
 // shellWords splits the first command of a line of shell.
 func shellWords(line string) (words []string) {
 	line = substitution.ReplaceAllString(line, "1")
+	line = strings.ReplaceAll(line, " 2>", " >")
 	quote := rune(0)
 	word := ""
 	open := false
