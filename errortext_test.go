@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // searchesErrorText matches a line that looks for words in the text of an error. Cutting the text
@@ -22,6 +24,7 @@ var errorTextExempt = map[string]string{
 
 // Rewording an error changes no behaviour: code that acts on one uses its type.
 func TestNoCodeMatchesErrorText(t *testing.T) {
+	slow.WithoutRace(t)
 	for line, want := range map[string]bool{
 		`strings.HasSuffix(seed.LastError, w.Text)`:      true,
 		`strings.TrimPrefix(text.OneLine(err), "join ")`: true,

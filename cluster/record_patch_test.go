@@ -84,6 +84,7 @@ func TestChangeCostsItsOwnSize(t *testing.T) {
 
 // Two members that cannot talk get the changes of one another from a third.
 func TestChangeIsPassedOn(t *testing.T) {
+	slow.WithoutRace(t)
 	for _, services := range []int{1, 10, 300} {
 		inWorld(t, func(t *testing.T, w *world) {
 			ps := startWithServices(w, 5, services)

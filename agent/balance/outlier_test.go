@@ -136,7 +136,10 @@ func TestGrayFailure(t *testing.T) {
 				}
 			})
 		}
-		t.Run(name+"/virtual", func(t *testing.T) { testcluster.Virtual(t, scenario) })
+		t.Run(name+"/virtual", func(t *testing.T) {
+			slow.WithoutRace(t) // the detector sees the same code on loopback
+			testcluster.Virtual(t, scenario)
+		})
 		t.Run(name+"/loopback", func(t *testing.T) {
 			t.Parallel()
 			testcluster.Loopback(t, scenario)

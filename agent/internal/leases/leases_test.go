@@ -307,7 +307,7 @@ func TestLeaseWaits(t *testing.T) {
 }
 
 func TestLeasesAreBounded(t *testing.T) {
-	slow.Test(t)
+	slow.Simulation(t)
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		var all []api.Lease

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // answerRollCalls lets the members that are not quiet answer the roll calls that were sent.
@@ -20,6 +22,7 @@ func (r *fixture) answerRollCalls() {
 // A partition may leave a peer any few of its neighbours on the ring. However they are placed, it
 // keeps its own half in rotation, with no other news than the answers to its roll calls.
 func TestOwnHalfStaysInRotation(t *testing.T) {
+	slow.WithoutRace(t)
 	for cut := range 1 << 9 {
 		r := newFixture(t, 60)
 		// Each side has four bits: one for each of its three partners, one for the next nine members.

@@ -785,6 +785,7 @@ func TestScenarioFigures(t *testing.T) {
 // TestSameSeed plays ten runs of random faults twice, and wants each of them the same
 // bit for bit, and no two seeds alike.
 func TestSameSeed(t *testing.T) {
+	slow.WithoutRace(t)
 	play := func(seed uint64) (trace, steps uint64) {
 		s := newScenario(seed)
 		for _, l := range randomFaults(seed) {

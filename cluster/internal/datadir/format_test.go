@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
@@ -136,6 +138,7 @@ func TestBound(t *testing.T) {
 
 // The longest names and addresses, as many as there may be, are read again.
 func TestFormatFitsItsBounds(t *testing.T) {
+	slow.WithoutRace(t)
 	var c Contents
 	for i := range MaxPeers {
 		c.Peers = append(c.Peers, Peer{

@@ -72,6 +72,7 @@ const (
 )
 
 func TestChecker(t *testing.T) {
+	slow.WithoutRace(t)
 	switch {
 	case *oneSeed >= 0:
 		runSeeds(t, *oneSeed, *oneSeed+1)
