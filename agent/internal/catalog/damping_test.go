@@ -1,6 +1,7 @@
 package catalog_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/peerhq/peer/agent/api"
@@ -47,11 +48,11 @@ func TestDampedIsLastResort(t *testing.T) {
 	} {
 		tt.q.Count = 2
 		next, err := c.Next(tt.q)
-		got := ""
+		var names []string
 		for _, p := range next.Peers {
-			got += p.Name
+			names = append(names, p.Name)
 		}
-		if got != tt.want {
+		if got := strings.Join(names, " "); got != tt.want {
 			t.Errorf("%+v: got %q, %v, want %q", tt.q, got, err, tt.want)
 		}
 	}
