@@ -46,6 +46,14 @@ func TestExamine(t *testing.T) {
 	if !errors.As(err, &u) || u.Cause != lockclient.CausePermission {
 		t.Errorf("without its channels: got %v, want %q", err, lockclient.CausePermission)
 	}
+	hold(t, started(t, config()), "demo")
+	waiter := started(t, config(user))
+	for _, when := range []string{"before", "after"} {
+		_, err = waiter.Acquire(t.Context(), "demo")
+		if !errors.As(err, &u) || u.Cause != lockclient.CausePermission {
+			t.Errorf("a waiter that queues %s the refusal: got %v, want %q", when, err, lockclient.CausePermission)
+		}
+	}
 }
 
 // Locks work with a round trip of two seconds, so the test lock must not expire in that time.

@@ -140,7 +140,7 @@ func (rt *requestTable) enqueue(r *request, sent lease.Moment, a script.Answer) 
 		rt.queues[r.name] = q
 	}
 	q.waiters = append(q.waiters, r)
-	r.failure = r.channel.Refusal()
+	r.failure = asUnavailable(r.channel.Refusal(), "")
 	rt.mu.Unlock()
 	rt.recordAnswers(sent, []*request{r}, []script.Answer{a})
 }
