@@ -231,8 +231,7 @@ func (h *scriptCounter) count(cmds ...redis.Cmder) {
 // Every feature works on each kind of deployment, with TLS, and with each documented ACL or the
 // caller's own client.
 func TestManaged(t *testing.T) {
-	slow.Test(t)
-	t.Parallel()
+	slow.Test(t) // not parallel: its hundreds of TLS handshakes take both cores from the other tests
 	startRedis(t).need("7.0")
 	byAddress := t.TempDir()
 	byName := t.TempDir()
@@ -463,8 +462,7 @@ func TestManagedSecretsReplaced(t *testing.T) {
 
 // The same tests pass with Valkey in the place of redis-server.
 func TestValkey(t *testing.T) {
-	slow.Full(t)
-	t.Parallel()
+	slow.Full(t) // not parallel, like TestManaged
 	path, err := exec.LookPath("valkey-server")
 	if err != nil {
 		testenv.Unavailable(t, "valkey-server", "no valkey-server on the PATH")

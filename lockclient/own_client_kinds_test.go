@@ -192,8 +192,7 @@ func TestOwnClients(t *testing.T) {
 }
 
 func TestOwnClientsWithEveryOption(t *testing.T) {
-	slow.Full(t)
-	t.Parallel()
+	slow.Full(t) // not parallel: its rows take both cores from the other tests
 	nodes := threePrimaries(t)
 	for _, n := range nodes {
 		addReplica(t, n)
@@ -210,6 +209,11 @@ func testOwnClients(t *testing.T, kinds []clientKind, uses []clientUse) {
 			wg.Go(func() {
 				defer func() { <-running }()
 				t.Run(kind.name+"/"+use.name, func(t *testing.T) {
+					if kind.nodes && use.options.RouteByLatency {
+						// go-redis v9.23.0 has a data race of its own: it begins to measure a new
+						// node's latency before it has set that node's field himport.
+						slow.WithoutRace(t)
+					}
 					cfg := lockclient.Config{Prefix: fmt.Sprint(kind.name, i, ":"), TTL: 3 * time.Minute, WaitReplicas: use.wait}
 					own := func() *lockclient.Client {
 						cfg := cfg
