@@ -31,6 +31,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/cmd/peer/manual"
+	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
@@ -274,13 +275,27 @@ func cmdUntil(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Fatalf("%s does not come to that", strings.Join(args, " "))
 }
 
-// subscribed: waits until the agent at $PEER_HTTP_ADDR has subscribed in its Redis. Before that,
-// a holder does not hear why it loses its lock.
-func cmdSubscribed(ts *testscript.TestScript, _ bool, _ []string) {
+// subscribed NAME: waits until the agent at $PEER_HTTP_ADDR would hear why it loses the lock NAME.
+// For that it must have subscribed in its Redis, and have sent the renewal with which it then looks
+// for a missed message: the answer to that one could overtake the message.
+func cmdSubscribed(ts *testscript.TestScript, _ bool, args []string) {
+	if len(args) != 1 {
+		ts.Fatalf("usage: subscribed NAME")
+	}
 	ts.Check(ts.Exec("peer", "status", "-o", "template={{.locks.backend.addr}}"))
 	addr := strings.TrimSpace(ts.ReadFile("stdout"))
+	locks, err := lockclient.Start(lockclient.Config{URL: "redis://" + addr})
+	ts.Check(err)
+	defer locks.Close()
+	renewed := func() bool {
+		asked := time.Now()
+		info, err := locks.Inspect(context.Background(), args[0])
+		ts.Check(err)
+		const rounding = 10 * time.Millisecond
+		return info.Holder != nil && asked.Add(info.ExpiresIn).After(info.Holder.Since.Add(info.TTL+rounding))
+	}
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		if testredis.Listeners(addr) > 0 {
+		if testredis.Listeners(addr) > 0 && renewed() {
 			return
 		}
 	}
