@@ -18,6 +18,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/manual"
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -111,6 +112,7 @@ func shellWords(line string) (words []string) {
 
 // peer accepts every command line that the documentation shows.
 func TestCommandsInTheDocumentation(t *testing.T) {
+	slow.WithoutRace(t)
 	t.Parallel()
 	pages := map[string]string{}
 	for _, pattern := range []string{"../../*.md", "manual/*.md", "examples/*.md", "examples/*/*.md"} {
