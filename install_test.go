@@ -55,7 +55,9 @@ func publish(t *testing.T, dir string) (env []string) {
 		// The same files give the same version, which the build cache then has.
 		"GIT_AUTHOR_DATE=2001-01-01T00:00:00Z", "GIT_COMMITTER_DATE=2001-01-01T00:00:00Z",
 		"GOPROXY=" + strings.Join(append([]string{"file://" + cache + "/cache/download"}, proxies...), ","),
-		"GONOPROXY=" + module, "GOSUMDB=off", "GOWORK=off", "GOFLAGS=-modcacherw",
+		"GONOPROXY=" + module, "GOSUMDB=off", "GOWORK=off",
+		// With other flags than the test's own, such as -trimpath, every library would be compiled again.
+		"GOFLAGS=-modcacherw " + shell(t, ".", nil, "go env GOFLAGS"),
 	}
 	commit := shell(t, ".", append(env, "GIT_DIR="+repo, "GIT_WORK_TREE=."),
 		"git init -q -b main; git add -A; git commit -qm snapshot; git rev-parse HEAD")
