@@ -85,10 +85,16 @@ func TestManualIndexLinksToEachPage(t *testing.T) {
 	}
 }
 
-func TestReadmeGoCodeIsAnExample(t *testing.T) {
-	const example = "agent/packages_example_test.go"
+// Each block of Go in the README is a part of code that a test runs.
+func TestReadmeGoCodeRuns(t *testing.T) {
+	sources := []string{"agent/packages_example_test.go", "cmd/peer/manual/balancing.md"}
 	blocks := goBlocks(t, "README.md")
-	if len(blocks) != 1 || !strings.Contains(readText(t, example), blocks[0]) {
-		t.Errorf("want one block of Go that is part of %s, got %q", example, blocks)
+	if len(blocks) != len(sources) {
+		t.Fatalf("got %d blocks of Go, want one for each of %q", len(blocks), sources)
+	}
+	for i, source := range sources {
+		if !strings.Contains(readText(t, source), blocks[i]) {
+			t.Errorf("%s does not have this block:\n%s", source, blocks[i])
+		}
 	}
 }
