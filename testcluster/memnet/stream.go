@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	sendBuffer    = 64 << 10 // bytes that Write accepts before it blocks
-	receiveBuffer = 64 << 10 // unread bytes at which the sender must wait
+	defaultSendBuffer = 64 << 10 // see stream.sendBuffer
+	receiveBuffer     = 64 << 10 // unread bytes at which the sender must wait
 
 	minRTO     = 200 * time.Millisecond // initial retransmission timeout (Linux's TCP_RTO_MIN)
 	maxRTO     = 2 * time.Minute        // the timeout doubles up to this limit (TCP_RTO_MAX)
@@ -44,6 +44,7 @@ type stream struct {
 	queue           []segment
 	inFlight        []segment
 	unacked         int           // bytes in queue and inFlight
+	sendBuffer      int           // bytes that Write accepts before it blocks
 	rto             time.Duration // current retransmission timeout
 	retries         int
 	retransmitTimer *time.Timer // pending while a lost segment waits to be sent again
@@ -59,8 +60,8 @@ type segment struct {
 
 // newStreams returns the two ends of a connection. The caller holds n.mu.
 func newStreams(n *Net, client *Host, from netip.AddrPort, server *Host, to netip.AddrPort) (c, s *stream) {
-	c = &stream{n: n, host: client, local: from, remote: to, rto: minRTO, changed: sync.NewCond(&n.mu)}
-	s = &stream{n: n, host: server, local: to, remote: from, rto: minRTO, changed: sync.NewCond(&n.mu)}
+	c = &stream{n: n, host: client, local: from, remote: to, sendBuffer: defaultSendBuffer, rto: minRTO, changed: sync.NewCond(&n.mu)}
+	s = &stream{n: n, host: server, local: to, remote: from, sendBuffer: defaultSendBuffer, rto: minRTO, changed: sync.NewCond(&n.mu)}
 	c.peer = s
 	s.peer = c
 	client.streams[c] = struct{}{}
@@ -109,7 +110,7 @@ func (c *stream) Write(b []byte) (int, error) {
 	written := 0
 	expiredOnEntry := c.writeDeadline.passed()
 	for {
-		room := sendBuffer - c.unacked
+		room := c.sendBuffer - c.unacked
 		switch {
 		case c.closed:
 			return written, c.error("write", net.ErrClosed)
@@ -133,6 +134,15 @@ func (c *stream) Write(b []byte) (int, error) {
 		}
 		c.changed.Wait()
 	}
+}
+
+// SetWriteBuffer sets the size of the send buffer, like that of a *net.TCPConn.
+func (c *stream) SetWriteBuffer(bytes int) error {
+	c.n.mu.Lock()
+	defer c.n.mu.Unlock()
+	c.sendBuffer = bytes
+	c.changed.Broadcast()
+	return nil
 }
 
 // CloseWrite sends FIN. Reading is still possible.

@@ -3,8 +3,10 @@ package testredis_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -172,4 +174,34 @@ func TestRedisServerArguments(t *testing.T) {
 	if err := c.Ping(t.Context()).Err(); err == nil {
 		t.Error("no password was asked for")
 	}
+}
+
+// If this fails, it hangs: virtual time stands still while a command waits for the server's mutex.
+func TestSimulatedRedisBuffersReplies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := memnet.New(1, memnet.Link{Latency: time.Millisecond / 2})
+		a := n.Host("10.0.0.1")
+		r := testredis.StartSimulated(t, n.Host("10.0.0.2"))
+		value := strings.Repeat("x", 1<<20)
+		if err := r.Mini().Set("large", value); err != nil {
+			t.Fatal(err)
+		}
+		slowReader, err := a.DialContext(t.Context(), "tcp", r.Addr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer slowReader.Close()
+		if _, err := io.WriteString(slowReader, "*2\r\n$3\r\nGET\r\n$5\r\nlarge\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		if err := redisClient(t, r.Addr(), a.DialContext, time.Second).Set(t.Context(), "key", "value", 0).Err(); err != nil {
+			t.Errorf("beside a client that does not read: %v", err)
+		}
+		want := fmt.Sprintf("$%d\r\n%s\r\n", len(value), value)
+		got := make([]byte, len(want))
+		if _, err := io.ReadFull(slowReader, got); err != nil || string(got) != want {
+			t.Errorf("the buffered reply is not whole: %v", err)
+		}
+	})
 }

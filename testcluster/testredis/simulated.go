@@ -1,6 +1,7 @@
 package testredis
 
 import (
+	"math"
 	"net"
 	"net/netip"
 	"testing"
@@ -56,6 +57,9 @@ func (r *Simulated) start() {
 			if err != nil {
 				return
 			}
+			// Like Redis, buffer replies of any size. miniredis writes them under its one mutex,
+			// and virtual time, which the network needs, stands still while anybody waits for that.
+			_ = c.(interface{ SetWriteBuffer(int) error }).SetWriteBuffer(math.MaxInt)
 			server.ServeConn(c)
 		}
 	}()
