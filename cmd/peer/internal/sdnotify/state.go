@@ -11,9 +11,13 @@ import (
 )
 
 // standbyAfter is how long an idle candidate waits before it assumes that it is a standby, and
-// reports the unit as ready. The delay leaves time for the few round trips to Redis in which it may
-// win the election; readiness is then up to its child process (COMMAND).
+// reports the unit as ready. Nothing else tells a candidate that it will get no shard.
 const standbyAfter = time.Second
+
+// answerTimeout replaces standbyAfter if the leader's child process (COMMAND) reports readiness.
+// Such a candidate is told when it must wait, so silence means that it may still win, which takes
+// seconds on a busy host. The timeout lets the unit start while Redis or the agent hangs.
+const answerTimeout = 10 * time.Second
 
 // startupGrace is how long this process pings the watchdog for a COMMAND that has not yet sent
 // READY=1 or WATCHDOG=1. systemd arms the watchdog once a unit is ready. A standby's unit is ready
@@ -135,7 +139,7 @@ func (s *state) handleMessage(message string) (passThrough string) {
 
 // sendDue calls send with the notifications that are due, if any. If send fails, they stay due.
 func (s *state) sendDue(now time.Time, send func(message string) error) error {
-	if len(s.running) == 0 && now.Sub(s.idleSince) >= standbyAfter {
+	if len(s.running) == 0 && !now.Before(s.standbyAt()) {
 		s.ready = true
 	}
 	var lines []string
@@ -171,12 +175,20 @@ func (s *state) sendDue(now time.Time, send func(message string) error) error {
 func (s *state) nextDelay(now time.Time) time.Duration {
 	pause := time.Hour
 	if len(s.running) == 0 && !s.ready {
-		pause = s.idleSince.Add(standbyAfter).Sub(now)
+		pause = s.standbyAt().Sub(now)
 	}
 	if s.watchdog > 0 && s.ownsWatchdog(now) {
 		pause = min(pause, s.lastPing.Add(s.pingInterval()).Sub(now))
 	}
 	return pause
+}
+
+// standbyAt returns when an idle candidate counts as a standby without having been told so.
+func (s *state) standbyAt() time.Time {
+	if s.Shards == 0 && !s.ReadyAtStart {
+		return s.idleSince.Add(answerTimeout)
+	}
+	return s.idleSince.Add(standbyAfter)
 }
 
 // pingInterval returns the time between two watchdog pings. It is short enough that the unit

@@ -65,10 +65,29 @@ func TestReadyAtStart(t *testing.T) {
 	s.expect(0, "READY=1|STATUS=leads mail, fence 7|WATCHDOG=1")
 }
 
-func TestStandbyWithoutReasonBecomesReady(t *testing.T) {
+func TestSlowElectionLeavesReadinessToCommand(t *testing.T) {
 	s := newStateDriver(t, Config{})
-	s.expect(standbyAfter-1, "STATUS=standby for mail|WATCHDOG=1")
-	s.expect(1, "READY=1|WATCHDOG=1")
+	s.expect(5*time.Second, "STATUS=standby for mail|"+pings(6))
+	s.run("mail")
+	s.expect(time.Hour, "STATUS=leads mail, fence 7|WATCHDOG=1")
+	s.handleMessage("READY=1")
+	s.expect(0, "READY=1")
+}
+
+func TestStandbyWithoutReasonBecomesReady(t *testing.T) {
+	for _, tt := range []struct {
+		cfg     Config
+		status  string
+		seconds int
+	}{
+		{Config{}, "standby for mail", 10},
+		{Config{ReadyAtStart: true}, "standby for mail", 1},
+		{Config{Shards: 2}, "runs none of 2 shards of mail", 1},
+	} {
+		s := newStateDriver(t, tt.cfg)
+		s.expect(time.Duration(tt.seconds)*time.Second-1, "STATUS="+tt.status+"|"+pings(tt.seconds))
+		s.expect(1, "READY=1|WATCHDOG=1")
+	}
 }
 
 func TestFormerStandbyHasTimeToStart(t *testing.T) {
@@ -94,7 +113,8 @@ func TestLeaderThatYieldsLeavesTheUnitRunning(t *testing.T) {
 	}
 	s.expect(4*time.Second, pings(3))
 	s.end(c, s.now)
-	s.expect(standbyAfter, "STATUS=standby for mail|READY=1")
+	s.setWaiting("b", "")
+	s.expect(0, "READY=1|STATUS=standby for mail: b leads")
 }
 
 func TestShards(t *testing.T) {
