@@ -337,13 +337,11 @@ func (w *modelCluster) converge() error {
 	return nil
 }
 
-// walker walks to ever greater depth until its time is over.
+// walker visits every world within a number of steps, and stops at the first violation.
 type walker struct {
 	seen      map[uint64]uint8 // worlds, and how deep they were walked on from
 	seed      maphash.Seed
 	buf       []byte
-	deadline  time.Time
-	over      bool
 	steps     int
 	path      []func() string
 	violation error
@@ -351,12 +349,6 @@ type walker struct {
 
 // walk looks at all worlds within depth of w.
 func (k *walker) walk(w *modelCluster, depth uint8) {
-	if !k.over && k.steps%64 == 0 {
-		k.over = time.Now().After(k.deadline)
-	}
-	if k.over {
-		return
-	}
 	h := k.hash(w)
 	if d, ok := k.seen[h]; ok && d >= depth+1 {
 		return
@@ -377,7 +369,7 @@ func (k *walker) walk(w *modelCluster, depth uint8) {
 			k.walk(next, depth-1)
 		}
 		k.path = k.path[:len(k.path)-1]
-		return !k.over
+		return k.violation == nil
 	})
 }
 
@@ -386,30 +378,21 @@ func (k *walker) fail(err error) {
 	for _, what := range k.path {
 		path.WriteString("\n\t" + what())
 	}
-	k.over = true
 	k.violation = fmt.Errorf("%w, after:%s", err, path.String())
 }
 
 func TestWalk(t *testing.T) {
-	length := walkFor(t)
-	for _, n := range []int{3, 4} {
+	for n, limit := range walkDepths(t) {
 		t.Run(fmt.Sprintf("%d cores", n), func(t *testing.T) {
-			k := &walker{seed: maphash.MakeSeed(), deadline: time.Now().Add(length)}
+			k := &walker{seed: maphash.MakeSeed()}
 			start := newModelCluster(n, budget{crashes: 1, accusations: 1, verdicts: 1, losses: 1, copies: 1, ticks: 2})
-			complete := 0
-			states := 0
-			for depth := uint8(1); !k.over && depth < 60; depth++ {
+			for depth := range limit { // one step more each time, to report the shortest path
 				k.seen = map[uint64]uint8{}
-				k.walk(start, depth)
-				if !k.over {
-					complete = int(depth)
-					states = len(k.seen)
+				if k.walk(start, depth+1); k.violation != nil {
+					t.Fatal(k.violation)
 				}
 			}
-			if k.violation != nil {
-				t.Fatal(k.violation)
-			}
-			t.Logf("complete to depth %d, %d worlds; %d steps in all", complete, states, k.steps)
+			t.Logf("complete to depth %d, %d worlds; %d steps in all", limit, len(k.seen), k.steps)
 		})
 	}
 }

@@ -4,18 +4,16 @@ import (
 	"os"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // The tests take some seconds by default. By the environment they look further:
 //
-//	PEER_TEST_TIER=long     300 members, random faults for 10,000,000 steps, walks of
-//	                     two minutes each
+//	PEER_TEST_TIER=long     300 members, random faults for 10,000,000 steps, deeper walks
 //	PEER_SIM_STEPS=5e6   how many inputs all cores of the random faults take in
 //	PEER_SIM_SEED=42     the first seed of the random faults and of the figures
-//	PEER_WALK=1m         how long each walk takes
+//	PEER_WALK=7          how many steps deep each walk goes
 //	PEER_SIM_FIGURES=20  plays each scenario with so many seeds, and writes figures
 //	PEER_SIM_ONLY=rapid  those scenarios alone whose names have this in them
 //	PEER_SIM_LOG=1       with -v: writes all that happens in a scenario
@@ -46,21 +44,22 @@ func firstSeed() uint64 {
 	return seed
 }
 
-// walkFor returns how long a walk takes.
-func walkFor(t *testing.T) time.Duration {
+// walkDepths returns the depth of the walk for each number of cores. One step more takes about
+// eight times as long.
+func walkDepths(t *testing.T) map[int]uint8 {
 	if s := os.Getenv("PEER_WALK"); s != "" {
-		d, err := time.ParseDuration(s)
+		depth, err := strconv.ParseUint(s, 10, 7)
 		if err != nil {
-			t.Fatal(err)
+			t.Fatal("PEER_WALK:", err)
 		}
-		return d
-	}
-	if long() {
-		return 2 * time.Minute
+		return map[int]uint8{3: uint8(depth), 4: uint8(depth)}
 	}
 	slow.WithoutRace(t)
-	if slow.Enabled() {
-		return time.Second
+	switch {
+	case long():
+		return map[int]uint8{3: 7, 4: 6}
+	case slow.Enabled():
+		return map[int]uint8{3: 5, 4: 4}
 	}
-	return 200 * time.Millisecond
+	return map[int]uint8{3: 3, 4: 3}
 }
