@@ -48,8 +48,8 @@ type watchSet struct {
 	table      *table
 	confidence *confidence
 
-	partners   []*memberRow
-	nextRedial int // index in partners of the next one to redial
+	partners   []*memberRow // in the order in which their watches began
+	nextRedial int          // index in partners of the next one to redial
 }
 
 // ringAt returns the member that is offset positions from index at, wrapping around the ring.
@@ -99,16 +99,19 @@ func (ws *watchSet) confirmedAlive(r *memberRow) bool {
 // lossy reports whether most links of the local member lose packets, which shows as delayed
 // heartbeats. limit is the highest acceptable median share of time with delays, in 1/1024. Both
 // outgoing and incoming heartbeats must be delayed: if only the dialled streams were slow, the
-// fault might be the neighbours'.
-func (ws *watchSet) lossy(limit int) bool {
+// fault might be the neighbours'. Only the oldest links count: as many as width partners on either
+// side have.
+func (ws *watchSet) lossy(limit, width int) bool {
 	var scratch [2][4 * watchWidth]int
 	sendDelays := scratch[0][:0]
 	recvDelays := scratch[1][:0]
 	for _, r := range ws.partners {
-		if r.watch.isDialer {
+		if r.watch.isDialer && len(sendDelays) < width {
 			sendDelays = append(sendDelays, r.watch.sendDelayShare)
 		}
-		recvDelays = append(recvDelays, r.watch.recvDelayShare)
+		if len(recvDelays) < 2*width {
+			recvDelays = append(recvDelays, r.watch.recvDelayShare)
+		}
 	}
 	return len(sendDelays) >= 3 && median(sendDelays) > limit && median(recvDelays) > limit/recvLimitDivisor
 }

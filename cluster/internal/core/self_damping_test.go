@@ -87,12 +87,15 @@ func (r *fixture) playOutage(story string) {
 	}
 }
 
-// delayHeartbeats delays the heartbeats to and from the first n partners for d.
+// delayHeartbeats delays the heartbeats to and from the first n partners for d. Quiet partners send none.
 func (r *fixture) delayHeartbeats(n int, d time.Duration) {
 	for end := r.now + d; r.now < end; {
 		r.now += TickEvery
 		var links []Link
 		for i, p := range r.watches.partners {
+			if r.quiet[p.ID] {
+				continue
+			}
 			l := Link{Peer: p.ID, LastHeard: r.now, Outbound: p.watch.isDialer}
 			if i < n {
 				l.EchoWait = echoDelayedAfter + 1
@@ -265,5 +268,22 @@ func TestOutagesAreLogged(t *testing.T) {
 		if got := strings.Join(lines, "; "); len(lines) != min(len(tt.want), 1) || !strings.HasSuffix(got, tt.want) {
 			t.Errorf("%s: logs %q, want %q", tt.story, got, tt.want)
 		}
+	}
+}
+
+// On a lossy host partners fall silent for seconds, and others are watched in their place. Those
+// links are too new to have shown a delay.
+func TestExtraPartnersDoNotEndPacketLoss(t *testing.T) {
+	r := newStartedFixture(t, 16)
+	r.delayHeartbeats(2*watchWidth, 10*time.Second)
+	for _, p := range r.watches.partners[:watchWidth] {
+		r.quiet[p.ID] = true
+	}
+	r.delayHeartbeats(2*watchWidth, 4*time.Second)
+	if n := len(r.watches.partners); n != 3*watchWidth {
+		t.Fatalf("%d partners, want an extra one for each silent one", n)
+	}
+	if got := formatRec(&r.self.Record); got != "1 suspect lossy" {
+		t.Errorf("this member is %q, want it still out of rotation as lossy", got)
 	}
 }

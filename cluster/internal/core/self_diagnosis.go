@@ -161,14 +161,14 @@ func (me *selfState) diagnose() Cause {
 	return NoCause
 }
 
-// losesPackets reports whether the local member's links are lossy. A lossy member recovers only if
-// it also hears most partners. Silent partners cause further members to be watched, and these new
-// links have no recorded delays, so they would look healthy.
+// losesPackets reports whether the local member's links are lossy. Silent partners cause further
+// members to be watched, and these new links have no recorded delays, so they look healthy. A lossy
+// member therefore recovers only if its oldest links are good, and it hears most partners.
 func (me *selfState) losesPackets() bool {
 	if me.lossy {
-		return me.watches.lossy(lossyBelow) || !me.hearsMostPartners()
+		return me.watches.lossy(lossyBelow, watchWidth) || !me.hearsMostPartners()
 	}
-	return me.watches.lossy(lossyAbove)
+	return me.watches.lossy(lossyAbove, len(me.watches.partners))
 }
 
 // suspectSelf takes the local member out of rotation for a fault that it has diagnosed. It need not
