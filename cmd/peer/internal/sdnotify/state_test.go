@@ -113,8 +113,8 @@ func TestLeaderThatYieldsLeavesTheUnitRunning(t *testing.T) {
 	}
 	s.expect(4*time.Second, pings(3))
 	s.end(c, s.now)
-	s.setWaiting("b", "")
-	s.expect(0, "READY=1|STATUS=standby for mail: b leads")
+	s.expect(answerTimeout-1, "STATUS=standby for mail|"+pings(4))
+	s.expect(1, "READY=1|WATCHDOG=1")
 }
 
 func TestShards(t *testing.T) {
