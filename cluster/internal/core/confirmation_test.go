@@ -137,6 +137,24 @@ func TestPendingVerdictAndOtherNews(t *testing.T) {
 	}
 }
 
+// When a partition heals, the far side's table accuses a member of this side. The far side is also
+// most of those who are asked to confirm that, and its answers may come before the refutation.
+func TestFarSideDoesNotConfirmItsOwnVerdict(t *testing.T) {
+	r := newFixture(t, 5)
+	r.setOwnEvidence(Hears)
+	accusation := r.table.export(r.subject)
+	accusation.State = Suspect
+	accusation.Cause = Overdue
+	r.step(Table{From: recOf(1).ID, Records: []Record{accusation}})
+	for farSide := 1; farSide <= 3; farSide++ {
+		r.vote(farSide, Silent)
+	}
+	r.wait(verdictConfirmWait / 2)
+	if got := formatRec(&r.subject.Record); got != "1 alive" {
+		t.Errorf("got %q while the member may still refute, want 1 alive", got)
+	}
+}
+
 // A member that has just sent news of itself is alive, even if its address refuses.
 func TestRefusalAfterNews(t *testing.T) {
 	for why, rec := range map[string]Record{"it joins": recOf(2), "it raises its epoch": recOf(1)} {
@@ -230,6 +248,7 @@ func TestEvidenceAfterANewEpoch(t *testing.T) {
 func TestVotesBeforeTheirEpoch(t *testing.T) {
 	for _, before := range []string{"1 alive", "1 failed crashed"} {
 		r := newFixture(t, 7)
+		r.setOwnEvidence(NoEvidence)
 		r.apply(parseRec(t, before))
 		for i := 1; i <= 4; i++ {
 			r.receiveVote(Vote{From: recOf(i).ID, Incarnation: 2, Evidence: Silent})

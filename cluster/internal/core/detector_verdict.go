@@ -124,10 +124,13 @@ func (vt *voting) judgeSwim(r *memberRow, t tally) {
 	}
 }
 
-// declare changes the state of r to a worse one and gossips the verdict. While the local member is
-// cut off (hears no partner), the silence of others proves nothing, so it declares only crashes.
+// declare changes the state of r to a worse one and gossips the verdict. In two situations it
+// declares only crashes. While the local member is cut off (hears no partner), the silence of others
+// proves nothing. While it hears r itself, it leaves the verdict to the accusers, who get the same
+// votes: theirs may date from a partition that has just healed.
 func (vt *voting) declare(r *memberRow, s State, cause Cause) {
-	if vt.confidence.cutOff && cause != Crashed {
+	hearsIt := vt.watches.ownVote(r) == Hears
+	if cause != Crashed && (vt.confidence.cutOff || hearsIt) {
 		return
 	}
 	rec := Record{Incarnation: r.Incarnation, State: s, Cause: cause}

@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -130,7 +131,8 @@ func TestJudge(t *testing.T) {
 
 		{"a majority of all partners decides at once", "ssss..", 0, "suspect overdue"},
 		{"whatever the others say", "sssshh", 0, "suspect overdue"},
-		{"this peer's own voice is one of them", "hssss.", 0, "suspect overdue"},
+		{"this peer need not be one of them", ".ssss.", 0, "suspect overdue"},
+		{"if it hears the member, it leaves the verdict to them", "hsssss", time.Second, "alive"},
 		{"half is no majority", "sss...", 0, "alive"},
 		{"half is more than none after the wait", "sss...", silenceObjectionWait, "suspect overdue"},
 		{"two are enough after the wait", "ss....", silenceObjectionWait, "suspect overdue"},
@@ -160,6 +162,7 @@ func TestJudge(t *testing.T) {
 		{"half is no majority", "rrr...", 0, "alive"},
 		{"it refuses a majority", "rrrr..", 0, "failed crashed"},
 		{"whatever the others say", "rrrrhh", 0, "failed crashed"},
+		{"and although this peer has just heard it", "hrrrr.", 0, "failed crashed"},
 		{"silence beside a refusal is none", "rssh..", 0, "alive"},
 		{"refusals alone count against who hears it", "rsshh.", 2 * crashObjectionWait, "alive"},
 	} {
@@ -640,5 +643,26 @@ func TestOldVerdictOfSwimWaitsForAnswers(t *testing.T) {
 	r.wait(verdictConfirmWait)
 	if r.subject.State == Alive {
 		t.Error("the member is in rotation although nobody hears it")
+	}
+}
+
+// An extra partner has no vote on the member. It must still not confirm SWIM's verdict on one that
+// it hears, by an accusation that is left from a partition.
+func TestExtraPartnerDoesNotSuspectWhatItHears(t *testing.T) {
+	r := newFixture(t, 12)
+	at := slices.Index(r.table.ring, r.self)
+	for i := 1; i < watchWidth; i++ {
+		r.quiet[ringAt(r.table.ring, at, i).ID] = true
+	}
+	r.wait(2 * silentAfter)
+	r.subject = ringAt(r.table.ring, at, watchWidth+1)
+	if !r.watches.hears(r.subject) || slices.Contains(r.watches.voters(nil, r.subject), r.self) {
+		t.Fatal("the subject is not an extra partner that is heard")
+	}
+	r.receiveVote(Vote{From: ringAt(r.table.ring, at, watchWidth+2).ID, Incarnation: 1, Evidence: Silent})
+	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
+	r.wait(2 * verdictConfirmWait)
+	if got := formatRec(&r.subject.Record); got != "1 alive" {
+		t.Errorf("got %q, want 1 alive", got)
 	}
 }
