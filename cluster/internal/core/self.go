@@ -36,7 +36,7 @@ type selfHealth struct {
 	// Self-diagnosis.
 	fault        Cause         // the fault that the member has diagnosed, NoCause if none
 	lossy        bool          // packet loss persists, even if fault is now a worse cause
-	recovered    bool          // a diagnosed fault has ended during this outage
+	recoveredAt  time.Duration // when a diagnosed fault ended during this outage, 0 if none has
 	healthyTicks int           // consecutive ticks without a fault
 	accusedSince time.Duration // since when most partners have accused the member
 	votes        []vote        // the newest vote of each partner on the member

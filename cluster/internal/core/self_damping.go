@@ -33,13 +33,13 @@ func (me *selfState) beginOutage(at time.Duration) {
 	me.inOutage = true
 	me.healthySince = me.now
 	me.heardSince = me.now
-	me.recovered = false
+	me.recoveredAt = 0
 	// A member refutes a suspicion as soon as it learns of it, which may be before the fault is
 	// over. An accusation within silentAfter of the last outage belongs to the same fault, because
 	// new silence takes longer to detect.
-	if remaining := me.outageBeganAt + silentAfter - me.now; me.outageBeganAt > 0 && remaining > 0 {
+	if me.outageBeganAt > 0 && me.now-me.outageBeganAt < silentAfter {
 		me.penalized = false
-		me.requiredHealthy = remaining
+		me.requiredHealthy = silentAfter
 		return
 	}
 	me.outageBeganAt = me.now
@@ -62,13 +62,25 @@ func (me *selfState) beginOutage(at time.Duration) {
 }
 
 // markRelapse penalizes an outage that had been treated as a continuation of the previous one. It
-// is called when the fault ended and then recurred within one outage. That happens on a host that
-// loses most packets, which seems healthy for a second now and then.
+// is called when the fault comes and goes: the return before the outage got through, or the fault
+// seemed to end but did not. That happens on a host that loses most packets.
 func (me *selfState) markRelapse() {
 	if !me.penalized && me.requiredHealthy > 0 {
 		me.penalized = true
 		me.requiredHealthy = minDamping
 	}
+}
+
+// silentToTwo reports whether two partners accuse the current incarnation of silence. They have
+// then received the refutation that raised it, which a member that is entirely mute cannot send.
+func (me *selfState) silentToTwo() bool {
+	accusers := 0
+	for _, v := range me.votes {
+		if v.evidence == Silent {
+			accusers++
+		}
+	}
+	return accusers >= 2
 }
 
 // recordMemberDown records that another member left rotation; alive is the number of alive members
@@ -122,11 +134,17 @@ func (me *selfState) excuseSharedTrouble() {
 // tryReturn returns the local member to rotation and announces that, unless a fault or damping
 // prevents it. It reports whether the member returned.
 func (me *selfState) tryReturn() bool {
+	if !me.inOutage {
+		return false
+	}
+	if me.silentToTwo() {
+		me.markRelapse()
+	}
 	healthyFor := me.now - me.healthySince
 	// Damping is skipped if no member is alive: a flapping member is better than none.
 	damped := healthyFor < me.requiredHealthy && me.table.numAlive > 0
 	undialable := me.noRoute && healthyFor < relapseWindow
-	if !me.inOutage || me.fault != NoCause || damped || undialable {
+	if me.fault != NoCause || damped || undialable {
 		return false
 	}
 	me.inOutage = false

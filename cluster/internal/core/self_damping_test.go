@@ -153,8 +153,14 @@ func TestWhichOutagesCount(t *testing.T) {
 		{"a damped member is better than none", 3, "out out -1 -2 1s", free},
 		{"but another one is better still", 3, "out out -1 1s", minDamping - time.Second},
 		{"a time with lost packets is not a healthy one", 7, "out 21s lossy=4,1m", minDamping},
-		{"a trouble right after a return is the same outage", 7, "out :ssss 5s :hhhh 2s", free},
-		{"unless it ends and comes back", 7, "out :ssss 5s :hhhh 0.2s :ssss 2s :hhhh 2s", minDamping - 2*time.Second},
+		{"a trouble right after a return is the same outage", 7, "out :rrrr 5s :hhhh 2s", free},
+		{"so is one that kept the return from getting out", 7, "deaf 1s out 4s hear 2s", free},
+		{"even with one broken link", 7, "deaf 1s out :s 4s hear :h 2s", free},
+		{"but not if partners saw the return, and then silence", 7, "out :ssss 4s :hhhh 2s", minDamping - 2*time.Second},
+		{"nor if it then hears only some partners", 7, "deaf 1s out 4s hear miss=3 2s hear 2s", minDamping - 2*time.Second},
+		{"unless their streams only take a moment to open", 7, "deaf 1s out 4s hear miss=3 1s hear 2s", free},
+		{"one sign of life does not end it", 7, "deaf 0.1s out 4s hear 1s", silentAfter - time.Second},
+		{"nor if it ends and comes back", 7, "out :rrrr 5s :hhhh 0.2s :rrrr 2s :hhhh 2s", minDamping - 2*time.Second},
 		{"an accusation that is withdrawn at once restarts the wait", 7, "out out 10s :s :h 1s", minDamping - time.Second},
 	} {
 		r := newStartedFixture(t, tt.members)

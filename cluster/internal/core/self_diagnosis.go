@@ -83,7 +83,7 @@ func (me *selfState) onReconnected() {
 func (me *selfState) clearFault() {
 	me.fault = NoCause
 	me.lossy = false
-	me.recovered = true
+	me.recoveredAt = me.now
 }
 
 // countAccusers counts the partners that accuse the local member, and reports whether any of them
@@ -130,6 +130,9 @@ func (me *selfState) tick() {
 	if me.inOutage {
 		if !me.healthy() {
 			me.healthySince = me.now
+			if me.recoveredAt > 0 && me.now-me.recoveredAt > silentAfter {
+				me.markRelapse()
+			}
 		}
 		me.excuseSharedTrouble()
 		if !me.tryReturn() {
@@ -178,7 +181,7 @@ func (me *selfState) suspectSelf(cause Cause) {
 	me.lossy = me.lossy || cause == Lossy
 	if !me.inOutage {
 		me.beginOutage(me.now)
-	} else if me.recovered {
+	} else if me.recoveredAt > 0 {
 		me.markRelapse()
 	}
 	if me.self.Cause >= cause {
