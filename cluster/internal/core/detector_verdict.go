@@ -71,10 +71,21 @@ func (vt *voting) judge(r *memberRow) {
 // askAgainIfUndecided asks the partners of an accused member for their votes in each tick until
 // there is a verdict, because answers may be lost.
 func (vt *voting) askAgainIfUndecided(r *memberRow) {
-	if w := r.watch; w != nil && r.presumedHeard() && r.accusedSince > 0 && !vt.confidence.cutOff && w.lastVoteAt < vt.now {
+	w := r.watch
+	if w == nil || !r.presumedHeard() || vt.confidence.cutOff || w.lastVoteAt >= vt.now {
+		return
+	}
+	if r.accusedSince > 0 || w.evidence == Silent && vt.awaitsObjectionToSwim(r) {
 		w.lastVoteAt = vt.now
 		vt.requestPartnerVotes(r)
 	}
+}
+
+// awaitsObjectionToSwim reports whether judgeSwim has asked for votes on r, and no partner has
+// answered since that it hears r. The local member's own vote may then decide.
+func (vt *voting) awaitsObjectionToSwim(r *memberRow) bool {
+	objects := func(v vote) bool { return v.evidence == Hears && v.at >= r.swimCheckedAt }
+	return r.swimDead && r.swimVotesRequested && vt.self.State == Alive && !slices.ContainsFunc(r.votes, objects)
 }
 
 // handleSwim records whether memberlist's SWIM failure detector considers a member dead.

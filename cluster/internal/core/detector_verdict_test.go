@@ -584,6 +584,28 @@ func TestUnconfirmedSwimVerdict(t *testing.T) {
 	}
 }
 
+// A member that loses most packets may be the only accuser, and miss every answer to one request.
+// So it asks in each tick until a partner objects to SWIM's verdict.
+func TestLoneAccuserAsksUntilItIsAnswered(t *testing.T) {
+	r := newFixture(t, 7)
+	r.votes("s.....")
+	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
+	asksInNextTick := func() bool {
+		r.sends = nil
+		r.wait(TickEvery)
+		return r.askedForVotes()
+	}
+	for tick := range 2 {
+		if !asksInNextTick() {
+			t.Errorf("tick %d: the partners are not asked again", tick)
+		}
+	}
+	r.vote(1, Hears)
+	if asksInNextTick() {
+		t.Error("the partners are asked again after an objection")
+	}
+}
+
 // If SWIM still holds a member dead that has come back, its partners are asked again.
 func TestSwimVerdictOutlastsAReturn(t *testing.T) {
 	r := newFixture(t, 7)
