@@ -114,7 +114,7 @@ func (vt *voting) judgeSwim(r *memberRow, t tally) {
 	case vt.self.State != Alive || vt.confidence.recentlyStalled():
 		// The local member is unhealthy itself, so its SWIM results are unreliable. Other members
 		// must decide.
-	case !r.swimVotesRequested:
+	case !r.swimVotesRequested || vt.now-r.swimCheckedAt >= voteTTL: // earlier answers have expired
 		r.swimVotesRequested = true
 		r.swimCheckedAt = vt.now
 		vt.requestPartnerVotes(r)

@@ -606,6 +606,21 @@ func TestLoneAccuserAsksUntilItIsAnswered(t *testing.T) {
 	}
 }
 
+// A member that did not judge for a while has no answers left. Their absence confirms nothing.
+func TestExpiredAnswersAreRequestedAgain(t *testing.T) {
+	r := newFixture(t, 7)
+	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
+	r.vote(1, Hears)
+	r.leaveRotation()
+	r.wait(voteTTL)
+	r.selfState.raiseIncarnation(r.self.Incarnation, Alive, NoCause)
+	r.sends = nil
+	r.votes(".s....")
+	if r.subject.State != Alive || !r.askedForVotes() {
+		t.Errorf("got %v, asked for votes %v, want alive and true", r.subject.State, r.askedForVotes())
+	}
+}
+
 // If SWIM still holds a member dead that has come back, its partners are asked again.
 func TestSwimVerdictOutlastsAReturn(t *testing.T) {
 	r := newFixture(t, 7)
