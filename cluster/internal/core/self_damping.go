@@ -25,6 +25,7 @@ func (me *selfState) dampingRemaining(now time.Duration) time.Duration {
 func (me *selfState) recordStall(gap time.Duration) {
 	me.postpone(&me.healthySince, gap)
 	me.postpone(&me.heardSince, gap)
+	me.postpone(&me.recoveredAt, gap)
 }
 
 // beginOutage starts an outage and computes how long the local member must be healthy to end it. at

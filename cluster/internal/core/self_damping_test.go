@@ -35,6 +35,7 @@ func newStartedFixture(t testing.TB, members int) *fixture {
 //	hear           from now on it hears all
 //	lossy=4,10s    the links to four partners are held up for ten seconds
 //	stall          its process did not run for a second
+//	paused         the same, and that second passes
 //	leave          it leaves
 func (r *fixture) playOutage(story string) {
 	r.t.Helper()
@@ -78,6 +79,9 @@ func (r *fixture) playOutage(story string) {
 			d, _ := time.ParseDuration(lasts)
 			r.delayHeartbeats(n, d)
 		case word == "stall":
+			r.step(Stall{Gap: time.Second})
+		case word == "paused":
+			r.now += time.Second
 			r.step(Stall{Gap: time.Second})
 		case word == "leave":
 			r.step(Leave{})
@@ -159,6 +163,7 @@ func TestWhichOutagesCount(t *testing.T) {
 		{"but not if partners saw the return, and then silence", 7, "out :ssss 4s :hhhh 2s", minDamping - 2*time.Second},
 		{"nor if it then hears only some partners", 7, "deaf 1s out 4s hear miss=3 2s hear 2s", minDamping - 2*time.Second},
 		{"unless their streams only take a moment to open", 7, "deaf 1s out 4s hear miss=3 1s hear 2s", free},
+		{"or a stall delays them", 7, "deaf 1s out 4s hear miss=3 1s paused 0.2s hear 4s", free},
 		{"one sign of life does not end it", 7, "deaf 0.1s out 4s hear 1s", silentAfter - time.Second},
 		{"nor if it ends and comes back", 7, "out :rrrr 5s :hhhh 0.2s :rrrr 2s :hhhh 2s", minDamping - 2*time.Second},
 		{"an accusation that is withdrawn at once restarts the wait", 7, "out out 10s :s :h 1s", minDamping - time.Second},
