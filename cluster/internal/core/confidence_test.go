@@ -119,6 +119,25 @@ func TestNewcomerWaitsForItsPartners(t *testing.T) {
 	}
 }
 
+// On a slow link the first stream of a partner may open only after silentAfter. That is no reason
+// to doubt the view, even if the streams of later newcomers are opening too.
+func TestOpeningStreamsCauseNoDoubt(t *testing.T) {
+	for age, want := range map[time.Duration]bool{streamOpensWithin: false, streamOpensWithin + 2*TickEvery: true} {
+		r := newFixture(t, 2)
+		join := func(members int) {
+			r.step(Table{From: r.subject.ID, Records: tableOf(members)})
+			r.hearOnly(r.subject)
+		}
+		join(3)
+		r.wait(age - time.Second)
+		join(5)
+		r.wait(time.Second)
+		if got := r.confidence.doubtSince > 0; got != want {
+			t.Errorf("%v after the first newcomer: in doubt %v, want %v", age, got, want)
+		}
+	}
+}
+
 // A peer doubts from the second tick in which it hears few partners. Then each member needs
 // a sign of life to be shown as alive.
 func TestSignsOfLife(t *testing.T) {

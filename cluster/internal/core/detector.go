@@ -244,7 +244,7 @@ func (dt *detector) accuseSilent() {
 		w := r.watch
 		// A member that has just refuted a suspicion is not accused while its new stream opens,
 		// which takes a redial and two round trips.
-		streamOpening := w.lastHeard == 0 && r.Incarnation > 1 && r.announcedDirectlyAt > w.brokenAt && dt.now-r.announcedDirectlyAt <= 2*silentAfter
+		streamOpening := w.lastHeard == 0 && r.Incarnation > 1 && r.announcedDirectlyAt > w.brokenAt && dt.now-r.announcedDirectlyAt <= streamOpensWithin
 		if dt.now-max(w.lastHeard, w.startedAt) > silentAfter && !streamOpening {
 			dt.setEvidence(r, Silent)
 		}

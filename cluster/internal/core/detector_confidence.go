@@ -32,7 +32,7 @@ func (dt *detector) updateConfidence() {
 	silent := 0 // partners that have been silent for silentAfter
 	heard := 0
 	counted := 0 // partners that are heard, or have had time to answer
-	opening := 0 // counted partners that are unheard, but not yet for silentAfter
+	opening := 0 // counted partners that are unheard, but whose stream may still be opening
 	anyHeard := false
 	for _, r := range dt.watches.partners { // partners change only at the end of a Step
 		w := r.watch
@@ -47,7 +47,7 @@ func (dt *detector) updateConfidence() {
 			counted++
 			if hears {
 				heard++
-			} else if quiet <= silentAfter { // a new stream takes two round trips, maybe long ones
+			} else if w.mayBeOpening(dt.now) {
 				opening++
 			}
 		}
@@ -60,10 +60,9 @@ func (dt *detector) updateConfidence() {
 	if !anyHeard {
 		dt.antiEntropy.resetAckTimer()
 	}
-	// A stream that is still opening counts as an unheard partner only if some partner is silent.
-	// Otherwise the ring has merely changed.
-	if silent == 0 {
-		counted -= opening
+	// If every unheard partner may still be opening its stream, the ring has merely changed.
+	if heard+opening == counted {
+		counted = heard
 	}
 	// Most partners are silent if at most a third, and at most watchWidth, are heard.
 	mostSilent := counted > 2 && 3*heard <= min(counted, 3*watchWidth)

@@ -200,6 +200,15 @@ func (w *watch) dialDue(now time.Duration) bool {
 	return !w.addrVerified && sinceDial > verifyAddrEvery
 }
 
+// mayBeOpening reports whether the stream of an unheard partner may still be opening. A broken
+// stream has until the partner counts as silent. The first one has streamOpensWithin.
+func (w *watch) mayBeOpening(now time.Duration) bool {
+	if isFirst := w.lastHeard == 0 && w.brokenAt < w.startedAt; isFirst {
+		return now-w.startedAt <= streamOpensWithin
+	}
+	return now-max(w.lastHeard, w.startedAt) <= silentAfter
+}
+
 // shouldDeferRedial randomly decides to put off a dial to r for a tick if r is one of many silent
 // suspects. Many suspects indicate a partition, and one successful dial detects that it has healed.
 // So all of them together are dialled only as often as maxSuspectDials suspects would be. A suspect

@@ -66,6 +66,7 @@ func TestDurationsFit(t *testing.T) {
 		{BeatEvery, redialAfter, "a healthy stream is not dialled again"},
 		{redialAfter, silentAfter, "a stalled stream is replaced before its member is accused"},
 		{silentAfter + TickEvery, 2 * time.Second, "a silent host leaves rotation within two seconds"},
+		{silentAfter, streamOpensWithin, "a first stream has longer than one that broke"},
 		{echoDelayedAfter, streamBrokenAfter, "a delayed beat counts as loss before its stream counts as broken"},
 		{crashObjectionWait, silenceObjectionWait, "a refusal decides sooner than silence"},
 		{TickEvery, silenceObjectionWait, "partners get a tick to notice silence themselves"},

@@ -38,6 +38,11 @@ const (
 	// less than two seconds.
 	silentAfter = 1600 * time.Millisecond
 
+	// streamOpensWithin is how long a first stream may take to open on a link with a round trip of
+	// 600 ms. The partner must learn of the local member, or a redial must fall due, before the
+	// handshake begins.
+	streamOpensWithin = 2 * silentAfter
+
 	// streamBrokenAfter is the age at which a heartbeat without an echo no longer indicates packet
 	// loss but a broken stream, which TCP_USER_TIMEOUT then ends.
 	streamBrokenAfter = 2500 * time.Millisecond
