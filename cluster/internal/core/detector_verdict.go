@@ -109,7 +109,8 @@ func (vt *voting) judgeSwim(r *memberRow, t tally) {
 	// A member that has been flapping, or has reported its own fault, may be partly reachable. It
 	// is declared failed only after dampedSuspectTimeout without a sign of life.
 	stable := r.DampingLevel == 0 && !r.selfReported()
-	mayFail := stable || vt.now-r.lastSeen >= dampedSuspectTimeout
+	hadTimeToRefute := vt.now-r.stateSince >= refuteWait
+	mayFail := hadTimeToRefute && (stable || vt.now-r.lastSeen >= dampedSuspectTimeout)
 	switch {
 	case vt.self.State != Alive || vt.confidence.recentlyStalled():
 		// The local member is unhealthy itself, so its SWIM results are unreliable. Other members

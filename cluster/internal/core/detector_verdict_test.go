@@ -305,16 +305,17 @@ func TestJudgeSwim(t *testing.T) {
 	}{
 		{"the partners are asked first", ".s....", 0, 0, verdictConfirmWait - 50*time.Millisecond, "alive"},
 		{"and another does not hear it either", ".s....", 0, 0, verdictConfirmWait, "suspect overdue"},
-		{"from there it fails", ".s....", 0, 0, verdictConfirmWait + TickEvery, "failed unreachable"},
+		{"it has time to refute", ".s....", 0, 0, verdictConfirmWait + refuteWait - 50*time.Millisecond, "suspect overdue"},
+		{"from there it fails", ".s....", 0, 0, verdictConfirmWait + refuteWait, "failed unreachable"},
 		{"that nobody answers proves nothing", "......", 0, 0, 3 * voteRequestRetryEvery, "alive"},
-		{"this peer's own silence is enough: the answers may be blocked", "s.....", 0, 0, verdictConfirmWait + TickEvery, "failed unreachable"},
-		{"it has no other partner", "s", 0, 0, verdictConfirmWait, "failed unreachable"},
+		{"this peer's own silence is enough: the answers may be blocked", "s.....", 0, 0, verdictConfirmWait + refuteWait, "failed unreachable"},
+		{"it has no other partner", "s", 0, 0, refuteWait, "failed unreachable"},
 		{"a single partner that says nothing proves nothing", ".", 0, 0, verdictConfirmWait, "alive"},
 		{"somebody hears it and cannot dial it", ".sn...", 0, 0, verdictConfirmWait, "alive"},
 		{"somebody hears it", ".sh...", 0, 0, verdictConfirmWait, "alive"},
 		{"this peer hears it", "hs....", 0, 0, 3 * voteRequestRetryEvery, "alive"},
-		{"it was damped, and was heard of late", ".s....", 1, 0, verdictConfirmWait + TickEvery, "suspect overdue"},
-		{"it was damped, and not heard of for long", ".s....", 1, dampedSuspectTimeout, verdictConfirmWait + TickEvery, "failed unreachable"},
+		{"it was damped, and was heard of late", ".s....", 1, 0, verdictConfirmWait + refuteWait, "suspect overdue"},
+		{"it was damped, and not heard of for long", ".s....", 1, dampedSuspectTimeout, verdictConfirmWait + refuteWait, "failed unreachable"},
 	} {
 		t.Run(tt.why, func(t *testing.T) {
 			r := newFixture(t, len(tt.votes)+1)
@@ -549,7 +550,7 @@ func TestSwimAndOtherNews(t *testing.T) {
 	}{
 		{"SWIM repeats itself", func(r *fixture) { r.step(SwimStatus{Peer: r.subject.ID, Dead: true}) }, "1 suspect overdue"},
 		{"SWIM takes it back", func(r *fixture) { r.step(SwimStatus{Peer: r.subject.ID}) }, "1 alive"},
-		{"the partners suspect the member", func(r *fixture) { r.receiveNews(recOf(1).ID, "1 suspect overdue") }, "1 failed unreachable"},
+		{"the partners suspect the member", func(r *fixture) { r.receiveNews(recOf(1).ID, "1 suspect overdue") }, "1 suspect overdue"},
 		{"the member reports its own trouble", func(r *fixture) { r.receiveNews(r.subject.ID, "1 suspect lossy") }, "1 suspect lossy"},
 		{"a new epoch needs a new wait", func(r *fixture) { r.receiveNews(r.subject.ID, "2 alive"); r.vote(1, Silent) }, "2 alive"},
 		{"this peer is out of rotation", func(r *fixture) { r.leaveRotation() }, "1 alive"},

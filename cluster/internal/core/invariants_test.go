@@ -75,6 +75,7 @@ func TestDurationsFit(t *testing.T) {
 		{2 * renewAccusationEvery, voteTTL, "one renewal may be lost"},
 		{voteRequestRetryEvery + verdictConfirmWait, voteTTL, "answers arrive before the last ones expire"},
 		{silentAfter + silenceObjectionWait, stallWindow, "an accusation after a stall is put down to it"},
+		{refuteWait, suspectTimeout, "SWIM's verdict is faster than the timeout"},
 		{suspectTimeout, dampedSuspectTimeout, "a damped member fails later than others"},
 		{silentAfter + silenceObjectionWait, massOutageWindow, "all verdicts of a partition count as one event"},
 		{partitionWindow, minDamping, "a flapping link does not outlast the first damping"},

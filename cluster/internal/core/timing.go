@@ -84,6 +84,10 @@ const (
 	// renewal may be lost.
 	voteTTL = 5 * time.Second
 
+	// refuteWait is how long a member is suspect at least before silence makes it failed. A member
+	// that loses four of five packets needs that long to learn of the suspicion and answer. (sim)
+	refuteWait = 3 * time.Second
+
 	// suspectTimeout is how long a suspect must be silent before its partners declare it failed
 	// without SWIM's verdict. That verdict is late when most members are dead, because each of them
 	// delays SWIM's next ping. The value is several times SWIM's normal detection time.
