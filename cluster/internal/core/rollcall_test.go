@@ -95,3 +95,27 @@ func TestAccusationsOfSuspectsAreOutdated(t *testing.T) {
 		t.Errorf("this peer is %s, want alive", formatRec(&r.self.Record))
 	}
 }
+
+// So are those of members that have failed meanwhile. They would outnumber the remaining partners.
+func TestAccusationsOfTheFailedAreOutdated(t *testing.T) {
+	r := newFixture(t, 5)
+	for i := 1; i <= 2; i++ {
+		r.receiveOwnNews("1 failed unreachable", recOf(i).ID)
+	}
+	r.wait(refutePromptEvery)
+	if n := len(r.watches.partners); n != 2 {
+		t.Fatalf("%d partners, want 2", n)
+	}
+	r.sends = nil
+	for i := 1; i <= 2; i++ {
+		id := recOf(i).ID
+		r.step(VoteReceived{Vote{About: r.self.ID, From: id, Incarnation: r.self.Incarnation, Seq: 1, Evidence: Silent, WantsReply: true}})
+		if newsTo(r.sends, id, id) == nil {
+			t.Errorf("member %d is not told that it has failed", i)
+		}
+	}
+	r.wait(2 * muteAfter)
+	if r.self.State != Alive {
+		t.Errorf("this peer is %s, want alive", formatRec(&r.self.Record))
+	}
+}

@@ -31,9 +31,11 @@ const (
 func (me *selfState) handleVote(v Vote) {
 	// When a partition heals, the other side's accusations arrive before its streams are open
 	// again. Such a vote shows that its sender is reachable again, and not that the local member's
-	// packets are lost. So ignore the vote, and tell the sender that it is suspect here, so that it
-	// can refute that.
-	if from := me.table.remote(v.From); from != nil && from.overdue() && v.Evidence == Silent && v.Incarnation == me.self.Incarnation {
+	// packets are lost. So ignore the vote, and tell the sender that it is suspect or failed here,
+	// so that it can refute that.
+	from := me.table.remote(v.From)
+	acrossPartition := from != nil && (from.overdue() || from.State == Failed)
+	if acrossPartition && v.Evidence == Silent && v.Incarnation == me.self.Incarnation {
 		if me.now-from.refutePromptedAt >= refutePromptEvery {
 			me.broadcaster.promptRefutation(from)
 		}
