@@ -138,6 +138,24 @@ func TestOpeningStreamsCauseNoDoubt(t *testing.T) {
 	}
 }
 
+// When a partition heals, a broken stream may deliver its last bytes before the partner refutes.
+// Its new stream has time from the refutation on.
+func TestStreamsAfterARefutationCauseNoDoubt(t *testing.T) {
+	for age, want := range map[time.Duration]bool{streamOpensWithin: false, streamOpensWithin + 2*TickEvery: true} {
+		r := newFixture(t, 5)
+		r.wait(TickEvery)
+		r.hearOnly(r.subject)
+		r.wait(redialAfter)
+		for i := 1; i <= 3; i++ {
+			r.receiveOwnNews("2 alive", recOf(i).ID)
+		}
+		r.wait(age)
+		if got := r.confidence.doubtSince > 0; got != want {
+			t.Errorf("%v after the refutations: in doubt %v, want %v", age, got, want)
+		}
+	}
+}
+
 // A peer doubts from the second tick in which it hears few partners. Then each member needs
 // a sign of life to be shown as alive.
 func TestSignsOfLife(t *testing.T) {

@@ -47,7 +47,7 @@ func (dt *detector) updateConfidence() {
 			counted++
 			if hears {
 				heard++
-			} else if w.mayBeOpening(dt.now) {
+			} else if dt.watches.mayBeOpening(r) {
 				opening++
 			}
 		}

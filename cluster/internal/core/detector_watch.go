@@ -200,13 +200,14 @@ func (w *watch) dialDue(now time.Duration) bool {
 	return !w.addrVerified && sinceDial > verifyAddrEvery
 }
 
-// mayBeOpening reports whether the stream of an unheard partner may still be opening. A broken
-// stream has until the partner counts as silent. The first one has streamOpensWithin.
-func (w *watch) mayBeOpening(now time.Duration) bool {
-	if isFirst := w.lastHeard == 0 && w.brokenAt < w.startedAt; isFirst {
-		return now-w.startedAt <= streamOpensWithin
-	}
-	return now-max(w.lastHeard, w.startedAt) <= silentAfter
+// mayBeOpening reports whether the stream of the unheard partner r may still be opening. A new
+// partner, or one that has just refuted a suspicion, has streamOpensWithin. Any other has until it
+// counts as silent.
+func (ws *watchSet) mayBeOpening(r *memberRow) bool {
+	w := r.watch
+	isNew := w.lastHeard == 0 && w.brokenAt < w.startedAt && ws.now-w.startedAt <= streamOpensWithin
+	hasRefuted := r.Incarnation > 1 && ws.now-r.announcedAt <= streamOpensWithin
+	return isNew || hasRefuted || ws.now-max(w.lastHeard, w.startedAt) <= silentAfter
 }
 
 // shouldDeferRedial randomly decides to put off a dial to r for a tick if r is one of many silent

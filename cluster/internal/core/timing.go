@@ -38,7 +38,7 @@ const (
 	// less than two seconds.
 	silentAfter = 1600 * time.Millisecond
 
-	// streamOpensWithin is how long a first stream may take to open on a link with a round trip of
+	// streamOpensWithin is how long a new stream may take to open on a link with a round trip of
 	// 600 ms. The partner must learn of the local member, or a redial must fall due, before the
 	// handshake begins.
 	streamOpensWithin = 2 * silentAfter
