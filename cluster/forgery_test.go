@@ -98,8 +98,8 @@ func (s *sinkNetwork) forge(t *testing.T, b []byte, state bool) *Cluster {
 		} else {
 			d.NotifyMsg(b)
 		}
-		c.wg.Wait()
 	})
+	c.awaitSpawned()
 	if s.longest > probe.MaxDatagramSize {
 		t.Errorf("%d bytes are answered with a datagram of %d", len(b), s.longest)
 	}

@@ -83,6 +83,19 @@ func (c *Cluster) withLoop(f func()) {
 	}
 }
 
+// awaitSpawned waits for the goroutines that the cluster has spawned. Like Close, it lets no further
+// one start meanwhile: a WaitGroup must not be reused during Wait.
+func (c *Cluster) awaitSpawned() {
+	setClosed := func(closed bool) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.closed = closed
+	}
+	setClosed(true)
+	defer setClosed(false)
+	c.withLoop(c.wg.Wait)
+}
+
 // discard drops the queued messages.
 func (o *outbox) discard() {
 	o.mu.Lock()
