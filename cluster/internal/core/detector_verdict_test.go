@@ -550,7 +550,6 @@ func TestSwimAndOtherNews(t *testing.T) {
 	}{
 		{"SWIM repeats itself", func(r *fixture) { r.step(SwimStatus{Peer: r.subject.ID, Dead: true}) }, "1 suspect overdue"},
 		{"SWIM takes it back", func(r *fixture) { r.step(SwimStatus{Peer: r.subject.ID}) }, "1 alive"},
-		{"the partners suspect the member", func(r *fixture) { r.receiveNews(recOf(1).ID, "1 suspect overdue") }, "1 suspect overdue"},
 		{"the member reports its own trouble", func(r *fixture) { r.receiveNews(r.subject.ID, "1 suspect lossy") }, "1 suspect lossy"},
 		{"a new epoch needs a new wait", func(r *fixture) { r.receiveNews(r.subject.ID, "2 alive"); r.vote(1, Silent) }, "2 alive"},
 		{"this peer is out of rotation", func(r *fixture) { r.leaveRotation() }, "1 alive"},
@@ -565,6 +564,20 @@ func TestSwimAndOtherNews(t *testing.T) {
 		if got := formatRec(&r.subject.Record); got != tt.want {
 			t.Errorf("%s: got %q, want %q", tt.why, got, tt.want)
 		}
+	}
+}
+
+// The time to refute counts from the partners' suspicion, so SWIM's later verdict needs only
+// their answers.
+func TestSwimVerdictOnAnEarlierSuspect(t *testing.T) {
+	r := newFixture(t, 7)
+	r.receiveNews(recOf(1).ID, "1 suspect overdue")
+	r.wait(refuteWait)
+	r.votes(".s....")
+	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
+	r.wait(verdictConfirmWait)
+	if got, want := formatRec(&r.subject.Record), "1 failed unreachable"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -75,47 +75,40 @@ func TestDoubtAwaitsRollCalls(t *testing.T) {
 }
 
 // After a partition the datagrams of the other side arrive before its streams are open. Its
-// accusations are answered, and do not make this peer mute.
-func TestAccusationsOfSuspectsAreOutdated(t *testing.T) {
-	r := newFixture(t, 7)
-	for i := 1; i <= 4; i++ {
-		r.receiveOwnNews("1 suspect overdue", recOf(i).ID)
-	}
-	r.now += refutePromptEvery
-	r.sends = nil
-	for i := 1; i <= 4; i++ {
-		id := recOf(i).ID
-		r.step(VoteReceived{Vote{About: r.self.ID, From: id, Incarnation: r.self.Incarnation, Seq: 1, Evidence: Silent, WantsReply: true}})
-		if newsTo(r.sends, id, id) == nil {
-			t.Errorf("member %d is not told that it is suspect", i)
-		}
-	}
-	r.wait(2 * muteAfter)
-	if r.self.State != Alive {
-		t.Errorf("this peer is %s, want alive", formatRec(&r.self.Record))
-	}
-}
-
-// So are those of members that have failed meanwhile. They would outnumber the remaining partners.
-func TestAccusationsOfTheFailedAreOutdated(t *testing.T) {
-	r := newFixture(t, 5)
-	for i := 1; i <= 2; i++ {
-		r.receiveOwnNews("1 failed unreachable", recOf(i).ID)
-	}
-	r.wait(refutePromptEvery)
-	if n := len(r.watches.partners); n != 2 {
-		t.Fatalf("%d partners, want 2", n)
-	}
-	r.sends = nil
-	for i := 1; i <= 2; i++ {
-		id := recOf(i).ID
-		r.step(VoteReceived{Vote{About: r.self.ID, From: id, Incarnation: r.self.Incarnation, Seq: 1, Evidence: Silent, WantsReply: true}})
-		if newsTo(r.sends, id, id) == nil {
-			t.Errorf("member %d is not told that it has failed", i)
-		}
-	}
-	r.wait(2 * muteAfter)
-	if r.self.State != Alive {
-		t.Errorf("this peer is %s, want alive", formatRec(&r.self.Record))
+// accusations are answered, and do not make this peer mute, although they outnumber the votes of
+// the remaining partners.
+func TestAccusationsAcrossAPartitionAreOutdated(t *testing.T) {
+	for _, tt := range []struct {
+		accusersAre string
+		members     int
+		accusers    int
+		partners    int
+	}{
+		{accusersAre: "suspect overdue", members: 7, accusers: 4, partners: 6},
+		{accusersAre: "failed unreachable", members: 5, accusers: 2, partners: 2},
+	} {
+		t.Run(tt.accusersAre, func(t *testing.T) {
+			r := newFixture(t, tt.members)
+			for i := 1; i <= tt.accusers; i++ {
+				r.receiveOwnNews("1 "+tt.accusersAre, recOf(i).ID)
+			}
+			r.wait(TickEvery)
+			if n := len(r.watches.partners); n != tt.partners {
+				t.Fatalf("%d partners, want %d", n, tt.partners)
+			}
+			r.now += refutePromptEvery // without ticks, which would prompt the suspects themselves
+			r.sends = nil
+			for i := 1; i <= tt.accusers; i++ {
+				id := recOf(i).ID
+				r.step(VoteReceived{Vote{About: r.self.ID, From: id, Incarnation: r.self.Incarnation, Seq: 1, Evidence: Silent, WantsReply: true}})
+				if newsTo(r.sends, id, id) == nil {
+					t.Errorf("member %d is not told that it is %s", i, tt.accusersAre)
+				}
+			}
+			r.wait(2 * muteAfter)
+			if r.self.State != Alive {
+				t.Errorf("this peer is %s, want alive", formatRec(&r.self.Record))
+			}
+		})
 	}
 }
