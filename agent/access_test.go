@@ -235,7 +235,7 @@ func TestLongSocketPath(t *testing.T) {
 	}
 	c.HTTP.Socket = "none"
 	c.Access.OperatorGroup = "no-such-group"
-	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "access.operator_group") {
+	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "Config.Access.OperatorGroup") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -41,7 +41,7 @@ func Start(cfg Config) (*Agent, error) {
 	cfg = cfg.withDefaults()
 	r, err := cfg.resolve()
 	if err != nil {
-		return nil, err
+		return nil, cfg.nameFields(err)
 	}
 	// cfg.Seams holds the injected dependencies, such as the logger and the clock.
 	a := &Agent{cfg: cfg, logger: cmp.Or(cfg.Seams.Logger, hclog.NewNullLogger())}
@@ -55,7 +55,7 @@ func Start(cfg Config) (*Agent, error) {
 	a.monitor = &monitor{cfg: &a.cfg, endpoint: a.endpoint, membership: a.membership, locks: a.locks, dns: a.dns, reloader: a.reloader}
 	a.lifecycle = &lifecycle{membership: a.membership, logger: a.logger, done: make(chan struct{}), left: make(chan struct{})}
 	if err := a.lifecycle.start(a.parts(r)); err != nil {
-		return nil, cfg.origins.Locate(err)
+		return nil, cfg.nameFields(cfg.origins.Locate(err))
 	}
 	a.logger.Info("agent is up", "member", cfg.Name, "addr", a.GossipAddr(), "http", a.endpoint.tcpAddr, "socket", a.Socket())
 	return a, nil

@@ -21,6 +21,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/config"
 	"github.com/peerhq/peer/agent/internal/registry"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/naming"
 	"github.com/peerhq/peer/internal/secret"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -128,7 +129,8 @@ func (r RedisConfig) Client() lockclient.Config {
 	}
 }
 
-// LogConfig configures the agent's log on stderr.
+// LogConfig configures the log of `peer agent` on stderr. A Go program makes its own logger, with
+// the level and format that it wants, and sets Seams.Logger.
 type LogConfig struct {
 	Level  string `yaml:"level"`  // trace, debug, info, warn, error; default info
 	Format string `yaml:"format"` // text or json; default text
@@ -182,7 +184,7 @@ func (c Config) withDefaults() Config {
 // names.
 func (c Config) Validate() error {
 	_, err := c.withDefaults().resolve()
-	return err
+	return c.nameFields(err)
 }
 
 // resolved has what resolve reads from the files that a Config names, and its services.
@@ -291,7 +293,8 @@ func (c Config) checkHTTP(token bool) error {
 	if c.HTTP.Insecure || (token && c.HTTP.TLS.CertFile != "") || onLoopback(c.HTTP.Addr, "", "") == nil {
 		return nil
 	}
-	return fmt.Errorf("%s is beyond loopback: set http.token_file and http.tls, or listen on 127.0.0.1, or pass --http-insecure on a network you trust", c.HTTP.Addr)
+	return fmt.Errorf("%s is beyond loopback: set %s and %s, or listen on 127.0.0.1, or %s on a network you trust",
+		c.HTTP.Addr, optionName("http.token_file"), optionName("http.tls"), naming.Choose("set Config.HTTP.Insecure", "pass --http-insecure"))
 }
 
 // checkPorts returns an error if two listeners need the same address.
@@ -341,7 +344,7 @@ func onLoopback(addr, why, allow string) error {
 	}
 	text := addr + " is beyond loopback: " + why + "; listen on 127.0.0.1"
 	if allow != "" {
-		text += ", or set " + allow + " on a network you trust"
+		text += ", or set " + optionName(allow) + " on a network you trust"
 	}
 	return errors.New(text)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/naming"
 )
 
 // ConsulConfig configures the server for Consul's API.
@@ -26,7 +27,7 @@ func (a *Agent) startConsul(r resolved) error {
 	}
 	l, err := a.cfg.Seams.Listen(context.Background(), "tcp", c.Addr)
 	if err != nil {
-		return explainListen("consul.addr", "--consul", c.Addr, err)
+		return explainListen("consul.addr", naming.Choose("Config.Consul.Addr", "--consul"), c.Addr, err)
 	}
 	logger := a.logger.Named("consul")
 	api := consul.New(consulSource{a.membership}, consul.WriteHandler{Registry: a.registry, SingleHost: a.cfg.singleHost(), Insecure: a.cfg.HTTP.Insecure, Logger: logger}, httpserver.AcquireWaitSlot)

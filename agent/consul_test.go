@@ -209,7 +209,7 @@ func TestConsulSettings(t *testing.T) {
 	cfg.Bind = "127.0.0.1:0"
 	cfg.HTTP.Addr = "127.0.0.1:0"
 	cfg.Consul.Addr = l.Addr().String()
-	if a, err := agent.Start(cfg); err == nil || !strings.Contains(err.Error(), "consul.addr: ") || !strings.Contains(err.Error(), "in use") {
+	if a, err := agent.Start(cfg); err == nil || !strings.Contains(err.Error(), "Config.Consul.Addr: ") || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("a port in use: %v", err)
 		if a != nil {
 			a.Kill()

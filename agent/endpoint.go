@@ -19,6 +19,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/config"
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/agent/internal/httpserver"
+	"github.com/peerhq/peer/internal/naming"
 	"github.com/peerhq/peer/internal/sandbox"
 )
 
@@ -53,7 +54,7 @@ func (e *endpoint) listen(r resolved) error {
 	if e.cfg.HTTP.Addr != "none" {
 		l, err := e.cfg.Seams.Listen(context.Background(), "tcp", e.cfg.HTTP.Addr)
 		if err != nil {
-			return explainListen("http.addr", "--http", e.cfg.HTTP.Addr, err)
+			return explainListen("http.addr", naming.Choose("Config.HTTP.Addr", "--http"), e.cfg.HTTP.Addr, err)
 		}
 		hc.TCP = l
 		e.tcpAddr = l.Addr().String()
@@ -62,7 +63,7 @@ func (e *endpoint) listen(r resolved) error {
 	}
 	l, path, err := e.listenSocket()
 	if err == nil && l == nil && hc.TCP == nil {
-		err = errors.New("http.addr is none and there is no unix socket: no client could reach this agent; choose one with --http or --socket")
+		err = errors.New("http.addr is none and there is no unix socket: no client could reach this agent; choose one with " + naming.Choose("Config.HTTP.Addr", "--http") + " or " + naming.Socket())
 	}
 	if err != nil {
 		closeAll(hc.TCP)

@@ -62,6 +62,7 @@ func checkJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check
 	// This warning means that another member refuses this one because their gossip settings
 	// differ.
 	mismatch := slices.IndexFunc(cs.Warnings, func(w cluster.Warning) bool { return w.Code == doctor.CodeGossipMismatch })
+	refused := slices.ContainsFunc(cs.Seeds, func(s cluster.SeedStat) bool { return doctor.IsGossipMismatch(s.Err) })
 	switch n := len(cs.Seeds); {
 	case cs.Joined:
 		c.Status = api.CheckPass
@@ -87,6 +88,10 @@ func checkJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check
 		c.Text = fmt.Sprintf("none of %d remembered members has answered since this start: start one of them, or drop those that will not come back with `peer forget NAME`", len(unseen))
 	case len(failures) == 0:
 		c.Text = fmt.Sprintf("none of %d seeds has answered yet", n)
+	case n == 1 && refused:
+		c.Text = "the only seed refuses this member: " + text.OneLine(cs.Seeds[0].Err)
+	case refused:
+		c.Text = fmt.Sprintf("none of %d seeds accepts this member: %s", n, text.ShortListSep(failures, "; ", "; and "))
 	case n == 1:
 		c.Text = "the only seed does not answer: " + text.OneLine(cs.Seeds[0].Err)
 	default:

@@ -48,6 +48,8 @@ func (r *reloader) start() {
 	r.fileDigests = config.ReadFileDigests(*r.cfg)
 	r.lastSuccess.Store(r.cfg.Seams.Now().UnixNano())
 	r.logWarnings(*r.cfg)
+	r.cfg.warnIgnored()
+	r.cfg.warnIgnoredLevel()
 }
 
 // serve starts the endpoint's server. It holds mu, so that an early reload request waits until

@@ -71,9 +71,9 @@ services:
 		"services:\n- name: web":               "no port",
 		"services:\n- name: ' web'\n  port: 1": "white space around it",
 
-		"services:\n- {name: web, port: 1}\n- {name: web, port: 2}":                         `services[1].name: service "web": the id "web" is used twice`,
-		"services:\n- {name: web, port: 1}\n- {name: api, id: web, port: 2}":                `services[1].name: service "api": the id "web" is used twice`,
-		"services:\n- {name: web, port: 1, addr: 0.0.0.0}":                                  "services[0].addr: service \"web\": 0.0.0.0 is where it listens",
+		"services:\n- {name: web, port: 1}\n- {name: web, port: 2}":                         `Services[1].Name: service "web": the id "web" is used twice`,
+		"services:\n- {name: web, port: 1}\n- {name: api, id: web, port: 2}":                `Services[1].Name: service "api": the id "web" is used twice`,
+		"services:\n- {name: web, port: 1, addr: 0.0.0.0}":                                  "Services[0].Addr: service \"web\": 0.0.0.0 is where it listens",
 		"services:\n- {name: web, port: 1, weight: 0}":                                      "weight 0",
 		"services:\n- {name: web, port: 1, weight: -1}":                                     "weight -1",
 		"services:\n- {name: web, port: 1, weight: 1000000000}":                             "weight 1000000000",
@@ -87,7 +87,7 @@ services:
 		}
 	}
 	_, err = read("services:\n- {name: ' a', weight: 0, tags: ['a '], check: {tcp: 'x:0', fall: 9999}}")
-	if err == nil || strings.Count(err.Error(), "services[0]") < 6 {
+	if err == nil || strings.Count(err.Error(), "Services[0]") < 6 {
 		t.Errorf("not all mistakes at once: %v", err)
 	}
 }

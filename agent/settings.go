@@ -95,7 +95,7 @@ func Load(src Sources) (Effective, error) {
 	e.Config = e.Config.withDefaults()
 	e.Config.HTTP.Socket = cmp.Or(e.Config.HTTP.Socket, SocketAuto) // not in withDefaults: an embedded agent has no socket by default
 	if err == nil {
-		err = e.Config.Validate()
+		_, err = e.Config.resolve()
 	} else { // skip the checks that involve several settings: some could not be read
 		_, found := e.Config.each() // validates each setting by itself
 		err = errors.Join(err, config.Join(found))

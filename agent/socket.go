@@ -19,6 +19,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/config"
 	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/internal/naming"
 )
 
 // SocketAuto is the default http.socket of `peer agent`. It selects peer.sock in the first
@@ -49,7 +50,7 @@ func (e *endpoint) listenSocket() (net.Listener, string, error) {
 			l, err := e.listenAt(path)
 			if err == nil {
 				if name != "peer" {
-					e.logger.Warn("another agent of this host has the default socket: reach this one with --addr", "socket", path)
+					e.logger.Warn("another agent of this host has the default socket: reach this one with "+naming.Choose("the address from Agent.Socket", "--addr"), "socket", path)
 				}
 				return l, path, nil
 			}
@@ -59,7 +60,7 @@ func (e *endpoint) listenSocket() (net.Listener, string, error) {
 	if errs == nil {
 		return nil, "", nil // this system has no default directory
 	}
-	e.logger.Warn("failed to open a unix socket; operators need a token", "err", text.OneLine(errors.Join(errs...)), "fix", "choose a path with --socket")
+	e.logger.Warn("failed to open a unix socket; operators need a token", "err", text.OneLine(errors.Join(errs...)), "fix", "choose a path with "+naming.Socket())
 	return nil, "", nil
 }
 
@@ -83,11 +84,11 @@ func (e *endpoint) listenAt(path string) (net.Listener, error) {
 	if errors.Is(err, syscall.EADDRINUSE) {
 		if c, dialErr := net.DialTimeout("unix", path, time.Second); dialErr == nil {
 			c.Close()
-			return nil, explainListen("http.socket", "--socket", path, err)
+			return nil, explainListen("http.socket", naming.Socket(), path, err)
 		}
 		if fi, statErr := os.Lstat(path); statErr == nil {
 			if fi.Mode().Type() != fs.ModeSocket {
-				return nil, config.Wrong("http.socket", fmt.Errorf("%s exists and is not a socket: remove it, or choose another path with --socket", path))
+				return nil, config.Wrong("http.socket", fmt.Errorf("%s exists and is not a socket: remove it, or choose another path with %s", path, naming.Socket()))
 			}
 			if err := os.Remove(path); err != nil {
 				return nil, fmt.Errorf("remove the socket that an earlier agent left: %w", err)
@@ -96,7 +97,7 @@ func (e *endpoint) listenAt(path string) (net.Listener, error) {
 		l, err = e.cfg.Seams.Listen(context.Background(), "unix", path)
 	}
 	if err != nil {
-		return nil, explainListen("http.socket", "--socket", path, err)
+		return nil, explainListen("http.socket", naming.Socket(), path, err)
 	}
 	if err := os.Chmod(path, 0o666); err != nil {
 		l.Close()

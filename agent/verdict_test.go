@@ -114,10 +114,16 @@ type briefError struct {
 
 func (e briefError) Brief() string { return e.brief }
 
+// mismatchError is a refusal because of the gossip key or the label.
+type mismatchError struct{ error }
+
+func (mismatchError) IsMisfit() {}
+
 func TestJoined(t *testing.T) {
 	itself := briefError{"it leads back to this peer itself", errors.New("the whole text")}
 	refused := briefError{"connection refused", errors.New("join 10.0.0.2:7946: connection refused: no agent listens there")}
 	unknown := fmt.Errorf(`resolve seed "host-c": %w`, &net.DNSError{Err: "no such host", Name: "host-c", Server: "10.0.0.53:53"})
+	mismatch := mismatchError{errors.New("another key")}
 	many := briefError{"64 addresses, none answers", refused}
 	seeds := func(errs ...error) (out []cluster.SeedStat) {
 		for i, err := range errs {
@@ -138,6 +144,8 @@ func TestJoined(t *testing.T) {
 		{cluster.Stats{Seeds: []cluster.SeedStat{{LastOK: noon}}}, "fail", "a seed has answered; waiting for its list of members"},
 		{cluster.Stats{Seeds: seeds(nil, nil)}, "fail", "none of 2 seeds has answered yet"},
 		{cluster.Stats{Seeds: seeds(refused)}, "fail", "the only seed does not answer: join 10.0.0.2:7946: connection refused: no agent listens there"},
+		{cluster.Stats{Seeds: seeds(mismatch)}, "fail", "the only seed refuses this member: another key"},
+		{cluster.Stats{Seeds: seeds(refused, mismatch)}, "fail", "none of 2 seeds accepts this member: s1:7946: connection refused; s2:7946: another key"},
 		{cluster.Stats{Seeds: seeds(itself, itself)}, "fail", "none of 2 seeds answers: s1:7946: it leads back to this peer itself; s2:7946: it leads back to this peer itself"},
 		{cluster.Stats{Seeds: seeds(unknown, many, nil)}, "fail", "none of 3 seeds answers: s1:7946: no such host; s2:7946: 64 addresses, none answers"},
 		{cluster.Stats{Seeds: seeds(refused, refused, refused, refused, refused)}, "fail", "none of 5 seeds answers: s1:7946: connection refused; s2:7946: connection refused; s3:7946: connection refused; and 2 more"},

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cluster/internal/address"
+	"github.com/peerhq/peer/internal/naming"
 )
 
 const (
@@ -18,9 +19,11 @@ const (
 	firstLookup = 250 * time.Millisecond
 	// addressFresh is how long a choice serves further seeds: hundreds may be due at once.
 	addressFresh = 200 * time.Millisecond
-
-	adviseAdvertise = "give --advertise the address at which others reach this host"
 )
+
+func adviseAdvertise() string {
+	return "give " + naming.Advertise() + " the address at which others reach this host"
+}
 
 // chooser chooses the address to advertise.
 type chooser struct {
@@ -40,7 +43,8 @@ func (c Config) validateBind() error {
 	case len(c.Keys) > 0 || c.Insecure || bind.Addr().IsLoopback():
 		return nil
 	}
-	return fmt.Errorf("bind %s without a gossip key: anybody who reaches the port could forge members; make a key with `peer keygen` and give it with --encrypt-file, or bind 127.0.0.1, or pass --gossip-insecure on a network you trust", c.Bind)
+	return fmt.Errorf("bind %s without a gossip key: anybody who reaches the port could forge members; make a key with `peer keygen` and give it with %s, or bind 127.0.0.1, or %s on a network you trust",
+		c.Bind, naming.KeyFile(), naming.Choose("set Config.Insecure", "pass --gossip-insecure"))
 }
 
 // MissingAddress returns why Start would fail only because the network is not there yet: Bind
@@ -48,6 +52,7 @@ func (c Config) validateBind() error {
 // not resolve. A program that starts at boot can wait until it returns nil. Other mistakes
 // are left to Validate and Start.
 func (c Config) MissingAddress(ctx context.Context) error {
+	c, _ = c.withKeyFile() // Start reports the error
 	c = c.withDefaults()
 	bind, err := address.ParseBind(c.Bind)
 	if err == nil {
@@ -87,7 +92,7 @@ func (ss *sessions) chooseAddress(inst Instance, bind netip.Addr, members []neti
 		number = ss.port.Addr().Port()
 	}
 	ss.session.Store(&session{instance: inst, addr: netip.AddrPortFrom(choice.Addr, number)})
-	ss.warn("advertise", choice.Warning, adviseAdvertise)
+	ss.warn("advertise", choice.Warning, adviseAdvertise())
 	return nil
 }
 
@@ -111,7 +116,7 @@ func (ss *sessions) checkAddress(spent bool, senior Instance) {
 	if err != nil {
 		ss.logger.Debug("look for the address to advertise", "err", err)
 	}
-	ss.warn("advertise", choice.Warning, adviseAdvertise)
+	ss.warn("advertise", choice.Warning, adviseAdvertise())
 	if choice.Addr == ss.advertised().Addr() && !spent && senior == 0 {
 		return
 	}
@@ -136,11 +141,22 @@ func (ss *sessions) checkAddressBeforeJoin(seedChanged bool) {
 // addressFix returns what to do if others cannot reach this peer's address.
 func (ss *sessions) addressFix() string {
 	if !ss.chooser.Bind.IsLoopback() {
-		return adviseAdvertise
+		return adviseAdvertise()
 	}
-	fix := "it listens on its own host only: start it without a loopback --bind"
-	if !ss.keys.Status().Encrypted {
-		fix += ", and with the cluster's gossip key (--encrypt-file)"
+	return ss.cfg.loopbackFix(ss.keys.Status().Encrypted)
+}
+
+// loopbackFix is addressFix for a peer on loopback. That is the default without a key, so Bind may
+// not be the cause.
+func (c Config) loopbackFix(encrypted bool) string {
+	const cause = "it listens on its own host only: "
+	switch {
+	case encrypted:
+		return cause + "start it without a loopback " + naming.Bind()
+	case c.Insecure:
+		return cause + "set " + naming.Bind() + " to an address that others reach, such as " + DefaultBind(true)
+	case c.Bind == DefaultBind(false):
+		return "without a gossip key " + cause + "give it the cluster's key with " + naming.KeyFile()
 	}
-	return fix
+	return cause + "start it without a loopback " + naming.Bind() + ", and with the cluster's gossip key (" + naming.KeyFile() + ")"
 }

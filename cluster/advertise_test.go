@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/peerhq/peer/cluster/internal/core"
@@ -16,6 +17,14 @@ func TestNoWarningAboutAnEarlierLoopbackAddress(t *testing.T) {
 		rec := core.Record{Name: "late", State: state, Addr: netip.MustParseAddrPort("127.0.0.1:7946"), WireMin: wire.MinVersion, WireMax: wire.MaxVersion}
 		if kept := c.receiver.filterUsable([]core.Record{rec}); len(kept) > 0 || len(c.receiver.addrWarnings) != warnings {
 			t.Errorf("%v: kept %v, warned %v, want %d warnings", state, kept, c.receiver.addrWarnings, warnings)
+		}
+	}
+}
+
+func TestDefaultBindIsNotBlamed(t *testing.T) {
+	for want, cfg := range map[string]Config{"Config.KeyFile": {}, "set Config.Bind": {Insecure: true}} {
+		if got := cfg.withDefaults().loopbackFix(false); !strings.Contains(got, want) || strings.Contains(got, "loopback") {
+			t.Errorf("got %q, want %q and no word of a loopback address", got, want)
 		}
 	}
 }

@@ -96,10 +96,10 @@ func newCluster(cfg Config, seeds []address.Seed) *Cluster {
 // because cfg is invalid or the port cannot be bound, nothing is left running. An unreachable
 // seed is not an error: the peer runs alone and keeps retrying.
 func Start(cfg Config) (*Cluster, error) {
-	if err := cfg.Validate(); err != nil {
+	cfg, err := cfg.resolve()
+	if err != nil {
 		return nil, err
 	}
-	cfg = cfg.withDefaults()
 	body, err := encodeRecord(cfg.record())
 	if err != nil {
 		return nil, err

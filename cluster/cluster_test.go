@@ -412,7 +412,7 @@ func TestValidateReportsAll(t *testing.T) {
 		Name: "a#b", Tags: map[string]string{"a b": ""}, Services: []cluster.Service{{Name: "web", Weight: -1}},
 		DrainReason: strings.Repeat("x", 201), Seeds: []string{"a:b:c"}, ForgetAfter: -1,
 	}.Validate()
-	for _, want := range []string{"a#b", `"a b"`, "weight -1", "reason", "a:b:c", "forget after"} {
+	for _, want := range []string{"a#b", `"a b"`, "weight -1", "reason", "a:b:c", "Config.ForgetAfter"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is not in: %v", want, err)
 		}

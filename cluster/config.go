@@ -13,7 +13,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/cluster/internal/address"
+	"github.com/peerhq/peer/cluster/internal/keys"
 	"github.com/peerhq/peer/cluster/internal/port"
+	"github.com/peerhq/peer/internal/naming"
 )
 
 // defaultLabel is used when Config.Label is empty.
@@ -38,9 +40,11 @@ type Config struct {
 	// Label separates clusters that can reach each other. Default: "peer".
 	Label string
 	// Keys encrypt gossip: AES keys of 16, 24 or 32 bytes. The first encrypts,
-	// all decrypt. Default: none, which means plain text.
+	// all decrypt. Default: those in KeyFile, or else none, which means plain text.
 	Keys [][]byte
-	// KeyFile is the file that Keys were read from. It is rewritten when they change.
+	// KeyFile stores the keys, and is rewritten when they change. If Keys is empty, Start reads
+	// it as ReadKeyFile does. If it is missing or unusable, Start logs a warning and goes on without
+	// a key, which needs a loopback Bind or Insecure.
 	// Default: none; changes are lost at a restart.
 	KeyFile string
 	// KeyGrace is how long the old key is accepted after a rotation, so that absent
@@ -69,7 +73,7 @@ type Config struct {
 	Ephemeral bool
 	// Logger receives the lines of this package and memberlist from one goroutine. While
 	// it blocks, 1,024 lines wait and further ones are dropped, see Stats.LogDropped.
-	// Default: none.
+	// Default: none, but a warning about a field that has no effect goes to slog's default logger.
 	Logger hclog.Logger
 	// OnEvent is called with every event, in order, and the newest View, which shows it.
 	// It is called from one goroutine of the cluster, possibly before Start has returned.
@@ -100,6 +104,34 @@ type Config struct {
 	Now func() time.Time
 	// Rand is the source of random instances and keys. Default: crypto/rand.
 	Rand io.Reader
+}
+
+// withKeyFile returns c with the keys in KeyFile, unless it has Keys. It must precede withDefaults,
+// because the default of Bind depends on the keys. The result is usable after an error too.
+func (c Config) withKeyFile() (_ Config, err error) {
+	switch {
+	case c.KeyFile == "" || len(c.Keys) > 0:
+	case c.FS == nil || c.FS == Disk():
+		c.Keys, err = keys.ReadFile(c.KeyFile)
+	default:
+		c.Keys, err = keys.ReadFileFS(c.FS, c.KeyFile)
+	}
+	return c, err
+}
+
+// resolve returns the validated Config to start with, and warns of fields that have no effect.
+func (c Config) resolve() (Config, error) {
+	c, keyErr := c.withKeyFile()
+	if err := c.validate(keyErr); err != nil {
+		return c, err
+	}
+	if keyErr != nil {
+		naming.WarnIgnored(c.Logger, "Config.KeyFile", "yet, and without Config.Keys gossip is not encrypted: "+keyErr.Error())
+	}
+	if c.DrainReason != "" && !c.Draining {
+		naming.WarnIgnored(c.Logger, "Config.DrainReason", "without Config.Draining")
+	}
+	return c.withDefaults(), nil
 }
 
 func (c Config) withDefaults() Config {
@@ -159,6 +191,12 @@ func (c Config) record() record {
 // Validate returns every mistake in c, each with its fix, as one error. Start calls it; a
 // program that only checks a configuration may call it alone.
 func (c Config) Validate() error {
+	c, keyErr := c.withKeyFile()
+	return c.validate(keyErr)
+}
+
+// validate checks the results of withKeyFile. keyErr is reported only if Bind is refused.
+func (c Config) validate(keyErr error) error {
 	c = c.withDefaults()
 	var errs []error
 	if err := validateName(c.Name); err != nil {
@@ -184,15 +222,18 @@ func (c Config) Validate() error {
 		}
 	}
 	if c.ForgetAfter < 0 {
-		errs = append(errs, fmt.Errorf("forget after %s: must not be negative", c.ForgetAfter))
+		errs = append(errs, fmt.Errorf("%s %s: must not be negative", naming.Choose("Config.ForgetAfter", "forget_after"), c.ForgetAfter))
 	}
 	if c.KeyGrace < 0 {
-		errs = append(errs, fmt.Errorf("key grace %s: must not be negative", c.KeyGrace))
+		errs = append(errs, fmt.Errorf("%s %s: must not be negative", naming.Choose("Config.KeyGrace", "key_grace"), c.KeyGrace))
 	}
 	if _, _, err := address.SplitAdvertise(c.Advertise); err != nil {
 		errs = append(errs, err)
 	}
-	return errors.Join(append(errs, c.validateBind())...)
+	if err := c.validateBind(); err != nil {
+		errs = append(errs, keyErr, err)
+	}
+	return errors.Join(errs...)
 }
 
 // ValidateSeed returns an error if Start would not accept the seed s. Valid seeds are

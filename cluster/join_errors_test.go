@@ -23,32 +23,32 @@ var mismatchCases = []struct {
 }{
 	{
 		"another key", keyed(testKey), keyed(otherKey),
-		[]string{"uses another gossip key", "fingerprint " + cluster.Fingerprint(otherKey), "--encrypt-file"},
+		[]string{"uses another gossip key", "fingerprint " + cluster.Fingerprint(otherKey), "Config.KeyFile"},
 		"sent without this cluster's key",
 	},
 	{
 		"no key", keyed(testKey), keyed(),
-		[]string{"is encrypted and this peer has no key", "--encrypt-file"},
+		[]string{"is encrypted and this peer has no key", "Config.KeyFile"},
 		"sent without this cluster's key",
 	},
 	{
 		"a key and they have none", keyed(), keyed(testKey),
-		[]string{"is not encrypted and this peer has a key", "--encrypt-file"},
+		[]string{"is not encrypted and this peer has a key", "Config.KeyFile"},
 		"it is encrypted and this peer has no key",
 	},
 	{
 		"another label", keyed(), labelOf("other"),
-		[]string{`has another label than "other"`, "--cluster"},
+		[]string{`has another label than "other"`, "Config.Label"},
 		"it belongs to a cluster with another label",
 	},
 	{
 		"another label under a key", keyed(testKey), both(keyed(testKey), labelOf("other")),
-		[]string{`has another label than "other"`, "--cluster"},
+		[]string{`has another label than "other"`, "Config.Label"},
 		"it belongs to a cluster with another label",
 	},
 	{
 		"another label and another key", keyed(testKey), both(keyed(otherKey), labelOf("other")),
-		[]string{`has another label than "other"`, "--cluster"},
+		[]string{`has another label than "other"`, "Config.Label"},
 		"it belongs to a cluster with another label",
 	},
 }
@@ -103,7 +103,7 @@ func TestMisfitsAreToldWhy(t *testing.T) {
 				if got := seedLog.with(tt.warning); len(got) < 1 || len(got) > 12 {
 					t.Errorf("%d warnings in ten minutes, want one a minute at most:\n%s", len(got), strings.Join(got, "\n"))
 				}
-				if got := log.with("seed does not answer"); len(got) != 1 {
+				if got := log.with("seed refuses this member"); len(got) != 1 {
 					t.Errorf("the joiner says it %d times, want once:\n%s", len(got), strings.Join(got, "\n"))
 				}
 			})
@@ -167,13 +167,13 @@ func TestPeerOfItsOwnHostOnly(t *testing.T) {
 		keys func(*cluster.Config)
 		want string
 	}{
-		{"without a key", keyed(), "--encrypt-file"},
-		{"with a key", keyed(testKey), "--bind"},
+		{"without a key", keyed(), "Config.KeyFile"},
+		{"with a key", keyed(testKey), "Config.Bind"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			err := oneOnLoopback(t, "p1", nil, tt.keys).Join(t.Context(), []string{"192.0.2.1"})[0].Err
 			check(t, err, []string{tt.want, "its own host only"})
-			if strings.Contains(err.Error(), "--advertise") {
+			if strings.Contains(err.Error(), "Config.Advertise") {
 				t.Errorf("got %q, which does not help", err)
 			}
 		})

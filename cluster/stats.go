@@ -7,6 +7,7 @@ import (
 
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/datadir"
+	"github.com/peerhq/peer/internal/naming"
 )
 
 // Warning is a problem that an operator should know, and how to fix it.
@@ -123,7 +124,7 @@ func (c *Cluster) ownWarnings(s Stats, coreStats core.Stats) (out []Warning) {
 	case core.Unreachable:
 		out = append(out, Warning{
 			Code: "address_unreachable", Text: fmt.Sprintf("other peers cannot dial this peer at %s, which it advertises", c.advertised()),
-			Fix: fmt.Sprintf("let TCP and UDP through to port %d, or give --advertise the address at which others reach this host", gossipPort),
+			Fix: fmt.Sprintf("let TCP and UDP through to port %d, or give %s the address at which others reach this host", gossipPort, naming.Advertise()),
 		})
 	case core.Deaf:
 		out = append(out, Warning{

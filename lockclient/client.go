@@ -51,6 +51,7 @@ func Start(cfg Config) (*Client, error) {
 	if err := c.open(); err != nil {
 		return nil, fmt.Errorf("start lock client: %w", err)
 	}
+	cfg.warnIgnored()
 	return c, nil
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/peerhq/peer/internal/naming"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
@@ -89,7 +90,8 @@ type Config struct {
 	// Dial opens connections, for instance through an in-memory network. Default: a
 	// net.Dialer.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
-	// Logger receives a line when Redis goes down, refuses or comes back. Default: none.
+	// Logger receives a line when Redis goes down, refuses or comes back. Default: none, but a
+	// warning about a field that has no effect goes to slog's default logger.
 	Logger hclog.Logger
 	// OnEvent is called for every event, in order, from one goroutine. It may
 	// use the client, but must not call Close. Default: none.
@@ -149,7 +151,7 @@ func (c Config) Validate() error {
 func (c Config) validate() error {
 	var errs []error
 	if c.URL == "" && c.Redis == nil {
-		errs = append(errs, errors.New("no redis url: give one such as redis://127.0.0.1:6379"))
+		errs = append(errs, errors.New("no redis url: "+naming.Choose("set Config.URL to", "give")+" one such as redis://127.0.0.1:6379"))
 	}
 	if c.Redis != nil && (c.URL+c.Username+c.ServerName != "" || c.TLS != nil || c.Dial != nil || c.files.Paths != backend.Paths{}) {
 		errs = append(errs, errors.New("a Redis client is given, and also a URL, credentials, TLS or Dial: set these in that client"))
@@ -161,9 +163,26 @@ func (c Config) validate() error {
 		errs = append(errs, err)
 	}
 	if c.QuietAfterStart < 0 || c.WaitReplicas < 0 {
-		errs = append(errs, errors.New("a quiet period or a number of replicas cannot be negative"))
+		errs = append(errs, errors.New(naming.Choose("Config.QuietAfterStart and WaitReplicas", "redis.quiet_after_start and redis.wait_replicas")+" cannot be negative"))
 	}
 	return errors.Join(errs...)
+}
+
+// warnIgnored logs the fields of a valid c that have no effect. c must be without its defaults.
+func (c Config) warnIgnored() {
+	switch {
+	case c.TLS == nil:
+	case !backend.UsesTLS(c.URL):
+		naming.WarnIgnored(c.Logger, "Config.TLS", "without rediss:// in Config.URL: the connection is not encrypted")
+	case c.CAFile+c.CertFile+c.KeyFile != "":
+		naming.WarnIgnored(c.Logger, "Config.CAFile, CertFile or KeyFile", "beside Config.TLS")
+	}
+	// go-redis logs in only if it has a password. A client made from a Handle has that in files.
+	_, inURL := RedactURL(c.URL)
+	if c.Username != "" && !inURL && c.PasswordFile == "" && c.files == nil {
+		naming.WarnIgnored(c.Logger, naming.Choose("Config.Username", "redis.username"),
+			"without "+naming.Choose("Config.PasswordFile", "redis.password_file")+" or a password in the URL")
+	}
 }
 
 func checkTTL(ttl time.Duration) error {

@@ -35,7 +35,7 @@ func TestUnavailable(t *testing.T) {
 	}{
 		{
 			name: "no password", args: []string{"--requirepass", "secret"},
-			cause: lockclient.CausePassword, text: "set the password file",
+			cause: lockclient.CausePassword, text: "set Config.PasswordFile",
 		},
 		{
 			name: "replica", prepare: []string{"REPLICAOF", "127.0.0.1", "1"}, mend: []string{"REPLICAOF", "NO", "ONE"},

@@ -263,7 +263,7 @@ func TestBurstsReuseConnections(t *testing.T) {
 
 func TestRedisWithoutWait(t *testing.T) {
 	c := startRedis(t, "--rename-command", "wait", "").client(t, oneReplica)
-	if _, err := c.TryAcquire(t.Context(), "demo"); !strings.Contains(fmt.Sprint(err), "wait_replicas") {
+	if _, err := c.TryAcquire(t.Context(), "demo"); !strings.Contains(fmt.Sprint(err), "Config.WaitReplicas") {
 		t.Errorf("got %v, want the name of the setting", err)
 	}
 }

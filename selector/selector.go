@@ -2,6 +2,7 @@ package selector
 
 import (
 	"iter"
+	"log"
 	"sync/atomic"
 )
 
@@ -21,12 +22,31 @@ type Selector[T any] struct {
 	asked   uint64 // when, by roster.asks; guarded by roster.mu
 }
 
-// New returns a selector without peers. It panics if cfg.ID is nil.
+// New returns a selector without peers. It panics if cfg.ID is nil. If a field of cfg lacks another
+// that it needs, New writes a warning to the standard logger.
 func New[T any](cfg Config[T]) *Selector[T] {
 	if cfg.ID == nil {
 		panic("selector: Config.ID is nil: it must name a peer")
 	}
+	cfg.warnIgnored()
 	return newRoster(cfg.withDefaults()).selector("", cfg.Policy, nil)
+}
+
+// warnIgnored logs the fields that lack another. Those that only Policy ignores are not among
+// them, because Selector.With may choose another policy.
+func (c Config[T]) warnIgnored() {
+	if c.Zone == nil && c.Home != "" {
+		log.Print("selector: Config.Home has no effect without Config.Zone")
+	}
+	if c.Zone == nil && c.HomeEnough != 0 {
+		log.Print("selector: Config.HomeEnough has no effect without Config.Zone")
+	}
+	if c.Zone != nil && c.Home == "" {
+		log.Print("selector: without Config.Home, Config.Zone prefers only peers that have no zone")
+	}
+	if c.SelfRule != SelfIncluded && c.Self == "" {
+		log.Print("selector: Config.SelfRule has no effect without Config.Self")
+	}
 }
 
 // Next returns the next peer. The error is ErrNoPeers if there are no peers, or a

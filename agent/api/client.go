@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"os"
 	"time"
+
+	"github.com/peerhq/peer/internal/naming"
 )
 
 // Client sends requests to one agent. It is safe for concurrent use. It starts no
@@ -95,6 +97,9 @@ func NewClient(addr string, opts ...Option) (*Client, error) {
 	o := options{timeout: defaultTimeout, dial: (&net.Dialer{Timeout: dialTimeout}).DialContext}
 	for _, opt := range opts {
 		opt(&o)
+	}
+	if o.tls != nil && a.base.Scheme == "http" && !a.local && a.socket == "" {
+		naming.WarnIgnored(nil, "WithTLS (Credentials.CAFile, CertFile, KeyFile)", "without https:// in the address: the connection is not encrypted")
 	}
 	if o.token != "" && a.base.Scheme == "http" {
 		o.dial = dialTrusted(o.dial, o.source)

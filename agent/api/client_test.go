@@ -438,7 +438,16 @@ func TestClientCertificateHint(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := c.Status(t.Context()); err == nil || !strings.Contains(err.Error(), "--cert-file") {
-		t.Errorf("got %v, want the hint at --cert-file", err)
+	if _, err := c.Status(t.Context()); err == nil || !strings.Contains(err.Error(), "Credentials.CertFile") {
+		t.Errorf("got %v, want the hint at Credentials.CertFile", err)
+	}
+}
+
+func TestIgnoredTLSIsLogged(t *testing.T) {
+	for addr, want := range map[string]string{"": "", "/peer.sock": "", "https://127.0.0.1:1": "", "127.0.0.1:1": "without https://"} {
+		got := testenv.DefaultLog(func() { _, _ = api.NewClient(addr, api.WithTLS(&tls.Config{})) })
+		if !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("logged %q, want %q", got, want)
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync"
 
+	"github.com/peerhq/peer/internal/naming"
 	"github.com/peerhq/peer/internal/secret"
 )
 
@@ -67,7 +68,8 @@ func (c Credentials) Options() ([]Option, error) {
 		}
 	}
 	if (c.CertFile == "") != (c.KeyFile == "") {
-		return nil, fmt.Errorf("read the client's certificate: it needs a certificate file and a key file; set both (%s, %s)", EnvCertFile, EnvKeyFile)
+		return nil, fmt.Errorf("read the client's certificate: it needs %s; set both (%s, %s)",
+			naming.Choose("Credentials.CertFile and KeyFile", "a certificate file and a key file"), EnvCertFile, EnvKeyFile)
 	}
 	if c.CertFile != "" {
 		cert, err := tls.LoadX509KeyPair(c.CertFile, c.KeyFile)

@@ -9,6 +9,8 @@ import (
 	"net"
 	"os"
 	"syscall"
+
+	"github.com/peerhq/peer/internal/naming"
 )
 
 // UnreachableError means that no agent answers at Addr, or that something else does. Its
@@ -26,8 +28,8 @@ func (e *UnreachableError) Error() string {
 
 // Explain returns the two parts of Error.
 func (e *UnreachableError) Explain() (cause, fix string) {
-	const elsewhere = "set --addr / PEER_HTTP_ADDR"
-	const start = "start one with `peer agent` or `peer dev`, or " + elsewhere
+	elsewhere := naming.Choose("give the client another address (from the environment: PEER_HTTP_ADDR)", "set --addr / PEER_HTTP_ADDR")
+	start := "start one with `peer agent` or `peer dev`, or " + elsewhere
 	var ne net.Error
 	var untrusted *untrustedError
 	var foreign *foreignError
@@ -37,9 +39,10 @@ func (e *UnreachableError) Explain() (cause, fix string) {
 	case errors.As(e.Err, &untrusted):
 		return fmt.Sprintf("the token was not sent to %s: %v", e.Addr, untrusted), untrusted.fix()
 	case errors.As(e.Err, &ca):
-		return fmt.Sprintf("the certificate of the agent at %s is signed by an unknown CA", e.Addr), "give its certificate with --ca-file / " + EnvCAFile
+		return fmt.Sprintf("the certificate of the agent at %s is signed by an unknown CA", e.Addr), "give its certificate with " + naming.Choose("Credentials.CAFile", "--ca-file") + " / " + EnvCAFile
 	case errors.As(e.Err, &alert) && alert.Op == "remote error":
-		return fmt.Sprintf("the agent at %s refuses the connection (%v)", e.Addr, alert.Err), fmt.Sprintf("if it requires a client certificate, give one with --cert-file and --key-file / %s and %s", EnvCertFile, EnvKeyFile)
+		return fmt.Sprintf("the agent at %s refuses the connection (%v)", e.Addr, alert.Err), fmt.Sprintf("if it requires a client certificate, give one with %s / %s and %s",
+			naming.Choose("Credentials.CertFile and KeyFile", "--cert-file and --key-file"), EnvCertFile, EnvKeyFile)
 	case errors.As(e.Err, &foreign):
 		return fmt.Sprintf("the server at %s is not a peer agent (%v)", e.Addr, foreign), elsewhere
 	case errors.Is(e.Err, fs.ErrPermission):

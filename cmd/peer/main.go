@@ -11,7 +11,11 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cli"
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
+	"github.com/peerhq/peer/internal/naming"
 )
+
+// This is not in main, so that it holds for the tests that call cli.Run too.
+func init() { naming.UseFlags() }
 
 func main() {
 	// `peer lock` starts this program again as a guard.

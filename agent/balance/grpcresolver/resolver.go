@@ -43,6 +43,8 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/balance"
+	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/selector"
 )
 
 // Scheme is the scheme of the targets.
@@ -54,8 +56,28 @@ func init() { resolver.Register(New(balance.Config{})) }
 // token or TLS. It follows services with the configuration cfg. Service, Tags and
 // MemberTags come from the target. If the target names an agent, that agent is used instead
 // of cfg.Agent and cfg.Client. cfg.OnChange is not called. Settings that pick a single
-// peer, such as Policy, have no effect; the policy Owner is an error.
-func New(cfg balance.Config) resolver.Builder { return builder{cfg} }
+// peer, such as Policy, have no effect; the policy Owner is an error. New logs a warning about
+// such fields to slog's default logger.
+func New(cfg balance.Config) resolver.Builder {
+	const gRPCPicks = "in a resolver: gRPC picks the instance, as its service config says"
+	all := cfg.Subset == 0 // otherwise the preferences choose the subset
+	for _, f := range []struct {
+		name, condition string
+		ignored         bool
+	}{
+		{"Service", "in a resolver: the target names the service", cfg.Service != ""},
+		{"OnChange", "in a resolver: use balance.Start", cfg.OnChange != nil},
+		{"Seed", gRPCPicks, all && cfg.Seed != ""},
+		{"Policy", gRPCPicks, all && cfg.Policy != selector.RoundRobin},
+		{"Tune", gRPCPicks, all && cfg.Tune != nil},
+		{"ZoneTag", "in a resolver without Config.Subset", all && cfg.ZoneTag != ""},
+	} {
+		if f.ignored {
+			naming.WarnIgnored(nil, "Config."+f.name, f.condition)
+		}
+	}
+	return builder{cfg}
+}
 
 // Dial is [balance.DialContext] for grpc.WithContextDialer. Unlike gRPC's keepalive pings it
 // detects a dead host without any setting on the server. It uses no proxy.

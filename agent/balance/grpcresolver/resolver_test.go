@@ -25,6 +25,7 @@ import (
 	"github.com/peerhq/peer/agent/balance"
 	"github.com/peerhq/peer/agent/balance/grpcresolver"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 const roundRobin = `{"loadBalancingConfig":[{"round_robin":{}}]}`
@@ -347,5 +348,18 @@ func TestOwnerIsRefused(t *testing.T) {
 	_, err := grpcresolver.New(balance.Config{Policy: balance.Owner, Agent: filepath.Join(t.TempDir(), "none.sock")}).Build(target, nil, resolver.BuildOptions{})
 	if err == nil || !strings.Contains(err.Error(), "sees no keys") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestIgnoredFieldsAreLogged(t *testing.T) {
+	for want, cfg := range map[string]balance.Config{
+		"":                      {ZoneTag: "zone", Subset: 2},
+		"without Config.Subset": {ZoneTag: "zone"},
+		"Config.OnChange":       {OnChange: func(balance.View) {}},
+	} {
+		got := testenv.DefaultLog(func() { grpcresolver.New(cfg) })
+		if !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("logged %q, want %q", got, want)
+		}
 	}
 }

@@ -213,7 +213,7 @@ func (d *diagnosis) checkStatus(s api.Status, seeds []cluster.SeedStat, members 
 		// If the seed is a known member, checkMembers reports its failure.
 		known := slices.ContainsFunc(members, func(m api.Member) bool { return m.Addr == seed.Addr })
 		// A key or label mismatch is already reported as this agent's own warning.
-		mismatchReported := findMismatchWarning(s.Warnings) != nil && isGossipMismatch(seed.Err)
+		mismatchReported := findMismatchWarning(s.Warnings) != nil && IsGossipMismatch(seed.Err)
 		if seed.Err != nil && !known && !mismatchReported {
 			d.addFinding(s.Node.Name, "seed", "it cannot join through the seed "+seed.Addr+": "+FormatJoinError(seed.Addr, seed.Err), "fix that, or remove the seed from join")
 		}
@@ -274,7 +274,7 @@ func (dr *Doctor) redialAbsent(ctx context.Context, d *diagnosis, absent map[str
 			d.addNote(m.Name, "it was %s, but an agent answers at %s: `peer members` shows which", m.State, e.Addr)
 			continue
 		}
-		if w != nil && isGossipMismatch(e.Err) {
+		if w != nil && IsGossipMismatch(e.Err) {
 			d.addFinding(dr.cfg.Name, w.Code, w.Text, w.Fix)
 			continue
 		}

@@ -72,11 +72,11 @@ func TestJoinErrors(t *testing.T) {
 		misfit             bool
 	}{
 		{"127.0.0.1:1", "connection refused: no agent listens there, or a firewall refuses", "connection refused", false},
-		{b.Self().Addr.String(), `the cluster there has another label than "a": give --cluster the label that its members have`, `the cluster there has another label than "a"`, true},
+		{b.Self().Addr.String(), `the cluster there has another label than "a": give Config.Label (agent: Cluster) the label that its members have`, `the cluster there has another label than "a"`, true},
 	} {
 		err := a.Join(t.Context(), []string{c.addr})[0].Err
-		if FormatJoinError(c.addr, err) != c.cause || FormatJoinErrorBrief(c.addr, err) != c.brief || isGossipMismatch(err) != c.misfit {
-			t.Errorf("%v: got %q, %q, misfit: %v", err, FormatJoinError(c.addr, err), FormatJoinErrorBrief(c.addr, err), isGossipMismatch(err))
+		if FormatJoinError(c.addr, err) != c.cause || FormatJoinErrorBrief(c.addr, err) != c.brief || IsGossipMismatch(err) != c.misfit {
+			t.Errorf("%v: got %q, %q, misfit: %v", err, FormatJoinError(c.addr, err), FormatJoinErrorBrief(c.addr, err), IsGossipMismatch(err))
 		}
 	}
 }

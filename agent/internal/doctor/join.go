@@ -28,9 +28,9 @@ func FormatJoinErrorBrief(addr string, err error) string {
 	return FormatJoinError(addr, err)
 }
 
-// isGossipMismatch reports whether a join failed because the remote cluster has a different gossip key
+// IsGossipMismatch reports whether a join failed because the remote cluster has a different gossip key
 // or cluster label.
-func isGossipMismatch(err error) bool {
+func IsGossipMismatch(err error) bool {
 	var misfit interface{ IsMisfit() }
 	return errors.As(err, &misfit)
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cluster/internal/text"
+	"github.com/peerhq/peer/internal/naming"
 )
 
 const (
@@ -64,7 +65,7 @@ func (c *Chooser) Choose(ctx context.Context, peers Peers) (Choice, error) {
 		}
 		c.lastChoice = c.chooseAutomatic(peers)
 	case c.Advertise == "" && isLinkLocal6(bind):
-		return c.lastChoice, fmt.Errorf("bind %s: other hosts cannot dial a link-local address: give --advertise an address that they reach, or --bind another", bind)
+		return c.lastChoice, fmt.Errorf("bind %s: other hosts cannot dial a link-local address: give %s an address that they reach, or %s another", bind, naming.Advertise(), naming.Bind())
 	case c.Advertise == "":
 		c.lastChoice = Choice{Addr: bind}
 	case c.resolveDue():
@@ -117,11 +118,11 @@ func (c *Chooser) chooseConfigured(ctx context.Context, bind netip.Addr) (Choice
 	warning := ""
 	switch {
 	case addr.IsLoopback() && !bind.IsLoopback():
-		warning = fmt.Sprintf("advertising %s: only peers on this host can reach it; give --advertise an address of this host that others reach", addr)
+		warning = fmt.Sprintf("advertising %s: only peers on this host can reach it; give %s an address of this host that others reach", addr, naming.Advertise())
 	case bind.IsLoopback() && !addr.IsLoopback(), isLinkLocal6(bind):
-		warning = fmt.Sprintf("advertising %s but bound to %s: others get through only if something forwards to it; else set --bind to the address, or 0.0.0.0", addr, bind)
+		warning = fmt.Sprintf("advertising %s but bound to %s: others get through only if something forwards to it; else set %s to the address, or 0.0.0.0", addr, bind, naming.Bind())
 	case !bind.IsUnspecified() && bind.Is4() != addr.Is4():
-		warning = fmt.Sprintf("advertising %s but bound to %s, of the other IP version: others get through only if something translates; else set --bind to [::] or to the address", addr, bind)
+		warning = fmt.Sprintf("advertising %s but bound to %s, of the other IP version: others get through only if something translates; else set %s to [::] or to the address", addr, bind, naming.Bind())
 	}
 	return Choice{Addr: addr, Warning: warning}, nil
 }
@@ -200,9 +201,9 @@ func whyNotDialable(ip netip.Addr) string {
 	case ip.IsUnspecified() || ip.IsMulticast():
 		return fmt.Sprintf("%s is no host's address: give one at which the other peers reach this one", ip)
 	case ip.Zone() != "":
-		return "an address with a zone means something on this host only: give --advertise an address without one, at which the other peers reach this one"
+		return "an address with a zone means something on this host only: give " + naming.Advertise() + " an address without one, at which the other peers reach this one"
 	case isLinkLocal6(ip):
-		return fmt.Sprintf("%s is a link-local address, which other hosts cannot dial: give --advertise another, at which they reach this one", ip)
+		return fmt.Sprintf("%s is a link-local address, which other hosts cannot dial: give %s another, at which they reach this one", ip, naming.Advertise())
 	}
 	return ""
 }

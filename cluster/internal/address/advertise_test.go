@@ -208,11 +208,11 @@ func TestChooseStartsWhateverTheHostAnswers(t *testing.T) {
 func TestChooseRefusesALinkLocalBind(t *testing.T) {
 	c := Chooser{Bind: netip.MustParseAddr("fe80::1%eth0")}
 	_, err := c.Choose(t.Context(), Peers{})
-	wantErr(t, "link-local bind", err, "bind fe80::1%eth0|--advertise|--bind")
+	wantErr(t, "link-local bind", err, "bind fe80::1%eth0|Config.Advertise|Config.Bind")
 	c.Advertise = "2001:db8::7"
 	got, err := c.Choose(t.Context(), Peers{})
 	wantErr(t, "with an advertised address", err, "")
-	checkWarning(t, "with an advertised address", got.Warning, "forwards|--bind")
+	checkWarning(t, "with an advertised address", got.Warning, "forwards|Config.Bind")
 }
 
 func TestChooseAdvertiseExplicit(t *testing.T) {
@@ -227,14 +227,14 @@ func TestChooseAdvertiseExplicit(t *testing.T) {
 		{"localhost", "127.0.0.1", "127.0.0.1", "", ""},
 
 		{"127.0.0.1", "0.0.0.0", "127.0.0.1", "only peers on this host", ""},
-		{"10.0.0.7", "127.0.0.1", "10.0.0.7", "set --bind", ""},
+		{"10.0.0.7", "127.0.0.1", "10.0.0.7", "set Config.Bind", ""},
 		{"2001:db8::7", "0.0.0.0", "2001:db8::7", "", ""},
 		{"10.0.0.7", "2001:db8::1", "10.0.0.7", "other IP version", ""},
 
-		{"fe80::1%eth0", "::", "", "", `advertise "fe80::1%eth0"|zone|--advertise`},
-		{"2001:db8::1%eth0", "::", "", "", "zone|--advertise"},
-		{"fe80::1", "::", "", "", "fe80::1 is a link-local address|--advertise"},
-		{`{{ "fe80::1" }}`, "::", "", "", "link-local address|--advertise"},
+		{"fe80::1%eth0", "::", "", "", `advertise "fe80::1%eth0"|zone|Config.Advertise`},
+		{"2001:db8::1%eth0", "::", "", "", "zone|Config.Advertise"},
+		{"fe80::1", "::", "", "", "fe80::1 is a link-local address|Config.Advertise"},
+		{`{{ "fe80::1" }}`, "::", "", "", "link-local address|Config.Advertise"},
 		{"0.0.0.0", "0.0.0.0", "", "", `advertise "0.0.0.0"|no host's address`},
 		{"::", "::", "", "", "no host's address"},
 		{"224.0.0.1", "0.0.0.0", "", "", "no host's address"},
@@ -277,8 +277,8 @@ func TestSplitAdvertise(t *testing.T) {
 		{"name:0", "", 0, "1 to 65535"},
 		{"name:x", "", 0, `port "x"`},
 		{":7946", "", 0, "host is missing"},
-		{"[fe80::1%eth0]:7946", "", 0, "zone|--advertise"},
-		{"fe80::1", "", 0, "link-local|--advertise"},
+		{"[fe80::1%eth0]:7946", "", 0, "zone|Config.Advertise"},
+		{"fe80::1", "", 0, "link-local|Config.Advertise"},
 		{"0.0.0.0:7946", "", 0, "no host's address"},
 		{"10.0.0.300", "", 0, "neither an IP address nor a name"},
 		{"foo bar", "", 0, "' '"},

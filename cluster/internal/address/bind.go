@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/peerhq/peer/cluster/internal/text"
+	"github.com/peerhq/peer/internal/naming"
 )
 
 // ParseBind parses the address of the gossip port, HOST:PORT. HOST is an IP address of
@@ -64,7 +65,7 @@ func ParseBind(s string) (netip.AddrPort, error) {
 	case text.Unprintable(addr.Zone()) >= 0:
 		return bad("its zone cannot be printed: give an interface's name after the %%")
 	case isLinkLocal6(addr) && addr.Zone() == "":
-		return bad("%s is a link-local address, of which every interface has one: add its zone, as in [%s%%eth0]:%d, and set --advertise to an address that others reach", addr, addr, port)
+		return bad("%s is a link-local address, of which every interface has one: add its zone, as in [%s%%eth0]:%d, and set %s to an address that others reach", addr, addr, port, naming.Advertise())
 	case !isLinkLocal6(addr) && addr.Zone() != "":
 		return bad("only a link-local address has a zone: give [%s]:%d", addr.WithZone(""), port)
 	}

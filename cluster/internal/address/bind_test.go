@@ -40,7 +40,7 @@ func TestParseBind(t *testing.T) {
 		{"10.0.0.256:7946", "", "is not an IP address"},
 		{"[10.0.0.1:7946", "", "the port is missing"},
 		{"224.0.0.1:7946", "", "multicast"},
-		{"[fe80::1]:7946", "", "[fe80::1%eth0]:7946|--advertise"},
+		{"[fe80::1]:7946", "", "[fe80::1%eth0]:7946|Config.Advertise"},
 		{"[2001:db8::1%eth0]:7946", "", "only a link-local address has a zone: give [2001:db8::1]:7946"},
 		{"[fe80::1%\x1b[31m]:7946", "", "zone cannot be printed"},
 		{`{{ "" }}:7946`, "", "gives no address"},

@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/peerhq/peer/cluster/internal/text"
+	"github.com/peerhq/peer/internal/naming"
 )
 
 const (
@@ -107,10 +108,10 @@ func (s Seed) withAddr(ip netip.Addr) (Seed, error) {
 		return Seed{}, seedError(s.text, fmt.Sprintf("%s is no host's address: give the address of a peer", ip))
 	}
 	if text.Unprintable(ip.Zone()) >= 0 {
-		return Seed{}, seedError(s.text, "its zone cannot be printed, and an address with a zone is no seed: give --join an address that all hosts reach")
+		return Seed{}, seedError(s.text, "its zone cannot be printed, and an address with a zone is no seed: give "+naming.Seeds()+" an address that all hosts reach")
 	}
 	if isLinkLocal6(ip) || ip.Zone() != "" {
-		return Seed{}, seedError(s.text, fmt.Sprintf("%s means something on one link of one host only: give --join a name, or an address that all hosts reach", ip))
+		return Seed{}, seedError(s.text, fmt.Sprintf("%s means something on one link of one host only: give %s a name, or an address that all hosts reach", ip, naming.Seeds()))
 	}
 	s.addr = ip
 	return s, nil

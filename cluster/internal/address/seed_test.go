@@ -131,9 +131,9 @@ func TestParseSeed(t *testing.T) {
 		{"0.0.0.0", "", "no host's address"},
 		{"[::]:7946", "", "no host's address"},
 		{"fe80::1%\x1b[31m", "", "zone cannot be printed"},
-		{"[fe80::1%eth0]:7000", "", "fe80::1%eth0 means something on one link|--join"},
-		{"fe80::1", "", "one link of one host only|--join"},
-		{"[2001:db8::1%eth0]:7000", "", "--join"},
+		{"[fe80::1%eth0]:7000", "", "fe80::1%eth0 means something on one link|Config.Seeds"},
+		{"fe80::1", "", "one link of one host only|Config.Seeds"},
+		{"[2001:db8::1%eth0]:7000", "", "Config.Seeds"},
 		{"224.0.0.1:7946", "", "no host's address"},
 	} {
 		s, err := ParseSeed(tt.in, 7946)

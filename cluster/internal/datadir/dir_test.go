@@ -286,8 +286,8 @@ func TestDirRunsOnWhenTheDiskDoesNot(t *testing.T) {
 	}{
 		{"disk full", faultyFS{write: syscall.ENOSPC}, "free space"},
 		{"over quota", faultyFS{write: syscall.EDQUOT}, "free space"},
-		{"read-only", faultyFS{write: syscall.EROFS, rename: syscall.EROFS}, "--data-dir"},
-		{"not ours", faultyFS{write: syscall.EACCES, rename: syscall.EACCES}, "--data-dir"},
+		{"read-only", faultyFS{write: syscall.EROFS, rename: syscall.EROFS}, "Config.DataDir"},
+		{"not ours", faultyFS{write: syscall.EACCES, rename: syscall.EACCES}, "Config.DataDir"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

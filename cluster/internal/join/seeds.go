@@ -1,7 +1,6 @@
 package join
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/peerhq/peer/cluster/internal/address"
 	"github.com/peerhq/peer/cluster/internal/core"
+	"github.com/peerhq/peer/cluster/internal/port"
 )
 
 // A seed is a configured name or address through which to join the cluster. To try a seed is to
@@ -182,8 +182,8 @@ func (j *Joiner) RunSeedLoop() {
 	}
 }
 
-// logFailedSeeds waits for seedLogDelay and writes one line about all seeds that have
-// failed by then, because hundreds may be down at once.
+// logFailedSeeds waits for seedLogDelay and logs all seeds that have failed by then
+// together, because hundreds may be down at once.
 func (j *Joiner) logFailedSeeds() {
 	select {
 	case <-j.cfg.Closing:
@@ -195,23 +195,36 @@ func (j *Joiner) logFailedSeeds() {
 	l.mu.Lock()
 	l.logging = false
 	hideSelf := l.hidesSelf(joined)
-	var failed []string
-	var first error
+	var silent, refusing []SeedStat
 	for _, s := range l.list {
 		hidden := hideSelf && s.isSelf()
 		if s.errUnlogged && !hidden {
-			failed = append(failed, s.seed.String())
-			first = cmp.Or(first, s.lastErr)
+			stat := SeedStat{Addr: s.seed.String(), Err: s.lastErr}
+			if _, refused := errors.AsType[*port.MismatchError](s.lastErr); refused {
+				refusing = append(refusing, stat)
+			} else {
+				silent = append(silent, stat)
+			}
 		}
 		s.errUnlogged = false
 	}
 	l.mu.Unlock()
+	j.logSeeds(silent, "seed does not answer; retrying", "seeds do not answer; retrying")
+	j.logSeeds(refusing, "seed refuses this member; retrying", "seeds refuse this member; retrying")
+}
+
+// logSeeds writes one line about the failed seeds, if there are any.
+func (j *Joiner) logSeeds(failed []SeedStat, singular, plural string) {
 	switch n := len(failed); n {
 	case 0:
 	case 1:
-		j.local.Logger().Warn("seed does not answer; retrying", "seed", failed[0], "err", first)
+		j.local.Logger().Warn(singular, "seed", failed[0].Addr, "err", failed[0].Err)
 	default:
-		j.local.Logger().Warn("seeds do not answer; retrying", "count", n, "seeds", strings.Join(failed[:min(3, n)], ", "), "err", first)
+		var addrs []string
+		for _, s := range failed[:min(3, n)] {
+			addrs = append(addrs, s.Addr)
+		}
+		j.local.Logger().Warn(plural, "count", n, "seeds", strings.Join(addrs, ", "), "err", failed[0].Err)
 	}
 }
 

@@ -35,11 +35,24 @@ func ReadFile(path string) ([][]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read key file: %w", err)
 	}
+	return parseFile(path, data)
+}
+
+func parseFile(path string, data []byte) ([][]byte, error) {
 	keys, err := parseKeys(data)
 	if err != nil {
 		return nil, fmt.Errorf("read key file %s: %w", path, err)
 	}
 	return keys, nil
+}
+
+// ReadFileFS is like ReadFile for a file in fsys, which has no permissions to check.
+func ReadFileFS(fsys FS, path string) ([][]byte, error) {
+	data, err := fsys.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("read key file: %w", err)
+	}
+	return parseFile(path, data)
 }
 
 // Generate generates a gossip key of 32 bytes from random. It returns the key in base64, as a line

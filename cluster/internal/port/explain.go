@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/peerhq/peer/cluster/internal/text"
+	"github.com/peerhq/peer/internal/naming"
 )
 
 // memberlist reports a failed join as one line of text, which looks much the same whether the
@@ -57,7 +58,7 @@ func (e *joinError) Unwrap() error { return e.err }
 // Dialled returns the address that could not be joined.
 func (e *joinError) Dialled() string { return e.addr.String() }
 
-const fixCopyKey = "copy a member's key file and give it with --encrypt-file"
+func fixCopyKey() string { return "copy a member's key file and give it with " + naming.KeyFile() }
 
 // JoinAttempt records the dial and the answer of one attempt to join, to explain a failure. It is
 // not safe for concurrent use.
@@ -162,22 +163,22 @@ func explainJoin(addr netip.AddrPort, err error, t *joinTrace, label, key string
 	case len(t.answerStart) == 0:
 		return errorf("%w", explainNoAnswer(t.readErr))
 	case t.answerStart[0] == msgEncrypted && key == "", t.refusedWith(reasonKeyRequired) && key == "":
-		return errorf("%w", &MismatchError{Text: "the cluster there is encrypted and this peer has no key", Fix: fixCopyKey, LocalKeyMissing: true})
+		return errorf("%w", &MismatchError{Text: "the cluster there is encrypted and this peer has no key", Fix: fixCopyKey(), LocalKeyMissing: true})
 	case t.refusedWith(reasonKeyRequired):
 		return errorf("the member there already requires encryption, and this one still sends plain text for members without the key: see `peer keyring list`")
 	case errors.Is(t.readErr, errWrongKey), t.refusedWith(reasonWrongKey):
-		return errorf("%w", &MismatchError{Text: "the cluster there uses another gossip key" + fingerprintRemark(key), Fix: fixCopyKey})
+		return errorf("%w", &MismatchError{Text: "the cluster there uses another gossip key" + fingerprintRemark(key), Fix: fixCopyKey()})
 	case t.refusedWith(reasonWrongLabel):
-		return errorf("%w", &MismatchError{Text: fmt.Sprintf("the cluster there has another label than %q", label), Fix: "give --cluster the label that its members have"})
+		return errorf("%w", &MismatchError{Text: fmt.Sprintf("the cluster there has another label than %q", label), Fix: "give " + naming.Choose("Config.Label (agent: Cluster)", "--cluster") + " the label that its members have"})
 	case t.refusedWith(reasonNoKey), errors.Is(t.readErr, errNotEncrypted):
 		return errorf("%w", &MismatchError{
 			Text: "the cluster there is not encrypted and this peer has a key" + fingerprintRemark(key),
-			Fix:  "give its members this peer's key file, or start this peer without --encrypt-file",
+			Fix:  "give its members this peer's key file, or start this peer without " + naming.Choose("Config.Keys and ", "") + naming.KeyFile(),
 		})
 	case t.answerStart[0] == msgError:
 		return errorf("refused by the peer there: %s", text.Safe(errorText(t.answerStart)))
 	case !isAnswerType(t.answerStart[0]):
-		return errorf("that is not a gossip port, it answered %.20q: give the HOST:PORT of a member's --bind", text.Safe(string(t.answerStart)))
+		return errorf("that is not a gossip port, it answered %.20q: give the HOST:PORT of a member's %s", text.Safe(string(t.answerStart)), naming.Bind())
 	case t.readErr != nil && !errors.Is(t.readErr, errMalformed):
 		return errorf("the answer broke off after %d bytes: %w", t.answerSize, t.readErr)
 	}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/peerhq/peer/internal/naming"
 )
 
 const (
@@ -91,11 +93,11 @@ func (p *Port) bind(addr netip.AddrPort) error {
 func explainBind(bind netip.AddrPort, err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return fmt.Errorf("gossip port %s is in use: another agent may run here; stop it or choose another port with --bind: %w", bind, err)
+		return fmt.Errorf("gossip port %s is in use: another agent may run here; stop it or choose another port with %s: %w", bind, naming.Bind(), err)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return fmt.Errorf("this host has no address %s: choose one of its own with --bind: %w", bind.Addr(), err)
+		return fmt.Errorf("this host has no address %s: choose one of its own with %s: %w", bind.Addr(), naming.Bind(), err)
 	case errors.Is(err, syscall.EACCES):
-		return fmt.Errorf("not allowed to listen on %s: choose a port above 1023 with --bind: %w", bind, err)
+		return fmt.Errorf("not allowed to listen on %s: choose a port above 1023 with %s: %w", bind, naming.Bind(), err)
 	}
 	return fmt.Errorf("listen for gossip on %s: %w", bind, err)
 }

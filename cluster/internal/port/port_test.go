@@ -105,7 +105,7 @@ func receive[T any](t *testing.T, ch <-chan T, what string) (v T) {
 func TestOpenTakesBothHalvesOrNone(t *testing.T) {
 	p := openTestPort(t, nil)
 	_, err := Open(Config{Bind: p.Addr()})
-	if err == nil || !strings.Contains(err.Error(), "--bind") || !strings.Contains(err.Error(), "in use") {
+	if err == nil || !strings.Contains(err.Error(), "Config.Bind") || !strings.Contains(err.Error(), "in use") {
 		t.Fatalf("got %v", err)
 	}
 	at := p.Addr()

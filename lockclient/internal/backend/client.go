@@ -11,6 +11,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/peerhq/peer/internal/naming"
 )
 
 // clientOptions returns the options for go-redis from cfg's URL, and reads cfg's files.
@@ -20,9 +22,9 @@ func clientOptions(cfg Config) (*redis.UniversalOptions, error) {
 	case err != nil:
 		return nil, fmt.Errorf("parse redis url: %w", err)
 	case cfg.ServerName != "" && opt.TLSConfig == nil:
-		return nil, errors.New("a server name for redis tls is given, but the url does not ask for it: write rediss:// in it")
+		return nil, errors.New(naming.Choose("Config.ServerName", "a server name for redis tls") + " is given, but the url does not ask for it: write rediss:// in it")
 	case cfg.Files.Paths.SentinelPassword != "" && opt.MasterName == "":
-		return nil, errors.New("a password file for Sentinels is given, but the url names none: write redis+sentinel:// in it")
+		return nil, errors.New(naming.Choose("Config.SentinelPasswordFile", "a password file for Sentinels") + " is given, but the url names none: write redis+sentinel:// in it")
 	case cfg.TLS != nil && opt.TLSConfig != nil:
 		cfg.Files.Paths.CA = ""
 		cfg.Files.Paths.Cert = ""
@@ -50,6 +52,12 @@ func clientOptions(cfg Config) (*redis.UniversalOptions, error) {
 	opt.DisableIdentity = true
 	opt.MaintNotificationsConfig = noNotifications()
 	return opt, cfg.Files.load(opt.TLSConfig != nil)
+}
+
+// UsesTLS reports whether url is valid and asks for TLS.
+func UsesTLS(url string) bool {
+	opt, err := parseURL(url)
+	return err == nil && opt.TLSConfig != nil
 }
 
 func noNotifications() *maintnotifications.Config {

@@ -10,6 +10,8 @@ import (
 	"syscall"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/peerhq/peer/internal/naming"
 )
 
 // ErrClosed is the error of all calls after Disconnect.
@@ -161,7 +163,7 @@ func (d *dialError) classify() error {
 	case otherName:
 		e.Cause = CauseTLS
 		e.Action = Final
-		e.Fix = "set redis.tls.server_name to a name in the certificate"
+		e.Fix = "set " + naming.Choose("Config.ServerName", "redis.tls.server_name") + " to a name in the certificate"
 	case e.Cause == CauseOther:
 		e.Cause = CauseTLS
 		e.Action = Final

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/peerhq/peer/internal/naming"
 )
 
 // An Action is the way in which an error is handled.
@@ -25,7 +27,7 @@ const (
 )
 
 const (
-	passwordFix         = "this Redis wants a password: set the password file"
+	passwordFix         = "this Redis wants a password: set %s"
 	unneededPasswordFix = "this Redis has no password set: remove it from the settings"
 	rightsFix           = "give its ACL user the rights that the lock needs: `peer help security` lists them"
 	primaryFix          = "connect to the primary, not to a replica"
@@ -46,8 +48,9 @@ type replyRule struct {
 }
 
 // replyRules are the error replies of Redis, Valkey and proxies in front of them, by prefix. The
-// first match counts. %s in text stands for the quoted word in the reply. After any other reply the
-// action is NeedsOperator, and the command may have run in part.
+// first match counts. %s in text stands for the quoted word in the reply, and in fix for the
+// options that take the password. After any other reply the action is
+// NeedsOperator, and the command may have run in part.
 var replyRules = []replyRule{
 	{"NOSCRIPT", LoadScript, CauseOther, "it does not keep the scripts that it is sent", proxyFix},
 
@@ -75,12 +78,12 @@ var replyRules = []replyRule{
 	{"ERR max number of clients", NeedsOperator, CauseClients, "it has as many clients as it takes", "raise maxclients there, or close unused connections"},
 	{"ERR No such master", NeedsOperator, CauseOther, "it knows no primary of this name", "check the name in the redis url"},
 
-	{"WRONGPASS", Final, CausePassword, "it does not accept this user and password", "check the user name and the password file"},
+	{"WRONGPASS", Final, CausePassword, "it does not accept this user and password", "check the user name, and %s"},
 	{"NOAUTH", Final, CausePassword, "it was sent no password", passwordFix},
 	{"ERR Protocol error: unauthenticated", Final, CausePassword, "it was sent no password", passwordFix},
 	{"ERR AUTH", Final, CausePassword, "it was sent a password and has none", unneededPasswordFix},
 	{"ERR Client sent AUTH", Final, CausePassword, "it was sent a password and has none", unneededPasswordFix},
-	{"ERR invalid password", Final, CausePassword, "it does not accept this password", "check the password file"},
+	{"ERR invalid password", Final, CausePassword, "it does not accept this password", "check %s"},
 	{"DENIED", Final, CausePassword, "it has no password, so it is in protected mode and serves its own host only", "set a password there (requirepass), or protected-mode no in a network that you trust"},
 	{"NOPERM", Final, CausePermission, "its user may not do this", rightsFix}, // describeMissingRight refines the text
 	{"ERR ACL failure in script", Final, CausePermission, "its user may not do this", rightsFix},
@@ -102,10 +105,18 @@ var replyRules = []replyRule{
 	{"ERR This Valkey command is not allowed from script", Final, CauseCommand, refusedInScript, scriptFix},
 }
 
+// passwordOptions names the places where a password can be given.
+func passwordOptions() string {
+	return naming.Choose(
+		"Config.PasswordFile, or the password in Config.URL or in your own client",
+		"redis.password_file / PEER_REDIS_PASSWORD_FILE, or the password in PEER_REDIS_URL",
+	)
+}
+
 // withWaitFix returns err, the result of WAIT, with the fix for a Redis that lacks that command.
 func withWaitFix(err error) error {
 	if e, ok := errors.AsType[*Error](err); ok && e.Cause == CauseCommand {
-		e.Fix = "turn off --wait-replicas (redis.wait_replicas, Config.WaitReplicas), or use a Redis that has WAIT"
+		e.Fix = "turn off " + naming.Choose("Config.WaitReplicas", "--wait-replicas (redis.wait_replicas)") + ", or use a Redis that has WAIT"
 	}
 	return err
 }
@@ -123,7 +134,7 @@ func classifyReply(addr string, err error, text string) *Error {
 	if i >= 0 {
 		m := replyRules[i]
 		e.Cause = m.cause
-		e.Fix = m.fix
+		e.Fix = strings.ReplaceAll(m.fix, "%s", passwordOptions())
 		e.Action = m.action
 		e.notExecuted = true
 		switch {
