@@ -73,7 +73,7 @@ func printError(w io.Writer, err error) {
 	}
 }
 
-// hintedError wraps an "agent unreachable" error with a hint why the address may be the wrong one.
+// hintedError wraps an error with a hint at its probable cause, which is printed on a line of its own.
 type hintedError struct {
 	error
 	hint string
@@ -98,6 +98,23 @@ func action(run func(*invocation) error) func(*cmdline.Call) error {
 		}
 		return err
 	}
+}
+
+// listAction is like action, for a command that lists everything unless it gets a name. Other tools
+// have a subcommand for that, so if nothing has the name "list", it says how that word was read.
+func listAction(run func(*invocation) error) func(*cmdline.Call) error {
+	return action(func(inv *invocation) error {
+		err := run(inv)
+		code, _ := exit.CodeOf(err)
+		if code != exit.Negative || len(inv.Args) != 1 {
+			return err
+		}
+		switch word := inv.Args[0]; word {
+		case "list", "ls", "show":
+			inv.Note("%q was read as a name, not as a command; leave it out", word)
+		}
+		return err
+	})
 }
 
 // request sends a request to the agent, with payload as its JSON body unless payload is nil. It

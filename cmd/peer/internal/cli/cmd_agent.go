@@ -54,8 +54,8 @@ each line has its priority, for ` + "`journalctl -p warning`" + `, and only JSON
 			# one agent, alone
 			peer agent
 			# a cluster of three hosts: the same key on each, and one another as seeds
-			peer keygen -o /var/lib/peer/gossip.key
-			peer agent --encrypt-file /var/lib/peer/gossip.key --join peer-1 --join peer-2 --join peer-3
+			peer keygen -o gossip.key
+			peer agent --encrypt-file gossip.key --join peer-1 --join peer-2 --join peer-3
 			# with locks
 			PEER_REDIS_URL=redis://:secret@10.0.0.9:6379 peer agent --config /etc/peer/peer.yaml`,
 		ExitCodes: []int{exit.Config, exit.Signal},

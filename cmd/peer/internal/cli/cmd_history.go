@@ -59,7 +59,7 @@ With -o json it prints the body of GET /v1/history (or /v1/history/NAME).`,
 			cmdline.Flag{Name: "forget", Kind: cmdline.Switch, Usage: "stop expecting NAME, which must not run now"},
 		), settingFlags("redis.url")...),
 		Args: []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeHistoryNames}},
-		Run:  action(runHistory),
+		Run:  listAction(runHistory),
 	}
 }
 
@@ -163,6 +163,11 @@ func forgetHistory(inv *invocation, name string) error {
 	}
 	if p, ok := errors.AsType[*api.Problem](err); ok && p.Kind() == api.KindLockHeld {
 		return exit.WithCode(exit.Refused, err)
+	}
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Kind() == api.KindNoLock {
+		// The problem's title is about a lock, and the user has asked about a job or an election.
+		inv.Note("%s; %s", output.Cell(p.Detail), output.Cell(p.Fix))
+		return exit.WithCode(exit.Negative, nil)
 	}
 	if err == nil {
 		inv.Note("%s is no longer expected, until it runs again", output.Cell(name))

@@ -28,6 +28,9 @@ overwritten. If root runs this, the file gets the owner of its directory: in
 /var/lib/peer that is the user of the packaged agent, which also updates the file when
 the key changes.`,
 		Examples: `
+			# in the current directory
+			peer keygen -o gossip.key
+			# as root, on a host with the package, which creates that directory
 			peer keygen -o /var/lib/peer/gossip.key`,
 		Group: groupSetup,
 		Page:  "keys",
@@ -61,6 +64,12 @@ func writeNewFile(path, content string, mode fs.FileMode) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%s exists and is not overwritten; choose another name or remove it first", path)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w; create the directory %s first, or choose another path", err, filepath.Dir(path))
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("%w; run this as a user who may write to the directory, or choose another path", err)
 	}
 	if err != nil {
 		return err

@@ -53,7 +53,7 @@ With -o json it prints the body of GET /v1/locks (or /v1/locks/NAME), unchanged.
 		Page:      "locking",
 		Flags:     append(clientFlags(outputFlag()), settingFlags("redis.url")...),
 		Args:      []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeLocks}},
-		Run:       action(runLocks),
+		Run:       listAction(runLocks),
 	}
 }
 

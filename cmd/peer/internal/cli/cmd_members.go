@@ -52,7 +52,7 @@ contain * and ?. With -o json it prints the body of GET /v1/members, unchanged.`
 			cmdline.Flag{Name: "wide", Kind: cmdline.Switch, Usage: "more columns; the same as -o wide"},
 			outputFlag()),
 		Args: []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeMembers}},
-		Run:  action(runMembers),
+		Run:  listAction(runMembers),
 	}
 }
 

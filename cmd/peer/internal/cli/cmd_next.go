@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
@@ -15,7 +18,7 @@ import (
 func nextCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name:     "next",
-		Synopsis: "[--policy POLICY] [--key KEY] [--tag K=V] [--exclude NAME] [--count N] [--explain] [-o FORMAT] [--addr ADDR] [SERVICE]",
+		Synopsis: "[--policy POLICY] [--key KEY] [--tag K=V] [--service-tag TAG] [--exclude NAME] [--count N] [--explain] [-o FORMAT] [--addr ADDR] [SERVICE]",
 		Summary:  "select the next live member, or instance of a service",
 		Description: `
 Prints the next live member in rotation. The next call prints another one, so that
@@ -41,6 +44,8 @@ With -o json it prints the body of GET /v1/next, unchanged.`,
 			peer next --exclude "$(hostname)" --count 2
 			# ask a healthy web server
 			curl "http://$(peer next web)/"
+			# only instances that were registered with --tag canary
+			peer next --service-tag canary web
 			# which instance owns this customer's shard?
 			peer next --policy owner --key customer-42 jobs
 			# why is web-3 never selected?
@@ -52,6 +57,7 @@ With -o json it prints the body of GET /v1/next, unchanged.`,
 			cmdline.Flag{Name: "policy", Usage: "choose by `POLICY` (default: round robin)", Complete: completePolicies},
 			cmdline.Flag{Name: "key", Usage: "for the policies by_key and owner: the same `KEY` gives the same member"},
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "only on hosts with the tag `K=V` (see peer tags; not a tag of the service); several: all of them"},
+			cmdline.Flag{Name: "service-tag", Kind: cmdline.List, Usage: "only instances of SERVICE with the tag `TAG`; several: all of them"},
 			cmdline.Flag{Name: "exclude", Kind: cmdline.List, Usage: "leave out the member `NAME`", Complete: completeMembers},
 			cmdline.Flag{Name: "explain", Kind: cmdline.Switch, Usage: "show the order, and why members are left out; does not advance the rotation"},
 			cmdline.Flag{Name: "count", Kind: cmdline.Int, Usage: "print `N` different members (default 1)", Default: 1},
@@ -80,11 +86,11 @@ func runNext(inv *invocation) error {
 	if needsKey && !inv.IsSet("key") {
 		return exit.Usagef("the policy %s needs --key", q.Policy)
 	}
-	if q.Tags, err = inv.tagFlags(); err != nil {
-		return err
-	}
 	if len(inv.Args) == 1 {
 		q.Service = inv.Args[0]
+	}
+	if err := setNextTags(inv, &q); err != nil {
+		return err
 	}
 	// Make $(peer next web) and $(peer next) useful in scripts.
 	switch {
@@ -97,7 +103,7 @@ func runNext(inv *invocation) error {
 	var n api.Next
 	body, err := inv.request(http.MethodGet, "/v1/next", q.Values(), nil, &n)
 	if err != nil {
-		return err
+		return withServiceTagHint(inv, q.Service, err)
 	}
 	if q.Explain {
 		return printRotation(inv, f, body, n)
@@ -129,6 +135,45 @@ func runNext(inv *invocation) error {
 			}
 		},
 	})
+}
+
+// serviceTagHint is the advice for a tag of a service that was given as --tag, which is its flag in
+// `peer services` and `peer watch`.
+const serviceTagHint = "here --tag is a tag of the host; for a tag of the service use --service-tag %s"
+
+// setNextTags validates --tag and --service-tag, and puts them into q, which has its Service.
+func setNextTags(inv *invocation, q *api.NextQuery) (err error) {
+	q.ServiceTags = inv.List("service-tag")
+	if slices.Contains(q.ServiceTags, "") {
+		return exit.Usagef("--service-tag is empty")
+	}
+	if len(q.ServiceTags) > 0 && q.Service == "" {
+		return exit.Usagef("--service-tag needs a SERVICE; for a tag of the host use --tag KEY=VALUE")
+	}
+	for _, tag := range inv.List("tag") {
+		if q.Service != "" && tag != "" && !strings.Contains(tag, "=") {
+			return exit.Usagef("tag %q: want KEY=VALUE; "+serviceTagHint, tag, tag)
+		}
+	}
+	q.Tags, err = inv.tagFlags()
+	return err
+}
+
+// withServiceTagHint adds serviceTagHint to the error of a pick that matched nothing, if an instance
+// of the service has one of the values of --tag as its own tag.
+func withServiceTagHint(inv *invocation, service string, pickErr error) error {
+	p, ok := errors.AsType[*api.Problem](pickErr)
+	if !ok || p.Kind() != api.KindNoMatch || service == "" {
+		return pickErr
+	}
+	for _, tag := range inv.List("tag") {
+		var tagged api.ServiceGroup
+		_, err := inv.request(http.MethodGet, "/v1/services/"+api.PathSegment(service), api.ServicesQuery{Tag: tag}.Values(), nil, &tagged)
+		if err == nil && len(tagged.Instances) > 0 {
+			return hintedError{pickErr, fmt.Sprintf(serviceTagHint, tag)}
+		}
+	}
+	return pickErr
 }
 
 // printRotation prints the answer to --explain: the selection order, and why members are left out.

@@ -50,7 +50,7 @@ line. ` + "`peer help discovery`" + ` explains services from the beginning.`,
 			cmdline.Flag{Name: "tag", Usage: "only instances with the tag `TAG`"},
 			outputFlag("addr")),
 		Args:        []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeServices}},
-		Run:         action(runServices),
+		Run:         listAction(runServices),
 		Subcommands: []*cmdline.Command{registerCommand(), deregisterCommand(), passCommand(), loadCommand(), servicesDrainCommand()},
 	}
 }
@@ -104,6 +104,10 @@ func runServices(inv *invocation) error {
 			inv.Note("no instance in rotation matches; without --eligible you see all, with their health")
 		case q.Tag != "":
 			inv.Note("no service matches; --tag is about tags of services, and `peer members --wide` shows those of hosts")
+		case local:
+			inv.Note("no service matches on this host; without --local you see those of all hosts")
+		case len(inv.Args) == 1:
+			inv.Note("no service matches the name %q; `peer services` lists all", inv.Args[0])
 		default:
 			inv.Note("no service matches; announce one with `peer services register`")
 		}

@@ -41,7 +41,7 @@ With -o json it prints the body of GET /v1/shards (or /v1/shards/NAME), unchange
 		Page:      "leaders",
 		Flags:     clientFlags(outputFlag()),
 		Args:      []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeElections}},
-		Run:       action(runShards),
+		Run:       listAction(runShards),
 	}
 }
 

@@ -137,7 +137,7 @@ func (cmd *Command) invoke(c *Call, words []string) error {
 	case cmd.Run == nil:
 		return UnknownCommandError(cmd.Name+" ", ownArgs[0], cmd.Subcommands)
 	}
-	if err := cmp.Or(cmd.checkFlags(c), cmd.checkArgs(ownArgs)); err != nil {
+	if err := cmp.Or(cmd.checkFlags(c), cmd.checkArgs(ownArgs, len(ownArgs) < len(c.Args))); err != nil {
 		return err
 	}
 	cmd.warnOfReplacedValues(c, words, ownArgs)
@@ -221,14 +221,22 @@ func (cmd *Command) checkFlags(c *Call) error {
 	return nil
 }
 
-func (cmd *Command) checkArgs(args []string) error {
+// checkArgs validates the command's own arguments. separated says whether `--` follows them.
+func (cmd *Command) checkArgs(args []string, separated bool) error {
 	for i, s := range args {
 		switch a, ok := cmd.arg(i); {
 		case a.Kind != Path && !utf8.ValidString(s):
 			return exit.Usagef("argument %q is not UTF-8 text", s)
 		case cmd.RunsChild && len(s) > 1 && s[0] == '-':
-			return exit.Usagef("flag %s is after an argument; flags come first", s)
+			name, _, _ := strings.Cut(s, "=")
+			ownFlag := i <= len(cmd.Args) && cmd.LookupFlag(name) != nil
+			if separated || ownFlag {
+				return exit.Usagef("flag %s is after an argument; flags come first", s)
+			}
+			return exit.Usagef("`--` is missing before COMMAND, so %s was read as a flag of peer", s)
 		case cmd.RunsChild:
+		case !ok && len(cmd.Subcommands) > 0:
+			return exit.Usagef("unexpected argument %q; the commands of `%s` are %s", s, cmd.FullName(), strings.Join(Names(cmd.Subcommands), ", "))
 		case !ok:
 			return exit.Usagef("unexpected argument %q", s)
 		case i == 0 && s == "": // probably an unset variable in a script
@@ -294,6 +302,11 @@ func parseErrorMessage(err error, cmd *Command) string {
 			return fmt.Sprintf("flag %s is before the command; flags come after it: peer COMMAND %[1]s …", withDashes(name))
 		}
 		s := fmt.Sprintf("unknown flag %s", withDashes(name))
+		for _, sub := range cmd.Subcommands {
+			if sub.LookupFlag(name) != nil && !sub.Disruptive {
+				return fmt.Sprintf("%s; it is a flag of `%s`", s, sub.FullName())
+			}
+		}
 		if near := spell.Nearest(name, cmd.flagNames()); near != "" {
 			s += fmt.Sprintf("; did you mean %s?", withDashes(near))
 		}
