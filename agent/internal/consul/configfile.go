@@ -1,6 +1,7 @@
 package consul
 
 import (
+	"encoding/json"
 	"errors"
 	"maps"
 	"reflect"
@@ -87,6 +88,9 @@ func toRequestJSON(key string, value any) any {
 		numericKey := slices.Contains([]string{"port", "passing", "warning", "successbeforepassing", "failuresbeforecritical"}, NormalizeKey(key))
 		if number, err := strconv.Atoi(value); err == nil && numericKey {
 			return number
+		}
+		if _, err := strconv.ParseFloat(value, 64); err == nil && numericKey && json.Valid([]byte(value)) {
+			return json.Number(value) // such as 8080.0, which the decoder's error then shows
 		}
 		if value == "true" || value == "false" {
 			return value == "true"

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/internal/registry"
+	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/checks"
 )
 
@@ -48,6 +49,9 @@ type decoder struct{ ignored []string }
 func (d *decoder) decodeObject(data []byte, into any) error {
 	var all map[string]json.RawMessage
 	if err := json.Unmarshal(data, &all); err != nil {
+		if json.Valid(data) {
+			return statusError(http.StatusBadRequest, "Request decode failed: want a JSON object, not %.40s", bytes.TrimSpace(data))
+		}
 		return statusError(http.StatusBadRequest, "Request decode failed: want a JSON object: %v", err)
 	}
 	known := map[string]json.RawMessage{}
@@ -72,7 +76,7 @@ func (d *decoder) decodeObject(data []byte, into any) error {
 	dec := json.NewDecoder(bytes.NewReader(encodeJSON(known)))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(into); err != nil {
-		return statusError(http.StatusBadRequest, "Request decode failed: %v", err)
+		return statusError(http.StatusBadRequest, "Request decode failed: %s", text.JSONError(err))
 	}
 	return nil
 }

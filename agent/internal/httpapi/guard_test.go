@@ -83,6 +83,7 @@ func TestRefusals(t *testing.T) {
 		{"wrong method and type", "POST /v1/status", "x", []string{"Content-Type: text/plain"}, 405, "method-not-allowed", "use GET, HEAD"},
 		{"text for a list", "POST /v1/join", `{"addrs":"x"}`, []string{js}, 400, "bad-request", "addrs: want a list, not a text"},
 		{"number for a text", "POST /v1/join", `{"addrs":[1]}`, []string{js}, 400, "bad-request", "addrs: want a text, not "},
+		{"port with a point", "PUT /v1/services/x", `{"port":8080.0}`, []string{js}, 400, "bad-request", "not 8080.0 (write it without a decimal point"},
 		{"port too high", "PUT /v1/services/x", `{"port":70000}`, []string{js}, 400, "bad-request", "port: want a whole number from 0 to 65535, not 70000"},
 		{"list for an object", "PUT /v1/services/x", `[]`, []string{js}, 400, "bad-request", "the body: want an object, not a list"},
 		{"embedded", "POST /v1/next/report", `{"name":1}`, []string{js}, 400, "bad-request", "parse: name: want a text, not "},

@@ -417,7 +417,7 @@ func (g *generator) constants(spec *ast.ValueSpec) {
 	}
 	if lit, ok := spec.Values[0].(*ast.BasicLit); ok && lit.Kind == token.STRING {
 		value, _ := strconv.Unquote(lit.Value)
-		g.words[typ.Name] = append(g.words[typ.Name], enumValue{value, text(spec.Comment)})
+		g.words[typ.Name] = append(g.words[typ.Name], enumValue{value, asText(spec.Comment)})
 	}
 }
 
@@ -426,15 +426,15 @@ func typeComments(out map[string]string, g *ast.GenDecl, spec *ast.TypeSpec) {
 	if !ok {
 		return
 	}
-	out[spec.Name.Name] = sentence(cmp.Or(text(spec.Doc), text(g.Doc)))
+	out[spec.Name.Name] = sentence(cmp.Or(asText(spec.Doc), asText(g.Doc)))
 	for _, field := range st.Fields.List {
 		for _, name := range field.Names {
-			out[spec.Name.Name+"."+name.Name] = sentence(cmp.Or(text(field.Doc), text(field.Comment)))
+			out[spec.Name.Name+"."+name.Name] = sentence(cmp.Or(asText(field.Doc), asText(field.Comment)))
 		}
 	}
 }
 
-func text(c *ast.CommentGroup) string { return strings.Join(strings.Fields(c.Text()), " ") }
+func asText(c *ast.CommentGroup) string { return strings.Join(strings.Fields(c.Text()), " ") }
 
 // sentence makes a sentence of a comment at the end of a line.
 func sentence(s string) string {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/httpserver"
+	"github.com/peerhq/peer/agent/internal/text"
 )
 
 // A request is the argument of every handler: the HTTP request with its parsed query.
@@ -133,7 +134,7 @@ func (r *request) decodeBody(v any) error {
 	d := json.NewDecoder(bytes.NewReader(raw))
 	d.DisallowUnknownFields()
 	if err := d.Decode(v); err != nil {
-		return badRequest("see /openapi.json for the shape", "the body does not parse: %s", describeJSONError(err))
+		return badRequest("see /openapi.json for the shape", "the body does not parse: %s", text.JSONError(err))
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return badRequest("send one JSON value", "the body has more than one JSON value")
@@ -152,8 +153,8 @@ func (r *request) prefers(types []string, defaultType string) bool {
 	rank := func(typ string) []float64 {
 		kind, _, _ := strings.Cut(typ, "/")
 		for i, name := range []string{typ, kind + "/*", "*/*"} {
-			for j, text := range ranges {
-				if mt, params, _ := mime.ParseMediaType(text); mt == name {
+			for j, entry := range ranges {
+				if mt, params, _ := mime.ParseMediaType(entry); mt == name {
 					if weight, _ := strconv.ParseFloat(cmp.Or(params["q"], "1"), 64); weight > 0 {
 						return []float64{-float64(i), weight, -float64(j)}
 					}
