@@ -37,8 +37,12 @@ func Example() {
 	}
 	defer client.Close()
 	status, err := client.Status(context.Background())
-	fmt.Println(status.Node.Name, status.Node.State, status.Cluster.Alive, err)
-	// Output: anna alive 1 <nil>
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(status.Node.Name, status.Node.State, status.Cluster.Alive)
+	// Output: anna alive 1
 }
 
 // A program that takes the settings of its agent from peer.yaml, variables and flags.

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/peerhq/peer/cluster"
@@ -19,6 +20,7 @@ func ExampleCluster_Ask() {
 		return
 	}
 	defer anna.Close()
+	defer anna.Leave(context.Background()) // runs before Close, which alone looks like a crash
 	bert, err := cluster.Start(cluster.Config{
 		Name: "bert", Bind: "127.0.0.1:0", Answers: true, Seeds: []string{anna.Self().Addr.String()},
 		Tags: map[string]string{"role": "web"},
@@ -33,6 +35,7 @@ func ExampleCluster_Ask() {
 		return
 	}
 	defer bert.Close()
+	defer bert.Leave(context.Background())
 
 	call := cluster.Call{Name: "report", Tags: map[string]string{"role": "web"}, Ticket: 1, WaitMS: 5000}
 	await(anna, "bert", call.Addresses)

@@ -13,7 +13,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// Two members on one host. Between hosts, set Keys and leave out Bind.
+// Two members on one host. Between hosts, set Keys, and Bind to "0.0.0.0:PORT". An agent on the
+// same host has the default port and the host's name, so choose others.
 func Example() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -23,6 +24,7 @@ func Example() {
 		return
 	}
 	defer anna.Close()
+	defer anna.Leave(context.Background()) // runs before Close, which alone looks like a crash
 	bert, err := cluster.Start(cluster.Config{
 		Name: "bert", Bind: "127.0.0.1:0",
 		Seeds: []string{anna.Self().Addr.String()}, // any member will do
@@ -32,6 +34,7 @@ func Example() {
 		return
 	}
 	defer bert.Close()
+	defer bert.Leave(context.Background())
 
 	// show waits until anna sees n members that may get work, and prints all.
 	show := func(n int) {
@@ -75,12 +78,14 @@ func ExampleConfig_onEvent() {
 		return
 	}
 	defer anna.Close()
+	defer anna.Leave(context.Background())
 	bert, err := cluster.Start(cluster.Config{Name: "bert", Bind: "127.0.0.1:0", Seeds: []string{anna.Self().Addr.String()}})
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
 	defer bert.Close()
+	defer bert.Leave(context.Background())
 
 	fmt.Println((<-events).Type)
 	if _, err := bert.Call("deploy", "v2.1", nil); err != nil { // an event for all members
@@ -112,7 +117,14 @@ func startTwo(keys ...[]byte) (anna, bert *cluster.Cluster, stop func()) {
 	for anna.View().Count(cluster.Alive) < 2 || bert.View().Count(cluster.Alive) < 2 {
 		time.Sleep(time.Millisecond)
 	}
-	return anna, bert, func() { bert.Close(); anna.Close() }
+	return anna, bert, func() {
+		for _, c := range []*cluster.Cluster{bert, anna} {
+			if err := c.Leave(context.Background()); err != nil {
+				fmt.Println(err)
+			}
+			c.Close()
+		}
+	}
 }
 
 // await waits until c sees the member called name in a state that ok accepts.
@@ -238,18 +250,22 @@ func ExampleCluster_Join() {
 	defer cancel()
 	seed := bert.Self().Addr.String()
 	for _, o := range carl.Join(ctx, []string{seed}) {
-		fmt.Println(o.Err)
+		if o.Err != nil {
+			fmt.Println(o.Err)
+			return
+		}
 	}
+	fmt.Println("carl sees bert:", len(carl.View().Lookup("bert")) == 1)
 	if err := carl.SetSeeds([]string{seed}); err != nil { // to be tried again after a long cut
 		fmt.Println(err)
 	}
 	await(anna, "carl", cluster.Member.Live)
 
-	carl.Close() // without Leave: it fails
+	carl.Close() // stands for a crash; a program calls Leave first
 	await(anna, "carl", func(m cluster.Member) bool { return m.State == cluster.Failed })
 	fmt.Println(anna.Forget("carl"), len(anna.View().Lookup("carl")))
 	// Output:
-	// <nil>
+	// carl sees bert: true
 	// <nil> 0
 }
 
@@ -263,21 +279,33 @@ func ExampleCluster_InstallKey() {
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	check := func(r cluster.KeyReport, err error) {
-		if err = errors.Join(err, r.Err()); err != nil {
+	failed := func(r cluster.KeyReport, err error) bool {
+		err = errors.Join(err, r.Err())
+		if err != nil {
 			fmt.Println(err)
 		}
+		return err != nil
 	}
-	check(anna.InstallKey(ctx, new))                     // all members accept both keys
-	check(anna.UseKey(ctx, cluster.Fingerprint(new)))    // all encrypt with the new one
-	check(anna.RemoveKey(ctx, cluster.Fingerprint(old))) // a member that has only this one is excluded
+	if failed(anna.InstallKey(ctx, new)) { // all members accept both keys
+		return
+	}
+	if failed(anna.UseKey(ctx, cluster.Fingerprint(new))) { // all encrypt with the new one
+		return
+	}
+	if failed(anna.RemoveKey(ctx, cluster.Fingerprint(old))) { // a member that has only this one is excluded
+		return
+	}
 	report, err := anna.ListKeys(ctx)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	for _, m := range report.Members {
-		fmt.Println(m.Name, len(m.Keys), err)
+		fmt.Println(m.Name, len(m.Keys))
 	}
 	// Output:
-	// anna 1 <nil>
-	// bert 1 <nil>
+	// anna 1
+	// bert 1
 }
 
 // An agent tells another one how its service fares. Messages may be lost; for what must
@@ -294,12 +322,14 @@ func ExampleCluster_Tell() {
 		return
 	}
 	defer anna.Close()
+	defer anna.Leave(context.Background())
 	bert, err := cluster.Start(cluster.Config{Name: "bert", Bind: "127.0.0.1:0", Seeds: []string{anna.Self().Addr.String()}})
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
 	defer bert.Close()
+	defer bert.Leave(context.Background())
 
 	if err := bert.Tell(await(bert, "anna", cluster.Member.Live), []byte("web is slow")); err != nil {
 		fmt.Println(err)

@@ -146,7 +146,7 @@ func ExampleClient_Elect() {
 
 	err := client.Elect(context.Background(), "scheduler", func(ctx context.Context, l *lockclient.Lock) error {
 		fmt.Println("leading")
-		// A real leader works until ctx ends. One that returns gives up the office.
+		// A real leader works until ctx ends. One that returns gives up the leadership.
 		return nil
 	})
 	fmt.Println(err)
@@ -162,13 +162,22 @@ func ExampleSlots() {
 
 	ctx := context.Background()
 	for range 3 {
-		_, err := client.TryAcquire(ctx, "backup", lockclient.Slots(2))
-		fmt.Println(errors.Is(err, lockclient.ErrHeld))
+		lock, err := client.TryAcquire(ctx, "backup", lockclient.Slots(2))
+		if errors.Is(err, lockclient.ErrHeld) {
+			fmt.Println("all slots are taken")
+			return
+		}
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		defer lock.Release(ctx)
+		fmt.Println("got a slot")
 	}
 	// Output:
-	// false
-	// false
-	// true
+	// got a slot
+	// got a slot
+	// all slots are taken
 }
 
 // A waiter says who it is, learns why Redis cannot answer, and refuses another limit.
@@ -183,6 +192,7 @@ func ExampleStrict() {
 		fmt.Println(err)
 		return
 	}
+	defer lock.Release(ctx)
 	fmt.Println("renewals fail:", lock.RenewErr() != nil)
 	_, err = client.Acquire(ctx, "backup", lockclient.Slots(3), lockclient.Strict())
 	_, differ := errors.AsType[*lockclient.SlotsError](err)
@@ -199,14 +209,19 @@ func ExampleShared() {
 
 	ctx := context.Background()
 	for _, reader := range []string{"one", "two"} {
-		_, err := client.TryAcquire(ctx, "catalogue", lockclient.Shared())
-		fmt.Println("reader", reader, err)
+		lock, err := client.TryAcquire(ctx, "catalogue", lockclient.Shared())
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		defer lock.Release(ctx)
+		fmt.Println("reader", reader)
 	}
 	_, err := client.TryAcquire(ctx, "catalogue")
 	fmt.Println("writer waits:", errors.Is(err, lockclient.ErrHeld))
 	// Output:
-	// reader one <nil>
-	// reader two <nil>
+	// reader one
+	// reader two
 	// writer waits: true
 }
 
@@ -222,14 +237,19 @@ func ExampleClient_ForceRelease() {
 		return
 	}
 	locks, err := client.List(ctx)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	for _, l := range locks {
 		fmt.Println(l.Name, l.Holder.Command, l.Holder.PID, len(l.Waiters))
 	}
+	released, err := client.ForceRelease(ctx, "deploy/web")
 	if err != nil {
 		fmt.Println(err)
+		return
 	}
-	released, err := client.ForceRelease(ctx, "deploy/web")
-	fmt.Println(released.Fence == lock.Fence(), err)
+	fmt.Println(released.Fence == lock.Fence())
 
 	<-lock.Lost() // the holder learns of it
 	fmt.Println(errors.Is(lock.Err(), lockclient.ErrLost), client.Stats().Lost)
@@ -237,7 +257,7 @@ func ExampleClient_ForceRelease() {
 	fmt.Println(info.Holder == nil, err)
 	// Output:
 	// deploy/web deploy.sh 42 0
-	// true <nil>
+	// true
 	// true 1
 	// true <nil>
 }
@@ -334,6 +354,7 @@ func ExampleLock_Deadlines() {
 		fmt.Println(err)
 		return
 	}
+	defer lock.Release(context.Background())
 	cmd := exec.Command("sleep", "60")
 	if err := cmd.Start(); err != nil {
 		fmt.Println(err)

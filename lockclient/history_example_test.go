@@ -31,22 +31,31 @@ func ExampleClient_RecordRun() {
 	fmt.Println(client.RecordRun(ctx, lockclient.RunReport{Name: lock.Name(), Fence: lock.Fence(), Outcome: lockclient.RunExited}))
 
 	runs, _, err := client.History(ctx, lockclient.HistoryQuery{Name: "backup"})
+	if err != nil {
+		panic(err)
+	}
 	for _, run := range runs {
-		fmt.Println(run.Node, run.Outcome, run.ExitCode, err)
+		fmt.Println(run.Node, run.Outcome, run.ExitCode)
 	}
 	summaries, err := client.RunSummaries(ctx)
+	if err != nil {
+		panic(err)
+	}
 	for _, s := range summaries {
-		fmt.Println(s.Name, !s.LastSuccess.IsZero(), err)
+		fmt.Println(s.Name, !s.LastSuccess.IsZero())
 	}
 	latest, _, err := client.LatestRuns(ctx, []string{"backup"}, 1)
-	fmt.Println(latest["backup"][0].Outcome, err)
+	if err != nil {
+		panic(err)
+	}
+	fmt.Println(latest["backup"][0].Outcome)
 
 	// The job is retired, so agents should no longer expect it.
 	fmt.Println(client.ForgetSummary(ctx, "backup"))
 	// Output:
 	// <nil>
-	// anna exited 0 <nil>
-	// backup true <nil>
-	// exited <nil>
+	// anna exited 0
+	// backup true
+	// exited
 	// true <nil>
 }

@@ -35,9 +35,17 @@ func Example_testingWithMiniredis() {
 	}
 	defer server.Close()
 	config := lockclient.Config{URL: "redis://" + server.Addr()}
-	mine, _ := lockclient.Start(config)
+	mine, err := lockclient.Start(config)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	defer mine.Close()
-	other, _ := lockclient.Start(config)
+	other, err := lockclient.Start(config)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	defer other.Close()
 	ctx := context.Background()
 	send := func(context.Context) error {
@@ -46,7 +54,11 @@ func Example_testingWithMiniredis() {
 	}
 
 	// Another process has the lock.
-	theirs, _ := other.TryAcquire(ctx, "invoices")
+	theirs, err := other.TryAcquire(ctx, "invoices")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	fmt.Println("held:", sendInvoices(ctx, mine, send))
 
 	// That process dies. In miniredis, keys expire only when it is told that time has passed.
@@ -55,8 +67,10 @@ func Example_testingWithMiniredis() {
 	fmt.Println("expired:", sendInvoices(ctx, mine, send))
 
 	// The lock is lost in the middle of the work.
-	err := sendInvoices(ctx, mine, func(ctx context.Context) error {
-		_, _ = other.ForceRelease(ctx, "invoices")
+	err = sendInvoices(ctx, mine, func(ctx context.Context) error {
+		if _, err := other.ForceRelease(ctx, "invoices"); err != nil {
+			return err
+		}
 		<-ctx.Done()
 		return context.Cause(ctx)
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/peerhq/peer/selector"
@@ -13,14 +14,16 @@ type host struct{ Name, Addr string }
 
 func (h host) ID() string { return h.Name }
 
+// Each peer gets one pick in a round. The order is random, so that a program which picks once and
+// exits does not always get the same peer.
 func Example() {
-	s := selector.New(selector.Config[host]{ID: host.ID, Seed: "client-1"})
+	s := selector.New(selector.Config[host]{ID: host.ID})
 	s.Set([]host{
 		{"anna", "10.0.0.1:80"},
 		{"bert", "10.0.0.2:80"},
 		{"carl", "10.0.0.3:80"},
 	})
-	for range 4 {
+	for range 3 {
 		h, err := s.Next()
 		if err != nil {
 			fmt.Println(err)
@@ -28,8 +31,7 @@ func Example() {
 		}
 		fmt.Println(h.Name, h.Addr)
 	}
-	// Output:
-	// carl 10.0.0.3:80
+	// Unordered output:
 	// anna 10.0.0.1:80
 	// bert 10.0.0.2:80
 	// carl 10.0.0.3:80
@@ -37,7 +39,7 @@ func Example() {
 
 // Ask the next peer when one does not answer, and nobody twice.
 func ExampleSelector_All() {
-	s := selector.New(selector.Config[host]{ID: host.ID, Seed: "client-1"})
+	s := selector.New(selector.Config[host]{ID: host.ID})
 	s.Set([]host{{"anna", "10.0.0.1:80"}, {"bert", "10.0.0.2:80"}, {"carl", "10.0.0.3:80"}})
 
 	ask := func(h host) error {
@@ -48,36 +50,43 @@ func ExampleSelector_All() {
 	}
 	for h := range s.All() {
 		if err := ask(h); err != nil {
-			fmt.Printf("%s: %v\n", h.Name, err)
+			s.Report(h, err, 0)
 			continue
 		}
 		fmt.Printf("%s: ok\n", h.Name)
 		break
 	}
-	// Output:
-	// carl: no answer
-	// anna: no answer
-	// bert: ok
+	// Output: bert: ok
 }
 
 // The rotation goes on where it was.
 func ExampleSelector_Set() {
-	s := selector.New(selector.Config[string]{ID: func(s string) string { return s }, Seed: "client-1"})
-	turns := func(n int) {
-		var got []string
+	s := selector.New(selector.Config[string]{ID: func(s string) string { return s }})
+	pick := func(n int) (picked []string) {
 		for range n {
-			p, _ := s.Next()
-			got = append(got, p)
+			p, err := s.Next()
+			if err != nil {
+				fmt.Println(err)
+				break
+			}
+			picked = append(picked, p)
 		}
-		fmt.Println(got)
+		return picked
 	}
 	s.Set([]string{"a", "b", "c", "d"})
-	turns(6)
+	round := pick(2)
+	s.Set([]string{"d", "c", "b", "a"}) // the same peers, so the round is completed
+	round = append(round, pick(2)...)
+	slices.Sort(round)
+	fmt.Println(round)
+
 	s.Set([]string{"d", "c", "b"}) // a has left
-	turns(6)
+	round = pick(3)
+	slices.Sort(round)
+	fmt.Println(round)
 	// Output:
-	// [b d a c b d]
-	// [c b d c b d]
+	// [a b c d]
+	// [b c d]
 }
 
 func ExampleSelector_Next() {
@@ -89,7 +98,7 @@ func ExampleSelector_Next() {
 
 // A turn tells how fit the peer is, and what became of it is told back.
 func ExampleSelector_Take() {
-	s := selector.New(selector.Config[host]{ID: host.ID, Seed: "client-1", Policy: selector.LeastLoaded})
+	s := selector.New(selector.Config[host]{ID: host.ID, Policy: selector.LeastLoaded})
 	s.Set([]host{{"anna", "10.0.0.1:80"}, {"bert", "10.0.0.2:80"}})
 
 	var tried []string
@@ -111,14 +120,18 @@ func ExampleSelector_Take() {
 
 // A peer that fails is left alone for a while.
 func ExampleSelector_Report() {
-	s := selector.New(selector.Config[string]{ID: func(s string) string { return s }, Seed: "client-1"})
+	s := selector.New(selector.Config[string]{ID: func(s string) string { return s }})
 	s.Set([]string{"a", "b", "c"})
 	s.Report("b", errors.New("connection refused"), 0)
 	for range 4 {
-		p, _ := s.Next()
+		p, err := s.Next()
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
 		fmt.Println(p)
 	}
-	// Output:
+	// Unordered output:
 	// a
 	// c
 	// a
@@ -138,7 +151,11 @@ func ExampleSelector_With() {
 	s.Set([]peer{{"large", 3}, {"small", 1}})
 	turns := map[string]int{}
 	for range 400 {
-		p, _ := s.With(selector.Weighted).Next()
+		p, err := s.With(selector.Weighted).Next()
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
 		turns[p.name]++
 	}
 	fmt.Println(turns)
@@ -147,12 +164,20 @@ func ExampleSelector_With() {
 
 // A key finds its peer from everywhere.
 func ExampleSelector_NextFor() {
-	for _, client := range []string{"client-1", "client-2"} {
-		s := selector.New(selector.Config[string]{ID: func(s string) string { return s }, Seed: client, Policy: selector.ByKey})
+	for range 2 { // two clients
+		s := selector.New(selector.Config[string]{ID: func(s string) string { return s }, Policy: selector.ByKey})
 		s.Set([]string{"a", "b", "c", "d"})
-		first, _ := s.NextFor("user-42")
+		first, err := s.NextFor("user-42")
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
 		s.Set([]string{"d", "c", "b"})
-		then, _ := s.NextFor("user-42")
+		then, err := s.NextFor("user-42")
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
 		fmt.Println(first, then)
 	}
 	// Output:
@@ -162,26 +187,30 @@ func ExampleSelector_NextFor() {
 
 func ExampleSelector_Where() {
 	type peer struct{ name, version string }
-	s := selector.New(selector.Config[peer]{ID: func(p peer) string { return p.name }, Seed: "client-1"})
+	s := selector.New(selector.Config[peer]{ID: func(p peer) string { return p.name }})
 	s.Set([]peer{{"a", "1.0"}, {"b", "2.0"}, {"c", "2.0"}})
 	v2 := s.Where("version=2.0", func(p peer) bool { return p.version == "2.0" })
-	for range 3 {
-		p, _ := v2.Next()
+	for range 4 {
+		p, err := v2.Next()
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
 		fmt.Println(p.name)
 	}
 	_, err := s.Where("version=3.0", func(p peer) bool { return p.version == "3.0" }).Next()
 	fmt.Println(errors.Is(err, selector.ErrNoMatch), err)
-	// Output:
+	// Unordered output:
 	// b
 	// c
 	// b
+	// c
 	// true selector: no peer matches: none of 3
 }
 
 func ExampleSelector_Explain() {
 	s := selector.New(selector.Config[string]{
 		ID:       func(s string) string { return s },
-		Seed:     "client-1",
 		Self:     "a",
 		SelfRule: selector.SelfLast,
 	})
@@ -214,7 +243,7 @@ func ExampleSubset() {
 // A program that learns of its peers while it runs: NextWait waits for the first one, and
 // Change adds and removes some without naming the others.
 func ExampleSelector_NextWait() {
-	s := selector.New(selector.Config[host]{ID: host.ID, Seed: "client-1"})
+	s := selector.New(selector.Config[host]{ID: host.ID})
 	go func() {
 		s.Change([]host{{"anna", "10.0.0.1:80"}}, nil)
 	}()
@@ -247,7 +276,11 @@ func ExampleSelector_Order() {
 	}
 	fmt.Println(replicas)
 	s.Set([]string{"a", "b", "d"})
-	next, _ := s.NextFor("user-42")
+	next, err := s.NextFor("user-42")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	fmt.Println(next == replicas[1])
 	// Output:
 	// [c a]
@@ -286,7 +319,11 @@ func ExampleSelector_SetHome() {
 	s.Set([]peer{{"east-1", "east"}, {"west-1", "west"}, {"west-2", "west"}})
 	turns := map[string]int{}
 	for range 300 {
-		p, _ := s.Next()
+		p, err := s.Next()
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
 		turns[p.zone]++
 	}
 	fmt.Println(turns)
@@ -319,7 +356,11 @@ func ExampleSelector_Cursor() {
 			turns := map[string]int{}
 			c := s.Cursor()
 			for range 300 {
-				peer, _ := c.Next()
+				peer, err := c.Next()
+				if err != nil {
+					fmt.Println(err)
+					break
+				}
 				turns[peer]++
 			}
 			results <- turns

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
@@ -125,24 +126,26 @@ func ExampleClient_Hold() {
 	defer client.Close()
 
 	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
+	var work sync.WaitGroup
 	deploy := func(ctx context.Context, fence uint64) { fmt.Println("deploying", fence > 0, ctx.Err()) }
 	for e, err := range client.Hold(ctx, "deploy", api.LockOptions{}) {
 		switch {
+		case ctx.Err() != nil: // the work has ended
 		case err != nil:
 			fmt.Println(err)
 		case e.Type == api.HoldAcquired:
-			go func() {
+			work.Go(func() {
 				defer cancel() // releases the lock
 				deploy(ctx, e.Fence)
-			}()
+			})
 		case e.Type == api.HoldLost:
-			cancel() // stops the work
+			fmt.Println("lock lost:", e.Reason)
+			cancel()
 		}
 	}
-	// Output:
-	// deploying true <nil>
-	// context canceled
+	cancel() // however the hold has ended, the work must stop
+	work.Wait()
+	// Output: deploying true <nil>
 }
 
 // A lock that the program renews itself, before Lease.Deadline.
@@ -169,6 +172,7 @@ func ExampleClient_Acquire() {
 	}
 	if lease, err = client.Renew(ctx, lease); err != nil {
 		fmt.Println(err)
+		return
 	}
 	fmt.Println(client.Release(ctx, lease))
 	// Output:
@@ -210,14 +214,18 @@ func ExampleClient_Register() {
 	}
 
 	web, err := client.Service(ctx, name, api.ServicesQuery{Eligible: true})
-	fmt.Println(len(web.Instances), web.Instances[0].Health, err)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(len(web.Instances), web.Instances[0].Health)
 	if err := client.Deregister(ctx, name); err != nil { // before it ends
 		fmt.Println(err)
 	}
 	all, err := client.Services(ctx, api.ServicesQuery{})
 	fmt.Println(len(all.Services), err)
 	// Output:
-	// 1 passing <nil>
+	// 1 passing
 	// 0 <nil>
 }
 
@@ -369,15 +377,23 @@ func ExampleClient_ForceRelease() {
 	locks, err := client.Locks(ctx)
 	fmt.Println(len(locks.Locks), err)
 	lock, err := client.Lock(ctx, "report")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	for _, hold := range lock.Holds() { // a semaphore has several
-		fmt.Println(hold.Command, hold.Fence == lease.Fence, err)
+		fmt.Println(hold.Command, hold.Fence == lease.Fence)
 	}
 	released, err := client.ForceRelease(ctx, "report")
-	fmt.Println(released.Holder.Command, err)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(released.Holder.Command)
 	// Output:
 	// 1 <nil>
-	// report.sh true <nil>
-	// report.sh <nil>
+	// report.sh true
+	// report.sh
 }
 
 // A program announces the shard whose lock it holds. Package agent/shard does this for all.
@@ -398,6 +414,7 @@ func ExampleClient_Stand() {
 		fmt.Println(err)
 		return
 	}
+	defer client.Release(ctx, lease) // longer work must also call Renew
 	campaign.Own([]api.Owned{{Shard: shard, Fence: lease.Fence}})
 	for c := campaign.Election().Candidates; len(c) == 0 || len(c[0].Owned) == 0; c = campaign.Election().Candidates {
 		<-campaign.Changed()
@@ -439,11 +456,15 @@ func ExampleNewClient() {
 	}
 	defer client.Close()
 	next, err := client.Next(context.Background(), api.NextQuery{Service: "web"})
-	fmt.Println(next.Peers[0].Name, err)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(next.Peers[0].Name)
 	_, err = client.Next(context.Background(), api.NextQuery{Service: "mail"})
 	fmt.Println(err)
 	// Output:
-	// anna <nil>
+	// anna
 	// no live peer matches: no such service
 }
 
@@ -472,9 +493,13 @@ func ExampleClient_SetLogLevel() {
 	level, err := client.SetLogLevel(ctx, api.LogLevel{Level: api.LevelDebug, ForMS: 60_000})
 	fmt.Println(level.Level, err)
 	settings, err := client.Settings(ctx)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	for _, s := range settings.Settings {
 		if s.Path == "name" {
-			fmt.Println(s.Value, err)
+			fmt.Println(s.Value)
 		}
 	}
 	var p *api.Problem
@@ -488,7 +513,7 @@ func ExampleClient_SetLogLevel() {
 	fmt.Println(keys.Encrypted, err)
 	// Output:
 	// debug <nil>
-	// anna <nil>
+	// anna
 	// not-reloadable
 	// keys-not-changed
 	// false <nil>

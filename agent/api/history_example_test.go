@@ -22,14 +22,18 @@ func ExampleClient_History() {
 	fmt.Println(client.RecordRun(ctx, "backup", api.RunReport{Lease: lease.Lease, Outcome: api.RunExited, ExitCode: 3}))
 
 	history, err := client.History(ctx, api.HistoryQuery{Name: "backup"})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	for _, run := range history.Runs {
-		fmt.Println(run.Node, run.Outcome, *run.ExitCode, err)
+		fmt.Println(run.Node, run.Outcome, *run.ExitCode)
 	}
 
 	// The job is retired, so the status should no longer expect it.
 	fmt.Println(client.ForgetHistory(ctx, "backup"))
 	// Output:
 	// <nil>
-	// anna exited 3 <nil>
+	// anna exited 3
 	// <nil>
 }

@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"strconv"
 	"time"
 
 	"github.com/peerhq/peer/agent"
@@ -26,14 +25,13 @@ func webServers() (agentAddr string, programs []*httptest.Server, stop func()) {
 			fmt.Fprintf(w, "%s%s by %s", r.Host, r.URL.Path, name)
 		}))
 		programs = append(programs, s)
-		_, port, _ := net.SplitHostPort(s.Listener.Addr().String())
-		n, _ := strconv.ParseUint(port, 10, 16)
+		port := s.Listener.Addr().(*net.TCPAddr).Port
 
 		cfg := agent.DefaultConfig()
 		cfg.Name = name
 		cfg.Bind = "127.0.0.1:0"
 		cfg.HTTP.Addr = "127.0.0.1:0"
-		cfg.Services = []agent.ServiceConfig{{Name: "web", Port: uint16(n)}}
+		cfg.Services = []agent.ServiceConfig{{Name: "web", Port: uint16(port)}}
 		if len(agents) > 0 {
 			cfg.Join = []string{agents[0].GossipAddr()}
 		}
@@ -141,7 +139,11 @@ func ExampleWatch_Next() {
 
 // Without an agent there is nobody to hand out, and the error says why.
 func ExampleNoPeersError() {
-	l, _ := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	l.Close() // nobody answers there
 	web, err := balance.Start(balance.Config{Service: "web", Agent: l.Addr().String()})
 	if err != nil {
@@ -177,8 +179,16 @@ func ExampleWatch_NextFor() {
 		fmt.Println(err)
 		return
 	}
-	first, _ := web.NextFor("user-42")
-	again, _ := web.NextFor("user-42")
+	first, err := web.NextFor("user-42")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	again, err := web.NextFor("user-42")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	fmt.Println(first == again)
 
 	// Take counts the request until Done, for policies that go by load.

@@ -49,6 +49,8 @@ func ExampleNew() {
 	resolver := grpcresolver.New(balance.Config{Agent: addr, Subset: 5}) // at most five connections
 	conn, err := grpc.NewClient(grpcresolver.Scheme+":///greeter",
 		grpc.WithResolvers(resolver),
+		grpc.WithDefaultServiceConfig(`{"loadBalancingConfig":[{"round_robin":{}}]}`), // gRPC's default uses one instance
+		grpc.WithContextDialer(grpcresolver.Dial),
 		grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		fmt.Println(err)
