@@ -20,6 +20,7 @@ var Releases = []Release{
 	{"v0.2.0", "74e1a443fd470477b40437144df294c49aa0b42c"},
 	{"v0.3.0", "76473201d4ed7651366a953e9a1e5d1357329636"},
 	{"v0.4.0", "f058cd4f3a28acfbe2f603bff6f15c8885e8f04a"},
+	{"v0.5.0", "7e2c890b93a5c493a4467a94996496b64d8e11df"},
 }
 
 // LastRelease returns the newest release. Tests upgrade from it and roll back to it.

@@ -127,7 +127,13 @@ history x -o json
 history nothing
 handover nothing
 drain --until-stopped --wait 1m
-undrain`
+undrain
+lock --connect-wait 1m x -- env
+watch --connect-wait 1m --once web -- env
+elect --service db --port 5432 --at 192.0.2.1 db -- env
+health --election nothing
+history --forget x
+history --forget nothing`
 
 // shardScript follows script, while the agent's host owns both shards of mail.
 const shardScript = `shards -o json

@@ -79,7 +79,8 @@ POST /v1/history/job {"lease":"LEASE","outcome":"exited","exit_code":3}
 POST /v1/history/job {"lease":"wrong"}
 GET /v1/history?limit=1
 GET /v1/history/job?per_name=1
-GET /v1/history/nothing`
+GET /v1/history/nothing
+DELETE /v1/history/nothing`
 
 // shardRequests follow requests, while the agent's host owns both shards of mail.
 const shardRequests = `GET /v1/shards

@@ -38,15 +38,6 @@ var ciTests = []string{
 	"TestWatchOnce", "TestWatchFollows", "TestWatchEvents", "TestWatchOneHostAtATime", "TestEventWait",
 }
 
-// unsteadyTests are left out, because they can fail with a correct binary, and no small patch helps.
-var unsteadyTests = []string{
-	// It needs a shell to start and fail within a second. Today's test of that name does not.
-	"TestHUPRestartEndsAtAFailure",
-	// It kills the guard's placeholder process for COMMAND, relies on the order in which the guard
-	// sees two deaths, and allows 3 s of real time. Today's test of that name covers the same kills.
-	"TestKills",
-}
-
 // patches correct faults of the release's tests that show only now and then. So, unlike an accepted
 // difference, a patch needs no test that fails without it.
 var patches = []edit{
@@ -77,9 +68,9 @@ func TestLastReleaseCommand(t *testing.T) {
 		t.Fatalf("the tests of the release do not start the binary in PEER_TEST_BINARY\n%s", got.output)
 	}
 
-	for _, name := range slices.Concat(ciTests, unsteadyTests) {
+	for _, name := range ciTests {
 		if files[name] == "" {
-			t.Fatalf("the last release has no test %s: remove it from ciTests or unsteadyTests", name)
+			t.Fatalf("the last release has no test %s: remove it from ciTests", name)
 		}
 	}
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(files)), func(name string) bool { return !isSelected(name) })
@@ -89,9 +80,6 @@ func TestLastReleaseCommand(t *testing.T) {
 
 // isSelected reports whether the release's test of that name runs in the selected tier.
 func isSelected(name string) bool {
-	if slices.Contains(unsteadyTests, name) {
-		return false
-	}
 	return slow.FullEnabled() || strings.HasPrefix(name, "TestScripts/") || slices.Contains(ciTests, name)
 }
 

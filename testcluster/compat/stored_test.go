@@ -213,6 +213,8 @@ func recordRedis(t *testing.T, p peer, release string) {
 // the history, which has the jobs of recordRedis already.
 func recordRuns(t *testing.T, p peer, a *agent, env []string) {
 	p.run(t, append(env, "PEER_NAME=b"), "lock", "failed", "--", "sh", "-c", "exit 3")
+	p.run(t, append(env, "PEER_NAME=b"), "elect", "retired", "--", "true")
+	a.ask("DELETE /v1/history/retired") // since v0.5.0
 	lease := at(a.await(`POST /v1/locks/mail%2F0 {"ttl_ms":300000}`).json, "lease")
 	a.await(fmt.Sprintf(`POST /v1/history/mail%%2F0 {"lease":%q,"kind":"shard","age_ms":2000,"lasted_ms":1500,"outcome":"yielded","reason":"é \"drained\""}`, lease))
 	p.spawn(t, append(env, "PEER_NAME=b"), "elect", "--ttl", "5m", "scheduler", "--", "sleep", "600")
