@@ -61,7 +61,7 @@ var importRules = []struct {
 		func(e importEdge) bool {
 			for _, dir := range []string{"cluster", "selector", "lockclient"} {
 				if e.inDir(dir) {
-					return e.imports(module) && !e.importsOwn(dir, "internal/secret", "internal/sandbox") && !(e.inTestFile() && e.importsOwn("testcluster"))
+					return e.imports(module) && !e.importsOwn(dir, "internal/naming", "internal/secret", "internal/sandbox") && !(e.inTestFile() && e.importsOwn("testcluster"))
 				}
 			}
 			return false
@@ -71,7 +71,7 @@ var importRules = []struct {
 		"cluster's packages apart",
 		"a package below cluster/internal imports neither cluster nor a package beside it, apart from text and the plain values of core and wire, and the seeds and refusals that join takes from address and port: cluster joins them, and each is understood and tested without the others",
 		func(e importEdge) bool {
-			return e.inDir("cluster/internal") && e.imports(module) && !e.importsOwn(path.Dir(e.file), "cluster/internal/text", "cluster/internal/core", "cluster/internal/wire", "internal/secret", "internal/sandbox") && !(e.inTestFile() && e.importsOwn("testcluster")) &&
+			return e.inDir("cluster/internal") && e.imports(module) && !e.importsOwn(path.Dir(e.file), "cluster/internal/text", "cluster/internal/core", "cluster/internal/wire", "internal/naming", "internal/secret", "internal/sandbox") && !(e.inTestFile() && e.importsOwn("testcluster")) &&
 				!(e.inDir("cluster/internal/join") && e.importsOwn("cluster/internal/address", "cluster/internal/port"))
 		},
 	},
@@ -80,7 +80,7 @@ var importRules = []struct {
 		"backend knows no lock, and lease and script know neither go-redis nor each other: lockclient joins them",
 		func(e importEdge) bool {
 			return e.inDir("lockclient/internal") && !e.inTestFile() && !e.importsStdlib() &&
-				!(e.inDir("lockclient/internal/backend") && (e.imports("github.com/redis/go-redis") || e.importsOwn("lockclient/internal/task", "internal/secret"))) &&
+				!(e.inDir("lockclient/internal/backend") && (e.imports("github.com/redis/go-redis") || e.importsOwn("lockclient/internal/task", "internal/naming", "internal/secret"))) &&
 				!e.imports("golang.org/x/sys")
 		},
 	},
@@ -93,9 +93,9 @@ var importRules = []struct {
 	},
 	{
 		"api a leaf",
-		"agent/api imports nothing but the standard library, and internal/secret, internal/sandbox and internal/retry, which do the same: any Go program imports it to talk to the agent beside it, without building an agent into itself",
+		"agent/api imports nothing but the standard library, and internal/naming, internal/secret, internal/sandbox and internal/retry, which do the same: any Go program imports it to talk to the agent beside it, without building an agent into itself",
 		func(e importEdge) bool {
-			return e.inDir("agent/api", "internal/secret", "internal/sandbox", "internal/retry") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/api", "internal/secret", "internal/sandbox", "internal/retry")
+			return e.inDir("agent/api", "internal/naming", "internal/secret", "internal/sandbox", "internal/retry") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/api", "internal/naming", "internal/secret", "internal/sandbox", "internal/retry")
 		},
 	},
 	{
@@ -117,7 +117,7 @@ var importRules = []struct {
 		"Consul's shapes alone",
 		"agent/internal/consul writes through the registry, and knows neither gossip nor our own routes: what its clients read is fixed by others, and must not move when our own shapes do; the agent tells it what runs where",
 		func(e importEdge) bool {
-			allowed := []string{"agent/api", "agent/internal/access", "internal/checks", "agent/internal/consul", "agent/internal/httpserver", "agent/internal/registry", "agent/internal/rotation"}
+			allowed := []string{"agent/api", "agent/internal/access", "internal/checks", "agent/internal/consul", "agent/internal/httpserver", "agent/internal/registry", "agent/internal/rotation", "agent/internal/text"}
 			return e.inDir("agent/internal/consul") && !e.inTestFile() && !e.importsStdlib() && !slices.ContainsFunc(allowed, func(p string) bool { return e.importsOwn(p) }) &&
 				!e.imports("github.com/hashicorp/go-hclog") &&
 				!e.imports("github.com/hashicorp/go-bexpr") // the language of ?filter=

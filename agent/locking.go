@@ -70,6 +70,15 @@ func (b historyBackend) ForgetHistory(ctx context.Context, name string) error {
 	return err
 }
 
+// RecordRun also makes the next status show the run.
+func (b historyBackend) RecordRun(ctx context.Context, name string, r api.RunReport) error {
+	err := b.Table.RecordRun(ctx, name, r)
+	if err == nil {
+		b.expected.Invalidate()
+	}
+	return err
+}
+
 // maxListedLocks bounds how many locks list reads, to limit its memory. locking.finder calls list
 // to discover elections that exist only in Redis.
 const maxListedLocks = 10_000

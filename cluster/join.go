@@ -96,6 +96,9 @@ type JoinOutcome struct {
 // Join exchanges member tables once with the peers at addrs, in parallel. Addresses have the same
 // forms as Config.Seeds. Join may be called until Leave or Close. Addresses that do not answer
 // are not retried.
+//
+// When Join returns, the View has the members of each peer that answered. Of their tags and
+// services it has the first 256 KiB; Stats.Joined tells when the rest has arrived.
 func (c *Cluster) Join(ctx context.Context, addrs []string) []JoinOutcome {
 	out := make([]JoinOutcome, len(addrs))
 	var wg sync.WaitGroup
@@ -104,5 +107,6 @@ func (c *Cluster) Join(ctx context.Context, addrs []string) []JoinOutcome {
 		wg.Go(func() { out[i].Err = c.joiner.Join(ctx, a) })
 	}
 	wg.Wait()
+	c.loop.exec(func(*core.Core) { c.publisher.publishNow() }) // runs after the queued tables
 	return out
 }

@@ -44,6 +44,7 @@ type Campaign struct {
 	err     atomic.Pointer[error] // why it is not announced; nil while it is
 	unsent  chan struct{}         // signals that owned or state has changed and must be sent
 	changed chan struct{}
+	open    atomic.Pointer[heldStream] // nil between two connections
 	cancel  context.CancelFunc
 	done    chan struct{}
 }
@@ -165,20 +166,26 @@ func (cp *Campaign) stream(caller context.Context, legacy bool) error {
 	defer cancel(nil)
 	idle := time.AfterFunc(cmp.Or(max(c.timeout, 0), streamIdleTimeout), func() { cancel(errTimeout) })
 	defer idle.Stop()
-	resp, err := c.send(ctx, http.MethodPost, cp.path, nil, cp.encodeCandidacy(legacy), "application/x-ndjson")
+	resp, err := c.openHeldStream(ctx, cp.path, cp.encodeCandidacy(legacy))
 	if err != nil {
 		return c.explain(caller, ctx, err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		raw, _ := io.ReadAll(io.LimitReader(resp.Body, maxEventLine))
-		err := c.refused(resp, raw)
+		err := c.refused(resp.Response, raw)
 		if p, ok := errors.AsType[*Problem](err); ok && p.Kind() == KindNotFound {
 			p.Detail = "this agent is too old for elections with services, shards or drains"
 			p.Fix = "upgrade it"
 		}
 		return err
 	}
+	cp.open.Store(resp)
+	defer func() {
+		if cp.open.Swap(nil) == nil { // Close has taken it
+			cp.cancel()
+		}
+	}()
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
@@ -263,9 +270,13 @@ func (cp *Campaign) Election() Election { return *cp.view.Load() }
 // Changed returns a channel of capacity 1 that is signalled when the view or Err changes.
 func (cp *Campaign) Changed() <-chan struct{} { return cp.changed }
 
-// Close withdraws the candidate and its instances, and waits for its goroutines.
+// Close withdraws the candidate and its instances, and waits for its goroutines. It returns when
+// the agent has withdrawn them, or after a second.
 func (cp *Campaign) Close() {
-	cp.cancel()
+	stream := cp.open.Swap(nil)
+	if stream == nil || !stream.halfClose() {
+		cp.cancel()
+	}
 	<-cp.done
 }
 

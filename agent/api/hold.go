@@ -8,9 +8,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"net"
 	"net/http"
-	"net/http/httptrace"
 	"time"
 )
 
@@ -33,7 +31,8 @@ var ErrHoldEnded = errors.New("the hold has ended: the connection to the agent i
 // An error ends the sequence: a *Problem if the lock was not obtained, or an *UnreachableError
 // if there is no agent. After HoldAcquired the error wraps ErrHoldEnded, and the lock is lost.
 // When ctx is done or the caller stops ranging, Hold releases the lock, or leaves the queue if
-// it is still waiting.
+// it is still waiting. A loop that the caller stops ends when the agent has done so, or after a
+// second.
 //
 // With o.Resumable the hold survives a restart of the agent. Hold yields HoldHeld with a
 // Reason until the restarted agent renews the lock, or HoldLost at the deadline. After the
@@ -46,7 +45,7 @@ func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2
 		holdCtx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
 		clock := holdClock{base: time.Now()}
-		resp, conn, err := c.openHold(ctx, holdCtx, name, o)
+		resp, err := c.openHold(ctx, holdCtx, name, o)
 		if err != nil {
 			yield(HoldEvent{}, err)
 			return
@@ -93,7 +92,7 @@ func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2
 				switch e.Type {
 				case HoldAcquired:
 					lease = Lease{Name: name, Lease: e.Lease, TTLMS: e.TTLMS, Resumable: e.Resumable}.withAtLeast(o.AtLeast)
-					resumes = e.Resumable && isDirectConn(conn, e)
+					resumes = e.Resumable && isDirectConn(resp.conn, e)
 				case HoldDetached:
 					e.Type = HoldHeld
 					resumes = true
@@ -103,6 +102,9 @@ func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2
 				deadlineTimer = time.AfterFunc(time.Until(e.Deadline), func() { cancel(errNotConfirmed) })
 			}
 			if !yield(e, nil) || e.Type == HoldLost || e.Type == HoldReleased {
+				if resp.halfClose() {
+					_, _ = io.Copy(io.Discard, resp.Body)
+				}
 				return
 			}
 		}
@@ -123,28 +125,26 @@ func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2
 
 // openHold sends the request of Hold, and returns its response and connection. holdCtx
 // is derived from ctx, the caller's context.
-func (c *Client) openHold(ctx, holdCtx context.Context, name string, o LockOptions) (*http.Response, net.Conn, error) {
+func (c *Client) openHold(ctx, holdCtx context.Context, name string, o LockOptions) (*heldStream, error) {
 	body, err := json.Marshal(o.request())
 	if err != nil {
-		return nil, nil, fmt.Errorf("encode request: %w", err)
+		return nil, fmt.Errorf("encode request: %w", err)
 	}
-	var conn net.Conn
-	traced := httptrace.WithClientTrace(holdCtx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { conn = got.Conn }})
-	resp, err := c.send(traced, http.MethodPost, lockPath(name)+"/hold", nil, body, "application/x-ndjson")
+	resp, err := c.openHeldStream(holdCtx, lockPath(name)+"/hold", body)
 	if err != nil {
-		return nil, nil, c.explain(ctx, holdCtx, err)
+		return nil, c.explain(ctx, holdCtx, err)
 	}
 	if resp.StatusCode == http.StatusOK {
-		return resp, conn, nil
+		return resp, nil
 	}
 	raw, _ := io.ReadAll(io.LimitReader(resp.Body, maxEventLine))
 	resp.Body.Close()
-	err = c.refused(resp, raw)
+	err = c.refused(resp.Response, raw)
 	if o.Resumable && refusesNewFields(err) {
 		o.Resumable = false
 		return c.openHold(ctx, holdCtx, name, o)
 	}
-	return nil, nil, err
+	return nil, err
 }
 
 var errNotConfirmed = errors.New("the agent did not confirm the lock before its deadline")
