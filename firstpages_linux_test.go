@@ -77,6 +77,9 @@ func TestFirstPages(t *testing.T) {
 					follow(t, lan, s)
 				}
 				checkBasicJob(t, lan)
+				if name == "README" {
+					checkGoProgram(t, lan, goBlocks(t, page)[0])
+				}
 			})
 		})
 	}

@@ -85,16 +85,13 @@ func TestManualIndexLinksToEachPage(t *testing.T) {
 	}
 }
 
-// Each block of Go in the README is a part of code that a test runs.
+// The README's first block of Go is the program that checkGoProgram runs. Each later one is a part
+// of the manual's code, which a test runs too.
 func TestReadmeGoCodeRuns(t *testing.T) {
-	sources := []string{"agent/packages_example_test.go", "cmd/peer/manual/balancing.md"}
-	blocks := goBlocks(t, "README.md")
-	if len(blocks) != len(sources) {
-		t.Fatalf("got %d blocks of Go, want one for each of %q", len(blocks), sources)
-	}
-	for i, source := range sources {
-		if !strings.Contains(readText(t, source), blocks[i]) {
-			t.Errorf("%s does not have this block:\n%s", source, blocks[i])
+	const source = "cmd/peer/manual/balancing.md"
+	for _, block := range goBlocks(t, "README.md")[1:] {
+		if !strings.Contains(readText(t, source), block) {
+			t.Errorf("%s does not have this block:\n%s", source, block)
 		}
 	}
 }

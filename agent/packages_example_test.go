@@ -18,11 +18,12 @@ func deploy(ctx context.Context, self cluster.Config, seed, redisURL string) err
 		return err
 	}
 	defer node.Close()
+	defer node.Leave(ctx) // or the others report a crash
 	if err := node.Join(ctx, []string{seed})[0].Err; err != nil {
 		return err
 	}
 	name := func(m cluster.Member) string { return m.Name }
-	rotation := selector.New(selector.Config[cluster.Member]{ID: name, Seed: self.Name})
+	rotation := selector.New(selector.Config[cluster.Member]{ID: name})
 	locks, err := lockclient.Start(lockclient.Config{URL: redisURL})
 	if err != nil {
 		return err
@@ -31,8 +32,11 @@ func deploy(ctx context.Context, self cluster.Config, seed, redisURL string) err
 	return locks.Do(ctx, "deploy", func(context.Context, *lockclient.Lock) error {
 		rotation.Set(node.View().Eligible()) // the members that are alive now
 		next, err := rotation.Next()
-		fmt.Println("deploying to", next.Name, "of", rotation.Len(), "live members")
-		return err
+		if err != nil {
+			return err
+		}
+		fmt.Println("deploying to", next.Name)
+		return nil
 	})
 }
 
@@ -50,10 +54,11 @@ func Example_withoutAgent() {
 		return
 	}
 	defer seed.Close()
+	defer seed.Leave(context.Background())
 
-	self := cluster.Config{Name: "host-b", Bind: "127.0.0.1:0"}
+	self := cluster.Config{Name: "deployer", Bind: "127.0.0.1:0", Draining: true} // a draining member is not picked
 	if err := deploy(context.Background(), self, seed.Self().Addr.String(), "redis://"+redis.Addr()); err != nil {
 		fmt.Println(err)
 	}
-	// Output: deploying to host-b of 2 live members
+	// Output: deploying to host-a
 }

@@ -10,9 +10,9 @@ type Config[T any] struct {
 	// keeps its position in the rotation.
 	ID func(T) string
 
-	// Seed determines the order of the rotation; use the name of this client. Clients with
-	// different seeds have different orders. With the same seed and the same peers the order is
-	// the same after a restart. Default: random.
+	// Seed determines the order of the rotation, and where it begins. With the same seed and the
+	// same peers both are the same after a restart. A server may use its name; a program that picks
+	// a few times and ends must leave it empty, or each run picks the same peers. Default: random.
 	Seed string
 
 	// Policy is the rule for picking peers. Default: RoundRobin.
