@@ -16,6 +16,7 @@ import (
 
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/testcluster/memnet"
+	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
@@ -51,7 +52,7 @@ func (p *peer) events() []cluster.Event {
 // inWorld runs f in a synctest bubble and then lets memberlist's last probes end.
 func inWorld(t *testing.T, f func(t *testing.T, w *world)) {
 	testenv.Bubble(t, func(t *testing.T) {
-		w := &world{t: t, net: memnet.New(1, memnet.Link{Latency: time.Millisecond}), peers: map[string]*peer{}}
+		w := &world{t: t, net: memnet.New(slow.Seed(), memnet.Link{Latency: time.Millisecond}), peers: map[string]*peer{}}
 		defer func() {
 			for _, p := range w.peers {
 				p.Close()
@@ -60,6 +61,14 @@ func inWorld(t *testing.T, f func(t *testing.T, w *world)) {
 		}()
 		f(t, w)
 	})
+}
+
+// lossInSearch returns share in a search, and otherwise 0.
+func lossInSearch(share float64) float64 {
+	if slow.Searching() {
+		return share
+	}
+	return 0
 }
 
 func ip(i int) string { return fmt.Sprintf("10.0.%d.%d", i/250, i%250+1) }
@@ -71,7 +80,7 @@ func (w *world) start(name string, i int, edit ...func(*cluster.Config)) *peer {
 	host.Restart()
 	p := &peer{host: host}
 	p.cfg = cluster.Config{
-		Name: name, Bind: host.Addr().String() + ":7946", Insecure: true, Network: host, Rand: memnet.Rand, Version: "1.2.3",
+		Name: name, Bind: host.Addr().String() + ":7946", Insecure: true, Network: host, Rand: w.net.Rand(), Version: "1.2.3",
 		OnEvent: func(e cluster.Event, _ *cluster.View) { p.recordEvent(e) },
 	}
 	if os.Getenv("PEER_TEST_LOG") != "" {

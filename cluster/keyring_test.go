@@ -118,7 +118,7 @@ func TestRotateUnderLoad(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(10, keyed(testKey))
 		settle()
-		w.net.SetDefault(memnet.Link{Latency: time.Millisecond, Jitter: time.Millisecond, Loss: 0.02})
+		w.net.SetDefault(memnet.Link{Latency: time.Millisecond, Jitter: time.Millisecond, Loss: lossInSearch(0.02)})
 		keys := [][]byte{testKey, newKey, thirdKey, otherKey}
 		for i := range 12 {
 			if err := ps[i%10].SetTags(tagsOf(40, 100, fmt.Sprint(i))); err != nil {

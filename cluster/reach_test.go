@@ -7,6 +7,7 @@ import (
 
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/testcluster/memnet"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // Each way between two members is proven by itself: what is closed is named, and what is
@@ -31,6 +32,9 @@ func TestReach(t *testing.T) {
 	} {
 		for _, key := range []string{"", "with a key"} {
 			t.Run(tt.name+key, func(t *testing.T) {
+				if tt.to.Loss > 0 {
+					slow.Search(t)
+				}
 				inWorld(t, func(t *testing.T, w *world) {
 					edit := func(c *cluster.Config) {
 						c.Report = func() []byte { return []byte(`{"of":"` + c.Name + `"}`) }

@@ -119,7 +119,7 @@ func TestRecordsKeepTheLast(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(10)
 		settle()
-		w.net.SetDefault(memnet.Link{Latency: time.Millisecond, Jitter: 5 * time.Millisecond, Loss: 0.1})
+		w.net.SetDefault(memnet.Link{Latency: time.Millisecond, Jitter: 5 * time.Millisecond, Loss: lossInSearch(0.1)})
 		var last map[string]string
 		for i := range 100 {
 			last = tagsOf(1+i%15, 20+i, fmt.Sprintf("%d-", i))
@@ -129,7 +129,7 @@ func TestRecordsKeepTheLast(t *testing.T) {
 			time.Sleep(20 * time.Millisecond)
 		}
 		took := w.within(5*time.Second, "everybody has the last one", func() bool { return seen(ps, "p03", last, nil) })
-		t.Logf("after %v at 10 %% loss", took)
+		t.Logf("after %v", took)
 	})
 }
 

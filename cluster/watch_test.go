@@ -203,6 +203,7 @@ func widelySuspected(ps []*peer, n int) string {
 }
 
 func TestLoss(t *testing.T) {
+	slow.Search(t)
 	slow.Simulation(t)
 	for _, test := range []struct {
 		loss   float64

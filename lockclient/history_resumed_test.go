@@ -4,15 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // A proxyHolder holds locks as the client of an agent does: through lock clients that are
 // stopped, killed or replaced at any time. Meanwhile it trusts the last deadline.
 type proxyHolder struct {
+	random  testenv.Rand
 	w       testEnv
 	id      int
 	history *history
@@ -25,14 +26,14 @@ type proxyHolder struct {
 func (p *proxyHolder) work(ctx context.Context, keys []string) {
 	p.client = p.start()
 	for ctx.Err() == nil {
-		key := keys[rand.N(len(keys))]
-		secret := fmt.Sprint(rand.Uint64())
-		wait, cancel := context.WithTimeout(ctx, rand.N(3*p.w.ttl))
+		key := keys[p.random.IntN(len(keys))]
+		secret := fmt.Sprint(p.random.Uint64())
+		wait, cancel := context.WithTimeout(ctx, p.random.Duration(3*p.w.ttl))
 		call := time.Now()
 		l, err := p.client.Acquire(wait, key, lockclient.Resumable(secret))
 		cancel()
 		if err != nil {
-			pause(ctx, rand.N(p.w.ttl/4)+time.Millisecond)
+			pause(ctx, p.random.Duration(p.w.ttl/4)+time.Millisecond)
 			continue
 		}
 		o := operation{key: key, client: p.id, begin: true, fence: l.Fence()}
@@ -45,8 +46,8 @@ func (p *proxyHolder) work(ctx context.Context, keys []string) {
 
 // hold keeps l over one or two restarts, and returns until when it has trusted the lock.
 func (p *proxyHolder) hold(ctx context.Context, l *lockclient.Lock, secret string) time.Time {
-	for range 1 + rand.N(2) {
-		pause(l.Context(), rand.N(p.w.ttl/2))
+	for range 1 + p.random.IntN(2) {
+		pause(l.Context(), p.random.Duration(p.w.ttl/2))
 		next := p.restart(ctx, l, secret)
 		if next == nil {
 			break
@@ -57,7 +58,7 @@ func (p *proxyHolder) hold(ctx context.Context, l *lockclient.Lock, secret strin
 		p.resumed++
 		l = next
 	}
-	pause(l.Context(), rand.N(p.w.ttl/4))
+	pause(l.Context(), p.random.Duration(p.w.ttl/4))
 	end := time.Now()
 	if deadline := l.Deadline(); deadline.Before(end) {
 		end = deadline
@@ -68,7 +69,7 @@ func (p *proxyHolder) hold(ctx context.Context, l *lockclient.Lock, secret strin
 
 // restart replaces the client, and returns l as the next has resumed it, or nil.
 func (p *proxyHolder) restart(ctx context.Context, l *lockclient.Lock, secret string) (next *lockclient.Lock) {
-	switch old := p.client; rand.N(3) {
+	switch old := p.client; p.random.IntN(3) {
 	case 0:
 		old.Abandon()
 	case 1:
@@ -81,9 +82,9 @@ func (p *proxyHolder) restart(ctx context.Context, l *lockclient.Lock, secret st
 			}
 		}()
 	}
-	away := rand.N(p.w.ttl / 4)
-	if rand.N(5) == 0 {
-		away = rand.N(2 * p.w.ttl)
+	away := p.random.Duration(p.w.ttl / 4)
+	if p.random.IntN(5) == 0 {
+		away = p.random.Duration(2 * p.w.ttl)
 	}
 	time.Sleep(away)
 	p.client = p.start()

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"strconv"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -113,15 +113,16 @@ func TestHistoryOfStoppedProcesses(t *testing.T) {
 	if testing.Short() {
 		length = 5 * time.Second
 	}
+	random := testenv.NewRand(0)
 	var faults []string
 	for end := time.Now().Add(length); time.Now().Before(end); {
-		victim := rand.N(len(all))
-		d := rand.N(2 * contenderTTL)
+		victim := random.IntN(len(all))
+		d := random.Duration(2 * contenderTTL)
 		_ = all[victim].Process.Signal(syscall.SIGSTOP)
 		time.Sleep(d)
 		_ = all[victim].Process.Signal(syscall.SIGCONT)
 		faults = append(faults, fmt.Sprintf("%d stopped for %v", victim+1, d))
-		time.Sleep(rand.N(contenderTTL / 2))
+		time.Sleep(random.Duration(contenderTTL / 2))
 	}
 	for _, stop := range stops {
 		stop()

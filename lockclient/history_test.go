@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
@@ -16,6 +15,7 @@ import (
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster/memnet"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -79,9 +79,10 @@ func (h *history) add(o operation, call, done time.Time) {
 // work takes locks and gives them back until ctx is done, and reports each
 // operation to add, and what should not be to fail.
 func work(ctx context.Context, ttl time.Duration, c *lockclient.Client, id int, keys []string, add func(o operation, call, done time.Time), fail func(error)) {
+	random := testenv.NewRand(id)
 	for ctx.Err() == nil {
-		key := keys[rand.N(len(keys))]
-		wait, cancel := context.WithTimeout(ctx, rand.N(3*ttl))
+		key := keys[random.IntN(len(keys))]
+		wait, cancel := context.WithTimeout(ctx, random.Duration(3*ttl))
 		call := time.Now()
 		l, err := c.Acquire(wait, key)
 		granted := time.Now()
@@ -91,16 +92,16 @@ func work(ctx context.Context, ttl time.Duration, c *lockclient.Client, id int, 
 			if !errors.As(err, &u) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled) {
 				fail(fmt.Errorf("acquire: %w", err))
 			}
-			pause(ctx, rand.N(ttl/4)+time.Millisecond)
+			pause(ctx, random.Duration(ttl/4)+time.Millisecond)
 			continue
 		}
 		o := operation{key: key, client: id, begin: true, fence: l.Fence()}
 		add(o, call, granted)
 		o.begin = false
 		// Most hold it for a moment, some for longer than it lives.
-		d := rand.N(ttl / 20)
-		if rand.N(4) == 0 {
-			d = rand.N(2 * ttl)
+		d := random.Duration(ttl / 20)
+		if random.IntN(4) == 0 {
+			d = random.Duration(2 * ttl)
 		}
 		select {
 		case <-time.After(d):
@@ -134,9 +135,9 @@ func pause(ctx context.Context, d time.Duration) {
 }
 
 // injectFault injects one fault into Redis or the network, and repairs it.
-func injectFault(w testEnv, names []string) string {
-	d := rand.N(2 * w.ttl)
-	switch rand.N(8) {
+func injectFault(w testEnv, random testenv.Rand, names []string) string {
+	d := random.Duration(2 * w.ttl)
+	switch random.IntN(8) {
 	case 0:
 		w.redis.Stall()
 		time.Sleep(d)
@@ -156,7 +157,7 @@ func injectFault(w testEnv, names []string) string {
 		w.redis.Reset()
 		return "reset"
 	case 4:
-		rtt := rand.N(w.ttl / 3)
+		rtt := random.Duration(w.ttl / 3)
 		w.redis.Slow(rtt)
 		time.Sleep(d)
 		w.redis.Heal()
@@ -176,8 +177,8 @@ func injectFault(w testEnv, names []string) string {
 		w.redis.Reset()
 		return "reset"
 	}
-	name := names[rand.N(len(names))]
-	if rand.N(2) == 0 {
+	name := names[random.IntN(len(names))]
+	if random.IntN(2) == 0 {
 		w.net.Isolate(w.host(name))
 		time.Sleep(d)
 		w.net.Heal()
@@ -189,7 +190,7 @@ func injectFault(w testEnv, names []string) string {
 	return fmt.Sprintf("%s hears nothing for %v", name, d)
 }
 
-func record(t *testing.T, w testEnv, clients int, length time.Duration) {
+func record(t *testing.T, w testEnv, random testenv.Rand, clients int, length time.Duration) {
 	h := &history{start: time.Now()}
 	ctx, stop := context.WithTimeout(context.Background(), length)
 	defer stop()
@@ -208,7 +209,7 @@ func record(t *testing.T, w testEnv, clients int, length time.Duration) {
 			})
 		}
 		if i%4 == 0 {
-			p := &proxyHolder{w: w, id: i + 1, history: h, start: start}
+			p := &proxyHolder{w: w, id: i + 1, history: h, start: start, random: testenv.NewRand(i + 1)}
 			proxies = append(proxies, p)
 			wg.Go(func() { p.work(ctx, keys) })
 			continue
@@ -217,8 +218,8 @@ func record(t *testing.T, w testEnv, clients int, length time.Duration) {
 		wg.Go(func() { work(ctx, w.ttl, c, i+1, keys, h.add, func(err error) { t.Error(err) }) })
 	}
 	for ctx.Err() == nil {
-		pause(ctx, rand.N(w.ttl))
-		faults = append(faults, injectFault(w, names))
+		pause(ctx, random.Duration(w.ttl))
+		faults = append(faults, injectFault(w, random, names))
 	}
 	wg.Wait()
 	resumed := 0
@@ -272,7 +273,7 @@ func TestHistoryVirtual(t *testing.T) {
 	}
 	for i := range runs {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w testEnv) { record(t, w, 8, 10*time.Minute) })
+			inBubble(t, func(t *testing.T, w testEnv) { record(t, w, testenv.NewRand(-i), 8, 10*time.Minute) })
 		})
 	}
 }
@@ -288,7 +289,7 @@ func TestHistoryReal(t *testing.T) {
 	for _, quiet := range []bool{false, true} {
 		t.Run(fmt.Sprintf("quiet=%v", quiet), func(t *testing.T) {
 			t.Parallel()
-			record(t, testEnv{t: t, redis: testredis.Start(t), ttl: time.Second, quiet: quiet}, 6, length)
+			record(t, testEnv{t: t, redis: testredis.Start(t), ttl: time.Second, quiet: quiet}, testenv.NewRand(0), 6, length)
 		})
 	}
 }

@@ -82,6 +82,7 @@ func TestSubset(t *testing.T) {
 // A client that asks for all peers, or for none, gets all. The order in which peers and
 // clients are known, and whether a client knows of itself, change nothing.
 func TestSubsetEdges(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 0))
 	peers := names("p", 10)
 	clients := names("c", 7)
 	for _, k := range []int{-1, 0, 10, 11} {
@@ -99,8 +100,8 @@ func TestSubsetEdges(t *testing.T) {
 		t.Errorf("got %q, want three in the order of the peers", want)
 	}
 	for range 5 {
-		rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
-		rand.Shuffle(len(clients), func(i, j int) { clients[i], clients[j] = clients[j], clients[i] })
+		random.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
+		random.Shuffle(len(clients), func(i, j int) { clients[i], clients[j] = clients[j], clients[i] })
 		others := slices.DeleteFunc(slices.Clone(clients), func(c string) bool { return c == "c0" })
 		got := selector.Subset(peers, itself, others, "c0", 3)
 		slices.Sort(got)

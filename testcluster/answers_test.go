@@ -12,7 +12,6 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/memnet"
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
@@ -122,7 +121,7 @@ func TestAnswersOfMembersThatFail(t *testing.T) {
 		// A member of a version without answers.
 		host := w.Intruder()
 		old, err := cluster.Start(cluster.Config{
-			Name: "old", Bind: host.String() + ":7946", Seeds: []string{p[0].Addr()}, Label: "peer", Insecure: true, Network: host, Rand: memnet.Rand,
+			Name: "old", Bind: host.String() + ":7946", Seeds: []string{p[0].Addr()}, Label: "peer", Insecure: true, Network: host, Rand: w.Net().Rand(),
 			OnTold: func(cluster.Instance, []byte) { t.Error("it was sent a message that it does not know") },
 		})
 		if err != nil {

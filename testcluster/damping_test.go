@@ -160,6 +160,9 @@ func TestSharedTroubleDampsNobody(t *testing.T) {
 		"packet loss":     loseTwice,
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name == "packet loss" {
+				slow.Search(t)
+			}
 			testcluster.Virtual(t, func(w *World) {
 				nodes := w.StartMany(5)
 				w.Whole(nodes, 5*time.Second)

@@ -62,6 +62,7 @@ func TestSwitchFailsAgain(t *testing.T) {
 // TestLossyNetwork: bare memberlist calls 1 to 3 of 32 failed at 20 % loss on
 // this network, in ten minutes.
 func TestLossyNetwork(t *testing.T) {
+	slow.Search(t)
 	slow.LargeSimulation(t)
 	for _, loss := range []float64{0.10, 0.20} {
 		t.Run(fmt.Sprintf("loss=%v", loss), func(t *testing.T) {
@@ -96,6 +97,7 @@ func lossy(w *World, loss float64) int {
 
 // A drain is known to all at once, although one of ten packets is lost.
 func TestDrainsOnLossyNetwork(t *testing.T) {
+	slow.Search(t)
 	slow.Simulation(t)
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(16)

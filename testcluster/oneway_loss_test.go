@@ -40,6 +40,9 @@ func TestHalfBrokenMember(t *testing.T) {
 	defer t.Parallel() // the subtests in real time run beside other tests
 	for _, f := range oneWayFaults {
 		t.Run(f.name, func(t *testing.T) {
+			if strings.Contains(f.name, "loses") {
+				slow.Search(t)
+			}
 			runInWorlds(t, func(w *World) {
 				if w.Name != "virtual" && !long() {
 					f.run(w, 8, 45*time.Second, 5)

@@ -197,10 +197,11 @@ func (o *operators) known(w *World, nodes []*Node) error {
 // PEER_TEST_SEED replays a list of faults, which is not the same run: what happens
 // at one instant comes in any order.
 func TestSoak(t *testing.T) {
+	slow.Search(t)
 	slow.Simulation(t)
 	lasts := scenarioDuration(time.Hour, 7*24*time.Hour)
 	runInWorlds(t, func(w *World) {
-		seed := soakSeed(w)
+		seed := slow.Seed()
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(3 * time.Minute)
@@ -229,7 +230,7 @@ func TestSoakOfProcesses(t *testing.T) {
 		t.Skip("by hand: it takes as long as PEER_TEST_SOAK says, such as 10m")
 	}
 	testcluster.Namespaces(t, func(w *World) {
-		seed := soakSeed(w)
+		seed := slow.Seed()
 		nodes := []*Node{w.Start(Spec{Name: "p0", Redis: true})}
 		for i := 1; i < 6; i++ {
 			nodes = append(nodes, w.Start(Spec{Name: fmt.Sprint("p", i), Redis: true, Join: []string{nodes[0].Addr()}}))
@@ -242,18 +243,6 @@ func TestSoakOfProcesses(t *testing.T) {
 		c.checkBothModes()
 		w.Logf("seed %d: %d faults in %v, %d times in the critical section", seed, faults, lasts, c.section.Entries())
 	})
-}
-
-func soakSeed(w *World) uint64 {
-	s := os.Getenv("PEER_TEST_SEED")
-	if s == "" {
-		return rand.Uint64()
-	}
-	seed, err := strconv.ParseUint(s, 10, 64)
-	if err != nil {
-		w.Fatal("PEER_TEST_SEED:", err)
-	}
-	return seed
 }
 
 // soak makes random faults happen to nodes for a time, and returns how many. It calls round

@@ -17,6 +17,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster/memfs"
 	"github.com/peerhq/peer/testcluster/memnet"
+	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
@@ -26,7 +27,7 @@ import (
 func Virtual(t *testing.T, scenario func(*World)) {
 	t.Helper()
 	testenv.Bubble(t, func(t *testing.T) {
-		v := &virtual{t: t, net: memnet.New(1, memnet.Wire)}
+		v := &virtual{t: t, net: memnet.New(slow.Seed(), memnet.Wire)}
 		w := &World{TB: t, Name: "virtual", env: v}
 		// memberlist's probes and go-redis's dials outlive the agents that started them.
 		// synctest fails if a goroutine is left, so give them time to end.
@@ -142,7 +143,7 @@ func (h *virtualHost) start(n *Node, s Spec) (*api.Client, error) {
 	cfg.DataDir = "/var/lib/peer"
 	// Seams are the agent's injectable dependencies; these replace the real network and disk.
 	cfg.Seams.Network = h.Host
-	cfg.Seams.Rand = memnet.Rand
+	cfg.Seams.Rand = n.w.Net().Rand()
 	cfg.Seams.Listen = h.ListenContext
 	cfg.Seams.RedisDial = h.DialContext
 	cfg.Seams.CheckDial = h.DialContext

@@ -3,7 +3,6 @@ package balance_test
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/netip"
@@ -17,6 +16,7 @@ import (
 	"github.com/peerhq/peer/agent/balance"
 	"github.com/peerhq/peer/testcluster"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // busyWeb is six hosts. Each runs an HTTP server as an instance of web, and calls web.
@@ -102,8 +102,9 @@ func (b *busyWeb) checkEjected(want string) error {
 
 // unavailableFor answers a share of the requests with 503.
 func unavailableFor(share float64) http.HandlerFunc {
+	random := testenv.NewRand(0)
 	return func(w http.ResponseWriter, _ *http.Request) {
-		if rand.Float64() < share {
+		if random.Float64() < share {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 	}
@@ -113,11 +114,12 @@ func unavailableFor(share float64) http.HandlerFunc {
 // seconds, and comes back.
 func TestGrayFailure(t *testing.T) {
 	slow.Test(t)
+	random := testenv.NewRand(0)
 	for name, fault := range map[string]http.HandlerFunc{
 		"errors":             unavailableFor(1),
 		"half errors":        unavailableFor(0.5),
 		"hangs":              func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
-		"slow":               func(http.ResponseWriter, *http.Request) { time.Sleep(rand.N(3 * time.Second)) },
+		"slow":               func(http.ResponseWriter, *http.Request) { time.Sleep(random.Duration(3 * time.Second)) },
 		"accepts and closes": func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
 	} {
 		scenario := func(w *testcluster.World) {

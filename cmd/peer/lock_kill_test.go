@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -68,14 +68,14 @@ var victims = []victimSet{
 // exits and the lock is released.
 var killMoments = []struct {
 	name string
-	wait func() time.Duration
+	wait func(testenv.Rand) time.Duration
 	slow time.Duration // the delay added to Redis's round trips meanwhile
 	ends bool          // COMMAND ends by itself now
 }{
-	{name: "hand-over", wait: func() time.Duration { return rand.N(100 * time.Millisecond) }},
-	{name: "renewal", wait: func() time.Duration { return 150*time.Millisecond + rand.N(150*time.Millisecond) }, slow: 20 * time.Millisecond},
-	{name: "rest", wait: func() time.Duration { return 300*time.Millisecond + rand.N(time.Second) }},
-	{name: "release", wait: func() time.Duration { return rand.N(15 * time.Millisecond) }, ends: true},
+	{name: "hand-over", wait: func(r testenv.Rand) time.Duration { return r.Duration(100 * time.Millisecond) }},
+	{name: "renewal", wait: func(r testenv.Rand) time.Duration { return 150*time.Millisecond + r.Duration(150*time.Millisecond) }, slow: 20 * time.Millisecond},
+	{name: "rest", wait: func(r testenv.Rand) time.Duration { return 300*time.Millisecond + r.Duration(time.Second) }},
+	{name: "release", wait: func(r testenv.Rand) time.Duration { return r.Duration(15 * time.Millisecond) }, ends: true},
 }
 
 func TestKills(t *testing.T) {
@@ -89,6 +89,7 @@ func TestKills(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			random := testenv.NewRand(0)
 			r := start(t)
 			c := lockClient(t, r)
 			addr := "" // the agent that holds the locks, if any
@@ -113,7 +114,7 @@ func TestKills(t *testing.T) {
 					var pauses []time.Duration
 					for i := range max(rounds, 1) {
 						k := killRound{t: t, r: r, c: c, addr: addr, ttl: ttl, victim: v, name: fmt.Sprintf("%s-%s-%d", v.name, m.name, i)}
-						if pause, ran := k.run(m.wait(), m.slow, m.ends, v.scripts[(len(v.scripts)-1+i)%len(v.scripts)]); ran {
+						if pause, ran := k.run(m.wait(random), m.slow, m.ends, v.scripts[(len(v.scripts)-1+i)%len(v.scripts)]); ran {
 							pauses = append(pauses, pause)
 						}
 					}

@@ -2,7 +2,7 @@
 // library on which it is built.
 //
 // TestFloor combines each network environment with each fault or announced change. Each
-// combination runs five members in virtual time, once with package cluster and once with bare
+// combination runs five members in virtual time, nine times with package cluster and with bare
 // memberlist in its default LAN configuration, without compression. It passes if
 //
 //   - every observer sees the expected member state within a time limit, and keeps seeing it;
@@ -10,10 +10,13 @@
 //     combination, a TCP handshake later);
 //   - no member stops selecting a healthy member that it can reach.
 //
-// With -v the test prints the times as a Markdown table:
+// TestFloor is a search, because memberlist draws numbers that no seed fixes. The gate runs
+// TestEnvironments, the combinations that do not depend on them.
 //
-//	PEER_TEST_TIER=ci go test -v ./testcluster/floor
-//	PEER_TEST_TIER=ci go test -v ./testcluster/floor -run 'TestFloor/^no_UDP$/power_loss'
+// With -v TestFloor prints the times as a Markdown table:
+//
+//	PEER_TEST_TIER=long go test -v -timeout 0 ./testcluster/floor
+//	PEER_TEST_TIER=long go test -v ./testcluster/floor -run 'TestFloor/^no_UDP$/power_loss'
 //
 // PEER_TEST_LOG=1 adds the logs of all members.
 package floor

@@ -134,8 +134,30 @@ func (s scenario) handicapIn(env environment) time.Duration {
 	return 0
 }
 
-func TestFloor(t *testing.T) {
+// TestEnvironments runs, in each environment, the scenarios whose result does not depend on whom
+// memberlist probes: a member sends these changes itself, and heartbeats find blocked UDP. The
+// faults that need a timeout are seeded scenarios in cluster/internal/core.
+func TestEnvironments(t *testing.T) {
 	slow.Test(t)
+	direct := []string{"leave", "tags", "health, 10 services", "message", "warning"}
+	for _, env := range environments {
+		for _, s := range scenarios {
+			crashIsRefused := s.name == "kill -9" && !env.proxy
+			if !crashIsRefused && !slices.Contains(direct, s.name) {
+				continue
+			}
+			t.Run(env.name+"/"+s.name, func(t *testing.T) {
+				c := cell{peer: runs{runScenario(t, env, s, false, 0)}}
+				for _, fault := range c.faults(env, s) {
+					t.Error(fault)
+				}
+			})
+		}
+	}
+}
+
+func TestFloor(t *testing.T) {
+	slow.Search(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the heap is small
 	results := map[string]cell{}
 	for _, env := range environments {
@@ -180,16 +202,17 @@ func (r runs) median(conclusion string) (time.Duration, bool) {
 	return times[len(times)/2], true
 }
 
-// runCell runs s once with peers and once with memberlist. Both draw random numbers, so
-// memberlist may win by luck: then the medians of more runs decide.
+// runsPerCell is the number of runs behind each median. memberlist wins a single run by luck now
+// and then.
+const runsPerCell = 9
+
+// runCell runs s with peers, and as often with memberlist.
 func runCell(t *testing.T, env environment, s scenario) (c cell) {
-	undecided := func() bool { return len(c.peer) < 9 && len(c.later(env, s)) > 0 }
-	for len(c.peer)%2 == 0 || undecided() {
-		c.peer = append(c.peer, runScenario(t, env, s, false))
-		if s.peerOnly {
-			break
+	for run := range runsPerCell {
+		c.peer = append(c.peer, runScenario(t, env, s, false, run))
+		if !s.peerOnly {
+			c.bare = append(c.bare, runScenario(t, env, s, true, run))
 		}
-		c.bare = append(c.bare, runScenario(t, env, s, true))
 	}
 	return c
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/testcluster/memnet"
 )
 
 // peer is a member that runs package cluster.
@@ -27,7 +26,7 @@ func startPeer(w *world, i int, name string, seeds []string) (member, error) {
 	m := w.machines[i]
 	cfg := cluster.Config{
 		Name: name, Bind: m.bind.String(), Advertise: m.public.String(), Seeds: seeds,
-		Keys: [][]byte{bytes.Repeat([]byte{1}, 32)}, Network: m, Rand: memnet.Rand,
+		Keys: [][]byte{bytes.Repeat([]byte{1}, 32)}, Network: m, Rand: w.net.Rand(),
 		Services: []cluster.Service{{Name: "web", Port: 80}},
 		OnTold:   func(_ cluster.Instance, body []byte) { p.received.Store(message, string(body)) },
 		OnEvent: func(e cluster.Event, _ *cluster.View) {

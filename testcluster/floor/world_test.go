@@ -3,7 +3,6 @@ package floor
 import (
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/testcluster/memnet"
+	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
@@ -82,9 +82,10 @@ type world struct {
 }
 
 // runScenario runs s once.
-func runScenario(t *testing.T, env environment, s scenario, bare bool) (o outcome) {
+func runScenario(t *testing.T, env environment, s scenario, bare bool, run int) (o outcome) {
+	random := testenv.NewRand(run)
 	testenv.Bubble(t, func(t *testing.T) {
-		w := &world{t: t, env: env, bare: bare, net: memnet.New(1, memnet.Link{Latency: lan})}
+		w := &world{t: t, env: env, bare: bare, net: memnet.New(slow.Seed()+uint64(run), memnet.Link{Latency: lan})}
 		w.times = map[string]time.Duration{}
 		for i := range size + 1 {
 			w.machines = append(w.machines, newMachine(w, i))
@@ -97,7 +98,7 @@ func runScenario(t *testing.T, env environment, s scenario, bare bool) (o outcom
 			if bare || i == 0 { // without UDP, memberlist would need minutes with one seed
 				seeds = append(seeds, w.machines[i].public.String())
 			}
-			time.Sleep(rand.N(time.Second)) // so that the members' timers are out of step
+			time.Sleep(random.Duration(time.Second)) // so that the members' timers are out of step
 		}
 		if w.measure(w.converged) == never {
 			t.Fatalf("never converged (bare memberlist: %t): %s", bare, w.views())

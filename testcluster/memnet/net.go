@@ -25,6 +25,7 @@ var Wire = Link{Latency: 200 * time.Microsecond, Jitter: 50 * time.Microsecond}
 // Net is a simulated network. Create one with [New]; all its methods may be
 // called from any goroutine.
 type Net struct {
+	ids  uniqueIDReader
 	seed uint64
 
 	mu          sync.Mutex // guards all below, and every Host, socket and stream of this Net

@@ -26,3 +26,10 @@ func (d *uniqueIDReader) Read(b []byte) (int, error) {
 	}
 	return n, err
 }
+
+// Rand is like the package's [Rand], but its instance IDs follow from the seed of n. So does the
+// order of the members on their ring.
+func (n *Net) Rand() io.Reader {
+	n.ids.last.CompareAndSwap(0, uint32(n.seed)|1)
+	return &n.ids
+}

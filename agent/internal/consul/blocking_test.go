@@ -3,7 +3,6 @@ package consul_test
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -158,6 +157,7 @@ func TestManyWaitForOneAnswer(t *testing.T) {
 // changes fall between its reads. It may be told the same twice, when something
 // came and went in between.
 func TestFollowersMissNothing(t *testing.T) {
+	random := testenv.NewRand(0)
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newFakeSource()
 		h := handlerOf(f, unlimitedWaiting)
@@ -176,22 +176,22 @@ func TestFollowersMissNothing(t *testing.T) {
 					}
 					before = r
 					last[n] = r.body
-					time.Sleep(time.Duration(rand.IntN(3)) * time.Millisecond)
+					time.Sleep(time.Duration(random.IntN(3)) * time.Millisecond)
 				}
 			})
 		}
 		for range 2000 {
 			var list []consul.Instance
 			for n := range 3 {
-				if rand.IntN(2) == 0 {
+				if random.IntN(2) == 0 {
 					list = append(list, f.instanceOn(n, func(i *consul.Instance) {
-						i.Health = []string{"passing", "critical", ""}[rand.IntN(3)]
-						i.Tags = [][]string{{"x"}, nil}[rand.IntN(2)]
+						i.Health = []string{"passing", "critical", ""}[random.IntN(3)]
+						i.Tags = [][]string{{"x"}, nil}[random.IntN(2)]
 					}))
 				}
 			}
-			f.set([]string{"web", "db"}[rand.IntN(2)], list...)
-			time.Sleep(time.Duration(rand.IntN(2)) * time.Millisecond)
+			f.set([]string{"web", "db"}[random.IntN(2)], list...)
+			time.Sleep(time.Duration(random.IntN(2)) * time.Millisecond)
 		}
 		time.Sleep(time.Second)
 		synctest.Wait()

@@ -194,10 +194,11 @@ z left cause= self=false skew=false held=false rtt=–
 }
 
 func TestNamesAreInTheOrderOfPeople(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 0))
 	names := []string{"web-10", "web-2", "db", "web-02", "web-1b", "web-1", "web-", "web-99999999999999999999", "Web-3", "10", "9"}
 	const want = "9 10 Web-3 db web- web-1 web-1b web-02 web-2 web-10 web-99999999999999999999"
 	for range 20 { // the result must not depend on the input order
-		rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+		random.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 		s := web.Snapshot{}
 		for _, n := range names {
 			s.Members.Members = append(s.Members.Members, api.Member{Name: n, State: api.StateAlive})
@@ -408,7 +409,7 @@ func TestViewOfLocks(t *testing.T) {
 	v := web.NewView(s)
 	l := v.Locks.Rows[0]
 	if l.Node != "b" || l.Process != "make, pid 7, for 12 min" || l.HolderState != "failed" || l.Fence != "18446744073709551615" ||
-		l.Remaining != "8.2 s of 15 s" || l.Link != "/?lock=deploy%2Feu" || l.Waiters[0].Text != "a 9" || l.Waiters[1].Text != "c" {
+		l.Remaining != "8.2 s of 15 s" || l.Link != "/?lock=deploy%2Feu" || l.Waiters[0].Text != "a, pid 9" || l.Waiters[1].Text != "c" {
 		t.Errorf("held: %+v", l)
 	}
 	if l := v.Locks.Rows[1]; l.State != "freed" || l.Node != "nobody yet" || l.Remaining != "–" || l.HolderState != "" {
