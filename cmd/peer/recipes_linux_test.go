@@ -134,9 +134,9 @@ func (f *fleet) starts(hosts ...string) (times []time.Time) {
 
 // prepare returns the process that runs r on host. Host b takes its locks through its agent.
 func (f *fleet) prepare(r recipe, host string) *process {
-	p := peerLock(f, f.redis)
+	p := peerLock(f, f.redis).realTimeouts()
 	if host == "b" {
-		p = peerLock(f, nil)
+		p = peerLock(f, nil).realTimeouts()
 	}
 	p.Args = slices.Concat([]string{"peer"}, r.args, []string{"--", filepath.Join(f.dir, host)})
 	p.Env = append(p.Env, "PEER_NAME="+host, "PEER_HTTP_ADDR=unix://"+f.agents[host].Socket())
@@ -150,7 +150,7 @@ func (f *fleet) run(r recipe, hosts ...string) {
 	for _, host := range hosts {
 		current := new(atomic.Pointer[os.Process])
 		f.processes[host] = current
-		model := f.prepare(r, host).realTimeouts()
+		model := f.prepare(r, host)
 		supervisors.Go(func() {
 			for ctx.Err() == nil {
 				cmd := exec.CommandContext(ctx, "peer", model.Args[1:]...)

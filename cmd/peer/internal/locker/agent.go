@@ -106,7 +106,7 @@ func (a agentLocker) Acquire(ctx context.Context, r Request, o Observer) (Hold, 
 // non-nil agentHold even with an error, so that the caller can see how far the wait got.
 func (a agentLocker) acquireOnce(ctx context.Context, r Request, o Observer, wait time.Duration) (*agentHold, error) {
 	h := &agentHold{name: r.Name, lost: make(chan struct{}), ended: make(chan struct{})}
-	var dialer leaseDialer
+	dialer := leaseDialer{connect: a.connect}
 	var err error
 	h.client, err = a.connector.Client(api.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := dialer.dial(ctx, network, addr)

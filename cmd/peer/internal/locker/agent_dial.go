@@ -12,11 +12,15 @@ import (
 // agentDialTimeout bounds connecting to the agent, which is usually on this host.
 const agentDialTimeout = 2 * time.Second
 
+type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
+
 // A leaseDialer dials the agent for the requests of one lock lease. If its first connection used
 // the Unix socket, it refuses all other networks. This keeps the API client from falling back to
 // TCP while the agent restarts. TCP is unsafe then: the new agent could not identify the user, and
 // any user can listen on the port of a stopped agent.
 type leaseDialer struct {
+	connect dialFunc
+
 	mu           sync.Mutex
 	firstNetwork string // the network of the first connection
 }
@@ -28,8 +32,7 @@ func (d *leaseDialer) dial(ctx context.Context, network, addr string) (net.Conn,
 	if first == "unix" && network != first {
 		return nil, fmt.Errorf("the agent's socket: %w", fs.ErrNotExist)
 	}
-	dialer := net.Dialer{Timeout: agentDialTimeout}
-	conn, err := dialer.DialContext(ctx, network, addr)
+	conn, err := d.connect(ctx, network, addr)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err == nil && d.firstNetwork == "" {

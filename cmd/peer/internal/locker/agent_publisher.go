@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -16,13 +17,15 @@ import (
 // is a short text that a candidate of an election publishes by holding a shared lock.
 type AgentPublisher struct {
 	connector Connector
+	connect   dialFunc
 	entryTTL  time.Duration
 }
 
 // NewAgentPublisher returns an AgentPublisher for a candidate whose locks have the time to live
 // ttl. Its entries expire later than those locks.
 func NewAgentPublisher(connector Connector, ttl time.Duration) AgentPublisher {
-	return AgentPublisher{connector: connector, entryTTL: elector.EntryTTL(ttl)}
+	dialer := net.Dialer{Timeout: agentDialTimeout}
+	return AgentPublisher{connector: connector, connect: dialer.DialContext, entryTTL: elector.EntryTTL(ttl)}
 }
 
 // Inspect returns the holders and waiters of the lock name.
@@ -46,7 +49,8 @@ func (a AgentPublisher) Inspect(ctx context.Context, name string) (api.Lock, err
 // release such a lock as soon as this process dies, while the user's commands that this process
 // started may still be stopping. The lease also survives a restart of the agent.
 func (a AgentPublisher) Publish(ctx context.Context, name, _, text string, slots int) (elector.Lock, error) {
-	client, err := a.connector.Client(api.WithDialer(new(leaseDialer).dial))
+	dialer := leaseDialer{connect: a.connect}
+	client, err := a.connector.Client(api.WithDialer(dialer.dial))
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,8 @@
 package runner
 
 import (
+	"cmp"
+	"context"
 	"os"
 	"slices"
 	"syscall"
@@ -29,7 +31,7 @@ type Attempt struct {
 	spec    *Spec
 	request locker.Request // that of spec, for the lock and the member of this attempt
 	role    role
-	locks   locker.Locker // nil if COMMAND runs without a lock
+	locks   locker.Locker // not used if COMMAND runs without a lock
 	guards  guardStarter
 	systemd *sdnotify.Unit // nil unless `peer elect` runs under systemd
 	streams streams
@@ -42,10 +44,32 @@ type streams struct {
 	prefixed *prefixedOutput // if set, replaces output
 }
 
-// NewAttempt returns an Attempt that gets the lock of spec from locks.
+// NewAttempt returns an Attempt of a job that gets the lock of spec from locks.
 func NewAttempt(spec *Spec, locks locker.Locker) *Attempt {
-	return &Attempt{spec: spec, request: spec.Request, locks: locks, guards: new(guardProcesses)}
+	return newAttempt(spec, locks, attemptOptions{})
 }
+
+// attemptOptions say how an Attempt differs from that of `peer lock`.
+type attemptOptions struct {
+	lock, node string // default: those of the Spec
+	role       role
+	systemd    *sdnotify.Unit
+	streams    streams
+	guards     guardStarter // default: real processes
+}
+
+func newAttempt(spec *Spec, locks locker.Locker, o attemptOptions) *Attempt {
+	request := spec.Request
+	request.Name = cmp.Or(o.lock, request.Name)
+	request.Node = cmp.Or(o.node, request.Node)
+	if o.guards == nil {
+		o.guards = new(guardProcesses)
+	}
+	return &Attempt{spec: spec, request: request, role: o.role, locks: locks, guards: o.guards, systemd: o.systemd, streams: o.streams}
+}
+
+// flushOutput waits until the prefixed output of COMMAND is written.
+func (a *Attempt) flushOutput(ctx context.Context) { a.streams.prefixed.flush(ctx) }
 
 // Close ends the guard that Acquire has started in advance, unless Run has used it.
 func (a *Attempt) Close() {

@@ -46,12 +46,10 @@ type stage struct {
 func newStage(r role) *stage {
 	s := &stage{history: recorder.New(), signals: make(chan os.Signal, 1), lost: make(chan struct{}), done: make(chan struct{})}
 	s.lease = lockclient.Lease{Sent: time.Now(), TTL: 15 * time.Second}
-	s.attempt = NewAttempt(&Spec{
+	s.attempt = newAttempt(&Spec{
 		Request: locker.Request{Name: "demo", TTL: s.lease.TTL}, Args: []string{"work"}, Grace: 5 * time.Second, StopTimeout: time.Minute,
 		Out: &output.Printer{Name: "lock", Stderr: io.Discard},
-	}, s)
-	s.attempt.role = r
-	s.attempt.guards = stageGuard{s}
+	}, s, attemptOptions{role: r, guards: stageGuard{s}})
 	return s
 }
 

@@ -117,7 +117,7 @@ func (c *commandRunner) isTransientStartError(err error) bool {
 // run runs COMMAND once. It is the Run function of elector.Config.
 func (c *commandRunner) run(ctx context.Context, term elector.Term) elector.Result {
 	lock := term.Lock.(*electedLock)
-	defer lock.attempt.streams.prefixed.flush(ctx)
+	defer lock.attempt.flushOutput(ctx)
 	if c.options.Shards == 0 {
 		return c.runLeader(ctx, lock, term)
 	}

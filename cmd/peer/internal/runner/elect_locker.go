@@ -28,12 +28,10 @@ type electionLocker struct {
 
 func (l electionLocker) Acquire(ctx context.Context, name, node string) (elector.Lock, error) {
 	locks := l.lockers.Get()
-	a := NewAttempt(l.spec, locks)
-	a.request.Name = name
-	a.request.Node = node
-	a.role = l.role
-	a.systemd = l.systemd
-	a.streams = streams{stdin: l.stdin, prefixed: l.prefixer.newOutput(name)}
+	a := newAttempt(l.spec, locks, attemptOptions{
+		lock: name, node: node, role: l.role, systemd: l.systemd,
+		streams: streams{stdin: l.stdin, prefixed: l.prefixer.newOutput(name)},
+	})
 	held, err := a.Acquire(ctx, nil)
 	if err != nil {
 		a.Close()

@@ -137,15 +137,17 @@ func (w *watcher) attempt(ctx context.Context, handledKey string) (current trigg
 		files.output = out.w
 		output = out.close
 	}
-	attempt := NewAttempt(w.spec, nil)
-	attempt.streams = files
+	var locks *locker.Shared // nil without --lock
+	if w.lockers != nil {
+		locks = w.lockers.Get()
+		defer locks.Unref()
+	}
+	attempt := newAttempt(w.spec, locks, attemptOptions{streams: files})
 	defer attempt.Close()
 	var held locker.Hold
-	if w.lockers != nil {
-		locks := w.lockers.Get()
-		defer locks.Unref()
-		attempt.locks = locks
-		if held, err = attempt.Acquire(ctx, w.sigs.exceptReloads); err != nil {
+	if locks != nil {
+		held, err = attempt.Acquire(ctx, w.sigs.exceptReloads)
+		if err != nil {
 			w.lockers.ReopenIfRefused(err, locks)
 			return current, false, err
 		}
@@ -153,7 +155,7 @@ func (w *watcher) attempt(ctx context.Context, handledKey string) (current trigg
 	current = w.triggers.peek()
 	if current.key == handledKey {
 		if held != nil {
-			_ = attempt.locks.Release(held)
+			_ = locks.Release(held)
 		}
 		return current, false, nil
 	}

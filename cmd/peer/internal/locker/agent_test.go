@@ -1,0 +1,174 @@
+//go:build unix
+
+package locker
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/recorder"
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+// The lines with which a scriptedAgent answers a hold. lineExit closes the connection instead.
+const (
+	lineWaiting  = `{"type":"waiting","position":3}`
+	lineAcquired = `{"type":"acquired","fence":7,"lease":"l","ttl_ms":15000,"expires_in_ms":15000}`
+	lineLost     = `{"type":"lost","reason":"released by force"}`
+	lineExit     = ""
+)
+
+// A scriptedAgent answers each hold with the next of its scripts, and hangs on all other requests.
+type scriptedAgent struct {
+	Connector
+	scripts   [][]string
+	holds     atomic.Int32
+	openHolds atomic.Int32
+}
+
+func (*scriptedAgent) Client(opts ...api.Option) (*api.Client, error) {
+	return api.NewClient("agent.test:1", opts...)
+}
+
+func (a *scriptedAgent) connect(context.Context, string, string) (net.Conn, error) {
+	if len(a.scripts) == 0 {
+		return nil, syscall.ECONNREFUSED
+	}
+	client, server := net.Pipe()
+	go a.serve(server)
+	return pipeSocket{client}, nil
+}
+
+func (a *scriptedAgent) serve(conn net.Conn) {
+	defer conn.Close()
+	r, err := http.ReadRequest(bufio.NewReader(conn))
+	if err == nil && strings.HasSuffix(r.URL.Path, "/hold") {
+		a.openHolds.Add(1)
+		defer a.openHolds.Add(-1)
+		fmt.Fprint(conn, "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n")
+		for _, line := range a.scripts[a.holds.Add(1)-1] {
+			if line == lineExit {
+				return
+			}
+			fmt.Fprintln(conn, line)
+			time.Sleep(time.Millisecond)
+		}
+	}
+	_, _ = io.Copy(io.Discard, conn)
+}
+
+// A pipeSocket stands in for a socket. The only use of its descriptor is to shut it down.
+type pipeSocket struct{ net.Conn }
+
+func (s pipeSocket) SyscallConn() (syscall.RawConn, error) { return pipeControl{pipe: s}, nil }
+
+type pipeControl struct {
+	syscall.RawConn
+	pipe io.Closer
+}
+
+func (c pipeControl) Control(func(uintptr)) error { return c.pipe.Close() }
+
+// waitLog is an Observer that notes what it is told.
+type waitLog struct{ strings.Builder }
+
+func (l *waitLog) Waiting(position int, _ lockclient.Holder) {
+	fmt.Fprint(l, "position ", position, ";")
+}
+func (l *waitLog) AgentEnded(string, error) { l.WriteString("agent ended;") }
+func (*waitLog) NearFront(Tie)              {}
+func (*waitLog) TieBroken()                 {}
+func (*waitLog) Retrying(error)             {}
+
+func withAgent(t *testing.T, scripts [][]string, f func(*testing.T, Locker, *scriptedAgent)) {
+	testenv.Bubble(t, func(t *testing.T) {
+		agent := &scriptedAgent{scripts: scripts}
+		locks := agentLocker{AgentPublisher{connector: agent, connect: agent.connect}, recorder.New()}
+		defer time.Sleep(time.Minute) // the requests that hang time out
+		defer locks.Close()
+		f(t, locks, agent)
+	})
+}
+
+func TestAcquireThroughTheAgent(t *testing.T) {
+	for name, tt := range map[string]struct {
+		scripts [][]string
+		granted bool
+		took    time.Duration
+		told    string
+	}{
+		"free":           {[][]string{{lineAcquired}}, true, 0, ""},
+		"no agent":       {nil, false, 0, ""},
+		"a hung agent":   {[][]string{{}}, false, 10*time.Second + agentReplyTimeout, ""},
+		"after its turn": {[][]string{{lineWaiting, lineAcquired}}, true, time.Millisecond, "position 3;"},
+		"over a restart": {[][]string{{lineWaiting, lineExit}, {lineAcquired}}, true, time.Millisecond + AgentRetryInterval, "position 3;agent ended;"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withAgent(t, tt.scripts, func(t *testing.T, locks Locker, _ *scriptedAgent) {
+				var told waitLog
+				began := time.Now()
+				held, err := locks.Acquire(t.Context(), Request{Name: "demo", Wait: 10 * time.Second}, &told)
+				_, noAgent := errors.AsType[*NoAgentError](err)
+				if noAgent == tt.granted || time.Since(began) != tt.took || told.String() != tt.told {
+					t.Errorf("got %v after %v, and was told %q", err, time.Since(began), told.String())
+				}
+				if tt.granted {
+					_ = locks.Release(held)
+				}
+			})
+		})
+	}
+}
+
+// Daemons of COMMAND have copies of the connection, so only its shutdown frees the lock.
+func TestUnansweredReleaseEndsTheConnection(t *testing.T) {
+	withAgent(t, [][]string{{lineAcquired}}, func(t *testing.T, locks Locker, agent *scriptedAgent) {
+		held, err := locks.Acquire(t.Context(), Request{Name: "demo"}, new(waitLog))
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = locks.Release(held)
+		synctest.Wait()
+		if err == nil || agent.openHolds.Load() != 0 {
+			t.Errorf("got %v and %d open holds, want an error and none", err, agent.openHolds.Load())
+		}
+	})
+}
+
+func TestLossThroughTheAgent(t *testing.T) {
+	for name, tt := range map[string]struct {
+		script []string
+		after  time.Duration
+	}{
+		"it says so": {[]string{lineAcquired, lineLost}, time.Millisecond},
+		"it ends":    {[]string{lineAcquired, lineExit}, time.Millisecond},
+		"it hangs":   {[]string{lineAcquired}, 15 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withAgent(t, [][]string{tt.script}, func(t *testing.T, locks Locker, _ *scriptedAgent) {
+				began := time.Now()
+				held, err := locks.Acquire(t.Context(), Request{Name: "demo"}, new(waitLog))
+				if err != nil {
+					t.Fatal(err)
+				}
+				<-held.Lost()
+				if err := locks.Release(held); !errors.Is(err, lockclient.ErrLost) || time.Since(began) != tt.after {
+					t.Errorf("got %v after %v, want a loss after %v", err, time.Since(began), tt.after)
+				}
+			})
+		})
+	}
+}
