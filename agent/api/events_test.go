@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -60,7 +61,17 @@ func FuzzEventsDecode(f *testing.F) {
 	f.Add("id: 1\nevent: x\ndata: {}\n\n: c\n\n")
 	f.Add("data: {\"seq\":\r\ndata:2}\r\n\r\ndata: nonsense\n\n")
 	decode := func(r io.Reader) (out []string) {
-		for e, err := range api.DecodeEvents(r, func() {}) {
+		c, _ := api.NewClient("h:1", api.WithDialer(func(context.Context, string, string) (net.Conn, error) {
+			client, server := net.Pipe() // each write is one read
+			go func() {
+				defer server.Close()
+				_, _ = http.ReadRequest(bufio.NewReader(server))
+				fmt.Fprint(server, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nConnection: close\r\n\r\n")
+				_, _ = io.Copy(server, r)
+			}()
+			return client, nil
+		}))
+		for e, err := range c.Events(context.Background(), api.EventID{}) {
 			b, _ := json.Marshal(e) // a time that cannot be written gives nothing, each time
 			out = append(out, fmt.Sprint(string(b), err))
 		}

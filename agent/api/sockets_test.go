@@ -1,6 +1,6 @@
 //go:build unix
 
-package api
+package api_test
 
 import (
 	"context"
@@ -14,14 +14,17 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 func TestSocketDirsWithoutASession(t *testing.T) {
 	t.Setenv("XDG_RUNTIME_DIR", "")
 	t.Setenv("HOME", "")
 	for _, format := range []string{"/tmp/peer-uid%d", "/run/user/%d/peer"} {
-		if want := fmt.Sprintf(format, os.Geteuid()); !slices.Contains(SocketDirs(), want) {
-			t.Errorf("got %v, want %s among them", SocketDirs(), want)
+		if want := fmt.Sprintf(format, os.Geteuid()); !slices.Contains(api.SocketDirs(), want) {
+			t.Errorf("got %v, want %s among them", api.SocketDirs(), want)
 		}
 	}
 }
@@ -39,9 +42,9 @@ func TestNoSocketInAnotherUsersDirectory(t *testing.T) {
 		{"another owner", func(dir string) error { return os.Chown(dir, os.Geteuid()+1, -1) }, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			parent := t.TempDir()
+			parent := testenv.ShortDir(t)
 			t.Setenv("XDG_RUNTIME_DIR", parent)
-			for _, name := range []string{"peer", fmt.Sprintf(userDirName, os.Geteuid())} {
+			for _, name := range []string{"peer", fmt.Sprintf("peer-uid%d", os.Geteuid())} {
 				dir := filepath.Join(parent, name)
 				if err := os.Mkdir(dir, 0o755); err != nil {
 					t.Fatal(err)
@@ -50,15 +53,16 @@ func TestNoSocketInAnotherUsersDirectory(t *testing.T) {
 					t.Skip(err) // only root may give a directory away
 				}
 				dialled := false
-				_, _ = dialSocket(t.Context(), func(context.Context, string, string) (net.Conn, error) {
+				c, _ := api.NewClient("unix://"+filepath.Join(dir, "s"), api.WithDialer(func(context.Context, string, string) (net.Conn, error) {
 					dialled = true
 					return nil, io.EOF
-				}, filepath.Join(dir, "peer.sock"))
+				}))
+				_, _ = c.Live(t.Context())
 				if dialled != tt.trusted {
 					t.Errorf("%s: dialled %v, want %v", name, dialled, tt.trusted)
 				}
 			}
-			if listed := slices.Contains(SocketDirs(), filepath.Join(parent, "peer")); listed != tt.trusted {
+			if listed := slices.Contains(api.SocketDirs(), filepath.Join(parent, "peer")); listed != tt.trusted {
 				t.Errorf("listed %v, want %v", listed, tt.trusted)
 			}
 		})
@@ -69,7 +73,7 @@ func TestNoSocketInAnotherUsersDirectory(t *testing.T) {
 func TestLocalClientFollowsTheSocketHeader(t *testing.T) {
 	const socket = "/elsewhere/peer.sock"
 	tcp := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set(SocketHeader, socket)
+		w.Header().Set(api.SocketHeader, socket)
 		w.WriteHeader(http.StatusForbidden)
 	}))
 	defer tcp.Close()
@@ -78,8 +82,8 @@ func TestLocalClientFollowsTheSocketHeader(t *testing.T) {
 		fmt.Fprintf(w, "%q", r.Host)
 	}))
 	defer unix.Close()
-	c, err := NewClient("", WithDialer(func(_ context.Context, _, addr string) (net.Conn, error) {
-		if s := map[string]*httptest.Server{DefaultAddr: tcp, socket: unix}[addr]; s != nil {
+	c, err := api.NewClient("", api.WithDialer(func(_ context.Context, _, addr string) (net.Conn, error) {
+		if s := map[string]*httptest.Server{api.DefaultAddr: tcp, socket: unix}[addr]; s != nil {
 			return net.Dial("tcp", s.Listener.Addr().String())
 		}
 		return nil, syscall.ENOENT
@@ -88,7 +92,7 @@ func TestLocalClientFollowsTheSocketHeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if got, err := c.Raw(t.Context(), http.MethodPut, "/v1/drain", nil, nil); err != nil || string(got) != `"`+DefaultAddr+`"` {
-		t.Errorf("got %s, %v, want the socket's answer to a request for %s", got, err, DefaultAddr)
+	if got, err := c.Raw(t.Context(), http.MethodPut, "/v1/drain", nil, nil); err != nil || string(got) != `"`+api.DefaultAddr+`"` {
+		t.Errorf("got %s, %v, want the socket's answer to a request for %s", got, err, api.DefaultAddr)
 	}
 }

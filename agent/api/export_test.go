@@ -1,4 +1,0 @@
-package api
-
-// DecodeEvents reads server-sent events.
-var DecodeEvents = decodeEvents
