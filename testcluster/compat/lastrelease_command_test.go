@@ -19,6 +19,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
+// commandDir has the last release's tests of the command. After v0.5.0 they are in cmd/peer/commandtest.
 const commandDir = "cmd/peer"
 
 // blackBoxFiles matches the files in commandDir with the tests of lock, elect and watch.

@@ -1,0 +1,30 @@
+package config_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/peerhq/peer/agent"
+)
+
+func TestAllowedHostsAreChecked(t *testing.T) {
+	for _, bad := range []string{"", ".", "*", "http://x", "a,b", "x:80", "[::1]:80", "x y"} {
+		err := agent.Config{Name: "a", HTTP: agent.HTTPConfig{AllowedHosts: []string{bad}}}.Validate()
+		if err == nil || !strings.Contains(err.Error(), "Config.HTTP.AllowedHosts") {
+			t.Errorf("allowed host %q: error %v, want one that names Config.HTTP.AllowedHosts", bad, err)
+		}
+	}
+}
+
+// A binary without cgo cannot see the groups of LDAP by name.
+func TestGroupsMayBeIDs(t *testing.T) {
+	check := func(group string) error {
+		return agent.Config{Name: "a", Access: agent.AccessConfig{OperatorGroup: group}}.Validate()
+	}
+	if err := check("1234567"); err != nil {
+		t.Error(err)
+	}
+	if err := check("domain users"); err == nil || !strings.Contains(err.Error(), `getent group "domain users"`) {
+		t.Errorf("got %v, want the way to find the id", err)
+	}
+}

@@ -1,0 +1,207 @@
+package commandtest
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/cmd/peer/internal/environ"
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/cmd/peer/internal/lifecycle"
+	"github.com/peerhq/peer/cmd/peer/internal/locate"
+	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+// slowStopper's Stop blocks until the channel is closed, regardless of the context.
+type slowStopper chan struct{}
+
+func (s slowStopper) Stop(context.Context) error { <-s; return nil }
+
+// The first signal starts a graceful stop, and a second one exits at once. A signal that a wrapper
+// sends twice counts as one.
+func TestSecondSignal(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		out := &output.Printer{Stderr: io.Discard}
+		sigs := make(chan os.Signal, 2)
+		stop := make(slowStopper)
+		defer close(stop)
+		sigs <- syscall.SIGHUP // asks for nothing here
+		sigs <- syscall.SIGTERM
+		start := time.Now()
+		time.AfterFunc(time.Second, func() { sigs <- syscall.SIGTERM })
+		err := lifecycle.Stop(t.Context(), stop, sigs, out)
+		var ec *exit.Error
+		if d := time.Since(start); !errors.As(err, &ec) || ec.Code != 143 || d != time.Second {
+			t.Errorf("got %v after %v, want 143 after 1s", err, d)
+		}
+		done := make(slowStopper)
+		close(done)
+		if err := lifecycle.Stop(t.Context(), done, make(chan os.Signal), out); err != nil {
+			t.Errorf("got %v, want a clean end", err)
+		}
+	})
+}
+
+// The agent notifies systemd when it is ready, reloads and stops.
+func TestNotifiesSystemd(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	path := filepath.Join(dir, "notify")
+	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	hear := func(want string) {
+		t.Helper()
+		b := make([]byte, 1024)
+		_ = l.SetReadDeadline(time.Now().Add(20 * time.Second))
+		n, err := l.Read(b)
+		if got, _, _ := strings.Cut(string(b[:n]), "\nMONOTONIC_USEC="); err != nil || got != want {
+			t.Fatalf("got %q, %v, want %q", b[:n], err, want)
+		}
+	}
+	cmd := exec.Command("peer", "agent", "--name", "solo", "--bind", "127.0.0.1:0", "--http", "none", "--socket", dir+"/s")
+	cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+path, "PEER_CONFIG="+emptyFile(t))
+	var errOut bytes.Buffer
+	cmd.Stderr = &errOut
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	hear("READY=1")
+	_ = cmd.Process.Signal(syscall.SIGHUP)
+	hear("RELOADING=1")
+	hear("READY=1")
+	start := time.Now()
+	_ = cmd.Process.Signal(syscall.SIGTERM)
+	hear("STOPPING=1")
+	if err := cmd.Wait(); err != nil {
+		t.Errorf("%v: %s", err, &errOut)
+	}
+	if d := time.Since(start); d > 5*time.Second {
+		t.Errorf("took %v to end", d)
+	}
+}
+
+func TestCallMe(t *testing.T) {
+	peer, err := exec.LookPath("peer")
+	if err != nil {
+		t.Fatal(err)
+	}
+	wd, _ := os.Getwd()
+	for exe, want := range map[string]string{
+		"/tmp/go-build123/b001/exe/peer":     "go run ./cmd/peer",
+		"/root/.cache/go-build/4f/4f-d/peer": "go run ./cmd/peer",
+		peer:                                 "peer",
+		wd + "/bin/peer":                     "./bin/peer",
+		filepath.Dir(wd) + "/other":          "../other",
+		"/opt/a/b/c/peer":                    "/opt/a/b/c/peer",
+	} {
+		if got := locate.ShellCommand(exe); got != want {
+			t.Errorf("%s: got %s, want %s", exe, got, want)
+		}
+	}
+}
+
+// A cluster of 250 seeds, of which none answers, fits a terminal.
+func TestLongListsAreCut(t *testing.T) {
+	var s api.Status
+	var names []string
+	for i := range 250 {
+		name := fmt.Sprintf("n%d", i)
+		names = append(names, name)
+		s.Verdict.Reasons = append(s.Verdict.Reasons, name+" failed")
+		s.Cluster.Seeds = append(s.Cluster.Seeds, api.StatusSeed{Addr: name, LastError: "refused"})
+		s.Cluster.Unseen = append(s.Cluster.Unseen, api.StatusUnseen{Name: name})
+	}
+	body, err := json.Marshal(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	fake := httptest.NewServer(&fakeAgent{answers: map[string]fakeAnswer{"/v1/status": {http.StatusOK, body}}})
+	defer fake.Close()
+	for _, c := range []struct {
+		format     string
+		most, more int // lines, and of them those that say how many more there are
+	}{{"table", 40, 3}, {"wide", 800, 0}} {
+		_, out, said := runInProcess(t, nil, "status", "--addr", fake.URL, "-o", c.format)
+		lines := strings.Count(out, "\n")
+		more := strings.Count(out, "and 240 more; -o wide lists all")
+		if lines > c.most || more != c.more || said != "" {
+			t.Errorf("%s: %d lines, %d of them cut a list, want %d and %d; %s", c.format, lines, more, c.most, c.more, said)
+		}
+	}
+	const want = "n0, n1, n2, n3, n4, n5, n6, n7, n8, n9 and 240 more; -o json lists all"
+	if got := output.JoinTruncated(names); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if got := output.JoinTruncated(names[:10]); got != "n0, n1, n2, n3, n4, n5, n6, n7, n8, n9" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestCommandEnvironmentHasNoSecrets(t *testing.T) {
+	for kv, want := range map[string]string{
+		"PEER_REDIS_URL=redis://a:b@c/2":                          "PEER_REDIS_URL_CUT=1 PEER_REDIS_URL=redis://a@c/2",
+		"PEER_REDIS_URL=redis://c":                                "PEER_REDIS_URL=redis://c",
+		"PEER_REDIS_URL=redis+sentinel://c/m?sentinel_password=x": "PEER_REDIS_URL_CUT=1 PEER_REDIS_URL=redis+sentinel://c/m",
+		"PEER_REDIS_PASSWORD=x":                                   "",
+		"PEER_HTTP_TOKEN=x":                                       "",
+		"PEER_GOSSIP_KEY=x":                                       "",
+		"PEER_REDIS_PASSWORD_FILE=x":                              "PEER_REDIS_PASSWORD_FILE=x",
+		"PEER_ENCRYPT_FILE=x":                                     "PEER_ENCRYPT_FILE=x",
+		"PEER_NAME=x":                                             "PEER_NAME=x",
+		"AWS_SECRET_KEY=x":                                        "AWS_SECRET_KEY=x",
+	} {
+		if got := strings.Join(environ.List{kv}.ForChild(), " "); got != want {
+			t.Errorf("%s: got %q, want %q", kv, got, want)
+		}
+	}
+}
+
+// An agent is found at its socket also if its TCP address is not the default, and also if
+// its file has got another http.socket since it started. Other agents are not taken for it.
+func TestAgentAddr(t *testing.T) {
+	dir := testenv.ShortDir(t)
+	t.Setenv("XDG_RUNTIME_DIR", dir)
+	if err := os.Mkdir(dir+"/peer", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	startAgent(t, "socketed", func(c *agent.Config) { c.HTTP.Socket = dir + "/peer/peer.sock" })
+	startAgent(t, "second", func(c *agent.Config) { c.HTTP.Socket = dir + "/peer/second.sock" })
+	elsewhere := startAgent(t, "elsewhere", nil).HTTPAddr()
+	for _, c := range []struct{ name, socket, addr, want string }{
+		{"socketed", "", "0.0.0.0:7990", "unix://" + dir + "/peer/peer.sock"},
+		{"second", "", "", "unix://" + dir + "/peer/second.sock"},
+		{"other", "", "0.0.0.0:7990", "https://127.0.0.1:7990"},
+		{"socketed", dir + "/new", "0.0.0.0:7990", "unix://" + dir + "/peer/peer.sock"},
+		{"elsewhere", dir + "/new", elsewhere, elsewhere},
+		{"other", dir + "/new", elsewhere, "unix://" + dir + "/new"},
+	} {
+		cfg := agent.Config{Name: c.name}
+		cfg.HTTP.Addr = c.addr
+		cfg.HTTP.Socket = c.socket
+		if c.addr != elsewhere {
+			cfg.HTTP.TLS.CertFile = "cert.pem"
+		}
+		if got := locate.AgentAddr(cfg); got != c.want {
+			t.Errorf("%v: got %s", c, got)
+		}
+	}
+}

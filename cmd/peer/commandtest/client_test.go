@@ -1,0 +1,149 @@
+//go:build linux
+
+package commandtest
+
+import (
+	"crypto/x509"
+	"encoding/pem"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/cmd/peer/internal/cli"
+	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/cmd/peer/internal/locate"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+func putFile(t testing.TB, dir, name, text string) string {
+	t.Helper()
+	path := filepath.Join(dir, name)
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// putCert writes a certificate of a private CA, and its key.
+func putCert(t testing.TB, dir string) (cert, key string) {
+	t.Helper()
+	s := httptest.NewTLSServer(http.NotFoundHandler())
+	defer s.Close()
+	c := s.TLS.Certificates[0]
+	der, err := x509.MarshalPKCS8PrivateKey(c.PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return putFile(t, dir, "tls.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Certificate[0]}))),
+		putFile(t, dir, "tls.key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})))
+}
+
+// runInProcess runs a peer command in the test's process.
+func runInProcess(t testing.TB, env []string, args ...string) (code int, stdout, stderr string) {
+	var out, errOut strings.Builder
+	env = append([]string{"PEER_CONFIG=" + os.DevNull}, env...)
+	code = cli.Run(t.Context(), cmdline.Process{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errOut, Environ: env}, args)
+	return code, out.String(), errOut.String()
+}
+
+// HEALTHCHECK and ExecReload have the environment of the agent.
+func TestHealthInTheEnvironmentOfAnAgentWithTLS(t *testing.T) {
+	cert, key := putCert(t, t.TempDir())
+	a := startAgent(t, "a", func(c *agent.Config) {
+		c.HTTP.TLS.CertFile = cert
+		c.HTTP.TLS.KeyFile = key
+	})
+	env := []string{"PEER_HTTP_ADDR=" + a.HTTPAddr(), "PEER_HTTP_SOCKET=" + a.Socket(), "PEER_HTTP_TLS_CERT_FILE=" + cert, "PEER_HTTP_TLS_KEY_FILE=" + key}
+	if code, out, said := runInProcess(t, env, "health"); code != 0 {
+		t.Errorf("code %d: %s%s", code, out, said)
+	}
+	for _, addr := range []string{"db2:7980", "192.0.2.200:7980"} { // the socket is not theirs
+		l := &locate.Locator{Environ: append(env, "PEER_HTTP_ADDR="+addr)}
+		c, err := l.Client()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := c.Addr(); got != "https://"+addr {
+			t.Errorf("%s: asks %s", addr, got)
+		}
+	}
+}
+
+func TestReloadOfATokenInTheEnvironment(t *testing.T) {
+	dir := t.TempDir()
+	token := putFile(t, dir, "token", "old-old-old-old-old-old-old-old-old\n")
+	a := startAgent(t, "a", func(c *agent.Config) {
+		c.HTTP.TokenFile = token
+		same := *c
+		c.Reload = func() (agent.Config, error) { return same, nil }
+	})
+	putFile(t, dir, "token", "new-new-new-new-new-new-new-new-new\n")
+	if code, out, said := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr(), "PEER_HTTP_SOCKET=" + a.Socket(), "PEER_HTTP_TOKEN_FILE=" + token}, "reload"); code != 0 {
+		t.Errorf("code %d: %s%s", code, out, said)
+	}
+}
+
+// peer drain --addr "$HOST" with an unset variable must not hit this host. So for leave.
+func TestEmptyAddr(t *testing.T) {
+	a := startAgent(t, "a", nil)
+	code, out, _ := runInProcess(t, []string{"PEER_HTTP_SOCKET=" + a.Socket()}, "drain", "--addr", "")
+	if code != exit.Usage {
+		t.Errorf("code %d: %s", code, out)
+	}
+}
+
+func TestOneTagTwice(t *testing.T) {
+	if code, _, said := runInProcess(t, nil, "event", "--addr", freeAddr(), "--tag", "role=web", "--tag", "role=db", "x"); code != exit.Usage {
+		t.Errorf("code %d: %s", code, said)
+	}
+}
+
+// Settings from a pipe apply even if a command reads them twice.
+func TestWatchLockWithSettingsFromAPipe(t *testing.T) {
+	t.Parallel()
+	r := testredis.StartAny(t)
+	a := startAgent(t, "a", nil) // without a Redis
+	p := peerLock(t, nil)
+	p.Args = []string{"peer", "watch", "--config", "-", "--once", "--lock", "x", "web", "--", "true"}
+	p.Env = append(p.Env, "PEER_HTTP_ADDR=")
+	p.Stdin = strings.NewReader("http: {socket: " + a.Socket() + "}\nredis: {url: \"redis://" + r.Addr() + "\"}\n")
+	if code := p.run(); code != 0 {
+		t.Errorf("code %d: %s", code, &p.errOut)
+	}
+}
+
+func TestDoctorWithATokenFromAPipe(t *testing.T) {
+	t.Parallel()
+	a := startAgent(t, "a", nil)
+	p := peerLock(t, nil)
+	p.Args = []string{"peer", "doctor", "--addr", a.HTTPAddr(), "--token-file", "-"}
+	p.Stdin = strings.NewReader("token-token-token-token-token-token\n")
+	if code := p.run(); strings.Contains(p.errOut.String(), "is empty") {
+		t.Errorf("code %d: %s", code, &p.errOut)
+	}
+}
+
+// Every output format of a command has the same rows.
+func TestRTTTemplate(t *testing.T) {
+	t.Parallel()
+	a := startAgent(t, "a", nil)
+	startAgent(t, "b", func(c *agent.Config) { c.Join = []string{a.GossipAddr()} })
+	eventually(t, "b is there", func() bool {
+		_, out, _ := runInProcess(t, nil, "rtt", "--addr", a.HTTPAddr(), "-o", "name")
+		return out == "b\n"
+	})
+	if _, out, _ := runInProcess(t, nil, "rtt", "--addr", a.HTTPAddr(), "-o", "template={{.name}}"); out != "b\n" {
+		t.Errorf("got %q", out)
+	}
+}
+
+func TestHealthName(t *testing.T) {
+	if _, out, _ := runInProcess(t, nil, "health", "--addr", freeAddr(), "-o", "name"); strings.TrimSpace(out) == "live" {
+		t.Errorf("without an agent: %q", out)
+	}
+}

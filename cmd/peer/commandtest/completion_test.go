@@ -1,0 +1,65 @@
+package commandtest
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+// inShell runs a script of a real shell and returns its lines. There is no agent to
+// ask.
+func inShell(t *testing.T, shell string, args ...string) []string {
+	t.Helper()
+	path, err := exec.LookPath(shell)
+	if err != nil {
+		testenv.Unavailable(t, shell, err.Error())
+	}
+	cmd := exec.Command(path, args...)
+	cmd.Env = append(os.Environ(), "PEER_HTTP_ADDR="+freeAddr(), "PEER_CONFIG="+emptyFile(t), "HOME="+t.TempDir())
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s %v: %v", shell, args, err)
+	}
+	return strings.Split(strings.TrimSpace(string(out)), "\n")
+}
+
+func expectLine(t *testing.T, lines []string, want string) {
+	t.Helper()
+	for _, l := range lines {
+		if strings.HasPrefix(l, want) {
+			return
+		}
+	}
+	t.Errorf("no line begins with %q in %q", want, lines)
+}
+
+func TestZshCompletion(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	// The completion system needs a terminal; what it is handed does not.
+	script := func(words string) []string {
+		return inShell(t, "zsh", "-f", "-c", `compdef() { }; _files() { }; _normal() { print -- normal $words }
+			_describe() { print -l -- "${(@P)3}" }
+			source ../packaging/completion/_peer; words=(`+words+`); CURRENT=$#words; _peer`)
+	}
+	expectLine(t, script(`peer memb`), "members:")
+	expectLine(t, script(`peer next --policy fast`), "fastest")
+	expectLine(t, script(`peer members --stat`), "--state:")
+	expectLine(t, script(`peer lock demo -- touch x`), "normal touch x")
+}
+
+func TestFishCompletion(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	script := func(line string) []string {
+		return inShell(t, "fish", "--no-config", "-c", "source ../packaging/completion/peer.fish; complete -C '"+line+"'")
+	}
+	expectLine(t, script("peer memb"), "members\t")
+	expectLine(t, script("peer next --policy fast"), "fastest")
+	expectLine(t, script("peer members --stat"), "--state\t")
+	expectLine(t, script("peer lock demo -- mkfif"), "mkfifo")
+}

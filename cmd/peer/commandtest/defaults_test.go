@@ -1,0 +1,41 @@
+//go:build linux
+
+package commandtest
+
+import (
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// The help texts state these defaults in words, so only their effect shows a change.
+
+func TestLockAndElectDefaultTTL(t *testing.T) {
+	t.Parallel()
+	r := testredis.StartAny(t)
+	locks := lockClient(t, r)
+	peerLock(t, r, "lock", "--", "sleep", "600").start()
+	peerElect(t, r, "elect", "--", "sleep", "600").start()
+	for _, name := range []string{"lock", "elect"} {
+		eventually(t, name+" is held", func() bool { return inspect(t, locks, name).Holder != nil })
+		if ttl := inspect(t, locks, name).TTL; ttl != 15*time.Second {
+			t.Errorf("peer %s holds its lock for %v, want 15s", name, ttl)
+		}
+	}
+}
+
+func TestLockDefaultGrace(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	// The child that COMMAND leaves behind ignores TERM, so it lives for the whole grace.
+	p := peerLock(t, testredis.StartAny(t), "demo", "--", "sh", "-c", `trap '' TERM; sleep 600 & exit 0`)
+	start := time.Now()
+	if code := p.run(); code != 0 {
+		t.Fatalf("exit code %d: %s", code, &p.errOut)
+	}
+	if took := time.Since(start); took < 5*time.Second {
+		t.Errorf("the child was killed after %v, want a grace of 5s", took)
+	}
+}

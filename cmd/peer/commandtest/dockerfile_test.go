@@ -1,0 +1,97 @@
+package commandtest
+
+import (
+	"encoding/json"
+	"net/mail"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+// findLines returns the first group of pattern for each line of a file that matches it.
+func findLines(t *testing.T, file, pattern string) (found []string) {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range regexp.MustCompile(`(?m)^`+pattern+`$`).FindAllSubmatch(text, -1) {
+		found = append(found, string(m[1]))
+	}
+	if found == nil {
+		t.Fatalf("%s has no line %s", file, pattern)
+	}
+	return found
+}
+
+// These checks need no container engine: the Dockerfile agrees with the rest of the repository, and
+// the binary accepts its commands.
+func TestDockerfile(t *testing.T) {
+	const file = "../packaging/Dockerfile"
+	for _, c := range []struct{ pattern, other, there string }{
+		{`FROM golang:(\S+) AS build`, "../../../go.mod", `go (\d+\.\d+).*`},
+		{`LABEL org.opencontainers.image.source="https://(.*)"`, "../../../go.mod", `module (.*)`},
+		{`LABEL org.opencontainers.image.licenses="(.*)"`, "../packaging/nfpm.yaml", `license: (.*)`},
+		{`USER (\d+):\d+`, file, `RUN install -d -o (\d+) .*`},
+		{`USER (\d+):\d+`, "../examples/kubernetes/deployment.yaml", ` *runAsUser: (.*)`},
+		{`USER (\d+):\d+`, "../../../agent/api/listener.go", `\timageUID += (.*)`},
+		{`FROM (.*) AS build`, "../examples/compose/Dockerfile", `FROM (.*) AS build`},
+		{`RUN (.* go build .*)`, "../examples/compose/Dockerfile", `RUN (.* go build .*)`},
+		{`VOLUME (.*)`, file, `ENV .*PEER_DATA_DIR=(\S+).*`},
+		{`ENV PATH=(\S+).*`, file, `RUN .* go build .*-o /image(.*)/peer \./cmd/peer`},
+	} {
+		got := findLines(t, file, c.pattern)[0]
+		want := findLines(t, c.other, c.there)[0]
+		if got != want {
+			t.Errorf("%s is %s, but %s has %s", c.pattern, got, c.other, want)
+		}
+	}
+
+	command := func(pattern string) (args []string) { // the image has no shell for another form
+		if err := json.Unmarshal([]byte(findLines(t, file, pattern)[0]), &args); err != nil {
+			t.Fatalf("%s: %v", pattern, err)
+		}
+		return args
+	}
+	run := func(args ...string) (int, []byte) {
+		cmd := exec.Command(args[0], args[1:]...)
+		cmd.Env = append(os.Environ(), "PEER_CONFIG="+emptyFile(t), "PEER_HTTP_ADDR=unix://"+t.TempDir()+"/s")
+		out, _ := cmd.CombinedOutput()
+		return cmd.ProcessState.ExitCode(), out
+	}
+	if code, out := run(slices.Concat(command(`ENTRYPOINT (.*)`), command(`CMD (.*)`), []string{"--help"})...); code != 0 {
+		t.Errorf("the command ends with %d: %s", code, out)
+	}
+	if code, out := run(command(`HEALTHCHECK .* CMD (.*)`)...); code != 1 {
+		t.Errorf("without an agent the health check ends with %d, and Docker knows 1: %s", code, out)
+	}
+}
+
+// The build gets every tracked file, and nothing that git ignores.
+func TestDockerignore(t *testing.T) {
+	patterns := findLines(t, "../../../.dockerignore", `(?:\*\*/)?([^#\n].*)`)
+	for _, p := range findLines(t, "../../../.gitignore", `([^#\n].*)`) {
+		if !slices.Contains(patterns, p) {
+			t.Errorf(".dockerignore lacks %s", p)
+		}
+	}
+	out, err := exec.Command("git", "-C", "../../..", "ls-files", "--cached", "--ignored", "--exclude-from=.dockerignore").Output()
+	if err != nil {
+		testenv.Unavailable(t, "history", "git ls-files: "+err.Error())
+	}
+	if len(out) > 0 {
+		t.Errorf(".dockerignore leaves out %s", strings.Fields(string(out)))
+	}
+}
+
+// Debian's policy wants a name and an email address.
+func TestPackageMaintainer(t *testing.T) {
+	if a, err := mail.ParseAddress(findLines(t, "../packaging/nfpm.yaml", `maintainer: (.*)`)[0]); err != nil || a.Name == "" {
+		t.Errorf("got %v, %v", a, err)
+	}
+}

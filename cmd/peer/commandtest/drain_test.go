@@ -1,0 +1,42 @@
+//go:build linux
+
+package commandtest
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// A worker that is slow to stop has no claim any more, but still runs.
+func TestDrainWaitsForCommand(t *testing.T) {
+	e := newElectionCluster(t, "a", "b")
+	const slowToStop = `cd "$0"; trap ': >stopping; until [ -e stop ]; do sleep 0.05; done; : >ended; exit' TERM
+		: >runs; while :; do sleep 0.05; done`
+	exists := func(name string) func() bool {
+		return func() bool {
+			_, err := os.Stat(filepath.Join(e.dir, name))
+			return err == nil
+		}
+	}
+	addr := "--addr=unix://" + e.agents["a"].Socket()
+	peerElect(t, nil, addr, "--yield-on-drain", "--ttl=2m", "--grace=30s", "work", "--", "sh", "-c", slowToStop, e.dir).start()
+	eventually(t, "a leads", exists("runs"))
+	e.startCandidate("b", "--yield-on-drain")
+	e.runPeer("a", "drain")
+	eventually(t, "COMMAND has got TERM", exists("stopping"))
+	code, _, said := runInProcess(t, nil, "drain", addr, "--until-stopped", "--wait=1ms")
+	if code != 75 || !strings.Contains(said, "still running on a: work") {
+		t.Errorf("while it stops: exit %d: %s", code, said)
+	}
+	if err := os.WriteFile(filepath.Join(e.dir, "stop"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	peerElect(t, nil, addr, "plain", "--", "sh", "-c", `: >"$0/leads"; exec sleep 600`, e.dir).start()
+	eventually(t, "a leader that ignores drains runs", exists("leads"))
+	code, _, said = runInProcess(t, nil, "drain", addr, "--until-stopped", "--wait=1m")
+	if code != 0 || !exists("ended")() || !strings.Contains(said, "a still holds plain:") {
+		t.Errorf("at the end: exit %d: %s", code, said)
+	}
+}

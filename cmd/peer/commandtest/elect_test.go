@@ -1,0 +1,470 @@
+//go:build linux
+
+package commandtest
+
+import (
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// peerElect prepares `peer elect ARGS` on r.
+func peerElect(t testing.TB, r *testredis.Server, args ...string) *process {
+	t.Helper()
+	p := peerLock(t, r)
+	p.Args = append([]string{"peer", "elect"}, args...)
+	return p
+}
+
+// A lineLog is a file to which COMMANDs append lines, typically one when they start.
+type lineLog struct {
+	t    testing.TB
+	path string
+}
+
+func newLineLog(t testing.TB) lineLog { return lineLog{t, filepath.Join(t.TempDir(), "lines")} }
+
+func (d lineLog) lines() []string {
+	b, _ := os.ReadFile(d.path)
+	return strings.Fields(string(b))
+}
+
+// await waits for the n-th line and returns it as a number.
+func (d lineLog) await(n int) int {
+	d.t.Helper()
+	eventually(d.t, "line "+strconv.Itoa(n), func() bool { return len(d.lines()) >= n })
+	v, err := strconv.Atoi(d.lines()[n-1])
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return v
+}
+
+func TestElectOneAfterTheOther(t *testing.T) {
+	t.Parallel()
+	r := testredis.StartAny(t)
+	c := lockClient(t, r)
+	pids := newLineLog(t)
+	fences := newLineLog(t)
+	var all []*process
+	for i := range 3 {
+		all = append(all, peerElect(t, r, "--ttl", "1m", "--grace", "100ms", "chief", "--", "sh", "-c",
+			`trap 'exit 9' TERM; echo $PEER_LOCK_FENCE >>"$1"; echo $$ >>"$0"; while :; do sleep 0.02; done`, pids.path, fences.path).start())
+		eventually(t, "it stands", func() bool {
+			info := inspect(t, c, "chief")
+			return info.Holder != nil && len(info.Waiters) == i
+		})
+	}
+	first := pids.await(1)
+	_ = all[0].Process.Kill()
+	second := pids.await(2)
+	if isRunning(first) {
+		t.Error("the first COMMAND runs while the second does")
+	}
+	if got := all[0].code(); got != 137 {
+		t.Errorf("the killed one ended with %d", got)
+	}
+	_ = all[1].Process.Signal(syscall.SIGTERM)
+	if got := all[1].code(); got != 9 {
+		t.Errorf("the second one ended with %d, want COMMAND's 9: %s", got, &all[1].errOut)
+	}
+	third := pids.await(3)
+	if isRunning(second) {
+		t.Error("the second COMMAND runs while the third does")
+	}
+	_ = syscall.Kill(third, syscall.SIGKILL)
+	if got := all[2].code(); got != 137 {
+		t.Errorf("the third one ended with %d, want what became of its COMMAND", got)
+	}
+	if len(pids.lines()) != 3 || fences.await(1) >= fences.await(2) || fences.await(2) >= fences.await(3) {
+		t.Errorf("COMMANDs %v, fences %v", pids.lines(), fences.lines())
+	}
+	if s := all[2].errOut.String(); !strings.Contains(s, "peer elect: elected chief, fence "+fences.lines()[2]+": sh runs here\n") {
+		t.Errorf("it says %q", s)
+	}
+}
+
+// A daemon of the old leader does not keep running alongside the next leader.
+func TestElectStopsDaemons(t *testing.T) {
+	t.Parallel()
+	r := testredis.StartAny(t)
+	for name, daemon := range map[string]string{
+		"heeds TERM": `exec sleep 1000`, "ignores it": `trap "" TERM; while :; do sleep 0.05; done`,
+	} {
+		pids := newLineLog(t)
+		p := peerLock(t, r)
+		p.Args = []string{"peer", "elect", "--grace", "200ms", "office", "--", "sh", "-c", `setsid sh -c 'echo $$ >"$0"; '"$1" "$0" >/dev/null 2>&1 & while ! test -s "$0"; do sleep 0.01; done`, pids.path, daemon}
+		if got := p.run(); got != 0 {
+			t.Errorf("%s: code %d: %s", name, got, &p.errOut)
+		}
+		if pid := pids.await(1); isRunning(pid) {
+			t.Errorf("%s: the daemon runs on", name)
+			_ = syscall.Kill(pid, syscall.SIGKILL)
+		}
+	}
+}
+
+func TestElectStandsAgainAfterAFailure(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.StartAny(t)
+	d := newLineLog(t)
+	p := peerElect(t, r, "--restart", "chief", "--", "sh", "-c", `echo $PEER_LOCK_FENCE >>"$0"; test $(wc -l <"$0") = 3 || exit 4`, d.path)
+	if got := p.run(); got != 0 {
+		t.Errorf("code %d: %s", got, &p.errOut)
+	}
+	if n := len(d.lines()); n != 3 || d.await(1) >= d.await(3) {
+		t.Errorf("fences %v, want 3", d.lines())
+	}
+	if n := strings.Count(p.errOut.String(), "COMMAND ended with 4; retrying in"); n != 2 {
+		t.Errorf("it says %s", &p.errOut)
+	}
+}
+
+// While a failed candidate backs off, another one is elected.
+func TestElectLeavesOthersTheirTurn(t *testing.T) {
+	t.Parallel()
+	r := testredis.StartAny(t)
+	c := lockClient(t, r)
+	bad := newLineLog(t)
+	gate := filepath.Join(t.TempDir(), "gate")
+	p := peerElect(t, r, "--restart", "chief", "--", "sh", "-c", `echo 1 >>"$0"; until test -e "$1"; do sleep 0.02; done; exit 4`, bad.path, gate).start()
+	bad.await(1)
+	good := newLineLog(t)
+	peerElect(t, r, "chief", "--", "sh", "-c", `echo 1 >>"$0"; exec sleep 60`, good.path).start()
+	eventually(t, "the other one waits", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
+	if err := os.WriteFile(gate, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	good.await(1)
+	eventually(t, "the first one stands again", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
+	if n := len(bad.lines()); n != 1 {
+		t.Errorf("the one that fails ran %d times before the other", n)
+	}
+	_ = p.Process.Signal(syscall.SIGTERM)
+	if got := p.code(); got != 143 {
+		t.Errorf("it ended with %d: %s", got, &p.errOut)
+	}
+}
+
+func TestElectOutlivesRedis(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.StartAny(t)
+	d := newLineLog(t)
+	p := peerElect(t, r, "--restart", "--ttl", "2s", "--grace", "100ms", "chief", "--", "sh", "-c", `echo $$ >>"$0"; exec sleep 60`, d.path).realTimeouts().start()
+	const outages = 3
+	for i := range outages {
+		pid := d.await(1 + i)
+		r.Cut()
+		eventually(t, "COMMAND is stopped", func() bool { return !isRunning(pid) })
+		time.Sleep(time.Second) // it finds no Redis when it stands again
+		r.Heal()
+	}
+	d.await(1 + outages)
+	_ = p.Process.Signal(syscall.SIGTERM) // COMMAND does not trap it
+	if got := p.code(); got != 143 {
+		t.Errorf("it ended with %d: %s", got, &p.errOut)
+	}
+	if n := len(d.lines()); n != 1+outages {
+		t.Errorf("COMMAND ran %d times", n)
+	}
+	// Redis outages do not increase its backoff.
+	for _, m := range regexp.MustCompile(`retrying in (\S+)`).FindAllStringSubmatch(p.errOut.String(), -1) {
+		if pause, err := time.ParseDuration(m[1]); err != nil || pause > time.Second {
+			t.Errorf("it stands back for %s, want at most 1s", m[1])
+		}
+	}
+
+	p = peerElect(t, r, "--ttl", "2s", "--grace", "100ms", "chief", "--", "sh", "-c", `echo $$ >>"$0"; exec sleep 60`, d.path).realTimeouts().start()
+	d.await(2 + outages)
+	r.Cut()
+	if got := p.code(); got != exit.LockLost {
+		t.Errorf("without --restart it ended with %d: %s", got, &p.errOut)
+	}
+}
+
+// With --restart a refused password is retried: during a rotation, the file on some hosts changes
+// before Redis does.
+func TestElectOutlivesPassword(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.Start(t, "--requirepass", "new")
+	file := filepath.Join(t.TempDir(), "peer.yaml")
+	write := func(password string) {
+		if err := os.WriteFile(file, []byte("redis: {url: \"redis://:"+password+"@"+r.Addr()+"\"}\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("old")
+	p := peerElect(t, r, "--restart", "chief", "--", "true")
+	p.Env = append(p.Env, "PEER_CONFIG="+file, "PEER_REDIS_URL=", "PEER_HTTP_ADDR=")
+	said, err := os.Create(filepath.Join(t.TempDir(), "said"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer said.Close()
+	p.Stderr = said
+	p.start()
+	text := func() string { b, _ := os.ReadFile(said.Name()); return string(b) }
+	eventually(t, "it is refused", func() bool { return strings.Contains(text(), "retrying in") })
+	write("new")
+	if got := p.code(); got != 0 {
+		t.Errorf("got code %d: %s", got, text())
+	}
+}
+
+// A leader that is cut off from Redis loses the leadership, and another candidate is elected. By then
+// the first COMMAND and all its descendants are dead, although they ignore TERM.
+func TestElectElsewhereWhenLost(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.StartAny(t)
+	way := newTCPProxy(t, r.Addr())
+	dir := t.TempDir()
+	p := peerElect(t, r, "--ttl", "12s", "--grace", "1s", "chief", "--", "sh", "-c", stubbornScript, dir)
+	p.Env = append(p.Env, "PEER_REDIS_URL=redis://"+way.addr)
+	// Orphaned children must not keep the test's pipes open.
+	p.Stdout = nil
+	p.Stderr = nil
+	p.realTimeouts().start()
+	pids := []int{awaitNumber(t, dir+"/command"), awaitNumber(t, dir+"/child"), awaitNumber(t, dir+"/far")}
+	t.Cleanup(func() {
+		for _, pid := range pids {
+			_ = syscall.Kill(pid, syscall.SIGKILL)
+		}
+	})
+	script := `for p; do case $(cut -d' ' -f3 /proc/$p/stat 2>/dev/null) in ''|Z|X) ;; *) echo $p;; esac; done; exit 4`
+	args := []string{"chief", "--", "sh", "-c", script, "sh"}
+	for _, pid := range pids {
+		args = append(args, strconv.Itoa(pid))
+	}
+	q := peerElect(t, r, args...).start()
+	c := lockClient(t, r)
+	eventually(t, "the other one stands", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
+	way.cut()
+	if got := q.code(); got != 4 {
+		t.Errorf("the other one ends with %d: %s", got, &q.errOut)
+	}
+	if q.out.Len() > 0 {
+		t.Errorf("alive when the other one was elected: %s of %v", strings.Fields(q.out.String()), pids)
+	}
+	if got := p.code(); got != exit.LockLost {
+		t.Errorf("the first one ends with %d, want %d", got, exit.LockLost)
+	}
+}
+
+// A tcpProxy forwards connections to one address, so that a test can cut off a single process.
+type tcpProxy struct {
+	addr string
+	l    net.Listener
+
+	mu    sync.Mutex
+	conns []net.Conn
+	isCut bool
+}
+
+func newTCPProxy(t testing.TB, to string) *tcpProxy {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := &tcpProxy{addr: l.Addr().String(), l: l}
+	t.Cleanup(w.cut)
+	go func() {
+		for {
+			a, err := l.Accept()
+			if err != nil {
+				return
+			}
+			b, err := net.Dial("tcp", to)
+			if err != nil {
+				a.Close()
+				continue
+			}
+			if !w.add(a, b) {
+				return
+			}
+			go func() { _, _ = io.Copy(a, b); a.Close() }()
+			go func() { _, _ = io.Copy(b, a); b.Close() }()
+		}
+	}()
+	return w
+}
+
+func (w *tcpProxy) add(conns ...net.Conn) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.conns = append(w.conns, conns...)
+	if w.isCut {
+		for _, c := range conns {
+			c.Close()
+		}
+	}
+	return !w.isCut
+}
+
+// cut closes the listener and all connections, permanently.
+func (w *tcpProxy) cut() {
+	w.l.Close()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.isCut = true
+	for _, c := range w.conns {
+		c.Close()
+	}
+}
+
+func TestElectHeedsSignals(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.StartAny(t)
+	d := newLineLog(t)
+	// While COMMAND runs: no other COMMAND, whatever its code.
+	p := peerElect(t, r, "--restart", "chief", "--", "sh", "-c", `trap 'exit 5' INT; echo $$ >>"$0"; while :; do sleep 0.02; done`, d.path).start()
+	d.await(1)
+	_ = p.Process.Signal(syscall.SIGINT)
+	if got := p.code(); got != 5 {
+		t.Errorf("while it runs: code %d: %s", got, &p.errOut)
+	}
+	// While it stands back.
+	p = peerElect(t, r, "--restart", "chief", "--", "sh", "-c", `echo $$ >>"$0"; exit 5`, d.path).start()
+	command := d.await(4) // the third pause is two seconds or more
+	eventually(t, "COMMAND has ended", func() bool { return !isRunning(command) })
+	start := time.Now()
+	_ = p.Process.Signal(syscall.SIGTERM)
+	if got := p.code(); got != 143 && got != 5 { // 5 when the signal came before the end was seen
+		t.Errorf("while it stands back: code %d: %s", got, &p.errOut)
+	}
+	if took := time.Since(start); took > 10*time.Second {
+		t.Errorf("while it stands back: took %v", took)
+	}
+	if n := len(d.lines()); n != 4 {
+		t.Errorf("COMMAND ran %d times", n)
+	}
+}
+
+func TestElectRefuses(t *testing.T) {
+	t.Parallel()
+	r := testredis.StartAny(t)
+	for _, c := range []struct {
+		args []string
+		want int
+		says string
+	}{
+		{[]string{"chief", "--", "no-such-command"}, exit.NotFound, "elect: COMMAND no-such-command was not found"},
+		{[]string{"--restart", "chief", "--", "/etc/passwd"}, exit.NotRunnable, "elect: COMMAND"},
+		{[]string{"chief", "true"}, exit.Usage, "usage: peer elect"},
+		{[]string{"--", "true"}, exit.Usage, "NAME"},
+		{[]string{"--wait", "3s", "chief", "--", "true"}, exit.Usage, "unknown flag --wait"},
+		{[]string{"a\x01", "--", "true"}, exit.Usage, "control characters"},
+	} {
+		p := peerElect(t, r, c.args...)
+		if got := p.run(); got != c.want || !strings.Contains(p.errOut.String(), c.says) {
+			t.Errorf("%q: got code %d, %s; want %d that says %q", c.args, got, &p.errOut, c.want, c.says)
+		}
+	}
+}
+
+// A candidate is first refused by Redis, then elected through the agent, and then killed. Its COMMAND
+// ends before another process gets the lock.
+func TestElectLeadsAloneAfterARefusal(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.Start(t)
+	c := lockClient(t, r)
+	rights := func(change string) {
+		t.Helper()
+		conn, err := net.Dial("tcp", r.Addr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		answer := make([]byte, 5)
+		if _, err := io.WriteString(conn, "ACL SETUSER default "+change+"\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := io.ReadFull(conn, answer); string(answer) != "+OK\r\n" {
+			t.Fatalf("%q, %v", answer, err)
+		}
+	}
+	first, err := c.Acquire(t.Context(), "chief", lockclient.WithTTL(time.Minute))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := newLineLog(t)
+	p := peerElect(t, nil, "--restart", "--grace", "4s", "chief", "--", "sh", "-c",
+		`trap 'sleep 1; echo 2 >>"$0"; exit' TERM; echo 1 >>"$0"; while :; do sleep 0.02; done`, d.path).viaAgent(startLockAgent(t, r))
+	says, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer says.Close()
+	p.Stderr = says
+	p.start()
+	waits := func() bool { return len(inspect(t, c, "chief").Waiters) == 1 }
+	eventually(t, "it waits", waits)
+	rights("-eval -evalsha")
+	eventually(t, "it is refused", func() bool { fi, err := says.Stat(); return err == nil && fi.Size() > 0 })
+	rights("+@all")
+	eventually(t, "it waits again", waits)
+	if err := first.Release(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	d.await(1)
+	_ = p.Process.Kill()
+	if _, err := c.Acquire(t.Context(), "chief"); err != nil {
+		t.Fatal(err)
+	}
+	if n := len(d.lines()); n != 2 {
+		t.Error("another leads while its COMMAND still stops")
+	}
+}
+
+// A supervisor such as systemd gives up after a few failures, so elect and watch wait for an agent or
+// a Redis that is unavailable at their start.
+func TestWaitsForItsRedisAndAgent(t *testing.T) {
+	t.Parallel()
+	r := testredis.StartAny(t)
+	r.Cut()
+	addr := freeAddr()
+	d := newLineLog(t)
+	write := []string{"--", "sh", "-c", `echo "$1" >>"$0"`, d.path}
+	elect := peerElect(t, r, append(append([]string{"office"}, write...), "elect")...).start()
+	for _, what := range []string{"--members", "--event=deploy"} {
+		p := peerLock(t, r)
+		p.Args = append(append([]string{"peer", "watch", "--lock", "x", what}, write...), what)
+		p.Env = append(p.Env, "PEER_HTTP_ADDR="+addr)
+		said, err := os.Create(emptyFile(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer said.Close()
+		p.Stderr = said
+		p.start()
+		eventually(t, "it has tried", func() bool { b, _ := os.ReadFile(said.Name()); return strings.Contains(string(b), "until it answers") })
+	}
+	eventually(t, "elect has tried", elect.stderrContains("retrying in"))
+	r.Heal()
+	a := startAgent(t, "a", func(c *agent.Config) { c.HTTP.Addr = addr })
+	sendEvent(t, a, "deploy", "v1") // before watch asks again
+	if code := elect.code(); code != 0 {
+		t.Errorf("elect: code %d: %s", code, &elect.errOut)
+	}
+	eventually(t, "all have run", func() bool { return len(d.lines()) == 3 })
+}

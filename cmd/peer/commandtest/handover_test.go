@@ -1,0 +1,168 @@
+//go:build linux
+
+package commandtest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/internal/elector/rules"
+	"github.com/peerhq/peer/testcluster"
+)
+
+// plainCandidate prepares a candidate of a plain election, which knows no agent.
+func (e *electionCluster) plainCandidate(host string, flags ...string) *process {
+	p := peerElect(e, e.redis, append(flags, "work", "--", "sh", "-c", recordTerm, e.dir, host)...)
+	p.Env = append(p.Env, "PEER_NAME="+host)
+	return p
+}
+
+// handover prepares `peer handover`. It asks the agent of host, or Redis if host is "".
+func (e *electionCluster) handover(host string, args ...string) *process {
+	p := peerLock(e, e.redis)
+	p.Args = append([]string{"peer", "handover"}, args...)
+	if host != "" {
+		p.Args = append(p.Args, "--addr=unix://"+e.agents[host].Socket())
+	}
+	return p
+}
+
+// assertRefused asserts that p refuses for a reason, and leaves the leader alone.
+func (e *electionCluster) assertRefused(p *process, reason string, leader term) {
+	e.Helper()
+	if code := p.run(); code != exit.Negative || !p.stderrContains(reason)() || p.out.Len() > 0 {
+		e.Errorf("%v: code %d: %s%s", p.Args, code, &p.out, &p.errOut)
+	}
+	if leader.pid != 0 && !isRunning(leader.pid) {
+		e.Errorf("%v has stopped the leader", p.Args)
+	}
+}
+
+// assertHandover asserts that p hands over to host, and returns the new term.
+func (e *electionCluster) assertHandover(p *process, host string, leader term) term {
+	e.Helper()
+	if code := p.run(); code != exit.OK || isRunning(leader.pid) {
+		e.Fatalf("%v: code %d, the old leader runs: %v: %s", p.Args, code, isRunning(leader.pid), &p.errOut)
+	}
+	return e.awaitRunningOn(0, host, leader)
+}
+
+func TestHandoverWithoutAgent(t *testing.T) {
+	e := newElectionCluster(t)
+	e.assertRefused(e.handover("", "work"), "nobody leads work", term{})
+	a := e.plainCandidate("a").start()
+	leader := e.awaitRunningOn(0, "a", term{})
+	e.assertRefused(e.handover("", "work"), "no standby waits", leader)
+	e.plainCandidate("b").start()
+	e.awaitStandbys(1)
+	c := e.plainCandidate("c").start()
+	e.awaitStandbys(2)
+	e.assertRefused(e.handover("", "work", "--to=d"), "d does not wait", leader)
+	if p := e.handover("", "work", "--to=a"); p.run() != exit.OK || !strings.HasPrefix(p.out.String(), "a leads work already") || !isRunning(leader.pid) {
+		t.Errorf("to the leader itself: %s%s", &p.out, &p.errOut)
+	}
+
+	p := e.handover("", "work")
+	second := e.assertHandover(p, "b", leader)
+	if want := fmt.Sprintf("b leads work, fence %d; a has stepped down\n", second.fence); p.out.String() != want {
+		t.Errorf("got %q, want %q", &p.out, want)
+	}
+	eventually(t, "the old leader tells why", a.stderrContains("an operator has asked for a handover"))
+
+	e.awaitStandbys(2) // c, then a
+	p = e.handover("", "work", "--to=a", "-o=json")
+	third := e.assertHandover(p, "a", second)
+	if want := fmt.Sprintf(`{"name":"work","node":"a","fence":%d,"previous_node":"b","previous_fence":%d}`+"\n", third.fence, second.fence); p.out.String() != want {
+		t.Errorf("got %q, want %q", &p.out, want)
+	}
+	if c.stderrContains("elected")() {
+		t.Error("the standby ahead of the successor has run COMMAND")
+	}
+}
+
+func TestHandoverThroughTheAgent(t *testing.T) {
+	e := newElectionCluster(t, "a", "b", "c")
+	e.startCandidate("b", "--yield-on-drain")
+	leader := e.awaitRunningOn(0, "b", term{})
+	e.plainCandidate("c").start() // only the agents know that its host is drained
+	e.awaitStandbys(1)
+	e.runPeer("c", "drain")
+	e.assertRefused(e.handover("c", "work"), "c is not eligible: it is drained", leader)
+	e.assertRefused(e.handover("c", "work", "--redis=redis://"+e.redis.Addr()), "c is not eligible: it is drained", leader)
+	e.startCandidate("a", "--yield-on-drain")
+	e.awaitStandbys(2)
+	e.assertHandover(e.handover("c", "work"), "a", leader)
+}
+
+func TestHandoverNeedsOneLeaderThatListens(t *testing.T) {
+	for holder, want := range map[string]string{
+		"slots":  "has slots",
+		"shards": "has shards",
+		"lock":   "takes no handover requests",
+		"v0.3.0": "takes no handover requests",
+	} {
+		t.Run(holder, func(t *testing.T) {
+			e := newElectionCluster(t, "a")
+			p := e.plainCandidate("a")
+			switch holder {
+			case "slots":
+				p = e.plainCandidate("a", "--slots=2")
+			case "shards":
+				p = e.plainCandidate("a", "--shards=1", "--addr=unix://"+e.agents["a"].Socket())
+			case "lock":
+				p.Args[1] = "lock"
+			default:
+				release := slices.IndexFunc(testcluster.Releases, func(r testcluster.Release) bool { return r.Name == holder })
+				p.Path = testcluster.Releases[release].Binary(t)
+			}
+			p.start()
+			e.assertRefused(e.handover("", "work"), want, e.awaitRunningOn(0, "a", term{}))
+		})
+	}
+}
+
+func TestHandoverWithdrawsItsRequest(t *testing.T) {
+	e := newElectionCluster(t)
+	locks := lockClient(t, e.redis)
+	requested := func() bool { return inspect(t, locks, api.RequestsLock("work")).Holder != nil }
+	a := e.plainCandidate("a", "--ttl=5m").start()
+	e.awaitRunningOn(0, "a", term{})
+	e.plainCandidate("b").start()
+	e.awaitStandbys(1)
+	_ = a.Process.Signal(syscall.SIGSTOP)
+	if p := e.handover("", "work", "--wait=200ms"); p.run() != exit.Timeout || !p.stderrContains("timed out after 200ms")() || requested() {
+		t.Errorf("after --wait: code %d, still requested: %v: %s", p.code(), requested(), &p.errOut)
+	}
+	p := e.handover("", "work").start()
+	eventually(t, "the request is posted", requested)
+	_ = p.Process.Signal(syscall.SIGINT)
+	if p.code() != exit.Signal+int(syscall.SIGINT) || requested() {
+		t.Errorf("after INT: code %d, still requested: %v: %s", p.code(), requested(), &p.errOut)
+	}
+}
+
+func TestPriority(t *testing.T) {
+	e := newElectionCluster(t, "b")
+	a := e.plainCandidate("a", "--priority=1").start()
+	low := e.awaitRunningOn(0, "a", term{})
+	ahead := e.plainCandidate("c", "--priority=1").start()
+	e.awaitStandbys(1)
+	started := time.Now()
+	e.startCandidate("b", "--priority=5") // through its agent
+	time.Sleep(rules.PreemptAfter / 2)    // leaves the wait below enough time on a busy machine
+	high := e.awaitRunningOn(0, "b", low)
+	if took := time.Since(started); took < rules.PreemptAfter {
+		t.Errorf("the leader was preempted after %v", took)
+	}
+	if !a.stderrContains("b waits with the priority 5")() || ahead.stderrContains("elected")() {
+		t.Errorf("the leader says\n%sand the standby with the same priority\n%s", &a.errOut, &ahead.errOut)
+	}
+	e.awaitStandbys(2)
+	e.assertRefused(e.handover("", "work"), "b has the priority 5 and would take work back", high)
+}

@@ -1,0 +1,64 @@
+//go:build linux
+
+package commandtest
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// The setting turns the history off, and cron gets nothing to mail.
+func TestHistoryTurnedOff(t *testing.T) {
+	t.Parallel()
+	r := testredis.StartAny(t)
+	for name, setting := range map[string]string{"on": "true", "off": "false"} {
+		file := filepath.Join(t.TempDir(), "peer.yaml")
+		if err := os.WriteFile(file, []byte("redis: {history: "+setting+"}"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		p := peerLock(t, r, "--config", file, name, "--", "true")
+		if code := p.run(); code != 0 || p.errOut.String() != "" {
+			t.Errorf("%s: got code %d: %s", name, code, &p.errOut)
+		}
+	}
+	runs, _, err := lockClient(t, r).History(t.Context(), lockclient.HistoryQuery{})
+	if err != nil || len(runs) != 1 || runs[0].Name != "on" || runs[0].Node != "here" {
+		t.Errorf("got %+v, %v", runs, err)
+	}
+}
+
+// An agent of v0.3.0 has no route for the history, and a job must not notice that.
+func TestLockWithAnAgentWithoutHistory(t *testing.T) {
+	t.Parallel()
+	r := testredis.StartAny(t)
+	a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() })
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: a.HTTPAddr()})
+	var reports atomic.Int32
+	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		if strings.HasPrefix(req.URL.Path, "/v1/history") {
+			reports.Add(1)
+			req.URL.Path = "/v1/unknown"
+		}
+		proxy.ServeHTTP(w, req)
+	}))
+	defer old.Close()
+
+	p := peerLock(t, nil, "--addr", old.Listener.Addr().String(), "demo", "--", "true")
+	if code := p.run(); code != 0 || p.errOut.String() != "" {
+		t.Errorf("got code %d: %s", code, &p.errOut)
+	}
+	if n := reports.Load(); n < 1 || n > 2 {
+		t.Errorf("%d reports, want the start and the end at most", n)
+	}
+}

@@ -1,0 +1,282 @@
+//go:build linux
+
+package commandtest
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// guardOf returns the guard process of a peer.
+func guardOf(t *testing.T, peer int) (pid int) {
+	t.Helper()
+	eventually(t, "a guard", func() bool {
+		for _, p := range childrenOf(peer) {
+			if b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p)); string(b) == "lock-guard\n" {
+				pid = p
+			}
+		}
+		return pid != 0
+	})
+	return pid
+}
+
+// suspend stops p and waits until it is stopped: on a busy machine its threads go on for
+// some milliseconds.
+func (p *process) suspend() {
+	p.t.Helper()
+	_ = p.Process.Signal(syscall.SIGSTOP)
+	eventually(p.t, "it is stopped", func() bool { return stateOf(p.Process.Pid) == "T" })
+}
+
+// A daemon inherits the connection to the agent, but must not keep the lock by it. One kill -9 may
+// hit COMMAND and peer in either order; suspending peer makes the guard see COMMAND's end first.
+func TestDaemonDoesNotKeepTheLockOfAKilledJob(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	requireTool(t, "setsid")
+	r := testredis.StartAny(t)
+	c := lockClient(t, r)
+	dir := t.TempDir()
+	const script = `setsid sh -c 'echo $$ >"$0/daemon"; exec sleep 600' "$0" >/dev/null 2>&1 &
+		echo $$ >"$0/command"; exec sleep 600`
+	p := peerLock(t, nil, "--ttl", "10m", "demo", "--", "sh", "-c", script, dir).viaAgent(startLockAgent(t, r)).start()
+	daemon := awaitNumber(t, dir+"/daemon")
+	t.Cleanup(func() { _ = syscall.Kill(daemon, syscall.SIGKILL) })
+	guardOutput := fmt.Sprintf("/proc/%d/fd/1", guardOf(t, p.Process.Pid))
+
+	p.suspend()
+	_ = syscall.Kill(awaitNumber(t, dir+"/command"), syscall.SIGKILL)
+	eventually(t, "the guard has closed COMMAND's output", func() bool {
+		target, err := os.Readlink(guardOutput)
+		return err != nil || target == os.DevNull
+	})
+	if inspect(t, c, "demo").Holder == nil {
+		t.Error("the lock is free although peer is alive")
+	}
+	_ = p.Process.Kill()
+	eventually(t, "the lock is free", func() bool { return inspect(t, c, "demo").Holder == nil })
+	if !isRunning(daemon) {
+		t.Error("the daemon was stopped")
+	}
+}
+
+// A peer that is only stopped has its lock until its lease ends, also when its
+// COMMAND is over and its guard has nothing left to guard.
+func TestLockStoppedIsNotDead(t *testing.T) {
+	t.Parallel()
+	r := testredis.StartAny(t)
+	c := lockClient(t, r)
+	dir := t.TempDir()
+	p := peerLock(t, r, "--ttl", "1m", "demo", "--", "sh", "-c", `echo $$ >"$0/command"; until test -e "$0/end"; do sleep 0.02; done`, dir)
+	p.Stdout = nil
+	p.Stderr = nil
+	p.start()
+	command := awaitNumber(t, dir+"/command")
+	guard := guardOf(t, p.Process.Pid)
+	p.suspend()
+	if err := os.WriteFile(dir+"/end", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "COMMAND ends", func() bool { return !isRunning(command) })
+	for end := time.Now().Add(500 * time.Millisecond); time.Now().Before(end); {
+		if info := inspect(t, c, "demo"); info.Holder == nil || info.Holder.PID != p.Process.Pid {
+			t.Fatalf("the lock of a stopped peer is %+v", info)
+		}
+	}
+	if !isRunning(guard) {
+		t.Error("the guard is gone before the lock is given back")
+	}
+	// Killed now, between the end of COMMAND and its own release: no lease is waited for.
+	_ = p.Process.Kill()
+	start := time.Now()
+	eventually(t, "the lock is free", func() bool { return inspect(t, c, "demo").Holder == nil })
+	t.Logf("free after %v", time.Since(start))
+	eventually(t, "the guard ends", func() bool { return !isRunning(guard) })
+}
+
+// The guard knows Redis's password, but it appears in no command line or environment of the guard or
+// of COMMAND.
+func TestLockGuardKeepsSecrets(t *testing.T) {
+	t.Parallel()
+	const secret = "hush-hush"
+	r := testredis.Start(t, "--requirepass", secret)
+	dir := t.TempDir()
+	start := func() *process {
+		p := peerLock(t, nil, "--ttl", "10m", "demo", "--", "sh", "-c", `env >"$0/env"; echo $$ >"$0/command"; exec sleep 60`, dir)
+		p.Env = append(p.Env, "PEER_REDIS_URL=redis://:"+secret+"@"+r.Addr())
+		p.Stdout = nil
+		p.Stderr = nil
+		return p.start()
+	}
+	p := start()
+	command := awaitNumber(t, dir+"/command")
+	guard := guardOf(t, p.Process.Pid)
+	for _, file := range []string{
+		dir + "/env",
+		fmt.Sprintf("/proc/%d/cmdline", guard), fmt.Sprintf("/proc/%d/environ", guard),
+		fmt.Sprintf("/proc/%d/cmdline", command), fmt.Sprintf("/proc/%d/environ", command),
+	} {
+		var b []byte
+		eventually(t, file+" says something", func() bool { // nothing while its process begins another program
+			b, _ = os.ReadFile(file)
+			return len(b) > 0
+		})
+		if strings.Contains(string(b), secret) {
+			t.Errorf("%s: %q", file, b)
+		}
+	}
+	// It can use it.
+	if err := os.Remove(dir + "/command"); err != nil {
+		t.Fatal(err)
+	}
+	_ = p.Process.Kill()
+	next := start()
+	awaitNumber(t, dir+"/command") // after ten minutes, without a guard that knows
+	// The guard of a killed peer would outlive the test, and try to reach its Redis.
+	_ = next.Process.Signal(syscall.SIGTERM)
+	next.code()
+	eventually(t, "the first guard ends", func() bool { return !isRunning(guard) })
+}
+
+// The next waiter starts its guard in advance. That guard ends with the waiter, and is replaced if it
+// dies before the lock is granted.
+func TestLockGuardAhead(t *testing.T) {
+	t.Parallel()
+	r := testredis.StartAny(t)
+	c := lockClient(t, r)
+	held, err := c.Acquire(context.Background(), "demo", lockclient.WithTTL(10*time.Minute))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {
+		p := peerLock(t, r, "demo", "--", "true").start()
+		guard := guardOf(t, p.Process.Pid)
+		_ = p.Process.Signal(s)
+		if got := p.code(); got != 128+int(s) {
+			t.Errorf("%v: code %d: %s", s, got, &p.errOut)
+		}
+		eventually(t, "its guard ends", func() bool { return !isRunning(guard) })
+		if n := len(inspect(t, c, "demo").Waiters); n != 0 {
+			t.Errorf("%v: %d are left in the queue", s, n)
+		}
+	}
+	for _, hurt := range []bool{false, true} {
+		p := peerLock(t, r, "demo", "--", "sh", "-c", `echo "$PEER_LOCK_FENCE $PPID"`).start()
+		guard := guardOf(t, p.Process.Pid)
+		if hurt {
+			_ = syscall.Kill(guard, syscall.SIGKILL)
+		}
+		if err := held.Release(context.Background()); err != nil {
+			t.Fatal(err)
+		}
+		if got := p.code(); got != 0 {
+			t.Errorf("code %d: %s", got, &p.errOut)
+		}
+		var fence uint64
+		var parent int
+		if _, err := fmt.Sscan(p.out.String(), &fence, &parent); err != nil || fence <= held.Fence() || (parent == guard) == hurt {
+			t.Errorf("fence %d, parent %d with guard %d, hurt %v: %v", fence, parent, guard, hurt, err)
+		}
+		if held, err = c.Acquire(context.Background(), "demo", lockclient.WithTTL(10*time.Minute)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// A guard that was stopped with SIGSTOP continues at the next renewal, and COMMAND ends normally.
+func TestLockGuardStopped(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	p := peerLock(t, testredis.Start(t), "--ttl", "4s", "--grace", "100ms", "demo", "--", "sh", "-c", "sleep 5; echo done").start()
+	guard := guardOf(t, p.Process.Pid)
+	eventually(t, "COMMAND runs", func() bool { return len(childrenOf(guard)) == 1 })
+	_ = syscall.Kill(guard, syscall.SIGSTOP) // perhaps before peer knows that it runs
+	if got := p.code(); got != 0 || p.out.String() != "done\n" {
+		t.Errorf("got %d, %q: %s", got, &p.out, &p.errOut)
+	}
+}
+
+// A peer that was granted the lock and is killed before it knows.
+func TestLockKilledInTheGrant(t *testing.T) {
+	t.Parallel()
+	r := testredis.StartAny(t)
+	c := lockClient(t, r)
+	held, err := c.Acquire(context.Background(), "demo", lockclient.WithTTL(10*time.Minute))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := peerLock(t, r, "--ttl", "10m", "demo", "--", "true").start()
+	guardOf(t, p.Process.Pid)
+	eventually(t, "both listen", func() bool { return r.Listeners() == 2 })
+	p.suspend()
+	if err := held.Release(context.Background()); err != nil {
+		t.Fatal(err)
+	}
+	if info := inspect(t, c, "demo"); info.Holder == nil || info.Holder.PID != p.Process.Pid {
+		t.Fatalf("got %+v, want it granted to a stopped peer", info)
+	}
+	start := time.Now()
+	_ = p.Process.Kill()
+	// Its claim is 30 s.
+	eventually(t, "the lock is free", func() bool { return inspect(t, c, "demo").Holder == nil })
+	t.Logf("free after %v", time.Since(start))
+}
+
+// A COMMAND of another user cannot be killed: peer says so at once and only once, and not that
+// it was stopped.
+func TestLockDefied(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	setpriv, err := exec.LookPath("setpriv")
+	if os.Geteuid() != 0 || err != nil {
+		t.Skip("needs root and setpriv")
+	}
+	r := testredis.Start(t)
+	c := lockClient(t, r)
+	// Without CAP_KILL root, too, may not kill a process of another user.
+	p := peerLock(t, r, "demo", "--", setpriv, "--reuid", "65534", "--clear-groups", "sh", "-c", `trap "" TERM; echo ready; sleep 5`)
+	p.Args = append([]string{setpriv, "--bounding-set", "-kill", p.Path}, p.Args[1:]...)
+	p.Path = setpriv
+	p.start()
+	eventually(t, "COMMAND is another user", func() bool { return p.out.String() == "ready\n" })
+	if _, err := c.ForceRelease(t.Context(), "demo"); err != nil {
+		t.Fatal(err)
+	}
+	if got := p.code(); got != exit.LockLost || strings.Count(p.errOut.String(), "cannot be stopped") != 1 || !strings.Contains(p.errOut.String(), "ended by itself") {
+		t.Errorf("got %d: %s", got, &p.errOut)
+	}
+}
+
+// The guard of a killed peer tries to release the lock for as long as that may be held. It does
+// not keep the output of COMMAND open meanwhile, and TERM makes it give up.
+func TestGuardReleasesWithoutRedis(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.Start(t)
+	t.Cleanup(r.Heal)
+	p := peerLock(t, r, "--ttl", "3m", "demo", "--", "sh", "-c", "echo ready; exec sleep 60")
+	p.WaitDelay = time.Minute
+	p.start()
+	eventually(t, "COMMAND runs", func() bool { return p.out.String() == "ready\n" })
+	guard := guardOf(t, p.Process.Pid)
+	r.Stall()
+	_ = p.Process.Kill()
+	p.code() // waits for the end of the output
+	if !isRunning(guard) {
+		t.Fatal("the guard has not waited for Redis")
+	}
+	_ = syscall.Kill(guard, syscall.SIGTERM)
+	eventually(t, "the guard gives up", func() bool { return !isRunning(guard) })
+}

@@ -1,0 +1,133 @@
+//go:build linux
+
+package commandtest
+
+import (
+	"bufio"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// runDirectAndViaAgent runs test twice, each time with a new Redis: once with direct locks and once
+// through an agent. The test's argument lock prepares `peer lock` accordingly.
+func runDirectAndViaAgent(t *testing.T, test func(t *testing.T, r *testredis.Server, lock func(args ...string) *process)) {
+	slow.Test(t)
+	t.Parallel()
+	for _, way := range []string{"redis", "agent"} {
+		t.Run(way, func(t *testing.T) {
+			t.Parallel()
+			r := testredis.Start(t)
+			lock := func(args ...string) *process { return peerLock(t, r, args...) }
+			if way == "agent" {
+				addr := startLockAgent(t, r)
+				lock = func(args ...string) *process { return peerLock(t, r, args...).viaAgent(addr) }
+			}
+			test(t, r, lock)
+		})
+	}
+}
+
+func (p *process) stderrContains(text string) func() bool {
+	return func() bool { return strings.Contains(p.errOut.String(), text) }
+}
+
+// needReplicas makes r refuse all writes if n is not 0.
+func needReplicas(t *testing.T, r *testredis.Server, n int) {
+	t.Helper()
+	c, err := net.Dial("tcp", r.Addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	fmt.Fprintf(c, "CONFIG SET min-replicas-to-write %d\r\n", n)
+	if reply, err := bufio.NewReader(c).ReadString('\n'); reply != "+OK\r\n" {
+		t.Fatalf("got %q, %v", reply, err)
+	}
+}
+
+// Without a terminal, the holder and a waiter both say what Redis refuses.
+func TestLockNamesTheRefusal(t *testing.T) {
+	runDirectAndViaAgent(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
+		c := lockClient(t, r)
+		holder := lock("--ttl", "3s", "demo", "--", "sh", "-c", "echo in; exec sleep 60").start()
+		eventually(t, "it runs", func() bool { return holder.out.Len() > 0 })
+		waiter := lock("--ttl", "3s", "demo", "--", "true").start()
+		eventually(t, "it waits", func() bool { return len(inspect(t, c, "demo").Waiters) == 1 })
+		needReplicas(t, r, 1)
+		if got := holder.code(); got != exit.LockLost || !holder.stderrContains("too few replicas")() || strings.Count(holder.errOut.String(), "\n") != 1 {
+			t.Errorf("the holder: got %d: %s", got, &holder.errOut)
+		}
+		eventually(t, "the waiter says why", waiter.stderrContains("too few replicas"))
+		needReplicas(t, r, 0)
+		if got := waiter.code(); got != 0 || strings.Count(waiter.errOut.String(), "\n") != 2 {
+			t.Errorf("the waiter: got %d: %s", got, &waiter.errOut)
+		}
+	})
+}
+
+// Also a short wait asks again after a refusal that passes.
+func TestLockShortWaitAsksAgain(t *testing.T) {
+	runDirectAndViaAgent(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
+		needReplicas(t, r, 1)
+		for wait, want := range map[string]bool{"0": false, "1s": true} {
+			p := lock("--wait", wait, "demo", "--", "true")
+			if got := p.run(); got != exit.Unavailable || p.stderrContains("retrying")() != want || !p.stderrContains("too few replicas")() {
+				t.Errorf("--wait %s: got %d: %s", wait, got, &p.errOut)
+			}
+		}
+	})
+}
+
+// The time is in Redis while COMMAND runs, so it does not depend on the release.
+func TestLockAtLeastIsStoredFirst(t *testing.T) {
+	runDirectAndViaAgent(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
+		p := lock("--at-least", "10m", "demo", "--", "sh", "-c", "echo in; exec sleep 60").start()
+		eventually(t, "it runs", func() bool { return p.out.Len() > 0 })
+		if left := inspect(t, lockClient(t, r), "demo").ExpiresIn; left < 9*time.Minute {
+			t.Errorf("Redis keeps the lock for %v", left)
+		}
+	})
+}
+
+// `peer locks` shows the locks that `peer lock` takes with the same environment.
+func TestLocksOfAnotherPrefix(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.Start(t)
+	addr := startLockAgent(t, r)
+	peer := func(prefix string, args ...string) *process {
+		p := peerLock(t, r)
+		p.Args = append([]string{"peer"}, args...)
+		p.Env = append(p.Env, "PEER_HTTP_ADDR="+addr, "PEER_REDIS_PREFIX="+prefix)
+		return p
+	}
+	began := filepath.Join(t.TempDir(), "began")
+	peer("staging:", "lock", "job", "--", "sh", "-c", `: >"$0"; exec sleep 60`, began).start()
+	eventually(t, "it runs", func() bool { _, err := os.Stat(began); return err == nil })
+	for _, c := range []struct {
+		prefix string
+		args   []string
+		code   int
+		want   string
+	}{
+		{"staging:", []string{"job"}, 0, "job\n"},
+		{"staging:", nil, 0, "job\n"},
+		{"staging:", []string{"other"}, exit.Negative, ""},
+		{"staging:", []string{"--addr", addr, "job"}, exit.Negative, ""},
+		{"", []string{"job"}, exit.Negative, ""},
+	} {
+		p := peer(c.prefix, append([]string{"locks", "-o", "name"}, c.args...)...)
+		if got := p.run(); got != c.code || p.out.String() != c.want {
+			t.Errorf("%q %v: got %d, %q: %s", c.prefix, c.args, got, &p.out, &p.errOut)
+		}
+	}
+}

@@ -1,0 +1,69 @@
+//go:build linux
+
+package commandtest
+
+import (
+	"context"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// A waiter exits on a signal, even if Redis is stalled, cut off or dead.
+func TestLockSignalWhileWaitingForASickRedis(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	for _, c := range []struct {
+		name string
+		hurt func(*testredis.Server)
+	}{
+		{"stalled", (*testredis.Server).Stall},
+		{"cut off", (*testredis.Server).Cut},
+		{"killed", (*testredis.Server).Kill},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := testredis.StartAny(t)
+			t.Cleanup(r.Heal)
+			client := lockClient(t, r)
+			if _, err := client.Acquire(context.Background(), "demo"); err != nil {
+				t.Fatal(err)
+			}
+			p := peerLock(t, r, "demo", "--", "true").realTimeouts().start()
+			eventually(t, "it waits", func() bool { return len(inspect(t, client, "demo").Waiters) == 1 })
+			eventually(t, "and knows it", func() bool { return r.Listeners() == 2 }) // else it ends with 69
+			c.hurt(r)
+			time.Sleep(100 * time.Millisecond) // the signal must end it before and after its client notices
+			start := time.Now()
+			_ = p.Process.Signal(syscall.SIGTERM)
+			if got := p.code(); got != 128+int(syscall.SIGTERM) {
+				t.Errorf("got code %d: %s", got, &p.errOut)
+			}
+			// A call may take 5 s. TestSignalWithSilentRedis of package runner has the exact time.
+			checkPromptness(t, "the exit", time.Since(start), 4*time.Second)
+		})
+	}
+}
+
+// A lock that was handed over to a waiter is renewed like any other, beyond its short first lease and
+// beyond a full TTL.
+func TestLockHandedOverLasts(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.StartAny(t)
+	client := lockClient(t, r)
+	first, err := client.Acquire(t.Context(), "demo")
+	if err != nil {
+		t.Fatal(err)
+	}
+	second := peerLock(t, r, "--ttl", "6s", "--grace", "100ms", "demo", "--", "sh", "-c", "sleep 8; exit 3").start()
+	eventually(t, "it waits", func() bool { return len(inspect(t, client, "demo").Waiters) == 1 })
+	if err := first.Release(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got := second.code(); got != 3 {
+		t.Errorf("the second one ends with %d: %s", got, &second.errOut)
+	}
+}

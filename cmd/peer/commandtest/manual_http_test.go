@@ -1,0 +1,113 @@
+//go:build linux
+
+package commandtest
+
+import (
+	"bufio"
+	"context"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/cmd/peer/manual"
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+var (
+	// shownCommand matches a command after a prompt, and the lines of its answer.
+	shownCommand = regexp.MustCompile(`(?m)^    \$ (.*)\n((?:    [^$].*\n)+)`)
+	// varyingNumber and varyingText match the fields whose values differ between runs.
+	varyingNumber = regexp.MustCompile(`"(fence|elapsed_ms|expires_in_ms)":\d+`)
+	varyingText   = regexp.MustCompile(`"(lease|since)":"[^"]+"`)
+	leaseField    = regexp.MustCompile(`"lease":"([^"]+)"`)
+)
+
+func withoutVaryingValues(line string) string {
+	return varyingText.ReplaceAllString(varyingNumber.ReplaceAllString(line, `"$1":0`), `"$1":""`)
+}
+
+// The commands of `peer help http` get the answers that it shows. Only the agent's address and the
+// lease are replaced in them.
+func TestHTTPPageShowsRealAnswers(t *testing.T) {
+	t.Parallel()
+	requireTool(t, "curl")
+	r := testredis.StartAny(t)
+	a := startAgent(t, "host-a", func(c *agent.Config) {
+		c.Redis.URL = "redis://" + r.Addr()
+		c.Services = []agent.ServiceConfig{{Name: "web", Port: 8080}}
+	})
+	hostB, err := lockclient.Start(lockclient.Config{URL: "redis://" + r.Addr(), Node: "host-b", PID: 4242, Command: "report.sh"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hostB.Close()
+	report, err := hostB.Acquire(t.Context(), "report")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	page, _ := manual.Page("http")
+	shown := shownCommand.FindAllStringSubmatch(strings.ReplaceAll(page, ",\n      ", ","), -1)
+	if len(shown) != 4 {
+		t.Fatalf("the page shows %d commands, want a pick, a hold, a lease and its release", len(shown))
+	}
+	lease := ""
+	for _, m := range shown {
+		command := strings.NewReplacer("127.0.0.1:7980", a.HTTPAddr(), "SECRET", lease).Replace(m[1])
+		checkShownAnswer(t, command, m[2], func(line string) {
+			if field := leaseField.FindStringSubmatch(line); field != nil {
+				lease = field[1]
+			}
+			if !strings.Contains(line, `"type":"waiting"`) {
+				return
+			}
+			if err := report.Release(t.Context()); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	eventually(t, "closing the hold releases the lock", func() bool { return inspect(t, hostB, "report").Holder == nil })
+}
+
+// checkShownAnswer runs command, passes each line that it prints to onLine, and compares the lines
+// with answer. At a line ^C in answer it ends the command.
+func checkShownAnswer(t *testing.T, command, answer string, onLine func(string)) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "sh", "-c", "exec "+command)
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		cancel()
+		_ = cmd.Wait() // it may have been killed
+	}()
+	lines := bufio.NewScanner(out)
+	for want := range strings.Lines(answer) {
+		want = strings.TrimSpace(want)
+		if want == "^C" {
+			return
+		}
+		if !lines.Scan() {
+			t.Fatalf("%s\nends before %s", command, want)
+		}
+		got := lines.Text()
+		t.Log(got)
+		if withoutVaryingValues(got) != withoutVaryingValues(want) {
+			t.Errorf("%s\n got %s\nwant %s", command, got, want)
+		}
+		onLine(got)
+	}
+	if lines.Scan() {
+		t.Errorf("%s\nalso prints %s", command, lines.Text())
+	}
+}

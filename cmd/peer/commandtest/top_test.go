@@ -1,0 +1,78 @@
+//go:build linux
+
+package commandtest
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
+)
+
+func TestTop(t *testing.T) {
+	t.Parallel()
+	a := startAgent(t, "alpha", nil)
+	cmd := exec.Command("peer", "top", "--addr", a.HTTPAddr())
+	cmd.Env = append(os.Environ(), "TERM=xterm", "PEER_CONFIG="+emptyFile(t))
+	s := openTerminal(t, cmd)
+	resize := func(rows, columns uint16) {
+		t.Helper()
+		if err := unix.IoctlSetWinsize(int(s.master.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: rows, Col: columns}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// Words, as only what changes is written.
+	s.expect("alone:")
+	s.expect("HEARTBEAT")
+	s.expect("joined")
+	s.enter("3")
+	s.expect("TURN")
+	s.expect("takes")
+	resize(3, 50)     // no room for the list
+	s.enter("\x1bOF") // End
+	time.Sleep(100 * time.Millisecond)
+	resize(50, 150)
+	s.enter("\x1bOH") // Home
+	s.expect("takes")
+	s.enter("\t\t\x1b[B\x1b[A") // past the locks, down and up again
+	s.expect("joined")
+	if err := a.Stop(context.Background()); err != nil {
+		t.Fatal(err)
+	}
+	s.expect("ANSWER,")
+	s.enter("4")
+	s.expect("unknown") // not "none": locks may be held
+	s.enter("q")
+	if got := s.code(); got != 0 {
+		t.Errorf("got code %d", got)
+	}
+}
+
+func TestTopRestoresTheTerminal(t *testing.T) {
+	t.Parallel()
+	cmd := exec.Command("peer", "top", "--addr", startAgent(t, "alpha", nil).HTTPAddr())
+	cmd.Env = append(os.Environ(), "TERM=xterm", "PEER_CONFIG="+emptyFile(t))
+	s := openTerminal(t, cmd)
+	s.expect("alone:")
+	_ = cmd.Process.Signal(syscall.SIGTERM)
+	s.expect("\x1b[?1049l") // back from the alternate screen
+	if got := s.code(); got != 0 {
+		t.Errorf("got code %d", got)
+	}
+}
+
+// Without a terminal, peer top fails with a usage error.
+func TestTopWithoutTerminal(t *testing.T) {
+	t.Parallel()
+	a := startAgent(t, "alpha", nil)
+	out, err := exec.Command("peer", "top", "--addr", a.HTTPAddr()).CombinedOutput()
+	if code := err.(*exec.ExitError).ExitCode(); code != exit.Usage {
+		t.Errorf("got code %d, %s", code, out)
+	}
+}

@@ -1,0 +1,70 @@
+package commandtest
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// These tests cover what `peer help upgrading` promises to users of v0.2.0.
+
+func TestScriptUnderSetsidLeadsItsGroup(t *testing.T) {
+	if _, err := exec.LookPath("setsid"); err != nil {
+		t.Skip("setsid is not installed")
+	}
+	t.Parallel()
+	r := testredis.StartAny(t)
+
+	// The script ends its child through its own process ID, and then chooses its exit code.
+	p := peerLock(t, r, "group", "--", "setsid", "-w", "sh", "-c", `sleep 600 & trap '' TERM; while kill -0 $! && kill -TERM -$$; do sleep 0.1; done; wait; exit 7`)
+	if code := p.run(); code != 7 {
+		t.Errorf("exit code %d, want 7: %s", code, &p.errOut)
+	}
+
+	dir := t.TempDir()
+	p = peerLock(t, r, "--ttl", "6s", "loss", "--", "setsid", "-w", "sh", "-c", `echo $$ >"$0/script"; sleep 600 & echo $! >"$0/child"; wait`, dir).start()
+	script := awaitNumber(t, filepath.Join(dir, "script"))
+	child := awaitNumber(t, filepath.Join(dir, "child"))
+	if group, err := syscall.Getpgid(child); err != nil || group != script {
+		t.Errorf("the child is in group %d, want that of the script, %d; %v", group, script, err)
+	}
+	if code, _, stderr := runInProcess(t, nil, "unlock", "--force", "--redis", "redis://"+r.Addr(), "loss"); code != 0 {
+		t.Fatalf("unlock: exit code %d: %s", code, stderr)
+	}
+	if code := p.code(); code != exit.LockLost || isRunning(script) || isRunning(child) {
+		t.Errorf("after a loss: exit code %d; the script runs: %v; its child runs: %v", code, isRunning(script), isRunning(child))
+	}
+}
+
+// A user without the password of the agent's Redis sees its locks through the agent, also through
+// one that has only a TCP port. The agent's locks never stand in for those of another keyspace.
+func TestLocksWithoutThePasswordAsksTheAgent(t *testing.T) {
+	t.Parallel()
+	r := testredis.Start(t, "--requirepass", "secret")
+	a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://:secret@" + r.Addr() })
+	holder := peerLock(t, nil, "demo", "--", "sh", "-c", "echo held; exec sleep 600")
+	holder.Env = append(holder.Env, "PEER_REDIS_URL=redis://:secret@"+r.Addr())
+	holder.start()
+	eventually(t, "the lock is held", func() bool { return holder.out.Len() > 0 })
+	config := "PEER_CONFIG=" + putFile(t, t.TempDir(), "peer.yaml", fmt.Sprintf("http: {addr: %q, socket: none}", a.HTTPAddr()))
+	locks := func(url string) (int, string) {
+		p := peerLock(t, nil)
+		p.Args = []string{"peer", "locks", "-o", "name"}
+		p.Env = append(p.Env, config, "PEER_HTTP_ADDR=", "PEER_REDIS_URL="+url)
+		code := p.run()
+		return code, strings.TrimSpace(p.out.String() + p.errOut.String())
+	}
+	if code, said := locks("redis://" + r.Addr()); code != 0 || said != "demo" {
+		t.Errorf("the agent's Redis: exit code %d: %s", code, said)
+	}
+	if code, said := locks("redis://" + r.Addr() + "/1"); code != exit.Refused {
+		t.Errorf("another database: exit code %d: %s", code, said)
+	}
+}

@@ -1,0 +1,283 @@
+package commandtest
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/cmd/peer/internal/cli"
+	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// awaitSubscriber waits until one client subscribes to the agent's events.
+func awaitSubscriber(t testing.TB, a *agent.Agent) { t.Helper(); awaitSubscribers(t, a, 1) }
+
+// awaitSubscribers waits until exactly n clients subscribe to the agent's events.
+func awaitSubscribers(t testing.TB, a *agent.Agent, n int) {
+	t.Helper()
+	eventually(t, fmt.Sprintf("%d follow the events", n), func() bool {
+		res, err := http.Get("http://" + a.HTTPAddr() + "/metrics")
+		if err != nil {
+			return false
+		}
+		defer res.Body.Close()
+		body, _ := io.ReadAll(res.Body)
+		return strings.Contains(string(body), fmt.Sprintf("\npeer_http_streams %d\n", n))
+	})
+}
+
+// COMMAND is run for each event, one after the other, and again when it fails.
+func TestWatchEvents(t *testing.T) {
+	t.Parallel()
+	a := startAgent(t, "a", nil)
+	socket := "unix://" + a.Socket()
+	dir := t.TempDir()
+	send := func(args ...string) {
+		t.Helper()
+		var out, errOut strings.Builder
+		code := cli.Run(t.Context(), cmdline.Process{Stdin: strings.NewReader("from a pipe"), Stdout: &out, Stderr: &errOut}, append([]string{"event", "--addr", socket}, args...))
+		if code != 0 || out.String() != "sent "+args[0]+"\n" {
+			t.Fatalf("code %d: %s%s", code, &out, &errOut)
+		}
+	}
+	send("deploy", "before anybody watches")
+	p := peerWatch(t, a, nil, "--event", "deploy", "--", "sh", "-c",
+		`cd "$0"; echo "$PEER_EVENT_NAME $PEER_EVENT_FROM $(cat)" >>runs; test -e once || { touch once; exit 1; }`, dir).start()
+	awaitSubscriber(t, a)
+	send("deploy", "v1")
+	send("other", "v9")
+	send("deploy", "v2")
+	send("deploy", "-")
+	want := "deploy a v1\ndeploy a v1\ndeploy a v2\ndeploy a from a pipe\n"
+	var got []byte
+	eventually(t, "COMMAND is run", func() bool { got, _ = os.ReadFile(filepath.Join(dir, "runs")); return len(got) >= len(want) })
+	if string(got) != want {
+		t.Errorf("runs:\n%swant:\n%s", got, want)
+	}
+	_ = p.Process.Signal(syscall.SIGTERM)
+	if code := p.code(); code != 143 {
+		t.Errorf("code %d: %s", code, &p.errOut)
+	}
+
+	for _, tt := range []struct{ args, says string }{
+		{"event --addr " + socket + " de/ploy", "character '/'"},
+		{"event --addr " + socket + " deploy " + strings.Repeat("x", 513), "513 bytes"},
+		{"event --addr " + socket + " deploy \xff", "not UTF-8 text"},
+		{"watch --members --event x -- true", "do not go together"},
+		{"watch --event x web -- true", "not also"},
+		{"watch --event x --all -- true", "--all"},
+		{"watch --event x --event * -- true", "no event can have this name"},
+		{"watch --event x,y -- true", "one --event for each name"},
+		{"watch --event x --attempts 0 -- true", "want 1 or more"},
+		{"watch --attempts 2 web -- true", "--attempts goes with --event"},
+	} {
+		if code, _, said := runInProcess(t, nil, strings.Fields(tt.args)...); code == 0 || !strings.Contains(said, tt.says) {
+			t.Errorf("%.40s: code %d, %s", tt.args, code, said)
+		}
+	}
+}
+
+// Events of several names share one queue, and each has its own attempts.
+func TestWatchGivesEventsUp(t *testing.T) {
+	t.Parallel()
+	a := startAgent(t, "a", nil)
+	in := newInputLog(t)
+	p := peerWatch(t, a, nil, "--event", "restart", "--event", "deploy", "--event", "restart", "--attempts", "2", "--", "sh", "-c",
+		`v=$(cat); echo "$PEER_EVENT_NAME $v" >>"$0"; test "$v" != typo`, in.path).start()
+	awaitSubscribers(t, a, 2)
+	sendEvent(t, a, "restart", "typo")
+	sendEvent(t, a, "other", "v1")
+	sendEvent(t, a, "deploy", "typo")
+	sendEvent(t, a, "deploy", "v2")
+	var got []byte
+	eventually(t, "the last event is handled", func() bool {
+		got, _ = os.ReadFile(in.path)
+		return strings.HasSuffix(string(got), "v2\n")
+	})
+	if want := "restart typo\nrestart typo\ndeploy typo\ndeploy typo\ndeploy v2\n"; string(got) != want {
+		t.Errorf("runs:\n%swant:\n%s", got, want)
+	}
+	eventually(t, "both are reported", func() bool { return strings.Count(p.errOut.String(), "is given up after attempt 2") == 2 })
+	for _, name := range []string{"deploy", "restart"} {
+		if code, out, said := eventWait(t, a, "1m", name, "v3"); code != 0 {
+			t.Errorf("a sender of %s that waits: code %d: %s%s", name, code, out, said)
+		}
+	}
+}
+
+func TestWatchNamesABlockedQueue(t *testing.T) {
+	t.Parallel()
+	a := startAgent(t, "a", nil)
+	p := peerWatch(t, a, nil, "--event", "deploy", "--", "false").start()
+	awaitSubscriber(t, a)
+	sendEvent(t, a, "deploy", "typo")
+	sendEvent(t, a, "deploy", "v2")
+	eventually(t, "it advises --attempts", func() bool { return strings.Contains(p.errOut.String(), ": 1; with --attempts N") })
+}
+
+func sendEvent(t testing.TB, a *agent.Agent, name, payload string) {
+	t.Helper()
+	if code, _, said := runInProcess(t, nil, "event", "--addr", "unix://"+a.Socket(), name, payload); code != 0 {
+		t.Fatalf("code %d: %s", code, said)
+	}
+}
+
+// An agent that was started again has the events of the last minute once more, also
+// those that were sent before anybody watched.
+func TestWatchEventsOfARestartedAgent(t *testing.T) {
+	t.Parallel()
+	b := startAgent(t, "b", nil)
+	addr := freeAddr()
+	begin := func() *agent.Agent {
+		return startAgent(t, "a", func(c *agent.Config) {
+			c.HTTP.Addr = addr
+			c.Join = []string{b.GossipAddr()}
+		})
+	}
+	a := begin()
+	sendEvent(t, b, "deploy", "v1")
+	for e, err := range agentClient(t, a).Events(t.Context(), api.EventID{}) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if e.User != nil {
+			break
+		}
+	}
+	awaitSubscribers(t, a, 0) // the stream above has ended, and is not taken for that below
+	in := newInputLog(t)
+	peerWatch(t, a, nil, "--event", "deploy", "--", "sh", "-c", `{ cat; echo; } >>"$0"`, in.path).start()
+	awaitSubscriber(t, a)
+	sendEvent(t, b, "deploy", "v2")
+	lines := func(want string) {
+		t.Helper()
+		var got []byte
+		eventually(t, want, func() bool { got, _ = os.ReadFile(in.path); return strings.HasSuffix(string(got), want) })
+		if string(got) != want {
+			t.Errorf("runs:\n%swant:\n%s", got, want)
+		}
+	}
+	lines("v2\n")
+	if err := a.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	begin()
+	sendEvent(t, b, "deploy", "v3")
+	lines("v2\nv3\n")
+}
+
+// The first event may arrive while Redis is unreachable.
+func TestWatchEventsOutliveRedis(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.StartAny(t)
+	a := startAgent(t, "a", nil)
+	in := newInputLog(t)
+	p := peerWatch(t, a, r, "--event", "deploy", "--lock", "deploy", "--", "sh", "-c", `cat >>"$0"`, in.path).realTimeouts().start()
+	awaitSubscriber(t, a)
+	r.Cut()
+	sendEvent(t, a, "deploy", "v1")
+	eventually(t, "it has tried", p.stderrContains("retrying"))
+	r.Heal()
+	eventually(t, "COMMAND is run", func() bool { got, _ := os.ReadFile(in.path); return string(got) == "v1" })
+	_ = p.Process.Signal(syscall.SIGTERM)
+	if code := p.code(); code != 143 || strings.Contains(p.errOut.String(), "canceled") {
+		t.Errorf("code %d: %s", code, &p.errOut)
+	}
+}
+
+// A command whose request for events is refused ends; it does not wait for ever.
+func TestWatchEventsRefused(t *testing.T) {
+	t.Parallel()
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/v1/status" {
+			w.Header().Set("Content-Type", "application/problem+json")
+			w.WriteHeader(http.StatusForbidden)
+			_, _ = io.WriteString(w, `{"type":"`+api.ProblemType+`forbidden","status":403,"title":"forbidden","detail":"not for you"}`)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = io.WriteString(w, `{"schema":"`+api.SchemaStatus+`","events":{"seq":1}}`)
+	}))
+	defer s.Close()
+	p := peerLock(t, nil)
+	p.Args = []string{"peer", "watch", "--addr", s.URL, "--event", "deploy", "--", "true"}
+	if code := p.start().code(); code != exit.Refused || !strings.Contains(p.errOut.String(), "not for you") {
+		t.Errorf("code %d: %s", code, &p.errOut)
+	}
+}
+
+func TestWatchMembers(t *testing.T) {
+	t.Parallel()
+	a := startAgent(t, "a", nil)
+	runs := filepath.Join(t.TempDir(), "runs")
+	peerWatch(t, a, nil, "--members", "--", "sh", "-c", `echo "$PEER_WATCH_LIVE $(grep -o '"name":"[ab]"' | tr -d '\n')" >>"$0"`, runs).start()
+	lines := func(want string) {
+		t.Helper()
+		var got []byte
+		eventually(t, fmt.Sprintf("runs are %q", want), func() bool { got, _ = os.ReadFile(runs); return string(got) == want })
+	}
+	one := `1 "name":"a"` + "\n"
+	two := `2 "name":"a""name":"b"` + "\n"
+	lines(one)
+	b := startAgent(t, "b", func(c *agent.Config) { c.Join = []string{a.GossipAddr()} })
+	lines(one + two)
+	if err := b.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	lines(one + two + `1 "name":"a""name":"b"` + "\n")
+}
+
+// An agent that joins the cluster later gets the events of the last minute.
+func TestWatchEventsOfALateJoin(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	a := startAgent(t, "a", nil)
+	b := startAgent(t, "b", nil)
+	sendEvent(t, a, "deploy", "v1")
+	time.Sleep(4 * time.Second) // the age of an event is exact to a second or two
+	in := newInputLog(t)
+	peerWatch(t, b, nil, "--event", "deploy", "--", "sh", "-c", `{ cat; echo; } >>"$0"`, in.path).start()
+	awaitSubscriber(t, b)
+	if code, _, said := runInProcess(t, nil, "join", "--addr", "unix://"+b.Socket(), a.GossipAddr()); code != 0 {
+		t.Fatalf("code %d: %s", code, said)
+	}
+	eventually(t, "b has joined", func() bool {
+		m, err := agentClient(t, a).Members(t.Context(), api.MembersQuery{})
+		return err == nil && len(m.Members) == 2
+	})
+	sendEvent(t, a, "deploy", "v2")
+	var got []byte
+	eventually(t, "COMMAND is run", func() bool { got, _ = os.ReadFile(in.path); return strings.HasSuffix(string(got), "v2\n") })
+	if string(got) != "v2\n" {
+		t.Errorf("runs: %q, want v2 only", got)
+	}
+}
+
+// NTP may set the clock back soon after a host has started.
+func TestWatchEventsAfterTheClockWentBack(t *testing.T) {
+	t.Parallel()
+	var back atomic.Int64
+	a := startAgent(t, "a", func(c *agent.Config) {
+		c.Seams.Now = func() time.Time { return time.Now().Add(-time.Duration(back.Load())) }
+	})
+	in := newInputLog(t)
+	peerWatch(t, a, nil, "--event", "deploy", "--", "sh", "-c", `cat >>"$0"`, in.path).start()
+	awaitSubscriber(t, a)
+	back.Store(int64(2 * time.Hour))
+	sendEvent(t, a, "deploy", "v1")
+	eventually(t, "COMMAND is run", func() bool { got, _ := os.ReadFile(in.path); return string(got) == "v1" })
+}

@@ -1,0 +1,57 @@
+package repo_test
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+// searchesErrorText matches a line that looks for words in the text of an error. Cutting the text
+// into lines, and comparing it with an earlier one to say it only once, depend on no wording.
+var searchesErrorText = regexp.MustCompile(`strings\.(Contains|Index|Has\w+|Cut\w*|Trim(Prefix|Suffix))\([^,]*(\.Error\b|LastError|OneLine)[^,]*, ([^"]|"[^\\])` +
+	`|\.Error\(\) [!=]= "|case \S+\.Error\(\)`)
+
+// errorTextExempt lists the files that may match the text of an error, each with the reason.
+var errorTextExempt = map[string]string{
+	"agent/internal/httpapi/jsonerror.go":    "encoding/json has no type for these errors",
+	"cmd/peer/internal/runner/exit_codes.go": "it only avoids printing the name of the command twice",
+}
+
+// Rewording an error changes no behaviour: code that acts on one uses its type.
+func TestNoCodeMatchesErrorText(t *testing.T) {
+	slow.WithoutRace(t)
+	for line, want := range map[string]bool{
+		`strings.HasSuffix(seed.LastError, w.Text)`:      true,
+		`strings.TrimPrefix(text.OneLine(err), "join ")`: true,
+		`why, _, _ := strings.Cut(gone.Error(), "; ")`:   true,
+		`case lockclient.ErrExpired.Error():`:            true,
+		`if err.Error() == "closed" {`:                   true,
+		`first, _, _ := strings.Cut(err.Error(), "\n")`:  false,
+		`if said != err.Error() {`:                       false,
+	} {
+		if searchesErrorText.MatchString(line) != want {
+			t.Errorf("%s: want a match: %v", line, want)
+		}
+	}
+	err := filepath.WalkDir(".", func(file string, _ fs.DirEntry, err error) error {
+		file = filepath.ToSlash(file)
+		if err != nil || !strings.HasSuffix(file, ".go") || (importEdge{file: file}).inTestFile() || (importEdge{file: file}).inDir("testcluster", ".ci") || errorTextExempt[file] != "" {
+			return err
+		}
+		text, err := os.ReadFile(file)
+		for line := range strings.Lines(string(text)) {
+			if searchesErrorText.MatchString(line) {
+				t.Errorf("%s: %s\nGive the error a type, and use errors.Is or errors.As.", file, strings.TrimSpace(line))
+			}
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,161 @@
+package repo_test
+
+import (
+	"debug/elf"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+// A step is something that the reader of a page types on one machine.
+type step struct {
+	machine string
+	input   string
+	output  string // as the page shows it
+	checked bool   // the page shows the whole output
+}
+
+// prompt matches the start of a command in a console block, and names its host.
+var prompt = regexp.MustCompile(`(?m)^(host-\w)\$ `)
+
+// steps returns what a page tells its reader to type. A block of sh runs in the source folder,
+// unless its first line is "# on each host" or "# on HOST". A block of console has prompts.
+func steps(t *testing.T, page string) (all []step) {
+	t.Helper()
+	for _, b := range codeBlocks(t, page) {
+		switch b.language {
+		case "sh":
+			for _, machine := range machinesOf(b.text) {
+				all = append(all, step{machine: machine, input: strings.TrimSpace(b.text)})
+			}
+		case "console":
+			prompts := prompt.FindAllStringSubmatch(b.text, -1)
+			parts := prompt.Split(b.text, -1)
+			if parts[0] != "" {
+				t.Fatalf("%s: a block of console must begin with a prompt such as host-a$:\n%s", page, b.text)
+			}
+			for i, part := range parts[1:] {
+				input, output, _ := strings.Cut(part, "\n")
+				all = append(all, step{machine: prompts[i][1], input: input, output: output, checked: true})
+			}
+		case "go", "text":
+		default:
+			t.Fatalf("%s has a block of %q, which no test runs; use sh, console, go or text", page, b.language)
+		}
+	}
+	return all
+}
+
+func machinesOf(script string) []string {
+	first, _, _ := strings.Cut(script, "\n")
+	switch where, named := strings.CutPrefix(first, "# on "); {
+	case !named:
+		return []string{workstation}
+	case where == "each host":
+		return hostNames
+	default:
+		return []string{where}
+	}
+}
+
+// TestFirstPages types the blocks of the README and of the manual's first page as they stand, each
+// once, into the shells of three empty hosts and of a workstation that has only the sources. With
+// -v it prints the transcript.
+func TestFirstPages(t *testing.T) {
+	slow.Test(t)
+	for name, page := range map[string]string{"README": "README.md", "start": "cmd/peer/manual/start.md"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inNamespaces(t, func(lan *lan) {
+				for _, s := range steps(t, page) {
+					follow(t, lan, s)
+				}
+				checkBasicJob(t, lan)
+				if name == "README" {
+					checkGoProgram(t, lan, goBlocks(t, page)[0])
+				}
+			})
+		})
+	}
+}
+
+// follow takes one step, and then waits for its effect, as a reader does.
+func follow(t *testing.T, lan *lan, s step) {
+	t.Helper()
+	machine := lan.machines[s.machine]
+	if machine == nil {
+		t.Fatalf("there is no machine called %q for\n%s", s.machine, s.input)
+	}
+	if dev, rest, _ := strings.Cut(s.input, "\n"); rest == "go test ./..." { // which would run this test again
+		fmt.Printf("%s$ %s\n", s.machine, dev)
+		stop := machine.foreground(t, dev) // it may have to compile everything
+		machine.awaitFor(t, 10*time.Minute, `curl -fs http://127.0.0.1:7980/v1/status | jq -e '.verdict.ok and .locks.backend.up'`)
+		stop()
+		return
+	}
+	output := machine.run(t, s.input)
+	fmt.Printf("%s$ %s\n%s", s.machine, s.input, output)
+	if s.checked && stableOutput(output) != stableOutput(s.output) {
+		t.Fatalf("the page shows\n%s", s.output)
+	}
+
+	switch {
+	case strings.Contains(s.input, "peer agent "):
+		machine.hasAgent = true
+		machine.await(t, "peer health")
+	case strings.HasPrefix(s.input, "kill "):
+		machine.hasAgent = false
+	case strings.HasPrefix(s.input, "peer lock ") && strings.HasSuffix(s.input, "&"):
+		machine.await(t, "peer locks -o json | jq -e '.locks | length == 1'")
+	}
+	awaitMembers(t, lan)
+}
+
+// awaitMembers waits until each agent has exactly the running agents in rotation.
+func awaitMembers(t *testing.T, lan *lan) {
+	t.Helper()
+	running := slices.DeleteFunc(slices.Clone(hostNames), func(name string) bool { return !lan.machines[name].hasAgent })
+	if len(running) < 2 {
+		return // an agent with seeds selects nobody until it has joined
+	}
+	const eligible = `curl -fs http://127.0.0.1:7980/v1/status | jq -e '.selector.eligible == %d'`
+	for _, name := range running {
+		lan.machines[name].await(t, fmt.Sprintf(eligible, len(running)))
+	}
+}
+
+// checkBasicJob asserts what both pages must leave behind: a static binary, and three healthy hosts
+// that each pick every member and take a lock.
+func checkBasicJob(t *testing.T, lan *lan) {
+	t.Helper()
+	binary, err := elf.Open(filepath.Join(lan.dir, workstation, "peer"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer binary.Close()
+	if slices.ContainsFunc(binary.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_INTERP }) {
+		t.Error("the binary is not static")
+	}
+	for _, name := range hostNames {
+		host := lan.machines[name]
+		picked := strings.Fields(host.run(t, "peer lock check -- sh -c 'peer next; peer next; peer next' | sort"))
+		if !slices.Equal(picked, hostNames) {
+			t.Errorf("%s picks %q, want each host once", name, picked)
+		}
+		host.run(t, "peer status")
+	}
+}
+
+// varying matches what differs between two runs: durations, a round trip time that is not known
+// yet, and process IDs.
+var varying = regexp.MustCompile(`\b(\d[\d.]*(µs|ms|s|m))+\b|\B-\B|pid \d+`)
+
+func stableOutput(output string) string {
+	return strings.Join(strings.Fields(varying.ReplaceAllString(output, "_")), " ")
+}

@@ -1,0 +1,97 @@
+package repo_test
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func readText(t *testing.T, file string) string {
+	t.Helper()
+	b, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+// block is a fenced block of code in a Markdown page.
+type block struct{ language, text string }
+
+func codeBlocks(t *testing.T, page string) (blocks []block) {
+	t.Helper()
+	for _, m := range regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```").FindAllStringSubmatch(readText(t, page), -1) {
+		blocks = append(blocks, block{language: m[1], text: m[2]})
+	}
+	return blocks
+}
+
+func goBlocks(t *testing.T, page string) (texts []string) {
+	t.Helper()
+	for _, b := range codeBlocks(t, page) {
+		if b.language == "go" {
+			texts = append(texts, b.text)
+		}
+	}
+	return texts
+}
+
+// linkedFiles returns the files to which a page links. Each must exist.
+func linkedFiles(t *testing.T, page string) (files []string) {
+	t.Helper()
+	for _, m := range regexp.MustCompile(`\]\(([^):#]+)[)#]`).FindAllStringSubmatch(readText(t, page), -1) {
+		file := filepath.Join(filepath.Dir(page), m[1])
+		if _, err := os.Stat(file); err != nil {
+			t.Errorf("%s has a broken link: %v", page, err)
+		}
+		files = append(files, file)
+	}
+	return files
+}
+
+func TestReadmeLinksToEachFolder(t *testing.T) {
+	links := linkedFiles(t, "README.md")
+	entries, err := os.ReadDir(".")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, entry := range entries {
+		name := entry.Name()
+		if !entry.IsDir() || strings.HasPrefix(name, ".") || name == "dist" {
+			continue
+		}
+		if name == "cmd" {
+			name = filepath.Join("cmd", "peer")
+		}
+		if !slices.Contains(links, name) {
+			t.Errorf("the README's table of folders lacks %s", name)
+		}
+	}
+}
+
+func TestManualIndexLinksToEachPage(t *testing.T) {
+	links := linkedFiles(t, "cmd/peer/manual/README.md")
+	pages, err := filepath.Glob("cmd/peer/manual/[a-z]*.md")
+	if err != nil || len(pages) == 0 {
+		t.Fatalf("got %d pages, %v", len(pages), err)
+	}
+	for _, page := range pages {
+		if !slices.Contains(links, page) {
+			t.Errorf("the manual's index lacks %s", page)
+		}
+	}
+}
+
+// The README's first block of Go is the program that checkGoProgram runs. Each later one is a part
+// of the manual's code, which a test runs too.
+func TestReadmeGoCodeRuns(t *testing.T) {
+	const source = "cmd/peer/manual/balancing.md"
+	for _, block := range goBlocks(t, "README.md")[1:] {
+		if !strings.Contains(readText(t, source), block) {
+			t.Errorf("%s does not have this block:\n%s", source, block)
+		}
+	}
+}
