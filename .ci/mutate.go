@@ -1,12 +1,13 @@
 // Mutate is a mutation tester. It makes small changes to a package, one at a time, and prints
 // the mutants that survive, meaning that the package's tests still pass:
 //
-//	go run .ci/mutate.go [-n 40] [-seed 1] [-at REGEXP] PACKAGE [TESTFLAG... [then TESTFLAG...]...]
+//	go run .ci/mutate.go [-n 40] [-seed 1] [-at REGEXP] [-tests DIR] PACKAGE [TESTFLAG... [then TESTFLAG...]...]
 //
 // A survivor shows a missing test, unneeded code, or an equivalent mutant. The source files are
 // not modified. The tests are compiled once with all Go mutants, and the environment variable
 // MUTANT activates one of them. An embedded Lua script is mutated by patching the test binary
-// (not on macOS, which checks the binary's signature).
+// (not on macOS, which checks the binary's signature). Tests that read a script from its file find the
+// mutant in the directory MUTANT_DIR.
 //
 // The flags after "then" are for another run, which only the survivors get: name the fast
 // tests first, as in `-test.run=Fast then -test.run=Slow`.
@@ -232,6 +233,7 @@ func main() {
 	n := flag.Int("n", 40, "how many changes to try")
 	seed := flag.Uint64("seed", 1, "seed for choosing the changes")
 	filter := flag.String("at", "", "only where file:line:column: matches this `regexp`")
+	tests := flag.String("tests", "", "run the tests in this `directory`, not those of PACKAGE")
 	flag.Parse()
 
 	var pkg struct {
@@ -281,7 +283,7 @@ func main() {
 		}
 		overlay, _ := json.Marshal(map[string]any{"Replace": replace})
 		check(os.WriteFile(filepath.Join(tmp, "overlay.json"), overlay, 0o600))
-		out, err := exec.Command("go", "test", "-c", "-vet=off", "-gcflags=-e", "-ldflags=-s -w", "-overlay", filepath.Join(tmp, "overlay.json"), "-o", binary, flag.Arg(0)).CombinedOutput()
+		out, err := exec.Command("go", "test", "-c", "-vet=off", "-gcflags=-e", "-ldflags=-s -w", "-overlay", filepath.Join(tmp, "overlay.json"), "-o", binary, cmp.Or(*tests, flag.Arg(0))).CombinedOutput()
 		if err != nil {
 			return string(out)
 		}
@@ -318,12 +320,15 @@ func main() {
 			original := padded(src, src)
 			patch(binary, compiled, original, padded(apply(src, m.edits), src))
 			defer patch(binary, compiled, original, original)
+			file := filepath.Join(tmp, filepath.Base(m.file))
+			check(os.WriteFile(file, apply(src, m.edits), 0o600))
+			defer func() { check(os.WriteFile(file, src, 0o600)) }()
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), limit)
 		defer cancel()
 		c := exec.CommandContext(ctx, binary, append([]string{"-test.failfast"}, args...)...)
-		c.Dir = pkg.Dir
-		c.Env = append(os.Environ(), fmt.Sprint("MUTANT=", m.id), "TMPDIR="+tmp)
+		c.Dir = cmp.Or(*tests, pkg.Dir)
+		c.Env = append(os.Environ(), fmt.Sprint("MUTANT=", m.id), "MUTANT_DIR="+tmp, "TMPDIR="+tmp)
 		c.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // a change may signal its own group
 		check(c.Start())
 		defer syscall.Kill(-c.Process.Pid, syscall.SIGKILL) // servers that the tests have left

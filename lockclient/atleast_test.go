@@ -2,26 +2,17 @@ package lockclient_test
 
 import (
 	"errors"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
-
-func holdAtLeast(t testing.TB, c *lockclient.Client, name string, d time.Duration) *lockclient.Lock {
-	t.Helper()
-	l := hold(t, c, name)
-	if err := l.AtLeast(d); err != nil {
-		t.Fatal(err)
-	}
-	return l
-}
 
 // A lock that is to be held for a while is nobody's until then, whoever gives it
 // back and however soon, and the next one in line gets it at that time.
 func TestAtLeast(t *testing.T) {
-	inEveryEnv(t, func(t *testing.T, w testEnv) {
+	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		const keep = 3 * time.Second
 		for name, release := range map[string]func(l *lockclient.Lock, holder *lockclient.Client) error{
 			"by its holder":        func(l *lockclient.Lock, _ *lockclient.Client) error { return l.Release(t.Context()) },
@@ -37,9 +28,9 @@ func TestAtLeast(t *testing.T) {
 			},
 		} {
 			began := time.Now()
-			a := w.client("a")
-			b := w.client("b")
-			l := holdAtLeast(t, a, name, keep)
+			a := w.Client("a")
+			b := w.Client("b")
+			l := locktest.HoldAtLeast(t, a, name, keep)
 			if err := release(l, a); err != nil {
 				t.Errorf("%s: release: %v", name, err)
 			}
@@ -48,9 +39,9 @@ func TestAtLeast(t *testing.T) {
 			if time.Since(began) < keep && !errors.Is(err, lockclient.ErrHeld) {
 				t.Errorf("%s: a try right after it: %v, want ErrHeld", name, err)
 			}
-			won := receiveWithin(t, 20*time.Second, "the next", acquireInBackground(t, b, name))
-			if won.err != nil {
-				t.Fatalf("%s: the next: %v", name, won.err)
+			won := locktest.ReceiveWithin(t, 20*time.Second, "the next", locktest.AcquireInBackground(t, b, name))
+			if won.Err != nil {
+				t.Fatalf("%s: the next: %v", name, won.Err)
 			}
 			if took := time.Since(began); took < keep || time.Since(released) > keep+2*time.Second {
 				t.Errorf("%s: the next has it %v after the first question, want %v", name, took, keep)
@@ -63,56 +54,35 @@ func TestAtLeast(t *testing.T) {
 // their next heartbeat: the first of them, or the second if the first is gone.
 func TestAtLeastEndsBeforeTheTTL(t *testing.T) {
 	for _, gone := range []bool{false, true} {
-		inBubble(t, func(t *testing.T, w testEnv) {
+		locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 			const keep = 3 * time.Second
-			w.ttl = time.Hour
+			w.TTL = time.Hour
 			began := time.Now()
-			l := holdAtLeast(t, w.client("a"), "demo", keep)
-			next := acquireInBackground(t, w.client("b"), "demo")
-			second := acquireInBackground(t, w.client("c"), "demo")
+			l := locktest.HoldAtLeast(t, w.Client("a"), "demo", keep)
+			next := locktest.AcquireInBackground(t, w.Client("b"), "demo")
+			second := locktest.AcquireInBackground(t, w.Client("c"), "demo")
 			time.Sleep(time.Second) // all listen
 			if gone {
-				w.host("b").Crash()
+				w.Host("b").Crash()
 				next = second
 			}
 			if err := l.Release(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			won := receiveWithin(t, w.ttl, "the next", next)
-			if took := won.at.Sub(began); won.err != nil || took < keep || took > keep+20*time.Millisecond {
-				t.Errorf("first waiter gone %v: got it after %v, %v, want after %v", gone, took, won.err, keep)
+			won := locktest.ReceiveWithin(t, w.TTL, "the next", next)
+			if took := won.At.Sub(began); won.Err != nil || took < keep || took > keep+20*time.Millisecond {
+				t.Errorf("first waiter gone %v: got it after %v, %v, want after %v", gone, took, won.Err, keep)
 			}
 		})
 	}
 }
 
-// A renewal that arrives after the release does not shorten it.
-func TestAtLeastOutlivesALateRenewal(t *testing.T) {
-	inBubble(t, func(t *testing.T, w testEnv) {
-		renew := source(t, "renew.lua", nil)
-		a := w.client("a")
-		rdb := w.admin()
-		l := holdAtLeast(t, a, "demo", time.Hour)
-		const key = "peer:{demo}"
-		id, _, _ := strings.Cut(rdb.Get(t.Context(), key).Val(), "|")
-		if err := l.Release(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := rdb.Eval(t.Context(), renew, []string{key}, id, 15000).Result(); err != nil || id == "" {
-			t.Fatalf("renewal of %q: %v", id, err)
-		}
-		if left := rdb.PTTL(t.Context(), key).Val(); left < 59*time.Minute {
-			t.Errorf("kept for %v more, want an hour", left)
-		}
-	})
-}
-
 // One that was held for longer is free at once.
 func TestAtLeastIsOver(t *testing.T) {
-	inEveryEnv(t, func(t *testing.T, w testEnv) {
-		a := w.client("a")
-		b := w.client("b")
-		l := holdAtLeast(t, a, "long", 50*time.Millisecond)
+	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		b := w.Client("b")
+		l := locktest.HoldAtLeast(t, a, "long", 50*time.Millisecond)
 		time.Sleep(60 * time.Millisecond)
 		if err := l.Release(t.Context()); err != nil {
 			t.Error(err)
@@ -120,7 +90,7 @@ func TestAtLeastIsOver(t *testing.T) {
 		if _, err := b.TryAcquire(t.Context(), "long"); err != nil {
 			t.Errorf("after its time: %v", err)
 		}
-		shared := hold(t, a, "shared", lockclient.Shared())
+		shared := locktest.Hold(t, a, "shared", lockclient.Shared())
 		for _, err := range []error{l.AtLeast(-time.Second), l.AtLeast(lockclient.MaxAtLeast + 1), shared.AtLeast(time.Second)} {
 			if !errors.Is(err, lockclient.ErrBadTTL) {
 				t.Errorf("got %v, want ErrBadTTL", err)
@@ -131,24 +101,24 @@ func TestAtLeastIsOver(t *testing.T) {
 
 // The time is in Redis before the work begins, so it needs neither a release nor a live holder.
 func TestAtLeastIsStoredBeforeTheWork(t *testing.T) {
-	inBubble(t, func(t *testing.T, w testEnv) {
-		a := w.client("a")
-		b := w.client("b")
-		l := hold(t, a, "demo")
-		w.refuse("BUSY Redis is busy running a script")
-		time.AfterFunc(2*time.Second, func() { w.refuse("") })
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		b := w.Client("b")
+		l := locktest.Hold(t, a, "demo")
+		w.Refuse("BUSY Redis is busy running a script")
+		time.AfterFunc(2*time.Second, func() { w.Refuse("") })
 		start := time.Now()
 		if err := l.AtLeast(time.Hour); err != nil || time.Since(start) < 2*time.Second {
 			t.Fatalf("got %v after %v, want nil when Redis answers", err, time.Since(start))
 		}
-		time.Sleep(w.ttl) // renewals do not shorten it
+		time.Sleep(w.TTL) // renewals do not shorten it
 		a.Abandon()
 		if left := inspect(b).ExpiresIn + time.Since(start); (left - time.Hour).Abs() > time.Second {
 			t.Errorf("kept for %v, want an hour", left)
 		}
 
-		l = hold(t, b, "other")
-		w.refuse("BUSY Redis is busy running a script")
+		l = locktest.Hold(t, b, "other")
+		w.Refuse("BUSY Redis is busy running a script")
 		if err := l.AtLeast(time.Hour); !errors.Is(err, lockclient.ErrLost) {
 			t.Errorf("without an answer: got %v, want the loss", err)
 		}

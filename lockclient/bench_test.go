@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
 var rawRelease = redis.NewScript(`if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0`)
@@ -39,10 +40,10 @@ func lockPair(ctx context.Context, b *testing.B, c *lockclient.Client, name stri
 // BenchmarkUncontended alternates raw pairs and ours in one run, so that the
 // ratio does not depend on how busy the machine is.
 func BenchmarkUncontended(b *testing.B) {
-	s := startRedis(b)
+	s := locktest.StartRedis(b)
 	ctx := context.Background()
-	raw := s.admin()
-	c := s.client(b)
+	raw := s.Admin()
+	c := s.Client(b)
 	for range 200 {
 		rawPair(ctx, b, raw, "raw")
 		lockPair(ctx, b, c, "demo")
@@ -62,17 +63,17 @@ func BenchmarkUncontended(b *testing.B) {
 }
 
 func BenchmarkAllocs(b *testing.B) {
-	s := startRedis(b)
+	s := locktest.StartRedis(b)
 	ctx := context.Background()
 	b.Run("raw", func(b *testing.B) {
-		c := s.admin()
+		c := s.Admin()
 		b.ReportAllocs()
 		for b.Loop() {
 			rawPair(ctx, b, c, "raw")
 		}
 	})
 	b.Run("ours", func(b *testing.B) {
-		c := s.client(b)
+		c := s.Client(b)
 		b.ReportAllocs()
 		for b.Loop() {
 			lockPair(ctx, b, c, "demo")
@@ -83,7 +84,7 @@ func BenchmarkAllocs(b *testing.B) {
 // BenchmarkThroughput: 64 goroutines, each with a key of its own.
 func BenchmarkThroughput(b *testing.B) {
 	const goroutines = 64
-	s := startRedis(b)
+	s := locktest.StartRedis(b)
 	ctx := context.Background()
 	run := func(b *testing.B, pair func(key string)) {
 		pair("warm")
@@ -100,11 +101,11 @@ func BenchmarkThroughput(b *testing.B) {
 		b.ReportMetric(float64(b.N)/time.Since(start).Seconds(), "ops/s")
 	}
 	b.Run("raw", func(b *testing.B) {
-		c := s.admin()
+		c := s.Admin()
 		run(b, func(key string) { rawPair(ctx, b, c, key) })
 	})
 	b.Run("ours", func(b *testing.B) {
-		c := s.client(b)
+		c := s.Client(b)
 		run(b, func(key string) { lockPair(ctx, b, c, key) })
 	})
 }
@@ -117,7 +118,7 @@ func BenchmarkHandover(b *testing.B) {
 }
 
 func handover(b *testing.B, clients int) {
-	s := startRedis(b)
+	s := locktest.StartRedis(b)
 	ctx := context.Background()
 	var mu sync.Mutex
 	var released time.Time
@@ -131,7 +132,7 @@ func handover(b *testing.B, clients int) {
 	b.ResetTimer()
 	start := time.Now()
 	for g := range clients {
-		c := s.client(b)
+		c := s.Client(b)
 		wg.Go(func() {
 			for {
 				l, err := c.Acquire(ctx, "demo")
@@ -180,9 +181,9 @@ func handover(b *testing.B, clients int) {
 }
 
 // commands counts the scripts that s has run.
-func commands(b testing.TB, s *redisServer) int {
+func commands(b testing.TB, s *locktest.Server) int {
 	n := 0
-	c := s.admin()
+	c := s.Admin()
 	info, err := c.InfoMap(context.Background(), "commandstats").Result()
 	if err != nil {
 		b.Fatal(err)

@@ -3,15 +3,17 @@ package lockclient_test
 import (
 	"testing"
 	"time"
+
+	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
 func TestDeprecatedByHand(t *testing.T) {
-	inBubble(t, func(t *testing.T, w testEnv) {
-		c := w.client("a")
-		automatic := hold(t, c, "automatic")
-		manual := hold(t, c, "manual")
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		c := w.Client("a")
+		automatic := locktest.Hold(t, c, "automatic")
+		manual := locktest.Hold(t, c, "manual")
 		manual.ByHand()
-		time.Sleep(w.ttl + time.Second)
+		time.Sleep(w.TTL + time.Second)
 		if !automatic.Valid() || manual.Valid() {
 			t.Errorf("held after a time to live: automatic %t, manual %t", automatic.Valid(), manual.Valid())
 		}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
 	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
@@ -69,11 +70,11 @@ func TestUnavailable(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			s := startRedis(t, tt.args...)
+			s := locktest.StartRedis(t, tt.args...)
 			if tt.prepare != nil {
-				s.do(words(tt.prepare)...)
+				s.Do(locktest.Words(tt.prepare)...)
 			}
-			c := s.client(t)
+			c := s.Client(t)
 			for range 2 {
 				start := time.Now()
 				for _, acquire := range []func(context.Context, string, ...lockclient.Option) (*lockclient.Lock, error){c.Acquire, c.TryAcquire} {
@@ -99,7 +100,7 @@ func TestUnavailable(t *testing.T) {
 			if tt.mend == nil {
 				return
 			}
-			s.do(words(tt.mend)...)
+			s.Do(locktest.Words(tt.mend)...)
 			l, err := c.Acquire(t.Context(), "demo")
 			if err != nil {
 				t.Fatalf("after it was mended: %v", err)
@@ -107,7 +108,7 @@ func TestUnavailable(t *testing.T) {
 			if s := c.Stats(); !s.Up || s.LastError != nil {
 				t.Errorf("Stats: up %v, last error %v, want up and none", s.Up, s.LastError)
 			}
-			info := must[lockclient.Info](t)(c.Inspect(t.Context(), "demo"))
+			info := locktest.Must[lockclient.Info](t)(c.Inspect(t.Context(), "demo"))
 			if len(info.Waiters) != 0 {
 				t.Errorf("left behind: %+v", info.Waiters)
 			}
@@ -116,14 +117,6 @@ func TestUnavailable(t *testing.T) {
 			}
 		})
 	}
-}
-
-func words(s []string) []any {
-	a := make([]any, len(s))
-	for i := range s {
-		a[i] = s[i]
-	}
-	return a
 }
 
 // What Redis says while it reads its data, and other words it may find.
@@ -140,10 +133,10 @@ func TestRefusals(t *testing.T) {
 		{"WRONGPASS invalid username-password pair or user is disabled.", lockclient.CausePassword, false},
 	} {
 		t.Run(strings.Fields(tt.reply)[0], func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w testEnv) {
-				c := w.client("a")
-				hold(t, c, "demo").Release(t.Context())
-				mini := w.redis.(*testredis.Simulated).Mini()
+			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+				c := w.Client("a")
+				locktest.Hold(t, c, "demo").Release(t.Context())
+				mini := w.Redis.(*testredis.Simulated).Mini()
 				mini.SetError(tt.reply)
 				_, err := c.TryAcquire(t.Context(), "demo")
 				var u *lockclient.UnavailableError
@@ -158,7 +151,7 @@ func TestRefusals(t *testing.T) {
 				if s := c.Stats(); !s.Up || s.LastError != nil {
 					t.Errorf("Stats of one that nobody uses: up %v, last error %v, want up and none", s.Up, s.LastError)
 				}
-				hold(t, c, "demo")
+				locktest.Hold(t, c, "demo")
 				if s := c.Stats(); !s.Up || s.LastError != nil {
 					t.Errorf("Stats: up %v, last error %v, want up and none", s.Up, s.LastError)
 				}
@@ -169,11 +162,11 @@ func TestRefusals(t *testing.T) {
 
 // A client that only reads, such as an agent that is scraped, learns that Redis accepts writes again.
 func TestRefusalEndsWhileReading(t *testing.T) {
-	inBubble(t, func(t *testing.T, w testEnv) {
-		c := w.client("a")
-		hold(t, c, "demo").Release(t.Context())
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		c := w.Client("a")
+		locktest.Hold(t, c, "demo").Release(t.Context())
 		time.Sleep(time.Second) // the first ping is over
-		mini := w.redis.(*testredis.Simulated).Mini()
+		mini := w.Redis.(*testredis.Simulated).Mini()
 		mini.SetError("MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk.")
 		if _, err := c.TryAcquire(t.Context(), "demo"); err == nil || c.Stats().LastError == nil {
 			t.Fatalf("got %v and the last error %v, want a refusal", err, c.Stats().LastError)
@@ -195,13 +188,13 @@ func TestRefusalEndsWhileReading(t *testing.T) {
 func TestWrongPassword(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	s := startRedis(t, "--requirepass", "secret")
+	s := locktest.StartRedis(t, "--requirepass", "secret")
 	file := filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(file, []byte("wrong-4711\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	var dials atomic.Int64
-	c := s.client(t, func(cfg *lockclient.Config) {
+	c := s.Client(t, func(cfg *lockclient.Config) {
 		cfg.PasswordFile = file
 		cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			dials.Add(1)
@@ -229,7 +222,7 @@ func TestWrongPassword(t *testing.T) {
 	if err := os.WriteFile(file, []byte("secret\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	again := s.client(t, func(cfg *lockclient.Config) { cfg.PasswordFile = file })
+	again := s.Client(t, func(cfg *lockclient.Config) { cfg.PasswordFile = file })
 	if _, err := again.TryAcquire(t.Context(), "demo"); err != nil {
 		t.Error(err)
 	}
@@ -239,38 +232,38 @@ func TestWrongPassword(t *testing.T) {
 // disturbs no lock.
 func TestPasswordChanges(t *testing.T) {
 	t.Parallel()
-	s := startRedis(t)
-	s.do("ACL", "SETUSER", "locker", "on", "~*", "&*", "+@all", ">old")
+	s := locktest.StartRedis(t)
+	s.Do("ACL", "SETUSER", "locker", "on", "~*", "&*", "+@all", ">old")
 	file := filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(file, []byte("old\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := s.client(t, func(cfg *lockclient.Config) {
+	c := s.Client(t, func(cfg *lockclient.Config) {
 		cfg.Username = "locker"
 		cfg.PasswordFile = file
 	})
-	held := hold(t, c, "demo")
-	next := acquireInBackground(t, c, "demo")
-	s.do("ACL", "SETUSER", "locker", ">new")
+	held := locktest.Hold(t, c, "demo")
+	next := locktest.AcquireInBackground(t, c, "demo")
+	s.Do("ACL", "SETUSER", "locker", ">new")
 	if err := os.WriteFile(file, []byte("new\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s.do("ACL", "SETUSER", "locker", "<old")
-	s.do("CLIENT", "KILL", "USER", "locker")
-	hold(t, c, "other")
+	s.Do("ACL", "SETUSER", "locker", "<old")
+	s.Do("CLIENT", "KILL", "USER", "locker")
+	locktest.Hold(t, c, "other")
 	if err := held.Release(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if won := receiveWithin(t, 10*time.Second, "the waiter", next); won.err != nil {
-		t.Error(won.err)
+	if won := locktest.ReceiveWithin(t, 10*time.Second, "the waiter", next); won.Err != nil {
+		t.Error(won.Err)
 	}
 }
 
 // While all Sentinels are down, each is dialled once a second, and the error stays short.
 func TestSentinelsDown(t *testing.T) {
-	inBubble(t, func(t *testing.T, w testEnv) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		dials := map[string]*atomic.Int64{"s1:26379": {}, "s2:26379": {}, "s3:26379": {}}
-		c := w.client("a", func(cfg *lockclient.Config) {
+		c := w.Client("a", func(cfg *lockclient.Config) {
 			cfg.URL = "redis+sentinel://s1,s2,s3/main"
 			cfg.Dial = func(_ context.Context, _, addr string) (net.Conn, error) {
 				dials[addr].Add(1)
@@ -295,18 +288,18 @@ func TestSentinelsDown(t *testing.T) {
 
 // Redis is down for a minute: errors at once, few dials, waiters stay.
 func TestDownForAMinute(t *testing.T) {
-	inBubble(t, func(t *testing.T, w testEnv) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		var dials atomic.Int64
-		a := w.client("a")
-		b := w.client("b", func(cfg *lockclient.Config) {
+		a := w.Client("a")
+		b := w.Client("b", func(cfg *lockclient.Config) {
 			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				dials.Add(1)
-				return w.host("b").DialContext(ctx, network, addr)
+				return w.Host("b").DialContext(ctx, network, addr)
 			}
 		})
-		hold(t, a, "demo")
-		next := acquireInBackground(t, b, "demo")
-		w.redis.Kill()
+		locktest.Hold(t, a, "demo")
+		next := locktest.AcquireInBackground(t, b, "demo")
+		w.Redis.Kill()
 		dials.Store(0)
 		start := time.Now()
 		for time.Since(start) < time.Minute {
@@ -327,14 +320,14 @@ func TestDownForAMinute(t *testing.T) {
 		if s := b.Stats(); s.Up || s.Waiting != 1 {
 			t.Errorf("up %v, waiting %d, want false, 1", s.Up, s.Waiting)
 		}
-		w.redis.RestartEmpty()
+		w.Redis.RestartEmpty()
 		back := time.Now()
-		won := receiveWithin(t, 10*time.Second, "the waiter", next)
-		if won.err != nil {
-			t.Fatal(won.err)
+		won := locktest.ReceiveWithin(t, 10*time.Second, "the waiter", next)
+		if won.Err != nil {
+			t.Fatal(won.Err)
 		}
 		// It came back empty: two seconds are for those who waited before.
-		if d := won.at.Sub(back); d > 5*time.Second {
+		if d := won.At.Sub(back); d > 5*time.Second {
 			t.Errorf("got it %v after Redis was back", d)
 		}
 		if !b.Stats().Up {
@@ -351,16 +344,16 @@ func TestCutHandshake(t *testing.T) {
 		lockclient.CauseTimeout: func(c net.Conn) { _, _ = io.Copy(io.Discard, c) },
 	} {
 		t.Run(string(cause), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w testEnv) {
+			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 				dir := t.TempDir()
-				roots := writeCertificate(t, dir)
+				roots := locktest.WriteCertificate(t, dir)
 				cert, err := tls.LoadX509KeyPair(filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
 				if err != nil {
 					t.Fatal(err)
 				}
 				var isDown atomic.Bool
 				var open sync.Map
-				c := w.client("a", func(cfg *lockclient.Config) {
+				c := w.Client("a", func(cfg *lockclient.Config) {
 					cfg.URL = "rediss://127.0.0.1"
 					cfg.TLS = &tls.Config{RootCAs: roots}
 					cfg.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -369,7 +362,7 @@ func TestCutHandshake(t *testing.T) {
 							go down(there)
 							return here, nil
 						}
-						redis, err := w.host("proxy").DialContext(ctx, "tcp", w.redis.Addr())
+						redis, err := w.Host("proxy").DialContext(ctx, "tcp", w.Redis.Addr())
 						if err != nil {
 							return nil, err
 						}
@@ -380,8 +373,8 @@ func TestCutHandshake(t *testing.T) {
 						return here, nil
 					}
 				})
-				held := hold(t, w.client("b"), "demo")
-				next := acquireInBackground(t, c, "demo")
+				held := locktest.Hold(t, w.Client("b"), "demo")
+				next := locktest.AcquireInBackground(t, c, "demo")
 				isDown.Store(true)
 				open.Range(func(conn, _ any) bool { return conn.(net.Conn).Close() == nil })
 				time.Sleep(6 * time.Second)
@@ -393,8 +386,8 @@ func TestCutHandshake(t *testing.T) {
 				isDown.Store(false)
 				time.Sleep(6 * time.Second)
 				held.Release(t.Context())
-				if won := receiveWithin(t, time.Second, "the waiter", next); won.err != nil {
-					t.Error(won.err)
+				if won := locktest.ReceiveWithin(t, time.Second, "the waiter", next); won.Err != nil {
+					t.Error(won.Err)
 				}
 			})
 		})
@@ -409,30 +402,30 @@ func TestUpAndDownWhenIdle(t *testing.T) {
 		"paused":  testredis.Redis.Pause,
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, w testEnv) {
+			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 				var events []lockclient.Event
-				c := w.client("a", func(cfg *lockclient.Config) {
+				c := w.Client("a", func(cfg *lockclient.Config) {
 					cfg.OnEvent = func(e lockclient.Event) { events = append(events, e) }
 				})
 				time.Sleep(time.Minute)
-				mini := w.redis.(*testredis.Simulated).Mini()
+				mini := w.Redis.(*testredis.Simulated).Mini()
 				if s := c.Stats(); !s.Up || s.Latency <= 0 || s.LastError != nil {
 					t.Errorf("up %v, latency %v, error %v", s.Up, s.Latency, s.LastError)
 				}
 				if n := mini.CommandCount(); n > 60 {
 					t.Errorf("%d calls in a minute of idleness", n)
 				}
-				down(w.redis)
+				down(w.Redis)
 				time.Sleep(5 * time.Second)
 				if s := c.Stats(); s.Up || s.LastError == nil {
 					t.Errorf("5 s after: up %v, error %v", s.Up, s.LastError)
 				}
 				time.Sleep(time.Minute)
 				if name == "killed" {
-					w.redis.RestartEmpty()
+					w.Redis.RestartEmpty()
 				} else {
-					w.redis.Heal()
-					w.redis.Resume()
+					w.Redis.Heal()
+					w.Redis.Resume()
 				}
 				time.Sleep(5 * time.Second)
 				if s := c.Stats(); !s.Up || s.LastError != nil {
@@ -453,8 +446,8 @@ func TestUpAndDownWhenIdle(t *testing.T) {
 
 // What nobody may ask for.
 func TestBadInput(t *testing.T) {
-	inBubble(t, func(t *testing.T, w testEnv) {
-		c := w.client("a")
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		c := w.Client("a")
 		ctx := t.Context()
 		for _, name := range []string{"", strings.Repeat("x", 513), "a\x00b", "line\nbreak", "\x7f", "\xff\xfe"} {
 			_, err1 := c.Acquire(ctx, name)
@@ -481,7 +474,7 @@ func TestBadInput(t *testing.T) {
 			}
 			defer l.Release(ctx)
 		}
-		infos := must[[]lockclient.Info](t)(c.List(ctx))
+		infos := locktest.Must[[]lockclient.Info](t)(c.List(ctx))
 		found := map[string]bool{}
 		for _, i := range infos {
 			found[i.Name] = i.Holder != nil

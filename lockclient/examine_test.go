@@ -6,15 +6,16 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
 // A user with the rights that a lock needs passes, one that lacks the channels does not:
 // only who waits misses them.
 func TestExamine(t *testing.T) {
 	t.Parallel()
-	s := startRedis(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru")
+	s := locktest.StartRedis(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru")
 	config := func(edit ...func(*lockclient.Config)) lockclient.Config {
-		cfg := lockclient.Config{URL: "redis://" + s.addr}
+		cfg := lockclient.Config{URL: "redis://" + s.Addr}
 		for _, f := range edit {
 			f(&cfg)
 		}
@@ -24,7 +25,7 @@ func TestExamine(t *testing.T) {
 	if err != nil || all.Facts["maxmemory_policy"] != "allkeys-lru" || all.Facts["role"] != "master" || all.RoundTrip <= 0 || all.RoundTrip > time.Second {
 		t.Errorf("got %+v, %v", all, err)
 	}
-	user := withLimitedUser(t, minimalRights(t), s)
+	user := locktest.WithLimitedUser(t, locktest.MinimalRights(t), s)
 	if few, err := lockclient.Examine(t.Context(), config(user)); err != nil || few.Facts != nil {
 		t.Errorf("with the rights of a lock: got %+v, %v", few, err)
 	}
@@ -37,17 +38,17 @@ func TestExamine(t *testing.T) {
 	if marked, merr := c.Marked(t.Context()); err != nil || merr != nil || mark == 0 || marked < mark {
 		t.Errorf("with the rights of a lock: mark %d, then %d: %v, %v", mark, marked, err, merr)
 	}
-	if !s.since("6.2") {
+	if !s.Since("6.2") {
 		return // no rights to channels
 	}
-	s.do("ACL", "SETUSER", "peer", "resetchannels")
+	s.Do("ACL", "SETUSER", "peer", "resetchannels")
 	_, err = lockclient.Examine(t.Context(), config(user))
 	var u *lockclient.UnavailableError
 	if !errors.As(err, &u) || u.Cause != lockclient.CausePermission {
 		t.Errorf("without its channels: got %v, want %q", err, lockclient.CausePermission)
 	}
-	hold(t, started(t, config()), "demo")
-	waiter := started(t, config(user))
+	locktest.Hold(t, locktest.Started(t, config()), "demo")
+	waiter := locktest.Started(t, config(user))
 	for _, when := range []string{"before", "after"} {
 		_, err = waiter.Acquire(t.Context(), "demo")
 		if !errors.As(err, &u) || u.Cause != lockclient.CausePermission {
@@ -58,9 +59,9 @@ func TestExamine(t *testing.T) {
 
 // Locks work with a round trip of two seconds, so the test lock must not expire in that time.
 func TestExamineSlowRedis(t *testing.T) {
-	inBubble(t, func(t *testing.T, w testEnv) {
-		cfg := lockclient.Config{URL: "redis://" + w.redis.Addr(), Dial: w.host("a").DialContext}
-		w.redis.Slow(2 * time.Second)
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		cfg := lockclient.Config{URL: "redis://" + w.Redis.Addr(), Dial: w.Host("a").DialContext}
+		w.Redis.Slow(2 * time.Second)
 		if _, err := lockclient.Examine(t.Context(), cfg); err != nil {
 			t.Error(err)
 		}
@@ -70,16 +71,16 @@ func TestExamineSlowRedis(t *testing.T) {
 // A Redis that is full, or nearly so, is asked whose keys it has.
 func TestExamineCountsKeys(t *testing.T) {
 	t.Parallel()
-	s := startRedis(t)
-	s.do("EVAL", "for i = 1, 1000 do redis.call('SET', 'peer:{' .. i .. '}:f', 1) end return 1", 0)
-	s.do("SETRANGE", "cache", 40<<20-100, "x") // beside which the memory of connections is negligible
-	cfg := lockclient.Config{URL: "redis://" + s.addr}
-	withLimitedUser(t, append(minimalRights(t), "+info"), s)(&cfg)
+	s := locktest.StartRedis(t)
+	s.Do("EVAL", "for i = 1, 1000 do redis.call('SET', 'peer:{' .. i .. '}:f', 1) end return 1", 0)
+	s.Do("SETRANGE", "cache", 40<<20-100, "x") // beside which the memory of connections is negligible
+	cfg := lockclient.Config{URL: "redis://" + s.Addr}
+	locktest.WithLimitedUser(t, append(locktest.MinimalRights(t), "+info"), s)(&cfg)
 	for _, tt := range []struct {
 		maxmemory          string
 		works, countedConn bool
 	}{{"10mb", false, true}, {"48mb", true, true}, {"1gb", true, false}} {
-		s.do("CONFIG", "SET", "maxmemory", tt.maxmemory)
+		s.Do("CONFIG", "SET", "maxmemory", tt.maxmemory)
 		got, err := lockclient.Examine(t.Context(), cfg)
 		if (err == nil) != tt.works || (got.Keys != nil) != tt.countedConn {
 			t.Fatalf("with %s: got %+v, %v, want %+v", tt.maxmemory, got.Keys, err, tt)

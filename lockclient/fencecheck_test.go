@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
@@ -29,8 +30,8 @@ var steps = []struct {
 }
 
 func TestFenceCheckLua(t *testing.T) {
-	inEveryEnv(t, func(t *testing.T, w testEnv) {
-		c := w.admin()
+	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
+		c := w.Admin()
 		check := redis.NewScript(lockclient.FenceCheckLua)
 		last := ""
 		for i, s := range steps {

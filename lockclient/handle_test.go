@@ -15,6 +15,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
 	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
@@ -42,29 +43,29 @@ func alreadyDead() <-chan struct{} {
 
 // inRealTimeEnvs runs f against redis-server and against the embedded one, over
 // loopback. The time to live is so long that nothing expires.
-func inRealTimeEnvs(t *testing.T, f func(t *testing.T, w testEnv)) {
+func inRealTimeEnvs(t *testing.T, f func(t *testing.T, w locktest.Env)) {
 	t.Run("redis", func(t *testing.T) {
 		t.Parallel()
-		f(t, testEnv{t: t, redis: testredis.Start(t), ttl: 10 * time.Minute})
+		f(t, locktest.Env{T: t, Redis: testredis.Start(t), TTL: 10 * time.Minute})
 	})
 	t.Run("embedded", func(t *testing.T) {
 		t.Parallel()
-		f(t, testEnv{t: t, redis: embedded{nil, miniredis.RunT(t).Addr()}, ttl: 10 * time.Minute})
+		f(t, locktest.Env{T: t, Redis: embedded{nil, miniredis.RunT(t).Addr()}, TTL: 10 * time.Minute})
 	})
 }
 
 // A hold whose holder is dead goes to the next one when its Handle is released,
 // not before, and whatever shape it has.
 func TestHandle(t *testing.T) {
-	inRealTimeEnvs(t, func(t *testing.T, w testEnv) {
+	inRealTimeEnvs(t, func(t *testing.T, w locktest.Env) {
 		for shape, opts := range map[string][]lockclient.Option{
 			"alone": nil, "shared": {lockclient.Shared()}, "slots": {lockclient.Slots(1)},
 		} {
-			a := w.client("a")
-			l := hold(t, a, shape, opts...)
+			a := w.Client("a")
+			l := locktest.Hold(t, a, shape, opts...)
 			h := viaJSON(t, l.Handle())
 			a.Abandon()
-			next := acquireInBackground(t, w.client("b"), shape)
+			next := locktest.AcquireInBackground(t, w.Client("b"), shape)
 			dead := make(chan struct{})
 			released := make(chan error, 1)
 			go func() { released <- h.Release(t.Context(), dead) }()
@@ -76,18 +77,18 @@ func TestHandle(t *testing.T) {
 			case <-time.After(300 * time.Millisecond):
 			}
 			close(dead)
-			if err := receiveWithin(t, 20*time.Second, "the release", released); err != nil {
+			if err := locktest.ReceiveWithin(t, 20*time.Second, "the release", released); err != nil {
 				t.Error(err)
 			}
-			won := receiveWithin(t, 20*time.Second, "the next", next)
-			if won.err != nil || won.lock.Fence() <= l.Fence() {
-				t.Errorf("%s: got %v, %v after fence %d", shape, won.lock, won.err, l.Fence())
+			won := locktest.ReceiveWithin(t, 20*time.Second, "the next", next)
+			if won.Err != nil || won.Lock.Fence() <= l.Fence() {
+				t.Errorf("%s: got %v, %v after fence %d", shape, won.Lock, won.Err, l.Fence())
 			}
 			// Now it is another's.
 			if err := h.Release(t.Context(), alreadyDead()); err != nil {
 				t.Errorf("%s: again: %v", shape, err)
 			}
-			if info := must[lockclient.Info](t)(w.client("c").Inspect(t.Context(), shape)); info.Holder == nil || info.Holder.Node != "b" {
+			if info := locktest.Must[lockclient.Info](t)(w.Client("c").Inspect(t.Context(), shape)); info.Holder == nil || info.Holder.Node != "b" {
 				t.Errorf("%s: a hold that is over took another's: %+v", shape, info)
 			}
 		}
@@ -97,12 +98,12 @@ func TestHandle(t *testing.T) {
 // It ends with its context, and never by itself before the holder is dead.
 func TestHandleEnds(t *testing.T) {
 	r := testredis.Start(t)
-	l := hold(t, testEnv{t: t, redis: r, ttl: time.Minute}.client("a"), "demo")
+	l := locktest.Hold(t, locktest.Env{T: t, Redis: r, TTL: time.Minute}.Client("a"), "demo")
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- viaJSON(t, l.Handle()).Release(ctx, nil) }()
 	cancel()
-	if err := receiveWithin(t, 20*time.Second, "the end", ended); !errors.Is(err, context.Canceled) {
+	if err := locktest.ReceiveWithin(t, 20*time.Second, "the end", ended); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want context.Canceled", err)
 	}
 	if !l.Valid() || l.Release(t.Context()) != nil {
@@ -119,13 +120,13 @@ func TestHandleWithoutRedis(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t)
-	w := testEnv{t: t, redis: r, ttl: time.Minute}
-	a := w.client("a")
-	b := w.client("b")
-	h := viaJSON(t, hold(t, a, "demo").Handle())
-	short := viaJSON(t, hold(t, a, "short", lockclient.WithTTL(time.Second)).Handle())
+	w := locktest.Env{T: t, Redis: r, TTL: time.Minute}
+	a := w.Client("a")
+	b := w.Client("b")
+	h := viaJSON(t, locktest.Hold(t, a, "demo").Handle())
+	short := viaJSON(t, locktest.Hold(t, a, "short", lockclient.WithTTL(time.Second)).Handle())
 	a.Abandon()
-	next := acquireInBackground(t, b, "demo")
+	next := locktest.AcquireInBackground(t, b, "demo")
 	r.Reset()
 	r.Cut()
 	released := make(chan error, 1)
@@ -139,11 +140,11 @@ func TestHandleWithoutRedis(t *testing.T) {
 	default:
 	}
 	r.Heal()
-	if err := receiveWithin(t, 40*time.Second, "the release", released); err != nil {
+	if err := locktest.ReceiveWithin(t, 40*time.Second, "the release", released); err != nil {
 		t.Error(err)
 	}
-	if won := receiveWithin(t, 40*time.Second, "the next", next); won.err != nil {
-		t.Error(won.err)
+	if won := locktest.ReceiveWithin(t, 40*time.Second, "the next", next); won.Err != nil {
+		t.Error(won.Err)
 	}
 }
 
@@ -152,16 +153,16 @@ func TestHandleWithoutRedis(t *testing.T) {
 func TestHandleTakesItsSecrets(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	writeCertificate(t, dir)
+	locktest.WriteCertificate(t, dir)
 	cert := filepath.Join(dir, "cert.pem")
 	key := filepath.Join(dir, "key.pem")
 	password := filepath.Join(dir, "password")
 	if err := os.WriteFile(password, []byte("hush-file\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	addr := freeAddr(t, false)
+	addr := locktest.FreeAddr(t, false)
 	_, port, _ := net.SplitHostPort(addr)
-	startRedis(t, "--tls-port", port, "--tls-auth-clients", "yes",
+	locktest.StartRedis(t, "--tls-port", port, "--tls-auth-clients", "yes",
 		"--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", cert,
 		"--user", "default", "off", "--user", "ann", "on", "~*", "&*", "+@all", ">hush-url", ">hush-file")
 	for _, cfg := range []lockclient.Config{
@@ -173,8 +174,8 @@ func TestHandleTakesItsSecrets(t *testing.T) {
 		cfg.KeyFile = key
 		cfg.Prefix = "p:"
 		cfg.Node = "a"
-		a := must[*lockclient.Client](t)(lockclient.Start(cfg))
-		h := viaJSON(t, hold(t, a, "demo").Handle())
+		a := locktest.Must[*lockclient.Client](t)(lockclient.Start(cfg))
+		h := viaJSON(t, locktest.Hold(t, a, "demo").Handle())
 		a.Abandon()
 		for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%d"} {
 			if text := fmt.Sprintf(verb, struct{ Hold lockclient.Handle }{h}); strings.Contains(text, "hush") || strings.Contains(text, "PRIVATE") {
@@ -191,7 +192,7 @@ func TestHandleTakesItsSecrets(t *testing.T) {
 		if err := os.Rename(aside, dir); err != nil {
 			t.Fatal(err)
 		}
-		b := must[*lockclient.Client](t)(lockclient.Start(cfg))
+		b := locktest.Must[*lockclient.Client](t)(lockclient.Start(cfg))
 		l, err := b.TryAcquire(t.Context(), "demo")
 		if err != nil {
 			t.Errorf("%s: %v", cfg.PasswordFile, err)
@@ -204,9 +205,9 @@ func TestHandleTakesItsSecrets(t *testing.T) {
 
 // A client that dials by itself has nothing that another process could use.
 func TestHandleOfItsOwnDial(t *testing.T) {
-	w := testEnv{t: t, redis: testredis.Start(t), ttl: time.Minute}
-	c := w.client("a", func(cfg *lockclient.Config) { cfg.Dial = new(net.Dialer).DialContext })
-	h := hold(t, c, "demo").Handle()
+	w := locktest.Env{T: t, Redis: testredis.Start(t), TTL: time.Minute}
+	c := w.Client("a", func(cfg *lockclient.Config) { cfg.Dial = new(net.Dialer).DialContext })
+	h := locktest.Hold(t, c, "demo").Handle()
 	if !h.IsZero() || h.String() != "no hold" {
 		t.Errorf("got %v, want the zero Handle", h)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
@@ -39,17 +40,17 @@ func recordRun(t *testing.T, c *lockclient.Client, r lockclient.RunReport) {
 func TestHistoryOutcomes(t *testing.T) {
 	t.Parallel()
 	server := miniredis.RunT(t)
-	c := started(t, lockclient.Config{URL: "redis://" + server.Addr(), Node: "a"})
+	c := locktest.Started(t, lockclient.Config{URL: "redis://" + server.Addr(), Node: "a"})
 	expect := func(when string, want ...string) {
 		t.Helper()
 		if got := outcomes(t, c, lockclient.HistoryQuery{Name: "job"}); !slices.Equal(got, want) {
 			t.Errorf("%s: got %q, want %q", when, got, want)
 		}
 	}
-	lock := hold(t, c, "job")
+	lock := locktest.Hold(t, c, "job")
 	expect("a lock alone")
 	first := lockclient.RunReport{Name: "job", Fence: lock.Fence(), Number: 1}
-	silent := started(t, lockclient.Config{URL: "redis://" + server.Addr(), NoHistory: true})
+	silent := locktest.Started(t, lockclient.Config{URL: "redis://" + server.Addr(), NoHistory: true})
 	recordRun(t, silent, first)
 	expect("with NoHistory")
 	recordRun(t, c, first)
@@ -84,7 +85,7 @@ func TestHistoryOutcomes(t *testing.T) {
 func TestHistoryOfShardsAndAges(t *testing.T) {
 	t.Parallel()
 	server := miniredis.RunT(t)
-	c := started(t, lockclient.Config{URL: "redis://" + server.Addr()})
+	c := locktest.Started(t, lockclient.Config{URL: "redis://" + server.Addr()})
 	now := time.Now().Truncate(time.Second)
 	run := func(after time.Duration, name, node string, kind lockclient.RunKind, code int) {
 		now = now.Add(after)
@@ -107,7 +108,7 @@ func TestHistoryOfShardsAndAges(t *testing.T) {
 	run(time.Second, "mail/out", "a", lockclient.KindJob, 1)
 	expect(lockclient.HistoryQuery{Name: "mail"}, "mail/0 b exited 1", "mail/1 a exited 1", "mail/0 a exited 1")
 	expect(lockclient.HistoryQuery{PerName: 1, Limit: 2}, "mail/out a exited 1", "mail/0 b exited 1")
-	got := must[[]lockclient.RunSummary](t)(c.RunSummaries(t.Context()))
+	got := locktest.Must[[]lockclient.RunSummary](t)(c.RunSummaries(t.Context()))
 	want := []lockclient.RunSummary{
 		{Name: "mail", Kind: lockclient.KindShard, OwnerChanges: 1},
 		{Name: "mail/out", Kind: lockclient.KindPeriodic, LastSuccess: success.UTC()},
@@ -124,12 +125,12 @@ func TestHistoryOfShardsAndAges(t *testing.T) {
 func TestHistoryInAFullRedis(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	server := startRedis(t)
-	c := started(t, lockclient.Config{URL: "redis://" + server.addr})
-	report := lockclient.RunReport{Name: "job", Fence: hold(t, c, "job", lockclient.WithTTL(time.Hour)).Fence()}
-	rdb := redis.NewClient(&redis.Options{Addr: server.addr})
+	server := locktest.StartRedis(t)
+	c := locktest.Started(t, lockclient.Config{URL: "redis://" + server.Addr})
+	report := lockclient.RunReport{Name: "job", Fence: locktest.Hold(t, c, "job", lockclient.WithTTL(time.Hour)).Fence()}
+	rdb := redis.NewClient(&redis.Options{Addr: server.Addr})
 	defer rdb.Close()
-	must[string](t)(rdb.ConfigSet(t.Context(), "maxmemory", "1").Result())
+	locktest.Must[string](t)(rdb.ConfigSet(t.Context(), "maxmemory", "1").Result())
 	if err := c.RecordRun(t.Context(), report); err == nil || !strings.Contains(fmt.Sprint(err), "OOM") {
 		t.Errorf("got %v, want a refusal", err)
 	}

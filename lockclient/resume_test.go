@@ -8,30 +8,31 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
 func TestResume(t *testing.T) {
-	inBubbleAndRealRedis(t, func(t *testing.T, w testEnv) {
-		w = w.withLongTTL()
+	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
+		w = w.WithLongTTL()
 		ctx := t.Context()
-		other := w.client("other")
+		other := w.Client("other")
 		for name, kind := range map[string][]lockclient.Option{"alone": nil, "shared": {lockclient.Shared()}, "slots": {lockclient.Slots(2)}} {
-			first := w.client("first")
+			first := w.Client("first")
 			l, err := first.Acquire(ctx, name, append(kind, lockclient.Resumable("secret"))...)
 			if err != nil {
 				t.Fatal(err)
 			}
 			_ = first.Close()
-			next := w.client("next")
+			next := w.Client("next")
 			if _, err := next.Resume(ctx, name, "guess"); !errors.Is(err, lockclient.ErrNotHeld) {
 				t.Errorf("%s: with another secret: %v", name, err)
 			}
 			resumed, err := next.Resume(ctx, name, "secret")
-			if err != nil || resumed.Fence() != l.Fence() || resumed.TTL() != w.ttl {
+			if err != nil || resumed.Fence() != l.Fence() || resumed.TTL() != w.TTL {
 				t.Fatalf("%s: resumed %v, %v", name, resumed, err)
 			}
-			if w.net != nil {
-				time.Sleep(3 * w.ttl)
+			if w.Net != nil {
+				time.Sleep(3 * w.TTL)
 			}
 			if _, err := other.TryAcquire(ctx, name); !errors.Is(err, lockclient.ErrHeld) {
 				t.Errorf("%s: beside the resumed hold: %v", name, err)
@@ -51,9 +52,9 @@ func TestResume(t *testing.T) {
 
 // A kept lock can be resumed until it is released, although Redis keeps it longer.
 func TestResumeKept(t *testing.T) {
-	inBubble(t, func(t *testing.T, w testEnv) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		ctx := t.Context()
-		l, err := w.client("first").Acquire(ctx, "k", lockclient.Resumable("secret"))
+		l, err := w.Client("first").Acquire(ctx, "k", lockclient.Resumable("secret"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -61,7 +62,7 @@ func TestResumeKept(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.Abandon()
-		next := w.client("next")
+		next := w.Client("next")
 		if l, err = next.Resume(ctx, "k", "secret"); err != nil {
 			t.Fatal(err)
 		}
@@ -81,21 +82,21 @@ func TestResumeKept(t *testing.T) {
 // The first client lives on. It is told, and nothing that it sends touches the resumed hold, also
 // while it has not heard of it.
 func TestResumeBesideTheFirstClient(t *testing.T) {
-	for _, mode := range lockModes {
+	for _, mode := range locktest.LockModes {
 		for _, story := range []string{"is told", "renews", "releases", "resumes itself"} {
-			t.Run(mode.name+"/"+story, func(t *testing.T) {
-				inBubble(t, func(t *testing.T, w testEnv) {
+			t.Run(mode.Name+"/"+story, func(t *testing.T) {
+				locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 					ctx := t.Context()
-					first := w.client("first")
-					next := w.client("next")
-					l := hold(t, first, "k", append(slices.Clone(mode.options), lockclient.Resumable("secret"))...)
+					first := w.Client("first")
+					next := w.Client("next")
+					l := locktest.Hold(t, first, "k", append(slices.Clone(mode.Options), lockclient.Resumable("secret"))...)
 					switch story {
 					case "is told":
 						time.Sleep(time.Second) // from then on it listens
 					case "resumes itself":
 						next = first
 					}
-					resumed := must[*lockclient.Lock](t)(next.Resume(ctx, "k", "secret"))
+					resumed := locktest.Must[*lockclient.Lock](t)(next.Resume(ctx, "k", "secret"))
 					var err error
 					switch story {
 					case "renews":
@@ -111,8 +112,8 @@ func TestResumeBesideTheFirstClient(t *testing.T) {
 					if !errors.Is(err, lockclient.ErrLost) {
 						t.Errorf("the first holder: got %v, want ErrLost", err)
 					}
-					time.Sleep(3 * w.ttl)
-					if _, err := w.client("third").TryAcquire(ctx, "k"); !errors.Is(err, lockclient.ErrHeld) {
+					time.Sleep(3 * w.TTL)
+					if _, err := w.Client("third").TryAcquire(ctx, "k"); !errors.Is(err, lockclient.ErrHeld) {
 						t.Errorf("a third client: got %v, want ErrHeld", err)
 					}
 					if err := resumed.Release(ctx); err != nil {
@@ -127,13 +128,13 @@ func TestResumeBesideTheFirstClient(t *testing.T) {
 // A full Redis refuses new locks, but lets a restarted process resume its own.
 func TestResumeInAFullRedis(t *testing.T) {
 	t.Parallel()
-	s := startRedis(t)
-	for _, mode := range lockModes {
-		hold(t, s.client(t), mode.name, append(slices.Clone(mode.options), lockclient.Resumable("secret"))...).Abandon()
+	s := locktest.StartRedis(t)
+	for _, mode := range locktest.LockModes {
+		locktest.Hold(t, s.Client(t), mode.Name, append(slices.Clone(mode.Options), lockclient.Resumable("secret"))...).Abandon()
 	}
-	s.do("CONFIG", "SET", "maxmemory", "1")
-	for _, mode := range lockModes {
-		if _, err := s.client(t).Resume(t.Context(), mode.name, "secret"); err != nil {
+	s.Do("CONFIG", "SET", "maxmemory", "1")
+	for _, mode := range locktest.LockModes {
+		if _, err := s.Client(t).Resume(t.Context(), mode.Name, "secret"); err != nil {
 			t.Error(err)
 		}
 	}

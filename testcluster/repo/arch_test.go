@@ -43,7 +43,9 @@ func (e importEdge) importsOwn(dirs ...string) bool {
 	return slices.ContainsFunc(dirs, func(r string) bool { return e.imports(module + "/" + r) })
 }
 
-func (e importEdge) inTestFile() bool { return strings.HasSuffix(e.file, "_test.go") }
+func (e importEdge) inTestFile() bool {
+	return strings.HasSuffix(e.file, "_test.go") || e.inDir("lockclient/internal/locktest")
+}
 
 // importsStdlib reports whether e imports the standard library, whose paths have no dot before the
 // first slash.

@@ -1,0 +1,263 @@
+package lockclient_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+)
+
+var errEnough = errors.New("had enough")
+
+// wantCancelled calls f with a context that ends after a while, and checks when and how it
+// returns.
+func wantCancelled(t *testing.T, w locktest.Env, after, grace time.Duration, f func(context.Context) error) {
+	t.Helper()
+	start := time.Now()
+	ctx, cancel := context.WithTimeoutCause(t.Context(), after, errEnough)
+	defer cancel()
+	if err := f(ctx); !errors.Is(err, errEnough) {
+		t.Errorf("got %v, want the cause of the context", err)
+	}
+	if d := time.Since(start); d < after+grace || d > after+grace+w.CancelLatency() {
+		t.Errorf("returned after %v, want %v", d, after+grace)
+	}
+}
+
+// wantFree checks that these locks can soon be acquired.
+func wantFree(t *testing.T, w locktest.Env, names ...string) {
+	t.Helper()
+	c := w.Client("free", locktest.WithMinuteTTL)
+	for _, name := range names {
+		ctx, cancel := context.WithTimeout(t.Context(), w.TTL/2+w.CancelLatency())
+		l, err := c.Acquire(ctx, name)
+		cancel()
+		if err != nil {
+			t.Fatalf("%s is in the way: %v", name, err)
+		}
+		if err := l.Release(t.Context()); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// Redis does not answer: a caller that leaves is let go at once, whatever the call is
+// blocked in, and nothing is left behind.
+func TestLeftWhileStalled(t *testing.T) {
+	acquire := func(c *lockclient.Client) func(context.Context) error {
+		return func(ctx context.Context) error {
+			_, err := c.Acquire(ctx, "demo")
+			return err
+		}
+	}
+	t.Run("connected", func(t *testing.T) {
+		locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
+			c := w.Client("a", locktest.WithMinuteTTL)
+			locktest.Must[struct{}](t)(struct{}{}, locktest.Hold(t, c, "warm").Release(t.Context()))
+			w.Redis.Stall()
+			wantCancelled(t, w, w.TTL/10, 0, acquire(c))
+			w.Redis.Heal()
+			wantFree(t, w, "demo")
+		})
+	})
+	t.Run("not connected", func(t *testing.T) {
+		locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
+			w.Redis.Stall()
+			c := w.Client("a", locktest.WithMinuteTTL)
+			wantCancelled(t, w, w.TTL/10, 0, acquire(c))
+			w.Redis.Heal()
+			wantFree(t, w, "demo")
+		})
+	})
+	t.Run("release", func(t *testing.T) {
+		locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
+			l := locktest.Must[*lockclient.Lock](t)(w.Client("a", locktest.WithMinuteTTL).Acquire(t.Context(), "demo"))
+			w.Redis.Stall()
+			wantCancelled(t, w, w.TTL/10, 2*time.Second, l.Release)
+			w.Redis.Heal()
+			wantFree(t, w, "demo")
+		})
+	})
+}
+
+// Many ask at one time, so that they are sent together, and some of them leave:
+// the others are served all the same.
+func TestSomeLeaveABatch(t *testing.T) {
+	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
+		c := w.Client("a", locktest.WithMinuteTTL)
+		locktest.Must[struct{}](t)(struct{}{}, locktest.Hold(t, c, "warm").Release(t.Context()))
+		w.Redis.Pause()
+		const n = 40
+		var names []string
+		var wg, leavers sync.WaitGroup
+		for i := range n {
+			name := fmt.Sprint("demo", i)
+			names = append(names, name)
+			// Those that begin leave: the first of them carries a batch for all.
+			if i < 4 || i%2 == 0 {
+				leavers.Go(func() {
+					wantCancelled(t, w, w.TTL/10+time.Duration(i)*time.Millisecond, 0, func(ctx context.Context) error {
+						_, err := c.Acquire(ctx, name)
+						return err
+					})
+				})
+				if i == 3 {
+					time.Sleep(5 * time.Millisecond)
+				}
+				continue
+			}
+			wg.Go(func() {
+				l, err := c.Acquire(t.Context(), name)
+				if err != nil {
+					t.Errorf("%s stayed, and got %v", name, err)
+					return
+				}
+				if err := l.Release(t.Context()); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		time.Sleep(w.TTL / 2)
+		leavers.Wait()
+		w.Redis.Resume()
+		wg.Wait()
+		wantFree(t, w, names...)
+		if s := c.Stats(); s.Held != 0 || s.Waiting != 0 {
+			t.Errorf("held %d, waiting %d, want none", s.Held, s.Waiting)
+		}
+	})
+}
+
+// A waiter leaves at the very moment at which it asks again: it is out of the queue
+// all the same when its client has closed, which does not wait.
+func TestLeftWhileItIsSent(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		locktest.Hold(t, w.Client("a"), "demo")
+		ctx, cancel := context.WithCancelCause(t.Context())
+		var asked atomic.Int32
+		b := w.Client("b", func(cfg *lockclient.Config) {
+			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				conn, err := w.Host("b").DialContext(ctx, network, addr)
+				return &watchedWriter{Conn: conn, before: func() {
+					if asked.Add(1) == 2 { // the first one has put it into the queue
+						cancel(errEnough)
+					}
+				}}, err
+			}
+		})
+		if _, err := b.Acquire(ctx, "demo"); !errors.Is(err, errEnough) {
+			t.Fatalf("got %v, want the cause of the context", err)
+		}
+		start := time.Now()
+		b.Close()
+		if d := time.Since(start); d > 100*time.Millisecond {
+			t.Errorf("closed after %v", d)
+		}
+		if n := len(locktest.Must[lockclient.Info](t)(w.Client("c").Inspect(t.Context(), "demo")).Waiters); n > 0 {
+			t.Errorf("%d are in the queue, want none", n)
+		}
+	})
+}
+
+// A watchedWriter calls before ahead of each script.
+type watchedWriter struct {
+	net.Conn
+	before func()
+}
+
+func (c *watchedWriter) Write(b []byte) (int, error) {
+	if bytes.Contains(b, []byte("evalsha")) {
+		c.before()
+	}
+	return c.Conn.Write(b)
+}
+
+// A context that is over sends nothing and starts nothing, however often somebody
+// tries; what has to be given back is given back all the same.
+func TestContextIsOver(t *testing.T) {
+	s := locktest.StartRedis(t)
+	c := s.Client(t, locktest.WithMinuteTTL)
+	l := locktest.Hold(t, c, "warm")
+	ctx, cancel := context.WithCancelCause(t.Context())
+	why := errors.New("changed my mind")
+	cancel(why)
+	before := commands(t, s)
+	running := runtime.NumGoroutine()
+	const n = 5000
+	for i := range n {
+		take := c.Acquire
+		if i%2 == 0 {
+			take = c.TryAcquire
+		}
+		if l, err := take(ctx, "demo"); l != nil || !errors.Is(err, why) {
+			t.Fatalf("got %v, %v", l, err)
+		}
+	}
+	if more := runtime.NumGoroutine() - running; more > 50 {
+		t.Errorf("%d goroutines more", more)
+	}
+	if sent := commands(t, s) - before; sent > n/100 { // "warm" is renewed
+		t.Errorf("Redis ran %d scripts for %d calls", sent, n)
+	}
+	if err := l.Release(ctx); err != nil {
+		t.Errorf("release: %v", err)
+	}
+}
+
+// Callers whose deadline ends while others share their batch end their own wait and
+// nothing else: no call of another fails, and Redis is not called down.
+func TestDeadlinesOfOthers(t *testing.T) {
+	s := locktest.StartRedis(t)
+	var down atomic.Int32
+	c := s.Client(t, locktest.WithMinuteTTL, func(cfg *lockclient.Config) {
+		cfg.OnEvent = func(e lockclient.Event) {
+			if e.Type == lockclient.RedisDown {
+				down.Add(1)
+			}
+		}
+	})
+	locktest.Hold(t, c, "held")
+	end := time.Now().Add(time.Second)
+	var wg sync.WaitGroup
+	for range 64 {
+		wg.Go(func() {
+			for time.Now().Before(end) {
+				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+				if _, err := c.Acquire(ctx, "held"); !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("its own deadline: got %v", err)
+				}
+				cancel()
+			}
+		})
+	}
+	for i := range 20 {
+		wg.Go(func() {
+			ctx := t.Context()
+			if i%2 == 0 {
+				ctx = context.WithoutCancel(ctx)
+			}
+			for time.Now().Before(end) {
+				l, err := c.Acquire(ctx, fmt.Sprint("own", i))
+				if err == nil {
+					err = l.Release(ctx)
+				}
+				if err != nil {
+					t.Errorf("one without a deadline: %v", err)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	if n := down.Load(); n > 0 {
+		t.Errorf("Redis was called down %d times", n)
+	}
+}

@@ -1,0 +1,61 @@
+package lockclient_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// A wait that took too long knows that the lock is held, or that Redis is silent.
+func TestTimeUp(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.Start(t)
+	t.Cleanup(r.Heal)
+	w := locktest.Env{T: t, Redis: r, TTL: 3 * time.Second}
+	a := w.Client("a")
+	b := w.Client("b")
+	locktest.Hold(t, a, "demo", lockclient.WithTTL(time.Minute))
+	enough := errors.New("enough")
+	wait := func(c *lockclient.Client, after time.Duration, opts ...lockclient.Option) error {
+		ctx, cancel := context.WithTimeoutCause(t.Context(), after, enough)
+		defer cancel()
+		_, err := c.Acquire(ctx, "demo", opts...)
+		if !errors.Is(err, enough) {
+			t.Errorf("after %v: got %v, which does not wrap the cause", after, err)
+		}
+		return err
+	}
+
+	var held *lockclient.HeldError
+	if err := wait(b, 3*time.Second, lockclient.WithTTL(time.Minute)); !errors.As(err, &held) || held.Holder.Node != "a" || held.Position != 1 || errors.Is(err, lockclient.ErrUnavailable) {
+		t.Errorf("held: got %v", err)
+	}
+
+	// Its last answer is older than a claim when time is up.
+	silent := make(chan error, 1)
+	waits := make(chan lockclient.Waiting, 9)
+	go func() { silent <- wait(b, 3*time.Second, lockclient.OnWait(func(w lockclient.Waiting) { waits <- w })) }()
+	locktest.ReceiveWithin(t, 20*time.Second, "the first answer", waits)
+	r.Stall()
+	if err := locktest.ReceiveWithin(t, 20*time.Second, "the end of the wait", silent); !errors.Is(err, lockclient.ErrUnavailable) || errors.Is(err, lockclient.ErrHeld) {
+		t.Errorf("silent for longer than a claim: got %v, want ErrUnavailable", err)
+	}
+
+	// It has never heard anything.
+	if err := wait(w.Client("c"), 500*time.Millisecond); !errors.Is(err, lockclient.ErrUnavailable) || errors.Is(err, lockclient.ErrHeld) {
+		t.Errorf("no answer: got %v, want ErrUnavailable", err)
+	}
+
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := b.Acquire(ctx, "demo"); !errors.Is(err, context.Canceled) || errors.Is(err, lockclient.ErrUnavailable) {
+		t.Errorf("cancelled: got %v, want context.Canceled alone", err)
+	}
+}

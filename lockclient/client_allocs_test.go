@@ -1,0 +1,36 @@
+//go:build !race
+
+package lockclient_test
+
+import (
+	"context"
+	"testing"
+
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+)
+
+// A free lock takes few allocations, also under a context that can end. A call takes more after a
+// slow reply, so the best of many short rounds counts.
+func TestAllocationsOfAPair(t *testing.T) {
+	const most = 30
+	c := locktest.StartRedis(t).Client(t)
+	for name, ctx := range map[string]context.Context{"no end": context.Background(), "can end": t.Context()} {
+		pair := func() {
+			l, err := c.Acquire(ctx, "demo")
+			if err == nil {
+				err = l.Release(ctx)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		best := testing.AllocsPerRun(3, pair)
+		for round := 0; round < 1000 && best > most; round++ {
+			best = min(best, testing.AllocsPerRun(3, pair))
+		}
+		t.Logf("%s: %v", name, best)
+		if best > most {
+			t.Errorf("%s: %v allocations, want %d at most", name, best, most)
+		}
+	}
+}

@@ -1,0 +1,102 @@
+package lockclient_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// poolLog keeps what go-redis logs about connections that were closed while in use.
+type poolLog struct {
+	mu    sync.Mutex
+	lines []string
+}
+
+func (l *poolLog) Printf(_ context.Context, format string, args ...any) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if strings.Contains(format, "state changed") {
+		l.lines = append(l.lines, fmt.Sprintf(format, args...))
+	}
+}
+
+// latePongConn holds back the answer to a PING until the connection has been closed.
+type latePongConn struct {
+	net.Conn
+	holding func()
+	closed  chan struct{}
+	once    sync.Once
+}
+
+func (c *latePongConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if string(p[:n]) == "+PONG\r\n" {
+		c.holding()
+		<-c.closed
+		time.Sleep(50 * time.Millisecond) // gives a Close that does not wait the time to go wrong
+	}
+	return n, err
+}
+
+func (c *latePongConn) Close() error {
+	c.once.Do(func() { close(c.closed) })
+	return c.Conn.Close()
+}
+
+// go-redis writes to standard error if its pool is closed under a command that succeeds. From
+// cron that is a mail. The test is not parallel, because the logger is global.
+func TestCloseWritesNothingToGoRedisLog(t *testing.T) {
+	t.Run("bubble", func(t *testing.T) {
+		locktest.InBubble(t, func(t *testing.T, w locktest.Env) { closeUnderPing(t, w.Redis.Addr(), w.Host("a").DialContext) })
+	})
+	t.Run("loopback", func(t *testing.T) {
+		slow.Test(t) // Close waits two seconds for the answer
+		closeUnderPing(t, testredis.StartAny(t).Addr(), new(net.Dialer).DialContext)
+	})
+}
+
+func closeUnderPing(t *testing.T, redisAddr string, dial func(ctx context.Context, network, addr string) (net.Conn, error)) {
+	var log poolLog
+	redis.SetLogger(&log)
+	defer logging.Enable()
+	var holding atomic.Bool
+	client, err := lockclient.Start(lockclient.Config{
+		URL: "redis://" + redisAddr,
+		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := dial(ctx, network, addr)
+			if err != nil {
+				return nil, err
+			}
+			return &latePongConn{Conn: conn, holding: func() { holding.Store(true) }, closed: make(chan struct{})}, nil
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if _, err := client.Acquire(t.Context(), "demo"); err != nil {
+		t.Fatal(err)
+	}
+	for deadline := time.Now().Add(time.Minute); !holding.Load(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the client sent no PING to warm a second connection")
+		}
+	}
+	client.Close()
+	if len(log.lines) > 0 {
+		t.Errorf("go-redis logged %q", log.lines)
+	}
+}

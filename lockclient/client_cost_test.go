@@ -1,0 +1,97 @@
+package lockclient_test
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"net"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2/server"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// Waiters that need several calls for a heartbeat get one round of calls every half claim, also
+// when Redis is slow. No answer starts a second round beside the first.
+func TestOneHeartbeatAtATime(t *testing.T) {
+	slow.Simulation(t)
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		const waiters, callsPerRound, rounds = 1001, 3, 10
+		locktest.Hold(t, w.Client("holder"), "demo", lockclient.WithTTL(time.Hour))
+		c := w.Client("waiters")
+		for range waiters {
+			go c.Acquire(context.Background(), "demo")
+		}
+		time.Sleep(5 * time.Second)
+		w.Redis.Slow(100 * time.Millisecond)
+		var calls atomic.Int64
+		w.Redis.(*testredis.Simulated).Mini().Server().SetPreHook(func(_ *server.Peer, cmd string, _ ...string) bool {
+			if strings.HasPrefix(cmd, "EVAL") {
+				calls.Add(1)
+			}
+			return false
+		})
+		time.Sleep(rounds * w.TTL / 6)
+		if n := calls.Load(); n > (rounds+1)*callsPerRound || c.Stats().Waiting != waiters {
+			t.Errorf("%d calls for %d waiters, want %d rounds of %d for %d", n, c.Stats().Waiting, rounds, callsPerRound, waiters)
+		}
+		w.Redis.Heal()
+		c.Abandon()
+	})
+}
+
+// A new shared request reads only a few of the holds, however many there are.
+func TestSharedRequestReadsFewHolds(t *testing.T) {
+	t.Parallel()
+	s := locktest.StartRedis(t)
+	c := s.Client(t)
+	for range 40 {
+		locktest.Hold(t, c, "demo", lockclient.Shared())
+	}
+	conn := locktest.Must[net.Conn](t)(net.Dial("tcp", s.Addr))
+	defer conn.Close()
+	fmt.Fprint(conn, "MONITOR\r\n")
+	lines := bufio.NewScanner(conn)
+	lines.Scan()
+	if err := locktest.Hold(t, c, "demo", lockclient.Shared(), lockclient.Strict()).Release(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	s.Do("ECHO", "the end")
+	var ranges []string
+	for lines.Scan() && !strings.Contains(lines.Text(), "the end") {
+		if m := regexp.MustCompile(`lua\] "ZRANGE" "peer:{demo}:h" "0" "(.*?)"`).FindStringSubmatch(lines.Text()); m != nil {
+			ranges = append(ranges, m[1])
+		}
+	}
+	if got := fmt.Sprint(ranges); got != "[15]" {
+		t.Errorf("it reads the holds from 0 to %s, want to [15]", got)
+	}
+}
+
+// Among many holders too, a request whose answer was lost takes one slot.
+func TestResentTakesOneSlotOfMany(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		const others = 40
+		a := w.Client("a")
+		for range others {
+			locktest.Hold(t, a, "demo", lockclient.Shared())
+		}
+		time.Sleep(time.Millisecond) // so that the new hold is the last to expire
+		lose := &locktest.ReplyDropper{Meanwhile: func() {}}
+		b := w.Client("b", lose.On)
+		locktest.Hold(t, b, "warm", lockclient.Shared()).Release(t.Context())
+		lose.Armed.Store(true)
+		locktest.Hold(t, b, "demo", lockclient.Shared())
+		if n := len(inspect(a).Holders); n != others+1 || lose.Armed.Load() {
+			t.Errorf("%d hold it, want %d; an answer was lost: %v", n, others+1, !lose.Armed.Load())
+		}
+	})
+}

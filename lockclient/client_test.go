@@ -1,0 +1,193 @@
+package lockclient_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// inEveryEnv runs f also against the embedded Redis over loopback: what it can
+// do, it must do like the real one.
+func inEveryEnv(t *testing.T, f func(t *testing.T, w locktest.Env)) {
+	locktest.InBubbleAndRealRedis(t, f)
+	t.Run("embedded", func(t *testing.T) {
+		slow.Test(t)
+		t.Parallel()
+		m := miniredis.RunT(t)
+		m.ClockTTL(true)
+		f(t, locktest.Env{T: t, Redis: embedded{nil, m.Addr()}, TTL: 1500 * time.Millisecond, Slack: 300 * time.Millisecond})
+	})
+}
+
+// embedded is a Redis without faults.
+type embedded struct {
+	testredis.Redis
+	addr string
+}
+
+func (e embedded) Addr() string { return e.addr }
+
+func TestAcquireRelease(t *testing.T) {
+	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
+		w = w.WithLongTTL()
+		ctx := t.Context()
+		a := w.Client("a")
+		b := w.Client("b")
+		l := locktest.Must[*lockclient.Lock](t)(a.Acquire(ctx, "demo"))
+		if l.Fence() == 0 || !l.Valid() || l.Name() != "demo" {
+			t.Errorf("got fence %d, valid %v, name %q, want a fence, true, demo", l.Fence(), l.Valid(), l.Name())
+		}
+		_, err := b.TryAcquire(ctx, "demo")
+		var held *lockclient.HeldError
+		if !errors.As(err, &held) || !errors.Is(err, lockclient.ErrHeld) {
+			t.Fatalf("got %v, want a HeldError", err)
+		}
+		if h := held.Holder; h.Node != "a" || h.PID != 7 || h.Command != "test" || h.Since.IsZero() {
+			t.Errorf("got holder %+v, want a, 7, test, a time", h)
+		}
+		if err := l.Release(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if err := l.Release(ctx); err != nil {
+			t.Errorf("second release: %v", err)
+		}
+		if l.Valid() || !errors.Is(context.Cause(l.Context()), lockclient.ErrReleased) {
+			t.Errorf("after release: valid %v, cause %v", l.Valid(), context.Cause(l.Context()))
+		}
+		m := locktest.Must[*lockclient.Lock](t)(b.TryAcquire(ctx, "demo"))
+		if m.Fence() <= l.Fence() {
+			t.Errorf("got fence %d after %d, want a greater one", m.Fence(), l.Fence())
+		}
+	})
+}
+
+func TestWaitersInOrder(t *testing.T) {
+	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
+		w = w.WithLongTTL()
+		ctx := t.Context()
+		a := w.Client("a")
+		b := w.Client("b")
+		c := w.Client("c")
+		l := locktest.Must[*lockclient.Lock](t)(a.Acquire(ctx, "demo"))
+		got := make(chan string, 4)
+		locks := make(chan *lockclient.Lock, 4)
+		for i, who := range []struct {
+			name string
+			c    *lockclient.Client
+		}{{"b1", b}, {"c1", c}, {"b2", b}, {"a1", a}} {
+			waiting := make(chan int, 10)
+			go func() {
+				l, err := who.c.Acquire(ctx, "demo", lockclient.OnWait(func(w lockclient.Waiting) {
+					select {
+					case waiting <- w.Position:
+					default:
+					}
+				}))
+				if err != nil {
+					t.Error(err)
+				}
+				got <- who.name
+				locks <- l
+			}()
+			if p := <-waiting; p != i+1 {
+				t.Errorf("%s got position %d, want %d", who.name, p, i+1)
+			}
+		}
+		info := locktest.Must[lockclient.Info](t)(a.Inspect(ctx, "demo"))
+		if info.Holder == nil || info.Holder.Node != "a" || len(info.Waiters) != 4 || info.Waiters[1].Node != "c" {
+			t.Errorf("got %+v, want holder a and waiters b c b a", info)
+		}
+		if _, err := c.TryAcquire(ctx, "demo"); !errors.Is(err, lockclient.ErrHeld) {
+			t.Errorf("a try past the queue: got %v, want ErrHeld", err)
+		}
+		fence := l.Fence()
+		for _, want := range []string{"b1", "c1", "b2", "a1"} {
+			if err := l.Release(ctx); err != nil {
+				t.Fatal(err)
+			}
+			if g := <-got; g != want {
+				t.Errorf("got %s, want %s", g, want)
+			}
+			l = <-locks
+			if l.Fence() <= fence {
+				t.Errorf("got fence %d after %d", l.Fence(), fence)
+			}
+			fence = l.Fence()
+		}
+	})
+}
+
+func TestRenewedBeyondTTL(t *testing.T) {
+	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
+		w = w.WithSafeTTL()
+		ctx := t.Context()
+		a := w.Client("a")
+		l := locktest.Must[*lockclient.Lock](t)(a.Acquire(ctx, "demo"))
+		select {
+		case <-l.Lost():
+			t.Fatalf("lost: %v", l.Err())
+		case <-time.After(w.TTL * 5 / 2):
+		}
+		if !l.Valid() {
+			t.Error("not valid after two and a half times its time to live")
+		}
+		if err := l.Release(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestDoUnderClose(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		c := w.Client("a")
+		err := c.Do(t.Context(), "demo", func(context.Context, *lockclient.Lock) error {
+			c.Close() // as if another goroutine closed the client
+			return nil
+		})
+		if err == nil {
+			t.Error("Do returned nil, though the lock was released under f")
+		}
+	})
+}
+
+func TestElectReturnsCause(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		err := w.Client("a").Elect(ctx, "boss", func(ctx context.Context, _ *lockclient.Lock) error {
+			<-ctx.Done()
+			return nil
+		})
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want ctx's cause", err)
+		}
+		c := w.Client("b")
+		w.Redis.Kill()
+		ctx, cancel = context.WithCancel(t.Context())
+		time.AfterFunc(10*time.Second, cancel)
+		if err := c.Elect(ctx, "boss", nil); !errors.Is(err, context.Canceled) {
+			t.Errorf("during an outage: got %v, want ctx's cause", err)
+		}
+	})
+}
+
+func TestPageOfNone(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		c := w.Client("a")
+		locktest.Hold(t, c, "demo")
+		defer func() {
+			if p := recover(); p != nil {
+				t.Errorf("Page with limit 0 panics: %v", p)
+			}
+		}()
+		_, _, _ = c.Page(t.Context(), "", 0)
+	})
+}

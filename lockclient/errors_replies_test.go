@@ -1,0 +1,184 @@
+package lockclient_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2/server"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// withEitherClient runs f in a bubble with a client made from a URL, and with a program's own.
+func withEitherClient(t *testing.T, f func(t *testing.T, w locktest.Env, c *lockclient.Client)) {
+	t.Run("url", func(t *testing.T) {
+		locktest.InBubble(t, func(t *testing.T, w locktest.Env) { f(t, w, w.Client("a")) })
+	})
+	t.Run("own", func(t *testing.T) {
+		locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+			f(t, w, w.Client("a", locktest.WithRedisClient(locktest.ProgramClient(w, &locktest.Firewall{}, redis.Options{}))))
+		})
+	})
+}
+
+// Redis answers one request with an error. Each case has what Redis receives for that request: the
+// commands, and the numbers of their connections.
+func TestActionsOnTheWire(t *testing.T) {
+	const (
+		load      = "[EVALSHA on 0 EVAL on 0]"
+		reconnect = "[EVALSHA on 0 EVALSHA on 1]"
+		retry     = "[EVALSHA on 0 EVALSHA on 0]"
+		fail      = "[EVALSHA on 0]"
+	)
+	for reply, want := range map[string]string{
+		"NOSCRIPT No matching script":                           load,
+		"READONLY You can't write against a read only replica.": reconnect,
+		"REDIRECT 10.0.0.9:6379":                                reconnect,
+		"MASTERDOWN Link with MASTER is down":                   reconnect,
+		"UNBLOCKED force unblock from blocking operation":       reconnect,
+		"TRYAGAIN Multiple keys request during rehashing":       retry,
+		"LOADING Redis is loading the dataset in memory":        retry,
+		"OOM command not allowed":                               fail,
+		"NOPERM this user has no permissions":                   fail,
+	} {
+		t.Run(strings.Fields(reply)[0], func(t *testing.T) {
+			withEitherClient(t, func(t *testing.T, w locktest.Env, c *lockclient.Client) {
+				locktest.Hold(t, c, "warm").Release(t.Context())
+				time.Sleep(time.Second) // past the first ping, which could open a second connection
+				var mu sync.Mutex
+				var conns []*server.Peer
+				var seen []string
+				w.Redis.(*testredis.Simulated).Mini().Server().SetPreHook(func(conn *server.Peer, cmd string, args ...string) bool {
+					if !strings.HasPrefix(cmd, "EVAL") || !slices.Contains(args, "peer:{demo}") {
+						return false
+					}
+					mu.Lock()
+					defer mu.Unlock()
+					if !slices.Contains(conns, conn) {
+						conns = append(conns, conn)
+					}
+					seen = append(seen, fmt.Sprint(cmd, " on ", slices.Index(conns, conn)))
+					if len(seen) == 1 {
+						conn.WriteError(reply)
+					}
+					return len(seen) == 1
+				})
+				_, err := c.Acquire(t.Context(), "demo")
+				mu.Lock()
+				defer mu.Unlock()
+				if got := fmt.Sprint(seen); got != want || (err != nil) != (want == fail) {
+					t.Errorf("got %s and the error %v, want %s", got, err, want)
+				}
+			})
+		})
+	}
+}
+
+// One node of a Cluster sends the request on to another.
+func TestRedirectionsOnTheWire(t *testing.T) {
+	for reply, want := range map[string]string{"MOVED": "[EVALSHA]", "ASK": "[ASKING EVALSHA]"} {
+		t.Run(reply, func(t *testing.T) {
+			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+				other := testredis.StartSimulated(t, w.Net.Host("10.0.0.3"))
+				locktest.Hold(t, w.Client("b", func(cfg *lockclient.Config) { cfg.URL = "redis://" + other.Addr() }), "warm")
+				seen := make(chan string, 100)
+				other.Mini().Server().SetPreHook(func(conn *server.Peer, cmd string, _ ...string) bool {
+					if cmd == "ASKING" || cmd == "EVALSHA" {
+						seen <- cmd
+					}
+					if cmd == "ASKING" {
+						conn.WriteOK()
+					}
+					return cmd == "ASKING"
+				})
+				w.Refuse(reply + " 1 " + other.Addr())
+				c := w.Client("a", func(cfg *lockclient.Config) { cfg.URL = "redis+cluster://" + w.Redis.Addr() })
+				defer time.Sleep(time.Minute) // go-redis reloads the slots and then sleeps, even after Close
+				defer c.Close()
+				locktest.Hold(t, c, "demo")
+				var got []string
+				for len(seen) > 0 {
+					got = append(got, <-seen)
+				}
+				if fmt.Sprint(got) != want || !other.Mini().Exists("peer:{demo}") {
+					t.Errorf("the other node got %v, want %s and the lock", got, want)
+				}
+			})
+		})
+	}
+}
+
+// Redis holds back scripts and answers pings, as during CLIENT PAUSE WRITE. The longer pause outlasts
+// the timeout of a reply.
+func TestPausedWritesAreWaitedOut(t *testing.T) {
+	for _, pause := range []time.Duration{4500 * time.Millisecond, 70 * time.Second} {
+		t.Run(pause.String(), func(t *testing.T) {
+			withEitherClient(t, func(t *testing.T, w locktest.Env, c *lockclient.Client) {
+				locktest.Hold(t, c, "warm").Release(t.Context())
+				time.AfterFunc(pause, w.Block("EVAL"))
+				ctx, cancel := context.WithTimeout(t.Context(), 2*pause)
+				defer cancel()
+				_, err := c.Acquire(ctx, "demo", lockclient.OnRetry(func(err error) {
+					if err != nil && !strings.Contains(err.Error(), "paused writes") {
+						t.Errorf("was told %v, want the pause", err)
+					}
+				}))
+				if err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
+}
+
+// A release that is sent twice cannot tell whether the lock was still held.
+func TestReleaseDuringAPauseIsSentOnce(t *testing.T) {
+	withEitherClient(t, func(t *testing.T, w locktest.Env, c *lockclient.Client) {
+		locktest.Hold(t, c, "warm").Release(t.Context())
+		l := locktest.Hold(t, c, "demo")
+		time.AfterFunc(4500*time.Millisecond, w.Block("EVAL"))
+		if err := l.Release(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// The name has another address of the same server at each lookup.
+func TestCallsFinishBeforeANameIsFollowed(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		var dials atomic.Int32
+		c := w.Client("a", func(cfg *lockclient.Config) {
+			cfg.URL = "redis://db.test"
+			cfg.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
+				dials.Add(1)
+				return w.Host("a").DialContext(ctx, network, w.Redis.Addr())
+			}
+			cfg.SetLookup(func(context.Context, string) ([]netip.Addr, error) {
+				return []netip.Addr{netip.MustParseAddr("10.0.0.9")}, nil
+			})
+		})
+		locktest.Hold(t, c, "warm").Release(t.Context())
+		l := locktest.Hold(t, c, "demo", lockclient.WithTTL(time.Minute))
+		time.Sleep(9500 * time.Millisecond)
+		time.AfterFunc(time.Second, w.Block("EVAL")) // the lookup is due meanwhile
+		before := dials.Load()
+		if err := l.Release(t.Context()); err != nil {
+			t.Error(err)
+		}
+		locktest.Hold(t, c, "after")
+		if dials.Load() == before {
+			t.Error("the next call has used the old connection")
+		}
+	})
+}

@@ -1,0 +1,250 @@
+package lockclient_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2/server"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// What three seconds of each reply do to a holder, a waiter and a newcomer.
+func TestPassingReplies(t *testing.T) {
+	for reply, want := range map[string]struct{ newcomer, waiter bool }{
+		"TRYAGAIN Multiple keys request during rehashing of slot":          {true, true},
+		"CLUSTERDOWN The cluster is down":                                  {true, true},
+		"LOADING Redis is loading the dataset in memory":                   {true, true},
+		"BUSY Redis is busy running a script":                              {true, true},
+		"READONLY You can't write against a read only replica.":            {true, true},
+		"MASTERDOWN Link with MASTER is down":                              {true, true},
+		"NOREPLICAS Not enough good replicas to write.":                    {true, true},
+		"OOM command not allowed when used memory > 'maxmemory'.":          {false, true},
+		"MISCONF Redis is configured to save RDB snapshots":                {false, true},
+		"ERR something new":                                                {false, true},
+		"NOPERM this user has no permissions to run the 'evalsha' command": {false, false},
+		"MOVED 3999 10.0.0.9:6379":                                         {false, false},
+	} {
+		t.Run(strings.Fields(reply)[0], func(t *testing.T) {
+			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+				l := locktest.Hold(t, w.Client("a"), "demo")
+				var told []error
+				waiter := locktest.AcquireInBackground(t, w.Client("b"), "demo", lockclient.OnRetry(func(err error) { told = append(told, err) }))
+				time.Sleep(4 * time.Second) // a renewal and a heartbeat are due in the next three
+				w.Refuse(reply)
+				time.AfterFunc(3*time.Second, func() { w.Refuse("") })
+				if _, err := w.Client("c").Acquire(t.Context(), "other"); (err == nil) != want.newcomer {
+					t.Errorf("the newcomer got %v", err)
+				}
+				time.Sleep(w.TTL)
+				if err := l.Release(t.Context()); err != nil {
+					t.Errorf("the holder got %v", err)
+				}
+				if err := locktest.ReceiveWithin(t, time.Second, "the turn", waiter).Err; (err == nil) != want.waiter {
+					t.Errorf("the waiter got %v", err)
+				}
+				if want.waiter && (len(told) != 2 || !errors.Is(told[0], lockclient.ErrUnavailable) || told[1] != nil) {
+					t.Errorf("the waiter was told %v, want the refusal and its end", told)
+				}
+			})
+		})
+	}
+}
+
+// A newcomer asks until its deadline, or for a time to live, and then names the refusal.
+func TestPassingReplyThatStays(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		c := w.Client("a")
+		w.Refuse("LOADING Redis is loading the dataset in memory")
+		minute, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		for _, tt := range []struct {
+			ctx  context.Context
+			want time.Duration
+		}{{minute, time.Minute}, {t.Context(), w.TTL}} {
+			start := time.Now()
+			_, err := c.Acquire(tt.ctx, "demo")
+			u, _ := errors.AsType[*lockclient.UnavailableError](err)
+			if took := time.Since(start); u == nil || u.Cause != lockclient.CauseLoading || took < tt.want || took > tt.want+2*time.Second {
+				t.Errorf("got %v after %v, want %q after %v", err, took, lockclient.CauseLoading, tt.want)
+			}
+		}
+	})
+}
+
+func TestLossNamesItsRefusal(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		var event lockclient.Event
+		c := w.Client("a", func(cfg *lockclient.Config) {
+			cfg.OnEvent = func(e lockclient.Event) {
+				if e.Type == lockclient.LockLost {
+					event = e
+				}
+			}
+		})
+		l := locktest.Hold(t, c, "demo")
+		w.Refuse("MISCONF Redis is configured to save RDB snapshots")
+		time.Sleep(w.TTL / 2)
+		early := l.RenewErr()
+		<-l.Lost()
+		c.Close()
+		for _, got := range []string{fmt.Sprint(early), l.Err().Error(), event.Detail} {
+			if !strings.Contains(got, "cannot save") {
+				t.Errorf("%q does not name the refusal", got)
+			}
+		}
+		if errors.Is(l.Err(), lockclient.ErrUnavailable) || event.Reason != "expired" {
+			t.Errorf("got %v and the reason %q, want only a loss by expiry", l.Err(), event.Reason)
+		}
+	})
+}
+
+func TestWaiterHearsOfALockWithoutExpiry(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		locktest.Hold(t, a, "demo")
+		a.Abandon()
+		w.Admin().Persist(t.Context(), "peer:{demo}")
+		told := make(chan error, 1)
+		locktest.AcquireInBackground(t, w.Client("b"), "demo", lockclient.OnRetry(func(err error) { told <- err }))
+		if err := locktest.ReceiveWithin(t, time.Second, "the reason", told); !strings.Contains(fmt.Sprint(err), "by force") {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+// The old server goes on granting, so only the name tells that it is no longer meant.
+func TestNameMoves(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		green := testredis.StartSimulated(t, w.Net.Host("10.0.0.3"))
+		var addr atomic.Value
+		addr.Store(netip.MustParseAddrPort(w.Redis.Addr()))
+		c := w.Client("a", func(cfg *lockclient.Config) {
+			cfg.URL = "redis://db.test"
+			cfg.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
+				return w.Host("a").DialContext(ctx, network, addr.Load().(netip.AddrPort).String())
+			}
+			cfg.SetLookup(func(context.Context, string) ([]netip.Addr, error) {
+				return []netip.Addr{addr.Load().(netip.AddrPort).Addr()}, nil
+			})
+		})
+		locktest.Hold(t, c, "before").Release(t.Context())
+		addr.Store(netip.MustParseAddrPort(green.Addr()))
+		time.Sleep(11 * time.Second)
+		locktest.Hold(t, c, "after")
+		if !green.Mini().Exists("peer:{after}") {
+			t.Error("the lock is at the old server")
+		}
+	})
+}
+
+func TestHolderWithOneConnection(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	s := locktest.StartRedis(t)
+	admin := s.Admin()
+	locktest.Must[string](t)(admin.ConfigSet(t.Context(), "maxclients", "2").Result())
+	l := locktest.Hold(t, s.Client(t), "demo", lockclient.WithTTL(3*time.Second))
+	select {
+	case <-l.Lost():
+		t.Error(l.Err())
+	case <-time.After(5 * time.Second):
+	}
+}
+
+// A replica that has no data yet must not make a holder believe that its lock is gone.
+func TestOnlyAPrimaryTellsOfALoss(t *testing.T) {
+	t.Parallel()
+	primary := locktest.StartRedis(t)
+	replica := locktest.StartRedis(t, "--replicaof", "127.0.0.1", "1")
+	for _, opts := range [][]lockclient.Option{nil, {lockclient.Shared()}} {
+		var mu sync.Mutex // held during a dial, so that no connection to the primary escapes the move
+		addr := primary.Addr
+		var dialled []net.Conn
+		c := primary.Client(t, func(cfg *lockclient.Config) {
+			cfg.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
+				mu.Lock()
+				defer mu.Unlock()
+				conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
+				if err == nil {
+					dialled = append(dialled, conn)
+				}
+				return conn, err
+			}
+		})
+		l := locktest.Hold(t, c, fmt.Sprint("demo", len(opts)), append(opts, lockclient.WithTTL(time.Minute))...)
+		mu.Lock()
+		addr = replica.Addr
+		for _, conn := range dialled {
+			conn.Close()
+		}
+		mu.Unlock()
+		wantReadOnly(t, "Renew", l.Renew(t.Context()))
+		wantReadOnly(t, "Release", l.Release(t.Context()))
+	}
+}
+
+// READONLY makes the client retire its connections, also one that another call is about to use.
+// That call must still reach the replica, and name it as the cause.
+func TestConcurrentCallsNameTheReplica(t *testing.T) {
+	const roundTrip = 10 * time.Millisecond
+	for lead := roundTrip / 4; lead < 4*roundTrip; lead += roundTrip / 2 {
+		t.Run(fmt.Sprint(lead), func(t *testing.T) {
+			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+				c := w.Client("a")
+				w.Redis.Slow(roundTrip)
+				l := locktest.Hold(t, c, "demo")
+				time.Sleep(time.Second)
+				w.Refuse("READONLY You can't write against a read only replica.")
+				var renewal sync.WaitGroup
+				renewal.Go(func() { wantReadOnly(t, "Renew", l.Renew(t.Context())) })
+				time.Sleep(lead)
+				_, err := c.ForceRelease(t.Context(), "other") // is not resent if it may have run
+				wantReadOnly(t, "ForceRelease", err)
+				renewal.Wait()
+			})
+		})
+	}
+}
+
+func wantReadOnly(t *testing.T, call string, err error) {
+	t.Helper()
+	if u, ok := errors.AsType[*lockclient.UnavailableError](err); !ok || u.Cause != lockclient.CauseReadOnly {
+		t.Errorf("%s: got %v, want %q", call, err, lockclient.CauseReadOnly)
+	}
+}
+
+// The loop that pings Redis also follows the failovers of a Cluster, so a write probe that gets no
+// answer must not stop it.
+func TestPingsContinueAfterUnansweredWriteProbe(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		w.TTL = time.Minute // a call without a deadline waits for 30 s
+		var probed atomic.Bool
+		w.Redis.(*testredis.Simulated).Mini().Server().SetPreHook(func(_ *server.Peer, cmd string, _ ...string) bool {
+			if strings.HasPrefix(cmd, "EVAL") && !probed.Swap(true) {
+				w.Redis.Stall()
+			}
+			return false
+		})
+		c := w.Client("a")
+		time.Sleep(time.Second)
+		if !probed.Load() || !c.Stats().Up {
+			t.Fatalf("want an answered ping and then a write probe: probed %v, %+v", probed.Load(), c.Stats())
+		}
+		time.Sleep(10 * time.Second)
+		if c.Stats().Up {
+			t.Error("no ping has noticed that Redis hangs")
+		}
+	})
+}

@@ -1,0 +1,141 @@
+package lockclient_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+)
+
+// A lock renewed by its caller lives for as long as somebody renews it, and no longer.
+func TestManualRenewal(t *testing.T) {
+	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
+		if w.Net == nil {
+			w.TTL = 4 * time.Second
+			w.Slack = 20 * time.Second
+		}
+		ctx := t.Context()
+		a := w.Client("a")
+		b := w.Client("b")
+		l := locktest.Must[*lockclient.Lock](t)(a.Acquire(ctx, "demo", lockclient.WithPID(4242)))
+		l.DisableAutoRenew()
+		if h := locktest.Must[lockclient.Info](t)(b.Inspect(ctx, "demo")).Holder; h == nil || h.PID != 4242 || h.Command != "test" {
+			t.Errorf("it is held by %v, want process 4242", h)
+		}
+		for range 8 {
+			time.Sleep(w.TTL / 4)
+			before := time.Now()
+			if err := l.Renew(ctx); err != nil {
+				t.Fatal(err)
+			}
+			if until := l.Deadline(); until.Sub(before) < w.TTL-w.TTL/50 || time.Until(until) > w.TTL {
+				t.Errorf("renewed, it has %v left of %v", time.Until(until), w.TTL)
+			}
+			if d := l.Deadlines(0); !d.Hold.Equal(l.Deadline()) || d.Next.Sub(before) < w.TTL {
+				t.Errorf("renewed, the next may begin after %v of %v, and the hold ends at %v, not %v", d.Next.Sub(before), w.TTL, d.Hold, l.Deadline())
+			}
+		}
+		if renewed := a.Stats().Renewed; renewed != 8 {
+			t.Errorf("renewed %d times, want the 8 of the caller", renewed)
+		}
+		until := l.Deadline()
+		// Its beat would come half a minute later only.
+		next := locktest.Must[*lockclient.Lock](t)(b.Acquire(ctx, "demo", lockclient.WithTTL(time.Hour)))
+		if early := time.Until(until); early > 0 {
+			t.Errorf("the next holder came %v early", early)
+		} else if early < -time.Second-w.Slack {
+			t.Errorf("the next holder came %v late", -early)
+		}
+		if err := l.Renew(ctx); !errors.Is(err, lockclient.ErrLost) || !errors.Is(err, lockclient.ErrExpired) {
+			t.Errorf("renewed too late: %v, want ErrLost and ErrExpired", err)
+		}
+		if err := next.Release(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// The renewals of other locks of the process do not renew it.
+func TestManualRenewalBesideOthers(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		c := w.Client("a")
+		locktest.Hold(t, c, "other")
+		for range 10 {
+			l := locktest.Hold(t, c, "demo")
+			l.DisableAutoRenew()
+			time.Sleep(w.TTL + 100*time.Millisecond)
+			if l.Valid() {
+				t.Errorf("nobody renewed it, and it is held for %v more", time.Until(l.Deadline()))
+			}
+			_ = l.Release(t.Context())
+			time.Sleep(437 * time.Millisecond)
+		}
+	})
+}
+
+func TestManualRenewalInTrouble(t *testing.T) {
+	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
+		ctx := t.Context()
+		a := w.Client("a")
+		b := w.Client("b")
+		long := lockclient.WithTTL(time.Minute)
+		l := locktest.Must[*lockclient.Lock](t)(a.Acquire(ctx, "demo", long))
+		l.DisableAutoRenew()
+		w.Redis.Stall()
+		short, cancel := context.WithTimeout(ctx, w.TTL/5)
+		defer cancel()
+		if err := l.Renew(short); !errors.Is(err, context.DeadlineExceeded) || !l.Valid() {
+			t.Errorf("renewed while Redis is stalled: %v, valid %v", err, l.Valid())
+		}
+		w.Redis.Heal()
+		if err := l.Renew(ctx); err != nil {
+			t.Errorf("renewed when Redis is back: %v", err)
+		}
+		if err := l.Release(ctx); err != nil {
+			t.Error(err)
+		}
+		if err := l.Renew(ctx); !errors.Is(err, lockclient.ErrReleased) {
+			t.Errorf("renewed after its release: %v", err)
+		}
+
+		l = locktest.Must[*lockclient.Lock](t)(a.Acquire(ctx, "demo", long))
+		l.DisableAutoRenew()
+		locktest.AwaitSubscribers(t, w.Admin(), 1)
+		locktest.Must[lockclient.Info](t)(b.ForceRelease(ctx, "demo"))
+		select {
+		case <-l.Lost():
+		case <-time.After(w.TTL/4 + 100*w.Slack):
+			t.Error("not told that it was taken by force")
+		}
+		if err := l.Renew(ctx); !errors.Is(err, lockclient.ErrForced) {
+			t.Errorf("renewed after that: %v, want ErrForced", err)
+		}
+	})
+}
+
+// A lock that was handed over lasts for a part of its time to live: a silence of Redis just
+// then is waited for, and costs nobody the lock.
+func TestTopUpOutlastsSilence(t *testing.T) {
+	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
+		const ttl = 12 * time.Second // a handover grants a third of it
+		l := locktest.Hold(t, w.Client("a"), "demo")
+		next := locktest.AcquireInBackground(t, w.Client("b"), "demo", lockclient.WithTTL(ttl))
+		time.Sleep(time.Second) // it can be called by now
+		if err := l.Release(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		won := locktest.ReceiveWithin(t, time.Minute, "the next", next)
+		if won.Err != nil {
+			t.Fatal(won.Err)
+		}
+		w.Redis.Pause()
+		time.AfterFunc(time.Until(won.Lock.Deadline())/2, w.Redis.Resume)
+		won.Lock.TopUp(t.Context())
+		if left := time.Until(won.Lock.Deadline()); left < ttl/2 {
+			t.Errorf("topped up, it has %v left of %v", left, ttl)
+		}
+	})
+}

@@ -1,0 +1,77 @@
+package lockclient_test
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+// A process that holds many locks renews them together: far away from Redis, one
+// round trip for each would take longer than they live.
+func TestManyRenewedFarAway(t *testing.T) {
+	slow.Simulation(t)
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		const holds = 1000
+		c := w.Client("a")
+		w.Redis.Slow(120 * time.Millisecond)
+		locks := make([]*lockclient.Lock, holds)
+		var wg sync.WaitGroup
+		for i := range locks {
+			wg.Go(func() { locks[i] = locktest.Hold(t, c, fmt.Sprint("demo", i), lockclient.WithTTL(5*time.Second)) })
+		}
+		// One far shorter beside them decides only for itself.
+		short := locktest.Hold(t, c, "short", lockclient.WithTTL(time.Second))
+		wg.Wait()
+		time.Sleep(15 * time.Second)
+		for _, l := range append(locks, short) {
+			if !l.Valid() {
+				t.Fatalf("%s: %v", l.Name(), l.Err())
+			}
+		}
+		if s := c.Stats(); s.RenewFailed != 0 || s.Renewed < 3*holds {
+			t.Errorf("renewed %d, failed %d", s.Renewed, s.RenewFailed)
+		}
+		for _, l := range append(locks, short) {
+			wg.Go(func() {
+				if err := l.Release(t.Context()); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+	})
+}
+
+// What is handed over is granted for less than its time to live at first. It is a
+// whole one soon, whether or not its process has a connection for renewals yet.
+func TestHandedOverIsWholeSoon(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		short := lockclient.WithTTL(3 * time.Second) // handed over for a second
+		a := w.Client("a")
+		b := w.Client("b")
+		for i := range 3 {
+			l := locktest.Hold(t, a, "demo", short)
+			next := locktest.AcquireInBackground(t, b, "demo", short)
+			time.Sleep(time.Duration(i) * 100 * time.Millisecond)
+			if err := l.Release(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			won := locktest.ReceiveWithin(t, time.Second, "the next", next)
+			if won.Err != nil {
+				t.Fatal(won.Err)
+			}
+			time.Sleep(110 * time.Millisecond)
+			if left := time.Until(won.Lock.Deadline()); left < 2*time.Second {
+				t.Errorf("hold %d: %v left after 110 ms, want more than two thirds of 3 s", i+1, left)
+			}
+			if err := won.Lock.Release(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}

@@ -1,0 +1,64 @@
+package servertest_test
+
+import (
+	"fmt"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+// A lock is being moved to a node that hangs. The renewals of others go in the same pipelines.
+func TestClusterNodeHangs(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	nodes := threePrimaries(t)
+	for _, n := range nodes { // announce no hosts, like nodes behind a load balancer
+		n.Do("CONFIG", "SET", "cluster-preferred-endpoint-type", "unknown-endpoint")
+	}
+	var downs atomic.Int64
+	c := nodes[0].Client(t, func(cfg *lockclient.Config) {
+		cfg.URL = "redis+cluster://" + nodes[0].Addr
+		cfg.TTL = 3 * time.Second
+		cfg.OnEvent = func(e lockclient.Event) {
+			if e.Type == lockclient.RedisDown {
+				downs.Add(1)
+			}
+		}
+	})
+	for start := time.Now(); !c.Stats().Up; time.Sleep(10 * time.Millisecond) {
+		if downs.Load() > 0 || time.Since(start) > 30*time.Second { // a failed ping is an event
+			t.Fatalf("an idle client is not up after its first ping: %+v", c.Stats())
+		}
+	}
+	from := nodes[0]
+	to := nodes[1]
+	var locks []*lockclient.Lock // all at from
+	for i := 0; len(locks) < 4; i++ {
+		if name := fmt.Sprint("demo", i); from.Do("CLUSTER", "KEYSLOT", name).(int64) < 16384/3 {
+			locks = append(locks, locktest.Hold(t, c, name))
+		}
+	}
+	time.Sleep(1500 * time.Millisecond) // afterwards the locks are renewed in one batch
+	slot := from.Do("CLUSTER", "KEYSLOT", locks[0].Name())
+	to.Do("CLUSTER", "SETSLOT", slot, "IMPORTING", from.Do("CLUSTER", "MYID"))
+	from.Do("CLUSTER", "SETSLOT", slot, "MIGRATING", to.Do("CLUSTER", "MYID"))
+	host, port, _ := net.SplitHostPort(to.Addr)
+	from.Do("MIGRATE", host, port, "peer:{"+locks[0].Name()+"}", 0, 5000)
+	_ = to.Cmd.Process.Signal(syscall.SIGSTOP)
+	locktest.ReceiveWithin(t, time.Minute, "the loss of the moved one", locks[0].Lost())
+	time.Sleep(time.Second)
+	for _, l := range locks[1:] {
+		if !l.Valid() {
+			t.Error(l.Err())
+		}
+	}
+	if downs.Load() > 0 {
+		t.Error("Redis was reported as down")
+	}
+}

@@ -1,0 +1,210 @@
+package servertest_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// A firewall forgets the connections of a holder at any phase of its renewals, and perhaps
+// new ones for a while. At worst a renewal is due just then, with two thirds of the time to
+// live left. Each attempt to get an answer takes an eighth.
+func TestHolderWithDeadConnections(t *testing.T) {
+	for _, password := range []string{"", "secret"} { // its confirmation is lost too
+		for _, eighths := range []time.Duration{0, 1, 2} {
+			t.Run(fmt.Sprintf("password=%v/eighths=%d", password != "", eighths), func(t *testing.T) {
+				locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+					if password != "" {
+						w.Redis.(*testredis.Simulated).Mini().RequireAuth(password)
+					}
+					worst := w.TTL
+					for phase := time.Duration(0); phase < w.TTL/3; phase += w.TTL / 30 {
+						f := &locktest.Firewall{}
+						a := w.Client("a", f.Between(w.Host("a")), func(cfg *lockclient.Config) {
+							cfg.URL = "redis://:" + password + "@" + w.Redis.Addr()
+						})
+						l := locktest.Hold(t, a, fmt.Sprint("demo", phase))
+						time.Sleep(w.TTL + phase)
+						f.Forget(w.TTL * eighths / 8)
+						for start := time.Now(); time.Since(start) < w.TTL; time.Sleep(w.TTL / 1000) {
+							worst = min(worst, time.Until(l.Deadline()))
+						}
+						a.Close()
+					}
+					want := w.TTL*2/3 - w.TTL*(eighths+1)/8 - w.TTL/500
+					t.Logf("%v of %v left at worst", worst, w.TTL)
+					if worst < want {
+						t.Errorf("%v of %v left at worst, want %v", worst, w.TTL, want)
+					}
+				})
+			})
+		}
+	}
+}
+
+// Every call notices that its connection is dead, and is sent again over a new one. Redis does
+// not count as down meanwhile.
+func TestCallsWithDeadConnections(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		f := &locktest.Firewall{}
+		var down []lockclient.Event
+		a := w.Client("a", f.Between(w.Host("a")), func(cfg *lockclient.Config) {
+			cfg.OnEvent = func(e lockclient.Event) {
+				if e.Type == lockclient.RedisDown {
+					down = append(down, e)
+				}
+			}
+		})
+		b := w.Client("b")
+		const soon = 2*time.Second + 10*time.Millisecond
+		for phase := range 20 {
+			other := locktest.Hold(t, b, "other")
+			next := locktest.AcquireInBackground(t, a, "other")
+			time.Sleep(20*time.Second + time.Duration(phase)*500*time.Millisecond)
+			var l *lockclient.Lock
+			for _, call := range []struct {
+				what  string
+				limit time.Duration
+				do    func() error
+			}{
+				{"the turn of a waiter", soon + w.TTL/6, func() error { // it asks every half claim
+					other.Release(t.Context())
+					won := locktest.ReceiveWithin(t, time.Minute, "the turn", next)
+					l = won.Lock
+					return won.Err
+				}},
+				{"a release", soon, func() error { return l.Release(t.Context()) }},
+				{"an acquisition", soon, func() (err error) {
+					l, err = a.TryAcquire(t.Context(), "new")
+					return err
+				}},
+			} {
+				f.Forget(0)
+				start := time.Now()
+				err := call.do()
+				if took := time.Since(start); err != nil || took > call.limit {
+					t.Errorf("%s took %v, want %v at most; error %v", call.what, took, call.limit, err)
+				}
+			}
+			if err := l.Release(t.Context()); err != nil {
+				t.Error(err)
+			}
+			f.Forget(0)
+			time.Sleep(10 * time.Second)
+		}
+		if len(down) > 0 {
+			t.Errorf("%d times down: %+v", len(down), down[0])
+		}
+	})
+}
+
+// A Redis that is slow or stalls gets few new connections.
+func TestSlowGetsFewConnections(t *testing.T) {
+	slow.Simulation(t)
+	for rtt, limit := range map[time.Duration]int{time.Second: 0, 2500 * time.Millisecond: 8, 4 * time.Second: 12, 0: 150} {
+		t.Run(rtt.String(), func(t *testing.T) {
+			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+				f := &locktest.Firewall{}
+				a := w.Client("a", f.Between(w.Host("a")))
+				locktest.Hold(t, a, "demo")
+				locktest.AcquireInBackground(t, a, "demo")
+				time.Sleep(time.Minute)
+				before := f.Dialled()
+				if rtt > 0 {
+					w.Redis.Slow(rtt)
+				} else {
+					w.Redis.Pause()
+				}
+				time.Sleep(10 * time.Minute)
+				if n := f.Dialled() - before; n > limit {
+					t.Errorf("%d new connections in ten minutes, want %d at most", n, limit)
+				}
+			})
+		})
+	}
+}
+
+// lingeringConn has SetLinger, like a *net.TCPConn.
+type lingeringConn struct {
+	net.Conn
+	resets *atomic.Int64
+}
+
+func (c lingeringConn) SetLinger(int) error { c.resets.Add(1); return nil }
+
+// A silent connection with a command on it is replaced: its unsent data must be dropped.
+func TestUnsentIsDiscarded(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		var f locktest.Firewall
+		var resets atomic.Int64
+		c := w.Client("a", f.Between(w.Host("a")), func(cfg *lockclient.Config) {
+			dial := cfg.Dial
+			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				conn, err := dial(ctx, network, addr)
+				if err != nil {
+					return nil, err
+				}
+				return lingeringConn{conn, &resets}, nil
+			}
+		})
+		locktest.Hold(t, c, "warm").Release(t.Context())
+		f.Forget(0)
+		locktest.Hold(t, c, "demo").Release(t.Context())
+		time.Sleep(time.Second)
+		if f.Dialled() == 0 {
+			t.Fatal("no new connection: this test shows nothing")
+		}
+		if resets.Load() == 0 {
+			t.Error("SetLinger never reached the socket: the kernel goes on sending the acquire")
+		}
+	})
+}
+
+// Dials are limited while they fail. After an outage, the subscription may take the one dial that is
+// allowed. The lock that then arrives on it must not find the others refused.
+func TestDialsAreFreeOnceTheSubscriptionIsBack(t *testing.T) {
+	for outage := time.Second; outage < 3*time.Second; outage += 100 * time.Millisecond {
+		locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+			var down atomic.Bool
+			waiter := w.Client("b", func(cfg *lockclient.Config) {
+				cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+					if down.Load() {
+						return nil, syscall.ECONNREFUSED
+					}
+					return w.Host("b").DialContext(ctx, network, addr)
+				}
+			})
+			held := locktest.Hold(t, w.Client("a"), "demo")
+			granted := locktest.AcquireInBackground(t, waiter, "demo")
+			time.Sleep(100 * time.Millisecond)
+			down.Store(true)
+			w.Host("b").ResetStreams()
+			for start := time.Now(); time.Since(start) < outage; time.Sleep(10 * time.Millisecond) {
+				_, _ = waiter.Inspect(t.Context(), "demo")
+			}
+			down.Store(false)
+			for admin := w.Admin(); len(admin.PubSubChannels(t.Context(), "peer:process:*").Val()) < 2; {
+				time.Sleep(time.Millisecond)
+			}
+			if err := held.Release(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			won := locktest.ReceiveWithin(t, w.TTL, "the grant", granted)
+			if won.Err != nil {
+				t.Fatal(won.Err)
+			}
+			if err := won.Lock.Release(t.Context()); err != nil {
+				t.Errorf("after an outage of %v: %v", outage, err)
+			}
+		})
+	}
+}

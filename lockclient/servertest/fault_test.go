@@ -1,0 +1,766 @@
+package servertest_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/memnet"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// lostAt reports when l was lost.
+func lostAt(l *lockclient.Lock) <-chan time.Time {
+	ch := make(chan time.Time, 1)
+	lost := l.Lost()
+	go func() {
+		<-lost
+		ch <- time.Now()
+	}()
+	return ch
+}
+
+// The holder is cut off at every phase of its renewals: it is told before the
+// next is granted, and its deadline was before that too.
+func TestToldBeforeTheNext(t *testing.T) {
+	for i := range 12 * len(locktest.LockModes) {
+		phase := i % 12
+		mode := locktest.LockModes[i/12]
+		t.Run(fmt.Sprintf("phase=%d,%s", phase, mode.Name), func(t *testing.T) {
+			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+				a := w.Client("a")
+				b := w.Client("b")
+				l := locktest.Hold(t, a, "demo", mode.Options...)
+				next := locktest.AcquireInBackground(t, b, "demo")
+				time.Sleep(w.TTL + w.TTL*time.Duration(phase)/24)
+				if !l.Valid() {
+					t.Fatalf("lost before the cut: %v", l.Err())
+				}
+				lost := lostAt(l)
+				w.Net.Isolate(w.Host("a"))
+				won := locktest.ReceiveWithin(t, 3*w.TTL, "the next", next)
+				at := locktest.ReceiveWithin(t, 3*w.TTL, "the loss", lost)
+				if won.Err != nil {
+					t.Fatal(won.Err)
+				}
+				if !at.Before(won.At) || !l.Deadline().Before(won.At) {
+					t.Errorf("lost at %v, deadline %v, next granted at %v: want them before it", at, l.Deadline(), won.At)
+				}
+				if early := won.At.Sub(at); early > w.TTL/50+w.TTL/100 {
+					t.Errorf("told %v before the next: too early, that was still its own", early)
+				}
+				if won.Lock.Fence() <= l.Fence() {
+					t.Errorf("fence %d after %d", won.Lock.Fence(), l.Fence())
+				}
+				if cause := context.Cause(l.Context()); !errors.Is(cause, lockclient.ErrLost) || !errors.Is(cause, lockclient.ErrExpired) {
+					t.Errorf("cause %v, want ErrLost and ErrExpired", cause)
+				}
+				w.Net.Heal()
+				if err := l.Release(t.Context()); !errors.Is(err, lockclient.ErrLost) {
+					t.Errorf("release after the loss: %v, want ErrLost", err)
+				}
+				time.Sleep(w.TTL)
+				if !won.Lock.Valid() {
+					t.Errorf("the new holder was disturbed: %v", won.Lock.Err())
+				}
+			})
+		})
+	}
+}
+
+// Redis does not answer for twice the time to live.
+func TestStalled(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		b := w.Client("b")
+		l := locktest.Hold(t, a, "demo")
+		next := locktest.AcquireInBackground(t, b, "demo")
+		lost := lostAt(l)
+		w.Redis.Pause()
+		start := time.Now()
+		at := locktest.ReceiveWithin(t, time.Minute, "the loss", lost)
+		if at.Sub(start) > w.TTL {
+			t.Errorf("told %v after the stall, want within %v", at.Sub(start), w.TTL)
+		}
+		if d := l.Deadline().Sub(start); d > w.TTL {
+			t.Errorf("its deadline is %v after the stall, want within %v", d, w.TTL)
+		}
+		time.Sleep(2*w.TTL - time.Since(start))
+		w.Redis.Resume()
+		won := locktest.ReceiveWithin(t, 5*w.TTL, "the next", next)
+		if won.Err != nil {
+			t.Fatal(won.Err)
+		}
+		if won.Lock.Fence() <= l.Fence() || !l.Deadline().Before(won.At) {
+			t.Errorf("fence %d after %d, granted %v after the deadline", won.Lock.Fence(), l.Fence(), won.At.Sub(l.Deadline()))
+		}
+	})
+}
+
+// Redis is killed, stays away, and comes back without its data.
+func TestRestartedEmpty(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		b := w.Client("b")
+		c := w.Client("c")
+		l := locktest.Hold(t, a, "demo")
+		first := locktest.AcquireInBackground(t, b, "demo")
+		second := locktest.AcquireInBackground(t, c, "demo")
+		lost := lostAt(l)
+		w.Redis.Kill()
+		locktest.ReceiveWithin(t, 2*w.TTL, "the loss", lost)
+		if _, err := a.TryAcquire(t.Context(), "other"); !errors.Is(err, lockclient.ErrUnavailable) {
+			t.Errorf("got %v, want ErrUnavailable", err)
+		}
+		time.Sleep(w.TTL)
+		w.Redis.RestartEmpty()
+		// Whichever comes back first: b waited before c.
+		won := locktest.ReceiveWithin(t, 10*time.Second, "the first after Redis came back", first)
+		if won.Err != nil {
+			t.Fatal(won.Err)
+		}
+		if won.Lock.Fence() <= l.Fence() {
+			t.Errorf("fence %d after %d", won.Lock.Fence(), l.Fence())
+		}
+		won.Lock.Release(t.Context())
+		other := locktest.ReceiveWithin(t, 5*time.Second, "the other", second)
+		if other.Err != nil || other.Lock.Fence() <= won.Lock.Fence() {
+			t.Errorf("got %v, %v", other.Lock, other.Err)
+		}
+	})
+}
+
+// Redis is back at once, without its data, and in a quiet period grants nothing
+// that may still be held.
+func TestQuietAfterStart(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	w := locktest.Env{T: t, Redis: testredis.Start(t), TTL: 2 * time.Second}
+	quiet := func(cfg *lockclient.Config) { cfg.QuietAfterStart = w.TTL }
+	a := w.Client("a", quiet)
+	b := w.Client("b", quiet)
+	// However long Redis has been up by now.
+	longer := func(cfg *lockclient.Config) { cfg.QuietAfterStart = time.Hour }
+	_, err := w.Client("c", longer).TryAcquire(t.Context(), "demo")
+	var u *lockclient.UnavailableError
+	if !errors.As(err, &u) || u.Cause != lockclient.CauseStarted {
+		t.Errorf("got %v, want %q", err, lockclient.CauseStarted)
+	}
+	time.Sleep(w.TTL + 2*time.Second) // Redis counts in whole seconds
+	l := locktest.Hold(t, a, "demo")
+	next := locktest.AcquireInBackground(t, b, "demo")
+	time.Sleep(w.TTL / 2)
+	lost := lostAt(l)
+	w.Redis.RestartEmpty()
+	restarted := time.Now()
+	won := locktest.ReceiveWithin(t, 4*w.TTL, "the next", next)
+	if won.Err != nil {
+		t.Fatal(won.Err)
+	}
+	if at := locktest.ReceiveWithin(t, time.Second, "the loss", lost); !at.Before(won.At) || !l.Deadline().Before(won.At) {
+		t.Errorf("granted %v after the restart; lost after %v, deadline after %v",
+			won.At.Sub(restarted), at.Sub(restarted), l.Deadline().Sub(restarted))
+	}
+	if won.Lock.Fence() <= l.Fence() {
+		t.Errorf("fence %d after %d", won.Lock.Fence(), l.Fence())
+	}
+}
+
+// Redis is back at once: the holder is told as soon as it can be, not when its
+// next renewal is due.
+func TestToldOfRestart(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		l := locktest.Hold(t, a, "demo")
+		time.Sleep(w.TTL)
+		lost := lostAt(l)
+		w.Redis.RestartEmpty()
+		start := time.Now()
+		if at := locktest.ReceiveWithin(t, w.TTL, "the loss", lost); at.Sub(start) > time.Second {
+			t.Errorf("told %v after the restart", at.Sub(start))
+		}
+	})
+}
+
+// The clock of Redis is set: fences rise all the same, and waiters get in.
+func TestClockOfRedisSet(t *testing.T) {
+	for _, by := range []time.Duration{-time.Hour, time.Hour} {
+		t.Run(by.String(), func(t *testing.T) {
+			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+				mini := w.Redis.(*testredis.Simulated).Mini()
+				a := w.Client("a")
+				b := w.Client("b")
+				l := locktest.Hold(t, a, "demo")
+				fence := l.Fence()
+				l.Release(t.Context())
+				mini.SetTime(time.Now().Add(by))
+				for range 3 {
+					l = locktest.Hold(t, a, "demo")
+					if l.Fence() <= fence {
+						t.Errorf("fence %d after %d", l.Fence(), fence)
+					}
+					fence = l.Fence()
+					next := locktest.AcquireInBackground(t, b, "demo")
+					l.Release(t.Context())
+					won := locktest.ReceiveWithin(t, time.Second, "the next", next)
+					if won.Err != nil || won.Lock.Fence() <= fence {
+						t.Errorf("got %v, fence %d after %d", won.Err, won.Lock.Fence(), fence)
+					}
+					fence = won.Lock.Fence()
+					won.Lock.Release(t.Context())
+				}
+				// A grant whose answer was lost is given back, however old it seems.
+				mini.SetTime(time.Now())
+				w.Net.CutOneWay([]*memnet.Host{w.Net.Host("10.0.0.1")}, []*memnet.Host{w.Host("a")})
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				if _, err := a.Acquire(ctx, "left"); err == nil {
+					t.Fatal("the answer was not lost: this test shows nothing")
+				}
+				mini.SetTime(time.Now().Add(by))
+				w.Net.Heal()
+				time.Sleep(5 * time.Second)
+				if _, err := b.TryAcquire(t.Context(), "left"); err != nil {
+					t.Errorf("the lock that nobody knew of is in the way: %v", err)
+				}
+			})
+		})
+	}
+}
+
+// A connection that breaks costs nobody a lock or a place.
+func TestConnectionsReset(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		// The resets go on for longer than the time to live, and than a claim of
+		// those who wait: a third of theirs.
+		wait := lockclient.WithTTL(3 * w.TTL)
+		a := w.Client("a")
+		b := w.Client("b")
+		c := w.Client("c")
+		l := locktest.Hold(t, a, "demo")
+		first := locktest.AcquireInBackground(t, b, "demo", wait)
+		second := locktest.AcquireInBackground(t, c, "demo", wait)
+		for range 8 {
+			w.Redis.Reset()
+			time.Sleep(w.TTL / 5)
+		}
+		locktest.AwaitSubscribers(t, w.Admin(), 3)
+		if !l.Valid() {
+			t.Fatalf("lost: %v", l.Err())
+		}
+		if err := l.Release(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		won := locktest.ReceiveWithin(t, w.TTL, "the first", first)
+		if won.Err != nil {
+			t.Fatal(won.Err)
+		}
+		select {
+		case won := <-second:
+			t.Fatalf("the second also got it: %v %v", won.Lock, won.Err)
+		default:
+		}
+		won.Lock.Release(t.Context())
+		if won := locktest.ReceiveWithin(t, w.TTL, "the second", second); won.Err != nil {
+			t.Fatal(won.Err)
+		}
+	})
+}
+
+// Round trips below a third of the time to live keep a lock, and any below the
+// time to live get one.
+func TestSlow(t *testing.T) {
+	for _, tt := range []struct {
+		share float64 // fraction of the time to live
+		kept  bool
+	}{{0.01, true}, {0.1, true}, {0.2, true}, {0.3, true}, {0.6, false}} {
+		t.Run(fmt.Sprint(tt.share), func(t *testing.T) {
+			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+				a := w.Client("a")
+				warm := locktest.Hold(t, a, "warm")
+				time.Sleep(time.Second)
+				warm.Release(t.Context())
+				w.Redis.Slow(time.Duration(float64(w.TTL) * tt.share))
+				l, err := a.Acquire(t.Context(), "demo")
+				if err != nil {
+					t.Fatal(err)
+				}
+				if !l.Valid() {
+					t.Fatal("not valid when granted")
+				}
+				if !tt.kept {
+					return
+				}
+				time.Sleep(10 * w.TTL)
+				if !l.Valid() {
+					t.Errorf("lost: %v", l.Err())
+				}
+			})
+		})
+	}
+}
+
+// A free lock costs one round trip of a warm connection, whatever it takes.
+func TestOneRoundTrip(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		locktest.Hold(t, a, "warm").Release(t.Context())
+		const rtt = 120 * time.Millisecond
+		w.Redis.Slow(rtt)
+		for _, wait := range []bool{true, false} {
+			start := time.Now()
+			acquire := a.TryAcquire
+			if wait {
+				acquire = a.Acquire
+			}
+			l, err := acquire(t.Context(), "demo")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if d := time.Since(start); d > rtt+5*time.Millisecond {
+				t.Errorf("wait %v: took %v, want one round trip of %v", wait, d, rtt)
+			}
+			l.Release(t.Context())
+		}
+	})
+}
+
+// The answer is lost on its way: nothing stays behind that nobody knows of.
+func TestLostReply(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		b := w.Client("b")
+		locktest.Hold(t, a, "warm").Release(t.Context())
+		redis := w.Net.Host("10.0.0.1")
+		w.Net.CutOneWay([]*memnet.Host{redis}, []*memnet.Host{w.Host("a")})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := a.Acquire(ctx, "demo"); !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatalf("got %v, want the end of the context", err)
+		}
+		if info, _ := b.Inspect(t.Context(), "demo"); info.Fence == 0 {
+			t.Fatal("the lock was not granted: this test shows nothing")
+		}
+		w.Net.Heal()
+		start := time.Now()
+		l := locktest.Hold(t, b, "demo")
+		if d := time.Since(start); d > 3*time.Second {
+			t.Errorf("the lock that nobody knew of was in the way for %v", d)
+		}
+		l.Release(t.Context())
+	})
+}
+
+// A Redis that hung for long carries out what it had received: nobody may hold the lock
+// because of a request that was given up long ago.
+func TestHungRedisGrantsToNobody(t *testing.T) {
+	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		b := w.Client("b")
+		locktest.Hold(t, a, "warm").Release(t.Context())
+		w.Redis.Pause()
+		if _, err := a.Acquire(t.Context(), "demo"); err == nil {
+			t.Fatal("a Redis that hangs granted a lock")
+		}
+		time.Sleep(2 * w.TTL)
+		w.Redis.Resume()
+		time.Sleep(w.TTL / 2)
+		if _, err := b.TryAcquire(t.Context(), "demo"); err != nil {
+			t.Errorf("%v after Redis was back: %v", w.TTL/2, err)
+		}
+	})
+}
+
+// A time to live of a day is handed over like any other.
+func TestLongTTL(t *testing.T) {
+	slow.Simulation(t)
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		b := w.Client("b")
+		day := lockclient.WithTTL(lockclient.MaxTTL)
+		l := locktest.Hold(t, a, "demo", day)
+		next := locktest.AcquireInBackground(t, b, "demo", day)
+		time.Sleep(time.Hour)
+		l.Release(t.Context())
+		won := locktest.ReceiveWithin(t, time.Second, "the next", next)
+		if won.Err != nil {
+			t.Fatal(won.Err)
+		}
+		time.Sleep(lockclient.MaxTTL + time.Hour)
+		if !won.Lock.Valid() {
+			t.Errorf("lost: %v", won.Lock.Err())
+		}
+	})
+}
+
+// Something accepts connections and ends them at once: no storm comes of it.
+func TestCutAtOnce(t *testing.T) {
+	slow.Test(t)
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		var dials atomic.Int64
+		c := w.Client("a", func(cfg *lockclient.Config) {
+			cfg.Dial = func(context.Context, string, string) (net.Conn, error) {
+				dials.Add(1)
+				here, there := net.Pipe()
+				there.Close()
+				return here, nil
+			}
+		})
+		start := time.Now()
+		for time.Since(start) < time.Minute {
+			_, err := c.TryAcquire(t.Context(), "demo")
+			var u *lockclient.UnavailableError
+			if !errors.As(err, &u) || u.Cause != lockclient.CauseCut {
+				t.Fatalf("got %v, want %q", err, lockclient.CauseCut)
+			}
+			time.Sleep(400 * time.Millisecond)
+		}
+		if n := dials.Load(); n > 100 {
+			t.Errorf("%d dials in a minute", n)
+		}
+	})
+}
+
+// The process of a holder is gone, and that of the waiter next in line.
+func TestProcessesGone(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		b := w.Client("b")
+		c := w.Client("c")
+		d := w.Client("d")
+		l := locktest.Hold(t, a, "demo")
+		locktest.AcquireInBackground(t, b, "demo")
+		third := locktest.AcquireInBackground(t, c, "demo")
+		fourth := locktest.AcquireInBackground(t, d, "demo")
+		time.Sleep(100 * time.Millisecond) // all listen now
+		w.Host("b").Crash()
+		time.Sleep(100 * time.Millisecond)
+		start := time.Now()
+		l.Release(t.Context())
+		won := locktest.ReceiveWithin(t, time.Second, "the one behind a process that is gone", third)
+		if won.Err != nil || won.At.Sub(start) > 10*time.Millisecond {
+			t.Errorf("got it after %v, %v, want at once", won.At.Sub(start), won.Err)
+		}
+		start = time.Now()
+		w.Host("c").Crash()
+		won = locktest.ReceiveWithin(t, 2*w.TTL, "the one behind a holder that is gone", fourth)
+		if won.Err != nil || won.At.Sub(start) > w.TTL {
+			t.Errorf("got it after %v, %v, want within the time to live", won.At.Sub(start), won.Err)
+		}
+	})
+}
+
+// A waiter that is cut off costs those behind it its claim, not more.
+func TestWaiterCutOff(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		b := w.Client("b")
+		c := w.Client("c")
+		l := locktest.Hold(t, a, "demo")
+		second := locktest.AcquireInBackground(t, b, "demo")
+		third := locktest.AcquireInBackground(t, c, "demo")
+		time.Sleep(100 * time.Millisecond) // no question of b is on its way
+		w.Net.Isolate(w.Host("b"))
+		start := time.Now()
+		l.Release(t.Context())
+		won := locktest.ReceiveWithin(t, w.TTL, "the one behind", third)
+		claim := w.TTL / 3
+		if won.Err != nil || won.At.Sub(start) > claim+50*time.Millisecond {
+			t.Errorf("got it after %v, %v, want within the claim of %v", won.At.Sub(start), won.Err, claim)
+		}
+		w.Net.Heal()
+		won.Lock.Release(t.Context())
+		if won := locktest.ReceiveWithin(t, w.TTL, "the one that was cut off", second); won.Err != nil || !won.Lock.Valid() {
+			t.Errorf("got %v, %v", won.Lock, won.Err)
+		}
+	})
+}
+
+// A waiter that has been cut off for longer than its claim costs nothing.
+func TestWaiterLongCutOff(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		b := w.Client("b")
+		c := w.Client("c")
+		l := locktest.Hold(t, a, "demo")
+		locktest.AcquireInBackground(t, b, "demo")
+		third := locktest.AcquireInBackground(t, c, "demo")
+		time.Sleep(100 * time.Millisecond)
+		w.Net.Isolate(w.Host("b"))
+		time.Sleep(w.TTL/3 + time.Second)
+		start := time.Now()
+		l.Release(t.Context())
+		won := locktest.ReceiveWithin(t, w.TTL, "the one behind", third)
+		if won.Err != nil || won.At.Sub(start) > 10*time.Millisecond {
+			t.Errorf("got it after %v, %v, want at once", won.At.Sub(start), won.Err)
+		}
+	})
+}
+
+// One that waits to have the lock alone, and is cut off, keeps out those who share it for
+// its claim only.
+func TestWriterCutOff(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		b := w.Client("b")
+		c := w.Client("c")
+		locktest.Hold(t, a, "demo", lockclient.Shared())
+		locktest.AcquireInBackground(t, b, "demo")
+		third := locktest.AcquireInBackground(t, c, "demo", lockclient.Shared())
+		time.Sleep(100 * time.Millisecond)
+		w.Net.Isolate(w.Host("b"))
+		if won := locktest.ReceiveWithin(t, w.TTL, "the one behind", third); won.Err != nil {
+			t.Error(won.Err)
+		}
+	})
+}
+
+// A try that finds a free slot, and somebody who waits for it, lets that one in.
+func TestTryFindsAWaiter(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		b := w.Client("b")
+		c := w.Client("c")
+		one := lockclient.Slots(1)
+		locktest.Hold(t, a, "demo", one, lockclient.WithTTL(2*time.Second))
+		locktest.AcquireInBackground(t, b, "demo", one)
+		time.Sleep(100 * time.Millisecond)
+		w.Net.Isolate(w.Host("a"))
+		w.Net.Isolate(w.Host("b"))
+		time.Sleep(3 * time.Second) // two seconds of b's claim are left
+		if _, err := c.TryAcquire(t.Context(), "demo", one); !errors.Is(err, lockclient.ErrHeld) {
+			t.Errorf("got %v, want ErrHeld", err)
+		}
+	})
+}
+
+// Redis forgets a queue that nobody looks after, and not one in which somebody waits for
+// hours.
+func TestWaitsForHours(t *testing.T) {
+	slow.Simulation(t)
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		long := lockclient.WithTTL(81 * time.Second) // no beat comes two hours later
+		locktest.Hold(t, a, "demo", long)
+		locktest.AcquireInBackground(t, w.Client("b"), "demo", long)
+		for range 130 {
+			time.Sleep(time.Minute)
+			if info := locktest.Must[lockclient.Info](t)(a.Inspect(t.Context(), "demo")); len(info.Waiters) != 1 {
+				t.Fatalf("got %+v, want one that waits", info)
+			}
+		}
+	})
+}
+
+// A server that evicts keys may forget one half of a queue: those in it ask again.
+func TestQueueEvicted(t *testing.T) {
+	for _, key := range []string{"peer:{demo}:q", "peer:{demo}:w"} {
+		locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+			l := locktest.Hold(t, w.Client("a"), "demo")
+			next := locktest.AcquireInBackground(t, w.Client("b"), "demo")
+			w.Admin().Del(t.Context(), key)
+			if err := l.Release(t.Context()); err != nil {
+				t.Errorf("without %s: %v", key, err)
+			}
+			if won := locktest.ReceiveWithin(t, w.TTL, "the next", next); won.Err != nil {
+				t.Error(won.Err)
+			}
+		})
+	}
+}
+
+// A grant that was called out before the waiter was last told to wait is void.
+func TestStaleGrant(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) { staleGrant(t, w, lockclient.Shared()) })
+	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) { staleGrant(t, w) })
+}
+
+func staleGrant(t *testing.T, w locktest.Env, opts ...lockclient.Option) {
+	w = w.WithLongTTL()
+	a := w.Client("a")
+	b := w.Client("b")
+	l := locktest.Hold(t, a, "demo", opts...)
+	next := locktest.AcquireInBackground(t, b, "demo")
+	admin := w.Admin()
+	locktest.AwaitSubscribers(t, admin, 2) // the holder too
+	ids := locktest.Must[[]string](t)(admin.HKeys(t.Context(), "peer:{demo}:w").Result())
+	if len(ids) != 1 {
+		t.Fatalf("%d wait, want 1", len(ids))
+	}
+	process := ids[0][:strings.LastIndex(ids[0], "/")]
+	for _, fence := range []uint64{1, l.Fence() - 1, l.Fence()} {
+		message := fmt.Sprintf("grant %s %d %d 5000 peer:{demo}", ids[0], fence, time.Now().UnixMilli())
+		if n := admin.Publish(t.Context(), "peer:process:"+process, message).Val(); n != 1 {
+			t.Fatalf("%d heard it, want 1", n)
+		}
+	}
+	select {
+	case won := <-next:
+		t.Fatalf("got it, with fence %d: %v", won.Lock.Fence(), won.Err)
+	case <-time.After(100 * time.Millisecond):
+	}
+	l.Release(t.Context())
+	if won := locktest.ReceiveWithin(t, w.TTL, "the next", next); won.Err != nil || won.Lock.Fence() <= l.Fence() {
+		t.Errorf("got %v", won.Err)
+	}
+}
+
+// A key that is deleted, or becomes something else, is a clean loss.
+func TestKeyTampered(t *testing.T) {
+	for name, tamper := range map[string]func(w locktest.Env){
+		"deleted":         func(w locktest.Env) { w.Admin().Del(context.Background(), "peer:{demo}") },
+		"flushed":         func(w locktest.Env) { w.Admin().FlushAll(context.Background()) },
+		"shared, deleted": func(w locktest.Env) { w.Admin().Del(context.Background(), "peer:{demo}:h") },
+		"replaced":        func(w locktest.Env) { w.Admin().Set(context.Background(), "peer:{demo}", "something", 0) },
+		"a list": func(w locktest.Env) {
+			c := w.Admin()
+			c.Del(context.Background(), "peer:{demo}")
+			c.LPush(context.Background(), "peer:{demo}", "something")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
+				w = w.WithSafeTTL()
+				a := w.Client("a")
+				var opts []lockclient.Option
+				if name == "shared, deleted" {
+					opts = append(opts, lockclient.Shared())
+				}
+				l := locktest.Hold(t, a, "demo", opts...)
+				lost := lostAt(l)
+				tamper(w)
+				locktest.ReceiveWithin(t, w.TTL, "the loss", lost)
+				if err := l.Release(t.Context()); !errors.Is(err, lockclient.ErrLost) {
+					t.Errorf("release: %v, want ErrLost", err)
+				}
+				_, err := a.TryAcquire(t.Context(), "demo")
+				var u *lockclient.UnavailableError
+				switch name {
+				case "a list", "replaced":
+					if !errors.As(err, &u) || u.Cause != lockclient.CauseWrongType {
+						t.Errorf("got %v, want a wrong type", err)
+					}
+				default:
+					if err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		})
+	}
+}
+
+// ForceRelease calls the next and tells the holder, in one round trip.
+func TestForceRelease(t *testing.T) {
+	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
+		w = w.WithLongTTL()
+		a := w.Client("a")
+		b := w.Client("b")
+		c := w.Client("c")
+		if _, err := c.ForceRelease(t.Context(), "demo"); !errors.Is(err, lockclient.ErrNotHeld) {
+			t.Errorf("got %v, want ErrNotHeld", err)
+		}
+		l := locktest.Hold(t, a, "demo")
+		next := locktest.AcquireInBackground(t, b, "demo")
+		locktest.AwaitSubscribers(t, w.Admin(), 2)
+		time.Sleep(200 * time.Millisecond) // the holder renews when it begins to listen: that is over
+		lost := lostAt(l)
+		start := time.Now()
+		info := locktest.Must[lockclient.Info](t)(c.ForceRelease(t.Context(), "demo"))
+		if info.Holder == nil || info.Holder.Node != "a" || info.Fence != l.Fence() {
+			t.Errorf("got %+v, want the hold of a", info)
+		}
+		limit := 10*time.Millisecond + w.Slack
+		if d := locktest.ReceiveWithin(t, w.TTL, "the loss", lost).Sub(start); d > limit {
+			t.Errorf("told after %v", d)
+		}
+		if !errors.Is(l.Err(), lockclient.ErrForced) || !errors.Is(l.Err(), lockclient.ErrLost) {
+			t.Errorf("got %v, want ErrForced and ErrLost", l.Err())
+		}
+		won := locktest.ReceiveWithin(t, w.TTL, "the next", next)
+		if won.Err != nil || won.At.Sub(start) > limit || won.Lock.Fence() <= l.Fence() {
+			t.Errorf("got %v after %v, fence %d after %d", won.Err, won.At.Sub(start), won.Lock.Fence(), l.Fence())
+		}
+		if err := l.Release(t.Context()); !errors.Is(err, lockclient.ErrLost) {
+			t.Errorf("release: %v, want ErrLost", err)
+		}
+		if !won.Lock.Valid() {
+			t.Error("the old holder's release hit the new hold")
+		}
+	})
+}
+
+// A release by force whose reply is lost is not repeated: it would hit the next holder.
+func TestForceReleaseOnce(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		b := w.Client("b")
+		c := w.Client("c")
+		_, _ = c.ForceRelease(t.Context(), "warm")
+		locktest.Hold(t, a, "demo")
+		next := locktest.AcquireInBackground(t, b, "demo")
+		time.Sleep(time.Second)
+		w.Net.CutOneWay([]*memnet.Host{w.Net.Host("10.0.0.1")}, []*memnet.Host{w.Host("c")})
+		time.AfterFunc(100*time.Millisecond, func() {
+			w.Host("c").ResetStreams()
+			w.Net.Heal()
+		})
+		if _, err := c.ForceRelease(t.Context(), "demo"); !errors.As(err, new(*lockclient.UnavailableError)) {
+			t.Errorf("got %v, want an UnavailableError", err)
+		}
+		won := locktest.ReceiveWithin(t, time.Second, "the next", next)
+		time.Sleep(time.Second)
+		if won.Err != nil || !won.Lock.Valid() {
+			t.Errorf("the next holder has lost the lock: %v", won.Err)
+		}
+	})
+}
+
+// All who share a lock are told when it is taken by force.
+func TestForceReleaseShared(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		b := w.Client("b")
+		c := w.Client("c")
+		lost := []<-chan time.Time{lostAt(locktest.Hold(t, a, "demo", lockclient.Shared())), lostAt(locktest.Hold(t, b, "demo", lockclient.Shared()))}
+		next := locktest.AcquireInBackground(t, c, "demo")
+		time.Sleep(time.Second) // all listen
+		info := locktest.Must[lockclient.Info](t)(c.ForceRelease(t.Context(), "demo"))
+		if len(info.Holders) != 2 || info.ExpiresIn > w.TTL || info.ExpiresIn < w.TTL/2 {
+			t.Errorf("got %+v, want the holds of a and b", info)
+		}
+		for _, l := range lost {
+			locktest.ReceiveWithin(t, 10*time.Millisecond, "the loss", l)
+		}
+		if won := locktest.ReceiveWithin(t, 10*time.Millisecond, "the next", next); won.Err != nil {
+			t.Error(won.Err)
+		}
+	})
+}
+
+// A holder whose key was deleted is told by the waiter that takes its place, and not by
+// its next renewal, two and a half seconds later.
+func TestDeletedUnderAWaiter(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		l := locktest.Hold(t, w.Client("a"), "demo")
+		next := locktest.AcquireInBackground(t, w.Client("b"), "demo")
+		time.Sleep(200 * time.Millisecond) // both listen
+		lost := lostAt(l)
+		w.Admin().Del(t.Context(), "peer:{demo}")
+		won := locktest.ReceiveWithin(t, w.TTL, "the next", next)
+		if d := locktest.ReceiveWithin(t, w.TTL, "the loss", lost).Sub(won.At); won.Err != nil || d > 10*time.Millisecond {
+			t.Errorf("told %v after the next had it: %v", d, won.Err)
+		}
+		if !errors.Is(l.Err(), lockclient.ErrForced) {
+			t.Errorf("got %v, want ErrForced", l.Err())
+		}
+	})
+}

@@ -1,0 +1,252 @@
+package servertest_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+// While an answer takes longer than the lock would live, a waiter stays, and gets
+// it when answers come in time again, before those who came later.
+func TestLateGrantKeepsItsPlace(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		b := w.Client("b")
+		c := w.Client("c")
+		short := lockclient.WithTTL(time.Second)
+		l := locktest.Hold(t, a, "demo")
+		next := locktest.AcquireInBackground(t, b, "demo", short)
+		w.Redis.Slow(1200 * time.Millisecond)
+		go l.Release(t.Context())
+		select {
+		case won := <-next:
+			t.Fatalf("the wait ended: %v, %v", won.Lock, won.Err)
+		case <-time.After(20 * time.Second):
+		}
+		w.Redis.Heal()
+		won := locktest.ReceiveWithin(t, 5*time.Second, "the grant", next)
+		if won.Err != nil || !won.Lock.Valid() || won.Lock.Fence() <= l.Fence() {
+			t.Fatalf("got %v, %v", won.Lock, won.Err)
+		}
+		behind := locktest.AcquireInBackground(t, c, "demo", short)
+		if err := won.Lock.Release(t.Context()); err != nil {
+			t.Error(err)
+		}
+		if won := locktest.ReceiveWithin(t, time.Second, "the next", behind); won.Err != nil {
+			t.Error(won.Err)
+		}
+	})
+}
+
+// What is handed over far away is kept too, whenever the turn comes: where little
+// would be left of it, it is asked for anew before it counts.
+func TestHandedOverFarAway(t *testing.T) {
+	slow.Simulation(t)
+	for _, rtt := range []time.Duration{200 * time.Millisecond, 600 * time.Millisecond, time.Second, 1250 * time.Millisecond, 2 * time.Second} {
+		t.Run(rtt.String(), func(t *testing.T) {
+			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+				a := w.Client("a")
+				b := w.Client("b")
+				long := lockclient.WithTTL(lockclient.DefaultTTL)
+				w.Redis.Slow(rtt)
+				for phase := time.Duration(0); phase < 6*time.Second; phase += 230 * time.Millisecond {
+					name := fmt.Sprint("demo ", phase)
+					l := locktest.Hold(t, a, name, long)
+					opts := []lockclient.Option{long}
+					if phase%(460*time.Millisecond) != 0 {
+						opts = append(opts, lockclient.Slots(1))
+					}
+					next := locktest.AcquireInBackground(t, b, name, opts...)
+					time.Sleep(10*time.Second + phase)
+					go l.Release(t.Context())
+					won := locktest.ReceiveWithin(t, 20*time.Second, "the grant", next)
+					if won.Err != nil {
+						t.Fatalf("after %v: %v", phase, won.Err)
+					}
+					time.Sleep(lockclient.DefaultTTL)
+					if !won.Lock.Valid() {
+						t.Errorf("after %v: lost: %v", phase, won.Lock.Err())
+					}
+					if err := won.Lock.Release(t.Context()); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		})
+	}
+}
+
+// A waiter whose connections have all just broken listens again a round trip or two
+// later, and gets its turn.
+func TestListensAgainAtOnce(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		b := w.Client("b")
+		c := w.Client("c")
+		long := lockclient.WithTTL(10 * time.Minute)
+		l := locktest.Hold(t, a, "demo", long)
+		first := locktest.AcquireInBackground(t, b, "demo", long)
+		second := locktest.AcquireInBackground(t, c, "demo", long)
+		time.Sleep(5 * time.Second)
+		w.Host("b").ResetStreams()
+		time.Sleep(20 * time.Millisecond)
+		if err := l.Release(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		won := locktest.ReceiveWithin(t, time.Second, "the first one's turn", first)
+		if won.Err != nil {
+			t.Fatal(won.Err)
+		}
+		select {
+		case <-second:
+			t.Error("the second one has it too")
+		default:
+		}
+	})
+}
+
+// A client that is not in the queue yet is told that no grant comes in time.
+func TestLateFirstAnswer(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		a := w.Client("a")
+		locktest.Hold(t, a, "warm").Release(t.Context())
+		w.Redis.Slow(1200 * time.Millisecond)
+		_, err := a.Acquire(t.Context(), "demo", lockclient.WithTTL(time.Second))
+		var u *lockclient.UnavailableError
+		if !errors.As(err, &u) || u.Cause != lockclient.CauseTimeout || !strings.Contains(err.Error(), "in time") {
+			t.Errorf("got %v, want %q", err, lockclient.CauseTimeout)
+		}
+		w.Redis.Heal()
+		time.Sleep(3 * time.Second)
+		if info := locktest.Must[lockclient.Info](t)(a.Inspect(t.Context(), "demo")); info.Holder != nil || len(info.Waiters) > 0 {
+			t.Errorf("left behind: %+v", info)
+		}
+	})
+}
+
+// A hold that is taken by force the moment it began is told at once too, whether
+// its process listens already or only begins to.
+func TestForcedAtOnce(t *testing.T) {
+	for _, listens := range []bool{false, true} {
+		t.Run(fmt.Sprintf("listens=%v", listens), func(t *testing.T) {
+			locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
+				a := w.Client("a")
+				b := w.Client("b")
+				long := lockclient.WithTTL(10 * time.Minute)
+				if listens {
+					locktest.Hold(t, a, "other", long)
+					time.Sleep(200*time.Millisecond + w.Slack)
+				}
+				for i := range 10 {
+					name := fmt.Sprint("demo ", i)
+					l := locktest.Hold(t, a, name, long)
+					lost := lostAt(l)
+					start := time.Now()
+					locktest.Must[lockclient.Info](t)(b.ForceRelease(t.Context(), name))
+					limit := 150 * time.Millisecond // it begins to listen after 100
+					if listens {
+						limit = 10 * time.Millisecond
+					}
+					if w.Net == nil {
+						limit = time.Minute // the next renewal would come after three minutes
+					}
+					if d := locktest.ReceiveWithin(t, 2*time.Minute, "the loss", lost).Sub(start); d > limit {
+						t.Errorf("told after %v", d)
+					}
+					listens = true
+				}
+			})
+		})
+	}
+}
+
+// The word that a hold was taken by force comes before the hold itself: the one
+// that gets it finds it lost, and not at its next renewal.
+func TestForcedBeforeItsGrantIsSeen(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		answers := &replyGate{}
+		a := w.Client("a", func(cfg *lockclient.Config) {
+			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				conn, err := w.Host("a").DialContext(ctx, network, addr)
+				return &gatedConn{Conn: conn, replyGate: answers}, err
+			}
+		})
+		b := w.Client("b")
+		locktest.Hold(t, a, "other")
+		time.Sleep(time.Second) // a listens now
+		answers.shut()
+		got := make(chan locktest.AcquireResult, 1)
+		go func() {
+			l, err := a.Acquire(t.Context(), "demo", lockclient.WithTTL(10*time.Minute))
+			got <- locktest.AcquireResult{Lock: l, Err: err, At: time.Now()}
+		}()
+		time.Sleep(50 * time.Millisecond)
+		if info := locktest.Must[lockclient.Info](t)(b.ForceRelease(t.Context(), "demo")); info.Holder == nil || info.Holder.Node != "a" {
+			t.Fatalf("took it from %+v, want a", info.Holder)
+		}
+		time.Sleep(50 * time.Millisecond)
+		answers.open()
+		won := locktest.ReceiveWithin(t, time.Second, "the grant", got)
+		if won.Err != nil {
+			t.Fatal(won.Err)
+		}
+		locktest.ReceiveWithin(t, 10*time.Millisecond, "the loss", won.Lock.Lost())
+		if !errors.Is(won.Lock.Err(), lockclient.ErrForced) {
+			t.Errorf("got %v, want ErrForced", won.Lock.Err())
+		}
+	})
+}
+
+// A replyGate holds back the replies on its connections, except on subscriptions.
+type replyGate struct {
+	mu   sync.Mutex
+	gate chan struct{} // nil when it is open
+}
+
+func (v *replyGate) shut() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.gate = make(chan struct{})
+}
+
+func (v *replyGate) open() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	close(v.gate)
+	v.gate = nil
+}
+
+type gatedConn struct {
+	net.Conn
+	replyGate  *replyGate
+	subscribed atomic.Bool
+}
+
+func (c *gatedConn) Write(b []byte) (int, error) {
+	if bytes.Contains(b, []byte("subscribe")) {
+		c.subscribed.Store(true)
+	}
+	return c.Conn.Write(b)
+}
+
+func (c *gatedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.replyGate.mu.Lock()
+	gate := c.replyGate.gate
+	c.replyGate.mu.Unlock()
+	if gate != nil && !c.subscribed.Load() {
+		<-gate
+	}
+	return n, err
+}

@@ -1,0 +1,45 @@
+package servertest_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// The manual promises that a command outlives an outage of Redis that lasts nearly half the
+// time to live minus its grace. At worst the outage begins when a renewal is due, after a third,
+// and ends just after an attempt, so that the next one may come a sixth later.
+func TestHoldersOutliveAnOutage(t *testing.T) {
+	slow.Simulation(t)
+	for name, begin := range map[string]func(testredis.Redis) (end func()){
+		"refused": func(r testredis.Redis) func() { r.Cut(); return r.Heal },
+		"silent":  func(r testredis.Redis) func() { r.Stall(); return r.Heal },
+	} {
+		for _, ttl := range []time.Duration{15 * time.Second, 30 * time.Second} {
+			t.Run(fmt.Sprint(name, "/", ttl), func(t *testing.T) {
+				locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+					const grace, holders, step = 5 * time.Second, 30, 100 * time.Millisecond
+					w.TTL = ttl
+					var locks []*lockclient.Lock
+					for i := range holders { // each at another phase of its renewals
+						locks = append(locks, locktest.Hold(t, w.Client(fmt.Sprint("host ", i)), fmt.Sprint("demo ", i)))
+						time.Sleep(ttl / holders)
+					}
+					time.AfterFunc(ttl/2-grace-step, begin(w.Redis))
+					for start := time.Now(); time.Since(start) < ttl; time.Sleep(step) {
+						for i, l := range locks {
+							if left := time.Until(l.Deadlines(grace).Kill); left < grace {
+								t.Fatalf("after %v holder %d has %v left, so its command gets TERM", time.Since(start), i, left)
+							}
+						}
+					}
+				})
+			})
+		}
+	}
+}

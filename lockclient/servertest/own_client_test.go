@@ -1,0 +1,150 @@
+package servertest_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+)
+
+type jobKey struct{}
+
+// tracer is a hook of go-redis that prints the scripts sent for a job.
+type tracer struct{}
+
+func (tracer) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		err := next(ctx, cmd)
+		if job := ctx.Value(jobKey{}); job != nil && err == nil && strings.HasPrefix(cmd.Name(), "eval") {
+			fmt.Println(job, "ran a script on", cmd.Args()[3])
+		}
+		return err
+	}
+}
+
+// Commands that wait at the same time come as one pipeline, without the values of their contexts.
+func (tracer) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func (tracer) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+// A program's own client brings its credentials and its hooks, which see every command.
+func ExampleConfig_redis() {
+	server, err := miniredis.Run()
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer server.Close()
+
+	rdb := redis.NewClient(&redis.Options{Addr: server.Addr()})
+	defer rdb.Close()
+	rdb.AddHook(tracer{})
+
+	locks, err := lockclient.Start(lockclient.Config{Redis: rdb})
+	if err != nil {
+		log.Fatal(err)
+	}
+	// A command that shares a pipeline with others does not carry its caller's context. The first
+	// script has to be sent twice, and may then meet a ping, so send it before the traced calls.
+	if _, err := locks.Inspect(context.Background(), "reports"); err != nil {
+		log.Fatal(err)
+	}
+	ctx := context.WithValue(context.Background(), jobKey{}, "job 7")
+	err = locks.Do(ctx, "reports", func(context.Context, *lockclient.Lock) error {
+		fmt.Println("working")
+		return nil
+	})
+	locks.Close()
+	fmt.Println(err, rdb.Ping(context.Background()).Val())
+	// Output:
+	// job 7 ran a script on peer:{reports}
+	// working
+	// job 7 ran a script on peer:{reports}
+	// <nil> PONG
+}
+
+// withOwnClient makes a client use a go-redis client with many retries, over the same connections.
+func withOwnClient(t *testing.T, w locktest.Env) func(*lockclient.Config) {
+	return func(cfg *lockclient.Config) {
+		rdb := redis.NewClient(&redis.Options{
+			Addr: w.Redis.Addr(), Dialer: cfg.Dial, MaxRetries: 10, MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+		})
+		t.Cleanup(func() { rdb.Close() })
+		cfg.Redis = rdb
+		cfg.URL = ""
+		cfg.Dial = nil
+	}
+}
+
+// A second run would take the lock from the next holder.
+func TestForceReleaseRunsOnce(t *testing.T) {
+	for _, callers := range []bool{false, true} {
+		locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+			lose := &locktest.ReplyDropper{Meanwhile: func() {}}
+			changes := []func(*lockclient.Config){lose.On}
+			if callers {
+				changes = append(changes, withOwnClient(t, w))
+			}
+			admin := w.Client("admin", changes...)
+			admin.ForceRelease(t.Context(), "warm")
+			locktest.Hold(t, w.Client("a"), "demo")
+			next := locktest.AcquireInBackground(t, w.Client("b"), "demo")
+			time.Sleep(time.Second)
+			lose.Armed.Store(true)
+			if _, err := admin.ForceRelease(t.Context(), "demo"); !errors.Is(err, lockclient.ErrUnavailable) {
+				t.Errorf("caller's client %v: got %v, want the lost answer", callers, err)
+			}
+			l := locktest.ReceiveWithin(t, time.Second, "the next", next).Lock
+			time.Sleep(time.Second)
+			if !l.Valid() {
+				t.Errorf("caller's client %v: the next holder got %v", callers, l.Err())
+			}
+		})
+	}
+}
+
+func TestOwnClientWithDeadConnections(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		f := &locktest.Firewall{}
+		l := locktest.Hold(t, w.Client("a", f.Between(w.Host("a")), withOwnClient(t, w)), "demo")
+		time.Sleep(w.TTL)
+		f.Forget(0)
+		time.Sleep(2 * w.TTL)
+		if !l.Valid() {
+			t.Error(l.Err())
+		}
+	})
+}
+
+func TestOwnClientIsChecked(t *testing.T) {
+	rdb := redis.NewClient(&redis.Options{Addr: "db.test:1", DB: 2})
+	ring := redis.NewRing(&redis.RingOptions{})
+	defer rdb.Close()
+	defer ring.Close()
+	for want, cfg := range map[string]lockclient.Config{
+		"<nil>":       {Redis: rdb},
+		"also a URL":  {Redis: rdb, URL: "redis://a"},
+		"credentials": {Redis: rdb, PasswordFile: "x"},
+		"Dial":        {Redis: rdb, Dial: (&net.Dialer{}).DialContext},
+		"redis.Ring":  {Redis: ring},
+	} {
+		if err := cfg.Validate(); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	if got := (lockclient.Config{Redis: rdb}).Keyspace(); got != "db.test:1/2/peer:" {
+		t.Errorf("got the keyspace %q", got)
+	}
+}

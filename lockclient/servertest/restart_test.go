@@ -1,0 +1,114 @@
+package servertest_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+)
+
+// Redis comes back without its data, whether it has forgotten all or everything
+// since a snapshot that knows the lock. Whichever of the waiters reaches it first:
+// they are served in the order in which they asked before.
+func TestOrderKeptOverRestart(t *testing.T) {
+	for _, lost := range []struct {
+		what string
+		lose func(t *testing.T, w locktest.Env)
+	}{
+		{"all is lost", func(_ *testing.T, w locktest.Env) {
+			w.Redis.Kill()
+			time.Sleep(700 * time.Millisecond)
+			w.Redis.RestartEmpty()
+		}},
+		{"an old snapshot", func(t *testing.T, w locktest.Env) {
+			// The fence of a grant before all this, and nothing else.
+			for i := range restartLocks {
+				name := fmt.Sprint("peer:{demo ", i, "}")
+				if err := w.Admin().Set(t.Context(), name+":f", "1000000000000000", 0).Err(); err != nil {
+					t.Fatal(err)
+				}
+				if err := w.Admin().Del(t.Context(), name, name+":q", name+":w").Err(); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}},
+	} {
+		t.Run(lost.what, func(t *testing.T) {
+			locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
+				w = w.WithSafeTTL()
+				a := w.Client("a")
+				var waiters []*lockclient.Client
+				for i := range 5 {
+					waiters = append(waiters, w.Client(fmt.Sprint("waiter ", i)))
+				}
+				var served [restartLocks]chan int
+				var all sync.WaitGroup
+				for i := range served {
+					served[i] = make(chan int, len(waiters))
+					name := fmt.Sprint("demo ", i)
+					locktest.Hold(t, a, name)
+					for j, c := range waiters {
+						next := locktest.AcquireInBackground(t, c, name)
+						all.Go(func() {
+							if won := <-next; won.Err != nil {
+								t.Error(won.Err)
+							} else {
+								served[i] <- j
+								won.Lock.Release(context.Background())
+							}
+						})
+					}
+				}
+				lost.lose(t, w)
+				all.Wait()
+				for i, ch := range served {
+					close(ch)
+					var got []int
+					for j := range ch {
+						got = append(got, j)
+					}
+					if !slices.Equal(got, []int{0, 1, 2, 3, 4}) {
+						t.Errorf("lock %d was given to %v, want the order in which they asked", i, got)
+					}
+				}
+			})
+		})
+	}
+}
+
+// restartLocks is how many locks TestOrderKeptOverRestart looks at: any one of them
+// has its order by chance.
+const restartLocks = 4
+
+// After a long outage Elect is as quick as after a short one.
+func TestElectAfterLongOutage(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		c := w.Client("a")
+		w.Redis.Kill()
+		ctx, cancel := context.WithCancel(t.Context())
+		const n = 8 // the pauses are random
+		led := make(chan struct{}, n)
+		var wg sync.WaitGroup
+		for i := range n {
+			wg.Go(func() {
+				_ = c.Elect(ctx, fmt.Sprint("boss", i), func(context.Context, *lockclient.Lock) error {
+					led <- struct{}{}
+					return nil
+				})
+			})
+		}
+		time.Sleep(5 * time.Minute)
+		w.Redis.RestartEmpty()
+		time.Sleep(6 * time.Second)
+		if len(led) != n {
+			t.Errorf("6 s after Redis is back, %d of %d offices have a leader", len(led), n)
+		}
+		cancel()
+		wg.Wait()
+	})
+}

@@ -1,0 +1,500 @@
+package servertest_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+// A failoverSet is three processes: a primary, its replica, and the Sentinel that promotes the
+// replica when the primary is gone.
+type failoverSet struct {
+	t                          testing.TB
+	primary, replica, sentinel *locktest.Server
+}
+
+func startFailoverSet(t testing.TB) *failoverSet {
+	t.Helper()
+	p := &failoverSet{t: t, primary: locktest.StartRedis(t)}
+	host, port, _ := net.SplitHostPort(p.primary.Addr)
+	p.replica = locktest.StartRedis(t, "--replicaof", host, port)
+	p.sentinel = startSentinel(t, p.primary)
+	p.awaitInSync()
+	return p
+}
+
+// startSentinel starts a Sentinel that knows primary as main, with more lines of configuration.
+func startSentinel(t testing.TB, primary *locktest.Server, more ...string) *locktest.Server {
+	t.Helper()
+	host, port, _ := net.SplitHostPort(primary.Addr)
+	s := locktest.StartRedis(t) // a plain one first: this is how its address is found free
+	conf := filepath.Join(s.Dir, "sentinel.conf")
+	s.Kill()
+	lines := fmt.Sprintf("sentinel monitor main %s %s 1\nsentinel down-after-milliseconds main 60000\nsentinel failover-timeout main 3000\n", host, port)
+	if err := os.WriteFile(conf, []byte(lines+strings.Join(more, "\n")+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, sentinelPort, _ := net.SplitHostPort(s.Addr)
+	s.Raw = []string{conf, "--sentinel", "--port", sentinelPort, "--bind", "127.0.0.1", "--dir", s.Dir}
+	if err := s.Start(); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func (p *failoverSet) url() string { return "redis+sentinel://" + p.sentinel.Addr + "/main" }
+
+// await polls until ok returns true.
+func (p *failoverSet) await(what string, ok func() bool) {
+	p.t.Helper()
+	for deadline := time.Now().Add(time.Minute); !ok(); {
+		if time.Now().After(deadline) {
+			p.t.Fatalf("not after a minute: %s", what)
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+// awaitInSync waits until the replica has what the primary has, and the Sentinel
+// knows it as fit to be promoted.
+func (p *failoverSet) awaitInSync() {
+	p.t.Helper()
+	p.await("the replica is in step", func() bool {
+		return strings.Contains(fmt.Sprint(p.replica.Do("INFO", "replication")), "master_link_status:up")
+	})
+	p.await("the sentinel knows the replica", func() bool {
+		v, err := p.sentinel.Admin().Do(context.Background(), "SENTINEL", "REPLICAS", "main").Slice()
+		if err != nil {
+			return false
+		}
+		text := strings.ReplaceAll(fmt.Sprint(v...), "master-link-status", "")
+		return strings.Contains(text, p.replica.Addr) && !strings.Contains(text, "s_down") && !strings.Contains(text, "disconnected")
+	})
+}
+
+// stopReplication makes the replica miss all further writes, the worst case for a failover.
+func (p *failoverSet) stopReplication() {
+	_ = p.replica.Cmd.Process.Signal(syscall.SIGSTOP)
+	p.primary.Do("CLIENT", "KILL", "TYPE", "replica")
+}
+
+// failover kills the primary, and returns when that is gone and when the replica
+// has taken its place. They change roles here.
+func (p *failoverSet) failover() (killed, promoted time.Time) {
+	p.t.Helper()
+	p.primary.Kill()
+	killed = time.Now()
+	// Only one that is gone is down: on a busy machine one that lives may not answer
+	// for half a second.
+	p.sentinel.Do("SENTINEL", "SET", "main", "down-after-milliseconds", "500")
+	_ = p.replica.Cmd.Process.Signal(syscall.SIGCONT)
+	admin := p.replica.Admin()
+	p.await("the replica is promoted", func() bool {
+		s, err := admin.Info(context.Background(), "replication").Result()
+		return err == nil && strings.Contains(s, "role:master")
+	})
+	promoted = time.Now()
+	p.sentinel.Do("SENTINEL", "SET", "main", "down-after-milliseconds", "60000")
+	p.primary, p.replica = p.replica, p.primary
+	return killed, promoted
+}
+
+// rejoin starts the one that was killed, as a replica of the other.
+func (p *failoverSet) rejoin() {
+	p.t.Helper()
+	host, port, _ := net.SplitHostPort(p.primary.Addr)
+	p.replica.Args = []string{"--replicaof", host, port}
+	if err := p.replica.Start(); err != nil {
+		p.t.Fatal(err)
+	}
+	p.awaitInSync()
+}
+
+// A replica that missed the grant is promoted: the holder is told by its
+// deadline, the fence rises, and the next gets the lock soon.
+func TestSentinelFailover(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	p := startFailoverSet(t)
+	const ttl = 3 * time.Second
+	url := p.url()
+	if p.sentinel.Since("6.2") { // before that, a Sentinel has no users
+		rights := moreRights(t, "the user on each Sentinel")
+		p.sentinel.Do(append([]any{"ACL", "SETUSER", "looker", "on", ">SECRET"}, rights...)...)
+		url += "?sentinel_username=looker&sentinel_password=SECRET"
+	}
+	at := func(cfg *lockclient.Config) {
+		cfg.URL = url
+		cfg.TTL = ttl
+	}
+	a := p.primary.Client(t, at)
+	b := p.primary.Client(t, at)
+	useAll(t, a, b)
+	p.stopReplication()
+	l := locktest.Hold(t, a, "demo")
+	next := locktest.AcquireInBackground(t, b, "demo")
+	lost := lostAt(l)
+	killed, promoted := p.failover()
+	locktest.ReceiveWithin(t, time.Minute, "the loss", lost)
+	if d := l.Deadline().Sub(killed); d > ttl {
+		t.Errorf("its deadline is %v after the primary was killed, want within %v", d, ttl)
+	}
+	won := locktest.ReceiveWithin(t, time.Minute, "the next", next)
+	if won.Err != nil || won.Lock.Fence() <= l.Fence() {
+		t.Errorf("got %v, fence after %d", won, l.Fence())
+	}
+	t.Logf("promoted %v after the primary was killed, granted %v after that", promoted.Sub(killed), won.At.Sub(promoted))
+	if d := won.At.Sub(promoted); d > 30*time.Second {
+		t.Errorf("granted %v after the replica was promoted", d)
+	}
+	if _, err := b.TryAcquire(t.Context(), "other"); err != nil {
+		t.Error(err)
+	}
+	if p.sentinel.Since("6.2") {
+		if denied := fmt.Sprint(p.sentinel.Do("ACL", "LOG")); strings.Contains(denied, "looker") {
+			t.Errorf("the Sentinel refused something: %s", denied)
+		}
+	}
+}
+
+// After a failover the old primary is within reach and still writable, for no Sentinel
+// can tell it to be a replica: everybody goes to the new one all the same.
+func TestSentinelOldPrimaryGoesOn(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	p := startFailoverSet(t)
+	// Up to two renewals are due before one reaches the new primary, and the news takes 2 s.
+	const ttl = 12 * time.Second
+	at := func(cfg *lockclient.Config) {
+		cfg.URL = p.url()
+		cfg.TTL = ttl
+	}
+	a := p.primary.Client(t, at)
+	b := p.primary.Client(t, at)
+	l := locktest.Hold(t, a, "demo")
+	next := locktest.AcquireInBackground(t, b, "demo")
+	time.Sleep(ttl / 2) // both have subscribed, and a has renewed
+	p.primary.Do("ACL", "SETUSER", "default", "-replicaof", "-slaveof")
+	p.sentinel.Do("SENTINEL", "FAILOVER", "main")
+	p.await("the replica is promoted", func() bool {
+		return strings.Contains(fmt.Sprint(p.replica.Do("INFO", "replication")), "role:master")
+	})
+	time.Sleep(ttl + ttl/4)
+	if s := fmt.Sprint(p.primary.Do("INFO", "replication")); !strings.Contains(s, "role:master") {
+		t.Fatalf("the old primary has been demoted: %s", s)
+	}
+	if err := l.Err(); err != nil {
+		t.Errorf("the holder was told %v", err)
+	}
+	c := p.primary.Client(t, at)
+	if second, err := c.TryAcquire(t.Context(), "demo"); err == nil {
+		t.Errorf("two hold the lock: fences %d and %d", l.Fence(), second.Fence())
+	}
+	if err := l.Release(t.Context()); err != nil {
+		t.Error(err)
+	}
+	if won := locktest.ReceiveWithin(t, time.Minute, "the next", next); won.Err != nil || won.Lock.Fence() <= l.Fence() {
+		t.Errorf("got %v, fence after %d", won, l.Fence())
+	}
+}
+
+// failoverModel is the model of a lock across failovers: one holder at a time, except for a holder
+// whose grant the new primary never received, and that for at most a time to live after the old
+// primary died. Fences always rise.
+type failoverModel struct {
+	ttl   time.Duration
+	kills []time.Time                 // when a primary was gone, in order
+	ends  map[uint64]map[string]int64 // end of each hold in the history, by fence and key
+	start time.Time
+}
+
+// term is which primary made a grant. Its fence tells: it is the time in µs, of
+// one clock here, unless the last one was in the same µs.
+func (s failoverModel) term(fence uint64) int {
+	for i, k := range s.kills {
+		if fence < uint64(k.UnixMicro()) {
+			return i
+		}
+	}
+	return len(s.kills)
+}
+
+// failoverState is the state of one key: the fences of its holders.
+type failoverState struct {
+	fences [4]uint64
+	last   uint64
+}
+
+func (s failoverModel) model() porcupine.Model {
+	return porcupine.Model{
+		Partition: byKey,
+		Init:      func() any { return failoverState{} },
+		Step: func(state, input, _ any) (bool, any) {
+			h := state.(failoverState)
+			o := input.(operation)
+			if !o.begin {
+				for i, f := range h.fences {
+					if f == o.fence {
+						h.fences[i] = 0
+						return true, h
+					}
+				}
+				return false, state
+			}
+			free := -1
+			for i, f := range h.fences {
+				if f == 0 {
+					free = i
+				} else if !s.forgotten(f, o) {
+					return false, state
+				}
+			}
+			if free < 0 || o.fence <= h.last {
+				return false, state
+			}
+			h.fences[free] = o.fence
+			h.last = o.fence
+			return true, h
+		},
+		DescribeOperation: func(input, _ any) string { return fmt.Sprintf("%+v", input) },
+	}
+}
+
+// forgotten reports whether the hold with fence may last while o begins: an
+// earlier primary granted it, and it ended within a time to live of that one's end.
+func (s failoverModel) forgotten(fence uint64, o operation) bool {
+	term := s.term(fence)
+	if term >= s.term(o.fence) {
+		return false
+	}
+	end, ok := s.ends[fence][o.key]
+	return ok && end <= s.kills[term].Add(s.ttl).Sub(s.start).Nanoseconds()
+}
+
+// Clients contend while primaries are killed, at times with a replica that missed
+// what they last did.
+func TestSentinelHistory(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	const ttl = 2 * time.Second
+	p := startFailoverSet(t)
+	h := &history{start: time.Now()}
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	ended := make(chan struct{}, 5)
+	for i := range cap(ended) {
+		c := p.primary.Client(t, func(cfg *lockclient.Config) {
+			cfg.URL = p.url()
+			cfg.TTL = ttl
+		})
+		go func() {
+			defer func() { ended <- struct{}{} }()
+			work(ctx, ttl, c, i+1, []string{"k", "l"}, h.add, func(err error) { t.Error(err) })
+		}()
+	}
+	s := failoverModel{ttl: ttl, start: h.start, ends: map[uint64]map[string]int64{}}
+	var faults []string
+	rounds := 3
+	if testing.Short() {
+		rounds = 1
+	}
+	for i := range rounds {
+		time.Sleep(ttl)
+		if i%2 == 0 {
+			p.stopReplication()
+			time.Sleep(ttl / 2)
+		}
+		killed, promoted := p.failover()
+		s.kills = append(s.kills, killed)
+		faults = append(faults, fmt.Sprintf("primary killed at %v, replica without its last grants: %v, promoted after %v",
+			killed.Sub(h.start), i%2 == 0, promoted.Sub(killed)))
+		time.Sleep(ttl)
+		if i+1 < rounds {
+			p.rejoin()
+		}
+	}
+	stop()
+	for range cap(ended) {
+		<-ended
+	}
+	overlaps := 0
+	var last int64
+	for _, o := range h.ops {
+		if in := o.Input.(operation); !in.begin {
+			if s.ends[in.fence] == nil {
+				s.ends[in.fence] = map[string]int64{}
+			}
+			s.ends[in.fence][in.key] = o.Return
+		}
+	}
+	for _, o := range h.ops {
+		in := o.Input.(operation)
+		if !in.begin {
+			continue
+		}
+		if end, ok := s.ends[in.fence][in.key]; ok {
+			if term := s.term(in.fence); term < len(s.kills) && end > s.kills[term].Sub(s.start).Nanoseconds() {
+				overlaps++
+				last = max(last, end-s.kills[term].Sub(s.start).Nanoseconds())
+			}
+		}
+	}
+	t.Logf("%d holds outlived their primary, the last by %v", overlaps, time.Duration(last))
+	h.check(t, s.model(), faults, 4)
+}
+
+// startPassiveSentinels starts three Sentinels for the primary, which never fail it over, and returns them
+// and their URL.
+func startPassiveSentinels(t *testing.T, primary *locktest.Server) (sentinels []*locktest.Server, url string) {
+	var addrs []string
+	for range 3 {
+		s := startSentinel(t, primary)
+		sentinels = append(sentinels, s)
+		addrs = append(addrs, s.Addr)
+	}
+	return sentinels, "redis+sentinel://" + strings.Join(addrs, ",") + "/main"
+}
+
+// A Sentinel that accepts connections and never answers delays a client for seconds, not for
+// a time to live.
+func TestSentinelFrozen(t *testing.T) {
+	t.Parallel()
+	primary := locktest.StartRedis(t)
+	sentinels, url := startPassiveSentinels(t, primary)
+	at := func(cfg *lockclient.Config) {
+		cfg.URL = url
+		cfg.TTL = time.Minute
+	}
+	old := primary.Client(t, at)
+	locktest.Hold(t, old, "demo")
+	for i, s := range sentinels {
+		_ = s.Cmd.Process.Signal(syscall.SIGSTOP)
+		primary.Do("CLIENT", "KILL", "TYPE", "normal")
+		for j, c := range []*lockclient.Client{old, primary.Client(t, at)} {
+			ctx, cancel := context.WithTimeout(t.Context(), 25*time.Second)
+			if _, err := c.Acquire(ctx, fmt.Sprint(i, j)); err != nil {
+				t.Errorf("Sentinel %d, client %d: %v", i, j, err)
+			}
+			cancel()
+		}
+		_ = s.Cmd.Process.Signal(syscall.SIGCONT)
+	}
+}
+
+// QuietAfterStart is about the primary. A Sentinel keeps no locks.
+func TestSentinelMayJustHaveStarted(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	primary := locktest.StartRedis(t)
+	time.Sleep(4 * time.Second)
+	url := "redis+sentinel://" + startSentinel(t, primary).Addr + "/main"
+	locktest.Hold(t, primary.Client(t, func(cfg *lockclient.Config) {
+		cfg.URL = url
+		cfg.QuietAfterStart = 3 * time.Second
+	}), "demo")
+}
+
+// If no Sentinel helps, the error is permanent only if that of each one is.
+func TestSentinelsDiffer(t *testing.T) {
+	t.Parallel()
+	primary := locktest.StartRedis(t)
+	sentinels, url := startPassiveSentinels(t, primary)
+	expect := func(url string, cause lockclient.Cause, says string) {
+		t.Helper()
+		_, err := primary.Client(t, func(cfg *lockclient.Config) { cfg.URL = url }).TryAcquire(t.Context(), "demo")
+		var u *lockclient.UnavailableError
+		if !errors.As(err, &u) || u.Cause != cause || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "\n") {
+			t.Errorf("got %v, want %q and %q in one line", err, cause, says)
+		}
+	}
+	expect(url+"ly", lockclient.CauseOther, "check the name")
+	if !primary.Since("6.2") {
+		return // a Sentinel has no users
+	}
+	url += "?sentinel_username=nobody&sentinel_password=SECRET"
+	expect(url, lockclient.CausePassword, "")
+	sentinels[1].Kill()
+	expect(url, lockclient.CauseRefused, "")
+}
+
+// One of three Sentinels dies with the primary, and the other two agree on a failover.
+func TestSentinelsElect(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	p := startFailoverSet(t)
+	all := []*locktest.Server{p.sentinel, startSentinel(t, p.primary), startSentinel(t, p.primary)}
+	for _, s := range all {
+		s.Do("SENTINEL", "SET", "main", "quorum", "2")
+		p.await("the Sentinels know one another, and the replica", func() bool {
+			state := fmt.Sprint(s.Admin().Do(t.Context(), "SENTINEL", "MASTER", "main").Val())
+			return regexp.MustCompile(`num-other-sentinels.2`).MatchString(state) && regexp.MustCompile(`num-slaves.1`).MatchString(state)
+		})
+	}
+	// The URL names only the Sentinel that dies.
+	c := p.primary.Client(t, func(cfg *lockclient.Config) {
+		cfg.URL = p.url()
+		cfg.TTL = 5 * time.Minute
+	})
+	l := locktest.Hold(t, c, "demo")
+	p.await("the replica has the lock", func() bool { return fmt.Sprint(p.replica.Do("EXISTS", "peer:{demo}")) == "1" })
+	p.sentinel.Kill()
+	p.primary.Kill()
+	for _, s := range all[1:] {
+		s.Do("SENTINEL", "SET", "main", "down-after-milliseconds", "1000")
+	}
+	p.await("a lock is granted", func() bool { _, err := c.TryAcquire(t.Context(), "other"); return err == nil })
+	if err := l.Release(t.Context()); err != nil {
+		t.Error(err)
+	}
+}
+
+// Closed connections in go-redis's pool cost no grant, also if it cannot see their sockets.
+func TestWaitReplicasAfterACut(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	p := startFailoverSet(t)
+	c := p.primary.Client(t, func(cfg *lockclient.Config) {
+		cfg.URL = p.url()
+		cfg.WaitReplicas = 1
+		cfg.TTL = time.Minute
+		cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+			return struct{ net.Conn }{conn}, err
+		}
+	})
+	locktest.Hold(t, c, "before")
+	p.primary.Do("CLIENT", "KILL", "TYPE", "normal")
+	locktest.Hold(t, c, "after")
+}
+
+// One Sentinel has missed a failover, and its primary still grants locks.
+func TestSentinelStale(t *testing.T) {
+	t.Parallel()
+	old := locktest.StartRedis(t)
+	primary := locktest.StartRedis(t)
+	stale := startSentinel(t, old)
+	const epoch = "sentinel config-epoch main 1"
+	url := "redis+sentinel://" + stale.Addr + "," + startSentinel(t, primary, epoch).Addr + "," + startSentinel(t, primary, epoch).Addr + "/main"
+	locktest.Hold(t, primary.Client(t), "demo")
+	for i := range 20 {
+		c := old.Client(t, func(cfg *lockclient.Config) { cfg.URL = url })
+		if _, err := c.TryAcquire(t.Context(), "demo"); !errors.Is(err, lockclient.ErrHeld) {
+			t.Fatalf("client %d: got %v, want ErrHeld", i, err)
+		}
+		c.Close()
+	}
+}

@@ -1,0 +1,314 @@
+package servertest_test
+
+import (
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2/server"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/memnet"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// A sentinelEnv has two servers that both grant locks, and three fake Sentinels whose answers the
+// test controls. At first they name server a.
+type sentinelEnv struct {
+	locktest.Env
+	a, b      *testredis.Simulated
+	sentinels []*fakeSentinel
+}
+
+// A fakeSentinel answers as a Sentinel does.
+type fakeSentinel struct {
+	*testredis.Simulated
+
+	mu      sync.Mutex
+	primary string
+	epoch   int
+	alone   bool // it names no other Sentinels
+	asked   int
+}
+
+func inSentinelEnv(t *testing.T, f func(t *testing.T, w *sentinelEnv)) {
+	locktest.InBubble(t, func(t *testing.T, base locktest.Env) {
+		w := &sentinelEnv{Env: base, a: base.Redis.(*testredis.Simulated), b: testredis.StartSimulated(t, base.Net.Host("10.0.0.3"))}
+		for i := range 3 {
+			p := &fakeSentinel{Simulated: testredis.StartSimulated(t, w.Net.Host(fmt.Sprint("10.0.2.", i+1))), primary: w.a.Addr()}
+			w.sentinels = append(w.sentinels, p)
+			w.serveSentinel(p)
+		}
+		w.Host("c") // faults concern only the hosts that exist
+		f(t, w)
+	})
+}
+
+func (w *sentinelEnv) serveSentinel(p *fakeSentinel) {
+	if err := p.Mini().Server().Register("SENTINEL", func(c *server.Peer, _ string, args []string) { w.answer(p, c, args[0]) }); err != nil {
+		w.T.Fatal(err)
+	}
+}
+
+func (w *sentinelEnv) answer(p *fakeSentinel, c *server.Peer, question string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch question {
+	case "master": // while it leads a failover, a Sentinel has the old address here
+		p.asked++
+		c.WriteStrings([]string{"ip", "10.0.0.1", "port", "6379", "config-epoch", fmt.Sprint(p.epoch)})
+	case "get-master-addr-by-name":
+		c.WriteStrings(strings.Split(p.primary, ":"))
+	case "sentinels":
+		if p.alone {
+			c.WriteLen(0)
+			return
+		}
+		c.WriteLen(len(w.sentinels) - 1)
+		for _, other := range w.sentinels {
+			if ip, port, _ := net.SplitHostPort(other.Addr()); other != p {
+				c.WriteStrings([]string{"ip", ip, "port", port, "flags", "sentinel"})
+			}
+		}
+	}
+}
+
+// name makes some of the Sentinels name primary.
+func (w *sentinelEnv) name(primary *testredis.Simulated, epoch int, some ...int) {
+	for _, i := range some {
+		p := w.sentinels[i]
+		p.mu.Lock()
+		p.primary = primary.Addr()
+		p.epoch = epoch
+		p.mu.Unlock()
+	}
+}
+
+// questions returns how often each Sentinel was asked since the last call.
+func (w *sentinelEnv) questions() (n [3]int) {
+	for i, p := range w.sentinels {
+		p.mu.Lock()
+		n[i] = p.asked
+		p.asked = 0
+		p.mu.Unlock()
+	}
+	return n
+}
+
+// listing starts a client whose URL has the first n Sentinels.
+func (w *sentinelEnv) listing(n int) *lockclient.Client {
+	var addrs []string
+	for _, p := range w.sentinels[:n] {
+		addrs = append(addrs, p.Addr())
+	}
+	return w.Client("c", func(cfg *lockclient.Config) { cfg.URL = "redis+sentinel://" + strings.Join(addrs, ",") + "/main" })
+}
+
+// uses checks where c takes a lock, and returns how long that took.
+func (w *sentinelEnv) uses(c *lockclient.Client, want *testredis.Simulated) time.Duration {
+	w.T.Helper()
+	began := time.Now()
+	l, err := c.TryAcquire(w.T.Context(), "demo")
+	took := time.Since(began)
+	if err != nil {
+		w.T.Fatal(err)
+	}
+	if !want.Mini().Exists("peer:{demo}") {
+		w.T.Fatalf("the lock is not at %s", want.Addr())
+	}
+	if err := l.Release(w.T.Context()); err != nil {
+		w.T.Fatal(err)
+	}
+	return took
+}
+
+// nextAnswer is when a client has asked the Sentinels again.
+const nextAnswer = 1010 * time.Millisecond
+
+func TestHighestEpochWins(t *testing.T) {
+	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
+		c := w.listing(3)
+		w.uses(c, w.a)
+		w.name(w.b, 10, 1)
+		w.name(w.a, 9, 0, 2)
+		time.Sleep(nextAnswer)
+		w.uses(c, w.b)
+
+		// The one that knows better falls silent. After half a minute the others may have been
+		// set up anew.
+		w.sentinels[1].Stall()
+		time.Sleep(28 * time.Second)
+		w.uses(c, w.b)
+		time.Sleep(4 * time.Second)
+		w.uses(c, w.a)
+	})
+}
+
+// A new client does not believe the nearest Sentinel, and does not wait for a silent one.
+func TestDialAwaitsMostSentinels(t *testing.T) {
+	for _, tt := range []struct {
+		name        string
+		fault       func(s []*fakeSentinel)
+		least, most time.Duration
+	}{
+		{"far", func(s []*fakeSentinel) { s[1].Slow(100 * time.Millisecond); s[2].Slow(100 * time.Millisecond) }, 100 * time.Millisecond, time.Second},
+		{"one silent", func(s []*fakeSentinel) { s[2].Pause() }, 0, 10 * time.Millisecond},
+		{"two dead", func(s []*fakeSentinel) { s[0].Kill(); s[2].Kill() }, 0, 10 * time.Millisecond},
+		{"two silent", func(s []*fakeSentinel) { s[0].Stall(); s[2].Pause() }, time.Second, 1010 * time.Millisecond},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
+				w.name(w.b, 1, 1, 2)
+				tt.fault(w.sentinels)
+				if took := w.uses(w.listing(3), w.b); took < tt.least || took > tt.most {
+					t.Errorf("took %v, want %v to %v", took, tt.least, tt.most)
+				}
+				if n := w.a.Mini().CommandCount(); n > 0 {
+					t.Errorf("%d commands went to the old primary", n)
+				}
+			})
+		})
+	}
+}
+
+// An operator names another primary, without a failover, while one Sentinel is dead.
+func TestSwitchByHand(t *testing.T) {
+	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
+		c := w.listing(3)
+		w.uses(c, w.a)
+		w.sentinels[2].Kill()
+		w.name(w.b, 0, 1)
+		time.Sleep(2 * nextAnswer)
+		for range 100 {
+			w.uses(c, w.b) // although the first one still names a
+			time.Sleep(30 * time.Millisecond)
+		}
+		// The dead one returns, and is outvoted. So is one that is reset.
+		w.name(w.b, 0, 0)
+		w.sentinels[2].RestartEmpty()
+		w.serveSentinel(w.sentinels[2])
+		time.Sleep(2 * nextAnswer)
+		w.uses(c, w.b)
+		w.name(w.b, 0, 2)
+		w.name(w.a, 0, 0)
+		time.Sleep(2 * nextAnswer)
+		w.uses(c, w.b)
+	})
+}
+
+// A Sentinel that is known to be silent delays no dial.
+func TestSilentSentinelsAreNotAwaitedAgain(t *testing.T) {
+	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
+		w.sentinels[0].Stall()
+		c := w.listing(2)
+		time.Sleep(time.Minute + 500*time.Millisecond) // between two questions
+		w.a.Reset()
+		w.sentinels[1].Reset() // nor does one whose connection breaks
+		if took := w.uses(c, w.a); took > 10*time.Millisecond {
+			t.Errorf("took %v", took)
+		}
+	})
+}
+
+func TestSpareSentinels(t *testing.T) {
+	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
+		c := w.listing(1)
+		w.uses(c, w.a)
+		time.Sleep(100*time.Second + 500*time.Millisecond)
+		if n := w.questions(); n != [3]int{101, 0, 0} {
+			t.Errorf("questions: %v, want one a second, to the listed one", n)
+		}
+		w.sentinels[0].Kill()
+		w.name(w.b, 1, 1, 2)
+		w.a.Kill()
+		w.uses(c, w.b)
+
+		// The listed one returns. It has missed the failover, and at first knows no others.
+		alone := func(is bool) {
+			w.sentinels[0].mu.Lock()
+			defer w.sentinels[0].mu.Unlock()
+			w.sentinels[0].alone = is
+		}
+		alone(true)
+		time.Sleep(2 * time.Minute)
+		w.a.RestartEmpty()
+		w.sentinels[0].RestartEmpty()
+		w.serveSentinel(w.sentinels[0])
+		time.Sleep(10 * time.Second)
+		alone(false)
+		time.Sleep(2 * time.Minute)
+		if n := w.a.Mini().CommandCount(); n > 0 || w.questions()[0] == 0 {
+			t.Errorf("%d commands went to the old primary, or its Sentinel was not asked", n)
+		}
+
+		// It is set up anew, and the others are retired but still run.
+		alone(true)
+		time.Sleep(time.Minute + 2*nextAnswer)
+		w.uses(c, w.a)
+	})
+}
+
+// Without Sentinels the primary stays. While it is down, callers share their questions.
+func TestSentinelsAndOutages(t *testing.T) {
+	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
+		c := w.listing(3)
+		w.uses(c, w.a)
+		for _, p := range w.sentinels {
+			p.Stall()
+		}
+		time.Sleep(3 * time.Second)
+		w.a.Reset()
+		if took := w.uses(c, w.a); took > 10*time.Millisecond {
+			t.Errorf("a new connection took %v", took)
+		}
+		time.Sleep(time.Minute)
+		w.uses(c, w.a)
+		for _, p := range w.sentinels {
+			p.Heal()
+		}
+		w.a.Mini().Set("peer:{demo}", "a/b/1|4|99|{}")
+		next := locktest.AcquireInBackground(t, c, "demo")
+		w.a.Kill()
+		time.Sleep(10 * time.Second)
+		w.questions()
+		for began := time.Now(); time.Since(began) < time.Second; time.Sleep(time.Millisecond) {
+			if _, err := c.TryAcquire(t.Context(), "demo"); err == nil {
+				t.Fatal("granted by a dead primary")
+			}
+		}
+		if n := w.questions(); n[0] > 21 {
+			t.Errorf("%v questions in a second", n)
+		}
+		// What failed at the old primary delays nothing at the new one.
+		time.Sleep(10 * time.Second)
+		w.name(w.b, 1, 0, 1, 2)
+		time.Sleep(260 * time.Millisecond)
+		if !w.b.Mini().Exists("peer:{demo}:q") {
+			t.Error("the waiter has not asked the new primary")
+		}
+		if won := locktest.ReceiveWithin(t, 5*time.Second, "the lock", next); won.Err != nil {
+			t.Error(won.Err)
+		}
+	})
+}
+
+func TestFailoverEndsADial(t *testing.T) {
+	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
+		w.a.Stall()
+		time.AfterFunc(500*time.Millisecond, func() { w.name(w.b, 1, 0, 1, 2) })
+		if took := w.uses(w.listing(3), w.b); took > nextAnswer {
+			t.Errorf("took %v", took)
+		}
+	})
+}
+
+func TestSentinelsFarAway(t *testing.T) {
+	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
+		w.Net.SetDefault(memnet.Link{Latency: 700 * time.Millisecond})
+		locktest.Hold(t, w.listing(3), "demo")
+	})
+}

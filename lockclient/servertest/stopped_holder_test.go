@@ -1,0 +1,156 @@
+package servertest_test
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+func TestMain(m *testing.M) {
+	if url := os.Getenv("LOCK_TEST_HOLDER"); url != "" {
+		runHolderProcess(url)
+		return
+	}
+	if url := os.Getenv("LOCK_TEST_CONTENDER"); url != "" {
+		contender(url)
+		return
+	}
+	testenv.DefaultParallel(12, 8)
+	defer testenv.RemoveBinary()
+	m.Run()
+}
+
+// runHolderProcess is the main function of a process that holds a lock. For each line of input it
+// prints the state of the lock, and tries to write.
+func runHolderProcess(url string) {
+	fail := func(err error) {
+		if err != nil {
+			fmt.Println(err)
+			os.Exit(1)
+		}
+	}
+	ctx := context.Background()
+	c, err := lockclient.Start(lockclient.Config{URL: url, TTL: time.Second})
+	fail(err)
+	l, err := c.Acquire(ctx, "demo")
+	fail(err)
+	fmt.Println("held", l.Fence())
+	resource := redis.NewClient(&redis.Options{Addr: strings.TrimPrefix(url, "redis://")})
+	lines := bufio.NewScanner(os.Stdin)
+	for lines.Scan() {
+		written, err := redis.NewScript(lockclient.FenceCheckLua).Run(ctx, resource, []string{"{r}", "{r}:fence"}, l.Fence(), "stale").Bool()
+		fmt.Println("valid", l.Valid(), "lost", errors.Is(context.Cause(l.Context()), lockclient.ErrLost),
+			"written", written, err, "released", l.Release(ctx))
+	}
+}
+
+// A holder is stopped for three times its time to live, and goes on.
+func TestHolderStopped(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	s := locktest.StartRedis(t)
+	cmd := exec.Command(os.Args[0])
+	cmd.Env = append(os.Environ(), "LOCK_TEST_HOLDER="+s.URL())
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		cmd.Process.Kill()
+		cmd.Wait()
+	})
+	lines := bufio.NewScanner(out)
+	if !lines.Scan() || !strings.HasPrefix(lines.Text(), "held ") {
+		t.Fatalf("got %q", lines.Text())
+	}
+	time.Sleep(500 * time.Millisecond)
+	cmd.Process.Signal(syscall.SIGSTOP)
+	stopped := time.Now()
+	c := s.Client(t)
+	// Its beat would come half a minute later only.
+	l := locktest.Hold(t, c, "demo", lockclient.WithTTL(time.Hour))
+	if d := time.Since(stopped); d > 20*time.Second {
+		t.Errorf("the next got it after %v", d)
+	}
+	check := redis.NewScript(lockclient.FenceCheckLua)
+	admin := s.Admin()
+	if ok, err := check.Run(t.Context(), admin, []string{"{r}", "{r}:fence"}, l.Fence(), "fresh").Bool(); err != nil || !ok {
+		t.Fatal(ok, err)
+	}
+	time.Sleep(3*time.Second - time.Since(stopped))
+	fmt.Fprintln(in, "now") // the first that it sees when it goes on
+	cmd.Process.Signal(syscall.SIGCONT)
+	if !lines.Scan() {
+		t.Fatal("it says nothing")
+	}
+	want := `valid false lost true written false <nil> released lock "demo" lost: `
+	if got := lines.Text(); !strings.HasPrefix(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if v := admin.Get(t.Context(), "{r}").Val(); v != "fresh" {
+		t.Errorf("%q was written", v)
+	}
+	time.Sleep(300 * time.Millisecond)
+	if info := locktest.Must[lockclient.Info](t)(c.Inspect(t.Context(), "demo")); !l.Valid() || info.Fence != l.Fence() || info.Holder == nil {
+		t.Errorf("the new hold was disturbed: %v, %+v", l.Err(), info)
+	}
+}
+
+// As many replicas as asked for must have confirmed a grant.
+func TestWaitReplicas(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	primary := locktest.StartRedis(t)
+	one := func(cfg *lockclient.Config) {
+		cfg.WaitReplicas = 1
+		cfg.TTL = 8 * time.Second
+	}
+	c := primary.Client(t, one)
+	start := time.Now()
+	_, err := c.Acquire(t.Context(), "demo")
+	if !errors.Is(err, lockclient.ErrNotReplicated) {
+		t.Errorf("without a replica: got %v, want ErrNotReplicated", err)
+	}
+	if d := time.Since(start); d > 7*time.Second { // the call would end after eight
+		t.Errorf("took %v", d)
+	}
+	l, err := primary.Client(t).Acquire(t.Context(), "demo")
+	if err != nil {
+		t.Errorf("it was not given back: %v", err)
+	}
+	host, port, _ := strings.Cut(primary.Addr, ":")
+	locktest.StartRedis(t, "--replicaof", host, port)
+	for deadline := time.Now().Add(20 * time.Second); !strings.Contains(fmt.Sprint(primary.Do("INFO", "replication")), "state=online"); {
+		if time.Now().After(deadline) {
+			t.Fatal("no replica after 20 s")
+		}
+		time.Sleep(20 * time.Millisecond) // a process of its own: there is nothing to wait on
+	}
+	next := locktest.AcquireInBackground(t, c, "demo")
+	l.Release(t.Context())
+	won := locktest.ReceiveWithin(t, 10*time.Second, "the next", next)
+	if won.Err != nil || !won.Lock.Valid() {
+		t.Errorf("with a replica: got %v, %v", won.Lock, won.Err)
+	}
+}
