@@ -68,6 +68,7 @@ func (el Elections) Campaign(ctx context.Context, name string, c api.Candidacy, 
 			h.candidates = slices.DeleteFunc(h.candidates, func(x *election.Entry) bool { return x == e })
 			return nil
 		})
+		r.announcer.changes.Add(1) // the end of the stream tells the client that the candidate is gone
 	}()
 	last := api.Election{}
 	lastSent := time.Now()
@@ -171,6 +172,7 @@ func (el Elections) Shards() (api.Shards, error) {
 	if err := el.RequireJoined(); err != nil {
 		return api.Shards{}, err
 	}
+	el.Registry.Sync()
 	return api.Shards{Schema: api.SchemaShards, SeenBy: el.Registry.cfg.Node, Elections: election.ShardSets(el.Registry.announcer.resolver.View())}, nil
 }
 
