@@ -10,7 +10,7 @@
 // These are the faults that peer survives, with their tests: in virtual time (V), over
 // loopback (L), or with real binaries, mostly in network namespaces (P; p if only with
 // PEER_TEST_TIER=long). Run one with PEER_TEST_TIER=full go test -run NAME -v and its package; it
-// prints measurements. More tests of locks are in package lockclient. README.md has the results of
+// prints measurements. More tests of locks are in lockclient/servertest. README.md has the results of
 // the long runs.
 //
 //	kill -9; three of ten at once           V L P  TestKilledPeerIsNeverHandedOutAgain, TestThreeOfTenKilledInOneInstant
@@ -56,16 +56,18 @@
 //	Redis down                              V L P  TestRedisDown
 //	Redis stalled, cut, restarted, slow     V L p  TestLockUnderRedisFaults (its clients are in the test's process)
 //	Redis refuses, for each reason          V P    TestRedisRefusesForAReason, TestRealRedisRefuses
-//	a failover that loses a grant           P      TestSentinelFailover in package lockclient
-//	100 failovers under elect and watch     p      TestCommandsOverFailovers in package lockclient
-//	holder stopped for three times its ttl  V P    TestHolderIsStoppedAndGoesOn; TestHolderStopped in package lockclient
-//	peer lock killed, COMMAND traps TERM    P      TestLockDeadBeforeTheNext in cmd/peer
+//	a failover that loses a grant           P      TestSentinelFailover in lockclient/servertest
+//	100 failovers under elect and watch     p      TestCommandsOverFailovers in lockclient/servertest
+//	holder stopped for three times its ttl  V P    TestHolderIsStoppedAndGoesOn; TestHolderStopped in lockclient/servertest
+//	peer lock killed, COMMAND traps TERM    P      TestLockDeadBeforeTheNext in cmd/peer/commandtest
 //	disk full, read-only, snapshot corrupt  V L P  TestDiskFails, TestSpoiledSnapshot, TestRealDiskFails
 //	a blocked log output                    P      TestLogThatTakesNothing
 //	clock off or stepped by an hour         V      TestOneHostsClockIsWrong
 //	slow and many HTTP clients              V L p  TestEndpointUnderAttack; TestStalledClientsStarveNobody in package agent/internal/httpapi
 //	random faults, one after the other      V P    TestSoak, TestSoakOfProcesses
 //	random faults, and every order of them         TestRandomFaults, TestWalk in package cluster/internal/core
+//
+// The tests with random loss or random faults run only in .ci/night, or with PEER_TEST_TIER=long.
 //
 // PEER_TEST_TIER=long also runs the long tests at full size: a partition of a day, a soak of a
 // week, four minutes of one-way loss at three of 32 real processes, 100 agents with 10,000 locks.

@@ -21,15 +21,11 @@ const repoRoot = "../.."
 func TestGoAPI(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	apidiff := strings.TrimSpace(output(t, repoRoot, "go", "tool", "-modfile=.tools/apidiff.mod", "-n", "apidiff"))
-	export := func(t *testing.T, dir string) string {
-		file := filepath.Join(t.TempDir(), "api")
-		output(t, dir, apidiff, "-w", file, ".")
-		return file
-	}
+	apidiff := buildAPIDiff(t)
 	today := map[string]string{}
 	for _, pkg := range publicPackages(t, repoRoot) {
-		today[pkg] = export(t, filepath.Join(repoRoot, pkg))
+		today[pkg] = filepath.Join(t.TempDir(), "api")
+		output(t, filepath.Join(repoRoot, pkg), apidiff, "-w", today[pkg], ".")
 	}
 	for _, r := range testcluster.Releases {
 		t.Run(r.Name, func(t *testing.T) {
@@ -40,7 +36,7 @@ func TestGoAPI(t *testing.T) {
 					breaks[pkg+": removed"] = ""
 					continue
 				}
-				report := output(t, repoRoot, apidiff, "-incompatible", export(t, filepath.Join(source, pkg)), today[pkg])
+				report := output(t, repoRoot, apidiff, "-incompatible", releasedAPI(t, apidiff, source, pkg), today[pkg])
 				for line := range strings.Lines(report) {
 					line = strings.ReplaceAll(strings.TrimSpace(line), "github.com/peerhq/peer/", "")
 					breaks[pkg+" "+strings.TrimPrefix(line, "- ")] = ""
@@ -49,6 +45,16 @@ func TestGoAPI(t *testing.T) {
 			checkBreaks(t, r.Name, "go", breaks)
 		})
 	}
+}
+
+func buildAPIDiff(t *testing.T) string {
+	return strings.TrimSpace(output(t, repoRoot, "go", "tool", "-modfile=.tools/apidiff.mod", "-n", "apidiff"))
+}
+
+// releasedAPI returns the file with the API of a package of the release in source.
+func releasedAPI(t *testing.T, apidiff, source, pkg string) string {
+	version := readFile(t, filepath.Join(repoRoot, ".tools/apidiff.mod"))
+	return cachedBeside(t, source, "api", pkg+version, func(file string) { output(t, filepath.Join(source, pkg), apidiff, "-w", file, ".") })
 }
 
 // notPublic matches the names of directories about which nothing is promised.

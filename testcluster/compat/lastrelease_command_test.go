@@ -1,7 +1,6 @@
 package compat_test
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -9,7 +8,6 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -167,25 +165,10 @@ func buildCommandTests(t *testing.T, source string, edits []edit, env []string) 
 	return testProgram{compileCommandTests(t, source, codeEdits), filepath.Join(root, commandDir), env}
 }
 
-// compileCommandTests returns the path of the test binary, which is cached beside source. It
-// appears by a rename, because several runs may ask at once.
+// compileCommandTests returns the path of the test binary.
 func compileCommandTests(t *testing.T, source string, edits []edit) string {
-	cache := filepath.Dir(source)
-	key := sha256.Sum256(fmt.Appendf(nil, "%s %s %q", runtime.Version(), runtime.GOARCH, edits))
-	binary := filepath.Join(cache, fmt.Sprintf("peer-%x.test", key[:8]))
-	if _, err := os.Stat(binary); err == nil {
-		return binary
-	}
-	scratch, err := os.MkdirTemp(cache, "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer os.RemoveAll(scratch)
-	built := filepath.Join(scratch, "peer.test")
-	overlay := overlayFlag(t, source, editedFiles(t, source, edits))
-	output(t, source, "go", "test", "-c", "-vet=off", "-buildvcs=false", "-ldflags=-s", overlay, "-o", built, "./"+commandDir)
-	if err := os.Rename(built, binary); err != nil {
-		t.Fatal(err)
-	}
-	return binary
+	return cachedBeside(t, source, "test", fmt.Sprintf("%q", edits), func(file string) {
+		overlay := overlayFlag(t, source, editedFiles(t, source, edits))
+		output(t, source, "go", "test", "-c", "-vet=off", "-buildvcs=false", "-ldflags=-s", overlay, "-o", file, "./"+commandDir)
+	})
 }

@@ -1,0 +1,51 @@
+package compat_test
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+// TestReleasesBuild builds what the tests of all packages need of earlier releases. .ci/run calls it
+// first, so that no compiler runs beside a test.
+func TestReleasesBuild(t *testing.T) {
+	slow.Test(t)
+	apidiff := buildAPIDiff(t)
+	for _, r := range testcluster.Releases {
+		source := r.Source(t)
+		for _, pkg := range publicPackages(t, source) {
+			releasedAPI(t, apidiff, source, pkg)
+		}
+		if r == testcluster.LastRelease() || r.Name == "v0.3.0" { // the code has rules for its candidates
+			output(t, source, r.Binary(t), "version")
+		}
+	}
+}
+
+// cachedBeside returns the path of a file that depends only on a release's source, on Go and on key.
+// It calls create if there is none. The file appears by a rename, because several runs may ask at once.
+func cachedBeside(t *testing.T, source, extension, key string, create func(file string)) string {
+	cache := filepath.Dir(source)
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %s", runtime.Version(), runtime.GOARCH, key))
+	file := filepath.Join(cache, fmt.Sprintf("peer-%x.%s", sum[:8], extension))
+	if _, err := os.Stat(file); err == nil {
+		return file
+	}
+	scratch, err := os.MkdirTemp(cache, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(scratch)
+	created := filepath.Join(scratch, filepath.Base(file))
+	create(created)
+	if err := os.Rename(created, file); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
