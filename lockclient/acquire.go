@@ -27,7 +27,8 @@ func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*
 // too.
 //
 // If Redis cannot carry out the first request, Acquire returns an *UnavailableError at once, unless
-// Redis reports a transient condition, such as a failover or a slot migration. Then it asks again
+// Redis reports a transient condition, such as a failover or a slot migration, or a node of a
+// Cluster does not answer. Then it asks again
 // until ctx's deadline, or for the lock's TTL if ctx has no deadline. A waiter that is in the queue
 // already keeps its place and asks again until Redis is back. See OnRetry.
 func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lock, error) {
@@ -85,7 +86,8 @@ func (c *Client) obtain(ctx context.Context, r *request) (*Lock, error) {
 		}
 		_, hasDeadline := ctx.Deadline()
 		retriedLongEnough := !hasDeadline && time.Since(r.began) >= r.TTL
-		if r.Claim == 0 || !isTransient(err) || retriedLongEnough {
+		mayPass := isTransient(err) || c.awaitsFailover(err)
+		if r.Claim == 0 || !mayPass || retriedLongEnough {
 			return nil, err
 		}
 		r.reportRetry(err)
@@ -93,6 +95,13 @@ func (c *Client) obtain(ctx context.Context, r *request) (*Lock, error) {
 			return nil, cmp.Or(context.Cause(ctx), ErrClosed)
 		}
 	}
+}
+
+// awaitsFailover reports whether err is the silence of a Cluster's primary, which the other nodes
+// will replace.
+func (c *Client) awaitsFailover(err error) bool {
+	u, ok := errors.AsType[*UnavailableError](err)
+	return ok && u.Cause == CauseTimeout && c.store.IsCluster()
 }
 
 // maxLateGrants bounds the attempts when the lease in each reply has expired before the reply
@@ -114,6 +123,7 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 		}
 		reply := c.store.run(ctx, acquire(r.ticket, c.requests.notifyTarget(r.channel), c.cfg.QuietAfterStart), 0)
 		r.mayBeInRedis = r.mayBeInRedis || reply.MayHaveRun
+		r.Unanswered = r.Unanswered || reply.MayHaveRun
 		if reply.Err != nil {
 			return a, sent, reply.Err
 		}
@@ -145,6 +155,7 @@ func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 	var lastReported Waiting
 	for failures := 0; ; {
 		grant, retry, w, failure := c.requests.nextStep(r)
+		r.HandedOver = c.requests.handedOver(r)
 		switch {
 		case c.closing.Load():
 			return nil, ErrClosed

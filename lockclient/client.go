@@ -33,11 +33,12 @@ type Client struct {
 	seq  atomic.Uint64 // sequence number of the last request
 	meta string        // default holder metadata (node, PID, command), encoded for Redis
 
-	store    store
-	requests requestTable
-	renewer  renewer
-	events   *eventQueue
-	counters counters
+	store     store
+	requests  requestTable
+	renewer   renewer
+	resumable resumeIndex
+	events    *eventQueue
+	counters  counters
 
 	closing atomic.Bool   // set when Close or Abandon begins
 	closed  chan struct{} // closed when the shutdown has finished

@@ -3,6 +3,7 @@ package lockclient_test
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"regexp"
@@ -93,5 +94,51 @@ func TestResentTakesOneSlotOfMany(t *testing.T) {
 		if n := len(inspect(a).Holders); n != others+1 || lose.Armed.Load() {
 			t.Errorf("%d hold it, want %d; an answer was lost: %v", n, others+1, !lose.Armed.Load())
 		}
+	})
+}
+
+// Of the operations on a shared lock only the first Resume reads all its holders.
+func TestNoOperationReadsAllHolds(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		const readers = 20
+		var fullReads atomic.Int64
+		w.Redis.(*testredis.Simulated).Mini().Server().SetPreHook(func(p *server.Peer, cmd string, args ...string) bool {
+			if cmd == "ZRANGE" && strings.HasPrefix(strings.Join(args, " "), "peer:{demo}:h 0 -1") {
+				fullReads.Add(1)
+			}
+			if cmd == "INFO" {
+				p.WriteBulk("uptime_in_seconds:3600")
+			}
+			return cmd == "INFO"
+		})
+		expect := func(after string, want int64) {
+			t.Helper()
+			time.Sleep(time.Second)
+			if got := fullReads.Swap(0); got != want {
+				t.Errorf("%s: all holds were read %d times, want %d", after, got, want)
+			}
+		}
+		c := w.Client("a", func(cfg *lockclient.Config) { cfg.QuietAfterStart = time.Second })
+		writer := locktest.Hold(t, c, "demo")
+		for i := range readers {
+			go c.Acquire(t.Context(), "demo", lockclient.Slots(readers), lockclient.Resumable(fmt.Sprint(i)))
+		}
+		expect("waiting", 0)
+		writer.Release(t.Context())
+		expect("the hand-over", 0)
+		for _, mode := range [][]lockclient.Option{nil, {lockclient.Slots(readers)}} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			if _, err := c.Acquire(ctx, "demo", mode...); !errors.Is(err, lockclient.ErrHeld) {
+				t.Errorf("got %v, want ErrHeld", err)
+			}
+			cancel()
+			expect("giving up", 0)
+		}
+		c.Abandon()
+		next := w.Client("b")
+		for i := range readers {
+			locktest.Must[*lockclient.Lock](t)(next.Resume(t.Context(), "demo", fmt.Sprint(i)))
+		}
+		expect("resuming", 1)
 	})
 }

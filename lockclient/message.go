@@ -42,7 +42,8 @@ func (rt *requestTable) receive(payload string) {
 	case m.Kind == script.KindRetry:
 		r.retryNow()
 	default:
-		r.waiter.RecordGrant(lease.Grant{Fence: m.Fence, Since: m.Since})
+		r.lastGrant = lease.Grant{Fence: m.Fence, Since: m.Since}
+		r.waiter.RecordGrant(r.lastGrant)
 		r.signal()
 	}
 	rt.mu.Unlock()
@@ -56,6 +57,16 @@ func (rt *requestTable) receive(payload string) {
 	}
 }
 
+// handedOver returns the stored value of the shared hold that a message has last granted to r, or "".
+func (rt *requestTable) handedOver(r *request) string {
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	if r.Limit == script.Exclusive || r.lastGrant.Fence == 0 {
+		return ""
+	}
+	return r.Value(r.lastGrant.Fence, r.lastGrant.Since)
+}
+
 // channelChanged is called when Redis has confirmed the subscription to ch (refusal is nil), or has
 // refused it permanently.
 func (rt *requestTable) channelChanged(ch *backend.Channel, refusal error) {
@@ -65,8 +76,11 @@ func (rt *requestTable) channelChanged(ch *backend.Channel, refusal error) {
 	}
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	for r := range rt.waitersOn(ch) {
-		r.setFailure(asUnavailable(refusal, ""))
+	for _, r := range rt.on(ch) {
+		if r.queued != nil {
+			r.setFailure(asUnavailable(refusal, ""))
+		}
+		r.signal() // a Resume waits for this answer
 	}
 }
 
@@ -74,29 +88,20 @@ func (rt *requestTable) channelChanged(ch *backend.Channel, refusal error) {
 // acquisition, because messages may have been missed. It also makes the holders renew, because
 // Redis may have restarted without its data.
 func (rt *requestTable) retryAll(ch *backend.Channel) {
+	var held []*Lock
 	rt.mu.Lock()
-	for r := range rt.waitersOn(ch) {
-		r.retryNow()
+	for _, r := range rt.on(ch) {
+		switch {
+		case r.queued != nil:
+			r.retryNow()
+		case r.lock != nil:
+			held = append(held, r.lock)
+		default:
+			r.signal() // a Resume waits for the subscription
+		}
 	}
-	held := rt.heldLocks()
 	rt.mu.Unlock()
 	for _, l := range held {
-		if ch == nil || l.req.channel == ch {
-			l.updateLease(func(h *lease.Holder) { h.RenewNow(lease.Now()) })
-		}
-	}
-}
-
-// waitersOn yields the waiters on the channel ch, or all waiters if ch is nil. The caller holds
-// rt.mu.
-func (rt *requestTable) waitersOn(ch *backend.Channel) func(yield func(*request) bool) {
-	return func(yield func(*request) bool) {
-		for _, q := range rt.queues {
-			for r := range q.all() {
-				if (ch == nil || r.channel == ch) && !yield(r) {
-					return
-				}
-			}
-		}
+		l.updateLease(func(h *lease.Holder) { h.RenewNow(lease.Now()) })
 	}
 }

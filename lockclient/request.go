@@ -53,6 +53,7 @@ type request struct {
 
 	// Guarded by requestTable.mu.
 	waiter    lease.Waiter
+	lastGrant lease.Grant   // from the last message, even if waiter has dropped it
 	queued    *list.Element // its place in the local queue; nil unless it waits
 	lock      *Lock         // set when it is granted
 	earlyLoss lossReport    // loss that was reported before its grant arrived

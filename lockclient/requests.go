@@ -17,11 +17,14 @@ type requestTable struct {
 	mu     sync.Mutex
 	byID   map[string]*request
 	queues map[string]*queue // keyed by lock name
+	// byChannel divides byID among the channels of a Cluster. It is empty on other servers.
+	byChannel map[*backend.Channel]map[string]*request
 }
 
 func (rt *requestTable) init(c *Client) {
 	rt.c = c
 	rt.byID = map[string]*request{}
+	rt.byChannel = map[*backend.Channel]map[string]*request{}
 	rt.queues = map[string]*queue{}
 	if keys := script.KeysOf(c.cfg.Prefix, ""); !c.store.IsCluster() {
 		rt.channel = c.store.UseChannel(keys.Channel(false, c.id))
@@ -38,6 +41,21 @@ func (rt *requestTable) add(r *request) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	rt.byID[r.ID] = r
+	if rt.channel != nil {
+		return
+	}
+	if rt.byChannel[r.channel] == nil {
+		rt.byChannel[r.channel] = map[string]*request{}
+	}
+	rt.byChannel[r.channel][r.ID] = r
+}
+
+// on returns the requests that use the channel ch, or all if ch is nil. The caller holds rt.mu.
+func (rt *requestTable) on(ch *backend.Channel) map[string]*request {
+	if ch == nil || ch == rt.channel {
+		return rt.byID
+	}
+	return rt.byChannel[ch]
 }
 
 // remove undoes add.
@@ -46,6 +64,10 @@ func (rt *requestTable) remove(r *request) {
 	known := rt.byID[r.ID] == r
 	if known {
 		delete(rt.byID, r.ID)
+		delete(rt.byChannel[r.channel], r.ID)
+		if len(rt.byChannel[r.channel]) == 0 {
+			delete(rt.byChannel, r.channel)
+		}
 	}
 	rt.dequeue(r)
 	rt.mu.Unlock()

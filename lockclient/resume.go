@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"time"
 
@@ -34,7 +33,8 @@ func Resumable(secret string) Option {
 //
 // If the former holder still runs, it loses the lock, and can neither renew nor release it. It is
 // told as soon as after a ForceRelease. Both have the same fencing token, so stop the former
-// holder's work first if the two must never overlap.
+// holder's work first if the two must never overlap. Of several calls at once the last keeps the
+// lock, and each other one may return a Lock that is lost already.
 //
 // Resume never takes a free lock. If the hold has ended, or has another secret, the error wraps
 // ErrNotHeld. After any other error the hold lasts at least as long as before, but its former
@@ -55,7 +55,7 @@ func (c *Client) resume(ctx context.Context, name, secret string) (*Lock, error)
 		return nil, ErrClosed
 	}
 	defer c.store.tasks.End()
-	r := &request{began: time.Now(), name: name}
+	r := &request{began: time.Now(), name: name, wake: make(chan struct{}, 1)}
 	r.Keys = script.KeysOf(c.cfg.Prefix, name)
 	Resumable(secret)(r)
 	r.ID = c.newRequestID(r.resumeTag)
@@ -79,6 +79,9 @@ func (c *Client) takeOver(ctx context.Context, r *request) (*Lock, error) {
 		if hold.ID == tried { // a replica still shows a hold that has ended
 			return nil, ErrNotHeld
 		}
+		if tried == "" {
+			r.awaitSubscription(ctx, min(maxSubscriptionWait, hold.ExpiresIn/3))
+		}
 		tried = hold.ID
 		sent := lease.Now()
 		reply := c.store.run(ctx, r.Resume(hold, c.cfg.Node, c.store.IsCluster()), 0)
@@ -99,18 +102,32 @@ func (c *Client) takeOver(ctx context.Context, r *request) (*Lock, error) {
 
 // findHold looks in Redis for the hold whose ID ends in r.resumeTag, and fills in r from it.
 func (c *Client) findHold(ctx context.Context, r *request) (script.Hold, error) {
-	reply := c.store.run(ctx, r.Keys.Inspect(), 0)
-	if reply.Err != nil {
-		return script.Hold{}, reply.Err
+	reply, err := c.resumable.take(ctx, &c.store, r)
+	if err != nil {
+		return script.Hold{}, err
 	}
-	hold, err := r.Adopt(reply.Value, r.resumeTag)
-	if errors.Is(err, script.ErrNoHold) {
+	hold, err := r.Adopt(reply, r.resumeTag)
+	if err != nil { // it was released, and only its minimum duration keeps it
 		return hold, ErrNotHeld
 	}
-	if err != nil {
-		return hold, err
-	}
 	return hold, checkTTL(r.TTL)
+}
+
+// maxSubscriptionWait leaves room for a TLS connection to another continent.
+const maxSubscriptionWait = time.Second
+
+// awaitSubscription waits until r would hear that a later Resume takes its hold. After limit it gives
+// up, because the hold must not expire meanwhile; the renewal that follows the subscription then
+// notices such a loss.
+func (r *request) awaitSubscription(ctx context.Context, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for !r.channel.Answered() && ctx.Err() == nil {
+		select {
+		case <-r.wake:
+		case <-ctx.Done():
+		}
+	}
 }
 
 // resumable reports whether another client may continue the hold of r.

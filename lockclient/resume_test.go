@@ -1,9 +1,13 @@
 package lockclient_test
 
 import (
+	"context"
 	"errors"
+	"fmt"
+	"net"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -134,6 +138,58 @@ func TestResumeInAFullRedis(t *testing.T) {
 	}
 	s.Do("CONFIG", "SET", "maxmemory", "1")
 	for _, mode := range locktest.LockModes {
+		if _, err := s.Client(t).Resume(t.Context(), mode.Name, "secret"); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// A new connection takes 20 ms, so the first client is not subscribed when the next ones call.
+func TestOneOfManyResumesRemains(t *testing.T) {
+	slowDial := func(cfg *lockclient.Config) {
+		dial := cfg.Dial
+		cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			time.Sleep(20 * time.Millisecond)
+			return dial(ctx, network, addr)
+		}
+	}
+	for _, mode := range locktest.LockModes {
+		for _, gap := range []time.Duration{0, time.Millisecond, 15 * time.Millisecond, 50 * time.Millisecond} {
+			t.Run(fmt.Sprint(mode.Name, "/", gap), func(t *testing.T) {
+				locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+					locktest.Hold(t, w.Client("first"), "k", append(slices.Clone(mode.Options), lockclient.Resumable("secret"))...).Abandon()
+					locks := make([]*lockclient.Lock, 5)
+					var calls sync.WaitGroup
+					for i := range locks {
+						calls.Go(func() {
+							c := w.Client(fmt.Sprint("worker", i), slowDial)
+							_, _ = c.Inspect(t.Context(), "k")
+							time.Sleep(time.Duration(i) * gap)
+							var err error
+							locks[i], err = c.Resume(t.Context(), "k", "secret")
+							if err != nil {
+								t.Error(err)
+							}
+						})
+					}
+					calls.Wait()
+					time.Sleep(time.Millisecond)
+					if valid := slices.DeleteFunc(locks, func(l *lockclient.Lock) bool { return !l.Valid() }); len(valid) != 1 {
+						t.Errorf("%d locks are valid", len(valid))
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestResumeNeedsNoChannels(t *testing.T) {
+	t.Parallel()
+	s := locktest.StartRedis(t)
+	s.Need("6.2")
+	s.Do("ACL", "SETUSER", "default", "resetchannels")
+	for _, mode := range locktest.LockModes {
+		locktest.Hold(t, s.Client(t), mode.Name, append(slices.Clone(mode.Options), lockclient.Resumable("secret"))...).Abandon()
 		if _, err := s.Client(t).Resume(t.Context(), mode.Name, "secret"); err != nil {
 			t.Error(err)
 		}

@@ -66,7 +66,12 @@ func (s *store) withdrawRequest(r *script.Request, atLeast time.Duration) {
 		// sent on a broken connection may reach Redis after the first Leave, and queue r again.
 		successesNeeded := 2
 		for attempt := 0; ; attempt++ {
-			err := s.run(ctx, r.Leave("", atLeast), 0).Err
+			value := "" // unknown: Redis searches all shared holds
+			hasLeft := successesNeeded == 1 && !r.Unanswered
+			if hasLeft || r.Limit == script.Exclusive {
+				value = script.NoSharedHold
+			}
+			err := s.run(ctx, r.Leave(value, atLeast), 0).Err
 			if err == nil {
 				successesNeeded--
 			}

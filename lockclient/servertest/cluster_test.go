@@ -1,6 +1,7 @@
 package servertest_test
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"sync/atomic"
@@ -60,5 +61,31 @@ func TestClusterNodeHangs(t *testing.T) {
 	}
 	if downs.Load() > 0 {
 		t.Error("Redis was reported as down")
+	}
+}
+
+// With a short TTL the call times out before the failover, and with a long one it is still open.
+func TestRequestLeavesAHungPrimary(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	for _, ttl := range []time.Duration{6 * time.Second, time.Hour} {
+		t.Run(ttl.String(), func(t *testing.T) {
+			t.Parallel()
+			s := inCluster(t)
+			s.old.Pause()
+			c := s.client(t, ttl)
+			ctx, cancel := context.WithTimeout(t.Context(), 25*time.Second)
+			defer cancel()
+			result := make(chan error, 1)
+			go func() {
+				_, err := c.Acquire(ctx, "demo")
+				result <- err
+			}()
+			time.Sleep(6 * time.Second)
+			s.next.Do("CLUSTER", "FAILOVER", "TAKEOVER")
+			if err := <-result; err != nil {
+				t.Error(err)
+			}
+		})
 	}
 }

@@ -63,12 +63,17 @@ func startWithSentinel(t *testing.T, withReplica bool) *deployment {
 	return &deployment{t: t, url: p.url(), primary: p.primary, replica: p.replica, failover: func() { p.failover() }}
 }
 
+func startOneNodeCluster(t testing.TB) *locktest.Server {
+	node := locktest.StartRedis(t, "--cluster-enabled", "yes", "--cluster-config-file", "nodes.conf", "--cluster-announce-ip", "127.0.0.1")
+	node.Need("7.0") // sharded channels need Redis 7
+	node.Do("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+	node.Await("cluster_state:ok", "CLUSTER", "INFO")
+	return node
+}
+
 func startCluster(t *testing.T, withReplica bool) *deployment {
 	if !withReplica {
-		node := locktest.StartRedis(t, "--cluster-enabled", "yes", "--cluster-config-file", "nodes.conf", "--cluster-announce-ip", "127.0.0.1")
-		node.Need("7.0") // sharded channels need Redis 7
-		node.Do("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
-		node.Await("cluster_state:ok", "CLUSTER", "INFO")
+		node := startOneNodeCluster(t)
 		return &deployment{t: t, url: "redis+cluster://" + node.Addr, primary: node}
 	}
 	s := inCluster(t)

@@ -17,8 +17,10 @@ package backend
 import (
 	"context"
 	"crypto/tls"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -244,6 +246,7 @@ func (b *Backend) loadSlots(l *slotsLoad) {
 	}))
 	b.mu.Lock()
 	b.loading = nil
+	known := slices.Collect(maps.Values(b.servers))
 	b.mu.Unlock()
 	if l.err != nil {
 		b.health.recordFailure(l.err, true)
@@ -251,4 +254,9 @@ func (b *Backend) loadSlots(l *slotsLoad) {
 	}
 	b.slotsKnown.Store(true)
 	b.subs.reroute()
+	for _, s := range known {
+		if !slices.Contains(l.servers, s) { // a hung primary that was replaced redirects nobody
+			s.resendOverdue(time.Now().Add(-defaultProbeAfter))
+		}
+	}
 }

@@ -164,6 +164,8 @@ func (d *dialError) classify() error {
 		e.Cause = CauseTLS
 		e.Action = Final
 		e.Fix = "set " + naming.Choose("Config.ServerName", "redis.tls.server_name") + " to a name in the certificate"
+	case e.Cause == CauseCut: // a full Redis cannot say so before the handshake
+		e.Fix = "Redis does that when it has too many clients: check maxclients, and that it speaks TLS there"
 	case e.Cause == CauseOther:
 		e.Cause = CauseTLS
 		e.Action = Final

@@ -39,6 +39,9 @@ type Channel struct {
 // Subscribed reports whether Redis has confirmed the subscription, and counts it as a receiver.
 func (ch *Channel) Subscribed() bool { return ch.subscribed.Load() && !ch.elsewhere.Load() }
 
+// Answered reports whether Redis has confirmed or refused the subscription.
+func (ch *Channel) Answered() bool { return ch.subscribed.Load() || ch.Refusal() != nil }
+
 // Refusal returns why Redis has refused the subscription permanently, or nil.
 func (ch *Channel) Refusal() error {
 	if err := ch.refusal.Load(); err != nil {
@@ -66,6 +69,9 @@ type subscriber struct {
 	assigned   map[string]*Channel // channels on this server, by name
 	pending    []string            // names of the channels that are not yet subscribed to
 	disconnect context.CancelFunc  // closes the current connection, so that run reconnects
+	// countUnusedAt is the number of channels above which the unused ones are counted again. It grows
+	// by a factor, so that counting costs a constant time for each channel.
+	countUnusedAt int
 }
 
 // UseChannel returns the Channel with this name, and counts the caller as a user until
@@ -123,7 +129,8 @@ func (ss *subscriptions) assign(ch *Channel) {
 	}
 	s.assigned[ch.Name] = ch
 	s.pending = append(s.pending, ch.Name)
-	if len(s.assigned) > maxUnusedChannels {
+	if len(s.assigned) > max(maxUnusedChannels, s.countUnusedAt) {
+		s.countUnusedAt = len(s.assigned) * 9 / 8
 		unused := slices.DeleteFunc(slices.Collect(maps.Values(s.assigned)), func(ch *Channel) bool { return ch.users > 0 })
 		if len(unused) > max(maxUnusedChannels, len(s.assigned)/2) {
 			s.disconnect()
@@ -209,6 +216,7 @@ func (s *subscriber) reassignChannels() bool {
 	s.mu.Lock()
 	channels := s.assigned
 	s.assigned = map[string]*Channel{}
+	s.countUnusedAt = 0
 	s.pending = nil
 	for name, ch := range channels {
 		if ch.users == 0 {

@@ -97,8 +97,7 @@ func (s *Server) inFlightCalls() (all [][]*call) {
 }
 
 // probe tests whether the server runs a script within timeout on another connection. If it does,
-// the batches that were already overdue at the time start are failed as if their connection had
-// broken, so that their commands are resent.
+// the batches that were already overdue at the time start are resent.
 func (s *Server) probe(start time.Time, timeout time.Duration) {
 	if !s.beginScriptProbe(s.anyPingAnswered()) {
 		return
@@ -113,8 +112,18 @@ func (s *Server) probe(start time.Time, timeout time.Duration) {
 	if ran {
 		s.watchdog.pingOnlyAt = time.Time{}
 	}
+	s.mu.Unlock()
+	if alive {
+		s.resendOverdue(start)
+	}
+}
+
+// resendOverdue fails the batches that were overdue at the time start as if their connection had
+// broken, so that their commands are resent.
+func (s *Server) resendOverdue(start time.Time) {
+	s.mu.Lock()
 	silent := slices.DeleteFunc(slices.Clone(s.inFlight), func(bt *batch) bool {
-		return !alive || start.Sub(bt.began) < s.allowedDuration(bt, 1)
+		return start.Sub(bt.began) < s.allowedDuration(bt, 1)
 	})
 	for _, bt := range silent {
 		for _, c := range bt.calls {

@@ -29,6 +29,7 @@ type Holder struct {
 	nextTick      Moment // when the next renewal is due, or at first when to set longHeld
 	longHeld      bool   // held for LongHoldAfter, or for a third of the grant if that is less
 	manualRenewal bool   // automatic renewal is disabled
+	renewWhenLong bool   // RenewNow was called before longHeld was set
 	inFlight      int    // renewals in flight
 	failures      int    // consecutive failed renewals
 }
@@ -60,6 +61,9 @@ func (h *Holder) Tick(now Moment, early time.Duration) (renew, becameLong bool) 
 	if becameLong {
 		h.longHeld = true
 		h.schedule()
+		if h.renewWhenLong {
+			h.RenewNow(now)
+		}
 	}
 	if !h.longHeld || h.manualRenewal || h.nextTick.After(now.Add(early)) {
 		return false, becameLong
@@ -120,8 +124,9 @@ func (h *Holder) schedule() {
 	}
 }
 
-// RenewNow makes an automatic renewal due at once.
+// RenewNow makes an automatic renewal due at once, or as soon as the hold has become a long one.
 func (h *Holder) RenewNow(now Moment) {
+	h.renewWhenLong = !h.longHeld
 	if h.longHeld && !h.manualRenewal {
 		h.nextTick = now
 	}

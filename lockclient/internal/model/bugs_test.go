@@ -61,7 +61,7 @@ var scriptBugs = []scriptBug{
 	{"a release keeps the lock", "release.lua", "redis.call('DEL', KEYS[1])\n", ""},
 	{"anybody may renew", "renew.lua", "--#include checkowner.lua\n", "if not held then return 0 end\n"},
 	{"a renewal makes a lock that is gone", "renew.lua", "--#include checkowner.lua\n", "if not held then redis.call('SET', KEYS[1], ARGV[1] .. '|1|1|', 'PX', ARGV[2]) return 1 end\n--#include checkowner.lua\n"},
-	{"who leaves stays in the queue", "leave.lua", "redis.call('ZREM', KEYS[3], id)\n", ""},
+	{"who leaves stays in the queue", "leave.lua", "redis.call('ZREM', KEYS[3], id) == 1", "false"},
 	{"who leaves a free lock calls nobody", "leave.lua", "hand_over(shared_count - removed_count)\n", ""},
 	{"who leaves keeps what it holds", "leave.lua", "  redis.call('DEL', KEYS[1])\n", ""},
 	{"a beat lets nobody in", "beat.lua", "  hand_over(shared_count)\n", ""},

@@ -12,6 +12,7 @@
 --           claim   ms for which a waiter stays queued without a heartbeat; 0 means not to queue
 --           ticket  the sort key in the queue from an earlier reply, or 0
 --           notify_mode, channel   how to send the waiter a message, see handover.lua
+--       6 optional: the stored value of a shared hold that was handed over to this request
 -- Returns "1 fence since" if id holds the lock; since is the time of the grant in ms.
 --         "0 position pttl ticket fence holder" if it does not. position and ticket are 0 if it
 --         did not queue, pttl is the time left of the hold that ends first, fence is the last one
@@ -52,7 +53,8 @@ if not held then
     -- another, so a sample shows their limit. And in a small semaphore, where each slot counts, a
     -- first attempt that its repetition has overtaken still finds its hold.
     local last = (first == '+' or call('ZSCORE', KEYS[3], id)) and 15 or -1
-    for _, value in ipairs(call('ZRANGE', KEYS[5], 0, last)) do
+    local handed_over = ARGV[6] and call('ZSCORE', KEYS[5], ARGV[6]) and {ARGV[6]}
+    for _, value in ipairs(handed_over or call('ZRANGE', KEYS[5], 0, last)) do
       if string.sub(value, 1, #id + 1) == id .. '|' then
         put_shared_hold(value, now, tonumber(ttl))
         return '1 ' .. string.gsub(string.match(value, '^%d+|%d+', #id + 2), '|', ' ')

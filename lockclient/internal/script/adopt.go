@@ -8,6 +8,24 @@ import (
 // ErrNoHold is the error of Adopt if no hold matches.
 var ErrNoHold = errors.New("no such hold")
 
+// SplitHolders splits the reply to Holders into replies with one hold each, for Adopt. Their keys are
+// the ends of the IDs, from the last dot on.
+func SplitHolders(reply any) (map[string]any, error) {
+	if _, err := DecodeState(reply); err != nil {
+		return nil, err
+	}
+	list, _ := reply.([]any) // the fence, the number of holds, and a value and a time for each
+	replies := map[string]any{}
+	for i := 2; i+1 < len(list); i += 2 {
+		value, _ := list[i].(string)
+		id, _, _ := strings.Cut(value, "|")
+		if dot := strings.LastIndexByte(id, '.'); dot >= 0 {
+			replies[id[dot:]] = []any{list[0], int64(1), value, list[i+1]}
+		}
+	}
+	return replies, nil
+}
+
 // Adopt searches the reply to Inspect for the hold whose ID ends in suffix, and gives r its time to
 // live, description and mode, so that r can resume it. A released hold stays in Redis until its
 // minimum duration (see Keep) has passed, and leave.lua prefixes its ID with "=". Adopt skips such

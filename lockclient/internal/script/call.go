@@ -41,6 +41,11 @@ type Request struct {
 	Limit int           // how many may hold the lock together, or Exclusive or Unlimited
 
 	Strict bool // refuse the request if others share the lock with another Limit
+	// Unanswered is true if an acquisition got no reply, and so may still reach Redis.
+	Unanswered bool
+	// HandedOver is the stored value of the shared hold that a message has granted, or empty. It
+	// spares a repeated acquisition the search among all holds.
+	HandedOver string
 }
 
 // A Notify says how the scripts send messages to a process.
@@ -99,10 +104,15 @@ func (r *Request) acquireCall(ticket uint64, repeated bool, n Notify, minUptime 
 	b = strconv.AppendUint(append(b, ' '), ticket, 10)
 	b = append(append(b, ' '), n.mode()...)
 	b = append(append(b, ' '), n.Channel...)
+	script := acquire
 	if minUptime > 0 {
-		return quiet.call(&r.Keys, r.Keys.all[:], r.ID, r.TTL.Milliseconds(), r.Meta, string(b), minUptime.Milliseconds())
+		script = quiet
 	}
-	return acquire.call(&r.Keys, r.Keys.all[:], r.ID, r.TTL.Milliseconds(), r.Meta, string(b))
+	c := script.call(&r.Keys, r.Keys.all[:], r.ID, r.TTL.Milliseconds(), r.Meta, string(b))
+	if minUptime > 0 || r.HandedOver != "" {
+		c.Args = append(c.Args, minUptime.Milliseconds(), r.HandedOver)
+	}
+	return c
 }
 
 // Release returns the call that ends the hold. value is the stored value of a shared hold. An
@@ -113,6 +123,9 @@ func (r *Request) Release(value string, atLeast time.Duration) Call {
 	}
 	return release.call(&r.Keys, r.Keys.all[:], r.ID)
 }
+
+// NoSharedHold is the value with which Leave does not search the shared holds for the request.
+const NoSharedHold = "-"
 
 // Leave is like Release, but also removes the request from the queue. value may be empty if it is
 // unknown.
@@ -163,6 +176,13 @@ func (k *Keys) Heartbeat(n Notify, ids []string, wantsPosition func(i int) bool,
 func (k *Keys) Inspect() Call {
 	c := inspect.call(k, k.all[:])
 	c.ReadOnly = true
+	return c
+}
+
+// Holders is Inspect without the waiters.
+func (k *Keys) Holders() Call {
+	c := k.Inspect()
+	c.Args = append(c.Args, "holders")
 	return c
 }
 

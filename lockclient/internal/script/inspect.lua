@@ -1,6 +1,7 @@
 -- inspect.lua reads the holders and waiters of a lock, and changes nothing.
 --
 -- KEYS  1 lock   2 fence counter   3 queue   4 waiter records   5 shared holds
+-- ARGV  1 if it is given, the waiters are left out
 -- Returns {last fence, number of holders, value, pttl ..., waiter id, record ...}: a value and its
 -- remaining ms for each holder, then the waiters in queue order. Expired entries are left out.
 local t = redis.call('TIME')
@@ -20,6 +21,7 @@ else
     end
   end
 end
+if ARGV[1] then return answer end
 for _, id in ipairs(redis.call('ZRANGE', KEYS[3], 0, -1)) do
   local record = redis.call('HGET', KEYS[4], id)
   local deadline = record and tonumber(string.match(record, '^%d+'))

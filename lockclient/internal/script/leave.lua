@@ -7,7 +7,7 @@
 --       3 minimum duration of an exclusive hold in ms, counted from its grant, or 0
 -- Returns 1 if the request held the lock, 0 if the lock has no holder, -1 if it has only others.
 local id = ARGV[1]
-redis.call('ZREM', KEYS[3], id)
+local was_queued = redis.call('ZREM', KEYS[3], id) == 1
 redis.call('HDEL', KEYS[4], id)
 
 --#include fence.lua
@@ -42,7 +42,7 @@ local shared_count = prune_shared_holds(now)
 local removed_count = 0
 if ARGV[2] ~= '' then
   removed_count = redis.call('ZREM', KEYS[5], ARGV[2])
-else
+elseif not was_queued then -- a waiter has no hold to search for
   for _, value in ipairs(redis.call('ZRANGE', KEYS[5], 0, -1)) do
     if string.sub(value, 1, #id + 1) == id .. '|' then removed_count = redis.call('ZREM', KEYS[5], value) end
   end
