@@ -257,7 +257,7 @@ func (t *Table) trackLease(id string, l *liveLease) {
 	t.live[id] = l
 	t.mu.Unlock()
 	t.holders.ForceAcquire(l.user)
-	context.AfterFunc(l.Context(), func() { t.endLease(id, context.Cause(l.Context())) })
+	context.AfterFunc(l.Context(), func() { t.endLease(id, l, context.Cause(l.Context())) })
 }
 
 // setAtLeast calls l.AtLeast, which sets the minimum time that the lock stays taken,
@@ -280,29 +280,32 @@ func setAtLeast(ctx context.Context, l *lockclient.Lock, d time.Duration) error 
 
 // endLease moves a lease from live to ended. cause is the cause of its lock's context, or
 // the error of its release.
-func (t *Table) endLease(id string, cause error) {
+func (t *Table) endLease(id string, l *liveLease, cause error) {
 	if errors.Is(cause, lockclient.ErrReleased) {
 		cause = nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if e, ok := t.ended[id]; ok && cause != nil {
+	e, endedBefore := t.ended[id]
+	if endedBefore && cause != nil {
 		e.err = cause // the release found that the lock had been lost before
 		t.ended[id] = e
 	}
-	l := t.live[id]
-	if l == nil {
+	if t.live[id] != l { // it has ended before, and may have been resumed since
 		return
 	}
 	delete(t.live, id)
 	t.holders.Release(l.user)
 	l.unwatch()
+	t.ended[id] = endedLease{name: l.Name(), fence: l.Fence(), err: cause}
+	if endedBefore {
+		return
+	}
 	if len(t.endedOrder) == maxEndedLeases {
 		delete(t.ended, t.endedOrder[0])
 		t.endedOrder = slices.Delete(t.endedOrder, 0, 1)
 	}
 	t.endedOrder = append(t.endedOrder, id)
-	t.ended[id] = endedLease{name: l.Name(), fence: l.Fence(), err: cause}
 }
 
 // findLease returns the live lease that r names. If it has ended, findLease returns nil and how it
@@ -336,6 +339,11 @@ func (t *Table) renew(ctx context.Context, name string, r api.LeaseRequest) (api
 		}
 		defer t.inFlight.Done()
 	}
+	return t.renewSince(ctx, name, r, began)
+}
+
+// renewSince does the work of renew for a request that arrived at began.
+func (t *Table) renewSince(ctx context.Context, name string, r api.LeaseRequest, began time.Time) (api.Lease, error) {
 	l, e, resumed, err := t.findOrResume(ctx, name, r)
 	switch {
 	case err != nil:
@@ -356,6 +364,11 @@ func (t *Table) renew(ctx context.Context, name string, r api.LeaseRequest) (api
 	if err == nil && !resumed { // Resume has renewed it
 		err = l.Renew(ctx)
 	}
+	// A request that has waited may be older than the move, and must not take the lease back.
+	if !resumed && !r.Wait && mayHaveMoved(r.Lease, err) {
+		t.endLease(r.Lease, l, err)
+		return t.renewSince(ctx, name, r, began)
+	}
 	if err != nil {
 		return api.Lease{}, lockError(name, err)
 	}
@@ -367,7 +380,7 @@ var errSlowRedis = fmt.Errorf("no answer within %v: %w", redisTimeout, context.D
 
 // release releases a lease. Releasing it twice is no error.
 func (t *Table) release(ctx context.Context, name string, r api.LeaseRequest) (api.Released, error) {
-	l, e, _, err := t.findOrResume(ctx, name, r)
+	l, e, resumed, err := t.findOrResume(ctx, name, r)
 	switch {
 	case err != nil:
 		return api.Released{}, err
@@ -387,10 +400,13 @@ func (t *Table) release(ctx context.Context, name string, r api.LeaseRequest) (a
 	}
 	var lost *lockclient.LostError
 	if errors.As(err, &lost) {
-		t.endLease(r.Lease, err)
+		t.endLease(r.Lease, l, err)
+		if !resumed && mayHaveMoved(r.Lease, err) {
+			return t.release(ctx, name, r)
+		}
 		return api.Released{}, lostProblem(name, err)
 	}
-	t.endLease(r.Lease, nil)
+	t.endLease(r.Lease, l, nil)
 	if err != nil {
 		return api.Released{}, lockError(name, err)
 	}

@@ -54,7 +54,7 @@ func redisProblem(err error) error {
 	fix := "see `peer status` for the Redis server that this agent uses"
 	var u *lockclient.UnavailableError
 	if errors.As(err, &u) {
-		detail = text.OneLine(fmt.Errorf("redis %s: %s: %w", u.Addr, u.Cause, u.Err))
+		detail = text.OneLine(lockinfo.UnavailableDetail(u))
 		if u.Fix != "" {
 			fix = u.Fix
 		}

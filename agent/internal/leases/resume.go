@@ -34,8 +34,8 @@ func isResumable(id string) bool { return strings.HasPrefix(id, resumablePrefix)
 func secretOf(id string, u access.User) string { return fmt.Sprintf("%d/%s", u.UID, id) }
 
 // findOrResume returns the live lease that r names, or else how it ended. If the lease is
-// resumable and was granted before the agent restarted, it is first recovered from Redis, and
-// resumed is true.
+// resumable and was granted before the agent restarted, or has been used at another agent since,
+// it is first recovered from Redis, and resumed is true.
 func (t *Table) findOrResume(ctx context.Context, name string, r api.LeaseRequest) (l *liveLease, e endedLease, resumed bool, err error) {
 	if !isResumable(r.Lease) {
 		l, e, err = t.findLease(name, r)
@@ -50,17 +50,30 @@ func (t *Table) findOrResume(ctx context.Context, name string, r api.LeaseReques
 	l, e, err = t.findLease(name, r)
 	p, isProblem := errors.AsType[*api.Problem](err)
 	unknown := isProblem && p.Kind() == api.KindNoLease
+	moved := mayHaveMoved(r.Lease, e.err)
 	switch {
 	case l != nil && l.user.UID != u.UID:
 		return nil, endedLease{}, false, notResumedProblem(name)
-	case !unknown && !errors.Is(e.err, lockclient.ErrClosed):
+	case !unknown && !moved && !errors.Is(e.err, lockclient.ErrClosed):
 		return l, e, false, err
 	}
-	if err := t.resume(ctx, name, r.Lease, u); err != nil {
-		return nil, endedLease{}, false, err
+	switch err := t.resume(ctx, name, r.Lease, u); {
+	case errors.Is(err, lockclient.ErrNotHeld) && moved:
+		return nil, e, false, nil // it has not moved, but ended
+	case errors.Is(err, lockclient.ErrNotHeld):
+		return nil, endedLease{}, false, notResumedProblem(name)
+	case err != nil:
+		return nil, endedLease{}, false, lockError(name, err)
 	}
 	l, e, err = t.findLease(name, r)
 	return l, e, true, err
+}
+
+// mayHaveMoved reports whether the lease id, which has ended here with err, may live on at another
+// agent. Without that agent's message, such a move looks like a deleted key or an unused lease.
+func mayHaveMoved(id string, err error) bool {
+	lost, ok := errors.AsType[*lockclient.LostError](err)
+	return ok && isResumable(id) && lost.RenewErr == nil && !errors.Is(err, lockclient.ErrForced) && !errors.Is(err, lockclient.ErrClosed)
 }
 
 // lockLeaseID serializes the lookups of one lease id, so that a lease is resumed only
@@ -92,11 +105,8 @@ func (t *Table) resume(ctx context.Context, name, id string, u access.User) erro
 	ctx, cancel := context.WithTimeoutCause(ctx, redisTimeout, errSlowRedis)
 	defer cancel()
 	l, err := t.client.Resume(ctx, name, secretOf(id, u))
-	if errors.Is(err, lockclient.ErrNotHeld) {
-		return notResumedProblem(name)
-	}
 	if err != nil {
-		return lockError(name, err)
+		return err
 	}
 	l.DisableAutoRenew()
 	shared := l.AtLeast(0) != nil // sends no request, and fails only for a shared lock

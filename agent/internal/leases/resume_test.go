@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 )
 
-// A lease that is renewed at a second agent moves there. The first agent can neither renew nor
-// release it.
+// A lease that is renewed at a second agent moves there, and back again, whether or not the first
+// agent has heard of the move.
 func TestLeaseMovesToTheAgentThatResumesIt(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
@@ -21,22 +21,23 @@ func TestLeaseMovesToTheAgentThatResumesIt(t *testing.T) {
 		defer second.Close()
 		q := mustQuery(t, 15_000, 0)
 		q.resumable = true
-		lease, err := w.table.acquire(ctx, "demo", q)
-		if err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Second)
-		request := api.LeaseRequest{Lease: lease.Lease}
-		if _, err := second.renew(ctx, "demo", request); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Millisecond)
-		_, err = w.table.renew(ctx, "demo", request)
-		wantProblem(t, "a renewal at the first agent", err, http.StatusConflict, api.KindLockLost, "resumed")
-		_, err = w.table.release(ctx, "demo", request)
-		wantProblem(t, "a release at the first agent", err, http.StatusConflict, api.KindLockLost, "resumed")
-		if _, err := second.release(ctx, "demo", request); err != nil {
-			t.Errorf("the release at the second agent: %v", err)
+		for _, pause := range []time.Duration{0, time.Second} {
+			lease, err := w.table.acquire(ctx, "demo", q)
+			if err != nil {
+				t.Fatal(err)
+			}
+			request := api.LeaseRequest{Lease: lease.Lease}
+			for step, agent := range []*Table{second, w.table, second} {
+				time.Sleep(pause)
+				if renewed, err := agent.renew(ctx, "demo", request); err != nil || renewed.Fence != lease.Fence {
+					t.Fatalf("renewal %d: got %+v, %v", step, renewed, err)
+				}
+			}
+			if _, err := w.table.release(ctx, "demo", request); err != nil {
+				t.Errorf("the release at the first agent: %v", err)
+			}
+			_, err = second.renew(ctx, "demo", request)
+			wantProblem(t, "a renewal after the release", err, http.StatusConflict, api.KindLockLost, "has ended")
 		}
 	})
 }

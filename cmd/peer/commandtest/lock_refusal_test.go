@@ -43,12 +43,18 @@ func (p *process) stderrContains(text string) func() bool {
 // needReplicas makes r refuse all writes if n is not 0.
 func needReplicas(t *testing.T, r *testredis.Server, n int) {
 	t.Helper()
+	tellRedis(t, r, fmt.Sprint("CONFIG SET min-replicas-to-write ", n))
+}
+
+// tellRedis sends a command, which must succeed.
+func tellRedis(t *testing.T, r *testredis.Server, command string) {
+	t.Helper()
 	c, err := net.Dial("tcp", r.Addr())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	fmt.Fprintf(c, "CONFIG SET min-replicas-to-write %d\r\n", n)
+	fmt.Fprint(c, command, "\r\n")
 	if reply, err := bufio.NewReader(c).ReadString('\n'); reply != "+OK\r\n" {
 		t.Fatalf("got %q, %v", reply, err)
 	}
@@ -129,5 +135,39 @@ func TestLocksOfAnotherPrefix(t *testing.T) {
 		if got := p.run(); got != c.code || p.out.String() != c.want {
 			t.Errorf("%q %v: got %d, %q: %s", c.prefix, c.args, got, &p.out, &p.errOut)
 		}
+	}
+}
+
+func TestBothWaysGiveTheSameResult(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		command string
+		fault   func(*testredis.Server)
+		code    int
+		cause   string
+	}{
+		"down":          {fault: (*testredis.Server).Cut, code: exit.Unavailable, cause: ": refused: "},
+		"frozen":        {fault: (*testredis.Server).Pause, code: exit.Unavailable, cause: ": timeout: "},
+		"password":      {command: "CONFIG SET requirepass secret", fault: (*testredis.Server).Reset, code: exit.Refused, cause: ": password: "},
+		"ACL":           {command: "ACL SETUSER default -evalsha -eval", code: exit.Refused, cause: ": permission: "},
+		"full":          {command: "CONFIG SET maxmemory 1", code: exit.Unavailable, cause: ": out of memory: "},
+		"read-only":     {command: "CONFIG SET min-replicas-to-write 1", code: exit.Unavailable, cause: ": read-only: "},
+		"foreign value": {command: "SET peer:{demo} x", code: exit.Unavailable, cause: ": wrong type: "},
+		"held":          {command: "SET peer:{demo} x EX 600", code: exit.Timeout, cause: "demo is held by"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runDirectAndViaAgent(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
+				if tt.command != "" {
+					tellRedis(t, r, tt.command)
+				}
+				if tt.fault != nil {
+					tt.fault(r)
+				}
+				p := lock("--wait", "0", "demo", "--", "true").realTimeouts()
+				if got := p.run(); got != tt.code || !p.stderrContains(tt.cause)() {
+					t.Errorf("got %d: %swant %d and %q", got, &p.errOut, tt.code, tt.cause)
+				}
+			})
+		})
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -89,6 +90,9 @@ func CodeOf(err error) (code int, quiet bool) {
 }
 
 func codeOfProblem(p *api.Problem) int {
+	if u, ok := lockinfo.UnavailableOf(p); ok {
+		return CodeOfRedis(u)
+	}
 	switch p.Kind() {
 	case api.KindNoPeers, api.KindNoMatch, api.KindNoMember, api.KindNoLock, api.KindNoService, api.KindNotJoined, api.KindNoOwner, api.KindNoElection:
 		return Negative

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/internal/recorder"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -179,6 +180,9 @@ func reasonError(reason string) error {
 
 // convertError converts an error of the agent to the error that package lockclient would return.
 func convertError(r Request, h *agentHold, err error) error {
+	if u, ok := lockinfo.UnavailableOf(err); ok {
+		return u
+	}
 	var p *api.Problem
 	var unreachable *api.UnreachableError
 	switch {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
+	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/internal/retry"
-	"github.com/peerhq/peer/lockclient"
 )
 
 // leaveQueueTimeout bounds the removal of this process from the lock's queue after a signal. Giving
@@ -88,7 +88,7 @@ func (a *Attempt) storeMinHold(ctx context.Context, held locker.Hold) (locker.Ho
 	}
 	a.releaseUnused(held)
 	code := exit.Unavailable
-	if u, ok := errors.AsType[*lockclient.UnavailableError](err); ok {
+	if u, ok := lockinfo.UnavailableOf(err); ok {
 		code = exit.CodeOfRedis(u)
 	}
 	return nil, exit.WithCode(code, fmt.Errorf("%s: COMMAND was not started, because --at-least could not be stored: %w", a.spec.Out.Name, err))
