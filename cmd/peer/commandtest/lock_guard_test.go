@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -40,8 +41,8 @@ func (p *process) suspend() {
 	eventually(p.t, "it is stopped", func() bool { return stateOf(p.Process.Pid) == "T" })
 }
 
-// A daemon inherits the connection to the agent, but must not keep the lock by it. One kill -9 may
-// hit COMMAND and peer in either order; suspending peer makes the guard see COMMAND's end first.
+// A daemon inherits the connection to the agent, but must not keep the lock by it. COMMAND ends by
+// itself just as peer is killed; suspending peer makes the guard see COMMAND's end first.
 func TestDaemonDoesNotKeepTheLockOfAKilledJob(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -50,14 +51,14 @@ func TestDaemonDoesNotKeepTheLockOfAKilledJob(t *testing.T) {
 	c := lockClient(t, r)
 	dir := t.TempDir()
 	const script = `setsid sh -c 'echo $$ >"$0/daemon"; exec sleep 600' "$0" >/dev/null 2>&1 &
-		echo $$ >"$0/command"; exec sleep 600`
+		until [ -e "$0/end" ]; do sleep 0.05; done`
 	p := peerLock(t, nil, "--ttl", "10m", "demo", "--", "sh", "-c", script, dir).viaAgent(startLockAgent(t, r)).start()
 	daemon := awaitNumber(t, dir+"/daemon")
 	t.Cleanup(func() { _ = syscall.Kill(daemon, syscall.SIGKILL) })
 	guardOutput := fmt.Sprintf("/proc/%d/fd/1", guardOf(t, p.Process.Pid))
 
 	p.suspend()
-	_ = syscall.Kill(awaitNumber(t, dir+"/command"), syscall.SIGKILL)
+	putFile(t, dir, "end", "")
 	eventually(t, "the guard has closed COMMAND's output", func() bool {
 		target, err := os.Readlink(guardOutput)
 		return err != nil || target == os.DevNull
@@ -279,4 +280,41 @@ func TestGuardReleasesWithoutRedis(t *testing.T) {
 	}
 	_ = syscall.Kill(guard, syscall.SIGTERM)
 	eventually(t, "the guard gives up", func() bool { return !isRunning(guard) })
+}
+
+// The job is in a session of its own, as under su -c. Only a COMMAND that ends by itself leaves it.
+func TestStoppedJobEndsBeforeItsLock(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		then   string
+		signal syscall.Signal // to peer
+		spared bool
+	}{
+		"TERM to peer":                {then: "wait", signal: syscall.SIGTERM},
+		"INT that COMMAND handles":    {then: "wait", signal: syscall.SIGINT},
+		"COMMAND is killed":           {then: "kill -9 $$"},
+		"a shell reports the signal":  {then: "sh -c 'kill $$'; exit $?"},
+		"COMMAND fails by itself":     {then: "exit 3", spared: true},
+		"COMMAND ends after a reload": {then: "wait", signal: syscall.SIGHUP, spared: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			file := filepath.Join(t.TempDir(), "pid")
+			script := `trap 'exit 0' INT HUP; setsid sh -c 'echo $$ >"$0"; exec sleep 60' "$0" >/dev/null 2>&1 &
+				until test -s "$0"; do sleep 0.01; done; ` + tt.then
+			p := peerLock(t, testredis.StartAny(t), "demo", "--", "sh", "-c", script, file).start()
+			job := awaitNumber(t, file)
+			if tt.signal != 0 {
+				_ = p.Process.Signal(tt.signal)
+			}
+			p.code()
+			running := isRunning(job)
+			if running {
+				_ = syscall.Kill(job, syscall.SIGKILL)
+			}
+			if running != tt.spared {
+				t.Errorf("the job runs: %v", running)
+			}
+		})
+	}
 }

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"time"
+
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
@@ -53,9 +55,11 @@ this host holds the lock for you.`,
 }
 
 func runLock(inv *invocation) error {
+	began := time.Now()
 	job, err := newLockJob(inv)
 	if err != nil {
 		return err
 	}
+	job.Began = began
 	return runner.Lock(inv, inv.locator, job)
 }

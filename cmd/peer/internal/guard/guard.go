@@ -57,7 +57,7 @@ type Config struct {
 	Output *os.File      // the command's standard output and error; nil means this process's own
 	Stderr *os.File      // the command's standard error, if that is not Output
 	Grace  time.Duration // the time between TERM and KILL
-	All    bool          // when the command has ended, stop also its daemons (other sessions)
+	All    bool          // stop its daemons (other sessions) even if the command ends by itself
 
 	// NoTerminal denies the command the controlling terminal, for a process that runs several
 	// commands.

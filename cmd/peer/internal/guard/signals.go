@@ -30,9 +30,15 @@ func Catch(c chan<- os.Signal, sigs ...syscall.Signal) {
 	}
 }
 
+// stopSignals ask a command to end. HUP is not among them, because it also asks for a reload.
+var stopSignals = []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT}
+
 // forwardSignal forwards a signal to the command's process group. The signal was sent to the
 // holder: the guard's parent process, which holds the lock.
 func (s *supervisor) forwardSignal(sig syscall.Signal) {
+	if slices.Contains(stopSignals, sig) {
+		s.askedToStop = true
+	}
 	if s.tty != nil {
 		switch {
 		case sig == syscall.SIGCONT && s.tty.foreground() == s.cmd.Group && s.tty.commandUsesIt:

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -83,6 +84,7 @@ type supervisor struct {
 	killAt      int64 // when KILL follows, while stopping or cleaning up
 	cleaningUp  bool  // the command has ended, but others in its session have not
 	stopDaemons bool  // stop daemons too
+	askedToStop bool  // one of stopSignals was passed on to the command
 }
 
 // childStatus is a result of wait4; pid 0 means that no child is left.
@@ -332,9 +334,17 @@ func (s *supervisor) handleExit(ws syscall.WaitStatus) {
 		return
 	}
 	s.cleaningUp = true
-	s.stopDaemons = s.cmd.All
+	// What su -c has put into a session of its own looks like a daemon, but is the job itself.
+	s.stopDaemons = s.cmd.All || s.askedToStop || endedBySignal(ws)
 	s.killAt = clock() + int64(s.cmd.Grace)
 	s.terminate(true)
+}
+
+// endedBySignal reports whether a signal has ended the command. A shell or su reports that of its
+// child with the exit code 128 plus the signal.
+func endedBySignal(ws syscall.WaitStatus) bool {
+	reported := syscall.Signal(ws.ExitStatus() - 128)
+	return ws.Signaled() || slices.Contains(stopSignals, reported) || reported == syscall.SIGKILL || reported == syscall.SIGHUP
 }
 
 // onlyDaemonsLeft reports whether nothing is left of the command but descendants in other

@@ -61,6 +61,20 @@ func (a agentLocker) RecordRun(held Hold, kind lockclient.RunKind) *recorder.Run
 	})
 }
 
+// Runs takes an empty history for none, because only operators may read the agent's settings.
+func (a agentLocker) Runs(ctx context.Context, name string) ([]api.Run, error) {
+	client, err := a.connector.Client()
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	history, err := client.History(ctx, api.HistoryQuery{Name: name})
+	if err == nil && len(history.Runs) == 0 {
+		err = recorder.ErrNoHistory
+	}
+	return history.Runs, err
+}
+
 func (a agentLocker) Close() error {
 	a.history.Close(flushTimeout)
 	return nil

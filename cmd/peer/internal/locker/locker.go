@@ -37,6 +37,8 @@ type Locker interface {
 	elector.Publisher
 	// RecordRun records in the history that a run begins under held.
 	RecordRun(held Hold, kind lockclient.RunKind) *recorder.Run
+	// Runs returns the recorded runs of the lock name, or recorder.ErrNoHistory if none are kept.
+	Runs(ctx context.Context, name string) ([]api.Run, error)
 	// Release releases held. It gives up after a short time, and when the lock has expired.
 	Release(held Hold) error
 	// Close writes what is left of the history, and closes the connections.

@@ -14,9 +14,11 @@ import (
 // directly if this user can read the Redis settings. Otherwise it goes through the agent, or fails
 // with errWithoutRedis if that is not nil.
 func Open(ctx context.Context, connector Connector, r Request, errWithoutRedis error) (Locker, error) {
+	noHistory := false
 	client, err := connector.Redis(ctx, func(c *lockclient.Config) {
 		c.TTL = r.TTL
 		c.Command = r.Command
+		noHistory = c.NoHistory
 	})
 	switch {
 	case err != nil:
@@ -28,7 +30,7 @@ func Open(ctx context.Context, connector Connector, r Request, errWithoutRedis e
 	}
 	publisher := elector.NewRedis(client)
 	publisher.SetLockTTL(r.TTL)
-	return redisLocker{client, publisher, recorder.New()}, nil
+	return redisLocker{client, publisher, recorder.New(), noHistory}, nil
 }
 
 // TieOf returns the Tie of held.

@@ -22,6 +22,7 @@ type redisLocker struct {
 	client    *lockclient.Client
 	publisher *elector.Redis
 	history   *recorder.Recorder
+	noHistory bool
 }
 
 func (l redisLocker) Acquire(ctx context.Context, r Request, o Observer) (Hold, error) {
@@ -56,6 +57,14 @@ func (l redisLocker) Publish(ctx context.Context, name, node, text string, slots
 
 func (l redisLocker) RecordRun(held Hold, kind lockclient.RunKind) *recorder.Run {
 	return l.history.Begin(kind, recorder.ToRedis(l.client, held.Name(), "", held.Fence()))
+}
+
+func (l redisLocker) Runs(ctx context.Context, name string) ([]api.Run, error) {
+	if l.noHistory {
+		return nil, recorder.ErrNoHistory
+	}
+	history, err := lockinfo.ReadHistory(ctx, l.client, api.HistoryQuery{Name: name})
+	return history.Runs, err
 }
 
 func (l redisLocker) Release(held Hold) error { return release(held, ReleaseTimeout, l.history) }

@@ -69,6 +69,10 @@ func (a *Attempt) acquireOnce(ctx context.Context, o locker.Observer) (locker.Ho
 	if err != nil || a.spec.MinHold == 0 {
 		return held, err
 	}
+	if err := a.refuseRepeat(ctx); err != nil {
+		a.releaseUnused(held)
+		return nil, err
+	}
 	return a.storeMinHold(ctx, held)
 }
 

@@ -44,6 +44,8 @@ func (a *Attempt) acquireWhenReachable(ctx context.Context) (locker.Hold, error)
 		}
 		pause := min(connectBackoff.Jittered(failures), time.Until(giveUpAt))
 		switch {
+		case errors.Is(err, errLate):
+			return nil, err
 		case afterOutage && a.spec.Wait == 0 && errors.Is(err, lockclient.ErrHeld):
 			// The holder may be a request whose reply the outage has cut off. If all hosts took
 			// that for a running job, the job would run nowhere.

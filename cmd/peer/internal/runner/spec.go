@@ -31,6 +31,7 @@ import (
 type Spec struct {
 	locker.Request
 
+	Began           time.Time     // when the user asked for the lock; zero if that does not matter
 	ConnectWait     time.Duration // how long to keep trying while Redis or the agent is unavailable
 	MinHold         time.Duration // the minimum time for which the lock stays held after its grant
 	TimeoutExitCode int           // the exit code if the lock is not obtained in time

@@ -1,0 +1,76 @@
+//go:build unix
+
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/cmd/peer/internal/locker"
+	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/recorder"
+)
+
+// usualDelay is the time that any request may take, for the start of the process and a connection.
+const usualDelay = time.Second
+
+// historyTimeout bounds the look at the history.
+const historyTimeout = 5 * time.Second
+
+// errLate is in the errors of refuseRepeat. Asking for the lock again cannot change them.
+var errLate = errors.New("COMMAND was not started, because the lock came late")
+
+// refuseRepeat is called with the lock held. It returns an error if the lock was free only because
+// this request is late: at the end of --wait another run still kept it, by --at-least. If no host has
+// run the job, as after an outage of Redis, it may run however late.
+func (a *Attempt) refuseRepeat(ctx context.Context) error {
+	s := a.spec
+	if s.WaitForever || s.Began.IsZero() {
+		return nil
+	}
+	elapsed := max(time.Since(s.Began), time.Since(s.Began.Round(0))) // only the wall clock counts a suspension
+	late := elapsed - s.Wait
+	if late < min(usualDelay, s.MinHold/2) {
+		return nil
+	}
+	missed, err := a.runThatKeptTheLock(ctx, late)
+	reason := fmt.Errorf("%s: %w, by %s", s.Out.Name, errLate, output.FormatDuration(late))
+	switch {
+	case err != nil && late >= s.MinHold:
+		return exit.WithCode(exit.Unavailable, fmt.Errorf("%w, and another host may have run it (%w): choose an --at-least above --connect-wait", reason, err))
+	case missed == nil:
+		return nil
+	case s.TimeoutExitCode == exit.OK && !output.IsTerminal(s.Out.Stderr):
+		return errors.Join(exit.WithCode(exit.OK, nil), errLate) // a message would make cron send a mail
+	}
+	return exit.WithCode(s.TimeoutExitCode, fmt.Errorf("%w, and %s has run it meanwhile", reason, missed.Node))
+}
+
+// runThatKeptTheLock returns a run whose --at-least has ended within the time late before the
+// present grant, or nil. It compares only times of the clock of Redis.
+func (a *Attempt) runThatKeptTheLock(ctx context.Context, late time.Duration) (*api.Run, error) {
+	if a.spec.NoHistory {
+		return nil, recorder.ErrNoHistory
+	}
+	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
+	defer cancel()
+	lock, err := a.locks.Inspect(ctx, a.request.Name)
+	if err != nil {
+		return nil, err
+	}
+	granted := locker.ToClientHolder(lock.Holder).Since
+	runs, err := a.locks.Runs(ctx, a.request.Name)
+	for _, run := range runs {
+		// A run begins a moment after its grant. A lock that was free much sooner was released by
+		// force, in order to repeat the job.
+		freeFor := granted.Sub(run.Started.Add(a.spec.MinHold))
+		if run.Name == a.request.Name && -usualDelay < freeFor && freeFor < late {
+			return &run, nil
+		}
+	}
+	return nil, err
+}

@@ -1,0 +1,81 @@
+//go:build unix
+
+package runner
+
+import (
+	"context"
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/cmd/peer/internal/locker"
+	"github.com/peerhq/peer/cmd/peer/internal/output"
+)
+
+// A lateLocker grants the lock after a delay, and has a history.
+type lateLocker struct {
+	locker.Locker
+	delay    time.Duration
+	runs     []api.Run
+	released int
+}
+
+type keptHold struct{ locker.Hold }
+
+func (keptHold) AtLeast(time.Duration) error { return nil }
+
+func (l *lateLocker) Acquire(context.Context, locker.Request, locker.Observer) (locker.Hold, error) {
+	time.Sleep(l.delay)
+	return keptHold{}, nil
+}
+
+func (l *lateLocker) Inspect(context.Context, string) (api.Lock, error) {
+	return api.Lock{Holder: &api.LockHolder{Since: new(time.Now())}}, nil
+}
+
+func (l *lateLocker) Runs(context.Context, string) ([]api.Run, error) { return l.runs, nil }
+
+func (l *lateLocker) Release(locker.Hold) error {
+	l.released++
+	return nil
+}
+
+func TestLateHostRepeatsNoJob(t *testing.T) {
+	const s = time.Second
+	for name, tt := range map[string]struct {
+		delay, otherRanAt, wait time.Duration // --at-least is 30 s
+		noHistory               bool
+		code                    int
+	}{
+		"another host was in time":        {delay: 42 * s, code: exit.Timeout},
+		"another host was less late":      {delay: 90 * s, otherRanAt: 50 * s, code: exit.Timeout},
+		"another host's clock is ahead":   {delay: 25 * s, otherRanAt: -10 * s, code: exit.Timeout},
+		"just as the lock expires":        {delay: 30 * s, otherRanAt: s / 10, code: exit.Timeout},
+		"Redis was away for all":          {delay: 42 * s, otherRanAt: -60 * s},
+		"released by force, to repeat it": {delay: 2 * s, otherRanAt: -5 * s},
+		"it asked to wait":                {delay: 30 * s, wait: 60 * s},
+		"a little late, without history":  {delay: 20 * s, otherRanAt: -60 * s, noHistory: true},
+		"too late, without history":       {delay: 42 * s, otherRanAt: -60 * s, noHistory: true, code: exit.Unavailable},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				spec := &Spec{
+					Request: locker.Request{Name: "job", Wait: tt.wait}, Began: time.Now(), MinHold: 30 * s, ConnectWait: 120 * s,
+					NoHistory: tt.noHistory, TimeoutExitCode: exit.Timeout, Out: &output.Printer{Name: "lock", Stderr: io.Discard},
+				}
+				locks := &lateLocker{delay: tt.delay, runs: []api.Run{{Name: "job", Node: "b", Started: time.Now().Add(tt.otherRanAt)}}}
+				_, err := NewAttempt(spec, locks).Acquire(t.Context(), nil)
+				code := exit.OK
+				if err != nil {
+					code, _ = exit.CodeOf(err)
+				}
+				if code != tt.code || locks.released != min(tt.code, 1) {
+					t.Errorf("got exit %d (%v) and %d releases, want exit %d", code, err, locks.released, tt.code)
+				}
+			})
+		})
+	}
+}
