@@ -52,5 +52,10 @@ install_programs() {
 	from_conda traefik valkey-server consul actionlint
 	[ -x "$cache/peer-ci-prometheus/bin/prometheus" ] ||
 		timeout 600 micromamba create -yq -p "$cache/peer-ci-prometheus" -c conda-forge prometheus >/dev/null
+	if ! command -v redis6-server >/dev/null; then
+		timeout 600 micromamba create -yq -p "$cache/peer-ci-redis6" -c conda-forge 'redis-server=6' >/dev/null
+		mkdir -p "$cache/peer-ci/bin"
+		ln -sf "$cache/peer-ci-redis6/bin/redis-server" "$cache/peer-ci/bin/redis6-server"
+	fi
 	[ -d "$NODE_PATH/consul" ] || timeout 180 npm install --silent --ignore-scripts --prefix "$cache/peer-ci-npm" consul@2.0.1
 }

@@ -457,17 +457,28 @@ func TestManagedSecretsReplaced(t *testing.T) {
 // The same tests pass with Valkey in the place of redis-server.
 func TestValkey(t *testing.T) {
 	slow.Full(t) // not parallel, like TestManaged
-	path, err := exec.LookPath("valkey-server")
+	runWithServer(t, "valkey-server", "^Test(Managed|ManualSteps)", "TestManagedSecretsReplaced")
+}
+
+func TestManualOnRedis6(t *testing.T) {
+	slow.Full(t)
+	runWithServer(t, "redis6-server", "^TestManualSteps", "TestManualStepsForSentinel")
+}
+
+// runWithServer runs the tests that match pattern with program in the place of redis-server. The test
+// named proof must be among those that pass.
+func runWithServer(t *testing.T, program, pattern, proof string) {
+	path, err := exec.LookPath(program)
 	if err != nil {
-		testenv.Unavailable(t, "valkey-server", "no valkey-server on the PATH")
+		testenv.Unavailable(t, program, "no "+program+" on the PATH")
 	}
 	dir := t.TempDir()
 	if err := os.Symlink(path, filepath.Join(dir, "redis-server")); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(os.Args[0], "-test.run=^TestManaged", "-test.v", "-test.timeout=5m")
+	cmd := exec.Command(os.Args[0], "-test.run="+pattern, "-test.v", "-test.timeout=5m")
 	cmd.Env = append(os.Environ(), "PATH="+dir+string(os.PathListSeparator)+os.Getenv("PATH"))
-	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS: TestManagedSecretsReplaced") {
+	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS: "+proof) {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -1,0 +1,165 @@
+package servertest_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+// applicationKeys is the number of keys that another program has in Redis before the first step.
+const applicationKeys = 1000
+
+// stepsIn returns the indented blocks of a section of the manual, of which there must be n.
+func stepsIn(t *testing.T, page, heading string, n int) []string {
+	t.Helper()
+	text := string(locktest.Must[[]byte](t)(os.ReadFile("../../cmd/peer/manual/" + page)))
+	_, section, _ := strings.Cut(text, "\n## "+heading)
+	section, _, _ = strings.Cut(section, "\n## ")
+	blocks := regexp.MustCompile(`(?m)(^    .*\n)+`).FindAllString(section, -1)
+	if len(blocks) != n {
+		t.Fatalf("%s, %q has %d blocks, and this test runs %d", page, heading, len(blocks), n)
+	}
+	return blocks
+}
+
+// follow runs steps in a shell whose redis-cli reaches s. Each command must answer OK.
+func follow(t *testing.T, s *locktest.Server, steps string) {
+	t.Helper()
+	_, port, _ := net.SplitHostPort(s.Addr)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	const cli = `redis-cli() { [ "$1" != -p ] || shift 2; command redis-cli -p "$0" "$@"; }` + "\n"
+	out, err := exec.CommandContext(ctx, "bash", "-ec", cli+steps, port).CombinedOutput()
+	t.Logf("\n%s%s", steps, out)
+	if err != nil || strings.ReplaceAll(string(out), "OK\n", "") != "" {
+		t.Fatal("a step has failed: ", err)
+	}
+}
+
+// startFromFile starts a Redis with a redis.conf, which has the defaults and these lines.
+func startFromFile(t *testing.T, lines ...string) *locktest.Server {
+	s := locktest.StartRedis(t)
+	_, port, _ := net.SplitHostPort(s.Addr)
+	lines = append(lines, "bind 127.0.0.1", "port "+port, "dir "+s.Dir, "repl-diskless-sync-delay 0", "")
+	s.Raw = []string{writeText(t, filepath.Join(s.Dir, "redis.conf"), strings.Join(lines, "\n"))}
+	crashAndRestart(t, s)
+	return s
+}
+
+func startWithData(t *testing.T, lines ...string) *locktest.Server {
+	s := startFromFile(t, lines...)
+	s.Do("EVAL", "for i = 1, ARGV[1] do redis.call('SET', 'order:' .. i, i) end return 1", 0, applicationKeys)
+	s.Do("SAVE")
+	return s
+}
+
+func writeText(t *testing.T, file, text string) string {
+	t.Helper()
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+func crashAndRestart(t *testing.T, s *locktest.Server) {
+	t.Helper()
+	s.Kill()
+	if err := s.Start(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func requireData(t *testing.T, s *locktest.Server) {
+	t.Helper()
+	s.Await("\nloading:0", "INFO", "persistence")
+	if got := len(s.Do("KEYS", "order:*").([]any)); got != applicationKeys {
+		t.Fatalf("%d of the application's %d keys are left", got, applicationKeys)
+	}
+}
+
+// Redis crashes after each section, and one lock is held throughout.
+func TestManualStepsForOneServer(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	for _, save := range []string{"CONFIG REWRITE", "ACL SAVE"} {
+		t.Run(save, func(t *testing.T) {
+			t.Parallel()
+			aclfile := ""
+			if save == "ACL SAVE" {
+				aclfile = "aclfile " + writeText(t, filepath.Join(t.TempDir(), "users.acl"), "")
+			}
+			s := startWithData(t, aclfile)
+			follow(t, s, stepsIn(t, "redis.md", "Persistence and memory", 1)[0])
+			crashAndRestart(t, s)
+			requireData(t, s)
+
+			own := strings.NewReplacer("CONFIG REWRITE", save, "SECRET", "OLD")
+			acl := stepsIn(t, "security.md", "Redis", 2)
+			follow(t, s, own.Replace("echo '"+strings.Join(strings.Fields(acl[0]), " ")+"' | redis-cli\n"+acl[1]))
+			crashAndRestart(t, s)
+			requireData(t, s)
+			password := writeText(t, filepath.Join(t.TempDir(), "password"), "OLD")
+			cfg := lockclient.Config{URL: s.URL(), Username: "peer", PasswordFile: password, TTL: 5 * time.Minute}
+			held := locktest.Hold(t, locktest.Started(t, cfg), "job")
+
+			for _, step := range stepsIn(t, "redis.md", "Change a password", 2) {
+				follow(t, s, own.Replace(step))
+				writeText(t, password, "NEW")
+				crashAndRestart(t, s)
+				requireData(t, s)
+				if _, err := locktest.Started(t, cfg).TryAcquire(t.Context(), "job"); !errors.Is(err, lockclient.ErrHeld) {
+					t.Fatalf("got %v, want ErrHeld", err)
+				}
+			}
+			(&failoverSet{t: t}).await("the holder has connected again", func() bool { return held.Renew(t.Context()) == nil })
+			if err := held.Release(t.Context()); err != nil {
+				t.Error(err)
+			}
+			useAll(t, locktest.Started(t, cfg), locktest.Started(t, cfg))
+			_, err := locktest.Started(t, lockclient.Config{URL: "redis://peer:OLD@" + s.Addr}).TryAcquire(t.Context(), "job")
+			wantCause(t, "the old password", err, lockclient.CausePassword)
+		})
+	}
+}
+
+func TestManualStepsForSentinel(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	primary := startWithData(t)
+	replicaOf := "replicaof " + strings.Replace(primary.Addr, ":", " ", 1)
+	replicas := []*locktest.Server{startFromFile(t, replicaOf), startFromFile(t, replicaOf)}
+	sentinel := startSentinel(t, primary)
+	steps := stepsIn(t, "redis.md", "Settings for Sentinel", 2)
+	for _, s := range append(replicas, primary) {
+		follow(t, s, steps[1])
+		crashAndRestart(t, s)
+	}
+	follow(t, sentinel, strings.Replace(steps[0], "mymaster", "main", 1))
+	crashAndRestart(t, sentinel)
+	sentinel.Await("down-after-milliseconds:5000", "SENTINEL", "MASTER", "main")
+	primary.Await("min_slaves_good_slaves:2", "INFO", "replication")
+	requireData(t, primary)
+	cfg := lockclient.Config{URL: "redis+sentinel://" + sentinel.Addr + "/main", TTL: 35 * time.Second}
+	held := locktest.Hold(t, locktest.Started(t, cfg), "job")
+
+	// A primary that hears no replica stops renewing, but its holder still relies on the lock.
+	for _, s := range replicas {
+		s.Pause()
+	}
+	primary.Await("min_slaves_good_slaves:0", "INFO", "replication")
+	wantCause(t, "a renewal", held.Renew(t.Context()), lockclient.CauseReadOnly)
+	if !held.Valid() {
+		t.Error(held.Err())
+	}
+}
