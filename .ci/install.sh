@@ -5,6 +5,8 @@
 cache=${XDG_CACHE_HOME:-$HOME/.cache}
 PATH=$PATH:/usr/sbin:/sbin:$cache/peer-ci/bin # conda's last: Valkey brings a redis-server too
 PATH=$cache/peer-ci-prometheus/bin:$PATH       # first: Debian's Prometheus lacks consul_sd_configs
+PATH=$PATH:$cache/peer-ci-ruff/bin
+node_linters=$cache/peer-ci-eslint/node_modules
 export NODE_PATH=$cache/peer-ci-npm/node_modules
 export PEER_TEST_REQUIRE=redis # or some tests would fall back to an embedded Redis
 
@@ -26,30 +28,36 @@ from_debian() {
 	echo "installed ${missing[*]}"
 }
 
-# from_conda PROGRAM... installs programs that Debian lacks.
+# from_conda FOLDER PROGRAM... installs programs that Debian lacks, into a folder of the cache.
 from_conda() {
-	local program
+	local prefix=$cache/$1 program
+	shift
 	for program; do
 		command -v "$program" >/dev/null && continue
 		if ! command -v micromamba >/dev/null; then
 			echo "Install micromamba, or these programs: $*" >&2
 			exit 69
 		fi
-		rm -rf "$cache/peer-ci"
-		timeout 600 micromamba create -yq -p "$cache/peer-ci" -c conda-forge "$@" >/dev/null
+		rm -rf "$prefix"
+		timeout 600 micromamba create -yq -p "$prefix" -c conda-forge "$@" >/dev/null
 		return
 	done
 }
 
 install_programs() {
 	from_debian redis-server:redis-server ip:iproute2 iptables:iptables nft:nftables gcc:gcc \
-		curl:curl jq:jq python3:python3 node:nodejs flock:util-linux haproxy:haproxy
+		curl:curl jq:jq python3:python3 node:nodejs flock:util-linux haproxy:haproxy \
+		openssl:openssl mypy:mypy npm:npm /usr/share/doc/python3-typeshed:python3-typeshed
+	from_conda peer-ci-ruff ruff
+	[ -x "$node_linters/.bin/tsc" ] || timeout 300 npm install --silent --ignore-scripts --prefix "${node_linters%/*}" \
+		eslint@9.39 @eslint/js@9.39 globals@16 typescript@5.9 @types/node@20
 	[ "$1" = full ] || return 0
 	from_debian chromium:chromium promtool:prometheus nginx:nginx-light zsh:zsh fish:fish \
-		dnsmasq:dnsmasq-base unbound:unbound npm:npm /usr/share/doc/python3-consul2:python3-consul2 \
+		dnsmasq:dnsmasq-base unbound:unbound /usr/share/doc/python3-consul2:python3-consul2 \
 		qemu-system-x86_64:qemu-system-x86 debootstrap:debootstrap mkfs.ext4:e2fsprogs ssh:openssh-client \
-		openssl:openssl
-	from_conda traefik valkey-server consul actionlint
+		/usr/share/doc/python3-pip:python3-pip /usr/share/doc/python3-setuptools:python3-setuptools \
+		/usr/share/doc/python3-wheel:python3-wheel
+	from_conda peer-ci traefik valkey-server consul actionlint
 	[ -x "$cache/peer-ci-prometheus/bin/prometheus" ] ||
 		timeout 600 micromamba create -yq -p "$cache/peer-ci-prometheus" -c conda-forge prometheus >/dev/null
 	if ! command -v redis6-server >/dev/null; then

@@ -19,6 +19,7 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
+      - run: pipx install ruff # .ci/run would need micromamba for it
       # Root installs programs and makes network namespaces. It keeps the runner's Go and caches.
       - run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"

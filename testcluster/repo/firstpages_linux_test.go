@@ -44,7 +44,7 @@ func steps(t *testing.T, page string) (all []step) {
 				input, output, _ := strings.Cut(part, "\n")
 				all = append(all, step{machine: prompts[i][1], input: input, output: output, checked: true})
 			}
-		case "go", "text":
+		case "go", "text", "python", "js": // testcluster/clients runs the last two
 		default:
 			t.Fatalf("%s has a block of %q, which no test runs; use sh, console, go or text", page, b.language)
 		}

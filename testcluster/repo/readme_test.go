@@ -85,13 +85,9 @@ func TestManualIndexLinksToEachPage(t *testing.T) {
 	}
 }
 
-// The README's first block of Go is the program that checkGoProgram runs. Each later one is a part
-// of the manual's code, which a test runs too.
+// checkGoProgram runs the README's first block of Go, so it may have no other.
 func TestReadmeGoCodeRuns(t *testing.T) {
-	const source = "cmd/peer/manual/balancing.md"
-	for _, block := range goBlocks(t, "README.md")[1:] {
-		if !strings.Contains(readText(t, source), block) {
-			t.Errorf("%s does not have this block:\n%s", source, block)
-		}
+	if n := len(goBlocks(t, "README.md")); n != 1 {
+		t.Errorf("got %d blocks of Go", n)
 	}
 }

@@ -32,7 +32,8 @@ func startHTTPLockAgent(t testing.TB, r *testredis.Server) string {
 	return startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() }).HTTPAddr()
 }
 
-// httpLockClient prepares a program that holds a lock over HTTP, in the language args[0].
+// httpLockClient prepares a program that holds a lock over HTTP, in the language args[0]. Those for
+// Python and Node are the examples of v0.5.0, which users have copied.
 func httpLockClient(t testing.TB, addr string, args ...string) *process {
 	t.Helper()
 	program := "sh"
@@ -40,10 +41,10 @@ func httpLockClient(t testing.TB, addr string, args ...string) *process {
 	switch args[0] {
 	case "python":
 		program = "python3"
-		file = "../examples/http-lock/lock.py"
+		file = "testdata/http/lock.py"
 	case "node":
 		program = "node"
-		file = "../examples/http-lock/lock.mjs"
+		file = "testdata/http/lock.mjs"
 	}
 	p := peerLock(t, nil)
 	path, err := exec.LookPath(program)

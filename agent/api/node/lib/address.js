@@ -1,0 +1,51 @@
+// Where the agent listens.
+
+import { lstatSync } from "node:fs";
+import { hostname } from "node:os";
+
+/** @typedef {{ url: URL, socketPath?: string }} Endpoint */
+
+/** @type {Endpoint} */
+export const defaultPort = { url: new URL("http://127.0.0.1:7980") };
+
+/** @param {string} address a form that `peer --addr` takes @returns {Endpoint} */
+export function parseAddress(address) {
+  if (/^(\/|unix:)/.test(address)) {
+    return { url: new URL("http://localhost"), socketPath: address.replace(/^unix:(\/\/)?/, "") };
+  }
+  const port = /:\d+$/.test(address) ? "" : ":7980";
+  const text = address.includes("://") ? address : `http://${address.replace(/^:/, "127.0.0.1:")}${port}`;
+  if (!/^https?:[^@?]+$/.test(text) || !URL.canParse(text)) {
+    throw new TypeError("write the agent's address as HOST:PORT, https://HOST:PORT or unix:///PATH");
+  }
+  return { url: new URL(text) };
+}
+
+/** @returns {Endpoint[]} the socket of the system's agent, and then those of this user's, as `peer` tries them */
+export function defaultSockets() {
+  const uid = process.geteuid?.();
+  if (uid === undefined) return [];
+  const { XDG_RUNTIME_DIR, TMPDIR, HOME } = process.env;
+  const own = [
+    `${XDG_RUNTIME_DIR}/peer`,
+    `${TMPDIR}/peer`,
+    `/tmp/peer-uid${uid}`,
+    `/dev/shm/peer-uid${uid}`,
+    `${HOME}/.peer-${hostname()}`,
+    `/run/user/${uid}/peer`,
+  ].filter((folder) => folder.startsWith("/") && isOwn(folder, uid));
+  return ["/run/peer", "/var/run/peer", ...own].map((folder) => parseAddress(`${folder}/peer.sock`));
+}
+
+/**
+ * Reports whether no other user could have put a socket into folder, to pose as the agent.
+ * @param {string} folder @param {number} uid @returns {boolean}
+ */
+function isOwn(folder, uid) {
+  try {
+    const info = lstatSync(folder);
+    return info.isDirectory() && [0, uid].includes(info.uid) && (info.mode & 0o022) === 0;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,18 @@
+// Package clients runs one suite of scenarios against the clients for Python, Node and Go, with real
+// agents and a real Redis. It has only tests:
+//
+//	PEER_TEST_TIER=ci go test -v ./testcluster/clients
+//
+// Each language has a driver: testdata/driver.py, testdata/driver.mjs and driver_test.go. A driver
+// makes the calls that its arguments name, and prints a line for each result:
+//
+//	lock NAME TTL WAIT SLOTS   "acquired FENCE", and at the end of its input "released"; or "lost"
+//	count FILE TIMES           adds 1 to the number in FILE under a lock, TIMES in each of two threads
+//	services                   registers two instances, picks, lists and removes them
+//	watch SERVICE              the ports of its instances, after each change
+//	watch-members              the names and states of the members, after each change
+//
+// Times are in milliseconds, and a WAIT of -1 has no limit. A failed call prints "error CLASS TYPE".
+// SIGINT interrupts a wait, which prints "aborted". A driver ends only with its input, so that its
+// exit releases no lock.
+package clients

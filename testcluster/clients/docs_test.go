@@ -1,0 +1,87 @@
+//go:build linux
+
+package clients_test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+// runDocs runs each block of the README and of the manual in the host's language, as a file in its
+// directory. Each picks an instance, and prints the fence of the lock report.
+func (h *host) runDocs(interpreter string) {
+	check(h.client.Register(h.Context(), "web", api.Registration{Port: 8080}))
+	tag := map[string]string{"python": "python", "node": "js"}[h.language]
+	for _, page := range []string{"../../README.md", "../../cmd/peer/manual/clients.md"} {
+		blocks := regexp.MustCompile("(?ms)^```"+tag+"\n(.*?)^```").FindAllStringSubmatch(string(must(os.ReadFile(page))), -1)
+		if len(blocks) == 0 {
+			h.Errorf("%s has no %s", page, tag)
+		}
+		for _, block := range blocks {
+			p := h.start(h.env, interpreter, h.write("program.mjs", block[1]))
+			p.exits()
+			p.expect("127.0.0.1:8080", ".*fence "+h.tellRedis("GET", "peer:{report}:f"))
+		}
+	}
+}
+
+func TestDocs(t *testing.T) {
+	inEach(t, packages, func(h *host) {
+		source := filepath.Join(testenv.ModuleRoot(), "agent/api", h.language)
+		h.env = append(h.env, "PYTHONPATH="+source, "PYTHONDONTWRITEBYTECODE=1")
+		check(os.MkdirAll(h.path("node_modules/@peerhq"), 0o700))
+		check(os.Symlink(source, h.path("node_modules/@peerhq/client")))
+		h.runDocs(map[string]string{"python": "python3", "node": "node"}[h.language])
+	})
+}
+
+// Each way to install gives a package with its types, with which the documented programs run. No
+// package index is asked, so pip builds with the system's setuptools.
+func TestInstall(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	const pip = `/usr/bin/python3 -m pip install -q --no-index --no-build-isolation --target . `
+	const typed = `; test -e peerhq/py.typed`
+	for name, way := range map[string]struct{ language, script string }{
+		"clone":   {"python", pip + `./clone/agent/api/python` + typed},
+		"git URL": {"python", pip + `"git+file://$PWD/clone#subdirectory=agent/api/python"` + typed},
+		"wheel":   {"python", `"$0/.ci/release-clients" .; ` + pip + `peerhq-*.whl` + typed},
+		"tarball": {"node", `"$0/.ci/release-clients" .; echo {} >package.json; npm install --offline --no-audit ./peerhq-client-*.tgz
+			test -e node_modules/@peerhq/client/types.d.ts`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inEach(t, []string{way.language}, func(h *host) {
+				const clone = `mkdir -p clone/agent; cp -r "$0/agent/api" clone/agent
+					(cd clone; git init -q; git add .; git -c user.name=test -c user.email=test@example.com commit -qm test)` + "\n"
+				cmd := exec.Command("sh", "-ec", clone+way.script, testenv.ModuleRoot())
+				cmd.Dir = h.dir
+				if out, err := cmd.CombinedOutput(); err != nil {
+					h.Fatalf("%v\n%s", err, out)
+				}
+				h.runDocs(map[string]string{"python": "/usr/bin/python3", "node": "node"}[h.language])
+			})
+		})
+	}
+}
+
+func TestPackagesHaveTheVersionOfPeer(t *testing.T) {
+	read := func(file string) string { return string(must(os.ReadFile("../../" + file))) }
+	version := regexp.MustCompile(`sourceVersion = "v(.*)"`).FindStringSubmatch(read("cmd/peer/internal/cli/cmd_version.go"))[1]
+	for file, want := range map[string]string{
+		"agent/api/node/package.json":     fmt.Sprintf(`"version": %q`, version),
+		"agent/api/python/pyproject.toml": fmt.Sprintf(`version = %q`, strings.Replace(version, "-dev", ".dev0", 1)),
+	} {
+		if !strings.Contains(read(file), want) {
+			t.Errorf("%s lacks %s", file, want)
+		}
+	}
+}

@@ -1,0 +1,182 @@
+//go:build linux
+
+package clients_test
+
+import (
+	"fmt"
+	"os"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+const lockLost = "error LockLost lock-lost"
+
+// The fence is beyond the whole numbers of JavaScript, and the name needs escaping.
+func TestQueue(t *testing.T) {
+	inEach(t, allLanguages, func(h *host) {
+		const name, lastFence = "../a b/ü?", 1 << 53
+		first := h.drive("lock", name, forMinute, noLimit, exclusive)
+		if fence := first.acquired(); fence != h.lock(name).Fence {
+			h.Errorf("got the fence %d of %+v", fence, h.lock(name))
+		}
+		h.drive("lock", name, forMinute, "100", exclusive).expect("error LockTimeout lock-held")
+		h.awaitWaiters(name, 0)
+
+		interrupted := h.drive("lock", name, forMinute, noLimit, exclusive)
+		h.awaitWaiters(name, 1)
+		next := h.drive("lock", name, forMinute, noLimit, exclusive)
+		h.awaitWaiters(name, 2)
+		interrupted.signal(syscall.SIGINT)
+		interrupted.expect("aborted")
+		h.awaitWaiters(name, 1)
+
+		h.tellRedis("SET", "peer:{"+name+"}:f", fmt.Sprint(uint64(lastFence)*128))
+		first.end(syscall.SIGKILL)
+		if fence := next.acquired(); fence < lastFence || fence != h.lock(name).Fence {
+			h.Errorf("got the fence %d of %+v", fence, h.lock(name))
+		}
+		next.release()
+		if lock := h.lock(name); lock.Holder != nil {
+			h.Errorf("after the release: %+v", lock)
+		}
+		next.exits()
+	})
+}
+
+func TestSemaphore(t *testing.T) {
+	inEach(t, allLanguages, func(h *host) {
+		first := h.drive("lock", "demo", forMinute, "0", "2")
+		h.drive("lock", "demo", forMinute, "0", "2").acquired()
+		first.acquired()
+		third := h.drive("lock", "demo", forMinute, noLimit, "2")
+		h.awaitWaiters("demo", 1)
+		first.release()
+		third.acquired()
+	})
+}
+
+func TestForcedRelease(t *testing.T) {
+	inEach(t, allLanguages, func(h *host) {
+		p := h.drive("lock", "demo", "600000", noLimit, exclusive) // no renewal is due during the test
+		p.acquired()
+		h.await("the agent listens", func() bool { return h.redis.Listeners() == 1 })
+		must(h.client.ForceRelease(h.Context(), "demo"))
+		p.expect("lost", lockLost)
+	})
+}
+
+func TestHungAgent(t *testing.T) {
+	inEach(t, allLanguages, func(h *host) {
+		p := h.drive("lock", "demo", "10000", noLimit, exclusive)
+		p.acquired()
+		h.agent.signal(syscall.SIGSTOP)
+		p.expect("lost")
+		// Go's caller gets the deadline with each event, and keeps a margin of its own.
+		if h.language != "go" && h.tellRedis("EXISTS", "peer:{demo}") != "1" {
+			h.Error("the lock was free before its holder knew")
+		}
+		p.expect(lockLost)
+	})
+}
+
+func TestRedisAway(t *testing.T) {
+	inEach(t, allLanguages, func(h *host) {
+		long := h.drive("lock", "long", forMinute, noLimit, exclusive)
+		long.acquired()
+		short := h.drive("lock", "short", briefly, noLimit, exclusive)
+		short.acquired()
+		h.redis.Cut()
+		h.drive("lock", "new", forMinute, noLimit, exclusive).expect("error Unavailable redis")
+		short.expect("lost", lockLost)
+		h.redis.Heal()
+		h.await("Redis is back", func() bool { return h.lock("long").Holder != nil })
+		long.release()
+	})
+}
+
+func TestAgentRestarts(t *testing.T) {
+	inEach(t, allLanguages, func(h *host) {
+		const ttl = 9 * time.Second
+		p := h.drive("lock", "demo", fmt.Sprint(ttl.Milliseconds()), noLimit, exclusive)
+		fence := p.acquired()
+		var waiter *process
+		if h.language != "go" { // Go's Hold leaves it to its caller to wait again
+			waiter = h.drive("lock", "demo", briefly, noLimit, exclusive)
+			h.awaitWaiters("demo", 1)
+		}
+		for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+			h.restartAgent(signal)
+			time.Sleep(ttl / 2)
+		}
+		if lock := h.lock("demo"); lock.Holder == nil || lock.Fence != fence {
+			h.Errorf("got %+v, want it held with the fence %d", lock, fence)
+		}
+		p.release()
+		if waiter != nil {
+			waiter.acquired()
+		}
+	})
+}
+
+func TestAbandonedLockStaysUntilTheExit(t *testing.T) {
+	inEach(t, packages, func(h *host) {
+		p := h.drive("abandon")
+		fence := p.acquired()
+		time.Sleep(time.Second)
+		if lock := h.lock("demo"); lock.Holder == nil || lock.Fence != fence {
+			h.Errorf("after a garbage collection: %+v", lock)
+		}
+		p.exits()
+		h.await("the lock is free", func() bool { return h.lock("demo").Holder == nil })
+	})
+}
+
+func TestPausedHolder(t *testing.T) {
+	inEach(t, packages, func(h *host) {
+		p := h.drive("block")
+		p.acquired()
+		next := must(h.client.Acquire(h.Context(), "demo", api.LockOptions{Wait: patience, TTL: time.Minute}))
+		p.signal(syscall.SIGCONT)
+		p.expect("lost", lockLost)
+		must(h.client.Renew(h.Context(), next))
+	})
+}
+
+func TestForkedChild(t *testing.T) {
+	inEach(t, []string{"python"}, func(h *host) {
+		parent := h.drive("fork")
+		fence := parent.acquired()
+		parent.expect("child False True True", lockLost)
+		if lock := h.lock("demo"); lock.Holder == nil || lock.Fence != fence {
+			h.Errorf("after the child has left the block: %+v", lock)
+		}
+		parent.end(syscall.SIGKILL)
+		h.await("the lock is free while the child lives", func() bool { return h.lock("demo").Holder == nil })
+	})
+}
+
+func TestOneCounter(t *testing.T) {
+	inEach(t, []string{"all"}, func(h *host) {
+		const times, workers = 20, 7
+		file := h.write("counter", "0")
+		gate := must(h.client.Acquire(h.Context(), "counter", api.LockOptions{TTL: time.Minute}))
+		const script = `for i in $(seq $2); do "$0" lock counter -- sh -c 'n=$(cat "$0"); printf $((n + 1)) >"$0"' "$1"; done; echo counted`
+		all := []*process{h.start(h.agentEnv, "sh", "-ec", script, testenv.Binary(h), file, fmt.Sprint(times))}
+		for _, language := range allLanguages {
+			h.language = language
+			all = append(all, h.drive("count", file, fmt.Sprint(times)))
+		}
+		h.awaitWaiters("counter", workers)
+		check(h.client.Release(h.Context(), gate))
+		for _, p := range all {
+			p.expect("counted")
+		}
+		if got := string(must(os.ReadFile(file))); got != fmt.Sprint(times*workers) {
+			h.Errorf("the counter is %s, want %d", got, times*workers)
+		}
+	})
+}
