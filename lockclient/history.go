@@ -22,6 +22,7 @@ type Run struct {
 	Outcome  RunOutcome
 	ExitCode int // set if the outcome is RunExited
 	Reason   string
+	Expect   time.Duration // as in RunReport
 
 	number uint64 // orders the runs that share a Fence; later runs have higher numbers
 }
@@ -130,7 +131,7 @@ func (c *Client) runsOf(ctx context.Context, names []string, perName int) (runs 
 		for _, r := range script.DecodeRuns(texts[i]) {
 			runs = append(runs, Run{
 				Name: names[i], Node: r.Node, Fence: r.Fence, Started: r.Started, Ended: r.Ended,
-				Outcome: cmp.Or(RunOutcome(r.Outcome), RunRunning), ExitCode: r.ExitCode, Reason: r.Reason, number: r.Number,
+				Outcome: cmp.Or(RunOutcome(r.Outcome), RunRunning), ExitCode: r.ExitCode, Reason: r.Reason, Expect: r.Expect, number: r.Number,
 			})
 		}
 	}

@@ -53,7 +53,15 @@ type RunReport struct {
 	Outcome  RunOutcome    // default: RunRunning
 	ExitCode int           // exit code for RunExited: 0 to 255, where 0 is success
 	Reason   string        // human-readable text; the first 200 bytes are kept
+
+	// Expect is the time after this run's start at which the next one is overdue, or ExpectNever.
+	// A time makes a job periodic. By default the agents guess it from earlier runs.
+	Expect time.Duration
 }
+
+// ExpectNever as RunReport.Expect marks a job that runs on demand. It is reported neither as
+// overdue nor as failed.
+const ExpectNever = -time.Millisecond
 
 // ErrBadReport means that a field of a RunReport has a value that is not allowed.
 var ErrBadReport = errors.New("bad report of a run")
@@ -87,10 +95,13 @@ func (c *Client) RecordRun(ctx context.Context, r RunReport) error {
 // Node.
 func (r RunReport) encode(node string) (script.Report, error) {
 	kind := cmp.Or(r.Kind, KindJob)
+	if kind == KindJob && r.Expect > 0 {
+		kind = KindPeriodic
+	}
 	outcome := cmp.Or(r.Outcome, RunRunning)
 	out := script.Report{
 		Name: r.Name, Group: r.Name, Kind: string(kind), Fence: r.Fence, Number: r.Number,
-		Age: r.Age, Lasted: r.Lasted, Node: sanitizeRunField(cmp.Or(r.Node, node)), Reason: sanitizeRunField(r.Reason),
+		Age: r.Age, Lasted: r.Lasted, Expect: r.Expect, Node: sanitizeRunField(cmp.Or(r.Node, node)), Reason: sanitizeRunField(r.Reason),
 	}
 	switch {
 	case !slices.Contains([]RunKind{KindJob, KindPeriodic, KindLeader, KindShard, KindSlots}, kind):
@@ -99,7 +110,7 @@ func (r RunReport) encode(node string) (script.Report, error) {
 		return out, fmt.Errorf("%w: outcome %q: want running, exited, yielded or lost", ErrBadReport, sanitizeRunField(string(outcome)))
 	case r.ExitCode < 0 || r.ExitCode > 255:
 		return out, fmt.Errorf("%w: exit code %d: want 0 to 255", ErrBadReport, r.ExitCode)
-	case r.Age < 0 || r.Lasted < 0:
+	case r.Age < 0 || r.Lasted < 0 || r.Expect < 0 && r.Expect != ExpectNever:
 		return out, fmt.Errorf("%w: a duration is negative", ErrBadReport)
 	}
 	if slash := strings.LastIndexByte(r.Name, '/'); kind == KindShard && slash > 0 {

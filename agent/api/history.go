@@ -29,8 +29,9 @@ type Run struct {
 	Started  time.Time  `json:"started"`
 	Ended    *time.Time `json:"ended"` // null if it is running or has vanished
 	Outcome  RunOutcome `json:"outcome"`
-	ExitCode *int       `json:"exit_code"` // null unless it has exited
-	Reason   string     `json:"reason"`    // a human-readable reason for the end; may be empty
+	ExitCode *int       `json:"exit_code"`           // null unless it has exited
+	Reason   string     `json:"reason"`              // a human-readable reason for the end; may be empty
+	ExpectMS int64      `json:"expect_ms,omitempty"` // as in RunReport
 }
 
 // History answers GET /v1/history and /v1/history/{name}.
@@ -74,12 +75,20 @@ type RunReport struct {
 	Outcome  RunOutcome `json:"outcome,omitempty"`   // default: running; never vanished
 	ExitCode int        `json:"exit_code,omitempty"` // 0 to 255, if the outcome is exited
 	Reason   string     `json:"reason,omitempty"`    // a human-readable reason for the end; the first 200 bytes are kept
+	// ExpectMS is the time after this run's start at which the next one is overdue, which makes a job
+	// periodic. With -1 the job is never reported as overdue or failed. Default: a guess from earlier runs.
+	ExpectMS int64 `json:"expect_ms,omitempty"`
 }
 
 // RecordRun writes a run under the lock name to the history. A report may be repeated, and the
-// report of a run's start may be left out. Taking a lease without a report records nothing.
+// report of a run's start may be left out. Taking a lease without a report records nothing. An agent
+// before v0.6.0 records the run without ExpectMS.
 func (c *Client) RecordRun(ctx context.Context, name string, r RunReport) error {
 	_, err := c.write(ctx, http.MethodPost, "/v1/history/"+PathSegment(name), nil, r, 0)
+	if r.ExpectMS != 0 && refusesNewFields(err) {
+		r.ExpectMS = 0
+		return c.RecordRun(ctx, name, r)
+	}
 	return err
 }
 

@@ -16,6 +16,7 @@ func ReadHistory(ctx context.Context, c *lockclient.Client, q api.HistoryQuery) 
 	out := api.History{Runs: make([]api.Run, len(runs)), More: more}
 	for i, r := range runs {
 		run := api.Run{Name: r.Name, Node: r.Node, Fence: r.Fence, Started: r.Started, Outcome: api.RunOutcome(r.Outcome), Reason: r.Reason}
+		run.ExpectMS = r.Expect.Milliseconds()
 		if !r.Ended.IsZero() {
 			run.Ended = new(r.Ended)
 		}
@@ -31,10 +32,10 @@ func ReadHistory(ctx context.Context, c *lockclient.Client, q api.HistoryQuery) 
 // which the run took place.
 func RunReport(name string, fence uint64, r api.RunReport) lockclient.RunReport {
 	const century = 100 * 365 * 24 * 3600 * 1000 // in ms; much more would overflow a Duration
-	millis := func(ms int64) time.Duration { return time.Duration(max(-1, min(ms, century))) * time.Millisecond }
+	millis := func(ms int64) time.Duration { return time.Duration(max(-century, min(ms, century))) * time.Millisecond }
 	return lockclient.RunReport{
 		Name: name, Fence: fence, Number: r.Number, Kind: lockclient.RunKind(r.Kind),
-		Age: millis(r.AgeMS), Lasted: millis(r.LastedMS),
+		Age: millis(r.AgeMS), Lasted: millis(r.LastedMS), Expect: millis(r.ExpectMS),
 		Outcome: lockclient.RunOutcome(r.Outcome), ExitCode: r.ExitCode, Reason: r.Reason,
 	}
 }

@@ -53,6 +53,14 @@ func ToRedis(client *lockclient.Client, name, node string, fence uint64) Writer 
 	}
 }
 
+// Expecting returns a Writer that adds expect to each report. See lockclient.RunReport.Expect.
+func (write Writer) Expecting(expect time.Duration) Writer {
+	return func(ctx context.Context, r api.RunReport) error {
+		r.ExpectMS = expect.Milliseconds()
+		return write(ctx, r)
+	}
+}
+
 // A Recorder numbers the runs of one process, and retries their reports.
 type Recorder struct {
 	lastNumber          atomic.Uint64 // the sequence number of the latest run

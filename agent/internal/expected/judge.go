@@ -141,18 +141,34 @@ func judgeJob(runs []lockclient.Run, now time.Time) (api.RunProblem, string) {
 	last := runs[0]
 	running := last.Outcome == lockclient.RunRunning
 	age := now.Sub(last.Started)
-	switch pause := longestPause(runs); {
+	switch limit, basis := overdueAfter(runs); {
+	case last.Expect == lockclient.ExpectNever:
+		return "", ""
+	case last.Outcome == lockclient.RunVanished:
+		return api.RunFailed, fmt.Sprintf("the outcome of the job %s is unknown: its last run %s", last.Name, describeEnd(last, now))
 	case !running && !succeeded(last):
 		return api.RunFailed, fmt.Sprintf("the job %s has failed: its last run %s", last.Name, describeEnd(last, now))
-	case pause == 0 || age <= pause+max(pause/8, minLateness):
+	case limit == 0 || age <= limit:
 		return "", ""
 	case running:
-		return api.RunOverdue, fmt.Sprintf("the job %s is overdue: it has been running on %s for %s, and used to start at least every %s",
-			last.Name, last.Node, text.ShortDuration(age), text.ShortDuration(pause))
+		return api.RunOverdue, fmt.Sprintf("the job %s is overdue: it has been running on %s for %s, and %s", last.Name, last.Node, text.ShortDuration(age), basis)
 	default:
-		return api.RunOverdue, fmt.Sprintf("the job %s is overdue: it last started %s ago, and used to start at least every %s",
-			last.Name, text.ShortDuration(age), text.ShortDuration(pause))
+		return api.RunOverdue, fmt.Sprintf("the job %s is overdue: it last started %s ago, and %s", last.Name, text.ShortDuration(age), basis)
 	}
+}
+
+// overdueAfter returns how long after its last start a job is overdue, or 0 if that is not known.
+// basis tells the user where the limit comes from.
+func overdueAfter(runs []lockclient.Run) (limit time.Duration, basis string) {
+	if stated := runs[0].Expect; stated > 0 {
+		return stated, "was to start again within " + text.ShortDuration(stated)
+	}
+	pause := longestPause(runs)
+	if pause == 0 {
+		return 0, ""
+	}
+	return pause + max(pause/8, minLateness),
+		"used to start at least every " + text.ShortDuration(pause) + " (a guess: state its schedule with `peer lock --expect`)"
 }
 
 // minLateness is how late any job may be. It covers the --connect-wait of the manual's cron line. A

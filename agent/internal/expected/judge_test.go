@@ -51,6 +51,11 @@ func startedAgo(ages ...time.Duration) (runs []lockclient.Run) {
 
 type runs = []lockclient.Run
 
+func stated(expect time.Duration, all runs) runs {
+	all[0].Expect = expect
+	return all
+}
+
 func TestPeriodicJobs(t *testing.T) {
 	for name, tt := range map[string]struct {
 		runs runs
@@ -67,6 +72,12 @@ func TestPeriodicJobs(t *testing.T) {
 		"tried twice by hand":         {startedAgo(20*hour, 21*hour), ""},
 		"each minute, and late":       {startedAgo(4*time.Minute, 5*time.Minute, 6*time.Minute), ""},
 		"each minute, and stopped":    {startedAgo(7*time.Minute, 8*time.Minute, 9*time.Minute), api.RunOverdue},
+		"stated, and in time":         {stated(26*hour, startedAgo(26*hour)), ""},
+		"stated, after its first run": {stated(26*hour, startedAgo(26*hour+second)), api.RunOverdue},
+		"stated, after an outage":     {stated(26*hour, startedAgo(27*hour, 6*day, 7*day)), api.RunOverdue},
+		"stated, on Sunday":           {stated(63*hour, startedAgo(40*hour, 41*hour, 42*hour)), ""},
+		"on demand":                   {stated(lockclient.ExpectNever, startedAgo(40*hour, 41*hour, 42*hour)), ""},
+		"on demand, and failed":       {stated(lockclient.ExpectNever, runs{exited("a", hour, hour, 2)}), ""},
 		"failed":                      {runs{exited("a", hour, hour, 2)}, api.RunFailed},
 		"vanished":                    {runs{open(lockclient.RunVanished, "a", hour)}, api.RunFailed},
 		"tries again":                 {runs{running("a", hour), exited("a", day, day, 2)}, ""},

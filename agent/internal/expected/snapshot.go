@@ -57,7 +57,7 @@ func Read(ctx context.Context, c *lockclient.Client) (Snapshot, error) {
 	}
 	seemsOverdue := func(n Name) bool {
 		problem, _ := n.judge(s.At)
-		return problem == api.RunOverdue
+		return problem == api.RunOverdue && n.Runs[0][0].Expect == 0
 	}
 	if err := s.readRuns(ctx, c, allRuns, seemsOverdue); err != nil { // older runs may show longer pauses
 		return Snapshot{}, err

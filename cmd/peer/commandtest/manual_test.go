@@ -37,7 +37,8 @@ func TestManual(t *testing.T) {
 			t.Errorf("topic %s has the name of a verb, which hides it", name)
 		}
 		for line := range strings.Lines(page) {
-			if len([]rune(line)) > 101 && !strings.HasPrefix(line, "|") {
+			forCrontab := strings.HasPrefix(line, "    peer lock --wait 0 ") // which has no continuation lines
+			if len([]rune(line)) > 101 && !strings.HasPrefix(line, "|") && !forCrontab {
 				t.Errorf("%s: this line is too long for a terminal: %s", name, line)
 			}
 		}

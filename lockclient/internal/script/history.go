@@ -17,8 +17,8 @@ var (
 
 // A History contains the Redis keys and the size limits of the history of runs. A run is one
 // execution of work under a lock. The keys begin with PREFIXhistory:{v1}: and so are in one hash
-// slot, and outside the pattern of locks. A new format must change the version in that prefix. The
-// keys end in:
+// slot, and outside the pattern of locks. A format that earlier releases cannot share must change
+// the version in that prefix. The keys end in:
 //
 //	runs    a hash. The field NAME has that lock's runs, one per line, highest fence first. The
 //	        field "\tGROUP" has that group's summary. The empty field has the sum of sizes.
@@ -31,6 +31,9 @@ var (
 // has kind, last success or 0, changes of owner and last write. Tabs separate fields, and times are
 // Unix milliseconds. A group is the unit of a summary: one lock, or the locks of all shards of one
 // election.
+//
+// In format 2 a run may have a ninth field: the milliseconds after its start at which the next run
+// is overdue, or -1 for never. Releases with format 1 ignore and keep it.
 type History struct {
 	keys []any
 
@@ -74,6 +77,7 @@ type Report struct {
 	Name, Group, Kind string
 	Fence, Number     uint64
 	Age, Lasted       time.Duration
+	Expect            time.Duration
 	Outcome, ExitCode string // empty if there is none
 	Node, Reason      string
 }
@@ -82,7 +86,8 @@ type Report struct {
 // time for a second round trip.
 func (h History) Record(r Report) Call {
 	c := h.call(record, r.Name, r.Group, r.Kind, r.Fence, r.Number, r.Age.Milliseconds(), r.Lasted.Milliseconds(),
-		r.Outcome, r.ExitCode, r.Node, r.Reason, h.MaxRuns, h.MaxNames, h.MaxBytes, h.MaxGroups, h.Retention.Milliseconds())
+		r.Outcome, r.ExitCode, r.Node, r.Reason, h.MaxRuns, h.MaxNames, h.MaxBytes, h.MaxGroups, h.Retention.Milliseconds(),
+		r.Expect.Milliseconds())
 	c.Args[0] = "eval"
 	c.Args[1] = c.Source
 	c.Source = ""
@@ -140,6 +145,7 @@ type Run struct {
 	Outcome        string
 	ExitCode       int
 	Node, Reason   string
+	Expect         time.Duration
 }
 
 // DecodeRuns decodes the runs of one name. It leaves out damaged lines, as record.lua does.
@@ -154,6 +160,9 @@ func DecodeRuns(text string) []Run {
 		run.Fence, _ = strconv.ParseUint(f[0], 10, 64)
 		run.Number, _ = strconv.ParseUint(f[1], 10, 64)
 		run.ExitCode, _ = strconv.Atoi(f[5])
+		if len(f) > 8 {
+			run.Expect, _ = time.ParseDuration(f[8] + "ms")
+		}
 		all = append(all, run)
 	}
 	return all

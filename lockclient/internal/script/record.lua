@@ -6,11 +6,13 @@
 -- ARGV  1 lock name   2 group   3 kind   4 fence   5 run number   6 ms since the run's start
 --       7 duration in ms   8 outcome, empty while it runs   9 exit code   10 node   11 reason
 --       12 max runs per name   13 max names   14 max bytes   15 max groups   16 retention in ms
+--       17 ms from the start until the next run is overdue; 0 if not stated, -1 for never
 -- Returns 1, or the text of an error. The error is not raised, because the client would conclude
 -- that Redis refuses locks too.
 local name, group, kind, node = ARGV[1], ARGV[2], ARGV[3], ARGV[10]
 local max_runs, max_names, max_bytes = tonumber(ARGV[12]), tonumber(ARGV[13]), tonumber(ARGV[14])
 local max_groups, keep_ms = tonumber(ARGV[15]), tonumber(ARGV[16])
+local expect = ARGV[17]
 local now, total_bytes
 
 local function format_int(n) return string.format('%.0f', n) end
@@ -99,7 +101,9 @@ local function upsert_run(runs)
   -- A fence is the time of its grant in microseconds, and no run begins before that.
   local started = existing and existing.started or math.min(now, math.max(now - tonumber(ARGV[6]), math.floor(fence / 1000)))
   local ended = ARGV[8] == '' and 0 or math.max(started, math.min(now, started + tonumber(ARGV[7])))
-  local run = parse_run(table.concat({ARGV[4], ARGV[5], format_int(started), format_int(ended), ARGV[8], ARGV[9], node, ARGV[11]}, '\t'))
+  local fields = {ARGV[4], ARGV[5], format_int(started), format_int(ended), ARGV[8], ARGV[9], node, ARGV[11]}
+  fields[9] = expect ~= '0' and expect or existing and string.match(existing.line, '^' .. string.rep('[^\t]*\t', 8) .. '(.+)') or nil
+  local run = parse_run(table.concat(fields, '\t'))
   if existing then
     runs[index] = run
     return false
@@ -118,7 +122,7 @@ local function update_summary(runs, owner_changed)
   changes = tonumber(changes or 0) + (owner_changed and kind ~= 'slots' and 1 or 0)
   redis.call('HSET', KEYS[1], field, table.concat({kind, format_int(success), format_int(changes), format_int(now)}, '\t'))
   -- Each rank outweighs all differences in age. An election may last for months with a single run.
-  local recurs = #runs > 1 or (kind == 'leader' or kind == 'shard') and not last
+  local recurs = #runs > 1 or tonumber(expect) > 0 or (kind == 'leader' or kind == 'shard') and not last
   local rank = (recurs and 2 or 0) + (kind == 'job' and 0 or 1)
   redis.call('ZADD', KEYS[5], format_int(now + rank * keep_ms), group)
   if redis.call('ZCARD', KEYS[5]) > max_groups then

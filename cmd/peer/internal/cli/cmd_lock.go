@@ -12,7 +12,7 @@ import (
 func lockCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name:     "lock",
-		Synopsis: "[--slots N | --shared] [--wait DURATION] [--connect-wait DURATION] [--ttl DURATION] [--grace DURATION] [--at-least DURATION] [--exit-on-timeout CODE] NAME -- COMMAND ARG...",
+		Synopsis: "[--slots N | --shared] [--wait DURATION] [--connect-wait DURATION] [--ttl DURATION] [--grace DURATION] [--at-least DURATION] [--expect WHEN] [--exit-on-timeout CODE] NAME -- COMMAND ARG...",
 		Summary:  "run COMMAND while holding a lock",
 		Description: `
 Waits for the lock NAME in Redis, runs COMMAND while it holds the lock, releases the lock, and
@@ -32,6 +32,8 @@ this host holds the lock for you.`,
 			peer lock --slots 3 import -- ./import.sh
 			# in the crontab of every host: one runs it, the others exit with 0 at once
 			peer lock --wait 0 --connect-wait 2m --ttl 5m --exit-on-timeout 0 --at-least 10m nightly -- backup
+			# the status warns if this job fails, or has not started again after 26 hours
+			peer lock --expect 26h export -- ./export.sh
 			# a shell line, with the fence
 			peer lock report -- sh -c 'make report && upload --fence "$PEER_LOCK_FENCE"'`,
 		ExitCodes: []int{exit.Unavailable, exit.Timeout, exit.LockLost, exit.Refused, exit.Config, exit.NotRunnable, exit.NotFound, exit.Signal},
@@ -46,6 +48,7 @@ this host holds the lock for you.`,
 			cmdline.Flag{Name: "ttl", Kind: cmdline.Duration, Usage: "a dead host keeps the lock for `DURATION` (default 15s)", Default: lockclient.DefaultTTL},
 			cmdline.Flag{Name: "grace", Kind: cmdline.Duration, Usage: "the time from TERM to KILL (default 5s, or a third of --ttl if that is less)"},
 			cmdline.Flag{Name: "at-least", Kind: cmdline.Duration, Usage: "keep the lock for at least `DURATION`, even if COMMAND ends earlier"},
+			cmdline.Flag{Name: "expect", Usage: "the next run is due by `WHEN`: a duration, a cron expression, or never"},
 			cmdline.Flag{Name: "exit-on-timeout", Kind: cmdline.Int, Usage: "exit with `CODE` when the lock is not obtained in time (default 75)", Default: exit.Timeout},
 			noHistoryFlag(),
 		), settingFlags("redis.url", "redis.wait_replicas")...),
@@ -60,6 +63,25 @@ func runLock(inv *invocation) error {
 	if err != nil {
 		return err
 	}
+	if job.Expect, err = scheduleOf(inv); err != nil {
+		return err
+	}
 	job.Began = began
 	return runner.Lock(inv, inv.locator, job)
+}
+
+// scheduleOf returns the value of --expect.
+func scheduleOf(inv *invocation) (s runner.Schedule, err error) {
+	switch {
+	case !inv.IsSet("expect"):
+		return s, nil
+	case inv.Bool("no-history"):
+		return s, exit.Usagef("--expect and --no-history do not go together: the history keeps the deadline")
+	case inv.IsSet("slots") || inv.Bool("shared"):
+		return s, exit.Usagef("--expect does not go with --slots or --shared: only a job with one run at a time is watched")
+	}
+	if s, err = runner.ParseSchedule(inv.Flag("expect")); err != nil {
+		return s, exit.Usagef("--expect %q: %v", inv.Flag("expect"), err)
+	}
+	return s, nil
 }

@@ -43,8 +43,8 @@ func (a agentLocker) Release(held Hold) error {
 }
 
 // RecordRun reports to the agent that has granted the lock.
-func (a agentLocker) RecordRun(held Hold, kind lockclient.RunKind) *recorder.Run {
-	return a.history.Begin(kind, func(ctx context.Context, r api.RunReport) error {
+func (a agentLocker) RecordRun(held Hold, kind lockclient.RunKind, expect time.Duration) *recorder.Run {
+	write := recorder.Writer(func(ctx context.Context, r api.RunReport) error {
 		client, err := a.connector.Client()
 		if err != nil {
 			return err
@@ -59,6 +59,7 @@ func (a agentLocker) RecordRun(held Hold, kind lockclient.RunKind) *recorder.Run
 		}
 		return err
 	})
+	return a.history.Begin(kind, write.Expecting(expect))
 }
 
 // Runs takes an empty history for none, because only operators may read the agent's settings.

@@ -35,8 +35,8 @@ type Locker interface {
 	// Inspect returns the holders and waiters of the lock name.
 	Inspect(ctx context.Context, name string) (api.Lock, error)
 	elector.Publisher
-	// RecordRun records in the history that a run begins under held.
-	RecordRun(held Hold, kind lockclient.RunKind) *recorder.Run
+	// RecordRun records in the history that a run begins under held, and when the next is overdue.
+	RecordRun(held Hold, kind lockclient.RunKind, expect time.Duration) *recorder.Run
 	// Runs returns the recorded runs of the lock name, or recorder.ErrNoHistory if none are kept.
 	Runs(ctx context.Context, name string) ([]api.Run, error)
 	// Release releases held. It gives up after a short time, and when the lock has expired.

@@ -55,8 +55,8 @@ func (l redisLocker) Publish(ctx context.Context, name, node, text string, slots
 	return l.publisher.Publish(ctx, name, node, text, slots)
 }
 
-func (l redisLocker) RecordRun(held Hold, kind lockclient.RunKind) *recorder.Run {
-	return l.history.Begin(kind, recorder.ToRedis(l.client, held.Name(), "", held.Fence()))
+func (l redisLocker) RecordRun(held Hold, kind lockclient.RunKind, expect time.Duration) *recorder.Run {
+	return l.history.Begin(kind, recorder.ToRedis(l.client, held.Name(), "", held.Fence()).Expecting(expect))
 }
 
 func (l redisLocker) Runs(ctx context.Context, name string) ([]api.Run, error) {

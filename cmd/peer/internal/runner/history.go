@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -23,7 +24,7 @@ func (a *Attempt) recordRun(held locker.Hold) *recorder.Run {
 	if a.spec.NoHistory {
 		return nil
 	}
-	return a.locks.RecordRun(held, a.runKind())
+	return a.locks.RecordRun(held, a.runKind(), a.spec.overdueAfter(time.Now()))
 }
 
 func (a *Attempt) runKind() lockclient.RunKind {

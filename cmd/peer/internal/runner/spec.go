@@ -36,6 +36,7 @@ type Spec struct {
 	MinHold         time.Duration // the minimum time for which the lock stays held after its grant
 	TimeoutExitCode int           // the exit code if the lock is not obtained in time
 	ErrWithoutRedis error         // if set, it is returned instead of using the agent
+	Expect          Schedule      // when the next run is due
 	NoHistory       bool          // do not record the runs in the history
 
 	Path    string // the path of the executable

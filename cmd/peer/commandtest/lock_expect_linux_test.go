@@ -1,0 +1,52 @@
+package commandtest
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+func TestLockExpect(t *testing.T) {
+	f := newFleet(t)
+	f.release("true", "a")
+	for name, expect := range map[string]string{"late": "1s", "daily": "@daily", "manual": "never"} {
+		if job := f.prepare(recipe{args: []string{"lock", "--expect", expect, name}}, "a").start(); job.code() != 0 {
+			t.Fatal(job.errOut.String())
+		}
+	}
+	eventually(t, "one of two watched jobs is overdue", func() bool {
+		s := f.agents["b"].Status(t.Context()).Expected
+		return s.Known == 2 && len(s.Problems) == 1 && s.Problems[0].Name == "late" && s.Problems[0].Problem == api.RunOverdue
+	})
+}
+
+func TestLastReleaseReadsAndKeepsADeadline(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.StartAny(t)
+	old := testcluster.LastRelease().Binary(t)
+	if code := peerLock(t, r, "--expect", "26h", "nightly", "--", "true").start().code(); code != 0 {
+		t.Fatalf("exit %d", code)
+	}
+	next := peerLock(t, r, "nightly", "--", "true")
+	next.Path = old
+	if code := next.start().code(); code != 0 {
+		t.Fatalf("exit %d: %s", code, next.errOut.String())
+	}
+	out, err := exec.Command(old, "history", "--config", os.DevNull, "--redis", "redis://"+r.Addr(), "nightly").CombinedOutput()
+	if strings.Count(string(out), "exited 0") != 2 {
+		t.Errorf("the last release shows %s, %v", out, err)
+	}
+	runs, _, err := lockClient(t, r).History(t.Context(), lockclient.HistoryQuery{})
+	if len(runs) != 2 || runs[1].Expect != 26*time.Hour {
+		t.Errorf("got %+v, %v", runs, err)
+	}
+}

@@ -1,0 +1,47 @@
+package runner
+
+import (
+	"strings"
+	"testing"
+	"time"
+	_ "time/tzdata"
+)
+
+func TestOverdueAfter(t *testing.T) {
+	for name, tt := range map[string]struct{ expect, start, want string }{
+		"a duration":                {"26h", "2026-03-06T03:00:00Z", "26h0m0s"},
+		"never":                     {"never", "2026-03-06T03:00:00Z", "-1ms"},
+		"on Friday morning":         {"TZ=UTC 0 8-17 * * 1-5", "2026-03-06T08:00:00Z", "1h7m0s"},
+		"over the weekend":          {"TZ=UTC 0 8-17 * * 1-5", "2026-03-06T17:00:00Z", "63h7m0s"},
+		"Sunday is 7 too":           {"TZ=UTC 0 3 * * 7", "2026-03-06T03:00:00Z", "48h7m0s"},
+		"either day, as in cron":    {"TZ=UTC 0 3 7 * 1", "2026-03-06T03:00:00Z", "24h7m0s"},
+		"by hand, just before":      {"TZ=UTC @daily", "2026-03-06T23:55:00Z", "24h12m0s"},
+		"a short night":             {"TZ=Europe/Berlin 0 4 * * *", "2026-03-28T04:00:00+01:00", "23h7m0s"},
+		"a skipped hour":            {"TZ=Europe/Berlin 30 2 * * *", "2026-03-28T02:30:00+01:00", "47h7m0s"},
+		"before a repeated hour":    {"TZ=Europe/Berlin 30 2 * * *", "2026-10-24T02:30:00+02:00", "25h7m0s"},
+		"the same in the west":      {"TZ=America/New_York 30 1 * * *", "2026-10-31T01:30:00-04:00", "25h7m0s"},
+		"in a repeated hour":        {"TZ=Europe/Berlin 30 2 * * *", "2026-10-25T02:30:00+02:00", "25h7m0s"},
+		"kept into a repeated hour": {"TZ=Europe/Berlin 55 2 * * *", "2026-10-25T02:55:00+02:00", "25h7m0s"},
+	} {
+		schedule, err := ParseSchedule(tt.expect)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		start, _ := time.Parse(time.RFC3339, tt.start)
+		spec := Spec{Expect: schedule, MinHold: 10 * time.Minute, ConnectWait: 2 * time.Minute}
+		if got := spec.overdueAfter(start).String(); got != tt.want {
+			t.Errorf("%s: got %s, want %s", name, got, tt.want)
+		}
+	}
+}
+
+func TestParseScheduleRefuses(t *testing.T) {
+	for text, want := range map[string]string{
+		"": "such as 26h", "1d": "such as 26h", "0 3 * *": "such as 26h", "0 25 * * *": "25", "@every 1h": "such as 26h",
+		"0": "1s to 936h", "-1ms": "1s to 936h", "1000h": "1s to 936h", "0 3 30 2 *": "never comes",
+	} {
+		if _, err := ParseSchedule(text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", text, err, want)
+		}
+	}
+}
