@@ -78,8 +78,7 @@ func (c *Cluster) Stats() Stats {
 	c.loop.exec(func(k *core.Core) { coreStats = k.Stats() })
 	s.Joined = c.publisher.joined.Load()
 	s.CutOff = coreStats.CutOff
-	usesFallback := c.sender.fallback.blockedEverywhere() && !coreStats.CutOff
-	s.UDPBlocked = coreStats.UDPBlocked || usesFallback
+	s.UDPBlocked = c.sender.fallback.blockedEverywhere() && !coreStats.CutOff
 	s.Suspicions = coreStats.Suspicions
 	s.Flaps = coreStats.Flaps
 	s.Damped = coreStats.DampingRemaining

@@ -2,6 +2,7 @@ package address
 
 import (
 	"fmt"
+	"regexp"
 
 	"github.com/peerhq/peer/cluster/internal/text"
 )
@@ -56,5 +57,9 @@ func SameFailure(a, b error) bool {
 	if okA && okB {
 		return multiA.summary == multiB.summary
 	}
-	return a.Error() == b.Error()
+	return sourceAddr.ReplaceAllString(a.Error(), "") == sourceAddr.ReplaceAllString(b.Error(), "")
 }
+
+// sourceAddr matches the local end of a connection in an error of package net, whose port changes
+// with each attempt. A DNSError keeps it only as text.
+var sourceAddr = regexp.MustCompile(`\S+:\d+->`)

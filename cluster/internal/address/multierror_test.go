@@ -3,6 +3,7 @@ package address
 import (
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"syscall"
 	"testing"
@@ -67,5 +68,17 @@ func TestSameFailure(t *testing.T) {
 		if got := SameFailure(tt.a, tt.b); got != tt.want {
 			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
 		}
+	}
+}
+
+func TestSameFailureIgnoresTheSourcePort(t *testing.T) {
+	lookup := func(port, why string) error {
+		return &net.DNSError{Name: "seed", Err: "read udp [::1]:" + port + "->[::1]:53: " + why}
+	}
+	if !SameFailure(lookup("4001", "refused"), lookup("4002", "refused")) {
+		t.Error("another source port makes another failure")
+	}
+	if SameFailure(lookup("4001", "refused"), lookup("4001", "timeout")) {
+		t.Error("another cause makes the same failure")
 	}
 }

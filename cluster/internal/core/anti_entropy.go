@@ -1,9 +1,6 @@
 package core
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 // antiEntropy decides when to sync, that is, to exchange full membership tables (push/pull), with a
 // reachable member, to repair updates that gossip has missed. The ack of each SWIM ping carries a
@@ -158,10 +155,4 @@ func (ae *antiEntropy) needsFallbackSync(r *memberRow) bool {
 	fallbackDue := unanswered && ae.now >= ae.nextFallbackAt
 	due := firstSyncDue || fallbackDue
 	return ae.watches.hears(r) && due
-}
-
-// udpBlocked reports whether partners are heard over TCP while no ping is answered:
-// UDP is blocked.
-func (ae *antiEntropy) udpBlocked() bool {
-	return ae.now-ae.lastAckAt > udpBlockedAfter && slices.ContainsFunc(ae.watches.partners, ae.watches.hears)
 }

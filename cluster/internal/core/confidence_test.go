@@ -405,7 +405,7 @@ func TestCutOffIsNotBlind(t *testing.T) {
 		}
 		r.wait(udpBlockedAfter + TickEvery)
 		r.step(HeardAgain{Peer: r.subject.ID})
-		if got := r.Stats().UDPBlocked; got != heard {
+		if got := r.now-r.antiEntropy.lastAckAt > udpBlockedAfter; got != heard {
 			t.Errorf("partners heard %v: blind %v", heard, got)
 		}
 	}

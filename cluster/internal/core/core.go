@@ -166,7 +166,6 @@ type Stats struct {
 	Suspicions       uint64             // how often any member went from alive to suspect or failed
 	Flaps            uint64             // how often a member returned to rotation
 	CutOff           bool               // no heartbeats arrive from any partner (ring neighbour)
-	UDPBlocked       bool               // UDP is blocked: partners are heard over TCP, but pings fail
 	Fault            Cause              // the local member's fault, as diagnosed by itself or by others
 	DampingRemaining time.Duration      // flap damping left before the local member may return; 0 if none
 	Partners         int                // number of members that exchange heartbeats with this one
@@ -316,7 +315,6 @@ func (c *Core) NeedsTick() bool {
 func (c *Core) Stats() Stats {
 	s := c.view.stats
 	s.CutOff = c.confidence.cutOff
-	s.UDPBlocked = c.antiEntropy.udpBlocked()
 	s.Fault = c.self.Cause
 	if c.self.damped() {
 		s.Fault = Damped

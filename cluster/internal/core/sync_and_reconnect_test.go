@@ -444,8 +444,8 @@ func TestBlind(t *testing.T) {
 	if got := r.contacted(udpBlockedAfter); len(got) != 0 {
 		t.Errorf("exchanges with %v too soon", got)
 	}
-	if n := total(r.contacted(time.Second)); n != 1 || !r.Stats().UDPBlocked {
-		t.Errorf("%d exchanges after %v, blind %v, want 1 and true", n, udpBlockedAfter, r.Stats().UDPBlocked)
+	if n := total(r.contacted(time.Second)); n != 1 {
+		t.Errorf("%d exchanges after %v, want 1", n, udpBlockedAfter)
 	}
 	if got := r.contacted(2 * time.Minute); len(got) < 3 || len(got) > 5 || total(got) != len(got) {
 		t.Errorf("exchanges in two minutes: %v, want one in %v, each with another partner", got, fallbackSyncEvery)
@@ -458,8 +458,8 @@ func TestNotBlind(t *testing.T) {
 	r.antiEntropy.nextFallbackAt = 0
 	for i := range 30 {
 		r.step(Ack{Peer: recOf(1 + i%2).ID, Hash: r.Hash()})
-		if got := r.contacted(2 * time.Second); len(got) > 0 || r.Stats().UDPBlocked {
-			t.Fatalf("after %d pings: exchanges with %v, blind %v", i+1, got, r.Stats().UDPBlocked)
+		if got := r.contacted(2 * time.Second); len(got) > 0 {
+			t.Fatalf("after %d pings: exchanges with %v", i+1, got)
 		}
 	}
 }
