@@ -12,6 +12,7 @@ import (
 	"github.com/peerhq/peer/agent/shard"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 func expectedProblems(w *testcluster.World, n *testcluster.Node) func() string {
@@ -125,5 +126,30 @@ func TestOverdueJobIsJudgedByAllItsRuns(t *testing.T) {
 		}
 		w.Sleep(time.Second)
 		waitForValue(w, 2*time.Second, "hourly overdue", expectedProblems(w, n))
+	})
+}
+
+func TestLimitWarningNeedsNamesThatRecur(t *testing.T) {
+	slow.Simulation(t)
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		r := w.StartRedis()
+		n := w.Start(testcluster.Spec{Name: "p0", Redis: true})
+		locks, err := lockclient.Start(lockclient.Config{URL: "redis://" + r.Addr(), Dial: n.Dial})
+		if err != nil {
+			w.Fatal(err)
+		}
+		defer locks.Close()
+		for round, want := range []bool{false, true} {
+			for i := range 200 {
+				report := lockclient.RunReport{Name: fmt.Sprint("invoice-", i), Kind: lockclient.KindPeriodic, Fence: uint64(round + 1), Outcome: lockclient.RunExited}
+				if err := locks.RecordRun(w.Context(), report); err != nil {
+					w.Fatal(err)
+				}
+			}
+			w.Sleep(time.Second)
+			if s := w.Status(n); s.Expected.Known != 200 || strings.Contains(fmt.Sprint(s.Warnings), "its limit") != want {
+				w.Errorf("after %d runs of %d names: %v", round+1, s.Expected.Known, s.Warnings)
+			}
+		}
 	})
 }

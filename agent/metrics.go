@@ -47,6 +47,7 @@ var (
 	descUnseen         = desc("members_unseen", "Members that this agent remembers from before its restart, and has not seen since.", "cluster")
 	descServices       = desc("services", "Services that run somewhere.", "cluster")
 	descDown           = desc("services_down", "Services without an instance in rotation, not counting drained services.", "cluster")
+	descDownStalled    = desc("services_stalled", "Services that are down and belong to a stalled election.", "cluster")
 	descShards         = desc("shards", "Shards of all elections that have candidates; a leadership counts as one.", "cluster")
 	descUnowned        = desc("shards_unowned", "Shards without an owner on a live member.", "cluster")
 	descShardsStalled  = desc("shards_stalled", "Shards and leaders that have stayed without an owner that works.", "cluster")
@@ -103,8 +104,10 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descUnseen, float64(len(s.Cluster.Unseen)), s.Cluster.Label)
 	gauge(descServices, float64(s.Services.Known), s.Cluster.Label)
 	gauge(descDown, float64(len(s.Services.Down)), s.Cluster.Label)
+	view := c.membership.resolver.View()
+	gauge(descDownStalled, float64(len(s.Services.Down)-len(downWithoutStall(s, view))), s.Cluster.Label)
 	var shards, unowned, owned, conflicts int
-	for _, set := range election.ShardSets(c.membership.resolver.View()) {
+	for _, set := range election.ShardSets(view) {
 		shards += len(set.Shards)
 		unowned += len(set.Unowned)
 		conflicts += len(set.Conflicts)

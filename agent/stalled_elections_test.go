@@ -76,7 +76,7 @@ func TestVerdictReportsAnOwnerWhoseCheckFails(t *testing.T) {
 		n := w.StartMany(1)[0]
 		service := &api.ElectedService{Name: "db", Port: 9000, Check: "tcp://127.0.0.1:9000"}
 		startCandidate(w, n, "db", api.Candidacy{Service: service, Owned: []api.Owned{{Fence: 1}}})
-		waitForValue(w, 30*time.Second, "db has no leader that works; on p0: the check of its worker fails\nno instance of db is in rotation", verdictReasons(w, n))
+		waitForValue(w, 30*time.Second, "db has no leader that works; on p0: the check of its worker fails", verdictReasons(w, n))
 	})
 }
 

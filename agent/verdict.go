@@ -19,7 +19,7 @@ import (
 const maxReasons = 3
 
 // verdict summarises the status s in one sentence, and lists the reasons why the cluster is not
-// OK. They are, in this order: problems of this member, problems of the other members in v,
+// OK. They are, in this order: Redis, problems of this member, those of the other members in v,
 // members that this agent knew before its restart and has not seen since, elections without a
 // working leader, services that are down, members that use different Redis servers, and failed
 // readiness checks.
@@ -45,20 +45,29 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 		}
 		reasons = append(reasons, text.ShortList(names)+" remembered, not seen since this start")
 	}
+	redisCheck := slices.IndexFunc(s.Checks, func(c api.Check) bool { return c.Name == "redis" && c.Status != api.CheckPass })
+	redisDown := redisCheck >= 0
+	if redisDown {
+		reasons = slices.Insert(reasons, 0, s.Checks[redisCheck].Text)
+	}
 	details := map[int]string{} // explanations too long for the sentence, by index in reasons
 	for _, e := range s.Elections.Stalled {
+		if redisDown && election.LacksRedis(e) {
+			reasons = append(reasons, e.Text) // the first reason has the error
+			continue
+		}
 		details[len(reasons)] = election.ExplainStall(e)
 		reasons = append(reasons, e.Text)
 	}
-	if down := s.Services.Down; len(down) > 0 {
+	if down := downWithoutStall(s, v); len(down) > 0 {
 		reasons = append(reasons, "no instance of "+text.ShortList(down)+" is in rotation")
 	}
 	redisDiffers := slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == doctor.CodeRedisDiffers })
 	if redisDiffers {
 		reasons = append(reasons, "members do not share their locks")
 	}
-	for _, c := range s.Checks {
-		if c.Status != api.CheckPass {
+	for i, c := range s.Checks {
+		if c.Status != api.CheckPass && i != redisCheck {
 			reasons = append(reasons, c.Text)
 		}
 	}
@@ -86,6 +95,19 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 		reasons[i] += ", " + detail
 	}
 	return api.Verdict{OK: len(reasons) == 0, Text: strings.Join(parts, "; "), Reasons: reasons}
+}
+
+// downWithoutStall returns the services that are down, except those of stalled elections.
+func downWithoutStall(s api.Status, v *cluster.View) []string {
+	down := slices.Clone(s.Services.Down)
+	for _, m := range v.Members {
+		for _, c := range m.Candidates {
+			if slices.ContainsFunc(s.Elections.Stalled, func(e api.StalledElection) bool { return e.Name == c.Election }) {
+				down = slices.DeleteFunc(down, func(service string) bool { return service == c.Service })
+			}
+		}
+	}
+	return down
 }
 
 // memberProblem describes why m is unhealthy or out of rotation (excluded from load balancing), or

@@ -118,4 +118,6 @@ type Election struct {
 	Node       string      `json:"node"`       // the member whose view it is
 	Candidates []Candidate `json:"candidates"` // the candidates of Node, and of members that are in rotation or drained; sorted by ID
 	Draining   []string    `json:"draining"`   // the names of all drained members
+	// OutOfRotation says that Node is suspect, damped or shadowed, which no operator has asked for.
+	OutOfRotation bool `json:"out_of_rotation,omitempty"`
 }

@@ -26,6 +26,15 @@ func SignalReason(signal string, passedOn bool) string {
 // IsSignalReason reports whether reason comes from SignalReason.
 func IsSignalReason(reason string) bool { return strings.HasPrefix(reason, signalPrefix) }
 
+// ReasonInterrupted is the reason of a run that peer has stopped after Ctrl-C.
+const ReasonInterrupted = signalPrefix + "SIGINT"
+
+// Interrupted reports whether Ctrl-C has ended r. At a terminal the signal goes to the work alone,
+// which then ends with 130.
+func Interrupted(r lockclient.Run) bool {
+	return strings.HasPrefix(r.Reason, ReasonInterrupted) || r.Outcome == lockclient.RunExited && r.ExitCode == 130
+}
+
 // LostReport returns the final report of a run whose lock was lost.
 func LostReport(why error) api.RunReport {
 	if lost, ok := errors.AsType[*lockclient.LostError](why); ok && lost.Reason != nil {

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/elector/rules"
 	"github.com/peerhq/peer/internal/retry"
 	"github.com/peerhq/peer/internal/stall"
 )
@@ -217,4 +219,9 @@ func ExplainStall(e api.StalledElection) string {
 	}
 	since := text.ShortDuration(time.Duration(e.ForMS) * time.Millisecond)
 	return "for " + since + "; " + text.ShortListSep(reasons, "; ", "; and ")
+}
+
+// LacksRedis reports whether a candidate of e cannot use Redis.
+func LacksRedis(e api.StalledElection) bool {
+	return slices.ContainsFunc(e.Candidates, func(c api.StalledCandidate) bool { return strings.HasPrefix(c.Reason, rules.ReasonNoRedis) })
 }

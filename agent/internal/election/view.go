@@ -18,6 +18,7 @@ func Snapshot(v *cluster.View, name string) api.Election {
 	for _, m := range v.Members {
 		if m.Self {
 			out.Node = m.Name
+			out.OutOfRotation = !m.Live()
 		}
 		listed := m.Live() || m.Self
 		if m.Draining && listed {

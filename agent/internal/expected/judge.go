@@ -58,7 +58,7 @@ func (n Name) withoutCandidates(now time.Time) string {
 	}
 	// A command that ends because peer was stopped has a reason, and has not finished its work.
 	finished := n.Kind == lockclient.KindLeader && succeeded(last) && last.Reason == ""
-	if finished || last.Outcome == lockclient.RunRunning || now.Sub(lastSeen(last)) < stall.Threshold {
+	if finished || recorder.Interrupted(last) || last.Outcome == lockclient.RunRunning || now.Sub(lastSeen(last)) < stall.Threshold {
 		return ""
 	}
 	return fmt.Sprintf("the election %s has no candidate; its last run %s", n.Name, describeEnd(last, now))

@@ -41,10 +41,9 @@ func Read(ctx context.Context, c *lockclient.Client) (Snapshot, error) {
 	if err != nil {
 		return Snapshot{}, err
 	}
-	isJob := func(s lockclient.RunSummary) bool { return s.Kind == lockclient.KindJob }
-	s := Snapshot{Full: len(summaries) >= maxSummaries && !slices.ContainsFunc(summaries, isJob)}
+	var s Snapshot
 	for _, summary := range summaries {
-		if !isJob(summary) && summary.Kind != lockclient.KindSlots {
+		if summary.Kind != lockclient.KindJob && summary.Kind != lockclient.KindSlots {
 			s.Names = append(s.Names, Name{Name: summary.Name, Kind: summary.Kind})
 		}
 	}
@@ -55,6 +54,7 @@ func Read(ctx context.Context, c *lockclient.Client) (Snapshot, error) {
 	if err := s.readRuns(ctx, c, recentRuns, func(Name) bool { return true }); err != nil {
 		return Snapshot{}, err
 	}
+	s.Full = len(s.Names) >= maxSummaries && !slices.ContainsFunc(s.Names, Name.makesRoom)
 	seemsOverdue := func(n Name) bool {
 		problem, _ := n.judge(s.At)
 		return problem == api.RunOverdue && n.Runs[0][0].Expect == 0
@@ -63,6 +63,15 @@ func Read(ctx context.Context, c *lockclient.Client) (Snapshot, error) {
 		return Snapshot{}, err
 	}
 	return s, nil
+}
+
+// makesRoom reports whether the history drops n for a further name, because it has run only once.
+func (n Name) makesRoom() bool {
+	if len(n.Runs) == 0 {
+		return true
+	}
+	last := n.Runs[0][0]
+	return len(n.Runs[0]) == 1 && last.Expect <= 0 && (n.Kind == lockclient.KindPeriodic || succeeded(last))
 }
 
 // locks returns the names of the locks of n that are read.

@@ -255,7 +255,7 @@ const redisOutage = 20 * time.Second
 func TestRecipeForCron(t *testing.T) {
 	t.Parallel()
 	for source, r := range map[string]recipe{"manual": manualRecipe(t, "nightly"), "help": helpRecipe(t, "lock", "nightly")} {
-		for _, moment := range []string{"before", "during"} {
+		for _, moment := range []string{"before", "during", "at the end of"} {
 			t.Run(fmt.Sprintf("%s, Redis restarts %s the job", source, moment), func(t *testing.T) {
 				f := newFleet(t)
 				f.release(`until [ -e "${0%/*}/back" ]; do sleep 0.2; done; sleep 3; echo done`, fleetHosts...)
@@ -266,9 +266,12 @@ func TestRecipeForCron(t *testing.T) {
 				for _, host := range fleetHosts {
 					jobs = append(jobs, f.prepare(r, host).start())
 				}
-				if moment == "during" {
+				if moment != "before" {
 					eventually(t, "the job runs", func() bool { return len(f.starts(fleetHosts...)) > 0 })
 					f.redis.Shutdown()
+				}
+				if moment == "at the end of" {
+					putFile(t, f.dir, "back", "")
 				}
 				time.Sleep(redisOutage)
 				f.redis.Restart()
@@ -282,6 +285,10 @@ func TestRecipeForCron(t *testing.T) {
 				}
 				if starts := len(f.starts(fleetHosts...)); starts != 1 || output.String() != "done\n" {
 					t.Errorf("the job was started %d times, and the hosts print %q", starts, &output)
+				}
+				_, history, _ := runInProcess(t, nil, "history", "--redis=redis://"+f.redis.Addr(), "-o", "json", "nightly")
+				if !strings.Contains(history, `"exited"`) {
+					t.Errorf("the end of the job is not recorded: %s", history)
 				}
 			})
 		}

@@ -119,6 +119,9 @@ func (c *connectivity) observeRoster(now time.Time, roster api.Lock) {
 	}
 }
 
+// ReasonNoRedis begins the reason of NoRedis. The error follows.
+const ReasonNoRedis = "it cannot use Redis: "
+
 // An assessment is an eligibility with its reason.
 type assessment struct {
 	Eligibility
@@ -140,8 +143,8 @@ func (m *StateMachine) assessHost() assessment {
 		return assessment{Unreachable, "gossip reaches fewer than half of the hosts with candidates"}
 	case hostDrained:
 		return assessment{Drained, "this host is drained"}
-	case isDrained && m.cfg.Service:
-		return assessment{Drained, "the service is drained on this host, or the host is out of rotation"}
+	case isDrained && m.cfg.Service && !c.view.OutOfRotation:
+		return assessment{Drained, "the service is drained on this host"}
 	case isDrained:
 		return assessment{Drained, "this host is out of rotation"}
 	}
@@ -152,7 +155,7 @@ func (m *StateMachine) assessHost() assessment {
 func (m *StateMachine) assess() assessment {
 	switch {
 	case m.connectivity.redisError != "":
-		return assessment{NoRedis, "it cannot use Redis: " + m.connectivity.redisError}
+		return assessment{NoRedis, ReasonNoRedis + m.connectivity.redisError}
 	case m.failures.hostFailing:
 		return assessment{Failing, fmt.Sprintf("its workers keep failing (%s)", m.failures.lastReason)}
 	}

@@ -39,16 +39,19 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster }}: {{ $value }} members are suspect, and out of rotation."
 
+      # The service of a stalled election is left to PeerElectionDown.
       - alert: PeerServiceDown
-        expr: max by (cluster) (peer_services_down) > 0
+        expr: max by (cluster) (peer_services_down - peer_services_stalled or peer_services_down) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "Cluster {{ $labels.cluster }}: {{ $value }} services have no healthy instance."
 
-      # An older agent has only the second metric.
+      # For agents before v0.5.0, which cannot raise PeerElectionDown.
       - alert: PeerShardsUnowned
-        expr: max by (cluster) (peer_shards_stalled or peer_shards_unowned) > 0
+        expr: >-
+          max by (cluster) (peer_shards_stalled or peer_shards_unowned) > 0
+          unless on (cluster) peer_run_problem{problem="stalled"}
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -80,9 +83,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} runs with settings that are older than its files."
 
-      # The next three rules have no "for": the agent has waited already.
+      # The next three rules have no "for": the agent has waited already. An election that stands
+      # still for lack of Redis is left to PeerRedisDown.
       - alert: PeerElectionDown
-        expr: max by (cluster, name) (peer_run_problem{problem=~"stalled|failing|no_candidates"}) > 0
+        expr: max by (cluster, name) (peer_run_problem{problem=~"stalled|failing|no_candidates"} unless on (instance) min_over_time(peer_redis_up[2m]) == 0) > 0
         labels: {severity: critical}
         annotations:
           summary: "Cluster {{ $labels.cluster }}: the work of the election {{ $labels.name }} does not run."

@@ -186,3 +186,19 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: east, name: db}
             exp_annotations: {summary: "Cluster east: the leader of db has changed more than five times in 15 minutes."}
+
+  - name: one fault gives one critical alert, first a stalled election and then Redis
+    interval: 1m
+    input_series:
+      - {series: 'peer_run_problem{cluster="east", name="db", problem="stalled", instance="a"}', values: 1x20}
+      - {series: 'peer_shards_stalled{cluster="east", instance="a"}', values: 1x20}
+      - {series: 'peer_services_down{cluster="east", instance="a"}', values: 1x20}
+      - {series: 'peer_services_stalled{cluster="east", instance="a"}', values: 1x20}
+      - {series: 'peer_redis_up{instance="a"}', values: 1x9 0x10}
+    promql_expr_test:
+      - expr: &critical count by (alertname) (ALERTS{severity="critical", alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{alertname="PeerElectionDown"}', value: 1}]
+      - expr: *critical
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="PeerRedisDown"}', value: 1}]

@@ -5,9 +5,12 @@ package runner
 import (
 	"context"
 	"errors"
+	"os"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
@@ -60,6 +63,34 @@ func (a *Attempt) acquireWhenReachable(ctx context.Context) (locker.Hold, error)
 			return nil, context.Cause(ctx)
 		}
 	}
+}
+
+// awaitRelease follows a release that has failed, which the lock client repeats in the background. It
+// waits for --connect-wait until Redis is back, so that the end of the run gets into the history. It
+// reports whether the lock is then as the release would have left it. A signal ends the wait.
+func (a *Attempt) awaitRelease(ctx context.Context, held locker.Hold, signals <-chan os.Signal) bool {
+	ctx, cancel := context.WithTimeout(ctx, a.spec.ConnectWait)
+	defer cancel()
+	isOurs := func(h api.LockHold) bool { return h.Fence == held.Fence() }
+	lastFailure := time.Now()
+	for failures := 0; ctx.Err() == nil; failures++ {
+		lock, err := a.locks.Inspect(ctx, held.Name())
+		switch {
+		case err != nil:
+			lastFailure = time.Now()
+		case !slices.ContainsFunc(lock.Holds(), isOurs):
+			return true
+		case time.Since(lastFailure) > abandonedGrantWait+connectBackoff.Max:
+			return a.spec.MinHold > 0
+		}
+		select {
+		case <-time.After(connectBackoff.Jittered(failures)):
+		case <-ctx.Done():
+		case <-signals:
+			return false
+		}
+	}
+	return false
 }
 
 // isUnavailable reports whether err says that Redis or the agent cannot be reached, or is not ready.

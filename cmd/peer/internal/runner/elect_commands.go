@@ -92,7 +92,7 @@ func (c *commandRunner) withCallbacks(ctl Control) Control {
 		c.everStarted.Store(true)
 		started()
 	}
-	ctl.GotSIGTERM = c.sigs.gotSIGTERM
+	ctl.Terminating = c.sigs.lastTerminating
 	ctl.IsTransient = c.isTransientStartError
 	return ctl
 }

@@ -56,6 +56,15 @@ func (a *Attempt) recordFailedStart(ctx context.Context, held locker.Hold, err e
 	run.Submit()
 }
 
+// stoppedReport returns the final report of a run that was stopped as planned, for this cause.
+func stoppedReport(cause error, ctl Control) api.RunReport {
+	report := new(stopErrorOf(cause)).Report()
+	if ctl.got(syscall.SIGINT) {
+		report.Reason = recorder.ReasonInterrupted
+	}
+	return report
+}
+
 // exitedReport returns the final report of a run whose COMMAND exited or died of a signal. forwarded
 // is the request to stop that COMMAND got from this process, or 0.
 func exitedReport(res guard.Result, forwarded syscall.Signal, ctl Control) api.RunReport {
@@ -63,7 +72,7 @@ func exitedReport(res guard.Result, forwarded syscall.Signal, ctl Control) api.R
 	switch {
 	case forwarded != 0:
 		report.Reason = recorder.SignalReason(unix.SignalName(forwarded), true)
-	case ctl.GotSIGTERM != nil && ctl.GotSIGTERM():
+	case ctl.got(syscall.SIGTERM):
 		report.Reason = recorder.SignalReason("SIGTERM", false)
 	case res.Signal != 0:
 		report.Reason = fmt.Sprint("COMMAND got ", unix.SignalName(res.Signal))

@@ -31,12 +31,14 @@ type Control struct {
 	// OnRunning is called once COMMAND has started under a lock, with a channel that is closed when
 	// COMMAND's own process has ended. It may be nil.
 	OnRunning func(exited <-chan struct{})
-	// GotSIGTERM reports whether this process has received SIGTERM. If so, the sender may have
-	// signalled COMMAND directly too. GotSIGTERM may be nil.
-	GotSIGTERM func() bool
+	// Terminating returns the SIGINT or SIGTERM that this process has received, or 0. The sender may
+	// have signalled COMMAND directly too. Terminating may be nil.
+	Terminating func() syscall.Signal
 	// IsTransient reports whether a failure to start COMMAND is transient. It may be nil.
 	IsTransient func(error) bool
 }
+
+func (c Control) got(s syscall.Signal) bool { return c.Terminating != nil && c.Terminating() == s }
 
 // Run runs COMMAND under held, an acquired lock, until COMMAND ends, the lock is lost, or ctx ends.
 // It releases the lock once all processes of COMMAND are gone.
@@ -71,7 +73,7 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) error 
 	stoppedByContext := seen.cancelled && (res.Planned || res.Stopped)
 	switch {
 	case stoppedByContext:
-		run.End(new(stopErrorOf(context.Cause(ctx))).Report())
+		run.End(stoppedReport(context.Cause(ctx), ctl))
 	case seen.lost || res.Stopped:
 		run.End(recorder.LostReport(a.lossReason(held, seen)))
 	default:
@@ -93,7 +95,7 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) error 
 		if le, ok := errors.AsType[*lockclient.LostError](err); ok {
 			return exit.WithCode(exit.LockLost, fmt.Errorf("%s: %w; COMMAND had ended by itself", a.spec.Out.Name, le))
 		}
-		if err != nil {
+		if err != nil && (seen.forwarded != 0 || !a.awaitRelease(ctx, held, ctl.Signals)) {
 			a.spec.Out.Note("%v; if it is still held, it expires within %v", err, max(a.spec.TTL, a.spec.MinHold))
 		}
 	}

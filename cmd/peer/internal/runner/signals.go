@@ -94,11 +94,11 @@ func (s *Signals) ExitSignal(err error) syscall.Signal {
 	return 0
 }
 
-// gotSIGTERM reports whether this process has received SIGTERM.
-func (s *Signals) gotSIGTERM() bool {
+// lastTerminating returns the last SIGINT or SIGTERM that this process has received, or 0.
+func (s *Signals) lastTerminating() syscall.Signal {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.terminating == syscall.SIGTERM
+	return s.terminating
 }
 
 // ForegroundControl returns the Control for the only COMMAND of this process, which is about to

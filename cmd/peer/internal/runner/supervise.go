@@ -56,7 +56,7 @@ func (a *Attempt) supervise(ctx context.Context, held locker.Hold, guardDeadline
 			seen.cancelled = !seen.lost
 			done = nil
 			timeout, _ := a.spec.stopTimeout(stopErrorOf(context.Cause(ctx)))
-			g.StopWithin(timeout, ctl.GotSIGTERM != nil && ctl.GotSIGTERM())
+			g.StopWithin(timeout, ctl.got(syscall.SIGTERM))
 		case <-lockLost:
 			seen.lost = true
 			seen.pastTermDeadline = time.Now().After(guardDeadlines.Term)
