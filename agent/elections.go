@@ -2,6 +2,8 @@ package agent
 
 import (
 	"cmp"
+	"errors"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -28,6 +30,8 @@ const statusScanWait = 100 * time.Millisecond
 // scanner would be enough to raise an alert, but Prometheus may not reach that member.
 const maxScanners = 3
 
+var errRedisDown = errors.New("this agent cannot use Redis")
+
 // A redisView is what Redis shows of elections and jobs. Its zero value shows nothing.
 type redisView struct {
 	expected expected.Snapshot
@@ -40,6 +44,9 @@ type redisView struct {
 func (lk *locking) readRedisView(scanWait time.Duration, scanners int) (v redisView) {
 	if lk.client == nil {
 		return v
+	}
+	if lk.stats().LastError != nil {
+		return redisView{lk.expected.WithoutRedis(), election.ScanResult{Err: errRedisDown}}
 	}
 	var reading sync.WaitGroup
 	if scanners > 0 {
@@ -70,17 +77,48 @@ func (v redisView) redisOnlyElections() []election.RedisOnly {
 	return found
 }
 
-// statusWithRedis returns the status with what Redis shows. See readRedisView for scanners.
-func (mon *monitor) statusWithRedis(scanners int) api.Status {
-	if mon.locks.client == nil || !mon.locks.stats().Up {
-		return mon.buildStatus(redisView{})
+// addElections adds the Redis-only elections to doc, which has those of gossip.
+func (v redisView) addElections(doc api.Shards) api.Shards {
+	isListed := func(name string) bool {
+		return slices.ContainsFunc(doc.Elections, func(s api.ShardSet) bool { return s.Name == name })
 	}
-	return mon.buildStatus(mon.locks.readRedisView(statusScanWait, scanners))
+	doc.Incomplete = text.OneLine(v.scanned.Err)
+	if unknown := v.expected.Unknown; unknown != nil {
+		doc.Unknown = &api.Unknown{AgeMS: unknown.AgeMS}
+		doc.Incomplete = cmp.Or(doc.Incomplete, "the history has not been read from Redis")
+		for _, n := range v.expected.Names {
+			if n.Kind == lockclient.KindLeader && !isListed(n.Name) {
+				doc.Unknown.Names = append(doc.Unknown.Names, n.Name)
+			}
+		}
+	}
+	for _, e := range v.redisOnlyElections() {
+		if isUnknown := doc.Unknown != nil && slices.Contains(doc.Unknown.Names, e.Name); !isUnknown && !isListed(e.Name) {
+			doc.Elections = append(doc.Elections, e.ShardSet())
+		}
+	}
+	slices.SortFunc(doc.Elections, func(a, b api.ShardSet) int { return cmp.Compare(a.Name, b.Name) })
+	return doc
 }
 
-// statusForMetrics returns the status for the metrics. Every agent is scraped, so to spare Redis only
+// hostLocks counts the locks of the host of member, or returns nil if they are unknown. A command that
+// does not know the member's name holds its lock under the hostname.
+func (v redisView) hostLocks(member string) *api.HostLocks {
+	if v.scanned.Err != nil || v.scanned.At.IsZero() {
+		return nil
+	}
+	sum := v.scanned.ByNode[member]
+	if hostname, _ := os.Hostname(); hostname != member {
+		sum.Held += v.scanned.ByNode[hostname].Held
+		sum.Waiting += v.scanned.ByNode[hostname].Waiting
+	}
+	sum.AgeMS = time.Since(v.scanned.At).Milliseconds()
+	return &sum
+}
+
+// redisViewForMetrics reads Redis for the metrics. Every agent is scraped, so to spare Redis only
 // the first maxScanners live members by name scan for Redis-only elections without a history.
-func (mon *monitor) statusForMetrics() api.Status {
+func (mon *monitor) redisViewForMetrics() redisView {
 	rank := 0
 	for _, m := range mon.membership.cluster.View().Members {
 		if m.Live() && m.Name < mon.cfg.Name {
@@ -88,9 +126,9 @@ func (mon *monitor) statusForMetrics() api.Status {
 		}
 	}
 	if rank >= maxScanners {
-		return mon.statusWithRedis(0)
+		return mon.locks.readRedisView(statusScanWait, 0)
 	}
-	return mon.statusWithRedis(maxScanners)
+	return mon.locks.readRedisView(statusScanWait, maxScanners)
 }
 
 // allElections merges the elections that gossip announces with the Redis-only ones.
@@ -122,14 +160,5 @@ func (e allElections) shards(scanners int) (api.Shards, error) {
 	if err != nil {
 		return doc, err
 	}
-	found := e.locks.readRedisView(listScanWait, scanners)
-	doc.Incomplete = text.OneLine(found.scanned.Err)
-	announced := doc.Elections
-	for _, p := range found.redisOnlyElections() {
-		if !slices.ContainsFunc(announced, func(s api.ShardSet) bool { return s.Name == p.Name }) {
-			doc.Elections = append(doc.Elections, p.ShardSet())
-		}
-	}
-	slices.SortFunc(doc.Elections, func(a, b api.ShardSet) int { return cmp.Compare(a.Name, b.Name) })
-	return doc, nil
+	return e.locks.readRedisView(listScanWait, scanners).addElections(doc), nil
 }

@@ -208,7 +208,7 @@ func TestPageShowsLocksOfOtherHosts(t *testing.T) {
 	pid := strconv.Itoa(os.Getpid())
 	eventually(t, "the holder and the waiter show", func() bool {
 		p := page()
-		return strings.Contains(p, `"node":"b","process":"deploy, pid `+pid) && strings.Contains(p, `"text":"b `+pid)
+		return strings.Contains(p, `"node":"b","process":"deploy, pid `+pid) && strings.Contains(p, `"text":"b, pid `+pid)
 	})
 	if err := cb.Release(ctx, l); err != nil {
 		t.Fatal(err)

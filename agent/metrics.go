@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/cluster"
 )
@@ -83,7 +84,8 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	count := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, v, labels...)
 	}
-	s := c.statusForMetrics()
+	inRedis := c.redisViewForMetrics()
+	s := c.buildStatus(inRedis)
 	gauge(descBuild, 1, s.Node.Version, runtime.Version(), string(s.Node.Mode))
 	gauge(descMembers, float64(s.Cluster.Alive), s.Cluster.Label, string(cluster.Alive))
 	gauge(descMembers, float64(s.Cluster.Suspect), s.Cluster.Label, string(cluster.Suspect))
@@ -107,7 +109,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	view := c.membership.resolver.View()
 	gauge(descDownStalled, float64(len(s.Services.Down)-len(downWithoutStall(s, view))), s.Cluster.Label)
 	var shards, unowned, owned, conflicts int
-	for _, set := range election.ShardSets(view) {
+	for _, set := range inRedis.addElections(api.Shards{Elections: election.ShardSets(view)}).Elections {
 		shards += len(set.Shards)
 		unowned += len(set.Unowned)
 		conflicts += len(set.Conflicts)

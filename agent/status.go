@@ -63,7 +63,8 @@ func (mon *monitor) doctorReport() []byte {
 // Status summarises this agent and its cluster. It may scan Redis for Redis-only elections: leader
 // elections that exist only as locks, and that gossip does not announce.
 func (mon *monitor) Status(context.Context) api.Status {
-	return mon.statusWithRedis(max(mon.membership.cluster.View().Count(cluster.Alive), 1))
+	scanners := max(mon.membership.cluster.View().Count(cluster.Alive), 1)
+	return mon.buildStatus(mon.locks.readRedisView(statusScanWait, scanners))
 }
 
 // buildStatus builds the status without calling Redis.
@@ -101,6 +102,7 @@ func (mon *monitor) buildStatus(inRedis redisView) api.Status {
 		mon.fillRotation(&s)
 		s.Elections = mon.elections.Status(inRedis.redisOnlyElections(), v)
 	}
+	s.Locks.Host = inRedis.hostLocks(mon.cfg.Name)
 	s.Expected = inRedis.expected.Status(s.Elections.Stalled)
 	s.Warnings = append(s.Warnings, inRedis.expected.Warnings(s.Expected)...)
 	s.Cluster.Size = s.Cluster.Alive + s.Cluster.Suspect + s.Cluster.Failed + len(s.Cluster.Unseen)

@@ -31,8 +31,9 @@ type Finding struct {
 
 // Note is information that is not a problem.
 type Note struct {
-	About string `json:"about"`
-	Text  string `json:"text"`
+	About   string `json:"about"`
+	Text    string `json:"text"`
+	Warning bool   `json:"warning,omitempty"` // it needs attention, unless it is intended
 }
 
 // MemberWays reports which network paths between the agent and another member work.

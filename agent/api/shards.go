@@ -28,6 +28,8 @@ type Shards struct {
 	// Incomplete is the error, if any, from scanning Redis for the elections that no agent
 	// announces. Such elections may then be missing.
 	Incomplete string `json:"incomplete,omitempty"`
+	// Unknown names the elections that are missing because Redis cannot be read.
+	Unknown *Unknown `json:"unknown,omitempty"`
 }
 
 // ShardSet lists the owners of the shards of one election, according to the owners'

@@ -54,6 +54,13 @@ type StalledCandidate struct {
 type StatusExpected struct {
 	Known    int            `json:"known"`
 	Problems []ExpectedName `json:"problems,omitempty"` // sorted by name
+	Unknown  *Unknown       `json:"unknown,omitempty"`  // set if Problems may be incomplete
+}
+
+// Unknown marks the part of an answer that cannot be read from Redis now.
+type Unknown struct {
+	AgeMS int64    `json:"age_ms"`          // the time since this agent last read it, or else since its start
+	Names []string `json:"names,omitempty"` // the elections or jobs that it found then
 }
 
 // ExpectedName is an election or a periodic job that does not run as it should.
@@ -176,6 +183,15 @@ type StatusLocks struct {
 	Backend LockBackend `json:"backend"`
 	Held    int         `json:"held"`
 	Waiting int         `json:"waiting"`
+	Host    *HostLocks  `json:"host,omitempty"` // missing if it is unknown
+}
+
+// HostLocks counts the holders and waiters that have the name of this member or of its host, whether
+// they use Redis directly or through the agent.
+type HostLocks struct {
+	Held    int   `json:"held"`
+	Waiting int   `json:"waiting"`
+	AgeMS   int64 `json:"age_ms"` // the time since they were read from Redis
 }
 
 // LockBackend describes the Redis server that stores the locks.

@@ -140,6 +140,12 @@ func (d *diagnosis) addNote(subject, format string, args ...any) {
 	d.Notes = append(d.Notes, api.Note{About: subject, Text: fmt.Sprintf(format, args...)})
 }
 
+func (d *diagnosis) addWarning(subject string, w api.Warning) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.Notes = append(d.Notes, api.Note{About: subject, Text: w.Text + "; " + w.Fix, Warning: true})
+}
+
 // addWarnings adds the status warnings of the named member as findings.
 func (d *diagnosis) addWarnings(member string, warnings []api.Warning) {
 	for _, w := range warnings {
@@ -147,7 +153,7 @@ func (d *diagnosis) addWarnings(member string, warnings []api.Warning) {
 		switch {
 		case slices.Contains(deliberateWarningCodes, w.Code), w.Code == CodeRedisDiffers:
 		case w.Code == expected.WarningCode: // the work may have been retired on purpose
-			d.addNote(member, "%s; %s", w.Text, w.Fix)
+			d.addWarning(member, w)
 		default:
 			d.addFinding(member, w.Code, w.Text, w.Fix)
 		}

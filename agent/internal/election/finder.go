@@ -43,7 +43,8 @@ type Finder struct {
 // ScanResult is the result of a scan.
 type ScanResult struct {
 	Elections []RedisOnly
-	At        time.Time // when the scan ended
+	ByNode    map[string]api.HostLocks // without the internal locks of elections
+	At        time.Time                // when the scan ended
 	Err       error
 }
 
@@ -100,11 +101,30 @@ func (f *Finder) scan() {
 	ctx, cancel := context.WithTimeout(f.ctx, scanTimeout)
 	defer cancel()
 	locks, err := f.list(ctx)
-	found := ScanResult{Elections: FindRedisOnly(locks, time.Now()), At: time.Now(), Err: err}
+	found := ScanResult{Elections: FindRedisOnly(locks, time.Now()), ByNode: countByNode(locks), At: time.Now(), Err: err}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.last = found
 	f.lastDuration = time.Since(f.scanStart)
 	close(f.scanDone)
 	f.scanDone = nil
+}
+
+func countByNode(locks []api.Lock) map[string]api.HostLocks {
+	counts := map[string]api.HostLocks{}
+	add := func(node string, held, waiting int) {
+		counts[node] = api.HostLocks{Held: counts[node].Held + held, Waiting: counts[node].Waiting + waiting}
+	}
+	for _, l := range locks {
+		if api.IsElectionLock(l.Name) {
+			continue
+		}
+		for _, h := range l.Holds() {
+			add(h.Node, 1, 0)
+		}
+		for _, w := range l.Waiters {
+			add(w.Node, 0, 1)
+		}
+	}
+	return counts
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/peerhq/peer/lockclient"
 )
 
 const (
@@ -14,8 +16,11 @@ const (
 	maxWait = 500 * time.Millisecond
 	// readTimeout bounds a read.
 	readTimeout = 10 * time.Second
-	// maxAge is the age up to which a snapshot stands in for one that cannot be read in time. It
-	// covers a scrape interval of one minute.
+	// currentFor is the age up to which a snapshot stands in for one that is still being read. After
+	// that the locks in it may have expired.
+	currentFor = lockclient.DefaultTTL
+	// maxAge is the age up to which its problems are still reported, so that a slow Redis hides no
+	// alert. It covers a scrape interval of one minute.
 	maxAge = 90 * time.Second
 )
 
@@ -28,7 +33,8 @@ type Reader struct {
 
 	mu        sync.Mutex
 	last      Snapshot
-	lastAt    time.Time     // when last was read
+	lastAt    time.Time     // when last was read; at first, when the Reader was made
+	succeeded bool          // the latest read that has ended
 	startedAt time.Time     // when the latest read began
 	outdated  bool          // the history has changed since startedAt
 	done      chan struct{} // closed when the running read ends; nil if none runs
@@ -37,7 +43,7 @@ type Reader struct {
 // NewReader returns a Reader that gets its snapshots from read.
 func NewReader(read func(context.Context) (Snapshot, error)) *Reader {
 	ctx, stop := context.WithCancel(context.Background())
-	return &Reader{read: read, ctx: ctx, stop: stop}
+	return &Reader{read: read, ctx: ctx, stop: stop, lastAt: time.Now()}
 }
 
 // Close cancels a running read and waits for it.
@@ -58,8 +64,8 @@ func (r *Reader) Invalidate() {
 	r.outdated = true
 }
 
-// Snapshot returns a current snapshot. If Redis does not deliver one in time, it returns a recent
-// one or the zero value.
+// Snapshot returns a current snapshot. If Redis does not deliver one in time, the result has
+// Unknown set.
 func (r *Reader) Snapshot() Snapshot {
 	r.mu.Lock()
 	if r.done == nil && r.ctx.Err() == nil && (r.outdated || time.Since(r.startedAt) >= reuseFor) {
@@ -79,10 +85,22 @@ func (r *Reader) Snapshot() Snapshot {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if time.Since(r.lastAt) > maxAge {
-		return Snapshot{}
+	age := time.Since(r.lastAt)
+	if !r.succeeded || age > maxAge {
+		return r.last.namesOnly(age)
 	}
-	return r.last
+	s := r.last
+	if age > currentFor {
+		s.Unknown = s.namesOnly(age).Unknown
+	}
+	return s
+}
+
+// WithoutRedis returns the Snapshot for a time at which Redis is known to be down.
+func (r *Reader) WithoutRedis() Snapshot {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.last.namesOnly(time.Since(r.lastAt))
 }
 
 func (r *Reader) refresh() {
@@ -91,6 +109,7 @@ func (r *Reader) refresh() {
 	s, err := r.read(ctx)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.succeeded = err == nil
 	if err == nil { // the check of Redis in the status reports a failure
 		r.last = s
 		r.lastAt = time.Now()

@@ -33,6 +33,18 @@ type Snapshot struct {
 	At    time.Time // by the clock of Redis
 	Names []Name    // sorted by name
 	Full  bool      // the history has no room for the summary of a further election or periodic job
+	// Unknown is set if the present state cannot be read. Nothing in Names then shows that work runs.
+	Unknown *api.Unknown
+}
+
+// namesOnly returns what is still known of s at that age.
+func (s Snapshot) namesOnly(age time.Duration) Snapshot {
+	out := Snapshot{Unknown: &api.Unknown{AgeMS: age.Milliseconds()}}
+	for _, n := range s.Names {
+		out.Names = append(out.Names, Name{Name: n.Name, Kind: n.Kind})
+		out.Unknown.Names = append(out.Unknown.Names, n.Name)
+	}
+	return out
 }
 
 // Read reads a Snapshot from Redis.
@@ -145,7 +157,7 @@ func (s *Snapshot) readLocks(ctx context.Context, c *lockclient.Client) error {
 // Status returns the problems of the expected names. An election in stalled has that problem, also
 // if it has no history.
 func (s Snapshot) Status(stalled []api.StalledElection) api.StatusExpected {
-	out := api.StatusExpected{Known: len(s.Names)}
+	out := api.StatusExpected{Known: len(s.Names), Unknown: s.Unknown}
 	isStalled := map[string]bool{}
 	for _, e := range stalled {
 		isStalled[e.Name] = true

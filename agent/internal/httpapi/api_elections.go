@@ -79,7 +79,7 @@ func (a electionsAPI) get(r *request) (any, error) {
 	}
 	detail := fmt.Sprintf("no candidate for %.80q is known", r.name())
 	if doc.Incomplete != "" {
-		detail += ", but plain elections may be missing: " + doc.Incomplete
+		return nil, api.KindNoElection.Problem(fmt.Sprintf("the state of %.80q is unknown: %s", r.name(), doc.Incomplete), "see `peer status`")
 	}
 	return nil, api.KindNoElection.Problem(detail,
 		suggest(r.name(), names, "`peer shards` lists the elections; `peer locks` also shows a leader of v0.3.0"))

@@ -268,9 +268,12 @@ func (d *Detail) fillElection(s Snapshot) {
 	d.Command = cliCommand("shards", s.Query.Name)
 	d.JSON = apiPath("/v1/shards", s.Query.Name)
 	d.Summary = "no host has a candidate for this election"
+	if s.Shards.Unknown != nil {
+		d.Summary = describe.Unknown(s.Shards.Unknown)
+	}
 	for _, set := range s.Shards.Elections {
 		d.State = "alive"
-		if len(set.Unowned) > 0 {
+		if len(set.Unowned) > 0 || problemOf(s.Status.Expected, set.Name) != "" {
 			d.State = "failed"
 		}
 		d.Summary = electionNote(set)

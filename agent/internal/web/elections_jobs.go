@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/describe"
 )
 
 // TimelineList is the view model of the status page's list of elections or its list of jobs. A run is one
@@ -89,14 +90,18 @@ func (o ElectionIndex) ElectionOf(lock string) (name string, ok bool) {
 
 // A timelineBuilder builds the timelines of the elections and jobs on one page.
 type timelineBuilder struct {
-	query Query
-	now   time.Time
-	terms map[string][]api.Run // leadership terms, by election name
-	runs  map[string][]api.Run // runs by job name; runs of a lock NAME/i are listed under NAME
+	query    Query
+	now      time.Time
+	expected api.StatusExpected
+	terms    map[string][]api.Run // leadership terms, by election name
+	runs     map[string][]api.Run // runs by job name; runs of a lock NAME/i are listed under NAME
 }
 
 func newTimelineBuilder(s Snapshot) timelineBuilder {
-	b := timelineBuilder{query: s.Query, now: s.Status.AsOf, terms: map[string][]api.Run{}, runs: map[string][]api.Run{}}
+	b := timelineBuilder{query: s.Query, now: s.Status.AsOf, expected: s.Status.Expected, terms: map[string][]api.Run{}, runs: map[string][]api.Run{}}
+	if redisDown(s.Status) {
+		return b // the history is an old copy
+	}
 	elections := NewElectionIndex(s.Shards)
 	for _, r := range s.History.Runs {
 		if name, ok := elections.ElectionOf(r.Name); ok {
@@ -113,15 +118,43 @@ func (b timelineBuilder) elections(doc api.Shards) TimelineList {
 	for _, set := range doc.Elections {
 		rows = append(rows, b.election(set))
 	}
-	return b.list(rows, "election")
+	return b.list(append(rows, b.unknownRows(doc.Unknown, KindElection)...), "election")
 }
 
-func (b timelineBuilder) jobs() TimelineList {
-	var rows []Timeline
+// jobs returns the timelines of the names that are not among the elections.
+func (b timelineBuilder) jobs(elections api.Shards) TimelineList {
+	rows := slices.DeleteFunc(b.unknownRows(b.expected.Unknown, KindLock), func(t Timeline) bool {
+		isListed := slices.ContainsFunc(elections.Elections, func(s api.ShardSet) bool { return s.Name == t.Key })
+		return isListed || b.runs[t.Key] != nil || elections.Unknown != nil && slices.Contains(elections.Unknown.Names, t.Key)
+	})
 	for name, runs := range b.runs {
 		rows = append(rows, b.job(name, runs))
 	}
 	return b.list(rows, "job")
+}
+
+// unknownRows returns a timeline without lanes for each name of u, which may be nil.
+func (b timelineBuilder) unknownRows(u *api.Unknown, kind Kind) (rows []Timeline) {
+	if u == nil || b.query.Kind != Overview {
+		return nil
+	}
+	for _, name := range u.Names {
+		rows = append(rows, Timeline{
+			Key: name, Name: sanitize(name), Link: linkTo(kind, name), State: "suspect", Note: describe.Unknown(u),
+			Lanes: []Lane{}, Axis: []TextItem{}, Incidents: []Event{},
+		})
+	}
+	return rows
+}
+
+// problemOf returns what the status says is wrong with an election or job. The page judges none itself.
+func problemOf(expected api.StatusExpected, name string) api.RunProblem {
+	for _, p := range expected.Problems {
+		if p.Name == name {
+			return p.Problem
+		}
+	}
+	return ""
 }
 
 // list filters, sorts and truncates rows and their lanes. noun, "election" or "job", is used in the
@@ -190,6 +223,9 @@ func (b timelineBuilder) election(set api.ShardSet) Timeline {
 	}
 	if len(set.Unowned) > 0 {
 		out.State = "failed"
+	} else if problemOf(b.expected, set.Name) != "" {
+		out.State = "failed"
+		out.Note += "; its work does not run"
 	}
 	out.Lanes = win.drawLanes(lanes, terms, len(set.Shards) > 1)
 	if len(gaps) > 0 || len(set.Unowned) > 0 {
@@ -274,6 +310,9 @@ func candidateLane(h api.ShardHost, shards int) Lane {
 	switch {
 	case h.Draining:
 		note += ", draining"
+	case h.Ineligible == api.IneligibleNoRedis:
+		state = "suspect"
+		note += ", cannot use Redis"
 	case h.Ineligible != "":
 		state = "suspect"
 		note += ", not eligible: " + cmp.Or(h.Reason, string(h.Ineligible))
@@ -325,30 +364,24 @@ func shardList(shards []int) string {
 func (b timelineBuilder) job(name string, all []api.Run) Timeline {
 	runs := toPeriods(all, false, b.now)
 	last := runs[len(runs)-1]
-	interval := regularInterval(runs)
 	win := newWindow(runs, 1, b.query.Span, b.now)
-	gaps := win.visible(missedRuns(withoutRetainedSuccess(runs), interval, b.now))
 	out := Timeline{
 		Key: name, Name: sanitize(name), Link: linkTo(KindLock, name), State: "alive",
-		Note: b.jobNote(runs, interval), Axis: win.axis(),
+		Note: b.jobNote(runs), Axis: win.axis(),
 	}
 	runs = win.visible(runs)
-	out.Incidents = win.incidents(runs, gaps, true)
+	out.Incidents = win.incidents(runs, nil, true)
 	lanes := map[string]Lane{}
 	for _, p := range runs {
 		lanes[p.Node] = hostLane(p.Node, runState(p.Run), b.describeRun(p))
 	}
 	out.Lanes = win.drawLanes(lanes, runs, false)
-	if len(gaps) > 0 {
-		missed := Lane{Key: "gaps", Name: "no run", State: "left", Note: "earlier", Bars: win.gapBars(gaps)}
-		if gaps[len(gaps)-1].end.Equal(b.now) {
-			out.State = "suspect"
-			missed.State = "suspect"
-			missed.Note = "overdue"
-		}
-		out.Lanes = slices.Insert(out.Lanes, 0, missed)
-	}
-	if runFailed(last.Run) {
+	switch problem := problemOf(b.expected, name); {
+	case problem == api.RunOverdue:
+		gap := period{api.Run{Name: name, Started: last.end, Reason: "no run for " + formatDuration(b.now.Sub(last.end))}, b.now}
+		out.State = "suspect"
+		out.Lanes = slices.Insert(out.Lanes, 0, Lane{Key: "gaps", Name: "no run", State: "suspect", Note: "overdue", Bars: win.gapBars([]period{gap})})
+	case problem != "", runFailed(last.Run):
 		out.State = "failed"
 	}
 	out.Open = isProblem(out.State) // a lane may show a failure from before the last success
@@ -373,9 +406,9 @@ func (b timelineBuilder) describeRun(p period) string {
 	return describeOutcome(p.Run) + ", " + formatAgo(b.now, p.end)
 }
 
-// jobNote returns a one-line summary of a job: its last run, its last success if that run
-// failed, and its interval if it has a regular one.
-func (b timelineBuilder) jobNote(runs []period, interval time.Duration) string {
+// jobNote returns a one-line summary of a job: its last run, and its last success if that run
+// failed.
+func (b timelineBuilder) jobNote(runs []period) string {
 	last := runs[len(runs)-1]
 	note := b.describeRun(last)
 	if runFailed(last.Run) {
@@ -386,9 +419,6 @@ func (b timelineBuilder) jobNote(runs []period, interval time.Duration) string {
 			}
 		}
 		note += "; " + success
-	}
-	if interval > 0 {
-		note += "; runs every " + formatDuration(interval)
 	}
 	return note
 }

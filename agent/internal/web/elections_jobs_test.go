@@ -54,7 +54,7 @@ func TestTimelines(t *testing.T) {
 	leads := runBetween("cron", "c", 15, 0, api.RunRunning, 0, "")
 	var nightly []api.Run
 	for _, day := range []float64{7, 6, 5, 3, 2} {
-		nightly = append(nightly, runBetween("backup", "a", day*1440, day*1440-5, api.RunExited, 0, ""))
+		nightly = append(nightly, runBetween("nightly", "a", day*1440, day*1440-5, api.RunExited, 0, ""))
 	}
 	for _, tt := range []struct {
 		name string
@@ -139,16 +139,14 @@ alive c (leads) run:0+25 running:75+25
 			"a nightly job that is left out",
 			api.ShardSet{},
 			nightly,
-			`suspect backup: exit 0, 1 d 23 h ago; runs every 1 d; from 8 d ago
-suspect no run (overdue) gap:37+24 gap:75+24
+			`suspect nightly: exit 0, 1 d 23 h ago; from 8 d ago
+suspect no run (overdue) gap:75+24
 alive a (exit 0, 1 d 23 h ago) run:12+0 run:25+0 run:37+0 run:62+0 run:75+0
-22 Nov 12:05 no run for 1 d 23 h
-19 Nov 12:05 no run for 1 d 23 h
 `,
 		},
 	} {
 		v := web.NewView(web.Snapshot{
-			Status:  api.Status{AsOf: asOf},
+			Status:  api.Status{AsOf: asOf, Expected: api.StatusExpected{Problems: []api.ExpectedName{{Name: "nightly", Problem: api.RunOverdue}}}},
 			Shards:  api.Shards{Elections: slices.DeleteFunc([]api.ShardSet{tt.set}, func(s api.ShardSet) bool { return s.Name == "" })},
 			History: api.History{Runs: tt.runs},
 		})

@@ -95,6 +95,9 @@ func locksTable(s Snapshot, f filter) Locks {
 	if s.LocksAge > maxLocksAge {
 		out.Total += ", as of " + formatDuration(s.LocksAge) + " ago"
 	}
+	if redisDown(s.Status) {
+		return Locks{Problem: "Unknown while Redis is down.", Rows: []Lock{}}
+	}
 	if p := s.LocksProblem; p != nil {
 		out = Locks{Problem: sanitize(p.Error()), Fix: sanitize(p.Fix), Rows: []Lock{}}
 		if p.Kind() != api.KindNoRedis {
@@ -138,7 +141,10 @@ func lockRows(l api.Lock, states map[string]api.State, now time.Time) []Lock {
 		if st := states[h.Node]; st != "" && st != api.StateAlive {
 			r.HolderState = string(st) // a hint only: the lock is held until its lease expires
 		}
-		r.Remaining = formatDuration(time.Duration(h.ExpiresInMS)*time.Millisecond) + " of " + formatDuration(time.Duration(h.TTLMS)*time.Millisecond)
+		r.Remaining = formatDuration(time.Duration(h.ExpiresInMS) * time.Millisecond)
+		if h.ExpiresInMS <= h.TTLMS { // --at-least keeps a lock for longer
+			r.Remaining += " of " + formatDuration(time.Duration(h.TTLMS)*time.Millisecond)
+		}
 		r.RemainingMS = strconv.FormatInt(max(h.ExpiresInMS, 0), 10)
 		r.TTLMS = strconv.FormatInt(max(h.TTLMS, 1), 10)
 		r.Fence = strconv.FormatUint(h.Fence, 10)
@@ -146,7 +152,7 @@ func lockRows(l api.Lock, states map[string]api.State, now time.Time) []Lock {
 	for _, w := range l.Waiters {
 		text := w.Node
 		if w.PID != 0 {
-			text += " " + strconv.Itoa(w.PID)
+			text += ", pid " + strconv.Itoa(w.PID)
 		}
 		rows[0].Waiters = append(rows[0].Waiters, Waiter{Key: rowKey(w.Position, text), Text: sanitize(text)})
 	}

@@ -204,7 +204,7 @@ func instanceCondition(i api.ServiceInstance) (words []string, kind string) {
 	if i.Damped {
 		return []string{"host damped: a last resort"}, styleStandby
 	}
-	if i.State != api.StateAlive { // the last result of its check is outdated
+	if i.State != api.StateAlive && !i.Eligible { // the last result of its check is outdated
 		return []string{"host " + string(i.State)}, styleUnhealthy
 	}
 	kind = styleHealthy

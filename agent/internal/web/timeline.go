@@ -157,51 +157,6 @@ func ownerGaps(terms []period, now time.Time) []period {
 	return out
 }
 
-// regularInterval returns the usual time between the starts of runs, or 0 if they are not
-// regular. Regular means that there are at least four intervals, and three quarters of them are
-// within 20% of the median. The result is rounded to seconds, or to minutes for long intervals.
-func regularInterval(runs []period) time.Duration {
-	var intervals []time.Duration
-	for i := 1; i < len(runs); i++ {
-		intervals = append(intervals, runs[i].Started.Sub(runs[i-1].Started))
-	}
-	if len(intervals) < 4 {
-		return 0
-	}
-	slices.Sort(intervals)
-	median := intervals[len(intervals)/2]
-	nearMedian := 0
-	for _, d := range intervals {
-		if (d - median).Abs() <= median/5 {
-			nearMedian++
-		}
-	}
-	mostlyRegular := 4*nearMedian >= 3*len(intervals)
-	if !mostlyRegular {
-		return 0
-	}
-	if median >= 10*time.Minute { // a job that cron starts is some seconds early or late
-		return median.Round(time.Minute)
-	}
-	return median.Round(time.Second)
-}
-
-// missedRuns returns the gaps in which a job that should start every interval did not run for
-// more than one and a half intervals. It returns none if interval is 0.
-func missedRuns(runs []period, interval time.Duration, now time.Time) []period {
-	var out []period
-	for i, p := range runs {
-		next := now
-		if i+1 < len(runs) {
-			next = runs[i+1].Started
-		}
-		if interval > 0 && next.Sub(p.end) > interval*3/2 {
-			out = append(out, period{api.Run{Name: p.Name, Started: p.end, Reason: "no run for " + formatDuration(next.Sub(p.end))}, next})
-		}
-	}
-	return out
-}
-
 // A window is the time range that a timeline shows. It ends at now.
 type window struct {
 	now    time.Time

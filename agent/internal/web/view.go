@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/describe"
 )
 
 // Snapshot is the input for the page: the state of one agent at one time.
@@ -123,14 +124,14 @@ func NewView(s Snapshot) View {
 		Members:     membersTable(s.Members, st, s.Query),
 		Services:    servicesTable(s.Services, s.ServicesProblem, f),
 		Elections:   timelines.elections(s.Shards),
-		Jobs:        timelines.jobs(),
+		Jobs:        timelines.jobs(s.Shards),
 		HistoryNote: historyNote(s),
 		Spans:       s.Query.spanChoices(),
 		Detail:      newDetail(s),
 		Filter:      s.Query.Filter,
 		Locks:       locksTable(s, f),
 		Events:      eventRows(s.Events, f, now),
-		Checks:      checkRows(st.Checks),
+		Checks:      checkRows(st.Checks, st.Verdict),
 		Seeds:       seedRows(st.Cluster.Seeds, now),
 		Agent:       agentFacts(st, now),
 	}
@@ -152,6 +153,8 @@ func NewView(s Snapshot) View {
 // historyNote returns a sentence that explains why the timelines are incomplete, or "".
 func historyNote(s Snapshot) string {
 	switch p := s.HistoryProblem; {
+	case redisDown(s.Status):
+		return "Without Redis, runs are not shown, and elections and jobs may be missing."
 	case p != nil && p.Kind() != api.KindNoRedis:
 		return "Earlier runs are not shown: " + sanitize(p.Error())
 	case s.Shards.Incomplete != "":
@@ -225,7 +228,18 @@ func summaryFacts(st api.Status) []Fact {
 }
 
 func lockFact(l api.StatusLocks) Fact {
-	return Fact{Key: "locks here", Value: fmt.Sprintf("%d held", l.Held), Note: fmt.Sprintf("%d waiting", l.Waiting)}
+	switch {
+	case l.Backend.Kind == api.BackendNone:
+		return Fact{Key: "locks here", Value: "none"}
+	case l.Host == nil:
+		return Fact{Key: "locks here", Value: "unknown"}
+	}
+	return Fact{Key: "locks here", Value: fmt.Sprintf("%d held", l.Host.Held), Note: fmt.Sprintf("%d waiting%s", l.Host.Waiting, describe.AsOf(l.Host.AgeMS))}
+}
+
+// redisDown reports whether the verdict has an error of Redis. No other part of the page repeats it.
+func redisDown(st api.Status) bool {
+	return st.Expected.Unknown != nil && st.Locks.Backend.LastError != ""
 }
 
 func redisFact(b api.LockBackend) Fact {
@@ -237,7 +251,6 @@ func redisFact(b api.LockBackend) Fact {
 	case !b.Up:
 		f.Value = "down"
 		f.Tone = "bad"
-		f.Note = cmp.Or(sanitize(b.LastError), f.Note)
 	default:
 		f.Value = "up"
 		if b.LatencyMS != nil {
@@ -294,9 +307,12 @@ type Check struct {
 	Text  string `json:"text"`
 }
 
-func checkRows(cs []api.Check) []Check {
+func checkRows(cs []api.Check, v api.Verdict) []Check {
 	out := make([]Check, len(cs))
 	for i, c := range cs {
+		if slices.Contains(v.Reasons[:min(maxReasons, len(v.Reasons))], c.Text) {
+			c.Text = "see above"
+		}
 		state := c.Status
 		if !slices.Contains([]api.CheckResult{api.CheckPass, api.CheckWarn, api.CheckFail}, state) {
 			state = api.CheckFail // do not show an unknown result as passed

@@ -24,7 +24,7 @@ spec:
         - name: worker
           image: app
           command: [peer, elect, --shards=6, --stop-timeout=20s, --prefix-output, mail, --, work]
-          # It passes on a standby, and fails while the workers of this pod keep failing.
+          # It passes on a standby, and fails while trouble of this pod keeps it from working.
           readinessProbe:
             exec: {command: [peer, health, --election, mail]}
             periodSeconds: 3

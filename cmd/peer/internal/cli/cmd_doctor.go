@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/peerhq/peer/agent"
@@ -146,10 +147,12 @@ func diagnoseHost(inv *invocation, unreachable *api.UnreachableError, name strin
 }
 
 func drawDiagnosis(t *output.Table, d api.Diagnosis) {
-	switch n := len(d.Findings); n {
-	case 0:
+	switch n := len(d.Findings); {
+	case n == 0 && slices.ContainsFunc(d.Notes, func(n api.Note) bool { return n.Warning }):
+		t.Add(output.Warn, "ok", "the cluster works, but some of its work does not run")
+	case n == 0:
 		t.Add(output.Good, "ok", "no problems found")
-	case 1:
+	case n == 1:
 		t.Add(output.Bad, "NOT OK", "one problem")
 	default:
 		t.Add(output.Bad, "NOT OK", fmt.Sprintf("%d problems", n))
@@ -162,6 +165,10 @@ func drawDiagnosis(t *output.Table, d api.Diagnosis) {
 		t.Add(output.Warn, output.JoinTruncated(finding.About), text)
 	}
 	for _, n := range d.Notes {
-		t.Add(output.Plain, n.About, n.Text)
+		style := output.Plain
+		if n.Warning {
+			style = output.Warn
+		}
+		t.Add(style, n.About, n.Text)
 	}
 }

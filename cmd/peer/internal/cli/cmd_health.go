@@ -29,8 +29,10 @@ agent is ready for work, which also depends on its cluster. An agent that does n
 within three seconds is neither live nor ready.
 
 With --election it is the readiness probe of this host's candidate: yes while that works or
-is a standby, and no if there is none, or its commands keep failing. Trouble on other hosts
-does not count.
+is a standby. It is no if there is none, if its commands or their checks keep failing, or if
+it lacks Redis or gossip while others have them. Trouble on other hosts does not count. An
+election that only Redis knows is unknown while Redis is down, which is a no: so never use
+this as a liveness probe.
 
 It needs no configuration and no shell, so it works in a container that has only this
 binary.`,

@@ -1,16 +1,18 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/describe"
 )
 
-// checkCandidate returns an error unless this host has a candidate in the election name whose
-// commands do not keep failing.
+// checkCandidate returns an error unless this host has a candidate in the election name that
+// could do the work, but for trouble elsewhere.
 func checkCandidate(ctx context.Context, c *api.Client, name string) error {
 	self, err := c.Tags(ctx) // the cheapest answer that has the agent's name
 	if err != nil {
@@ -19,6 +21,9 @@ func checkCandidate(ctx context.Context, c *api.Client, name string) error {
 	errNone := fmt.Errorf("%s has no candidate in the election %s", self.Node, name)
 	set, err := c.ShardSet(ctx, name)
 	if p, ok := errors.AsType[*api.Problem](err); ok && p.Kind() == api.KindNoElection {
+		if all, _ := c.Shards(ctx); all.Unknown != nil {
+			return fmt.Errorf("the election %s is %s", name, describe.Unknown(all.Unknown))
+		}
 		return errNone
 	}
 	if err != nil {
@@ -30,8 +35,58 @@ func checkCandidate(ctx context.Context, c *api.Client, name string) error {
 		return fmt.Errorf("the candidate on %s wants another number of shards than the others in %s", self.Node, name)
 	case i < 0:
 		return errNone
-	case set.Hosts[i].Ineligible == api.IneligibleFailing:
-		return fmt.Errorf("the candidate on %s in %s: %s", self.Node, name, set.Hosts[i].Reason)
 	}
-	return nil
+	why, err := troubleOf(ctx, c, set, set.Hosts[i])
+	if why != "" {
+		return fmt.Errorf("the candidate on %s in %s: %s", self.Node, name, why)
+	}
+	return err
+}
+
+// troubleOf returns what keeps the candidate of this host from working, or "".
+func troubleOf(ctx context.Context, c *api.Client, set api.ShardSet, host api.ShardHost) (string, error) {
+	reason := cmp.Or(host.Reason, string(host.Ineligible))
+	switch {
+	case host.Ineligible == api.IneligibleFailing, host.Ineligible == api.IneligibleUnreachable:
+		return reason, nil
+	case host.Ineligible == api.IneligibleNoRedis:
+		status, err := c.Status(ctx)
+		if err != nil || isRedisOutage(status.Locks.Backend, set, host) {
+			return "", err
+		}
+		return reason, nil
+	case host.Owned > 0 && set.Service != "":
+		return troubleOfWorkers(ctx, c, set)
+	}
+	return "", nil
+}
+
+// isRedisOutage reports whether others than the candidate on host lack Redis too, and none has it.
+func isRedisOutage(agent api.LockBackend, set api.ShardSet, host api.ShardHost) bool {
+	confirmed := agent.Kind != api.BackendNone
+	for _, other := range set.Hosts {
+		switch {
+		case other.Node == host.Node:
+		case other.Ineligible == api.IneligibleNoRedis:
+			confirmed = true
+		case other.Owned > 0:
+			return false
+		}
+	}
+	return confirmed && !agent.Up
+}
+
+// troubleOfWorkers reports workers of which none has passed its check, once the status does. Until
+// then they may be starting.
+func troubleOfWorkers(ctx context.Context, c *api.Client, set api.ShardSet) (string, error) {
+	service, _ := c.Service(ctx, set.Service, api.ServicesQuery{}) // it may have no instance yet
+	own := slices.DeleteFunc(service.Instances, func(i api.ServiceInstance) bool { return !i.Self })
+	if len(own) == 0 || slices.ContainsFunc(own, func(i api.ServiceInstance) bool { return i.Health != api.HealthCritical }) {
+		return "", nil
+	}
+	status, err := c.Status(ctx)
+	if slices.ContainsFunc(status.Elections.Stalled, func(e api.StalledElection) bool { return e.Name == set.Name }) {
+		return "none of its workers passes its check", nil
+	}
+	return "", err
 }

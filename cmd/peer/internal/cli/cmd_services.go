@@ -140,7 +140,7 @@ func drawServices(t *output.Table, doc api.Services, wide, local bool) {
 			case inst.Damped:
 				health = string(api.CauseDamped)
 				style = output.Warn
-			case inst.State != api.StateAlive:
+			case inst.State != api.StateAlive && !inst.Eligible: // a shard stays in rotation on a damped host
 				health = string(inst.State)
 				style = output.Bad
 			case inst.Health == api.HealthCritical:

@@ -12,6 +12,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/describe"
 )
 
 func shardsCommand() *cmdline.Command {
@@ -73,7 +74,7 @@ func runShards(inv *invocation) error {
 		return err
 	}
 	if all.Incomplete != "" {
-		inv.Note("plain elections may be missing: %s", output.Cell(all.Incomplete))
+		inv.Note("elections that only Redis knows may be missing: %s", output.Cell(all.Incomplete))
 	} else if len(all.Elections) == 0 && f.Kind == "table" {
 		inv.Note("no election has candidates; start one with `peer elect --shards K NAME -- COMMAND`")
 	}
@@ -114,6 +115,11 @@ func drawElections(t *output.Table, all api.Shards, wide bool) {
 			style = output.Bad
 		}
 		t.Add(style, election.Name, strconv.Itoa(len(election.Shards)), strconv.Itoa(len(election.Unowned)), election.Service, list)
+	}
+	if all.Unknown != nil {
+		for _, name := range all.Unknown.Names {
+			t.Add(output.Warn, name, "1", "?", "", describe.Unknown(all.Unknown))
+		}
 	}
 }
 

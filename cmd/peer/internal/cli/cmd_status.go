@@ -137,6 +137,9 @@ func drawStatus(t *output.Table, s api.Status, wide bool) {
 	if e := s.Elections; e.Known > 0 {
 		t.Add(output.Plain, "elections", fmt.Sprintf("%d known, %d stalled", e.Known, len(e.Stalled)))
 	}
+	if u := s.Expected.Unknown; u != nil && len(u.Names) > 0 {
+		t.Add(output.Warn, "runs", describe.Unknown(u)+" ("+output.JoinTruncated(u.Names)+")")
+	}
 	drawRedisStatus(t, s.Locks, s.Verdict)
 	for _, c := range s.Checks {
 		if slices.Contains(s.Verdict.Reasons, c.Text) {
@@ -193,7 +196,7 @@ func drawRedisStatus(t *output.Table, l api.StatusLocks, v api.Verdict) {
 		t.Add(output.Plain, "locks", "no Redis configured")
 		return
 	}
-	held := fmt.Sprintf("; %d held here, %d waiting", l.Held, l.Waiting)
+	held := "; " + describe.HostLocks(l)
 	if !b.Up {
 		why := ": " + cmp.Or(b.LastError, "not reached yet")
 		if slices.ContainsFunc(v.Reasons, func(r string) bool { return strings.HasSuffix(r, why) }) {

@@ -16,6 +16,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/describe"
 )
 
 const (
@@ -271,8 +272,8 @@ func (t *topScreen) draw() {
 	}
 	put(0, t.headline())
 	s := t.status
-	put(1, output.Line{Style: output.Plain, Text: fmt.Sprintf("%s: %d alive, %d suspect, %d failed, %d left; %d services; %d locks held here, %d waiting",
-		output.Cell(s.Node.Name), s.Cluster.Alive, s.Cluster.Suspect, s.Cluster.Failed, s.Cluster.Left, s.Services.Known, s.Locks.Held, s.Locks.Waiting)})
+	put(1, output.Line{Style: output.Plain, Text: fmt.Sprintf("%s: %d alive, %d suspect, %d failed, %d left; %d services; %s",
+		output.Cell(s.Node.Name), s.Cluster.Alive, s.Cluster.Suspect, s.Cluster.Failed, s.Cluster.Left, s.Services.Known, describe.HostLocks(s.Locks))})
 	x := 0
 	for i, v := range topTabs {
 		name := fmt.Sprintf(" %d %s ", i+1, v.name)
@@ -328,6 +329,8 @@ func (t *topScreen) headline() output.Line {
 		return output.Line{Style: output.Faint, Text: "loading …"}
 	case !v.OK:
 		return output.Line{Style: output.Bad, Text: "NOT OK  " + output.Cell(strings.Join(append([]string{v.Text}, furtherReasons(v)...), "; "))}
+	case len(t.status.Expected.Problems) > 0:
+		return output.Line{Style: output.Warn, Text: "ok, but " + output.Cell(t.status.Expected.Problems[0].Text)}
 	}
 	return output.Line{Style: output.Good, Text: "ok  " + output.Cell(v.Text)}
 }

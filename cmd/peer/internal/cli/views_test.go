@@ -1,0 +1,224 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/recorder"
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+// TestViewsAgreeWithTheTruth brings about situations, and reads each view of them on host p0. The
+// election db has a service, and cron is known only to Redis. At first p0 leads both, and p1 waits.
+func TestViewsAgreeWithTheTruth(t *testing.T) {
+	for name, tt := range map[string]struct {
+		bringAbout func(*site)
+		want       truth
+	}{
+		"healthy": {func(*site) {}, truth{db: "p0", cron: "p0", locks: "2 held"}},
+		"Redis is down": {
+			func(s *site) { s.Redis.Kill() },
+			truth{cause: "locks do not work", db: down, cron: unknown, locks: unknown, unready: "cron"},
+		},
+		"Redis hangs": {
+			func(s *site) { s.Redis.Pause() },
+			truth{cause: "locks do not work", db: down, cron: unknown, locks: unknown, unready: "cron"},
+		},
+		"a candidate alone lacks Redis": {
+			func(s *site) {
+				s.stop["db on p0"]()
+				s.campaign(s.nodes[0], "db", "redis://127.0.0.1:1")
+			},
+			truth{db: "p1", cron: "p0", locks: "1 held", unready: "db"},
+		},
+		"a leader is stopped": {
+			func(s *site) { s.stop["cron on p0"]() },
+			truth{db: "p0", cron: "p1", locks: "1 held", unready: "cron"},
+		},
+		"all candidates are stopped": {
+			func(s *site) {
+				s.stop["cron on p1"]()
+				s.stop["cron on p0"]()
+			},
+			truth{db: "p0", cron: down, locks: "1 held", unready: "cron"},
+		},
+		"the workers crash": {
+			func(s *site) { close(s.crash) },
+			truth{cause: "no leader that works", db: down, cron: down, unready: "cron db"},
+		},
+		"the workers are never ready": {
+			func(s *site) { s.closePorts() },
+			truth{cause: "no leader that works", db: down, cron: "p0", locks: "2 held", unready: "db"},
+		},
+		"an agent crashes again and again": {
+			func(s *site) {
+				for range 30 {
+					s.nodes[2].Kill()
+					s.nodes[2].Restart(func(*testcluster.Spec) {})
+					s.Sleep(300 * time.Millisecond)
+				}
+				s.Never(time.Minute, "UDP is blamed", func() error {
+					if v := s.Status(s.nodes[0]).Verdict; strings.Contains(v.Text, "UDP") {
+						return errors.New(v.Text)
+					}
+					return nil
+				})
+			},
+			truth{db: "p0", cron: "p0", locks: "2 held"},
+		},
+		"a drain": {
+			func(s *site) { s.must(s.nodes[0].Client().Drain(s.Context(), "", "")) },
+			truth{db: "p1", cron: "p0", locks: "1 held", drained: true},
+		},
+		"the host has flapped": {
+			func(s *site) {
+				for range 2 {
+					s.Cut(s.nodes[:1], s.nodes[1:])
+					s.Sleep(2500 * time.Millisecond)
+					s.Heal()
+					s.Sleep(8 * time.Second)
+				}
+			},
+			truth{db: "p1", cron: "p0", locks: "1 held"},
+		},
+		"a job ends while Redis is away": {
+			func(s *site) {
+				locks := s.connect(s.nodes[0], "redis://"+s.Redis.Addr())
+				lock, err := locks.Acquire(s.Context(), "nightly")
+				s.must(err)
+				run := s.history.Begin(lockclient.KindPeriodic, recorder.ToRedis(locks, "nightly", "", lock.Fence()))
+				s.Sleep(time.Second)
+				s.Redis.Cut()
+				run.End(api.RunReport{Outcome: api.RunExited})
+				_ = lock.Release(s.Context())
+				run.Submit()
+				s.Sleep(2 * time.Second)
+				s.Redis.Heal()
+			},
+			truth{db: "p0", cron: "p0", locks: "2 held"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			slow.Simulation(t)
+			testcluster.Virtual(t, func(w *testcluster.World) {
+				s := startSite(w)
+				defer s.close()
+				s.compare(truth{db: "p0", cron: "p0", locks: "2 held"}) // fills every cache
+				tt.bringAbout(s)
+				s.Sleep(70 * time.Second)
+				s.compare(tt.want)
+			})
+		})
+	}
+}
+
+// The states of an election beside the name of its working leader.
+const (
+	down    = "down"
+	unknown = "unknown"
+)
+
+type truth struct {
+	cause    string // why the cluster is not ok, or ""
+	db, cron string
+	locks    string // those of p0; "" if they keep changing
+	unready  string // the elections in which p0 cannot be known to be able to work
+	drained  bool
+}
+
+func textOf(draw func(*output.Table)) string {
+	var table output.Table
+	var text strings.Builder
+	draw(&table)
+	for _, line := range table.Lines() {
+		text.WriteString(line.Text + "\n")
+	}
+	return text.String()
+}
+
+// says fails the test unless view matches pattern exactly if it is true.
+func (s *site) says(name, view, pattern string, isTrue bool) {
+	s.Helper()
+	if regexp.MustCompile("(?m)"+pattern).MatchString(view) != isTrue {
+		s.Errorf("%s: want a match of %q to be %v in\n%.3000s", name, pattern, isTrue, view)
+	}
+}
+
+func (s *site) get(path string) string {
+	body, err := s.nodes[0].Client().Raw(s.Context(), http.MethodGet, path, nil, nil)
+	s.must(err)
+	return string(body)
+}
+
+func (s *site) compare(want truth) {
+	client := s.nodes[0].Client()
+	doc := s.Status(s.nodes[0])
+	elections, err := client.Shards(s.Context())
+	s.must(err)
+	diagnosis, err := client.Doctor(s.Context(), "")
+	s.must(err)
+	doc.Warnings = slices.DeleteFunc(doc.Warnings, func(w api.Warning) bool { return w.Code == "gossip_unencrypted" })
+	var screen topScreen
+	screen.status = doc
+	var (
+		status  = textOf(func(t *output.Table) { drawStatus(t, doc, false) })
+		shards  = textOf(func(t *output.Table) { drawElections(t, elections, false) }) // also a tab of top
+		doctor  = textOf(func(t *output.Table) { drawDiagnosis(t, diagnosis) })
+		top     = fmt.Sprintf("%.80s", screen.headline().Text)
+		page    = s.get("/page.json")
+		metrics = s.get("/metrics")
+	)
+
+	ok := want.cause == ""
+	allWell := ok && want.db != down && want.cron != down
+	s.says("status", status, "^NOT OK.*"+want.cause, !ok)
+	s.says("status", status, "^(NOT OK|warning)", !allWell)
+	s.says("status", status, "^locks.*"+want.locks, true)
+	s.says("top", top, "^NOT OK.*"+want.cause, !ok)
+	s.says("top", top, "^ok  ", allWell)
+	s.says("doctor", doctor, "^NOT OK", !ok)
+	s.says("doctor", doctor, "no problems", allWell)
+	s.says("metrics", metrics, "^peer_status_ok 1", ok)
+	s.says("page", page, "The cluster is healthy", ok)
+	s.says("page", page, `"locks here","value":"`+want.locks, true)
+	s.says("page", page, "is drained", want.drained)
+	if !doc.Locks.Backend.Up {
+		aboveTheLog, _, _ := strings.Cut(page, `"events":`)
+		shown := regexp.MustCompile(`"key":"[^"]*"`).ReplaceAllString(aboveTheLog, "")
+		s.says("page", fmt.Sprint(strings.Count(shown, "redis "+s.Redis.Addr()+": "), " errors of Redis"), "^1 ", true)
+	}
+
+	leads := 0
+	for name, state := range map[string]string{"db": want.db, "cron": want.cron} {
+		works := state != down && state != unknown
+		row := `"key":"` + name + `","name":"` + name + `","link":"[^"]*",`
+		s.says("status", status, name+" has no ", state == down)
+		s.says("doctor", doctor, name+" has no ", state == down)
+		s.says("metrics", metrics, `^peer_run_problem.*name="`+name+`"`, state == down)
+		s.says("page", page, row+`"state":"alive","note"`, works)
+		s.says("page", page, row+`"state":"suspect","note":"unknown: .* for 1m1`, state == unknown)
+		s.says("shards", shards, "^"+name+" .*unknown: .* for 1m1", state == unknown)
+		s.says("health "+name, fmt.Sprint(checkCandidate(s.Context(), client, name)), "<nil>", !strings.Contains(want.unready, name))
+		if works {
+			s.says("the workers", s.leaderOf(name), "^"+state+"$", true)
+			s.says("shards", shards, "^"+name+" .*"+state+"=1", true)
+			s.says("page", page, row+`"state":"alive","note":"`+state+" leads", true)
+		}
+		if state == "p0" {
+			leads++
+		}
+	}
+	if ok {
+		s.says("metrics", metrics, fmt.Sprint("^peer_shards_owned ", leads), true)
+	}
+}

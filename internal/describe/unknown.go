@@ -1,0 +1,32 @@
+package describe
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+)
+
+// Unknown describes what cannot be read from Redis now.
+func Unknown(u *api.Unknown) string { return "unknown: not read from Redis for " + age(u.AgeMS) }
+
+// HostLocks describes how many locks this host holds and waits for.
+func HostLocks(l api.StatusLocks) string {
+	switch {
+	case l.Backend.Kind == api.BackendNone:
+		return "no locks"
+	case l.Host == nil:
+		return "locks here unknown"
+	}
+	return fmt.Sprintf("%d held here, %d waiting%s", l.Host.Held, l.Host.Waiting, AsOf(l.Host.AgeMS))
+}
+
+// AsOf returns a suffix that gives the age of a figure, or "" if it is as new as a refresh makes it.
+func AsOf(ageMS int64) string {
+	if ageMS <= 3000 {
+		return ""
+	}
+	return ", as of " + age(ageMS) + " ago"
+}
+
+func age(ms int64) string { return (time.Duration(ms) * time.Millisecond).Round(time.Second).String() }
