@@ -233,7 +233,7 @@ func TestExampleHAProxy(t *testing.T) {
 	addr := freeAddr()
 	cfg, _ := haproxyExample(t, at.DNSAddr(), addr, "hold other      1h", "hold other 0s") // the variant that its README offers
 	startTool(t, haproxy, "-db", "-f", cfg)
-	assertFollowsHealth(t, addr, b)
+	awaitBackends(t, addr, "a", "b")
 	a.unhealthy.Store(true)
 	b.unhealthy.Store(true)
 	awaitBackends(t, addr, "503 Service Unavailable")
@@ -377,9 +377,10 @@ func TestExampleTraefik(t *testing.T) {
 	}
 	at := begin()
 	addr := freeAddr()
-	cfg := copyExample(t, t.TempDir(), "traefik/traefik.yaml", "127.0.0.1:8500", consul, "127.0.0.1:8000", addr, "{{ .Name }}.localhost", "127.0.0.1")
+	cfg := copyExample(t, t.TempDir(), "traefik/traefik.yaml", "retry.yaml", "../examples/traefik/retry.yaml",
+		"127.0.0.1:8500", consul, "127.0.0.1:8000", addr, "{{ .Name }}.localhost", "127.0.0.1")
 	startTool(t, traefik, "--configFile="+cfg)
-	assertFollowsHealth(t, addr, b)
+	awaitBackends(t, addr, "a", "b")
 	// Traefik follows again as soon as its agent is back, however long that was away.
 	if err := at.Stop(t.Context()); err != nil {
 		t.Fatal(err)
@@ -417,13 +418,13 @@ func TestExampleNginx(t *testing.T) {
 	command := regexp.MustCompile(`(?m)^NGINX_COMMAND=.* peer watch .*$`).FindString(string(readme))
 	w := peerWatch(t, at, r)
 	w.Path = "/bin/sh"
-	w.Args = []string{"sh", "-c", "exec env " + strings.Replace(command, "--splay 2s ", "", 1)}
+	w.Args = []string{"sh", "-c", "exec env " + command}
 	w.Dir = dir
 	w.Env = append(w.Env, "PATH="+os.Getenv("PATH")+":"+filepath.Dir(nginx))
 	w.start()
 	eventually(t, "the upstreams are written", func() bool { _, err := os.Stat(upstreams); return err == nil })
 	startTool(t, nginx, "-p", dir, "-c", conf, "-g", "daemon off;")
-	assertFollowsHealth(t, addr, b)
+	awaitBackends(t, addr, "a", "b")
 	// A host name that does not resolve keeps out its own instance only.
 	if err := agentClient(t, at).Register(t.Context(), "web", api.Registration{ID: "lost", Addr: "lost.invalid", Port: 80}); err != nil {
 		t.Fatal(err)
@@ -455,49 +456,6 @@ func TestNginxUpstreams(t *testing.T) {
 		if got, _ := os.ReadFile(file); strings.Count(string(got), "server ") != 1 || !strings.Contains(string(got), "server "+tt.want+":") {
 			t.Errorf("%s: got %s, want only %s; it said %s", tt.name, got, tt.want, out)
 		}
-	}
-}
-
-// Each host restarts web once, while the other one is in rotation.
-func TestExampleRollingRestart(t *testing.T) {
-	slow.Test(t)
-	t.Parallel()
-	requireTool(t, "curl")
-	r := testredis.StartAny(t)
-	a := startBackend(t, "a")
-	b := startBackend(t, "b")
-	at := startAgent(t, "a", a.announceWeb)
-	other := startAgent(t, "b", func(c *agent.Config) { c.Join = []string{at.GossipAddr()}; b.announceWeb(c) })
-	dir := t.TempDir()
-	restart := filepath.Join(dir, "restart")
-	runs := filepath.Join(dir, "runs")
-	if err := os.WriteFile(restart, []byte("#!/bin/sh\npeer services --eligible -o addr web >>"+runs+"\n"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	script := copyExample(t, dir, "rolling-restart/restart-web")
-	for host, web := range map[*agent.Agent]*backend{at: a, other: b} {
-		w := peerWatch(t, host, r, "--event", "restart-web", "--lock", "restart-web", "--", script)
-		w.Env = append(w.Env, "PEER_HTTP_ADDR=unix://"+host.Socket(), "PAUSE=0.3", "RESTART="+restart, fmt.Sprintf("HEALTH=http://127.0.0.1:%d/healthz", web.port))
-		w.start()
-		awaitSubscriber(t, host)
-	}
-	eligible := func() string {
-		out, _ := exec.Command("peer", "services", "--addr", "unix://"+at.Socket(), "--eligible", "-o", "addr", "web").Output()
-		return string(out)
-	}
-	both := []string{fmt.Sprintf("127.0.0.1:%d", a.port), fmt.Sprintf("127.0.0.1:%d", b.port)}
-	slices.Sort(both)
-	sorted := func(s string) []string { f := strings.Fields(s); slices.Sort(f); return f }
-	eventually(t, "both are in rotation", func() bool { return slices.Equal(sorted(eligible()), both) })
-	if out, err := exec.Command("peer", "event", "--addr", "unix://"+at.Socket(), "restart-web").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	var seen []byte
-	eventually(t, "both are restarted", func() bool { seen, _ = os.ReadFile(runs); return strings.Count(string(seen), "\n") >= 2 })
-	eventually(t, "both are back", func() bool { return slices.Equal(sorted(eligible()), both) })
-	seen, _ = os.ReadFile(runs)
-	if !slices.Equal(sorted(string(seen)), both) {
-		t.Errorf("in rotation while one was restarted: %q, want the other one each time, of %q", seen, both)
 	}
 }
 

@@ -299,7 +299,7 @@ func TestRecipeForWatchOutlastsRedis(t *testing.T) {
 	f := newFleet(t)
 	f.release("true", "a", "b")
 	f.redis.Shutdown()
-	f.run(helpRecipe(t, "watch", "nginx-reload"), "a", "b")
+	f.run(helpRecipe(t, "watch", "--lock cache"), "a", "b")
 	time.Sleep(redisOutage)
 	f.redis.Restart()
 	f.within(time.Minute, time.Now(), "each host has run once", func() bool { return len(f.starts("a")) == 1 && len(f.starts("b")) == 1 })

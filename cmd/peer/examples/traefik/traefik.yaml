@@ -3,8 +3,16 @@
 entryPoints:
   web:
     address: 127.0.0.1:8000
+    http:
+      middlewares: [retry@file]
+
+serversTransport:
+  forwardingTimeouts:
+    dialTimeout: 1s            # by default a request waits 30 s for a host without power
 
 providers:
+  file:
+    filename: retry.yaml
   providersThrottleDuration: 100ms   # by default the second of two quick changes waits for 2 s
   consulCatalog:
     endpoint:

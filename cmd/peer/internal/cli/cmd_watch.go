@@ -30,8 +30,10 @@ COMMAND reads the payload, and has PEER_EVENT_ID, PEER_EVENT_NAME and PEER_EVENT
 A COMMAND that fails is run again after a pause. With --lock NAME each run holds that lock, as
 under ` + "`peer lock`" + `. SIGINT, SIGTERM and SIGHUP go to a running COMMAND, and end the watch.`,
 		Examples: `
-			# write nginx's upstreams, and reload, one host at a time
-			peer watch --lock nginx-reload --splay 5s web -- ./reload-nginx
+			# write nginx's upstreams, and reload
+			peer watch web -- ./reload-nginx
+			# rebuild a cache after each change, one host at a time; this needs Redis
+			peer watch --lock cache --splay 5s web -- ./rebuild-cache
 			# restart the whole fleet, one host at a time, with: peer event restart-web
 			peer watch --event restart-web --lock restart-web -- systemctl restart web
 			# what would COMMAND get?

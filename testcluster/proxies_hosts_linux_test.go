@@ -1,0 +1,140 @@
+package testcluster_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+// namespaceOf returns the name of n's network namespace, from "ip netns exec NAME".
+func namespaceOf(n *Node) string { return n.Command().Args[3] }
+
+// An exampleCopy is a directory of cmd/peer/examples on one host. It is on the PATH, with peer in it.
+type exampleCopy struct {
+	w     *World
+	shell io.Writer
+	dir   string
+}
+
+func copyExampleTo(w *World, n *Node, name string) exampleCopy {
+	dir := testenv.ShortDir(w.TB)
+	syscall.ForkLock.RLock() // a file that a forked process has open for writing cannot be run
+	err := errors.Join(
+		os.CopyFS(dir, os.DirFS("../cmd/peer/examples/"+name)),
+		os.WriteFile(filepath.Join(dir, "systemctl"), []byte("#!/bin/sh\ncurl -fsS http://"+restartAddr+"/\n"), 0o700),
+	)
+	syscall.ForkLock.RUnlock()
+	noError(w, errors.Join(err, os.Symlink(testenv.Binary(w.TB), filepath.Join(dir, "peer"))))
+	return exampleCopy{w, startShell(w, n, dir), dir}
+}
+
+// run starts the line of the README that begins with prefix.
+func (e exampleCopy) run(prefix string) {
+	readme, err := os.ReadFile(filepath.Join(e.dir, "README.md"))
+	noError(e.w, err)
+	line := regexp.MustCompile(`(?m)^` + prefix + `.*`).FindString(string(readme))
+	if line == "" {
+		e.w.Fatalf("no line of the README begins with %q", prefix)
+	}
+	_, err = io.WriteString(e.shell, "{ "+line+"\n} </dev/null &\n")
+	noError(e.w, err)
+}
+
+// startShell starts a shell on n in dir, and returns its input. A PID namespace ends its children
+// with the test, also daemons.
+func startShell(w *World, n *Node, dir string) io.Writer {
+	var output bytes.Buffer
+	shell := exec.Command("ip", "netns", "exec", namespaceOf(n), "unshare", "--pid", "--fork", "--mount-proc", "sh")
+	shell.Dir = dir
+	shell.Env = append(n.Command().Env, "PATH="+dir+":"+os.Getenv("PATH"), "no_proxy=*")
+	shell.Stdout = &output
+	shell.Stderr = &output
+	input, err := shell.StdinPipe()
+	noError(w, errors.Join(err, shell.Start()))
+	w.Cleanup(func() {
+		input.Close()
+		if err := shell.Wait(); w.Failed() {
+			w.Logf("on %s: %v\n%.3000s", n.Name, err, &output)
+		}
+	})
+	return input
+}
+
+// restartAddr is where the stand-in for systemctl asks a webApp to restart.
+const restartAddr = "127.0.0.1:8079"
+
+// A webApp is the instance of web on one host. It answers with the host's name and the request's body.
+type webApp struct {
+	w           *World
+	node        *Node
+	namespace   string
+	server      atomic.Pointer[http.Server]
+	connections atomic.Int32
+	restarted   chan struct{}
+}
+
+func startWebApp(w *World, n *Node) *webApp {
+	a := &webApp{w: w, node: n, namespace: namespaceOf(n), restarted: make(chan struct{}, 4)}
+	a.listen()
+	a.serve(restartAddr, &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		a.crash()
+		time.Sleep(2 * time.Second)
+		a.listen()
+		a.restarted <- struct{}{}
+	})})
+	if _, stderr, code := n.Run("services", "register", "web", "--port", "8080", "--check", "http://127.0.0.1:8080/healthz"); code != 0 {
+		w.Fatal(stderr)
+	}
+	copyExampleTo(w, n, "rolling-restart").run("peer watch")
+	return a
+}
+
+func (a *webApp) serve(addr string, server *http.Server) {
+	listener, err := testenv.Inside(a.namespace, func() (net.Listener, error) { return net.Listen("tcp", addr) })
+	if err != nil {
+		a.w.Error(err)
+		return
+	}
+	a.w.Cleanup(func() { server.Close() })
+	go server.Serve(listener)
+}
+
+func (a *webApp) listen() {
+	server := &http.Server{
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			time.Sleep(10 * time.Millisecond) // so that a crash finds requests in flight
+			fmt.Fprintf(w, "%s %s", a.node.Name, body)
+		}),
+		ConnState: func(_ net.Conn, state http.ConnState) {
+			switch state {
+			case http.StateNew:
+				a.connections.Add(1)
+			case http.StateClosed:
+				a.connections.Add(-1)
+			}
+		},
+	}
+	a.server.Store(server)
+	a.serve(":8080", server)
+}
+
+// crash closes all sockets, as the kernel does for a killed process. It returns how many connections
+// were open, with one for each proxy that only the kernel may have known.
+func (a *webApp) crash() int {
+	const proxies = 4
+	defer a.server.Load().Close()
+	return int(a.connections.Load()) + proxies
+}
