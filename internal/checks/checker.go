@@ -69,6 +69,7 @@ type check struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	reported chan struct{} // signals a call of Report
+	recheck  chan struct{} // signals a call of Recheck
 
 	status Status
 	streak int // consecutive results better than status.Health; negative if they are worse
@@ -131,7 +132,7 @@ func (c *Checker) Set(name string, specs ...Spec) error {
 // start starts a check of a service. previous contains the service's old checks. The caller holds
 // c.mu.
 func (c *Checker) start(name string, spec Spec, previous []*check) *check {
-	chk := &check{service: name, spec: spec, reported: make(chan struct{}, 1)}
+	chk := &check{service: name, spec: spec, reported: make(chan struct{}, 1), recheck: make(chan struct{}, 1)}
 	chk.ctx, chk.cancel = context.WithCancel(c.ctx)
 	chk.status = Status{Kind: spec.Kind(), Target: spec.Target(), Health: cmp.Or(spec.Initial, Critical), Output: "not checked yet", Since: time.Now()}
 	if spec.TTL != 0 {
@@ -236,6 +237,21 @@ func (c *Checker) applyReport(name string, index int, health, output string, at 
 	return nil
 }
 
+// Recheck says that the service called name may be back. Each of its checks that has found it
+// unhealthy probes now, or recheckPause after its last probe.
+func (c *Checker) Recheck(name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, chk := range c.checks[name] {
+		if chk.status.Health != Passing && !chk.status.Checked.IsZero() {
+			select {
+			case chk.recheck <- struct{}{}:
+			default: // a signal is pending already
+			}
+		}
+	}
+}
+
 // Close stops all checks and returns when the last one has ended.
 func (c *Checker) Close() {
 	c.mu.Lock()
@@ -261,7 +277,7 @@ func (c *Checker) watch(chk *check) {
 	}
 	started := time.Now()
 	starting := chk.spec.Eager || c.isCritical(chk) // the service has never been in rotation
-	for sleep(chk.ctx, wait) {
+	for chk.pause(wait) {
 		recordedAt := c.runProbe(chk, starting && chk.spec.Eager)
 		// A new random interval each time spreads the checks of hosts that started
 		// together.
@@ -273,6 +289,9 @@ func (c *Checker) watch(chk *check) {
 			// comes at most about an eighth of its startup time late.
 			wait = min(wait, shortestPause+time.Since(started)/8)
 		}
+		if c.isRising(chk) {
+			wait = min(wait, startingPause)
+		}
 	}
 }
 
@@ -282,6 +301,16 @@ const (
 	startingPause = 250 * time.Millisecond
 	eagerPause    = 10 * time.Millisecond
 )
+
+// recheckPause bounds the probes that a service causes by registering in a loop.
+const recheckPause = time.Second
+
+// isRising reports whether the last result was better than the health, and awaits confirmation.
+func (c *Checker) isRising(chk *check) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return chk.streak > 0
+}
 
 func (c *Checker) isCritical(chk *check) bool {
 	c.mu.Lock()
@@ -456,14 +485,19 @@ func severity(health string) int {
 	return 2
 }
 
-// sleep waits for d. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
+// pause waits for d, or less after Recheck. It returns false if the check is cancelled first.
+func (chk *check) pause(d time.Duration) bool {
+	earliest := time.Now().Add(min(d, recheckPause))
 	t := time.NewTimer(d)
 	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
+	for {
+		select {
+		case <-t.C:
+			return true
+		case <-chk.recheck:
+			t.Reset(time.Until(earliest))
+		case <-chk.ctx.Done():
+			return false
+		}
 	}
 }

@@ -147,6 +147,9 @@ func (r *Registry) ChangeTags(q api.TagsRequest) (api.Tags, error) {
 // The change takes effect even if it cannot be stored, because a full or broken disk may be
 // the reason for the drain. stored reports whether the change survives a restart.
 func (r *Registry) Drain(name string, q api.DrainRequest) (stored bool, err error) {
+	if !q.Draining {
+		r.recheck(name)
+	}
 	return r.drain(q, func(h *hostState) error {
 		switch named := h.instancesOf(name); {
 		case name == "" && q.Draining:
@@ -167,6 +170,15 @@ func (r *Registry) Drain(name string, q api.DrainRequest) (stored bool, err erro
 	})
 }
 
+// recheck probes the unhealthy instances that name selects, as in Drain.
+func (r *Registry) recheck(name string) {
+	for _, e := range r.host.Load().services {
+		if name == "" || name == e.Name || name == e.Key() {
+			r.checks.Recheck(e.Key())
+		}
+	}
+}
+
 // IsDrained reports whether an operator has drained s.
 func (r *Registry) IsDrained(s Service) bool {
 	_, drained := r.host.Load().overrides.drained(s.Service)
@@ -175,6 +187,9 @@ func (r *Registry) IsDrained(s Service) bool {
 
 // DrainInstance is like Drain, but selects only the instance with the given key.
 func (r *Registry) DrainInstance(key string, q api.DrainRequest) (stored bool, err error) {
+	if !q.Draining {
+		r.checks.Recheck(key)
+	}
 	return r.drain(q, func(h *hostState) error { return h.drainInstance(key, q) })
 }
 

@@ -27,7 +27,7 @@ func (r *Registry) Register(ctx context.Context, name string, reg api.Registrati
 // the same validation and authorization as Register. old is the current service, or
 // nil. f must keep the key, and must not modify the slices and maps of old.
 func (r *Registry) Update(ctx context.Context, key string, f func(old *Service) (Service, error)) error {
-	return toProblem(r.applyAndStore(false, func(h *hostState) error {
+	err := toProblem(r.applyAndStore(false, func(h *hostState) error {
 		var old *Service
 		if e := h.find(key); e != nil {
 			old = new(e.Service)
@@ -41,6 +41,10 @@ func (r *Registry) Update(ctx context.Context, key string, f func(old *Service) 
 		}
 		return h.register(access.CallerOf(ctx), s)
 	}), "see /openapi.json for the shape; nothing was registered")
+	if err == nil {
+		r.checks.Recheck(key)
+	}
+	return err
 }
 
 // register adds the validated service s if caller is authorized and the state file has
