@@ -172,3 +172,30 @@ func TestSharedTroubleDampsNobody(t *testing.T) {
 		})
 	}
 }
+
+// Most others do not hear the host, so it is suspect in its own view too.
+func TestSuspectHostPicksItsOwnInstance(t *testing.T) {
+	testcluster.Virtual(t, func(w *World) {
+		nodes := w.StartMany(6)
+		w.Whole(nodes, 10*time.Second)
+		host := w.Start(testcluster.Spec{Name: "own", Join: []string{nodes[0].Addr()}, Config: func(c *agent.Config) { c.Consul.Addr = dampingConsulAddr }})
+		noError(w, host.Client().Register(w.Context(), "web", api.Registration{Port: 80}))
+		w.Sleep(10 * time.Second)
+		w.CutOneWay([]*Node{host}, nodes[2:])
+		w.Sleep(15 * time.Second)
+		w.Eventually(10*time.Second, "it is suspect in its own view", func() error {
+			if members, _ := w.Members(host); members["own"].State != api.StateSuspect {
+				return fmt.Errorf("it is %s", members["own"].State)
+			}
+			return nil
+		})
+		for i, ask := range []func(*World, *Node, string, string) []string{instancesByNext, instancesByList, instancesByBalance, instancesByConsul} {
+			if got := ask(w, host, "web", ""); !slices.Equal(got, []string{"own"}) {
+				w.Errorf("way %d to ask finds %v", i, got)
+			}
+		}
+		if got := instancesByNext(w, nodes[0], "web", ""); len(got) > 0 {
+			w.Errorf("another host finds %v", got)
+		}
+	})
+}

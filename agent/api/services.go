@@ -80,6 +80,7 @@ type ServiceInstance struct {
 
 	// Damped is set if only the flap damping of its host keeps it out of rotation. It is eligible
 	// if no other instance is. A client that filters the list should use it if no other is left.
+	// An instance on the agent's own host is treated so whenever that host is suspect.
 	Damped bool `json:"damped,omitempty"`
 
 	// Shards is set only for an instance that the owner of an election's shard announces. It

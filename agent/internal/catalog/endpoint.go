@@ -54,9 +54,9 @@ func (e *Endpoint) Status() rotation.Status {
 		return rotation.Out
 	case e.Member.Live():
 		return rotation.In
-	case e.Member.Cause != cluster.CauseDamped:
+	case !isLastResort(&e.Member):
 		return rotation.Out
-	case e.ownsShard():
+	case e.Member.Cause == cluster.CauseDamped && e.ownsShard():
 		return rotation.In
 	}
 	return rotation.Damped
@@ -155,7 +155,11 @@ func sameEndpoint(a, b *Endpoint) bool {
 // sameMember reports whether m and n are the same agent process (Member.Instance), with the same
 // address, state, damping, drain and tags. A member is shadowed if another live member has its name.
 func sameMember(m, n *cluster.Member) bool {
-	sameDamping := (m.Cause == cluster.CauseDamped) == (n.Cause == cluster.CauseDamped)
+	sameDamping := (m.Cause == cluster.CauseDamped) == (n.Cause == cluster.CauseDamped) && isLastResort(m) == isLastResort(n)
 	return sameDamping && m.Instance == n.Instance && m.Addr == n.Addr && m.State == n.State && m.Shadowed == n.Shadowed &&
 		m.Draining == n.Draining && m.DrainReason == n.DrainReason && maps.Equal(m.Tags, n.Tags)
+}
+
+func isLastResort(m *cluster.Member) bool {
+	return rotation.IsLastResort(api.State(m.State), api.Cause(m.Cause), m.Self)
 }

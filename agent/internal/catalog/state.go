@@ -266,7 +266,7 @@ func (s *Service) withEdits(edits []edit, index uint64) *Service {
 	}
 	out.Endpoints = append(out.Endpoints, rest...)
 	out.anyDamped = slices.ContainsFunc(out.Endpoints, func(e *Endpoint) bool {
-		return e.Member.Cause == cluster.CauseDamped && e.Status() == rotation.Damped
+		return e.Member.State == cluster.Suspect && e.Status() == rotation.Damped
 	})
 	if len(changes) > 0 {
 		out.appendChanges(changes)

@@ -17,7 +17,7 @@ type Status uint8
 
 const (
 	Out    Status = iota // drained, critical, not heard, or not matched by the query
-	Damped               // it would be in rotation, but for the flap damping of its host
+	Damped               // it would be in rotation, but its host is a last resort: see IsLastResort
 	In                   // in rotation
 )
 
@@ -25,7 +25,16 @@ const (
 func OfInstance(i api.ServiceInstance) Status { return of(i.Eligible, i.Damped) }
 
 // OfMember returns the Status of a member that the agent has listed.
-func OfMember(m api.Member) Status { return of(m.Eligible, m.Cause == api.CauseDamped && !m.Draining) }
+func OfMember(m api.Member) Status {
+	return of(m.Eligible, IsLastResort(m.State, m.Cause, m.Self) && !m.Draining)
+}
+
+// IsLastResort reports whether a member that is out of rotation can be reached all the same: it is
+// only damped, or it is the caller's own host, whose trouble with the network does not matter. An
+// address that nobody can dial may be wrong for this host too.
+func IsLastResort(state api.State, cause api.Cause, self bool) bool {
+	return cause == api.CauseDamped || self && state == api.StateSuspect && cause != api.CauseUnreachable
+}
 
 // of lets damped win over eligible, because the agent lists a damped candidate as eligible if it is
 // selected for a wider query.

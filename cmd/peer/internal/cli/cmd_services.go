@@ -137,6 +137,9 @@ func drawServices(t *output.Table, doc api.Services, wide, local bool) {
 				health = "-"
 			}
 			switch {
+			case inst.Damped && inst.Self: // whatever the trouble of this host is
+				health = "last resort"
+				style = output.Warn
 			case inst.Damped:
 				health = string(api.CauseDamped)
 				style = output.Warn
