@@ -3,26 +3,20 @@ package dns
 import (
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/miekg/dns"
 )
 
-const (
-	// maxTruncatedAnswers bounds the memory of a truncatedAnswers, to about 4 MB.
-	maxTruncatedAnswers = 512
-	// maxTruncatedAge is how long an answer is reused. An instance that callers report as failing
-	// leaves the answers, and returns, without a new version of the Source.
-	maxTruncatedAge = time.Second
-)
+// maxTruncatedAnswers bounds the memory of a truncatedAnswers, to about 4 MB.
+const maxTruncatedAnswers = 512
 
 // truncatedAnswers remembers the answers that did not fit into a UDP packet. To choose their
 // records, those of all instances must be built and ranked. But the choice is the same each time for
 // a client, until the instances change. It is safe for concurrent use.
 type truncatedAnswers struct {
 	mu      sync.Mutex
-	version uint64 // of the Source
-	answers map[answerKey]storedAnswer
+	version uint64                 // of the Source
+	answers map[answerKey][]dns.RR // the records are never changed
 }
 
 // An answerKey has all that a truncated answer depends on, beside the Source.
@@ -33,17 +27,12 @@ type answerKey struct {
 	edns     bool // the OPT record takes room
 }
 
-type storedAnswer struct {
-	records []dns.RR // never changed
-	at      time.Time
-}
-
 // get returns the records that were stored for key at this version of the Source, or nil.
 func (t *truncatedAnswers) get(key answerKey, version uint64) []dns.RR {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if a := t.answers[key]; version == t.version && time.Since(a.at) < maxTruncatedAge {
-		return a.records
+	if version == t.version {
+		return t.answers[key]
 	}
 	return nil
 }
@@ -53,8 +42,8 @@ func (t *truncatedAnswers) put(key answerKey, version uint64, records []dns.RR) 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.answers == nil || version != t.version || len(t.answers) >= maxTruncatedAnswers {
-		t.answers = map[answerKey]storedAnswer{}
+		t.answers = map[answerKey][]dns.RR{}
 		t.version = version
 	}
-	t.answers[key] = storedAnswer{slices.Clone(records), time.Now()} // the copy frees the records that were cut
+	t.answers[key] = slices.Clone(records) // the copy frees the records that were cut
 }

@@ -27,8 +27,8 @@ func TestTruncatedAnswersAreBuiltOnce(t *testing.T) {
 			expect("again", 1)
 			source.version.Add(1)
 			expect("after a change", 2)
-			time.Sleep(time.Second)
-			expect("after a second", 3)
+			time.Sleep(time.Hour)
+			expect("after an hour", 2)
 			if whole := roundTrip(t, s, query, false); len(whole.Answer) != 1000 {
 				t.Errorf("over TCP: %d records", len(whole.Answer))
 			}
