@@ -217,6 +217,9 @@ func (dt *detector) readLinks(links []Link) {
 		}
 		w := r.watch
 		w.outboundOpen = l.Outbound
+		if l.Outbound {
+			dt.watches.recordEcho(l.EchoWait)
+		}
 		if l.Outbound && l.EchoWait <= streamBrokenAfter && !dt.confidence.cutOff && !dt.confidence.recentlyStalled() {
 			updateAverage(&w.sendDelayShare, l.EchoWait > echoDelayedAfter)
 		}
@@ -242,10 +245,7 @@ func (dt *detector) accuseSilent() {
 	renewed := 0
 	for _, r := range dt.watches.partners { // partners change at the end of a Step only
 		w := r.watch
-		// A member that has just refuted a suspicion is not accused while its new stream opens,
-		// which takes a redial and two round trips.
-		streamOpening := w.lastHeard == 0 && r.Incarnation > 1 && r.announcedDirectlyAt > w.brokenAt && dt.now-r.announcedDirectlyAt <= streamOpensWithin
-		if dt.now-max(w.lastHeard, w.startedAt) > silentAfter && !streamOpening {
+		if dt.now-max(w.lastHeard, w.startedAt) > silentAfter {
 			dt.setEvidence(r, Silent)
 		}
 		if w.evidence.accuses() && !dt.confidence.cutOff && dt.now-w.lastVoteAt > renewAccusationEvery && renewed < watchWidth {

@@ -50,7 +50,12 @@ type watchSet struct {
 
 	partners   []*memberRow // in the order in which their watches began
 	nextRedial int          // index in partners of the next one to redial
+
+	echoedUntil time.Duration // some partner has echoed the heartbeats that were sent before this; 0 if unknown
 }
+
+// recordEcho records that a partner has echoed all heartbeats but those of the last wait.
+func (ws *watchSet) recordEcho(wait time.Duration) { ws.echoedUntil = max(ws.echoedUntil, ws.now-wait) }
 
 // ringAt returns the member that is offset positions from index at, wrapping around the ring.
 // offset may be negative.

@@ -37,8 +37,9 @@ func (me *selfState) beginOutage(at time.Duration) {
 	me.recoveredAt = 0
 	// A member refutes a suspicion as soon as it learns of it, which may be before the fault is
 	// over. An accusation within silentAfter of the last outage belongs to the same fault, because
-	// new silence takes longer to detect.
-	if me.outageBeganAt > 0 && me.now-me.outageBeganAt < silentAfter {
+	// new silence takes longer to detect. So does one after a return that nobody has heard.
+	returnUnheard := 0 < me.watches.echoedUntil && me.watches.echoedUntil < me.returnedAt
+	if me.outageBeganAt > 0 && me.now-me.outageBeganAt < silentAfter || returnUnheard && len(me.watches.partners) > 1 {
 		me.penalized = false
 		me.requiredHealthy = silentAfter
 		return

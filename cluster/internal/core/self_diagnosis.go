@@ -183,8 +183,6 @@ func (me *selfState) suspectSelf(cause Cause) {
 	me.lossy = me.lossy || cause == Lossy
 	if !me.inOutage {
 		me.beginOutage(me.now)
-	} else if me.recoveredAt > 0 {
-		me.markRelapse()
 	}
 	if me.self.Cause >= cause {
 		return

@@ -125,11 +125,6 @@ func (mg *merger) merge(rec *Record, trusted bool, from ID) (unconfirmed *member
 	if rec.Name != r.Name && from != 0 {
 		mg.broadcaster.send([]ID{r.ID}, Gossip{Records: []Record{*rec, mg.table.export(r)}})
 	}
-	firstDirect := rec.Incarnation == r.Incarnation && r.announcedDirectlyAt < r.announcedAt
-	newIncarnation := rec.Incarnation > r.Incarnation || firstDirect
-	if from == rec.ID && rec.State == Alive && newIncarnation {
-		r.announcedDirectlyAt = mg.now
-	}
 	// Left, Forgotten and Replaced need no confirmation, with one exception: the far side of a
 	// partition forgets members that are alive.
 	forgetsLiveMember := rec.State == Forgotten && r.State == Alive

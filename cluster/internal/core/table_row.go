@@ -30,11 +30,10 @@ type memberRow struct {
 	swimVotesRequested bool          // the partners were asked whether SWIM is right
 
 	// Signs of life.
-	beatCount           uint64        // the highest heartbeat counter received
-	startedAt           time.Duration // upper bound on the member's start time, from beatCount
-	lastSeen            time.Duration // time of the last sign of life, direct or forwarded
-	announcedAt         time.Duration // when the member last announced itself or a new incarnation
-	announcedDirectlyAt time.Duration // when its current incarnation first arrived directly from it
+	beatCount   uint64        // the highest heartbeat counter received
+	startedAt   time.Duration // upper bound on the member's start time, from beatCount
+	lastSeen    time.Duration // time of the last sign of life, direct or forwarded
+	announcedAt time.Duration // when the member last announced itself or a new incarnation
 
 	// The member's metadata (tags and services).
 	bodyVersion uint64 // version of body; lower than Record.MetaVersion while an update is missing
