@@ -3,10 +3,7 @@ package manual
 
 import (
 	"embed"
-	"fmt"
 	"strings"
-
-	"github.com/peerhq/peer/agent"
 )
 
 // files contains the topic pages of the manual. They are the source of `peer help TOPIC` and of the
@@ -26,27 +23,7 @@ var Topics = []string{
 // Page returns the page called name, and false if there is none.
 func Page(name string) (page string, ok bool) {
 	text, err := files.ReadFile(name + ".md")
-	page = string(text)
-	if name == "configuration" {
-		page += settingsList()
-	}
-	return page, err == nil
-}
-
-// settingsList returns all settings as a Markdown list.
-func settingsList() string {
-	var b strings.Builder
-	for _, s := range agent.Settings() {
-		fmt.Fprintf(&b, "- `%s`", s.Path)
-		if s.Flag != "" {
-			fmt.Fprintf(&b, ", `--%s`", s.Flag)
-		}
-		if !s.Live {
-			b.WriteString(", *restart*")
-		}
-		fmt.Fprintf(&b, "\n  %s\n", strings.ReplaceAll(strings.ReplaceAll(s.Usage, "`", ""), " (default: ", "\n  (default: "))
-	}
-	return b.String()
+	return string(text), err == nil
 }
 
 // Title returns the first line of a page without the leading #.
