@@ -56,7 +56,8 @@ func (n Name) withoutCandidates(now time.Time) string {
 			last = runs[0]
 		}
 	}
-	// A command that ends because peer was stopped has a reason, and has not finished its work.
+	// A command that ends because peer was stopped has a reason, and has not finished its work. A
+	// leader that has finished, and later cannot be started, records nothing and is missed.
 	finished := n.Kind == lockclient.KindLeader && succeeded(last) && last.Reason == ""
 	if finished || recorder.Interrupted(last) || last.Outcome == lockclient.RunRunning || now.Sub(lastSeen(last)) < stall.Threshold {
 		return ""

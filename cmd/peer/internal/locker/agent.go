@@ -26,7 +26,7 @@ import (
 //
 // If the agent restarts, this process resumes the lock: it has the new agent take over the same
 // lease. A resumed lock is no longer tied to the inherited connection. If this process then dies,
-// the guard stops COMMAND, and the lock expires.
+// the guard stops COMMAND, and the lock expires within 1⅓ times its TTL.
 type agentLocker struct {
 	AgentPublisher
 	history *recorder.Recorder
