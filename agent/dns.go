@@ -186,7 +186,7 @@ func (src dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
 	}
 	key := "dns " + kind + " " + tag
 	roundRobin = roundRobin.Where(key, tagged)
-	var out []dns.Target
+	out := make([]dns.Target, 0, len(service.Endpoints))
 	havePreferred := false
 	for e, tier := range roundRobin.Order(selector.Want{}) {
 		// Instances in the selector's lowest tier are returned only if there are no others.

@@ -61,7 +61,11 @@ func (z *zone) serviceRecords(q dns.Question, selectors []instanceSelector) (r r
 // addressRecords returns the A and AAAA records that q asks for, one for each distinct address
 // of the live instances, up to z.limit.
 func (z *zone) addressRecords(q dns.Question, live []Target) (out []dns.RR) {
-	seen := map[netip.Addr]bool{}
+	if q.Qtype == dns.TypeSRV {
+		return nil
+	}
+	out = make([]dns.RR, 0, len(live))
+	seen := make(map[netip.Addr]bool, len(live))
 	for _, t := range live {
 		ip := t.ServiceIP()
 		belowLimit := z.limit == 0 || len(out) < z.limit
@@ -77,7 +81,7 @@ func (z *zone) addressRecords(q dns.Question, live []Target) (out []dns.RR) {
 // additional records.
 func (z *zone) srvRecords(name string, live []Target) (r records) {
 	scale := newWeightScale(live)
-	ports := map[string][]uint16{} // the ports already listed, by target host
+	ports := make(map[string][]uint16, len(live)) // the ports already listed, by target host
 	for _, t := range live {
 		host := dns.Fqdn(t.Addr)
 		ip := t.ServiceIP()

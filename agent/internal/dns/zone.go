@@ -156,6 +156,9 @@ func cutLastLabel(name string) (head, last string) {
 
 // parseReverseName returns the IP address of a name in in-addr.arpa or ip6.arpa.
 func parseReverseName(name string) (netip.Addr, bool) {
+	if !strings.HasSuffix(name, ".arpa.") {
+		return netip.Addr{}, false
+	}
 	labels := dns.SplitDomainName(name)
 	slices.Reverse(labels)
 	switch {
