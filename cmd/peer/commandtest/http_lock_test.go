@@ -4,6 +4,7 @@ package commandtest
 
 import (
 	"context"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -97,6 +98,7 @@ func TestOneLockInFourLanguages(t *testing.T) {
 		default:
 			p = httpLockClient(t, addr, append([]string{who, name}, note(who, "FENCE")...)...)
 		}
+		lengthenTTL(t, p)
 		all = append(all, p.start())
 		eventually(t, who+" waits", func() bool { return len(inspect(t, c, name).Waiters) == i+1 })
 	}
@@ -283,5 +285,19 @@ func TestLeaseEndsWithItsProcess(t *testing.T) {
 		t.Errorf("the next one has it after %v", took)
 	} else {
 		t.Logf("the next one has it after %v", took)
+	}
+}
+
+// lengthenTTL makes p run a copy of its client with a time to live of a minute. With the client's own
+// 6 s, Redis rightly passes over a waiter whose agent stalls for a second.
+func lengthenTTL(t *testing.T, p *process) {
+	for i, arg := range p.Args {
+		if strings.Contains(arg, "testdata/http/lock.") {
+			source, err := os.ReadFile(arg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			p.Args[i] = putFile(t, t.TempDir(), filepath.Base(arg), strings.Replace(string(source), "6000,", "60000,", 1))
+		}
 	}
 }
