@@ -158,7 +158,11 @@ func TestManualStepsForSentinel(t *testing.T) {
 		s.Pause()
 	}
 	primary.Await("min_slaves_good_slaves:0", "INFO", "replication")
-	wantCause(t, "a renewal", held.Renew(t.Context()), lockclient.CauseReadOnly)
+	if err := held.Renew(t.Context()); primary.Since("7.0") {
+		wantCause(t, "a renewal", err, lockclient.CauseReadOnly)
+	} else if err != nil {
+		t.Errorf("the manual says that Redis 6 goes on renewing: %v", err)
+	}
 	if !held.Valid() {
 		t.Error(held.Err())
 	}

@@ -79,7 +79,7 @@ func WithLimitedUser(t *testing.T, rights []any, servers ...*Server) func(*lockc
 	t.Helper()
 	for _, s := range servers {
 		if !s.Since("6.2") {
-			rights = slices.DeleteFunc(slices.Clone(rights), func(w any) bool { return strings.HasPrefix(fmt.Sprint(w), "&") })
+			rights = slices.DeleteFunc(slices.Clone(rights), func(w any) bool { return w == "resetchannels" || strings.HasPrefix(fmt.Sprint(w), "&") })
 		}
 		s.Do(rights...)
 	}
