@@ -1,10 +1,69 @@
 package cluster_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/peerhq/peer/cluster"
 )
+
+// No virtual time passes between a call and the read that must show it.
+func TestChangesAreVisibleWhenTheyReturn(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		p := w.group(3, keyed(testKey))[0]
+		self := func() cluster.Member { return p.View().Lookup("p00")[0] }
+		web := cluster.Service{Name: "web", Port: 80}
+		withKey := func(call func(context.Context, []byte) (cluster.KeyReport, error), key []byte) func() error {
+			return func() error {
+				_, err := call(t.Context(), key)
+				return err
+			}
+		}
+		withFingerprint := func(call func(context.Context, string) (cluster.KeyReport, error), key []byte) func() error {
+			return func() error {
+				_, err := call(t.Context(), cluster.Fingerprint(key))
+				return err
+			}
+		}
+		primaryIs := func(key []byte) func() bool {
+			return func() bool { return p.Keys()[0].Fingerprint == cluster.Fingerprint(key) }
+		}
+		for _, step := range []struct {
+			name    string
+			change  func() error
+			visible func() bool
+		}{
+			{"SetTags", func() error { return p.SetTags(map[string]string{"k": "v"}) }, func() bool { return self().Tags["k"] == "v" }},
+			{"SetServices", func() error { return p.SetServices([]cluster.Service{web}) }, func() bool { return len(self().Services) == 1 }},
+			{"SetLoad", func() error { return p.SetLoad(web.Key(), 0.5) }, func() bool {
+				load, _ := self().Load(web.Key())
+				return load == 0.5
+			}},
+			{
+				"SetCandidates", func() error { return p.SetCandidates([]cluster.Candidate{{Election: "db", ID: "one"}}, nil) },
+				func() bool { return len(self().Candidates) == 1 },
+			},
+			{"SetDraining", func() error { return p.SetDraining(true, "") }, func() bool { return !self().Eligible() }},
+			{"SetSeeds", func() error { return p.SetSeeds([]string{ip(1), ip(2)}) }, func() bool { return len(p.Stats().Seeds) == 2 }},
+			{"InstallKey", withKey(p.InstallKey, otherKey), func() bool { return len(p.Keys()) == 2 }},
+			{"UseKey", withFingerprint(p.UseKey, otherKey), primaryIs(otherKey)},
+			{"RemoveKey", withFingerprint(p.RemoveKey, testKey), func() bool { return len(p.Keys()) == 1 }},
+			{"Rotate", withKey(p.Rotate, testKey), primaryIs(testKey)},
+		} {
+			if step.visible() {
+				t.Fatalf("the effect of %s shows before the call", step.name)
+			}
+			if err := step.change(); err != nil {
+				t.Fatalf("%s: %v", step.name, err)
+			}
+			if !step.visible() {
+				t.Errorf("%s has returned, and its effect does not show", step.name)
+			}
+		}
+	})
+}
 
 // A peer that drains is eligible nowhere within a second, with the reason, and is
 // alive all the while.
