@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/naming"
 	"github.com/peerhq/peer/selector"
 )
 
@@ -46,6 +47,9 @@ func Start(cfg Config) (*Watch, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, fmt.Errorf("start watch: %w", err)
+	}
+	if cfg.Client != nil && cfg.Agent != "" {
+		naming.WarnIgnored(nil, "Config.Agent", "beside Config.Client")
 	}
 	w := &Watch{cfg: cfg, client: cfg.Client, ready: make(chan struct{}), inFlight: newInFlight()}
 	if w.client == nil {

@@ -289,6 +289,29 @@ func TestMistakes(t *testing.T) {
 	}
 }
 
+func TestIgnoredAgentIsLogged(t *testing.T) {
+	missing := "unix://" + t.TempDir() + "/s"
+	client, err := api.NewClient(missing)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, cfg := range map[string]balance.Config{
+		"":                           {Client: client, ZoneTag: "zone"},
+		"Config.Agent has no effect": {Client: client, Agent: missing},
+	} {
+		got := testenv.DefaultLog(func() {
+			w, err := balance.Start(cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			w.Close()
+		})
+		if !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("logged %q, want %q", got, want)
+		}
+	}
+}
+
 // Close ends a read under way and whoever waits for the first view.
 func TestClose(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
