@@ -6,4 +6,4 @@ import "net"
 
 // translateClientPID returns 0, meaning unknown. Only on Linux can the agent translate a client's PID
 // into its own PID namespace.
-func translateClientPID(net.Conn, int) int { return 0 }
+func translateClientPID(net.Conn, int) (translated int, isClient bool) { return 0, false }

@@ -125,6 +125,9 @@ type Conn struct {
 	caller   access.Caller // Level is unset: it is determined for each request
 	reading  atomic.Bool   // a Read is in progress
 	timedOut atomic.Bool   // TCP retransmission to the client has failed; set by recordError
+	// clientPID is the client's own process, once a request has named it. To look it up again would
+	// cost a tenth of the agent's time for a lock. Only the goroutine that serves c uses it.
+	clientPID pidPair
 	// Guarded by limiter.mu.
 	idleElem    *list.Element // element of limiter.idle; nil while a request is being handled
 	idleSince   time.Time     // when idleElem was set
@@ -211,13 +214,23 @@ func (c *Conn) TimedOut() bool { return c.timedOut.Load() }
 // (unix socket), or 0 if the operating system does not report it.
 func (c *Conn) SendQueueBytes() int { return unsentBytes(c.Conn) }
 
+// A pidPair is one process, in the PID namespace of a client and in that of the agent.
+type pidPair struct{ sent, translated int }
+
 // TranslatePID translates pid, which the client sent, into the agent's PID namespace. It returns
 // 0 unless the kernel confirms that this is the client's process or one of its ancestors.
 func (c *Conn) TranslatePID(pid int) int {
 	if !c.IsUnixSocket() || pid <= 0 {
 		return 0
 	}
-	return translateClientPID(c.Conn, pid)
+	if pid == c.clientPID.sent {
+		return c.clientPID.translated
+	}
+	translated, isClient := translateClientPID(c.Conn, pid)
+	if isClient { // an ancestor may end while the connection stays open
+		c.clientPID = pidPair{pid, translated}
+	}
+	return translated
 }
 
 // ExemptFromLimit keeps c from counting towards its listener's maximum until done is called. It is for

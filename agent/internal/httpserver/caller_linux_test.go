@@ -1,0 +1,36 @@
+package httpserver
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// One connection carries many requests, and each may name another process.
+func TestTranslatePID(t *testing.T) {
+	listener, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	client, err := net.Dial("unix", listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	accepted, err := listener.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer accepted.Close()
+
+	conn := &Conn{Conn: accepted, limiter: &connLimiter{unixSocket: true}}
+	const noProcess = 1 << 30
+	own := os.Getpid()
+	for _, tt := range []struct{ sent, want int }{{noProcess, 0}, {own, own}, {noProcess, 0}, {0, 0}, {own, own}} {
+		if got := conn.TranslatePID(tt.sent); got != tt.want {
+			t.Errorf("TranslatePID(%d) = %d, want %d", tt.sent, got, tt.want)
+		}
+	}
+}
