@@ -129,11 +129,11 @@ func setServFail(m *dns.Msg, code uint16, reason string) {
 func fitToSize(m *dns.Msg, extra []dns.RR, size int, client string) {
 	opt := m.Extra
 	m.Extra = append(extra, opt...) // OPT is last: HAProxy 2.6 reads no addresses after it
-	if m.Len() <= size {
+	if fits(m, size) {
 		return
 	}
 	m.Extra = opt
-	if m.Len() <= size {
+	if fits(m, size) {
 		return
 	}
 	// Rendezvous hashing: a record that comes or goes does not change the order of the others.
@@ -152,4 +152,12 @@ func fitToSize(m *dns.Msg, extra []dns.RR, size int, client string) {
 	}
 	slices.SortStableFunc(m.Answer, func(a, b dns.RR) int { return cmp.Compare(rank[a], rank[b]) })
 	m.Truncate(size)
+}
+
+// fits reports whether m is at most size bytes long. It tries the length without compression first,
+// which is much cheaper to compute.
+func fits(m *dns.Msg, size int) bool {
+	uncompressed := *m
+	uncompressed.Compress = false
+	return uncompressed.Len() <= size || m.Len() <= size
 }
