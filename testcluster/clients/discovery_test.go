@@ -27,6 +27,16 @@ func TestServices(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) { h.drive("services").expectServices() })
 }
 
+// An agent that is full closes silent connections, so a client must not open hundreds before it writes.
+func TestBurstOfCalls(t *testing.T) {
+	inEach(t, []string{"node"}, func(h *host) { h.drive("burst", "200").expect("paced", "200 picks") })
+}
+
+// Among hundreds of threads, one may be that slow between connecting and writing.
+func TestConnectionClosedBeforeTheRequest(t *testing.T) {
+	inEach(t, []string{"python"}, func(h *host) { h.drive("evicted").expect("a") })
+}
+
 func TestFollowAcrossARestart(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		members := h.drive("watch-members")

@@ -1,8 +1,9 @@
 // The driver for Node; see ../doc.go.
 
+import { subscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { readFile, writeFile } from "node:fs/promises";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { Agent, PeerError } from "../../../agent/api/node/index.js";
 
 const agent = new Agent();
@@ -53,6 +54,16 @@ const commands = {
 
   async "watch-members"() {
     for await (const list of agent.watchMembers()) console.log(...list.map(({ name, state }) => `${name} ${state}`));
+  },
+
+  async burst(calls) {
+    await agent.next();
+    let opened = 0;
+    subscribe("net.client.socket", () => opened++);
+    const picks = Array.from({ length: +calls }, () => agent.next());
+    await nextTurn();
+    console.log(opened < calls / 4 ? "paced" : `${opened} silent connections`);
+    console.log(`${(await Promise.all(picks)).length} picks`);
   },
 
   abandon() {

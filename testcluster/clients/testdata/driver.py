@@ -4,6 +4,7 @@ import gc
 import os
 import select
 import signal
+import socket
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -69,6 +70,16 @@ def block():
         print("acquired", held.fence)
         os.kill(os.getpid(), signal.SIGSTOP)
         print("still held" if held.held else "lost")
+
+
+def evicted():
+    def fail_once(*_):
+        del socket.socket.sendall
+        raise BrokenPipeError
+
+    agent.next()
+    socket.socket.sendall = fail_once
+    print(agent.next().name)
 
 
 def fork():

@@ -27,7 +27,8 @@ const classes = [
 export function errorOf({ type = "bad-answer", detail = "the call was refused", fix = "" }) {
   const kind = type.replace("urn:peer:error:", "");
   const Class = classes.find(([, kinds]) => kinds.includes(kind))?.[0] ?? PeerError;
-  return new Class(detail, kind, fix);
+  // The agent's advice for a held lock names a field and a route of HTTP.
+  return new Class(detail, kind, Class === LockTimeout ? "raise wait, or leave it out to wait without a limit" : fix);
 }
 
 /** @param {unknown} error @param {...string} types @returns {boolean} */

@@ -78,7 +78,7 @@ class Lease {
   #name;
   #deadline = 0;
   #released = false;
-  #reason = "the agent did not confirm it in time";
+  #reason = "it was not renewed in time";
 
   /**
    * @param {Transport} transport @param {string} name @param {number} sent when the request was sent

@@ -5,6 +5,7 @@ import http from "node:http";
 import https from "node:https";
 import { defaultPort, defaultSockets, parseAddress } from "./address.js";
 import { errorOf, hasType, Unavailable } from "./errors.js";
+import { pace } from "./pace.js";
 
 const MAX_ANSWER = 64 << 20; // bytes, as in the Go client
 const MAX_TIMER = 2 ** 31 - 1; // a longer timer would fire at once
@@ -44,6 +45,7 @@ export class Transport {
 
   /** @param {string} method @param {string} path @param {RequestOptions} options @returns {Promise<Answer>} */
   async request(method, path, options = {}) {
+    if (!options.via) await pace(); // the calls of a held lock have a deadline, and retry by themselves
     const endpoint = options.via ?? this.#named ?? (this.#found ??= await this.#find());
     const token = (this.#token ?? fileNamedBy("PEER_HTTP_TOKEN_FILE"))?.trim(); // the file may be replaced
     try {

@@ -30,14 +30,17 @@ if sys.platform == "linux":
 
 class Answer(NamedTuple):
     status: int
-    headers: dict[str, str]
+    head: str
     body: bytes
     endpoint: Endpoint
+
+    def header(self, name: str) -> str:
+        return _header(self.head, name)
 
     def result(self) -> dict[str, Any]:
         """Returns the JSON of a success, and raises the error of any other answer."""
         try:
-            value = {} if self.status == 204 else json.loads(self.body)
+            value = {} if self.status == 204 else json.loads(self.body.decode())
         except ValueError:
             value = None
         if not isinstance(value, dict):
@@ -90,17 +93,16 @@ class Connection:
         while (end := self._received.find(b"\r\n\r\n")) < 0:
             if not self._read(deadline, MAX_HEAD):
                 raise ConnectionError("it closed the connection")
-        first, *lines = self._received[:end].decode("latin-1").split("\r\n")
-        headers = {name.lower(): value.strip() for name, value in (line.split(":", 1) for line in lines)}
-        status = int(first[len("HTTP/1.0 ") :][:3])
         start = end + len("\r\n\r\n")
-        length = 0 if status == 204 else int(headers.get("content-length", sys.maxsize))
+        head = self._received[:start].decode("latin-1")
+        status = int(head[len("HTTP/1.0 ") :][:3])
+        length = 0 if status == 204 else int(_header(head, "content-length") or sys.maxsize)
         while len(self._received) - start < length and self._read(deadline, MAX_ANSWER):
             pass
         body = bytes(self._received[start:])
-        self.reusable = len(body) == length and headers.get("connection") == "keep-alive"
+        self.reusable = len(body) == length and _header(head, "connection") == "keep-alive"
         self._used_at = now()
-        return Answer(status, headers, body, self.endpoint)
+        return Answer(status, head, body, self.endpoint)
 
     def cancel(self, deadline: float) -> Answer | None:
         """Tells the agent to give up the request, and returns the answer that may have been under way."""
@@ -122,6 +124,16 @@ class Connection:
         if left <= 0:
             raise TimeoutError("timed out")
         self._socket.settimeout(left if left < 2**31 / 1000 else None)  # the most that poll(2) takes
+
+
+def _header(head: str, name: str) -> str:
+    """Returns the value of the header whose lowercase name is given, or "". A client needs few of them."""
+    label = f"\r\n{name}:"
+    start = head.lower().find(label)
+    if start < 0:
+        return ""
+    start += len(label)
+    return head[start : head.index("\r\n", start)].strip()
 
 
 def _dial(endpoint: Endpoint, tls: ssl.SSLContext | None, timeout: float) -> socket.socket:

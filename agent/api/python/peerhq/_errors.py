@@ -42,4 +42,7 @@ _CLASSES: dict[str, type[PeerError]] = {
 def error_of(problem: dict[str, Any]) -> PeerError:
     """Converts a problem document of the agent."""
     kind = str(problem.get("type", "bad-answer")).removeprefix("urn:peer:error:")
-    return _CLASSES.get(kind, PeerError)(problem.get("detail", "the call was refused"), kind, problem.get("fix", ""))
+    fix = problem.get("fix", "")
+    if kind == "lock-held":  # the agent's advice names a field and a route of HTTP
+        fix = "raise wait, or leave it out to wait without a limit"
+    return _CLASSES.get(kind, PeerError)(problem.get("detail", "the call was refused"), kind, fix)

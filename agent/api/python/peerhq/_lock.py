@@ -41,7 +41,7 @@ class Lock:
         self._entered = threading.Lock()
         self._deadline = -math.inf
         self._exited = False
-        self._reason = "the agent did not confirm it in time"
+        self._reason = "it was not renewed in time"
 
     @property
     def held(self) -> bool:

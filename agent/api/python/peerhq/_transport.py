@@ -20,6 +20,8 @@ CANCEL_TIMEOUT = 1.0  # seconds
 
 def segment(name: str) -> str:
     """Escapes a name as one segment of a path."""
+    if not isinstance(name, str):
+        raise TypeError(f"the name must be a str, not {type(name).__name__}")
     if not name:
         raise ValueError("the name is empty")
     return quote(name, safe="").replace(".", "%2E")
@@ -57,7 +59,12 @@ class Transport:
         token = self._current_token()
         connection = self._reuse(via) or self._connect(via or self._endpoint, deadline)
         try:
-            connection.send(method, path, data, token, deadline)
+            try:
+                connection.send(method, path, data, token, deadline)
+            except BrokenPipeError:  # a full agent closes a silent connection, and has then read nothing
+                connection.close()
+                connection = self._connect(connection.endpoint, deadline)
+                connection.send(method, path, data, token, deadline)
             answer = connection.receive(deadline)
         except BaseException as error:
             late = connection.cancel(now() + CANCEL_TIMEOUT) if undo else None
@@ -111,7 +118,7 @@ def _find_agent(timeout: float) -> Connection:
             return Connection(endpoint, None, timeout)
     with contextlib.closing(Connection(Endpoint(), None, timeout)) as probe:
         probe.send("GET", "/livez", b"", None, now() + timeout)
-        path = probe.receive(now() + timeout).headers.get("x-peer-socket", "")
+        path = probe.receive(now() + timeout).header("x-peer-socket")
     with contextlib.suppress(OSError):
         return Connection(Endpoint(path=path), None, timeout)
     return Connection(Endpoint(), None, timeout)

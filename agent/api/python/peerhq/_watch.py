@@ -40,7 +40,7 @@ def watch(transport: Transport, path: str, decode: Callable[[Answer], list[T]]) 
                 settled_at = now() + SETTLE
             away = False
             incomplete = now() < settled_at and any(entry not in current for entry in last or [])
-            index = None if incomplete else answer.headers.get("x-peer-index")
+            index = None if incomplete else answer.header("x-peer-index")
             if not incomplete and current != last:
                 last = current
                 yield list(current)
