@@ -3,7 +3,6 @@ package agent
 import (
 	"cmp"
 	"errors"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/expected"
 	"github.com/peerhq/peer/agent/internal/registry"
 	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -101,18 +101,16 @@ func (v redisView) addElections(doc api.Shards) api.Shards {
 	return doc
 }
 
-// hostLocks counts the locks of the host of member, or returns nil if they are unknown. A command that
-// does not know the member's name holds its lock under the hostname.
+// hostLocks counts the locks of the host of member, or returns nil if they are unknown.
 func (v redisView) hostLocks(member string) *api.HostLocks {
 	if v.scanned.Err != nil || v.scanned.At.IsZero() {
 		return nil
 	}
-	sum := v.scanned.ByNode[member]
-	if hostname, _ := os.Hostname(); hostname != member {
-		sum.Held += v.scanned.ByNode[hostname].Held
-		sum.Waiting += v.scanned.ByNode[hostname].Waiting
+	sum := api.HostLocks{AgeMS: time.Since(v.scanned.At).Milliseconds()}
+	for _, name := range lockinfo.NamesOfHost(member) {
+		sum.Held += v.scanned.ByNode[name].Held
+		sum.Waiting += v.scanned.ByNode[name].Waiting
 	}
-	sum.AgeMS = time.Since(v.scanned.At).Milliseconds()
 	return &sum
 }
 

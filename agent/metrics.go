@@ -9,6 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/lockinfo"
 )
 
 // newMetrics returns a registry with all metrics of the agent. The number of time series is
@@ -113,11 +114,8 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		shards += len(set.Shards)
 		unowned += len(set.Unowned)
 		conflicts += len(set.Conflicts)
-		for _, h := range set.Hosts {
-			if h.Node == s.Node.Name {
-				owned += h.Owned
-			}
-		}
+		own, _ := lockinfo.CandidateOfHost(set, s.Node.Name)
+		owned += own.Owned
 	}
 	gauge(descShards, float64(shards), s.Cluster.Label)
 	gauge(descUnowned, float64(unowned), s.Cluster.Label)

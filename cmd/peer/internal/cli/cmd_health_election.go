@@ -9,6 +9,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/lockinfo"
 )
 
 // checkCandidate returns an error unless this host has a candidate in the election name that
@@ -29,14 +30,14 @@ func checkCandidate(ctx context.Context, c *api.Client, name string) error {
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(set.Hosts, func(h api.ShardHost) bool { return h.Node == self.Node })
+	host, found := lockinfo.CandidateOfHost(set, self.Node)
 	switch {
 	case slices.ContainsFunc(set.Conflicts, func(c api.ShardConflict) bool { return c.Node == self.Node }):
 		return fmt.Errorf("the candidate on %s wants another number of shards than the others in %s", self.Node, name)
-	case i < 0:
+	case !found:
 		return errNone
 	}
-	why, err := troubleOf(ctx, c, set, set.Hosts[i])
+	why, err := troubleOf(ctx, c, set, host)
 	if why != "" {
 		return fmt.Errorf("the candidate on %s in %s: %s", self.Node, name, why)
 	}

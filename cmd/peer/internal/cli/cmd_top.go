@@ -272,7 +272,7 @@ func (t *topScreen) draw() {
 	}
 	put(0, t.headline())
 	s := t.status
-	put(1, output.Line{Style: output.Plain, Text: fmt.Sprintf("%s: %d alive, %d suspect, %d failed, %d left; %d services; %s",
+	put(1, output.Line{Style: output.Plain, Text: fmt.Sprintf("%s: %d alive, %d suspect, %d failed, %d left; services: %d; %s",
 		output.Cell(s.Node.Name), s.Cluster.Alive, s.Cluster.Suspect, s.Cluster.Failed, s.Cluster.Left, s.Services.Known, describe.HostLocks(s.Locks))})
 	x := 0
 	for i, v := range topTabs {

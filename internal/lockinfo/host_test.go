@@ -1,0 +1,34 @@
+package lockinfo_test
+
+import (
+	"os"
+	"testing"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/lockinfo"
+)
+
+// An agent that has its name from a flag shares it with no command.
+func TestCandidateOfHost(t *testing.T) {
+	hostname, err := os.Hostname()
+	if err != nil {
+		t.Fatal(err)
+	}
+	const member = "named-by-flag"
+	for _, tt := range []struct {
+		node        string
+		plain, want bool
+	}{
+		{member, false, true},
+		{member, true, true},
+		{hostname, true, true},
+		{hostname, false, false}, // another agent of this host has announced it
+		{"elsewhere", true, false},
+	} {
+		set := api.ShardSet{Plain: tt.plain, Hosts: []api.ShardHost{{Node: "bystander"}, {Node: tt.node, Owned: 1}}}
+		host, found := lockinfo.CandidateOfHost(set, member)
+		if found != tt.want || found != (host.Owned == 1) {
+			t.Errorf("%+v: got %+v, %v", tt, host, found)
+		}
+	}
+}
