@@ -20,7 +20,7 @@ spec:
           containers:
             - name: job
               image: app
-              command: [peer, lock, --wait=0, --connect-wait=2m, --ttl=5m, --exit-on-timeout=0, --at-least=10m, nightly, --]
+              command: [peer, lock, --wait=0, --connect-wait=2m, --ttl=5m, --exit-on-timeout=0, --at-least=10m, --expect=26h, nightly, --]
               args: [echo, the job has run]
               securityContext:
                 allowPrivilegeEscalation: false
