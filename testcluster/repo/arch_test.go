@@ -105,9 +105,9 @@ var importRules = []struct {
 	},
 	{
 		"balance light",
-		"agent/balance imports agent/api, agent/internal/rotation, selector and the standard library only: programs that ask for a peer import it, and must not get an agent, a gossip port or a Redis client with it",
+		"agent/balance imports agent/api, agent/internal/rotation, internal/naming, selector and the standard library only: programs that ask for a peer import it, and must not get an agent, a gossip port or a Redis client with it",
 		func(e importEdge) bool {
-			return e.inDir("agent/balance") && !e.inDir("agent/balance/grpcresolver") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/balance", "agent/api", "agent/internal/rotation", "selector")
+			return e.inDir("agent/balance") && !e.inDir("agent/balance/grpcresolver") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/balance", "agent/api", "agent/internal/rotation", "internal/naming", "selector")
 		},
 	},
 	{
