@@ -37,7 +37,7 @@ func Namespaces(t *testing.T, scenario func(*World)) {
 		testenv.Unavailable(t, "netns", fmt.Sprintf("network namespaces do not work here: %v", err))
 	}
 	w := &World{TB: t, Name: "namespaces", env: ns}
-	t.Cleanup(w.shutdown)
+	w.shutDownAtCleanup()
 	scenario(w)
 }
 

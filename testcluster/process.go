@@ -29,7 +29,7 @@ func Processes(t *testing.T, scenario func(*World)) {
 	slow.Test(t)
 	testenv.Binary(t)
 	w := &World{TB: t, Name: "processes", env: processes{t, testenv.ShortDir(t)}}
-	t.Cleanup(w.shutdown)
+	w.shutDownAtCleanup()
 	scenario(w)
 }
 

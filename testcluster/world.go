@@ -262,6 +262,13 @@ func (w *World) shutdown() {
 	w.recorder.wait()
 }
 
+// shutDownAtCleanup makes the end of the test stop the agents, before it removes the directories of
+// TempDir. An agent that still ran could write into one meanwhile.
+func (w *World) shutDownAtCleanup() {
+	w.TempDir() // the first call registers the removal, and cleanups run in reverse order
+	w.Cleanup(w.shutdown)
+}
+
 // logHistory writes the recorded events and all agents' logs to the test log.
 func (w *World) logHistory() {
 	w.Log(w.recorder.String())
