@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -62,6 +63,33 @@ func TestChangesAreVisibleWhenTheyReturn(t *testing.T) {
 				t.Errorf("%s has returned, and its effect does not show", step.name)
 			}
 		}
+	})
+}
+
+// Others hear of a new member before they have its record, which says that it is draining.
+func TestMemberThatStartsDrainingIsNeverEligible(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		others := w.group(5)
+		app := w.start("app", 10, seeds(0), func(c *cluster.Config) { c.Draining = true })
+		w.start("bystander", 11, seeds(0))
+		eligibleEverywhere := func(name string) func() bool {
+			return func() bool {
+				return all(others, func(p *peer) bool { return slices.ContainsFunc(p.View().Lookup(name), cluster.Member.Eligible) })
+			}
+		}
+		w.within(time.Second, "the bystander is eligible", eligibleEverywhere("bystander"))
+		settle()
+		for i, p := range others {
+			for _, e := range p.events() {
+				if e.Member.Name == "app" && e.Member.Eligible() {
+					t.Errorf("at peer %d it is eligible after the event %q", i, e.Type)
+				}
+			}
+		}
+		if err := app.SetDraining(false, ""); err != nil {
+			t.Fatal(err)
+		}
+		w.within(time.Second, "it is eligible after the drain", eligibleEverywhere("app"))
 	})
 }
 

@@ -169,7 +169,7 @@ func (c *Cluster) open(inst Instance, saved datadir.Contents, body []byte) error
 			WireMin: wire.MinVersion, WireMax: wire.MaxVersion,
 		},
 		PrevAddr: saved.Addr, Body: body, Data: c.cfg.record().clone(),
-		ForgetAfter: c.cfg.ForgetAfter, Ephemeral: c.cfg.Ephemeral, AcceptsCalls: c.cfg.Answers, Seed: uint64(inst),
+		ForgetAfter: c.cfg.ForgetAfter, Ephemeral: c.cfg.Ephemeral, AcceptsCalls: c.cfg.Answers, Draining: c.cfg.Draining, Seed: uint64(inst),
 	}, c.now()))
 	c.loop.apply(c.loop.core.InitialOutput())
 	c.loop.apply(c.loop.core.Step(c.now(), rememberedPeers(saved)))

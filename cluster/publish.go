@@ -151,6 +151,8 @@ func (pb *publisher) member(info core.Info) Member {
 		if r.Tags != nil {
 			m.Tags = r.Tags
 		}
+	} else {
+		m.Draining = info.StartedDraining() // until its record arrives
 	}
 	return m
 }

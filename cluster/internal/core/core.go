@@ -17,6 +17,7 @@ type Config struct {
 	ForgetAfter  time.Duration  // how long members that failed or left are remembered
 	Ephemeral    bool           // the local member's name will not be used again after it exits
 	AcceptsCalls bool           // the local member answers remote calls from other members
+	Draining     bool           // the local member starts with a drain
 	Seed         uint64         // seeds the jitter; the same seed gives the same run
 }
 
@@ -195,6 +196,9 @@ func New(cfg Config, now time.Duration) *Core {
 	}
 	if cfg.AcceptsCalls {
 		flags |= flagAcceptsCalls
+	}
+	if cfg.Draining {
+		flags |= flagStartedDraining
 	}
 	if flags != 0 {
 		rec.Ext = []byte{flags}

@@ -76,6 +76,7 @@ type Record struct {
 const (
 	flagEphemeral = 1 << iota
 	flagAcceptsCalls
+	flagStartedDraining
 )
 
 // AcceptsCalls reports whether the instance answers remote calls from other members.
@@ -83,6 +84,10 @@ func (r *Record) AcceptsCalls() bool { return len(r.Ext) > 0 && r.Ext[0]&flagAcc
 
 // Ephemeral reports whether the instance has announced that its name will not be used again.
 func (r *Record) Ephemeral() bool { return len(r.Ext) > 0 && r.Ext[0]&flagEphemeral != 0 }
+
+// StartedDraining reports whether the instance was draining at its start. Its metadata says whether
+// it is now, but may arrive later than r.
+func (r *Record) StartedDraining() bool { return len(r.Ext) > 0 && r.Ext[0]&flagStartedDraining != 0 }
 
 // supersedes reports whether r wins over o in a merge: by incarnation, then state, then cause.
 func (r *Record) supersedes(o *Record) bool {

@@ -23,7 +23,8 @@ import (
 //
 // A record is preceded by its length: id, prev, incarnation, state (1), cause (1), damping level
 // (1), wire versions (2), metadata version, age in seconds, then address, name and version, each
-// preceded by its length (1), and optionally flags (1; bit 0: ephemeral, bit 1: answers calls).
+// preceded by its length (1), and optionally flags (1; bit 0: ephemeral, bit 1: answers calls,
+// bit 2: started draining).
 //
 // A malformed record invalidates its frame, because the sender's meaning is unknown. A well-formed
 // record that cannot be used is skipped while the rest of its frame is used, so that one bad record
