@@ -36,6 +36,7 @@ func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Loc
 }
 
 func (c *Client) acquire(ctx context.Context, name string, wait bool, opts []Option) (*Lock, error) {
+	var withdrawn <-chan struct{}
 	r, err := c.newRequest(name, wait, opts)
 	switch {
 	case err != nil:
@@ -52,21 +53,36 @@ func (c *Client) acquire(ctx context.Context, name string, wait bool, opts []Opt
 		}
 		c.requests.remove(r)
 		if r.mayBeInRedis {
-			c.store.withdrawRequest(&r.Request, 0)
+			withdrawn = c.store.withdrawRequest(&r.Request, 0)
 		}
 		err = c.explainDeadline(ctx, r, err)
 	}
-	return nil, acquireError{err}
+	return nil, acquireError{err, withdrawn}
 }
 
 // acquireError wraps the error of a failed acquisition, and adds the name of the operation.
-type acquireError struct{ err error }
+type acquireError struct {
+	err       error
+	withdrawn <-chan struct{} // from withdrawRequest; nil if Redis has nothing to undo
+}
 
 func (e acquireError) Error() string { return "acquire lock: " + e.err.Error() }
 func (e acquireError) Unwrap() error { return e.err }
 
 // Cause returns the error without the name of the operation, for programs that add their own.
 func (e acquireError) Cause() error { return e.err }
+
+// AwaitWithdrawal waits until the first attempt to remove the failed request from Redis has ended,
+// or until ctx is done. Acquire does not wait for that, because Redis may hang.
+func (e acquireError) AwaitWithdrawal(ctx context.Context) {
+	if e.withdrawn == nil {
+		return
+	}
+	select {
+	case <-e.withdrawn:
+	case <-ctx.Done():
+	}
+}
 
 // obtain requests r's lock, retrying after transient errors. If the lock is held, it waits in the
 // queue, unless r comes from TryAcquire, for which r.Claim is 0. r.Claim is how long Redis keeps a

@@ -57,8 +57,10 @@ const (
 
 // withdrawRequest removes r from the queue in Redis, and releases the lock if r was granted it.
 // Redis keeps such a lock until atLeast after the grant. It runs in the background and retries for
-// maxHang plus r.TTL: by then even a lock that a hung Redis granted late has expired.
-func (s *store) withdrawRequest(r *script.Request, atLeast time.Duration) {
+// maxHang plus r.TTL: by then even a lock that a hung Redis granted late has expired. The
+// returned channel is closed when the first attempt has ended.
+func (s *store) withdrawRequest(r *script.Request, atLeast time.Duration) <-chan struct{} {
+	attempted := make(chan struct{})
 	s.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), maxHang+r.TTL)
 		defer cancel()
@@ -72,6 +74,9 @@ func (s *store) withdrawRequest(r *script.Request, atLeast time.Duration) {
 				value = script.NoSharedHold
 			}
 			err := s.run(ctx, r.Leave(value, atLeast), 0).Err
+			if attempt == 0 {
+				close(attempted)
+			}
 			if err == nil {
 				successesNeeded--
 			}
@@ -84,6 +89,7 @@ func (s *store) withdrawRequest(r *script.Request, atLeast time.Duration) {
 			}
 		}
 	})
+	return attempted
 }
 
 // waitBeforeRetry waits before the next attempt, longer after more failures, or until a failover. It

@@ -436,6 +436,9 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 	if result := acquireResult(err); result != "" {
 		t.observe(result, time.Since(began))
 	}
+	if ctx.Err() != nil {
+		t.awaitWithdrawal(err)
+	}
 	if held, ok := errors.AsType[*lockclient.HeldError](err); ok && q.wait > 0 {
 		return nil, waitTimeoutProblem(name, q.wait, held)
 	}
@@ -443,6 +446,22 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 		return nil, lockError(name, err)
 	}
 	return l, nil
+}
+
+// withdrawalTimeout is how long api.Client waits for the end of a stream that it has half closed.
+const withdrawalTimeout = time.Second
+
+// awaitWithdrawal waits until the request that failed with err has left the queue in Redis. A client
+// that closes only its sending side takes the end of the response as proof of that. A client that
+// cancels its call closes the whole connection, and so never waits here.
+func (t *Table) awaitWithdrawal(err error) {
+	var request interface{ AwaitWithdrawal(context.Context) }
+	if !errors.As(err, &request) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(t.stopped, withdrawalTimeout)
+	defer cancel()
+	request.AwaitWithdrawal(ctx)
 }
 
 // errWaitTimeout is the cause of a wait that exceeded the client's wait_ms.
