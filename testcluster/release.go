@@ -21,6 +21,7 @@ var Releases = []Release{
 	{"v0.3.0", "76473201d4ed7651366a953e9a1e5d1357329636"},
 	{"v0.4.0", "f058cd4f3a28acfbe2f603bff6f15c8885e8f04a"},
 	{"v0.5.0", "7e2c890b93a5c493a4467a94996496b64d8e11df"},
+	{"v0.6.0", "f2c90a366e52c8b953babe9212c2a7e6023f6e66"},
 }
 
 // LastRelease returns the newest release. Tests upgrade from it and roll back to it.

@@ -22,7 +22,9 @@ func TestReleasesBuild(t *testing.T) {
 		for _, pkg := range publicPackages(t, source) {
 			releasedAPI(t, apidiff, source, pkg)
 		}
-		if r == testcluster.LastRelease() || r.Name == "v0.3.0" { // the code has rules for its candidates
+		testsOldHistory := r.Name == "v0.5.0" && slow.FullEnabled()
+		testsOldCandidates := r.Name == "v0.3.0"
+		if r == testcluster.LastRelease() || testsOldHistory || testsOldCandidates {
 			output(t, source, r.Binary(t), "version")
 		}
 	}

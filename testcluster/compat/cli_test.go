@@ -133,7 +133,12 @@ watch --connect-wait 1m --once web -- env
 elect --service db --port 5432 --at 192.0.2.1 db -- env
 health --election nothing
 history --forget x
-history --forget nothing`
+history --forget nothing
+lock --expect 26h x -- env
+lock --expect @daily x -- env
+lock --expect never x -- env
+next --service-tag v1 web
+next --service-tag canary web`
 
 // shardScript follows script, while the agent's host owns both shards of mail.
 const shardScript = `shards -o json
@@ -145,7 +150,7 @@ next --policy owner --key bert mail`
 // addScript adds what a script sees: exit codes, output, and the variables of COMMAND.
 func (f facts) addScript(t *testing.T, p peer) {
 	redis := "redis://" + testredis.StartAny(t).Addr()
-	a := p.start(t, p.agentDir(t, "services: [{name: web, port: 80, addr: 192.0.2.1}]"), "a", "127.0.0.1", "--redis", redis)
+	a := p.start(t, p.agentDir(t, "services: [{name: web, port: 80, addr: 192.0.2.1, tags: [v1]}]"), "a", "127.0.0.1", "--redis", redis)
 	a.await("GET /readyz")
 	a.await("GET /v1/next?service=web")
 	a.await("GET /v1/locks")

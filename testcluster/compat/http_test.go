@@ -80,7 +80,10 @@ POST /v1/history/job {"lease":"wrong"}
 GET /v1/history?limit=1
 GET /v1/history/job?per_name=1
 GET /v1/history/nothing
-DELETE /v1/history/nothing`
+DELETE /v1/history/nothing
+POST /v1/locks/nightly {"ttl_ms":60000}
+POST /v1/history/nightly {"lease":"LEASE","expect_ms":93600000}
+GET /v1/next?service=web&service_tag=v1`
 
 // shardRequests follow requests, while the agent's host owns both shards of mail.
 const shardRequests = `GET /v1/shards

@@ -17,8 +17,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// commandDir has the last release's tests of the command. After v0.5.0 they are in cmd/peer/commandtest.
-const commandDir = "cmd/peer"
+// commandDir has the last release's tests of the command.
+const commandDir = "cmd/peer/commandtest"
 
 // blackBoxFiles matches the files in commandDir with the tests of lock, elect and watch.
 var blackBoxFiles = regexp.MustCompile(`^(lock|elect|watch|terminal|session|event_wait|http_lock)(_.+)?_test\.go$`)
@@ -28,11 +28,14 @@ var inProcessTests = []string{
 	"TestKilledOverHTTP", "TestLeaseEndsWithItsProcess", "TestLockRenewedWhileItStarts", "TestTakenByForceOverHTTP",
 }
 
+// upgradeTests build an earlier release from the git history, which the release's source lacks.
+var upgradeTests = []string{"TestHoldsOfTheLastReleaseAreResumed", "TestLastReleaseReadsAndKeepsADeadline"}
+
 // ciTests run in the tier ci, beside all scripts; the other tests run in the tier full. These are
 // short, and cover each command once with Redis and once with an agent of the release.
 var ciTests = []string{
 	"TestLockCommandSees", "TestLockEndsAsCommandEnds", "TestLockTakenByForce", "TestCommandRunsAsUnderFlock",
-	"TestLockWithoutThePassword", "TestResumedLockTakenByForce", "TestSlots",
+	"TestLockWithoutThePassword", "TestResumedLockTakenByForce", "TestSlots", "TestLockExpect",
 	"TestElectOneAfterTheOther", "TestElectShards", "TestElectUsage", "TestOnHUP", "TestHUPRestartKeepsTheLeader",
 	"TestWatchOnce", "TestWatchFollows", "TestWatchEvents", "TestWatchOneHostAtATime", "TestEventWait",
 }
@@ -41,7 +44,7 @@ var ciTests = []string{
 // difference, a patch needs no test that fails without it.
 var patches = []edit{
 	// These bounds of real time hold only on an idle machine. The tests also assert the causes.
-	{"cmd/peer/main_test.go", "slow.FullEnabled() && took > limit", "slow.FullEnabled() && false"},
+	{commandDir + "/main_test.go", "slow.FullEnabled() && took > limit", "slow.FullEnabled() && false"},
 }
 
 // TestLastReleaseCommand runs the last release's scripts, and its tests of lock, elect and
@@ -127,13 +130,14 @@ func blackBoxTests(t *testing.T, source string, program testProgram) map[string]
 	// The program lists only the tests that were compiled for this system.
 	list := slices.Concat([]string{"env"}, program.env, []string{program.path, "-test.list=^Test"})
 	compiled := strings.Fields(output(t, program.dir, list...))
+	excluded := slices.Concat(inProcessTests, upgradeTests)
 	for _, file := range glob("*_test.go") {
 		if !blackBoxFiles.MatchString(path.Base(file)) {
 			continue
 		}
 		text := readFile(t, filepath.Join(source, file))
 		for _, name := range compiled {
-			if strings.Contains(text, "\nfunc "+name+"(") && !slices.Contains(inProcessTests, name) {
+			if strings.Contains(text, "\nfunc "+name+"(") && !slices.Contains(excluded, name) {
 				files[name] = file
 			}
 		}

@@ -215,6 +215,10 @@ func recordRuns(t *testing.T, p peer, a *agent, env []string) {
 	p.run(t, append(env, "PEER_NAME=b"), "lock", "failed", "--", "sh", "-c", "exit 3")
 	p.run(t, append(env, "PEER_NAME=b"), "elect", "retired", "--", "true")
 	a.ask("DELETE /v1/history/retired") // since v0.5.0
+	// Since v0.6.0 a run can have a deadline, which is version 2 of the history.
+	for name, expect := range map[string]string{"interval": "26h", "cron": "0 3 * * *", "manual": "never"} {
+		p.run(t, append(env, "PEER_NAME=b"), "lock", "--expect", expect, name, "--", "true")
+	}
 	lease := at(a.await(`POST /v1/locks/mail%2F0 {"ttl_ms":300000}`).json, "lease")
 	a.await(fmt.Sprintf(`POST /v1/history/mail%%2F0 {"lease":%q,"kind":"shard","age_ms":2000,"lasted_ms":1500,"outcome":"yielded","reason":"é \"drained\""}`, lease))
 	p.spawn(t, append(env, "PEER_NAME=b"), "elect", "--ttl", "5m", "scheduler", "--", "sleep", "600")
@@ -232,7 +236,7 @@ func (f facts) addHistory(a *agent) {
 		return // a release before v0.4.0
 	}
 	for _, run := range runs {
-		f.addValues(fmt.Sprint("run of ", at(run, "name")), run, "node", "fence", "started", "ended", "outcome", "exit_code", "reason")
+		f.addValues(fmt.Sprint("run of ", at(run, "name")), run, "node", "fence", "started", "ended", "outcome", "exit_code", "reason", "expect_ms")
 	}
 	f.add("metrics of runs", runMetric.FindAllString(a.metricsWithRuns(), -1)...)
 }

@@ -30,9 +30,19 @@ func TestLockExpect(t *testing.T) {
 
 func TestLastReleaseReadsAndKeepsADeadline(t *testing.T) {
 	slow.Test(t)
+	readsAndKeepsADeadline(t, testcluster.LastRelease())
+}
+
+// v0.5.0 is the last release with version 1 of the history, which has no deadlines.
+func TestV050ReadsAndKeepsADeadline(t *testing.T) {
+	slow.Full(t)
+	readsAndKeepsADeadline(t, testcluster.Releases[4])
+}
+
+func readsAndKeepsADeadline(t *testing.T, release testcluster.Release) {
 	t.Parallel()
 	r := testredis.StartAny(t)
-	old := testcluster.LastRelease().Binary(t)
+	old := release.Binary(t)
 	if code := peerLock(t, r, "--expect", "26h", "nightly", "--", "true").start().code(); code != 0 {
 		t.Fatalf("exit %d", code)
 	}
@@ -43,7 +53,7 @@ func TestLastReleaseReadsAndKeepsADeadline(t *testing.T) {
 	}
 	out, err := exec.Command(old, "history", "--config", os.DevNull, "--redis", "redis://"+r.Addr(), "nightly").CombinedOutput()
 	if strings.Count(string(out), "exited 0") != 2 {
-		t.Errorf("the last release shows %s, %v", out, err)
+		t.Errorf("%s shows %s, %v", release.Name, out, err)
 	}
 	runs, _, err := lockClient(t, r).History(t.Context(), lockclient.HistoryQuery{})
 	if len(runs) != 2 || runs[1].Expect != 26*time.Hour {
