@@ -62,7 +62,7 @@ type Checker struct {
 	closed bool
 }
 
-// check is one check of a service. The Checker's mu guards status and streak.
+// check is one check of a service. The Checker's mu guards status, streak and recovery.
 type check struct {
 	service  string // the name of the service
 	spec     Spec
@@ -71,8 +71,9 @@ type check struct {
 	reported chan struct{} // signals a call of Report
 	recheck  chan struct{} // signals a call of Recheck
 
-	status Status
-	streak int // consecutive results better than status.Health; negative if they are worse
+	status   Status
+	streak   int // consecutive results better than status.Health; negative if they are worse
+	recovery recovery
 }
 
 // Start returns a Checker without checks.
@@ -238,12 +239,17 @@ func (c *Checker) applyReport(name string, index int, health, output string, at 
 }
 
 // Recheck says that the service called name may be back. Each of its checks that has found it
-// unhealthy probes now, or recheckPause after its last probe.
-func (c *Checker) Recheck(name string) {
+// unhealthy probes now, or recheckPause after its last probe, and allows a quick return. Recheck
+// ignores the registrations of a service that keeps failing soon after them.
+func (c *Checker) Recheck(name string, reason Reason) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, chk := range c.checks[name] {
-		if chk.status.Health != Passing && !chk.status.Checked.IsZero() {
+		if chk.status.Health == Passing || chk.status.Checked.IsZero() {
+			continue
+		}
+		allowed := chk.recovery.allow(reason)
+		if allowed {
 			select {
 			case chk.recheck <- struct{}{}:
 			default: // a signal is pending already
@@ -277,7 +283,7 @@ func (c *Checker) watch(chk *check) {
 	}
 	started := time.Now()
 	starting := chk.spec.Eager || c.isCritical(chk) // the service has never been in rotation
-	for chk.pause(wait) {
+	for c.pause(chk, wait) {
 		recordedAt := c.runProbe(chk, starting && chk.spec.Eager)
 		// A new random interval each time spreads the checks of hosts that started
 		// together.
@@ -289,7 +295,7 @@ func (c *Checker) watch(chk *check) {
 			// comes at most about an eighth of its startup time late.
 			wait = min(wait, shortestPause+time.Since(started)/8)
 		}
-		if c.isRising(chk) {
+		if c.confirmsQuickly(chk) {
 			wait = min(wait, startingPause)
 		}
 	}
@@ -305,11 +311,19 @@ const (
 // recheckPause bounds the probes that a service causes by registering in a loop.
 const recheckPause = time.Second
 
-// isRising reports whether the last result was better than the health, and awaits confirmation.
-func (c *Checker) isRising(chk *check) bool {
+// confirmsQuickly reports whether a better result awaits a confirmation that need not wait for the
+// interval.
+func (c *Checker) confirmsQuickly(chk *check) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return chk.streak > 0
+	return chk.streak > 0 && chk.spec.Rise == 0 && chk.recovery.quick
+}
+
+// isWarmingUp reports whether the check is counting better results toward an explicit Rise.
+func (c *Checker) isWarmingUp(chk *check) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return chk.streak > 0 && chk.spec.Rise != 0
 }
 
 func (c *Checker) isCritical(chk *check) bool {
@@ -359,9 +373,14 @@ func (c *Checker) recordResult(chk *check, health, output string, took time.Dura
 	}
 	chk.status.Took = took
 	first := chk.status.Checked.IsZero()
+	better := severity(health) < severity(chk.status.Health)
 	changed := chk.observe(health, output)
 	if !changed && atOnce {
 		changed = chk.setHealth(health, output)
+	}
+	chk.recovery.observe(health, changed && better)
+	if first && health != Passing {
+		chk.recovery.allow(added)
 	}
 	c.mu.Unlock()
 	switch {
@@ -441,7 +460,7 @@ func (chk *check) observe(health, output string) bool {
 	need := chk.spec.Fall
 	if better {
 		chk.streak++
-		need = chk.spec.Rise
+		need = cmp.Or(chk.spec.Rise, DefaultRise)
 	} else {
 		chk.streak--
 	}
@@ -485,8 +504,9 @@ func severity(health string) int {
 	return 2
 }
 
-// pause waits for d, or less after Recheck. It returns false if the check is cancelled first.
-func (chk *check) pause(d time.Duration) bool {
+// pause waits for d, or less after Recheck unless that would shorten a warm-up. It returns false if
+// the check is cancelled first.
+func (c *Checker) pause(chk *check, d time.Duration) bool {
 	earliest := time.Now().Add(min(d, recheckPause))
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -495,7 +515,9 @@ func (chk *check) pause(d time.Duration) bool {
 		case <-t.C:
 			return true
 		case <-chk.recheck:
-			t.Reset(time.Until(earliest))
+			if !c.isWarmingUp(chk) {
+				t.Reset(time.Until(earliest))
+			}
 		case <-chk.ctx.Done():
 			return false
 		}

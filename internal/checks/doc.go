@@ -12,5 +12,8 @@
 //
 // Health is passing, warning or critical. A new check starts as critical, unless its Spec says
 // otherwise, and its first result sets the health. From then on the health improves after Spec.Rise
-// consecutive better results, and worsens after Spec.Fall consecutive worse ones.
+// consecutive better results, and worsens after Spec.Fall consecutive worse ones. These results
+// are an interval apart, with two exceptions. A new check probes more often until its service is
+// first in rotation. And if Spec.Rise is not set, a service that was stable, was undrained or has
+// registered again gets one quick return: its first better result is confirmed after 250 ms.
 package checks

@@ -91,10 +91,10 @@ func (s Spec) address() string {
 	return s.TCP + hostport
 }
 
+// withDefaults leaves Rise alone, because an explicit Rise rules out a quick return.
 func (s Spec) withDefaults() Spec {
 	s.Interval = cmp.Or(s.Interval, DefaultInterval)
 	s.Timeout = cmp.Or(s.Timeout, min(DefaultTimeout, s.Interval))
-	s.Rise = cmp.Or(s.Rise, DefaultRise)
 	s.Fall = cmp.Or(s.Fall, DefaultFall)
 	return s
 }

@@ -107,7 +107,7 @@ const servicesExample = `
       http: http://127.0.0.1:8080/healthz
       interval: 10s
       timeout: 5s
-      rise: 2                # good results in a row that put it in rotation
+      rise: 2                # good results in a row that put it in rotation; omit for a quicker return
       fall: 3                # bad results in a row that take it out
     checks: []               # further checks; the worst result counts`
 

@@ -8,6 +8,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/checks"
 )
 
 // overrides contains the tags and drains that operators have set at run time. A drain takes a
@@ -174,7 +175,7 @@ func (r *Registry) Drain(name string, q api.DrainRequest) (stored bool, err erro
 func (r *Registry) recheck(name string) {
 	for _, e := range r.host.Load().services {
 		if name == "" || name == e.Name || name == e.Key() {
-			r.checks.Recheck(e.Key())
+			r.checks.Recheck(e.Key(), checks.Undrained)
 		}
 	}
 }
@@ -188,7 +189,7 @@ func (r *Registry) IsDrained(s Service) bool {
 // DrainInstance is like Drain, but selects only the instance with the given key.
 func (r *Registry) DrainInstance(key string, q api.DrainRequest) (stored bool, err error) {
 	if !q.Draining {
-		r.checks.Recheck(key)
+		r.checks.Recheck(key, checks.Undrained)
 	}
 	return r.drain(q, func(h *hostState) error { return h.drainInstance(key, q) })
 }

@@ -42,7 +42,7 @@ func (r *Registry) Update(ctx context.Context, key string, f func(old *Service) 
 		return h.register(access.CallerOf(ctx), s)
 	}), "see /openapi.json for the shape; nothing was registered")
 	if err == nil {
-		r.checks.Recheck(key)
+		r.checks.Recheck(key, checks.Registered)
 	}
 	return err
 }
