@@ -87,7 +87,7 @@ func TestExampleRollingRestartOfTwo(t *testing.T) {
 		seeds = []string{host.GossipAddr()}
 		sockets = append(sockets, []string{socket})
 		w := peerWatch(t, host, r, "--event", "restart-web", "--lock", "restart-web", "--slots", "2", "--", "../examples/rolling-restart/restart-web")
-		w.Env = append(w.Env, socket, "SLOTS=2", "PAUSE=0", "RESTART=sh "+restart+" "+name, fmt.Sprintf("HEALTH=http://127.0.0.1:%d/healthz", web.port))
+		w.Env = append(w.Env, socket, "SLOTS=2", "PAUSE=0", "MIN_HEALTHY=0", "RESTART=sh "+restart+" "+name, fmt.Sprintf("HEALTH=http://127.0.0.1:%d/healthz", web.port))
 		w.start()
 		awaitSubscriber(t, host)
 	}

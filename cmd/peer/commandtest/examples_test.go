@@ -646,7 +646,7 @@ func TestRollingRestartAfterAFailedRestart(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, copyExample(t, dir, "rolling-restart/restart-web"))
-	cmd.Env = append(os.Environ(), socket, "PAUSE=0.1", "RESTART=sh "+restart, fmt.Sprintf("HEALTH=http://127.0.0.1:%d/healthz", web.port))
+	cmd.Env = append(os.Environ(), socket, "PAUSE=0.1", "MIN_HEALTHY=0", "RESTART=sh "+restart, fmt.Sprintf("HEALTH=http://127.0.0.1:%d/healthz", web.port))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
@@ -665,7 +665,7 @@ func TestRollingRestartAsksFirst(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, copyExample(t, dir, "rolling-restart/restart-web"))
-		cmd.Env = append(os.Environ(), "PATH="+path, "PEER_HTTP_ADDR=unix://"+a.Socket(), "PAUSE=0.1", "RESTART=echo restarted",
+		cmd.Env = append(os.Environ(), "PATH="+path, "PEER_HTTP_ADDR=unix://"+a.Socket(), "PAUSE=0.1", "MIN_HEALTHY=0", "RESTART=echo restarted",
 			fmt.Sprintf("HEALTH=http://127.0.0.1:%d/healthz", web.port))
 		out, _ := cmd.CombinedOutput()
 		return strings.Contains(string(out), "restarted")

@@ -1,0 +1,71 @@
+//go:build linux
+
+package commandtest
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// The new version is in a crash loop that the agents' checks have not noticed. It stays on the first
+// host, drained, and the rollout continues when it is fixed.
+func TestRollingRestartStopsAtACrashingVersion(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	requireTool(t, "curl")
+	r := testredis.StartAny(t)
+	web := startBackend(t, "web")
+	var fixed atomic.Bool
+	var requests atomic.Int32
+	newVersion := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		n := requests.Add(1)
+		if n%3 == 0 && !fixed.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	t.Cleanup(newVersion.Close)
+	restarted := newLineLog(t)
+	restart := putFile(t, t.TempDir(), "restart", "echo $1 >>"+restarted.path)
+	var seeds []string
+	sockets := map[string]string{}
+	for _, name := range []string{"a", "b"} {
+		host := startAgent(t, name, func(c *agent.Config) {
+			c.Join = seeds
+			web.announceWeb(c)
+		})
+		seeds = []string{host.GossipAddr()}
+		sockets[name] = "PEER_HTTP_ADDR=unix://" + host.Socket()
+		w := peerWatch(t, host, r, "--event", "restart-web", "--lock", "restart-web", "--", "../examples/rolling-restart/restart-web")
+		w.Env = append(w.Env, sockets[name], "PAUSE=0", "MIN_HEALTHY=2", "RESTART=sh "+restart+" "+name, "HEALTH="+newVersion.URL)
+		w.start()
+		awaitSubscriber(t, host)
+	}
+	inRotation := func(observer string) int {
+		_, out, _ := runInProcess(t, []string{sockets[observer]}, "services", "--eligible", "-o", "addr", "web")
+		return len(strings.Fields(out))
+	}
+	eventually(t, "both are in rotation", func() bool { return inRotation("a") == 2 && inRotation("b") == 2 })
+	if code, _, text := runInProcess(t, []string{sockets["a"]}, "event", "restart-web"); code != 0 {
+		t.Fatal(text)
+	}
+
+	eventually(t, "the new version has crashed twice, or spread", func() bool { return requests.Load() >= 6 || len(restarted.lines()) > 1 })
+	hosts := restarted.lines()
+	if len(hosts) != 1 {
+		t.Fatalf("restarted %v, want one host", hosts)
+	}
+	if n := inRotation(hosts[0]); n != 1 {
+		t.Errorf("%d instances are in rotation, want only the old version", n)
+	}
+
+	fixed.Store(true)
+	eventually(t, "the second host is restarted", func() bool { return len(restarted.lines()) == 2 })
+	eventually(t, "both are back", func() bool { return inRotation(restarted.lines()[1]) == 2 })
+}
