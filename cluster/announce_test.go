@@ -93,6 +93,28 @@ func TestMemberThatStartsDrainingIsNeverEligible(t *testing.T) {
 	})
 }
 
+// A newcomer does not get the record of a crashed member, which says that the drain is over.
+func TestCrashedMemberDoesNotShowAnOldDrain(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		others := w.group(2)
+		app := w.start("app", 10, seeds(0), func(c *cluster.Config) { c.Draining = true })
+		if err := app.SetDraining(false, ""); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		app.host.Crash()
+		check := func(p *peer) {
+			t.Helper()
+			w.within(time.Minute, "it has failed", func() bool { return p.View().Count(cluster.Failed) == 1 })
+			if p.View().Lookup("app")[0].Draining {
+				t.Errorf("%s shows it as draining", p.Self().Name)
+			}
+		}
+		check(others[0])
+		check(w.start("newcomer", 11, seeds(0)))
+	})
+}
+
 // A peer that drains is eligible nowhere within a second, with the reason, and is
 // alive all the while.
 func TestDraining(t *testing.T) {

@@ -87,6 +87,13 @@ func (pb *publisher) applyChange(ch core.Change) {
 	m := pb.member(info)
 	m.State = stateOf(ch.To)
 	m.Cause = causeOf(ch.To, ch.Cause, info.Conflict)
+	// Until its record arrives, a member that started draining must not be selected. That drain may
+	// be long over, so it is not shown for a silent member, whose record may never arrive.
+	_, hasRecord := info.Data.(record)
+	selectable := m.State == Alive || m.Cause == CauseDamped
+	if !hasRecord && selectable {
+		m.Draining = info.StartedDraining()
+	}
 	old := pb.table[id]
 	m.Flaps = old.Flaps
 	eventType := Updated
@@ -151,8 +158,6 @@ func (pb *publisher) member(info core.Info) Member {
 		if r.Tags != nil {
 			m.Tags = r.Tags
 		}
-	} else {
-		m.Draining = info.StartedDraining() // until its record arrives
 	}
 	return m
 }
