@@ -1,6 +1,7 @@
 package catalog_test
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 
@@ -69,5 +70,31 @@ func TestDampedBecomesEligible(t *testing.T) {
 	after := reread(t, c, "web", before)
 	if before.Instances[1].Eligible || !after.Instances[1].Eligible || after.Eligible != 1 {
 		t.Errorf("before: %+v\nafter: %+v", before, after)
+	}
+}
+
+// A key reaches its shard on the agent's own host, although that host is suspect.
+func TestSuspectHostFindsItsOwnShard(t *testing.T) {
+	const key = "k"
+	own := api.ShardOf(key, 2)
+	owner := func(m cluster.Member, shard int) cluster.Member {
+		number := strconv.Itoa(shard)
+		m.Services = []cluster.Service{{Name: "work", ID: "work/" + number, Port: uint16(80 + shard), Meta: map[string]string{"shard": number, "fence": "7"}}}
+		m.Candidates = []cluster.Candidate{{Election: "work", Service: "work", Port: 80, Shards: 2, Owned: []cluster.Claim{{Shard: shard, Fence: 7}}}}
+		return m
+	}
+	for _, other := range []cluster.State{cluster.Alive, cluster.Failed} {
+		w := newFakeCluster()
+		w.set(owner(cluster.Member{Name: "a", Instance: 1, State: cluster.Suspect, Self: true}, own))
+		w.set(owner(cluster.Member{Name: "b", Instance: 2, State: other}, 1-own))
+		w.publish()
+		c := w.catalog()
+		next, err := c.Next(api.NextQuery{Service: "work", Key: key})
+		if err != nil || next.Policy != api.PolicyOwner || next.Peers[0].Name != "a" {
+			t.Errorf("b is %s: got %+v, %v, want a as the owner", other, next, err)
+		}
+		if listed := reread(t, c, "work", api.ServiceGroup{}).Instances[0]; !listed.Eligible || listed.Damped {
+			t.Errorf("b is %s: clients of the list would skip %+v", other, listed)
+		}
 	}
 }

@@ -45,8 +45,8 @@ func (e *Endpoint) Load() (float64, bool) { return e.Member.Load(e.Service.Key()
 // Eligible reports whether e is in rotation, that is, whether it may be selected for any query.
 func (e *Endpoint) Eligible() bool { return e.Status() == rotation.In }
 
-// Status returns whether e is in rotation, out of it, or kept out by flap damping alone. The owner
-// of a shard stays in rotation on a damped host, because no other instance can serve its shard.
+// Status returns whether e is in rotation, out of it, or on a host that is a last resort. The owner
+// of a shard stays in rotation on such a host, because no other instance can serve its shard.
 func (e *Endpoint) Status() rotation.Status {
 	draining, _ := e.Draining()
 	switch {
@@ -54,9 +54,9 @@ func (e *Endpoint) Status() rotation.Status {
 		return rotation.Out
 	case e.Member.Live():
 		return rotation.In
-	case !isLastResort(&e.Member):
+	case !election.Serving(&e.Member):
 		return rotation.Out
-	case e.Member.Cause == cluster.CauseDamped && e.ownsShard():
+	case e.ownsShard():
 		return rotation.In
 	}
 	return rotation.Damped
@@ -155,11 +155,7 @@ func sameEndpoint(a, b *Endpoint) bool {
 // sameMember reports whether m and n are the same agent process (Member.Instance), with the same
 // address, state, damping, drain and tags. A member is shadowed if another live member has its name.
 func sameMember(m, n *cluster.Member) bool {
-	sameDamping := (m.Cause == cluster.CauseDamped) == (n.Cause == cluster.CauseDamped) && isLastResort(m) == isLastResort(n)
+	sameDamping := (m.Cause == cluster.CauseDamped) == (n.Cause == cluster.CauseDamped) && election.Serving(m) == election.Serving(n)
 	return sameDamping && m.Instance == n.Instance && m.Addr == n.Addr && m.State == n.State && m.Shadowed == n.Shadowed &&
 		m.Draining == n.Draining && m.DrainReason == n.DrainReason && maps.Equal(m.Tags, n.Tags)
-}
-
-func isLastResort(m *cluster.Member) bool {
-	return rotation.IsLastResort(api.State(m.State), api.Cause(m.Cause), m.Self)
 }

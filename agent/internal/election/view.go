@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/cluster"
 )
 
@@ -48,9 +49,11 @@ func Snapshot(v *cluster.View, name string) api.Election {
 	return out
 }
 
-// Serving reports whether requests may reach the instances on m: it is live, or it is heard and only
-// damped. A damped member still holds its locks, so it owns what it claims.
-func Serving(m *cluster.Member) bool { return m.Live() || m.Cause == cluster.CauseDamped }
+// Serving reports whether requests may reach the instances on m: it is live, or a last resort.
+// Such a member still holds its locks, so it owns what it claims.
+func Serving(m *cluster.Member) bool {
+	return m.Live() || rotation.IsLastResort(api.State(m.State), api.Cause(m.Cause), m.Self)
+}
 
 // memberCandidate is a candidate together with the member that announces it.
 type memberCandidate struct {
