@@ -95,6 +95,9 @@ func (r *Recorder) Begin(kind lockclient.RunKind, send Writer) *Run {
 	return run
 }
 
+// NextNumber returns the number that Begin gives to the next run.
+func (r *Recorder) NextNumber() uint64 { return r.lastNumber.Load() + 1 }
+
 // End stores when and how the run has ended. It writes nothing to Redis; Submit does.
 func (run *Run) End(report api.RunReport) {
 	if run == nil {

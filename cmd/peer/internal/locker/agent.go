@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -44,7 +45,11 @@ func (a agentLocker) Release(held Hold) error {
 
 // RecordRun reports to the agent that has granted the lock.
 func (a agentLocker) RecordRun(held Hold, kind lockclient.RunKind, expect time.Duration) *recorder.Run {
-	write := recorder.Writer(func(ctx context.Context, r api.RunReport) error {
+	return a.history.Begin(kind, a.runWriter(held).Expecting(expect))
+}
+
+func (a agentLocker) runWriter(held Hold) recorder.Writer {
+	return func(ctx context.Context, r api.RunReport) error {
 		client, err := a.connector.Client()
 		if err != nil {
 			return err
@@ -58,11 +63,9 @@ func (a agentLocker) RecordRun(held Hold, kind lockclient.RunKind, expect time.D
 			return recorder.ErrNoHistory
 		}
 		return err
-	})
-	return a.history.Begin(kind, write.Expecting(expect))
+	}
 }
 
-// Runs takes an empty history for none, because only operators may read the agent's settings.
 func (a agentLocker) Runs(ctx context.Context, name string) ([]api.Run, error) {
 	client, err := a.connector.Client()
 	if err != nil {
@@ -70,10 +73,25 @@ func (a agentLocker) Runs(ctx context.Context, name string) ([]api.Run, error) {
 	}
 	defer client.Close()
 	history, err := client.History(ctx, api.HistoryQuery{Name: name})
-	if err == nil && len(history.Runs) == 0 {
-		err = recorder.ErrNoHistory
-	}
 	return history.Runs, err
+}
+
+// ConfirmHistory records the start of the next run and reads it back, because only operators may
+// read the agent's settings. RecordRun later updates the same record.
+func (a agentLocker) ConfirmHistory(ctx context.Context, held Hold, kind lockclient.RunKind) error {
+	write := a.runWriter(held)
+	err := write(ctx, api.RunReport{Number: a.history.NextNumber(), Kind: string(kind)})
+	if err != nil {
+		return err
+	}
+	runs, err := a.Runs(ctx, held.Name())
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(runs, func(run api.Run) bool { return run.Fence == held.Fence() }) {
+		return recorder.ErrNoHistory
+	}
+	return nil
 }
 
 func (a agentLocker) Close() error {

@@ -37,8 +37,11 @@ type Locker interface {
 	elector.Publisher
 	// RecordRun records in the history that a run begins under held, and when the next is overdue.
 	RecordRun(held Hold, kind lockclient.RunKind, expect time.Duration) *recorder.Run
-	// Runs returns the recorded runs of the lock name, or recorder.ErrNoHistory if none are kept.
+	// Runs returns the recorded runs of the lock name.
 	Runs(ctx context.Context, name string) ([]api.Run, error)
+	// ConfirmHistory returns recorder.ErrNoHistory if runs are not recorded. Call it only if a run
+	// otherwise begins under held, because it may record that run's start.
+	ConfirmHistory(ctx context.Context, held Hold, kind lockclient.RunKind) error
 	// Release releases held. It gives up after a short time, and when the lock has expired.
 	Release(held Hold) error
 	// Close writes what is left of the history, and closes the connections.

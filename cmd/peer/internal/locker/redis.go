@@ -61,10 +61,17 @@ func (l redisLocker) RecordRun(held Hold, kind lockclient.RunKind, expect time.D
 
 func (l redisLocker) Runs(ctx context.Context, name string) ([]api.Run, error) {
 	if l.noHistory {
-		return nil, recorder.ErrNoHistory
+		return nil, nil
 	}
 	history, err := lockinfo.ReadHistory(ctx, l.client, api.HistoryQuery{Name: name})
 	return history.Runs, err
+}
+
+func (l redisLocker) ConfirmHistory(context.Context, Hold, lockclient.RunKind) error {
+	if l.noHistory {
+		return recorder.ErrNoHistory
+	}
+	return nil
 }
 
 func (l redisLocker) Release(held Hold) error { return release(held, ReleaseTimeout, l.history) }

@@ -69,7 +69,7 @@ func (a *Attempt) acquireOnce(ctx context.Context, o locker.Observer) (locker.Ho
 	if err != nil || a.spec.MinHold == 0 {
 		return held, err
 	}
-	if err := a.refuseRepeat(ctx); err != nil {
+	if err := a.refuseRepeat(ctx, held); err != nil {
 		a.releaseUnused(held)
 		return nil, err
 	}

@@ -27,7 +27,7 @@ var errLate = errors.New("COMMAND was not started, because the lock came late")
 // refuseRepeat is called with the lock held. It returns an error if the lock was free only because
 // this request is late: at the end of --wait another run still kept it, by --at-least. If no host has
 // run the job, as after an outage of Redis, it may run however late.
-func (a *Attempt) refuseRepeat(ctx context.Context) error {
+func (a *Attempt) refuseRepeat(ctx context.Context, held locker.Hold) error {
 	s := a.spec
 	if s.WaitForever || s.Began.IsZero() {
 		return nil
@@ -37,7 +37,13 @@ func (a *Attempt) refuseRepeat(ctx context.Context) error {
 	if late < min(usualDelay, s.MinHold/2) {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
+	defer cancel()
 	missed, err := a.runThatKeptTheLock(ctx, late)
+	if missed == nil && err == nil && late >= s.MinHold {
+		// Finding no run proves nothing unless runs are recorded.
+		err = a.locks.ConfirmHistory(ctx, held, a.runKind())
+	}
 	reason := fmt.Errorf("%s: %w, by %s", s.Out.Name, errLate, output.FormatDuration(late))
 	switch {
 	case err != nil && late >= s.MinHold:
@@ -56,8 +62,6 @@ func (a *Attempt) runThatKeptTheLock(ctx context.Context, late time.Duration) (*
 	if a.spec.NoHistory {
 		return nil, recorder.ErrNoHistory
 	}
-	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
-	defer cancel()
 	lock, err := a.locks.Inspect(ctx, a.request.Name)
 	if err != nil {
 		return nil, err
