@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -29,6 +30,11 @@ const statusScanWait = 100 * time.Millisecond
 // their metrics. A Redis-only election exists only as locks in Redis; no agent announces it. One
 // scanner would be enough to raise an alert, but Prometheus may not reach that member.
 const maxScanners = 3
+
+// candidateMemory is how long the readiness probe relies on the last read of a Redis-only election.
+// It covers a restart or a failover of Redis. It is limited because the agent cannot see the
+// candidate stop, nor tell an outage from a fault of its own host.
+const candidateMemory = 90 * time.Second
 
 var errRedisDown = errors.New("this agent cannot use Redis")
 
@@ -101,6 +107,19 @@ func (v redisView) addElections(doc api.Shards) api.Shards {
 	return doc
 }
 
+// hadHealthyCandidate reports whether the Redis-only election name had a candidate on this host that
+// was not failing, when Redis was last read.
+func (lk *locking) hadHealthyCandidate(name string) bool {
+	last := redisView{lk.expected.LastRead(candidateMemory), lk.finder.LastRead(candidateMemory)}
+	for _, e := range last.redisOnlyElections() {
+		if e.Name == name {
+			host, found := lockinfo.CandidateOfHost(e.ShardSet(), lk.cfg.Name)
+			return found && host.Ineligible == ""
+		}
+	}
+	return false
+}
+
 // hostLocks counts the locks of the host of member, or returns nil if they are unknown.
 func (v redisView) hostLocks(member string) *api.HostLocks {
 	if v.scanned.Err != nil || v.scanned.At.IsZero() {
@@ -141,15 +160,22 @@ func (e allElections) Shards() (api.Shards, error) { return e.shards(1) }
 
 // ShardsWith looks for the election name in gossip, then in the history, and only then with a scan,
 // because a readiness probe asks every few seconds.
-func (e allElections) ShardsWith(name string) (api.Shards, error) {
+func (e allElections) ShardsWith(name string) (doc api.Shards, err error) {
 	withoutScan := func() (api.Shards, error) { return e.shards(0) }
-	for _, list := range []func() (api.Shards, error){e.Elections.Shards, withoutScan} {
-		doc, err := list()
+	for _, list := range []func() (api.Shards, error){e.Elections.Shards, withoutScan, e.Shards} {
+		doc, err = list()
 		if err != nil || slices.ContainsFunc(doc.Elections, func(s api.ShardSet) bool { return s.Name == name }) {
 			return doc, err
 		}
 	}
-	return e.Shards()
+	if doc.Incomplete == "" {
+		return doc, nil
+	}
+	unknown := api.KindNoElection.Problem(fmt.Sprintf("the state of %.80q is unknown: %s", name, doc.Incomplete), "see `peer status`")
+	if e.locks.hadHealthyCandidate(name) {
+		unknown.Holder = &api.LockHolder{Node: e.locks.cfg.Name}
+	}
+	return doc, unknown
 }
 
 // shards returns the elections of gossip and of Redis. See readRedisView for scanners.

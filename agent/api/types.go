@@ -238,7 +238,10 @@ type Problem struct {
 	Detail string `json:"detail"`
 	Fix    string `json:"fix"`
 
-	Holder *LockHolder `json:"holder,omitempty"` // of the lock, for KindLockHeld
+	// Holder is the holder of the lock, for KindLockHeld. For KindNoElection it is set if Redis
+	// cannot be read, but recently showed a healthy candidate on the agent's host. It then only
+	// names that host.
+	Holder *LockHolder `json:"holder,omitempty"`
 
 	// Index is the answer's X-Peer-Index header, for KindNoService and KindNoMember: a
 	// blocking read with it waits for the service or member. The Client sets it.

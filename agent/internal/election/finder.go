@@ -35,6 +35,7 @@ type Finder struct {
 
 	mu           sync.Mutex
 	last         ScanResult
+	lastComplete ScanResult
 	lastDuration time.Duration
 	scanStart    time.Time     // when the running scan began
 	scanDone     chan struct{} // closed when the running scan ends; nil if none runs
@@ -97,6 +98,16 @@ func (f *Finder) Find(maxWait time.Duration, agents int) ScanResult {
 	return f.last
 }
 
+// LastRead returns the result of the last complete scan, or an empty one if it is older than within.
+func (f *Finder) LastRead(within time.Duration) ScanResult {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if time.Since(f.lastComplete.At) > within {
+		return ScanResult{}
+	}
+	return f.lastComplete
+}
+
 func (f *Finder) scan() {
 	ctx, cancel := context.WithTimeout(f.ctx, scanTimeout)
 	defer cancel()
@@ -105,6 +116,9 @@ func (f *Finder) scan() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.last = found
+	if err == nil {
+		f.lastComplete = found
+	}
 	f.lastDuration = time.Since(f.scanStart)
 	close(f.scanDone)
 	f.scanDone = nil

@@ -22,6 +22,7 @@ type Elections interface {
 	// has joined a cluster, the error is a problem of kind api.KindNotJoined.
 	Shards() (api.Shards, error)
 	// ShardsWith is like Shards, but may leave out other elections if it finds the one called name.
+	// It returns an *api.Problem if it cannot tell whether that election exists.
 	ShardsWith(name string) (api.Shards, error)
 }
 
@@ -78,9 +79,6 @@ func (a electionsAPI) get(r *request) (any, error) {
 		names = append(names, set.Name)
 	}
 	detail := fmt.Sprintf("no candidate for %.80q is known", r.name())
-	if doc.Incomplete != "" {
-		return nil, api.KindNoElection.Problem(fmt.Sprintf("the state of %.80q is unknown: %s", r.name(), doc.Incomplete), "see `peer status`")
-	}
 	return nil, api.KindNoElection.Problem(detail,
 		suggest(r.name(), names, "`peer shards` lists the elections; `peer locks` also shows a leader of v0.3.0"))
 }

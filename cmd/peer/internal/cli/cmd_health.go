@@ -30,9 +30,9 @@ within three seconds is neither live nor ready.
 
 With --election it is the readiness probe of this host's candidate: yes while that works or
 is a standby. It is no if there is none, if its commands or their checks keep failing, or if
-it lacks Redis or gossip while others have them. Trouble on other hosts does not count. An
-election that only Redis knows is unknown while Redis is down, which is a no: so never use
-this as a liveness probe.
+it lacks Redis or gossip while others have them. Trouble on other hosts does not count.
+While Redis is down, an election that only Redis knows keeps its last result for 90 s. After
+that the probe fails on every host, so never use it as a liveness probe.
 
 It needs no configuration and no shell, so it works in a container that has only this
 binary.`,

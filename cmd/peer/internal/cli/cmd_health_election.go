@@ -22,6 +22,9 @@ func checkCandidate(ctx context.Context, c *api.Client, name string) error {
 	errNone := fmt.Errorf("%s has no candidate in the election %s", self.Node, name)
 	set, err := c.ShardSet(ctx, name)
 	if p, ok := errors.AsType[*api.Problem](err); ok && p.Kind() == api.KindNoElection {
+		if p.Holder != nil { // Redis is down, and this host's candidate was healthy until then
+			return nil
+		}
 		if all, _ := c.Shards(ctx); all.Unknown != nil {
 			return fmt.Errorf("the election %s is %s", name, describe.Unknown(all.Unknown))
 		}
@@ -48,7 +51,10 @@ func checkCandidate(ctx context.Context, c *api.Client, name string) error {
 func troubleOf(ctx context.Context, c *api.Client, set api.ShardSet, host api.ShardHost) (string, error) {
 	reason := cmp.Or(host.Reason, string(host.Ineligible))
 	switch {
-	case host.Ineligible == api.IneligibleFailing, host.Ineligible == api.IneligibleUnreachable:
+	case host.Ineligible == api.IneligibleFailing:
+		return reason, nil
+	case host.Ineligible == api.IneligibleUnreachable && host.Owned == 0:
+		// An isolated candidate yields its shards. If it keeps them, no better one is left.
 		return reason, nil
 	case host.Ineligible == api.IneligibleNoRedis:
 		status, err := c.Status(ctx)

@@ -28,11 +28,11 @@ func TestViewsAgreeWithTheTruth(t *testing.T) {
 		"healthy": {func(*site) {}, truth{db: "p0", cron: "p0", locks: "2 held"}},
 		"Redis is down": {
 			func(s *site) { s.Redis.Kill() },
-			truth{cause: "locks do not work", db: down, cron: unknown, locks: unknown, unready: "cron"},
+			truth{cause: "locks do not work", db: down, cron: unknown, locks: unknown},
 		},
 		"Redis hangs": {
 			func(s *site) { s.Redis.Pause() },
-			truth{cause: "locks do not work", db: down, cron: unknown, locks: unknown, unready: "cron"},
+			truth{cause: "locks do not work", db: down, cron: unknown, locks: unknown},
 		},
 		"a candidate alone lacks Redis": {
 			func(s *site) {
