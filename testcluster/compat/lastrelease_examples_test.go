@@ -56,7 +56,7 @@ func TestLastReleaseExamples(t *testing.T) {
 	if len(files) == 0 {
 		t.Fatalf("found no Examples in %s", source)
 	}
-	differences := filterDifferences(readDifferences(t), func(d difference) bool { return !isOfCommand(d) })
+	differences := filterDifferences(readDifferences(t), difference.isOfExamples)
 	oldSuite{source, files, differences, build}.run(t, slices.Sorted(maps.Keys(files)))
 }
 
@@ -116,9 +116,13 @@ func parseExamples(t *testing.T, name, text string) (code string, examples []*do
 	usedBefore := qualifiers(file)
 	file.Decls = slices.DeleteFunc(file.Decls, func(decl ast.Decl) bool { return qualifiers(decl)["testing"] })
 	used := qualifiers(file)
-	for _, spec := range file.Imports {
-		if pkg := importedName(spec); usedBefore[pkg] && !used[pkg] {
-			spec.Name = ast.NewIdent("_")
+	// The imports that only the tests used may be internal packages, which the program cannot import.
+	for _, decl := range file.Decls {
+		if imports, ok := decl.(*ast.GenDecl); ok && imports.Tok == token.IMPORT {
+			imports.Specs = slices.DeleteFunc(imports.Specs, func(spec ast.Spec) bool {
+				pkg := importedName(spec.(*ast.ImportSpec))
+				return usedBefore[pkg] && !used[pkg]
+			})
 		}
 	}
 	var printed strings.Builder
