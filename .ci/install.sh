@@ -7,6 +7,7 @@ PATH=$PATH:/usr/sbin:/sbin:$cache/peer-ci/bin # conda's last: Valkey brings a re
 PATH=$cache/peer-ci-prometheus/bin:$PATH       # first: Debian's Prometheus lacks consul_sd_configs
 PATH=$PATH:$cache/peer-ci-ruff/bin
 node_linters=$cache/peer-ci-eslint/node_modules
+PATH=$PATH:$node_linters/.bin
 export NODE_PATH=$cache/peer-ci-npm/node_modules
 export PEER_TEST_REQUIRE=redis # or some tests would fall back to an embedded Redis
 

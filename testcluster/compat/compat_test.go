@@ -1,6 +1,6 @@
 // Package compat_test checks the two promises to the users of every release in
 // [testcluster.Releases]: what a program used keeps working, and what was stored opens whole.
-// It knows only what users know: the binary, HTTP, and the exported Go API.
+// It knows only what users know: the binary, HTTP, and the public names of the packages.
 //
 // Each part describes a binary as facts, one to a line: a subject and its properties,
 // separated by tabs. The facts of a release were recorded once, from its own binary, in
@@ -11,6 +11,8 @@
 //	http    routes, parameters, fields, status codes and metrics; Consul's API and DNS
 //	stored  a data directory, a key file and Redis keys that the release wrote
 //	go      the public packages, which apidiff compares with the source of the release
+//	python  the package's names and signatures, compared with the source of the release, and its types
+//	node    the package's exports and methods, compared in the same way, and its types
 //
 // testdata/accepted.txt lists the breaks that cannot be repaired, with the reasons.
 // The tests named TestLastRelease… run the last release's own tests against this tree.
@@ -123,8 +125,12 @@ func readFacts(t *testing.T, path string) facts {
 	if err != nil && !os.IsNotExist(err) {
 		t.Fatal(err)
 	}
+	return parseFacts(string(text))
+}
+
+func parseFacts(text string) facts {
 	f := facts{}
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(text) {
 		columns := strings.Split(strings.TrimRight(line, "\r\n"), "\t")
 		f.add(columns[0], columns[1:]...)
 	}
@@ -213,7 +219,7 @@ func TestAcceptedBreaksHaveReasons(t *testing.T) {
 			release, rest, _ := strings.Cut(line, " ")
 			part, _, _ := strings.Cut(rest, " ")
 			known := slices.ContainsFunc(testcluster.Releases, func(r testcluster.Release) bool { return r.Name == release })
-			knownPart := part == "go" || parts[part] != nil
+			knownPart := slices.Contains([]string{"go", "python", "node"}, part) || parts[part] != nil
 			valid := known && knownPart
 			if release != "#" && !valid {
 				t.Errorf("want RELEASE PART BREAK, got %s", line)

@@ -1,7 +1,6 @@
 package compat_test
 
 import (
-	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -35,7 +34,7 @@ var upgradeTests = []string{"TestHoldsOfTheLastReleaseAreResumed", "TestLastRele
 // short, and cover each command once with Redis and once with an agent of the release.
 var ciTests = []string{
 	"TestLockCommandSees", "TestLockEndsAsCommandEnds", "TestLockTakenByForce", "TestCommandRunsAsUnderFlock",
-	"TestLockWithoutThePassword", "TestResumedLockTakenByForce", "TestSlots", "TestLockExpect",
+	"TestLockWithoutThePassword", "TestResumedLockTakenByForce", "TestSlots",
 	"TestElectOneAfterTheOther", "TestElectShards", "TestElectUsage", "TestOnHUP", "TestHUPRestartKeepsTheLeader",
 	"TestWatchOnce", "TestWatchFollows", "TestWatchEvents", "TestWatchOneHostAtATime", "TestEventWait",
 }
@@ -76,7 +75,7 @@ func TestLastReleaseCommand(t *testing.T) {
 		}
 	}
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(files)), func(name string) bool { return !isSelected(name) })
-	differences := filterDifferences(readDifferences(t), isOfCommand)
+	differences := filterDifferences(readDifferences(t), difference.isOfCommand)
 	oldSuite{source, files, differences, build}.run(t, names)
 }
 
@@ -84,9 +83,6 @@ func TestLastReleaseCommand(t *testing.T) {
 func isSelected(name string) bool {
 	return slow.FullEnabled() || strings.HasPrefix(name, "TestScripts/") || slices.Contains(ciTests, name)
 }
-
-// isOfCommand reports whether d is about tests of the command, and not about Examples.
-func isOfCommand(d difference) bool { return strings.HasPrefix(d.tests[0], "Test") }
 
 const brokenPeerMessage = "this peer is broken"
 
@@ -148,14 +144,7 @@ func blackBoxTests(t *testing.T, source string, program testProgram) map[string]
 // buildCommandTests returns the release's tests of the command, with the edits. Edits of Go
 // files are compiled in. Edits of scripts and golden files go to a copy of the source.
 func buildCommandTests(t *testing.T, source string, edits []edit, env []string) testProgram {
-	var codeEdits, dataEdits []edit
-	for _, e := range edits {
-		if strings.HasSuffix(e.file, ".go") {
-			codeEdits = append(codeEdits, e)
-		} else {
-			dataEdits = append(dataEdits, e)
-		}
-	}
+	codeEdits, dataEdits := splitEdits(edits)
 	root := source
 	if len(dataEdits) > 0 {
 		root = t.TempDir()
@@ -166,13 +155,5 @@ func buildCommandTests(t *testing.T, source string, edits []edit, env []string) 
 			writeFile(t, filepath.Join(root, name), text)
 		}
 	}
-	return testProgram{compileCommandTests(t, source, codeEdits), filepath.Join(root, commandDir), env}
-}
-
-// compileCommandTests returns the path of the test binary.
-func compileCommandTests(t *testing.T, source string, edits []edit) string {
-	return cachedBeside(t, source, "test", fmt.Sprintf("%q", edits), func(file string) {
-		overlay := overlayFlag(t, source, editedFiles(t, source, edits))
-		output(t, source, "go", "test", "-c", "-vet=off", "-buildvcs=false", "-ldflags=-s", overlay, "-o", file, "./"+commandDir)
-	})
+	return testProgram{compileTests(t, source, commandDir, codeEdits), filepath.Join(root, commandDir), env}
 }

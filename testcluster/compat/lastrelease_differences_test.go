@@ -27,6 +27,10 @@ type difference struct {
 
 func (d difference) String() string { return fmt.Sprintf("%s:%d", differencesFile, d.line) }
 
+func (d difference) isOfExamples() bool { return !strings.HasPrefix(d.tests[0], "Test") }
+func (d difference) isOfClients() bool  { return strings.HasPrefix(d.file, clientsDir+"/") }
+func (d difference) isOfCommand() bool  { return !d.isOfExamples() && !d.isOfClients() }
+
 func readDifferences(t *testing.T) []difference {
 	t.Helper()
 	differences, err := parseDifferences(readFile(t, differencesFile))
@@ -108,6 +112,18 @@ func editedFiles(t *testing.T, source string, edits []edit) map[string]string {
 		files[e.file] = strings.ReplaceAll(text, e.old, e.new)
 	}
 	return files
+}
+
+// splitEdits separates the edits that must be compiled in from those of files that tests read.
+func splitEdits(edits []edit) (code, data []edit) {
+	for _, e := range edits {
+		if strings.HasSuffix(e.file, ".go") {
+			code = append(code, e)
+		} else {
+			data = append(data, e)
+		}
+	}
+	return code, data
 }
 
 func editsOf(differences []difference) []edit {

@@ -164,3 +164,11 @@ func overlayFlag(t *testing.T, root string, files map[string]string) string {
 	}
 	return "-overlay=" + writeFile(t, filepath.Join(dir, "overlay.json"), string(overlay))
 }
+
+// compileTests returns the path of the test binary of the release's package in dir.
+func compileTests(t *testing.T, source, dir string, edits []edit) string {
+	return cachedBeside(t, source, "test", fmt.Sprintf("%s %q", dir, edits), func(file string) {
+		overlay := overlayFlag(t, source, editedFiles(t, source, edits))
+		output(t, source, "go", "test", "-c", "-vet=off", "-buildvcs=false", "-ldflags=-s", overlay, "-o", file, "./"+dir)
+	})
+}

@@ -1,0 +1,100 @@
+package compat_test
+
+import (
+	"path/filepath"
+	"runtime"
+	"slices"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+// clientsDir has the last release's tests of the client packages, and the programs that they drive.
+const clientsDir = "testcluster/clients"
+
+// clientTests are the release's tests that use only the public API. TestBurstOfCalls and
+// TestConnectionClosedBeforeTheRequest are left out because they depend on how a package uses sockets.
+var clientTests = []struct {
+	file     string
+	ci, full []string // by tier
+}{
+	{"docs_test.go", inBothLanguages("TestDocs"), nil},
+	{
+		"discovery_test.go",
+		inBothLanguages("TestServices", "TestFollowAcrossARestart"),
+		inBothLanguages("TestTCPWithTokenAndTLS", "TestFindsTheAgent", "TestBadAnswers"),
+	},
+	{
+		"lock_test.go",
+		append(inBothLanguages("TestQueue", "TestSemaphore", "TestForcedRelease"), "TestForkedChild/python"),
+		inBothLanguages("TestHungAgent", "TestRedisAway", "TestAgentRestarts", "TestAbandonedLockStaysUntilTheExit", "TestPausedHolder"),
+	},
+}
+
+func inBothLanguages(tests ...string) (subtests []string) {
+	for _, test := range tests {
+		subtests = append(subtests, test+"/python", test+"/node")
+	}
+	return subtests
+}
+
+// importByName makes the release's driver import the package as users do.
+var importByName = edit{clientsDir + "/testdata/driver.mjs", `"../../../agent/api/node/index.js"`, `"@peerhq/client"`}
+
+// TestLastReleaseClients runs the last release's Python and Node programs, including those in its
+// README and manual, against the packages and the agent of this tree.
+func TestLastReleaseClients(t *testing.T) {
+	slow.Test(t)
+	runClientTests(t, repoRoot, filterDifferences(readDifferences(t), difference.isOfClients))
+}
+
+// Applications keep the packages that they have installed when the agent is upgraded.
+func TestLastReleaseInstalledClients(t *testing.T) {
+	slow.Test(t)
+	runClientTests(t, testcluster.LastRelease().Source(t), nil)
+}
+
+// runClientTests runs clientTests with the packages of the tree at packageRoot.
+func runClientTests(t *testing.T, packageRoot string, differences []difference) {
+	if runtime.GOOS != "linux" {
+		t.Skip("the release's client tests need Linux")
+	}
+	source := testcluster.LastRelease().Source(t)
+	env := envWithPeer(t, testenv.Binary(t))
+	build := func(edits []edit) testProgram {
+		codeEdits, dataEdits := splitEdits(edits)
+		root := stageClientTests(t, source, packageRoot, append(dataEdits, importByName))
+		return testProgram{compileTests(t, source, clientsDir, codeEdits), filepath.Join(root, clientsDir), env}
+	}
+	files := map[string]string{}
+	var names []string
+	for _, tests := range clientTests {
+		for _, name := range slices.Concat(tests.ci, tests.full) {
+			files[name] = clientsDir + "/" + tests.file
+		}
+		names = append(names, tests.ci...)
+		if slow.FullEnabled() {
+			names = append(names, tests.full...)
+		}
+	}
+	oldSuite{source, files, differences, build}.run(t, names)
+}
+
+// stageClientTests returns a tree with the files that the release's client tests read. Its only
+// packages are those of packageRoot.
+func stageClientTests(t *testing.T, source, packageRoot string, edits []edit) string {
+	root := t.TempDir()
+	copyFiles(t, filepath.Join(source, clientsDir), filepath.Join(root, clientsDir))
+	for _, name := range []string{"go.mod", "README.md", "cmd/peer/manual/clients.md"} {
+		writeFile(t, filepath.Join(root, name), readFile(t, filepath.Join(source, name)))
+	}
+	for name, text := range editedFiles(t, source, edits) {
+		writeFile(t, filepath.Join(root, name), text)
+	}
+	symlink(t, filepath.Join(packageRoot, pythonDir), filepath.Join(root, pythonDir))
+	symlink(t, filepath.Join(packageRoot, nodeDir), filepath.Join(root, nodeDir))
+	symlink(t, filepath.Join(packageRoot, nodeDir), filepath.Join(root, "node_modules/@peerhq/client"))
+	return root
+}
