@@ -293,7 +293,7 @@ func TestStoppedJobEndsBeforeItsLock(t *testing.T) {
 		"TERM to peer":                {then: "wait", signal: syscall.SIGTERM},
 		"INT that COMMAND handles":    {then: "wait", signal: syscall.SIGINT},
 		"COMMAND is killed":           {then: "kill -9 $$"},
-		"a shell reports the signal":  {then: "sh -c 'kill $$'; exit $?"},
+		"a shell reports the signal":  {then: "sh -c 'kill $$'; exit $?", spared: true},
 		"COMMAND fails by itself":     {then: "exit 3", spared: true},
 		"COMMAND ends after a reload": {then: "wait", signal: syscall.SIGHUP, spared: true},
 	} {

@@ -21,6 +21,10 @@
 // guard is their subreaper and ends after the last of them. On other systems it is the
 // command's process group.
 //
+// If the command ends without such a stop, the guard stops what it has left, except its daemons. A
+// daemon is a session that has lost its parent before a signal interrupted the job. The guard names
+// on standard error what it stops in other sessions, and the daemons of a command that has failed.
+//
 // With Config.Hold or Config.Conn, the guard also releases the lock when the holder is dead and
 // nothing of the command is left, so that the next holder does not have to wait for the lease. It
 // does not do so just because the command has ended, since the holder may still use the
@@ -171,8 +175,9 @@ func (g *Guard) Kill() {
 	}
 	g.Stop(time.Now())
 	_ = g.job.signalGroups(syscall.SIGKILL) // first, because finding its descendants takes time
-	killDescendantsOf(g.pid)
+	killed := killDescendantsOf(g.pid)
 	_ = syscall.Kill(g.pid, syscall.SIGCONT)
+	g.announceKill(killed)
 }
 
 // PID returns the command's process ID.
@@ -278,7 +283,8 @@ func (g *Guard) readReports(in *bufio.Reader, reports io.Closer) {
 		// Without a guard this process must kill the command. Descendants that are older than
 		// the guard are daemons of earlier commands, and are spared.
 		_ = g.job.signalGroups(syscall.SIGKILL)
-		killDescendants(started)
+		killed := killDescendants(started)
+		g.announceKill(killed)
 		if !ended {
 			res.Code = 128 + int(syscall.SIGKILL)
 			res.Signal = syscall.SIGKILL

@@ -36,8 +36,9 @@ var stopSignals = []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGQ
 // forwardSignal forwards a signal to the command's process group. The signal was sent to the
 // holder: the guard's parent process, which holds the lock.
 func (s *supervisor) forwardSignal(sig syscall.Signal) {
-	if slices.Contains(stopSignals, sig) {
-		s.askedToStop = true
+	if slices.Contains(stopSignals, sig) && s.sparesDaemons() {
+		s.observeOrphans()
+		s.sessions.commandSignalled(descendants(0))
 	}
 	if s.tty != nil {
 		switch {
@@ -165,7 +166,7 @@ func (s *supervisor) terminate(mayWait bool) {
 	if s.lastTermAt == 0 || now-s.lastTermAt > int64(s.cmd.Grace) {
 		s.signalCommand(syscall.SIGTERM)
 	}
-	s.signalOutsideGroups(syscall.SIGTERM)
+	s.signalEach(s.leftovers(), syscall.SIGTERM)
 }
 
 // signalCommand sends sig to the command's group.
@@ -176,17 +177,21 @@ func (s *supervisor) signalCommand(sig syscall.Signal) {
 	_ = s.signalGroups(sig)
 }
 
-// signalOutsideGroups sends sig to the descendants that must be stopped and are not in the command's
-// group. hit reports whether any got the signal, and denied whether any failed with EPERM.
-func (s *supervisor) signalOutsideGroups(sig syscall.Signal) (hit, denied bool) {
-	for _, pid := range pidsOutsideJob(s.job, s.stopDaemons) {
-		if pid == s.witnessPID {
+// signalEach sends sig to processes that must be stopped. hit reports whether any got the signal,
+// and denied whether any failed with EPERM.
+func (s *supervisor) signalEach(targets []process, sig syscall.Signal) (hit, denied bool) {
+	var signalled []process
+	for _, p := range targets {
+		if p.pid == s.witnessPID {
 			continue
 		}
-		err := syscall.Kill(pid, sig)
-		hit = hit || err == nil
+		err := syscall.Kill(p.pid, sig)
+		if err == nil {
+			signalled = append(signalled, p)
+		}
 		denied = denied || errors.Is(err, syscall.EPERM)
-		_ = syscall.Kill(pid, syscall.SIGCONT) // a stopped process would not handle TERM
+		_ = syscall.Kill(p.pid, syscall.SIGCONT) // a stopped process would not handle TERM
 	}
-	return hit, denied
+	s.stderr.announceStop(signalled, s.pid)
+	return len(signalled) > 0, denied
 }

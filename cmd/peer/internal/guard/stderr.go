@@ -11,9 +11,12 @@ import (
 // stderrFlushTimeout is how long an exiting guard waits for each message to be written.
 const stderrFlushTimeout = 250 * time.Millisecond
 
-// stderrWriter writes the guard's own lines to standard error; there are at most two. Each is
+// stderrWriter writes the guard's own lines to standard error. Each is
 // written by its own goroutine, so that a blocked reader of standard error delays no signal.
-type stderrWriter struct{ pending []chan struct{} }
+type stderrWriter struct {
+	pending   []chan struct{}
+	announced []int // the sessions that announceStop has mentioned
+}
 
 func (w *stderrWriter) print(text string) {
 	written := make(chan struct{})

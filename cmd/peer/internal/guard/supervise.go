@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -49,9 +50,9 @@ func Main(args []string) (code int, guard bool) {
 
 // supervisor is the state of the guard process, which runs a command for its parent, the holder of
 // the lock. The holder sends it messages called orders, and it sends back reports. A daemon is a
-// descendant of the command in another session. A unit is a systemd unit.
+// descendant of the command that has detached; see sessions. A unit is a systemd unit.
 //
-// Only the goroutine of run uses the supervisor. Other goroutines read orders, reap children, and
+// Only the goroutine of run uses the supervisor. Other goroutines read orders and
 // release the lock of a dead holder; they end with the process.
 type supervisor struct {
 	reports  *json.Encoder
@@ -59,6 +60,7 @@ type supervisor struct {
 	releaser *holdReleaser
 	connFD   int // descriptor of Config.Conn, or -1
 	stderr   stderrWriter
+	sessions sessions
 
 	cmd runOrder // what to run, as the holder has ordered it
 	job          // the running command's process ID and process group
@@ -66,6 +68,7 @@ type supervisor struct {
 	termAt        int64 // when the command gets TERM; all times are ns since boot
 	deadline      int64 // when the command gets KILL
 	commandExited bool  // the command was reaped
+	commandFailed bool  // its exit code was not 0
 	noChildren    bool  // no child of this process is left
 
 	holderDead bool // the holder is dead
@@ -84,10 +87,9 @@ type supervisor struct {
 	killAt      int64 // when KILL follows, while stopping or cleaning up
 	cleaningUp  bool  // the command has ended, but others in its session have not
 	stopDaemons bool  // stop daemons too
-	askedToStop bool  // one of stopSignals was passed on to the command
 }
 
-// childStatus is a result of wait4; pid 0 means that no child is left.
+// childStatus is a result of wait4.
 type childStatus struct {
 	pid    int
 	status syscall.WaitStatus
@@ -116,6 +118,7 @@ func (s *supervisor) run(in *os.File) error {
 		return nil
 	}
 	s.startWitness()
+	signal.Ignore(syscall.SIGTTOU) // under stty tostop, a message would otherwise raise it
 	for len(s.ownSignals) > 0 {
 		<-s.ownSignals // discard signals from before the command existed
 	}
@@ -131,8 +134,13 @@ func (s *supervisor) run(in *os.File) error {
 			orders <- o
 		}
 	}()
-	children := make(chan childStatus)
-	go reapChildren(children)
+	childChanged := make(chan os.Signal, 1)
+	childChanged <- syscall.SIGCHLD // the command may have exited already
+	signal.Notify(childChanged, syscall.SIGCHLD)
+	var orphanTicks <-chan time.Time
+	if s.sparesDaemons() {
+		orphanTicks = time.Tick(orphanInterval)
+	}
 	alarm := newAlarm()
 	for !s.commandGone() {
 		select {
@@ -145,9 +153,15 @@ func (s *supervisor) run(in *os.File) error {
 				break
 			}
 			s.handleOrder(o)
-		case c := <-children:
+		case <-childChanged:
+			statuses, noneLeft := reapChildren()
 			s.drainOrders(pipe, orders) // the command may have been killed after an order to stop
-			s.handleChild(c)
+			for _, c := range statuses {
+				s.handleChild(c)
+			}
+			s.noChildren = noneLeft
+		case <-orphanTicks:
+			s.observeOrphans()
 		case sig := <-s.ownSignals:
 			s.recordOwnSignal(sig)
 		case <-alarm.after(s.sleepDuration()):
@@ -160,6 +174,9 @@ func (s *supervisor) run(in *os.File) error {
 	}
 	if s.stopping && !s.graceful {
 		s.shutDownConn()
+	}
+	if s.commandFailed {
+		s.warnAboutDaemons()
 	}
 	s.stderr.flush() // before standard error is closed
 	s.awaitDismissOrRelease(orders)
@@ -215,6 +232,7 @@ func (s *supervisor) start() error {
 		return err
 	}
 	s.job = j
+	s.sessions = newSessions(j.pid)
 	return nil
 }
 
@@ -231,18 +249,20 @@ func startExitCode(err error) int {
 	return 126
 }
 
-// reapChildren sends each wait status of each child, and one with pid 0 when no child is left.
-func reapChildren(children chan<- childStatus) {
+// reapChildren returns the pending wait statuses without blocking. The main loop calls it, so that
+// no child disappears from /proc before its status is handled.
+func reapChildren() (statuses []childStatus, noneLeft bool) {
 	for {
 		var ws syscall.WaitStatus
-		pid, err := syscall.Wait4(-1, &ws, syscall.WUNTRACED, nil)
+		pid, err := syscall.Wait4(-1, &ws, syscall.WUNTRACED|syscall.WNOHANG, nil)
 		switch {
 		case errors.Is(err, syscall.EINTR):
 		case err != nil:
-			children <- childStatus{}
-			return
+			return statuses, true
+		case pid == 0:
+			return statuses, false
 		default:
-			children <- childStatus{pid, ws}
+			statuses = append(statuses, childStatus{pid, ws})
 		}
 	}
 }
@@ -265,11 +285,10 @@ func (s *supervisor) handleOrder(o order) {
 // handleChild handles a changed status of a child.
 func (s *supervisor) handleChild(c childStatus) {
 	switch {
-	case c.pid == 0:
-		s.noChildren = true
 	case c.pid == s.witnessPID:
 		s.handleWitnessStatus(c.status)
 	case c.pid != s.pid:
+		s.handleOrphan(c)
 	case c.status.Stopped():
 		s.handleSuspend(c.status.StopSignal())
 	default:
@@ -313,8 +332,8 @@ func (s *supervisor) reclaimTerminal() (had bool) {
 	return had
 }
 
-// handleExit reports how the command ended, and stops the processes that it has left in its
-// session, because none of them may run after the lock is released.
+// handleExit reports how the command ended, and stops the processes that it has left, except
+// daemons, because none of them may run after the lock is released.
 func (s *supervisor) handleExit(ws syscall.WaitStatus) {
 	s.commandExited = true
 	r := report{Kind: reportEnded, Code: ws.ExitStatus(), Foreground: s.reclaimTerminal()}
@@ -328,29 +347,28 @@ func (s *supervisor) handleExit(ws syscall.WaitStatus) {
 	if s.stopping && r.Signal == int(syscall.SIGKILL) { // Guard.Kill sends KILL directly
 		s.reportKill()
 	}
+	s.commandFailed = r.Code != 0
 	s.sendReport(r)
 	s.killWitness()
 	if s.stopping {
 		return
 	}
 	s.cleaningUp = true
-	// What su -c has put into a session of its own looks like a daemon, but is the job itself.
-	s.stopDaemons = s.cmd.All || s.askedToStop || endedBySignal(ws)
+	s.stopDaemons = s.cmd.All
+	if ws.Signaled() && s.sparesDaemons() {
+		s.sessions.commandKilled(descendants(0))
+	}
 	s.killAt = clock() + int64(s.cmd.Grace)
 	s.terminate(true)
 }
 
-// endedBySignal reports whether a signal has ended the command. A shell or su reports that of its
-// child with the exit code 128 plus the signal.
-func endedBySignal(ws syscall.WaitStatus) bool {
-	reported := syscall.Signal(ws.ExitStatus() - 128)
-	return ws.Signaled() || slices.Contains(stopSignals, reported) || reported == syscall.SIGKILL || reported == syscall.SIGHUP
-}
-
-// onlyDaemonsLeft reports whether nothing is left of the command but descendants in other
-// sessions.
+// onlyDaemonsLeft reports whether nothing is left of the command but daemons.
 func (s *supervisor) onlyDaemonsLeft() bool {
-	return errors.Is(s.signalGroups(0), syscall.ESRCH) && len(pidsOutsideJob(s.job, false)) == 0
+	mustAwait := func(p process) bool {
+		leftover := !p.dead && s.sessions.endsWithCommand(p.session)
+		return leftover || s.sessions.undecided(p)
+	}
+	return errors.Is(s.signalGroups(0), syscall.ESRCH) && !slices.ContainsFunc(descendants(0), mustAwait)
 }
 
 // stop sends TERM once, and schedules KILL for the earliest of kill, the deadline, and the end
@@ -421,7 +439,7 @@ func (s *supervisor) checkDeadlines() {
 	}
 	if (s.stopping || s.cleaningUp) && now >= min(s.killAt, s.deadline) {
 		err := s.signalGroups(syscall.SIGKILL)
-		hit, denied := s.signalOutsideGroups(syscall.SIGKILL)
+		hit, denied := s.signalEach(s.leftovers(), syscall.SIGKILL)
 		if hit || err == nil {
 			s.reportKill()
 		}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -65,41 +66,63 @@ func ignoresSuspend() bool {
 	return ignored&tstpBit != 0
 }
 
-// pidsOutsideJob returns the IDs of this process's live descendants that are outside the
-// process groups of j. A job is the running command that this process supervises. Descendants in
-// other sessions are included only if daemons is true.
-func pidsOutsideJob(j job, daemons bool) (pids []int) {
-	// Usually no child is left, which waitid tells without reading all of /proc.
-	if errors.Is(unix.Waitid(unix.P_ALL, 0, new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil), unix.ECHILD) {
-		return nil
+// peekChildren asks waitid about the selected children, without waiting for them or reaping them.
+func peekChildren(idType, id int) (exist, exited bool) {
+	var info unix.Siginfo
+	err := unix.Waitid(idType, id, &info, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil)
+	return !errors.Is(err, unix.ECHILD), info.Signo != 0
+}
+
+// isAlive reports whether a child of this process has not exited yet.
+func isAlive(child int) bool {
+	exists, exited := peekChildren(unix.P_PID, child)
+	return exists && !exited
+}
+
+// adoptedPIDs returns the orphans that this process has adopted, and possibly its other children.
+// The kernel gives orphans to the main thread.
+func adoptedPIDs() (pids []int) {
+	list, err := os.ReadFile(fmt.Sprintf("/proc/self/task/%d/children", os.Getpid()))
+	names := strings.Fields(string(list))
+	if err != nil { // a kernel without CONFIG_PROC_CHILDREN
+		names = listProc()
 	}
-	session, _ := unix.Getsid(0)
-	for _, p := range descendants(0) {
-		if !j.ownsGroup(p.group) && !p.dead && (daemons || p.session == session) {
-			pids = append(pids, p.pid)
+	for _, name := range names {
+		if pid, err := strconv.Atoi(name); err == nil && isAlive(pid) {
+			pids = append(pids, pid)
 		}
 	}
 	return pids
 }
 
+// processesOutsideJob returns this process's live descendants that are outside the process groups
+// of j. A job is the running command that this process supervises.
+func processesOutsideJob(j job) []process {
+	return slices.DeleteFunc(descendants(0), func(p process) bool { return p.dead || j.ownsGroup(p.group) })
+}
+
 // killDescendants kills and reaps the descendants of this process. It spares two kinds of
 // children, with their subtrees: guards (helper processes that each supervise a command), and
 // children that started before the time since. That time is in clock ticks after boot.
-func killDescendants(since uint64) {
+func killDescendants(since uint64) (killed []process) {
 	for left := descendants(since); len(left) > 0; left = descendants(since) {
 		for _, p := range left {
-			_ = syscall.Kill(p.pid, syscall.SIGKILL)
+			err := syscall.Kill(p.pid, syscall.SIGKILL)
+			if err == nil && !slices.ContainsFunc(killed, func(k process) bool { return k.pid == p.pid }) {
+				killed = append(killed, p)
+			}
 		}
 		time.Sleep(pollInterval)
 		for _, p := range left {
 			_, _ = syscall.Wait4(p.pid, nil, syscall.WNOHANG, nil)
 		}
 	}
+	return killed
 }
 
 // killDescendantsOf kills the descendants of a child of this process, including any that they
 // fork meanwhile.
-func killDescendantsOf(child int) {
+func killDescendantsOf(child int) (killed []process) {
 	seen := map[int]bool{child: true}
 	again := true
 	// The rounds are bounded, because a process of another user survives and can fork forever.
@@ -109,18 +132,13 @@ func killDescendantsOf(child int) {
 			if !seen[p.pid] {
 				seen[p.pid] = true
 				if syscall.Kill(p.pid, syscall.SIGKILL) == nil {
+					killed = append(killed, p)
 					again = true
 				}
 			}
 		}
 	}
-}
-
-// process holds the fields of /proc/PID/stat that the guard needs.
-type process struct {
-	pid, parent, group, session int
-	started                     uint64 // start time in clock ticks since boot
-	dead                        bool   // a zombie without running threads
+	return killed
 }
 
 // startTime returns process.started for a running or zombie process, or 0 if there is none.
@@ -143,14 +161,22 @@ func readProcess(name string) (p process, ok bool) {
 	// pid (comm) state ppid pgrp session …; comm may contain any character, also ")".
 	end := bytes.LastIndexByte(stat, ')')
 	f := bytes.Fields(stat[max(end, 0)+1:])
-	if end < 0 || len(f) < 20 {
+	if end < 0 || len(f) < 29 {
 		return p, false
 	}
 	p.pid = pid
+	p.name = string(stat[bytes.IndexByte(stat, '(')+1 : end])
 	p.parent, _ = strconv.Atoi(string(f[1]))
 	p.group, _ = strconv.Atoi(string(f[2]))
 	p.session, _ = strconv.Atoi(string(f[3]))
 	p.dead = string(f[0]) == "Z" && string(f[17]) == "1" // state and num_threads
+	flags, _ := strconv.ParseUint(string(f[6]), 10, 64)
+	pending, _ := strconv.ParseUint(string(f[28]), 10, 64)
+	const (
+		signaledFlag = 0x400                      // PF_SIGNALED
+		killBit      = 1 << (syscall.SIGKILL - 1) // the kernel sets it for every fatal signal
+	)
+	p.dying = p.dead || flags&signaledFlag != 0 || pending&killBit != 0
 	p.started, _ = strconv.ParseUint(string(f[19]), 10, 64)
 	return p, true
 }
@@ -201,6 +227,10 @@ func processesByParent(list func() []string, lookup func(name string) (process, 
 // children that supervise commands) and of children that started before since, in clock ticks since
 // boot. Children that are forked meanwhile may be missing.
 func descendants(since uint64) []process {
+	// Usually no child is left, which waitid tells without reading all of /proc.
+	if exist, _ := peekChildren(unix.P_ALL, 0); !exist {
+		return nil
+	}
 	return processTrees(func(p process) bool {
 		guards.Lock()
 		defer guards.Unlock()

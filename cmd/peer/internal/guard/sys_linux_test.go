@@ -40,15 +40,16 @@ func TestZombies(t *testing.T) {
 			t.Fatal("the main thread does not end")
 		}
 	}
-	if !slices.Contains(pidsOutsideJob(job{unusedPID, unusedPID}, true), pid) {
+	isChild := func(p process) bool { return p.pid == pid }
+	if !slices.ContainsFunc(processesOutsideJob(job{unusedPID, unusedPID}), isChild) {
 		t.Error("a process with threads counts as dead")
 	}
-	if slices.Contains(pidsOutsideJob(job{pgid: syscall.Getpgrp()}, true), pid) {
+	if slices.ContainsFunc(processesOutsideJob(job{pgid: syscall.Getpgrp()}), isChild) {
 		t.Error("it counts as outside its own group")
 	}
 	_ = cmd.Process.Kill()
 	_ = unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil)
-	if slices.Contains(pidsOutsideJob(job{unusedPID, unusedPID}, true), pid) {
+	if slices.ContainsFunc(processesOutsideJob(job{unusedPID, unusedPID}), isChild) {
 		t.Error("a zombie counts as alive")
 	}
 }

@@ -39,10 +39,19 @@ func commandAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: t
 // These systems have no child subreaper, so descendants that leave the command's process group
 // cannot be found. The functions below therefore find and kill nothing.
 
-func pidsOutsideJob(job, bool) []int { return nil }
+func processesOutsideJob(job) []process { return nil }
 
-func killDescendants(uint64) { time.Sleep(pollInterval) }
+func descendants(uint64) []process { return nil }
 
-func killDescendantsOf(int) {}
+func adoptedPIDs() []int { return nil }
+
+func isAlive(int) bool { return false }
+
+func killDescendants(uint64) []process {
+	time.Sleep(pollInterval)
+	return nil
+}
+
+func killDescendantsOf(int) []process { return nil }
 
 func startTime(int) uint64 { return 0 }

@@ -1,0 +1,80 @@
+//go:build linux
+
+package commandtest
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"syscall"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// A script starts a daemon, and then a job under su or runuser. Wherever a signal comes from, the
+// job is stopped and the daemon is left alone.
+func TestSignalStopsTheJobButNotTheDaemon(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	if os.Getuid() != 0 {
+		t.Skip("su needs root")
+	}
+	for _, tool := range []string{"su", "runuser", "setsid", "timeout"} {
+		requireTool(t, tool)
+	}
+	const (
+		prepare = `cd "$0"; chmod 777 .; umask 022; echo $$ >command; echo 'echo $$ >$1; exec sleep 600 >/dev/null 2>&1' >program
+			setsid --wait sh -c 'sh program daemon &'; `
+		// su installs its signal handlers only after it has forked. Until then any signal acts like KILL.
+		awaitHandlers = `until grep -q "^SigCgt:.*[4-7c-f]...$" /proc/$PPID/status; do sleep 0.01; done; `
+		// For root, su would start no session.
+		su = `su -s /bin/sh nobody -c '` + awaitHandlers + `sh program job; true'`
+	)
+	for name, tt := range map[string]struct {
+		script      string
+		target      string // "group" is what ^C reaches
+		signal      syscall.Signal
+		sameSession bool
+	}{
+		"TERM to peer":      {script: "exec " + su, target: "peer", signal: syscall.SIGTERM},
+		"su in a script":    {script: su + "; true", target: "peer", signal: syscall.SIGTERM},
+		"^C":                {script: "exec " + su, target: "group", signal: syscall.SIGINT},
+		"^C with a trap":    {script: "trap 'exit 1' INT; " + su, target: "group", signal: syscall.SIGINT},
+		"su is killed":      {script: "exec " + su, target: "command", signal: syscall.SIGKILL},
+		"timeout expires":   {script: "exec timeout 1h " + su, target: "command", signal: syscall.SIGALRM},
+		"the manual's line": {script: "exec timeout 1h runuser -u nobody -- sh program job", target: "command", signal: syscall.SIGALRM, sameSession: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			p := peerLock(t, testredis.StartAny(t), "demo", "--", "sh", "-c", prepare+tt.script, dir).start()
+			daemon := awaitNumber(t, dir+"/daemon")
+			t.Cleanup(func() { _ = syscall.Kill(daemon, syscall.SIGKILL) })
+			job := awaitNumber(t, dir+"/job")
+			command := awaitNumber(t, dir+"/command")
+			group, err := syscall.Getpgid(command)
+			if err != nil {
+				t.Fatal(err)
+			}
+			targets := map[string]int{"peer": p.Process.Pid, "command": command, "group": -group}
+			_ = syscall.Kill(targets[tt.target], tt.signal)
+			p.code()
+
+			if isRunning(job) {
+				_ = syscall.Kill(job, syscall.SIGKILL)
+				t.Error("the job has outlived the lock")
+			}
+			if !isRunning(daemon) {
+				t.Error("the daemon was stopped")
+			}
+			names := func(text string, pid int) bool {
+				return regexp.MustCompile(fmt.Sprintf(`%s.*\(pid %d\)`, text, pid)).MatchString(p.errOut.String())
+			}
+			if !names("still running", daemon) || names("stopping", job) == tt.sameSession {
+				t.Errorf("with daemon %d and job %d, peer printed %q", daemon, job, &p.errOut)
+			}
+		})
+	}
+}

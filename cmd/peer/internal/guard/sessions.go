@@ -1,0 +1,116 @@
+//go:build unix
+
+package guard
+
+import "maps"
+
+// process holds the fields of /proc/PID/stat that the guard needs.
+type process struct {
+	pid, parent, group, session int
+	name                        string
+	started                     uint64 // start time in clock ticks since boot
+	dead                        bool   // a zombie without running threads
+	dying                       bool   // dead, or about to die of a signal
+}
+
+type sessionState int
+
+const (
+	unseen      sessionState = iota
+	attached                 // a chain of parents connects it to the command's session
+	detached                 // a daemon: that chain has ended without a signal
+	interrupted              // a signal came while it was attached, so it ends with the command
+)
+
+// sessions tells the command's daemons from the parts of its job that run in other sessions, as
+// under su -c. Once their parents are dead the two look alike, so it remembers which sessions had
+// detached before a signal came. It does no I/O: each tree is a list of the guard's descendants.
+type sessions struct {
+	guard   int // the guard's process ID, which is the parent of every orphan
+	initial int // the session in which the command was started
+	command int // the command's process ID, which is its session if it calls setsid
+	states  map[int]sessionState
+}
+
+func (s *sessions) isCommands(session int) bool { return session == s.initial || session == s.command }
+
+// undecided reports whether p is an orphan whose wait status may be about to interrupt its session.
+func (s *sessions) undecided(p process) bool {
+	return p.dying && p.parent == s.guard && p.pid == p.session && s.states[p.session] != detached
+}
+
+// observe records which sessions are attached, and forgets those that have ended. The command must
+// have been alive until tree was complete.
+func (s *sessions) observe(tree []process) {
+	connected := sessionsBelow(tree, func(p process) bool { return s.isCommands(p.session) || s.undecided(p) })
+	states := make(map[int]sessionState)
+	for _, p := range tree {
+		switch {
+		case s.states[p.session] == interrupted:
+			states[p.session] = interrupted
+		case connected[p.session]:
+			states[p.session] = attached
+		default:
+			states[p.session] = detached
+		}
+	}
+	s.states = states
+}
+
+// commandSignalled records that the command is about to get a signal that asks it to stop.
+func (s *sessions) commandSignalled(tree []process) {
+	s.interrupt(tree, func(p process) bool { return s.isCommands(p.session) })
+}
+
+// commandKilled records that a signal has killed the command. Its children are orphans by now, so
+// any orphan that leads a session and was never observed counts as one of them.
+func (s *sessions) commandKilled(tree []process) {
+	s.interrupt(tree, func(p process) bool {
+		orphanedLeader := p.parent == s.guard && p.pid == p.session && !p.dying
+		wasChild := orphanedLeader && s.states[p.session] == unseen
+		return wasChild || s.isCommands(p.session) || s.states[p.session] == attached
+	})
+}
+
+// orphanKilled records that a signal has killed the orphan pid, and returns the sessions that this
+// interrupts. When su gets a signal, as from timeout(1), it kills only the leader of its job's
+// session, and exits without reaping it.
+func (s *sessions) orphanKilled(tree []process, pid int) map[int]bool {
+	return s.interrupt(tree, func(p process) bool { return p.session == pid && s.states[pid] != detached })
+}
+
+// interrupt marks the result of sessionsBelow, and returns the sessions that were not marked before.
+func (s *sessions) interrupt(tree []process, isRoot func(process) bool) map[int]bool {
+	added := sessionsBelow(tree, isRoot)
+	maps.DeleteFunc(added, func(session int, _ bool) bool { return s.states[session] == interrupted })
+	for session := range added {
+		s.states[session] = interrupted
+	}
+	return added
+}
+
+// endsWithCommand reports whether the processes of a session are stopped when the command exits.
+func (s *sessions) endsWithCommand(session int) bool {
+	return session == s.initial || s.states[session] == interrupted
+}
+
+// sessionsBelow returns the sessions of the processes that isRoot selects and, recursively, those of
+// the children of any process in these sessions.
+func sessionsBelow(tree []process, isRoot func(process) bool) map[int]bool {
+	sessionOf := make(map[int]int)
+	for _, p := range tree {
+		sessionOf[p.pid] = p.session
+	}
+	found := make(map[int]bool)
+	for before := -1; before != len(found); {
+		before = len(found)
+		for _, p := range tree {
+			parentSession, inTree := sessionOf[p.parent]
+			inherited := inTree && found[parentSession]
+			if inherited || isRoot(p) {
+				found[p.session] = true
+			}
+		}
+	}
+	return found
+}
