@@ -48,7 +48,8 @@ from_conda() {
 install_programs() {
 	from_debian redis-server:redis-server ip:iproute2 iptables:iptables nft:nftables gcc:gcc \
 		curl:curl jq:jq python3:python3 node:nodejs flock:util-linux haproxy:haproxy \
-		openssl:openssl mypy:mypy npm:npm /usr/share/doc/python3-typeshed:python3-typeshed
+		openssl:openssl mypy:mypy npm:npm /usr/share/doc/python3-typeshed:python3-typeshed \
+		/usr/share/doc/python3-venv:python3-venv /usr/share/doc/python3-wheel-whl:python3-wheel-whl
 	from_conda peer-ci-ruff ruff
 	[ -x "$node_linters/.bin/tsc" ] || timeout 300 npm install --silent --ignore-scripts --prefix "${node_linters%/*}" \
 		eslint@9.39 @eslint/js@9.39 globals@16 typescript@5.9 @types/node@20

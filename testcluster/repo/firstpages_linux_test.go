@@ -24,8 +24,12 @@ type step struct {
 // prompt matches the start of a command in a console block, and names its host.
 var prompt = regexp.MustCompile(`(?m)^(host-\w)\$ `)
 
-// steps returns what a page tells its reader to type. A block of sh runs in the source folder,
-// unless its first line is "# on each host" or "# on HOST". A block of console has prompts.
+// fileComment matches the first line of a program, which names the file to save it in.
+var fileComment = regexp.MustCompile(`^(?:#|//) (\w+\.\w+)\n`)
+
+// steps returns what a page tells its reader to type. A block of sh runs on the workstation,
+// unless its first line is "# on each host" or "# on HOST". A block of console has prompts. A block
+// of python or js is saved in the workstation's current directory.
 func steps(t *testing.T, page string) (all []step) {
 	t.Helper()
 	for _, b := range codeBlocks(t, page) {
@@ -44,9 +48,15 @@ func steps(t *testing.T, page string) (all []step) {
 				input, output, _ := strings.Cut(part, "\n")
 				all = append(all, step{machine: prompts[i][1], input: input, output: output, checked: true})
 			}
-		case "go", "text", "python", "js": // testcluster/clients runs the last two
+		case "python", "js":
+			file := fileComment.FindStringSubmatch(b.text)
+			if file == nil {
+				t.Fatalf("%s: a program must begin with a comment that names its file:\n%s", page, b.text)
+			}
+			all = append(all, step{machine: workstation, input: fmt.Sprintf("cat >%s <<'END'\n%sEND", file[1], b.text)})
+		case "go", "text":
 		default:
-			t.Fatalf("%s has a block of %q, which no test runs; use sh, console, go or text", page, b.language)
+			t.Fatalf("%s has a block of %q, which no test runs; use sh, console, python, js, go or text", page, b.language)
 		}
 	}
 	return all
@@ -73,11 +83,13 @@ func TestFirstPages(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inNamespaces(t, func(lan *lan) {
+				var output strings.Builder
 				for _, s := range steps(t, page) {
-					follow(t, lan, s)
+					output.WriteString(follow(t, lan, s))
 				}
 				checkBasicJob(t, lan)
 				if name == "README" {
+					checkClientPrograms(t, output.String())
 					checkGoProgram(t, lan, goBlocks(t, page)[0])
 				}
 			})
@@ -85,8 +97,8 @@ func TestFirstPages(t *testing.T) {
 	}
 }
 
-// follow takes one step, and then waits for its effect, as a reader does.
-func follow(t *testing.T, lan *lan, s step) {
+// follow takes one step, and then waits for its effect, as a reader does. It returns the output.
+func follow(t *testing.T, lan *lan, s step) string {
 	t.Helper()
 	machine := lan.machines[s.machine]
 	if machine == nil {
@@ -94,10 +106,9 @@ func follow(t *testing.T, lan *lan, s step) {
 	}
 	if dev, rest, _ := strings.Cut(s.input, "\n"); rest == "go test ./..." { // which would run this test again
 		fmt.Printf("%s$ %s\n", s.machine, dev)
-		stop := machine.foreground(t, dev) // it may have to compile everything
+		t.Cleanup(machine.foreground(t, dev)) // it may have to compile everything
 		machine.awaitFor(t, 10*time.Minute, `curl -fs http://127.0.0.1:7980/v1/status | jq -e '.verdict.ok and .locks.backend.up'`)
-		stop()
-		return
+		return ""
 	}
 	output := machine.run(t, s.input)
 	fmt.Printf("%s$ %s\n%s", s.machine, s.input, output)
@@ -115,6 +126,17 @@ func follow(t *testing.T, lan *lan, s step) {
 		machine.await(t, "peer locks -o json | jq -e '.locks | length == 1'")
 	}
 	awaitMembers(t, lan)
+	return output
+}
+
+// checkClientPrograms asserts that the Python and the Node program have each picked the registered
+// instance and held the lock.
+func checkClientPrograms(t *testing.T, output string) {
+	t.Helper()
+	result := regexp.MustCompile(`(?m)^127\.0\.0\.1:8080\nwriting with fence \d+$`)
+	if got := result.FindAllString(output, -1); len(got) != 2 {
+		t.Errorf("want an address and a fence from each of two programs, got %q", got)
+	}
 }
 
 // awaitMembers waits until each agent has exactly the running agents in rotation.

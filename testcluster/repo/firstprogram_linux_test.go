@@ -46,6 +46,7 @@ func checkGoProgram(t *testing.T, lan *lan, program string) {
 func buildInOwnModule(t *testing.T, lan *lan, program string) {
 	t.Helper()
 	builder := lan.machines[workstation]
+	builder.run(t, "cd ../"+workstation) // the README has left the clone
 	builder.run(t, "mkdir ../app; cp go.sum ../app")
 	if err := os.WriteFile(filepath.Join(lan.dir, "app", "main.go"), []byte(program), 0o600); err != nil {
 		t.Fatal(err)

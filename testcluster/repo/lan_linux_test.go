@@ -38,9 +38,9 @@ func inNamespaces(t *testing.T, f func(*lan)) {
 	}
 	// When the first process of a PID namespace ends, the kernel ends all others.
 	unshare := []string{"--net", "--uts", "--pid", "--mount-proc", "--fork", "--kill-child"}
-	const probe = "ip link add type veth && for program in bash nsenter curl jq redis-server; do command -v $program; done"
+	const probe = "ip link add type veth && for program in bash nsenter curl jq redis-server python3 npm; do command -v $program; done; ls " + debianWheels + "/wheel-*"
 	if out, err := exec.Command("unshare", append(unshare, "sh", "-ec", probe)...).CombinedOutput(); err != nil {
-		testenv.Unavailable(t, "netns", fmt.Sprintf("needs root, ip, util-linux, curl, jq and redis-server: %v %s", err, out))
+		testenv.Unavailable(t, "netns", fmt.Sprintf("needs root, ip, util-linux, curl, jq, redis-server, npm, python3-venv and python3-wheel-whl: %v %s", err, out))
 	}
 	dir := t.TempDir()
 	copySources(t, filepath.Join(dir, workstation))
@@ -109,6 +109,15 @@ const remoteCommands = `
 		tar -c "${@:1:$#-1}" | ssh "${host%%:*}" tar -x -C "${path:-.}"
 	}`
 
+// debianWheels has the build tools that pip would otherwise download.
+const debianWheels = "/usr/share/python-wheels"
+
+// workstationEnv lets pip and npm work without a registry, and hides the real host's peer.yaml.
+// Debian's build tools work only with Debian's Python.
+const workstationEnv = `
+	export PIP_NO_INDEX=1 PIP_FIND_LINKS=` + debianWheels + ` npm_config_offline=true PEER_CONFIG=/dev/null
+	python3() { /usr/bin/python3 "$@"; }`
+
 func startLAN(t *testing.T, dir string) *lan {
 	if os.Getpid() != 1 {
 		t.Fatalf("%s is set, but this is not the test's own namespace", lanDir)
@@ -117,6 +126,7 @@ func startLAN(t *testing.T, dir string) *lan {
 	l := &lan{dir: dir, machines: map[string]*machine{}}
 	l.machines[workstation] = startMachine(t, filepath.Join(dir, workstation), "bash")
 	l.machines[workstation].run(t, remoteCommands)
+	l.machines[workstation].run(t, workstationEnv)
 	for _, name := range hostNames {
 		l.machines[name] = startMachine(t, filepath.Join(dir, name), "ip", "netns", "exec", name, "unshare", "--uts", "sh", "-ec", bootHost)
 	}
