@@ -115,7 +115,8 @@ func (a *webApp) listen() {
 	server := &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)
-			time.Sleep(10 * time.Millisecond) // so that a crash finds requests in flight
+			responseTime, _ := time.ParseDuration(r.URL.Query().Get("sleep")) // zero for a health check
+			time.Sleep(responseTime)
 			fmt.Fprintf(w, "%s %s", a.node.Name, body)
 		}),
 		ConnState: func(_ net.Conn, state http.ConnState) {

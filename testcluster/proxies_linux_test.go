@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -22,70 +23,138 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// TestProxiesLoseNoRequest sends steady requests through the shipped examples, unchanged, and through
-// agent/balance. All have their default timings. A request may fail only on a connection that an
-// instance had accepted before it died. The test prints the table of failed requests.
+// The times that the application takes for one request.
+const (
+	fastResponse = 10 * time.Millisecond // long enough for a crash to find requests in flight
+	slowResponse = time.Second
+)
+
+// TestProxiesLoseNoRequest sends requests through the shipped examples, unchanged, and through
+// agent/balance. All have their default timings. A request may fail only if it was in flight when
+// its instance died; proxy.unexpectedFailures has the exceptions. The test prints the table of
+// failed and delayed requests.
 func TestProxiesLoseNoRequest(t *testing.T) {
 	slow.Full(t)
-	testcluster.Namespaces(t, func(w *World) {
-		w.StartRedis()
-		var apps []*webApp
-		var seeds []string
-		for i := range 3 {
-			n := w.Start(testcluster.Spec{Name: fmt.Sprint("web", i), Redis: true, Join: seeds})
-			seeds = append(seeds, n.Addr())
-			apps = append(apps, startWebApp(w, n))
-		}
-		proxies := startProxies(w, seeds)
-		victim := apps[2]
-		// An instance that crashes is noticed by its check, and a host by gossip.
-		crash := func(killAgent func()) int {
-			killAgent()
-			connections := victim.crash()
-			awaitWebInstances(w, apps[0], 2)
-			w.Sleep(3 * time.Second)
-			return connections
-		}
-		revive := func() {
-			victim.listen()
-			victim.node.Restart(nil)
-		}
-		for _, event := range []struct {
-			name   string
-			happen func() (mayFail int)
-			after  []*webApp
-		}{
-			{"a rolling restart", func() int { deploy(w, apps); return 0 }, apps},
-			{"the application crashes", func() int { defer victim.listen(); return crash(func() {}) }, apps},
-			{"kill -9 of a host's processes", func() int { defer revive(); return crash(victim.node.Kill) }, apps},
-			{"power loss", func() int { return crash(victim.node.PowerOff) }, apps[:2]},
-			{"a rolling restart beside the dead host", func() int { deploy(w, apps[:2]); return 0 }, apps[:2]},
-			{"Redis is away, and a host returns", func() int { w.Redis.Kill(); revive(); return 0 }, apps},
-		} {
-			ctx, stop := context.WithCancel(w.Context())
-			var load sync.WaitGroup
-			for _, p := range proxies {
-				load.Go(func() { p.sendSteadily(ctx) })
-			}
-			w.Sleep(time.Second)
-			mayFail := event.happen()
-			for _, p := range proxies {
-				p.awaitAnswersOf(w, len(event.after))
-			}
-			stop()
-			load.Wait()
-			var cells []string
-			var failures []error
-			for _, p := range proxies {
-				cells = append(cells, fmt.Sprintf("%s %d of %d", p.name, len(p.failures), p.sent))
-				failures = append(failures, p.failures...)
-			}
-			w.Logf("%s: %s", event.name, strings.Join(cells, ", "))
-			if len(failures) > mayFail {
-				w.Errorf("%s: %d requests may fail, and these did: %v", event.name, mayFail, errors.Join(failures...))
-			}
-		}
+	t.Run("steady", func(t *testing.T) {
+		testcluster.Namespaces(t, func(w *World) {
+			s := startWebSite(w)
+			s.measure("a rolling restart", fastResponse, 3, func() { deploy(w, s.apps) })
+			s.measure("the application crashes", fastResponse, 3, func() {
+				s.crash(func() {})
+				s.victim.listen()
+			})
+			s.measure("kill -9 of a host's processes", fastResponse, 3, func() {
+				s.crash(s.victim.node.Kill)
+				s.revive()
+			})
+			s.measure("power loss", fastResponse, 2, s.powerOff)
+			s.measure("a rolling restart beside the dead host", fastResponse, 2, func() { deploy(w, s.apps[:2]) })
+			s.measure("Redis is down, and a host returns", fastResponse, 3, func() {
+				w.Redis.Kill()
+				s.revive()
+			})
+		})
 	})
+	t.Run("burst", func(t *testing.T) {
+		testcluster.Namespaces(t, func(w *World) {
+			s := startWebSite(w)
+			s.burst()
+			s.measure("power loss after a burst", fastResponse, 2, s.powerOff)
+		})
+	})
+	t.Run("slow", func(t *testing.T) {
+		testcluster.Namespaces(t, func(w *World) {
+			s := startWebSite(w)
+			s.measure("a rolling restart of a slow application", slowResponse, 3, func() { deploy(w, s.apps) })
+			s.measure("power loss with a slow application", slowResponse, 2, s.powerOff)
+		})
+	})
+}
+
+// A webSite is three instances of web behind all the proxies.
+type webSite struct {
+	w       *World
+	apps    []*webApp
+	victim  *webApp
+	proxies []*proxy
+
+	// These describe the victim's crash during the current measurement, and are zero without one.
+	crashedAt       time.Time
+	lostConnections int
+}
+
+func startWebSite(w *World) *webSite {
+	w.StartRedis()
+	var apps []*webApp
+	var seeds []string
+	for i := range 3 {
+		n := w.Start(testcluster.Spec{Name: fmt.Sprint("web", i), Redis: true, Join: seeds})
+		seeds = append(seeds, n.Addr())
+		apps = append(apps, startWebApp(w, n))
+	}
+	return &webSite{w: w, apps: apps, victim: apps[2], proxies: startProxies(w, seeds)}
+}
+
+// crash kills the victim, and waits until its check or gossip has taken it out of rotation.
+func (s *webSite) crash(killAgent func()) {
+	killAgent()
+	s.lostConnections = s.victim.crash()
+	s.crashedAt = time.Now()
+	awaitWebInstances(s.w, s.apps[0], 2)
+	s.w.Sleep(3 * time.Second)
+}
+
+func (s *webSite) powerOff() { s.crash(s.victim.node.PowerOff) }
+
+func (s *webSite) revive() {
+	s.victim.listen()
+	s.victim.node.Restart(nil)
+}
+
+// burst fills the connection pool of each proxy with 30 concurrent requests for each instance.
+func (s *webSite) burst() {
+	var requests sync.WaitGroup
+	for _, p := range s.proxies {
+		for range 30 * len(s.apps) {
+			requests.Go(func() {
+				if _, err := p.ask(http.MethodGet, "", slowResponse); err != nil {
+					s.w.Errorf("burst through %s: %v", p.name, err)
+				}
+			})
+		}
+	}
+	requests.Wait()
+}
+
+// measure runs event under a steady load, waits until each proxy reaches hostsAfter hosts, and
+// checks and logs what happened to the requests.
+func (s *webSite) measure(name string, responseTime time.Duration, hostsAfter int, event func()) {
+	s.crashedAt = time.Time{}
+	s.lostConnections = 0
+	ctx, stop := context.WithCancel(s.w.Context())
+	var load sync.WaitGroup
+	for _, p := range s.proxies {
+		load.Go(func() { p.sendSteadily(ctx, responseTime) })
+	}
+	s.w.Sleep(time.Second + responseTime)
+	event()
+	for _, p := range s.proxies {
+		p.awaitAnswersOf(s.w, hostsAfter)
+	}
+	stop()
+	load.Wait()
+
+	var failures []failedRequest
+	for _, p := range s.proxies {
+		s.w.Logf("%s: %s: %d sent, %d failed, %d delayed; longest delay %.1f s", name, p.name, p.sent, len(p.failures), p.delayed, p.longestDelay.Seconds())
+		failures = append(failures, p.failures...)
+		if unexpected := p.unexpectedFailures(s.crashedAt); len(unexpected) > 0 {
+			s.w.Errorf("%s: %s lost %d requests that were not in flight: %v", name, p.name, len(unexpected), unexpected)
+		}
+	}
+	if len(failures) > s.lostConnections {
+		s.w.Errorf("%s: %d requests may fail, and these did: %v", name, s.lostConnections, failures)
+	}
 }
 
 func awaitWebInstances(w *World, observer *webApp, want int) {
@@ -119,9 +188,39 @@ type proxy struct {
 	name, url string
 	transport http.RoundTripper
 
-	mu       sync.Mutex
-	sent     int
-	failures []error
+	mu           sync.Mutex
+	sent         int
+	failures     []failedRequest
+	delayed      int // successful requests that took at least noticeableDelay longer than the application
+	longestDelay time.Duration
+}
+
+// noticeableDelay is half of the shortest connect timeout in the examples.
+const noticeableDelay = 500 * time.Millisecond
+
+type failedRequest struct {
+	method string
+	sentAt time.Time
+	err    error
+}
+
+func (f failedRequest) String() string { return f.err.Error() }
+
+// unexpectedFailures returns the failed requests that were sent after a crash, except for those that
+// p is documented to lose on idle connections.
+func (p *proxy) unexpectedFailures(crashedAt time.Time) []failedRequest {
+	later := slices.DeleteFunc(slices.Clone(p.failures), func(f failedRequest) bool { return f.sentAt.Before(crashedAt) })
+	switch p.name {
+	case "haproxy", "traefik":
+		// The examples keep idle connections for about 50 ms, in which at most three requests are sent.
+		if len(later) <= 3 {
+			return nil
+		}
+	case "agent/balance":
+		// It retries the other methods, but cannot know whether a POST has arrived.
+		return slices.DeleteFunc(later, func(f failedRequest) bool { return f.method == http.MethodPost })
+	}
+	return later
 }
 
 // startProxies starts each proxy on a host of its own, with the commands of its README.
@@ -145,14 +244,19 @@ func startProxies(w *World, seeds []string) (proxies []*proxy) {
 		dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return host.Dial(ctx, network, "127.0.0.1:8000")
 		}
-		proxies = append(proxies, &proxy{name: name, url: "http://web.localhost/", transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}})
+		// HAProxy uses idle connections only for clients that keep theirs open. A reload of nginx
+		// closes the idle connections of its clients, which would race with a POST.
+		client := &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 100, IdleConnTimeout: 10 * time.Second, DisableKeepAlives: name == "nginx"}
+		w.Cleanup(client.CloseIdleConnections)
+		proxies = append(proxies, &proxy{name: name, url: "http://web.localhost/", transport: client})
 	}
 	watch, err := balance.Start(balance.Config{Service: "web", Client: n.Client()})
 	noError(w, err)
 	w.Cleanup(func() { watch.Close() })
 	transport := balance.NewTransport(watch)
 	namespace := namespaceOf(n)
-	transport.Base = &http.Transport{DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+	// The pool is as large as that of the default Base.
+	transport.Base = &http.Transport{MaxIdleConnsPerHost: 32, DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 		return testenv.Inside(namespace, func() (net.Conn, error) { return balance.DialContext(ctx, network, addr) })
 	}}
 	proxies = append(proxies, &proxy{name: "agent/balance", url: "http://web/", transport: transport})
@@ -163,8 +267,8 @@ func startProxies(w *World, seeds []string) (proxies []*proxy) {
 }
 
 // ask sends one request, and returns the host that has answered it.
-func (p *proxy) ask(method, body string) (string, error) {
-	req, _ := http.NewRequest(method, p.url, strings.NewReader(body))
+func (p *proxy) ask(method, body string, responseTime time.Duration) (string, error) {
+	req, _ := http.NewRequest(method, p.url+"?sleep="+responseTime.String(), strings.NewReader(body))
 	resp, err := (&http.Client{Transport: p.transport, Timeout: 15 * time.Second}).Do(req)
 	if err != nil {
 		return "", err
@@ -179,20 +283,29 @@ func (p *proxy) ask(method, body string) (string, error) {
 }
 
 // sendSteadily sends 50 requests a second, a quarter of them POST, until ctx ends.
-func (p *proxy) sendSteadily(ctx context.Context) {
+func (p *proxy) sendSteadily(ctx context.Context, responseTime time.Duration) {
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	p.failures = nil
+	p.delayed = 0
+	p.longestDelay = 0
 	for p.sent = 0; retry.Sleep(ctx, 20*time.Millisecond); p.sent++ {
 		method, body := http.MethodGet, ""
 		if p.sent%4 == 0 {
 			method, body = http.MethodPost, "order"
 		}
 		requests.Go(func() {
-			if _, err := p.ask(method, body); err != nil {
-				p.mu.Lock()
-				defer p.mu.Unlock()
-				p.failures = append(p.failures, fmt.Errorf("%s: %w", p.name, err))
+			sentAt := time.Now()
+			_, err := p.ask(method, body, responseTime)
+			delay := time.Since(sentAt) - responseTime
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			switch {
+			case err != nil:
+				p.failures = append(p.failures, failedRequest{method, sentAt, fmt.Errorf("%s: %w", p.name, err)})
+			case delay >= noticeableDelay:
+				p.delayed++
+				p.longestDelay = max(p.longestDelay, delay)
 			}
 		})
 	}
@@ -204,7 +317,7 @@ func (p *proxy) awaitAnswersOf(w *World, hosts int) {
 	seen := map[string]bool{}
 	w.Eventually(time.Minute, fmt.Sprint(p.name, " reaches ", hosts, " hosts"), func() error {
 		w.Sleep(50 * time.Millisecond)
-		host, err := p.ask(http.MethodGet, "")
+		host, err := p.ask(http.MethodGet, "", fastResponse)
 		if err == nil {
 			seen[host] = true
 		}

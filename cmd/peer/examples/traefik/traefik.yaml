@@ -9,6 +9,7 @@ entryPoints:
 serversTransport:
   forwardingTimeouts:
     dialTimeout: 1s            # by default a request waits 30 s for a host without power
+    idleConnTimeout: 50ms      # each idle connection to such a host loses a request
 
 providers:
   file:
