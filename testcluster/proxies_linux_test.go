@@ -180,6 +180,10 @@ func deploy(w *World, apps []*webApp) {
 			w.Fatalf("%s was not restarted", app.node.Name)
 		}
 	}
+	// The last host holds the lock while it watches the new version, and would react to the next event.
+	if _, stderr, code := apps[0].node.Run("lock", "restart-web", "--", "true"); code != 0 {
+		w.Fatal(stderr)
+	}
 	awaitWebInstances(w, apps[0], len(apps))
 }
 
