@@ -121,6 +121,8 @@ const (
 	CheckTCP  CheckKind = "tcp"
 	CheckGRPC CheckKind = "grpc"
 	CheckTTL  CheckKind = "ttl" // the service reports its health itself
+
+	CheckProcess CheckKind = "process" // the connection of an announced instance
 )
 
 // CheckStatus is the last result of a check.
@@ -142,10 +144,10 @@ func HasDNSName(service string) bool {
 	})
 }
 
-// Registration is the body of PUT /v1/services/{name}.
+// Registration is the body of PUT /v1/services/{name} and of POST /v1/services/{name}/hold.
 type Registration struct {
 	// ID is unique on the host. It allows several instances of one service there. Default:
-	// the service's name.
+	// the service's name, or NAME-PORT for a hold.
 	ID       string            `json:"id,omitempty"`
 	Port     uint16            `json:"port,omitempty"`
 	Addr     string            `json:"addr,omitempty"` // default: the host's own address
@@ -159,7 +161,7 @@ type Registration struct {
 	// to other hosts. A loopback address such as 127.0.0.1 needs it.
 	Local bool `json:"local,omitempty"`
 	// ExpireAfterMS deregisters the instance when it has been critical for so long. Default:
-	// never.
+	// never. For a hold it counts from the end of the last connection, and defaults to 10 minutes.
 	ExpireAfterMS int64 `json:"expire_after_ms,omitempty"`
 }
 

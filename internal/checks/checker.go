@@ -34,6 +34,9 @@ type Config struct {
 	// Logger gets a line for the first result of a check and for every change. Default:
 	// none.
 	Logger hclog.Logger
+	// Muted reports whether the results of the service called name are currently left out of the
+	// log. Default: they never are.
+	Muted func(name string) bool
 }
 
 // Status is the state of one check.
@@ -437,6 +440,9 @@ func (c *Checker) notifyChange(chk *check, health, output string) {
 }
 
 func (c *Checker) log(chk *check, health, output string) {
+	if c.cfg.Muted != nil && c.cfg.Muted(chk.service) {
+		return
+	}
 	c.cfg.Logger.Info("health check result", "service", chk.service, "check", chk.spec.Kind(), "state", health, "cause", output)
 }
 

@@ -94,6 +94,10 @@ type Registry interface {
 	Deregister(ctx context.Context, name string) error
 	ReportCheck(ctx context.Context, name string, r api.PassRequest) error
 	ReportLoad(ctx context.Context, name string, r api.LoadRequest) error
+	// Hold registers an instance, calls confirm, and blocks until ctx is done or the hold has ended
+	// in another way. Release ends the hold with that lease, if there is one.
+	Hold(ctx context.Context, name string, r api.Registration, confirm func(id, lease string) error) error
+	Release(name, lease string)
 }
 
 // HostAdmin provides the operator actions on the agent's own host: tags, draining and user events. A

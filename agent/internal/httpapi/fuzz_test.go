@@ -122,6 +122,8 @@ func seedRequests() (out [][2]string) {
 		"POST /v1/services/web/outcomes": `{"instances":[{"node":"b","id":"web","requests":3}]}`,
 		"PUT /v1/services/web":           `{"port":80}`,
 		"PUT /v1/services/web/load":      `{"load":0.5}`,
+		"POST /v1/services/web/hold":     `{"port":80}`,
+		"POST /v1/services/web/release":  `{"lease":"x"}`,
 		"PUT /v1/services/web/drain":     `{"draining":true}`,
 		"PUT /v1/drain":                  `{"draining":true}`,
 		"PATCH /v1/tags":                 `{"set":{"a":"b"}}`,
@@ -182,6 +184,15 @@ func (a *spyAgent) Register(context.Context, string, api.Registration) error {
 }
 
 func (a *spyAgent) Deregister(context.Context, string) error { return a.recordPermission(mayUse) }
+
+func (a *spyAgent) Hold(_ context.Context, name string, _ api.Registration, confirm func(id, lease string) error) error {
+	if err := a.recordPermission(mayUse); err != nil {
+		return err
+	}
+	return confirm(name, "secret")
+}
+
+func (a *spyAgent) Release(string, string) { _ = a.recordPermission(mayUse) }
 
 func (a *spyAgent) ReportCheck(context.Context, string, api.PassRequest) error {
 	return a.recordPermission(mayUse)

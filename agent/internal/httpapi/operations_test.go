@@ -80,6 +80,16 @@ var operations = map[string]operation{
 		id: "deregister", summary: "Take back a registration", answer: struct{}{},
 		fails: []api.Kind{api.KindNoService, api.KindServiceID, api.KindServiceFixed, api.KindNotKept},
 	},
+	"POST /v1/services/{name}/hold": {
+		id: "holdService", summary: "Register an instance for as long as the connection is open",
+		more: "A stream of lines, of which the first confirms the registration. The default id is NAME-PORT, and connections with the same id share the instance. When the last one closes, the instance is critical until expire_after_ms has passed, 10 minutes by default.",
+		body: api.Registration{}, answer: serviceHoldEvent{}, types: []string{typeNDJSON},
+		fails: []api.Kind{api.KindServiceID, api.KindServiceFixed, api.KindTooManyStreams, api.KindStopping},
+	},
+	"POST /v1/services/{name}/release": {
+		id: "releaseService", summary: "End a hold without reporting a crash", body: serviceRelease{}, answer: struct{}{},
+		more: "Releasing the last hold removes the instance unless it is drained. An unknown lease is not an error.",
+	},
 	"PUT /v1/services/{name}/pass": {
 		id: "pass", summary: "A sign of life of a service with a TTL", body: api.PassRequest{}, answer: struct{}{},
 		fails: []api.Kind{api.KindNoService, api.KindServiceID, api.KindNotTTL},

@@ -33,6 +33,7 @@ func routes(a Agent, pages *web.Pages, log hclog.Logger) []route {
 		members   = membersAPI{a.View, a.Admin, cache}
 		next      = nextAPI{a.Picker}
 		services  = servicesAPI{a.Services, a.Registry, cache, a.NameWarnings}
+		holds     = serviceHoldsAPI{a.Registry, access.NewPool(maxServiceHolds)}
 		targets   = targetsAPI{a.Services, cmp.Or(a.ZoneTag, "zone")}
 		host      = hostAPI{a.Host}
 		elections = electionsAPI{a.Elections}
@@ -64,6 +65,8 @@ func routes(a Agent, pages *web.Pages, log hclog.Logger) []route {
 		{"POST /v1/services/{name}/outcomes", access.Read, nil, next.reportOutcomes},
 		{"PUT /v1/services/{name}", access.Use, nil, services.register},
 		{"DELETE /v1/services/{name}", access.Use, nil, services.deregister},
+		{"POST /v1/services/{name}/hold", access.Use, nil, holds.hold},
+		{"POST /v1/services/{name}/release", access.Use, nil, holds.release},
 		{"PUT /v1/services/{name}/pass", access.Use, nil, services.reportCheck},
 		{"PUT /v1/services/{name}/load", access.Use, nil, services.reportLoad},
 		{"GET /v1/tags", access.Read, nil, host.tags},

@@ -50,6 +50,12 @@ func (a *fakeAgent) Deregister(_ context.Context, name string) error {
 	return a.calls.add("deregister %s", name)
 }
 
+func (a *fakeAgent) Hold(_ context.Context, name string, _ api.Registration, confirm func(id, lease string) error) error {
+	return confirm(name, "secret")
+}
+
+func (a *fakeAgent) Release(string, string) {}
+
 func (a *fakeAgent) Send(_ context.Context, r api.SendRequest) (api.Sent, error) {
 	return api.Sent{Schema: api.SchemaSent, ID: "68a1d5f142af5ea9.1", Name: r.Name}, nil
 }

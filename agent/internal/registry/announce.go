@@ -47,9 +47,11 @@ func (r *Registry) Announcement() Announcement {
 			continue
 		}
 		s := h.announcedService(e)
-		if len(e.Checks) > 0 {
+		if len(e.activeChecks()) > 0 {
 			st, _ := r.checks.Status(s.Key())
 			s.Health = cmp.Or(st.Health, checks.Critical)
+		} else if e.hold != nil {
+			s.Health = e.hold.status().Health
 		}
 		out.Services = append(out.Services, s)
 	}

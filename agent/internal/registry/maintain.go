@@ -57,8 +57,15 @@ const nothingDue = maxExpireAfter + time.Hour
 
 // untilExpiry returns how much longer the health checks of e may stay critical before e expires.
 // Time before e was registered, or before the agent started, does not count, so an instance that
-// has just registered again gets the full period.
+// has just registered again gets the full period. A held instance expires only after its last
+// holder has left.
 func (e *entry) untilExpiry(c *checks.Checker) time.Duration {
+	if e.isHeld() {
+		return nothingDue
+	}
+	if e.isAbandoned() {
+		return e.ExpireAfter - time.Since(e.hold.since)
+	}
 	left := nothingDue
 	statuses := c.Statuses(e.Key())
 	for i, st := range statuses[:min(len(statuses), len(e.Checks))] {

@@ -40,7 +40,7 @@ func (r *Registry) Update(ctx context.Context, key string, f func(old *Service) 
 			return errs
 		}
 		return h.register(access.CallerOf(ctx), s)
-	}), "see /openapi.json for the shape; nothing was registered")
+	}), fixRegistration)
 	if err == nil {
 		r.checks.Recheck(key, checks.Registered)
 	}
@@ -76,8 +76,16 @@ func (h *hostState) register(caller access.Caller, s Service) error {
 	case old.Name != s.Name:
 		return api.KindServiceID.Problem(fmt.Sprintf("the id %q belongs to the service %q of this host", text.Clip(key), text.Clip(old.Name)),
 			"give this one another id: `peer services register NAME --id ID`, or id in the body")
+	case old.FromConfig && s.hold != nil:
+		return api.KindServiceFixed.Problem(fmt.Sprintf("the id %q is defined in the agent's configuration", text.Clip(key)),
+			"announce this instance with another id, or remove the configured one and run `peer reload`")
 	case old.FromConfig:
 		return configuredServiceProblem(key)
+	case old.isStored() && s.hold != nil:
+		return api.KindServiceID.Problem(fmt.Sprintf("the id %q belongs to a registration that is not tied to a process", text.Clip(key)),
+			fmt.Sprintf("announce this instance with another id, or run `peer services deregister %s` first", text.Clip(key)))
+	case old.isHeld() && s.hold == nil:
+		return heldServiceProblem(key, "register this instance with another id, or stop that process first")
 	default:
 		s.Owner = old.Owner // an operator's change does not change the owner
 	}
@@ -109,6 +117,8 @@ func (r *Registry) Deregister(ctx context.Context, name string) error {
 			return NoServiceProblem(key)
 		case old.FromConfig:
 			return configuredServiceProblem(key)
+		case old.isHeld(): // its client would register it again at once
+			return heldServiceProblem(key, fmt.Sprintf("stop that process, or take the instance out of rotation with `peer drain --service %s`", text.Clip(key)))
 		}
 		h.remove(old)
 		return authorize(access.CallerOf(ctx), old.Name, h.owner(old.Name, old.Owner))
@@ -207,6 +217,9 @@ func configuredServiceProblem(key string) error {
 // fixInput is the suggested fix for invalid input, where the error itself names the
 // cause.
 const fixInput = "correct that and try again; nothing was changed"
+
+// fixRegistration is the suggested fix for an invalid registration.
+const fixRegistration = "see /openapi.json for the shape; nothing was registered"
 
 // toProblem converts the error of a change to an *api.Problem, and nil to nil. fix is
 // the suggested fix if the error is about invalid input.

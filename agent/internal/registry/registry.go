@@ -7,6 +7,9 @@
 // balancing. After an error nothing has changed. Errors of requests are an *api.Problem. The
 // package does not deal with other hosts or with network protocols.
 //
+// A held instance (see [Registry.Hold]) is an ordinary service, except that it is not stored and
+// its health also depends on the connections of its processes.
+//
 // A Registry has two goroutines from Start to Stop: the announcer gossips changes, and the
 // maintainer expires services and retries failed writes.
 package registry
@@ -63,6 +66,8 @@ type Registry struct {
 	dirLock    io.Closer     // holds the lock on the data dir
 	warnings   []api.Warning // problems found by Open
 	stop       func()        // ends the goroutines
+	stopped    atomic.Bool
+	crashLoops crashLoops
 
 	host atomic.Pointer[hostState] // the current immutable snapshot
 
@@ -101,7 +106,9 @@ func Open(cfg Config) *Registry {
 	r.announcer.wake = newSignal()
 	r.maintainer.registry = r
 	r.maintainer.wake = newSignal()
-	r.checks = checks.Start(checks.Config{Dial: cfg.Dial, OnChange: func(string) { r.notifyChanged() }, Logger: cfg.Logger.Named("checks")})
+	r.checks = checks.Start(checks.Config{
+		Dial: cfg.Dial, OnChange: func(string) { r.notifyChanged() }, Logger: cfg.Logger.Named("checks"), Muted: r.isCrashLooping,
+	})
 	h := newHost(cfg.Tags, cfg.Services)
 	if lost := strings.Join(r.restore(h), "; "); lost != "" {
 		r.logger.Warn("failed to restore stored services, tags or drains; continuing without them", "cause", lost)
@@ -157,6 +164,7 @@ func (r *Registry) Stop() {
 
 // Kill is like Stop, but writes nothing, as in a crash.
 func (r *Registry) Kill() {
+	r.stopped.Store(true)
 	r.stop()
 	r.checks.Close()
 }
@@ -223,7 +231,8 @@ func (r *Registry) restore(h *hostState) (warnings []string) {
 // Configure replaces the tags and services from the configuration, which must be valid.
 // It keeps the services that were registered at run time.
 func (r *Registry) Configure(tags map[string]string, services []Service) error {
-	return r.applyAndStore(false, func(h *hostState) error {
+	var displaced []*holder // their instances are replaced by configured ones
+	err := r.applyAndStore(false, func(h *hostState) error {
 		old := h.services
 		h.tags = tags
 		h.services = newHost(tags, services).services
@@ -235,13 +244,25 @@ func (r *Registry) Configure(tags map[string]string, services []Service) error {
 				}
 			case now == nil:
 				h.put(s)
+			case now.Name != s.Name && s.isHeld():
+				return fmt.Errorf("service %q: a running process holds the id %q for the service %q: choose another id, or stop that process",
+					text.Clip(now.Name), text.Clip(s.Key()), text.Clip(s.Name))
 			case now.Name != s.Name:
 				return fmt.Errorf("service %q: its id %q is that of the service %q, which was registered while the agent ran: give it another id, or remove that one with `peer services deregister %[2]s`",
 					text.Clip(now.Name), text.Clip(s.Key()), text.Clip(s.Name))
+			case s.isHeld():
+				displaced = append(displaced, s.hold.holders...)
 			}
 		}
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	for _, client := range displaced {
+		client.disconnect()
+	}
+	return nil
 }
 
 // applyAndStore applies f to a clone of the host, stores the result and publishes it.
@@ -305,7 +326,7 @@ func (r *Registry) publish(old, next *hostState) {
 			_ = r.checks.Set(before[0].Key()) // cannot fail without specs
 			before = before[1:]
 		default:
-			_ = r.checks.Set(after[0].Key(), after[0].Checks...) // validated with the service
+			_ = r.checks.Set(after[0].Key(), after[0].activeChecks()...) // validated with the service
 			if len(before) > 0 && before[0].Key() == after[0].Key() {
 				before = before[1:]
 			}
@@ -390,6 +411,13 @@ func (r *Registry) LocalDetails(key string) *api.LocalService {
 	}
 	if checked {
 		out.Check = new(checkStatus(worst))
+	}
+	if s != nil && s.hold != nil {
+		process := checkStatus(s.hold.status())
+		out.Checks = append(out.Checks, process)
+		if !checked || s.isAbandoned() {
+			out.Check = &process
+		}
 	}
 	return out
 }

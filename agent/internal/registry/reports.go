@@ -72,7 +72,7 @@ func (f *reportFile) store(r *Registry, force bool) time.Duration {
 	var current []ttlReport
 	for _, e := range r.host.Load().services {
 		for i, st := range r.checks.Statuses(e.Key()) {
-			if st.Kind == "ttl" && !st.Checked.IsZero() {
+			if e.hold == nil && st.Kind == "ttl" && !st.Checked.IsZero() {
 				current = append(current, ttlReport{e.Key(), e.Name, i, st.Health, st.Output, st.Checked})
 			}
 		}

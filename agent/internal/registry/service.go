@@ -27,7 +27,12 @@ type Service struct {
 	// The registry sets the following fields.
 	FromConfig bool // the service comes from the configuration
 	Owner      *int // the owner's uid; nil if unknown
+
+	hold *holdState // nil unless the service was registered by Hold
 }
+
+// isStored reports whether s belongs in the state file.
+func (s Service) isStored() bool { return !s.FromConfig && s.hold == nil }
 
 // TaggedAddress is an additional, named address of a Service.
 type TaggedAddress = cluster.TaggedAddress
@@ -113,7 +118,7 @@ func (s Service) Validate(singleHost bool) (errs FieldErrors) {
 	case d == 0:
 	case d < minExpireAfter || d > maxExpireAfter:
 		bad("expire_after", "expire_after %v: want %v to %.0fh", d, minExpireAfter, maxExpireAfter.Hours())
-	case len(s.Checks) == 0:
+	case len(s.Checks) == 0 && s.hold == nil:
 		bad("expire_after", "expire_after needs a check or a ttl: without one the service is never critical")
 	}
 	for i, k := range s.Checks[:min(len(s.Checks), MaxChecks)] { // bounds the number of errors

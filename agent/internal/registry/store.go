@@ -149,7 +149,8 @@ func encodeService(s Service) (data []byte, schema string) {
 	return append([]byte("\n    "), data...), schema
 }
 
-// storedSize returns how many bytes the services take in the file.
+// storedSize returns how many bytes the services take in the file. Held instances count as if they
+// were stored, so that the same limit applies to them.
 func (h *hostState) storedSize() (n int) {
 	for _, e := range h.services {
 		n += len(e.encoded)
@@ -162,7 +163,7 @@ func (h *hostState) storedSize() (n int) {
 func (f *stateFile) encode(out []byte, h *hostState) []byte {
 	st := storedState{Schema: schemaV1, Node: f.memberName, Services: []storedService{}, overrides: h.overrides}
 	for _, schema := range schemas {
-		if slices.ContainsFunc(h.services, func(e *entry) bool { return e.schema == schema }) {
+		if slices.ContainsFunc(h.services, func(e *entry) bool { return e.isStored() && e.schema == schema }) {
 			st.Schema = schema
 		}
 	}
@@ -171,7 +172,7 @@ func (f *stateFile) encode(out []byte, h *hostState) []byte {
 	start := bytes.Index(frame, []byte(list)) + len(list)
 	out = append(out, frame[:start]...)
 	for _, e := range h.services {
-		if !e.FromConfig {
+		if e.isStored() {
 			out = append(append(out, e.encoded...), ',')
 		}
 	}

@@ -17,7 +17,7 @@ import (
 func TestEveryFieldIsStored(t *testing.T) {
 	notStored := []string{
 		"Health", "Failing", // set when the service is announced
-		"FromConfig",       // such a service is not in the file
+		"FromConfig", "hold", // such a service is not in the file
 		"Initial", "Eager", // they concern only the first probes
 	}
 	check := checks.Spec{
