@@ -1,9 +1,7 @@
 package api_test
 
 import (
-	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -11,28 +9,6 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 )
-
-// A server announces itself once it is listening. If it crashes, it leaves the rotation at once.
-func ExampleClient_Announce() {
-	client, stop := newClient()
-	defer stop()
-	ctx := context.Background()
-
-	announcement, err := client.Announce(ctx, "shop", api.Registration{Port: 8000})
-	if err != nil {
-		fmt.Println(err)
-		return
-	}
-	defer announcement.Close()
-
-	next, err := client.Next(ctx, api.NextQuery{Service: "shop"})
-	if err != nil {
-		fmt.Println(err)
-		return
-	}
-	fmt.Println(next.Peers[0].ID)
-	// Output: shop-8000
-}
 
 func TestAnnounceAtOldAgent(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -30,7 +30,6 @@ var exampleExempt = map[string]string{
 	"agent/api RosterLock":               "is a lock that every candidate holds",
 	"agent/api RequestsLock":             "is the lock of peer handover and --priority",
 	"agent/api IsElectionLock":           "is how lists of locks leave those two out",
-	"agent/api Campaign.Announce":        "is Own with the state that package agent/shard keeps",
 	"cluster Candidate.ServiceDrained":   "is how the agent reads what it has announced",
 	"agent/shard Assign":                 "is what every Group computes",
 	"cluster Cluster.SetCandidates":      "is how the agent announces what api.Client.Stand asks for",

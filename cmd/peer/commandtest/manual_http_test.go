@@ -52,8 +52,8 @@ func TestHTTPPageShowsRealAnswers(t *testing.T) {
 
 	page, _ := manual.Page("http")
 	shown := shownCommand.FindAllStringSubmatch(strings.ReplaceAll(page, ",\n      ", ","), -1)
-	if len(shown) != 4 {
-		t.Fatalf("the page shows %d commands, want a pick, a hold, a lease and its release", len(shown))
+	if len(shown) != 5 {
+		t.Fatalf("the page shows %d commands, want a pick, a hold, an announcement, a lease and its release", len(shown))
 	}
 	lease := ""
 	for _, m := range shown {
