@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/agent/internal/registry"
 )
@@ -46,13 +47,14 @@ func Start(cfg Config) (*Agent, error) {
 	// cfg.Seams holds the injected dependencies, such as the logger and the clock.
 	a := &Agent{cfg: cfg, logger: cmp.Or(cfg.Seams.Logger, hclog.NewNullLogger())}
 	a.log = newLogging(a.logger, cfg.Seams.Now)
-	a.endpoint = &endpoint{cfg: &a.cfg, logger: a.logger}
+	limits := access.NewLimitLog(a.logger)
+	a.endpoint = &endpoint{cfg: &a.cfg, limits: limits, logger: a.logger}
 	a.membership = &membership{cfg: &a.cfg, logger: a.logger, started: time.Now()}
 	a.membership.phase.Store(api.PhaseStarting)
-	a.locks = &locking{cfg: &a.cfg}
+	a.locks = &locking{cfg: &a.cfg, limits: limits}
 	a.dns = &dnsEndpoint{membership: a.membership}
 	a.reloader = &reloader{cfg: &a.cfg, logger: a.logger, log: a.log, endpoint: a.endpoint, membership: a.membership, dns: a.dns}
-	a.monitor = &monitor{cfg: &a.cfg, endpoint: a.endpoint, membership: a.membership, locks: a.locks, dns: a.dns, reloader: a.reloader}
+	a.monitor = &monitor{cfg: &a.cfg, limits: limits, endpoint: a.endpoint, membership: a.membership, locks: a.locks, dns: a.dns, reloader: a.reloader}
 	a.lifecycle = &lifecycle{membership: a.membership, logger: a.logger, done: make(chan struct{}), left: make(chan struct{})}
 	if err := a.lifecycle.start(a.parts(r)); err != nil {
 		return nil, cfg.nameFields(cfg.origins.Locate(err))

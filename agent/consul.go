@@ -43,6 +43,8 @@ func (a *Agent) startConsul(r resolved) error {
 		TCPOnly:     true,
 		Policy:      httpserver.Policy{AllowedHosts: a.cfg.HTTP.AllowedHosts, Token: r.token, Access: r.access},
 		ReadWaiters: a.cfg.HTTP.ReadWaiters,
+		Conns:       a.endpoint.listeners.Conns,
+		Limits:      a.endpoint.limits,
 		Version:     a.cfg.Version,
 		Logger:      logger,
 	}, api)

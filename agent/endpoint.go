@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/config"
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/agent/internal/httpserver"
@@ -28,6 +29,7 @@ import (
 type endpoint struct {
 	cfg    *Config
 	logger hclog.Logger
+	limits *access.LimitLog
 
 	listeners       httpserver.Config // the server's configuration, including its open listeners
 	tcpAddr, socket string            // the listening address and socket path; either may be empty
@@ -44,6 +46,8 @@ func (e *endpoint) listen(r resolved) error {
 		Addr:        e.cfg.HTTP.Addr,
 		Policy:      httpserver.Policy{AllowedHosts: e.cfg.HTTP.AllowedHosts, Token: r.token, Access: r.access},
 		ReadWaiters: e.cfg.HTTP.ReadWaiters,
+		Conns:       httpserver.NewConnPool(),
+		Limits:      e.limits,
 		Version:     e.cfg.Version,
 		Logger:      e.logger.Named("http"),
 	}

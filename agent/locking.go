@@ -19,9 +19,10 @@ import (
 )
 
 // locking owns an agent's connection to Redis, and the locks that the agent holds for
-// its clients. If Redis is not configured, only cfg is set.
+// its clients. If Redis is not configured, only cfg and limits are set.
 type locking struct {
 	cfg      *Config
+	limits   *access.LimitLog
 	client   *lockclient.Client
 	leases   *leases.Table // the locks held for HTTP clients
 	metrics  *lockMetrics
@@ -50,7 +51,7 @@ func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 	lk.expected = expected.NewReader(func(ctx context.Context) (expected.Snapshot, error) { return expected.Read(ctx, lk.client) })
 	lk.leases = leases.New(leases.Config{
 		Locks: lk.client, User: func(ctx context.Context) access.User { return access.CallerOf(ctx).User() },
-		Waiters: lk.cfg.HTTP.LockWaiters, Observe: lk.metrics.observeAcquire, Logger: logger, Rand: lk.cfg.Seams.Rand,
+		Waiters: lk.cfg.HTTP.LockWaiters, Limits: lk.limits, Observe: lk.metrics.observeAcquire, Logger: logger, Rand: lk.cfg.Seams.Rand,
 	})
 	return nil
 }

@@ -62,6 +62,7 @@ var (
 	descPicks          = desc("selector_picks_total", "Load balancing selections over HTTP.", "result")
 	descGossipLost     = desc("gossip_messages_dropped_total", "Gossip messages, sent or received, for which a queue of this agent had no room.")
 	descLogLost        = desc("log_lines_dropped_total", "Lines of the log that were dropped because its reader did not keep up, or has gone.")
+	descLimit          = desc("limit_reached_total", "Requests and connections that a limit of this agent refused or delayed.", "limit")
 	descReloadOK       = desc("config_last_reload_successful", "1 when the settings were read without an error the last time.")
 	descReloadAt       = desc("config_last_reload_success_timestamp_seconds", "When the current settings were read.")
 	descReady          = desc("ready", "1 when this agent is ready.")
@@ -139,6 +140,9 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		count(descDNS, float64(d.QueryCounts().Failed.Load()), "failed")
 	}
 	count(descLogLost, float64(s.Node.LogLinesDropped))
+	for _, limit := range c.limits.Counts() {
+		count(descLimit, float64(limit.Total), limit.Name)
+	}
 	gauge(descReady, oneIf(noneFailed(s.Checks)))
 	reloaded, at := c.reloader.lastReload()
 	gauge(descReloadOK, oneIf(reloaded))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/diskqueue"
 	"github.com/peerhq/peer/agent/internal/doctor"
 	"github.com/peerhq/peer/agent/internal/election"
@@ -25,6 +26,7 @@ type monitor struct {
 	locks      *locking
 	dns        *dnsEndpoint
 	reloader   *reloader
+	limits     *access.LimitLog
 
 	doctor    *doctor.Doctor
 	elections *election.Monitor // detects elections that stay without a working leader
@@ -160,6 +162,13 @@ func (mon *monitor) warnings(v *cluster.View, cs cluster.Stats) []api.Warning {
 		out = append(out, api.Warning{Code: w.Code, Text: w.Text, Fix: w.Fix})
 	}
 	out = append(out, mon.membership.registry.Warnings()...)
+	for _, c := range mon.limits.Counts() {
+		if c.Recent {
+			out = append(out, api.Warning{
+				Code: "limit_reached", Text: fmt.Sprintf("clients have recently reached the %s limit, at which %s", c.Name, c.Effect), Fix: c.Fix,
+			})
+		}
+	}
 	if mon.reloader.lastFailed.Load() {
 		out = append(out, api.Warning{
 			Code: "reload_refused", Text: "the last reload was refused: the agent continues with the old settings, and may not start again with the new ones",

@@ -18,7 +18,7 @@ const (
 	keepAliveInterval = 15 * time.Second // between two writes on an idle stream
 	reconnectDelay    = 2 * time.Second  // how long a browser waits before it reconnects
 	eventsPerWrite    = 64
-	maxStreams        = 128 // limit on open streams; each OS user may have half of them
+	maxStreams        = 1024 // limit on open streams; one OS user may have half: four for each of 128 workers
 
 	// maxAnswerBody fits a handler's output of api.MaxOutput bytes, which JSON escaping makes up
 	// to six times as long.
@@ -130,14 +130,19 @@ func (a eventsAPI) streamEvents(ctx context.Context, st *stream, since api.Event
 }
 
 // acquireStreamSlot takes one of the maxStreams slots, or returns an error if the calling user
-// cannot have another.
+// cannot have another. A connection with a slot is exempt from the connection limit.
 func (a eventsAPI) acquireStreamSlot(r *request) (release func(), err error) {
 	user := access.CallerOf(r.Context()).User()
 	if !a.streams.TryAcquire(user) {
+		httpserver.ServerOf(r.Context()).RecordLimit(access.Streams)
 		return nil, api.KindTooManyStreams.Problem(fmt.Sprintf("%d event streams are open already", a.streams.InUse()),
 			"close one, or read /v1/members with index and wait")
 	}
-	return func() { a.streams.Release(user) }, nil
+	endExemption := r.conn().ExemptFromLimit()
+	return func() {
+		endExemption()
+		a.streams.Release(user)
+	}, nil
 }
 
 // startPosition returns the event after which a stream begins. A browser that reconnects sends
@@ -207,7 +212,6 @@ func (a eventsAPI) sendAndWait(r *request) (any, error) {
 		return nil, err
 	}
 	defer release()
-	defer r.conn().ExemptFromLimit()()
 	ctx, stop := httpserver.CancelOnClose(r.Context())
 	defer stop()
 	st := newStream(r, typeNDJSON)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/testcluster/testenv"
@@ -110,14 +111,14 @@ func TestBlockingRead(t *testing.T) {
 func TestWaitingClientsStarveNobody(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
-		e := startServer(t, a, func(c *httpserver.Config) { c.ReadWaiters = 500 })
+		e := startServer(t, a, withConnPool(1), func(c *httpserver.Config) { c.ReadWaiters = 500 })
 		var wg sync.WaitGroup
 		began := time.Now()
 		waited := make(chan time.Duration, 1000)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		opened := make(chan int, 134)
-		for range 134 {
+		opened := make(chan int, 1030)
+		for range 1030 {
 			wg.Go(func() {
 				req, _ := http.NewRequestWithContext(ctx, "GET", "http://localhost/v1/events", nil)
 				resp, err := e.http.Do(req)
@@ -146,8 +147,8 @@ func TestWaitingClientsStarveNobody(t *testing.T) {
 		for range len(opened) {
 			count[<-opened]++
 		}
-		if count[200] != 128 || count[503] != 6 {
-			t.Errorf("streams: %v, want 128 open and 6 refused", count)
+		if count[200] != 1024 || count[503] != 6 {
+			t.Errorf("streams: %v, want 1024 open and 6 refused", count)
 		}
 		cancel()
 		wg.Wait()
@@ -215,7 +216,7 @@ func TestStalledClientsStarveNobody(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			testenv.Bubble(t, func(t *testing.T) {
-				e := startServer(t, newFakeAgent())
+				e := startServer(t, newFakeAgent(), withConnPool(100))
 				began := time.Now()
 				for i := range 1000 {
 					c, err := e.tcp.dial(t.Context())
@@ -256,9 +257,9 @@ func grep(text, word string) string {
 	return strings.Join(out, "")
 }
 
-func TestIdleConnectionsGiveWay(t *testing.T) {
+func TestIdleConnectionsStarveNobody(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		e := startServer(t, newFakeAgent())
+		e := startServer(t, newFakeAgent(), withConnPool(256))
 		for range 256 {
 			_, r := e.dialRaw("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
 			if line, err := r.ReadString('\n'); err != nil || !strings.Contains(line, "200") {
@@ -276,7 +277,7 @@ func TestIdleConnectionsGiveWay(t *testing.T) {
 
 func TestDiagnosesGiveWay(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		e := startServer(t, newFakeAgent())
+		e := startServer(t, newFakeAgent(), withConnPool(0))
 		for range 256 {
 			_, r := e.dialRaw("GET /v1/doctor?name=silent HTTP/1.1\r\nHost: localhost\r\n\r\n")
 			go io.Copy(io.Discard, r)
@@ -289,9 +290,9 @@ func TestDiagnosesGiveWay(t *testing.T) {
 	})
 }
 
-func TestBusyConnectionsGiveWay(t *testing.T) {
+func TestBusyConnectionsStarveNobody(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		e := startServer(t, newFakeAgent())
+		e := startServer(t, newFakeAgent(), withConnPool(256))
 		const request = "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n"
 		var clients sync.WaitGroup
 		for range 256 {
@@ -324,29 +325,75 @@ func TestBusyConnectionsGiveWay(t *testing.T) {
 // One that has just sent the first part of a request is not idle.
 func TestABodyMayFollowItsHeader(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		e := startServer(t, newFakeAgent())
-		answered := func(r *bufio.Reader) {
-			t.Helper()
-			resp, err := http.ReadResponse(r, nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-			_, _ = io.Copy(io.Discard, resp.Body)
-		}
-		const head = " HTTP/1.1\r\nHost: localhost\r\n"
-		first, r := e.dialRaw("GET /livez" + head + "\r\n")
-		answered(r)
+		e := startServer(t, newFakeAgent(), withConnPool(0))
+		first, r := e.dialRaw("POST /v1/join")
 		time.Sleep(time.Second)
 		for range 255 {
-			_, r := e.dialRaw("GET /livez" + head + "\r\n")
-			answered(r)
+			e.dialRaw("GET /")
 		}
 		time.Sleep(time.Second)
-		_, _ = io.WriteString(first, "POST /v1/join"+head+"Content-Type: application/json\r\nContent-Length: 2\r\n\r\n")
+		_, _ = io.WriteString(first, " HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n")
 		synctest.Wait()
 		e.get("/livez") // on a new connection
 		go io.WriteString(first, "{}")
-		answered(r)
+		readResponse(t, r)
+	})
+}
+
+func withConnPool(size int) func(*httpserver.Config) {
+	return func(c *httpserver.Config) { c.Conns = access.NewPool(size) }
+}
+
+// readResponse reads a response, and discards its body.
+func readResponse(t *testing.T, r *bufio.Reader) *http.Response {
+	t.Helper()
+	resp, err := http.ReadResponse(r, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, _ = io.Copy(io.Discard, resp.Body)
+	return resp
+}
+
+// A burst of connections that are silent at first is served. Those beyond the pool are told not to
+// send a second request.
+func TestSilentBurstIsServed(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		const pooled = 1000
+		e := startServer(t, newFakeAgent(), withConnPool(pooled))
+		var conns [pooled + 10]io.Writer
+		var readers [len(conns)]*bufio.Reader
+		for i := range conns {
+			conns[i], readers[i] = e.dialRaw("")
+		}
+		time.Sleep(3 * time.Second)
+		for i, c := range conns {
+			_, _ = io.WriteString(c, "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
+			if resp := readResponse(t, readers[i]); resp.StatusCode != 200 || resp.Close != (i >= pooled) {
+				t.Fatalf("connection %d: status %d, close %v", i, resp.StatusCode, resp.Close)
+			}
+		}
+	})
+}
+
+func TestStalledUploadsAreBounded(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		e := startServer(t, newFakeAgent(), withConnPool(1000))
+		large := strings.Repeat(" ", 9000)
+		for range 512 {
+			_, r := e.dialRaw("POST /x HTTP/1.1\r\nHost: localhost\r\nContent-Length: 60000\r\n\r\n" + large)
+			go io.Copy(io.Discard, r)
+		}
+		synctest.Wait()
+		for body, want := range map[string]int{large: 503, "{}": 404} {
+			if got := e.do(e.local, "POST", "/x", body); got.code != want {
+				t.Errorf("%d bytes: status %d, want %d", len(body), got.code, want)
+			}
+		}
+		time.Sleep(11 * time.Second)
+		if got := e.do(e.local, "POST", "/x", large); got.code != 404 {
+			t.Errorf("after the uploads timed out: status %d", got.code)
+		}
 	})
 }
 
@@ -369,7 +416,7 @@ func TestBusyConnectionsStay(t *testing.T) {
 			<-release
 			return api.Next{Peers: []api.NextPeer{{Name: "b"}}}, nil
 		}
-		e := startServer(t, a)
+		e := startServer(t, a, withConnPool(0))
 		var wg sync.WaitGroup
 		codes := make(chan int, 300)
 		for range 300 {

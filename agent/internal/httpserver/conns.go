@@ -15,27 +15,29 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 )
 
-// A connLimiter is a listener that keeps at most max connections open. When it is full, it
-// evicts (closes) the longest-idle connection to make room for a new one. A connection is idle
+// A connLimiter is a listener that limits its connections. A connection that gets a slot in
+// Config.Conns is pooled: only the server's timeouts close it. Any other is an overflow connection,
+// which serves one request, so that no client reuses a connection that may be evicted.
+//
+// At most max overflow connections are open. When that many are, the limiter
+// evicts (closes) the longest-idle one to make room for a new one. A connection is idle
 // while the server waits for the client: for a request, for the rest of one, or for the client
 // to read the response. So stalled clients, however many, cannot delay a health probe for long.
 //
 // A connection is not evicted while its request is being handled, during its first minIdle of
-// idleness, or while it has unread input. If none can be evicted, new connections wait, and the
-// next response carries "Connection: close", so that busy clients share the slots. Long-running
+// idleness, or while it has unread input. If none can be evicted, new connections wait. Long-running
 // requests (blocking reads, and requests that wait for or hold a distributed lock) are limited
 // elsewhere, so their connections are exempt from max.
 type connLimiter struct {
 	net.Listener
-	max           int
-	unixSocket    bool // the listener is a unix socket
-	server        *Server
-	acceptBlocked atomic.Bool // Accept is blocked; the next response clears this and closes its connection
+	max        int
+	unixSocket bool // the listener is a unix socket
+	server     *Server
 
 	mu        sync.Mutex
 	slotFreed *sync.Cond
-	open      int       // open connections that are not exempt
-	idle      list.List // holds the idle *Conn values, the longest idle first
+	open      int       // open overflow connections that are not exempt
+	idle      list.List // holds the idle overflow connections (*Conn), the longest idle first
 	closed    bool
 }
 
@@ -48,18 +50,26 @@ func newConnLimiter(l net.Listener, limit int, unixSocket bool, s *Server) *conn
 // Accept returns the next connection once there is room for it.
 func (l *connLimiter) Accept() (net.Conn, error) {
 	nc, err := l.Listener.Accept()
+	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+		l.server.RecordLimit(access.OpenFiles) // net/http retries
+	}
 	if err != nil {
 		return nil, err
 	}
 	c := &Conn{Conn: nc, limiter: l, caller: callerOn(nc)}
+	c.user = l.server.userOf(c, "")
+	c.pooled = l.server.cfg.Conns.TryAcquire(c.user)
+	if c.pooled {
+		l.server.metrics.conns.Inc()
+		return c, nil
+	}
+	l.server.RecordLimit(access.Connections)
 	l.mu.Lock()
 	for l.open >= l.max && !l.closed {
 		if !l.evictIdle() {
-			l.acceptBlocked.Store(true)
 			l.slotFreed.Wait()
 		}
 	}
-	l.acceptBlocked.Store(false)
 	if l.closed {
 		l.mu.Unlock()
 		nc.Close()
@@ -85,6 +95,7 @@ func (l *connLimiter) evictIdle() bool {
 		if !c.hasPendingInput() {
 			l.drop(c)
 			l.server.metrics.evicted.Inc()
+			c.sendRefusal()
 			c.Conn.Close() // does not block; a later c.Close finds c dropped
 			return true
 		}
@@ -110,7 +121,9 @@ func (l *connLimiter) drop(c *Conn) {
 	}
 	c.dropped = true
 	c.markBusy()
-	if !c.exempt {
+	if c.pooled {
+		l.server.cfg.Conns.Release(c.user)
+	} else if !c.exempt {
 		l.open--
 		l.slotFreed.Signal()
 	}
@@ -123,6 +136,8 @@ type Conn struct {
 	net.Conn
 	limiter  *connLimiter
 	caller   access.Caller // Level is unset: it is determined for each request
+	user     access.User   // whose share of Config.Conns applies
+	pooled   bool          // c has a slot in Config.Conns
 	reading  atomic.Bool   // a Read is in progress
 	timedOut atomic.Bool   // TCP retransmission to the client has failed; set by recordError
 	// clientPID is the client's own process, once a request has named it. To look it up again would
@@ -133,6 +148,7 @@ type Conn struct {
 	idleSince   time.Time     // when idleElem was set
 	dropped     bool          // closed or evicted, so no longer counted
 	writing     bool          // a Write is in progress
+	written     bool          // Write has been called
 	exempt      bool          // not counted in limiter.open
 	longRunning bool          // exempt was set at some point of the current or last request
 }
@@ -160,6 +176,7 @@ func (c *Conn) recordError(err error) error {
 func (c *Conn) Write(b []byte) (int, error) {
 	c.limiter.mu.Lock()
 	c.writing = true
+	c.written = true
 	wasBusy := c.idleElem == nil && !c.dropped && !c.exempt
 	if wasBusy {
 		c.markIdle()
@@ -186,12 +203,14 @@ func (c *Conn) hasPendingInput() bool {
 	return !c.reading.Load() || hasUnreadData(c.Conn)
 }
 
-// beginRequest marks that a complete request has arrived, so that c is not evicted.
-func (c *Conn) beginRequest() {
+// beginRequest marks that a complete request has arrived, so that c is not evicted. It returns
+// false if c has been evicted already.
+func (c *Conn) beginRequest() bool {
 	c.limiter.mu.Lock()
 	defer c.limiter.mu.Unlock()
 	c.longRunning = false
 	c.markBusy()
+	return !c.dropped
 }
 
 // endRequest marks c as idle: the server waits for the client again.
@@ -250,6 +269,9 @@ func (c *Conn) setCounted(counted bool) {
 	}
 	c.exempt = !counted
 	c.longRunning = true
+	if c.pooled {
+		return
+	}
 	if counted {
 		l.open++ // may exceed max: Accept then evicts or waits
 		return
@@ -266,8 +288,11 @@ func (c *Conn) wasLongRunning() bool {
 	return c.longRunning
 }
 
-// markIdle appends c to the idle list. The caller holds limiter.mu.
+// markIdle appends c to the idle list, unless c is pooled. The caller holds limiter.mu.
 func (c *Conn) markIdle() {
+	if c.pooled {
+		return
+	}
 	c.idleSince = time.Now()
 	c.idleElem = c.limiter.idle.PushBack(c)
 	c.limiter.slotFreed.Signal()
@@ -300,6 +325,7 @@ func AcquireWaitSlot(r *http.Request) (done func(), ok bool) {
 	c := ConnOf(r.Context())
 	user := access.CallerOf(r.Context()).User()
 	if !c.limiter.server.waitSlots.TryAcquire(user) {
+		c.limiter.server.RecordLimit(access.ReadWaiters)
 		return nil, false
 	}
 	c.setCounted(false)

@@ -1,10 +1,68 @@
 package httpserver
 
 import (
+	"bufio"
+	"encoding/json"
+	"io"
 	"net"
+	"net/http"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/access"
 )
+
+func serverWithPool(size int) *Server {
+	s := &Server{
+		cfg:     Config{Conns: access.NewPool(size), Limits: access.NewLimitLog(hclog.NewNullLogger())},
+		metrics: newMetrics("peer_http", "a test"),
+	}
+	s.SetPolicy(Policy{})
+	return s
+}
+
+// An ordinary user gets one slot of two. The second connection overflows, and the third evicts it.
+func TestEvictedClientIsToldWhy(t *testing.T) {
+	inner, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := serverWithPool(2)
+	l := newConnLimiter(inner, 1, false, s)
+	defer l.Close()
+	var clients, accepted [3]net.Conn
+	for i := range clients {
+		clients[i], err = net.Dial("tcp", l.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer clients[i].Close()
+		accepted[i], err = l.Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer accepted[i].Close()
+		go io.Copy(io.Discard, accepted[i])
+	}
+	resp, err := http.ReadResponse(bufio.NewReader(clients[1]), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var p api.Problem
+	err = json.NewDecoder(resp.Body).Decode(&p)
+	if err != nil || resp.StatusCode != 503 || p.Kind() != api.KindTooManyStreams {
+		t.Errorf("got %d %+v, %v", resp.StatusCode, p, err)
+	}
+	if err := accepted[0].Close(); err != nil {
+		t.Errorf("the pooled connection was closed: %v", err)
+	}
+	if n := s.cfg.Conns.InUse(); n != 0 {
+		t.Errorf("%d slots are still in use", n)
+	}
+}
 
 // A connection with unread input is not evicted. It is evicted once the input has been read and
 // has turned out to be an incomplete request.
@@ -16,7 +74,7 @@ func TestUnreadConnectionsStay(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			l := newConnLimiter(inner, 1, false, &Server{metrics: newMetrics("peer_http", "a test")})
+			l := newConnLimiter(inner, 1, false, serverWithPool(0))
 			defer l.Close()
 			open := func(says string) {
 				c, err := net.Dial(network, inner.Addr().String())

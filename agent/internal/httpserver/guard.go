@@ -34,16 +34,19 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	c := ConnOf(r.Context())
 	rec := &statusRecorder{ResponseWriter: w}
 	rt := s.api.Route(r)
-	c.beginRequest() // net/http's ConnState hook calls c.endRequest when the response is sent
+	open := c.beginRequest() // net/http's ConnState hook calls c.endRequest when the response is sent
 	var err error
 	if r.ContentLength != 0 {
 		c.endRequest() // until the body has arrived, the connection is idle and may be evicted
-		err = bufferBody(rec, r, cmp.Or(rt.MaxBody, maxBody))
+		err = s.bufferBody(rec, r, cmp.Or(rt.MaxBody, maxBody))
 		if err == nil {
-			c.beginRequest()
+			open = c.beginRequest()
 		} else {
 			w.Header().Set("Connection", "close")
 		}
+	}
+	if !open {
+		panic(http.ErrAbortHandler) // the client was refused, so its request must have no effect
 	}
 	began := time.Now()
 	defer func() {
@@ -55,10 +58,7 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	defer s.recoverPanic(rec, r)
 
 	s.setHeaders(w.Header())
-	// If the listener is at its connection limit and a new connection is waiting, close this
-	// connection after the response to free a slot.
-	yieldSlot := c.limiter.acceptBlocked.CompareAndSwap(true, false)
-	if yieldSlot {
+	if !c.pooled {
 		w.Header().Set("Connection", "close")
 	}
 	if s.cfg.SocketPath != "" && !c.IsUnixSocket() {
@@ -77,7 +77,7 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 // ServeAs serves r as if caller had sent it, over the unix socket if unixSocket is true and
 // otherwise over TCP. It lets tests act as other users.
 func (s *Server) ServeAs(w http.ResponseWriter, r *http.Request, caller access.Caller, unixSocket bool) {
-	c := &Conn{limiter: newConnLimiter(nil, maxConns, unixSocket, s), caller: caller}
+	c := &Conn{limiter: newConnLimiter(nil, maxOverflow, unixSocket, s), caller: caller, pooled: true}
 	s.handle(w, r.WithContext(connContext(r.Context(), c)))
 }
 
@@ -127,7 +127,7 @@ func (s *Server) authorize(w http.ResponseWriter, r *http.Request, l access.Leve
 
 // bufferBody reads the body of r into memory. It returns an error if the body is larger than
 // limit bytes, takes longer than bodyTimeout, or comes with a GET or HEAD request.
-func bufferBody(w http.ResponseWriter, r *http.Request, limit int64) error {
+func (s *Server) bufferBody(w http.ResponseWriter, r *http.Request, limit int64) error {
 	// The deadline also applies when net/http discards a rejected body. Every connection here
 	// supports deadlines, so there is no error.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout))
@@ -139,7 +139,10 @@ func bufferBody(w http.ResponseWriter, r *http.Request, limit int64) error {
 	if r.ContentLength > limit {
 		return tooLarge
 	}
-	raw, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
+	raw, err := s.readBody(r, http.MaxBytesReader(w, r.Body, limit))
+	if errors.As(err, new(*api.Problem)) {
+		return err
+	}
 	if errors.As(err, new(*http.MaxBytesError)) {
 		return tooLarge
 	}
@@ -148,6 +151,34 @@ func bufferBody(w http.ResponseWriter, r *http.Request, limit int64) error {
 	}
 	r.Body = io.NopCloser(bytes.NewReader(raw))
 	return nil
+}
+
+// readBody reads body, the body of r. Reading beyond smallBody takes a slot in s.largeBodies, so that
+// thousands of stalled uploads cannot fill the agent's memory.
+func (s *Server) readBody(r *http.Request, body io.Reader) ([]byte, error) {
+	head, err := io.ReadAll(io.LimitReader(body, smallBody))
+	if err != nil || len(head) < smallBody {
+		return head, err
+	}
+	user := s.userOf(ConnOf(r.Context()), s.tokenOf(r))
+	if !s.largeBodies.TryAcquire(user) {
+		s.RecordLimit(access.LargeBodies)
+		return nil, overloadProblem(access.LargeBodies, "the agent is receiving too many large requests")
+	}
+	defer s.largeBodies.Release(user)
+	rest, err := io.ReadAll(body)
+	return append(head, rest...), err
+}
+
+// userOf returns the user to charge for what c uses before its request is authorized.
+func (s *Server) userOf(c *Conn, token string) access.User {
+	p := s.policy.Load()
+	caller := c.caller
+	caller.Level = p.access.LevelOf(caller)
+	if p.isToken(token) {
+		caller.Level = access.Operate
+	}
+	return caller.User()
 }
 
 // tokenOf returns the token that r carries, or "". It may be a bearer token, the password of

@@ -36,7 +36,8 @@ const DefaultReadWaiters = 10_000
 // These limits are not configurable: an agent's clients are programs on the same host, and the
 // limits are far above their needs.
 const (
-	maxConns = 256 // on each listener
+	smallBody      = 8 << 10 // bytes; less than a connection itself takes
+	maxLargeBodies = 512     // larger bodies that are arriving at one time
 
 	maxHeader = 16 << 10 // bytes
 	maxBody   = 64 << 10 // bytes
@@ -72,6 +73,11 @@ type Config struct {
 	// have at most half of them. Further reads are answered after at most a second. Default:
 	// DefaultReadWaiters.
 	ReadWaiters int
+	// Conns has a slot for each connection that may stay open between requests. The servers of an
+	// agent share it. Default: NewConnPool().
+	Conns *access.Pool
+	// Limits records the limits that clients reach. Default: a new one that writes to Logger.
+	Limits *access.LimitLog
 	// Version is the agent's version, for the Server header.
 	Version string
 	// Logger logs requests (at debug level) and panics. Default: no logging.
@@ -126,14 +132,15 @@ type Route struct {
 
 // Server is a running HTTP server.
 type Server struct {
-	cfg        Config
-	api        API
-	log        hclog.Logger
-	http       *http.Server
-	metrics    *metrics
-	policy     atomic.Pointer[compiledPolicy]
-	waitSlots  *access.Pool
-	panicCount atomic.Uint64
+	cfg         Config
+	api         API
+	log         hclog.Logger
+	http        *http.Server
+	metrics     *metrics
+	policy      atomic.Pointer[compiledPolicy]
+	waitSlots   *access.Pool
+	largeBodies *access.Pool
+	panicCount  atomic.Uint64
 
 	stopping  context.Context // done when Close begins: streams and waits end
 	stop      context.CancelFunc
@@ -154,9 +161,16 @@ func Start(cfg Config, a API) (*Server, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
 	}
+	if cfg.Conns == nil {
+		cfg.Conns = NewConnPool()
+	}
+	if cfg.Limits == nil {
+		cfg.Limits = access.NewLimitLog(cfg.Logger)
+	}
 	s := &Server{
 		cfg: cfg, api: a, log: cfg.Logger, metrics: newMetrics(a.MetricPrefix, a.Title),
-		waitSlots: access.NewPool(cmp.Or(cfg.ReadWaiters, DefaultReadWaiters)),
+		waitSlots:   access.NewPool(cmp.Or(cfg.ReadWaiters, DefaultReadWaiters)),
+		largeBodies: access.NewPool(maxLargeBodies),
 	}
 	s.SetPolicy(cfg.Policy)
 	s.stopping, s.stop = context.WithCancel(context.Background())
@@ -173,14 +187,14 @@ func Start(cfg Config, a API) (*Server, error) {
 		ErrorLog:       cfg.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
 	if cfg.TCP != nil {
-		var l net.Listener = newConnLimiter(cfg.TCP, maxConns, false, s)
+		var l net.Listener = newConnLimiter(cfg.TCP, maxOverflow, false, s)
 		if cfg.TLS != nil {
 			l = tls.NewListener(l, cfg.TLS)
 		}
 		s.running.Go(func() { s.serve(l) })
 	}
 	if cfg.Socket != nil {
-		s.running.Go(func() { s.serve(newConnLimiter(cfg.Socket, maxConns, true, s)) })
+		s.running.Go(func() { s.serve(newConnLimiter(cfg.Socket, maxOverflow, true, s)) })
 	}
 	return s, nil
 }
@@ -195,6 +209,9 @@ func (s *Server) Metrics() prometheus.Gatherer { return s.metrics.registry }
 
 // BlockedReads returns the number of blocking reads that are waiting for a change.
 func (s *Server) BlockedReads() int { return s.waitSlots.InUse() }
+
+// RecordLimit notes that limit has refused or delayed a client.
+func (s *Server) RecordLimit(limit access.Limit) { s.cfg.Limits.Record(limit) }
 
 // ServerOf returns the server of the request that ctx belongs to.
 func ServerOf(ctx context.Context) *Server { return ConnOf(ctx).limiter.server }

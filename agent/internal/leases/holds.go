@@ -41,7 +41,7 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 	if err != nil {
 		return err
 	}
-	if err := t.beginRequest(u, q.wait != 0); err != nil {
+	if err := t.beginRequest(u); err != nil {
 		return err
 	}
 	defer t.inFlight.Done()

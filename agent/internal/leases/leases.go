@@ -58,6 +58,7 @@ type Table struct {
 	userOf  func(context.Context) access.User
 	waiters *access.Pool // one slot per waiting request
 	holders *access.Pool // one slot per live lease
+	limits  *access.LimitLog
 	rand    io.Reader
 	observe func(result string, took time.Duration) // Config.Observe
 
@@ -91,7 +92,7 @@ type endedLease struct {
 	err   error
 }
 
-// Config configures a Table. All fields except Rand are required.
+// Config configures a Table. All fields except Limits and Rand are required.
 type Config struct {
 	Locks *lockclient.Client // the Table does not close it
 	// User returns the user whose request a context belongs to.
@@ -101,7 +102,8 @@ type Config struct {
 	// time that it took.
 	Observe func(result string, took time.Duration)
 	Logger  hclog.Logger
-	Rand    io.Reader // Default: crypto/rand.
+	Limits  *access.LimitLog // Default: a new one that writes to Logger.
+	Rand    io.Reader        // Default: crypto/rand.
 }
 
 // New returns a Table without leases. Close it before cfg.Locks.
@@ -109,8 +111,11 @@ func New(cfg Config) *Table {
 	if cfg.Rand == nil {
 		cfg.Rand = rand.Reader
 	}
+	if cfg.Limits == nil {
+		cfg.Limits = access.NewLimitLog(cfg.Logger)
+	}
 	t := &Table{
-		client: cfg.Locks, logger: cfg.Logger, userOf: cfg.User,
+		client: cfg.Locks, logger: cfg.Logger, userOf: cfg.User, limits: cfg.Limits,
 		waiters: access.NewPool(cfg.Waiters), holders: access.NewPool(maxLeases), rand: cfg.Rand, observe: cfg.Observe,
 		live: map[string]*liveLease{}, ended: map[string]endedLease{},
 	}
@@ -154,23 +159,18 @@ func (t *Table) Close() {
 	all.Wait()
 }
 
-// beginRequest admits a lock request of u, or returns a problem if a limit is reached.
-// If waits is true it takes a slot in t.waiters, which getLock releases. After success
-// the caller must call t.inFlight.Done; Close waits for that.
-func (t *Table) beginRequest(u access.User, waits bool) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	switch {
-	case t.closed:
+// beginRequest admits a lock request of u, or returns a problem if u may hold no more locks. After
+// success the caller must call t.inFlight.Done; Close waits for that.
+func (t *Table) beginRequest(u access.User) error {
+	if !t.delayClose() {
 		return stoppingProblem()
-	case !t.holders.CanAcquire(u):
+	}
+	if !t.holders.CanAcquire(u) {
+		t.inFlight.Done()
+		t.limits.Record(access.LocksHeld)
 		return api.KindTooManyLeases.Problem(fmt.Sprintf("%d locks are held through this agent already", t.holders.InUse()),
 			"release some, or use `peer lock` or the lockclient package with Redis directly")
-	case waits && !t.waiters.TryAcquire(u):
-		return api.KindTooManyLeases.Problem(fmt.Sprintf("%d clients wait for a lock through this agent already", t.waiters.InUse()),
-			"use wait_ms 0, which does not wait, or raise http.lock_waiters in the agent's settings")
 	}
-	t.inFlight.Add(1)
 	return nil
 }
 
@@ -209,7 +209,7 @@ func (t *Table) acquire(ctx context.Context, name string, q lockRequest) (api.Le
 	if err != nil {
 		return api.Lease{}, err
 	}
-	if err := t.beginRequest(u, q.wait != 0); err != nil {
+	if err := t.beginRequest(u); err != nil {
 		return api.Lease{}, err
 	}
 	defer t.inFlight.Done()
@@ -423,23 +423,38 @@ func (t *Table) releaseQuietly(l *lockclient.Lock) {
 
 // getLock acquires a lock, waiting as long as q allows, and reports the duration to
 // t.observe. The caller must have called beginRequest for u.
+//
+// A request that gets no slot in t.waiters still tries the lock once, so that long queues for other
+// names do not keep it from a free lock.
 func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockRequest, opts ...lockclient.Option) (*lockclient.Lock, error) {
-	if q.wait != 0 {
-		defer t.waiters.Release(u)
+	wait := q.wait
+	if wait != 0 {
+		mayWait := t.waiters.TryAcquire(u)
+		if mayWait {
+			defer t.waiters.Release(u)
+		} else {
+			wait = 0
+		}
 	}
 	began := time.Now()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(t.stopped, func() { cancel(errStopping) })()
 	opts = append(opts, lockclient.WithTTL(q.ttl), lockclient.WithCommand(q.command), lockclient.WithPID(q.pid), lockclient.Via(string(api.ViaAgent)))
-	l, err := lockinfo.AcquireWithin(ctx, t.client, name, q.wait, tryTimeout, errWaitTimeout, append(opts, q.sharing...))
+	l, err := lockinfo.AcquireWithin(ctx, t.client, name, wait, tryTimeout, errWaitTimeout, append(opts, q.sharing...))
 	if result := acquireResult(err); result != "" {
 		t.observe(result, time.Since(began))
 	}
 	if ctx.Err() != nil {
 		t.awaitWithdrawal(err)
 	}
-	if held, ok := errors.AsType[*lockclient.HeldError](err); ok && q.wait > 0 {
+	held, isHeld := errors.AsType[*lockclient.HeldError](err)
+	if isHeld && wait != q.wait {
+		t.limits.Record(access.LockWaiters)
+		return nil, api.KindTooManyLeases.Problem(fmt.Sprintf("lock %q is not free, and %d clients wait for a lock through this agent already", name, t.waiters.InUse()),
+			"use wait_ms 0, which does not wait, or raise http.lock_waiters in the agent's settings")
+	}
+	if isHeld && q.wait > 0 {
 		return nil, waitTimeoutProblem(name, q.wait, held)
 	}
 	if err != nil {

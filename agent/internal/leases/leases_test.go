@@ -336,7 +336,7 @@ func TestLeasesAreBounded(t *testing.T) {
 	})
 }
 
-// The number of waiters is bounded, and the limit does not block requests that do not
+// The number of waiters is bounded, and the limit does not block requests that need not
 // wait.
 func TestWaitersAreBounded(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
@@ -347,11 +347,17 @@ func TestWaitersAreBounded(t *testing.T) {
 			wg.Go(func() { w.acquire("hot", 600000, 60000) })
 		}
 		synctest.Wait()
-		_, err := w.table.acquire(ctx, "free", mustQuery(t, 3000, 1000))
+		_, err := w.table.acquire(ctx, "hot", mustQuery(t, 3000, 1000))
 		wantProblem(t, "one more", err, 503, api.KindTooManyLeases, "http.lock_waiters")
-		err = w.table.hold(ctx, "free", lockRequest{ttl: time.Second, wait: waitForever}, nil)
+		err = w.table.hold(ctx, "hot", lockRequest{ttl: time.Second, wait: waitForever}, nil)
 		wantProblem(t, "a hold", err, 503, api.KindTooManyLeases, "wait_ms 0")
 		w.acquire("free", 3000, 0)
+		w.acquire("free too", 3000, 1000)
+		for _, c := range w.table.limits.Counts() {
+			if c.Limit == access.LockWaiters && c.Total != 2 {
+				t.Errorf("%d refusals are recorded, want 2", c.Total)
+			}
+		}
 		_, err = w.table.acquire(ctx, "hot", mustQuery(t, 3000, 0))
 		wantProblem(t, "a try", err, 409, api.KindLockHeld, "held by here")
 		for range 3 {

@@ -98,7 +98,7 @@ func (t *Table) lockLeaseID(ctx context.Context, id string) (done func(), err er
 
 // resume makes u's lease with the given id a live lease again, if its lock is still held in Redis.
 func (t *Table) resume(ctx context.Context, name, id string, u access.User) error {
-	if err := t.beginRequest(u, false); err != nil {
+	if err := t.beginRequest(u); err != nil {
 		return err
 	}
 	defer t.inFlight.Done()
