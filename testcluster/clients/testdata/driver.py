@@ -1,6 +1,8 @@
 """The driver for Python; see ../doc.go."""
 
+import ctypes
 import gc
+import multiprocessing
 import os
 import select
 import signal
@@ -91,6 +93,40 @@ def fork():
             return
         with agent.lock("child") as own:
             print("child", held.held, held.lost.is_set(), own.held)
+
+
+def sockets():
+    links = [os.path.realpath(fd).rpartition("/")[2] for fd in Path("/proc/self/fd").iterdir()]
+    return {link for link in links if link.startswith("socket:")}
+
+
+def fork_without_hooks():
+    with agent.lock("demo", ttl=60) as held:
+        print("acquired", held.fence)
+        inherited = sockets()
+        sys.setswitchinterval(100)  # such a fork hangs if another thread is asking for the GIL
+        time.sleep(0.2)
+        agent.next()
+        if ctypes.PyDLL(None).fork():
+            sys.stdin.read()
+            return
+        print("parent's", held.held)
+        with agent.lock("child", ttl=3) as own:
+            print("shared", len(inherited & sockets()))
+            time.sleep(3.5)
+            print("own", own.held)
+
+
+def sockets_of(copy):
+    copy.next()
+    return sockets()
+
+
+def pickled():
+    with multiprocessing.get_context("fork").Pool(1) as pool:
+        agent.next()
+        theirs = pool.apply(sockets_of, [agent])
+        print("shared", len(theirs & sockets()), "of", len(theirs))
 
 
 signal.signal(signal.SIGINT, signal.default_int_handler)

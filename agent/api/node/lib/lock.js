@@ -2,7 +2,7 @@
 
 import { basename } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { hasType, LockLost, warn } from "./errors.js";
+import { hasType, LockLost, Unavailable, warn } from "./errors.js";
 import { resultOf, segment } from "./transport.js";
 
 const FOREVER = 100 * 365 * 86_400_000; // the agent takes no wait without a limit
@@ -86,6 +86,9 @@ class Lease {
    */
   constructor(transport, name, sent, answer) {
     const grant = resultOf(answer);
+    if (grant?.name !== name) {
+      throw new Unavailable(`the response does not grant lock "${name}"`, "bad-answer", "see `peer status`");
+    }
     this.fence = BigInt(/[{,]\s*"fence":\s*(\d+)/.exec(answer.text)?.[1] ?? grant.fence); // JSON.parse rounds it
     this.#name = name;
     /** @type {(action: string, deadline: number, fields?: object) => Promise<any>} */

@@ -7,7 +7,6 @@ whole answer, which a lock needs, and its parser takes longer than the agent's w
 import contextlib
 import functools
 import json
-import os
 import socket
 import ssl
 import sys
@@ -18,6 +17,7 @@ from typing import Any, NamedTuple
 
 from ._address import Endpoint, join_host_port
 from ._errors import Unavailable, error_of
+from ._process import generation, own
 
 MAX_ANSWER = 64 << 20  # bytes, as in the Go client
 MAX_HEAD = 64 << 10
@@ -62,10 +62,16 @@ class Connection:
         self._socket = _dial(endpoint, tls, timeout)
         self.close = weakref.finalize(self, self._socket.close)
         self.close.atexit = False  # another exit handler may still release a lock
-        _open.add(self)
+        self._generation = generation()
+        own(self)
+
+    def _disown(self) -> None:
+        self.close()
 
     def is_alive(self) -> bool:
         """Reports whether an idle connection can take a request."""
+        if self._generation != generation():
+            return False
         try:
             self._socket.settimeout(0)
             self._socket.recv(1)
@@ -149,16 +155,3 @@ def _dial(endpoint: Endpoint, tls: ssl.SSLContext | None, timeout: float) -> soc
         unix.close()
         raise
     return unix
-
-
-_open: weakref.WeakSet[Connection] = weakref.WeakSet()
-
-
-def _close_inherited() -> None:
-    """A forked child must neither read its parent's answers nor keep its place in a queue."""
-    for connection in list(_open):
-        connection.close()
-
-
-if os.name == "posix":
-    os.register_at_fork(after_in_child=_close_inherited)

@@ -11,6 +11,8 @@ from typing import Any
 
 from ._connection import Answer, now
 from ._errors import LockLost, PeerError, Unavailable
+from ._keeper import keeper
+from ._process import own
 from ._transport import Transport, segment
 
 # All times are in seconds.
@@ -41,12 +43,13 @@ class Lock:
         self._entered = threading.Lock()
         self._deadline = -math.inf
         self._exited = False
+        self._pid = 0
         self._reason = "it was not renewed in time"
 
     @property
     def held(self) -> bool:
         """Whether the work may go on. It reads the clock, so it is right even if no thread has run."""
-        return now() < self._deadline and not self._exited and not self.lost.is_set()
+        return self._pid == os.getpid() and now() < self._deadline and not self._exited and not self.lost.is_set()
 
     def __enter__(self) -> "Lock":
         if not self._entered.acquire(blocking=False):
@@ -55,17 +58,31 @@ class Lock:
         if not self.held:  # this process was paused while the grant arrived
             self._release()
             raise self._loss()
-        _keeper.add(self)
+        own(self)
+        keeper().add(self._start_renewal)
         return self
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         if not self.held:
             self.lost.set()
         self._exited = True
-        if _keeper.remove(self):  # false in a forked child
+        keeper().remove(self._start_renewal)
+        if self._pid == os.getpid():
             self._release()
         if self.lost.is_set() and kind is None:
             raise self._loss()
+
+    def _start_renewal(self) -> None:
+        try:
+            threading.Thread(target=self._renew_until_the_end, name="peerhq lock", daemon=True).start()
+        except RuntimeError as error:
+            self._reason = str(error)
+            self.lost.set()
+
+    def _disown(self) -> None:
+        self._reason = "it belongs to the parent of this forked process"
+        self.lost = threading.Event()  # another thread may have had the mutex of the old one
+        self.lost.set()
 
     def _loss(self) -> LockLost:
         fix = "another process may have worked meanwhile: check the fence, or raise ttl"
@@ -95,6 +112,9 @@ class Lock:
 
     def _accept(self, answer: Answer) -> dict[str, Any]:
         grant = answer.result()
+        if grant.get("name") != self._name:
+            raise Unavailable(f"the response does not grant lock {self._name!r}", "bad-answer", "see `peer status`")
+        self._pid = os.getpid()
         self.fence = grant["fence"]
         self._lease = grant["lease"]
         self._endpoint = answer.endpoint  # at any other, the agent would take this for another user
@@ -151,67 +171,3 @@ class Lock:
                     continue
                 log.warning("failed to release lock %r, which will expire: %s", self._name, error)
             return
-
-
-class _Keeper:
-    """Gives a renewing thread to each lock that is held for longer than a moment.
-
-    To start a thread for every lock would cost as much as to take the lock.
-    """
-
-    TICK = 0.025  # a quarter of the shortest time to live
-    LINGER = 1.0
-
-    def __init__(self) -> None:
-        self._mutex = threading.Lock()
-        self._locks: set[Lock] = set()
-        self._added_at = 0.0
-        self._new: dict[Lock, float] = {}
-        self._running = False
-
-    def add(self, lock: Lock) -> None:
-        with self._mutex:
-            if not self._running:
-                threading.Thread(target=self._run, name="peerhq keeper", daemon=True).start()
-                self._running = True
-            self._locks.add(lock)
-            self._new[lock] = self._added_at = now()
-
-    def remove(self, lock: Lock) -> bool:
-        with self._mutex:
-            known = lock in self._locks
-            self._locks.discard(lock)
-            self._new.pop(lock, None)
-            return known
-
-    def _run(self) -> None:
-        running = True
-        while running:
-            time.sleep(self.TICK)
-            with self._mutex:
-                due = [lock for lock, since in self._new.items() if now() - since > self.TICK / 2]
-                for lock in due:
-                    del self._new[lock]
-                running = self._running = bool(self._new) or now() - self._added_at < self.LINGER
-            for lock in due:
-                try:
-                    threading.Thread(target=lock._renew_until_the_end, name="peerhq lock", daemon=True).start()
-                except RuntimeError as error:
-                    lock._reason = str(error)
-                    lock.lost.set()
-
-
-_keeper = _Keeper()
-
-
-def _disown_after_fork() -> None:
-    global _keeper
-    for lock in _keeper._locks:
-        lock._reason = "it belongs to the parent of this forked process"
-        lock.lost = threading.Event()  # another thread may have had the mutex of the old one
-        lock.lost.set()
-    _keeper = _Keeper()
-
-
-if os.name == "posix":
-    os.register_at_fork(after_in_child=_disown_after_fork)

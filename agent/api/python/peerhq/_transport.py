@@ -43,6 +43,10 @@ class Transport:
         elif tls:
             raise ValueError("tls needs an address that begins with https://")
 
+    def __getstate__(self) -> dict[str, Any]:
+        """Leaves out the connections, which multiprocessing would pass to the other process."""
+        return {**self.__dict__, "_idle": deque(maxlen=MAX_IDLE_CONNECTIONS)}
+
     def request(
         self,
         method: str,

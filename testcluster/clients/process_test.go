@@ -1,0 +1,37 @@
+//go:build linux
+
+package clients_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+)
+
+// uWSGI forks like this.
+func TestForkWithoutHooks(t *testing.T) {
+	inEach(t, []string{"python"}, func(h *host) {
+		p := h.drive("fork-without-hooks")
+		fence := p.acquired()
+		p.expect("parent's False", "shared 0", "own True", lockLost)
+		if lock := h.lock("demo"); lock.Holder == nil || lock.Fence != fence {
+			h.Errorf("after the child has left the block: %+v", lock)
+		}
+	})
+}
+
+func TestPickledAgent(t *testing.T) {
+	inEach(t, []string{"python"}, func(h *host) { h.drive("pickled").expect("shared 0 of 1") })
+}
+
+func TestGrantOfAnotherLock(t *testing.T) {
+	inEach(t, packages, func(h *host) {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprint(w, `{"name":"other","lease":"r1","fence":1,"ttl_ms":60000,"expires_in_ms":60000,"elapsed_ms":0}`)
+		}))
+		defer server.Close()
+		h.env = []string{"PEER_HTTP_ADDR=" + server.URL}
+		h.drive("lock", "demo", forMinute, "0", exclusive).expect("error Unavailable bad-answer")
+	})
+}
