@@ -32,9 +32,46 @@ func TestBurstOfCalls(t *testing.T) {
 	inEach(t, []string{"node"}, func(h *host) { h.drive("burst", "200").expect("paced", "200 picks") })
 }
 
-// Among hundreds of threads, one may be that slow between connecting and writing.
-func TestConnectionClosedBeforeTheRequest(t *testing.T) {
-	inEach(t, []string{"python"}, func(h *host) { h.drive("evicted").expect("a") })
+func TestSelection(t *testing.T) {
+	inEach(t, pythons, func(h *host) {
+		for _, instance := range []api.Registration{
+			{ID: "one", Port: 81},
+			{ID: "two", Port: 82},
+			{ID: "unhealthy", Port: 83, Check: &api.ServiceCheck{TTLMS: 600_000}},
+			{ID: "drained", Port: 84, Draining: true},
+		} {
+			check(h.client.Register(h.Context(), "web", instance))
+		}
+		owner := must(h.client.Next(h.Context(), api.NextQuery{Service: "web", Policy: "by_key", Key: "user"})).Peers[0]
+		p := h.drive("calls")
+		p.call("instances", "81 82")
+		if first, second := p.call("pick", "81 82|82 81"), p.call("pick", "81 82|82 81"); first == second {
+			h.Errorf("picked %s twice", first)
+		}
+		for range 2 {
+			p.call("by_key", fmt.Sprint(owner.Port))
+		}
+		p.call("bad-policy", "error PeerError bad-request")
+	})
+}
+
+func TestRegistrationExpires(t *testing.T) {
+	inEach(t, pythons, func(h *host) {
+		h.drive("calls").call("register-expiring", "registered")
+		h.awaitHealth("")
+	})
+}
+
+func TestBadTokenFile(t *testing.T) {
+	inEach(t, pythons, func(h *host) {
+		h.env = append(h.env, "PEER_HTTP_TOKEN_FILE="+h.write("token", ""))
+		h.drive("calls").call("explain", "ok") // the socket needs no token
+		h.intercept(func(w http.ResponseWriter, _ *http.Request) bool { return refuse(w, api.KindUnauthorized) })
+		p := h.drive("calls")
+		p.call("explain", ".*token file .* is empty.*")
+		h.write("token", "\xff\xfea\x00b\x00")
+		p.call("explain", ".*save it as UTF-8.*")
+	})
 }
 
 func TestFollowAcrossARestart(t *testing.T) {

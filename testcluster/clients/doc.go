@@ -3,16 +3,22 @@
 //
 //	PEER_TEST_TIER=ci go test -v ./testcluster/clients
 //
-// Each language has a driver: testdata/driver.py, testdata/driver.mjs and driver_test.go. A driver
+// Each client has a driver: driver_test.go for Go, and the files in testdata for the others. A driver
 // makes the calls that its arguments name, and prints a line for each result:
 //
 //	lock NAME TTL WAIT SLOTS   "acquired FENCE", and at the end of its input "released"; or "lost"
+//	once NAME AT_LEAST         "running NAME" under a lock without a block, then "released"
+//	batch COUNT                takes that many different locks at the same time
+//	lead NAME                  "acquired FENCE" and "ended" for each term; a line of input fails the term
+//	announce                   "announced" for web at port 8000, and at the end of its input "closed"
+//	calls                      makes the call that each line of input names
 //	count FILE TIMES           adds 1 to the number in FILE under a lock, TIMES in each of two threads
 //	services                   registers two instances, picks, lists and removes them
 //	watch SERVICE              the ports of its instances, after each change
 //	watch-members              the names and states of the members, after each change
 //
-// Times are in milliseconds, and a WAIT of -1 has no limit. A failed call prints "error CLASS TYPE".
+// Times are in milliseconds, a WAIT of -1 has no limit, and SLOTS of -1 mean a shared lock.
+// A failed call prints "error CLASS TYPE".
 // SIGINT interrupts a wait, which prints "aborted". A driver ends only with its input, so that its
 // exit releases no lock.
 package clients

@@ -35,7 +35,7 @@ func (h *host) runDocs(interpreter string) {
 }
 
 func TestDocs(t *testing.T) {
-	inEach(t, packages, func(h *host) {
+	inEach(t, []string{"python", "node"}, func(h *host) {
 		source := filepath.Join(testenv.ModuleRoot(), "agent/api", h.language)
 		h.env = append(h.env, "PYTHONPATH="+source, "PYTHONDONTWRITEBYTECODE=1")
 		check(os.MkdirAll(h.path("node_modules/@peerhq"), 0o700))
@@ -77,8 +77,9 @@ func TestPackagesHaveTheVersionOfPeer(t *testing.T) {
 	read := func(file string) string { return string(must(os.ReadFile("../../" + file))) }
 	version := regexp.MustCompile(`sourceVersion = "v(.*)"`).FindStringSubmatch(read("cmd/peer/internal/cli/cmd_version.go"))[1]
 	for file, want := range map[string]string{
-		"agent/api/node/package.json":     fmt.Sprintf(`"version": %q`, version),
-		"agent/api/python/pyproject.toml": fmt.Sprintf(`version = %q`, strings.Replace(version, "-dev", ".dev0", 1)),
+		"agent/api/node/package.json":         fmt.Sprintf(`"version": %q`, version),
+		"agent/api/python/peerhq/__init__.py": fmt.Sprintf(`__version__ = %q`, strings.Replace(version, "-dev", ".dev0", 1)),
+		"agent/api/python/pyproject.toml":     fmt.Sprintf(`version = %q`, strings.Replace(version, "-dev", ".dev0", 1)),
 	} {
 		if !strings.Contains(read(file), want) {
 			t.Errorf("%s lacks %s", file, want)

@@ -32,11 +32,13 @@ const (
 	briefly   = "3000"
 	noLimit   = "-1"
 	exclusive = "0"
+	shared    = "-1"
 )
 
 var (
-	allLanguages = []string{"python", "node", "go"}
-	packages     = []string{"python", "node"}
+	allLanguages = []string{"python", "asyncio", "node", "go"}
+	packages     = []string{"python", "asyncio", "node"}
+	pythons      = []string{"python", "asyncio"}
 )
 
 // A host has a Redis and an agent, on which the drivers of one language run.
@@ -117,9 +119,10 @@ func (h *host) tellRedis(words ...string) string {
 // drive starts the driver of the host's language.
 func (h *host) drive(args ...string) *process {
 	driver := map[string][]string{
-		"python": {"python3", "-uB", "testdata/driver.py"},
-		"node":   {"node", "--expose-gc", "testdata/driver.mjs"},
-		"go":     {os.Args[0]},
+		"python":  {"python3", "-uB", "testdata/driver.py"},
+		"asyncio": {"python3", "-uB", "testdata/driver_asyncio.py"},
+		"node":    {"node", "--expose-gc", "testdata/driver.mjs"},
+		"go":      {os.Args[0]},
 	}[h.language]
 	return h.start(slices.Concat(h.env, []string{driverVariable + "=1", "PYTHONPATH=../../agent/api/python"}), slices.Concat(h.wrapper, driver, args)...)
 }
@@ -161,6 +164,16 @@ func (h *host) start(env []string, line ...string) *process {
 		}
 	})
 	return p
+}
+
+// send writes a line to the input.
+func (p *process) send(line string) { must(fmt.Fprintln(p.input, line)) }
+
+// call sends a line, and returns the line that the process prints next.
+func (p *process) call(line, pattern string) string {
+	p.t.Helper()
+	p.send(line)
+	return p.expect(pattern)
 }
 
 func (p *process) signal(s syscall.Signal) { _ = p.cmd.Process.Signal(s) }

@@ -4,6 +4,7 @@ package clients_test
 
 import (
 	"fmt"
+	"net/http"
 	"os"
 	"syscall"
 	"testing"
@@ -59,12 +60,70 @@ func TestSemaphore(t *testing.T) {
 	})
 }
 
+func TestSharedLock(t *testing.T) {
+	inEach(t, pythons, func(h *host) {
+		h.drive("lock", "demo", forMinute, "0", shared).acquired()
+		h.drive("lock", "demo", forMinute, "0", shared).acquired()
+		h.drive("lock", "demo", forMinute, "0", exclusive).expect("error LockTimeout lock-held")
+	})
+}
+
+// The agent that receives the release is not the one that was told the period.
+func TestOncePerPeriod(t *testing.T) {
+	inEach(t, pythons, func(h *host) {
+		first := h.drive("once", "job", "600000")
+		first.expect("running job")
+		h.restartAgent(syscall.SIGKILL)
+		first.release()
+		first.exits()
+		h.drive("once", "job", "600000").expect("error LockTimeout lock-held")
+		h.drive("once", "other", "600000").expect("running other")
+	})
+}
+
+// By the time that the agent responds, another host's run of this period may be over.
+func TestLateGrantRunsNoJob(t *testing.T) {
+	inEach(t, pythons, func(h *host) {
+		h.intercept(func(http.ResponseWriter, *http.Request) bool {
+			time.Sleep(600 * time.Millisecond)
+			return false
+		})
+		h.drive("once", "job", "500").expect("error Unavailable timeout")
+	})
+}
+
+func TestGrantExpiresBeforeItIsRead(t *testing.T) {
+	inEach(t, pythons, func(h *host) {
+		first := must(h.client.Acquire(h.Context(), "demo", api.LockOptions{TTL: time.Minute}))
+		p := h.drive("lock", "demo", briefly, noLimit, exclusive)
+		h.awaitWaiters("demo", 1)
+		p.signal(syscall.SIGSTOP)
+		check(h.client.Release(h.Context(), first))
+		last := must(h.client.Acquire(h.Context(), "demo", api.LockOptions{Wait: patience, TTL: time.Minute}))
+		p.signal(syscall.SIGCONT)
+		h.awaitWaiters("demo", 1)
+		check(h.client.Release(h.Context(), last))
+		if fence := p.acquired(); fence <= last.Fence {
+			h.Errorf("got the fence %d after %d", fence, last.Fence)
+		}
+		p.release()
+	})
+}
+
+func TestBatchOfLocks(t *testing.T) {
+	inEach(t, pythons, func(h *host) {
+		h.drive("batch", "300").expect("300 held")
+		if left := h.tellRedis("KEYS", "peer:{order/*}"); left != "" {
+			h.Errorf("not released: %s", left)
+		}
+	})
+}
+
 func TestForcedRelease(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		p := h.drive("lock", "demo", "600000", noLimit, exclusive) // no renewal is due during the test
 		p.acquired()
-		h.await("the agent listens", func() bool { return h.redis.Listeners() == 1 })
-		must(h.client.ForceRelease(h.Context(), "demo"))
+		h.forceRelease("demo")
 		p.expect("lost", lockLost)
 	})
 }
@@ -161,7 +220,7 @@ func TestForkedChild(t *testing.T) {
 
 func TestOneCounter(t *testing.T) {
 	inEach(t, []string{"all"}, func(h *host) {
-		const times, workers = 20, 7
+		const times, workers = 20, 9
 		file := h.write("counter", "0")
 		gate := must(h.client.Acquire(h.Context(), "counter", api.LockOptions{TTL: time.Minute}))
 		const script = `for i in $(seq $2); do "$0" lock counter -- sh -c 'n=$(cat "$0"); printf $((n + 1)) >"$0"' "$1"; done; echo counted`

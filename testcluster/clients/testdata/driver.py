@@ -6,20 +6,20 @@ import multiprocessing
 import os
 import select
 import signal
-import socket
 import sys
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import peerhq
+from common import lock_options, reporting
 
 agent = peerhq.Agent()
 
 
-def lock(name, ttl, wait, slots):
-    wait = None if wait == "-1" else int(wait) / 1000
-    with agent.lock(name, wait=wait, ttl=int(ttl) / 1000, slots=int(slots) or None) as held:
+def lock(name, *options):
+    with agent.lock(name, **lock_options(*options)) as held:
         gc.collect()
         print("acquired", held.fence)
         while not select.select([sys.stdin], [], [], 0)[0]:
@@ -74,14 +74,82 @@ def block():
         print("still held" if held.held else "lost")
 
 
-def evicted():
-    def fail_once(*_):
-        del socket.socket.sendall
-        raise BrokenPipeError
+def once(name, at_least):
+    held = agent.lock(name, wait=0, ttl=60, at_least=int(at_least) / 1000).acquire()
+    print("running", held.name)
+    sys.stdin.read()
+    held.release()
+    held.release()
+    print("released")
 
-    agent.next()
-    socket.socket.sendall = fail_once
-    print(agent.next().name)
+
+def batch(count):
+    together = threading.Barrier(int(count))
+
+    def take(number):
+        with agent.lock(f"order/{number}") as held:
+            together.wait(30)
+            return held.held
+
+    with ThreadPoolExecutor(int(count)) as threads:
+        print(sum(threads.map(take, range(int(count)))), "held")
+
+
+def lead(name):
+    def work(held):
+        print("acquired", held.fence)
+        try:
+            while not held.lost.wait(0.01):
+                if select.select([sys.stdin], [], [], 0)[0]:
+                    assert not sys.stdin.readline()
+                    return
+        finally:
+            print("ended")
+
+    stop = threading.Event()
+    signal.signal(signal.SIGINT, lambda *_: threading.Thread(target=stop.set).start())
+    agent.lead(name, work, ttl=5, stop=stop)
+    print("aborted" if stop.is_set() else "released")
+
+
+def announce():
+    with agent.announce("web", 8000, tags=["canary"]):
+        print("announced")
+        if sys.stdin.readline():
+            raise peerhq.LockLost
+    print("closed")
+
+
+def call(name):
+    match name:
+        case "instances":
+            print(*(instance.port for instance in agent.instances("web")))
+        case "pick":
+            print(*(peer.port for peer in agent.pick("web")))
+        case "by_key" | "bad-policy":
+            print(agent.next("web", policy=name, key="user").port)
+        case "lock":
+            with agent.lock("demo", wait=0):
+                pass
+            print("locked")
+        case "register-expiring":
+            agent.register("web", 8000, check={"ttl_ms": 60_000}, expire_after=1)
+            print("registered")
+        case "deregister":
+            agent.deregister("web")
+        case "explain":
+            try:
+                agent.next()
+                print("ok")
+            except Exception as error:
+                print(error)
+
+
+def calls():
+    with agent:
+        for line in sys.stdin:
+            with reporting():
+                call(line.strip())
 
 
 def fork():
@@ -130,11 +198,6 @@ def pickled():
 
 
 signal.signal(signal.SIGINT, signal.default_int_handler)
-try:
+with reporting():
     globals()[sys.argv[1].replace("-", "_")](*sys.argv[2:])
-except peerhq.PeerError as error:
-    print(error, file=sys.stderr)
-    print("error", type(error).__name__, error.type if error.fix else "without a fix")
-except KeyboardInterrupt:
-    print("aborted")
 sys.stdin.read()

@@ -1,53 +1,28 @@
-"""The calls of the package."""
+"""The blocking calls of the package."""
 
+import inspect
 import ssl
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
-from typing import Any
-from urllib.parse import urlencode
+import threading
+from collections.abc import Callable, Generator, Sequence
+from typing import Any, TypeVar
 
-from ._address import join_host_port
-from ._connection import Answer
-from ._errors import PeerError
+from . import _calls
+from ._announcement import Announcement
+from ._campaign import Campaign
+from ._errors import LockLost
+from ._hold import Hold
 from ._lock import Lock
-from ._transport import Transport, segment
-from ._watch import watch
+from ._peers import Instance, Member, Peer
+from ._runtime import BlockingRuntime, run
+from ._transport import STOP_POLL, Stopped, Transport
+from ._waiter import Waiter
+from ._watch import Watch
 
-
-@dataclass(frozen=True)
-class Peer:
-    """Where to reach a service on the member `name`, or that member's gossip port."""
-
-    name: str
-    host: str
-    port: int
-
-    @property
-    def address(self) -> str:
-        """HOST:PORT, with an IPv6 address in brackets."""
-        return join_host_port(self.host, self.port)
-
-
-@dataclass(frozen=True)
-class Instance(Peer):
-    """One copy of a service. Its `id` is unique on its host."""
-
-    id: str
-    tags: tuple[str, ...]
-    meta: Mapping[str, str] = field(hash=False)
-
-
-@dataclass(frozen=True)
-class Member(Peer):
-    """An agent of the cluster. Its `state` is alive, suspect, failed, left or unseen."""
-
-    state: str
-    eligible: bool
-    tags: Mapping[str, str] = field(hash=False)
+T = TypeVar("T")
 
 
 class Agent:
-    """The peer agent of this host. One Agent may serve all threads, and forked children too.
+    """The peer agent of this host. One Agent may serve all threads, and may be forked or pickled.
 
     `address` is HOST:PORT, https://HOST:PORT or unix:///PATH. It defaults to PEER_HTTP_ADDR, then to
     the agent's socket, and then to its port. `token` defaults to the file PEER_HTTP_TOKEN_FILE, and
@@ -62,27 +37,66 @@ class Agent:
         tls: ssl.SSLContext | None = None,
         timeout: float = 10,
     ) -> None:
-        self._transport = Transport(address, token, tls, timeout)
+        self._transport = Transport(BlockingRuntime(), address, token, tls, timeout)
+
+    def close(self) -> None:
+        """Closes the idle connections. Locks and announcements last until you end them."""
+        self._transport.close()
+
+    def __enter__(self) -> "Agent":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
 
     def status(self) -> dict[str, Any]:
-        """Returns the answer of /v1/status; `["verdict"]["ok"]` sums it up."""
-        return self._transport.request("GET", "/v1/status").result()
+        """Returns the JSON of /v1/status; `["verdict"]["ok"]` sums it up."""
+        return run(_calls.status(self._transport))
 
     def members(self) -> list[Member]:
         """Returns all members, whatever their state."""
-        return _members_of(self._transport.request("GET", "/v1/members"))
+        return run(_calls.members(self._transport))
 
-    def watch_members(self) -> Iterator[list[Member]]:
+    def watch_members(self) -> Generator[list[Member], None, None]:
         """Yields the members now and after each change, also across a restart of the agent."""
-        return watch(self._transport, "/v1/members?", _members_of)
+        return _follow(Watch(self._transport, _calls.MEMBERS, _calls.members_of))
 
     def next(
         self, service: str | None = None, *, tags: Sequence[str] = (), policy: str | None = None, key: str | None = None
     ) -> Peer:
         """Picks the next healthy instance that has all `tags`, or a member. Raises NoPeer if there is none."""
-        query = _given(service=service, service_tag=tags, policy=policy, key=key)
-        peer = self._transport.request("GET", "/v1/next?" + urlencode(query, doseq=True)).result()["peers"][0]
-        return Peer(peer["name"], peer["addr"], peer["port"])
+        return run(_calls.pick(self._transport, service, 1, tags, policy, key))[0]
+
+    def pick(
+        self,
+        service: str | None = None,
+        count: int = 3,
+        *,
+        tags: Sequence[str] = (),
+        policy: str | None = None,
+        key: str | None = None,
+    ) -> list[Peer]:
+        """Returns up to `count` different instances to try in order, beginning with the choice of `next`."""
+        return run(_calls.pick(self._transport, service, count, tags, policy, key))
+
+    def announce(
+        self,
+        name: str,
+        port: int,
+        *,
+        id: str | None = None,
+        host: str | None = None,
+        tags: Sequence[str] = (),
+        meta: dict[str, str] | None = None,
+        check: dict[str, Any] | None = None,
+        expire_after: float | None = None,
+    ) -> Announcement:
+        """Puts an instance in rotation until the result is closed, or this process ends.
+
+        Workers that share a port share one instance. The options are those of `register`.
+        """
+        registration = _calls.registration(port, id, host, tags, meta, check, expire_after)
+        return Announcement(Hold(self._transport, name, registration))
 
     def register(
         self,
@@ -94,54 +108,82 @@ class Agent:
         tags: Sequence[str] = (),
         meta: dict[str, str] | None = None,
         check: dict[str, Any] | None = None,
+        expire_after: float | None = None,
     ) -> None:
-        """Announces an instance until `deregister`. `check` is as over HTTP: {"http": URL} or {"tcp": ADDRESS}."""
-        body = _given(port=port, id=id, addr=host, tags=tags, meta=meta, check=check)
-        self._transport.request("PUT", "/v1/services/" + segment(name), body).result()
+        """Registers an instance until `deregister`, or until it has been critical for `expire_after`.
+
+        `check` has the fields of the HTTP API, such as {"http": URL, "interval_ms": 2000}.
+        """
+        registration = _calls.registration(port, id, host, tags, meta, check, expire_after)
+        run(_calls.register(self._transport, name, registration))
 
     def deregister(self, name: str) -> None:
         """Removes an instance of this host, by its id or the name of its service."""
-        self._transport.request("DELETE", "/v1/services/" + segment(name)).result()
+        run(_calls.deregister(self._transport, name))
 
     def instances(self, name: str) -> list[Instance]:
         """Returns the instances of a service that are in rotation."""
-        return _instances_of(self._transport.request("GET", f"/v1/services/{segment(name)}?eligible=true"))
+        return run(_calls.instances(self._transport, name))
 
-    def watch_instances(self, name: str) -> Iterator[list[Instance]]:
+    def watch_instances(self, name: str) -> Generator[list[Instance], None, None]:
         """Yields `instances(name)` now and after each change, also across a restart of the agent."""
-        return watch(self._transport, f"/v1/services/{segment(name)}?eligible=true&", _instances_of)
+        return _follow(Watch(self._transport, _calls.instances_request(name), _calls.instances_of))
 
     def lock(
-        self, name: str, wait: float | None = None, ttl: float = 15, slots: int | None = None, shared: bool = False
+        self,
+        name: str,
+        wait: float | None = None,
+        ttl: float = 15,
+        slots: int | None = None,
+        shared: bool = False,
+        *,
+        at_least: float | None = None,
     ) -> Lock:
         """Returns a context manager that waits for a lock, renews it and releases it.
 
         It raises LockTimeout after `wait`, and LockLost at the end of a block that has lost the lock.
         `ttl` is how long a dead host keeps it. With `slots` it is a semaphore, and with `shared` a
-        lock for any number of readers. It is not reentrant.
+        lock for any number of readers. With `at_least` it stays taken for that long after the grant,
+        even if the block ends sooner. It is not reentrant.
         """
-        if wait is not None and not wait >= 0:
-            raise ValueError("wait must be 0 or more, or None for no limit")
-        return Lock(self._transport, name, wait, _given(ttl_ms=round(ttl * 1000), slots=slots, shared=shared))
+        return Lock(Waiter(self._transport, name, wait, ttl, slots, shared, at_least))
+
+    def lead(
+        self, name: str, work: Callable[[Lock], object], ttl: float = 15, stop: threading.Event | None = None
+    ) -> None:
+        """Calls `work(lock)` whenever this process holds the lock `name`.
+
+        `work` must return soon after `lock.lost` is set, which also happens when `stop` is set. After a
+        loss, an exception or an outage, `lead` logs the cause and waits for the lock again. It returns
+        when `work` returns with the lock still held, or after `stop`.
+        """
+        if inspect.iscoroutinefunction(work):
+            raise TypeError("work is an async function: use AsyncAgent.lead")
+        stop = stop or threading.Event()
+        campaign = Campaign(name)
+        while not stop.is_set():
+            lock = Lock(Waiter(self._transport, name, None, ttl, stopped=stop.is_set))
+            try:
+                with lock:
+                    campaign.won()
+                    threading.Thread(target=_relay_stop, args=[stop, lock], name="peerhq lead", daemon=True).start()
+                    if not stop.is_set():
+                        work(lock)
+                return
+            except Exception as error:
+                if stop.is_set() and isinstance(error, Stopped | LockLost):
+                    return
+                pause = campaign.pause_after(error)
+            stop.wait(pause)
 
 
-def _given(**fields: object) -> dict[str, Any]:
-    return {name: value for name, value in fields.items() if value is not None}
+def _relay_stop(stop: threading.Event, lock: Lock) -> None:
+    """Tells a leader to finish. Its lease is still renewed until it has."""
+    while lock.held:
+        if stop.wait(STOP_POLL):
+            lock.lost.set()
 
 
-def _members_of(answer: Answer) -> list[Member]:
-    members = []
-    for m in answer.result()["members"]:
-        host, _, port = m["addr"].rpartition(":")
-        members.append(Member(m["name"], host.strip("[]"), int(port), m["state"], m["eligible"], m["tags"]))
-    return members
-
-
-def _instances_of(answer: Answer) -> list[Instance]:
-    try:
-        found = answer.result()["instances"]
-    except PeerError as error:
-        if error.type == "no-such-service":
-            return []
-        raise
-    return [Instance(i["node"], i["addr"], i["port"], i["id"], tuple(i["tags"]), i["meta"]) for i in found]
+def _follow(watch: Watch[T]) -> Generator[list[T], None, None]:
+    while True:
+        yield run(watch.next())

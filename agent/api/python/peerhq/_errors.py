@@ -1,12 +1,15 @@
 """The errors of this package, and which of the agent's problems each stands for."""
 
+import logging
 from typing import Any
+
+log = logging.getLogger("peerhq")
 
 
 class PeerError(Exception):
     """A failed call. `type` names the cause for programs, such as "no-redis"; `fix` is for people."""
 
-    def __init__(self, detail: str, type: str, fix: str) -> None:
+    def __init__(self, detail: str = "", type: str = "", fix: str = "") -> None:
         super().__init__(detail, type, fix)  # with all arguments, so that it can be pickled
         self.type = type
         self.fix = fix

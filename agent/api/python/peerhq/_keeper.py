@@ -4,7 +4,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from ._connection import now
+from ._clock import now
 from ._process import generation
 
 # All times are in seconds.

@@ -1,95 +1,141 @@
-"""Finds the agent, and sends requests over a pool of connections."""
+"""Sends requests to the agent, over a pool of connections."""
 
 import contextlib
-import json
 import os
+import socket
 import ssl
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import Any
-from urllib.parse import quote
 
-from ._address import Endpoint, default_sockets, parse_address
-from ._connection import Answer, Connection, now
-from ._errors import Unavailable
+from ._address import Endpoint
+from ._clock import now
+from ._connection import Connection
+from ._dial import Dialer
+from ._errors import PeerError, Unavailable
+from ._http import Request, Response
+from ._outage import AGENT_DOWN, Outage
+from ._runtime import Runtime
 
-MAX_IDLE_CONNECTIONS = 16
-CANCEL_TIMEOUT = 1.0  # seconds
+MAX_IDLE_CONNECTIONS = 32
+
+# All times are in seconds.
+CANCEL_TIMEOUT = 1.0
+STOP_POLL = 0.1
+
+Undo = Callable[[Response], Awaitable[None]]
 
 
-def segment(name: str) -> str:
-    """Escapes a name as one segment of a path."""
-    if not isinstance(name, str):
-        raise TypeError(f"the name must be a str, not {type(name).__name__}")
-    if not name:
-        raise ValueError("the name is empty")
-    return quote(name, safe="").replace(".", "%2E")
+class Stopped(Exception):
+    """Ends a blocking call whose caller no longer wants the result."""
 
 
 class Transport:
     """Safe for threads without a mutex, which a fork could leave locked."""
 
-    def __init__(self, address: str | None, token: str | None, tls: ssl.SSLContext | None, timeout: float) -> None:
-        address = (address or os.environ.get("PEER_HTTP_ADDR") or "").strip()
+    def __init__(
+        self, runtime: Runtime, address: str | None, token: str | None, tls: ssl.SSLContext | None, timeout: float
+    ) -> None:
+        self.runtime = runtime
         self.timeout = timeout
-        self._endpoint = None if address in ("", "none") else parse_address(address)
+        self.outage = Outage()
+        self._dialer = Dialer(runtime, address, tls)
         self._token = token
         self._token_file = os.environ.get("PEER_HTTP_TOKEN_FILE")
         self._idle: deque[Connection] = deque(maxlen=MAX_IDLE_CONNECTIONS)
-        self._tls = None
-        if self._endpoint and self._endpoint.tls:
-            self._tls = tls or _tls_from_environment()
-        elif tls:
-            raise ValueError("tls needs an address that begins with https://")
 
-    def __getstate__(self) -> dict[str, Any]:
+    def __getstate__(self) -> dict[str, object]:
         """Leaves out the connections, which multiprocessing would pass to the other process."""
         return {**self.__dict__, "_idle": deque(maxlen=MAX_IDLE_CONNECTIONS)}
 
-    def request(
+    def close(self) -> None:
+        """Closes the idle connections."""
+        with contextlib.suppress(IndexError):
+            while True:
+                self._idle.pop().close()
+
+    async def request(
         self,
-        method: str,
-        path: str,
-        body: dict[str, Any] | None = None,
-        *,
+        request: Request,
         deadline: float | None = None,
         via: Endpoint | None = None,
-        undo: Callable[[Answer], None] | None = None,
-    ) -> Answer:
-        """Sends a request. If the caller is interrupted, `undo` gets a success that it would have missed."""
+        undo: Undo | None = None,
+        stopped: Callable[[], bool] | None = None,
+    ) -> Response:
+        """Sends a request once, and returns a successful response or raises a PeerError.
+
+        If the caller is interrupted, or `stopped` returns true, `undo` gets a success that the caller
+        would have missed.
+        """
+        connection, response = await self.open(request, deadline, via, undo, stopped)
+        self._recycle(connection, response)
+        return response
+
+    async def open(
+        self,
+        request: Request,
+        deadline: float | None = None,
+        via: Endpoint | None = None,
+        undo: Undo | None = None,
+        stopped: Callable[[], bool] | None = None,
+    ) -> tuple[Connection, Response]:
+        """Is like `request`, but leaves the connection to the caller."""
         deadline = deadline or now() + self.timeout
-        data = b"" if body is None else json.dumps(body).encode()
         token = self._current_token()
-        connection = self._reuse(via) or self._connect(via or self._endpoint, deadline)
         try:
-            try:
-                connection.send(method, path, data, token, deadline)
-            except BrokenPipeError:  # a full agent closes a silent connection, and has then read nothing
-                connection.close()
-                connection = self._connect(connection.endpoint, deadline)
-                connection.send(method, path, data, token, deadline)
-            answer = connection.receive(deadline)
+            connection = self._reuse(via) or await self._connect(via, deadline)
+            data = request.encode(connection.endpoint, token)
+            response = await self._exchange(connection, data, deadline, undo, stopped)
+        except Unavailable as error:
+            self.outage.record_failure(error.type, now())
+            raise
+        if response.status >= 300 and response.error().type != request.accepted_error:
+            self._recycle(connection, response)
+            raise self._refusal(response, token)
+        self.outage.record_response()
+        return connection, response
+
+    async def _exchange(
+        self,
+        connection: Connection,
+        data: bytes,
+        deadline: float,
+        undo: Undo | None,
+        stopped: Callable[[], bool] | None,
+    ) -> Response:
+        try:
+            with contextlib.suppress(BrokenPipeError):  # the agent may have sent a refusal before it closed
+                await connection.send(data, deadline)
+            while stopped and now() + STOP_POLL < deadline:
+                with contextlib.suppress(TimeoutError):
+                    return await connection.receive(now() + STOP_POLL)
+                if stopped():
+                    raise Stopped
+            return await connection.receive(deadline)
         except BaseException as error:
-            late = connection.cancel(now() + CANCEL_TIMEOUT) if undo else None
+            if undo and not isinstance(error, GeneratorExit):
+                await self.runtime.shield(_cancel(connection, undo))
             connection.close()
-            if undo and late and late.status == 200:
-                undo(late)
             if not isinstance(error, OSError | ValueError):
                 raise
-            kind = "cut" if isinstance(error, ConnectionError) else "bad-answer"
+            kind = "cut" if isinstance(error, ConnectionError | ssl.SSLEOFError) else "bad-answer"
             kind = "timeout" if isinstance(error, TimeoutError) else kind
             raise Unavailable(f"the agent at {connection.endpoint}: {error}", kind, "see `peer status`") from error
-        if connection.reusable:
-            self._idle.append(connection)
+
+    def _refusal(self, response: Response, token: str | None) -> PeerError:
+        error = response.error()
+        if error.type in (*AGENT_DOWN, "not-joined"):
+            self.outage.record_failure(error.type, now())
         else:
-            connection.close()
-        return answer
+            self.outage.record_response()
+        if error.type == "unauthorized" and self._token_file and not token:
+            return PeerError(f"the token file {self._token_file} is empty", error.type, "put the agent's token in it")
+        return error
 
     def _current_token(self) -> str | None:
         token = self._token
         if not token and self._token_file:
-            token = Path(self._token_file).read_text("utf-8-sig")  # each time, because it may be replaced
+            token = _read_token(self._token_file)  # each time, because the file may be replaced
         if token and not token.strip().isprintable():
             raise ValueError("the agent's token must be one line")
         return token and token.strip()
@@ -100,36 +146,34 @@ class Transport:
                 connection = self._idle.pop()
             except IndexError:
                 return None
-            if via in (None, connection.endpoint) and connection.is_alive():
-                return connection
+            if via in (None, connection.endpoint) and not connection.is_stale():
+                if connection.is_open():
+                    return connection
+                self.outage.record_disconnect(now())
             connection.close()
 
-    def _connect(self, endpoint: Endpoint | None, deadline: float) -> Connection:
-        timeout = max(min(self.timeout, deadline - now()), 0.001)
-        try:
-            return Connection(endpoint, self._tls, timeout) if endpoint else _find_agent(timeout)
-        except (OSError, ValueError) as error:
-            fix = "start `peer agent`, or name its address in PEER_HTTP_ADDR"
-            if isinstance(error, ssl.SSLError):
-                fix = "check that the agent has TLS, and name its CA in PEER_HTTP_CA_FILE"
-            raise Unavailable(f"no agent answers at {endpoint or Endpoint()}: {error}", "unreachable", fix) from error
+    async def _connect(self, via: Endpoint | None, deadline: float) -> Connection:
+        may_be_restarting = self.outage.may_be_restart("unreachable", now())
+        return await self._dialer.connect(via, min(deadline, now() + self.timeout), may_be_restarting)
+
+    def _recycle(self, connection: Connection, response: Response) -> None:
+        if response.keep_alive:
+            self._idle.append(connection)
+        else:
+            connection.close()
 
 
-def _find_agent(timeout: float) -> Connection:
-    """Tries the default sockets, then the socket that the default port names, and then that port."""
-    for endpoint in default_sockets():
-        with contextlib.suppress(OSError):
-            return Connection(endpoint, None, timeout)
-    with contextlib.closing(Connection(Endpoint(), None, timeout)) as probe:
-        probe.send("GET", "/livez", b"", None, now() + timeout)
-        path = probe.receive(now() + timeout).header("x-peer-socket")
-    with contextlib.suppress(OSError):
-        return Connection(Endpoint(path=path), None, timeout)
-    return Connection(Endpoint(), None, timeout)
+async def _cancel(connection: Connection, undo: Undo) -> None:
+    """Tells the agent to give up the request, and undoes a success that was already on its way."""
+    with contextlib.closing(connection), contextlib.suppress(OSError, ValueError, PeerError):
+        connection.shutdown(socket.SHUT_WR)
+        late = await connection.receive(now() + CANCEL_TIMEOUT)
+        if late.status == 200:
+            await undo(late)
 
 
-def _tls_from_environment() -> ssl.SSLContext:
-    context = ssl.create_default_context(cafile=os.environ.get("PEER_HTTP_CA_FILE"))
-    if certificate := os.environ.get("PEER_HTTP_CERT_FILE"):
-        context.load_cert_chain(certificate, os.environ.get("PEER_HTTP_KEY_FILE"))
-    return context
+def _read_token(path: str) -> str:
+    token = Path(path).read_text("utf-8-sig", errors="replace")
+    if "\0" in token or "\N{REPLACEMENT CHARACTER}" in token:
+        raise ValueError(f"the token file {path} is not UTF-8, and may be UTF-16: save it as UTF-8")
+    return token

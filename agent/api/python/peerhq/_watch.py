@@ -1,12 +1,11 @@
 """Follows a list of the agent by long polling."""
 
-import logging
-import time
-from collections.abc import Callable, Iterator
-from typing import TypeVar
+from collections.abc import Callable
+from typing import Any, Generic, TypeVar
 
-from ._connection import Answer, now
-from ._errors import Unavailable
+from ._clock import now
+from ._errors import Unavailable, log
+from ._http import Request
 from ._transport import Transport
 
 # All times are in seconds.
@@ -17,32 +16,48 @@ SETTLE = 3.0  # a restarted agent may need this long to know all members
 T = TypeVar("T")
 
 
-def watch(transport: Transport, path: str, decode: Callable[[Answer], list[T]]) -> Iterator[list[T]]:
-    """Yields the list at path, which ends in ? or &, and then each one that differs."""
-    last: list[T] | None = None
-    index = None
-    away = False
-    settled_at = 0.0
-    while True:
+class Watch(Generic[T]):
+    def __init__(self, transport: Transport, request: Request, decode: Callable[[dict[str, Any]], list[T]]) -> None:
+        self._transport = transport
+        self._request = request
+        self._decode = decode
+        self._last: list[T] | None = None
+        self._index = ""
+        self._agent_down = False
+        self._settled_at = 0.0
+
+    async def next(self) -> list[T]:
+        """Returns the list at the first call, and afterwards waits until it differs."""
+        while True:
+            current = await self._poll()
+            if current is None or self._may_be_incomplete(current):
+                self._index = ""
+            elif current != self._last:
+                self._last = current
+                return list(current)
+            if not self._index:
+                await self._transport.runtime.sleep(RETRY_PAUSE)
+
+    def _may_be_incomplete(self, current: list[T]) -> bool:
+        return now() < self._settled_at and any(entry not in current for entry in self._last or [])
+
+    async def _poll(self) -> list[T] | None:
+        request = self._request
+        if self._index:
+            separator = "&" if "?" in request.path else "?"
+            request = request._replace(path=f"{request.path}{separator}index={self._index}&wait={POLL}s")
         try:
-            query = f"index={index}&wait={POLL}s" if index else ""
-            answer = transport.request("GET", path + query, deadline=now() + POLL + transport.timeout)
-            current = decode(answer)
+            response = await self._transport.request(request, now() + POLL + self._transport.timeout)
+            current = self._decode(response.result())
         except Unavailable as error:
-            if last is None and error.type != "not-joined":
+            if self._last is None and error.type != "not-joined":
                 raise
-            if not away:
-                logging.getLogger("peerhq").warning("the watch goes on when the agent is back: %s", error)
-            away = True
-            index = None
-        else:
-            if away:
-                settled_at = now() + SETTLE
-            away = False
-            incomplete = now() < settled_at and any(entry not in current for entry in last or [])
-            index = None if incomplete else answer.header("x-peer-index")
-            if not incomplete and current != last:
-                last = current
-                yield list(current)
-        if not index:
-            time.sleep(RETRY_PAUSE)
+            if not self._agent_down:
+                log.warning("the watch will continue when the agent is back: %s", error)
+            self._agent_down = True
+            return None
+        if self._agent_down:
+            self._settled_at = now() + SETTLE
+        self._agent_down = False
+        self._index = response.header("x-peer-index")
+        return current

@@ -1,0 +1,174 @@
+"""The calls of the package for asyncio."""
+
+import asyncio
+import ssl
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from typing import Any, TypeVar
+
+from . import _calls
+from ._announcement import AsyncAnnouncement
+from ._async_lock import AsyncLock
+from ._campaign import Campaign
+from ._hold import Hold
+from ._peers import Instance, Member, Peer
+from ._runtime import AsyncioRuntime, start_task
+from ._transport import Transport
+from ._waiter import Waiter
+from ._watch import Watch
+
+T = TypeVar("T")
+
+
+class AsyncAgent:
+    """Agent for asyncio, with the same arguments. It may be created outside an event loop, and serve several."""
+
+    def __init__(
+        self,
+        address: str | None = None,
+        token: str | None = None,
+        *,
+        tls: ssl.SSLContext | None = None,
+        timeout: float = 10,
+    ) -> None:
+        self._transport = Transport(AsyncioRuntime(), address, token, tls, timeout)
+
+    async def close(self) -> None:
+        """Closes the idle connections. Locks and announcements last until you end them."""
+        self._transport.close()
+
+    async def __aenter__(self) -> "AsyncAgent":
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def status(self) -> dict[str, Any]:
+        """Returns the JSON of /v1/status; `["verdict"]["ok"]` sums it up."""
+        return await _calls.status(self._transport)
+
+    async def members(self) -> list[Member]:
+        """Returns all members, whatever their state."""
+        return await _calls.members(self._transport)
+
+    def watch_members(self) -> AsyncGenerator[list[Member], None]:
+        """Yields the members now and after each change, also across a restart of the agent."""
+        return _follow(Watch(self._transport, _calls.MEMBERS, _calls.members_of))
+
+    async def next(
+        self, service: str | None = None, *, tags: Sequence[str] = (), policy: str | None = None, key: str | None = None
+    ) -> Peer:
+        """Picks the next healthy instance that has all `tags`, or a member. Raises NoPeer if there is none."""
+        return (await _calls.pick(self._transport, service, 1, tags, policy, key))[0]
+
+    async def pick(
+        self,
+        service: str | None = None,
+        count: int = 3,
+        *,
+        tags: Sequence[str] = (),
+        policy: str | None = None,
+        key: str | None = None,
+    ) -> list[Peer]:
+        """Returns up to `count` different instances to try in order, beginning with the choice of `next`."""
+        return await _calls.pick(self._transport, service, count, tags, policy, key)
+
+    def announce(
+        self,
+        name: str,
+        port: int,
+        *,
+        id: str | None = None,
+        host: str | None = None,
+        tags: Sequence[str] = (),
+        meta: dict[str, str] | None = None,
+        check: dict[str, Any] | None = None,
+        expire_after: float | None = None,
+    ) -> AsyncAnnouncement:
+        """Puts an instance in rotation until the result is closed, or this process ends.
+
+        Use it with `async with` or `await`. Otherwise it is like `Agent.announce`.
+        """
+        registration = _calls.registration(port, id, host, tags, meta, check, expire_after)
+        return AsyncAnnouncement(Hold(self._transport, name, registration))
+
+    async def register(
+        self,
+        name: str,
+        port: int,
+        *,
+        id: str | None = None,
+        host: str | None = None,
+        tags: Sequence[str] = (),
+        meta: dict[str, str] | None = None,
+        check: dict[str, Any] | None = None,
+        expire_after: float | None = None,
+    ) -> None:
+        """Registers an instance until `deregister`, or until it has been critical for `expire_after`.
+
+        `check` has the fields of the HTTP API, such as {"http": URL, "interval_ms": 2000}.
+        """
+        registration = _calls.registration(port, id, host, tags, meta, check, expire_after)
+        await _calls.register(self._transport, name, registration)
+
+    async def deregister(self, name: str) -> None:
+        """Removes an instance of this host, by its id or the name of its service."""
+        await _calls.deregister(self._transport, name)
+
+    async def instances(self, name: str) -> list[Instance]:
+        """Returns the instances of a service that are in rotation."""
+        return await _calls.instances(self._transport, name)
+
+    def watch_instances(self, name: str) -> AsyncGenerator[list[Instance], None]:
+        """Yields `instances(name)` now and after each change, also across a restart of the agent."""
+        return _follow(Watch(self._transport, _calls.instances_request(name), _calls.instances_of))
+
+    def lock(
+        self,
+        name: str,
+        wait: float | None = None,
+        ttl: float = 15,
+        slots: int | None = None,
+        shared: bool = False,
+        *,
+        at_least: float | None = None,
+    ) -> AsyncLock:
+        """Returns a context manager that waits for a lock, renews it and releases it.
+
+        The arguments are those of `Agent.lock`. A cancelled waiter leaves the queue. If the lock is
+        lost, the block is cancelled and raises LockLost, as asyncio.timeout raises TimeoutError.
+        """
+        return AsyncLock(Waiter(self._transport, name, wait, ttl, slots, shared, at_least))
+
+    async def lead(self, name: str, work: Callable[[AsyncLock], Awaitable[object]], ttl: float = 15) -> None:
+        """Awaits `work(lock)` whenever this process holds the lock `name`.
+
+        A loss of the lock cancels `work`. After a loss, an exception or an outage, `lead` logs the cause
+        and waits for the lock again. It returns when `work` returns with the lock still held. To stop
+        it, cancel its task.
+        """
+        campaign = Campaign(name)
+
+        async def term(lock: AsyncLock) -> None:
+            async with lock:
+                campaign.won()
+                await work(lock)
+
+        while True:
+            # In a task of its own, work cannot swallow the cancellation that stops lead.
+            task = start_task(term(self.lock(name, ttl=ttl)))
+            try:
+                await asyncio.wait([task])
+            except asyncio.CancelledError:
+                task.cancel()
+                await asyncio.wait([task])
+                raise
+            try:
+                return task.result()
+            except Exception as error:
+                pause = campaign.pause_after(error)
+            await asyncio.sleep(pause)
+
+
+async def _follow(watch: Watch[T]) -> AsyncGenerator[list[T], None]:
+    while True:
+        yield await watch.next()

@@ -1,0 +1,118 @@
+"""The lock of AsyncAgent, which a task renews."""
+
+import asyncio
+import sys
+from typing import Any
+
+from ._lease import Lease
+from ._runtime import start_task
+from ._waiter import Waiter
+
+RENEW_AFTER = 0.025  # seconds; a shorter hold needs neither a task nor a second connection
+
+
+class AsyncLock:
+    """One use of a lock: an `async with` statement, or one `acquire` and its `release`. See `AsyncAgent.lock`."""
+
+    name: str
+
+    fence: int
+    """The fencing token, which rises with every grant. Pass it to whatever your code writes to."""
+
+    lost: asyncio.Event
+    """Set when the lock is lost."""
+
+    def __init__(self, waiter: Waiter) -> None:
+        self.name = waiter.name
+        self.lost = asyncio.Event()
+        self._waiter = waiter
+        self._used = False
+        self._lease: Lease | None = None
+        self._renewal: asyncio.TimerHandle | asyncio.Task[None] | None = None
+        self._block: _Block | None = None
+
+    @property
+    def held(self) -> bool:
+        """Whether your code may continue. It reads the clock, so it is right even after the loop was blocked."""
+        return self._lease is not None and self._lease.held
+
+    async def acquire(self) -> "AsyncLock":
+        """Waits for the lock, and returns it. Without a block, a loss cancels nothing: watch `held` or `lost`."""
+        if self._used:
+            raise RuntimeError("call agent.lock() again for each async with statement or acquire()")
+        self._used = True
+        self._lease = await self._waiter.acquire()
+        self.fence = self._lease.fence
+        self._renewal = asyncio.get_running_loop().call_later(RENEW_AFTER, self._start_renewal, self._lease)
+        return self
+
+    async def release(self) -> None:
+        """Releases the lock, if it was acquired. Raises LockLost if it was lost meanwhile."""
+        lease = await self._release()
+        if lease and lease.lost:
+            raise lease.loss()
+
+    async def __aenter__(self) -> "AsyncLock":
+        await self.acquire()
+        self._block = _Block()
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, *_: object) -> None:
+        cancelled_by_loss = self._block is not None and self._block.end()
+        lease = await self._release()
+        interrupted = cancelled_by_loss and kind is asyncio.CancelledError
+        reports_loss = kind is None or interrupted
+        if lease and lease.lost and reports_loss:
+            raise lease.loss() from error
+
+    async def _release(self) -> Lease | None:
+        """Returns the lease that it has released, if there was one."""
+        lease = self._lease
+        if not lease:
+            return None
+        self._lease = None
+        try:
+            await lease.release()
+        except asyncio.CancelledError:  # anyio, and so Starlette, cancels every await of a cancelled task
+            start_task(lease.release())
+            raise
+        finally:
+            if self._renewal:
+                self._renewal.cancel()
+        if lease.lost:
+            self.lost.set()
+        return lease
+
+    def _start_renewal(self, lease: Lease) -> None:
+        self._renewal = start_task(self._renew(lease))
+
+    async def _renew(self, lease: Lease) -> None:
+        await lease.keep()
+        if not self._lease:
+            return
+        self.lost.set()
+        if self._block:
+            self._block.cancel()
+
+
+class _Block:
+    """The body of an `async with` statement in the current task, which is cancelled as by asyncio.timeout."""
+
+    def __init__(self) -> None:
+        task = asyncio.current_task()
+        assert task
+        self._task: asyncio.Task[Any] = task
+        self._cancelled = False
+        if sys.version_info >= (3, 11):
+            self._earlier_cancellations = task.cancelling()
+
+    def cancel(self) -> None:
+        self._cancelled = self._task.cancel()
+
+    def end(self) -> bool:
+        """Withdraws the block's cancellation, and reports whether it was the only one."""
+        if not self._cancelled:
+            return False
+        if sys.version_info >= (3, 11):
+            return self._task.uncancel() <= self._earlier_cancellations
+        return True  # Python 3.10 does not count cancellations

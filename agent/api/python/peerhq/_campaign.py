@@ -1,0 +1,45 @@
+"""The rules of `lead`: which failures it outlasts, what it logs, and how long it pauses."""
+
+from ._clock import now
+from ._errors import LockLost, PeerError, log
+
+# All times are in seconds.
+RETRY_PAUSE = 0.5
+FIRST_BACKOFF = 1.0
+MAX_BACKOFF = 30.0  # a leadership that lasts this long also resets the backoff
+
+
+class Campaign:
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._leading_since: float | None = None
+        self._backoff = FIRST_BACKOFF
+        self._logged = ""
+
+    def won(self) -> None:
+        self._leading_since = now()
+        self._logged = ""
+
+    def pause_after(self, error: Exception) -> float:
+        """Logs a failure, and returns the pause before the next attempt. Raises it if the arguments are wrong."""
+        if self._leading_since is None:
+            return self._pause_after_request(error)
+        if now() - self._leading_since > MAX_BACKOFF:
+            self._backoff = FIRST_BACKOFF
+        self._leading_since = None
+        pause = self._backoff
+        self._backoff = min(2 * pause, MAX_BACKOFF)
+        if isinstance(error, LockLost):
+            log.warning("leadership of %r lost; campaigning again in %g s: %s", self._name, pause, error)
+        else:
+            log.error("the leader of %r failed; campaigning again in %g s", self._name, pause, exc_info=error)
+        return pause
+
+    def _pause_after_request(self, error: Exception) -> float:
+        reason = error.type if isinstance(error, PeerError) else str(error)
+        if reason == "bad-request":
+            raise error
+        if reason != self._logged:
+            log.warning("failed to campaign for %r; retrying: %s", self._name, error)
+        self._logged = reason
+        return RETRY_PAUSE

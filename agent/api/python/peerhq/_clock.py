@@ -1,0 +1,10 @@
+"""The clock of all deadlines, in seconds."""
+
+import functools
+import sys
+import time
+from collections.abc import Callable
+
+now: Callable[[], float] = time.monotonic
+if sys.platform == "linux":
+    now = functools.partial(time.clock_gettime, time.CLOCK_BOOTTIME)  # it also counts a suspension

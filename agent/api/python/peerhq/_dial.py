@@ -1,0 +1,120 @@
+"""Finds the agent, and connects to it."""
+
+import contextlib
+import errno
+import os
+import socket
+import ssl
+
+from ._address import Endpoint, default_sockets, parse_address
+from ._clock import now
+from ._connection import Connection
+from ._errors import Unavailable
+from ._http import Request
+from ._runtime import Runtime
+
+BACKLOG_PAUSE = 0.01  # seconds
+
+
+class Dialer:
+    def __init__(self, runtime: Runtime, address: str | None, tls: ssl.SSLContext | None) -> None:
+        address = (address or os.environ.get("PEER_HTTP_ADDR") or "").strip()
+        self._runtime = runtime
+        self._named = None if address in ("", "none") else parse_address(address)
+        self._found: Endpoint | None = None  # the socket at which the agent was last found
+        self._tls = tls
+        self._tls_files = [os.environ.get(f"PEER_HTTP_{kind}_FILE") for kind in ("CA", "CERT", "KEY")]
+        self._loaded_tls: ssl.SSLContext | None = None
+        if self._named and self._named.tls:
+            self._tls_context()  # reports a bad file now
+        elif tls:
+            raise ValueError("tls needs an address that begins with https://")
+
+    def __getstate__(self) -> dict[str, object]:
+        return {**self.__dict__, "_loaded_tls": None}
+
+    async def connect(self, via: Endpoint | None, deadline: float, may_be_restarting: bool) -> Connection:
+        """Connects to via, or else to wherever the agent is."""
+        endpoint = via or self._named
+        try:
+            if endpoint:
+                return await self._dial(endpoint, deadline)
+            return await self._find(deadline, may_be_restarting)
+        except (OSError, ValueError) as error:
+            where = endpoint or self._found or Endpoint()
+            raise Unavailable(f"cannot connect to the agent at {where}: {error}", "unreachable", _fix(error)) from error
+
+    async def _find(self, deadline: float, may_be_restarting: bool) -> Connection:
+        if self._found:
+            with contextlib.suppress(OSError):
+                return await self._dial(self._found, deadline)
+        connection = await self._search(deadline)
+        if connection.endpoint.path:
+            self._found = connection.endpoint
+        elif self._found and may_be_restarting:
+            connection.close()  # at its port, the agent would take this process for another user
+            raise ConnectionRefusedError("its socket is closed")
+        else:
+            self._found = None
+        return connection
+
+    async def _search(self, deadline: float) -> Connection:
+        """Tries the default sockets, then the socket that the default port names, and then that port."""
+        for endpoint in default_sockets():
+            with contextlib.suppress(OSError):
+                return await self._dial(endpoint, deadline)
+        with contextlib.closing(await self._dial(Endpoint(), deadline)) as probe:
+            await probe.send(Request("GET", "/livez").encode(probe.endpoint, None), deadline)
+            path = (await probe.receive(deadline)).header("x-peer-socket")
+        with contextlib.suppress(OSError):
+            return await self._dial(Endpoint(path=path), deadline)
+        return await self._dial(Endpoint(), deadline)
+
+    async def _dial(self, endpoint: Endpoint, deadline: float) -> Connection:
+        if endpoint.path:
+            sock = socket.socket(socket.AF_UNIX)
+        else:
+            sock = await self._runtime.connect_tcp(endpoint.host, endpoint.port, deadline)
+        try:
+            if endpoint.path:
+                await self._connect_unix(sock, endpoint.path, deadline)
+            else:
+                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if endpoint.tls:
+                context = self._tls_context()
+                sock = secure = context.wrap_socket(sock, server_hostname=endpoint.host, do_handshake_on_connect=False)
+                await self._runtime.write(secure, secure.do_handshake, deadline)
+        except BaseException:
+            sock.close()
+            raise
+        return Connection(self._runtime, endpoint, sock)
+
+    async def _connect_unix(self, sock: socket.socket, path: str, deadline: float) -> None:
+        sock.setblocking(False)
+        while True:
+            try:
+                sock.connect(path)
+                return
+            except BlockingIOError:  # the listen backlog is full, and poll(2) cannot wait for that
+                if now() >= deadline:
+                    raise
+            await self._runtime.sleep(BACKLOG_PAUSE)
+
+    def _tls_context(self) -> ssl.SSLContext:
+        if self._tls:
+            return self._tls
+        if not isinstance(self._loaded_tls, ssl.SSLContext):  # also true once gevent has replaced that class
+            ca, certificate, key = self._tls_files
+            context = ssl.create_default_context(cafile=ca)
+            if certificate:
+                context.load_cert_chain(certificate, key)
+            self._loaded_tls = context
+        return self._loaded_tls
+
+
+def _fix(error: Exception) -> str:
+    if isinstance(error, ssl.SSLError):
+        return "check that the agent has TLS, and name its CA in PEER_HTTP_CA_FILE"
+    if isinstance(error, OSError) and error.errno == errno.EMFILE:
+        return "each waiting call needs a file descriptor: raise `ulimit -n`, or LimitNOFILE in the unit"
+    return "start `peer agent`, or name its address in PEER_HTTP_ADDR"

@@ -1,0 +1,104 @@
+"""The rules of an instance that is registered for as long as a connection stays open."""
+
+import os
+import socket
+from typing import Any, NamedTuple
+
+from ._calls import ride_out
+from ._clock import now
+from ._connection import Connection
+from ._errors import PeerError, log
+from ._http import Request, segment
+from ._outage import AGENT_DOWN, RETRY_PAUSE
+from ._transport import Transport
+
+# All times are in seconds.
+REFUSAL_PAUSE = 1.0
+RELEASE_TIMEOUT = 3.0
+
+
+class _Stream(NamedTuple):
+    connection: Connection
+    lease: str
+
+
+class Hold:
+    def __init__(self, transport: Transport, name: str, registration: dict[str, Any]) -> None:
+        self._transport = transport
+        self._name = name
+        self._path = "/v1/services/" + segment(name)
+        self._registration = registration
+        self._stream: _Stream | None = None
+        self._pid = 0
+        self._closed = False
+        self._deregisters = False
+
+    async def open(self) -> None:
+        self._pid = os.getpid()
+        await ride_out(self._transport, self._connect)
+
+    async def keep(self) -> None:
+        """Announces the instance again whenever the connection ends, until `close`."""
+        while self._stream:
+            connection = self._stream.connection
+            try:
+                await connection.wait_closed()
+            finally:
+                connection.close()
+                self._stream = None
+            await self._reconnect()
+
+    async def close(self, deregister: bool) -> None:
+        """Ends the hold. Unless deregister is true, the agent treats that as a crash."""
+        if self._is_active():
+            self._deregisters = deregister
+            self._closed = True
+            await self._disconnect()
+
+    def _is_active(self) -> bool:
+        return not self._closed and self._pid == os.getpid()
+
+    async def _connect(self, deadline: float) -> None:
+        request = Request("POST", self._path + "/hold", self._registration)
+        try:
+            connection, response = await self._transport.open(request, deadline)
+        except PeerError as error:
+            if error.type != "not-found":
+                raise
+            raise PeerError("the agent is too old for announce", error.type, "upgrade it, or use register") from None
+        confirmation = response.result()
+        if confirmation.get("type") != "registered":
+            connection.close()
+            raise response.malformed(f"does not confirm service {self._name!r}")
+        self._stream = _Stream(connection, confirmation["lease"])
+        if self._closed:  # by another thread, in the meantime
+            await self._disconnect()
+
+    async def _reconnect(self) -> None:
+        pause = RETRY_PAUSE
+        logged = ""
+        while not self._stream and self._is_active():
+            await self._transport.runtime.sleep(pause)
+            try:
+                if self._is_active():
+                    await self._connect(now() + self._transport.timeout)
+            except Exception as error:  # nobody else would see it
+                agent_down = isinstance(error, PeerError) and error.type in AGENT_DOWN
+                reason = "the agent is down" if agent_down else str(error)
+                if reason != logged:
+                    log.warning("failed to announce service %r; retrying: %s", self._name, error)
+                logged = reason
+                pause = RETRY_PAUSE if agent_down else REFUSAL_PAUSE
+
+    async def _disconnect(self) -> None:
+        stream = self._stream
+        if not stream:
+            return
+        request = Request("POST", self._path + "/release", {"lease": stream.lease})
+        try:
+            if self._deregisters:
+                await self._transport.request(request, now() + RELEASE_TIMEOUT, stream.connection.endpoint)
+        except PeerError as error:
+            log.warning("failed to deregister service %r, which will expire: %s", self._name, error)
+        finally:
+            stream.connection.shutdown(socket.SHUT_RDWR)

@@ -1,0 +1,52 @@
+"""Tells a restart of the agent, which calls wait for, from an outage, in which they fail at once."""
+
+import math
+
+# All times are in seconds.
+RESTART = 5.0  # an agent takes up to 2 s to stop, systemd waits 1 s, and the rest is for starting and joining
+SETTLE = 1.5  # after a restart, instances are announced and checked again within a second
+RETRY_PAUSE = 0.1
+
+AGENT_DOWN = ("unreachable", "cut", "stopping")
+"""The types of the errors that a restart causes. Only after "cut" may the request have had an effect."""
+
+
+class Outage:
+    """What all calls of one Agent have seen. It takes the time as an argument, and does no I/O."""
+
+    def __init__(self) -> None:
+        self._reached = False
+        self._down_since = math.inf
+        self._unjoined_since = math.inf  # such an agent grants locks, but cannot select instances
+        self._failed_at = -math.inf
+
+    def record_failure(self, kind: str, at: float) -> None:
+        if kind in AGENT_DOWN:
+            self._down_since = min(self._down_since, at)
+        elif kind == "not-joined":
+            self._down_since = math.inf
+            self._unjoined_since = min(self._unjoined_since, at)
+        else:
+            return
+        self._failed_at = at
+
+    def record_disconnect(self, at: float) -> None:
+        """Records that the agent has closed an idle connection, as after a restart between two calls."""
+        self._failed_at = at
+
+    def record_response(self) -> None:
+        self._reached = True
+        self._down_since = math.inf
+
+    def record_joined(self) -> None:
+        self._unjoined_since = math.inf
+
+    def may_be_restart(self, kind: str, at: float) -> bool:
+        """Reports whether an error of this type is likely to end within moments."""
+        if not self._reached:
+            return False
+        if kind in AGENT_DOWN:
+            return at < self._down_since + RESTART
+        if kind == "not-joined":
+            return at < self._unjoined_since + RESTART
+        return kind in ("no-peers", "no-match", "no-owner") and at < self._failed_at + SETTLE

@@ -1,0 +1,108 @@
+"""The rules of waiting for a lock."""
+
+import math
+import os
+import sys
+from collections.abc import Callable
+
+from ._clock import now
+from ._errors import LockLost, LockTimeout, Unavailable, log
+from ._http import Request, Response, given, milliseconds, segment
+from ._lease import Lease
+from ._outage import AGENT_DOWN, RETRY_PAUSE
+from ._transport import Stopped, Transport
+
+FOREVER = 100 * 365 * 86400.0  # seconds; the agent takes no wait without a limit
+MAX_EXPIRED_GRANTS = 3  # after that many, the process is too slow for the lock's ttl
+
+
+class Waiter:
+    """One request for a lock. The arguments are those of `Agent.lock`."""
+
+    def __init__(
+        self,
+        transport: Transport,
+        name: str,
+        wait: float | None,
+        ttl: float,
+        slots: int | None = None,
+        shared: bool = False,
+        at_least: float | None = None,
+        stopped: Callable[[], bool] | None = None,
+    ) -> None:
+        if wait is not None and not wait >= 0:
+            raise ValueError("wait must be 0 or more, or None for no limit")
+        self.name = name
+        self._transport = transport
+        self._path = "/v1/locks/" + segment(name)
+        self._wait = FOREVER if wait is None else min(wait, FOREVER)
+        self._at_least_ms = milliseconds(at_least)
+        # If a request takes this much longer than its wait, the lock may be free only because the run
+        # of this period is over.
+        self._too_late = at_least or math.inf
+        self._options = given(ttl_ms=milliseconds(ttl), slots=slots, shared=shared, at_least_ms=self._at_least_ms)
+        self._stopped = stopped
+
+    async def acquire(self) -> Lease:
+        """Returns a lease that is held. It asks again if a grant expires before this process reads it."""
+        end = now() + self._wait
+        for _ in range(MAX_EXPIRED_GRANTS - 1):
+            try:
+                return await self._acquire_across_restart(end)
+            except LockLost as error:
+                log.warning("a grant expired before this process could use it; asking again: %s", error)
+        return await self._acquire_across_restart(end)
+
+    async def _acquire_across_restart(self, end: float) -> Lease:
+        was_queued = False
+        unanswered: Unavailable | None = None
+        while True:
+            try:
+                return await self._attempt(end)
+            except LockTimeout:
+                if unanswered:  # the holder may be that very request
+                    raise unanswered from None
+                raise
+            except Unavailable as error:
+                waiting = now() < end
+                if waiting and not was_queued and error.type in ("cut", "stopping"):
+                    log.warning("the wait for lock %r will continue when the agent is back: %s", self.name, error)
+                    was_queued = True
+                if not waiting and error.type == "cut":
+                    unanswered = error
+                keeps_waiting = waiting and was_queued and error.type in AGENT_DOWN
+                if not keeps_waiting and not self._rides_out(error, end):
+                    raise
+            await self._transport.runtime.sleep(RETRY_PAUSE)
+
+    def _rides_out(self, error: Unavailable, end: float) -> bool:
+        # Half of at_least is left for the differences between the hosts' clocks.
+        limit = end + min(self._transport.timeout, self._too_late / 2)
+        return now() + RETRY_PAUSE < limit and self._transport.outage.may_be_restart(error.type, now())
+
+    async def _attempt(self, end: float) -> Lease:
+        if self._stopped and self._stopped():
+            raise Stopped
+        sent = now()
+        wait = max(end - sent, 0)
+        command = os.path.basename(sys.argv[0])
+        body = given(**self._options, pid=os.getpid(), command=command, resumable=True, wait_ms=math.ceil(wait * 1000))
+        deadline = sent + wait + self._transport.timeout
+        request = Request("POST", self._path, body)
+        grant = await self._transport.request(request, deadline, undo=self._undo, stopped=self._stopped)
+        lease = Lease(self._transport, self.name, self._at_least_ms, sent, grant)
+        try:
+            self._refuse_repeat(now() - end)
+            await lease.confirm()
+        except BaseException:
+            await self._transport.runtime.shield(lease.release_unused())
+            raise
+        return lease
+
+    def _refuse_repeat(self, delay: float) -> None:
+        if delay >= self._too_late:
+            detail = f"lock {self.name!r} was granted {delay:.1f} s late, so another process may have run the job"
+            raise Unavailable(detail, "timeout", "see `peer status`, or raise at_least")
+
+    async def _undo(self, grant: Response) -> None:
+        await Lease(self._transport, self.name, self._at_least_ms, now(), grant).release_unused()

@@ -1,0 +1,65 @@
+//go:build linux
+
+package clients_test
+
+import (
+	"syscall"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+func (h *host) forceRelease(name string) {
+	h.await("the agent listens", func() bool { return h.redis.Listeners() == 1 })
+	must(h.client.ForceRelease(h.Context(), name))
+}
+
+func TestLeaderCampaignsAgain(t *testing.T) {
+	inEach(t, pythons, func(h *host) {
+		p := h.drive("lead", "db")
+		p.acquired()
+		p.call("fail", "ended")
+		p.acquired()
+		h.forceRelease("db")
+		p.expect("ended")
+		p.acquired()
+		p.input.Close()
+		p.expect("ended", "released")
+		p.exits()
+	})
+}
+
+func TestLeaderOutlastsOutages(t *testing.T) {
+	inEach(t, pythons, func(h *host) {
+		p := h.drive("lead", "db")
+		p.acquired()
+		h.redis.Cut()
+		h.agent.end(syscall.SIGKILL)
+		p.expect("ended")
+		h.startAgent()
+		h.redis.Heal()
+		p.acquired()
+	})
+}
+
+func TestLeadExcludesElect(t *testing.T) {
+	inEach(t, pythons, func(h *host) {
+		leader := h.drive("lead", "db")
+		leader.acquired()
+		elect := h.start(h.agentEnv, testenv.Binary(h), "elect", "db", "--", "sh", "-c", "echo elected; exec sleep 600")
+		h.awaitWaiters("db", 1)
+		leader.signal(syscall.SIGINT)
+		leader.expect("ended", "aborted")
+		elect.expect("elected")
+
+		standby := h.drive("lead", "db")
+		h.awaitWaiters("db", 1)
+		standby.signal(syscall.SIGINT)
+		standby.expect("aborted")
+		h.awaitWaiters("db", 0)
+	})
+}
+
+func TestLeadRefusesABadName(t *testing.T) {
+	inEach(t, pythons, func(h *host) { h.drive("lead", "a\nb").expect("error PeerError bad-request") })
+}
