@@ -32,6 +32,7 @@ const waitingEventInterval = 15 * time.Second
 // hold returns an error only if it did not get the lock.
 func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(api.HoldEvent) error) error {
 	began := time.Now()
+	q.confirmsWithdrawal = true
 	emit := func(e api.HoldEvent) error {
 		e.ElapsedMS = time.Since(began).Milliseconds()
 		return send(e)

@@ -445,7 +445,7 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 	if result := acquireResult(err); result != "" {
 		t.observe(result, time.Since(began))
 	}
-	if ctx.Err() != nil {
+	if q.confirmsWithdrawal && ctx.Err() != nil {
 		t.awaitWithdrawal(err)
 	}
 	held, isHeld := errors.AsType[*lockclient.HeldError](err)

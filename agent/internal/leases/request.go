@@ -31,6 +31,8 @@ type lockRequest struct {
 	sharing  []lockclient.Option // the options for a shared lock or semaphore; nil if exclusive
 
 	resumable bool // the lease can be recovered after a restart of the agent
+
+	confirmsWithdrawal bool // the end of the response tells the client that it has left the queue
 }
 
 // parseLockRequest validates r. wait is how long to wait for the lock if r has no WaitMS.
