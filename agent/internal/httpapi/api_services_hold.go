@@ -38,6 +38,7 @@ func (a serviceHoldsAPI) hold(r *request) (any, error) {
 	user := access.CallerOf(r.Context()).User()
 	acquired := a.slots.TryAcquire(user)
 	if !acquired {
+		httpserver.ServerOf(r.Context()).RecordLimit(access.ServiceHolds)
 		return nil, api.KindTooManyStreams.Problem("too many connections hold service instances on this host",
 			"announce each service once per process, and close the announcements that you no longer need")
 	}
