@@ -9,6 +9,7 @@ PATH=$PATH:$cache/peer-ci-ruff/bin
 node_linters=$cache/peer-ci-eslint/node_modules
 PATH=$PATH:$node_linters/.bin
 export NODE_PATH=$cache/peer-ci-npm/node_modules
+PATH=$PATH:$NODE_PATH/.bin
 export PEER_TEST_REQUIRE=redis # or some tests would fall back to an embedded Redis
 
 # from_debian PROGRAM:PACKAGE... installs the packages whose program is missing. A PROGRAM with a
@@ -58,7 +59,9 @@ install_programs() {
 		dnsmasq:dnsmasq-base unbound:unbound /usr/share/doc/python3-consul2:python3-consul2 \
 		qemu-system-x86_64:qemu-system-x86 debootstrap:debootstrap mkfs.ext4:e2fsprogs ssh:openssh-client \
 		/usr/share/doc/python3-pip:python3-pip /usr/share/doc/python3-setuptools:python3-setuptools \
-		/usr/share/doc/python3-wheel:python3-wheel
+		/usr/share/doc/python3-wheel:python3-wheel gunicorn:gunicorn uvicorn:uvicorn uwsgi-core:uwsgi-core \
+		/usr/share/doc/uwsgi-plugin-python3:uwsgi-plugin-python3 /usr/share/doc/python3-gevent:python3-gevent \
+		/usr/share/doc/python3-fastapi:python3-fastapi /usr/share/doc/python3-httpx:python3-httpx
 	from_conda peer-ci traefik valkey-server consul actionlint
 	[ -x "$cache/peer-ci-prometheus/bin/prometheus" ] ||
 		timeout 600 micromamba create -yq -p "$cache/peer-ci-prometheus" -c conda-forge prometheus >/dev/null
@@ -67,5 +70,6 @@ install_programs() {
 		mkdir -p "$cache/peer-ci/bin"
 		ln -sf "$cache/peer-ci-redis6/bin/redis-server" "$cache/peer-ci/bin/redis6-server"
 	fi
-	[ -d "$NODE_PATH/consul" ] || timeout 180 npm install --silent --ignore-scripts --prefix "$cache/peer-ci-npm" consul@2.0.1
+	[ -x "$NODE_PATH/.bin/pm2" ] || timeout 600 npm install --silent --ignore-scripts --prefix "$cache/peer-ci-npm" \
+		consul@2.0.1 express@5.1.0 jest@30.2.0 pm2@6.0.13
 }
