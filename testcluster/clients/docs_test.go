@@ -4,6 +4,9 @@ package clients_test
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,22 +19,61 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// runDocs runs each block of the README and of the manual in the host's language, as a file in its
+// runDocs runs each block of the README in the host's language, as a file in its
 // directory. Each picks an instance, and prints the fence of the lock report.
 func (h *host) runDocs(interpreter string) {
 	check(h.client.Register(h.Context(), "web", api.Registration{Port: 8080}))
 	tag := map[string]string{"python": "python", "node": "js"}[h.language]
-	for _, page := range []string{"../../README.md", "../../cmd/peer/manual/clients.md"} {
-		blocks := regexp.MustCompile("(?ms)^```"+tag+"\n(.*?)^```").FindAllStringSubmatch(string(must(os.ReadFile(page))), -1)
-		if len(blocks) == 0 {
-			h.Errorf("%s has no %s", page, tag)
-		}
-		for _, block := range blocks {
-			p := h.start(h.env, interpreter, h.write("program.mjs", block[1]))
-			p.exits()
-			p.expect("127.0.0.1:8080", ".*fence "+h.tellRedis("GET", "peer:{report}:f"))
-		}
+	for _, program := range h.programsOf("README.md", tag) {
+		p := h.start(h.env, interpreter, h.write("program.mjs", program))
+		p.exits()
+		p.expect("127.0.0.1:8080", ".*fence "+h.tellRedis("GET", "peer:{report}:f"))
 	}
+}
+
+// programsOf returns the code blocks of a page that have this tag.
+func (h *host) programsOf(page, tag string) (programs []string) {
+	text := string(must(os.ReadFile(filepath.Join(testenv.ModuleRoot(), page))))
+	for _, block := range regexp.MustCompile("(?ms)^```"+tag+"\n(.*?)^```").FindAllStringSubmatch(text, -1) {
+		programs = append(programs, block[1])
+	}
+	if len(programs) == 0 {
+		h.Fatalf("%s has no %s", page, tag)
+	}
+	return programs
+}
+
+func TestPythonPage(t *testing.T) {
+	inEach(t, []string{"python"}, func(h *host) {
+		web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "hello") }))
+		defer web.Close()
+		port := netip.MustParseAddrPort(web.Listener.Addr().String()).Port()
+		check(h.client.Register(h.Context(), "web", api.Registration{ID: "dead", Port: 1}))
+		check(h.client.Register(h.Context(), "web", api.Registration{ID: "live", Port: port}))
+		check(os.Symlink(testenv.Binary(h), h.path("peer")))
+		h.env = append(h.env, "PYTHONPATH=../../agent/api/python", "http_proxy=", "PATH="+h.dir+":"+os.Getenv("PATH"))
+
+		outputs := [][]string{
+			{"serving at 127.0.0.1:8000"},
+			{"hello"},
+			{`writing page 0 with fence \d+`, "writing page 1 .*", "writing page 2 .*"},
+			{"holding report"},
+			{"sending the digest", ""},
+			{`relaying with fence \d+`},
+			{`calling 127.0.0.1:\d+ with fence \d+`},
+			{"held: True"},
+			{"409"},
+		}
+		programs := h.programsOf("cmd/peer/manual/python.md", "python")
+		if len(programs) != len(outputs) {
+			h.Fatalf("the page has %d programs, and the test knows %d", len(programs), len(outputs))
+		}
+		for i, program := range programs {
+			p := h.start(h.env, "python3", "-B", h.write("program.py", program))
+			p.exits()
+			p.expect(outputs[i]...)
+		}
+	})
 }
 
 func TestDocs(t *testing.T) {
