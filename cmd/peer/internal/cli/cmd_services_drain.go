@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"encoding/json"
 	"fmt"
+	"net/http"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
@@ -26,14 +29,12 @@ func servicesDrainCommand() *cmdline.Command {
 			if err != nil {
 				return err
 			}
-			name := inv.Args[0] // the parser rejects an empty name, which would drain the whole host
+			name := inv.Args[0]
 			resultText := "draining"
 			if inv.Bool("off") {
 				resultText = "back in rotation:"
-				err = c.Undrain(inv, name)
-			} else {
-				err = c.Drain(inv, name, "")
 			}
+			err = setServiceDrain(inv, c, name, !inv.Bool("off"))
 			if err == nil {
 				err = sleepForWaitFlag(inv)
 			}
@@ -43,4 +44,19 @@ func servicesDrainCommand() *cmdline.Command {
 			return err
 		}),
 	}
+}
+
+// setServiceDrain drains or undrains a service, and prints a note if the change is not persisted.
+func setServiceDrain(inv *invocation, c *api.Client, name string, draining bool) error {
+	request, _ := json.Marshal(api.DrainRequest{Draining: draining}) // a bool always marshals
+	response, err := c.Raw(inv, http.MethodPut, "/v1/services/"+api.PathSegment(name)+"/drain", nil, request)
+	if err != nil {
+		return err
+	}
+	var doc api.Drain
+	err = json.Unmarshal(response, &doc)
+	if err == nil && !doc.Kept {
+		inv.Note("%s", notPersistedNote)
+	}
+	return nil // the drain has succeeded, even if its response is unreadable
 }

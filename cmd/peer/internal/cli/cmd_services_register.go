@@ -24,8 +24,8 @@ func registerCommand() *cmdline.Command {
 		Description: `
 Announces the service NAME, which runs on the agent's host, to the whole cluster. It
 replaces an earlier registration with the same name. If several instances run on one
-host, give each an --id. With a data directory the agent keeps the registration over a
-restart.
+host, give each an --id. The registration survives a restart of the agent only if the
+agent has a data directory (the setting data_dir).
 
 The agent checks the health of the service. --check takes http(s)://… (2xx passes, 429
 is a warning), tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]. With several checks the
@@ -101,11 +101,23 @@ func runRegister(inv *invocation) error {
 	for _, w := range doc.Warnings {
 		inv.Note("%s: %s", w.Text, w.Fix)
 	}
+	noteRegistrationNotPersisted(inv, c)
 	if !r.Draining {
 		noteDrained(inv, c, inv.Args[0], cmp.Or(r.ID, inv.Args[0]))
 	}
 	_, err = fmt.Fprintln(inv.Stdout, "registered", output.Cell(describe.Instance(inv.Args[0], r.ID)))
 	return err
+}
+
+// noteRegistrationNotPersisted prints a note if the agent stores nothing. It learns that from the
+// tags, which every user may read, unlike the settings. The tags also report it when data_dir is
+// set but another agent has locked the directory.
+func noteRegistrationNotPersisted(inv *invocation, c *api.Client) {
+	tags, err := c.Tags(inv)
+	if err == nil && !tags.Kept {
+		inv.Note("this registration will be lost when the agent restarts, because the agent has no data dir of its own: " +
+			"set data_dir in peer.yaml, or start the agent with --data-dir DIR")
+	}
 }
 
 // noteDrained prints a note if the newly registered instance is drained. An earlier drain of the

@@ -105,7 +105,8 @@ func requestTags(inv *invocation, method string, change any) error {
 }
 
 // notPersistedNote is printed after a change that a restart of the agent undoes.
-const notPersistedNote = "this change is lost if the agent restarts now: it has no data dir, or cannot write to it"
+const notPersistedNote = "this change is lost if the agent restarts now: it has no data dir, or cannot write to it; " +
+	"check data_dir in peer.yaml, or the agent's --data-dir"
 
 func drawTags(t *output.Table, tags []api.Tag) {
 	t.SetHeader("KEY", "VALUE", "FROM", "CONFIGURED")

@@ -1,0 +1,34 @@
+//go:build unix
+
+package commandtest
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/peerhq/peer/agent"
+)
+
+func TestChangesSayIfARestartLosesThem(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for _, test := range []struct {
+		name, dataDir string
+		wantNote      bool
+	}{
+		{"no-dir", "", true},
+		{"own-dir", dir, false},
+		{"locked-dir", dir, true}, // the previous agent is still running
+	} {
+		a := startAgent(t, test.name, func(c *agent.Config) { c.DataDir = test.dataDir })
+		for _, command := range []string{
+			"services register web --port 8080", "services drain web", "drain --service web", "drain", "tags set rack=r2",
+		} {
+			code, _, stderr := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, strings.Fields(command)...)
+			hasNote := strings.Contains(stderr, "agent restarts") && strings.Contains(stderr, "data_dir")
+			if code != 0 || hasNote != test.wantNote {
+				t.Errorf("%s: peer %s: exit %d, stderr %q; want a note: %v", test.name, command, code, stderr, test.wantNote)
+			}
+		}
+	}
+}
