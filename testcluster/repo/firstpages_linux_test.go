@@ -153,7 +153,7 @@ func awaitMembers(t *testing.T, lan *lan) {
 }
 
 // checkBasicJob asserts what both pages must leave behind: a static binary, and three healthy hosts
-// that each pick every member and take a lock.
+// that each pick every member, take a lock, and persist their state.
 func checkBasicJob(t *testing.T, lan *lan) {
 	t.Helper()
 	binary, err := elf.Open(filepath.Join(lan.dir, workstation, "peer"))
@@ -171,6 +171,7 @@ func checkBasicJob(t *testing.T, lan *lan) {
 			t.Errorf("%s picks %q, want each host once", name, picked)
 		}
 		host.run(t, "peer status")
+		host.run(t, "peer tags -o json | jq -e .kept")
 	}
 }
 
