@@ -1,0 +1,162 @@
+//go:build linux
+
+// Command crash measures how long a killed application stays in rotation, for peer and Consul.
+//
+//	crash [-n TRIALS] [-only ROW] PEER CONSUL
+//
+// Each row starts ten agents on loopback, with default timing. One of Consul's agents is its only
+// server. Each trial starts an application that registers a service of its own, waits until all
+// agents list it as passing, and sends it SIGKILL. The result is the time until the last agent
+// stops listing it. Both products are observed in the same way, with a blocking query for
+// /v1/health/service/NAME?passing on each agent.
+//
+// The trials of a row overlap, but their kills are spread evenly over one check interval.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	hostCount = 10
+	// checkInterval is peer's default. Consul has no default, and is given the same value.
+	checkInterval = 10 * time.Second
+	// rowTimeout is about three times as long as the slowest row takes.
+	rowTimeout = 3 * time.Minute
+)
+
+// A row is one way for an application to register.
+type row struct {
+	name, title string
+	consul      bool // the agents are Consul's
+	// The registration request. The application expands $service and $port.
+	method, path, body string
+}
+
+var rows = []row{
+	{
+		name: "hold", title: "peer, held instance",
+		method: "POST", path: "/v1/services/$service/hold", body: `{"port":$port}`,
+	},
+	{
+		name: "check", title: "peer, default HTTP check",
+		method: "PUT", path: "/v1/services/$service", body: `{"port":$port,"check":{"http":"http://127.0.0.1:$port/"}}`,
+	},
+	{
+		name: "consul", title: "Consul, HTTP check every 10 s", consul: true,
+		method: "PUT", path: "/v1/agent/service/register",
+		body: `{"Name":"$service","Port":$port,"Check":{"HTTP":"http://127.0.0.1:$port/","Interval":"10s"}}`,
+	},
+}
+
+func main() {
+	if len(os.Args) == 6 && os.Args[1] == applicationArg {
+		log.Fatal(runApplication(os.Args[2], os.Args[3], os.Args[4], os.Args[5]))
+	}
+	trials := flag.Int("n", 9, "trials for each row")
+	flag.Func("only", "measure only this `row`: hold, check or consul", func(name string) error {
+		rows = slices.DeleteFunc(rows, func(r row) bool { return r.name != name })
+		if len(rows) == 0 {
+			return errors.New("want hold, check or consul")
+		}
+		return nil
+	})
+	flag.Parse()
+	if flag.NArg() != 2 {
+		log.Fatal("usage: crash [-n TRIALS] [-only ROW] PEER CONSUL, with the paths of the two binaries")
+	}
+	if *trials < 1 {
+		log.Fatal("-n: want at least 1")
+	}
+	fmt.Printf("| | kill -9 → out of rotation on all %d hosts |\n|---|---|\n", hostCount)
+	for _, r := range rows {
+		binary := flag.Arg(0)
+		if r.consul {
+			binary = flag.Arg(1)
+		}
+		times, err := measureRow(r, binary, *trials)
+		if err != nil {
+			log.Fatalf("%s: %v", r.title, err)
+		}
+		slices.Sort(times)
+		fmt.Printf("| %s | %s (%s..%s) |\n", r.title,
+			formatDuration(times[len(times)/2]), formatDuration(times[0]), formatDuration(times[len(times)-1]))
+	}
+}
+
+// measureRow runs the trials in a new cluster. The first error ends all of them.
+func measureRow(r row, binary string, trials int) (times []time.Duration, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), rowTimeout)
+	defer cancel()
+	c, err := newCluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = c.close(err) }()
+	if err := c.startAgents(binary, r.consul); err != nil {
+		return nil, err
+	}
+	times = make([]time.Duration, trials)
+	var wg sync.WaitGroup
+	for i := range trials {
+		// An instance enters the rotation just after a check, so its lifetime sets the phase,
+		// apart from the jitter that peer adds to each interval.
+		phase := checkInterval * time.Duration(2*i+1) / time.Duration(2*trials)
+		wg.Go(func() {
+			took, err := measureTrial(c, r, i, checkInterval+phase)
+			if err != nil {
+				c.fail(err)
+			}
+			times[i] = took
+		})
+	}
+	wg.Wait()
+	return times, context.Cause(c.ctx)
+}
+
+// measureTrial kills an application that has been in rotation for lifetime, and returns the time
+// until no agent lists it.
+func measureTrial(c *cluster, r row, trial int, lifetime time.Duration) (time.Duration, error) {
+	service := fmt.Sprint("app", trial)
+	home := c.hosts[(trial+1)%hostCount] // Consul's server comes last
+	application, err := c.start("/proc/self/exe", applicationArg, service, r.method, home.registerURL+r.path, r.body)
+	if err != nil {
+		return 0, err
+	}
+	passing := "/v1/health/service/" + service + "?passing"
+	if _, _, err := c.awaitAll(passing, 1); err != nil {
+		return 0, err
+	}
+	killed := make(chan time.Time, 1)
+	timer := time.AfterFunc(lifetime, func() {
+		killed <- time.Now()
+		if err := application.Kill(); err != nil {
+			c.fail(err)
+		}
+	})
+	defer timer.Stop()
+	first, last, err := c.awaitAll(passing, 0)
+	if err != nil {
+		return 0, err
+	}
+	killedAt := <-killed
+	if first.Before(killedAt) {
+		return 0, fmt.Errorf("%s left the rotation before it was killed", service)
+	}
+	return last.Sub(killedAt), nil
+}
+
+func formatDuration(d time.Duration) string {
+	if d < time.Second {
+		return fmt.Sprintf("%.1f ms", d.Seconds()*1000)
+	}
+	return fmt.Sprintf("%.1f s", d.Seconds())
+}
