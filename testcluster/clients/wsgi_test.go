@@ -1,0 +1,104 @@
+//go:build linux
+
+package clients_test
+
+import (
+	"net/http"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+func TestWSGIServers(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	const (
+		gunicorn = "gunicorn wsgi_app --config python:wsgi_app --preload --workers 2 --bind ADDR"
+		uwsgi    = "uwsgi_python3 --module wsgi_app --master --processes 2 --http-socket ADDR"
+	)
+	for _, server := range []struct {
+		name    string
+		command string
+		// noThreads means that no thread runs between requests, so an idle worker cannot announce itself again.
+		noThreads bool
+	}{
+		{name: "gunicorn-sync", command: gunicorn},
+		{name: "gunicorn-gthread", command: gunicorn + " --threads 4"},
+		{name: "gunicorn-gevent", command: gunicorn + " --worker-class gevent"},
+		{name: "uwsgi", command: uwsgi, noThreads: true},
+		{name: "uwsgi-enable-threads", command: uwsgi + " --enable-threads"},
+	} {
+		t.Run(server.name, func(t *testing.T) {
+			inEach(t, []string{"python"}, func(h *host) {
+				addr := "127.0.0.1:" + testenv.FreePort()
+				h.env = append(h.env, "COUNTER="+h.path("counter"))
+				p := h.startPythonServer(strings.Fields(strings.Replace(server.command, "ADDR", addr, 1))...)
+				p.expect("ready", "ready")
+				h.checkWSGIApp(addr)
+
+				p.signal(syscall.SIGHUP)
+				p.expect("ready", "ready")
+				h.checkWSGIApp(addr)
+
+				if !server.noThreads {
+					h.restartAgent(syscall.SIGTERM)
+					h.awaitHealth("passing")
+				}
+				p.killWithWorkers()
+				h.awaitHealth("critical")
+			})
+		})
+	}
+}
+
+func (h *host) checkWSGIApp(addr string) {
+	h.Helper()
+	h.write("counter", "0")
+	h.getConcurrently("http://"+addr+"/slow", 2)
+	h.getConcurrently("http://"+addr+"/count", 40)
+	if got := string(must(os.ReadFile(h.path("counter")))); got != "40" {
+		h.Errorf("40 requests counted to %s", got)
+	}
+	if got := h.health(); got != "passing" {
+		h.Errorf("got the health %q, want one passing instance", got)
+	}
+}
+
+func (h *host) getConcurrently(url string, count int) {
+	client := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+	var requests sync.WaitGroup
+	for range count {
+		requests.Go(func() {
+			response, err := client.Get(url)
+			if err != nil {
+				h.Error(err)
+				return
+			}
+			defer response.Body.Close()
+			if response.StatusCode != http.StatusOK {
+				h.Errorf("%s: %s", url, response.Status)
+			}
+		})
+	}
+	requests.Wait()
+}
+
+// startPythonServer starts a program in a process group of its own, so that its workers end with the test.
+func (h *host) startPythonServer(line ...string) *process {
+	if _, err := exec.LookPath(line[0]); err != nil {
+		testenv.Unavailable(h, line[0], "no "+line[0]+" on the PATH")
+	}
+	env := slices.Concat(h.env, []string{"PYTHONPATH=../../agent/api/python:testdata", "PYTHONDONTWRITEBYTECODE=1"})
+	p := h.start(env, append([]string{"setsid"}, line...)...)
+	h.Cleanup(p.killWithWorkers)
+	return p
+}
+
+func (p *process) killWithWorkers() { _ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) }
