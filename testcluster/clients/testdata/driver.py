@@ -185,6 +185,32 @@ def fork_without_hooks():
             print("own", own.held)
 
 
+def threads_after_lock():
+    for seconds in (0, 0.2):
+        with agent.lock("migration"):
+            time.sleep(seconds)
+        print(*(thread.name for thread in threading.enumerate()))
+
+
+def no_more_threads():
+    def refuse(_):
+        raise RuntimeError("can't start new thread")
+
+    threading.Thread.start = refuse
+    try:
+        agent.lock("demo", ttl=60).acquire()
+    except RuntimeError as error:
+        print(error)
+
+
+def renew_when_busy():
+    for _ in range(200):
+        agent.lock("demo").acquire().release()
+    with agent.lock("demo", ttl=3) as held:
+        time.sleep(3.5)
+        print("held", held.held)
+
+
 def sockets_of(copy):
     copy.next()
     return sockets()

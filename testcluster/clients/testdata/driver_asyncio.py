@@ -181,6 +181,26 @@ async def cancel_during_loss():
             await asyncio.sleep(0)
 
 
+async def cancel_all():
+    async with agent.announce("web", 8000):
+        await agent.next("web")
+        for task in asyncio.all_tasks():
+            task.cancel()
+        await stdin.read()
+
+
+async def fork_and_exit():
+    try:
+        async with agent.announce("web", 8000):
+            if not os.fork():
+                sys.exit()
+            os.wait()
+            print("ports", *(instance.port for instance in await agent.instances("web")))
+    except SystemExit:
+        print("child exited")
+        os._exit(0)
+
+
 async def main():
     global stdin
     stdin = asyncio.StreamReader()

@@ -52,13 +52,14 @@ class AsyncAnnouncement:
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        if self._task and not self._task.done():
+        if self._task and self._hold.is_active():
             await asyncio.shield(start_task(self._close(self._task, deregister=not _is_crash(kind))))
 
     async def _close(self, task: asyncio.Task[None], deregister: bool) -> None:
         await self._hold.close(deregister)
-        task.cancel()
-        await asyncio.wait([task])
+        if task.cancel():
+            await asyncio.wait([task])
+        self._hold.drop_connection()
 
 
 def _is_crash(kind: type[BaseException] | None) -> bool:

@@ -38,24 +38,29 @@ class Hold:
         await ride_out(self._transport, self._connect)
 
     async def keep(self) -> None:
-        """Announces the instance again whenever the connection ends, until `close`."""
+        """Announces the instance again whenever the connection ends, until `close`.
+
+        A cancellation leaves the connection open, so that `close` can still deregister the instance.
+        """
         while self._stream:
-            connection = self._stream.connection
-            try:
-                await connection.wait_closed()
-            finally:
-                connection.close()
-                self._stream = None
+            await self._stream.connection.wait_closed()
+            self.drop_connection()
             await self._reconnect()
+
+    def drop_connection(self) -> None:
+        """Must not be called while `keep` is reading."""
+        if self._stream:
+            self._stream.connection.close()
+            self._stream = None
 
     async def close(self, deregister: bool) -> None:
         """Ends the hold. Unless deregister is true, the agent treats that as a crash."""
-        if self._is_active():
+        if self.is_active():
             self._deregisters = deregister
             self._closed = True
             await self._disconnect()
 
-    def _is_active(self) -> bool:
+    def is_active(self) -> bool:
         return not self._closed and self._pid == os.getpid()
 
     async def _connect(self, deadline: float) -> None:
@@ -77,10 +82,10 @@ class Hold:
     async def _reconnect(self) -> None:
         pause = RETRY_PAUSE
         logged = ""
-        while not self._stream and self._is_active():
+        while not self._stream and self.is_active():
             await self._transport.runtime.sleep(pause)
             try:
-                if self._is_active():
+                if self.is_active():
                     await self._connect(now() + self._transport.timeout)
             except Exception as error:  # nobody else would see it
                 agent_down = isinstance(error, PeerError) and error.type in AGENT_DOWN

@@ -2,11 +2,13 @@
 
 import threading
 
-from ._keeper import keeper
+from ._keeper import TICK, keeper
 from ._lease import Lease
 from ._process import own
 from ._runtime import run
 from ._waiter import Waiter
+
+JOIN_TIMEOUT = 1.0  # seconds; a renewal ends with the release, unless the agent hangs
 
 
 class Lock:
@@ -26,6 +28,7 @@ class Lock:
         self._waiter = waiter
         self._used = threading.Lock()
         self._lease: Lease | None = None
+        self._timer: threading.Timer | None = None  # renews a lock that is taken during startup
 
     @property
     def held(self) -> bool:
@@ -40,7 +43,11 @@ class Lock:
         self._lease = run(self._waiter.acquire())
         self.fence = self._lease.fence
         own(self)
-        keeper().add(self._start_renewal)
+        try:
+            self._schedule_renewal(self._lease)
+        except BaseException as error:  # such as gevent's Timeout, because starting a thread yields
+            self.__exit__(type(error))
+            raise
         return self
 
     def release(self) -> None:
@@ -59,10 +66,25 @@ class Lock:
         if lease.inherited:
             self._disown()
         run(lease.release())
+        if self._timer:
+            self._timer.cancel()
+            self._timer.join(JOIN_TIMEOUT)
         if lease.lost:
             self.lost.set()
         if self.lost.is_set() and kind is None:
             raise lease.loss()
+
+    def _schedule_renewal(self, lease: Lease) -> None:
+        current = keeper()
+        current.count_lock()
+        if current.may_linger:
+            current.add(self._start_renewal)
+            return
+        timer = threading.Timer(TICK, self._renew, [lease])
+        timer.name = "peerhq lock"
+        timer.daemon = True
+        timer.start()
+        self._timer = timer
 
     def _start_renewal(self) -> None:
         lease = self._lease
@@ -80,5 +102,6 @@ class Lock:
             self.lost.set()
 
     def _disown(self) -> None:
+        self._timer = None
         self.lost = threading.Event()  # another thread may have had the mutex of the old one
         self.lost.set()

@@ -6,6 +6,7 @@ process ids, and the hook only makes a child let go of its parent's resources so
 
 import os
 import socket
+import threading
 import weakref
 from typing import Protocol
 
@@ -21,9 +22,11 @@ _resources: dict[int, weakref.WeakSet[Resource]] = {}  # by the id of the proces
 def generation() -> object:
     """Returns a value that changes after a fork, and after gevent patches the standard library.
 
-    A socket, mutex or thread of an earlier generation must not be used.
+    A socket, mutex or thread of another generation must not be used. Under gevent, each native thread
+    is a generation, because sockets and greenlets work only in the thread that created them.
     """
-    return os.getpid(), socket.socket
+    under_gevent = socket.socket.__module__.startswith("gevent")
+    return os.getpid(), socket.socket, threading.get_native_id() if under_gevent else None
 
 
 def own(resource: Resource) -> None:

@@ -1,0 +1,57 @@
+//go:build linux
+
+package clients_test
+
+import (
+	"os/exec"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+// uWSGI forks without resetting the GIL, so its workers hang if a thread of the master was asking for it.
+func TestLockAtImportLeavesNoThread(t *testing.T) {
+	inEach(t, []string{"python"}, func(h *host) { h.drive("threads-after-lock").expect("MainThread", "MainThread") })
+}
+
+// After its first locks, a process starts their renewals in another way.
+func TestBusyProcessRenewsItsLocks(t *testing.T) {
+	inEach(t, []string{"python"}, func(h *host) { h.drive("renew-when-busy").expect("held True") })
+}
+
+// asyncio.run cancels all tasks when it ends, including those of the package.
+func TestCancellingAllTasksEndsAnAnnouncementInOrder(t *testing.T) {
+	inEach(t, asyncio, func(h *host) {
+		h.drive("cancel-all").expect("aborted")
+		if got := h.health(); got != "" {
+			h.Errorf("the instance is still there, and %s", got)
+		}
+	})
+}
+
+func TestForkedChildLeavesAnAnnouncementAlone(t *testing.T) {
+	inEach(t, asyncio, func(h *host) { h.drive("fork-and-exit").expect("child exited", "ports 8000") })
+}
+
+func TestLockIsReleasedIfItsRenewalCannotStart(t *testing.T) {
+	inEach(t, []string{"python"}, func(h *host) {
+		h.drive("no-more-threads").expect("can't start new thread")
+		if holder := h.lock("demo").Holder; holder != nil {
+			h.Errorf("the lock is still held by %+v", holder)
+		}
+	})
+}
+
+func TestGeventWithNativeThreads(t *testing.T) {
+	slow.Full(t)
+	const systemPython = "/usr/bin/python3"
+	if err := exec.Command(systemPython, "-c", "import gevent").Run(); err != nil {
+		testenv.Unavailable(t, "gevent", "needs python3-gevent")
+	}
+	inEach(t, []string{"python"}, func(h *host) {
+		p := h.startPythonServer(systemPython, "-u", "testdata/late_gevent.py")
+		p.expect("greenlet True", "native thread True", "greenlet True", "released")
+		p.exits()
+	})
+}
