@@ -31,7 +31,7 @@ func (h *host) announce() *process {
 }
 
 func TestWorkersShareAnInstance(t *testing.T) {
-	inEach(t, pythons, func(h *host) {
+	inEach(t, packages, func(h *host) {
 		workers := []*process{h.announce(), h.announce()}
 		must(h.client.Next(h.Context(), api.NextQuery{Service: "web", ServiceTags: []string{"canary"}}))
 		for i, want := range []string{"passing", ""} {
@@ -46,7 +46,7 @@ func TestWorkersShareAnInstance(t *testing.T) {
 }
 
 func TestAnnouncementLivesAsLongAsItsProcess(t *testing.T) {
-	inEach(t, pythons, func(h *host) {
+	inEach(t, packages, func(h *host) {
 		p := h.announce()
 		for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 			h.restartAgent(signal)

@@ -27,13 +27,12 @@ func TestServices(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) { h.drive("services").expectServices() })
 }
 
-// An agent that is full closes silent connections, so a client must not open hundreds before it writes.
 func TestBurstOfCalls(t *testing.T) {
-	inEach(t, []string{"node"}, func(h *host) { h.drive("burst", "200").expect("paced", "200 picks") })
+	inEach(t, []string{"node"}, func(h *host) { h.drive("burst", "1000").expect("1000 picks") })
 }
 
 func TestSelection(t *testing.T) {
-	inEach(t, pythons, func(h *host) {
+	inEach(t, packages, func(h *host) {
 		for _, instance := range []api.Registration{
 			{ID: "one", Port: 81},
 			{ID: "two", Port: 82},
@@ -56,14 +55,14 @@ func TestSelection(t *testing.T) {
 }
 
 func TestRegistrationExpires(t *testing.T) {
-	inEach(t, pythons, func(h *host) {
+	inEach(t, packages, func(h *host) {
 		h.drive("calls").call("register-expiring", "registered")
 		h.awaitHealth("")
 	})
 }
 
 func TestBadTokenFile(t *testing.T) {
-	inEach(t, pythons, func(h *host) {
+	inEach(t, packages, func(h *host) {
 		h.env = append(h.env, "PEER_HTTP_TOKEN_FILE="+h.write("token", ""))
 		h.drive("calls").call("explain", "ok") // the socket needs no token
 		h.intercept(func(w http.ResponseWriter, _ *http.Request) bool { return refuse(w, api.KindUnauthorized) })

@@ -38,7 +38,6 @@ const (
 var (
 	allLanguages = []string{"python", "asyncio", "node", "go"}
 	packages     = []string{"python", "asyncio", "node"}
-	pythons      = []string{"python", "asyncio"}
 )
 
 // A host has a Redis and an agent, on which the drivers of one language run.

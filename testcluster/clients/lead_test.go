@@ -15,7 +15,7 @@ func (h *host) forceRelease(name string) {
 }
 
 func TestLeaderCampaignsAgain(t *testing.T) {
-	inEach(t, pythons, func(h *host) {
+	inEach(t, packages, func(h *host) {
 		p := h.drive("lead", "db")
 		p.acquired()
 		p.call("fail", "ended")
@@ -30,7 +30,7 @@ func TestLeaderCampaignsAgain(t *testing.T) {
 }
 
 func TestLeaderOutlastsOutages(t *testing.T) {
-	inEach(t, pythons, func(h *host) {
+	inEach(t, packages, func(h *host) {
 		p := h.drive("lead", "db")
 		p.acquired()
 		h.redis.Cut()
@@ -43,7 +43,7 @@ func TestLeaderOutlastsOutages(t *testing.T) {
 }
 
 func TestLeadExcludesElect(t *testing.T) {
-	inEach(t, pythons, func(h *host) {
+	inEach(t, packages, func(h *host) {
 		leader := h.drive("lead", "db")
 		leader.acquired()
 		elect := h.start(h.agentEnv, testenv.Binary(h), "elect", "db", "--", "sh", "-c", "echo elected; exec sleep 600")
@@ -61,5 +61,5 @@ func TestLeadExcludesElect(t *testing.T) {
 }
 
 func TestLeadRefusesABadName(t *testing.T) {
-	inEach(t, pythons, func(h *host) { h.drive("lead", "a\nb").expect("error PeerError bad-request") })
+	inEach(t, packages, func(h *host) { h.drive("lead", "a\nb").expect("error PeerError bad-request") })
 }

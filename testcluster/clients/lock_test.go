@@ -61,7 +61,7 @@ func TestSemaphore(t *testing.T) {
 }
 
 func TestSharedLock(t *testing.T) {
-	inEach(t, pythons, func(h *host) {
+	inEach(t, packages, func(h *host) {
 		h.drive("lock", "demo", forMinute, "0", shared).acquired()
 		h.drive("lock", "demo", forMinute, "0", shared).acquired()
 		h.drive("lock", "demo", forMinute, "0", exclusive).expect("error LockTimeout lock-held")
@@ -70,7 +70,7 @@ func TestSharedLock(t *testing.T) {
 
 // The agent that receives the release is not the one that was told the period.
 func TestOncePerPeriod(t *testing.T) {
-	inEach(t, pythons, func(h *host) {
+	inEach(t, packages, func(h *host) {
 		first := h.drive("once", "job", "600000")
 		first.expect("running job")
 		h.restartAgent(syscall.SIGKILL)
@@ -83,7 +83,7 @@ func TestOncePerPeriod(t *testing.T) {
 
 // By the time that the agent responds, another host's run of this period may be over.
 func TestLateGrantRunsNoJob(t *testing.T) {
-	inEach(t, pythons, func(h *host) {
+	inEach(t, packages, func(h *host) {
 		h.intercept(func(http.ResponseWriter, *http.Request) bool {
 			time.Sleep(600 * time.Millisecond)
 			return false
@@ -93,7 +93,7 @@ func TestLateGrantRunsNoJob(t *testing.T) {
 }
 
 func TestGrantExpiresBeforeItIsRead(t *testing.T) {
-	inEach(t, pythons, func(h *host) {
+	inEach(t, packages, func(h *host) {
 		first := must(h.client.Acquire(h.Context(), "demo", api.LockOptions{TTL: time.Minute}))
 		p := h.drive("lock", "demo", briefly, noLimit, exclusive)
 		h.awaitWaiters("demo", 1)
@@ -111,7 +111,7 @@ func TestGrantExpiresBeforeItIsRead(t *testing.T) {
 }
 
 func TestBatchOfLocks(t *testing.T) {
-	inEach(t, pythons, func(h *host) {
+	inEach(t, packages, func(h *host) {
 		h.drive("batch", "300").expect("300 held")
 		if left := h.tellRedis("KEYS", "peer:{order/*}"); left != "" {
 			h.Errorf("not released: %s", left)

@@ -49,7 +49,7 @@ func refuse(w http.ResponseWriter, kind api.Kind) bool {
 
 // The only instance is announced on this host, so the restarted agent at first has none.
 func TestCallsRideOutARestart(t *testing.T) {
-	inEach(t, pythons, func(h *host) {
+	inEach(t, packages, func(h *host) {
 		h.announce()
 		picker := h.drive("calls")
 		picker.call("pick", "8000")
@@ -67,7 +67,7 @@ func TestCallsRideOutARestart(t *testing.T) {
 }
 
 func TestCallsFailAtOnceInAnOutage(t *testing.T) {
-	inEach(t, pythons, func(h *host) {
+	inEach(t, packages, func(h *host) {
 		var up atomic.Bool
 		var refused atomic.Int32
 		h.intercept(func(w http.ResponseWriter, _ *http.Request) bool {
@@ -96,7 +96,7 @@ func TestCallsFailAtOnceInAnOutage(t *testing.T) {
 }
 
 func TestOnlySafeCallsAreRepeated(t *testing.T) {
-	inEach(t, pythons, func(h *host) {
+	inEach(t, packages, func(h *host) {
 		check(h.client.Register(h.Context(), "web", api.Registration{Port: 81}))
 		must(h.client.Acquire(h.Context(), "demo", api.LockOptions{TTL: time.Hour}))
 		var cutNext atomic.Bool

@@ -1,2 +1,7 @@
-export { Agent } from "./lib/agent.js";
-export { LockLost, LockTimeout, NoPeer, PeerError, Unavailable } from "./lib/errors.js";
+// The package is CommonJS, so that import and require share one copy of each class.
+"use strict";
+
+const { Agent } = require("./lib/agent.js");
+const { LockLost, LockTimeout, NoPeer, PeerError, Unavailable } = require("./lib/errors.js");
+
+module.exports = { Agent, LockLost, LockTimeout, NoPeer, PeerError, Unavailable };

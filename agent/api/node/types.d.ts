@@ -1,20 +1,27 @@
 /** The peer agent of this host. All times are in milliseconds. */
 export class Agent {
   constructor(options?: AgentOptions);
-  /** The answer of /v1/status. */
-  status(): Promise<Status>;
+  /** Closes the idle connections. Locks and announcements last until you end them. */
+  close(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+  /** The JSON of /v1/status. Unlike the other calls, it does not wait for a restarting agent. */
+  status(options?: Abortable): Promise<Status>;
   /** All members, whatever their state. */
-  members(): Promise<Member[]>;
+  members(options?: Abortable): Promise<Member[]>;
   /** Yields the members now and after each change, also across a restart of the agent. */
   watchMembers(options?: Abortable): AsyncGenerator<Member[], void>;
   /** Picks the next healthy instance, or a member. Rejects with NoPeer if there is none. */
   next(service?: string, options?: NextOptions): Promise<Peer>;
-  /** Announces an instance on this host until deregister. */
+  /** Picks different instances to try in order, starting with the one that next would pick. */
+  pick(service?: string, options?: PickOptions): Promise<Peer[]>;
+  /** Keeps an instance in rotation until it is closed or this process ends. Workers on one port share it. */
+  announce(name: string, port: number, options?: RegisterOptions): Promise<Announcement>;
+  /** Registers an instance on this host until deregister. */
   register(name: string, port: number, options?: RegisterOptions): Promise<void>;
   /** Removes an instance of this host, by its id or the name of its service. */
-  deregister(name: string): Promise<void>;
+  deregister(name: string, options?: Abortable): Promise<void>;
   /** The instances of a service that are in rotation. */
-  instances(name: string): Promise<Instance[]>;
+  instances(name: string, options?: Abortable): Promise<Instance[]>;
   /** Yields instances(name) now and after each change, also across a restart of the agent. */
   watchInstances(name: string, options?: Abortable): AsyncGenerator<Instance[], void>;
   /**
@@ -23,6 +30,15 @@ export class Agent {
    */
   lock<T>(name: string, options: LockOptions, work: Work<T>): Promise<T>;
   lock<T>(name: string, work: Work<T>): Promise<T>;
+  /** Waits for a lock, and renews it until you release it. */
+  acquire(name: string, options?: LockOptions): Promise<AcquiredLock>;
+  /**
+   * Calls work whenever this process holds the lock. After a loss, an exception or an outage, it emits a
+   * warning and waits for the lock again. It resolves when work returns with the lock still held, or when
+   * options.signal is aborted and work has ended.
+   */
+  lead(name: string, options: LeadOptions, work: Work<unknown>): Promise<void>;
+  lead(name: string, work: Work<unknown>): Promise<void>;
 }
 
 export interface AgentOptions {
@@ -40,7 +56,7 @@ export interface Abortable {
   signal?: AbortSignal;
 }
 
-export interface NextOptions {
+export interface NextOptions extends Abortable {
   /** Only instances that have all these tags. */
   tags?: string[];
   /** See `peer help balancing`. Default: round robin. */
@@ -48,13 +64,26 @@ export interface NextOptions {
   key?: string;
 }
 
-export interface RegisterOptions {
+export interface PickOptions extends NextOptions {
+  /** The most instances to return. Default: 3. */
+  count?: number;
+}
+
+export interface Announcement {
+  /** Removes the instance, unless it is drained or another worker still announces it. */
+  close(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+export interface RegisterOptions extends Abortable {
   id?: string;
   host?: string;
   tags?: string[];
   meta?: Record<string, string>;
   /** As over HTTP: { http: URL } or { tcp: ADDRESS }. */
   check?: Record<string, unknown>;
+  /** Removes the instance once it has been critical for this long. */
+  expireAfter?: number;
 }
 
 /** Its signal ends the wait. After the grant it aborts Lock.signal, and the lock stays until work ends. */
@@ -67,7 +96,11 @@ export interface LockOptions extends Abortable {
   slots?: number;
   /** Makes it a lock for any number of readers. */
   shared?: boolean;
+  /** Keeps the lock for this long after the grant, even if it is released sooner. With wait: 0, a job runs once per period. */
+  atLeast?: number;
 }
+
+export type LeadOptions = Pick<LockOptions, "ttl" | "signal">;
 
 export type Work<T> = (lock: Lock) => T | PromiseLike<T>;
 
@@ -78,6 +111,13 @@ export interface Lock {
   readonly held: boolean;
   /** Aborted with a LockLost when the lock is lost. */
   readonly signal: AbortSignal;
+}
+
+export interface AcquiredLock extends Lock {
+  readonly name: string;
+  /** Rejects with LockLost if the lock was lost meanwhile. A second call does nothing. */
+  release(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
 }
 
 /** Where to reach a service on the member name, or that member's gossip port. */
@@ -106,7 +146,7 @@ export interface Status extends Record<string, unknown> {
 }
 
 export class PeerError extends Error {
-  constructor(detail: string, type: string, fix: string);
+  constructor(detail?: string, type?: string, fix?: string, options?: { cause?: unknown });
   /** The cause for programs, such as "no-redis". */
   readonly type: string;
   /** Advice for people. */
@@ -120,3 +160,10 @@ export class NoPeer extends PeerError {}
 export class LockTimeout extends PeerError {}
 /** The lock ended before its work did. */
 export class LockLost extends PeerError {}
+
+// For projects whose lib setting lacks esnext.disposable.
+declare global {
+  interface SymbolConstructor {
+    readonly asyncDispose: unique symbol;
+  }
+}

@@ -1,19 +1,34 @@
 // The driver for Node; see ../doc.go.
 
-import { subscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { readFile, writeFile } from "node:fs/promises";
-import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Agent, PeerError } from "../../../agent/api/node/index.js";
 
 const agent = new Agent();
-const endOfInput = once(process.stdin.resume(), "end");
+const input = createInterface({ input: process.stdin });
+const endOfInput = once(input, "close");
 const interrupt = new AbortController();
 process.on("SIGINT", () => interrupt.abort());
 
+const ports = (peers) => peers.map(({ port }) => port).join(" ");
+
+// Each returns the line to print.
+const calls = {
+  instances: () => agent.instances("web").then(ports),
+  pick: () => agent.pick("web").then(ports),
+  by_key: async () => (await agent.next("web", { policy: "by_key", key: "user" })).port,
+  "bad-policy": () => agent.next("web", { policy: "bad-policy" }),
+  lock: () => agent.lock("demo", { wait: 0 }, () => "locked"),
+  "register-expiring": () => agent.register("web", 8000, { check: { ttl_ms: 60_000 }, expireAfter: 1000 }).then(() => "registered"),
+  deregister: () => agent.deregister("web"),
+  explain: () => agent.next().then(() => "ok", String),
+};
+
 const commands = {
   async lock(name, ttl, wait, slots) {
-    const options = { ttl: +ttl, wait: wait < 0 ? undefined : +wait, slots: +slots || undefined };
+    const options = { ttl: +ttl, wait: wait < 0 ? undefined : +wait, slots: slots > 0 ? +slots : undefined, shared: slots < 0 };
     await agent.lock(name, { ...options, signal: interrupt.signal }, async (lock) => {
       globalThis.gc();
       console.log(`acquired ${lock.fence}`);
@@ -56,14 +71,51 @@ const commands = {
     for await (const list of agent.watchMembers()) console.log(...list.map(({ name, state }) => `${name} ${state}`));
   },
 
-  async burst(calls) {
-    await agent.next();
-    let opened = 0;
-    subscribe("net.client.socket", () => opened++);
-    const picks = Array.from({ length: +calls }, () => agent.next());
-    await nextTurn();
-    console.log(opened < calls / 4 ? "paced" : `${opened} silent connections`);
-    console.log(`${(await Promise.all(picks)).length} picks`);
+  async burst(count) {
+    const picks = await Promise.all(Array.from({ length: +count }, () => agent.next()));
+    console.log(`${picks.length} picks`);
+  },
+
+  async once(name, atLeast) {
+    const lock = await agent.acquire(name, { wait: 0, ttl: 60_000, atLeast: +atLeast });
+    console.log("running", lock.name);
+    await endOfInput;
+    await lock.release();
+    await lock.release();
+    console.log("released");
+  },
+
+  async batch(count) {
+    const locks = await Promise.all(Array.from({ length: +count }, (_, i) => agent.acquire(`order/${i}`)));
+    const held = locks.filter((lock) => lock.held);
+    await Promise.all(locks.map((lock) => lock.release()));
+    console.log(`${held.length} held`);
+  },
+
+  async lead(name) {
+    await agent.lead(name, { ttl: 5000, signal: interrupt.signal }, async ({ fence, signal }) => {
+      console.log(`acquired ${fence}`);
+      try {
+        const [line] = await Promise.race([endOfInput, once(input, "line", { signal })]);
+        if (line) throw new Error(line);
+      } finally {
+        console.log("ended");
+      }
+    });
+    console.log(interrupt.signal.aborted ? "aborted" : "released");
+  },
+
+  async announce() {
+    const announcement = await agent.announce("web", 8000, { tags: ["canary"] });
+    console.log("announced");
+    await endOfInput;
+    await announcement.close();
+    console.log("closed");
+  },
+
+  async calls() {
+    for await (const line of input) await calls[line]().then(console.log, report);
+    await agent.close();
   },
 
   abandon() {
@@ -80,10 +132,10 @@ const commands = {
   },
 };
 
-try {
-  await commands[process.argv[2]](...process.argv.slice(3));
-} catch (error) {
+function report(error) {
   console.error(error);
   if (error instanceof PeerError) console.log("error", error.name, error.fix ? error.type : "without a fix");
   else console.log(error === interrupt.signal.reason ? "aborted" : "unknown error");
 }
+
+await commands[process.argv[2]](...process.argv.slice(3))?.catch(report);

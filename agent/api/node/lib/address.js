@@ -1,15 +1,15 @@
 // Where the agent listens.
+"use strict";
 
-import { lstatSync } from "node:fs";
-import { hostname } from "node:os";
+const { fs, os } = require("./builtins.js");
 
 /** @typedef {{ url: URL, socketPath?: string }} Endpoint */
 
 /** @type {Endpoint} */
-export const defaultPort = { url: new URL("http://127.0.0.1:7980") };
+const defaultPort = { url: new URL("http://127.0.0.1:7980") };
 
 /** @param {string} address a form that `peer --addr` takes @returns {Endpoint} */
-export function parseAddress(address) {
+function parseAddress(address) {
   if (/^(\/|unix:)/.test(address)) {
     return { url: new URL("http://localhost"), socketPath: address.replace(/^unix:(\/\/)?/, "") };
   }
@@ -22,7 +22,7 @@ export function parseAddress(address) {
 }
 
 /** @returns {Endpoint[]} the socket of the system's agent, and then those of this user's, as `peer` tries them */
-export function defaultSockets() {
+function defaultSockets() {
   const uid = process.geteuid?.();
   if (uid === undefined) return [];
   const { XDG_RUNTIME_DIR, TMPDIR, HOME } = process.env;
@@ -31,7 +31,7 @@ export function defaultSockets() {
     `${TMPDIR}/peer`,
     `/tmp/peer-uid${uid}`,
     `/dev/shm/peer-uid${uid}`,
-    `${HOME}/.peer-${hostname()}`,
+    `${HOME}/.peer-${os.hostname()}`,
     `/run/user/${uid}/peer`,
   ].filter((folder) => folder.startsWith("/") && isOwn(folder, uid));
   return ["/run/peer", "/var/run/peer", ...own].map((folder) => parseAddress(`${folder}/peer.sock`));
@@ -43,9 +43,16 @@ export function defaultSockets() {
  */
 function isOwn(folder, uid) {
   try {
-    const info = lstatSync(folder);
+    const info = fs.lstatSync(folder);
     return info.isDirectory() && [0, uid].includes(info.uid) && (info.mode & 0o022) === 0;
   } catch {
     return false;
   }
 }
+
+/** @param {Endpoint} endpoint @returns {string} */
+function nameOf({ url, socketPath }) {
+  return socketPath ?? url.host;
+}
+
+module.exports = { defaultPort, defaultSockets, nameOf, parseAddress };

@@ -1,14 +1,22 @@
 // The calls of the package. types.d.ts describes them.
+"use strict";
 
 /** @import * as api from "../types.js" */
-/** @import { Answer } from "./transport.js" */
-import { hasType } from "./errors.js";
-import { withLock } from "./lock.js";
-import { resultOf, segment, Transport } from "./transport.js";
-import { watch } from "./watch.js";
+/** @import { Request } from "./http.js" */
+const { lead } = require("./campaign.js");
+const { Hold } = require("./hold.js");
+const { resultOf, segment } = require("./http.js");
+const { acquire, withLock } = require("./lock.js");
+const { Transport } = require("./transport.js");
+const { Waiter } = require("./waiter.js");
+const { watch } = require("./watch.js");
+
+const LOCK_OPTIONS = ["wait", "ttl", "slots", "shared", "atLeast", "signal"];
+const NEXT_OPTIONS = ["tags", "policy", "key", "signal"];
+const MEMBERS = { method: "GET", path: "/v1/members" };
 
 /** @implements {api.Agent} */
-export class Agent {
+class Agent {
   #transport;
 
   /** @param {api.AgentOptions} options */
@@ -16,54 +24,70 @@ export class Agent {
     this.#transport = new Transport(only(options, "address", "token", "tls", "timeout"));
   }
 
+  /** @type {api.Agent["close"]} */
+  async close() {
+    this.#transport.closeIdle();
+  }
+
+  /** @returns {Promise<void>} */
+  [Symbol.asyncDispose]() {
+    return this.close();
+  }
+
   /** @type {api.Agent["status"]} */
-  async status() {
-    return resultOf(await this.#transport.request("GET", "/v1/status"));
+  async status(options) {
+    // It is never repeated, because its caller wants to know whether the agent is up.
+    return resultOf(await this.#transport.request({ method: "GET", path: "/v1/status" }, { signal: signalIn(options) }));
   }
 
   /** @type {api.Agent["members"]} */
-  async members() {
-    return membersOf(await this.#transport.request("GET", "/v1/members"));
+  async members(options) {
+    return membersOf(await this.#call(MEMBERS, signalIn(options)));
   }
 
   /** @type {api.Agent["watchMembers"]} */
   watchMembers(options = {}) {
-    return watch(this.#transport, "/v1/members?", membersOf, only(options, "signal").signal);
+    return watch(this.#transport, MEMBERS, membersOf, only(options, "signal").signal);
   }
 
   /** @type {api.Agent["next"]} */
   async next(service, options = {}) {
-    const { tags = [], policy, key } = only(options, "tags", "policy", "key");
-    const query = new URLSearchParams();
-    for (const [name, value] of Object.entries({ service, policy, key })) {
-      if (value !== undefined) query.append(name, value);
-    }
-    for (const tag of [tags].flat()) query.append("service_tag", tag);
-    const [peer] = resultOf(await this.#transport.request("GET", `/v1/next?${query}`)).peers;
-    return peerAt(peer.name, peer.addr, peer.port);
+    const [peer] = await this.#select(service, only(options, ...NEXT_OPTIONS));
+    return peer;
+  }
+
+  /** @type {api.Agent["pick"]} */
+  async pick(service, options = {}) {
+    const { count = 3, ...rest } = only(options, "count", ...NEXT_OPTIONS);
+    return this.#select(service, { count, ...rest });
+  }
+
+  /** @type {api.Agent["announce"]} */
+  async announce(name, port, options = {}) {
+    const hold = new Hold(this.#transport, name, registration(port, options));
+    await hold.open(options.signal);
+    const close = () => hold.close();
+    return { close, [Symbol.asyncDispose]: close };
   }
 
   /** @type {api.Agent["register"]} */
   async register(name, port, options = {}) {
-    const { host, ...rest } = only(options, "id", "host", "tags", "meta", "check");
-    const body = { ...rest, port, addr: host };
-    resultOf(await this.#transport.request("PUT", `/v1/services/${segment(name)}`, { body }));
+    await this.#call({ method: "PUT", path: `/v1/services/${segment(name)}`, body: registration(port, options) }, options.signal);
   }
 
   /** @type {api.Agent["deregister"]} */
-  async deregister(name) {
-    resultOf(await this.#transport.request("DELETE", `/v1/services/${segment(name)}`));
+  async deregister(name, options) {
+    await this.#call({ method: "DELETE", path: `/v1/services/${segment(name)}` }, signalIn(options));
   }
 
   /** @type {api.Agent["instances"]} */
-  async instances(name) {
-    return instancesOf(await this.#transport.request("GET", `/v1/services/${segment(name)}?eligible=true`));
+  async instances(name, options) {
+    return instancesOf(await this.#readCatalog(instancesRequest(name), signalIn(options)));
   }
 
   /** @type {api.Agent["watchInstances"]} */
   watchInstances(name, options = {}) {
-    const { signal } = only(options, "signal");
-    return watch(this.#transport, `/v1/services/${segment(name)}?eligible=true&`, instancesOf, signal);
+    return watch(this.#transport, instancesRequest(name), instancesOf, only(options, "signal").signal);
   }
 
   /**
@@ -74,8 +98,68 @@ export class Agent {
   async lock(name, options = {}, work) {
     if (typeof options === "function") return this.lock(name, {}, options);
     if (typeof work !== "function") throw new TypeError("pass the work: agent.lock(name, options, async (lock) => …)");
-    return withLock(this.#transport, name, only(options, "wait", "ttl", "slots", "shared", "signal"), work);
+    return withLock(new Waiter(this.#transport, name, only(options, ...LOCK_OPTIONS)), work);
   }
+
+  /** @type {api.Agent["acquire"]} */
+  async acquire(name, options = {}) {
+    return acquire(new Waiter(this.#transport, name, only(options, ...LOCK_OPTIONS)));
+  }
+
+  /**
+   * @param {string} name @param {api.LeadOptions | api.Work<unknown>} options @param {api.Work<unknown>} [work]
+   * @returns {Promise<void>}
+   */
+  async lead(name, options = {}, work) {
+    if (typeof options === "function") return this.lead(name, {}, options);
+    if (typeof work !== "function") throw new TypeError("pass the work: agent.lead(name, options, async (lock) => …)");
+    return lead(new Waiter(this.#transport, name, only(options, "ttl", "signal")), work);
+  }
+
+  /** @param {string | undefined} service @param {api.PickOptions} options @returns {Promise<api.Peer[]>} */
+  async #select(service, { count, tags = [], policy, key, signal }) {
+    const query = new URLSearchParams();
+    for (const [name, value] of Object.entries({ service, count, policy, key })) {
+      if (value !== undefined) query.append(name, String(value));
+    }
+    for (const tag of [tags].flat()) query.append("service_tag", tag);
+    const { peers } = await this.#readCatalog({ method: "GET", path: `/v1/next?${query}` }, signal);
+    return Array.from(peers, ({ name, addr, port }) => peerAt(name, addr, port));
+  }
+
+  /** @param {Request} request @param {AbortSignal} [signal] @returns {Promise<any>} */
+  async #readCatalog(request, signal) {
+    const result = await this.#call(request, signal);
+    this.#transport.outage.recordJoined();
+    return result;
+  }
+
+  /** @param {Request} request @param {AbortSignal} [signal] @returns {Promise<any>} */
+  async #call(request, signal) {
+    const transport = this.#transport;
+    const idempotent = request.method !== "DELETE"; // a second one would report that there is no such instance
+    return resultOf(await transport.rideOut((deadline) => transport.request(request, { deadline, signal }), { signal, idempotent }));
+  }
+}
+
+/**
+ * Ignores any other argument, such as the index in names.map(agent.instances, agent).
+ * @param {api.Abortable} [options] @returns {AbortSignal | undefined}
+ */
+function signalIn(options) {
+  return options?.signal;
+}
+
+/** @param {number} port @param {api.RegisterOptions} options @returns {object} */
+function registration(port, options) {
+  const { id, host, tags, meta, check, expireAfter = 0 } = only(options, "id", "host", "tags", "meta", "check", "expireAfter", "signal");
+  if (!Number.isFinite(expireAfter)) throw new RangeError("expireAfter must be milliseconds");
+  return { port, id, addr: host, tags, meta, check, expire_after_ms: Math.round(expireAfter) || undefined };
+}
+
+/** @param {string} name @returns {Request} */
+function instancesRequest(name) {
+  return { method: "GET", path: `/v1/services/${segment(name)}?eligible=true`, acceptedError: "no-such-service" };
 }
 
 /**
@@ -95,21 +179,17 @@ function peerAt(name, host, port) {
   return { name, host, port, address: host.includes(":") ? `[${host}]:${port}` : `${host}:${port}` };
 }
 
-/** @param {Answer} answer @returns {api.Member[]} */
-function membersOf(answer) {
-  return Array.from(resultOf(answer).members, ({ name, addr, state, eligible, tags }) => {
+/** @param {any} result @returns {api.Member[]} */
+function membersOf(result) {
+  return Array.from(result.members, ({ name, addr, state, eligible, tags }) => {
     const [, host, port] = addr.match(/^\[?(.*?)\]?:(\d+)$/);
     return { ...peerAt(name, host, Number(port)), state, eligible, tags };
   });
 }
 
-/** @param {Answer} answer @returns {api.Instance[]} */
-function instancesOf(answer) {
-  try {
-    const { instances } = resultOf(answer);
-    return Array.from(instances, ({ node, addr, port, id, tags, meta }) => ({ ...peerAt(node, addr, port), id, tags, meta }));
-  } catch (error) {
-    if (hasType(error, "no-such-service")) return [];
-    throw error;
-  }
+/** @param {any} result a service, or the problem document for an unknown one @returns {api.Instance[]} */
+function instancesOf({ instances = [] }) {
+  return Array.from(instances, ({ node, addr, port, id, tags, meta }) => ({ ...peerAt(node, addr, port), id, tags, meta }));
 }
+
+module.exports = { Agent };

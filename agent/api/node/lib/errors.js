@@ -1,19 +1,27 @@
 // The errors of this package, and which of the agent's problems each stands for.
+"use strict";
 
-export class PeerError extends Error {
-  /** @param {string} detail @param {string} type @param {string} fix */
-  constructor(detail, type, fix) {
-    super(fix ? `${detail} (${fix})` : detail);
+const { nameOf } = require("./address.js");
+
+class PeerError extends Error {
+  /** @param {string} detail @param {string} type @param {string} fix @param {ErrorOptions} [options] */
+  constructor(detail = "", type = "", fix = "", options = undefined) {
+    super(fix ? `${detail} (${fix})` : detail, options);
     this.name = new.target.name;
     this.type = type;
     this.fix = fix;
   }
 }
 
-export class Unavailable extends PeerError {}
-export class NoPeer extends PeerError {}
-export class LockTimeout extends PeerError {}
-export class LockLost extends PeerError {}
+class Unavailable extends PeerError {}
+class NoPeer extends PeerError {}
+class LockTimeout extends PeerError {}
+class LockLost extends PeerError {}
+
+// A minifier renames classes, but not keys.
+for (const [name, Class] of Object.entries({ PeerError, Unavailable, NoPeer, LockTimeout, LockLost })) {
+  Object.defineProperty(Class, "name", { value: name });
+}
 
 /** @type {[typeof PeerError, string[]][]} */
 const classes = [
@@ -24,19 +32,72 @@ const classes = [
 ];
 
 /** @param {Record<string, string>} problem a problem document of the agent @returns {PeerError} */
-export function errorOf({ type = "bad-answer", detail = "the call was refused", fix = "" }) {
+function errorOf({ type = "bad-answer", detail = "the call was refused", fix = "" }) {
   const kind = type.replace("urn:peer:error:", "");
   const Class = classes.find(([, kinds]) => kinds.includes(kind))?.[0] ?? PeerError;
   // The agent's advice for a held lock names a field and a route of HTTP.
   return new Class(detail, kind, Class === LockTimeout ? "raise wait, or leave it out to wait without a limit" : fix);
 }
 
+/**
+ * @param {import("./address.js").Endpoint} endpoint @param {unknown} cause the error of a socket or of the parser
+ * @returns {Unavailable}
+ */
+function unavailable(endpoint, cause) {
+  const { code = "", syscall, message } = /** @type {NodeJS.ErrnoException} */ (cause);
+  let type = "unreachable";
+  let fix = "see `peer status`";
+  if (/CERT|TLS|SSL|EPROTO|SIGNATURE/.test(code)) {
+    fix = "check that the agent has TLS, and name its CA in PEER_HTTP_CA_FILE";
+  } else if (code === "EMFILE") {
+    fix = "each waiting call needs a file descriptor: raise `ulimit -n`, or LimitNOFILE in the unit";
+  } else if (syscall === "connect" || syscall === "getaddrinfo" || code === "ECONNREFUSED") {
+    fix = "start `peer agent`, or name its address in PEER_HTTP_ADDR";
+  } else {
+    type = { ECONNRESET: "cut", EPIPE: "cut", ETIMEDOUT: "timeout" }[code] ?? "bad-answer";
+  }
+  return new Unavailable(`the agent at ${nameOf(endpoint)}: ${message || code}`, type, fix, { cause });
+}
+
+/** @param {string} code @param {string} message @returns {Error} */
+function socketError(code, message) {
+  return Object.assign(new Error(message), { code });
+}
+
+/**
+ * Reports whether error is the reason of a signal, or the AbortError in which Node wraps that reason.
+ * @param {any} error @param {unknown} reason @returns {boolean}
+ */
+function isCausedBy(error, reason) {
+  return reason !== undefined && [error, error?.cause].includes(reason);
+}
+
+/** @param {unknown} error @returns {string} its type, or "" if it is not a PeerError */
+function typeOf(error) {
+  return error instanceof PeerError ? error.type : "";
+}
+
 /** @param {unknown} error @param {...string} types @returns {boolean} */
-export function hasType(error, ...types) {
-  return error instanceof PeerError && types.includes(error.type);
+function hasType(error, ...types) {
+  return types.includes(typeOf(error));
 }
 
 /** @param {string} what @param {unknown} error @returns {void} */
-export function warn(what, error) {
+function warn(what, error) {
   process.emitWarning(`${what}: ${error}`, "PeerWarning");
 }
+
+module.exports = {
+  LockLost,
+  LockTimeout,
+  NoPeer,
+  PeerError,
+  Unavailable,
+  errorOf,
+  hasType,
+  isCausedBy,
+  socketError,
+  typeOf,
+  unavailable,
+  warn,
+};

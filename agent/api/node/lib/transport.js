@@ -1,175 +1,137 @@
-// Finds the agent, and sends requests over a pool of connections.
+// Sends requests to the agent, over a pool of connections.
+"use strict";
 
-import { readFileSync } from "node:fs";
-import http from "node:http";
-import https from "node:https";
-import { defaultPort, defaultSockets, parseAddress } from "./address.js";
-import { errorOf, hasType, Unavailable } from "./errors.js";
-import { pace } from "./pace.js";
+/** @import { Endpoint } from "./address.js" */
+/** @import { Connection, Response } from "./connection.js" */
+/** @import { Request } from "./http.js" */
+const { nameOf } = require("./address.js");
+const { currentToken } = require("./credentials.js");
+const { Dialer } = require("./dial.js");
+const { errorOf, hasType, PeerError, typeOf } = require("./errors.js");
+const { encode, resultOf } = require("./http.js");
+const { AGENT_DOWN, Outage, RETRY_PAUSE } = require("./outage.js");
+const { now, sleep } = require("./waiting.js");
 
-const MAX_ANSWER = 64 << 20; // bytes, as in the Go client
-const MAX_TIMER = 2 ** 31 - 1; // a longer timer would fire at once
-const MAX_IDLE = 5000; // the agent closes an idle connection much later
-const CANCEL_TIMEOUT = 1000;
+const MAX_IDLE_CONNECTIONS = 32;
 
-/**
- * @typedef {import("./address.js").Endpoint} Endpoint
- * @typedef {{ status: number, headers: http.IncomingHttpHeaders, text: string, endpoint: Endpoint }} Answer
- * @typedef {object} RequestOptions
- * @property {object} [body]
- * @property {number} [timeout]
- * @property {Endpoint} [via]
- * @property {boolean} [background] the request does not keep the process from exiting
- * @property {AbortSignal} [signal] tells the agent to give up; an answer that is under way is still returned
- */
+/** @typedef {import("./waiting.js").WaitOptions & { deadline?: number, via?: Endpoint, lateSuccess?: boolean }} RequestOptions */
 
-export class Transport {
-  /** @type {Endpoint | undefined} */
-  #named;
-  /** @type {Endpoint | undefined} */
-  #found;
+class Transport {
+  outage = new Outage();
+  #dialer;
   #token;
-  #pool;
+  /** @type {Connection[]} */
+  #idle = [];
 
   /** @param {import("../types.js").AgentOptions} options */
-  constructor({ address = process.env.PEER_HTTP_ADDR, token, tls, timeout = 10_000 }) {
-    this.timeout = timeout;
+  constructor({ address, token, tls, timeout = 10_000 }) {
+    this.timeout = Number(timeout);
     this.#token = token;
-    if (address && address !== "none") this.#named = parseAddress(address.trim());
-    const secure = this.#named?.url.protocol === "https:";
-    if (tls && !secure) throw new TypeError("tls needs an address that begins with https://");
-    // A pool of its own, because the global one may lead through a proxy.
-    const pool = { keepAlive: true, timeout: MAX_IDLE, maxFreeSockets: 16 };
-    this.#pool = secure ? new https.Agent({ ...pool, ...(tls ?? tlsFromEnvironment()) }) : new http.Agent(pool);
+    this.#dialer = new Dialer({ address, tls });
   }
 
-  /** @param {string} method @param {string} path @param {RequestOptions} options @returns {Promise<Answer>} */
-  async request(method, path, options = {}) {
-    if (!options.via) await pace(); // the calls of a held lock have a deadline, and retry by themselves
-    const endpoint = options.via ?? this.#named ?? (this.#found ??= await this.#find());
-    const token = (this.#token ?? fileNamedBy("PEER_HTTP_TOKEN_FILE"))?.trim(); // the file may be replaced
-    try {
-      return await this.#send(endpoint, method, path, options, token);
-    } catch (error) {
-      this.#found = undefined;
-      options.signal?.throwIfAborted();
-      throw error;
-    }
+  /** @returns {void} */
+  closeIdle() {
+    for (const connection of this.#idle.splice(0)) connection.close();
   }
 
-  /** @returns {Promise<Endpoint>} a default socket, or the socket that the default port names, or that port */
-  async #find() {
-    for (const endpoint of defaultSockets()) {
-      if (await this.#answers(endpoint)) return endpoint;
-    }
-    const path = String((await this.#send(defaultPort, "GET", "/livez", {})).headers["x-peer-socket"]);
-    const hasSocket = path.startsWith("/") && (await this.#answers(parseAddress(path)));
-    return hasSocket ? parseAddress(path) : defaultPort;
-  }
-
-  /** @param {Endpoint} endpoint @returns {Promise<boolean>} */
-  async #answers(endpoint) {
-    try {
-      await this.#send(endpoint, "GET", "/livez", {});
-      return true;
-    } catch (error) {
-      if (hasType(error, "unreachable")) return false;
-      throw error;
+  /**
+   * Calls attempt with a deadline, and repeats it while the agent seems to be restarting.
+   * @template T
+   * @param {(deadline: number) => Promise<T>} attempt @param {{ signal?: AbortSignal, idempotent?: boolean }} options
+   * @returns {Promise<T>}
+   */
+  async rideOut(attempt, { signal, idempotent = true }) {
+    const deadline = now() + this.timeout;
+    for (;;) {
+      try {
+        return await attempt(deadline);
+      } catch (error) {
+        signal?.throwIfAborted();
+        const safe = idempotent || !hasType(error, "cut");
+        const hasTime = now() + 2 * RETRY_PAUSE < deadline;
+        if (!(safe && hasTime && this.outage.mayBeRestart(typeOf(error), now()))) throw error;
+      }
+      await sleep(RETRY_PAUSE, { signal });
     }
   }
 
   /**
-   * @param {Endpoint} endpoint @param {string} method @param {string} path @param {RequestOptions} options
-   * @param {string} [token] @returns {Promise<Answer>}
+   * Sends a request once, and returns a successful response.
+   * @param {Request} request @param {RequestOptions} options @returns {Promise<Response>}
    */
-  async #send(endpoint, method, path, { body, timeout = this.timeout, background, signal }, token) {
+  async request(request, options) {
+    const { connection, response } = await this.open(request, options);
+    this.#recycle(connection, response);
+    return response;
+  }
+
+  /**
+   * Is like request, but leaves the connection to the caller.
+   * @param {Request} request @param {RequestOptions} options
+   * @returns {Promise<{ connection: Connection, response: Response }>}
+   */
+  async open(request, options) {
+    const { deadline = now() + this.timeout, via, signal } = options;
     signal?.throwIfAborted();
-    const { url, socketPath } = endpoint;
-    const data = JSON.stringify(body);
-    const request = (url.protocol === "https:" ? https : http).request(url, {
-      method,
-      socketPath,
-      path: url.pathname.replace(/\/$/, "") + path,
-      agent: this.#pool,
-      headers: { "content-type": "application/json", ...(token && { authorization: `Bearer ${token}` }) },
-    });
-    const expire = () => request.destroy(Object.assign(new Error("no answer in time"), { code: "ETIMEDOUT" }));
-    let timer = timeout > MAX_TIMER ? undefined : setTimeout(expire, timeout).unref();
-    const cancel = () => {
-      clearTimeout(timer);
-      timer = setTimeout(expire, CANCEL_TIMEOUT).unref();
-      if (request.writableFinished) request.socket?.end();
-      else request.destroy();
-    };
-    signal?.addEventListener("abort", cancel);
-    if (background) request.on("socket", (socket) => socket.unref());
+    const token = currentToken(this.#token);
+    let connection;
+    let response;
     try {
-      /** @type {http.IncomingMessage} */
-      const response = await new Promise((resolve, reject) => {
-        request.on("response", resolve).on("error", reject).end(data);
-      });
-      return { status: response.statusCode ?? 0, headers: response.headers, text: await read(response), endpoint };
+      connection = this.#reuse(via) ?? (await this.#connect(deadline, options));
+      response = await connection.exchange(encode(request, connection.endpoint, token), deadline, options);
     } catch (error) {
-      throw unavailable(socketPath ?? url.host, /** @type {NodeJS.ErrnoException} */ (error));
-    } finally {
-      clearTimeout(timer);
-      signal?.removeEventListener("abort", cancel);
+      connection?.close();
+      signal?.throwIfAborted();
+      this.outage.recordFailure(typeOf(error), now());
+      throw error;
+    }
+    const problem = problemIn(response);
+    if (hasType(problem, ...AGENT_DOWN, "not-joined")) this.outage.recordFailure(typeOf(problem), now());
+    else this.outage.recordResponse();
+    if (!problem || problem.type === request.acceptedError) return { connection, response };
+    this.#recycle(connection, response);
+    const fileIsEmpty = token === "" && this.#token === undefined;
+    if (problem.type !== "unauthorized" || !fileIsEmpty) throw problem;
+    throw new PeerError(`the token file ${process.env.PEER_HTTP_TOKEN_FILE} is empty`, problem.type, "put the agent's token in it");
+  }
+
+  /** @param {Endpoint} [via] @returns {Connection | undefined} */
+  #reuse(via) {
+    for (;;) {
+      const connection = this.#idle.pop();
+      if (!connection) return undefined;
+      const fits = !via || nameOf(via) === nameOf(connection.endpoint);
+      if (fits && !connection.isStale) {
+        if (connection.isOpen) return connection;
+        this.outage.recordDisconnect(now());
+      }
+      connection.close();
     }
   }
+
+  /** @param {number} deadline @param {RequestOptions} options @returns {Promise<Connection>} */
+  #connect(deadline, { via, signal, background }) {
+    const mayBeRestarting = this.outage.mayBeRestart("unreachable", now());
+    return this.#dialer.connect(via, mayBeRestarting, { deadline: Math.min(deadline, now() + this.timeout), signal, background });
+  }
+
+  /** @param {Connection} connection @param {Response} response @returns {void} */
+  #recycle(connection, response) {
+    if (!response.keepAlive || !connection.isOpen) return connection.close();
+    connection.markIdle();
+    this.#idle.push(connection);
+    if (this.#idle.length > MAX_IDLE_CONNECTIONS) this.#idle.shift()?.close();
+  }
 }
 
-/** @param {Answer} answer @returns {any} the JSON of a success; any other answer throws its error */
-export function resultOf({ status, text }) {
-  let value;
+/** @param {Response} response @returns {PeerError | undefined} */
+function problemIn(response) {
   try {
-    value = status === 204 ? {} : JSON.parse(text);
-  } catch {
-    const fix = "check that a peer agent listens there, and whether it needs TLS";
-    throw new Unavailable(`the answer, with status ${status}, is cut off or no JSON`, "bad-answer", fix);
+    return response.status < 300 ? undefined : errorOf(resultOf(response));
+  } catch (error) {
+    return /** @type {PeerError} */ (error); // the body is not a problem document
   }
-  if (status >= 300) throw errorOf(value);
-  return value;
 }
 
-/** @param {string} name @returns {string} name as one segment of a path */
-export function segment(name) {
-  if (typeof name !== "string" || !name) throw new TypeError("the name must be a string that is not empty");
-  return encodeURIComponent(name).replaceAll(".", "%2E");
-}
-
-/** @param {http.IncomingMessage} response @returns {Promise<string>} */
-async function read(response) {
-  const chunks = [];
-  let size = 0;
-  for await (const chunk of response) {
-    size += chunk.length;
-    if (size > MAX_ANSWER) throw new Error(`its answer has more than ${MAX_ANSWER} bytes`);
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks).toString();
-}
-
-/** @param {string} where @param {NodeJS.ErrnoException} error @returns {Unavailable} */
-function unavailable(where, { code = "", syscall, message }) {
-  const detail = `the agent at ${where}: ${message || code}`;
-  if (/CERT|TLS|SSL|EPROTO|SIGNATURE/.test(code)) {
-    return new Unavailable(detail, "unreachable", "check that the agent has TLS, and name its CA in PEER_HTTP_CA_FILE");
-  }
-  if (syscall === "connect" || syscall === "getaddrinfo" || code === "ECONNREFUSED") {
-    return new Unavailable(detail, "unreachable", "start `peer agent`, or name its address in PEER_HTTP_ADDR");
-  }
-  const type = { ECONNRESET: "cut", EPIPE: "cut", ETIMEDOUT: "timeout" }[code] ?? "bad-answer";
-  return new Unavailable(detail, type, "see `peer status`");
-}
-
-/** @returns {https.AgentOptions} */
-function tlsFromEnvironment() {
-  const [ca, cert, key] = ["CA", "CERT", "KEY"].map((kind) => fileNamedBy(`PEER_HTTP_${kind}_FILE`));
-  return { ca, cert, key };
-}
-
-/** @param {string} variable @returns {string | undefined} */
-function fileNamedBy(variable) {
-  const path = process.env[variable];
-  return path ? readFileSync(path, "utf8") : undefined;
-}
+module.exports = { Transport };

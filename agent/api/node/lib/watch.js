@@ -1,21 +1,23 @@
 // Follows a list of the agent by long polling.
+"use strict";
 
-import { setTimeout as sleep } from "node:timers/promises";
-import { isDeepStrictEqual } from "node:util";
-import { hasType, Unavailable, warn } from "./errors.js";
+const { util } = require("./builtins.js");
+const { hasType, Unavailable, warn } = require("./errors.js");
+const { header, resultOf } = require("./http.js");
+const { now, sleep } = require("./waiting.js");
 
 const POLL = 30_000;
 const RETRY_PAUSE = 250;
 const SETTLE = 3000; // a restarted agent may need this long to know all members
 
 /**
- * Yields the list at path, which ends in ? or &, and then each one that differs.
+ * Yields the list that request returns, and then each one that differs.
  * @template T
- * @param {import("./transport.js").Transport} transport @param {string} path
- * @param {(answer: import("./transport.js").Answer) => T[]} decode @param {AbortSignal} [signal]
+ * @param {import("./transport.js").Transport} transport @param {import("./http.js").Request} request
+ * @param {(result: any) => T[]} decode @param {AbortSignal} [signal]
  * @returns {AsyncGenerator<T[], void>}
  */
-export async function* watch(transport, path, decode, signal) {
+async function* watch(transport, request, decode, signal) {
   /** @type {Set<string> | undefined} */
   let last;
   let index = "";
@@ -24,26 +26,29 @@ export async function* watch(transport, path, decode, signal) {
   for (;;) {
     let list;
     try {
-      const query = index && `index=${index}&wait=${POLL}ms`;
-      const answer = await transport.request("GET", path + query, { timeout: POLL + transport.timeout, signal });
-      list = decode(answer);
-      index = String(answer.headers["x-peer-index"] ?? "");
-      if (away) settledAt = performance.now() + SETTLE;
+      const separator = request.path.includes("?") ? "&" : "?";
+      const path = request.path + (index && `${separator}index=${index}&wait=${POLL}ms`);
+      const response = await transport.request({ ...request, path }, { deadline: now() + POLL + transport.timeout, signal });
+      list = decode(resultOf(response));
+      index = header(response.head, "x-peer-index");
+      if (away) settledAt = now() + SETTLE;
     } catch (error) {
       signal?.throwIfAborted();
       const mayPass = last ? error instanceof Unavailable : hasType(error, "not-joined");
       if (!mayPass) throw error;
-      if (!away) warn("the watch goes on when the agent is back", error);
+      if (!away) warn("the watch will continue when the agent is back", error);
     }
     away = !list;
     const current = new Set(list?.map((entry) => JSON.stringify(entry)));
-    const incomplete = performance.now() < settledAt && [...(last ?? [])].some((entry) => !current.has(entry));
+    const incomplete = now() < settledAt && [...(last ?? [])].some((entry) => !current.has(entry));
     if (!list || incomplete) {
       index = "";
-    } else if (!isDeepStrictEqual(current, last)) {
+    } else if (!util.isDeepStrictEqual(current, last)) {
       last = current;
       yield list;
     }
-    if (!index) await sleep(RETRY_PAUSE);
+    if (!index) await sleep(RETRY_PAUSE, { signal });
   }
 }
+
+module.exports = { watch };

@@ -1,0 +1,98 @@
+// The rules of an instance that is registered for as long as a connection stays open.
+"use strict";
+
+/** @import { RequestOptions, Transport } from "./transport.js" */
+const { hasType, PeerError, warn } = require("./errors.js");
+const { malformed, resultOf, segment } = require("./http.js");
+const { AGENT_DOWN, RETRY_PAUSE } = require("./outage.js");
+const { now, sleep } = require("./waiting.js");
+
+const REFUSAL_PAUSE = 1000;
+const RELEASE_TIMEOUT = 3000;
+
+/** @typedef {{ connection: import("./connection.js").Connection, lease: string }} Stream */
+
+class Hold {
+  #transport;
+  #name;
+  #path;
+  #registration;
+  /** @type {Promise<Stream> | undefined} the latest attempt to connect */
+  #stream;
+  /** @type {Promise<void> | undefined} */
+  #closing;
+
+  /** @param {Transport} transport @param {string} name @param {object} registration */
+  constructor(transport, name, registration) {
+    this.#transport = transport;
+    this.#name = name;
+    this.#path = `/v1/services/${segment(name)}`;
+    this.#registration = registration;
+  }
+
+  /** @param {AbortSignal} [signal] @returns {Promise<void>} */
+  async open(signal) {
+    this.#stream = this.#transport.rideOut((deadline) => this.#connect({ deadline, signal }), { signal });
+    await this.#stream;
+    void this.#keep();
+  }
+
+  /** @returns {Promise<void>} */
+  close() {
+    this.#closing ??= this.#disconnect();
+    return this.#closing;
+  }
+
+  /** @returns {Promise<void>} announces the instance again whenever the connection ends, until close */
+  async #keep() {
+    let logged = "";
+    for (;;) {
+      let pause = RETRY_PAUSE;
+      try {
+        const stream = await this.#stream;
+        logged = "";
+        await stream?.connection.closed;
+      } catch (error) {
+        const agentDown = hasType(error, ...AGENT_DOWN);
+        const reason = agentDown ? "the agent is down" : String(error);
+        if (reason !== logged) warn(`failed to announce service "${this.#name}"; retrying`, error);
+        logged = reason;
+        if (!agentDown) pause = REFUSAL_PAUSE;
+      }
+      await sleep(pause, { background: true });
+      if (this.#closing) return;
+      this.#stream = this.#connect({}); // not in the background, because close may have to wait for it
+    }
+  }
+
+  /** @param {RequestOptions} options @returns {Promise<Stream>} */
+  async #connect(options) {
+    const request = { method: "POST", path: `${this.#path}/hold`, body: this.#registration, acceptedError: "not-found" };
+    const { connection, response } = await this.#transport.open(request, options);
+    try {
+      if (response.status === 404) throw new PeerError("the agent is too old for announce", "not-found", "upgrade it, or use register");
+      const { type, lease } = resultOf(response);
+      if (type !== "registered") throw malformed(response, `does not confirm service "${this.#name}"`);
+      return { connection, lease };
+    } catch (error) {
+      connection.close();
+      throw error;
+    }
+  }
+
+  /** @returns {Promise<void>} */
+  async #disconnect() {
+    const stream = await this.#stream?.catch(() => undefined); // #keep logs the failure
+    if (!stream?.connection.isOpen) return;
+    const request = { method: "POST", path: `${this.#path}/release`, body: { lease: stream.lease } };
+    try {
+      await this.#transport.request(request, { deadline: now() + RELEASE_TIMEOUT, via: stream.connection.endpoint });
+    } catch (error) {
+      warn(`failed to deregister service "${this.#name}", which will expire`, error);
+    } finally {
+      stream.connection.close();
+    }
+  }
+}
+
+module.exports = { Hold };

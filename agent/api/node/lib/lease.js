@@ -1,0 +1,149 @@
+// The rules of holding a lock: a resumable lease, its deadline, its renewal and its release.
+"use strict";
+
+/** @import { Response } from "./connection.js" */
+/** @import { Transport } from "./transport.js" */
+const { hasType, LockLost, typeOf, warn } = require("./errors.js");
+const { malformed, resultOf, segment } = require("./http.js");
+const { AGENT_DOWN, RETRY_PAUSE } = require("./outage.js");
+const { now, sleep } = require("./waiting.js");
+
+const RENEW_AFTER = 25; // a shorter hold needs no second connection
+const RELEASE_TIMEOUT = 3000;
+const MARGIN = 0.1; // the share of the time to live that is left for stopping the critical section
+
+/** One grant of a lock. */
+class Lease {
+  stop = new AbortController();
+  /** @type {LockLost | undefined} */
+  loss;
+  #transport;
+  #endpoint; // at any other, the agent would take this process for another user
+  #grant;
+  #atLeast;
+  #deadline;
+  #released = false;
+  /** @type {unknown} */
+  #renewalError;
+  /** @type {NodeJS.Timeout | undefined} */
+  #renewalTimer;
+
+  /** @param {Transport} transport @param {string} name @param {number | undefined} atLeast @param {Response} response */
+  constructor(transport, name, atLeast, response) {
+    const grant = resultOf(response);
+    if (grant.name !== name || !grant.lease) throw malformed(response, `does not grant lock "${name}"`);
+    this.name = name;
+    this.fence = BigInt(/[{,]\s*"fence":\s*(\d+)/.exec(response.text)?.[1] ?? grant.fence); // JSON.parse rounds it
+    this.#transport = transport;
+    this.#endpoint = response.endpoint;
+    this.#grant = grant;
+    this.#atLeast = atLeast;
+    this.#deadline = deadlineOf(grant, response.sent);
+  }
+
+  /** @returns {boolean} whether the lock is held; a deadline that has passed is a loss from now on */
+  check() {
+    if (this.#released || this.loss) return false;
+    if (now() < this.#deadline) return true;
+    const cause = this.#renewalError;
+    const detail = `lock "${this.name}" was lost: ${cause ?? "it was not renewed in time"}`;
+    const fix = "another process may have held it meanwhile: check the fence, or raise ttl";
+    this.#lose(new LockLost(detail, "lock-lost", fix, cause ? { cause } : {}));
+    return false;
+  }
+
+  /**
+   * Starts the renewals. A grant that a busy or paused process has read late is renewed first.
+   * @returns {Promise<void>} rejects with LockLost if the grant has expired
+   */
+  async start() {
+    if (this.#deadline - now() < this.#grant.ttl_ms / 2) this.#deadline = await this.#renew({});
+    if (!this.check()) throw this.loss;
+    this.#renewalTimer = setTimeout(() => this.#keep(), RENEW_AFTER).unref();
+  }
+
+  /** @returns {Promise<void>} never rejects, but sets loss if the lock had ended before */
+  async release() {
+    this.check();
+    this.#released = true;
+    clearTimeout(this.#renewalTimer);
+    const end = now() + RELEASE_TIMEOUT;
+    let maybeReleased = false;
+    for (;;) {
+      try {
+        await this.#call("release", { deadline: now() + RELEASE_TIMEOUT });
+        return;
+      } catch (error) {
+        if (error instanceof LockLost) {
+          if (!maybeReleased) this.#lose(error);
+          return;
+        }
+        const mayReturn = now() < end || this.#transport.outage.mayBeRestart(typeOf(error), now());
+        const retries = hasType(error, ...AGENT_DOWN) && mayReturn && now() < this.#deadline;
+        if (!retries) return warn(`failed to release lock "${this.name}", which will expire`, error);
+        maybeReleased ||= !hasType(error, "unreachable");
+      }
+      await sleep(RETRY_PAUSE);
+    }
+  }
+
+  /** @returns {Promise<void>} frees the lock in spite of atLeast, because the job has not started */
+  releaseUnused() {
+    this.#atLeast &&= 0;
+    return this.release();
+  }
+
+  /** @param {LockLost} loss @returns {void} */
+  #lose(loss) {
+    this.loss ??= loss;
+    this.stop.abort(this.loss);
+  }
+
+  /** @returns {Promise<void>} */
+  async #keep() {
+    let whenDue = true; // the agent responds when the renewal is due, or at once when the lock is lost
+    while (this.check()) {
+      try {
+        const deadline = await this.#renew({ deadline: this.#deadline, background: true }, whenDue);
+        if (this.check()) this.#deadline = deadline; // a late response revives nothing
+        this.#renewalError = undefined;
+        whenDue = true;
+      } catch (error) {
+        if (this.#released) return;
+        if (error instanceof LockLost) return this.#lose(error);
+        this.#renewalError = error;
+        whenDue = false;
+        await sleep(Math.min(RETRY_PAUSE, this.#deadline - now()), { background: true });
+      }
+    }
+  }
+
+  /** @param {CallOptions} options @param {boolean} [wait] @returns {Promise<number>} the new deadline */
+  async #renew(options, wait) {
+    const response = await this.#call("renew", options, wait);
+    return deadlineOf(resultOf(response), response.sent);
+  }
+
+  /** @param {string} action @param {CallOptions} options @param {boolean} [wait] @returns {Promise<Response>} */
+  async #call(action, { deadline, background }, wait) {
+    // A restarted agent does not know at_least_ms, so each request repeats it.
+    const body = { lease: this.#grant.lease, at_least_ms: this.#atLeast, wait };
+    const request = { method: "POST", path: `/v1/locks/${segment(this.name)}/${action}`, body };
+    const response = await this.#transport.request(request, { deadline, background, via: this.#endpoint });
+    const { name, fence } = resultOf(response);
+    if (name !== this.name || fence !== this.#grant.fence) {
+      throw malformed(response, `is not about this grant of lock "${this.name}"`);
+    }
+    return response;
+  }
+}
+
+/** @typedef {{ deadline?: number, background?: boolean }} CallOptions */
+
+/** @param {Record<string, number>} lease @param {number} sent when its request was sent @returns {number} */
+function deadlineOf(lease, sent) {
+  const written = Math.min(sent + lease.elapsed_ms, now()); // the response may have been delayed since
+  return written + lease.expires_in_ms - MARGIN * lease.ttl_ms;
+}
+
+module.exports = { Lease };

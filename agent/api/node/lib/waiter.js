@@ -1,0 +1,118 @@
+// The rules of waiting for a lock.
+"use strict";
+
+const { path } = require("./builtins.js");
+const { hasType, LockLost, LockTimeout, typeOf, Unavailable, warn } = require("./errors.js");
+const { segment } = require("./http.js");
+const { Lease } = require("./lease.js");
+const { AGENT_DOWN, RETRY_PAUSE } = require("./outage.js");
+const { now, sleep } = require("./waiting.js");
+
+const FOREVER = 100 * 365 * 86_400_000; // the agent takes no wait without a limit
+const MAX_EXPIRED_GRANTS = 3; // after that many, the process is too slow for the lock's ttl
+
+class Waiter {
+  #transport;
+  #path;
+  #wait;
+  #fields;
+  // If a request takes this much longer than its wait, the lock may be free only because the run of
+  // this period is over.
+  #tooLate;
+
+  /**
+   * @param {import("./transport.js").Transport} transport @param {string} name
+   * @param {import("../types.js").LockOptions} options
+   */
+  constructor(transport, name, { wait = FOREVER, ttl = 15_000, atLeast = 0, slots, shared, signal }) {
+    if (!(wait >= 0) || !Number.isFinite(ttl) || !Number.isFinite(atLeast) || atLeast < 0) {
+      throw new RangeError("wait, ttl and atLeast must be milliseconds, 0 or more");
+    }
+    this.name = name;
+    this.signal = signal;
+    this.#transport = transport;
+    this.#path = `/v1/locks/${segment(name)}`;
+    this.#wait = Math.min(wait, FOREVER);
+    this.#tooLate = atLeast || Infinity;
+    this.#fields = {
+      ttl_ms: Math.round(ttl),
+      at_least_ms: Math.round(atLeast) || undefined,
+      slots,
+      shared,
+      resumable: true,
+      pid: process.pid,
+      command: path.basename(process.argv[1] ?? "node"),
+    };
+  }
+
+  /** @returns {Promise<Lease>} a lease that is held; it asks again if a grant expires before it is read */
+  async acquire() {
+    const end = now() + this.#wait;
+    for (let grants = 1; ; grants++) {
+      try {
+        return await this.#acquireAcrossRestart(end);
+      } catch (error) {
+        this.signal?.throwIfAborted();
+        if (!(error instanceof LockLost) || grants === MAX_EXPIRED_GRANTS) throw error;
+        warn("a grant expired before this process could use it; asking again", error);
+      }
+    }
+  }
+
+  /** @param {number} end @returns {Promise<Lease>} */
+  async #acquireAcrossRestart(end) {
+    let wasQueued = false;
+    let unanswered;
+    for (;;) {
+      try {
+        return await this.#attempt(end);
+      } catch (error) {
+        this.signal?.throwIfAborted();
+        if (error instanceof LockTimeout) throw unanswered ?? error; // the holder may be that very request
+        const waiting = now() < end;
+        if (waiting && !wasQueued && hasType(error, "cut", "stopping")) {
+          warn(`the wait for lock "${this.name}" will continue when the agent is back`, error);
+          wasQueued = true;
+        }
+        if (!waiting && hasType(error, "cut")) unanswered = error;
+        const keepsWaiting = waiting && wasQueued && hasType(error, ...AGENT_DOWN);
+        if (!keepsWaiting && !this.#ridesOut(error, end)) throw error;
+      }
+      await sleep(RETRY_PAUSE, { signal: this.signal });
+    }
+  }
+
+  /** @param {unknown} error @param {number} end @returns {boolean} */
+  #ridesOut(error, end) {
+    // Half of atLeast is left for the differences between the hosts' clocks.
+    const limit = end + Math.min(this.#transport.timeout, this.#tooLate / 2);
+    return now() + RETRY_PAUSE < limit && this.#transport.outage.mayBeRestart(typeOf(error), now());
+  }
+
+  /** @param {number} end @returns {Promise<Lease>} */
+  async #attempt(end) {
+    const wait = Math.ceil(Math.max(end - now(), 0));
+    const request = { method: "POST", path: this.#path, body: { wait_ms: wait, ...this.#fields } };
+    const deadline = now() + wait + this.#transport.timeout;
+    const grant = await this.#transport.request(request, { deadline, signal: this.signal, lateSuccess: true });
+    const lease = new Lease(this.#transport, this.name, this.#fields.at_least_ms, grant);
+    try {
+      this.#refuseRepeat(now() - end);
+      await lease.start();
+      this.signal?.throwIfAborted();
+    } catch (error) {
+      await lease.releaseUnused();
+      throw error;
+    }
+    return lease;
+  }
+
+  /** @param {number} delay @returns {void} */
+  #refuseRepeat(delay) {
+    if (delay < this.#tooLate) return;
+    const detail = `lock "${this.name}" was granted ${Math.round(delay)} ms late, so another process may have run the job`;
+    throw new Unavailable(detail, "timeout", "see `peer status`, or raise atLeast");
+  }
+}
+
+module.exports = { Waiter };

@@ -1,0 +1,63 @@
+// The clock, timers and abort signals. All times in this package are in milliseconds.
+"use strict";
+
+const MAX_TIMER = 2 ** 31 - 1; // a longer timer would fire at once
+
+/** @type {WeakMap<AbortSignal, Set<() => void>>} */
+const listenersOf = new WeakMap();
+
+/** @returns {number} */
+function now() {
+  return performance.now();
+}
+
+/** @param {number} deadline @param {() => void} expire @returns {NodeJS.Timeout | undefined} */
+function setDeadline(deadline, expire) {
+  const delay = Math.max(Math.ceil(deadline - now()), 1);
+  return delay > MAX_TIMER ? undefined : setTimeout(expire, delay).unref();
+}
+
+/**
+ * Calls listener when signal is aborted, or at once if it already is. All calls share one event
+ * listener, because Node warns of a leak above ten.
+ * @param {AbortSignal | undefined} signal @param {() => void} listener
+ * @returns {() => void} a function that removes the listener
+ */
+function onAbort(signal, listener) {
+  if (signal?.aborted) listener();
+  if (!signal || signal.aborted) return () => {};
+  const listeners = listenersOf.get(signal) ?? new Set();
+  listenersOf.set(signal, listeners);
+  listeners.add(listener);
+  signal.addEventListener("abort", notify); // adding it again has no effect
+  return () => {
+    listeners.delete(listener);
+    if (listeners.size === 0) signal.removeEventListener("abort", notify);
+  };
+}
+
+/** @this {AbortSignal} @returns {void} */
+function notify() {
+  for (const listener of listenersOf.get(this) ?? []) listener();
+}
+
+/**
+ * @typedef {object} WaitOptions
+ * @property {AbortSignal} [signal]
+ * @property {boolean} [background] the wait does not keep the process from exiting
+ */
+
+/** @param {number} delay @param {WaitOptions} options @returns {Promise<void>} resolves early on an abort */
+async function sleep(delay, { signal, background } = {}) {
+  let timer;
+  let unlisten = () => {};
+  await new Promise((resolve) => {
+    timer = setTimeout(resolve, Math.max(delay, 0));
+    if (background) timer.unref();
+    unlisten = onAbort(signal, () => resolve(undefined));
+  });
+  clearTimeout(timer);
+  unlisten();
+}
+
+module.exports = { MAX_TIMER, now, onAbort, setDeadline, sleep };
