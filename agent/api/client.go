@@ -13,8 +13,8 @@ import (
 	"github.com/peerhq/peer/internal/naming"
 )
 
-// Client sends requests to one agent. It is safe for concurrent use. It starts no
-// goroutines except those of net/http. Errors of its methods are a *Problem (the agent
+// Client sends requests to one agent. It is safe for concurrent use. An idle Client has
+// no goroutines except those of net/http. Errors of its methods are a *Problem (the agent
 // refused), an *UnreachableError (no agent answered, or something else did) or that of the
 // caller's context.
 type Client struct {
@@ -24,6 +24,8 @@ type Client struct {
 	token   *token
 	spare   bool // the token comes from WithSpareToken
 	timeout time.Duration
+	outage  *outageTracker
+	private privatePool
 }
 
 // Option configures a Client.
@@ -75,6 +77,7 @@ func WithDialer(dial func(ctx context.Context, network, addr string) (net.Conn, 
 const (
 	defaultTimeout = 10 * time.Second
 	dialTimeout    = 5 * time.Second
+	maxIdleConns   = 4
 )
 
 // NewClient returns a client for the agent at addr: "127.0.0.1:7980", "http://HOST:PORT",
@@ -119,6 +122,8 @@ func NewClient(addr string, opts ...Option) (*Client, error) {
 		token:   &token{text: o.token, file: o.file},
 		spare:   o.spare,
 		timeout: o.timeout,
+		outage:  new(outageTracker),
+		private: make(privatePool, maxIdleConns),
 		http: &http.Client{
 			// Following a redirect could send the token to another server.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -128,7 +133,7 @@ func NewClient(addr string, opts ...Option) (*Client, error) {
 				TLSClientConfig:     o.tls,
 				TLSHandshakeTimeout: dialTimeout,
 				IdleConnTimeout:     30 * time.Second,
-				MaxIdleConnsPerHost: 4,
+				MaxIdleConnsPerHost: maxIdleConns,
 			},
 		},
 	}, nil
@@ -148,4 +153,7 @@ func NewClientFromEnv(addr string) (*Client, error) {
 func (c *Client) Addr() string { return c.addr.shown }
 
 // Close closes idle connections. The client can still be used.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+func (c *Client) Close() {
+	c.http.CloseIdleConnections()
+	c.private.closeIdle()
+}

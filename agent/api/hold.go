@@ -24,6 +24,9 @@ var ErrHoldEnded = errors.New("the hold has ended: the connection to the agent i
 // Reason says why the lock cannot be acquired for now, and a HoldHeld with a Reason why it was
 // not renewed.
 //
+// Most programs should use [Client.Do]. Hold releases the lock as soon as ctx is done, even if the
+// critical section is still running, whereas Do keeps it until that code has returned.
+//
 // The caller must stop its work when the Deadline of the last event passes, for example
 // because the agent hangs or cannot be reached. Hold then yields HoldLost, but a caller that
 // is busy in its loop body does not see that event in time.
@@ -114,7 +117,7 @@ func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2
 		case context.Cause(holdCtx) == errNotConfirmed:
 			yield(HoldEvent{Type: HoldLost, Reason: lostReason}, nil)
 		case resumes:
-			c.resume(ctx, lease, yield)
+			c.resume(ctx, lease, 0, yield)
 		case held:
 			yield(HoldEvent{}, fmt.Errorf("%w (%w)", ErrHoldEnded, orEOF(lines.Err())))
 		default:

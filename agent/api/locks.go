@@ -67,6 +67,8 @@ type Lease struct {
 	AtLeast time.Duration `json:"-"`
 }
 
+func (l Lease) ttl() time.Duration { return time.Duration(l.TTLMS) * time.Millisecond }
+
 func (l Lease) request() LeaseRequest {
 	r := LeaseRequest{Lease: l.Lease}
 	if l.AtLeast > 0 {
@@ -149,13 +151,13 @@ type HoldEvent struct {
 	Deadline time.Time `json:"-"`
 }
 
-// LockOptions configures Acquire and Hold. The zero value has good defaults.
+// LockOptions configures Do, Acquire and Hold. The zero value has good defaults.
 type LockOptions struct {
 	// TTL is how long the lock stays held without a renewal, for example after its holder
 	// has crashed: 100 ms to 24 h, in whole milliseconds. Default: 15 s.
 	TTL time.Duration
-	// Wait bounds the wait. Negative: do not wait. Default: Acquire does not wait, Hold
-	// waits without a limit.
+	// Wait bounds the wait. Negative: do not wait. Default: Acquire does not wait, Do and Hold
+	// wait without a limit.
 	Wait time.Duration
 	// Command is shown to people as the holder. Leave out arguments, which may be secret.
 	Command string
@@ -172,7 +174,7 @@ type LockOptions struct {
 	Shared bool
 	// Resumable lets the lock outlive a restart of the agent, which then accepts the
 	// lease from the same user. A v0.3.0 agent grants an ordinary lock instead. See
-	// Hold.
+	// Hold. Do always sets it.
 	Resumable bool
 }
 

@@ -286,6 +286,9 @@ func (c *Client) send(ctx context.Context, method, path string, query url.Values
 	if err != nil {
 		return nil, err
 	}
+	if resp.StatusCode != http.StatusServiceUnavailable { // the status of an agent that is stopping
+		c.outage.recordResponse()
+	}
 	if resp.StatusCode == http.StatusUnauthorized {
 		c.token.reread()
 	}

@@ -33,11 +33,12 @@ func isDirectConn(conn net.Conn, acquired HoldEvent) bool {
 	return acquired.Client == conn.LocalAddr().String()
 }
 
-// resume continues a hold whose agent has stopped: it renews l through the restarted
-// agent, and yields the events of Hold, until the lock is lost or the caller stops.
-func (c *Client) resume(ctx context.Context, l Lease, yield func(HoldEvent, error) bool) {
-	ttl := time.Duration(l.TTLMS) * time.Millisecond
-	backoff := retry.Backoff{First: 10 * time.Millisecond, Max: min(maxResumePause, ttl/10)}
+// resume keeps a lease of Do, or of a hold whose agent has stopped: it renews l across
+// restarts, and yields the events of Hold, until the lock is lost or the caller stops. It treats
+// every deadline as earlier by margin.
+func (c *Client) resume(ctx context.Context, l Lease, margin time.Duration, yield func(HoldEvent, error) bool) {
+	l.Deadline = l.Deadline.Add(-margin)
+	backoff := retry.Backoff{First: 10 * time.Millisecond, Max: min(maxResumePause, l.ttl()/10)}
 	failures := 0
 	reason := ""
 	wait := false // let the agent delay the next renewal until it is due; only after a success
@@ -49,11 +50,11 @@ func (c *Client) resume(ctx context.Context, l Lease, yield func(HoldEvent, erro
 			yield(HoldEvent{}, context.Cause(ctx))
 			return
 		case leaseEnded(err):
-			yield(HoldEvent{}, fmt.Errorf("%w (%s)", ErrHoldEnded, renewalFailure(err)))
+			yield(HoldEvent{}, &renewalRefusedError{renewalFailure(err)})
 			return
 		case !time.Now().Before(l.Deadline): // a late answer does not revive the hold
 		case err == nil:
-			l.Deadline = renewed.Deadline
+			l.Deadline = renewed.Deadline.Add(-margin)
 			failures = 0
 			reason = ""
 			if !yield(heldUntil(l.Deadline, ""), nil) {
@@ -71,6 +72,12 @@ func (c *Client) resume(ctx context.Context, l Lease, yield func(HoldEvent, erro
 	}
 	yield(HoldEvent{Type: HoldLost, Reason: expiryReason(reason)}, nil)
 }
+
+// A renewalRefusedError means that the agent has declared a lease ended.
+type renewalRefusedError struct{ detail string }
+
+func (e *renewalRefusedError) Error() string { return fmt.Sprintf("%v (%s)", ErrHoldEnded, e.detail) }
+func (e *renewalRefusedError) Unwrap() error { return ErrHoldEnded }
 
 // renewResumed renews l, but gives up at its deadline. See LeaseRequest.Wait.
 func (c *Client) renewResumed(ctx context.Context, l Lease, wait bool) (Lease, error) {

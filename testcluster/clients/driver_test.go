@@ -16,7 +16,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -54,6 +53,8 @@ func drive(command string, args []string) {
 	switch command {
 	case "lock":
 		driveLock(ctx, c, args[0], must(strconv.Atoi(args[1])), must(strconv.Atoi(args[2])), must(strconv.Atoi(args[3])))
+	case "once":
+		driveOnce(ctx, c, args[0], must(strconv.Atoi(args[1])))
 	case "count":
 		driveCount(ctx, c, args[0], must(strconv.Atoi(args[1])))
 	case "services":
@@ -100,32 +101,39 @@ func describe(err error) string {
 }
 
 func driveLock(ctx context.Context, c *api.Client, name string, ttl, wait, slots int) {
-	o := api.LockOptions{TTL: time.Duration(ttl) * time.Millisecond, Slots: slots, Resumable: true}
+	o := api.LockOptions{TTL: time.Duration(ttl) * time.Millisecond, Slots: slots}
 	if wait >= 0 {
 		o.Wait = cmp.Or(time.Duration(wait)*time.Millisecond, -1)
 	}
-	var releasing atomic.Bool
-	var release sync.WaitGroup
-	for e, err := range c.Hold(ctx, name, o) {
-		if releasing.Load() {
-			break
-		}
-		if e.Type == api.HoldLost || errors.Is(err, api.ErrHoldEnded) {
-			fmt.Println("lost")
-			err = api.KindLockLost.Problem(e.Reason, "")
-		}
-		check(err)
-		if e.Type == api.HoldAcquired {
-			fmt.Println("acquired", e.Fence)
-			release.Go(func() {
-				awaitEndOfInput()
-				releasing.Store(true)
-				check(c.Release(ctx, api.Lease{Name: name, Lease: e.Lease}))
-				fmt.Println("released")
-			})
-		}
+	if slots < 0 {
+		o.Slots = 0
+		o.Shared = true
 	}
-	release.Wait()
+	check(c.Do(ctx, name, o, func(ctx context.Context, fence uint64) error {
+		fmt.Println("acquired", fence)
+		inputEnded := make(chan struct{})
+		go func() {
+			awaitEndOfInput()
+			close(inputEnded)
+		}()
+		select {
+		case <-inputEnded:
+		case <-ctx.Done():
+			fmt.Println("lost")
+		}
+		return nil
+	}))
+	fmt.Println("released")
+}
+
+func driveOnce(ctx context.Context, c *api.Client, name string, atLeast int) {
+	o := api.LockOptions{TTL: time.Minute, Wait: -1, AtLeast: time.Duration(atLeast) * time.Millisecond}
+	check(c.Do(ctx, name, o, func(context.Context, uint64) error {
+		fmt.Println("running", name)
+		awaitEndOfInput()
+		return nil
+	}))
+	fmt.Println("released")
 }
 
 func driveCount(ctx context.Context, c *api.Client, file string, times int) {
@@ -133,11 +141,11 @@ func driveCount(ctx context.Context, c *api.Client, file string, times int) {
 	for range 2 {
 		tasks.Go(func() {
 			for range times {
-				lease := must(c.Acquire(ctx, "counter", api.LockOptions{Wait: time.Hour}))
-				number := must(strconv.Atoi(string(must(os.ReadFile(file)))))
-				time.Sleep(time.Millisecond)
-				check(os.WriteFile(file, fmt.Append(nil, number+1), 0o600))
-				check(c.Release(ctx, lease))
+				check(c.Do(ctx, "counter", api.LockOptions{}, func(context.Context, uint64) error {
+					number := must(strconv.Atoi(string(must(os.ReadFile(file)))))
+					time.Sleep(time.Millisecond)
+					return os.WriteFile(file, fmt.Append(nil, number+1), 0o600)
+				}))
 			}
 		})
 	}

@@ -1,0 +1,131 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/peerhq/peer/internal/retry"
+)
+
+const (
+	// renewAfter delays the first renewal, so that a short hold needs only two requests on one
+	// connection. It is a quarter of the shortest TTL.
+	renewAfter = 25 * time.Millisecond
+	// releaseTimeout bounds one request to release a lock, which expires anyway.
+	releaseTimeout = 3 * time.Second
+)
+
+// Do runs f while it holds the lock called name. It waits for the lock, renews it while f runs, and
+// releases it when f returns or panics. f should pass fence, the fencing token, to whatever it
+// writes to. If the lock is still taken after o.Wait, the error is a *Problem of kind KindLockHeld.
+// The lock is not reentrant.
+//
+// Cancelling ctx ends the wait. Once f has started, it cancels f's context, but the lock stays held
+// until f returns.
+//
+// If the lock is lost, f's context is cancelled with a *Problem of kind KindLockLost as its cause,
+// and f must stop. When renewals fail, that happens 10% of the TTL before the lock expires. A
+// forced release or a paused process leaves no such margin, and only the fence protects your data.
+//
+// Do returns f's error joined with any error from losing or releasing the lock, so nil means that
+// f succeeded and held the lock throughout.
+//
+// The lock survives a restart of the agent, regardless of o.Resumable. A call that was waiting logs
+// a warning with log/slog, and joins the queue again when the agent is back. A new call retries
+// during the first five seconds of an outage, provided that c has reached the agent before.
+func (c *Client) Do(ctx context.Context, name string, o LockOptions, f func(ctx context.Context, fence uint64) error) (err error) {
+	lease, err := newLockWaiter(c, name, o).acquire(ctx)
+	if err != nil {
+		return err
+	}
+	workCtx, cancelWork := context.WithCancelCause(ctx)
+	defer cancelWork(nil)
+	renewCtx, stopRenewing := context.WithCancel(context.WithoutCancel(ctx))
+	outcome := make(chan error)
+	go func() { outcome <- c.keepLease(renewCtx, lease, cancelWork) }()
+	defer func() {
+		cancelWork(nil)
+		stopRenewing()
+		lost := <-outcome
+		releaseErr := c.releaseAcrossRestart(ctx, name, lease.request())
+		switch {
+		case lost == nil:
+			err = errors.Join(err, releaseErr)
+		case !errors.Is(err, lost): // f may have returned the cause of its context
+			err = errors.Join(err, lost)
+		}
+	}()
+	return f(workCtx, lease.Fence)
+}
+
+// stopMargin is how long before the deadline the function of Do is told to stop.
+func (l Lease) stopMargin() time.Duration { return l.ttl() / 10 }
+
+// keepLease renews l until ctx is done. If the lock is lost or about to expire, it calls onLoss at
+// once and returns the same error.
+func (c *Client) keepLease(ctx context.Context, l Lease, onLoss func(error)) error {
+	margin := l.stopMargin()
+	stopBy := l.Deadline.Add(-margin)
+	failure := ""
+	var ended error
+	if retry.Sleep(ctx, renewAfter) {
+		c.resume(ctx, l, margin, func(e HoldEvent, err error) bool {
+			if e.Type == HoldHeld {
+				stopBy = e.Deadline
+				failure = e.Reason
+			}
+			ended = err
+			return true
+		})
+	}
+	var lost error
+	refusal, refused := errors.AsType[*renewalRefusedError](ended)
+	switch {
+	case refused:
+		lost = KindLockLost.Problem(refusal.detail, lostLockFix)
+	case time.Now().Before(stopBy):
+		return nil
+	default:
+		lost = expiredProblem(l.Name, failure)
+	}
+	onLoss(lost)
+	return lost
+}
+
+const lostLockFix = "another process may have held the lock meanwhile: check the fence, or raise LockOptions.TTL"
+
+func expiredProblem(name, failure string) *Problem {
+	if failure == ReasonNoAgent { // unlike Hold, Do has not seen the agent end
+		failure = "the agent is down or does not respond"
+	}
+	return KindLockLost.Problem(fmt.Sprintf("lock %q was lost: %s", name, expiryReason(failure)), lostLockFix)
+}
+
+// releaseUnused frees a lock whose job has not started, in spite of its AtLeast. If that fails, the
+// lock expires.
+func (c *Client) releaseUnused(ctx context.Context, l Lease) {
+	_ = c.releaseAcrossRestart(ctx, l.Name, LeaseRequest{Lease: l.Lease, AtLeastMS: new(int64(0))})
+}
+
+// releaseAcrossRestart releases a lease even if ctx is done, and retries while the agent restarts.
+func (c *Client) releaseAcrossRestart(ctx context.Context, name string, r LeaseRequest) error {
+	end := time.Now().Add(restartTime)
+	maybeReleased := false
+	for {
+		attempt, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), releaseTimeout, &UnreachableError{Addr: c.addr.shown, Err: errTimeout})
+		_, err := c.write(attempt, http.MethodDelete, lockPath(name), nil, r, 0)
+		cancel()
+		releasedEarlier := maybeReleased && leaseEnded(err)
+		if err == nil || releasedEarlier {
+			return nil
+		}
+		if !agentDown(err) || time.Now().After(end) {
+			return fmt.Errorf("release lock %q: %w", name, err)
+		}
+		maybeReleased = maybeReleased || interrupted(err)
+		time.Sleep(restartPause)
+	}
+}

@@ -1,0 +1,24 @@
+package api_test
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/peerhq/peer/agent/api"
+)
+
+// The lock stays held until the function returns, even if the caller gives up first.
+func ExampleClient_Do() {
+	client, stop := newClient()
+	defer stop()
+
+	err := client.Do(context.Background(), "order/42", api.LockOptions{}, func(ctx context.Context, fence uint64) error {
+		// Stop when ctx is done, and pass fence to whatever you write to.
+		fmt.Println("charging", fence > 0)
+		return nil
+	})
+	fmt.Println(err)
+	// Output:
+	// charging true
+	// <nil>
+}

@@ -1,0 +1,271 @@
+package api_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+)
+
+// A leaseServer grants every request for the lock "demo", with a TTL of 15 s.
+type leaseServer struct {
+	down     atomic.Bool // it refuses connections
+	hung     atomic.Bool
+	lost     atomic.Bool
+	renewals atomic.Int32
+	onGrant  func()
+	releases chan api.LeaseRequest
+}
+
+func (s *leaseServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	began := time.Now()
+	var body api.LeaseRequest
+	raw, _ := io.ReadAll(r.Body)
+	_ = json.Unmarshal(raw, &body)
+	w.Header().Set("Connection", "close")
+	switch {
+	case s.hung.Load():
+		<-r.Context().Done()
+	case s.lost.Load():
+		w.Header().Set("Content-Type", "application/problem+json")
+		w.WriteHeader(http.StatusConflict)
+		_ = json.NewEncoder(w).Encode(api.KindLockLost.Problem("released by force", ""))
+		return
+	case r.Method == http.MethodDelete:
+		s.releases <- body
+	case body.Wait:
+		time.Sleep(5 * time.Second)
+		s.renewals.Add(1)
+	case body.Lease == "" && s.onGrant != nil:
+		s.onGrant()
+	}
+	_ = json.NewEncoder(w).Encode(api.Lease{
+		Name: "demo", Lease: "secret", Fence: 7, Resumable: true,
+		TTLMS: 15000, ExpiresInMS: 15000, ElapsedMS: time.Since(began).Milliseconds(),
+	})
+}
+
+func (s *leaseServer) wantUnusedRelease(t *testing.T) {
+	t.Helper()
+	if len(s.releases) != 1 {
+		t.Fatalf("got %d releases, want 1", len(s.releases))
+	}
+	release := <-s.releases
+	if release.AtLeastMS == nil || *release.AtLeastMS != 0 {
+		t.Error("the release leaves the lock taken for AtLeast")
+	}
+}
+
+type pipeListener chan net.Conn
+
+func (l pipeListener) Addr() net.Addr { return &net.UnixAddr{} }
+
+func (l pipeListener) Close() error {
+	close(l)
+	return nil
+}
+
+func (l pipeListener) Accept() (net.Conn, error) {
+	conn, open := <-l
+	if !open {
+		return nil, net.ErrClosed
+	}
+	return conn, nil
+}
+
+// withLeaseServer runs test in virtual time.
+func withLeaseServer(t *testing.T, test func(*testing.T, *leaseServer, *api.Client)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &leaseServer{releases: make(chan api.LeaseRequest, 10)}
+		listener := make(pipeListener)
+		server := &http.Server{Handler: s}
+		go func() { _ = server.Serve(listener) }()
+		defer server.Close()
+		defer time.Sleep(time.Minute) // lets the handlers return
+		c, err := api.NewClient("127.0.0.1:1", api.WithDialer(func(context.Context, string, string) (net.Conn, error) {
+			if s.down.Load() {
+				return nil, syscall.ECONNREFUSED
+			}
+			near, far := net.Pipe()
+			listener <- far
+			return near, nil
+		}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		test(t, s, c)
+	})
+}
+
+func doNothing(context.Context, uint64) error { return nil }
+
+func mustNotRun(context.Context, uint64) error { return errors.New("the function ran") }
+
+func isLockLost(err error) bool {
+	p, ok := errors.AsType[*api.Problem](err)
+	return ok && p.Kind() == api.KindLockLost
+}
+
+func TestDoOutlivesItsContext(t *testing.T) {
+	withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		err := c.Do(ctx, "demo", api.LockOptions{}, func(ctx context.Context, fence uint64) error {
+			cancel()
+			time.Sleep(time.Minute)
+			if fence != 7 || s.renewals.Load() != 11 || len(s.releases) != 0 {
+				t.Errorf("got the fence %d, %d renewals and %d releases", fence, s.renewals.Load(), len(s.releases))
+			}
+			return ctx.Err()
+		})
+		if !errors.Is(err, context.Canceled) || isLockLost(err) || len(s.releases) != 1 {
+			t.Errorf("got %v and %d releases", err, len(s.releases))
+		}
+	})
+}
+
+func TestDoReportsALoss(t *testing.T) {
+	for _, tc := range []struct {
+		reason string
+		fault  func(*leaseServer)
+		after  time.Duration
+	}{
+		{"does not respond", func(s *leaseServer) { s.hung.Store(true) }, 13500 * time.Millisecond},
+		{"the agent is down", func(s *leaseServer) { s.down.Store(true) }, 13500 * time.Millisecond},
+		{"released by force", func(s *leaseServer) { s.lost.Store(true) }, 25 * time.Millisecond},
+	} {
+		withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
+			began := time.Now()
+			err := c.Do(t.Context(), "demo", api.LockOptions{}, func(ctx context.Context, _ uint64) error {
+				tc.fault(s)
+				<-ctx.Done()
+				if time.Since(began) != tc.after || !isLockLost(context.Cause(ctx)) {
+					t.Errorf("got %v after %v, want a loss after %v", context.Cause(ctx), time.Since(began), tc.after)
+				}
+				return nil
+			})
+			if !isLockLost(err) || !strings.Contains(err.Error(), tc.reason) {
+				t.Errorf("got %v, want a loss with %q", err, tc.reason)
+			}
+		})
+	}
+}
+
+func TestDoReportsALossThatOnlyTheReleaseFinds(t *testing.T) {
+	withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
+		err := c.Do(t.Context(), "demo", api.LockOptions{}, func(context.Context, uint64) error {
+			s.lost.Store(true)
+			return io.ErrShortWrite
+		})
+		if !isLockLost(err) || !errors.Is(err, io.ErrShortWrite) {
+			t.Errorf("got %v, want both errors", err)
+		}
+	})
+}
+
+func TestDoReleasesAfterAPanicDuringARestart(t *testing.T) {
+	withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
+		defer func() {
+			got := recover()
+			if got != "bug" || len(s.releases) != 1 {
+				t.Errorf("got the panic %v and %d releases", got, len(s.releases))
+			}
+		}()
+		_ = c.Do(t.Context(), "demo", api.LockOptions{}, func(context.Context, uint64) error {
+			s.down.Store(true)
+			time.AfterFunc(3*time.Second, func() { s.down.Store(false) })
+			panic("bug")
+		})
+	})
+}
+
+func TestDoTellsARestartFromAnOutage(t *testing.T) {
+	withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
+		want := func(situation string, wantErr error, after time.Duration) {
+			began := time.Now()
+			err := c.Do(t.Context(), "demo", api.LockOptions{}, doNothing)
+			if !errors.Is(err, wantErr) || time.Since(began) != after {
+				t.Errorf("%s: got %v after %v, want %v after %v", situation, err, time.Since(began), wantErr, after)
+			}
+		}
+		s.down.Store(true)
+		want("never reached", syscall.ECONNREFUSED, 0)
+		s.down.Store(false)
+		want("running", nil, 0)
+		s.down.Store(true)
+		time.AfterFunc(2950*time.Millisecond, func() { s.down.Store(false) })
+		want("restarting", nil, 3*time.Second)
+		s.down.Store(true)
+		want("just stopped", syscall.ECONNREFUSED, 5*time.Second)
+		want("down for long", syscall.ECONNREFUSED, 0)
+	})
+}
+
+func TestDoRunsNoJobAfterALateGrant(t *testing.T) {
+	withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
+		s.onGrant = func() { time.Sleep(2 * time.Second) }
+		err := c.Do(t.Context(), "demo", api.LockOptions{Wait: -1, AtLeast: time.Second}, mustNotRun)
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("got %v", err)
+		}
+		s.wantUnusedRelease(t)
+	})
+}
+
+func TestDoReleasesAGrantThatCrossesItsCancellation(t *testing.T) {
+	withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		s.onGrant = func() {
+			cancel()
+			time.Sleep(time.Millisecond)
+		}
+		err := c.Do(ctx, "demo", api.LockOptions{AtLeast: time.Hour}, mustNotRun)
+		if !errors.Is(err, context.Canceled) {
+			t.Errorf("got %v", err)
+		}
+		s.wantUnusedRelease(t)
+	})
+}
+
+// The server sees the half close as a cancellation, and responds all the same.
+func TestCancelledDoFailsNoOtherCall(t *testing.T) {
+	s := &leaseServer{releases: make(chan api.LeaseRequest, 1)}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var shared atomic.Value
+	c := clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) {
+		switch r.Method {
+		case http.MethodGet:
+			shared.Store(r.RemoteAddr)
+			return
+		case http.MethodPost:
+			if r.RemoteAddr == shared.Load() {
+				t.Error("Do half closes a connection that other calls use")
+			}
+			_, _ = io.Copy(io.Discard, r.Body)
+			cancel()
+			<-r.Context().Done()
+		}
+		s.ServeHTTP(w, r)
+	})
+	_, err := c.Raw(ctx, http.MethodGet, "/v1/status", nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = c.Do(ctx, "demo", api.LockOptions{}, mustNotRun)
+	if !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v", err)
+	}
+}
