@@ -50,18 +50,18 @@ install_programs() {
 	from_debian redis-server:redis-server ip:iproute2 iptables:iptables nft:nftables gcc:gcc \
 		curl:curl jq:jq python3:python3 node:nodejs flock:util-linux haproxy:haproxy \
 		openssl:openssl mypy:mypy npm:npm /usr/share/doc/python3-typeshed:python3-typeshed \
-		/usr/share/doc/python3-venv:python3-venv /usr/share/doc/python3-wheel-whl:python3-wheel-whl
+		/usr/share/doc/python3-venv:python3-venv /usr/share/doc/python3-wheel-whl:python3-wheel-whl \
+		/usr/share/doc/python3-fastapi:python3-fastapi /usr/share/doc/python3-httpx:python3-httpx
 	from_conda peer-ci-ruff ruff
-	[ -x "$node_linters/.bin/tsc" ] || timeout 300 npm install --silent --ignore-scripts --prefix "${node_linters%/*}" \
-		eslint@9.39 @eslint/js@9.39 globals@16 typescript@5.9 @types/node@20
+	[ -d "$node_linters/@types/express" ] || timeout 300 npm install --silent --ignore-scripts --prefix "${node_linters%/*}" \
+		eslint@9.39 @eslint/js@9.39 globals@16 typescript@5.9 @types/node@20 @types/express@5.0
 	[ "$1" = full ] || return 0
 	from_debian chromium:chromium promtool:prometheus nginx:nginx-light zsh:zsh fish:fish \
 		dnsmasq:dnsmasq-base unbound:unbound /usr/share/doc/python3-consul2:python3-consul2 \
 		qemu-system-x86_64:qemu-system-x86 debootstrap:debootstrap mkfs.ext4:e2fsprogs ssh:openssh-client \
 		/usr/share/doc/python3-pip:python3-pip /usr/share/doc/python3-setuptools:python3-setuptools \
 		/usr/share/doc/python3-wheel:python3-wheel gunicorn:gunicorn uvicorn:uvicorn uwsgi-core:uwsgi-core \
-		/usr/share/doc/uwsgi-plugin-python3:uwsgi-plugin-python3 /usr/share/doc/python3-gevent:python3-gevent \
-		/usr/share/doc/python3-fastapi:python3-fastapi /usr/share/doc/python3-httpx:python3-httpx
+		/usr/share/doc/uwsgi-plugin-python3:uwsgi-plugin-python3 /usr/share/doc/python3-gevent:python3-gevent
 	from_conda peer-ci traefik valkey-server consul actionlint
 	[ -x "$cache/peer-ci-prometheus/bin/prometheus" ] ||
 		timeout 600 micromamba create -yq -p "$cache/peer-ci-prometheus" -c conda-forge prometheus >/dev/null

@@ -1,0 +1,120 @@
+// An Express service that uses peer. Every worker on every host runs this same code.
+
+const { once } = require("node:events");
+const fs = require("node:fs");
+const { setTimeout: sleep } = require("node:timers/promises");
+const { Agent, LockTimeout, PeerError } = require("@peerhq/client");
+const express = require("express");
+
+const PORT = 8002;
+const PERIOD = 10_000; // milliseconds between runs of the job
+const DATA = "data"; // stands in for your database
+
+const agent = new Agent();
+const app = express();
+
+app.get("/hello", (request, response) => {
+  response.json(`hello from express, process ${process.pid}`);
+});
+
+// Calls the other service. A GET is safe to repeat, so any failure moves on to the next instance.
+app.get("/relay", async (request, response) => {
+  for (const peer of await agent.pick("fastapi")) {
+    try {
+      const hello = await fetch(`http://${peer.address}/hello`, { signal: AbortSignal.timeout(5000) });
+      if (!hello.ok) throw new Error(await hello.text());
+      return response.json(await hello.json());
+    } catch (error) {
+      console.warn(`failed to call fastapi on ${peer.name}: ${error}`);
+    }
+  }
+  response.status(502).json({ detail: "no instance of fastapi responded" });
+});
+
+// Reads, changes and writes a counter. Without the lock, concurrent requests would lose updates.
+app.post("/counters/:id", async (request, response) => {
+  const id = Number(request.params.id);
+  if (!Number.isSafeInteger(id)) return response.status(422).json({ detail: "the id must be an integer" });
+  const file = `${DATA}/counter-${id}`;
+  // The wait is longer than the 15 seconds for which a dead host keeps a lock.
+  const result = await agent.lock(`counter/${id}`, { wait: 20_000 }, async (lock) => {
+    const value = fs.existsSync(file) ? Number(fs.readFileSync(file, "utf8")) : 0;
+    await sleep(20); // your code goes here; pass lock.signal to anything slow
+    lock.signal.throwIfAborted();
+    const temporary = `${file}.${lock.fence}`;
+    fs.writeFileSync(temporary, String(value + 1));
+    fs.renameSync(temporary, file);
+    return value + 1;
+  });
+  response.json(result);
+});
+
+/** @type {express.ErrorRequestHandler} */
+const unavailable = (error, request, response, next) => {
+  if (!(error instanceof PeerError)) return next(error);
+  console.warn(`failed to serve a request: ${error}`);
+  response.status(503).json({ detail: error.type });
+};
+app.use(unavailable);
+
+/**
+ * All workers wake up together. The first runs the job, and atLeast keeps the slower ones out.
+ * @param {AbortSignal} signal
+ */
+async function runSchedule(signal) {
+  while (!signal.aborted) {
+    const period = Math.floor(Date.now() / PERIOD) + 1;
+    try {
+      await sleep(period * PERIOD - Date.now(), undefined, { signal });
+      await agent.lock("express/job", { wait: 0, atLeast: PERIOD / 2 }, () => record("job", period));
+    } catch (error) {
+      const anotherWasFirst = error instanceof LockTimeout;
+      if (!anotherWasFirst && !signal.aborted) console.error("failed to run the job:", error);
+    }
+  }
+}
+
+/**
+ * Runs on one worker at a time, as a queue consumer would.
+ * @param {import("@peerhq/client").Lock} lock
+ */
+async function lead(lock) {
+  while (lock.held && !lock.signal.aborted) {
+    record("leader", lock.fence);
+    await sleep(100);
+  }
+}
+
+/**
+ * @param {string} kind
+ * @param {number | bigint} number
+ */
+function record(kind, number) {
+  fs.appendFileSync(`${DATA}/express-${kind}.log`, `${number} ${process.pid}\n`);
+}
+
+async function main() {
+  const stop = new AbortController();
+  process.on("SIGINT", () => stop.abort()); // from pm2
+  process.on("SIGTERM", () => stop.abort());
+
+  fs.mkdirSync(DATA, { recursive: true });
+  const server = app.listen(PORT);
+  await once(server, "listening");
+  const announcement = await agent.announce("express", PORT);
+  process.send?.("ready"); // pm2 may now stop the worker that this one replaces
+
+  await Promise.all([runSchedule(stop.signal), agent.lead("express/leader", { signal: stop.signal }, lead)]);
+
+  await announcement.close();
+  server.close();
+  await once(server, "close");
+}
+
+main().then(
+  () => process.exit(0),
+  (error) => {
+    console.error(error);
+    process.exit(1);
+  },
+);

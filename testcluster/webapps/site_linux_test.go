@@ -1,0 +1,197 @@
+package webapps
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+// A service is one of the example's two applications. start and reload begin lines of its README.
+type service struct{ name, port, start, reload string }
+
+var services = []service{
+	{name: "fastapi", port: "8001", start: "gunicorn app", reload: "peer drain"},
+	{name: "express", port: "8002", start: "pm2-runtime", reload: "pm2 reload"},
+}
+
+const workersPerHost = 2
+
+// A site is three hosts that run both services and share a data directory.
+type site struct {
+	*testcluster.World
+	hosts []*host
+	data  string
+}
+
+// A host has an agent and a copy of the example.
+type host struct {
+	*testcluster.Node
+	w       *testcluster.World
+	dir     string
+	servers map[service]server
+}
+
+// A server is the process group of gunicorn or pm2. It is killed when its input is closed, and so
+// also when the test's process dies.
+type server struct {
+	shell *exec.Cmd
+	input io.Closer
+}
+
+func (s server) kill() {
+	s.input.Close()
+	s.shell.Wait()
+}
+
+func must(t testing.TB, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func startSite(w *testcluster.World) *site {
+	for _, program := range []string{"redis-server", "gunicorn", "pm2"} {
+		if _, err := exec.LookPath(program); err != nil {
+			testenv.Unavailable(w.TB, program, program+" is missing: see .ci/install.sh")
+		}
+	}
+	s := &site{World: w, data: w.TempDir()}
+	var seeds []string
+	for i := range 3 {
+		node := w.Start(testcluster.Spec{Name: fmt.Sprint("web", i), Redis: true, Join: seeds})
+		seeds = append(seeds, node.Addr())
+		h := &host{Node: node, w: w, dir: testenv.ShortDir(w.TB), servers: map[service]server{}}
+		h.install(s.data)
+		for _, svc := range services {
+			h.start(svc)
+		}
+		s.hosts = append(s.hosts, h)
+	}
+	s.awaitHealthy()
+	return s
+}
+
+func (h *host) install(data string) {
+	for from, to := range map[string]string{
+		"cmd/peer/examples/web":   ".",
+		"agent/api/python/peerhq": "peerhq",
+		"agent/api/node":          "node_modules/@peerhq/client",
+	} {
+		must(h.w.TB, os.CopyFS(filepath.Join(h.dir, to), os.DirFS("../../"+from)))
+	}
+	must(h.w.TB, os.RemoveAll(filepath.Join(h.dir, "data"))) // left by somebody who has tried the example
+	must(h.w.TB, os.Symlink(data, filepath.Join(h.dir, "data")))
+	must(h.w.TB, os.Symlink(testenv.Binary(h.w.TB), filepath.Join(h.dir, "peer")))
+	h.w.Cleanup(func() {
+		for svc, server := range h.servers {
+			server.kill()
+			if h.w.Failed() {
+				output, _ := os.ReadFile(filepath.Join(h.dir, svc.name+".out"))
+				h.w.Logf("output of %s on %s:\n%s", svc.name, h.Name, output)
+			}
+		}
+	})
+}
+
+// readmeLine returns the first line of the README that begins with prefix.
+func (h *host) readmeLine(prefix string) string {
+	readme, err := os.ReadFile(filepath.Join(h.dir, "README.md"))
+	must(h.w.TB, err)
+	line := regexp.MustCompile(`(?m)^` + prefix + `.*`).Find(readme)
+	if line == nil {
+		h.w.Fatalf("no line of the README begins with %q", prefix)
+	}
+	return string(line)
+}
+
+func (h *host) shell(script string) *exec.Cmd {
+	peer := h.Command()
+	namespace := peer.Args[3] // of "ip netns exec NAME"
+	cmd := exec.Command("ip", "netns", "exec", namespace, "sh", "-c", script)
+	cmd.Dir = h.dir
+	cmd.Env = append(peer.Env, "PATH="+h.dir+":"+os.Getenv("PATH"), "no_proxy=*",
+		"PM2_HOME="+filepath.Join(h.dir, ".pm2"), "PM2_DISABLE_VERSION_CHECK=true", "PM2_DISCRETE_MODE=true")
+	return cmd
+}
+
+// run runs a line of the README and returns its output.
+func (h *host) run(prefix string) string {
+	output, err := h.shell(h.readmeLine(prefix)).CombinedOutput()
+	if err != nil {
+		h.w.Fatalf("%s: %v\n%s", h.readmeLine(prefix), err, output)
+	}
+	return string(output)
+}
+
+// start uses no PID namespace, because the agent would take it for a container, and would not free
+// the locks of a killed worker at once.
+func (h *host) start(svc service) {
+	cmd := h.shell(fmt.Sprintf("%s >>%s.out 2>&1 & read _; kill -KILL -$$", h.readmeLine(svc.start), svc.name))
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	input, err := cmd.StdinPipe()
+	must(h.w.TB, err)
+	must(h.w.TB, cmd.Start())
+	h.servers[svc] = server{cmd, input}
+}
+
+// await is Eventually with pauses, which leave the CPU to the servers.
+func (s *site) await(description string, condition func() error) {
+	s.Helper()
+	s.Eventually(2*time.Minute, description, func() error {
+		s.Sleep(100 * time.Millisecond)
+		return condition()
+	})
+}
+
+// awaitInstances waits until every agent has that many instances of svc in rotation.
+func (s *site) awaitInstances(svc service, want int) {
+	for _, h := range s.hosts {
+		s.await(fmt.Sprintf("%s sees %d instances of %s", h.Name, want, svc.name), func() error {
+			found, err := h.Client().Service(s.Context(), svc.name, api.ServicesQuery{Eligible: true})
+			if err == nil && len(found.Instances) != want {
+				return fmt.Errorf("got %v", found.Instances)
+			}
+			return err
+		})
+	}
+}
+
+// awaitHealthy waits until all instances are in rotation, and each worker leads or waits to lead.
+func (s *site) awaitHealthy() {
+	for _, svc := range services {
+		s.awaitInstances(svc, len(s.hosts))
+		s.await("all workers of "+svc.name+" campaign", func() error {
+			lock, err := s.hosts[0].Client().Lock(s.Context(), svc.name+"/leader")
+			if err == nil && len(lock.Waiters) != workersPerHost*len(s.hosts)-1 {
+				return fmt.Errorf("got %+v", lock)
+			}
+			return err
+		})
+		s.awaitLeader(svc)
+	}
+}
+
+// hostOf returns the host of a worker.
+func (s *site) hostOf(svc service, pid int) *host {
+	group, err := syscall.Getpgid(pid)
+	must(s.TB, err)
+	for _, h := range s.hosts {
+		if h.servers[svc].shell.Process.Pid == group {
+			return h
+		}
+	}
+	s.Fatalf("process %d is not a worker of %s", pid, svc.name)
+	return nil
+}
