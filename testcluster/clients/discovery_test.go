@@ -27,10 +27,6 @@ func TestServices(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) { h.drive("services").expectServices() })
 }
 
-func TestBurstOfCalls(t *testing.T) {
-	inEach(t, []string{"node"}, func(h *host) { h.drive("burst", "1000").expect("1000 picks") })
-}
-
 func TestSelection(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		for _, instance := range []api.Registration{

@@ -71,11 +71,6 @@ const commands = {
     for await (const list of agent.watchMembers()) console.log(...list.map(({ name, state }) => `${name} ${state}`));
   },
 
-  async burst(count) {
-    const picks = await Promise.all(Array.from({ length: +count }, () => agent.next()));
-    console.log(`${picks.length} picks`);
-  },
-
   async once(name, atLeast) {
     const lock = await agent.acquire(name, { wait: 0, ttl: 60_000, atLeast: +atLeast });
     console.log("running", lock.name);

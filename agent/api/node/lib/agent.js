@@ -138,7 +138,8 @@ class Agent {
   async #call(request, signal) {
     const transport = this.#transport;
     const idempotent = request.method !== "DELETE"; // a second one would report that there is no such instance
-    return resultOf(await transport.rideOut((deadline) => transport.request(request, { deadline, signal }), { signal, idempotent }));
+    const call = () => transport.rideOut((deadline) => transport.request(request, { deadline, signal }), { signal, idempotent });
+    return resultOf(await transport.queues.calls.run(call, signal));
   }
 }
 

@@ -1,7 +1,7 @@
 // One connection to the agent, which carries one request at a time.
 "use strict";
 
-/** @import { Socket } from "node:net" */
+/** @import { OnReadOpts, Socket } from "node:net" */
 /** @import { Endpoint } from "./address.js" */
 /** @import { Message } from "./http.js" */
 /** @import { WaitOptions } from "./waiting.js" */
@@ -12,6 +12,8 @@ const { now, onAbort, setDeadline } = require("./waiting.js");
 const MAX_IDLE = 5000; // the agent closes an idle connection much later
 const CANCEL_TIMEOUT = 1000;
 
+const readBuffer = Buffer.alloc(64 << 10); // for all sockets, because each read is copied at once
+
 /** @typedef {Message & { endpoint: Endpoint, sent: number }} Response */
 
 class Connection {
@@ -20,13 +22,19 @@ class Connection {
   /** @type {{ parser: Parser, resolve: (message: Message) => void, reject: (error: unknown) => void } | undefined} */
   #pending;
 
-  /** @param {Endpoint} endpoint @param {Socket} socket a connected socket */
-  constructor(endpoint, socket) {
+  /** @param {Endpoint} endpoint @param {(onread: OnReadOpts) => Socket} openSocket */
+  constructor(endpoint, openSocket) {
+    const socket = openSocket({
+      buffer: readBuffer,
+      callback: (size) => {
+        this.#receive(readBuffer.toString("latin1", 0, size));
+        return true;
+      },
+    });
     this.endpoint = endpoint;
     this.#socket = socket;
     /** @type {Promise<unknown>} */
     this.closed = new Promise((resolve) => socket.once("close", resolve));
-    socket.on("data", (data) => this.#receive(data.toString("latin1")));
     socket.on("error", (error) => this.#fail(error));
     socket.on("end", () => {
       this.#receive("");
@@ -43,6 +51,22 @@ class Connection {
   /** @returns {boolean} */
   get isStale() {
     return now() - this.#idleSince >= MAX_IDLE;
+  }
+
+  /** @param {WaitOptions & { deadline: number }} options @returns {Promise<void>} rejects with the socket's error */
+  async connected({ deadline, signal, background }) {
+    const socket = this.#socket;
+    if (background) socket.unref();
+    const event = this.endpoint.url.protocol === "https:" ? "secureConnect" : "connect";
+    const giveUp = () => socket.destroy(socketError("ETIMEDOUT", "no connection in time"));
+    const timer = setDeadline(deadline, giveUp);
+    const unlisten = onAbort(signal, giveUp);
+    try {
+      await new Promise((resolve, reject) => socket.once(event, resolve).once("error", reject));
+    } finally {
+      clearTimeout(timer);
+      unlisten();
+    }
   }
 
   /** @returns {void} */

@@ -8,7 +8,7 @@ const { Connection } = require("./connection.js");
 const { tlsFromEnvironment } = require("./credentials.js");
 const { hasType, socketError, unavailable } = require("./errors.js");
 const { encode, header } = require("./http.js");
-const { now, onAbort, setDeadline, sleep } = require("./waiting.js");
+const { now, sleep } = require("./waiting.js");
 
 const BACKLOG_PAUSE = 50;
 
@@ -83,7 +83,9 @@ class Dialer {
     for (;;) {
       options.signal?.throwIfAborted();
       try {
-        return await this.#dialOnce(endpoint, options);
+        const connection = new Connection(endpoint, (onread) => this.#openSocket(endpoint, onread));
+        await connection.connected(options);
+        return connection;
       } catch (error) {
         const backlogFull = /** @type {NodeJS.ErrnoException} */ (error).code === "EAGAIN";
         if (!backlogFull || now() >= options.deadline) throw unavailable(endpoint, error);
@@ -92,29 +94,14 @@ class Dialer {
     }
   }
 
-  /** @param {Endpoint} endpoint @param {DialOptions} options @returns {Promise<Connection>} */
-  async #dialOnce(endpoint, { deadline, signal, background }) {
-    const socket = this.#openSocket(endpoint);
-    if (background) socket.unref();
-    const giveUp = () => socket.destroy(socketError("ETIMEDOUT", "no connection in time"));
-    const timer = setDeadline(deadline, giveUp);
-    const unlisten = onAbort(signal, giveUp);
-    try {
-      await new Promise((resolve, reject) => socket.once(this.#tls ? "secureConnect" : "connect", resolve).once("error", reject));
-      return new Connection(endpoint, socket);
-    } finally {
-      clearTimeout(timer);
-      unlisten();
-    }
-  }
-
-  /** @param {Endpoint} endpoint @returns {import("node:net").Socket} */
-  #openSocket({ url, socketPath }) {
-    if (socketPath) return net.connect({ path: socketPath });
+  /** @param {Endpoint} endpoint @param {import("node:net").OnReadOpts} onread @returns {import("node:net").Socket} */
+  #openSocket({ url, socketPath }, onread) {
+    if (socketPath) return net.connect({ path: socketPath, onread });
     const host = url.hostname.replace(/^\[|\]$/g, "");
     const port = Number(url.port || (this.#tls ? 443 : 80));
     const servername = net.isIP(host) ? undefined : host;
-    const socket = this.#tls ? this.#openTLS({ host, port, servername }) : net.connect({ host, port });
+    const target = { host, port, onread };
+    const socket = this.#tls ? this.#openTLS({ ...target, servername }) : net.connect(target);
     return socket.setNoDelay().setKeepAlive(true, 1000);
   }
 

@@ -49,13 +49,13 @@ class Parser {
     this.#head ||= this.#takeHead();
     const head = this.#head;
     if (!head) return undefined;
-    const status = Number(head.split(" ", 2)[1]);
+    const status = parseInt(head.slice("HTTP/1.1 ".length));
     const complete = status === 204 || this.#takeBody(data === "");
-    const isStream = header(head, "content-type") === "application/x-ndjson";
+    const isStream = /^content-type: *application\/x-ndjson/im.test(head);
     const newline = isStream ? this.#body.indexOf("\n") : -1;
     if (!complete && newline < 0) return undefined;
-    const text = Buffer.from(newline < 0 ? this.#body : this.#body.slice(0, newline), "latin1").toString();
-    const persistent = head.startsWith("HTTP/1.1") && header(head, "connection") !== "close";
+    const text = decodeUTF8(newline < 0 ? this.#body : this.#body.slice(0, newline));
+    const persistent = head.startsWith("HTTP/1.1") && !/^connection: *close/im.test(head);
     return { status, head, text, keepAlive: persistent && complete && !this.#unparsed };
   }
 
@@ -69,7 +69,7 @@ class Parser {
 
   /** @param {boolean} ended @returns {boolean} whether the body is complete */
   #takeBody(ended) {
-    if (header(this.#head, "transfer-encoding") === "chunked") return this.#takeChunks();
+    if (/^transfer-encoding: *chunked/im.test(this.#head)) return this.#takeChunks();
     const length = Number(header(this.#head, "content-length") || Infinity);
     if (!(length >= 0)) throw new Error("its response has an invalid length");
     this.#body += this.#take(length - this.#body.length);
@@ -96,6 +96,11 @@ class Parser {
     this.#unparsed = this.#unparsed.slice(length);
     return taken;
   }
+}
+
+/** @param {string} bytes @returns {string} */
+function decodeUTF8(bytes) {
+  return /[\x80-\xff]/.test(bytes) ? Buffer.from(bytes, "latin1").toString() : bytes;
 }
 
 /** @param {string} head @param {string} name in lowercase @returns {string} the header's value, or "" */

@@ -63,7 +63,12 @@ class Lease {
   }
 
   /** @returns {Promise<void>} never rejects, but sets loss if the lock had ended before */
-  async release() {
+  release() {
+    return this.#transport.queues.releases.run(() => this.#release());
+  }
+
+  /** @returns {Promise<void>} */
+  async #release() {
     this.check();
     this.#released = true;
     clearTimeout(this.#renewalTimer);

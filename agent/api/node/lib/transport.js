@@ -5,6 +5,7 @@
 /** @import { Connection, Response } from "./connection.js" */
 /** @import { Request } from "./http.js" */
 const { nameOf } = require("./address.js");
+const { Backpressure, WINDOW } = require("./backpressure.js");
 const { currentToken } = require("./credentials.js");
 const { Dialer } = require("./dial.js");
 const { errorOf, hasType, PeerError, typeOf } = require("./errors.js");
@@ -12,12 +13,12 @@ const { encode, resultOf } = require("./http.js");
 const { AGENT_DOWN, Outage, RETRY_PAUSE } = require("./outage.js");
 const { now, sleep } = require("./waiting.js");
 
-const MAX_IDLE_CONNECTIONS = 32;
-
 /** @typedef {import("./waiting.js").WaitOptions & { deadline?: number, via?: Endpoint, lateSuccess?: boolean }} RequestOptions */
 
 class Transport {
   outage = new Outage();
+  // Each kind has its own queue, so that no pick or release waits behind requests for locks.
+  queues = { calls: new Backpressure(), locks: new Backpressure(), releases: new Backpressure() };
   #dialer;
   #token;
   /** @type {Connection[]} */
@@ -121,7 +122,7 @@ class Transport {
     if (!response.keepAlive || !connection.isOpen) return connection.close();
     connection.markIdle();
     this.#idle.push(connection);
-    if (this.#idle.length > MAX_IDLE_CONNECTIONS) this.#idle.shift()?.close();
+    if (this.#idle.length > WINDOW) this.#idle.shift()?.close();
   }
 }
 

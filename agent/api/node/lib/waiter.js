@@ -50,7 +50,7 @@ class Waiter {
     const end = now() + this.#wait;
     for (let grants = 1; ; grants++) {
       try {
-        return await this.#acquireAcrossRestart(end);
+        return await this.#transport.queues.locks.run(() => this.#acquireAcrossRestart(end), this.signal);
       } catch (error) {
         this.signal?.throwIfAborted();
         if (!(error instanceof LockLost) || grants === MAX_EXPIRED_GRANTS) throw error;

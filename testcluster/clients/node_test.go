@@ -1,0 +1,166 @@
+//go:build linux
+
+package clients_test
+
+import (
+	"maps"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+// inNodeProject runs a scenario on a host whose directory has the installed package, the files of
+// testdata/node and the programs of the manual page.
+func inNodeProject(t *testing.T, scenario func(*host)) {
+	inEach(t, []string{"node"}, func(h *host) {
+		check(os.CopyFS(h.dir, os.DirFS("testdata/node")))
+		check(os.CopyFS(h.path("node_modules/@peerhq/client"), os.DirFS("../../agent/api/node")))
+		h.write("package.json", "{}")
+		for name, text := range nodePagePrograms() {
+			h.write(name, text)
+		}
+		scenario(h)
+	})
+}
+
+// nodePagePrograms returns the programs of the manual page by the file name in their first line.
+func nodePagePrograms() map[string]string {
+	programs := map[string]string{}
+	page := string(must(os.ReadFile("../../cmd/peer/manual/node.md")))
+	for _, rest := range strings.Split(page, "```js\n")[1:] {
+		text, _, _ := strings.Cut(rest, "```")
+		comment, _, _ := strings.Cut(text, "\n")
+		programs[strings.TrimPrefix(comment, "// ")] = text
+	}
+	return programs
+}
+
+func (h *host) toolPath(name string) string {
+	path, err := exec.LookPath(name)
+	if err != nil {
+		testenv.Unavailable(h, name, "no "+name+" on the PATH: see .ci/install.sh")
+	}
+	return path
+}
+
+// runTool runs a command in the host's directory, and fails the test unless it succeeds.
+func (h *host) runTool(name string, args ...string) {
+	h.Helper()
+	cmd := exec.Command("timeout", append([]string{"--signal=KILL", "180", h.toolPath(name)}, args...)...)
+	cmd.Dir = h.dir
+	cmd.Env = slices.Concat(testenv.CleanEnv(), h.env, []string{"TMPDIR=" + h.dir})
+	if out, err := cmd.CombinedOutput(); err != nil {
+		h.Errorf("%s %s: %v\n%s", name, args, err, out)
+	}
+}
+
+func TestNodePackage(t *testing.T) {
+	inNodeProject(t, func(h *host) { h.runTool("node", "package.mjs") })
+}
+
+func TestNodePage(t *testing.T) {
+	inNodeProject(t, func(h *host) {
+		unused := nodePagePrograms()
+		run := func(name string) *process {
+			delete(unused, name)
+			return h.start(append(h.env, "HOST=127.0.0.1", "PORT=0"), "node", h.path(name))
+		}
+		server := run("server.cjs")
+		h.awaitHealth("passing")
+		deadPort := uint16(must(strconv.Atoi(testenv.FreePort())))
+		check(h.client.Register(h.Context(), "web", api.Registration{ID: "dead", Port: deadPort}))
+		for range 2 {
+			run("call.mjs").expect(`hello from \d+`)
+		}
+		check(h.client.Deregister(h.Context(), "dead"))
+		server.signal(syscall.SIGTERM)
+		server.exits()
+		h.awaitHealth("")
+
+		run("acquire.mjs").expect(`{"name":"report","fence":"\d+","held":true}`)
+		for _, want := range []string{"sending", "skipped"} {
+			job := run("digest.mjs")
+			job.expect(want)
+			job.exits()
+		}
+
+		leader := run("leader.mjs")
+		leader.expect("polling the outbox")
+		standby := run("leader.mjs")
+		h.awaitWaiters("outbox", 1)
+		leader.signal(syscall.SIGTERM)
+		leader.exits()
+		standby.expect("polling the outbox")
+
+		underJest := []string{"mocked.test.cjs", "orders.cjs", "orders.test.cjs"}
+		if left := slices.Sorted(maps.Keys(unused)); !slices.Equal(left, underJest) {
+			h.Errorf("did not run %s, and TestNodeUnderJest runs %s", left, underJest)
+		}
+	})
+}
+
+func TestNodeUnderJest(t *testing.T) {
+	slow.Full(t)
+	inNodeProject(t, func(h *host) {
+		addr := "127.0.0.1:" + testenv.FreePort()
+		h.env = []string{"PEER_HTTP_ADDR=" + addr}
+		h.runTool("jest", "mocked.test.cjs")
+		h.start(h.env, testenv.Binary(h), "dev", "--nodes", "1")
+		h.start(h.env, "sh", "-c", `until "$0" health --ready; do sleep 0.1; done`, testenv.Binary(h)).exits()
+		h.runTool("jest", "orders.test.cjs")
+	})
+}
+
+func TestNodeUnderTypeScript(t *testing.T) {
+	slow.Full(t)
+	inNodeProject(t, func(h *host) {
+		h.write("typed.mts", string(must(os.ReadFile(h.path("typed.ts")))))
+		const common = "--strict --skipDefaultLibCheck --target es2022 --lib es2022,dom,esnext.disposable "
+		for _, mode := range []struct{ flags, output string }{
+			{"--module commonjs typed.ts", "typed.js"},
+			{"--module node16 typed.ts", "typed.js"},
+			{"--module nodenext typed.mts", "typed.mjs"},
+			{"--module esnext --moduleResolution bundler typed.mts", "typed.mjs"},
+		} {
+			h.runTool("tsc", strings.Fields(common+mode.flags)...)
+			p := h.start(h.env, "node", h.path(mode.output))
+			p.expect("8000 report true", "leading", "0 instances")
+			p.exits()
+		}
+		// The declarations also suit a project that knows nothing of Symbol.asyncDispose.
+		h.runTool("tsc", "--strict", "--skipDefaultLibCheck", "--noEmit", "--target", "es2020", "node_modules/@peerhq/client/types.d.ts")
+	})
+}
+
+// The namespaces end pm2's daemon with the test, and leave it no route out.
+func TestNodeUnderPM2(t *testing.T) {
+	slow.Full(t)
+	inNodeProject(t, func(h *host) {
+		namespaces := []string{"--net", "--pid", "--mount-proc", "--fork", "--kill-child"}
+		if err := exec.Command("unshare", append(namespaces, "ip", "link")...).Run(); err != nil {
+			testenv.Unavailable(h, "netns", "needs root and ip")
+		}
+		h.write("touch", "") // without this file, pm2 checks for updates at its first start
+		h.env = append(h.env, "PM2_HOME="+h.dir, "PM2_DISABLE_VERSION_CHECK=true", "PM2_NO_INTERACTION=true",
+			"HOST=127.0.0.1", "PORT=8000", "NODE_USE_ENV_PROXY=0")
+		h.runTool("unshare", append(namespaces, "sh", "-ec", `ip link set lo up; node reload.mjs "$0"`, h.toolPath("pm2"))...)
+	})
+}
+
+func TestNodeTakesThousandsOfLocks(t *testing.T) {
+	slow.Full(t)
+	inNodeProject(t, func(h *host) {
+		h.runTool("node", "batch.mjs")
+		if left := strings.Fields(h.tellRedis("KEYS", "peer:{order/*}")); len(left) > 0 {
+			h.Errorf("%d locks were not released", len(left))
+		}
+	})
+}

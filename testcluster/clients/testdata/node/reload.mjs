@@ -1,0 +1,37 @@
+// Reloads the manual's server under pm2, while calling it and watching its instance.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { get } from "node:http";
+import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
+import { Agent } from "@peerhq/client";
+
+const agent = new Agent();
+const pm2 = (line) => promisify(execFile)(process.argv[2], line.split(" "));
+
+// The timeouts allow for a loaded machine.
+await pm2("start server.cjs -i 2 --wait-ready --listen-timeout 30000 --kill-timeout 30000");
+const watch = agent.watchInstances("web");
+assert.equal((await watch.next()).value.length, 1);
+const change = watch.next();
+
+const workers = new Set();
+async function callWhile(condition) {
+  while (condition()) {
+    const { address } = await agent.next("web");
+    const [response] = await once(get(`http://${address}/`, { agent: false }), "response");
+    workers.add(await text(response));
+    await sleep(10);
+  }
+}
+
+await callWhile(() => workers.size < 2);
+const reload = pm2("reload server");
+await Promise.all([reload, callWhile(() => reload.child.exitCode === null || workers.size < 4)]);
+assert.equal(await Promise.race([change, "unchanged"]), "unchanged");
+
+await pm2("kill");
+assert.deepEqual((await change).value, []);

@@ -1,0 +1,17 @@
+import { Agent } from "@peerhq/client";
+
+async function main(): Promise<void> {
+  await using agent = new Agent();
+  {
+    await using announcement = await agent.announce("web", 8000, { expireAfter: 60_000 });
+    await using lock = await agent.acquire("report", { wait: 0, atLeast: 0 });
+    const [peer] = await agent.pick("web", { count: 2 });
+    console.log(peer.port, lock.name, lock.held);
+    // @ts-expect-error This compiles only if the types were not found.
+    announcement satisfies string;
+  }
+  await agent.lead("report", { ttl: 60_000 }, () => console.log("leading"));
+  console.log((await agent.instances("web")).length, "instances");
+}
+
+void main();
