@@ -1,11 +1,13 @@
-"""Measures the Python client's lock beside redis-py's Lock, both with their defaults.
+"""Measures the locks of the Python and Node packages beside libraries that talk to Redis directly.
 
     PYTHONPATH=agent/api/python python3 testcluster/versus/python/lock.py ./peer
 
-It needs redis-server and redis-py, and prints the medians of alternating rounds.
+It needs redis-server, redis-py, node, and ioredis and redis-semaphore in NODE_PATH.
+It prints the medians of alternating rounds.
 """
 
 import contextlib
+import json
 import multiprocessing
 import os
 import socket
@@ -15,6 +17,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
+from pathlib import Path
 
 import peerhq
 import redis
@@ -23,6 +26,12 @@ ROUNDS = 5
 PROCESSES = 16
 SECONDS = 2.0
 WORK = 0.001  # seconds under the contended lock
+VERSUS = Path(__file__).resolve().parent.parent
+RUNTIMES = {
+    "Python": [sys.executable, f"{VERSUS}/python/free_lock.py", "sync"],
+    "asyncio": [sys.executable, f"{VERSUS}/python/free_lock.py", "asyncio"],
+    "Node": ["node", f"{VERSUS}/node/free_lock.mjs"],
+}
 
 
 def locker(library: str) -> Callable[[str], contextlib.AbstractContextManager[object]]:
@@ -30,18 +39,6 @@ def locker(library: str) -> Callable[[str], contextlib.AbstractContextManager[ob
         return peerhq.Agent().lock
     client = redis.Redis.from_url(os.environ["PEER_REDIS_URL"])
     return lambda name: client.lock(name, timeout=15)
-
-
-def free_lock(library: str) -> float:
-    """Returns the median microseconds to take a free lock and release it."""
-    lock = locker(library)
-    times = []
-    for _ in range(1000):
-        began = time.perf_counter()
-        with lock("free"):
-            pass
-        times.append(time.perf_counter() - began)
-    return statistics.median(times) * 1e6
 
 
 def contend(library: str, start: float) -> int:
@@ -63,6 +60,31 @@ def contended_lock(library: str) -> tuple[float, float]:
     return sum(grants) / SECONDS, sum(grants) ** 2 / (PROCESSES * sum(n * n for n in grants))
 
 
+def report_free_locks() -> None:
+    rounds: dict[str, list[tuple[float, ...]]] = {runtime: [] for runtime in RUNTIMES}
+    for _ in range(ROUNDS):
+        for runtime, command in RUNTIMES.items():
+            package, bare, direct = json.loads(subprocess.check_output(command))
+            rounds[runtime].append((package, bare, direct, package / bare))
+    print("| runtime | package | bare socket | package / bare socket | direct library |\n|---|---|---|---|---|")
+    for runtime, results in rounds.items():
+        *times, ratios = zip(*results, strict=True)
+        package, bare, direct = map(statistics.median, times)
+        ratio = f"{statistics.median(ratios):.2f} ({min(ratios):.2f}..{max(ratios):.2f})"
+        print(f"| {runtime} | {package:.0f} µs | {bare:.0f} µs | {ratio} | {direct:.0f} µs |")
+
+
+def report_contended_locks() -> None:
+    rounds: dict[str, list[tuple[float, float]]] = {"peerhq": [], "redis-py": []}
+    for _ in range(ROUNDS):
+        for library, results in rounds.items():
+            results.append(contended_lock(library))
+    print("| library | grants a second | Jain's index |\n|---|---|---|")
+    for library, results in rounds.items():
+        rate, fairness = map(statistics.median, zip(*results, strict=True))
+        print(f"| {library} | {rate:.0f} | {fairness:.2f} |")
+
+
 @contextlib.contextmanager
 def running(*command: str) -> Iterator[None]:
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
@@ -77,19 +99,14 @@ def main(peer: str, folder: str) -> None:
     with socket.create_server(("127.0.0.1", 0)) as unused:
         port = str(unused.getsockname()[1])
     os.environ.update(PEER_REDIS_URL=f"redis://127.0.0.1:{port}", PEER_CONFIG=os.devnull)
-    rounds: dict[str, list[tuple[float, ...]]] = {"peerhq": [], "redis-py": []}
     with (
         running("redis-server", "--bind", "127.0.0.1", "--port", port, "--save", "", "--dir", folder),
         running(peer, "agent", "--bind=127.0.0.1:0", "--http=none", f"--socket={folder}/peer.sock"),
     ):
         os.environ["PEER_HTTP_ADDR"] = f"{folder}/peer.sock"
-        for _ in range(ROUNDS):
-            for library, results in rounds.items():
-                results.append((free_lock(library), *contended_lock(library)))
-    print("| library | free lock | grants a second | Jain's index |\n|---|---|---|---|")
-    for library, results in rounds.items():
-        free, rate, fairness = map(statistics.median, zip(*results, strict=True))
-        print(f"| {library} | {free:.0f} µs | {rate:.0f} | {fairness:.2f} |")
+        report_free_locks()
+        print()
+        report_contended_locks()
 
 
 if __name__ == "__main__":
