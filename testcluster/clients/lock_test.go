@@ -61,7 +61,7 @@ func TestSemaphore(t *testing.T) {
 }
 
 func TestSharedLock(t *testing.T) {
-	inEach(t, packages, func(h *host) {
+	inEach(t, allLanguages, func(h *host) {
 		h.drive("lock", "demo", forMinute, "0", shared).acquired()
 		h.drive("lock", "demo", forMinute, "0", shared).acquired()
 		h.drive("lock", "demo", forMinute, "0", exclusive).expect("error LockTimeout lock-held")
@@ -70,7 +70,7 @@ func TestSharedLock(t *testing.T) {
 
 // The agent that receives the release is not the one that was told the period.
 func TestOncePerPeriod(t *testing.T) {
-	inEach(t, packages, func(h *host) {
+	inEach(t, allLanguages, func(h *host) {
 		first := h.drive("once", "job", "600000")
 		first.expect("running job")
 		h.restartAgent(syscall.SIGKILL)
@@ -93,7 +93,7 @@ func TestLateGrantRunsNoJob(t *testing.T) {
 }
 
 func TestGrantExpiresBeforeItIsRead(t *testing.T) {
-	inEach(t, packages, func(h *host) {
+	inEach(t, allLanguages, func(h *host) {
 		first := must(h.client.Acquire(h.Context(), "demo", api.LockOptions{TTL: time.Minute}))
 		p := h.drive("lock", "demo", briefly, noLimit, exclusive)
 		h.awaitWaiters("demo", 1)
@@ -134,8 +134,7 @@ func TestHungAgent(t *testing.T) {
 		p.acquired()
 		h.agent.signal(syscall.SIGSTOP)
 		p.expect("lost")
-		// Go's caller gets the deadline with each event, and keeps a margin of its own.
-		if h.language != "go" && h.tellRedis("EXISTS", "peer:{demo}") != "1" {
+		if h.tellRedis("EXISTS", "peer:{demo}") != "1" {
 			h.Error("the lock was free before its holder knew")
 		}
 		p.expect(lockLost)
@@ -162,11 +161,8 @@ func TestAgentRestarts(t *testing.T) {
 		const ttl = 9 * time.Second
 		p := h.drive("lock", "demo", fmt.Sprint(ttl.Milliseconds()), noLimit, exclusive)
 		fence := p.acquired()
-		var waiter *process
-		if h.language != "go" { // Go's Hold leaves it to its caller to wait again
-			waiter = h.drive("lock", "demo", briefly, noLimit, exclusive)
-			h.awaitWaiters("demo", 1)
-		}
+		waiter := h.drive("lock", "demo", briefly, noLimit, exclusive)
+		h.awaitWaiters("demo", 1)
 		for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 			h.restartAgent(signal)
 			time.Sleep(ttl / 2)
@@ -175,9 +171,7 @@ func TestAgentRestarts(t *testing.T) {
 			h.Errorf("got %+v, want it held with the fence %d", lock, fence)
 		}
 		p.release()
-		if waiter != nil {
-			waiter.acquired()
-		}
+		waiter.acquired()
 	})
 }
 
