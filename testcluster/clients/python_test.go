@@ -15,9 +15,9 @@ func TestLockAtImportLeavesNoThread(t *testing.T) {
 	inEach(t, []string{"python"}, func(h *host) { h.drive("threads-after-lock").expect("MainThread", "MainThread") })
 }
 
-// After its first locks, a process starts their renewals in another way.
-func TestBusyProcessRenewsItsLocks(t *testing.T) {
-	inEach(t, []string{"python"}, func(h *host) { h.drive("renew-when-busy").expect("held True") })
+// Before uWSGI forks, renewals start in another way.
+func TestLockAtImportIsRenewed(t *testing.T) {
+	inEach(t, []string{"python"}, func(h *host) { h.drive("renew-before-fork").expect("held True") })
 }
 
 // asyncio.run cancels all tasks when it ends, including those of the package.

@@ -11,6 +11,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from types import SimpleNamespace
 
 import peerhq
 from common import lock_options, reporting
@@ -186,6 +187,7 @@ def fork_without_hooks():
 
 
 def threads_after_lock():
+    sys.modules["uwsgi"] = SimpleNamespace(worker_id=lambda: 0)
     for seconds in (0, 0.2):
         with agent.lock("migration"):
             time.sleep(seconds)
@@ -203,9 +205,8 @@ def no_more_threads():
         print(error)
 
 
-def renew_when_busy():
-    for _ in range(200):
-        agent.lock("demo").acquire().release()
+def renew_before_fork():
+    sys.modules["uwsgi"] = SimpleNamespace(worker_id=lambda: 0)
     with agent.lock("demo", ttl=3) as held:
         time.sleep(3.5)
         print("held", held.held)

@@ -84,9 +84,10 @@ class Parser:
 
     def _parse(self, start: int, ended: bool) -> Response | None:
         head = self._received[:start].decode("latin-1")
-        status = int(head[len("HTTP/1.0 ") :][:3])
+        folded = head.lower()
+        status = int(head[9:12])  # after "HTTP/1.0 "
         received = len(self._received) - start
-        declared = "0" if status == 204 else _header(head, "content-length")
+        declared = "0" if status == 204 else folded.partition("\r\ncontent-length:")[2].partition("\r")[0]
         if declared:
             length = int(declared)
         elif _header(head, "content-type") == "application/x-ndjson":
@@ -96,7 +97,7 @@ class Parser:
             length = received if ended else sys.maxsize
         if received < length:
             return None
-        keep_alive = bool(declared) and received == length and _header(head, "connection") == "keep-alive"
+        keep_alive = bool(declared) and received == length and "\r\nconnection: keep-alive\r" in folded
         return Response(status, head, bytes(self._received[start : start + length]), self._endpoint, keep_alive)
 
 

@@ -11,8 +11,6 @@ from ._process import generation
 TICK = 0.025  # a quarter of the shortest time to live
 LINGER = 1.0
 
-STARTUP_LOCKS = 100  # more than an application takes while it is imported
-
 
 class Keeper:
     """Starts the renewal of each lock that is held for longer than a moment.
@@ -26,18 +24,6 @@ class Keeper:
         self._pending: dict[Callable[[], None], float] = {}
         self._added_at = 0.0
         self._running = threading.Lock()
-        self._locks = 0
-
-    def count_lock(self) -> None:
-        self._locks += 1
-
-    @property
-    def may_linger(self) -> bool:
-        """Whether the process is past its startup, so that a thread may outlive a lock.
-
-        uWSGI forks without resetting the GIL, and a worker hangs if a thread was asking for it then.
-        """
-        return self._locks > STARTUP_LOCKS
 
     def add(self, start: Callable[[], None]) -> None:
         self._added_at = now()

@@ -1,5 +1,6 @@
 """The rules of holding a lock: a resumable lease, its deadline, its renewal and its release."""
 
+import functools
 import math
 import os
 from typing import Any
@@ -12,6 +13,11 @@ from ._transport import Transport
 
 RELEASE_TIMEOUT = 3.0  # seconds
 MARGIN = 0.1  # the share of the time to live that is left for stopping the critical section
+
+
+@functools.lru_cache(256)  # a lock needs its path at least twice
+def lock_path(name: str) -> str:
+    return "/v1/locks/" + segment(name)
 
 
 class Lease:
@@ -124,7 +130,7 @@ class Lease:
     async def _call(self, action: str, deadline: float, wait: bool | None = None) -> dict[str, Any]:
         # A restarted agent does not know at_least_ms, so each request repeats it.
         body = given(lease=self._secret, at_least_ms=self._at_least_ms, wait=wait)
-        request = Request("POST", f"/v1/locks/{segment(self._name)}/{action}", body)
+        request = Request("POST", f"{lock_path(self._name)}/{action}", body)
         response = await self._transport.request(request, deadline, self._endpoint)
         fields = response.result()
         if fields.get("name") != self._name or fields.get("fence") != self.fence:

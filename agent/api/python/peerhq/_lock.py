@@ -4,7 +4,7 @@ import threading
 
 from ._keeper import TICK, keeper
 from ._lease import Lease
-from ._process import own
+from ._process import may_fork_without_hooks, own
 from ._runtime import run
 from ._waiter import Waiter
 
@@ -28,7 +28,7 @@ class Lock:
         self._waiter = waiter
         self._used = threading.Lock()
         self._lease: Lease | None = None
-        self._timer: threading.Timer | None = None  # renews a lock that is taken during startup
+        self._timer: threading.Timer | None = None  # replaces the keeper, whose thread outlives the lock
 
     @property
     def held(self) -> bool:
@@ -75,10 +75,8 @@ class Lock:
             raise lease.loss()
 
     def _schedule_renewal(self, lease: Lease) -> None:
-        current = keeper()
-        current.count_lock()
-        if current.may_linger:
-            current.add(self._start_renewal)
+        if not may_fork_without_hooks():
+            keeper().add(self._start_renewal)
             return
         timer = threading.Timer(TICK, self._renew, [lease])
         timer.name = "peerhq lock"

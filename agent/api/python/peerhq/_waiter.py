@@ -7,8 +7,8 @@ from collections.abc import Callable
 
 from ._clock import now
 from ._errors import LockLost, LockTimeout, Unavailable, log
-from ._http import Request, Response, given, milliseconds, segment
-from ._lease import Lease
+from ._http import Request, Response, given, milliseconds
+from ._lease import Lease, lock_path
 from ._outage import AGENT_DOWN, RETRY_PAUSE
 from ._transport import Stopped, Transport
 
@@ -34,7 +34,7 @@ class Waiter:
             raise ValueError("wait must be 0 or more, or None for no limit")
         self.name = name
         self._transport = transport
-        self._path = "/v1/locks/" + segment(name)
+        self._path = lock_path(name)
         self._wait = FOREVER if wait is None else min(wait, FOREVER)
         self._at_least_ms = milliseconds(at_least)
         # If a request takes this much longer than its wait, the lock may be free only because the run
@@ -86,7 +86,7 @@ class Waiter:
         sent = now()
         wait = max(end - sent, 0)
         command = os.path.basename(sys.argv[0])
-        body = given(**self._options, pid=os.getpid(), command=command, resumable=True, wait_ms=math.ceil(wait * 1000))
+        body = dict(**self._options, pid=os.getpid(), command=command, resumable=True, wait_ms=math.ceil(wait * 1000))
         deadline = sent + wait + self._transport.timeout
         request = Request("POST", self._path, body)
         grant = await self._transport.request(request, deadline, undo=self._undo, stopped=self._stopped)
