@@ -33,6 +33,8 @@ type Hold struct {
 	Holder
 	Fence          uint64
 	TTL, ExpiresIn time.Duration
+	// Released is true if the holder has released the lock, and only Lock.AtLeast keeps it taken.
+	Released bool
 }
 
 // A Waiter is a client in a lock's queue.
@@ -78,7 +80,7 @@ func infoOf(name string, s script.State) Info {
 		}
 		info.Holders = append(info.Holders, holder)
 		info.Shared = h.Shared
-		info.Holds = append(info.Holds, Hold{holder, h.Fence, h.TTL(), h.ExpiresIn})
+		info.Holds = append(info.Holds, Hold{holder, h.Fence, h.TTL(), h.ExpiresIn, h.Released()})
 		info.Slots = max(info.Slots, h.Slots)
 	}
 	for i, w := range s.Waiters {

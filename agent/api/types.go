@@ -178,12 +178,13 @@ type LockHold struct {
 	Fence       uint64 `json:"fence"`
 	ExpiresInMS int64  `json:"expires_in_ms"`
 	TTLMS       int64  `json:"ttl_ms"`
+	Released    bool   `json:"released,omitempty"` // the holder has finished, and only at_least_ms keeps the lock taken
 }
 
 // Holds returns l.Holders, or l.Holder if the agent is too old to list them.
 func (l Lock) Holds() []LockHold {
 	if len(l.Holders) == 0 && l.Holder != nil {
-		return []LockHold{{*l.Holder, l.Fence, l.ExpiresInMS, l.TTLMS}}
+		return []LockHold{{LockHolder: *l.Holder, Fence: l.Fence, ExpiresInMS: l.ExpiresInMS, TTLMS: l.TTLMS}}
 	}
 	return l.Holders
 }

@@ -43,7 +43,7 @@ func APILock(info lockclient.Info) api.Lock {
 	for _, h := range info.Holds {
 		out.Holders = append(out.Holders, api.LockHold{
 			LockHolder: *cmp.Or(APIHolder(h.Holder), &api.LockHolder{Via: api.ViaRedis}),
-			Fence:      h.Fence, ExpiresInMS: h.ExpiresIn.Milliseconds(), TTLMS: h.TTL.Milliseconds(),
+			Fence:      h.Fence, ExpiresInMS: h.ExpiresIn.Milliseconds(), TTLMS: h.TTL.Milliseconds(), Released: h.Released,
 		})
 	}
 	slices.SortFunc(out.Holders, func(a, b api.LockHold) int { return cmp.Compare(a.Fence, b.Fence) })

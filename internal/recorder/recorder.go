@@ -85,7 +85,8 @@ type Run struct {
 	number      uint64
 	began       time.Time
 	ended       chan struct{}
-	finalReport api.RunReport // set by end
+	finalReport api.RunReport // set by End
+	flushed     bool          // Flush has left nothing for Submit to do
 }
 
 // Begin records that a run has begun. The caller calls End and then Submit.
@@ -111,7 +112,7 @@ func (run *Run) End(report api.RunReport) {
 // Submit writes the final report in the background. Call it after releasing the lock, because the
 // release would otherwise wait behind the report for the connection to Redis.
 func (run *Run) Submit() {
-	if run == nil {
+	if run == nil || run.flushed {
 		return
 	}
 	r := run.recorder
@@ -127,8 +128,19 @@ func (run *Run) Submit() {
 	})
 }
 
-func (run *Run) write(report api.RunReport) error {
-	ctx, cancel := context.WithTimeout(context.Background(), reportTimeout)
+// Flush makes one attempt to write the final report, and waits for the result. It returns false if
+// the report still has to be written. Call it between End and Submit. run may be nil.
+func (run *Run) Flush(ctx context.Context) bool {
+	if run == nil {
+		return true
+	}
+	err := run.write(ctx, run.finalReport)
+	run.flushed = err == nil || errors.Is(err, ErrNoHistory)
+	return run.flushed
+}
+
+func (run *Run) write(ctx context.Context, report api.RunReport) error {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	report.Number = run.number
 	report.Kind = run.kind
@@ -144,7 +156,7 @@ func (run *Run) write(report api.RunReport) error {
 func (run *Run) writeWhileRunning() {
 	for failures := 0; ; {
 		pause := reportRefreshInterval
-		if err := run.write(api.RunReport{}); err != nil && !errors.Is(err, ErrNoHistory) {
+		if err := run.write(context.Background(), api.RunReport{}); err != nil && !errors.Is(err, ErrNoHistory) {
 			pause = reportBackoff.Jittered(failures)
 			failures++
 		}
@@ -160,12 +172,12 @@ func (run *Run) writeWhileRunning() {
 func (run *Run) writeFinalReport() {
 	giveUp := time.Now().Add(reportRetryWindow)
 	for failures := 0; time.Now().Before(giveUp); failures++ {
-		if err := run.write(run.finalReport); err == nil || errors.Is(err, ErrNoHistory) {
+		if err := run.write(context.Background(), run.finalReport); err == nil || errors.Is(err, ErrNoHistory) {
 			return
 		}
 		select {
 		case <-run.recorder.closing:
-			_ = run.write(run.finalReport) // Redis may be back
+			_ = run.write(context.Background(), run.finalReport) // Redis may be back
 			return
 		case <-time.After(reportBackoff.Jittered(failures)):
 		}

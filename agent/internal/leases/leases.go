@@ -54,6 +54,7 @@ const (
 // for each such lease.
 type Table struct {
 	client  *lockclient.Client
+	node    string
 	logger  hclog.Logger
 	userOf  func(context.Context) access.User
 	waiters *access.Pool // one slot per waiting request
@@ -95,6 +96,7 @@ type endedLease struct {
 // Config configures a Table. All fields except Limits and Rand are required.
 type Config struct {
 	Locks *lockclient.Client // the Table does not close it
+	Node  string             // the name under which Locks records runs
 	// User returns the user whose request a context belongs to.
 	User    func(context.Context) access.User
 	Waiters int // how many clients may wait at once; one user may have half of them
@@ -115,7 +117,7 @@ func New(cfg Config) *Table {
 		cfg.Limits = access.NewLimitLog(cfg.Logger)
 	}
 	t := &Table{
-		client: cfg.Locks, logger: cfg.Logger, userOf: cfg.User, limits: cfg.Limits,
+		client: cfg.Locks, node: cfg.Node, logger: cfg.Logger, userOf: cfg.User, limits: cfg.Limits,
 		waiters: access.NewPool(cfg.Waiters), holders: access.NewPool(maxLeases), rand: cfg.Rand, observe: cfg.Observe,
 		live: map[string]*liveLease{}, ended: map[string]endedLease{},
 	}

@@ -150,6 +150,46 @@ func TestLockOutlivesRestartsOfTheAgent(t *testing.T) {
 	}
 }
 
+// The agent stays down until one job's lock has expired. The other job's lock outlasts the outage.
+func TestJobThatEndsWhileTheAgentIsDownIsRecorded(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	a := startRestartedAgent(t)
+	runsOf := func(name string) []lockclient.Run {
+		runs, _, err := a.locks.LatestRuns(t.Context(), []string{name}, 2)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return runs[name]
+	}
+	job := newGatedJob(t)
+	holders := map[string]*process{}
+	for name, ttl := range map[string]string{"expires": "15s", "lasts": "5m"} {
+		args := slices.Concat([]string{"--connect-wait", "2m", "--ttl", ttl, name, "--"}, job.command())
+		holders[name] = peerLock(t, nil, args...).viaAgent(a.socket).start()
+		eventually(t, "the start is recorded", func() bool { return len(runsOf(name)) == 1 })
+	}
+	a.stop(syscall.SIGKILL)
+	job.open()
+	bystander, err := a.locks.Acquire(t.Context(), "expires")
+	if err != nil {
+		t.Fatal(err)
+	}
+	a.start()
+	for name, p := range holders {
+		code := p.code()
+		if runs := runsOf(name); code != 7 || p.errOut.Len() > 0 || len(runs) != 1 || runs[0].ExitCode != 7 {
+			t.Errorf("%s: got code %d, output %q and the runs %+v", name, code, &p.errOut, runs)
+		}
+	}
+	if holder := inspect(t, a.locks, "lasts").Holder; holder != nil {
+		t.Errorf("the lock is still held by %v", holder)
+	}
+	if err := bystander.Release(t.Context()); err != nil {
+		t.Errorf("the next holder was disturbed: %v", err)
+	}
+}
+
 // An upgrade of the agent keeps the holds that the last release has taken.
 func TestHoldsOfTheLastReleaseAreResumed(t *testing.T) {
 	slow.Test(t)

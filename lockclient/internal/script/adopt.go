@@ -36,7 +36,7 @@ func (r *Request) Adopt(reply any, suffix string) (Hold, error) {
 		return Hold{}, err
 	}
 	for _, hold := range state.Holds {
-		if !strings.HasSuffix(hold.ID, suffix) || strings.HasPrefix(hold.ID, "=") {
+		if !strings.HasSuffix(hold.ID, suffix) || hold.Released() {
 			continue
 		}
 		r.TTL = hold.TTL()

@@ -49,6 +49,9 @@ type Value struct {
 	Since time.Time
 }
 
+// Released reports whether leave.lua has marked the hold as kept only for its minimum duration.
+func (v Value) Released() bool { return strings.HasPrefix(v.ID, "=") }
+
 // maxSince is a time in the year 9999, in Unix ms. JSON has no later years.
 const maxSince = 253_400_000_000_000
 

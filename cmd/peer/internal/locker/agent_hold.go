@@ -160,15 +160,21 @@ func (h *agentHold) AtLeast(d time.Duration) error {
 	return err
 }
 
-// retryAcrossRestart calls send with the lease. If the lease is resumable and the agent is gone, it
-// retries for agentRestartWait. repeated is true if send was called more than once.
-func (h *agentHold) retryAcrossRestart(ctx context.Context, send func(context.Context, api.Lease) error) (repeated bool, err error) {
+// apiLease returns the lease as requests to the agent name it.
+func (h *agentHold) apiLease() api.Lease {
 	h.mu.Lock()
+	defer h.mu.Unlock()
 	lease := api.Lease{Name: h.name, Lease: h.leaseID, Resumable: h.resumable}
 	if h.resumable {
 		lease.AtLeast = h.minHold
 	}
-	h.mu.Unlock()
+	return lease
+}
+
+// retryAcrossRestart calls send with the lease. If the lease is resumable and the agent is gone, it
+// retries for agentRestartWait. repeated is true if send was called more than once.
+func (h *agentHold) retryAcrossRestart(ctx context.Context, send func(context.Context, api.Lease) error) (repeated bool, err error) {
+	lease := h.apiLease()
 	for end := time.Now().Add(agentRestartWait); ; repeated = true {
 		err = send(ctx, lease)
 		again := lease.Resumable && AgentGone(err) && time.Until(end) > AgentRetryInterval

@@ -55,3 +55,11 @@ func release(held Hold, limit time.Duration, history *recorder.Recorder) error {
 	}
 	return err
 }
+
+// RepeatRelease sends a failed release to the agent again, because an agent that has restarted knows
+// nothing of it. A direct lock client repeats its releases by itself. Use Inspect to see the result.
+func RepeatRelease(ctx context.Context, held Hold) {
+	if h, ok := held.(*agentHold); ok {
+		_ = h.client.Release(ctx, h.apiLease())
+	}
+}

@@ -5,14 +5,17 @@ package runner
 import (
 	"context"
 	"errors"
+	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/recorder"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -85,6 +88,55 @@ func TestConnectWait(t *testing.T) {
 				}
 				if took := time.Since(began); code != tt.code || took < tt.from || took > tt.to || len(notes) != tt.notes {
 					t.Errorf("got exit %d (%v) after %v, with %d notes", code, err, took, len(notes))
+				}
+			})
+		})
+	}
+}
+
+func (l scriptedLocker) Inspect(context.Context, string) (api.Lock, error) {
+	return api.Lock{}, l.answer(time.Since(l.began), nil)
+}
+
+// The outage begins between the release and the final report.
+func TestConnectWaitCoversTheFinalReport(t *testing.T) {
+	for name, tt := range map[string]struct {
+		outage, signalAfter, wait time.Duration
+		refused, written          bool
+	}{
+		"no outage":                {written: true},
+		"Redis returns":            {outage: 20 * time.Second, wait: 20 * time.Second, written: true},
+		"Redis stays down":         {outage: time.Hour, wait: time.Minute},
+		"a signal":                 {outage: time.Hour, signalAfter: 5 * time.Second, wait: 5 * time.Second},
+		"Redis refuses the report": {refused: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				locks := scriptedLocker{began: time.Now(), answer: func(elapsed time.Duration, _ locker.Observer) error {
+					if elapsed < tt.outage {
+						return errors.New("connection refused")
+					}
+					return nil
+				}}
+				written := false
+				run := recorder.New().Begin(lockclient.KindJob, func(ctx context.Context, r api.RunReport) error {
+					if tt.refused {
+						return errors.New("OOM")
+					}
+					_, err := locks.Inspect(ctx, "")
+					if err == nil && r.Outcome == api.RunExited {
+						written = true
+					}
+					return err
+				})
+				run.End(api.RunReport{Outcome: api.RunExited})
+				signals := make(chan os.Signal, 1)
+				if tt.signalAfter > 0 {
+					time.AfterFunc(tt.signalAfter, func() { signals <- os.Interrupt })
+				}
+				err := NewAttempt(&Spec{ConnectWait: time.Minute}, locks).awaitEnd(t.Context(), stageHold{}, nil, run, signals)
+				if took := time.Since(locks.began); err != nil || written != tt.written || took < tt.wait || took > tt.wait+time.Second {
+					t.Errorf("got %v after %v; written: %v", err, took, written)
 				}
 			})
 		})

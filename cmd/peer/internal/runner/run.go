@@ -95,7 +95,10 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) error 
 		if le, ok := errors.AsType[*lockclient.LostError](err); ok {
 			return exit.WithCode(exit.LockLost, fmt.Errorf("%s: %w; COMMAND had ended by itself", a.spec.Out.Name, le))
 		}
-		if err != nil && (seen.forwarded != 0 || !a.awaitRelease(ctx, held, ctl.Signals)) {
+		if seen.forwarded == 0 {
+			err = a.awaitEnd(ctx, held, err, run, ctl.Signals)
+		}
+		if err != nil {
 			a.spec.Out.Note("%v; if it is still held, it expires within %v", err, max(a.spec.TTL, a.spec.MinHold))
 		}
 	}
