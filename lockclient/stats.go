@@ -32,6 +32,7 @@ type counters struct {
 
 // Stats returns the current statistics. It does not call Redis.
 func (c *Client) Stats() Stats {
+	c.store.RefreshLatency()
 	h := c.store.Health()
 	n := &c.counters
 	s := Stats{

@@ -34,11 +34,12 @@ type Health struct {
 
 // health derives Health from the results of all calls, and pings Redis while no calls are made.
 type health struct {
-	b         *Backend
-	healthy   atomic.Bool  // Redis is up and reports no error
-	wrote     atomic.Bool  // a write has succeeded since the last error
-	lastReply atomic.Int64 // time of the last reply, in ns since clockOrigin
-	notifyMu  sync.Mutex   // keeps the calls of OnHealth in order
+	b             *Backend
+	healthy       atomic.Bool  // Redis is up and reports no error
+	wrote         atomic.Bool  // a write has succeeded since the last error
+	lastReply     atomic.Int64 // time of the last reply, in ns since clockOrigin
+	latencyWanted atomic.Bool  // RefreshLatency was called since the last ping
+	notifyMu      sync.Mutex   // keeps the calls of OnHealth in order
 
 	mu         sync.Mutex
 	state      Health
@@ -56,6 +57,10 @@ func (b *Backend) Health() Health {
 	}
 	return s
 }
+
+// RefreshLatency asks for a ping at the next interval, even if other calls show that Redis is up.
+// A busy client whose latency nobody reads sends no pings.
+func (b *Backend) RefreshLatency() { b.health.latencyWanted.Store(true) }
 
 // RecordRefusal records that Redis answers, but refuses to grant locks for the reason err.
 func (b *Backend) RecordRefusal(err error) { b.health.set(true, err) }
@@ -136,7 +141,8 @@ func (h *health) pingLoop() {
 	for wait := firstPingDelay; sleep(b.lifetime, wait, nil); wait += jitter(wait / 10) {
 		before := b.Health()
 		idle := h.lastReply.Load() == replyAtLastPing || !h.repliedWithin(pingInterval*3/2)
-		if b.IsCluster() || !h.healthy.Load() || before.Latency == 0 || idle {
+		latencyWanted := h.latencyWanted.Swap(false)
+		if b.IsCluster() || !h.healthy.Load() || before.Latency == 0 || latencyWanted || idle {
 			timeout := max(pingTimeout, 3*time.Duration(b.lastRoundTrip.Load()))
 			ctx, cancel := context.WithTimeoutCause(b.lifetime, timeout, fmt.Errorf("ping: no answer within %v: %w", timeout, context.DeadlineExceeded))
 			if _, err := b.Ping(ctx); ctx.Err() != nil {
