@@ -83,6 +83,21 @@ func (v redisView) redisOnlyElections() []election.RedisOnly {
 	return found
 }
 
+// knownElections is redisOnlyElections plus the names of those that cannot be read now.
+func (v redisView) knownElections() []election.RedisOnly {
+	known := v.redisOnlyElections()
+	if v.expected.Unknown == nil {
+		return known
+	}
+	for _, n := range v.expected.Names {
+		isListed := slices.ContainsFunc(known, func(e election.RedisOnly) bool { return e.Name == n.Name })
+		if n.Kind == lockclient.KindLeader && !isListed {
+			known = append(known, election.RedisOnly{Name: n.Name})
+		}
+	}
+	return known
+}
+
 // addElections adds the Redis-only elections to doc, which has those of gossip.
 func (v redisView) addElections(doc api.Shards) api.Shards {
 	isListed := func(name string) bool {

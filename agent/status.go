@@ -102,7 +102,7 @@ func (mon *monitor) buildStatus(inRedis redisView) api.Status {
 	}
 	if mon.membership.requireJoined() == nil { // until it has joined, the agent knows no remote services
 		mon.fillRotation(&s)
-		s.Elections = mon.elections.Status(inRedis.redisOnlyElections(), v)
+		s.Elections = mon.elections.Status(inRedis.knownElections(), v)
 	}
 	s.Locks.Host = inRedis.hostLocks(mon.cfg.Name)
 	s.Expected = inRedis.expected.Status(s.Elections.Stalled)

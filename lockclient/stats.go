@@ -30,7 +30,8 @@ type counters struct {
 	acquired, lost, expired, deleted, stolen, forced, renewed, renewFailed atomic.Uint64
 }
 
-// Stats returns the current statistics. It does not call Redis.
+// Stats returns the current statistics without waiting for Redis. After a call, the client measures
+// Latency again within about two seconds.
 func (c *Client) Stats() Stats {
 	c.store.RefreshLatency()
 	h := c.store.Health()

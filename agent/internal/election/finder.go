@@ -134,7 +134,9 @@ func countByNode(locks []api.Lock) map[string]api.HostLocks {
 			continue
 		}
 		for _, h := range l.Holds() {
-			add(h.Node, 1, 0)
+			if !h.Released {
+				add(h.Node, 1, 0)
+			}
 		}
 		for _, w := range l.Waiters {
 			add(w.Node, 0, 1)

@@ -344,6 +344,10 @@ func (d *Detail) fillLock(s Snapshot) {
 	var holders []string
 	for _, l := range s.Locks.Locks {
 		for _, h := range l.Holds() {
+			if h.Released {
+				d.Summary = "finished on " + sanitize(h.Node) + "; the lock is kept by --at-least"
+				continue
+			}
 			holders = append(holders, sanitize(h.Node))
 		}
 	}

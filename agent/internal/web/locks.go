@@ -26,7 +26,7 @@ type Lock struct {
 	Key         string   `json:"key"`
 	Name        string   `json:"name"`
 	Link        string   `json:"link"`
-	State       string   `json:"state"` // "held", or "freed" if the lock has waiters but no holder
+	State       string   `json:"state"` // "held", or "freed" if no process holds the lock
 	NodeLink    string   `json:"host"`  // URL of Node's detail page, if Node is a member
 	Node        string   `json:"node"`  // name of the holder's member
 	Process     string   `json:"process"`
@@ -131,6 +131,10 @@ func lockRows(l api.Lock, states map[string]api.State, now time.Time) []Lock {
 		r.State = "held"
 		r.Node = sanitize(h.Node)
 		r.Process = describeProcess(&h.LockHolder, now)
+		if h.Released {
+			r.State = "freed"
+			r.Process = "finished; the lock is kept by --at-least"
+		}
 		if l.Shared {
 			r.Key = rowKey(i, l.Name)
 			r.Process = describe.LockMode(l, i) + ": " + r.Process

@@ -141,6 +141,10 @@ func NewView(s Snapshot) View {
 		}
 		v.Warnings = append(v.Warnings, Warning{Key: rowKey(i, w.Code), Code: sanitize(w.Code), Text: sanitize(w.Text), Fix: sanitize(w.Fix)})
 	}
+	if v.Services.Empty && redisDown(st) && len(s.Shards.Elections) > 0 {
+		v.Services.Empty = false
+		v.Services.Problem = "No service is running. The service of an election cannot run while Redis is down."
+	}
 	v.HasTimelines = len(v.Elections.Rows)+len(v.Jobs.Rows) > 0
 	if s.Query.Kind != Overview {
 		v.Title = v.Detail.Name + " · " + v.Title

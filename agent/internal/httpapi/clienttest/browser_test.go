@@ -329,7 +329,7 @@ func TestPageInABrowser(t *testing.T) {
 		waitFor(t, ctx, "c takes turns", rows+` === "web 2 of 2 in rotation percentages by weight b 25 % c 75 %"`)
 		a.change(func(a *fakeAgent) { a.services = api.Services{} })
 		a.emit("updated", "web is gone")
-		waitFor(t, ctx, "no service", rows+` === "" && document.querySelector("#services").innerText.includes("No service runs here yet")`)
+		waitFor(t, ctx, "no service", rows+` === "" && document.querySelector("#services").innerText.includes("No service is running")`)
 		c.assertNone(t)
 	})
 

@@ -40,7 +40,7 @@ PEER_REDIS_PREFIX, it reads directly from Redis the locks that ` + "`peer lock`"
 Without NAME it looks at all keys of the Redis database, 10,000 in each round trip, and
 shows its progress on a terminal. The agent gives up after 25 s; --redis has no limit.
 
-A lock that was taken with --at-least may show a holder that has already ended.
+HOLDER is MEMBER/finished if the job has ended and --at-least still keeps its lock.
 
 With -o json it prints the body of GET /v1/locks (or /v1/locks/NAME), unchanged.`,
 		Examples: `
@@ -271,7 +271,11 @@ func drawLocks(t *output.Table, l api.Locks, wide bool) {
 			add(lock.Name, "-", "-", "-", fmt.Sprint(lock.Fence), "-", output.FormatMillis(lock.TTLMS), waiting, "-")
 		}
 		for i, h := range lock.Holds() {
-			add(lock.Name, processName(h.Node, h.PID), h.Command, string(h.Via), fmt.Sprint(h.Fence),
+			holder := processName(h.Node, h.PID)
+			if h.Released {
+				holder = h.Node + "/finished"
+			}
+			add(lock.Name, holder, h.Command, string(h.Via), fmt.Sprint(h.Fence),
 				output.FormatMillis(h.ExpiresInMS), output.FormatMillis(h.TTLMS), waiting, describe.LockMode(lock, i))
 			waiting = "-"
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -91,6 +92,34 @@ func TestViewsAgreeWithTheTruth(t *testing.T) {
 			},
 			truth{db: "p1", cron: "p0", locks: "1 held"},
 		},
+		"Redis slows down while top is open": {
+			func(s *site) {
+				s.Redis.Slow(100 * time.Millisecond)
+				for range 40 {
+					s.Status(s.nodes[0])
+					_, err := s.nodes[0].Client().Locks(s.Context())
+					s.must(err)
+					s.Sleep(500 * time.Millisecond)
+				}
+				status := textOf(func(t *output.Table) { drawStatus(t, s.Status(s.nodes[0]), false) })
+				s.says("status", status, `^locks.*, 10\d(\.\d+)? ?ms`, true)
+				s.says("page", s.get("/page.json"), `"up, 10\d\b`, true)
+				s.says("metrics", s.get("/metrics"), `^peer_\w+latency_seconds 0\.1`, true)
+				s.Redis.Slow(-100 * time.Millisecond)
+			},
+			truth{db: "p0", cron: "p0", locks: "2 held"},
+		},
+		"a finished job keeps its lock": {
+			func(s *site) {
+				lock, err := s.connect(s.nodes[0], "redis://"+s.Redis.Addr()).Acquire(s.Context(), "nightly")
+				s.must(err)
+				s.must(lock.AtLeast(time.Hour))
+				s.Sleep(70 * time.Second)
+				s.compare(truth{db: "p0", cron: "p0", locks: "3 held"})
+				s.must(lock.Release(s.Context()))
+			},
+			truth{db: "p0", cron: "p0", locks: "2 held", finished: true},
+		},
 		"a job ends while Redis is away": {
 			func(s *site) {
 				locks := s.connect(s.nodes[0], "redis://"+s.Redis.Addr())
@@ -134,6 +163,7 @@ type truth struct {
 	locks    string // those of p0; "" if they keep changing
 	unready  string // the elections in which p0 cannot be known to be able to work
 	drained  bool
+	finished bool // the job nightly has ended, and its lock is kept
 }
 
 func textOf(draw func(*output.Table)) string {
@@ -192,7 +222,18 @@ func (s *site) compare(want truth) {
 	s.says("page", page, "The cluster is healthy", ok)
 	s.says("page", page, `"locks here","value":"`+want.locks, true)
 	s.says("page", page, "is drained", want.drained)
-	if !doc.Locks.Backend.Up {
+	s.says("page", page, `"process":"finished;`, want.finished)
+	s.says("page", page, fmt.Sprintf(`"total":"%d elections?"`, doc.Elections.Known), true)
+	if doc.Locks.Backend.Up {
+		locks, err := client.Locks(s.Context())
+		s.must(err)
+		s.says("locks", textOf(func(t *output.Table) { drawLocks(t, locks, false) }), "^nightly +p0/finished ", want.finished)
+		detail, err := client.Raw(s.Context(), http.MethodGet, "/page.json", url.Values{"lock": {"nightly"}}, nil)
+		s.must(err)
+		s.says("the lock's page", string(detail), "finished on p0", want.finished)
+	} else {
+		s.says("status", status, "^elections +2 known", true)
+		s.says("page", page, `"empty":false,"problem":"No service is running.*Redis is down`, true)
 		aboveTheLog, _, _ := strings.Cut(page, `"events":`)
 		shown := regexp.MustCompile(`"key":"[^"]*"`).ReplaceAllString(aboveTheLog, "")
 		s.says("page", fmt.Sprint(strings.Count(shown, "redis "+s.Redis.Addr()+": "), " errors of Redis"), "^1 ", true)
