@@ -55,8 +55,12 @@ type RunReport struct {
 	Reason   string        // human-readable text; the first 200 bytes are kept
 
 	// Expect is the time after this run's start at which the next one is overdue, or ExpectNever.
-	// A time makes a job periodic. By default the agents guess it from earlier runs.
+	// A time makes a job periodic. By default the last stated expectation stays in force, and
+	// without one the agents guess it from earlier runs.
 	Expect time.Duration
+	// Schedule is opaque text with which `peer lock` records how it has worked out Expect. Other
+	// programs leave it empty. It is dropped if it has control characters or over 1,000 bytes.
+	Schedule string
 }
 
 // ExpectNever as RunReport.Expect marks a job that runs on demand. It is reported neither as
@@ -68,6 +72,9 @@ var ErrBadReport = errors.New("bad report of a run")
 
 // maxRunText bounds the reason and the node of a run, in bytes.
 const maxRunText = 200
+
+// maxSchedule has room for a cron expression that lists every value of every field.
+const maxSchedule = 1000
 
 // RecordRun writes a run to the history, which History reads. Acquiring or releasing a lock does
 // not write to the history. A report may be repeated, and an end may be reported without a start.
@@ -115,6 +122,9 @@ func (r RunReport) encode(node string) (script.Report, error) {
 	}
 	if slash := strings.LastIndexByte(r.Name, '/'); kind == KindShard && slash > 0 {
 		out.Group = r.Name[:slash]
+	}
+	if len(r.Schedule) <= maxSchedule && !strings.ContainsFunc(r.Schedule, unicode.IsControl) {
+		out.Schedule = r.Schedule
 	}
 	if outcome != RunRunning {
 		out.Outcome = string(outcome)

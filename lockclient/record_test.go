@@ -141,3 +141,53 @@ func TestHistoryInAFullRedis(t *testing.T) {
 		t.Errorf("written all the same: %q", got)
 	}
 }
+
+func TestExpectationLastsUntilItIsEnded(t *testing.T) {
+	t.Parallel()
+	const key = "peer:history:{v1}:runs"
+	server := miniredis.RunT(t)
+	c := locktest.Started(t, lockclient.Config{URL: "redis://" + server.Addr(), Node: "a"})
+	var fence uint64
+	run := func(expect time.Duration, schedule string) {
+		fence++
+		recordRun(t, c, lockclient.RunReport{Name: "job", Fence: fence, Expect: expect, Schedule: schedule})
+		recordRun(t, c, lockclient.RunReport{Name: "job", Fence: fence, Outcome: lockclient.RunExited})
+	}
+	runInFormat2 := func(ninthField string) {
+		fence++
+		line := fmt.Sprintf("%d\t0\t%d\t%[2]d\texited\t0\tb\t%s\n", fence, time.Now().UnixMilli(), ninthField)
+		server.HSet(key, "job", line+server.HGet(key, "job"))
+	}
+	check := func(when string, expect time.Duration, schedule string) {
+		t.Helper()
+		runs, _, err := c.History(t.Context(), lockclient.HistoryQuery{PerName: 2})
+		if err != nil || runs[0].Fence != fence || runs[0].KeptExpect != expect || runs[0].Schedule != schedule {
+			t.Errorf("%s: got %+v, %v", when, runs, err)
+		}
+	}
+	run(time.Hour, "hourly")
+	runInFormat2("")
+	check("after a run of v0.6.0", time.Hour, "hourly")
+	for range 3 {
+		run(0, "")
+	}
+	check("when the stating run is not read", time.Hour, "hourly")
+	if _, err := c.ForgetSummary(t.Context(), "job"); err != nil {
+		t.Fatal(err)
+	}
+	check("forgotten", 0, "")
+	runInFormat2("")
+	run(0, "")
+	check("forgotten, and run again", 0, "")
+	runInFormat2("\t60000")
+	run(0, "")
+	check("stated by v0.6.0", time.Minute, "")
+	run(lockclient.ExpectNever, "")
+	run(0, "")
+	check("never", lockclient.ExpectNever, "")
+	run(time.Hour, "two\nlines")
+	check("a bad schedule", time.Hour, "")
+	server.HDel(key, "\tjob")
+	run(0, "")
+	check("forgotten by v0.6.0", 0, "")
+}

@@ -35,7 +35,8 @@ func (c *Client) RunSummaries(ctx context.Context) ([]RunSummary, error) {
 }
 
 // ForgetSummary removes the summary of name until its next run, and reports whether there was one.
-// The runs stay in the history. While name or one of its shards runs, it returns a *HeldError.
+// It also ends what RunReport.Expect has stated. The runs stay in the history.
+// While name or one of its shards runs, it returns a *HeldError.
 func (c *Client) ForgetSummary(ctx context.Context, name string) (existed bool, err error) {
 	if err := checkName(name); err != nil {
 		return false, fmt.Errorf("forget a name: %w", err)

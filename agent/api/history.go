@@ -31,7 +31,11 @@ type Run struct {
 	Outcome  RunOutcome `json:"outcome"`
 	ExitCode *int       `json:"exit_code"`           // null unless it has exited
 	Reason   string     `json:"reason"`              // a human-readable reason for the end; may be empty
-	ExpectMS int64      `json:"expect_ms,omitempty"` // as in RunReport
+	ExpectMS int64      `json:"expect_ms,omitempty"` // as in RunReport; a run that states nothing keeps an earlier -1
+	// NextDue is when the next run is due, with the offset of TimeZone. Only the newest run of a job
+	// with a stated expectation has it.
+	NextDue  *time.Time `json:"next_due,omitempty"`
+	TimeZone string     `json:"time_zone,omitempty"` // the zone of NextDue, such as Europe/Berlin or UTC+01:00
 }
 
 // History answers GET /v1/history and /v1/history/{name}.
@@ -76,15 +80,23 @@ type RunReport struct {
 	ExitCode int        `json:"exit_code,omitempty"` // 0 to 255, if the outcome is exited
 	Reason   string     `json:"reason,omitempty"`    // a human-readable reason for the end; the first 200 bytes are kept
 	// ExpectMS is the time after this run's start at which the next one is overdue, which makes a job
-	// periodic. With -1 the job is never reported as overdue or failed. Default: a guess from earlier runs.
+	// periodic. With -1 the job is never reported as overdue or failed. Default: the last stated
+	// expectation, or else a guess from earlier runs.
 	ExpectMS int64 `json:"expect_ms,omitempty"`
+	// Schedule is opaque text with which `peer lock` records how it has worked out ExpectMS. Other
+	// programs leave it out.
+	Schedule string `json:"schedule,omitempty"`
 }
 
 // RecordRun writes a run under the lock name to the history. A report may be repeated, and the
 // report of a run's start may be left out. Taking a lease without a report records nothing. An agent
-// before v0.6.0 records the run without ExpectMS.
+// before v0.6.0 records the run without ExpectMS, and one up to v0.6.0 without Schedule.
 func (c *Client) RecordRun(ctx context.Context, name string, r RunReport) error {
 	_, err := c.write(ctx, http.MethodPost, "/v1/history/"+PathSegment(name), nil, r, 0)
+	if r.Schedule != "" && refusesNewFields(err) {
+		r.Schedule = ""
+		return c.RecordRun(ctx, name, r)
+	}
 	if r.ExpectMS != 0 && refusesNewFields(err) {
 		r.ExpectMS = 0
 		return c.RecordRun(ctx, name, r)

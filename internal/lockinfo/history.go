@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/schedule"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -14,9 +15,20 @@ import (
 func ReadHistory(ctx context.Context, c *lockclient.Client, q api.HistoryQuery) (api.History, error) {
 	runs, more, err := c.History(ctx, lockclient.HistoryQuery(q))
 	out := api.History{Runs: make([]api.Run, len(runs)), More: more}
+	seen := map[string]bool{}
 	for i, r := range runs {
 		run := api.Run{Name: r.Name, Node: r.Node, Fence: r.Fence, Started: r.Started, Outcome: api.RunOutcome(r.Outcome), Reason: r.Reason}
 		run.ExpectMS = r.Expect.Milliseconds()
+		if r.KeptExpect == lockclient.ExpectNever {
+			run.ExpectMS = r.KeptExpect.Milliseconds()
+		}
+		if !seen[r.Name] {
+			seen[r.Name] = true
+			if due, _ := schedule.Due(r); !due.IsZero() {
+				run.NextDue = &due
+				run.TimeZone = due.Location().String()
+			}
+		}
 		if !r.Ended.IsZero() {
 			run.Ended = new(r.Ended)
 		}
@@ -35,7 +47,7 @@ func RunReport(name string, fence uint64, r api.RunReport) lockclient.RunReport 
 	millis := func(ms int64) time.Duration { return time.Duration(max(-century, min(ms, century))) * time.Millisecond }
 	return lockclient.RunReport{
 		Name: name, Fence: fence, Number: r.Number, Kind: lockclient.RunKind(r.Kind),
-		Age: millis(r.AgeMS), Lasted: millis(r.LastedMS), Expect: millis(r.ExpectMS),
+		Age: millis(r.AgeMS), Lasted: millis(r.LastedMS), Expect: millis(r.ExpectMS), Schedule: r.Schedule,
 		Outcome: lockclient.RunOutcome(r.Outcome), ExitCode: r.ExitCode, Reason: r.Reason,
 	}
 }

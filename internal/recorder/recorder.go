@@ -13,6 +13,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/schedule"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -53,10 +54,11 @@ func ToRedis(client *lockclient.Client, name, node string, fence uint64) Writer 
 	}
 }
 
-// Expecting returns a Writer that adds expect to each report. See lockclient.RunReport.Expect.
-func (write Writer) Expecting(expect time.Duration) Writer {
+// Expecting returns a Writer that adds expect to each report.
+func (write Writer) Expecting(expect schedule.Expectation) Writer {
 	return func(ctx context.Context, r api.RunReport) error {
-		r.ExpectMS = expect.Milliseconds()
+		r.ExpectMS = expect.Expect.Milliseconds()
+		r.Schedule = expect.Schedule
 		return write(ctx, r)
 	}
 }

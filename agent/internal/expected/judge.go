@@ -11,7 +11,9 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/internal/describe"
 	"github.com/peerhq/peer/internal/recorder"
+	"github.com/peerhq/peer/internal/schedule"
 	"github.com/peerhq/peer/internal/stall"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -142,8 +144,8 @@ func judgeJob(runs []lockclient.Run, now time.Time) (api.RunProblem, string) {
 	last := runs[0]
 	running := last.Outcome == lockclient.RunRunning
 	age := now.Sub(last.Started)
-	switch limit, basis := overdueAfter(runs); {
-	case last.Expect == lockclient.ExpectNever:
+	switch limit, basis := overdueAfter(runs, now); {
+	case last.KeptExpect == lockclient.ExpectNever:
 		return "", ""
 	case last.Outcome == lockclient.RunVanished:
 		return api.RunFailed, fmt.Sprintf("the outcome of the job %s is unknown: its last run %s", last.Name, describeEnd(last, now))
@@ -160,16 +162,21 @@ func judgeJob(runs []lockclient.Run, now time.Time) (api.RunProblem, string) {
 
 // overdueAfter returns how long after its last start a job is overdue, or 0 if that is not known.
 // basis tells the user where the limit comes from.
-func overdueAfter(runs []lockclient.Run) (limit time.Duration, basis string) {
-	if stated := runs[0].Expect; stated > 0 {
-		return stated, "was to start again within " + text.ShortDuration(stated)
+func overdueAfter(runs []lockclient.Run, now time.Time) (limit time.Duration, basis string) {
+	last := runs[0]
+	if due, overdue := schedule.Due(last); !due.IsZero() {
+		return overdue.Sub(last.Started), "its " + describe.Due(due, due.Location().String(), now)
 	}
 	pause := longestPause(runs)
-	if pause == 0 {
-		return 0, ""
+	if pause > 0 {
+		limit = pause + max(pause/8, minLateness)
 	}
-	return pause + max(pause/8, minLateness),
-		"used to start at least every " + text.ShortDuration(pause) + " (a guess: state its schedule with `peer lock --expect`)"
+	// A deadline that was kept without its schedule may be the shortest gap of a cron expression, so
+	// it counts only if the job has made no longer pauses.
+	if last.KeptExpect > limit {
+		return last.KeptExpect, "an earlier run expected the next one within " + text.ShortDuration(last.KeptExpect)
+	}
+	return limit, "used to start at least every " + text.ShortDuration(pause) + " (a guess: state its schedule with `peer lock --expect`)"
 }
 
 // minLateness is how late any job may be. It covers the --connect-wait of the manual's cron line. A

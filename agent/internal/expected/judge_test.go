@@ -53,6 +53,11 @@ type runs = []lockclient.Run
 
 func stated(expect time.Duration, all runs) runs {
 	all[0].Expect = expect
+	return kept(expect, all)
+}
+
+func kept(expect time.Duration, all runs) runs {
+	all[0].KeptExpect = expect
 	return all
 }
 
@@ -76,6 +81,9 @@ func TestPeriodicJobs(t *testing.T) {
 		"stated, after its first run": {stated(26*hour, startedAgo(26*hour+second)), api.RunOverdue},
 		"stated, after an outage":     {stated(26*hour, startedAgo(27*hour, 6*day, 7*day)), api.RunOverdue},
 		"stated, on Sunday":           {stated(63*hour, startedAgo(40*hour, 41*hour, 42*hour)), ""},
+		"kept by a manual run":        {kept(26*hour, startedAgo(27*hour, 33*hour)), api.RunOverdue},
+		"kept, with longer pauses":    {kept(hour, startedAgo(10*hour, 11*hour, 26*hour)), ""},
+		"kept on demand":              {kept(lockclient.ExpectNever, runs{exited("a", hour, hour, 2)}), ""},
 		"on demand":                   {stated(lockclient.ExpectNever, startedAgo(40*hour, 41*hour, 42*hour)), ""},
 		"on demand, and failed":       {stated(lockclient.ExpectNever, runs{exited("a", hour, hour, 2)}), ""},
 		"failed":                      {runs{exited("a", hour, hour, 2)}, api.RunFailed},

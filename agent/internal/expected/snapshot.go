@@ -187,7 +187,10 @@ func (s Snapshot) Warnings(status api.StatusExpected) []api.Warning {
 			continue
 		}
 		fix := fmt.Sprintf("see `peer history %s`; if it is retired, run `peer history --forget %[1]s`", p.Name)
-		if p.Problem == api.RunFailing {
+		switch p.Problem {
+		case api.RunOverdue:
+			fix += "; to change what is expected, run the job with a new `--expect`, or with `--expect never`"
+		case api.RunFailing:
 			fix = fmt.Sprintf("see `peer history %s`, and the log of its candidates", p.Name)
 		}
 		out = append(out, api.Warning{Code: WarningCode, Text: p.Text, Fix: fix})

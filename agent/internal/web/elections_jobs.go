@@ -377,10 +377,16 @@ func (b timelineBuilder) job(name string, all []api.Run) Timeline {
 	}
 	out.Lanes = win.drawLanes(lanes, runs, false)
 	switch problem := problemOf(b.expected, name); {
+	case problem == api.RunOverdue && last.Outcome == api.RunRunning:
+		out.State = "suspect"
+		out.Note = "overdue: " + out.Note
 	case problem == api.RunOverdue:
 		gap := period{api.Run{Name: name, Started: last.end, Reason: "no run for " + formatDuration(b.now.Sub(last.end))}, b.now}
 		out.State = "suspect"
 		out.Lanes = slices.Insert(out.Lanes, 0, Lane{Key: "gaps", Name: "no run", State: "suspect", Note: "overdue", Bars: win.gapBars([]period{gap})})
+	case problem == "" && runFailed(last.Run) && last.ExpectMS < 0:
+		out.State = "left"
+		out.Note += "; not watched (--expect never)"
 	case problem != "", runFailed(last.Run):
 		out.State = "failed"
 	}
@@ -406,8 +412,8 @@ func (b timelineBuilder) describeRun(p period) string {
 	return describeOutcome(p.Run) + ", " + formatAgo(b.now, p.end)
 }
 
-// jobNote returns a one-line summary of a job: its last run, and its last success if that run
-// failed.
+// jobNote returns a one-line summary of a job: its last run, its last success if that run
+// failed, and when the next run is due.
 func (b timelineBuilder) jobNote(runs []period) string {
 	last := runs[len(runs)-1]
 	note := b.describeRun(last)
@@ -419,6 +425,9 @@ func (b timelineBuilder) jobNote(runs []period) string {
 			}
 		}
 		note += "; " + success
+	}
+	if last.NextDue != nil {
+		note += "; " + describe.Due(*last.NextDue, sanitize(last.TimeZone), b.now)
 	}
 	return note
 }

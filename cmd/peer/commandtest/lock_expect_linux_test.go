@@ -28,6 +28,42 @@ func TestLockExpect(t *testing.T) {
 	})
 }
 
+func TestJobThatCannotBeWatchedRuns(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.StartAny(t)
+	for _, tt := range []struct{ flags, history, warning string }{
+		{"--expect=7d", "true", ""},
+		{"--expect=never", "false", ""},
+		{"--expect=90d", "true", "due in 90 days"},
+		{"--expect=@reboot", "true", "no next time"},
+		{"--expect=0 3 30 2 *", "true", "no next time"},
+		{"--expect=7d", "false", "redis.history"},
+		{"--expect=7d,--no-history", "true", "--no-history"},
+		{"--expect=7d,--shared", "true", "--shared"},
+	} {
+		job := peerLock(t, r, append(strings.Split(tt.flags, ","), "job", "--", "sh", "-c", "exit 3")...)
+		job.Env = append(job.Env, "PEER_REDIS_HISTORY="+tt.history)
+		code := job.start().code()
+		said := job.errOut.String()
+		if code != 3 || !strings.Contains(said, tt.warning) || (said == "") != (tt.warning == "") {
+			t.Errorf("%+v: exit %d: %s", tt, code, said)
+		}
+	}
+}
+
+func TestHistoryShowsTheDueTimeAfterAManualRun(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.StartAny(t)
+	peerLock(t, r, "--expect", "CRON_TZ=UTC 17 3 * * *", "nightly", "--", "true").start().code()
+	peerLock(t, r, "nightly", "--", "true").start().code()
+	out, err := exec.Command("peer", "history", "--config", os.DevNull, "--redis", "redis://"+r.Addr()).CombinedOutput()
+	if strings.Count(string(out), "exited 0") != 2 || strings.Count(string(out), " 03:17 (UTC)") != 1 {
+		t.Errorf("got %s, %v", out, err)
+	}
+}
+
 func TestLastReleaseReadsAndKeepsADeadline(t *testing.T) {
 	slow.Test(t)
 	readsAndKeepsADeadline(t, testcluster.LastRelease())
@@ -56,7 +92,7 @@ func readsAndKeepsADeadline(t *testing.T, release testcluster.Release) {
 		t.Errorf("%s shows %s, %v", release.Name, out, err)
 	}
 	runs, _, err := lockClient(t, r).History(t.Context(), lockclient.HistoryQuery{})
-	if len(runs) != 2 || runs[1].Expect != 26*time.Hour {
+	if len(runs) != 2 || runs[1].Expect != 26*time.Hour || runs[0].KeptExpect != 26*time.Hour || runs[0].Schedule == "" {
 		t.Errorf("got %+v, %v", runs, err)
 	}
 }

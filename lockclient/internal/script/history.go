@@ -2,6 +2,7 @@ package script
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -34,6 +35,12 @@ var (
 //
 // In format 2 a run may have a ninth field: the milliseconds after its start at which the next run
 // is overdue, or -1 for never. Releases with format 1 ignore and keep it.
+//
+// In format 3 the ninth field is 0 if the run stated nothing, and two more may follow: the last
+// stated ninth field, or 0 once it is forgotten, and the schedule that came with it. Each run
+// copies these two from the run before, so they outlast the run that stated them. Earlier releases
+// ignore and keep them. Their own lines need no rewriting: one with nine fields states a deadline
+// without a schedule, and one with eight keeps the expectation of the run before.
 type History struct {
 	keys []any
 
@@ -78,6 +85,7 @@ type Report struct {
 	Fence, Number     uint64
 	Age, Lasted       time.Duration
 	Expect            time.Duration
+	Schedule          string
 	Outcome, ExitCode string // empty if there is none
 	Node, Reason      string
 }
@@ -87,7 +95,7 @@ type Report struct {
 func (h History) Record(r Report) Call {
 	c := h.call(record, r.Name, r.Group, r.Kind, r.Fence, r.Number, r.Age.Milliseconds(), r.Lasted.Milliseconds(),
 		r.Outcome, r.ExitCode, r.Node, r.Reason, h.MaxRuns, h.MaxNames, h.MaxBytes, h.MaxGroups, h.Retention.Milliseconds(),
-		r.Expect.Milliseconds())
+		r.Expect.Milliseconds(), r.Schedule)
 	c.Args[0] = "eval"
 	c.Args[1] = c.Source
 	c.Source = ""
@@ -112,7 +120,7 @@ func (h History) Runs(names []string, perName int) Call {
 // Summaries returns the call that reads each group and its summary. See DecodeSummary.
 func (h History) Summaries() Call { return h.call(summaries, h.Retention.Milliseconds()) }
 
-// Forget returns the call that removes the summary of group.
+// Forget returns the call that removes the summary of group, and ends its expectation.
 func (h History) Forget(group string) Call { return h.call(forget, group) }
 
 // DecodeStrings decodes a reply that is a list of strings.
@@ -146,12 +154,16 @@ type Run struct {
 	ExitCode       int
 	Node, Reason   string
 	Expect         time.Duration
+	KeptExpect     time.Duration
+	Schedule       string
 }
 
 // DecodeRuns decodes the runs of one name. It leaves out damaged lines, as record.lua does.
 func DecodeRuns(text string) []Run {
 	var all []Run
-	for line := range strings.SplitSeq(text, "\n") {
+	var keptExpect time.Duration
+	var schedule string
+	for _, line := range slices.Backward(strings.Split(text, "\n")) {
 		f := strings.Split(line, "\t")
 		if len(f) < 8 {
 			continue
@@ -162,9 +174,18 @@ func DecodeRuns(text string) []Run {
 		run.ExitCode, _ = strconv.Atoi(f[5])
 		if len(f) > 8 {
 			run.Expect, _ = time.ParseDuration(f[8] + "ms")
+			keptExpect = run.Expect
+			schedule = ""
 		}
+		if len(f) > 10 {
+			keptExpect, _ = time.ParseDuration(f[9] + "ms")
+			schedule = f[10]
+		}
+		run.KeptExpect = keptExpect
+		run.Schedule = schedule
 		all = append(all, run)
 	}
+	slices.Reverse(all)
 	return all
 }
 

@@ -6,7 +6,7 @@
 -- ARGV  1 lock name   2 group   3 kind   4 fence   5 run number   6 ms since the run's start
 --       7 duration in ms   8 outcome, empty while it runs   9 exit code   10 node   11 reason
 --       12 max runs per name   13 max names   14 max bytes   15 max groups   16 retention in ms
---       17 ms from the start until the next run is overdue; 0 if not stated, -1 for never
+--       17 ms from the start until the next run is overdue; 0 if not stated, -1 for never   18 schedule
 -- Returns 1, or the text of an error. The error is not raised, because the client would conclude
 -- that Redis refuses locks too.
 local name, group, kind, node = ARGV[1], ARGV[2], ARGV[3], ARGV[10]
@@ -89,6 +89,25 @@ local function make_room()
   end
 end
 
+local after_reason = '^' .. string.rep('[^\t]*\t', 8) .. '(.+)'
+
+-- expectation returns the fields from the ninth on for the run at index, or nil if it needs none.
+local function expectation(runs, index, existing)
+  if expect ~= '0' then return expect .. '\t' .. expect .. '\t' .. ARGV[18] end
+  if existing then return (string.match(existing.line, after_reason)) end
+  for i = index, #runs do
+    local earlier = string.match(runs[i].line, after_reason)
+    if earlier then
+      -- Earlier releases forget a job by removing only its summary.
+      local forgotten = not redis.call('HGET', KEYS[1], '\t' .. group)
+      local is_job = kind == 'job' or kind == 'periodic'
+      if forgotten or not is_job then return '0\t0\t' end
+      return '0\t' .. (string.match(earlier, '\t(.*)') or earlier .. '\t')
+    end
+  end
+  return nil
+end
+
 -- upsert_run adds the reported run to runs, newest first, or replaces it there. It returns whether
 -- it is a new latest run on another node than the run before.
 local function upsert_run(runs)
@@ -102,7 +121,7 @@ local function upsert_run(runs)
   local started = existing and existing.started or math.min(now, math.max(now - tonumber(ARGV[6]), math.floor(fence / 1000)))
   local ended = ARGV[8] == '' and 0 or math.max(started, math.min(now, started + tonumber(ARGV[7])))
   local fields = {ARGV[4], ARGV[5], format_int(started), format_int(ended), ARGV[8], ARGV[9], node, ARGV[11]}
-  fields[9] = expect ~= '0' and expect or existing and string.match(existing.line, '^' .. string.rep('[^\t]*\t', 8) .. '(.+)') or nil
+  fields[9] = expectation(runs, index, existing)
   local run = parse_run(table.concat(fields, '\t'))
   if existing then
     runs[index] = run

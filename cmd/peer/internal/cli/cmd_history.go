@@ -13,6 +13,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/describe"
 	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -115,7 +116,19 @@ func runHistory(inv *invocation) error {
 	case history.More && !inv.IsSet("limit"):
 		inv.Note("older runs are left out: give a NAME, or a higher --limit")
 	}
+	if f.Kind == "table" || f.Kind == "wide" {
+		noteDueTimes(inv, history)
+	}
 	return nil
+}
+
+// noteDueTimes says when each job is due. It writes to stderr, so that stdout has only the table.
+func noteDueTimes(inv *invocation, history api.History) {
+	for _, run := range history.Runs {
+		if run.NextDue != nil {
+			inv.Note("%s: the %s", output.Cell(run.Name), describe.Due(*run.NextDue, run.TimeZone, time.Now()))
+		}
+	}
 }
 
 // readHistory returns the runs that match q. Like readLocks, it asks the agent unless the user has

@@ -6,6 +6,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
+	"github.com/peerhq/peer/internal/schedule"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -71,16 +72,12 @@ func runLock(inv *invocation) error {
 }
 
 // scheduleOf returns the value of --expect.
-func scheduleOf(inv *invocation) (s runner.Schedule, err error) {
-	switch {
-	case !inv.IsSet("expect"):
-		return s, nil
-	case inv.Bool("no-history"):
-		return s, exit.Usagef("--expect and --no-history do not go together: the history keeps the deadline")
-	case inv.IsSet("slots") || inv.Bool("shared"):
-		return s, exit.Usagef("--expect does not go with --slots or --shared: only a job with one run at a time is watched")
+func scheduleOf(inv *invocation) (schedule.Schedule, error) {
+	if !inv.IsSet("expect") {
+		return schedule.Schedule{}, nil
 	}
-	if s, err = runner.ParseSchedule(inv.Flag("expect")); err != nil {
+	s, err := schedule.Parse(inv.Flag("expect"))
+	if err != nil {
 		return s, exit.Usagef("--expect %q: %v", inv.Flag("expect"), err)
 	}
 	return s, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/recorder"
+	"github.com/peerhq/peer/internal/schedule"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
 	"github.com/peerhq/peer/testcluster/slow"
@@ -120,6 +121,25 @@ func TestViewsAgreeWithTheTruth(t *testing.T) {
 			},
 			truth{db: "p0", cron: "p0", locks: "2 held", finished: true},
 		},
+		"a job is overdue after a manual run": {
+			func(s *site) {
+				s.startJob("CRON_TZ=UTC * * * * *")(0)
+				s.startJob("")(0)
+				s.Sleep(6 * time.Minute)
+			},
+			truth{db: "p0", cron: "p0", locks: "2 held", overdue: true, job: `"suspect","note":"exit 0.*was due [^"]*\(UTC\)`},
+		},
+		"an overdue job still runs": {
+			func(s *site) { s.startJob("10s") },
+			truth{db: "p0", cron: "p0", locks: "3 held", overdue: true, job: `"suspect","note":"overdue: running for`},
+		},
+		"a job on demand has failed": {
+			func(s *site) {
+				s.startJob("never")(0)
+				s.startJob("")(1)
+			},
+			truth{db: "p0", cron: "p0", locks: "2 held", job: `"left","note":"exit 1[^"]*not watched`},
+		},
 		"a job ends while Redis is away": {
 			func(s *site) {
 				locks := s.connect(s.nodes[0], "redis://"+s.Redis.Addr())
@@ -163,7 +183,28 @@ type truth struct {
 	locks    string // those of p0; "" if they keep changing
 	unready  string // the elections in which p0 cannot be known to be able to work
 	drained  bool
-	finished bool // the job nightly has ended, and its lock is kept
+	finished bool   // the job nightly has ended, and its lock is kept
+	overdue  bool   // the job export is overdue
+	job      string // a pattern for the state and the note of export on the page
+}
+
+// startJob starts a run of the job export, with this value of --expect unless it is empty.
+func (s *site) startJob(expect string) (end func(exitCode int)) {
+	locks := s.connect(s.nodes[0], "redis://"+s.Redis.Addr())
+	lock, err := locks.Acquire(s.Context(), "export")
+	s.must(err)
+	write := recorder.ToRedis(locks, "export", "", lock.Fence())
+	if expect != "" {
+		when, err := schedule.Parse(expect)
+		s.must(err)
+		write = write.Expecting(when.Expectation(time.Now(), 0, 0))
+	}
+	s.must(write(s.Context(), api.RunReport{}))
+	return func(exitCode int) {
+		s.must(write(s.Context(), api.RunReport{Outcome: api.RunExited, ExitCode: exitCode}))
+		s.must(lock.Release(s.Context()))
+		s.Sleep(time.Second)
+	}
 }
 
 func textOf(draw func(*output.Table)) string {
@@ -210,7 +251,7 @@ func (s *site) compare(want truth) {
 	)
 
 	ok := want.cause == ""
-	allWell := ok && want.db != down && want.cron != down
+	allWell := ok && want.db != down && want.cron != down && !want.overdue
 	s.says("status", status, "^NOT OK.*"+want.cause, !ok)
 	s.says("status", status, "^(NOT OK|warning)", !allWell)
 	s.says("status", status, "^locks.*"+want.locks, true)
@@ -221,6 +262,11 @@ func (s *site) compare(want truth) {
 	s.says("metrics", metrics, "^peer_status_ok 1", ok)
 	s.says("page", page, "The cluster is healthy", ok)
 	s.says("page", page, `"locks here","value":"`+want.locks, true)
+	s.says("status", status, "export is overdue.*was due.*\n.*--expect never", want.overdue)
+	s.says("doctor", doctor, "export is overdue", want.overdue)
+	s.says("metrics", metrics, `^peer_run_problem.*name="export"`, want.overdue)
+	s.says("page", page, `"name":"export","link":"[^"]*","state":`+want.job, want.job != "")
+	s.says("page", page, `"name":"no run"`, want.overdue && !strings.Contains(want.job, "running"))
 	s.says("page", page, "is drained", want.drained)
 	s.says("page", page, `"process":"finished;`, want.finished)
 	s.says("page", page, fmt.Sprintf(`"total":"%d elections?"`, doc.Elections.Known), true)

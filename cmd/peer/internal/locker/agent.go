@@ -17,6 +17,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/internal/recorder"
+	"github.com/peerhq/peer/internal/schedule"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -44,7 +45,7 @@ func (a agentLocker) Release(held Hold) error {
 }
 
 // RecordRun reports to the agent that has granted the lock.
-func (a agentLocker) RecordRun(held Hold, kind lockclient.RunKind, expect time.Duration) *recorder.Run {
+func (a agentLocker) RecordRun(held Hold, kind lockclient.RunKind, expect schedule.Expectation) *recorder.Run {
 	return a.history.Begin(kind, a.runWriter(held).Expecting(expect))
 }
 

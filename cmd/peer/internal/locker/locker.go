@@ -12,6 +12,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/elector"
 	"github.com/peerhq/peer/internal/recorder"
+	"github.com/peerhq/peer/internal/schedule"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -36,7 +37,7 @@ type Locker interface {
 	Inspect(ctx context.Context, name string) (api.Lock, error)
 	elector.Publisher
 	// RecordRun records in the history that a run begins under held, and when the next is overdue.
-	RecordRun(held Hold, kind lockclient.RunKind, expect time.Duration) *recorder.Run
+	RecordRun(held Hold, kind lockclient.RunKind, expect schedule.Expectation) *recorder.Run
 	// Runs returns the recorded runs of the lock name.
 	Runs(ctx context.Context, name string) ([]api.Run, error)
 	// ConfirmHistory returns recorder.ErrNoHistory if runs are not recorded. Call it only if a run

@@ -10,6 +10,7 @@ import (
 	"github.com/peerhq/peer/internal/elector"
 	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/internal/recorder"
+	"github.com/peerhq/peer/internal/schedule"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -55,7 +56,7 @@ func (l redisLocker) Publish(ctx context.Context, name, node, text string, slots
 	return l.publisher.Publish(ctx, name, node, text, slots)
 }
 
-func (l redisLocker) RecordRun(held Hold, kind lockclient.RunKind, expect time.Duration) *recorder.Run {
+func (l redisLocker) RecordRun(held Hold, kind lockclient.RunKind, expect schedule.Expectation) *recorder.Run {
 	return l.history.Begin(kind, recorder.ToRedis(l.client, held.Name(), "", held.Fence()).Expecting(expect))
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/elector"
 	"github.com/peerhq/peer/internal/recorder"
+	"github.com/peerhq/peer/internal/schedule"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -79,7 +80,7 @@ func (s *stage) Release(locker.Hold) error {
 	return nil
 }
 
-func (s *stage) RecordRun(_ locker.Hold, kind lockclient.RunKind, _ time.Duration) *recorder.Run {
+func (s *stage) RecordRun(_ locker.Hold, kind lockclient.RunKind, _ schedule.Expectation) *recorder.Run {
 	return s.history.Begin(kind, func(_ context.Context, r api.RunReport) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()

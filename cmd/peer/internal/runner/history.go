@@ -4,6 +4,7 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"syscall"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/internal/recorder"
+	"github.com/peerhq/peer/internal/schedule"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -24,7 +26,34 @@ func (a *Attempt) recordRun(held locker.Hold) *recorder.Run {
 	if a.spec.NoHistory {
 		return nil
 	}
-	return a.locks.RecordRun(held, a.runKind(), a.spec.overdueAfter(time.Now()))
+	var next schedule.Expectation
+	if a.runKind() != lockclient.KindSlots {
+		next = a.spec.Expect.Expectation(time.Now(), a.spec.MinHold, a.spec.ConnectWait)
+	}
+	return a.locks.RecordRun(held, a.runKind(), next)
+}
+
+// confirmTimeout bounds how long checkWatched delays COMMAND. It needs a few round trips.
+const confirmTimeout = time.Second
+
+// checkWatched returns why --expect has no effect on the run that is about to begin under held, or
+// nil. An outage of Redis is not a reason, because the run's reports are retried.
+func (a *Attempt) checkWatched(ctx context.Context, held locker.Hold) error {
+	switch {
+	case !a.spec.Expect.ExpectsRuns():
+		return nil
+	case a.spec.NoHistory:
+		return errors.New("--no-history or the setting redis.history has turned the history off")
+	case a.runKind() == lockclient.KindSlots:
+		return errors.New("--slots and --shared allow several runs at a time")
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(confirmTimeout, a.spec.TTL/10))
+	defer cancel()
+	err := a.locks.ConfirmHistory(ctx, held, a.runKind())
+	if errors.Is(err, recorder.ErrNoHistory) {
+		return fmt.Errorf("%w (see the setting redis.history)", err)
+	}
+	return a.spec.Expect.CheckWatchable(time.Now(), a.spec.MinHold)
 }
 
 func (a *Attempt) runKind() lockclient.RunKind {

@@ -30,6 +30,9 @@ func Lock(ctx context.Context, connector locker.Connector, spec *Spec) error {
 		timeout = leaveQueueTimeout
 		return err
 	}
+	if err := attempt.checkWatched(ctx, held); err != nil {
+		spec.Out.Note("warning: %s will run, but --expect cannot watch it: %v", output.Cell(spec.Name), err)
+	}
 	return attempt.Run(ctx, held, sigs.ForegroundControl())
 }
 

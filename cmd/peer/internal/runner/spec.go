@@ -25,19 +25,20 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/elector"
+	"github.com/peerhq/peer/internal/schedule"
 )
 
 // A Spec is a COMMAND together with the lock under which it runs.
 type Spec struct {
 	locker.Request
 
-	Began           time.Time     // when the user asked for the lock; zero if that does not matter
-	ConnectWait     time.Duration // how long to keep trying while Redis or the agent is unavailable
-	MinHold         time.Duration // the minimum time for which the lock stays held after its grant
-	TimeoutExitCode int           // the exit code if the lock is not obtained in time
-	ErrWithoutRedis error         // if set, it is returned instead of using the agent
-	Expect          Schedule      // when the next run is due
-	NoHistory       bool          // do not record the runs in the history
+	Began           time.Time         // when the user asked for the lock; zero if that does not matter
+	ConnectWait     time.Duration     // how long to keep trying while Redis or the agent is unavailable
+	MinHold         time.Duration     // the minimum time for which the lock stays held after its grant
+	TimeoutExitCode int               // the exit code if the lock is not obtained in time
+	ErrWithoutRedis error             // if set, it is returned instead of using the agent
+	Expect          schedule.Schedule // when the next run is due
+	NoHistory       bool              // do not record the runs in the history
 
 	Path    string // the path of the executable
 	Args    []string

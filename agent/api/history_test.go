@@ -1,0 +1,37 @@
+package api_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"testing"
+
+	"github.com/peerhq/peer/agent/api"
+)
+
+// An agent of v0.6.0 refuses the field schedule, but must still get the deadline.
+func TestRecordRunAtAnOldAgent(t *testing.T) {
+	var recorded atomic.Int64
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var report api.RunReport
+		_ = json.NewDecoder(r.Body).Decode(&report)
+		if report.Schedule != "" {
+			w.Header().Set("Content-Type", "application/problem+json")
+			w.WriteHeader(http.StatusBadRequest)
+			_ = json.NewEncoder(w).Encode(api.KindBadRequest.Problem(`the body does not parse: unknown field "schedule"`, ""))
+			return
+		}
+		recorded.Store(report.ExpectMS)
+	}))
+	defer s.Close()
+	c, err := api.NewClient(s.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	err = c.RecordRun(t.Context(), "nightly", api.RunReport{ExpectMS: 1000, Schedule: "{}"})
+	if err != nil || recorded.Load() != 1000 {
+		t.Errorf("recorded %d, %v", recorded.Load(), err)
+	}
+}

@@ -1,0 +1,84 @@
+package schedule
+
+import (
+	"encoding/json"
+	"time"
+
+	"github.com/peerhq/peer/lockclient"
+)
+
+// clockSkew is how far the Redis server's clock may be behind that of cron. Without it, a run that
+// seems to start just before its time would be expected again a moment later.
+const clockSkew = 30 * time.Second
+
+// stored is a Schedule in the history, as JSON.
+type stored struct {
+	Cron          string `json:"cron,omitempty"` // empty for a duration
+	MinHoldMS     int64  `json:"at_least_ms,omitempty"`
+	ConnectWaitMS int64  `json:"connect_wait_ms,omitempty"`
+	storedZone
+}
+
+// An Expectation is what a run reports about the next one. See lockclient.RunReport for the fields.
+type Expectation struct {
+	Expect   time.Duration
+	Schedule string
+}
+
+// Expectation returns what a run that begins at start reports. minHold and connectWait are its
+// --at-least and --connect-wait.
+func (s Schedule) Expectation(start time.Time, minHold, connectWait time.Duration) Expectation {
+	if s.zone == nil {
+		return Expectation{Expect: s.period}
+	}
+	expect := s.period
+	record := stored{storedZone: zoneOf(start.In(s.zone))}
+	if s.times != nil {
+		due := s.dueAfter(start, minHold)
+		if due.IsZero() {
+			return Expectation{Expect: lockclient.ExpectNever}
+		}
+		expect = due.Sub(start) + cronLateness + connectWait
+		record.Cron = s.expression
+		record.MinHoldMS = minHold.Milliseconds()
+		record.ConnectWaitMS = connectWait.Milliseconds()
+	}
+	text, _ := json.Marshal(record) // strings and numbers cannot fail
+	return Expectation{expect, string(text)}
+}
+
+// Due returns when the run after last is due, in the schedule's zone, and when it is overdue. Both
+// are zero if nothing is expected, or if last states nothing and no usable schedule was kept.
+func Due(last lockclient.Run) (due, overdue time.Time) {
+	if last.KeptExpect <= 0 {
+		return time.Time{}, time.Time{}
+	}
+	overdue = last.Started.Add(last.KeptExpect)
+	stated := last.Expect > 0
+	var record stored
+	err := json.Unmarshal([]byte(last.Schedule), &record)
+	switch {
+	case err != nil && stated:
+		return overdue.UTC(), overdue
+	case err != nil:
+		return time.Time{}, time.Time{}
+	}
+	zone, zoneKnown := record.load()
+	lateness := cronLateness + time.Duration(record.ConnectWaitMS)*time.Millisecond
+	switch {
+	case record.Cron == "":
+		return overdue.In(zone), overdue
+	case stated:
+		return overdue.Add(-lateness).Round(time.Minute).In(zone), overdue
+	}
+	times, err := parseCron(record.Cron)
+	if err != nil || !zoneKnown {
+		return time.Time{}, time.Time{}
+	}
+	minHold := time.Duration(record.MinHoldMS) * time.Millisecond
+	due = Schedule{times: times, zone: zone}.dueAfter(last.Started, max(minHold, clockSkew))
+	if due.IsZero() {
+		return time.Time{}, time.Time{}
+	}
+	return due, due.Add(lateness)
+}

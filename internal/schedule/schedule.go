@@ -1,0 +1,113 @@
+// Package schedule reads the value of `peer lock --expect`, and works out when a job's next run is
+// due. The command stores the schedule in the history, so that readers can apply it to later runs
+// that state none. The package starts no jobs.
+package schedule
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	cron "github.com/netresearch/go-cron"
+
+	"github.com/peerhq/peer/lockclient"
+)
+
+const (
+	// cronLateness is how long after its time a job under cron may start.
+	cronLateness = 5 * time.Minute
+	// maxPeriod is a day less than the history keeps a name.
+	maxPeriod = 39 * 24 * time.Hour
+)
+
+// A Schedule says when a job's next run is due. It starts nothing. The zero value states nothing.
+type Schedule struct {
+	period     time.Duration // or lockclient.ExpectNever
+	expression string
+	times      *cron.SpecSchedule // works on the results of wallClock
+	zone       *time.Location     // nil if no run is expected
+}
+
+// Parse parses the value of --expect.
+func Parse(text string) (Schedule, error) {
+	const want = "want a duration such as 26h or 7d, a cron expression in quotes such as '0 3 * * 1-5', or never"
+	text = strings.Join(strings.Fields(text), " ")
+	zone, expression, err := cutZone(text)
+	if err != nil {
+		return Schedule{}, err
+	}
+	period, err := parseDuration(text)
+	switch {
+	case text == "never":
+		return Schedule{period: lockclient.ExpectNever}, nil
+	case err == nil && period < time.Second:
+		return Schedule{}, errors.New("want 1s or more")
+	case err == nil:
+		return Schedule{period: period, zone: zone}, nil
+	case !strings.ContainsAny(text, "@ "):
+		return Schedule{}, errors.New(want)
+	}
+	times, err := parseCron(expression)
+	if err != nil {
+		return Schedule{}, fmt.Errorf("%w; %s", err, want)
+	}
+	return Schedule{expression: expression, times: times, zone: zone}, nil
+}
+
+var leadingDays = regexp.MustCompile(`^\d+(\.\d+)?d`)
+
+// parseDuration is time.ParseDuration with days of 24 hours, as in 7d or 1d2h.
+func parseDuration(text string) (time.Duration, error) {
+	return time.ParseDuration(leadingDays.ReplaceAllStringFunc(text, func(days string) string {
+		n, _ := strconv.ParseFloat(strings.TrimSuffix(days, "d"), 64)
+		return fmt.Sprintf("%fh", 24*n)
+	}))
+}
+
+// ExpectsRuns reports whether s is a duration or a cron expression.
+func (s Schedule) ExpectsRuns() bool { return s.zone != nil }
+
+// CheckWatchable returns why nobody would notice if the run after the one at start were missed, or nil.
+func (s Schedule) CheckWatchable(start time.Time, minHold time.Duration) error {
+	switch expect := s.Expectation(start, minHold, 0).Expect; {
+	case s.ExpectsRuns() && expect == lockclient.ExpectNever:
+		return errors.New("its schedule has no next time")
+	case expect > maxPeriod:
+		return fmt.Errorf("its next run is due in %.0f days, and the history keeps a job for only 40", expect.Hours()/24)
+	}
+	return nil
+}
+
+// next returns the first time of the cron expression after t, or the zero time. Schedulers differ
+// where summer time skips or repeats an hour, so it takes the latest reading: a skipped time is left
+// out, and a repeated one counts once, at its second occurrence.
+func (s Schedule) next(t time.Time) time.Time {
+	end := t.AddDate(searchYears, 0, 0)
+	for wall := nextMatch(s.times, wallClock(t.In(s.zone))); !wall.IsZero() && wall.Before(end); wall = nextMatch(s.times, wall) {
+		at := time.Date(wall.Year(), wall.Month(), wall.Day(), wall.Hour(), wall.Minute(), 0, 0, s.zone)
+		for _, reading := range []time.Time{at.Add(time.Hour), at} {
+			if wallClock(reading).Equal(wall) {
+				return reading
+			}
+		}
+	}
+	return time.Time{}
+}
+
+// wallClock returns the time at which a clock in UTC shows what one in the zone of t shows at t.
+func wallClock(t time.Time) time.Time {
+	_, offset := t.Zone()
+	return t.UTC().Add(time.Duration(offset) * time.Second)
+}
+
+// dueAfter returns the time of the cron expression that follows a run at start, or the zero time.
+func (s Schedule) dueAfter(start time.Time, minHold time.Duration) time.Time {
+	due := s.next(start)
+	if free := start.Add(minHold); !due.After(free) { // no run can begin while this one keeps the lock
+		return s.next(free)
+	}
+	return due
+}
