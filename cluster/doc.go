@@ -1,80 +1,97 @@
-// Package cluster tracks which hosts are alive. It makes a host a member of a cluster by gossip,
-// without servers, and reports each change once, in order.
+// Package cluster tracks which hosts are alive. It joins a host to a cluster through gossip,
+// without central servers, and reports each membership change once and in order.
 //
-// Start returns a running Cluster. View returns the current, immutable list of members without
-// taking a lock. Config.OnEvent is called for each change after the View shows it. The package
-// does not know what members are used for: it has no load balancing, no locks and no HTTP.
+// [Start] returns a running [Cluster]. [Cluster.View] returns an immutable snapshot of the member
+// list without taking a lock. Config.OnEvent is called for each change, after the change has become
+// visible in the View. The package handles membership only; it provides no load balancing, locks or
+// HTTP API.
 //
-// In this documentation, "this peer" is the local member. A member is "in rotation" while it is
-// alive and so may be given work.
+// In this documentation, "this peer" means the local member. A member is "in rotation" while it is
+// alive and can therefore be given work.
 //
-// # What it provides
+// # Features
 //
-//   - A list of members that are alive, suspect, failed or left, each with a cause and
-//     the time since when.
-//   - Instances: each start of a peer has its own identity. A restart replaces its
-//     predecessor at once, at the same address or another. Two live peers with one name
-//     are both shown, and in every view the first one is eligible.
-//   - Two speeds of failure detection. A crash is noticed in milliseconds and silence in
-//     less than two seconds, and both are easily reverted. The final verdict is slow and
-//     sure.
-//   - A cluster that reunites after a partition of any length: every seed is resolved anew
-//     and tried for as long as the peer runs. Lost members are tried for twice
-//     Config.ForgetAfter, and with the data directory also after a restart.
-//   - Tags and services of up to 64 KiB for each member. A change of them also reaches members
-//     that cannot talk to their owner.
-//   - Heartbeat ages and round-trip times of all members.
-//   - Gossip keys that can be changed while it runs: see Rotate.
-//   - The cause of every failed join, and warnings in Stats about problems of this peer
-//     itself.
+//   - The member list shows whether each member is alive, suspect, failed or left, along with when
+//     and why it entered that state.
+//   - Each time a peer starts, it gets a new identity, called an instance. A restarted peer
+//     replaces its previous instance immediately, even if its address has changed. If two live
+//     peers have the same name, every view lists both and treats the first as the eligible one.
+//   - Failure detection has two stages. The fast stage detects a crash in milliseconds and a silent
+//     host in under two seconds, and its decisions are easy to reverse. The final verdict takes
+//     longer and is more reliable.
+//   - The cluster recovers from a partition of any length. A peer keeps resolving and retrying its
+//     seed addresses for as long as it runs. It also retries lost members for twice
+//     Config.ForgetAfter, even across a restart if it has a data directory.
+//   - Each member can publish up to 64 KiB of tags and services. Updates reach even those members
+//     that cannot talk to the publisher directly.
+//   - The heartbeat age and round-trip time of every member are available.
+//   - Gossip keys can be changed while the cluster is running; see Rotate.
+//   - Every failed join is reported with its cause, and Stats includes warnings about this peer's
+//     own problems.
 //
-// # States
+// # Member states
 //
-// Six neighbours exchange heartbeats with each member. It is Suspect when they have not heard it for
-// 1.6 s, or when it finds a fault of its own, and may return at any moment. It is Failed when its port
-// refuses connections, or when the silence lasts. Lost members and seeds are dialled again and again.
+// Each member exchanges heartbeats with six neighbours. A member becomes Suspect when its
+// neighbours have not heard from it for 1.6 seconds, or when it detects a fault in itself. A
+// suspect member may recover at any moment. A member becomes Failed when its port refuses
+// connections or when it remains silent.
 //
-// A member that leaves rotation twice within five minutes must be healthy for 30 s before it returns,
-// and twice as long with each relapse. Meanwhile it is Suspect with CauseDamped: it is heard, so a
-// caller may use it if nothing else is left.
+// If a member drops out of rotation twice within five minutes, it must stay healthy for 30 seconds
+// before it can return. That delay doubles each time the member drops out again. During the delay,
+// the member is Suspect with CauseDamped. It is still sending heartbeats, so you can use it as a
+// last resort.
 //
-// A failed member is forgotten after Config.ForgetAfter, and an ephemeral one after a minute.
+// A failed member is removed from the list after Config.ForgetAfter, or after one minute if it is
+// ephemeral.
 //
-// The protocol is described in internal/core: the failure detector in its README.md, and the rest in
-// its package documentation.
+// # Consistency
 //
-// # What it promises, and what not
+// A View contains only what this peer knows. Views are eventually consistent: there is no consensus
+// protocol, and a vote on a member's state involves only that member's neighbours, not the whole
+// cluster. If a job must not run twice, protect it with a lock (package lockclient), and respect
+// the lock even if this package reports that its holder has failed.
 //
-// A View is what this peer knows. Two peers agree soon, not always: there is no
-// consensus, and a majority is one of the neighbours of a member, not of the cluster.
-// Work that must not be done twice needs a lock (package lockclient), no matter what this
-// package says about the lock's holder.
+// Every change to the View is accompanied by an event. In clusters of up to 200 members, changes
+// are published immediately, and changes that arrive together share one View. Larger clusters batch
+// their changes over a short interval. With 10,000 members, a peer publishes up to 20 Views per
+// second.
 //
-// With round trips of a millisecond a killed process disappears from every view within
-// some milliseconds, and a host without power within two seconds. A pause of 4.5 s, 10 %
-// packet loss, or broken streams between one pair of members make no member failed. A
-// member that is half broken for minutes (deaf, mute or lossy) changes its state at most
-// three times in each view, and no healthy member is accused because of it. This holds
-// while few members fail at once. Several half-broken ones may get a healthy one suspected
-// for a moment, and when most hosts lose power it takes up to 5 s until all are out.
-// Peers that are short of CPU time take longer, rather than accuse healthy members.
+// # Speed and accuracy of failure detection
 //
-// A View changes only together with an event. Up to 200 members a change is published at
-// once, in one View with those that arrived together with it. In larger clusters changes of a
-// short time share one: 20 a second with 10,000 members.
+// On a network with a round-trip time of one millisecond, a killed process is out of rotation in
+// every view within milliseconds. A host that loses power is out within two seconds.
 //
-// With a gossip key, unauthenticated senders can neither read nor forge gossip nor exhaust the
-// memory. Without one, anyone who reaches the port can read and forge, and a forged record of a
-// member lasts until that member refutes it. Config therefore refuses to bind beyond loopback
-// without a key, unless Insecure is set.
+// No member is marked as failed because of a 4.5-second pause, 10% packet loss, or broken streams
+// between one pair of members. A member can also be partly broken for minutes, so that it cannot
+// send, cannot receive, or loses many packets. Such a member changes state at most three times in
+// each view, and it does not cause any healthy member to be suspected.
+//
+// These guarantees assume that only a few members fail at the same time. Several partly broken
+// members can cause a healthy member to be suspected briefly. If most hosts lose power, it takes up
+// to 5 seconds to take them all out of rotation. Peers that are starved of CPU slow down their
+// failure detection to avoid suspecting healthy members.
+//
+// # Security
+//
+// With a gossip key, unauthenticated senders cannot read gossip, forge it, or exhaust a peer's
+// memory. Without a key, anyone who can reach the port can read and forge gossip, and a forged
+// record about a member stays in effect until that member refutes it. Binding to an address other
+// than loopback therefore requires either a key or Config.Insecure.
 //
 // # Implementation
 //
-// The membership rules are a state machine, the core, which one goroutine owns: the core loop.
-// memberlist's callbacks, the watch streams and the methods of Cluster send it inputs through a
-// bounded queue. It handles all queued inputs, publishes one View, and lets other goroutines
-// send, dial and exchange tables. It never waits for memberlist, a callback or the log, and at
-// most 20 ms for a peer that does not read its stream. So a slow OnEvent or a blocked log delays
-// no verdict. The documentation of Cluster lists its goroutines. Close waits for all of them,
-// except for a log or a data directory that hangs.
+// The membership rules are a state machine in internal/core. That package's README.md describes the
+// failure detector, and its package documentation covers the rest of the protocol.
+//
+// A single goroutine, the core loop, owns the state machine. It receives inputs through a bounded
+// queue from memberlist's callbacks, the watch streams and the methods of Cluster. The loop
+// processes all queued inputs and then publishes one View. Other goroutines send messages, dial
+// peers and exchange member tables.
+//
+// The core loop never waits for memberlist, a callback or the log, so a slow OnEvent or a blocked
+// log cannot delay failure detection. It waits at most 20 ms for a peer that is not reading its
+// stream.
+//
+// The documentation for [Cluster] lists all the goroutines. Close waits for them to exit, except
+// for any that are stuck on the log or the data directory.
 package cluster

@@ -1,4 +1,5 @@
-// Package lockclient takes fair, fenced locks in a shared Redis. It needs no agent.
+// Package lockclient provides fair distributed locks with fencing tokens. It talks directly to a
+// shared Redis server and does not need an agent.
 //
 //	client, err := lockclient.Start(lockclient.Config{URL: "redis://127.0.0.1:6379"})
 //	if err != nil {
@@ -10,58 +11,75 @@
 //		return write(ctx, l.Fence()) // ctx ends if the lock is lost
 //	})
 //
-// Do waits for the lock, renews it while the function runs, and releases it. To use the go-redis
-// client that you have, set Config.Redis in place of the URL. You need Redis 6 or later, or Valkey:
-// single, with Sentinel, or as a Cluster of version 7 or later.
+// Do waits for the lock, renews it while your function runs, and then releases it. If you already
+// have a go-redis client, set Config.Redis instead of the URL.
 //
-// # The names that a program needs
+// The package requires Redis 6 or later, or Valkey. It works with a single server, with Sentinel,
+// and with Redis Cluster 7 or later.
 //
-//   - [Start], [Config] and [Client.Close].
-//   - [Client.Do]; or [Client.Acquire] and [Client.TryAcquire], with [Lock.Context] and
-//     [Lock.Release]; or [Client.Elect] for a leader.
-//   - The options [WithTTL], [Shared] and [Slots], and [Lock.Fence].
-//   - The errors [ErrHeld], [ErrLost] and [ErrUnavailable].
+// # Where to start
 //
-// Inspect, List and ForceRelease are for an operator's tools. The rest serves the agent and
-// `peer lock`, which hold locks for other processes: Resume, Handle, Deadlines, DisableAutoRenew,
-// TopUp, Via, Examine, Mark, and the history of runs.
+// Most programs need only a small part of the API:
+//
+//   - Create a client with [Start] and a [Config], and shut it down with [Client.Close].
+//   - Run a function under a lock with [Client.Do], or elect a leader with [Client.Elect].
+//   - To manage a lock yourself, call [Client.Acquire] or [Client.TryAcquire], run your code under
+//     [Lock.Context], and then call [Lock.Release].
+//   - Configure a lock with [WithTTL], [Shared] and [Slots], and read its fencing token with
+//     [Lock.Fence].
+//   - Check for the errors [ErrHeld], [ErrLost] and [ErrUnavailable].
+//
+// Inspect, List and ForceRelease are meant for administrative tools. The rest of the API exists for
+// the agent and `peer lock`, which hold locks on behalf of other processes. That includes Resume,
+// Handle, Deadlines, DisableAutoRenew, TopUp, Via, Examine, Mark and the run history.
 //
 // # Guarantees
 //
-// At most one client holds a lock at a time, or as many as Shared and Slots allow.
+// Mutual exclusion: only one client holds a lock at a time, unless Shared or Slots allows more.
 //
-// A holder that cannot renew its lock is told before Redis can give it to the next client: its
-// context ends. It counts the time to live on its own monotonic clock, from before it sent the
-// request, less one percent. If its process was stopped, the context ends as soon as it runs again.
-// After a suspension of the machine that may take two seconds, but Lock.Valid knows at once.
+// Notice of loss: if a holder cannot renew its lock, the lock's context is canceled before Redis
+// can grant the lock to another client. The holder measures the time to live (TTL) on its own
+// monotonic clock. It starts counting before it sends the request and subtracts a 1% safety margin.
+// If the process is paused past that deadline, the context is canceled as soon as the process
+// resumes. If the whole machine was suspended, cancellation can take two seconds, but [Lock.Valid]
+// reports the loss immediately.
 //
-// Each grant has a fencing token, Lock.Fence, that is greater than those of all earlier grants of
-// the lock. That holds even after Redis has lost its data, unless its clock was set back.
+// Fencing: each time a lock is granted, it comes with a fencing token, a number that is greater
+// than all earlier tokens for that lock. This remains true even if Redis loses its data, provided
+// that the Redis server's clock has not been set back.
 //
-// Waiters of all processes get the lock in the order in which they asked, and TryAcquire does not
-// overtake them. They do not poll: a release sends a message to the next one. A dead holder delays
-// them by the rest of its time to live, and a waiter that is cut off by a third of its own.
+// Fairness: waiters acquire the lock in the order in which they requested it, across all processes,
+// and TryAcquire does not jump the queue. Waiters do not poll, because a release notifies the next
+// one in line. If the holder dies, the queue waits for the rest of the holder's TTL. If a waiter is
+// cut off from Redis, it delays those behind it by a third of its own TTL.
 //
-// # Conditions
+// # When the guarantees apply
 //
-// The first two guarantees hold as long as:
+// Mutual exclusion and notice of loss depend on three conditions:
 //
-//   - the holder stops its work when the context ends;
-//   - one Redis primary keeps its data, and evicts nothing (maxmemory-policy noeviction);
-//   - the clocks of Redis and of the holder run at the same speed within one percent, and nobody
-//     sets the clock of Redis forward.
+//   - The holder stops working when its context is canceled.
+//   - There is one Redis primary, which keeps its data and never evicts keys (maxmemory-policy
+//     noeviction).
+//   - The Redis server's clock and the holder's clock run at the same rate, to within 1%, and the
+//     server's clock is never set forward.
 //
-// So two clients may hold a lock, for up to one time to live, after a failover to a replica that
-// has missed the grant, and after a restart from an old snapshot or without data.
-// Config.WaitReplicas makes the first less likely, and Config.QuietAfterStart prevents the second.
-// This is not Redlock, which needs several primaries, has no rising token, and depends on clocks
-// and restarts too.
+// Two clients can therefore hold the same lock, for up to one TTL, in these situations:
 //
-// Only fencing needs none of these conditions. A resource that rejects a token smaller than one it
-// has seen is safe from a holder that has not yet noticed its loss: see [FenceCheckLua] and
-// [FenceCheckSQL].
+//   - Redis fails over to a replica that has not received the lock. Config.WaitReplicas makes this
+//     less likely.
+//   - Redis restarts from an old snapshot or with no data. Config.QuietAfterStart prevents a second
+//     holder in this case.
 //
-// The manual has the rest, in cmd/peer/manual: redis.md says what each fault of Redis does to
-// holders, waiters and new requests, and security.md has the ACL. The example testingWithMiniredis
-// shows how to test your own code.
+// Only fencing is independent of the three conditions. If a resource rejects every token that is
+// lower than one it has already seen, it is safe from a client that has lost the lock without
+// noticing. See [FenceCheckLua] and [FenceCheckSQL].
+//
+// This package does not implement Redlock. That algorithm needs several primaries, provides no
+// fencing token, and also makes assumptions about clocks and restarts.
+//
+// # Further reading
+//
+// In the manual (cmd/peer/manual), redis.md explains how each kind of Redis failure affects
+// holders, waiters and new requests, and security.md lists the required ACL. The
+// testingWithMiniredis example shows how to test your own code.
 package lockclient

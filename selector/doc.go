@@ -1,78 +1,83 @@
-// Package selector picks the next peer for a request. Each peer gets as many turns as any
-// other, and the rotation keeps its place when peers come and go. Other policies pick by
-// weight, load, latency, distance or key.
+// Package selector is a load balancer that picks a peer for each request. By default it uses round
+// robin: every peer is picked equally often, and the rotation keeps its position when peers join or
+// leave. Other policies pick by weight, load, latency, distance or key.
 //
-// A peer is a value of any type. The package does not know where peers come from, and
-// imports only the standard library. The part of a program that learns which peers are
-// alive calls [Selector.Set]. The others call [Selector.Next] for each request, or range
-// over [Selector.All] to try further peers if the first one does not answer.
+// A peer can be a value of any type. The package does not discover peers itself, and it imports
+// only the standard library. Call [Selector.Set] whenever the list of live peers changes, and
+// [Selector.Next] for each request. To try other peers when the first does not respond, range over
+// [Selector.All].
 //
-// # Keeping the place
+// # When peers join or leave
 //
-// When the list of peers changes, simple rotations lose their place. One that starts
-// again at the front starves the back if changes are frequent. One that starts at a
-// random place makes some peers wait for many rotations. A plain counter jumps when the
+// Simple round robin implementations lose their position when the list changes. Restarting from the
+// front starves the peers at the back if changes are frequent. Restarting from a random position
+// makes some peers wait for many rotations. A plain counter jumps to a different peer when the
 // length of the list changes.
 //
-// This rotation is a queue of IDs. Peers that stay keep their order, and the next turn is
-// the same as before the change. Set may name the peers in any order. A new peer is
-// inserted at a random place. At the end it would never get a turn if it came and went
-// faster than a rotation.
+// This package keeps the rotation as a queue of peer IDs. After a change, the remaining peers keep
+// their order and the rotation continues where it left off, regardless of the order in which you
+// pass the peers to Set. A new peer is inserted at a random position. If new peers went to the
+// back, a peer that kept joining and leaving within one rotation would never be picked.
 //
-// Under [RoundRobin], as long as all peers are live, without zones and slow start:
+// [RoundRobin] guarantees the following, provided that all peers are live and you use neither zones
+// nor slow start:
 //
-//   - A peer waits for at most N turns, plus one for each peer that joins meanwhile.
-//   - The numbers of turns of any two peers differ by at most one if no peer joins or leaves.
-//   - A range over All yields each peer once.
+//   - With N peers, each peer waits at most N picks, plus one for every peer that joins in the
+//     meantime.
+//   - As long as no peer joins or leaves, the pick counts of any two peers differ by at most one.
+//   - Ranging over All yields each peer once.
 //
-// [Weighted] keeps its place in the same way.
+// [Weighted] keeps its position in the same way.
 //
-// # Different orders for different clients
+// # Each client has its own order
 //
-// If all clients had the same order, the peer after a dead one would get the dead one's
-// requests from all of them, twice its share. So the order depends on Config.Seed, the
-// name of the client, and the requests are spread over all other peers.
+// If all clients used the same order, they would all fail over from a dead peer to the same
+// successor and double its load. The order therefore depends on Config.Seed, which is the client's
+// name. This spreads a dead peer's requests across all the other peers.
 //
-// Under [ByKey] all clients agree: a key belongs to the same peer everywhere. When a peer
-// joins or leaves, only its own keys move; [Selector.NextFor] names the exception.
+// With [ByKey], on the other hand, all clients map a given key to the same peer. When a peer joins
+// or leaves, only that peer's keys move. See [Selector.NextFor] for the one exception.
 //
 // # Failing and slow peers
 //
-// Clients often notice a failure before anyone else. They report the result of each
-// request with [Selector.Report] or [Turn.Done]. A peer that fails cools down: it is
-// picked only if no live peer is left. The tiers are [Live], [Cooling] and [LastResort],
-// and a peer is picked from the first tier that has one. So there is always a pick as
-// long as there are peers. If most peers seem to fail, the fault is probably in this
-// client or its network. So at most half of them cool down at a time, unless another one
-// is known to work.
+// A client is often the first to notice a failure, so report the result of each request with
+// [Selector.Report] or [Turn.Done]. A failing peer enters a cooldown period, during which it is
+// picked only if no live peer is left.
 //
-// A peer that fails fast looks idle and quick. No policy gives it more turns for that: load
-// and latency never move a request to a peer that fails, or rejects, clearly more, unless the
-// others are overloaded and it still serves a fifth of its requests.
+// Peers are grouped into three tiers: [Live], [Cooling] and [LastResort]. The selector picks from
+// the first tier that is not empty, so it always returns a peer if it has any. If most peers appear
+// to be failing, the problem is probably with the client or its network. For that reason, no more
+// than half of the peers cool down at once, unless another peer is known to be working.
 //
-// [Fastest] also avoids peers that are slow or fail now and then. If one of ten servers
-// answers 200 ms late, takes three times as long or fails 30 % of its requests, the
-// 99th percentile of the latency rises by less than a sixth.
+// A peer that returns errors quickly can look idle and fast, but no policy rewards it with more
+// requests. The selector does not move a request, for reasons of load or latency, to a peer that
+// fails or rejects noticeably more requests than the others. The only exception is when the other
+// peers are overloaded and the failing peer still serves at least a fifth of its requests.
+//
+// [Fastest] also avoids peers that are slow or that fail intermittently. If one server in ten
+// responds 200 ms late, takes three times as long, or fails 30% of its requests, the 99th
+// percentile latency rises by less than a sixth.
 //
 // # Filters and policies
 //
-// [Selector.Where] returns a selector for the peers that match a filter, and
-// [Selector.With] one with another policy. They share the peers and reports of the first
-// one, but have rotations of their own. Calls with the same name return the same
-// selector, so both can be called for each request:
+// [Selector.Where] returns a selector for the peers that match a filter, and [Selector.With]
+// returns a selector that uses a different policy. These derived selectors share the original's
+// peers and reported results, but each has its own rotation. Repeated calls with the same filter
+// name or policy return the same selector, so you can make them on every request:
 //
 //	s.Where("web", runsWeb).With(selector.LeastLoaded).Take(selector.Want{})
 //
 // # Concurrency
 //
-// All methods of [Selector] may be called from any goroutine. On the selector that New
-// returned, a pick that finds a peer waits for no lock, and under RoundRobin it is one atomic
-// addition. No turn is given twice or lost when Set runs at the same time. If many
-// goroutines pick without a pause, give each its own [Cursor]. With thousands of peers,
-// use [Selector.Change] instead of Set.
+// All methods of [Selector] are safe for concurrent use. On the selector returned by New, a
+// successful pick never waits for a lock, and with RoundRobin it costs a single atomic addition. A
+// concurrent call to Set never makes the rotation skip or repeat a peer.
 //
-// Selectors from Where and With are updated by the first pick after a change, and other
-// picks wait for that.
+// If many goroutines pick in a tight loop, give each its own [Cursor]. If you have thousands of
+// peers, use [Selector.Change] instead of Set.
+//
+// A derived selector is updated by the first pick after a change, and concurrent picks wait for
+// that update.
 //
 // The package starts no goroutines.
 package selector

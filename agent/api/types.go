@@ -1,16 +1,21 @@
-// Package api has the JSON types of an agent's HTTP API, and a client for it. It imports
-// only the standard library, so that any Go program can use it.
+// Package api provides a client for the agent's HTTP API, along with the API's JSON types. It
+// imports only the standard library.
 //
-// NewClient("") returns a client for the agent of this host. A read with an Index and a
-// Wait blocks until there is something newer. FollowMembers, FollowService and Follow
-// (for events) continue after a restart of the agent. Programs that pick an instance for
-// each request should use package agent/balance, which picks without a request to the
-// agent.
+// NewClient("") returns a client for the agent on this host. If you pass an Index and a Wait to a
+// read, the call blocks until newer data is available or the wait expires. To receive changes
+// continuously, use [Client.FollowMembers], [Client.FollowService] or, for events, [Client.Follow].
+// All three keep running when the agent restarts.
 //
-// Times are RFC 3339 in UTC, durations are numbers in milliseconds (fields ending in
-// _ms), enumerations are strings, and arrays are never null. Later versions may add
-// fields and values of enumerations. A document that changes in another way gets a new
-// Schema.
+// If your program selects an instance for every request, use package agent/balance instead. It
+// selects from a local copy of the instance list, which saves a round trip to the agent.
+//
+// # JSON conventions
+//
+// Timestamps are in RFC 3339 format and in UTC. Durations are numbers of milliseconds, in fields
+// whose names end in _ms. Enumerations are strings, and arrays are never null.
+//
+// Later versions may add fields and enumeration values. If a document changes in any other way, its
+// Schema changes too.
 package api
 
 import "time"

@@ -1,42 +1,45 @@
-// Package balance is a client-side load balancer for Go programs on the host of an agent.
-// It keeps the agent's list of a service's instances in the program, so that picking a
-// live one takes nanoseconds, and it sends HTTP requests with retries.
+// Package balance is a client-side load balancer for Go programs that run on the same host as an
+// agent. It keeps a copy of a service's instance list in memory, so selecting a live instance (a
+// "peer") takes only nanoseconds:
 //
 //	web, err := balance.Start(balance.Config{Service: "web"})
 //	...
 //	defer web.Close()
 //	peer, err := web.NextWait(ctx) // peer.HostPort() is where to connect
 //
-// or, with retries to other peers:
+// For HTTP, use a [Transport], which also retries failed requests on other peers:
 //
 //	client := http.Client{Transport: balance.NewTransport(web)}
 //	resp, err := client.Get("http://web/")
 //
-// It imports only agent/api, selector and the standard library. The resolver for gRPC is
-// package grpcresolver.
+// The package imports only agent/api, selector and the standard library. For gRPC, see package
+// grpcresolver.
 //
-// # The view
+// # How the list stays current
 //
-// A [Watch] keeps a view, its copy of the list of instances, up to date by long-polling the
-// local agent. When the agent takes an instance out of rotation, the program stops picking it
-// a few milliseconds later.
+// A [Watch] long-polls the local agent to update its copy of the instance list, which is called the
+// view. When the agent takes an instance out of rotation, your program stops selecting that
+// instance a few milliseconds later.
 //
-// While the agent is down, the Watch keeps the last view; [Watch.View] says how old it is
-// and why there is no newer one. The program continues, and still avoids failing peers.
-// It learns of failures from [Watch.Report] and from the requests of [Transport].
+// Each Watch keeps one long poll open. The agent allows 10,000 long polls at a time, or half as
+// many for a user without operator rights. If that limit is reached, the Watch falls back to
+// polling every few seconds.
 //
-// An agent that has just started does not know all members yet, and an agent that leaves
-// removes the services of its host. The Watch therefore checks the agent before it accepts the
-// first view, or a view with peers missing: the agent must have joined its cluster and must
-// not be leaving. After a restart of the agent, [Config].Settle must also have passed. See
-// [api.Client.FollowService].
+// # When a peer fails
 //
-// A Watch holds one long poll open. The agent allows 10,000 long polls, and half as many to a
-// user without operator rights.
-// Beyond that, the Watch polls every few
-// seconds.
+// A selected peer may still fail to respond. The agent detects a crash within milliseconds, but it
+// needs about two seconds to detect a host that has gone silent. At that point, [Transport] cancels
+// the requests in flight to that host. For protocols other than HTTP, connect with [DialContext].
 //
-// A picked peer may still fail to answer: the agent notices a crash within milliseconds,
-// but a silent host only after about two seconds. [Transport] then cancels the requests
-// in flight to that host. For other protocols, connect with [DialContext].
+// # When the agent is down or restarting
+//
+// While the agent is down, the Watch keeps using its last view. [Watch.View] reports how old the
+// view is and why it cannot be updated. The Watch still avoids failing peers, because it learns
+// about failures from [Watch.Report] and from the requests that [Transport] sends.
+//
+// An agent's list can be incomplete around a restart: an agent that is leaving removes its host's
+// services, and one that has just started does not know all the members yet. So before the Watch
+// accepts its first view, or a view from which peers have disappeared, it checks that the agent has
+// joined its cluster and is not leaving. If the agent has restarted, the Watch also waits for
+// [Config].Settle to pass. See [api.Client.FollowService] for details.
 package balance

@@ -1,42 +1,47 @@
-// Package shard spreads K pieces of work evenly over the programs that run it, with one fenced
-// owner for each.
+// Package shard distributes a fixed number of pieces of work, called shards, evenly across a group
+// of processes. Each shard has a single owner, which holds a lock with a fencing token.
 //
-// Gossip decides which program should own a shard, and a lock in Redis decides which one does.
-// Each program is a candidate, which its host's agent announces. All candidates compute the
-// same Assignment. Shard i is the lock NAME/i: its assigned owner and a standby
-// (Assignment.Backup) wait for it, and the holder runs the work. A holder that is not the
-// assigned owner releases the shard only when the assigned owner is waiting.
+// Gossip determines which process should own a shard, and a lock in Redis determines which process
+// actually owns it. Each participating process is called a candidate and is announced by the agent
+// on its host. All candidates compute the same [Assignment], which gives each shard an assigned
+// owner and a standby (Assignment.Backup).
 //
-// # What it promises
+// Shard i is protected by the lock NAME/i. Both the assigned owner and the standby wait for that
+// lock, and whichever holds it runs the shard. If the holder is not the assigned owner, it hands
+// the shard over only once the assigned owner is waiting for the lock.
 //
-// A shard has at most one owner, and its fence (fencing token) rises with each new
-// owner, within the guarantees of package lockclient. Gossip never takes a lock from
-// its holder.
+// # Guarantees
 //
-// The work runs as long as at least one candidate can do it. A candidate is eligible unless it
-// is drained, cannot use Redis, has calls of Run that keep failing, or has a Service that
-// others cannot find. An ineligible candidate works only while no better candidate waits. Any
-// candidate may take a shard that has had no owner for a second.
+// A shard has at most one owner at a time, and each new owner gets a higher fencing token, under
+// the conditions described in package lockclient. Gossip never takes a lock away from its holder.
 //
-// The numbers of shards of the eligible candidates differ by at most one, except for shards
-// that were moved because they keep failing on their assigned owner. A join or a departure
-// moves the fewest shards that keep this true. After a drain, a Close or the death of a
-// process whose locks are released, the standby gets the shard within a few round trips.
-// Otherwise it gets the shard when the lock expires.
+// The shards keep running as long as at least one candidate can run them, but eligible candidates
+// are preferred. A candidate is ineligible if it is drained, if it cannot use Redis, if its calls
+// to Run keep failing, or if it has a Service that others cannot discover. An ineligible candidate
+// runs a shard only while no better candidate is waiting for it. Any candidate may take a shard
+// that has had no owner for a second.
 //
-// Redis ensures that all candidates use the same number of shards. A new candidate with a
-// different number is refused, or waits.
+// Eligible candidates own the same number of shards, to within one. This does not count shards that
+// were moved because they kept failing on their assigned owner. When a candidate joins or leaves,
+// as few shards as possible move to restore the balance.
 //
-// While Redis is unreachable for longer than the locks' time to live, no shard has an
-// owner.
+// The standby takes over within a few round trips if the owner is drained, calls Close, or dies and
+// has its locks released. In all other cases, the standby takes over when the lock expires.
 //
-// # What it does not
+// Redis ensures that all candidates use the same shard count. A new candidate with a different
+// count is either rejected or made to wait.
 //
-// It moves no application state, and has no weights for shards or hosts: two candidates on one
-// host get two shares. Owner is this host's view, which may be stale; a resource that checks
-// the fence is safe from that. Candidates that run v0.3.0 or use a Locker other than InRedis
-// compare their numbers of shards by gossip only, so during a partition each side may run with
-// a different number.
+// # Limits
+//
+//   - If Redis is unreachable for longer than the locks' time to live, no shard has an owner until
+//     Redis is back.
+//   - The package does not move application state between owners.
+//   - Neither shards nor hosts have weights. A host that runs two candidates gets two shares.
+//   - Owner reports this host's view, which may be stale. To protect a resource from a former
+//     owner, have the resource check the fencing token.
+//   - Candidates that run v0.3.0, or that use a Locker other than InRedis, compare shard counts
+//     only through gossip. During a network partition, each side may therefore run with a different
+//     count.
 package shard
 
 import (

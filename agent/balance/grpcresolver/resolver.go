@@ -1,6 +1,5 @@
-// Package grpcresolver lets gRPC clients find services through the agent of their host.
-// The target peer:///web stands for the instances of web that are in rotation. Instances whose
-// health check warns are used only if there are no others. Weights and zones are ignored.
+// Package grpcresolver lets gRPC clients discover services through the agent on their host. The
+// target peer:///web resolves to the instances of the service web that are in rotation.
 //
 //	import "github.com/peerhq/peer/agent/balance/grpcresolver"
 //
@@ -9,25 +8,36 @@
 //		grpc.WithContextDialer(grpcresolver.Dial),
 //		grpc.WithTransportCredentials(…))
 //
-// Name a balancer, as here: the default of gRPC, pick_first, uses a single instance. The
-// forms of a target are
+// Specify a load balancing policy as shown here, because gRPC's default, pick_first, sends all RPCs
+// to one instance. Instances whose health check reports a warning are used only if no others are
+// available. The resolver ignores weights and zones.
+//
+// No other package in this module imports gRPC, so gRPC is compiled into your program only if you
+// use it.
+//
+// # Targets
+//
+// A target can also specify the agent's address or filter the instances:
 //
 //	peer:///web                      through the agent that PEER_HTTP_ADDR names, or that of this host
 //	peer://127.0.0.1:7980/web        through the agent at that address
 //	peer:///web?tag=v2&tag=eu        only instances with all of these tags
 //	peer:///web?member=zone:x        only on members with this tag
 //
-// gRPC learns of changes within milliseconds. If no instance is live, RPCs fail with the
-// code Unavailable, and those with WaitForReady wait for one. While the agent is down,
-// gRPC keeps the last list. If there is no list yet, RPCs fail with the agent's
-// error.
+// # When something fails
 //
-// gRPC lets the RPCs to an instance that leaves the list finish, and a resolver cannot end
-// them. If the host has lost power, they wait for their deadline, or for a quarter of an
-// hour or more. With [Dial] they fail with Unavailable after seven seconds, and a retryPolicy in
-// the service config sends them elsewhere.
+// Changes to the instance list reach gRPC within milliseconds. If there is no live instance, RPCs
+// fail with the code Unavailable, unless they use WaitForReady, in which case they wait for an
+// instance.
 //
-// No other package of this module imports gRPC: only programs that import this one build it.
+// While the agent is down, gRPC keeps using the last list it received. If it has not received a
+// list yet, RPCs fail with the error from the request to the agent.
+//
+// When an instance leaves the list, gRPC lets the RPCs in flight to that instance finish, and a
+// resolver cannot cancel them. If the instance's host has lost power, those RPCs hang until their
+// deadline, or for 15 minutes or more if they have none. Use [Dial] to make them fail with
+// Unavailable after seven seconds instead. A retryPolicy in the service config can then send them
+// to another instance.
 package grpcresolver
 
 import (
