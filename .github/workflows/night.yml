@@ -1,0 +1,42 @@
+name: night
+
+on:
+  schedule:
+    - cron: "23 1 * * *"
+  workflow_dispatch:
+    inputs:
+      duration:
+        description: How long to search, such as 30m or 4h, or "short" for one small round
+        default: short
+
+permissions:
+  contents: read
+
+jobs:
+  search:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: go.mod
+      - run: |
+          sudo apt-get update
+          sudo apt-get install -y --no-install-recommends redis-server iproute2 iptables nftables
+      # Root makes network namespaces. It keeps the runner's Go and caches.
+      - run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/night "$DURATION"
+        env:
+          DURATION: ${{ inputs.duration || '2h' }}
+        timeout-minutes: 330 # leaves time for the upload before GitHub ends the job at six hours
+      - if: always()
+        run: sudo chown -R "$USER" . "$(go env GOCACHE)" "$(go env GOMODCACHE)"
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: found
+          include-hidden-files: true
+          path: |
+            .ci/found
+            cluster/internal/core/testdata/found
