@@ -83,13 +83,13 @@ func (j *comparer) compareWakeups(what, touches string, change func()) {
 			switch {
 			case theirs == ours:
 			case ours:
-				found["a wait that goes on in Consul"] = ""
+				found["a blocking query that keeps waiting in Consul"] = ""
 			case touches == "":
-				found["a wait, when a check changes but not the health of its instance"] = ""
+				found["a blocking query, when a check changes but the instance's health does not"] = ""
 			case r.subject == "all" || slices.Contains(strings.Fields(touches), r.subject):
 				found["a wait that only Consul ends"] = ""
 			default:
-				found["a wait for one service or node, when another changes"] = ""
+				found["a blocking query for one service or node, when another changes"] = ""
 			}
 		})
 		if ours && <-w.ended <= w.ours {
