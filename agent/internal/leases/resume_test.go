@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -38,6 +39,37 @@ func TestLeaseMovesToTheAgentThatResumesIt(t *testing.T) {
 			}
 			_, err = second.renew(ctx, "demo", request)
 			wantProblem(t, "a renewal after the release", err, http.StatusConflict, api.KindLockLost, "has ended")
+		}
+	})
+}
+
+// A long poll that the client has left behind at its first agent must not disturb the second one.
+func TestWaitingRenewalDoesNotTakeAMovedLeaseBack(t *testing.T) {
+	withFixture(t, func(t *testing.T, w *fixture) {
+		ctx := t.Context()
+		second := New(Config{Locks: w.other, User: func(context.Context) access.User { return w.user }, Waiters: 3, Logger: hclog.NewNullLogger()})
+		defer second.Close()
+		q := mustQuery(t, 15_000, 0)
+		q.resumable = true
+		lease, err := w.table.acquire(ctx, "demo", q)
+		if err != nil {
+			t.Fatal(err)
+		}
+		request := api.LeaseRequest{Lease: lease.Lease, Wait: true}
+		leftBehind := make(chan error, 1)
+		go func() {
+			_, err := w.table.renew(ctx, "demo", request)
+			leftBehind <- err
+		}()
+		synctest.Wait()
+
+		if _, err := second.renew(ctx, "demo", request); err != nil {
+			t.Errorf("the move to the second agent: %v", err)
+		}
+		wantProblem(t, "the renewal that was left behind", <-leftBehind, http.StatusConflict, api.KindLockLost, "demo")
+		renewed, err := second.renew(ctx, "demo", request)
+		if err != nil || renewed.Fence != lease.Fence {
+			t.Errorf("the next renewal at the second agent: got %+v, %v", renewed, err)
 		}
 	})
 }

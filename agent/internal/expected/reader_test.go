@@ -1,0 +1,52 @@
+package expected
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// While Redis is slow, the last snapshot counts as current only until its locks may have expired.
+// Its details stay for longer, so that no alert disappears.
+func TestSnapshotAgesWhileRedisIsSlow(t *testing.T) {
+	for _, tc := range []struct {
+		age     time.Duration
+		current bool
+		details bool
+	}{
+		{age: 15 * time.Second, current: true, details: true},
+		{age: 16 * time.Second, details: true},
+		{age: 90 * time.Second, details: true},
+		{age: 91 * time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			replies := make(chan Snapshot, 1)
+			replies <- Snapshot{Names: []Name{{Name: "backup"}}, Full: true}
+			r := NewReader(func(ctx context.Context) (Snapshot, error) {
+				select {
+				case s := <-replies:
+					return s, nil
+				case <-ctx.Done():
+					return Snapshot{}, ctx.Err()
+				}
+			})
+			defer r.Close()
+			r.Snapshot()
+			time.Sleep(tc.age - maxWait)
+
+			s := r.Snapshot()
+			current := s.Unknown == nil
+			if current != tc.current || s.Full != tc.details {
+				t.Fatalf("after %v: current %v, details %v; want %v, %v", tc.age, current, s.Full, tc.current, tc.details)
+			}
+			if current {
+				return
+			}
+			if s.Unknown.AgeMS != tc.age.Milliseconds() || !slices.Equal(s.Unknown.Names, []string{"backup"}) {
+				t.Errorf("after %v: got %+v, want that age and the name backup", tc.age, s.Unknown)
+			}
+		})
+	}
+}
