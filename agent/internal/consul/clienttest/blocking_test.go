@@ -83,7 +83,7 @@ func (j *comparer) compareWakeups(what, touches string, change func()) {
 			switch {
 			case theirs == ours:
 			case ours:
-				found["a blocking query that keeps waiting in Consul"] = ""
+				found["a blocking query, after a change that would not wake it in Consul"] = ""
 			case touches == "":
 				found["a blocking query, when a check changes but the instance's health does not"] = ""
 			case r.subject == "all" || slices.Contains(strings.Fields(touches), r.subject):

@@ -225,8 +225,8 @@ func (j *comparer) compareRejections() {
 	j.consul.do(j.t, "PUT", "agent/check/deregister/disk", nil, "")
 
 	j.put(200, register, `{"ID":"x","Name":"x","Port":1,"Check":{"CheckID":"alive","TTL":"1h"}}`)
-	j.expectPeerStatus("an ID that another service has", 409, "PUT", register, `{"ID":"x","Name":"y","Port":1}`)
-	j.expectPeerStatus("an ID that another service has", 409, "PUT", register, `{"ID":"y","Name":"y","Port":1,"Check":{"CheckID":"alive","TTL":"1h"}}`)
+	j.expectPeerStatus("an ID already used by another service", 409, "PUT", register, `{"ID":"x","Name":"y","Port":1}`)
+	j.expectPeerStatus("an ID already used by another service", 409, "PUT", register, `{"ID":"y","Name":"y","Port":1,"Check":{"CheckID":"alive","TTL":"1h"}}`)
 	j.put(200, "agent/service/deregister/x", "")
 	j.consul.do(j.t, "PUT", "agent/service/deregister/y", nil, "")
 
@@ -294,7 +294,7 @@ func (j *comparer) compareOtherReads() {
 	j.dig("_shop-web._canary.service.consul.", dns.TypeSRV, nil)
 	j.dig("7.0.1.10.in-addr.arpa.", dns.TypePTR, nil)
 	for _, name := range []string{"helloworld.Greeter.service.consul.", "_shop-web._primary.consul."} {
-		const more = "DNS: a service's name with dots; A for _NAME._tcp"
+		const more = "DNS: a service name with dots, or an A query for _NAME._tcp"
 		j.dig(name, dns.TypeA, map[string]string{"NOERROR, A 10.1.0.10": more, "NOERROR, A 10.1.0.7": more})
 	}
 	j.dig("service.consul.", dns.TypeA, noData)
@@ -309,7 +309,7 @@ func (j *comparer) changedRegistrations() {
 	for _, tt := range []struct{ name, rest string }{
 		{ignored, `"EnableTagOverride":true`},
 		{ignored, `"Weights":{"Passing":1,"Warning":0}`},
-		{"an empty tag, or space around one", `"Tags":["a"," b",""]`},
+		{"an empty tag, or a tag with surrounding spaces", `"Tags":["a"," b",""]`},
 	} {
 		j.put(200, register, `{"Name":"x","Port":1,`+tt.rest+`}`)
 		j.getAs(groupAs(tt.name, "ID", "Service", "Port", "Passing"), "agent/services", "filter", "ID == x")
@@ -391,5 +391,5 @@ func (j *comparer) compareHealthChecks() {
 			}
 		})
 	}
-	j.expectPeerStatus("a report to a check without TTL", 409, "PUT", "agent/check/pass/service:up", "")
+	j.expectPeerStatus("a status update for a non-TTL check", 409, "PUT", "agent/check/pass/service:up", "")
 }
