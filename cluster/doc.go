@@ -15,13 +15,15 @@
 //     and why it entered that state.
 //   - Each time a peer starts, it gets a new identity, called an instance. A restarted peer
 //     replaces its previous instance immediately, even if its address has changed. If two live
-//     peers have the same name, every view lists both and treats the first as the eligible one.
+//     peers have the same name, every view lists both and keeps only the one that started first in
+//     rotation.
 //   - Failure detection has two stages. The fast stage detects a crash in milliseconds and a silent
 //     host in under two seconds, and its decisions are easy to reverse. The final verdict takes
 //     longer and is more reliable.
 //   - The cluster recovers from a partition of any length. A peer keeps resolving and retrying its
-//     seed addresses for as long as it runs. It also retries lost members for twice
-//     Config.ForgetAfter, even across a restart if it has a data directory.
+//     seed addresses for as long as it runs. It also tries to reconnect to failed members for twice
+//     the duration of Config.ForgetAfter. If the peer has a data directory, these attempts continue
+//     after a restart.
 //   - Each member can publish up to 64 KiB of tags and services. Updates reach even those members
 //     that cannot talk to the publisher directly.
 //   - The heartbeat age and round-trip time of every member are available.
@@ -31,15 +33,15 @@
 //
 // # Member states
 //
-// Each member exchanges heartbeats with six neighbours. A member becomes Suspect when its
+// Each member exchanges heartbeats with up to six neighbours. A member becomes Suspect when its
 // neighbours have not heard from it for 1.6 seconds, or when it detects a fault in itself. A
 // suspect member may recover at any moment. A member becomes Failed when its port refuses
 // connections or when it remains silent.
 //
 // If a member drops out of rotation twice within five minutes, it must stay healthy for 30 seconds
-// before it can return. That delay doubles each time the member drops out again. During the delay,
-// the member is Suspect with CauseDamped. It is still sending heartbeats, so you can use it as a
-// last resort.
+// before it can return. That delay doubles each time the member drops out again, up to five
+// minutes. During the delay, the member is Suspect with CauseDamped. It is still sending
+// heartbeats, so you can use it as a last resort.
 //
 // A failed member is removed from the list after Config.ForgetAfter, or after one minute if it is
 // ephemeral.
@@ -61,8 +63,8 @@
 // On a network with a round-trip time of one millisecond, a killed process is out of rotation in
 // every view within milliseconds. A host that loses power is out within two seconds.
 //
-// No member is marked as failed because of a 4.5-second pause, 10% packet loss, or broken streams
-// between one pair of members. A member can also be partly broken for minutes, so that it cannot
+// A 4.5-second pause, 10% packet loss, or a broken connection between two members is not enough to
+// get a member marked as failed. A member can also be partly broken for minutes, so that it cannot
 // send, cannot receive, or loses many packets. Such a member changes state at most three times in
 // each view, and it does not cause any healthy member to be suspected.
 //

@@ -41,8 +41,9 @@
 // can grant the lock to another client. The holder measures the time to live (TTL) on its own
 // monotonic clock. It starts counting before it sends the request and subtracts a 1% safety margin.
 // If the process is paused past that deadline, the context is canceled as soon as the process
-// resumes. If the whole machine was suspended, cancellation can take two seconds, but [Lock.Valid]
-// reports the loss immediately.
+// resumes. When a Linux machine wakes from suspend, cancellation can take two seconds, but
+// [Lock.Valid] reports the loss immediately. On other systems, the holder notices the loss only at
+// its next renewal.
 //
 // Fencing: each time a lock is granted, it comes with a fencing token, a number that is greater
 // than all earlier tokens for that lock. This remains true even if Redis loses its data, provided
@@ -70,9 +71,9 @@
 //   - Redis restarts from an old snapshot or with no data. Config.QuietAfterStart prevents a second
 //     holder in this case.
 //
-// Only fencing is independent of the three conditions. If a resource rejects every token that is
-// lower than one it has already seen, it is safe from a client that has lost the lock without
-// noticing. See [FenceCheckLua] and [FenceCheckSQL].
+// Fencing works even when the three conditions above are not met. If a resource rejects every token
+// that is lower than one it has already seen, it is safe from a client that has lost the lock
+// without noticing. See [FenceCheckLua] and [FenceCheckSQL].
 //
 // This package does not implement Redlock. That algorithm needs several primaries, provides no
 // fencing token, and also makes assumptions about clocks and restarts.

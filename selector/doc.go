@@ -50,13 +50,13 @@
 // than half of the peers cool down at once, unless another peer is known to be working.
 //
 // A peer that returns errors quickly can look idle and fast, but no policy rewards it with more
-// requests. The selector does not move a request, for reasons of load or latency, to a peer that
-// fails or rejects noticeably more requests than the others. The only exception is when the other
-// peers are overloaded and the failing peer still serves at least a fifth of its requests.
+// requests. If a peer fails or rejects noticeably more requests than the others, its low load or
+// latency does not attract extra traffic. The only exception is when the other peers are overloaded
+// and the failing peer still serves at least a fifth of its requests.
 //
-// [Fastest] also avoids peers that are slow or that fail intermittently. If one server in ten
-// responds 200 ms late, takes three times as long, or fails 30% of its requests, the 99th
-// percentile latency rises by less than a sixth.
+// [Fastest] also avoids peers that are slow or that fail intermittently. For example, suppose that
+// one server in ten responds 200 ms late, takes three times as long as the rest, or fails 30% of
+// its requests. In each case, the overall 99th percentile latency rises by less than a sixth.
 //
 // # Filters and policies
 //

@@ -38,8 +38,9 @@
 // about failures from [Watch.Report] and from the requests that [Transport] sends.
 //
 // An agent's list can be incomplete around a restart: an agent that is leaving removes its host's
-// services, and one that has just started does not know all the members yet. So before the Watch
-// accepts its first view, or a view from which peers have disappeared, it checks that the agent has
-// joined its cluster and is not leaving. If the agent has restarted, the Watch also waits for
-// [Config].Settle to pass. See [api.Client.FollowService] for details.
+// services, and one that has just started does not know all the members yet. The Watch therefore
+// checks that the agent has joined its cluster and is not leaving. It does this before accepting
+// the first view, and whenever peers disappear from the list. After the agent restarts, the Watch
+// also ignores lists with missing peers until [Config].Settle has elapsed. See
+// [api.Client.FollowService] for details.
 package balance

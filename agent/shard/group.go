@@ -15,18 +15,19 @@
 // A shard has at most one owner at a time, and each new owner gets a higher fencing token, under
 // the conditions described in package lockclient. Gossip never takes a lock away from its holder.
 //
-// The shards keep running as long as at least one candidate can run them, but eligible candidates
-// are preferred. A candidate is ineligible if it is drained, if it cannot use Redis, if its calls
-// to Run keep failing, or if it has a Service that others cannot discover. An ineligible candidate
-// runs a shard only while no better candidate is waiting for it. Any candidate may take a shard
-// that has had no owner for a second.
+// The shards keep running as long as at least one candidate can run them. Candidates are either
+// eligible or ineligible, and eligible ones take priority. A candidate is ineligible if it is
+// drained, if it cannot use Redis, if its calls to Run keep failing, or if it has a Service that
+// others cannot discover. An ineligible candidate runs a shard only while no better candidate is
+// waiting for it. Any candidate may take a shard that has had no owner for a second.
 //
 // Eligible candidates own the same number of shards, to within one. This does not count shards that
 // were moved because they kept failing on their assigned owner. When a candidate joins or leaves,
 // as few shards as possible move to restore the balance.
 //
-// The standby takes over within a few round trips if the owner is drained, calls Close, or dies and
-// has its locks released. In all other cases, the standby takes over when the lock expires.
+// The standby takes over within a few round trips if the owner is drained or calls Close. It is
+// just as fast after a crash, provided that the owner's locks are released. In all other cases, the
+// standby takes over when the lock expires.
 //
 // Redis ensures that all candidates use the same shard count. A new candidate with a different
 // count is either rejected or made to wait.

@@ -12,14 +12,14 @@
 // to one instance. Instances whose health check reports a warning are used only if no others are
 // available. The resolver ignores weights and zones.
 //
-// No other package in this module imports gRPC, so gRPC is compiled into your program only if you
-// use it.
+// No other package in this module imports gRPC, so the other packages do not add gRPC to your
+// program.
 //
 // # Targets
 //
 // A target can also specify the agent's address or filter the instances:
 //
-//	peer:///web                      through the agent that PEER_HTTP_ADDR names, or that of this host
+//	peer:///web                      through the local agent, or PEER_HTTP_ADDR if it is set
 //	peer://127.0.0.1:7980/web        through the agent at that address
 //	peer:///web?tag=v2&tag=eu        only instances with all of these tags
 //	peer:///web?member=zone:x        only on members with this tag
@@ -37,7 +37,8 @@
 // resolver cannot cancel them. If the instance's host has lost power, those RPCs hang until their
 // deadline, or for 15 minutes or more if they have none. Use [Dial] to make them fail with
 // Unavailable after seven seconds instead. A retryPolicy in the service config can then send them
-// to another instance.
+// to another instance. On systems other than Linux, the seven-second limit applies only to idle
+// connections.
 package grpcresolver
 
 import (
