@@ -253,7 +253,7 @@ func TestSocketIsDeleted(t *testing.T) {
 		if err := os.RemoveAll(deleted); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the agent answers at its socket again", func() bool {
+		testenv.Eventually(t, "the agent answers at its socket again", func() bool {
 			_, err := operatorClient(a).Status(t.Context())
 			return err == nil
 		})

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
@@ -60,16 +59,6 @@ func operatorClient(a *agent.Agent) *api.Client {
 	return c
 }
 
-// eventually waits for a real cluster; the deadline is only for a broken one.
-func eventually(t *testing.T, what string, f func() bool) {
-	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !f(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
-	}
-}
-
 func TestThreeAgents(t *testing.T) {
 	t.Parallel()
 	for _, host := range []string{"127.0.0.1", "[::1]"} {
@@ -96,7 +85,7 @@ func threeAgents(t *testing.T, host string) {
 	c := on("c", a.GossipAddr())
 	ca := client(t, a)
 	cb := client(t, b)
-	eventually(t, "a and b see three", func() bool {
+	testenv.Eventually(t, "a and b see three", func() bool {
 		sa, erra := ca.Status(t.Context())
 		sb, errb := cb.Status(t.Context())
 		return erra == nil && errb == nil && sa.Cluster.Alive == 3 && sb.Cluster.Alive == 3
@@ -123,12 +112,12 @@ func threeAgents(t *testing.T, host string) {
 	if err := b.Stop(t.Context()); err != nil {
 		t.Error(err)
 	}
-	eventually(t, "a knows that b has left", func() bool { // TestLeaveIsQuick in package cluster says when
+	testenv.Eventually(t, "a knows that b has left", func() bool { // TestLeaveIsQuick in package cluster says when
 		m, err := ca.Member(t.Context(), "b")
 		return err == nil && m.State == "left" && !m.Eligible
 	})
 	c.Kill()
-	eventually(t, "a knows that c is dead", func() bool {
+	testenv.Eventually(t, "a knows that c is dead", func() bool {
 		m, err := ca.Member(t.Context(), "c")
 		return err == nil && m.State == "failed" && m.Cause == "crashed"
 	})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // An instance with several checks has the one check of v0.2.0 beside the numbered ones of v0.3.0.
@@ -41,14 +42,14 @@ func TestConsulCheckOfAWholeInstance(t *testing.T) {
 		}
 		return maps.Equal(got, want)
 	}
-	eventually(t, "all checks are listed", listed)
+	testenv.Eventually(t, "all checks are listed", listed)
 
 	put("check/pass/service:web:1", "")
 	put("check/warn/service:web:2", "")
 	maps.Copy(want, map[string]string{"service:web": "warning", "service:web:1": "passing", "service:web:2": "warning"})
-	eventually(t, "service:web has the worst status", listed)
+	testenv.Eventually(t, "service:web has the worst status", listed)
 
 	put("check/fail/service:web", "")
 	maps.Copy(want, map[string]string{"service:web": "critical", "service:web:1": "critical", "service:web:2": "critical"})
-	eventually(t, "a report to service:web reaches both checks", listed)
+	testenv.Eventually(t, "a report to service:web reaches both checks", listed)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // consulGet reads path of a's Consul-shaped endpoint.
@@ -53,7 +54,7 @@ func TestConsul(t *testing.T) {
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 81, Addr: "10.0.0.2", Check: agent.CheckConfig{TTL: time.Hour}}}
 	})
 	const passing = "health/service/web?passing"
-	eventually(t, "two run web", func() bool {
+	testenv.Eventually(t, "two run web", func() bool {
 		_, _, body := consulGet(t, a, "catalog/service/web", nil)
 		return strings.Count(body, `"ServiceID":"web"`) == 2 && strings.Contains(body, `"ServiceAddress":"10.0.0.2"`)
 	})
@@ -144,7 +145,7 @@ func TestConsulBeforeTheJoin(t *testing.T) {
 	if _, err := client(t, a).Join(t.Context(), []string{b.GossipAddr()}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it answers", func() bool {
+	testenv.Eventually(t, "it answers", func() bool {
 		status, _, body := consulGet(t, a, "health/service/web", nil)
 		if status == 200 && strings.Count(body, `"Service":{`) != 2 {
 			t.Errorf("its first answer: %s", body)
@@ -225,7 +226,7 @@ func TestSilentConsulClientDelaysNoGoodbye(t *testing.T) {
 		c.Consul.Addr = "127.0.0.1:0"
 		c.Join = []string{b.GossipAddr()}
 	})
-	eventually(t, "b knows a", func() bool { return b.Status(t.Context()).Cluster.Alive == 2 })
+	testenv.Eventually(t, "b knows a", func() bool { return b.Status(t.Context()).Cluster.Alive == 2 })
 	silent, err := net.Dial("tcp", a.ConsulAddr())
 	if err != nil {
 		t.Fatal(err)
@@ -234,7 +235,7 @@ func TestSilentConsulClientDelaysNoGoodbye(t *testing.T) {
 	consulGet(t, a, "health/service/web", nil) // accepted after the silent one
 	began := time.Now()
 	go func() { _ = a.Stop(context.Background()) }()
-	eventually(t, "b knows that a is gone", func() bool { return b.Status(t.Context()).Cluster.Alive == 1 })
+	testenv.Eventually(t, "b knows that a is gone", func() bool { return b.Status(t.Context()).Cluster.Alive == 1 })
 	if d := time.Since(began); d > 4*time.Second {
 		t.Errorf("the goodbye came after %v; `peer agent` exits after 4.75s", d)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -81,7 +82,7 @@ func TestDeprecatedMembers(t *testing.T) {
 		t.Errorf("after the join: index %d as before, %v", index, err)
 	}
 	var since uint64
-	eventually(t, "an event tells of b", func() bool {
+	testenv.Eventually(t, "an event tells of b", func() bool {
 		events, err := a.Events(ctx, since)
 		if err != nil || events[0].Seq != since+1 {
 			t.Fatalf("events after %d: %+v, %v", since, events, err)
@@ -93,7 +94,7 @@ func TestDeprecatedMembers(t *testing.T) {
 	wantKind(t, "forget a live member", a.Forget("b"), api.KindLiving)
 	wantKind(t, "leave", b.Leave(), "")
 	<-b.Done()
-	eventually(t, "b is forgotten", func() bool { return a.Forget("b") == nil })
+	testenv.Eventually(t, "b is forgotten", func() bool { return a.Forget("b") == nil })
 	wantKind(t, "forget it again", a.Forget("b"), api.KindNoMember)
 
 	wantKind(t, "stop", a.Stop(ctx), "")
@@ -170,7 +171,7 @@ func TestDeprecatedLocks(t *testing.T) {
 	if all, err := a.Locks(ctx); err != nil || len(all.Locks) != 2 {
 		t.Errorf("locks: %+v, %v, want x and y", all, err)
 	}
-	eventually(t, "the agent listens", func() bool { return redis.Listeners() == 1 })
+	testenv.Eventually(t, "the agent listens", func() bool { return redis.Listeners() == 1 })
 	if r, err := a.ForceReleaseLock(ctx, "y"); err != nil || r.Fence != held.Fence {
 		t.Errorf("release by force: %+v, %v, want the fence %d", r, err, held.Fence)
 	}

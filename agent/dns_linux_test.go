@@ -139,7 +139,7 @@ func getent(database string, keys ...string) []string {
 func checkResolution(t *testing.T, a *agent.Agent) {
 	t.Helper()
 	for _, name := range []string{"web.service.peer", "files.example.net"} {
-		eventually(t, name+" resolves", func() bool { return len(getent("ahosts", name)) > 0 })
+		testenv.Eventually(t, name+" resolves", func() bool { return len(getent("ahosts", name)) > 0 })
 	}
 	for name, want := range map[string]string{
 		"web.service.peer": "10.1.0.1", "WEB.service.peer.peer": "10.1.0.1", "v1.2.web.service.peer": "10.1.0.1", "shop.service.peer": "10.1.0.1",
@@ -163,7 +163,7 @@ func checkResolution(t *testing.T, a *agent.Agent) {
 		if err := client(t, a).Register(t.Context(), "new", api.Registration{Port: 80, Addr: addr}); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "new is at "+addr, func() bool { return slices.Contains(getent("ahosts", "new.service.peer"), addr) })
+		testenv.Eventually(t, "new is at "+addr, func() bool { return slices.Contains(getent("ahosts", "new.service.peer"), addr) })
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // One agent's DNS server answers for the services of all members.
@@ -45,7 +46,7 @@ func TestDNS(t *testing.T) {
 		}
 		return strings.Join(out, " ")
 	}
-	eventually(t, "both are named", func() bool {
+	testenv.Eventually(t, "both are named", func() bool {
 		s := ask("web.service.peer.", mdns.TypeA)
 		return s == "NOERROR 127.0.0.1 10.0.0.2" || s == "NOERROR 10.0.0.2 127.0.0.1"
 	})
@@ -58,7 +59,7 @@ func TestDNS(t *testing.T) {
 	if err := client(t, a).Drain(t.Context(), "web", ""); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a is drained", func() bool { return ask("canary.web.service.peer.", mdns.TypeSRV) == "NOERROR" })
+	testenv.Eventually(t, "a is drained", func() bool { return ask("canary.web.service.peer.", mdns.TypeSRV) == "NOERROR" })
 	for query, want := range map[string]string{
 		"web.service.peer.":        "NOERROR 0a000002.addr.peer.:81",
 		"canary.web.service.peer.": "NOERROR",
@@ -83,7 +84,7 @@ func TestDNS(t *testing.T) {
 	if err := client(t, b).Register(t.Context(), "db", api.Registration{Port: 5432}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "db is named", func() bool { return ask("db.service.peer.", mdns.TypeSRV) == "NOERROR b.node.peer.:5432" })
+	testenv.Eventually(t, "db is named", func() bool { return ask("db.service.peer.", mdns.TypeSRV) == "NOERROR b.node.peer.:5432" })
 }
 
 func TestDNSSettings(t *testing.T) {
@@ -131,7 +132,7 @@ func TestDNSOfNamesThatDifferInCaseOnly(t *testing.T) {
 		c.Bind = "127.0.0.2:0"
 		c.Join = []string{first.GossipAddr()}
 	})
-	eventually(t, "both are known", func() bool { return first.Status(t.Context()).Cluster.Alive == 2 })
+	testenv.Eventually(t, "both are known", func() bool { return first.Status(t.Context()).Cluster.Alive == 2 })
 	name := strings.ToLower(second.Status(t.Context()).Node.Name) + ".node.peer."
 	m, _, err := new(mdns.Client).Exchange(new(mdns.Msg).SetQuestion(name, mdns.TypeA), first.DNSAddr())
 	if err != nil || len(m.Answer) != 1 || m.Answer[0].(*mdns.A).A.String() != "127.0.0.1" {
@@ -160,7 +161,7 @@ func TestDNSRotation(t *testing.T) {
 		}
 	})
 	query := func(qtype uint16) []mdns.RR { return queryAddresses(t, a, "web", qtype) }
-	eventually(t, "both are named", func() bool { return len(query(mdns.TypeA)) == 2 })
+	testenv.Eventually(t, "both are named", func() bool { return len(query(mdns.TypeA)) == 2 })
 	first := map[string]int{}
 	for range 40 {
 		first[query(mdns.TypeA)[0].(*mdns.A).A.String()]++
@@ -200,7 +201,7 @@ func TestMemberNameBeyondDNS(t *testing.T) {
 				c.Join = []string{a.GossipAddr()}
 			})
 			for _, x := range []*agent.Agent{a, b} {
-				eventually(t, "two run web", func() bool {
+				testenv.Eventually(t, "two run web", func() bool {
 					s := agent.ServicesOf(x).Services
 					return len(s) == 1 && s[0].Eligible == 2
 				})

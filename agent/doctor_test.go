@@ -14,6 +14,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // Problems with the settings name files, so only operators see them: a request over
@@ -115,7 +116,7 @@ func TestDoctorOfAMisfit(t *testing.T) {
 		named("a", seed)(c)
 		c.DataDir = filepath.Join(dir, "a")
 	})
-	eventually(t, "a knows both", func() bool { return len(a.Members().Members) == 3 })
+	testenv.Eventually(t, "a knows both", func() bool { return len(a.Members().Members) == 3 })
 	if err := a.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +143,7 @@ func TestDoctorOfAMissingKey(t *testing.T) {
 	t.Parallel()
 	b := start(t, func(c *agent.Config) { c.Name = "b" })
 	a := start(t, func(c *agent.Config) { c.Join = []string{b.Status(t.Context()).Node.Addr} })
-	eventually(t, "a knows b", func() bool { return len(a.Members().Members) == 2 })
+	testenv.Eventually(t, "a knows b", func() bool { return len(a.Members().Members) == 2 })
 	key := base64.StdEncoding.EncodeToString(make([]byte, 32))
 	if _, err := operatorClient(a).Raw(t.Context(), "POST", "/v1/keyring", nil, []byte(`{"op":"install","key":"`+key+`"}`)); err != nil {
 		t.Fatal(err)
@@ -165,8 +166,8 @@ func TestDoctorBlamesNoRightClock(t *testing.T) {
 		c.Join = []string{b.GossipAddr()}
 		c.Seams.Now = func() time.Time { return time.Now().Add(30 * time.Second) }
 	})
-	eventually(t, "a knows both", func() bool { return a.Status(t.Context()).Cluster.Alive == 3 })
-	eventually(t, "b knows both", func() bool { return b.Status(t.Context()).Cluster.Alive == 3 })
+	testenv.Eventually(t, "a knows both", func() bool { return a.Status(t.Context()).Cluster.Alive == 3 })
+	testenv.Eventually(t, "b knows both", func() bool { return b.Status(t.Context()).Cluster.Alive == 3 })
 	d, err := operatorClient(a).Doctor(t.Context(), "b")
 	if err != nil {
 		t.Fatal(err)
@@ -184,11 +185,11 @@ func TestDoctorOfAMemberThatLeft(t *testing.T) {
 		c.Name = "b"
 		c.Join = []string{a.GossipAddr()}
 	})
-	eventually(t, "b is known", func() bool { return len(a.Members().Members) == 2 })
+	testenv.Eventually(t, "b is known", func() bool { return len(a.Members().Members) == 2 })
 	if err := b.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "b has left", func() bool { return a.Members().Members[1].State == api.StateLeft })
+	testenv.Eventually(t, "b has left", func() bool { return a.Members().Members[1].State == api.StateLeft })
 	d, err := client(t, a).Doctor(t.Context(), "b")
 	if err != nil || len(d.Findings) != 1 || d.Findings[0].Code != "left" {
 		t.Errorf("got %+v, %v; want one finding, that it has left", d.Findings, err)

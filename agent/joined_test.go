@@ -13,6 +13,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // Until an agent has joined, every reader is told so, and none gets the agent's own
@@ -98,7 +99,7 @@ func TestNoReaderBeforeTheJoin(t *testing.T) {
 	}
 	for name, read := range readers {
 		var first string
-		eventually(t, name+" answers", func() bool { first = read(); return first != before[name] })
+		testenv.Eventually(t, name+" answers", func() bool { first = read(); return first != before[name] })
 		if first != after[name] {
 			t.Errorf("%s after the join: %s, want %s", name, first, after[name])
 		}

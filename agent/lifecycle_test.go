@@ -15,6 +15,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // killFixture is an agent with a lease, a held stream and a waiting one, and a
@@ -51,7 +52,7 @@ func newKillFixture(t *testing.T) *killFixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the other one has settled", func() bool {
+	testenv.Eventually(t, "the other one has settled", func() bool {
 		return w.redis.PubSubNumSub() != nil && theirs.Valid() && len(w.redis.PubSubChannels("*")) == 1
 	})
 	w.agent = start(t, func(c *agent.Config) { c.Redis.URL = "redis://" + w.redis.Addr() })
@@ -66,7 +67,7 @@ func newKillFixture(t *testing.T) *killFixture {
 			}
 		})
 	}
-	eventually(t, "the agent holds two and waits for one", func() bool {
+	testenv.Eventually(t, "the agent holds two and waits for one", func() bool {
 		return w.holder(t, "lease") == "a" && w.holder(t, "stream") == "a" && w.waiters(t, "theirs") == 1
 	})
 	return w
@@ -111,7 +112,7 @@ func TestKillAbandonsLocks(t *testing.T) {
 	w := newKillFixture(t)
 	w.agent.Kill()
 	w.calls.Wait()
-	eventually(t, "its connections are gone", func() bool { return w.redis.CurrentConnectionCount() == int(w.theirs.Load()) })
+	testenv.Eventually(t, "its connections are gone", func() bool { return w.redis.CurrentConnectionCount() == int(w.theirs.Load()) })
 	for _, name := range []string{"lease", "stream"} {
 		if h := w.holder(t, name); h != "a" {
 			t.Errorf("%s is held by %q after the kill, want a still", name, h)

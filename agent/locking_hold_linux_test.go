@@ -18,6 +18,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // The lock ends soon, but not while the client may still work. By itself TCP would take a quarter
@@ -53,7 +54,7 @@ func TestHoldOfAHostWithoutPower(t *testing.T) {
 				}
 			}
 			dropIncomingPackets(t, c)
-			eventually(t, "the lock is free", func() bool { return !redis.Exists("peer:{demo}") })
+			testenv.Eventually(t, "the lock is free", func() bool { return !redis.Exists("peer:{demo}") })
 			if d := time.Since(asked); d < ttl*9/10 {
 				t.Errorf("released after %v, when the client may still work", d)
 			}
@@ -77,7 +78,7 @@ func TestEventsOfAHostWithoutPower(t *testing.T) {
 	dropIncomingPackets(t, c)
 	operator := client(t, a)
 	n := 0
-	eventually(t, "the stream has ended", func() bool {
+	testenv.Eventually(t, "the stream has ended", func() bool {
 		time.Sleep(500 * time.Millisecond)
 		n++
 		if _, err := operator.ChangeTags(t.Context(), api.TagsRequest{Set: map[string]string{"n": fmt.Sprint(n)}}); err != nil {

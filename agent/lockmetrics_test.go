@@ -42,7 +42,7 @@ func TestLocksShow(t *testing.T) {
 	a := start(t, func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() })
 	c := client(t, a)
 	ctx := t.Context()
-	eventually(t, "Redis is up", func() bool { return a.Status(ctx).Locks.Backend.Up })
+	testenv.Eventually(t, "Redis is up", func() bool { return a.Status(ctx).Locks.Backend.Up })
 	l, err := c.Acquire(ctx, "kept", api.LockOptions{Command: "test"})
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func TestLocksShow(t *testing.T) {
 		_, err := c.Acquire(ctx, "kept", api.LockOptions{Wait: 9 * time.Second})
 		waits <- err
 	}()
-	eventually(t, "one held, one waiting", func() bool {
+	testenv.Eventually(t, "one held, one waiting", func() bool {
 		s := a.Status(ctx)
 		return s.Locks.Held == 1 && s.Locks.Waiting == 1
 	})
@@ -65,7 +65,7 @@ func TestLocksShow(t *testing.T) {
 	}
 	// An agent that has not subscribed yet would miss the reason for the loss of its
 	// lock.
-	eventually(t, "the agent listens", func() bool { return r.Listeners() == 1 })
+	testenv.Eventually(t, "the agent listens", func() bool { return r.Listeners() == 1 })
 	if _, err := c.ForceRelease(ctx, "kept"); err != nil {
 		t.Error(err)
 	}
@@ -125,7 +125,7 @@ func TestLocksShow(t *testing.T) {
 		t.Errorf("latency %v", v)
 	}
 	r.Kill()
-	eventually(t, "Redis is down", func() bool {
+	testenv.Eventually(t, "Redis is down", func() bool {
 		raw, err := c.Raw(ctx, "GET", "/metrics", nil, nil)
 		return err == nil && strings.Contains(string(raw), "\npeer_redis_up 0\n")
 	})
@@ -164,15 +164,15 @@ func TestRefusingRedisIsDown(t *testing.T) {
 		ok := strings.Contains(s.Verdict.Text, "locks ok")
 		return s.Locks.Backend.Up && metric && ok
 	}
-	eventually(t, "locks are ok", redisUp)
+	testenv.Eventually(t, "locks are ok", redisUp)
 	for _, said := range []string{"DENIED Redis is running in protected mode", "READONLY You can't write against a read only replica."} {
 		m.SetError(said)
-		eventually(t, "locks do not work: "+said, func() bool {
+		testenv.Eventually(t, "locks do not work: "+said, func() bool {
 			s := a.Status(ctx)
 			return !s.Verdict.OK && strings.Contains(s.Verdict.Text, "locks do not work") && s.Locks.Backend.LastError != "" && !redisUp()
 		})
 		m.SetError("")
-		eventually(t, "locks are ok again", redisUp)
+		testenv.Eventually(t, "locks are ok again", redisUp)
 	}
 }
 
@@ -206,7 +206,7 @@ func TestPageShowsLocksOfOtherHosts(t *testing.T) {
 		done <- err
 	}()
 	pid := strconv.Itoa(os.Getpid())
-	eventually(t, "the holder and the waiter show", func() bool {
+	testenv.Eventually(t, "the holder and the waiter show", func() bool {
 		p := page()
 		return strings.Contains(p, `"node":"b","process":"deploy, pid `+pid) && strings.Contains(p, `"text":"b, pid `+pid)
 	})
@@ -216,7 +216,7 @@ func TestPageShowsLocksOfOtherHosts(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the next holder shows", func() bool {
+	testenv.Eventually(t, "the next holder shows", func() bool {
 		p := page()
 		return strings.Contains(p, `"node":"b"`) && !strings.Contains(p, "deploy") && strings.Contains(p, `"waiters":[]`)
 	})

@@ -260,7 +260,7 @@ func TestReloadTakesEveryLiveSetting(t *testing.T) {
 			}
 			writeFile(t, filepath.Join(dir, "conf.d", "1.yaml"), here(c.before))
 			a, l := startFromFile(t, dir, "")
-			eventually(t, "before: "+c.was, func() bool { return c.see(a, l) == c.was })
+			testenv.Eventually(t, "before: "+c.was, func() bool { return c.see(a, l) == c.was })
 			if c.renew {
 				writeCertificate(t, dir, "new")
 			}
@@ -269,7 +269,7 @@ func TestReloadTakesEveryLiveSetting(t *testing.T) {
 			if err != nil || !slices.Contains(out.Applied, path) || len(out.NeedsRestart) > 0 {
 				t.Fatalf("got %+v, %v", out, err)
 			}
-			eventually(t, "after: "+c.is+", not "+c.see(a, l), func() bool { return c.see(a, l) == c.is })
+			testenv.Eventually(t, "after: "+c.is+", not "+c.see(a, l), func() bool { return c.see(a, l) == c.is })
 			if again, err := a.Reload(t.Context()); err != nil || len(again.Applied)+len(again.NeedsRestart) > 0 {
 				t.Errorf("a second reload without a change: %+v, %v", again, err)
 			}
@@ -350,7 +350,7 @@ func TestReloadWithAnotherKey(t *testing.T) {
 		c.Join = []string{a.GossipAddr()}
 		c.EncryptFile = file
 	})
-	eventually(t, "a sees b", func() bool { return len(a.Members().Members) == 2 })
+	testenv.Eventually(t, "a sees b", func() bool { return len(a.Members().Members) == 2 })
 	check := func(want string) {
 		t.Helper()
 		_, err := a.Reload(t.Context())
@@ -461,7 +461,7 @@ func TestLogLevelForAWhile(t *testing.T) {
 	if _, err := a.Reload(t.Context()); err != nil || l.GetLevel() != hclog.Debug {
 		t.Errorf("after a reload in the while: level %s, %v", l.GetLevel(), err)
 	}
-	eventually(t, "info is back", func() bool { return l.GetLevel() == hclog.Info })
+	testenv.Eventually(t, "info is back", func() bool { return l.GetLevel() == hclog.Info })
 	logs, err := operatorClient(a).Logs(t.Context(), api.LogsQuery{})
 	if err != nil || !slices.ContainsFunc(logs.Lines, func(l api.LogLine) bool { return strings.HasPrefix(l.Text, "agent is up: member=a") }) {
 		t.Errorf("the log has %+v, %v", logs.Lines, err)
@@ -610,5 +610,5 @@ func TestReloadTradesServicesForTags(t *testing.T) {
 	if _, err := a.Reload(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the tags are announced", func() bool { return len(a.Members().Members[0].Tags) == 60 })
+	testenv.Eventually(t, "the tags are announced", func() bool { return len(a.Members().Members[0].Tags) == 60 })
 }

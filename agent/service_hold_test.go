@@ -17,6 +17,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // rawHold is an HTTP/1.0 client that holds web and reads only the first line. Closing its
@@ -274,7 +275,7 @@ func TestHeldInstanceInDNSAndConsul(t *testing.T) {
 	web := describeWeb(client(t, a))
 	expect := func(state string, inRotation int) {
 		t.Helper()
-		eventually(t, state, func() bool { return web() == state })
+		testenv.Eventually(t, state, func() bool { return web() == state })
 		_, _, body := consulGet(t, a, "health/service/web?passing", nil)
 		records := queryAddresses(t, a, "web", mdns.TypeSRV)
 		if strings.Count(body, `"ID":"web-8000"`) != inRotation || len(records) != inRotation {

@@ -14,6 +14,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 func formatTags(tags api.Tags) string {
@@ -61,7 +62,7 @@ func TestTagsAtRunTime(t *testing.T) {
 		}
 	}
 	const shown = "map[rack:r1 zone:y]"
-	eventually(t, "b sees the tags of a", func() bool {
+	testenv.Eventually(t, "b sees the tags of a", func() bool {
 		m, err := client(t, b).Member(t.Context(), "a")
 		return err == nil && fmt.Sprint(m.Tags) == shown
 	})
@@ -121,13 +122,13 @@ func TestDrainAHost(t *testing.T) {
 		}
 		return fmt.Sprintf("%v %d %s", m.Eligible, g.Eligible, g.Instances[0].DrainReason)
 	}
-	eventually(t, "a hands b out", func() bool { return sees() == "true 1 " })
+	testenv.Eventually(t, "a hands b out", func() bool { return sees() == "true 1 " })
 
 	began := time.Now()
 	if err := cb.Drain(ctx, "", "new kernel"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a hears of the drain", func() bool { return sees() == "false 0 new kernel" })
+	testenv.Eventually(t, "a hears of the drain", func() bool { return sees() == "false 0 new kernel" })
 	t.Logf("drained for the other after %v", time.Since(began))
 	if n, err := ca.Next(ctx, api.NextQuery{Explain: true}); err != nil || !strings.Contains(fmt.Sprint(n.Explain), "draining (new kernel)") {
 		t.Errorf("explained: %+v, %v", n.Explain, err)
@@ -146,11 +147,11 @@ func TestDrainAHost(t *testing.T) {
 	if m, err := client(t, b).Member(ctx, "b"); err != nil || m.Eligible || m.DrainReason != "new kernel" {
 		t.Errorf("after a restart: %+v, %v", m, err)
 	}
-	eventually(t, "a sees b again", func() bool { return sees() == "false 0 new kernel" })
+	testenv.Eventually(t, "a sees b again", func() bool { return sees() == "false 0 new kernel" })
 	if err := client(t, b).Undrain(ctx, ""); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a hands b out again", func() bool { return sees() == "true 1 " })
+	testenv.Eventually(t, "a hands b out again", func() bool { return sees() == "true 1 " })
 }
 
 // A host with a full disk can still be drained and put back, also if it was drained before
@@ -252,7 +253,7 @@ func TestDiskHangs(t *testing.T) {
 				t.Errorf("eligible %v, %v", m.Eligible, err)
 			}
 			back()
-			eventually(t, "the file is set right", func() bool {
+			testenv.Eventually(t, "the file is set right", func() bool {
 				kept := disk.file("services.json")
 				return kept != "" && !strings.Contains(kept, "web") && strings.Contains(kept, "drained") == drain
 			})

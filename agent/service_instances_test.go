@@ -12,6 +12,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // Two instances of one service on one host are two wherever services are shown, on
@@ -34,7 +35,7 @@ func TestTwoInstancesOnOneHost(t *testing.T) {
 	if err := ca.Register(ctx, "web", api.Registration{ID: "web-2", Port: 81, Tags: []string{tag, "v2"}}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "b knows both", func() bool {
+	testenv.Eventually(t, "b knows both", func() bool {
 		g, err := cb.Service(ctx, "web", api.ServicesQuery{})
 		return err == nil && len(g.Instances) == 2 && g.Instances[0].ID == "web" && g.Instances[1].ID == "web-2" && slices.Contains(g.Tags, tag)
 	})
@@ -86,11 +87,11 @@ func TestTwoInstancesOnOneHost(t *testing.T) {
 	if err := ca.Drain(ctx, "web", ""); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "both are drained", func() bool { return turns(api.NextQuery{}) == "503 no-match" })
+	testenv.Eventually(t, "both are drained", func() bool { return turns(api.NextQuery{}) == "503 no-match" })
 	if err := ca.Deregister(ctx, "web-2"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "one is left", func() bool {
+	testenv.Eventually(t, "one is left", func() bool {
 		g, err := cb.Service(ctx, "web", api.ServicesQuery{})
 		return err == nil && len(g.Instances) == 1
 	})
@@ -193,7 +194,7 @@ func TestServicesThatDifferInCaseOnly(t *testing.T) {
 		c.Join = []string{a.GossipAddr()}
 	})
 	for x, pairs := range map[*agent.Agent]int{a: 2, b: 3} {
-		eventually(t, "it is told", func() bool {
+		testenv.Eventually(t, "it is told", func() bool {
 			return strings.Count(fmt.Sprint(x.Status(t.Context()).Warnings), `differ in case only, and DNS finds only "web"`) == pairs
 		})
 	}
@@ -265,7 +266,7 @@ func TestLocalServices(t *testing.T) {
 		}
 		return len(g.Instances)
 	}
-	eventually(t, "a hears of the other", func() bool { return instances(a) > 0 })
+	testenv.Eventually(t, "a hears of the other", func() bool { return instances(a) > 0 })
 	here := instances(b)
 	there := instances(a)
 	if here != 2 || there != 1 {
@@ -294,7 +295,7 @@ func TestRoomForWhatBefalls(t *testing.T) {
 	if err := c.Drain(ctx, "many", ""); err != nil {
 		t.Errorf("with %d instances: %v", n, err)
 	}
-	eventually(t, "others hear that all are unwell and drained", func() bool {
+	testenv.Eventually(t, "others hear that all are unwell and drained", func() bool {
 		all := a.Members().Members[0].Services
 		return len(all) == n && !slices.ContainsFunc(all, func(s api.Service) bool { return !s.Draining || s.Health != api.HealthCritical })
 	})

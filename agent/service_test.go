@@ -16,6 +16,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // All errors in the services of a file are reported at once, syntax errors with line
@@ -177,7 +178,7 @@ func TestNothingIsRegisteredByHalf(t *testing.T) {
 	if err := c.Register(ctx, "web", api.Registration{Port: 80}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "web is shown", func() bool { return shown() == "fixed:1 web:80" })
+	testenv.Eventually(t, "web is shown", func() bool { return shown() == "fixed:1 web:80" })
 	before := disk.file("services.json")
 	for want, f := range map[string]func() error{
 		"400 bad-request":    func() error { return c.Register(ctx, "web", api.Registration{}) },
@@ -313,7 +314,7 @@ func TestTurnsOfAService(t *testing.T) {
 		}
 		return fmt.Sprint(got)
 	}
-	eventually(t, "b hears of a", func() bool {
+	testenv.Eventually(t, "b hears of a", func() bool {
 		g, err := cb.Service(ctx, "web", api.ServicesQuery{})
 		return err == nil && len(g.Instances) == 2
 	})
@@ -325,7 +326,7 @@ func TestTurnsOfAService(t *testing.T) {
 	}
 	health := func(want string) {
 		t.Helper()
-		eventually(t, "a is "+want, func() bool {
+		testenv.Eventually(t, "a is "+want, func() bool {
 			g, err := cb.Service(ctx, "web", api.ServicesQuery{})
 			return err == nil && g.Instances[0].Health == api.ServiceHealth(want)
 		})

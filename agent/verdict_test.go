@@ -15,6 +15,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/catalog"
 	"github.com/peerhq/peer/agent/internal/feed"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 var noon = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
@@ -180,7 +181,7 @@ func TestClockSetAfterTheStart(t *testing.T) {
 		c.Join = []string{a.GossipAddr()}
 		c.Seams.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 	})
-	eventually(t, "a answers b", func() bool { return b.Status(t.Context()).Cluster.Seeds[0].LastOKAt != nil })
+	testenv.Eventually(t, "a answers b", func() bool { return b.Status(t.Context()).Cluster.Seeds[0].LastOKAt != nil })
 	for _, step := range []time.Duration{24 * time.Hour, -24 * time.Hour} {
 		ahead.Store(int64(step))
 		s := b.Status(t.Context())
@@ -229,11 +230,11 @@ func TestRestartTellsWhoIsMissing(t *testing.T) {
 		c.Name = "c"
 		c.Join = []string{a.GossipAddr()}
 	})
-	eventually(t, "a knows two", func() bool { return a.Status(t.Context()).Cluster.Alive == 3 })
+	testenv.Eventually(t, "a knows two", func() bool { return a.Status(t.Context()).Cluster.Alive == 3 })
 	if err := c.Stop(t.Context()); err != nil { // one that left is not missed
 		t.Fatal(err)
 	}
-	eventually(t, "a knows that c left", func() bool { return a.Status(t.Context()).Cluster.Left == 1 })
+	testenv.Eventually(t, "a knows that c left", func() bool { return a.Status(t.Context()).Cluster.Left == 1 })
 	if got := kindOf(client(t, a).Forget(t.Context(), "b")); got != "409 member-not-gone" {
 		t.Errorf("to forget one that lives: %s", got)
 	}
@@ -273,7 +274,7 @@ func TestRestartTellsWhoIsMissing(t *testing.T) {
 	if err := ca.Forget(t.Context(), "b"); err != nil {
 		t.Errorf("forget b: %v", err)
 	}
-	eventually(t, "b is not missed any more", func() bool {
+	testenv.Eventually(t, "b is not missed any more", func() bool {
 		ok, _ := a.Ready()
 		s := a.Status(t.Context())
 		return ok && s.Verdict.OK && len(s.Cluster.Unseen) == 0
@@ -295,16 +296,16 @@ func TestForgetHoldsForTheCluster(t *testing.T) {
 		c.Name = "c"
 		c.Join = []string{a.GossipAddr()}
 	})
-	eventually(t, "all know all", func() bool {
+	testenv.Eventually(t, "all know all", func() bool {
 		return a.Status(t.Context()).Cluster.Alive == 3 && b.Status(t.Context()).Cluster.Alive == 3
 	})
 	if err := c.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	left := func(x *agent.Agent) int { return x.Status(t.Context()).Cluster.Left }
-	eventually(t, "both know that c left", func() bool { return left(a) == 1 && left(b) == 1 })
+	testenv.Eventually(t, "both know that c left", func() bool { return left(a) == 1 && left(b) == 1 })
 	if err := client(t, a).Forget(t.Context(), "c"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "b forgets it too", func() bool { return left(a) == 0 && left(b) == 0 })
+	testenv.Eventually(t, "b forgets it too", func() bool { return left(a) == 0 && left(b) == 0 })
 }

@@ -190,12 +190,7 @@ func (a *agent) await(request string) (got answer) {
 }
 
 func eventually(condition func() bool) bool {
-	for end := time.Now().Add(stepTimeout); !condition(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			return false
-		}
-	}
-	return true
+	return testenv.Poll(stepTimeout, 20*time.Millisecond, condition)
 }
 
 // decode returns the first JSON value in text, or nil.

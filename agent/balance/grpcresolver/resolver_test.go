@@ -131,12 +131,13 @@ func ask(ctx context.Context, conn *grpc.ClientConn, opts ...grpc.CallOption) (s
 func eventually(t testing.TB, what string, f func() error) {
 	t.Helper()
 	var err error
-	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if err = f(); err == nil {
-			return
-		}
+	ok := testenv.Poll(30*time.Second, 10*time.Millisecond, func() bool {
+		err = f()
+		return err == nil
+	})
+	if !ok {
+		t.Fatalf("never: %s: %v", what, err)
 	}
-	t.Fatalf("never: %s: %v", what, err)
 }
 
 // answers waits until exactly these hosts answer, each as often as any other.

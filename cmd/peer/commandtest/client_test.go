@@ -17,6 +17,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locate"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -133,7 +134,7 @@ func TestRTTTemplate(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
 	startAgent(t, "b", func(c *agent.Config) { c.Join = []string{a.GossipAddr()} })
-	eventually(t, "b is there", func() bool {
+	testenv.Eventually(t, "b is there", func() bool {
 		_, out, _ := runInProcess(t, nil, "rtt", "--addr", a.HTTPAddr(), "-o", "name")
 		return out == "b\n"
 	})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -19,7 +20,7 @@ func TestLockAndElectDefaultTTL(t *testing.T) {
 	peerLock(t, r, "lock", "--", "sleep", "600").start()
 	peerElect(t, r, "elect", "--", "sleep", "600").start()
 	for _, name := range []string{"lock", "elect"} {
-		eventually(t, name+" is held", func() bool { return inspect(t, locks, name).Holder != nil })
+		testenv.Eventually(t, name+" is held", func() bool { return inspect(t, locks, name).Holder != nil })
 		if ttl := inspect(t, locks, name).TTL; ttl != 15*time.Second {
 			t.Errorf("peer %s holds its lock for %v, want 15s", name, ttl)
 		}

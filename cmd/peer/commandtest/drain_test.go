@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // A worker that is slow to stop has no claim any more, but still runs.
@@ -22,10 +24,10 @@ func TestDrainWaitsForCommand(t *testing.T) {
 	}
 	addr := "--addr=unix://" + e.agents["a"].Socket()
 	peerElect(t, nil, addr, "--yield-on-drain", "--ttl=2m", "--grace=30s", "work", "--", "sh", "-c", slowToStop, e.dir).start()
-	eventually(t, "a leads", exists("runs"))
+	testenv.Eventually(t, "a leads", exists("runs"))
 	e.startCandidate("b", "--yield-on-drain")
 	e.runPeer("a", "drain")
-	eventually(t, "COMMAND has got TERM", exists("stopping"))
+	testenv.Eventually(t, "COMMAND has got TERM", exists("stopping"))
 	code, _, said := runInProcess(t, nil, "drain", addr, "--until-stopped", "--wait=1ms")
 	if code != 75 || !strings.Contains(said, "still running on a: work") {
 		t.Errorf("while it stops: exit %d: %s", code, said)
@@ -34,7 +36,7 @@ func TestDrainWaitsForCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	peerElect(t, nil, addr, "plain", "--", "sh", "-c", `: >"$0/leads"; exec sleep 600`, e.dir).start()
-	eventually(t, "a leader that ignores drains runs", exists("leads"))
+	testenv.Eventually(t, "a leader that ignores drains runs", exists("leads"))
 	code, _, said = runInProcess(t, nil, "drain", addr, "--until-stopped", "--wait=1m")
 	if code != 0 || !exists("ended")() || !strings.Contains(said, "a still holds plain:") {
 		t.Errorf("at the end: exit %d: %s", code, said)

@@ -43,7 +43,7 @@ func (e *electionCluster) runningTerm(shard int) (t term, ok bool) {
 // awaitRunningOn waits until a COMMAND other than previous runs for a shard on host.
 func (e *electionCluster) awaitRunningOn(shard int, host string, previous term) (now term) {
 	e.Helper()
-	eventually(e, fmt.Sprint("a new COMMAND of shard ", shard, " runs on ", host), func() bool {
+	testenv.Eventually(e, fmt.Sprint("a new COMMAND of shard ", shard, " runs on ", host), func() bool {
 		var ok bool
 		now, ok = e.runningTerm(shard)
 		return ok && now.host == host && now.pid != previous.pid
@@ -54,7 +54,7 @@ func (e *electionCluster) awaitRunningOn(shard int, host string, previous term) 
 func (e *electionCluster) awaitStandbys(n int) {
 	e.Helper()
 	locks := lockClient(e, e.redis)
-	eventually(e, fmt.Sprint(n, " standbys wait"), func() bool { return len(inspect(e, locks, "work").Waiters) == n })
+	testenv.Eventually(e, fmt.Sprint(n, " standbys wait"), func() bool { return len(inspect(e, locks, "work").Waiters) == n })
 }
 
 // A healthEndpoint answers the checks of all shards. It does not answer for the COMMAND that hangs.
@@ -68,7 +68,7 @@ type healthEndpoint struct {
 func (e *electionCluster) startHealthEndpoint(shards int) *healthEndpoint {
 	h := &healthEndpoint{}
 	var listeners []net.Listener
-	eventually(e, "consecutive ports are free", func() bool {
+	testenv.Eventually(e, "consecutive ports are free", func() bool {
 		for _, l := range listeners {
 			l.Close()
 		}
@@ -116,7 +116,7 @@ func TestFailoverOfALeader(t *testing.T) {
 			if second.fence <= first.fence || isRunning(first.pid) {
 				t.Errorf("%+v follows %+v, which runs: %v", second, first, isRunning(first.pid))
 			}
-			eventually(t, "it tells the reason", a.stderrContains("gives up work: its check has not passed for 4s"))
+			testenv.Eventually(t, "it tells the reason", a.stderrContains("gives up work: its check has not passed for 4s"))
 			e.awaitStandbys(1)
 		})
 	}
@@ -166,11 +166,11 @@ func TestCheckWithoutFailoverStopsNothing(t *testing.T) {
 	health := e.startHealthEndpoint(1)
 	a := e.startCandidate("a", "--check="+health.url, "--check-interval=500ms")
 	leader := e.awaitRunningOn(0, "a", term{})
-	eventually(t, "it is probed", func() bool { return health.probes.Load() >= 3 })
+	testenv.Eventually(t, "it is probed", func() bool { return health.probes.Load() >= 3 })
 	health.hung.Store(int64(leader.pid))
-	eventually(t, "it tells the failure", a.stderrContains("its check fails: no answer within 500ms"))
+	testenv.Eventually(t, "it tells the failure", a.stderrContains("its check fails: no answer within 500ms"))
 	health.hung.Store(0)
-	eventually(t, "it tells the recovery", a.stderrContains("its check passes again"))
+	testenv.Eventually(t, "it tells the recovery", a.stderrContains("its check passes again"))
 	if !isRunning(leader.pid) {
 		t.Error("COMMAND was stopped")
 	}
@@ -181,7 +181,7 @@ func TestCheckIntervalReachesTheAgent(t *testing.T) {
 	e := newElectionCluster(t, "a")
 	health := e.startHealthEndpoint(1)
 	e.startCandidate("a", "--service=db", "--port=9000", "--check="+health.url, "--check-interval=100ms")
-	eventually(t, "the agent probes often", func() bool { return health.probes.Load() >= 30 })
+	testenv.Eventually(t, "the agent probes often", func() bool { return health.probes.Load() >= 30 })
 }
 
 func TestElectCheckAndPriorityUsage(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -41,7 +42,7 @@ func runInFakeUnit(t *testing.T, p *process) *syncBuffer {
 
 func awaitNotification(t *testing.T, notifications *syncBuffer, text string) {
 	t.Helper()
-	eventually(t, "systemd hears "+text, func() bool { return strings.Contains(notifications.String(), text) })
+	testenv.Eventually(t, "systemd hears "+text, func() bool { return strings.Contains(notifications.String(), text) })
 }
 
 func TestElectNotifiesSystemd(t *testing.T) {
@@ -50,7 +51,7 @@ func TestElectNotifiesSystemd(t *testing.T) {
 	leader := peerElect(t, r, "chief", "--", "sh", "-c", `echo "$NOTIFY_SOCKET"; exec sleep 600`)
 	fromLeader := runInFakeUnit(t, leader)
 	leader.start()
-	eventually(t, "COMMAND runs", func() bool { return leader.out.Len() > 0 })
+	testenv.Eventually(t, "COMMAND runs", func() bool { return leader.out.Len() > 0 })
 	socket := strings.TrimSpace(leader.out.String())
 	conn, err := net.Dial("unixgram", socket)
 	if err != nil {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // The standby's guard is started while it waits, directly or through the agent.
@@ -49,7 +51,7 @@ func TestPrefixOutputOfShards(t *testing.T) {
 		echo ready >&2; sleep 600 & wait`
 	p := e.startCandidateWith("a", []string{"--shards=3", "--prefix-output"}, "sh", "-c", worker, e.dir)
 	for shard := range 3 {
-		eventually(t, "the worker is ready", p.stderrContains(fmt.Sprintf("\nwork/%d: ready\n", shard)))
+		testenv.Eventually(t, "the worker is ready", p.stderrContains(fmt.Sprintf("\nwork/%d: ready\n", shard)))
 	}
 	_ = p.Process.Signal(syscall.SIGTERM)
 	p.code()

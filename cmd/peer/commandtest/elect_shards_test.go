@@ -16,6 +16,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -94,7 +95,7 @@ func (e *electionCluster) runPeer(host string, args ...string) string {
 func (e *electionCluster) awaitOwners(seenBy string, want map[string]int) (terms []term) {
 	e.Helper()
 	client := agentClient(e, e.agents[seenBy])
-	eventually(e, fmt.Sprint("the owners are ", want), func() bool {
+	testenv.Eventually(e, fmt.Sprint("the owners are ", want), func() bool {
 		set, _ := client.ShardSet(e.Context(), "work")
 		got := map[string]int{}
 		terms = make([]term, len(set.Shards))
@@ -151,7 +152,7 @@ func TestElectShards(t *testing.T) {
 
 	for _, term := range terms {
 		_ = syscall.Kill(term.pid, syscall.SIGKILL)
-		eventually(t, "it is dead", func() bool { return !isRunning(term.pid) })
+		testenv.Eventually(t, "it is dead", func() bool { return !isRunning(term.pid) })
 	}
 	killed := terms
 	moves("killed workers", 6, all)
@@ -187,7 +188,7 @@ func TestExampleLeaderBehindHAProxy(t *testing.T) {
 	}
 	waits := func() {
 		t.Helper()
-		eventually(t, "one waits", func() bool { return len(inspect(t, locks, "work").Waiters) == 1 })
+		testenv.Eventually(t, "one waits", func() bool { return len(inspect(t, locks, "work").Waiters) == 1 })
 	}
 	stand("a")
 	first := e.awaitOwners("b", map[string]int{"a": 1})
@@ -248,10 +249,10 @@ func TestAgentReturnsUnderAnotherName(t *testing.T) {
 			}
 			delete(e.agents, "old")
 			e.startAgent("new", socket)
-			eventually(t, "both shards are found at their own address", func() bool {
+			testenv.Eventually(t, "both shards are found at their own address", func() bool {
 				return e.runPeer("other", "services", "db", "-o", "template={{range .instances}}{{.node}} {{.addr}},{{end}}") == "new 192.0.2.7,new 192.0.2.7,"
 			})
-			eventually(t, "the roster has the new name", func() bool {
+			testenv.Eventually(t, "the roster has the new name", func() bool {
 				holds := inspect(t, lockClient(t, e.redis), api.RosterLock("work")).Holds
 				return len(holds) == 1 && holds[0].Node == "new"
 			})
@@ -266,7 +267,7 @@ func TestHealthOfACandidate(t *testing.T) {
 	e := newElectionCluster(t, "a", "b", "c")
 	awaitProbe := func(host, election string, want int, says string) {
 		t.Helper()
-		eventually(t, fmt.Sprintf("the probe of %s on %s exits with %d", election, host, want), func() bool {
+		testenv.Eventually(t, fmt.Sprintf("the probe of %s on %s exits with %d", election, host, want), func() bool {
 			code, out, _ := runInProcess(t, nil, "health", "--addr=unix://"+e.agents[host].Socket(), "--election", election)
 			return code == want && strings.Contains(out, says)
 		})

@@ -17,6 +17,7 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -53,7 +54,7 @@ func TestHUPRestartMovesNoShard(t *testing.T) {
 		_ = p.Process.Signal(syscall.SIGHUP)
 	}
 	for _, p := range candidates {
-		eventually(t, "the restart is complete", p.stderrContains("the restart is complete"))
+		testenv.Eventually(t, "the restart is complete", p.stderrContains("the restart is complete"))
 	}
 	var want []string
 	for i, now := range e.awaitOwners("a", spread) {
@@ -103,7 +104,7 @@ func TestHUPRestartEndsAtAFailure(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = p.Process.Signal(syscall.SIGHUP)
-	eventually(t, "it gives up", p.stderrContains("no such file or directory; the restart ends here, with 2 not restarted"))
+	testenv.Eventually(t, "it gives up", p.stderrContains("no such file or directory; the restart ends here, with 2 not restarted"))
 	if !isRunning(before[1].pid) || !isRunning(before[2].pid) {
 		t.Error("a second worker was stopped")
 	}
@@ -124,7 +125,7 @@ func TestHUPRestartWaitsForTheCheck(t *testing.T) {
 	for range 2 { // a second bad release begins with the same worker
 		_ = p.Process.Signal(syscall.SIGHUP)
 		restarted = e.awaitRunningOn(0, "a", restarted)
-		eventually(t, "it waits", p.stderrContains("work/0: the restart of 1 more waits until this check passes"))
+		testenv.Eventually(t, "it waits", p.stderrContains("work/0: the restart of 1 more waits until this check passes"))
 	}
 	if !isRunning(before[1].pid) {
 		t.Error("the second worker was stopped")
@@ -144,7 +145,7 @@ func TestOnHUP(t *testing.T) {
 	d := newLineLog(t)
 	candidate := func(standbys int, flags ...string) *process {
 		p := peerElect(t, r, append(flags, "chief", "--", "sh", "-c", stubbornWorker, d.path)...).start()
-		eventually(t, "it campaigns", func() bool { return len(d.lines()) > 0 && len(inspect(t, c, "chief").Waiters) == standbys })
+		testenv.Eventually(t, "it campaigns", func() bool { return len(d.lines()) > 0 && len(inspect(t, c, "chief").Waiters) == standbys })
 		return p
 	}
 	first := candidate(0, "--on-hup=stop", "--stop-timeout=1h", "--grace=100ms")
@@ -157,11 +158,11 @@ func TestOnHUP(t *testing.T) {
 	}
 	_ = forwarding.Process.Signal(syscall.SIGHUP)
 	_ = first.Process.Signal(syscall.SIGHUP)
-	eventually(t, "the leader is stopped", fileEquals(t, d.path, "start\nterm\n"))
+	testenv.Eventually(t, "the leader is stopped", fileEquals(t, d.path, "start\nterm\n"))
 	_ = first.Process.Kill()
-	eventually(t, "the standby leads", fileEquals(t, d.path, "start\nterm\nstart\n"))
+	testenv.Eventually(t, "the standby leads", fileEquals(t, d.path, "start\nterm\nstart\n"))
 	_ = forwarding.Process.Signal(syscall.SIGHUP)
-	eventually(t, "COMMAND gets HUP", fileEquals(t, d.path, "start\nterm\nstart\nhup\n"))
+	testenv.Eventually(t, "COMMAND gets HUP", fileEquals(t, d.path, "start\nterm\nstart\nhup\n"))
 	touch(t, d.path+".end")
 }
 
@@ -174,9 +175,9 @@ func TestStopTimeout(t *testing.T) {
 		r := testredis.StartAny(t)
 		d := newLineLog(t)
 		p := peerElect(t, r, append(flags, "chief", "--", "sh", "-c", stubbornWorker, d.path)...).realTimeouts().start()
-		eventually(t, "COMMAND runs", fileEquals(t, d.path, "start\n"))
+		testenv.Eventually(t, "COMMAND runs", fileEquals(t, d.path, "start\n"))
 		_ = p.Process.Signal(syscall.SIGTERM)
-		eventually(t, "COMMAND gets TERM", fileEquals(t, d.path, "start\nterm\n"))
+		testenv.Eventually(t, "COMMAND gets TERM", fileEquals(t, d.path, "start\nterm\n"))
 		return p, r, d
 	}
 	t.Run("outlasts the time to live", func(t *testing.T) {
@@ -264,10 +265,10 @@ func TestElectOutlivesAMissingCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := peerElect(t, r, "--restart", "chief", "--", path).start()
-	eventually(t, "it waits", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
+	testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
 	_ = os.Remove(path)
 	_ = held.Release(t.Context())
-	eventually(t, "it retries", p.stderrContains("no such file or directory; retrying in"))
+	testenv.Eventually(t, "it retries", p.stderrContains("no such file or directory; retrying in"))
 	install("/bin/sh")
 	if p.code() != 0 || strings.Join(d.lines(), "") != "1" {
 		t.Errorf("code %d after %v: %s", p.code(), d.lines(), &p.errOut)

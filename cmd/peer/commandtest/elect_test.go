@@ -19,6 +19,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -46,7 +47,7 @@ func (d lineLog) lines() []string {
 // await waits for the n-th line and returns it as a number.
 func (d lineLog) await(n int) int {
 	d.t.Helper()
-	eventually(d.t, "line "+strconv.Itoa(n), func() bool { return len(d.lines()) >= n })
+	testenv.Eventually(d.t, "line "+strconv.Itoa(n), func() bool { return len(d.lines()) >= n })
 	v, err := strconv.Atoi(d.lines()[n-1])
 	if err != nil {
 		d.t.Fatal(err)
@@ -64,7 +65,7 @@ func TestElectOneAfterTheOther(t *testing.T) {
 	for i := range 3 {
 		all = append(all, peerElect(t, r, "--ttl", "1m", "--grace", "100ms", "chief", "--", "sh", "-c",
 			`trap 'exit 9' TERM; echo $PEER_LOCK_FENCE >>"$1"; echo $$ >>"$0"; while :; do sleep 0.02; done`, pids.path, fences.path).start())
-		eventually(t, "it stands", func() bool {
+		testenv.Eventually(t, "it stands", func() bool {
 			info := inspect(t, c, "chief")
 			return info.Holder != nil && len(info.Waiters) == i
 		})
@@ -146,12 +147,12 @@ func TestElectLeavesOthersTheirTurn(t *testing.T) {
 	bad.await(1)
 	good := newLineLog(t)
 	peerElect(t, r, "chief", "--", "sh", "-c", `echo 1 >>"$0"; exec sleep 60`, good.path).start()
-	eventually(t, "the other one waits", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
+	testenv.Eventually(t, "the other one waits", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
 	if err := os.WriteFile(gate, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	good.await(1)
-	eventually(t, "the first one stands again", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
+	testenv.Eventually(t, "the first one stands again", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
 	if n := len(bad.lines()); n != 1 {
 		t.Errorf("the one that fails ran %d times before the other", n)
 	}
@@ -171,7 +172,7 @@ func TestElectOutlivesRedis(t *testing.T) {
 	for i := range outages {
 		pid := d.await(1 + i)
 		r.Cut()
-		eventually(t, "COMMAND is stopped", func() bool { return !isRunning(pid) })
+		testenv.Eventually(t, "COMMAND is stopped", func() bool { return !isRunning(pid) })
 		time.Sleep(time.Second) // it finds no Redis when it stands again
 		r.Heal()
 	}
@@ -221,7 +222,7 @@ func TestElectOutlivesPassword(t *testing.T) {
 	p.Stderr = said
 	p.start()
 	text := func() string { b, _ := os.ReadFile(said.Name()); return string(b) }
-	eventually(t, "it is refused", func() bool { return strings.Contains(text(), "retrying in") })
+	testenv.Eventually(t, "it is refused", func() bool { return strings.Contains(text(), "retrying in") })
 	write("new")
 	if got := p.code(); got != 0 {
 		t.Errorf("got code %d: %s", got, text())
@@ -255,7 +256,7 @@ func TestElectElsewhereWhenLost(t *testing.T) {
 	}
 	q := peerElect(t, r, args...).start()
 	c := lockClient(t, r)
-	eventually(t, "the other one stands", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
+	testenv.Eventually(t, "the other one stands", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
 	way.cut()
 	if got := q.code(); got != 4 {
 		t.Errorf("the other one ends with %d: %s", got, &q.errOut)
@@ -345,7 +346,7 @@ func TestElectHeedsSignals(t *testing.T) {
 	// While it stands back.
 	p = peerElect(t, r, "--restart", "chief", "--", "sh", "-c", `echo $$ >>"$0"; exit 5`, d.path).start()
 	command := d.await(4) // the third pause is two seconds or more
-	eventually(t, "COMMAND has ended", func() bool { return !isRunning(command) })
+	testenv.Eventually(t, "COMMAND has ended", func() bool { return !isRunning(command) })
 	start := time.Now()
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if got := p.code(); got != 143 && got != 5 { // 5 when the signal came before the end was seen
@@ -418,11 +419,11 @@ func TestElectLeadsAloneAfterARefusal(t *testing.T) {
 	p.Stderr = says
 	p.start()
 	waits := func() bool { return len(inspect(t, c, "chief").Waiters) == 1 }
-	eventually(t, "it waits", waits)
+	testenv.Eventually(t, "it waits", waits)
 	rights("-eval -evalsha")
-	eventually(t, "it is refused", func() bool { fi, err := says.Stat(); return err == nil && fi.Size() > 0 })
+	testenv.Eventually(t, "it is refused", func() bool { fi, err := says.Stat(); return err == nil && fi.Size() > 0 })
 	rights("+@all")
-	eventually(t, "it waits again", waits)
+	testenv.Eventually(t, "it waits again", waits)
 	if err := first.Release(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -457,14 +458,14 @@ func TestWaitsForItsRedisAndAgent(t *testing.T) {
 		defer said.Close()
 		p.Stderr = said
 		p.start()
-		eventually(t, "it has tried", func() bool { b, _ := os.ReadFile(said.Name()); return strings.Contains(string(b), "until it answers") })
+		testenv.Eventually(t, "it has tried", func() bool { b, _ := os.ReadFile(said.Name()); return strings.Contains(string(b), "until it answers") })
 	}
-	eventually(t, "elect has tried", elect.stderrContains("retrying in"))
+	testenv.Eventually(t, "elect has tried", elect.stderrContains("retrying in"))
 	r.Heal()
 	a := startAgent(t, "a", func(c *agent.Config) { c.HTTP.Addr = addr })
 	sendEvent(t, a, "deploy", "v1") // before watch asks again
 	if code := elect.code(); code != 0 {
 		t.Errorf("elect: code %d: %s", code, &elect.errOut)
 	}
-	eventually(t, "all have run", func() bool { return len(d.lines()) == 3 })
+	testenv.Eventually(t, "all have run", func() bool { return len(d.lines()) == 3 })
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 const consumerScript = "../examples/sharded-consumer/consumer.py"
@@ -47,7 +48,7 @@ print(*sqlite3.connect(sys.argv[1], timeout=int(sys.argv[2])).execute(sys.argv[3
 
 func (m *consumerDB) awaitAllProcessed() {
 	m.Helper()
-	eventually(m, "all messages are processed", func() bool {
+	testenv.Eventually(m, "all messages are processed", func() bool {
 		return m.query(20, "SELECT count(DISTINCT message) FROM results") == fmt.Sprint(m.sent)
 	})
 }
@@ -63,7 +64,7 @@ func (m *consumerDB) worker() *process {
 
 // freeze stops a worker while it has no lock of SQLite.
 func (m *consumerDB) freeze(p *process) {
-	eventually(m, "the worker is frozen outside a transaction", func() bool {
+	testenv.Eventually(m, "the worker is frozen outside a transaction", func() bool {
 		_ = p.Process.Signal(syscall.SIGSTOP)
 		if m.query(0, "BEGIN EXCLUSIVE") == "ok" && stateOf(p.Process.Pid) == "T" {
 			return true
@@ -86,12 +87,12 @@ func TestExampleShardedConsumer(t *testing.T) {
 	}
 	resumed := func(p *process, shards int) {
 		t.Helper()
-		eventually(t, fmt.Sprint(shards, " workers have started"), func() bool { return strings.Count(p.out.String(), "resuming") >= shards })
+		testenv.Eventually(t, fmt.Sprint(shards, " workers have started"), func() bool { return strings.Count(p.out.String(), "resuming") >= shards })
 	}
 
 	m.send(20)
 	stale := m.worker().start()
-	eventually(t, "the first owner works", func() bool { return m.query(20, "SELECT count(*) > 0 FROM results") == "1" })
+	testenv.Eventually(t, "the first owner works", func() bool { return m.query(20, "SELECT count(*) > 0 FROM results") == "1" })
 	m.freeze(stale)
 	a := start("a")
 	resumed(a, 4)

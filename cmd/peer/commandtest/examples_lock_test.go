@@ -16,6 +16,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -97,17 +98,17 @@ func TestExampleRollingRestartOfTwo(t *testing.T) {
 			return len(strings.Fields(out)) != n
 		})
 	}
-	eventually(t, "all are in rotation", func() bool { return inRotation(4) })
+	testenv.Eventually(t, "all are in rotation", func() bool { return inRotation(4) })
 	if code, _, text := runInProcess(t, sockets[0], "event", "restart-web"); code != 0 {
 		t.Fatal(text)
 	}
 	for back := range 4 {
 		out := min(2, 4-back)
 		waiting := max(2-back, 0)
-		eventually(t, fmt.Sprintf("%d are back, %d restart and %d wait", back, out, waiting), func() bool {
+		testenv.Eventually(t, fmt.Sprintf("%d are back, %d restart and %d wait", back, out, waiting), func() bool {
 			return len(began.lines()) == back+out && len(inspect(t, c, "restart-web").Waiters) == waiting && inRotation(4-out)
 		})
 		putFile(t, dir, "restart."+began.lines()[back], "")
 	}
-	eventually(t, "all are back", func() bool { return inRotation(4) })
+	testenv.Eventually(t, "all are back", func() bool { return inRotation(4) })
 }

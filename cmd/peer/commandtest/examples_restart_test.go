@@ -11,6 +11,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -51,12 +52,12 @@ func TestRollingRestartStopsAtACrashingVersion(t *testing.T) {
 		_, out, _ := runInProcess(t, []string{sockets[observer]}, "services", "--eligible", "-o", "addr", "web")
 		return len(strings.Fields(out))
 	}
-	eventually(t, "both are in rotation", func() bool { return inRotation("a") == 2 && inRotation("b") == 2 })
+	testenv.Eventually(t, "both are in rotation", func() bool { return inRotation("a") == 2 && inRotation("b") == 2 })
 	if code, _, text := runInProcess(t, []string{sockets["a"]}, "event", "restart-web"); code != 0 {
 		t.Fatal(text)
 	}
 
-	eventually(t, "the new version has crashed twice, or spread", func() bool { return requests.Load() >= 6 || len(restarted.lines()) > 1 })
+	testenv.Eventually(t, "the new version has crashed twice, or spread", func() bool { return requests.Load() >= 6 || len(restarted.lines()) > 1 })
 	hosts := restarted.lines()
 	if len(hosts) != 1 {
 		t.Fatalf("restarted %v, want one host", hosts)
@@ -66,6 +67,6 @@ func TestRollingRestartStopsAtACrashingVersion(t *testing.T) {
 	}
 
 	fixed.Store(true)
-	eventually(t, "the second host is restarted", func() bool { return len(restarted.lines()) == 2 })
-	eventually(t, "both are back", func() bool { return inRotation(restarted.lines()[1]) == 2 })
+	testenv.Eventually(t, "the second host is restarted", func() bool { return len(restarted.lines()) == 2 })
+	testenv.Eventually(t, "both are back", func() bool { return inRotation(restarted.lines()[1]) == 2 })
 }

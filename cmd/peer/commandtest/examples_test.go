@@ -348,7 +348,7 @@ func TestExampleHAProxyAtSize(t *testing.T) {
 				return fmt.Sprint(len(servers), out)
 			}
 			all := strconv.Itoa(n) + " "
-			eventually(t, "HAProxy has them all", func() bool { return strings.HasPrefix(addressed(), all) })
+			testenv.Eventually(t, "HAProxy has them all", func() bool { return strings.HasPrefix(addressed(), all) })
 			first := addressed()
 			for range 3 { // lookups
 				time.Sleep(time.Second)
@@ -422,14 +422,14 @@ func TestExampleNginx(t *testing.T) {
 	w.Dir = dir
 	w.Env = append(w.Env, "PATH="+os.Getenv("PATH")+":"+filepath.Dir(nginx))
 	w.start()
-	eventually(t, "the upstreams are written", func() bool { _, err := os.Stat(upstreams); return err == nil })
+	testenv.Eventually(t, "the upstreams are written", func() bool { _, err := os.Stat(upstreams); return err == nil })
 	startTool(t, nginx, "-p", dir, "-c", conf, "-g", "daemon off;")
 	awaitBackends(t, addr, "a", "b")
 	// A host name that does not resolve keeps out its own instance only.
 	if err := agentClient(t, at).Register(t.Context(), "web", api.Registration{ID: "lost", Addr: "lost.invalid", Port: 80}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the script says what it left out", func() bool { return strings.Contains(w.errOut.String(), "does not resolve: lost.invalid") })
+	testenv.Eventually(t, "the script says what it left out", func() bool { return strings.Contains(w.errOut.String(), "does not resolve: lost.invalid") })
 	assertFollowsHealth(t, addr, b)
 	_ = w.Process.Signal(syscall.SIGTERM)
 	w.code()
@@ -474,7 +474,7 @@ func TestExampleUnit(t *testing.T) {
 	ran := filepath.Join(t.TempDir(), "ran")
 	startTool(t, "peer", append(strings.Fields(strings.Replace(string(start[1]), "/etc/peer/peer.yaml", emptyFile(t), 1)),
 		"--addr", at.HTTPAddr(), "--redis", "redis://"+testredis.StartAny(t).Addr(), "web", "--", "touch", ran)...)
-	eventually(t, "COMMAND is run", func() bool { _, err := os.Stat(ran); return err == nil })
+	testenv.Eventually(t, "COMMAND is run", func() bool { _, err := os.Stat(ran); return err == nil })
 }
 
 // scrapedTargets returns what Prometheus at addr scrapes with success, as JOB NODE HEALTH.
@@ -624,7 +624,7 @@ func TestExampleDashboard(t *testing.T) {
 	}
 	for _, p := range board.Panels {
 		for _, q := range p.Targets {
-			eventually(t, p.Title+": "+q.Expr, func() bool { return countSeries(addr, q.Expr) > 0 })
+			testenv.Eventually(t, p.Title+": "+q.Expr, func() bool { return countSeries(addr, q.Expr) > 0 })
 		}
 	}
 }
@@ -637,7 +637,7 @@ func TestRollingRestartAfterAFailedRestart(t *testing.T) {
 	web := startBackend(t, "a")
 	a := startAgent(t, "a", web.announceWeb)
 	socket := "PEER_HTTP_ADDR=unix://" + a.Socket()
-	eventually(t, "web is in rotation", func() bool {
+	testenv.Eventually(t, "web is in rotation", func() bool {
 		code, _, _ := runInProcess(t, []string{socket}, "services", "--eligible", "web")
 		return code == 0
 	})
@@ -687,7 +687,7 @@ func TestRollingRestartAsksFirst(t *testing.T) {
 		t.Error("restarted without knowing of the other instances")
 	}
 	drainWeb(t, startAgent(t, "b", func(c *agent.Config) { c.Join = []string{a.GossipAddr()}; web.announceWeb(c) }), false)
-	eventually(t, "b is seen draining", func() bool {
+	testenv.Eventually(t, "b is seen draining", func() bool {
 		_, out, _ := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, "services", "-o", "json", "web")
 		return strings.Count(out, `"draining":true`) == 2
 	})

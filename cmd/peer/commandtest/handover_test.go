@@ -14,6 +14,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/elector/rules"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // plainCandidate prepares a candidate of a plain election, which knows no agent.
@@ -73,7 +74,7 @@ func TestHandoverWithoutAgent(t *testing.T) {
 	if want := fmt.Sprintf("b leads work, fence %d; a has stepped down\n", second.fence); p.out.String() != want {
 		t.Errorf("got %q, want %q", &p.out, want)
 	}
-	eventually(t, "the old leader tells why", a.stderrContains("an operator has asked for a handover"))
+	testenv.Eventually(t, "the old leader tells why", a.stderrContains("an operator has asked for a handover"))
 
 	e.awaitStandbys(2) // c, then a
 	p = e.handover("", "work", "--to=a", "-o=json")
@@ -140,7 +141,7 @@ func TestHandoverWithdrawsItsRequest(t *testing.T) {
 		t.Errorf("after --wait: code %d, still requested: %v: %s", p.code(), requested(), &p.errOut)
 	}
 	p := e.handover("", "work").start()
-	eventually(t, "the request is posted", requested)
+	testenv.Eventually(t, "the request is posted", requested)
 	_ = p.Process.Signal(syscall.SIGINT)
 	if p.code() != exit.Signal+int(syscall.SIGINT) || requested() {
 		t.Errorf("after INT: code %d, still requested: %v: %s", p.code(), requested(), &p.errOut)

@@ -100,7 +100,7 @@ func TestOneLockInFourLanguages(t *testing.T) {
 		}
 		lengthenTTL(t, p)
 		all = append(all, p.start())
-		eventually(t, who+" waits", func() bool { return len(inspect(t, c, name).Waiters) == i+1 })
+		testenv.Eventually(t, who+" waits", func() bool { return len(inspect(t, c, name).Waiters) == i+1 })
 	}
 	for i, w := range inspect(t, c, name).Waiters {
 		if want := map[string]string{"python": "lock.py", "node": "lock.mjs", "shell": "lock.sh", "peer": "sh"}[order[i]]; w.Command != want || w.PID != all[i].Process.Pid {
@@ -151,7 +151,7 @@ func TestKilledOverHTTP(t *testing.T) {
 		p.Stdout = nil
 		p.Stderr = nil
 		p.start()
-		eventually(t, tt.language+" holds it", fileEquals(t, out, "ready\n"))
+		testenv.Eventually(t, tt.language+" holds it", fileEquals(t, out, "ready\n"))
 		start := time.Now()
 		_ = syscall.Kill(-p.Process.Pid, syscall.SIGKILL)
 		l, err := c.Acquire(t.Context(), tt.language)
@@ -177,7 +177,7 @@ func TestTakenByForceOverHTTP(t *testing.T) {
 		d := newLineLog(t)
 		p := httpLockClient(t, addr, language, language, "sh", "-c", `echo $$ >>"$0"; exec sleep 60`, d.path).start()
 		work := d.await(1)
-		eventually(t, "the agent listens", func() bool { return r.Listeners() == 1 })
+		testenv.Eventually(t, "the agent listens", func() bool { return r.Listeners() == 1 })
 		if _, err := c.ForceRelease(t.Context(), language); err != nil {
 			t.Fatal(err)
 		}

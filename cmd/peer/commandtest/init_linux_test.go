@@ -40,7 +40,7 @@ func TestAsProcessOne(t *testing.T) {
 			p.Args = append([]string{"unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "peer"}, tt.args...)
 			p.Env = append(p.Env, "PEER_HTTP_ADDR=")
 			p.start()
-			eventually(t, "it runs", func() bool { return strings.Contains(p.errOut.String(), tt.ready) })
+			testenv.Eventually(t, "it runs", func() bool { return strings.Contains(p.errOut.String(), tt.ready) })
 			one := childrenOf(p.Process.Pid)[0]
 			own := len(childrenOf(one))
 
@@ -48,7 +48,7 @@ func TestAsProcessOne(t *testing.T) {
 			if out, err := exec.Command("nsenter", "--pid", "--target", fmt.Sprint(one), "sh", "-c", "sleep 0.1 & sleep 0.1 &").CombinedOutput(); err != nil {
 				t.Fatal(err, string(out))
 			}
-			eventually(t, "the orphans are reaped", func() bool { return len(childrenOf(one)) == own })
+			testenv.Eventually(t, "the orphans are reaped", func() bool { return len(childrenOf(one)) == own })
 			_ = syscall.Kill(one, syscall.SIGTERM)
 			if code := p.code(); code != tt.code {
 				t.Errorf("exit %d, want %d: %s", code, tt.code, &p.errOut)

@@ -24,6 +24,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -107,7 +108,7 @@ func TestLockWithoutThePassword(t *testing.T) {
 		}
 	}
 	p = run("elect", "office", "--", "sh", "-c", "sleep 30").start()
-	eventually(t, "it holds", func() bool { return inspect(t, c, "office").Holder != nil })
+	testenv.Eventually(t, "it holds", func() bool { return inspect(t, c, "office").Holder != nil })
 	if h := inspect(t, c, "office").Holder; h.Via != "agent" || h.PID != p.Process.Pid || h.Command != "sh" {
 		t.Errorf("held by %+v, want process %d by the agent", h, p.Process.Pid)
 	}
@@ -181,7 +182,7 @@ func TestLockWhereTheAgentDoes(t *testing.T) {
 				_ = c.Do(t.Context(), "demo", func(ctx context.Context, _ *lockclient.Lock) error { <-ctx.Done(); return nil })
 			}()
 		}
-		eventually(t, "it is held", func() bool { return inspect(t, c, "demo").Holder != nil })
+		testenv.Eventually(t, "it is held", func() bool { return inspect(t, c, "demo").Holder != nil })
 	}
 	taken := func(want, env string, args ...string) {
 		t.Helper()
@@ -291,12 +292,12 @@ func TestWaitOutlivesTheAgent(t *testing.T) {
 		a := startAgent(t, "a", config)
 		waiters := func() int { return len(inspect(t, c, name).Waiters) }
 		p := peerLock(t, nil, "--wait", "1m", name, "--", "echo", "ran").viaAgent(a.HTTPAddr()).start()
-		eventually(t, "it waits", func() bool { return waiters() == 1 })
+		testenv.Eventually(t, "it waits", func() bool { return waiters() == 1 })
 		guardOf(t, p.Process.Pid) // it knows its place in the queue
 		end(a)
-		eventually(t, "the agent has left the queue", func() bool { return waiters() == 0 })
+		testenv.Eventually(t, "the agent has left the queue", func() bool { return waiters() == 0 })
 		startAgent(t, "a", config)
-		eventually(t, "it waits again", func() bool { return waiters() == 1 })
+		testenv.Eventually(t, "it waits again", func() bool { return waiters() == 1 })
 		_ = held.Release(t.Context())
 		if got := p.code(); got != 0 || p.out.String() != "ran\n" {
 			t.Errorf("%s: got %d, %q: %s", name, got, &p.out, &p.errOut)
@@ -403,7 +404,7 @@ func TestLockAtLeastUnused(t *testing.T) {
 		}
 		free := func(when string) {
 			t.Helper()
-			eventually(t, way+": the lock is free after "+when, func() bool { return inspect(t, c, way).Holder == nil })
+			testenv.Eventually(t, way+": the lock is free after "+when, func() bool { return inspect(t, c, way).Holder == nil })
 		}
 		if p := lock(script); p.run() == 0 {
 			t.Errorf("%s: a COMMAND without its interpreter: %s", way, &p.errOut)
@@ -415,13 +416,13 @@ func TestLockAtLeastUnused(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := lock("true").start()
-		eventually(t, "it waits", func() bool { return len(inspect(t, c, way).Waiters) == 1 })
+		testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, way).Waiters) == 1 })
 		guardOf(t, p.Process.Pid)
 		p.suspend()
 		if err := held.Release(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "it is granted the lock", func() bool { return inspect(t, c, way).Holder != nil })
+		testenv.Eventually(t, "it is granted the lock", func() bool { return inspect(t, c, way).Holder != nil })
 		_ = p.Process.Kill()
 		free("a kill in the grant")
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -22,7 +23,7 @@ func TestLockExpect(t *testing.T) {
 			t.Fatal(job.errOut.String())
 		}
 	}
-	eventually(t, "one of two watched jobs is overdue", func() bool {
+	testenv.Eventually(t, "one of two watched jobs is overdue", func() bool {
 		s := f.agents["b"].Status(t.Context()).Expected
 		return s.Known == 2 && len(s.Problems) == 1 && s.Problems[0].Name == "late" && s.Problems[0].Problem == api.RunOverdue
 	})

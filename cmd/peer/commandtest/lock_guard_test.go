@@ -16,13 +16,14 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // guardOf returns the guard process of a peer.
 func guardOf(t *testing.T, peer int) (pid int) {
 	t.Helper()
-	eventually(t, "a guard", func() bool {
+	testenv.Eventually(t, "a guard", func() bool {
 		for _, p := range childrenOf(peer) {
 			if b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p)); string(b) == "lock-guard\n" {
 				pid = p
@@ -38,7 +39,7 @@ func guardOf(t *testing.T, peer int) (pid int) {
 func (p *process) suspend() {
 	p.t.Helper()
 	_ = p.Process.Signal(syscall.SIGSTOP)
-	eventually(p.t, "it is stopped", func() bool { return stateOf(p.Process.Pid) == "T" })
+	testenv.Eventually(p.t, "it is stopped", func() bool { return stateOf(p.Process.Pid) == "T" })
 }
 
 // A daemon inherits the connection to the agent, but must not keep the lock by it. COMMAND ends by
@@ -59,7 +60,7 @@ func TestDaemonDoesNotKeepTheLockOfAKilledJob(t *testing.T) {
 
 	p.suspend()
 	putFile(t, dir, "end", "")
-	eventually(t, "the guard has closed COMMAND's output", func() bool {
+	testenv.Eventually(t, "the guard has closed COMMAND's output", func() bool {
 		target, err := os.Readlink(guardOutput)
 		return err != nil || target == os.DevNull
 	})
@@ -67,7 +68,7 @@ func TestDaemonDoesNotKeepTheLockOfAKilledJob(t *testing.T) {
 		t.Error("the lock is free although peer is alive")
 	}
 	_ = p.Process.Kill()
-	eventually(t, "the lock is free", func() bool { return inspect(t, c, "demo").Holder == nil })
+	testenv.Eventually(t, "the lock is free", func() bool { return inspect(t, c, "demo").Holder == nil })
 	if !isRunning(daemon) {
 		t.Error("the daemon was stopped")
 	}
@@ -90,7 +91,7 @@ func TestLockStoppedIsNotDead(t *testing.T) {
 	if err := os.WriteFile(dir+"/end", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "COMMAND ends", func() bool { return !isRunning(command) })
+	testenv.Eventually(t, "COMMAND ends", func() bool { return !isRunning(command) })
 	for end := time.Now().Add(500 * time.Millisecond); time.Now().Before(end); {
 		if info := inspect(t, c, "demo"); info.Holder == nil || info.Holder.PID != p.Process.Pid {
 			t.Fatalf("the lock of a stopped peer is %+v", info)
@@ -102,9 +103,9 @@ func TestLockStoppedIsNotDead(t *testing.T) {
 	// Killed now, between the end of COMMAND and its own release: no lease is waited for.
 	_ = p.Process.Kill()
 	start := time.Now()
-	eventually(t, "the lock is free", func() bool { return inspect(t, c, "demo").Holder == nil })
+	testenv.Eventually(t, "the lock is free", func() bool { return inspect(t, c, "demo").Holder == nil })
 	t.Logf("free after %v", time.Since(start))
-	eventually(t, "the guard ends", func() bool { return !isRunning(guard) })
+	testenv.Eventually(t, "the guard ends", func() bool { return !isRunning(guard) })
 }
 
 // The guard knows Redis's password, but it appears in no command line or environment of the guard or
@@ -130,7 +131,7 @@ func TestLockGuardKeepsSecrets(t *testing.T) {
 		fmt.Sprintf("/proc/%d/cmdline", command), fmt.Sprintf("/proc/%d/environ", command),
 	} {
 		var b []byte
-		eventually(t, file+" says something", func() bool { // nothing while its process begins another program
+		testenv.Eventually(t, file+" says something", func() bool { // nothing while its process begins another program
 			b, _ = os.ReadFile(file)
 			return len(b) > 0
 		})
@@ -148,7 +149,7 @@ func TestLockGuardKeepsSecrets(t *testing.T) {
 	// The guard of a killed peer would outlive the test, and try to reach its Redis.
 	_ = next.Process.Signal(syscall.SIGTERM)
 	next.code()
-	eventually(t, "the first guard ends", func() bool { return !isRunning(guard) })
+	testenv.Eventually(t, "the first guard ends", func() bool { return !isRunning(guard) })
 }
 
 // The next waiter starts its guard in advance. That guard ends with the waiter, and is replaced if it
@@ -168,7 +169,7 @@ func TestLockGuardAhead(t *testing.T) {
 		if got := p.code(); got != 128+int(s) {
 			t.Errorf("%v: code %d: %s", s, got, &p.errOut)
 		}
-		eventually(t, "its guard ends", func() bool { return !isRunning(guard) })
+		testenv.Eventually(t, "its guard ends", func() bool { return !isRunning(guard) })
 		if n := len(inspect(t, c, "demo").Waiters); n != 0 {
 			t.Errorf("%v: %d are left in the queue", s, n)
 		}
@@ -202,7 +203,7 @@ func TestLockGuardStopped(t *testing.T) {
 	t.Parallel()
 	p := peerLock(t, testredis.Start(t), "--ttl", "4s", "--grace", "100ms", "demo", "--", "sh", "-c", "sleep 5; echo done").start()
 	guard := guardOf(t, p.Process.Pid)
-	eventually(t, "COMMAND runs", func() bool { return len(childrenOf(guard)) == 1 })
+	testenv.Eventually(t, "COMMAND runs", func() bool { return len(childrenOf(guard)) == 1 })
 	_ = syscall.Kill(guard, syscall.SIGSTOP) // perhaps before peer knows that it runs
 	if got := p.code(); got != 0 || p.out.String() != "done\n" {
 		t.Errorf("got %d, %q: %s", got, &p.out, &p.errOut)
@@ -220,7 +221,7 @@ func TestLockKilledInTheGrant(t *testing.T) {
 	}
 	p := peerLock(t, r, "--ttl", "10m", "demo", "--", "true").start()
 	guardOf(t, p.Process.Pid)
-	eventually(t, "both listen", func() bool { return r.Listeners() == 2 })
+	testenv.Eventually(t, "both listen", func() bool { return r.Listeners() == 2 })
 	p.suspend()
 	if err := held.Release(context.Background()); err != nil {
 		t.Fatal(err)
@@ -231,7 +232,7 @@ func TestLockKilledInTheGrant(t *testing.T) {
 	start := time.Now()
 	_ = p.Process.Kill()
 	// Its claim is 30 s.
-	eventually(t, "the lock is free", func() bool { return inspect(t, c, "demo").Holder == nil })
+	testenv.Eventually(t, "the lock is free", func() bool { return inspect(t, c, "demo").Holder == nil })
 	t.Logf("free after %v", time.Since(start))
 }
 
@@ -251,7 +252,7 @@ func TestLockDefied(t *testing.T) {
 	p.Args = append([]string{setpriv, "--bounding-set", "-kill", p.Path}, p.Args[1:]...)
 	p.Path = setpriv
 	p.start()
-	eventually(t, "COMMAND is another user", func() bool { return p.out.String() == "ready\n" })
+	testenv.Eventually(t, "COMMAND is another user", func() bool { return p.out.String() == "ready\n" })
 	if _, err := c.ForceRelease(t.Context(), "demo"); err != nil {
 		t.Fatal(err)
 	}
@@ -270,7 +271,7 @@ func TestGuardReleasesWithoutRedis(t *testing.T) {
 	p := peerLock(t, r, "--ttl", "3m", "demo", "--", "sh", "-c", "echo ready; exec sleep 60")
 	p.WaitDelay = time.Minute
 	p.start()
-	eventually(t, "COMMAND runs", func() bool { return p.out.String() == "ready\n" })
+	testenv.Eventually(t, "COMMAND runs", func() bool { return p.out.String() == "ready\n" })
 	guard := guardOf(t, p.Process.Pid)
 	r.Stall()
 	_ = p.Process.Kill()
@@ -279,7 +280,7 @@ func TestGuardReleasesWithoutRedis(t *testing.T) {
 		t.Fatal("the guard has not waited for Redis")
 	}
 	_ = syscall.Kill(guard, syscall.SIGTERM)
-	eventually(t, "the guard gives up", func() bool { return !isRunning(guard) })
+	testenv.Eventually(t, "the guard gives up", func() bool { return !isRunning(guard) })
 }
 
 // The job is in a session of its own, as under su -c. Only a COMMAND that ends by itself leaves it.

@@ -174,7 +174,7 @@ func (k killRound) run(wait, slow time.Duration, ends bool, script string) (paus
 	}
 	if ends {
 		awaitNumber(t, dir+"/command")
-		eventually(t, "COMMAND is ready", func() bool { _, err := os.Stat(dir + "/ready"); return err == nil })
+		testenv.Eventually(t, "COMMAND is ready", func() bool { _, err := os.Stat(dir + "/ready"); return err == nil })
 		if err := os.WriteFile(dir+"/end", nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -231,7 +231,7 @@ func (k killRound) lock(command ...string) *process {
 
 func (k killRound) awaitWaiters(n int) {
 	k.t.Helper()
-	eventually(k.t, "it waits", func() bool { return len(inspect(k.t, k.c, k.name).Waiters) == n })
+	testenv.Eventually(k.t, "it waits", func() bool { return len(inspect(k.t, k.c, k.name).Waiters) == n })
 }
 
 // killVictims kills the victims that exist now. It returns false if none has started yet and the

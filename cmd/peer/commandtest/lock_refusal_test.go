@@ -14,6 +14,7 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -65,14 +66,14 @@ func TestLockNamesTheRefusal(t *testing.T) {
 	runDirectAndViaAgent(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
 		c := lockClient(t, r)
 		holder := lock("--ttl", "3s", "demo", "--", "sh", "-c", "echo in; exec sleep 60").start()
-		eventually(t, "it runs", func() bool { return holder.out.Len() > 0 })
+		testenv.Eventually(t, "it runs", func() bool { return holder.out.Len() > 0 })
 		waiter := lock("--ttl", "3s", "demo", "--", "true").start()
-		eventually(t, "it waits", func() bool { return len(inspect(t, c, "demo").Waiters) == 1 })
+		testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, "demo").Waiters) == 1 })
 		needReplicas(t, r, 1)
 		if got := holder.code(); got != exit.LockLost || !holder.stderrContains("too few replicas")() || strings.Count(holder.errOut.String(), "\n") != 1 {
 			t.Errorf("the holder: got %d: %s", got, &holder.errOut)
 		}
-		eventually(t, "the waiter says why", waiter.stderrContains("too few replicas"))
+		testenv.Eventually(t, "the waiter says why", waiter.stderrContains("too few replicas"))
 		needReplicas(t, r, 0)
 		if got := waiter.code(); got != 0 || strings.Count(waiter.errOut.String(), "\n") != 2 {
 			t.Errorf("the waiter: got %d: %s", got, &waiter.errOut)
@@ -97,7 +98,7 @@ func TestLockShortWaitAsksAgain(t *testing.T) {
 func TestLockAtLeastIsStoredFirst(t *testing.T) {
 	runDirectAndViaAgent(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
 		p := lock("--at-least", "10m", "demo", "--", "sh", "-c", "echo in; exec sleep 60").start()
-		eventually(t, "it runs", func() bool { return p.out.Len() > 0 })
+		testenv.Eventually(t, "it runs", func() bool { return p.out.Len() > 0 })
 		if left := inspect(t, lockClient(t, r), "demo").ExpiresIn; left < 9*time.Minute {
 			t.Errorf("Redis keeps the lock for %v", left)
 		}
@@ -118,7 +119,7 @@ func TestLocksOfAnotherPrefix(t *testing.T) {
 	}
 	began := filepath.Join(t.TempDir(), "began")
 	peer("staging:", "lock", "job", "--", "sh", "-c", `: >"$0"; exec sleep 60`, began).start()
-	eventually(t, "it runs", func() bool { _, err := os.Stat(began); return err == nil })
+	testenv.Eventually(t, "it runs", func() bool { _, err := os.Stat(began); return err == nil })
 	for _, c := range []struct {
 		prefix string
 		args   []string

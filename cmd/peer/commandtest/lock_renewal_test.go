@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -32,8 +33,8 @@ func TestLockSignalWhileWaitingForASickRedis(t *testing.T) {
 				t.Fatal(err)
 			}
 			p := peerLock(t, r, "demo", "--", "true").realTimeouts().start()
-			eventually(t, "it waits", func() bool { return len(inspect(t, client, "demo").Waiters) == 1 })
-			eventually(t, "and knows it", func() bool { return r.Listeners() == 2 }) // else it ends with 69
+			testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, client, "demo").Waiters) == 1 })
+			testenv.Eventually(t, "and knows it", func() bool { return r.Listeners() == 2 }) // else it ends with 69
 			c.hurt(r)
 			time.Sleep(100 * time.Millisecond) // the signal must end it before and after its client notices
 			start := time.Now()
@@ -59,7 +60,7 @@ func TestLockHandedOverLasts(t *testing.T) {
 		t.Fatal(err)
 	}
 	second := peerLock(t, r, "--ttl", "6s", "--grace", "100ms", "demo", "--", "sh", "-c", "sleep 8; exit 3").start()
-	eventually(t, "it waits", func() bool { return len(inspect(t, client, "demo").Waiters) == 1 })
+	testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, client, "demo").Waiters) == 1 })
 	if err := first.Release(t.Context()); err != nil {
 		t.Fatal(err)
 	}

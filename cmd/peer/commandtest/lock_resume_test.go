@@ -68,7 +68,7 @@ func (a *restartedAgent) stop(s syscall.Signal) {
 // awaitHeld waits until the agent holds at least n locks.
 func (a *restartedAgent) awaitHeld(n int, what string) {
 	a.t.Helper()
-	eventually(a.t, what, func() bool {
+	testenv.Eventually(a.t, what, func() bool {
 		status, err := a.client.Status(a.t.Context())
 		return err == nil && status.Locks.Held >= n
 	})
@@ -144,7 +144,7 @@ func TestLockOutlivesRestartsOfTheAgent(t *testing.T) {
 			t.Errorf("%s: got code %d, want 7: %s", kinds[i].name, got, &p.errOut)
 		}
 	}
-	eventually(t, "the bystanders have their turn", func() bool { return len(bystanders) == len(kinds)-1 })
+	testenv.Eventually(t, "the bystanders have their turn", func() bool { return len(bystanders) == len(kinds)-1 })
 	if info := inspect(t, a.locks, "kept"); info.Holder == nil || info.Holder.Via != "agent" {
 		t.Errorf("the lock with --at-least is held by %v after its release", info.Holder)
 	}
@@ -167,7 +167,7 @@ func TestJobThatEndsWhileTheAgentIsDownIsRecorded(t *testing.T) {
 	for name, ttl := range map[string]string{"expires": "15s", "lasts": "5m"} {
 		args := slices.Concat([]string{"--connect-wait", "2m", "--ttl", ttl, name, "--"}, job.command())
 		holders[name] = peerLock(t, nil, args...).viaAgent(a.socket).start()
-		eventually(t, "the start is recorded", func() bool { return len(runsOf(name)) == 1 })
+		testenv.Eventually(t, "the start is recorded", func() bool { return len(runsOf(name)) == 1 })
 	}
 	a.stop(syscall.SIGKILL)
 	job.open()
@@ -215,7 +215,7 @@ func TestHoldsOfTheLastReleaseAreResumed(t *testing.T) {
 		if got := p.code(); got != 7 || p.errOut.Len() > 0 {
 			t.Errorf("%d: got code %d, want 7: %s", i, got, &p.errOut)
 		}
-		eventually(t, "the lock is free", func() bool { return inspect(t, a.locks, strconv.Itoa(i)).Holder == nil })
+		testenv.Eventually(t, "the lock is free", func() bool { return inspect(t, a.locks, strconv.Itoa(i)).Holder == nil })
 	}
 }
 
@@ -231,7 +231,7 @@ func TestCommandEndsWhileTheAgentIsAway(t *testing.T) {
 		guard := guardOf(t, p.Process.Pid)
 		a.stop(syscall.SIGTERM)
 		job.open()
-		eventually(t, "COMMAND has ended", func() bool { return len(childrenOf(guard)) == 0 })
+		testenv.Eventually(t, "COMMAND has ended", func() bool { return len(childrenOf(guard)) == 0 })
 		if returns {
 			a.start()
 		}
@@ -279,10 +279,10 @@ func TestResumedLockTakenByForce(t *testing.T) {
 	p := peerLock(t, nil, append([]string{"--ttl", "1h", "demo", "--"}, job.command()...)...).viaAgent(a.socket).start()
 	job.fences.await(1)
 	a.stop(syscall.SIGKILL)
-	eventually(t, "the agent's subscription has ended", func() bool { return a.redis.Listeners() == 0 })
+	testenv.Eventually(t, "the agent's subscription has ended", func() bool { return a.redis.Listeners() == 0 })
 	a.start()
 	a.awaitHeld(1, "the hold is resumed")
-	eventually(t, "the agent listens", func() bool { return a.redis.Listeners() > 0 })
+	testenv.Eventually(t, "the agent listens", func() bool { return a.redis.Listeners() > 0 })
 	if _, err := a.locks.ForceRelease(t.Context(), "demo"); err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -38,7 +39,7 @@ func TestSlots(t *testing.T) {
 		{"lock", agent, "--slots=2"},
 	} {
 		all = append(all, command(append(args, "pool", "--", "sh", "-c", fmt.Sprintf(`echo %d >>"$0"; exec sleep 60`, i), d.path)...).start())
-		eventually(t, "it holds or waits", func() bool {
+		testenv.Eventually(t, "it holds or waits", func() bool {
 			info := inspect(t, c, "pool")
 			return len(info.Holders) == min(i+1, 2) && len(info.Waiters) == max(i-1, 0) && len(d.lines()) == len(info.Holders)
 		})
@@ -63,7 +64,7 @@ func TestSlots(t *testing.T) {
 	// Who holds the lock after each has ended. The last one does not overtake the exclusive one.
 	for i, want := range [][]int{{1, 2}, {2}, {3}, {4}} {
 		_ = all[i].Process.Signal([]syscall.Signal{syscall.SIGKILL, syscall.SIGTERM}[i%2])
-		eventually(t, fmt.Sprint("it is held by ", want), func() bool {
+		testenv.Eventually(t, fmt.Sprint("it is held by ", want), func() bool {
 			var got []int
 			for _, h := range inspect(t, c, "pool").Holders {
 				got = append(got, slices.IndexFunc(all, func(p *process) bool { return p.Process.Pid == h.PID }))

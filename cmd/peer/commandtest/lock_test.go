@@ -22,6 +22,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -133,7 +134,7 @@ func fileEquals(t testing.TB, path, want string) func() bool {
 func awaitNumber(t testing.TB, path string) int {
 	t.Helper()
 	n := 0
-	eventually(t, "a number in "+path, func() bool {
+	testenv.Eventually(t, "a number in "+path, func() bool {
 		b, _ := os.ReadFile(path)
 		var err error
 		n, err = strconv.Atoi(strings.TrimSpace(string(b)))
@@ -432,7 +433,7 @@ func TestLockSignalWhileWaiting(t *testing.T) {
 	ran := filepath.Join(t.TempDir(), "ran")
 	for _, s := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
 		p := peerLock(t, r, "demo", "--", "touch", ran).start()
-		eventually(t, "it waits", func() bool { return len(inspect(t, c, "demo").Waiters) == 1 })
+		testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, "demo").Waiters) == 1 })
 		start := time.Now()
 		_ = p.Process.Signal(syscall.SIGUSR1) // is for COMMAND
 		_ = p.Process.Signal(s)
@@ -465,9 +466,9 @@ func TestLockSignalWhileRunning(t *testing.T) {
 		out := filepath.Join(t.TempDir(), "out")
 		script := `trap 'echo got >>"$0"; test "$(wc -l <"$0")" = 3 && exit 7' INT TERM HUP QUIT USR1 USR2; echo ready >>"$0"; while :; do sleep 0.02; done`
 		p := peerLock(t, r, "demo", "--", "sh", "-c", script, out).start()
-		eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
+		testenv.Eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
 		_ = p.Process.Signal(s)
-		eventually(t, "the signal arrives", fileEquals(t, out, "ready\ngot\n"))
+		testenv.Eventually(t, "the signal arrives", fileEquals(t, out, "ready\ngot\n"))
 		_ = p.Process.Signal(s)
 		if got := p.code(); got != 7 {
 			t.Errorf("%v: got code %d: %s", s, got, &p.errOut)
@@ -507,7 +508,7 @@ func TestLockContendersInOrder(t *testing.T) {
 	var all []*process
 	for i := range 4 {
 		all = append(all, peerLock(t, r, "demo", "--", "sh", "-c", fmt.Sprintf(`echo %d in $PEER_LOCK_FENCE >>%s; sleep 0.05; echo %d out >>%[2]s`, i, log, i)).start())
-		eventually(t, "it waits", func() bool { return len(inspect(t, c, "demo").Waiters) == i+1 })
+		testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, "demo").Waiters) == i+1 })
 	}
 	if err := held.Release(context.Background()); err != nil {
 		t.Fatal(err)
@@ -626,10 +627,10 @@ func TestLockDeadBeforeTheNext(t *testing.T) {
 			p, pids := startStubborn(t, r, "--ttl", cmp.Or(c.ttl, "4s"), "--grace", "1s")
 			n := startNextHolder(t, r, pids)
 			waiter := lockClient(t, r)
-			eventually(t, "the next one waits", func() bool { return len(inspect(t, waiter, "demo").Waiters) == 1 })
+			testenv.Eventually(t, "the next one waits", func() bool { return len(inspect(t, waiter, "demo").Waiters) == 1 })
 			// And knows it, else it ends with the Redis: a waiter listens once it has its
 			// answer.
-			eventually(t, "the holder and the next one listen", func() bool { return r.Listeners() == 2 })
+			testenv.Eventually(t, "the holder and the next one listen", func() bool { return r.Listeners() == 2 })
 			start := time.Now()
 			c.hurt(p, r)
 			var back sync.WaitGroup
@@ -674,11 +675,11 @@ func TestLockHandedOverIsWhole(t *testing.T) {
 	}
 	out := filepath.Join(t.TempDir(), "out")
 	peerLock(t, r, "--ttl", "2m", "demo", "--", "sh", "-c", `echo ready >"$0"; exec sleep 60`, out).start()
-	eventually(t, "it waits", func() bool { return len(inspect(t, c, "demo").Waiters) == 1 })
+	testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, "demo").Waiters) == 1 })
 	if err := l.Release(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
+	testenv.Eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
 	if left := inspect(t, c, "demo").ExpiresIn; left < 80*time.Second {
 		t.Errorf("COMMAND began with a lease of %v, want more than two thirds of 2 minutes", left)
 	}
@@ -692,7 +693,7 @@ func TestLockLostTermFirst(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "out")
 	p := peerLock(t, r, "--ttl", "9s", "--grace", "3s", "demo", "--", "sh", "-c",
 		`trap 'echo tidy >>"$0"; exit 0' TERM; echo ready >>"$0"; while :; do sleep 0.02; done`, out).realTimeouts().start()
-	eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
+	testenv.Eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
 	r.Cut()
 	if got := p.code(); got != exit.LockLost {
 		t.Errorf("got code %d, want %d", got, exit.LockLost)
@@ -710,7 +711,7 @@ func TestLockTakenByForce(t *testing.T) {
 	r := testredis.StartAny(t)
 	out := filepath.Join(t.TempDir(), "out")
 	p := peerLock(t, r, "--ttl", "10m", "demo", "--", "sh", "-c", `echo ready >"$0"; while :; do sleep 0.02; done`, out).start()
-	eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
+	testenv.Eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
 	unlock := peerLock(t, r)
 	unlock.Args = []string{"peer", "unlock", "demo", "--force"} // also behind the name
 	start := time.Now()
@@ -769,7 +770,7 @@ func TestLockEndsWithoutRedis(t *testing.T) {
 		t.Cleanup(r.Heal)
 		dir := t.TempDir()
 		p := peerLock(t, r, "--ttl", c.ttl, "--grace", "100ms", "demo", "--", "sh", "-c", c.script, dir).realTimeouts().start()
-		eventually(t, "COMMAND runs", fileEquals(t, dir+"/ready", "\n"))
+		testenv.Eventually(t, "COMMAND runs", fileEquals(t, dir+"/ready", "\n"))
 		r.Stall()
 		putFile(t, dir, "end", "")
 		if got := p.code(); got != c.code || !p.stderrContains(c.says)() {
@@ -798,7 +799,7 @@ func TestLockStderrClosed(t *testing.T) {
 	p.realTimeouts().start()
 	pw.Close()
 	pr.Close()
-	eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
+	testenv.Eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
 	r.Cut()
 	if got := p.code(); got != exit.LockLost {
 		t.Errorf("got code %d, want %d", got, exit.LockLost)

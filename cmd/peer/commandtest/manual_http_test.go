@@ -14,6 +14,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/cmd/peer/manual"
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -70,7 +71,7 @@ func TestHTTPPageShowsRealAnswers(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "closing the hold releases the lock", func() bool { return inspect(t, hostB, "report").Holder == nil })
+	testenv.Eventually(t, "closing the hold releases the lock", func() bool { return inspect(t, hostB, "report").Holder == nil })
 }
 
 // checkShownAnswer runs command, passes each line that it prints to onLine, and compares the lines

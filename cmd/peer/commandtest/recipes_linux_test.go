@@ -24,6 +24,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/manual"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -267,7 +268,7 @@ func TestRecipeForCron(t *testing.T) {
 					jobs = append(jobs, f.prepare(r, host).start())
 				}
 				if moment != "before" {
-					eventually(t, "the job runs", func() bool { return len(f.starts(fleetHosts...)) > 0 })
+					testenv.Eventually(t, "the job runs", func() bool { return len(f.starts(fleetHosts...)) > 0 })
 					f.redis.Shutdown()
 				}
 				if moment == "at the end of" {
@@ -312,7 +313,7 @@ func TestRecipesWithABadHost(t *testing.T) {
 		f.release(crashAtOnce, "a")
 		f.release(goodRelease, "b")
 		f.run(unitRecipe(t, "--restart"), "b") // an environment file from before the unit had that flag
-		eventually(t, "b leads", func() bool { return len(f.starts("b")) > 0 })
+		testenv.Eventually(t, "b leads", func() bool { return len(f.starts("b")) > 0 })
 		f.run(unitRecipe(t, "--priority 9"), "a")
 		f.within(2*time.Minute, time.Now(), "four trials", func() bool {
 			f.requireNoAlarm()
@@ -411,7 +412,7 @@ func TestRecipesWithABadRelease(t *testing.T) {
 			if code, _, said := runInProcess(t, []string{"PEER_HTTP_ADDR=unix://" + f.agents[lock.Holder.Node].Socket()}, step...); code != 0 {
 				t.Fatalf("%s: exit %d: %s", step, code, said)
 			}
-			eventually(t, "the next leader runs", func() bool {
+			testenv.Eventually(t, "the next leader runs", func() bool {
 				owned, _, unowned := f.owners("work")
 				return unowned == 0 && owned[lock.Holder.Node] == 0
 			})

@@ -17,6 +17,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -54,7 +55,7 @@ func TestJobsEndWithTheirContexts(t *testing.T) {
 			}
 			ended := make(chan error, 1)
 			go func() { ended <- attempt.Run(ctx, held, runner.Control{}) }()
-			eventually(t, name+" runs", fileEquals(t, file, "runs\n"))
+			testenv.Eventually(t, name+" runs", fileEquals(t, file, "runs\n"))
 			stops = append(stops, func() {
 				if len(ended) > 0 || inspect(t, client, name).Holder == nil {
 					t.Errorf("%s has ended before its context", name)

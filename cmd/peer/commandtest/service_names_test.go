@@ -26,6 +26,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // awkwardNames are valid as the name, the id or a tag of a service, and mean something else in a
@@ -124,7 +125,7 @@ func TestEveryInterfaceShowsWhatIsRegistered(t *testing.T) {
 		}
 	}
 	await := func(n int) {
-		eventually(t, fmt.Sprint("b knows ", n, " services"), func() bool {
+		testenv.Eventually(t, fmt.Sprint("b knows ", n, " services"), func() bool {
 			doc, err := agentClient(t, b).Services(t.Context(), api.ServicesQuery{})
 			return err == nil && len(doc.Services) == n
 		})

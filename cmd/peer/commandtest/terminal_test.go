@@ -316,7 +316,7 @@ func TestLockTerminalRedisGone(t *testing.T) {
 	s.expect("cannot get demo, retrying")
 	r.Heal()
 	s.expect("Redis works again")
-	eventually(t, "it answers this client too", func() bool {
+	testenv.Eventually(t, "it answers this client too", func() bool {
 		_, err := c.Inspect(t.Context(), "demo")
 		return err == nil
 	})
@@ -551,7 +551,7 @@ func TestLockTerminalClosedOnStubbornCommand(t *testing.T) {
 	})
 	n := startNextHolder(t, r, pids)
 	looker := lockClient(t, r)
-	eventually(t, "the next one waits", func() bool { return len(inspect(t, looker, "demo").Waiters) == 1 })
+	testenv.Eventually(t, "the next one waits", func() bool { return len(inspect(t, looker, "demo").Waiters) == 1 })
 	held := inspect(t, looker, "demo").Fence
 	s.master.Close()
 	time.Sleep(500 * time.Millisecond) // time for harm to show

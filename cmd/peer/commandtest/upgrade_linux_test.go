@@ -10,6 +10,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -52,7 +53,7 @@ func TestLocksWithoutThePasswordAsksTheAgent(t *testing.T) {
 	holder := peerLock(t, nil, "demo", "--", "sh", "-c", "echo held; exec sleep 600")
 	holder.Env = append(holder.Env, "PEER_REDIS_URL=redis://:secret@"+r.Addr())
 	holder.start()
-	eventually(t, "the lock is held", func() bool { return holder.out.Len() > 0 })
+	testenv.Eventually(t, "the lock is held", func() bool { return holder.out.Len() > 0 })
 	config := "PEER_CONFIG=" + putFile(t, t.TempDir(), "peer.yaml", fmt.Sprintf("http: {addr: %q, socket: none}", a.HTTPAddr()))
 	locks := func(url string) (int, string) {
 		p := peerLock(t, nil)

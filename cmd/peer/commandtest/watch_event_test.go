@@ -19,6 +19,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -28,7 +29,7 @@ func awaitSubscriber(t testing.TB, a *agent.Agent) { t.Helper(); awaitSubscriber
 // awaitSubscribers waits until exactly n clients subscribe to the agent's events.
 func awaitSubscribers(t testing.TB, a *agent.Agent, n int) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("%d follow the events", n), func() bool {
+	testenv.Eventually(t, fmt.Sprintf("%d follow the events", n), func() bool {
 		res, err := http.Get("http://" + a.HTTPAddr() + "/metrics")
 		if err != nil {
 			return false
@@ -63,7 +64,7 @@ func TestWatchEvents(t *testing.T) {
 	send("deploy", "-")
 	want := "deploy a v1\ndeploy a v1\ndeploy a v2\ndeploy a from a pipe\n"
 	var got []byte
-	eventually(t, "COMMAND is run", func() bool { got, _ = os.ReadFile(filepath.Join(dir, "runs")); return len(got) >= len(want) })
+	testenv.Eventually(t, "COMMAND is run", func() bool { got, _ = os.ReadFile(filepath.Join(dir, "runs")); return len(got) >= len(want) })
 	if string(got) != want {
 		t.Errorf("runs:\n%swant:\n%s", got, want)
 	}
@@ -103,14 +104,14 @@ func TestWatchGivesEventsUp(t *testing.T) {
 	sendEvent(t, a, "deploy", "typo")
 	sendEvent(t, a, "deploy", "v2")
 	var got []byte
-	eventually(t, "the last event is handled", func() bool {
+	testenv.Eventually(t, "the last event is handled", func() bool {
 		got, _ = os.ReadFile(in.path)
 		return strings.HasSuffix(string(got), "v2\n")
 	})
 	if want := "restart typo\nrestart typo\ndeploy typo\ndeploy typo\ndeploy v2\n"; string(got) != want {
 		t.Errorf("runs:\n%swant:\n%s", got, want)
 	}
-	eventually(t, "both are reported", func() bool { return strings.Count(p.errOut.String(), "is given up after attempt 2") == 2 })
+	testenv.Eventually(t, "both are reported", func() bool { return strings.Count(p.errOut.String(), "is given up after attempt 2") == 2 })
 	for _, name := range []string{"deploy", "restart"} {
 		if code, out, said := eventWait(t, a, "1m", name, "v3"); code != 0 {
 			t.Errorf("a sender of %s that waits: code %d: %s%s", name, code, out, said)
@@ -125,7 +126,7 @@ func TestWatchNamesABlockedQueue(t *testing.T) {
 	awaitSubscriber(t, a)
 	sendEvent(t, a, "deploy", "typo")
 	sendEvent(t, a, "deploy", "v2")
-	eventually(t, "it advises --attempts", func() bool { return strings.Contains(p.errOut.String(), ": 1; with --attempts N") })
+	testenv.Eventually(t, "it advises --attempts", func() bool { return strings.Contains(p.errOut.String(), ": 1; with --attempts N") })
 }
 
 func sendEvent(t testing.TB, a *agent.Agent, name, payload string) {
@@ -165,7 +166,7 @@ func TestWatchEventsOfARestartedAgent(t *testing.T) {
 	lines := func(want string) {
 		t.Helper()
 		var got []byte
-		eventually(t, want, func() bool { got, _ = os.ReadFile(in.path); return strings.HasSuffix(string(got), want) })
+		testenv.Eventually(t, want, func() bool { got, _ = os.ReadFile(in.path); return strings.HasSuffix(string(got), want) })
 		if string(got) != want {
 			t.Errorf("runs:\n%swant:\n%s", got, want)
 		}
@@ -190,9 +191,9 @@ func TestWatchEventsOutliveRedis(t *testing.T) {
 	awaitSubscriber(t, a)
 	r.Cut()
 	sendEvent(t, a, "deploy", "v1")
-	eventually(t, "it has tried", p.stderrContains("retrying"))
+	testenv.Eventually(t, "it has tried", p.stderrContains("retrying"))
 	r.Heal()
-	eventually(t, "COMMAND is run", func() bool { got, _ := os.ReadFile(in.path); return string(got) == "v1" })
+	testenv.Eventually(t, "COMMAND is run", func() bool { got, _ := os.ReadFile(in.path); return string(got) == "v1" })
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || strings.Contains(p.errOut.String(), "canceled") {
 		t.Errorf("code %d: %s", code, &p.errOut)
@@ -228,7 +229,7 @@ func TestWatchMembers(t *testing.T) {
 	lines := func(want string) {
 		t.Helper()
 		var got []byte
-		eventually(t, fmt.Sprintf("runs are %q", want), func() bool { got, _ = os.ReadFile(runs); return string(got) == want })
+		testenv.Eventually(t, fmt.Sprintf("runs are %q", want), func() bool { got, _ = os.ReadFile(runs); return string(got) == want })
 	}
 	one := `1 "name":"a"` + "\n"
 	two := `2 "name":"a""name":"b"` + "\n"
@@ -255,13 +256,13 @@ func TestWatchEventsOfALateJoin(t *testing.T) {
 	if code, _, said := runInProcess(t, nil, "join", "--addr", "unix://"+b.Socket(), a.GossipAddr()); code != 0 {
 		t.Fatalf("code %d: %s", code, said)
 	}
-	eventually(t, "b has joined", func() bool {
+	testenv.Eventually(t, "b has joined", func() bool {
 		m, err := agentClient(t, a).Members(t.Context(), api.MembersQuery{})
 		return err == nil && len(m.Members) == 2
 	})
 	sendEvent(t, a, "deploy", "v2")
 	var got []byte
-	eventually(t, "COMMAND is run", func() bool { got, _ = os.ReadFile(in.path); return strings.HasSuffix(string(got), "v2\n") })
+	testenv.Eventually(t, "COMMAND is run", func() bool { got, _ = os.ReadFile(in.path); return strings.HasSuffix(string(got), "v2\n") })
 	if string(got) != "v2\n" {
 		t.Errorf("runs: %q, want v2 only", got)
 	}
@@ -279,5 +280,5 @@ func TestWatchEventsAfterTheClockWentBack(t *testing.T) {
 	awaitSubscriber(t, a)
 	back.Store(int64(2 * time.Hour))
 	sendEvent(t, a, "deploy", "v1")
-	eventually(t, "COMMAND is run", func() bool { got, _ := os.ReadFile(in.path); return string(got) == "v1" })
+	testenv.Eventually(t, "COMMAND is run", func() bool { got, _ := os.ReadFile(in.path); return string(got) == "v1" })
 }

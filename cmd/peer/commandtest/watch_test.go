@@ -207,7 +207,7 @@ func TestWatchCoalesces(t *testing.T) {
 	for port := 8002; port < 8006; port++ {
 		registerWeb(t, a, port)
 	}
-	eventually(t, "it knows of the last", func() bool { return knows("8005") })
+	testenv.Eventually(t, "it knows of the last", func() bool { return knows("8005") })
 	if err := os.Remove(gate); err != nil {
 		t.Fatal(err)
 	}
@@ -243,9 +243,9 @@ func TestWatchOneHostAtATime(t *testing.T) {
 	for _, at := range []*agent.Agent{a, b, a, b} {
 		peerWatch(t, at, r, "--lock", "reload", "web", "--", "sh", "-c", script, d.path).start()
 	}
-	eventually(t, "each has begun", func() bool { return len(d.lines()) == 4*4 })
+	testenv.Eventually(t, "each has begun", func() bool { return len(d.lines()) == 4*4 })
 	registerWeb(t, a, 8000)
-	eventually(t, "each has followed", func() bool { return len(d.lines()) == 8*4 })
+	testenv.Eventually(t, "each has followed", func() bool { return len(d.lines()) == 8*4 })
 	last := ""
 	for i := 0; i < 32; i += 4 {
 		run := d.lines()[i : i+4]
@@ -271,7 +271,7 @@ func TestWatchKeepsItsPlace(t *testing.T) {
 		t.Fatal(err)
 	}
 	registerWeb(t, a, 8000)
-	eventually(t, "it waits", func() bool { return len(inspect(t, c, "reload").Waiters) == 1 })
+	testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, "reload").Waiters) == 1 })
 	for _, s := range []syscall.Signal{syscall.SIGWINCH, syscall.SIGCONT, syscall.SIGUSR1} {
 		_ = p.Process.Signal(s)
 		time.Sleep(100 * time.Millisecond) // the test holds whether or not the signal was handled yet
@@ -310,12 +310,12 @@ func TestWatchOutlivesRedis(t *testing.T) {
 	registerWeb(t, a, 8001)
 	second := pids.await(2)
 	r.Cut()
-	eventually(t, "COMMAND is stopped", func() bool { return !isRunning(second) })
+	testenv.Eventually(t, "COMMAND is stopped", func() bool { return !isRunning(second) })
 	if err := os.Remove(gate); err != nil {
 		t.Fatal(err)
 	}
 	registerWeb(t, a, 8002)
-	eventually(t, "it knows of the last", func() bool { return knows("8002") })
+	testenv.Eventually(t, "it knows of the last", func() bool { return knows("8002") })
 	r.Heal()
 	in.await("127.0.0.1:8000", "127.0.0.1:8001", "127.0.0.1:8002")
 	_ = p.Process.Signal(syscall.SIGTERM)
@@ -339,7 +339,7 @@ func TestWatchStaysWithWhatItKnows(t *testing.T) {
 	}
 	a := begin(b.GossipAddr())
 	in := newInputLog(t)
-	eventually(t, "a knows of web", func() bool {
+	testenv.Eventually(t, "a knows of web", func() bool {
 		g, err := agentClient(t, a).Service(t.Context(), "web", api.ServicesQuery{})
 		return err == nil && g.Eligible == 1
 	})
@@ -372,16 +372,16 @@ func TestWatchStaysWithWhatItKnows(t *testing.T) {
 	in.await("127.0.0.1:8000", "127.0.0.1:8001")
 	mark()
 	a.Kill()
-	eventually(t, "it says so", says("COMMAND is not run until it answers"))
+	testenv.Eventually(t, "it says so", says("COMMAND is not run until it answers"))
 	a = begin(freeAddr())
-	eventually(t, "it does not believe one that knows of nobody", says("has not joined"))
+	testenv.Eventually(t, "it does not believe one that knows of nobody", says("has not joined"))
 	if got := in.all(); len(got) != 2 {
 		t.Errorf("COMMAND was run for %q", got)
 	}
 	mark()
 	a.Kill()
 	begin(b.GossipAddr())
-	eventually(t, "it says that it is back", says("the agent answers\n"))
+	testenv.Eventually(t, "it says that it is back", says("the agent answers\n"))
 	registerWeb(t, b, 8002)
 	in.await("127.0.0.1:8000", "127.0.0.1:8001", "127.0.0.1:8002")
 	_ = p.Process.Signal(syscall.SIGTERM)
@@ -416,7 +416,7 @@ func TestWatchHeedsSignals(t *testing.T) {
 	pid := pids.await(1)
 	_ = p.Process.Kill()
 	p.code()
-	eventually(t, "COMMAND is dead", func() bool { return !isRunning(pid) })
+	testenv.Eventually(t, "COMMAND is dead", func() bool { return !isRunning(pid) })
 }
 
 func TestWatchOnce(t *testing.T) {
@@ -476,17 +476,17 @@ func TestWatchWaitsForALockOfTheAgent(t *testing.T) {
 		return p.start()
 	}
 	p := watch()
-	eventually(t, "it waits", func() bool { return len(inspect(t, c, "reload").Waiters) == 1 })
+	testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, "reload").Waiters) == 1 })
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || p.errOut.Len() > 0 {
 		t.Errorf("stopped while it waits: code %d: %s", code, &p.errOut)
 	}
 	p = watch()
-	eventually(t, "it waits", func() bool { return len(inspect(t, c, "reload").Waiters) == 1 })
+	testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, "reload").Waiters) == 1 })
 	if err := l.Release(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "COMMAND reads the members", func() bool { b, _ := os.ReadFile(read); return strings.HasSuffix(string(b), "}\n") })
+	testenv.Eventually(t, "COMMAND reads the members", func() bool { b, _ := os.ReadFile(read); return strings.HasSuffix(string(b), "}\n") })
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 {
 		t.Errorf("stopped while COMMAND runs: code %d: %s", code, &p.errOut)
@@ -508,14 +508,14 @@ func TestWatchBeforeAnAgentWithTLS(t *testing.T) {
 	p.Env = append(p.Env, "PEER_HTTP_ADDR=", "PEER_NAME=", "PEER_CONFIG="+file, "XDG_RUNTIME_DIR="+dir)
 	p.start()
 	defer func() { t.Log(&p.errOut) }()
-	eventually(t, "it waits", func() bool { return strings.Contains(p.errOut.String(), "until it answers") })
+	testenv.Eventually(t, "it waits", func() bool { return strings.Contains(p.errOut.String(), "until it answers") })
 	startAgent(t, "a", func(c *agent.Config) {
 		c.HTTP.Addr = addr
 		c.HTTP.Socket = dir + "/peer/peer.sock"
 		c.HTTP.TLS.CertFile = cert
 		c.HTTP.TLS.KeyFile = key
 	})
-	eventually(t, "COMMAND is run", func() bool { _, err := os.Stat(dir + "/ran"); return err == nil })
+	testenv.Eventually(t, "COMMAND is run", func() bool { _, err := os.Stat(dir + "/ran"); return err == nil })
 }
 
 // After the token has changed, a watch ends, so that its supervisor starts it with the new one.
@@ -567,7 +567,7 @@ func TestWatchOutlivesPassword(t *testing.T) {
 	defer said.Close()
 	p.Stderr = said
 	p.start()
-	eventually(t, "it is refused", func() bool { b, _ := os.ReadFile(said.Name()); return strings.Contains(string(b), "retrying") })
+	testenv.Eventually(t, "it is refused", func() bool { b, _ := os.ReadFile(said.Name()); return strings.Contains(string(b), "retrying") })
 	write("new")
 	in.await("")
 }

@@ -110,12 +110,7 @@ func newComparer(t *testing.T) *comparer {
 
 // eventually reports whether ok becomes true within a minute.
 func eventually(ok func() bool) bool {
-	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			return false
-		}
-	}
-	return true
+	return testenv.Poll(time.Minute, 20*time.Millisecond, ok)
 }
 
 // listedDifferences returns the names in the first column of the manual's table. A cell such as

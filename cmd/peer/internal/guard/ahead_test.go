@@ -16,6 +16,7 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // Start uses the waiting guard, also if that is stopped, and replaces it if it is dead.
@@ -80,7 +81,7 @@ func TestNothingLeaks(t *testing.T) {
 		pids := children()
 		goroutines := runtime.NumGoroutine()
 		use()
-		eventually(t, name+": the goroutines end", func() bool { return runtime.NumGoroutine() <= goroutines })
+		testenv.Eventually(t, name+": the goroutines end", func() bool { return runtime.NumGoroutine() <= goroutines })
 		if got := descriptors(); got > fds {
 			t.Errorf("%s: got %d descriptors, want %d", name, got, fds)
 		}
@@ -163,7 +164,7 @@ func TestDismissEarly(t *testing.T) {
 // guardOf returns the live guard that has the test's name as its title.
 func guardOf(t *testing.T) (pid int) {
 	t.Helper()
-	eventually(t, "a guard runs", func() bool {
+	testenv.Eventually(t, "a guard runs", func() bool {
 		for _, child := range children() {
 			if b, _ := os.ReadFile("/proc/" + child + "/cmdline"); string(b) == guard.Name+"\x00"+t.Name()+"\x00" {
 				pid, _ = strconv.Atoi(child)

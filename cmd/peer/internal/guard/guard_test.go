@@ -23,6 +23,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // holderVar makes the test binary a holder: a process of its own that guards a
@@ -447,9 +448,9 @@ func TestSignalToAUnitBeforeTheCommand(t *testing.T) {
 	defer ahead.Close()
 	pid := guardOf(t)
 	// Go leaves TSTP alone until the guard asks for it, which it does after TERM.
-	eventually(t, "the guard catches signals", func() bool { return inMask(t, pid, "SigCgt", syscall.SIGTSTP) })
+	testenv.Eventually(t, "the guard catches signals", func() bool { return inMask(t, pid, "SigCgt", syscall.SIGTSTP) })
 	_ = syscall.Kill(pid, syscall.SIGTERM)
-	eventually(t, "TERM is delivered", func() bool { return !inMask(t, pid, "ShdPnd", syscall.SIGTERM) })
+	testenv.Eventually(t, "TERM is delivered", func() bool { return !inMask(t, pid, "ShdPnd", syscall.SIGTERM) })
 	time.Sleep(500 * time.Millisecond) // nothing shows when the guard has read it from its channel
 	g, err := ahead.Start(cfg)
 	if err != nil {
@@ -779,20 +780,11 @@ func await(t *testing.T, path, want string) {
 	t.Fatalf("%s: got %q, want %q", path, b, want)
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("timed out: %s", what)
-		}
-	}
-}
-
 // suspend stops a process and waits until it is stopped.
 func suspend(t *testing.T, pid int) {
 	t.Helper()
 	_ = syscall.Kill(pid, syscall.SIGSTOP)
-	eventually(t, "the process is stopped", func() bool {
+	testenv.Eventually(t, "the process is stopped", func() bool {
 		b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 		return bytes.Contains(b, []byte("State:\tT"))
 	})

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // childrenOf returns the children of a process.
@@ -84,7 +85,7 @@ func TestOneTERMInAStop(t *testing.T) {
 			pid := parentOf(t, g.PID())
 			_ = syscall.Kill(pid, syscall.SIGTERM)
 			// At a loss the guard waits for nothing, so the signal must have arrived by then.
-			eventually(t, "the guard has caught its TERM", func() bool { return idle(pid) })
+			testenv.Eventually(t, "the guard has caught its TERM", func() bool { return idle(pid) })
 			if c.wholeUnit {
 				for _, child := range childrenOf(pid) {
 					_ = syscall.Kill(child, syscall.SIGTERM)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // startWithoutTimeouts starts a script with an hour of lease and of grace, so that no timer ends it. The
@@ -39,7 +40,7 @@ const leftover = ` sh -c 'trap "" TERM; echo $$ >$D/left; exec sleep 60' & until
 
 func reaped(t *testing.T, pid int) {
 	t.Helper()
-	eventually(t, "the process is reaped", func() bool { return syscall.Kill(pid, 0) != nil })
+	testenv.Eventually(t, "the process is reaped", func() bool { return syscall.Kill(pid, 0) != nil })
 }
 
 func TestNoDeadlines(t *testing.T) {
@@ -95,7 +96,7 @@ func TestOrderComesBeforeTheKill(t *testing.T) {
 			suspend(t, pid)
 			g.Stop(time.Now())
 			_ = syscall.Kill(-g.Group(), syscall.SIGKILL)
-			eventually(t, "the group is dead", func() bool { return !alive(f.command) && !alive(f.child) })
+			testenv.Eventually(t, "the group is dead", func() bool { return !alive(f.command) && !alive(f.child) })
 			_ = syscall.Kill(pid, syscall.SIGCONT)
 			if r := result(t, g); r.Code != 137 || !r.Stopped {
 				t.Errorf("got %+v, want it stopped and killed", r)
@@ -190,7 +191,7 @@ func TestHolderAndGuardKilled(t *testing.T) {
 	cmd, f, _ := startHolder(t, "1m", "10s")
 	suspend(t, cmd.Process.Pid)
 	_ = syscall.Kill(parentOf(t, f.command), syscall.SIGKILL)
-	eventually(t, "the command is dead", func() bool { return !alive(f.command) })
+	testenv.Eventually(t, "the command is dead", func() bool { return !alive(f.command) })
 	_ = cmd.Process.Signal(syscall.SIGCONT) // it kills the rest
 	_ = cmd.Wait()
 }
