@@ -12,6 +12,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/httpserver"
+	"github.com/peerhq/peer/agent/internal/text"
 )
 
 const (
@@ -116,7 +117,7 @@ func (a eventsAPI) streamEvents(ctx context.Context, st *stream, since api.Event
 		for i, e := range events {
 			since = e.ID()
 			if st.contentType == typeSSE {
-				fmt.Fprintf(&st.buf, "id: %s\nevent: %s\ndata: %s\n", since, oneLine(string(e.Type)), encodeJSON(e))
+				fmt.Fprintf(&st.buf, "id: %s\nevent: %s\ndata: %s\n", since, text.CollapseSpace(string(e.Type)), encodeJSON(e))
 			} else {
 				st.buf.Write(encodeJSON(e))
 			}

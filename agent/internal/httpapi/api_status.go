@@ -9,6 +9,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/httpserver"
+	"github.com/peerhq/peer/agent/internal/text"
 )
 
 // doctorTimeout bounds one diagnosis; it is below httpserver.WriteTimeout.
@@ -117,7 +118,7 @@ func (p probeResult) text(verbose bool) string {
 		if mark == "" {
 			mark = "-"
 		}
-		fmt.Fprintf(&b, "[%s]%s: %s\n", mark, oneLine(c.Name), oneLine(c.Text))
+		fmt.Fprintf(&b, "[%s]%s: %s\n", mark, text.CollapseSpace(c.Name), text.CollapseSpace(c.Text))
 	}
 	verdict := p.okText
 	if !p.ok {
@@ -125,7 +126,3 @@ func (p probeResult) text(verbose bool) string {
 	}
 	return b.String() + verdict + "\n"
 }
-
-// oneLine collapses all white space in s, so that text from other hosts cannot add lines to a
-// response.
-func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }

@@ -146,7 +146,7 @@ func (r *Registry) ReportCheckAt(_ context.Context, name string, i int, p api.Pa
 		return err
 	}
 	clipped := p.Output[:min(len(p.Output), maxOutput)]
-	output := strings.Join(strings.Fields(clipped), " ")
+	output := text.CollapseSpace(clipped)
 	if r.checks.ReportOne(key, i, string(p.Health), output) != nil {
 		return api.KindNotTTL.Problem(fmt.Sprintf("the service %q is not checked by ttl", text.Clip(name)),
 			"register it with a ttl if it should report its health itself")

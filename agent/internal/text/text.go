@@ -36,8 +36,12 @@ func OneLine(err error) string {
 	if err == nil {
 		return ""
 	}
-	return strings.Join(strings.Fields(err.Error()), " ")
+	return CollapseSpace(err.Error())
 }
+
+// CollapseSpace trims s and replaces each run of white space with one space, so that text from
+// elsewhere cannot add lines to a message.
+func CollapseSpace(s string) string { return strings.Join(strings.Fields(s), " ") }
 
 // Millis converts d to milliseconds for a JSON field ending in _ms. It returns nil if d
 // is not positive, which means that nothing was measured.

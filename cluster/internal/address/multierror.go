@@ -37,7 +37,7 @@ func JoinErrors(summary string, errs []error) error {
 }
 
 func (e *multiError) Error() string {
-	return text.OneLine(fmt.Sprintf("%d %s; first: %v", len(e.errs), e.summary, e.errs[0]), maxMultiErrorBytes)
+	return text.Abbreviate(fmt.Sprintf("%d %s; first: %v", len(e.errs), e.summary, e.errs[0]), maxMultiErrorBytes)
 }
 
 // Brief returns the message without the text of the first error.

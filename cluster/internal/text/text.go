@@ -19,8 +19,8 @@ func Quote(s string) string {
 	return fmt.Sprintf("%q…", truncate(s, maxQuotedBytes))
 }
 
-// OneLine returns s on one line of at most n bytes. A longer line is cut off with "…".
-func OneLine(s string, n int) string {
+// Abbreviate returns s on one line of at most n bytes. A longer line is cut off with "…".
+func Abbreviate(s string, n int) string {
 	s = strings.Join(strings.Fields(s), " ")
 	if len(s) <= n {
 		return s

@@ -34,7 +34,7 @@ func TestLine(t *testing.T) {
 		{"abéé", 5, "ab…"},
 		{"ab", 1, "…"},
 	} {
-		if got := text.OneLine(tt.in, tt.n); got != tt.want {
+		if got := text.Abbreviate(tt.in, tt.n); got != tt.want {
 			t.Errorf("%q in %d bytes: got %q, want %q", tt.in, tt.n, got, tt.want)
 		}
 	}
