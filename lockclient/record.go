@@ -38,6 +38,16 @@ const (
 	RunVanished RunOutcome = "vanished" // its lock is no longer held, and no end was reported
 )
 
+// A StopCause says what stopped a run, where that decides whether the agents report a problem.
+type StopCause string
+
+// The causes of a stop. Most runs have none.
+const (
+	StopInterrupt StopCause = "interrupt" // Ctrl-C; an election that ends this way is no longer expected
+	StopSignal    StopCause = "signal"    // another request to stop, such as SIGTERM; the exit is not a crash
+	StopHung      StopCause = "hung"      // the health check kept failing, which counts as a crash
+)
+
 // A RunReport describes a run. The holder of the lock sends it at the run's start, and again at its
 // end. It has durations instead of times, so that all times in the history come from the clock of
 // Redis.
@@ -53,6 +63,9 @@ type RunReport struct {
 	Outcome  RunOutcome    // default: RunRunning
 	ExitCode int           // exit code for RunExited: 0 to 255, where 0 is success
 	Reason   string        // human-readable text; the first 200 bytes are kept
+
+	// StopCause is set if a signal or a failing health check ended the run.
+	StopCause StopCause
 
 	// Expect is the time after this run's start at which the next one is overdue, or ExpectNever.
 	// A time makes a job periodic. By default the last stated expectation stays in force, and
@@ -115,6 +128,8 @@ func (r RunReport) encode(node string) (script.Report, error) {
 		return out, fmt.Errorf("%w: kind %q: want job, periodic, leader, shard or slots", ErrBadReport, sanitizeRunField(string(kind)))
 	case !slices.Contains([]RunOutcome{RunRunning, RunExited, RunYielded, RunLost}, outcome):
 		return out, fmt.Errorf("%w: outcome %q: want running, exited, yielded or lost", ErrBadReport, sanitizeRunField(string(outcome)))
+	case !slices.Contains([]StopCause{"", StopInterrupt, StopSignal, StopHung}, r.StopCause):
+		return out, fmt.Errorf("%w: stop cause %q: want interrupt, signal, hung or none", ErrBadReport, sanitizeRunField(string(r.StopCause)))
 	case r.ExitCode < 0 || r.ExitCode > 255:
 		return out, fmt.Errorf("%w: exit code %d: want 0 to 255", ErrBadReport, r.ExitCode)
 	case r.Age < 0 || r.Lasted < 0 || r.Expect < 0 && r.Expect != ExpectNever:
@@ -128,6 +143,7 @@ func (r RunReport) encode(node string) (script.Report, error) {
 	}
 	if outcome != RunRunning {
 		out.Outcome = string(outcome)
+		out.StopCause = string(r.StopCause)
 	}
 	if outcome == RunExited {
 		out.ExitCode = strconv.Itoa(r.ExitCode)

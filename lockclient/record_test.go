@@ -191,3 +191,37 @@ func TestExpectationLastsUntilItIsEnded(t *testing.T) {
 	run(0, "")
 	check("forgotten by v0.6.0", 0, "")
 }
+
+func TestStopCauseStaysWithItsRun(t *testing.T) {
+	t.Parallel()
+	c := locktest.Started(t, lockclient.Config{URL: "redis://" + miniredis.RunT(t).Addr()})
+	for i, r := range []lockclient.RunReport{
+		{StopCause: lockclient.StopHung},
+		{StopCause: lockclient.StopSignal, Expect: time.Hour, Schedule: "hourly"},
+		{},
+		{StopCause: lockclient.StopHung},
+		{StopCause: lockclient.StopInterrupt},
+	} {
+		r.Name = "job"
+		r.Fence = uint64(i + 1)
+		recordRun(t, c, r)
+		r.Outcome = lockclient.RunYielded
+		recordRun(t, c, r)
+	}
+	if _, err := c.ForgetSummary(t.Context(), "job"); err != nil {
+		t.Fatal(err)
+	}
+	runs, _, err := c.LatestRuns(t.Context(), []string{"job"}, 10)
+	var got []string
+	for _, r := range runs["job"] {
+		got = append(got, fmt.Sprint(r.StopCause, ",", r.KeptExpect.Hours(), ",", r.Schedule))
+	}
+	want := []string{"interrupt,0,", "hung,1,hourly", ",1,hourly", "signal,1,hourly", "hung,0,"}
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %q, %v, want %q", got, err, want)
+	}
+	err = c.RecordRun(t.Context(), lockclient.RunReport{Name: "job", StopCause: "a\tb"})
+	if !errors.Is(err, lockclient.ErrBadReport) {
+		t.Errorf("an unknown cause: got %v", err)
+	}
+}

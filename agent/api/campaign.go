@@ -11,10 +11,10 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/peerhq/peer/internal/legacy"
 	"github.com/peerhq/peer/internal/retry"
 )
 
@@ -120,12 +120,10 @@ func isRefusal(err error) bool {
 	return foreign
 }
 
-// refusesNewFields reports whether err is a v0.3.0 agent's rejection of a field that
-// was added later. That release has no problem kind for it, so only the text identifies
-// it.
+// refusesNewFields reports whether err is an older agent's rejection of a field that was added later.
 func refusesNewFields(err error) bool {
 	p, ok := errors.AsType[*Problem](err)
-	return ok && p.Kind() == KindBadRequest && strings.HasPrefix(p.Detail, "the body does not parse: unknown field")
+	return ok && p.Kind() == KindBadRequest && legacy.IsUnknownField(p.Detail)
 }
 
 // connect announces the candidate and reads views until the connection ends. Each connection
@@ -141,16 +139,16 @@ func (cp *Campaign) connect(ctx context.Context) error {
 	return err
 }
 
-// encodeCandidacy returns the current candidacy as JSON. For a legacy agent it omits
+// encodeCandidacy returns the current candidacy as JSON. For an old agent it omits
 // the fields that v0.3.0 does not know.
-func (cp *Campaign) encodeCandidacy(legacy bool) []byte {
+func (cp *Campaign) encodeCandidacy(oldAgent bool) []byte {
 	candidacy := cp.candidacy
 	candidacy.Owned = *cp.owned.Load()
 	candidacy.State = cp.state.Load()
-	if legacy {
+	if oldAgent {
 		candidacy.State = nil
 	}
-	if legacy && candidacy.Service != nil {
+	if oldAgent && candidacy.Service != nil {
 		candidacy.Service = new(*candidacy.Service)
 		candidacy.Service.CheckIntervalMS = 0
 	}
@@ -160,13 +158,13 @@ func (cp *Campaign) encodeCandidacy(legacy bool) []byte {
 
 // stream announces the candidate over one connection, and reads views until the
 // connection ends.
-func (cp *Campaign) stream(caller context.Context, legacy bool) error {
+func (cp *Campaign) stream(caller context.Context, oldAgent bool) error {
 	c := cp.client
 	ctx, cancel := context.WithCancelCause(caller)
 	defer cancel(nil)
 	idle := time.AfterFunc(cmp.Or(max(c.timeout, 0), streamIdleTimeout), func() { cancel(errTimeout) })
 	defer idle.Stop()
-	resp, err := c.openHeldStream(ctx, cp.path, cp.encodeCandidacy(legacy))
+	resp, err := c.openHeldStream(ctx, cp.path, cp.encodeCandidacy(oldAgent))
 	if err != nil {
 		return c.explain(caller, ctx, err)
 	}
@@ -189,7 +187,7 @@ func (cp *Campaign) stream(caller context.Context, legacy bool) error {
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
-		cancel(cp.sendClaims(ctx, legacy))
+		cancel(cp.sendClaims(ctx, oldAgent))
 	}()
 	defer func() { cancel(nil); <-sent }()
 	lines := bufio.NewScanner(resp.Body)
@@ -217,7 +215,7 @@ func (cp *Campaign) stream(caller context.Context, legacy bool) error {
 
 // sendClaims sends the owned shards and the state after each call of Own, until a
 // request fails.
-func (cp *Campaign) sendClaims(ctx context.Context, legacy bool) error {
+func (cp *Campaign) sendClaims(ctx context.Context, oldAgent bool) error {
 	path := cp.path + "/" + PathSegment(cp.candidacy.ID)
 	for {
 		select {
@@ -226,12 +224,12 @@ func (cp *Campaign) sendClaims(ctx context.Context, legacy bool) error {
 		case <-cp.unsent:
 		}
 		req := OwnRequest{Owned: *cp.owned.Load()}
-		if !legacy {
+		if !oldAgent {
 			req.State = cp.state.Load()
 		}
 		_, err := cp.client.write(ctx, http.MethodPut, path, nil, req, 0)
 		if req.State != nil && refusesNewFields(err) {
-			legacy = true
+			oldAgent = true
 			notify(cp.unsent)
 		} else if err != nil {
 			return err

@@ -20,6 +20,16 @@ const (
 	RunVanished RunOutcome = "vanished" // the lock is no longer held, and the holder never reported an end
 )
 
+// StopCause says what stopped a run, where that decides whether the agents report a problem.
+type StopCause string
+
+// The causes of a stop. Most runs have none.
+const (
+	StopInterrupt StopCause = "interrupt" // Ctrl-C; an election that ends this way is no longer expected
+	StopSignal    StopCause = "signal"    // another request to stop, such as SIGTERM; the exit is not a crash
+	StopHung      StopCause = "hung"      // the health check kept failing, which counts as a crash
+)
+
 // Run is one execution of a command while a lock is held, such as the COMMAND of `peer lock`.
 // Its times are by the clock of Redis.
 type Run struct {
@@ -79,6 +89,8 @@ type RunReport struct {
 	Outcome  RunOutcome `json:"outcome,omitempty"`   // default: running; never vanished
 	ExitCode int        `json:"exit_code,omitempty"` // 0 to 255, if the outcome is exited
 	Reason   string     `json:"reason,omitempty"`    // a human-readable reason for the end; the first 200 bytes are kept
+	// StopCause is set if a signal or a failing health check ended the run.
+	StopCause StopCause `json:"stop_cause,omitempty"`
 	// ExpectMS is the time after this run's start at which the next one is overdue, which makes a job
 	// periodic. With -1 the job is never reported as overdue or failed. Default: the last stated
 	// expectation, or else a guess from earlier runs.
@@ -90,10 +102,12 @@ type RunReport struct {
 
 // RecordRun writes a run under the lock name to the history. A report may be repeated, and the
 // report of a run's start may be left out. Taking a lease without a report records nothing. An agent
-// before v0.6.0 records the run without ExpectMS, and one up to v0.6.0 without Schedule.
+// before v0.6.0 records the run without ExpectMS, and one up to v0.6.0 without Schedule and StopCause.
 func (c *Client) RecordRun(ctx context.Context, name string, r RunReport) error {
 	_, err := c.write(ctx, http.MethodPost, "/v1/history/"+PathSegment(name), nil, r, 0)
-	if r.Schedule != "" && refusesNewFields(err) {
+	hasNewestFields := r.Schedule != "" || r.StopCause != ""
+	if hasNewestFields && refusesNewFields(err) {
+		r.StopCause = ""
 		r.Schedule = ""
 		return c.RecordRun(ctx, name, r)
 	}

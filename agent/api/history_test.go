@@ -10,13 +10,13 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// An agent of v0.6.0 refuses the field schedule, but must still get the deadline.
+// An agent of v0.6.0 refuses the fields schedule and stop_cause, but must still get the deadline.
 func TestRecordRunAtAnOldAgent(t *testing.T) {
 	var recorded atomic.Int64
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var report api.RunReport
 		_ = json.NewDecoder(r.Body).Decode(&report)
-		if report.Schedule != "" {
+		if report.Schedule != "" || report.StopCause != "" {
 			w.Header().Set("Content-Type", "application/problem+json")
 			w.WriteHeader(http.StatusBadRequest)
 			_ = json.NewEncoder(w).Encode(api.KindBadRequest.Problem(`the body does not parse: unknown field "schedule"`, ""))
@@ -30,8 +30,10 @@ func TestRecordRunAtAnOldAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	err = c.RecordRun(t.Context(), "nightly", api.RunReport{ExpectMS: 1000, Schedule: "{}"})
-	if err != nil || recorded.Load() != 1000 {
-		t.Errorf("recorded %d, %v", recorded.Load(), err)
+	for _, report := range []api.RunReport{{ExpectMS: 1000, Schedule: "{}"}, {ExpectMS: 2000, StopCause: api.StopSignal}} {
+		err = c.RecordRun(t.Context(), "nightly", report)
+		if err != nil || recorded.Load() != report.ExpectMS {
+			t.Errorf("recorded %d, %v", recorded.Load(), err)
+		}
 	}
 }

@@ -54,6 +54,13 @@ const (
 	KindInternal       Kind = "internal"           // 500
 )
 
+// RedisFailure says why Redis did not carry out a request.
+type RedisFailure struct {
+	Addr  string `json:"addr"`  // the address that failed, without credentials
+	Cause string `json:"cause"` // a lockclient.Cause, such as refused, timeout, password or permission
+	Error string `json:"error"` // the human-readable error of the network or of Redis
+}
+
 // Problem returns a Problem of kind k, with the status that an agent sends for that kind.
 func (k Kind) Problem(detail, fix string) *Problem {
 	return NewProblem(cmp.Or(kinds[k].status, http.StatusInternalServerError), k, detail, fix)

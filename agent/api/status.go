@@ -47,6 +47,8 @@ type StalledElection struct {
 type StalledCandidate struct {
 	Node   string `json:"node"`
 	Reason string `json:"reason"` // a human-readable explanation
+	// Ineligible is set if the reason is that the candidate is not eligible.
+	Ineligible Ineligibility `json:"ineligible,omitempty"`
 }
 
 // StatusExpected counts the elections and periodic jobs that have run and have not been forgotten,

@@ -249,6 +249,10 @@ type Problem struct {
 	// names that host.
 	Holder *LockHolder `json:"holder,omitempty"`
 
+	// Redis says why Redis failed, for KindRedis. It is missing if the cause is unknown, and from
+	// agents up to v0.6.0.
+	Redis *RedisFailure `json:"redis,omitempty"`
+
 	// Index is the answer's X-Peer-Index header, for KindNoService and KindNoMember: a
 	// blocking read with it waits for the service or member. The Client sets it.
 	Index uint64 `json:"-"`

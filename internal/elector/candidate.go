@@ -272,6 +272,7 @@ func (e *StopError) Report() api.RunReport {
 	case e == nil:
 	case e.Hung:
 		report.Reason = recorder.ReasonHung
+		report.StopCause = api.StopHung
 	default:
 		report.Reason = e.Reason
 	}

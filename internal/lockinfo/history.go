@@ -48,7 +48,7 @@ func RunReport(name string, fence uint64, r api.RunReport) lockclient.RunReport 
 	return lockclient.RunReport{
 		Name: name, Fence: fence, Number: r.Number, Kind: lockclient.RunKind(r.Kind),
 		Age: millis(r.AgeMS), Lasted: millis(r.LastedMS), Expect: millis(r.ExpectMS), Schedule: r.Schedule,
-		Outcome: lockclient.RunOutcome(r.Outcome), ExitCode: r.ExitCode, Reason: r.Reason,
+		Outcome: lockclient.RunOutcome(r.Outcome), ExitCode: r.ExitCode, Reason: r.Reason, StopCause: lockclient.StopCause(r.StopCause),
 	}
 }
 

@@ -2,20 +2,11 @@ package lockinfo
 
 import (
 	"errors"
-	"fmt"
-	"regexp"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/legacy"
 	"github.com/peerhq/peer/lockclient"
 )
-
-// UnavailableDetail returns the Detail of the problem with which an agent reports u. Its form is part
-// of the protocol: UnavailableOf reads the cause from it, also for agents of earlier releases.
-func UnavailableDetail(u *lockclient.UnavailableError) error {
-	return fmt.Errorf("redis %s: %s: %w", u.Addr, u.Cause, u.Err)
-}
-
-var unavailableDetail = regexp.MustCompile(`^redis (.+?): ([a-z -]+): (.*)$`)
 
 // UnavailableOf returns the failure of Redis that err is, or that an agent reports with it.
 func UnavailableOf(err error) (*lockclient.UnavailableError, bool) {
@@ -23,9 +14,13 @@ func UnavailableOf(err error) (*lockclient.UnavailableError, bool) {
 	if !ok || p.Kind() != api.KindRedis {
 		return errors.AsType[*lockclient.UnavailableError](err)
 	}
-	parts := unavailableDetail.FindStringSubmatch(p.Detail)
-	if parts == nil {
-		return nil, false
+	failure := p.Redis
+	if failure == nil {
+		addr, cause, message, ok := legacy.RedisFailure(p.Detail)
+		if !ok {
+			return nil, false
+		}
+		failure = &api.RedisFailure{Addr: addr, Cause: cause, Error: message}
 	}
-	return &lockclient.UnavailableError{Addr: parts[1], Cause: lockclient.Cause(parts[2]), Err: errors.New(parts[3]), Fix: p.Fix}, true
+	return &lockclient.UnavailableError{Addr: failure.Addr, Cause: lockclient.Cause(failure.Cause), Err: errors.New(failure.Error), Fix: p.Fix}, true
 }

@@ -14,7 +14,8 @@ import (
 // searchesErrorText matches a line that looks for words in the text of an error. Cutting the text
 // into lines, and comparing it with an earlier one to say it only once, depend on no wording.
 var searchesErrorText = regexp.MustCompile(`strings\.(Contains|Index|Has\w+|Cut\w*|Trim(Prefix|Suffix))\([^,]*(\.Error\b|LastError|OneLine)[^,]*, ([^"]|"[^\\])` +
-	`|\.Error\(\) [!=]= "|case \S+\.Error\(\)`)
+	`|\.Error\(\) [!=]= "|case \S+\.Error\(\)` +
+	`|(strings\.(Contains|Index|Has\w+|Cut\w*)|MatchString|Submatch)\(\w+\.(Detail|Reason)\b`)
 
 // errorTextExempt lists the files that may match the text of an error, each with the reason.
 var errorTextExempt = map[string]string{
@@ -29,6 +30,8 @@ func TestNoCodeMatchesErrorText(t *testing.T) {
 		`strings.HasSuffix(seed.LastError, w.Text)`:      true,
 		`strings.TrimPrefix(text.OneLine(err), "join ")`: true,
 		`why, _, _ := strings.Cut(gone.Error(), "; ")`:   true,
+		`strings.HasPrefix(c.Reason, prefix)`:            true,
+		`pattern.FindStringSubmatch(p.Detail)`:           true,
 		`case lockclient.ErrExpired.Error():`:            true,
 		`if err.Error() == "closed" {`:                   true,
 		`first, _, _ := strings.Cut(err.Error(), "\n")`:  false,
@@ -46,7 +49,7 @@ func TestNoCodeMatchesErrorText(t *testing.T) {
 		text, err := os.ReadFile(file)
 		for line := range strings.Lines(string(text)) {
 			if searchesErrorText.MatchString(line) {
-				t.Errorf("%s: %s\nGive the error a type, and use errors.Is or errors.As.", file, strings.TrimSpace(line))
+				t.Errorf("%s: %s\nGive the error a type, and use errors.Is or errors.As. Patterns for earlier releases belong in internal/legacy.", file, strings.TrimSpace(line))
 			}
 		}
 		return err

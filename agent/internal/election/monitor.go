@@ -6,14 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/elector/rules"
 	"github.com/peerhq/peer/internal/retry"
 	"github.com/peerhq/peer/internal/stall"
 )
@@ -149,7 +147,7 @@ func (w *watchedElection) describeStall(s stall.Stall, now time.Time) api.Stalle
 		out.Text = fmt.Sprintf("%s has no owner that works for %d of %d shards", w.set.Name, len(s.Shards), w.shardCount)
 	}
 	for _, h := range w.set.Hosts {
-		out.Candidates = append(out.Candidates, api.StalledCandidate{Node: h.Node, Reason: w.stallReason(h, s.Shards)})
+		out.Candidates = append(out.Candidates, w.stalledCandidate(h, s.Shards))
 	}
 	for _, c := range w.set.Conflicts {
 		out.Candidates = append(out.Candidates, api.StalledCandidate{Node: c.Node, Reason: fmt.Sprintf("it wants %d shards", max(c.Shards, 1))})
@@ -157,8 +155,8 @@ func (w *watchedElection) describeStall(s stall.Stall, now time.Time) api.Stalle
 	return out
 }
 
-// stallReason explains why the candidates of host h do not run the stalled shards.
-func (w *watchedElection) stallReason(h api.ShardHost, stalled []int) string {
+// stalledCandidate explains why the candidates of host h do not run the stalled shards.
+func (w *watchedElection) stalledCandidate(h api.ShardHost, stalled []int) api.StalledCandidate {
 	failing := map[int]bool{}
 	for _, c := range w.candidates {
 		if c.Node == h.Node && c.State != nil {
@@ -179,19 +177,23 @@ func (w *watchedElection) stallReason(h api.ShardHost, stalled []int) string {
 			owned = append(owned, name)
 		}
 	}
+	out := api.StalledCandidate{Node: h.Node}
 	switch {
 	case h.State != api.StateAlive:
-		return "its member is " + string(h.State)
+		out.Reason = "its member is " + string(h.State)
 	case len(critical) > 0:
-		return "the check of " + w.describeWorkers(critical) + " fails"
+		out.Reason = "the check of " + w.describeWorkers(critical) + " fails"
 	case h.Ineligible != "":
-		return cmp.Or(h.Reason, string(h.Ineligible))
+		out.Reason = cmp.Or(h.Reason, string(h.Ineligible))
+		out.Ineligible = h.Ineligible
 	case len(fails) > 0:
-		return w.describeWorkers(fails) + " keeps failing"
+		out.Reason = w.describeWorkers(fails) + " keeps failing"
 	case len(owned) > 0:
-		return "it has only just started " + w.describeWorkers(owned)
+		out.Reason = "it has only just started " + w.describeWorkers(owned)
+	default:
+		out.Reason = "it reports no fault, and does not get the lock"
 	}
-	return "it reports no fault, and does not get the lock"
+	return out
 }
 
 // describeWorkers names the workers of shards in a message. A worker is the process that a
@@ -223,5 +225,5 @@ func ExplainStall(e api.StalledElection) string {
 
 // LacksRedis reports whether a candidate of e cannot use Redis.
 func LacksRedis(e api.StalledElection) bool {
-	return slices.ContainsFunc(e.Candidates, func(c api.StalledCandidate) bool { return strings.HasPrefix(c.Reason, rules.ReasonNoRedis) })
+	return slices.ContainsFunc(e.Candidates, func(c api.StalledCandidate) bool { return c.Ineligible == api.IneligibleNoRedis })
 }

@@ -202,10 +202,12 @@ func succeeded(r lockclient.Run) bool { return r.Outcome == lockclient.RunExited
 
 // crashedOrHung reports whether the work itself has failed, rather than its host or its lock.
 func crashedOrHung(r lockclient.Run) bool {
+	cause := recorder.StopCause(r)
 	if r.Outcome == lockclient.RunYielded {
-		return r.Reason == recorder.ReasonHung
+		return cause == lockclient.StopHung
 	}
-	return r.Outcome == lockclient.RunExited && r.ExitCode != 0 && !recorder.IsSignalReason(r.Reason)
+	askedToStop := cause == lockclient.StopSignal || cause == lockclient.StopInterrupt
+	return r.Outcome == lockclient.RunExited && r.ExitCode != 0 && !askedToStop
 }
 
 func lasted(r lockclient.Run) time.Duration { return r.Ended.Sub(r.Started) }

@@ -180,3 +180,21 @@ func TestWarningsAreBounded(t *testing.T) {
 		t.Errorf("got %+v", w)
 	}
 }
+
+func TestStopCauseOutranksTheReason(t *testing.T) {
+	for _, tt := range []struct {
+		run                  lockclient.Run
+		cause                lockclient.StopCause
+		crashed, interrupted bool
+	}{
+		{yielded("a", hour, second, "reworded"), lockclient.StopHung, true, false},
+		{yielded("a", hour, second, recorder.ReasonHung), lockclient.StopInterrupt, false, true},
+		{exited("a", hour, second, 143), lockclient.StopSignal, false, false},
+		{exited("a", hour, second, 1), lockclient.StopInterrupt, false, true},
+	} {
+		tt.run.StopCause = tt.cause
+		if crashedOrHung(tt.run) != tt.crashed || recorder.Interrupted(tt.run) != tt.interrupted {
+			t.Errorf("%+v: want crashed %v, interrupted %v", tt.run, tt.crashed, tt.interrupted)
+		}
+	}
+}

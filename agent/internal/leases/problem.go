@@ -50,16 +50,18 @@ func lockError(name string, err error) error {
 
 // redisProblem returns a problem that says why Redis failed, with a fix.
 func redisProblem(err error) error {
-	detail := text.OneLine(err)
-	fix := "see `peer status` for the Redis server that this agent uses"
-	var u *lockclient.UnavailableError
-	if errors.As(err, &u) {
-		detail = text.OneLine(lockinfo.UnavailableDetail(u))
-		if u.Fix != "" {
-			fix = u.Fix
-		}
+	p := api.KindRedis.Problem(text.OneLine(err), "see `peer status` for the Redis server that this agent uses")
+	u, ok := errors.AsType[*lockclient.UnavailableError](err)
+	if !ok {
+		return p
 	}
-	return api.KindRedis.Problem(detail, fix)
+	p.Redis = &api.RedisFailure{Addr: u.Addr, Cause: string(u.Cause), Error: text.OneLine(u.Err)}
+	// Commands up to v0.6.0 parse this form to choose their exit status.
+	p.Detail = fmt.Sprintf("redis %s: %s: %s", u.Addr, u.Cause, p.Redis.Error)
+	if u.Fix != "" {
+		p.Fix = u.Fix
+	}
+	return p
 }
 
 // lostProblem returns the error for a client that no longer holds the lock of its lease.

@@ -412,16 +412,6 @@ func startAgent(t testing.TB, name string, edit func(*agent.Config)) *agent.Agen
 	return a
 }
 
-// eventually fails the test when ok does not become true.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
-	}
-}
-
 // checkPromptness fails the test if what took longer than limit. Only an idle machine keeps to
 // such a limit, so it applies in the tier full. The caller asserts the cause in every tier.
 func checkPromptness(t testing.TB, what string, took, limit time.Duration) {

@@ -119,8 +119,8 @@ func (c *connectivity) observeRoster(now time.Time, roster api.Lock) {
 	}
 }
 
-// ReasonNoRedis begins the reason of NoRedis. The error follows.
-const ReasonNoRedis = "it cannot use Redis: "
+// reasonNoRedis begins the reason of NoRedis. The error follows. Agents of v0.6.0 match this text.
+const reasonNoRedis = "it cannot use Redis: "
 
 // An assessment is an eligibility with its reason.
 type assessment struct {
@@ -155,7 +155,7 @@ func (m *StateMachine) assessHost() assessment {
 func (m *StateMachine) assess() assessment {
 	switch {
 	case m.connectivity.redisError != "":
-		return assessment{NoRedis, ReasonNoRedis + m.connectivity.redisError}
+		return assessment{NoRedis, reasonNoRedis + m.connectivity.redisError}
 	case m.failures.hostFailing:
 		return assessment{Failing, fmt.Sprintf("its workers keep failing (%s)", m.failures.lastReason)}
 	}

@@ -7,8 +7,9 @@
 redis.call('ZREM', KEYS[5], ARGV[1])
 local runs = redis.call('HGET', KEYS[1], ARGV[1]) or ''
 local eight_fields = string.rep('[^\t\n]*\t', 7) .. '[^\t\n]*'
-local newest, stated, older = string.match(runs, '^(' .. eight_fields .. ')\t?([^\t\n]*)[^\n]*(.*)')
+local next_field = '\t?[^\t\n]*'
+local newest, stated, rest = string.match(runs, '^(' .. eight_fields .. ')\t?([^\t\n]*)' .. next_field .. next_field .. '(.*)')
 if newest then -- the next run corrects the recorded size
-  redis.call('HSET', KEYS[1], ARGV[1], newest .. '\t' .. (stated == '' and '0' or stated) .. '\t0\t' .. older)
+  redis.call('HSET', KEYS[1], ARGV[1], newest .. '\t' .. (stated == '' and '0' or stated) .. '\t0\t' .. rest)
 end
 return redis.call('HDEL', KEYS[1], '\t' .. ARGV[1])

@@ -40,7 +40,8 @@ var (
 // stated ninth field, or 0 once it is forgotten, and the schedule that came with it. Each run
 // copies these two from the run before, so they outlast the run that stated them. Earlier releases
 // ignore and keep them. Their own lines need no rewriting: one with nine fields states a deadline
-// without a schedule, and one with eight keeps the expectation of the run before.
+// without a schedule, and one with eight keeps the expectation of the run before. A twelfth field,
+// if present, is the cause that stopped the run. It is never copied.
 type History struct {
 	keys []any
 
@@ -87,6 +88,7 @@ type Report struct {
 	Expect            time.Duration
 	Schedule          string
 	Outcome, ExitCode string // empty if there is none
+	StopCause         string
 	Node, Reason      string
 }
 
@@ -95,7 +97,7 @@ type Report struct {
 func (h History) Record(r Report) Call {
 	c := h.call(record, r.Name, r.Group, r.Kind, r.Fence, r.Number, r.Age.Milliseconds(), r.Lasted.Milliseconds(),
 		r.Outcome, r.ExitCode, r.Node, r.Reason, h.MaxRuns, h.MaxNames, h.MaxBytes, h.MaxGroups, h.Retention.Milliseconds(),
-		r.Expect.Milliseconds(), r.Schedule)
+		r.Expect.Milliseconds(), r.Schedule, r.StopCause)
 	c.Args[0] = "eval"
 	c.Args[1] = c.Source
 	c.Source = ""
@@ -152,6 +154,7 @@ type Run struct {
 	Started, Ended time.Time
 	Outcome        string
 	ExitCode       int
+	StopCause      string
 	Node, Reason   string
 	Expect         time.Duration
 	KeptExpect     time.Duration
@@ -180,6 +183,9 @@ func DecodeRuns(text string) []Run {
 		if len(f) > 10 {
 			keptExpect, _ = time.ParseDuration(f[9] + "ms")
 			schedule = f[10]
+		}
+		if len(f) > 11 {
+			run.StopCause = f[11]
 		}
 		run.KeptExpect = keptExpect
 		run.Schedule = schedule

@@ -7,12 +7,13 @@
 --       7 duration in ms   8 outcome, empty while it runs   9 exit code   10 node   11 reason
 --       12 max runs per name   13 max names   14 max bytes   15 max groups   16 retention in ms
 --       17 ms from the start until the next run is overdue; 0 if not stated, -1 for never   18 schedule
+--       19 stop cause, or empty
 -- Returns 1, or the text of an error. The error is not raised, because the client would conclude
 -- that Redis refuses locks too.
 local name, group, kind, node = ARGV[1], ARGV[2], ARGV[3], ARGV[10]
 local max_runs, max_names, max_bytes = tonumber(ARGV[12]), tonumber(ARGV[13]), tonumber(ARGV[14])
 local max_groups, keep_ms = tonumber(ARGV[15]), tonumber(ARGV[16])
-local expect = ARGV[17]
+local expect, stop_cause = ARGV[17], ARGV[19]
 local now, total_bytes
 
 local function format_int(n) return string.format('%.0f', n) end
@@ -89,20 +90,27 @@ local function make_room()
   end
 end
 
-local after_reason = '^' .. string.rep('[^\t]*\t', 8) .. '(.+)'
+local after_reason = '^' .. string.rep('[^\t]*\t', 8) .. '([^\t]+)(.*)'
 
--- expectation returns the fields from the ninth on for the run at index, or nil if it needs none.
+-- stored_expectation returns field 9 of run, and fields 10 and 11 as one string; or nil.
+local function stored_expectation(run)
+  local stated, rest = string.match(run.line, after_reason)
+  if not stated then return nil end
+  return stated, string.match(rest, '^\t([^\t]*\t[^\t]*)') or stated .. '\t'
+end
+
+-- expectation returns fields 9 to 11 for the run at index, or nil if it needs none.
 local function expectation(runs, index, existing)
   if expect ~= '0' then return expect .. '\t' .. expect .. '\t' .. ARGV[18] end
-  if existing then return (string.match(existing.line, after_reason)) end
   for i = index, #runs do
-    local earlier = string.match(runs[i].line, after_reason)
-    if earlier then
+    local stated, kept = stored_expectation(runs[i])
+    if stated then
+      if runs[i] == existing then return stated .. '\t' .. kept end
       -- Earlier releases forget a job by removing only its summary.
       local forgotten = not redis.call('HGET', KEYS[1], '\t' .. group)
       local is_job = kind == 'job' or kind == 'periodic'
       if forgotten or not is_job then return '0\t0\t' end
-      return '0\t' .. (string.match(earlier, '\t(.*)') or earlier .. '\t')
+      return '0\t' .. kept
     end
   end
   return nil
@@ -122,6 +130,10 @@ local function upsert_run(runs)
   local ended = ARGV[8] == '' and 0 or math.max(started, math.min(now, started + tonumber(ARGV[7])))
   local fields = {ARGV[4], ARGV[5], format_int(started), format_int(ended), ARGV[8], ARGV[9], node, ARGV[11]}
   fields[9] = expectation(runs, index, existing)
+  if stop_cause ~= '' then
+    fields[9] = fields[9] or '0\t0\t'
+    fields[10] = stop_cause
+  end
   local run = parse_run(table.concat(fields, '\t'))
   if existing then
     runs[index] = run

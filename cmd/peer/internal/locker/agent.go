@@ -10,11 +10,11 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/legacy"
 	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/internal/recorder"
 	"github.com/peerhq/peer/internal/schedule"
@@ -227,16 +227,10 @@ func convertError(r Request, h *agentHold, err error) error {
 			held.Cause = errWaitTimeout
 		}
 		return held
-	case p != nil && p.Kind() == api.KindBadRequest && isUnknownLockModeError(p):
+	case p != nil && p.Kind() == api.KindBadRequest && legacy.IsUnknownLockMode(p.Detail):
 		return fmt.Errorf("%w (an older agent does not know --slots and --shared: upgrade it, or use --redis)", err)
 	case errors.As(err, &unreachable):
 		return &NoAgentError{Addr: h.client.Addr(), Err: unreachable.Err}
 	}
 	return err
-}
-
-// isUnknownLockModeError reports whether p comes from an agent that predates semaphores and shared
-// locks. Such an agent has no error code for this case, and returns the error text of package json.
-func isUnknownLockModeError(p *api.Problem) bool {
-	return strings.Contains(p.Detail, `unknown field "slots"`) || strings.Contains(p.Detail, `unknown field "shared"`)
 }

@@ -157,7 +157,7 @@ func TestRun(t *testing.T) {
 				s.change(func() { s.signals <- syscall.SIGINT })
 				s.commandEnds(guard.Result{})
 			},
-			steps: "signal 2, release, dismiss", report: "job exited 0 peer got SIGINT, and passed it on",
+			steps: "signal 2, release, dismiss", report: "job exited 0 peer got SIGINT, and passed it on interrupt",
 		},
 		"a shard keeps its lock": {
 			role:  roleShard,
@@ -210,7 +210,7 @@ func TestRun(t *testing.T) {
 				s.change(func() { stop(&elector.StopError{Reason: "the body of a private page", Hung: true}) })
 				s.commandEnds(planned)
 			},
-			steps: "planned stop within 5s, release, dismiss", code: exit.Failed, report: "leader yielded 0 its check has not passed for the time of --failover-after",
+			steps: "planned stop within 5s, release, dismiss", code: exit.Failed, report: "leader yielded 0 its check has not passed for the time of --failover-after hung",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -245,7 +245,7 @@ func (s *stage) check(t *testing.T, err error, steps string, code int, report st
 		t.Errorf("got the exit code %d (%v), want %d", got, err, code)
 	}
 	r := s.report
-	if got := strings.TrimSpace(fmt.Sprintln(r.Kind, r.Outcome, r.ExitCode, r.Reason)); got != report {
+	if got := strings.TrimSpace(fmt.Sprintln(r.Kind, r.Outcome, r.ExitCode, r.Reason, r.StopCause)); got != report {
 		t.Errorf("the history has %q, want %q", got, report)
 	}
 }

@@ -90,6 +90,7 @@ func stoppedReport(cause error, ctl Control) api.RunReport {
 	report := new(stopErrorOf(cause)).Report()
 	if ctl.got(syscall.SIGINT) {
 		report.Reason = recorder.ReasonInterrupted
+		report.StopCause = api.StopInterrupt
 	}
 	return report
 }
@@ -101,8 +102,13 @@ func exitedReport(res guard.Result, forwarded syscall.Signal, ctl Control) api.R
 	switch {
 	case forwarded != 0:
 		report.Reason = recorder.SignalReason(unix.SignalName(forwarded), true)
+		report.StopCause = api.StopSignal
+		if forwarded == syscall.SIGINT {
+			report.StopCause = api.StopInterrupt
+		}
 	case ctl.got(syscall.SIGTERM):
 		report.Reason = recorder.SignalReason("SIGTERM", false)
+		report.StopCause = api.StopSignal
 	case res.Signal != 0:
 		report.Reason = fmt.Sprint("COMMAND got ", unix.SignalName(res.Signal))
 	}
