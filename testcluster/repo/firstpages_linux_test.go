@@ -29,7 +29,7 @@ var fileComment = regexp.MustCompile(`^(?:#|//) (\w+\.\w+)\n`)
 
 // steps returns what a page tells its reader to type. A block of sh runs on the workstation,
 // unless its first line is "# on each host" or "# on HOST". A block of console has prompts. A block
-// of python or js is saved in the workstation's current directory.
+// of python, js or go is saved in the workstation's current directory.
 func steps(t *testing.T, page string) (all []step) {
 	t.Helper()
 	for _, b := range codeBlocks(t, page) {
@@ -48,13 +48,13 @@ func steps(t *testing.T, page string) (all []step) {
 				input, output, _ := strings.Cut(part, "\n")
 				all = append(all, step{machine: prompts[i][1], input: input, output: output, checked: true})
 			}
-		case "python", "js":
+		case "python", "js", "go":
 			file := fileComment.FindStringSubmatch(b.text)
 			if file == nil {
 				t.Fatalf("%s: a program must begin with a comment that names its file:\n%s", page, b.text)
 			}
 			all = append(all, step{machine: workstation, input: fmt.Sprintf("cat >%s <<'END'\n%sEND", file[1], b.text)})
-		case "go", "text":
+		case "text":
 		default:
 			t.Fatalf("%s has a block of %q, which no test runs; use sh, console, python, js, go or text", page, b.language)
 		}
@@ -90,7 +90,7 @@ func TestFirstPages(t *testing.T) {
 				checkBasicJob(t, lan)
 				if name == "README" {
 					checkClientPrograms(t, output.String())
-					checkGoProgram(t, lan, goBlocks(t, page)[0])
+					checkGoProgram(t, lan, readText(t, "cmd/peer/examples/embedded/main.go"))
 				}
 			})
 		})
@@ -129,13 +129,13 @@ func follow(t *testing.T, lan *lan, s step) string {
 	return output
 }
 
-// checkClientPrograms asserts that the Python and the Node program have each picked the registered
+// checkClientPrograms asserts that the Python, Node and Go programs have each picked the registered
 // instance and held the lock.
 func checkClientPrograms(t *testing.T, output string) {
 	t.Helper()
 	result := regexp.MustCompile(`(?m)^127\.0\.0\.1:8080\nwriting with fence \d+$`)
-	if got := result.FindAllString(output, -1); len(got) != 2 {
-		t.Errorf("want an address and a fence from each of two programs, got %q", got)
+	if got := result.FindAllString(output, -1); len(got) != 3 {
+		t.Errorf("want an address and a fence from each of three programs, got %q", got)
 	}
 }
 

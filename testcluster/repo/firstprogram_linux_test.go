@@ -12,7 +12,7 @@ import (
 // runsPerHost makes 60 runs. The chance that a given host is never the first pick is 3 in 10^11.
 const runsPerHost = 20
 
-// checkGoProgram builds the README's program in a module of its own, and runs it on all hosts at
+// checkGoProgram builds the embedding example in a module of its own, and runs it on all hosts at
 // once, beside their agents.
 func checkGoProgram(t *testing.T, lan *lan, program string) {
 	t.Helper()

@@ -84,10 +84,3 @@ func TestManualIndexLinksToEachPage(t *testing.T) {
 		}
 	}
 }
-
-// checkGoProgram runs the README's first block of Go, so it may have no other.
-func TestReadmeGoCodeRuns(t *testing.T) {
-	if n := len(goBlocks(t, "README.md")); n != 1 {
-		t.Errorf("got %d blocks of Go", n)
-	}
-}
