@@ -35,59 +35,59 @@ type Setting struct {
 
 // Settings has every setting, in the order of documentation and of peer.yaml.
 var Settings = []Setting{
-	{Path: "name", Flag: "name", Help: "call this member `NAME`, unique in the cluster", UnsetHelp: "the host name", Example: "web-1", Check: checkMemberName},
-	{Path: "cluster", Flag: "cluster", Help: "join the cluster with this `LABEL`, which keeps clusters apart", Default: "peer", Check: checkLabel},
+	{Path: "name", Flag: "name", Help: "use `NAME` as this member's name, which must be unique in the cluster", UnsetHelp: "the host name", Example: "web-1", Check: checkMemberName},
+	{Path: "cluster", Flag: "cluster", Help: "only join members that have the same cluster `LABEL`", Default: "peer", Check: checkLabel},
 	{Path: "tags", Flag: "tag", Help: "tag this member with `K=V`", Example: "{role: web, rack: r1}", Reloadable: true},
-	{Path: "zone_tag", Help: "prefer members that have the same tag `NAME` as this one", UnsetHelp: "none", Example: "zone"},
+	{Path: "zone_tag", Help: "prefer members whose tag `NAME` has the same value as this member's", UnsetHelp: "none", Example: "zone"},
 
-	{Path: "bind", Flag: "bind", Help: "gossip at `HOST:PORT`, UDP and TCP", UnsetHelp: "127.0.0.1:7946; with a key 0.0.0.0:7946", Example: "0.0.0.0:7946", Check: checkBind},
-	{Path: "advertise", Flag: "advertise", Help: "tell others to reach this member at `HOST[:PORT]`", UnsetHelp: "the address that leads to the seeds", Example: "10.0.0.1:7946", Check: checkAdvertise},
+	{Path: "bind", Flag: "bind", Help: "listen for gossip at `HOST:PORT`, over UDP and TCP", UnsetHelp: "127.0.0.1:7946; with a key 0.0.0.0:7946", Example: "0.0.0.0:7946", Check: checkBind},
+	{Path: "advertise", Flag: "advertise", Help: "tell others to reach this member at `HOST[:PORT]`", UnsetHelp: "the address used to reach the seeds", Example: "10.0.0.1:7946", Check: checkAdvertise},
 	{Path: "join", Flag: "join", Help: "join the cluster through `HOST[:PORT]`, and keep trying", Example: "[peer-1, peer-2]", Check: checkSeed, Reloadable: true},
-	{Path: "alone_after", Flag: "alone-after", Help: "be ready alone if no other member is found within `DURATION`, and keep trying the seeds", UnsetHelp: "never", Example: "10s"},
-	{Path: "ephemeral", Flag: "ephemeral", Help: "this name will not return: the cluster forgets it a minute after it has failed or left", Default: "false"},
+	{Path: "alone_after", Flag: "alone-after", Help: "become ready if no other member is found within `DURATION`, but keep trying the seeds", UnsetHelp: "never", Example: "10s"},
+	{Path: "ephemeral", Flag: "ephemeral", Help: "have the cluster forget this member a minute after it fails or leaves", Default: "false"},
 	{Path: "encrypt_file", Flag: "encrypt-file", Help: "read the gossip key from `FILE` (see peer keygen)", Example: "/var/lib/peer/gossip.key", Check: checkKeyFile},
-	{Path: "gossip_insecure", Flag: "gossip-insecure", Help: "allow bind beyond loopback without a key, on a network you trust", Default: "false"},
-	{Path: "data_dir", Flag: "data-dir", Help: "remember all members in `DIR`, to find them again after a full outage without seeds", Example: "/var/lib/peer"},
-	{Path: "forget_after", Help: "drop a member that has been gone for this `TIME`", Default: "72h"},
-	{Path: "key_grace", Help: "for how long an old gossip key still lets absent members rejoin, a `TIME`", Default: "72h"},
+	{Path: "gossip_insecure", Flag: "gossip-insecure", Help: "allow gossip on a non-loopback address without a key, on a network you trust", Default: "false"},
+	{Path: "data_dir", Flag: "data-dir", Help: "store known members, registered services, tags and drains in `DIR`, so they survive a restart", Example: "/var/lib/peer"},
+	{Path: "forget_after", Help: "forget a member after it has been gone for this much `TIME`", Default: "72h"},
+	{Path: "key_grace", Help: "let absent members rejoin with an old gossip key for this much `TIME`", Default: "72h"},
 
-	{Path: "http.addr", Flag: "http", Help: "local endpoint and page at `HOST:PORT`, or none", Default: "127.0.0.1:7980", Check: orNone(checkHostPort), IsForClients: isClientAddress},
-	{Path: "http.socket", Flag: "socket", Help: "local endpoint at the unix socket `PATH` too, or none", UnsetHelp: "/run/peer/peer.sock, else peer.sock in $XDG_RUNTIME_DIR/peer or /tmp/peer-uidUID", Example: "/run/peer/peer.sock", Check: checkSocketPath},
-	{Path: "http.token_file", Help: "token that requests over TCP need, in a private `FILE`", Example: "/etc/peer/http.token", Check: checkSecretFile, Reloadable: true, WatchFile: true},
-	{Path: "http.allowed_hosts", Help: "further host `NAME` that requests may use, beside localhost and the address", Example: "[peer.example.net]", Check: checkAllowedHost, Reloadable: true},
-	{Path: "http.insecure", Flag: "http-insecure", Help: "allow the endpoint beyond loopback without token and TLS, on a network you trust", Default: "false"},
-	{Path: "http.pprof", Help: "serve Go's profiles to operators at the unix socket, under /debug/pprof/", Default: "false", Reloadable: true},
-	{Path: "http.lock_waiters", Help: "how many clients may wait for a lock through this agent at one time, a `NUMBER`", Default: "1000", Check: checkWaiterLimit},
-	{Path: "http.read_waiters", Help: "how many reads may wait for a change at one time, a `NUMBER`, for each of HTTP and Consul", Default: "10000", Check: checkWaiterLimit},
-	{Path: "http.tls.cert_file", Help: "serve the endpoint over TLS with the certificate in `FILE`", Example: "/etc/peer/tls.crt", Check: checkReadable, Reloadable: true, WatchFile: true},
-	{Path: "http.tls.key_file", Help: "the key of that certificate, in a private `FILE`", Example: "/etc/peer/tls.key", Check: checkSecretFile, Reloadable: true, WatchFile: true},
-	{Path: "http.tls.client_ca_file", Help: "require client certificates that a CA in `FILE` has signed", Example: "/etc/peer/clients.pem", Check: checkReadable, Reloadable: true, WatchFile: true},
+	{Path: "http.addr", Flag: "http", Help: "serve the HTTP API and status page at `HOST:PORT`; none turns this off", Default: "127.0.0.1:7980", Check: orNone(checkHostPort), IsForClients: isClientAddress},
+	{Path: "http.socket", Flag: "socket", Help: "also serve the HTTP API on the unix socket `PATH`; none turns this off", UnsetHelp: "/run/peer/peer.sock, else peer.sock in $XDG_RUNTIME_DIR/peer or /tmp/peer-uidUID", Example: "/run/peer/peer.sock", Check: checkSocketPath},
+	{Path: "http.token_file", Help: "require requests over TCP to send the token in this private `FILE`", Example: "/etc/peer/http.token", Check: checkSecretFile, Reloadable: true, WatchFile: true},
+	{Path: "http.allowed_hosts", Help: "accept requests for this host `NAME`, in addition to localhost and the agent's address", Example: "[peer.example.net]", Check: checkAllowedHost, Reloadable: true},
+	{Path: "http.insecure", Flag: "http-insecure", Help: "allow HTTP on a non-loopback address without a token and TLS, on a network you trust", Default: "false"},
+	{Path: "http.pprof", Help: "serve Go profiles to operators on the unix socket, under /debug/pprof/", Default: "false", Reloadable: true},
+	{Path: "http.lock_waiters", Help: "maximum `NUMBER` of clients that can wait for locks through this agent", Default: "1000", Check: checkWaiterLimit},
+	{Path: "http.read_waiters", Help: "maximum `NUMBER` of blocking reads, counted separately for the HTTP API and the Consul API", Default: "10000", Check: checkWaiterLimit},
+	{Path: "http.tls.cert_file", Help: "serve the HTTP API over TLS with the certificate in `FILE`", Example: "/etc/peer/tls.crt", Check: checkReadable, Reloadable: true, WatchFile: true},
+	{Path: "http.tls.key_file", Help: "read the server certificate's key from this private `FILE`", Example: "/etc/peer/tls.key", Check: checkSecretFile, Reloadable: true, WatchFile: true},
+	{Path: "http.tls.client_ca_file", Help: "require client certificates signed by a CA in `FILE`", Example: "/etc/peer/clients.pem", Check: checkReadable, Reloadable: true, WatchFile: true},
 
-	{Path: "services", Help: "the services of this host; or use peer services register", Example: servicesExample, Reloadable: true},
+	{Path: "services", Help: "the services on this host; you can also add them with peer services register", Example: servicesExample, Reloadable: true},
 
 	{Path: "dns.addr", Flag: "dns", Help: "answer DNS queries for members and services at `HOST:PORT`, such as 127.0.0.1:8600", UnsetHelp: "none", Example: "127.0.0.1:8600", Check: checkHostPort, Reloadable: true},
-	{Path: "dns.domain", Help: "`NAME` that these names end in: web.service.peer, NAME.node.peer", Default: "peer", Check: checkDNSDomain, Reloadable: true},
-	{Path: "dns.a_record_limit", Help: "put at most this `NUMBER` of addresses into a DNS answer; 0 means all", Default: "0", Check: checkNotNegative, Reloadable: true},
-	{Path: "dns.insecure", Help: "allow DNS beyond loopback, on a network you trust", Default: "false", Reloadable: true},
-	{Path: "consul.addr", Flag: "consul", Help: "answer Consul's API for registering and finding services at `HOST:PORT`, such as 127.0.0.1:8500", UnsetHelp: "none", Example: "127.0.0.1:8500", Check: checkHostPort},
-	{Path: "consul.insecure", Help: "allow Consul's API beyond loopback, on a network you trust", Default: "false"},
+	{Path: "dns.domain", Help: "serve DNS names under the domain `NAME`, as in web.service.peer and web-1.node.peer", Default: "peer", Check: checkDNSDomain, Reloadable: true},
+	{Path: "dns.a_record_limit", Help: "maximum `NUMBER` of addresses in a DNS response; 0 means no limit", Default: "0", Check: checkNotNegative, Reloadable: true},
+	{Path: "dns.insecure", Help: "allow DNS on a non-loopback address, on a network you trust", Default: "false", Reloadable: true},
+	{Path: "consul.addr", Flag: "consul", Help: "serve Consul's service registration and discovery API at `HOST:PORT`, such as 127.0.0.1:8500", UnsetHelp: "none", Example: "127.0.0.1:8500", Check: checkHostPort},
+	{Path: "consul.insecure", Help: "allow the Consul API on a non-loopback address, on a network you trust", Default: "false"},
 
-	{Path: "redis.url", Flag: "redis", Help: "keep locks in Redis at `URL`; no password in it, see PEER_REDIS_URL", UnsetHelp: "no locks", Example: "redis://10.0.0.9:6379", Check: checkRedisURL, Overrides: overriddenByRedisURL, Redact: lockclient.RedactURL},
-	{Path: "redis.username", Help: "user `NAME` to log in to Redis with", Example: "peer"},
-	{Path: "redis.password_file", Help: "the Redis password, in a private `FILE`", Example: "/etc/peer/redis.password", Check: checkSecretFile},
-	{Path: "redis.sentinel_password_file", Help: "the password of the Sentinels, in a private `FILE`", Example: "/etc/peer/sentinel.password", Check: checkSecretFile},
-	{Path: "redis.prefix", Help: "`TEXT` that every key begins with", Default: "peer:", Check: checkRedisPrefix},
+	{Path: "redis.url", Flag: "redis", Help: "store locks in Redis at `URL`; use PEER_REDIS_URL if it contains a password", UnsetHelp: "no locks", Example: "redis://10.0.0.9:6379", Check: checkRedisURL, Overrides: overriddenByRedisURL, Redact: lockclient.RedactURL},
+	{Path: "redis.username", Help: "log in to Redis as the user `NAME`", Example: "peer"},
+	{Path: "redis.password_file", Help: "read the Redis password from this private `FILE`", Example: "/etc/peer/redis.password", Check: checkSecretFile},
+	{Path: "redis.sentinel_password_file", Help: "read the Sentinel password from this private `FILE`", Example: "/etc/peer/sentinel.password", Check: checkSecretFile},
+	{Path: "redis.prefix", Help: "prefix every Redis key with `TEXT`", Default: "peer:", Check: checkRedisPrefix},
 	{Path: "redis.wait_replicas", Flag: "wait-replicas", Help: "grant a lock only when `N` Redis replicas have it", Default: "0", Check: checkNotNegative},
-	{Path: "redis.quiet_after_start", Help: "grant no locks for this `TIME` after Redis has started; use the same value on all hosts", Default: "0s"},
-	{Path: "redis.history", Help: "record the runs of lock, elect and watch for peer history: `BOOL`, true or false", Default: "true", Check: oneOf("true", "false")},
-	{Path: "redis.tls.ca_file", Help: "CA of the Redis server's certificate, for a rediss:// URL, in `FILE`", UnsetHelp: "the system's authorities", Example: "/etc/peer/redis-ca.pem", Check: checkReadable},
-	{Path: "redis.tls.cert_file", Help: "client certificate in `FILE`, if Redis requires one", Example: "/etc/peer/redis.crt", Check: checkReadable},
-	{Path: "redis.tls.key_file", Help: "the key of that certificate, in a private `FILE`", Example: "/etc/peer/redis.key", Check: checkSecretFile},
-	{Path: "redis.tls.server_name", Help: "`NAME` in the certificate of every Redis server, for a Cluster that announces IP addresses", UnsetHelp: "the host that is dialled", Example: "redis.example.com", Check: checkServerName},
+	{Path: "redis.quiet_after_start", Help: "wait this much `TIME` after Redis starts before granting locks; use the same value on all hosts", Default: "0s"},
+	{Path: "redis.history", Help: "whether to record runs of lock, elect and watch for peer history (`BOOL`: true or false)", Default: "true", Check: oneOf("true", "false")},
+	{Path: "redis.tls.ca_file", Help: "verify the Redis server's certificate with the CA in `FILE`, for a rediss:// URL", UnsetHelp: "the system's CAs", Example: "/etc/peer/redis-ca.pem", Check: checkReadable},
+	{Path: "redis.tls.cert_file", Help: "use the client certificate in `FILE`, if Redis requires one", Example: "/etc/peer/redis.crt", Check: checkReadable},
+	{Path: "redis.tls.key_file", Help: "read the client certificate's key from this private `FILE`", Example: "/etc/peer/redis.key", Check: checkSecretFile},
+	{Path: "redis.tls.server_name", Help: "expect `NAME` in every Redis server's certificate, for a Cluster that announces IP addresses", UnsetHelp: "the host that peer connects to", Example: "redis.example.com", Check: checkServerName},
 
 	{Path: "ready.require_redis", Help: "report not ready while Redis is down", Default: "false", Reloadable: true},
 
-	{Path: "access.operator_group", Help: "members of `GROUP` may do everything at the unix socket, as root and the agent's own user", UnsetHelp: "none", Example: "peer", Check: checkGroup, Reloadable: true},
+	{Path: "access.operator_group", Help: "give members of `GROUP` full access on the unix socket, like root and the agent's own user", UnsetHelp: "none", Example: "peer", Check: checkGroup, Reloadable: true},
 	{Path: "access.user_group", Help: "only members of `GROUP` may take locks and register services", UnsetHelp: "everybody", Example: "deploy", Check: checkGroup, Reloadable: true},
 
 	{Path: "log.level", Flag: "log-level", Help: "log at `LEVEL`: trace, debug, info, warn or error", Default: "info", Check: oneOf("trace", "debug", "info", "warn", "error"), Reloadable: true},
@@ -96,7 +96,7 @@ var Settings = []Setting{
 
 const servicesExample = `
   - name: web                # web.service.peer, peer next web
-    id: web-1                # if this host runs several of that name; default: the name
+    id: web-1                # if this host runs several instances; default: the name
     port: 8080
     addr: 10.0.1.1           # default: this host's own address
     local: false             # true: for programs on this host only, also at 127.0.0.1
@@ -107,9 +107,9 @@ const servicesExample = `
       http: http://127.0.0.1:8080/healthz
       interval: 10s
       timeout: 5s
-      rise: 2                # good results in a row that put it in rotation; omit for a quicker return
-      fall: 3                # bad results in a row that take it out
-    checks: []               # further checks; the worst result counts`
+      rise: 2                # consecutive passes to enter rotation; omit for faster recovery
+      fall: 3                # consecutive failures to leave rotation
+    checks: []               # additional checks; the worst result counts`
 
 // findSetting returns the entry of Settings with the given path, or nil.
 func findSetting(path string) *Setting {

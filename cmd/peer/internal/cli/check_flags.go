@@ -17,13 +17,13 @@ import (
 
 // checkRequestFlags configure the request and the TLS verification of an HTTP or gRPC health check.
 var checkRequestFlags = []cmdline.Flag{
-	{Name: "header", Kind: cmdline.List, Usage: "a check sends the header `'NAME: VALUE'`; @FILE reads such lines, and keeps a secret out of the process list"},
-	{Name: "method", Usage: "an HTTP check uses `METHOD` (default GET)"},
-	{Name: "disable-redirects", Kind: cmdline.Switch, Usage: "an HTTP check follows no redirect (default: those on the same host and port)"},
-	{Name: "grpc-use-tls", Kind: cmdline.Switch, Usage: "a gRPC check uses TLS"},
-	{Name: "tls-server-name", Usage: "a check expects a certificate for `NAME` (default: the host in its URL)"},
-	{Name: "check-ca-file", Kind: cmdline.Path, Usage: "a check trusts the CA in `FILE`, which the agent reads (default: the system's CAs)"},
-	{Name: "tls-skip-verify", Kind: cmdline.Switch, Usage: "a check accepts any certificate"},
+	{Name: "header", Kind: cmdline.List, Usage: "make checks send the header `'NAME: VALUE'`; @FILE reads such lines, and keeps a secret out of the process list"},
+	{Name: "method", Usage: "use `METHOD` for HTTP checks (default GET)"},
+	{Name: "disable-redirects", Kind: cmdline.Switch, Usage: "do not follow redirects in HTTP checks (default: follow them on the same host and port)"},
+	{Name: "grpc-use-tls", Kind: cmdline.Switch, Usage: "use TLS for gRPC checks"},
+	{Name: "tls-server-name", Usage: "make checks expect a certificate for `NAME` (default: the host in its URL)"},
+	{Name: "check-ca-file", Kind: cmdline.Path, Usage: "make checks trust the CA in `FILE`, which the agent reads (default: the system's CAs)"},
+	{Name: "tls-skip-verify", Kind: cmdline.Switch, Usage: "make checks accept any certificate"},
 }
 
 // checksFromFlags returns the health checks that the flags define. Each of checkRequestFlags applies to

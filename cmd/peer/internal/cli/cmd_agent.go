@@ -29,31 +29,33 @@ func agentCommand() *cmdline.Command {
 		ShortSynopsis: "[FLAGS]",
 		Summary:       "run this host's agent",
 		Description: `
-Runs the agent of this host in the foreground. The agent finds out through gossip which
-other members are alive. It serves a local HTTP endpoint; all other commands, the
-status page and the metrics use it. The log goes to standard error.
+Runs this host's agent in the foreground. The agent uses gossip to find out which other
+members are alive. It serves a local HTTP API for the other commands, as well as the status
+page and metrics. The log goes to standard error.
 
-Flags take precedence over environment variables, these over peer.yaml and the files in
-conf.d beside it, and these over the defaults. Every setting but services has a variable,
-named after its path in the file: http.addr is PEER_HTTP_ADDR. An empty variable counts
-as unset. Other commands also read PEER_HTTP_ADDR, to find the agent. There it may be a
-URL or the path of a socket; the agent itself uses only HOST:PORT. ` + "`peer config show`" + `
-prints the resulting settings, and ` + "`peer config validate`" + ` checks them.
+Flags override environment variables, which override peer.yaml and the files in the conf.d
+directory next to it. Every setting except services has a variable, named after its path in
+the file: http.addr is PEER_HTTP_ADDR. An empty variable counts as unset. Other commands
+also read PEER_HTTP_ADDR to find the agent. They accept a URL or a socket path too; the
+agent itself uses only HOST:PORT. ` + "`peer config show`" + ` prints the resulting settings, and
+` + "`peer config validate`" + ` checks them.
 
-Without a gossip key the agent listens on loopback only. If a seed or Redis does not
-answer, the agent starts anyway, reports it in its status, and keeps trying. It
-waits for an address that this host does not have yet.
+Without a gossip key the agent listens on loopback only. If a seed or Redis is unreachable,
+the agent starts anyway, reports the problem in its status, and keeps trying. If it is
+configured with an address that this host does not have yet, it waits for that address.
 
-On SIGTERM and SIGINT it releases its locks, tells the other members that it leaves, and
-exits within five seconds. A second signal ends it at once. On SIGHUP it reads its
-settings again, like ` + "`peer reload`" + `. Under systemd it supports Type=notify,
-notify-reload and WatchdogSec. ` + "`systemctl status`" + ` shows what it waits for at its start,
-and a missing address extends the start's timeout to at most five minutes. In the journal
-each line has its priority, for ` + "`journalctl -p warning`" + `, and only JSON has its own time.`,
+On SIGTERM or SIGINT the agent releases its locks, tells the other members that it is
+leaving, and exits within five seconds. A second signal stops it immediately. On SIGHUP it
+reloads its settings, as with ` + "`peer reload`" + `.
+
+Under systemd it supports Type=notify, notify-reload and WatchdogSec. During startup,
+` + "`systemctl status`" + ` shows what the agent is waiting for, and a missing address extends the
+startup timeout to at most five minutes. Journal entries have priorities, so
+` + "`journalctl -p warning`" + ` works. The agent adds its own timestamp to them only in JSON format.`,
 		Examples: `
 			# one agent, alone
 			peer agent
-			# a cluster of three hosts: the same key on each, and one another as seeds
+			# a cluster of three hosts: the same key on each, with all three as seeds
 			peer keygen -o gossip.key
 			peer agent --encrypt-file gossip.key --join peer-1 --join peer-2 --join peer-3
 			# with locks

@@ -14,8 +14,8 @@ func completionCommand() *cmdline.Command {
 		Synopsis: "bash|zsh|fish",
 		Summary:  "print the completion script for a shell",
 		Description: `
-Prints a script that completes commands, flags, members, services, locks, policies and
-fingerprints of keys. After ` + "`--`" + ` it completes the command that you want to run.`,
+Prints a script that completes commands, flags, members, services, locks, policies and key
+fingerprints. After ` + "`--`" + ` it completes the command that you want to run.`,
 		Examples: `
 			# bash, for this user
 			peer completion bash >~/.local/share/bash-completion/completions/peer

@@ -34,12 +34,12 @@ Works with the settings that ` + "`peer agent`" + ` would use with the same flag
 				Summary:       "check the settings for errors",
 				Description: `
 Reads flags, environment variables and files as ` + "`peer agent`" + ` does, including the key and
-password files that they name, and prints all errors, or else the files that it has
-read. It does not test ports and networks: ` + "`peer doctor`" + ` does.
+password files that they refer to. It prints every error or, if there are none, the files
+that it read. To test ports and the network, use ` + "`peer doctor`" + `.
 
-It warns on standard error about valid but suspicious settings, such as ${VAR} in a value
-or a file in conf.d that is not read, and about a path or a port that the agent's user or
-the sandbox of peer.service does not allow. A warning fails only with --strict.`,
+It warns on standard error about valid but suspicious settings, such as ${VAR} in a value or
+a file in conf.d that is not read, and about a path or a port that the agent's user or the
+sandbox of peer.service does not allow. Warnings cause a failure only with --strict.`,
 				Examples: `
 					peer config validate --strict --config /etc/peer/peer.yaml`,
 				ExitCodes: []int{exit.Config},
@@ -52,13 +52,13 @@ the sandbox of peer.service does not allow. A warning fails only with --strict.`
 				ShortSynopsis: "[FLAGS of peer agent] | --running",
 				Summary:       "print all settings, and where they come from",
 				Description: `
-Prints all settings in the form of peer.yaml (-o yaml), including defaults, without
-passwords. With --origin, and in every other FORMAT, it also shows where each value
-comes from: a flag, a variable, a line of a file, or the default.
+Prints all settings in the format of peer.yaml (-o yaml), including defaults, without
+passwords. With --origin, and in every other FORMAT, it also shows where each value comes
+from: a flag, a variable, a line of a file, or the default.
 
-With --running it asks the running agent, whose settings may be older than the files.
-Tags set by ` + "`peer tags`" + ` and a level set by ` + "`peer log-level`" + ` are marked runtime. Only
-operators may do this. With -o json it prints the body of GET /v1/config, unchanged.`,
+With --running it asks the running agent, whose settings may be older than the files. Tags
+set by ` + "`peer tags`" + ` and a level set by ` + "`peer log-level`" + ` are marked runtime. Only operators
+may use --running. With -o json it prints the body of GET /v1/config, unchanged.`,
 				Examples: `
 					PEER_HTTP_ADDR=127.0.0.1:7981 peer config show --origin
 					# has the agent applied the edits to the file?
@@ -67,7 +67,7 @@ operators may do this. With -o json it prints the body of GET /v1/config, unchan
 				ExitCodes: []int{exit.Config, exit.Unavailable, exit.Refused},
 				Flags: append(clientFlags(
 					outputFlag("yaml"),
-					cmdline.Flag{Name: "origin", Kind: cmdline.Switch, Usage: "say where each setting comes from: a table"},
+					cmdline.Flag{Name: "origin", Kind: cmdline.Switch, Usage: "print a table that shows where each setting comes from"},
 					cmdline.Flag{Name: "running", Kind: cmdline.Switch, Usage: "show the settings of the running agent"},
 				), settingFlags()...),
 				Run: action(runConfigShow),
@@ -77,8 +77,8 @@ operators may do this. With -o json it prints the body of GET /v1/config, unchan
 				Synopsis: "[FILE]",
 				Summary:  "create a peer.yaml that explains every setting",
 				Description: `
-Prints a peer.yaml with all common settings as comments, with their defaults. With FILE
-it writes them to this file, unless it exists; - is standard output.`,
+Prints a peer.yaml with all common settings as comments, with their defaults. With FILE, it
+writes to that file instead, but never overwrites one. Pass - for standard output.`,
 				Examples: `
 					peer config init /etc/peer/peer.yaml`,
 				Args: []cmdline.Arg{{Name: "FILE", Kind: cmdline.Path, Optional: true}},

@@ -35,20 +35,20 @@ func debugCommand() *cmdline.Command {
 		Summary:  "collect information about a problem in one file",
 		Description: `
 Writes a tar.gz with the information needed to diagnose a problem. It takes up to half a
-minute. The file contains the output of ` + "`peer doctor`" + `, with the status of every member
-that answers; the members, services, locks, events, log, settings and metrics of this
-agent; the fingerprints of its keys; its goroutines and profiles, if http.pprof is true;
-the journal of the systemd unit peer; and the load of the host. manifest.json lists the
-files, and says what is missing and why.
+minute. The file contains the output of ` + "`peer doctor`" + `, with the status of every member that
+responds; the members, services, locks, events, log, settings and metrics of this agent; the
+fingerprints of its keys; its goroutines and profiles, if http.pprof is true; the journal of
+the systemd unit peer; and the host's load. manifest.json lists the files, and says what is
+missing and why.
 
-It contains no passwords, tokens or keys. But it has names and addresses of hosts, and
-whatever programs have put into tags and events: look at it before you pass it on.
+The archive contains no passwords, tokens or keys. It does contain host names, addresses,
+and whatever programs have put into tags and events, so review it before you share it.
 
-It also works if no agent is running. Run it as root or as the agent's user; otherwise
-some files are missing.`,
+The command also works if no agent is running. Run it as root or as the agent's user;
+otherwise some files are missing.`,
 		Examples: `
 			peer debug
-			# from another host, without a file on that one
+			# from another host, without leaving a file there
 			ssh n2 sudo peer debug -o - > n2.tar.gz`,
 		ExitCodes: []int{exit.Unavailable, exit.Refused},
 		Group:     groupCluster,

@@ -36,15 +36,15 @@ it to try the commands and the status page, and to develop programs against. Do 
 it in production: it stores nothing, and it is a single process. It refuses to listen
 beyond loopback.
 
-The agents are called dev-1, dev-2 and so on. The first one answers at --http, where the
-other commands find it; ` + "`peer lock`" + ` uses its Redis. If an agent is already running on
-this host, or Redis is configured, the commands use those: then add the --addr that
-peer dev prints. Ctrl-C ends everything.
+The agents are called dev-1, dev-2 and so on. The first one listens at --http, where the
+other commands find it; ` + "`peer lock`" + ` uses its Redis. If an agent is already running on this
+host, or Redis is configured, the commands use those instead, so add the --addr flag that
+peer dev prints. Ctrl-C stops everything.
 
-Some work runs beside the agents: 12 shards with the service dev-shards, a leader with
-the service dev-leader, and every 10 s the job dev-job, of which one run in five fails.
-Both services answer HTTP. Drain or stop a member, and watch the work move on the page,
-with ` + "`peer shards`" + ` or with ` + "`peer history`" + `.`,
+A demo workload runs alongside the agents: 12 shards (the service dev-shards), a leader (the
+service dev-leader), and the job dev-job, which runs every 10 s and fails one time in five.
+Both services respond to HTTP requests. Drain or stop a member, and watch the work move on
+the status page, with ` + "`peer shards`" + ` or with ` + "`peer history`" + `.`,
 		Examples: `
 			peer dev
 			# and in another terminal
@@ -59,7 +59,7 @@ with ` + "`peer shards`" + ` or with ` + "`peer history`" + `.`,
 		Page:      "start",
 		Flags: []cmdline.Flag{
 			{Name: "nodes", Kind: cmdline.Int, Usage: "run `N` agents (default 3)", Default: 3},
-			{Name: "http", Usage: "the first agent's endpoint at `HOST:PORT` (default 127.0.0.1:7980)", EnvVar: "PEER_HTTP_ADDR"},
+			{Name: "http", Usage: "serve the first agent's HTTP API at `HOST:PORT` (default 127.0.0.1:7980)", EnvVar: "PEER_HTTP_ADDR"},
 			{Name: "log-level", Usage: "log at `LEVEL`: trace, debug, info, warn or error (default warn)", Default: "warn", Complete: completeLogLevels},
 		},
 		Run: action(runDev),

@@ -27,25 +27,27 @@ func doctorCommand() *cmdline.Command {
 		Synopsis: "[-o FORMAT] [--config FILE] [--addr ADDR] [NAME]",
 		Summary:  "test everything, and say how to fix what is wrong",
 		Description: `
-Tests everything that a cluster depends on. Between this host and every member, or only
-the one called NAME: UDP and TCP in each direction, at the advertised addresses, large
-datagrams, clocks, keys, versions and pauses. On this host: settings, files and the data
-directory, if you are an operator of the agent. In Redis: it takes a lock, waits
-for it and hands it over, and checks the user's permissions, the eviction policy and the
-replicas. It changes nothing.
+Tests everything that a cluster depends on, without changing anything.
 
-It also connects to each instance in rotation that is announced at an address of this
-host. A port that is closed there and open at another address of the host is a problem.
-One that is closed everywhere is only mentioned, because the instance may serve UDP.
+Between this host and every member (or only NAME), it tests UDP and TCP in both directions
+at the advertised addresses, large datagrams, clocks, keys, versions and pauses. If you are
+an operator of the agent, it checks this host's settings, files and data directory. In
+Redis, it acquires a lock, waits for it and hands it over, and checks the user's
+permissions, the eviction policy and the replicas.
 
-Each problem is one line, with its fix. If no agent is running, the command tests the
-settings, ports, files and Redis that an agent would use, and whether its user and the
+It also connects to each instance in rotation that is announced at an address of this host.
+It reports a problem if the port is closed at that address but open at another of the host's
+addresses. A port that is closed everywhere is only mentioned, because the instance may
+serve UDP.
+
+Each problem is printed on one line, with its fix. If no agent is running, the command tests
+the settings, ports, files and Redis that an agent would use, and whether its user and the
 sandbox of peer.service allow them.
 
 With -o json it prints the body of GET /v1/doctor, unchanged. -o name prints the codes
 of the problems.`,
 		Examples: `
-			# is anything wrong? (for scripts: exit code 2 says yes)
+			# is anything wrong? (for scripts: exit code 2 means yes)
 			peer doctor
 			# what is open between this host and one other?
 			peer doctor -o template='{{.code}} {{.about}}' n2`,

@@ -18,35 +18,35 @@ func drainCommand() *cmdline.Command {
 		Synopsis:   "[--service NAME] [--reason TEXT] [--wait DURATION] [--until-stopped] [-o FORMAT] [--addr ADDR]",
 		Summary:    "take this host, or a service on it, out of rotation",
 		Description: `
-Takes this host with all its services out of rotation on all hosts, within a second.
+Takes this host and all its services out of rotation across the cluster within a second.
 With --service it drains one service only, with all its instances on this host. If no
-service here has that name, NAME is the id of an instance. ` + "`peer members`" + `,
-` + "`peer services`" + ` and ` + "`peer status`" + ` show it as draining, and ` + "`peer members -o wide`" + ` with
-the reason. A further drain replaces the reason.
+service here has that name, NAME is the id of an instance. ` + "`peer members`" + `, ` + "`peer services`" + `
+and ` + "`peer status`" + ` show it as draining, and ` + "`peer members -o wide`" + ` also shows the reason.
+Draining again replaces the reason.
 
-Running work can finish: the agent remains a member, and keeps its locks. With --wait
-the command returns after DURATION, so that others can finish their requests. The host
-stays drained until you run ` + "`peer undrain`" + `. With a data directory this survives a
-restart of the agent.
+Running work can finish: the agent remains a member, and keeps its locks. With --wait the
+command returns after DURATION, so that others can finish their requests. The host stays
+drained until you run ` + "`peer undrain`" + `. If the agent has a data directory, the drain survives
+a restart.
 
-Shards, and leaders with --service or --yield-on-drain, move to other hosts. After --wait
-the command names those that still run here. With --until-stopped it returns as soon as
-their COMMANDs have ended and their locks are released; --wait is then the limit, after
-which it exits with 75. Work that no other host can take does not stop. Jobs and other
-leaders go on, and the command names their locks.`,
+Shards, and leaders with --service or --yield-on-drain, move to other hosts. After --wait,
+the command lists any that are still running here. With --until-stopped, it returns as soon
+as their COMMANDs have exited and their locks are released; --wait then acts as a timeout,
+after which it exits with status 75. Work that no other host can take over keeps running. So
+do jobs and other leaders, and the command lists their locks.`,
 		Examples: `
 			# before a reboot
 			peer drain --reason 'new kernel' --wait 10s && reboot
-			# and not before its leaders and shards have stopped
+			# reboot only after this host's leaders and shards have stopped
 			peer drain --until-stopped --wait 5m && reboot
-			# one service, for its restart
+			# drain one service while it restarts
 			peer drain --service web --wait 5s && systemctl restart web && peer undrain --service web`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Timeout, exit.Refused},
 		Group:     groupCluster,
 		Page:      "discovery",
 		Flags: clientFlags(
 			cmdline.Flag{Name: "service", Usage: "only the service `NAME` of this host", Complete: completeLocalServices},
-			cmdline.Flag{Name: "reason", Usage: "the reason, a `TEXT` that others see"},
+			cmdline.Flag{Name: "reason", Usage: "show `TEXT` to others as the reason"},
 			cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Usage: "return after `DURATION`"},
 			cmdline.Flag{Name: "until-stopped", Kind: cmdline.Switch, Usage: "return when the leaders and shards that yield have stopped"},
 			outputFlag()),
@@ -73,14 +73,17 @@ func sleepForWaitFlag(inv *invocation) error {
 
 func undrainCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:        "undrain",
-		Synopsis:    "[--service NAME] [-o FORMAT] [--addr ADDR]",
-		Summary:     "put this host, or a service on it, back in rotation",
-		Description: "Undoes peer drain. A host and its services are drained separately, and undrained\nseparately. The command names the services that stay drained, and says if something\nelse keeps the host or service out of rotation.",
-		Examples:    "\n\t\t\tpeer undrain\n\t\t\tpeer undrain --service web",
-		ExitCodes:   []int{exit.Negative, exit.Unavailable, exit.Refused},
-		Group:       groupCluster,
-		Page:        "discovery",
+		Name:     "undrain",
+		Synopsis: "[--service NAME] [-o FORMAT] [--addr ADDR]",
+		Summary:  "put this host, or a service on it, back in rotation",
+		Description: `
+Undoes peer drain. A host and its services are drained and undrained independently. The
+command lists the services that stay drained, and says if something else keeps the host or
+service out of rotation.`,
+		Examples:  "\n\t\t\tpeer undrain\n\t\t\tpeer undrain --service web",
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
+		Group:     groupCluster,
+		Page:      "discovery",
 		Flags: clientFlags(
 			cmdline.Flag{Name: "service", Usage: "only the service `NAME` of this host", Complete: completeLocalServices},
 			outputFlag()),

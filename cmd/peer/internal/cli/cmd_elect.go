@@ -31,27 +31,29 @@ func electCommand() *cmdline.Command {
 		Summary:  "run COMMAND on exactly one host, or once for each shard",
 		Description: `
 Start this on every host: COMMAND runs on one of them, the leader. When the leader exits, is
-killed, or loses its host or Redis, the next standby takes over. COMMAND is run and stopped as
-by ` + "`peer lock`" + `, and must stay in the foreground. While Redis or the agent is unavailable, this
-command waits for it.
+killed, or loses its host or Redis, the next standby takes over. COMMAND is run and stopped
+in the same way as under ` + "`peer lock`" + `, and must stay in the foreground. While Redis or the
+agent is unavailable, this command waits for it.
 
 Without --restart it exits with COMMAND's exit code, or with 76 if it loses the lock. With
---restart it stays a candidate until COMMAND exits with 0, or until a signal. Use --restart
-under a supervisor too: only then can a host know that it keeps failing, and stand back.
+--restart it stays a candidate until COMMAND exits with 0, or until peer receives a signal.
+Use --restart even under a supervisor, so that a host can tell that it keeps failing and let
+another host lead.
 
-With --shards K each host runs one COMMAND for every shard that it owns, with PEER_SHARD (from
-0), PEER_SHARDS and, with --service, PEER_PORT. Such a COMMAND is restarted whenever it exits.
---shards and --service imply --yield-on-drain, and all three need the agent of this host.`,
+With --shards K each host runs one COMMAND for every shard that it owns, with PEER_SHARD
+(from 0), PEER_SHARDS and, with --service, PEER_PORT. Such a COMMAND is restarted whenever
+it exits. --shards and --service imply --yield-on-drain, and all three need an agent on this
+host.`,
 		Examples: `
 			# one scheduler among all hosts, forever
 			peer elect --restart scheduler -- /usr/local/bin/scheduler
 			# show the leader and the standbys
 			peer locks -o wide scheduler
-			# DNS and peer next lead to the leader
+			# DNS and peer next point to the leader
 			peer elect --restart --service db --port 5432 db -- /usr/local/bin/primary
 			# twelve workers, spread over all hosts
 			peer elect --shards 12 mail -- /usr/local/bin/worker
-			# move a shard whose worker hangs for 30s; shard i answers at port 9000 + i
+			# move a shard whose worker hangs for 30s; shard i listens on port 9000 + i
 			peer elect --shards 12 --check http://127.0.0.1:9000/healthz --failover-after 30s mail -- worker`,
 		ExitCodes: []int{exit.LockLost, exit.Config, exit.NotRunnable, exit.NotFound, exit.Signal},
 		Group:     groupLock,
@@ -61,16 +63,16 @@ With --shards K each host runs one COMMAND for every shard that it owns, with PE
 			cmdline.Flag{Name: "restart", Kind: cmdline.Switch, Usage: "campaign again when COMMAND fails or the lock is lost"},
 			cmdline.Flag{Name: "slots", Kind: cmdline.Int, Usage: "run COMMAND on up to `N` hosts at a time"},
 			cmdline.Flag{Name: "shards", Kind: cmdline.Int, Usage: fmt.Sprintf("run COMMAND once for each of `K` shards, at most %d; the same on all hosts", maxShards)},
-			cmdline.Flag{Name: "yield-on-drain", Kind: cmdline.Switch, Usage: "a drained host leads only while no undrained one waits"},
+			cmdline.Flag{Name: "yield-on-drain", Kind: cmdline.Switch, Usage: "lead on a drained host only if no undrained host is waiting"},
 			cmdline.Flag{Name: "priority", Kind: cmdline.Int, Usage: "preempt a leader whose priority is lower than `N` (default 0)"},
 			cmdline.Flag{Name: "service", Usage: "announce the leader, or each shard, as an instance of the service `NAME`"},
 			cmdline.Flag{Name: "port", Kind: cmdline.Int, Usage: "the instance listens on `PORT`; shard i listens on PORT + i"},
 			cmdline.Flag{Name: "at", Usage: "the instance listens at `HOST` (default: the agent's own address)"},
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "add the tag `TAG` to the instance"},
-			cmdline.Flag{Name: "check", Usage: "check COMMAND's health at `URL`: http(s)://…, tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]; for shard i the port is higher by i"},
+			cmdline.Flag{Name: "check", Usage: "check COMMAND's health at `URL`: http(s)://…, tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]; shard i uses PORT + i"},
 			cmdline.Flag{Name: "check-interval", Kind: cmdline.Duration, Usage: "probe every `DURATION` (default 10s; for a failover, a third of --failover-after if that is less)"},
 			cmdline.Flag{Name: "failover-after", Kind: cmdline.Duration, Usage: "stop COMMAND and fail over when the check has not passed for `DURATION` (default: never)"},
-			cmdline.Flag{Name: "prefix-output", Kind: cmdline.Switch, Usage: "write each line of COMMAND whole, prefixed with \"NAME: \" or, for shard i, \"NAME/i: \"; lines are split at 64 KiB"},
+			cmdline.Flag{Name: "prefix-output", Kind: cmdline.Switch, Usage: "write COMMAND's output in whole lines, prefixed with \"NAME: \" or, for shard i, \"NAME/i: \"; lines are split at 64 KiB"},
 			cmdline.Flag{Name: "ready-at-start", Kind: cmdline.Switch, Usage: "in a systemd unit with Type=notify, do not wait for COMMAND to send READY=1"},
 			cmdline.Flag{Name: "ttl", Kind: cmdline.Duration, Usage: "a standby takes over from a dead host after `DURATION` (default 15s)", Default: lockclient.DefaultTTL},
 			cmdline.Flag{Name: "stop-timeout", Kind: cmdline.Duration, Usage: "the time from TERM to KILL in a planned stop; may exceed --ttl (default: --grace, and no KILL for a leader when this command gets TERM)"},

@@ -18,21 +18,21 @@ func eventCommand() *cmdline.Command {
 		Summary:  "send an event to all members",
 		Description: `
 Sends the event NAME to every member, or to those that have all the tags K=V. PAYLOAD is
-a text of up to 512 bytes; - reads it from standard input.
+text of up to 512 bytes; - reads it from standard input.
 
-The event appears in ` + "`peer events`" + ` on each member within a second. Members that
-start, or were cut off, receive it up to a minute later, as long as the sender runs. An
-event may arrive more than once. A member can send 32 events a minute.
+The event appears in ` + "`peer events`" + ` on each member within a second. Members that start or
+reconnect up to a minute later still receive it, provided that the sender is still running.
+An event may arrive more than once. A member can send 32 events a minute.
 
-The agents run no commands. To act on an event, run ` + "`peer watch --event NAME -- COMMAND`" + `
-on the hosts.
+Agents never run commands. To act on an event, run ` + "`peer watch --event NAME -- COMMAND`" + ` on
+the hosts.
 
-With --wait it waits for these handlers, and lists each addressed member as its answer
-arrives: the exit code, or no handler, unreachable, timed out, or cannot answer (an
-earlier version). Handlers that were started with --reply add their output. It ends with
-the last answer, after DURATION at the latest; handlers that have not ended by then run on.
-The exit code is 0 only if all members answered 0. If no member has the tags, nothing is
-sent.`,
+With --wait, the command waits for these handlers and lists each recipient's result as it
+arrives. The result is an exit code, "no handler", "unreachable", "timed out", or "cannot
+answer" if the member runs an earlier version. Handlers that were started with --reply also
+send their output. The command returns after the last response, or after DURATION at the
+latest; unfinished handlers keep running. The exit code is 0 only if every member reported
+0. If no member has the tags, nothing is sent.`,
 		Examples: `
 			# on every host
 			peer watch --event deploy -- sh -c 'deploy "$(cat)"'
@@ -46,7 +46,7 @@ sent.`,
 		Page:      "discovery",
 		Flags: clientFlags(
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "only members with the tag `K=V`"},
-			cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Usage: "wait up to `DURATION` for the handlers, and list their answers"},
+			cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Usage: "wait up to `DURATION` for the handlers, and list their results"},
 			outputFlag()),
 		Args: []cmdline.Arg{{Name: "NAME"}, {Name: "PAYLOAD", Optional: true}},
 		Run:  action(runEvent),

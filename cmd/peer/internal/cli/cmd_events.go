@@ -22,29 +22,29 @@ func eventsCommand() *cmdline.Command {
 		Summary:  "show events as they happen",
 		Description: `
 Prints one line for each event: members that join, fail or leave, locks that are taken
-through this agent, released or lost, and Redis going down or coming back. It
-begins with the last ten events, or with those after --since, and continues until you
-interrupt it. If the connection breaks it reconnects, and goes on after the last event.
+through this agent, released or lost, and Redis going down or coming back. It begins with
+the last ten events, or with those after --since, and continues until you interrupt it. If
+the connection breaks it reconnects, and resumes after the last event.
 
-With -o json or jsonl each line is one event as JSON. seq counts the events since the
-agent started, and instance identifies this run of it. INSTANCE.SEQ is an ID for --since. If
-the agent no longer has all events after it, as after its restart, an event called reset
-comes first.`,
+With -o json or jsonl each line is one event as JSON. seq counts the events since the agent
+started, and instance identifies this run of it. INSTANCE.SEQ is an ID for --since. If the
+agent no longer has all the events since that ID, for example because it restarted, the
+output starts with an event called reset.`,
 		Examples: `
 			# watch
 			peer events
-			# everything that the agent remembers, and no more
+			# everything that the agent remembers, without waiting for new events
 			peer events --since 0 --no-follow -o jsonl
 			# the members that changed; other events have no member
 			peer events --no-follow -o template='{{with index . "member"}}{{.name}} {{.state}}{{end}}'
-			# what came since the last line of a file, also when the agent was restarted
+			# append new events to a file, even if the agent has restarted
 			peer events --since "$(tail -n1 log | jq -r '"\(.instance).\(.seq)"')" --no-follow -o jsonl >>log`,
 		ExitCodes: []int{exit.Unavailable, exit.Refused, exit.Signal},
 		Group:     groupCluster,
 		Page:      "discovery",
 		Flags: clientFlags(
-			cmdline.Flag{Name: "since", Usage: "begin after the event `ID`: SEQ or INSTANCE.SEQ; 0: with the oldest one that the agent has"},
-			cmdline.Flag{Name: "no-follow", Kind: cmdline.Switch, Usage: "end after the events so far"},
+			cmdline.Flag{Name: "since", Usage: "begin after the event `ID`: SEQ or INSTANCE.SEQ; 0 starts with the oldest available event"},
+			cmdline.Flag{Name: "no-follow", Kind: cmdline.Switch, Usage: "print past events and exit"},
 			outputFlag()),
 		Run: action(runEvents),
 	}

@@ -33,23 +33,26 @@ func handoverCommand() *cmdline.Command {
 		Synopsis:   "[--to MEMBER] [--wait DURATION] [-o FORMAT] NAME",
 		Summary:    "move the leadership of an election to a standby",
 		Description: `
-Asks the leader of the election NAME to step down: a planned switchover. The leader stops
+Asks the leader of the election NAME to step down for a planned switchover. The leader stops
 its COMMAND, releases the lock and becomes a standby. The successor is MEMBER, or else the
-first eligible standby with the highest priority. This command exits when the successor has
-the lock, and names it. If MEMBER leads already, nothing changes, and the exit code is 0.
+first eligible standby with the highest priority. Once the successor holds the lock, this
+command prints its name and exits. If MEMBER is already the leader, nothing changes, and the
+exit code is 0.
 
-It stops nothing, says why and exits with 2 if there is no leader, no eligible standby waits,
-MEMBER does not wait or is not eligible, a higher --priority would take the leadership
-back, or NAME has shards or slots. The same applies if the holder is a ` + "`peer lock`" + `, which
-takes no such requests. If one waits ahead of MEMBER, it keeps the lock, and the exit code is 1.
+If a handover is impossible, the command explains why and exits with status 2 without
+stopping anything. That happens if there is no leader or no eligible standby, if MEMBER is
+not an eligible standby, if a candidate with a higher --priority would take the leadership
+back, or if NAME has shards or slots. It also happens if the holder is ` + "`peer lock`" + `, which
+does not accept handover requests. If a ` + "`peer lock`" + ` is queued ahead of MEMBER, it gets the
+lock and keeps it, and the exit code is 1.
 
-Run it on any host. It connects to Redis as ` + "`peer elect`" + ` does, or else asks the agent, which
-allows this to its operators. After --wait or ^C the request is withdrawn, but a leader that
-has begun to stop goes on.`,
+You can run this command on any host. It connects to Redis as ` + "`peer elect`" + ` does, or else
+goes through the agent, which requires you to be an operator. The request is withdrawn when
+--wait expires or you press Ctrl-C, but a leader that is already stopping still steps down.`,
 		Examples: `
 			# before maintenance on the leader's host
 			peer handover scheduler
-			# to one standby
+			# to a specific standby
 			peer handover --to web-2 scheduler`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Timeout, exit.Refused, exit.Config, exit.Signal},
 		Group:     groupLock,

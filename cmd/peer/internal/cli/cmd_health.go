@@ -20,18 +20,19 @@ func healthCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name:     "health",
 		Synopsis: "[--ready] [--election NAME] [--docker] [-o FORMAT] [--addr ADDR]",
-		Summary:  "is the agent alive? for HEALTHCHECK and supervisors",
+		Summary:  "check that the agent is alive, for HEALTHCHECK and supervisors",
 		Description: `
-Tells by its exit code whether the agent is live: 0 means yes, 2 means no. An agent is
-not live if its membership loop has been stuck for 30 s, and should then be restarted.
-Other members, Redis and the disk play no part in that. With --ready it tells whether the
-agent is ready for work, which also depends on its cluster. An agent that does not answer
-within three seconds is neither live nor ready.
+Reports through its exit code whether the agent is live: 0 means yes, 2 means no. An agent
+is not live if its membership loop has been stuck for 30 s, and should then be restarted.
+Other members, Redis and the disk do not affect liveness. With --ready, the command reports
+whether the agent is ready for work, which also depends on its cluster. An agent that does
+not respond within three seconds is neither live nor ready.
 
-With --election it is the readiness probe of this host's candidate: yes while that works or
-is a standby. It is no if there is none, if its commands or their checks keep failing, or if
-it lacks Redis or gossip while others have them. Trouble on other hosts does not count.
-While Redis is down, an election that only Redis knows keeps its last result for 90 s. After
+With --election, it acts as a readiness probe for this host's candidate. The probe passes
+while the candidate is working or on standby. It fails if there is no candidate, if its
+commands or their checks keep failing, or if it has lost Redis or gossip while other
+candidates have not. Problems on other hosts do not count. For an election that is tracked
+only in Redis, the probe keeps its last result for the first 90 s of a Redis outage. After
 that the probe fails on every host, so never use it as a liveness probe.
 
 It needs no configuration and no shell, so it works in a container that has only this

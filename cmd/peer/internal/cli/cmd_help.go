@@ -54,7 +54,7 @@ const (
 	groupCluster = "Membership, service discovery and load balancing"
 	groupLock    = "Locks and leader election"
 	groupSetup   = "Set up"
-	groupTopics  = "Topics of the manual"
+	groupTopics  = "Manual topics"
 )
 
 // overview returns the text of `peer help`.

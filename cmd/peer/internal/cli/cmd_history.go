@@ -27,20 +27,22 @@ func historyCommand() *cmdline.Command {
 		Synopsis: "[-o FORMAT] [--limit N] [--forget] [--addr ADDR] [--redis URL] [NAME]",
 		Summary:  "list past runs: who ran what, when, and how it ended",
 		Description: `
-Lists the runs under ` + "`peer lock`, `peer elect` and `peer watch --lock`" + ` on all hosts,
+Lists the runs under ` + "`peer lock`" + `, ` + "`peer elect`" + ` and ` + "`peer watch --lock`" + ` on all hosts,
 newest first. NAME is a lock, or an election with its shards. The outcome is one of:
 
   running   it still holds its lock
   exited    COMMAND ended, with the exit code shown
-  yielded   peer stopped COMMAND on purpose, as for a drain or a handover
+  yielded   peer stopped COMMAND on purpose, for example for a drain or a handover
   lost      the lock was lost, and COMMAND was stopped
-  vanished  the holder never reported an end, as after a power loss
+  vanished  the holder never reported a result, for example after a power loss
 
-Times are from Redis's clock, in your time zone; -o wide adds the fence. Like ` + "`peer locks`" + ` it
-asks the agent, unless you name another Redis or key prefix, as with --redis.
+Times come from the Redis server's clock and are shown in your time zone; -o wide adds the
+fencing token. Like ` + "`peer locks`" + `, this command asks the agent unless you specify another
+Redis server or key prefix, for example with --redis.
 
-An election or a periodic job that has run is expected: the status warns when it stops.
---forget retires NAME until it runs again, and needs an operator. Its runs stay readable.
+Once an election or a periodic job has run, peer expects it to keep running, and
+` + "`peer status`" + ` warns if it stops. An operator can pass --forget to stop expecting NAME until
+it runs again. Its past runs stay in the history.
 
 With -o json it prints the body of GET /v1/history (or /v1/history/NAME).`,
 		Examples: `
@@ -57,7 +59,7 @@ With -o json it prints the body of GET /v1/history (or /v1/history/NAME).`,
 		Page:      "runs",
 		Flags: append(clientFlags(outputFlag(),
 			cmdline.Flag{Name: "limit", Kind: cmdline.Int, Usage: "show at most `N` runs (default 1000)", Default: 1000},
-			cmdline.Flag{Name: "forget", Kind: cmdline.Switch, Usage: "stop expecting NAME, which must not run now"},
+			cmdline.Flag{Name: "forget", Kind: cmdline.Switch, Usage: "stop expecting NAME, which must not be running"},
 		), settingFlags("redis.url")...),
 		Args: []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeHistoryNames}},
 		Run:  listAction(runHistory),
@@ -66,7 +68,7 @@ With -o json it prints the body of GET /v1/history (or /v1/history/NAME).`,
 
 // noHistoryFlag returns the flag --no-history of the commands that run a COMMAND under a lock.
 func noHistoryFlag() cmdline.Flag {
-	return cmdline.Flag{Name: "no-history", Kind: cmdline.Switch, Usage: "record nothing for peer history"}
+	return cmdline.Flag{Name: "no-history", Kind: cmdline.Switch, Usage: "do not record runs for peer history"}
 }
 
 func runHistory(inv *invocation) error {

@@ -16,9 +16,9 @@ func joinCommand() *cmdline.Command {
 		Synopsis: "[--addr ADDR] HOST[:PORT]...",
 		Summary:  "join the running agent to a cluster",
 		Description: `
-Tells the running agent to join the cluster of the members at these gossip addresses. One
-that answers is enough. To join at every start, use the setting join instead: then the
-agent keeps trying.`,
+Tells the running agent to join the cluster of the members at these gossip addresses. Only
+one of them needs to respond. To join at every startup, use the join setting instead, which
+also makes the agent keep trying.`,
 		Examples: `
 			peer join 10.0.0.7
 			peer join peer-1.example.net:7946 peer-2.example.net:7946`,

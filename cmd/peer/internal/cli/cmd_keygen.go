@@ -19,14 +19,14 @@ func keygenCommand() *cmdline.Command {
 		Synopsis: "[-o FILE]",
 		Summary:  "create a gossip key",
 		Description: `
-Creates a random key of 32 bytes, in base64. Copy it to all hosts of the cluster, into a
-file that only the agent's user can read, and name the file with --encrypt-file. Without
-a key anybody on the network can read and forge the gossip.
+Creates a random 32-byte key, encoded in base64. Copy it to all hosts of the cluster, into a
+file that only the agent's user can read, and pass that file with --encrypt-file. Without a
+key anybody on the network can read and forge the gossip.
 
-With -o it writes the key to a new file of mode 0600. A file that exists is never
-overwritten. If root runs this, the file gets the owner of its directory: in
-/var/lib/peer that is the user of the packaged agent, which also updates the file when
-the key changes.`,
+With -o it writes the key to a new file with mode 0600. An existing file is never
+overwritten. When run as root, the command gives the file the same owner as its directory.
+For /var/lib/peer, that is the user of the packaged agent, which updates the file when the
+key changes.`,
 		Examples: `
 			# in the current directory
 			peer keygen -o gossip.key

@@ -22,8 +22,8 @@ func keyringCommand() *cmdline.Command {
 		ShortSynopsis: "list|rotate|install|use|remove …",
 		Summary:       "show or change the gossip keys",
 		Description: `
-Shows and changes the gossip keys of the whole cluster while it runs. Keys are named by
-their fingerprints, and never shown themselves.`,
+Shows and changes the gossip keys of the whole cluster while it runs. Keys are identified by
+their fingerprints; the keys themselves are never shown.`,
 		Examples: `
 			# which member has which key?
 			peer keyring list
@@ -63,12 +63,12 @@ func keyringRotateCommand() *cmdline.Command {
 Makes every member encrypt with a new key, and write it to its key file. The key is the
 first one in FILE (- is standard input), or a new random one.
 
-The old key remains valid for decryption for 72 hours (key_grace). So members that are
-absent now can come back with it, and then get the new key. The command lists them. You
-can repeat it with the same FILE.
+The old key remains valid for decryption for 72 hours (key_grace), so members that are
+absent now can come back with it, and then get the new key. The command lists them. You can
+repeat it with the same FILE.
 
-If a member cannot write its key file, the command fails and changes nothing. Where key
-files are read-only, put the new key first into them, and give such a file as FILE.`,
+If a member cannot write its key file, the command fails and changes nothing. If your key
+files are read-only, add the new key at the top of each one, and pass one of them as FILE.`,
 		Examples: `
 			peer keyring rotate`,
 		ExitCodes: []int{exit.Unavailable, exit.Refused, exit.Config},
@@ -91,16 +91,16 @@ func keyringInstallCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name:     "install",
 		Synopsis: "[-o FORMAT] [--addr ADDR] FILE",
-		Summary:  "add a key, or start to encrypt a cluster",
+		Summary:  "add a key, or start encrypting a cluster",
 		Description: `
 Adds the first key in FILE (- is standard input) to every member, for decryption.
 
-In a cluster without a key it adds the key to this agent only, as a step towards
-encryption: run it on every host, with the same FILE, and set encrypt_file to this FILE
-in each peer.yaml. When the last member has the key, all start to encrypt, and refuse
-plain text. Until then restart no agent; then restart one after the other, so that they
-can store later keys. The command lists the members that still lack the key. Those that
-are absent are not waited for: install it there when they are back.`,
+In a cluster without a key it adds the key to this agent only, as a step towards encryption:
+run it on every host, with the same FILE, and set encrypt_file to this FILE in each
+peer.yaml. Once the last member has the key, all members start encrypting and reject
+plaintext. Do not restart any agent before then. Afterwards, restart them one at a time so
+that they can store future keys. The command lists the members that still lack the key. The
+cluster does not wait for absent members, so install the key on them when they return.`,
 		Examples: `
 			peer keyring install /var/lib/peer/gossip.key`,
 		ExitCodes: []int{exit.Unavailable, exit.Refused, exit.Config},
@@ -122,8 +122,8 @@ func keyringUseCommand() *cmdline.Command {
 		Synopsis: "[-o FORMAT] [--addr ADDR] FINGERPRINT",
 		Summary:  "encrypt with a key that was added",
 		Description: `
-Makes every member encrypt with the key of this fingerprint, which they must already
-have. The old key remains valid for decryption for 72 hours (key_grace).`,
+Makes every member encrypt with the key with this fingerprint, which they must already have.
+The old key remains valid for decryption for 72 hours (key_grace).`,
 		Examples: `
 			peer keyring use 3f2a90d1c4b5e677`,
 		ExitCodes: []int{exit.Unavailable, exit.Refused},
@@ -142,9 +142,9 @@ func keyringRemoveCommand() *cmdline.Command {
 		Synopsis:   "[-o FORMAT] [--addr ADDR] FINGERPRINT",
 		Summary:    "remove a key from every member",
 		Description: `
-Removes the key of this fingerprint from every member at once. Absent members that have
-no other key cannot come back. Other absent members keep the key: repeat the command
-when they are back. The key that is used for encryption cannot be removed.`,
+Removes the key with this fingerprint from every member at once. Absent members that have no
+other key cannot come back. Other absent members keep the key: repeat the command when they
+are back. The key that is used for encryption cannot be removed.`,
 		Examples: `
 			peer keyring remove 3f2a90d1c4b5e677`,
 		ExitCodes: []int{exit.Unavailable, exit.Refused},

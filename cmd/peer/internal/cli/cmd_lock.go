@@ -20,22 +20,22 @@ Waits for the lock NAME in Redis, runs COMMAND while it holds the lock, releases
 exits with the exit code of COMMAND. Waiters get the lock in the order in which they asked.
 
 COMMAND runs without a shell. PEER_LOCK_NAME is the name of the lock, and PEER_LOCK_FENCE is
-the fencing token, a number that rises with every grant. Signals to peer are passed on. If the
-lock cannot be renewed, or peer is killed, COMMAND and its descendants are stopped before
-another process can get the lock.
+the fencing token, a number that increases each time the lock is granted. Signals are
+forwarded to COMMAND. If the lock cannot be renewed, or peer is killed, COMMAND and its
+descendants are stopped before another process can get the lock.
 
-If you can read the Redis settings, peer connects to Redis directly. Otherwise the agent of
-this host holds the lock for you.`,
+If you can read the Redis settings, peer connects to Redis directly. Otherwise this host's
+agent holds the lock for you.`,
 		Examples: `
-			# one deployment at a time, in the order of asking
+			# one deployment at a time, first come, first served
 			peer lock deploy -- ./deploy.sh production
-			# at most three imports at a time, on all hosts together
+			# at most three imports at a time, across all hosts
 			peer lock --slots 3 import -- ./import.sh
 			# in the crontab of every host: one runs it, the others exit with 0 at once
 			peer lock --wait 0 --connect-wait 2m --ttl 5m --exit-on-timeout 0 --at-least 10m nightly -- backup
 			# the status warns if this job fails, or has not started again after 26 hours
 			peer lock --expect 26h export -- ./export.sh
-			# a shell line, with the fence
+			# a shell command that uses the fencing token
 			peer lock report -- sh -c 'make report && upload --fence "$PEER_LOCK_FENCE"'`,
 		ExitCodes: []int{exit.Unavailable, exit.Timeout, exit.LockLost, exit.Refused, exit.Config, exit.NotRunnable, exit.NotFound, exit.Signal},
 		Group:     groupLock,
@@ -44,7 +44,7 @@ this host holds the lock for you.`,
 		Flags: append(clientFlags(
 			cmdline.Flag{Name: "slots", Kind: cmdline.Int, Usage: "at most `N` processes hold the lock at a time"},
 			cmdline.Flag{Name: "shared", Kind: cmdline.Switch, Usage: "hold the lock together with any number of other readers"},
-			cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Usage: "give up after `DURATION` (default: never); 0: only if it is free now"},
+			cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Usage: "give up after `DURATION` (default: never); 0 means do not wait"},
 			connectWaitFlag(),
 			cmdline.Flag{Name: "ttl", Kind: cmdline.Duration, Usage: "a dead host keeps the lock for `DURATION` (default 15s)", Default: lockclient.DefaultTTL},
 			cmdline.Flag{Name: "grace", Kind: cmdline.Duration, Usage: "the time from TERM to KILL (default 5s, or a third of --ttl if that is less)"},

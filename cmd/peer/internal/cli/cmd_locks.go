@@ -28,17 +28,18 @@ func locksCommand() *cmdline.Command {
 		Synopsis: "[-o FORMAT] [--addr ADDR] [--redis URL] [NAME]",
 		Summary:  "list the locks, their holders and waiters",
 		Description: `
-Lists the locks in Redis that are held or waited for: the process that holds each
-lock, whether it uses Redis directly or through its agent (VIA), the fencing token
-(FENCE), when the lock expires unless it is renewed, and how many processes wait. With
-NAME it shows only that lock; -o wide lists the waiters in their order. A semaphore or a
-shared lock has a row for each holder, and the column SLOT counts them.
+Lists the locks in Redis that are held or waited for: the process that holds each lock,
+whether it uses Redis directly or through its agent (VIA), the fencing token (FENCE), when
+the lock expires unless it is renewed, and how many processes are waiting. With NAME it
+shows only that lock; -o wide lists the waiters in queue order. A semaphore or a shared lock
+has a row for each holder, and the SLOT column counts them.
 
-It asks the agent. If you name another Redis or key prefix, with --redis, --config or
-PEER_REDIS_PREFIX, it reads directly from Redis the locks that ` + "`peer lock`" + ` would use.
+By default, the command asks the agent. If you specify another Redis server or key prefix
+with --redis, --config or PEER_REDIS_PREFIX, it connects to Redis directly and lists the
+locks that ` + "`peer lock`" + ` would use.
 
-Without NAME it looks at all keys of the Redis database, 10,000 in each round trip, and
-shows its progress on a terminal. The agent gives up after 25 s; --redis has no limit.
+Without NAME it scans every key in the Redis database, 10,000 per round trip, and shows its
+progress on a terminal. The agent gives up after 25 s; --redis has no limit.
 
 HOLDER is MEMBER/finished if the job has ended and --at-least still keeps its lock.
 

@@ -18,15 +18,15 @@ func logLevelCommand() *cmdline.Command {
 		Synopsis: "[--for DURATION] [--addr ADDR] trace|debug|info|warn|error",
 		Summary:  "change the log level of the running agent",
 		Description: `
-The level applies until the agent restarts or reads its settings again. With --for it
-goes back to the configured level after that time, or when a reload changes log.level.`,
+The level applies until the agent restarts or reloads its settings. With --for, it reverts
+to the configured level after that time, or when a reload changes log.level.`,
 		Examples: `
-			# look closely for ten minutes
+			# enable debug logging for ten minutes
 			peer log-level --for 10m debug`,
 		ExitCodes: []int{exit.Unavailable, exit.Refused},
 		Group:     groupRun,
 		Page:      "troubleshooting",
-		Flags:     clientFlags(cmdline.Flag{Name: "for", Kind: cmdline.Duration, Usage: "go back to the configured level after `DURATION`"}),
+		Flags:     clientFlags(cmdline.Flag{Name: "for", Kind: cmdline.Duration, Usage: "revert to the configured level after `DURATION`"}),
 		Args:      []cmdline.Arg{{Name: "trace|debug|info|warn|error", Complete: completeLogLevels}},
 		Run: action(func(inv *invocation) error {
 			level := inv.Args[0]

@@ -29,7 +29,7 @@ the agent logs at its current level: see ` + "`peer log-level`" + `.`,
 		Group:     groupRun,
 		Page:      "troubleshooting",
 		Flags: clientFlags(
-			cmdline.Flag{Name: "follow", Kind: cmdline.Switch, Alias: "f", Usage: "continue with new lines"},
+			cmdline.Flag{Name: "follow", Kind: cmdline.Switch, Alias: "f", Usage: "keep printing new lines"},
 			cmdline.Flag{Name: "level", Usage: "only lines of `LEVEL` and above", Complete: completeLogLevels},
 			outputFlag()),
 		Run: action(runLogs),

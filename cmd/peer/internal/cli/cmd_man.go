@@ -15,8 +15,8 @@ func manCommand() *cmdline.Command {
 		Synopsis: "[DIR]",
 		Summary:  "write the manual as man pages",
 		Description: `
-Writes man pages for peer, for each command (peer-COMMAND) and for each topic of the
-manual (peer-TOPIC) to DIR, in man1 and man7. Without DIR it prints the page of peer.`,
+Writes man pages for peer, for each command (peer-COMMAND) and for each topic of the manual
+(peer-TOPIC) to DIR, in man1 and man7. Without DIR it prints the main page.`,
 		Examples: `
 			# for this user
 			peer man ~/.local/share/man

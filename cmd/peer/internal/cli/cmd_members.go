@@ -25,16 +25,17 @@ func membersCommand() *cmdline.Command {
 		Synopsis:   "[--state STATE] [--tag K=V] [--service NAME] [--wide] [-o FORMAT] [--addr ADDR] [NAME]",
 		Summary:    "list the members of the cluster",
 		Description: `
-Lists the members of the cluster as this agent sees them, sorted by name. The states
-are: alive; suspect, out of rotation but may recover; failed, gone without notice; left,
-stopped properly; unseen, remembered from an earlier run and not seen since the agent
-started. A drained member is shown as draining.
+Lists the members of the cluster as this agent sees them, sorted by name. A member is alive,
+suspect (out of rotation, but may recover), failed (gone without notice), left (shut down
+gracefully) or unseen (remembered from an earlier run, but not seen since the agent
+started). A drained member is shown as draining.
 
-The cause follows the state; ` + "`peer help membership`" + ` explains each. --wide describes it
-in words, and also shows services, and why a member is drained.
+Each state is followed by its cause, which ` + "`peer help membership`" + ` explains. --wide spells
+out the cause, and adds each member's services and drain reason.
 
-HEARTBEAT is the age of the last sign of life. * marks the agent that you ask. NAME may
-contain * and ?. With -o json it prints the body of GET /v1/members, unchanged.`,
+HEARTBEAT is the time since the member was last heard from. An asterisk marks the agent that
+you queried. NAME may contain * and ?. With -o json it prints the body of GET /v1/members,
+unchanged.`,
 		Examples: `
 			# all members
 			peer members
@@ -47,7 +48,7 @@ contain * and ?. With -o json it prints the body of GET /v1/members, unchanged.`
 		Page:      "membership",
 		Flags: clientFlags(
 			cmdline.Flag{Name: "state", Kind: cmdline.List, Usage: "only members in `STATE`: alive, suspect, failed, left or unseen", Complete: cmdline.FixedCompleter(memberStates...)},
-			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "only members with the tag `K=V`; several: all of them"},
+			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "only members with the tag `K=V`; all given tags must match"},
 			cmdline.Flag{Name: "service", Usage: "only members that run the service `NAME`", Complete: completeServices},
 			cmdline.Flag{Name: "wide", Kind: cmdline.Switch, Usage: "more columns; the same as -o wide"},
 			outputFlag()),

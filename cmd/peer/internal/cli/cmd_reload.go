@@ -17,11 +17,11 @@ func reloadCommand() *cmdline.Command {
 		Synopsis: "[-o FORMAT] [--addr ADDR]",
 		Summary:  "make the running agent reload its settings",
 		Description: `
-The agent reads its files again, as it does on SIGHUP. The flags and variables that it
-was started with still apply. These settings change at once: tags, services and their
-checks, seeds, the log level, the token, certificates, allowed hosts, access and DNS.
-The command lists other changed settings, which need a restart. A restart is also needed
-to change between HTTP and HTTPS, or to move DNS to an address that overlaps its old one.
+The agent reads its files again, as it does on SIGHUP. The flags and variables that it was
+started with still apply. These settings take effect immediately: tags, services and their
+checks, seeds, the log level, the token, certificates, allowed hosts, access and DNS. The
+command lists other changed settings, which need a restart. A restart is also needed to
+change between HTTP and HTTPS, or to move DNS to an address that overlaps its old one.
 
 If a setting is invalid nothing changes, and the command prints its file, line and column.`,
 		Examples: `

@@ -18,9 +18,9 @@ func rttCommand() *cmdline.Command {
 		Synopsis: "[-o FORMAT] [--addr ADDR] [NAME]",
 		Summary:  "list the round trip times to the other members",
 		Description: `
-Lists the round trip time from this agent to each live member, shortest first, as
-measured by the pings of the gossip. In a cluster of N members there is a new value
-about every 2N seconds. Members without a value come last.
+Lists the round trip time from this agent to each live member, shortest first, as measured
+by gossip pings. In a cluster of N members there is a new value about every 2N seconds.
+Members without a value come last.
 
 NAME may contain * and ?. With -o json it prints the body of GET /v1/members, unchanged.`,
 		Examples: `

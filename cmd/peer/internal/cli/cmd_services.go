@@ -27,11 +27,12 @@ Lists all instances of the services in the cluster, or of the service NAME, host
 host.
 
 ` + "`peer next NAME`" + ` returns instances whose health is passing. Instances with a warning are
-used only if no others are left, and critical or draining ones never (see ` + "`peer drain`" + `).
+used only if no others are left. Critical and draining instances are never used (see
+` + "`peer drain`" + `).
 
-Services are configured in the agent's peer.yaml, or registered while it runs. With -o
-json it prints the body of GET /v1/services, unchanged; -o addr prints one HOST:PORT a
-line. ` + "`peer help discovery`" + ` explains services from the beginning.`,
+Services are configured in the agent's peer.yaml, or registered while it runs. With -o json
+it prints the body of GET /v1/services, unchanged; -o addr prints one HOST:PORT per line.
+` + "`peer help discovery`" + ` is an introduction to services.`,
 		Examples: `
 			# everything
 			peer services
@@ -39,7 +40,7 @@ line. ` + "`peer help discovery`" + ` explains services from the beginning.`,
 			peer services web
 			# the addresses of the healthy instances, for a script
 			peer services --eligible -o addr web
-			# announce a service beside this agent, checked every 10 s
+			# announce a service on this host, checked every 10 s
 			peer services register web --port 8080 --check http://127.0.0.1:8080/healthz`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
 		Group:     groupCluster,

@@ -20,12 +20,12 @@ func registerCommand() *cmdline.Command {
 		Name:          "register",
 		Synopsis:      "NAME --port PORT [--id ID] [--check URL | --ttl DURATION] [--tag TAG] [--weight N] [--meta K=V] [--at HOST] [--local] [--addr ADDR]",
 		ShortSynopsis: "NAME --port PORT",
-		Summary:       "register a service of this host",
+		Summary:       "register a service on this host",
 		Description: `
 Announces the service NAME, which runs on the agent's host, to the whole cluster. It
-replaces an earlier registration with the same name. If several instances run on one
-host, give each an --id. The registration survives a restart of the agent only if the
-agent has a data directory (the setting data_dir).
+replaces an earlier registration with the same name. If several instances run on one host,
+give each an --id. The registration survives a restart of the agent only if the agent has a
+data directory (the data_dir setting).
 
 The agent checks the health of the service. --check takes http(s)://… (2xx passes, 429
 is a warning), tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]. With several checks the
@@ -51,7 +51,7 @@ reports its health itself, with ` + "`peer services pass NAME`" + `.
 			{Name: "expire-after", Kind: cmdline.Duration, Usage: "deregister it when it has been critical for `DURATION` (default: never)"},
 		}, checkRequestFlags, clientFlags(
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "add the tag `TAG`"},
-			cmdline.Flag{Name: "weight", Kind: cmdline.Int, Usage: "its weight `N` in load balancing, with policies such as weighted; round_robin ignores it", Default: 1},
+			cmdline.Flag{Name: "weight", Kind: cmdline.Int, Usage: "give the instance weight `N` for policies such as weighted; round_robin ignores it", Default: 1},
 			cmdline.Flag{Name: "meta", Kind: cmdline.List, Keyed: true, Usage: "add the metadata `K=V`"},
 			cmdline.Flag{Name: "at", Usage: "the instance listens at `HOST` (default: the agent's own address)"},
 			cmdline.Flag{Name: "local", Kind: cmdline.Switch, Usage: "announce it on this host only; then --at may be 127.0.0.1"},

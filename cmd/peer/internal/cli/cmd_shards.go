@@ -28,8 +28,8 @@ With NAME it lists each shard of that election: its owner, its fencing token, an
 long it has had that owner; -o name prints only the owners.
 A host whose candidate is not eligible is marked, and a note gives the reason.
 
-With --shards, --service or --yield-on-drain the data is what the owners announce by
-gossip. Other elections are read from the agent's Redis.
+For elections that use --shards, --service or --yield-on-drain, the data comes from gossip.
+Other elections are read from the agent's Redis.
 
 With -o json it prints the body of GET /v1/shards (or /v1/shards/NAME), unchanged.`,
 		Examples: `

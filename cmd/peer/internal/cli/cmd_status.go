@@ -25,8 +25,8 @@ Prints one line that says whether the cluster is healthy, the problems if there 
 and details of this agent, the cluster, Redis, and the readiness checks. Each warning
 comes with its fix.
 
-The status is not ok when a leader or shard has had no working owner for 25 s, and
-then gives the reason of each candidate.
+The status is not ok when a leader or shard has had no working owner for 25 s. The output
+then explains why each candidate is not running it.
 
 Members that the agent remembers from an earlier run, and has not seen since it started,
 count as missing. The status is not ok until they come back or are forgotten
@@ -34,7 +34,7 @@ count as missing. The status is not ok until they come back or are forgotten
 
 With -o json it prints the body of GET /v1/status, unchanged.`,
 		Examples: `
-			# is everything healthy? (for scripts: exit code 2 says no)
+			# is everything healthy? (for scripts: exit code 2 means no)
 			peer status
 			# how many are alive?
 			peer status -o template='{{.cluster.alive}}'`,

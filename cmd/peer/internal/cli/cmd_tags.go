@@ -15,14 +15,14 @@ func tagsCommand() *cmdline.Command {
 		Name:          "tags",
 		Synopsis:      "[-o FORMAT] [--addr ADDR] | set KEY=VALUE... | unset KEY...",
 		ShortSynopsis: "| set KEY=VALUE... | unset KEY...",
-		Summary:       "show or change the tags of this host",
+		Summary:       "show or change this host's tags",
 		Description: `
 Lists the tags of this host. ` + "`peer members`" + ` shows the tags of all members.
 
 Tags come from the configuration. You can change them with set and unset while the agent
-runs; all hosts know within a second. With a data directory the changes survive a
-restart. They are marked runtime in the column FROM, and CONFIGURED shows the value in
-the configuration. To go back to the configuration, set the tag to its configured value.`,
+runs; every host sees the change within a second. With a data directory the changes survive
+a restart. They are marked runtime in the FROM column, and CONFIGURED shows the value in the
+configuration. To undo a change, set the tag to its configured value.`,
 		Examples: `
 			peer tags
 			# move this host to another rack
@@ -42,8 +42,8 @@ the configuration. To go back to the configuration, set the tag to its configure
 
 func tagsSetCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name: "set", Synopsis: "[-o FORMAT] [--addr ADDR] KEY=VALUE...", Summary: "set tags of this host",
-		Description: "Sets tags of this host, which take precedence over its configuration, and lists all.",
+		Name: "set", Synopsis: "[-o FORMAT] [--addr ADDR] KEY=VALUE...", Summary: "set tags on this host",
+		Description: "Sets tags on this host, overriding its configuration, and then lists all of its tags.",
 		Examples:    "\n\t\t\tpeer tags set role=web rack=r2",
 		ExitCodes:   []int{exit.Unavailable, exit.Refused},
 		Flags:       clientFlags(outputFlag()),
@@ -64,10 +64,11 @@ func tagsSetCommand() *cmdline.Command {
 
 func tagsUnsetCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name: "unset", Synopsis: "[-o FORMAT] [--addr ADDR] KEY...", Summary: "remove tags of this host",
+		Name: "unset", Synopsis: "[-o FORMAT] [--addr ADDR] KEY...", Summary: "remove tags from this host",
 		Description: `
-Removes tags of this host, and lists those that are left. With a data directory a tag from
-the configuration also stays removed over a restart, until you set it to its configured value.`,
+Removes tags from this host and lists the remaining ones. If the agent has a data directory,
+even a tag from the configuration stays removed across restarts, until you set it to its
+configured value.`,
 		Examples:  "\n\t\t\tpeer tags unset canary",
 		ExitCodes: []int{exit.Unavailable, exit.Refused},
 		Flags:     clientFlags(outputFlag()),

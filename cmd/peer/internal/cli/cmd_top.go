@@ -30,12 +30,13 @@ func topCommand() *cmdline.Command {
 		Synopsis: "[--addr ADDR] [SERVICE]",
 		Summary:  "a live view of members, services, rotation, locks, events and elections",
 		Description: `
-Shows what this host's agent sees, updated every second, until you press q. Select a
-list with Tab, the left and right arrows, or the keys 1 to 6. Scroll with the up and
-down arrows, Page Up, Page Down, Home and End. Below each list are the last events.
+Shows what this host's agent sees, updated every second, until you press q. Select a list
+with Tab, the left and right arrows, or the keys 1 to 6. Scroll with the up and down arrows,
+Page Up, Page Down, Home and End. Below each list are the most recent events.
 
-The rotation shows which member is selected next, or with SERVICE which instance, with its
-share of the selections, and why others are left out. Viewing it does not advance it.`,
+The rotation list shows which member (or which instance of SERVICE) will be selected next,
+each one's share of the selections, and why any are excluded. Viewing the list does not
+advance the rotation.`,
 		Examples: `
 			peer top
 			# how is the load spread over the web servers?

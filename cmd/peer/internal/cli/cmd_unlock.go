@@ -23,17 +23,17 @@ func unlockCommand() *cmdline.Command {
 		ShortSynopsis: "--force NAME",
 		Summary:       "release a lock by force",
 		Description: `
-Takes the lock NAME from its holder, and gives it to the next process that waits. The
-holder is told at once, and stops its COMMAND. But both may run for half a second, or for
-up to --ttl if the holder is stopped or cannot reach Redis. A resource that checks
-the fencing token refuses the old one. A semaphore or a shared lock is taken from all its
-holders.
+Takes the lock NAME away from its holder and gives it to the next waiter. The holder is
+notified immediately and stops its COMMAND. However, the old and new COMMAND may overlap for
+half a second, or for up to --ttl if the holder is stopped or cannot reach Redis. A resource
+that checks the fencing token rejects the old holder. A semaphore or a shared lock is taken
+from all its holders.
 
 You do not need this after a crash: the lock of a dead process expires by itself.
 
-The agent releases the lock, if you are one of its operators. If you name another Redis
-or key prefix, as with --redis or --config, or if no agent runs on this host, peer
-connects to Redis directly.`,
+The agent releases the lock, if you are one of its operators. If you specify another Redis
+server or key prefix, for example with --redis or --config, or if no agent runs on this
+host, peer connects to Redis directly.`,
 		Examples: `
 			# show the holder first
 			peer locks deploy

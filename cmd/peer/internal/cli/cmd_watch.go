@@ -17,18 +17,20 @@ func watchCommand() *cmdline.Command {
 		Name:          "watch",
 		Synopsis:      "[--lock NAME [--slots N] [--no-history]] [--splay DURATION] [--tag TAG] [--all] [--once] [--reply] [--attempts N] [--addr ADDR] (SERVICE | --members | --event NAME) -- COMMAND ARG...",
 		ShortSynopsis: "(SERVICE | --members | --event NAME) -- COMMAND ARG...",
-		Summary:       "run COMMAND on changes of a service or the members, or on events",
+		Summary:       "run COMMAND when a service or the members change, or on events",
 		Description: `
-Runs COMMAND at the start, and again whenever the healthy instances of SERVICE change. COMMAND
-reads them from its standard input, as JSON in the form of GET /v1/services/{name}.
-PEER_WATCH_SERVICE is the name, and PEER_WATCH_LIVE the number of instances in rotation. With
---members it gets the members instead, in the form of GET /v1/members.
+Runs COMMAND at startup, and again whenever the healthy instances of SERVICE change. COMMAND
+reads them from its standard input, as JSON in the format of GET /v1/services/{name}.
+PEER_WATCH_SERVICE is the name, and PEER_WATCH_LIVE the number of instances in rotation.
+With --members it gets the members instead, in the format of GET /v1/members.
 
-With --event NAME it runs COMMAND for each such event from ` + "`peer event`" + `, one after the other.
-COMMAND reads the payload, and has PEER_EVENT_ID, PEER_EVENT_NAME and PEER_EVENT_FROM.
+With --event NAME it runs COMMAND for each such event from ` + "`peer event`" + `, one at a time.
+COMMAND reads the payload from standard input, and its environment includes PEER_EVENT_ID,
+PEER_EVENT_NAME and PEER_EVENT_FROM.
 
-A COMMAND that fails is run again after a pause. With --lock NAME each run holds that lock, as
-under ` + "`peer lock`" + `. SIGINT, SIGTERM and SIGHUP go to a running COMMAND, and end the watch.`,
+A COMMAND that fails is run again after a pause. With --lock NAME each run holds that lock,
+as under ` + "`peer lock`" + `. SIGINT, SIGTERM and SIGHUP are forwarded to a running COMMAND, and end
+the watch.`,
 		Examples: `
 			# write nginx's upstreams, and reload
 			peer watch web -- ./reload-nginx
@@ -41,20 +43,20 @@ under ` + "`peer lock`" + `. SIGINT, SIGTERM and SIGHUP go to a running COMMAND,
 			# keep a file of addresses up to date
 			peer watch web -- sh -c 'jq -r ".instances[].addr" >web.new && mv web.new web.list'`,
 		ExitCodes:     []int{exit.Unavailable, exit.LockLost, exit.Refused, exit.Config, exit.NotRunnable, exit.NotFound, exit.Signal},
-		ChildExitHelp: "with --once COMMAND's own",
+		ChildExitHelp: "with --once, COMMAND's exit code",
 		Group:         groupCluster,
 		Page:          "discovery",
 		RunsChild:     true,
 		Flags: append(clientFlags(
 			cmdline.Flag{Name: "members", Kind: cmdline.Switch, Usage: "watch the members of the cluster"},
 			cmdline.Flag{Name: "event", Kind: cmdline.List, Usage: "run COMMAND for each event called `NAME`"},
-			cmdline.Flag{Name: "attempts", Kind: cmdline.Int, Usage: "with --event: give an event up when COMMAND has failed `N` times (default: never)"},
-			cmdline.Flag{Name: "reply", Kind: cmdline.Switch, Usage: "with --event: send COMMAND's output to a sender that waits"},
+			cmdline.Flag{Name: "attempts", Kind: cmdline.Int, Usage: "with --event: give up on an event after COMMAND has failed `N` times (default: never)"},
+			cmdline.Flag{Name: "reply", Kind: cmdline.Switch, Usage: "with --event: send COMMAND's output to a waiting sender"},
 			cmdline.Flag{Name: "lock", Usage: "hold the lock `NAME` while COMMAND runs", Complete: completeLocks},
 			cmdline.Flag{Name: "slots", Kind: cmdline.Int, Usage: "with --lock: at most `N` hosts run COMMAND at a time"},
-			cmdline.Flag{Name: "splay", Kind: cmdline.Duration, Usage: "before each run but the first wait a random time up to `DURATION`"},
+			cmdline.Flag{Name: "splay", Kind: cmdline.Duration, Usage: "wait a random time of up to `DURATION` before each run except the first"},
 			cmdline.Flag{Name: "tag", Usage: "only instances with the tag `TAG` of the service"},
-			cmdline.Flag{Name: "all", Kind: cmdline.Switch, Usage: "also instances that are out of rotation"},
+			cmdline.Flag{Name: "all", Kind: cmdline.Switch, Usage: "include instances that are out of rotation"},
 			cmdline.Flag{Name: "once", Kind: cmdline.Switch, Usage: "run COMMAND once, with the current instances, and exit with its exit code"},
 			connectWaitFlag(),
 			cmdline.Flag{Name: "ttl", Kind: cmdline.Duration, Usage: "with --lock: a dead host keeps the lock for `DURATION` (default 15s)", Default: lockclient.DefaultTTL},

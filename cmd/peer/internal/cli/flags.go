@@ -17,11 +17,11 @@ import (
 // to an agent.
 func clientFlags(more ...cmdline.Flag) []cmdline.Flag {
 	return append(more,
-		cmdline.Flag{Name: "addr", Usage: "ask the agent at `ADDR`: HOST:PORT, http(s)://HOST:PORT or unix:///PATH (default: this host's, at its unix socket or 127.0.0.1:7980)", EnvVar: "PEER_HTTP_ADDR", NotEmpty: true},
-		cmdline.Flag{Name: "token-file", Kind: cmdline.Path, Usage: "send the agent the token in `FILE`", EnvVar: api.EnvTokenFile},
-		cmdline.Flag{Name: "ca-file", Kind: cmdline.Path, Usage: "trust agents with a certificate of the CA in `FILE`", EnvVar: api.EnvCAFile},
+		cmdline.Flag{Name: "addr", Usage: "connect to the agent at `ADDR`: HOST:PORT, http(s)://HOST:PORT or unix:///PATH (default: the local agent's unix socket or 127.0.0.1:7980)", EnvVar: "PEER_HTTP_ADDR", NotEmpty: true},
+		cmdline.Flag{Name: "token-file", Kind: cmdline.Path, Usage: "authenticate with the token in `FILE`", EnvVar: api.EnvTokenFile},
+		cmdline.Flag{Name: "ca-file", Kind: cmdline.Path, Usage: "verify the agent's certificate with the CA in `FILE`", EnvVar: api.EnvCAFile},
 		cmdline.Flag{Name: "cert-file", Kind: cmdline.Path, Usage: "use the client certificate in `FILE`", EnvVar: api.EnvCertFile},
-		cmdline.Flag{Name: "key-file", Kind: cmdline.Path, Usage: "the key of that certificate is in `FILE`", EnvVar: api.EnvKeyFile},
+		cmdline.Flag{Name: "key-file", Kind: cmdline.Path, Usage: "read the client certificate's key from `FILE`", EnvVar: api.EnvKeyFile},
 	)
 }
 
@@ -46,7 +46,7 @@ func settingFlags(paths ...string) []cmdline.Flag {
 		}
 		out = append(out, f)
 	}
-	return append(out, cmdline.Flag{Name: "config", Kind: cmdline.Path, Usage: "read the settings in `FILE`, and in conf.d beside it (default: " + locate.DefaultConfigFile + " if it is there)", EnvVar: "PEER_CONFIG", NotEmpty: true})
+	return append(out, cmdline.Flag{Name: "config", Kind: cmdline.Path, Usage: "read settings from `FILE` and the conf.d next to it (default: " + locate.DefaultConfigFile + " if it exists)", EnvVar: "PEER_CONFIG", NotEmpty: true})
 }
 
 // settingFlagExtras holds the flag properties that agent.Settings lacks, keyed by setting path.

@@ -78,7 +78,7 @@ func (cmd *Command) sections() []section {
 		fmt.Fprintf(&examples, "  %s\n", strings.Trim(line, "\t\n"))
 	}
 	if cmd.RunsChild {
-		fmt.Fprintf(&exits, "  %s; else\n", cmp.Or(cmd.ChildExitHelp, "COMMAND's own, if it ran and the lock was held until it ended"))
+		fmt.Fprintf(&exits, "  %s; otherwise:\n", cmp.Or(cmd.ChildExitHelp, "COMMAND's exit code, if it ran and held the lock until it exited"))
 	} else {
 		codes = append(codes, exit.OK)
 	}

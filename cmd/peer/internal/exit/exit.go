@@ -34,16 +34,16 @@ const (
 var Descriptions = map[int]string{
 	OK:          "success",
 	Failed:      "failure",
-	Negative:    "the answer is no: nothing matches, or not ready",
-	Usage:       "the command line is wrong",
+	Negative:    "negative result: nothing matches, or not ready",
+	Usage:       "invalid command line",
 	Unavailable: "the agent or Redis cannot be reached",
-	Timeout:     "the time ran out: for example, the lock was not obtained",
+	Timeout:     "timed out: for example, the lock was not acquired",
 	LockLost:    "the lock was lost while COMMAND ran; COMMAND was stopped",
 	Refused:     "refused: for example, a token, a password or a permission is missing",
-	Config:      "the configuration is wrong",
+	Config:      "invalid configuration",
 	NotRunnable: "COMMAND cannot be executed",
 	NotFound:    "COMMAND was not found",
-	Signal:      "ended by signal n",
+	Signal:      "terminated by signal n",
 }
 
 // Error is an error with an exit code. If Err is nil, nothing is printed.
