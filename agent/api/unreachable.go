@@ -7,7 +7,9 @@ import (
 	"io"
 	"io/fs"
 	"net"
+	"net/url"
 	"os"
+	"strings"
 	"syscall"
 
 	"github.com/peerhq/peer/internal/naming"
@@ -31,6 +33,7 @@ func (e *UnreachableError) Explain() (cause, fix string) {
 	elsewhere := naming.Choose("give the client another address (from the environment: PEER_HTTP_ADDR)", "set --addr / PEER_HTTP_ADDR")
 	start := "start one with `peer agent` or `peer dev`, or " + elsewhere
 	var ne net.Error
+	var lookup *net.DNSError
 	var untrusted *untrustedError
 	var foreign *foreignError
 	var ca x509.UnknownAuthorityError
@@ -47,6 +50,11 @@ func (e *UnreachableError) Explain() (cause, fix string) {
 		return fmt.Sprintf("the server at %s is not a peer agent (%v)", e.Addr, foreign), elsewhere
 	case errors.Is(e.Err, fs.ErrPermission):
 		return fmt.Sprintf("not allowed to open %s, as its directory is closed to this user", e.Addr), "ask as the agent's user, or " + elsewhere
+	case errors.As(e.Err, &lookup) && lookup.IsNotFound:
+		return fmt.Sprintf("no agent answers at %s (%v)", e.Addr, e.Err), "check the host name, or " + elsewhere
+	case errors.Is(e.Err, syscall.ECONNREFUSED) && isRemoteAddr(e.Addr):
+		return fmt.Sprintf("no agent answers at %s (connection refused)", e.Addr),
+			"agents listen only on loopback by default: check that the agent is running and that its http.addr covers this address (see `peer help security`), or " + elsewhere
 	case errors.Is(e.Err, syscall.ECONNREFUSED):
 		return fmt.Sprintf("no agent answers at %s (connection refused)", e.Addr), start
 	case errors.Is(e.Err, fs.ErrNotExist):
@@ -57,6 +65,19 @@ func (e *UnreachableError) Explain() (cause, fix string) {
 		return fmt.Sprintf("the agent at %s closed the connection without an answer: it has ended, or has too many clients at one time", e.Addr), "try again, or " + elsewhere
 	}
 	return fmt.Sprintf("no agent answers at %s (%v)", e.Addr, e.Err), start
+}
+
+// isRemoteAddr reports whether addr, a HOST:PORT or a URL, names a host other than loopback.
+func isRemoteAddr(addr string) bool {
+	if !strings.Contains(addr, "://") {
+		addr = "http://" + addr
+	}
+	u, err := url.Parse(addr)
+	if err != nil || u.Scheme == "unix" {
+		return false
+	}
+	host := u.Hostname()
+	return host != "" && !isLoopback(host) && !net.ParseIP(host).IsUnspecified()
 }
 
 // Unwrap returns the cause.

@@ -78,7 +78,7 @@ func (l *loader) decodeNull(n *node, path string, v reflect.Value) {
 // decodeStruct decodes a mapping into a struct.
 func (l *loader) decodeStruct(n *node, path string, v reflect.Value) {
 	if n.kind != mapping {
-		l.fail(n, path, "want a mapping of settings, not %s", n)
+		l.fail(n, path, "want a mapping of settings, not %s%s", n, shapeHint(path))
 		return
 	}
 	names := keysOf(v.Type())
@@ -111,10 +111,12 @@ func (l *loader) failUnknownKey(key *node, path string, names []string) {
 	name := key.text
 	text := fmt.Sprintf("unknown key %q", joinPath(path, name))
 	suggestion := ""
-	if near := spell.Nearest(name, names); near != "" {
+	if setting, ok := synonyms[joinPath(path, name)]; ok {
+		suggestion = setting
+	} else if near := spell.Nearest(name, names); near != "" {
 		suggestion = joinPath(path, near)
 	} else {
-		suggestion = suggestPath(path, name)
+		suggestion = suggestPath(path, strings.ReplaceAll(name, "-", "_"))
 	}
 	if suggestion != "" {
 		text += fmt.Sprintf("; did you mean %q?", suggestion)
@@ -154,7 +156,7 @@ func suggestPath(path, name string) string {
 // decodeMap decodes a mapping into a map and keeps the map's other entries.
 func (l *loader) decodeMap(n *node, path string, v reflect.Value) {
 	if n.kind != mapping {
-		l.fail(n, path, "want a mapping, not %s", n)
+		l.fail(n, path, "want a mapping, not %s; for example, {KEY: VALUE}", n)
 		return
 	}
 	if v.IsNil() {
@@ -183,7 +185,7 @@ func (l *loader) decodeSlice(n *node, path string, v reflect.Value) {
 			values[0].tag = n.tag
 		}
 	case n.kind != list:
-		l.fail(n, path, "want a list, not %s", n)
+		l.fail(n, path, "want a list, not %s; put each entry on its own line, after \"- \"", n)
 		return
 	case len(values) == 0 && v.Len() > 0:
 		l.warn(n.at, path, msgNotReplaced)

@@ -51,7 +51,7 @@ var Settings = []Setting{
 	{Path: "forget_after", Help: "forget a member after it has been gone for this much `TIME`", Default: "72h"},
 	{Path: "key_grace", Help: "let absent members rejoin with an old gossip key for this much `TIME`", Default: "72h"},
 
-	{Path: "http.addr", Flag: "http", Help: "serve the HTTP API and status page at `HOST:PORT`; none turns this off", Default: "127.0.0.1:7980", Check: orNone(checkHostPort), IsForClients: isClientAddress},
+	{Path: "http.addr", Flag: "http", Help: "serve the HTTP API and status page at `HOST:PORT`; none turns this off", Default: "127.0.0.1:7980", Check: orNone(hostPort(7980)), IsForClients: isClientAddress},
 	{Path: "http.socket", Flag: "socket", Help: "also serve the HTTP API on the unix socket `PATH`; none turns this off", UnsetHelp: "/run/peer/peer.sock, else peer.sock in $XDG_RUNTIME_DIR/peer or /tmp/peer-uidUID", Example: "/run/peer/peer.sock", Check: checkSocketPath},
 	{Path: "http.token_file", Help: "require requests over TCP to send the token in this private `FILE`", Example: "/etc/peer/http.token", Check: checkSecretFile, Reloadable: true, WatchFile: true},
 	{Path: "http.allowed_hosts", Help: "accept requests for this host `NAME`, in addition to localhost and the agent's address", Example: "[peer.example.net]", Check: checkAllowedHost, Reloadable: true},
@@ -65,11 +65,11 @@ var Settings = []Setting{
 
 	{Path: "services", Help: "the services on this host; you can also add them with peer services register", Example: servicesExample, Reloadable: true},
 
-	{Path: "dns.addr", Flag: "dns", Help: "answer DNS queries for members and services at `HOST:PORT`, such as 127.0.0.1:8600", UnsetHelp: "none", Example: "127.0.0.1:8600", Check: checkHostPort, Reloadable: true},
+	{Path: "dns.addr", Flag: "dns", Help: "answer DNS queries for members and services at `HOST:PORT`, such as 127.0.0.1:8600", UnsetHelp: "none", Example: "127.0.0.1:8600", Check: hostPort(8600), Reloadable: true},
 	{Path: "dns.domain", Help: "serve DNS names under the domain `NAME`, as in web.service.peer and web-1.node.peer", Default: "peer", Check: checkDNSDomain, Reloadable: true},
 	{Path: "dns.a_record_limit", Help: "maximum `NUMBER` of addresses in a DNS response; 0 means no limit", Default: "0", Check: checkNotNegative, Reloadable: true},
 	{Path: "dns.insecure", Help: "allow DNS on a non-loopback address, on a network you trust", Default: "false", Reloadable: true},
-	{Path: "consul.addr", Flag: "consul", Help: "serve Consul's service registration and discovery API at `HOST:PORT`, such as 127.0.0.1:8500", UnsetHelp: "none", Example: "127.0.0.1:8500", Check: checkHostPort},
+	{Path: "consul.addr", Flag: "consul", Help: "serve Consul's service registration and discovery API at `HOST:PORT`, such as 127.0.0.1:8500", UnsetHelp: "none", Example: "127.0.0.1:8500", Check: hostPort(8500)},
 	{Path: "consul.insecure", Help: "allow the Consul API on a non-loopback address, on a network you trust", Default: "false"},
 
 	{Path: "redis.url", Flag: "redis", Help: "store locks in Redis at `URL`; use PEER_REDIS_URL if it contains a password", UnsetHelp: "no locks", Example: "redis://10.0.0.9:6379", Check: checkRedisURL, Overrides: overriddenByRedisURL, Redact: lockclient.RedactURL},

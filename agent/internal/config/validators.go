@@ -38,15 +38,18 @@ func oneOf(words ...string) func(string) error {
 	}
 }
 
-func checkHostPort(v string) error {
-	_, port, err := net.SplitHostPort(v)
-	if err != nil {
-		return fmt.Errorf("%q: want HOST:PORT, for example 127.0.0.1:7980", v)
+// hostPort returns a check for HOST:PORT whose error shows an example with usualPort.
+func hostPort(usualPort int) func(string) error {
+	return func(v string) error {
+		_, port, err := net.SplitHostPort(v)
+		if err != nil {
+			return fmt.Errorf("%q: want HOST:PORT, for example 127.0.0.1:%d", v, usualPort)
+		}
+		if _, err := strconv.ParseUint(port, 10, 16); err != nil {
+			return fmt.Errorf("%q: want a port from 0 to 65535", v)
+		}
+		return nil
 	}
-	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-		return fmt.Errorf("%q: want a port from 0 to 65535", v)
-	}
-	return nil
 }
 
 func orNone(check func(string) error) func(string) error {

@@ -27,7 +27,7 @@ const (
 )
 
 const (
-	passwordFix         = "this Redis wants a password: set %s"
+	passwordFix         = "this Redis wants a password: set %s; if a password file is already set, check that it is not blank"
 	unneededPasswordFix = "this Redis has no password set: remove it from the settings"
 	rightsFix           = "give its ACL user the rights that the lock needs: `peer help security` lists them"
 	primaryFix          = "connect to the primary, not to a replica"

@@ -24,7 +24,7 @@ import (
 
 // App returns all commands, in the order of `peer help`.
 func App() *cmdline.App {
-	return &cmdline.App{Overview: overview, Version: versionCommand(), Commands: cmdline.LinkParents(
+	return &cmdline.App{Overview: overview, Hint: commandHint, Version: versionCommand(), Commands: cmdline.LinkParents(
 		agentCommand(), reloadCommand(), logLevelCommand(), logsCommand(), devCommand(),
 		statusCommand(), doctorCommand(), debugCommand(), topCommand(), membersCommand(), nextCommand(), servicesCommand(), watchCommand(), eventsCommand(), eventCommand(), rttCommand(), healthCommand(),
 		tagsCommand(), drainCommand(), undrainCommand(), joinCommand(), leaveCommand(), forgetCommand(),

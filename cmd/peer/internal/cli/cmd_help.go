@@ -34,6 +34,9 @@ func helpCommand() *cmdline.Command {
 			for _, word := range inv.Args {
 				cmd = cmdline.Find(all, word)
 				if cmd == nil {
+					if hint := commandHint(word); parent == "" && hint != "" {
+						return exit.Usagef("unknown command %q; %s", word, hint)
+					}
 					page := spell.Nearest(word, append(cmdline.Names(all), manual.Topics...))
 					if parent == "" && slices.Contains(manual.Topics, page) {
 						return exit.Usagef("unknown topic %q; did you mean %q?", word, "peer help "+page)

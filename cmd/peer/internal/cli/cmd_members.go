@@ -20,10 +20,9 @@ var memberStates = []string{"alive", "suspect", "failed", "left", string(api.Sta
 
 func membersCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:       "members",
-		SuggestFor: []string{"nodes", "peers", "hosts"},
-		Synopsis:   "[--state STATE] [--tag K=V] [--service NAME] [--wide] [-o FORMAT] [--addr ADDR] [NAME]",
-		Summary:    "list the members of the cluster",
+		Name:     "members",
+		Synopsis: "[--state STATE] [--tag K=V] [--service NAME] [--wide] [-o FORMAT] [--addr ADDR] [NAME]",
+		Summary:  "list the members of the cluster",
 		Description: `
 Lists the members of the cluster as this agent sees them, sorted by name. A member is alive,
 suspect (out of rotation, but may recover), failed (gone without notice), left (shut down

@@ -17,10 +17,9 @@ import (
 
 func shardsCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:       "shards",
-		SuggestFor: []string{"leader", "leaders", "elections", "owner", "owners"},
-		Synopsis:   "[-o FORMAT] [--addr ADDR] [NAME]",
-		Summary:    "list the owners of shards, and leaders",
+		Name:     "shards",
+		Synopsis: "[-o FORMAT] [--addr ADDR] [NAME]",
+		Summary:  "list the owners of shards, and leaders",
 		Description: `
 Lists the elections: how many shards each has, how many of them have no owner, and how many
 each host owns. A leader is the owner of the only shard, 0.

@@ -156,5 +156,9 @@ func findCommand(inv *invocation, name string) (string, error) {
 			why = "cannot be run: " + errors.Unwrap(err).Error()
 		}
 	}
+	looksLikeShell := strings.ContainsAny(name, " \t\n|&;<>$=") || name == "cd" || name == "source"
+	if code == exit.NotFound && looksLikeShell {
+		why += "; COMMAND runs without a shell, so write a shell command as: -- sh -c '...'"
+	}
 	return "", exit.WithCode(code, errors.New(inv.Name+": COMMAND "+name+" "+why))
 }

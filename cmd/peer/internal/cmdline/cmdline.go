@@ -21,6 +21,8 @@ type App struct {
 	Commands []*Command
 	Overview func() string // returns the text that --help prints
 	Version  *Command      // the command that --version runs
+	// Hint returns advice for a word that is not a command, or "". It may be nil.
+	Hint func(word string) string
 }
 
 // A Command declares one command.
@@ -40,8 +42,6 @@ type Command struct {
 	// Disruptive marks a command that stops an agent, running work or a service's traffic.
 	// Such a command is never suggested for a typo.
 	Disruptive bool
-	// SuggestFor lists other names that users try, for which this command is suggested.
-	SuggestFor []string
 	// RunsChild marks a command that runs a child process, given by the user after `--` and called
 	// COMMAND in the help. Run then gets all arguments, including `--`, and must validate how many
 	// there are.

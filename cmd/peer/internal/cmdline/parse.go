@@ -55,7 +55,7 @@ func (a *App) Run(ctx context.Context, p Process, words []string) error {
 			case c.NArg() == 0:
 				return &UsageError{text: "no command"}
 			}
-			return UnknownCommandError("", c.Args().First(), a.Commands)
+			return a.unknownCommandError(c.Args().First())
 		},
 	}
 	words, leaf := flagsFirst(a.Commands, words)
@@ -268,6 +268,15 @@ func (e *UsageError) Print(w io.Writer) {
 		path, output.Sanitize(e.text), path, e.command.Synopsis, e.command.parentPrefix+e.command.Name)
 }
 
+// unknownCommandError returns the usage error for an unknown top-level command. A hint takes
+// precedence over a similar spelling: "stop" is not a typo of "top".
+func (a *App) unknownCommandError(name string) error {
+	if a.Hint == nil || a.Hint(name) == "" {
+		return UnknownCommandError("", name, a.Commands)
+	}
+	return &UsageError{text: fmt.Sprintf("unknown command %q; %s", name, a.Hint(name))}
+}
+
 // UnknownCommandError returns the usage error for a name that is not among the commands in all. parent is the
 // name of their parent command and a space, or "".
 func UnknownCommandError(parent, name string, all []*Command) error {
@@ -281,11 +290,6 @@ func UnknownCommandError(parent, name string, all []*Command) error {
 // suggestion returns the command that was probably meant by name, or "". Users tend to run a
 // suggestion unchecked, so a Disruptive command is never suggested for a typo.
 func suggestion(name string, all []*Command) string {
-	for _, cmd := range all {
-		if slices.Contains(cmd.SuggestFor, name) {
-			return cmd.Name
-		}
-	}
 	near := spell.Nearest(name, Names(all))
 	if cmd := Find(all, near); cmd == nil || cmd.Disruptive {
 		return ""
@@ -307,7 +311,7 @@ func parseErrorMessage(err error, cmd *Command) string {
 				return fmt.Sprintf("%s; it is a flag of `%s`", s, sub.FullName())
 			}
 		}
-		if near := spell.Nearest(name, cmd.flagNames()); near != "" {
+		if near := cmd.suggestFlag(name); near != "" {
 			s += fmt.Sprintf("; did you mean %s?", withDashes(near))
 		}
 		return s
@@ -328,6 +332,21 @@ func parseErrorMessage(err error, cmd *Command) string {
 		return fmt.Sprintf("%s for %s: %s", head, withDashes(name), why)
 	}
 	return strings.Replace(text, " for -", " for --", 1)
+}
+
+// flagSynonyms maps flag names that users know from other tools to ours.
+var flagSynonyms = map[string]string{
+	"seed": "join", "seeds": "join", "peers": "join", "retry-join": "join",
+	"node": "name", "config-file": "config", "http-addr": "addr", "redis-url": "redis",
+	"format": "output", "timeout": "wait",
+}
+
+// suggestFlag returns the flag of cmd that was probably meant by name, or "".
+func (cmd *Command) suggestFlag(name string) string {
+	if f := cmd.LookupFlag(flagSynonyms[name]); f != nil {
+		return f.Name
+	}
+	return spell.Nearest(name, cmd.flagNames())
 }
 
 // kindHints describes the valid values of a Kind, for parse errors.
