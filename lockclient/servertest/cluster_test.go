@@ -2,12 +2,16 @@ package servertest_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
@@ -87,5 +91,76 @@ func TestRequestLeavesAHungPrimary(t *testing.T) {
 				t.Error(err)
 			}
 		})
+	}
+}
+
+// A dead primary stays in the reply to CLUSTER SHARDS, both before and after it is replaced.
+func TestOwnClusterClientWithAFailedPrimary(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	nodes := threePrimaries(t)
+	dead := nodes[0]
+	survivors := nodes[1:]
+	const name = "b" // in slot 3300, which belongs to the first node
+	deadID := fmt.Sprint(dead.Do("CLUSTER", "MYID"))
+	replica := locktest.StartRedis(t, "--cluster-enabled", "yes", "--cluster-config-file", "nodes.conf", "--cluster-replica-no-failover", "yes")
+	for _, n := range nodes {
+		host, port, _ := net.SplitHostPort(n.Addr)
+		replica.Do("CLUSTER", "MEET", host, port)
+	}
+	replica.Await("cluster_state:ok", "CLUSTER", "INFO")
+	replica.Do("CLUSTER", "REPLICATE", deadID)
+	replica.Await("master_link_status:up", "INFO", "replication")
+	for _, n := range survivors {
+		n.Await("slave", "CLUSTER", "NODES")
+		n.Do("CONFIG", "SET", "cluster-node-timeout", "2000")
+	}
+	dead.Kill()
+	for _, n := range survivors {
+		n.Await("master,fail ", "CLUSTER", "NODES")
+	}
+	for _, n := range survivors {
+		n.Do("CONFIG", "SET", "cluster-node-timeout", "60000")
+	}
+
+	rdb := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{survivors[0].Addr}})
+	t.Cleanup(func() { rdb.Close() })
+	c := locktest.Started(t, lockclient.Config{Redis: rdb})
+	_, err := c.Inspect(t.Context(), name)
+	if u, ok := errors.AsType[*lockclient.UnavailableError](err); !ok || u.Fix == "" {
+		t.Errorf("Inspect before the failover: got %v, want an UnavailableError with a fix", err)
+	}
+	if _, err := c.List(t.Context()); err == nil {
+		t.Error("List before the failover omits the dead primary's locks without an error")
+	}
+
+	replica.Do("CLUSTER", "FAILOVER", "TAKEOVER")
+	for _, n := range append(survivors, replica) {
+		n.Await("cluster_state:ok", "CLUSTER", "INFO")
+	}
+	(&failoverSet{t: t}).await("List works after the failover", func() bool {
+		_, err := c.List(t.Context())
+		return err == nil
+	})
+	locktest.Hold(t, c, name)
+	if infos, err := c.List(t.Context()); err != nil || len(infos) != 1 {
+		t.Errorf("List after the failover: got %v, %v, want one lock", infos, err)
+	}
+}
+
+// The reason why a client cannot find a lock's node reaches the caller.
+func TestClusterWithoutSlots(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	for want, args := range map[string][]string{
+		"it is not a Cluster":                      nil,
+		"the Cluster does not serve all its slots": {"--cluster-enabled", "yes", "--cluster-config-file", "nodes.conf"},
+	} {
+		s := locktest.StartRedis(t, args...)
+		s.Need("7.0")
+		c := locktest.Started(t, lockclient.Config{URL: "redis+cluster://" + s.Addr})
+		if _, err := c.Inspect(t.Context(), "demo"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
 	}
 }

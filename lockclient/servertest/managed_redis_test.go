@@ -45,6 +45,7 @@ func releasedACLs() []acl {
 	return []acl{
 		{"v0.1.0", base, cluster, "&* +subscribe +ping" + sentinel, "+wait", "+info"},
 		{"v0.2.0", base + " +select", cluster + " +asking", "+sentinel|master" + sentinel, "+wait", "+info"},
+		{"v0.6.0", strings.Replace(base, "+script|load", "+select", 1), cluster + " +asking", "+sentinel|master" + sentinel, "+wait", "+info"},
 	}
 }
 

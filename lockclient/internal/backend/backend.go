@@ -17,6 +17,7 @@ package backend
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"maps"
 	"net"
 	"net/netip"
@@ -183,8 +184,11 @@ func (b *Backend) serverFor(ctx context.Context, key string) (*Server, error) {
 		}
 	}
 	node, err := b.cluster.MasterForKey(b.lifetime, key) // does not wait, since the slots are known
-	if err != nil {
+	if errors.Is(err, redis.ErrClosed) {
 		return nil, b.classifyError(b.Addr, err)
+	}
+	if err != nil { // the slot has no live primary, which Redis would report as CLUSTERDOWN
+		return nil, &Error{Addr: b.Addr, Cause: CauseOther, Action: Retry, Err: err, text: unservedText, Fix: unservedFix, notExecuted: true}
 	}
 	return b.serverOf(node), nil
 }
@@ -244,6 +248,7 @@ func (b *Backend) loadSlots(l *slotsLoad) {
 		l.servers = append(l.servers, b.serverOf(node))
 		return nil
 	}))
+	l.servers = b.slotOwners(l.servers)
 	b.mu.Lock()
 	b.loading = nil
 	known := slices.Collect(maps.Values(b.servers))
@@ -259,4 +264,33 @@ func (b *Backend) loadSlots(l *slotsLoad) {
 			s.resendOverdue(time.Now().Add(-defaultProbeAfter))
 		}
 	}
+}
+
+// slotOwners returns the primaries that own a slot, or all of them if it cannot tell. Since v9.24,
+// go-redis also lists primaries without slots, such as a dead one that has been replaced. It does
+// not expose its slot map, so the slots are looked up one at a time, in memory.
+func (b *Backend) slotOwners(primaries []*Server) []*Server {
+	if b.cfg.Redis == nil || len(primaries) < 2 { // slotsHook reports only owners
+		return primaries
+	}
+	var owners []*Server
+	var previous *redis.Client
+	for _, tag := range slotTags() {
+		node, err := b.cluster.MasterForKey(b.lifetime, tag)
+		if err != nil { // an owner is down, and Scan must not skip it
+			return primaries
+		}
+		if node == previous {
+			continue
+		}
+		previous = node
+		s := b.serverOf(node)
+		if !slices.Contains(primaries, s) { // the slot has just moved, or has no owner
+			return primaries
+		}
+		if !slices.Contains(owners, s) {
+			owners = append(owners, s)
+		}
+	}
+	return owners
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"sync"
 )
 
 // A user-supplied client (Config.Redis) may hide a ClusterClient where unwrap cannot find it, as a
@@ -56,12 +57,21 @@ func lacksCommand(err error) bool {
 
 // keyInSlot returns a key with this prefix that hashes to slot.
 func keyInSlot(prefix string, slot int) string {
-	for i := 0; ; i++ {
-		if tag := strconv.Itoa(i); slotOf(tag) == slot%clusterSlots {
-			return prefix + "{" + tag + "}"
+	return prefix + slotTags()[slot%clusterSlots]
+}
+
+// slotTags returns a hash tag, with its braces, for each slot.
+var slotTags = sync.OnceValue(func() []string {
+	tags := make([]string, clusterSlots)
+	for i, found := 0, 0; found < clusterSlots; i++ {
+		tag := strconv.Itoa(i)
+		if slot := slotOf(tag); tags[slot] == "" {
+			tags[slot] = "{" + tag + "}"
+			found++
 		}
 	}
-}
+	return tags
+})
 
 // slotOf returns the hash slot of a hash tag: its CRC-16/XMODEM, modulo the number of slots.
 // go-redis does not export this function.

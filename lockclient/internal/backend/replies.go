@@ -37,6 +37,8 @@ const (
 	scriptFix           = "locks need that command: use a Redis 6 or later, or a Valkey, that has not disabled it; `peer help redis` lists hosted services"
 	movingText          = "the Cluster is moving the lock to another node"
 	movingFix           = "wait until its slot has moved; held locks stay"
+	unservedText        = "the Cluster does not serve all its slots"
+	unservedFix         = "see CLUSTER INFO there"
 )
 
 // A replyRule classifies the error replies that begin with prefix. cause, text and fix become the
@@ -65,8 +67,8 @@ var replyRules = []replyRule{
 	{"TRYAGAIN", Retry, CauseOther, movingText, movingFix},
 	{"ERR Script attempted to access a non local key", Retry, CauseOther, movingText, movingFix},
 	{"Lua script attempted to access a non local key", Retry, CauseOther, movingText, movingFix},
-	{"CLUSTERDOWN", Retry, CauseOther, "the Cluster does not serve all its slots", "see CLUSTER INFO there"},
-	{"ERR Script attempted to execute a write command while the cluster is down", Retry, CauseOther, "the Cluster does not serve all its slots", "see CLUSTER INFO there"},
+	{"CLUSTERDOWN", Retry, CauseOther, unservedText, unservedFix},
+	{"ERR Script attempted to execute a write command while the cluster is down", Retry, CauseOther, unservedText, unservedFix},
 	{"LOADING", Retry, CauseLoading, "it is reading its data", "wait until this Redis has read its data"},
 	{"BUSY", Retry, CauseOther, "it is busy with another program's script", "wait, or send it SCRIPT KILL"},
 	{"NOREPLICAS", Retry, CauseReadOnly, "it takes no writes with so few replicas", "this Redis has too few replicas to accept writes"},

@@ -3,10 +3,12 @@ package backend
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -39,6 +41,10 @@ func (b *Backend) newClusterClient(opt *redis.UniversalOptions) *redis.ClusterCl
 // A slotsHook answers CLUSTER SLOTS with the reply of the fastest node. By itself go-redis queries
 // the known nodes one by one, and the seeds only after all of those have failed. That is too slow
 // if every node has a new address, and only a seed's DNS name still leads to the Cluster.
+//
+// Since v9.24, go-redis tries CLUSTER SHARDS first. The hook answers that from CLUSTER SLOTS too,
+// because the documented ACL does not allow CLUSTER SHARDS. Refusing the command would not do:
+// go-redis would then report the refusal in place of any error from CLUSTER SLOTS.
 type slotsHook struct {
 	b     *Backend
 	opt   *redis.UniversalOptions
@@ -49,25 +55,59 @@ type slotsHook struct {
 // ProcessHook implements redis.Hook.
 func (h slotsHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
-		wanted, ok := cmd.(*redis.ClusterSlotsCmd)
-		if !ok {
-			return next(ctx, cmd)
-		}
-		slots, err := h.readHedged()
-		if err != nil {
+		switch cmd := cmd.(type) {
+		case *redis.ClusterSlotsCmd:
+			slots, err := h.load()
+			cmd.SetVal(slots)
+			return err
+		case *redis.ClusterShardsCmd:
+			slots, err := h.load()
+			cmd.SetVal(shardsOf(slots))
+			if _, ok := errors.AsType[*dialError](err); ok {
+				// Unless it sees a net.Error, go-redis dials the node again for CLUSTER SLOTS.
+				return &net.OpError{Op: "dial", Err: err}
+			}
 			return err
 		}
-		wanted.SetVal(slots)
-		var addrs []string
-		for _, slot := range slots {
-			for _, n := range slot.Nodes {
-				addrs = append(addrs, n.Addr)
-			}
-		}
-		h.known.Store(&addrs)
-		h.b.dialer.limiter.reset()
-		return nil
+		return next(ctx, cmd)
 	}
+}
+
+// load reads the slots, and remembers their nodes for the next time.
+func (h slotsHook) load() ([]redis.ClusterSlot, error) {
+	slots, err := h.readHedged()
+	if err != nil {
+		return nil, err
+	}
+	var addrs []string
+	for _, slot := range slots {
+		for _, n := range slot.Nodes {
+			addrs = append(addrs, n.Addr)
+		}
+	}
+	h.known.Store(&addrs)
+	h.b.dialer.limiter.reset()
+	return slots, nil
+}
+
+// shardsOf converts slots to a reply to CLUSTER SHARDS, with one shard for each range. Every node
+// is reported as online, so that a call to a dead node fails with its address and the cause.
+func shardsOf(slots []redis.ClusterSlot) []redis.ClusterShard {
+	var shards []redis.ClusterShard
+	for _, slot := range slots {
+		shard := redis.ClusterShard{Slots: []redis.SlotRange{{Start: int64(slot.Start), End: int64(slot.End)}}}
+		for i, n := range slot.Nodes {
+			host, port, _ := net.SplitHostPort(n.Addr)
+			node := redis.Node{Endpoint: host, Role: "replica", Health: "online"}
+			node.Port, _ = strconv.ParseInt(port, 10, 64)
+			if i == 0 {
+				node.Role = "master"
+			}
+			shard.Nodes = append(shard.Nodes, node)
+		}
+		shards = append(shards, shard)
+	}
+	return shards
 }
 
 // readHedged asks the hook's node for the slots and, after each failure or hedgeDelay, also a seed
