@@ -128,7 +128,7 @@ func Load(src Sources) (Effective, error) {
 		again, err := Load(src)
 		return again.Config, err
 	}
-	from.WarnPasswordFiles()
+	from.WarnPasswordSpaces()
 	e.Config.origins = from.Origins()
 	e.Config.warnings = from.Warnings
 	e.Files = append(from.Files, config.NamedFiles(e.Config)...)

@@ -42,7 +42,7 @@ func (in input) load(t *testing.T) (c agent.Config, values string, warnings []st
 	e, err := config.Load(config.Sources{
 		File: "etc/peer.yaml", Optional: true, Environ: []string{in.env}, Flags: map[string][]string{flag: {value}},
 	}, &c)
-	e.WarnPasswordFiles()
+	e.WarnPasswordSpaces()
 	var set []string
 	for _, v := range config.Values(c, e.Origins()) {
 		if v.From != "default" {

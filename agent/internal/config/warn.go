@@ -139,20 +139,15 @@ func (l *loader) warnMissingPassword() {
 	}
 }
 
-// WarnPasswordFiles warns if a Redis password file is blank or has spaces around the password. It
-// is not part of Load, because most callers of Load have no need to read secrets.
-func (e *Effective) WarnPasswordFiles() {
+// WarnPasswordSpaces warns about spaces around the password in a Redis password file. It is not
+// part of Load, because most callers of Load have no need to read secrets.
+func (e *Effective) WarnPasswordSpaces() {
 	for _, path := range []string{"redis.password_file", "redis.sentinel_password_file"} {
 		file := e.value(path).String()
 		if checkReadable(file) != nil {
 			continue
 		}
-		password, err := secret.ReadPassword(file)
-		switch {
-		case err != nil: // reported by the setting's Check
-		case password == "":
-			e.warn(e.origins[path], path, "the file %s contains no password: write the password into it, or remove the setting", file)
-		case password != strings.Trim(password, " \t"):
+		if password, _ := secret.ReadPassword(file); password != strings.Trim(password, " \t") {
 			e.warn(e.origins[path], path, "the spaces around the password in this file are part of it: remove them, unless they belong to it")
 		}
 	}
