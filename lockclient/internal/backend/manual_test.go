@@ -15,7 +15,7 @@ func TestManualReplies(t *testing.T) {
 	}
 	listed := map[string]Action{}
 	for action, words := range map[Action]string{
-		LoadScript: "sends the script", Redirect: "asks the node", Reconnect: "resolves the name", Retry: "asks again", NeedsOperator: "reports it", Final: "final",
+		LoadScript: "sends the script", Redirect: "asks the node", Reconnect: "resolves the name", Retry: "retries", NeedsOperator: "fails a new request", Final: "final",
 	} {
 		row := regexp.MustCompile(`(?m)^\|(.*)\| ` + words).Find(page)
 		for _, m := range regexp.MustCompile("`(.*?)`").FindAllSubmatch(row, -1) {
