@@ -36,7 +36,7 @@ func TestUnavailable(t *testing.T) {
 	}{
 		{
 			name: "no password", args: []string{"--requirepass", "secret"},
-			cause: lockclient.CausePassword, text: "set Config.PasswordFile; if a password file is already set, check that it is not blank",
+			cause: lockclient.CausePassword, text: "set Config.PasswordFile, or the password in Config.URL or in your own client; if a password file is already set, check that it is not blank",
 		},
 		{
 			name: "replica", prepare: []string{"REPLICAOF", "127.0.0.1", "1"}, mend: []string{"REPLICAOF", "NO", "ONE"},
