@@ -163,7 +163,7 @@ func TestHeldInstanceSurvivesReplacedWorkers(t *testing.T) {
 }
 
 func TestHeldInstanceReturnsAfterAgentRestart(t *testing.T) {
-	for _, stop := range []func(*testcluster.Node){(*testcluster.Node).Stop, (*testcluster.Node).Kill} {
+	for _, killed := range []bool{false, true} {
 		for _, check := range []*api.ServiceCheck{nil, {TTLMS: 60_000}, {TCP: "127.0.0.1:8000"}} {
 			testcluster.Virtual(t, func(w *testcluster.World) {
 				other := w.Start(testcluster.Spec{Name: "other"})
@@ -179,9 +179,15 @@ func TestHeldInstanceReturnsAfterAgentRestart(t *testing.T) {
 				remote := describeWeb(other.Client())
 				a := announceWeb(w.TB, host.Client(), api.Registration{Port: 8000, Check: check})
 				waitForValue(w, 5*time.Second, "web-8000 passing", remote)
-				stop(host)
+				if killed {
+					host.Kill()
+				} else {
+					host.Stop()
+				}
 				w.Sleep(20 * time.Second)
-				if a.Err() == nil || strings.Contains(host.Log(), "process has ended") || strings.Contains(remote(), "critical") {
+				// A simulated kill closes the sockets first, so the agent may log what a dead process cannot.
+				loggedCrash := !killed && strings.Contains(host.Log(), "process has ended")
+				if a.Err() == nil || loggedCrash || strings.Contains(remote(), "critical") {
 					w.Errorf("while the agent is down: %v, %s\n%s", a.Err(), remote(), host.Log())
 				}
 				host.Restart(nil)
