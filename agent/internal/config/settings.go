@@ -38,7 +38,7 @@ var Settings = []Setting{
 	{Path: "name", Flag: "name", Help: "use `NAME` as this member's name, which must be unique in the cluster", UnsetHelp: "the host name", Example: "web-1", Check: checkMemberName},
 	{Path: "cluster", Flag: "cluster", Help: "only join members that have the same cluster `LABEL`", Default: "peer", Check: checkLabel},
 	{Path: "tags", Flag: "tag", Help: "tag this member with `K=V`", Example: "{role: web, rack: r1}", Reloadable: true},
-	{Path: "zone_tag", Help: "prefer members whose tag `NAME` has the same value as this member's", UnsetHelp: "none", Example: "zone"},
+	{Path: "zone_tag", Help: "prefer instances in the same zone; the tag `NAME` holds the zone of each member", UnsetHelp: "none", Example: "zone"},
 
 	{Path: "bind", Flag: "bind", Help: "listen for gossip at `HOST:PORT`, over UDP and TCP", UnsetHelp: "127.0.0.1:7946; with a key 0.0.0.0:7946", Example: "0.0.0.0:7946", Check: checkBind},
 	{Path: "advertise", Flag: "advertise", Help: "tell others to reach this member at `HOST[:PORT]`", UnsetHelp: "the address used to reach the seeds", Example: "10.0.0.1:7946", Check: checkAdvertise},
@@ -49,7 +49,7 @@ var Settings = []Setting{
 	{Path: "gossip_insecure", Flag: "gossip-insecure", Help: "allow gossip on a non-loopback address without a key, on a network you trust", Default: "false"},
 	{Path: "data_dir", Flag: "data-dir", Help: "store known members, registered services, tags and drains in `DIR`, so they survive a restart", Example: "/var/lib/peer"},
 	{Path: "forget_after", Help: "forget a member after it has been gone for this much `TIME`", Default: "72h"},
-	{Path: "key_grace", Help: "let absent members rejoin with an old gossip key for this much `TIME`", Default: "72h"},
+	{Path: "key_grace", Help: "the `TIME` after a key rotation during which members can rejoin with the old key", Default: "72h"},
 
 	{Path: "http.addr", Flag: "http", Help: "serve the HTTP API and status page at `HOST:PORT`; none turns this off", Default: "127.0.0.1:7980", Check: orNone(hostPort(7980)), IsForClients: isClientAddress},
 	{Path: "http.socket", Flag: "socket", Help: "also serve the HTTP API on the unix socket `PATH`; none turns this off", UnsetHelp: "/run/peer/peer.sock, else peer.sock in $XDG_RUNTIME_DIR/peer or /tmp/peer-uidUID", Example: "/run/peer/peer.sock", Check: checkSocketPath},
