@@ -88,7 +88,10 @@ func (ms *membership) start(cc cluster.Config, r *registry.Registry, report func
 	})
 	ms.outliers = outlier.New(outlier.Config{Cluster: ms.cluster, State: ms.catalog.State, SetEjected: r.SetFailing, Logger: ms.logger})
 	close(ready)
-	return nil
+	// The cluster has already queued this member's own join. Waiting for it keeps the events of
+	// components that start later, such as redis_up, from overtaking it.
+	_, err = ms.feed.Events(context.Background(), api.EventID{})
+	return err
 }
 
 func (ms *membership) stop(ctx context.Context) error {
