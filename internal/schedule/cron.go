@@ -95,15 +95,22 @@ func (f cronField) parse(list string) (set uint64, ok bool) {
 		if m == nil {
 			return 0, false
 		}
-		from, to, by, rest := m[1], m[2], m[3], m[4]
-		first, last, step := f.low, f.high, 1
+		from := m[1]
+		to := m[2]
+		by := m[3]
+		rest := m[4]
+		first := f.low
+		last := f.high
+		step := 1
 		switch {
 		case to != "":
-			first, last = f.value(from), f.value(to[1:])
+			first = f.value(from)
+			last = f.value(to[1:])
 		case from != "" && by != "":
 			return 0, false
 		case from != "":
-			first, last = f.value(from), f.value(from)
+			first = f.value(from)
+			last = first
 		}
 		if by != "" {
 			step, _ = strconv.Atoi(by[1:]) // 0 if it is not a number
