@@ -11,12 +11,11 @@
 //
 // # Features
 //
-//   - The member list shows whether each member is alive, suspect, failed or left, along with when
+//   - The member list shows each member's state (Alive, Suspect, Failed or Left), along with when
 //     and why it entered that state.
 //   - Each time a peer starts, it gets a new identity, called an instance. A restarted peer
 //     replaces its previous instance immediately, even if its address has changed. If two live
-//     peers have the same name, every view lists both and keeps only the one that started first in
-//     rotation.
+//     peers have the same name, every view lists both, but only the older one stays in rotation.
 //   - Failure detection has two stages. The fast stage detects a crash in milliseconds and a silent
 //     host in under two seconds, and its decisions are easy to reverse. The final verdict takes
 //     longer and is more reliable.

@@ -42,8 +42,8 @@
 // monotonic clock. It starts counting before it sends the request and subtracts a 1% safety margin.
 // If the process is paused past that deadline, the context is canceled as soon as the process
 // resumes. When a Linux machine wakes from suspend, cancellation can take two seconds, but
-// [Lock.Valid] reports the loss immediately. On other systems, the holder notices the loss only at
-// its next renewal.
+// [Lock.Valid] reports the loss immediately. On other operating systems, a holder that wakes from
+// suspend notices the loss only at its next renewal.
 //
 // Fencing: each time a lock is granted, it comes with a fencing token, a number that is greater
 // than all earlier tokens for that lock. This remains true even if Redis loses its data, provided

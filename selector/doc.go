@@ -32,8 +32,9 @@
 // # Each client has its own order
 //
 // If all clients used the same order, they would all fail over from a dead peer to the same
-// successor and double its load. The order therefore depends on Config.Seed, which is the client's
-// name. This spreads a dead peer's requests across all the other peers.
+// successor and double its load. The order therefore depends on Config.Seed, which is random by
+// default. A long-running client can use its own name as the seed. Because the orders differ, a
+// dead peer's requests are spread across all the other peers.
 //
 // With [ByKey], on the other hand, all clients map a given key to the same peer. When a peer joins
 // or leaves, only that peer's keys move. See [Selector.NextFor] for the one exception.
@@ -46,13 +47,14 @@
 //
 // Peers are grouped into three tiers: [Live], [Cooling] and [LastResort]. The selector picks from
 // the first tier that is not empty, so it always returns a peer if it has any. If most peers appear
-// to be failing, the problem is probably with the client or its network. For that reason, no more
-// than half of the peers cool down at once, unless another peer is known to be working.
+// to be failing, the problem is probably with the client or its network. For that reason, the
+// selector normally puts at most half of the peers in cooldown. It exceeds that limit only if it
+// knows that one of the remaining peers is working.
 //
 // A peer that returns errors quickly can look idle and fast, but no policy rewards it with more
 // requests. If a peer fails or rejects noticeably more requests than the others, its low load or
-// latency does not attract extra traffic. The only exception is when the other peers are overloaded
-// and the failing peer still serves at least a fifth of its requests.
+// latency does not attract extra traffic. There is one exception: when the other peers are
+// overloaded, a failing peer can get extra traffic as long as at least 20% of its requests succeed.
 //
 // [Fastest] also avoids peers that are slow or that fail intermittently. For example, suppose that
 // one server in ten responds 200 ms late, takes three times as long as the rest, or fails 30% of

@@ -20,7 +20,7 @@ import (
 // What the manual promises to holders, in its words.
 const (
 	keepTheLock    = "keep the lock"
-	loseByDeadline = "lose it, and stop before the next one begins"
+	loseByDeadline = "lose it, and stop before the next holder starts"
 	loseAtRenewal  = "are told at their next renewal"
 	loseAtOnce     = "are told as soon as they can be reached"
 )
@@ -178,7 +178,7 @@ var guarantees = []guarantee{
 		},
 	},
 	{
-		fault: "a release by force", holders: loseAtOnce, waiters: keepTheirOrder, brief: true,
+		fault: "a forced release", holders: loseAtOnce, waiters: keepTheirOrder, brief: true,
 		begin: func(d *deployment, cells []*lockCell) {
 			for _, c := range cells {
 				locktest.Must[lockclient.Info](d.t)(c.newcomer.ForceRelease(d.t.Context(), c.Name))
