@@ -17,7 +17,7 @@ import (
 
 // checkRequestFlags configure the request and the TLS verification of an HTTP or gRPC health check.
 var checkRequestFlags = []cmdline.Flag{
-	{Name: "header", Kind: cmdline.List, Usage: "make checks send the header `'NAME: VALUE'`; @FILE reads such lines, and keeps a secret out of the process list"},
+	{Name: "header", Kind: cmdline.List, Usage: "make checks send the header `'NAME: VALUE'`; @FILE reads headers from FILE, one per line, which keeps secrets out of the process list"},
 	{Name: "method", Usage: "use `METHOD` for HTTP checks (default GET)"},
 	{Name: "disable-redirects", Kind: cmdline.Switch, Usage: "do not follow redirects in HTTP checks (default: follow them on the same host and port)"},
 	{Name: "grpc-use-tls", Kind: cmdline.Switch, Usage: "use TLS for gRPC checks"},

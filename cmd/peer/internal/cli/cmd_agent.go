@@ -36,9 +36,9 @@ page and metrics. The log goes to standard error.
 Flags override environment variables, which override peer.yaml and the files in the conf.d
 directory next to it. Every setting except services has a variable, named after its path in
 the file: http.addr is PEER_HTTP_ADDR. An empty variable counts as unset. Other commands
-also read PEER_HTTP_ADDR to find the agent. They accept a URL or a socket path too; the
-agent itself uses only HOST:PORT. ` + "`peer config show`" + ` prints the resulting settings, and
-` + "`peer config validate`" + ` checks them.
+also read PEER_HTTP_ADDR to find the agent. For those commands it can also be a URL or a
+socket path, but the agent only uses a value of the form HOST:PORT. ` + "`peer config show`" + `
+prints the resulting settings, and ` + "`peer config validate`" + ` checks them.
 
 Without a gossip key the agent listens on loopback only. If a seed or Redis is unreachable,
 the agent starts anyway, reports the problem in its status, and keeps trying. If it is
@@ -49,9 +49,10 @@ leaving, and exits within five seconds. A second signal stops it immediately. On
 reloads its settings, as with ` + "`peer reload`" + `.
 
 Under systemd it supports Type=notify, notify-reload and WatchdogSec. During startup,
-` + "`systemctl status`" + ` shows what the agent is waiting for, and a missing address extends the
-startup timeout to at most five minutes. Journal entries have priorities, so
-` + "`journalctl -p warning`" + ` works. The agent adds its own timestamp to them only in JSON format.`,
+` + "`systemctl status`" + ` shows what the agent is waiting for. While it waits for an address, the
+agent extends the startup timeout, up to a total of five minutes. Journal entries have
+priorities, so ` + "`journalctl -p warning`" + ` works. The journal records the time, so the agent
+omits its own timestamps unless it logs in JSON.`,
 		Examples: `
 			# one agent, alone
 			peer agent

@@ -38,8 +38,9 @@ password files that they refer to. It prints every error or, if there are none, 
 that it read. To test ports and the network, use ` + "`peer doctor`" + `.
 
 It warns on standard error about valid but suspicious settings, such as ${VAR} in a value or
-a file in conf.d that is not read, and about a path or a port that the agent's user or the
-sandbox of peer.service does not allow. Warnings cause a failure only with --strict.`,
+a file in conf.d that is not read. It also warns if the agent could not use a path or port
+because of its user's permissions or the systemd sandbox in peer.service. Warnings cause a
+failure only with --strict.`,
 				Examples: `
 					peer config validate --strict --config /etc/peer/peer.yaml`,
 				ExitCodes: []int{exit.Config},
@@ -53,8 +54,8 @@ sandbox of peer.service does not allow. Warnings cause a failure only with --str
 				Summary:       "print all settings, and where they come from",
 				Description: `
 Prints all settings in the format of peer.yaml (-o yaml), including defaults, without
-passwords. With --origin, and in every other FORMAT, it also shows where each value comes
-from: a flag, a variable, a line of a file, or the default.
+passwords. With --origin, or with a FORMAT other than yaml, it also shows where each value
+comes from: a flag, a variable, a line of a file, or the default.
 
 With --running it asks the running agent, whose settings may be older than the files. Tags
 set by ` + "`peer tags`" + ` and a level set by ` + "`peer log-level`" + ` are marked runtime. Only operators

@@ -38,8 +38,8 @@ beyond loopback.
 
 The agents are called dev-1, dev-2 and so on. The first one listens at --http, where the
 other commands find it; ` + "`peer lock`" + ` uses its Redis. If an agent is already running on this
-host, or Redis is configured, the commands use those instead, so add the --addr flag that
-peer dev prints. Ctrl-C stops everything.
+host, or Redis is configured, the commands use those instead. To reach the test cluster in
+that case, add the --addr flag that peer dev prints. Ctrl-C stops everything.
 
 A demo workload runs alongside the agents: 12 shards (the service dev-shards), a leader (the
 service dev-leader), and the job dev-job, which runs every 10 s and fails one time in five.

@@ -29,11 +29,12 @@ func doctorCommand() *cmdline.Command {
 		Description: `
 Tests everything that a cluster depends on, without changing anything.
 
-Between this host and every member (or only NAME), it tests UDP and TCP in both directions
-at the advertised addresses, large datagrams, clocks, keys, versions and pauses. If you are
+It tests whether this host and each member (or only NAME) can reach each other at their
+advertised addresses over UDP and TCP, and whether large datagrams get through. It also
+compares their clocks, keys and versions, and looks for agents that have stalled. If you are
 an operator of the agent, it checks this host's settings, files and data directory. In
-Redis, it acquires a lock, waits for it and hands it over, and checks the user's
-permissions, the eviction policy and the replicas.
+Redis, it tests acquiring, waiting for and handing over a lock. It also checks the Redis
+user's permissions, the eviction policy and the replicas.
 
 It also connects to each instance in rotation that is announced at an address of this host.
 It reports a problem if the port is closed at that address but open at another of the host's
@@ -41,8 +42,9 @@ addresses. A port that is closed everywhere is only mentioned, because the insta
 serve UDP.
 
 Each problem is printed on one line, with its fix. If no agent is running, the command tests
-the settings, ports, files and Redis that an agent would use, and whether its user and the
-sandbox of peer.service allow them.
+the settings, ports, files and Redis that an agent would use. It also checks whether the
+permissions of the agent's user or the systemd sandbox in peer.service would block access to
+them.
 
 With -o json it prints the body of GET /v1/doctor, unchanged. -o name prints the codes
 of the problems.`,

@@ -29,11 +29,12 @@ command returns after DURATION, so that others can finish their requests. The ho
 drained until you run ` + "`peer undrain`" + `. If the agent has a data directory, the drain survives
 a restart.
 
-Shards, and leaders with --service or --yield-on-drain, move to other hosts. After --wait,
-the command lists any that are still running here. With --until-stopped, it returns as soon
-as their COMMANDs have exited and their locks are released; --wait then acts as a timeout,
-after which it exits with status 75. Work that no other host can take over keeps running. So
-do jobs and other leaders, and the command lists their locks.`,
+Shards move to other hosts, as do leaders that were started with --service or
+--yield-on-drain. After --wait, the command lists any that are still running here. With
+--until-stopped, it returns as soon as their COMMANDs have exited and their locks are
+released; --wait then acts as a timeout, after which it exits with status 75. Work that no
+other host can take over keeps running. A drain does not stop other leaders or jobs that
+hold a lock; the command only lists their locks.`,
 		Examples: `
 			# before a reboot
 			peer drain --reason 'new kernel' --wait 10s && reboot
@@ -48,7 +49,7 @@ do jobs and other leaders, and the command lists their locks.`,
 			cmdline.Flag{Name: "service", Usage: "only the service `NAME` of this host", Complete: completeLocalServices},
 			cmdline.Flag{Name: "reason", Usage: "show `TEXT` to others as the reason"},
 			cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Usage: "return after `DURATION`"},
-			cmdline.Flag{Name: "until-stopped", Kind: cmdline.Switch, Usage: "return when the leaders and shards that yield have stopped"},
+			cmdline.Flag{Name: "until-stopped", Kind: cmdline.Switch, Usage: "wait for the leaders and shards that are leaving this host to stop"},
 			outputFlag()),
 		Args: []cmdline.Arg{{Optional: true}}, // accepted only so that the error can suggest --service
 		Run: action(func(inv *invocation) error {

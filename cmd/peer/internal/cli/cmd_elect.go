@@ -37,13 +37,13 @@ agent is unavailable, this command waits for it.
 
 Without --restart it exits with COMMAND's exit code, or with 76 if it loses the lock. With
 --restart it stays a candidate until COMMAND exits with 0, or until peer receives a signal.
-Use --restart even under a supervisor, so that a host can tell that it keeps failing and let
-another host lead.
+Use --restart even under a supervisor, so that peer can notice when COMMAND keeps failing
+and let another host lead.
 
-With --shards K each host runs one COMMAND for every shard that it owns, with PEER_SHARD
-(from 0), PEER_SHARDS and, with --service, PEER_PORT. Such a COMMAND is restarted whenever
-it exits. --shards and --service imply --yield-on-drain, and all three need an agent on this
-host.`,
+With --shards K each host runs one COMMAND for every shard that it owns. In COMMAND's
+environment, PEER_SHARD is the shard number (starting at 0) and PEER_SHARDS is K. With
+--service, PEER_PORT is the shard's port. A shard's COMMAND is restarted whenever it exits.
+--shards and --service imply --yield-on-drain, and all three need an agent on this host.`,
 		Examples: `
 			# one scheduler among all hosts, forever
 			peer elect --restart scheduler -- /usr/local/bin/scheduler
@@ -62,7 +62,7 @@ host.`,
 		Flags: append(clientFlags(
 			cmdline.Flag{Name: "restart", Kind: cmdline.Switch, Usage: "campaign again when COMMAND fails or the lock is lost"},
 			cmdline.Flag{Name: "slots", Kind: cmdline.Int, Usage: "run COMMAND on up to `N` hosts at a time"},
-			cmdline.Flag{Name: "shards", Kind: cmdline.Int, Usage: fmt.Sprintf("run COMMAND once for each of `K` shards, at most %d; the same on all hosts", maxShards)},
+			cmdline.Flag{Name: "shards", Kind: cmdline.Int, Usage: fmt.Sprintf("run COMMAND once for each of `K` shards (at most %d); K must be the same on all hosts", maxShards)},
 			cmdline.Flag{Name: "yield-on-drain", Kind: cmdline.Switch, Usage: "lead on a drained host only if no undrained host is waiting"},
 			cmdline.Flag{Name: "priority", Kind: cmdline.Int, Usage: "preempt a leader whose priority is lower than `N` (default 0)"},
 			cmdline.Flag{Name: "service", Usage: "announce the leader, or each shard, as an instance of the service `NAME`"},
@@ -70,13 +70,13 @@ host.`,
 			cmdline.Flag{Name: "at", Usage: "the instance listens at `HOST` (default: the agent's own address)"},
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "add the tag `TAG` to the instance"},
 			cmdline.Flag{Name: "check", Usage: "check COMMAND's health at `URL`: http(s)://…, tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]; shard i uses PORT + i"},
-			cmdline.Flag{Name: "check-interval", Kind: cmdline.Duration, Usage: "probe every `DURATION` (default 10s; for a failover, a third of --failover-after if that is less)"},
+			cmdline.Flag{Name: "check-interval", Kind: cmdline.Duration, Usage: "probe every `DURATION` (default 10s, or a third of --failover-after if that is less)"},
 			cmdline.Flag{Name: "failover-after", Kind: cmdline.Duration, Usage: "stop COMMAND and fail over when the check has not passed for `DURATION` (default: never)"},
 			cmdline.Flag{Name: "prefix-output", Kind: cmdline.Switch, Usage: "write COMMAND's output in whole lines, prefixed with \"NAME: \" or, for shard i, \"NAME/i: \"; lines are split at 64 KiB"},
 			cmdline.Flag{Name: "ready-at-start", Kind: cmdline.Switch, Usage: "in a systemd unit with Type=notify, do not wait for COMMAND to send READY=1"},
 			cmdline.Flag{Name: "ttl", Kind: cmdline.Duration, Usage: "a standby takes over from a dead host after `DURATION` (default 15s)", Default: lockclient.DefaultTTL},
-			cmdline.Flag{Name: "stop-timeout", Kind: cmdline.Duration, Usage: "the time from TERM to KILL in a planned stop; may exceed --ttl (default: --grace, and no KILL for a leader when this command gets TERM)"},
-			cmdline.Flag{Name: "on-hup", NotEmpty: true, Complete: cmdline.FixedCompleter("stop", "forward", "restart"), Usage: "on SIGHUP do `ACTION`: stop, forward it to COMMAND, or restart COMMAND under its lock"},
+			cmdline.Flag{Name: "stop-timeout", Kind: cmdline.Duration, Usage: "the time from TERM to KILL in a planned stop, such as a drain or handover; may exceed --ttl (default: --grace, but unlimited if you send TERM to a leader's peer elect)"},
+			cmdline.Flag{Name: "on-hup", NotEmpty: true, Complete: cmdline.FixedCompleter("stop", "forward", "restart"), Usage: "the `ACTION` to take on SIGHUP: stop, forward (pass the signal to COMMAND) or restart (restart COMMAND without releasing the lock)"},
 			cmdline.Flag{Name: "grace", Kind: cmdline.Duration, Usage: "the time from TERM to KILL (default 5s, or a third of --ttl if that is less)"},
 			noHistoryFlag(),
 		), settingFlags("redis.url", "redis.wait_replicas")...),

@@ -21,10 +21,10 @@ func eventsCommand() *cmdline.Command {
 		Synopsis: "[--since ID] [--no-follow] [-o FORMAT] [--addr ADDR]",
 		Summary:  "show events as they happen",
 		Description: `
-Prints one line for each event: members that join, fail or leave, locks that are taken
-through this agent, released or lost, and Redis going down or coming back. It begins with
-the last ten events, or with those after --since, and continues until you interrupt it. If
-the connection breaks it reconnects, and resumes after the last event.
+Prints one line for each event: a member joins, fails or leaves; a lock held through this
+agent is acquired, released or lost; or Redis goes down or comes back. It begins with the
+last ten events, or with those after --since, and continues until you interrupt it. If the
+connection breaks it reconnects, and resumes after the last event.
 
 With -o json or jsonl each line is one event as JSON. seq counts the events since the agent
 started, and instance identifies this run of it. INSTANCE.SEQ is an ID for --since. If the

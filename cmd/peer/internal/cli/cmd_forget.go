@@ -17,9 +17,9 @@ func forgetCommand() *cmdline.Command {
 		ShortSynopsis: "NAME | --failed",
 		Summary:       "remove a member that will not come back",
 		Description: `
-Removes a member that will not come back from the lists of all agents, and prints its last
-state. You cannot forget a member that is alive or suspect; stop it with ` + "`peer leave`" + ` on its
-host. If a forgotten member starts again, it joins as usual.
+Makes every agent forget a member that is gone for good, and prints its last state. You
+cannot forget a member that is alive or suspect; stop it with ` + "`peer leave`" + ` on its host. If a
+forgotten member starts again, it joins as usual.
 
 This also works for members that ` + "`peer status`" + ` lists as remembered from an earlier run.
 --failed removes all of these, and all members that have failed or left.

@@ -28,7 +28,8 @@ func historyCommand() *cmdline.Command {
 		Summary:  "list past runs: who ran what, when, and how it ended",
 		Description: `
 Lists the runs under ` + "`peer lock`" + `, ` + "`peer elect`" + ` and ` + "`peer watch --lock`" + ` on all hosts,
-newest first. NAME is a lock, or an election with its shards. The outcome is one of:
+newest first. With NAME it lists only the runs of that lock or election, including any
+shards. The outcome is one of:
 
   running   it still holds its lock
   exited    COMMAND ended, with the exit code shown

@@ -95,9 +95,9 @@ func keyringInstallCommand() *cmdline.Command {
 		Description: `
 Adds the first key in FILE (- is standard input) to every member, for decryption.
 
-In a cluster without a key it adds the key to this agent only, as a step towards encryption:
-run it on every host, with the same FILE, and set encrypt_file to this FILE in each
-peer.yaml. Once the last member has the key, all members start encrypting and reject
+If the cluster is not encrypted yet, the command adds the key to this agent only. To turn on
+encryption, run it on every host with the same FILE, and set encrypt_file to this FILE in
+each peer.yaml. Once the last member has the key, all members start encrypting and reject
 plaintext. Do not restart any agent before then. Afterwards, restart them one at a time so
 that they can store future keys. The command lists the members that still lack the key. The
 cluster does not wait for absent members, so install the key on them when they return.`,
@@ -122,8 +122,8 @@ func keyringUseCommand() *cmdline.Command {
 		Synopsis: "[-o FORMAT] [--addr ADDR] FINGERPRINT",
 		Summary:  "encrypt with a key that was added",
 		Description: `
-Makes every member encrypt with the key with this fingerprint, which they must already have.
-The old key remains valid for decryption for 72 hours (key_grace).`,
+Makes every member encrypt with the key identified by FINGERPRINT. All members must already
+have that key. The old key remains valid for decryption for 72 hours (key_grace).`,
 		Examples: `
 			peer keyring use 3f2a90d1c4b5e677`,
 		ExitCodes: []int{exit.Unavailable, exit.Refused},

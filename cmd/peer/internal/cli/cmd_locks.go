@@ -32,7 +32,8 @@ Lists the locks in Redis that are held or waited for: the process that holds eac
 whether it uses Redis directly or through its agent (VIA), the fencing token (FENCE), when
 the lock expires unless it is renewed, and how many processes are waiting. With NAME it
 shows only that lock; -o wide lists the waiters in queue order. A semaphore or a shared lock
-has a row for each holder, and the SLOT column counts them.
+has a row for each holder. The SLOT column then shows the semaphore slot, such as "2 of 3",
+or the word "shared".
 
 By default, the command asks the agent. If you specify another Redis server or key prefix
 with --redis, --config or PEER_REDIS_PREFIX, it connects to Redis directly and lists the

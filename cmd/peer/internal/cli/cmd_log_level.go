@@ -18,8 +18,9 @@ func logLevelCommand() *cmdline.Command {
 		Synopsis: "[--for DURATION] [--addr ADDR] trace|debug|info|warn|error",
 		Summary:  "change the log level of the running agent",
 		Description: `
-The level applies until the agent restarts or reloads its settings. With --for, it reverts
-to the configured level after that time, or when a reload changes log.level.`,
+The level applies until the agent restarts or reloads its settings. With --for, the agent
+returns to the configured level after DURATION, or sooner if you change log.level and
+reload.`,
 		Examples: `
 			# enable debug logging for ten minutes
 			peer log-level --for 10m debug`,

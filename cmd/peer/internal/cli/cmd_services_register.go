@@ -144,7 +144,7 @@ func deregisterCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name: "deregister", Synopsis: "[--addr ADDR] NAME", Summary: "remove a registered service",
 		Disruptive:  true,
-		Description: "Removes the service NAME, or the instance with that id, that was registered while the agent ran.\nTo remove a service from the configuration, edit peer.yaml.",
+		Description: "Removes the service NAME, or the instance with that id, if it was registered at runtime.\nTo remove a service from the configuration, edit peer.yaml.",
 		Examples:    "\n\t\t\tpeer services deregister web",
 		ExitCodes:   []int{exit.Negative, exit.Unavailable, exit.Refused},
 		Flags:       clientFlags(),

@@ -19,10 +19,10 @@ func shardsCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name:     "shards",
 		Synopsis: "[-o FORMAT] [--addr ADDR] [NAME]",
-		Summary:  "list the owners of shards, and leaders",
+		Summary:  "list leaders and shard owners",
 		Description: `
 Lists the elections: how many shards each has, how many of them have no owner, and how many
-each host owns. A leader is the owner of the only shard, 0.
+each host owns. In an election without shards, the leader is shown as the owner of shard 0.
 With NAME it lists each shard of that election: its owner, its fencing token, and for how
 long it has had that owner; -o name prints only the owners.
 A host whose candidate is not eligible is marked, and a note gives the reason.

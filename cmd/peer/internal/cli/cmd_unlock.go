@@ -31,9 +31,9 @@ from all its holders.
 
 You do not need this after a crash: the lock of a dead process expires by itself.
 
-The agent releases the lock, if you are one of its operators. If you specify another Redis
-server or key prefix, for example with --redis or --config, or if no agent runs on this
-host, peer connects to Redis directly.`,
+By default, the command asks the agent to release the lock, which requires operator access.
+If you specify another Redis server or key prefix, for example with --redis or --config, or
+if no agent runs on this host, peer connects to Redis directly.`,
 		Examples: `
 			# show the holder first
 			peer locks deploy
