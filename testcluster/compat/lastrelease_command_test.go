@@ -1,6 +1,7 @@
 package compat_test
 
 import (
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -44,6 +45,18 @@ var ciTests = []string{
 var patches = []edit{
 	// These bounds of real time hold only on an idle machine. The tests also assert the causes.
 	{commandDir + "/main_test.go", "slow.FullEnabled() && took > limit", "slow.FullEnabled() && false"},
+	// The release's own agents, which this script starts, emit their first two events in either order.
+	{commandDir + "/testdata/events.txtar", " 1  joined '", " 1  (joined|redis_up) '"},
+	// An event appears a moment after the change that it describes.
+	{commandDir + "/testdata/events.txtar", "dev 2\n", "dev 2\n" + untilEvent("dev-2 joined")},
+	{commandDir + "/testdata/drain.txtar", "exec peer events", untilEvent("changed: draining") + "exec peer events"},
+	// This pattern also matches an empty error, so the script does not wait for the seed to fail.
+	{commandDir + "/testdata/agent.txtar", "peer status -o json | grep -q last_error.:..", "peer status | grep -q ^seed"},
+}
+
+// untilEvent returns a line of a script that waits for an event with the given text.
+func untilEvent(text string) string {
+	return fmt.Sprintf("until sh -c 'peer events --since 0 --no-follow | grep -q %q'\n", text)
 }
 
 // TestLastReleaseCommand runs the last release's scripts, and its tests of lock, elect and
