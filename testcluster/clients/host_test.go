@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testenv"
@@ -176,6 +178,12 @@ func (p *process) call(line, pattern string) string {
 }
 
 func (p *process) signal(s syscall.Signal) { _ = p.cmd.Process.Signal(s) }
+
+// suspend returns when all threads of p have stopped. They can keep running for a moment after SIGSTOP.
+func (p *process) suspend() {
+	p.signal(syscall.SIGSTOP)
+	check(unix.Waitid(unix.P_PID, p.cmd.Process.Pid, nil, unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil))
+}
 
 func (p *process) end(by syscall.Signal) {
 	p.signal(by)

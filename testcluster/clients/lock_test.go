@@ -97,7 +97,7 @@ func TestGrantExpiresBeforeItIsRead(t *testing.T) {
 		first := must(h.client.Acquire(h.Context(), "demo", api.LockOptions{TTL: time.Minute}))
 		p := h.drive("lock", "demo", briefly, noLimit, exclusive)
 		h.awaitWaiters("demo", 1)
-		p.signal(syscall.SIGSTOP)
+		p.suspend()
 		check(h.client.Release(h.Context(), first))
 		last := must(h.client.Acquire(h.Context(), "demo", api.LockOptions{Wait: patience, TTL: time.Minute}))
 		p.signal(syscall.SIGCONT)
@@ -132,7 +132,7 @@ func TestHungAgent(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		p := h.drive("lock", "demo", "10000", noLimit, exclusive)
 		p.acquired()
-		h.agent.signal(syscall.SIGSTOP)
+		h.agent.suspend()
 		p.expect("lost")
 		if h.tellRedis("EXISTS", "peer:{demo}") != "1" {
 			h.Error("the lock was free before its holder knew")

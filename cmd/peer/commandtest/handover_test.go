@@ -136,7 +136,7 @@ func TestHandoverWithdrawsItsRequest(t *testing.T) {
 	e.awaitRunningOn(0, "a", term{})
 	e.plainCandidate("b").start()
 	e.awaitStandbys(1)
-	_ = a.Process.Signal(syscall.SIGSTOP)
+	a.suspend()
 	if p := e.handover("", "work", "--wait=200ms"); p.run() != exit.Timeout || !p.stderrContains("timed out after 200ms")() || requested() {
 		t.Errorf("after --wait: code %d, still requested: %v: %s", p.code(), requested(), &p.errOut)
 	}
