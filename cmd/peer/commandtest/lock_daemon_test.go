@@ -31,6 +31,9 @@ func TestSignalStopsTheJobButNotTheDaemon(t *testing.T) {
 		awaitHandlers = `until grep -q "^SigCgt:.*[4-7c-f]...$" /proc/$PPID/status; do sleep 0.01; done; `
 		// For root, su would start no session.
 		su = `su -s /bin/sh nobody -c '` + awaitHandlers + `sh program job; true'`
+		// The guard looks for daemons every 100 ms, and may stop one that is younger. Except after KILL,
+		// su takes longer than that to exit.
+		ageDaemon = "sleep 1; "
 	)
 	for name, tt := range map[string]struct {
 		script      string
@@ -42,7 +45,7 @@ func TestSignalStopsTheJobButNotTheDaemon(t *testing.T) {
 		"su in a script":    {script: su + "; true", target: "peer", signal: syscall.SIGTERM},
 		"^C":                {script: "exec " + su, target: "group", signal: syscall.SIGINT},
 		"^C with a trap":    {script: "trap 'exit 1' INT; " + su, target: "group", signal: syscall.SIGINT},
-		"su is killed":      {script: "exec " + su, target: "command", signal: syscall.SIGKILL},
+		"su is killed":      {script: ageDaemon + "exec " + su, target: "command", signal: syscall.SIGKILL},
 		"timeout expires":   {script: "exec timeout 1h " + su, target: "command", signal: syscall.SIGALRM},
 		"the manual's line": {script: "exec timeout 1h runuser -u nobody -- sh program job", target: "command", signal: syscall.SIGALRM, sameSession: true},
 	} {
