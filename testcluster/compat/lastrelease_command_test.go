@@ -50,6 +50,11 @@ var patches = []edit{
 	// An event appears a moment after the change that it describes.
 	{commandDir + "/testdata/events.txtar", "dev 2\n", "dev 2\n" + untilEvent("dev-2 joined")},
 	{commandDir + "/testdata/drain.txtar", "exec peer events", untilEvent("changed: draining") + "exec peer events"},
+	{commandDir + "/watch_event_test.go", `anybody watches")`, `anybody watches")
+		eventually(t, "the agent lists the event", func() bool {
+			_, out, _ := runInProcess(t, nil, "events", "--no-follow", "--addr", socket)
+			return strings.Contains(out, "sent deploy")
+		})`},
 	// This pattern also matches an empty error, so the script does not wait for the seed to fail.
 	{commandDir + "/testdata/agent.txtar", "peer status -o json | grep -q last_error.:..", "peer status | grep -q ^seed"},
 }

@@ -70,6 +70,10 @@ services: [{name: web, port: 1, check: {http: "http://127.0.0.1:1/healthz?api_ke
 			t.Fatalf("the agent is not up: %s", said)
 		}
 	}
+	testenv.Eventually(t, "the agent lists the event", func() bool {
+		out, _, _ := peer("events", "--no-follow")
+		return strings.Contains(out, "sent oops")
+	})
 
 	began := time.Now()
 	out, said, err := peer("debug")

@@ -55,6 +55,10 @@ func TestWatchEvents(t *testing.T) {
 		}
 	}
 	send("deploy", "before anybody watches")
+	testenv.Eventually(t, "the agent lists the event", func() bool {
+		_, out, _ := runInProcess(t, nil, "events", "--no-follow", "--addr", socket)
+		return strings.Contains(out, "sent deploy")
+	})
 	p := peerWatch(t, a, nil, "--event", "deploy", "--", "sh", "-c",
 		`cd "$0"; echo "$PEER_EVENT_NAME $PEER_EVENT_FROM $(cat)" >>runs; test -e once || { touch once; exit 1; }`, dir).start()
 	awaitSubscriber(t, a)
