@@ -53,9 +53,9 @@
 // the lock even if this package reports that its holder has failed.
 //
 // Every change to the View is accompanied by an event. In clusters of up to 200 members, changes
-// are published immediately, and changes that arrive together share one View. Larger clusters batch
-// their changes over a short interval. With 10,000 members, a peer publishes up to 20 Views per
-// second.
+// are published immediately. Changes that arrive together are published in a single View. Larger
+// clusters batch their changes over a short interval. With 10,000 members, a peer publishes up to
+// 20 Views per second.
 //
 // # Speed and accuracy of failure detection
 //
@@ -63,9 +63,9 @@
 // every view within milliseconds. A host that loses power is out within two seconds.
 //
 // A 4.5-second pause, 10% packet loss, or a broken connection between two members is not enough to
-// get a member marked as failed. A member can also be partly broken for minutes, so that it cannot
-// send, cannot receive, or loses many packets. Such a member changes state at most three times in
-// each view, and it does not cause any healthy member to be suspected.
+// get a member marked as failed. Sometimes a member is only partly broken: for several minutes, it
+// cannot send, cannot receive, or loses many packets. Such a member changes state at most three
+// times in each view, and it does not cause any healthy member to be suspected.
 //
 // These guarantees assume that only a few members fail at the same time. Several partly broken
 // members can cause a healthy member to be suspected briefly. If most hosts lose power, it takes up

@@ -52,9 +52,10 @@
 // knows that one of the remaining peers is working.
 //
 // A peer that returns errors quickly can look idle and fast, but no policy rewards it with more
-// requests. If a peer fails or rejects noticeably more requests than the others, its low load or
-// latency does not attract extra traffic. There is one exception: when the other peers are
-// overloaded, a failing peer can get extra traffic as long as at least 20% of its requests succeed.
+// requests. If a peer has a noticeably higher rate of errors or rejections than the others, the
+// selector does not favor it for its low load or latency. There is one exception: when the other
+// peers are overloaded, a failing peer can get extra traffic as long as at least 20% of its
+// requests succeed.
 //
 // [Fastest] also avoids peers that are slow or that fail intermittently. For example, suppose that
 // one server in ten responds 200 ms late, takes three times as long as the rest, or fails 30% of

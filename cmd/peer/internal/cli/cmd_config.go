@@ -23,7 +23,8 @@ func configCommand() *cmdline.Command {
 		ShortSynopsis: "validate|show|init",
 		Summary:       "check the settings, show them, or create a file",
 		Description: `
-Works with the settings that ` + "`peer agent`" + ` would use with the same flags and environment.`,
+Checks or shows an agent's settings, or creates a settings file. validate and show read
+flags, environment variables and files in the same way as ` + "`peer agent`" + `.`,
 		Group: groupSetup,
 		Page:  "configuration",
 		Subcommands: []*cmdline.Command{
@@ -38,8 +39,8 @@ password files that they refer to. It prints every error or, if there are none, 
 that it read. To test ports and the network, use ` + "`peer doctor`" + `.
 
 It warns on standard error about valid but suspicious settings, such as ${VAR} in a value or
-a file in conf.d that is not read. It also warns if the agent could not use a path or port
-because of its user's permissions or the systemd sandbox in peer.service. Warnings cause a
+a file in conf.d that is not read. It also warns if the permissions of the agent's user or
+the systemd sandbox in peer.service would block access to a path or port. Warnings cause a
 failure only with --strict.`,
 				Examples: `
 					peer config validate --strict --config /etc/peer/peer.yaml`,
@@ -78,8 +79,8 @@ may use --running. With -o json it prints the body of GET /v1/config, unchanged.
 				Synopsis: "[FILE]",
 				Summary:  "create a peer.yaml that explains every setting",
 				Description: `
-Prints a peer.yaml with all common settings as comments, with their defaults. With FILE, it
-writes to that file instead, but never overwrites one. Pass - for standard output.`,
+Prints a peer.yaml that lists all common settings and their defaults, commented out. With
+FILE, it writes to that file instead, but never overwrites one. Pass - for standard output.`,
 				Examples: `
 					peer config init /etc/peer/peer.yaml`,
 				Args: []cmdline.Arg{{Name: "FILE", Kind: cmdline.Path, Optional: true}},

@@ -35,11 +35,15 @@ func debugCommand() *cmdline.Command {
 		Summary:  "collect information about a problem in one file",
 		Description: `
 Writes a tar.gz with the information needed to diagnose a problem. It takes up to half a
-minute. The file contains the output of ` + "`peer doctor`" + `, with the status of every member that
-responds; the members, services, locks, events, log, settings and metrics of this agent; the
-fingerprints of its keys; its goroutines and profiles, if http.pprof is true; the journal of
-the systemd unit peer; and the host's load. manifest.json lists the files, and says what is
-missing and why.
+minute. The archive contains:
+
+  - the output of ` + "`peer doctor`" + ` and the status of every member that responds
+  - this agent's members, services, locks, events, log, settings and metrics
+  - the fingerprints of the agent's keys
+  - the agent's goroutines and profiles, if http.pprof is true
+  - the systemd journal for peer.service, and the host's load
+
+manifest.json lists the files, and says what is missing and why.
 
 The archive contains no passwords, tokens or keys. It does contain host names, addresses,
 and whatever programs have put into tags and events, so review it before you share it.

@@ -36,7 +36,7 @@ an operator of the agent, it checks this host's settings, files and data directo
 Redis, it tests acquiring, waiting for and handing over a lock. It also checks the Redis
 user's permissions, the eviction policy and the replicas.
 
-It also connects to each instance in rotation that is announced at an address of this host.
+It also connects to each in-rotation service instance whose address belongs to this host.
 It reports a problem if the port is closed at that address but open at another of the host's
 addresses. A port that is closed everywhere is only mentioned, because the instance may
 serve UDP.
@@ -51,7 +51,7 @@ of the problems.`,
 		Examples: `
 			# is anything wrong? (for scripts: exit code 2 means yes)
 			peer doctor
-			# what is open between this host and one other?
+			# test the connection between this host and n2
 			peer doctor -o template='{{.code}} {{.about}}' n2`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
 		Group:     groupCluster,

@@ -20,9 +20,9 @@ func drainCommand() *cmdline.Command {
 		Description: `
 Takes this host and all its services out of rotation across the cluster within a second.
 With --service it drains one service only, with all its instances on this host. If no
-service here has that name, NAME is the id of an instance. ` + "`peer members`" + `, ` + "`peer services`" + `
-and ` + "`peer status`" + ` show it as draining, and ` + "`peer members -o wide`" + ` also shows the reason.
-Draining again replaces the reason.
+service here has that name, NAME is treated as an instance ID. ` + "`peer members`" + `,
+` + "`peer services`" + ` and ` + "`peer status`" + ` show it as draining, and ` + "`peer members -o wide`" + ` also shows
+the reason. Draining again replaces the reason.
 
 Running work can finish: the agent remains a member, and keeps its locks. With --wait the
 command returns after DURATION, so that others can finish their requests. The host stays
@@ -30,11 +30,11 @@ drained until you run ` + "`peer undrain`" + `. If the agent has a data director
 a restart.
 
 Shards move to other hosts, as do leaders that were started with --service or
---yield-on-drain. After --wait, the command lists any that are still running here. With
---until-stopped, it returns as soon as their COMMANDs have exited and their locks are
-released; --wait then acts as a timeout, after which it exits with status 75. Work that no
-other host can take over keeps running. A drain does not stop other leaders or jobs that
-hold a lock; the command only lists their locks.`,
+--yield-on-drain. When the --wait period ends, the command lists the shards and leaders that
+have not moved yet. With --until-stopped, it returns as soon as their COMMANDs have exited
+and their locks are released; --wait then acts as a timeout, after which it exits with
+status 75. Work that no other host can take over keeps running. A drain does not stop other
+leaders or jobs that hold a lock; the command only lists their locks.`,
 		Examples: `
 			# before a reboot
 			peer drain --reason 'new kernel' --wait 10s && reboot

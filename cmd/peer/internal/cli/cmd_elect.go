@@ -75,7 +75,7 @@ environment, PEER_SHARD is the shard number (starting at 0) and PEER_SHARDS is K
 			cmdline.Flag{Name: "prefix-output", Kind: cmdline.Switch, Usage: "write COMMAND's output in whole lines, prefixed with \"NAME: \" or, for shard i, \"NAME/i: \"; lines are split at 64 KiB"},
 			cmdline.Flag{Name: "ready-at-start", Kind: cmdline.Switch, Usage: "in a systemd unit with Type=notify, do not wait for COMMAND to send READY=1"},
 			cmdline.Flag{Name: "ttl", Kind: cmdline.Duration, Usage: "a standby takes over from a dead host after `DURATION` (default 15s)", Default: lockclient.DefaultTTL},
-			cmdline.Flag{Name: "stop-timeout", Kind: cmdline.Duration, Usage: "the time from TERM to KILL in a planned stop, such as a drain or handover; may exceed --ttl (default: --grace, but unlimited if you send TERM to a leader's peer elect)"},
+			cmdline.Flag{Name: "stop-timeout", Kind: cmdline.Duration, Usage: "how long COMMAND has to exit before it is killed in a planned stop, such as a drain or handover; may exceed --ttl (default: --grace, but unlimited if you send TERM to a leader's peer elect)"},
 			cmdline.Flag{Name: "on-hup", NotEmpty: true, Complete: cmdline.FixedCompleter("stop", "forward", "restart"), Usage: "the `ACTION` to take on SIGHUP: stop, forward (pass the signal to COMMAND) or restart (restart COMMAND without releasing the lock)"},
 			cmdline.Flag{Name: "grace", Kind: cmdline.Duration, Usage: "the time from TERM to KILL (default 5s, or a third of --ttl if that is less)"},
 			noHistoryFlag(),

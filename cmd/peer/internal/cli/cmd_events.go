@@ -26,16 +26,16 @@ agent is acquired, released or lost; or Redis goes down or comes back. It begins
 last ten events, or with those after --since, and continues until you interrupt it. If the
 connection breaks it reconnects, and resumes after the last event.
 
-With -o json or jsonl each line is one event as JSON. seq counts the events since the agent
-started, and instance identifies this run of it. INSTANCE.SEQ is an ID for --since. If the
-agent no longer has all the events since that ID, for example because it restarted, the
-output starts with an event called reset.`,
+With -o json or jsonl each line is one event as JSON. The seq field numbers the events since
+the agent started, and the instance field changes each time the agent restarts. INSTANCE.SEQ
+is an ID for --since. If the agent no longer has all the events since that ID, for example
+because it restarted, the output starts with an event called reset.`,
 		Examples: `
 			# watch
 			peer events
 			# everything that the agent remembers, without waiting for new events
 			peer events --since 0 --no-follow -o jsonl
-			# the members that changed; other events have no member
+			# print the member's name and state for each membership event
 			peer events --no-follow -o template='{{with index . "member"}}{{.name}} {{.state}}{{end}}'
 			# append new events to a file, even if the agent has restarted
 			peer events --since "$(tail -n1 log | jq -r '"\(.instance).\(.seq)"')" --no-follow -o jsonl >>log`,

@@ -46,9 +46,10 @@ back, or if NAME has shards or slots. It also happens if the holder is ` + "`pee
 does not accept handover requests. If a ` + "`peer lock`" + ` is queued ahead of MEMBER, it gets the
 lock and keeps it, and the exit code is 1.
 
-You can run this command on any host. It connects to Redis as ` + "`peer elect`" + ` does, or else
-goes through the agent, which requires you to be an operator. The request is withdrawn when
---wait expires or you press Ctrl-C, but a leader that is already stopping still steps down.`,
+You can run this command on any host. Like ` + "`peer elect`" + `, it connects either directly to Redis
+or through the agent. Going through the agent requires operator access. The request is
+withdrawn when --wait expires or you press Ctrl-C, but a leader that is already stopping
+still steps down.`,
 		Examples: `
 			# before maintenance on the leader's host
 			peer handover scheduler

@@ -42,8 +42,8 @@ fencing token. Like ` + "`peer locks`" + `, this command asks the agent unless y
 Redis server or key prefix, for example with --redis.
 
 Once an election or a periodic job has run, peer expects it to keep running, and
-` + "`peer status`" + ` warns if it stops. An operator can pass --forget to stop expecting NAME until
-it runs again. Its past runs stay in the history.
+` + "`peer status`" + ` warns if it stops. An operator can pass --forget to turn off this warning
+until NAME runs again. Its past runs stay in the history.
 
 With -o json it prints the body of GET /v1/history (or /v1/history/NAME).`,
 		Examples: `
@@ -60,7 +60,7 @@ With -o json it prints the body of GET /v1/history (or /v1/history/NAME).`,
 		Page:      "runs",
 		Flags: append(clientFlags(outputFlag(),
 			cmdline.Flag{Name: "limit", Kind: cmdline.Int, Usage: "show at most `N` runs (default 1000)", Default: 1000},
-			cmdline.Flag{Name: "forget", Kind: cmdline.Switch, Usage: "stop expecting NAME, which must not be running"},
+			cmdline.Flag{Name: "forget", Kind: cmdline.Switch, Usage: "stop warning that NAME no longer runs; fails if NAME is running"},
 		), settingFlags("redis.url")...),
 		Args: []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeHistoryNames}},
 		Run:  listAction(runHistory),

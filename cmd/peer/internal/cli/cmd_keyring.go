@@ -64,8 +64,8 @@ Makes every member encrypt with a new key, and write it to its key file. The key
 first one in FILE (- is standard input), or a new random one.
 
 The old key remains valid for decryption for 72 hours (key_grace), so members that are
-absent now can come back with it, and then get the new key. The command lists them. You can
-repeat it with the same FILE.
+absent now can come back with it, and then get the new key. The command lists the absent
+members. You can run it again with the same FILE.
 
 If a member cannot write its key file, the command fails and changes nothing. If your key
 files are read-only, add the new key at the top of each one, and pass one of them as FILE.`,

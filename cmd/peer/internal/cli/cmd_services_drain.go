@@ -17,7 +17,7 @@ func servicesDrainCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name: "drain", Synopsis: "[--off] [--wait DURATION] [--addr ADDR] NAME", Summary: "deprecated: use peer drain --service",
 		Disruptive:  true,
-		Description: "The same as `peer drain --service NAME`, and with --off as `peer undrain --service NAME`.",
+		Description: "This is the same as `peer drain --service NAME`.\nWith --off, it is the same as `peer undrain --service NAME`.",
 		Examples:    "\n\t\t\tpeer services drain web --wait 5s && systemctl restart web && peer services drain web --off",
 		ExitCodes:   []int{exit.Negative, exit.Unavailable, exit.Refused},
 		Flags: clientFlags(

@@ -26,7 +26,7 @@ and details of this agent, the cluster, Redis, and the readiness checks. Each wa
 comes with its fix.
 
 The status is not ok when a leader or shard has had no working owner for 25 s. The output
-then explains why each candidate is not running it.
+then explains what prevents each candidate from taking over.
 
 Members that the agent remembers from an earlier run, and has not seen since it started,
 count as missing. The status is not ok until they come back or are forgotten

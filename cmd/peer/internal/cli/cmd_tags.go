@@ -67,8 +67,8 @@ func tagsUnsetCommand() *cmdline.Command {
 		Name: "unset", Synopsis: "[-o FORMAT] [--addr ADDR] KEY...", Summary: "remove tags from this host",
 		Description: `
 Removes tags from this host and lists the remaining ones. If the agent has a data directory,
-even a tag from the configuration stays removed across restarts, until you set it to its
-configured value.`,
+the removal survives restarts, even if the tag is in the configuration. To restore such a
+tag, set it to its configured value.`,
 		Examples:  "\n\t\t\tpeer tags unset canary",
 		ExitCodes: []int{exit.Unavailable, exit.Refused},
 		Flags:     clientFlags(outputFlag()),
