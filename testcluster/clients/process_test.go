@@ -21,6 +21,15 @@ func TestForkWithoutHooks(t *testing.T) {
 	})
 }
 
+// A child that is forked while another thread imports a module hangs when it needs that module.
+func TestCallsImportNothing(t *testing.T) {
+	inEach(t, []string{"python"}, func(h *host) {
+		h.drive("late-imports").expect(`imported \[\]`)
+		h.intercept(func(http.ResponseWriter, *http.Request) bool { return false }) // over TCP
+		h.drive("late-imports").expect(`imported \[\]`)
+	})
+}
+
 func TestPickledAgent(t *testing.T) {
 	inEach(t, []string{"python"}, func(h *host) { h.drive("pickled").expect("shared 0 of 1") })
 }

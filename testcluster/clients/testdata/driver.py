@@ -186,6 +186,14 @@ def fork_without_hooks():
             print("own", own.held)
 
 
+def late_imports():
+    before = set(sys.modules)
+    with agent.announce("web", 8000), agent.lock("demo"):
+        agent.pick("web")
+        agent.lead("leader", lambda _: time.sleep(0.1))
+    print("imported", sorted(set(sys.modules) - before))
+
+
 def threads_after_lock():
     sys.modules["uwsgi"] = SimpleNamespace(worker_id=lambda: 0)
     for seconds in (0, 0.2):

@@ -6,6 +6,7 @@ like plain functions, without an event loop.
 """
 
 import asyncio
+import codecs
 import os
 import socket
 import ssl
@@ -18,6 +19,10 @@ from ._clock import now
 T = TypeVar("T")
 
 MAX_WAIT = 2**31 // 1000  # seconds; the most that poll(2) takes
+
+# The first TCP connection would import this codec. If another thread forked during that import, the
+# child would wait forever for the module's lock.
+codecs.lookup("idna")
 
 
 class Runtime(Protocol):
