@@ -169,13 +169,35 @@ def sockets():
     return {link for link in links if link.startswith("socket:")}
 
 
+def park_threads():
+    """Stops the keeper and the renewal at their next wait, once both exist. The result waits for that.
+
+    After a fork without hooks, CPython itself hangs if another thread was waiting for the GIL.
+    """
+    parked = threading.Semaphore(0)
+
+    def park(_frame, event, function):
+        if event == "c_call" and function.__name__ in ("sleep", "recv") and threading.active_count() == 3:
+            parked.release()
+            time.sleep(3600)
+
+    def wait():
+        parked.acquire()
+        parked.acquire()
+        threading.setprofile(None)
+
+    sys.setswitchinterval(100)  # a thread keeps the GIL until it sleeps
+    threading.setprofile(park)
+    return wait
+
+
 def fork_without_hooks():
+    wait_until_parked = park_threads()
     with agent.lock("demo", ttl=60) as held:
         print("acquired", held.fence)
-        inherited = sockets()
-        sys.setswitchinterval(100)  # such a fork hangs if another thread is asking for the GIL
-        time.sleep(0.2)
+        wait_until_parked()
         agent.next()
+        inherited = sockets()
         if ctypes.PyDLL(None).fork():
             sys.stdin.read()
             return
