@@ -44,9 +44,9 @@ Without a gossip key the agent listens on loopback only. If a seed or Redis is u
 the agent starts anyway, reports the problem in its status, and keeps trying. If it is
 configured with an address that this host does not have yet, it waits for that address.
 
-On SIGTERM or SIGINT the agent releases its locks, tells the other members that it is
-leaving, and exits within five seconds. A second signal stops it immediately. On SIGHUP it
-reloads its settings, as with ` + "`peer reload`" + `.
+On SIGTERM or SIGINT the agent tells the other members that it is leaving, and exits within
+five seconds. Its clients' locks remain held until they are released or expire. A second
+signal stops it immediately. On SIGHUP it reloads its settings, as with ` + "`peer reload`" + `.
 
 Under systemd it supports Type=notify, notify-reload and WatchdogSec. During startup,
 ` + "`systemctl status`" + ` shows what the agent is waiting for. While it waits for an address, the

@@ -77,7 +77,7 @@ may use --running. With -o json it prints the body of GET /v1/config, unchanged.
 			{
 				Name:     "init",
 				Synopsis: "[FILE]",
-				Summary:  "create a peer.yaml that explains every setting",
+				Summary:  "create a peer.yaml that explains the common settings",
 				Description: `
 Prints a peer.yaml that lists all common settings and their defaults, commented out. With
 FILE, it writes to that file instead, but never overwrites one. Pass - for standard output.`,

@@ -20,10 +20,10 @@ func leaveCommand() *cmdline.Command {
 		Synopsis:   "[--addr ADDR]",
 		Summary:    "stop the agent, and leave the cluster gracefully",
 		Description: `
-The agent releases its locks, tells the other members that it is leaving, and exits. The
-other members show it as left, not as failed. SIGTERM does the same. The command returns
-when the agent has closed its ports, which takes up to five seconds. Locks taken on behalf of
-clients remain held until the clients release them or the locks expire.`,
+The agent tells the other members that it is leaving, and exits. The other members show it
+as left, not as failed. SIGTERM does the same. The command returns when the agent has closed
+its ports, which takes up to five seconds. Locks taken on behalf of clients remain held
+until the clients release them or the locks expire.`,
 		Examples: `
 			peer leave`,
 		ExitCodes: []int{exit.Unavailable, exit.Refused},
