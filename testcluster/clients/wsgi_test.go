@@ -3,6 +3,7 @@
 package clients_test
 
 import (
+	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
@@ -28,17 +29,21 @@ func TestWSGIServers(t *testing.T) {
 		command string
 		// noThreads means that no thread runs between requests, so an idle worker cannot announce itself again.
 		noThreads bool
+		// leadsAtImport means that threads of the package are running when the server forks.
+		leadsAtImport bool
 	}{
 		{name: "gunicorn-sync", command: gunicorn},
 		{name: "gunicorn-gthread", command: gunicorn + " --threads 4"},
 		{name: "gunicorn-gevent", command: gunicorn + " --worker-class gevent"},
 		{name: "uwsgi", command: uwsgi, noThreads: true},
 		{name: "uwsgi-enable-threads", command: uwsgi + " --enable-threads"},
+		{name: "gunicorn-early-leader", command: gunicorn, leadsAtImport: true},
+		{name: "uwsgi-early-leader", command: uwsgi + " --enable-threads --py-call-uwsgi-fork-hooks", leadsAtImport: true},
 	} {
 		t.Run(server.name, func(t *testing.T) {
 			inEach(t, []string{"python"}, func(h *host) {
 				addr := "127.0.0.1:" + testenv.FreePort()
-				h.env = append(h.env, "COUNTER="+h.path("counter"))
+				h.env = append(h.env, "COUNTER="+h.path("counter"), fmt.Sprint("LEAD_AT_IMPORT=", server.leadsAtImport))
 				p := h.startPythonServer(strings.Fields(strings.Replace(server.command, "ADDR", addr, 1))...)
 				p.expect("ready", "ready")
 				h.checkWSGIApp(addr)
@@ -53,6 +58,31 @@ func TestWSGIServers(t *testing.T) {
 				}
 				p.killWithWorkers()
 				h.awaitHealth("critical")
+			})
+		})
+	}
+}
+
+func TestWarningBeforeUWSGIForks(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	const warning = " was called before uWSGI forked.*--py-call-uwsgi-fork-hooks.*"
+	warned := []string{"announce" + warning, "lead" + warning, "leading"}
+	silent := []string{"leading"}
+	for name, tt := range map[string]struct {
+		options string
+		want    []string
+	}{
+		"master":     {"--module early_app --master", warned},
+		"no master":  {"--module early_app --processes 2", warned},
+		"fork hooks": {"--module early_app --master --py-call-uwsgi-fork-hooks", silent},
+		"lazy apps":  {"--module early_app --master --lazy-apps", silent},
+		"mule":       {"--mule=testdata/early_app.py --master", silent},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inEach(t, []string{"python"}, func(h *host) {
+				line := "uwsgi_python3 --enable-threads --socket " + h.path("uwsgi.sock") + " " + tt.options
+				h.startPythonServer(strings.Fields(line)...).expect(tt.want...)
 			})
 		})
 	}

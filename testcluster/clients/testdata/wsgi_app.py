@@ -1,6 +1,7 @@
 """A web application for ../wsgi_test.go, which takes a lock before the server forks its workers."""
 
 import os
+import threading
 import time
 from pathlib import Path
 
@@ -12,6 +13,9 @@ counter = Path(os.environ["COUNTER"])
 
 with agent.lock("migration"):
     pass
+
+if os.environ["LEAD_AT_IMPORT"] == "true":
+    threading.Thread(target=agent.lead, args=["leader", lambda lock: lock.lost.wait()], daemon=True).start()
 
 
 def post_worker_init(_worker=None):

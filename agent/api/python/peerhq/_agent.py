@@ -15,6 +15,7 @@ from ._lock import Lock
 from ._peers import Instance, Member, Peer
 from ._runtime import BlockingRuntime, run
 from ._transport import STOP_POLL, Stopped, Transport
+from ._uwsgi import warn_before_unsafe_fork
 from ._waiter import Waiter
 from ._watch import Watch
 
@@ -159,6 +160,7 @@ class Agent:
         """
         if inspect.iscoroutinefunction(work):
             raise TypeError("work is an async function: use AsyncAgent.lead")
+        warn_before_unsafe_fork("lead")
         stop = stop or threading.Event()
         campaign = Campaign(name)
         while not stop.is_set():

@@ -7,6 +7,7 @@ from typing import Any
 
 from ._hold import Hold
 from ._runtime import run, start_task
+from ._uwsgi import warn_before_unsafe_fork
 
 
 class Announcement:
@@ -14,6 +15,7 @@ class Announcement:
 
     def __init__(self, hold: Hold) -> None:
         self._hold = hold
+        warn_before_unsafe_fork("announce")
         run(hold.open())
         threading.Thread(target=self._keep, name="peerhq announcement", daemon=True).start()
 

@@ -4,8 +4,9 @@ import threading
 
 from ._keeper import TICK, keeper
 from ._lease import Lease
-from ._process import may_fork_without_hooks, own
+from ._process import own
 from ._runtime import run
+from ._uwsgi import may_fork_without_hooks
 from ._waiter import Waiter
 
 JOIN_TIMEOUT = 1.0  # seconds; a renewal ends with the release, unless the agent hangs

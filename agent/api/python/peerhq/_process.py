@@ -6,7 +6,6 @@ process ids, and the hook only makes a child let go of its parent's resources so
 
 import os
 import socket
-import sys
 import threading
 import weakref
 from typing import Protocol
@@ -28,15 +27,6 @@ def generation() -> object:
     """
     under_gevent = socket.socket.__module__.startswith("gevent")
     return os.getpid(), socket.socket, threading.get_native_id() if under_gevent else None
-
-
-def may_fork_without_hooks() -> bool:
-    """Reports whether uWSGI has yet to fork its workers from this process.
-
-    It does not reset the GIL, so a worker hangs if a thread was asking for the GIL at the fork.
-    """
-    worker_id = getattr(sys.modules.get("uwsgi"), "worker_id", None)
-    return worker_id is not None and worker_id() == 0
 
 
 def own(resource: Resource) -> None:
