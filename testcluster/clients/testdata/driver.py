@@ -170,7 +170,7 @@ def sockets():
 
 
 def park_threads():
-    """Stops the keeper and the renewal at their next wait, once both exist. The result waits for that.
+    """Parks the keeper and renewal threads, and returns a function that waits until both are parked.
 
     After a fork without hooks, CPython itself hangs if another thread was waiting for the GIL.
     """
