@@ -55,3 +55,7 @@ func TestGeventWithNativeThreads(t *testing.T) {
 		p.exits()
 	})
 }
+
+func TestPythonLostEvent(t *testing.T) {
+	inEach(t, []string{"python"}, func(h *host) { h.startPythonServer("python3", "testdata/lost_event.py").exits() })
+}

@@ -25,7 +25,7 @@ def lock(name, *options):
         print("acquired", held.fence)
         while not select.select([sys.stdin], [], [], 0)[0]:
             if held.lost.wait(0.01):
-                print("still held" if held.held else "lost")
+                print("lost" if held.lost.is_set() and not held.held else "still held")
                 break
     print("released")
 
@@ -72,7 +72,7 @@ def block():
     with agent.lock("demo", ttl=2) as held:
         print("acquired", held.fence)
         os.kill(os.getpid(), signal.SIGSTOP)
-        print("still held" if held.held else "lost")
+        print("lost" if held.lost.is_set() and not held.held else "still held")
 
 
 def once(name, at_least):

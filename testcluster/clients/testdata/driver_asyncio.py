@@ -71,7 +71,7 @@ async def block():
     async with agent.lock("demo", ttl=2) as held:
         print("acquired", held.fence)
         os.kill(os.getpid(), signal.SIGSTOP)
-        print("still held" if held.held else "lost")
+        print("lost" if held.lost.is_set() and not held.held else "still held")
 
 
 async def once(name, at_least):

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 from . import _calls
 from ._announcement import Announcement
-from ._campaign import Campaign
+from ._campaign import FAILURES, Campaign
 from ._errors import LockLost
 from ._hold import Hold
 from ._lock import Lock
@@ -20,6 +20,7 @@ from ._waiter import Waiter
 from ._watch import Watch
 
 T = TypeVar("T")
+AgentT = TypeVar("AgentT", bound="Agent")
 
 
 class Agent:
@@ -44,7 +45,7 @@ class Agent:
         """Closes the idle connections. Locks and announcements last until you end them."""
         self._transport.close()
 
-    def __enter__(self) -> "Agent":
+    def __enter__(self: AgentT) -> AgentT:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -94,7 +95,7 @@ class Agent:
     ) -> Announcement:
         """Puts an instance in rotation until the result is closed, or this process ends.
 
-        Workers that share a port share one instance. The options are those of `register`.
+        Workers that share an address and port share one instance. The options are those of `register`.
         """
         registration = _calls.registration(port, id, host, tags, meta, check, expire_after)
         return Announcement(Hold(self._transport, name, registration))
@@ -156,7 +157,8 @@ class Agent:
 
         `work` must return soon after `lock.lost` is set, which also happens when `stop` is set. After a
         loss, an exception or an outage, `lead` logs the cause and waits for the lock again. It returns
-        when `work` returns with the lock still held, or after `stop`.
+        after `stop`, or when `work` returns without having lost the lock, which gives up the leadership.
+        However `work` ends, `lock.lost` is set before the lock is released.
         """
         if inspect.iscoroutinefunction(work):
             raise TypeError("work is an async function: use AsyncAgent.lead")
@@ -168,15 +170,24 @@ class Agent:
             try:
                 with lock:
                     campaign.won()
-                    threading.Thread(target=_relay_stop, args=[stop, lock], name="peerhq lead", daemon=True).start()
-                    if not stop.is_set():
-                        work(lock)
-                return
-            except Exception as error:
+                    result = _run_leader(work, lock, stop)
+            except FAILURES as error:
                 if stop.is_set() and isinstance(error, Stopped | LockLost):
                     return
                 pause = campaign.pause_after(error)
+            else:
+                if inspect.iscoroutine(result):
+                    raise TypeError("work returned a coroutine: use AsyncAgent.lead")
+                return
             stop.wait(pause)
+
+
+def _run_leader(work: Callable[[Lock], object], lock: Lock, stop: threading.Event) -> object:
+    threading.Thread(target=_relay_stop, args=[stop, lock], name="peerhq lead", daemon=True).start()
+    try:
+        return None if stop.is_set() else work(lock)
+    finally:
+        lock._resign()
 
 
 def _relay_stop(stop: threading.Event, lock: Lock) -> None:

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 from . import _calls
 from ._announcement import AsyncAnnouncement
 from ._async_lock import AsyncLock
-from ._campaign import Campaign
+from ._campaign import FAILURES, Campaign
 from ._hold import Hold
 from ._peers import Instance, Member, Peer
 from ._runtime import AsyncioRuntime, start_task
@@ -17,6 +17,7 @@ from ._waiter import Waiter
 from ._watch import Watch
 
 T = TypeVar("T")
+AgentT = TypeVar("AgentT", bound="AsyncAgent")
 
 
 class AsyncAgent:
@@ -36,7 +37,7 @@ class AsyncAgent:
         """Closes the idle connections. Locks and announcements last until you end them."""
         self._transport.close()
 
-    async def __aenter__(self) -> "AsyncAgent":
+    async def __aenter__(self: AgentT) -> AgentT:
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -143,15 +144,20 @@ class AsyncAgent:
         """Awaits `work(lock)` whenever this process holds the lock `name`.
 
         A loss of the lock cancels `work`. After a loss, an exception or an outage, `lead` logs the cause
-        and waits for the lock again. It returns when `work` returns with the lock still held. To stop
-        it, cancel its task.
+        and waits for the lock again. It returns when `work` returns without having lost the lock, which
+        gives up the leadership. To stop it, cancel its task. However `work` ends, `lock.lost` is set
+        before the lock is released.
         """
         campaign = Campaign(name)
 
         async def term(lock: AsyncLock) -> None:
             async with lock:
                 campaign.won()
-                await work(lock)
+                try:
+                    await work(lock)
+                finally:
+                    lock.lost.set()
+                    await asyncio.sleep(0)  # lets the tasks that wait for the event run before the release
 
         while True:
             # In a task of its own, work cannot swallow the cancellation that stops lead.
@@ -164,7 +170,7 @@ class AsyncAgent:
                 raise
             try:
                 return task.result()
-            except Exception as error:
+            except FAILURES as error:
                 pause = campaign.pause_after(error)
             await asyncio.sleep(pause)
 

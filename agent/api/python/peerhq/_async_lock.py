@@ -5,6 +5,7 @@ import sys
 from typing import Any
 
 from ._lease import Lease
+from ._lost import AsyncLostEvent, follow
 from ._runtime import start_task
 from ._waiter import Waiter
 
@@ -20,11 +21,11 @@ class AsyncLock:
     """The fencing token, which rises with every grant. Pass it to whatever your code writes to."""
 
     lost: asyncio.Event
-    """Set when the lock is lost."""
+    """Set when the lock is lost. Under `lead`, it is also set before the lock is released."""
 
     def __init__(self, waiter: Waiter) -> None:
         self.name = waiter.name
-        self.lost = asyncio.Event()
+        self.lost = AsyncLostEvent()
         self._waiter = waiter
         self._used = False
         self._lease: Lease | None = None
@@ -34,7 +35,8 @@ class AsyncLock:
     @property
     def held(self) -> bool:
         """Whether your code may continue. It reads the clock, so it is right even after the loop was blocked."""
-        return self._lease is not None and self._lease.held
+        lease = self._lease
+        return lease is not None and lease.held and not self.lost.is_set()
 
     async def acquire(self) -> "AsyncLock":
         """Waits for the lock, and returns it. Without a block, a loss cancels nothing: watch `held` or `lost`."""
@@ -43,6 +45,7 @@ class AsyncLock:
         self._used = True
         self._lease = await self._waiter.acquire()
         self.fence = self._lease.fence
+        follow(self.lost, self._lease)
         self._renewal = asyncio.get_running_loop().call_later(RENEW_AFTER, self._start_renewal, self._lease)
         return self
 

@@ -1,5 +1,7 @@
 """The rules of `lead`: which failures it outlasts, what it logs, and how long it pauses."""
 
+import asyncio
+
 from ._clock import now
 from ._errors import LockLost, PeerError, log
 
@@ -7,6 +9,12 @@ from ._errors import LockLost, PeerError, log
 RETRY_PAUSE = 0.5
 FIRST_BACKOFF = 1.0
 MAX_BACKOFF = 30.0  # a leadership that lasts this long also resets the backoff
+
+FAILURES = (Exception, asyncio.CancelledError)
+"""What `lead` outlasts. A leader raises CancelledError if it awaits a task that was cancelled.
+
+Any other BaseException, such as SystemExit or gevent's GreenletExit, is a request to stop.
+"""
 
 
 class Campaign:
@@ -20,7 +28,7 @@ class Campaign:
         self._leading_since = now()
         self._logged = ""
 
-    def pause_after(self, error: Exception) -> float:
+    def pause_after(self, error: BaseException) -> float:
         """Logs a failure, and returns the pause before the next attempt. Raises it if the arguments are wrong."""
         if self._leading_since is None:
             return self._pause_after_request(error)
@@ -35,7 +43,7 @@ class Campaign:
             log.error("the leader of %r failed; campaigning again in %g s", self._name, pause, exc_info=error)
         return pause
 
-    def _pause_after_request(self, error: Exception) -> float:
+    def _pause_after_request(self, error: BaseException) -> float:
         reason = error.type if isinstance(error, PeerError) else str(error)
         if reason == "bad-request":
             raise error

@@ -44,11 +44,18 @@ class Lease:
 
     @property
     def held(self) -> bool:
-        return now() < self._deadline and not self.lost and not self._released and not self.inherited
+        return not self.check_lost() and not self._released
 
     @property
     def inherited(self) -> bool:
         return self._pid != os.getpid()
+
+    def check_lost(self) -> bool:
+        """Updates `lost` from the clock, and returns it. A loss is final, even if a renewal then arrives."""
+        ended = now() >= self._deadline or self.inherited
+        if ended and not self._released:
+            self.lost = True
+        return self.lost
 
     def lose(self, reason: str) -> None:
         self._reason = reason
@@ -90,8 +97,7 @@ class Lease:
 
     async def release(self) -> None:
         """Releases the lock, and sets `lost` if it had ended before. It may be repeated after an interruption."""
-        if not self._released and not self.held:
-            self.lost = True
+        self.check_lost()
         self._released = True
         if self.inherited:
             return

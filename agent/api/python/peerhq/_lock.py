@@ -4,6 +4,7 @@ import threading
 
 from ._keeper import TICK, keeper
 from ._lease import Lease
+from ._lost import LostEvent, follow
 from ._process import own
 from ._runtime import run
 from ._uwsgi import may_fork_without_hooks
@@ -21,11 +22,12 @@ class Lock:
     """The fencing token, which rises with every grant. Pass it to whatever your code writes to."""
 
     lost: threading.Event
-    """Set when the lock is lost."""
+    """Set when the lock is lost. Under `lead`, it is also set before the lock is released."""
 
     def __init__(self, waiter: Waiter) -> None:
         self.name = waiter.name
-        self.lost = threading.Event()
+        self.lost = LostEvent()
+        self._resigned = False
         self._waiter = waiter
         self._used = threading.Lock()
         self._lease: Lease | None = None
@@ -43,6 +45,7 @@ class Lock:
             raise RuntimeError("call agent.lock() again for each with statement or acquire()")
         self._lease = run(self._waiter.acquire())
         self.fence = self._lease.fence
+        follow(self.lost, self._lease)
         own(self)
         try:
             self._schedule_renewal(self._lease)
@@ -72,8 +75,14 @@ class Lock:
             self._timer.join(JOIN_TIMEOUT)
         if lease.lost:
             self.lost.set()
-        if self.lost.is_set() and kind is None:
+        interrupted = lease.lost if self._resigned else self.lost.is_set()
+        if interrupted and kind is None:
             raise lease.loss()
+
+    def _resign(self) -> None:
+        """Sets `lost` to stop whatever a leader has started. The release does not report that as a loss."""
+        self._resigned = not self.lost.is_set()
+        self.lost.set()
 
     def _schedule_renewal(self, lease: Lease) -> None:
         if not may_fork_without_hooks():
