@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -65,6 +66,7 @@ func TestPythonPage(t *testing.T) {
 			{"409"},
 		}
 		programs := h.programsOf("cmd/peer/manual/python.md", "python")
+		programs = slices.DeleteFunc(programs, recipeFile.MatchString) // see gunicorn_test.go
 		if len(programs) != len(outputs) {
 			h.Fatalf("the page has %d programs, and the test knows %d", len(programs), len(outputs))
 		}

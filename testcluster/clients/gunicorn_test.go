@@ -1,0 +1,136 @@
+//go:build linux
+
+package clients_test
+
+import (
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+// recipeFile matches the comment that names a file of the manual's gunicorn recipe.
+var recipeFile = regexp.MustCompile(`^# (\S+\.py)\n`)
+
+const (
+	recipeWorkers = 3
+	startsLeading = `leading with fence \d+`
+	stopsLeading  = "stopped leading"
+)
+
+func TestGunicornRecipeWithMaxRequests(t *testing.T) {
+	slow.Full(t)
+	inEach(t, []string{"python"}, func(h *host) {
+		p, url := h.startGunicornRecipe("--max-requests=3")
+		h.requestUntilReplaced(url, h.awaitCandidates())
+		p.expect(stopsLeading, startsLeading)
+
+		// These requests use up several generations of workers, which must boot without an agent.
+		h.agent.end(syscall.SIGTERM)
+		h.getConcurrently(url, 20)
+		h.startAgent()
+		h.awaitShop()
+		h.awaitCandidates()
+	})
+}
+
+func TestGunicornRecipeReloadsAndStops(t *testing.T) {
+	slow.Full(t)
+	inEach(t, []string{"python"}, func(h *host) {
+		p, url := h.startGunicornRecipe()
+		old := h.awaitCandidates()
+		p.signal(syscall.SIGHUP)
+		h.requestUntilReplaced(url, old)
+		p.expect(stopsLeading, startsLeading)
+
+		p.signal(syscall.SIGTERM)
+		p.exits()
+		rest := must(io.ReadAll(p.lines))
+		if !regexp.MustCompile("^(" + stopsLeading + "\n" + startsLeading + "\n)*" + stopsLeading + "\n$").Match(rest) {
+			h.Errorf("the leaders overlapped or were cut off:\n%s", rest)
+		}
+		if left := h.shop(); len(left) != 0 {
+			h.Errorf("the instance is still listed: %+v", left)
+		}
+		h.await("the lock is free", func() bool { return h.lock("outbox").Holder == nil })
+	})
+}
+
+// startGunicornRecipe runs the manual's files on a free loopback port, and waits until they serve and lead.
+func (h *host) startGunicornRecipe(options ...string) (p *process, url string) {
+	const systemPython = "/usr/bin/python3"
+	if err := exec.Command(systemPython, "-c", "import flask, gunicorn").Run(); err != nil {
+		testenv.Unavailable(h, "flask", "needs python3-flask and gunicorn")
+	}
+	port := testenv.FreePort()
+	onLoopback := strings.NewReplacer("8000", port, "0.0.0.0", "127.0.0.1")
+	for _, program := range h.programsOf("cmd/peer/manual/python.md", "python") {
+		if name := recipeFile.FindStringSubmatch(program); name != nil {
+			h.write(name[1], onLoopback.Replace(program))
+		}
+	}
+	check(os.Symlink(filepath.Join(testenv.ModuleRoot(), "agent/api/python/peerhq"), h.path("peerhq")))
+	// With these timeouts, gunicorn cannot hide a hanging worker by killing it.
+	line := []string{"env", "-C", h.dir, systemPython, "-m", "gunicorn", "--timeout=600", "--graceful-timeout=600"}
+	p = h.startPythonServer(append(line, options...)...)
+	p.expect(startsLeading)
+	h.awaitShop()
+	return p, "http://127.0.0.1:" + port + "/health"
+}
+
+// candidates returns the process ids of the workers that lead or wait to lead.
+func (h *host) candidates() (pids []int) {
+	lock := h.lock("outbox")
+	if lock.Holder != nil {
+		pids = append(pids, lock.Holder.PID)
+	}
+	for _, waiter := range lock.Waiters {
+		pids = append(pids, waiter.PID)
+	}
+	return pids
+}
+
+func (h *host) awaitCandidates() (pids []int) {
+	h.Helper()
+	h.await("all workers campaign", func() bool {
+		pids = h.candidates()
+		return len(pids) == recipeWorkers
+	})
+	return pids
+}
+
+// requestUntilReplaced sends requests until the old workers have exited. The instance must stay listed meanwhile.
+// Its health is ignored, because its check can time out on a busy machine.
+func (h *host) requestUntilReplaced(url string, old []int) {
+	h.Helper()
+	h.await("the old workers exit", func() bool {
+		h.getConcurrently(url, recipeWorkers)
+		if got := h.shop(); len(got) != 1 {
+			h.Fatalf("got %+v, want one instance of shop", got)
+		}
+		return !slices.ContainsFunc(old, func(pid int) bool { return syscall.Kill(pid, 0) == nil })
+	})
+	h.awaitCandidates()
+}
+
+func (h *host) shop() []api.ServiceInstance {
+	group, _ := h.client.Service(h.Context(), "shop", api.ServicesQuery{})
+	return group.Instances
+}
+
+func (h *host) awaitShop() {
+	h.Helper()
+	h.await("shop is in rotation", func() bool {
+		_, err := h.client.Next(h.Context(), api.NextQuery{Service: "shop"})
+		return err == nil
+	})
+}
