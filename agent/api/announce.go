@@ -14,14 +14,19 @@ import (
 	"github.com/peerhq/peer/internal/retry"
 )
 
+// confirmationGrace is how long a canceled request still waits for its lease, without which it
+// cannot release the instance. An agent normally responds within a few milliseconds, and a slower
+// one removes the instance itself when it finds the connection closed.
+const confirmationGrace = 250 * time.Millisecond
+
 // Announcement keeps a service instance registered while this process runs. It is safe for
 // concurrent use.
 type Announcement struct {
 	client *Client
 	path   string
 	body   []byte
-	id     string
 
+	id       atomic.Pointer[string]
 	err      atomic.Pointer[error] // nil while the instance is registered
 	cancel   context.CancelFunc
 	done     chan struct{}
@@ -32,8 +37,9 @@ type Announcement struct {
 // the process dies, the instance becomes critical at once, and is removed after r.ExpireAfterMS
 // (10 minutes by default). Detecting a frozen process still takes a check.
 //
-// The default id is NAME-PORT, so workers that share a port share one instance. It stays in
-// rotation while any of them runs, and the latest definition wins.
+// The default id is NAME-PORT, or NAME-PORT@ADDRESS if another address has that id. Workers that
+// share an address and a port share one instance. It stays in rotation while any of them runs, and
+// has the definition of the newest one that is still connected.
 //
 // Announce returns once the instance is registered, or fails with a *Problem or an
 // *UnreachableError. After that it registers the instance again whenever the agent restarts. ctx
@@ -51,14 +57,24 @@ func (c *Client) Announce(ctx context.Context, name string, r Registration) (*An
 	if err != nil {
 		return nil, err
 	}
-	a.id = hold.ID
 	ctx, a.cancel = context.WithCancel(ctx)
 	go a.run(ctx, hold)
+	if ctx.Err() != nil {
+		_ = a.Close() // if the release fails, the instance expires
+		return nil, context.Cause(ctx)
+	}
 	return a, nil
 }
 
-// ID returns the instance's id, which Client.Pass and Client.SetLoad accept.
-func (a *Announcement) ID() string { return a.id }
+// ID returns the instance's id, which Client.Pass and Client.SetLoad accept. Call it for each
+// report: if several addresses announce the same name and port, a default id can change when the
+// agent restarts.
+func (a *Announcement) ID() string {
+	if id := a.id.Load(); id != nil {
+		return *id
+	}
+	return ""
+}
 
 // Err returns nil while this process holds the instance, and otherwise the reason: the agent is
 // down, it refuses the registration, or the announcement is closed.
@@ -149,14 +165,22 @@ func (a *Announcement) reconnect(ctx context.Context) *serviceHold {
 }
 
 // connect opens a hold. The connection outlives caller, because closing it before the release would
-// look like a crash.
+// look like a crash. For the same reason, connect may return a hold even though caller is done.
 func (a *Announcement) connect(caller context.Context) (_ *serviceHold, err error) {
 	if caller.Err() != nil {
 		return nil, context.Cause(caller)
 	}
 	c := a.client
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(caller))
-	detach := context.AfterFunc(caller, func() { cancel(nil) })
+	returned := make(chan struct{})
+	defer close(returned)
+	detach := context.AfterFunc(caller, func() {
+		select {
+		case <-returned:
+		case <-time.After(confirmationGrace):
+			cancel(nil)
+		}
+	})
 	defer detach()
 	timeout := time.AfterFunc(a.requestTimeout(), func() { cancel(errTimeout) })
 	defer timeout.Stop()
@@ -183,6 +207,7 @@ func (a *Announcement) connect(caller context.Context) (_ *serviceHold, err erro
 		resp.Body.Close()
 		return nil, c.foreign("a response that does not confirm the registration")
 	}
+	a.id.Store(&hold.ID)
 	return hold, nil
 }
 

@@ -1,13 +1,20 @@
 package api_test
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
+	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/retry"
 )
 
 func TestAnnounceAtOldAgent(t *testing.T) {
@@ -24,5 +31,45 @@ func TestAnnounceAtOldAgent(t *testing.T) {
 	_, err = client.Announce(t.Context(), "web", api.Registration{Port: 80})
 	if err == nil || !strings.Contains(err.Error(), "too old for Announce") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// The context ends while the request is in flight. Announce releases an instance that the agent
+// confirms, and does not wait long for an agent that hangs.
+func TestAnnounceCanceledInFlight(t *testing.T) {
+	for delay, wantReleases := range map[time.Duration]int{10 * time.Millisecond: 1, time.Hour: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			releases := make(chan struct{}, 2)
+			server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				_, _ = io.Copy(io.Discard, r.Body)
+				if strings.HasSuffix(r.URL.Path, "/release") {
+					releases <- struct{}{}
+					return
+				}
+				cancel()
+				retry.Sleep(r.Context(), delay)
+				_, _ = io.WriteString(w, `{"type":"registered","id":"web-80","lease":"secret"}`)
+				_ = http.NewResponseController(w).Flush()
+				<-r.Context().Done()
+			})}
+			listener := make(pipeListener)
+			go func() { _ = server.Serve(listener) }()
+			defer server.Close()
+			client, err := api.NewClient("127.0.0.1:1", api.WithDialer(func(context.Context, string, string) (net.Conn, error) {
+				near, far := net.Pipe()
+				listener <- far
+				return near, nil
+			}))
+			if err != nil {
+				t.Fatal(err)
+			}
+			began := time.Now()
+			_, err = client.Announce(ctx, "web", api.Registration{Port: 80})
+			took := time.Since(began)
+			if !errors.Is(err, context.Canceled) || len(releases) != wantReleases || took > time.Second {
+				t.Errorf("confirmation after %v: got %v and %d releases after %v", delay, err, len(releases), took)
+			}
+		})
 	}
 }

@@ -30,8 +30,8 @@ const (
 // and f must stop. When renewals fail, that happens 10% of the TTL before the lock expires. A
 // forced release or a paused process leaves no such margin, and only the fence protects your data.
 //
-// Do returns f's error joined with any error from losing or releasing the lock, so nil means that
-// f succeeded and held the lock throughout.
+// Do returns f's error unchanged, unless the lock was lost or could not be released, in which case
+// it joins the two errors. So nil means that f succeeded and held the lock throughout.
 //
 // The lock survives a restart of the agent, regardless of o.Resumable. A call that was waiting logs
 // a warning with log/slog, and joins the queue again when the agent is back. A new call retries
@@ -52,6 +52,7 @@ func (c *Client) Do(ctx context.Context, name string, o LockOptions, f func(ctx 
 		lost := <-outcome
 		releaseErr := c.releaseAcrossRestart(ctx, name, lease.request())
 		switch {
+		case lost == nil && releaseErr == nil: // callers may compare f's error with ==
 		case lost == nil:
 			err = errors.Join(err, releaseErr)
 		case !errors.Is(err, lost): // f may have returned the cause of its context

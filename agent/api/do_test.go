@@ -269,3 +269,12 @@ func TestCancelledDoFailsNoOtherCall(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestDoReturnsTheErrorUnchanged(t *testing.T) {
+	withLeaseServer(t, func(t *testing.T, _ *leaseServer, c *api.Client) {
+		err := c.Do(t.Context(), "demo", api.LockOptions{}, func(context.Context, uint64) error { return io.EOF })
+		if err != io.EOF {
+			t.Errorf("got %#v, want io.EOF itself", err)
+		}
+	})
+}
