@@ -303,3 +303,42 @@ func TestHeldInstanceInDNSAndConsul(t *testing.T) {
 	consulPut(t, a, "service/maintenance/web-8000?enable=false", "")
 	expect("web-8000 passing", 1)
 }
+
+func TestHeldInstanceDuplicatesRegistration(t *testing.T) {
+	withTwoHosts(t, func(w *testcluster.World, host *testcluster.Node, _ func() string) {
+		c := host.Client()
+		request := func(method string, body []byte) {
+			if _, err := c.Raw(w.Context(), method, "/v1/services/web", nil, body); err != nil {
+				w.Fatal(err)
+			}
+		}
+		warnings := func() string {
+			const fix = "`peer services deregister web`"
+			d, _ := c.Doctor(w.Context(), "")
+			return fmt.Sprintf("log %d, doctor %d", strings.Count(host.Log(), fix), strings.Count(fmt.Sprint(d.Findings), fix))
+		}
+		request(http.MethodPut, []byte(`{"port":8000}`))
+		announceWeb(w.TB, c, api.Registration{Port: 8001})
+		announceWeb(w.TB, c, api.Registration{Port: 8000, Addr: "192.0.2.1"})
+		waitForValue(w, 0, "log 0, doctor 0", warnings)
+		own, _, _ := net.SplitHostPort(host.Addr())
+		for _, addr := range []string{own, ""} {
+			announceWeb(w.TB, c, api.Registration{Port: 8000, Addr: addr})
+			waitForValue(w, 0, "log 1, doctor 1", warnings)
+		}
+		request(http.MethodDelete, nil)
+		waitForValue(w, 0, "log 1, doctor 0", warnings)
+	})
+}
+
+func TestHeldInstanceKnowsItsIDAfterAgentRestart(t *testing.T) {
+	withTwoHosts(t, func(w *testcluster.World, host *testcluster.Node, _ func() string) {
+		first := announceWeb(w.TB, host.Client(), api.Registration{Port: 8000, Addr: "192.0.2.1"})
+		second := announceWeb(w.TB, host.Client(), api.Registration{Port: 8000, Addr: "192.0.2.2"})
+		first.Close()
+		waitForValue(w, 0, "web-8000@192.0.2.2", second.ID)
+		host.Stop()
+		host.Restart(nil)
+		waitForValue(w, 5*time.Second, "web-8000", second.ID)
+	})
+}

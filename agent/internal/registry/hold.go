@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/subtle"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"time"
@@ -24,14 +25,15 @@ const defaultHoldExpiry = 10 * time.Minute
 // holdState ties a Service to the connections of its processes. It is immutable. Without holders
 // the instance is abandoned: it is critical, its checks do not run, and it expires.
 type holdState struct {
-	holders        []*holder
+	holders        []holder  // newest first; the definition of the first one is in force
 	since          time.Time // when the first holder arrived or the last one left
-	drainRequested bool      // the latest holder registered the instance as draining
+	drainRequested bool      // the definition in force registered the instance as draining
 }
 
 // A holder is one connection that holds an instance.
 type holder struct {
-	key        string // the instance's id
+	definition Service // what it announced, with the instance's id
+	caller     access.Caller
 	lease      string // the secret for Release
 	disconnect context.CancelFunc
 	arrived    time.Time
@@ -41,6 +43,9 @@ type holder struct {
 func (s Service) isHeld() bool { return s.hold != nil && len(s.hold.holders) > 0 }
 
 func (s Service) isAbandoned() bool { return s.hold != nil && len(s.hold.holders) == 0 }
+
+// inMaintenance reports whether a held or abandoned instance was drained through Consul's API.
+func (s Service) inMaintenance() bool { return s.hold != nil && s.Draining && !s.hold.drainRequested }
 
 // activeChecks returns the checks that should run now. Those of an abandoned instance are stopped,
 // so that the next process does not inherit the results of the last one.
@@ -70,8 +75,13 @@ func (r *Registry) Hold(ctx context.Context, name string, reg api.Registration, 
 	if errs := s.Validate(r.cfg.SingleHost); errs != nil {
 		return toProblem(errs, fixRegistration)
 	}
+	definitionIn := func(h *hostState) Service {
+		definition := s
+		definition.ID = cmp.Or(reg.ID, h.defaultID(s))
+		return definition
+	}
 	pause := r.crashLoops.pause(name)
-	if pause > 0 && !r.host.Load().alreadyHolds(s) {
+	if h := r.host.Load(); pause > 0 && !h.alreadyHolds(definitionIn(h)) {
 		retry.Sleep(ctx, pause)
 	}
 	if ctx.Err() != nil {
@@ -79,27 +89,37 @@ func (r *Registry) Hold(ctx context.Context, name string, reg api.Registration, 
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	client := &holder{key: s.Key(), lease: rand.Text(), disconnect: cancel, arrived: time.Now()}
-	err := r.changeHolds(func(h *hostState) error { return h.addHolder(access.CallerOf(ctx), s, client) })
+	client := holder{caller: access.CallerOf(ctx), lease: rand.Text(), disconnect: cancel, arrived: time.Now()}
+	err := r.changeHolds(func(h *hostState) error {
+		client.definition = definitionIn(h)
+		client.gossiped = !h.alreadyHolds(client.definition)
+		return h.addHolder(client)
+	})
 	if err != nil {
 		return toProblem(err, fixRegistration)
 	}
-	defer r.endHold(client, false)
-	r.checks.Recheck(client.key, checks.Registered)
+	id := client.definition.ID
+	r.checks.Recheck(id, checks.Registered)
 	r.Sync()
-	if err := confirm(client.key, client.lease); err != nil {
+	err = context.Cause(ctx)
+	if err == nil {
+		err = confirm(id, client.lease)
+	}
+	if err != nil { // the client gave up before it had a lease to release, which is not a crash
+		r.endHold(client, true)
 		return err
 	}
 	<-ctx.Done()
+	r.endHold(client, false)
 	return nil
 }
 
 // heldService converts reg, with the defaults of a held instance.
 func heldService(name string, reg api.Registration) Service {
 	s := FromAPI(name, reg)
-	s.ID = cmp.Or(s.ID, fmt.Sprintf("%s-%d", name, s.Port))
+	s.ID = cmp.Or(s.ID, s.shortID())
 	s.ExpireAfter = cmp.Or(s.ExpireAfter, defaultHoldExpiry)
-	s.hold = &holdState{drainRequested: s.Draining}
+	s.hold = &holdState{}
 	for i, spec := range s.Checks {
 		// Connecting counts as the first report. Otherwise a restart of the agent would take the
 		// instance out of rotation until its next report.
@@ -128,16 +148,24 @@ func (r *Registry) Release(name, lease string) {
 }
 
 // endHold removes client from its instance, unless that has happened already.
-func (r *Registry) endHold(client *holder, released bool) {
+func (r *Registry) endHold(client holder, released bool) {
+	id := client.definition.ID
 	var remaining *entry
+	var evicted []holder
 	// A stopping agent closes all connections itself. The change is refused then, so that running
 	// processes are not reported as crashed.
 	_ = r.changeHolds(func(h *hostState) error {
-		remaining = h.removeHolder(client, released)
+		remaining, evicted = h.removeHolder(client, released)
 		return nil
 	})
 	if remaining == nil {
 		return
+	}
+	for _, other := range evicted {
+		other.disconnect()
+	}
+	if remaining.isHeld() && !reflect.DeepEqual(remaining.Checks, client.definition.Checks) {
+		r.checks.Recheck(id, checks.Registered)
 	}
 	if client.gossiped && time.Since(client.arrived) < shortLife {
 		loopBegan := r.crashLoops.recordShortLife(remaining.Name)
@@ -146,11 +174,11 @@ func (r *Registry) endHold(client *holder, released bool) {
 		}
 	}
 	if !released && remaining.isAbandoned() && !r.crashLoops.contains(remaining.Name) {
-		r.logger.Warn("a service is out of rotation", "service", text.Clip(client.key), "cause", remaining.hold.status().Output)
+		r.logger.Warn("a service is out of rotation", "service", text.Clip(id), "cause", remaining.hold.status().Output)
 	}
 }
 
-// changeHolds is like applyAndStore, but does not touch the disk. It fails after Stop.
+// changeHolds is like applyAndStore, but does not wait for the disk. It fails after Stop.
 func (r *Registry) changeHolds(f func(*hostState) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -159,8 +187,15 @@ func (r *Registry) changeHolds(f func(*hostState) error) error {
 	}
 	old := r.host.Load()
 	next := old.clone()
+	if c := r.announcer.cluster; c != nil {
+		next.ownAddr = c.Self().Addr.Addr().Unmap()
+	}
 	if err := f(next); err != nil {
 		return err
+	}
+	next.updateReservedIDs()
+	if !maps.Equal(old.reservedIDs, next.reservedIDs) {
+		r.dirty = true
 	}
 	r.publish(old, next)
 	return nil
@@ -172,37 +207,69 @@ func (h *hostState) alreadyHolds(s Service) bool {
 	return old != nil && old.isHeld() && reflect.DeepEqual(old.Service.Service, s.Service)
 }
 
-// addHolder registers s, which must not have been published yet, with client and the instance's
-// existing holders.
-func (h *hostState) addHolder(caller access.Caller, s Service, client *holder) error {
-	client.gossiped = !h.alreadyHolds(s)
-	s.hold.holders = []*holder{client}
-	s.hold.since = client.arrived
-	if old := h.find(s.Key()); old != nil && old.hold != nil {
-		if old.isHeld() {
-			s.hold.holders = append(s.hold.holders, old.hold.holders...)
-			s.hold.since = old.hold.since
-		}
-		if old.Draining && !old.hold.drainRequested { // maintenance mode, set through Consul's API
-			s.Draining = true
-			s.DrainReason = old.DrainReason
+// cloneHolders returns a copy of the instance's holders. If the drain that they asked for has been
+// ended since, their definitions no longer ask for it.
+func (s Service) cloneHolders() []holder {
+	holders := slices.Clone(s.hold.holders)
+	if s.hold.drainRequested && !s.Draining {
+		for i := range holders {
+			holders[i].definition.Draining = false
 		}
 	}
-	if err := h.register(caller, s); err != nil {
+	return holders
+}
+
+// addHolder makes client the newest holder of its instance.
+func (h *hostState) addHolder(client holder) error {
+	holders := []holder{client}
+	since := client.arrived
+	if old := h.find(client.definition.ID); old != nil && old.isHeld() {
+		holders = append(holders, old.cloneHolders()...)
+		since = old.hold.since
+	}
+	return h.registerNewest(holders, since)
+}
+
+// registerNewest puts the definition of the first holder in force. The instance keeps its owner and
+// its maintenance mode.
+func (h *hostState) registerNewest(holders []holder, since time.Time) error {
+	s := holders[0].definition
+	s.hold = &holdState{holders: holders, since: since, drainRequested: s.Draining}
+	if old := h.find(s.ID); old != nil && old.inMaintenance() {
+		s.Draining = true
+		s.DrainReason = old.DrainReason
+		s.hold.drainRequested = false
+	}
+	if err := h.register(holders[0].caller, s); err != nil {
 		return err
 	}
 	return h.validateRecord()
 }
 
-// removeHolder returns the instance without client, or nil if client does not hold it.
-func (h *hostState) removeHolder(client *holder, released bool) *entry {
-	old := h.find(client.key)
-	if old == nil || !old.isHeld() || !slices.Contains(old.hold.holders, client) {
-		return nil
+// removeHolder returns the instance without client, or nil if client does not hold it. If the
+// definition that should take over is refused, for example because it no longer fits, the other
+// holders are evicted too. They learn the reason when they reconnect.
+func (h *hostState) removeHolder(client holder, released bool) (e *entry, evicted []holder) {
+	isClient := func(other holder) bool { return other.lease == client.lease }
+	old := h.find(client.definition.ID)
+	if old == nil || !old.isHeld() || !slices.ContainsFunc(old.hold.holders, isClient) {
+		return nil, nil
 	}
-	e := new(*old)
+	holders := old.cloneHolders()
+	inForce := holders[0].definition
+	holders = slices.DeleteFunc(holders, isClient)
+	if len(holders) > 0 && !reflect.DeepEqual(holders[0].definition, inForce) {
+		err := h.registerNewest(holders, old.hold.since)
+		if err == nil {
+			return h.find(old.ID), nil
+		}
+		h.put(old)
+		evicted = holders
+		holders = nil
+	}
+	e = new(*old)
 	e.hold = new(*old.hold)
-	e.hold.holders = slices.DeleteFunc(slices.Clone(old.hold.holders), func(other *holder) bool { return other == client })
+	e.hold.holders = holders
 	if e.isAbandoned() {
 		e.hold.since = time.Now()
 	}
@@ -213,7 +280,7 @@ func (h *hostState) removeHolder(client *holder, released bool) *entry {
 	} else {
 		h.put(e)
 	}
-	return e
+	return e, evicted
 }
 
 func heldServiceProblem(key, fix string) error {

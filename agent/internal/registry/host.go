@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -21,6 +22,9 @@ type hostState struct {
 	overrides  overrides
 	failing    map[string]string // why outlier detection has ejected a service, by service key
 	candidates []*election.Entry
+
+	ownAddr     netip.Addr        // the advertised address, as of the latest change of a hold
+	reservedIDs map[string]string // canonical addresses by short id; see updateReservedIDs
 }
 
 // An entry is a valid Service with its cached JSON encoding and size, so that a change of one

@@ -44,6 +44,14 @@ func (o overrides) drained(s cluster.Service) (reason string, ok bool) {
 	return reason, ok
 }
 
+// mentions reports whether an operator has drained the instance with that key individually, or has
+// exempted it from the drain of its service.
+func (o overrides) mentions(key string) bool {
+	_, drained := o.InstanceDrains[key]
+	_, exempted := o.Undrained[key]
+	return drained || exempted
+}
+
 // applyTags returns a copy of tags with o applied.
 func (o overrides) applyTags(tags map[string]string) map[string]string {
 	out := maps.Clone(tags)

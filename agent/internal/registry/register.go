@@ -178,7 +178,8 @@ func (r *Registry) ReportLoad(_ context.Context, name string, q api.LoadRequest)
 // resolveExisting is like resolveKey, but returns an error unless the key belongs to a
 // registered service, or to a health-checked instance that an election candidate announces.
 func (r *Registry) resolveExisting(name string) (string, error) {
-	key, err := r.host.Load().resolveKey(name)
+	h := r.host.Load()
+	key, err := h.resolveKey(h.resolveDefaultID(name))
 	if err == nil && r.LocalDetails(key) == nil {
 		err = NoServiceProblem(name)
 	}

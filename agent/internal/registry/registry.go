@@ -24,6 +24,7 @@ import (
 	"net"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -179,8 +180,14 @@ func (r *Registry) Close() error {
 func (r *Registry) DataDir() string { return r.cfg.DataDir }
 
 // Warnings returns the problems that Open had with locking the data dir or restoring
-// its state.
-func (r *Registry) Warnings() []api.Warning { return r.warnings }
+// its state, and the registrations that an announcement duplicates.
+func (r *Registry) Warnings() []api.Warning {
+	out := slices.Clone(r.warnings)
+	for _, d := range r.host.Load().duplicates() {
+		out = append(out, d.warning())
+	}
+	return out
+}
 
 // restore adds the stored state to h, and returns a warning for each part of it that could not be
 // restored. An unusable file is renamed, and an invalid registration is dropped; the agent starts
@@ -211,6 +218,11 @@ func (r *Registry) restore(h *hostState) (warnings []string) {
 		}
 		warnings = append(warnings, fmt.Sprintf("%s: %s that were set while the agent ran are lost: %s", path, lost, text.OneLine(err)))
 	}
+	h.reservedIDs, err = r.file.readReserved()
+	if err != nil {
+		r.logger.Warn("failed to read the addresses of drained instances; each drain applies to the first process that announces its id", "path", r.file.reservedPath(), "err", text.OneLine(err))
+	}
+	h.updateReservedIDs()
 	var lost []string
 	for _, stored := range st.Services {
 		s := stored.service()
@@ -231,7 +243,7 @@ func (r *Registry) restore(h *hostState) (warnings []string) {
 // Configure replaces the tags and services from the configuration, which must be valid.
 // It keeps the services that were registered at run time.
 func (r *Registry) Configure(tags map[string]string, services []Service) error {
-	var displaced []*holder // their instances are replaced by configured ones
+	var displaced []holder // their instances are replaced by configured ones
 	err := r.applyAndStore(false, func(h *hostState) error {
 		old := h.services
 		h.tags = tags
@@ -279,6 +291,7 @@ func (r *Registry) applyAndStore(bestEffort bool, f func(h *hostState) error) er
 	if err := next.validateRecord(); err != nil {
 		return err
 	}
+	next.updateReservedIDs()
 	err := r.file.write(next)
 	dirty := err != nil
 	if dirty && !bestEffort {
@@ -314,6 +327,7 @@ func (r *Registry) applyInMemory(f func(*hostState) error) error {
 // that differ.
 func (r *Registry) publish(old, next *hostState) {
 	r.host.Store(next)
+	r.logNewDuplicates(old, next)
 	before := old.services
 	after := next.services
 	// Walk the two sorted lists in step, as in a merge.

@@ -28,6 +28,8 @@ type stateFile struct {
 	lastContent        []byte // the content that was last read or written
 	spareBuf           []byte // the previous buffer, reused for the next write
 	disk               diskqueue.Queue
+
+	lastReserved map[string]string // the reserved ids that were last read or written
 }
 
 const (
@@ -278,7 +280,14 @@ func (f *stateFile) write(h *hostState) error {
 	data := f.encode(f.spareBuf[:0], h)
 	same := bytes.Equal(f.lastContent, data)
 	f.spareBuf = nil // do not reuse the buffer: a write that times out may still read it
-	if err := f.disk.Do(diskqueue.Timeout, func() error { return f.writeBlocking(data, same) }); err != nil {
+	err := f.disk.Do(diskqueue.Timeout, func() error {
+		// The reservations come first, so that a new drain is never stored without its address.
+		if err := f.writeReserved(h.reservedIDs); err != nil {
+			return err
+		}
+		return f.writeBlocking(data, same)
+	})
+	if err != nil {
 		return fmt.Errorf("%w: %w", errNotStored, err)
 	}
 	if !same {
@@ -301,11 +310,16 @@ func (f *stateFile) writeBlocking(data []byte, same bool) error {
 			return fmt.Errorf("the unusable file %s cannot be renamed", f.path)
 		}
 	}
-	err := f.fs.WriteFile(f.path, data)
+	return f.writeFile(f.path, data)
+}
+
+// writeFile writes a file in the data dir, and creates the data dir if it is missing.
+func (f *stateFile) writeFile(path string, data []byte) error {
+	err := f.fs.WriteFile(path, data)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = f.fs.MkdirAll(filepath.Dir(f.path))
+		err = f.fs.MkdirAll(filepath.Dir(path))
 		if err == nil {
-			err = f.fs.WriteFile(f.path, data)
+			err = f.fs.WriteFile(path, data)
 		}
 	}
 	return err
