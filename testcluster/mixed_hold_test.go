@@ -16,8 +16,18 @@ import (
 // An agent of the last release sees an announced instance arrive and crash.
 func TestMixedVersionsSeeHeldInstance(t *testing.T) {
 	slow.Test(t)
+	seesHeldInstance(t, testcluster.LastRelease())
+}
+
+// v0.6.0 is the last release that has no announcements of its own.
+func TestV060SeesHeldInstance(t *testing.T) {
+	slow.Full(t)
+	seesHeldInstance(t, testcluster.Releases[5])
+}
+
+func seesHeldInstance(t *testing.T, release testcluster.Release) {
 	t.Parallel()
-	binary := testcluster.LastRelease().Binary(t)
+	binary := release.Binary(t)
 	testcluster.Processes(t, func(w *World) {
 		old := w.Start(testcluster.Spec{Name: "old", Binary: binary})
 		host := w.Start(testcluster.Spec{Name: "new", Join: []string{old.Addr()}})

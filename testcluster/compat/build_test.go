@@ -22,7 +22,8 @@ func TestReleasesBuild(t *testing.T) {
 		for _, pkg := range publicPackages(t, source) {
 			releasedAPI(t, apidiff, source, pkg)
 		}
-		testsOldHistory := r.Name == "v0.5.0" && slow.FullEnabled()
+		hasOldHistory := r.Name == "v0.5.0" || r.Name == "v0.6.0"
+		testsOldHistory := hasOldHistory && slow.FullEnabled()
 		testsOldCandidates := r.Name == "v0.3.0"
 		if r == testcluster.LastRelease() || testsOldHistory || testsOldCandidates {
 			output(t, source, r.Binary(t), "version")

@@ -138,7 +138,9 @@ lock --expect 26h x -- env
 lock --expect @daily x -- env
 lock --expect never x -- env
 next --service-tag v1 web
-next --service-tag canary web`
+next --service-tag canary web
+lock --expect 7d x -- env
+lock --expect @reboot x -- env`
 
 // shardScript follows script, while the agent's host owns both shards of mail.
 const shardScript = `shards -o json

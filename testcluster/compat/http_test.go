@@ -83,7 +83,11 @@ GET /v1/history/nothing
 DELETE /v1/history/nothing
 POST /v1/locks/nightly {"ttl_ms":60000}
 POST /v1/history/nightly {"lease":"LEASE","expect_ms":93600000}
-GET /v1/next?service=web&service_tag=v1`
+GET /v1/next?service=web&service_tag=v1
+POST /v1/history/nightly {"lease":"LEASE","outcome":"yielded","stop_cause":"signal"}
+POST /v1/services/shop/hold {"port":84}
+POST /v1/services/shop/hold {"port":84,"weight":-1}
+POST /v1/services/shop/release {"lease":"wrong"}`
 
 // shardRequests follow requests, while the agent's host owns both shards of mail.
 const shardRequests = `GET /v1/shards

@@ -14,21 +14,26 @@ import (
 // clientsDir has the last release's tests of the client packages, and the programs that they drive.
 const clientsDir = "testcluster/clients"
 
-// clientTests are the release's tests that use only the public API. TestBurstOfCalls and
-// TestConnectionClosedBeforeTheRequest are left out because they depend on how a package uses sockets.
+// clientTests are the release's tests that use only the public API. TestNodePackage is left out
+// because it imports a private module.
 var clientTests = []struct {
 	file     string
 	ci, full []string // by tier
 }{
-	{"docs_test.go", inBothLanguages("TestDocs"), nil},
+	{"docs_test.go", inBothLanguages("TestDocs"), []string{"TestPythonPage/python"}},
+	{"node_test.go", nil, []string{"TestNodePage/node", "TestNodeUnderJest/node"}},
+	{"asyncio_test.go", nil, []string{"TestCancellationLeavesNoLock/asyncio", "TestLossSwallowsNoCancellation/asyncio"}},
+	{"announce_test.go", inEveryClient("TestWorkersShareAnInstance"), inEveryClient("TestAnnouncementLivesAsLongAsItsProcess")},
+	{"lead_test.go", inEveryClient("TestLeaderCampaignsAgain"), inEveryClient("TestLeaderOutlastsOutages", "TestLeadExcludesElect")},
+	{"restart_test.go", nil, inEveryClient("TestCallsRideOutARestart", "TestOnlySafeCallsAreRepeated", "TestWatchSettlesAfterARestart")},
 	{
 		"discovery_test.go",
 		inBothLanguages("TestServices", "TestFollowAcrossARestart"),
-		inBothLanguages("TestTCPWithTokenAndTLS", "TestFindsTheAgent", "TestBadAnswers"),
+		inBothLanguages("TestTCPWithTokenAndTLS", "TestFindsTheAgent", "TestBadAnswers", "TestSelection"),
 	},
 	{
 		"lock_test.go",
-		append(inBothLanguages("TestQueue", "TestSemaphore", "TestForcedRelease"), "TestForkedChild/python"),
+		append(inBothLanguages("TestQueue", "TestSemaphore", "TestForcedRelease", "TestOncePerPeriod"), "TestForkedChild/python"),
 		inBothLanguages("TestHungAgent", "TestRedisAway", "TestAgentRestarts", "TestAbandonedLockStaysUntilTheExit", "TestPausedHolder"),
 	},
 }
@@ -36,6 +41,15 @@ var clientTests = []struct {
 func inBothLanguages(tests ...string) (subtests []string) {
 	for _, test := range tests {
 		subtests = append(subtests, test+"/python", test+"/node")
+	}
+	return subtests
+}
+
+// inEveryClient also runs the tests with Python's AsyncAgent.
+func inEveryClient(tests ...string) []string {
+	subtests := inBothLanguages(tests...)
+	for _, test := range tests {
+		subtests = append(subtests, test+"/asyncio")
 	}
 	return subtests
 }
@@ -87,7 +101,7 @@ func runClientTests(t *testing.T, packageRoot string, differences []difference) 
 func stageClientTests(t *testing.T, source, packageRoot string, edits []edit) string {
 	root := t.TempDir()
 	copyFiles(t, filepath.Join(source, clientsDir), filepath.Join(root, clientsDir))
-	for _, name := range []string{"go.mod", "README.md", "cmd/peer/manual/clients.md"} {
+	for _, name := range []string{"go.mod", "README.md", "cmd/peer/manual/python.md", "cmd/peer/manual/node.md"} {
 		writeFile(t, filepath.Join(root, name), readFile(t, filepath.Join(source, name)))
 	}
 	for name, text := range editedFiles(t, source, edits) {

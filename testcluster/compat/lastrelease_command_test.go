@@ -1,7 +1,6 @@
 package compat_test
 
 import (
-	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -29,7 +28,9 @@ var inProcessTests = []string{
 }
 
 // upgradeTests build an earlier release from the git history, which the release's source lacks.
-var upgradeTests = []string{"TestHoldsOfTheLastReleaseAreResumed", "TestLastReleaseReadsAndKeepsADeadline"}
+var upgradeTests = []string{
+	"TestHoldsOfTheLastReleaseAreResumed", "TestLastReleaseReadsAndKeepsADeadline", "TestV050ReadsAndKeepsADeadline",
+}
 
 // ciTests run in the tier ci, beside all scripts; the other tests run in the tier full. These are
 // short, and cover each command once with Redis and once with an agent of the release.
@@ -45,23 +46,6 @@ var ciTests = []string{
 var patches = []edit{
 	// These bounds of real time hold only on an idle machine. The tests also assert the causes.
 	{commandDir + "/main_test.go", "slow.FullEnabled() && took > limit", "slow.FullEnabled() && false"},
-	// The release's own agents, which this script starts, emit their first two events in either order.
-	{commandDir + "/testdata/events.txtar", " 1  joined '", " 1  (joined|redis_up) '"},
-	// An event appears a moment after the change that it describes.
-	{commandDir + "/testdata/events.txtar", "dev 2\n", "dev 2\n" + untilEvent("dev-2 joined")},
-	{commandDir + "/testdata/drain.txtar", "exec peer events", untilEvent("changed: draining") + "exec peer events"},
-	{commandDir + "/watch_event_test.go", `anybody watches")`, `anybody watches")
-		eventually(t, "the agent lists the event", func() bool {
-			_, out, _ := runInProcess(t, nil, "events", "--no-follow", "--addr", socket)
-			return strings.Contains(out, "sent deploy")
-		})`},
-	// This pattern also matches an empty error, so the script does not wait for the seed to fail.
-	{commandDir + "/testdata/agent.txtar", "peer status -o json | grep -q last_error.:..", "peer status | grep -q ^seed"},
-}
-
-// untilEvent returns a line of a script that waits for an event with the given text.
-func untilEvent(text string) string {
-	return fmt.Sprintf("until sh -c 'peer events --since 0 --no-follow | grep -q %q'\n", text)
 }
 
 // TestLastReleaseCommand runs the last release's scripts, and its tests of lock, elect and

@@ -219,6 +219,11 @@ func recordRuns(t *testing.T, p peer, a *agent, env []string) {
 	for name, expect := range map[string]string{"interval": "26h", "cron": "0 3 * * *", "manual": "never"} {
 		p.run(t, append(env, "PEER_NAME=b"), "lock", "--expect", expect, name, "--", "true")
 	}
+	// Since v0.7.0 a run keeps the previous run's schedule and can have a stop cause, which is version 3.
+	p.run(t, append(env, "PEER_NAME=b"), "lock", "--expect", "26h", "kept", "--", "true")
+	p.run(t, append(env, "PEER_NAME=b"), "lock", "kept", "--", "true")
+	hung := at(a.await(`POST /v1/locks/hung {"ttl_ms":300000}`).json, "lease")
+	a.ask(fmt.Sprintf(`POST /v1/history/hung {"lease":%q,"outcome":"yielded","stop_cause":"hung"}`, hung))
 	lease := at(a.await(`POST /v1/locks/mail%2F0 {"ttl_ms":300000}`).json, "lease")
 	a.await(fmt.Sprintf(`POST /v1/history/mail%%2F0 {"lease":%q,"kind":"shard","age_ms":2000,"lasted_ms":1500,"outcome":"yielded","reason":"é \"drained\""}`, lease))
 	p.spawn(t, append(env, "PEER_NAME=b"), "elect", "--ttl", "5m", "scheduler", "--", "sleep", "600")
@@ -236,7 +241,7 @@ func (f facts) addHistory(a *agent) {
 		return // a release before v0.4.0
 	}
 	for _, run := range runs {
-		f.addValues(fmt.Sprint("run of ", at(run, "name")), run, "node", "fence", "started", "ended", "outcome", "exit_code", "reason", "expect_ms")
+		f.addValues(fmt.Sprint("run of ", at(run, "name")), run, "node", "fence", "started", "ended", "outcome", "exit_code", "reason", "expect_ms", "next_due", "time_zone")
 	}
 	f.add("metrics of runs", runMetric.FindAllString(a.metricsWithRuns(), -1)...)
 }

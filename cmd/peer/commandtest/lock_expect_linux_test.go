@@ -76,6 +76,12 @@ func TestV050ReadsAndKeepsADeadline(t *testing.T) {
 	readsAndKeepsADeadline(t, testcluster.Releases[4])
 }
 
+// v0.6.0 is the last release with version 2 of the history, which has no schedules.
+func TestV060ReadsAndKeepsADeadline(t *testing.T) {
+	slow.Full(t)
+	readsAndKeepsADeadline(t, testcluster.Releases[5])
+}
+
 func readsAndKeepsADeadline(t *testing.T, release testcluster.Release) {
 	t.Parallel()
 	r := testredis.StartAny(t)

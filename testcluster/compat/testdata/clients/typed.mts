@@ -56,3 +56,33 @@ results satisfies Results;
 for (const ErrorClass of [PeerError, Unavailable, NoPeer, LockTimeout, LockLost]) {
   new ErrorClass(text, text, text) satisfies PeerError & Error & { type: string; fix: string };
 }
+
+// v0.7.0
+
+agent.close() satisfies Promise<void>;
+agent[Symbol.asyncDispose]() satisfies Promise<void>;
+agent.status({ signal });
+agent.members({ signal });
+agent.instances(text, { signal });
+agent.next(text, { signal });
+agent.register(text, count, { expireAfter: count, signal });
+agent.deregister(text, { signal });
+
+agent.pick() satisfies Promise<types.Peer[]>;
+agent.pick(text, { count, tags, policy: text, key: text, signal } satisfies types.PickOptions);
+agent.announce(text, count) satisfies Promise<types.Announcement>;
+agent.announce(text, count, { id: text, host: text, tags, meta, check, expireAfter: count, signal });
+
+agent.lock(text, { atLeast: count }, work);
+agent.acquire(text) satisfies Promise<types.AcquiredLock>;
+agent.acquire(text, { wait: count, ttl: count, slots: count, shared: flag, atLeast: count, signal });
+agent.lead(text, work) satisfies Promise<void>;
+agent.lead(text, { ttl: count, signal } satisfies types.LeadOptions, work) satisfies Promise<void>;
+
+type Disposes = { [Symbol.asyncDispose](): Promise<void> };
+declare const announcement: types.Announcement;
+declare const acquired: types.AcquiredLock;
+announcement satisfies Disposes & { close(): Promise<void> };
+acquired satisfies Disposes & types.Lock & { name: string; release(): Promise<void> };
+new PeerError();
+new PeerError(text, text, text, { cause: text });

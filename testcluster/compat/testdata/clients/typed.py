@@ -1,11 +1,14 @@
 """Uses every released name of peerhq with its released type. It is type-checked, and never run."""
 
+import asyncio
 import ssl
 import threading
 from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from typing import Any
 
 from peerhq import Agent, Instance, Lock, LockLost, LockTimeout, Member, NoPeer, Peer, PeerError, Unavailable
+from peerhq import Announcement, AsyncAgent, AsyncAnnouncement, AsyncLock
 
 # v0.6.0
 
@@ -65,3 +68,62 @@ def build_peers(text: str, tags: tuple[str, ...], pairs: Mapping[str, str]) -> l
 
 def build_errors(text: str) -> list[PeerError]:
     return [cls(text, text, text) for cls in (PeerError, Unavailable, NoPeer, LockTimeout, LockLost)]
+
+
+# v0.7.0
+
+
+def pick(text: str | None, tags: Sequence[str]) -> list[Peer]:
+    Agent().close()
+    with Agent() as agent:
+        agent.watch_members().close()
+        agent.watch_instances("web").close()
+        return agent.pick(text, 2, tags=tags, policy=text, key=text)
+
+
+def announce(agent: Agent, text: str | None, tags: Sequence[str], seconds: float | None) -> Announcement:
+    agent.register("web", 80, expire_after=seconds)
+    agent.announce("web", 80).close()
+    with agent.announce("web", 80, id=text, host=text, tags=tags, meta={}, check={}, expire_after=seconds) as announced:
+        return announced
+
+
+def lead(agent: Agent, work: Callable[[Lock], object], stop: threading.Event | None, seconds: float | None) -> str:
+    agent.lead("outbox", work, ttl=1.5, stop=stop)
+    lock: Lock = agent.lock("report", at_least=seconds).acquire()
+    lock.release()
+    return lock.name
+
+
+async def read_async(text: str | None, tls: ssl.SSLContext | None) -> tuple[dict[str, Any], list[Member], list[Instance]]:
+    await AsyncAgent().close()
+    async with AsyncAgent(address=text, token=text, tls=tls, timeout=1.5) as agent:
+        return await agent.status(), await agent.members(), await agent.instances("web")
+
+
+def watch_async(agent: AsyncAgent) -> tuple[AsyncGenerator[list[Member], None], AsyncGenerator[list[Instance], None]]:
+    return agent.watch_members(), agent.watch_instances("web")
+
+
+async def select_async(agent: AsyncAgent, text: str | None, tags: Sequence[str]) -> tuple[Peer, list[Peer]]:
+    one = await agent.next(text, tags=tags, policy=text, key=text)
+    return one, await agent.pick(text, 2, tags=tags, policy=text, key=text)
+
+
+async def announce_async(agent: AsyncAgent, text: str | None, seconds: float | None) -> AsyncAnnouncement:
+    await agent.register("web", 80, id=text, host=text, tags=[], meta={}, check={}, expire_after=seconds)
+    await agent.deregister("web")
+    first = await agent.announce("web", 80, id=text, host=text, tags=[], meta={}, check={}, expire_after=seconds)
+    await first.close()
+    async with agent.announce("web", 80) as second:
+        return second
+
+
+async def hold_async(
+    agent: AsyncAgent, work: Callable[[AsyncLock], Awaitable[object]], seconds: float | None, slots: int | None
+) -> tuple[str, int, bool, asyncio.Event]:
+    await agent.lead("outbox", work, ttl=1.5)
+    lock: AsyncLock = await agent.lock("report", seconds, 1.5, slots, True, at_least=seconds).acquire()
+    await lock.release()
+    async with agent.lock("report") as held:
+        return held.name, held.fence, held.held, held.lost
