@@ -3,8 +3,8 @@
 "use strict";
 
 exports.fs = process.getBuiltinModule?.("node:fs") ?? require("node:fs");
-exports.net = process.getBuiltinModule?.("node:net") ?? require("node:net");
+exports.http = process.getBuiltinModule?.("node:http") ?? require("node:http");
+exports.https = process.getBuiltinModule?.("node:https") ?? require("node:https");
 exports.os = process.getBuiltinModule?.("node:os") ?? require("node:os");
 exports.path = process.getBuiltinModule?.("node:path") ?? require("node:path");
-exports.tls = process.getBuiltinModule?.("node:tls") ?? require("node:tls");
 exports.util = process.getBuiltinModule?.("node:util") ?? require("node:util");

@@ -40,7 +40,7 @@ function errorOf({ type = "bad-answer", detail = "the call was refused", fix = "
 }
 
 /**
- * @param {import("./address.js").Endpoint} endpoint @param {unknown} cause the error of a socket or of the parser
+ * @param {import("./address.js").Endpoint} endpoint @param {unknown} cause the error of a socket or of node:http
  * @returns {Unavailable}
  */
 function unavailable(endpoint, cause) {

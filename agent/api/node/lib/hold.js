@@ -10,7 +10,7 @@ const { now, sleep } = require("./waiting.js");
 const REFUSAL_PAUSE = 1000;
 const RELEASE_TIMEOUT = 3000;
 
-/** @typedef {{ connection: import("./connection.js").Connection, lease: string }} Stream */
+/** @typedef {import("./http.js").Stream & { endpoint: import("./address.js").Endpoint, lease: string }} Stream */
 
 class Hold {
   #transport;
@@ -51,7 +51,7 @@ class Hold {
       try {
         const stream = await this.#stream;
         logged = "";
-        await stream?.connection.closed;
+        await stream?.closed;
       } catch (error) {
         const agentDown = hasType(error, ...AGENT_DOWN);
         const reason = agentDown ? "the agent is down" : String(error);
@@ -68,14 +68,15 @@ class Hold {
   /** @param {RequestOptions} options @returns {Promise<Stream>} */
   async #connect(options) {
     const request = { method: "POST", path: `${this.#path}/hold`, body: this.#registration, acceptedError: "not-found" };
-    const { connection, response } = await this.#transport.open(request, options);
+    const response = await this.#transport.request(request, options);
+    const { stream, endpoint } = response;
     try {
       if (response.status === 404) throw new PeerError("the agent is too old for announce", "not-found", "upgrade it, or use register");
       const { type, lease } = resultOf(response);
-      if (type !== "registered") throw malformed(response, `does not confirm service "${this.#name}"`);
-      return { connection, lease };
+      if (type !== "registered" || !stream) throw malformed(response, `does not confirm service "${this.#name}"`);
+      return { ...stream, endpoint, lease };
     } catch (error) {
-      connection.close();
+      stream?.close();
       throw error;
     }
   }
@@ -83,14 +84,14 @@ class Hold {
   /** @returns {Promise<void>} */
   async #disconnect() {
     const stream = await this.#stream?.catch(() => undefined); // #keep logs the failure
-    if (!stream?.connection.isOpen) return;
+    if (!stream?.isOpen()) return;
     const request = { method: "POST", path: `${this.#path}/release`, body: { lease: stream.lease } };
     try {
-      await this.#transport.request(request, { deadline: now() + RELEASE_TIMEOUT, via: stream.connection.endpoint });
+      await this.#transport.request(request, { deadline: now() + RELEASE_TIMEOUT, via: stream.endpoint });
     } catch (error) {
       warn(`failed to deregister service "${this.#name}", which will expire`, error);
     } finally {
-      stream.connection.close();
+      stream.close();
     }
   }
 }

@@ -1,7 +1,7 @@
 // The rules of holding a lock: a resumable lease, its deadline, its renewal and its release.
 "use strict";
 
-/** @import { Response } from "./connection.js" */
+/** @import { Response } from "./http.js" */
 /** @import { Transport } from "./transport.js" */
 const { hasType, LockLost, typeOf, warn } = require("./errors.js");
 const { malformed, resultOf, segment } = require("./http.js");

@@ -1,15 +1,13 @@
-// Sends requests to the agent, over a pool of connections.
+// Sends requests to the agent, rides out its restarts, and turns its refusals into errors.
 "use strict";
 
 /** @import { Endpoint } from "./address.js" */
-/** @import { Connection, Response } from "./connection.js" */
-/** @import { Request } from "./http.js" */
-const { nameOf } = require("./address.js");
-const { Backpressure, WINDOW } = require("./backpressure.js");
+/** @import { Request, Response } from "./http.js" */
+const { Backpressure } = require("./backpressure.js");
 const { currentToken } = require("./credentials.js");
-const { Dialer } = require("./dial.js");
 const { errorOf, hasType, PeerError, typeOf } = require("./errors.js");
-const { encode, resultOf } = require("./http.js");
+const { resultOf } = require("./http.js");
+const { Link } = require("./link.js");
 const { AGENT_DOWN, Outage, RETRY_PAUSE } = require("./outage.js");
 const { now, sleep } = require("./waiting.js");
 
@@ -19,21 +17,19 @@ class Transport {
   outage = new Outage();
   // Each kind has its own queue, so that no pick or release waits behind requests for locks.
   queues = { calls: new Backpressure(), locks: new Backpressure(), releases: new Backpressure() };
-  #dialer;
+  #link;
   #token;
-  /** @type {Connection[]} */
-  #idle = [];
 
   /** @param {import("../types.js").AgentOptions} options */
   constructor({ address, token, tls, timeout = 10_000 }) {
     this.timeout = Number(timeout);
     this.#token = token;
-    this.#dialer = new Dialer({ address, tls });
+    this.#link = new Link({ address, tls }, this.outage);
   }
 
   /** @returns {void} */
   closeIdle() {
-    for (const connection of this.#idle.splice(0)) connection.close();
+    this.#link.closeIdle();
   }
 
   /**
@@ -61,28 +57,15 @@ class Transport {
    * Sends a request once, and returns a successful response.
    * @param {Request} request @param {RequestOptions} options @returns {Promise<Response>}
    */
-  async request(request, options) {
-    const { connection, response } = await this.open(request, options);
-    this.#recycle(connection, response);
-    return response;
-  }
-
-  /**
-   * Is like request, but leaves the connection to the caller.
-   * @param {Request} request @param {RequestOptions} options
-   * @returns {Promise<{ connection: Connection, response: Response }>}
-   */
-  async open(request, options) {
-    const { deadline = now() + this.timeout, via, signal } = options;
+  async request(request, { deadline = now() + this.timeout, via, signal, background, lateSuccess }) {
     signal?.throwIfAborted();
+    const body = request.body && Buffer.from(JSON.stringify(request.body));
     const token = currentToken(this.#token);
-    let connection;
+    const connectDeadline = Math.min(deadline, now() + this.timeout);
     let response;
     try {
-      connection = this.#reuse(via) ?? (await this.#connect(deadline, options));
-      response = await connection.exchange(encode(request, connection.endpoint, token), deadline, options);
+      response = await this.#link.send(via, request, { deadline, connectDeadline, body, token, signal, background, lateSuccess });
     } catch (error) {
-      connection?.close();
       signal?.throwIfAborted();
       this.outage.recordFailure(typeOf(error), now());
       throw error;
@@ -90,39 +73,11 @@ class Transport {
     const problem = problemIn(response);
     if (hasType(problem, ...AGENT_DOWN, "not-joined")) this.outage.recordFailure(typeOf(problem), now());
     else this.outage.recordResponse();
-    if (!problem || problem.type === request.acceptedError) return { connection, response };
-    this.#recycle(connection, response);
+    if (!problem || problem.type === request.acceptedError) return response;
+    response.stream?.close();
     const fileIsEmpty = token === "" && this.#token === undefined;
     if (problem.type !== "unauthorized" || !fileIsEmpty) throw problem;
     throw new PeerError(`the token file ${process.env.PEER_HTTP_TOKEN_FILE} is empty`, problem.type, "put the agent's token in it");
-  }
-
-  /** @param {Endpoint} [via] @returns {Connection | undefined} */
-  #reuse(via) {
-    for (;;) {
-      const connection = this.#idle.pop();
-      if (!connection) return undefined;
-      const fits = !via || nameOf(via) === nameOf(connection.endpoint);
-      if (fits && !connection.isStale) {
-        if (connection.isOpen) return connection;
-        this.outage.recordDisconnect(now());
-      }
-      connection.close();
-    }
-  }
-
-  /** @param {number} deadline @param {RequestOptions} options @returns {Promise<Connection>} */
-  #connect(deadline, { via, signal, background }) {
-    const mayBeRestarting = this.outage.mayBeRestart("unreachable", now());
-    return this.#dialer.connect(via, mayBeRestarting, { deadline: Math.min(deadline, now() + this.timeout), signal, background });
-  }
-
-  /** @param {Connection} connection @param {Response} response @returns {void} */
-  #recycle(connection, response) {
-    if (!response.keepAlive || !connection.isOpen) return connection.close();
-    connection.markIdle();
-    this.#idle.push(connection);
-    if (this.#idle.length > WINDOW) this.#idle.shift()?.close();
   }
 }
 

@@ -3,7 +3,7 @@
 
 const { util } = require("./builtins.js");
 const { hasType, Unavailable, warn } = require("./errors.js");
-const { header, resultOf } = require("./http.js");
+const { resultOf } = require("./http.js");
 const { now, sleep } = require("./waiting.js");
 
 const POLL = 30_000;
@@ -30,7 +30,7 @@ async function* watch(transport, request, decode, signal) {
       const path = request.path + (index && `${separator}index=${index}&wait=${POLL}ms`);
       const response = await transport.request({ ...request, path }, { deadline: now() + POLL + transport.timeout, signal });
       list = decode(resultOf(response));
-      index = header(response.head, "x-peer-index");
+      index = String(response.headers["x-peer-index"] ?? "");
       if (away) settledAt = now() + SETTLE;
     } catch (error) {
       signal?.throwIfAborted();

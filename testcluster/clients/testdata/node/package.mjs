@@ -1,4 +1,4 @@
-// What only the Node package has: two ways to load it, signals, and its own HTTP parser.
+// What only the Node package has: two ways to load it, signals and batches.
 
 import assert from "node:assert/strict";
 import { subscribe } from "node:diagnostics_channel";
@@ -9,7 +9,6 @@ import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { isModuleNamespaceObject } from "node:util/types";
 import * as imported from "@peerhq/client";
-import { Parser } from "./node_modules/@peerhq/client/lib/http.js";
 
 const { Agent } = imported;
 
@@ -79,23 +78,20 @@ test("the waiters for one lock do not block another lock", async () => {
   });
 });
 
-test("a response may arrive in pieces of any size", () => {
-  for (const [rest, keepAlive] of [
-    ["Content-Length: 3\r\n\r\na\xc3\xbc", true],
-    ["Transfer-Encoding: chunked\r\n\r\n2\r\na\xc3\r\n1\r\n\xbc\r\n0\r\n\r\n", true],
-    ["Transfer-Encoding: chunked\r\nContent-Type: application/x-ndjson\r\n\r\n5\r\na\xc3\xbc\nb\r\n", false],
-    ["Connection: close\r\n\r\na\xc3\xbc", false],
-  ]) {
-    const response = `HTTP/1.1 200 OK\r\n${rest}`;
-    for (let size = 1; size <= response.length; size++) {
-      const parser = new Parser();
-      let message;
-      for (let at = 0; at < response.length; at += size) {
-        assert.equal(message, undefined);
-        message = parser.feed(response.slice(at, at + size));
-      }
-      if (rest.startsWith("Connection")) message = parser.feed("");
-      assert.deepEqual([message.status, message.text, message.keepAlive], [200, "aü", keepAlive]);
-    }
-  }
+test("a wait for a lock may outlast the timeout, but connecting may not", async (t) => {
+  const server = createServer((socket) => socket.resume()).listen(0, "127.0.0.1");
+  t.after(() => server.close());
+  await once(server, "listening");
+  const address = `127.0.0.1:${server.address().port}`;
+  await assert.rejects(new Agent({ address: `https://${address}`, timeout: 20 }).acquire("demo"), { type: "timeout" });
+
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  const hung = createServer().listen("waiting.sock");
+  t.after(() => hung.close());
+  const call = new Agent({ address: "unix:waiting.sock" }).acquire("demo");
+  const [socket] = await once(hung, "connection");
+  await once(socket, "data");
+  t.mock.timers.tick(60_000);
+  socket.end('HTTP/1.1 409 Conflict\r\n\r\n{"type":"lock-held"}');
+  await assert.rejects(call, { name: "LockTimeout" });
 });
