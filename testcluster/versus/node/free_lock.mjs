@@ -1,9 +1,11 @@
 // Times a free lock in Node, in the same way as ../python/free_lock.py. ../python/lock.py runs it.
 // It prints a JSON array with the median microseconds of the package, a bare socket and redis-semaphore.
+// Each argument is the index.js of another version of the package, whose median is appended.
 
 import { once } from "node:events";
 import { createRequire } from "node:module";
 import { connect } from "node:net";
+import { pathToFileURL } from "node:url";
 
 import { Agent } from "../../../agent/api/node/index.js";
 
@@ -17,7 +19,6 @@ const BATCH_SIZE = 50;
 const PATH = "/v1/locks/free";
 const OPTIONS = { ttl_ms: 15000, wait_ms: 60000, resumable: true, pid: process.pid, command: "free_lock.mjs" };
 
-const agent = new Agent();
 const redis = new Redis(process.env.PEER_REDIS_URL);
 const socket = connect(String(process.env.PEER_HTTP_ADDR)).setEncoding("utf8");
 
@@ -36,8 +37,10 @@ async function post(path, fields) {
   return JSON.parse(response.slice(response.indexOf("\r\n\r\n")));
 }
 
-async function withPackage() {
-  await agent.lock("free", () => {});
+/** @param {{ Agent: typeof Agent }} version @returns {() => Promise<void>} */
+function withPackage(version) {
+  const agent = new version.Agent();
+  return () => agent.lock("free", () => {});
 }
 
 async function bare() {
@@ -56,8 +59,9 @@ function median(values) {
   return values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)];
 }
 
+const versions = await Promise.all(process.argv.slice(2).map((path) => import(pathToFileURL(path).href)));
 /** @type {{run: () => Promise<void>, times: number[]}[]} */
-const contenders = [withPackage, bare, direct].map((run) => ({ run, times: [] }));
+const contenders = [withPackage({ Agent }), bare, direct, ...versions.map(withPackage)].map((run) => ({ run, times: [] }));
 for (let batch = 0; batch < BATCHES; batch++) {
   for (const { run, times } of contenders) {
     for (let i = 0; i < BATCH_SIZE; i++) {
