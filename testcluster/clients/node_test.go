@@ -66,6 +66,10 @@ func TestNodePackage(t *testing.T) {
 	inNodeProject(t, func(h *host) { h.runTool("node", "package.mjs") })
 }
 
+func TestNodeSignals(t *testing.T) {
+	inNodeProject(t, func(h *host) { h.runTool("node", "signals.mjs") })
+}
+
 func TestNodePage(t *testing.T) {
 	inNodeProject(t, func(h *host) {
 		unused := nodePagePrograms()
@@ -100,6 +104,11 @@ func TestNodePage(t *testing.T) {
 		leader.exits()
 		standby.expect("polling the outbox")
 
+		scheduler := run("scheduler.mjs")
+		scheduler.expect("tick")
+		run("scheduler.mjs")
+		h.awaitWaiters("scheduler", 1)
+
 		underJest := []string{"mocked.test.cjs", "orders.cjs", "orders.test.cjs"}
 		if left := slices.Sorted(maps.Keys(unused)); !slices.Equal(left, underJest) {
 			h.Errorf("did not run %s, and TestNodeUnderJest runs %s", left, underJest)
@@ -107,15 +116,33 @@ func TestNodePage(t *testing.T) {
 	})
 }
 
+// startDev starts peer dev at the address in the host's environment, and waits until it is ready.
+func (h *host) startDev() {
+	h.start(h.env, testenv.Binary(h), "dev", "--nodes", "1")
+	h.start(h.env, "sh", "-c", `until "$0" health --ready; do sleep 0.1; done`, testenv.Binary(h)).exits()
+}
+
 func TestNodeUnderJest(t *testing.T) {
 	slow.Full(t)
 	inNodeProject(t, func(h *host) {
-		addr := "127.0.0.1:" + testenv.FreePort()
-		h.env = []string{"PEER_HTTP_ADDR=" + addr}
+		h.env = []string{"PEER_HTTP_ADDR=127.0.0.1:" + testenv.FreePort()}
 		h.runTool("jest", "mocked.test.cjs")
-		h.start(h.env, testenv.Binary(h), "dev", "--nodes", "1")
-		h.start(h.env, "sh", "-c", `until "$0" health --ready; do sleep 0.1; done`, testenv.Binary(h)).exits()
+		h.startDev()
 		h.runTool("jest", "orders.test.cjs")
+	})
+}
+
+func TestNodeUnderHTTPMocks(t *testing.T) {
+	slow.Full(t)
+	inNodeProject(t, func(h *host) {
+		h.env = []string{"PEER_HTTP_ADDR=127.0.0.1:" + testenv.FreePort(), "NODE_PATH=" + os.Getenv("NODE_PATH")}
+		h.startDev()
+		for _, library := range []string{"nock", "msw"} {
+			if err := exec.Command("node", "-e", "require.resolve(process.argv[1])", library).Run(); err != nil {
+				testenv.Unavailable(h, library, "no "+library+" in NODE_PATH: see .ci/install.sh")
+			}
+			h.runTool("node", "intercepted.mjs", library)
+		}
 	})
 }
 

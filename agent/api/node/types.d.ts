@@ -14,7 +14,7 @@ export class Agent {
   next(service?: string, options?: NextOptions): Promise<Peer>;
   /** Picks different instances to try in order, starting with the one that next would pick. */
   pick(service?: string, options?: PickOptions): Promise<Peer[]>;
-  /** Keeps an instance in rotation until it is closed or this process ends. Workers on one port share it. */
+  /** Keeps an instance in rotation until it is closed or this process ends. Workers on one address and port share it. */
   announce(name: string, port: number, options?: RegisterOptions): Promise<Announcement>;
   /** Registers an instance on this host until deregister. */
   register(name: string, port: number, options?: RegisterOptions): Promise<void>;
@@ -34,8 +34,8 @@ export class Agent {
   acquire(name: string, options?: LockOptions): Promise<AcquiredLock>;
   /**
    * Calls work whenever this process holds the lock. After a loss, an exception or an outage, it emits a
-   * warning and waits for the lock again. It resolves when work returns with the lock still held, or when
-   * options.signal is aborted and work has ended.
+   * warning and waits for the lock again. It resolves when work returns, which gives up the leadership, or when
+   * options.signal is aborted and work has ended. Lock.signal is always aborted before the lock is released.
    */
   lead(name: string, options: LeadOptions, work: Work<unknown>): Promise<void>;
   lead(name: string, work: Work<unknown>): Promise<void>;
@@ -109,7 +109,10 @@ export interface Lock {
   readonly fence: bigint;
   /** Whether the work may go on. It reads the clock, so it is right even after the event loop was blocked. */
   readonly held: boolean;
-  /** Aborted with a LockLost when the lock is lost. */
+  /**
+   * Aborted with a LockLost when the lock is lost; like held, it reads the clock. It is also aborted
+   * before the release if the work throws, or if a leader's work returns.
+   */
   readonly signal: AbortSignal;
 }
 

@@ -7,6 +7,7 @@ const { lead } = require("./campaign.js");
 const { Hold } = require("./hold.js");
 const { resultOf, segment } = require("./http.js");
 const { acquire, withLock } = require("./lock.js");
+const { only, optionsAndWork, signalIn } = require("./options.js");
 const { Transport } = require("./transport.js");
 const { Waiter } = require("./waiter.js");
 const { watch } = require("./watch.js");
@@ -90,15 +91,10 @@ class Agent {
     return watch(this.#transport, instancesRequest(name), instancesOf, only(options, "signal").signal);
   }
 
-  /**
-   * @template T
-   * @param {string} name @param {api.LockOptions | api.Work<T>} options @param {api.Work<T>} [work]
-   * @returns {Promise<T>}
-   */
-  async lock(name, options = {}, work) {
-    if (typeof options === "function") return this.lock(name, {}, options);
-    if (typeof work !== "function") throw new TypeError("pass the work: agent.lock(name, options, async (lock) => …)");
-    return withLock(new Waiter(this.#transport, name, only(options, ...LOCK_OPTIONS)), work);
+  /** @template T @param {string} name @param {...(api.LockOptions | api.Work<T>)} args @returns {Promise<T>} */
+  async lock(name, ...args) {
+    const [options, work] = optionsAndWork("lock", args, ...LOCK_OPTIONS);
+    return withLock(new Waiter(this.#transport, name, options), work);
   }
 
   /** @type {api.Agent["acquire"]} */
@@ -106,14 +102,10 @@ class Agent {
     return acquire(new Waiter(this.#transport, name, only(options, ...LOCK_OPTIONS)));
   }
 
-  /**
-   * @param {string} name @param {api.LeadOptions | api.Work<unknown>} options @param {api.Work<unknown>} [work]
-   * @returns {Promise<void>}
-   */
-  async lead(name, options = {}, work) {
-    if (typeof options === "function") return this.lead(name, {}, options);
-    if (typeof work !== "function") throw new TypeError("pass the work: agent.lead(name, options, async (lock) => …)");
-    return lead(new Waiter(this.#transport, name, only(options, "ttl", "signal")), work);
+  /** @param {string} name @param {...(api.LeadOptions | api.Work<unknown>)} args @returns {Promise<void>} */
+  async lead(name, ...args) {
+    const [options, work] = optionsAndWork("lead", args, "ttl", "signal");
+    return lead(new Waiter(this.#transport, name, options), work);
   }
 
   /** @param {string | undefined} service @param {api.PickOptions} options @returns {Promise<api.Peer[]>} */
@@ -143,14 +135,6 @@ class Agent {
   }
 }
 
-/**
- * Ignores any other argument, such as the index in names.map(agent.instances, agent).
- * @param {api.Abortable} [options] @returns {AbortSignal | undefined}
- */
-function signalIn(options) {
-  return options?.signal;
-}
-
 /** @param {number} port @param {api.RegisterOptions} options @returns {object} */
 function registration(port, options) {
   const { id, host, tags, meta, check, expireAfter = 0 } = only(options, "id", "host", "tags", "meta", "check", "expireAfter", "signal");
@@ -161,18 +145,6 @@ function registration(port, options) {
 /** @param {string} name @returns {Request} */
 function instancesRequest(name) {
   return { method: "GET", path: `/v1/services/${segment(name)}?eligible=true`, acceptedError: "no-such-service" };
-}
-
-/**
- * Returns options, unless it has a key that would be ignored.
- * @template {object} T
- * @param {T} options @param {...string} keys @returns {T}
- */
-function only(options, ...keys) {
-  if (typeof options !== "object") throw new TypeError(`pass the options as an object: { ${keys.join(", ")} }`);
-  const unknown = Object.keys(options).find((key) => !keys.includes(key));
-  if (unknown) throw new TypeError(`there is no option ${unknown}; there are ${keys.join(", ")}`);
-  return options;
 }
 
 /** @param {string} name @param {string} host @param {number} port @returns {api.Peer} */

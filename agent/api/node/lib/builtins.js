@@ -2,6 +2,7 @@
 // before 20.16 and 22.3 has no getBuiltinModule.
 "use strict";
 
+exports.events = process.getBuiltinModule?.("node:events") ?? require("node:events");
 exports.fs = process.getBuiltinModule?.("node:fs") ?? require("node:fs");
 exports.http = process.getBuiltinModule?.("node:http") ?? require("node:http");
 exports.https = process.getBuiltinModule?.("node:https") ?? require("node:https");

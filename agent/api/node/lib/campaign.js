@@ -1,7 +1,7 @@
 // The rules of lead: which failures it outlasts, what it logs, and how long it pauses.
 "use strict";
 
-const { util } = require("./builtins.js");
+const { events, util } = require("./builtins.js");
 const { isCausedBy, LockLost, typeOf, warn } = require("./errors.js");
 const { withLock } = require("./lock.js");
 const { MAX_TIMER, now, sleep } = require("./waiting.js");
@@ -17,20 +17,41 @@ const MAX_BACKOFF = 30_000; // a leadership that lasts this long also resets the
 async function lead(waiter, work) {
   const { name, signal } = waiter;
   const campaign = new Campaign(name);
+  /** @type {typeof work} */
+  const run = (lock) => {
+    campaign.won();
+    return work(lock);
+  };
   while (!signal?.aborted) {
     const keepAlive = setInterval(() => {}, MAX_TIMER); // work may be waiting for nothing but its signal
     try {
-      await withLock(waiter, (lock) => {
-        campaign.won();
-        return work(lock);
-      });
+      await withLock(waiter, run, stepDown);
       return;
     } catch (error) {
       if (!signal?.aborted) await sleep(campaign.pauseAfter(error), { signal });
-      else if (!isCausedBy(error, signal.reason)) warn(`the leader of "${name}" failed while stopping`, error);
+      else if (!isCausedBy(error, signal.reason)) warn(`the leader of "${name}" failed while stopping`, util.inspect(error));
     } finally {
       clearInterval(keepAlive);
     }
+  }
+}
+
+/** @param {import("./lease.js").Lease} lease @returns {void} */
+function stepDown(lease) {
+  const { name, signal } = lease;
+  if (!signal.aborted && hasListeners(signal)) {
+    const fix = 'returning gives up the leadership; to stay the leader, wait for the abort with `await events.once(lock.signal, "abort")`';
+    warn(`the leader of "${name}" returned while it was still listening to lock.signal`, fix);
+  }
+  lease.abort(`the leader of "${name}" returned`);
+}
+
+/** @param {AbortSignal} signal @returns {boolean} */
+function hasListeners(signal) {
+  try {
+    return events.getEventListeners(signal, "abort").length > 0;
+  } catch {
+    return false; // Node cannot inspect another implementation's signal, such as jsdom's
   }
 }
 

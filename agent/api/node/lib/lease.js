@@ -6,7 +6,7 @@
 const { hasType, LockLost, typeOf, warn } = require("./errors.js");
 const { malformed, resultOf, segment } = require("./http.js");
 const { AGENT_DOWN, RETRY_PAUSE } = require("./outage.js");
-const { now, sleep } = require("./waiting.js");
+const { checkOnRead, now, sleep } = require("./waiting.js");
 
 const RENEW_AFTER = 25; // a shorter hold needs no second connection
 const RELEASE_TIMEOUT = 3000;
@@ -17,6 +17,8 @@ class Lease {
   stop = new AbortController();
   /** @type {LockLost | undefined} */
   loss;
+  /** @type {AbortSignal | undefined} */
+  #signal;
   #transport;
   #endpoint; // at any other, the agent would take this process for another user
   #grant;
@@ -50,6 +52,20 @@ class Lease {
     const fix = "another process may have held it meanwhile: check the fence, or raise ttl";
     this.#lose(new LockLost(detail, "lock-lost", fix, cause ? { cause } : {}));
     return false;
+  }
+
+  /** @returns {AbortSignal} created at the first use, because many holders never need it */
+  get signal() {
+    this.#signal ??= checkOnRead(this.stop.signal, () => this.check());
+    return this.#signal;
+  }
+
+  /**
+   * Stops whatever still follows the signal. If the lock was lost, the loss remains the reason.
+   * @param {string} message @param {ErrorOptions} [options] @returns {void}
+   */
+  abort(message, options) {
+    if (this.check()) this.stop.abort(Object.assign(new Error(message, options), { name: "AbortError" }));
   }
 
   /**

@@ -7,14 +7,21 @@
 const { isCausedBy } = require("./errors.js");
 const { onAbort } = require("./waiting.js");
 
-/** @template T @param {Waiter} waiter @param {api.Work<T>} work @returns {Promise<T>} */
-async function withLock(waiter, work) {
+/**
+ * A success does not abort the lock's signal, because the caller may still be reading a response that uses it.
+ * @template T
+ * @param {Waiter} waiter @param {api.Work<T>} work @param {(lease: Lease) => void} [onReturn] runs before the release
+ * @returns {Promise<T>}
+ */
+async function withLock(waiter, work, onReturn) {
   const lease = await waiter.acquire();
   const unlisten = relayAbort(waiter.signal, lease);
   let result;
   try {
     result = await work(viewOf(lease));
+    onReturn?.(lease);
   } catch (error) {
+    lease.abort(`the function that held lock "${lease.name}" failed`, { cause: error });
     throw isCausedBy(error, lease.loss) ? lease.loss : error;
   } finally {
     unlisten();
@@ -50,7 +57,7 @@ function viewOf(lease) {
   const lock = {
     fence: lease.fence,
     get signal() {
-      return lease.stop.signal; // Node creates it at the first use
+      return lease.signal;
     },
     get held() {
       return lease.check();

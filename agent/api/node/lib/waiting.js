@@ -42,6 +42,22 @@ function notify() {
 }
 
 /**
+ * Calls check, which may abort signal, whenever the signal's state is read. A timer alone would
+ * abort it too late for the code that has just blocked the event loop.
+ * @param {AbortSignal} signal @param {() => void} check @returns {AbortSignal} signal
+ */
+function checkOnRead(signal, check) {
+  for (const key of ["aborted", "reason", "throwIfAborted"]) {
+    const get = () => {
+      check();
+      return Reflect.get(Object.getPrototypeOf(signal), key, signal);
+    };
+    Object.defineProperty(signal, key, { get, configurable: true });
+  }
+  return signal;
+}
+
+/**
  * @typedef {object} WaitOptions
  * @property {AbortSignal} [signal]
  * @property {boolean} [background] the wait does not keep the process from exiting
@@ -60,4 +76,4 @@ async function sleep(delay, { signal, background } = {}) {
   unlisten();
 }
 
-module.exports = { MAX_TIMER, now, onAbort, setDeadline, sleep };
+module.exports = { checkOnRead, MAX_TIMER, now, onAbort, setDeadline, sleep };

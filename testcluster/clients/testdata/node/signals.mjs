@@ -1,0 +1,105 @@
+// When a lock's signal is aborted, and what happens to misplaced arguments.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Agent, LockLost, LockTimeout, PeerError } from "@peerhq/client";
+
+const agent = new Agent();
+
+function recordWarnings(t) {
+  const warnings = [];
+  t.mock.method(process, "emitWarning", (text) => warnings.push(text));
+  return warnings;
+}
+
+test("a failure aborts the signal before the release, and a success does not", async () => {
+  const failure = new Error("declined");
+  let seen;
+  const work = (lock) => {
+    lock.signal.onabort = () => (seen = [lock.held, lock.signal.reason.name, lock.signal.reason.cause]);
+    throw failure;
+  };
+  await assert.rejects(agent.lock("order", work), (error) => error === failure);
+  assert.deepEqual(seen, [true, "AbortError", failure]);
+  assert.equal((await agent.lock("order", (lock) => lock.signal)).aborted, false);
+});
+
+test("a leader that returns is aborted before the release, and warned if it still listens", async (t) => {
+  const warnings = recordWarnings(t);
+  let signal;
+  await agent.lead("leader", (lock) => (signal = lock.signal));
+  assert.ok(signal.aborted);
+  const stop = new AbortController();
+  await agent.lead("leader", { signal: stop.signal }, (lock) => {
+    lock.signal.addEventListener("abort", () => {});
+    stop.abort();
+  });
+  assert.deepEqual(warnings, []);
+
+  let heldAtAbort;
+  await agent.lead("leader", (lock) => lock.signal.addEventListener("abort", () => (heldAtAbort = lock.held)));
+  assert.ok(heldAtAbort);
+  assert.match(warnings.join(), /to stay the leader/);
+});
+
+test("lead outlasts whatever its function throws, even while it stops", async (t) => {
+  recordWarnings(t);
+  const values = [undefined, Symbol("odd"), Object.create(null), new PeerError("", "bad-request"), AbortSignal.abort().reason];
+  const campaigns = values.map(async (value, i) => {
+    const stop = new AbortController();
+    const signals = [];
+    await agent.lead(`throws/${i}`, { signal: stop.signal }, ({ signal }) => {
+      signals.push(signal);
+      if (signals.length === 2) stop.abort();
+      throw value;
+    });
+    assert.deepEqual(signals.map((signal) => signal.aborted), [true, true]);
+  });
+  await Promise.all(campaigns);
+});
+
+test("every way to ask reports a loss right after a blocked event loop", async (t) => {
+  const checks = [
+    (lock) => assert.equal(lock.held, false),
+    (lock) => assert.equal(lock.toJSON().held, false),
+    (lock, signal) => assert.ok(signal.aborted),
+    (lock, signal) => assert.ok(signal.reason instanceof LockLost),
+    (lock, signal) => assert.throws(() => signal.throwIfAborted(), LockLost),
+  ];
+  for (const check of checks) {
+    const work = (lock) => {
+      const { signal } = lock;
+      const later = performance.now() + 15_000;
+      const clock = t.mock.method(performance, "now", () => later);
+      check(lock, signal);
+      clock.mock.restore();
+    };
+    await assert.rejects(agent.lock("blocked", work), LockLost);
+  }
+});
+
+test("options after the function apply", async () => {
+  const job = () => agent.lock("digest", () => {}, { wait: 0, atLeast: 600_000 });
+  await job();
+  await assert.rejects(job(), LockTimeout);
+  let led = false;
+  await agent.lead("leader", () => (led = true), { signal: AbortSignal.abort() });
+  assert.equal(led, false);
+});
+
+test("an argument that has no effect causes one warning", async (t) => {
+  const warnings = recordWarnings(t);
+  await Promise.all(["web", "api"].map(agent.instances, agent));
+  for (const [call, want] of [
+    [() => agent.lock("order", () => {}, { retries: 3 }), /no option retries/],
+    [() => agent.lock("order", () => {}, 5000), /as an object/],
+    [() => agent.lead("order", {}, () => {}, { ttl: 5000 }), /lead takes only/],
+    [() => agent.lead("order", new AbortController().signal, () => {}), /as { signal }/],
+    [() => agent.instances("web", { tags: ["canary"] }), /no option tags/],
+  ]) {
+    await call();
+    await call();
+    assert.equal(warnings.length, 1);
+    assert.match(warnings.pop(), want);
+  }
+});
