@@ -22,7 +22,6 @@ class Backpressure {
   /** @template T @param {() => Promise<T>} call @param {AbortSignal} [signal] @returns {Promise<T>} */
   async run(call, signal) {
     const slot = { started: 0 };
-    if (this.#queue.size === 0) this.#forgetParked();
     if (this.#queue.size === 0 && this.#running.size < WINDOW) this.#occupy(slot);
     else await this.#waitFor(slot, signal);
     try {

@@ -3,6 +3,8 @@
 
 const { nameOf } = require("./address.js");
 
+const NOT_CONNECTED = ["ECONNREFUSED", "FailedToOpenSocket"]; // the second is Bun's code for a missing socket
+
 class PeerError extends Error {
   /** @param {string} detail @param {string} type @param {string} fix @param {ErrorOptions} [options] */
   constructor(detail = "", type = "", fix = "", options = undefined) {
@@ -51,7 +53,7 @@ function unavailable(endpoint, cause) {
     fix = "check that the agent has TLS, and name its CA in PEER_HTTP_CA_FILE";
   } else if (code === "EMFILE") {
     fix = "each waiting call needs a file descriptor: raise `ulimit -n`, or LimitNOFILE in the unit";
-  } else if (syscall === "connect" || syscall === "getaddrinfo" || code === "ECONNREFUSED") {
+  } else if (syscall === "connect" || syscall === "getaddrinfo" || NOT_CONNECTED.includes(code)) {
     fix = "start `peer agent`, or name its address in PEER_HTTP_ADDR";
   } else {
     type = { ECONNRESET: "cut", EPIPE: "cut", ETIMEDOUT: "timeout" }[code] ?? "bad-answer";

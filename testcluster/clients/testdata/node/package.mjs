@@ -56,11 +56,14 @@ test("many locks share one listener, and stay held after an abort", async () => 
   assert.equal(getEventListeners(stop.signal, "abort").length, 0);
 });
 
-test("a burst of calls does not open a connection for each", async () => {
+test("a burst of calls does not open a connection for each, however long it takes to start", async (t) => {
   const agent = new Agent();
   let opened = 0;
   subscribe("net.client.socket", () => opened++);
+  let time = performance.now();
+  const clock = t.mock.method(performance, "now", () => time++);
   const picks = Array.from({ length: 1000 }, () => agent.next());
+  clock.mock.restore();
   await nextTurn();
   assert.ok(opened > 0 && opened < picks.length, `${opened} connections`);
   await Promise.all(picks);
