@@ -48,7 +48,7 @@ async function exchange(pool, endpoint, request, { deadline, connectDeadline, bo
         timer = setDeadline(now() + CANCEL_TIMEOUT, interrupt);
       };
       timer = setDeadline(connectDeadline, () => {
-        if (outgoing.writableFinished) timer = setDeadline(deadline, interrupt);
+        if (outgoing.writableFinished && connectDeadline < deadline) timer = setDeadline(deadline, interrupt);
         else interrupt();
       });
       unlisten = onAbort(signal, interrupt);
