@@ -3,6 +3,10 @@
 package clients_test
 
 import (
+	"net/http"
+	"os"
+	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -61,5 +65,40 @@ func TestExceptionEndsAnAnnouncementAsACrash(t *testing.T) {
 	inEach(t, []string{"python", "asyncio"}, func(h *host) {
 		h.announce().call("raise", "error LockLost without a fix")
 		h.awaitHealth("critical")
+	})
+}
+
+func TestOptionalAnnouncementStartsWithoutAnAgent(t *testing.T) {
+	inEach(t, packages, func(h *host) {
+		h.agent.end(syscall.SIGTERM)
+		p := h.drive("announce", "optional")
+		p.expect("announced")
+		closedEarly := h.drive("announce", "optional")
+		closedEarly.exits()
+		closedEarly.expect("announced", "closed")
+		h.startAgent()
+		h.awaitHealth("passing")
+		p.exits()
+		if got := h.health(); got != "" {
+			h.Errorf("the instance is still there, and %s", got)
+		}
+		if warnings := strings.Count(string(must(os.ReadFile(p.stderr))), "failed to announce"); warnings != 1 {
+			h.Errorf("got %d warnings, want 1", warnings)
+		}
+	})
+}
+
+func TestOptionalAnnouncementWithARunningAgent(t *testing.T) {
+	inEach(t, packages, func(h *host) {
+		var full atomic.Bool
+		h.intercept(func(w http.ResponseWriter, _ *http.Request) bool {
+			return full.Load() && refuse(w, api.KindTooManyStreams)
+		})
+		h.drive("announce", "optional").expect("announced")
+		if got := h.health(); got != "passing" {
+			h.Errorf("the call returned while the instance's health was %q", got)
+		}
+		full.Store(true)
+		h.drive("announce", "optional").expect("error Unavailable too-many-streams")
 	})
 }

@@ -55,7 +55,7 @@ func TestPythonPage(t *testing.T) {
 		h.env = append(h.env, "PYTHONPATH=../../agent/api/python", "http_proxy=", "PATH="+h.dir+":"+os.Getenv("PATH"))
 
 		outputs := [][]string{
-			{"serving at 127.0.0.1:8000"},
+			{"serving on port 8000"},
 			{"hello"},
 			{`writing page 0 with fence \d+`, "writing page 1 .*", "writing page 2 .*"},
 			{"holding report"},

@@ -135,6 +135,7 @@ type process struct {
 	output *os.File
 	lines  *bufio.Reader
 	ended  chan struct{}
+	stderr string // the path of a file
 }
 
 func (h *host) start(env []string, line ...string) *process {
@@ -155,7 +156,7 @@ func (h *host) start(env []string, line ...string) *process {
 	cmd.Stdin = stdin
 	cmd.Stdout = stdout
 	cmd.Stderr = stderr
-	p := &process{h.T, cmd, input, output, bufio.NewReader(output), must(testenv.StartProcess(cmd))}
+	p := &process{h.T, cmd, input, output, bufio.NewReader(output), must(testenv.StartProcess(cmd)), stderr.Name()}
 	h.Cleanup(func() {
 		p.end(syscall.SIGKILL)
 		input.Close()

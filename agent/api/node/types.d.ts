@@ -14,8 +14,11 @@ export class Agent {
   next(service?: string, options?: NextOptions): Promise<Peer>;
   /** Picks different instances to try in order, starting with the one that next would pick. */
   pick(service?: string, options?: PickOptions): Promise<Peer[]>;
-  /** Keeps an instance in rotation until it is closed or this process ends. Workers on one address and port share it. */
-  announce(name: string, port: number, options?: RegisterOptions): Promise<Announcement>;
+  /**
+   * Keeps an instance in rotation until it is closed or this process ends. Workers on one address and port share it.
+   * If required is false and the agent is down, the call emits a warning, resolves, and keeps trying in the background.
+   */
+  announce(name: string, port: number, options?: RegisterOptions & { required?: boolean }): Promise<Announcement>;
   /** Registers an instance on this host until deregister. */
   register(name: string, port: number, options?: RegisterOptions): Promise<void>;
   /** Removes an instance of this host, by its id or the name of its service. */

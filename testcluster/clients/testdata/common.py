@@ -7,6 +7,10 @@ import sys
 import peerhq
 
 
+def announce_options(mode):
+    return {"required": False} if mode == "optional" else {}
+
+
 def lock_options(ttl, wait, slots):
     return {
         "wait": None if wait == "-1" else int(wait) / 1000,

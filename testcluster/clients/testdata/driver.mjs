@@ -100,8 +100,9 @@ const commands = {
     console.log(interrupt.signal.aborted ? "aborted" : "released");
   },
 
-  async announce() {
-    const announcement = await agent.announce("web", 8000, { tags: ["canary"] });
+  async announce(mode) {
+    const options = mode === "optional" ? { required: false } : {};
+    const announcement = await agent.announce("web", 8000, { tags: ["canary"], ...options });
     console.log("announced");
     await endOfInput;
     await announcement.close();

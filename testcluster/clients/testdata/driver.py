@@ -14,7 +14,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import peerhq
-from common import lock_options, reporting
+from common import announce_options, lock_options, reporting
 
 agent = peerhq.Agent()
 
@@ -113,8 +113,8 @@ def lead(name):
     print("aborted" if stop.is_set() else "released")
 
 
-def announce():
-    with agent.announce("web", 8000, tags=["canary"]):
+def announce(mode="required"):
+    with agent.announce("web", 8000, tags=["canary"], **announce_options(mode)):
         print("announced")
         if sys.stdin.readline():
             raise peerhq.LockLost

@@ -10,7 +10,7 @@ import threading
 from pathlib import Path
 
 import peerhq
-from common import lock_options, reporting
+from common import announce_options, lock_options, reporting
 
 agent = peerhq.AsyncAgent()
 threading.Thread.start = None  # AsyncAgent uses no thread
@@ -102,8 +102,8 @@ async def lead(name):
     print("released")
 
 
-async def announce():
-    async with agent.announce("web", 8000, tags=["canary"]):
+async def announce(mode="required"):
+    async with agent.announce("web", 8000, tags=["canary"], **announce_options(mode)):
         print("announced")
         if await stdin.readline():
             raise peerhq.LockLost

@@ -14,6 +14,7 @@ const { watch } = require("./watch.js");
 
 const LOCK_OPTIONS = ["wait", "ttl", "slots", "shared", "atLeast", "signal"];
 const NEXT_OPTIONS = ["tags", "policy", "key", "signal"];
+const REGISTER_OPTIONS = ["id", "host", "tags", "meta", "check", "expireAfter", "signal"];
 const MEMBERS = { method: "GET", path: "/v1/members" };
 
 /** @implements {api.Agent} */
@@ -65,15 +66,16 @@ class Agent {
 
   /** @type {api.Agent["announce"]} */
   async announce(name, port, options = {}) {
-    const hold = new Hold(this.#transport, name, registration(port, options));
-    await hold.open(options.signal);
+    const hold = new Hold(this.#transport, name, registration(port, only(options, ...REGISTER_OPTIONS, "required")));
+    await hold.open(options);
     const close = () => hold.close();
     return { close, [Symbol.asyncDispose]: close };
   }
 
   /** @type {api.Agent["register"]} */
   async register(name, port, options = {}) {
-    await this.#call({ method: "PUT", path: `/v1/services/${segment(name)}`, body: registration(port, options) }, options.signal);
+    const body = registration(port, only(options, ...REGISTER_OPTIONS));
+    await this.#call({ method: "PUT", path: `/v1/services/${segment(name)}`, body }, options.signal);
   }
 
   /** @type {api.Agent["deregister"]} */
@@ -136,8 +138,7 @@ class Agent {
 }
 
 /** @param {number} port @param {api.RegisterOptions} options @returns {object} */
-function registration(port, options) {
-  const { id, host, tags, meta, check, expireAfter = 0 } = only(options, "id", "host", "tags", "meta", "check", "expireAfter", "signal");
+function registration(port, { id, host, tags, meta, check, expireAfter = 0 }) {
   if (!Number.isFinite(expireAfter)) throw new RangeError("expireAfter must be milliseconds");
   return { port, id, addr: host, tags, meta, check, expire_after_ms: Math.round(expireAfter) || undefined };
 }

@@ -30,10 +30,17 @@ class Hold {
     this.#registration = registration;
   }
 
-  /** @param {AbortSignal} [signal] @returns {Promise<void>} */
-  async open(signal) {
-    this.#stream = this.#transport.rideOut((deadline) => this.#connect({ deadline, signal }), { signal });
-    await this.#stream;
+  /** @param {{ required?: boolean, signal?: AbortSignal }} options @returns {Promise<void>} */
+  async open({ required = true, signal }) {
+    /** @param {number} [deadline] */
+    const connect = (deadline) => this.#connect({ deadline, signal });
+    this.#stream = required ? this.#transport.rideOut(connect, { signal }) : connect();
+    try {
+      await this.#stream;
+    } catch (error) {
+      signal?.throwIfAborted();
+      if (required || !isAgentDown(error)) throw error; // otherwise #keep logs it
+    }
     void this.#keep();
   }
 
@@ -43,7 +50,7 @@ class Hold {
     return this.#closing;
   }
 
-  /** @returns {Promise<void>} announces the instance again whenever the connection ends, until close */
+  /** @returns {Promise<void>} announces the instance whenever it has no connection, until close */
   async #keep() {
     let logged = "";
     for (;;) {
@@ -53,7 +60,7 @@ class Hold {
         logged = "";
         await stream?.closed;
       } catch (error) {
-        const agentDown = hasType(error, ...AGENT_DOWN);
+        const agentDown = isAgentDown(error);
         const reason = agentDown ? "the agent is down" : String(error);
         if (reason !== logged) warn(`failed to announce service "${this.#name}"; retrying`, error);
         logged = reason;
@@ -94,6 +101,11 @@ class Hold {
       stream.close();
     }
   }
+}
+
+/** @param {unknown} error @returns {boolean} also true for a hung agent, which has not refused the instance */
+function isAgentDown(error) {
+  return hasType(error, ...AGENT_DOWN, "timeout");
 }
 
 module.exports = { Hold };

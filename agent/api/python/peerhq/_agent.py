@@ -92,13 +92,16 @@ class Agent:
         meta: dict[str, str] | None = None,
         check: dict[str, Any] | None = None,
         expire_after: float | None = None,
+        required: bool = True,
     ) -> Announcement:
         """Puts an instance in rotation until the result is closed, or this process ends.
 
-        Workers that share an address and port share one instance. The options are those of `register`.
+        Workers that share an address and port share one instance. If `required` is false and the agent
+        is down, the call logs a warning, returns, and keeps trying in the background. The other options
+        are those of `register`.
         """
         registration = _calls.registration(port, id, host, tags, meta, check, expire_after)
-        return Announcement(Hold(self._transport, name, registration))
+        return Announcement(Hold(self._transport, name, registration, required))
 
     def register(
         self,

@@ -84,13 +84,14 @@ class AsyncAgent:
         meta: dict[str, str] | None = None,
         check: dict[str, Any] | None = None,
         expire_after: float | None = None,
+        required: bool = True,
     ) -> AsyncAnnouncement:
         """Puts an instance in rotation until the result is closed, or this process ends.
 
         Use it with `async with` or `await`. Otherwise it is like `Agent.announce`.
         """
         registration = _calls.registration(port, id, host, tags, meta, check, expire_after)
-        return AsyncAnnouncement(Hold(self._transport, name, registration))
+        return AsyncAnnouncement(Hold(self._transport, name, registration, required))
 
     async def register(
         self,

@@ -23,11 +23,13 @@ class _Stream(NamedTuple):
 
 
 class Hold:
-    def __init__(self, transport: Transport, name: str, registration: dict[str, Any]) -> None:
+    def __init__(self, transport: Transport, name: str, registration: dict[str, Any], required: bool) -> None:
         self._transport = transport
         self._name = name
         self._path = "/v1/services/" + segment(name)
         self._registration = registration
+        self._required = required
+        self._logged = ""
         self._stream: _Stream | None = None
         self._pid = 0
         self._closed = False
@@ -35,17 +37,27 @@ class Hold:
 
     async def open(self) -> None:
         self._pid = os.getpid()
-        await ride_out(self._transport, self._connect)
+        if self._required:
+            await ride_out(self._transport, self._connect)
+            return
+        try:
+            await self._connect(now() + self._transport.timeout)
+        except PeerError as error:
+            if not _is_agent_down(error):
+                raise
+            self._log_failure(error)
 
     async def keep(self) -> None:
-        """Announces the instance again whenever the connection ends, until `close`.
+        """Announces the instance whenever it has no connection, until `close`.
 
         A cancellation leaves the connection open, so that `close` can still deregister the instance.
         """
-        while self._stream:
-            await self._stream.connection.wait_closed()
-            self.drop_connection()
-            await self._reconnect()
+        while self._stream or self.is_active():
+            if self._stream:
+                await self._stream.connection.wait_closed()
+                self.drop_connection()
+            else:
+                await self._reconnect()
 
     def drop_connection(self) -> None:
         """Must not be called while `keep` is reading."""
@@ -76,24 +88,25 @@ class Hold:
             connection.close()
             raise response.malformed(f"does not confirm service {self._name!r}")
         self._stream = _Stream(connection, confirmation["lease"])
+        self._logged = ""
         if self._closed:  # by another thread, in the meantime
             await self._disconnect()
 
     async def _reconnect(self) -> None:
-        pause = RETRY_PAUSE
-        logged = ""
-        while not self._stream and self.is_active():
-            await self._transport.runtime.sleep(pause)
-            try:
-                if self.is_active():
-                    await self._connect(now() + self._transport.timeout)
-            except Exception as error:  # nobody else would see it
-                agent_down = isinstance(error, PeerError) and error.type in AGENT_DOWN
-                reason = "the agent is down" if agent_down else str(error)
-                if reason != logged:
-                    log.warning("failed to announce service %r; retrying: %s", self._name, error)
-                logged = reason
-                pause = RETRY_PAUSE if agent_down else REFUSAL_PAUSE
+        await self._transport.runtime.sleep(RETRY_PAUSE)
+        try:
+            if self.is_active():
+                await self._connect(now() + self._transport.timeout)
+        except Exception as error:  # nobody else would see it
+            self._log_failure(error)
+            if not _is_agent_down(error):
+                await self._transport.runtime.sleep(REFUSAL_PAUSE - RETRY_PAUSE)
+
+    def _log_failure(self, error: Exception) -> None:
+        reason = "the agent is down" if _is_agent_down(error) else str(error)
+        if reason != self._logged:
+            log.warning("failed to announce service %r; retrying: %s", self._name, error)
+        self._logged = reason
 
     async def _disconnect(self) -> None:
         stream = self._stream
@@ -107,3 +120,8 @@ class Hold:
             log.warning("failed to deregister service %r, which will expire: %s", self._name, error)
         finally:
             stream.connection.shutdown(socket.SHUT_RDWR)
+
+
+def _is_agent_down(error: Exception) -> bool:
+    """A hung agent counts too, because it has not refused the instance."""
+    return isinstance(error, PeerError) and error.type in (*AGENT_DOWN, "timeout")

@@ -101,7 +101,7 @@ async function main() {
   fs.mkdirSync(DATA, { recursive: true });
   const server = app.listen(PORT);
   await once(server, "listening");
-  const announcement = await agent.announce("express", PORT);
+  const announcement = await agent.announce("express", PORT, { required: false });
   process.send?.("ready"); // pm2 may now stop the worker that this one replaces
 
   await Promise.all([runSchedule(stop.signal), agent.lead("express/leader", { signal: stop.signal }, lead)]);

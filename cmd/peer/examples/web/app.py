@@ -25,7 +25,7 @@ client = httpx.AsyncClient()
 @asynccontextmanager
 async def lifespan(_: FastAPI) -> AsyncIterator[None]:
     DATA.mkdir(exist_ok=True)
-    async with agent, client, agent.announce("fastapi", PORT):
+    async with agent, client, agent.announce("fastapi", PORT, required=False):
         tasks = [asyncio.create_task(run_schedule()), asyncio.create_task(agent.lead("fastapi/leader", lead))]
         yield
         for task in tasks:

@@ -3,7 +3,7 @@ import { Agent } from "@peerhq/client";
 async function main(): Promise<void> {
   await using agent = new Agent();
   {
-    await using announcement = await agent.announce("web", 8000, { expireAfter: 60_000 });
+    await using announcement = await agent.announce("web", 8000, { expireAfter: 60_000, required: false });
     await using lock = await agent.acquire("report", { wait: 0, atLeast: 0 });
     const [peer] = await agent.pick("web", { count: 2 });
     console.log(peer.port, lock.name, lock.held);
