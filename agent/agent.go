@@ -55,7 +55,7 @@ func Start(cfg Config) (*Agent, error) {
 	a.dns = &dnsEndpoint{membership: a.membership}
 	a.reloader = &reloader{cfg: &a.cfg, logger: a.logger, log: a.log, endpoint: a.endpoint, membership: a.membership, dns: a.dns}
 	a.monitor = &monitor{cfg: &a.cfg, limits: limits, endpoint: a.endpoint, membership: a.membership, locks: a.locks, dns: a.dns, reloader: a.reloader}
-	a.lifecycle = &lifecycle{membership: a.membership, logger: a.logger, done: make(chan struct{}), left: make(chan struct{})}
+	a.lifecycle = &lifecycle{membership: a.membership, endpoint: a.endpoint, logger: a.logger, done: make(chan struct{}), left: make(chan struct{})}
 	if err := a.lifecycle.start(a.parts(r)); err != nil {
 		return nil, cfg.nameFields(cfg.origins.Locate(err))
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/restart"
 	"github.com/peerhq/peer/internal/sandbox"
 )
 
@@ -35,6 +36,7 @@ type endpoint struct {
 	tcpAddr, socket string            // the listening address and socket path; either may be empty
 	tls             atomic.Pointer[tls.Config]
 	server          *httpserver.Server
+	stopMaintenance func() // set together with server
 }
 
 func (e *endpoint) addr() string { return cmp.Or(e.tcpAddr, e.socket) }
@@ -83,14 +85,22 @@ func (e *endpoint) listen(r resolved) error {
 
 func (e *endpoint) serve(backend httpapi.Agent) (err error) {
 	e.server, err = httpapi.Start(e.listeners, backend)
-	return err
+	if err != nil {
+		return err
+	}
+	e.stopMaintenance = e.maintainSocket()
+	return nil
 }
 
 func (e *endpoint) close(ctx context.Context) error {
 	if e.server == nil {
 		closeAll(e.listeners.TCP, e.listeners.Socket)
+		if e.socket != "" {
+			_ = restart.MarkFailedStart(e.socket)
+		}
 		return nil
 	}
+	defer e.stopMaintenance()
 	return e.server.Close(ctx)
 }
 

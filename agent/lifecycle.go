@@ -34,6 +34,7 @@ const stopTimeout = 5 * time.Second
 // lifecycle starts the parts of an agent in order, and stops them once, in reverse order.
 type lifecycle struct {
 	membership *membership // holds the agent's phase
+	endpoint   *endpoint
 	logger     hclog.Logger
 
 	running   []part
@@ -73,6 +74,7 @@ func (l *lifecycle) endOnce(f func()) {
 // stop stops the parts gracefully.
 func (l *lifecycle) stop(ctx context.Context) error {
 	l.endOnce(func() {
+		l.endpoint.markStopping()
 		l.membership.phase.Store(api.PhaseLeaving)
 		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 		defer cancel()

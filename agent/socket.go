@@ -20,6 +20,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/config"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/restart"
+	"github.com/peerhq/peer/internal/retry"
 )
 
 // SocketAuto is the default http.socket of `peer agent`. It selects peer.sock in the first
@@ -106,8 +108,48 @@ func (e *endpoint) listenAt(path string) (net.Listener, error) {
 	return l, nil
 }
 
-// socketCheckInterval is how often the agent checks that its unix socket still exists.
-const socketCheckInterval = 2 * time.Second
+const (
+	// socketCheckInterval is how often the agent checks that its unix socket still exists, and
+	// records that it is alive. After a crash, new clients lose up to this much of their allowance.
+	socketCheckInterval = time.Second
+	// markTimeout keeps a hung disk from using up the time for leaving the cluster.
+	markTimeout = 250 * time.Millisecond
+)
+
+// maintainSocket keeps the unix socket in place, and tells new clients that an agent is running
+// (see package restart), until stop is called.
+func (e *endpoint) maintainSocket() (stop func()) {
+	rl, ok := e.listeners.Socket.(*recreatingListener)
+	if !ok {
+		return func() {}
+	}
+	err := restart.MarkAlive(rl.path)
+	if err != nil {
+		e.logger.Warn("failed to create a file next to the unix socket; new clients will not wait for a restart", "err", err, "fix", "let the agent's user create that file")
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for retry.Sleep(ctx, socketCheckInterval) {
+			if _, err := os.Lstat(rl.path); errors.Is(err, fs.ErrNotExist) {
+				rl.recreate()
+			}
+			_ = restart.MarkAlive(rl.path)
+		}
+		_ = restart.MarkAlive(rl.path)
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// markStopping tells new clients that the refusals which follow may be part of a restart.
+func (e *endpoint) markStopping() {
+	if e.socket != "" {
+		retry.WaitAtMost(markTimeout, func() { _ = restart.MarkStopping(e.socket) })
+	}
+}
 
 // recreatingListener listens on a unix socket, and recreates the socket file if it is
 // deleted, for example by a job that cleans /run or /tmp. Otherwise no client could
@@ -118,7 +160,7 @@ type recreatingListener struct {
 	logger hclog.Logger
 
 	mu      sync.Mutex
-	current *net.UnixListener // replaced by Accept
+	current *net.UnixListener // replaced by recreate
 	lastErr error             // the error of the last attempt to recreate the socket
 	closed  bool
 }
@@ -138,25 +180,24 @@ func (e *endpoint) newRecreatingListener(l net.Listener, path string) net.Listen
 	}}
 }
 
-// Accept returns the next connection. While it is idle, it checks that the socket file
-// exists.
+// Accept returns the next connection, even if the socket is recreated in the meantime.
 func (rl *recreatingListener) Accept() (net.Conn, error) {
 	for {
-		rl.mu.Lock()
-		l := rl.current
-		rl.mu.Unlock()
-		_ = l.SetDeadline(time.Now().Add(socketCheckInterval))
+		l := rl.listener()
 		c, err := l.Accept()
-		if !errors.Is(err, os.ErrDeadlineExceeded) {
+		if err == nil || l == rl.listener() {
 			return c, err
-		}
-		if _, err := os.Lstat(rl.path); errors.Is(err, fs.ErrNotExist) {
-			rl.recreate()
 		}
 	}
 }
 
-// recreate creates the socket again, and its directory. If that fails, the next Accept tries
+func (rl *recreatingListener) listener() *net.UnixListener {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	return rl.current
+}
+
+// recreate creates the socket again, and its directory. If that fails, the next check tries
 // again.
 func (rl *recreatingListener) recreate() {
 	rl.mu.Lock()

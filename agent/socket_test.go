@@ -1,0 +1,64 @@
+//go:build unix
+
+package agent_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/internal/restart"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+func TestAgentLeavesEvidenceThatItRan(t *testing.T) {
+	t.Parallel()
+	a := start(t, nil)
+	alive := a.Socket() + ".alive"
+	socket := a.Socket() + ".link" // outlasts the socket's removal
+	if err := os.Link(a.Socket(), socket); err != nil {
+		t.Fatal(err)
+	}
+	past := time.Unix(1, 0)
+	backdate := func(path string) {
+		if err := os.Chtimes(path, past, past); err != nil {
+			t.Fatal(err)
+		}
+	}
+	touched := func(path string) bool {
+		info, err := os.Stat(path)
+		return err == nil && info.ModTime().After(past)
+	}
+	backdate(socket)
+	backdate(alive)
+	testenv.Eventually(t, "the agent touches the file", func() bool { return touched(alive) })
+	if touched(socket) {
+		t.Error("the socket's time changed while the agent was running")
+	}
+	backdate(alive)
+	if err := a.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if !touched(alive) || !touched(socket) {
+		t.Errorf("the stop touched the file: %v, and the socket: %v", touched(alive), touched(socket))
+	}
+}
+
+// The gossip port is taken, which the agent finds out after it has opened its socket.
+func TestFailedStartLeavesNoEvidence(t *testing.T) {
+	t.Parallel()
+	socket := filepath.Join(testenv.ShortDir(t), "peer", "peer.sock")
+	if err := os.Mkdir(filepath.Dir(socket), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	a, err := agent.Start(agent.Config{Name: "b", Bind: start(t, nil).GossipAddr(), HTTP: agent.HTTPConfig{Addr: "none", Socket: socket}})
+	if err == nil {
+		a.Kill()
+		t.Fatal("the agent started")
+	}
+	if restart.RanRecently(socket) {
+		t.Error("clients would wait for an agent that never ran")
+	}
+}

@@ -1,0 +1,99 @@
+// Package restart lets a process that has never reached the agent tell a restart, which is worth
+// waiting for, from a longer outage, in which calls must fail at once.
+//
+// The evidence is two modification times. That of the empty file SOCKET.alive is when an agent last
+// served at the unix socket SOCKET. That of the socket itself is when the agent started or began to
+// stop. The Python and Node clients read them too, so their meaning cannot change. They only decide
+// whether a call retries, and safety never depends on them.
+package restart
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+)
+
+const (
+	// Allowance is how long a restart may take: the agent needs up to 2 s to stop, systemd waits
+	// 1 s, and the rest is for starting.
+	Allowance = 5 * time.Second
+	// Settle is how long a new agent may lack instances. They are announced and checked again
+	// within a second.
+	Settle = 1500 * time.Millisecond
+	// Pause is the time between two attempts during a restart.
+	Pause = 100 * time.Millisecond
+)
+
+const aliveSuffix = ".alive"
+
+// MarkAlive records that an agent is serving at socket.
+func MarkAlive(socket string) error { return touch(socket+aliveSuffix, time.Now()) }
+
+// MarkFailedStart keeps RanRecently from mistaking an agent that opened socket, but then failed to
+// start, for one that served there.
+func MarkFailedStart(socket string) error {
+	_, err := os.Lstat(socket + aliveSuffix)
+	if errors.Is(err, fs.ErrNotExist) {
+		return touch(socket+aliveSuffix, time.Unix(0, 0))
+	}
+	return err
+}
+
+// MarkStopping records that the agent at socket has begun to stop.
+func MarkStopping(socket string) error { return os.Chtimes(socket, time.Time{}, time.Now()) }
+
+// touch sets the time of the file at path, which it creates if necessary. It replaces a symbolic
+// link, and a file that another user's agent has left.
+func touch(path string, at time.Time) error {
+	info, err := os.Lstat(path)
+	if err == nil && info.Mode().IsRegular() {
+		err = os.Chtimes(path, at, at)
+		if err == nil {
+			return nil
+		}
+	}
+	_ = os.Remove(path) // OpenFile fails if the file is still there
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if err != nil {
+		return err
+	}
+	f.Close()
+	return os.Chtimes(path, at, at)
+}
+
+// RanRecently reports whether an agent has served at socket within the Allowance.
+func RanRecently(socket string) bool {
+	info, err := os.Stat(socket + aliveSuffix)
+	dir := filepath.Dir(socket)
+	if errors.Is(err, fs.ErrNotExist) && filepath.Base(dir) == "peer" {
+		// Agents up to v0.7.0 have no such file, but change the directory when they remove their
+		// socket. That means something in /run/peer, and nothing in a shared directory like /tmp.
+		info, err = os.Stat(dir)
+	}
+	return err == nil && modifiedWithin(info, Allowance)
+}
+
+// InTransition reports whether the agent at socket started, or began to stop, less than limit ago.
+func InTransition(socket string, limit time.Duration) bool {
+	info, err := os.Stat(socket)
+	return err == nil && modifiedWithin(info, limit) && RanRecently(socket)
+}
+
+// modifiedWithin also limits times in the future, which appear when the clock is set back.
+func modifiedWithin(info fs.FileInfo, limit time.Duration) bool {
+	return time.Since(info.ModTime()).Abs() < limit
+}
+
+// NoListener reports whether err means that nothing listens at the agent's address.
+func NoListener(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, fs.ErrNotExist)
+}
+
+// ConnectionCut reports whether the response was lost, so that the request may have had an effect.
+func ConnectionCut(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+}
