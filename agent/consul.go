@@ -109,16 +109,30 @@ func (src consulSource) Instances(service string) ([]consul.Instance, uint64) {
 	var out []consul.Instance
 	if found := s.FindFold(service); found != nil {
 		for _, e := range found.Endpoints {
-			out = append(out, consulInstance(e))
+			i := consulInstance(e)
+			if e.Restarting {
+				i.Reported = reportedInstance(found, e)
+			}
+			out = append(out, i)
 		}
 	}
 	return out, s.ChangeIndex(service)
 }
 
+// reportedInstance returns what e's member currently reports for e, or nil.
+func reportedInstance(service *catalog.Service, e *catalog.Endpoint) *consul.Instance {
+	for _, reported := range service.ReportedOn(e.Member.Name) {
+		if reported.Service.Key() == e.Service.Key() {
+			return new(consulInstance(reported))
+		}
+	}
+	return nil
+}
+
 // InstancesOn implements consul.Source.
 func (src consulSource) InstancesOn(n consul.Node) (out []consul.Instance) {
 	for _, service := range src.catalog.State().Services {
-		for _, e := range service.OnMember(n.Name) {
+		for _, e := range service.ReportedOn(n.Name) {
 			if i := consulInstance(e); i.Node.IP == n.IP && i.Node.Port == n.Port {
 				out = append(out, i)
 			}

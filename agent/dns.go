@@ -169,14 +169,12 @@ type dnsSource struct {
 func (src dnsSource) Ready() error { return src.requireJoined() }
 
 // Version implements dns.Source.
-func (src dnsSource) Version() uint64 { return src.view().Index }
+func (src dnsSource) Version() uint64 { return src.catalog.State().Version }
 
 // Service implements dns.Source. kind is the record type of the query, such as "A".
 func (src dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
 	service := src.catalog.State().FindFold(name)
-	tagged := func(e *catalog.Endpoint) bool {
-		return tag == "" || slices.ContainsFunc(e.Service.Tags, func(t string) bool { return strings.EqualFold(t, tag) })
-	}
+	tagged := dnsTagFilter(tag)
 	if service == nil || !slices.ContainsFunc(service.Endpoints, tagged) {
 		return nil, false
 	}
@@ -200,6 +198,13 @@ func (src dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
 		_, _ = roundRobin.Next()
 	}
 	return out, true
+}
+
+// dnsTagFilter returns the filter of a query for tag, which may be empty.
+func dnsTagFilter(tag string) func(*catalog.Endpoint) bool {
+	return func(e *catalog.Endpoint) bool {
+		return tag == "" || slices.ContainsFunc(e.Service.Tags, func(t string) bool { return strings.EqualFold(t, tag) })
+	}
 }
 
 func dnsTarget(e *catalog.Endpoint) dns.Target {
@@ -241,13 +246,28 @@ func (src dnsSource) Node(name string) (ip netip.Addr, live, known bool) {
 			continue
 		}
 		known = true
-		if election.Serving(&m) && (!live || m.Instance < first) { // even if it is draining
+		resolves := election.Serving(&m) || src.isSRVTarget(m.Name) // even if it is draining
+		if resolves && (!live || m.Instance < first) {
 			ip = m.Addr.Addr()
 			live = true
 			first = m.Instance
 		}
 	}
 	return ip, live, known
+}
+
+// isSRVTarget reports whether some query would return a restarting instance on the member called
+// name. That name must then resolve, although the member is not live.
+func (src dnsSource) isSRVTarget(name string) bool {
+	for _, service := range src.catalog.State().Services {
+		for _, e := range service.OnMember(name) {
+			selectedFor := func(tag string) bool { return service.Selects(e, dnsTagFilter(tag)) }
+			if e.Restarting && slices.ContainsFunc(append([]string{""}, e.Service.Tags...), selectedFor) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Self implements dns.Source.

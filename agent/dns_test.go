@@ -85,6 +85,26 @@ func TestDNS(t *testing.T) {
 		t.Fatal(err)
 	}
 	testenv.Eventually(t, "db is named", func() bool { return ask("db.service.peer.", mdns.TypeSRV) == "NOERROR b.node.peer.:5432" })
+
+	// b's agent crashes. Its db is still returned, and the SRV target resolves, while it is needed.
+	b.Kill()
+	testenv.Eventually(t, "b has failed", func() bool {
+		m, err := client(t, a).Member(t.Context(), "b")
+		return err == nil && m.State == api.StateFailed
+	})
+	lookUpDB := func() string { return ask("db.service.peer.", mdns.TypeSRV) + ", " + ask("b.node.peer.", mdns.TypeA) }
+	if s := lookUpDB(); s != "NOERROR b.node.peer.:5432, NOERROR 127.0.0.1" {
+		t.Errorf("during the grace period: %s", s)
+	}
+	if err := client(t, a).Register(t.Context(), "db", api.Registration{Port: 5432}); err != nil {
+		t.Fatal(err)
+	}
+	if err := client(t, a).Undrain(t.Context(), "web"); err != nil {
+		t.Fatal(err)
+	}
+	if s := lookUpDB(); s != "NOERROR a.node.peer.:5432, NOERROR" {
+		t.Errorf("with other instances in rotation: %s", s)
+	}
 }
 
 func TestDNSSettings(t *testing.T) {

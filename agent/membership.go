@@ -63,7 +63,7 @@ func (ms *membership) start(cc cluster.Config, r *registry.Registry, report func
 	}
 	cc.OnEvent = func(e cluster.Event, _ *cluster.View) {
 		<-ready
-		ms.resolver.View() // called for its side effect: the resolver must see every change
+		ms.catalog.Observe(ms.resolver.View()) // both the resolver and the catalog must see every change
 		out := feed.FromClusterEvent(e)
 		ms.answers.HandleEvent(e, out)
 		if out.Text != "" {
@@ -82,7 +82,7 @@ func (ms *membership) start(cc cluster.Config, r *registry.Registry, report func
 	ms.resolver = election.NewResolver(ms.cluster.View)
 	ms.answers = answers.New(ms.cluster)
 	ms.catalog = catalog.New(catalog.Config{
-		View: ms.view, WaitForChange: ms.cluster.Changed, CheckSettled: ms.requireJoined,
+		View: ms.view, WaitForChange: ms.cluster.Changed, CheckSettled: ms.requireJoined, Restarted: ms.cluster.Stats().Restarted,
 		Name: ms.cfg.Name, ZoneTag: ms.cfg.ZoneTag, LocalZone: func() string { return r.Tag(ms.cfg.ZoneTag) },
 		LocalService: r.LocalDetails, OnReport: func(e *catalog.Endpoint, ok bool) { ms.outliers.RecordOutcome(e, ok) }, Now: ms.cfg.Seams.Now,
 	})

@@ -48,6 +48,8 @@ type Cluster struct {
 	saver     *saver
 	prober    *probe.Prober
 
+	restarted bool // see Stats.Restarted
+
 	broadcasts *memberlist.TransmitLimitedQueue
 	nodes      nodeSet
 }
@@ -152,6 +154,7 @@ func (c *Cluster) open(inst Instance, saved datadir.Contents, body []byte) error
 	if err != nil {
 		return err
 	}
+	c.restarted = saved.Self != 0
 	var members []netip.Addr
 	for _, p := range saved.Peers {
 		members = append(members, p.Addr.Addr())

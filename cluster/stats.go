@@ -51,6 +51,7 @@ type Stats struct {
 	Damped          time.Duration // how much longer this peer stays out of rotation as a penalty for flapping
 	Trouble         Cause         // this peer's own problem; CauseNone if it is healthy
 	Unseen          []Remembered  // members of an earlier run, not seen since this start
+	Restarted       bool          // the data directory is from an earlier run
 	TableEntries    int           // known instances, including those that failed or left
 }
 
@@ -77,6 +78,7 @@ func (c *Cluster) Stats() Stats {
 	var coreStats core.Stats
 	c.loop.exec(func(k *core.Core) { coreStats = k.Stats() })
 	s.Joined = c.publisher.joined.Load()
+	s.Restarted = c.restarted
 	s.CutOff = coreStats.CutOff
 	s.UDPBlocked = c.sender.fallback.blockedEverywhere() && !coreStats.CutOff
 	s.Suspicions = coreStats.Suspicions

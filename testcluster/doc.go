@@ -16,6 +16,7 @@
 //	kill -9; three of ten at once           V L P  TestKilledPeerIsNeverHandedOutAgain, TestThreeOfTenKilledInOneInstant
 //	power off, cable cut                    V P    TestSilentPeer
 //	SIGSTOP for 2, 4.5 and 30 s, an hour    V p, P TestStoppedPeerComesBack, TestStoppedProcessComesBack
+//	the agent of an only instance restarts  V      TestGraceOfStoppedAgent, TestGraceOutlastsFirstRecord
 //	repeated pauses of one host, or of all  V      TestDampedHostIsLastResort, TestSharedTroubleDampsNobody
 //	graceful leave                          V L P  TestGracefulLeave
 //	one joins 8, 32, 128; 50, 100 at once   V, V p TestOneJoinsManySeeIt, TestManyJoinAtOnce

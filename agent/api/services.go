@@ -69,7 +69,7 @@ type ServiceInstance struct {
 	Health   ServiceHealth     `json:"health"`   // passing, warning, critical, or "" if unchecked
 	Draining bool              `json:"draining"` // the instance or its whole host is drained
 	Meta     map[string]string `json:"meta"`
-	State    State             `json:"state"`    // the state of its member: alive, suspect, failed
+	State    State             `json:"state"`    // the state of its member: alive, suspect, failed; left only with AgentRestarting
 	Eligible bool              `json:"eligible"` // it is in rotation
 	NodeTags map[string]string `json:"node_tags"`
 	RTTMS    *float64          `json:"rtt_ms"`
@@ -80,8 +80,14 @@ type ServiceInstance struct {
 
 	// Damped is set if only the flap damping of its host keeps it out of rotation. It is eligible
 	// if no other instance is. A client that filters the list should use it if no other is left.
-	// An instance on the agent's own host is treated so whenever that host is suspect.
+	// An instance on the agent's own host is treated so whenever that host is suspect, and
+	// so is an instance with AgentRestarting.
 	Damped bool `json:"damped,omitempty"`
+
+	// AgentRestarting is set, together with Damped, for up to 5 seconds after the instance's agent
+	// has stopped or crashed. The instance is listed as that agent last reported it, with the
+	// member's current State. Other damped instances are preferred to it.
+	AgentRestarting bool `json:"agent_restarting,omitempty"`
 
 	// Shards is set only for an instance that the owner of an election's shard announces. It
 	// is the election's number of shards, or 1 for a single leader. The meta key "shard" has

@@ -92,7 +92,7 @@ func (c Config) peersFromInstances(instances []api.ServiceInstance, homeZone str
 		if !c.filterAndInit(p, homeZone) {
 			continue
 		}
-		if p.inHomeZone {
+		if p.inHomeZone && inst.State != api.StateLeft {
 			homeZoneSize++
 		}
 		matching = append(matching, candidate{p, rotation.OfInstance(inst)})

@@ -60,3 +60,11 @@ func Instance(service, id string) string {
 	}
 	return service + " (" + id + ")"
 }
+
+// RestartingAgent describes the agent of an instance in its grace period, given the member's state.
+func RestartingAgent(state api.State) string {
+	if state == api.StateAlive {
+		return "agent restarted"
+	}
+	return "agent " + string(state)
+}

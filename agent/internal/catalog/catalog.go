@@ -40,6 +40,8 @@ type Config struct {
 	// OnReport is called with the result of each request that is passed to Catalog.Report.
 	// Default: none.
 	OnReport func(e *Endpoint, ok bool)
+	// Restarted says that an earlier agent ran on this host, whose instances may not be back yet.
+	Restarted bool
 	// Now is the wall clock.
 	Now func() time.Time
 }
@@ -47,17 +49,31 @@ type Config struct {
 // Catalog indexes the cluster's services and load-balances among their instances. It is safe
 // for concurrent use.
 type Catalog struct {
-	cfg   Config
-	picks PickCounts
+	cfg       Config
+	picks     PickCounts
+	settledAt time.Time // until then, Next waits for a missing instance
 
 	mu        sync.Mutex
 	state     *State
+	graces    *graceTable
 	selectors map[selectorKey]*cachedSelector // created on first use
 }
 
 // New returns the catalog of a cluster.
 func New(cfg Config) *Catalog {
-	return &Catalog{cfg: cfg, state: &State{view: &cluster.View{}, members: &Service{}}, selectors: map[selectorKey]*cachedSelector{}}
+	c := &Catalog{cfg: cfg, state: &State{view: &cluster.View{}, members: &Service{}}, graces: newGraceTable(), selectors: map[selectorKey]*cachedSelector{}}
+	if cfg.Restarted {
+		c.settledAt = time.Now().Add(settleTime)
+	}
+	return c
+}
+
+// Observe must be called after each change of the cluster, so that the catalog notices when an
+// agent stops even if there is no query at that moment.
+func (c *Catalog) Observe(v *cluster.View) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.graces.update(v, time.Now())
 }
 
 // State returns a snapshot of the services and their instances.
@@ -70,16 +86,18 @@ func (c *Catalog) State() *State {
 // refresh updates c.state to the newest View and returns it. The caller holds c.mu.
 func (c *Catalog) refresh() *State {
 	v := c.cfg.View()
-	if v.Index <= c.state.view.Index {
+	c.graces.update(v, time.Now())
+	restarting := c.graces.takeChanges()
+	if v.Index <= c.state.view.Index && len(restarting) == 0 {
 		return c.state
 	}
-	c.state = c.state.withView(v)
+	c.state = c.state.withView(v, restarting)
+	c.state.expires = c.graces.nextEnd
 	maps.DeleteFunc(c.selectors, func(key selectorKey, _ *cachedSelector) bool { return c.state.Find(key.service) == nil })
 	return c.state
 }
 
-// selectorKey names a selector. A service has one for its instances in rotation, and one for its
-// damped instances.
+// selectorKey names a selector. A service has one for each status that can be selected.
 type selectorKey struct {
 	service string
 	status  rotation.Status
@@ -99,8 +117,8 @@ const refreshInterval = time.Second
 
 // Selector returns the selector that load-balances the service called name, or the members
 // themselves if name is empty. It returns nil if no member runs the service. matches is the filter
-// that the caller will apply: if no instance in rotation passes it, the selector has the damped
-// instances instead. policy says whether its loads or round-trip times must be current.
+// that the caller will apply: if no instance in rotation passes it, the selector has the damped or
+// restarting instances. policy says whether its loads or round-trip times must be current.
 func (c *Catalog) Selector(name string, matches func(*Endpoint) bool, policy selector.Policy) *selector.Selector[*Endpoint] {
 	c.mu.Lock()
 	defer c.mu.Unlock()

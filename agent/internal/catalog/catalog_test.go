@@ -93,7 +93,8 @@ func TestDifferencesAddUp(t *testing.T) {
 			}
 			m := cluster.Member{
 				Name: string(rune('a' + id%5)), Instance: id, // several starts have one name
-				State: []cluster.State{cluster.Alive, cluster.Alive, cluster.Suspect, cluster.Failed, cluster.Left}[rng.IntN(5)],
+				Ephemeral: true, // no grace periods, which a new catalog cannot know
+				State:     []cluster.State{cluster.Alive, cluster.Alive, cluster.Suspect, cluster.Failed, cluster.Left}[rng.IntN(5)],
 			}
 			for _, name := range []string{"api", "db", "web"} {
 				if rng.IntN(2) == 0 {
@@ -184,7 +185,7 @@ func TestTurnsFollow(t *testing.T) {
 	if s := c.State(); !s.Find("web").AnyEligible() || s.Find("").EligibleCount() != 2 {
 		t.Errorf("web is in rotation: %v, %d members are handed out", s.Find("web").AnyEligible(), s.Find("").EligibleCount())
 	}
-	w.set(cluster.Member{Name: "a", Instance: 1, State: cluster.Left, Services: web})
+	w.set(cluster.Member{Name: "a", Instance: 1, State: cluster.Left, Draining: true, Services: web})
 	w.publish()
 	if s := c.State(); s.Find("web").AnyEligible() || len(s.Find("web").Endpoints) != 2 {
 		t.Errorf("web is in rotation without any: %v", formatState(s))

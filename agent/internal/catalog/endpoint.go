@@ -18,6 +18,10 @@ import (
 type Endpoint struct {
 	Member  cluster.Member
 	Service cluster.Service // has no name if the endpoint is the member itself
+
+	// Restarting marks an instance in its grace period (see graceTable). Member and Service are then
+	// the old agent's last record, except for the member's state.
+	Restarting bool
 }
 
 // id returns a key that is unique among the endpoints of one service. It is the member's name,
@@ -52,6 +56,8 @@ func (e *Endpoint) Status() rotation.Status {
 	switch {
 	case draining, e.Service.Health == checks.Critical:
 		return rotation.Out
+	case e.Restarting:
+		return rotation.Restarting
 	case e.Member.Live():
 		return rotation.In
 	case !election.Serving(&e.Member):
@@ -60,6 +66,12 @@ func (e *Endpoint) Status() rotation.Status {
 		return rotation.In
 	}
 	return rotation.Damped
+}
+
+// isFallback reports whether e is selected only if no instance in rotation matches.
+func (e *Endpoint) isFallback() bool {
+	status := e.Status()
+	return status == rotation.Damped || status == rotation.Restarting
 }
 
 // ownsShard reports whether e is the instance of one shard of a sharded election.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/election"
-	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/selector"
@@ -27,13 +26,17 @@ func (c *Catalog) PickCounts() *PickCounts { return &c.picks }
 // Next selects up to q.Count different peers, which are instances of q.Service or, without a
 // service, members. It returns the load balancer's pick, followed by others in
 // failover order. If no peer is live or matches q, the error is an *api.Problem. With q.Explain
-// it describes the choice without advancing the rotation.
+// it describes the choice without advancing the rotation. Right after a restart of this agent, Next
+// may block for up to settleTime.
 func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 	if err := c.cfg.CheckSettled(); err != nil {
 		return api.Next{}, err
 	}
-	q.Exclude = c.splitAtCommas(q.Service, q.Exclude, (*Endpoint).matchesRef)
-	q.ServiceTags = c.splitAtCommas(q.Service, q.ServiceTags, func(e *Endpoint, tag string) bool { return slices.Contains(e.Service.Tags, tag) })
+	c.awaitInstance(q)
+	if err := c.cfg.CheckSettled(); err != nil { // the agent may have begun to stop during the wait
+		return api.Next{}, err
+	}
+	q = c.splitLists(q)
 	byKey := q.Policy == "" && q.Key != "" && !q.Explain
 	if byKey && election.IsSharded(c.State().view, q.Service) {
 		q.Policy = api.PolicyOwner
@@ -107,7 +110,7 @@ func hasTag(tags map[string]string, key, value string) bool {
 
 // apiPeer converts e to its API form. tier is e's priority class in the selector.
 func apiPeer(e *Endpoint, tier selector.Tier) api.NextPeer {
-	if e.Status() == rotation.Damped {
+	if e.isFallback() {
 		tier = selector.LastResort
 	}
 	return api.NextPeer{
@@ -130,6 +133,9 @@ func (c *Catalog) explain(out *api.Next, s *selector.Selector[*Endpoint], q api.
 			e := st.Peer
 			seen[key{e.Member.Instance, e.id()}] = true
 			entry := e.explainEntry(st.Rank, st.Why)
+			if e.Restarting {
+				entry.Why = strings.TrimSuffix("its agent has just stopped and may be restarting; "+st.Why, "; ")
+			}
 			entry.Share = st.Share
 			entry.Strikes = st.Strikes // consecutive failed requests
 			entry.LatencyMS = text.Millis(st.Latency)
@@ -147,7 +153,7 @@ func (c *Catalog) explain(out *api.Next, s *selector.Selector[*Endpoint], q api.
 		endpoints := []*Endpoint{}
 		for _, service := range m.Services {
 			if service.Name == q.Service {
-				endpoints = append(endpoints, &Endpoint{m, service})
+				endpoints = append(endpoints, &Endpoint{Member: m, Service: service})
 			}
 		}
 		switch {
@@ -201,11 +207,18 @@ func (c *Catalog) Report(r api.NextReport) error {
 		if s := c.Selector(r.Service, sameStatus, selector.RoundRobin); s != nil {
 			s.Report(e, err, time.Duration(r.LatencyMS*float64(time.Millisecond)))
 		}
-		if c.cfg.OnReport != nil {
+		if c.cfg.OnReport != nil && !e.Restarting {
 			c.cfg.OnReport(e, r.OK)
 		}
 	}
 	return nil
+}
+
+// splitLists returns q with its comma-separated values split.
+func (c *Catalog) splitLists(q api.NextQuery) api.NextQuery {
+	q.Exclude = c.splitAtCommas(q.Service, q.Exclude, (*Endpoint).matchesRef)
+	q.ServiceTags = c.splitAtCommas(q.Service, q.ServiceTags, func(e *Endpoint, tag string) bool { return slices.Contains(e.Service.Tags, tag) })
+	return q
 }
 
 // splitAtCommas splits the values of a query parameter at commas. Tags and IDs may contain

@@ -101,7 +101,7 @@ func (e *Endpoint) skipReason(q api.NextQuery) string {
 	switch {
 	case !e.Member.Live() && e.Member.Shadowed:
 		return "with a name conflict"
-	case !election.Serving(&e.Member):
+	case !election.Serving(&e.Member) && !e.Restarting:
 		return string(e.Member.State)
 	case e.Service.Failing && !e.Member.Draining: // ejected by outlier detection
 		return "failing its callers"

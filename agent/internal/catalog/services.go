@@ -3,6 +3,7 @@ package catalog
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/election"
@@ -45,7 +46,7 @@ func (c *Catalog) Service(name string, since uint64) (api.ServiceGroup, error) {
 	}
 	nodes, known := service.ChangedSince(since) // nodes are the names of the changed members
 	// Whether a damped instance is eligible depends on the others, so it is never left out.
-	if since == 0 || !known || len(nodes) == 0 || service.anyDamped {
+	if since == 0 || !known || len(nodes) == 0 || service.anyFallback {
 		return c.apiGroup(service), nil
 	}
 	group := api.ServiceGroup{Name: service.Name, Index: service.Index, Tags: service.Tags(), Eligible: service.EligibleCount(), Since: since, Nodes: nodes}
@@ -85,8 +86,8 @@ func (s *Service) Tags() []string {
 func (c *Catalog) apiInstance(e *Endpoint, selected rotation.Status) api.ServiceInstance {
 	out := api.ServiceInstance{
 		ID: e.Service.Key(), Node: e.Member.Name, Addr: e.Addr(), Port: e.Port(), Tags: e.Service.Tags, Weight: e.Weight(), Health: api.ServiceHealth(e.Service.Health),
-		Meta: e.Service.Meta, State: api.State(e.Member.State), Eligible: e.Status() == selected, Damped: e.Status() == rotation.Damped,
-		NodeTags: e.Member.Tags, RTTMS: text.Millis(e.Member.RTT()), Self: e.Member.Self,
+		Meta: e.Service.Meta, State: api.State(e.Member.State), Eligible: e.Status() == selected, Damped: e.isFallback(),
+		AgentRestarting: e.Restarting, NodeTags: e.Member.Tags, RTTMS: text.Millis(e.Member.RTT()), Self: e.Member.Self,
 	}
 	out.Draining, out.DrainReason = e.Draining()
 	// An instance that an elected leader or shard owner registered reports the number of shards.
@@ -110,8 +111,22 @@ func (c *Catalog) ServicesChanged(ctx context.Context, name string, index uint64
 		if s.ChangeIndex(name) != index {
 			return nil
 		}
-		if err := c.cfg.WaitForChange(ctx, s.view.Index); err != nil {
+		if err := c.waitUntilOutdated(ctx, s); err != nil {
 			return err
 		}
 	}
+}
+
+// waitUntilOutdated blocks until there is a newer View than that of s, or a grace period expires.
+func (c *Catalog) waitUntilOutdated(ctx context.Context, s *State) error {
+	if s.expires.IsZero() {
+		return c.cfg.WaitForChange(ctx, s.view.Index)
+	}
+	untilExpiry, cancel := context.WithDeadline(ctx, s.expires)
+	defer cancel()
+	err := c.cfg.WaitForChange(untilExpiry, s.view.Index)
+	if !time.Now().Before(s.expires) {
+		return nil
+	}
+	return err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/cluster"
@@ -12,27 +13,33 @@ import (
 // State is an immutable index of the services and instances in one cluster.View, which is a
 // snapshot of the members. Each View has an Index, a version number that grows with each change.
 type State struct {
-	Index    uint64     // the index of the View in which a service last changed
+	// Version grows with each View, and when a grace period expires. It is at least the View's Index.
+	Version  uint64
+	Index    uint64     // the Version in which a service last changed
 	Services []*Service // sorted by name
 
 	view    *cluster.View
-	members *Service // the members themselves, as a service without a name
+	members *Service  // the members themselves, as a service without a name
+	expires time.Time // when the first grace period ends; zero if there is none
 }
 
-// Service is an immutable list of a service's instances on all members that have not left.
+// Service is an immutable list of a service's instances on all members that have not left, and
+// of its instances whose agent is restarting.
 type Service struct {
 	Name      string
-	Index     uint64      // the index of the View in which the service last changed
+	Index     uint64      // the State.Version in which the service last changed
 	Endpoints []*Endpoint // sorted by member, then by service key
 
-	anyDamped     bool     // flap damping alone keeps some instance out of rotation
-	changes       []change // the most recent changes, oldest first
-	completeAfter uint64   // the field changes is complete for View indexes above this one
+	reported      []*Endpoint // what the members report now
+	restarting    []*Endpoint // in Endpoints, each replaces the reported instance with its member name and key
+	anyFallback   bool        // some instance is damped or restarting
+	changes       []change    // the most recent changes, oldest first
+	completeAfter uint64      // the field changes is complete for versions above this one
 }
 
 // A change records that a service's instances changed on the member called node.
 type change struct {
-	index uint64 // the index of the first View with the change
+	index uint64 // the first State.Version with the change
 	node  string
 }
 
@@ -40,7 +47,7 @@ type change struct {
 const maxChanges = 256
 
 // ChangedSince returns the sorted names of the members whose instances of s have changed since
-// the View with that index. It returns false if the changes are no longer all known.
+// the State with that version. It returns false if the changes are no longer all known.
 func (s *Service) ChangedSince(index uint64) ([]string, bool) {
 	if index < s.completeAfter {
 		return nil, false
@@ -91,7 +98,7 @@ func (s *State) FindFold(name string) *Service {
 
 func byName(s *Service, name string) int { return strings.Compare(s.Name, name) }
 
-// ChangeIndex returns the index of the View in which the service called name last changed. For an
+// ChangeIndex returns the Version in which the service called name last changed. For an
 // empty name or a service that runs nowhere, it returns s.Index, the last change of any service.
 func (s *State) ChangeIndex(name string) uint64 {
 	if service := s.Find(name); service != nil && name != "" {
@@ -102,18 +109,28 @@ func (s *State) ChangeIndex(name string) uint64 {
 
 // OnMember returns the instances of s on the member called name. During a name conflict, that
 // includes all members with this name.
-func (s *Service) OnMember(name string) []*Endpoint {
-	at, _ := slices.BinarySearchFunc(s.Endpoints, name, func(e *Endpoint, name string) int { return strings.Compare(e.Member.Name, name) })
+func (s *Service) OnMember(name string) []*Endpoint { return onMember(s.Endpoints, name) }
+
+// ReportedOn is like OnMember, but disregards grace periods.
+func (s *Service) ReportedOn(name string) []*Endpoint { return onMember(s.reported, name) }
+
+func onMember(sorted []*Endpoint, name string) []*Endpoint {
+	at, _ := slices.BinarySearchFunc(sorted, name, func(e *Endpoint, name string) int { return strings.Compare(e.Member.Name, name) })
 	end := at
-	for end < len(s.Endpoints) && s.Endpoints[end].Member.Name == name {
+	for end < len(sorted) && sorted[end].Member.Name == name {
 		end++
 	}
-	return s.Endpoints[at:end]
+	return sorted[at:end]
+}
+
+// Selects reports whether a query with the filter matches may get e, an instance of s.
+func (s *Service) Selects(e *Endpoint, matches func(*Endpoint) bool) bool {
+	return matches(e) && e.Status() == s.selected(matches)
 }
 
 // selected returns the status of the instances that a query gets. matches is its filter.
 func (s *Service) selected(matches func(*Endpoint) bool) rotation.Status {
-	if !s.anyDamped { // the usual case needs no search
+	if !s.anyFallback { // the usual case needs no search
 		return rotation.In
 	}
 	return rotation.Selected(s.Endpoints, func(e *Endpoint) rotation.Status {
@@ -132,7 +149,7 @@ func (s *Service) EligibleCount() int { return len(s.withStatus(s.selected(match
 
 // AnyEligible reports whether any instance of s may be selected.
 func (s *Service) AnyEligible() bool {
-	return s.anyDamped || slices.ContainsFunc(s.Endpoints, (*Endpoint).Eligible)
+	return s.anyFallback || slices.ContainsFunc(s.Endpoints, (*Endpoint).Eligible)
 }
 
 // Drained reports whether every instance of s is draining.
@@ -146,7 +163,7 @@ func (s *Service) Drained() bool {
 // countWithTag returns how many instances of s, in any state, are on members on which the given tag
 // has the given value.
 func (s *Service) countWithTag(tag, value string) (n int) {
-	for _, e := range s.Endpoints {
+	for _, e := range s.reported {
 		if tag != "" && e.Member.Tags[tag] == value {
 			n++
 		}
@@ -171,10 +188,10 @@ type edit struct {
 	endpoints []*Endpoint     // the new instances; empty if all were removed
 }
 
-// withView returns the State for the later View v. It rebuilds only the services of members that
-// differ between the two Views.
-func (s *State) withView(v *cluster.View) *State {
-	next := &State{Index: s.Index, Services: s.Services, view: v, members: s.members}
+// withView returns the next State, for the View v. It rebuilds only the services of members that
+// differ between the two Views, and those in restarting, which comes from graceTable.takeChanges.
+func (s *State) withView(v *cluster.View, restarting map[string][]*Endpoint) *State {
+	next := &State{Version: max(s.Version+1, v.Index), Index: s.Index, Services: s.Services, view: v, members: s.members}
 	var members []edit
 	services := map[string][]edit{} // keyed by service name; each list is sorted by member
 	for _, d := range differences(s.view, v) {
@@ -203,7 +220,7 @@ func (s *State) withView(v *cluster.View) *State {
 			}
 			for _, service := range after.Services {
 				e := editFor(service.Name)
-				e.endpoints = append(e.endpoints, &Endpoint{*after, service})
+				e.endpoints = append(e.endpoints, &Endpoint{Member: *after, Service: service})
 			}
 		}
 		if before == nil {
@@ -217,27 +234,36 @@ func (s *State) withView(v *cluster.View) *State {
 		}
 	}
 	if len(members) > 0 {
-		next.members = s.members.withEdits(members, v.Index)
+		next.members = s.members.withEdits(members, nil, next.Version)
+	}
+	for name := range restarting {
+		if _, edited := services[name]; !edited {
+			services[name] = nil
+		}
 	}
 	if len(services) > 0 {
 		next.Services = slices.Clone(s.Services)
 	}
 	for name, edits := range services {
-		next.applyEdits(name, edits)
+		next.applyEdits(name, edits, restarting)
 	}
 	return next
 }
 
 // applyEdits changes the service called name in place, so s must not be published yet.
-func (s *State) applyEdits(name string, edits []edit) {
+func (s *State) applyEdits(name string, edits []edit, restartingByService map[string][]*Endpoint) {
 	i, known := slices.BinarySearchFunc(s.Services, name, byName)
 	if !known {
-		s.Services = slices.Insert(s.Services, i, &Service{Name: name, completeAfter: s.view.Index})
+		s.Services = slices.Insert(s.Services, i, &Service{Name: name, completeAfter: s.Version})
 	}
 	old := s.Services[i]
-	s.Services[i] = old.withEdits(edits, s.view.Index)
+	restarting, changed := restartingByService[name]
+	if !changed {
+		restarting = old.restarting
+	}
+	s.Services[i] = old.withEdits(edits, restarting, s.Version)
 	if s.Services[i].Index != old.Index {
-		s.Index = s.view.Index
+		s.Index = s.Version
 	}
 	if len(s.Services[i].Endpoints) == 0 {
 		s.Services = slices.Delete(s.Services, i, i+1)
@@ -245,10 +271,10 @@ func (s *State) applyEdits(name string, edits []edit) {
 }
 
 // withEdits returns a copy of s with edits applied, which must be sorted by member, as in a View.
-// index is the index of the View that the edits come from.
-func (s *Service) withEdits(edits []edit, index uint64) *Service {
-	out := &Service{Name: s.Name, Index: s.Index, Endpoints: make([]*Endpoint, 0, len(s.Endpoints)+len(edits)), changes: s.changes, completeAfter: s.completeAfter}
-	rest := s.Endpoints
+// restarting replaces s.restarting, and index is the new State.Version.
+func (s *Service) withEdits(edits []edit, restarting []*Endpoint, index uint64) *Service {
+	out := &Service{Name: s.Name, Index: s.Index, reported: make([]*Endpoint, 0, len(s.reported)+len(edits)), changes: s.changes, completeAfter: s.completeAfter}
+	rest := s.reported
 	var changes []change
 	for _, e := range edits {
 		at, _ := slices.BinarySearchFunc(rest, e.member, func(x *Endpoint, m *cluster.Member) int { return compareMembers(&x.Member, m) })
@@ -258,20 +284,51 @@ func (s *Service) withEdits(edits []edit, index uint64) *Service {
 		}
 		slices.SortFunc(e.endpoints, func(a, b *Endpoint) int { return strings.Compare(a.Service.Key(), b.Service.Key()) })
 		if !slices.EqualFunc(rest[at:end], e.endpoints, sameEndpoint) {
-			out.Index = index
 			changes = append(changes, change{index, e.member.Name})
 		}
-		out.Endpoints = append(append(out.Endpoints, rest[:at]...), e.endpoints...)
+		out.reported = append(append(out.reported, rest[:at]...), e.endpoints...)
 		rest = rest[end:]
 	}
-	out.Endpoints = append(out.Endpoints, rest...)
-	out.anyDamped = slices.ContainsFunc(out.Endpoints, func(e *Endpoint) bool {
-		return e.Member.State == cluster.Suspect && e.Status() == rotation.Damped
+	out.reported = append(out.reported, rest...)
+	out.restarting = restarting
+	out.Endpoints = withRestarting(out.reported, restarting)
+	for _, e := range slices.Concat(missingFrom(s.restarting, restarting), missingFrom(restarting, s.restarting)) {
+		changes = append(changes, change{index, e.Member.Name})
+	}
+	out.anyFallback = len(restarting) > 0 || slices.ContainsFunc(out.reported, func(e *Endpoint) bool {
+		return e.Member.State == cluster.Suspect && e.isFallback()
 	})
 	if len(changes) > 0 {
+		out.Index = index
 		out.appendChanges(changes)
 	}
 	return out
+}
+
+// withRestarting merges the restarting instances into the reported ones. If both have an instance,
+// the restarting one wins.
+func withRestarting(reported, restarting []*Endpoint) []*Endpoint {
+	if len(restarting) == 0 {
+		return reported
+	}
+	order := func(a, b *Endpoint) int {
+		return cmp.Or(strings.Compare(a.Member.Name, b.Member.Name), strings.Compare(a.Service.Key(), b.Service.Key()))
+	}
+	out := slices.Clone(reported)
+	for _, e := range restarting {
+		at, found := slices.BinarySearchFunc(out, e, order)
+		if found {
+			out[at] = e
+		} else {
+			out = slices.Insert(out, at, e)
+		}
+	}
+	return out
+}
+
+// missingFrom returns those of endpoints that are not in list.
+func missingFrom(list, endpoints []*Endpoint) []*Endpoint {
+	return slices.DeleteFunc(slices.Clone(endpoints), func(e *Endpoint) bool { return slices.Contains(list, e) })
 }
 
 // compareMembers orders members as a View does ("member order"): by name, then by Instance, the

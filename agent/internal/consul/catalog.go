@@ -51,17 +51,21 @@ func readInstances[T any](h *handler, q query, convert func(Instance) (T, bool))
 				return doc, ok && q.matchesFilter(doc)
 			}
 			selected := rotation.Selected(instances, func(i Instance) rotation.Status {
-				if _, ok := match(i); !ok {
+				if _, ok := match(i.onHealthyNode()); !ok {
 					return rotation.Out
 				}
 				return i.Status
 			})
 			var docs []nodeItem[T]
 			for _, i := range instances {
-				if i.Status == selected { // Consul's clients skip an instance whose node is critical
-					i.Node.UnhealthyReason = ""
+				if i.Status == selected {
+					if doc, ok := match(i.onHealthyNode()); ok {
+						docs = append(docs, nodeItem[T]{i.Node, doc})
+						continue
+					}
 				}
-				if doc, ok := match(i); ok {
+				i, listed := i.withoutGrace()
+				if doc, ok := match(i); ok && listed {
 					docs = append(docs, nodeItem[T]{i.Node, doc})
 				}
 			}

@@ -69,7 +69,9 @@ func (h *handler) healthState(q query) readOp {
 			for _, s := range services {
 				instances, _ := h.source.Instances(s.Name)
 				for _, i := range instances {
-					add(i.Node, i.checks()...)
+					if i, listed := i.withoutGrace(); listed {
+						add(i.Node, i.checks()...)
+					}
 				}
 			}
 			return result{doc: out, sourceIndex: index, inputs: append(inputs, servicesIndex)}

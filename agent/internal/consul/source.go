@@ -43,6 +43,25 @@ type Instance struct {
 	Status  rotation.Status
 
 	TaggedAddresses map[string]registry.TaggedAddress
+
+	// Reported is what the node currently reports for an instance with the status Restarting. It is
+	// nil if the node has left or does not list the instance.
+	Reported *Instance
+}
+
+// withoutGrace returns i as its node currently reports it, or false if the node does not list it.
+func (i Instance) withoutGrace() (Instance, bool) {
+	if i.Reported != nil {
+		return *i.Reported, true
+	}
+	return i, i.Status != rotation.Restarting
+}
+
+// onHealthyNode returns i as it is shown when selected, because Consul's clients skip an instance
+// whose node is critical.
+func (i Instance) onHealthyNode() Instance {
+	i.Node.UnhealthyReason = ""
+	return i
 }
 
 // Service is the name of a service and the union of its instances' tags.
@@ -70,7 +89,7 @@ type Source interface {
 	// Services returns all services of the cluster.
 	Services() ([]Service, uint64)
 	// Instances returns the instances of one service. If no name matches exactly, it ignores
-	// case.
+	// case. It includes restarting instances, even if their member has left.
 	Instances(service string) ([]Instance, uint64)
 	// InstancesOn returns the instances that run on node n.
 	InstancesOn(n Node) []Instance

@@ -41,6 +41,9 @@ func (a targetsAPI) list(r *request) (any, error) {
 			continue
 		}
 		for _, i := range g.Instances {
+			if i.State == api.StateLeft {
+				continue
+			}
 			groups = append(groups, targetGroup{
 				Targets: []string{net.JoinHostPort(i.Addr, strconv.Itoa(int(i.Port)))},
 				Labels:  a.labels(g.Name, i),

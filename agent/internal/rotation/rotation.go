@@ -1,28 +1,30 @@
-// Package rotation has the rule by which flap damping never leaves a caller with nothing: a damped
-// instance or member is selected if nothing in rotation matches the caller's query.
+// Package rotation has the rule by which neither flap damping nor the restart of an agent leaves a
+// caller with nothing: an affected instance is selected if nothing better matches the caller's query.
 //
 // Every way to ask applies the rule after its own filters, because an instance that a caller
 // cannot use is no replacement for one that it can. The package imports only agent/api, so that
 // agent/balance can use it.
 package rotation
 
-import (
-	"slices"
+import "github.com/peerhq/peer/agent/api"
 
-	"github.com/peerhq/peer/agent/api"
-)
-
-// Status says whether an instance or a member may be selected for a query.
+// Status says whether an instance or a member may be selected for a query. Higher is better.
 type Status uint8
 
 const (
-	Out    Status = iota // drained, critical, not heard, or not matched by the query
-	Damped               // it would be in rotation, but its host is a last resort: see IsLastResort
-	In                   // in rotation
+	Out        Status = iota // drained, critical, not heard, or not matched by the query
+	Restarting               // it was in rotation when its agent stopped, moments ago
+	Damped                   // it would be in rotation, but its host is a last resort: see IsLastResort
+	In                       // in rotation
 )
 
 // OfInstance returns the Status of an instance that the agent has listed.
-func OfInstance(i api.ServiceInstance) Status { return of(i.Eligible, i.Damped) }
+func OfInstance(i api.ServiceInstance) Status {
+	if i.AgentRestarting {
+		return Restarting
+	}
+	return of(i.Eligible, i.Damped)
+}
 
 // OfMember returns the Status of a member that the agent has listed.
 func OfMember(m api.Member) Status {
@@ -48,11 +50,15 @@ func of(eligible, damped bool) Status {
 	return Out
 }
 
-// Selected returns the Status of the candidates that the caller gets: In, or Damped if no candidate
-// is in rotation.
+// Selected returns the Status of the candidates that the caller gets, which is the best that any of
+// them has. It never returns Out.
 func Selected[T any](candidates []T, status func(T) Status) Status {
-	if slices.ContainsFunc(candidates, func(c T) bool { return status(c) == In }) {
-		return In
+	best := Restarting
+	for _, c := range candidates {
+		best = max(best, status(c))
+		if best == In {
+			break
+		}
 	}
-	return Damped
+	return best
 }

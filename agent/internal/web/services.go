@@ -201,6 +201,9 @@ func (r rotation) includes(i api.ServiceInstance) bool {
 // instanceCondition returns words that say why i is out of rotation or on standby (none if it is
 // healthy), and its Instance.Kind.
 func instanceCondition(i api.ServiceInstance) (words []string, kind string) {
+	if i.AgentRestarting {
+		return []string{describe.RestartingAgent(i.State) + ": a last resort"}, styleStandby
+	}
 	if i.Damped && i.Self {
 		return []string{"host suspect: a last resort"}, styleStandby
 	}

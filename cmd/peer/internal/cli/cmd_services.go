@@ -138,6 +138,9 @@ func drawServices(t *output.Table, doc api.Services, wide, local bool) {
 				health = "-"
 			}
 			switch {
+			case inst.AgentRestarting:
+				health = describe.RestartingAgent(inst.State) + ", last resort"
+				style = output.Warn
 			case inst.Damped && inst.Self: // whatever the trouble of this host is
 				health = "last resort"
 				style = output.Warn

@@ -1,0 +1,39 @@
+package catalog
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/rotation"
+)
+
+// settleTime is how long after a restart of this agent a missing instance is likely to return: the
+// first checks are pending, clients are reconnecting, and other agents may be restarting too. The
+// clients' watches allow the same time.
+const settleTime = 3 * time.Second
+
+// awaitInstance blocks while this agent has only just restarted and q would find no instance. A new
+// agent has no grace periods to fall back on, and a new client cannot know about the restart.
+func (c *Catalog) awaitInstance(q api.NextQuery) {
+	if q.Service == "" || q.Explain || !time.Now().Before(c.settledAt) {
+		return
+	}
+	ctx, cancel := context.WithDeadline(context.Background(), c.settledAt)
+	defer cancel()
+	q.Exclude = nil // a caller that has tried every instance needs a prompt error
+	for {
+		s := c.State()
+		filter := c.splitLists(q)
+		selectable := func(e *Endpoint) bool { return e.Status() != rotation.Out && e.matches(filter) }
+		if service := s.Find(q.Service); service != nil {
+			if service.Drained() || slices.ContainsFunc(service.Endpoints, selectable) {
+				return
+			}
+		}
+		if c.cfg.WaitForChange(ctx, s.view.Index) != nil {
+			return
+		}
+	}
+}
