@@ -26,6 +26,17 @@ type address struct {
 	local  bool    // the agent of this host, at its socket or at DefaultAddr
 }
 
+// sockets returns the paths of the unix sockets that a stands for.
+func (a address) sockets() []string {
+	switch {
+	case a.local:
+		return defaultSockets()
+	case a.socket != "":
+		return []string{a.socket}
+	}
+	return nil
+}
+
 // parseAddress parses HOST:PORT, HOST, :PORT, http://…, https://…, unix:///PATH and /PATH.
 // An empty address means the agent of this host.
 func parseAddress(s string) (address, error) {

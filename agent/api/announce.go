@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/peerhq/peer/internal/restart"
 	"github.com/peerhq/peer/internal/retry"
 )
 
@@ -44,6 +45,9 @@ type Announcement struct {
 // Announce returns once the instance is registered, or fails with a *Problem or an
 // *UnreachableError. After that it registers the instance again whenever the agent restarts. ctx
 // covers the whole life of the announcement: canceling it has the same effect as Close.
+//
+// Announce retries during the first five seconds of an outage, provided that c has reached the agent
+// before, or that an agent was serving at c's unix socket moments ago.
 func (c *Client) Announce(ctx context.Context, name string, r Registration) (*Announcement, error) {
 	if name == "" {
 		return nil, KindBadRequest.Problem("the service has no name", "pass the name that its clients will look up")
@@ -53,7 +57,7 @@ func (c *Client) Announce(ctx context.Context, name string, r Registration) (*An
 		return nil, fmt.Errorf("encode request: %w", err)
 	}
 	a := &Announcement{client: c, path: "/v1/services/" + PathSegment(name), body: body, done: make(chan struct{})}
-	hold, err := a.connect(ctx)
+	hold, err := a.connectAcrossRestart(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -162,6 +166,22 @@ func (a *Announcement) reconnect(ctx context.Context) *serviceHold {
 		}
 	}
 	return nil
+}
+
+func (a *Announcement) connectAcrossRestart(ctx context.Context) (*serviceHold, error) {
+	for {
+		hold, err := a.connect(ctx)
+		if !agentDown(err) {
+			return hold, err
+		}
+		restarting := a.client.outage.recordFailure(false)
+		if !restarting {
+			return nil, err
+		}
+		if !retry.Sleep(ctx, restart.Pause) {
+			return nil, context.Cause(ctx)
+		}
+	}
 }
 
 // connect opens a hold. The connection outlives caller, because closing it before the release would

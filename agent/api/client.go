@@ -122,7 +122,7 @@ func NewClient(addr string, opts ...Option) (*Client, error) {
 		token:   &token{text: o.token, file: o.file},
 		spare:   o.spare,
 		timeout: o.timeout,
-		outage:  new(outageTracker),
+		outage:  &outageTracker{addr: a},
 		private: make(privatePool, maxIdleConns),
 		http: &http.Client{
 			// Following a redirect could send the token to another server.

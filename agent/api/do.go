@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/peerhq/peer/internal/restart"
 	"github.com/peerhq/peer/internal/retry"
 )
 
@@ -35,7 +36,9 @@ const (
 //
 // The lock survives a restart of the agent, regardless of o.Resumable. A call that was waiting logs
 // a warning with log/slog, and joins the queue again when the agent is back. A new call retries
-// during the first five seconds of an outage, provided that c has reached the agent before.
+// during the first five seconds of an outage, provided that c has reached the agent before, or that
+// an agent was serving at c's unix socket moments ago. Otherwise, as on a first call over TCP, it
+// retries only within a positive o.Wait, and for at most five seconds.
 func (c *Client) Do(ctx context.Context, name string, o LockOptions, f func(ctx context.Context, fence uint64) error) (err error) {
 	lease, err := newLockWaiter(c, name, o).acquire(ctx)
 	if err != nil {
@@ -113,7 +116,7 @@ func (c *Client) releaseUnused(ctx context.Context, l Lease) {
 
 // releaseAcrossRestart releases a lease even if ctx is done, and retries while the agent restarts.
 func (c *Client) releaseAcrossRestart(ctx context.Context, name string, r LeaseRequest) error {
-	end := time.Now().Add(restartTime)
+	end := time.Now().Add(restart.Allowance)
 	maybeReleased := false
 	for {
 		attempt, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), releaseTimeout, &UnreachableError{Addr: c.addr.shown, Err: errTimeout})
@@ -127,6 +130,6 @@ func (c *Client) releaseAcrossRestart(ctx context.Context, name string, r LeaseR
 			return fmt.Errorf("release lock %q: %w", name, err)
 		}
 		maybeReleased = maybeReleased || interrupted(err)
-		time.Sleep(restartPause)
+		time.Sleep(restart.Pause)
 	}
 }

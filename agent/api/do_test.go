@@ -18,7 +18,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A leaseServer grants every request for the lock "demo", with a TTL of 15 s.
+// A leaseServer grants every request for the lock "demo", with a TTL of 15 s. It also confirms
+// announcements of the service "web".
 type leaseServer struct {
 	down     atomic.Bool // it refuses connections
 	hung     atomic.Bool
@@ -41,6 +42,9 @@ func (s *leaseServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.WriteHeader(http.StatusConflict)
 		_ = json.NewEncoder(w).Encode(api.KindLockLost.Problem("released by force", ""))
+		return
+	case r.URL.Path == "/v1/services/web/hold":
+		_, _ = io.WriteString(w, `{"type":"registered"}`)
 		return
 	case r.Method == http.MethodDelete:
 		s.releases <- body
@@ -86,6 +90,10 @@ func (l pipeListener) Accept() (net.Conn, error) {
 
 // withLeaseServer runs test in virtual time.
 func withLeaseServer(t *testing.T, test func(*testing.T, *leaseServer, *api.Client)) {
+	withLeaseServerAt(t, "127.0.0.1:1", test)
+}
+
+func withLeaseServerAt(t *testing.T, addr string, test func(*testing.T, *leaseServer, *api.Client)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &leaseServer{releases: make(chan api.LeaseRequest, 10)}
 		listener := make(pipeListener)
@@ -93,7 +101,7 @@ func withLeaseServer(t *testing.T, test func(*testing.T, *leaseServer, *api.Clie
 		go func() { _ = server.Serve(listener) }()
 		defer server.Close()
 		defer time.Sleep(time.Minute) // lets the handlers return
-		c, err := api.NewClient("127.0.0.1:1", api.WithDialer(func(context.Context, string, string) (net.Conn, error) {
+		c, err := api.NewClient(addr, api.WithDialer(func(context.Context, string, string) (net.Conn, error) {
 			if s.down.Load() {
 				return nil, syscall.ECONNREFUSED
 			}

@@ -43,6 +43,13 @@ func SocketDirs() []string {
 	})...)
 }
 
+func defaultSockets() (paths []string) {
+	for _, dir := range SocketDirs() {
+		paths = append(paths, filepath.Join(dir, "peer.sock"))
+	}
+	return paths
+}
+
 // userDirs returns the directories for the socket of this user's agent. The first depends on
 // XDG_RUNTIME_DIR. The others are also found under su, sudo and cron, where that variable is
 // not set.
@@ -118,8 +125,8 @@ func dialSocket(ctx context.Context, dial dialFunc, path string) (net.Conn, erro
 // accepts, or else at DefaultAddr.
 func dialLocal(dial dialFunc) dialFunc {
 	return func(ctx context.Context, _, _ string) (net.Conn, error) {
-		for _, dir := range SocketDirs() {
-			if c, err := dialSocket(ctx, dial, filepath.Join(dir, "peer.sock")); err == nil {
+		for _, path := range defaultSockets() {
+			if c, err := dialSocket(ctx, dial, path); err == nil {
 				return c, nil
 			}
 		}

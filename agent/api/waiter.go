@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/peerhq/peer/internal/restart"
 	"github.com/peerhq/peer/internal/retry"
 )
 
@@ -61,16 +62,17 @@ func (w lockWaiter) acquireAcrossRestart(ctx context.Context) (Lease, error) {
 			slog.WarnContext(ctx, "the wait for a lock will continue when the peer agent is back", "lock", w.name, "error", err)
 			wasQueued = true
 		}
-		if !waiting && connectionCut(err) {
+		if !waiting && restart.ConnectionCut(err) {
 			unanswered = err
 		}
-		restarting := w.client.outage.recordFailure()
+		askedToWait := w.options.Wait > 0 && time.Until(w.end) >= restart.Pause
+		restarting := w.client.outage.recordFailure(askedToWait)
 		keepsWaiting := waiting && wasQueued
-		ridesOut := restarting && time.Since(w.end)+restartPause < w.maxOvertime()
+		ridesOut := restarting && time.Since(w.end)+restart.Pause < w.maxOvertime()
 		if !keepsWaiting && !ridesOut {
 			return Lease{}, err
 		}
-		retry.Sleep(ctx, restartPause)
+		retry.Sleep(ctx, restart.Pause)
 	}
 	return Lease{}, context.Cause(ctx)
 }
@@ -79,9 +81,9 @@ func (w lockWaiter) acquireAcrossRestart(ctx context.Context) (Lease, error) {
 // left for the differences between the hosts' clocks.
 func (w lockWaiter) maxOvertime() time.Duration {
 	if w.options.AtLeast > 0 {
-		return min(restartTime, w.options.AtLeast/2)
+		return min(restart.Allowance, w.options.AtLeast/2)
 	}
-	return restartTime
+	return restart.Allowance
 }
 
 func (w lockWaiter) attempt(ctx context.Context) (Lease, error) {

@@ -1,0 +1,73 @@
+//go:build unix
+
+package api_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/restart"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+func TestFirstCallDuringARestart(t *testing.T) {
+	dir := testenv.ShortDir(t)
+	t.Setenv("XDG_RUNTIME_DIR", dir)
+	socket := filepath.Join(dir, "peer", "peer.sock")
+	if err := os.Mkdir(filepath.Dir(socket), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	const tcp = "127.0.0.1:1"
+	for name, tc := range map[string]struct {
+		addr             string
+		announce         bool // instead of Do
+		returns          bool // the agent is back a second after the call
+		down, wait, want time.Duration
+	}{
+		"restart":                  {addr: socket, returns: true, want: time.Second},
+		"default address":          {returns: true, want: time.Second},
+		"no wait":                  {addr: socket, wait: -1, returns: true, want: time.Second},
+		"rest of the allowance":    {addr: socket, down: 3 * time.Second, want: 2 * time.Second},
+		"outage":                   {addr: socket, down: 5 * time.Second},
+		"TCP":                      {addr: tcp},
+		"TCP, short wait":          {addr: tcp, wait: 2 * time.Second, want: 2 * time.Second},
+		"TCP, long wait":           {addr: tcp, wait: time.Hour, want: 5 * time.Second},
+		"TCP, wait and restart":    {addr: tcp, wait: time.Hour, returns: true, want: time.Second},
+		"announce, restart":        {announce: true, addr: socket, returns: true, want: time.Second},
+		"announce, stays down":     {announce: true, addr: socket, down: 3 * time.Second, want: 2 * time.Second},
+		"announce, outage":         {announce: true, addr: socket, down: 5 * time.Second},
+		"announce, first over TCP": {announce: true, addr: tcp},
+	} {
+		withLeaseServerAt(t, tc.addr, func(t *testing.T, s *leaseServer, c *api.Client) {
+			err := restart.MarkAlive(socket)
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.down.Store(true)
+			time.Sleep(tc.down)
+			var wantErr error = syscall.ECONNREFUSED
+			if tc.returns {
+				wantErr = nil
+				time.AfterFunc(950*time.Millisecond, func() { s.down.Store(false) })
+			}
+			began := time.Now()
+			if tc.announce {
+				var a *api.Announcement
+				a, err = c.Announce(t.Context(), "web", api.Registration{Port: 80})
+				if err == nil {
+					defer a.Close()
+				}
+			} else {
+				err = c.Do(t.Context(), "demo", api.LockOptions{Wait: tc.wait}, doNothing)
+			}
+			if !errors.Is(err, wantErr) || time.Since(began) != tc.want {
+				t.Errorf("%s: got %v after %v, want %v after %v", name, err, time.Since(began), wantErr, tc.want)
+			}
+		})
+	}
+}
