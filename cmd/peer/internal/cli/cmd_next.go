@@ -36,6 +36,9 @@ shards. If that shard has no owner, the exit code is 2.
 
 --explain shows the order, and why members are left out. It does not advance the rotation.
 
+If this host's agent is restarting, the command waits about five seconds for it. It fails
+at once if the agent has been down for longer, or if ADDR is a TCP address.
+
 With -o json it prints the body of GET /v1/next, unchanged.`,
 		Examples: `
 			# send one job to the next member
@@ -101,7 +104,11 @@ func runNext(inv *invocation) error {
 		f.Kind = "name"
 	}
 	var n api.Next
-	body, err := inv.request(http.MethodGet, "/v1/next", q.Values(), nil, &n)
+	var body []byte
+	err = inv.locator.AcrossRestart(inv, func() (err error) {
+		body, err = inv.request(http.MethodGet, "/v1/next", q.Values(), nil, &n)
+		return err
+	})
 	if err != nil {
 		return withServiceTagHint(inv, q.Service, err)
 	}
