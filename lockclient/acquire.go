@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/peerhq/peer/internal/naming"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/lease"
 	"github.com/peerhq/peer/lockclient/internal/script"
@@ -27,10 +28,10 @@ func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*
 // too.
 //
 // If Redis cannot carry out the first request, Acquire returns an *UnavailableError at once, unless
-// Redis reports a transient condition, such as a failover or a slot migration, or a node of a
-// Cluster does not answer. Then it asks again
-// until ctx's deadline, or for the lock's TTL if ctx has no deadline. A waiter that is in the queue
-// already keeps its place and asks again until Redis is back. See OnRetry.
+// Redis reports a transient condition, such as a failover, a slot migration or
+// Config.QuietAfterStart, or a node of a Cluster does not answer. Then it asks again until ctx's
+// deadline, or for the lock's TTL if ctx has no deadline. A waiter that is in the queue already
+// keeps its place and asks again until Redis is back. See OnRetry.
 func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lock, error) {
 	return c.acquire(ctx, name, true, opts)
 }
@@ -89,7 +90,7 @@ func (e acquireError) AwaitWithdrawal(ctx context.Context) {
 // waiter that sends no heartbeat, and the duration of the first lease of a lock that is handed to a
 // waiter.
 func (c *Client) obtain(ctx context.Context, r *request) (*Lock, error) {
-	for failures := 0; ; failures++ {
+	for failures := 0; ; {
 		a, sent, err := c.sendAcquire(ctx, r)
 		switch {
 		case err == nil && a.Held:
@@ -99,6 +100,12 @@ func (c *Client) obtain(ctx context.Context, r *request) (*Lock, error) {
 			return c.wait(ctx, r)
 		case err == nil:
 			return nil, &HeldError{Name: r.name, Holder: decodeHolder(a.Holder)}
+		}
+		if c.store.rideOutRestart(ctx, err) {
+			continue
+		}
+		if errors.Is(ctx.Err(), context.Canceled) {
+			return nil, context.Cause(ctx)
 		}
 		_, hasDeadline := ctx.Deadline()
 		retriedLongEnough := !hasDeadline && time.Since(r.began) >= r.TTL
@@ -110,6 +117,7 @@ func (c *Client) obtain(ctx context.Context, r *request) (*Lock, error) {
 		if !c.store.waitBeforeRetry(ctx, failures) {
 			return nil, cmp.Or(context.Cause(ctx), ErrClosed)
 		}
+		failures++
 	}
 }
 
@@ -145,10 +153,12 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 		}
 		a, err = script.DecodeAnswer(reply.Value)
 		if quiet, ok := errors.AsType[*script.MinUptimeError](err); ok {
-			e := &backend.Error{Addr: c.store.Addr, Cause: string(CauseStarted), Fix: "wait", Err: quiet}
+			e := &backend.Error{Addr: c.store.Addr, Cause: string(CauseStarted), Action: backend.Retry, Err: quiet}
+			e.Fix = "wait, or lower " + naming.Choose("Config.QuietAfterStart", "redis.quiet_after_start")
 			c.store.RecordRefusal(e)
 			return a, sent, asUnavailable(e, "")
 		}
+		c.store.ClearRefusal()
 		if e, ok := errors.AsType[*script.LimitError](err); ok {
 			return a, sent, &SlotsError{Name: r.name, Asked: r.Limit, InUse: e.Limit, By: holderOf(script.Value{Meta: e.Other})}
 		}
@@ -284,7 +294,10 @@ func (c *Client) explainDeadline(ctx context.Context, r *request, err error) err
 	silence := time.Since(r.began)
 	if !w.SentAt.IsZero() {
 		silence = lease.Now().Sub(w.SentAt)
-		if silence < r.Claim {
+		// During an outage, the holder may have finished without being able to release the lock.
+		outage := c.outageOf(ctx, r, failure)
+		failure = cmp.Or(outage, failure)
+		if silence < r.Claim && outage == nil {
 			return &HeldError{Name: r.name, Holder: decodeHolder(w.Queue.Holder), Position: w.Queue.Position, Cause: cause}
 		}
 	}

@@ -20,7 +20,8 @@ const closeGrace = 2 * time.Second
 // A process has one subscription to each server, opened for its first waiter or for a lock that is
 // held for a while. Calls that are made at the same time share a pipeline, and a context ends only
 // its own caller's wait. Renewals do not wait for other calls. One connection is enough for a
-// holder. While Redis is down, a client dials each address about once a second.
+// holder. Once Redis has been down for two seconds, a client dials each address only about once a
+// second, and calls in between fail with the last error.
 //
 // A Client runs these goroutines: one that pings Redis, one that calls OnEvent if that is set, one
 // that periodically resolves host names, one that follows the primary if there are Sentinels, two

@@ -82,7 +82,7 @@ type Config struct {
 	// QuietAfterStart is how long after a start of Redis no lock is granted. If it is at
 	// least the longest time to live in use, two clients cannot hold a lock when Redis
 	// restarts without its data. All clients must set it, and their user needs the right
-	// +info. Default: 0.
+	// +info. During that time, Acquire retries and TryAcquire fails. Default: 0.
 	QuietAfterStart time.Duration
 
 	// NoHistory makes RecordRun write nothing.

@@ -302,6 +302,8 @@ func TestDownForAMinute(t *testing.T) {
 		w.Redis.Kill()
 		dials.Store(0)
 		start := time.Now()
+		var duringRestart atomic.Int64
+		time.AfterFunc(3*time.Second, func() { duringRestart.Store(dials.Swap(0)) })
 		for time.Since(start) < time.Minute {
 			asked := time.Now()
 			_, err := b.TryAcquire(t.Context(), "other")
@@ -314,8 +316,11 @@ func TestDownForAMinute(t *testing.T) {
 			}
 			time.Sleep(50 * time.Millisecond)
 		}
-		if n := dials.Load(); n > 75 {
-			t.Errorf("%d dials in a minute", n)
+		if n := duringRestart.Load(); n > 90 { // 42 calls, 21 attempts to subscribe, the waiter and pings
+			t.Errorf("%d dials in the first three seconds", n)
+		}
+		if n := dials.Load(); n > 60 {
+			t.Errorf("%d dials in the other 57 seconds", n)
 		}
 		if s := b.Stats(); s.Up || s.Waiting != 1 {
 			t.Errorf("up %v, waiting %d, want false, 1", s.Up, s.Waiting)

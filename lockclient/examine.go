@@ -68,6 +68,12 @@ func Examine(ctx context.Context, cfg Config) (Server, error) {
 			s.RoundTrip = took
 		}
 	}
+	if cfg.QuietAfterStart > 0 { // report the quiet time, which checkHandover would wait for
+		_, err := c.Mark(ctx)
+		if u, ok := errors.AsType[*UnavailableError](err); ok && u.Cause == CauseStarted {
+			return s, acquireError{err: err}
+		}
+	}
 	if err := c.checkHandover(ctx); err != nil {
 		if u, ok := errors.AsType[*UnavailableError](err); ok && u.Cause == CauseMemory {
 			s.Keys = c.countKeys(ctx)

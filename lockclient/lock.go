@@ -229,11 +229,22 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 		return l.Err()
 	}
 	atLeast := l.currentAtLeast()
-	r := l.client.store.run(ctx, l.req.Release(l.sharedValue, atLeast), releaseGrace)
+	release := l.req.Release(l.sharedValue, atLeast)
+	r := l.client.store.run(ctx, release, releaseGrace)
+	afterRestart := false
+	for l.client.store.rideOutRestart(ctx, r.Err) {
+		afterRestart = true
+		r = l.client.store.run(ctx, release, releaseGrace)
+	}
 	if r.Err != nil && !errors.Is(r.Err, ErrClosed) {
 		l.client.store.withdrawRequest(&l.req.Request, atLeast)
 	}
 	err := outcomeErr(r)
+	// The job ended under a valid lease before Redis was back. It no longer matters whether the lock
+	// has since expired, was lost in the restart, or was released by an unanswered attempt.
+	if afterRestart && isNotHeld(err) {
+		err = nil
+	}
 	// If a resent release finds no lock, the first attempt may have removed it, so this is no proof
 	// of a loss. This does not apply before atLeast has passed, when a release leaves the lock in
 	// Redis. age is an upper bound of the time since the grant.

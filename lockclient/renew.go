@@ -183,7 +183,11 @@ func (l *Lock) Renew(ctx context.Context) error {
 	if l == nil {
 		return errNilLock
 	}
-	err := l.client.renewer.renewNow(ctx, l, l.req.Renew(l.sharedValue))
+	renew := l.req.Renew(l.sharedValue)
+	err := l.client.renewer.renewNow(ctx, l, renew)
+	for l.client.store.rideOutRestart(ctx, err) {
+		err = l.client.renewer.renewNow(ctx, l, renew)
+	}
 	if err == nil || errors.Is(err, ErrLost) {
 		return err
 	}

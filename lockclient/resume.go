@@ -44,6 +44,9 @@ func (c *Client) Resume(ctx context.Context, name, secret string) (*Lock, error)
 		return nil, fmt.Errorf("resume lock: %w", err)
 	}
 	l, err := c.resume(ctx, name, secret)
+	for c.store.rideOutRestart(ctx, err) {
+		l, err = c.resume(ctx, name, secret)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("resume lock %q: %w", name, err)
 	}

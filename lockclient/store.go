@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/peerhq/peer/internal/rideout"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/script"
 	"github.com/peerhq/peer/lockclient/internal/task"
@@ -79,6 +80,9 @@ func (s *store) withdrawRequest(r *script.Request, atLeast time.Duration) <-chan
 			}
 			if err == nil {
 				successesNeeded--
+			}
+			if s.rideOutRestart(rideout.Allow(ctx), err) { // others may be waiting for this lock
+				continue
 			}
 			failures := attempt
 			if attempt >= quickWithdrawals {

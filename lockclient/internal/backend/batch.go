@@ -43,9 +43,10 @@ type Server struct {
 	node redis.UniversalClient
 	addr string // node address in a Cluster; otherwise empty
 
-	openingSpare atomic.Bool // OpenSpareConn is opening a connection
-	waits        waitQueue   // callers of Replicate that need a WAIT command
-	inline       inlineWatch // interrupts a call that runs on its caller's goroutine
+	openingSpare atomic.Bool   // OpenSpareConn is opening a connection
+	outage       outageTracker // whether the server is down, and since when
+	waits        waitQueue     // callers of Replicate that need a WAIT command
+	inline       inlineWatch   // interrupts a call that runs on its caller's goroutine
 
 	mu          sync.Mutex
 	queues      [2][]*call   // calls that are not sent yet, by lane
@@ -290,6 +291,7 @@ func (s *Server) runBatch(ctx context.Context, bt *batch) *batch {
 			classified = s.classifyError(err)
 			nameRefusedCommand(classified, c.Source)
 			s.markWritePause(classified, bt.began)
+			s.outage.recordFailure(classified, bt.began)
 			if !demoted && ActionOf(classified) == Reconnect {
 				demoted = true
 				s.replaceConnections(ctx, err)
@@ -305,6 +307,7 @@ func (s *Server) runBatch(ctx context.Context, bt *batch) *batch {
 	if slices.Contains(errs, nil) { // update the health before any caller gets its result
 		roundTrips := 1 + len(bt.calls)/callsPerTrip
 		b.lastRoundTrip.Store(int64(time.Since(bt.began)) / int64(roundTrips))
+		s.outage.recordReply()
 		b.health.recordReply(wrote)
 	}
 	s.mu.Lock()

@@ -13,12 +13,16 @@ import (
 // A dialLimiter limits failing dials to about one a second for each address: a dead node of a
 // Cluster must not use up the dials to a live one. Dials beyond that fail at once with the last
 // error for that address, or else the last error for any address.
+//
+// While Redis may just be restarting, dials are slowed down instead, so that no call gets an old
+// error once Redis is back.
 type dialLimiter struct {
 	failing atomic.Bool // true from recordFailure until reset
 
 	mu      sync.Mutex
 	buckets map[string]bucket // keyed by address; "" is the initial bucket of every address
 	lastErr error
+	since   time.Time // when failing was set
 }
 
 // A bucket is the token bucket of one address.
@@ -31,11 +35,18 @@ type bucket struct {
 const (
 	dialBurst = 3.0 // failing dials that are allowed in a burst
 	dialRate  = 1.0 // further dials per second
+	// restartDialDelay precedes each dial during a restart. Concurrent calls share a dial, so even
+	// callers that retry without a pause cause only a few hundred dials a second.
+	restartDialDelay = 10 * time.Millisecond
+	// restartDialTime includes the last attempts of all callers, which are due together.
+	restartDialTime = restartTime + restartRetryInterval
 )
 
 // dial calls dial unless the limit is reached.
 func (d *dialLimiter) dial(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error) {
-	if err := d.takeToken(addr, time.Now()); err != nil {
+	if d.mayBeRestarting(addr) {
+		sleep(ctx, restartDialDelay, nil)
+	} else if err := d.takeToken(addr, time.Now()); err != nil {
 		return nil, err
 	}
 	conn, err := dial()
@@ -46,6 +57,18 @@ func (d *dialLimiter) dial(ctx context.Context, addr string, dial func() (net.Co
 		d.recordResult(addr, nil)
 	}
 	return conn, err
+}
+
+// mayBeRestarting reports whether addr is down, and dials began to fail within restartDialTime.
+func (d *dialLimiter) mayBeRestarting(addr string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.failing.Load() || time.Since(d.since) >= restartDialTime {
+		return false
+	}
+	last := cmp.Or(d.bucket(addr).err, d.lastErr)
+	e, ok := errors.AsType[*Error](classifyError(addr, last))
+	return ok && e.isDown()
 }
 
 // recordResult records how a dial to addr has ended.
@@ -89,7 +112,8 @@ func (d *dialLimiter) recordFailure(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.failing.Load() {
-		d.buckets = map[string]bucket{"": {tokens: dialBurst - 1, at: time.Now()}}
+		d.since = time.Now()
+		d.buckets = map[string]bucket{"": {tokens: dialBurst - 1, at: d.since}}
 	}
 	d.lastErr = err
 	d.failing.Store(true)

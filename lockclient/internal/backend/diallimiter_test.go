@@ -13,6 +13,8 @@ import (
 func TestLimitedDialsFailLikeTheirAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d dialLimiter
+		d.recordFailure(io.EOF)
+		time.Sleep(restartDialTime)
 		for range 10 {
 			for addr, want := range map[string]error{"down": syscall.ECONNREFUSED, "other": io.EOF} {
 				_, err := d.dial(t.Context(), addr, func() (net.Conn, error) { return nil, want })

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"syscall"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -52,6 +53,8 @@ type Error struct {
 	replied     bool   // Redis has answered with an error
 	notExecuted bool   // the command certainly did not run
 	broken      bool   // a connection that had worked broke, so a new one may work
+
+	restartEnds time.Time // when the outage stops counting as a restart; zero if it does not count as one
 }
 
 func (e *Error) Error() string {

@@ -37,6 +37,7 @@ type health struct {
 	b             *Backend
 	healthy       atomic.Bool  // Redis is up and reports no error
 	wrote         atomic.Bool  // a write has succeeded since the last error
+	refusing      atomic.Bool  // true from RecordRefusal until ClearRefusal
 	lastReply     atomic.Int64 // time of the last reply, in ns since clockOrigin
 	latencyWanted atomic.Bool  // RefreshLatency was called since the last ping
 	notifyMu      sync.Mutex   // keeps the calls of OnHealth in order
@@ -63,13 +64,25 @@ func (b *Backend) Health() Health {
 func (b *Backend) RefreshLatency() { b.health.latencyWanted.Store(true) }
 
 // RecordRefusal records that Redis answers, but refuses to grant locks for the reason err.
-func (b *Backend) RecordRefusal(err error) { b.health.set(true, err) }
+// Such a refusal looks like a successful write, so writes do not clear it until ClearRefusal.
+func (b *Backend) RecordRefusal(err error) {
+	b.health.refusing.Store(true)
+	b.health.set(true, err)
+}
+
+// ClearRefusal records that Redis has accepted a request for a lock.
+func (b *Backend) ClearRefusal() {
+	if b.health.refusing.CompareAndSwap(true, false) {
+		b.health.recordReply(true)
+	}
+}
 
 // recordReply records a successful reply. Redis may answer reads while it rejects writes, so only a
 // successful write clears such an error.
 func (h *health) recordReply(wrote bool) {
 	h.b.dialer.limiter.reset()
 	h.lastReply.Store(int64(time.Since(clockOrigin)))
+	wrote = wrote && !h.refusing.Load()
 	if wrote && !h.wrote.Load() {
 		h.wrote.Store(true)
 	}
@@ -225,13 +238,18 @@ func Backoff(failures int) time.Duration {
 	return d/2 + jitter(d)
 }
 
-// WaitBackoff waits for Backoff, or until a failover. It returns false if ctx is done first.
+// WaitBackoff waits for Backoff, or until a failover. It returns false if ctx is done first. The
+// pauses get shorter near ctx's deadline, so that the caller does not sleep through its last chance.
 func (b *Backend) WaitBackoff(ctx context.Context, failures int) bool {
 	var failover <-chan struct{}
 	if b.sentinels != nil {
 		failover = b.sentinels.term().Done()
 	}
-	return sleep(ctx, Backoff(failures), failover)
+	pause := Backoff(failures)
+	if deadline, ok := ctx.Deadline(); ok && failures != LongBackoff {
+		pause = min(pause, max(time.Until(deadline)/2, restartRetryInterval))
+	}
+	return sleep(ctx, pause, failover)
 }
 
 // jitter returns a random duration less than d.

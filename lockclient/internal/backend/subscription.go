@@ -181,6 +181,10 @@ func (s *subscriber) run() {
 		} else if e, ok := errors.AsType[*Error](err); ok && e.Cause == CausePassword {
 			b.dialer.limiter.recordFailure(&dialError{addr: e.Addr, err: e})
 		}
+		if e, ok := errors.AsType[*Error](err); ok && e.notExecuted { // a broken subscription alone is no outage
+			s.server.outage.recordFailure(err, start)
+		}
+		pause, restarting := RestartPause(err)
 		final := ActionOf(err) == Final
 		for _, ch := range s.all() {
 			ch.subscribed.Store(false)
@@ -192,6 +196,8 @@ func (s *subscriber) run() {
 		switch {
 		case final:
 			b.WaitBackoff(b.lifetime, LongBackoff)
+		case restarting:
+			sleep(b.lifetime, pause, nil)
 		// Back off only if the subscription never worked, or failed quickly. Otherwise reconnect at
 		// once, because messages are lost in the meantime.
 		case !confirmed || time.Since(start) <= time.Second:
@@ -294,6 +300,7 @@ func (s *subscriber) listen() (confirmed bool, err error) {
 			}
 			confirmed = true
 			s.b.dialer.limiter.reset()
+			s.server.outage.recordSubscribed()
 			s.mu.Lock()
 			ch := s.assigned[msg.Channel]
 			s.mu.Unlock()

@@ -27,7 +27,7 @@ type Answer struct {
 type MinUptimeError struct{ Uptime, Min time.Duration }
 
 func (e *MinUptimeError) Error() string {
-	return fmt.Sprintf("up for %v, and for %v no lock is granted", e.Uptime, e.Min)
+	return fmt.Sprintf("locks are paused for %v after Redis starts, and it has been up for %v", e.Min, e.Uptime)
 }
 
 // A LimitError is the reply to a strict Acquire if another request has another Limit.

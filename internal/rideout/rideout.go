@@ -1,0 +1,29 @@
+// Package rideout marks the calls of lockclient that retry while Redis restarts.
+//
+// The agent marks the calls that it makes for applications. Go programs that use lockclient
+// themselves are promised a prompt error instead, so this is not one of its public options.
+package rideout
+
+import (
+	"context"
+	"time"
+)
+
+type key struct{}
+
+// Allow returns a context whose calls retry while Redis restarts.
+func Allow(ctx context.Context) context.Context {
+	return context.WithValue(ctx, key{}, time.Time{})
+}
+
+// AllowFor is like Allow, but the retries stop after d. Unlike a timeout, that does not interrupt
+// an attempt that is waiting for its reply.
+func AllowFor(ctx context.Context, d time.Duration) context.Context {
+	return context.WithValue(ctx, key{}, time.Now().Add(d))
+}
+
+// Allowed reports whether ctx is marked, and when its retries stop. A zero time means no limit.
+func Allowed(ctx context.Context) (until time.Time, ok bool) {
+	until, ok = ctx.Value(key{}).(time.Time)
+	return until, ok
+}
