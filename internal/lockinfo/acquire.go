@@ -39,6 +39,9 @@ func AcquireWithin(ctx context.Context, c *lockclient.Client, name string, wait,
 		}
 	}
 	l, err := c.Acquire(waitCtx, name, opts...)
+	if u, ok := errors.AsType[*lockclient.UnavailableError](err); ok && u.Cause != lockclient.CauseTimeout {
+		return nil, err // Redis has failed since TryAcquire, so that result is out of date
+	}
 	if tryErr != nil && errors.Is(err, timedOut) && !errors.Is(err, lockclient.ErrHeld) {
 		return nil, tryErr
 	}

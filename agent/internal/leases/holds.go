@@ -12,6 +12,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/lockinfo"
+	"github.com/peerhq/peer/internal/rideout"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -50,7 +51,7 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 	if err != nil {
 		return err
 	}
-	l.TopUp(ctx) // a lock handed over from the queue starts with a short lease, so renew it
+	l.TopUp(rideout.Allow(ctx)) // a lock handed over from the queue starts with a short lease, so renew it
 	if err := t.addLease(ctx, id, l, u, q); err != nil {
 		return err
 	}

@@ -4,6 +4,9 @@
 // as its connection is open (HoldLock). If the client asks for it, either kind can be resumed
 // after the agent restarts. Errors are "problems": values of *api.Problem, which carry an HTTP
 // status code. The package knows nothing else about HTTP.
+//
+// A quick restart of Redis delays releases, renewals and requests that may wait, but does not fail
+// them (see package rideout).
 package leases
 
 import (
@@ -25,6 +28,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/internal/lockinfo"
+	"github.com/peerhq/peer/internal/rideout"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -220,7 +224,7 @@ func (t *Table) acquire(ctx context.Context, name string, q lockRequest) (api.Le
 		return api.Lease{}, err
 	}
 	l.DisableAutoRenew()
-	l.TopUp(ctx) // a lock handed over from the queue starts with a short lease, so renew it
+	l.TopUp(rideout.Allow(ctx)) // a lock handed over from the queue starts with a short lease, so renew it
 	if err := t.addLease(ctx, id, l, u, q); err != nil {
 		return api.Lease{}, err
 	}
@@ -364,7 +368,8 @@ func (t *Table) renewSince(ctx context.Context, name string, r api.LeaseRequest,
 		err = setAtLeast(ctx, l.Lock, time.Duration(*r.AtLeastMS)*time.Millisecond)
 	}
 	if err == nil && !resumed { // Resume has renewed it
-		err = l.Renew(ctx)
+		// If Redis stays down, the client must learn that well before its lease expires.
+		err = l.Renew(rideout.AllowFor(ctx, time.Until(l.Deadline())/2))
 	}
 	// A request that has waited may be older than the move, and must not take the lease back.
 	if !resumed && !r.Wait && mayHaveMoved(r.Lease, err) {
@@ -396,7 +401,7 @@ func (t *Table) release(ctx context.Context, name string, r api.LeaseRequest) (a
 	if r.AtLeastMS != nil {
 		_ = setAtLeast(ctx, l.Lock, time.Duration(*r.AtLeastMS)*time.Millisecond) // on failure, Release stores the minimum hold time
 	}
-	err = l.Release(ctx)
+	err = l.Release(rideout.Allow(ctx))
 	if isResumable(r.Lease) && errors.Is(err, lockclient.ErrClosed) {
 		return api.Released{}, stoppingProblem() // the client can release it after the agent's restart
 	}
@@ -443,6 +448,11 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 	defer cancel(nil)
 	defer context.AfterFunc(t.stopped, func() { cancel(errStopping) })()
 	opts = append(opts, lockclient.WithTTL(q.ttl), lockclient.WithCommand(q.command), lockclient.WithPID(q.pid), lockclient.Via(string(api.ViaAgent)))
+	if wait == waitForever {
+		ctx = rideout.Allow(ctx)
+	} else {
+		ctx = rideout.AllowFor(ctx, wait)
+	}
 	l, err := lockinfo.AcquireWithin(ctx, t.client, name, wait, tryTimeout, errWaitTimeout, append(opts, q.sharing...))
 	if result := acquireResult(err); result != "" {
 		t.observe(result, time.Since(began))

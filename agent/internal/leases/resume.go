@@ -9,6 +9,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
+	"github.com/peerhq/peer/internal/rideout"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -104,7 +105,7 @@ func (t *Table) resume(ctx context.Context, name, id string, u access.User) erro
 	defer t.inFlight.Done()
 	ctx, cancel := context.WithTimeoutCause(ctx, redisTimeout, errSlowRedis)
 	defer cancel()
-	l, err := t.client.Resume(ctx, name, secretOf(id, u))
+	l, err := t.client.Resume(rideout.Allow(ctx), name, secretOf(id, u))
 	if err != nil {
 		return err
 	}

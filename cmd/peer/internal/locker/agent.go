@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/peerhq/peer/internal/legacy"
 	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/internal/recorder"
+	"github.com/peerhq/peer/internal/retry"
 	"github.com/peerhq/peer/internal/schedule"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -41,7 +43,23 @@ func (a agentLocker) Release(held Hold) error {
 	if errors.Is(h.RenewErr(), ErrAgentAway) {
 		limit = max(limit, agentRestartWait)
 	}
-	return release(h, limit, a.history)
+	// A slow release is worth waiting for if Redis is restarting, but not if Redis or the agent
+	// hangs. A read tells the two apart, because the agent does not retry reads.
+	ctx, cancel := context.WithCancel(context.Background())
+	var probe sync.WaitGroup
+	defer probe.Wait()
+	defer cancel()
+	redisDown := make(chan struct{})
+	probe.Go(func() {
+		if !retry.Sleep(ctx, limit/2) {
+			return
+		}
+		_, err := h.client.Lock(ctx, h.name)
+		if _, down := lockinfo.UnavailableOf(err); down {
+			close(redisDown)
+		}
+	})
+	return release(h, limit, a.history, redisDown)
 }
 
 // RecordRun reports to the agent that has granted the lock.

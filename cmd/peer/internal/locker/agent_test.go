@@ -5,6 +5,7 @@ package locker
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -37,6 +38,8 @@ type scriptedAgent struct {
 	scripts   [][]string
 	holds     atomic.Int32
 	openHolds atomic.Int32
+
+	redisDownFor time.Duration // if set, reads fail and a release succeeds after this time
 }
 
 func (*scriptedAgent) Client(opts ...api.Option) (*api.Client, error) {
@@ -66,6 +69,19 @@ func (a *scriptedAgent) serve(conn net.Conn) {
 			fmt.Fprintln(conn, line)
 			time.Sleep(time.Millisecond)
 		}
+	}
+	switch {
+	case err != nil, a.redisDownFor == 0, strings.HasSuffix(r.URL.Path, "/hold"):
+	case r.Method == http.MethodDelete:
+		time.Sleep(a.redisDownFor)
+		fmt.Fprint(conn, "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n{}")
+		return
+	default:
+		problem := api.KindRedis.Problem("Redis is down", "start it")
+		problem.Redis = &api.RedisFailure{Cause: string(lockclient.CauseRefused)}
+		fmt.Fprint(conn, "HTTP/1.1 502 Bad Gateway\r\nContent-Type: application/problem+json\r\nConnection: close\r\n\r\n")
+		_ = json.NewEncoder(conn).Encode(problem)
+		return
 	}
 	_, _ = io.Copy(io.Discard, conn)
 }
@@ -169,6 +185,24 @@ func TestLossThroughTheAgent(t *testing.T) {
 					t.Errorf("got %v after %v, want a loss after %v", err, time.Since(began), tt.after)
 				}
 			})
+		})
+	}
+}
+
+// A release waits while Redis restarts, but not for an agent that hangs.
+func TestReleaseWaitsOnlyForARestart(t *testing.T) {
+	for downFor, want := range map[time.Duration]time.Duration{0: ReleaseTimeout, redisRestartWait: redisRestartWait} {
+		withAgent(t, [][]string{{lineAcquired}}, func(t *testing.T, locks Locker, agent *scriptedAgent) {
+			agent.redisDownFor = downFor
+			held, err := locks.Acquire(t.Context(), Request{Name: "demo"}, new(waitLog))
+			if err != nil {
+				t.Fatal(err)
+			}
+			began := time.Now()
+			err = locks.Release(held)
+			if took := time.Since(began); took != want || (err == nil) != (downFor > 0) {
+				t.Errorf("Redis is down for %v: got %v after %v, want to wait %v", downFor, err, took, want)
+			}
 		})
 	}
 }

@@ -75,7 +75,9 @@ func (l redisLocker) ConfirmHistory(context.Context, Hold, lockclient.RunKind) e
 	return nil
 }
 
-func (l redisLocker) Release(held Hold) error { return release(held, ReleaseTimeout, l.history) }
+func (l redisLocker) Release(held Hold) error {
+	return release(held, ReleaseTimeout, l.history, nil)
+}
 
 func (l redisLocker) Close() error {
 	l.history.Close(flushTimeout)

@@ -24,10 +24,14 @@ var (
 	flushTimeout = exit.MaxDelay(200 * time.Millisecond)
 )
 
+// redisRestartWait is how long the agent retries a release while Redis restarts.
+const redisRestartWait = 2 * time.Second
+
 var errWaitTimeout = errors.New("time is up")
 
-// release releases held. It tries for at most limit, and not after the lock has expired.
-func release(held Hold, limit time.Duration, history *recorder.Recorder) error {
+// release releases held. It tries for at most limit, and not after the lock has expired. If
+// redisDown is closed by then, it also waits while the agent retries the release.
+func release(held Hold, limit time.Duration, history *recorder.Recorder, redisDown <-chan struct{}) error {
 	if held.Err() != nil {
 		return held.Release(context.Background()) // sends no request
 	}
@@ -44,11 +48,16 @@ func release(held Hold, limit time.Duration, history *recorder.Recorder) error {
 		return err
 	case <-time.After(timeout):
 	}
-	if history.Writes() == writesBefore {
-		return err
+	select {
+	case <-redisDown:
+		timeout = redisRestartWait
+	default:
+		// If Redis is slow, the release may have been queued behind a write to the run history. That
+		// write must not make the release fail, so wait once more.
+		if history.Writes() == writesBefore {
+			return err
+		}
 	}
-	// Redis is slow, and the release was queued behind a write to the run history. That write must
-	// not make the release fail, so wait once more.
 	select {
 	case err = <-answer:
 	case <-time.After(timeout):

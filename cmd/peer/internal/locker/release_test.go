@@ -42,7 +42,7 @@ func TestExitWithSilentRedis(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			err := release(unresponsiveHold{expires: began.Add(lease), answer: t.Context().Done()}, ReleaseTimeout, recorder.New())
+			err := release(unresponsiveHold{expires: began.Add(lease), answer: t.Context().Done()}, ReleaseTimeout, recorder.New(), nil)
 			if err == nil || !strings.Contains(err.Error(), "no answer") {
 				t.Errorf("lease %v: got %v, want no answer", lease, err)
 			}
