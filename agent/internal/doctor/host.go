@@ -243,6 +243,9 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 	if len(s.Facts) == 0 {
 		d.addNote("redis", "eviction and replication are not checked: its user may not run INFO (+info)")
 	}
+	if s.Facts["aof_enabled"] == "0" && c.QuietAfterStart == 0 {
+		d.addNote("redis", "the append-only file is off, so two processes may hold the same lock after Redis crashes: turn it on as `peer help redis` describes, or set redis.quiet_after_start")
+	}
 	if n := s.Facts["connected_slaves"]; n != "" && n != "0" && c.WaitReplicas == 0 {
 		d.addNote("redis", "it has %s replicas: a failover may lose a lock that was granted a moment before; see `peer help redis`", n)
 	}

@@ -5,10 +5,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 func TestSettingsWithAProblemAreNotPraised(t *testing.T) {
@@ -31,6 +35,29 @@ func TestIgnoredCAFileIsNoted(t *testing.T) {
 		noted := slices.ContainsFunc(d.Notes, func(n api.Note) bool { return strings.Contains(n.Text, "remove skip_verify") })
 		if noted != want {
 			t.Errorf("%q: notes %v", query, d.Notes)
+		}
+	}
+}
+
+// A Redis that can forget locks in a crash gets a note, which is neither a problem nor a warning.
+func TestMissingPersistenceIsNoted(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	for _, tt := range []struct {
+		appendOnly string
+		quiet      time.Duration
+		want       bool
+	}{{"no", 0, true}, {"yes", 0, false}, {"no", time.Millisecond, false}} {
+		redis := testredis.Start(t, "--appendonly", tt.appendOnly)
+		var d *diagnosis
+		testenv.Eventually(t, "Redis has no problems", func() bool {
+			d = new(diagnosis)
+			d.checkRedis(t.Context(), lockclient.Config{URL: "redis://" + redis.Addr(), QuietAfterStart: tt.quiet})
+			return len(d.Findings) == 0
+		})
+		noted := slices.ContainsFunc(d.Notes, func(n api.Note) bool { return strings.Contains(n.Text, "append-only") && !n.Warning })
+		if noted != tt.want {
+			t.Errorf("%+v: notes %v", tt, d.Notes)
 		}
 	}
 }
