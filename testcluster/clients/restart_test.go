@@ -18,6 +18,9 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
+// allowance is how long the clients wait for a restarting agent.
+const allowance = 5 * time.Second
+
 // intercept puts a proxy between later drivers and the agent. It forwards the requests for which
 // handle returns false.
 func (h *host) intercept(handle func(http.ResponseWriter, *http.Request) bool) {
@@ -47,7 +50,16 @@ func refuse(w http.ResponseWriter, kind api.Kind) bool {
 	return true
 }
 
-// The only instance is announced on this host, so the restarted agent at first has none.
+// newCaller returns a driver that is running, but has not yet made a call.
+func (h *host) newCaller() *process {
+	h.Helper()
+	p := h.drive("calls")
+	p.call("ready", "ready")
+	return p
+}
+
+// The only instance is announced on this host, so the restarted agent at first has none. The second
+// restart begins after the allowance for the first has run out, and must get its own.
 func TestCallsRideOutARestart(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		h.announce()
@@ -55,13 +67,19 @@ func TestCallsRideOutARestart(t *testing.T) {
 		picker.call("pick", "8000")
 		locker := h.drive("calls")
 		locker.call("lock", "locked")
+		var nextRestart time.Time
 		for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+			newPicker := h.newCaller()
+			time.Sleep(time.Until(nextRestart))
 			h.agent.end(signal)
 			picker.send("pick")
+			newPicker.send("pick")
 			locker.send("lock")
 			h.startAgent()
 			picker.expect("8000")
+			newPicker.expect("8000")
 			locker.expect("locked")
+			nextRestart = time.Now().Add(allowance)
 		}
 	})
 }

@@ -16,6 +16,8 @@ const ports = (peers) => peers.map(({ port }) => port).join(" ");
 
 // Each returns the line to print.
 const calls = {
+  ready: async () => "ready",
+  status: async () => (await agent.status()).node.name,
   instances: () => agent.instances("web").then(ports),
   pick: () => agent.pick("web").then(ports),
   by_key: async () => (await agent.next("web", { policy: "by_key", key: "user" })).port,

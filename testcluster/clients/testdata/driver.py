@@ -123,6 +123,10 @@ def announce(mode="required"):
 
 def call(name):
     match name:
+        case "ready":
+            print("ready")
+        case "status":
+            print(agent.status()["node"]["name"])
         case "instances":
             print(*(instance.port for instance in agent.instances("web")))
         case "pick":

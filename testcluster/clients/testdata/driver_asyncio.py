@@ -112,6 +112,10 @@ async def announce(mode="required"):
 
 async def call(name):
     match name:
+        case "ready":
+            print("ready")
+        case "status":
+            print((await agent.status())["node"]["name"])
         case "instances":
             print(*(instance.port for instance in await agent.instances("web")))
         case "pick":

@@ -3,7 +3,7 @@
 
 /** @import { Response } from "./http.js" */
 /** @import { Transport } from "./transport.js" */
-const { hasType, LockLost, typeOf, warn } = require("./errors.js");
+const { hasType, LockLost, warn } = require("./errors.js");
 const { malformed, resultOf, segment } = require("./http.js");
 const { AGENT_DOWN, RETRY_PAUSE } = require("./outage.js");
 const { checkOnRead, now, sleep } = require("./waiting.js");
@@ -90,21 +90,18 @@ class Lease {
     clearTimeout(this.#renewalTimer);
     const end = now() + RELEASE_TIMEOUT;
     let maybeReleased = false;
-    for (;;) {
-      try {
-        await this.#call("release", { deadline: now() + RELEASE_TIMEOUT });
-        return;
-      } catch (error) {
-        if (error instanceof LockLost) {
-          if (!maybeReleased) this.#lose(error);
-          return;
-        }
-        const mayReturn = now() < end || this.#transport.outage.mayBeRestart(typeOf(error), now());
-        const retries = hasType(error, ...AGENT_DOWN) && mayReturn && now() < this.#deadline;
-        if (!retries) return warn(`failed to release lock "${this.name}", which will expire`, error);
-        maybeReleased ||= !hasType(error, "unreachable");
-      }
-      await sleep(RETRY_PAUSE);
+    /** @param {unknown} error */
+    const retryable = (error) => {
+      if (!hasType(error, ...AGENT_DOWN)) return false;
+      maybeReleased ||= !hasType(error, "unreachable");
+      const mayReturn = now() < end || this.#transport.mayBeRestart(error);
+      return mayReturn && now() < this.#deadline;
+    };
+    try {
+      await this.#transport.retry(() => this.#call("release", { deadline: now() + RELEASE_TIMEOUT }), retryable);
+    } catch (error) {
+      if (!(error instanceof LockLost)) warn(`failed to release lock "${this.name}", which will expire`, error);
+      else if (!maybeReleased) this.#lose(error);
     }
   }
 

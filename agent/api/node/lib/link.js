@@ -44,6 +44,13 @@ class Link {
     for (const socket of Object.values(this.#pool.freeSockets).flat()) socket?.destroy();
   }
 
+  /** @returns {string[]} the unix sockets at which the agent may be listening */
+  socketPaths() {
+    const known = this.#named ?? this.#found;
+    const endpoints = known && known !== defaultPort ? [known] : defaultSockets();
+    return endpoints.flatMap(({ socketPath }) => socketPath ?? []);
+  }
+
   /**
    * Sends a request to via, or else to wherever the agent is.
    * @param {Endpoint | undefined} via @param {Request} request @param {ExchangeOptions} options

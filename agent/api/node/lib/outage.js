@@ -7,6 +7,13 @@ const RETRY_PAUSE = 100;
 
 /** The types of the errors that a restart causes. Only after "cut" may the request have had an effect. */
 const AGENT_DOWN = ["unreachable", "cut", "stopping"];
+const NO_PEER = ["no-peers", "no-match", "no-owner"];
+
+/**
+ * @typedef {object} Evidence What the files of one agent show. The age of a missing file is infinite.
+ * @property {number} sinceAlive
+ * @property {number} socketAge since the agent started, or began to leave
+ */
 
 /** What all calls of one Agent have seen. It takes the time as an argument, and does no I/O. */
 class Outage {
@@ -47,12 +54,23 @@ class Outage {
     this.#unjoinedSince = Infinity;
   }
 
-  /** @param {string} type @param {number} at @returns {boolean} whether such an error is likely to end within moments */
-  mayBeRestart(type, at) {
-    if (!this.#reached) return false;
-    if (AGENT_DOWN.includes(type)) return at < this.#downSince + RESTART;
-    if (type === "not-joined") return at < this.#unjoinedSince + RESTART;
-    return ["no-peers", "no-match", "no-owner"].includes(type) && at < this.#failedAt + SETTLE;
+  /**
+   * @param {string} type @param {number} at @param {Evidence[]} evidence
+   * @param {boolean} hasWait the caller has explicitly asked to wait, and so needs no evidence of an agent
+   * @returns {boolean} whether such an error is likely to end within moments
+   */
+  mayBeRestart(type, at, evidence = [], hasWait = false) {
+    const socketAges = evidence.filter((agent) => agent.sinceAlive < RESTART).map((agent) => agent.socketAge);
+    if (AGENT_DOWN.includes(type)) {
+      const expectsAgent = this.#reached || socketAges.length > 0 || hasWait;
+      return expectsAgent && at < this.#downSince + RESTART;
+    }
+    if (type === "not-joined") {
+      const sawRestart = this.#reached && at < this.#unjoinedSince + RESTART;
+      // A leaving agent may have removed its socket since it responded.
+      return sawRestart || socketAges.some((age) => age < RESTART || age === Infinity);
+    }
+    return NO_PEER.includes(type) && Math.min(at - this.#failedAt, ...socketAges) < SETTLE;
   }
 }
 

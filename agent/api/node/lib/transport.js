@@ -6,6 +6,7 @@
 const { Backpressure } = require("./backpressure.js");
 const { currentToken } = require("./credentials.js");
 const { errorOf, hasType, PeerError, typeOf } = require("./errors.js");
+const { readEvidence } = require("./evidence.js");
 const { resultOf } = require("./http.js");
 const { Link } = require("./link.js");
 const { AGENT_DOWN, Outage, RETRY_PAUSE } = require("./outage.js");
@@ -33,24 +34,46 @@ class Transport {
   }
 
   /**
+   * Applies Outage.mayBeRestart to the current time and evidence.
+   * @param {unknown} error @param {boolean} [hasWait] @returns {boolean}
+   */
+  mayBeRestart(error, hasWait) {
+    return this.outage.mayBeRestart(typeOf(error), now(), this.#link.socketPaths().map(readEvidence), hasWait);
+  }
+
+  /**
+   * Repeats attempt until it succeeds, or fails with an error that is not retryable.
+   * @template T
+   * @param {() => Promise<T>} attempt @param {(error: unknown) => boolean} retryable @param {AbortSignal} [signal]
+   * @returns {Promise<T>}
+   */
+  async retry(attempt, retryable, signal) {
+    for (;;) {
+      try {
+        return await attempt();
+      } catch (error) {
+        signal?.throwIfAborted();
+        if (!retryable(error)) throw error;
+      }
+      await sleep(RETRY_PAUSE, { signal });
+    }
+  }
+
+  /**
    * Calls attempt with a deadline, and repeats it while the agent seems to be restarting.
    * @template T
    * @param {(deadline: number) => Promise<T>} attempt @param {{ signal?: AbortSignal, idempotent?: boolean }} options
    * @returns {Promise<T>}
    */
-  async rideOut(attempt, { signal, idempotent = true }) {
+  rideOut(attempt, { signal, idempotent = true }) {
     const deadline = now() + this.timeout;
-    for (;;) {
-      try {
-        return await attempt(deadline);
-      } catch (error) {
-        signal?.throwIfAborted();
-        const safe = idempotent || !hasType(error, "cut");
-        const hasTime = now() + 2 * RETRY_PAUSE < deadline;
-        if (!(safe && hasTime && this.outage.mayBeRestart(typeOf(error), now()))) throw error;
-      }
-      await sleep(RETRY_PAUSE, { signal });
-    }
+    /** @param {unknown} error */
+    const retryable = (error) => {
+      const safe = idempotent || !hasType(error, "cut");
+      const hasTime = now() + 2 * RETRY_PAUSE < deadline;
+      return safe && hasTime && this.mayBeRestart(error);
+    };
+    return this.retry(() => attempt(deadline), retryable, signal);
   }
 
   /**

@@ -2,11 +2,11 @@
 "use strict";
 
 const { path } = require("./builtins.js");
-const { hasType, LockLost, LockTimeout, typeOf, Unavailable, warn } = require("./errors.js");
+const { hasType, LockLost, LockTimeout, Unavailable, warn } = require("./errors.js");
 const { segment } = require("./http.js");
 const { Lease } = require("./lease.js");
 const { AGENT_DOWN, RETRY_PAUSE } = require("./outage.js");
-const { now, sleep } = require("./waiting.js");
+const { now } = require("./waiting.js");
 
 const FOREVER = 100 * 365 * 86_400_000; // the agent takes no wait without a limit
 const MAX_EXPIRED_GRANTS = 3; // after that many, the process is too slow for the lock's ttl
@@ -15,6 +15,7 @@ class Waiter {
   #transport;
   #path;
   #wait;
+  #explicitWait;
   #fields;
   // If a request takes this much longer than its wait, the lock may be free only because the run of
   // this period is over.
@@ -33,6 +34,7 @@ class Waiter {
     this.#transport = transport;
     this.#path = `/v1/locks/${segment(name)}`;
     this.#wait = Math.min(wait, FOREVER);
+    this.#explicitWait = wait !== FOREVER;
     this.#tooLate = atLeast || Infinity;
     this.#fields = {
       ttl_ms: Math.round(ttl),
@@ -62,23 +64,25 @@ class Waiter {
   /** @param {number} end @returns {Promise<Lease>} */
   async #acquireAcrossRestart(end) {
     let wasQueued = false;
+    /** @type {unknown} */
     let unanswered;
-    for (;;) {
-      try {
-        return await this.#attempt(end);
-      } catch (error) {
-        this.signal?.throwIfAborted();
-        if (error instanceof LockTimeout) throw unanswered ?? error; // the holder may be that very request
-        const waiting = now() < end;
-        if (waiting && !wasQueued && hasType(error, "cut", "stopping")) {
-          warn(`the wait for lock "${this.name}" will continue when the agent is back`, error);
-          wasQueued = true;
-        }
-        if (!waiting && hasType(error, "cut")) unanswered = error;
-        const keepsWaiting = waiting && wasQueued && hasType(error, ...AGENT_DOWN);
-        if (!keepsWaiting && !this.#ridesOut(error, end)) throw error;
+    /** @param {unknown} error */
+    const retryable = (error) => {
+      if (!(error instanceof Unavailable)) return false;
+      const waiting = now() < end;
+      if (waiting && !wasQueued && hasType(error, "cut", "stopping")) {
+        warn(`the wait for lock "${this.name}" will continue when the agent is back`, error);
+        wasQueued = true;
       }
-      await sleep(RETRY_PAUSE, { signal: this.signal });
+      if (!waiting && hasType(error, "cut")) unanswered = error;
+      const keepsWaiting = waiting && wasQueued && hasType(error, ...AGENT_DOWN);
+      return keepsWaiting || this.#ridesOut(error, end);
+    };
+    try {
+      return await this.#transport.retry(() => this.#attempt(end), retryable, this.signal);
+    } catch (error) {
+      if (error instanceof LockTimeout && unanswered) throw unanswered; // the holder may be that very request
+      throw error;
     }
   }
 
@@ -86,7 +90,9 @@ class Waiter {
   #ridesOut(error, end) {
     // Half of atLeast is left for the differences between the hosts' clocks.
     const limit = end + Math.min(this.#transport.timeout, this.#tooLate / 2);
-    return now() + RETRY_PAUSE < limit && this.#transport.outage.mayBeRestart(typeOf(error), now());
+    const retryAt = now() + RETRY_PAUSE;
+    const hasWait = this.#explicitWait && retryAt < end;
+    return retryAt < limit && this.#transport.mayBeRestart(error, hasWait);
   }
 
   /** @param {number} end @returns {Promise<Lease>} */

@@ -35,7 +35,7 @@ async function* watch(transport, request, decode, signal) {
     } catch (error) {
       signal?.throwIfAborted();
       const mayPass = last ? error instanceof Unavailable : hasType(error, "not-joined");
-      if (!mayPass) throw error;
+      if (!mayPass && !transport.mayBeRestart(error)) throw error;
       if (!away) warn("the watch will continue when the agent is back", error);
     }
     away = !list;

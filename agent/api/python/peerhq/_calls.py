@@ -1,33 +1,14 @@
 """The short calls: what each one sends, when it is repeated, and what it returns."""
 
-from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, TypeVar
+from collections.abc import Sequence
+from typing import Any
 from urllib.parse import urlencode
 
-from ._clock import now
-from ._errors import PeerError
 from ._http import Request, given, milliseconds, segment
-from ._outage import RETRY_PAUSE
 from ._peers import Instance, Member, Peer
 from ._transport import Transport
 
-T = TypeVar("T")
-
 MEMBERS = Request("GET", "/v1/members")
-
-
-async def ride_out(transport: Transport, attempt: Callable[[float], Awaitable[T]], idempotent: bool = True) -> T:
-    """Calls attempt with a deadline, and repeats it while the agent seems to be restarting."""
-    deadline = now() + transport.timeout
-    while True:
-        try:
-            return await attempt(deadline)
-        except PeerError as error:
-            safe = idempotent or error.type != "cut"
-            has_time = now() + 2 * RETRY_PAUSE < deadline
-            if not (safe and has_time and transport.outage.may_be_restart(error.type, now())):
-                raise
-        await transport.runtime.sleep(RETRY_PAUSE)
 
 
 async def status(transport: Transport) -> dict[str, Any]:
@@ -97,5 +78,5 @@ async def _read_catalog(transport: Transport, request: Request) -> dict[str, Any
 
 
 async def _call(transport: Transport, request: Request, idempotent: bool = True) -> dict[str, Any]:
-    response = await ride_out(transport, lambda deadline: transport.request(request, deadline), idempotent)
+    response = await transport.ride_out(lambda deadline: transport.request(request, deadline), idempotent)
     return response.result()

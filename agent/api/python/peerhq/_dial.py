@@ -44,6 +44,12 @@ class Dialer:
             where = endpoint or self._found or Endpoint()
             raise Unavailable(f"cannot connect to the agent at {where}: {error}", "unreachable", _fix(error)) from error
 
+    def socket_paths(self) -> list[str]:
+        """Returns the unix sockets at which the agent may be listening."""
+        known = self._named or self._found
+        endpoints = [known] if known else default_sockets()
+        return [endpoint.path for endpoint in endpoints if endpoint.path]
+
     async def _find(self, deadline: float, may_be_restarting: bool) -> Connection:
         if self._found:
             with contextlib.suppress(OSError):

@@ -4,7 +4,6 @@ import os
 import socket
 from typing import Any, NamedTuple
 
-from ._calls import ride_out
 from ._clock import now
 from ._connection import Connection
 from ._errors import PeerError, log
@@ -38,7 +37,7 @@ class Hold:
     async def open(self) -> None:
         self._pid = os.getpid()
         if self._required:
-            await ride_out(self._transport, self._connect)
+            await self._transport.ride_out(self._connect)
             return
         try:
             await self._connect(now() + self._transport.timeout)

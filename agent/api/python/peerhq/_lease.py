@@ -102,16 +102,15 @@ class Lease:
         if self.inherited:
             return
         end = now() + RELEASE_TIMEOUT
-        while True:
-            try:
-                await self._send_release()
-                return
-            except PeerError as error:
-                may_return = now() < end or self._transport.outage.may_be_restart(error.type, now())
-                if not (error.type in AGENT_DOWN and may_return and now() < self._deadline):
-                    log.warning("failed to release lock %r, which will expire: %s", self._name, error)
-                    return
-            await self._transport.runtime.sleep(RETRY_PAUSE)
+
+        def retryable(error: PeerError) -> bool:
+            may_return = now() < end or self._transport.may_be_restart(error)
+            return error.type in AGENT_DOWN and may_return and now() < self._deadline
+
+        try:
+            await self._transport.retry(self._send_release, retryable)
+        except PeerError as error:
+            log.warning("failed to release lock %r, which will expire: %s", self._name, error)
 
     async def release_unused(self) -> None:
         """Frees the lock in spite of at_least, because the job has not started."""

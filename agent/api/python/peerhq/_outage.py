@@ -1,6 +1,8 @@
 """Tells a restart of the agent, which calls wait for, from an outage, in which they fail at once."""
 
 import math
+from collections.abc import Iterable
+from typing import NamedTuple
 
 # All times are in seconds.
 RESTART = 5.0  # an agent takes up to 2 s to stop, systemd waits 1 s, and the rest is for starting and joining
@@ -9,6 +11,15 @@ RETRY_PAUSE = 0.1
 
 AGENT_DOWN = ("unreachable", "cut", "stopping")
 """The types of the errors that a restart causes. Only after "cut" may the request have had an effect."""
+
+NO_PEER = ("no-peers", "no-match", "no-owner")
+
+
+class Evidence(NamedTuple):
+    """What the files of one agent show. The age of a missing file is infinite."""
+
+    since_alive: float
+    socket_age: float  # since the agent started, or began to leave
 
 
 class Outage:
@@ -41,12 +52,17 @@ class Outage:
     def record_joined(self) -> None:
         self._unjoined_since = math.inf
 
-    def may_be_restart(self, kind: str, at: float) -> bool:
-        """Reports whether an error of this type is likely to end within moments."""
-        if not self._reached:
-            return False
+    def may_be_restart(self, kind: str, at: float, evidence: Iterable[Evidence] = (), has_wait: bool = False) -> bool:
+        """Reports whether an error of this type is likely to end within moments.
+
+        `has_wait` means that the caller has explicitly asked to wait, and so needs no evidence of an agent.
+        """
+        socket_ages = [agent.socket_age for agent in evidence if agent.since_alive < RESTART]
         if kind in AGENT_DOWN:
-            return at < self._down_since + RESTART
+            expects_agent = self._reached or bool(socket_ages) or has_wait
+            return expects_agent and at < self._down_since + RESTART
         if kind == "not-joined":
-            return at < self._unjoined_since + RESTART
-        return kind in ("no-peers", "no-match", "no-owner") and at < self._failed_at + SETTLE
+            saw_restart = self._reached and at < self._unjoined_since + RESTART
+            # A leaving agent may have removed its socket since it responded.
+            return saw_restart or any(age < RESTART or age == math.inf for age in socket_ages)
+        return kind in NO_PEER and min([at - self._failed_at, *socket_ages]) < SETTLE

@@ -1,4 +1,4 @@
-"""Sends requests to the agent, over a pool of connections."""
+"""Sends requests to the agent, over a pool of connections, and rides out its restarts."""
 
 import contextlib
 import os
@@ -7,14 +7,16 @@ import ssl
 from collections import deque
 from collections.abc import Awaitable, Callable
 from pathlib import Path
+from typing import TypeVar
 
 from ._address import Endpoint
 from ._clock import now
 from ._connection import Connection
 from ._dial import Dialer
 from ._errors import PeerError, Unavailable
+from ._evidence import read_evidence
 from ._http import Request, Response
-from ._outage import AGENT_DOWN, Outage
+from ._outage import AGENT_DOWN, RETRY_PAUSE, Outage
 from ._runtime import Runtime
 
 MAX_IDLE_CONNECTIONS = 32
@@ -23,6 +25,7 @@ MAX_IDLE_CONNECTIONS = 32
 CANCEL_TIMEOUT = 1.0
 STOP_POLL = 0.1
 
+T = TypeVar("T")
 Undo = Callable[[Response], Awaitable[None]]
 
 
@@ -53,6 +56,32 @@ class Transport:
         with contextlib.suppress(IndexError):
             while True:
                 self._idle.pop().close()
+
+    def may_be_restart(self, error: PeerError, has_wait: bool = False) -> bool:
+        """Applies `Outage.may_be_restart` to the current time and evidence."""
+        evidence = map(read_evidence, self._dialer.socket_paths())
+        return self.outage.may_be_restart(error.type, now(), evidence, has_wait)
+
+    async def retry(self, attempt: Callable[[], Awaitable[T]], retryable: Callable[[PeerError], bool]) -> T:
+        """Repeats attempt until it succeeds, or fails with an error that is not retryable."""
+        while True:
+            try:
+                return await attempt()
+            except PeerError as error:
+                if not retryable(error):
+                    raise
+            await self.runtime.sleep(RETRY_PAUSE)
+
+    async def ride_out(self, attempt: Callable[[float], Awaitable[T]], idempotent: bool = True) -> T:
+        """Calls attempt with a deadline, and repeats it while the agent seems to be restarting."""
+        deadline = now() + self.timeout
+
+        def retryable(error: PeerError) -> bool:
+            safe = idempotent or error.type != "cut"
+            has_time = now() + 2 * RETRY_PAUSE < deadline
+            return safe and has_time and self.may_be_restart(error)
+
+        return await self.retry(lambda: attempt(deadline), retryable)
 
     async def request(
         self,

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable
 
 from ._clock import now
-from ._errors import LockLost, LockTimeout, Unavailable, log
+from ._errors import LockLost, LockTimeout, PeerError, Unavailable, log
 from ._http import Request, Response, given, milliseconds
 from ._lease import Lease, lock_path
 from ._outage import AGENT_DOWN, RETRY_PAUSE
@@ -36,6 +36,7 @@ class Waiter:
         self._transport = transport
         self._path = lock_path(name)
         self._wait = FOREVER if wait is None else min(wait, FOREVER)
+        self._explicit_wait = wait is not None
         self._at_least_ms = milliseconds(at_least)
         # If a request takes this much longer than its wait, the lock may be free only because the run
         # of this period is over.
@@ -55,30 +56,34 @@ class Waiter:
 
     async def _acquire_across_restart(self, end: float) -> Lease:
         was_queued = False
-        unanswered: Unavailable | None = None
-        while True:
-            try:
-                return await self._attempt(end)
-            except LockTimeout:
-                if unanswered:  # the holder may be that very request
-                    raise unanswered from None
-                raise
-            except Unavailable as error:
-                waiting = now() < end
-                if waiting and not was_queued and error.type in ("cut", "stopping"):
-                    log.warning("the wait for lock %r will continue when the agent is back: %s", self.name, error)
-                    was_queued = True
-                if not waiting and error.type == "cut":
-                    unanswered = error
-                keeps_waiting = waiting and was_queued and error.type in AGENT_DOWN
-                if not keeps_waiting and not self._rides_out(error, end):
-                    raise
-            await self._transport.runtime.sleep(RETRY_PAUSE)
+        unanswered: PeerError | None = None
+
+        def retryable(error: PeerError) -> bool:
+            nonlocal was_queued, unanswered
+            if not isinstance(error, Unavailable):
+                return False
+            waiting = now() < end
+            if waiting and not was_queued and error.type in ("cut", "stopping"):
+                log.warning("the wait for lock %r will continue when the agent is back: %s", self.name, error)
+                was_queued = True
+            if not waiting and error.type == "cut":
+                unanswered = error
+            keeps_waiting = waiting and was_queued and error.type in AGENT_DOWN
+            return keeps_waiting or self._rides_out(error, end)
+
+        try:
+            return await self._transport.retry(lambda: self._attempt(end), retryable)
+        except LockTimeout:
+            if unanswered:  # the holder may be that very request
+                raise unanswered from None
+            raise
 
     def _rides_out(self, error: Unavailable, end: float) -> bool:
         # Half of at_least is left for the differences between the hosts' clocks.
         limit = end + min(self._transport.timeout, self._too_late / 2)
-        return now() + RETRY_PAUSE < limit and self._transport.outage.may_be_restart(error.type, now())
+        retry_at = now() + RETRY_PAUSE
+        has_wait = self._explicit_wait and retry_at < end
+        return retry_at < limit and self._transport.may_be_restart(error, has_wait)
 
     async def _attempt(self, end: float) -> Lease:
         if self._stopped and self._stopped():

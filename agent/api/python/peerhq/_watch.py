@@ -50,7 +50,7 @@ class Watch(Generic[T]):
             response = await self._transport.request(request, now() + POLL + self._transport.timeout)
             current = self._decode(response.result())
         except Unavailable as error:
-            if self._last is None and error.type != "not-joined":
+            if self._last is None and error.type != "not-joined" and not self._transport.may_be_restart(error):
                 raise
             if not self._agent_down:
                 log.warning("the watch will continue when the agent is back: %s", error)

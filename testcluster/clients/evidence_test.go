@@ -1,0 +1,134 @@
+//go:build linux
+
+package clients_test
+
+import (
+	"cmp"
+	"io"
+	"log"
+	"math"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+// fileAges maps paths, relative to the socket's directory, to the time since they were modified.
+type fileAges map[string]time.Duration
+
+const removed = time.Duration(math.MaxInt64)
+
+// failOnce points later drivers at a fake agent. It sets the ages of the files as it fails the first
+// request, so they do not depend on how long a driver takes to start. An empty kind cuts the
+// connection. Later requests get "unauthorized", which shows that the client has retried.
+func (h *host) failOnce(dirName string, ages fileAges, kind api.Kind) {
+	dir := filepath.Join(testenv.ShortDir(h), dirName)
+	socket := filepath.Join(dir, "peer.sock")
+	check(os.Mkdir(dir, 0o700))
+	if _, ok := ages["peer.sock.alive"]; ok {
+		check(os.WriteFile(socket+".alive", nil, 0o600))
+	}
+	var failed atomic.Bool
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if failed.Swap(true) {
+			refuse(w, api.KindUnauthorized)
+			return
+		}
+		for name, age := range ages {
+			if age == removed {
+				check(os.Remove(filepath.Join(dir, name)))
+				continue
+			}
+			check(os.Chtimes(filepath.Join(dir, name), time.Time{}, time.Now().Add(-age)))
+		}
+		if kind == "" {
+			panic(http.ErrAbortHandler)
+		}
+		refuse(w, kind)
+	})}
+	listener := must(net.Listen("unix", socket))
+	go func() { _ = server.Serve(listener) }()
+	h.Cleanup(func() { server.Close() })
+	h.env = append(h.env, "PEER_HTTP_ADDR="+socket)
+}
+
+// Python's two clients share these rules, so only one of them runs.
+func TestFirstCallRetriesOnlyWithEvidence(t *testing.T) {
+	const alive, socket, dir = "peer.sock.alive", "peer.sock", "."
+	cases := []struct {
+		name    string
+		dirName string
+		ages    fileAges
+		refusal api.Kind
+		args    string // of the driver; by default it makes call
+		call    string
+		retries bool
+	}{
+		{name: "pick in a restart", ages: fileAges{alive: 0}, call: "pick", retries: true},
+		{name: "lock in a restart", ages: fileAges{alive: 0}, call: "lock", retries: true},
+		{name: "announce in a restart", ages: fileAges{alive: 0}, args: "announce", retries: true},
+		{name: "watch in a restart", ages: fileAges{alive: 0}, args: "watch web", retries: true},
+		{name: "status in a restart", ages: fileAges{alive: 0}, call: "status"},
+		{name: "crash loop", dirName: "peer", ages: fileAges{alive: allowance + time.Second, socket: 0, dir: 0}, call: "pick"},
+		{name: "time in the future", ages: fileAges{alive: -time.Hour}, call: "pick"},
+		{name: "busy directory", ages: fileAges{dir: 0}, call: "lock"},
+		{name: "v0.7.0 just stopped", dirName: "peer", ages: fileAges{dir: 0}, call: "pick", retries: true},
+		{name: "leaving", ages: fileAges{alive: 0, socket: removed}, refusal: api.KindNotJoined, call: "pick", retries: true},
+		{name: "joining", ages: fileAges{alive: 0, socket: 0}, refusal: api.KindNotJoined, call: "pick", retries: true},
+		{name: "unable to join", ages: fileAges{alive: 0, socket: time.Minute}, refusal: api.KindNotJoined, call: "pick"},
+		{name: "no instance yet", ages: fileAges{alive: 0, socket: -time.Second}, refusal: api.KindNoMatch, call: "pick", retries: true},
+		{name: "no instance", ages: fileAges{alive: 0, socket: 2 * time.Second}, refusal: api.KindNoMatch, call: "pick"},
+		{name: "Redis is down", ages: fileAges{alive: 0, socket: 0}, refusal: api.KindRedis, args: "lock demo 60000 60000 0"},
+	}
+	inEach(t, []string{"python", "node"}, func(h *host) {
+		for _, c := range cases {
+			h.failOnce(cmp.Or(c.dirName, "tmp"), c.ages, c.refusal)
+			p := h.drive(strings.Fields(cmp.Or(c.args, "calls"))...)
+			want := cmp.Or(c.refusal, "cut")
+			if c.retries {
+				want = api.KindUnauthorized
+			}
+			if got := p.call(c.call, "error .*"); !strings.HasSuffix(got, " "+string(want)) {
+				h.Errorf("%s: got %q, want the type %s", c.name, got, want)
+			}
+			p.exits()
+		}
+	})
+}
+
+// A failed TLS handshake is the only failure to connect that a server can count.
+func TestOnlyAnExplicitWaitRetriesWithoutEvidence(t *testing.T) {
+	inEach(t, []string{"python", "node"}, func(h *host) {
+		var attempts atomic.Int32
+		server := httptest.NewUnstartedServer(nil)
+		server.Config.ErrorLog = log.New(io.Discard, "", 0)
+		server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+			if state == http.StateNew {
+				attempts.Add(1)
+			}
+		}
+		server.StartTLS()
+		defer server.Close()
+		h.env = append(h.env, "PEER_HTTP_ADDR="+server.URL)
+		// The clients pause for 100 ms between attempts.
+		for wait, want := range map[string]struct{ least, most int32 }{
+			noLimit:   {1, 1},
+			"0":       {1, 1},
+			"300":     {1, 4},
+			forMinute: {2, 52},
+		} {
+			h.drive("lock", "demo", forMinute, wait, exclusive).expect("error Unavailable unreachable")
+			if got := attempts.Swap(0); got < want.least || got > want.most {
+				h.Errorf("wait %s: got %d attempts, want %d to %d", wait, got, want.least, want.most)
+			}
+		}
+	})
+}
