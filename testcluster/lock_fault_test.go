@@ -304,9 +304,10 @@ func TestRedisDown(t *testing.T) {
 		if count == nil {
 			dialled = func() int64 { return failedDials(w, nodes) }
 		}
+		w.Sleep(2200 * time.Millisecond) // until then Redis may be restarting, and every call dials
 		before := dialled()
 		quiet := time.Now()
-		w.Sleep(max(down-time.Since(start), 3*time.Second))
+		w.Sleep(max(down-time.Since(start), 4*time.Second))
 		perNode := float64(dialled()-before) / time.Since(quiet).Seconds() / float64(len(nodes))
 		w.Logf("%.2f dials per second and node while Redis was down", perNode)
 		if perNode >= 2 {
