@@ -152,6 +152,8 @@ func TestRegistrationsAreKept(t *testing.T) {
 		}
 		at("p1:8080")
 		b.Kill()
+		w.Sleep(4 * time.Second)
+		at("p1:8080") // a last resort for 5 seconds
 		at("nobody")
 		b.Restart(nil)
 		at("p1:8080")
