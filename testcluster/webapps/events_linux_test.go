@@ -184,7 +184,7 @@ func restartRedis(s *site, _ victim) func(*request) bool {
 	redis.Shutdown()
 	s.Sleep(3 * time.Second)
 	redis.Restart()
-	up := time.Now().Add(time.Second) // during an outage, an agent dials Redis once a second
+	up := time.Now()
 	return func(r *request) bool {
 		return r.path == counterPath && r.status == http.StatusServiceUnavailable && r.finished.After(down) && r.sentAt.Before(up)
 	}

@@ -111,11 +111,16 @@ func (l *load) sendTo(h *host, r *request) error {
 	r.host = h
 	r.dialedAt = time.Now()
 	ip, _, _ := net.SplitHostPort(h.Addr())
+	return l.from.send(ip, r)
+}
+
+// send sends r from h to the instance at ip, and stores the response in r.
+func (h *host) send(ip string, r *request) error {
 	req, err := http.NewRequest(r.method, "http://"+net.JoinHostPort(ip, r.service.port)+r.path, nil)
 	if err != nil {
 		return err
 	}
-	client := http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{DialContext: l.from.Dial, DisableKeepAlives: true}}
+	client := http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{DialContext: h.Dial, DisableKeepAlives: true}}
 	resp, err := client.Do(req)
 	if err != nil {
 		return err
@@ -125,7 +130,7 @@ func (l *load) sendTo(h *host, r *request) error {
 	r.status = resp.StatusCode
 	r.body = string(body)
 	if r.status != http.StatusOK {
-		return fmt.Errorf("%s on %s: %s", resp.Status, h.Name, body)
+		return fmt.Errorf("%s from %s: %s", resp.Status, ip, body)
 	}
 	return err
 }

@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -17,13 +19,14 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// A service is one of the example's two applications. start and reload begin lines of its README.
+// A service is an application. For the example's two, start and reload begin lines of its README.
 type service struct{ name, port, start, reload string }
 
-var services = []service{
-	{name: "fastapi", port: "8001", start: "gunicorn app", reload: "peer drain"},
-	{name: "express", port: "8002", start: "pm2-runtime", reload: "pm2 reload"},
-}
+var (
+	fastapi  = service{name: "fastapi", port: "8001", start: "gunicorn app", reload: "peer drain"}
+	express  = service{name: "express", port: "8002", start: "pm2-runtime", reload: "pm2 reload"}
+	services = []service{fastapi, express}
+)
 
 const workersPerHost = 2
 
@@ -39,10 +42,11 @@ type host struct {
 	*testcluster.Node
 	w       *testcluster.World
 	dir     string
+	env     []string
 	servers map[service]server
 }
 
-// A server is the process group of gunicorn or pm2. It is killed when its input is closed, and so
+// A server is the process group of a service. It is killed when its input is closed, and so
 // also when the test's process dies.
 type server struct {
 	shell *exec.Cmd
@@ -61,18 +65,23 @@ func must(t testing.TB, errs ...error) {
 	}
 }
 
-func startSite(w *testcluster.World) *site {
-	for _, program := range []string{"redis-server", "gunicorn", "pm2"} {
+func requirePrograms(t testing.TB, programs ...string) {
+	for _, program := range programs {
 		if _, err := exec.LookPath(program); err != nil {
-			testenv.Unavailable(w.TB, program, program+" is missing: see .ci/install.sh")
+			testenv.Unavailable(t, program, program+" is missing: see .ci/install.sh")
 		}
 	}
+}
+
+// startSite adds env to the environment of the applications.
+func startSite(w *testcluster.World, env ...string) *site {
+	requirePrograms(w.TB, "redis-server", "gunicorn", "pm2")
 	s := &site{World: w, data: w.TempDir()}
 	var seeds []string
 	for i := range 3 {
-		node := w.Start(testcluster.Spec{Name: fmt.Sprint("web", i), Redis: true, Join: seeds})
+		node := w.Start(testcluster.Spec{Name: fmt.Sprint("web", i), Redis: true, Join: seeds, Env: []string{"PEER_DNS_ADDR=" + dnsAddr}})
 		seeds = append(seeds, node.Addr())
-		h := &host{Node: node, w: w, dir: testenv.ShortDir(w.TB), servers: map[service]server{}}
+		h := &host{Node: node, w: w, dir: testenv.ShortDir(w.TB), env: env, servers: map[service]server{}}
 		h.install(s.data)
 		for _, svc := range services {
 			h.start(svc)
@@ -105,13 +114,13 @@ func (h *host) install(data string) {
 	})
 }
 
-// readmeLine returns the first line of the README that begins with prefix.
-func (h *host) readmeLine(prefix string) string {
-	readme, err := os.ReadFile(filepath.Join(h.dir, "README.md"))
-	must(h.w.TB, err)
+// readmeLine returns the first line of the README in dir that begins with prefix.
+func readmeLine(t testing.TB, dir, prefix string) string {
+	readme, err := os.ReadFile(filepath.Join(dir, "README.md"))
+	must(t, err)
 	line := regexp.MustCompile(`(?m)^` + prefix + `.*`).Find(readme)
 	if line == nil {
-		h.w.Fatalf("no line of the README begins with %q", prefix)
+		t.Fatalf("no line of the README begins with %q", prefix)
 	}
 	return string(line)
 }
@@ -123,27 +132,45 @@ func (h *host) shell(script string) *exec.Cmd {
 	cmd.Dir = h.dir
 	cmd.Env = append(peer.Env, "PATH="+h.dir+":"+os.Getenv("PATH"), "no_proxy=*",
 		"PM2_HOME="+filepath.Join(h.dir, ".pm2"), "PM2_DISABLE_VERSION_CHECK=true", "PM2_DISCRETE_MODE=true")
+	cmd.Env = append(cmd.Env, h.env...)
 	return cmd
 }
 
 // run runs a line of the README and returns its output.
 func (h *host) run(prefix string) string {
-	output, err := h.shell(h.readmeLine(prefix)).CombinedOutput()
+	line := readmeLine(h.w.TB, h.dir, prefix)
+	output, err := h.shell(line).CombinedOutput()
 	if err != nil {
-		h.w.Fatalf("%s: %v\n%s", h.readmeLine(prefix), err, output)
+		h.w.Fatalf("%s: %v\n%s", line, err, output)
 	}
 	return string(output)
 }
 
 // start uses no PID namespace, because the agent would take it for a container, and would not free
 // the locks of a killed worker at once.
-func (h *host) start(svc service) {
-	cmd := h.shell(fmt.Sprintf("%s >>%s.out 2>&1 & read _; kill -KILL -$$", h.readmeLine(svc.start), svc.name))
+func (h *host) start(svc service) { h.spawn(svc, readmeLine(h.w.TB, h.dir, svc.start)) }
+
+// spawn runs command as the server of svc.
+func (h *host) spawn(svc service, command string) {
+	cmd := h.shell(fmt.Sprintf("%s >>%s.out 2>&1 & read _; kill -KILL -$$", command, svc.name))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	input, err := cmd.StdinPipe()
 	must(h.w.TB, err)
 	must(h.w.TB, cmd.Start())
 	h.servers[svc] = server{cmd, input}
+}
+
+// signal sends sig to the process whose ID is in pidFile.
+func (h *host) signal(pidFile string, sig syscall.Signal) error {
+	text, err := os.ReadFile(filepath.Join(h.dir, pidFile))
+	if err != nil {
+		return err
+	}
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err != nil {
+		return err
+	}
+	return syscall.Kill(pid, sig)
 }
 
 // await is Eventually with pauses, which leave the CPU to the servers.
