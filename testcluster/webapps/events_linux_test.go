@@ -180,12 +180,8 @@ func restartAgent(s *site, v victim) func(*request) bool {
 
 func restartRedis(s *site, _ victim) func(*request) bool {
 	redis := s.Redis.(*testredis.Server)
-	down := time.Now()
 	redis.Shutdown()
-	s.Sleep(3 * time.Second)
+	s.Sleep(time.Second) // leaves a slow machine half of the two seconds that the agents wait
 	redis.Restart()
-	up := time.Now()
-	return func(r *request) bool {
-		return r.path == counterPath && r.status == http.StatusServiceUnavailable && r.finished.After(down) && r.sentAt.Before(up)
-	}
+	return noRequest
 }
