@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
@@ -121,6 +122,11 @@ func (ms *membership) receive(from cluster.Instance, body []byte) {
 func (ms *membership) view() *cluster.View {
 	ms.registry.Sync()
 	return ms.resolver.View()
+}
+
+// replacements serves the registry, which is opened before the catalog exists.
+func (ms *membership) replacements(s cluster.Service) []netip.AddrPort {
+	return ms.catalog.Replacements(s)
 }
 
 func (ms *membership) addr() string { return ms.cluster.Self().Addr.String() }

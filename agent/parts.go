@@ -30,7 +30,7 @@ func (a *Agent) parts(r resolved) []part {
 				c := &a.cfg
 				a.registry = registry.Open(registry.Config{
 					Node: c.Name, SingleHost: c.singleHost(), Tags: c.Tags, Services: r.services,
-					DataDir: c.DataDir, FS: c.Seams.FS, Dial: c.Seams.CheckDial, Logger: a.logger,
+					DataDir: c.DataDir, FS: c.Seams.FS, Dial: c.Seams.CheckDial, Logger: a.logger, Replacements: a.membership.replacements,
 				})
 				c.DataDir = a.registry.DataDir()
 			}),

@@ -31,6 +31,9 @@ type Config struct {
 	// changed, from several goroutines. It must not block for long and must not call
 	// Close. Default: none.
 	OnChange func(name string)
+	// OnPass is called, under the same rules, after a passing probe if the latest probes of the
+	// service's other checks have passed too. The earliest of them started at began. Default: none.
+	OnPass func(name string, began time.Time)
 	// Logger gets a line for the first result of a check and for every change. Default:
 	// none.
 	Logger hclog.Logger
@@ -65,7 +68,7 @@ type Checker struct {
 	closed bool
 }
 
-// check is one check of a service. The Checker's mu guards status, streak and recovery.
+// check is one check of a service. The Checker's mu guards the fields from status on.
 type check struct {
 	service  string // the name of the service
 	spec     Spec
@@ -74,9 +77,10 @@ type check struct {
 	reported chan struct{} // signals a call of Report
 	recheck  chan struct{} // signals a call of Recheck
 
-	status   Status
-	streak   int // consecutive results better than status.Health; negative if they are worse
-	recovery recovery
+	status    Status
+	streak    int // consecutive results better than status.Health; negative if they are worse
+	recovery  recovery
+	passBegan time.Time // when the latest probe started; zero unless it passed
 }
 
 // Start returns a Checker without checks.
@@ -148,8 +152,8 @@ func (c *Checker) start(name string, spec Spec, previous []*check) *check {
 			same = append(same, old.status)
 		}
 	}
-	if len(same) > 0 && worst(same).Health != Critical {
-		chk.status = worst(same)
+	if len(same) > 0 && Worst(same).Health != Critical {
+		chk.status = Worst(same)
 		chk.status.Kind = spec.Kind()
 		chk.status.Target = spec.Target()
 	}
@@ -164,7 +168,7 @@ func (c *Checker) Status(name string) (Status, bool) {
 	if len(all) == 0 {
 		return Status{}, false
 	}
-	return worst(all), true
+	return Worst(all), true
 }
 
 // Statuses returns the status of each check of the service called name, in the order of Set.
@@ -385,13 +389,33 @@ func (c *Checker) recordResult(chk *check, health, output string, took time.Dura
 	if first && health != Passing {
 		chk.recovery.allow(added)
 	}
+	chk.passBegan = time.Time{}
+	if health == Passing {
+		chk.passBegan = time.Now().Add(-took)
+	}
+	began := earliestPass(c.checks[chk.service])
 	c.mu.Unlock()
+	if c.cfg.OnPass != nil && !began.IsZero() {
+		c.cfg.OnPass(chk.service, began)
+	}
 	switch {
 	case changed:
 		c.notifyChange(chk, health, output)
 	case first: // log the first result even if it equals the initial health
 		c.log(chk, health, output)
 	}
+}
+
+// earliestPass returns when the earliest of the checks' latest probes started, or zero unless all
+// of those probes passed.
+func earliestPass(all []*check) time.Time {
+	earliest := time.Now()
+	for _, chk := range all {
+		if chk.spec.TTL == 0 && chk.passBegan.Before(earliest) {
+			earliest = chk.passBegan
+		}
+	}
+	return earliest
 }
 
 // watchTTL makes a check of kind ttl critical when Report was not called for the TTL.
@@ -494,8 +518,8 @@ func (chk *check) setHealth(health, output string) bool {
 	return true
 }
 
-// worst returns the status with the worst health. all must not be empty.
-func worst(all []Status) Status {
+// Worst returns the status with the worst health. all must not be empty.
+func Worst(all []Status) Status {
 	return slices.MaxFunc(all, func(a, b Status) int { return cmp.Compare(severity(a.Health), severity(b.Health)) })
 }
 

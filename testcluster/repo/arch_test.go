@@ -98,9 +98,9 @@ var importRules = []struct {
 	},
 	{
 		"api a leaf",
-		"agent/api imports nothing but the standard library, and internal/legacy, internal/naming, internal/secret, internal/sandbox, internal/restart and internal/retry, which do the same: any Go program imports it to talk to the agent beside it, without building an agent into itself",
+		"agent/api imports nothing but the standard library, and internal/legacy, internal/naming, internal/secret, internal/sandbox, internal/sockdiag, internal/restart and internal/retry, which do the same: any Go program imports it to talk to the agent beside it, without building an agent into itself",
 		func(e importEdge) bool {
-			return e.inDir("agent/api", "internal/legacy", "internal/naming", "internal/secret", "internal/sandbox", "internal/restart", "internal/retry") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/api", "internal/legacy", "internal/naming", "internal/secret", "internal/sandbox", "internal/restart", "internal/retry")
+			return e.inDir("agent/api", "internal/legacy", "internal/naming", "internal/secret", "internal/sandbox", "internal/sockdiag", "internal/restart", "internal/retry") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/api", "internal/legacy", "internal/naming", "internal/secret", "internal/sandbox", "internal/sockdiag", "internal/restart", "internal/retry")
 		},
 	},
 	{

@@ -108,7 +108,7 @@ const servicesExample = `
       interval: 10s
       timeout: 5s
       rise: 2                # consecutive passes to enter rotation; omit for faster recovery
-      fall: 3                # consecutive failures to leave rotation
+      fall: 3                # consecutive failures to leave rotation; omit to notice crashes sooner
     checks: []               # additional checks; the worst result counts`
 
 // findSetting returns the entry of Settings with the given path, or nil.

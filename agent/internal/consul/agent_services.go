@@ -47,7 +47,7 @@ func (h *handler) agentChecks(q query) readOp {
 // only that result is gossiped to other hosts.
 func (h *handler) localChecks(i Instance) []check {
 	s, _ := h.writes.Registry.Service(i.ID)
-	statuses := h.writes.Registry.Checks().Statuses(i.ID)
+	statuses := h.writes.Registry.CheckStatuses(i.ID)
 	// Fall back to the summary if the registry has no result for each check: the instance has no
 	// checks, stands for an election candidate, or is being changed right now.
 	if len(statuses) == 0 || len(statuses) != len(s.Checks) {

@@ -48,7 +48,7 @@ func (r *Registry) Announcement() Announcement {
 		}
 		s := h.announcedService(e)
 		if len(e.activeChecks()) > 0 {
-			st, _ := r.checks.Status(s.Key())
+			st, _ := r.worstStatus(s.Key())
 			s.Health = cmp.Or(st.Health, checks.Critical)
 		} else if e.hold != nil {
 			s.Health = e.hold.status().Health

@@ -10,8 +10,8 @@
 // A held instance (see [Registry.Hold]) is an ordinary service, except that it is not stored and
 // its health also depends on the connections of its processes.
 //
-// A Registry has two goroutines from Start to Stop: the announcer gossips changes, and the
-// maintainer expires services and retries failed writes.
+// A Registry has three goroutines from Start to Stop: the announcer gossips changes, the
+// maintainer expires services and retries failed writes, and the third watches the services' ports.
 package registry
 
 import (
@@ -22,6 +22,7 @@ import (
 	"io"
 	"maps"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -35,6 +36,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/diskqueue"
 	"github.com/peerhq/peer/agent/internal/election"
+	"github.com/peerhq/peer/agent/internal/portwatch"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/checks"
@@ -52,6 +54,9 @@ type Config struct {
 	// Dial connects to the targets of checks. Default: the real network.
 	Dial   func(ctx context.Context, network, addr string) (net.Conn, error)
 	Logger hclog.Logger
+	// Replacements returns the addresses of the instances that could take the traffic of s. It is
+	// called only after Start.
+	Replacements func(s cluster.Service) []netip.AddrPort
 
 	machineFingerprint string // hash of the machine's id and MAC addresses; set by Open if FS is nil
 }
@@ -62,6 +67,7 @@ type Registry struct {
 	cfg        Config
 	logger     hclog.Logger
 	checks     *checks.Checker
+	ports      *portwatch.Watcher
 	announcer  announcer
 	maintainer maintainer
 	dirLock    io.Closer     // holds the lock on the data dir
@@ -107,8 +113,10 @@ func Open(cfg Config) *Registry {
 	r.announcer.wake = newSignal()
 	r.maintainer.registry = r
 	r.maintainer.wake = newSignal()
+	r.ports = portwatch.New(portwatch.Config{Addr: r.watchedAddr, Replacements: r.replacements, OnChange: r.announcer.markChanged, Logger: r.logger})
 	r.checks = checks.Start(checks.Config{
-		Dial: cfg.Dial, OnChange: func(string) { r.notifyChanged() }, Logger: cfg.Logger.Named("checks"), Muted: r.isCrashLooping,
+		Dial: cfg.Dial, OnChange: func(string) { r.notifyChanged() }, OnPass: r.probesPassed,
+		Logger: cfg.Logger.Named("checks"), Muted: r.isCrashLooping,
 	})
 	h := newHost(cfg.Tags, cfg.Services)
 	if lost := strings.Join(r.restore(h), "; "); lost != "" {
@@ -153,6 +161,7 @@ func (r *Registry) Start(c *cluster.Cluster, resolver *election.Resolver) {
 	var wg sync.WaitGroup
 	wg.Go(func() { r.announcer.run(ctx) })
 	wg.Go(func() { r.maintainer.run(ctx) })
+	wg.Go(func() { r.watchPorts(ctx) })
 	r.stop = func() { cancel(); wg.Wait() }
 }
 
@@ -412,7 +421,7 @@ func (r *Registry) Checks() *checks.Checker { return r.checks }
 // check results. It returns nil if no service has the key.
 func (r *Registry) LocalDetails(key string) *api.LocalService {
 	s := r.host.Load().find(key)
-	worst, checked := r.checks.Status(key)
+	worst, checked := r.worstStatus(key)
 	if s == nil && !checked { // an election candidate's instance has a check but no entry
 		return nil
 	}
@@ -420,7 +429,7 @@ func (r *Registry) LocalDetails(key string) *api.LocalService {
 	if s != nil && s.FromConfig {
 		out.Origin = api.OriginConfig
 	}
-	for _, st := range r.checks.Statuses(key) {
+	for _, st := range r.CheckStatuses(key) {
 		out.Checks = append(out.Checks, checkStatus(st))
 	}
 	if checked {

@@ -1,0 +1,46 @@
+package portwatch
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/peerhq/peer/internal/sockdiag"
+)
+
+// Host provides the facts about this host's network.
+type Host interface {
+	// Listens reports whether a TCP socket listens at addr, assuming that it is this host's address.
+	Listens(addr netip.AddrPort) (bool, error)
+	// Owns reports whether ip is known to be an address of this host.
+	Owns(ip netip.Addr) bool
+}
+
+// Kernel is the real Host. The zero value is ready, and must be closed after use.
+type Kernel struct{ sockdiag.Conn }
+
+// Listens implements Host.
+func (k *Kernel) Listens(addr netip.AddrPort) (bool, error) {
+	// A lookup selects one socket of an SO_REUSEPORT group, and can miss if that socket is just
+	// closing. A second lookup confirms the result.
+	for range 2 {
+		_, err := k.Find(addr, netip.AddrPort{})
+		if !errors.Is(err, sockdiag.ErrNotFound) {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// Owns implements Host.
+func (*Kernel) Owns(ip netip.Addr) bool {
+	if ip.IsLoopback() {
+		return true
+	}
+	all, _ := net.InterfaceAddrs() // after an error, the instance is left to its probes
+	return slices.ContainsFunc(all, func(a net.Addr) bool {
+		prefix, err := netip.ParsePrefix(a.String())
+		return err == nil && prefix.Addr() == ip
+	})
+}

@@ -1,0 +1,87 @@
+package registry
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/portwatch"
+	"github.com/peerhq/peer/internal/checks"
+)
+
+// allowsPortWatch reports whether a closed port may give s a warning. An explicit fall above 1 asks
+// for short outages to be tolerated, and a held instance follows its process instead.
+func (s Service) allowsPortWatch() bool {
+	probed := slices.ContainsFunc(s.Checks, func(spec checks.Spec) bool { return spec.TTL == 0 })
+	tolerant := slices.ContainsFunc(s.Checks, func(spec checks.Spec) bool { return spec.Fall > 1 })
+	return probed && !tolerant && s.hold == nil
+}
+
+func (r *Registry) watchPorts(ctx context.Context) {
+	var kernel portwatch.Kernel
+	defer kernel.Close()
+	r.ports.Run(ctx, &kernel)
+}
+
+func (r *Registry) probesPassed(key string, began time.Time) {
+	if r.cfg.Dial == nil { // the kernel knows nothing about a custom network
+		r.ports.Passed(key, began)
+	}
+}
+
+// watchedAddr implements portwatch.Config.Addr. The instances of elections have no entry, so they
+// are never watched.
+func (r *Registry) watchedAddr(key string) netip.AddrPort {
+	e := r.host.Load().find(key)
+	if e == nil || !e.allowsPortWatch() {
+		return netip.AddrPort{}
+	}
+	if e.Addr == "" {
+		// Cluster.Self would scan all members at every poll.
+		for _, m := range r.announcer.cluster.View().Lookup(r.cfg.Node) {
+			if m.Self {
+				return netip.AddrPortFrom(m.Addr.Addr().Unmap(), e.Port)
+			}
+		}
+	}
+	ip, err := netip.ParseAddr(e.Addr)
+	if err != nil { // a host name may resolve differently for each caller
+		return netip.AddrPort{}
+	}
+	return netip.AddrPortFrom(ip.Unmap(), e.Port)
+}
+
+// replacements implements portwatch.Config.Replacements.
+func (r *Registry) replacements(key string) []netip.AddrPort {
+	s, ok := r.Service(key)
+	if !ok {
+		return nil
+	}
+	return r.cfg.Replacements(s.Service)
+}
+
+// CheckStatuses returns the status of each check of a service. While the service has a warning about
+// its port, that warning replaces the outdated results of its passing probes.
+func (r *Registry) CheckStatuses(key string) []checks.Status {
+	all := r.checks.Statuses(key)
+	warning, warned := r.ports.Warning(key)
+	for i, st := range all {
+		if warned && st.Health == checks.Passing && st.Kind != string(api.CheckTTL) {
+			all[i].Health = checks.Warning
+			all[i].Output = warning.Cause
+			all[i].Since = warning.Since
+		}
+	}
+	return all
+}
+
+// worstStatus returns the worst of CheckStatuses, or false if the service has no checks.
+func (r *Registry) worstStatus(key string) (checks.Status, bool) {
+	all := r.CheckStatuses(key)
+	if len(all) == 0 {
+		return checks.Status{}, false
+	}
+	return checks.Worst(all), true
+}
