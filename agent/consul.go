@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/describe"
 	"github.com/peerhq/peer/internal/naming"
 )
 
@@ -109,9 +111,9 @@ func (src consulSource) Instances(service string) ([]consul.Instance, uint64) {
 	var out []consul.Instance
 	if found := s.FindFold(service); found != nil {
 		for _, e := range found.Endpoints {
-			i := consulInstance(e)
+			i := src.instance(e)
 			if e.Restarting {
-				i.Reported = reportedInstance(found, e)
+				i.Reported = src.reportedInstance(found, e)
 			}
 			out = append(out, i)
 		}
@@ -120,10 +122,10 @@ func (src consulSource) Instances(service string) ([]consul.Instance, uint64) {
 }
 
 // reportedInstance returns what e's member currently reports for e, or nil.
-func reportedInstance(service *catalog.Service, e *catalog.Endpoint) *consul.Instance {
+func (src consulSource) reportedInstance(service *catalog.Service, e *catalog.Endpoint) *consul.Instance {
 	for _, reported := range service.ReportedOn(e.Member.Name) {
 		if reported.Service.Key() == e.Service.Key() {
-			return new(consulInstance(reported))
+			return new(src.instance(reported))
 		}
 	}
 	return nil
@@ -133,7 +135,7 @@ func reportedInstance(service *catalog.Service, e *catalog.Endpoint) *consul.Ins
 func (src consulSource) InstancesOn(n consul.Node) (out []consul.Instance) {
 	for _, service := range src.catalog.State().Services {
 		for _, e := range service.ReportedOn(n.Name) {
-			if i := consulInstance(e); i.Node.IP == n.IP && i.Node.Port == n.Port {
+			if i := src.instance(e); i.Node.IP == n.IP && i.Node.Port == n.Port {
 				out = append(out, i)
 			}
 		}
@@ -141,12 +143,12 @@ func (src consulSource) InstancesOn(n consul.Node) (out []consul.Instance) {
 	return out
 }
 
-func consulInstance(e *catalog.Endpoint) consul.Instance {
+func (src consulSource) instance(e *catalog.Endpoint) consul.Instance {
 	s := e.Service
 	i := consul.Instance{
 		ID: s.Key(), Service: s.Name, Node: consulNode(e.Member), Addr: s.Addr, Port: s.Port, Tags: s.Tags, Meta: s.Meta, Weight: e.Weight(),
 		Health: s.Health, Drain: consul.Drain{Enabled: s.Draining, Reason: s.DrainReason}, TaggedAddresses: s.TaggedAddresses,
-		Status: e.Status(),
+		Status: e.Status(), Output: src.output(e),
 	}
 	if e.Eligible() { // the owner of a shard is in rotation on a damped host too
 		i.Node.UnhealthyReason = ""
@@ -155,6 +157,19 @@ func consulInstance(e *catalog.Endpoint) consul.Instance {
 		i.Node.Drain = consul.Drain{}
 	}
 	return i
+}
+
+// output says why e is unhealthy, or where to look. It leaves out the output of checks, which can
+// differ each time and would wake blocking queries.
+func (src consulSource) output(e *catalog.Endpoint) string {
+	if !e.Unhealthy() {
+		return ""
+	}
+	hint := describe.HealthCause(e.Member.Name, nil)
+	if !e.Member.Self {
+		return hint
+	}
+	return cmp.Or(src.registry.CrashCause(e.Service.Key()), hint)
 }
 
 // ServicesChanged implements consul.Source.

@@ -36,7 +36,7 @@ func (mon *monitor) start() {
 	mon.elections = election.StartMonitor(mon.membership.resolver, mon.membership.cluster.Changed)
 	c := doctor.Config{
 		Settings: mon.cfg.doctorSettings(nil), Version: mon.cfg.Version, Cluster: mon.membership.cluster, Locks: mon.locks.client, Status: mon.Status, Members: mon.membership.Members,
-		Summary: func() api.Status { return mon.buildStatus(redisView{}) }, Dial: mon.cfg.Seams.CheckDial,
+		Summary: func() api.Status { return mon.buildStatus(redisView{}) }, Dial: mon.cfg.Seams.CheckDial, Services: mon.membership.catalog.KnownServices,
 	}
 	if mon.cfg.Reload != nil {
 		var disk diskqueue.Queue // a separate queue, so that a hung diagnosis delays no reload

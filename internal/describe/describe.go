@@ -3,7 +3,11 @@
 // the states.
 package describe
 
-import "github.com/peerhq/peer/agent/api"
+import (
+	"cmp"
+
+	"github.com/peerhq/peer/agent/api"
+)
 
 // Cause describes why a member is in a state, or returns "" if cause adds nothing to state. An
 // unknown cause is returned unchanged. addr is the member's advertised address.
@@ -67,4 +71,13 @@ func RestartingAgent(state api.State) string {
 		return "agent restarted"
 	}
 	return "agent " + string(state)
+}
+
+// HealthCause says why an instance on the host called node is not passing. Only that host has the
+// details in local, so without them HealthCause says where to look.
+func HealthCause(node string, local *api.LocalService) string {
+	if local == nil || local.Check == nil {
+		return "run `peer services --local` on " + node + " to see why"
+	}
+	return cmp.Or(local.Check.Output, "its "+string(local.Check.Kind)+" check gave no reason")
 }

@@ -102,6 +102,11 @@ func (e *Endpoint) hostDraining() bool {
 // isLastResort reports whether e is selected only when no healthy instance is left.
 func (e *Endpoint) isLastResort() bool { return e.Service.Health == checks.Warning }
 
+// Unhealthy reports whether e's health is warning or critical.
+func (e *Endpoint) Unhealthy() bool {
+	return e.Service.Health == checks.Warning || e.Service.Health == checks.Critical
+}
+
 // Addr returns the address at which e listens, without the port.
 func (e *Endpoint) Addr() string {
 	if e.Service.Addr != "" {

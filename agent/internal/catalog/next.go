@@ -14,6 +14,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/describe"
 	"github.com/peerhq/peer/selector"
 )
 
@@ -132,7 +133,7 @@ func (c *Catalog) explain(out *api.Next, s *selector.Selector[*Endpoint], q api.
 		for _, st := range s.Explain(want) {
 			e := st.Peer
 			seen[key{e.Member.Instance, e.id()}] = true
-			entry := e.explainEntry(st.Rank, st.Why)
+			entry := e.explainEntry(st.Rank, c.withHealthCause(e, st.Why))
 			if e.Restarting {
 				entry.Why = strings.TrimSuffix("its agent has just stopped and may be restarting; "+st.Why, "; ")
 			}
@@ -165,10 +166,25 @@ func (c *Catalog) explain(out *api.Next, s *selector.Selector[*Endpoint], q api.
 		}
 		for _, e := range endpoints {
 			if !seen[key{m.Instance, e.id()}] {
-				out.Explain = append(out.Explain, e.explainEntry(-1, e.IneligibleReason()))
+				out.Explain = append(out.Explain, e.explainEntry(-1, c.withHealthCause(e, e.IneligibleReason())))
 			}
 		}
 	}
+}
+
+// withHealthCause adds to why the reason why e is unhealthy, or where to find it.
+func (c *Catalog) withHealthCause(e *Endpoint, why string) string {
+	if !e.Unhealthy() || !election.Serving(&e.Member) {
+		return why
+	}
+	if e.isLastResort() { // IneligibleReason mentions only critical health
+		why = strings.TrimPrefix(why+"; health is warning", "; ")
+	}
+	var local *api.LocalService
+	if e.Member.Self {
+		local = c.cfg.LocalService(e.Service.Key())
+	}
+	return why + ": " + describe.HealthCause(e.Member.Name, local)
 }
 
 // explainEntry returns the entry for e in an explanation. rank is its position in the order of

@@ -177,6 +177,7 @@ func (d Drain) checks(c check, id, name string) []check {
 	c.Name = name
 	c.Type = maintenance
 	c.Status = critical
+	c.Output = ""
 	c.Notes = cmp.Or(d.Reason, "it is draining")
 	return []check{c}
 }
@@ -193,7 +194,7 @@ func (i Instance) maintenanceChecks() []check {
 // only the worst result of an instance's checks, not the individual results.
 func (i Instance) summaryCheck() check {
 	return check{
-		Node: i.Node.Name, CheckID: "service:" + i.ID, Name: "Service '" + i.Service + "' check", Status: i.Health,
+		Node: i.Node.Name, CheckID: "service:" + i.ID, Name: "Service '" + i.Service + "' check", Status: i.Health, Output: i.Output,
 		ServiceID: i.ID, ServiceName: i.Service, ServiceTags: orEmpty(i.Tags),
 	}
 }

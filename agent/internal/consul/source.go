@@ -39,6 +39,7 @@ type Instance struct {
 	Meta    map[string]string
 	Weight  int
 	Health  string // passing, warning or critical; "" if unchecked
+	Output  string // explains a Health of warning or critical
 	Drain   Drain
 	Status  rotation.Status
 

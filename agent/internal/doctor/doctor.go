@@ -78,6 +78,8 @@ type Config struct {
 	Status   func(context.Context) api.Status
 	Summary  func() api.Status // like Status, but without a scan of Redis; sent to other members
 	Members  func() api.Members
+	// Services lists the instances of all hosts. If it is nil, their health is not explained.
+	Services func() api.Services
 	// RereadSettings reads the settings as the agent would on a restart. If it is nil, the settings are
 	// not checked.
 	RereadSettings func() Settings
@@ -194,6 +196,9 @@ func (dr *Doctor) Diagnose(ctx context.Context, name string) (api.Diagnosis, err
 				wg.Go(func() { listenerChecker{dial: dr.cfg.Dial, hostAddrs: hostAddrs()}.check(ctx, d, m.Services) })
 			}
 		}
+	}
+	if dr.cfg.Services != nil {
+		d.noteUnhealthy(dr.cfg.Services().Services, name)
 	}
 	dr.checkMembers(ctx, d, s, members)
 	if name == "" {

@@ -445,6 +445,15 @@ func (r *Registry) LocalDetails(key string) *api.LocalService {
 	return out
 }
 
+// CrashCause says that a service's process has ended or that its port is closed, or returns "".
+func (r *Registry) CrashCause(key string) string {
+	if e := r.host.Load().find(key); e != nil && e.isAbandoned() {
+		return e.hold.status().Output
+	}
+	warning, _ := r.ports.Warning(key)
+	return warning.Cause
+}
+
 func checkStatus(st checks.Status) api.CheckStatus {
 	out := api.CheckStatus{
 		Kind: api.CheckKind(st.Kind), Target: st.Target, Health: api.ServiceHealth(st.Health), Output: st.Output, Since: st.Since.UTC(), TookMS: text.Millis(st.Took),

@@ -1,0 +1,32 @@
+package doctor
+
+import (
+	"slices"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/internal/describe"
+)
+
+// noteUnhealthy gives the cause for each unhealthy instance on this host, and says where to look
+// for the others. These are notes, because a service is a problem only once it is down. A non-empty
+// member restricts them to that member's instances.
+func (d *diagnosis) noteUnhealthy(services []api.ServiceGroup, member string) {
+	for _, service := range services {
+		var elsewhere []string
+		for _, i := range service.Instances {
+			unhealthy := i.Health == api.HealthWarning || i.Health == api.HealthCritical
+			selected := member == "" || member == i.Node
+			switch {
+			case !unhealthy || !selected:
+			case i.Self:
+				d.addNote("service "+service.Name, "the health of the instance %s is %s: %s", i.ID, i.Health, describe.HealthCause(i.Node, i.Local))
+			case i.State == api.StateAlive:
+				elsewhere = append(elsewhere, i.Node)
+			}
+		}
+		if len(elsewhere) > 0 {
+			d.addNote("service "+service.Name, "unhealthy on %s: run `peer services --local` there to see why", text.ShortList(slices.Compact(elsewhere)))
+		}
+	}
+}
