@@ -4,10 +4,12 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/portwatch"
+	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/checks"
 )
 
@@ -39,18 +41,26 @@ func (r *Registry) watchedAddr(key string) netip.AddrPort {
 		return netip.AddrPort{}
 	}
 	if e.Addr == "" {
-		// Cluster.Self would scan all members at every poll.
-		for _, m := range r.announcer.cluster.View().Lookup(r.cfg.Node) {
-			if m.Self {
-				return netip.AddrPortFrom(m.Addr.Addr().Unmap(), e.Port)
-			}
-		}
+		return netip.AddrPortFrom(r.advertisedIP(), e.Port)
 	}
 	ip, err := netip.ParseAddr(e.Addr)
 	if err != nil { // a host name may resolve differently for each caller
 		return netip.AddrPort{}
 	}
 	return netip.AddrPortFrom(ip.Unmap(), e.Port)
+}
+
+// advertisedIP returns this member's address. It is called for each port at every poll, so it avoids
+// Cluster.Self, which scans all members.
+func (r *Registry) advertisedIP() netip.Addr {
+	members := r.announcer.cluster.View().Members
+	first, _ := slices.BinarySearchFunc(members, r.cfg.Node, func(m cluster.Member, name string) int { return strings.Compare(m.Name, name) })
+	for _, m := range members[first:] {
+		if m.Self {
+			return m.Addr.Addr().Unmap()
+		}
+	}
+	return netip.Addr{}
 }
 
 // replacements implements portwatch.Config.Replacements.
