@@ -1,0 +1,71 @@
+package portwatch
+
+import (
+	"net"
+	"net/netip"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// Two listeners share a port with SO_REUSEPORT. The port is open until both have stopped listening.
+func TestKernelFindsListeners(t *testing.T) {
+	var kernel Kernel
+	defer kernel.Close()
+	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
+		return c.Control(func(fd uintptr) {
+			if err := unix.BindToDevice(int(fd), "lo"); err != nil { // hides wildcard listeners from the network
+				t.Error(err)
+			}
+			if err := unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1); err != nil {
+				t.Error(err)
+			}
+		})
+	}}
+	for _, tt := range []struct{ network, bind, lookup string }{
+		{"tcp4", "127.0.0.87:0", "127.0.0.87"},
+		{"tcp4", "0.0.0.0:0", "127.0.0.87"},
+		{"tcp", "[::]:0", "127.0.0.87"},
+		{"tcp6", "[::]:0", "::1"},
+		{"tcp6", "[::1]:0", "::1"},
+	} {
+		t.Run(tt.network+" "+tt.bind, func(t *testing.T) {
+			first, err := config.Listen(t.Context(), tt.network, tt.bind)
+			if err != nil {
+				t.Skipf("this host cannot listen there: %v", err)
+			}
+			defer first.Close()
+			second, err := config.Listen(t.Context(), tt.network, first.Addr().String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			addr := netip.AddrPortFrom(netip.MustParseAddr(tt.lookup), first.Addr().(*net.TCPAddr).AddrPort().Port())
+			for _, l := range []net.Listener{first, second} {
+				if listens, err := kernel.Listens(addr); !listens {
+					t.Errorf("the listener was not found: %v", err)
+				}
+				l.Close()
+			}
+			if listens, err := kernel.Listens(addr); listens || err != nil {
+				t.Errorf("after closing: got %v, %v", listens, err)
+			}
+		})
+	}
+}
+
+func TestKernelOwnsOnlyItsAddresses(t *testing.T) {
+	var kernel Kernel
+	all, err := net.InterfaceAddrs()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, a := range all {
+		if !kernel.Owns(netip.MustParsePrefix(a.String()).Addr()) {
+			t.Errorf("%s is not recognized", a)
+		}
+	}
+	if kernel.Owns(netip.MustParseAddr("203.0.113.87")) {
+		t.Error("another host's address counts as this host's")
+	}
+}

@@ -1,0 +1,101 @@
+package agent_test
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+// awaitText waits until the response to a GET request contains want.
+func awaitText(t *testing.T, addr, path, want string) {
+	t.Helper()
+	testenv.Eventually(t, path+" contains "+want, func() bool {
+		resp, err := http.Get("http://" + addr + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		body, err := io.ReadAll(resp.Body)
+		return err == nil && strings.Contains(string(body), want)
+	})
+}
+
+// awaitCause waits until each place where an operator looks says want about the service web.
+func awaitCause(t *testing.T, a *agent.Agent, want string) {
+	t.Helper()
+	awaitText(t, a.ConsulAddr(), "/v1/health/service/web", want)
+	awaitText(t, a.HTTPAddr(), "/v1/next?service=web&explain=true", want)
+	awaitText(t, a.HTTPAddr(), "/v1/doctor", want)
+	awaitText(t, a.HTTPAddr(), "/", want)
+}
+
+// A server stops between two probes. Only the service that has a replacement and no explicit fall
+// gets a warning, which ends when the server listens again.
+func TestClosedPortIsAWarning(t *testing.T) {
+	t.Parallel()
+	server, err := net.Listen("tcp", "127.0.0.88:0") // no other test can take a port at this address
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	addr := server.Addr().(*net.TCPAddr).AddrPort()
+	a := start(t, func(c *agent.Config) {
+		c.Consul.Addr = "127.0.0.1:0"
+		for name, fall := range map[string]int{"web": 0, "solo": 0, "tolerant": 3} {
+			check := agent.CheckConfig{TCP: addr.String(), Interval: time.Hour, Fall: fall}
+			c.Services = append(c.Services, agent.ServiceConfig{Name: name, Addr: addr.Addr().String(), Port: addr.Port(), Check: check})
+		}
+	})
+	for _, name := range []string{"web", "solo", "tolerant"} {
+		awaitText(t, a.ConsulAddr(), "/v1/health/service/"+name+"?passing", `"Node":"a"`)
+	}
+	b := start(t, func(c *agent.Config) {
+		c.Name = "b"
+		c.Join = []string{a.Members().Members[0].Addr}
+		c.Consul.Addr = "127.0.0.1:0"
+		c.Services = []agent.ServiceConfig{{Name: "web", Addr: "127.0.0.88", Port: 1}, {Name: "tolerant", Addr: "127.0.0.88", Port: 1}}
+	})
+	awaitText(t, a.ConsulAddr(), "/v1/health/service/web?passing", `"Node":"b"`)
+
+	server.Close()
+	cause := fmt.Sprint("nothing listens on port ", addr.Port())
+	awaitCause(t, a, cause)
+	awaitText(t, a.ConsulAddr(), "/v1/agent/checks", cause)
+	awaitCause(t, b, "peer services --local")
+	for name, want := range map[string]api.ServiceHealth{"web": api.HealthWarning, "solo": api.HealthPassing, "tolerant": api.HealthPassing} {
+		group, err := client(t, a).Service(t.Context(), name, api.ServicesQuery{})
+		if err != nil || group.Instances[0].Health != want || !group.Instances[0].Eligible {
+			t.Errorf("%s: got %+v, %v, want it eligible and %s", name, group.Instances, err, want)
+		}
+	}
+
+	restarted, err := net.Listen("tcp", addr.String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer restarted.Close()
+	awaitText(t, b.ConsulAddr(), "/v1/health/service/web?passing", `"Node":"a"`)
+}
+
+func TestEndedProcessIsExplained(t *testing.T) {
+	t.Parallel()
+	a := start(t, func(c *agent.Config) { c.Consul.Addr = "127.0.0.1:0" })
+	hold, err := http.Post("http://"+a.HTTPAddr()+"/v1/services/web/hold", "application/json", strings.NewReader(`{"port":8000}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := hold.Body.Read(make([]byte, 1)); err != nil { // the confirmation
+		t.Error(err)
+	}
+	hold.Body.Close()
+	awaitCause(t, a, "its process has ended")
+	awaitText(t, a.ConsulAddr(), "/v1/agent/checks", "its process has ended")
+}
