@@ -5,11 +5,15 @@ package commandtest
 import (
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"os/exec"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
@@ -69,4 +73,49 @@ func TestRollingRestartStopsAtACrashingVersion(t *testing.T) {
 	fixed.Store(true)
 	testenv.Eventually(t, "the second host is restarted", func() bool { return len(restarted.lines()) == 2 })
 	testenv.Eventually(t, "both are back", func() bool { return inRotation(restarted.lines()[1]) == 2 })
+}
+
+// The other host's instance has a warning, as it does after a crash. The script leaves a passing
+// local instance alone, but restarts an unhealthy one.
+func TestRollingRestartWaitsForAWarning(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	requireTool(t, "curl")
+	web := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	t.Cleanup(web.Close)
+	services := []agent.ServiceConfig{{Name: "web", Port: 8080, Check: agent.CheckConfig{TTL: time.Hour}}}
+	local := startAgent(t, "a", func(c *agent.Config) { c.Services = services })
+	other := startAgent(t, "b", func(c *agent.Config) {
+		c.Join = []string{local.GossipAddr()}
+		c.Services = services
+	})
+	socket := "PEER_HTTP_ADDR=unix://" + local.Socket()
+	report := func(host *agent.Agent, name string, health api.ServiceHealth) {
+		if err := agentClient(t, host).Pass(t.Context(), "web", api.PassRequest{Health: health}); err != nil {
+			t.Fatal(err)
+		}
+		want := name + " is " + string(health)
+		testenv.Eventually(t, want, func() bool {
+			_, out, _ := runInProcess(t, []string{socket}, "services", "-o", "template={{range .instances}}{{.node}} is {{.health}} {{end}}", "web")
+			return strings.Contains(out, want)
+		})
+	}
+	for _, tt := range []struct {
+		local, other api.ServiceHealth
+		want         string
+	}{
+		{api.HealthPassing, api.HealthPassing, "restarted"},
+		{api.HealthPassing, api.HealthWarning, "not now: web is out of rotation on b."},
+		{api.HealthWarning, api.HealthWarning, "restarted"},
+		{api.HealthCritical, api.HealthWarning, "restarted"},
+	} {
+		report(local, "a", tt.local)
+		report(other, "b", tt.other)
+		cmd := exec.CommandContext(t.Context(), "../examples/rolling-restart/restart-web")
+		cmd.Env = append(os.Environ(), socket, "PAUSE=0", "MIN_HEALTHY=0", "RESTART=echo restarted", "HEALTH="+web.URL)
+		out, _ := cmd.CombinedOutput()
+		if !strings.Contains(string(out), tt.want) {
+			t.Errorf("local %s, other %s: got %q, want %q", tt.local, tt.other, out, tt.want)
+		}
+	}
 }
