@@ -48,8 +48,13 @@ func (e exampleCopy) run(prefix string) {
 	if line == "" {
 		e.w.Fatalf("no line of the README begins with %q", prefix)
 	}
-	_, err = io.WriteString(e.shell, "{ "+line+"\n} </dev/null &\n")
-	noError(e.w, err)
+	typeLine(e.w, e.shell, "{ "+line+"\n} </dev/null &")
+}
+
+// typeLine sends a command to a shell, without waiting for it to run.
+func typeLine(w *World, shell io.Writer, line string) {
+	_, err := io.WriteString(shell, line+"\n")
+	noError(w, err)
 }
 
 // startShell starts a shell on n in dir, and returns its input. A PID namespace ends its children

@@ -83,7 +83,8 @@ type webSite struct {
 	lostConnections int
 }
 
-func startWebSite(w *World) *webSite {
+// startWebSite starts the site. Each of edits is a shell command that runs in the copy of each proxy's example.
+func startWebSite(w *World, edits ...string) *webSite {
 	w.StartRedis()
 	var apps []*webApp
 	var seeds []string
@@ -92,7 +93,7 @@ func startWebSite(w *World) *webSite {
 		seeds = append(seeds, n.Addr())
 		apps = append(apps, startWebApp(w, n))
 	}
-	return &webSite{w: w, apps: apps, victim: apps[2], proxies: startProxies(w, seeds)}
+	return &webSite{w: w, apps: apps, victim: apps[2], proxies: startProxies(w, seeds, edits)}
 }
 
 // crash kills the victim, and waits until its check or gossip has taken it out of rotation.
@@ -228,7 +229,7 @@ func (p *proxy) unexpectedFailures(crashedAt time.Time) []failedRequest {
 }
 
 // startProxies starts each proxy on a host of its own, with the commands of its README.
-func startProxies(w *World, seeds []string) (proxies []*proxy) {
+func startProxies(w *World, seeds, edits []string) (proxies []*proxy) {
 	var n *Node
 	for _, name := range []string{"haproxy", "nginx", "traefik"} {
 		if _, err := exec.LookPath(name); err != nil {
@@ -236,6 +237,9 @@ func startProxies(w *World, seeds []string) (proxies []*proxy) {
 		}
 		n = w.Start(testcluster.Spec{Name: name, Redis: true, Join: seeds, Env: []string{"PEER_DNS_ADDR=127.0.0.1:8600", "PEER_CONSUL_ADDR=127.0.0.1:8500"}})
 		example := copyExampleTo(w, n, name)
+		for _, edit := range edits {
+			typeLine(w, example.shell, edit)
+		}
 		if name == "nginx" {
 			example.run("NGINX_COMMAND=")
 			w.Eventually(time.Minute, "the upstreams are written", func() error {

@@ -19,5 +19,6 @@ providers:
     endpoint:
       address: 127.0.0.1:8500
     refreshInterval: 1s        # not watch: true, which stops for many seconds after each restart of the agent
+    # strictChecks: [passing]  # also drops instances with a warning, even the last one; see README.md
     exposedByDefault: true     # false: only services with the tag traefik.enable=true
     defaultRule: "Host(`{{ .Name }}.localhost`)"
