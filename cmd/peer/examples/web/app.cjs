@@ -109,6 +109,8 @@ async function main() {
   await announcement.close();
   server.close();
   await once(server, "close");
+  // pm2 may just have passed this worker a connection, which would hang if the worker exited before returning it.
+  await sleep(500);
 }
 
 main().then(
