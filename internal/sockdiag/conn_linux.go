@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"os"
 	"syscall"
-	"unsafe"
 )
 
 const (
@@ -34,25 +33,15 @@ func (c *Conn) Find(local, remote netip.AddrPort) (Socket, error) {
 		c.fd = fd
 		c.open = true
 	}
-	if _, err := c.transfer(syscall.SYS_WRITE, c.request(local, remote)); err != nil {
+	if _, err := syscall.Write(c.fd, c.request(local, remote)); err != nil {
 		return Socket{}, os.NewSyscallError("write", err)
 	}
-	n, err := c.transfer(syscall.SYS_READ, c.buf[:]) // the kernel has replied during the write
+	n, err := syscall.Read(c.fd, c.buf[:]) // the kernel has replied during the write
 	if err != nil {
 		c.Close() // a late reply must not be taken for that of the next lookup
 		return Socket{}, os.NewSyscallError("read", err)
 	}
 	return parseReply(c.buf[:n])
-}
-
-// transfer reads or writes buf. The socket is non-blocking, so the call can bypass Go's scheduler,
-// which would wake its monitor thread for every poll of an idle agent.
-func (c *Conn) transfer(call uintptr, buf []byte) (int, error) {
-	n, _, errno := syscall.RawSyscall(call, uintptr(c.fd), uintptr(unsafe.Pointer(&buf[0])), uintptr(len(buf)))
-	if errno != 0 {
-		return 0, errno
-	}
-	return int(n), nil
 }
 
 // Close closes the netlink socket, if it is open.

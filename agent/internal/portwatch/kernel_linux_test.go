@@ -1,12 +1,10 @@
 package portwatch
 
 import (
-	"context"
 	"net"
 	"net/netip"
 	"syscall"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -69,23 +67,5 @@ func TestKernelOwnsOnlyItsAddresses(t *testing.T) {
 	}
 	if kernel.Owns(netip.MustParseAddr("203.0.113.87")) {
 		t.Error("another host's address counts as this host's")
-	}
-}
-
-// An interrupted sleep does not shorten the next ones.
-func TestTimerIsReusable(t *testing.T) {
-	var kernel Kernel
-	defer kernel.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-	defer cancel()
-	if kernel.SleepUntil(ctx, time.Now().Add(time.Hour)) {
-		t.Error("the interrupted sleep reported success")
-	}
-	for range 3 {
-		end := time.Now().Add(5 * time.Millisecond)
-		kernel.timer.trySleep(t.Context(), 5*time.Millisecond)
-		if early := time.Until(end); early > 0 {
-			t.Errorf("woke up %v early", early)
-		}
 	}
 }

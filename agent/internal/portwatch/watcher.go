@@ -50,17 +50,17 @@ type Warning struct {
 // Watcher watches the ports of this host's instances. It is safe for concurrent use.
 type Watcher struct {
 	cfg   Config
+	wake  chan struct{}
 	ports map[string]*port // by key; only Run uses it
 
 	mu       sync.Mutex
 	passes   map[string]time.Time // the calls of Passed that Run has not handled yet
-	wake     func()               // interrupts the sleep of Run
 	warnings map[string]Warning
 }
 
 // New returns a Watcher, which does nothing until Run is called.
 func New(cfg Config) *Watcher {
-	return &Watcher{cfg: cfg, wake: func() {}, ports: map[string]*port{}, warnings: map[string]Warning{}}
+	return &Watcher{cfg: cfg, wake: make(chan struct{}, 1), ports: map[string]*port{}, warnings: map[string]Warning{}}
 }
 
 // Passed records that all probes of an instance have passed, the earliest of which started at began.
@@ -71,7 +71,10 @@ func (w *Watcher) Passed(key string, began time.Time) {
 		w.passes = map[string]time.Time{}
 	}
 	w.passes[key] = began
-	w.wake()
+	select {
+	case w.wake <- struct{}{}:
+	default: // a signal is pending already
+	}
 }
 
 // Warning returns the warning of an instance, and whether it has one.
@@ -85,28 +88,28 @@ func (w *Watcher) Warning(key string) (Warning, bool) {
 // Run watches until ctx is done. It runs no timer while there is nothing to watch. The warnings
 // outlast it, so that a stopping agent does not announce a closed port as passing.
 func (w *Watcher) Run(ctx context.Context, host Host) {
-	var nextPoll time.Time
-	for ctx.Err() == nil {
-		if len(w.ports) == 0 {
-			nextPoll = time.Now().Add(pollInterval)
-		}
-		untilPass, wake := context.WithCancel(ctx)
-		for key, began := range w.takePasses(wake) {
-			w.handlePass(host, key, began)
-		}
-		for len(w.ports) > 0 && host.SleepUntil(untilPass, nextPoll) {
+	var due <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.wake:
+			for key, began := range w.takePasses() {
+				w.handlePass(host, key, began)
+			}
+		case <-due:
+			due = nil
 			w.poll(host)
-			nextPoll = time.Now().Add(pollInterval)
 		}
-		<-untilPass.Done()
+		if due == nil && len(w.ports) > 0 {
+			due = time.After(pollInterval)
+		}
 	}
 }
 
-// takePasses returns the pending passes, and arranges for the next one to call wake.
-func (w *Watcher) takePasses(wake func()) map[string]time.Time {
+func (w *Watcher) takePasses() map[string]time.Time {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.wake = wake
 	passes := w.passes
 	w.passes = nil
 	return passes

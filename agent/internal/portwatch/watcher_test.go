@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-
-	"github.com/peerhq/peer/internal/retry"
 )
 
 var (
@@ -44,10 +42,6 @@ func (w *world) Listens(netip.AddrPort) (bool, error) {
 }
 
 func (w *world) Owns(netip.Addr) bool { return !w.foreign }
-
-func (*world) SleepUntil(ctx context.Context, t time.Time) bool {
-	return retry.Sleep(ctx, time.Until(t))
-}
 
 func (w *world) sleep(d time.Duration) {
 	w.mu.Unlock()
@@ -123,7 +117,7 @@ func TestRules(t *testing.T) {
 		"lookups are forbidden":       "forbid pass close ok",
 		"lookups fail while open":     "pass forbid ok",
 		"lookups fail while closed":   "pass close warned forbid open warned pass ok",
-		"only instance":               "alone pass close ok with-remote ok 5s 5s ok open ok close warned",
+		"only instance":               "alone pass close ok with-remote 5s ok open ok close warned",
 		"the other instance follows":  "pass close warned alone 5s warned",
 		"two ports of one server":     "with-sibling pass sibling-pass close ok",
 		"deregistered":                "pass close warned deregister ok",
