@@ -8,7 +8,7 @@ import (
 )
 
 func TestReplacementsAreInRotation(t *testing.T) {
-	web := cluster.Service{Name: "web", Port: 80, Health: "passing"}
+	web := cluster.Service{Name: "web", Port: 80, Health: "passing", Tags: []string{"primary"}}
 	for name, tt := range map[string]struct {
 		change func(*cluster.Member)
 		want   int
@@ -16,6 +16,8 @@ func TestReplacementsAreInRotation(t *testing.T) {
 		"passing":          {func(*cluster.Member) {}, 1},
 		"unchecked":        {func(m *cluster.Member) { m.Services[0].Health = "" }, 1},
 		"host name":        {func(m *cluster.Member) { m.Services[0].Addr = "b.example" }, 1},
+		"further tag":      {func(m *cluster.Member) { m.Services[0].Tags = []string{"v2", "primary"} }, 1},
+		"different tag":    {func(m *cluster.Member) { m.Services[0].Tags = []string{"replica"} }, 0},
 		"warning":          {func(m *cluster.Member) { m.Services[0].Health = "warning" }, 0},
 		"critical":         {func(m *cluster.Member) { m.Services[0].Health = "critical" }, 0},
 		"drained":          {func(m *cluster.Member) { m.Services[0].Draining = true }, 0},
