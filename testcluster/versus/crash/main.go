@@ -5,10 +5,10 @@
 //	crash [-n TRIALS] [-only ROW] PEER CONSUL
 //
 // Each row starts ten agents on loopback, with default timing. One of Consul's agents is its only
-// server. Each trial starts an application that registers a service of its own, waits until all
-// agents list it as passing, and sends it SIGKILL. The result is the time until the last agent
-// stops listing it. Both products are observed in the same way, with a blocking query for
-// /v1/health/service/NAME?passing on each agent.
+// server. Each trial starts two instances of a service of its own on different agents, waits until
+// all agents list both as passing, and sends one of them SIGKILL. The result is the time until the
+// last agent stops listing it. Both products are observed in the same way, with a blocking query
+// for /v1/health/service/NAME?passing on each agent.
 //
 // The trials of a row overlap, but their kills are spread evenly over one check interval.
 package main
@@ -123,17 +123,21 @@ func measureRow(r row, binary string, trials int) (times []time.Duration, err er
 }
 
 // measureTrial kills an application that has been in rotation for lifetime, and returns the time
-// until no agent lists it.
+// until no agent lists it. A second instance of the service stays healthy.
 func measureTrial(c *cluster, r row, trial int, lifetime time.Duration) (time.Duration, error) {
 	service := fmt.Sprint("app", trial)
-	home := c.hosts[(trial+1)%hostCount] // Consul's server comes last
-	application, err := c.start("/proc/self/exe", applicationArg, service, r.method, home.registerURL+r.path, r.body)
-	if err != nil {
-		return 0, err
-	}
 	passing := "/v1/health/service/" + service + "?passing"
-	if _, _, err := c.awaitAll(passing, 1); err != nil {
-		return 0, err
+	var application *os.Process // the instance that starts last
+	for i := range 2 {
+		home := c.hosts[(trial+i)%hostCount] // Consul's server is the last to lose an instance
+		var err error
+		application, err = c.start("/proc/self/exe", applicationArg, service, r.method, home.registerURL+r.path, r.body)
+		if err != nil {
+			return 0, err
+		}
+		if _, _, err := c.awaitAll(passing, i+1); err != nil {
+			return 0, err
+		}
 	}
 	killed := make(chan time.Time, 1)
 	timer := time.AfterFunc(lifetime, func() {
@@ -143,7 +147,7 @@ func measureTrial(c *cluster, r row, trial int, lifetime time.Duration) (time.Du
 		}
 	})
 	defer timer.Stop()
-	first, last, err := c.awaitAll(passing, 0)
+	first, last, err := c.awaitAll(passing, 1)
 	if err != nil {
 		return 0, err
 	}
