@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"runtime"
 	"sync"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 var errEnough = errors.New("had enough")
@@ -259,5 +261,53 @@ func TestDeadlinesOfOthers(t *testing.T) {
 	wg.Wait()
 	if n := down.Load(); n > 0 {
 		t.Errorf("Redis was called down %d times", n)
+	}
+}
+
+// Redis pauses, and a caller gives up at a random time while others release their locks. That
+// caller returns during the pause, and every release succeeds.
+func TestCancellationFailsNoOtherCall(t *testing.T) {
+	t.Run("brief", func(t *testing.T) { cancelAmongReleases(t, 10) })
+	t.Run("stress", func(t *testing.T) {
+		slow.Full(t)
+		cancelAmongReleases(t, 500)
+	})
+}
+
+func cancelAmongReleases(t *testing.T, rounds int) {
+	const holders = 40 // enough for several batches in flight
+	s := locktest.StartRedis(t)
+	c := s.Client(t, locktest.WithMinuteTTL)
+	random := rand.New(rand.NewPCG(1, 2))
+	var failed atomic.Int32
+	for round := range rounds {
+		var locks []*lockclient.Lock
+		for i := range holders {
+			locks = append(locks, locktest.Must[*lockclient.Lock](t)(c.Acquire(t.Context(), fmt.Sprint("order-", i))))
+		}
+		s.Pause()
+		var releases sync.WaitGroup
+		for _, l := range locks {
+			delay := time.Duration(random.Int64N(int64(5 * time.Millisecond)))
+			releases.Go(func() {
+				time.Sleep(time.Millisecond + delay)
+				if err := l.Release(t.Context()); err != nil {
+					failed.Add(1)
+					t.Log(err)
+				}
+			})
+		}
+		patience := time.Duration(random.Int64N(int64(20 * time.Millisecond)))
+		ctx, cancel := context.WithTimeoutCause(t.Context(), patience, errEnough)
+		_, err := c.Acquire(ctx, fmt.Sprint("impatient-", round))
+		cancel()
+		s.Resume()
+		releases.Wait()
+		if err != nil && !errors.Is(err, errEnough) { // Redis may respond before the signal stops it
+			t.Errorf("the cancelled call: got %v, want the cause of its context", err)
+		}
+	}
+	if n := failed.Load(); n > 0 {
+		t.Errorf("%d of %d releases failed", n, rounds*holders)
 	}
 }

@@ -9,12 +9,16 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
-// A free lock takes few allocations, also under a context that can end. A call takes more after a
-// slow reply, so the best of many short rounds counts.
+// A free lock takes few allocations. Under a context that can end, each of its two calls takes four
+// more, for a goroutine and a channel. So does any call after a slow reply, which is why the best
+// of many short rounds counts.
 func TestAllocationsOfAPair(t *testing.T) {
-	const most = 30
 	c := locktest.StartRedis(t).Client(t)
 	for name, ctx := range map[string]context.Context{"no end": context.Background(), "can end": t.Context()} {
+		most := 30.0
+		if ctx.Done() != nil {
+			most += 2 * 4
+		}
 		pair := func() {
 			l, err := c.Acquire(ctx, "demo")
 			if err == nil {
@@ -30,7 +34,7 @@ func TestAllocationsOfAPair(t *testing.T) {
 		}
 		t.Logf("%s: %v", name, best)
 		if best > most {
-			t.Errorf("%s: %v allocations, want %d at most", name, best, most)
+			t.Errorf("%s: %v allocations, want %v at most", name, best, most)
 		}
 	}
 }

@@ -46,7 +46,6 @@ type Server struct {
 	openingSpare atomic.Bool   // OpenSpareConn is opening a connection
 	outage       outageTracker // whether the server is down, and since when
 	waits        waitQueue     // callers of Replicate that need a WAIT command
-	inline       inlineWatch   // interrupts a call that runs on its caller's goroutine
 
 	mu          sync.Mutex
 	queues      [2][]*call   // calls that are not sent yet, by lane
@@ -157,7 +156,7 @@ func (s *Server) startBatch(bt *batch) {
 	if bt != nil {
 		s.b.tasks.Go(func() {
 			for next := bt; next != nil; {
-				next = s.runBatch(next.ctx, next)
+				next = s.runBatch(next)
 			}
 		})
 	}
@@ -260,8 +259,9 @@ func (s *Server) needsSource(c *call) bool {
 }
 
 // runBatch sends bt, passes on its results, and returns the next batch of its lane.
-func (s *Server) runBatch(ctx context.Context, bt *batch) *batch {
+func (s *Server) runBatch(bt *batch) *batch {
 	b := s.b
+	ctx := bt.ctx
 	first := bt.calls[0]
 	rdb := b.rdb
 	if b.cfg.Redis != nil && len(bt.calls) == 1 {

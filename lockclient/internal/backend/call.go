@@ -80,11 +80,11 @@ func (b *Backend) Do(ctx context.Context, cmd Command, grace time.Duration) Resu
 // do queues cmd on s, and waits for its result, at most until grace after ctx is done.
 func (s *Server) do(ctx context.Context, cmd Command, probeAfter, grace time.Duration) Result {
 	c := &call{Command: cmd, server: s, callerCtx: ctx, queuedAt: time.Now(), probeAfter: probeAfter}
-	if bt, alone := s.enqueue(c); alone && s.mayInline(ctx) {
-		s.runInline(bt, grace)
-	} else {
-		s.startBatch(bt)
+	bt, alone := s.enqueue(c)
+	if alone && s.mayInline(ctx) {
+		bt = s.runBatch(bt)
 	}
+	s.startBatch(bt)
 	if done := s.doneChan(c); done != nil {
 		if _, err := s.b.await(ctx, done, grace); err != nil {
 			s.abandon(c, err)
