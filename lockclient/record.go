@@ -95,7 +95,8 @@ const maxSchedule = 1000
 // periodically, or its record expires.
 //
 // The history keeps 100 runs of a name, for 40 days, and 10,000 names or 16 MB in all. The newest
-// run and the last successful run of a name are kept until the name itself is evicted.
+// run and the last successful run of a name are kept until the name itself is evicted. Periodic
+// jobs and elections that have a summary (see RunSummaries) are evicted last.
 func (c *Client) RecordRun(ctx context.Context, r RunReport) error {
 	report, err := r.encode(c.cfg.Node)
 	if err != nil || c.cfg.NoHistory {

@@ -19,8 +19,9 @@ type RunSummary struct {
 }
 
 // RunSummaries returns the summaries of at most 200 names, in one round trip. Beyond that number,
-// Redis drops the names that have run only once, then those of KindJob, and among equals the least
-// recently used.
+// Redis drops the names that have run only once, then those of KindJob and KindSlots, and among
+// equals the least recently used. Running elections are dropped after all others, except for jobs
+// with a RunReport.Expect, which are dropped last.
 func (c *Client) RunSummaries(ctx context.Context) ([]RunSummary, error) {
 	texts, err := c.evalStrings(ctx, script.HistoryOf(c.cfg.Prefix).Summaries())
 	if err != nil {

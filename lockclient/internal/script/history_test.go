@@ -1,6 +1,7 @@
 package script_test
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -33,9 +34,17 @@ func newSmallHistory(t *testing.T) *smallHistory {
 
 func (h *smallHistory) run(name, kind, exitCode string) {
 	h.t.Helper()
+	h.record(script.Report{Name: name, Kind: kind, Outcome: "exited", ExitCode: exitCode})
+}
+
+// record records r as a new run, one second after the previous one.
+func (h *smallHistory) record(r script.Report) {
+	h.t.Helper()
 	h.now = h.now.Add(time.Second)
 	h.server.SetTime(h.now)
-	call := h.Record(script.Report{Name: name, Group: name, Kind: kind, Fence: uint64(h.now.UnixMicro()), Outcome: "exited", ExitCode: exitCode})
+	r.Group = cmp.Or(r.Group, r.Name)
+	r.Fence = uint64(h.now.UnixMicro())
+	call := h.Record(r)
 	if reply, err := h.rdb.Do(h.t.Context(), call.Args...).Result(); reply != int64(1) {
 		h.t.Fatal(reply, err)
 	}
@@ -120,6 +129,66 @@ func TestNamesThatRanOncePushOutNoneThatRecur(t *testing.T) {
 		if got, want := h.members("groups"), []string{"order-19", "deploy", "nightly", "scheduler"}; !slices.Equal(got, want) {
 			t.Errorf("after a flood of the kind %s: got %q, want %q", kind, got, want)
 		}
+	}
+}
+
+// Many names run twice each. An expected job and the running elections keep their summaries and
+// their runs, and the newest name is still recorded.
+func TestShortLivedNamesLeaveWatchedOnes(t *testing.T) {
+	for _, kind := range []string{"job", "slots", "periodic", "leader"} {
+		h := newSmallHistory(t)
+		h.record(script.Report{Name: "nightly", Kind: "periodic", Expect: time.Hour})
+		h.run("nightly", "job", "0") // a manual run keeps the expectation
+		h.record(script.Report{Name: "scheduler", Kind: "leader"})
+		h.record(script.Report{Name: "mail/0", Group: "mail", Kind: "shard"})
+		for i := range 20 {
+			h.run(fmt.Sprint("nightly/", i/2), kind, "0") // these only look like shards
+		}
+		if got, want := h.members("groups"), []string{"nightly/9", "scheduler", "mail", "nightly"}; !slices.Equal(got, want) {
+			t.Errorf("%s: got the summaries %q, want %q", kind, got, want)
+		}
+		want := []string{"nightly", "scheduler", "mail/0", "nightly/5", "nightly/6", "nightly/7", "nightly/8", "nightly/9"}
+		if got := h.members("names"); !slices.Equal(got, want) {
+			t.Errorf("%s: got the names %q, want %q", kind, got, want)
+		}
+	}
+}
+
+func TestSemaphoresLeaveAPeriodicJob(t *testing.T) {
+	h := newSmallHistory(t)
+	h.run("nightly", "periodic", "0")
+	h.run("nightly", "periodic", "0")
+	for i := range 20 {
+		h.run(fmt.Sprint("tenant-", i/2), "slots", "0")
+	}
+	if groups, runs := h.members("groups"), h.exitCodes("nightly"); !slices.Contains(groups, "nightly") || len(runs) != 2 {
+		t.Errorf("the summaries are %q, and nightly has %d runs", groups, len(runs))
+	}
+}
+
+// An election has more shards than the history has names. Jobs are recorded all the same.
+func TestShardsLeaveSpaceForJobs(t *testing.T) {
+	h := newSmallHistory(t)
+	h.record(script.Report{Name: "nightly", Kind: "periodic", Expect: time.Hour})
+	for i := range 10 {
+		h.record(script.Report{Name: fmt.Sprint("mail/", i), Group: "mail", Kind: "shard"})
+	}
+	h.run("deploy", "job", "0")
+	want := []string{"nightly", "mail/4", "mail/5", "mail/6", "mail/7", "mail/8", "mail/9", "deploy"}
+	if got := h.members("names"); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestExpiredSummariesGiveWay(t *testing.T) {
+	h := newSmallHistory(t)
+	for i := range h.MaxGroups {
+		h.record(script.Report{Name: fmt.Sprint("retired-", i), Kind: "periodic", Expect: time.Hour})
+	}
+	h.now = h.now.Add(h.Retention)
+	h.run("deploy", "job", "0")
+	if groups := h.members("groups"); !slices.Contains(groups, "deploy") {
+		t.Errorf("groups: %q", groups)
 	}
 }
 

@@ -67,21 +67,65 @@ local function evict(lock_name)
   for key = 2, 4 do redis.call('ZREM', KEYS[key], lock_name) end
 end
 
--- evict_one evicts the least recently written name. It picks among the names with one run while
--- these are over a quarter of all, so that a flood of them does not evict the others.
-local function evict_one()
-  local key = redis.call('ZCARD', KEYS[4]) * 4 > redis.call('ZCARD', KEYS[2]) and 4 or 2
-  evict(redis.call('ZRANGE', KEYS[key], 0, 0)[1])
+local function load_summary(of_group)
+  local text = redis.call('HGET', KEYS[1], '\t' .. of_group) or ''
+  local stored_kind, success, changes, written = string.match(text, '^(%a+)\t(%d+)\t(%d+)\t(%d+)')
+  return {kind = stored_kind, success = tonumber(success or 0), changes = tonumber(changes or 0), written = tonumber(written or 0)}
 end
 
--- make_room evicts expired names, and enforces the limits on names and bytes. The largest history
--- is shortened first, so that a crash loop does not evict other names.
-local function make_room()
+local is_sharded = {} -- by group; saves reading one summary for each of a thousand shards
+
+-- election_of returns the sharded election that lock_name belongs to, if it has a summary; or nil.
+local function election_of(lock_name)
+  local election = string.match(lock_name, '^(.*)/%d+$')
+  if not election then return nil end
+  if is_sharded[election] == nil then is_sharded[election] = load_summary(election).kind == 'shard' end
+  return is_sharded[election] and election or nil
+end
+
+-- is_watched reports whether the agents report the problems of a group of this kind.
+local function is_watched(group_kind)
+  return group_kind == 'periodic' or group_kind == 'leader' or group_kind == 'shard'
+end
+
+-- oldest_unwatched returns the least recently written name in key that the agents do not watch.
+-- Watched shards could fill the whole history, so the oldest gives way once they take half of it.
+local function oldest_unwatched(key)
+  local page, shards = 32, {}
+  for first = 0, redis.call('ZCARD', key) - 1, page do
+    for _, lock_name in ipairs(redis.call('ZRANGE', key, first, first + page - 1)) do
+      if election_of(lock_name) then
+        shards[#shards + 1] = lock_name
+        if #shards > max_names / 2 then return shards[1] end
+      elseif not is_watched(load_summary(lock_name).kind) then
+        return lock_name
+      end
+    end
+  end
+  return shards[1] or redis.call('ZRANGE', key, 0, 0)[1]
+end
+
+-- evict_one evicts a name. It picks among the names with one run while these are over a quarter of
+-- all, so that a flood of them does not evict the others.
+local function evict_one()
+  local key = redis.call('ZCARD', KEYS[4]) * 4 > redis.call('ZCARD', KEYS[2]) and 4 or 2
+  evict(oldest_unwatched(KEYS[key]))
+end
+
+-- evict_expired evicts expired names. A summary that has expired with its name loses its rank.
+local function evict_expired()
   for _ = 1, 8 do -- each call adds one name at most
     local oldest = redis.call('ZRANGE', KEYS[2], 0, 0, 'WITHSCORES')
     if tonumber(oldest[2]) > now - keep_ms then break end
     evict(oldest[1])
+    local its_group = election_of(oldest[1]) or oldest[1]
+    if load_summary(its_group).written <= now - keep_ms then redis.call('ZADD', KEYS[5], 'XX', 0, its_group) end
   end
+end
+
+-- make_room enforces the limits on names and bytes. The largest history is shortened first, so that
+-- a crash loop does not evict other names.
+local function make_room()
   if redis.call('ZCARD', KEYS[2]) > max_names then evict_one() end
   while total_bytes > max_bytes and redis.call('ZCARD', KEYS[2]) > 1 do
     local largest = redis.call('ZRANGE', KEYS[3], -1, -1)[1]
@@ -143,19 +187,36 @@ local function upsert_run(runs)
   return index == 1 and #runs > 1 and runs[2].node ~= node
 end
 
+-- expects_next_run reports whether a stated deadline for the next run is in force.
+local function expects_next_run(runs)
+  for _, run in ipairs(runs) do
+    local stated, kept = stored_expectation(run)
+    if stated then return string.match(kept, '^[1-9]') ~= nil end
+  end
+  return false
+end
+
+-- summary_rank returns the rank of the group's summary. The lowest rank is evicted first. Releases
+-- up to v0.7.0 write ranks 0 to 3 only.
+local function summary_rank(runs)
+  local is_election = kind == 'leader' or kind == 'shard'
+  if kind == 'periodic' and expects_next_run(runs) then return 5 end
+  if is_election and runs[1].ended == 0 then return 4 end
+  local unfinished = is_election and not last_success(runs)
+  local recurs = #runs > 1 or unfinished
+  return (recurs and 2 or 0) + (is_watched(kind) and 1 or 0)
+end
+
 -- update_summary updates the kind, the last success and the count of owner changes of the group.
 local function update_summary(runs, owner_changed)
-  local field = '\t' .. group
-  local stored_kind, success, changes = string.match(redis.call('HGET', KEYS[1], field) or '', '^(%a+)\t(%d+)\t(%d+)\t')
-  if kind == 'job' and stored_kind then kind = stored_kind end -- a manual run of a periodic job keeps its kind
+  local stored = load_summary(group)
+  if kind == 'job' and stored.kind then kind = stored.kind end -- a manual run of a periodic job keeps its kind
   local last = last_success(runs)
-  success = math.max(tonumber(success or 0), last and last.ended or 0)
-  changes = tonumber(changes or 0) + (owner_changed and kind ~= 'slots' and 1 or 0)
-  redis.call('HSET', KEYS[1], field, table.concat({kind, format_int(success), format_int(changes), format_int(now)}, '\t'))
-  -- Each rank outweighs all differences in age. An election may last for months with a single run.
-  local recurs = #runs > 1 or tonumber(expect) > 0 or (kind == 'leader' or kind == 'shard') and not last
-  local rank = (recurs and 2 or 0) + (kind == 'job' and 0 or 1)
-  redis.call('ZADD', KEYS[5], format_int(now + rank * keep_ms), group)
+  local success = math.max(stored.success, last and last.ended or 0)
+  local changes = stored.changes + (owner_changed and kind ~= 'slots' and 1 or 0)
+  redis.call('HSET', KEYS[1], '\t' .. group, table.concat({kind, format_int(success), format_int(changes), format_int(now)}, '\t'))
+  -- Each rank outweighs all differences in age.
+  redis.call('ZADD', KEYS[5], format_int(now + summary_rank(runs) * keep_ms), group)
   if redis.call('ZCARD', KEYS[5]) > max_groups then
     redis.call('HDEL', KEYS[1], '\t' .. redis.call('ZPOPMIN', KEYS[5])[1])
   end
@@ -178,6 +239,7 @@ local ok, failure = pcall(function()
     redis.call('ZREM', KEYS[4], name)
   end
   redis.call('ZADD', KEYS[2], format_int(now), name)
+  evict_expired()
   update_summary(runs, owner_changed)
   make_room()
   redis.call('HSET', KEYS[1], '', format_int(total_bytes))
