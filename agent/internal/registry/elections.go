@@ -207,6 +207,7 @@ func (h *hostState) addCandidate(caller access.Caller, e *election.Entry) error 
 		return err
 	}
 	h.candidates = append(slices.DeleteFunc(h.candidates, func(x *election.Entry) bool { return x == old }), e)
+	h.evictAbandoned(nil)
 	const fix = "a host keeps room for all shards of its candidates: use fewer shards, shorter names or fewer tags"
 	if err := h.validateRecord(); err != nil {
 		return api.KindBadRequest.Problem(text.OneLine(err), fix)

@@ -148,17 +148,22 @@ const (
 func (h *hostState) validateRecord() error {
 	tags := h.overrides.applyTags(h.tags)
 	reserved := election.LargestAnnouncement(h.candidates)
-	size := hostReserve + jsonSize(tags)
-	for _, e := range h.services {
-		size += e.announcedSize + serviceReserve
-	}
 	var services []cluster.Service
-	if size > maxRecordBytes || len(h.candidates) > 0 {
+	if h.estimatedRecordSize() > maxRecordBytes || len(h.candidates) > 0 {
 		for _, e := range h.services {
 			services = append(services, e.Service.Service)
 		}
 	}
 	return errors.Join(h.overrides.validate(), cluster.ValidateRecordWith(tags, append(services, reserved.Instances...), reserved.Candidates))
+}
+
+// estimatedRecordSize returns an upper bound for the size of the gossip record without candidates.
+func (h *hostState) estimatedRecordSize() int {
+	size := hostReserve + jsonSize(h.overrides.applyTags(h.tags))
+	for _, e := range h.services {
+		size += e.announcedSize + serviceReserve
+	}
+	return size
 }
 
 // announcedService returns e as it is announced, without its health.

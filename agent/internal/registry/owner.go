@@ -69,18 +69,20 @@ func authorize(c access.Caller, name string, owner *int) error {
 		"ask at the agent's unix socket, as that user or as an operator; or "+access.TokenFix)
 }
 
+// isPrivileged reports whether owner is root or self, the agent's user.
+func isPrivileged(owner *int, self int) bool { return owner != nil && (*owner == 0 || *owner == self) }
+
 // userQuotaUsage returns the fraction of their quota that unprivileged users (all but root and the
 // agent's user) consume; 1 means that it is used up. Together they may take half of the host's
 // size-limited gossip record, and half of the space for registrations in the state file. The
 // higher of the two usages counts.
 func (h *hostState) userQuotaUsage() float64 {
 	self := os.Geteuid()
-	privileged := func(owner *int) bool { return owner != nil && (*owner == 0 || *owner == self) }
-	reserved := election.LargestAnnouncement(slices.DeleteFunc(slices.Clone(h.candidates), func(e *election.Entry) bool { return privileged(e.OwnerUID) }))
+	reserved := election.LargestAnnouncement(slices.DeleteFunc(slices.Clone(h.candidates), func(e *election.Entry) bool { return isPrivileged(e.OwnerUID, self) }))
 	stored := 0
 	announced := jsonSize(reserved.Instances) + jsonSize(reserved.Candidates)
 	for _, e := range h.services {
-		if !e.FromConfig && !privileged(e.Owner) {
+		if !e.FromConfig && !isPrivileged(e.Owner, self) {
 			stored += len(e.encoded)
 			announced += e.announcedSize
 		}

@@ -94,7 +94,9 @@ func (h *hostState) register(caller access.Caller, s Service) error {
 		return err
 	}
 	before := h.userQuotaUsage()
-	h.put(newEntry(s))
+	added := newEntry(s)
+	h.put(added)
+	h.evictAbandoned(added)
 	if err := h.checkUserQuota(caller, before, "deregister some, or register this one as an operator"); err != nil {
 		return err
 	}

@@ -297,6 +297,7 @@ func (r *Registry) applyAndStore(bestEffort bool, f func(h *hostState) error) er
 	if err := f(next); err != nil {
 		return err
 	}
+	next.evictAbandoned(nil)
 	if err := next.validateRecord(); err != nil {
 		return err
 	}
