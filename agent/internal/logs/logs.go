@@ -16,11 +16,17 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/retain"
 )
 
 const (
 	maxLines     = 1000 // at info level, a few days of a healthy cluster
 	maxLineBytes = 2000
+
+	// A full Ring thins out its oldest lines, and shares the space between levels and loggers. That
+	// way a debug line for each request, or a flapping check, does not erase an earlier warning.
+	oldLines     = 200
+	oldLinesKept = 100
 )
 
 // Ring is a bounded buffer of the newest log lines. It is safe for concurrent use.
@@ -50,12 +56,15 @@ func (r *Ring) Accept(name string, level hclog.Level, text string, args ...any) 
 	r.seq++
 	line.Seq = r.seq
 	if len(r.lines) == maxLines {
-		r.lines = slices.Delete(r.lines, 0, maxLines/10)
+		kept := retain.Fairly(r.lines[:oldLines], oldLinesKept, sourceOf)
+		r.lines = slices.Replace(r.lines, 0, oldLines, kept...)
 	}
 	r.lines = append(r.lines, line)
 	close(r.added)
 	r.added = make(chan struct{})
 }
+
+func sourceOf(l api.LogLine) [2]string { return [2]string{l.Logger, string(l.Level)} }
 
 // After returns the lines newer than seq, oldest first, and the number of the newest.
 func (r *Ring) After(seq uint64) ([]api.LogLine, uint64) {

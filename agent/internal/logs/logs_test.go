@@ -64,3 +64,20 @@ func TestWait(t *testing.T) {
 		}
 	})
 }
+
+func TestFloodKeepsOtherLines(t *testing.T) {
+	r := logs.New(time.Now, func() hclog.Level { return hclog.Debug })
+	r.Accept("gossip", hclog.Info, "member failed")
+	r.Accept("http", hclog.Warn, "limit reached")
+	for range 2000 {
+		r.Accept("http", hclog.Debug, "http request")
+		r.Accept("checks", hclog.Info, "health check result")
+	}
+	lines, last := r.After(0)
+	if lines[0].Text != "member failed" || lines[1].Text != "limit reached" {
+		t.Errorf("the oldest lines are %+v", lines[:2])
+	}
+	if newest, _ := r.After(last - 800); len(newest) != 800 {
+		t.Errorf("%d of the newest 800 lines are kept", len(newest))
+	}
+}

@@ -22,7 +22,9 @@ func logsCommand() *cmdline.Command {
 		Description: `
 Prints the newest lines of the log, which the agent keeps in memory: up to 1,000, oldest
 first. With -f it continues with new lines until you interrupt it. It shows only what
-the agent logs at its current level: see ` + "`peer log-level`" + `.`,
+the agent logs at its current level: see ` + "`peer log-level`" + `.
+
+The newest 800 lines are complete. Before those, frequent lines give way to rare ones.`,
 		Examples: `
 			peer logs -f --level warn`,
 		ExitCodes: []int{exit.Unavailable, exit.Refused, exit.Signal},
