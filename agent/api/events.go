@@ -51,6 +51,10 @@ type Event struct {
 	User     *UserEvent   `json:"user,omitempty"`
 	Changed  []Changed    `json:"changed,omitempty"` // of an updated member
 	Text     string       `json:"text"`              // one line, for people
+
+	// Missed lists the types of the events that may be missing before a reset. If a reset has no
+	// such list, events of any type may be missing.
+	Missed []EventType `json:"missed,omitempty"`
 }
 
 // ID returns the id of e, which is unique over all starts of its agent.

@@ -233,7 +233,8 @@ const (
 	CheckFail CheckResult = "fail" // the agent is not ready
 )
 
-// StatusEvents contains the sequence numbers of the newest and the oldest event.
+// StatusEvents contains the sequence numbers of the newest event, and of the oldest one from which
+// the agent has every event. The agent may also have some earlier events.
 type StatusEvents struct {
 	Seq    uint64 `json:"seq"`
 	Oldest uint64 `json:"oldest"`

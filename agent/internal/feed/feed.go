@@ -1,5 +1,10 @@
 // Package feed keeps the recent events of the cluster and of the locks, as one agent saw
-// them, in a bounded list. Readers pull from it, so a slow reader never delays a writer.
+// them, in bounded memory. Readers pull from it, so a slow reader never delays a writer.
+//
+// Each class of events (see retain.Class) has its own capacity, so lock traffic cannot push out a
+// member's failure. Older events may therefore have gaps between them. A reader gets a reset event
+// in place of each gap, with the number of the last missing event. Every other event is numbered
+// one higher than the event before it.
 //
 // Each start of an agent numbers its events from 1. An event's id also contains the agent's
 // instance id, which differs for each start. A reader that resumes from an id of an earlier
@@ -17,7 +22,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// DefaultCapacity is how many events an agent's feed keeps.
+// DefaultCapacity is how many events of each class an agent's feed keeps.
 const DefaultCapacity = 1024
 
 // ErrClosed is returned to waiting readers when the feed is closed.
@@ -30,15 +35,14 @@ type Feed struct {
 	capacity int
 	now      func() time.Time
 
-	mu     sync.Mutex
-	events []api.Event   // entries are never changed: readers share them without mu
-	seq    uint64        // the sequence number of the newest event
-	added  chan struct{} // closed and replaced when an event is added
-	closed bool
+	mu      sync.Mutex
+	history history
+	added   chan struct{} // closed and replaced when an event is added
+	closed  bool
 }
 
-// New returns an empty feed for the agent's instance. It keeps at most capacity events,
-// and drops the oldest quarter when it is full.
+// New returns an empty feed for the agent's instance. It keeps at most capacity events of each
+// class, and drops the oldest quarter of a class that is full.
 func New(instance string, capacity int, now func() time.Time) *Feed {
 	return &Feed{instance: instance, capacity: capacity, now: now, added: make(chan struct{})}
 }
@@ -51,45 +55,33 @@ func (f *Feed) Add(e api.Event) {
 	if f.closed {
 		return
 	}
-	f.seq++
-	e.Seq = f.seq
 	e.Instance = f.instance
 	if e.At.IsZero() {
 		e.At = f.now()
 	}
 	e.At = e.At.UTC()
-	if len(f.events) == f.capacity {
-		// Copy: readers may still use the old list.
-		drop := (f.capacity + 3) / 4
-		f.events = append(make([]api.Event, 0, f.capacity), f.events[drop:]...)
-	}
-	f.events = append(f.events, e)
+	f.history.add(e, f.capacity)
 	close(f.added)
 	f.added = make(chan struct{})
 }
 
 // Events returns the events after since, oldest first, and waits until there is one. If
-// since belongs to another start, or some events after it are no longer kept, the first
-// event is a reset, followed by all that are kept. The caller must not change the result.
+// since belongs to another start, the result is a reset followed by all events that are kept. A
+// reset also replaces each run of events that are no longer kept. The caller owns the slice, but
+// must not change what the events point to.
 // The error is ctx.Err() or ErrClosed.
 func (f *Feed) Events(ctx context.Context, since api.EventID) ([]api.Event, error) {
 	for {
 		f.mu.Lock()
-		events := f.events
-		seq := f.seq
+		h := f.history
 		more := f.added
 		closed := f.closed
 		f.mu.Unlock()
-		lastDropped := seq - uint64(len(events)) // number of the last event that is no longer kept
 		switch {
-		case since.Instance != "" && since.Instance != f.instance, since.Seq > seq, since.Seq < lastDropped:
-			reset := api.Event{
-				Seq: lastDropped, Instance: f.instance, Type: api.EventReset, At: f.now().UTC(),
-				Text: "earlier events are lost, after a restart of the agent or too many events: fetch the present state again",
-			}
-			return slices.Concat([]api.Event{reset}, events), nil
-		case since.Seq < seq:
-			return slices.Clip(events[since.Seq-lastDropped:]), nil
+		case since.Instance != "" && since.Instance != f.instance, since.Seq > h.seq:
+			return f.afterRestart(h), nil
+		case since.Seq < h.seq:
+			return f.after(h, since.Seq), nil
 		case closed:
 			return nil, ErrClosed
 		}
@@ -101,20 +93,50 @@ func (f *Feed) Events(ctx context.Context, since api.EventID) ([]api.Event, erro
 	}
 }
 
+// after returns the events of h that are newer than seq, with a reset in each gap.
+func (f *Feed) after(h history, seq uint64) []api.Event {
+	var out []api.Event
+	for e := range h.after(seq) {
+		if e.Seq > seq+1 {
+			reset := f.reset(e.Seq-1, "some events are no longer kept: fetch the current state again")
+			reset.Missed = h.droppedAfter(seq)
+			out = append(out, reset)
+		}
+		out = append(out, e)
+		seq = e.Seq
+	}
+	return out
+}
+
+// afterRestart returns all events of h, for a reader that may have missed events of any type.
+func (f *Feed) afterRestart(h history) []api.Event {
+	reset := f.reset(0, "earlier events were lost when the agent restarted: fetch the current state again")
+	events := f.after(h, 0)
+	if len(events) > 0 && events[0].Type == api.EventReset {
+		reset.Seq = events[0].Seq
+		events = events[1:]
+	}
+	return slices.Insert(events, 0, reset)
+}
+
+func (f *Feed) reset(seq uint64, text string) api.Event {
+	return api.Event{Seq: seq, Instance: f.instance, Type: api.EventReset, At: f.now().UTC(), Text: text}
+}
+
 // Last returns the id of the newest event.
 func (f *Feed) Last() api.EventID {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return api.EventID{Instance: f.instance, Seq: f.seq}
+	return api.EventID{Instance: f.instance, Seq: f.history.seq}
 }
 
-// Status returns the numbers of the oldest and newest event.
+// Status returns the range of the newest events that has no gaps.
 func (f *Feed) Status() api.StatusEvents {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	out := api.StatusEvents{Seq: f.seq, Instance: f.instance}
-	if len(f.events) > 0 {
-		out.Oldest = f.events[0].Seq
+	out := api.StatusEvents{Seq: f.history.seq, Oldest: min(f.history.seq, 1), Instance: f.instance}
+	for _, seq := range f.history.lastDropped {
+		out.Oldest = max(out.Oldest, seq+1)
 	}
 	return out
 }

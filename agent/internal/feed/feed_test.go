@@ -1,9 +1,11 @@
 package feed_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -108,4 +110,36 @@ func TestReadersDoNotRaceTheWriter(t *testing.T) {
 		f.Add(api.Event{Type: api.EventUpdated})
 	}
 	wg.Wait()
+}
+
+// A flood of one class leaves the other classes alone. A reader that keeps up gets every event, and
+// one that does not is told about each gap, wherever it resumes.
+func TestFloodKeepsOtherEvents(t *testing.T) {
+	for _, flood := range []api.EventType{api.EventLockAcquired, api.EventLockReleased, api.EventLockLost, api.EventUpdated} {
+		f := feed.New("now", 4, time.Now)
+		rare := map[uint64]api.EventType{1: api.EventFailed, 50: api.EventUser, 98: api.EventRedisDown}
+		for seq := range uint64(100) {
+			f.Add(api.Event{Type: cmp.Or(rare[seq+1], flood)})
+			got, _ := f.Events(t.Context(), api.EventID{Seq: seq})
+			if formatEvents(got) != fmt.Sprint(seq+1) {
+				t.Fatalf("%s: after %d, a prompt reader got %s", flood, seq, formatEvents(got))
+			}
+		}
+		all, _ := f.Events(t.Context(), api.EventID{})
+		if got := formatEvents(all); got != "1 !49 50 !95 96 97 98 99 100" {
+			t.Fatalf("%s: got %s", flood, got)
+		}
+		for i, e := range all[:len(all)-1] {
+			rest, _ := f.Events(t.Context(), e.ID())
+			if formatEvents(rest) != formatEvents(all[i+1:]) {
+				t.Errorf("%s: resuming after %d gave %s", flood, e.Seq, formatEvents(rest))
+			}
+			if e.Type == api.EventReset && !slices.Equal(e.Missed, []api.EventType{flood}) {
+				t.Errorf("%s: the reset lists %v", flood, e.Missed)
+			}
+		}
+		if got := f.Status().Oldest; got != 96 {
+			t.Errorf("%s: the events are complete from %d, want 96", flood, got)
+		}
+	}
 }

@@ -146,8 +146,8 @@ type History interface {
 // Feed reads the agent's recent events.
 type Feed interface {
 	// Events returns all events after since, oldest first, and blocks until there is
-	// one. If some of them are no longer stored, or since was issued before the agent restarted,
-	// the first event has the type api.EventReset. The caller must not change the result.
+	// one. An api.EventReset stands for events that are no longer stored, or that were lost when the
+	// agent restarted. The caller owns the slice.
 	Events(ctx context.Context, since api.EventID) ([]api.Event, error)
 	// Last returns the id of the newest event.
 	Last() api.EventID

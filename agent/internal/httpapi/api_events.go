@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -16,8 +17,9 @@ import (
 )
 
 const (
-	keepAliveInterval = 15 * time.Second // between two writes on an idle stream
-	reconnectDelay    = 2 * time.Second  // how long a browser waits before it reconnects
+	keepAliveInterval = 15 * time.Second       // between two writes on an idle stream
+	reconnectDelay    = 2 * time.Second        // how long a browser waits before it reconnects
+	closingTimeout    = 100 * time.Millisecond // for a write that is blocked when the agent stops
 	eventsPerWrite    = 64
 	maxStreams        = 1024 // limit on open streams; one OS user may have half: four for each of 128 workers
 
@@ -87,17 +89,47 @@ func (a eventsAPI) subscribe(r *request) (any, error) {
 	}
 	ctx, stop := httpserver.CancelOnClose(r.Context())
 	defer stop()
-	if err := a.streamEvents(ctx, st, since); !errors.Is(err, context.Canceled) {
+	flush := st.flush
+	if name != "" && isFromThisHost(r) {
+		// A handler may not read while it works, and lock events soon fill its socket. Closing the
+		// stream would discard the handler's answer. A remote handler keeps the timeout, which is
+		// how the failure of its host is noticed.
+		flush = func() error { return flushWithoutTimeout(ctx, st) }
+	}
+	if err := a.streamEvents(ctx, st, flush, since); !errors.Is(err, context.Canceled) {
 		a.log.Debug("failed to stream events to a client; closing its stream", "err", err)
 	}
 	return nil, nil
 }
 
+func isFromThisHost(r *request) bool {
+	remote, _ := netip.ParseAddrPort(r.RemoteAddr)
+	return r.conn().IsUnixSocket() || remote.Addr().IsLoopback()
+}
+
+// flushWithoutTimeout is like st.flush, but waits for the client until ctx is done.
+func flushWithoutTimeout(ctx context.Context, st *stream) error {
+	rc := http.NewResponseController(st.r.w)
+	if err := rc.SetWriteDeadline(time.Time{}); err != nil {
+		return fmt.Errorf("clear deadline of event stream: %w", err)
+	}
+	conn := st.r.conn()
+	stop := context.AfterFunc(ctx, func() { _ = conn.SetWriteDeadline(time.Now().Add(closingTimeout)) })
+	defer stop()
+	if _, err := st.buf.WriteTo(st.r.w); err != nil {
+		return fmt.Errorf("write event stream: %w", err)
+	}
+	if err := rc.Flush(); err != nil {
+		return fmt.Errorf("write event stream: %w", err)
+	}
+	return nil
+}
+
 // streamEvents writes the events after since until ctx is done or a write fails.
-func (a eventsAPI) streamEvents(ctx context.Context, st *stream, since api.EventID) error {
+func (a eventsAPI) streamEvents(ctx context.Context, st *stream, flush func() error, since api.EventID) error {
 	for {
 		// Flush without events too: the client waits for the header.
-		if err := st.flush(); err != nil {
+		if err := flush(); err != nil {
 			return err
 		}
 		wait, cancel := context.WithTimeout(ctx, keepAliveInterval)
@@ -122,7 +154,7 @@ func (a eventsAPI) streamEvents(ctx context.Context, st *stream, since api.Event
 				st.buf.Write(encodeJSON(e))
 			}
 			if (i+1)%eventsPerWrite == 0 {
-				if err := st.flush(); err != nil {
+				if err := flush(); err != nil {
 					return err
 				}
 			}

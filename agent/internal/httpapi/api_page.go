@@ -12,6 +12,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/web"
+	"github.com/peerhq/peer/internal/retain"
 )
 
 const (
@@ -150,19 +151,18 @@ func (a pageAPI) oneLock(ctx context.Context, name string) (api.Locks, *api.Prob
 	return api.Locks{Locks: []api.Lock{l}}, nil
 }
 
-// recentEvents returns up to pageEvents events that end with the one numbered seq.
+// recentEvents returns up to pageEvents events, shared fairly between their classes. seq is the
+// number of the newest event.
 func (a pageAPI) recentEvents(ctx context.Context, seq uint64) []api.Event {
 	if seq == 0 {
 		return nil // Feed.Events would block until the first event
 	}
-	es, err := a.agent.Feed.Events(ctx, api.EventID{Seq: seq - min(seq, pageEvents)})
+	es, err := a.agent.Feed.Events(ctx, api.EventID{})
 	if err != nil {
 		return nil
 	}
-	if len(es) > 0 && es[0].Type == api.EventReset {
-		es = es[1:] // the reset marker only says that older events are gone
-	}
-	return es[max(0, len(es)-pageEvents):]
+	es = slices.DeleteFunc(es, func(e api.Event) bool { return e.Type == api.EventReset })
+	return retain.Fairly(es, pageEvents, retain.ClassOf)
 }
 
 func (a pageAPI) asset(r *request) (any, error) {

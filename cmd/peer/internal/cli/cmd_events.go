@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -10,6 +11,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
+	"github.com/peerhq/peer/internal/retain"
 )
 
 // recentEvents is how many past events `peer events` prints first.
@@ -26,10 +28,13 @@ agent is acquired, released or lost; or Redis goes down or comes back. It begins
 last ten events, or with those after --since, and continues until you interrupt it. If the
 connection breaks it reconnects, and resumes after the last event.
 
+In the default format, lock_acquired and lock_released do not hide other events: the output
+also begins with the last ten events of other types.
+
 With -o json or jsonl each line is one event as JSON. The seq field numbers the events since
 the agent started, and the instance field changes each time the agent restarts. INSTANCE.SEQ
 is an ID for --since. If the agent no longer has all the events since that ID, for example
-because it restarted, the output starts with an event called reset.`,
+because it restarted, an event called reset marks each gap.`,
 		Examples: `
 			# watch
 			peer events
@@ -72,6 +77,11 @@ func runEvents(inv *invocation) error {
 	last := status.Events.Seq
 	if !inv.IsSet("since") && last > recentEvents {
 		since.Seq = last - recentEvents
+		if !slices.Contains([]string{"json", "jsonl", "template", "name"}, f.Kind) {
+			if err := printHiddenEvents(inv, c, f, runner.LastEventID(status)); err != nil {
+				return err
+			}
+		}
 	}
 	if inv.Bool("no-follow") {
 		sameAgentRun := since.Instance == "" || since.Instance == runner.LastEventID(status).Instance
@@ -106,6 +116,32 @@ func runEvents(inv *invocation) error {
 		}
 	}
 	return inv.Err()
+}
+
+// printHiddenEvents prints the events that would be among the recent ones, which end with last, if
+// there were no routine lock events.
+func printHiddenEvents(inv *invocation, c *api.Client, f output.Format, last api.EventID) error {
+	var notable []api.Event
+	for e, err := range c.Events(inv, api.EventID{Instance: last.Instance}) {
+		if err != nil || e.Instance != last.Instance {
+			break // the caller's own stream reports an outage or a restart
+		}
+		if e.Type != api.EventReset && retain.ClassOf(e) != retain.RoutineLocks {
+			notable = append(notable, e)
+		}
+		if e.Seq >= last.Seq {
+			break
+		}
+	}
+	for _, e := range notable[max(0, len(notable)-recentEvents):] {
+		if e.Seq > last.Seq-recentEvents {
+			break
+		}
+		if err := printEvent(inv, f, e); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func printEvent(inv *invocation, f output.Format, e api.Event) error {

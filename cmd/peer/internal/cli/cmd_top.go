@@ -17,11 +17,13 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/retain"
 )
 
 const (
-	topRefreshInterval = time.Second // the pause between two requests to the agent
-	topMaxEvents       = 1000        // the number of events kept for scrolling
+	topRefreshInterval = time.Second            // the pause between two requests to the agent
+	topEventDelay      = 100 * time.Millisecond // events within this time are drawn together
+	topMaxEvents       = 1000                   // the number of events kept for scrolling
 )
 
 func topCommand() *cmdline.Command {
@@ -97,7 +99,7 @@ type topScreen struct {
 	colour  bool
 	service string
 	snapshot
-	events       []output.Line
+	events       []api.Event
 	scrollOffset int // the index of the first visible row
 }
 
@@ -137,6 +139,7 @@ func (t *topScreen) run(ctx context.Context, c *api.Client) {
 	input := make(chan tcell.Event)
 	snapshots := make(chan snapshot)
 	feed := make(chan api.Event)
+	var drawEvents <-chan time.Time // nil unless new events are waiting to be drawn
 	go t.screen.ChannelEvents(input, ctx.Done())
 	go func() {
 		for e, err := range c.Follow(ctx, api.EventID{}) {
@@ -194,10 +197,16 @@ func (t *topScreen) run(ctx context.Context, c *api.Client) {
 			refresh()
 			continue
 		case e := <-feed:
-			t.events = append(t.events, eventLine(e))
-			if len(t.events) > topMaxEvents {
-				t.events = slices.Delete(t.events, 0, len(t.events)-topMaxEvents)
+			if len(e.Missed) == 0 { // the events' numbers already show the gaps
+				t.events = append(t.events, e)
 			}
+			if drawEvents == nil {
+				drawEvents = time.After(topEventDelay)
+			}
+			continue
+		case <-drawEvents:
+			drawEvents = nil
+			t.events = retain.Fairly(t.events, topMaxEvents, retain.ClassOf)
 		}
 		t.draw()
 	}
@@ -293,13 +302,15 @@ func (t *topScreen) draw() {
 	rows := t.rows
 	visibleRows := height - topHeaderLines
 	if topTabs[t.tab].draw == nil {
-		rows = slices.Clone(t.events)
-		slices.Reverse(rows) // the newest on top
+		rows = nil
+		for _, e := range slices.Backward(t.events) { // the newest on top
+			rows = append(rows, eventLine(e))
+		}
 	} else if height > 2*topFrameLines {
 		visibleRows -= topFooterLines
 		const footerEvents = topFooterLines - 1
 		for i, e := range t.events[max(0, len(t.events)-footerEvents):] {
-			put(height-footerEvents+i, e)
+			put(height-footerEvents+i, eventLine(e))
 		}
 		if len(rows) == 0 {
 			rows = []output.Line{{Style: output.Faint, Text: "none"}}

@@ -56,3 +56,28 @@ func TestWatchIgnoresMeasurements(t *testing.T) {
 		}
 	}
 }
+
+func TestWatchReportsGaps(t *testing.T) {
+	const behind = "this watch fell too far behind the agent"
+	reset := func(instance string, seq uint64, missed ...api.EventType) api.Event {
+		return api.Event{Type: api.EventReset, Instance: instance, Seq: seq, Missed: missed}
+	}
+	gaps := gapDetector{position: api.EventID{Instance: "a", Seq: 10}}
+	for _, step := range []struct {
+		name  string
+		event api.Event
+		want  string
+	}{
+		{"before the watch", reset("a", 10, api.EventUser), ""},
+		{"only lock events", reset("a", 20, api.EventLockAcquired), ""},
+		{"user events", reset("a", 30, api.EventLockAcquired, api.EventUser), behind},
+		{"the same backlog", reset("a", 40, api.EventUser), ""},
+		{"caught up", api.Event{Type: api.EventUser, Instance: "a", Seq: 41}, ""},
+		{"an agent that lists no types", reset("a", 50), behind},
+		{"restart", reset("b", 0), "the agent restarted"},
+	} {
+		if got := gaps.observe(step.event); got != step.want {
+			t.Errorf("%s: got %q, want %q", step.name, got, step.want)
+		}
+	}
+}

@@ -313,8 +313,12 @@ func followEvents(ctx context.Context, c *api.Client, names []string, start time
 			}
 		})
 	}
+	gaps := gapDetector{position: last}
 	for e, err := range handlers[names[0]].Follow(ctx, api.EventID{Instance: last.Instance}) {
 		apply := func(q *triggerQueue) error {
+			if cause := gaps.observe(e); cause != "" {
+				q.out.Note("events may have been missed because %s; send them again if COMMAND did not run", cause)
+			}
 			if e.User != nil && handlers[e.User.Name] != nil {
 				handler := handlers[e.User.Name]
 				precedesStatus := e.Instance == last.Instance && e.Seq <= last.Seq

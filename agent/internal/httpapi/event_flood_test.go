@@ -1,0 +1,52 @@
+package httpapi_test
+
+import (
+	"bufio"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+// A handler does not read for an hour of lock traffic. It stays connected and gets its event, which
+// the page also shows, and it does not delay the server's shutdown.
+func TestBusyHandlerSurvivesLockTraffic(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		a := newFakeAgent()
+		e := startServer(t, a)
+		resp, err := e.local.Get("http://localhost/v1/events?handle=deploy&handler=h")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		flood := func() {
+			for range 2000 {
+				a.emit(api.EventLockAcquired, "a acquired lock order")
+			}
+			synctest.Wait()
+		}
+		flood()
+		a.emit(api.EventUser, "b sent deploy")
+		flood()
+		time.Sleep(time.Hour)
+
+		if !strings.Contains(e.get("/page.json").body, "b sent deploy") {
+			t.Error("the page does not show the deploy event")
+		}
+		lines := bufio.NewReader(resp.Body)
+		for line := ""; line != "event: user_event"; {
+			line = readLines(t, lines, 1)[0]
+			if line == ": still here" {
+				t.Fatal("the handler did not get the deploy event")
+			}
+		}
+		began := time.Now()
+		e.close()
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("the shutdown took %v", took)
+		}
+	})
+}
