@@ -91,6 +91,7 @@ func (a *locksAPI) acquire(r *request) (any, error) {
 		return nil, lockError(err)
 	}
 	if r.Context().Err() == nil {
+		r.conn().KeepForLock(r.w)
 		rawResponse{http.StatusOK, typeJSON, encodeJSON(l)}.write(r.w)
 		// A client may disconnect once it has the response, so only a failed write shows that it
 		// did not get the lease.
@@ -117,7 +118,12 @@ func (a *locksAPI) renew(r *request) (any, error) {
 	}
 	l, err := a.locks.RenewLock(r.Context(), r.name(), lease)
 	r.extendDeadline()
-	return l, lockError(err)
+	err = lockError(err)
+	renewsAgain := err == nil || toProblem(err).Kind() == api.KindRedis
+	if renewsAgain {
+		r.conn().KeepForLock(r.w)
+	}
+	return l, err
 }
 
 // release releases the client's lease or, with ?force=true, the lock regardless of its holder.

@@ -1,13 +1,8 @@
 package httpserver
 
 import (
-	"io/fs"
-	"math"
-	"os"
-	"strconv"
-	"strings"
-
 	"github.com/peerhq/peer/agent/internal/access"
+	"github.com/peerhq/peer/internal/cgroup"
 )
 
 const (
@@ -22,31 +17,27 @@ const (
 	maxPooledConns = 32_768
 	// memoryPerConn is twice the 65 KB that a connection was measured to take in a burst of locks.
 	memoryPerConn = 128 << 10
+
+	// maxLockConns lets one user keep a connection for each of the 10,000 locks that an agent can hold.
+	maxLockConns = 20_000
+	// memoryPerLockConn lets one user keep 5,000 connections in 256 MiB, which fits that many locks.
+	memoryPerLockConn = 26 << 10
 )
 
 // NewConnPool returns a pool for Config.Conns that is sized from this process's limits on open files
 // and memory.
 func NewConnPool() *access.Pool {
-	memory := containerMemory(os.DirFS("/sys/fs/cgroup"))
-	return access.NewPool(connPoolSize(openFileLimit(), memory))
+	return access.NewPool(connPoolSize(openFileLimit(), cgroup.MemoryLimit()))
 }
 
-// connPoolSize leaves half of the descriptors for gossip, Redis, checks, and for watching the
-// processes that hold locks.
+// connPoolSize leaves half of the descriptors for gossip, Redis, checks and held locks.
 func connPoolSize(openFiles int, memory int64) int {
 	byFiles := (openFiles - maxListeners*maxOverflow) / 2
 	byMemory := int(min(memory/memoryPerConn, maxPooledConns))
 	return max(min(byFiles, byMemory), minPooledConns)
 }
 
-// containerMemory returns the memory limit at the root of cgroups, in bytes, or math.MaxInt64 if there
-// is none. Inside a container, the root is the container's own cgroup.
-func containerMemory(cgroups fs.FS) int64 {
-	for _, name := range []string{"memory.max", "memory/memory.limit_in_bytes"} { // cgroup v2, v1
-		text, _ := fs.ReadFile(cgroups, name)
-		if limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil {
-			return limit
-		}
-	}
-	return math.MaxInt64
+// lockConnPoolSize returns the size of the pool behind Conn.KeepForLock. One user may fill half of it.
+func lockConnPoolSize(openFiles int, memory int64) int {
+	return min(openFiles/2, int(min(memory/memoryPerLockConn, maxLockConns)))
 }

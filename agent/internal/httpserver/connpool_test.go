@@ -1,26 +1,27 @@
 package httpserver
 
 import (
+	"math"
 	"testing"
-	"testing/fstest"
 )
 
 func TestConnPoolSize(t *testing.T) {
 	for _, tt := range []struct {
-		openFiles    int
-		file, memory string
-		want         int
+		openFiles          int
+		memory             int64
+		want, wantForLocks int
 	}{
-		{0, "other", "", 64},
-		{1024, "other", "", 128},
-		{20_000, "memory.max", "max\n", 9616},
-		{524_288, "memory/memory.limit_in_bytes", "9223372036854771712\n", 32_768},
-		{524_288, "memory/memory.limit_in_bytes", "268435456\n", 2048},
-		{524_288, "memory.max", "268435456\n", 2048},
+		{0, math.MaxInt64, 64, 0},
+		{1024, math.MaxInt64, 128, 512},
+		{20_000, math.MaxInt64, 9616, 10_000},
+		{524_288, math.MaxInt64, 32_768, 20_000},
+		{524_288, 256 << 20, 2048, 10_082},
 	} {
-		memory := containerMemory(fstest.MapFS{tt.file: {Data: []byte(tt.memory)}})
-		if got := connPoolSize(tt.openFiles, memory); got != tt.want {
+		if got := connPoolSize(tt.openFiles, tt.memory); got != tt.want {
 			t.Errorf("%+v: got %d", tt, got)
+		}
+		if got := lockConnPoolSize(tt.openFiles, tt.memory); got != tt.wantForLocks {
+			t.Errorf("%+v: got %d for locks", tt, got)
 		}
 	}
 }

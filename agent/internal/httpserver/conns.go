@@ -17,7 +17,8 @@ import (
 
 // A connLimiter is a listener that limits its connections. A connection that gets a slot in
 // Config.Conns is pooled: only the server's timeouts close it. Any other is an overflow connection,
-// which serves one request, so that no client reuses a connection that may be evicted.
+// which serves one request, so that no client reuses a connection that may be evicted. The one
+// exception is described at Conn.KeepForLock.
 //
 // At most max overflow connections are open. When that many are, the limiter
 // evicts (closes) the longest-idle one to make room for a new one. A connection is idle
@@ -123,6 +124,8 @@ func (l *connLimiter) drop(c *Conn) {
 	c.markBusy()
 	if c.pooled {
 		l.server.cfg.Conns.Release(c.user)
+	} else if c.keptForLock {
+		l.server.lockConns.Release(c.lockUser())
 	} else if !c.exempt {
 		l.open--
 		l.slotFreed.Signal()
@@ -150,6 +153,7 @@ type Conn struct {
 	writing     bool          // a Write is in progress
 	written     bool          // Write has been called
 	exempt      bool          // not counted in limiter.open
+	keptForLock bool          // c has a slot in Server.lockConns, and is neither counted nor evicted
 	longRunning bool          // exempt was set at some point of the current or last request
 }
 
@@ -259,6 +263,34 @@ func (c *Conn) ExemptFromLimit() (done func()) {
 	return func() { c.setCounted(true) }
 }
 
+// KeepForLock keeps an overflow connection open for one more request, because its client holds a lock
+// that it must renew or release. Call it before writing the response to w.
+//
+// A holder that had to reconnect would compete with all other new connections. A busy event loop also
+// takes longer than minIdle between connecting and sending, so it would be evicted on every attempt.
+func (c *Conn) KeepForLock(w http.ResponseWriter) {
+	if c.pooled {
+		return
+	}
+	l := c.limiter
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !c.keptForLock && !c.dropped {
+		c.keptForLock = l.server.lockConns.TryAcquire(c.lockUser())
+		if c.keptForLock && !c.exempt {
+			l.open--
+			l.slotFreed.Signal()
+		}
+	}
+	if c.keptForLock {
+		w.Header().Del("Connection")
+	}
+}
+
+// lockUser returns whose share of Server.lockConns applies. Even an operator gets only half, so that
+// a client that leaks connections cannot take all slots.
+func (c *Conn) lockUser() access.User { return access.User{UID: c.user.UID} }
+
 // setCounted sets whether c counts towards its limiter's maximum. A new connection does.
 func (c *Conn) setCounted(counted bool) {
 	l := c.limiter
@@ -269,7 +301,7 @@ func (c *Conn) setCounted(counted bool) {
 	}
 	c.exempt = !counted
 	c.longRunning = true
-	if c.pooled {
+	if c.pooled || c.keptForLock {
 		return
 	}
 	if counted {
@@ -288,9 +320,9 @@ func (c *Conn) wasLongRunning() bool {
 	return c.longRunning
 }
 
-// markIdle appends c to the idle list, unless c is pooled. The caller holds limiter.mu.
+// markIdle appends c to the idle list, if c may be evicted. The caller holds limiter.mu.
 func (c *Conn) markIdle() {
-	if c.pooled {
+	if c.pooled || c.keptForLock {
 		return
 	}
 	c.idleSince = time.Now()

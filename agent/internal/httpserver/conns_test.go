@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -111,5 +112,34 @@ func TestUnreadConnectionsStay(t *testing.T) {
 			}
 			(<-second).Close()
 		})
+	}
+}
+
+// Kept connections move from the listener's count to a bounded pool, and leave both when they close.
+func TestConnectionsKeptForLocksAreBounded(t *testing.T) {
+	s := serverWithPool(0)
+	s.lockConns = access.NewPool(4)
+	l := newConnLimiter(nil, 3, false, s)
+	l.open = 3
+	var conns [3]*Conn
+	for i := range conns {
+		conns[i] = &Conn{limiter: l, user: access.User{IsOperator: true}}
+	}
+	w := httptest.NewRecorder()
+	done := conns[0].ExemptFromLimit()
+	for _, c := range conns {
+		w.Header().Set("Connection", "close")
+		c.KeepForLock(w)
+		c.KeepForLock(w)
+	}
+	done()
+	if l.open != 1 || s.lockConns.InUse() != 2 || w.Header().Get("Connection") != "close" {
+		t.Errorf("%d counted and %d kept, want 1 and 2; last header: %v", l.open, s.lockConns.InUse(), w.Header())
+	}
+	for _, c := range conns {
+		l.drop(c)
+	}
+	if l.open != 0 || s.lockConns.InUse() != 0 {
+		t.Errorf("after closing: %d counted and %d kept", l.open, s.lockConns.InUse())
 	}
 }

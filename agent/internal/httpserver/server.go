@@ -27,6 +27,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/peerhq/peer/agent/internal/access"
+	"github.com/peerhq/peer/internal/cgroup"
 )
 
 // DefaultReadWaiters is used when Config.ReadWaiters is 0. Each blocking read (long poll) uses
@@ -140,6 +141,7 @@ type Server struct {
 	policy      atomic.Pointer[compiledPolicy]
 	waitSlots   *access.Pool
 	largeBodies *access.Pool
+	lockConns   *access.Pool // see Conn.KeepForLock
 	panicCount  atomic.Uint64
 
 	stopping  context.Context // done when Close begins: streams and waits end
@@ -171,6 +173,7 @@ func Start(cfg Config, a API) (*Server, error) {
 		cfg: cfg, api: a, log: cfg.Logger, metrics: newMetrics(a.MetricPrefix, a.Title),
 		waitSlots:   access.NewPool(cmp.Or(cfg.ReadWaiters, DefaultReadWaiters)),
 		largeBodies: access.NewPool(maxLargeBodies),
+		lockConns:   access.NewPool(lockConnPoolSize(openFileLimit(), cgroup.MemoryLimit())),
 	}
 	s.SetPolicy(cfg.Policy)
 	s.stopping, s.stop = context.WithCancel(context.Background())
