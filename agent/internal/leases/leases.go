@@ -34,9 +34,10 @@ import (
 
 const (
 	// maxLeases bounds the number of locks that HTTP clients hold; one user may have
-	// half of them. Each lease takes about 2 KB.
+	// half of them. capacity.md in the manual has their cost.
 	maxLeases = 10_000
-	// maxEndedLeases bounds how many ended leases are remembered.
+	// maxEndedLeases bounds how many released leases are remembered, and separately how many lost
+	// ones, so that routine releases cannot erase a loss before its holder has asked.
 	maxEndedLeases = 1024
 	// leaseIDBytes is the number of random bytes in a lease's id, which must not be guessable.
 	leaseIDBytes = 16
@@ -55,7 +56,7 @@ const (
 // how many clients wait and how many hold a lock, and remembers how leases ended.
 //
 // A client may ask that its lease be released when its process exits. The Table runs one goroutine
-// for each such lease.
+// for each such process.
 type Table struct {
 	client  *lockclient.Client
 	node    string
@@ -67,16 +68,19 @@ type Table struct {
 	rand    io.Reader
 	observe func(result string, took time.Duration) // Config.Observe
 
+	processes processWatcher
+
 	stopped  context.Context // done when Close begins
 	stop     context.CancelFunc
 	inFlight sync.WaitGroup // the requests that Close waits for; Add is called with mu held
 	lookups  sync.Map       // maps a lease id to a channel that closes when its findOrResume returns
 
-	mu         sync.Mutex
-	live       map[string]*liveLease // by id
-	ended      map[string]endedLease // by id
-	endedOrder []string              // the ids in ended, oldest first
-	closed     bool
+	mu          sync.Mutex
+	live        map[string]*liveLease // by id
+	ended       map[string]endedLease // by id
+	releasedIDs []string              // the released leases in ended, oldest first
+	lostIDs     []string              // the other leases in ended, oldest first
+	closed      bool
 }
 
 // liveLease is a lock that a client holds through this agent.
@@ -250,7 +254,7 @@ func (t *Table) addLease(ctx context.Context, id string, l *lockclient.Lock, u a
 	}
 	lease := &liveLease{Lock: l, user: u, ttl: q.ttl, shared: q.sharing != nil, unwatch: func() {}}
 	if q.watchPID != 0 {
-		lease.unwatch = onExit(q.watchPID, func() { t.releaseQuietly(l) })
+		lease.unwatch = t.processes.onExit(q.watchPID, func() { t.releaseQuietly(l) })
 	}
 	t.trackLease(id, lease)
 	return nil
@@ -307,11 +311,20 @@ func (t *Table) endLease(id string, l *liveLease, cause error) {
 	if endedBefore {
 		return
 	}
-	if len(t.endedOrder) == maxEndedLeases {
-		delete(t.ended, t.endedOrder[0])
-		t.endedOrder = slices.Delete(t.endedOrder, 0, 1)
+	if cause == nil {
+		t.releasedIDs = t.appendEnded(t.releasedIDs, id)
+	} else {
+		t.lostIDs = t.appendEnded(t.lostIDs, id)
 	}
-	t.endedOrder = append(t.endedOrder, id)
+}
+
+// appendEnded appends id to ids. If ids is full, it forgets the oldest lease. The caller holds t.mu.
+func (t *Table) appendEnded(ids []string, id string) []string {
+	if len(ids) == maxEndedLeases {
+		delete(t.ended, ids[0])
+		ids = ids[1:]
+	}
+	return append(ids, id)
 }
 
 // findLease returns the live lease that r names. If it has ended, findLease returns nil and how it

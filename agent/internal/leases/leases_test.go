@@ -326,9 +326,17 @@ func TestLeasesAreBounded(t *testing.T) {
 		if len(w.table.live) != 0 {
 			t.Errorf("%d leases live after their time", len(w.table.live))
 		}
-		if len(w.table.ended) != maxEndedLeases || len(w.table.endedOrder) != maxEndedLeases {
-			t.Errorf("%d ends remembered, want %d", len(w.table.ended), maxEndedLeases)
+		if len(w.table.ended) != maxEndedLeases+1 {
+			t.Errorf("%d ends remembered, want %d losses and one release", len(w.table.ended), maxEndedLeases)
 		}
+		// Routine releases displace earlier releases, but no losses.
+		busy := w.acquire("busy", 60000, 0)
+		released := w.table.live[busy.Lease]
+		w.table.releaseQuietly(released.Lock)
+		for i := range maxEndedLeases {
+			w.table.trackLease(fmt.Sprint("copy", i), released)
+		}
+		synctest.Wait()
 		_, err = w.table.renew(ctx, "lock9", api.LeaseRequest{Lease: all[9].Lease})
 		wantProblem(t, "renewed late", err, 409, api.KindLockLost, "")
 		_, err = w.table.renew(ctx, "lock0", api.LeaseRequest{Lease: all[0].Lease})

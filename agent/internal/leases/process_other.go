@@ -2,5 +2,7 @@
 
 package leases
 
+type processWatcher struct{}
+
 // onExit does nothing: only Linux has pidfds.
-func onExit(int, func()) (stop func()) { return func() {} }
+func (*processWatcher) onExit(int, func()) (stop func()) { return func() {} }

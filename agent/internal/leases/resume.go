@@ -98,9 +98,10 @@ func (t *Table) lockLeaseID(ctx context.Context, id string) (done func(), err er
 }
 
 // resume makes u's lease with the given id a live lease again, if its lock is still held in Redis.
+// The quota of held locks does not apply, because it must never block a renewal or a release.
 func (t *Table) resume(ctx context.Context, name, id string, u access.User) error {
-	if err := t.beginRequest(u); err != nil {
-		return err
+	if !t.delayClose() {
+		return stoppingProblem()
 	}
 	defer t.inFlight.Done()
 	ctx, cancel := context.WithTimeoutCause(ctx, redisTimeout, errSlowRedis)

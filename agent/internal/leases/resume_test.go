@@ -73,3 +73,25 @@ func TestWaitingRenewalDoesNotTakeAMovedLeaseBack(t *testing.T) {
 		}
 	})
 }
+
+// Other clients have used up the quota of a restarted agent. An earlier holder can still renew and release.
+func TestFullQuotaDoesNotBlockAnEarlierHolder(t *testing.T) {
+	withFixture(t, func(t *testing.T, w *fixture) {
+		restarted := New(Config{Locks: w.other, User: w.table.userOf, Logger: hclog.NewNullLogger()})
+		defer restarted.Close()
+		restarted.holders = access.NewPool(0)
+		q := mustQuery(t, 15_000, 0)
+		q.resumable = true
+		lease, err := w.table.acquire(t.Context(), "demo", q)
+		if err != nil {
+			t.Fatal(err)
+		}
+		request := api.LeaseRequest{Lease: lease.Lease}
+		if _, err := restarted.renew(t.Context(), "demo", request); err != nil {
+			t.Errorf("renew: %v", err)
+		}
+		if _, err := restarted.release(t.Context(), "demo", request); err != nil {
+			t.Errorf("release: %v", err)
+		}
+	})
+}

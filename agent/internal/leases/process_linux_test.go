@@ -1,0 +1,45 @@
+package leases
+
+import (
+	"os/exec"
+	"testing"
+	"time"
+)
+
+// A process takes three locks and releases one. Its exit is reported for the other two.
+func TestLocksShareTheWatchOnTheirProcess(t *testing.T) {
+	child := exec.CommandContext(t.Context(), "sleep", "600")
+	if err := child.Start(); err != nil {
+		t.Fatal(err)
+	}
+	var w processWatcher
+	var stops [3]func()
+	reported := make(chan int, len(stops))
+	for i := range stops {
+		stops[i] = w.onExit(child.Process.Pid, func() { reported <- i })
+	}
+	stops[0]()
+	p := w.byPID[child.Process.Pid]
+	if p == nil || p.watchers != 2 {
+		t.Fatalf("got %+v, want one watch for two locks", p)
+	}
+	_ = child.Process.Kill()
+	_ = child.Wait()
+	if _, err := w.watch(child.Process.Pid); err == nil {
+		t.Error("the watch on an exited process was reused")
+	}
+	for range 2 {
+		select {
+		case i := <-reported:
+			if i == 0 {
+				t.Fatal("the exit was reported for the released lock")
+			}
+			stops[i]()
+		case <-time.After(time.Minute):
+			t.Fatal("the exit was not reported")
+		}
+	}
+	if _, err := p.file.Stat(); err == nil || len(w.byPID) != 0 {
+		t.Error("the watch outlived its last lock")
+	}
+}
