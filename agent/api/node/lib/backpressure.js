@@ -92,4 +92,4 @@ class Backpressure {
   }
 }
 
-module.exports = { Backpressure, WINDOW };
+module.exports = { Backpressure };

@@ -10,6 +10,7 @@ const { checkOnRead, now, sleep } = require("./waiting.js");
 
 const RENEW_AFTER = 25; // a shorter hold needs no second connection
 const RELEASE_TIMEOUT = 3000;
+const OVERLOADED = "too-many-streams"; // the agent has not executed the request
 const MARGIN = 0.1; // the share of the time to live that is left for stopping the critical section
 
 /** One grant of a lock. */
@@ -92,8 +93,8 @@ class Lease {
     let maybeReleased = false;
     /** @param {unknown} error */
     const retryable = (error) => {
-      if (!hasType(error, ...AGENT_DOWN)) return false;
-      maybeReleased ||= !hasType(error, "unreachable");
+      if (!hasType(error, ...AGENT_DOWN, OVERLOADED)) return false;
+      maybeReleased ||= !hasType(error, "unreachable", OVERLOADED);
       const mayReturn = now() < end || this.#transport.mayBeRestart(error);
       return mayReturn && now() < this.#deadline;
     };

@@ -5,7 +5,6 @@
 /** @import { ExchangeOptions } from "./exchange.js" */
 /** @import { Request, Response } from "./http.js" */
 const { defaultPort, defaultSockets, parseAddress } = require("./address.js");
-const { WINDOW } = require("./backpressure.js");
 const { http, https } = require("./builtins.js");
 const { tlsFromEnvironment } = require("./credentials.js");
 const { hasType, socketError, unavailable } = require("./errors.js");
@@ -13,6 +12,7 @@ const { exchange } = require("./exchange.js");
 const { now, sleep } = require("./waiting.js");
 
 const MAX_IDLE = 5000; // the agent closes an idle connection much later
+const MAX_IDLE_CONNECTIONS = 1024; // a burst of grants needs its connections again for the first renewals
 const BACKLOG_PAUSE = 50;
 const PROBE = { method: "GET", path: "/livez" };
 
@@ -31,7 +31,7 @@ class Link {
     if (address && address !== "none") this.#named = parseAddress(address.trim());
     const secure = this.#named?.url.protocol === "https:";
     if (tls && !secure) throw new TypeError("tls needs an address that begins with https://");
-    const options = { keepAlive: true, timeout: MAX_IDLE, maxFreeSockets: WINDOW };
+    const options = { keepAlive: true, timeout: MAX_IDLE, maxFreeSockets: MAX_IDLE_CONNECTIONS };
     this.#outage = outage;
     this.#pool = secure ? new https.Agent({ ...options, ...(tls ?? tlsFromEnvironment()) }) : new http.Agent(options);
     this.#pool.on("free", (socket) => {

@@ -12,6 +12,7 @@ from ._outage import AGENT_DOWN, RETRY_PAUSE
 from ._transport import Transport
 
 RELEASE_TIMEOUT = 3.0  # seconds
+OVERLOADED = "too-many-streams"  # the agent has not executed the request
 MARGIN = 0.1  # the share of the time to live that is left for stopping the critical section
 
 
@@ -105,7 +106,7 @@ class Lease:
 
         def retryable(error: PeerError) -> bool:
             may_return = now() < end or self._transport.may_be_restart(error)
-            return error.type in AGENT_DOWN and may_return and now() < self._deadline
+            return error.type in (*AGENT_DOWN, OVERLOADED) and may_return and now() < self._deadline
 
         try:
             await self._transport.retry(self._send_release, retryable)
@@ -124,7 +125,7 @@ class Lease:
             if not self._maybe_released and not self.lost:
                 self.lose(error.args[0])
         except BaseException as error:
-            unsent = isinstance(error, PeerError) and error.type == "unreachable"
+            unsent = isinstance(error, PeerError) and error.type in ("unreachable", OVERLOADED)
             self._maybe_released = self._maybe_released or not unsent
             raise
 
