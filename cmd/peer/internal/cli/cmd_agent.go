@@ -17,6 +17,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/lifecycle"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/cgroup"
 )
 
 // releasePagesAfter is the delay after startup until the memory that only startup used is released.
@@ -99,6 +100,7 @@ func serveAgent(inv *invocation, stderr io.Writer, wrapWriter func(io.Writer) io
 	signal.Notify(sigpipe, syscall.SIGPIPE)
 	defer signal.Stop(sigpipe)
 
+	lifecycle.LimitMemory(cgroup.MemoryLimit())
 	inv.Stderr = wrapWriter(stderr)
 	startup := lifecycle.ReportStartup("reading the settings and the files that they name")
 	defer startup.Close()
