@@ -90,10 +90,7 @@ func (a eventsAPI) subscribe(r *request) (any, error) {
 	ctx, stop := httpserver.CancelOnClose(r.Context())
 	defer stop()
 	flush := st.flush
-	if name != "" && isFromThisHost(r) {
-		// A handler may not read while it works, and lock events soon fill its socket. Closing the
-		// stream would discard the handler's answer. A remote handler keeps the timeout, which is
-		// how the failure of its host is noticed.
+	if mayPauseReading(r, name != "") {
 		flush = func() error { return flushWithoutTimeout(ctx, st) }
 	}
 	if err := a.streamEvents(ctx, st, flush, since); !errors.Is(err, context.Canceled) {
@@ -102,9 +99,15 @@ func (a eventsAPI) subscribe(r *request) (any, error) {
 	return nil, nil
 }
 
-func isFromThisHost(r *request) bool {
+// mayPauseReading reports whether a stream is exempt from the write timeout. Lock events soon fill
+// the socket of a client that is busy with an event, and closing a handler's stream would discard
+// its answer. Over TCP the timeout is also how a failed host is noticed.
+func mayPauseReading(r *request, isHandler bool) bool {
+	if r.conn().IsUnixSocket() {
+		return true
+	}
 	remote, _ := netip.ParseAddrPort(r.RemoteAddr)
-	return r.conn().IsUnixSocket() || remote.Addr().IsLoopback()
+	return isHandler && remote.Addr().IsLoopback()
 }
 
 // flushWithoutTimeout is like st.flush, but waits for the client until ctx is done.

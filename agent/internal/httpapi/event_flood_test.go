@@ -11,13 +11,18 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// A handler does not read for an hour of lock traffic. It stays connected and gets its event, which
+// A reader does not read for an hour of lock traffic. It stays connected and gets its event, which
 // the page also shows, and it does not delay the server's shutdown.
-func TestBusyHandlerSurvivesLockTraffic(t *testing.T) {
+func TestBusyReaderSurvivesLockTraffic(t *testing.T) {
+	t.Run("reader", func(t *testing.T) { testBusyReader(t, "") })
+	t.Run("handler", func(t *testing.T) { testBusyReader(t, "?handle=deploy&handler=h") })
+}
+
+func testBusyReader(t *testing.T, query string) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		e := startServer(t, a)
-		resp, err := e.local.Get("http://localhost/v1/events?handle=deploy&handler=h")
+		resp, err := e.local.Get("http://localhost/v1/events" + query)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -40,7 +45,7 @@ func TestBusyHandlerSurvivesLockTraffic(t *testing.T) {
 		for line := ""; line != "event: user_event"; {
 			line = readLines(t, lines, 1)[0]
 			if line == ": still here" {
-				t.Fatal("the handler did not get the deploy event")
+				t.Fatal("the reader did not get the deploy event")
 			}
 		}
 		began := time.Now()
