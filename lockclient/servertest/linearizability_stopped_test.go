@@ -91,7 +91,9 @@ func startContender(t *testing.T, h *history, url string, id int) (cmd *exec.Cmd
 	return cmd, sync.OnceFunc(func() {
 		in.Close()
 		<-done
-		_ = cmd.Wait()
+		if err := cmd.Wait(); err != nil {
+			t.Errorf("contender %d: %v", id, err)
+		}
 	})
 }
 
