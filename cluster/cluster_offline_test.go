@@ -111,7 +111,7 @@ func testAddr(i int) netip.AddrPort {
 }
 
 func testInstance(i int) Instance {
-	return Instance(1_700_000_000_000+i)<<instanceRandomBits | Instance(i)
+	return (1_700_000_000_000+Instance(i))<<instanceRandomBits | Instance(i)
 }
 
 // testRec is the record of peer i, alive.

@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -28,7 +27,7 @@ import (
 // An osUser is an operating-system user with its groups.
 type osUser struct {
 	uid    int
-	groups []uint32
+	groups []int
 }
 
 // dial connects to the unix socket at path as this user. On Linux each thread has its own
@@ -42,11 +41,7 @@ func (u osUser) dial(path string) (net.Conn, error) {
 	go func() {
 		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
 		if os.Geteuid() == 0 {
-			var first unsafe.Pointer
-			if len(u.groups) > 0 {
-				first = unsafe.Pointer(&u.groups[0])
-			}
-			unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(u.groups)), uintptr(first), 0)
+			unix.Setgroups(u.groups) // unlike syscall.Setgroups, this affects only the calling thread
 			if u.uid != 0 {
 				unix.RawSyscall(unix.SYS_SETRESGID, uintptr(u.uid), uintptr(u.uid), uintptr(u.uid))
 				unix.RawSyscall(unix.SYS_SETRESUID, uintptr(u.uid), uintptr(u.uid), uintptr(u.uid))
@@ -86,8 +81,8 @@ func TestAccess(t *testing.T) {
 		{"nobody", "s3cret", access.Policy{OperatorGroup: group(operators)}, &osUser{uid: 65534}, "", "use", 403},
 		{"nobody with the token", "s3cret", access.Policy{}, &osUser{uid: 65534}, "s3cret", "operate", 0},
 		{"nobody, use narrowed", "", access.Policy{UserGroup: group(users)}, &osUser{uid: 65534}, "", "read", 403},
-		{"a member of the user group", "", access.Policy{UserGroup: group(users)}, &osUser{65534, []uint32{users}}, "", "use", 403},
-		{"an operator by group", "", access.Policy{OperatorGroup: group(operators), UserGroup: group(users)}, &osUser{65534, []uint32{1, operators}}, "", "operate", 0},
+		{"a member of the user group", "", access.Policy{UserGroup: group(users)}, &osUser{65534, []int{users}}, "", "use", 403},
+		{"an operator by group", "", access.Policy{OperatorGroup: group(operators), UserGroup: group(users)}, &osUser{65534, []int{1, operators}}, "", "operate", 0},
 		{"an operator by primary group", "", access.Policy{OperatorGroup: group(operators)}, &osUser{uid: operators}, "", "operate", 0},
 	}
 	levels := []string{"probe", "read", "use", "operate"}

@@ -133,7 +133,7 @@ func TestIntakeRefuses(t *testing.T) {
 		{"an unknown field", encodeMessage(msgPushPull, map[string]int{"Nodes": 0, "Other": 1})},
 		{"negative", encodeMessage(msgPushPull, stateHeader{Nodes: -1})},
 		{"a million nodes", encodeMessage(msgPushPull, stateHeader{Nodes: 1_000_000})},
-		{"2^40 nodes", encodeMessage(msgPushPull, stateHeader{Nodes: 1 << 40})},
+		{"2^40 nodes", encodeMessage(msgPushPull, map[string]int64{"Nodes": 1 << 40})},
 		{"20 MiB", encodeMessage(msgPushPull, stateHeader{UserStateLen: 20 << 20})},
 		{"empty nodes", append(encodeMessage(msgPushPull, stateHeader{Nodes: 1000}), bytes.Repeat([]byte{0x80}, 1000)...)},
 		{"nested nodes", append(encodeMessage(msgPushPull, stateHeader{Nodes: 1}), body(encodeMessage(0, map[string]any{"Name": map[string]int{"x": 1}, strings.Repeat("y", 60): 1}))...)},

@@ -47,8 +47,14 @@ func (d lineLog) lines() []string {
 // await waits for the n-th line and returns it as a number.
 func (d lineLog) await(n int) int {
 	d.t.Helper()
+	return int(d.awaitFence(n))
+}
+
+// awaitFence is like await for a fencing token, which does not fit into a 32-bit int.
+func (d lineLog) awaitFence(n int) uint64 {
+	d.t.Helper()
 	testenv.Eventually(d.t, "line "+strconv.Itoa(n), func() bool { return len(d.lines()) >= n })
-	v, err := strconv.Atoi(d.lines()[n-1])
+	v, err := strconv.ParseUint(d.lines()[n-1], 10, 64)
 	if err != nil {
 		d.t.Fatal(err)
 	}
@@ -91,7 +97,7 @@ func TestElectOneAfterTheOther(t *testing.T) {
 	if got := all[2].code(); got != 137 {
 		t.Errorf("the third one ended with %d, want what became of its COMMAND", got)
 	}
-	if len(pids.lines()) != 3 || fences.await(1) >= fences.await(2) || fences.await(2) >= fences.await(3) {
+	if len(pids.lines()) != 3 || fences.awaitFence(1) >= fences.awaitFence(2) || fences.awaitFence(2) >= fences.awaitFence(3) {
 		t.Errorf("COMMANDs %v, fences %v", pids.lines(), fences.lines())
 	}
 	if s := all[2].errOut.String(); !strings.Contains(s, "peer elect: elected chief, fence "+fences.lines()[2]+": sh runs here\n") {
@@ -128,7 +134,7 @@ func TestElectStandsAgainAfterAFailure(t *testing.T) {
 	if got := p.run(); got != 0 {
 		t.Errorf("code %d: %s", got, &p.errOut)
 	}
-	if n := len(d.lines()); n != 3 || d.await(1) >= d.await(3) {
+	if n := len(d.lines()); n != 3 || d.awaitFence(1) >= d.awaitFence(3) {
 		t.Errorf("fences %v, want 3", d.lines())
 	}
 	if n := strings.Count(p.errOut.String(), "COMMAND ended with 4; retrying in"); n != 2 {

@@ -420,7 +420,7 @@ func TestExampleHTTPLockResumes(t *testing.T) {
 		if got := p.code(); got != 7 {
 			t.Errorf("%s: got code %d, want 7: %s", name, got, &p.errOut)
 		}
-		if info := inspect(t, a.locks, name); info.Holder != nil || info.Fence != uint64(jobs[name].fences.await(1)) {
+		if info := inspect(t, a.locks, name); info.Holder != nil || info.Fence != jobs[name].fences.awaitFence(1) {
 			t.Errorf("%s: got %+v, want it released, with the fence %v", name, info, jobs[name].fences.lines())
 		}
 	}

@@ -189,7 +189,7 @@ func TestLockEndsAsCommandEnds(t *testing.T) {
 func TestLockCommandSees(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
-	var fences []int
+	var fences []uint64
 	for range 2 {
 		p := peerLock(t, r, "demo", "--", "sh", "-c", `cat; echo "$PEER_LOCK_NAME"; echo "$PEER_LOCK_FENCE"; env; echo "[$1]"; echo err >&2`, "sh", "a  b\xff")
 		p.Env = append(p.Env, "PEER_REDIS_PASSWORD=secret", "PEER_HTTP_TOKEN=secret", "PEER_REDIS_PASSWORD_FILE=", "MY_PASSWORD=mine", "PEER_LOCK_FENCE=old")
@@ -201,7 +201,7 @@ func TestLockCommandSees(t *testing.T) {
 		if lines[0] != "from stdin" || lines[1] != "demo" {
 			t.Errorf("got %q", lines[:2])
 		}
-		fence, err := strconv.Atoi(lines[2])
+		fence, err := strconv.ParseUint(lines[2], 10, 64)
 		if err != nil {
 			t.Errorf("fence %q", lines[2])
 		}
@@ -519,14 +519,14 @@ func TestLockContendersInOrder(t *testing.T) {
 		}
 	}
 	b, _ := os.ReadFile(log)
-	last := 0
+	last := uint64(0)
 	for i, line := range strings.Split(strings.TrimSpace(string(b)), "\n") {
 		f := strings.Fields(line)
 		if f[0] != strconv.Itoa(i/2) || f[1] != []string{"in", "out"}[i%2] {
 			t.Fatalf("line %d of %q", i, b)
 		}
 		if len(f) == 3 {
-			fence, _ := strconv.Atoi(f[2])
+			fence, _ := strconv.ParseUint(f[2], 10, 64)
 			if fence <= last {
 				t.Errorf("fence %d after %d", fence, last)
 			}
