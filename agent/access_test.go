@@ -263,7 +263,7 @@ func TestSocketIsDeleted(t *testing.T) {
 // The agent removes only a socket from its path, and reports any other kind of file.
 func TestSocketPathIsTaken(t *testing.T) {
 	t.Parallel()
-	path := filepath.Join(t.TempDir(), "peer.sock")
+	path := filepath.Join(testenv.ShortDir(t), "peer.sock")
 	writeFile(t, path, "a file")
 	a, err := agent.Start(agent.Config{Name: "a", Bind: "127.0.0.1:0", HTTP: agent.HTTPConfig{Addr: "127.0.0.1:0", Socket: path}})
 	if err == nil {

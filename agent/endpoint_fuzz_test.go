@@ -19,6 +19,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/outlier"
 	"github.com/peerhq/peer/testcluster/seeds"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // FuzzBodies sends arbitrary bodies to the routes that take one. The agent must answer,
@@ -46,7 +47,7 @@ func FuzzBodies(f *testing.F) {
 	c.Name = "a"
 	c.Bind = "127.0.0.1:0"
 	c.HTTP.Addr = "127.0.0.1:0"
-	c.HTTP.Socket = f.TempDir() + "/s"
+	c.HTTP.Socket = testenv.ShortDir(f) + "/s"
 	c.Redis.URL = "redis://" + redis.Addr()
 	c.Log.Level = "error"
 	c.Services = []agent.ServiceConfig{{Name: "web", Port: 80, Check: agent.CheckConfig{TTL: time.Hour}}}

@@ -522,7 +522,7 @@ func TestSettingsShowWhatOperatorsSet(t *testing.T) {
 func TestProfiles(t *testing.T) {
 	t.Parallel()
 	for pprof, want := range map[bool]string{false: "403 Forbidden", true: "200 OK"} {
-		socket := filepath.Join(t.TempDir(), "s")
+		socket := filepath.Join(testenv.ShortDir(t), "s")
 		a := start(t, func(c *agent.Config) {
 			c.HTTP.Socket = socket
 			c.HTTP.Pprof = pprof

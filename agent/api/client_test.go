@@ -262,7 +262,7 @@ func TestProblemsAndStrangers(t *testing.T) {
 
 func TestUnreachable(t *testing.T) {
 	addr := "127.0.0.1:" + testenv.FreePort()
-	dir := t.TempDir()
+	dir := testenv.ShortDir(t)
 	for target, says := range map[string]string{
 		addr:                            "no agent answers at " + addr + " (connection refused); start one with `peer agent` or `peer dev`",
 		filepath.Join(dir, "peer.sock"): "no such socket",
@@ -298,7 +298,7 @@ func TestNoAnswer(t *testing.T) {
 }
 
 func TestUnixSocket(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "peer.sock")
+	path := filepath.Join(testenv.ShortDir(t), "peer.sock")
 	l, err := net.Listen("unix", path)
 	if err != nil {
 		t.Fatal(err)

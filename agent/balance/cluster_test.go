@@ -13,6 +13,7 @@ import (
 	"github.com/peerhq/peer/agent/balance"
 	"github.com/peerhq/peer/selector"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // runsWeb configures an agent to announce the service web.
@@ -201,7 +202,7 @@ func TestZoneOfTheAgent(t *testing.T) {
 // In real time, over real sockets, TCP and unix: an agent restarts in its place.
 func TestOverSockets(t *testing.T) {
 	testcluster.Loopback(t, func(w *testcluster.World) {
-		socket := w.TempDir() + "/peer.sock"
+		socket := testenv.ShortDir(w.TB) + "/peer.sock"
 		a := w.Start(testcluster.Spec{Name: "a", Config: func(c *agent.Config) { c.HTTP.Socket = socket }})
 		b := w.Start(testcluster.Spec{Name: "b", Join: []string{a.Addr()}, Config: runsWeb(8080)})
 		w.Whole([]*testcluster.Node{a, b}, 20*time.Second)

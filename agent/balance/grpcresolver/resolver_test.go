@@ -47,7 +47,7 @@ func newHost(t testing.TB, name string, serves bool, seeds ...*host) *host {
 	h.cfg.Name = name
 	h.cfg.Bind = "127.0.0.1:0"
 	h.cfg.HTTP.Addr = "127.0.0.1:0"
-	h.cfg.HTTP.Socket = filepath.Join(t.TempDir(), "peer.sock")
+	h.cfg.HTTP.Socket = filepath.Join(testenv.ShortDir(t), "peer.sock")
 	for _, s := range seeds {
 		h.cfg.Join = append(h.cfg.Join, s.agent.GossipAddr())
 	}
@@ -346,7 +346,7 @@ func TestWarningIsLastResort(t *testing.T) {
 
 func TestOwnerIsRefused(t *testing.T) {
 	target := resolver.Target{URL: url.URL{Scheme: grpcresolver.Scheme, Path: "/web"}}
-	_, err := grpcresolver.New(balance.Config{Policy: balance.Owner, Agent: filepath.Join(t.TempDir(), "none.sock")}).Build(target, nil, resolver.BuildOptions{})
+	_, err := grpcresolver.New(balance.Config{Policy: balance.Owner, Agent: filepath.Join(testenv.ShortDir(t), "none.sock")}).Build(target, nil, resolver.BuildOptions{})
 	if err == nil || !strings.Contains(err.Error(), "sees no keys") {
 		t.Errorf("got %v", err)
 	}

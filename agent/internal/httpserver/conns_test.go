@@ -14,6 +14,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 func serverWithPool(size int) *Server {
@@ -70,7 +71,7 @@ func TestEvictedClientIsToldWhy(t *testing.T) {
 func TestUnreadConnectionsStay(t *testing.T) {
 	for _, network := range []string{"tcp", "unix"} {
 		t.Run(network, func(t *testing.T) {
-			addr := map[string]string{"tcp": "127.0.0.1:0", "unix": t.TempDir() + "/s"}[network]
+			addr := map[string]string{"tcp": "127.0.0.1:0", "unix": testenv.ShortDir(t) + "/s"}[network]
 			inner, err := net.Listen(network, addr)
 			if err != nil {
 				t.Fatal(err)

@@ -11,13 +11,14 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // The reader of an agent's log stalls, and then closes the pipe. The agent keeps answering, reports
 // the dropped lines, and exits cleanly.
 func TestAgentOutlivesTheReaderOfItsLog(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
+	dir := testenv.ShortDir(t)
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

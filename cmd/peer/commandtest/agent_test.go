@@ -61,7 +61,7 @@ func TestSecondSignal(t *testing.T) {
 // The agent notifies systemd when it is ready, reloads and stops.
 func TestNotifiesSystemd(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
+	dir := testenv.ShortDir(t)
 	path := filepath.Join(dir, "notify")
 	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {

@@ -14,13 +14,15 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // The passwords, the token and the gossip key of a running agent appear in no output of the agent or
 // of any command, even at trace level, nor in the process list.
 func TestNoSecretIsShown(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
+	dir := testenv.ShortDir(t)
 	socket := filepath.Join(dir, "s")
 	put := func(name, text string) string {
 		path := filepath.Join(dir, name)
