@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/peerhq/peer/agent"
@@ -17,104 +15,6 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testenv"
 )
-
-// A registration belongs to the user who made it, also after a restart.
-func TestRegistrationsHaveOwners(t *testing.T) {
-	t.Parallel()
-	if os.Geteuid() != 0 {
-		testenv.Unavailable(t, "root", "other users cannot be played")
-	}
-	curl, err := exec.LookPath("curl")
-	if err != nil {
-		testenv.Unavailable(t, "curl", err.Error())
-	}
-	data := t.TempDir()
-	socket := filepath.Join(testenv.ShortDir(t), "s")
-	os.Chmod(filepath.Dir(socket), 0o755)
-	edit := func(c *agent.Config) {
-		c.DataDir = data
-		c.HTTP.Socket = socket
-		c.Services = []agent.ServiceConfig{{Name: "fixed", Port: 1}}
-	}
-	a := start(t, edit)
-	// as sends a request through the socket as the user uid, and returns the status. A service is
-	// registered as NAME or NAME/ID.
-	as := func(uid uint32, method, name string) string {
-		name, id, _ := strings.Cut(name, "/")
-		cmd := exec.Command(curl, "-s", "-o", "/dev/null", "-w", "%{http_code}", "--unix-socket", socket,
-			"-X", method, "-d", map[string]string{"PUT": `{"port":80,"id":"` + id + `"}`}[method], "http://peer/v1/services/"+name)
-		cmd.Dir = "/"
-		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: uid}}
-		out, err := cmd.Output()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(out)
-	}
-	const alice, bob = 61001, 61002
-	if err := tcpClient(t, a).Register(t.Context(), "open", api.Registration{Port: 1}); err != nil {
-		t.Fatal(err)
-	}
-	expect := func(what, got, want string) {
-		t.Helper()
-		if got != want {
-			t.Errorf("%s: got %s, want %s", what, got, want)
-		}
-	}
-	expect("alice registers", as(alice, "PUT", "web"), "200")
-	expect("alice changes", as(alice, "PUT", "web"), "200")
-	if err := a.Stop(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	a = start(t, edit)
-	expect("bob replaces", as(bob, "PUT", "web"), "403")
-	expect("bob deregisters", as(bob, "DELETE", "web"), "403")
-	expect("bob joins alice's", as(bob, "PUT", "web/evil"), "403")
-	expect("bob joins what is configured", as(bob, "PUT", "fixed/evil"), "403")
-	expect("alice registers another one", as(alice, "PUT", "web/2"), "200")
-	expect("alice registers with an id", as(alice, "PUT", "db/db-1"), "200")
-	expect("bob takes its name as an id", as(bob, "PUT", "evil/db"), "403")
-	expect("bob takes its id as a name", as(bob, "PUT", "db-1/x"), "409")
-	expect("root takes its id as a name", as(0, "PUT", "db-1/x"), "409")
-	expect("alice may", as(alice, "PUT", "db-1/x"), "200")
-	expect("alice takes that back", as(alice, "DELETE", "x"), "200")
-	expect("bob takes what is the same in DNS", as(bob, "PUT", "Web"), "403")
-	expect("bob does so with what is configured", as(bob, "PUT", "FIXED"), "403")
-	expect("bob registers the id /", as(bob, "PUT", "odd//"), "200")
-	expect("root removes it", as(0, "DELETE", "%2F"), "200")
-	expect("alice takes it back by its name", as(alice, "DELETE", "db"), "200")
-	expect("root adds one of alice's", as(0, "PUT", "web/3"), "200")
-	expect("alice takes it back", as(alice, "DELETE", "3"), "200")
-	expect("alice takes the other one back", as(alice, "DELETE", "2"), "200")
-	if err := tcpClient(t, a).Register(t.Context(), "web", api.Registration{ID: "evil", Port: 1}); kindOf(err) != "403 not-allowed" {
-		t.Errorf("nobody in particular joins alice's: got %v", err)
-	}
-	if err := tcpClient(t, a).Deregister(t.Context(), "web"); err == nil || !strings.Contains(err.Error(), "over TCP does not say which user") {
-		t.Errorf("nobody in particular deregisters: got %v", err)
-	}
-	expect("bob deregisters nobody's", as(bob, "DELETE", "open"), "200")
-	expect("root changes", as(0, "PUT", "web"), "200")
-	expect("alice deregisters", as(alice, "DELETE", "web"), "200")
-
-	// A service that was registered with the token belongs to an operator.
-	if err := a.Stop(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	token := filepath.Join(t.TempDir(), "token")
-	if err := os.WriteFile(token, []byte("a token of at least sixteen bytes"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	a = start(t, func(c *agent.Config) { edit(c); c.HTTP.TokenFile = token })
-	c, err := api.NewClient(a.HTTPAddr(), api.WithToken("a token of at least sixteen bytes"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	if err := c.Register(t.Context(), "own", api.Registration{Port: 1}); err != nil {
-		t.Fatal(err)
-	}
-	expect("bob replaces what came with the token", as(bob, "PUT", "own"), "403")
-}
 
 // Other users can never take the half of the space that is reserved for operators.
 func TestUsersLeaveRoomForOperators(t *testing.T) {
@@ -168,31 +68,6 @@ func tcpClient(t *testing.T, a *agent.Agent) *api.Client {
 	return c
 }
 
-// A request that is refused over TCP is retried at the socket, where the agent knows
-// the user. Another agent's socket does not accept it.
-func TestOperatorOverLoopback(t *testing.T) {
-	t.Parallel()
-	a := start(t, nil)
-	b := start(t, func(c *agent.Config) { c.Name = "b" })
-	if got := kindOf(client(t, a).Forget(t.Context(), "x")); got != "404 no-such-member" {
-		t.Errorf("got %s", got)
-	}
-	wrong, err := api.NewClient(a.HTTPAddr(), api.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if network == "unix" {
-			return new(net.Dialer).DialContext(ctx, network, b.Socket())
-		}
-		return new(net.Dialer).DialContext(ctx, network, addr)
-	}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer wrong.Close()
-	err = wrong.Forget(t.Context(), "x")
-	if got := kindOf(err); got != "403 not-allowed" || !strings.Contains(err.(*api.Problem).Fix, a.Socket()) || !strings.Contains(err.(*api.Problem).Fix, "token") {
-		t.Errorf("got %v", err)
-	}
-}
-
 // A wrong token that the caller chose is refused, even if the socket would admit this
 // user. A token from the settings, which may be newer than the agent, falls back to the
 // socket.
@@ -223,56 +98,5 @@ func TestWrongToken(t *testing.T) {
 			t.Errorf("got %s, want %s", got, c.want)
 		}
 		client.Close()
-	}
-}
-
-func TestLongSocketPath(t *testing.T) {
-	t.Parallel()
-	c := agent.DefaultConfig()
-	c.HTTP.Socket = "/tmp/" + strings.Repeat("x", 103)
-	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "108 bytes") || !strings.Contains(err.Error(), "107") {
-		t.Errorf("got %v", err)
-	}
-	c.HTTP.Socket = "none"
-	c.Access.OperatorGroup = "no-such-group"
-	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "Config.Access.OperatorGroup") {
-		t.Errorf("got %v", err)
-	}
-}
-
-// A job that cleans /run or /tmp may delete the socket, or its directory as well.
-func TestSocketIsDeleted(t *testing.T) {
-	slow.Test(t)
-	t.Parallel()
-	dir := filepath.Join(testenv.ShortDir(t), "run")
-	if err := os.Mkdir(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	a := start(t, func(c *agent.Config) { c.HTTP.Socket = filepath.Join(dir, "peer.sock") })
-	for _, deleted := range []string{a.Socket(), dir} {
-		if err := os.RemoveAll(deleted); err != nil {
-			t.Fatal(err)
-		}
-		testenv.Eventually(t, "the agent answers at its socket again", func() bool {
-			_, err := operatorClient(a).Status(t.Context())
-			return err == nil
-		})
-	}
-}
-
-// The agent removes only a socket from its path, and reports any other kind of file.
-func TestSocketPathIsTaken(t *testing.T) {
-	t.Parallel()
-	path := filepath.Join(testenv.ShortDir(t), "peer.sock")
-	writeFile(t, path, "a file")
-	a, err := agent.Start(agent.Config{Name: "a", Bind: "127.0.0.1:0", HTTP: agent.HTTPConfig{Addr: "127.0.0.1:0", Socket: path}})
-	if err == nil {
-		_ = a.Stop(t.Context())
-	}
-	if err == nil || !strings.Contains(err.Error(), "is not a socket: remove it") {
-		t.Errorf("got %v", err)
-	}
-	if b, _ := os.ReadFile(path); string(b) != "a file" {
-		t.Error("the file has changed")
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -26,7 +25,7 @@ func start(t *testing.T, edit func(*agent.Config)) *agent.Agent {
 	c.Bind = "127.0.0.1:0"
 	c.HTTP.Addr = "127.0.0.1:0"
 	c.Version = "1.2.3"
-	c.HTTP.Socket = filepath.Join(testenv.ShortDir(t), "peer.sock")
+	c.HTTP.Socket = testenv.Socket(t)
 	if edit != nil {
 		edit(&c)
 	}
@@ -48,7 +47,9 @@ func client(t *testing.T, a *agent.Agent) *api.Client {
 }
 
 // operatorClient returns a client that may change a, by its unix socket.
-func operatorClient(a *agent.Agent) *api.Client {
+func operatorClient(t testing.TB, a *agent.Agent) *api.Client {
+	t.Helper()
+	testenv.NeedsUnix(t, "the agent's socket")
 	if a.Socket() == "" {
 		panic("this agent has no socket, so the client would find another one")
 	}

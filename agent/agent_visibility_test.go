@@ -15,7 +15,7 @@ func TestReadYourWrites(t *testing.T) {
 	redis := testredis.StartAny(t)
 	a := start(t, func(c *agent.Config) { c.Redis.URL = "redis://" + redis.Addr() })
 	b := start(t, func(c *agent.Config) { c.Name = "b" })
-	c := operatorClient(a)
+	c := operatorClient(t, a)
 	ctx := t.Context()
 
 	picks := func(service string) func() any {

@@ -27,7 +27,7 @@ func TestUsersChecksOnlyAsk(t *testing.T) {
 		if got := kindOf(user.Register(t.Context(), "users", r)); got != c.want {
 			t.Errorf("a user registers %+v: got %s, want %s", c.check, got, c.want)
 		}
-		if err := operatorClient(a).Register(t.Context(), "operators", r); err != nil {
+		if err := operatorClient(t, a).Register(t.Context(), "operators", r); err != nil {
 			t.Errorf("an operator registers %+v: %v", c.check, err)
 		}
 	}

@@ -262,9 +262,9 @@ func TestConsulWritesHaveLevelsAndOwners(t *testing.T) {
 	})
 	ttl := &api.ServiceCheck{TTLMS: 3_600_000}
 	err := errors.Join(
-		operatorClient(a).Register(t.Context(), "owned", api.Registration{Port: 2, Check: ttl}),
+		operatorClient(t, a).Register(t.Context(), "owned", api.Registration{Port: 2, Check: ttl}),
 		client(t, a).Register(t.Context(), "drained", api.Registration{Port: 3}),
-		operatorClient(a).Drain(t.Context(), "drained", "by an operator"))
+		operatorClient(t, a).Drain(t.Context(), "drained", "by an operator"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -319,7 +319,7 @@ func TestConsulMaintenanceWithToken(t *testing.T) {
 		eligible int
 	}{{"true", 1}, {"false", 2}} {
 		got := consulPut(t, a, "service/maintenance/web?token=secret&enable="+tt.enable, "")
-		if web, err := operatorClient(a).Service(t.Context(), "web", api.ServicesQuery{}); got != "200 " || err != nil || web.Eligible != tt.eligible {
+		if web, err := operatorClient(t, a).Service(t.Context(), "web", api.ServicesQuery{}); got != "200 " || err != nil || web.Eligible != tt.eligible {
 			t.Errorf("enable=%s: %s; %d in rotation, want %d; %v", tt.enable, got, web.Eligible, tt.eligible, err)
 		}
 	}

@@ -121,7 +121,7 @@ func TestDoctorOfAMisfit(t *testing.T) {
 		t.Fatal(err)
 	}
 	a = start(t, func(c *agent.Config) { c.DataDir = filepath.Join(dir, "a") })
-	d, err := operatorClient(a).Doctor(t.Context(), "")
+	d, err := operatorClient(t, a).Doctor(t.Context(), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -145,10 +145,10 @@ func TestDoctorOfAMissingKey(t *testing.T) {
 	a := start(t, func(c *agent.Config) { c.Join = []string{b.Status(t.Context()).Node.Addr} })
 	testenv.Eventually(t, "a knows b", func() bool { return len(a.Members().Members) == 2 })
 	key := base64.StdEncoding.EncodeToString(make([]byte, 32))
-	if _, err := operatorClient(a).Raw(t.Context(), "POST", "/v1/keyring", nil, []byte(`{"op":"install","key":"`+key+`"}`)); err != nil {
+	if _, err := operatorClient(t, a).Raw(t.Context(), "POST", "/v1/keyring", nil, []byte(`{"op":"install","key":"`+key+`"}`)); err != nil {
 		t.Fatal(err)
 	}
-	d, err := operatorClient(a).Doctor(t.Context(), "b")
+	d, err := operatorClient(t, a).Doctor(t.Context(), "b")
 	if err != nil || len(d.Findings) != 1 || !strings.Contains(d.Findings[0].Fix, "peer keyring install FILE") {
 		t.Errorf("findings %+v, %v", d.Findings, err)
 	}
@@ -168,7 +168,7 @@ func TestDoctorBlamesNoRightClock(t *testing.T) {
 	})
 	testenv.Eventually(t, "a knows both", func() bool { return a.Status(t.Context()).Cluster.Alive == 3 })
 	testenv.Eventually(t, "b knows both", func() bool { return b.Status(t.Context()).Cluster.Alive == 3 })
-	d, err := operatorClient(a).Doctor(t.Context(), "b")
+	d, err := operatorClient(t, a).Doctor(t.Context(), "b")
 	if err != nil {
 		t.Fatal(err)
 	}

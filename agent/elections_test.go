@@ -184,7 +184,7 @@ func TestPolicyOwner(t *testing.T) {
 
 func TestBadCandidacies(t *testing.T) {
 	t.Parallel()
-	c := operatorClient(start(t, nil))
+	c := operatorClient(t, start(t, nil))
 	web := func(port int, check string, tags ...string) *api.ElectedService {
 		return &api.ElectedService{Name: "web", Port: port, Check: check, Tags: tags}
 	}
@@ -218,7 +218,7 @@ func TestCandidatesOfUsers(t *testing.T) {
 		}
 		return err
 	}
-	root := operatorClient(a)
+	root := operatorClient(t, a)
 	user := tcpClient(t, a)
 	if err := errors.Join(stand(root, "db", "db", 0), root.Register(t.Context(), "web", api.Registration{Port: 1}), stand(user, "jobs", "jobs", 256)); err != nil {
 		t.Fatal(err)

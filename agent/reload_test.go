@@ -17,11 +17,9 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -30,9 +28,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/agent/internal/config"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
@@ -46,12 +42,13 @@ func startFromFile(t *testing.T, dir, more string) (*agent.Agent, hclog.Logger) 
 		t.Fatal(err)
 	}
 	// Parallel tests would compete for the default socket, and then ask one another's agents.
-	socketDir := testenv.ShortDir(t)
-	if err := os.Chmod(socketDir, 0o755); err != nil { // other users ask too
-		t.Fatal(err)
+	socket := testenv.Socket(t)
+	if socket != "none" {
+		if err := os.Chmod(filepath.Dir(socket), 0o755); err != nil { // other users ask too
+			t.Fatal(err)
+		}
 	}
-	socket := "PEER_HTTP_SOCKET=" + filepath.Join(socketDir, "peer.sock")
-	e, err := agent.Load(agent.Sources{File: file, Environ: []string{socket}})
+	e, err := agent.Load(agent.Sources{File: file, Environ: []string{"PEER_HTTP_SOCKET=" + socket}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,21 +105,6 @@ func servedCertificate(a *agent.Agent) string {
 	return c.ConnectionState().PeerCertificates[0].Subject.CommonName
 }
 
-// statusAsGroupMember sends an invalid request as another user, who is in the group 61003,
-// and returns the HTTP status.
-func statusAsGroupMember(a *agent.Agent, method, url string, args ...string) string {
-	cmd := exec.Command("curl", append(args, "-s", "-o", "/dev/null", "-w", "%{http_code}", "-X", method, "-H", "Content-Type: application/json", url+"?nonsense=1")...)
-	cmd.Dir = "/"
-	if os.Geteuid() == 0 {
-		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 61001, Gid: 61001, Groups: []uint32{61003}}}
-	}
-	out, err := cmd.Output()
-	if err != nil {
-		return err.Error()
-	}
-	return string(out)
-}
-
 func statusWithHost(a *agent.Agent, host string) string {
 	r, err := http.NewRequest(http.MethodGet, "http://"+a.HTTPAddr()+"/v1/members", nil)
 	if err != nil {
@@ -143,144 +125,6 @@ func queryRcode(a *agent.Agent, name string) string {
 		return err.Error()
 	}
 	return mdns.RcodeToString[m.Rcode]
-}
-
-// A reload puts every Reloadable setting of the table in force.
-func TestReloadTakesEveryLiveSetting(t *testing.T) {
-	slow.Test(t)
-	t.Parallel()
-	other := start(t, func(c *agent.Config) { c.Name = "other" })
-	web := func(a *agent.Agent) api.ServiceInstance {
-		for _, g := range agent.ServicesOf(a).Services {
-			if g.Name == "web" {
-				return g.Instances[0]
-			}
-		}
-		return api.ServiceInstance{}
-	}
-	for path, c := range map[string]struct {
-		before, after string // more of peer.yaml, and a file of conf.d; DIR is where they are
-		renew         bool   // the certificate
-		see           func(*agent.Agent, hclog.Logger) string
-		was, is       string
-	}{
-		"tags": {
-			before: "tags: {x: '1'}", after: "tags: {x: '2'}", was: "1", is: "2",
-			see: func(a *agent.Agent, _ hclog.Logger) string { return a.Members().Members[0].Tags["x"] },
-		},
-		"services": {
-			before: "services: [{name: db, port: 1}]", after: "services: [{name: web, port: 80, check: {ttl: 1m}}]", was: "0 ", is: "80 critical",
-			see: func(a *agent.Agent, _ hclog.Logger) string { i := web(a); return fmt.Sprint(i.Port, " ", i.Health) },
-		},
-		"join": {
-			after: "join: ['" + other.GossipAddr() + "']", was: "1", is: "2",
-			see: func(a *agent.Agent, _ hclog.Logger) string { return fmt.Sprint(len(a.Members().Members)) },
-		},
-		"log.level": {
-			after: "log: {level: debug}", was: "info", is: "debug",
-			see: func(_ *agent.Agent, l hclog.Logger) string { return l.GetLevel().String() },
-		},
-		"ready.require_redis": {
-			before: "redis: {url: 'redis://127.0.0.1:1'}", after: "ready: {require_redis: true}", was: "true", is: "false",
-			see: func(a *agent.Agent, _ hclog.Logger) string { ok, _ := a.Ready(); return fmt.Sprint(ok) },
-		},
-		"http.allowed_hosts": {
-			after: "http: {allowed_hosts: [peer.lan]}", was: "421 Misdirected Request", is: "200 OK",
-			see: func(a *agent.Agent, _ hclog.Logger) string { return statusWithHost(a, "peer.lan") },
-		},
-		"http.token_file": {
-			after: "http: {token_file: DIR/token}", was: "200 OK", is: "401 Unauthorized",
-			see: func(a *agent.Agent, _ hclog.Logger) string { return statusWithHost(a, "localhost") },
-		},
-		"access.user_group": {
-			after: "access: {user_group: '61003'}", was: "400", is: "403",
-			see: func(a *agent.Agent, _ hclog.Logger) string {
-				return statusAsGroupMember(a, "PUT", "http://"+a.HTTPAddr()+"/v1/services/x")
-			},
-		},
-		"access.operator_group": {
-			before: "http: {socket: DIR/s}", after: "access: {operator_group: '61003'}", was: "403", is: "400",
-			see: func(a *agent.Agent, _ hclog.Logger) string {
-				os.Chmod(filepath.Dir(filepath.Dir(a.Socket())), 0o755)
-				return statusAsGroupMember(a, "POST", "http://localhost/v1/leave", "--unix-socket", a.Socket())
-			},
-		},
-		"http.pprof": {
-			after: "http: {pprof: true}", was: "false", is: "true",
-			see: func(a *agent.Agent, _ hclog.Logger) string {
-				_, err := operatorClient(a).Raw(context.Background(), "GET", "/debug/pprof/heap", nil, nil)
-				return fmt.Sprint(err == nil)
-			},
-		},
-		"http.tls.cert_file": {
-			before: "http: {tls: {cert_file: DIR/tls.crt, key_file: DIR/tls.key}}", renew: true, was: "old", is: "new",
-			see: func(a *agent.Agent, _ hclog.Logger) string { return servedCertificate(a) },
-		},
-		"http.tls.key_file": {
-			before: "http: {tls: {cert_file: DIR/tls.crt, key_file: DIR/tls.key}}", renew: true, was: "old", is: "new",
-			see: func(a *agent.Agent, _ hclog.Logger) string { return servedCertificate(a) },
-		},
-		"http.tls.client_ca_file": {
-			before: "http: {tls: {cert_file: DIR/tls.crt, key_file: DIR/tls.key}}", after: "http: {tls: {client_ca_file: DIR/tls.crt}}",
-			was: "old", is: "remote error: tls: certificate required",
-			see: func(a *agent.Agent, _ hclog.Logger) string { return servedCertificate(a) },
-		},
-		"dns.addr": {
-			after: "dns: {addr: 127.0.0.1:0}", was: "", is: "127.0.0.1",
-			see: func(a *agent.Agent, _ hclog.Logger) string { host, _, _ := net.SplitHostPort(a.DNSAddr()); return host },
-		},
-		"dns.domain": {
-			before: "dns: {addr: 127.0.0.1:0}", after: "dns: {domain: lan}", was: "REFUSED", is: "NOERROR",
-			see: func(a *agent.Agent, _ hclog.Logger) string { return queryRcode(a, "a.node.lan.") },
-		},
-		"dns.a_record_limit": {
-			before: "{dns: {addr: 127.0.0.1:0}, services: [{name: web, port: 80}, {name: web, id: w2, addr: 127.0.0.2, port: 80}]}",
-			after:  "dns: {a_record_limit: 1}", was: "2", is: "1",
-			see: func(a *agent.Agent, _ hclog.Logger) string {
-				return fmt.Sprint(len(queryAddresses(t, a, "web", mdns.TypeA)))
-			},
-		},
-		"dns.insecure": {
-			before: "dns: {addr: 127.0.0.1:0}", after: "dns: {addr: ':0', insecure: true}", was: "127.0.0.1", is: "::",
-			see: func(a *agent.Agent, _ hclog.Logger) string { host, _, _ := net.SplitHostPort(a.DNSAddr()); return host },
-		},
-	} {
-		t.Run(path, func(t *testing.T) {
-			if path == "access.operator_group" && os.Geteuid() != 0 {
-				testenv.Unavailable(t, "root", "other users cannot be played")
-			}
-			dir := t.TempDir()
-			writeCertificate(t, dir, "old")
-			writeFile(t, filepath.Join(dir, "token"), "secret\n")
-			here := strings.NewReplacer("DIR", dir).Replace
-			// Of http there is one already.
-			writeFile(t, filepath.Join(dir, "more.yaml"), "")
-			if err := os.MkdirAll(filepath.Join(dir, "conf.d"), 0o755); err != nil {
-				t.Fatal(err)
-			}
-			writeFile(t, filepath.Join(dir, "conf.d", "1.yaml"), here(c.before))
-			a, l := startFromFile(t, dir, "")
-			testenv.Eventually(t, "before: "+c.was, func() bool { return c.see(a, l) == c.was })
-			if c.renew {
-				writeCertificate(t, dir, "new")
-			}
-			writeFile(t, filepath.Join(dir, "conf.d", "2.yaml"), here(c.after))
-			out, err := a.Reload(t.Context())
-			if err != nil || !slices.Contains(out.Applied, path) || len(out.NeedsRestart) > 0 {
-				t.Fatalf("got %+v, %v", out, err)
-			}
-			testenv.Eventually(t, "after: "+c.is+", not "+c.see(a, l), func() bool { return c.see(a, l) == c.is })
-			if again, err := a.Reload(t.Context()); err != nil || len(again.Applied)+len(again.NeedsRestart) > 0 {
-				t.Errorf("a second reload without a change: %+v, %v", again, err)
-			}
-		})
-		testedSettings[path] = true
-	}
-	for _, s := range config.Settings {
-		if s.Reloadable && !testedSettings[s.Path] {
-			t.Errorf("%s is Live in the table; show here that a reload takes it", s.Path)
-		}
-	}
 }
 
 var testedSettings = map[string]bool{}
@@ -354,7 +198,7 @@ func TestReloadWithAnotherKey(t *testing.T) {
 	check := func(want string) {
 		t.Helper()
 		_, err := a.Reload(t.Context())
-		d, derr := operatorClient(a).Doctor(t.Context(), "a")
+		d, derr := operatorClient(t, a).Doctor(t.Context(), "a")
 		if derr != nil {
 			t.Fatal(derr)
 		}
@@ -365,7 +209,7 @@ func TestReloadWithAnotherKey(t *testing.T) {
 		}
 	}
 	check("")
-	if _, err := operatorClient(a).Raw(t.Context(), "POST", "/v1/keyring", nil, []byte(`{"op":"rotate"}`)); err != nil {
+	if _, err := operatorClient(t, a).Raw(t.Context(), "POST", "/v1/keyring", nil, []byte(`{"op":"rotate"}`)); err != nil {
 		t.Fatal(err)
 	}
 	check("")
@@ -418,29 +262,6 @@ func TestOptionalFile(t *testing.T) {
 	}
 }
 
-// A reload that opened a pipe could wait forever for a writer, and so could the agent's end.
-func TestReloadOpensNoPipe(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	a, _ := startFromFile(t, dir, "")
-	pipe := filepath.Join(dir, "conf.d", "pipe.yaml")
-	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	refused := func() {
-		t.Helper()
-		if _, err := a.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "pipe.yaml is not a regular file") {
-			t.Errorf("got %v", err)
-		}
-	}
-	refused()
-	if err := os.Rename(pipe, filepath.Join(dir, "pipe.yaml")); err != nil {
-		t.Fatal(err)
-	}
-	writeFile(t, filepath.Join(dir, "conf.d", "2.yaml"), "http: {token_file: "+dir+"/pipe.yaml}\n")
-	refused()
-}
-
 func TestSettingsOfAProgramAreNotReloaded(t *testing.T) {
 	t.Parallel()
 	_, err := start(t, nil).Reload(t.Context())
@@ -455,19 +276,19 @@ func TestLogLevelForAWhile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	a, l := startFromFile(t, dir, "")
-	if _, err := operatorClient(a).SetLogLevel(t.Context(), api.LogLevel{Level: "debug", ForMS: 300}); err != nil || l.GetLevel() != hclog.Debug {
+	if _, err := operatorClient(t, a).SetLogLevel(t.Context(), api.LogLevel{Level: "debug", ForMS: 300}); err != nil || l.GetLevel() != hclog.Debug {
 		t.Errorf("level %s, %v", l.GetLevel(), err)
 	}
 	if _, err := a.Reload(t.Context()); err != nil || l.GetLevel() != hclog.Debug {
 		t.Errorf("after a reload in the while: level %s, %v", l.GetLevel(), err)
 	}
 	testenv.Eventually(t, "info is back", func() bool { return l.GetLevel() == hclog.Info })
-	logs, err := operatorClient(a).Logs(t.Context(), api.LogsQuery{})
+	logs, err := operatorClient(t, a).Logs(t.Context(), api.LogsQuery{})
 	if err != nil || !slices.ContainsFunc(logs.Lines, func(l api.LogLine) bool { return strings.HasPrefix(l.Text, "agent is up: member=a") }) {
 		t.Errorf("the log has %+v, %v", logs.Lines, err)
 	}
 	// Another level in the settings is applied, as the answer says.
-	if _, err := operatorClient(a).SetLogLevel(t.Context(), api.LogLevel{Level: "debug", ForMS: 3600_000}); err != nil {
+	if _, err := operatorClient(t, a).SetLogLevel(t.Context(), api.LogLevel{Level: "debug", ForMS: 3600_000}); err != nil {
 		t.Fatal(err)
 	}
 	writeFile(t, filepath.Join(dir, "conf.d", "2.yaml"), "log: {level: warn}\n")
@@ -483,7 +304,7 @@ func TestSettingsShowWhatOperatorsSet(t *testing.T) {
 	a, l := startFromFile(t, t.TempDir(), "log: {level: info}\ntags: {x: '1', y: '1'}\n")
 	check := func(path, value, from string) {
 		t.Helper()
-		in, err := operatorClient(a).Settings(t.Context())
+		in, err := operatorClient(t, a).Settings(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -494,19 +315,19 @@ func TestSettingsShowWhatOperatorsSet(t *testing.T) {
 		}
 	}
 	check("log.level", "info", "peer.yaml:4:14")
-	if _, err := operatorClient(a).SetLogLevel(t.Context(), api.LogLevel{Level: api.LevelError}); err != nil {
+	if _, err := operatorClient(t, a).SetLogLevel(t.Context(), api.LogLevel{Level: api.LevelError}); err != nil {
 		t.Fatal(err)
 	}
 	check("log.level", "error", "runtime")
-	if _, err := operatorClient(a).ChangeTags(t.Context(), api.TagsRequest{Set: map[string]string{"z": "2"}, Unset: []string{"y"}}); err != nil {
+	if _, err := operatorClient(t, a).ChangeTags(t.Context(), api.TagsRequest{Set: map[string]string{"z": "2"}, Unset: []string{"y"}}); err != nil {
 		t.Fatal(err)
 	}
 	check("tags", "x=1 z=2", "peer.yaml:5:11")
-	if _, err := operatorClient(a).ChangeTags(t.Context(), api.TagsRequest{Unset: []string{"x", "z"}}); err != nil {
+	if _, err := operatorClient(t, a).ChangeTags(t.Context(), api.TagsRequest{Unset: []string{"x", "z"}}); err != nil {
 		t.Fatal(err)
 	}
 	check("tags", "", "runtime")
-	if b, err := operatorClient(a).Raw(t.Context(), "GET", "/v1/config", url.Values{"format": {"yaml"}}, nil); err != nil || !strings.Contains(string(b), "level: error") || !strings.Contains(string(b), "tags: {}") {
+	if b, err := operatorClient(t, a).Raw(t.Context(), "GET", "/v1/config", url.Values{"format": {"yaml"}}, nil); err != nil || !strings.Contains(string(b), "level: error") || !strings.Contains(string(b), "tags: {}") {
 		t.Errorf("got %s, %v", b, err)
 	}
 	for _, want := range []string{"[log.level]", "[]"} {

@@ -21,7 +21,7 @@ import (
 func TestReadsSeeRegistrations(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)
-	c := operatorClient(a)
+	c := operatorClient(t, a)
 	ctx := t.Context()
 	for i := range 20 {
 		name := fmt.Sprint("s", i)
@@ -93,7 +93,7 @@ func BenchmarkRegister(b *testing.B) {
 			b.Fatal(err)
 		}
 		defer a.Kill()
-		c := operatorClient(a)
+		c := operatorClient(b, a)
 		began := time.Now()
 		for i := range n {
 			r := api.Registration{Port: uint16(8000 + i), Tags: []string{"v1"}, Check: &api.ServiceCheck{TTLMS: 60_000}}

@@ -53,8 +53,8 @@ func TestDrainsOfFirstRelease(t *testing.T) {
 		fixed bool // it is drained at this start
 		then  func(*agent.Agent) error
 	}{
-		{"the upgrade", true, func(a *agent.Agent) error { return operatorClient(a).Undrain(ctx, "spare") }}, // writes the file
-		{"the file was written again", true, func(a *agent.Agent) error { return operatorClient(a).Undrain(ctx, "fixed") }},
+		{"the upgrade", true, func(a *agent.Agent) error { return operatorClient(t, a).Undrain(ctx, "spare") }}, // writes the file
+		{"the file was written again", true, func(a *agent.Agent) error { return operatorClient(t, a).Undrain(ctx, "fixed") }},
 		{"the end of the drain", false, func(*agent.Agent) error { return nil }},
 	} {
 		a := start(t, func(c *agent.Config) {

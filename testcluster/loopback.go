@@ -68,7 +68,7 @@ func (h *loopbackHost) start(n *Node, s Spec) (*api.Client, error) {
 	cfg := s.config(n.w)
 	cfg.Bind = cmp.Or(s.Bind, h.addr())
 	cfg.HTTP.Addr = "127.0.0.1:0"
-	cfg.HTTP.Socket = filepath.Join(testenv.ShortDir(h.t), "peer.sock")
+	cfg.HTTP.Socket = testenv.Socket(h.t)
 	cfg.DataDir = cmp.Or(s.DataDir, h.dir)
 	// Seams are the agent's injectable dependencies.
 	cfg.Seams.Logger = h.log.logger(s.Name)

@@ -27,6 +27,7 @@ import (
 func Processes(t *testing.T, scenario func(*World)) {
 	t.Helper()
 	slow.Test(t)
+	testenv.NeedsUnix(t, "signals and the agent's socket")
 	testenv.Binary(t)
 	w := &World{TB: t, Name: "processes", env: processes{t, testenv.ShortDir(t)}}
 	w.shutDownAtCleanup()
@@ -173,17 +174,17 @@ func (h *processHost) start(n *Node, s Spec) (*api.Client, error) {
 	}
 }
 
-func (h *processHost) signal(s os.Signal) {
+func (h *processHost) signal(send func(*os.Process) error) {
 	if h.cmd == nil {
 		h.t.Fatal("the peer has not been started")
 	}
-	if err := h.cmd.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
+	if err := send(h.cmd.Process); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		h.t.Errorf("signal %d: %v", h.cmd.Process.Pid, err)
 	}
 }
 
 func (h *processHost) stop() error {
-	h.signal(syscall.SIGTERM)
+	h.signal(func(p *os.Process) error { return p.Signal(syscall.SIGTERM) })
 	return h.waitExit()
 }
 
@@ -201,7 +202,7 @@ func (h *processHost) waitExit() error {
 }
 
 func (h *processHost) kill() {
-	h.signal(syscall.SIGKILL)
+	h.signal((*os.Process).Kill)
 	<-h.ended
 	if h.cmd.ProcessState.ExitCode() > 0 {
 		h.t.Errorf("the peer had ended by itself, with %v:\n%s", h.cmd.ProcessState, h.logs())
@@ -216,8 +217,8 @@ func (h *processHost) powerOff() {
 	h.kill()
 }
 
-func (h *processHost) pause()  { h.signal(syscall.SIGSTOP) }
-func (h *processHost) resume() { h.signal(syscall.SIGCONT) }
+func (h *processHost) pause()  { h.signal(testenv.Suspend) }
+func (h *processHost) resume() { h.signal(testenv.Resume) }
 
 func (h *processHost) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	return testenv.Inside(h.namespace, func() (net.Conn, error) { return new(net.Dialer).DialContext(ctx, network, addr) })

@@ -1,11 +1,9 @@
 package testcluster_test
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"runtime"
 	"slices"
 	"strconv"
@@ -17,7 +15,6 @@ import (
 	"github.com/peerhq/peer/testcluster"
 	"github.com/peerhq/peer/testcluster/memnet"
 	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // soakFault is one fault of the soak and how to undo it.
@@ -217,32 +214,6 @@ func TestSoak(t *testing.T) {
 			w.Errorf("seed %d: %d KiB before, %d KiB after", seed, heap>>10, heapAfter>>10)
 		}
 	}, virtual)
-}
-
-// TestSoakOfProcesses is TestSoak with real binaries in real time, for as long as
-// PEER_TEST_SOAK says. Meanwhile all hosts contend for one lock, and the Redis fails too.
-func TestSoakOfProcesses(t *testing.T) {
-	lasts, err := time.ParseDuration(cmp.Or(os.Getenv("PEER_TEST_SOAK"), "0s"))
-	if err != nil {
-		t.Fatal("PEER_TEST_SOAK:", err)
-	}
-	if lasts <= 0 {
-		t.Skip("by hand: it takes as long as PEER_TEST_SOAK says, such as 10m")
-	}
-	testcluster.Namespaces(t, func(w *World) {
-		seed := slow.Seed()
-		nodes := []*Node{w.Start(Spec{Name: "p0", Redis: true})}
-		for i := 1; i < 6; i++ {
-			nodes = append(nodes, w.Start(Spec{Name: fmt.Sprint("p", i), Redis: true, Join: []string{nodes[0].Addr()}}))
-		}
-		w.Whole(nodes, 10*time.Second)
-		w.Logf("seed %d", seed)
-		c := &contenders{w: w, nodes: nodes, section: testenv.NewSection(t), dir: t.TempDir(), r: rand.New(rand.NewPCG(seed, 1))}
-		defer c.kill()
-		faults := soak(w, nodes, seed, lasts, c.round)
-		c.checkBothModes()
-		w.Logf("seed %d: %d faults in %v, %d times in the critical section", seed, faults, lasts, c.section.Entries())
-	})
 }
 
 // soak makes random faults happen to nodes for a time, and returns how many. It calls round

@@ -7,7 +7,6 @@ import (
 	"net"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -55,7 +54,7 @@ func TestClusterNodeHangs(t *testing.T) {
 	from.Do("CLUSTER", "SETSLOT", slot, "MIGRATING", to.Do("CLUSTER", "MYID"))
 	host, port, _ := net.SplitHostPort(to.Addr)
 	from.Do("MIGRATE", host, port, "peer:{"+locks[0].Name()+"}", 0, 5000)
-	_ = to.Cmd.Process.Signal(syscall.SIGSTOP)
+	to.Pause()
 	locktest.ReceiveWithin(t, time.Minute, "the loss of the moved one", locks[0].Lost())
 	time.Sleep(time.Second)
 	for _, l := range locks[1:] {

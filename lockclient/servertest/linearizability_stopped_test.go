@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"strconv"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -120,9 +119,9 @@ func TestHistoryOfStoppedProcesses(t *testing.T) {
 	for end := time.Now().Add(length); time.Now().Before(end); {
 		victim := random.IntN(len(all))
 		d := random.Duration(2 * contenderTTL)
-		_ = all[victim].Process.Signal(syscall.SIGSTOP)
+		_ = testenv.Suspend(all[victim].Process)
 		time.Sleep(d)
-		_ = all[victim].Process.Signal(syscall.SIGCONT)
+		_ = testenv.Resume(all[victim].Process)
 		faults = append(faults, fmt.Sprintf("%d stopped for %v", victim+1, d))
 		time.Sleep(random.Duration(contenderTTL / 2))
 	}

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -88,7 +87,7 @@ func (p *failoverSet) awaitInSync() {
 
 // stopReplication makes the replica miss all further writes, the worst case for a failover.
 func (p *failoverSet) stopReplication() {
-	_ = p.replica.Cmd.Process.Signal(syscall.SIGSTOP)
+	p.replica.Pause()
 	p.primary.Do("CLIENT", "KILL", "TYPE", "replica")
 }
 
@@ -101,7 +100,7 @@ func (p *failoverSet) failover() (killed, promoted time.Time) {
 	// Only one that is gone is down: on a busy machine one that lives may not answer
 	// for half a second.
 	p.sentinel.Do("SENTINEL", "SET", "main", "down-after-milliseconds", "500")
-	_ = p.replica.Cmd.Process.Signal(syscall.SIGCONT)
+	p.replica.Resume()
 	admin := p.replica.Admin()
 	p.await("the replica is promoted", func() bool {
 		s, err := admin.Info(context.Background(), "replication").Result()
@@ -382,7 +381,7 @@ func TestSentinelFrozen(t *testing.T) {
 	old := primary.Client(t, at)
 	locktest.Hold(t, old, "demo")
 	for i, s := range sentinels {
-		_ = s.Cmd.Process.Signal(syscall.SIGSTOP)
+		s.Pause()
 		primary.Do("CLIENT", "KILL", "TYPE", "normal")
 		for j, c := range []*lockclient.Client{old, primary.Client(t, at)} {
 			ctx, cancel := context.WithTimeout(t.Context(), 25*time.Second)
@@ -391,7 +390,7 @@ func TestSentinelFrozen(t *testing.T) {
 			}
 			cancel()
 		}
-		_ = s.Cmd.Process.Signal(syscall.SIGCONT)
+		s.Resume()
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -85,7 +84,7 @@ func TestHolderStopped(t *testing.T) {
 		t.Fatalf("got %q", lines.Text())
 	}
 	time.Sleep(500 * time.Millisecond)
-	cmd.Process.Signal(syscall.SIGSTOP)
+	testenv.Suspend(cmd.Process)
 	stopped := time.Now()
 	c := s.Client(t)
 	// Its beat would come half a minute later only.
@@ -100,7 +99,7 @@ func TestHolderStopped(t *testing.T) {
 	}
 	time.Sleep(3*time.Second - time.Since(stopped))
 	fmt.Fprintln(in, "now") // the first that it sees when it goes on
-	cmd.Process.Signal(syscall.SIGCONT)
+	testenv.Resume(cmd.Process)
 	if !lines.Scan() {
 		t.Fatal("it says nothing")
 	}

@@ -7,7 +7,6 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -206,7 +205,7 @@ func TestClusterPrimaryFrozen(t *testing.T) {
 		}
 		clients = append(clients, c)
 	}
-	_ = s.old.Cmd.Process.Signal(syscall.SIGSTOP)
+	s.old.Pause()
 	defer s.old.Kill()
 	s.next.Do("CLUSTER", "FAILOVER", "TAKEOVER")
 	s.next.Await("cluster_state:ok", "CLUSTER", "INFO")

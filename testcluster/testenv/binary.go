@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -35,6 +36,9 @@ func Binary(t testing.TB) string {
 			return
 		}
 		built.path = filepath.Join(built.dir, "peer")
+		if runtime.GOOS == "windows" {
+			built.path += ".exe"
+		}
 		readSources()
 		out, err := exec.Command("go", "build", "-o", built.path, peerCommand).CombinedOutput()
 		if err != nil {

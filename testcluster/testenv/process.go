@@ -3,20 +3,38 @@ package testenv
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"sync"
 	"testing"
 )
 
+// maxTempDir leaves room for a few more path elements within the 103 bytes that macOS allows for a
+// socket. The default temporary directory on macOS takes about 50 bytes.
+const maxTempDir = 32
+
 // ShortDir is t.TempDir with a path that is short enough for a unix socket.
 func ShortDir(t testing.TB) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "peer-world-")
+	parent := os.TempDir()
+	if len(parent) > maxTempDir && runtime.GOOS != "windows" {
+		parent = "/tmp"
+	}
+	dir, err := os.MkdirTemp(parent, "peer-world-")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	return dir
+}
+
+// Socket returns a value for an agent's http.socket setting: a new path, or "none" on Windows.
+func Socket(t testing.TB) string {
+	t.Helper()
+	if runtime.GOOS == "windows" {
+		return "none"
+	}
+	return filepath.Join(ShortDir(t), "peer.sock")
 }
 
 // StartProcess starts cmd and returns a channel that is closed when it has ended. On Linux it

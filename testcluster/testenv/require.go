@@ -3,6 +3,7 @@ package testenv
 import (
 	"fmt"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -23,4 +24,12 @@ func Unavailable(t testing.TB, prerequisite, reason string) {
 	}
 	fmt.Fprintf(os.Stderr, "SKIP %s: %s\n", t.Name(), reason)
 	t.Skip(reason)
+}
+
+// NeedsUnix skips t on Windows, which lacks the given feature.
+func NeedsUnix(t testing.TB, feature string) {
+	t.Helper()
+	if runtime.GOOS == "windows" {
+		t.Skip("needs Unix: " + feature)
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -66,19 +67,15 @@ var _ Redis = (*Server)(nil)
 // PEER_TEST_REQUIRE names redis.
 func Start(t testing.TB, args ...string) *Server {
 	t.Helper()
+	testenv.NeedsUnix(t, "redis-server")
 	if _, err := exec.LookPath("redis-server"); err != nil {
 		testenv.Unavailable(t, "redis", "no redis-server on the PATH: install redis to run this test")
 	}
-	dir, err := os.MkdirTemp("", "peer-redis-") // t.TempDir is too long for a unix socket
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := &Server{t: t, args: args, dir: dir}
+	r := &Server{t: t, args: args, dir: testenv.ShortDir(t)}
 	r.proxy = newProxy(t, func() (net.Conn, error) { return net.Dial("unix", r.socket()) })
 	t.Cleanup(func() {
 		r.proxy.close()
 		r.stop()
-		os.RemoveAll(dir)
 	})
 	r.start()
 	return r
@@ -88,7 +85,9 @@ func Start(t testing.TB, args ...string) *Server {
 // redis-server.
 func StartAny(t testing.TB) *Server {
 	t.Helper()
-	if _, err := exec.LookPath("redis-server"); err == nil || testenv.Required("redis") {
+	_, err := exec.LookPath("redis-server")
+	usable := err == nil && runtime.GOOS != "windows"
+	if usable || testenv.Required("redis") {
 		return Start(t)
 	}
 	t.Log("no redis-server on the PATH: this test uses an embedded Redis instead")
@@ -171,7 +170,7 @@ func (r *Server) Pause() {
 		r.proxy.stall()
 		return
 	}
-	r.signal(syscall.SIGSTOP)
+	r.signal(testenv.Suspend)
 }
 
 // Resume undoes Pause.
@@ -180,7 +179,7 @@ func (r *Server) Resume() {
 		r.proxy.heal()
 		return
 	}
-	r.signal(syscall.SIGCONT)
+	r.signal(testenv.Resume)
 }
 
 func (r *Server) Stall()               { r.proxy.stall() }
@@ -191,8 +190,8 @@ func (r *Server) Heal()                { r.proxy.heal() }
 
 func (r *Server) socket() string { return filepath.Join(r.dir, "redis.sock") }
 
-func (r *Server) signal(s os.Signal) {
-	if err := r.cmd.Process.Signal(s); err != nil {
+func (r *Server) signal(send func(*os.Process) error) {
+	if err := send(r.cmd.Process); err != nil {
 		r.t.Errorf("signal redis-server: %v", err)
 	}
 }

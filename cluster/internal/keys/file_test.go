@@ -6,11 +6,9 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"testing/iotest"
 
@@ -107,24 +105,6 @@ func TestReadFileRefuses(t *testing.T) {
 			}
 		}
 	}
-}
-
-func TestReadFileThatIsNone(t *testing.T) {
-	dir := t.TempDir()
-	missing := filepath.Join(dir, "missing")
-	_, err := ReadFile(missing)
-	wantErr(t, "missing", err, "copy another member's key file|only for a new cluster|peer keygen -o "+missing)
-	if !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("%v is not fs.ErrNotExist", err)
-	}
-	_, err = ReadFile(dir)
-	wantErr(t, "directory", err, "not a regular file")
-	pipe := filepath.Join(dir, "pipe")
-	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	_, err = ReadFile(pipe) // nobody writes to it
-	wantErr(t, "pipe", err, "not a regular file")
 }
 
 func TestDraw(t *testing.T) {

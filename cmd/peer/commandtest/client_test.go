@@ -13,8 +13,6 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/agent"
-	"github.com/peerhq/peer/cmd/peer/internal/cli"
-	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locate"
 	"github.com/peerhq/peer/testcluster/testenv"
@@ -42,14 +40,6 @@ func putCert(t testing.TB, dir string) (cert, key string) {
 	}
 	return putFile(t, dir, "tls.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Certificate[0]}))),
 		putFile(t, dir, "tls.key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})))
-}
-
-// runInProcess runs a peer command in the test's process.
-func runInProcess(t testing.TB, env []string, args ...string) (code int, stdout, stderr string) {
-	var out, errOut strings.Builder
-	env = append([]string{"PEER_CONFIG=" + os.DevNull}, env...)
-	code = cli.Run(t.Context(), cmdline.Process{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errOut, Environ: env}, args)
-	return code, out.String(), errOut.String()
 }
 
 // HEALTHCHECK and ExecReload have the environment of the agent.

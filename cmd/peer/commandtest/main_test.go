@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -70,7 +71,11 @@ func putOnPath(binary string) (dir string, err error) {
 		return "", err
 	}
 	os.Setenv("PATH", dir+string(filepath.ListSeparator)+os.Getenv("PATH"))
-	return dir, os.WriteFile(filepath.Join(dir, "peer"), program, 0o755)
+	name := "peer"
+	if runtime.GOOS == "windows" {
+		name += ".exe"
+	}
+	return dir, os.WriteFile(filepath.Join(dir, name), program, 0o755)
 }
 
 // exitTimeoutVar lengthens the times for which peer waits for Redis when it ends. They are below
@@ -254,11 +259,11 @@ func (f *fakeAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // signal SIGNAL: sends it to the command started last in the background.
 func cmdSignal(ts *testscript.TestScript, _ bool, args []string) {
 	sig, ok := map[string]syscall.Signal{
-		"TERM": syscall.SIGTERM, "INT": syscall.SIGINT, "HUP": syscall.SIGHUP, "KILL": syscall.SIGKILL, "USR1": syscall.SIGUSR1,
+		"TERM": syscall.SIGTERM, "INT": syscall.SIGINT, "HUP": syscall.SIGHUP, "KILL": syscall.SIGKILL,
 	}[strings.Join(args, " ")]
 	cmds := ts.BackgroundCmds()
 	if !ok || len(cmds) == 0 {
-		ts.Fatalf("usage: signal TERM|INT|HUP|KILL|USR1, with a command in the background")
+		ts.Fatalf("usage: signal TERM|INT|HUP|KILL, with a command in the background")
 	}
 	ts.Check(cmds[len(cmds)-1].Process.Signal(sig))
 }
@@ -394,13 +399,10 @@ func startAgent(t testing.TB, name string, edit func(*agent.Config)) *agent.Agen
 	c.Name = name
 	c.Bind = "127.0.0.1:0"
 	c.HTTP.Addr = "127.0.0.1:0"
-	dir, err := os.MkdirTemp("", "peer") // t.TempDir is too long for a socket
-	if err != nil {
-		t.Fatal(err)
+	c.HTTP.Socket = testenv.Socket(t)
+	if c.HTTP.Socket != "none" {
+		_ = os.Chmod(filepath.Dir(c.HTTP.Socket), 0o755) // other users ask, too
 	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	_ = os.Chmod(dir, 0o755) // other users ask, too
-	c.HTTP.Socket = dir + "/s"
 	if edit != nil {
 		edit(&c)
 	}

@@ -3,7 +3,6 @@
 package commandtest
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -18,8 +17,6 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
-
-var update = flag.Bool("update", false, "write golden files anew")
 
 // A session simulates users at the terminals of several hosts, and records a transcript.
 type session struct {

@@ -28,16 +28,6 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-func agentClient(t testing.TB, a *agent.Agent) *api.Client {
-	t.Helper()
-	c, err := api.NewClient(a.HTTPAddr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c
-}
-
 // registerWeb registers the service web with the given port at the agent.
 func registerWeb(t testing.TB, a *agent.Agent, port int) {
 	t.Helper()

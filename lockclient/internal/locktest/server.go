@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -35,6 +34,7 @@ type Server struct {
 // needRedis returns the path of redis-server, or ends the test, loudly.
 func needRedis(t testing.TB) string {
 	t.Helper()
+	testenv.NeedsUnix(t, "redis-server")
 	path, err := exec.LookPath("redis-server")
 	if err != nil {
 		testenv.Unavailable(t, "redis", "no redis-server on the PATH: install redis to run this test")
@@ -127,8 +127,8 @@ func (s *Server) Kill() {
 }
 
 // Pause stops the process, and resume continues it.
-func (s *Server) Pause()  { _ = s.Cmd.Process.Signal(syscall.SIGSTOP) }
-func (s *Server) Resume() { _ = s.Cmd.Process.Signal(syscall.SIGCONT) }
+func (s *Server) Pause()  { _ = testenv.Suspend(s.Cmd.Process) }
+func (s *Server) Resume() { _ = testenv.Resume(s.Cmd.Process) }
 
 func (s *Server) URL() string { return "redis://" + s.Addr }
 

@@ -15,10 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Name is the name in the process list of a guard, the child process that supervises a command
-// under a lock. A process that was started with this name must call Main.
-const Name = "lock-guard"
-
 // pipesVar is the environment variable with the guard's descriptors. The command does not
 // get it, because its environment is sent separately, through a pipe.
 const pipesVar = "PEER_LOCK_GUARD_PIPES"
