@@ -12,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -21,6 +20,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/neterr"
 	"github.com/peerhq/peer/internal/restart"
 	"github.com/peerhq/peer/internal/sandbox"
 )
@@ -125,9 +125,9 @@ func explainListen(path, flag, addr string, err error) error {
 	switch {
 	case fix != "":
 		err = fmt.Errorf("%s: %w: %s", addr, err, fix)
-	case errors.Is(err, syscall.EADDRINUSE):
+	case neterr.AddrInUse(err):
 		err = fmt.Errorf("%s is in use: another agent may run here; stop it or choose another with %s: %w", addr, flag, err)
-	case errors.Is(err, syscall.EADDRNOTAVAIL):
+	case neterr.AddrNotAvailable(err):
 		err = fmt.Errorf("%s is not an address of this host: choose another with %s: %w", addr, flag, err)
 	case errors.Is(err, fs.ErrPermission):
 		err = fmt.Errorf("%s: not allowed; choose another with %s: %w", addr, flag, err)

@@ -5,8 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"syscall"
 	"time"
+
+	"github.com/peerhq/peer/internal/neterr"
 )
 
 // networkPollInterval is how often WaitForNetwork checks the addresses.
@@ -45,7 +46,7 @@ func (c Config) missingAddress(ctx context.Context) error {
 		}
 		if l, err := c.Seams.Listen(ctx, "tcp", net.JoinHostPort(host, "0")); err == nil {
 			l.Close()
-		} else if errors.Is(err, syscall.EADDRNOTAVAIL) || errors.As(err, new(*net.DNSError)) {
+		} else if neterr.AddrNotAvailable(err) || errors.As(err, new(*net.DNSError)) {
 			return fmt.Errorf("%s %s: this host has no address %s", s[0], s[1], host)
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -20,6 +19,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/config"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/neterr"
 	"github.com/peerhq/peer/internal/restart"
 	"github.com/peerhq/peer/internal/retry"
 )
@@ -83,7 +83,7 @@ func makeSocketDir(dir string) error {
 // reports.
 func (e *endpoint) listenAt(path string) (net.Listener, error) {
 	l, err := e.cfg.Seams.Listen(context.Background(), "unix", path)
-	if errors.Is(err, syscall.EADDRINUSE) {
+	if neterr.AddrInUse(err) {
 		if c, dialErr := net.DialTimeout("unix", path, time.Second); dialErr == nil {
 			c.Close()
 			return nil, explainListen("http.socket", naming.Socket(), path, err)

@@ -2,15 +2,14 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/peerhq/peer/cluster/internal/address"
 	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/neterr"
 )
 
 const (
@@ -58,7 +57,7 @@ func (c Config) MissingAddress(ctx context.Context) error {
 	if err == nil {
 		if l, err := c.Network.Listen(netip.AddrPortFrom(bind.Addr(), 0)); err == nil {
 			l.Close()
-		} else if errors.Is(err, syscall.EADDRNOTAVAIL) {
+		} else if neterr.AddrNotAvailable(err) {
 			return fmt.Errorf("bind %s: this host has no address %s", bind, bind.Addr())
 		}
 		if host, _, _ := address.SplitAdvertise(c.Advertise); host != "" {

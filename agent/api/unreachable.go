@@ -10,9 +10,9 @@ import (
 	"net/url"
 	"os"
 	"strings"
-	"syscall"
 
 	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/neterr"
 )
 
 // UnreachableError means that no agent answers at Addr, or that something else does. Its
@@ -52,16 +52,16 @@ func (e *UnreachableError) Explain() (cause, fix string) {
 		return fmt.Sprintf("not allowed to open %s, as its directory is closed to this user", e.Addr), "ask as the agent's user, or " + elsewhere
 	case errors.As(e.Err, &lookup) && lookup.IsNotFound:
 		return fmt.Sprintf("no agent answers at %s (%v)", e.Addr, e.Err), "check the host name, or " + elsewhere
-	case errors.Is(e.Err, syscall.ECONNREFUSED) && isRemoteAddr(e.Addr):
+	case neterr.Refused(e.Err) && isRemoteAddr(e.Addr):
 		return fmt.Sprintf("no agent answers at %s (connection refused)", e.Addr),
 			"agents listen only on loopback by default: check that the agent is running and that its http.addr covers this address (see `peer help security`), or " + elsewhere
-	case errors.Is(e.Err, syscall.ECONNREFUSED):
+	case neterr.Refused(e.Err):
 		return fmt.Sprintf("no agent answers at %s (connection refused)", e.Addr), start
 	case errors.Is(e.Err, fs.ErrNotExist):
 		return fmt.Sprintf("no agent answers at %s (no such socket)", e.Addr), start
 	case errors.Is(e.Err, os.ErrDeadlineExceeded), errors.As(e.Err, &ne) && ne.Timeout():
 		return fmt.Sprintf("no agent answers at %s (timed out): it hangs, its host is down or busy, or a firewall is between", e.Addr), "try again, or " + elsewhere
-	case errors.Is(e.Err, io.EOF), errors.Is(e.Err, syscall.ECONNRESET), errors.Is(e.Err, syscall.EPIPE):
+	case errors.Is(e.Err, io.EOF), neterr.Reset(e.Err):
 		return fmt.Sprintf("the agent at %s closed the connection without an answer: it has ended, or has too many clients at one time", e.Addr), "try again, or " + elsewhere
 	}
 	return fmt.Sprintf("no agent answers at %s (%v)", e.Addr, e.Err), start

@@ -8,10 +8,10 @@ import (
 	"net/url"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/neterr"
 )
 
 // probeTimeout is how long a probe waits for any reaction from an instance. It
@@ -149,6 +149,6 @@ func (try *activeTry) probeHostDown(ctx context.Context) bool {
 
 // isUnreachable reports whether err says that a host does not answer at all.
 func isUnreachable(err error) bool {
-	return errors.Is(err, errHostDown) || errors.Is(err, syscall.ETIMEDOUT) ||
-		errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
+	return errors.Is(err, errHostDown) || neterr.TimedOut(err) ||
+		neterr.Unreachable(err)
 }

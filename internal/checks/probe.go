@@ -11,7 +11,8 @@ import (
 	"net/url"
 	"os"
 	"strings"
-	"syscall"
+
+	"github.com/peerhq/peer/internal/neterr"
 )
 
 // maxResponseHeader bounds the header of a response, in bytes.
@@ -155,7 +156,7 @@ func describeError(err error) string {
 		return probeErr.Error()
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
 		return "no answer in time"
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case neterr.Refused(err):
 		return "connection refused"
 	case errors.As(err, &dns):
 		return "unknown host " + dns.Name

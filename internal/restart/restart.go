@@ -13,8 +13,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
+
+	"github.com/peerhq/peer/internal/neterr"
 )
 
 const (
@@ -90,10 +91,10 @@ func modifiedWithin(info fs.FileInfo, limit time.Duration) bool {
 
 // NoListener reports whether err means that nothing listens at the agent's address.
 func NoListener(err error) bool {
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, fs.ErrNotExist)
+	return neterr.Refused(err) || errors.Is(err, fs.ErrNotExist)
 }
 
 // ConnectionCut reports whether the response was lost, so that the request may have had an effect.
 func ConnectionCut(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || neterr.Reset(err)
 }

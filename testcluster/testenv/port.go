@@ -1,13 +1,13 @@
 package testenv
 
 import (
-	"errors"
 	"math/rand/v2"
 	"net"
 	"strconv"
 	"sync"
-	"syscall"
 	"time"
+
+	"github.com/peerhq/peer/internal/neterr"
 )
 
 // Ports come from 10000 to 19999. A node of a Redis Cluster also listens 10000 above its port,
@@ -79,7 +79,7 @@ func isFree(port string) bool {
 func OnFreedPort[T any](f func() (T, error)) (T, error) {
 	for end := time.Now().Add(5 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 		v, err := f()
-		if !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(end) {
+		if !neterr.AddrInUse(err) || time.Now().After(end) {
 			return v, err
 		}
 	}

@@ -7,13 +7,13 @@ import (
 	"io"
 	"net"
 	"strings"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/peerhq/peer/internal/neterr"
 	"github.com/peerhq/peer/testcluster/memnet"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
@@ -98,14 +98,14 @@ func testRedisFaults(t *testing.T, r testredis.Redis, dial dialFunc) {
 		t.Fatalf("PING: got %q, %v", pong, err)
 	}
 	r.Reset()
-	if _, err := old.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+	if _, err := old.Read(make([]byte, 1)); !neterr.Reset(err) {
 		t.Errorf("reset: the old stream reads %v", err)
 	}
 	works("after a reset")
 
 	r.Cut()
-	for err := set("cut"); !errors.Is(err, syscall.ECONNREFUSED); err = set("cut") {
-		if !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, io.EOF) && !errors.Is(err, syscall.EPIPE) {
+	for err := set("cut"); !neterr.Refused(err); err = set("cut") {
+		if !neterr.Reset(err) && !errors.Is(err, io.EOF) {
 			t.Fatalf("cut: %v", err)
 		}
 	}
@@ -131,8 +131,8 @@ func testRedisFaults(t *testing.T, r testredis.Redis, dial dialFunc) {
 	works("after being slow")
 
 	r.Kill()
-	for err := set("killed"); !errors.Is(err, syscall.ECONNREFUSED); err = set("killed") {
-		if !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, io.EOF) && !errors.Is(err, syscall.EPIPE) {
+	for err := set("killed"); !neterr.Refused(err); err = set("killed") {
+		if !neterr.Reset(err) && !errors.Is(err, io.EOF) {
 			t.Fatalf("killed: %v", err)
 		}
 	}

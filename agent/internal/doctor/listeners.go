@@ -2,15 +2,14 @@ package doctor
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/neterr"
 )
 
 const (
@@ -54,7 +53,7 @@ func (l listenerChecker) check(ctx context.Context, d *diagnosis, instances []ap
 			continue
 		}
 		announced := netip.AddrPortFrom(ip, s.Port)
-		if !errors.Is(l.connect(ctx, announced), syscall.ECONNREFUSED) {
+		if !neterr.Refused(l.connect(ctx, announced)) {
 			continue
 		}
 		about := "service " + s.Name

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/internal/access"
+	"github.com/peerhq/peer/internal/neterr"
 )
 
 // A connLimiter is a listener that limits its connections. A connection that gets a slot in
@@ -51,7 +52,7 @@ func newConnLimiter(l net.Listener, limit int, unixSocket bool, s *Server) *conn
 // Accept returns the next connection once there is room for it.
 func (l *connLimiter) Accept() (net.Conn, error) {
 	nc, err := l.Listener.Accept()
-	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+	if neterr.TooManyFiles(err) {
 		l.server.RecordLimit(access.OpenFiles) // net/http retries
 	}
 	if err != nil {
@@ -169,7 +170,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 // The kernel reports this as ETIMEDOUT or as the last ICMP error, such as EHOSTUNREACH. So every
 // system error counts, except a close or reset by the client.
 func (c *Conn) recordError(err error) error {
-	if e, ok := errors.AsType[syscall.Errno](err); ok && e != syscall.ECONNRESET && e != syscall.EPIPE {
+	if e, ok := errors.AsType[syscall.Errno](err); ok && !neterr.Reset(e) {
 		c.timedOut.Store(true)
 	}
 	return err

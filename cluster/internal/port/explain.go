@@ -10,10 +10,10 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 
 	"github.com/peerhq/peer/cluster/internal/text"
 	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/neterr"
 )
 
 // memberlist reports a failed join as one line of text, which looks much the same whether the
@@ -206,9 +206,9 @@ var ErrRefused error = &text.Explained{What: "connection refused", Why: "no agen
 func explainDial(err error) error {
 	var ne net.Error
 	switch {
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case neterr.Refused(err):
 		return ErrRefused
-	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
+	case neterr.Unreachable(err):
 		return fmt.Errorf("no route to it: check the address and this host's network: %w", err)
 	case errors.As(err, &ne) && ne.Timeout():
 		return &text.Explained{What: "no answer", Why: "the host is down, or a firewall drops TCP to this port"}
@@ -222,7 +222,7 @@ func explainNoAnswer(err error) error {
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &ne) && ne.Timeout():
 		return &text.Explained{What: "connected, but nothing came back", Why: "the process there is stopped or stuck, or that is not a gossip port"}
-	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+	case errors.Is(err, io.EOF), neterr.Reset(err):
 		return &text.Explained{What: "connected, and cut off without a word", Why: "the member there is stopping or overloaded, or that is not a gossip port"}
 	}
 	return fmt.Errorf("connected, and nothing came back: %w", err)

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/neterr"
 )
 
 const (
@@ -63,7 +64,7 @@ func Open(cfg Config) (*Port, error) {
 			break
 		}
 		// If the kernel chose the TCP port, the same UDP port may be in use: try another.
-		if cfg.Bind.Port() != 0 || try == bindTries || !errors.Is(err, syscall.EADDRINUSE) {
+		if cfg.Bind.Port() != 0 || try == bindTries || !neterr.AddrInUse(err) {
 			return nil, explainBind(cfg.Bind, err)
 		}
 	}
@@ -92,9 +93,9 @@ func (p *Port) bind(addr netip.AddrPort) error {
 // explainBind adds the likely cause and its fix to an error of bind.
 func explainBind(bind netip.AddrPort, err error) error {
 	switch {
-	case errors.Is(err, syscall.EADDRINUSE):
+	case neterr.AddrInUse(err):
 		return fmt.Errorf("gossip port %s is in use: another agent may run here; stop it or choose another port with %s: %w", bind, naming.Bind(), err)
-	case errors.Is(err, syscall.EADDRNOTAVAIL):
+	case neterr.AddrNotAvailable(err):
 		return fmt.Errorf("this host has no address %s: choose one of its own with %s: %w", bind.Addr(), naming.Bind(), err)
 	case errors.Is(err, syscall.EACCES):
 		return fmt.Errorf("not allowed to listen on %s: choose a port above 1023 with %s: %w", bind, naming.Bind(), err)

@@ -8,8 +8,9 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
+
+	"github.com/peerhq/peer/internal/neterr"
 )
 
 const (
@@ -95,7 +96,7 @@ func (w *Watcher) dial(ctx context.Context, a *dialAttempt) {
 		case err == nil:
 			w.installDialled(s, a)
 			return
-		case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, ErrWrongPeer):
+		case neterr.Refused(err), errors.Is(err, ErrWrongPeer):
 			e.Kind = Refused
 		case try < maxRedials && mayRetry(err):
 			t := time.NewTimer(redialWait)

@@ -2,15 +2,14 @@ package watch_test
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/netip"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/peerhq/peer/cluster/internal/watch"
+	"github.com/peerhq/peer/internal/neterr"
 )
 
 // onLoopback starts peers on the real network, each with a port of its own. With
@@ -114,7 +113,7 @@ func TestLoopbackRefuses(t *testing.T) {
 	l.Close()
 	a := onLoopback(t, true, 1)[0]
 	a.Dial(2, to, false)
-	if e := a.waitFor(t, watch.Refused); !errors.Is(e.Err, syscall.ECONNREFUSED) {
+	if e := a.waitFor(t, watch.Refused); !neterr.Refused(e.Err) {
 		t.Errorf("refused because of %v", e.Err)
 	}
 }

@@ -7,12 +7,12 @@ import (
 	"io"
 	"net"
 	"os"
-	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/neterr"
 )
 
 // ErrClosed is the error of all calls after Disconnect.
@@ -102,7 +102,7 @@ func classifyError(addr string, err error) error {
 	dns, _ := errors.AsType[*net.DNSError](err)
 	timeout, _ := errors.AsType[net.Error](err)
 	switch {
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case neterr.Refused(err):
 		e.Cause = CauseRefused
 		e.Fix = "is redis-server running there?"
 		e.notExecuted = true
@@ -134,7 +134,7 @@ func classifyError(addr string, err error) error {
 // isBroken reports whether err means that the connection was closed, by either side.
 func isBroken(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) ||
-		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, net.ErrClosed) || errors.Is(err, errRetired)
+		neterr.Reset(err) || errors.Is(err, net.ErrClosed) || errors.Is(err, errRetired)
 }
 
 // A dialError is the error of a connection that could not be opened. It does not unwrap, because

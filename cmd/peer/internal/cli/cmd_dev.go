@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -21,6 +20,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/lifecycle"
 	"github.com/peerhq/peer/cmd/peer/internal/locate"
+	"github.com/peerhq/peer/internal/neterr"
 )
 
 const maxDevNodes = 100
@@ -97,7 +97,7 @@ func runDev(inv *invocation) error {
 		return exit.WithCode(exit.Config, err)
 	}
 	dev, err := devcluster.Start(nodes, addr, readBuildInfo().Version, inv.Logger(level, false))
-	if errors.Is(err, syscall.EADDRINUSE) {
+	if neterr.AddrInUse(err) {
 		return fmt.Errorf("dev: %s is in use, probably by another `peer dev` or `peer agent`; stop that one, or choose another port: peer dev --http %s", addr, nextPort(addr))
 	}
 	if err != nil {
