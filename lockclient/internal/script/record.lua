@@ -222,6 +222,13 @@ local function update_summary(runs, owner_changed)
   end
 end
 
+-- set_expiry lets key expire after the retention. On a 32-bit system, the embedded Redis of peer dev
+-- accepts at most 2^31 - 1 ms, or 24 days. Any other error is raised by the second call.
+local function set_expiry(key)
+  local reply = redis.pcall('PEXPIRE', key, ARGV[16])
+  if type(reply) ~= 'number' then redis.call('PEXPIRE', key, '2147483647') end
+end
+
 local ok, failure = pcall(function()
   local t = redis.call('TIME')
   now = t[1] * 1000 + math.floor(t[2] / 1000)
@@ -243,7 +250,7 @@ local ok, failure = pcall(function()
   update_summary(runs, owner_changed)
   make_room()
   redis.call('HSET', KEYS[1], '', format_int(total_bytes))
-  for key = 1, 5 do redis.call('PEXPIRE', KEYS[key], ARGV[16]) end
+  for key = 1, 5 do set_expiry(KEYS[key]) end
 end)
 if ok then return 1 end
 return type(failure) == 'table' and failure.err or tostring(failure)
