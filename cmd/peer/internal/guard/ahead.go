@@ -129,6 +129,7 @@ func (s *idleGuard) start(cfg Config) (*Guard, error) {
 	in := bufio.NewReader(s.reports)
 	first, err := readMessage[report](in)
 	if first.Kind == reportStarting {
+		g.job.pgid = first.Group
 		first, err = readMessage[report](in)
 		if err != nil {
 			go g.readReports(in, s.reports) // the guard died, but the command may have run: do not run it again

@@ -46,7 +46,10 @@ func (j job) currentGroup() int {
 // under flock(1). A leader cannot start a session, so a command such as setsid(1) would fork and
 // exit at once. Only a command that starts in the terminal's foreground is the leader, like a
 // shell's job, so that it cannot leave the group that receives ^C.
-func startJob(cmd runOrder, attr *syscall.SysProcAttr) (job, error) {
+//
+// Just before the command starts, startJob passes its group to announce, or 0 if the command will
+// be the leader. Without a subreaper, that is the only way to find the command if the guard dies.
+func startJob(cmd runOrder, attr *syscall.SysProcAttr, announce func(group int)) (job, error) {
 	if !attr.Foreground {
 		// A group needs a process to create it. This placeholder is stopped at once, and killed
 		// when the command has joined its group.
@@ -63,6 +66,7 @@ func startJob(cmd runOrder, attr *syscall.SysProcAttr) (job, error) {
 			_ = reapChild(attr.Pgid)
 		}()
 	}
+	announce(attr.Pgid)
 	path := string(cmd.Path)
 	args := toStrings(cmd.Args)
 	proc := &syscall.ProcAttr{Env: toStrings(cmd.Env), Files: []uintptr{0, 1, 2}, Sys: attr}

@@ -114,7 +114,7 @@ type Result struct {
 // process and ends with it. All methods are safe for concurrent use.
 type Guard struct {
 	pid         int                 // the guard's process ID
-	job         job                 // the command; zero if the guard died before reporting it
+	job         job                 // the command; its pid is 0 if the guard died before reporting it
 	exited      chan struct{}       // returned by Exited
 	done        chan struct{}       // closed when nothing of the command is left
 	guardExited chan struct{}       // closed when the guard process is reaped

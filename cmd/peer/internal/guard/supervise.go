@@ -84,6 +84,7 @@ type supervisor struct {
 	graceful    bool  // the stop is a graceful one (StopWithin), and the lock is still held
 	killed      bool  // KILL was delivered to at least one process
 	killDenied  bool  // KILL was not permitted
+	deniedSince int64 // when KILL first failed with EPERM, or 0
 	killAt      int64 // when KILL follows, while stopping or cleaning up
 	cleaningUp  bool  // the command has ended, but others in its session have not
 	stopDaemons bool  // stop daemons too
@@ -111,7 +112,6 @@ func (s *supervisor) run(in *os.File) error {
 		return err
 	}
 	s.holderIsUnitMain = os.Getenv("SYSTEMD_EXEC_PID") == strconv.Itoa(s.cmd.Holder)
-	s.sendReport(report{Kind: reportStarting})
 	if err := s.start(); err != nil {
 		errno, _ := errors.AsType[syscall.Errno](err)
 		s.sendReport(report{Kind: reportFailed, Code: startExitCode(err), Text: err.Error(), Errno: int(errno)})
@@ -224,7 +224,7 @@ func (s *supervisor) start() error {
 		attr.Ctty = int(s.tty.f.Fd())
 		s.tty.saveModes()
 	}
-	j, err := startJob(s.cmd, attr)
+	j, err := startJob(s.cmd, attr, func(group int) { s.sendReport(report{Kind: reportStarting, Group: group}) })
 	if err != nil {
 		if attr.Foreground {
 			s.tty.setForeground(s.cmd.Group)
@@ -444,7 +444,10 @@ func (s *supervisor) checkDeadlines() {
 			s.reportKill()
 		}
 		denied = denied || errors.Is(err, syscall.EPERM)
-		if denied && !s.killDenied {
+		if denied && s.deniedSince == 0 {
+			s.deniedSince = now
+		}
+		if denied && !s.killDenied && now-s.deniedSince >= int64(denialDelay) {
 			s.killDenied = true
 			s.sendReport(report{Kind: reportKillDenied})
 			s.stderr.print("a process of COMMAND runs as another user and cannot be stopped: it goes on even if the lock is lost; use `sudo peer lock … -- COMMAND`, not `peer lock … -- sudo COMMAND`")

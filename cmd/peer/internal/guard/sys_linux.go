@@ -20,6 +20,9 @@ const (
 
 	// subreaper is true if orphaned descendants become children of this process.
 	subreaper = true
+
+	// denialDelay is how long KILL must fail with EPERM before the guard reports that.
+	denialDelay = 0
 )
 
 // executable returns the path of this program, also if its file was replaced or removed.

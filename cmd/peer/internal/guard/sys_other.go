@@ -14,6 +14,10 @@ const (
 	getTermios = unix.TIOCGETA
 	setTermios = unix.TIOCSETA
 	subreaper  = false
+
+	// macOS also returns EPERM for a group that has only zombies, so the guard gives launchd time
+	// to reap them before it blames a process of another user.
+	denialDelay = time.Second
 )
 
 func executable() (string, error) { return os.Executable() }
