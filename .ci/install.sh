@@ -2,6 +2,8 @@
 # Installs the programs that the tests drive; .ci/run sources this file. A test whose program is
 # still missing afterwards is skipped, which .ci/run counts as a failure.
 
+ruff_version=0.16.9 # pinned, because the gate enforces its formatting
+
 cache=${XDG_CACHE_HOME:-$HOME/.cache}
 PATH=$PATH:/usr/sbin:/sbin:$cache/peer-ci/bin # conda's last: Valkey brings a redis-server too
 PATH=$cache/peer-ci-prometheus/bin:$PATH       # first: Debian's Prometheus lacks consul_sd_configs
@@ -30,12 +32,12 @@ from_debian() {
 	echo "installed ${missing[*]}"
 }
 
-# from_conda FOLDER PROGRAM... installs programs that Debian lacks, into a folder of the cache.
+# from_conda FOLDER PROGRAM[=VERSION]... installs programs that Debian lacks, into a folder of the cache.
 from_conda() {
 	local prefix=$cache/$1 program
 	shift
 	for program; do
-		command -v "$program" >/dev/null && continue
+		command -v "${program%=*}" >/dev/null && continue
 		if ! command -v micromamba >/dev/null; then
 			echo "Install micromamba, or these programs: $*" >&2
 			exit 69
@@ -52,7 +54,7 @@ install_programs() {
 		openssl:openssl mypy:mypy npm:npm /usr/share/doc/python3-typeshed:python3-typeshed \
 		/usr/share/doc/python3-venv:python3-venv /usr/share/doc/python3-wheel-whl:python3-wheel-whl \
 		/usr/share/doc/python3-fastapi:python3-fastapi /usr/share/doc/python3-httpx:python3-httpx
-	from_conda peer-ci-ruff ruff
+	from_conda peer-ci-ruff "ruff=$ruff_version"
 	[ -d "$node_linters/@types/express" ] || timeout 300 npm install --silent --ignore-scripts --prefix "${node_linters%/*}" \
 		eslint@9.39 @eslint/js@9.39 globals@16 typescript@5.9 @types/node@20 @types/express@5.0
 	[ "$1" = full ] || return 0

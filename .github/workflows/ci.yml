@@ -10,7 +10,7 @@ permissions:
 
 jobs:
   gate:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
@@ -18,11 +18,30 @@ jobs:
           fetch-depth: 0 # the checks of the promises build earlier releases
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
-      - run: pipx install ruff # .ci/run would need micromamba for it
+          go-version: 1.26.x
+      # .ci/run would need micromamba to install ruff.
+      - run: |
+          source .ci/install.sh
+          pipx install "ruff==${ruff_version:?}"
       # Root installs programs and makes network namespaces. It keeps the runner's Go and caches.
       - run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
       - if: always()
         run: sudo chown -R "$USER" "$(go env GOCACHE)" "$(go env GOMODCACHE)"
+
+  # The README's commands, with nothing installed but Go.
+  fast:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-15, windows-2025]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version: 1.26.x
+      - run: go run ./cmd/peer version
+      - run: go test ./...

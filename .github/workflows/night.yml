@@ -14,12 +14,12 @@ permissions:
 
 jobs:
   search:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
       - run: |
           sudo apt-get update
           sudo apt-get install -y --no-install-recommends redis-server iproute2 iptables nftables

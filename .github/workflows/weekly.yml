@@ -1,0 +1,42 @@
+name: weekly
+
+on:
+  schedule:
+    - cron: "41 4 * * 0"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  full:
+    strategy:
+      fail-fast: false
+      matrix:
+        # The gate covers static and test. Hosted runners lack the cgroup v1 that containers needs.
+        phases: [compile race simulations, modules, go-redis, systems, laptop, packages]
+    runs-on: ubuntu-24.04
+    container:
+      image: buildpack-deps:bookworm # the full tier installs packages from Debian 12
+      options: --privileged --init # tests create namespaces, and orphaned processes must be reaped
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the compatibility checks build earlier releases
+      - uses: actions/setup-go@v5
+        with:
+          go-version: 1.26.x
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: |
+          git config --system --add safe.directory "$GITHUB_WORKSPACE"
+          for phase in $PHASES; do
+            .ci/run full "$phase"
+          done
+        env:
+          PHASES: ${{ matrix.phases }}
