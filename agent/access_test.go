@@ -72,6 +72,7 @@ func tcpClient(t *testing.T, a *agent.Agent) *api.Client {
 // user. A token from the settings, which may be newer than the agent, falls back to the
 // socket.
 func TestWrongToken(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(file, []byte("\ufeffright\r\n"), 0o600); err != nil {

@@ -124,6 +124,7 @@ func TestConsul(t *testing.T) {
 
 // An agent that has not joined yet does not pass its own services off as all there are.
 func TestConsulBeforeTheJoin(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0") // a seed that says nothing
 	if err != nil {

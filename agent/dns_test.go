@@ -17,6 +17,7 @@ import (
 
 // One agent's DNS server answers for the services of all members.
 func TestDNS(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
 		c.DNS.Addr = "127.0.0.1:0"

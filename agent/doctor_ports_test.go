@@ -1,9 +1,11 @@
 package agent_test
 
 import (
+	"errors"
 	"net"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/peerhq/peer/agent"
@@ -33,7 +35,9 @@ func TestDoctorExpandsBind(t *testing.T) {
 	defer l.Close()
 	_, port, _ := net.SplitHostPort(l.Addr().String())
 	d := agent.Diagnose(t.Context(), agent.Sources{Environ: []string{`PEER_BIND={{ "127.0.0.1" }}:` + port}})
-	want := "bind: cannot listen on tcp " + l.Addr().String() + ": address already in use"
+	_, err = net.Listen("tcp", l.Addr().String())
+	inUse, _ := errors.AsType[syscall.Errno](err) // its text depends on the system
+	want := "bind: cannot listen on tcp " + l.Addr().String() + ": " + inUse.Error()
 	if !slices.ContainsFunc(d.Findings, func(f api.Finding) bool { return f.Text == want }) {
 		t.Errorf("got %+v, want %q", d.Findings, want)
 	}

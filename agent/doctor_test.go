@@ -20,6 +20,7 @@ import (
 // Problems with the settings name files, so only operators see them: a request over
 // plain TCP is not authenticated.
 func TestDoctorTellsOperatorsOfSettings(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
 		c.Reload = func() (agent.Config, error) { return agent.Config{}, errors.New("/etc/peer/key: mode 0644") }
@@ -62,6 +63,7 @@ func TestSettingsOnADiskThatHangs(t *testing.T) {
 // Settings that name another Redis server than the running agent uses are a problem,
 // even if they are valid.
 func TestDoctorComparesLocks(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	for url, want := range map[string]string{
 		"redis://:new@127.0.0.1:1":   "",

@@ -26,6 +26,7 @@ import (
 // treat a bad body as a client error, and suggest a fix. LOCK stands for a lock that is
 // free, or that is held with the lease LEASE when it is renewed.
 func FuzzBodies(f *testing.F) {
+	testenv.NeedsUnix(f, "the agent's socket")
 	routes := []struct{ route, valid string }{
 		{"POST /v1/services/web/outcomes", `{"instances":[{"node":"a","id":"web","requests":30,"failed":1}]}`},
 		{"POST /v1/next/report", `{"name":"a","service":"web","id":"web","ok":true,"latency_ms":1.5}`},

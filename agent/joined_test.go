@@ -19,6 +19,7 @@ import (
 // Until an agent has joined, every reader is told so, and none gets the agent's own
 // services for all there are; the first answer that any gets has everybody in it.
 func TestNoReaderBeforeTheJoin(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0") // a seed that says nothing
 	if err != nil {
@@ -112,6 +113,7 @@ func TestNoReaderBeforeTheJoin(t *testing.T) {
 // A service without an instance in rotation makes the verdict fail, unless an operator
 // has drained it.
 func TestServiceOutOfRotation(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
 		c.Services = []agent.ServiceConfig{

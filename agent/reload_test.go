@@ -20,6 +20,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -148,7 +149,7 @@ func TestReloadTakesAllOrNothing(t *testing.T) {
 		"log: {level: debug}\nservices: [{name: web, port: 1}, {name: web}]\n": "2.yaml:2:35: services[1]: service \"web\"",
 		"tags: {x: '2'}\ndns: {addr: '" + a.HTTPAddr() + "'}\n":                "2.yaml:2:13: dns.addr: " + a.HTTPAddr() + " is in use",
 		"services: [{name: db, id: one, port: 1}]\n":                           "`peer services deregister one`",
-		"log: {level: debug}\nhttp: {token_file: /nowhere}\n":                  "2.yaml:2:20: http.token_file: open /nowhere: no such file",
+		"log: {level: debug}\nhttp: {token_file: /nowhere}\n":                  "2.yaml:2:20: http.token_file: open /nowhere: " + syscall.ENOENT.Error(),
 		"tags: {x: '2'}\nhttp: {token_file: " + dir + "/two.lines}\n":          "two.lines has more than one line",
 	} {
 		writeFile(t, file, text)
@@ -341,6 +342,7 @@ func TestSettingsShowWhatOperatorsSet(t *testing.T) {
 
 // Profiles are for the unix socket, and off until they are asked for.
 func TestProfiles(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	for pprof, want := range map[bool]string{false: "403 Forbidden", true: "200 OK"} {
 		socket := filepath.Join(testenv.ShortDir(t), "s")

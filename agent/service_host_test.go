@@ -32,6 +32,7 @@ func formatTags(tags api.Tags) string {
 // Tags set at run time override the configuration, change atomically, and survive a
 // restart.
 func TestTagsAtRunTime(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}
 	begin := func(rack string) *agent.Agent {
@@ -94,6 +95,7 @@ func errorOf[T any](_ T, err error) error { return err }
 // Within a second all members take a drained host out of rotation and show the reason.
 // The drain survives a restart, and the host's agent stays ready.
 func TestDrainAHost(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}
 	a := start(t, nil)
@@ -157,6 +159,7 @@ func TestDrainAHost(t *testing.T) {
 // A host with a full disk can still be drained and put back, also if it was drained before
 // the disk was full, and services there register again.
 func TestDrainWithAFullDisk(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}
 	a := start(t, func(c *agent.Config) {
@@ -264,6 +267,7 @@ func TestDiskHangs(t *testing.T) {
 // A host stays drained when its tags no longer fit beside those of a new configuration, and
 // its status says which are lost.
 func TestDrainOutlivesTags(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}
 	tags := func(prefix string, n int) map[string]string {
@@ -310,6 +314,7 @@ func TestDrainOutlivesTags(t *testing.T) {
 
 // A service stays drained when its registration is replaced or removed.
 func TestDrainOutlivesARegistration(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	a := start(t, nil)
 	c := client(t, a)

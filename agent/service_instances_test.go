@@ -18,6 +18,7 @@ import (
 // Two instances of one service on one host are two wherever services are shown, on
 // another host too.
 func TestTwoInstancesOnOneHost(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 80}}
@@ -126,6 +127,7 @@ func TestWhichInstance(t *testing.T) {
 
 // To drain a service does not drain another one whose id is its name, nor end its drain.
 func TestDrainNameBeforeID(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	c := client(t, start(t, nil))
 	ctx := t.Context()
@@ -277,6 +279,7 @@ func TestLocalServices(t *testing.T) {
 // A host whose announcement is full can still announce that a service is unhealthy or
 // drained.
 func TestRoomForWhatBefalls(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	a := start(t, nil)
 	c := client(t, a)
@@ -303,6 +306,7 @@ func TestRoomForWhatBefalls(t *testing.T) {
 
 // The drain of a service by its name outlives registrations, and ends by its name.
 func TestDrainByName(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	for _, tt := range []struct {
 		steps    string // +ID registers an instance of web, -ID removes it

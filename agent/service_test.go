@@ -153,6 +153,7 @@ func kindOf(err error) string {
 
 // Registration is atomic: a refused request or a failed write changes nothing.
 func TestNothingIsRegisteredByHalf(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}
 	a := start(t, func(c *agent.Config) {
@@ -218,6 +219,7 @@ func TestNothingIsRegisteredByHalf(t *testing.T) {
 
 // A file that is damaged or of another host is set aside, and the agent runs and says so.
 func TestUnusableRegistrations(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	for _, text := range []string{"", "{", "[]", `{"schema":"peer.kept-services/v9"}`, "\x00\x01", `{"schema":"peer.kept-services/v1","services":[{"name":"web","port":"x"}]}`} {
 		disk := &faultyFS{files: map[string][]byte{"services.json": []byte(text)}}
@@ -385,6 +387,7 @@ func TestTurnsOfAService(t *testing.T) {
 
 // However much is registered, the agent can read its file again.
 func TestRegistrationsFitTheirFile(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}
 	inDir := func(c *agent.Config) {

@@ -13,6 +13,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster/seeds"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // writeConfigFiles puts files into a new directory and returns the path of peer.yaml.
@@ -327,7 +328,7 @@ func TestLoad(t *testing.T) {
 		if i < 0 {
 			t.Fatalf("no value for %s", c.path)
 		}
-		got := strings.ReplaceAll(e.Values[i].Text+" "+e.Values[i].From, filepath.Dir(file)+"/", "")
+		got := strings.ReplaceAll(e.Values[i].Text+" "+e.Values[i].From, filepath.Dir(file)+string(filepath.Separator), "")
 		if got != c.want {
 			t.Errorf("%v %v: %s is %q, want %q", c.environ, c.flags, c.path, got, c.want)
 		}
@@ -355,6 +356,7 @@ func TestPasswordCloserToTheCall(t *testing.T) {
 // A world-readable file must not contain a password; a file of root may be
 // group-readable.
 func TestPasswordInAnOpenFile(t *testing.T) {
+	testenv.NeedsUnix(t, "file modes")
 	for _, c := range []struct {
 		text string
 		mode os.FileMode

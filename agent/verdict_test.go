@@ -215,6 +215,7 @@ func TestNamesThatDifferInCaseOnly(t *testing.T) {
 // An agent that restarts while another is down reports that in every interface. It is
 // not ready until a member answers or the missing one is forgotten.
 func TestRestartTellsWhoIsMissing(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}
 	kept := func(c *agent.Config) {
@@ -286,6 +287,7 @@ func TestRestartTellsWhoIsMissing(t *testing.T) {
 
 // A member that is gone is forgotten by everybody.
 func TestForgetHoldsForTheCluster(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	a := start(t, nil)
 	b := start(t, func(c *agent.Config) {

@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -587,7 +588,7 @@ func TestKeyFileFollows(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if info.Mode().Perm() != 0o600 {
+			if info.Mode().Perm() != 0o600 && runtime.GOOS != "windows" {
 				t.Errorf("%s has mode %v", file(i), info.Mode())
 			}
 		}

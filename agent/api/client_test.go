@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -267,6 +268,9 @@ func TestUnreachable(t *testing.T) {
 		addr:                            "no agent answers at " + addr + " (connection refused); start one with `peer agent` or `peer dev`",
 		filepath.Join(dir, "peer.sock"): "no such socket",
 	} {
+		if runtime.GOOS == "windows" && target != addr {
+			continue // the agent has no socket there
+		}
 		c, err := api.NewClient(target)
 		if err != nil {
 			t.Fatal(err)
@@ -298,6 +302,7 @@ func TestNoAnswer(t *testing.T) {
 }
 
 func TestUnixSocket(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	path := filepath.Join(testenv.ShortDir(t), "peer.sock")
 	l, err := net.Listen("unix", path)
 	if err != nil {

@@ -201,6 +201,7 @@ func TestZoneOfTheAgent(t *testing.T) {
 
 // In real time, over real sockets, TCP and unix: an agent restarts in its place.
 func TestOverSockets(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	testcluster.Loopback(t, func(w *testcluster.World) {
 		socket := testenv.ShortDir(w.TB) + "/peer.sock"
 		a := w.Start(testcluster.Spec{Name: "a", Config: func(c *agent.Config) { c.HTTP.Socket = socket }})

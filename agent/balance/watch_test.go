@@ -290,7 +290,7 @@ func TestMistakes(t *testing.T) {
 }
 
 func TestIgnoredAgentIsLogged(t *testing.T) {
-	missing := "unix://" + t.TempDir() + "/s"
+	missing := "127.0.0.1:" + testenv.FreePort()
 	client, err := api.NewClient(missing)
 	if err != nil {
 		t.Fatal(err)

@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -46,8 +45,8 @@ func newHost(t testing.TB, name string, serves bool, seeds ...*host) *host {
 	h := &host{t: t, cfg: agent.DefaultConfig()}
 	h.cfg.Name = name
 	h.cfg.Bind = "127.0.0.1:0"
-	h.cfg.HTTP.Addr = "127.0.0.1:0"
-	h.cfg.HTTP.Socket = filepath.Join(testenv.ShortDir(t), "peer.sock")
+	h.cfg.HTTP.Addr = "127.0.0.1:" + testenv.FreePort()
+	h.cfg.Mode = api.ModeDev // lets the tests drain over TCP
 	for _, s := range seeds {
 		h.cfg.Join = append(h.cfg.Join, s.agent.GossipAddr())
 	}
@@ -82,7 +81,7 @@ func (h *host) startAgent() {
 
 func (h *host) client() *api.Client {
 	h.t.Helper()
-	c, err := api.NewClient(h.cfg.HTTP.Socket)
+	c, err := api.NewClient(h.cfg.HTTP.Addr)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -105,7 +104,7 @@ func (h *host) drain(draining bool) {
 func dial(t testing.TB, h *host, target string) *grpc.ClientConn {
 	t.Helper()
 	conn, err := grpc.NewClient(target,
-		grpc.WithResolvers(grpcresolver.New(balance.Config{Agent: h.cfg.HTTP.Socket, Settle: 20 * time.Second})),
+		grpc.WithResolvers(grpcresolver.New(balance.Config{Agent: h.cfg.HTTP.Addr, Settle: 20 * time.Second})),
 		grpc.WithDefaultServiceConfig(roundRobin),
 		grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
@@ -346,7 +345,7 @@ func TestWarningIsLastResort(t *testing.T) {
 
 func TestOwnerIsRefused(t *testing.T) {
 	target := resolver.Target{URL: url.URL{Scheme: grpcresolver.Scheme, Path: "/web"}}
-	_, err := grpcresolver.New(balance.Config{Policy: balance.Owner, Agent: filepath.Join(testenv.ShortDir(t), "none.sock")}).Build(target, nil, resolver.BuildOptions{})
+	_, err := grpcresolver.New(balance.Config{Policy: balance.Owner, Agent: "127.0.0.1:" + testenv.FreePort()}).Build(target, nil, resolver.BuildOptions{})
 	if err == nil || !strings.Contains(err.Error(), "sees no keys") {
 		t.Errorf("got %v", err)
 	}

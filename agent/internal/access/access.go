@@ -61,6 +61,9 @@ func (c Caller) User() User {
 // String returns "user NAME", or "user UID" when the user has no name. It makes sense
 // only for a caller that is identified (HasUID).
 func (c Caller) String() string {
+	if c.UID == -1 { // Windows has no user IDs
+		return "the agent's user"
+	}
 	uid := strconv.Itoa(c.UID)
 	if u, err := user.LookupId(uid); err == nil {
 		return "user " + u.Username

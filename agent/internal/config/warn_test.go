@@ -1,6 +1,8 @@
 package config_test
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -83,7 +85,7 @@ func TestNoWarnings(t *testing.T) {
 	for _, in := range []input{
 		{yaml: config.Sample()},
 		{yaml: "alone_after: 0s\nephemeral: false\ndata_dir: ''\njoin:\ntags:\nredis:\nhttp: {addr: none, socket: auto}"},
-		{yaml: "redis: {wait_replicas: 0, quiet_after_start: 0, url: 'redis://u@h', password_file: /p}"},
+		{yaml: "redis: {wait_replicas: 0, quiet_after_start: 0, url: 'redis://u@h', password_file: '" + filepath.Join(os.TempDir(), "p") + "'}"},
 		{yaml: "advertise: '{{ GetPrivateIP }}'\ntags: {gpu: none, spot: false, price: $5, note: 'a #1'}"},
 		{yaml: "cluster: !!str ${C}\ndata_dir: !!str data\nname: !!str 007\njoin: !!str none"},
 		{yaml: web + "weight: null\n  checks: []\n  tags: ['rule=Host(`a`,`b`)', 'to=/${1}', 'users=u:$apr1$H6uskk$IgXL']"},

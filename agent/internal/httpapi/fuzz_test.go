@@ -83,7 +83,7 @@ func FuzzRequest(f *testing.F) {
 		defer cancel()
 		w := deadlineRecorder{httptest.NewRecorder()}
 		a.needed = mayProbe
-		servers[i].ServeAs(w, r.WithContext(ctx), access.Caller{HasUID: callers[i].socket, UID: os.Geteuid() + 1}, callers[i].socket)
+		servers[i].ServeAs(w, r.WithContext(ctx), access.Caller{HasUID: callers[i].socket, UID: max(os.Geteuid(), 0) + 1}, callers[i].socket)
 
 		var p api.Problem
 		switch probe := r.URL.Path == "/livez" || r.URL.Path == "/readyz"; {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"runtime"
 	"syscall"
 
 	"github.com/peerhq/peer/agent/api"
@@ -66,7 +67,7 @@ func RequireLevel(ctx context.Context, l access.Level, action string) error {
 		fix = "set http.token_file and send the token (Consul's clients: CONSUL_HTTP_TOKEN)"
 	case s.cfg.SocketPath != "":
 		fix = "ask at the agent's unix socket, " + s.cfg.SocketPath + ", " + allowedUsers + "; or " + fix
-	default:
+	case runtime.GOOS != "windows": // where a socket does not identify the user
 		fix = "give the agent a unix socket (http.socket) and ask there " + allowedUsers + "; or " + fix
 	}
 	return api.KindNotAllowed.Problem(

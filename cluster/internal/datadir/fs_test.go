@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 )
 
@@ -24,7 +25,7 @@ func TestOSFSWriteFileReplacesAndKeepsOthersOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m := info.Mode().Perm(); m != 0o600 {
+	if m := info.Mode().Perm(); m != 0o600 && runtime.GOOS != "windows" {
 		t.Errorf("mode %#o, want 0600: an existing file must not keep a wider one", m)
 	}
 }
@@ -69,7 +70,7 @@ func TestOSFSMkdirAll(t *testing.T) {
 		}
 	}
 	info, err := os.Stat(dir)
-	if err != nil || info.Mode().Perm() != 0o700 {
+	if err != nil || (runtime.GOOS != "windows" && info.Mode().Perm() != 0o700) {
 		t.Errorf("%v, %v, want mode 0700", info.Mode(), err)
 	}
 }

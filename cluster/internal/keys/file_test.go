@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -90,6 +91,9 @@ func TestReadFileRefuses(t *testing.T) {
 		{"too many", many.String(), 0o600, "17 keys|16 is the limit"},
 		{"binary", strings.Repeat("\x00", maxKeyFileBytes+1), 0o600, "larger than"},
 	} {
+		if runtime.GOOS == "windows" && tt.mode != 0o600 {
+			continue // Windows has no file modes
+		}
 		path := keyFile(t, tt.content, tt.mode)
 		_, err := ReadFile(path)
 		wantErr(t, tt.name, err, tt.want)

@@ -21,6 +21,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/testcluster/seeds"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // newTestLog returns memberlist's end of a logger and what comes out of it.
@@ -104,6 +105,9 @@ func TestMemberlistLines(t *testing.T) {
 
 // Whoever moves to another memberlist learns here which lines are new.
 func TestEveryLineOfMemberlistHasARule(t *testing.T) {
+	if _, err := exec.LookPath("go"); err != nil {
+		testenv.Unavailable(t, "go", err.Error())
+	}
 	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/hashicorp/memberlist").Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)

@@ -60,6 +60,7 @@ func TestSecondSignal(t *testing.T) {
 
 // The agent notifies systemd when it is ready, reloads and stops.
 func TestNotifiesSystemd(t *testing.T) {
+	testenv.NeedsUnix(t, "signals")
 	t.Parallel()
 	dir := testenv.ShortDir(t)
 	path := filepath.Join(dir, "notify")
@@ -109,8 +110,8 @@ func TestCallMe(t *testing.T) {
 		"/tmp/go-build123/b001/exe/peer":     "go run ./cmd/peer",
 		"/root/.cache/go-build/4f/4f-d/peer": "go run ./cmd/peer",
 		peer:                                 "peer",
-		wd + "/bin/peer":                     "./bin/peer",
-		filepath.Dir(wd) + "/other":          "../other",
+		wd + "/bin/peer":                     filepath.FromSlash("./bin/peer"),
+		filepath.Dir(wd) + "/other":          filepath.FromSlash("../other"),
 		"/opt/a/b/c/peer":                    "/opt/a/b/c/peer",
 	} {
 		if got := locate.ShellCommand(exe); got != want {
@@ -178,6 +179,7 @@ func TestCommandEnvironmentHasNoSecrets(t *testing.T) {
 // An agent is found at its socket also if its TCP address is not the default, and also if
 // its file has got another http.socket since it started. Other agents are not taken for it.
 func TestAgentAddr(t *testing.T) {
+	testenv.NeedsUnix(t, "the agent's socket")
 	dir := testenv.ShortDir(t)
 	t.Setenv("XDG_RUNTIME_DIR", dir)
 	if err := os.Mkdir(dir+"/peer", 0o700); err != nil {

@@ -32,6 +32,7 @@ func findLines(t *testing.T, file, pattern string) (found []string) {
 // These checks need no container engine: the Dockerfile agrees with the rest of the repository, and
 // the binary accepts its commands.
 func TestDockerfile(t *testing.T) {
+	testenv.NeedsUnix(t, "a shell")
 	const file = "../packaging/Dockerfile"
 	for _, c := range []struct{ pattern, other, there string }{
 		{`FROM golang:(\S+) AS build`, "../../../go.mod", `go (\d+\.\d+).*`},

@@ -19,6 +19,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // controlSequences clears the screen, reverses the text, and has a character that needs two escapes.
@@ -30,6 +31,7 @@ var textField = regexp.MustCompile(`("\w+":\[?")([^0-9"p]|p[^e])`)
 // startControlSequenceAgent returns the address of a proxy that inserts controlSequences into almost
 // every string of an agent's responses.
 func startControlSequenceAgent(t *testing.T) string {
+	testenv.NeedsUnix(t, "the agent's socket")
 	redis := miniredis.RunT(t)
 	var socket string
 	startAgent(t, "a", func(c *agent.Config) {

@@ -120,6 +120,7 @@ func TestPackageContents(t *testing.T) {
 // bash completes the candidates that peer prints. After `--` it must not call peer, because that
 // command line would run a command.
 func TestBashCompletion(t *testing.T) {
+	testenv.NeedsUnix(t, "a shell")
 	bash, err := exec.LookPath("bash")
 	if err != nil {
 		testenv.Unavailable(t, "bash", err.Error())

@@ -21,6 +21,7 @@ import (
 // The passwords, the token and the gossip key of a running agent appear in no output of the agent or
 // of any command, even at trace level, nor in the process list.
 func TestNoSecretIsShown(t *testing.T) {
+	testenv.NeedsUnix(t, "signals")
 	t.Parallel()
 	dir := testenv.ShortDir(t)
 	socket := filepath.Join(dir, "s")

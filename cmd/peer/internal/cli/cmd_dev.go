@@ -20,6 +20,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/lifecycle"
 	"github.com/peerhq/peer/cmd/peer/internal/locate"
+	"github.com/peerhq/peer/cmd/peer/internal/runner"
 	"github.com/peerhq/peer/internal/neterr"
 )
 
@@ -53,7 +54,7 @@ the status page, with ` + "`peer shards`" + ` or with ` + "`peer history`" + `.`
 			peer shards
 			curl "http://$(peer next --policy owner --key alice dev-shards)/"
 			peer history dev-job
-			peer lock demo -- sleep 5`,
+			peer lock demo -- sleep 5   # not on Windows`,
 		ExitCodes: []int{exit.Config, exit.Signal},
 		Group:     groupRun,
 		Page:      "start",
@@ -174,9 +175,11 @@ func printWelcome(inv *invocation, dev *devcluster.Cluster) {
 		{"next", ""},
 		{"next", " --policy owner --key alice " + devcluster.ShardElection},
 		{"history", " " + devcluster.JobLock},
-		{"lock", " demo -- sleep 5"},
 	} {
 		fmt.Fprintf(w, "  %s %s%s%s\n", program, try.command, addrFlag, try.args)
+	}
+	if runner.CheckSystem("lock") == nil {
+		fmt.Fprintf(w, "  %s lock%s demo -- sleep 5\n", program, addrFlag)
 	}
 	fmt.Fprintln(w)
 	if n := len(dev.Agents); n > 1 {

@@ -28,6 +28,9 @@ const (
 // standard error neither stops the work nor keeps the process from exiting.
 func jobAction(run func(*invocation) error) func(*cmdline.Call) error {
 	return func(c *cmdline.Call) error {
+		if err := runner.CheckSystem(c.Name); err != nil {
+			return err
+		}
 		c.NoteQueue = output.NewQueue(c.Stderr, c.Name)
 		defer c.NoteQueue.Flush()
 		err := action(run)(c)

@@ -16,9 +16,9 @@ func ShellCommand(exe string) string {
 		return "peer"
 	}
 	if wd, err := os.Getwd(); err == nil {
-		if rel, err := filepath.Rel(wd, exe); err == nil && !strings.HasPrefix(rel, "../..") {
+		if rel, err := filepath.Rel(wd, exe); err == nil && !strings.HasPrefix(filepath.ToSlash(rel), "../..") {
 			if !strings.HasPrefix(rel, ".") {
-				rel = "./" + rel
+				rel = "." + string(filepath.Separator) + rel
 			}
 			return rel
 		}

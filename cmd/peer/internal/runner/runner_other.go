@@ -16,17 +16,18 @@ import (
 // descendants only on Unix.
 
 // Lock refuses to run on this system.
-func Lock(_ context.Context, _ locker.Connector, s *Spec) error { return s.refuse() }
+func Lock(_ context.Context, _ locker.Connector, s *Spec) error { return CheckSystem(s.Out.Name) }
 
 // Elect refuses to run on this system.
-func Elect(_ context.Context, _ locker.Connector, s *Spec, _ ElectOptions) error { return s.refuse() }
+func Elect(_ context.Context, _ locker.Connector, s *Spec, _ ElectOptions) error { return CheckSystem(s.Out.Name) }
 
 // Watch refuses to run on this system.
-func Watch(_ context.Context, _ locker.Connector, s *Spec, _ WatchOptions) error { return s.refuse() }
+func Watch(_ context.Context, _ locker.Connector, s *Spec, _ WatchOptions) error { return CheckSystem(s.Out.Name) }
 
 // DieBySignal does nothing on this system.
 func DieBySignal(syscall.Signal, bool) {}
 
-func (s *Spec) refuse() error {
-	return exit.WithCode(exit.NotRunnable, fmt.Errorf("%s: on %s peer cannot run a COMMAND, because it could not stop all processes that COMMAND starts: run peer in WSL, or do the same over HTTP, see `peer help http`", s.Out.Name, runtime.GOOS))
+// CheckSystem returns an error that says why the peer command called name is unavailable.
+func CheckSystem(name string) error {
+return exit.WithCode(exit.NotRunnable, fmt.Errorf("%s: not available on %s, where peer cannot stop all the processes that COMMAND starts; run peer in WSL, or use the HTTP API (see `peer help http`)", name, runtime.GOOS))
 }
