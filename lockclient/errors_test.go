@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -512,6 +513,9 @@ func TestBadConfig(t *testing.T) {
 		"prefix with |": {URL: "redis://127.0.0.1", Prefix: "a|b"},
 		"ttl":           {URL: "redis://127.0.0.1", TTL: time.Millisecond},
 	} {
+		if runtime.GOOS == "windows" && cfg.PasswordFile == open {
+			continue // Windows has no file modes
+		}
 		c, err := lockclient.Start(cfg)
 		if err == nil {
 			c.Close()

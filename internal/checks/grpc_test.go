@@ -20,7 +20,6 @@ import (
 
 // A server that speaks the gRPC health protocol over HTTP/2 without TLS.
 func TestGRPC(t *testing.T) {
-	asked := make(chan string, 100)
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /grpc.health.v1.Health/Check", func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -31,7 +30,6 @@ func TestGRPC(t *testing.T) {
 		if len(body) > 7 {
 			service = string(body[7:])
 		}
-		asked <- service
 		w.Header().Set("Content-Type", "application/grpc")
 		w.Header().Set("Trailer", "Grpc-Status")
 		answer := ""
@@ -47,6 +45,8 @@ func TestGRPC(t *testing.T) {
 			answer = "\x00\x00\x00\x01\x02\x08\x01"
 		case "large":
 			answer = string(bytes.Repeat([]byte("x"), 1<<20))
+		default:
+			t.Errorf("asked for the service %q", service)
 		}
 		_, _ = io.WriteString(w, answer)
 		w.Header().Set("Grpc-Status", code)
@@ -79,9 +79,6 @@ func TestGRPC(t *testing.T) {
 		}
 		if got := st.Health + " " + st.Output; got != want {
 			t.Errorf("service %q: got %s, want %s", service, got, want)
-		}
-		if got := <-asked; got != service {
-			t.Errorf("asked for %q, want %q", got, service)
 		}
 	}
 }

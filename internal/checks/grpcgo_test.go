@@ -53,6 +53,6 @@ func TestGRPCGo(t *testing.T) {
 	expectProbe(t, checks.Spec{GRPC: plain, GRPCUseTLS: true}, "critical", "TLS")
 	expectProbe(t, checks.Spec{GRPC: secure, Header: token, GRPCUseTLS: true, TLSServerName: "web", CAFile: ca}, "passing serving")
 	expectProbe(t, checks.Spec{GRPC: secure, Header: both, GRPCUseTLS: true, TLSSkipVerify: true}, "passing serving")
-	expectProbe(t, checks.Spec{GRPC: secure, GRPCUseTLS: true}, "critical", "set tls_server_name")
+	expectProbe(t, checks.Spec{GRPC: secure, GRPCUseTLS: true, CAFile: ca}, "critical", "set tls_server_name")
 	expectProbe(t, checks.Spec{GRPC: secure}, "critical", "set grpc_use_tls")
 }

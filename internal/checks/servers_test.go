@@ -209,7 +209,7 @@ func TestTLSErrorsNameTheFix(t *testing.T) {
 	cfg, ca := newCertificate(t, time.Hour, "web")
 	_, otherCA := newCertificate(t, time.Hour, "web")
 	old, oldCA := newCertificate(t, -time.Hour, "web")
-	nameless, _ := newCertificate(t, time.Hour)
+	nameless, namelessCA := newCertificate(t, time.Hour)
 	mutual := cfg.Clone()
 	mutual.ClientAuth = tls.RequireAnyClientCert
 	mutual.MaxVersion = tls.VersionTLS12
@@ -225,7 +225,7 @@ func TestTLSErrorsNameTheFix(t *testing.T) {
 	expectProbe(t, spec{HTTP: url, CAFile: t.TempDir()}, "critical ca_file", "not a regular file")
 	expectProbe(t, spec{HTTP: url, CAFile: writeTempFile(t, "a", "text")}, "critical ca_file", "no certificate")
 	expectProbe(t, spec{HTTP: startServer(t, old, okHandler), TLSServerName: "web", CAFile: oldCA}, "critical", "renew it")
-	expectProbe(t, spec{HTTP: startServer(t, nameless, okHandler), TLSServerName: "web"}, "critical", "no subject alternative name web")
+	expectProbe(t, spec{HTTP: startServer(t, nameless, okHandler), TLSServerName: "web", CAFile: namelessCA}, "critical", "no subject alternative name web")
 	expectProbe(t, spec{HTTP: startServer(t, mutual, okHandler), TLSSkipVerify: true}, "critical", "no client certificate")
 	expectProbe(t, spec{HTTP: down, TLSSkipVerify: true}, "critical answers 302", "check the final URL")
 	expectProbe(t, spec{HTTP: strings.Replace(url, "https", "http", 1)}, "critical", "use https://")

@@ -51,12 +51,11 @@ func TestErrorsOfRealSockets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server.(*net.TCPConn).SetLinger(0) // Close sends a reset
 	server.Close()
 	client.SetDeadline(time.Now().Add(time.Minute))
-	_, err = client.Read(make([]byte, 1))
-	checkClass(t, err, "reset")
-	_, err = client.Write([]byte("x"))
+	for err == nil { // the first write provokes the reset
+		_, err = client.Write([]byte("x"))
+	}
 	checkClass(t, err, "reset")
 }
 

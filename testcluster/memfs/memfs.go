@@ -43,6 +43,7 @@ func (m *FS) Files() []string {
 func (m *FS) Spoil(name string, change func([]byte) []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	name = filepath.Clean(name)
 	m.files[name] = change(slices.Clone(m.files[name]))
 }
 

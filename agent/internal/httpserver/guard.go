@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"runtime/debug"
 	"strings"
@@ -77,7 +78,9 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 // ServeAs serves r as if caller had sent it, over the unix socket if unixSocket is true and
 // otherwise over TCP. It lets tests act as other users.
 func (s *Server) ServeAs(w http.ResponseWriter, r *http.Request, caller access.Caller, unixSocket bool) {
-	c := &Conn{limiter: newConnLimiter(nil, maxOverflow, unixSocket, s), caller: caller, pooled: true}
+	conn, _ := net.Pipe() // for handlers that set a deadline on the connection
+	defer conn.Close()
+	c := &Conn{Conn: conn, limiter: newConnLimiter(nil, maxOverflow, unixSocket, s), caller: caller, pooled: true}
 	s.handle(w, r.WithContext(connContext(r.Context(), c)))
 }
 

@@ -302,7 +302,7 @@ func TestDirRunsOnWhenTheDiskDoesNot(t *testing.T) {
 				t.Errorf("remembered %+v, %q, want what the disk still gives", r, warning)
 			}
 			err := s.Save(Contents{})
-			if want := fmt.Sprintf("write %s/members.json: %v", dir, tt.fault.write); !errors.Is(err, tt.fault.write) || err.Error() != want {
+			if want := fmt.Sprintf("write %s: %v", filepath.Join(dir, "members.json"), tt.fault.write); !errors.Is(err, tt.fault.write) || err.Error() != want {
 				t.Errorf("save: %v, want %s", err, want)
 			}
 			if fix := FixHint(err); !strings.Contains(fix, tt.fix) {

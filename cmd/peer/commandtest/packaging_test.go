@@ -111,7 +111,7 @@ func TestPackageContents(t *testing.T) {
 		t.Errorf("got %q, %v", files, err)
 	}
 	for _, f := range files {
-		if !slices.Contains(sources, filepath.Join("cmd/peer/commandtest", f)) {
+		if !slices.Contains(sources, filepath.ToSlash(filepath.Join("cmd/peer/commandtest", f))) {
 			t.Errorf("%s is in no package", f)
 		}
 	}
