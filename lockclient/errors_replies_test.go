@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -77,7 +78,13 @@ func TestActionsOnTheWire(t *testing.T) {
 				_, err := c.Acquire(t.Context(), "demo")
 				mu.Lock()
 				defer mu.Unlock()
-				if got := fmt.Sprint(seen); got != want || (err != nil) != (want == fail) {
+				got := fmt.Sprint(seen)
+				if runtime.GOOS == "windows" {
+					// There, go-redis does not check a pooled connection before using it. The retired
+					// connection costs an attempt, and a third attempt includes the script's source.
+					got = strings.Replace(got, "EVAL on 1", "EVALSHA on 1", 1)
+				}
+				if got != want || (err != nil) != (want == fail) {
 					t.Errorf("got %s and the error %v, want %s", got, err, want)
 				}
 			})

@@ -3,6 +3,7 @@ package memfs_test
 import (
 	"errors"
 	"io/fs"
+	"path/filepath"
 	"slices"
 	"syscall"
 	"testing"
@@ -42,7 +43,7 @@ func TestMemFS(t *testing.T) {
 	if err := m.Rename("/d/f", "/d/h"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("rename a missing file: %v", err)
 	}
-	if files := m.Files(); !slices.Equal(files, []string{"/d/e/g"}) {
+	if files := m.Files(); !slices.Equal(files, []string{filepath.FromSlash("/d/e/g")}) {
 		t.Errorf("files: %v", files)
 	}
 
