@@ -19,15 +19,19 @@ import (
 func Lock(_ context.Context, _ locker.Connector, s *Spec) error { return CheckSystem(s.Out.Name) }
 
 // Elect refuses to run on this system.
-func Elect(_ context.Context, _ locker.Connector, s *Spec, _ ElectOptions) error { return CheckSystem(s.Out.Name) }
+func Elect(_ context.Context, _ locker.Connector, s *Spec, _ ElectOptions) error {
+	return CheckSystem(s.Out.Name)
+}
 
 // Watch refuses to run on this system.
-func Watch(_ context.Context, _ locker.Connector, s *Spec, _ WatchOptions) error { return CheckSystem(s.Out.Name) }
+func Watch(_ context.Context, _ locker.Connector, s *Spec, _ WatchOptions) error {
+	return CheckSystem(s.Out.Name)
+}
 
 // DieBySignal does nothing on this system.
 func DieBySignal(syscall.Signal, bool) {}
 
 // CheckSystem returns an error that says why the peer command called name is unavailable.
 func CheckSystem(name string) error {
-return exit.WithCode(exit.NotRunnable, fmt.Errorf("%s: not available on %s, where peer cannot stop all the processes that COMMAND starts; run peer in WSL, or use the HTTP API (see `peer help http`)", name, runtime.GOOS))
+	return exit.WithCode(exit.NotRunnable, fmt.Errorf("%s: not available on %s, where peer cannot stop all the processes that COMMAND starts; run peer in WSL, or use the HTTP API (see `peer help http`)", name, runtime.GOOS))
 }
