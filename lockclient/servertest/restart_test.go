@@ -26,10 +26,10 @@ func TestOrderKeptOverRestart(t *testing.T) {
 			w.Redis.RestartEmpty()
 		}},
 		{"an old snapshot", func(t *testing.T, w locktest.Env) {
-			// The fence of a grant before all this, and nothing else.
+			// Only the fence of an old grant is left. It is from 1998, because virtual time starts in 2000.
 			for i := range restartLocks {
 				name := fmt.Sprint("peer:{demo ", i, "}")
-				if err := w.Admin().Set(t.Context(), name+":f", "1000000000000000", 0).Err(); err != nil {
+				if err := w.Admin().Set(t.Context(), name+":f", "900000000000000", 0).Err(); err != nil {
 					t.Fatal(err)
 				}
 				if err := w.Admin().Del(t.Context(), name, name+":q", name+":w").Err(); err != nil {

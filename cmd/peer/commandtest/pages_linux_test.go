@@ -18,17 +18,21 @@ func TestReturnPages(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		total := 0
 		for line := range strings.Lines(string(b)) {
-			if f := strings.Fields(line); len(f) == 3 && f[0] == "RssFile:" {
-				kb, err := strconv.Atoi(f[1])
+			// A program on a tmpfs, which /tmp often is, counts as shared memory.
+			if strings.HasPrefix(line, "RssFile:") || strings.HasPrefix(line, "RssShmem:") {
+				kb, err := strconv.Atoi(strings.Fields(line)[1])
 				if err != nil {
 					t.Fatal(err)
 				}
-				return kb
+				total += kb
 			}
 		}
-		t.Skip("this kernel does not tell RssFile")
-		return 0
+		if total == 0 {
+			t.Skip("this kernel does not tell RssFile")
+		}
+		return total
 	}
 	before := resident()
 	if err := lifecycle.ReleaseExecutablePages(); err != nil {
