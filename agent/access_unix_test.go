@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -145,7 +146,8 @@ func TestLongSocketPath(t *testing.T) {
 	t.Parallel()
 	c := agent.DefaultConfig()
 	c.HTTP.Socket = "/tmp/" + strings.Repeat("x", 103)
-	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "108 bytes") || !strings.Contains(err.Error(), "107") {
+	limit := strconv.Itoa(len(syscall.RawSockaddrUnix{}.Path) - 1) // 107 on Linux, 103 on macOS
+	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "108 bytes") || !strings.Contains(err.Error(), limit) {
 		t.Errorf("got %v", err)
 	}
 	c.HTTP.Socket = "none"
