@@ -66,7 +66,7 @@ var importRules = []struct {
 		func(e importEdge) bool {
 			for _, dir := range []string{"cluster", "selector", "lockclient"} {
 				if e.inDir(dir) {
-					return e.imports(module) && !e.importsOwn(dir, "internal/naming", "internal/neterr", "internal/rideout", "internal/secret", "internal/sandbox") && !(e.inTestFile() && e.importsOwn("testcluster"))
+					return e.imports(module) && !e.importsOwn(dir, "internal/hint", "internal/naming", "internal/neterr", "internal/rideout", "internal/secret", "internal/sandbox") && !(e.inTestFile() && e.importsOwn("testcluster"))
 				}
 			}
 			return false
@@ -76,7 +76,7 @@ var importRules = []struct {
 		"cluster's packages apart",
 		"a package below cluster/internal imports neither cluster nor a package beside it, apart from text and the plain values of core and wire, and the seeds and refusals that join takes from address and port: cluster joins them, and each is understood and tested without the others",
 		func(e importEdge) bool {
-			return e.inDir("cluster/internal") && e.imports(module) && !e.importsOwn(path.Dir(e.file), "cluster/internal/text", "cluster/internal/core", "cluster/internal/wire", "internal/naming", "internal/neterr", "internal/secret", "internal/sandbox") && !(e.inTestFile() && e.importsOwn("testcluster")) &&
+			return e.inDir("cluster/internal") && e.imports(module) && !e.importsOwn(path.Dir(e.file), "cluster/internal/text", "cluster/internal/core", "cluster/internal/wire", "internal/hint", "internal/naming", "internal/neterr", "internal/secret", "internal/sandbox") && !(e.inTestFile() && e.importsOwn("testcluster")) &&
 				!(e.inDir("cluster/internal/join") && e.importsOwn("cluster/internal/address", "cluster/internal/port"))
 		},
 	},
@@ -85,7 +85,7 @@ var importRules = []struct {
 		"backend knows no lock, and lease and script know neither go-redis nor each other: lockclient joins them",
 		func(e importEdge) bool {
 			return e.inDir("lockclient/internal") && !e.inTestFile() && !e.importsStdlib() &&
-				!(e.inDir("lockclient/internal/backend") && (e.imports("github.com/redis/go-redis") || e.importsOwn("lockclient/internal/task", "internal/naming", "internal/neterr", "internal/secret"))) &&
+				!(e.inDir("lockclient/internal/backend") && (e.imports("github.com/redis/go-redis") || e.importsOwn("lockclient/internal/task", "internal/hint", "internal/naming", "internal/neterr", "internal/secret"))) &&
 				!e.imports("golang.org/x/sys")
 		},
 	},
@@ -98,16 +98,16 @@ var importRules = []struct {
 	},
 	{
 		"api a leaf",
-		"agent/api imports nothing but the standard library, and internal/legacy, internal/naming, internal/neterr, internal/secret, internal/sandbox, internal/sockdiag, internal/restart and internal/retry, which do the same: any Go program imports it to talk to the agent beside it, without building an agent into itself",
+		"agent/api imports nothing but the standard library, and internal/legacy, internal/hint, internal/naming, internal/neterr, internal/secret, internal/sandbox, internal/sockdiag, internal/restart and internal/retry, which do the same: any Go program imports it to talk to the agent beside it, without building an agent into itself",
 		func(e importEdge) bool {
-			return e.inDir("agent/api", "internal/legacy", "internal/naming", "internal/neterr", "internal/secret", "internal/sandbox", "internal/sockdiag", "internal/restart", "internal/retry") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/api", "internal/legacy", "internal/naming", "internal/neterr", "internal/secret", "internal/sandbox", "internal/sockdiag", "internal/restart", "internal/retry")
+			return e.inDir("agent/api", "internal/legacy", "internal/hint", "internal/naming", "internal/neterr", "internal/secret", "internal/sandbox", "internal/sockdiag", "internal/restart", "internal/retry") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/api", "internal/legacy", "internal/hint", "internal/naming", "internal/neterr", "internal/secret", "internal/sandbox", "internal/sockdiag", "internal/restart", "internal/retry")
 		},
 	},
 	{
 		"balance light",
-		"agent/balance imports agent/api, agent/internal/rotation, internal/naming, internal/neterr, selector and the standard library only: programs that ask for a peer import it, and must not get an agent, a gossip port or a Redis client with it",
+		"agent/balance imports agent/api, agent/internal/rotation, internal/hint, internal/naming, internal/neterr, selector and the standard library only: programs that ask for a peer import it, and must not get an agent, a gossip port or a Redis client with it",
 		func(e importEdge) bool {
-			return e.inDir("agent/balance") && !e.inDir("agent/balance/grpcresolver") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/balance", "agent/api", "agent/internal/rotation", "internal/naming", "internal/neterr", "selector")
+			return e.inDir("agent/balance") && !e.inDir("agent/balance/grpcresolver") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/balance", "agent/api", "agent/internal/rotation", "internal/hint", "internal/naming", "internal/neterr", "selector")
 		},
 	},
 	{
