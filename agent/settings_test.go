@@ -149,7 +149,7 @@ func TestEveryValueThatWasReadIsChecked(t *testing.T) {
 		{"bnd: 3\nbind: 127.0.0.1:99999", nil, []string{`1:1: unknown key "bnd"`, `2:7: bind "127.0.0.1:99999": port`}},
 		{"forget_after: soon\nadvertise: foo bar\nlog: {level: loud}", nil, []string{`1:15: forget_after: `, `2:12: advertise "foo bar": `, `3:14: log.level: `}},
 		{"http: 80", map[string][]string{"http": {"x"}}, []string{`--http: "x": want HOST:PORT`, `1:7: http: want a mapping`}},
-		{"http: {allowed_hosts: [a, 'http://x']}\nnmae: x", nil, []string{`1:27: http.allowed_hosts[1]: "http://x" is no host name`, `2:1: unknown key`}},
+		{"http: {allowed_hosts: [a, 'http://x']}\nnmae: x", nil, []string{`1:27: http.allowed_hosts[1]: "http://x" is not a host name`, `2:1: unknown key`}},
 	} {
 		_, err := agent.Load(agent.Sources{File: writeConfigFiles(t, map[string]string{"peer.yaml": c.text}), Flags: c.flags})
 		got := strings.Split(fmt.Sprint(err), "\n")

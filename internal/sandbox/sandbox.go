@@ -18,7 +18,7 @@ import (
 )
 
 // dropInInstruction begins the instruction for overriding a setting of the unit.
-const dropInInstruction = "in `systemctl edit peer` add under [Service]"
+const dropInInstruction = "run `systemctl edit peer` and, under [Service], add"
 
 // LowPortHint is the cause and the fix if a process may not listen on a port below 1024. It names
 // two settings, because an ambient capability must also be in the bounding set, and the packaged
@@ -44,7 +44,7 @@ func ProtectHomeHint(path string) string {
 
 // PrivateTmpHint returns the cause and the fix for a path in /tmp or /var/tmp.
 func PrivateTmpHint(path string) string {
-	return fmt.Sprintf("the unit's PrivateTmp= gives the agent another %s: use a path in /etc/peer, /var/lib/peer or /run/peer, or %s PrivateTmp=no", path, dropInInstruction)
+	return fmt.Sprintf("the unit's PrivateTmp= gives the agent its own private %s: use a path in /etc/peer, /var/lib/peer or /run/peer, or %s PrivateTmp=no", path, dropInInstruction)
 }
 
 // ProtectSystemHint returns the cause and the fix for a directory that is read-only.

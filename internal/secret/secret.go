@@ -114,7 +114,7 @@ func readFile(path string) ([]byte, fs.FileInfo, error) {
 		return nil, nil, err
 	}
 	if fi.IsDir() {
-		return nil, nil, fmt.Errorf("%s is a directory, not a regular file: name the file in it (Docker makes a directory of a mount whose source is missing)", path)
+		return nil, nil, fmt.Errorf("%s is a directory, not a regular file: use the path of the file itself (Docker creates a directory if a mount's source is missing)", path)
 	}
 	b, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
 	if len(b) > maxBytes {
@@ -132,7 +132,7 @@ func explainOpenError(path string, err error) error {
 		return fmt.Errorf("%w: it is a link to %s, which is missing", err, target)
 	}
 	if errors.Is(err, fs.ErrPermission) && os.Geteuid() >= 0 {
-		return fmt.Errorf("%w: if the agent runs as another user than %d, run this command as that user or with sudo; "+
+		return fmt.Errorf("%w: if the agent runs as a user other than %d, run this command as that user or with sudo; "+
 			"otherwise let this user read it and enter its directory: chown it, or set fsGroup in Kubernetes", err, os.Geteuid())
 	}
 	return err

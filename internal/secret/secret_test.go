@@ -144,7 +144,7 @@ func TestErrorsNameTheFix(t *testing.T) {
 		dir + "/link":     "chmod 600 " + dir + "/link",
 		dir + "/dangling": "a link to ..data/key, which is missing",
 		dir + "/pipe":     "use a regular file",
-		dir:               "name the file in it",
+		dir:               "use the path of the file itself",
 		writeSecret(t, strings.Repeat("CANARY", maxBytes), 0o600): "larger than 1048576 bytes",
 	} {
 		b, err := ReadRegular(path)

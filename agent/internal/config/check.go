@@ -34,7 +34,7 @@ func Check(c any) error {
 			// The error may quote the value. Replace it if the value is a misplaced URL with a password.
 			if err != nil && s.Redact == nil && strings.Contains(text, "://") {
 				if _, secret := lockclient.RedactURL(text); secret {
-					err = errors.New("a URL with a password, which belongs to redis.url")
+					err = errors.New("this is a URL with a password; put it in redis.url instead")
 				}
 			}
 			errs = append(errs, Wrong(valuePath, err)) // Wrong wraps err in a *Mistake; nil stays nil

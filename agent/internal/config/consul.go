@@ -15,7 +15,7 @@ import (
 
 // These are the texts of errors about Consul files that peer cannot use.
 const (
-	msgNoHCL        = "peer does not read HCL: write the service in YAML or JSON, in a file whose name ends in .yaml (`peer help moving` has the keys)"
+	msgNoHCL        = "peer does not read HCL: write the service in YAML or JSON, in a file whose name ends in .yaml (`peer help moving` lists the keys)"
 	msgNoHostChecks = "peer checks services, not hosts: move the check into the definition of its service, or remove it"
 )
 
@@ -109,13 +109,13 @@ func (l *loader) decodeConsulService(n *node, path string, v reflect.Value) {
 		return
 	}
 	if len(ignored) > 0 {
-		l.warn(n.at, path, "peer ignores %s here: remove that", strings.Join(ignored, ", "))
+		l.warn(n.at, path, "peer ignores %s here: remove it", strings.Join(ignored, ", "))
 	}
 	ip, _ := netip.ParseAddr(s.Addr)
 	loopback := ip.Unmap().IsLoopback() || strings.EqualFold(strings.TrimSuffix(s.Addr, "."), "localhost")
 	if local == nil && loopback {
 		local = true
-		l.warn(n.at, path, `the address %s is announced on this host only: leave it out for this host's own, or add "local": true`, s.Addr)
+		l.warn(n.at, path, `the address %s is announced on this host only: leave it out to use this host's own address, or add "local": true`, s.Addr)
 	}
 	var checkEntries []any
 	for _, spec := range s.Checks {

@@ -71,7 +71,7 @@ func (l *loader) decodeNull(n *node, path string, v reflect.Value) {
 	case !v.IsZero():
 		l.warn(n.at, path, msgNotReplaced)
 	case findSetting(path) != nil && v.Kind() != reflect.Slice && v.Kind() != reflect.Map:
-		l.warn(n.at, path, "it has no value, so it sets nothing: give one, or remove the key")
+		l.warn(n.at, path, "it has no value, so it sets nothing: add a value, or remove the key")
 	}
 }
 
@@ -178,7 +178,7 @@ func (l *loader) decodeSlice(n *node, path string, v reflect.Value) {
 	switch {
 	case n.kind == scalar && !isStructSlice(v):
 		if strings.Contains(n.text, ",") && n.tag == "" && !n.secret {
-			l.warn(n.at, path, "commas do not separate values here, so this is one: write a list, such as [a, b]")
+			l.warn(n.at, path, "commas do not separate values here, so this is a single value: write a list, such as [a, b]")
 		}
 		values = []*node{{kind: scalar, at: n.at, text: n.text}}
 		if n.tag == "!!str" {

@@ -104,11 +104,11 @@ func (l *loader) readConfD(dir string) {
 		switch fi, err := os.Stat(file); {
 		case isIgnoredName(e.Name()):
 		case e.IsDir():
-			l.warn(Origin{Name: file}, "", "directories in conf.d are not read: move its files up, or move it away")
+			l.warn(Origin{Name: file}, "", "directories in conf.d are not read: move this directory's files into conf.d itself, or move the directory elsewhere")
 		case strings.EqualFold(ext, ".hcl"):
-			l.warn(Origin{Name: file}, "", "this file is not read, because %s; then add .disabled to this one's name", msgNoHCL)
+			l.warn(Origin{Name: file}, "", "this file is not read, because %s; then add .disabled to this file's name", msgNoHCL)
 		case ext != ".yaml" && ext != ".yml":
-			l.warn(Origin{Name: file}, "", "this file is not read, because its name does not end in .yaml or .yml: if it is YAML or JSON, rename it; else add .disabled to its name")
+			l.warn(Origin{Name: file}, "", "this file is not read, because its name does not end in .yaml or .yml: if it is YAML or JSON, rename it; otherwise add .disabled to its name")
 		case err == nil && !fi.Mode().IsRegular():
 			l.addError(notRegularError(file))
 		default:

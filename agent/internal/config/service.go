@@ -44,7 +44,7 @@ func (l *loader) warnHealthCheck(n *node, path string) {
 		}
 	case "ca_file":
 		if _, err := checks.ReadCAFile(n.text); err != nil && n.text != "" {
-			l.warn(n.at, path, "%v; until then the check fails", err)
+			l.warn(n.at, path, "%v; the check fails until this is fixed", err)
 		}
 	}
 }

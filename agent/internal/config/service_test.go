@@ -31,9 +31,9 @@ func TestCheckKeys(t *testing.T) {
 		{`header: {A: "SECRET\n"}`, 0o600, "line end", nil},
 		{"header: {A: 'SECRET \xff'}", 0o600, "not UTF-8", nil},
 		{"header: {A: 'SECRET ${B}'}", 0o600, "it has a variable", nil},
-		{"header: {A: (not shown)}", 0o600, "has left the value out", nil},
+		{"header: {A: (not shown)}", 0o600, "in place of a secret", nil},
 		{"headers: {A: SECRET}", 0o600, `did you mean "services[0].checks[0].header"`, nil},
-		{"ca_file: " + missing, 0o600, "until then the check fails", nil},
+		{"ca_file: " + missing, 0o600, "the check fails until this is fixed", nil},
 	} {
 		if runtime.GOOS == "windows" && c.mode != 0o600 {
 			continue

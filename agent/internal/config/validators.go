@@ -116,7 +116,7 @@ func overriddenByRedisURL(v string) (paths []string) {
 
 func checkAllowedHost(v string) error {
 	if strings.TrimSuffix(v, ".") == "" || strings.ContainsAny(v, "/*@ ,") {
-		return fmt.Errorf("%q is no host name; write peer.example.com or 192.0.2.1", v)
+		return fmt.Errorf("%q is not a host name; write a name or address such as peer.example.com or 192.0.2.1", v)
 	}
 	if host, _, err := net.SplitHostPort(v); err == nil {
 		return fmt.Errorf("%q has a port; write %q, which allows every port", v, host)
@@ -145,7 +145,7 @@ const maxSocketPath = len(syscall.RawSockaddrUnix{}.Path) - 1
 
 func checkSocketPath(v string) error {
 	if len(v) > maxSocketPath {
-		return fmt.Errorf("the path has %d bytes, but that of a unix socket may have at most %d: choose a shorter one", len(v), maxSocketPath)
+		return fmt.Errorf("the path has %d bytes, but a unix socket path may have at most %d: choose a shorter one", len(v), maxSocketPath)
 	}
 	return nil
 }

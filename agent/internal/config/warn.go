@@ -45,16 +45,16 @@ var rules = sync.OnceValue(func() []rule {
 	}
 	const expand = ", which peer does not expand: write the value itself"
 	return []rule{
-		{nil, re(`^[\s\pZ]|[\s\pZ]$|[\x{200b}\x{2060}\x{feff}]`), "it has white space or a line end around it, or an invisible character, which is part of the value: remove it"},
+		{nil, re(`^[\s\pZ]|[\s\pZ]$|[\x{200b}\x{2060}\x{feff}]`), "the value includes an invisible character, or has white space or a line ending around it: remove that character"},
 		{isFlagOrVariable, re(`^# |\s#`), "what looks like a comment is part of the value: put comments on lines of their own"},
 		{nil, re(`^\\?["'“”„‘’]`), "the quotes are part of the value: remove them"},
-		{nil, re("\\$\\{[A-Za-z_]|\\$\\([A-Za-z_]|\\$[A-Z_][A-Z0-9_]+\\b|^\\$[a-z]|%[A-Z_]{3,}%|^`.+`$"), "it has a variable or a command" + expand},
-		{rejectsTemplates, re(`\{\{.*\}\}|<%.*%>|^<[\w -]+>$`), "it has a placeholder of a template" + expand},
-		{nil, re(`^~[\w.-]*/|^~$`), "it begins with ~, which peer does not expand: write the whole path"},
-		{isFlagOrVariable, re(`^--[a-z]`), "its value looks like a flag: give the value that is missing before it"},
+		{nil, re("\\$\\{[A-Za-z_]|\\$\\([A-Za-z_]|\\$[A-Z_][A-Z0-9_]+\\b|^\\$[a-z]|%[A-Z_]{3,}%|^`.+`$"), "it has a variable or a command substitution" + expand},
+		{rejectsTemplates, re(`\{\{.*\}\}|<%.*%>|^<[\w -]+>$`), "it has a template placeholder" + expand},
+		{nil, re(`^~[\w.-]*/|^~$`), "it begins with ~, which peer does not expand: use an absolute path"},
+		{isFlagOrVariable, re(`^--[a-z]`), "its value looks like a flag, so the real value is probably missing: add it"},
 		{isNotFreeText, re(`^(?i:none|null|nil|undefined|off|false|disabled)$`), "this word does not turn the setting off: leave the setting out"},
-		{nil, re("^" + regexp.QuoteMeta(RedactedText) + "$"), "`peer config show` has left the value out: write it"},
-		{only("tags"), re(`[,;\s][\w.-]+=`), "what looks like several tags is the value of one: repeat --tag for each, and separate them by commas in PEER_TAGS"},
+		{nil, re("^" + regexp.QuoteMeta(RedactedText) + "$"), "this is what `peer config show` prints in place of a secret: write the real value"},
+		{only("tags"), re(`[,;\s][\w.-]+=`), "this looks like several tags, but is read as one: repeat --tag for each, or separate them with commas in PEER_TAGS"},
 		{only("redis.url"), re(`^rediss?://([^/]*@)?(:\d+)?(/|$)`), "it names no host, so localhost is used: write the host"},
 		{only("redis.url"), re(`#`), "what follows # is ignored: remove it"},
 		{only("redis.url"), re(`[?&]sentinel_password=[^&]*\+`), "a + in sentinel_password stands for a space: write + as %2B, and a space as %20"},
@@ -72,7 +72,7 @@ func (l *loader) warnSuspicious(at Origin, path, text string, v reflect.Value) b
 	for _, r := range rules() {
 		if (r.applies == nil || r.applies(path, at)) && r.pattern.MatchString(text) {
 			if at.Line > 0 {
-				r.text += " (if it is meant so, write !!str before it)"
+				r.text += " (if this is intended, write !!str before the value)"
 			}
 			l.warn(at, path, "%s", r.text)
 			return true
@@ -114,7 +114,7 @@ func (l *loader) warnRelativePath(at Origin, path, text string) {
 	}
 	workDir, _ := os.Stat(".")
 	if configDir, _ := os.Stat(l.dir); !os.SameFile(workDir, configDir) {
-		l.warn(at, path, "a relative path begins at the working directory, not at this file: write the whole path")
+		l.warn(at, path, "a relative path is resolved from the working directory, not from this file's directory: use an absolute path")
 	}
 }
 
@@ -125,7 +125,7 @@ func (l *loader) warnExplicitZero(s *Setting, v reflect.Value) {
 	if !set || !v.IsZero() || s.Default == "" || s.Default == formatValue(v) || l.hasError(s.Path) {
 		return
 	}
-	l.warn(at, s.Path, "%q stands for the default, %q: leave the setting out, or give another value", formatValue(v), s.Default)
+	l.warn(at, s.Path, "%q stands for the default, %q: leave the setting out, or use another value", formatValue(v), s.Default)
 }
 
 // warnMissingPassword warns about a Redis URL with a user and no password. Usually the colon was
@@ -148,7 +148,7 @@ func (e *Effective) WarnPasswordSpaces() {
 			continue
 		}
 		if password, _ := secret.ReadPassword(file); password != strings.Trim(password, " \t") {
-			e.warn(e.origins[path], path, "the spaces around the password in this file are part of it: remove them, unless they belong to it")
+			e.warn(e.origins[path], path, "the spaces around the password in this file count as part of the password: remove them unless they are intended")
 		}
 	}
 }

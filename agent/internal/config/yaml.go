@@ -42,7 +42,7 @@ const (
 // String describes n for an error.
 func (n *node) String() string {
 	if n.secret && n.kind == scalar {
-		return "a text " + RedactedText
+		return "the string " + RedactedText
 	}
 	return [...]string{null: "nothing", scalar: quote(n.text), list: "a list", mapping: "a mapping"}[n.kind]
 }
@@ -80,9 +80,9 @@ func parseYAML(file string, data []byte) (*node, error) {
 	}
 	switch {
 	case root != nil && root.depth > maxDepth:
-		return nil, fmt.Errorf("%s: with its aliases written out, %w", file, errTooDeep)
+		return nil, fmt.Errorf("%s: with its aliases expanded, %w", file, errTooDeep)
 	case r.size > maxFileSize:
-		return nil, fmt.Errorf("%s: with its aliases written out, %w", file, errTooLarge)
+		return nil, fmt.Errorf("%s: with its aliases expanded, %w", file, errTooLarge)
 	case r.errs != nil:
 		return nil, errors.Join(r.errs...)
 	}

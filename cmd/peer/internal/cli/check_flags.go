@@ -83,7 +83,7 @@ func checksFromFlags(inv *invocation) ([]api.ServiceCheck, error) {
 	}
 	for _, f := range checkRequestFlags {
 		if inv.IsSet(f.Name) && !slices.Contains(usedFlags, f.Name) {
-			return nil, exit.Usagef("--%s fits no --check: give an http(s):// or grpc:// check that can use it; TLS needs https:// or --grpc-use-tls", f.Name)
+			return nil, exit.Usagef("--%s does not apply to any --check: add an http(s):// or grpc:// check that can use it; TLS needs https:// or --grpc-use-tls", f.Name)
 		}
 	}
 	switch ttl := ms("ttl"); {

@@ -135,7 +135,7 @@ func (inv *invocation) request(method, path string, query url.Values, payload, r
 		return nil, err
 	}
 	if err := json.Unmarshal(body, result); err != nil {
-		return nil, fmt.Errorf("read the agent's answer: %w", err)
+		return nil, fmt.Errorf("read the agent's response: %w", err)
 	}
 	return body, nil
 }

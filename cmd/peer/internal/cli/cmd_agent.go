@@ -126,7 +126,7 @@ func serveAgent(inv *invocation, stderr io.Writer, wrapWriter func(io.Writer) io
 		return fmt.Errorf("start agent: %w", err)
 	}
 	if runtime.GOOS != "linux" {
-		cfg.Seams.Logger.Info("some promises are weaker on this system", "system", runtime.GOOS, "see", "peer help install")
+		cfg.Seams.Logger.Info("some guarantees are weaker on this system", "system", runtime.GOOS, "see", "peer help install")
 	}
 	startup.Ready(cfg.Seams.Logger)
 	defer lifecycle.FeedWatchdog(cfg.Seams.Logger, a.Live)()
@@ -147,7 +147,7 @@ func serveAgent(inv *invocation, stderr io.Writer, wrapWriter func(io.Writer) io
 				lifecycle.NotifySystemd(cfg.Seams.Logger, daemon.SdNotifyReady)
 				continue
 			}
-			cfg.Seams.Logger.Info("leaving; another signal ends the agent at once", "signal", s.String())
+			cfg.Seams.Logger.Info("leaving the cluster; a second signal stops the agent immediately", "signal", s.String())
 			lifecycle.NotifySystemd(cfg.Seams.Logger, daemon.SdNotifyStopping)
 			return lifecycle.Stop(inv, a, sigs, inv.Printer)
 		}

@@ -121,7 +121,7 @@ func runDebug(inv *invocation) error {
 		files = append(files, agentFiles(c, s)...)
 	case ok && inv.locator.IsLocalAgent(unreachable.Addr):
 		m.AgentError = unreachable.Error()
-		inv.Note("%v; collecting only files of this host", unreachable)
+		inv.Note("%v; collecting only local files", unreachable)
 	default:
 		return err
 	}

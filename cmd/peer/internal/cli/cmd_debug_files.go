@@ -44,10 +44,10 @@ func hostFiles(inv *invocation, effective agent.Effective, loadErr error) []bund
 			}
 			return b.Bytes(), nil
 		}},
-		{"journal.txt", "the last lines of the unit peer, including earlier starts", func(ctx context.Context) ([]byte, error) {
+		{"journal.txt", "the latest journal entries for peer.service, including earlier runs", func(ctx context.Context) ([]byte, error) {
 			b, err := exec.CommandContext(ctx, "journalctl", "--unit=peer", "--lines=5000", "--no-pager", "--quiet", "--output=short-iso-precise").Output()
 			if err == nil && len(b) == 0 {
-				err = errors.New("the journal has no lines of a unit called peer that this user may read")
+				err = errors.New("the journal has no entries for peer.service that this user may read")
 			}
 			return b, err
 		}},

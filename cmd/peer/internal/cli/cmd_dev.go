@@ -140,7 +140,7 @@ func checkLoopback(addr string) error {
 	if strings.EqualFold(host, "localhost") || (err == nil && ip.IsLoopback()) {
 		return nil
 	}
-	return fmt.Errorf("dev: --http %s is beyond loopback, and a development cluster has no protection: use 127.0.0.1, or `peer agent` for a real one", addr)
+	return fmt.Errorf("dev: --http %s is beyond loopback, and a development cluster has no access control: use 127.0.0.1, or run `peer agent` for a real cluster", addr)
 }
 
 // nextPort returns addr with its port increased by one, or with port 0 if that is not possible.
@@ -185,7 +185,7 @@ func printWelcome(inv *invocation, dev *devcluster.Cluster) {
 	if n := len(dev.Agents); n > 1 {
 		fmt.Fprintf(w, "Stop dev-%d, and see its shards move:\n\n  %s leave --addr %s\n  %s shards%s\n\n", n, program, dev.Agents[n-1].HTTPAddr(), program, addrFlag)
 	}
-	fmt.Fprintf(w, "Ctrl-C ends it.\n")
+	fmt.Fprintf(w, "Press Ctrl-C to stop the cluster.\n")
 }
 
 // isDefaultAgent reports whether commands without --addr reach the agent at addr. Another agent on

@@ -102,7 +102,7 @@ func setDrain(inv *invocation, r api.DrainRequest) (doc api.Drain, err error) {
 	service := inv.Flag("service")
 	switch {
 	case len(inv.Args) > 0:
-		return doc, exit.Usagef("peer %s is about this host; for a service on it: peer %[1]s --service %s", inv.Name, inv.Args[0])
+		return doc, exit.Usagef("peer %s applies to the whole host; for a single service, run: peer %[1]s --service %s", inv.Name, inv.Args[0])
 	case inv.IsSet("service") && service == "":
 		return doc, exit.Usagef("the name of the service is empty")
 	}

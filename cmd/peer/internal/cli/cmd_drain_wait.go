@@ -46,7 +46,7 @@ func waitForDrain(inv *invocation, d api.Drain) error {
 		return err
 	}
 	if running, err := waiter.runningWork(drainFinalQueryTimeout); err == nil && len(running) > 0 {
-		inv.Note("still running on %s: %s; --until-stopped waits for that", d.Node, strings.Join(running, ", "))
+		inv.Note("still running on %s: %s; use --until-stopped to wait until that work has stopped", d.Node, strings.Join(running, ", "))
 	}
 	return nil
 }
@@ -72,7 +72,7 @@ func (w *drainWaiter) wait() error {
 			pause = min(pause, time.Until(end))
 		}
 		if pause <= 0 {
-			return exit.WithCode(exit.Timeout, fmt.Errorf("drain: after %v, %s\nthe drain stays; an owner stops only for a better candidate that waits: see `peer shards`", limit, state))
+			return exit.WithCode(exit.Timeout, fmt.Errorf("drain: after %v, %s\nthe drain stays in effect; an owner stops only when a better candidate is waiting: see `peer shards`", limit, state))
 		}
 		// Without a terminal, progress is printed only if the wait has no limit.
 		progress := output.IsTerminal(w.inv.Stderr) || !w.inv.IsSet("wait")
@@ -107,7 +107,7 @@ func (w *drainWaiter) noteRemainingLocks() {
 		}
 	}
 	if len(held) > 0 {
-		w.inv.Note("%s still holds %s: a drain stops no job, and a leader only with --yield-on-drain or --service", w.drain.Node, output.JoinTruncated(held))
+		w.inv.Note("%s still holds %s: a drain never stops a job, and stops a leader only if it was started with --yield-on-drain or --service", w.drain.Node, output.JoinTruncated(held))
 	}
 }
 
@@ -131,7 +131,7 @@ func listLocks(inv *invocation) ([]api.Lock, error) {
 	}
 	var locks api.Locks
 	if err := json.Unmarshal(body, &locks); err != nil {
-		return nil, fmt.Errorf("read the agent's answer: %w", err)
+		return nil, fmt.Errorf("read the agent's response: %w", err)
 	}
 	return locks.Locks, nil
 }
@@ -184,7 +184,7 @@ func (w *drainWaiter) heldLocks(locks []api.Lock, local []string) (names []strin
 	}
 	for _, election := range local {
 		if !visible[election] {
-			names = append(names, election+" (perhaps: `peer locks` shows no lock of it)")
+			names = append(names, election+" (unconfirmed: `peer locks` shows no lock for it)")
 		}
 	}
 	return names

@@ -100,7 +100,7 @@ func runElect(inv *invocation) error {
 	lastPort := port + max(opts.Shards, 1) - 1
 	switch {
 	case inv.IsSet("shards") && (opts.Shards < 1 || opts.Shards > maxShards):
-		return exit.Usagef("--shards %d: want 1 to %d, because each is a process; the Go package agent/shard allows %d", opts.Shards, maxShards, api.MaxShards)
+		return exit.Usagef("--shards %d: want 1 to %d, because each shard is a process; the Go package agent/shard allows %d", opts.Shards, maxShards, api.MaxShards)
 	case job.Slots > 0 && (opts.Shards > 0 || inv.IsSet("service")):
 		return exit.Usagef("--slots does not go with --shards or --service, which have one owner each: for several instances use --shards alone")
 	case inv.IsSet("stop-timeout") && job.StopTimeout < minGrace:
@@ -108,7 +108,7 @@ func runElect(inv *invocation) error {
 	case !slices.Contains([]runner.HUPAction{"", runner.HUPStop, runner.HUPForward, runner.HUPRestart}, opts.OnHUP):
 		return exit.Usagef("--on-hup %q: want stop, forward or restart", opts.OnHUP)
 	case opts.Priority < 0:
-		return exit.Usagef("--priority %d: want 0 or more; the highest leads", opts.Priority)
+		return exit.Usagef("--priority %d: want 0 or more; the candidate with the highest priority leads", opts.Priority)
 	case inv.IsSet("priority") && (opts.Shards > 0 || job.Slots > 0):
 		return exit.Usagef("--priority does not go with --shards or --slots: it chooses one leader")
 	case !inv.IsSet("service") && (inv.IsSet("port") || inv.IsSet("tag")):
@@ -133,7 +133,7 @@ func runElect(inv *invocation) error {
 	}
 	err = runner.Elect(inv, inv.locator, job, opts)
 	if exitErr, ok := errors.AsType[*exit.Error](err); ok && exitErr.Signal == syscall.SIGHUP && opts.OnHUP == "" {
-		inv.Note("ends on SIGHUP; to reload instead, use --on-hup forward or --on-hup restart")
+		inv.Note("stopping on SIGHUP; to reload instead, use --on-hup forward or --on-hup restart")
 	}
 	return err
 }

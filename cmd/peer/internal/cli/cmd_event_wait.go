@@ -78,7 +78,7 @@ func runEventWait(inv *invocation, r api.SendRequest, wait time.Duration) error 
 		}
 	}
 	if failed > 0 {
-		return exit.WithCode(exit.Negative, fmt.Errorf("%d of %d members did not answer with exit code 0", failed, len(answers)))
+		return exit.WithCode(exit.Negative, fmt.Errorf("%d of %d members did not report exit code 0", failed, len(answers)))
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ Without this command the cluster forgets a member 72 hours after it failed or le
 			named := len(inv.Args) > 0
 			switch {
 			case all && named:
-				return exit.Usagef("give either NAME or --failed")
+				return exit.Usagef("pass either NAME or --failed")
 			case named:
 				path = "/v1/members/" + api.PathSegment(inv.Args[0]) + "/forget"
 			case !all:

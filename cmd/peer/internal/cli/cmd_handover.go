@@ -75,7 +75,7 @@ func runHandover(inv *invocation) error {
 	}
 	request := handover.Request{Name: inv.Args[0], To: inv.Flag("to"), Wait: inv.Duration("wait")}
 	if request.Wait <= 0 {
-		return exit.Usagef("--wait %v: want more than 0, and time for the leader's COMMAND to stop", request.Wait)
+		return exit.Usagef("--wait %v: want more than 0; allow enough time for the leader's COMMAND to stop", request.Wait)
 	}
 	var keyspace string
 	client, err := inv.locator.Redis(inv, func(c *lockclient.Config) { keyspace = c.Keyspace() })

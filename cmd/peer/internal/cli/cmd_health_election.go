@@ -36,7 +36,7 @@ func checkCandidate(ctx context.Context, c *api.Client, name string) error {
 	host, found := lockinfo.CandidateOfHost(set, self.Node)
 	switch {
 	case slices.ContainsFunc(set.Conflicts, func(c api.ShardConflict) bool { return c.Node == self.Node }):
-		return fmt.Errorf("the candidate on %s wants another number of shards than the others in %s", self.Node, name)
+		return fmt.Errorf("the candidate on %s uses a different number of shards from the other candidates in %s", self.Node, name)
 	case !found:
 		return errNone
 	}

@@ -84,7 +84,7 @@ func runHistory(inv *invocation) error {
 	if len(inv.Args) > 0 {
 		q.Name = inv.Args[0]
 		if q.Name == "" {
-			return exit.Usagef("NAME is empty: leave it out for the runs of all names")
+			return exit.Usagef("NAME is empty: leave it out to list all runs")
 		}
 	}
 	if inv.Bool("forget") {
@@ -117,7 +117,7 @@ func runHistory(inv *invocation) error {
 	case len(names) == 0 && f.Kind == "table":
 		inv.Note("no run is recorded")
 	case history.More && !inv.IsSet("limit"):
-		inv.Note("older runs are left out: give a NAME, or a higher --limit")
+		inv.Note("older runs are left out: pass a NAME or a higher --limit")
 	}
 	if f.Kind == "table" || f.Kind == "wide" {
 		noteDueTimes(inv, history)
@@ -186,7 +186,7 @@ func forgetHistory(inv *invocation, name string) error {
 		return exit.WithCode(exit.Negative, nil)
 	}
 	if err == nil {
-		inv.Note("%s is no longer expected, until it runs again", output.Cell(name))
+		inv.Note("%s is no longer expected; monitoring resumes if it runs again", output.Cell(name))
 	}
 	return err
 }

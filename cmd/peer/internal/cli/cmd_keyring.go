@@ -181,7 +181,7 @@ func readKey(inv *invocation, path string) (string, error) {
 		}
 		return line, nil
 	}
-	return "", exit.WithCode(exit.Config, fmt.Errorf("no gossip key on standard input: give the line that peer keygen prints"))
+	return "", exit.WithCode(exit.Config, fmt.Errorf("no gossip key on standard input: pass the line that peer keygen prints"))
 }
 
 // printKeyring reads or changes the keys of all members and prints the result. It returns exit code
@@ -234,16 +234,16 @@ func printKeyring(inv *invocation, method string, request any) error {
 	}
 	switch {
 	case len(keyring.Keys) > 0 && !keyring.Encrypted && len(keyring.Absent) > 0:
-		inv.Note("gossip is not encrypted yet; no key has been seen at: %s", output.JoinTruncated(keyring.Absent))
+		inv.Note("gossip is not encrypted yet; these members are not known to have a key: %s", output.JoinTruncated(keyring.Absent))
 	case len(keyring.Keys) == 0:
 		inv.Note("gossip is not encrypted; see peer keyring install --help")
 	case len(keyring.Absent) > 0 && keyring.Until != nil:
 		inv.Note("absent, but may rejoin with the old key until %s: %s", keyring.Until.Format("2006-01-02 15:04 MST"), output.JoinTruncated(keyring.Absent))
 	case len(keyring.Absent) > 0:
-		inv.Note("absent, and not asked: %s", output.JoinTruncated(keyring.Absent))
+		inv.Note("these members are absent and were not contacted: %s", output.JoinTruncated(keyring.Absent))
 	}
 	if failed > 0 {
-		inv.Note("%d of %d members did not make the change, or lose it when they restart", failed, len(keyring.Members))
+		inv.Note("%d of %d members did not make the change, or will lose it when they restart", failed, len(keyring.Members))
 		return exit.WithCode(exit.Failed, nil)
 	}
 	return nil

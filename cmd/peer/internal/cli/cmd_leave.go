@@ -57,7 +57,7 @@ func runLeave(inv *invocation) error {
 			return err
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("leave: %s has not ended within %v: kill process %d", before.Node.Name, 2*lifecycle.StopTimeout, before.Node.PID)
+			return fmt.Errorf("leave: %s has not exited within %v: kill process %d", before.Node.Name, 2*lifecycle.StopTimeout, before.Node.PID)
 		}
 		select {
 		case <-time.After(20 * time.Millisecond):

@@ -86,7 +86,7 @@ func runLocks(inv *invocation) error {
 		err = json.Unmarshal(body, &l)
 	}
 	if err != nil {
-		return fmt.Errorf("read the agent's answer: %w", err)
+		return fmt.Errorf("read the agent's response: %w", err)
 	}
 	var names []string
 	for _, lock := range l.Locks {
@@ -177,7 +177,7 @@ func locksFromRedis(inv *invocation, client *lockclient.Client) ([]byte, error) 
 	ctx, cancel := lockinfo.ListingContext(inv, redisTimeout, func(keys int) { scanned.Store(int64(keys)) })
 	defer cancel()
 	erase := showProgress(inv, func(time.Duration) string {
-		return fmt.Sprintf("looking for locks: about %d keys of Redis so far", scanned.Load())
+		return fmt.Sprintf("looking for locks: scanned about %d Redis keys so far", scanned.Load())
 	})
 	infos, err := client.List(ctx)
 	erase()
@@ -237,7 +237,7 @@ func allLocksFromAgent(inv *invocation) ([]byte, error) {
 		return nil, err
 	}
 	erase := showProgress(inv, func(elapsed time.Duration) string {
-		return fmt.Sprintf("waiting for the agent to look through the keys of Redis: %v", elapsed.Round(time.Second))
+		return fmt.Sprintf("waiting for the agent to scan the Redis keys: %v", elapsed.Round(time.Second))
 	})
 	defer erase()
 	body, err := c.Raw(inv, http.MethodGet, "/v1/locks", nil, nil)

@@ -53,7 +53,7 @@ func runLogs(inv *invocation) error {
 		if err != nil {
 			var unreachable *api.UnreachableError
 			if q.Wait > 0 && errors.As(err, &unreachable) {
-				return fmt.Errorf("the agent has stopped, or no longer answers: %w", err)
+				return fmt.Errorf("the agent has stopped, or no longer responds: %w", err)
 			}
 			return err
 		}

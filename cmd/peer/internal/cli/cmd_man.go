@@ -59,7 +59,7 @@ func writeMan(inv *invocation, dir string) error {
 			return err
 		}
 	}
-	inv.Note("wrote %d pages below %s", len(pages), dir)
+	inv.Note("wrote %d pages under %s", len(pages), dir)
 	return nil
 }
 

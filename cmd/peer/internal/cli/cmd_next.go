@@ -146,7 +146,7 @@ func runNext(inv *invocation) error {
 
 // serviceTagHint is the advice for a tag of a service that was given as --tag, which is its flag in
 // `peer services` and `peer watch`.
-const serviceTagHint = "here --tag is a tag of the host; for a tag of the service use --service-tag %s"
+const serviceTagHint = "in this command, --tag matches host tags; to match a service tag, use --service-tag %s"
 
 // setNextTags validates --tag and --service-tag, and puts them into q, which has its Service.
 func setNextTags(inv *invocation, q *api.NextQuery) (err error) {
@@ -155,7 +155,7 @@ func setNextTags(inv *invocation, q *api.NextQuery) (err error) {
 		return exit.Usagef("--service-tag is empty")
 	}
 	if len(q.ServiceTags) > 0 && q.Service == "" {
-		return exit.Usagef("--service-tag needs a SERVICE; for a tag of the host use --tag KEY=VALUE")
+		return exit.Usagef("--service-tag needs a SERVICE; to match a host tag, use --tag KEY=VALUE")
 	}
 	for _, tag := range inv.List("tag") {
 		if q.Service != "" && tag != "" && !strings.Contains(tag, "=") {

@@ -102,11 +102,11 @@ func runServices(inv *invocation) error {
 	if err == nil && len(doc.Services) == 0 {
 		switch {
 		case q.Eligible:
-			inv.Note("no instance in rotation matches; without --eligible you see all, with their health")
+			inv.Note("no instance in rotation matches; without --eligible, all instances are listed with their health")
 		case q.Tag != "":
-			inv.Note("no service matches; --tag is about tags of services, and `peer members --wide` shows those of hosts")
+			inv.Note("no service matches; --tag matches the tags of services, not the host tags that `peer members --wide` shows")
 		case local:
-			inv.Note("no service matches on this host; without --local you see those of all hosts")
+			inv.Note("no service matches on this host; run without --local to see the services on all hosts")
 		case len(inv.Args) == 1:
 			inv.Note("no service matches the name %q; `peer services` lists all", inv.Args[0])
 		default:

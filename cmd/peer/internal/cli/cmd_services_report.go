@@ -57,7 +57,7 @@ is valid for half a minute. The policies least_loaded and fastest use it.`,
 		Run: action(func(inv *invocation) error {
 			load, err := strconv.ParseFloat(inv.Args[1], 64)
 			if err != nil || !(load >= 0) || math.IsInf(load, 0) { // the negation also rejects NaN
-				return exit.Usagef("load %q: want a number: 0 is idle, 1 is as much as the service can do", inv.Args[1])
+				return exit.Usagef("load %q: want a number: 0 is idle, 1 is full capacity", inv.Args[1])
 			}
 			c, err := inv.locator.Client()
 			if err != nil {

@@ -73,7 +73,7 @@ func runShards(inv *invocation) error {
 		return err
 	}
 	if all.Incomplete != "" {
-		inv.Note("elections that only Redis knows may be missing: %s", output.Cell(all.Incomplete))
+		inv.Note("elections that are recorded only in Redis may be missing from this list: %s", output.Cell(all.Incomplete))
 	} else if len(all.Elections) == 0 && f.Kind == "table" {
 		inv.Note("no election has candidates; start one with `peer elect --shards K NAME -- COMMAND`")
 	}

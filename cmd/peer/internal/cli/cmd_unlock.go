@@ -52,7 +52,7 @@ if no agent runs on this host, peer connects to Redis directly.`,
 func runUnlock(inv *invocation) error {
 	name := inv.Args[0]
 	if !inv.Bool("force") {
-		return exit.Usagef("taking a lock from its holder needs --force; `peer locks %s` says who it is", name)
+		return exit.Usagef("taking a lock from its holder needs --force; `peer locks %s` shows the holder", name)
 	}
 	var agentErr error
 	if !inv.locator.HasExplicitKeyspace() {
@@ -85,7 +85,7 @@ func runUnlock(inv *invocation) error {
 		inv.Note("nobody holds the lock %s", output.Cell(name))
 		return exit.WithCode(exit.Negative, nil)
 	case outcomeUnknown:
-		return exit.WithCode(exit.CodeOfRedis(u), fmt.Errorf("unlock: %w; it may have been released all the same: see `peer locks %s` before you try again", u, name))
+		return exit.WithCode(exit.CodeOfRedis(u), fmt.Errorf("unlock: %w; it may have been released anyway: see `peer locks %s` before you try again", u, name))
 	case err != nil:
 		return redisError(inv, err)
 	}

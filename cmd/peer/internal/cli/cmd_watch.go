@@ -87,7 +87,7 @@ func runWatch(inv *invocation) error {
 	argPhrase := "the SERVICE"
 	switch {
 	case opts.Members && inv.IsSet("event"):
-		return exit.Usagef("--members and --event do not go together: start two")
+		return exit.Usagef("--members and --event do not go together: run a separate `peer watch` for each")
 	case opts.Members:
 		argName = "--members"
 		argPhrase = "--members"
@@ -103,7 +103,7 @@ func runWatch(inv *invocation) error {
 	}
 	switch {
 	case argName != "SERVICE" && (inv.IsSet("tag") || inv.Bool("all")):
-		return exit.Usagef("--tag and --all are about the instances of a SERVICE")
+		return exit.Usagef("--tag and --all apply only when you watch a SERVICE")
 	case opts.Reply && !inv.IsSet("event"):
 		return exit.Usagef("--reply goes with --event")
 	case inv.IsSet("attempts") && !inv.IsSet("event"):
@@ -121,7 +121,7 @@ func runWatch(inv *invocation) error {
 	}
 	for _, name := range opts.Events {
 		if !eventNamePattern.MatchString(name) {
-			return exit.Usagef("--event %q: no event can have this name; give one --event for each name, of letters, digits, '-', '_' and '.'", name)
+			return exit.Usagef("--event %q: no event can have this name; pass one --event for each name, and use only letters, digits, '-', '_' and '.'", name)
 		}
 	}
 	if err := validateJob(inv, job); err != nil {

@@ -55,7 +55,7 @@ func newJob(inv *invocation) *runner.Spec {
 	// lock is taken through the agent, so read it here too.
 	j.NoHistory = inv.Bool("no-history") || inv.Environ.Get("PEER_REDIS_HISTORY") == "false"
 	if inv.IsSet("wait-replicas") {
-		j.ErrWithoutRedis = exit.Usagef("--wait-replicas needs --redis; the agent of this host uses its own setting redis.wait_replicas")
+		j.ErrWithoutRedis = exit.Usagef("--wait-replicas needs --redis; this host's agent uses its own setting redis.wait_replicas")
 	}
 	return j
 }
@@ -77,13 +77,13 @@ func newLockJob(inv *invocation) (*runner.Spec, error) {
 	}
 	switch {
 	case j.Wait < 0:
-		return nil, exit.Usagef("--wait %v: want 0 or more; leave it out to wait for ever", j.Wait)
+		return nil, exit.Usagef("--wait %v: want 0 or more; leave it out to wait forever", j.Wait)
 	case j.MinHold < 0 || j.MinHold > lockclient.MaxAtLeast:
-		return nil, exit.Usagef("--at-least %v: want 0 to %v, a week", j.MinHold, lockclient.MaxAtLeast)
+		return nil, exit.Usagef("--at-least %v: want 0 to %v (one week)", j.MinHold, lockclient.MaxAtLeast)
 	case j.MinHold > 0 && (j.Slots > 0 || j.Shared):
-		return nil, exit.Usagef("--at-least does not go with --slots or --shared: only an exclusive lock can be kept after its holder has ended")
+		return nil, exit.Usagef("--at-least does not go with --slots or --shared: only an exclusive lock can be kept after its holder has exited")
 	case j.Shared && inv.IsSet("slots"):
-		return nil, exit.Usagef("--slots and --shared do not go together: the first lets in at most N, the second any number")
+		return nil, exit.Usagef("--slots and --shared do not go together: --slots allows at most N holders, and --shared allows any number")
 	case j.TimeoutExitCode < 0 || j.TimeoutExitCode > 255:
 		return nil, exit.Usagef("--exit-on-timeout %d: want 0 to 255", j.TimeoutExitCode)
 	}
@@ -124,7 +124,7 @@ func validateJob(inv *invocation, j *runner.Spec) (err error) {
 	case j.Grace < minGrace:
 		return exit.Usagef("--grace %v: want %v or more", j.Grace, minGrace)
 	case j.Name != "" && j.Grace > j.TTL/2:
-		return exit.Usagef("--grace %v: want at most half of --ttl, which is %v: the lock is renewed at a third of it", j.Grace, j.TTL/2)
+		return exit.Usagef("--grace %v: want at most half of --ttl, which is %v, to leave time for renewing the lock", j.Grace, j.TTL/2)
 	}
 	j.Command = filepath.Base(j.Args[0])
 	j.Path, err = findCommand(inv, j.Args[0])

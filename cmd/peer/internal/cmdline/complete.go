@@ -105,7 +105,7 @@ func (cmd *Command) candidates(c *Call, before []string, last string) (out []Can
 			out = append(out, Candidate{name + "=" + value.Word, value.Description})
 		}
 	default:
-		out = []Candidate{{"--help", "the manual of this command"}}
+		out = []Candidate{{"--help", "show help for this command"}}
 		for _, f := range cmd.Flags {
 			_, about := f.describe()
 			for _, name := range f.names() {

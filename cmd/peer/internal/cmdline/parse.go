@@ -133,7 +133,7 @@ func (cmd *Command) invoke(c *Call, words []string) error {
 	}
 	switch {
 	case cmd.Run == nil && len(ownArgs) == 0:
-		return exit.Usagef("say what to do: %s", strings.Join(Names(cmd.Subcommands), ", "))
+		return exit.Usagef("a subcommand is missing; choose one of: %s", strings.Join(Names(cmd.Subcommands), ", "))
 	case cmd.Run == nil:
 		return UnknownCommandError(cmd.Name+" ", ownArgs[0], cmd.Subcommands)
 	}
@@ -264,7 +264,7 @@ func (e *UsageError) Print(w io.Writer) {
 		return
 	}
 	path := e.command.FullName()
-	fmt.Fprintf(w, "%s: %s\nusage: %s %s\n`peer help %s` tells more.\n",
+	fmt.Fprintf(w, "%s: %s\nusage: %s %s\nRun `peer help %s` for details.\n",
 		path, output.Sanitize(e.text), path, e.command.Synopsis, e.command.parentPrefix+e.command.Name)
 }
 

@@ -26,7 +26,7 @@ func WaitForNetwork(ctx context.Context, cfg agent.Config, sigs chan os.Signal) 
 		select {
 		case s := <-sigs:
 			if s != syscall.SIGHUP {
-				cfg.Seams.Logger.Info("stopped before the start", "signal", s.String())
+				cfg.Seams.Logger.Info("stopped during startup", "signal", s.String())
 				cancel()
 				<-done
 				return false

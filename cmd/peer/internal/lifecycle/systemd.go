@@ -28,7 +28,7 @@ func FeedWatchdog(l hclog.Logger, checkLiveness func() error) (stop func()) {
 	wg.Go(func() {
 		for timeout > 0 {
 			if err := checkLiveness(); err != nil {
-				l.Error("the agent is not live; not notifying systemd's watchdog", "err", err)
+				l.Error("the agent failed its liveness check; not notifying systemd's watchdog", "err", err)
 			} else {
 				NotifySystemd(l, daemon.SdNotifyWatchdog)
 			}

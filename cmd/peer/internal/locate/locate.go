@@ -138,7 +138,7 @@ func (l *Locator) ConfigErrorHint() string {
 		return ""
 	}
 	why, _, _ := strings.Cut(l.configErr.Error(), "\n")
-	return "the settings may name another agent, but: " + why
+	return "the configuration may specify another agent address, but it could not be read: " + why
 }
 
 // IsLocalAgent reports whether addr, an address that a client failed to reach, belongs to this

@@ -136,14 +136,14 @@ func (p *Printer) printItems(f Format, d Document) error {
 			dec := json.NewDecoder(bytes.NewReader(item))
 			dec.UseNumber()
 			if err := dec.Decode(&v); err != nil {
-				return fmt.Errorf("read answer: %w", err)
+				return fmt.Errorf("read the response: %w", err)
 			}
 			if err := f.template.Execute(&out, v); err != nil {
 				var ee template.ExecError
 				if errors.As(err, &ee) {
 					err = ee.Err
 				}
-				return exit.Usagef("the template does not fit: %v", err)
+				return exit.Usagef("the template cannot be applied to this output: %v", err)
 			}
 		}
 		s := out.String()
@@ -164,11 +164,11 @@ func (d Document) split() ([]json.RawMessage, error) {
 	}
 	var m map[string]json.RawMessage
 	if err := json.Unmarshal(d.Body, &m); err != nil {
-		return nil, fmt.Errorf("read answer: %w", err)
+		return nil, fmt.Errorf("read the response: %w", err)
 	}
 	var items []json.RawMessage
 	if err := json.Unmarshal(m[d.ItemsKey], &items); err != nil {
-		return nil, fmt.Errorf("read answer: %w", err)
+		return nil, fmt.Errorf("read the response: %w", err)
 	}
 	return items, nil
 }
