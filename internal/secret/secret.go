@@ -31,6 +31,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/peerhq/peer/internal/hint"
 	"github.com/peerhq/peer/internal/sandbox"
 )
 
@@ -51,7 +52,7 @@ func checkFileInfo(path string, fi fs.FileInfo) error {
 	if !fi.Mode().IsRegular() || hasPrivateMode(fi) || isSecretMount(path) {
 		return nil
 	}
-	return fmt.Errorf("%s is open to other users (mode %04o): chmod 600 %[1]s", path, fi.Mode().Perm())
+	return fmt.Errorf("%s is open to other users (mode %04o): %s", path, fi.Mode().Perm(), hint.Line("chmod 600 %s", path))
 }
 
 // Read returns the text in a private file. If path is a pipe, Read blocks until its writer closes

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/peerhq/peer/internal/hint"
 	"github.com/peerhq/peer/internal/sandbox"
 	"github.com/peerhq/peer/internal/secret"
 )
@@ -66,7 +67,7 @@ func readError(err error) error {
 	}
 	var missing *fs.PathError
 	if errors.As(err, &missing) && errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("read configuration: %w: create one with `peer config init %s`", err, missing.Path)
+		return fmt.Errorf("read configuration: %w: create one with %s", err, hint.Command("peer config init %s", missing.Path))
 	}
 	return fmt.Errorf("read configuration: %w", err)
 }
@@ -141,7 +142,7 @@ func (l *loader) checkSecretsPrivate(file string) error {
 		}
 		if _, hasSecret := s.Redact(l.value(s.Path).String()); hasSecret {
 			errs = append(errs, &Mistake{Path: s.Path, At: at, Err: fmt.Errorf(
-				"it has a password, and others may read this file (mode %04o): chmod 600 %s, or put the password into a separate file", fi.Mode().Perm(), file)})
+				"it has a password, and others may read this file (mode %04o): %s, or put the password into a separate file", fi.Mode().Perm(), hint.Line("chmod 600 %s", file))})
 		}
 	}
 	return errors.Join(errs...)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/peerhq/peer/agent/internal/dns"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/hint"
 	"github.com/peerhq/peer/internal/sandbox"
 	"github.com/peerhq/peer/internal/secret"
 	"github.com/peerhq/peer/internal/spell"
@@ -157,7 +158,7 @@ func GroupID(name string) (int, error) {
 	}
 	g, err := user.LookupGroup(name)
 	if err != nil {
-		return 0, fmt.Errorf("%q: this host has no such group in /etc/group; create it with groupadd, or for a group from LDAP write the id that `getent group %[1]q` shows", name)
+		return 0, fmt.Errorf("%q: this host has no such group in /etc/group; create it with groupadd, or for a group from LDAP write the id that %s shows", name, hint.Command("getent group %s", name))
 	}
 	return strconv.Atoi(g.Gid)
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/internal/hint"
 )
 
 func TestAllowedHostsAreChecked(t *testing.T) {
@@ -24,7 +25,7 @@ func TestGroupsMayBeIDs(t *testing.T) {
 	if err := check("1234567"); err != nil {
 		t.Error(err)
 	}
-	if err := check("domain users"); err == nil || !strings.Contains(err.Error(), `getent group "domain users"`) {
+	if err := check("domain users"); err == nil || !strings.Contains(err.Error(), hint.Command("getent group %s", "domain users")) {
 		t.Errorf("got %v, want the way to find the id", err)
 	}
 }

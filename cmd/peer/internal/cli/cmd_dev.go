@@ -21,6 +21,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/lifecycle"
 	"github.com/peerhq/peer/cmd/peer/internal/locate"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
+	"github.com/peerhq/peer/internal/hint"
 	"github.com/peerhq/peer/internal/neterr"
 )
 
@@ -99,7 +100,7 @@ func runDev(inv *invocation) error {
 	}
 	dev, err := devcluster.Start(nodes, addr, readBuildInfo().Version, inv.Logger(level, false))
 	if neterr.AddrInUse(err) {
-		return fmt.Errorf("dev: %s is in use, probably by another `peer dev` or `peer agent`; stop that one, or choose another port: peer dev --http %s", addr, nextPort(addr))
+		return fmt.Errorf("dev: %s is in use, probably by another `peer dev` or `peer agent`; stop that one, or choose another port: %s", addr, hint.Line("peer dev --http %v", nextPort(addr)))
 	}
 	if err != nil {
 		return fmt.Errorf("dev: %w", err)
@@ -158,7 +159,7 @@ func printWelcome(inv *invocation, dev *devcluster.Cluster) {
 	addr := dev.Agents[0].HTTPAddr()
 	addrFlag := ""
 	if settings, err := inv.locator.LockSettings(); err != nil || settings.Redis.URL != "" || !isDefaultAgent(inv, addr) {
-		addrFlag = " --addr " + addr
+		addrFlag = " " + hint.Line("--addr %v", addr)
 	}
 	program := "peer"
 	if exe, err := os.Executable(); err == nil {
@@ -183,7 +184,7 @@ func printWelcome(inv *invocation, dev *devcluster.Cluster) {
 	}
 	fmt.Fprintln(w)
 	if n := len(dev.Agents); n > 1 {
-		fmt.Fprintf(w, "Stop dev-%d, and see its shards move:\n\n  %s leave --addr %s\n  %s shards%s\n\n", n, program, dev.Agents[n-1].HTTPAddr(), program, addrFlag)
+		fmt.Fprintf(w, "Stop dev-%d, and see its shards move:\n\n  %s %s\n  %s shards%s\n\n", n, program, hint.Line("leave --addr %v", dev.Agents[n-1].HTTPAddr()), program, addrFlag)
 	}
 	fmt.Fprintf(w, "Press Ctrl-C to stop the cluster.\n")
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/hint"
 )
 
 func drainCommand() *cmdline.Command {
@@ -102,7 +103,7 @@ func setDrain(inv *invocation, r api.DrainRequest) (doc api.Drain, err error) {
 	service := inv.Flag("service")
 	switch {
 	case len(inv.Args) > 0:
-		return doc, exit.Usagef("peer %s applies to the whole host; for a single service, run: peer %[1]s --service %s", inv.Name, inv.Args[0])
+		return doc, exit.Usagef("peer %s applies to the whole host; for a single service, run: %s", inv.Name, hint.Line("peer "+inv.Name+" --service %v", inv.Args[0]))
 	case inv.IsSet("service") && service == "":
 		return doc, exit.Usagef("the name of the service is empty")
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/internal/hint"
 )
 
 func keygenCommand() *cmdline.Command {
@@ -52,7 +53,7 @@ key changes.`,
 			if err := writeNewFile(path, line, 0o600); err != nil {
 				return err
 			}
-			inv.Note("key written to %s; copy it to every host and start the agents with --encrypt-file %s", path, path)
+			inv.Note("key written to %s; copy it to every host and start the agents with %s", path, hint.Line("--encrypt-file %v", path))
 			return nil
 		}),
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/hint"
 )
 
 func nextCommand() *cmdline.Command {
@@ -144,9 +145,11 @@ func runNext(inv *invocation) error {
 	})
 }
 
-// serviceTagHint is the advice for a tag of a service that was given as --tag, which is its flag in
+// serviceTagHint returns the advice for a tag of a service that was given as --tag, which is its flag in
 // `peer services` and `peer watch`.
-const serviceTagHint = "in this command, --tag matches host tags; to match a service tag, use --service-tag %s"
+func serviceTagHint(tag string) string {
+	return "in this command, --tag matches host tags; to match a service tag, use " + hint.Line("--service-tag %v", tag)
+}
 
 // setNextTags validates --tag and --service-tag, and puts them into q, which has its Service.
 func setNextTags(inv *invocation, q *api.NextQuery) (err error) {
@@ -159,7 +162,7 @@ func setNextTags(inv *invocation, q *api.NextQuery) (err error) {
 	}
 	for _, tag := range inv.List("tag") {
 		if q.Service != "" && tag != "" && !strings.Contains(tag, "=") {
-			return exit.Usagef("tag %q: want KEY=VALUE; "+serviceTagHint, tag, tag)
+			return exit.Usagef("tag %q: want KEY=VALUE; %s", tag, serviceTagHint(tag))
 		}
 	}
 	q.Tags, err = inv.tagFlags()
@@ -177,7 +180,7 @@ func withServiceTagHint(inv *invocation, service string, pickErr error) error {
 		var tagged api.ServiceGroup
 		_, err := inv.request(http.MethodGet, "/v1/services/"+api.PathSegment(service), api.ServicesQuery{Tag: tag}.Values(), nil, &tagged)
 		if err == nil && len(tagged.Instances) > 0 {
-			return hintedError{pickErr, fmt.Sprintf(serviceTagHint, tag)}
+			return hintedError{pickErr, serviceTagHint(tag)}
 		}
 	}
 	return pickErr

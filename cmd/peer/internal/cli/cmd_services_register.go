@@ -13,6 +13,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/hint"
 )
 
 func registerCommand() *cmdline.Command {
@@ -132,11 +133,11 @@ func noteDrained(inv *invocation, c *api.Client, service, id string) {
 		if !inst.Self || inst.ID != id || !inst.Draining {
 			continue
 		}
-		fix := "peer undrain --service " + service
+		fix := hint.Command("peer undrain --service %v", service)
 		if st, err := c.Status(inv); err == nil && st.Node.Draining {
-			fix = "peer undrain"
+			fix = "`peer undrain`"
 		}
-		inv.Note("%s: `%s` puts it back", describe.WithDrainReason(service+" is out of rotation", inst.DrainReason), fix)
+		inv.Note("%s: %s puts it back", describe.WithDrainReason(service+" is out of rotation", inst.DrainReason), fix)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/hint"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -52,7 +53,7 @@ if no agent runs on this host, peer connects to Redis directly.`,
 func runUnlock(inv *invocation) error {
 	name := inv.Args[0]
 	if !inv.Bool("force") {
-		return exit.Usagef("taking a lock from its holder needs --force; `peer locks %s` shows the holder", name)
+		return exit.Usagef("taking a lock from its holder needs --force; %s shows the holder", hint.Command("peer locks %s", name))
 	}
 	var agentErr error
 	if !inv.locator.HasExplicitKeyspace() {
@@ -85,7 +86,7 @@ func runUnlock(inv *invocation) error {
 		inv.Note("nobody holds the lock %s", output.Cell(name))
 		return exit.WithCode(exit.Negative, nil)
 	case outcomeUnknown:
-		return exit.WithCode(exit.CodeOfRedis(u), fmt.Errorf("unlock: %w; it may have been released anyway: see `peer locks %s` before you try again", u, name))
+		return exit.WithCode(exit.CodeOfRedis(u), fmt.Errorf("unlock: %w; it may have been released anyway: see %s before you try again", u, hint.Command("peer locks %s", name)))
 	case err != nil:
 		return redisError(inv, err)
 	}

@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"github.com/peerhq/peer/internal/hint"
 )
 
 // ShellCommand returns the shortest command with which the user can run the executable exe in a shell.
@@ -20,10 +22,10 @@ func ShellCommand(exe string) string {
 			if !strings.HasPrefix(rel, ".") {
 				rel = "." + string(filepath.Separator) + rel
 			}
-			return rel
+			return hint.Line("%s", rel)
 		}
 	}
-	return exe
+	return hint.Line("%s", exe)
 }
 
 func sameFile(a, b string) bool {

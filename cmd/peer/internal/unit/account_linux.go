@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"syscall"
+
+	"github.com/peerhq/peer/internal/hint"
 )
 
 // account is the user that the agent runs as. The zero value stands for root or an unknown user; no
@@ -82,7 +84,7 @@ func (a account) fixForUnreadable(file string) string {
 		}
 	}
 	if !a.hasPermission(read, file) {
-		return fmt.Sprintf("chown %s %s", a.name, file)
+		return hint.Line("chown %s %s", a.name, file)
 	}
 	return ""
 }
