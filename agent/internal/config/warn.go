@@ -139,8 +139,8 @@ func (l *loader) warnMissingPassword() {
 	}
 }
 
-// WarnPasswordSpaces warns about spaces around the password in a Redis password file. It is not
-// part of Load, because most callers of Load have no need to read secrets.
+// WarnPasswordSpaces warns about spaces around the password in a Redis password file. Load calls
+// it only if "redis" is listed as needed, because most callers have no need to read secrets.
 func (e *Effective) WarnPasswordSpaces() {
 	for _, path := range []string{"redis.password_file", "redis.sentinel_password_file"} {
 		file := e.value(path).String()

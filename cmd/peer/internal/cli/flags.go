@@ -37,6 +37,9 @@ func settingFlags(paths ...string) []cmdline.Flag {
 		f := settingFlagExtras[s.Path]
 		f.Name = s.Flag
 		f.Usage = s.Usage
+		if s.Path == "redis.url" && len(paths) > 0 {
+			f.Usage = clientRedisUsage
+		}
 		f.EnvVar = s.Variable
 		switch {
 		case s.List:
@@ -48,6 +51,9 @@ func settingFlags(paths ...string) []cmdline.Flag {
 	}
 	return append(out, cmdline.Flag{Name: "config", Kind: cmdline.Path, Usage: "read settings from `FILE` and the conf.d next to it (default: " + locate.DefaultConfigFile + " if it exists)", EnvVar: "PEER_CONFIG", NotEmpty: true})
 }
+
+// clientRedisUsage describes --redis for the commands that can also use Redis through the agent.
+const clientRedisUsage = "connect to Redis at `URL`; use PEER_REDIS_URL if it contains a password (default: use redis.url from the settings, or go through the agent)"
 
 // settingFlagExtras holds the flag properties that agent.Settings lacks, keyed by setting path.
 var settingFlagExtras = map[string]cmdline.Flag{
