@@ -121,7 +121,7 @@ func (cmd *Command) invoke(c *Call, words []string) error {
 	if i := slices.Index(ownArgs, "--"); cmd.RunsChild && i >= 0 {
 		ownArgs = ownArgs[:i]
 	}
-	helpAfterArg := cmd.RunsChild && (slices.Contains(ownArgs, "--help") || slices.Contains(ownArgs, "-h"))
+	helpAfterArg := cmd.RunsChild && asksForHelp(ownArgs)
 	if c.Bool("help") || helpAfterArg {
 		_, err := io.WriteString(c.Stdout, cmd.Help())
 		return err
@@ -231,7 +231,7 @@ func (cmd *Command) checkArgs(args []string, separated bool) error {
 			name, _, _ := strings.Cut(s, "=")
 			ownFlag := i <= len(cmd.Args) && cmd.LookupFlag(name) != nil
 			if separated || ownFlag {
-				return exit.Usagef("flag %s is after an argument; flags come first", s)
+				return nil // the command reports the extra argument or the missing `--`
 			}
 			return exit.Usagef("`--` is missing before COMMAND, so %s was read as a flag of peer", s)
 		case cmd.RunsChild:

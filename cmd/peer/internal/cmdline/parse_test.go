@@ -51,3 +51,35 @@ func TestRepeatedFlags(t *testing.T) {
 		}
 	}
 }
+
+// Flags between NAME and `--` belong to peer, and everything after `--` belongs to the child.
+func TestFlagsAfterName(t *testing.T) {
+	app := cmdline.App{Commands: cmdline.LinkParents(&cmdline.Command{
+		Name:      "run",
+		Flags:     []cmdline.Flag{{Name: "wait"}, {Name: "shared", Kind: cmdline.Switch}},
+		Args:      []cmdline.Arg{{Name: "NAME"}},
+		RunsChild: true,
+		Run: func(c *cmdline.Call) error {
+			_, err := fmt.Fprintf(c.Stdout, "wait=%s %v %v", c.Flag("wait"), c.Bool("shared"), c.Args)
+			return err
+		},
+	})}
+	for line, want := range map[string]string{
+		"run job --wait 5s -- ls":              "wait=5s false [job -- ls]",
+		"run job --shared --wait=5s -- ls":     "wait=5s true [job -- ls]",
+		"run --wait 1s job --wait 5s -- ls":    "wait=5s false [job -- ls]",
+		"run job --shared -- ls --wait 1 -- x": "wait= true [job -- ls --wait 1 -- x]",
+		"run job git --shared -- file":         "wait= false [job git --shared -- file]",
+		"run -- ls --shared -- x":              "wait= false [-- ls --shared -- x]",
+		"run job --wait -- ls -- x":            "flag --wait needs a value",
+		"run job --wiat 5s -- ls":              "unknown flag --wiat; did you mean --wait?",
+		"run job --wait --help -- ls":          "usage: peer run",
+		"run job ls -l":                        "`--` is missing before COMMAND",
+	} {
+		var out strings.Builder
+		err := app.Run(t.Context(), cmdline.Process{Stdout: &out, Stderr: &out}, strings.Fields(line))
+		if got := fmt.Sprintln(&out, err); !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
+	}
+}
