@@ -39,7 +39,7 @@ func TestUsersLeaveRoomForOperators(t *testing.T) {
 				break
 			}
 		}
-		if n != tt.fit || !strings.Contains(fmt.Sprint(err), "have taken their half") {
+		if n != tt.fit || !strings.Contains(fmt.Sprint(err), "have used up their quota") {
 			t.Errorf("local %v: %d fit, want %d; then %v", tt.local, n, tt.fit, err)
 		}
 		if err := user.Register(t.Context(), "s0", r); err != nil {

@@ -90,7 +90,7 @@ func TestRegistrationsHaveOwners(t *testing.T) {
 	if err := tcpClient(t, a).Register(t.Context(), "web", api.Registration{ID: "evil", Port: 1}); kindOf(err) != "403 not-allowed" {
 		t.Errorf("nobody in particular joins alice's: got %v", err)
 	}
-	if err := tcpClient(t, a).Deregister(t.Context(), "web"); err == nil || !strings.Contains(err.Error(), "over TCP does not say which user") {
+	if err := tcpClient(t, a).Deregister(t.Context(), "web"); err == nil || !strings.Contains(err.Error(), "cannot identify the user of a request over TCP") {
 		t.Errorf("nobody in particular deregisters: got %v", err)
 	}
 	expect("bob deregisters nobody's", as(bob, "DELETE", "open"), "200")

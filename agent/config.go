@@ -229,10 +229,10 @@ func (c Config) resolve() (r resolved, err error) {
 	}
 	r.access.Open = c.Mode == api.ModeDev
 	if !found.at("dns") && !c.DNS.Insecure {
-		found.add("dns.addr", onLoopback(c.DNS.Addr, "everybody who reaches it sees all services, and can use it for amplification attacks", "dns.insecure"))
+		found.add("dns.addr", onLoopback(c.DNS.Addr, "anyone who can connect could list all services and use the agent for amplification attacks", "dns.insecure"))
 	}
 	if !found.at("consul") && !c.Consul.Insecure {
-		found.add("consul.addr", onLoopback(c.Consul.Addr, "everybody who reaches it sees all services", "consul.insecure"))
+		found.add("consul.addr", onLoopback(c.Consul.Addr, "anyone who can connect could list all services", "consul.insecure"))
 	}
 	found.add("", c.checkPorts())
 	if err := config.Join(found); err != nil {
@@ -276,14 +276,14 @@ func (m mistakes) at(path string) bool {
 // loopback without protection. token says whether there is one.
 func (c Config) checkHTTP(token bool) error {
 	if (c.HTTP.TLS.CertFile == "") != (c.HTTP.TLS.KeyFile == "") {
-		return config.Wrong("http.tls", errors.New("cert_file and key_file go together"))
+		return config.Wrong("http.tls", errors.New("cert_file and key_file must be set together"))
 	}
 	if c.HTTP.TLS.ClientCAFile != "" && c.HTTP.TLS.CertFile == "" {
-		return config.Wrong("http.tls.client_ca_file", errors.New("it needs cert_file and key_file"))
+		return config.Wrong("http.tls.client_ca_file", errors.New("this setting also needs cert_file and key_file"))
 	}
 	if c.HTTP.Addr == "none" {
 		if c.HTTP.Socket == "" || c.HTTP.Socket == "none" {
-			return errors.New("none, and http.socket is empty: no client could reach this agent; set one of them")
+			return errors.New("the address is none, and http.socket is empty: no client could reach this agent; set one of them")
 		}
 		return nil
 	}
@@ -293,7 +293,7 @@ func (c Config) checkHTTP(token bool) error {
 	if c.HTTP.Insecure || (token && c.HTTP.TLS.CertFile != "") || onLoopback(c.HTTP.Addr, "", "") == nil {
 		return nil
 	}
-	return fmt.Errorf("%s is beyond loopback: set %s and %s, or listen on 127.0.0.1, or %s on a network you trust",
+	return fmt.Errorf("%s is exposed beyond loopback: set %s and %s, or listen on 127.0.0.1, or %s on a network you trust",
 		c.HTTP.Addr, optionName("http.token_file"), optionName("http.tls"), naming.Choose("set Config.HTTP.Insecure", "pass --http-insecure"))
 }
 
@@ -342,7 +342,7 @@ func onLoopback(addr, why, allow string) error {
 	if addr == "" || err == nil && registry.IsLoopback(host) {
 		return nil
 	}
-	text := addr + " is beyond loopback: " + why + "; listen on 127.0.0.1"
+	text := addr + " is exposed beyond loopback: " + why + "; listen on 127.0.0.1"
 	if allow != "" {
 		text += ", or set " + optionName(allow) + " on a network you trust"
 	}

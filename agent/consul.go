@@ -187,7 +187,7 @@ func consulNode(m cluster.Member) consul.Node {
 	case m.State != cluster.Alive:
 		n.UnhealthyReason = "the peer is " + string(m.State)
 	case m.Shadowed: // an older live member has the same name
-		n.UnhealthyReason = "another live member has its name"
+		n.UnhealthyReason = "another live member has the same name"
 	}
 	return n
 }

@@ -102,7 +102,7 @@ func dnsWarnings(service string, known []string) (out []api.Warning) {
 	if !api.HasDNSName(service) {
 		return []api.Warning{{
 			Code: "service_name", Text: fmt.Sprintf("DNS clients may not find the service %q: its name is not a valid label of a host name", service),
-			Fix: "use at most 63 letters, digits and inner '-', if the service is used through DNS",
+			Fix: "to use the service through DNS, choose a name of at most 63 letters, digits and hyphens, with no hyphen at either end",
 		}}
 	}
 	var others []string

@@ -134,7 +134,7 @@ func TestDoctorOfAMisfit(t *testing.T) {
 	if want := []string{"a misfit the cluster there is encrypted and this peer has no key"}; !slices.Equal(got, want) {
 		t.Errorf("findings:\n%s\nwant:\n%s", strings.Join(got, "\n"), want[0])
 	}
-	if text := a.Status(t.Context()).Verdict.Text; !strings.Contains(text, "2 remembered members accepts this one: the cluster there is encrypted") {
+	if text := a.Status(t.Context()).Verdict.Text; !strings.Contains(text, "2 remembered members accepts this agent: the cluster there is encrypted") {
 		t.Errorf("verdict %q", text)
 	}
 }

@@ -126,11 +126,11 @@ func explainListen(path, flag, addr string, err error) error {
 	case fix != "":
 		err = fmt.Errorf("%s: %w: %s", addr, err, fix)
 	case neterr.AddrInUse(err):
-		err = fmt.Errorf("%s is in use: another agent may run here; stop it or choose another with %s: %w", addr, flag, err)
+		err = fmt.Errorf("%s is in use: another agent may be running; stop it or choose another address with %s: %w", addr, flag, err)
 	case neterr.AddrNotAvailable(err):
 		err = fmt.Errorf("%s is not an address of this host: choose another with %s: %w", addr, flag, err)
 	case errors.Is(err, fs.ErrPermission):
-		err = fmt.Errorf("%s: not allowed; choose another with %s: %w", addr, flag, err)
+		err = fmt.Errorf("%s: not allowed to listen on this address; choose another with %s: %w", addr, flag, err)
 	default:
 		err = fmt.Errorf("%s: %w", addr, err)
 	}
@@ -155,7 +155,7 @@ func loadTLS(c HTTPTLS) (*tls.Config, error) {
 		}
 		out.ClientCAs = x509.NewCertPool()
 		if !out.ClientCAs.AppendCertsFromPEM(pem) {
-			return nil, config.Wrong("http.tls.client_ca_file", fmt.Errorf("%s has no certificate in PEM", c.ClientCAFile))
+			return nil, config.Wrong("http.tls.client_ca_file", fmt.Errorf("%s has no certificate in PEM format", c.ClientCAFile))
 		}
 		out.ClientAuth = tls.RequireAndVerifyClientCert
 	}

@@ -46,7 +46,7 @@ func (b answersBackend) Ask(ctx context.Context, r api.SendRequest, wait time.Du
 func sendProblem(err error) error {
 	switch {
 	case errors.Is(err, cluster.ErrCalls): // the rate limit for events
-		return api.KindTooManyEvents.Problem(text.OneLine(err), "wait, or put more into one event")
+		return api.KindTooManyEvents.Problem(text.OneLine(err), "wait, or combine several events into one")
 	case errors.Is(err, answers.ErrNoMatchingMember):
 		return api.KindNoMatch.Problem(text.OneLine(err), "nothing was sent; `peer members` shows the tags")
 	}

@@ -14,9 +14,9 @@ import (
 const historyScrapeTimeout = time.Second
 
 var (
-	descLastSuccess = desc("run_last_success_timestamp_seconds", "When a COMMAND under this lock last ended with 0, on any host; 0 if none has.",
+	descLastSuccess = desc("run_last_success_timestamp_seconds", "Unix time at which a job under this lock last succeeded on any host, or 0 if none has.",
 		"cluster", "name", "kind")
-	descOwnerChanges = desc("run_owner_changes_total", "How often a COMMAND under this lock ran on another host than the one before it.",
+	descOwnerChanges = desc("run_owner_changes_total", "Number of times that the job under this lock moved to a different host.",
 		"cluster", "name", "kind")
 )
 

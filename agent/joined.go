@@ -22,7 +22,7 @@ func (ms *membership) requireJoined() error {
 		return nil
 	}
 	if c := checkJoined(ms.cluster.View(), ms.cluster.Stats(), ms.aloneAfterElapsed()); c.Status == api.CheckFail {
-		return api.KindNotJoined.Problem(c.Text, "wait, or see `peer status` for what keeps it from joining")
+		return api.KindNotJoined.Problem(c.Text, "wait, or run `peer status` to see why the agent has not joined")
 	}
 	ms.joined.Store(true) // never reset, even if all other members fail
 	return nil
@@ -70,7 +70,7 @@ func checkJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check
 	case answered && !aloneAllowed:
 		c.Text = "a seed has answered; waiting for its list of members"
 	case v.Count(cluster.Alive) > 1 && !aloneAllowed:
-		c.Text = "other members are known; their services are on their way"
+		c.Text = "other members are known; waiting for their lists of services"
 	case n == 0 && len(unseen) == 0:
 		c.Status = api.CheckPass
 		c.Text = "alone, with no seeds configured"
@@ -80,12 +80,12 @@ func checkJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check
 		c.Text = fmt.Sprintf("alone, because another member refuses this one: %s: %s", w.Text, w.Fix)
 	case aloneAllowed:
 		c.Status = api.CheckPass
-		c.Text = "alone: no other member was found within alone_after; the search goes on"
+		c.Text = "alone: no other member was found within alone_after; still searching"
 	case n == 0 && mismatch >= 0:
 		w := cs.Warnings[mismatch]
-		c.Text = fmt.Sprintf("none of %d remembered members accepts this one: %s: %s", len(unseen), w.Text, w.Fix)
+		c.Text = fmt.Sprintf("none of %d remembered members accepts this agent: %s: %s", len(unseen), w.Text, w.Fix)
 	case n == 0:
-		c.Text = fmt.Sprintf("none of %d remembered members has answered since this start: start one of them, or drop those that will not come back with `peer forget NAME`", len(unseen))
+		c.Text = fmt.Sprintf("none of %d remembered members has answered since this agent started: start one of them, or remove those that will not come back with `peer forget NAME`", len(unseen))
 	case len(failures) == 0:
 		c.Text = fmt.Sprintf("none of %d seeds has answered yet", n)
 	case n == 1 && refused:

@@ -149,9 +149,9 @@ func (ms *membership) checkGossip(cs cluster.Stats) api.Check {
 		c.Status = api.CheckFail
 		c.Text = describePhase(phase)
 	case cs.CutOff:
-		c.Text = "no partner answers: this member is cut off, or the last one"
+		c.Text = "no other member responds: this member is cut off from the network, or is the only one still running"
 	case cs.UDPBlocked:
-		c.Text = "degraded: members answer by TCP but none by UDP"
+		c.Text = "degraded: other members respond over TCP, but none over UDP"
 	default:
 		c.Status = api.CheckPass
 		c.Text = "gossip is up at " + ms.addr()

@@ -90,7 +90,7 @@ func (r *reloader) Reload(ctx context.Context) (api.Reload, error) {
 	if len(out.Applied) > 0 {
 		r.logger.Info("settings are reloaded", "applied", strings.Join(out.Applied, " "))
 	} else {
-		r.logger.Info("settings are reloaded, none has changed in force")
+		r.logger.Info("settings are reloaded; no changes were applied")
 	}
 	if len(out.NeedsRestart) > 0 {
 		r.logger.Warn("some settings need a restart", "settings", strings.Join(out.NeedsRestart, " "))

@@ -298,7 +298,7 @@ func TestDrainOutlivesTags(t *testing.T) {
 	if m, err := client(t, again).Member(t.Context(), "a"); err != nil || m.Eligible || len(m.Tags) != 30 {
 		t.Errorf("after a restart: eligible %v, %d tags, %v, want a drained host with 30", m.Eligible, len(m.Tags), err)
 	}
-	if w := fmt.Sprint(again.Status(t.Context()).Warnings); !strings.Contains(w, "tags that were set while the agent ran are lost: 70 tags") {
+	if w := fmt.Sprint(again.Status(t.Context()).Warnings); !strings.Contains(w, "tags that were set at run time are lost: 70 tags") {
 		t.Errorf("the warnings are %s", w)
 	}
 	if _, err := client(t, again).ChangeTags(t.Context(), api.TagsRequest{Set: tags("runtime", 1)}); err != nil {

@@ -74,7 +74,7 @@ services:
 
 		"services:\n- {name: web, port: 1}\n- {name: web, port: 2}":                         `Services[1].Name: service "web": the id "web" is used twice`,
 		"services:\n- {name: web, port: 1}\n- {name: api, id: web, port: 2}":                `Services[1].Name: service "api": the id "web" is used twice`,
-		"services:\n- {name: web, port: 1, addr: 0.0.0.0}":                                  "Services[0].Addr: service \"web\": 0.0.0.0 is where it listens",
+		"services:\n- {name: web, port: 1, addr: 0.0.0.0}":                                  "Services[0].Addr: service \"web\": 0.0.0.0 is a wildcard address",
 		"services:\n- {name: web, port: 1, weight: 0}":                                      "weight 0",
 		"services:\n- {name: web, port: 1, weight: -1}":                                     "weight -1",
 		"services:\n- {name: web, port: 1, weight: 1000000000}":                             "weight 1000000000",
@@ -231,7 +231,7 @@ func TestUnusableRegistrations(t *testing.T) {
 			t.Errorf("%q is not set aside", text)
 		}
 		warnings := fmt.Sprint(a.Status(t.Context()).Warnings)
-		for _, want := range []string{"services.json", "services, tags and drains", "`peer drain`", "until the agent restarts after such a change"} {
+		for _, want := range []string{"services.json", "services, tags and drains", "`peer drain`", "and then restart the agent"} {
 			if !strings.Contains(warnings, want) {
 				t.Errorf("%q: the warnings are %s, want %q in them", text, warnings, want)
 			}
@@ -271,7 +271,7 @@ func TestUnusableRegistrations(t *testing.T) {
 	if m := clone.Members().Members[0]; len(m.Services) != 0 || m.Draining {
 		t.Errorf("the clone announces %+v", m)
 	}
-	if w := fmt.Sprint(clone.Status(t.Context()).Warnings); !strings.Contains(w, "belongs to the member original, and this one is called clone") {
+	if w := fmt.Sprint(clone.Status(t.Context()).Warnings); !strings.Contains(w, "belongs to the member original, but this agent is called clone") {
 		t.Errorf("the warnings are %s", w)
 	}
 	// One entry that makes no sense does not take the others along.
@@ -283,7 +283,7 @@ func TestUnusableRegistrations(t *testing.T) {
 	if doc, err := client(t, a).Services(t.Context(), api.ServicesQuery{}); err != nil || len(doc.Services) != 1 || doc.Services[0].Name != "db" {
 		t.Errorf("%+v", doc.Services)
 	}
-	if w := fmt.Sprint(a.Status(t.Context()).Warnings); !strings.Contains(w, "services that were registered while the agent ran are lost: \" web\" (") {
+	if w := fmt.Sprint(a.Status(t.Context()).Warnings); !strings.Contains(w, "services that were registered at run time are lost: \" web\" (") {
 		t.Errorf("the warnings are %s", w)
 	}
 }
@@ -442,7 +442,7 @@ func TestTwoAgentsOnOneDataDir(t *testing.T) {
 	if err := c.Register(t.Context(), "db", api.Registration{Port: 5432}); err != nil {
 		t.Fatal(err)
 	}
-	if w := fmt.Sprint(second.Status(t.Context()).Warnings); !strings.Contains(w, "another agent has the data dir "+dir) {
+	if w := fmt.Sprint(second.Status(t.Context()).Warnings); !strings.Contains(w, "another agent is using the data dir "+dir) {
 		t.Errorf("the second warns of %s", w)
 	}
 	if w := first.Status(t.Context()).Warnings; len(w) != 0 {

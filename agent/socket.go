@@ -52,7 +52,7 @@ func (e *endpoint) listenSocket() (net.Listener, string, error) {
 			l, err := e.listenAt(path)
 			if err == nil {
 				if name != "peer" {
-					e.logger.Warn("another agent of this host has the default socket: reach this one with "+naming.Choose("the address from Agent.Socket", "--addr"), "socket", path)
+					e.logger.Warn("another agent on this host uses the default socket; connect to this agent with "+naming.Choose("the address from Agent.Socket", "--addr"), "socket", path)
 				}
 				return l, path, nil
 			}
@@ -103,7 +103,7 @@ func (e *endpoint) listenAt(path string) (net.Listener, error) {
 	}
 	if err := os.Chmod(path, 0o666); err != nil {
 		l.Close()
-		return nil, fmt.Errorf("open socket %s to all users: %w", path, err)
+		return nil, fmt.Errorf("make the socket %s accessible to all users: %w", path, err)
 	}
 	return l, nil
 }

@@ -177,15 +177,15 @@ func (mon *monitor) warnings(v *cluster.View, cs cluster.Stats) []api.Warning {
 	}
 	if n := mon.droppedLogLines(cs); n > 0 {
 		out = append(out, api.Warning{
-			Code: "log_dropped", Text: fmt.Sprintf("%d lines of this agent's log were dropped: the reader of its stderr is too slow, or gone", n),
+			Code: "log_dropped", Text: fmt.Sprintf("%d lines of this agent's log were dropped: the process that reads its stderr is too slow or has exited", n),
 			Fix: "check the reader of the log (journald, the log driver, the pipe), or log less with log.level",
 		})
 	}
 	for _, m := range v.Members {
 		if m.Shadowed {
 			out = append(out, api.Warning{
-				Code: "conflict", Text: fmt.Sprintf("the member at %s is out of rotation: an earlier live one is called %s too", m.Addr, m.Name),
-				Fix: "give one of them another --name and restart it",
+				Code: "conflict", Text: fmt.Sprintf("the member at %s is out of rotation: another live member already has the name %s", m.Addr, m.Name),
+				Fix: "restart one of them with a different --name",
 			})
 		}
 	}
@@ -200,7 +200,7 @@ func (mon *monitor) warnings(v *cluster.View, cs cluster.Stats) []api.Warning {
 	}
 	if mon.cfg.HTTP.Insecure && mon.endpoint.tcpAddr != "" && !isLoopbackAddr(mon.endpoint.tcpAddr) {
 		out = append(out, api.Warning{
-			Code: "http_insecure", Text: "everybody who reaches " + mon.endpoint.tcpAddr + " can control this agent",
+			Code: "http_insecure", Text: "anyone who can connect to " + mon.endpoint.tcpAddr + " can control this agent",
 			Fix: "set http.token_file and http.tls, or listen on 127.0.0.1",
 		})
 	}
@@ -223,7 +223,7 @@ func nameCaseWarnings(v *cluster.View) (out []api.Warning) {
 		if other != m.Name {
 			out = append(out, api.Warning{
 				Code: "name_case", Text: fmt.Sprintf("the names of the live members %s and %s differ only in case, which DNS ignores", other, m.Name),
-				Fix: "give one of them another --name and restart it",
+				Fix: "restart one of them with a different --name",
 			})
 		}
 	}

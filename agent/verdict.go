@@ -43,7 +43,7 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 		for _, u := range s.Cluster.Unseen {
 			names = append(names, u.Name)
 		}
-		reasons = append(reasons, text.ShortList(names)+" remembered, not seen since this start")
+		reasons = append(reasons, text.ShortList(names)+" not seen since this agent started")
 	}
 	redisCheck := slices.IndexFunc(s.Checks, func(c api.Check) bool { return c.Name == "redis" && c.Status != api.CheckPass })
 	redisDown := redisCheck >= 0
@@ -60,7 +60,7 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 		reasons = append(reasons, e.Text)
 	}
 	if down := downWithoutStall(s, v); len(down) > 0 {
-		reasons = append(reasons, "no instance of "+text.ShortList(down)+" is in rotation")
+		reasons = append(reasons, describeDown(down))
 	}
 	redisDiffers := slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == doctor.CodeRedisDiffers })
 	if redisDiffers {
@@ -82,8 +82,11 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 	if len(drained) > 0 { // a drain is intentional, so it does not count as a reason
 		parts = append(parts, text.ShortList(drained))
 	}
-	if drained := s.Services.Drained; len(drained) > 0 {
-		parts = append(parts, "every instance of "+text.ShortList(drained)+" is draining")
+	switch drained := s.Services.Drained; {
+	case len(drained) == 1:
+		parts = append(parts, "every instance of "+drained[0]+" is draining")
+	case len(drained) > 1:
+		parts = append(parts, fmt.Sprintf("%d services are draining on every host: %s", len(drained), text.ShortList(drained)))
 	}
 	switch {
 	case s.Locks.Backend.Kind == api.BackendNone:
@@ -95,6 +98,14 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 		reasons[i] += ", " + detail
 	}
 	return api.Verdict{OK: len(reasons) == 0, Text: strings.Join(parts, "; "), Reasons: reasons}
+}
+
+// describeDown names the services that have no instance in rotation.
+func describeDown(services []string) string {
+	if len(services) == 1 {
+		return "no instance of " + services[0] + " is in rotation"
+	}
+	return fmt.Sprintf("%d services have no instance in rotation: %s", len(services), text.ShortList(services))
 }
 
 // downWithoutStall returns the services that are down, except those of stalled elections.
@@ -124,9 +135,9 @@ func memberProblem(m cluster.Member, now time.Time) string {
 	case m.State == cluster.Suspect:
 		return fmt.Sprintf("%s suspect: %s, for %s", m.Name, why, since)
 	case m.Shadowed && m.Self: // shadowed: an older live member has the same name
-		return fmt.Sprintf("this member is out of rotation: another %s started before it", m.Name)
+		return fmt.Sprintf("this member is out of rotation: another member already has the name %s", m.Name)
 	case m.Shadowed:
-		return fmt.Sprintf("another %s runs at %s", m.Name, m.Addr)
+		return fmt.Sprintf("another member named %s is running at %s", m.Name, m.Addr)
 	}
 	return ""
 }

@@ -54,19 +54,19 @@ func TestVerdict(t *testing.T) {
 	}{
 		{[]cluster.Member{a}, nil, true, "alone: 1 peer alive; no locks"},
 		{[]cluster.Member{a, b}, nil, true, "2 of 2 peers alive; no locks"},
-		{[]cluster.Member{a, b}, remembered("n5", "n4"), false, "2 of 4 peers alive; n4, n5 remembered, not seen since this start; no locks"},
-		{[]cluster.Member{a}, remembered("z", "y", "x", "w", "v"), false, "1 of 6 peers alive; v, w, x and 2 more remembered, not seen since this start; no locks"},
+		{[]cluster.Member{a, b}, remembered("n5", "n4"), false, "2 of 4 peers alive; n4, n5 not seen since this agent started; no locks"},
+		{[]cluster.Member{a}, remembered("z", "y", "x", "w", "v"), false, "1 of 6 peers alive; v, w, x and 2 more not seen since this agent started; no locks"},
 		{[]cluster.Member{a}, []cluster.Remembered{{Name: "gone", Left: true}}, true, "alone: 1 peer alive; no locks"},
 		{[]cluster.Member{a, memberInState("b", cluster.Failed, cluster.CauseUnreachable)}, nil, false, "1 of 2 peers alive; b failed (unreachable) for 12s; no locks"},
 		{[]cluster.Member{a, memberInState("b", cluster.Suspect, cluster.CauseUnreachable)}, nil, false, "1 of 2 peers alive; b suspect: unreachable at 10.0.0.9:7946, for 12s; no locks"},
-		{[]cluster.Member{a, memberInState("b", cluster.Suspect, cluster.CauseDeaf)}, nil, false, "1 of 2 peers alive; b suspect: hears nobody, for 12s; no locks"},
-		{[]cluster.Member{a, memberInState("b", cluster.Suspect, cluster.CauseMute)}, nil, false, "1 of 2 peers alive; b suspect: is not heard, for 12s; no locks"},
+		{[]cluster.Member{a, memberInState("b", cluster.Suspect, cluster.CauseDeaf)}, nil, false, "1 of 2 peers alive; b suspect: receives no packets, for 12s; no locks"},
+		{[]cluster.Member{a, memberInState("b", cluster.Suspect, cluster.CauseMute)}, nil, false, "1 of 2 peers alive; b suspect: is not heard by other members, for 12s; no locks"},
 		{[]cluster.Member{a, memberInState("b", cluster.Suspect, cluster.CauseLossy)}, nil, false, "1 of 2 peers alive; b suspect: loses packets, for 12s; no locks"},
-		{[]cluster.Member{a, memberInState("b", cluster.Suspect, cluster.CauseStalled)}, nil, false, "1 of 2 peers alive; b suspect: was held up, for 12s; no locks"},
+		{[]cluster.Member{a, memberInState("b", cluster.Suspect, cluster.CauseStalled)}, nil, false, "1 of 2 peers alive; b suspect: its process stalled, for 12s; no locks"},
 		{
 			[]cluster.Member{a, asShadowed(b), asShadowed(b)},
 			nil, false,
-			"3 of 3 peers alive; another b runs at 10.0.0.9:7946; another b runs at 10.0.0.9:7946; no locks",
+			"3 of 3 peers alive; another member named b is running at 10.0.0.9:7946; another member named b is running at 10.0.0.9:7946; no locks",
 		},
 		// This peer's own trouble comes first.
 		{
@@ -85,6 +85,17 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
+func TestVerdictCountsServices(t *testing.T) {
+	s := api.Status{
+		Cluster:  api.StatusCluster{Size: 2, Alive: 2},
+		Services: api.StatusServices{Down: []string{"old", "shop"}, Drained: []string{"db", "web"}},
+	}
+	const want = "2 of 2 peers alive; 2 services have no instance in rotation: old, shop; 2 services are draining on every host: db, web"
+	if got := agent.Verdict(s, &cluster.View{}, noon).Text; got != want {
+		t.Errorf("got  %q\nwant %q", got, want)
+	}
+}
+
 // The feed, and a person that asks why a peer is not handed out, get the same words.
 func TestEventsAndExplanations(t *testing.T) {
 	for _, tt := range []struct {
@@ -93,7 +104,7 @@ func TestEventsAndExplanations(t *testing.T) {
 	}{
 		{memberInState("b", cluster.Suspect, cluster.CauseOverdue), "b is out of rotation: overdue", "suspect: overdue"},
 		{memberInState("b", cluster.Suspect, cluster.CauseUnreachable), "b is out of rotation: unreachable at 10.0.0.9:7946", "suspect: unreachable at 10.0.0.9:7946"},
-		{memberInState("b", cluster.Suspect, cluster.CauseDeaf), "b is out of rotation: hears nobody", "suspect: hears nobody"},
+		{memberInState("b", cluster.Suspect, cluster.CauseDeaf), "b is out of rotation: receives no packets", "suspect: receives no packets"},
 	} {
 		if got := feed.FromClusterEvent(cluster.Event{Type: cluster.Overdue, Member: tt.m}).Text; got != tt.event {
 			t.Errorf("event: got %q, want %q", got, tt.event)
@@ -139,7 +150,7 @@ func TestJoined(t *testing.T) {
 	}{
 		{cluster.Stats{}, "pass", "alone, with no seeds configured"},
 		{cluster.Stats{Unseen: []cluster.Remembered{{Name: "b", Left: true}}}, "pass", "alone, with no seeds configured"},
-		{cluster.Stats{Unseen: remembered("b", "c")}, "fail", "none of 2 remembered members has answered since this start: start one of them, or drop those that will not come back with `peer forget NAME`"},
+		{cluster.Stats{Unseen: remembered("b", "c")}, "fail", "none of 2 remembered members has answered since this agent started: start one of them, or remove those that will not come back with `peer forget NAME`"},
 		{cluster.Stats{Unseen: remembered("b", "c"), Joined: true}, "pass", "1 members known"},
 		{cluster.Stats{Seeds: seeds(refused), Joined: true}, "pass", "1 members known"},
 		{cluster.Stats{Seeds: []cluster.SeedStat{{LastOK: noon}}}, "fail", "a seed has answered; waiting for its list of members"},
@@ -255,7 +266,7 @@ func TestRestartTellsWhoIsMissing(t *testing.T) {
 	if len(u) != 1 || u[0].Name != "b" || u[0].Addr != at || !u[0].Since.Equal(s.Node.StartedAt) || s.Cluster.Size != 2 {
 		t.Fatalf("size %d, unseen %+v", s.Cluster.Size, u)
 	}
-	if ok, _ := a.Ready(); ok || s.Verdict.OK || !slices.Contains(s.Verdict.Reasons, "b remembered, not seen since this start") {
+	if ok, _ := a.Ready(); ok || s.Verdict.OK || !slices.Contains(s.Verdict.Reasons, "b not seen since this agent started") {
 		t.Errorf("ready %v, %+v", ok, s.Verdict)
 	}
 	all, err := ca.Members(t.Context(), api.MembersQuery{States: []api.State{api.StateUnseen}})

@@ -42,7 +42,7 @@ func TestDoctorBehindItsOwnFirewall(t *testing.T) {
 		if err != nil {
 			w.Fatal(err)
 		}
-		if got := formatFindings(d); got != "silent p1+p2" || !strings.Contains(d.Findings[0].Fix, "if none does, allow TCP and UDP to port 7946 here") {
+		if got := formatFindings(d); got != "silent p1+p2" || !strings.Contains(d.Findings[0].Fix, "if none responds, allow TCP and UDP to port 7946 here") {
 			w.Errorf("got %q: %+v", got, d.Findings)
 		}
 	})

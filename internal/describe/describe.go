@@ -5,6 +5,7 @@ package describe
 
 import (
 	"cmp"
+	"fmt"
 
 	"github.com/peerhq/peer/agent/api"
 )
@@ -22,20 +23,20 @@ func Cause(state api.State, cause api.Cause, addr string) string {
 	case api.CauseUnreachable:
 		return "unreachable at " + addr
 	case api.CauseStalled:
-		return "was held up"
+		return "its process stalled"
 	case api.CauseLossy:
 		return "loses packets"
 	case api.CauseMute:
-		return "is not heard"
+		return "is not heard by other members"
 	case api.CauseDeaf:
-		return "hears nobody"
+		return "receives no packets"
 	case api.CauseDamped:
 		return "damped, used only as a last resort"
 	}
 	return string(cause)
 }
 
-// State describes a state with its cause: "failed (crashed)", "suspect: hears nobody",
+// State describes a state with its cause: "failed (crashed)", "suspect: receives no packets",
 // "alive".
 func State(state api.State, cause api.Cause, addr string) string {
 	why := Cause(state, cause, addr)
@@ -63,6 +64,15 @@ func Instance(service, id string) string {
 		return service
 	}
 	return service + " (" + id + ")"
+}
+
+// InstanceWithPort is like Instance, followed by the port. It omits the default id of an announced
+// instance, which only repeats the name and the port.
+func InstanceWithPort(s api.Service) string {
+	if s.ID == fmt.Sprintf("%s-%d", s.Name, s.Port) {
+		s.ID = ""
+	}
+	return fmt.Sprintf("%s:%d", Instance(s.Name, s.ID), s.Port)
 }
 
 // RestartingAgent describes the agent of an instance in its grace period, given the member's state.

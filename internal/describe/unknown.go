@@ -16,7 +16,7 @@ func HostLocks(l api.StatusLocks) string {
 	case l.Backend.Kind == api.BackendNone:
 		return "no locks"
 	case l.Host == nil:
-		return "locks here unknown"
+		return "locks on this host unknown"
 	}
 	return fmt.Sprintf("%d held here, %d waiting%s", l.Host.Held, l.Host.Waiting, AsOf(l.Host.AgeMS))
 }

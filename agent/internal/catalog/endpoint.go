@@ -11,6 +11,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/checks"
 	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/hint"
 )
 
 // Endpoint is a target of load balancing: an instance of a service, or a member itself. It is
@@ -130,7 +131,7 @@ func (e *Endpoint) IneligibleReason() string {
 	case m.State != cluster.Alive:
 		out = append(out, describe.State(api.State(m.State), api.Cause(m.Cause), m.Addr.String()))
 	case m.Shadowed:
-		out = append(out, "another live member has its name")
+		out = append(out, "another live member has the same name")
 	}
 	if e.hostDraining() {
 		out = append(out, describe.WithDrainReason("its host is draining", e.Member.DrainReason))
@@ -152,13 +153,13 @@ func (e *Endpoint) IneligibleReason() string {
 func (e *Endpoint) recoveryHint() string {
 	switch {
 	case e.hostDraining():
-		return "on its host `peer undrain` puts it back in rotation"
+		return "run `peer undrain` on its host to put it back in rotation"
 	case e.Service.Failing:
 		return "ejected for errors; retried automatically within a minute"
 	case e.Service.Draining:
-		return "on its host `peer undrain --service " + e.Service.Key() + "` puts it back in rotation"
+		return "run " + hint.Command("peer undrain --service %v", e.Service.Key()) + " on its host to put it back in rotation"
 	case e.Service.Health == checks.Critical:
-		return "on its host `peer services --local` shows what its checks found"
+		return "run `peer services --local` on its host to see the check results"
 	}
 	return ""
 }
@@ -170,7 +171,7 @@ func sameEndpoint(a, b *Endpoint) bool {
 }
 
 // sameMember reports whether m and n are the same agent process (Member.Instance), with the same
-// address, state, damping, drain and tags. A member is shadowed if another live member has its name.
+// address, state, damping, drain and tags. A member is shadowed if another live member has the same name.
 func sameMember(m, n *cluster.Member) bool {
 	sameDamping := (m.Cause == cluster.CauseDamped) == (n.Cause == cluster.CauseDamped) && election.Serving(m) == election.Serving(n)
 	return sameDamping && m.Instance == n.Instance && m.Addr == n.Addr && m.State == n.State && m.Shadowed == n.Shadowed &&

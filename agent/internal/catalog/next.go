@@ -49,7 +49,7 @@ func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 	if q.Policy != "" {
 		p, err := selector.ParsePolicy(string(q.Policy))
 		if err != nil {
-			return api.Next{}, api.KindBadRequest.Problem(fmt.Sprintf("%v, %s", err, api.PolicyOwner), "name one of these, or none for round_robin")
+			return api.Next{}, api.KindBadRequest.Problem(fmt.Sprintf("%v, %s", err, api.PolicyOwner), "use one of these policies, or omit the policy for round_robin")
 		}
 		policy = p
 	}
@@ -57,7 +57,7 @@ func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 		policy = selector.ByKey
 	}
 	if len(q.ServiceTags) > 0 && q.Service == "" {
-		return api.Next{}, api.KindBadRequest.Problem("service_tag without service", "name the service, or ask by tag=KEY:VALUE for tags of members")
+		return api.Next{}, api.KindBadRequest.Problem("service_tag without service", "add service=NAME, or use tag=KEY:VALUE to filter by member tags")
 	}
 	out := api.Next{Schema: api.SchemaNext, Policy: api.Policy(policy.String()), Peers: []api.NextPeer{}}
 	s := c.selectorFor(q, policy)
@@ -200,14 +200,14 @@ var errReported = errors.New("reported as failed")
 // Report passes the result of a request to this agent's selector and to Config.OnReport.
 func (c *Catalog) Report(r api.NextReport) error {
 	if r.LatencyMS < 0 || r.LatencyMS > 1e9 || math.IsNaN(r.LatencyMS) {
-		return api.KindBadRequest.Problem(fmt.Sprintf("latency_ms %g", r.LatencyMS), "want milliseconds from 0 up, or leave it out")
+		return api.KindBadRequest.Problem(fmt.Sprintf("latency_ms %g is out of range", r.LatencyMS), "send 0 or more milliseconds, or omit the field")
 	}
 	service := c.State().Find(r.Service)
 	if service == nil {
-		return api.KindNoService.Problem(fmt.Sprintf("no host runs a service %.80q", r.Service), "see /v1/services for those that are known here")
+		return api.KindNoService.Problem(fmt.Sprintf("no host runs a service %.80q", r.Service), "see /v1/services for the known services")
 	}
 	if len(c.cfg.View().Lookup(r.Name)) == 0 {
-		return api.KindNoMember.Problem(fmt.Sprintf("no member is called %.80q", r.Name), "report the name that /v1/next gave")
+		return api.KindNoMember.Problem(fmt.Sprintf("no member is called %.80q", r.Name), "report the name that /v1/next returned")
 	}
 	var err error
 	if !r.OK {

@@ -11,6 +11,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/internal/hint"
 )
 
 // noPeersError explains why no peer could be selected for q: it groups the instances by the
@@ -19,7 +20,7 @@ func (c *Catalog) noPeersError(q api.NextQuery) error {
 	s := c.State()
 	live := s.Find("").EligibleCount() // the unnamed service lists the members themselves
 	if live == 0 {
-		return api.KindNoPeers.Problem("members known: "+summarizeReasons(s.Find(""), api.NextQuery{}),
+		return api.KindNoPeers.Problem("no member is in rotation: "+summarizeReasons(s.Find(""), api.NextQuery{}),
 			"start more agents, or see `peer members` for why they are not alive"+recoveryHints(s.Find("")))
 	}
 	service := s.Find(q.Service)
@@ -27,11 +28,11 @@ func (c *Catalog) noPeersError(q api.NextQuery) error {
 	fix := "see `peer members --wide` for tags and services"
 	if service == nil {
 		return api.KindNoMatch.Problem(fmt.Sprintf("no member has service %.80s (live members: %d)", q.Service, live),
-			"see `peer services` for those that run somewhere")
+			"see `peer services` for the known services")
 	}
 	if q.Service != "" {
 		subject = "instances of " + q.Service
-		fix = "see `peer next --explain " + q.Service + "`" + recoveryHints(service)
+		fix = "see " + hint.Command("peer next --explain %s", q.Service) + recoveryHints(service)
 	}
 	return api.KindNoMatch.Problem(subject+": "+summarizeReasons(service, q), fix)
 }
@@ -41,8 +42,8 @@ func (c *Catalog) noPeersError(q api.NextQuery) error {
 func recoveryHints(s *Service) string {
 	var out []string
 	for _, e := range s.Endpoints {
-		if hint := e.recoveryHint(); hint != "" && election.Serving(&e.Member) && !slices.Contains(out, hint) && len(out) < 3 {
-			out = append(out, hint)
+		if advice := e.recoveryHint(); advice != "" && election.Serving(&e.Member) && !slices.Contains(out, advice) && len(out) < 3 {
+			out = append(out, advice)
 		}
 	}
 	return strings.Join(append([]string{""}, out...), "; ")
@@ -104,7 +105,7 @@ func (e *Endpoint) skipReason(q api.NextQuery) string {
 	case !election.Serving(&e.Member) && !e.Restarting:
 		return string(e.Member.State)
 	case e.Service.Failing && !e.Member.Draining: // ejected by outlier detection
-		return "failing its callers"
+		return "ejected for errors"
 	case draining:
 		return "draining"
 	case e.Status() == rotation.Out:

@@ -45,7 +45,7 @@ func TestNobody(t *testing.T) {
 	w.set(cluster.Member{Name: "a", Instance: 1, State: cluster.Alive, Draining: true})
 	w.publish()
 	var p *api.Problem
-	if _, err := w.catalog().Next(api.NextQuery{}); !errors.As(err, &p) || p.Kind() != api.KindNoPeers || p.Detail != "members known: 1 draining (a)" {
+	if _, err := w.catalog().Next(api.NextQuery{}); !errors.As(err, &p) || p.Kind() != api.KindNoPeers || p.Detail != "no member is in rotation: 1 draining (a)" {
 		t.Errorf("all drained: %v", err)
 	}
 	w.set(cluster.Member{Name: "a", Instance: 1, State: cluster.Alive, Draining: true, Services: []cluster.Service{{Name: "web"}, {Name: "web", ID: "web-2"}}})
@@ -65,19 +65,19 @@ func TestWaysBack(t *testing.T) {
 	}{
 		{
 			cluster.Member{Services: []cluster.Service{{Name: "web", Draining: true, Failing: true, DrainReason: "fails its callers: all"}}},
-			"1 failing its callers (a)", "fails its callers: all", "", "ejected for errors; retried automatically within a minute",
+			"1 ejected for errors (a)", "fails its callers: all", "", "ejected for errors; retried automatically within a minute",
 		},
 		{
 			cluster.Member{Services: []cluster.Service{{Name: "web", Draining: true}}},
-			"1 draining (a)", "draining", "", "on its host `peer undrain --service web` puts it back in rotation",
+			"1 draining (a)", "draining", "", "run `peer undrain --service web` on its host to put it back in rotation",
 		},
 		{
 			cluster.Member{Draining: true, DrainReason: "new disk", Services: []cluster.Service{{Name: "web"}}},
-			"1 draining (a)", "its host is draining (new disk)", "its host is draining (new disk)", "on its host `peer undrain` puts it back in rotation",
+			"1 draining (a)", "its host is draining (new disk)", "its host is draining (new disk)", "run `peer undrain` on its host to put it back in rotation",
 		},
 		{
 			cluster.Member{Services: []cluster.Service{{Name: "web", Health: "critical"}}},
-			"1 critical (a)", "health is critical", "", "on its host `peer services --local` shows what its checks found",
+			"1 critical (a)", "health is critical", "", "run `peer services --local` on its host to see the check results",
 		},
 	} {
 		w := newFakeCluster()

@@ -7,6 +7,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/rotation"
+	"github.com/peerhq/peer/internal/hint"
 	"github.com/peerhq/peer/selector"
 )
 
@@ -15,13 +16,13 @@ import (
 // shard registers an instance whose ID names that shard.
 func (c *Catalog) nextOwner(q api.NextQuery) (api.Next, error) {
 	if q.Service == "" || q.Key == "" || q.Explain {
-		return api.Next{}, api.KindBadRequest.Problem("the policy owner needs a service and a key, and has nothing to explain",
-			"write `peer next --policy owner --key KEY SERVICE`; `peer shards` shows all owners")
+		return api.Next{}, api.KindBadRequest.Problem("the \"owner\" policy needs a service and a key, and does not support explain",
+			"run `peer next --policy owner --key KEY SERVICE`; `peer shards` shows all owners")
 	}
 	state := c.State()
 	shardID, err := election.InstanceForKey(state.view, q.Service, q.Key)
 	if err != nil {
-		return api.Next{}, api.KindNoOwner.Problem(err.Error(), "see `peer shards`; owners run `peer elect --shards K --service "+q.Service+"`")
+		return api.Next{}, api.KindNoOwner.Problem(err.Error(), "see `peer shards`; start candidates with "+hint.Command("peer elect --shards K --service %v", q.Service))
 	}
 	problem := "has no owner"
 	if service := state.Find(q.Service); service != nil {
@@ -40,7 +41,7 @@ func (c *Catalog) nextOwner(q api.NextQuery) (api.Next, error) {
 	}
 	c.picks.NoPeer.Add(1)
 	return api.Next{}, api.KindNoOwner.Problem(fmt.Sprintf("%s, the shard of the key %.80q, %s", shardID, q.Key, problem),
-		"try again, since a hand-over is short; if it lasts, see `peer shards`")
+		"try again, because a handover may be in progress; if the error persists, see `peer shards`")
 }
 
 // matches reports whether e passes the filters of q.

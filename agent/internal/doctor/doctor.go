@@ -25,6 +25,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/hint"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -155,7 +156,7 @@ func (d *diagnosis) addWarnings(member string, warnings []api.Warning) {
 		switch {
 		case slices.Contains(deliberateWarningCodes, w.Code), w.Code == CodeRedisDiffers:
 		case w.Code == expected.WarningCode: // the work may have been retired on purpose
-			d.addWarning(member, w)
+			d.addWarning("runs", w) // not member: the job may have run on any host
 		default:
 			d.addFinding(member, w.Code, w.Text, w.Fix)
 		}
@@ -213,7 +214,7 @@ func (dr *Doctor) Diagnose(ctx context.Context, name string) (api.Diagnosis, err
 		d.addFinding(dr.cfg.Name, "not_ok", s.Verdict.Text, "see `peer status`")
 	}
 	if name != "" && !slices.ContainsFunc(members, func(m api.Member) bool { return m.State != api.StateLeft }) {
-		d.addFinding(name, string(api.StateLeft), "it has left, so nothing is tested", "start its agent, or run `peer forget "+name+"` if it will not come back")
+		d.addFinding(name, string(api.StateLeft), "it has left the cluster, so it was not tested", "start its agent, or run "+hint.Command("peer forget %s", name)+" if it will not come back")
 	}
 	return d.Diagnosis, nil
 }
@@ -226,14 +227,14 @@ func (d *diagnosis) checkStatus(s api.Status, seeds []cluster.SeedStat, members 
 		// A key or label mismatch is already reported as this agent's own warning.
 		mismatchReported := findMismatchWarning(s.Warnings) != nil && IsGossipMismatch(seed.Err)
 		if seed.Err != nil && !known && !mismatchReported {
-			d.addFinding(s.Node.Name, "seed", "it cannot join through the seed "+seed.Addr+": "+FormatJoinError(seed.Addr, seed.Err), "fix that, or remove the seed from join")
+			d.addFinding(s.Node.Name, "seed", "it cannot join through the seed "+seed.Addr+": "+FormatJoinError(seed.Addr, seed.Err), "fix that error, or remove the seed from the join setting")
 		}
 	}
 	for _, e := range s.Elections.Stalled {
-		d.addFinding("election "+e.Name, "election_stalled", e.Text+", "+election.ExplainStall(e), "read the log of `peer elect` on those hosts; `peer locks` shows who holds and waits")
+		d.addFinding("election "+e.Name, "election_stalled", e.Text+", "+election.ExplainStall(e), "read the log of `peer elect` on those hosts; `peer locks` shows the lock's holder and waiters")
 	}
 	for _, name := range s.Services.Down {
-		d.addFinding("service "+name, "service_down", "no instance is in rotation", "`peer next --explain "+name+"` says why")
+		d.addFinding("service "+name, "service_down", "no instance is in rotation", "run "+hint.Command("peer next --explain %s", name)+" to see why")
 	}
 }
 
@@ -291,9 +292,9 @@ func (dr *Doctor) redialAbsent(ctx context.Context, d *diagnosis, absent map[str
 		}
 		state := "it " + describe.State(m.State, m.Cause, m.Addr)
 		if m.State == api.StateUnseen {
-			state = "it is remembered, and has not been seen since this agent started"
+			state = "it was a member before, but has not been seen since this agent started"
 		}
-		d.addFinding(m.Name, string(m.State), state+": "+FormatJoinError(e.Addr, e.Err), "start its agent, or run `peer forget "+m.Name+"` if it will not come back; if it runs, allow TCP and UDP to its gossip port")
+		d.addFinding(m.Name, string(m.State), state+": "+FormatJoinError(e.Addr, e.Err), "start its agent, or run "+hint.Command("peer forget %s", m.Name)+" if it will not come back; if the agent is running, allow TCP and UDP to its gossip port")
 	}
 }
 
@@ -325,7 +326,7 @@ func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach,
 			fmt.Sprintf("allow TCP and UDP to port %d there, or set `advertise` there to an address that others can reach", port))
 		return out
 	case !r.Asked:
-		d.addNote(m.Name, "there was no time to test the connection to it: run `peer doctor %s`", m.Name)
+		d.addNote(m.Name, "there was no time to test the connection to it: run %s", hint.Command("peer doctor %s", m.Name))
 		return out
 	case !r.ToTCP && r.Err != nil:
 		d.addFinding(m.Name, "tcp_to", dr.cfg.Name+" cannot connect to it over TCP: "+text.OneLine(r.Err), fmt.Sprintf("allow TCP to port %d there, and check the address that it advertises", port))
@@ -337,7 +338,7 @@ func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach,
 		return out
 	case !r.Answered:
 		d.addFinding(m.Name, "silent", "it accepts connections, but no answer arrives here",
-			fmt.Sprintf("if other members answer, check its agent: the process is stopped, or hangs; if none does, allow TCP and UDP to port %d here, or set `advertise` here to an address that others can reach", selfAddr.Port()))
+			fmt.Sprintf("if other members respond, check whether this member's agent is suspended or hung; if none responds, allow TCP and UDP to port %d here, or set `advertise` here to an address that others can reach", selfAddr.Port()))
 		return out
 	}
 	if !r.Answered {
@@ -367,7 +368,7 @@ func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach,
 		if !s.Cluster.Encrypted { // gossip key rotation refuses to send keys over unencrypted gossip
 			fix = "run `peer keyring install FILE` on both hosts, with the same key file"
 		}
-		d.addFinding(m.Name, "key", fmt.Sprintf("its key is %s, and that of %s is %s", cmp.Or(r.Key, "none"), dr.cfg.Name, cmp.Or(s.Cluster.KeyFingerprint, "none")), fix)
+		d.addFinding(m.Name, "key", fmt.Sprintf("its gossip key is %s, but %s uses %s", cmp.Or(r.Key, "none"), dr.cfg.Name, cmp.Or(s.Cluster.KeyFingerprint, "none")), fix)
 	}
 	if remote, ok := parseReport(r); ok {
 		out.Status = &remote.Status
@@ -449,15 +450,15 @@ func (dr *Doctor) checkHost(ctx context.Context, d *diagnosis) {
 	switch {
 	case dr.cfg.RereadSettings == nil: // an embedding program built the settings, so there is no file to reread
 	case !access.CallerOf(ctx).IsOperator():
-		d.addNote("settings", "not checked: only operators may do this; run `peer doctor` as one, at the unix socket or with the token")
+		d.addNote("settings", "not checked: only operators may do this; run `peer doctor` as an operator, over the unix socket or with the token")
 	default:
 		onDisk := dr.cfg.RereadSettings()
-		d.checkSettings(onDisk, "correct it, and run `peer reload`; the agent still runs, but would not come back after a restart")
+		d.checkSettings(onDisk, "correct the setting and run `peer reload`; the agent is still running, but would not come back after a restart")
 		oldKeyspace := dr.keyspace
 		newKeyspace := onDisk.Redis.Keyspace()
 		if onDisk.Err == nil && oldKeyspace != newKeyspace {
-			d.addFinding("settings", "redis_changed", fmt.Sprintf("since the agent started, its locks have moved in the settings from %s to %s: this host still uses the old ones", cmp.Or(oldKeyspace, "none"), cmp.Or(newKeyspace, "none")),
-				"restart the agent; `peer help locking` tells how to move to another Redis")
+			d.addFinding("settings", "redis_changed", fmt.Sprintf("the Redis settings have changed from %s to %s, but the running agent still uses the old ones", cmp.Or(oldKeyspace, "none"), cmp.Or(newKeyspace, "none")),
+				"restart the agent; `peer help locking` explains how to move to another Redis")
 		}
 	}
 }

@@ -65,7 +65,7 @@ func DiagnoseHost(ctx context.Context, s Settings) api.Diagnosis {
 		userName = "user " + u.Username
 	}
 	d.addNote("agent", "settings, ports, files and Redis are checked as %s", userName)
-	d.checkSettings(s, "correct it, and run `peer config validate`; an agent would not start")
+	d.checkSettings(s, "correct the setting and run `peer config validate`; until then, an agent would not start")
 	d.checkPorts(ctx, s)
 	if _, err := os.Stat(s.DataDir); s.DataDir != "" && errors.Is(err, fs.ErrNotExist) {
 		d.addNote("data_dir", "%s does not exist yet: the agent creates it", s.DataDir)
@@ -92,7 +92,7 @@ func (d *diagnosis) dropSettingsOKNote() {
 // errors.
 func (d *diagnosis) checkSettings(settings Settings, fix string) {
 	for _, w := range settings.Warnings {
-		d.addFinding("settings", "settings_warning", w, "correct it, and run `peer config validate --strict`")
+		d.addFinding("settings", "settings_warning", w, "correct the setting and run `peer config validate --strict`")
 	}
 	for _, note := range settings.Notes {
 		d.addNote("settings", "%s", note)
@@ -213,35 +213,35 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 		return
 	case errors.As(err, &u):
 		d.redisUnavailable = true
-		d.addFinding("redis", "redis_"+strings.NewReplacer(" ", "_", "-", "_").Replace(string(u.Cause)), fmt.Sprintf("locks do not work at %s: %v", u.Addr, text.OneLine(u.Err)), cmp.Or(u.Fix, "look at its log; see `peer help redis`"))
+		d.addFinding("redis", "redis_"+strings.NewReplacer(" ", "_", "-", "_").Replace(string(u.Cause)), fmt.Sprintf("locks do not work at %s: %v", u.Addr, text.OneLine(u.Err)), cmp.Or(u.Fix, "check the Redis log; see `peer help redis`"))
 		return
 	case errors.Is(err, lockclient.ErrNotReplicated):
-		d.addFinding("redis", "redis_replication", fmt.Sprintf("no lock is granted: redis.wait_replicas is %d, and fewer replicas answer", c.WaitReplicas), "start the missing replicas (`INFO replication` lists the others), or lower redis.wait_replicas")
+		d.addFinding("redis", "redis_replication", fmt.Sprintf("locks cannot be granted: redis.wait_replicas is %d, but fewer replicas respond", c.WaitReplicas), "start the missing replicas (`INFO replication` lists the connected ones), or lower redis.wait_replicas")
 		return
 	case err != nil:
 		d.addFinding("redis", "redis", "locks do not work: "+text.OneLine(err), "see `peer help redis`")
 		return
 	}
 	if s.RoundTrip > slowRedisRTT {
-		d.addFinding("redis", "redis_slow", fmt.Sprintf("it is slow: a round trip takes %s", text.ShortDuration(s.RoundTrip)), "check its load (`SLOWLOG GET`), and the network to it")
+		d.addFinding("redis", "redis_slow", fmt.Sprintf("Redis is slow: a round trip takes %s", text.ShortDuration(s.RoundTrip)), "check its load (`SLOWLOG GET`), and the network to it")
 	}
 	policy := s.Facts["maxmemory_policy"]
 	if policy != "" && policy != "noeviction" && s.Facts["maxmemory"] != "0" {
-		d.addFinding("redis", "redis_eviction", "its maxmemory-policy is "+policy+": when its memory is full it deletes locks, and two processes may hold one", "run `CONFIG SET maxmemory-policy noeviction` there, and set it in its configuration")
+		d.addFinding("redis", "redis_eviction", "its maxmemory-policy is "+policy+": when memory is full, Redis deletes locks, so two processes may hold the same lock", "run `CONFIG SET maxmemory-policy noeviction` in Redis, and set the same policy in redis.conf")
 	}
 	if s.Keys != nil && policy == "noeviction" { // with eviction, full memory is normal
 		keys, fix := describeKeys(*s.Keys)
-		d.addFinding("redis", "redis_nearly_full", "it uses over 80 % of its maxmemory, and grants no lock when that is reached. "+keys, fix)
+		d.addFinding("redis", "redis_nearly_full", "Redis uses over 80 % of its maxmemory, and cannot grant locks once it is full. "+keys, fix)
 	}
 	for _, r := range s.Replicas {
 		if r.Lag > maxReplicaLag {
-			d.addFinding("redis", "redis_replica_lag", fmt.Sprintf("its replica %s is %s behind: after a failover newer locks are lost, and two processes may hold one", r.Addr, text.ShortDuration(r.Lag)),
-				"check the load of that replica, and the network between the two")
+			d.addFinding("redis", "redis_replica_lag", fmt.Sprintf("its replica %s is %s behind: a failover would lose recent locks, so two processes could hold the same lock", r.Addr, text.ShortDuration(r.Lag)),
+				"check the load of that replica, and its connection to the primary")
 		}
 	}
 	d.addNote("redis", "locks at %s work; a round trip takes %v", s.Addr, s.RoundTrip.Round(10*time.Microsecond))
 	if len(s.Facts) == 0 {
-		d.addNote("redis", "eviction and replication are not checked: its user may not run INFO (+info)")
+		d.addNote("redis", "eviction and replication are not checked: the Redis user is not allowed to run INFO (add +info to its ACL)")
 	}
 	if s.Facts["aof_enabled"] == "0" && c.QuietAfterStart == 0 {
 		d.addNote("redis", "the append-only file is off, so two processes may hold the same lock after Redis crashes: turn it on as `peer help redis` describes, or set redis.quiet_after_start")

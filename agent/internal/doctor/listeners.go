@@ -64,7 +64,7 @@ func (l listenerChecker) check(ctx context.Context, d *diagnosis, instances []ap
 			d.addNote(about, "the instance %s is announced at %s, where nothing accepts TCP: unless it serves UDP only, start it or correct its port", s.ID, announced)
 			continue
 		}
-		fix := fmt.Sprintf("let it listen on %s too", ip)
+		fix := fmt.Sprintf("make the service listen on %s too", ip)
 		if l.hostAddrs[openIndex].IsLoopback() {
 			fix += ", or register it with `--local` if only this host uses it"
 		} else {

@@ -17,14 +17,14 @@ func describeKeys(k lockclient.KeyCount) (keys, fix string) {
 	if k.Partial {
 		keys += " at least"
 	}
-	keys += fmt.Sprintf(" %d keys of fences (about %.1f MB), %d of locks in use, and %d of other programs",
+	keys += fmt.Sprintf(" %d keys for fencing tokens (about %.1f MB), %d for locks in use, and %d from other programs",
 		k.Fences, float64(k.Fences)*fenceBytes/1e6, k.Locks, k.Others)
 	switch {
 	case k.PermanentFences > k.Fences/2 && k.Fences > k.Others:
 		keys += fmt.Sprintf("; about %d fences are from v0.3.0 or earlier, and never expire", k.PermanentFences)
 		return keys, "raise maxmemory, and give these fences an expiry: see `peer help upgrading`"
 	case k.Fences > k.Others:
-		return keys, "raise maxmemory, or use fewer names of locks: the fence of each stays for 25 hours; `redis-cli --memkeys` finds large keys"
+		return keys, "raise maxmemory, or use fewer lock names, because each name's fencing token is kept for 25 hours; `redis-cli --memkeys` finds large keys"
 	}
 	return keys, "raise maxmemory, or give the locks a Redis of their own; `redis-cli --memkeys` finds large keys"
 }

@@ -13,7 +13,7 @@ func TestDescribeKeys(t *testing.T) {
 		keys, fix string
 	}{
 		{lockclient.KeyCount{Fences: 40_000, PermanentFences: 39_000}, "39000 fences are from v0.3.0", "give these fences an expiry"},
-		{lockclient.KeyCount{Fences: 40_000, Others: 5}, "40000 keys of fences (about 6.0 MB)", "fewer names"},
+		{lockclient.KeyCount{Fences: 40_000, Others: 5}, "40000 keys for fencing tokens (about 6.0 MB)", "fewer lock names"},
 		{lockclient.KeyCount{Fences: 9, PermanentFences: 9, Others: 500, Partial: true}, "at least 9 keys", "a Redis of their own"},
 	} {
 		if keys, fix := describeKeys(tt.count); !strings.Contains(keys, tt.keys) || !strings.Contains(fix, tt.fix) {

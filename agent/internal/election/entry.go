@@ -55,7 +55,7 @@ func NewEntry(name string, c api.Candidacy) (*Entry, error) {
 	s := c.Service
 	highest := math.MaxUint16 - (e.shardCount() - 1)
 	if s.Port < 1 || s.Port > highest {
-		return nil, fmt.Errorf("port %d: want 1 to %d, so that the last shard's is at most 65535", s.Port, highest)
+		return nil, fmt.Errorf("port %d: want 1 to %d, so that the last shard's port is at most 65535", s.Port, highest)
 	}
 	if s.Check == "" && s.CheckIntervalMS != 0 {
 		return nil, errors.New("check_interval_ms needs a check")
@@ -63,7 +63,7 @@ func NewEntry(name string, c api.Candidacy) (*Entry, error) {
 	// Every shard's instance repeats the tags. Estimate their size first, because
 	// encoding an oversized record could take seconds.
 	if n := e.shardCount() * len(strings.Join(s.Tags, "")); n > maxRecordBytes {
-		return nil, fmt.Errorf("the tags of %d instances take %d bytes, at most %d fit: announce fewer or shorter ones", e.shardCount(), n, maxRecordBytes)
+		return nil, fmt.Errorf("the tags of %d instances take %d bytes, but the limit is %d: use fewer or shorter tags", e.shardCount(), n, maxRecordBytes)
 	}
 	e.Service = s.Name
 	e.Port = uint16(s.Port)

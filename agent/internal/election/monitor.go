@@ -150,7 +150,7 @@ func (w *watchedElection) describeStall(s stall.Stall, now time.Time) api.Stalle
 		out.Candidates = append(out.Candidates, w.stalledCandidate(h, s.Shards))
 	}
 	for _, c := range w.set.Conflicts {
-		out.Candidates = append(out.Candidates, api.StalledCandidate{Node: c.Node, Reason: fmt.Sprintf("it wants %d shards", max(c.Shards, 1))})
+		out.Candidates = append(out.Candidates, api.StalledCandidate{Node: c.Node, Reason: fmt.Sprintf("the candidate is configured for %d shards", max(c.Shards, 1))})
 	}
 	return out
 }
@@ -180,7 +180,7 @@ func (w *watchedElection) stalledCandidate(h api.ShardHost, stalled []int) api.S
 	out := api.StalledCandidate{Node: h.Node}
 	switch {
 	case h.State != api.StateAlive:
-		out.Reason = "its member is " + string(h.State)
+		out.Reason = "the agent's state is " + string(h.State)
 	case len(critical) > 0:
 		out.Reason = "the check of " + w.describeWorkers(critical) + " fails"
 	case h.Ineligible != "":
@@ -191,7 +191,7 @@ func (w *watchedElection) stalledCandidate(h api.ShardHost, stalled []int) api.S
 	case len(owned) > 0:
 		out.Reason = "it has only just started " + w.describeWorkers(owned)
 	default:
-		out.Reason = "it reports no fault, and does not get the lock"
+		out.Reason = "the candidate reports no problem but has not acquired the lock"
 	}
 	return out
 }

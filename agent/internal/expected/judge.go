@@ -176,7 +176,7 @@ func overdueAfter(runs []lockclient.Run, now time.Time) (limit time.Duration, ba
 	if last.KeptExpect > limit {
 		return last.KeptExpect, "an earlier run expected the next one within " + text.ShortDuration(last.KeptExpect)
 	}
-	return limit, "used to start at least every " + text.ShortDuration(pause) + " (a guess: state its schedule with `peer lock --expect`)"
+	return limit, "used to start at least every " + text.ShortDuration(pause) + " (a guess from earlier runs; set its schedule with --expect)"
 }
 
 // minLateness is how late any job may be. It covers the --connect-wait of the manual's cron line. A

@@ -11,6 +11,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/elector"
+	"github.com/peerhq/peer/internal/hint"
 	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -186,24 +187,25 @@ func (s Snapshot) Warnings(status api.StatusExpected) []api.Warning {
 		if p.Problem == api.RunStalled {
 			continue
 		}
-		fix := fmt.Sprintf("see `peer history %s`; if it is retired, run `peer history --forget %[1]s`", p.Name)
+		seeHistory := "see " + hint.Command("peer history %s", p.Name)
+		fix := seeHistory + "; if it is retired, run " + hint.Command("peer history --forget %s", p.Name)
 		switch p.Problem {
 		case api.RunOverdue:
-			fix += "; to change what is expected, run the job with a new `--expect`, or with `--expect never`"
+			fix += "; to change its expected schedule, run the job with a new `--expect`, or with `--expect never`"
 		case api.RunFailing:
-			fix = fmt.Sprintf("see `peer history %s`, and the log of its candidates", p.Name)
+			fix = seeHistory + " and the candidates' logs"
 		}
 		out = append(out, api.Warning{Code: WarningCode, Text: p.Text, Fix: fix})
 	}
 	if more := len(out) - maxWarnings; more > 0 {
 		out = append(out[:maxWarnings], api.Warning{
 			Code: WarningCode, Text: fmt.Sprintf("%d more elections or jobs have a problem", more),
-			Fix: "`peer status -o json` lists all, under \"expected\"",
+			Fix: "`peer status -o json` lists them all under \"expected\"",
 		})
 	}
 	if s.Full {
 		out = append(out, api.Warning{
-			Code: WarningCode, Text: fmt.Sprintf("the history watches %d names, its limit: further elections and jobs have no metrics and no warnings", maxSummaries),
+			Code: WarningCode, Text: fmt.Sprintf("the history has reached its limit of %d names, so additional elections and jobs have no metrics and no warnings", maxSummaries),
 			Fix: "retire the names that are no longer used, with `peer history --forget NAME`",
 		})
 	}

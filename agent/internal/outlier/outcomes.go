@@ -17,12 +17,12 @@ const maxReportedRequests = 10_000_000
 func (d *Detector) ReportOutcomes(name string, o api.Outcomes) error {
 	s := d.cfg.State().Find(name)
 	if s == nil || name == "" {
-		return api.KindNoService.Problem(fmt.Sprintf("no host runs a service %.80q", name), "see /v1/services for those that are known here")
+		return api.KindNoService.Problem(fmt.Sprintf("no host runs a service %.80q", name), "see /v1/services for the known services")
 	}
 	for _, outcome := range o.Instances {
 		if outcome.Requests < 0 || outcome.Requests > maxReportedRequests || outcome.Failed < 0 || outcome.Failed > outcome.Requests {
 			return api.KindBadRequest.Problem(fmt.Sprintf("%.80q: requests %d, failed %d", outcome.Node, outcome.Requests, outcome.Failed),
-				fmt.Sprintf("want requests from 0 to %d, and failed from 0 to requests", maxReportedRequests))
+				fmt.Sprintf("\"requests\" must be between 0 and %d, and \"failed\" between 0 and \"requests\"", maxReportedRequests))
 		}
 	}
 	for _, outcome := range o.Instances {

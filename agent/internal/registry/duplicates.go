@@ -6,6 +6,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/internal/hint"
 )
 
 // A duplicate is a held instance and a registration with the same name, address and port. It is
@@ -41,7 +42,7 @@ func (h *hostState) duplicates() (out []duplicate) {
 }
 
 func (d duplicate) warning() api.Warning {
-	fix := fmt.Sprintf("run `peer services deregister %s`", d.registered)
+	fix := "run " + hint.Command("peer services deregister %s", d.registered)
 	if d.fromConfig {
 		fix = fmt.Sprintf("remove %q from the agent's configuration and run `peer reload`", text.Clip(d.registered))
 	}

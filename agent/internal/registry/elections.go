@@ -75,7 +75,7 @@ func (el Elections) Campaign(ctx context.Context, name string, c api.Candidacy, 
 	for r.host.Load().candidate(name, c.ID) == e {
 		v := r.announcer.resolver.View()
 		if el.mayRestart(c, v) {
-			return api.KindStopping.Problem("the agent is stopping", "ask again when it is back")
+			return api.KindStopping.Problem("the agent is stopping", "try again when it is back")
 		}
 		current := election.Snapshot(v, name)
 		listed := slices.ContainsFunc(current.Candidates, func(x api.Candidate) bool { return x.ID == c.ID && x.Node == current.Node && x.Shards == c.Shards })
@@ -112,7 +112,7 @@ func (el Elections) Campaign(ctx context.Context, name string, c api.Candidacy, 
 // cannot be local.
 func validateElectedAddr(addr string, singleHost bool) error {
 	if IsLoopback(strings.TrimSuffix(addr, ".")) && !singleHost {
-		return fmt.Errorf("%s is this host only, and other hosts would look for it on themselves: leave the address out for this host's own", addr)
+		return fmt.Errorf("%s is a loopback address, which other hosts cannot reach: leave the address out to use this host's advertised address", addr)
 	}
 	return Service{Service: cluster.Service{Addr: addr}}.validateAddr(singleHost)
 }
@@ -203,14 +203,14 @@ func (h *hostState) addCandidate(caller access.Caller, e *election.Entry) error 
 		}
 	}
 	e.OwnerUID = cmp.Or(h.owner(e.Service, nil), ownerOf(caller))
-	if err := authorize(caller, e.Service, e.OwnerUID); err != nil {
+	if err := h.authorizeNewInstance(caller, e.Service, e.OwnerUID); err != nil {
 		return err
 	}
 	h.candidates = append(slices.DeleteFunc(h.candidates, func(x *election.Entry) bool { return x == old }), e)
 	h.evictAbandoned(nil)
-	const fix = "a host keeps room for all shards of its candidates: use fewer shards, shorter names or fewer tags"
+	const fix = "a host must be able to announce all shards of its candidates at once: use fewer shards, shorter names or fewer tags"
 	if err := h.validateRecord(); err != nil {
 		return api.KindBadRequest.Problem(text.OneLine(err), fix)
 	}
-	return h.checkUserQuota(caller, before, fix+"; or run it as an operator")
+	return h.checkUserQuota(caller, before, fix+"; or run the candidate as an operator")
 }

@@ -84,6 +84,33 @@ func TestHoldHasOwnersAndQuotas(t *testing.T) {
 		for port := uint16(81); err == errStillHeld; port++ {
 			err = startHold(owner, r, api.Registration{Port: port, Tags: []string{strings.Repeat("x", 250)}})()
 		}
-		expectResult(t, err, "have taken their half")
+		expectResult(t, err, "have used up their quota")
+	})
+}
+
+// A crashed process keeps its service's name reserved. Another user is told how to free the name,
+// but only once none of the owner's processes is running.
+func TestAbandonedInstanceOfAnotherUser(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := openRegistry(t, newDisk())
+		owner := access.WithCaller(t.Context(), access.Caller{HasUID: true, UID: 54321, Level: access.Use})
+		other := access.WithCaller(t.Context(), access.Caller{HasUID: true, UID: 54322, Level: access.Use})
+		var crashes []context.CancelFunc
+		for _, port := range []uint16{80, 81} {
+			process, crash := context.WithCancel(owner)
+			crashes = append(crashes, crash)
+			expectResult(t, startHold(process, r, api.Registration{Port: port})(), "still held")
+		}
+		announce := func() error { return startHold(other, r, api.Registration{Port: 80})() }
+		for _, crash := range crashes {
+			expectResult(t, announce(), "is not an operator")
+			crash()
+			synctest.Wait()
+		}
+		for _, id := range []string{"web-80", "web-81"} {
+			expectResult(t, announce(), "`peer services deregister "+id+"`")
+			expectResult(t, r.Deregister(owner, id), "<nil>")
+		}
+		expectResult(t, announce(), "still held")
 	})
 }

@@ -121,7 +121,7 @@ func (h *hostState) restore(s Service, singleHost bool) error {
 		return errs
 	}
 	if h.find(s.Key()) != nil {
-		return fmt.Errorf("service %q: the configuration now has the id %q", text.Clip(s.Name), text.Clip(s.Key()))
+		return fmt.Errorf("service %q: a service in the configuration now has the id %q", text.Clip(s.Name), text.Clip(s.Key()))
 	}
 	e := newEntry(s)
 	h.put(e)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/hint"
 )
 
 // NamesEqualFold returns the names of this host's services that equal name if case is ignored.
@@ -43,5 +44,5 @@ func (r *Registry) DescribeDrains() string {
 	if all == nil {
 		return ""
 	}
-	return strings.Join(all, ", ") + "; `peer undrain --service " + which + "` puts it back in rotation"
+	return strings.Join(all, ", ") + "; " + hint.Command("peer undrain --service %v", which) + " puts it back in rotation"
 }

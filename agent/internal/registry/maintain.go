@@ -94,7 +94,7 @@ func (m *maintainer) expire() time.Duration {
 		default:
 			expiredConfigured[e.Key()] = true
 			if !m.expiredConfigured[e.Key()] {
-				r.logger.Warn("a service has been critical for expire_after, and is not announced until it passes", "service", text.Clip(e.Key()))
+				r.logger.Warn("a service has been critical for longer than expire_after; it is not announced until its checks pass", "service", text.Clip(e.Key()))
 				r.announcer.markChanged()
 			}
 		}
@@ -108,7 +108,7 @@ func (m *maintainer) expire() time.Duration {
 		for _, e := range expired {
 			if h.find(e.Key()) == e { // else it was registered again just now
 				h.remove(e)
-				r.logger.Warn("a service has been critical for expire_after, and is deregistered", "service", text.Clip(e.Key()))
+				r.logger.Warn("a service has been critical for longer than expire_after; deregistering it", "service", text.Clip(e.Key()))
 			}
 		}
 		return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/internal/hint"
 )
 
 // A service, with all instances of its name on this host, belongs to the user who registered it
@@ -61,12 +62,40 @@ func authorize(c access.Caller, name string, owner *int) error {
 	if owner == nil || c.IsOperator() || isOwner {
 		return nil
 	}
-	by := "a request over TCP does not say which user sends it"
+	by := "the agent cannot identify the user of a request over TCP"
 	if c.HasUID {
 		by = c.String() + " is not an operator of the agent"
 	}
 	return api.KindNotAllowed.Problem(fmt.Sprintf("the service %q belongs to %s, and %s", text.Clip(name), access.Caller{HasUID: true, UID: *owner}, by),
-		"ask at the agent's unix socket, as that user or as an operator; or "+access.TokenFix)
+		"connect to the agent's unix socket as the service's owner or as an operator; or "+access.TokenFix)
+}
+
+// authorizeNewInstance is like authorize. If only abandoned instances keep the name reserved, the
+// error says how to remove them. They keep their owner so that no other user can take over a
+// service while it restarts after a crash.
+func (h *hostState) authorizeNewInstance(c access.Caller, name string, owner *int) error {
+	denied := authorize(c, name, owner)
+	if denied == nil {
+		return nil
+	}
+	folded := foldCase(name)
+	var commands []string
+	for _, e := range h.services {
+		if e.foldedName != folded {
+			continue
+		}
+		if !e.isAbandoned() {
+			return denied
+		}
+		commands = append(commands, hint.Command("peer services deregister %s", e.Key()))
+	}
+	hasCandidate := slices.ContainsFunc(h.candidates, func(e *election.Entry) bool { return foldCase(e.Service) == folded })
+	if len(commands) == 0 || hasCandidate {
+		return denied
+	}
+	return api.KindNotAllowed.Problem(
+		fmt.Sprintf("the service %q belongs to %s, whose process has ended without deregistering it", text.Clip(name), access.Caller{HasUID: true, UID: *owner}),
+		"as that user or as an operator, run "+text.ShortList(commands)+"; then try again")
 }
 
 // isPrivileged reports whether owner is root or self, the agent's user.
@@ -97,5 +126,5 @@ func (h *hostState) checkUserQuota(c access.Caller, before float64, fix string) 
 	if c.IsOperator() || h.userQuotaUsage() <= max(before, 1) {
 		return nil
 	}
-	return api.KindNotAllowed.Problem("users who are not operators have taken their half of the room for this host's services", fix)
+	return api.KindNotAllowed.Problem("users who are not operators have used up their quota, which is half of this host's capacity for services", fix)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/checks"
+	"github.com/peerhq/peer/internal/hint"
 	"github.com/peerhq/peer/internal/sandbox"
 )
 
@@ -65,17 +66,17 @@ func (h *hostState) register(caller access.Caller, s Service) error {
 		// user's instance id must not equal another user's service name: lookups of that name
 		// would find the wrong service.
 		if other := h.find(s.Name); other != nil && other.Name != s.Name && !reflect.DeepEqual(h.owner(other.Name, other.Owner), ownerOf(caller)) {
-			return api.KindServiceID.Problem(fmt.Sprintf("the name %q is the id of the service %q of this host", text.Clip(s.Name), text.Clip(other.Name)),
-				"give that service another id, or this one another name")
+			return api.KindServiceID.Problem(fmt.Sprintf("the name %q is already the id of the service %q on this host", text.Clip(s.Name), text.Clip(other.Name)),
+				"choose a different name, or change the id of the existing service")
 		}
 		if named := h.instancesOf(key); named != nil {
-			if err := authorize(caller, key, h.owner(key, named[0].Owner)); err != nil {
+			if err := h.authorizeNewInstance(caller, key, h.owner(key, named[0].Owner)); err != nil {
 				return err
 			}
 		}
 	case old.Name != s.Name:
-		return api.KindServiceID.Problem(fmt.Sprintf("the id %q belongs to the service %q of this host", text.Clip(key), text.Clip(old.Name)),
-			"give this one another id: `peer services register NAME --id ID`, or id in the body")
+		return api.KindServiceID.Problem(fmt.Sprintf("the id %q belongs to the service %q on this host", text.Clip(key), text.Clip(old.Name)),
+			"choose another id with `peer services register NAME --id ID`, or with \"id\" in the request body")
 	case old.FromConfig && s.hold != nil:
 		return api.KindServiceFixed.Problem(fmt.Sprintf("the id %q is defined in the agent's configuration", text.Clip(key)),
 			"announce this instance with another id, or remove the configured one and run `peer reload`")
@@ -83,25 +84,25 @@ func (h *hostState) register(caller access.Caller, s Service) error {
 		return configuredServiceProblem(key)
 	case old.isStored() && s.hold != nil:
 		return api.KindServiceID.Problem(fmt.Sprintf("the id %q belongs to a registration that is not tied to a process", text.Clip(key)),
-			fmt.Sprintf("announce this instance with another id, or run `peer services deregister %s` first", text.Clip(key)))
+			"announce this instance with another id, or run "+hint.Command("peer services deregister %s", key)+" first")
 	case old.isHeld() && s.hold == nil:
 		return heldServiceProblem(key, "register this instance with another id, or stop that process first")
 	default:
 		s.Owner = old.Owner // an operator's change does not change the owner
 	}
 	s.Owner = cmp.Or(h.owner(s.Name, s.Owner), ownerOf(caller))
-	if err := authorize(caller, s.Name, s.Owner); err != nil {
+	if err := h.authorizeNewInstance(caller, s.Name, s.Owner); err != nil {
 		return err
 	}
 	before := h.userQuotaUsage()
 	added := newEntry(s)
 	h.put(added)
 	h.evictAbandoned(added)
-	if err := h.checkUserQuota(caller, before, "deregister some, or register this one as an operator"); err != nil {
+	if err := h.checkUserQuota(caller, before, "deregister some services, or register this one as an operator"); err != nil {
 		return err
 	}
 	if n := h.storedSize(); n > maxRegisteredBytes {
-		return fmt.Errorf("all registrations of this host would take %d bytes, and %d fit: use fewer or shorter checks", n, maxRegisteredBytes)
+		return fmt.Errorf("this host's registrations would take %d bytes, but the limit is %d: use fewer or shorter checks", n, maxRegisteredBytes)
 	}
 	return nil
 }
@@ -120,7 +121,7 @@ func (r *Registry) Deregister(ctx context.Context, name string) error {
 		case old.FromConfig:
 			return configuredServiceProblem(key)
 		case old.isHeld(): // its client would register it again at once
-			return heldServiceProblem(key, fmt.Sprintf("stop that process, or take the instance out of rotation with `peer drain --service %s`", text.Clip(key)))
+			return heldServiceProblem(key, "stop that process, or take the instance out of rotation with "+hint.Command("peer drain --service %v", key))
 		}
 		h.remove(old)
 		return authorize(access.CallerOf(ctx), old.Name, h.owner(old.Name, old.Owner))
@@ -141,7 +142,7 @@ func (r *Registry) ReportCheck(ctx context.Context, name string, p api.PassReque
 func (r *Registry) ReportCheckAt(_ context.Context, name string, i int, p api.PassRequest) error {
 	p.Health = cmp.Or(p.Health, checks.Passing)
 	if !isHealth(string(p.Health)) {
-		return api.KindBadRequest.Problem(fmt.Sprintf("health %q", text.Clip(string(p.Health))), "want passing, warning or critical")
+		return api.KindBadRequest.Problem(fmt.Sprintf("unknown health %q", text.Clip(string(p.Health))), "want passing, warning or critical")
 	}
 	key, err := r.resolveExisting(name)
 	if err != nil {
@@ -150,7 +151,7 @@ func (r *Registry) ReportCheckAt(_ context.Context, name string, i int, p api.Pa
 	clipped := p.Output[:min(len(p.Output), maxOutput)]
 	output := text.CollapseSpace(clipped)
 	if r.checks.ReportOne(key, i, string(p.Health), output) != nil {
-		return api.KindNotTTL.Problem(fmt.Sprintf("the service %q is not checked by ttl", text.Clip(name)),
+		return api.KindNotTTL.Problem(fmt.Sprintf("the service %q has no ttl check", text.Clip(name)),
 			"register it with a ttl if it should report its health itself")
 	}
 	return nil
@@ -170,7 +171,7 @@ func (r *Registry) ReportLoad(_ context.Context, name string, q api.LoadRequest)
 	r.Sync()
 	switch err := r.announcer.cluster.SetLoad(key, q.Load); {
 	case errors.Is(err, cluster.ErrLoad):
-		return api.KindBadRequest.Problem(fmt.Sprintf("load %g", q.Load), err.Error())
+		return api.KindBadRequest.Problem(fmt.Sprintf("invalid load %g", q.Load), err.Error())
 	case err != nil: // the service is not announced
 		return NoServiceProblem(name)
 	}
@@ -209,7 +210,7 @@ func (h *hostState) resolveKey(name string) (string, error) {
 // NoServiceProblem returns the error for a name or key that matches no service of this host.
 func NoServiceProblem(name string) error {
 	return api.KindNoService.Problem(fmt.Sprintf("no service %q is registered on this host", text.Clip(name)),
-		"see `peer services --local` for those of this host; another host's are changed by its own agent")
+		"see `peer services --local` for this host's services; to change a service on another host, use that host's agent")
 }
 
 func configuredServiceProblem(key string) error {
@@ -222,7 +223,7 @@ func configuredServiceProblem(key string) error {
 const fixInput = "correct that and try again; nothing was changed"
 
 // fixRegistration is the suggested fix for an invalid registration.
-const fixRegistration = "see /openapi.json for the shape; nothing was registered"
+const fixRegistration = "correct the registration and try again; nothing was registered"
 
 // toProblem converts the error of a change to an *api.Problem, and nil to nil. fix is
 // the suggested fix if the error is about invalid input.
@@ -231,7 +232,7 @@ func toProblem(err error, fix string) error {
 	case err == nil, is:
 		return err
 	case errors.Is(err, errNotStored):
-		fix = cmp.Or(sandbox.WriteHint(err), "check the disk of the agent's data dir: free space, permissions")
+		fix = cmp.Or(sandbox.WriteHint(err), "check the free space and permissions of the agent's data dir")
 		return api.KindNotKept.Problem(text.OneLine(err), fix+"; nothing was changed")
 	}
 	return api.KindBadRequest.Problem(text.OneLine(err), fix)

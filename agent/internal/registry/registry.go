@@ -40,6 +40,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/checks"
+	"github.com/peerhq/peer/internal/hint"
 )
 
 // Config configures a Registry.
@@ -123,7 +124,7 @@ func Open(cfg Config) *Registry {
 		r.logger.Warn("failed to restore stored services, tags or drains; continuing without them", "cause", lost)
 		r.warnings = append(r.warnings, api.Warning{
 			Code: "services_damaged", Text: lost,
-			Fix: "repeat `peer services register`, `peer tags set` and `peer drain` where needed; this warning stays until the agent restarts after such a change",
+			Fix: "repeat `peer services register`, `peer tags set` and `peer drain` where needed; to clear this warning, run one of them and then restart the agent",
 		})
 	}
 	if err := r.file.recordMachine(); err != nil {
@@ -142,7 +143,7 @@ func (r *Registry) lockDataDir(dir string, logger hclog.Logger) bool {
 	if err != nil {
 		logger.Warn("failed to lock the data dir; services, tags and drains will not be stored", "data_dir", dir, "err", err)
 		r.warnings = append(r.warnings, api.Warning{
-			Code: "data_dir", Text: "another agent has the data dir " + dir + ": this one stores nothing",
+			Code: "data_dir", Text: "another agent is using the data dir " + dir + ", so this agent cannot store its state",
 			Fix: "give every agent a data dir of its own, and restart this one",
 		})
 		return false
@@ -205,11 +206,11 @@ func (r *Registry) restore(h *hostState) (warnings []string) {
 	path := r.file.path
 	st, err := r.file.read()
 	if err != nil {
-		warnings = []string{fmt.Sprintf("%s: %s: services, tags and drains that were set while the agent ran are lost", path, text.OneLine(err))}
+		warnings = []string{fmt.Sprintf("%s: %s: services, tags and drains that were set at run time are lost", path, text.OneLine(err))}
 		if aside, err := r.file.setAside(); err != nil {
 			r.logger.Warn("failed to rename the unusable state file; retrying at the next write", "path", path, "err", err)
 		} else {
-			warnings = append(warnings, "it is kept as "+aside)
+			warnings = append(warnings, "the unusable file is kept as "+aside)
 		}
 		return warnings
 	}
@@ -225,7 +226,7 @@ func (r *Registry) restore(h *hostState) (warnings []string) {
 			h.overrides = overrides{}
 			lost = "tags and drains"
 		}
-		warnings = append(warnings, fmt.Sprintf("%s: %s that were set while the agent ran are lost: %s", path, lost, text.OneLine(err)))
+		warnings = append(warnings, fmt.Sprintf("%s: %s that were set at run time are lost: %s", path, lost, text.OneLine(err)))
 	}
 	h.reservedIDs, err = r.file.readReserved()
 	if err != nil {
@@ -244,7 +245,7 @@ func (r *Registry) restore(h *hostState) (warnings []string) {
 		}
 	}
 	if len(lost) > 0 {
-		warnings = append(warnings, fmt.Sprintf("%s: services that were registered while the agent ran are lost: %s", path, text.ShortListSep(lost, "; ", " and ")))
+		warnings = append(warnings, fmt.Sprintf("%s: services that were registered at run time are lost: %s", path, text.ShortListSep(lost, "; ", " and ")))
 	}
 	return warnings
 }
@@ -269,8 +270,8 @@ func (r *Registry) Configure(tags map[string]string, services []Service) error {
 				return fmt.Errorf("service %q: a running process holds the id %q for the service %q: choose another id, or stop that process",
 					text.Clip(now.Name), text.Clip(s.Key()), text.Clip(s.Name))
 			case now.Name != s.Name:
-				return fmt.Errorf("service %q: its id %q is that of the service %q, which was registered while the agent ran: give it another id, or remove that one with `peer services deregister %[2]s`",
-					text.Clip(now.Name), text.Clip(s.Key()), text.Clip(s.Name))
+				return fmt.Errorf("service %q: its id %q is already used by the registered service %q: choose another id, or remove the registration with %s",
+					text.Clip(now.Name), text.Clip(s.Key()), text.Clip(s.Name), hint.Command("peer services deregister %s", s.Key()))
 			case s.isHeld():
 				displaced = append(displaced, s.hold.holders...)
 			}
@@ -376,7 +377,7 @@ func (r *Registry) flush() (err error) {
 	err = r.file.write(r.host.Load())
 	if err == nil {
 		r.dirty = false
-		r.logger.Info("all changes are stored again")
+		r.logger.Info("the data dir is writable again; all changes are stored")
 	}
 	return err
 }

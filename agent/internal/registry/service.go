@@ -100,7 +100,7 @@ func (s Service) Validate(singleHost bool) (errs FieldErrors) {
 		errs = append(errs, &FieldError{-1, field, fmt.Errorf("service %q: %w", text.Clip(s.Name), fmt.Errorf(format, args...))})
 	}
 	if s.Weight == 0 {
-		bad("weight", "weight 0: want 1 or more; `peer drain --service` takes it out of rotation")
+		bad("weight", "weight 0: want 1 or more; to take the service out of rotation, use `peer drain --service NAME`")
 	}
 	for _, err := range flattenErrors(cluster.ValidateRecord(nil, []cluster.Service{s.Service})) {
 		errs = append(errs, &FieldError{-1, fieldOf(err), err})
@@ -158,13 +158,13 @@ func (s Service) validateAddr(singleHost bool) error {
 	ip = ip.Unmap()
 	switch {
 	case err != nil && s.Addr != "" && !isHostName(s.Addr), ip.IsMulticast(), ip == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
-		return fmt.Errorf("%q is no address of a host: write 192.0.2.1, 2001:db8::1 or db.example.com, without a port", text.Clip(s.Addr))
+		return fmt.Errorf("%q is not an IP address or host name: use a value like 192.0.2.1, 2001:db8::1 or db.example.com, without a port", text.Clip(s.Addr))
 	case zoned:
-		return fmt.Errorf("%q names an interface of this host, which balancers and other hosts cannot use: write an address without %%", text.Clip(s.Addr))
+		return fmt.Errorf("%q names an interface of this host, which balancers and other hosts cannot use: use an address without a %% zone", text.Clip(s.Addr))
 	case ip.IsUnspecified():
-		return fmt.Errorf("%s is where it listens, and no address to reach it at: leave the address out for this host's own, or name one of this host's", s.Addr)
+		return fmt.Errorf("%s is a wildcard address, which clients cannot connect to: leave the address out to use this host's advertised address, or set a specific one", s.Addr)
 	case IsLoopback(strings.TrimSuffix(s.Addr, ".")) && !s.Local && !singleHost:
-		return fmt.Errorf("%s is this host only, and other hosts would look for it on themselves: leave the address out for this host's own, or register it with --local (local: true) for programs on this host", s.Addr)
+		return fmt.Errorf("%s is a loopback address, which other hosts cannot reach: leave the address out to use this host's advertised address, or register the service with --local (local: true) if only this host uses it", s.Addr)
 	}
 	return nil
 }

@@ -186,7 +186,7 @@ func (f *stateFile) encode(out []byte, h *hostState) []byte {
 
 func decode(data []byte) (st storedState, err error) {
 	if len(data) > maxStateBytes {
-		return storedState{}, fmt.Errorf("has %d bytes, more than an agent writes", len(data))
+		return storedState{}, fmt.Errorf("is too large for a state file (%d bytes)", len(data))
 	}
 	if err := json.NewDecoder(bytes.NewReader(data)).Decode(&st); err != nil {
 		return storedState{}, fmt.Errorf("is damaged: %w", err)
@@ -217,7 +217,7 @@ func (f *stateFile) read() (st storedState, err error) {
 		return storedState{}, nil
 	}
 	if err == nil && !f.writtenByThisHost(st) {
-		err = fmt.Errorf("belongs to the member %s, and this one is called %s (if it is the same host, set `name: %[1]s` and restart the agent)", text.Clip(st.Node), text.Clip(f.memberName))
+		err = fmt.Errorf("belongs to the member %s, but this agent is called %s (if it is the same host, set \"name: %[1]s\" and restart the agent)", text.Clip(st.Node), text.Clip(f.memberName))
 	}
 	f.unusable = err != nil
 	if err != nil {

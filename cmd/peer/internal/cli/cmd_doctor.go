@@ -114,7 +114,7 @@ func diagnose(inv *invocation, name string) ([]byte, api.Diagnosis, error) {
 		return nil, d, err
 	}
 	if err := json.Unmarshal(body, &d); err != nil {
-		return nil, d, fmt.Errorf("read the agent's answer: %w", err)
+		return nil, d, fmt.Errorf("read the agent's response: %w", err)
 	}
 	return body, d, nil
 }
@@ -138,9 +138,9 @@ func diagnoseHost(inv *invocation, unreachable *api.UnreachableError, name strin
 		})
 	}
 	why, _ := unreachable.Explain()
-	fix := "fix the problems below, if any, and start it: `systemctl start peer`, or `peer agent`"
+	fix := "fix the problems below, if any, and start the agent: `systemctl start peer`, or `peer agent`"
 	if errors.Is(unreachable, os.ErrDeadlineExceeded) {
-		fix = "its process hangs: `systemctl kill --signal=QUIT peer` writes its stacks to the log, and restarts it"
+		fix = "the agent's process hangs: `systemctl kill --signal=QUIT peer` writes its stacks to the log, and restarts it"
 	}
 	d.Findings = append([]api.Finding{{About: []string{"agent"}, Code: "no_agent", Text: why, Fix: fix}}, d.Findings...)
 	if name != "" {
@@ -153,7 +153,7 @@ func diagnoseHost(inv *invocation, unreachable *api.UnreachableError, name strin
 func drawDiagnosis(t *output.Table, d api.Diagnosis) {
 	switch n := len(d.Findings); {
 	case n == 0 && slices.ContainsFunc(d.Notes, func(n api.Note) bool { return n.Warning }):
-		t.Add(output.Warn, "ok", "the cluster works, but some of its work does not run")
+		t.Add(output.Warn, "ok", "the cluster is healthy, but some jobs or elections need attention")
 	case n == 0:
 		t.Add(output.Good, "ok", "no problems found")
 	case n == 1:

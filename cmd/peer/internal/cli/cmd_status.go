@@ -80,11 +80,16 @@ func statusOK(s api.Status) bool {
 func drawStatus(t *output.Table, s api.Status, wide bool) {
 	mark := "ok"
 	style := output.Good
-	if !s.Verdict.OK {
+	headline := s.Verdict.Text
+	switch {
+	case !s.Verdict.OK:
 		mark = "NOT OK"
 		style = output.Bad
+	case len(s.Expected.Problems) > 0:
+		style = output.Warn
+		headline += ", but " + describe.RunProblems(s.Expected.Problems)
 	}
-	t.Add(style, mark, s.Verdict.Text)
+	t.Add(style, mark, headline)
 	t.AddTruncated(output.Bad, "because", furtherReasons(s.Verdict), wide)
 	if !s.Verdict.OK {
 		t.Add(output.Plain, "fix", "`peer doctor` says how to fix it")
@@ -99,7 +104,7 @@ func drawStatus(t *output.Table, s api.Status, wide bool) {
 		t.Add(output.Plain, "fix", "`peer undrain` puts it back in rotation")
 	}
 	if wide {
-		t.Add(output.Plain, "history", fmt.Sprintf("%d suspicions, %d returns, %d stalls of %s in all, %d instances in the table",
+		t.Add(output.Plain, "history", fmt.Sprintf("%d suspicions, %d recoveries, %d stalls (%s in total), %d entries in the member table",
 			s.Cluster.Suspicions, s.Cluster.Flaps, s.Cluster.Stalls, output.FormatMillis(s.Cluster.StalledMS), s.Cluster.TableEntries))
 		t.Add(output.Plain, "instance", fmt.Sprintf("%s, pid %d, page http://%s/", s.Node.Instance, s.Node.PID, s.Node.HTTPAddr))
 	}
@@ -134,9 +139,7 @@ func drawStatus(t *output.Table, s api.Status, wide bool) {
 		}
 		t.Add(output.Plain, "services", text)
 	}
-	if e := s.Elections; e.Known > 0 {
-		t.Add(output.Plain, "elections", fmt.Sprintf("%d known, %d stalled", e.Known, len(e.Stalled)))
-	}
+	drawElectionCounts(t, s)
 	if u := s.Expected.Unknown; u != nil && len(u.Names) > 0 {
 		t.Add(output.Warn, "runs", describe.Unknown(u)+" ("+output.JoinTruncated(u.Names)+")")
 	}
@@ -162,6 +165,22 @@ func drawStatus(t *output.Table, s api.Status, wide bool) {
 // furtherReasons returns the reasons of the verdict that its summary text does not already contain.
 func furtherReasons(v api.Verdict) []string {
 	return slices.DeleteFunc(slices.Clone(v.Reasons), func(r string) bool { return strings.Contains(v.Text, r) })
+}
+
+// drawElectionCounts adds the row about elections. Without Redis, an election that is not reported
+// as stalled may still have lost its leader.
+func drawElectionCounts(t *output.Table, s api.Status) {
+	known := s.Elections.Known
+	stalled := len(s.Elections.Stalled)
+	switch {
+	case known == 0:
+	case s.Expected.Unknown == nil, stalled >= known:
+		t.Add(output.Plain, "elections", fmt.Sprintf("%d known, %d stalled", known, stalled))
+	case stalled == 0:
+		t.Add(output.Warn, "elections", fmt.Sprintf("%d known; cannot check for stalls until Redis responds", known))
+	default:
+		t.Add(output.Warn, "elections", fmt.Sprintf("%d known, %d stalled; cannot check the rest until Redis responds", known, stalled))
+	}
 }
 
 func drawUnseen(t *output.Table, unseen []api.StatusUnseen, wide bool) {

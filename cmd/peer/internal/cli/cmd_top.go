@@ -112,7 +112,7 @@ func runTop(inv *invocation) error {
 		return err // fail before the screen is cleared
 	}
 	if !output.IsTerminal(inv.Stdout) {
-		return exit.Usagef("it needs a terminal; programs read `peer status -o json` and `peer events -o jsonl`")
+		return exit.Usagef("this command needs a terminal; in scripts, use `peer status -o json` and `peer events -o jsonl`")
 	}
 	ctx, stop := signal.NotifyContext(inv, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP) // to restore the terminal
 	defer stop()
@@ -121,7 +121,7 @@ func runTop(inv *invocation) error {
 		err = screen.Init()
 	}
 	if err != nil {
-		return exit.Usagef("this terminal cannot show it (TERM=%s): %v", inv.Environ.Get("TERM"), err)
+		return exit.Usagef("this terminal is not supported (TERM=%s): %v", inv.Environ.Get("TERM"), err)
 	}
 	defer screen.Fini()
 	t := &topScreen{screen: screen, colour: inv.UseColour(inv.Stdout)}
@@ -282,8 +282,12 @@ func (t *topScreen) draw() {
 	}
 	put(0, t.headline())
 	s := t.status
+	locks := describe.HostLocks(s.Locks)
+	if s.Locks.Host != nil && s.Locks.Backend.Kind != api.BackendNone {
+		locks = "locks: " + locks
+	}
 	put(1, output.Line{Style: output.Plain, Text: fmt.Sprintf("%s: %d alive, %d suspect, %d failed, %d left; services: %d; %s",
-		output.Cell(s.Node.Name), s.Cluster.Alive, s.Cluster.Suspect, s.Cluster.Failed, s.Cluster.Left, s.Services.Known, describe.HostLocks(s.Locks))})
+		output.Cell(s.Node.Name), s.Cluster.Alive, s.Cluster.Suspect, s.Cluster.Failed, s.Cluster.Left, s.Services.Known, locks)})
 	x := 0
 	for i, v := range topTabs {
 		name := fmt.Sprintf(" %d %s ", i+1, v.name)

@@ -261,9 +261,12 @@ func (s *site) compare(want truth) {
 	s.says("doctor", doctor, "no problems", allWell)
 	s.says("metrics", metrics, "^peer_status_ok 1", ok)
 	s.says("page", page, "The cluster is healthy", ok)
+	for name, view := range map[string]string{"status": status, "doctor": doctor, "page": page} {
+		s.says(name, view, ", but [a-z0-9 ]+ needs? attention", ok && !allWell)
+	}
 	s.says("page", page, `"locks here","value":"`+want.locks, true)
 	s.says("status", status, "export is overdue.*was due.*\n.*--expect never", want.overdue)
-	s.says("doctor", doctor, "export is overdue", want.overdue)
+	s.says("doctor", doctor, "^runs +the job export is overdue", want.overdue)
 	s.says("metrics", metrics, `^peer_run_problem.*name="export"`, want.overdue)
 	s.says("page", page, `"name":"export","link":"[^"]*","state":`+want.job, want.job != "")
 	s.says("page", page, `"name":"no run"`, want.overdue && !strings.Contains(want.job, "running"))
@@ -278,7 +281,7 @@ func (s *site) compare(want truth) {
 		s.must(err)
 		s.says("the lock's page", string(detail), "finished on p0", want.finished)
 	} else {
-		s.says("status", status, "^elections +2 known", true)
+		s.says("status", status, "^elections +2 known, 1 stalled; cannot check the rest", true)
 		s.says("page", page, `"empty":false,"problem":"No service is running.*Redis is down`, true)
 		aboveTheLog, _, _ := strings.Cut(page, `"events":`)
 		shown := regexp.MustCompile(`"key":"[^"]*"`).ReplaceAllString(aboveTheLog, "")

@@ -1,0 +1,37 @@
+package describe
+
+import (
+	"fmt"
+
+	"github.com/peerhq/peer/agent/api"
+)
+
+// RunProblems returns a clause for a headline that counts the jobs and elections with a problem.
+// problems must not be empty.
+func RunProblems(problems []api.ExpectedName) string {
+	jobs := 0
+	for _, p := range problems {
+		if p.Problem == api.RunFailed || p.Problem == api.RunOverdue {
+			jobs++
+		}
+	}
+	elections := len(problems) - jobs
+	predicate := " need attention"
+	if len(problems) == 1 {
+		predicate = " needs attention"
+	}
+	switch {
+	case elections == 0:
+		return count(jobs, "job") + predicate
+	case jobs == 0:
+		return count(elections, "election") + predicate
+	}
+	return count(jobs, "job") + " and " + count(elections, "election") + predicate
+}
+
+func count(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
