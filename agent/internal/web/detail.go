@@ -10,6 +10,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/hint"
 )
 
 // Detail is the header and the tables of a detail page, which is about one member, service,
@@ -42,16 +43,17 @@ type Row struct {
 
 // Cell is one cell of a Row. Key is the heading of its column.
 type Cell struct {
-	Key  string `json:"key"`
-	Text string `json:"text"`
-	Link string `json:"link"`
+	Key     string `json:"key"`
+	Text    string `json:"text"`
+	Link    string `json:"link"`
+	Command string `json:"command,omitempty"` // follows Text
 }
 
 // maxRows is the maximum number of rows in a table. truncatedSuffix is appended to the row count
 // of a table that has more.
 const (
 	maxRows         = 200
-	truncatedSuffix = "; the filter finds the others"
+	truncatedSuffix = "; use the filter to find the rest"
 )
 
 func textCell(s string) Cell { return Cell{Text: sanitize(s)} }
@@ -176,7 +178,7 @@ func (d *Detail) fillMember(s Snapshot) {
 	name := s.Query.Name
 	now := s.Status.AsOf
 	f := newFilter(s.Query.Filter)
-	d.Command = cliCommand("members", name)
+	d.Command = sanitize(hint.Line("peer members %s", name))
 	d.JSON = apiPath("/v1/members", name)
 	d.Summary = "this agent knows no member of that name"
 	named := filterSlice(s.Members.Members, func(m api.Member) bool { return m.Name == name })
@@ -198,7 +200,7 @@ func (d *Detail) fillMember(s Snapshot) {
 		}
 		d.addFact("version", m.Version)
 		if m.Flaps > 0 {
-			d.addFact("back from suspect or failed", plural(m.Flaps, "time"))
+			d.addFact("recovered after being suspect or failed", plural(m.Flaps, "time"))
 		}
 		d.addFact("tags", formatPairs(m.Tags))
 	}
@@ -216,7 +218,7 @@ func (d *Detail) fillMember(s Snapshot) {
 
 func (d *Detail) fillService(s Snapshot) {
 	name := s.Query.Name
-	d.Command = cliCommand("services", name)
+	d.Command = sanitize(hint.Line("peer services %s", name))
 	d.JSON = apiPath("/v1/services", name)
 	d.Summary = "no host announces this service"
 	if p := s.ServicesProblem; p != nil {
@@ -245,11 +247,13 @@ func instanceRow(firstCell Cell, service string, i api.ServiceInstance) Row {
 	if id == service {
 		id = ""
 	}
+	reason, command := checkFailureReason(service, i)
+	why := Cell{Text: sanitize(reason), Command: sanitize(command)}
 	return Row{
 		Key:   service + " " + i.Node + " " + i.ID,
 		State: map[string]string{styleUnhealthy: "failed", styleStandby: "suspect", styleHealthy: "alive"}[kind],
 		Cells: []Cell{
-			firstCell, textCell(id), textCell(addrOf(i)), textCell(strings.Join(words, ", ")), textCell(checkFailureReason(service, i)),
+			firstCell, textCell(id), textCell(addrOf(i)), textCell(strings.Join(words, ", ")), why,
 			textCell(strconv.Itoa(weight(i))), textCell(strings.TrimSpace(strings.Join(i.Tags, " ") + " " + formatPairs(i.Meta))),
 		},
 	}
@@ -265,7 +269,7 @@ func (d *Detail) addInstances(firstHeading string, f filter, rows []Row) {
 }
 
 func (d *Detail) fillElection(s Snapshot) {
-	d.Command = cliCommand("shards", s.Query.Name)
+	d.Command = sanitize(hint.Line("peer shards %s", s.Query.Name))
 	d.JSON = apiPath("/v1/shards", s.Query.Name)
 	d.Summary = "no host has a candidate for this election"
 	if s.Shards.Unknown != nil {
@@ -337,7 +341,7 @@ func (d *Detail) addShards(s Snapshot, set api.ShardSet) {
 }
 
 func (d *Detail) fillLock(s Snapshot) {
-	d.Command = cliCommand("history", s.Query.Name)
+	d.Command = sanitize(hint.Line("peer history %s", s.Query.Name))
 	d.JSON = apiPath("/v1/locks", s.Query.Name)
 	d.State = "freed"
 	d.Summary = "not held"
@@ -402,14 +406,4 @@ func formatPairs(m map[string]string) string {
 		out = append(out, k+"="+m[k])
 	}
 	return strings.Join(out, " ")
-}
-
-// cliCommand returns the command line "peer SUBCOMMAND NAME". It is safe to paste into a shell:
-// a name that would need quoting is replaced by the placeholder NAME.
-func cliCommand(subcommand, name string) string {
-	const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./:"
-	if strings.Trim(name, safe) != "" || strings.HasPrefix(name, "-") {
-		name = "NAME"
-	}
-	return "peer " + subcommand + " " + name
 }

@@ -225,7 +225,7 @@ func (b timelineBuilder) election(set api.ShardSet) Timeline {
 		out.State = "failed"
 	} else if problemOf(b.expected, set.Name) != "" {
 		out.State = "failed"
-		out.Note += "; its work does not run"
+		out.Note += "; its workers are not healthy"
 	}
 	out.Lanes = win.drawLanes(lanes, terms, len(set.Shards) > 1)
 	if len(gaps) > 0 || len(set.Unowned) > 0 {
@@ -417,7 +417,7 @@ func (b timelineBuilder) describeRun(p period) string {
 func (b timelineBuilder) jobNote(runs []period) string {
 	last := runs[len(runs)-1]
 	note := b.describeRun(last)
-	if runFailed(last.Run) {
+	if runFailed(last.Run) && len(runs) > 1 {
 		success := "no success in the last " + plural(len(runs), "run")
 		for _, p := range runs {
 			if runSucceeded(p.Run) {

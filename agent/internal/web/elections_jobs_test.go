@@ -10,6 +10,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/web"
+	"github.com/peerhq/peer/internal/hint"
 )
 
 // runBetween is a run between two times, in minutes before asOf.
@@ -192,7 +193,7 @@ func TestALargeClusterMakesAShortPage(t *testing.T) {
 	}
 	s.Query = web.Query{Kind: web.KindElection, Name: "mail"}
 	v = web.NewView(s)
-	if shards := v.Detail.Tables[0]; shards.Note != "200 of 1024; the filter finds the others" || shards.Rows[10].Cells[0].Text != "10" {
+	if shards := v.Detail.Tables[0]; shards.Note != "200 of 1024; use the filter to find the rest" || shards.Rows[10].Cells[0].Text != "10" {
 		t.Errorf("%s; the eleventh is %+v", shards.Note, shards.Rows[10])
 	}
 	if raw, err := json.Marshal(v); err != nil || len(raw) > 250_000 {
@@ -207,7 +208,7 @@ func TestMembersAreSortedBeforeTheyAreCut(t *testing.T) {
 	for order, want := range map[string]string{"": "host-0500", "name": "host-0000", "-name": "host-0999", "-rtt": "host-0999", "rtt": "host-0500"} {
 		s.Query.Sort = order
 		m := web.NewView(s).Members
-		if !strings.HasPrefix(m.Rows[0].Name, want) || m.Total != "200 of 1000 members; the filter finds the others" {
+		if !strings.HasPrefix(m.Rows[0].Name, want) || m.Total != "200 of 1000 members; use the filter to find the rest" {
 			t.Errorf("by %q: %s is the first of %s", order, m.Rows[0].Name, m.Total)
 		}
 	}
@@ -264,13 +265,13 @@ Instances: web | 10.0.0.1:80 | critical | tcp check 10.0.0.1:80: refused | 1
 Runs: 24 Nov 11:45:00 | cron | 15 min | running | 9985`},
 		{web.KindService, "web", `0 of 2 in rotation; 0 timelines, 0 locks; peer services web
 Instances: a | 10.0.0.1:80 | critical | tcp check 10.0.0.1:80: refused | 1
-Instances: b | 10.0.0.1:80 | critical | b knows why: open its page, or run “peer services --local web” there | 1`},
+Instances: b | 10.0.0.1:80 | critical | to see why, open the status page on b or run this there: peer services --local web | 1`},
 		{web.KindElection, "cron", `a leads, 1 candidate; 1 timelines, 0 locks; peer shards cron
 Leader: a | 15 min | 9985 | a: crond, pid 7 | b
 Runs: 24 Nov 11:45:00 | a | 15 min | running | 9985`},
 		{web.KindLock, "deploy", `held by b; 1 timelines, 1 locks; peer history deploy
 Runs: 24 Nov 11:30:00 | b | 1 min | lost its lock | released by force | 9970`},
-		{web.KindMember, "a; reboot", "this agent knows no member of that name; 0 timelines, 0 locks; peer members NAME"},
+		{web.KindMember, "a; reboot", "this agent knows no member of that name; 0 timelines, 0 locks; " + hint.Line("peer members %s", "a; reboot")},
 	} {
 		s.Query = web.Query{Kind: tt.kind, Name: tt.name}
 		v := web.NewView(s)
@@ -280,7 +281,7 @@ Runs: 24 Nov 11:30:00 | b | 1 min | lost its lock | released by force | 9970`},
 			for _, r := range table.Rows {
 				var cells []string
 				for _, c := range r.Cells {
-					cells = append(cells, c.Text)
+					cells = append(cells, strings.TrimSpace(c.Text+" "+c.Command))
 				}
 				got.WriteString("\n" + table.Key + ": " + strings.Join(cells, " | "))
 			}

@@ -12,12 +12,12 @@ import (
 
 // Locks is the view model of the status page's table of locks.
 type Locks struct {
-	Total   string `json:"total"` // the row count as text, such as "3 of 12 locks"
-	Empty   bool   `json:"empty"`
-	Problem string `json:"problem"` // why the locks could not be read, or ""
-	Fix     string `json:"fix"`     // advice on how to solve Problem
-	Tone    string `json:"tone"`    // "bad" shows Problem as an error; "" if Redis is merely not configured
-	Rows    []Lock `json:"rows"`
+	Total   string  `json:"total"` // the row count as text, such as "3 of 12 locks"
+	Empty   bool    `json:"empty"`
+	Problem string  `json:"problem"`       // why the locks could not be read, or ""
+	Fix     Message `json:"fix,omitempty"` // advice on how to solve Problem
+	Tone    string  `json:"tone"`          // "bad" shows Problem as an error; "" if Redis is merely not configured
+	Rows    []Lock  `json:"rows"`
 }
 
 // Lock is one row of the locks table: one holder of a lock, or a lock without a holder. The
@@ -99,7 +99,7 @@ func locksTable(s Snapshot, f filter) Locks {
 		return Locks{Problem: "Unknown while Redis is down.", Rows: []Lock{}}
 	}
 	if p := s.LocksProblem; p != nil {
-		out = Locks{Problem: sanitize(p.Error()), Fix: sanitize(p.Fix), Rows: []Lock{}}
+		out = Locks{Problem: sanitize(p.Error()), Fix: parseAdvice(p.Fix), Rows: []Lock{}}
 		if p.Kind() != api.KindNoRedis {
 			out.Tone = "bad"
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -213,7 +212,7 @@ func serviceTag(s api.Service) (text, kind string) {
 	text = describe.Instance(s.Name, s.ID)
 	kind = styleHealthy
 	if s.Port != 0 {
-		text += ":" + strconv.Itoa(int(s.Port))
+		text = describe.InstanceWithPort(s)
 	}
 	if s.Health != "" && s.Health != api.HealthPassing {
 		text = text + " " + string(s.Health)

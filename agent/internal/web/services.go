@@ -11,15 +11,16 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/hint"
 )
 
 // Services is the view model of the status page's table of services.
 type Services struct {
-	Total   string    `json:"total"`   // the row count as text, such as "3 of 12 services"
-	Empty   bool      `json:"empty"`   // the cluster has no services, whatever the filter
-	Problem string    `json:"problem"` // why the services could not be read, or ""
-	Fix     string    `json:"fix"`     // advice on how to solve Problem
-	Rows    []Service `json:"rows"`    // services with a problem first
+	Total   string    `json:"total"`         // the row count as text, such as "3 of 12 services"
+	Empty   bool      `json:"empty"`         // the cluster has no services, whatever the filter
+	Problem string    `json:"problem"`       // why the services could not be read, or ""
+	Fix     Message   `json:"fix,omitempty"` // advice on how to solve Problem
+	Rows    []Service `json:"rows"`          // services with a problem first
 }
 
 // Service is one row: a service with its instances, wherever they run.
@@ -35,6 +36,7 @@ type Service struct {
 	Note     string `json:"note"`
 	// FailureReason explains the failing health check of one instance, preferably one on this host.
 	FailureReason string     `json:"why"`
+	Command       string     `json:"command"`   // follows FailureReason
 	Instances     []Instance `json:"instances"` // instances with a problem first
 
 	// rank is 1 for the service of an election, and otherwise 0. Elections have a section of their
@@ -56,7 +58,7 @@ func servicesTable(doc api.Services, problem *api.Problem, f filter) Services {
 	out := Services{Rows: make([]Service, 0, len(doc.Services))}
 	if problem != nil {
 		out.Problem = sanitize(problem.Error())
-		out.Fix = sanitize(problem.Fix)
+		out.Fix = parseAdvice(problem.Fix)
 		return out
 	}
 	out.Empty = len(doc.Services) == 0
@@ -122,10 +124,11 @@ func serviceRow(g api.ServiceGroup, f filter) Service {
 		if !f.matches(name, strings.Join(words, " "), addrOf(i), strings.Join(i.Tags, " ")) {
 			continue
 		}
-		reason := checkFailureReason(g.Name, i)
+		reason, command := checkFailureReason(g.Name, i)
 		preferred := out.FailureReason == "" || i.Local != nil
 		if reason != "" && preferred {
 			out.FailureReason = sanitize(reason)
+			out.Command = sanitize(command)
 			if i.Local != nil {
 				out.FailureReason = sanitize(i.Node + ": " + reason)
 			}
@@ -234,16 +237,16 @@ func instanceCondition(i api.ServiceInstance) (words []string, kind string) {
 }
 
 // checkFailureReason explains why the health check of i does not pass, or returns "". Only the
-// instance's own host has the check's output, so for other hosts it says where to look.
-func checkFailureReason(service string, i api.ServiceInstance) string {
+// instance's own host has the check's output, so for other hosts it suggests a command.
+func checkFailureReason(service string, i api.ServiceInstance) (reason, command string) {
 	switch {
 	case i.State != api.StateAlive, i.Health != api.HealthCritical && i.Health != api.HealthWarning:
-		return ""
+		return "", ""
 	case i.Local != nil && i.Local.Check != nil:
 		c := i.Local.Check
-		return strings.TrimSpace(string(c.Kind)+" check "+c.Target) + ": " + cmp.Or(c.Output, "no output")
+		return strings.TrimSpace(string(c.Kind)+" check "+c.Target) + ": " + cmp.Or(c.Output, "no output"), ""
 	}
-	return i.Node + " knows why: open its page, or run “" + cliCommand("services --local", service) + "” there"
+	return "to see why, open the status page on " + i.Node + " or run this there:", hint.Line("peer services --local %s", service)
 }
 
 func weight(i api.ServiceInstance) int { return max(i.Weight, 1) }

@@ -68,12 +68,18 @@ type Timestamp struct {
 
 // Verdict is the page's headline, which says whether the cluster is healthy, with its reasons.
 type Verdict struct {
-	State   string     `json:"state"` // ok or bad
-	Text    string     `json:"text"`
-	Reasons []TextItem `json:"reasons"`
+	State   string   `json:"state"` // ok, warn or bad
+	Text    string   `json:"text"`
+	Reasons []Reason `json:"reasons"`
 }
 
-// TextItem is a keyed line of text: a reason for the verdict, a column heading or an axis label.
+// Reason is one line below the headline.
+type Reason struct {
+	Key  string  `json:"key"`
+	Text Message `json:"text"`
+}
+
+// TextItem is a keyed line of text: a column heading or an axis label.
 type TextItem struct {
 	Key  string `json:"key"`
 	Text string `json:"text"`
@@ -98,10 +104,10 @@ type Fact struct {
 
 // Warning is a problem that an operator should know about, with advice on how to fix it.
 type Warning struct {
-	Key  string `json:"key"`
-	Code string `json:"code"`
-	Text string `json:"text"`
-	Fix  string `json:"fix"`
+	Key  string  `json:"key"`
+	Code string  `json:"code"`
+	Text string  `json:"text"`
+	Fix  Message `json:"fix,omitempty"`
 }
 
 // NewView returns the view of s. Durations are relative to s.Status.AsOf.
@@ -139,7 +145,7 @@ func NewView(s Snapshot) View {
 		if w.Code == "dev" && v.Dev {
 			continue // the page already shows a development badge
 		}
-		v.Warnings = append(v.Warnings, Warning{Key: rowKey(i, w.Code), Code: sanitize(w.Code), Text: sanitize(w.Text), Fix: sanitize(w.Fix)})
+		v.Warnings = append(v.Warnings, Warning{Key: rowKey(i, w.Code), Code: sanitize(w.Code), Text: sanitize(w.Text), Fix: parseAdvice(w.Fix)})
 	}
 	if v.Services.Empty && redisDown(st) && len(s.Shards.Elections) > 0 {
 		v.Services.Empty = false
@@ -174,8 +180,11 @@ func rowKey(i int, s string) string { return strconv.Itoa(i) + " " + s }
 
 func pageTitle(st api.Status) string {
 	mark := "✓"
-	if !st.Verdict.OK {
+	switch {
+	case !st.Verdict.OK:
 		mark = "✕"
+	case len(st.Expected.Problems) > 0:
+		mark = "!"
 	}
 	return fmt.Sprintf("%s %d of %d alive · %s", mark, st.Cluster.Alive, st.Cluster.Size, sanitize(st.Node.Name))
 }
@@ -184,7 +193,7 @@ func pageTitle(st api.Status) string {
 const maxReasons = 12
 
 func newVerdict(st api.Status) Verdict {
-	out := Verdict{State: "ok", Text: "The cluster is healthy", Reasons: []TextItem{}}
+	out := Verdict{State: "ok", Text: "The cluster is healthy", Reasons: []Reason{}}
 	switch {
 	case !st.Verdict.OK:
 		out.State = "bad"
@@ -192,12 +201,20 @@ func newVerdict(st api.Status) Verdict {
 	case st.Cluster.Size == 1:
 		out.Text = "This agent runs alone"
 	}
+	if st.Verdict.OK && len(st.Expected.Problems) > 0 {
+		out.State = "warn"
+		out.Text = "The cluster is healthy, but " + describe.RunProblems(st.Expected.Problems)
+	}
 	reasons := st.Verdict.Reasons
 	for i, r := range reasons[:min(maxReasons, len(reasons))] {
-		out.Reasons = append(out.Reasons, TextItem{Key: rowKey(i, r), Text: sanitize(r)})
+		text := plainMessage(r)
+		if slices.ContainsFunc(st.Checks, func(c api.Check) bool { return c.Text == r }) {
+			text = parseAdvice(r) // a readiness check includes its fix
+		}
+		out.Reasons = append(out.Reasons, Reason{Key: rowKey(i, r), Text: text})
 	}
 	if more := len(reasons) - maxReasons; more > 0 {
-		out.Reasons = append(out.Reasons, TextItem{Key: "more", Text: fmt.Sprintf("%d more: see below", more)})
+		out.Reasons = append(out.Reasons, Reason{Key: "more", Text: plainMessage(fmt.Sprintf("%d more: see below", more))})
 	}
 	return out
 }
@@ -268,9 +285,9 @@ func redisFact(b api.LockBackend) Fact {
 }
 
 func gossipFact(c api.StatusCluster) Fact {
-	f := Fact{Key: "gossip", Value: "healthy", Note: "in plain text"}
+	f := Fact{Key: "gossip", Value: "healthy", Note: "not encrypted"}
 	if c.HealthScore > 0 {
-		f.Value = fmt.Sprintf("strained (%d)", c.HealthScore)
+		f.Value = fmt.Sprintf("degraded (score %d)", c.HealthScore)
 		f.Tone = "bad"
 	}
 	if c.Encrypted {
@@ -305,23 +322,23 @@ func agentFacts(st api.Status, now time.Time) []Fact {
 
 // Check is the result of one of the agent's readiness checks.
 type Check struct {
-	Key   string `json:"key"`
-	Name  string `json:"name"`
-	State string `json:"state"` // pass, warn, fail
-	Text  string `json:"text"`
+	Key   string  `json:"key"`
+	Name  string  `json:"name"`
+	State string  `json:"state"` // pass, warn, fail
+	Text  Message `json:"text,omitempty"`
 }
 
 func checkRows(cs []api.Check, v api.Verdict) []Check {
 	out := make([]Check, len(cs))
 	for i, c := range cs {
 		if slices.Contains(v.Reasons[:min(maxReasons, len(v.Reasons))], c.Text) {
-			c.Text = "see above"
+			c.Text = "see the problem at the top of this page"
 		}
 		state := c.Status
 		if !slices.Contains([]api.CheckResult{api.CheckPass, api.CheckWarn, api.CheckFail}, state) {
 			state = api.CheckFail // do not show an unknown result as passed
 		}
-		out[i] = Check{Key: rowKey(i, c.Name), Name: sanitize(c.Name), State: string(state), Text: sanitize(c.Text)}
+		out[i] = Check{Key: rowKey(i, c.Name), Name: sanitize(c.Name), State: string(state), Text: parseAdvice(c.Text)}
 	}
 	return out
 }

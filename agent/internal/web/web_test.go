@@ -27,6 +27,7 @@ var asOf = time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)
 func snapshot(s string) web.Snapshot {
 	ago := asOf.Add(-90 * time.Second)
 	ms := 0.5
+	advice := strings.ReplaceAll(s, "`", "'") + " `" + strings.ReplaceAll(s, "`", "'") + "`"
 	return web.Snapshot{
 		Status: api.Status{
 			AsOf:     asOf,
@@ -34,8 +35,8 @@ func snapshot(s string) web.Snapshot {
 			Node:     api.StatusNode{Name: s, Instance: s, Addr: s, HTTPAddr: s, Version: s, Mode: "dev", State: api.Phase(s), StartedAt: ago},
 			Cluster:  api.StatusCluster{Label: s, Size: 3, Alive: 1, Encrypted: true, KeyFingerprint: s, Seeds: []api.StatusSeed{{Addr: s, LastError: s}, {Addr: s, LastOKAt: &ago}}, Unseen: []api.StatusUnseen{{Name: s, Addr: s, AbsentMS: 3000, Since: ago}}},
 			Locks:    api.StatusLocks{Backend: api.LockBackend{Kind: "redis", Addr: s, LastError: s, LatencyMS: &ms}},
-			Checks:   []api.Check{{Name: s, Status: api.CheckResult(s), Text: s}},
-			Warnings: []api.Warning{{Code: s, Text: s, Fix: s}},
+			Checks:   []api.Check{{Name: s, Status: api.CheckResult(s), Text: advice}},
+			Warnings: []api.Warning{{Code: s, Text: s, Fix: advice}},
 			Events:   api.StatusEvents{Seq: 1},
 		},
 		Members: api.Members{Members: []api.Member{
@@ -127,7 +128,7 @@ func htmlStructure(t testing.TB, doc string) []string {
 }
 
 func FuzzRender(f *testing.F) {
-	for _, s := range []string{"x", "<script>alert(1)</script>", `"><img src=x onerror=y>`, "javascript:alert(1)", "' onclick='x", "{{.}}", "</title>", "-->", "\x00\xff\u202e\n", "/../../x", "]]>", "</template>"} {
+	for _, s := range []string{"x", "<script>alert(1)</script>", `"><img src=x onerror=y>`, "javascript:alert(1)", "' onclick='x", "{{.}}", "</title>", "-->", "\x00\xff\u202e\n", "/../../x", "]]>", "</template>", "a `b` c"} {
 		f.Add(s)
 	}
 	want := htmlStructure(f, strings.Join(renderAll(f, "a"), ""))
@@ -183,7 +184,7 @@ func TestViewOfMembers(t *testing.T) {
 	const want = `y failed cause=crashed self=false skew=false held=false rtt=–
 c suspect cause=overdue self=false skew=false held=false rtt=–
 d suspect cause=unreachable at 10.0.0.4:7946 self=false skew=false held=false rtt=–
-e suspect cause=hears nobody self=false skew=false held=false rtt=–
+e suspect cause=receives no packets self=false skew=false held=false rtt=–
 a alive cause= self=true skew=false held=false rtt=–
 b alive cause=conflict self=false skew=true held=true rtt=1.5 s
 z left cause= self=false skew=false held=false rtt=–
@@ -310,7 +311,7 @@ func TestTurnsOfServices(t *testing.T) {
 		}
 	}
 	v := web.NewView(web.Snapshot{ServicesProblem: api.NewProblem(503, api.KindNotJoined, "this peer is starting", "wait")}).Services
-	if !strings.Contains(v.Problem, "this peer is starting") || v.Fix != "wait" || v.Empty || v.Total != "" {
+	if !strings.Contains(v.Problem, "this peer is starting") || v.Fix[0].Text != "wait" || v.Empty || v.Total != "" {
 		t.Errorf("not joined: %+v", v)
 	}
 }
@@ -364,7 +365,7 @@ func TestHeadline(t *testing.T) {
 		}}).Verdict
 		var below []string
 		for _, r := range got.Reasons {
-			below = append(below, r.Text)
+			below = append(below, r.Text[0].Text)
 		}
 		if got.Text != c.want || !slices.Equal(below, c.below) {
 			t.Errorf("%d members, %d reasons: got %q over %q, want %q over %q", c.size, len(c.reasons), got.Text, below, c.want, c.below)
@@ -426,7 +427,7 @@ func TestViewOfLocks(t *testing.T) {
 		t.Errorf("a semaphore: %+v", r)
 	}
 	s.LocksProblem = api.NewProblem(502, api.KindRedis, "refuses the password", "mend it")
-	if l := web.NewView(s).Locks; !strings.Contains(l.Problem, "refuses the password") || l.Fix != "mend it" || l.Tone != "bad" || l.Empty || len(l.Rows) != 0 {
+	if l := web.NewView(s).Locks; !strings.Contains(l.Problem, "refuses the password") || l.Fix[0].Text != "mend it" || l.Tone != "bad" || l.Empty || len(l.Rows) != 0 {
 		t.Errorf("trouble: %+v", l)
 	}
 	s.LocksProblem = api.NewProblem(503, api.KindNoRedis, "", "set redis.url")

@@ -233,7 +233,7 @@ func TestPageInABrowser(t *testing.T) {
 			t.Errorf("members: %q", rows)
 		}
 		services := eval[string](t, ctx, `document.querySelector("#services table").innerText.replace(/\s+/g, " ")`)
-		if !strings.Contains(services, "web 1 of 2 in rotation c critical b c knows why: open its page, or run “peer services --local web” there db 1 of 1 in rotation b (db-1)") {
+		if !strings.Contains(services, "web 1 of 2 in rotation c critical b to see why, open the status page on c or run this there: peer services --local web db 1 of 1 in rotation b (db-1)") {
 			t.Errorf("services: %q", services)
 		}
 		if refresh := eval[bool](t, ctx, `document.querySelector('meta[http-equiv="refresh"]') !== null`); !refresh {
@@ -561,7 +561,7 @@ func TestPageInABrowser(t *testing.T) {
 		if err := s.Close(stop); err != nil {
 			t.Errorf("close: %v", err)
 		}
-		waitFor(t, ctx, "stale", `!document.querySelector("#stale").hidden && /What follows is \d+ s old/.test(document.querySelector("#stale").textContent)`)
+		waitFor(t, ctx, "stale", `!document.querySelector("#stale").hidden && /This page is \d+ s old/.test(document.querySelector("#stale").textContent)`)
 		if title := eval[string](t, ctx, "document.title"); title != "? no answer · a" {
 			t.Errorf("the title is %q", title)
 		}

@@ -182,7 +182,7 @@ function showFreshness() {
   if (isStale) {
     document.title = `? no answer · ${document.querySelector('[data-text="node"]').textContent}`;
     const reason = lastError || "no update from the agent";
-    setText(staleBanner, `What follows is ${Math.round(age / 1000)} s old: ${reason}. Trying again.`);
+    setText(staleBanner, `This page is ${Math.round(age / 1000)} s old: ${reason}. Trying again.`);
   }
 }
 
