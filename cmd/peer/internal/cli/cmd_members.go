@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"fmt"
 	"net/http"
 	"slices"
 	"sort"
@@ -150,7 +149,7 @@ func drawMembers(t *output.Table, m api.Members, wide bool) {
 // serviceCell formats an instance as NAME:PORT, followed by its health and drain state unless it is
 // healthy and not draining.
 func serviceCell(s api.Service) string {
-	out := fmt.Sprintf("%s:%d", describe.Instance(s.Name, s.ID), s.Port)
+	out := describe.InstanceWithPort(s)
 	var notes []string
 	if s.Health != "" && s.Health != api.HealthPassing {
 		notes = append(notes, string(s.Health))
