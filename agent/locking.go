@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/expected"
 	"github.com/peerhq/peer/agent/internal/feed"
+	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/agent/internal/leases"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/lockinfo"
@@ -40,6 +42,7 @@ func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 	lc.OnEvent = func(e lockclient.Event) {
 		lk.metrics.countLoss(e)
 		if !api.IsElectionLock(e.Name) {
+			logLoss(lc.Logger, e)
 			events.Add(feed.FromLockEvent(e, lk.cfg.Name))
 		}
 	}
@@ -53,8 +56,22 @@ func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 		Node:  lc.Node,
 		Locks: lk.client, User: func(ctx context.Context) access.User { return access.CallerOf(ctx).User() },
 		Waiters: lk.cfg.HTTP.LockWaiters, Limits: lk.limits, Observe: lk.metrics.observeAcquire, Logger: logger, Rand: lk.cfg.Seams.Rand,
+		CallerPID: httpserver.ClientPID, OnLoss: lc.OnEvent,
 	})
 	return nil
+}
+
+// logLoss logs e if it is the loss of a lock. A lock that a stopping agent leaves in Redis is not
+// logged, because its holder may resume it.
+func logLoss(logger hclog.Logger, e lockclient.Event) {
+	if e.Type != lockclient.LockLost || errors.Is(e.Err, lockclient.ErrClosed) {
+		return
+	}
+	args := []any{"lock", e.Name, "fence", e.Fence, "reason", e.Reason}
+	if e.Detail != "" {
+		args = append(args, "err", e.Detail)
+	}
+	logger.Warn("lock lost", args...)
 }
 
 // historyBackend serves the routes of the history.
@@ -149,9 +166,9 @@ func (lk *locking) checkRedis(required bool) api.Check {
 	}
 	st := lk.stats()
 	if st.Up {
-		return api.Check{Name: "redis", Status: api.CheckPass, Text: "Redis answers at " + st.Addr}
+		return api.Check{Name: "redis", Status: api.CheckPass, Text: "Redis is reachable at " + st.Addr}
 	}
-	c := api.Check{Name: "redis", Status: api.CheckWarn, Text: "locks do not work: Redis " + st.Addr + " has not answered yet"}
+	c := api.Check{Name: "redis", Status: api.CheckWarn, Text: "locks do not work: Redis " + st.Addr + " has not responded yet"}
 	if st.LastError != nil {
 		c.Text = "locks do not work: " + text.OneLine(st.LastError)
 	}

@@ -22,7 +22,7 @@ func newLockMetrics() *lockMetrics {
 	m := &lockMetrics{
 		acquire: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "peer_lock_acquire_seconds",
-			Help:    "Time from asking for a lock over HTTP to having it or giving up, by result.",
+			Help:    "Time that HTTP clients waited for a lock, by result.",
 			Buckets: []float64{.001, .005, .025, .1, .5, 2, 10, 60, 300},
 		}, []string{"result"}),
 		lost: prometheus.NewCounterVec(prometheus.CounterOpts{

@@ -39,6 +39,9 @@ func TestAtLeast(t *testing.T) {
 			if time.Since(began) < keep && !errors.Is(err, lockclient.ErrHeld) {
 				t.Errorf("%s: a try right after it: %v, want ErrHeld", name, err)
 			}
+			if held, ok := errors.AsType[*lockclient.HeldError](err); ok && held.Holder.String() != "a (test)" {
+				t.Errorf("%s: held by %v, want no pid for a job that has finished", name, held.Holder)
+			}
 			won := locktest.ReceiveWithin(t, 20*time.Second, "the next", locktest.AcquireInBackground(t, b, name))
 			if won.Err != nil {
 				t.Fatalf("%s: the next: %v", name, won.Err)

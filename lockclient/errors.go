@@ -66,7 +66,7 @@ type HeldError struct {
 func (e *HeldError) Error() string {
 	s := fmt.Sprintf("lock %q is held by %s", e.Name, e.Holder)
 	if e.Cause != nil {
-		s += fmt.Sprintf(", with %d in line before this: %v", e.Position-1, e.Cause)
+		s += fmt.Sprintf(", with %d in line before this request: %v", e.Position-1, e.Cause)
 	}
 	return s
 }
@@ -201,21 +201,21 @@ func (c *Client) timeoutError(err error) error {
 	return asUnavailable(&backend.Error{Addr: c.store.Addr, Cause: backend.CauseTimeout, Fix: backend.TimeoutFix, Err: err}, "")
 }
 
-var errForeign = errors.New("another program's value is where a lock belongs")
+var errForeign = errors.New("the lock's key holds another program's value")
 
 // foreignValueError returns the error for a lock whose key contains another program's value that
 // never expires.
 func (c *Client) foreignValueError(r *request) error {
 	return asUnavailable(&backend.Error{
 		Addr: c.store.Addr, Cause: backend.CauseWrongType, Action: backend.Final, Err: errForeign,
-		Fix: "it never expires: if it is another library's lock, give that an expiry; otherwise change the prefix, or delete the key",
+		Fix: "it never expires: if it is another library's lock, set an expiry on that lock; otherwise change the prefix, or delete the key",
 	}, r.Keys.Lock)
 }
 
 // A Holder is the process that holds a lock.
 type Holder struct {
 	Node    string
-	PID     int
+	PID     int       // 0 if it is unknown
 	Command string    // program name, without arguments
 	Via     string    // proxy that took the lock, see Via; empty if there is none
 	Since   time.Time // when it was granted, by Redis's clock
@@ -233,6 +233,8 @@ func (h Holder) String() string {
 			s += ", " + h.Command
 		}
 		s += ")"
+	} else if h.Command != "" {
+		s += " (" + h.Command + ")"
 	}
 	return s
 }
@@ -242,11 +244,14 @@ func holderOf(v script.Value) Holder {
 }
 
 // decodeHolder returns the holder that is named in the stored value of a lock, or the zero Holder
-// if value is empty.
+// if value is empty. A lock that is kept only by AtLeast has no PID, because its job has finished.
 func decodeHolder(value string) Holder {
 	v, ok := script.DecodeValue(value)
 	if !ok && value != "" {
 		v = script.ForeignHold.Value
+	}
+	if v.Released() {
+		v.PID = 0
 	}
 	return holderOf(v)
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/peerhq/peer/internal/rideout"
 	"github.com/peerhq/peer/lockclient/internal/lease"
 )
 
@@ -15,7 +16,7 @@ import (
 const releaseGrace = 2 * time.Second
 
 // errAnswerLost means that a release was sent again, and did not find the lock.
-var errAnswerLost = fmt.Errorf("the lock is no longer held, but the answer to its release was lost: %w", io.ErrUnexpectedEOF)
+var errAnswerLost = fmt.Errorf("the lock is no longer held, but the response to its release was lost: %w", io.ErrUnexpectedEOF)
 
 var errNilLock = fmt.Errorf("%w: the *Lock is nil: check the error of the call that returned it", ErrNotHeld)
 
@@ -250,7 +251,7 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 	// Redis. age is an upper bound of the time since the grant.
 	age := min(time.Since(l.req.began), time.Since(l.acquiredAt)+l.req.TTL)
 	if isNotHeld(err) && r.MayHaveRun && age >= atLeast {
-		err = &UnavailableError{Addr: l.client.store.Addr, Cause: CauseCut, Fix: "Redis or something between closed the connection", Err: errAnswerLost}
+		err = &UnavailableError{Addr: l.client.store.Addr, Cause: CauseCut, Fix: "Redis or a proxy closed the connection", Err: errAnswerLost}
 	}
 	switch {
 	case isNotHeld(err):
@@ -262,6 +263,10 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 		return lost
 	case err != nil:
 		err = fmt.Errorf("release lock %q: %w", l.req.name, err)
+	}
+	if rideout.GaveUp(ctx) {
+		l.reportLoss(&LostError{Name: l.req.name, Fence: l.fence, Reason: ErrExpired, RenewErr: l.RenewErr()})
+		return err
 	}
 	l.client.events.send(l.event(LockReleased, err))
 	return err

@@ -146,11 +146,12 @@ func WithCommand(command string) Option { return func(r *request) { r.holderMeta
 // WithNode sets the host name that is displayed for the holder, instead of Config.Node.
 func WithNode(node string) Option { return func(r *request) { r.holderMeta.Node = node } }
 
-// WithPID sets the process ID that is displayed for the holder, instead of Config.PID.
+// WithPID sets the process ID that is displayed for the holder, instead of Config.PID. Zero has no
+// effect, and a negative pid displays none.
 func WithPID(pid int) Option {
 	return func(r *request) {
 		if pid != 0 {
-			r.holderMeta.PID = pid
+			r.holderMeta.PID = max(pid, 0)
 		}
 	}
 }

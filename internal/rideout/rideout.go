@@ -1,4 +1,5 @@
-// Package rideout marks the calls of lockclient that retry while Redis restarts.
+// Package rideout marks the calls of lockclient that retry while Redis restarts, and the releases
+// of holders that could not ride out an outage.
 //
 // The agent marks the calls that it makes for applications. Go programs that use lockclient
 // themselves are promised a prompt error instead, so this is not one of its public options.
@@ -27,3 +28,14 @@ func Allowed(ctx context.Context) (until time.Time, ok bool) {
 	until, ok = ctx.Value(key{}).(time.Time)
 	return until, ok
 }
+
+type gaveUpKey struct{}
+
+// GiveUp returns a context for releasing a lock whose holder had to stop because renewals failed. The
+// release works as usual, but its event reports the lock as expired.
+func GiveUp(ctx context.Context) context.Context {
+	return context.WithValue(ctx, gaveUpKey{}, true)
+}
+
+// GaveUp reports whether ctx comes from GiveUp.
+func GaveUp(ctx context.Context) bool { return ctx.Value(gaveUpKey{}) != nil }

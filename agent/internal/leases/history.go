@@ -30,6 +30,9 @@ func (t *Table) RecordRun(ctx context.Context, name string, r api.RunReport) err
 	if t == nil {
 		return noRedisProblem()
 	}
+	if r.Outcome == api.RunLost {
+		t.recordLostRun(name, r.Lease)
+	}
 	// Ignore the request's cancellation: an exiting client may disconnect at once, and its
 	// last report should still be written.
 	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), redisTimeout, errSlowRedis)

@@ -33,7 +33,7 @@ const waitingEventInterval = 15 * time.Second
 // hold returns an error only if it did not get the lock.
 func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(api.HoldEvent) error) error {
 	began := time.Now()
-	q.confirmsWithdrawal = true
+	q.streamed = true
 	emit := func(e api.HoldEvent) error {
 		e.ElapsedMS = time.Since(began).Milliseconds()
 		return send(e)
@@ -52,7 +52,8 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 		return err
 	}
 	l.TopUp(rideout.Allow(ctx)) // a lock handed over from the queue starts with a short lease, so renew it
-	if err := t.addLease(ctx, id, l, u, q); err != nil {
+	lease, err := t.addLease(ctx, id, l, u, q)
+	if err != nil {
 		return err
 	}
 	sentDeadline := l.Deadline()
@@ -108,13 +109,13 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 		t.waitUntil(l, sentDeadline)
 	}
 	if unresponsive {
-		t.logger.Warn("the client of a lock does not answer; ending its hold", "lock", name, "fence", l.Fence())
+		t.logger.Warn("a lock holder has stopped responding; ending its hold", "lock", name, "fence", l.Fence())
 	}
 	clientMayWork := unresponsive || ctx.Err() == nil
 	if t.stopped.Err() != nil && clientMayWork && time.Now().Before(sentDeadline) {
 		l.Abandon() // let the lock expire instead of releasing it: the client may still work
 	}
-	t.releaseQuietly(l)
+	t.releaseQuietly(lease)
 	return nil
 }
 

@@ -68,6 +68,8 @@ type Table struct {
 	rand    io.Reader
 	observe func(result string, took time.Duration) // Config.Observe
 
+	callerPID func(context.Context) int // Config.CallerPID
+	onLoss    func(lockclient.Event)    // Config.OnLoss
 	processes processWatcher
 
 	stopped  context.Context // done when Close begins
@@ -91,17 +93,22 @@ type liveLease struct {
 	shared  bool   // the lock is a shared lock or a semaphore
 	unwatch func() // stops watching the client's process
 
+	streamed      bool        // the agent renews the lock while the client's connection is open
+	awaitsRenewal atomic.Bool // the client's latest renewal has not succeeded
+	outcome       *outcome
+
 	cancelWait atomic.Pointer[context.CancelFunc] // cancels the latest awaitRenewal
 }
 
 // endedLease records how a lease ended. A nil err means that its client released it.
 type endedLease struct {
-	name  string
-	fence uint64
-	err   error
+	name    string
+	fence   uint64
+	err     error
+	outcome *outcome
 }
 
-// Config configures a Table. All fields except Limits and Rand are required.
+// Config configures a Table. All fields without a default are required.
 type Config struct {
 	Locks *lockclient.Client // the Table does not close it
 	Node  string             // the name under which Locks records runs
@@ -114,6 +121,12 @@ type Config struct {
 	Logger  hclog.Logger
 	Limits  *access.LimitLog // Default: a new one that writes to Logger.
 	Rand    io.Reader        // Default: crypto/rand.
+	// CallerPID returns the process whose request a context belongs to, or 0 if it is unknown, which
+	// is the default.
+	CallerPID func(context.Context) int
+	// OnLoss receives the losses that become known after Locks has released the lock. By default they
+	// are dropped.
+	OnLoss func(lockclient.Event)
 }
 
 // New returns a Table without leases. Close it before cfg.Locks.
@@ -127,6 +140,7 @@ func New(cfg Config) *Table {
 	t := &Table{
 		client: cfg.Locks, node: cfg.Node, logger: cfg.Logger, userOf: cfg.User, limits: cfg.Limits,
 		waiters: access.NewPool(cfg.Waiters), holders: access.NewPool(maxLeases), rand: cfg.Rand, observe: cfg.Observe,
+		callerPID: cfg.CallerPID, onLoss: cfg.OnLoss,
 		live: map[string]*liveLease{}, ended: map[string]endedLease{},
 	}
 	t.stopped, t.stop = context.WithCancel(context.Background())
@@ -229,7 +243,7 @@ func (t *Table) acquire(ctx context.Context, name string, q lockRequest) (api.Le
 	}
 	l.DisableAutoRenew()
 	l.TopUp(rideout.Allow(ctx)) // a lock handed over from the queue starts with a short lease, so renew it
-	if err := t.addLease(ctx, id, l, u, q); err != nil {
+	if _, err := t.addLease(ctx, id, l, u, q); err != nil {
 		return api.Lease{}, err
 	}
 	return toAPILease(id, l, q.ttl, began), nil
@@ -237,7 +251,7 @@ func (t *Table) acquire(ctx context.Context, name string, q lockRequest) (api.Le
 
 // addLease registers l, which was acquired for u's request q, as a live lease under id. If that
 // fails, or the client is gone, it releases l.
-func (t *Table) addLease(ctx context.Context, id string, l *lockclient.Lock, u access.User, q lockRequest) (err error) {
+func (t *Table) addLease(ctx context.Context, id string, l *lockclient.Lock, u access.User, q lockRequest) (lease *liveLease, err error) {
 	defer func() {
 		if err != nil {
 			_ = l.AtLeast(0) // drop the minimum hold time: the client has not begun its work
@@ -245,19 +259,19 @@ func (t *Table) addLease(ctx context.Context, id string, l *lockclient.Lock, u a
 		}
 	}()
 	if ctx.Err() != nil {
-		return context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, redisTimeout, errSlowRedis)
 	defer cancel()
 	if err := cmp.Or(setAtLeast(ctx, l, q.atLeast), l.Err()); err != nil {
-		return lockError(l.Name(), err)
+		return nil, lockError(l.Name(), err)
 	}
-	lease := &liveLease{Lock: l, user: u, ttl: q.ttl, shared: q.sharing != nil, unwatch: func() {}}
+	lease = &liveLease{Lock: l, user: u, ttl: q.ttl, shared: q.sharing != nil, unwatch: func() {}, streamed: q.streamed, outcome: new(outcome)}
 	if q.watchPID != 0 {
-		lease.unwatch = t.processes.onExit(q.watchPID, func() { t.releaseQuietly(l) })
+		lease.unwatch = t.processes.onExit(q.watchPID, func() { t.releaseQuietly(lease) })
 	}
 	t.trackLease(id, lease)
-	return nil
+	return lease, nil
 }
 
 // trackLease registers l as a live lease under id, and moves it to the ended leases when its lock is
@@ -307,7 +321,7 @@ func (t *Table) endLease(id string, l *liveLease, cause error) {
 	delete(t.live, id)
 	t.holders.Release(l.user)
 	l.unwatch()
-	t.ended[id] = endedLease{name: l.Name(), fence: l.Fence(), err: cause}
+	t.ended[id] = endedLease{name: l.Name(), fence: l.Fence(), err: cause, outcome: l.outcome}
 	if endedBefore {
 		return
 	}
@@ -345,7 +359,7 @@ func (t *Table) findLease(name string, r api.LeaseRequest) (*liveLease, endedLea
 	if e, ok := t.ended[r.Lease]; ok && e.name == name {
 		return nil, e, nil
 	}
-	return nil, endedLease{}, api.KindNoLease.Problem(fmt.Sprintf("this agent has no such lease of lock %q", name),
+	return nil, endedLease{}, api.KindNoLease.Problem(fmt.Sprintf("this agent has no such lease for lock %q", name),
 		"send the lease to the agent that it came from, with the same lock name; an agent that stops forgets its leases unless they are resumable, and their locks expire")
 }
 
@@ -375,6 +389,7 @@ func (t *Table) renewSince(ctx context.Context, name string, r api.LeaseRequest,
 	if r.Wait && !resumed {
 		t.awaitRenewal(ctx, l)
 	}
+	l.awaitsRenewal.Store(true)
 	ctx, cancel := context.WithTimeoutCause(ctx, redisTimeout, errSlowRedis)
 	defer cancel()
 	if r.AtLeastMS != nil {
@@ -392,6 +407,7 @@ func (t *Table) renewSince(ctx context.Context, name string, r api.LeaseRequest,
 	if err != nil {
 		return api.Lease{}, lockError(name, err)
 	}
+	l.awaitsRenewal.Store(false)
 	return toAPILease(r.Lease, l.Lock, l.ttl, began), nil
 }
 
@@ -435,7 +451,7 @@ func (t *Table) release(ctx context.Context, name string, r api.LeaseRequest) (a
 
 // releaseQuietly releases l for a client that is gone. It waits at most redisTimeout
 // and ignores errors, because a lock that is not released expires.
-func (t *Table) releaseQuietly(l *lockclient.Lock) {
+func (t *Table) releaseQuietly(l interface{ Release(context.Context) error }) {
 	ctx, cancel := context.WithTimeout(context.Background(), redisTimeout)
 	defer cancel()
 	_ = l.Release(ctx)
@@ -460,7 +476,7 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(t.stopped, func() { cancel(errStopping) })()
-	opts = append(opts, lockclient.WithTTL(q.ttl), lockclient.WithCommand(q.command), lockclient.WithPID(q.pid), lockclient.Via(string(api.ViaAgent)))
+	opts = append(opts, lockclient.WithTTL(q.ttl), lockclient.WithCommand(q.command), lockclient.WithPID(t.holderPID(ctx, q)), lockclient.Via(string(api.ViaAgent)))
 	if wait == waitForever {
 		ctx = rideout.Allow(ctx)
 	} else {
@@ -470,13 +486,13 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 	if result := acquireResult(err); result != "" {
 		t.observe(result, time.Since(began))
 	}
-	if q.confirmsWithdrawal && ctx.Err() != nil {
+	if q.streamed && ctx.Err() != nil {
 		t.awaitWithdrawal(err)
 	}
 	held, isHeld := errors.AsType[*lockclient.HeldError](err)
 	if isHeld && wait != q.wait {
 		t.limits.Record(access.LockWaiters)
-		return nil, api.KindTooManyLeases.Problem(fmt.Sprintf("lock %q is not free, and %d clients wait for a lock through this agent already", name, t.waiters.InUse()),
+		return nil, api.KindTooManyLeases.Problem(fmt.Sprintf("lock %q is not free, and %d clients are already waiting for locks through this agent", name, t.waiters.InUse()),
 			"use wait_ms 0, which does not wait, or raise http.lock_waiters in the agent's settings")
 	}
 	if isHeld && q.wait > 0 {
@@ -486,6 +502,18 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 		return nil, lockError(name, err)
 	}
 	return l, nil
+}
+
+// noPID makes lockclient.WithPID show no process ID, rather than the agent's own.
+const noPID = -1
+
+// holderPID returns the process ID to show for the client that sent q.
+func (t *Table) holderPID(ctx context.Context, q lockRequest) int {
+	pid := q.pid
+	if pid == 0 && t.callerPID != nil {
+		pid = t.callerPID(ctx)
+	}
+	return cmp.Or(pid, noPID)
 }
 
 // withdrawalTimeout is how long api.Client waits for the end of a stream that it has half closed.

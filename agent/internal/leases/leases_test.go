@@ -914,11 +914,11 @@ func TestSlotsAndShared(t *testing.T) {
 		}{
 			{api.LockRequest{Slots: new(2)}, 409, api.KindLockHeld, "is held by here"},
 			{api.LockRequest{}, 409, api.KindLockHeld, "is held by here"},
-			{api.LockRequest{Slots: new(3)}, 409, api.KindSlotsDiffer, "requested with 3 slots, but here (pid 7, http) uses it with 2 slots"},
+			{api.LockRequest{Slots: new(3)}, 409, api.KindSlotsDiffer, "requested with 3 slots, but here (http) uses it with 2 slots"},
 			{api.LockRequest{Slots: new(1), WaitMS: new(int64(60000))}, 409, api.KindSlotsDiffer, "with 1 slot, but"},
 			{api.LockRequest{Shared: true}, 409, api.KindSlotsDiffer, "as a shared lock, but"},
 			{api.LockRequest{Slots: new(0)}, 400, api.KindBadRequest, "slots 0"},
-			{api.LockRequest{Slots: new(2), Shared: true}, 400, api.KindBadRequest, "exclude each other"},
+			{api.LockRequest{Slots: new(2), Shared: true}, 400, api.KindBadRequest, "cannot be used together"},
 			{api.LockRequest{Shared: true, AtLeastMS: new(int64(1))}, 400, api.KindBadRequest, "only an exclusive lock"},
 		} {
 			_, err := take(tt.r)

@@ -71,7 +71,7 @@ func (t *Table) authorize(ctx context.Context, name string) error {
 		return nil
 	}
 	return api.KindNotAllowed.Problem("only operators of the agent may set a priority or ask for a handover",
-		"ask at the agent's unix socket as an operator; or "+access.TokenFix)
+		"connect to the agent's unix socket as an operator; or "+access.TokenFix)
 }
 
 // RenewLock extends a lease to its full TTL from now.

@@ -27,7 +27,7 @@ func lockError(name string, err error) error {
 		return api.KindBadRequest.Problem(text.OneLine(lockinfo.TrimOperation(err)),
 			fmt.Sprintf("use a name of 1 to %d bytes of UTF-8 without control characters, and escape it in the path (/ as %%2F)", lockclient.MaxName))
 	case errors.As(err, &held):
-		text := fmt.Sprintf("others wait for lock %q", name)
+		text := fmt.Sprintf("other clients are waiting for lock %q", name)
 		if held.Holder.Node != "" {
 			text = fmt.Sprintf("lock %q is held by %s", name, held.Holder)
 		}
@@ -67,7 +67,7 @@ func redisProblem(err error) error {
 // lostProblem returns the error for a client that no longer holds the lock of its lease.
 func lostProblem(name string, err error) error {
 	return api.KindLockLost.Problem(fmt.Sprintf("the lease of lock %q has ended: %s", name, lostReason(err)),
-		"stop the work that needs the lock, and acquire it again; renew a lease before its ttl_ms are over")
+		"stop the work that needs the lock, and acquire it again; renew each lease before it expires")
 }
 
 // lostReason returns a short phrase that explains why a lock is no longer held.
@@ -100,7 +100,7 @@ func waitTimeoutProblem(name string, wait time.Duration, held *lockclient.HeldEr
 }
 
 func stoppingProblem() error {
-	return api.KindStopping.Problem("this agent is stopping and grants no more locks", "ask another agent, or this one when it is back")
+	return api.KindStopping.Problem("this agent is stopping and grants no more locks", "use another agent, or retry when this one is back")
 }
 
 func noRedisProblem() error {

@@ -25,14 +25,13 @@ type lockRequest struct {
 	ttl      time.Duration
 	wait     time.Duration // 0 means no waiting, waitForever means no limit
 	command  string
-	pid      int                 // the pid shown as holder, sent by the client; 0 means the agent's pid
+	pid      int                 // the pid that the client sent, or 0
 	watchPID int                 // the pid whose exit releases the lease, or 0
 	atLeast  time.Duration       // the minimum time that the lock stays taken
 	sharing  []lockclient.Option // the options for a shared lock or semaphore; nil if exclusive
 
 	resumable bool // the lease can be recovered after a restart of the agent
-
-	confirmsWithdrawal bool // the end of the response tells the client that it has left the queue
+	streamed  bool // the request came from HoldLock
 }
 
 // parseLockRequest validates r. wait is how long to wait for the lock if r has no WaitMS.
@@ -67,7 +66,7 @@ func parseLockRequest(r api.LockRequest, wait time.Duration) (lockRequest, error
 	case r.Slots != nil && slots < 1:
 		return q, badLockRequest("write 1 or more, or leave it out for an exclusive lock", "slots %d is out of bounds", slots)
 	case slots > 0 && r.Shared:
-		return q, badLockRequest("write slots for at most so many holders, or shared for any number", "slots and shared exclude each other")
+		return q, badLockRequest("use slots to limit the number of holders, or shared to allow any number", "slots and shared cannot be used together")
 	case q.sharing != nil && q.atLeast > 0:
 		return q, sharedAtLeastProblem()
 	}
@@ -76,7 +75,7 @@ func parseLockRequest(r api.LockRequest, wait time.Duration) (lockRequest, error
 
 // sharedAtLeastProblem returns the error for a minimum hold time on a shared lock or semaphore.
 func sharedAtLeastProblem() error {
-	return badLockRequest("leave out at_least_ms, or slots and shared", "only an exclusive lock can be kept after its holder has ended")
+	return badLockRequest("leave out at_least_ms, or slots and shared", "only an exclusive lock can have a minimum hold time")
 }
 
 // sanitizeCommand strips control characters from a command name and truncates it to

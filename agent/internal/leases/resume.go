@@ -112,14 +112,14 @@ func (t *Table) resume(ctx context.Context, name, id string, u access.User) erro
 	}
 	l.DisableAutoRenew()
 	shared := l.AtLeast(0) != nil // sends no request, and fails only for a shared lock
-	t.trackLease(id, &liveLease{Lock: l, user: u, ttl: l.TTL(), shared: shared, unwatch: func() {}})
+	t.trackLease(id, &liveLease{Lock: l, user: u, ttl: l.TTL(), shared: shared, unwatch: func() {}, outcome: new(outcome)})
 	t.logger.Debug("lease resumed", "lock", name, "fence", l.Fence())
 	return nil
 }
 
 func notResumedProblem(name string) error {
 	return api.KindLockLost.Problem(fmt.Sprintf("the lease of lock %q cannot be resumed: it has ended, or belongs to another user", name),
-		"stop the work that needs the lock, and acquire it again; resume a lease before its deadline, as the same user, and at the unix socket if it came from there")
+		"stop the work that needs the lock, and acquire it again; resume a lease before its deadline, as the same user, and over the unix socket if you acquired it there")
 }
 
 // awaitRenewal blocks a long-polling renewal request until the renewal is due. It returns when a

@@ -1,0 +1,104 @@
+package agent_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+const expiredSeries = `peer_lock_lost_total{reason="expired"}`
+
+// Redis goes down under two jobs. One finishes by itself and raises no alert. The other has to stop,
+// which shows in the event, the log and the shipped alert.
+func TestOutageRaisesLockLost(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	redis := testredis.StartAny(t)
+	a := start(t, func(c *agent.Config) {
+		c.Redis.URL = "redis://" + redis.Addr()
+		c.Seams.Logger = hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: t.Output()})
+	})
+	c := client(t, a)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	get := func(path string) string {
+		body, err := c.Raw(ctx, "GET", path, nil, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(body)
+	}
+	lossesAfter := func(name string, want api.EventType) float64 {
+		for e, err := range c.Events(ctx, api.EventID{}) {
+			if err != nil {
+				t.Fatalf("no event %s for %s: %v", want, name, err)
+			}
+			if e.Type == want && e.Lock.Name == name {
+				break
+			}
+		}
+		return metricValue(t, get("/metrics"), expiredSeries)
+	}
+
+	var afterFinish float64
+	err := c.Do(ctx, "stopped", api.LockOptions{}, func(job context.Context, _ uint64) error {
+		_ = c.Do(ctx, "finished", api.LockOptions{}, func(context.Context, uint64) error { // its release fails
+			redis.Cut()
+			return nil
+		})
+		afterFinish = lossesAfter("finished", "lock_released")
+		<-job.Done()
+		return nil
+	})
+	if err == nil {
+		t.Fatal("Do reported no loss")
+	}
+	afterStop := lossesAfter("stopped", "lock_lost")
+	if log := get("/v1/logs"); strings.Count(log, "lock lost") != 1 || !strings.Contains(log, "lock=stopped") {
+		t.Errorf("want one loss in the log, got %s", log)
+	}
+	checkLockLostAlert(t, afterFinish, afterStop)
+}
+
+// checkLockLostAlert checks that PeerLockLost is silent when the counter reaches the value quiet, and
+// fires when it reaches firing.
+func checkLockLostAlert(t *testing.T, quiet, firing float64) {
+	promtool, err := exec.LookPath("promtool")
+	if err != nil {
+		testenv.Unavailable(t, "promtool", "no promtool on the PATH: the alert is not checked")
+	}
+	rules, err := filepath.Abs("../cmd/peer/examples/prometheus/alerts.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(t.TempDir(), "test.yml")
+	test := fmt.Appendf(nil, `
+rule_files: [%q]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: '%s', values: 0 %v %v}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="PeerLockLost"})', eval_time: 1m}
+      - {expr: 'count(ALERTS{alertname="PeerLockLost", alertstate="firing"})', eval_time: 2m, exp_samples: [{labels: '{}', value: 1}]}
+`, rules, expiredSeries, quiet, firing)
+	if err := os.WriteFile(file, test, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.Command(promtool, "test", "rules", file).CombinedOutput(); err != nil {
+		t.Errorf("promtool: %v\n%s", err, out)
+	}
+}
