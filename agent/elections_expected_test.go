@@ -89,7 +89,7 @@ func TestShardsAreExpectedUntilForgotten(t *testing.T) {
 		waitForValue(w, 0, "", problems)
 		requireKind(w, n.Client().ForgetHistory(w.Context(), "mail"), api.KindNoLock)
 		h, err := n.Client().History(w.Context(), api.HistoryQuery{Name: "mail"})
-		if err != nil || len(h.Runs) != 2 || h.Runs[0].Node != "p0" || h.Runs[0].Reason != "this candidate ends" || strings.Contains(metrics(), `name="mail"`) {
+		if err != nil || len(h.Runs) != 2 || h.Runs[0].Node != "p0" || h.Runs[0].Reason != "this candidate is shutting down" || strings.Contains(metrics(), `name="mail"`) {
 			w.Errorf("the metrics have the name, or its runs are wrong: %+v, %v", h, err)
 		}
 

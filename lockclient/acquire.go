@@ -244,7 +244,7 @@ var (
 	// caller that asks again gets the lock, or its old place in the queue.
 	errLateGrant = fmt.Errorf("the grant did not arrive in time: %w", context.DeadlineExceeded)
 	// errNoExpiry is passed to OnRetry while the key of the awaited lock has no expiry.
-	errNoExpiry = errors.New("the lock's key has lost its expiry, so a dead holder keeps it: release it by force if that is so")
+	errNoExpiry = errors.New("the lock's key has lost its expiry, so it will never be freed automatically: if its holder has died, release it by force")
 )
 
 // acceptGrant turns the grant g into a Lock and starts renewing it. Redis granted the lock for the

@@ -154,7 +154,7 @@ func (c Config) validate() error {
 		errs = append(errs, errors.New("no redis url: "+naming.Choose("set Config.URL to", "give")+" one such as redis://127.0.0.1:6379"))
 	}
 	if c.Redis != nil && (c.URL+c.Username+c.ServerName != "" || c.TLS != nil || c.Dial != nil || c.files.Paths != backend.Paths{}) {
-		errs = append(errs, errors.New("a Redis client is given, and also a URL, credentials, TLS or Dial: set these in that client"))
+		errs = append(errs, errors.New("Config.Redis cannot be combined with a URL, credentials, TLS or Dial: set these in that client"))
 	}
 	if strings.ContainsFunc(c.Prefix, func(r rune) bool { return r <= ' ' || r == 0x7f || strings.ContainsRune("{|}", r) }) {
 		errs = append(errs, fmt.Errorf("prefix %q: braces, bars, spaces and control characters are not allowed in it", c.Prefix))

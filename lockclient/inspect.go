@@ -147,7 +147,7 @@ func (c *Client) scanNames(ctx context.Context, after string) (names []string, s
 	}
 	for keys, err := range c.store.Scan(ctx, c.cfg.Prefix, pattern) {
 		if err != nil && scanned > 0 && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return nil, 0, fmt.Errorf("%w after about %d keys: a list looks at all keys of the database, "+
+			return nil, 0, fmt.Errorf("%w after about %d keys: listing locks scans all keys of the database, "+
 				"so ask for one lock by its name, or give the locks a database of their own", err, scanned)
 		}
 		if err != nil {

@@ -149,12 +149,12 @@ func (rn *renewer) replicate(ctx context.Context, l *Lock) error {
 		sent := lease.Now()
 		r, n := rn.c.store.Replicate(ctx, backend.Command(l.req.Renew(l.sharedValue)), want, min(time.Until(end), maxReplicaWait))
 		if err := outcomeErr(r); isNotHeld(err) {
-			return fmt.Errorf("%w: the grant is gone", ErrNotReplicated)
+			return fmt.Errorf("%w: Redis no longer has the lock", ErrNotReplicated)
 		} else if err != nil {
 			return err
 		}
 		if !l.updateLease(func(h *lease.Holder) { h.Extend(sent.Add(r.Delay)) }) {
-			return fmt.Errorf("%w: the grant is gone", ErrNotReplicated)
+			return fmt.Errorf("%w: Redis no longer has the lock", ErrNotReplicated)
 		}
 		if n >= want {
 			return nil

@@ -49,7 +49,7 @@ type Publisher interface {
 }
 
 // ErrSlotsDiffer means that a Publisher has refused an entry because of its number of slots.
-var ErrSlotsDiffer = errors.New("the other holders state another number of slots")
+var ErrSlotsDiffer = errors.New("the other holders use a different number of slots")
 
 // An Announcer announces a candidate by gossip, and provides a view of the other candidates.
 // *api.Campaign implements it.

@@ -12,7 +12,7 @@ import (
 )
 
 // SlotsAdvice is the advice that is shown with a *lockclient.SlotsError.
-const SlotsAdvice = "ask for the same everywhere; to change it, first let all holders and waiters end, or use another name"
+const SlotsAdvice = "use the same number of slots everywhere; to change it, first stop all holders and waiters, or use another lock name"
 
 // TrimOperation returns an error of lockclient without the name of the operation.
 func TrimOperation(err error) error {

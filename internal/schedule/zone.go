@@ -18,7 +18,7 @@ func cutZone(text string) (zone *time.Location, rest string, err error) {
 	}
 	zone, err = time.LoadLocation(strings.Trim(name, `"'`))
 	if err != nil {
-		return nil, "", fmt.Errorf("%w: want a name such as Europe/Berlin, and tzdata installed", err)
+		return nil, "", fmt.Errorf("%w: want a name such as Europe/Berlin; also check that tzdata is installed", err)
 	}
 	return zone, rest, nil
 }

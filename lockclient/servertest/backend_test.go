@@ -471,7 +471,7 @@ func TestTLSFiles(t *testing.T) {
 	}
 	for want, cfg := range map[string]lockclient.Config{
 		"write rediss://":     {URL: "redis://" + addr, CAFile: cert},
-		"go together":         {URL: "rediss://" + addr, CertFile: cert},
+		"set together":        {URL: "rediss://" + addr, CertFile: cert},
 		"no such file":        {URL: "rediss://" + addr, CAFile: filepath.Join(dir, "none.pem")},
 		"no certificate":      {URL: "rediss://" + addr, CAFile: key},
 		"open to other users": {URL: "rediss://" + addr, CertFile: cert, KeyFile: open},

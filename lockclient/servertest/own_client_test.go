@@ -135,7 +135,7 @@ func TestOwnClientIsChecked(t *testing.T) {
 	defer ring.Close()
 	for want, cfg := range map[string]lockclient.Config{
 		"<nil>":       {Redis: rdb},
-		"also a URL":  {Redis: rdb, URL: "redis://a"},
+		"with a URL":  {Redis: rdb, URL: "redis://a"},
 		"credentials": {Redis: rdb, PasswordFile: "x"},
 		"Dial":        {Redis: rdb, Dial: (&net.Dialer{}).DialContext},
 		"redis.Ring":  {Redis: ring},

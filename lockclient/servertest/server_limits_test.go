@@ -83,7 +83,7 @@ func TestTooManyClients(t *testing.T) {
 func TestNoSuchDatabase(t *testing.T) {
 	t.Parallel()
 	s := locktest.StartRedis(t)
-	refusedWith(t, s.Client(t, func(cfg *lockclient.Config) { cfg.URL += "/99" }), lockclient.CauseDatabase, "no database of this number", "redis url")
+	refusedWith(t, s.Client(t, func(cfg *lockclient.Config) { cfg.URL += "/99" }), lockclient.CauseDatabase, "no database with this number", "redis url")
 }
 
 // What another program has put where a lock belongs is told at once, to newcomers

@@ -13,10 +13,10 @@ func FromLockEvent(e lockclient.Event, node string) api.Event {
 	out := api.Event{Type: api.EventType(e.Type), At: e.At}
 	switch e.Type {
 	case lockclient.RedisUp:
-		out.Text = "Redis answers"
+		out.Text = "Redis is reachable"
 		return out
 	case lockclient.RedisDown:
-		out.Text = "Redis does not answer: " + e.Reason
+		out.Text = "Redis is unavailable: " + e.Reason
 		return out
 	}
 	out.Lock = &api.EventLock{Name: e.Name, Node: node, Fence: e.Fence}

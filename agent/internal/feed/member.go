@@ -41,7 +41,7 @@ func FromClusterEvent(e cluster.Event) api.Event {
 	case cluster.Forgot:
 		out.Text = m.Name + " was forgotten"
 	case cluster.Stalled:
-		out.Text = fmt.Sprintf("%s was held up for %s", m.Name, e.Took.Round(100*time.Millisecond))
+		out.Text = fmt.Sprintf("%s was stalled for %s", m.Name, e.Took.Round(100*time.Millisecond))
 	case cluster.Called:
 		out.User = &api.UserEvent{ID: fmt.Sprintf("%s.%d", cmp.Or(e.Call.From, m.Instance), e.Call.Number), Name: e.Call.Name, Payload: e.Call.Payload, AgeMS: e.Call.Age.Milliseconds(), WaitMS: e.Call.WaitMS}
 		out.Text = strings.TrimSuffix(fmt.Sprintf("%s sent %s: %s", m.Name, e.Call.Name, e.Call.Payload), ": ")
@@ -67,9 +67,9 @@ func describeChanges(before, after cluster.Member) (changed []api.Changed, text 
 	wasConflict := before.Cause == cluster.CauseConflict
 	isConflict := after.Cause == cluster.CauseConflict
 	if before.Shadowed != after.Shadowed || wasConflict != isConflict {
-		now := "the only live member of its name"
+		now := "its name conflict is resolved"
 		if isConflict {
-			now = "one of several live members of its name"
+			now = "another live member has the same name"
 		}
 		add(api.ChangedConflict, now)
 	}
@@ -132,7 +132,7 @@ func tagChanges(a, b map[string]string) (out []string) {
 	}
 	for _, k := range slices.Sorted(maps.Keys(a)) {
 		if _, has := b[k]; !has {
-			out = append(out, "no tag "+k)
+			out = append(out, "removed tag "+k)
 		}
 	}
 	return out
@@ -158,11 +158,11 @@ func serviceChanges(a, b []cluster.Service) (out []string) {
 		case old.Draining != s.Draining && s.Draining:
 			out = append(out, describe.WithDrainReason(name+" is draining", s.DrainReason))
 		case old.Draining != s.Draining && s.Health == string(api.HealthCritical):
-			out = append(out, name+" is not draining any more, and "+s.Health)
+			out = append(out, name+" is no longer draining, but is "+s.Health)
 		case old.Draining != s.Draining:
 			out = append(out, name+" is back in rotation")
 		case old.Health != s.Health:
-			out = append(out, name+" is "+cmp.Or(s.Health, "not checked any more"))
+			out = append(out, name+" is "+cmp.Or(s.Health, "no longer checked"))
 		default:
 			out = append(out, name)
 		}

@@ -30,22 +30,22 @@ func TestWhatChanged(t *testing.T) {
 		{func(*cluster.Member) {}, "[] "},
 		{func(m *cluster.Member) { m.Addr = netip.MustParseAddrPort("10.0.0.3:7946") }, "[addr] b changed: address 10.0.0.3:7946"},
 		{func(m *cluster.Member) { m.Version = "1.1.0" }, "[version] b changed: version 1.1.0"},
-		{func(m *cluster.Member) { m.Tags = map[string]string{"role": "web", "rack": "1"} }, "[tags] b changed: tag rack=1, tag role=web, no tag zone"},
+		{func(m *cluster.Member) { m.Tags = map[string]string{"role": "web", "rack": "1"} }, "[tags] b changed: tag rack=1, tag role=web, removed tag zone"},
 		{func(m *cluster.Member) { m.Services = nil }, "[services] b changed: service api was removed, service web was removed"},
 		{func(m *cluster.Member) {
 			m.Services = []cluster.Service{{Name: "api", Draining: true}, {Name: "db"}, {Name: "web", Health: "critical"}}
 		}, "[services] b changed: service api is draining, new service db, service web is critical"},
-		{func(m *cluster.Member) { m.Services = []cluster.Service{{Name: "api"}, {Name: "web"}} }, "[services] b changed: service web is not checked any more"},
+		{func(m *cluster.Member) { m.Services = []cluster.Service{{Name: "api"}, {Name: "web"}} }, "[services] b changed: service web is no longer checked"},
 		{func(m *cluster.Member) {
 			m.Cause = cluster.CauseConflict
 			m.Shadowed = true
-		}, "[conflict] b changed: one of several live members of its name"},
+		}, "[conflict] b changed: another live member has the same name"},
 		{func(m *cluster.Member) { m.Cause = cluster.CauseUnreachable }, "[] "}, // only the cause changes
 		{func(m *cluster.Member) {
 			m.Version = "1.1.0"
 			m.Tags = nil
 			m.Services = []cluster.Service{{Name: "api", Port: 1}}
-		}, "[version tags services] b changed: version 1.1.0, no tag role, no tag zone, service api and 1 more"},
+		}, "[version tags services] b changed: version 1.1.0, removed tag role, removed tag zone, service api and 1 more"},
 	} {
 		m := was
 		tt.edit(&m)

@@ -59,12 +59,12 @@ func TestHandoverWithoutAgent(t *testing.T) {
 	e.assertRefused(e.handover("", "work"), "nobody leads work", term{})
 	a := e.plainCandidate("a").start()
 	leader := e.awaitRunningOn(0, "a", term{})
-	e.assertRefused(e.handover("", "work"), "no standby waits", leader)
+	e.assertRefused(e.handover("", "work"), "no standby is waiting", leader)
 	e.plainCandidate("b").start()
 	e.awaitStandbys(1)
 	c := e.plainCandidate("c").start()
 	e.awaitStandbys(2)
-	e.assertRefused(e.handover("", "work", "--to=d"), "d does not wait", leader)
+	e.assertRefused(e.handover("", "work", "--to=d"), "d is not a standby", leader)
 	if p := e.handover("", "work", "--to=a"); p.run() != exit.OK || !strings.HasPrefix(p.out.String(), "a leads work already") || !isRunning(leader.pid) {
 		t.Errorf("to the leader itself: %s%s", &p.out, &p.errOut)
 	}
@@ -161,7 +161,7 @@ func TestPriority(t *testing.T) {
 	if took := time.Since(started); took < rules.PreemptAfter {
 		t.Errorf("the leader was preempted after %v", took)
 	}
-	if !a.stderrContains("b waits with the priority 5")() || ahead.stderrContains("elected")() {
+	if !a.stderrContains("b is waiting with priority 5")() || ahead.stderrContains("elected")() {
 		t.Errorf("the leader says\n%sand the standby with the same priority\n%s", &a.errOut, &ahead.errOut)
 	}
 	e.awaitStandbys(2)

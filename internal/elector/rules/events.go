@@ -209,7 +209,7 @@ func (m *StateMachine) handleFailedWorker(shard int, runTime time.Duration, reas
 		m.restartWorker(shard, reason)
 	default:
 		s.pauseAfterRelease = m.pauseAfterFailures(streak)
-		m.notifyf(shard, "%s again; leaving it to others, or retrying in %v", reason, roundPause(s.pauseAfterRelease))
+		m.notifyf(shard, "%s again; letting another candidate take over, or retrying in %v", reason, roundPause(s.pauseAfterRelease))
 	}
 }
 

@@ -282,7 +282,7 @@ func (m *StateMachine) notifyAgentChange() {
 	case !c.agentUnavailable():
 		text = "the agent announces this candidate again"
 	case c.agentMayRestart && !m.reachedOrWakeAt(c.agentLostAt.Add(AgentRestartGrace)):
-		text = fmt.Sprintf("the agent is away; that counts as a drain if it lasts for %v", AgentRestartGrace)
+		text = fmt.Sprintf("the agent is down; this host will count as drained after %v", AgentRestartGrace)
 	default:
 		text = "the agent does not announce this candidate, retrying: " + c.agentError
 	}

@@ -124,7 +124,7 @@ func TestAgentAbsenceIsToldOnce(t *testing.T) {
 		want       string
 	}{
 		{0, "", false, ""},
-		{time.Second, "EOF", true, "the agent is away; that counts as a drain if it lasts for 10s"},
+		{time.Second, "EOF", true, "the agent is down; this host will count as drained after 10s"},
 		{2 * time.Second, "no such socket", true, ""},
 		{3 * time.Second, "", false, "the agent announces this candidate again"},
 		{4 * time.Second, "", false, ""},

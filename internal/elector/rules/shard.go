@@ -215,7 +215,7 @@ func (m *StateMachine) stepRunning(i int) {
 		s.phase = stopping
 		return
 	case m.leaving:
-		m.giveUpShard(i, "this candidate ends")
+		m.giveUpShard(i, "this candidate is shutting down")
 		return
 	case m.admission.conflict != "" && m.enabled(ruleShardCount):
 		m.giveUpShard(i, m.admission.conflict)

@@ -89,7 +89,7 @@ func (m *StateMachine) yieldReason(shard int, q Queue) string {
 		waiterOnRoster := slices.ContainsFunc(q.Roster.Holds(), func(entry api.LockHold) bool { return entry.Node == w.Node && entry.PID == w.PID })
 		allowed := waiterOnRoster || !damped
 		if better && published && allowed && m.enabled(ruleYieldToBetter) {
-			return fmt.Sprintf("%s, and %s waits", own.reason, w.Node)
+			return fmt.Sprintf("%s, and %s is waiting", own.reason, w.Node)
 		}
 		if m.isLeaderElection() {
 			if reason := m.requestedYieldReason(w, eligibility <= own.Eligibility, q); reason != "" {
@@ -112,9 +112,9 @@ func plannedYieldReason(shard int, own assessment, owner api.Candidate, ownerEli
 	onTrial := owner.State != nil && owner.State.Trial != nil && *owner.State.Trial == shard
 	switch {
 	case onTrial:
-		return fmt.Sprintf("%s has failed before, and tries this shard", owner.Node)
+		return fmt.Sprintf("%s failed earlier and gets this shard as a trial", owner.Node)
 	case ownerEligibility < own.Eligibility:
-		return fmt.Sprintf("%s, and %s waits", own.reason, owner.Node)
+		return fmt.Sprintf("%s, and %s is waiting", own.reason, owner.Node)
 	case ownerEligibility == own.Eligibility:
 		return fmt.Sprintf("%s gets it, to spread the shards evenly", owner.Node)
 	}
@@ -139,7 +139,7 @@ func (m *StateMachine) requestedYieldReason(w api.LockWaiter, noWorse bool, q Qu
 	// A leader whose worker has not started loses nothing by yielding at once.
 	mayPreempt := s.phase == granted || m.now.Sub(m.requestFirstSeen[requestFence]) >= PreemptAfter
 	if priority > m.cfg.Priority && mayPreempt {
-		return fmt.Sprintf("%s waits with the priority %d", w.Node, priority)
+		return fmt.Sprintf("%s is waiting with priority %d", w.Node, priority)
 	}
 	return ""
 }

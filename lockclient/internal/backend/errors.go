@@ -104,6 +104,7 @@ func classifyError(addr string, err error) error {
 	switch {
 	case neterr.Refused(err):
 		e.Cause = CauseRefused
+		e.text = "nothing is listening on that address"
 		e.Fix = "is redis-server running there?"
 		e.notExecuted = true
 	case errors.Is(err, os.ErrNotExist):
@@ -125,7 +126,7 @@ func classifyError(addr string, err error) error {
 		e.notExecuted = true
 	case isBroken(err):
 		e.Cause = CauseCut
-		e.Fix = "Redis or something between closed the connection"
+		e.Fix = "Redis or a proxy closed the connection"
 		e.broken = !e.notExecuted
 	}
 	return e
@@ -168,7 +169,7 @@ func (d *dialError) classify() error {
 		e.Action = Final
 		e.Fix = "set " + naming.Choose("Config.ServerName", "redis.tls.server_name") + " to a name in the certificate"
 	case e.Cause == CauseCut: // a full Redis cannot say so before the handshake
-		e.Fix = "Redis does that when it has too many clients: check maxclients, and that it speaks TLS there"
+		e.Fix = "Redis may have too many clients: check maxclients, and that it speaks TLS on that port"
 	case e.Cause == CauseOther:
 		e.Cause = CauseTLS
 		e.Action = Final

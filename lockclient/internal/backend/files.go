@@ -56,9 +56,9 @@ func (f *Files) load(hasTLS bool) error {
 	case f.loaded:
 		return nil
 	case !hasTLS && p.CA+p.Cert+p.Key != "":
-		return errors.New(naming.Choose("Config.CAFile, CertFile or KeyFile", "files for redis tls") + " are given, but the url does not ask for it: write rediss:// in it")
+		return errors.New(naming.Choose("Config.CAFile, CertFile or KeyFile", "files for redis tls") + " are given, but the url does not enable TLS: write rediss:// in it")
 	case (p.Cert == "") != (p.Key == ""):
-		return errors.New("redis tls: " + naming.Choose("Config.CertFile and KeyFile", "a certificate and its key") + " go together")
+		return errors.New("redis tls: " + naming.Choose("Config.CertFile and KeyFile", "a certificate and its key") + " must be set together")
 	}
 	err := f.readInto(&f.last, func(path string) bool { return path != "" })
 	f.loaded = err == nil

@@ -31,12 +31,12 @@ const (
 	unneededPasswordFix = "this Redis has no password set: remove it from the settings"
 	rightsFix           = "give its ACL user the rights that the lock needs: `peer help security` lists them"
 	primaryFix          = "connect to the primary, not to a replica"
-	proxyFix            = "connect to Redis itself: a proxy between must pass scripts, PUBLISH and SUBSCRIBE"
+	proxyFix            = "connect to Redis itself, or use a proxy that forwards scripts, PUBLISH and SUBSCRIBE"
 	refusedInScript     = "it refuses a command inside a script"
-	unnamedRight        = "its user lacks a right"
+	unnamedRight        = "the Redis user lacks a permission"
 	scriptFix           = "locks need that command: use a Redis 6 or later, or a Valkey, that has not disabled it; `peer help redis` lists hosted services"
 	movingText          = "the Cluster is moving the lock to another node"
-	movingFix           = "wait until its slot has moved; held locks stay"
+	movingFix           = "wait until its slot has moved; held locks stay valid"
 	unservedText        = "the Cluster does not serve all its slots"
 	unservedFix         = "see CLUSTER INFO there"
 )
@@ -54,7 +54,7 @@ type replyRule struct {
 // options that take the password. After any other reply the action is
 // NeedsOperator, and the command may have run in part.
 var replyRules = []replyRule{
-	{"NOSCRIPT", LoadScript, CauseOther, "it does not keep the scripts that it is sent", proxyFix},
+	{"NOSCRIPT", LoadScript, CauseOther, "it does not cache Lua scripts", proxyFix},
 
 	{"MOVED", Redirect, CauseOther, movingText, movingFix},
 	{"ASK ", Redirect, CauseOther, movingText, movingFix},
@@ -69,34 +69,34 @@ var replyRules = []replyRule{
 	{"Lua script attempted to access a non local key", Retry, CauseOther, movingText, movingFix},
 	{"CLUSTERDOWN", Retry, CauseOther, unservedText, unservedFix},
 	{"ERR Script attempted to execute a write command while the cluster is down", Retry, CauseOther, unservedText, unservedFix},
-	{"LOADING", Retry, CauseLoading, "it is reading its data", "wait until this Redis has read its data"},
+	{"LOADING", Retry, CauseLoading, "it is still loading its data", "wait until Redis has finished loading"},
 	{"BUSY", Retry, CauseOther, "it is busy with another program's script", "wait, or send it SCRIPT KILL"},
-	{"NOREPLICAS", Retry, CauseReadOnly, "it takes no writes with so few replicas", "this Redis has too few replicas to accept writes"},
+	{"NOREPLICAS", Retry, CauseReadOnly, "it is refusing writes", "this Redis has too few replicas to accept writes"},
 	{"IDONTKNOW", Retry, CauseOther, "it does not know the primary yet", "wait"},
 	{"no upstream host", Retry, CauseOther, "it is a proxy that cannot reach its Redis", "wait for the failover, or see the proxy's log"},
 
-	{"MISCONF", NeedsOperator, CauseReadOnly, "it takes no writes, because it cannot save them", "this Redis cannot save to its disk: see its log"},
+	{"MISCONF", NeedsOperator, CauseReadOnly, "it is refusing writes because it cannot save them", "this Redis cannot save to its disk: see its log"},
 	{"OOM", NeedsOperator, CauseMemory, "its memory is full", "raise maxmemory, or free memory"},
-	{"ERR max number of clients", NeedsOperator, CauseClients, "it has as many clients as it takes", "raise maxclients there, or close unused connections"},
-	{"ERR No such master", NeedsOperator, CauseOther, "it knows no primary of this name", "check the name in the redis url"},
+	{"ERR max number of clients", NeedsOperator, CauseClients, "it has reached its connection limit", "raise maxclients there, or close unused connections"},
+	{"ERR No such master", NeedsOperator, CauseOther, "it knows no primary with this name", "check the name in the redis url"},
 
 	{"WRONGPASS", Final, CausePassword, "it does not accept this user and password", "check the user name, and %s"},
-	{"NOAUTH", Final, CausePassword, "it was sent no password", passwordFix},
-	{"ERR Protocol error: unauthenticated", Final, CausePassword, "it was sent no password", passwordFix},
-	{"ERR AUTH", Final, CausePassword, "it was sent a password and has none", unneededPasswordFix},
-	{"ERR Client sent AUTH", Final, CausePassword, "it was sent a password and has none", unneededPasswordFix},
+	{"NOAUTH", Final, CausePassword, "no password was sent", passwordFix},
+	{"ERR Protocol error: unauthenticated", Final, CausePassword, "no password was sent", passwordFix},
+	{"ERR AUTH", Final, CausePassword, "a password was sent, but none is required", unneededPasswordFix},
+	{"ERR Client sent AUTH", Final, CausePassword, "a password was sent, but none is required", unneededPasswordFix},
 	{"ERR invalid password", Final, CausePassword, "it does not accept this password", "check %s"},
-	{"DENIED", Final, CausePassword, "it has no password, so it is in protected mode and serves its own host only", "set a password there (requirepass), or protected-mode no in a network that you trust"},
-	{"NOPERM", Final, CausePermission, "its user may not do this", rightsFix}, // describeMissingRight refines the text
-	{"ERR ACL failure in script", Final, CausePermission, "its user may not do this", rightsFix},
-	{"ERR The user executing the script can't", Final, CausePermission, "its user may not do this", rightsFix},
-	{"The user executing the script can't", Final, CausePermission, "its user may not do this", rightsFix},
-	{"WRONGTYPE", Final, CauseWrongType, "another program's value is where a lock belongs", "change the prefix, or delete the key"},
-	{"ERR DB index is out of range", Final, CauseDatabase, "it has no database of this number", "change the number at the end of the redis url: `CONFIG GET databases` says how many there are"},
-	{"ERR invalid DB index", Final, CauseDatabase, "it has no database of this number", "change the number at the end of the redis url"},
+	{"DENIED", Final, CausePassword, "it has no password, so it is in protected mode and accepts only local connections", "set a password there (requirepass), or protected-mode no in a network that you trust"},
+	{"NOPERM", Final, CausePermission, "the Redis user may not run this command", rightsFix}, // describeMissingRight refines the text
+	{"ERR ACL failure in script", Final, CausePermission, "the Redis user may not run this command", rightsFix},
+	{"ERR The user executing the script can't", Final, CausePermission, "the Redis user may not run this command", rightsFix},
+	{"The user executing the script can't", Final, CausePermission, "the Redis user may not run this command", rightsFix},
+	{"WRONGTYPE", Final, CauseWrongType, "the lock's key holds another program's value", "change the prefix, or delete the key"},
+	{"ERR DB index is out of range", Final, CauseDatabase, "it has no database with this number", "change the number at the end of the redis url: `CONFIG GET databases` says how many there are"},
+	{"ERR invalid DB index", Final, CauseDatabase, "it has no database with this number", "change the number at the end of the redis url"},
 	{"ERR SELECT is not allowed in cluster mode", Final, CauseDatabase, "it is a Cluster, which has no databases", "write redis+cluster:// in the redis url, and no number at its end"},
 	{"ERR This instance has cluster support disabled", Final, CauseCommand, "it is not a Cluster", "write redis:// instead of redis+cluster:// in the redis url"},
-	{"CROSSSLOT", Final, CauseCommand, "it does not keep the keys of a lock in one slot", "let it hash only what is between { and } in a key"},
+	{"CROSSSLOT", Final, CauseCommand, "it does not keep the keys of a lock in one slot", "configure it to hash only the part of a key between { and }"},
 	{"ERR unknown command", Final, CauseCommand, "it does not know the command %s", proxyFix},
 	{"ERR unsupported command", Final, CauseCommand, "it does not know the command %s", proxyFix},
 	{"ERR Unknown Redis command called from", Final, CauseCommand, refusedInScript, scriptFix},

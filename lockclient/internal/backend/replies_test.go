@@ -16,9 +16,9 @@ func TestRefusalWords(t *testing.T) {
 		cause string
 		text  string
 	}{
-		{"WRONGTYPE Operation against a key holding the wrong kind of value", CauseWrongType, "another program's value is where a lock belongs"},
-		{"WRONGTYPE Operation against a key holding the wrong kind of value script: " + sha + ", on @user_script:115.", CauseWrongType, "another program's value is where a lock belongs"},
-		{"ERR Error running script (call to f_" + sha + "): @user_script:115: WRONGTYPE Operation against a key holding the wrong kind of value", CauseWrongType, "another program's value is where a lock belongs"},
+		{"WRONGTYPE Operation against a key holding the wrong kind of value", CauseWrongType, "the lock's key holds another program's value"},
+		{"WRONGTYPE Operation against a key holding the wrong kind of value script: " + sha + ", on @user_script:115.", CauseWrongType, "the lock's key holds another program's value"},
+		{"ERR Error running script (call to f_" + sha + "): @user_script:115: WRONGTYPE Operation against a key holding the wrong kind of value", CauseWrongType, "the lock's key holds another program's value"},
 		{"ERR Error running script (call to f_" + sha + "): @user_script:7: @user_script: 7: -OOM command not allowed when used memory > 'maxmemory'.", CauseMemory, "its memory is full"},
 		{"OOM command not allowed when used memory > 'maxmemory'. script: " + sha + ", on @user_script:3.", CauseMemory, "its memory is full"},
 		{"READONLY You can't write against a read only replica. script: " + sha + ", on @user_script:3.", CauseReadOnly, "it is a replica and takes no writes"},
@@ -27,10 +27,10 @@ func TestRefusalWords(t *testing.T) {
 		{"NOPERM No permissions to access a key", CausePermission, "its user may not use the keys of the lock (~PREFIX*)"},
 		{"NOPERM this user has no permissions to access one of the channels used as arguments", CausePermission, "its user may not use the channels of the lock (&PREFIX*)"},
 		{"ERR ACL failure in script: User peer has no permissions to run the 'getset' command script: " + sha + ", on @user_script:9.", CausePermission, "its user may not run GETSET (+getset)"},
-		{"ERR The user executing the script can't run this command or subcommand", CausePermission, "its user lacks a right"},
+		{"ERR The user executing the script can't run this command or subcommand", CausePermission, "the Redis user lacks a permission"},
 		{"ERR Error running script (call to f_" + sha + "): @user_script:5: The user executing the script can't access at least one of the keys mentioned in the command arguments", CausePermission, "its user may not use the keys of the lock (~PREFIX*)"},
-		{"ERR max number of clients reached", CauseClients, "it has as many clients as it takes"},
-		{"ERR DB index is out of range", CauseDatabase, "it has no database of this number"},
+		{"ERR max number of clients reached", CauseClients, "it has reached its connection limit"},
+		{"ERR DB index is out of range", CauseDatabase, "it has no database with this number"},
 		{"ERR unknown command 'SUBSCRIBE', with args beginning with: 'peer:process:a'", CauseCommand, "it does not know the command SUBSCRIBE"},
 		{"ERR unknown command `subscribe`, with args beginning with: `x`, ", CauseCommand, "it does not know the command SUBSCRIBE"},
 		{"ERR unknown command", CauseCommand, "it does not know the command that was sent"},

@@ -87,10 +87,10 @@ func clusterOf(rdb redis.UniversalClient) clusterClient {
 func checkUserClient(rdb redis.UniversalClient) error {
 	inner, isNil := unwrap(rdb)
 	if _, ring := inner.(*redis.Ring); ring {
-		return errors.New("a redis.Ring moves keys when a server fails, so two could hold a lock: use a Client, a failover client or a ClusterClient")
+		return errors.New("a redis.Ring moves keys when a server fails, so two clients could hold the same lock: use a Client, a failover client or a ClusterClient")
 	}
 	if isNil && !hasPipeline(rdb) {
-		return fmt.Errorf("the %T in Config.Redis is nil or wraps nil: create the client of go-redis first", rdb)
+		return fmt.Errorf("the %T in Config.Redis is nil or wraps nil: create the go-redis client first", rdb)
 	}
 	hidden := inner == nil && !isNil && clusterOf(rdb) == nil
 	if hidden && routesByKey(rdb) {
@@ -166,7 +166,7 @@ func (b *Backend) HookPrefix(ctx context.Context, prefix string) (added string, 
 		var ok bool
 		added, ok = strings.CutSuffix(arrived, cmds[i].Key)
 		if !ok {
-			return "", fmt.Errorf("a hook of Config.Redis turns the key %q into %q: let it only add a prefix", cmds[i].Key, arrived)
+			return "", fmt.Errorf("a hook of Config.Redis turns the key %q into %q: a hook may only add a prefix", cmds[i].Key, arrived)
 		}
 	}
 	return added, nil

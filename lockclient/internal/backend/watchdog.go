@@ -209,6 +209,6 @@ func (s *Server) markWritePause(err error, sent time.Time) {
 		e.Action = Retry
 		e.broken = true
 		e.text = "it answers pings, but has paused writes"
-		e.Fix = "wait for the end of its failover, or of CLIENT PAUSE"
+		e.Fix = "wait until the failover or CLIENT PAUSE has ended"
 	}
 }

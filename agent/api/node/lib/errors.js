@@ -50,11 +50,11 @@ function unavailable(endpoint, cause) {
   let type = "unreachable";
   let fix = "see `peer status`";
   if (/CERT|TLS|SSL|EPROTO|SIGNATURE/.test(code)) {
-    fix = "check that the agent has TLS, and name its CA in PEER_HTTP_CA_FILE";
+    fix = "check that the agent has TLS, and set PEER_HTTP_CA_FILE to its CA certificate";
   } else if (code === "EMFILE") {
     fix = "each waiting call needs a file descriptor: raise `ulimit -n`, or LimitNOFILE in the unit";
   } else if (syscall === "connect" || syscall === "getaddrinfo" || NOT_CONNECTED.includes(code)) {
-    fix = "start `peer agent`, or name its address in PEER_HTTP_ADDR";
+    fix = "start `peer agent`, or set PEER_HTTP_ADDR to its address";
   } else {
     type = { ECONNRESET: "cut", EPIPE: "cut", ETIMEDOUT: "timeout" }[code] ?? "bad-answer";
   }

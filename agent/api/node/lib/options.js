@@ -48,7 +48,7 @@ function signalIn(options) {
 function optionsAndWork(call, [first = {}, second, extra], ...keys) {
   if (extra !== undefined) warnIgnored(`${call} takes only a name, options and a function`);
   if (typeof first === "function") return [known(second, ...keys), first];
-  if (typeof second !== "function") throw new TypeError(`pass the work: agent.${call}(name, options, async (lock) => …)`);
+  if (typeof second !== "function") throw new TypeError(`pass a function: agent.${call}(name, options, async (lock) => …)`);
   return [only(first, ...keys), second];
 }
 

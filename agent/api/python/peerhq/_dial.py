@@ -120,7 +120,7 @@ class Dialer:
 
 def _fix(error: Exception) -> str:
     if isinstance(error, ssl.SSLError):
-        return "check that the agent has TLS, and name its CA in PEER_HTTP_CA_FILE"
+        return "check that the agent has TLS, and set PEER_HTTP_CA_FILE to its CA certificate"
     if isinstance(error, OSError) and error.errno == errno.EMFILE:
         return "each waiting call needs a file descriptor: raise `ulimit -n`, or LimitNOFILE in the unit"
-    return "start `peer agent`, or name its address in PEER_HTTP_ADDR"
+    return "start `peer agent`, or set PEER_HTTP_ADDR to its address"

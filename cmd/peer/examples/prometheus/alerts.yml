@@ -15,7 +15,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: {{ $value }} members are failed or have not come back."
+          summary: "Cluster {{ $labels.cluster }}: {{ $value }} members have failed or have not come back."
 
       # One suspect member is no split, but a third of all members is: a member that reaches both
       # sides keeps the others suspect instead of failed.
@@ -55,7 +55,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: {{ $value }} shards have no owner that works."
+          summary: "Cluster {{ $labels.cluster }}: {{ $value }} shards have no working owner."
 
       - alert: PeerRedisDown
         expr: peer_redis_up == 0
@@ -74,14 +74,14 @@ groups:
         expr: increase(peer_stall_seconds_total[15m]) > 5
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} was held up for {{ $value | humanizeDuration }} in 15 minutes."
+          summary: "{{ $labels.instance }} was stalled for {{ $value | humanizeDuration }} in 15 minutes."
 
       - alert: PeerReloadFailed
         expr: peer_config_last_reload_successful == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} runs with settings that are older than its files."
+          summary: "{{ $labels.instance }} failed to reload its settings and is still using the old ones."
 
       # The next three rules have no "for": the agent has waited already. An election that stands
       # still for lack of Redis is left to PeerRedisDown.
@@ -89,7 +89,7 @@ groups:
         expr: max by (cluster, name) (peer_run_problem{problem=~"stalled|failing|no_candidates"} unless on (instance) min_over_time(peer_redis_up[2m]) == 0) > 0
         labels: {severity: critical}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: the work of the election {{ $labels.name }} does not run."
+          summary: "Cluster {{ $labels.cluster }}: the election {{ $labels.name }} has stalled, so its work is not running."
 
       - alert: PeerJobFailed
         expr: max by (cluster, name) (peer_run_problem{problem="failed"}) > 0

@@ -104,7 +104,7 @@ tests:
         alertname: PeerMemberFailed
         exp_alerts:
           - exp_labels: {severity: warning, cluster: east}
-            exp_annotations: {summary: "Cluster east: 2 members are failed or have not come back."}
+            exp_annotations: {summary: "Cluster east: 2 members have failed or have not come back."}
       - {eval_time: 11m, alertname: PeerClusterSplit}
       - eval_time: 13m
         alertname: PeerClusterSplit
@@ -121,9 +121,9 @@ tests:
         alertname: PeerShardsUnowned
         exp_alerts:
           - exp_labels: {severity: critical, cluster: east}
-            exp_annotations: {summary: "Cluster east: 4 shards have no owner that works."}
+            exp_annotations: {summary: "Cluster east: 4 shards have no working owner."}
           - exp_labels: {severity: critical, cluster: loop}
-            exp_annotations: {summary: "Cluster loop: 1 shards have no owner that works."}
+            exp_annotations: {summary: "Cluster loop: 1 shards have no working owner."}
       - eval_time: 12m
         alertname: PeerRedisDown
         exp_alerts:
@@ -138,12 +138,12 @@ tests:
         alertname: PeerHostStalls
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: a was held up for 30s in 15 minutes.}
+            exp_annotations: {summary: a was stalled for 30s in 15 minutes.}
       - eval_time: 16m
         alertname: PeerReloadFailed
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: a runs with settings that are older than its files.}
+            exp_annotations: {summary: a failed to reload its settings and is still using the old ones.}
 
   - name: an election and two jobs have problems, beside a healthy weekly job
     interval: 1m
@@ -159,7 +159,7 @@ tests:
         alertname: PeerElectionDown
         exp_alerts:
           - exp_labels: {severity: critical, cluster: east, name: mail}
-            exp_annotations: {summary: "Cluster east: the work of the election mail does not run."}
+            exp_annotations: {summary: "Cluster east: the election mail has stalled, so its work is not running."}
       - eval_time: 5m
         alertname: PeerJobFailed
         exp_alerts:

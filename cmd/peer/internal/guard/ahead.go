@@ -74,7 +74,7 @@ type idleGuard struct {
 }
 
 // errNoGuard means that the guard ended before it started the command.
-var errNoGuard = errors.New("start the guard: it ended at once")
+var errNoGuard = errors.New("start the guard: it exited immediately")
 
 // startIdleGuard starts a guard process.
 func startIdleGuard(cfg Config) (*idleGuard, error) {

@@ -219,7 +219,7 @@ func TestLeftoverOfAnotherUser(t *testing.T) {
 		in.Close()
 		rest, _ := io.ReadAll(out)
 		_ = cmd.Wait()
-		if !strings.Contains(warning, "another user and cannot be stopped: it goes on even if the lock is lost") {
+		if !strings.Contains(warning, "another user and cannot be stopped: it will keep running even if the lock is lost") {
 			t.Errorf("%s: got %q, want a warning", jobs, warning)
 		}
 		if want := "last words\nended code=0 stopped=false defied=true err=<nil>\n"; string(rest) != want {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/elector/rules"
+	"github.com/peerhq/peer/internal/hint"
 )
 
 // electionState is a snapshot of an election's locks, on which decide bases its choice.
@@ -83,13 +84,13 @@ func (s electionState) bestStandby(to string) (api.LockWaiter, *Refusal) {
 	case len(eligible) > 0:
 		return slices.MaxFunc(eligible, func(a, b api.LockWaiter) int { return s.priority(a) - s.priority(b) }), nil
 	case firstRefusal != nil && to == "":
-		return api.LockWaiter{}, refuse("no eligible standby waits for %s; %v", s.name, firstRefusal)
+		return api.LockWaiter{}, refuse("no eligible standby is waiting for %s; %v", s.name, firstRefusal)
 	case firstRefusal != nil:
 		return api.LockWaiter{}, firstRefusal
 	case to != "":
-		return api.LockWaiter{}, refuse("%s does not wait for %s: `peer locks -o wide %s` lists the standbys", to, s.name, s.name)
+		return api.LockWaiter{}, refuse("%s is not a standby for %s: %s lists the standbys", to, s.name, hint.Command("peer locks -o wide %s", s.name))
 	}
-	return api.LockWaiter{}, refuse("no standby waits for %s: start `peer elect` on another host", s.name)
+	return api.LockWaiter{}, refuse("no standby is waiting for %s: start `peer elect` on another host", s.name)
 }
 
 var ineligibleReasons = map[rules.Eligibility]string{

@@ -16,6 +16,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/elector"
 	"github.com/peerhq/peer/internal/elector/rules"
+	"github.com/peerhq/peer/internal/hint"
 	"github.com/peerhq/peer/internal/retry"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -148,7 +149,7 @@ func (h handover) requestStepDown(ctx context.Context, before api.Lock, successo
 	}()
 	after, err := h.awaitSuccessor(ctx, before, successor, requestHold)
 	if err != nil {
-		return after, fmt.Errorf("%s was asked to hand %s over to %s: %w; `peer locks %s` shows who leads", before.Holder.Node, h.Name, successor, err, h.Name)
+		return after, fmt.Errorf("%s was asked to hand %s over to %s: %w; %s shows who leads", before.Holder.Node, h.Name, successor, err, hint.Command("peer locks %s", h.Name))
 	}
 	return after, nil
 }

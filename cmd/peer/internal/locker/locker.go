@@ -118,8 +118,8 @@ type NoAgentError struct {
 }
 
 func (e *NoAgentError) Error() string {
-	return "no Redis is configured that you may use, and no agent answers at " + e.Addr + " to hold the lock (" + e.Err.Error() +
-		"): start one, or set --redis URL, PEER_REDIS_URL, or redis.url in /etc/peer/peer.yaml"
+	return "no Redis is configured for this user, and no agent answers at " + e.Addr + " to hold the lock (" + e.Err.Error() +
+		"): start an agent, or set --redis URL, PEER_REDIS_URL, or redis.url in /etc/peer/peer.yaml"
 }
 
 func (e *NoAgentError) Unwrap() error { return e.Err }

@@ -22,7 +22,7 @@ const usualDelay = time.Second
 const historyTimeout = 5 * time.Second
 
 // errLate is in the errors of refuseRepeat. Asking for the lock again cannot change them.
-var errLate = errors.New("COMMAND was not started, because the lock came late")
+var errLate = errors.New("COMMAND was not started, because the lock was granted late")
 
 // refuseRepeat is called with the lock held. It returns an error if the lock was free only because
 // this request is late: at the end of --wait another run still kept it, by --at-least. If no host has
@@ -44,7 +44,7 @@ func (a *Attempt) refuseRepeat(ctx context.Context, held locker.Hold) error {
 		// Finding no run proves nothing unless runs are recorded.
 		err = a.locks.ConfirmHistory(ctx, held, a.runKind())
 	}
-	reason := fmt.Errorf("%s: %w, by %s", s.Out.Name, errLate, output.FormatDuration(late))
+	reason := fmt.Errorf("%s: %w (by %s)", s.Out.Name, errLate, output.FormatDuration(late))
 	switch {
 	case err != nil && late >= s.MinHold:
 		return exit.WithCode(exit.Unavailable, fmt.Errorf("%w, and another host may have run it (%w): choose an --at-least above --connect-wait", reason, err))

@@ -58,7 +58,7 @@ func (p progress) Retrying(why error) { p.showRetry("get", why) }
 
 // AgentEnded prints that the wait is interrupted.
 func (p progress) AgentEnded(addr string, why error) {
-	p.spec.Out.Note("the agent at %s has ended: waiting for its return", addr)
+	p.spec.Out.Note("the agent at %s has ended: waiting for it to restart", addr)
 	p.systemd.SetBlocked(fmt.Errorf("waiting for the agent: %w", why))
 }
 
@@ -81,7 +81,7 @@ func (p progress) showRetry(action string, why error) {
 // or, if current is nil, have recovered from the error previous.
 func (p progress) showRenewal(previous, current error) {
 	if errors.Is(previous, locker.ErrAgentAway) && !p.isShard {
-		p.spec.Out.Note("the next agent has resumed %s", output.Cell(p.name))
+		p.spec.Out.Note("the restarted agent has resumed %s", output.Cell(p.name))
 		return
 	}
 	p.showRetry("renew", current)
@@ -94,7 +94,7 @@ func (p progress) showKill(res guard.Result, stop elector.StopError) {
 	}
 	subject := "COMMAND"
 	if res.Signal != syscall.SIGKILL {
-		subject = "a process that COMMAND left"
+		subject = "a process that COMMAND left behind"
 	}
 	if p.isShard {
 		subject = output.Cell(p.name) + ": " + subject
@@ -105,7 +105,7 @@ func (p progress) showKill(res guard.Result, stop elector.StopError) {
 		timeout, flag = p.spec.stopTimeout(stop)
 	}
 	if res.Stopped {
-		p.spec.Out.Note("%s was killed: it had not ended after TERM when the lock ran out", subject)
+		p.spec.Out.Note("%s was killed: it had not exited after TERM by the time the lock ended", subject)
 		return
 	}
 	p.spec.Out.Note("%s was killed: it had not ended %v after TERM; %s sets that time", subject, timeout, flag)

@@ -93,7 +93,7 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) error 
 	if !seen.lost && !res.Stopped && a.role != roleShard {
 		err := a.locks.Release(held)
 		if le, ok := errors.AsType[*lockclient.LostError](err); ok {
-			return exit.WithCode(exit.LockLost, fmt.Errorf("%s: %w; COMMAND had ended by itself", a.spec.Out.Name, le))
+			return exit.WithCode(exit.LockLost, fmt.Errorf("%s: %w; COMMAND had already exited", a.spec.Out.Name, le))
 		}
 		if seen.forwarded == 0 {
 			err = a.awaitEnd(ctx, held, err, run, ctl.Signals)

@@ -89,7 +89,7 @@ func (w *watcher) run(ctx context.Context) error {
 			return err
 		case err == nil, senderMayRetry, exhausted:
 			if err != nil && senderMayRetry {
-				w.spec.Out.Note("%s; event %s is not repeated", w.spec.retryReason(err), current.key)
+				w.spec.Out.Note("%s; event %s will not be retried", w.spec.retryReason(err), current.key)
 			} else if err != nil {
 				w.spec.Out.Note("%s; event %s is given up after attempt %d", w.spec.retryReason(err), current.key, runs)
 			}
@@ -102,7 +102,7 @@ func (w *watcher) run(ctx context.Context) error {
 			pause := watchBackoff.Jittered(failures)
 			w.spec.Out.Note("%s; retrying in %v", w.spec.retryReason(err), pause.Round(100*time.Millisecond))
 			if n := w.triggers.backlog(); n > 0 && ran && w.Attempts == 0 {
-				w.spec.Out.Note("events that wait behind the failing event %s: %d; with --attempts N it would be given up", current.key, n)
+				w.spec.Out.Note("events queued behind the failing event %s: %d; with --attempts N, peer would skip it after N failures", current.key, n)
 			}
 			// After a failure even an unchanged trigger needs another run.
 			handledKey = ""

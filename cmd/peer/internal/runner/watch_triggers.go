@@ -126,7 +126,7 @@ func (q *triggerQueue) addEvent(t trigger, past bool) (skipped bool) {
 		return true
 	}
 	if len(q.queue) == maxQueuedEvents {
-		q.out.Note("%d events wait for COMMAND: event %s is dropped", maxQueuedEvents, t.key)
+		q.out.Note("%d events are already waiting for COMMAND: event %s is dropped", maxQueuedEvents, t.key)
 		return true
 	}
 	q.queue = append(q.queue, t)
