@@ -36,19 +36,19 @@ func (a keyringAPI) change(r *request) (any, error) {
 
 // checkKeyring returns an error unless q has exactly the fields that its operation needs.
 func checkKeyring(req api.KeyringRequest) error {
-	const fix = "see /openapi.json for the shape"
+	const fix = `send {"op":"rotate"}, {"op":"install","key":"BASE64"}, or {"op":"use","fingerprint":"…"}; remove also takes a fingerprint`
 	switch req.Op {
 	case api.KeyringRotate:
 		if req.Fingerprint != "" {
-			return badRequest(fix, "fingerprint does not go with rotate")
+			return badRequest(fix, "rotate does not accept a fingerprint")
 		}
 	case api.KeyringInstall:
 		if req.Key == "" || req.Fingerprint != "" {
-			return badRequest(fix, "install wants a key, and nothing else")
+			return badRequest(fix, "install requires a key and does not accept a fingerprint")
 		}
 	case api.KeyringUse, api.KeyringRemove:
 		if req.Fingerprint == "" || req.Key != "" {
-			return badRequest(fix, "%s wants a fingerprint, and nothing else", req.Op)
+			return badRequest(fix, "%s requires a fingerprint and does not accept a key", req.Op)
 		}
 	default:
 		return badRequest(fix, "op must be rotate, install, use or remove")

@@ -9,6 +9,7 @@ import (
 	"io"
 	"mime"
 	"net/http"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -102,8 +103,8 @@ func checkContentType(r *http.Request) error {
 		return nil
 	}
 	return api.KindNotJSON.Problem(
-		fmt.Sprintf("a %s request must have the content type application/json, this one has %q", r.Method, r.Header.Get("Content-Type")),
-		"send the header Content-Type: application/json, also with an empty body")
+		fmt.Sprintf("a %s request must have the content type application/json, but this one has %q", r.Method, r.Header.Get("Content-Type")),
+		"send the header Content-Type: application/json, even if the body is empty")
 }
 
 // name returns the segment {name} of the path.
@@ -134,7 +135,8 @@ func (r *request) decodeBody(v any) error {
 	d := json.NewDecoder(bytes.NewReader(raw))
 	d.DisallowUnknownFields()
 	if err := d.Decode(v); err != nil {
-		return badRequest("see /openapi.json for the shape", "the body does not parse: %s", text.JSONError(err))
+		// Released clients match the start of the detail, so suggestions belong in the fix.
+		return badRequest(fixForBody(err, raw, reflect.TypeOf(v)), "the body does not parse: %s", text.JSONError(err))
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return badRequest("send one JSON value", "the body has more than one JSON value")
