@@ -51,9 +51,9 @@ func TestCandidateStateReachesOtherHosts(t *testing.T) {
 		waitForValue(w, time.Second, "true no_redis: "+strings.Repeat("é", 78)+"…", host)
 
 		for want, bad := range map[string]api.CandidateState{
-			"failing shard 12":  {Failing: []int{12}},
-			"trial of shard -1": {Trial: new(-1)},
-			"a to z":            {Ineligible: "not A word"},
+			"failing shard 12":                  {Failing: []int{12}},
+			"trial of shard -1":                 {Trial: new(-1)},
+			"lowercase letters and underscores": {Ineligible: "not A word"},
 		} {
 			_, err := nodes[0].Client().Stand(w.Context(), "db", api.Candidacy{ID: "bad", Shards: 12, State: &bad})
 			if err == nil || !strings.Contains(err.Error(), want) {

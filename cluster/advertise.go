@@ -21,7 +21,7 @@ const (
 )
 
 func adviseAdvertise() string {
-	return "give " + naming.Advertise() + " the address at which others reach this host"
+	return "set " + naming.Advertise() + " to an address that other hosts can reach"
 }
 
 // chooser chooses the address to advertise.
@@ -42,7 +42,7 @@ func (c Config) validateBind() error {
 	case len(c.Keys) > 0 || c.Insecure || bind.Addr().IsLoopback():
 		return nil
 	}
-	return fmt.Errorf("bind %s without a gossip key: anybody who reaches the port could forge members; make a key with `peer keygen` and give it with %s, or bind 127.0.0.1, or %s on a network you trust",
+	return fmt.Errorf("bind %s without a gossip key: anybody who reaches the port could forge members; make a key with `peer keygen` and pass it with %s, or bind 127.0.0.1, or %s on a network you trust",
 		c.Bind, naming.KeyFile(), naming.Choose("set Config.Insecure", "pass --gossip-insecure"))
 }
 
@@ -113,14 +113,14 @@ func (ss *sessions) checkAddress(spent bool, senior Instance) {
 	ss.chooser.checked = time.Now()
 	choice, err := ss.chooser.Choose(ss.port.Context(), p)
 	if err != nil {
-		ss.logger.Debug("look for the address to advertise", "err", err)
+		ss.logger.Debug("failed to find an address to advertise", "err", err)
 	}
 	ss.warn("advertise", choice.Warning, adviseAdvertise())
 	if choice.Addr == ss.advertised().Addr() && !spent && senior == 0 {
 		return
 	}
 	if err := ss.move(choice.Addr, senior); err != nil {
-		ss.logger.Error("continue as a new instance", "addr", choice.Addr.String(), "err", err, "fix", "restart this agent")
+		ss.logger.Error("failed to rejoin as a new instance", "addr", choice.Addr.String(), "err", err, "fix", "restart this agent")
 	}
 }
 
@@ -148,12 +148,12 @@ func (ss *sessions) addressFix() string {
 // loopbackFix is addressFix for a peer on loopback. That is the default without a key, so Bind may
 // not be the cause.
 func (c Config) loopbackFix(encrypted bool) string {
-	const cause = "it listens on its own host only: "
+	const cause = "it listens only on loopback: "
 	switch {
 	case encrypted:
 		return cause + "start it without a loopback " + naming.Bind()
 	case c.Insecure:
-		return cause + "set " + naming.Bind() + " to an address that others reach, such as " + DefaultBind(true)
+		return cause + "set " + naming.Bind() + " to an address that other hosts can reach, such as " + DefaultBind(true)
 	case c.Bind == DefaultBind(false):
 		return "without a gossip key " + cause + "give it the cluster's key with " + naming.KeyFile()
 	}

@@ -51,13 +51,13 @@ const (
 func (s *CandidateState) validate(shards int) error {
 	switch {
 	case len(s.Ineligible) > MaxIneligible || strings.Trim(s.Ineligible, "abcdefghijklmnopqrstuvwxyz_") != "":
-		return fmt.Errorf("ineligible %q: want at most %d of a to z and _", text.Safe(s.Ineligible), MaxIneligible)
+		return fmt.Errorf("ineligible %q: use at most %d lowercase letters and underscores", text.Safe(s.Ineligible), MaxIneligible)
 	case len(s.Reason) > MaxCandidateReason || text.Unprintable(s.Reason) >= 0:
-		return fmt.Errorf("the reason of a candidate: want at most %d bytes of printable text", MaxCandidateReason)
+		return fmt.Errorf("the candidate's reason must be at most %d bytes of printable text", MaxCandidateReason)
 	case len(s.Failing) > (shards+7)/8:
 		return fmt.Errorf("failing shards: want 0 to %d", shards-1)
 	case s.Slot > MaxFence, s.Slot != 0 && shards > 1:
-		return fmt.Errorf("slot %d: want a fence, in an election without shards", s.Slot)
+		return fmt.Errorf("slot %d: must be a fencing token, and is allowed only in an election without shards", s.Slot)
 	case s.Trial != nil && (*s.Trial < 0 || *s.Trial >= shards):
 		return fmt.Errorf("trial of shard %d: want 0 to %d", *s.Trial, shards-1)
 	}

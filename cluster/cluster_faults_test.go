@@ -350,10 +350,10 @@ func TestLastOneSaysThatItIsAlone(t *testing.T) {
 				t.Fatal("it counts itself in touch with somebody")
 			}
 		}
-		if len(log.with("no partner answers")) != 1 {
-			t.Errorf("it should say once that no partner answers: %q", log.all)
+		if len(log.with("no neighbour is responding")) != 1 {
+			t.Errorf("it should say once that no neighbour is responding: %q", log.all)
 		}
-		if again := log.with("partners answer again"); len(again) > 0 {
+		if again := log.with("neighbours are responding again"); len(again) > 0 {
 			t.Errorf("nobody has answered since, and it says: %q", again)
 		}
 	})

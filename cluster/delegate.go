@@ -32,8 +32,8 @@ var (
 )
 
 var (
-	errTableFull = errors.New("the table is full")
-	errForged    = errors.New("it contradicts what is known: forged, or two peers advertise one address")
+	errTableFull = errors.New("the member table is full")
+	errForged    = errors.New("the announcement conflicts with a known member: either it is forged, or two members advertise the same address")
 	errVersions  = errors.New("its protocol versions are incompatible with the other members")
 )
 

@@ -11,7 +11,7 @@ import (
 // to its Config.OnTold callback. The message is not acknowledged, and may be lost.
 func (c *Cluster) Tell(m Member, body []byte) error {
 	if len(body) > userevent.MaxDatagramBody {
-		return fmt.Errorf("%d bytes for a member, at most %d fit", len(body), userevent.MaxDatagramBody)
+		return fmt.Errorf("the message has %d bytes, but the limit is %d", len(body), userevent.MaxDatagramBody)
 	}
 	c.sender.outbox.send([]destination{{nodeName(m.Name, m.Instance), m.Addr}}, c.directFrame(m, body))
 	return nil
@@ -23,9 +23,9 @@ func (c *Cluster) Tell(m Member, body []byte) error {
 func (c *Cluster) Stream(m Member, body []byte) error {
 	switch {
 	case len(body) > userevent.MaxStreamBody:
-		return fmt.Errorf("%d bytes for a member, at most %d fit", len(body), userevent.MaxStreamBody)
+		return fmt.Errorf("the message has %d bytes, but the limit is %d", len(body), userevent.MaxStreamBody)
 	case !m.Answers:
-		return fmt.Errorf("member %s does not announce that it takes answers", m.Name)
+		return fmt.Errorf("member %s does not support answers to events", m.Name)
 	}
 	return c.session.Load().ml.SendReliable(destination{nodeName(m.Name, m.Instance), m.Addr}.node(), c.directFrame(m, body))
 }

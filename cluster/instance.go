@@ -21,7 +21,7 @@ const instanceRandomBits = 22
 func newInstance(now time.Time, last Instance, source io.Reader) (Instance, error) {
 	var b [4]byte
 	if _, err := io.ReadFull(source, b[:]); err != nil {
-		return 0, fmt.Errorf("draw an instance: %w", err)
+		return 0, fmt.Errorf("generate an instance id: %w", err)
 	}
 	random := Instance(binary.BigEndian.Uint32(b[:])) & (1<<instanceRandomBits - 1)
 	started := max(Instance(now.UnixMilli()), last>>instanceRandomBits+1)

@@ -38,17 +38,17 @@ var mismatchCases = []struct {
 	},
 	{
 		"another label", keyed(), labelOf("other"),
-		[]string{`has another label than "other"`, "Config.Label"},
+		[]string{`has a label other than "other"`, "Config.Label"},
 		"it belongs to a cluster with another label",
 	},
 	{
 		"another label under a key", keyed(testKey), both(keyed(testKey), labelOf("other")),
-		[]string{`has another label than "other"`, "Config.Label"},
+		[]string{`has a label other than "other"`, "Config.Label"},
 		"it belongs to a cluster with another label",
 	},
 	{
 		"another label and another key", keyed(testKey), both(keyed(otherKey), labelOf("other")),
-		[]string{`has another label than "other"`, "Config.Label"},
+		[]string{`has a label other than "other"`, "Config.Label"},
 		"it belongs to a cluster with another label",
 	},
 }
@@ -159,7 +159,7 @@ func TestUnreachableSeeds(t *testing.T) {
 	})
 }
 
-// A peer that listens on its own host only is told so, and not to advertise another
+// A peer that listens on only on loopback is told so, and not to advertise another
 // address: nobody would reach it there.
 func TestPeerOfItsOwnHostOnly(t *testing.T) {
 	for _, tt := range []struct {
@@ -172,7 +172,7 @@ func TestPeerOfItsOwnHostOnly(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			err := oneOnLoopback(t, "p1", nil, tt.keys).Join(t.Context(), []string{"192.0.2.1"})[0].Err
-			check(t, err, []string{tt.want, "its own host only"})
+			check(t, err, []string{tt.want, "only on loopback"})
 			if strings.Contains(err.Error(), "Config.Advertise") {
 				t.Errorf("got %q, which does not help", err)
 			}

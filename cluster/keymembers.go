@@ -128,7 +128,7 @@ func (c *Cluster) keyWarnings(s keys.Status) []Warning {
 			Fix: "install the key there with: peer keyring install",
 		})
 	case s.Switching:
-		out = append(out, Warning{Code: "gossip_sealing", Text: "gossip is being switched to encryption", Fix: "wait until this warning has gone"})
+		out = append(out, Warning{Code: "gossip_sealing", Text: "gossip is being switched to encryption", Fix: "wait until this warning clears"})
 	case !s.Encrypted && !c.advertised().Addr().IsLoopback():
 		out = append(out, Warning{
 			Code: "gossip_unencrypted", Text: "gossip is not encrypted: whoever reaches " + c.advertised().String() + " can forge members",
@@ -138,7 +138,7 @@ func (c *Cluster) keyWarnings(s keys.Status) []Warning {
 	if s.FileErr != nil {
 		out = append(out, Warning{
 			Code: "key_file", Text: "the gossip keys have changed and the key file has not: " + s.FileErr.Error(),
-			Fix: "let this user write " + c.cfg.KeyFile + " and its directory, or free space there: it is tried again every 30 seconds; into a read-only file put the keys in force (`peer help keys`)",
+			Fix: "let this user write to " + c.cfg.KeyFile + " and its directory, or free up disk space; the write is retried every 30 seconds. If the file is read-only, put the current keys in it yourself (`peer help keys`)",
 		})
 	}
 	return out

@@ -729,7 +729,7 @@ func TestRotationsAtOnce(t *testing.T) {
 			}()
 		}
 		for range 2 {
-			if err := <-done; err != nil && !strings.Contains(err.Error(), "later change") {
+			if err := <-done; err != nil && !strings.Contains(err.Error(), "later key change") {
 				t.Error(err)
 			}
 		}

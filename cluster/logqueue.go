@@ -66,7 +66,7 @@ func (q *logQueue) run() {
 		}
 		l.write()
 		if n := q.dropped.Load(); n > reported && len(q.lines) == 0 {
-			l.logger.Warn("log lines dropped: the reader of the log does not keep up", "lines", n-reported)
+			l.logger.Warn("log lines dropped: the log reader cannot keep up", "lines", n-reported)
 			reported = n
 		}
 	}

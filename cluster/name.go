@@ -66,7 +66,7 @@ func validateLabel(s string) error {
 func validateTags(tags map[string]string) error {
 	var errs []error
 	if len(tags) > maxTags {
-		errs = append(errs, fmt.Errorf("%d tags, but at most %d fit: remove %d", len(tags), maxTags, len(tags)-maxTags))
+		errs = append(errs, fmt.Errorf("%d tags, but the limit is %d: remove %d", len(tags), maxTags, len(tags)-maxTags))
 	}
 
 	var badKey, longValue, badValue []string
@@ -112,9 +112,9 @@ func andOthers(names []string) string {
 	case 0:
 		return ""
 	case 1:
-		return " (and so 1 other)"
+		return " (1 other tag has the same problem)"
 	default:
-		return fmt.Sprintf(" (and so %d others)", n)
+		return fmt.Sprintf(" (%d other tags have the same problem)", n)
 	}
 }
 

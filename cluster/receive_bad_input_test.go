@@ -420,7 +420,7 @@ func TestHostileAnswer(t *testing.T) {
 		{"a million nodes", "1000000 nodes", pack(wirePushPull, wireHeader{Nodes: 1_000_000, UserStateLen: 20 << 20})},
 		{"web server", `"HTTP/1.1 400 Bad Req"`, []byte("HTTP/1.1 400 Bad Request\r\n\r\n")},
 		{"hostile text", `it answered ".[2J.. hello"`, []byte("\x1b[2J\x07\x00 hello")},
-		{"nothing", "cut off without a word", nil},
+		{"nothing", "closed without a response", nil},
 		{"half", "broke off", pack(wirePushPull, wireHeader{Nodes: 2})},
 		{"an error", "refused by the peer there: .[2J", pack(13, struct{ Error string }{"\x1b[2J"})},
 		{"compressed", "type 9", pack(wireCompress, struct{ Algo, Buf []byte }{nil, make([]byte, 100)})},

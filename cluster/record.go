@@ -129,7 +129,7 @@ func encodeRecord(r record) ([]byte, error) {
 		return nil, fmt.Errorf("encode record: %w", err)
 	}
 	if len(b) > wire.MaxRecord {
-		return nil, fmt.Errorf("tags and services take %d bytes, at most %d fit: announce fewer or shorter ones", len(b), wire.MaxRecord)
+		return nil, fmt.Errorf("tags and services take %d bytes, but the limit is %d: announce fewer or shorter ones", len(b), wire.MaxRecord)
 	}
 	return b, nil
 }

@@ -215,10 +215,10 @@ func TestRecordsThatDoNotFit(t *testing.T) {
 			do   func() error
 			want string
 		}{
-			{"too many tags", func() error { return p.SetTags(tagsOf(65, 10, "")) }, "at most 64 fit: remove 1"},
+			{"too many tags", func() error { return p.SetTags(tagsOf(65, 10, "")) }, "the limit is 64: remove 1"},
 			{"a long tag", func() error { return p.SetTags(tagsOf(1, 257, "")) }, "shorten it to 256"},
 			{"a tag with a control character", func() error { return p.SetTags(map[string]string{"a": "\x1b"}) }, "cannot be printed"},
-			{"more than 64 KiB", func() error { return p.SetServices(huge) }, "at most 65536 fit"},
+			{"more than 64 KiB", func() error { return p.SetServices(huge) }, "the limit is 65536"},
 		} {
 			if err := tt.do(); err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("%s: got %v, want %q in it", tt.what, err, tt.want)

@@ -118,7 +118,7 @@ func validateServices(services []Service) error {
 			bad("health", "health %q: want passing, warning or critical", text.Safe(s.Health))
 		}
 		if len(s.Tags) > maxServiceTags {
-			bad("tags", "%d tags, at most %d fit", len(s.Tags), maxServiceTags)
+			bad("tags", "%d tags, but the limit is %d", len(s.Tags), maxServiceTags)
 		}
 		if err := ValidateReason(s.DrainReason); err != nil {
 			bad("drain_reason", "%v", err)
@@ -145,7 +145,7 @@ func validateTaggedAddresses(all map[string]TaggedAddress) error {
 		return nil // most services have none, and sorting allocates
 	}
 	if len(all) > maxTaggedAddresses {
-		return fmt.Errorf("%d tagged addresses, at most %d fit", len(all), maxTaggedAddresses)
+		return fmt.Errorf("%d tagged addresses, but the limit is %d", len(all), maxTaggedAddresses)
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if err := validateText(name, maxTextBytes); err != nil {
@@ -178,10 +178,10 @@ func validateText(s string, limit int) error {
 // ValidateReason returns an error if s cannot be the reason of a drain.
 func ValidateReason(s string) error {
 	if len(s) > maxDrainReasonBytes {
-		return fmt.Errorf("the reason of a drain has %d bytes, shorten it to %d", len(s), maxDrainReasonBytes)
+		return fmt.Errorf("the drain reason has %d bytes, shorten it to %d", len(s), maxDrainReasonBytes)
 	}
 	if text.Unprintable(s) >= 0 {
-		return fmt.Errorf("the reason of a drain has %s that cannot be printed, remove it", text.NameUnprintable(s))
+		return fmt.Errorf("the drain reason has %s that cannot be printed, remove it", text.NameUnprintable(s))
 	}
 	return nil
 }

@@ -164,11 +164,11 @@ func (ss *sessions) move(ip netip.Addr, olderDuplicate Instance) error {
 	}
 	switch {
 	case addr != old.addr:
-		ss.logger.Warn("the address of this host has changed, taking the new one", "addr", addr.String(), "old", old.addr.String())
+		ss.logger.Warn("the address of this host has changed; switching to the new address", "addr", addr.String(), "old", old.addr.String())
 	case olderDuplicate != 0:
 		ss.logger.Warn("another peer with this name started earlier, although the clocks disagree: leaving the name to it", "fix", "rename one of them")
 	default:
-		ss.logger.Warn("another peer has drawn the same instance, or somebody forged a record of this one: continuing as a new instance", "fix", "if this repeats, encrypt gossip or change its key")
+		ss.logger.Warn("another peer has the same instance id, or somebody forged a record of this one: continuing as a new instance", "fix", "if this repeats, encrypt gossip or change its key")
 	}
 	ss.loop.exec(func(*core.Core) { ss.announcer.setCallOrigin(old.instance) })
 	if err := ss.end(); err != nil {

@@ -113,8 +113,8 @@ func (c *Cluster) ownWarnings(s Stats, coreStats core.Stats) (out []Warning) {
 	// own warning below.
 	if s.UDPBlocked && coreStats.Fault != core.Unreachable {
 		out = append(out, Warning{
-			Code: "udp_blocked", Text: "other peers answer by TCP but not by UDP: gossip falls back to TCP, with a connection for each message",
-			Fix: fmt.Sprintf("let UDP through to and from port %d, as TCP is", gossipPort),
+			Code: "udp_blocked", Text: "other peers respond over TCP but not over UDP: gossip falls back to TCP, with a connection for each message",
+			Fix: fmt.Sprintf("allow UDP traffic to and from port %d", gossipPort),
 		})
 	}
 	wait := ""
@@ -125,31 +125,31 @@ func (c *Cluster) ownWarnings(s Stats, coreStats core.Stats) (out []Warning) {
 	case core.Unreachable:
 		out = append(out, Warning{
 			Code: "address_unreachable", Text: fmt.Sprintf("other peers cannot dial this peer at %s, which it advertises", c.advertised()),
-			Fix: fmt.Sprintf("let TCP and UDP through to port %d, or give %s the address at which others reach this host", gossipPort, naming.Advertise()),
+			Fix: fmt.Sprintf("allow TCP and UDP traffic to port %d, or set %s to an address that other hosts can reach", gossipPort, naming.Advertise()),
 		})
 	case core.Deaf:
 		out = append(out, Warning{
-			Code: "cut_off", Text: "no other peer is heard: this peer is cut off, or the last one", Fix: "check this host's network",
+			Code: "cut_off", Text: "no other member is responding: this peer is cut off, or is the last one running", Fix: "check this host's network",
 		})
 	case core.Mute:
 		out = append(out, Warning{
-			Code: "not_heard", Text: "most members that watch this peer do not hear it, though it hears them" + wait,
-			Fix: "look for packets that are lost on their way out of this host",
+			Code: "not_heard", Text: "most members that watch this peer are not receiving its heartbeats, although it receives theirs" + wait,
+			Fix: "check for outbound packet loss on this host",
 		})
 	case core.Damped:
 		out = append(out, Warning{
-			Code: "out_of_rotation", Text: "this peer was out of rotation repeatedly, and gets only requests that no other can take" + wait,
-			Fix: "look for a suspended machine, a starved CPU or a network that comes and goes; the log has the causes",
+			Code: "out_of_rotation", Text: "this peer was out of rotation repeatedly, and gets only requests that no other peer can take" + wait,
+			Fix: "look for a suspended machine, a starved CPU or an unstable network; the log has the causes",
 		})
 	case core.Lossy:
 		out = append(out, Warning{
 			Code: "packets_lost", Text: "most heartbeats between this peer and the members that watch it are lost or late" + wait,
-			Fix: "look for packets that are lost on this host's network",
+			Fix: "check for packet loss on this host's network",
 		})
 	case core.Stalled, core.Overdue:
 		out = append(out, Warning{
-			Code: "out_of_rotation", Text: "others took this peer out of rotation, again" + wait,
-			Fix: "look for a suspended machine, a starved CPU or a network that comes and goes",
+			Code: "out_of_rotation", Text: "other members took this peer out of rotation again" + wait,
+			Fix: "look for a suspended machine, a starved CPU or an unstable network",
 		})
 	}
 	if at := time.Duration(c.loop.lastStallAt.Load()); at > 0 && c.now()-at < stallWarningTTL {

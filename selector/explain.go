@@ -147,12 +147,12 @@ func (s *Selector[T]) reason(r *ring[T], i int, now time.Duration) string {
 		if n := state.stats.consecutiveFailures.Load(); n > 1 {
 			failed = fmt.Sprintf("%d failed requests in a row", n)
 		}
-		return fmt.Sprintf("cools down for %v after %s", (state.coolUntil - now).Round(time.Millisecond), failed)
+		return fmt.Sprintf("cooling down for %v after %s", (state.coolUntil - now).Round(time.Millisecond), failed)
 	case LastResort:
 		if state.id == ps.cfg.Self && ps.cfg.SelfRule == SelfLast {
 			return "is this client itself, the last resort"
 		}
-		return "stands by"
+		return "on standby"
 	}
 	if i >= r.pool { // outside the rotation
 		if s.policy == Nearest {
@@ -164,9 +164,9 @@ func (s *Selector[T]) reason(r *ring[T], i int, now time.Duration) string {
 	case state.joinedAt >= 0 && now-state.joinedAt < ps.cfg.SlowStart:
 		return "in slow start: it has just joined"
 	case s.policy == ByKey:
-		return "takes keys"
+		return "selected by key"
 	case s.policy.isRandom():
-		return "may be drawn"
+		return "selected at random"
 	}
 	return "takes turns"
 }

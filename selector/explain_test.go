@@ -53,9 +53,9 @@ func TestExplain(t *testing.T) {
 		}
 		for id, want := range map[string]string{
 			"b0": "live 1.00 1 3ms: takes turns",
-			"b1": "cooling 0.00 0 0s: cools down for 750ms after a failed request",
+			"b1": "cooling 0.00 0 0s: cooling down for 750ms after a failed request",
 			"b2": "live 0.00 0 0s: live, but in another zone",
-			"b3": "last_resort 0.00 0 0s: stands by",
+			"b3": "last_resort 0.00 0 0s: on standby",
 			"b4": "live 0.00 0 0s: excluded by the caller",
 			"b5": "last_resort 0.00 0 0s: does not match",
 			"b6": "last_resort 0.00 0 0s: is this client itself, which is never selected",
@@ -142,12 +142,12 @@ func TestExplainReasons(t *testing.T) {
 		cfg              config
 		script, id, want string
 	}{
-		{config{}, "b- 1s b-", "b", "cools down for 2s after 2 failed requests in a row"},
-		{config{Standby: isB, Self: "b"}, "", "b", "stands by"},
-		{config{Standby: isB, Self: "a", SelfRule: selector.SelfLast}, "", "b", "stands by"},
+		{config{}, "b- 1s b-", "b", "cooling down for 2s after 2 failed requests in a row"},
+		{config{Standby: isB, Self: "b"}, "", "b", "on standby"},
+		{config{Standby: isB, Self: "a", SelfRule: selector.SelfLast}, "", "b", "on standby"},
 		{config{Self: "c"}, "", "c", "does not match"},
 		{config{Policy: selector.Nearest}, "a=1ms b=9ms", "b", "live, but farther than others"},
-		{config{Policy: selector.ByKey}, "", "b", "takes keys"},
+		{config{Policy: selector.ByKey}, "", "b", "selected by key"},
 		{config{SlowStart: time.Minute}, "59s", "b", "in slow start: it has just joined"},
 		{config{SlowStart: time.Minute}, "60s", "b", "takes turns"},
 		{config{SlowStart: 2 * time.Hour}, "", "a", "takes turns"},

@@ -75,7 +75,7 @@ func grpcHealth(resp *http.Response, body []byte, service string) (health, outpu
 	case code == 12: // UNIMPLEMENTED
 		return Critical, "the gRPC server has no health service"
 	case code == 7, code == 16: // PERMISSION_DENIED, UNAUTHENTICATED
-		return Critical, fmt.Sprintf("the gRPC server answers with status %d: send its credentials in header", code)
+		return Critical, fmt.Sprintf("the gRPC server answers with status %d: set its credentials in the check's header field", code)
 	case code != 0:
 		return Critical, fmt.Sprintf("the gRPC server answers with status %d", code)
 	}

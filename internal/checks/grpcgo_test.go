@@ -49,7 +49,7 @@ func TestGRPCGo(t *testing.T) {
 	expectProbe(t, checks.Spec{GRPC: plain, Header: both}, "passing serving")
 	expectProbe(t, checks.Spec{GRPC: plain + "/shop.Cart", Header: both}, "critical not serving")
 	expectProbe(t, checks.Spec{GRPC: plain + "/x", Header: both}, `critical the gRPC server does not know the service "x"`)
-	expectProbe(t, checks.Spec{GRPC: plain}, "critical", "credentials in header")
+	expectProbe(t, checks.Spec{GRPC: plain}, "critical", "credentials in the check's header")
 	expectProbe(t, checks.Spec{GRPC: plain, GRPCUseTLS: true}, "critical", "TLS")
 	expectProbe(t, checks.Spec{GRPC: secure, Header: token, GRPCUseTLS: true, TLSServerName: "web", CAFile: ca}, "passing serving")
 	expectProbe(t, checks.Spec{GRPC: secure, Header: both, GRPCUseTLS: true, TLSSkipVerify: true}, "passing serving")

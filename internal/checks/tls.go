@@ -64,12 +64,12 @@ func (s Spec) explainTLS(err error) error {
 	case errors.As(err, &name) && len(name.Certificate.DNSNames) > 0:
 		return probeErrorf("the certificate is for %.100q, not for %s: set tls_server_name"+orSkip, name.Certificate.DNSNames[0], name.Host)
 	case name.Certificate != nil:
-		return probeErrorf("the certificate has no subject alternative name %s: issue one that has"+orSkip, name.Host)
+		return probeErrorf("the certificate has no subject alternative name %s: issue a certificate with that name"+orSkip, name.Host)
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return probeErrorf("the certificate is valid from %s to %s only: renew it"+orSkip,
 			invalid.Cert.NotBefore.Format(time.RFC3339), invalid.Cert.NotAfter.Format(time.RFC3339))
 	case errors.As(err, &unverified):
-		return probeErrorf("the certificate is not trusted (%.100s): name its CA in ca_file (--check-ca-file)"+orSkip, unverified.Err)
+		return probeErrorf("the certificate is not trusted (%.100s): set its CA in ca_file (--check-ca-file)"+orSkip, unverified.Err)
 	case errors.As(err, new(tls.RecordHeaderError)) && s.GRPC != "":
 		return probeError("the target does not speak TLS: remove grpc_use_tls")
 	case errors.As(err, new(tls.RecordHeaderError)):

@@ -65,7 +65,7 @@ func (s Spec) Validate() error {
 		{"header", len(s.Header) > 0, s.HTTP+s.GRPC != "", "it needs http or grpc", validateHeader(s.Header)},
 		{"method", s.Method != "", s.HTTP != "", "it needs http", validateMethod(s.Method)},
 		{"disable_redirects", s.DisableRedirects, s.HTTP != "", "it needs http", nil},
-		{"grpc_use_tls", s.GRPCUseTLS, s.GRPC != "", "it needs grpc; for HTTP write https://", nil},
+		{"grpc_use_tls", s.GRPCUseTLS, s.GRPC != "", "it needs grpc; for HTTP, use https://", nil},
 		{"tls_skip_verify", s.TLSSkipVerify, s.HTTP+s.GRPC != "", needsTLS, nil}, // allowed without TLS: users often set it on every check
 		{"tls_server_name", s.TLSServerName != "", secure, needsTLS, validateServerName(s.TLSServerName)},
 		{"ca_file", s.CAFile != "", secure, needsTLS, s.validateCAFile()},
@@ -86,7 +86,7 @@ func (s Spec) Validate() error {
 		checkRange("interval", s.Interval, MinInterval, MaxInterval)
 		checkRange("timeout", s.Timeout, minTimeout, maxTimeout)
 	} else if s.Interval != 0 || s.Timeout != 0 || s.Rise != 0 || s.Fall != 0 {
-		addError("ttl", "interval, timeout, rise and fall do not go with ttl: the service reports its health itself")
+		addError("ttl", "interval, timeout, rise and fall cannot be combined with ttl: the service reports its health itself")
 	}
 	if s.Rise < 0 || s.Rise > maxStreak {
 		addError("rise", "rise %d: want 1 to %d", s.Rise, maxStreak)
@@ -130,7 +130,7 @@ func validateURL(s string) error {
 	u, err := url.Parse(s)
 	switch {
 	case err != nil && strings.Contains(s, "@"), err == nil && u.User != nil:
-		return errors.New("the URL has a user or password, which everybody who lists the services would see: send them in the header Authorization")
+		return errors.New("the URL has a user or password, which everybody who lists the services would see: send them in the Authorization header")
 	case err != nil:
 		return fmt.Errorf("%q is not a URL", s)
 	case u.Scheme != "http" && u.Scheme != "https", u.Hostname() == "":

@@ -28,7 +28,7 @@ func ParseWorkerURL(text string, shards int) (*WorkerURL, error) {
 	port, _ := strconv.Atoi(u.Port())
 	portFits := port >= 1 && port <= highest
 	if shards > 1 && !portFits {
-		return nil, fmt.Errorf("check %.80q: name the port of shard 0, from 1 to %d; that of shard i is higher by i", text, highest)
+		return nil, fmt.Errorf("check %.80q: name the port of shard 0, from 1 to %d; shard i is checked on that port plus i", text, highest)
 	}
 	w := &WorkerURL{base: *u}
 	if err := w.Spec(0).Validate(); err != nil {

@@ -72,7 +72,7 @@ func TestJoinErrors(t *testing.T) {
 		misfit             bool
 	}{
 		{"127.0.0.1:1", "connection refused: no agent listens there, or a firewall refuses", "connection refused", false},
-		{b.Self().Addr.String(), `the cluster there has another label than "a": give Config.Label (agent: Cluster) the label that its members have`, `the cluster there has another label than "a"`, true},
+		{b.Self().Addr.String(), `the cluster there has a label other than "a": set Config.Label (agent: Cluster) to the label that its members use`, `the cluster there has a label other than "a"`, true},
 	} {
 		err := a.Join(t.Context(), []string{c.addr})[0].Err
 		if FormatJoinError(c.addr, err) != c.cause || FormatJoinErrorBrief(c.addr, err) != c.brief || IsGossipMismatch(err) != c.misfit {

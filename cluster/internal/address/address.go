@@ -41,13 +41,13 @@ func CheckAnnounced(announced, own netip.AddrPort) error {
 	ip := announced.Addr().Unmap()
 	switch {
 	case !announced.IsValid() || ip.IsUnspecified() || ip.IsMulticast():
-		return fmt.Errorf("%s is no host's address: start that peer with %s ADDR, an address that others reach", announced, naming.Advertise())
+		return fmt.Errorf("%s is not a host address: start that peer with %s ADDR, an address that other hosts can reach", announced, naming.Advertise())
 	case announced.Port() == 0:
 		return fmt.Errorf("%s has no port: start that peer with %s ADDR:PORT", announced, naming.Advertise())
 	case isLinkLocal6(ip) || ip.Zone() != "":
-		return fmt.Errorf("%s is a link-local address, which means something on one link only: start that peer with %s ADDR, an address that others reach", announced, naming.Advertise())
+		return fmt.Errorf("%s is a link-local address, which is valid only on one network link: start that peer with %s ADDR, an address that other hosts can reach", announced, naming.Advertise())
 	case ip.IsLoopback() && !own.Addr().Unmap().IsLoopback():
-		return fmt.Errorf("%s is a loopback address, which reaches only peers of its own host: start that peer with %s ADDR, an address that others reach", announced, naming.Advertise())
+		return fmt.Errorf("%s is a loopback address, which other hosts cannot reach: start that peer with %s ADDR, an address that other hosts can reach", announced, naming.Advertise())
 	}
 	return nil
 }

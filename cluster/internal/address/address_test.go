@@ -46,9 +46,9 @@ func TestRefuse(t *testing.T) {
 		{"127.9.9.9:7946", lan6, "loopback address"},
 		{"[::1]:7946", lan, "[::1]:7946 is a loopback address"},
 		{"[::ffff:127.0.0.1]:7946", lan, "loopback address"},
-		{"0.0.0.0:7946", lo, "no host's address|Config.Advertise"},
-		{"[::]:7946", lan, "no host's address"},
-		{"224.0.0.1:7946", lan, "no host's address"},
+		{"0.0.0.0:7946", lo, "not a host address|Config.Advertise"},
+		{"[::]:7946", lan, "not a host address"},
+		{"224.0.0.1:7946", lan, "not a host address"},
 		{"10.0.0.2:0", lan, "has no port|Config.Advertise ADDR:PORT"},
 		{"[fe80::1]:7946", lan6, "link-local|Config.Advertise"},
 		{"[fe80::1%eth0]:7946", lan6, "link-local"},
@@ -56,5 +56,5 @@ func TestRefuse(t *testing.T) {
 	} {
 		wantErr(t, tt.announced+" at "+tt.own, CheckAnnounced(netip.MustParseAddrPort(tt.announced), netip.MustParseAddrPort(tt.own)), tt.want)
 	}
-	wantErr(t, "nothing", CheckAnnounced(netip.AddrPort{}, netip.MustParseAddrPort(lan)), "no host's address")
+	wantErr(t, "nothing", CheckAnnounced(netip.AddrPort{}, netip.MustParseAddrPort(lan)), "not a host address")
 }

@@ -65,7 +65,7 @@ func (c *Chooser) Choose(ctx context.Context, peers Peers) (Choice, error) {
 		}
 		c.lastChoice = c.chooseAutomatic(peers)
 	case c.Advertise == "" && isLinkLocal6(bind):
-		return c.lastChoice, fmt.Errorf("bind %s: other hosts cannot dial a link-local address: give %s an address that they reach, or %s another", bind, naming.Advertise(), naming.Bind())
+		return c.lastChoice, fmt.Errorf("bind %s: other hosts cannot dial a link-local address: set %s to an address that they can reach, or change %s", bind, naming.Advertise(), naming.Bind())
 	case c.Advertise == "":
 		c.lastChoice = Choice{Addr: bind}
 	case c.resolveDue():
@@ -118,11 +118,11 @@ func (c *Chooser) chooseConfigured(ctx context.Context, bind netip.Addr) (Choice
 	warning := ""
 	switch {
 	case addr.IsLoopback() && !bind.IsLoopback():
-		warning = fmt.Sprintf("advertising %s: only peers on this host can reach it; give %s an address of this host that others reach", addr, naming.Advertise())
+		warning = fmt.Sprintf("advertising %s: only peers on this host can reach it; set %s to an address that other hosts can reach", addr, naming.Advertise())
 	case bind.IsLoopback() && !addr.IsLoopback(), isLinkLocal6(bind):
-		warning = fmt.Sprintf("advertising %s but bound to %s: others get through only if something forwards to it; else set %s to the address, or 0.0.0.0", addr, bind, naming.Bind())
+		warning = fmt.Sprintf("advertising %s but bound to %s: other hosts can connect only if the traffic is forwarded; otherwise set %s to the address, or 0.0.0.0", addr, bind, naming.Bind())
 	case !bind.IsUnspecified() && bind.Is4() != addr.Is4():
-		warning = fmt.Sprintf("advertising %s but bound to %s, of the other IP version: others get through only if something translates; else set %s to [::] or to the address", addr, bind, naming.Bind())
+		warning = fmt.Sprintf("advertising %s but bound to %s, which uses the other IP version: other hosts can connect only through address translation; otherwise set %s to [::] or to the address", addr, bind, naming.Bind())
 	}
 	return Choice{Addr: addr, Warning: warning}, nil
 }
@@ -149,7 +149,7 @@ func (c *Chooser) resolve(ctx context.Context, bind netip.Addr) (netip.Addr, err
 		return netip.Addr{}, UnresolvedError{fmt.Errorf("%w%s", err, dnsErrorAdvice(err))}
 	}
 	if len(addrs) == 0 {
-		return netip.Addr{}, UnresolvedError{errors.New("the name has no usable address: give an IP address")}
+		return netip.Addr{}, UnresolvedError{errors.New("the name has no usable address: use an IP address")}
 	}
 	if c.lastChoice.Addr.IsValid() && slices.Contains(addrs, netip.AddrPortFrom(c.lastChoice.Addr, 0)) {
 		return c.lastChoice.Addr, nil
@@ -170,10 +170,10 @@ func SplitAdvertise(s string) (host string, port uint16, err error) {
 	if ok {
 		port, ok = parsePort(p)
 		if !ok || port == 0 {
-			return "", 0, fmt.Errorf("advertise %s: port %s: give one from 1 to 65535", text.Quote(s), text.Quote(p))
+			return "", 0, fmt.Errorf("advertise %s: port %s: use a port from 1 to 65535", text.Quote(s), text.Quote(p))
 		}
 		if host == "" {
-			return "", 0, fmt.Errorf("advertise %s: the host is missing: give HOST or HOST:PORT", text.Quote(s))
+			return "", 0, fmt.Errorf("advertise %s: the host is missing: use HOST or HOST:PORT", text.Quote(s))
 		}
 	} else {
 		host = s
@@ -199,11 +199,11 @@ func SplitAdvertise(s string) (host string, port uint16, err error) {
 func whyNotDialable(ip netip.Addr) string {
 	switch {
 	case ip.IsUnspecified() || ip.IsMulticast():
-		return fmt.Sprintf("%s is no host's address: give one at which the other peers reach this one", ip)
+		return fmt.Sprintf("%s is not a host address: use an address at which other members can reach this host", ip)
 	case ip.Zone() != "":
-		return "an address with a zone means something on this host only: give " + naming.Advertise() + " an address without one, at which the other peers reach this one"
+		return "an address with a zone is valid only on this host: set " + naming.Advertise() + " to an address without a zone that other hosts can reach"
 	case isLinkLocal6(ip):
-		return fmt.Sprintf("%s is a link-local address, which other hosts cannot dial: give %s another, at which they reach this one", ip, naming.Advertise())
+		return fmt.Sprintf("%s is a link-local address, which other hosts cannot dial: set %s to an address that they can reach", ip, naming.Advertise())
 	}
 	return ""
 }

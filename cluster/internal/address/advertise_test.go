@@ -212,7 +212,7 @@ func TestChooseRefusesALinkLocalBind(t *testing.T) {
 	c.Advertise = "2001:db8::7"
 	got, err := c.Choose(t.Context(), Peers{})
 	wantErr(t, "with an advertised address", err, "")
-	checkWarning(t, "with an advertised address", got.Warning, "forwards|Config.Bind")
+	checkWarning(t, "with an advertised address", got.Warning, "forwarded|Config.Bind")
 }
 
 func TestChooseAdvertiseExplicit(t *testing.T) {
@@ -235,15 +235,15 @@ func TestChooseAdvertiseExplicit(t *testing.T) {
 		{"2001:db8::1%eth0", "::", "", "", "zone|Config.Advertise"},
 		{"fe80::1", "::", "", "", "fe80::1 is a link-local address|Config.Advertise"},
 		{`{{ "fe80::1" }}`, "::", "", "", "link-local address|Config.Advertise"},
-		{"0.0.0.0", "0.0.0.0", "", "", `advertise "0.0.0.0"|no host's address`},
-		{"::", "::", "", "", "no host's address"},
-		{"224.0.0.1", "0.0.0.0", "", "", "no host's address"},
+		{"0.0.0.0", "0.0.0.0", "", "", `advertise "0.0.0.0"|not a host address`},
+		{"::", "::", "", "", "not a host address"},
+		{"224.0.0.1", "0.0.0.0", "", "", "not a host address"},
 		{"{{ GetInterfaceIP }", "0.0.0.0", "", "", "advertise|template"},
 		{"{{ NoSuchFunc }}", "0.0.0.0", "", "", "NoSuchFunc"},
 		{`{{ GetInterfaceIP "nosuch0" }}`, "0.0.0.0", "", "", "advertise|nosuch0"},
 		{`{{ "" }}`, "0.0.0.0", "", "", "gives no address"},
 		{`{{ "10.0.0.1 10.0.0.2" }}`, "0.0.0.0", "", "", "gives 2 addresses|limit 1"},
-		{`{{ "eth0" }}`, "0.0.0.0", "", "", `"eth0"|no IP address`},
+		{`{{ "eth0" }}`, "0.0.0.0", "", "", `"eth0"|not an IP address`},
 	} {
 		m := &fakeHost{}
 		c := Chooser{Bind: netip.MustParseAddr(tt.bind), Advertise: tt.in, Host: m}
@@ -279,7 +279,7 @@ func TestSplitAdvertise(t *testing.T) {
 		{":7946", "", 0, "host is missing"},
 		{"[fe80::1%eth0]:7946", "", 0, "zone|Config.Advertise"},
 		{"fe80::1", "", 0, "link-local|Config.Advertise"},
-		{"0.0.0.0:7946", "", 0, "no host's address"},
+		{"0.0.0.0:7946", "", 0, "not a host address"},
 		{"10.0.0.300", "", 0, "neither an IP address nor a name"},
 		{"foo bar", "", 0, "' '"},
 		{"foo bar:7946", "", 0, "' '"},

@@ -23,19 +23,19 @@ func ParseBind(s string) (netip.AddrPort, error) {
 	if !ok {
 		switch ip, err := netip.ParseAddr(strings.Trim(s, "[]")); {
 		case s == "":
-			return bad("it is empty: give HOST:PORT, such as 0.0.0.0:%d", DefaultPort)
+			return bad("it is empty: use HOST:PORT, such as 0.0.0.0:%d", DefaultPort)
 		case err == nil:
-			return bad("the port is missing: give %s", netip.AddrPortFrom(ip.Unmap(), DefaultPort))
+			return bad("the port is missing: use %s", netip.AddrPortFrom(ip.Unmap(), DefaultPort))
 		case strings.Trim(s, "0123456789") == "":
-			return bad("the host is missing: give HOST:PORT, or :%s for every address of this host", s)
+			return bad("the host is missing: use HOST:PORT, or :%s for every address of this host", s)
 		case strings.Count(s, ":") > 1:
-			return bad("give an IPv6 address in brackets: [ADDRESS]:PORT")
+			return bad("put an IPv6 address in brackets: [ADDRESS]:PORT")
 		}
-		return bad("the port is missing: give HOST:PORT, such as 0.0.0.0:%d", DefaultPort)
+		return bad("the port is missing: use HOST:PORT, such as 0.0.0.0:%d", DefaultPort)
 	}
 	port, ok := parsePort(p)
 	if !ok {
-		return bad("port %s: give a number from 0 to 65535, %d is the usual one", text.Quote(p), DefaultPort)
+		return bad("port %s: use a number from 0 to 65535; the default is %d", text.Quote(p), DefaultPort)
 	}
 
 	var addr netip.Addr
@@ -45,7 +45,7 @@ func ParseBind(s string) (netip.AddrPort, error) {
 	case strings.EqualFold(host, "localhost"):
 		addr = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	case host == "*":
-		return bad("give 0.0.0.0:%d or [::]:%d for every address", port, port)
+		return bad("use 0.0.0.0:%d or [::]:%d for every address", port, port)
 	case isTemplate(host):
 		ip, err := expandTemplate(host)
 		if err != nil {
@@ -55,19 +55,19 @@ func ParseBind(s string) (netip.AddrPort, error) {
 	default:
 		ip, err := netip.ParseAddr(host)
 		if err != nil {
-			return bad("%s is not an IP address: give one of this host's, 0.0.0.0 for all, or for an interface '{{ GetInterfaceIP \"eth0\" }}:%d'", text.Quote(host), port)
+			return bad("%s is not an IP address: use one of this host's addresses, 0.0.0.0 for all, or for an interface '{{ GetInterfaceIP \"eth0\" }}:%d'", text.Quote(host), port)
 		}
 		addr = ip.Unmap()
 	}
 	switch {
 	case addr.IsMulticast():
-		return bad("%s is a multicast address: give one of this host's, or 0.0.0.0 for all", addr)
+		return bad("%s is a multicast address: use one of this host's addresses, or 0.0.0.0 for all", addr)
 	case text.Unprintable(addr.Zone()) >= 0:
-		return bad("its zone cannot be printed: give an interface's name after the %%")
+		return bad("its zone has unprintable characters: put an interface name after the %%")
 	case isLinkLocal6(addr) && addr.Zone() == "":
-		return bad("%s is a link-local address, of which every interface has one: add its zone, as in [%s%%eth0]:%d, and set %s to an address that others reach", addr, addr, port, naming.Advertise())
+		return bad("%s is a link-local address, so it needs an interface: add its zone, as in [%s%%eth0]:%d, and set %s to an address that other hosts can reach", addr, addr, port, naming.Advertise())
 	case !isLinkLocal6(addr) && addr.Zone() != "":
-		return bad("only a link-local address has a zone: give [%s]:%d", addr.WithZone(""), port)
+		return bad("only a link-local address has a zone: use [%s]:%d", addr.WithZone(""), port)
 	}
 	return netip.AddrPortFrom(addr, port), nil
 }

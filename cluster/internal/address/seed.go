@@ -55,12 +55,12 @@ func ParseSeed(s string, defaultPort uint16) (Seed, error) {
 	}
 	switch {
 	case s == "":
-		return Seed{}, errors.New("seed is empty: give HOST, HOST:PORT, dns+HOST or dnssrv+NAME")
+		return Seed{}, errors.New("seed is empty: use HOST, HOST:PORT, dns+HOST or dnssrv+NAME")
 	case strings.Contains(s, "://"):
 		return Seed{}, seedError(s, "it is a URL: give HOST:PORT")
 	case scheme == "dnssrv":
 		if strings.Contains(rest, ":") {
-			return Seed{}, seedError(s, "the SRV records give the port: remove it")
+			return Seed{}, seedError(s, "the port comes from the SRV records: remove it from the seed")
 		}
 		if why := whyInvalidHost(rest); why != "" {
 			return Seed{}, seedError(s, why)
@@ -80,12 +80,12 @@ func ParseSeed(s string, defaultPort uint16) (Seed, error) {
 	} else if h, p, err := net.SplitHostPort(rest); err == nil {
 		port, err := strconv.ParseUint(p, 10, 16)
 		if err != nil || port == 0 {
-			return Seed{}, seedError(s, fmt.Sprintf("port %s: give one from 1 to 65535", text.Quote(p)))
+			return Seed{}, seedError(s, fmt.Sprintf("port %s: use a port from 1 to 65535", text.Quote(p)))
 		}
 		host = h
 		out.port = uint16(port)
 	} else if strings.Contains(rest, ":") {
-		return Seed{}, seedError(s, "it does not parse: give HOST:PORT, and an IPv6 address with a port as [ADDRESS]:PORT")
+		return Seed{}, seedError(s, "it does not parse: use HOST:PORT, and an IPv6 address with a port as [ADDRESS]:PORT")
 	}
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return out.withAddr(ip)
@@ -105,13 +105,13 @@ func ParseSeed(s string, defaultPort uint16) (Seed, error) {
 func (s Seed) withAddr(ip netip.Addr) (Seed, error) {
 	ip = ip.Unmap()
 	if ip.IsUnspecified() || ip.IsMulticast() {
-		return Seed{}, seedError(s.text, fmt.Sprintf("%s is no host's address: give the address of a peer", ip))
+		return Seed{}, seedError(s.text, fmt.Sprintf("%s is not a host address: use the address of a peer", ip))
 	}
 	if text.Unprintable(ip.Zone()) >= 0 {
-		return Seed{}, seedError(s.text, "its zone cannot be printed, and an address with a zone is no seed: give "+naming.Seeds()+" an address that all hosts reach")
+		return Seed{}, seedError(s.text, "its zone cannot be printed, and a seed must not have a zone: set "+naming.Seeds()+" to an address that all hosts can reach")
 	}
 	if isLinkLocal6(ip) || ip.Zone() != "" {
-		return Seed{}, seedError(s.text, fmt.Sprintf("%s means something on one link of one host only: give %s a name, or an address that all hosts reach", ip, naming.Seeds()))
+		return Seed{}, seedError(s.text, fmt.Sprintf("%s is valid only on one link of one host: set %s to a name or an address that all hosts can reach", ip, naming.Seeds()))
 	}
 	s.addr = ip
 	return s, nil
@@ -212,9 +212,9 @@ func dnsErrorAdvice(err error) string {
 	var dns *net.DNSError
 	switch {
 	case errors.As(err, &dns) && dns.IsNotFound:
-		return ": check its spelling and its DNS records, or give an IP address"
+		return ": check its spelling and its DNS records, or use an IP address"
 	case errors.As(err, &dns), errors.Is(err, context.DeadlineExceeded):
-		return ": check that this host's DNS server answers, or give an IP address"
+		return ": check that this host's DNS server answers, or use an IP address"
 	}
 	return ""
 }
@@ -224,11 +224,11 @@ func seedError(s, why string) error { return fmt.Errorf("seed %s: %s", text.Quot
 // whyInvalidHost returns why h cannot be a host name, "" if it can.
 func whyInvalidHost(h string) string {
 	if h == "" {
-		return "the host is missing: give HOST or HOST:PORT"
+		return "the host is missing: use HOST or HOST:PORT"
 	}
 	h = strings.TrimSuffix(h, ".")
 	if len(h) > 253 {
-		return fmt.Sprintf("the name has %d bytes, DNS carries 253", len(h))
+		return fmt.Sprintf("the name has %d bytes, but DNS allows only 253", len(h))
 	}
 	last := ""
 	for label := range strings.SplitSeq(h, ".") {
@@ -242,7 +242,7 @@ func whyInvalidHost(h string) string {
 			if r >= utf8.RuneSelf {
 				return fmt.Sprintf("the name has the character %q: write it in its xn-- form", r)
 			}
-			return fmt.Sprintf("the name has the character %q: give one HOST or HOST:PORT", r)
+			return fmt.Sprintf("the name has the character %q: use a single HOST or HOST:PORT", r)
 		}
 		last = label
 	}

@@ -55,14 +55,14 @@ func expandTemplate(s string) (netip.Addr, error) {
 	fields := strings.Fields(out.String())
 	switch len(fields) {
 	case 0:
-		return netip.Addr{}, UnresolvedError{errors.New("the template gives no address on this host: check the interface that it names, or give an IP address")}
+		return netip.Addr{}, UnresolvedError{errors.New("the template gives no address on this host: check the interface that it names, or use an IP address")}
 	case 1:
 	default:
 		return netip.Addr{}, fmt.Errorf("the template gives %d addresses (%s): narrow it to one, such as with | limit 1", len(fields), strings.Join(fields, ", "))
 	}
 	ip, err := netip.ParseAddr(fields[0])
 	if err != nil {
-		return netip.Addr{}, fmt.Errorf("the template gives %s, which is no IP address: end it with | attr \"address\"", text.Quote(fields[0]))
+		return netip.Addr{}, fmt.Errorf("the template gives %s, which is not an IP address: end it with | attr \"address\"", text.Quote(fields[0]))
 	}
 	// A link-local address cannot be used. But an interface that is coming up gets that address
 	// first, so report an error that callers retry.

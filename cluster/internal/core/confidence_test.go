@@ -372,7 +372,7 @@ func TestCutOffEnds(t *testing.T) {
 	r.step(DialDone{Peer: heard, Result: TimedOut})
 	r.step(DialDone{Peer: idle, Result: TimedOut})
 	out := r.step(HeardAgain{Peer: heard})
-	if !logged(LogInfo, "answer again") {
+	if !logged(LogInfo, "responding again") {
 		t.Errorf("logs %v, want that partners answer again", out.Logs)
 	}
 	if len(out.Dials) != 1 || out.Dials[0].Peer != idle {

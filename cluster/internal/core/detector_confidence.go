@@ -145,9 +145,9 @@ func (dt *detector) setCutOff(cut bool) {
 	}
 	dt.confidence.setCutOff(cut)
 	if cut {
-		dt.log(LogWarn, "no partner answers: this member is cut off, or the last one", "fix", "check this host's network")
+		dt.log(LogWarn, "no neighbour is responding: this member is cut off, or is the last one running", "fix", "check this host's network")
 	} else {
-		dt.log(LogInfo, "partners answer again")
+		dt.log(LogInfo, "neighbours are responding again")
 	}
 	dt.view.refreshAll()
 	if !cut {

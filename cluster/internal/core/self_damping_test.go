@@ -264,7 +264,7 @@ func TestOutagesAreLogged(t *testing.T) {
 		{"unreachable", "was taken out of rotation"},
 		{"out out", "returns after a healthy period"},
 		{"out out 30s", "is back in rotation"},
-		{":ssss 1.05s", "takes itself out of rotation"},
+		{":ssss 1.05s", "taking itself out of rotation"},
 		{"out out :ssss 1.05s", ""}, // it has said that it is mute
 		{"left", "is gone; refuting it"},
 	} {

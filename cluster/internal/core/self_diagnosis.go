@@ -191,6 +191,6 @@ func (me *selfState) suspectSelf(cause Cause) {
 		me.self.State = Suspect
 		me.self.Cause = cause
 	})
-	me.log(LogWarn, "this member found a network fault and takes itself out of rotation", "cause", cause)
+	me.log(LogWarn, "this member found a network fault and is taking itself out of rotation", "cause", cause)
 	me.broadcaster.announce(me.self)
 }

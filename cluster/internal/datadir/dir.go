@@ -39,7 +39,7 @@ func Open(fsys FS, dir string) (*Dir, error) {
 	d.path = filepath.Join(dir, fileName)
 	err := fsys.MkdirAll(dir)
 	if errors.Is(err, syscall.ENOTDIR) {
-		return nil, fmt.Errorf("open data dir %s: it is, or lies below, a file: name a directory", dir)
+		return nil, fmt.Errorf("open data dir %s: the path or one of its parents is a file: choose a directory", dir)
 	}
 	d.exists = err == nil
 	return d, nil
@@ -118,7 +118,7 @@ func FixHint(err error) string {
 	case errors.Is(err, ErrWriteHung):
 		return "check the disk or mount of the data dir"
 	}
-	return cmp.Or(sandbox.WriteHint(err), "make it a directory that this process may write to, or name another with "+naming.Choose("Config.DataDir", "--data-dir"))
+	return cmp.Or(sandbox.WriteHint(err), "make it a directory that this process may write to, or choose another with "+naming.Choose("Config.DataDir", "--data-dir"))
 }
 
 // untilRestartNote is appended to the advice about a damaged file, which is checked only at the
@@ -130,7 +130,7 @@ const untilRestartNote = "; this warning stays until this peer restarts"
 func (d *Dir) quarantine(why error) (warning, fix string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	warning = fmt.Sprintf("%s %v: this peer has forgotten its members and finds the cluster by its seeds", d.path, why)
+	warning = fmt.Sprintf("%s %v: this peer has forgotten its members and will use its seeds to find the cluster", d.path, why)
 	kept, err := d.rotateDamaged()
 	if err != nil {
 		d.mayOverwrite = false

@@ -96,7 +96,7 @@ func TestDirDirThatIsAFile(t *testing.T) {
 	}
 	for _, dir := range []string{file, filepath.Join(file, "below")} {
 		_, err := Open(Disk(), dir)
-		if err == nil || !strings.Contains(err.Error(), "name a directory") {
+		if err == nil || !strings.Contains(err.Error(), "choose a directory") {
 			t.Errorf("%s: %v, want an error that names the fix", dir, err)
 		}
 	}

@@ -90,7 +90,7 @@ func encode(c Contents) ([]byte, error) {
 // read, or that exceed MaxPeers.
 func decode(data []byte) (c Contents, skipped int, err error) {
 	if len(data) > maxFileBytes {
-		return Contents{}, 0, fmt.Errorf("%w (%d bytes, %d is the most)", errDamaged, len(data), maxFileBytes)
+		return Contents{}, 0, fmt.Errorf("%w (%d bytes, but the limit is %d)", errDamaged, len(data), maxFileBytes)
 	}
 	var f fileJSON
 	if err := json.Unmarshal(data, &f); err != nil {
@@ -100,7 +100,7 @@ func decode(data []byte) (c Contents, skipped int, err error) {
 		return Contents{}, 0, fmt.Errorf("%w (no version)", errDamaged)
 	}
 	if sum, err := checksum(f.Version, f.Payload); err != nil || sum != f.Checksum {
-		return Contents{}, 0, fmt.Errorf("%w (its checksum does not fit)", errDamaged)
+		return Contents{}, 0, fmt.Errorf("%w (its checksum does not match)", errDamaged)
 	}
 	// The checksum matches, so any unreadable field was written by another version, and the rest
 	// can be used.

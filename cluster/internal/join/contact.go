@@ -13,6 +13,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/port"
 	"github.com/peerhq/peer/cluster/internal/text"
+	"github.com/peerhq/peer/internal/hint"
 )
 
 const (
@@ -147,8 +148,8 @@ func (j *Joiner) logForeignPeer(contact core.PushPull) {
 	}
 	j.mu.Unlock()
 	if first {
-		j.local.Logger().Info("an unknown peer has the address of a lost member, and is joined only if that is a seed",
-			"member", contact.LostName, "addr", contact.Addr.String(), "fix", "if it belongs to this cluster, run peer join "+contact.Addr.String())
+		j.local.Logger().Info("an unknown peer has the address of a lost member; not joining it unless the address is a seed",
+			"member", contact.LostName, "addr", contact.Addr.String(), "fix", "if it belongs to this cluster, run "+hint.Line("peer join %s", contact.Addr.String()))
 	}
 }
 

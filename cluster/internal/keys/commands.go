@@ -60,7 +60,7 @@ const (
 	// epochRandomBits random bits that break ties.
 	epochRandomBits = 10
 
-	readOnlyFix = "Where key files are read-only, put the new key first into them, and then rotate to that file: see `peer help keys`"
+	readOnlyFix = "If the key files are read-only, add the new key at the top of each one, and then rotate to that file: see `peer help keys`"
 )
 
 // refusedError is the error of a member that refused a command.
@@ -72,7 +72,7 @@ func (e *refusedError) Error() string { return e.reason }
 type staleEpochError struct{ epoch uint64 } // the epoch is the later command's
 
 func (e *staleEpochError) Error() string {
-	return "refused: a later change of keys has reached it before, try again"
+	return "refused: the member has already applied a later key change; try again"
 }
 
 // Install makes every member accept messages encrypted with key. In a cluster without
@@ -174,7 +174,7 @@ func (r *Keyring) promote(ctx context.Context, op operation, k *Key, before *key
 		err = fmt.Errorf("because %s would be locked out at its next restart: %s. %s", m.Name, m.Note, readOnlyFix)
 	}
 	if m := report.firstRefusal(); m != nil {
-		err = fmt.Errorf("%s did not take it: %w", m.Name, m.Err)
+		err = fmt.Errorf("%s did not accept the key: %w", m.Name, m.Err)
 	}
 	// The next command, the rollback or the promotion, must reach all members even if ctx ends.
 	ctx = context.WithoutCancel(ctx)
@@ -303,7 +303,7 @@ func (r *Keyring) apply(cmd command) (note string, err error) {
 		}
 	case opRemove:
 		if set.find(string(cmd.key)) == 0 {
-			return "", errors.New("refused: it encrypts with this key")
+			return "", errors.New("refused: the member still encrypts with this key")
 		}
 		next = set.withoutKey(string(cmd.key))
 	}

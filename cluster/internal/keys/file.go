@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"unicode/utf8"
 
+	"github.com/peerhq/peer/internal/hint"
 	"github.com/peerhq/peer/internal/sandbox"
 	"github.com/peerhq/peer/internal/secret"
 )
@@ -20,7 +21,7 @@ const (
 
 	// missingKeyFix is the advice for a file without a valid key. It recommends copying, because a
 	// newly generated key would cut the host off from an existing cluster.
-	missingKeyFix = "copy the line from another member's key file; only for a new cluster make one with: peer keygen"
+	missingKeyFix = "copy the line from another member's key file; if this is a new cluster, create a key with: peer keygen"
 )
 
 // ReadFile returns the gossip keys in the file at path. The first key encrypts, and all keys
@@ -30,7 +31,7 @@ const (
 func ReadFile(path string) ([][]byte, error) {
 	data, err := secret.ReadRegular(path)
 	if errors.Is(err, fs.ErrNotExist) && sandbox.Hint(path, err) == "" {
-		return nil, fmt.Errorf("read key file: %w: copy another member's key file to it; only for a new cluster make one with: peer keygen -o %s", err, path)
+		return nil, fmt.Errorf("read key file: %w: copy another member's key file to it; if this is a new cluster, create a key with: %s", err, hint.Line("peer keygen -o %v", path))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read key file: %w", err)
@@ -69,7 +70,7 @@ func Generate(random io.Reader) (string, error) {
 // that lists the bad lines.
 func parseKeys(data []byte) ([][]byte, error) {
 	if len(data) > maxKeyFileBytes {
-		return nil, fmt.Errorf("it is larger than %d bytes: keep one base64 key a line and nothing else in it", maxKeyFileBytes)
+		return nil, fmt.Errorf("it is larger than %d bytes: keep one base64 key per line and nothing else in it", maxKeyFileBytes)
 	}
 	var keys [][]byte
 	var errs []error
@@ -115,7 +116,7 @@ func parseKey(line []byte) ([]byte, error) {
 	case 16, 24, 32:
 		return key, nil
 	}
-	return nil, fmt.Errorf("a key of %d bytes: it must have 16, 24 or 32, peer keygen makes one of 32", len(key))
+	return nil, fmt.Errorf("a key of %d bytes: it must have 16, 24 or 32; `peer keygen` creates a 32-byte key", len(key))
 }
 
 func containsKey(keys [][]byte, key []byte) bool {
@@ -131,7 +132,7 @@ func containsKey(keys [][]byte, key []byte) bool {
 func generateKey(random io.Reader) ([]byte, error) {
 	key := make([]byte, newKeyBytes)
 	if _, err := io.ReadFull(random, key); err != nil {
-		return nil, fmt.Errorf("draw a key: %w", err)
+		return nil, fmt.Errorf("generate a key: %w", err)
 	}
 	return key, nil
 }

@@ -14,7 +14,7 @@ func TestReadFileThatIsNone(t *testing.T) {
 	dir := t.TempDir()
 	missing := filepath.Join(dir, "missing")
 	_, err := ReadFile(missing)
-	wantErr(t, "missing", err, "copy another member's key file|only for a new cluster|peer keygen -o "+missing)
+	wantErr(t, "missing", err, "copy another member's key file|if this is a new cluster|peer keygen -o "+missing)
 	if !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("%v is not fs.ErrNotExist", err)
 	}

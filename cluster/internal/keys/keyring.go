@@ -324,7 +324,7 @@ func (r *Keyring) removeExpired() {
 	}
 	for _, k := range set.keys {
 		if next.find(k.fingerprint) < 0 {
-			r.cfg.Logger.Info("an old gossip key has gone", "key", k.fingerprint)
+			r.cfg.Logger.Info("removed an expired gossip key", "key", k.fingerprint)
 		}
 	}
 }

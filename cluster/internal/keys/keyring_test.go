@@ -256,7 +256,7 @@ func TestExpiryNamesTheKey(t *testing.T) {
 		}
 		time.Sleep(time.Hour + 2*time.Second)
 		r.Close()
-		_, gone, _ := strings.Cut(log.String(), "an old gossip key has gone: key=")
+		_, gone, _ := strings.Cut(log.String(), "removed an expired gossip key: key=")
 		if want := key(t, 1).fingerprint + "\n"; gone != want {
 			t.Errorf("the log says that key %q has gone, want %q", gone, want)
 		}
@@ -284,7 +284,7 @@ func TestCommandsSayWhoDidNot(t *testing.T) {
 			full.set.Store(full.set.Load().withKey(key(t, byte(100+i))))
 		}
 		r, err = p.rings["a"].Rotate(t.Context(), key(t, 3).raw)
-		if err == nil || !strings.Contains(err.Error(), "b did not take it") || !strings.Contains(formatOutcomes(r), "b!refused: it has") {
+		if err == nil || !strings.Contains(err.Error(), "b did not accept the key") || !strings.Contains(formatOutcomes(r), "b!refused: it has") {
 			t.Errorf("%v, %s", err, formatOutcomes(r))
 		}
 		if p.rings["a"].PrimaryFingerprint() != key(t, 2).fingerprint {
@@ -371,7 +371,7 @@ func TestCommandsAfterAClockAhead(t *testing.T) {
 		}
 		p.want(t, "a=3,2*,1* b=3,2*,1* c=3,2*")
 		d := p.start(t, "d", 3)
-		if r, err := d.Install(t.Context(), key(t, 3).raw); err != nil || !strings.Contains(formatOutcomes(r), "a!refused: a later change of keys has reached it before, try again") {
+		if r, err := d.Install(t.Context(), key(t, 3).raw); err != nil || !strings.Contains(formatOutcomes(r), "a!refused: the member has already applied a later key change; try again") {
 			t.Errorf("install: %v, %s", err, formatOutcomes(r))
 		}
 		if r, err := d.Use(t.Context(), key(t, 3).fingerprint); err != nil || formatOutcomes(r) != "a b c d" {

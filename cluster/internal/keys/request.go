@@ -109,7 +109,7 @@ func (rq *requester) outcomes(pending *pendingCommand, op operation, targets []M
 		case pending.sendErrs[m.Instance] != nil:
 			o.Err = fmt.Errorf("not reached: %w", pending.sendErrs[m.Instance])
 		case op == opUse || op == opRotate:
-			o.Err = errors.New("no answer: it gets the key as soon as it is heard from")
+			o.Err = errors.New("no answer: the member will get the key as soon as it is reachable")
 		default:
 			o.Err = errors.New("no answer: repeat the command when it is back")
 		}

@@ -27,7 +27,7 @@ func (r *Keyring) SigningKeys(to netip.AddrPort) [][]byte {
 	return set.signingKeys(r.switcher.peerEncrypts(set, to))
 }
 
-var errNotCurrentKey = fmt.Errorf("%w: keys: not signed with a key in force", errMalformed)
+var errNotCurrentKey = fmt.Errorf("%w: keys: not signed with an installed key", errMalformed)
 
 // signFrame appends the MAC to a frame.
 func (r *Keyring) signFrame(key *Key, frame []byte) []byte {

@@ -163,7 +163,7 @@ func (ks *keyStore) retrySave(now time.Time) bool {
 	case err != nil:
 		return false
 	case replaced:
-		ks.ring.cfg.Logger.Warn("the key file was replaced; not overwriting it", "fix", "`peer doctor` says whether it has the key in force")
+		ks.ring.cfg.Logger.Warn("the key file was replaced; not overwriting it", "fix", "`peer doctor` says whether it has the current key")
 		ks.ring.mu.Lock()
 		defer ks.ring.mu.Unlock()
 		ks.ring.fileErr = nil

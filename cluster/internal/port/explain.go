@@ -58,7 +58,7 @@ func (e *joinError) Unwrap() error { return e.err }
 // Dialled returns the address that could not be joined.
 func (e *joinError) Dialled() string { return e.addr.String() }
 
-func fixCopyKey() string { return "copy a member's key file and give it with " + naming.KeyFile() }
+func fixCopyKey() string { return "copy a member's key file and pass it with " + naming.KeyFile() }
 
 // JoinAttempt records the dial and the answer of one attempt to join, to explain a failure. It is
 // not safe for concurrent use.
@@ -159,7 +159,7 @@ func explainJoin(addr netip.AddrPort, err error, t *joinTrace, label, key string
 	case t.dialErr != nil:
 		return errorf("%w", explainDial(t.dialErr))
 	case !t.readDone: // the stream broke during the request
-		return errorf("the stream broke before all was sent: %s", causeAfterAddress(err))
+		return errorf("the connection broke while sending: %s", causeAfterAddress(err))
 	case len(t.answerStart) == 0:
 		return errorf("%w", explainNoAnswer(t.readErr))
 	case t.answerStart[0] == msgEncrypted && key == "", t.refusedWith(reasonKeyRequired) && key == "":
@@ -169,7 +169,7 @@ func explainJoin(addr netip.AddrPort, err error, t *joinTrace, label, key string
 	case errors.Is(t.readErr, errWrongKey), t.refusedWith(reasonWrongKey):
 		return errorf("%w", &MismatchError{Text: "the cluster there uses another gossip key" + fingerprintRemark(key), Fix: fixCopyKey()})
 	case t.refusedWith(reasonWrongLabel):
-		return errorf("%w", &MismatchError{Text: fmt.Sprintf("the cluster there has another label than %q", label), Fix: "give " + naming.Choose("Config.Label (agent: Cluster)", "--cluster") + " the label that its members have"})
+		return errorf("%w", &MismatchError{Text: fmt.Sprintf("the cluster there has a label other than %q", label), Fix: "set " + naming.Choose("Config.Label (agent: Cluster)", "--cluster") + " to the label that its members use"})
 	case t.refusedWith(reasonNoKey), errors.Is(t.readErr, errNotEncrypted):
 		return errorf("%w", &MismatchError{
 			Text: "the cluster there is not encrypted and this peer has a key" + fingerprintRemark(key),
@@ -223,7 +223,7 @@ func explainNoAnswer(err error) error {
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &ne) && ne.Timeout():
 		return &text.Explained{What: "connected, but nothing came back", Why: "the process there is stopped or stuck, or that is not a gossip port"}
 	case errors.Is(err, io.EOF), neterr.Reset(err):
-		return &text.Explained{What: "connected, and cut off without a word", Why: "the member there is stopping or overloaded, or that is not a gossip port"}
+		return &text.Explained{What: "connected, but the connection was closed without a response", Why: "the member there is stopping or overloaded, or that is not a gossip port"}
 	}
 	return fmt.Errorf("connected, and nothing came back: %w", err)
 }

@@ -37,7 +37,7 @@ const (
 	logWrongLabel      = "gossip dropped: it belongs to a cluster with another label"
 	logMalformed       = "gossip dropped: malformed"
 	logBadAnnouncement = "gossip dropped: invalid or conflicting announcement of a member"
-	logOverloaded      = "gossip dropped: more arrives than this member can handle"
+	logOverloaded      = "gossip dropped: messages are arriving faster than this member can handle them"
 )
 
 // memberlistRules are tried in order, and the first match applies. A line that matches no rule

@@ -94,7 +94,7 @@ func (p *Port) bind(addr netip.AddrPort) error {
 func explainBind(bind netip.AddrPort, err error) error {
 	switch {
 	case neterr.AddrInUse(err):
-		return fmt.Errorf("gossip port %s is in use: another agent may run here; stop it or choose another port with %s: %w", bind, naming.Bind(), err)
+		return fmt.Errorf("gossip port %s is in use: another agent may be running here; stop it or choose another port with %s: %w", bind, naming.Bind(), err)
 	case neterr.AddrNotAvailable(err):
 		return fmt.Errorf("this host has no address %s: choose one of its own with %s: %w", bind.Addr(), naming.Bind(), err)
 	case errors.Is(err, syscall.EACCES):

@@ -18,7 +18,7 @@ import (
 const encryptedHeaderSize = 1 + 4
 
 // errReplayed is returned for a message that was recorded and sent again.
-var errReplayed = errors.New("sent before")
+var errReplayed = errors.New("replayed message")
 
 // These errors report a key mismatch, with the same texts as memberlist.
 var (

@@ -31,7 +31,7 @@ const (
 var (
 	// ErrAuth means that authentication failed: the other side has none of the current keys, or
 	// does not speak this protocol.
-	ErrAuth = errors.New("the other side holds no key of this cluster: check the key and the label on both")
+	ErrAuth = errors.New("the other side has none of this cluster's keys: check the key and the label on both")
 	// ErrWrongPeer means that a peer with another ID than the wanted one answers.
 	ErrWrongPeer = errors.New("another instance answers there")
 	// ErrVersion means that two peers have no wire version in common. The error

@@ -53,7 +53,7 @@ const (
 )
 
 // ErrVersion is the error for a member with which no wire version is shared.
-var ErrVersion = errors.New("it speaks no wire version that this peer speaks: upgrade the older of the two")
+var ErrVersion = errors.New("the two members have no protocol version in common: upgrade the older of the two")
 
 // AppendMeta appends the node meta of this release.
 func AppendMeta(b []byte) []byte { return append(b, MinVersion, MaxVersion) }
