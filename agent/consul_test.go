@@ -85,7 +85,7 @@ func TestConsul(t *testing.T) {
 	}
 	// The agent's own port sends a client of Consul here.
 	_, err := client(t, a).Raw(t.Context(), http.MethodGet, "/v1/catalog/services", nil, nil)
-	if p, ok := errors.AsType[*api.Problem](err); !ok || !strings.Contains(p.Fix, "ask at "+a.ConsulAddr()) {
+	if p, ok := errors.AsType[*api.Problem](err); !ok || !strings.Contains(p.Fix, "send the request to "+a.ConsulAddr()) {
 		t.Errorf("a path of Consul's at the agent's own port: %v", err)
 	}
 	// It is counted beside the endpoint.

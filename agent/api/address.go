@@ -66,10 +66,10 @@ func parseAddress(s string) (address, error) {
 
 func socketAddress(s, path string) (address, error) {
 	if !strings.HasPrefix(path, "/") {
-		return address{}, badAddress(s, errors.New("the path of a unix socket starts with /"))
+		return address{}, badAddress(s, errors.New("the path of a unix socket must start with /"))
 	}
 	if most := len(syscall.RawSockaddrUnix{}.Path) - 1; len(path) > most {
-		return address{}, fmt.Errorf("parse agent address: the path of a unix socket has at most %d bytes, this one has %d: %.40s…", most, len(path), path)
+		return address{}, fmt.Errorf("parse agent address: the path of a unix socket can have at most %d bytes, but this one has %d: %.40s…", most, len(path), path)
 	}
 	return address{
 		shown:  "unix://" + path,
@@ -140,5 +140,5 @@ func badAddress(s string, err error) error {
 	if strings.Contains(s, "@") || strings.Contains(s, "password=") { // such as the URL of Redis
 		s, err = "…", errors.New("it has a user or password")
 	}
-	return fmt.Errorf("parse agent address %q: %w; write HOST:PORT, http://HOST:PORT, https://HOST:PORT or unix:///PATH", s, err)
+	return fmt.Errorf("parse agent address %q: %w; use HOST:PORT, http://HOST:PORT, https://HOST:PORT or unix:///PATH", s, err)
 }

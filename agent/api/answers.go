@@ -61,7 +61,7 @@ type AnswerRequest struct {
 	ID       string `json:"id"`                  // the id of the user event
 	Handler  string `json:"handler"`             // the handler id that was sent in the request for the event stream
 	ExitCode *int   `json:"exit_code,omitempty"` // 0 to 255; none if the handler skips the event
-	Output   string `json:"output,omitempty"`    // the first 64 KiB go to the sender
+	Output   string `json:"output,omitempty"`    // the handler's output; the sender receives the first 64 KiB
 }
 
 // SendAndWait sends an event as Send does, and yields two Answers for each addressed member.

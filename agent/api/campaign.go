@@ -59,7 +59,7 @@ type Campaign struct {
 // announces again by itself, until ctx is done or Close is called.
 func (c *Client) Stand(ctx context.Context, name string, candidacy Candidacy) (*Campaign, error) {
 	if name == "" {
-		return nil, KindBadRequest.Problem("the election has no name", "give it the name of its lock")
+		return nil, KindBadRequest.Problem("the election has no name", "pass the name of the election's lock")
 	}
 	s := &Campaign{
 		client: c, path: "/v1/elections/" + PathSegment(name) + "/candidates", candidacy: candidacy,
@@ -199,7 +199,7 @@ func (cp *Campaign) stream(caller context.Context, oldAgent bool) error {
 		}
 		e := new(Election)
 		if err := json.Unmarshal(lines.Bytes(), e); err != nil {
-			return c.foreign("a line of another form than an agent's")
+			return c.foreign("a response line has an unexpected format")
 		}
 		lastView := cp.view.Swap(e)
 		lastErr := cp.err.Swap(nil)

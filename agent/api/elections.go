@@ -45,7 +45,7 @@ type ElectedService struct {
 // Candidacy is the body of POST /v1/elections/{name}/candidates.
 type Candidacy struct {
 	ID      string          `json:"id"`               // chosen by the client, unique in the election and stable over reconnects
-	Shards  int             `json:"shards,omitempty"` // 0: a single leader
+	Shards  int             `json:"shards,omitempty"` // the number of shards, or 0 for a single leader
 	Service *ElectedService `json:"service,omitempty"`
 	Owned   []Owned         `json:"owned,omitempty"`
 	State   *CandidateState `json:"state,omitempty"` // agents of v0.3.0 reject this field; Client.Stand then retries without it
@@ -97,7 +97,7 @@ type Candidate struct {
 	ID     string `json:"id"`
 	Node   string `json:"node"`
 	Addr   string `json:"addr"`   // the IP address of its host
-	Shards int    `json:"shards"` // 0: a single leader
+	Shards int    `json:"shards"` // the number of shards, or 0 for a single leader
 	Port   int    `json:"port"`   // the port of its service's shard 0; 0 without a service
 	// Draining says that its host, or its service there, is drained, or that its member is
 	// out of rotation. It is also set if State says that the candidate is not eligible, because

@@ -42,15 +42,15 @@ const (
 
 // Event is one entry of GET /v1/events.
 type Event struct {
-	Seq      uint64       `json:"seq"`      // from 1 with each start of the agent
-	Instance string       `json:"instance"` // identifies that start of the agent
+	Seq      uint64       `json:"seq"`      // restarts at 1 whenever the agent starts
+	Instance string       `json:"instance"` // identifies the run of the agent that Seq belongs to
 	Type     EventType    `json:"type"`
 	At       time.Time    `json:"at"`
 	Member   *EventMember `json:"member,omitempty"`
 	Lock     *EventLock   `json:"lock,omitempty"`
 	User     *UserEvent   `json:"user,omitempty"`
-	Changed  []Changed    `json:"changed,omitempty"` // of an updated member
-	Text     string       `json:"text"`              // one line, for people
+	Changed  []Changed    `json:"changed,omitempty"` // what changed, if a member was updated
+	Text     string       `json:"text"`              // a human-readable summary in one line
 
 	// Missed lists the types of the events that may be missing before a reset. If a reset has no
 	// such list, events of any type may be missing.
@@ -66,8 +66,8 @@ type UserEvent struct {
 	ID      string `json:"id"` // the same on every member; a member may repeat an event after its own restart, or when the sender has taken a new address
 	Name    string `json:"name"`
 	Payload string `json:"payload"`
-	AgeMS   int64  `json:"age_ms"`            // how long before At it was sent, at least; great if this agent was cut off or has just joined
-	WaitMS  int64  `json:"wait_ms,omitempty"` // how long the sender waits for the answers of handlers; none if it does not
+	AgeMS   int64  `json:"age_ms"`            // the event's minimum age on arrival; large if this agent was cut off or has just joined
+	WaitMS  int64  `json:"wait_ms,omitempty"` // how long the sender waits for the handlers' results; omitted if it does not wait
 }
 
 // EventMember is the member that an event is about.
@@ -165,7 +165,7 @@ func (c *Client) events(ctx context.Context, q url.Values) iter.Seq2[Event, erro
 			return
 		}
 		if mt, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type")); mt != "text/event-stream" {
-			yield(Event{}, c.foreign(fmt.Sprintf("it answers %s instead of an event stream", mt)))
+			yield(Event{}, c.foreign(fmt.Sprintf("it responded with %s instead of an event stream", mt)))
 			return
 		}
 		for e, err := range decodeEvents(resp.Body, func() { silence.Reset(eventSilence) }) {
@@ -212,7 +212,7 @@ func decodeEvents(r io.Reader, alive func()) iter.Seq2[Event, error] {
 			}
 			var e Event
 			if err := json.Unmarshal(data, &e); err != nil {
-				yield(Event{}, &foreignError{"an event of another form than an agent's"})
+				yield(Event{}, &foreignError{"an event has an unexpected format"})
 				return
 			}
 			data = data[:0]

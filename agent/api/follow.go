@@ -89,7 +89,7 @@ func (c *Client) FollowService(ctx context.Context, name string, q ServicesQuery
 			return ServiceGroup{Name: name, Index: p.Index, Tags: []string{}, Instances: []ServiceInstance{}}, nil
 		}
 		if err == nil && g.Name != name {
-			err = c.foreign("another service than it was asked for")
+			err = c.foreign("the response describes a different service")
 		}
 		return g, err
 	})

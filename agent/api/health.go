@@ -44,7 +44,7 @@ func (c *Client) health(ctx context.Context, path string) (Health, error) {
 		return out, c.refused(resp, raw)
 	}
 	if err := json.Unmarshal(raw, &out); err != nil {
-		return out, c.foreign("an answer of another form than an agent's")
+		return out, c.foreign("the response has an unexpected format")
 	}
 	return out, nil
 }

@@ -31,7 +31,7 @@ const (
 )
 
 // Run is one execution of a command while a lock is held, such as the COMMAND of `peer lock`.
-// Its times are by the clock of Redis.
+// Its times are by the Redis server's clock.
 type Run struct {
 	Name     string     `json:"name"` // the lock's name: NAME, or NAME/i for a shard
 	Node     string     `json:"node"`
@@ -41,7 +41,7 @@ type Run struct {
 	Outcome  RunOutcome `json:"outcome"`
 	ExitCode *int       `json:"exit_code"`           // null unless it has exited
 	Reason   string     `json:"reason"`              // a human-readable reason for the end; may be empty
-	ExpectMS int64      `json:"expect_ms,omitempty"` // as in RunReport; a run that states nothing keeps an earlier -1
+	ExpectMS int64      `json:"expect_ms,omitempty"` // as in RunReport; a run that does not set it inherits an earlier value of -1
 	// NextDue is when the next run is due, with the offset of TimeZone. Only the newest run of a job
 	// with a stated expectation has it.
 	NextDue  *time.Time `json:"next_due,omitempty"`
@@ -51,7 +51,7 @@ type Run struct {
 // History answers GET /v1/history and /v1/history/{name}.
 type History struct {
 	Runs []Run `json:"runs"`           // newest first
-	More bool  `json:"more,omitempty"` // the limit has left out older runs
+	More bool  `json:"more,omitempty"` // true if older runs were omitted because of the limit
 }
 
 // HistoryQuery selects runs. The zero value selects the newest of all names.

@@ -73,13 +73,13 @@ func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2
 				if resumes && !lines.Scan() { // the agent died in the middle of a line
 					break
 				}
-				yield(HoldEvent{}, c.foreign("a line of another form than an agent's"))
+				yield(HoldEvent{}, c.foreign("a response line has an unexpected format"))
 				return
 			}
 			switch e.Type {
 			case HoldFailed:
 				if e.Problem == nil {
-					e.Problem = KindInternal.Problem("the agent does not say why", "see its log")
+					e.Problem = KindInternal.Problem("the agent gave no reason", "see its log")
 				}
 				yield(HoldEvent{}, e.Problem)
 				return

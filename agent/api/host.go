@@ -25,7 +25,7 @@ type Tags struct {
 // Tag is one tag, or a configured tag that was unset at run time.
 type Tag struct {
 	Key        string  `json:"key"`
-	Value      *string `json:"value"` // null: unset at run time
+	Value      *string `json:"value"` // null if the tag was unset at run time
 	Origin     Origin  `json:"origin"`
 	Configured *string `json:"configured"` // the value in the configuration, or null
 }

@@ -80,9 +80,9 @@ func (e *untrustedError) user() string {
 }
 
 func (e *untrustedError) Error() string {
-	return "user " + e.user() + " listens there, who is not known to run the agent"
+	return "user " + e.user() + " listens there, but is not known to run the agent"
 }
 
 func (e *untrustedError) fix() string {
-	return fmt.Sprintf("if the agent does run as that user, set %s=%s; otherwise end that program (`ss -ltnp` shows it) and start the agent", EnvAgentUser, e.user())
+	return fmt.Sprintf("if the agent does run as that user, set %s=%s; otherwise stop that program (`ss -ltnp` shows it) and start the agent", EnvAgentUser, e.user())
 }

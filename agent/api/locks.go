@@ -13,8 +13,8 @@ import (
 type LockRequest struct {
 	TTLMS   *int64 `json:"ttl_ms,omitempty"`  // 100 to 86400000; default 15000
 	WaitMS  *int64 `json:"wait_ms,omitempty"` // 0 does not wait; default 0, or no limit for …/hold
-	Command string `json:"command,omitempty"` // shown as the holder, its first 64 bytes; default: the product in User-Agent
-	PID     int    `json:"pid,omitempty"`     // shown as the holder; default: the agent's
+	Command string `json:"command,omitempty"` // the holder's command, for display, cut to 64 bytes; default: the product in User-Agent
+	PID     int    `json:"pid,omitempty"`     // the holder's process id, for display; default: the caller's, if the agent knows it
 
 	// AtLeastMS keeps the lock held for at least this time after its grant, even if it is
 	// released earlier or its holder dies: at most 604800000, a week; default 0. It is stored
@@ -55,8 +55,8 @@ type Lease struct {
 	Lease       string `json:"lease"` // a secret, needed to renew and to release
 	Fence       uint64 `json:"fence"` // the fencing token: it rises with every grant of the lock
 	TTLMS       int64  `json:"ttl_ms"`
-	ExpiresInMS int64  `json:"expires_in_ms"`       // the remaining validity, counted from when the agent wrote this answer
-	ElapsedMS   int64  `json:"elapsed_ms"`          // the time between the agent's receipt of the request and this answer
+	ExpiresInMS int64  `json:"expires_in_ms"`       // the remaining validity, counted from when the agent wrote this response
+	ElapsedMS   int64  `json:"elapsed_ms"`          // the time between the agent's receipt of the request and this response
 	Resumable   bool   `json:"resumable,omitempty"` // the lease stays valid across a restart of the agent
 
 	// Deadline is when the lease ends, by this process's monotonic clock. The Client sets
@@ -133,7 +133,7 @@ type HoldEvent struct {
 	TTLMS       int64         `json:"ttl_ms,omitempty"`
 	ExpiresInMS int64         `json:"expires_in_ms,omitempty"` // the remaining validity, counted from when the agent wrote this event
 	ElapsedMS   int64         `json:"elapsed_ms"`              // the time between the agent's receipt of the request and this event
-	Reason      string        `json:"reason,omitempty"`        // lost: why; waiting: why the lock is unavailable; held: why it was not renewed
+	Reason      string        `json:"reason,omitempty"`        // why the lock was lost, is unavailable (waiting) or was not renewed (held)
 	Problem     *Problem      `json:"problem,omitempty"`
 
 	// Resumable is set in an acquired event if the lease stays valid across a restart

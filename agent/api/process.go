@@ -45,7 +45,7 @@ const (
 // LogLevel is the body of PUT /v1/log-level, and its answer.
 type LogLevel struct {
 	Level Level `json:"level"`
-	ForMS int64 `json:"for_ms,omitempty"` // after this time the level of the settings applies again; 0: until a reload or restart
+	ForMS int64 `json:"for_ms,omitempty"` // how long until the configured level is restored; 0 means until a reload or restart
 }
 
 // Logs answers GET /v1/logs: the newest lines of an agent's log.

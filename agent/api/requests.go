@@ -174,7 +174,7 @@ func (c *Client) Join(ctx context.Context, addrs []string) (JoinResult, error) {
 		return out, err
 	}
 	if derr := json.Unmarshal(raw, &out); derr != nil {
-		return out, c.foreign("an answer of another form than an agent's")
+		return out, c.foreign("the response has an unexpected format")
 	}
 	return out, err
 }
@@ -215,7 +215,7 @@ func ask[T any](ctx context.Context, c *Client, method, path string, query url.V
 		return out, err
 	}
 	if err := json.Unmarshal(raw, &out); err != nil {
-		return out, c.foreign("an answer of another form than an agent's")
+		return out, c.foreign("the response has an unexpected format")
 	}
 	return out, nil
 }
@@ -249,7 +249,7 @@ func (c *Client) do(ctx context.Context, method, path string, query url.Values, 
 		return nil, c.explain(ctx, rctx, err)
 	}
 	if len(raw) > maxAnswer {
-		return nil, c.foreign("an answer of more than 64 MiB")
+		return nil, c.foreign("a response of more than 64 MiB")
 	}
 	if resp.StatusCode >= 300 {
 		return raw, c.refused(resp, raw)
@@ -327,9 +327,9 @@ func (c *Client) refused(resp *http.Response, raw []byte) error {
 		}
 	}
 	if resp.StatusCode == http.StatusBadRequest && bytes.Contains(raw, []byte("HTTP request to an HTTPS server")) {
-		return c.foreign("it speaks TLS: write https://" + c.addr.base.Host)
+		return c.foreign("it speaks TLS: use https://" + c.addr.base.Host)
 	}
-	return c.foreign(strings.TrimSpace("it answers " + resp.Status + " " + mt))
+	return c.foreign(strings.TrimSpace("it responded with " + resp.Status + " " + mt))
 }
 
 // foreign returns the error for an answer that does not come from an agent.

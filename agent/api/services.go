@@ -166,7 +166,7 @@ type Registration struct {
 	// Local says that the service is for programs on this host only, and is not announced
 	// to other hosts. A loopback address such as 127.0.0.1 needs it.
 	Local bool `json:"local,omitempty"`
-	// ExpireAfterMS deregisters the instance when it has been critical for so long. Default:
+	// ExpireAfterMS deregisters the instance when it has been critical for this long. Default:
 	// never. For a hold it counts from the end of the last connection, and defaults to 10 minutes.
 	ExpireAfterMS int64 `json:"expire_after_ms,omitempty"`
 }
@@ -176,7 +176,7 @@ type ServiceCheck struct {
 	HTTP       string `json:"http,omitempty"`        // a URL
 	TCP        string `json:"tcp,omitempty"`         // HOST:PORT
 	GRPC       string `json:"grpc,omitempty"`        // HOST:PORT or HOST:PORT/SERVICE
-	TTLMS      int64  `json:"ttl_ms,omitempty"`      // how long a report of the service is valid; see PassRequest
+	TTLMS      int64  `json:"ttl_ms,omitempty"`      // how long the service's health report stays valid; see PassRequest
 	IntervalMS int64  `json:"interval_ms,omitempty"` // default 10,000
 	TimeoutMS  int64  `json:"timeout_ms,omitempty"`  // default 5,000, or the interval if that is less
 	Rise       int    `json:"rise,omitempty"`        // consecutive successes until it is healthy; default 2
@@ -281,7 +281,7 @@ type Outcomes struct {
 type InstanceOutcomes struct {
 	Node     string `json:"node"`
 	ID       string `json:"id"`       // the id of the instance; default: all instances on the host
-	Requests int    `json:"requests"` // including failed ones
+	Requests int    `json:"requests"` // the number of requests, including failed ones
 	Failed   int    `json:"failed"`
 }
 

@@ -54,7 +54,7 @@ type Shard struct {
 	Shard int        `json:"shard"`
 	Node  string     `json:"node"`  // "" without an owner
 	Fence uint64     `json:"fence"` // 0 without an owner
-	Since *time.Time `json:"since"` // when the owner got it, by the clock of Redis
+	Since *time.Time `json:"since"` // when the owner acquired the shard, by the Redis server's clock
 }
 
 // ShardHost is a host with candidates.
@@ -72,7 +72,7 @@ type ShardHost struct {
 // ShardConflict is a host with a candidate that disagrees about the number of shards.
 type ShardConflict struct {
 	Node   string `json:"node"`
-	Shards int    `json:"shards"` // 0: a single leader
+	Shards int    `json:"shards"` // the number of shards, or 0 for a single leader
 }
 
 // Shards returns the owners of the shards of all elections.

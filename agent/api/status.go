@@ -61,8 +61,8 @@ type StatusExpected struct {
 
 // Unknown marks the part of an answer that cannot be read from Redis now.
 type Unknown struct {
-	AgeMS int64    `json:"age_ms"`          // the time since this agent last read it, or else since its start
-	Names []string `json:"names,omitempty"` // the elections or jobs that it found then
+	AgeMS int64    `json:"age_ms"`          // the time since this agent last read the data, or since it started if it never has
+	Names []string `json:"names,omitempty"` // the elections or jobs that the last successful read found
 }
 
 // ExpectedName is an election or a periodic job that does not run as it should.
@@ -103,7 +103,7 @@ type StatusNode struct {
 	PID       int       `json:"pid"`
 	Mode      Mode      `json:"mode"`
 	StartedAt time.Time `json:"started_at"`
-	State     Phase     `json:"state"` // starting, alive, leaving, left
+	State     Phase     `json:"state"` // one of starting, alive, leaving or left
 
 	Draining        bool   `json:"draining"`          // an operator has taken this host out of rotation
 	DrainReason     string `json:"drain_reason"`      // the human-readable reason for the drain
@@ -126,7 +126,7 @@ const (
 // StatusCluster counts the members and describes the state of gossip.
 type StatusCluster struct {
 	Label             string       `json:"label"`
-	Size              int          `json:"size"` // alive + suspect + failed + unseen
+	Size              int          `json:"size"` // the number of alive, suspect, failed and unseen members
 	Alive             int          `json:"alive"`
 	Suspect           int          `json:"suspect"`
 	Failed            int          `json:"failed"`
@@ -145,7 +145,7 @@ type StatusCluster struct {
 	Unseen          []StatusUnseen `json:"unseen"`
 	Suspicions      uint64         `json:"suspicions"`                 // how often a member left rotation, as seen here
 	Flaps           uint64         `json:"flaps"`                      // how often a member came back into rotation
-	MessagesDropped uint64         `json:"messages_dropped,omitempty"` // gossip messages for which a queue of this agent had no room
+	MessagesDropped uint64         `json:"messages_dropped,omitempty"` // gossip messages that this agent dropped because a queue was full
 	Stalls          uint64         `json:"stalls"`                     // how often this process did not run for a second or more
 	StalledMS       int64          `json:"stalled_ms"`                 // total duration of the stalls
 	TableEntries    int            `json:"table_entries"`              // entries in the table of members, one per start of an agent, including departed ones
@@ -154,10 +154,10 @@ type StatusCluster struct {
 // StatusUnseen is a member that the agent remembers but has not seen since it started.
 type StatusUnseen struct {
 	Name     string    `json:"name"`
-	Instance string    `json:"instance"`  // the last known one
-	Addr     string    `json:"addr"`      // the last known one
+	Instance string    `json:"instance"`  // the member's last known instance id
+	Addr     string    `json:"addr"`      // the member's last known address
 	AbsentMS int64     `json:"absent_ms"` // how long this agent has run without seeing it, including earlier runs
-	Since    time.Time `json:"since"`     // the start of this agent
+	Since    time.Time `json:"since"`     // when this agent started
 }
 
 // StatusSeed is one seed address.
@@ -177,7 +177,7 @@ type StatusSelector struct {
 type StatusServices struct {
 	Known   int      `json:"known"`
 	Down    []string `json:"down"`    // services without an instance in rotation, except drained ones
-	Drained []string `json:"drained"` // services of which operators have drained every instance
+	Drained []string `json:"drained"` // services whose instances have all been drained
 }
 
 // StatusLocks describes the Redis server, and counts this agent's locks.
@@ -200,7 +200,7 @@ type HostLocks struct {
 type LockBackend struct {
 	Kind      BackendKind `json:"kind"`
 	Addr      string      `json:"addr"`     // host:port, never with credentials
-	Keyspace  string      `json:"keyspace"` // addr/database/prefix: agents with the same one share their locks
+	Keyspace  string      `json:"keyspace"` // ADDR/DATABASE/PREFIX; agents with the same keyspace share their locks
 	Up        bool        `json:"up"`
 	LatencyMS *float64    `json:"latency_ms"` // null until measured
 	LastError string      `json:"last_error"`
@@ -218,8 +218,8 @@ const (
 
 // Check is one condition of readiness.
 type Check struct {
-	Name   string      `json:"name"`   // gossip, joined, redis
-	Status CheckResult `json:"status"` // pass, warn, fail; only fail makes the agent not ready
+	Name   string      `json:"name"`   // one of gossip, joined or redis
+	Status CheckResult `json:"status"` // one of pass, warn or fail; only fail makes the agent not ready
 	Text   string      `json:"text"`
 }
 

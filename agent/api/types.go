@@ -55,8 +55,8 @@ type Member struct {
 	Instance       string            `json:"instance"` // identifies one start of the peer, 16 hex digits
 	Addr           string            `json:"addr"`     // gossip address, host:port
 	Self           bool              `json:"self"`
-	State          State             `json:"state"` // alive, suspect, failed, left, unseen
-	Cause          Cause             `json:"cause"` // of the state, or ""
+	State          State             `json:"state"` // one of alive, suspect, failed, left or unseen
+	Cause          Cause             `json:"cause"` // why the member is in this state, or ""
 	Since          time.Time         `json:"since"`
 	HeartbeatAgeMS int64             `json:"heartbeat_age_ms"`
 	RTTMS          *float64          `json:"rtt_ms"` // null until measured
@@ -66,14 +66,14 @@ type Member struct {
 	Services       []Service         `json:"services"`
 	Eligible       bool              `json:"eligible"`
 	Draining       bool              `json:"draining"`     // an operator has taken it out of rotation
-	DrainReason    string            `json:"drain_reason"` // for people
-	// Ephemeral: it is forgotten a minute after it has failed or left.
+	DrainReason    string            `json:"drain_reason"` // the human-readable reason for the drain
+	// Ephemeral says that the member is forgotten a minute after it fails or leaves.
 	Ephemeral bool `json:"ephemeral,omitempty"`
 }
 
 // Service is a service on the host of a member.
 type Service struct {
-	ID     string            `json:"id"` // unique on its host; by default the name
+	ID     string            `json:"id"` // unique on its host; default: the service's name
 	Name   string            `json:"name"`
 	Addr   string            `json:"addr"`
 	Port   uint16            `json:"port"`
@@ -83,7 +83,7 @@ type Service struct {
 	Meta   map[string]string `json:"meta"`
 	// Draining says that it gets no new requests, but still works on old ones.
 	Draining    bool   `json:"draining"`
-	DrainReason string `json:"drain_reason"` // for people
+	DrainReason string `json:"drain_reason"` // the human-readable reason for the drain
 }
 
 // Next answers GET /v1/next: the picked peers.
@@ -114,11 +114,11 @@ type NextPeer struct {
 	Name    string            `json:"name"`
 	Addr    string            `json:"addr"`
 	Service string            `json:"service"`
-	ID      string            `json:"id"` // of the service's instance; "" for a member itself
+	ID      string            `json:"id"` // the id of the service instance; "" if a member was selected
 	Port    uint16            `json:"port"`
 	Tags    map[string]string `json:"tags"`
 	RTTMS   *float64          `json:"rtt_ms"`
-	// Tier is not live only if no live peer is left.
+	// Tier is "live" unless no live peer is left.
 	Tier Tier `json:"tier"`
 }
 
@@ -135,14 +135,14 @@ const (
 // Standing is the state of one peer in a rotation.
 type Standing struct {
 	Name      string   `json:"name"`
-	ID        string   `json:"id"` // of the service's instance; "" for a member itself
+	ID        string   `json:"id"` // the id of the service instance; "" if a member was selected
 	Addr      string   `json:"addr"`
 	Port      uint16   `json:"port"`
 	Rank      int      `json:"rank"`       // position in the order in which peers are picked, from 0; -1: never
-	Tier      Tier     `json:"tier"`       // live, cooling, last_resort; "" if never picked
-	Share     float64  `json:"share"`      // of the picks, 0 to 1
+	Tier      Tier     `json:"tier"`       // one of live, cooling or last_resort; "" if the peer is never selected
+	Share     float64  `json:"share"`      // the fraction of selections that go to this peer, from 0 to 1
 	Strikes   int      `json:"strikes"`    // recent failures that count against it
-	LatencyMS *float64 `json:"latency_ms"` // of the reported requests
+	LatencyMS *float64 `json:"latency_ms"` // the mean latency of the reported requests
 	Why       string   `json:"why"`
 }
 
@@ -151,30 +151,30 @@ type Standing struct {
 type NextReport struct {
 	Name      string  `json:"name"`
 	Service   string  `json:"service,omitempty"`
-	ID        string  `json:"id,omitempty"` // of the instance; default: all on the host
+	ID        string  `json:"id,omitempty"` // the id of the instance; default: all instances on the host
 	OK        bool    `json:"ok"`
-	LatencyMS float64 `json:"latency_ms,omitempty"` // of a success; 0 if unknown
+	LatencyMS float64 `json:"latency_ms,omitempty"` // the duration of a successful request; 0 if unknown
 }
 
 // Locks answers GET /v1/locks.
 type Locks struct {
 	Schema string `json:"schema"`
 	Locks  []Lock `json:"locks"`          // sorted by name
-	Next   string `json:"next,omitempty"` // if not empty, there are more: read on with ?after=NEXT
+	Next   string `json:"next,omitempty"` // if not empty, pass this value as ?after= to get the next page
 }
 
 // Lock is one lock of the shared Redis that is held or waited for.
 type Lock struct {
 	Name        string       `json:"name"`
-	Holder      *LockHolder  `json:"holder"` // null if there are only waiters; of several, the one that expires first
+	Holder      *LockHolder  `json:"holder"` // the holder whose lease expires first; null if there are only waiters
 	Fence       uint64       `json:"fence"`
 	ExpiresInMS int64        `json:"expires_in_ms"`
 	TTLMS       int64        `json:"ttl_ms"`
-	Waiters     []LockWaiter `json:"waiters"` // in order
+	Waiters     []LockWaiter `json:"waiters"` // the waiters, in queue order
 
-	Holders []LockHold `json:"holders"`          // all of them, in the order of their grants
-	Shared  bool       `json:"shared,omitempty"` // it may have several holders
-	Slots   int        `json:"slots,omitempty"`  // at most so many; missing for any number
+	Holders []LockHold `json:"holders"`          // all holders, in the order in which they acquired the lock
+	Shared  bool       `json:"shared,omitempty"` // true if the lock can have several holders
+	Slots   int        `json:"slots,omitempty"`  // the maximum number of holders; omitted if there is no limit
 }
 
 // LockHold is one holder's grant of a lock.
@@ -198,7 +198,7 @@ func (l Lock) Holds() []LockHold {
 type LockHolder struct {
 	Node    string     `json:"node"`
 	PID     int        `json:"pid"`
-	Command string     `json:"command"` // without its arguments
+	Command string     `json:"command"` // the holder's command, without its arguments
 	Since   *time.Time `json:"since"`
 	Via     Via        `json:"via"`
 }
@@ -216,7 +216,7 @@ const (
 type LockWaiter struct {
 	Node     string `json:"node"`
 	PID      int    `json:"pid"`
-	Position int    `json:"position"` // from 1
+	Position int    `json:"position"` // the position in the queue, starting at 1
 }
 
 // JoinRequest is the body of POST /v1/join.
@@ -238,7 +238,7 @@ type JoinError struct {
 
 // Problem is an error of the HTTP endpoint (RFC 9457, application/problem+json).
 type Problem struct {
-	Type   string `json:"type"` // ProblemType and a Kind: urn:peer:error:…
+	Type   string `json:"type"` // the kind of problem, as urn:peer:error:KIND
 	Title  string `json:"title"`
 	Status int    `json:"status"`
 	Detail string `json:"detail"`

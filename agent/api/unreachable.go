@@ -42,14 +42,14 @@ func (e *UnreachableError) Explain() (cause, fix string) {
 	case errors.As(e.Err, &untrusted):
 		return fmt.Sprintf("the token was not sent to %s: %v", e.Addr, untrusted), untrusted.fix()
 	case errors.As(e.Err, &ca):
-		return fmt.Sprintf("the certificate of the agent at %s is signed by an unknown CA", e.Addr), "give its certificate with " + naming.Choose("Credentials.CAFile", "--ca-file") + " / " + EnvCAFile
+		return fmt.Sprintf("the certificate of the agent at %s is signed by an unknown CA", e.Addr), "pass the CA's certificate with " + naming.Choose("Credentials.CAFile", "--ca-file") + " / " + EnvCAFile
 	case errors.As(e.Err, &alert) && alert.Op == "remote error":
-		return fmt.Sprintf("the agent at %s refuses the connection (%v)", e.Addr, alert.Err), fmt.Sprintf("if it requires a client certificate, give one with %s / %s and %s",
+		return fmt.Sprintf("the agent at %s refuses the connection (%v)", e.Addr, alert.Err), fmt.Sprintf("if it requires a client certificate, pass one with %s / %s and %s",
 			naming.Choose("Credentials.CertFile and KeyFile", "--cert-file and --key-file"), EnvCertFile, EnvKeyFile)
 	case errors.As(e.Err, &foreign):
 		return fmt.Sprintf("the server at %s is not a peer agent (%v)", e.Addr, foreign), elsewhere
 	case errors.Is(e.Err, fs.ErrPermission):
-		return fmt.Sprintf("not allowed to open %s, as its directory is closed to this user", e.Addr), "ask as the agent's user, or " + elsewhere
+		return fmt.Sprintf("not allowed to open %s, because this user cannot access its directory", e.Addr), "run as the agent's user, or " + elsewhere
 	case errors.As(e.Err, &lookup) && lookup.IsNotFound:
 		return fmt.Sprintf("no agent answers at %s (%v)", e.Addr, e.Err), "check the host name, or " + elsewhere
 	case neterr.Refused(e.Err) && isRemoteAddr(e.Addr):
@@ -60,9 +60,9 @@ func (e *UnreachableError) Explain() (cause, fix string) {
 	case errors.Is(e.Err, fs.ErrNotExist):
 		return fmt.Sprintf("no agent answers at %s (no such socket)", e.Addr), start
 	case errors.Is(e.Err, os.ErrDeadlineExceeded), errors.As(e.Err, &ne) && ne.Timeout():
-		return fmt.Sprintf("no agent answers at %s (timed out): it hangs, its host is down or busy, or a firewall is between", e.Addr), "try again, or " + elsewhere
+		return fmt.Sprintf("no agent answers at %s (timed out): the agent is hung, its host is down or busy, or a firewall is blocking the connection", e.Addr), "try again, or " + elsewhere
 	case errors.Is(e.Err, io.EOF), neterr.Reset(e.Err):
-		return fmt.Sprintf("the agent at %s closed the connection without an answer: it has ended, or has too many clients at one time", e.Addr), "try again, or " + elsewhere
+		return fmt.Sprintf("the agent at %s closed the connection without responding: it has stopped, or has too many clients", e.Addr), "try again, or " + elsewhere
 	}
 	return fmt.Sprintf("no agent answers at %s (%v)", e.Addr, e.Err), start
 }

@@ -69,7 +69,7 @@ type tryBody struct {
 	final       bool  // no other try will need the body
 }
 
-var errBodyReused = errors.New("balance: the request goes to another peer")
+var errBodyReused = errors.New("balance: the request is being retried on another peer")
 
 // Read reads from the body.
 func (tb *tryBody) Read(b []byte) (int, error) {

@@ -207,7 +207,7 @@ func (c *call) send(turn selector.Turn[*Peer]) (*http.Response, Try) {
 	try.Status = resp.StatusCode
 	try.retryStatus = c.transport.isRetryStatus(resp.StatusCode)
 	if try.retryStatus || c.statusIsFailure(try.Status) {
-		turn.Done(fmt.Errorf("%s answers %s", turn.Peer.HostPort(), resp.Status), 0)
+		turn.Done(fmt.Errorf("%s responded with %s", turn.Peer.HostPort(), resp.Status), 0)
 		resp.Body = wrapBody(ctx, resp, func(error) { untrack() })
 	} else {
 		resp.Body = wrapBody(ctx, resp, func(err error) {

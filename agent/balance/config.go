@@ -91,13 +91,13 @@ func (c Config) validate() error {
 		errs = append(errs, errors.New("policy Owner: set Service, and no Subset, since every shard has only one owner"))
 	}
 	if c.Subset != 0 && (c.Subset < 0 || c.Service == "") {
-		errs = append(errs, fmt.Errorf("subset %d: want how many instances of Service to use, and set Service too", c.Subset))
+		errs = append(errs, fmt.Errorf("subset %d: Subset must be a positive number of instances, and requires Service", c.Subset))
 	}
 	if c.Home != "" && c.ZoneTag == "" {
-		errs = append(errs, errors.New("home without zones: set ZoneTag too, the member tag with the zone"))
+		errs = append(errs, errors.New("home without zones: set ZoneTag to the member tag that holds the zone"))
 	}
 	if c.Wait < time.Second || c.Wait > 10*time.Minute {
-		errs = append(errs, fmt.Errorf("wait %v: want a second to ten minutes", c.Wait))
+		errs = append(errs, fmt.Errorf("wait %v: must be between 1 second and 10 minutes", c.Wait))
 	}
 	return errors.Join(errs...)
 }

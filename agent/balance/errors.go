@@ -82,7 +82,7 @@ var errHedgeLost = errors.New("timed out long after another peer answered the he
 
 type tryTimeoutError struct{}
 
-func (tryTimeoutError) Error() string   { return "no answer within the time for one try" }
+func (tryTimeoutError) Error() string   { return "no response before the per-try timeout" }
 func (tryTimeoutError) Timeout() bool   { return true }
 func (tryTimeoutError) Temporary() bool { return true }
 
@@ -128,7 +128,7 @@ func (e *TriedError) Error() string {
 	}
 	why := ""
 	if e.NoBudget {
-		why = "; not tried elsewhere, as too many requests fail (the retry budget is spent)"
+		why = "; not retried on another peer, because too many requests are failing (the retry budget is spent)"
 	}
 	return fmt.Sprintf("service %s: no answer%s: %s%s", e.Service, from, strings.Join(results, "; "), why)
 }

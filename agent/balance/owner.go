@@ -49,7 +49,7 @@ func newOwners(instances []api.ServiceInstance, peers []*Peer) *owners {
 		}
 	}
 	if first.Shards == 0 {
-		return &owners{err: fmt.Errorf("%w: owners run `peer elect --shards K --service NAME`", ErrNoOwner)}
+		return &owners{err: fmt.Errorf("%w: start an owner with `peer elect --shards K --service NAME`", ErrNoOwner)}
 	}
 	o := &owners{shards: make([]*selector.Selector[*Peer], first.Shards)}
 	for _, p := range peers {

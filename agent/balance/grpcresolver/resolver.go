@@ -153,7 +153,7 @@ func parse(u url.URL, cfg balance.Config) (balance.Config, error) {
 				cfg.MemberTags[tag] = value
 			}
 		default:
-			return cfg, fmt.Errorf("unknown parameter %q: there are tag and member", k)
+			return cfg, fmt.Errorf("unknown parameter %q: the accepted parameters are tag and member", k)
 		}
 	}
 	return cfg, nil

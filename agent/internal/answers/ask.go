@@ -117,7 +117,7 @@ func unanswered(m cluster.Member, timedOut bool) api.Answer {
 	case m.State == cluster.Failed, m.State == cluster.Left:
 		return api.Answer{Status: api.AnswerUnreachable, Detail: "it has " + string(m.State)}
 	case !m.Answers:
-		return api.Answer{Status: api.AnswerUnsupported, Detail: "its handlers run, but its version sends no answers: upgrade it"}
+		return api.Answer{Status: api.AnswerUnsupported, Detail: "its handlers run, but its agent is too old to report their results: upgrade it"}
 	case !timedOut:
 		return api.Answer{Status: api.AnswerWaiting}
 	case m.State == cluster.Suspect:
@@ -136,7 +136,7 @@ func (m message) answer() api.Answer {
 		a.Detail = "a handler has stopped or skipped the event"
 	case overloaded:
 		a.Status = api.AnswerUnsupported
-		a.Detail = "too many events wait for its handlers"
+		a.Detail = "too many events are waiting for its handlers"
 	}
 	return a
 }

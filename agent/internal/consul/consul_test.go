@@ -196,7 +196,7 @@ func TestRefusals(t *testing.T) {
 		"health/service/web?filter=(":        "400 Failed to create filter:",
 		"health/service/web?filter=Port==1":  "400 Failed to create filter:",
 		"catalog/nodes?filter=((((((((((((":  "400 Failed to create filter:", // must not take exponential time
-		"status/peers?filter=Port==1":        "400 Invalid query: there is nothing to filter",
+		"status/peers?filter=Port==1":        "400 Invalid query: filters are not supported",
 		"health/service/web?ns=other":        "400 Invalid query: ns",
 		"health/service/web?dc=east":         "500 No path to datacenter",
 		"health/service/web?%":               "400 Invalid query",

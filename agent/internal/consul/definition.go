@@ -29,8 +29,8 @@ var unsupportedKeys = map[string]string{
 	"kind": reasonNoMesh, "connect": reasonNoMesh, "proxy": reasonNoMesh,
 	"udp": reasonNoCheckType, "h2ping": reasonNoCheckType, "tcpusetls": reasonNoCheckType, "osservice": reasonNoCheckType, "aliasnode": reasonNoCheckType, "aliasservice": reasonNoCheckType,
 	"body":       "peer's HTTP checks send no body; use a path that needs none",
-	"socketpath": "peer announces network addresses only; give a Port",
-	"ports":      "an instance has one port; register one for each",
+	"socketpath": "peer announces network addresses only; set Port",
+	"ports":      "an instance has one port; register a separate instance for each port",
 }
 
 // ignoredKeys are accepted but have no effect: a service works without them.
@@ -63,7 +63,7 @@ func (d *decoder) decodeObject(data []byte, into any) error {
 		case slices.Contains(zeroValues, value):
 		case name == "namespace" || name == "partition":
 			if value != `"default"` {
-				return statusError(http.StatusBadRequest, "%s %s: there is only the default one", key, all[key])
+				return statusError(http.StatusBadRequest, "%s %s: peer supports only the default one", key, all[key])
 			}
 		case unsupportedKeys[name] != "":
 			return statusError(http.StatusBadRequest, "%s is not supported: %s", key, unsupportedKeys[name])
@@ -145,7 +145,7 @@ func (d *decoder) decodeService(data []byte) (s registry.Service, err error) {
 		}
 		// Stop early: addTo takes time proportional to the number of checks so far.
 		if len(s.Checks) > registry.MaxChecks {
-			return s, statusError(http.StatusBadRequest, "Invalid checks: %d checks, at most %d fit", len(def.Checks), registry.MaxChecks)
+			return s, statusError(http.StatusBadRequest, "Invalid checks: %d checks, but the limit is %d", len(def.Checks), registry.MaxChecks)
 		}
 	}
 	return s, nil

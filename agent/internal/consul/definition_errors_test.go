@@ -13,10 +13,10 @@ func TestDefinitionOfWrongType(t *testing.T) {
 		want  string
 	}{
 		{"port", "8080.0", "Port: want a whole number from 0 to 65535, not 8080.0 (write it without a decimal point"},
-		{"port", "http", "Port: want a whole number from 0 to 65535, not a text"},
-		{"tags", "a", "Tags: want a list, not a text"},
+		{"port", "http", "Port: want a whole number from 0 to 65535, not a string"},
+		{"tags", "a", "Tags: want a list, not a string"},
 		{"check", "ttl", `want a JSON object, not "ttl"`},
-		{"check", map[string]any{"http": []any{"a"}}, "HTTP: want a text, not a list"},
+		{"check", map[string]any{"http": []any{"a"}}, "HTTP: want a string, not a list"},
 	} {
 		_, _, err := ServiceFromFile(map[string]any{"name": "web", tt.key: tt.value})
 		if err == nil || !strings.HasPrefix(err.Error(), tt.want) {

@@ -51,16 +51,16 @@ func parseQuery(r *http.Request, datacenter string, filterType any) (query, erro
 	}
 	for _, name := range unsupportedParams {
 		if v.Get(name) != "" {
-			return q, statusError(http.StatusBadRequest, "Invalid query: peer does not know %q; leave it out", name)
+			return q, statusError(http.StatusBadRequest, "Invalid query: peer does not support the parameter %q; remove it", name)
 		}
 	}
 	for _, name := range []string{"ns", "partition"} {
 		if s := v.Get(name); s != "" && s != "default" {
-			return q, statusError(http.StatusBadRequest, "Invalid query: %s %q: there is only the default one", name, s)
+			return q, statusError(http.StatusBadRequest, "Invalid query: %s %q: peer supports only the default one", name, s)
 		}
 	}
 	if dc := v.Get("dc"); dc != "" && dc != datacenter {
-		return q, statusError(http.StatusInternalServerError, "No path to datacenter: %q; this one is %q", dc, datacenter)
+		return q, statusError(http.StatusInternalServerError, "No path to datacenter: %q; this agent's datacenter is %q", dc, datacenter)
 	}
 	if s := v.Get("index"); s != "" {
 		if q.index, err = strconv.ParseUint(s, 10, 64); err != nil {
@@ -79,7 +79,7 @@ func parseQuery(r *http.Request, datacenter string, filterType any) (query, erro
 	q.filter = v.Get("filter")
 	if q.filter != "" {
 		if filterType == nil {
-			return q, statusError(http.StatusBadRequest, "Invalid query: there is nothing to filter at %s", r.URL.Path)
+			return q, statusError(http.StatusBadRequest, "Invalid query: filters are not supported at %s", r.URL.Path)
 		}
 		if q.evaluator, err = newFilter(q.filter, filterType); err != nil {
 			return q, statusError(http.StatusBadRequest, "Failed to create filter: %v", err)

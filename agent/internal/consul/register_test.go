@@ -96,7 +96,7 @@ func TestRefusedRegistrationChangesNothing(t *testing.T) {
 
 // The check at the end would be refused for another reason, if it were read.
 func TestTooManyChecksAreRefusedUnread(t *testing.T) {
-	for n, want := range map[int]string{16: "runs no commands", 17: "18 checks, at most 16 fit"} {
+	for n, want := range map[int]string{16: "runs no commands", 17: "18 checks, but the limit is 16"} {
 		body := `{"Name":"web","Port":80,"Checks":[` + strings.Repeat(`{"TTL":"1h"},`, n) + `{"Script":"true"}]}`
 		if got := newTestHost(t).put("service/register", body); !strings.HasPrefix(got, "400 ") || !strings.Contains(got, want) {
 			t.Errorf("after %d checks: got %s, want 400 with %q", n, got, want)

@@ -60,7 +60,7 @@ func New(source Source, writes WriteHandler, acquireWaitSlot WaitSlotFunc) https
 		{"/v1/status/peers", access.Read, nil, h.readHandler(h.statusPeers)},
 	}
 	return httpserver.API{
-		MetricPrefix: "peer_consul", Title: "the Consul-shaped endpoint", Handler: h, WriteError: writeError,
+		MetricPrefix: "peer_consul", Title: "the Consul-compatible endpoint", Handler: h, WriteError: writeError,
 		Route: func(r *http.Request) httpserver.Route {
 			rt, _ := h.findRoute(r.URL.Path)
 			return httpserver.Route{Pattern: rt.pattern, Level: rt.level}
@@ -126,7 +126,7 @@ var unsupportedPaths = []struct{ prefixes, why string }{
 	{"kv txn", "peer has no key-value store; use etcd, Consul or your Redis"},
 	{"session", "peer has no sessions; take locks with `peer lock`, and elect leaders with `peer elect`"},
 	{"connect agent/connect catalog/connect health/connect health/ingress config discovery-chain", reasonNoMesh},
-	{"catalog/register catalog/deregister", "only its own agent changes the services of a host; use /v1/agent/service/register or deregister there"},
+	{"catalog/register catalog/deregister", "a host's services can only be changed through that host's agent; use /v1/agent/service/register or deregister there"},
 	{"acl", "peer has no ACL system; see `peer help security` for its access levels and token"},
 	{"query", "peer has no prepared queries; use /v1/health/service with ?passing, ?tag and ?near"},
 	{"event", "peer's events are not part of this API; use `peer event` and `peer watch --event`"},
@@ -142,5 +142,5 @@ func unknownPathError(p string) error {
 			}
 		}
 	}
-	return statusError(http.StatusNotFound, "Invalid URL path: `peer help consul` lists the paths that peer answers")
+	return statusError(http.StatusNotFound, "Invalid URL path: `peer help consul` lists the paths that peer supports")
 }

@@ -119,7 +119,7 @@ type Server struct {
 func ValidateDomain(s string) error {
 	labels, ok := dns.IsDomainName(s)
 	if !ok || labels == 0 || len(s) > 100 || strings.ContainsAny(s, " \t_\\") {
-		return fmt.Errorf("%q is not a domain; write one such as %s or peer.example.net", s, DefaultDomain)
+		return fmt.Errorf("%q is not a domain; use a name such as %s or peer.example.net", s, DefaultDomain)
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func (a electionsAPI) campaign(r *request) (any, error) {
 	if st.started {
 		return nil, nil
 	}
-	return nil, ensureProblem(err, api.KindStopping, "ask again when the agent is back")
+	return nil, ensureProblem(err, api.KindStopping, "try again when the agent is back")
 }
 
 func (a electionsAPI) setOwned(r *request) (any, error) {
@@ -80,5 +80,5 @@ func (a electionsAPI) get(r *request) (any, error) {
 	}
 	detail := fmt.Sprintf("no candidate for %.80q is known", r.name())
 	return nil, api.KindNoElection.Problem(detail,
-		suggest(r.name(), names, "`peer shards` lists the elections; `peer locks` also shows a leader of v0.3.0"))
+		suggest(r.name(), names, "`peer shards` lists the elections; `peer locks` also shows leaders that run v0.3.0"))
 }

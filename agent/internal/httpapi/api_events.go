@@ -186,7 +186,7 @@ func (a eventsAPI) acquireStreamSlot(r *request) (release func(), err error) {
 // either the stream begins with the next event.
 func (a eventsAPI) startPosition(r *request) api.EventID {
 	text := r.query.single("since")
-	fix := "write since=42, or the id of an event"
+	fix := "use since=42, or the id of an event"
 	id := r.Header.Get("Last-Event-ID")
 	if id != "" {
 		text = id
@@ -217,7 +217,7 @@ func parseHandlerParams(r *request) (name, id string, err error) {
 	name = q.single("handle")
 	id = q.single("handler")
 	if q.err != nil || name == "" || id == "" {
-		return "", "", badRequest("write handle=NAME&handler=ID, with a random ID", "a handler needs one name of an event and one id")
+		return "", "", badRequest("use handle=NAME&handler=ID, with a random ID", "a handler needs exactly one event name and one id")
 	}
 	return name, id, httpserver.RequireLevel(r.Context(), access.Use, "handle events")
 }
@@ -274,7 +274,7 @@ func (a eventsAPI) recordAnswer(r *request) (any, error) {
 	}
 	validExitCode := req.ExitCode == nil || (*req.ExitCode >= 0 && *req.ExitCode <= 255)
 	if req.ID == "" || req.Handler == "" || !validExitCode {
-		return nil, badRequest(`send {"id":"ID","handler":"HANDLER","exit_code":0}`, "an answer needs the ids of the event and of the handler, and its exit code is 0 to 255")
+		return nil, badRequest(`send {"id":"ID","handler":"HANDLER","exit_code":0}`, "an answer needs an event id and a handler id, and its exit code must be from 0 to 255")
 	}
 	a.answers.Answer(req)
 	return emptyResponse, nil

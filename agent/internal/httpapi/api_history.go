@@ -23,7 +23,7 @@ func (a historyAPI) read(r *request, name string) (any, error) {
 	limitParam := func(parameter string, fallback uint64) int {
 		n := r.query.number(parameter, fallback)
 		if n == 0 || n > maxRuns {
-			r.query.fail(fmt.Sprintf("write %s=1 to %d", parameter, maxRuns), "%s %d is out of bounds", parameter, n)
+			r.query.fail(fmt.Sprintf("use %s=1 to %d", parameter, maxRuns), "%s %d is out of bounds", parameter, n)
 		}
 		return int(n)
 	}
@@ -44,7 +44,7 @@ func (a historyAPI) record(r *request) (any, error) {
 		return nil, err
 	}
 	if report.Lease == "" {
-		return nil, badRequest(`send {"lease":"…"} as POST /v1/locks/{name} returned it`, "the lease is missing")
+		return nil, badRequest(`send {"lease":"…"} with the lease from POST /v1/locks/{name}`, "the lease is missing")
 	}
 	return emptyResponse, lockError(a.history.RecordRun(r.Context(), r.name(), report))
 }

@@ -15,7 +15,7 @@ func (a hostAPI) changeTags(r *request) (any, error) {
 		return nil, err
 	}
 	if len(req.Set)+len(req.Unset) == 0 {
-		return nil, badRequest(fix, "the body sets and unsets nothing")
+		return nil, badRequest(fix, "the body has no tags to set or unset")
 	}
 	for _, k := range req.Unset {
 		if _, both := req.Set[k]; both {

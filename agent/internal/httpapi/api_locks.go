@@ -43,7 +43,7 @@ func (a *locksAPI) list(r *request) (any, error) {
 	after := r.query.single("after")
 	limit := r.query.number("limit", maxLocks)
 	if limit == 0 || limit > maxLocks {
-		r.query.fail(fmt.Sprintf("write limit=1 to %d", maxLocks), "limit %d is out of bounds", limit)
+		r.query.fail(fmt.Sprintf("use limit=1 to %d", maxLocks), "limit %d is out of bounds", limit)
 	}
 	if r.query.err != nil {
 		return nil, r.query.err
@@ -141,7 +141,7 @@ func (a *locksAPI) release(r *request) (any, error) {
 		out, err := a.locks.ForceReleaseLock(ctx, r.name())
 		return out, lockError(err)
 	}
-	lease, err := readLease(r, ", or ?force=true to release the lock whoever holds it")
+	lease, err := readLease(r, ", or ?force=true to release the lock no matter who holds it")
 	if err != nil {
 		return nil, err
 	}
@@ -262,7 +262,7 @@ func readLease(r *request, fixSuffix string) (req api.LeaseRequest, err error) {
 	err = r.decodeBody(&req)
 	validLease := req.Lease != "" && len(req.Lease) <= 128
 	if err == nil && !validLease {
-		err = badRequest(`send {"lease":"…"} as POST /v1/locks/{name} returned it`+fixSuffix, "the lease is missing")
+		err = badRequest(`send {"lease":"…"} with the lease from POST /v1/locks/{name}`+fixSuffix, "the lease is missing")
 	}
 	return req, err
 }

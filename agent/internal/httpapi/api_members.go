@@ -119,7 +119,7 @@ func (a membersAPI) join(r *request) (any, error) {
 		}
 	}
 	p := api.KindJoinFailed.Problem(detail,
-		"check that an agent of the same cluster label and key listens there, and that no firewall is in between")
+		"check that an agent with the same cluster label and key is listening there, and that no firewall blocks it")
 	return nil, joinProblem{p, res}
 }
 
@@ -129,7 +129,7 @@ func checkAddrs(addrs []string) error {
 		return badRequest(fix, "addrs is empty")
 	}
 	if len(addrs) > maxJoinAddrs {
-		return badRequest("send a few; the others are learnt from them", "addrs has %d entries, more than %d", len(addrs), maxJoinAddrs)
+		return badRequest("send only a few addresses; the agent discovers the other members through them", "addrs has %d entries, more than %d", len(addrs), maxJoinAddrs)
 	}
 	for _, a := range addrs {
 		if a == "" || len(a) > 300 || strings.ContainsFunc(a, func(c rune) bool { return unicode.IsSpace(c) || unicode.IsControl(c) }) {
@@ -158,7 +158,7 @@ func (a membersAPI) forgetFailed(r *request) (any, error) {
 			continue
 		}
 		f, err := a.admin.Forget(m.Name)
-		switch p := toProblem(ensureProblem(err, api.KindNotPossible, "ask another agent")); {
+		switch p := toProblem(ensureProblem(err, api.KindNotPossible, "send the request to another agent")); {
 		case p == nil:
 			all.Members = append(all.Members, f.Members...)
 		case p.Kind() == api.KindNoMember, p.Kind() == api.KindLiving:

@@ -39,8 +39,8 @@ func (a *metricsAPI) newHandler(s *httpserver.Server) http.Handler {
 		own.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
 	}
 	gauge("peer_http_streams", "Open event streams.", a.streams.InUse)
-	gauge("peer_http_blocked_reads", "Blocking reads that wait for a change.", s.BlockedReads)
-	gauge("peer_http_lock_waits", "Requests that wait for a lock or hold one by their connection.", func() int { return int(a.lockWaits.Load()) })
+	gauge("peer_http_blocked_reads", "Blocking reads that are waiting for a change.", s.BlockedReads)
+	gauge("peer_http_lock_waits", "Open requests that are waiting for a lock or holding one.", func() int { return int(a.lockWaits.Load()) })
 	all := prometheus.Gatherers{own, s.Metrics()}
 	if a.agent != nil {
 		all = append(all, a.agent)

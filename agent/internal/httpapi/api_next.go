@@ -49,7 +49,7 @@ func (q *query) nextQuery() NextQuery {
 	}
 	count := q.number("count", 1)
 	if count < 1 || count > maxCount {
-		q.fail(fmt.Sprintf("write a count from 1 to %d", maxCount), "count %d is out of range", count)
+		q.fail(fmt.Sprintf("use a count from 1 to %d", maxCount), "count %d is out of range", count)
 	}
 	n.Count = int(count)
 	return n
@@ -63,7 +63,7 @@ func wantsText(r *request) bool {
 		return format == "text"
 	case "":
 	default:
-		r.query.fail("write format=text or format=json", "%q is not a format", format)
+		r.query.fail("use format=text or format=json", "%q is not a format", format)
 	}
 	return r.prefers([]string{"text/plain"}, typeJSON)
 }

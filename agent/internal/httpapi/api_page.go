@@ -54,7 +54,7 @@ func parsePageQuery(q *query) (web.Query, error) {
 			continue
 		}
 		if out.Kind != web.Overview {
-			q.fail("leave one of them out", "a page is about one thing, not a %s and a %s", out.Kind, kind)
+			q.fail("leave one of them out", "the parameters %s and %s cannot be combined", out.Kind, kind)
 		}
 		out.Kind = kind
 		out.Name = name
@@ -63,7 +63,7 @@ func parsePageQuery(q *query) (web.Query, error) {
 		var err error
 		out.Span, err = time.ParseDuration(s)
 		if err != nil || out.Span < time.Second {
-			q.fail("write span=24h", "span %.40q is not a duration of a second or more", s)
+			q.fail("use a duration such as span=24h", "span %.40q is not a duration of a second or more", s)
 		}
 	}
 	return out, q.err

@@ -42,9 +42,9 @@ func (a processAPI) settings(r *request) (any, error) {
 		return a.process.Settings(), r.query.err
 	case "yaml":
 		b, err := a.process.SettingsYAML()
-		return rawResponse{http.StatusOK, "application/yaml", b}, cmp.Or(r.query.err, ensureProblem(err, api.KindInternal, "ask for JSON"))
+		return rawResponse{http.StatusOK, "application/yaml", b}, cmp.Or(r.query.err, ensureProblem(err, api.KindInternal, "use format=json"))
 	default:
-		return nil, badRequest("write format=yaml or format=json", "%q is not a format", format)
+		return nil, badRequest("use format=yaml or format=json", "%q is not a format", format)
 	}
 }
 
@@ -72,7 +72,7 @@ func (a processAPI) setLogLevel(r *request) (any, error) {
 		return nil, err
 	}
 	if l.ForMS < 0 || l.ForMS > maxLogLevelDuration.Milliseconds() {
-		return nil, badRequest("leave for_ms out to keep the level", "for_ms %d is not a time from 0 to %v", l.ForMS, maxLogLevelDuration)
+		return nil, badRequest("leave for_ms out to keep the level", "for_ms %d is not a duration from 0 to %v", l.ForMS, maxLogLevelDuration)
 	}
 	l, err := a.process.SetLogLevel(l)
 	return l, ensureProblem(err, api.KindNotPossible, "see the agent's log")
@@ -108,7 +108,7 @@ func (a processAPI) logs(r *request) (any, error) {
 // a profile reveals the contents of the process's memory.
 func (a processAPI) profile(r *request) (any, error) {
 	if !r.conn().IsUnixSocket() || !a.process.ProfilingEnabled() {
-		return nil, api.KindNotAllowed.Problem("profiles are served at the unix socket only, and when http.pprof is true",
+		return nil, api.KindNotAllowed.Problem("profiles are served only on the unix socket, and only if http.pprof is true",
 			"set http.pprof, reload, and use curl --unix-socket")
 	}
 	r.w.Header().Del("Content-Security-Policy") // it would block the scripts of pprof's pages

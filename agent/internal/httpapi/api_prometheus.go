@@ -16,7 +16,7 @@ type targetsAPI struct {
 	zoneTag  string
 }
 
-// A targetGroup is one target with its labels, in the format of Prometheus:
+// targetGroup is one target with its labels, in the format of Prometheus:
 // https://prometheus.io/docs/prometheus/latest/http_sd/
 type targetGroup struct {
 	Targets []string          `json:"targets"`

@@ -118,7 +118,7 @@ func (a servicesAPI) reportLoad(r *request) (any, error) {
 		return nil, err
 	}
 	if req.Load == nil {
-		return nil, badRequest(`send {"load":0.7}: 0 is idle, 1 is as much as the service can do`, `the body has no field "load"`)
+		return nil, badRequest(`send {"load":0.7}: 0 is idle, 1 is fully loaded`, `the body has no field "load"`)
 	}
 	return emptyResponse, a.registry.ReportLoad(r.Context(), r.name(), api.LoadRequest{Load: *req.Load})
 }
@@ -130,7 +130,7 @@ func (q *query) changesSince() uint64 {
 		return 0
 	}
 	if !q.Has("index") {
-		q.fail(missingIndexFix, "changes is given without index")
+		q.fail(missingIndexFix, "changes requires the index parameter")
 	}
 	return q.number("index", 0)
 }

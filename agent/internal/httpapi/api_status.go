@@ -42,14 +42,14 @@ func (a statusAPI) diagnose(r *request) (any, error) {
 	// from other members. So it counts against the server's limit on blocking reads.
 	release, ok := httpserver.AcquireWaitSlot(r.Request)
 	if !ok {
-		return nil, api.KindTooManyStreams.Problem("too many requests are waiting already", "ask again later, or raise http.read_waiters")
+		return nil, api.KindTooManyStreams.Problem("too many requests are waiting already", "try again later, or raise http.read_waiters")
 	}
 	defer release()
 	ctx, cancel := context.WithTimeout(r.Context(), doctorTimeout)
 	defer cancel()
 	d, err := a.doctor.Diagnose(ctx, name)
 	if err != nil {
-		return nil, ensureProblem(err, api.KindStopping, "ask again")
+		return nil, ensureProblem(err, api.KindStopping, "try again")
 	}
 	d.Schema = api.SchemaDoctor
 	d.Findings = orEmpty(d.Findings)

@@ -20,7 +20,7 @@ const (
 	waitWithoutSlot = time.Second
 )
 
-const missingIndexFix = "give index=N too, from the X-Peer-Index header of the last answer"
+const missingIndexFix = "add index=N, with the value of the X-Peer-Index header in the previous response"
 
 // A blockingQuery holds the long-poll parameters ?index and ?wait: the client wants to wait, for
 // at most wait, until the resource's index (its version number) differs from index.
@@ -34,12 +34,12 @@ func (q *query) blocking() blockingQuery {
 	b := blockingQuery{index: q.number("index", 0)}
 	switch s := q.single("wait"); {
 	case q.Has("wait") && !q.Has("index"):
-		q.fail(missingIndexFix, "wait is given without index")
+		q.fail(missingIndexFix, "wait requires the index parameter")
 	case q.Has("wait"):
 		var err error
 		b.wait, err = time.ParseDuration(s)
 		if err != nil || b.wait < 0 || b.wait > maxWait {
-			q.fail("write wait=30s", "wait %q is not a duration from 0s to %v", s, maxWait)
+			q.fail("use a duration such as wait=30s", "wait %q is not a duration from 0s to %v", s, maxWait)
 		}
 	case q.Has("index"):
 		b.wait = defaultWait

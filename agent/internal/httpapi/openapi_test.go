@@ -127,12 +127,12 @@ func document(t *testing.T) []byte {
 		"openapi": "3.0.3",
 		"info": object{
 			"title": "peer agent", "version": "1", "license": object{"name": "Apache-2.0"},
-			"description": "The local endpoint of a peer's agent. Times are RFC 3339 in UTC, fields ending in _ms are milliseconds, " +
-				"arrays are never null, unknown query parameters are refused. Errors are application/problem+json with a fix. " +
-				"A later version may add fields, and words to a list of words. " +
-				"Over TCP, writes other than a DELETE without a body need Content-Type: application/json, and with http.token_file set everything but the probes needs the token; " +
-				"the unix socket needs neither. x-access says who may ask: probe is for everybody, read and use are for " +
-				"everybody on the host, operate is for its operators.",
+			"description": "The HTTP API of a peer agent. Times are RFC 3339 in UTC, fields ending in _ms are milliseconds, and arrays are never null. " +
+				"Unknown query parameters and fields are rejected. Errors are application/problem+json and include a suggested fix. " +
+				"Later versions may add fields and enumerated values. " +
+				"Over TCP, every write except a DELETE without a body needs Content-Type: application/json. If http.token_file is set, every TCP request except the probes needs the token. " +
+				"The unix socket needs neither. x-access says who may call an operation: probe is open to everyone, read and use to " +
+				"all users on the host, and operate to its operators.",
 		},
 		"servers":  []object{{"url": "http://" + api.DefaultAddr}},
 		"security": []object{{}, {"token": []string{}}},
@@ -211,7 +211,7 @@ func (g *generator) responses(rt route, op operation) object {
 		default:
 			ref := g.schema(reflect.TypeOf(op.answer), "").Ref
 			content[typ] = object{
-				"schema":              schema{Type: "string", Format: "binary", Description: "One " + path.Base(ref) + " a line, as long as it lasts."},
+				"schema":              schema{Type: "string", Format: "binary", Description: "One " + path.Base(ref) + " per line, until the stream ends."},
 				"x-ogen-raw-response": true, // else its client reads to the end first
 			}
 		}
@@ -248,10 +248,10 @@ func (g *generator) responses(rt route, op operation) object {
 		fails[code] = append(fails[code], string(kind))
 	}
 	for code, kinds := range fails {
-		add(code, "A problem: "+strings.Join(kinds, ", ")+".", problem(cmp.Or(op.problem, any(api.Problem{}))))
+		add(code, "Error types: "+strings.Join(kinds, ", ")+".", problem(cmp.Or(op.problem, any(api.Problem{}))))
 	}
 	out["default"] = object{
-		"description": "A problem (RFC 9457) that names its fix.", "content": problem(api.Problem{}),
+		"description": "An error (RFC 9457) with a suggested fix.", "content": problem(api.Problem{}),
 		"headers": headerRefs("Retry-After", "WWW-Authenticate", api.SocketHeader),
 	}
 	return out
@@ -259,10 +259,10 @@ func (g *generator) responses(rt route, op operation) object {
 
 // headers describes the response headers that a client acts on.
 var headers = map[string]object{
-	"X-Peer-Index":     {"description": "Send it as the parameter index to wait for the next change.", "schema": schema{Type: "integer", Format: "int64", Minimum: new(0)}},
-	"Retry-After":      {"description": "With 429 and 503: the seconds to wait before the next try.", "schema": schema{Type: "integer"}},
+	"X-Peer-Index":     {"description": "Pass this value as the index parameter to wait for the next change.", "schema": schema{Type: "integer", Format: "int64", Minimum: new(0)}},
+	"Retry-After":      {"description": "Sent with 429 and 503: the number of seconds to wait before retrying.", "schema": schema{Type: "integer"}},
 	"WWW-Authenticate": {"description": "With 401: how to send the token.", "schema": schema{Type: "string"}},
-	api.SocketHeader:   {"description": "Over TCP: the path of the agent's unix socket, where it knows the user.", "schema": schema{Type: "string"}},
+	api.SocketHeader:   {"description": "Sent over TCP: the path of the agent's unix socket, on which the agent can identify the calling user.", "schema": schema{Type: "string"}},
 }
 
 func headerRefs(names ...string) object {
@@ -300,7 +300,7 @@ func (g *generator) schema(typ reflect.Type, text string) *schema {
 		if g.types[name] == nil {
 			g.types[name] = typ
 			s := g.structSchema(typ, typ.Name())
-			s.Description = g.comments[typ.Name()]
+			s.Description = openAPIText(g.comments[typ.Name()], typ.Name(), typ)
 			g.schemas[name] = s
 		}
 		return &schema{Ref: "#/components/schemas/" + name}
@@ -346,12 +346,13 @@ func (g *generator) structSchema(typ reflect.Type, name string) *schema {
 			continue
 		}
 		key = cmp.Or(key, field.Name)
+		text := openAPIText(g.comments[name+"."+field.Name], field.Name, typ)
 		typ := field.Type
 		optional := strings.Contains(options, "omitempty") || strings.Contains(options, "omitzero")
 		if optional && typ.Kind() == reflect.Pointer {
 			typ = typ.Elem() // it is left out, and never null
 		}
-		s.Properties[key] = g.schema(typ, g.comments[name+"."+field.Name])
+		s.Properties[key] = g.schema(typ, text)
 		if name == "Problem" && key == "type" {
 			s.Properties[key].Words = g.enumValues("Kind", api.ProblemType)
 		}
@@ -426,10 +427,10 @@ func typeComments(out map[string]string, g *ast.GenDecl, spec *ast.TypeSpec) {
 	if !ok {
 		return
 	}
-	out[spec.Name.Name] = sentence(cmp.Or(asText(spec.Doc), asText(g.Doc)))
+	out[spec.Name.Name] = cmp.Or(asText(spec.Doc), asText(g.Doc))
 	for _, field := range st.Fields.List {
 		for _, name := range field.Names {
-			out[spec.Name.Name+"."+name.Name] = sentence(cmp.Or(asText(field.Doc), asText(field.Comment)))
+			out[spec.Name.Name+"."+name.Name] = cmp.Or(asText(field.Doc), asText(field.Comment))
 		}
 	}
 }

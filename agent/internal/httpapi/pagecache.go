@@ -45,7 +45,7 @@ func (c *pageCache[T]) get(ctx context.Context, seq uint64, fetch func(context.C
 		case c.sem <- struct{}{}:
 		case <-ctx.Done():
 			var none T
-			return none, api.KindRedis.Problem("it does not answer in time", "see locks.backend in /v1/status"), 0
+			return none, api.KindRedis.Problem("Redis did not respond in time", "see locks.backend in /v1/status"), 0
 		}
 		if age := time.Since(c.fetchedAt); fetched || c.fresh(age, seq) {
 			defer func() { <-c.sem }()

@@ -47,7 +47,7 @@ func (q *query) fail(fix, format string, args ...any) {
 // single returns a parameter that may be given at most once, or "" if it is absent.
 func (q *query) single(name string) string {
 	if n := len(q.Values[name]); n > 1 {
-		q.fail("give it once", "parameter %q is given %d times", name, n)
+		q.fail("pass it only once", "parameter %q is given %d times", name, n)
 	}
 	return q.Get(name)
 }
@@ -72,10 +72,10 @@ func (q *query) tags() map[string]string {
 	for _, t := range q.Values["tag"] {
 		k, v, ok := strings.Cut(t, ":")
 		if !ok || k == "" {
-			q.fail("write tag=KEY:VALUE", "tag %q is not KEY:VALUE", t)
+			q.fail("use tag=KEY:VALUE", "tag %q is not KEY:VALUE", t)
 		}
 		if old, dup := out[k]; dup && old != v {
-			q.fail("ask for one value of a tag", "tag %q is asked for as %q and as %q", k, old, v)
+			q.fail("pass only one value for each tag", "tag %q has two values, %q and %q", k, old, v)
 		}
 		out[k] = v
 	}
@@ -90,7 +90,7 @@ func (q *query) number(name string, fallback uint64) uint64 {
 	s := q.single(name)
 	n, err := strconv.ParseUint(s, 10, 64)
 	if err != nil {
-		q.fail("write "+name+"=42", "%s %q is not a number from 0 up", name, s)
+		q.fail("use a number, such as "+name+"=42", "%s %q is not a non-negative integer", name, s)
 	}
 	return n
 }
@@ -103,7 +103,7 @@ func (q *query) boolean(name string) bool {
 	}
 	b, err := strconv.ParseBool(s)
 	if err != nil {
-		q.fail("write ?"+name, "%s %q is neither true nor false", name, s)
+		q.fail("use true, false or just ?"+name, "%s %q is neither true nor false", name, s)
 	}
 	return b
 }

@@ -74,7 +74,7 @@ func (ro *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if allow := probe.h.Get("Allow"); allow != "" {
 		w.Header().Set("Allow", allow)
 		writeProblem(w, api.KindNoMethod.Problem(
-			r.Method+" is not a method of "+r.URL.Path, "use "+allow))
+			r.Method+" is not allowed for "+r.URL.Path, "use "+allow))
 		return
 	}
 	writeProblem(w, api.KindNotFound.Problem("there is no "+truncatedPath(r.URL), ro.fixForUnknownPath(r.URL.Path)))
@@ -86,11 +86,11 @@ var consulPath = regexp.MustCompile(`^/v1/((agent|catalog|health|kv|session)/|st
 // fixForUnknownPath returns the advice for a client that has asked for a path without a route.
 func (ro *router) fixForUnknownPath(p string) string {
 	if consulPath.MatchString(p) {
-		where := "start the agent with --consul 127.0.0.1:8500, and ask there"
+		where := "start the agent with --consul 127.0.0.1:8500, and send the request there"
 		if ro.consulAddr != "" {
-			where = "ask at " + ro.consulAddr + ", the address in --consul"
+			where = "send the request to " + ro.consulAddr + ", the address in --consul"
 		}
-		return "Consul's API has a port of its own: " + where + "; `peer help consul` lists the paths that peer answers"
+		return "Consul's API has a port of its own: " + where + "; `peer help consul` lists the paths that peer supports"
 	}
 	if near := spell.Nearest(p, ro.suggestions); near != "" {
 		return "did you mean " + near + "?"

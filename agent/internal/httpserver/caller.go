@@ -59,17 +59,17 @@ func RequireLevel(ctx context.Context, l access.Level, action string) error {
 	if c.HasUID {
 		return api.KindNotAllowed.Problem(
 			fmt.Sprintf("%s may not do this: %s", c, action),
-			"ask "+allowedUsers+"; or "+access.TokenFix)
+			"try again "+allowedUsers+"; or "+access.TokenFix)
 	}
 	fix := "set http.token_file and send the token (peer: --token-file, PEER_HTTP_TOKEN_FILE)"
 	switch {
 	case s.cfg.TCPOnly:
 		fix = "set http.token_file and send the token (Consul's clients: CONSUL_HTTP_TOKEN)"
 	case s.cfg.SocketPath != "":
-		fix = "ask at the agent's unix socket, " + s.cfg.SocketPath + ", " + allowedUsers + "; or " + fix
+		fix = "connect to the agent's unix socket, " + s.cfg.SocketPath + ", " + allowedUsers + "; or " + fix
 	case runtime.GOOS != "windows": // where a socket does not identify the user
-		fix = "give the agent a unix socket (http.socket) and ask there " + allowedUsers + "; or " + fix
+		fix = "give the agent a unix socket (http.socket) and connect to it " + allowedUsers + "; or " + fix
 	}
 	return api.KindNotAllowed.Problem(
-		"a request over TCP does not say which user sends it, and this needs a user with permission: "+action, fix)
+		"the agent cannot identify the user behind a request over TCP, and this action requires permission: "+action, fix)
 }

@@ -137,7 +137,7 @@ func (s *Server) bufferBody(w http.ResponseWriter, r *http.Request, limit int64)
 	tooLarge := api.KindTooLarge.Problem(fmt.Sprintf("the body has more than %d bytes", limit), "send less in one request")
 	if IsSafeMethod(r.Method) {
 		limit = 0
-		tooLarge = api.KindBadRequest.Problem(fmt.Sprintf("a %s request has no body here", r.Method), "send parameters in the query")
+		tooLarge = api.KindBadRequest.Problem(fmt.Sprintf("a %s request must not have a body", r.Method), "send parameters in the query")
 	}
 	if r.ContentLength > limit {
 		return tooLarge
@@ -219,7 +219,7 @@ func (s *Server) unauthorized(w http.ResponseWriter, given string) error {
 	}
 	fix := "send Authorization: Bearer TOKEN with the token in the agent's http.token_file (peer: --token-file, PEER_HTTP_TOKEN_FILE)"
 	if s.cfg.SocketPath != "" {
-		fix += ", or ask at its unix socket, " + s.cfg.SocketPath
+		fix += ", or connect to its unix socket, " + s.cfg.SocketPath
 	}
 	return api.KindUnauthorized.Problem(detail, fix)
 }

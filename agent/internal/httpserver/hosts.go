@@ -104,7 +104,7 @@ func (s *Server) checkSocketHost(r *http.Request) error {
 	}
 	return api.KindMisdirected.Problem(
 		fmt.Sprintf("the request is for the agent at %s, but the agent at this socket has %s", r.Host, tcpAddr),
-		"ask the other agent, or leave the port out of the Host header")
+		"connect to the other agent, or leave the port out of the Host header")
 }
 
 // sameEndpoint reports whether host:port reaches the listener at listenAddr.
@@ -130,13 +130,13 @@ func (s *Server) checkOrigin(r *http.Request) error {
 	site := r.Header.Get("Sec-Fetch-Site")
 	switch {
 	case origin != "" && !s.policy.Load().hosts.allowsOrigin(origin, r.Host):
-		return crossOriginError(fmt.Sprintf("a page of origin %q sent it", origin))
+		return crossOriginError(fmt.Sprintf("the request came from a web page with the origin %q", origin))
 	case origin != "", site == "", site == "same-origin", site == "none":
 		return nil
 	case IsSafeMethod(r.Method) && r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document":
 		return nil // a person followed a link; the page with the link cannot read the answer
 	}
-	return crossOriginError(fmt.Sprintf("a %s page sent it", site))
+	return crossOriginError(fmt.Sprintf("the request came from a %s web page", site))
 }
 
 func crossOriginError(detail string) error {

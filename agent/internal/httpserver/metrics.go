@@ -28,11 +28,11 @@ func newMetrics(prefix, title string) *metrics {
 		registry: prometheus.NewRegistry(),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: prefix + "_requests_total",
-			Help: "Requests answered by " + title + ", by route and status code.",
+			Help: "Requests handled by " + title + ", by route and status code.",
 		}, []string{"route", "code"}),
 		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    prefix + "_request_seconds",
-			Help:    "Time from a request to the end of its answer, by route; without requests that wait for a change or a lock, and event streams.",
+			Help:    "Request duration by route, excluding event streams and requests that wait for a change or a lock.",
 			Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, 1, 5, 30},
 		}, []string{"route"}),
 		conns: prometheus.NewGauge(prometheus.GaugeOpts{

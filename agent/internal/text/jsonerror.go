@@ -16,11 +16,11 @@ func JSONError(err error) string {
 	var typeErr *json.UnmarshalTypeError
 	if !errors.As(err, &typeErr) {
 		if errors.Is(err, io.ErrUnexpectedEOF) {
-			return "it ends too early"
+			return "the JSON is incomplete"
 		}
 		return strings.TrimPrefix(err.Error(), "json: ")
 	}
-	got := map[string]string{"array": "a list", "object": "an object", "string": "a text", "bool": "true or false", "number": "a number"}[typeErr.Value]
+	got := map[string]string{"array": "a list", "object": "an object", "string": "a string", "bool": "true or false", "number": "a number"}[typeErr.Value]
 	if got == "" {
 		got = strings.TrimPrefix(typeErr.Value, "number ")
 		if typeErr.Type.Kind() != reflect.Float64 && strings.ContainsAny(got, ".eE") {
@@ -52,7 +52,7 @@ func describeJSONType(t reflect.Type) string {
 	case reflect.Pointer:
 		return describeJSONType(t.Elem())
 	case reflect.String:
-		return "a text"
+		return "a string"
 	case reflect.Bool:
 		return "true or false"
 	case reflect.Slice, reflect.Array:
