@@ -289,7 +289,7 @@ func TestRoomForWhatBefalls(t *testing.T) {
 	for ; ; n++ {
 		r := api.Registration{ID: fmt.Sprint("m", n), Port: 80, Tags: []string{strings.Repeat("x", 250), strings.Repeat("y", 250)}, Check: check}
 		if err := c.Register(ctx, "many", r); err != nil {
-			if !strings.Contains(err.Error(), "fit") {
+			if !strings.Contains(err.Error(), "but the limit is") {
 				t.Fatal(err)
 			}
 			break
