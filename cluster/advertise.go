@@ -148,7 +148,7 @@ func (ss *sessions) addressFix() string {
 // loopbackFix is addressFix for a peer on loopback. That is the default without a key, so Bind may
 // not be the cause.
 func (c Config) loopbackFix(encrypted bool) string {
-	const cause = "it listens only on loopback: "
+	const cause = "it accepts only local connections: "
 	switch {
 	case encrypted:
 		return cause + "start it without a loopback " + naming.Bind()

@@ -172,7 +172,7 @@ func TestPeerOfItsOwnHostOnly(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			err := oneOnLoopback(t, "p1", nil, tt.keys).Join(t.Context(), []string{"192.0.2.1"})[0].Err
-			check(t, err, []string{tt.want, "only on loopback"})
+			check(t, err, []string{tt.want, "only local connections"})
 			if strings.Contains(err.Error(), "Config.Advertise") {
 				t.Errorf("got %q, which does not help", err)
 			}

@@ -99,7 +99,7 @@ func TestValidateTags(t *testing.T) {
 		{"longest allowed", map[string]string{long(64): long(256)}, ""},
 		{"empty key", map[string]string{"": "v"}, `tag "": a key is 1 to 64`},
 		{"bad key", map[string]string{"a b": "v"}, `tag "a b": a key is`},
-		{"worst key", map[string]string{"a b": "v", "c=ddd": "v", "é": "v"}, `tag "c=ddd"|2 others`},
+		{"worst key", map[string]string{"a b": "v", "c=ddd": "v", "é": "v"}, `tag "c=ddd"|2 other tags`},
 		{"long key", map[string]string{long(65): "v"}, "a key is 1 to 64"},
 		{"worst value", map[string]string{"a": long(257), "b": long(900), "c": "v"}, `tag "b": its value has 900 bytes, shorten it to 256 (1 other tag has the same problem)`},
 		{"control", map[string]string{"a": "x\x00"}, `tag "a": its value has the character U+0000 at byte 1`},
