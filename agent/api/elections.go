@@ -99,7 +99,7 @@ type Candidate struct {
 	Addr   string `json:"addr"`   // the IP address of its host
 	Shards int    `json:"shards"` // the number of shards, or 0 for a single leader
 	Port   int    `json:"port"`   // the port of its service's shard 0; 0 without a service
-	// Draining says that its host, or its service there, is drained, or that its member is
+	// Draining says that its host, or its service there, is drained, or its member is
 	// out of rotation. It is also set if State says that the candidate is not eligible, because
 	// candidates of v0.3.0 know only this field.
 	Draining bool `json:"draining"`

@@ -171,7 +171,7 @@ type Registration struct {
 	ExpireAfterMS int64 `json:"expire_after_ms,omitempty"`
 }
 
-// ServiceCheck configures a check. Exactly one of HTTP, TCP, GRPC and TTLMS must be set.
+// ServiceCheck configures a check. Exactly one of http, tcp, grpc and ttl_ms must be set.
 type ServiceCheck struct {
 	HTTP       string `json:"http,omitempty"`        // a URL
 	TCP        string `json:"tcp,omitempty"`         // HOST:PORT

@@ -19,7 +19,8 @@ var docOpenings = [][2]string{
 	{"", ""},
 }
 
-var capitalizedWord = regexp.MustCompile(`\b[A-Z]\w*`)
+// capitalizedWord includes a leading dot, so that a qualified name is not mistaken for a field.
+var capitalizedWord = regexp.MustCompile(`\.?\b[A-Z]\w*`)
 
 // openAPIText rewrites the doc comment of typ, or of one of its fields, for readers who see only
 // JSON. It drops the name that opens the comment, and refers to fields by their JSON names.
