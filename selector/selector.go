@@ -26,7 +26,7 @@ type Selector[T any] struct {
 // that it needs, New writes a warning to the standard logger.
 func New[T any](cfg Config[T]) *Selector[T] {
 	if cfg.ID == nil {
-		panic("selector: Config.ID is nil: it must name a peer")
+		panic("selector: Config.ID is nil: set it to a function that returns a peer's ID")
 	}
 	cfg.warnIgnored()
 	return newRoster(cfg.withDefaults()).selector("", cfg.Policy, nil)

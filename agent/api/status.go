@@ -156,7 +156,7 @@ type StatusUnseen struct {
 	Name     string    `json:"name"`
 	Instance string    `json:"instance"`  // the member's last known instance id
 	Addr     string    `json:"addr"`      // the member's last known address
-	AbsentMS int64     `json:"absent_ms"` // how long this agent has run without seeing it, including earlier runs
+	AbsentMS int64     `json:"absent_ms"` // how long this agent has been running, across restarts, since it last saw the member
 	Since    time.Time `json:"since"`     // when this agent started
 }
 

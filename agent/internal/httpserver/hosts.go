@@ -97,8 +97,9 @@ func (s *Server) checkSocketHost(r *http.Request) error {
 	}
 	tcpAddr := "no TCP address"
 	if s.cfg.TCP != nil {
-		tcpAddr = s.cfg.TCP.Addr().String()
-		if sameEndpoint(tcpAddr, normalizeHost(host), port) {
+		addr := s.cfg.TCP.Addr().String()
+		tcpAddr = "the TCP address " + addr
+		if sameEndpoint(addr, normalizeHost(host), port) {
 			return nil
 		}
 	}

@@ -42,7 +42,7 @@ func parseLockRequest(r api.LockRequest, wait time.Duration) (lockRequest, error
 		low := lockclient.MinTTL.Milliseconds()
 		high := lockclient.MaxTTL.Milliseconds()
 		if *r.TTLMS < low || *r.TTLMS > high {
-			return q, badLockRequest(fmt.Sprintf("write ttl_ms from %d to %d, or leave it out for %d", low, high, lockclient.DefaultTTL.Milliseconds()),
+			return q, badLockRequest(fmt.Sprintf("set ttl_ms to a value from %d to %d, or omit it to use the default of %d", low, high, lockclient.DefaultTTL.Milliseconds()),
 				"ttl_ms %d is out of bounds", *r.TTLMS)
 		}
 		q.ttl = time.Duration(*r.TTLMS) * time.Millisecond
@@ -64,7 +64,7 @@ func parseLockRequest(r api.LockRequest, wait time.Duration) (lockRequest, error
 	case q.pid < 0:
 		return q, badLockRequest("write the process id, or leave it out", "pid %d is not a process id", q.pid)
 	case r.Slots != nil && slots < 1:
-		return q, badLockRequest("write 1 or more, or leave it out for an exclusive lock", "slots %d is out of bounds", slots)
+		return q, badLockRequest("set slots to 1 or more, or omit it to get an exclusive lock", "slots %d is out of bounds", slots)
 	case slots > 0 && r.Shared:
 		return q, badLockRequest("use slots to limit the number of holders, or shared to allow any number", "slots and shared cannot be used together")
 	case q.sharing != nil && q.atLeast > 0:

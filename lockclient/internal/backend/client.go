@@ -22,7 +22,7 @@ func clientOptions(cfg Config) (*redis.UniversalOptions, error) {
 	case err != nil:
 		return nil, fmt.Errorf("parse redis url: %w", err)
 	case cfg.ServerName != "" && opt.TLSConfig == nil:
-		return nil, errors.New(naming.Choose("Config.ServerName", "a server name for redis tls") + " is given, but the url does not enable TLS: write rediss:// in it")
+		return nil, errors.New(naming.Choose("Config.ServerName", "a TLS server name") + " is given, but the url does not enable TLS: write rediss:// instead of redis://")
 	case cfg.Files.Paths.SentinelPassword != "" && opt.MasterName == "":
 		return nil, errors.New(naming.Choose("Config.SentinelPasswordFile", "a password file for Sentinels") + " is given, but the url lists no Sentinels: write redis+sentinel:// in it")
 	case cfg.TLS != nil && opt.TLSConfig != nil:

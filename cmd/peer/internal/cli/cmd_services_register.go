@@ -46,7 +46,7 @@ reports its health itself, with ` + "`peer services pass NAME`" + `.
 			{Name: "check", Kind: cmdline.List, Usage: "check its health at `URL`: http(s)://…, tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]"},
 			{Name: "ttl", Kind: cmdline.Duration, Usage: "the service reports its health at least every `DURATION`"},
 			{Name: "interval", Kind: cmdline.Duration, Usage: "check every `DURATION` (default 10s)"},
-			{Name: "timeout", Kind: cmdline.Duration, Usage: "a check fails after `DURATION` (default 5s, or --interval if that is less)"},
+			{Name: "timeout", Kind: cmdline.Duration, Usage: "a check times out after `DURATION` (default 5s, or --interval if shorter)"},
 			{Name: "rise", Kind: cmdline.Int, Usage: "healthy after `N` successful checks in a row (default 2)"},
 			{Name: "fall", Kind: cmdline.Int, Usage: "unhealthy after `N` failed checks in a row (default 3)"},
 			{Name: "expire-after", Kind: cmdline.Duration, Usage: "deregister it when it has been critical for `DURATION` (default: never)"},
