@@ -263,27 +263,25 @@ func TestArrows(t *testing.T) {
 	}
 }
 
-// CONTRIBUTING.md lists every package, and none that is gone.
-func TestPackagesAreListed(t *testing.T) {
-	text, err := os.ReadFile("CONTRIBUTING.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var listed, got []string
-	for _, m := range regexp.MustCompile(`(?m)^([a-z]+(?:/[a-z]+)*)  +\S`).FindAllSubmatch(text, -1) {
-		listed = append(listed, string(m[1]))
-	}
-	edges, _ := scanImports(t, ".")
-	for _, e := range edges {
-		if dir := path.Dir(e.file); dir != "." {
-			got = append(got, dir)
+// Every package has a doc comment outside its test files, so that the go list command in
+// CONTRIBUTING.md can show its purpose.
+func TestPackagesAreDocumented(t *testing.T) {
+	hasDoc := func(file string) bool {
+		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.PackageClauseOnly|parser.ParseComments)
+		if err != nil {
+			t.Fatal(err)
 		}
+		return f.Doc != nil && !strings.HasSuffix(file, "_test.go")
 	}
-	slices.Sort(got)
-	slices.Sort(listed)
-	got = slices.Compact(got)
-	if !slices.Equal(got, listed) {
-		t.Errorf("CONTRIBUTING.md lists\n%s\nwant\n%s", strings.Join(listed, " "), strings.Join(got, " "))
+	_, dirs := scanImports(t, ".")
+	for _, dir := range dirs {
+		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(files) > 0 && !slices.ContainsFunc(files, hasDoc) {
+			t.Errorf("package %s has no doc comment", dir)
+		}
 	}
 }
 
