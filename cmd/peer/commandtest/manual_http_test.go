@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/manual"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster/testenv"
@@ -31,11 +32,12 @@ func withoutVaryingValues(line string) string {
 	return varyingText.ReplaceAllString(varyingNumber.ReplaceAllString(line, `"$1":0`), `"$1":""`)
 }
 
-// The commands of `peer help http` get the answers that it shows. Only the agent's address and the
+// The commands of `peer help http` get the answers that it shows. Only the addresses and the
 // lease are replaced in them.
 func TestHTTPPageShowsRealAnswers(t *testing.T) {
 	t.Parallel()
 	requireTool(t, "curl")
+	requireTool(t, "jq")
 	r := testredis.StartAny(t)
 	a := startAgent(t, "host-a", func(c *agent.Config) {
 		c.Redis.URL = "redis://" + r.Addr()
@@ -53,12 +55,24 @@ func TestHTTPPageShowsRealAnswers(t *testing.T) {
 
 	page, _ := manual.Page("http")
 	shown := shownCommand.FindAllStringSubmatch(strings.ReplaceAll(page, ",\n      ", ","), -1)
-	if len(shown) != 5 {
-		t.Fatalf("the page shows %d commands, want a pick, a hold, an announcement, a lease and its release", len(shown))
+	if len(shown) != 10 {
+		t.Fatalf("the page shows %d commands, want a pick, a hold, five for registrations, an announcement, a lease and its release", len(shown))
+	}
+	client, err := api.NewClient(a.HTTPAddr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	inRotation := func(service string) bool {
+		group, err := client.Service(t.Context(), service, api.ServicesQuery{})
+		return err == nil && group.Eligible == 1
 	}
 	lease := ""
 	for _, m := range shown {
-		command := strings.NewReplacer("127.0.0.1:7980", a.HTTPAddr(), "SECRET", lease).Replace(m[1])
+		command := strings.NewReplacer("127.0.0.1:7980", a.HTTPAddr(), "127.0.0.1:9000/health", a.HTTPAddr()+"/livez", "SECRET", lease).Replace(m[1])
+		if strings.Contains(command, ".instances[]") {
+			testenv.Eventually(t, "the HTTP check passes", func() bool { return inRotation("api") })
+		}
 		checkShownAnswer(t, command, m[2], func(line string) {
 			if field := leaseField.FindStringSubmatch(line); field != nil {
 				lease = field[1]
@@ -71,6 +85,8 @@ func TestHTTPPageShowsRealAnswers(t *testing.T) {
 			}
 		})
 	}
+	testenv.Eventually(t, "the report puts mail in rotation", func() bool { return inRotation("mail") })
+	testenv.Eventually(t, "api is deregistered", func() bool { return !inRotation("api") })
 	testenv.Eventually(t, "closing the hold releases the lock", func() bool { return inspect(t, hostB, "report").Holder == nil })
 }
 
