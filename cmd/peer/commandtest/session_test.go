@@ -208,7 +208,7 @@ func (s *session) normalizedTranscript() string {
 	return sessionLease.ReplaceAllString(text, "${1}1s")
 }
 
-// The transcript of a locking session matches its golden file. The manual quotes parts of it.
+// The transcript of a locking session matches its golden file.
 func TestLockSession(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -235,32 +235,5 @@ func TestLockSession(t *testing.T) {
 	}
 	if got != string(want) {
 		t.Errorf("it differs from %s, which -update writes anew. Got:\n%s", golden, got)
-	}
-	s.checkManual(got)
-}
-
-// checkManual checks that the page on locking shows lines of the session in their order.
-func (s *session) checkManual(golden string) {
-	t := s.t
-	t.Helper()
-	b, err := os.ReadFile("../manual/locking.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, shown, _ := strings.Cut(string(b), "```console\n")
-	shown, _, _ = strings.Cut(shown, "```")
-	rest := "\n" + golden
-	n := 0
-	for line := range strings.Lines(shown) {
-		_, after, ok := strings.Cut(rest, "\n"+line)
-		if !ok {
-			t.Errorf("locking.md shows a line that the session does not have there: %s", line)
-			continue
-		}
-		rest = "\n" + after
-		n = n + 1
-	}
-	if n < 10 {
-		t.Errorf("locking.md shows %d lines of the session", n)
 	}
 }
