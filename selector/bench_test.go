@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// The floor: a cursor that one goroutine owns, over a slice that never changes.
+// The baseline is a single goroutine that cycles through a fixed slice.
 func BenchmarkFloor(b *testing.B) {
 	peers := names("p", 100)
 	i, length := 0, 0
@@ -46,8 +46,7 @@ func BenchmarkNext(b *testing.B) {
 	})
 }
 
-// together runs f b.N times, shared between goroutines; the figure is the time
-// by the clock over all picks.
+// together splits b.N calls of f between goroutines, so the result is wall-clock time per pick.
 func together(b *testing.B, goroutines int, f func() error) {
 	b.Helper()
 	var wg sync.WaitGroup
@@ -78,7 +77,7 @@ func BenchmarkAll(b *testing.B) {
 	}
 }
 
-// One leaves and one joins at each Set.
+// Each Set removes one peer and adds another.
 func BenchmarkSet(b *testing.B) {
 	for _, n := range []int{100, 1000, 10_000} {
 		b.Run(fmt.Sprintf("members=%d", n), func(b *testing.B) {
@@ -95,7 +94,7 @@ func BenchmarkSet(b *testing.B) {
 	}
 }
 
-// One leaves and one joins at each Change.
+// Each Change removes one peer and adds another.
 func BenchmarkChange(b *testing.B) {
 	for _, p := range []selector.Policy{selector.RoundRobin, selector.Fastest, selector.ByKey} {
 		for _, n := range []int{100, 10_000} {
@@ -201,7 +200,7 @@ func BenchmarkNextFor(b *testing.B) {
 	b.Run("loaded", pick)
 }
 
-// A turn taken and ended.
+// Each iteration calls Take and then Done.
 func BenchmarkTake(b *testing.B) {
 	for _, p := range []selector.Policy{selector.RoundRobin, selector.LeastLoaded, selector.ByKey} {
 		s := selector.New(selector.Config[string]{ID: itself, Seed: "me", Policy: p})

@@ -23,7 +23,7 @@ func states(s *selector.Selector[backend]) map[backend]string {
 	return out
 }
 
-// After a Change, a selector and its views are like new ones that were set to all peers.
+// After a Change, a selector and its views match a new selector that got the same peers from Set.
 func TestChangeIsLikeSet(t *testing.T) {
 	equal := repeat(9, 2)
 	for name, c := range map[string]struct {
@@ -139,8 +139,8 @@ func TestRemovedPeerDoesNotCool(t *testing.T) {
 	})
 }
 
-// Among thousands, a new value is picked at once. The value of a removed peer is kept only
-// until a fifth are removed.
+// In a large peer set, an updated value is visible immediately. The values of removed peers are
+// freed once a fifth of the peers have been removed.
 func TestValuesAmongThousands(t *testing.T) {
 	var peers []*backend
 	for _, name := range names("p", 1500) {

@@ -14,9 +14,9 @@ import (
 	slowtest "github.com/peerhq/peer/testcluster/slow"
 )
 
-// Whatever happens, in any order and under any policy: a peer that is handed out was in
-// the last Set, passes the filter, is not excluded, and comes from the best tier that has
-// peers. A walk yields every peer once, tier by tier.
+// Random operations run under each policy. A selected peer must be in the current set, pass the
+// filter, not be excluded, and come from the best non-empty tier. Order must yield every peer once,
+// tier by tier.
 func TestAllPoliciesUnderChurn(t *testing.T) {
 	slowtest.Simulation(t)
 	for _, policy := range []selector.Policy{selector.RoundRobin, selector.Weighted, selector.LeastLoaded, selector.Random, selector.ByKey, selector.Nearest} {
@@ -63,7 +63,7 @@ func churnAll(t *testing.T, policy selector.Policy, n, steps int) {
 		rnd.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
 		s.Set(peers)
 	}
-	change := func() { // one comes, goes, or is another
+	change := func() { // adds, removes or updates one peer
 		b := backend{fmt.Sprint("b", rnd.IntN(n+3)), 1, "z0", false, rnd.IntN(9)}
 		if _, here := now[b.name]; here && rnd.IntN(2) == 0 {
 			delete(now, b.name)
@@ -159,8 +159,8 @@ func churnAll(t *testing.T, policy selector.Policy, n, steps int) {
 	}
 }
 
-// The same with many goroutines: it must not race, and when all turns are done
-// no load is left.
+// Several goroutines pick and report while the peer set changes. There must be no data race, and
+// every peer's load must return to zero.
 func TestConcurrentEverything(t *testing.T) {
 	for _, policy := range []selector.Policy{selector.Weighted, selector.LeastLoaded, selector.ByKey} {
 		s := selector.New(selector.Config[backend]{ID: byName, Policy: policy, Weight: weightOf, SlowStart: time.Millisecond, Cooldown: 100 * time.Microsecond})

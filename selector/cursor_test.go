@@ -22,7 +22,7 @@ func TestCursor(t *testing.T) {
 		}
 		base := backends(append(repeat(10, 1), repeat(10, 3)...)...)
 		s.Set(base)
-		// Others pick and peers come and go; the cursor's own turns are fair.
+		// The cursor stays fair while other callers pick and the peer set changes.
 		turns := map[string]int{}
 		last := map[string]int{}
 		for i := range 40_000 {
@@ -65,7 +65,7 @@ func TestCursor(t *testing.T) {
 	}
 }
 
-// A cursor goes on with the peer whose turn is next, or the first after it that is left.
+// After peers are removed, a cursor continues with the next remaining peer in the rotation.
 func TestCursorGoesOn(t *testing.T) {
 	s := ofStrings("me")
 	peers := names("p", 9)
@@ -78,7 +78,7 @@ func TestCursorGoesOn(t *testing.T) {
 	}
 	for range peers {
 		order = append(order[1:], order[0])
-		for i := range 8 { // none, one, … of the next are gone
+		for i := range 8 { // remove the next i peers
 			s.Set(nil) // with the same seed, the order is the same again
 			s.Set(peers)
 			for p := ""; p != order[0]; p, _ = c.Next() {
@@ -121,7 +121,7 @@ func TestCursorFollowsWeights(t *testing.T) {
 	}
 }
 
-// When equal weights become unequal, a cursor goes on with the peer whose turn is next.
+// When equal weights become unequal, a cursor continues with the peer that was next.
 func TestCursorGoesOnToWeights(t *testing.T) {
 	s := weighted("me", backends(1, 1, 1))
 	cursors := map[*selector.Cursor[backend]]string{}
@@ -171,8 +171,7 @@ func TestCursorSeesTimePass(t *testing.T) {
 	})
 }
 
-// A cursor that nobody uses keeps the rotation of its last pick and no later one,
-// however many there were.
+// An idle cursor keeps only the rotation of its last pick in memory, however many updates follow.
 func TestIdleCursorKeepsNothing(t *testing.T) {
 	for _, policy := range []selector.Policy{selector.RoundRobin, selector.Weighted} {
 		s := selector.New(selector.Config[string]{ID: func(p string) string { return p }, Policy: policy})
@@ -189,7 +188,7 @@ func TestIdleCursorKeepsNothing(t *testing.T) {
 		if kept := int64(heap()) - int64(before); kept > 2<<20 {
 			t.Errorf("%v: an idle cursor keeps %d KiB after 500 updates of 1,000 peers, want what one update takes", policy, kept>>10)
 		}
-		if _, err := c.Next(); err != nil { // it is still held, and goes on
+		if _, err := c.Next(); err != nil { // keeps the cursor alive until here
 			t.Error(err)
 		}
 	}
@@ -203,8 +202,8 @@ func heap() uint64 {
 	return m.HeapAlloc
 }
 
-// All peers of a cursor are replaced at once: its next pick takes one walk over the
-// rotation, not one for each peer that is gone.
+// After all peers are replaced, a cursor's next pick scans the rotation once, not once per removed
+// peer.
 func TestCursorAfterAllAreReplaced(t *testing.T) {
 	const n = 20_000
 	s := ofStrings("me")

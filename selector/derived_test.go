@@ -36,7 +36,7 @@ func TestWhere(t *testing.T) {
 		}
 	}
 
-	// After Set returns, new peers are handed out, and those that have gone are not.
+	// As soon as Set returns, the views include the new peers and omit the removed ones.
 	s.Set([]string{"p2", "p12", "p6", "p1"})
 	expect(t, "after Set", handed(t, w, 50, itself), "p12", "p2", "p6")
 	expect(t, "after Set, inner", handed(t, both, 50, itself), "p6")
@@ -53,8 +53,8 @@ func TestWhere(t *testing.T) {
 	}
 }
 
-// A filtered selector keeps its own place: its peers get equal turns whatever is
-// picked elsewhere and whoever comes and goes.
+// A view has its own position in the rotation, so its peers get equal shares despite picks on the
+// parent and changes to the peer set.
 func TestWhereKeepsItsPlace(t *testing.T) {
 	s := ofStrings("me")
 	base := names("p", 20)
@@ -88,7 +88,7 @@ func TestWhereKeepsItsPlace(t *testing.T) {
 	}
 }
 
-// Of many names the oldest are forgotten, and whoever holds one goes on.
+// The cache of views evicts the least recently used names. An evicted view still works.
 func TestWhereIsBounded(t *testing.T) {
 	s := ofStrings("me")
 	s.Set(names("p", 10))
@@ -107,7 +107,7 @@ func TestWhereIsBounded(t *testing.T) {
 	expect(t, "dropped", handed(t, first, 10, itself), "p4")
 }
 
-// Views that are asked once or twice each do not all begin with the same peer.
+// New views start at different peers, so short-lived views spread their load too.
 func TestViewsBeginApart(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Seed: "me"})
 	s.Set([]string{"a", "b", "c", "d"})

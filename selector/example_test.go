@@ -37,7 +37,7 @@ func Example() {
 	// carl 10.0.0.3:80
 }
 
-// Ask the next peer when one does not answer, and nobody twice.
+// If a peer fails, try the next one. All yields each peer once.
 func ExampleSelector_All() {
 	s := selector.New(selector.Config[host]{ID: host.ID})
 	s.Set([]host{{"anna", "10.0.0.1:80"}, {"bert", "10.0.0.2:80"}, {"carl", "10.0.0.3:80"}})
@@ -59,7 +59,7 @@ func ExampleSelector_All() {
 	// Output: bert: ok
 }
 
-// The rotation goes on where it was.
+// Set preserves the position in the rotation.
 func ExampleSelector_Set() {
 	s := selector.New(selector.Config[string]{ID: func(s string) string { return s }})
 	pick := func(n int) (picked []string) {
@@ -96,7 +96,7 @@ func ExampleSelector_Next() {
 	// Output: true
 }
 
-// A turn tells how fit the peer is, and what became of it is told back.
+// Take returns a peer and its tier. Call Done to report the outcome of the request.
 func ExampleSelector_Take() {
 	s := selector.New(selector.Config[host]{ID: host.ID, Policy: selector.LeastLoaded})
 	s.Set([]host{{"anna", "10.0.0.1:80"}, {"bert", "10.0.0.2:80"}})
@@ -118,7 +118,7 @@ func ExampleSelector_Take() {
 	// selector: no peer matches: 2 of 2 would, and all of them are excluded
 }
 
-// A peer that fails is left alone for a while.
+// A peer that fails is skipped for a while.
 func ExampleSelector_Report() {
 	s := selector.New(selector.Config[string]{ID: func(s string) string { return s }})
 	s.Set([]string{"a", "b", "c"})
@@ -138,7 +138,7 @@ func ExampleSelector_Report() {
 	// c
 }
 
-// Shares by weight, from the same peers.
+// With applies a different policy to the same peers, in this case weighted round robin.
 func ExampleSelector_With() {
 	type peer struct {
 		name   string
@@ -162,7 +162,7 @@ func ExampleSelector_With() {
 	// Output: map[large:300 small:100]
 }
 
-// A key finds its peer from everywhere.
+// Every client maps a key to the same peer.
 func ExampleSelector_NextFor() {
 	for range 2 { // two clients
 		s := selector.New(selector.Config[string]{ID: func(s string) string { return s }, Policy: selector.ByKey})
@@ -240,8 +240,8 @@ func ExampleSubset() {
 	// Output: 5 true
 }
 
-// A program that learns of its peers while it runs: NextWait waits for the first one, and
-// Change adds and removes some without naming the others.
+// If peers are discovered at run time, NextWait waits for the first one, and Change adds or removes
+// individual peers.
 func ExampleSelector_NextWait() {
 	s := selector.New(selector.Config[host]{ID: host.ID})
 	go func() {
@@ -259,7 +259,8 @@ func ExampleSelector_NextWait() {
 	// 2
 }
 
-// The replicas of a key: it belongs to the first, and moves to the second if that fails.
+// Order lists a key's replicas. The key belongs to the first peer, and moves to the second if the
+// first is removed.
 func ExampleSelector_Order() {
 	policy, err := selector.ParsePolicy("by_key") // from a flag or a file
 	if err != nil {
@@ -330,8 +331,8 @@ func ExampleSelector_SetHome() {
 	// Output: map[east:100 west:200]
 }
 
-// What became of the requests since the last Tally, for metrics. While the peers are
-// strained, a program should leave out what can wait.
+// Tally reports request counts since its last call, for use in metrics. Strained tells a program
+// when to postpone optional work.
 func ExampleSelector_Tally() {
 	s := selector.New(selector.Config[string]{ID: func(s string) string { return s }})
 	s.Set([]string{"a", "b"})
@@ -346,7 +347,7 @@ func ExampleSelector_Tally() {
 	// time for a backup
 }
 
-// Workers that pick without a pause have a cursor each, so that none waits for another.
+// Give each busy worker its own cursor to avoid contention.
 func ExampleSelector_Cursor() {
 	s := selector.New(selector.Config[string]{ID: func(s string) string { return s }})
 	s.Set([]string{"a", "b", "c"})

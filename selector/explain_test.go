@@ -82,7 +82,7 @@ func ofLetters(cfg selector.Config[string], peers string) *selector.Selector[str
 	return s
 }
 
-// Explain shows the order that the next turn has.
+// Explain lists the peers in the same order as the next call of Order.
 func TestExplainPredictsOrder(t *testing.T) {
 	for _, policy := range []selector.Policy{selector.RoundRobin, selector.Weighted, selector.ByKey} {
 		s := ofLetters(selector.Config[string]{Policy: policy}, "a1 b2 c3 x0 y0 z0")

@@ -31,7 +31,7 @@ func owners(t testing.TB, s *selector.Selector[string], keys []string) map[strin
 	return out
 }
 
-// A key finds the same peer from every client, whatever came before.
+// Clients with the same peers map each key to the same peer, regardless of seed and history.
 func TestKeysAreTheSameEverywhere(t *testing.T) {
 	keys := names("key", 2000)
 	peers := names("p", 60)
@@ -52,7 +52,7 @@ func TestKeysAreTheSameEverywhere(t *testing.T) {
 	}
 }
 
-// One that was told of each change finds the same as one that begins with all peers.
+// A selector that was updated with Change maps keys like a new selector with the same peers.
 func TestKeysAfterChanges(t *testing.T) {
 	keys := names("key", 2000)
 	for _, n := range []int{20, 2000} {
@@ -79,7 +79,7 @@ func TestKeysAfterChanges(t *testing.T) {
 	}
 }
 
-// Only the keys of the one that leaves move; only to the one that joins.
+// When a peer leaves, only its own keys move. They move back when it returns.
 func TestKeysMoveLittle(t *testing.T) {
 	keys := names("key", 5000)
 	for _, n := range []int{2, 3, 10, 100} {
@@ -112,7 +112,7 @@ func TestKeysMoveLittle(t *testing.T) {
 	}
 }
 
-// The same with weights, whichever peer goes.
+// With unequal weights, removing any one peer still moves only that peer's keys.
 func TestWeightedKeysMoveLittle(t *testing.T) {
 	keys := names("key", 5000)
 	for _, weights := range [][]int{{1, 2, 1}, {4, 1, 1, 1, 1}, {2, 2, 2, 2, 1, 1, 1, 1, 1, 1}, {100, 100, 50, 50, 1}} {
@@ -144,8 +144,8 @@ func TestWeightedKeysMoveLittle(t *testing.T) {
 	}
 }
 
-// No peer has much more or less than its share of the keys, however few or many there
-// are. 200,000 keys a hundred peers add 2 % of chance.
+// Each peer owns its fair share of the keys, within 15%. With 200,000 keys and 100 peers, sampling
+// noise accounts for about 2%.
 func TestKeysSpread(t *testing.T) {
 	for _, n := range []int{3, 10, 100} {
 		s := byKey("me", names("p", n))
@@ -183,7 +183,7 @@ func TestKeysGoByWeight(t *testing.T) {
 	}
 }
 
-// The order of a key is what would happen if its peers went one by one.
+// Order lists the successive owners that a key would have if each owner were removed.
 func TestOrderOfKeyIsItsFuture(t *testing.T) {
 	peers := names("p", 12)
 	s := byKey("me", peers)
@@ -207,8 +207,7 @@ func TestOrderOfKeyIsItsFuture(t *testing.T) {
 	}
 }
 
-// One key may be as busy as it will: nobody has more than 5/4 of its share in
-// hand, rounded up.
+// Even with hot keys, no peer has more than 5/4 of its share of the requests in flight, rounded up.
 func TestKeysAreBounded(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 10, 100} {
 		s := byKey("me", names("p", n))
@@ -234,8 +233,7 @@ func TestKeysAreBounded(t *testing.T) {
 			}
 			hand = append(hand, turn)
 			load[turn.Peer]++
-			// Shares of the circle differ by peer here only by their points, which
-			// are as many.
+			// All peers have the same weight, so they have the same bound.
 			if bound := math.Ceil(1.25 * float64(len(hand)) / float64(n)); float64(load[turn.Peer]) > bound {
 				t.Fatalf("members=%d pick %d: %s has %d of %d in hand, at most %.0f allowed", n, i, turn.Peer, load[turn.Peer], len(hand), bound)
 			}
@@ -260,8 +258,8 @@ func TestKeysAreTheSameInEveryRelease(t *testing.T) {
 	}
 }
 
-// Among thousands too, removed peers do not count for the mean weight. It stays just above
-// 5.7 here, so only their own keys move.
+// In a large peer set, removed peers must not affect the mean weight. The mean stays just above 5.7
+// here, so only the removed peers' keys move.
 func TestWeightedKeysMoveLittleAmongThousands(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Policy: selector.ByKey, Weight: func(string) int { return 6 }})
 	s.Set(names("p", 1060))
@@ -302,8 +300,8 @@ func TestRetriesFollowOrderOfKey(t *testing.T) {
 	}
 }
 
-// If all peers that are not excluded are full, the first of them gets the turn, and no last
-// resort. Cancelled turns and removed peers do not count for the bound.
+// If every eligible peer is at its load bound, the first in the key's order is selected, rather
+// than a last resort. Cancelled turns and removed peers do not affect the bound.
 func TestKeyWhenAllAreFull(t *testing.T) {
 	for _, key := range names("key", 6) {
 		s := ofLetters(selector.Config[string]{Policy: selector.ByKey}, "a1 b1 c1 d1 x0")
@@ -323,7 +321,7 @@ func TestKeyWhenAllAreFull(t *testing.T) {
 	}
 }
 
-// Without a key the policy takes equal turns, and another policy ignores keys.
+// ByKey falls back to round robin when there is no key, and RoundRobin ignores keys.
 func TestKeyWhereItDoesNotBelong(t *testing.T) {
 	for policy, key := range map[selector.Policy]string{selector.ByKey: "", selector.RoundRobin: "key"} {
 		s := ofLetters(selector.Config[string]{Policy: policy}, "a1 b2 c3")

@@ -20,7 +20,7 @@ import (
 // with a long tail. After five seconds some of the servers have a fault.
 type trial struct {
 	policy selector.Policy
-	load   float64 // share of what all workers can do
+	load   float64 // fraction of the total capacity
 	fault  fault
 	faulty int // how many of the servers have the fault
 	// loadInterval is how often each client receives the servers' loads; 0 means never.
@@ -29,8 +29,8 @@ type trial struct {
 
 type fault struct {
 	name   string
-	slower float64       // factor on the time that a request takes
-	delay  time.Duration // before the answer, without work
+	slower float64       // multiplies the processing time
+	delay  time.Duration // delays the response without occupying a worker
 	errors float64       // share of requests that fail at once
 	sheds  int           // queue length from which requests fail at once; 0 means no limit
 	taken  int           // workers that are busy with other work
@@ -43,7 +43,7 @@ type outcome struct {
 	tries    float64 // mean number of tries per request
 }
 
-// event is something that happens at a time.
+// event is an action scheduled in virtual time.
 type event struct {
 	at  time.Duration
 	do  func()
@@ -108,7 +108,7 @@ func (tr trial) run(t *testing.T) (out outcome) {
 			picks = append(picks, s)
 		}
 
-		// work has s do a request, and calls done when the answer arrives.
+		// work runs a request on s, and calls done when the response arrives.
 		var work func(s *server, done func(error))
 		work = func(s *server, done func(error)) {
 			if rng.Float64() < s.errors {
@@ -139,7 +139,7 @@ func (tr trial) run(t *testing.T) (out outcome) {
 		var took []time.Duration
 		failed := 0
 		total := 0
-		waiting := map[int]time.Duration{} // since when
+		waiting := map[int]time.Duration{} // start times of the requests in flight
 		var try func(s *selector.Selector[string], began time.Duration, tried []string)
 		try = func(s *selector.Selector[string], began time.Duration, tried []string) {
 			turn, err := s.Take(selector.Want{Exclude: tried})
@@ -193,7 +193,7 @@ func (tr trial) run(t *testing.T) (out outcome) {
 			time.Sleep(e.at - time.Since(start))
 			e.do()
 		}
-		for _, since := range waiting { // long enough: for ever
+		for _, since := range waiting { // include requests that are stuck
 			if d := time.Since(start) - since; d > time.Second {
 				took = append(took, d)
 			}
@@ -216,8 +216,8 @@ var (
 	shedding = fault{name: "sheds load", sheds: 4}
 )
 
-// With Fastest, one sick server among ten is hardly felt; in turn it decides the
-// 99th percentile of everybody.
+// With Fastest, one unhealthy server in ten barely affects p99 latency. With round robin, one slow
+// server dominates it.
 func TestOneSickServer(t *testing.T) {
 	slowtest.Simulation(t)
 	base := trial{policy: selector.Fastest, load: 0.7}.run(t)
@@ -237,8 +237,8 @@ func TestOneSickServer(t *testing.T) {
 	}
 }
 
-// Single errors are no reason to leave a busy server alone: the others would have to
-// carry its load.
+// Occasional errors must not take a busy server out of rotation, because that would overload the
+// others.
 func TestRandomErrors(t *testing.T) {
 	slowtest.Simulation(t)
 	for _, p := range []selector.Policy{selector.RoundRobin, selector.Fastest} {
@@ -251,9 +251,8 @@ func TestRandomErrors(t *testing.T) {
 	}
 }
 
-// Those that still do part of their work must do it when the others cannot do it for
-// them: with three of ten that fail half of the time, the other seven would have 1.2
-// times what they can do.
+// Three of ten servers fail half of their requests. They must keep getting traffic, because the
+// other seven would otherwise run at 120% of their capacity.
 func TestNotMoreThanTheOthersCanCarry(t *testing.T) {
 	slowtest.Simulation(t)
 	for _, p := range []selector.Policy{selector.LeastLoaded, selector.Fastest} {
@@ -265,8 +264,8 @@ func TestNotMoreThanTheOthersCanCarry(t *testing.T) {
 	}
 }
 
-// When all have the same fault nobody is to blame, and no policy makes it worse: of
-// requests that are half again more than all can do, a third fails.
+// When all servers have the same fault, no policy makes it worse. At 150% of capacity, only about a
+// third of the requests fail.
 func TestAllSick(t *testing.T) {
 	slowtest.LargeSimulation(t)
 	for _, p := range []selector.Policy{selector.RoundRobin, selector.LeastLoaded, selector.Fastest} {
@@ -282,8 +281,8 @@ func TestAllSick(t *testing.T) {
 	}
 }
 
-// What servers say of themselves helps a client that sees little of each, when it comes
-// to the clients one by one.
+// Clients receive the servers' load reports at staggered times. The reports must help LeastLoaded
+// avoid a slow server, and must never make p99 latency much worse.
 func TestReportedLoad(t *testing.T) {
 	slowtest.LargeSimulation(t)
 	for _, p := range []selector.Policy{selector.LeastLoaded, selector.Fastest} {

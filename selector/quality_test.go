@@ -8,16 +8,15 @@ import (
 	slowtest "github.com/peerhq/peer/testcluster/slow"
 )
 
-// quality is what matters of a rotation under churn.
+// quality measures how fair a rotation is under churn.
 type quality struct {
-	spread  float64 // most over fewest turns of the peers that stayed
+	spread  float64 // ratio of most to fewest picks among the stable peers
 	wait    int     // their longest wait, in turns, beyond N + joins meanwhile
 	longest int     // their longest wait
-	flapper float64 // turns of the one that comes and goes, over its fair share
+	flapper float64 // the flapping peer's picks, relative to its fair share
 }
 
-// churn lets n peers stay for picks turns while one more joins and leaves in
-// turn, every `every` picks.
+// churn picks from n stable peers while one extra peer joins or leaves every `every` picks.
 func churn(t testing.TB, seed string, n, picks, every int) quality {
 	t.Helper()
 	s := ofStrings(seed)
@@ -86,11 +85,13 @@ func TestQualityUnderChurn(t *testing.T) {
 				if q.spread > 1.01 {
 					t.Errorf("got most/fewest turns %.4f, want at most 1.01", q.spread)
 				}
-				// The flapper that was here when the wait began counts among N.
+				// Allow one extra turn, because the flapping peer may have been present when the
+				// wait began.
 				if q.wait > 1 {
 					t.Errorf("got a wait %d turns beyond N + joins, want none", q.wait)
 				}
-				// 200 turns between changes make 50 visits: too few to judge.
+				// In the case with 10 peers, the flapping peer joins only 50 times, which is too
+				// small a sample.
 				if c.n != 10 && (q.flapper < 0.8 || q.flapper > 1.2) {
 					t.Errorf("got %.3f of its fair share for the one that comes and goes, want 0.8 to 1.2", q.flapper)
 				}
@@ -99,8 +100,8 @@ func TestQualityUnderChurn(t *testing.T) {
 	}
 }
 
-// When a peer does not answer and each client asks the next one of its walk,
-// what the dead one drops must fall on all alike.
+// When a peer is down and clients retry with the next peer from All, its load is spread evenly over
+// the others.
 func TestRetriesSpreadOverClients(t *testing.T) {
 	const clients, n, picks = 300, 30, 300
 	peers := names("p", n)

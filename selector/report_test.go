@@ -84,7 +84,7 @@ func TestWhichPeersCoolDown(t *testing.T) {
 	}
 }
 
-// Of two peers Fastest draws both, so it always picks the better one.
+// With only two peers, Fastest compares both and always picks the better one.
 func TestFastestWeighsReports(t *testing.T) {
 	for _, c := range []struct{ rule, script, want string }{
 		{"a slow peer is avoided", "a=1ms b=15ms 20s a=1ms", "a"},
@@ -119,7 +119,7 @@ func TestLatencyIsMovingAverage(t *testing.T) {
 	}
 }
 
-// A higher latency becomes the usual one over minutes, and a lower one at once.
+// The latency baseline takes minutes to rise, but falls immediately.
 func TestStrained(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ofStrings("me")

@@ -11,8 +11,7 @@ import (
 	"time"
 )
 
-// However many turns are taken between the making of a rotation and its hand
-// over, the sequence of turns is the one that there would have been without it.
+// Picks made between building a rotation and publishing it do not disturb the sequence.
 func TestHandOver(t *testing.T) {
 	id := func(s string) string { return s }
 	for _, weights := range [][]int{{1, 1, 1, 1, 1}, {1, 2, 3}, {5, 1, 1, 2, 2}} {
@@ -52,7 +51,7 @@ func TestHandOver(t *testing.T) {
 				next, from, follow := s.builder.build(old)
 				turns(s, &got, during)
 				old.hand(next, from, func(passed int) int { return follow[passed] })
-				turns(s, &got, 15) // old passes them on
+				turns(s, &got, 15) // the old rotation forwards these picks
 				s.ring.Store(next)
 				turns(s, &got, 15)
 				if fmt.Sprint(got) != fmt.Sprint(want) {
@@ -63,7 +62,8 @@ func TestHandOver(t *testing.T) {
 	}
 }
 
-// The same when peers come and go. Set and Change find the next turn in different ways.
+// Picks made during a handover do not disturb the sequence when peers are added and removed. Set
+// and Change compute the next position differently, so both are tested.
 func TestHandOverChange(t *testing.T) {
 	t.Run("Change", func(t *testing.T) { handOverChange(t, (*builder[string]).patch) })
 	t.Run("Set", func(t *testing.T) {
@@ -106,7 +106,7 @@ func handOverChange(t *testing.T, build func(*builder[string], *ring[string], de
 						e.removed = append(e.removed, c)
 					}
 				}
-				x := s.roster.add("x", false, 0) // it changes nothing between the others
+				x := s.roster.add("x", false, 0) // does not affect the order of the others
 				s.roster.update(x, "x")
 				e.added = append(e.added, x)
 				old := s.ring.Load()
@@ -122,7 +122,7 @@ func handOverChange(t *testing.T, build func(*builder[string], *ring[string], de
 	}
 }
 
-// Marks are sorted whether they lie evenly, as they should, or in a heap.
+// sortMarks handles both evenly distributed and tightly clustered marks.
 func TestSortMarks(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for _, n := range []int{0, 1, 2, 3, 100, 5000} {
@@ -159,7 +159,7 @@ func TestAfterBillionsOfReports(t *testing.T) {
 		}
 	}
 	run("at first")
-	s.roster.latency.count.Add(math.MaxInt32) // stands for so many reports
+	s.roster.latency.count.Add(math.MaxInt32) // simulates that many reports
 	run("after 2^31 reports")
 	s.roster.latency.count.Add(math.MaxInt32 - 3500)
 	run("after 2^32 reports")
@@ -177,7 +177,7 @@ func TestAfterBillionsOfFailures(t *testing.T) {
 	}
 }
 
-// A point on the circle has only 24 bits for the number of its seat.
+// Serial numbers must be reused, because a point on the hash ring has only 24 bits to store one.
 func TestSeatNumbersAreReused(t *testing.T) {
 	s := New(Config[string]{ID: func(p string) string { return p }})
 	for i := range 10 {

@@ -51,11 +51,11 @@ func ordered[T any](s *selector.Selector[T], w selector.Want) (out []T) {
 	return out
 }
 
-// queue is the simple model: a list of IDs whose front is next. Where a joiner
-// went is the selector's choice, so the model learns it when it first sees it.
+// queue models the rotation as a list of IDs with the next peer at the front. The selector chooses
+// a new peer's position, so the model learns it when that peer is first picked.
 type queue struct {
 	order  []string
-	joined map[string]bool // named by a Set, not seen since
+	joined map[string]bool // added but not yet picked
 }
 
 func (q *queue) set(ids []string) {
@@ -90,7 +90,7 @@ func (q *queue) next(t testing.TB, got string) {
 	q.order = append(q.order[1:], got)
 }
 
-// walk checks a whole walk, and learns from it where everybody is.
+// walk checks the result of All, and learns the positions of new peers from it.
 func (q *queue) walk(t testing.TB, got []string) {
 	t.Helper()
 	if want := len(q.order) + len(q.joined); len(got) != want {
@@ -106,7 +106,7 @@ func (q *queue) walk(t testing.TB, got []string) {
 	}
 }
 
-// minus returns those of a that are not in b.
+// minus returns the elements of a that are not in b.
 func minus(a, b []string) []string {
 	in := make(map[string]bool, len(b))
 	for _, x := range b {
@@ -115,7 +115,7 @@ func minus(a, b []string) []string {
 	return slices.DeleteFunc(slices.Clone(a), func(x string) bool { return in[x] })
 }
 
-// Under any churn, the rotation is that of the model.
+// The rotation matches the model under random churn.
 func TestRotationAgainstModel(t *testing.T) {
 	slowtest.Simulation(t)
 	for _, c := range []struct{ n, steps int }{{0, 200}, {1, 2000}, {2, 2000}, {3, 2000}, {100, 3000}, {10_000, 60}} {
@@ -139,7 +139,7 @@ func TestRotationAgainstModel(t *testing.T) {
 				set(base)
 				for range c.steps {
 					switch rnd.IntN(8) {
-					case 0: // a few leave, a few join, all in another order
+					case 0: // add, remove and shuffle peers
 						ids := names("p", c.n)
 						for range rnd.IntN(c.n/10 + 2) {
 							ids = append(ids, fmt.Sprint("flapper", rnd.IntN(c.n+3)))
@@ -148,7 +148,7 @@ func TestRotationAgainstModel(t *testing.T) {
 						ids = slices.Compact(ids)
 						rnd.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 						set(ids[:len(ids)-min(len(ids), rnd.IntN(c.n/10+2))])
-					case 1: // everybody may have gone
+					case 1: // restore the original peers, or occasionally remove all
 						if rnd.IntN(20) == 0 {
 							set(nil)
 						} else {
@@ -215,7 +215,7 @@ func TestEmpty(t *testing.T) {
 	}
 }
 
-// Without peers every kind of pick says so, under every policy.
+// An empty selector returns ErrNoPeers under every policy.
 func TestEmptyUnderAllPolicies(t *testing.T) {
 	for p := selector.RoundRobin; p <= selector.Fastest; p++ {
 		s := selector.New(selector.Config[string]{ID: itself, Policy: p})
@@ -251,7 +251,7 @@ func TestSeedDecidesOrder(t *testing.T) {
 	}
 }
 
-// A peer's other values are those of the last Set, at the place it had.
+// Updating a peer replaces its value but keeps its position in the rotation.
 func TestValuesFollow(t *testing.T) {
 	type peer struct{ name, addr string }
 	s := selector.New(selector.Config[peer]{ID: func(p peer) string { return p.name }, Seed: "me"})
@@ -279,7 +279,7 @@ func TestValuesFollow(t *testing.T) {
 	}
 }
 
-// Of thousands, those that leave are skipped over, and nobody sees that they are there.
+// In a large peer set, Change only marks peers as removed. Callers must never see those peers.
 func TestChangeAmongThousands(t *testing.T) {
 	const n = 2000
 	s := ofStrings("me")
@@ -301,7 +301,7 @@ func TestChangeAmongThousands(t *testing.T) {
 	}
 }
 
-// A peer that is never handed out comes and goes.
+// With SelfNever, adding or removing the client itself does not affect selection.
 func TestChangeItself(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Self: "me", SelfRule: selector.SelfNever})
 	s.Set([]string{"a", "b", "me"})
@@ -390,10 +390,10 @@ func TestNoTurnLostOrDoubled(t *testing.T) {
 	}
 }
 
-// With peers coming and going meanwhile, those that stay still get equal
-// numbers, and only peers that were named get turns.
+// Peers join and leave during concurrent picks. The stable peers still get equal shares, and no
+// unknown peer is selected.
 func TestConcurrentChurn(t *testing.T) {
-	for _, n := range []int{20, 1200} { // a Change of thousands shares what it can with readers
+	for _, n := range []int{20, 1200} { // in a large set, Change shares memory with readers
 		t.Run(fmt.Sprintf("members=%d", n), func(t *testing.T) { concurrentChurn(t, n) })
 	}
 }
@@ -471,13 +471,13 @@ func picksDoNotAllocate(t *testing.T, s *selector.Selector[string]) {
 	}
 }
 
-// A Change of one peer copies whose the turns are, at four bytes each, and not the peers.
+// Changing one peer copies only the position table, at four bytes per entry, and not the peers.
 func TestChangeCopiesLittle(t *testing.T) {
 	const n, changes, most = 10_000, 100, 64 << 10
 	s := ofStrings("me")
 	s.Set(names("p", n))
 	change := func(i int) { s.Change([]string{fmt.Sprint("q", i)}, []string{fmt.Sprint("p", i)}) }
-	change(0) // makes room for more
+	change(0) // grows the capacity before measuring
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	for i := range changes {

@@ -8,11 +8,10 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// One latency that is out of all proportion, such as that of a request that was held open
-// for days, tells little: the peers do not count as strained by it, and its own is tried
-// again after half a minute.
+// One extreme latency, such as a request held open for days, must not make the selector report
+// strain. The affected peer is normally tried again within 30 seconds.
 func TestOneLatencyOutOfProportion(t *testing.T) {
-	for after, most := range map[int]time.Duration{ // requests of 10 ms
+	for after, most := range map[int]time.Duration{ // keyed by the number of earlier 10 ms requests
 		0:    70 * time.Second, // there is nothing to compare it with
 		1:    30 * time.Second,
 		5:    30 * time.Second,
@@ -21,7 +20,7 @@ func TestOneLatencyOutOfProportion(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := selector.New(selector.Config[string]{ID: itself, Seed: "me", Policy: selector.Fastest})
 			s.Set(names("p", 3))
-			last := time.Now() // turn of p0
+			last := time.Now() // when p0 was last picked
 			var strained, avoided time.Duration
 			for i := range 60_000 {
 				if i == after {

@@ -47,12 +47,12 @@ func TestSubset(t *testing.T) {
 	slowtest.Simulation(t)
 	for _, c := range []struct {
 		clients, peers, k int
-		most              float64 // clients of a peer, to the mean
-		moved             float64 // when a peer goes, or a client
+		most              float64 // limit on a peer's clients, relative to the mean
+		moved             float64 // limit on the share of pairs that move when a peer or client leaves
 	}{
 		{100, 100, 20, 1.15, 0.05},
 		{200, 20, 5, 1.15, 0.05},
-		{10, 100, 20, 1.5, 0.12}, // the mean is two; a client that goes is a tenth of all
+		{10, 100, 20, 1.5, 0.12}, // only two clients per peer, and each client has 10% of the pairs
 	} {
 		peers := names("p", c.peers)
 		clients := names("c", c.clients)
@@ -79,8 +79,8 @@ func TestSubset(t *testing.T) {
 	}
 }
 
-// A client that asks for all peers, or for none, gets all. The order in which peers and
-// clients are known, and whether a client knows of itself, change nothing.
+// Subset returns all peers if k is out of range. The selection does not depend on the input order,
+// or on whether the client list includes the caller.
 func TestSubsetEdges(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 0))
 	peers := names("p", 10)
@@ -115,7 +115,7 @@ func TestSubsetSmall(t *testing.T) {
 	for _, c := range []struct{ clients, peers, k int }{
 		{1, 5, 2}, {9, 4, 1}, {2, 3, 2}, {3, 4, 3}, {5, 10, 3}, {7, 8, 5}, {7, 7, 3}, {8, 8, 3}, {9, 9, 4}, {30, 10, 3}, {1, 100, 99},
 	} {
-		// The second time each client runs beside a peer, and has its name.
+		// In the second pass, the clients have the same names as the peers.
 		for _, clients := range [][]string{names("c", c.clients), names("p", c.clients)} {
 			peers := names("p", c.peers)
 			for _, me := range clients {

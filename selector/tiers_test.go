@@ -16,7 +16,7 @@ import (
 
 var errRefused = errors.New("connection refused")
 
-// handed returns the peers that are selected in n picks, sorted.
+// pickedPeers returns the sorted IDs of the distinct peers selected in n picks.
 func handed[T any](t testing.TB, s *selector.Selector[T], n int, id func(T) string) []string {
 	t.Helper()
 	var out []string
@@ -40,7 +40,7 @@ func expect(t testing.TB, when string, got []string, want ...string) {
 	}
 }
 
-// Each of several that cool down is back when its own time is over.
+// When several peers are cooling down, each returns as soon as its own cool-down ends.
 func TestCoolingEndsForEach(t *testing.T) {
 	peers := []string{"a", "b", "c", "d", "e", "f"}
 	for _, long := range []string{"a", "f"} {
@@ -85,7 +85,7 @@ func TestFailureCoolsDown(t *testing.T) {
 				time.Sleep(2 * time.Millisecond)
 				all("when it is over", "a", "b", "c", "d")
 
-				// Each failure in a row doubles it; those under way count as one.
+				// Each consecutive failure doubles the cool-down. Concurrent failures count as one.
 				for i, wait := range []time.Duration{2, 4, 8, 16, 32, 32, 32} {
 					s.Report("b", errRefused, 0)
 					s.Report("b", errRefused, 0)
@@ -95,7 +95,7 @@ func TestFailureCoolsDown(t *testing.T) {
 					all(fmt.Sprintf("failure %d, after", i+2), "a", "b", "c", "d")
 				}
 
-				// A success ends it, and the row.
+				// A success ends the cool-down and resets the failure count.
 				s.Report("b", errRefused, 0)
 				s.Report("b", nil, 0)
 				all("after a success", "a", "b", "c", "d")
@@ -107,7 +107,7 @@ func TestFailureCoolsDown(t *testing.T) {
 	}
 }
 
-// One error of a peer that works is no reason to leave it alone; three in a row are.
+// A peer with a recent success cools down only after three consecutive failures.
 func TestSingleFailuresAreForgiven(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ofStrings("me")
@@ -124,8 +124,8 @@ func TestSingleFailuresAreForgiven(t *testing.T) {
 	})
 }
 
-// More than half may cool down as long as one is proven good. When that one fails,
-// too, half of all take turns again.
+// More than half of the peers may cool down while one is known to be healthy. If that peer fails
+// too, half of the peers return to the rotation.
 func TestProvenGood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ofStrings("me")
@@ -144,7 +144,7 @@ func TestProvenGood(t *testing.T) {
 	})
 }
 
-// One that cools down is not proven good, however well it worked a moment ago.
+// A cooling peer does not count as known to be healthy, despite its recent successes.
 func TestCoolingIsNotProvenGood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ofStrings("me")
@@ -163,13 +163,14 @@ func TestCoolingIsNotProvenGood(t *testing.T) {
 	})
 }
 
-// When more than half seem to fail, the fault is likely here.
+// MaxCooling limits how many peers cool down, because widespread failures suggest a fault in the
+// client.
 func TestCoolingIsCapped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
 			n     int
 			share float64
-			want  int // still handed out when all have failed
+			want  int // peers still selected after all have failed
 		}{{1, 0, 1}, {2, 0, 1}, {3, 0, 2}, {10, 0, 5}, {10, 0.1, 9}, {10, 1, 10}, {3, 0.2, 3}, {10, -1, 10}} {
 			s := selector.New(selector.Config[string]{ID: itself, MaxCooling: c.share})
 			peers := names("p", c.n)
@@ -184,8 +185,8 @@ func TestCoolingIsCapped(t *testing.T) {
 	})
 }
 
-// The cap is of all peers; a filtered few may all cool down, and are then handed
-// out as such.
+// MaxCooling applies to the whole peer set, so every peer in a small view may cool down. The view
+// then selects from the Cooling tier.
 func TestAllOfAFewCoolDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := selector.New(selector.Config[string]{ID: itself})
@@ -200,7 +201,7 @@ func TestAllOfAFewCoolDown(t *testing.T) {
 		if err != nil || turn.Tier != selector.Cooling {
 			t.Errorf("got tier %v, %v, want cooling", turn.Tier, err)
 		}
-		turn.Done(nil, time.Millisecond) // it is back
+		turn.Done(nil, time.Millisecond) // ends the cool-down
 		expect(t, "one is back", handed(t, as, 10, itself), turn.Peer)
 		expect(t, "all", handed(t, s, 50, itself), append([]string{turn.Peer}, "b1", "b2", "b3", "b4")...)
 	})
@@ -213,7 +214,7 @@ func TestCoolingMayBeOff(t *testing.T) {
 	expect(t, "off", handed(t, s, 10, itself), "a", "b")
 }
 
-// Reports of those who have gone, or came back as another, change nothing.
+// Reports about a removed peer are ignored, even if a peer with the same ID has been added since.
 func TestLateReports(t *testing.T) {
 	s := ofStrings("me")
 	s.Set([]string{"a", "b", "c"})
@@ -226,7 +227,7 @@ func TestLateReports(t *testing.T) {
 	turn.Done(errRefused, 0)
 	s.Report("d", errRefused, 0)
 	expect(t, "late", handed(t, s, 10, itself), "a", "b", "c")
-	s.Report("a", errRefused, 0) // the one of three that may cool down
+	s.Report("a", errRefused, 0) // only one of the three may cool down
 	expect(t, "one of now", handed(t, s, 10, itself), "b", "c")
 }
 
@@ -344,7 +345,7 @@ func TestSlowStart(t *testing.T) {
 			if math.Abs(got-want) > 0.03 || got < last-0.01 {
 				t.Errorf("%d s after it joined: got %.3f of a full share, want %.3f", sec, got, want)
 			}
-			if math.Abs(ofCursor-want) > 0.1 { // drawn with another seed each time
+			if math.Abs(ofCursor-want) > 0.1 { // the cursor's seed differs on each run
 				t.Errorf("%d s after it joined: got %.3f of a full share of a cursor, want %.3f", sec, ofCursor, want)
 			}
 			last = got
@@ -356,7 +357,7 @@ func TestSlowStart(t *testing.T) {
 	})
 }
 
-// A new peer counts as a tenth of its weight, also if it is heavy or one of many.
+// A new peer starts at a tenth of its weight, even if new peers make up most of the total weight.
 func TestSlowStartOfMostTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, tt := range []struct {
@@ -387,8 +388,8 @@ func TestSlowStartOfMostTurns(t *testing.T) {
 	})
 }
 
-// What has failed or drains at home is missing there: those that are left do their own work,
-// and that of the others is done elsewhere. Of a part that matches as much is missing.
+// When the home zone has too few peers left, the missing peers' traffic goes to other zones. A view
+// assumes that it has lost the same proportion of its peers.
 func TestSetHome(t *testing.T) {
 	s := selector.New(selector.Config[backend]{ID: byName, Home: "here", Zone: func(b backend) string { return b.zone }})
 	set := func(home int) {
@@ -423,7 +424,7 @@ func TestSetHome(t *testing.T) {
 		t.Errorf("all odd ones at home are there: they get %.3f of the turns, want all", got)
 	}
 	set(2)
-	if got := share(odd); math.Abs(got-0.25) > 0.01 { // one of five, of which four are enough
+	if got := share(odd); math.Abs(got-0.25) > 0.01 { // one of five is left, and four are needed
 		t.Errorf("one odd one is left of five: it gets %.3f of the turns, want 0.25", got)
 	}
 }
@@ -447,8 +448,8 @@ func TestHomeFirst(t *testing.T) {
 		{3, 6, 0, 0, 1},
 		{10, 10, 0, 3, 1},          // seven of ten are enough
 		{10, 10, 0, 5, 5. / 7},     // five are not
-		{0, 6, 0, 0, 0},            // nobody at home
-		{6, 0, 0, 3, 1},            // nobody elsewhere
+		{0, 6, 0, 0, 0},            // no peers in the home zone
+		{6, 0, 0, 3, 1},            // no peers in other zones
 		{2, 4, 3, 0, 2. / 3},       // two of the three wanted
 		{1, 4, 4, 0, 1. / 4},       //
 		{4, 4, 3, 0, 1},            //
@@ -510,7 +511,7 @@ func TestNearest(t *testing.T) {
 	expect(t, "a far one has come", handed(t, s, 30, itself), "a", "b")
 }
 
-// Nobody is nearer than this client itself, whose round trip nobody measures.
+// Nearest prefers the client itself, even though it has no measured round-trip time.
 func TestNearestIsSelf(t *testing.T) {
 	s := selector.New(selector.Config[string]{
 		ID: itself, Policy: selector.Nearest, Self: "me",
@@ -520,7 +521,7 @@ func TestNearestIsSelf(t *testing.T) {
 	expect(t, "nearest", handed(t, s, 10, itself), "me")
 }
 
-// Without round trips, those reported decide.
+// Without an RTT function, Nearest uses the reported latencies.
 func TestNearestByReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := selector.New(selector.Config[string]{ID: itself, Policy: selector.Nearest})
@@ -544,7 +545,7 @@ func TestNearestByReports(t *testing.T) {
 	})
 }
 
-// A turn given up is no load and no outcome.
+// Cancel releases a turn's load without recording a success or a failure.
 func TestCancelledTurn(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Seed: "me", Cooldown: time.Hour})
 	s.Set([]string{"a", "b", "c", "d"})
@@ -564,8 +565,8 @@ func TestCancelledTurn(t *testing.T) {
 	}
 }
 
-// What is an accident depends on how many requests there are: with one in ten failing, a
-// peer that gets 1,000 a second has three failures in a row each second.
+// At 1,000 requests per second, a 10% error rate produces three consecutive failures about once a
+// second. That must not trigger a cool-down, but higher error rates must.
 func TestAccidentsByVolume(t *testing.T) {
 	for name, c := range map[string]struct {
 		errors float64
@@ -603,8 +604,8 @@ func TestAccidentsByVolume(t *testing.T) {
 	}
 }
 
-// What an excluded peer would get falls on all others alike, not on its neighbour: by
-// turns and by lot, by weight, and also outside the rotation, when nobody in it is left.
+// An excluded peer's share is spread over all the others instead of going to its neighbour. This
+// also holds when selection falls back to other zones or to standby peers.
 func TestExcludedPassesToAll(t *testing.T) {
 	zones := func(c *selector.Config[backend]) {
 		c.Zone = func(b backend) string { return b.zone }
@@ -671,7 +672,7 @@ func TestExcludedPassesToAll(t *testing.T) {
 	}
 }
 
-// A busy peer gets fewer turns, and a load that cannot be true counts as one that is unknown.
+// A busy peer gets fewer picks, and an invalid load is treated as unknown.
 func TestSetLoads(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Seed: "me", Policy: selector.LeastLoaded})
 	s.Set([]string{"idle", "usual", "busy", "negative", "not a number", "infinite", "unknown"})
@@ -690,7 +691,7 @@ func TestSetLoads(t *testing.T) {
 		want := turns["unknown"]
 		switch id {
 		case "idle":
-			want = 2 * 1000 // it wins against all with whom it is drawn
+			want = 2 * 1000 // it wins every comparison
 		case "busy":
 			want = 0
 		}
@@ -702,7 +703,7 @@ func TestSetLoads(t *testing.T) {
 	expect(t, "nobody says", handed(t, s, 200, itself), slices.Sorted(s.All())...)
 }
 
-// A peer of which nothing is known yet counts as the mean under Fastest.
+// Fastest assumes the mean latency for a peer that has no reports yet.
 func TestFastestTriesNewcomers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := selector.New(selector.Config[string]{ID: itself, Seed: "me", Policy: selector.Fastest})
@@ -723,7 +724,7 @@ func TestFastestTriesNewcomers(t *testing.T) {
 	})
 }
 
-// Fastest keeps away from a peer that is much busier than most, also if it answers as fast.
+// Fastest avoids a peer that reports a much higher load than the others, even at equal latency.
 func TestFastestSeesLoads(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Seed: "me", Policy: selector.Fastest})
 	s.Set([]string{"a", "b", "busy"})
@@ -731,12 +732,12 @@ func TestFastestSeesLoads(t *testing.T) {
 	expect(t, "one is busy", handed(t, s, 300, itself), "a", "b")
 }
 
-// Under Fastest a reported load counts from three times the median on, and then multiplies
-// the latency. A median below a tenth counts as a tenth.
+// Fastest penalizes a peer whose reported load is at least three times the median. A median below
+// 0.1 is treated as 0.1.
 func TestFastestWeighsOutlyingLoad(t *testing.T) {
 	for _, c := range []struct {
 		median, load float64
-		others       string // their latency; that of c is 1 ms
+		others       string // latency of a and b; c takes 1 ms
 		picked       bool
 	}{
 		{0.5, 1.4, "2ms", true},

@@ -13,7 +13,7 @@ import (
 	slowtest "github.com/peerhq/peer/testcluster/slow"
 )
 
-// backend is a peer with everything that a selector may ask of it.
+// backend is a peer with every attribute that a selector can use.
 type backend struct {
 	name    string
 	weight  int
@@ -25,7 +25,7 @@ type backend struct {
 func byName(b backend) string { return b.name }
 func weightOf(b backend) int  { return b.weight }
 
-// backends makes one per weight, called b0 and up.
+// backends returns one backend per weight, named b0, b1 and so on.
 func backends(weights ...int) []backend {
 	out := make([]backend, len(weights))
 	for i, w := range weights {
@@ -62,8 +62,7 @@ func tally(t testing.TB, n int, next func() (backend, error)) map[string]int {
 	return turns
 }
 
-// In one period everybody gets exactly its weight, and no gap is much longer
-// than an even spacing would make it.
+// In each period, peers are picked in exact proportion to their weights, at roughly even intervals.
 func TestWeightedIsExactAndSmooth(t *testing.T) {
 	for _, weights := range [][]int{
 		{1},
@@ -120,7 +119,7 @@ func TestWeightedExtremes(t *testing.T) {
 	}{
 		{[]int{1_000_000_000, 1_000_000_000}, []float64{0.5, 0.5}},
 		{[]int{1_000_000_000, 500_000_000, 500_000_001}, []float64{0.5, 0.25, 0.25}},
-		{[]int{1_000_000_000, 1}, []float64{1, 0}}, // the small one is not forgotten, see below
+		{[]int{1_000_000_000, 1}, []float64{1, 0}}, // the light peer still gets picks, as checked below
 		{[]int{math.MaxInt, math.MaxInt, math.MaxInt}, []float64{1. / 3, 1. / 3, 1. / 3}},
 		{[]int{3, 0, -5}, []float64{1, 0, 0}},
 		{[]int{997, 1009, 1013}, []float64{0.330, 0.334, 0.336}},
@@ -141,7 +140,7 @@ func TestWeightedExtremes(t *testing.T) {
 	}
 }
 
-// With all weights below 1 everybody stands by, and that is the last resort.
+// If all weights are below 1, every peer is a standby and they share the picks as last resorts.
 func TestNobodyButStandby(t *testing.T) {
 	s := weighted("me", backends(0, 0, -1))
 	for name, n := range tally(t, 300, s.Next) {
@@ -155,7 +154,7 @@ func TestNobodyButStandby(t *testing.T) {
 	}
 }
 
-// While others come and go, those that stay keep their exact proportions.
+// Stable peers keep their weighted shares while another peer joins and leaves.
 func TestWeightedUnderChurn(t *testing.T) {
 	slowtest.Simulation(t)
 	rnd := rand.New(rand.NewPCG(5, 6))
@@ -194,8 +193,7 @@ func TestWeightedUnderChurn(t *testing.T) {
 	}
 }
 
-// However often weights change, nobody waits for much longer than its weight
-// allows.
+// Frequent weight changes must not starve any peer.
 func TestWeightsMayChange(t *testing.T) {
 	for _, n := range []int{2, 3, 5, 10} {
 		for _, every := range []int{1, 2, 3, 7} {
@@ -214,7 +212,7 @@ func TestWeightsMayChange(t *testing.T) {
 				}
 				last[p.name] = i
 				for _, b := range peers {
-					// Of 3 each and up to 7 for the last, nobody has less than 2.
+					// The weights add up to at most 3n+4, and each is at least 2.
 					wait := i - last[b.name]
 					most := (3*n+4)/2 + n
 					if wait > most {
@@ -226,7 +224,7 @@ func TestWeightsMayChange(t *testing.T) {
 	}
 }
 
-// wait returns how many turns it takes until the peer called name has had one.
+// wait picks until the named peer is selected, and returns the number of picks.
 func wait(t testing.TB, s *selector.Selector[backend], name string) int {
 	t.Helper()
 	for n := 1; n < 1000; n++ {
@@ -292,8 +290,8 @@ func TestNewWeightedPeerGetsRandomPlace(t *testing.T) {
 	}
 }
 
-// However many goroutines pick while Set runs, a whole number of periods gives
-// everybody exactly its weight.
+// Goroutines pick while Set runs. Over a whole number of periods, each peer still gets exactly its
+// weighted share.
 func TestWeightedNoTurnLostOrDoubled(t *testing.T) {
 	weights := []int{5, 1, 1, 2, 3, 3, 1, 4} // 20 in a period
 	s := weighted("me", backends(weights...))
@@ -337,13 +335,13 @@ func TestDrawsGoByWeight(t *testing.T) {
 	for _, p := range []selector.Policy{selector.Random, selector.LeastLoaded, selector.Fastest} {
 		s := selector.New(selector.Config[backend]{ID: byName, Policy: p, Weight: weightOf})
 		s.Set(backends(1, 1, 2, 4))
-		// All are half busy, each for its size.
+		// Every peer is at half of its own capacity.
 		s.SetLoads(func(backend) (float64, bool) { return 0.5, true })
 		const picks = 80_000
 		turns := tally(t, picks, s.Next)
 		for i, w := range []float64{1, 1, 2, 4} {
-			// Of two or three positions with the same load and latency the first is
-			// taken, which is by weight as well. Six standard deviations are 0.01.
+			// Ties go to the first position drawn, so the result still follows the weights. The
+			// tolerance of 0.01 is six standard deviations.
 			if got := float64(turns[fmt.Sprint("b", i)]) / picks; math.Abs(got-w/8) > 0.01 {
 				t.Errorf("%v: weight %v got %.3f of the turns, want %.3f", p, w, got, w/8)
 			}
@@ -351,8 +349,7 @@ func TestDrawsGoByWeight(t *testing.T) {
 	}
 }
 
-// Drawing goes on where it was, too: Set after each few picks must not bring the
-// same lots again.
+// Set must not restart the random sequence, or frequent updates would repeat the same picks.
 func TestDrawsDoNotRepeat(t *testing.T) {
 	s := selector.New(selector.Config[backend]{ID: byName, Seed: "me", Policy: selector.Random})
 	peers := backends(repeat(50, 1)...)
@@ -369,14 +366,14 @@ func TestDrawsDoNotRepeat(t *testing.T) {
 		least = min(least, turns[b.name])
 		most = max(most, turns[b.name])
 	}
-	// 300 each, with a deviation of 17: neither far off nor all the same.
+	// Expect 300 picks per peer, with a standard deviation of 17.
 	if least < 200 || most > 400 || most-least < 30 {
 		t.Errorf("got %d to %d draws each, want about 300 and not all alike", least, most)
 	}
 }
 
-// Turns taken and not done spread as two choices do: no peer has many more than
-// the mean, where one choice would give it half as much again.
+// Comparing random candidates keeps every peer's in-flight count near the mean. A single random
+// choice would leave some peers 50% above it.
 func TestLeastLoadedOfSeveral(t *testing.T) {
 	for _, p := range []selector.Policy{selector.LeastLoaded, selector.Fastest} {
 		t.Run(p.String()+" even", func(t *testing.T) { leastLoaded(t, p, repeat(100, 1)) })
