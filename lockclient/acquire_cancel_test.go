@@ -52,8 +52,8 @@ func wantFree(t *testing.T, w locktest.Env, names ...string) {
 	}
 }
 
-// Redis does not answer: a caller that leaves is let go at once, whatever the call is
-// blocked in, and nothing is left behind.
+// While Redis is stalled, a cancelled call returns on time wherever it was blocked, and leaves no
+// lock behind.
 func TestLeftWhileStalled(t *testing.T) {
 	acquire := func(c *lockclient.Client) func(context.Context) error {
 		return func(ctx context.Context) error {
@@ -91,8 +91,7 @@ func TestLeftWhileStalled(t *testing.T) {
 	})
 }
 
-// Many ask at one time, so that they are sent together, and some of them leave:
-// the others are served all the same.
+// When some callers in a batch cancel, the others still get their locks.
 func TestSomeLeaveABatch(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a", locktest.WithMinuteTTL)
@@ -104,7 +103,7 @@ func TestSomeLeaveABatch(t *testing.T) {
 		for i := range n {
 			name := fmt.Sprint("demo", i)
 			names = append(names, name)
-			// Those that begin leave: the first of them carries a batch for all.
+			// The earliest callers cancel, including the one that sends the batch.
 			if i < 4 || i%2 == 0 {
 				leavers.Go(func() {
 					wantCancelled(t, w, w.TTL/10+time.Duration(i)*time.Millisecond, 0, func(ctx context.Context) error {
@@ -139,8 +138,8 @@ func TestSomeLeaveABatch(t *testing.T) {
 	})
 }
 
-// A waiter leaves at the very moment at which it asks again: it is out of the queue
-// all the same when its client has closed, which does not wait.
+// A waiter cancels just as it sends its second request. Close must still remove it from the queue,
+// and return quickly.
 func TestLeftWhileItIsSent(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		locktest.Hold(t, w.Client("a"), "demo")
@@ -150,7 +149,7 @@ func TestLeftWhileItIsSent(t *testing.T) {
 			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				conn, err := w.Host("b").DialContext(ctx, network, addr)
 				return &watchedWriter{Conn: conn, before: func() {
-					if asked.Add(1) == 2 { // the first one has put it into the queue
+					if asked.Add(1) == 2 { // the first request joined the queue
 						cancel(errEnough)
 					}
 				}}, err
@@ -183,8 +182,8 @@ func (c *watchedWriter) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// A context that is over sends nothing and starts nothing, however often somebody
-// tries; what has to be given back is given back all the same.
+// With a cancelled context, Acquire and TryAcquire send nothing and start no goroutines. Release
+// still works.
 func TestContextIsOver(t *testing.T) {
 	s := locktest.StartRedis(t)
 	c := s.Client(t, locktest.WithMinuteTTL)
@@ -215,8 +214,7 @@ func TestContextIsOver(t *testing.T) {
 	}
 }
 
-// Callers whose deadline ends while others share their batch end their own wait and
-// nothing else: no call of another fails, and Redis is not called down.
+// One caller's expired deadline must not fail other calls in its batch, or mark Redis as down.
 func TestDeadlinesOfOthers(t *testing.T) {
 	s := locktest.StartRedis(t)
 	var down atomic.Int32

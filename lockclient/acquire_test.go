@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A wait that took too long knows that the lock is held, or that Redis is silent.
+// When a wait times out, the error says whether the lock was held or Redis was unresponsive.
 func TestTimeUp(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -38,7 +38,7 @@ func TestTimeUp(t *testing.T) {
 		t.Errorf("held: got %v", err)
 	}
 
-	// Its last answer is older than a claim when time is up.
+	// At the timeout, the last reply is older than the waiter's claim period.
 	silent := make(chan error, 1)
 	waits := make(chan lockclient.Waiting, 9)
 	go func() { silent <- wait(b, 3*time.Second, lockclient.OnWait(func(w lockclient.Waiting) { waits <- w })) }()
@@ -48,7 +48,7 @@ func TestTimeUp(t *testing.T) {
 		t.Errorf("silent for longer than a claim: got %v, want ErrUnavailable", err)
 	}
 
-	// It has never heard anything.
+	// This client has never received a reply.
 	if err := wait(w.Client("c"), 500*time.Millisecond); !errors.Is(err, lockclient.ErrUnavailable) || errors.Is(err, lockclient.ErrHeld) {
 		t.Errorf("no answer: got %v, want ErrUnavailable", err)
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
-// A lock that is to be held for a while is nobody's until then, whoever gives it
-// back and however soon, and the next one in line gets it at that time.
+// With AtLeast, a lock stays held for the minimum time however it is released. The next waiter then
+// gets it.
 func TestAtLeast(t *testing.T) {
 	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		const keep = 3 * time.Second
@@ -20,7 +20,7 @@ func TestAtLeast(t *testing.T) {
 			"by its handle": func(l *lockclient.Lock, holder *lockclient.Client) error {
 				h := l.Handle()
 				if h.IsZero() {
-					return l.Release(t.Context()) // it dials in memory
+					return l.Release(t.Context()) // a client with an in-memory dialer has no Handle
 				}
 				h = viaJSON(t, h)
 				holder.Abandon()
@@ -53,8 +53,8 @@ func TestAtLeast(t *testing.T) {
 	})
 }
 
-// Those who waited before the release get the lock when it is no longer kept, and not with
-// their next heartbeat: the first of them, or the second if the first is gone.
+// When the AtLeast period ends, the first live waiter gets the lock immediately rather than at its
+// next heartbeat.
 func TestAtLeastEndsBeforeTheTTL(t *testing.T) {
 	for _, gone := range []bool{false, true} {
 		locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
@@ -64,7 +64,7 @@ func TestAtLeastEndsBeforeTheTTL(t *testing.T) {
 			l := locktest.HoldAtLeast(t, w.Client("a"), "demo", keep)
 			next := locktest.AcquireInBackground(t, w.Client("b"), "demo")
 			second := locktest.AcquireInBackground(t, w.Client("c"), "demo")
-			time.Sleep(time.Second) // all listen
+			time.Sleep(time.Second) // lets all clients subscribe
 			if gone {
 				w.Host("b").Crash()
 				next = second
@@ -80,7 +80,7 @@ func TestAtLeastEndsBeforeTheTTL(t *testing.T) {
 	}
 }
 
-// One that was held for longer is free at once.
+// If the AtLeast period has already passed, Release frees the lock immediately.
 func TestAtLeastIsOver(t *testing.T) {
 	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -102,7 +102,8 @@ func TestAtLeastIsOver(t *testing.T) {
 	})
 }
 
-// The time is in Redis before the work begins, so it needs neither a release nor a live holder.
+// AtLeast stores the period in Redis before it returns, so the period applies even if the holder
+// crashes.
 func TestAtLeastIsStoredBeforeTheWork(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")

@@ -16,8 +16,7 @@ import (
 
 var rawRelease = redis.NewScript(`if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0`)
 
-// rawPair is the least that a lock without any promise costs: SET NX PX, and a
-// compare-and-delete script.
+// rawPair is the cheapest possible lock and unlock: SET NX PX, then a compare-and-delete script.
 func rawPair(ctx context.Context, b *testing.B, c *redis.Client, key string) {
 	if ok, err := c.SetNX(ctx, key, "token", 15*time.Second).Result(); err != nil || !ok {
 		b.Fatal(ok, err)
@@ -81,7 +80,7 @@ func BenchmarkAllocs(b *testing.B) {
 	})
 }
 
-// BenchmarkThroughput: 64 goroutines, each with a key of its own.
+// BenchmarkThroughput runs 64 goroutines, each with its own key.
 func BenchmarkThroughput(b *testing.B) {
 	const goroutines = 64
 	s := locktest.StartRedis(b)
@@ -110,7 +109,7 @@ func BenchmarkThroughput(b *testing.B) {
 	})
 }
 
-// BenchmarkHandover: 16 clients of their own take one lock in turn.
+// BenchmarkHandover measures separate clients competing for one lock.
 func BenchmarkHandover(b *testing.B) {
 	for _, clients := range []int{2, 16, 64} {
 		b.Run("clients="+strconv.Itoa(clients), func(b *testing.B) { handover(b, clients) })

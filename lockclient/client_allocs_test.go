@@ -9,9 +9,9 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
-// A free lock takes few allocations. Under a context that can end, each of its two calls takes four
-// more, for a goroutine and a channel. So does any call after a slow reply, which is why the best
-// of many short rounds counts.
+// An uncontended Acquire and Release stay within an allocation limit. A cancellable context adds
+// four allocations per call, for a goroutine and a channel. A slow reply adds them too, so the test
+// uses the best of many short rounds.
 func TestAllocationsOfAPair(t *testing.T) {
 	c := locktest.StartRedis(t).Client(t)
 	for name, ctx := range map[string]context.Context{"no end": context.Background(), "can end": t.Context()} {

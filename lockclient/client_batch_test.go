@@ -11,8 +11,7 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
-// Many ask at one time and are sent together: each gets what it asked for, and one
-// whose key is spoiled gets its own error.
+// Each request in a batch gets its own result. A corrupted key fails only the request that uses it.
 func TestBatch(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a")
@@ -22,7 +21,7 @@ func TestBatch(t *testing.T) {
 		locktest.Must[int64](t)(admin.RPush(t.Context(), fmt.Sprintf("peer:{demo%d}:f", spoiled), "x").Result())
 
 		locks := make([]*lockclient.Lock, n)
-		// together runs f for all, so that none is answered before the last asks.
+		// together runs n calls of f while Redis is paused, so that they are batched.
 		together := func(f func(i int)) {
 			var wg sync.WaitGroup
 			w.Redis.Pause()
@@ -61,7 +60,7 @@ func TestBatch(t *testing.T) {
 		if t.Failed() {
 			return
 		}
-		// Half give back, and take anew at once; the others hold.
+		// Half of the holders release and reacquire their locks, while the rest keep theirs.
 		together(func(i int) {
 			if l := locks[i]; l != nil && i%2 == 0 {
 				if err := l.Release(t.Context()); err != nil {

@@ -46,7 +46,7 @@ func (c *latePongConn) Read(p []byte) (int, error) {
 	if string(p[:n]) == "+PONG\r\n" {
 		c.holding()
 		<-c.closed
-		time.Sleep(50 * time.Millisecond) // gives a Close that does not wait the time to go wrong
+		time.Sleep(50 * time.Millisecond) // exposes a Close that does not wait
 	}
 	return n, err
 }
@@ -56,8 +56,9 @@ func (c *latePongConn) Close() error {
 	return c.Conn.Close()
 }
 
-// go-redis writes to standard error if its pool is closed under a command that succeeds. From
-// cron that is a mail. The test is not parallel, because the logger is global.
+// Close must not make go-redis log to standard error, because cron would mail that output. go-redis
+// does so if its pool is closed during a command that succeeds. The test is not parallel, because
+// the logger is global.
 func TestCloseWritesNothingToGoRedisLog(t *testing.T) {
 	t.Run("bubble", func(t *testing.T) {
 		locktest.InBubble(t, func(t *testing.T, w locktest.Env) { closeUnderPing(t, w.Redis.Addr(), w.Host("a").DialContext) })

@@ -20,8 +20,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// Waiters that need several calls for a heartbeat get one round of calls every half claim, also
-// when Redis is slow. No answer starts a second round beside the first.
+// A heartbeat for many waiters takes several calls. Even with a slow Redis, the client sends only
+// two rounds per claim period.
 func TestOneHeartbeatAtATime(t *testing.T) {
 	slow.Simulation(t)
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
@@ -77,7 +77,8 @@ func TestSharedRequestReadsFewHolds(t *testing.T) {
 	}
 }
 
-// Among many holders too, a request whose answer was lost takes one slot.
+// A request that is resent after a lost reply takes only one slot, even if the lock has many
+// holders.
 func TestResentTakesOneSlotOfMany(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		const others = 40

@@ -17,8 +17,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// What 64 waiters cost while nothing happens: what all clients together send in
-// a second, what Redis does in it, and connections of each.
+// With 64 idle waiters, the request rate, the Redis command rate and the connection count stay low.
 func TestIdleWaiters(t *testing.T) {
 	slow.Simulation(t)
 	for _, processes := range []int{1, 64} {
@@ -66,7 +65,8 @@ func TestIdleWaiters(t *testing.T) {
 				if perSecond > 40 || tooManyForOne {
 					t.Errorf("%.1f calls, %.1f commands a second", perSecond, done)
 				}
-				// One for calls and one to listen; two more for a burst of calls.
+				// Each client has one connection for calls and one subscription. A burst of calls
+				// may add two more.
 				if n := open.Load(); n > int64(max(4, 2*processes)) {
 					t.Errorf("%d connections are open in %d processes", n, processes)
 				}

@@ -14,8 +14,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// inEveryEnv runs f also against the embedded Redis over loopback: what it can
-// do, it must do like the real one.
+// inEveryEnv runs f in a bubble, against a real Redis, and against the embedded Redis over
+// loopback.
 func inEveryEnv(t *testing.T, f func(t *testing.T, w locktest.Env)) {
 	locktest.InBubbleAndRealRedis(t, f)
 	t.Run("embedded", func(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// A command that ends before another process can have the lock.
+// Use Deadlines to stop a command before another process can acquire the lock.
 func ExampleLock_Deadlines() {
 	client, stop := oneClient()
 	defer stop()
@@ -28,7 +28,7 @@ func ExampleLock_Deadlines() {
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
-	go client.ForceRelease(context.Background(), "backup") // somebody takes the lock
+	go client.ForceRelease(context.Background(), "backup") // simulates losing the lock
 
 	for running := true; running; {
 		d := lock.Deadlines(5 * time.Second) // changes with each renewal and after a loss

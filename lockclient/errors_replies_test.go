@@ -33,8 +33,8 @@ func withEitherClient(t *testing.T, f func(t *testing.T, w locktest.Env, c *lock
 	})
 }
 
-// Redis answers one request with an error. Each case has what Redis receives for that request: the
-// commands, and the numbers of their connections.
+// Redis rejects the first attempt with an error. Each case lists the commands that Redis should
+// receive, and the connection for each.
 func TestActionsOnTheWire(t *testing.T) {
 	const (
 		load      = "[EVALSHA on 0 EVAL on 0]"
@@ -92,7 +92,7 @@ func TestActionsOnTheWire(t *testing.T) {
 	}
 }
 
-// One node of a Cluster sends the request on to another.
+// The client follows MOVED and ASK redirections to another Cluster node.
 func TestRedirectionsOnTheWire(t *testing.T) {
 	for reply, want := range map[string]string{"MOVED": "[EVALSHA]", "ASK": "[ASKING EVALSHA]"} {
 		t.Run(reply, func(t *testing.T) {
@@ -126,8 +126,8 @@ func TestRedirectionsOnTheWire(t *testing.T) {
 	}
 }
 
-// Redis holds back scripts and answers pings, as during CLIENT PAUSE WRITE. The longer pause outlasts
-// the timeout of a reply.
+// Acquire keeps waiting while Redis blocks scripts but responds to pings, as during CLIENT PAUSE
+// WRITE. The longer pause exceeds the reply timeout.
 func TestPausedWritesAreWaitedOut(t *testing.T) {
 	for _, pause := range []time.Duration{4500 * time.Millisecond, 70 * time.Second} {
 		t.Run(pause.String(), func(t *testing.T) {
@@ -149,7 +149,8 @@ func TestPausedWritesAreWaitedOut(t *testing.T) {
 	}
 }
 
-// A release that is sent twice cannot tell whether the lock was still held.
+// Release is not resent during a pause, because a second attempt could not tell whether the lock
+// was still held.
 func TestReleaseDuringAPauseIsSentOnce(t *testing.T) {
 	withEitherClient(t, func(t *testing.T, w locktest.Env, c *lockclient.Client) {
 		locktest.Hold(t, c, "warm").Release(t.Context())
@@ -161,7 +162,8 @@ func TestReleaseDuringAPauseIsSentOnce(t *testing.T) {
 	})
 }
 
-// The name has another address of the same server at each lookup.
+// The host name resolves to a new address during a call. That call finishes on the old connection,
+// and the next call reconnects.
 func TestCallsFinishBeforeANameIsFollowed(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		var dials atomic.Int32

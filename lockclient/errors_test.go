@@ -24,8 +24,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// TestUnavailable: each thing that can be wrong has a cause and a fix of its
-// own, leaves nothing half done, and is over when it is over.
+// Each server fault is reported with its own cause and fix. It leaves no partial state, and the
+// client recovers once it is fixed.
 func TestUnavailable(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
@@ -91,7 +91,7 @@ func TestUnavailable(t *testing.T) {
 						t.Errorf("got %q: %v, want %q and %q", u.Cause, err, tt.cause, tt.text)
 					}
 				}
-				if d := time.Since(start); d > 4500*time.Millisecond { // no call ends before five
+				if d := time.Since(start); d > 4500*time.Millisecond { // a timeout would take five seconds
 					t.Errorf("took %v to say so", d)
 				}
 			}
@@ -120,7 +120,7 @@ func TestUnavailable(t *testing.T) {
 	}
 }
 
-// What Redis says while it reads its data, and other words it may find.
+// Each error reply maps to a cause and appears in Stats until Redis recovers.
 func TestRefusals(t *testing.T) {
 	for _, tt := range []struct {
 		reply string
@@ -185,7 +185,7 @@ func TestRefusalEndsWhileReading(t *testing.T) {
 	})
 }
 
-// A wrong password is never shown, and never tried often.
+// A wrong password never appears in errors, and reconnects are rate-limited.
 func TestWrongPassword(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -219,7 +219,7 @@ func TestWrongPassword(t *testing.T) {
 	if n := dials.Load(); n > 4+int64(took.Seconds()) || asked < 100 {
 		t.Errorf("%d dials for %d questions in %v, want at most 3 at once and one a second", n, asked, took)
 	}
-	// The right one, and it works.
+	// The correct password works.
 	if err := os.WriteFile(file, []byte("secret\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -287,7 +287,8 @@ func TestSentinelsDown(t *testing.T) {
 	})
 }
 
-// Redis is down for a minute: errors at once, few dials, waiters stay.
+// During a one-minute outage, new requests fail immediately, dials are rate-limited, and waiters
+// keep waiting.
 func TestDownForAMinute(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		var dials atomic.Int64
@@ -332,7 +333,7 @@ func TestDownForAMinute(t *testing.T) {
 		if won.Err != nil {
 			t.Fatal(won.Err)
 		}
-		// It came back empty: two seconds are for those who waited before.
+		// Redis lost its data, so it allows two seconds for earlier waiters to rejoin the queue.
 		if d := won.At.Sub(back); d > 5*time.Second {
 			t.Errorf("got it %v after Redis was back", d)
 		}
@@ -342,8 +343,8 @@ func TestDownForAMinute(t *testing.T) {
 	})
 }
 
-// A proxy before a Redis with TLS accepts connections also while that Redis is down. Its
-// waiters stay.
+// A proxy accepts connections while Redis is down, so the TLS handshake fails. Waiters must keep
+// waiting.
 func TestCutHandshake(t *testing.T) {
 	for cause, down := range map[lockclient.Cause]func(net.Conn){
 		lockclient.CauseCut:     func(c net.Conn) { c.Close() },
@@ -400,7 +401,7 @@ func TestCutHandshake(t *testing.T) {
 	}
 }
 
-// An idle client notices within seconds, for less than a call a second.
+// An idle client detects outages and recoveries within seconds, using at most one call per second.
 func TestUpAndDownWhenIdle(t *testing.T) {
 	for name, down := range map[string]func(r testredis.Redis){
 		"killed":  testredis.Redis.Kill,
@@ -450,7 +451,7 @@ func TestUpAndDownWhenIdle(t *testing.T) {
 	}
 }
 
-// What nobody may ask for.
+// Invalid names and TTLs are rejected, and unusual but valid names work.
 func TestBadInput(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a")
@@ -496,7 +497,7 @@ func TestBadInput(t *testing.T) {
 	})
 }
 
-// What Start and Validate refuse, and that they do not tell secrets.
+// Start and Validate reject invalid configurations without revealing the password.
 func TestBadConfig(t *testing.T) {
 	open := filepath.Join(t.TempDir(), "open")
 	if err := os.WriteFile(open, []byte("secret"), 0o644); err != nil {

@@ -20,7 +20,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// What three seconds of each reply do to a holder, a waiter and a newcomer.
+// Redis returns an error for three seconds. The holder always keeps its lock, and the table says
+// whether a new request and a waiter succeed.
 func TestPassingReplies(t *testing.T) {
 	for reply, want := range map[string]struct{ newcomer, waiter bool }{
 		"TRYAGAIN Multiple keys request during rehashing of slot":          {true, true},
@@ -62,7 +63,8 @@ func TestPassingReplies(t *testing.T) {
 	}
 }
 
-// A newcomer asks until its deadline, or for a time to live, and then names the refusal.
+// If a transient error persists, Acquire retries until its deadline (or for one TTL if it has
+// none), and then returns that error.
 func TestPassingReplyThatStays(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a")
@@ -124,7 +126,7 @@ func TestWaiterHearsOfALockWithoutExpiry(t *testing.T) {
 	})
 }
 
-// The old server goes on granting, so only the name tells that it is no longer meant.
+// The client follows a DNS change even though the old server still grants locks.
 func TestNameMoves(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		green := testredis.StartSimulated(t, w.Net.Host("10.0.0.3"))
@@ -225,8 +227,8 @@ func wantReadOnly(t *testing.T, call string, err error) {
 	}
 }
 
-// The loop that pings Redis also follows the failovers of a Cluster, so a write probe that gets no
-// answer must not stop it.
+// An unanswered write probe must not block the ping loop, because that loop also tracks Cluster
+// failovers.
 func TestPingsContinueAfterUnansweredWriteProbe(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		w.TTL = time.Minute // a call without a deadline waits for 30 s

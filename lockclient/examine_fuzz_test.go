@@ -2,7 +2,7 @@ package lockclient
 
 import "testing"
 
-// INFO gives no negative time, and no field that was not asked for.
+// Parsing INFO never yields a negative lag or an unexpected field.
 func FuzzServerInfo(f *testing.F) {
 	f.Add("uptime_in_seconds:4294967295\r\nrole:master\r\nslave0:ip=::1,port=1,state=online,lag=9223372037\r\n")
 	f.Fuzz(func(t *testing.T, s string) {

@@ -9,8 +9,8 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
-// A user with the rights that a lock needs passes, one that lacks the channels does not:
-// only who waits misses them.
+// Examine passes with the minimal ACL. It detects missing channel permissions, which otherwise
+// affect only waiters.
 func TestExamine(t *testing.T) {
 	t.Parallel()
 	s := locktest.StartRedis(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru")
@@ -39,7 +39,7 @@ func TestExamine(t *testing.T) {
 		t.Errorf("with the rights of a lock: mark %d, then %d: %v, %v", mark, marked, err, merr)
 	}
 	if !s.Since("6.2") {
-		return // no rights to channels
+		return // older versions have no channel permissions
 	}
 	s.Do("ACL", "SETUSER", "peer", "resetchannels")
 	_, err = lockclient.Examine(t.Context(), config(user))
@@ -68,12 +68,12 @@ func TestExamineSlowRedis(t *testing.T) {
 	})
 }
 
-// A Redis that is full, or nearly so, is asked whose keys it has.
+// Examine counts keys by kind only when Redis is full or nearly full.
 func TestExamineCountsKeys(t *testing.T) {
 	t.Parallel()
 	s := locktest.StartRedis(t)
 	s.Do("EVAL", "for i = 1, 1000 do redis.call('SET', 'peer:{' .. i .. '}:f', 1) end return 1", 0)
-	s.Do("SETRANGE", "cache", 40<<20-100, "x") // beside which the memory of connections is negligible
+	s.Do("SETRANGE", "cache", 40<<20-100, "x") // large enough to dwarf connection memory
 	cfg := lockclient.Config{URL: "redis://" + s.Addr}
 	locktest.WithLimitedUser(t, append(locktest.MinimalRights(t), "+info"), s)(&cfg)
 	for _, tt := range []struct {

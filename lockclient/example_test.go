@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// Work that only one process at a time may do.
+// Do runs a function in only one process at a time.
 func ExampleClient_Do() {
 	server := miniredis.NewMiniRedis() // or a real one
 	if err := server.Start(); err != nil {
@@ -30,8 +30,8 @@ func ExampleClient_Do() {
 
 	err = client.Do(context.Background(), "reports/daily", func(ctx context.Context, l *lockclient.Lock) error {
 		fmt.Println("holding", l.Name())
-		// ctx ends when the lock is lost: pass it on to all that is done here,
-		// and l.Fence() to what checks it.
+		// ctx is cancelled if the lock is lost, so pass it to every call here. Pass l.Fence() to
+		// resources that check fences.
 		return ctx.Err()
 	})
 	fmt.Println("done:", err)
@@ -40,7 +40,7 @@ func ExampleClient_Do() {
 	// done: <nil>
 }
 
-// A lock that is not waited for.
+// TryAcquire fails immediately if the lock is held.
 func ExampleClient_TryAcquire() {
 	server := miniredis.NewMiniRedis()
 	if err := server.Start(); err != nil {
@@ -75,7 +75,7 @@ func ExampleClient_TryAcquire() {
 	// busy: one (pid 42, deploy)
 }
 
-// A resource in Redis that refuses a process which does not know yet that it lost the lock.
+// A fence check rejects writes from a process that has lost the lock without noticing.
 func Example_fence() {
 	server := miniredis.NewMiniRedis()
 	if err := server.Start(); err != nil {
@@ -95,7 +95,7 @@ func Example_fence() {
 	const stale, current = 1795502696000001, 1795502711000001 // what Fence returned to two holders
 	write(stale, "first")
 	write(current, "second")
-	write(stale, "first again") // its process slept through its time
+	write(stale, "first again") // this holder was paused past its deadline
 	fmt.Println(resource.Get(ctx, "{config}").Val())
 	// Output:
 	// first true <nil>
@@ -117,7 +117,7 @@ func oneClient() (client *lockclient.Client, stop func()) {
 	return client, func() { client.Close(); server.Close() }
 }
 
-// The context of Acquire bounds the wait, that of the Lock the work.
+// The context passed to Acquire limits the wait. Use the Lock's context for the critical section.
 func ExampleClient_Acquire() {
 	client, stop := oneClient()
 	defer stop()
@@ -178,7 +178,7 @@ func ExampleSlots() {
 	// all slots are taken
 }
 
-// A waiter says who it is, learns why Redis cannot answer, and refuses another limit.
+// Strict rejects a request whose slot limit differs from the current holders' limit.
 func ExampleStrict() {
 	client, stop := oneClient()
 	defer stop()
@@ -260,7 +260,7 @@ func ExampleClient_ForceRelease() {
 	// true <nil>
 }
 
-// A list in a large Redis tells how far it has come.
+// WithProgress reports how many keys List has scanned, which helps with a large database.
 func ExampleWithProgress() {
 	client, stop := oneClient()
 	defer stop()
@@ -275,7 +275,7 @@ func ExampleWithProgress() {
 	// up to 10000 keys
 }
 
-// All locks, a few at a time.
+// Page lists locks in batches.
 func ExampleClient_Page() {
 	client, stop := oneClient()
 	defer stop()
@@ -317,10 +317,10 @@ func ExampleLock_Renew() {
 		return
 	}
 	lock.DisableAutoRenew()
-	lock.TopUp(ctx) // after a wait less than the whole time to live may be left
+	lock.TopUp(ctx) // after a wait, less than the full TTL may remain
 	first := lock.Deadline()
 
-	// The client has sent a sign of life.
+	// The client has sent a heartbeat.
 	if err := lock.Renew(ctx); err != nil {
 		fmt.Println(err)
 		return
@@ -376,8 +376,7 @@ func ExampleHandle() {
 	// Output: hold of lock "import" <nil>
 }
 
-// A program checks at its start whether locks work, and whether another one uses the same
-// Redis.
+// A program checks at startup that locks work, and that another program uses the same Redis.
 func ExampleExamine() {
 	server := miniredis.NewMiniRedis()
 	if err := server.Start(); err != nil {

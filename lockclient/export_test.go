@@ -7,12 +7,12 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/lease"
 )
 
-// Oversleep ends l's lease without its timer, as a suspension of the process does.
+// Oversleep expires l's lease without firing its timer, as if the process had been suspended.
 func (l *Lock) Oversleep() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.leaseState.ValidUntil = lease.Now()
 }
 
-// SetLookup says how c.Dial resolves names.
+// SetLookup sets the resolver to use with c.Dial.
 func (c *Config) SetLookup(f func(context.Context, string) ([]netip.Addr, error)) { c.lookup = f }

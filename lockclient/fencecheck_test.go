@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// steps are writes with a fence, and whether they are let through.
+// steps lists fenced writes and whether each is accepted.
 var steps = []struct {
 	fence   string
 	written bool
@@ -21,12 +21,12 @@ var steps = []struct {
 	{"5", true},
 	{"5", true}, // the same holder may write again
 	{"4", false},
-	{"10", true}, // greater, though not as text
+	{"10", true}, // greater as a number, but not as a string
 	{"9", false},
 	{"1795502696000001", true},
 	{"999999999999999", false},
 	{"9007199254740993", true},
-	{"9007199254740992", false}, // the same, for whoever counts in doubles
+	{"9007199254740992", false}, // equal to the previous fence as a float64
 }
 
 func TestFenceCheckLua(t *testing.T) {
@@ -50,7 +50,7 @@ func TestFenceCheckLua(t *testing.T) {
 	})
 }
 
-// The statement is run by the only SQL that most machines have.
+// FenceCheckSQL is tested with Python's SQLite, which most machines have.
 func TestFenceCheckSQL(t *testing.T) {
 	python, err := exec.LookPath("python3")
 	if err != nil {

@@ -54,8 +54,8 @@ func inRealTimeEnvs(t *testing.T, f func(t *testing.T, w locktest.Env)) {
 	})
 }
 
-// A hold whose holder is dead goes to the next one when its Handle is released,
-// not before, and whatever shape it has.
+// In every lock mode, Handle.Release waits for the holder to die and then passes the lock to the
+// next waiter.
 func TestHandle(t *testing.T) {
 	inRealTimeEnvs(t, func(t *testing.T, w locktest.Env) {
 		for shape, opts := range map[string][]lockclient.Option{
@@ -84,7 +84,7 @@ func TestHandle(t *testing.T) {
 			if won.Err != nil || won.Lock.Fence() <= l.Fence() {
 				t.Errorf("%s: got %v, %v after fence %d", shape, won.Lock, won.Err, l.Fence())
 			}
-			// Now it is another's.
+			// A second release must not affect the new holder.
 			if err := h.Release(t.Context(), alreadyDead()); err != nil {
 				t.Errorf("%s: again: %v", shape, err)
 			}
@@ -95,7 +95,8 @@ func TestHandle(t *testing.T) {
 	})
 }
 
-// It ends with its context, and never by itself before the holder is dead.
+// If its context is cancelled while the holder is alive, Handle.Release returns without releasing
+// the lock.
 func TestHandleEnds(t *testing.T) {
 	r := testredis.Start(t)
 	l := locktest.Hold(t, locktest.Env{T: t, Redis: r, TTL: time.Minute}.Client("a"), "demo")
@@ -114,8 +115,7 @@ func TestHandleEnds(t *testing.T) {
 	}
 }
 
-// Redis is away when the holder dies: tried again until it is back, and no longer
-// than the hold can last.
+// If Redis is down, Handle.Release retries until Redis returns or the lock must have expired.
 func TestHandleWithoutRedis(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -148,8 +148,8 @@ func TestHandleWithoutRedis(t *testing.T) {
 	}
 }
 
-// Whatever a client needs to reach its Redis goes with the Handle, and none of
-// it is printed. Its files need not be there any more.
+// A Handle carries its credentials, so it works without the original files. Printing it never
+// reveals them.
 func TestHandleTakesItsSecrets(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -203,7 +203,8 @@ func TestHandleTakesItsSecrets(t *testing.T) {
 	}
 }
 
-// A client that dials by itself has nothing that another process could use.
+// A client with a custom dialer returns the zero Handle, because another process could not use that
+// dialer.
 func TestHandleOfItsOwnDial(t *testing.T) {
 	w := locktest.Env{T: t, Redis: testredis.Start(t), TTL: time.Minute}
 	c := w.Client("a", func(cfg *lockclient.Config) { cfg.Dial = new(net.Dialer).DialContext })

@@ -33,7 +33,7 @@ func fillWithLocks(t *testing.T, rdb *redis.Client, n int) {
 	}
 }
 
-// Five thousand locks are listed in few round trips: each takes 20 ms here.
+// List needs only a few round trips for 5,000 locks. Each round trip takes 20 ms here.
 func TestListInFewRoundTrips(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -63,7 +63,8 @@ func (c manualDeadline) Err() error {
 	return nil
 }
 
-// Many other keys cost few round trips, and a deadline that is too short for them says so.
+// List scans many unrelated keys in a few round trips. If it times out, the error says how far it
+// got.
 func TestListAmongManyKeys(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -88,8 +89,7 @@ func TestListAmongManyKeys(t *testing.T) {
 	}
 }
 
-// Pages follow one another without a gap, and cost a Redis that is far away only the
-// walk through its keys and what is on them.
+// Page returns all locks in order with no gaps, and accepts a cursor that is not a lock's name.
 func TestPage(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
@@ -121,8 +121,7 @@ func TestPage(t *testing.T) {
 	})
 }
 
-// A script cache that was flushed, and what another program has put where a lock
-// belongs: the list is there all the same.
+// List works after a script cache flush, and when a lock's key holds another program's value.
 func TestListInSpiteOf(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
@@ -149,7 +148,7 @@ func TestListInSpiteOf(t *testing.T) {
 	})
 }
 
-// BenchmarkList is of 5,000 locks.
+// BenchmarkList lists 5,000 locks.
 func BenchmarkList(b *testing.B) {
 	s := locktest.StartRedis(b)
 	admin := s.Admin()

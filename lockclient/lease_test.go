@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// Times are milliseconds after the request left.
+// Times are in milliseconds since the request was sent.
 func TestDeadlines(t *testing.T) {
 	const feared = -1 // the loss is not known
 	for _, c := range []struct {

@@ -18,8 +18,8 @@ func wantFenceLife(t *testing.T, w locktest.Env, when string, want time.Duration
 	}
 }
 
-// Each grant and each renewal puts the expiry of the fence off, so it expires however the hold
-// ends, and never before.
+// Every grant and renewal extends the fence key's expiry, so the key outlives the hold but is
+// eventually removed.
 func TestFenceOutlastsItsHolds(t *testing.T) {
 	for name, opts := range map[string][]lockclient.Option{
 		"exclusive": nil,

@@ -14,13 +14,13 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
-// The queue, told as a story: lower case letters want to share, capitals want
-// the lock alone; each step is a letter that comes, or -letter that releases or
-// gives up, and after = stands who holds it then.
+// Shared and exclusive requests are served in order. In each script, a lowercase letter is a shared
+// request and a capital is an exclusive one. "-x" releases or cancels x, and "=" is followed by the
+// expected holders.
 func TestSharedInOrder(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
-		slots int // 0: any number share
+		slots int // 0 means no limit
 		story string
 	}{
 		{"readers share", 0, "a=a b=ab c=abc -b=ac"},
@@ -127,8 +127,7 @@ func TestSharedInOrder(t *testing.T) {
 	}
 }
 
-// settle waits until nothing moves any more in a bubble, else until ok, at most
-// for d.
+// settle waits for the bubble to become idle. In real time, it waits up to d for ok to return true.
 func settle(w locktest.Env, d time.Duration, ok func() bool) {
 	if w.Net != nil {
 		time.Sleep(20 * time.Millisecond)
@@ -140,7 +139,7 @@ func settle(w locktest.Env, d time.Duration, ok func() bool) {
 	}
 }
 
-// Shared holds are renewed and expire like any other, each at its own time.
+// Each shared hold is renewed and expires independently.
 func TestSharedHoldsLast(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithSafeTTL()
@@ -256,7 +255,7 @@ func TestCancelWhileWaiting(t *testing.T) {
 	}
 }
 
-// The grant and the end of the waiter's context cross.
+// When a cancellation races with a grant, the lock is not left held.
 func TestCancelCrossesGrant(t *testing.T) {
 	for i := range 24 {
 		after := time.Duration(i/2) * 50 * time.Microsecond
@@ -292,7 +291,7 @@ func TestCancelCrossesGrant(t *testing.T) {
 	}
 }
 
-// Close gives everything back, and is quick about it even when Redis is not there.
+// Close releases all locks and ends all waits. It returns promptly even if Redis hangs.
 func TestClose(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
@@ -349,7 +348,7 @@ func TestClose(t *testing.T) {
 	})
 }
 
-// Release says what it found.
+// Release reports whether the lock was deleted or taken by another client.
 func TestReleaseOutcomes(t *testing.T) {
 	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
@@ -374,7 +373,7 @@ func TestReleaseOutcomes(t *testing.T) {
 		if v := admin.Get(ctx, "peer:{stolen}").Val(); v == "" {
 			t.Error("the other's hold was deleted")
 		}
-		// With a context that is over already.
+		// Release works with a cancelled context.
 		l = locktest.Hold(t, a, "late")
 		over, cancel := context.WithCancel(ctx)
 		cancel()
@@ -423,7 +422,7 @@ func TestEvents(t *testing.T) {
 	})
 }
 
-// One leads; when it is cut off, or gives up, another does.
+// Only one candidate leads at a time, and another takes over when the leader is cut off.
 func TestElect(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		ctx, cancel := context.WithCancel(t.Context())

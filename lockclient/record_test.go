@@ -121,7 +121,7 @@ func TestHistoryOfShardsAndAges(t *testing.T) {
 	expect(lockclient.HistoryQuery{}, "mail/out a exited 2", "mail/out a exited 0")
 }
 
-// A full Redis refuses the history, which must not make locks count as down.
+// When a full Redis rejects a history write, locking must not be reported as unavailable.
 func TestHistoryInAFullRedis(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

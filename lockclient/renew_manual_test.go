@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
-// A lock renewed by its caller lives for as long as somebody renews it, and no longer.
+// With automatic renewal disabled, a lock lasts only as long as the caller keeps renewing it.
 func TestManualRenewal(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		if w.Net == nil {
@@ -42,7 +42,7 @@ func TestManualRenewal(t *testing.T) {
 			t.Errorf("renewed %d times, want the 8 of the caller", renewed)
 		}
 		until := l.Deadline()
-		// Its beat would come half a minute later only.
+		// With this TTL, the waiter's first heartbeat is not due for 30 seconds.
 		next := locktest.Must[*lockclient.Lock](t)(b.Acquire(ctx, "demo", lockclient.WithTTL(time.Hour)))
 		if early := time.Until(until); early > 0 {
 			t.Errorf("the next holder came %v early", early)
@@ -58,7 +58,7 @@ func TestManualRenewal(t *testing.T) {
 	})
 }
 
-// The renewals of other locks of the process do not renew it.
+// A manually renewed lock is not included in the automatic renewals of other locks.
 func TestManualRenewalBesideOthers(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a")
@@ -116,14 +116,14 @@ func TestManualRenewalInTrouble(t *testing.T) {
 	})
 }
 
-// A lock that was handed over lasts for a part of its time to live: a silence of Redis just
-// then is waited for, and costs nobody the lock.
+// A handover grants only part of the TTL. If Redis pauses just then, TopUp waits and still extends
+// the lease.
 func TestTopUpOutlastsSilence(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		const ttl = 12 * time.Second // a handover grants a third of it
 		l := locktest.Hold(t, w.Client("a"), "demo")
 		next := locktest.AcquireInBackground(t, w.Client("b"), "demo", lockclient.WithTTL(ttl))
-		time.Sleep(time.Second) // it can be called by now
+		time.Sleep(time.Second) // lets the waiter subscribe
 		if err := l.Release(t.Context()); err != nil {
 			t.Fatal(err)
 		}

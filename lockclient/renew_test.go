@@ -11,8 +11,7 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// A process that holds many locks renews them together: far away from Redis, one
-// round trip for each would take longer than they live.
+// Renewals are batched. On a slow link, one round trip per lock would take longer than the TTL.
 func TestManyRenewedFarAway(t *testing.T) {
 	slow.Simulation(t)
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
@@ -24,7 +23,7 @@ func TestManyRenewedFarAway(t *testing.T) {
 		for i := range locks {
 			wg.Go(func() { locks[i] = locktest.Hold(t, c, fmt.Sprint("demo", i), lockclient.WithTTL(5*time.Second)) })
 		}
-		// One far shorter beside them decides only for itself.
+		// A lock with a much shorter TTL must not affect the others.
 		short := locktest.Hold(t, c, "short", lockclient.WithTTL(time.Second))
 		wg.Wait()
 		time.Sleep(15 * time.Second)
@@ -47,8 +46,8 @@ func TestManyRenewedFarAway(t *testing.T) {
 	})
 }
 
-// What is handed over is granted for less than its time to live at first. It is a
-// whole one soon, whether or not its process has a connection for renewals yet.
+// A handover grants only part of the TTL. The new holder promptly extends it, even if it has no
+// renewal connection yet.
 func TestHandedOverIsWholeSoon(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		short := lockclient.WithTTL(3 * time.Second) // handed over for a second

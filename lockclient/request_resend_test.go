@@ -14,9 +14,8 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
-// A question runs, its answer is lost with the connection, and it is sent again
-// word for word. It finds what it did the first time: the place that it has in the
-// queue, before those who came meanwhile.
+// A request that is resent after a lost reply keeps its place in the queue, ahead of later
+// arrivals.
 func TestResentKeepsItsPlace(t *testing.T) {
 	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
@@ -58,7 +57,7 @@ func TestResentKeepsItsPlace(t *testing.T) {
 	})
 }
 
-// The same for a place of a semaphore: it is taken once, whether others have one or not.
+// A resent semaphore request takes only one slot, with or without other holders.
 func TestResentTakesOneSlot(t *testing.T) {
 	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
@@ -95,8 +94,8 @@ func TestResentTakesOneSlot(t *testing.T) {
 	})
 }
 
-// A release runs, its answer is lost, and it is sent again. That the lock is gone then proves
-// no loss. It proves no success either: a lock that was deleted before looks the same.
+// A release is resent after a lost reply and finds the lock gone. The client cannot tell success
+// from an earlier deletion, so it reports a connection error rather than a loss.
 func TestResentReleaseIsNoLoss(t *testing.T) {
 	for _, story := range []string{"alone", "shared", "handed over", "deleted"} {
 		t.Run(story, func(t *testing.T) {
@@ -135,8 +134,8 @@ func TestResentReleaseIsNoLoss(t *testing.T) {
 	}
 }
 
-// A lock that is kept is still there after its release. If it is gone before its time, it
-// was lost.
+// With AtLeast, the key outlives the release. A resent release therefore reports a loss only if the
+// key disappeared before that period ended.
 func TestResentReleaseOfAKeptLock(t *testing.T) {
 	for _, tt := range []struct {
 		ttl, waited, keep, resent time.Duration
@@ -169,7 +168,7 @@ func TestResentReleaseOfAKeptLock(t *testing.T) {
 	}
 }
 
-// A process that was suspended may release a lock before its timer tells it of the loss.
+// After a suspension, Release reports an expired lease even if the expiry timer has not fired yet.
 func TestReleaseAfterTheLease(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -185,7 +184,7 @@ func TestReleaseAfterTheLease(t *testing.T) {
 	})
 }
 
-// Whichever method is called first after a suspension knows of the loss.
+// After a suspension, whichever method is called first reports the loss.
 func TestAskedAfterTheLease(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -209,7 +208,8 @@ func inspect(c *lockclient.Client) lockclient.Info {
 	return info
 }
 
-// The grant's answer is lost, and the next dial is refused (a proxy restarts).
+// A grant's reply is lost and the next dial is refused, as when a proxy restarts. The client must
+// still release the orphaned lock.
 func TestLostAnswerThenRefused(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")

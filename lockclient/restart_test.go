@@ -40,7 +40,7 @@ func TestNoOldErrorAfterRestart(t *testing.T) {
 	})
 }
 
-// During the quiet time, only Acquire waits. Its attempts cause one warning between them.
+// During the quiet period, only Acquire waits. All the refusals together log a single warning.
 func TestQuietTimeHonoursTheWait(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		const quiet = 3 * time.Second

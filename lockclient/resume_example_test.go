@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// A hold that outlives the client which has acquired it.
+// A resumable lock can outlive the client that acquired it.
 func ExampleResumable() {
 	server := miniredis.NewMiniRedis()
 	if err := server.Start(); err != nil {
@@ -20,7 +20,7 @@ func ExampleResumable() {
 	defer server.Close()
 	ctx := context.Background()
 	config := lockclient.Config{URL: "redis://" + server.Addr()}
-	secret := rand.Text() // somebody who outlives the first client must keep it
+	secret := rand.Text() // store this somewhere that outlives the first client
 
 	first, err := lockclient.Start(config)
 	if err != nil {

@@ -54,7 +54,7 @@ func TestResume(t *testing.T) {
 	})
 }
 
-// A kept lock can be resumed until it is released, although Redis keeps it longer.
+// A lock with AtLeast can be resumed before its release but not after, even though its key remains.
 func TestResumeKept(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		ctx := t.Context()
@@ -83,8 +83,8 @@ func TestResumeKept(t *testing.T) {
 	})
 }
 
-// The first client lives on. It is told, and nothing that it sends touches the resumed hold, also
-// while it has not heard of it.
+// A lock is resumed while its first client is still running. That client loses the lock, and cannot
+// renew or release it even before it is notified.
 func TestResumeBesideTheFirstClient(t *testing.T) {
 	for _, mode := range locktest.LockModes {
 		for _, story := range []string{"is told", "renews", "releases", "resumes itself"} {
@@ -96,7 +96,7 @@ func TestResumeBesideTheFirstClient(t *testing.T) {
 					l := locktest.Hold(t, first, "k", append(slices.Clone(mode.Options), lockclient.Resumable("secret"))...)
 					switch story {
 					case "is told":
-						time.Sleep(time.Second) // from then on it listens
+						time.Sleep(time.Second) // lets the first client subscribe
 					case "resumes itself":
 						next = first
 					}
@@ -144,7 +144,8 @@ func TestResumeInAFullRedis(t *testing.T) {
 	}
 }
 
-// A new connection takes 20 ms, so the first client is not subscribed when the next ones call.
+// When several clients resume the same lock, only one keeps it. Dials take 20 ms, so the calls race
+// with the earlier clients' subscriptions.
 func TestOneOfManyResumesRemains(t *testing.T) {
 	slowDial := func(cfg *lockclient.Config) {
 		dial := cfg.Dial

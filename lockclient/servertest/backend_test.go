@@ -19,12 +19,12 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// useAll takes two clients of one Redis through everything a lock does.
+// useAll exercises the lock operations with two clients of the same Redis.
 func useAll(t *testing.T, a, b *lockclient.Client) {
 	t.Helper()
 	ctx := t.Context()
-	// A beat would come after half a minute, and a renewal after minutes: a holder that is told
-	// within less was called.
+	// The first heartbeat is due after 30 seconds and the first renewal after minutes, so a faster
+	// reaction must come from a notification.
 	const soon = 20 * time.Second
 	hour := lockclient.WithTTL(time.Hour)
 	const name = "demo|{2}" // contains the separator of a record's fields
@@ -37,7 +37,7 @@ func useAll(t *testing.T, a, b *lockclient.Client) {
 	if info.Holder == nil || len(info.Waiters) != 1 {
 		t.Errorf("got %+v, want a holder and a waiter", info)
 	}
-	time.Sleep(300 * time.Millisecond) // both listen now
+	time.Sleep(300 * time.Millisecond) // lets both clients subscribe
 	if err := l.Release(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -49,8 +49,8 @@ func useAll(t *testing.T, a, b *lockclient.Client) {
 	lost := lostAt(won.Lock)
 	locktest.Must[lockclient.Info](t)(a.ForceRelease(ctx, name))
 	locktest.ReceiveWithin(t, soon, "the loss", lost)
-	// Taken by force before its holder listens: not told at its next renewal only,
-	// which is minutes away.
+	// The lock is force-released before its holder subscribes. The holder must find out long before
+	// its next renewal.
 	l = locktest.Hold(t, a, "young", hour)
 	lost = lostAt(l)
 	locktest.Must[lockclient.Info](t)(b.ForceRelease(ctx, "young"))
@@ -115,7 +115,7 @@ func TestUnixSocket(t *testing.T) {
 	}
 }
 
-// moreRights returns the first rights that the manual lists after the text lead.
+// moreRights returns the first ACL rules that follow the text lead in the manual.
 func moreRights(t *testing.T, lead string) []any {
 	t.Helper()
 	m := regexp.MustCompile(regexp.QuoteMeta(lead) + "[^+]*(\\+[^`]*)`").FindStringSubmatch(locktest.SecurityPage(t))
@@ -138,7 +138,8 @@ func commandsUsed(servers ...*locktest.Server) map[string]bool {
 	return used
 }
 
-// Options that need more rights work with those, and say so without.
+// Options that need extra ACL permissions work with the documented ones, and report a permission
+// error without them.
 func TestRightsOfOptions(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -161,14 +162,14 @@ func TestRightsOfOptions(t *testing.T) {
 			t.Errorf("%s: without, got %v, want %q", tt.lead, err, lockclient.CausePermission)
 		}
 		s.Do(append([]any{"ACL", "SETUSER", "peer"}, moreRights(t, tt.lead)...)...)
-		time.Sleep(2100 * time.Millisecond) // INFO counts in whole seconds, and may be one too far
+		time.Sleep(2100 * time.Millisecond) // INFO reports uptime in whole seconds, and may be one ahead
 		if _, err := s.Client(t, user, tt.change).TryAcquire(t.Context(), "other"); !errors.Is(err, tt.works) {
 			t.Errorf("%s: got %v, want %v", tt.lead, err, tt.works)
 		}
 	}
 }
 
-// The rights in the documentation are enough, and none of them is too much.
+// The documented ACL permissions are sufficient, and each of them is needed.
 func TestMinimalRights(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -178,11 +179,11 @@ func TestMinimalRights(t *testing.T) {
 	useAll(t, s.Client(t, user), s.Client(t, user))
 	numbered := func(cfg *lockclient.Config) { cfg.URL += "/1" }
 	locktest.Hold(t, s.Client(t, user, numbered), "demo").Release(t.Context())
-	// And one that waits for longer than half its claim.
+	// Add a waiter that waits long enough to refresh its claim.
 	l := locktest.Hold(t, s.Client(t, user), "long", lockclient.WithTTL(3*time.Second), lockclient.Shared())
 	next := locktest.AcquireInBackground(t, s.Client(t, user), "long", lockclient.WithTTL(3*time.Second))
-	// ZRANGEBYSCORE and the like are commands of their own.
-	whole := s.Since("7.0") // else it counts no parts of a command
+	// Commands such as ZRANGEBYSCORE are counted separately.
+	whole := s.Since("7.0") // older versions do not count subcommands
 	unused := func() (rights []any) {
 		used := commandsUsed(s)
 		if s.Since("6.2") {
@@ -200,7 +201,7 @@ func TestMinimalRights(t *testing.T) {
 		return rights
 	}
 	for deadline := time.Now().Add(20 * time.Second); len(unused()) > 0 && time.Now().Before(deadline); {
-		time.Sleep(20 * time.Millisecond) // a process of its own: there is nothing to wait on
+		time.Sleep(20 * time.Millisecond) // Redis is a separate process, so poll
 	}
 	l.Release(t.Context())
 	locktest.ReceiveWithin(t, time.Minute, "the next", next)
@@ -208,7 +209,7 @@ func TestMinimalRights(t *testing.T) {
 		t.Errorf("these are not needed: %v", u)
 	}
 	if !s.Since("6.2") {
-		return // no rights to channels
+		return // older versions have no channel permissions
 	}
 	s.Do("ACL", "SETUSER", "peer", "resetchannels")
 	c := s.Client(t, user)
@@ -221,8 +222,8 @@ func TestMinimalRights(t *testing.T) {
 	}
 }
 
-// The rights in the documentation are enough for every form of a URL; those of a
-// Cluster and of Sentinels are tested with them.
+// The documented ACL permissions are sufficient for every URL form. Cluster and Sentinel URLs have
+// their own tests.
 func TestRightsForEveryURL(t *testing.T) {
 	t.Parallel()
 	dir, err := os.MkdirTemp("", "lock") // a socket's path must be short
@@ -276,7 +277,7 @@ func TestCluster(t *testing.T) {
 	nodes := threePrimaries(t)
 	at := func(cfg *lockclient.Config) { cfg.URL = "redis+cluster://" + nodes[0].Addr + "," + nodes[1].Addr }
 	useAll(t, nodes[0].Client(t, at), nodes[0].Client(t, at))
-	// The same with the rights of the manual.
+	// Repeat with the ACL permissions from the manual.
 	more := moreRights(t, "- a Cluster:")
 	user := locktest.WithLimitedUser(t, append(locktest.MinimalRights(t), more...), nodes...)
 	useAll(t, nodes[0].Client(t, at, user), nodes[0].Client(t, at, user))
@@ -287,7 +288,7 @@ func TestCluster(t *testing.T) {
 			t.Errorf("%s is not needed: %v", w, used)
 		}
 	}
-	// One lock on each node, and all of them listed.
+	// List finds locks that are spread over all nodes.
 	c := nodes[0].Client(t, at)
 	const holds = 250
 	for i := range holds {
@@ -296,7 +297,7 @@ func TestCluster(t *testing.T) {
 	if infos := locktest.Must[[]lockclient.Info](t)(c.List(t.Context())); len(infos) != holds {
 		t.Errorf("List has %d, want %d", len(infos), holds)
 	}
-	// All of them are listened for, with one subscription of each client to each node.
+	// Every lock's channel has a subscriber, and each client shares one subscription per node.
 	deadline := time.Now().Add(time.Minute)
 	for listened := 0; listened < holds; {
 		listened = 0
@@ -306,7 +307,7 @@ func TestCluster(t *testing.T) {
 		for _, n := range nodes {
 			listened += len(locktest.Must[[]string](t)(n.Admin().PubSubShardChannels(t.Context(), "peer:{lock *").Result()))
 		}
-		time.Sleep(50 * time.Millisecond) // processes of their own: there is nothing to wait on
+		time.Sleep(50 * time.Millisecond) // the nodes are separate processes, so poll
 	}
 	for _, n := range nodes {
 		const clients = 5
@@ -342,16 +343,17 @@ func threePrimaries(t *testing.T) []*locktest.Server {
 			if time.Now().After(deadline) {
 				t.Fatalf("no cluster after 20 s: %v", n.Do("CLUSTER", "INFO"))
 			}
-			time.Sleep(50 * time.Millisecond) // processes of their own: there is nothing to wait on
+			time.Sleep(50 * time.Millisecond) // the nodes are separate processes, so poll
 		}
 	}
 	for _, n := range nodes {
-		n.Do("CONFIG", "SET", "cluster-node-timeout", "60000") // nobody fails, however busy the machine
+		n.Do("CONFIG", "SET", "cluster-node-timeout", "60000") // avoids false failures on a busy machine
 	}
 	return nodes
 }
 
-// When one primary of a Cluster is dead, its address is named, although other locks work.
+// When one Cluster primary is down, the error includes its address and locks on other primaries
+// still work.
 func TestDeadPrimaryIsNamed(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -435,8 +437,7 @@ func keptWhileMoved(t *testing.T, nodes []*locktest.Server, c *lockclient.Client
 	}
 }
 
-// A Redis that wants a certificate of its clients, and one whose authority is in
-// a file.
+// The client loads its CA and client certificate from files, and rejects invalid TLS settings.
 func TestTLSFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -17,7 +17,8 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// A lock is being moved to a node that hangs. The renewals of others go in the same pipelines.
+// A lock migrates to a node that then hangs. Other locks that are renewed in the same pipeline must
+// stay valid.
 func TestClusterNodeHangs(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -42,7 +43,7 @@ func TestClusterNodeHangs(t *testing.T) {
 	}
 	from := nodes[0]
 	to := nodes[1]
-	var locks []*lockclient.Lock // all at from
+	var locks []*lockclient.Lock // all on the source node
 	for i := 0; len(locks) < 4; i++ {
 		if name := fmt.Sprint("demo", i); from.Do("CLUSTER", "KEYSLOT", name).(int64) < 16384/3 {
 			locks = append(locks, locktest.Hold(t, c, name))
@@ -67,7 +68,8 @@ func TestClusterNodeHangs(t *testing.T) {
 	}
 }
 
-// With a short TTL the call times out before the failover, and with a long one it is still open.
+// A request to a hung primary succeeds after the failover. With a short TTL the first call times
+// out before the failover; with a long TTL it is still pending.
 func TestRequestLeavesAHungPrimary(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

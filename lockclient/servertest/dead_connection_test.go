@@ -15,11 +15,11 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A firewall forgets the connections of a holder at any phase of its renewals, and perhaps
-// new ones for a while. At worst a renewal is due just then, with two thirds of the time to
-// live left. Each attempt to get an answer takes an eighth.
+// A firewall silently drops a holder's connections, and in some cases new ones for a while. The
+// holder must keep its lock. In the worst case a renewal is just due, with 2/3 of the TTL left, and
+// each failed attempt uses 1/8 of the TTL.
 func TestHolderWithDeadConnections(t *testing.T) {
-	for _, password := range []string{"", "secret"} { // its confirmation is lost too
+	for _, password := range []string{"", "secret"} { // with a password, the authentication reply is lost too
 		for _, eighths := range []time.Duration{0, 1, 2} {
 			t.Run(fmt.Sprintf("password=%v/eighths=%d", password != "", eighths), func(t *testing.T) {
 				locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
@@ -76,7 +76,7 @@ func TestCallsWithDeadConnections(t *testing.T) {
 				limit time.Duration
 				do    func() error
 			}{
-				{"the turn of a waiter", soon + w.TTL/6, func() error { // it asks every half claim
+				{"the turn of a waiter", soon + w.TTL/6, func() error { // a waiter polls twice per claim period
 					other.Release(t.Context())
 					won := locktest.ReceiveWithin(t, time.Minute, "the turn", next)
 					l = won.Lock
@@ -107,7 +107,7 @@ func TestCallsWithDeadConnections(t *testing.T) {
 	})
 }
 
-// A Redis that is slow or stalls gets few new connections.
+// The client opens only a limited number of new connections to a slow or stalled Redis.
 func TestSlowGetsFewConnections(t *testing.T) {
 	slow.Simulation(t)
 	for rtt, limit := range map[time.Duration]int{time.Second: 0, 2500 * time.Millisecond: 8, 4 * time.Second: 12, 0: 150} {
@@ -169,8 +169,9 @@ func TestUnsentIsDiscarded(t *testing.T) {
 	})
 }
 
-// Dials are limited while they fail. After an outage, the subscription may take the one dial that is
-// allowed. The lock that then arrives on it must not find the others refused.
+// Dials are rate-limited while they fail, and after an outage the subscription may use the only
+// permitted dial. Its success must lift the limit, so that a lock granted through it can be
+// released.
 func TestDialsAreFreeOnceTheSubscriptionIsBack(t *testing.T) {
 	for outage := time.Second; outage < 3*time.Second; outage += 100 * time.Millisecond {
 		locktest.InBubble(t, func(t *testing.T, w locktest.Env) {

@@ -14,8 +14,9 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// Three hosts run peer elect and peer watch --lock. A hundred times the primary is killed
-// while one of them has the lock of watch and the others wait for it.
+// Three hosts run peer elect and peer watch --lock. The primary is killed 100 times while one
+// watcher holds the lock and the others wait. Every handler must run, and the leader must not
+// change.
 func TestCommandsOverFailovers(t *testing.T) {
 	slow.Long(t)
 	p := startFailoverSet(t)

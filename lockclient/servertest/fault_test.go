@@ -28,8 +28,8 @@ func lostAt(l *lockclient.Lock) <-chan time.Time {
 	return ch
 }
 
-// The holder is cut off at every phase of its renewals: it is told before the
-// next is granted, and its deadline was before that too.
+// The holder is cut off at various points in its renewal cycle. Both its loss notification and its
+// deadline must come before the next grant.
 func TestToldBeforeTheNext(t *testing.T) {
 	for i := range 12 * len(locktest.LockModes) {
 		phase := i % 12
@@ -76,7 +76,8 @@ func TestToldBeforeTheNext(t *testing.T) {
 	}
 }
 
-// Redis does not answer for twice the time to live.
+// Redis stalls for twice the TTL. The holder loses the lock on time, and the waiter acquires it
+// once Redis resumes.
 func TestStalled(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -105,7 +106,8 @@ func TestStalled(t *testing.T) {
 	})
 }
 
-// Redis is killed, stays away, and comes back without its data.
+// Redis is down for a while and restarts without its data. Waiters keep their order, and fences
+// keep increasing.
 func TestRestartedEmpty(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -122,7 +124,7 @@ func TestRestartedEmpty(t *testing.T) {
 		}
 		time.Sleep(w.TTL)
 		w.Redis.RestartEmpty()
-		// Whichever comes back first: b waited before c.
+		// b was queued before c, so it wins no matter which reconnects first.
 		won := locktest.ReceiveWithin(t, 10*time.Second, "the first after Redis came back", first)
 		if won.Err != nil {
 			t.Fatal(won.Err)
@@ -138,8 +140,8 @@ func TestRestartedEmpty(t *testing.T) {
 	})
 }
 
-// Redis is back at once, without its data, and in a quiet period grants nothing
-// that may still be held.
+// Redis restarts immediately without its data. The quiet period delays the next grant until the old
+// holder's lease has ended.
 func TestQuietAfterStart(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -147,7 +149,7 @@ func TestQuietAfterStart(t *testing.T) {
 	quiet := func(cfg *lockclient.Config) { cfg.QuietAfterStart = w.TTL }
 	a := w.Client("a", quiet)
 	b := w.Client("b", quiet)
-	// However long Redis has been up by now.
+	// An hour is longer than Redis can have been up, so this request is refused.
 	longer := func(cfg *lockclient.Config) { cfg.QuietAfterStart = time.Hour }
 	_, err := w.Client("c", longer).TryAcquire(t.Context(), "demo")
 	var u *lockclient.UnavailableError
@@ -174,8 +176,8 @@ func TestQuietAfterStart(t *testing.T) {
 	}
 }
 
-// Redis is back at once: the holder is told as soon as it can be, not when its
-// next renewal is due.
+// When Redis restarts without its data, the holder finds out on reconnecting rather than at its
+// next renewal.
 func TestToldOfRestart(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -190,7 +192,7 @@ func TestToldOfRestart(t *testing.T) {
 	})
 }
 
-// The clock of Redis is set: fences rise all the same, and waiters get in.
+// When the Redis server's clock jumps, fences keep increasing and waiters still acquire the lock.
 func TestClockOfRedisSet(t *testing.T) {
 	for _, by := range []time.Duration{-time.Hour, time.Hour} {
 		t.Run(by.String(), func(t *testing.T) {
@@ -217,7 +219,8 @@ func TestClockOfRedisSet(t *testing.T) {
 					fence = won.Lock.Fence()
 					won.Lock.Release(t.Context())
 				}
-				// A grant whose answer was lost is given back, however old it seems.
+				// A grant whose reply was lost is released, however old the clock jump makes it
+				// look.
 				mini.SetTime(time.Now())
 				w.Net.CutOneWay([]*memnet.Host{w.Net.Host("10.0.0.1")}, []*memnet.Host{w.Host("a")})
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -236,11 +239,11 @@ func TestClockOfRedisSet(t *testing.T) {
 	}
 }
 
-// A connection that breaks costs nobody a lock or a place.
+// When connections are reset, the holder keeps its lock and the waiters keep their order.
 func TestConnectionsReset(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
-		// The resets go on for longer than the time to live, and than a claim of
-		// those who wait: a third of theirs.
+		// The resets outlast both the holder's TTL and the waiters' claims, which are a third of
+		// their own TTL.
 		wait := lockclient.WithTTL(3 * w.TTL)
 		a := w.Client("a")
 		b := w.Client("b")
@@ -275,8 +278,8 @@ func TestConnectionsReset(t *testing.T) {
 	})
 }
 
-// Round trips below a third of the time to live keep a lock, and any below the
-// time to live get one.
+// A client can acquire a lock if the round trip is shorter than the TTL, and keep it if the round
+// trip is under a third of the TTL.
 func TestSlow(t *testing.T) {
 	for _, tt := range []struct {
 		share float64 // fraction of the time to live
@@ -308,7 +311,7 @@ func TestSlow(t *testing.T) {
 	}
 }
 
-// A free lock costs one round trip of a warm connection, whatever it takes.
+// Acquiring a free lock takes one round trip on an established connection.
 func TestOneRoundTrip(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -333,7 +336,7 @@ func TestOneRoundTrip(t *testing.T) {
 	})
 }
 
-// The answer is lost on its way: nothing stays behind that nobody knows of.
+// If the reply to an acquisition is lost, the client releases the orphaned lock.
 func TestLostReply(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -359,8 +362,8 @@ func TestLostReply(t *testing.T) {
 	})
 }
 
-// A Redis that hung for long carries out what it had received: nobody may hold the lock
-// because of a request that was given up long ago.
+// A hung Redis runs its buffered commands when it resumes. An abandoned request among them must not
+// leave the lock held.
 func TestHungRedisGrantsToNobody(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -379,7 +382,7 @@ func TestHungRedisGrantsToNobody(t *testing.T) {
 	})
 }
 
-// A time to live of a day is handed over like any other.
+// A lock with the maximum TTL of one day is handed over and renewed normally.
 func TestLongTTL(t *testing.T) {
 	slow.Simulation(t)
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
@@ -401,7 +404,7 @@ func TestLongTTL(t *testing.T) {
 	})
 }
 
-// Something accepts connections and ends them at once: no storm comes of it.
+// A server that closes every connection immediately does not cause a reconnect storm.
 func TestCutAtOnce(t *testing.T) {
 	slow.Test(t)
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
@@ -429,7 +432,7 @@ func TestCutAtOnce(t *testing.T) {
 	})
 }
 
-// The process of a holder is gone, and that of the waiter next in line.
+// A crashed waiter is skipped immediately, and a crashed holder is replaced within the TTL.
 func TestProcessesGone(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -440,7 +443,7 @@ func TestProcessesGone(t *testing.T) {
 		locktest.AcquireInBackground(t, b, "demo")
 		third := locktest.AcquireInBackground(t, c, "demo")
 		fourth := locktest.AcquireInBackground(t, d, "demo")
-		time.Sleep(100 * time.Millisecond) // all listen now
+		time.Sleep(100 * time.Millisecond) // lets all clients subscribe
 		w.Host("b").Crash()
 		time.Sleep(100 * time.Millisecond)
 		start := time.Now()
@@ -458,7 +461,7 @@ func TestProcessesGone(t *testing.T) {
 	})
 }
 
-// A waiter that is cut off costs those behind it its claim, not more.
+// An unreachable waiter delays the queue only until its claim expires.
 func TestWaiterCutOff(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -467,7 +470,7 @@ func TestWaiterCutOff(t *testing.T) {
 		l := locktest.Hold(t, a, "demo")
 		second := locktest.AcquireInBackground(t, b, "demo")
 		third := locktest.AcquireInBackground(t, c, "demo")
-		time.Sleep(100 * time.Millisecond) // no question of b is on its way
+		time.Sleep(100 * time.Millisecond) // lets b's pending requests finish
 		w.Net.Isolate(w.Host("b"))
 		start := time.Now()
 		l.Release(t.Context())
@@ -484,7 +487,7 @@ func TestWaiterCutOff(t *testing.T) {
 	})
 }
 
-// A waiter that has been cut off for longer than its claim costs nothing.
+// An unreachable waiter whose claim has already expired does not delay the queue.
 func TestWaiterLongCutOff(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -505,8 +508,7 @@ func TestWaiterLongCutOff(t *testing.T) {
 	})
 }
 
-// One that waits to have the lock alone, and is cut off, keeps out those who share it for
-// its claim only.
+// An unreachable exclusive waiter blocks shared requests only until its claim expires.
 func TestWriterCutOff(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -523,7 +525,7 @@ func TestWriterCutOff(t *testing.T) {
 	})
 }
 
-// A try that finds a free slot, and somebody who waits for it, lets that one in.
+// TryAcquire does not take a free slot ahead of a waiter.
 func TestTryFindsAWaiter(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -542,13 +544,12 @@ func TestTryFindsAWaiter(t *testing.T) {
 	})
 }
 
-// Redis forgets a queue that nobody looks after, and not one in which somebody waits for
-// hours.
+// An abandoned queue expires, but a queue with an active waiter lasts for hours.
 func TestWaitsForHours(t *testing.T) {
 	slow.Simulation(t)
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
-		long := lockclient.WithTTL(81 * time.Second) // no beat comes two hours later
+		long := lockclient.WithTTL(81 * time.Second) // no heartbeat coincides with the two-hour expiry
 		locktest.Hold(t, a, "demo", long)
 		locktest.AcquireInBackground(t, w.Client("b"), "demo", long)
 		for range 130 {
@@ -560,7 +561,7 @@ func TestWaitsForHours(t *testing.T) {
 	})
 }
 
-// A server that evicts keys may forget one half of a queue: those in it ask again.
+// If Redis evicts either of a queue's two keys, the waiter rejoins the queue and gets the lock.
 func TestQueueEvicted(t *testing.T) {
 	for _, key := range []string{"peer:{demo}:q", "peer:{demo}:w"} {
 		locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
@@ -577,7 +578,7 @@ func TestQueueEvicted(t *testing.T) {
 	}
 }
 
-// A grant that was called out before the waiter was last told to wait is void.
+// A waiter ignores a grant that was published before Redis last told it to wait.
 func TestStaleGrant(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) { staleGrant(t, w, lockclient.Shared()) })
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) { staleGrant(t, w) })
@@ -613,7 +614,7 @@ func staleGrant(t *testing.T, w locktest.Env, opts ...lockclient.Option) {
 	}
 }
 
-// A key that is deleted, or becomes something else, is a clean loss.
+// If a lock's key is deleted or overwritten, the holder reports the lock as lost.
 func TestKeyTampered(t *testing.T) {
 	for name, tamper := range map[string]func(w locktest.Env){
 		"deleted":         func(w locktest.Env) { w.Admin().Del(context.Background(), "peer:{demo}") },
@@ -658,7 +659,7 @@ func TestKeyTampered(t *testing.T) {
 	}
 }
 
-// ForceRelease calls the next and tells the holder, in one round trip.
+// ForceRelease notifies the holder and grants the lock to the next waiter in one round trip.
 func TestForceRelease(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
@@ -671,7 +672,7 @@ func TestForceRelease(t *testing.T) {
 		l := locktest.Hold(t, a, "demo")
 		next := locktest.AcquireInBackground(t, b, "demo")
 		locktest.AwaitSubscribers(t, w.Admin(), 2)
-		time.Sleep(200 * time.Millisecond) // the holder renews when it begins to listen: that is over
+		time.Sleep(200 * time.Millisecond) // waits out the renewal that follows the holder's subscription
 		lost := lostAt(l)
 		start := time.Now()
 		info := locktest.Must[lockclient.Info](t)(c.ForceRelease(t.Context(), "demo"))
@@ -698,7 +699,7 @@ func TestForceRelease(t *testing.T) {
 	})
 }
 
-// A release by force whose reply is lost is not repeated: it would hit the next holder.
+// ForceRelease is not retried after a lost reply, because a retry would evict the next holder.
 func TestForceReleaseOnce(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -724,7 +725,7 @@ func TestForceReleaseOnce(t *testing.T) {
 	})
 }
 
-// All who share a lock are told when it is taken by force.
+// ForceRelease notifies every holder of a shared lock.
 func TestForceReleaseShared(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -732,7 +733,7 @@ func TestForceReleaseShared(t *testing.T) {
 		c := w.Client("c")
 		lost := []<-chan time.Time{lostAt(locktest.Hold(t, a, "demo", lockclient.Shared())), lostAt(locktest.Hold(t, b, "demo", lockclient.Shared()))}
 		next := locktest.AcquireInBackground(t, c, "demo")
-		time.Sleep(time.Second) // all listen
+		time.Sleep(time.Second) // lets all clients subscribe
 		info := locktest.Must[lockclient.Info](t)(c.ForceRelease(t.Context(), "demo"))
 		if len(info.Holders) != 2 || info.ExpiresIn > w.TTL || info.ExpiresIn < w.TTL/2 {
 			t.Errorf("got %+v, want the holds of a and b", info)
@@ -746,13 +747,13 @@ func TestForceReleaseShared(t *testing.T) {
 	})
 }
 
-// A holder whose key was deleted is told by the waiter that takes its place, and not by
-// its next renewal, two and a half seconds later.
+// If a lock's key is deleted, the holder is notified as soon as a waiter takes over, rather than at
+// its next renewal.
 func TestDeletedUnderAWaiter(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		l := locktest.Hold(t, w.Client("a"), "demo")
 		next := locktest.AcquireInBackground(t, w.Client("b"), "demo")
-		time.Sleep(200 * time.Millisecond) // both listen
+		time.Sleep(200 * time.Millisecond) // lets both clients subscribe
 		lost := lostAt(l)
 		w.Admin().Del(t.Context(), "peer:{demo}")
 		won := locktest.ReceiveWithin(t, w.TTL, "the next", next)

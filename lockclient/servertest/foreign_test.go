@@ -13,7 +13,8 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
-// A foreign value that expires is the lock of another library: it is waited for.
+// An unrecognized value with an expiry is treated as another library's lock, so the client waits
+// for it.
 func TestForeignLock(t *testing.T) {
 	const key = "peer:{demo}"
 	for name, put := range map[string]func(context.Context, redis.Pipeliner){
@@ -54,13 +55,14 @@ func TestForeignLock(t *testing.T) {
 	}
 }
 
-// A lock that expires in Redis before its holder expects it, as when a virtual machine is paused.
+// A lock can expire in Redis earlier than its holder expects, for example if a virtual machine is
+// paused. The holder then gets ErrDeleted.
 func TestExpiredUnderAWaiter(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		l := locktest.Hold(t, a, "demo", lockclient.WithTTL(time.Hour))
 		locktest.AcquireInBackground(t, w.Client("b"), "demo")
-		time.Sleep(200 * time.Millisecond) // both listen
+		time.Sleep(200 * time.Millisecond) // lets both clients subscribe
 		lost := lostAt(l)
 		w.Admin().PExpire(t.Context(), "peer:{demo}", time.Millisecond)
 		locktest.ReceiveWithin(t, w.TTL, "the loss", lost)

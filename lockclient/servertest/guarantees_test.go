@@ -17,7 +17,7 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// What the manual promises to holders, in its words.
+// The guarantees for holders, as worded in the manual.
 const (
 	keepTheLock    = "keep the lock"
 	loseByDeadline = "lose it, and stop before the next holder starts"
@@ -25,14 +25,14 @@ const (
 	loseAtOnce     = "are told as soon as they can be reached"
 )
 
-// What it promises to waiters.
+// The guarantees for waiters.
 const (
 	keepTheirOrder = "keep their order"
 	keepWaiting    = "keep waiting"
 	waitersFail    = "fail"
 )
 
-// What a new request gets if there is no error.
+// granted is the expected cause for a request that succeeds.
 const granted lockclient.Cause = ""
 
 const (

@@ -10,8 +10,7 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// A client that nobody uses knows from the start that its Redis grants no locks, and
-// hears when it does.
+// An idle client detects that Redis is a read-only replica, and notices when it is promoted.
 func TestIdleClientOfReplica(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

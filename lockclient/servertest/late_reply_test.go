@@ -17,8 +17,8 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// While an answer takes longer than the lock would live, a waiter stays, and gets
-// it when answers come in time again, before those who came later.
+// A waiter keeps waiting while replies take longer than the TTL, and gets the lock once latency
+// recovers.
 func TestLateGrantKeepsItsPlace(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -49,8 +49,8 @@ func TestLateGrantKeepsItsPlace(t *testing.T) {
 	})
 }
 
-// What is handed over far away is kept too, whenever the turn comes: where little
-// would be left of it, it is asked for anew before it counts.
+// A waiter on a slow link keeps a lock that is handed to it. If the lease has nearly expired, it is
+// renewed first.
 func TestHandedOverFarAway(t *testing.T) {
 	slow.Simulation(t)
 	for _, rtt := range []time.Duration{200 * time.Millisecond, 600 * time.Millisecond, time.Second, 1250 * time.Millisecond, 2 * time.Second} {
@@ -87,8 +87,8 @@ func TestHandedOverFarAway(t *testing.T) {
 	}
 }
 
-// A waiter whose connections have all just broken listens again a round trip or two
-// later, and gets its turn.
+// A waiter whose connections break resubscribes within a few round trips, and keeps its place in
+// the queue.
 func TestListensAgainAtOnce(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -116,7 +116,8 @@ func TestListensAgainAtOnce(t *testing.T) {
 	})
 }
 
-// A client that is not in the queue yet is told that no grant comes in time.
+// If the first reply takes longer than the TTL, Acquire fails with a timeout and leaves nothing
+// behind.
 func TestLateFirstAnswer(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -135,8 +136,8 @@ func TestLateFirstAnswer(t *testing.T) {
 	})
 }
 
-// A hold that is taken by force the moment it began is told at once too, whether
-// its process listens already or only begins to.
+// A lock is force-released right after it is granted. The holder is notified promptly, whether or
+// not it has subscribed yet.
 func TestForcedAtOnce(t *testing.T) {
 	for _, listens := range []bool{false, true} {
 		t.Run(fmt.Sprintf("listens=%v", listens), func(t *testing.T) {
@@ -154,7 +155,7 @@ func TestForcedAtOnce(t *testing.T) {
 					lost := lostAt(l)
 					start := time.Now()
 					locktest.Must[lockclient.Info](t)(b.ForceRelease(t.Context(), name))
-					limit := 150 * time.Millisecond // it begins to listen after 100
+					limit := 150 * time.Millisecond // the client subscribes after 100 ms
 					if listens {
 						limit = 10 * time.Millisecond
 					}
@@ -171,8 +172,8 @@ func TestForcedAtOnce(t *testing.T) {
 	}
 }
 
-// The word that a hold was taken by force comes before the hold itself: the one
-// that gets it finds it lost, and not at its next renewal.
+// The force-release notification arrives before the grant. The lock must be reported as lost
+// immediately, rather than at its next renewal.
 func TestForcedBeforeItsGrantIsSeen(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		answers := &replyGate{}
@@ -184,7 +185,7 @@ func TestForcedBeforeItsGrantIsSeen(t *testing.T) {
 		})
 		b := w.Client("b")
 		locktest.Hold(t, a, "other")
-		time.Sleep(time.Second) // a listens now
+		time.Sleep(time.Second) // lets a subscribe
 		answers.shut()
 		got := make(chan locktest.AcquireResult, 1)
 		go func() {

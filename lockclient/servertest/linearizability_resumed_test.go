@@ -11,8 +11,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// A proxyHolder holds locks as the client of an agent does: through lock clients that are
-// stopped, killed or replaced at any time. Meanwhile it trusts the last deadline.
+// A proxyHolder holds locks like an agent's client: through lock clients that may be stopped,
+// killed or replaced at any time. In between, it relies on the last known deadline.
 type proxyHolder struct {
 	random  testenv.Rand
 	w       locktest.Env
@@ -23,7 +23,7 @@ type proxyHolder struct {
 	resumed int // how often a hold has outlived its client
 }
 
-// work takes locks and gives them back until ctx is done.
+// work acquires and releases locks until ctx is done.
 func (p *proxyHolder) work(ctx context.Context, keys []string) {
 	p.client = p.start()
 	for ctx.Err() == nil {
@@ -45,7 +45,8 @@ func (p *proxyHolder) work(ctx context.Context, keys []string) {
 	}
 }
 
-// hold keeps l over one or two restarts, and returns until when it has trusted the lock.
+// hold keeps l across one or two restarts, and returns the time at which it stopped relying on the
+// lock.
 func (p *proxyHolder) hold(ctx context.Context, l *lockclient.Lock, secret string) time.Time {
 	for range 1 + p.random.IntN(2) {
 		pause(l.Context(), p.random.Duration(p.w.TTL/2))
@@ -68,14 +69,14 @@ func (p *proxyHolder) hold(ctx context.Context, l *lockclient.Lock, secret strin
 	return end
 }
 
-// restart replaces the client, and returns l as the next has resumed it, or nil.
+// restart replaces the client and resumes l on the new one. It returns nil if that fails.
 func (p *proxyHolder) restart(ctx context.Context, l *lockclient.Lock, secret string) (next *lockclient.Lock) {
 	switch old := p.client; p.random.IntN(3) {
 	case 0:
 		old.Abandon()
 	case 1:
 		_ = old.Close()
-	default: // a rolling deploy: the old process ends after the new one has begun, with its deferred Release
+	default: // a rolling deploy: the old process calls Release after the new one has started
 		defer old.Close()
 		defer func() {
 			if next != nil {
@@ -89,7 +90,8 @@ func (p *proxyHolder) restart(ctx context.Context, l *lockclient.Lock, secret st
 	}
 	time.Sleep(away)
 	p.client = p.start()
-	// The attempts go on after the deadline: one that succeeds must prove that nobody else had the lock.
+	// Keep trying past the deadline. Resume may succeed only if no other client has held the lock
+	// since.
 	attempts, cancel := context.WithTimeout(ctx, p.w.TTL)
 	defer cancel()
 	for attempts.Err() == nil {

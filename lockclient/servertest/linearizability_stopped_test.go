@@ -19,7 +19,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// contenderTTL is how long the locks of contenders live.
+// contenderTTL is the TTL of the contenders' locks.
 const contenderTTL = time.Second
 
 // A contenderReport is a contender's report of one operation. Times are wall clock times in ns,
@@ -32,8 +32,7 @@ type contenderReport struct {
 	Failed     string
 }
 
-// contender is a process that takes locks and gives them back until its input
-// ends.
+// contender is a process that acquires and releases locks until its standard input is closed.
 func contender(url string) {
 	id, err := strconv.Atoi(os.Getenv("LOCK_TEST_ID"))
 	if err != nil {
@@ -55,8 +54,8 @@ func contender(url string) {
 	c.Close()
 }
 
-// startContender starts one whose operations go into h until stop is called,
-// which returns when it has ended.
+// startContender starts a contender process and records its operations in h. Calling stop ends the
+// process and waits for it to exit.
 func startContender(t *testing.T, h *history, url string, id int) (cmd *exec.Cmd, stop func()) {
 	t.Helper()
 	cmd = exec.Command(os.Args[0])
@@ -96,8 +95,8 @@ func startContender(t *testing.T, h *history, url string, id int) (cmd *exec.Cmd
 	})
 }
 
-// Processes that contend are stopped, one after the other, for up to twice the
-// time to live, whatever they are at.
+// Competing processes are suspended at random, one at a time, for up to twice the TTL. The history
+// must remain linearizable.
 func TestHistoryOfStoppedProcesses(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

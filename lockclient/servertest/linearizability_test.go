@@ -20,9 +20,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A hold as its holder sees it is two operations: it begins somewhere between
-// the call of Acquire and its return, and ends between the call of Release and
-// its return, or when it was lost, at its deadline.
+// An operation is the start or the end of a hold, as seen by the holder. A hold starts during the
+// call to Acquire. It ends during the call to Release, or at its deadline if the lock was lost.
 type operation struct {
 	key    string
 	client int
@@ -32,7 +31,7 @@ type operation struct {
 
 // lockState is the state of one key: its holder, and the last fence.
 type lockState struct {
-	holder int // 0: nobody
+	holder int // 0 if the lock is free
 	fence  uint64
 }
 
@@ -77,8 +76,8 @@ func (h *history) add(o operation, call, done time.Time) {
 	})
 }
 
-// work takes locks and gives them back until ctx is done, and reports each
-// operation to add, and what should not be to fail.
+// work acquires and releases locks until ctx is done. It passes each operation to add, and
+// unexpected errors to fail.
 func work(ctx context.Context, ttl time.Duration, c *lockclient.Client, id int, keys []string, add func(o operation, call, done time.Time), fail func(error)) {
 	random := testenv.NewRand(id)
 	for ctx.Err() == nil {
@@ -99,7 +98,7 @@ func work(ctx context.Context, ttl time.Duration, c *lockclient.Client, id int, 
 		o := operation{key: key, client: id, begin: true, fence: l.Fence()}
 		add(o, call, granted)
 		o.begin = false
-		// Most hold it for a moment, some for longer than it lives.
+		// Most holds are brief, but some outlast the TTL.
 		d := random.Duration(ttl / 20)
 		if random.IntN(4) == 0 {
 			d = random.Duration(2 * ttl)
@@ -168,7 +167,7 @@ func injectFault(w locktest.Env, random testenv.Rand, names []string) string {
 			w.Redis.RestartEmpty()
 			return "restarted empty at once"
 		}
-		// It lost what it knew: nobody may still rely on that.
+		// Redis loses its data, so keep it down until all leases have expired.
 		w.Redis.Kill()
 		time.Sleep(w.TTL + d)
 		w.Redis.RestartEmpty()
@@ -228,7 +227,7 @@ func record(t *testing.T, w locktest.Env, random testenv.Rand, clients int, leng
 		resumed += p.resumed
 	}
 	t.Logf("%d holds were resumed", resumed)
-	if resumed == 0 && w.Net != nil { // a few seconds of real time may have none
+	if resumed == 0 && w.Net != nil { // a short real-time run may not resume any
 		t.Error("no hold was resumed: this shows nothing of that")
 	}
 	enough := 20
@@ -238,8 +237,7 @@ func record(t *testing.T, w locktest.Env, random testenv.Rand, clients int, leng
 	h.check(t, exclusion, faults, enough)
 }
 
-// check fails t when the history is not one that model allows, after these
-// faults, or has fewer than enough grants to show anything.
+// check fails t if the history violates model, or has too few grants to be meaningful.
 func (h *history) check(t *testing.T, model porcupine.Model, faults []string, enough int) {
 	t.Helper()
 	began := time.Now()
@@ -265,7 +263,7 @@ func (h *history) check(t *testing.T, model porcupine.Model, faults []string, en
 	}
 }
 
-// Random faults for ten minutes of virtual time, again and again.
+// The history stays linearizable through ten virtual minutes of random faults.
 func TestHistoryVirtual(t *testing.T) {
 	slow.Simulation(t)
 	runs := 2
@@ -279,8 +277,8 @@ func TestHistoryVirtual(t *testing.T) {
 	}
 }
 
-// The same for a while of real time; and with a quiet period, against a Redis that
-// is back at once without what it knew.
+// The history stays linearizable with a real Redis. With a quiet period, the faults include an
+// immediate restart that loses all data.
 func TestHistoryReal(t *testing.T) {
 	slow.Test(t)
 	length := 15 * time.Second

@@ -36,8 +36,8 @@ import (
 // An acl is the set of rights that one version of the documentation gives to a user.
 type acl struct{ name, base, cluster, sentinel, wait, quiet string }
 
-// releasedACLs returns the rights that earlier releases documented. Operators have entered them, so
-// they must stay enough.
+// releasedACLs returns the ACLs that earlier releases documented. They must keep working, because
+// operators have deployed them.
 func releasedACLs() []acl {
 	const base = "~peer:* &peer:* +ping +eval +evalsha +script|load +get +set +getset +del +exists +pexpire +pttl +time " +
 		"+zadd +zrem +zrange +zrank +zscore +zpopmin +zcard +zremrangebyscore +hget +hset +hdel +hmget +publish +subscribe +scan"
@@ -66,7 +66,7 @@ func manualACL(t *testing.T) acl {
 	}
 }
 
-// A secureServer wants a password, and at its TLS port also a client certificate.
+// A secureServer requires a password, and also a client certificate on its TLS port.
 type secureServer struct {
 	*locktest.Server
 	tlsAddr string
@@ -137,7 +137,7 @@ func startSecureCluster(t *testing.T, certs string) (nodes []secureServer) {
 	return nodes
 }
 
-// startHAProxy passes TLS through to the one of servers that says that it is the primary.
+// startHAProxy starts a proxy that forwards TLS connections to whichever server is the primary.
 func startHAProxy(t *testing.T, servers ...secureServer) (addr string) {
 	path, err := exec.LookPath("haproxy")
 	if err != nil {
@@ -185,7 +185,7 @@ func putPrivate(t *testing.T, path, text string) string {
 	return path
 }
 
-// certificateForName is like writeCertificate, but for a host name and no IP address.
+// certificateForName is like locktest.WriteCertificate, but for a host name and no IP address.
 func certificateForName(t *testing.T, dir, name string) {
 	key := locktest.Must[*ecdsa.PrivateKey](t)(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	template := &x509.Certificate{
@@ -202,7 +202,7 @@ func filesIn(certs string) lockclient.Config {
 	return lockclient.Config{CAFile: certs + "/cert.pem", CertFile: certs + "/cert.pem", KeyFile: certs + "/key.pem"}
 }
 
-// scriptCounter is a hook of go-redis.
+// scriptCounter is a go-redis hook that counts script calls.
 type scriptCounter struct{ atomic.Int64 }
 
 func (*scriptCounter) DialHook(next redis.DialHook) redis.DialHook { return next }
@@ -306,7 +306,7 @@ func TestManaged(t *testing.T) {
 					rdb := d.own(a.name+right, secure)
 					scripts := new(scriptCounter)
 					rdb.AddHook(scripts)
-					t.Cleanup(func() { // after the Close of its users
+					t.Cleanup(func() { // runs after the lock clients are closed
 						if err := rdb.Ping(context.Background()).Err(); err != nil || scripts.Load() == 0 {
 							t.Errorf("the caller's client after Close: %v; its hook saw %d scripts", err, scripts.Load())
 						}
@@ -324,7 +324,7 @@ func TestManaged(t *testing.T) {
 	wg.Wait()
 	for _, s := range append(nodes, primary, sentinel) {
 		for _, e := range locktest.Must[[]*redis.ACLLogEntry](t)(s.root.ACLLog(t.Context(), 1000).Result()) {
-			if strings.HasPrefix(e.Username, "manual") && e.Object != "info" { // Examine does without
+			if strings.HasPrefix(e.Username, "manual") && e.Object != "info" { // INFO is optional for Examine
 				t.Errorf("the rights in the manual lack %s %s", e.Reason, e.Object)
 			}
 		}
@@ -441,7 +441,7 @@ func TestManagedSecretsReplaced(t *testing.T) {
 		locktest.WriteCertificate(t, dir)
 		s.run("ACL SETUSER peer >NEW")
 		putPrivate(t, cfg.PasswordFile, "NEW")
-		s.run("CONFIG SET tls-ca-cert-file", dir+"/./cert.pem") // another path makes it read all three again
+		s.run("CONFIG SET tls-ca-cert-file", dir+"/./cert.pem") // a different path makes Redis reload all three files
 		s.run("ACL SETUSER peer <OLD")
 	}()
 	if n := s.run("CLIENT KILL USER peer"); n == "0" {
@@ -455,7 +455,7 @@ func TestManagedSecretsReplaced(t *testing.T) {
 	}
 }
 
-// The same tests pass with Valkey in the place of redis-server.
+// The managed Redis tests and the manual's steps also pass with Valkey.
 func TestValkey(t *testing.T) {
 	slow.Full(t) // not parallel, like TestManaged
 	runWithServer(t, "valkey-server", "^Test(Managed|ManualSteps)", "TestManagedSecretsReplaced")

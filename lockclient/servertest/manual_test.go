@@ -88,7 +88,8 @@ func requireData(t *testing.T, s *locktest.Server) {
 	}
 }
 
-// Redis crashes after each section, and one lock is held throughout.
+// The manual's setup steps survive a Redis crash after each one, and a lock stays held through the
+// password change.
 func TestManualStepsForOneServer(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -153,7 +154,8 @@ func TestManualStepsForSentinel(t *testing.T) {
 	cfg := lockclient.Config{URL: "redis+sentinel://" + sentinel.Addr + "/main", TTL: 35 * time.Second}
 	held := locktest.Hold(t, locktest.Started(t, cfg), "job")
 
-	// A primary that hears no replica stops renewing, but its holder still relies on the lock.
+	// A primary that loses its replicas refuses renewals, but the holder's current lease stays
+	// valid.
 	for _, s := range replicas {
 		s.Pause()
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// The manual promises that a command outlives an outage of Redis that lasts nearly half the
-// time to live minus its grace. At worst the outage begins when a renewal is due, after a third,
-// and ends just after an attempt, so that the next one may come a sixth later.
+// The manual promises that a command survives a Redis outage of almost TTL/2 minus its grace
+// period. In the worst case, the outage starts when a renewal is due (TTL/3 into the lease) and
+// ends just after a failed attempt (TTL/6 before the next one).
 func TestHoldersOutliveAnOutage(t *testing.T) {
 	slow.Simulation(t)
 	for name, begin := range map[string]func(testredis.Redis) (end func()){
@@ -26,7 +26,7 @@ func TestHoldersOutliveAnOutage(t *testing.T) {
 					const grace, holders, step = 5 * time.Second, 30, 100 * time.Millisecond
 					w.TTL = ttl
 					var locks []*lockclient.Lock
-					for i := range holders { // each at another phase of its renewals
+					for i := range holders { // staggers the holders' renewals
 						locks = append(locks, locktest.Hold(t, w.Client(fmt.Sprint("host ", i)), fmt.Sprint("demo ", i)))
 						time.Sleep(ttl / holders)
 					}

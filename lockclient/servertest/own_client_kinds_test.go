@@ -19,7 +19,7 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// The types in which programs keep their client.
+// Wrapper types that programs put around their Redis client.
 type (
 	embedsClient struct{ redis.UniversalClient }
 	embedsTwice  struct {
@@ -28,7 +28,7 @@ type (
 	}
 )
 
-// A lazyProxy creates its client at the first call, where no reflection finds it. It has only the
+// A lazyProxy creates its client on first use, so reflection cannot find it. It implements only the
 // methods that locks need.
 type lazyProxy struct {
 	redis.UniversalClient // nil
@@ -48,8 +48,8 @@ func behindLazyProxy(_ *testing.T, rdb redis.UniversalClient) redis.UniversalCli
 	return lazyProxy{get: func() redis.UniversalClient { return rdb }}
 }
 
-// keyPrefix is a hook that puts itself before the keys of scripts, in place. It does the same to
-// the pattern of SCAN if it ends in "scan:".
+// keyPrefix is a hook that prepends its value to script keys, modifying the arguments in place. A
+// value that ends in "scan:" is also prepended to SCAN patterns.
 type keyPrefix string
 
 func (p keyPrefix) rewrite(cmds ...redis.Cmder) {
@@ -82,7 +82,7 @@ func (p keyPrefix) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pro
 	}
 }
 
-// A clientKind is a constructor of go-redis, with the servers that it is for.
+// A clientKind pairs a go-redis constructor with the servers that it connects to.
 type clientKind struct {
 	name  string
 	url   string // URL of the same servers
@@ -253,7 +253,7 @@ func testOwnClients(t *testing.T, kinds []clientKind, uses []clientUse) {
 						}
 						return locktest.Started(t, cfg)
 					}
-					if kind.nodes && use.hook != "" && use.wait > 0 { // WAIT is for one node, past the hook
+					if kind.nodes && use.hook != "" && use.wait > 0 { // WAIT goes directly to one node and bypasses the hook
 						if _, err := own().TryAcquire(t.Context(), "a"); !errors.Is(err, lockclient.ErrNotReplicated) {
 							t.Errorf("got %v, want ErrNotReplicated", err)
 						}
@@ -273,9 +273,9 @@ func testOwnClients(t *testing.T, kinds []clientKind, uses []clientUse) {
 	wg.Wait()
 }
 
-// keepsGuarantees checks exclusion, List, the order of waiters, release, renewal, and a release by
-// force in both directions for c. The time to live of both clients must be so long that only a
-// message explains a hand-over or a loss.
+// keepsGuarantees checks mutual exclusion, List, waiter order, release, renewal and ForceRelease
+// between c and other. Both clients need a long TTL, so that a prompt handover or loss can only
+// come from a notification.
 func keepsGuarantees(t *testing.T, c, other *lockclient.Client) {
 	ctx := t.Context()
 	names := []string{"a", "b", "c"} // one at each node of a Cluster
@@ -300,7 +300,8 @@ func keepsGuarantees(t *testing.T, c, other *lockclient.Client) {
 	for _, name := range names {
 		queues = append(queues, []<-chan locktest.AcquireResult{locktest.AcquireInBackground(t, c, name), locktest.AcquireInBackground(t, other, name), locktest.AcquireInBackground(t, c, name)})
 	}
-	// Meanwhile the waiters subscribe, and from then on one that hears nothing is passed over.
+	// This also gives the waiters time to subscribe. After that, a waiter that cannot receive
+	// messages is skipped.
 	(&failoverSet{t: t}).await("a renewal", func() bool { return !renewed.Valid() || renewed.Deadline().Sub(first) > time.Second })
 	if err := renewed.Release(ctx); err != nil {
 		t.Errorf("after a renewal: %v", err)
@@ -325,8 +326,8 @@ func keepsGuarantees(t *testing.T, c, other *lockclient.Client) {
 	}
 }
 
-// With WaitReplicas a grant is confirmed although the replica takes longer than the client waits
-// for a reply. A Cluster that is hidden cannot be asked, and the error says so.
+// With WaitReplicas, a grant succeeds even if replication takes longer than the client's read
+// timeout. A ClusterClient behind a proxy cannot support WAIT, and the error explains the fix.
 func TestOwnClientsWithASlowReplica(t *testing.T) {
 	slow.Full(t)
 	p := startFailoverSet(t)
@@ -381,7 +382,8 @@ func TestErrorOfAWrapperIsReturned(t *testing.T) {
 	}
 }
 
-// Start does not connect, so these clients fail in their calls, with the reason.
+// Start does not connect, so a client for the wrong kind of server fails on first use, with an
+// explanation.
 func TestOwnClientOfTheWrongServer(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()

@@ -33,14 +33,14 @@ func (tracer) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
-// Commands that wait at the same time come as one pipeline, without the values of their contexts.
+// Concurrent commands arrive as one pipeline, without their callers' context values.
 func (tracer) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return next
 }
 
 func (tracer) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-// A program's own client brings its credentials and its hooks, which see every command.
+// Pass your own Redis client to reuse its credentials and hooks. The hooks see every command.
 func ExampleConfig_redis() {
 	server, err := miniredis.Run()
 	if err != nil {
@@ -88,7 +88,8 @@ func withOwnClient(t *testing.T, w locktest.Env) func(*lockclient.Config) {
 	}
 }
 
-// A second run would take the lock from the next holder.
+// ForceRelease is never retried, even by the caller's own Redis client, because a retry would evict
+// the next holder.
 func TestForceReleaseRunsOnce(t *testing.T) {
 	for _, callers := range []bool{false, true} {
 		locktest.InBubble(t, func(t *testing.T, w locktest.Env) {

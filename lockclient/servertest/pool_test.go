@@ -53,7 +53,8 @@ func (h inPlacePrefix) ProcessPipelineHook(next redis.ProcessPipelineHook) redis
 	}
 }
 
-// Redis lacks the script, so the request is sent twice.
+// Redis lacks the script, so the request is sent twice. A hook that rewrites keys in place must not
+// prefix them twice.
 func TestEachAttemptHasItsOwnArguments(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		rdb := locktest.ProgramClient(w, &locktest.Firewall{}, redis.Options{})
@@ -112,8 +113,9 @@ func TestPoolOfForgottenConnections(t *testing.T) {
 	}
 }
 
-// The program's workers block on all connections, and others wait for one. It needs real time:
-// go-redis shares the timers of those waits among all clients, and so among bubbles.
+// A renewal succeeds while the program's blocking commands exhaust the connection pool. The test
+// runs in real time, because go-redis shares its pool timers across clients and therefore across
+// bubbles.
 func TestRenewalPassesABusyPool(t *testing.T) {
 	type wrapper struct{ redis.UniversalClient }
 	for name, tt := range map[string]struct {

@@ -12,9 +12,8 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
-// Redis comes back without its data, whether it has forgotten all or everything
-// since a snapshot that knows the lock. Whichever of the waiters reaches it first:
-// they are served in the order in which they asked before.
+// Redis loses all its data, or restores an old snapshot. Waiters are still served in their original
+// order, whichever reconnects first.
 func TestOrderKeptOverRestart(t *testing.T) {
 	for _, lost := range []struct {
 		what string
@@ -81,11 +80,11 @@ func TestOrderKeptOverRestart(t *testing.T) {
 	}
 }
 
-// restartLocks is how many locks TestOrderKeptOverRestart looks at: any one of them
-// has its order by chance.
+// restartLocks is the number of locks in TestOrderKeptOverRestart. A single lock could get the
+// right order by chance.
 const restartLocks = 4
 
-// After a long outage Elect is as quick as after a short one.
+// Elect recovers within seconds even after a long outage.
 func TestElectAfterLongOutage(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a")

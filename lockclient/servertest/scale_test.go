@@ -19,7 +19,7 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
-// A crowd is n holds, each of a lock of its own, or all of one semaphore that they fill.
+// A crowd is n holds, either on separate locks or filling one semaphore.
 type crowd struct {
 	b      *testing.B
 	server *locktest.Server

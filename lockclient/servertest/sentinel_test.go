@@ -40,7 +40,7 @@ func startFailoverSet(t testing.TB) *failoverSet {
 func startSentinel(t testing.TB, primary *locktest.Server, more ...string) *locktest.Server {
 	t.Helper()
 	host, port, _ := net.SplitHostPort(primary.Addr)
-	s := locktest.StartRedis(t) // a plain one first: this is how its address is found free
+	s := locktest.StartRedis(t) // start a plain server first to find a free address
 	conf := filepath.Join(s.Dir, "sentinel.conf")
 	s.Kill()
 	lines := fmt.Sprintf("sentinel monitor main %s %s 1\nsentinel down-after-milliseconds main 60000\nsentinel failover-timeout main 3000\n", host, port)
@@ -68,8 +68,8 @@ func (p *failoverSet) await(what string, ok func() bool) {
 	}
 }
 
-// awaitInSync waits until the replica has what the primary has, and the Sentinel
-// knows it as fit to be promoted.
+// awaitInSync waits until the replica is in sync and the Sentinel considers it eligible for
+// promotion.
 func (p *failoverSet) awaitInSync() {
 	p.t.Helper()
 	p.await("the replica is in step", func() bool {
@@ -91,14 +91,14 @@ func (p *failoverSet) stopReplication() {
 	p.primary.Do("CLIENT", "KILL", "TYPE", "replica")
 }
 
-// failover kills the primary, and returns when that is gone and when the replica
-// has taken its place. They change roles here.
+// failover kills the primary, waits for the replica's promotion, and swaps their roles in p. It
+// returns the times of both events.
 func (p *failoverSet) failover() (killed, promoted time.Time) {
 	p.t.Helper()
 	p.primary.Kill()
 	killed = time.Now()
-	// Only one that is gone is down: on a busy machine one that lives may not answer
-	// for half a second.
+	// Shorten the timeout only now, because a healthy server on a busy machine may stall for 500
+	// ms.
 	p.sentinel.Do("SENTINEL", "SET", "main", "down-after-milliseconds", "500")
 	p.replica.Resume()
 	admin := p.replica.Admin()
@@ -112,7 +112,7 @@ func (p *failoverSet) failover() (killed, promoted time.Time) {
 	return killed, promoted
 }
 
-// rejoin starts the one that was killed, as a replica of the other.
+// rejoin restarts the killed server as a replica of the new primary.
 func (p *failoverSet) rejoin() {
 	p.t.Helper()
 	host, port, _ := net.SplitHostPort(p.primary.Addr)
@@ -123,8 +123,8 @@ func (p *failoverSet) rejoin() {
 	p.awaitInSync()
 }
 
-// A replica that missed the grant is promoted: the holder is told by its
-// deadline, the fence rises, and the next gets the lock soon.
+// A replica that missed a grant is promoted. The holder's lease ends on time, and the waiter gets
+// the lock with a higher fence.
 func TestSentinelFailover(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -170,13 +170,13 @@ func TestSentinelFailover(t *testing.T) {
 	}
 }
 
-// After a failover the old primary is within reach and still writable, for no Sentinel
-// can tell it to be a replica: everybody goes to the new one all the same.
+// The old primary stays reachable and writable after a failover, because the Sentinel cannot demote
+// it. Clients must still switch to the new primary.
 func TestSentinelOldPrimaryGoesOn(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	p := startFailoverSet(t)
-	// Up to two renewals are due before one reaches the new primary, and the news takes 2 s.
+	// Clients take 2 s to learn of the failover, so up to two renewals may miss the new primary.
 	const ttl = 12 * time.Second
 	at := func(cfg *lockclient.Config) {
 		cfg.URL = p.url()
@@ -216,13 +216,13 @@ func TestSentinelOldPrimaryGoesOn(t *testing.T) {
 // primary died. Fences always rise.
 type failoverModel struct {
 	ttl   time.Duration
-	kills []time.Time                 // when a primary was gone, in order
+	kills []time.Time                 // when each primary was killed, in order
 	ends  map[uint64]map[string]int64 // end of each hold in the history, by fence and key
 	start time.Time
 }
 
-// term is which primary made a grant. Its fence tells: it is the time in µs, of
-// one clock here, unless the last one was in the same µs.
+// term returns the index of the primary that granted fence. Fences are timestamps in microseconds,
+// and all servers in this test share one clock.
 func (s failoverModel) term(fence uint64) int {
 	for i, k := range s.kills {
 		if fence < uint64(k.UnixMicro()) {
@@ -273,8 +273,8 @@ func (s failoverModel) model() porcupine.Model {
 	}
 }
 
-// forgotten reports whether the hold with fence may last while o begins: an
-// earlier primary granted it, and it ended within a time to live of that one's end.
+// forgotten reports whether the hold with fence may overlap o. It may if an earlier primary granted
+// it and it ended within one TTL of that primary's death.
 func (s failoverModel) forgotten(fence uint64, o operation) bool {
 	term := s.term(fence)
 	if term >= s.term(o.fence) {
@@ -284,8 +284,8 @@ func (s failoverModel) forgotten(fence uint64, o operation) bool {
 	return ok && end <= s.kills[term].Add(s.ttl).Sub(s.start).Nanoseconds()
 }
 
-// Clients contend while primaries are killed, at times with a replica that missed
-// what they last did.
+// Clients compete while primaries are killed, sometimes with a lagging replica. The history must
+// satisfy failoverModel.
 func TestSentinelHistory(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -394,7 +394,7 @@ func TestSentinelFrozen(t *testing.T) {
 	}
 }
 
-// QuietAfterStart is about the primary. A Sentinel keeps no locks.
+// QuietAfterStart applies only to the primary's uptime, because a Sentinel stores no locks.
 func TestSentinelMayJustHaveStarted(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -407,7 +407,7 @@ func TestSentinelMayJustHaveStarted(t *testing.T) {
 	}), "demo")
 }
 
-// If no Sentinel helps, the error is permanent only if that of each one is.
+// When all Sentinels fail, the error is permanent only if each Sentinel's error is permanent.
 func TestSentinelsDiffer(t *testing.T) {
 	t.Parallel()
 	primary := locktest.StartRedis(t)
@@ -461,7 +461,8 @@ func TestSentinelsElect(t *testing.T) {
 	}
 }
 
-// Closed connections in go-redis's pool cost no grant, also if it cannot see their sockets.
+// With WaitReplicas, Acquire recovers from closed pooled connections, even if go-redis cannot
+// inspect their sockets.
 func TestWaitReplicasAfterACut(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -480,7 +481,8 @@ func TestWaitReplicasAfterACut(t *testing.T) {
 	locktest.Hold(t, c, "after")
 }
 
-// One Sentinel has missed a failover, and its primary still grants locks.
+// One Sentinel missed a failover, and its primary still grants locks. Clients must use the new
+// primary.
 func TestSentinelStale(t *testing.T) {
 	t.Parallel()
 	old := locktest.StartRedis(t)

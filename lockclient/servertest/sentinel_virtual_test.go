@@ -24,14 +24,14 @@ type sentinelEnv struct {
 	sentinels []*fakeSentinel
 }
 
-// A fakeSentinel answers as a Sentinel does.
+// A fakeSentinel implements the Sentinel commands that clients use.
 type fakeSentinel struct {
 	*testredis.Simulated
 
 	mu      sync.Mutex
 	primary string
 	epoch   int
-	alone   bool // it names no other Sentinels
+	alone   bool // reports no other Sentinels
 	asked   int
 }
 
@@ -43,7 +43,7 @@ func inSentinelEnv(t *testing.T, f func(t *testing.T, w *sentinelEnv)) {
 			w.sentinels = append(w.sentinels, p)
 			w.serveSentinel(p)
 		}
-		w.Host("c") // faults concern only the hosts that exist
+		w.Host("c") // faults apply only to existing hosts
 		f(t, w)
 	})
 }
@@ -77,7 +77,7 @@ func (w *sentinelEnv) answer(p *fakeSentinel, c *server.Peer, question string) {
 	}
 }
 
-// name makes some of the Sentinels name primary.
+// name makes the Sentinels with these indexes report primary at the given epoch.
 func (w *sentinelEnv) name(primary *testredis.Simulated, epoch int, some ...int) {
 	for _, i := range some {
 		p := w.sentinels[i]
@@ -108,7 +108,7 @@ func (w *sentinelEnv) listing(n int) *lockclient.Client {
 	return w.Client("c", func(cfg *lockclient.Config) { cfg.URL = "redis+sentinel://" + strings.Join(addrs, ",") + "/main" })
 }
 
-// uses checks where c takes a lock, and returns how long that took.
+// uses checks that c acquires a lock on the server want, and returns how long that took.
 func (w *sentinelEnv) uses(c *lockclient.Client, want *testredis.Simulated) time.Duration {
 	w.T.Helper()
 	began := time.Now()
@@ -126,7 +126,7 @@ func (w *sentinelEnv) uses(c *lockclient.Client, want *testredis.Simulated) time
 	return took
 }
 
-// nextAnswer is when a client has asked the Sentinels again.
+// nextAnswer is long enough for a client to poll the Sentinels again.
 const nextAnswer = 1010 * time.Millisecond
 
 func TestHighestEpochWins(t *testing.T) {
@@ -138,8 +138,8 @@ func TestHighestEpochWins(t *testing.T) {
 		time.Sleep(nextAnswer)
 		w.uses(c, w.b)
 
-		// The one that knows better falls silent. After half a minute the others may have been
-		// set up anew.
+		// The Sentinel with the highest epoch stops responding. After 30 seconds the client trusts
+		// the others, since they may have been reconfigured.
 		w.sentinels[1].Stall()
 		time.Sleep(28 * time.Second)
 		w.uses(c, w.b)
@@ -148,7 +148,8 @@ func TestHighestEpochWins(t *testing.T) {
 	})
 }
 
-// A new client does not believe the nearest Sentinel, and does not wait for a silent one.
+// A new client waits up to a second for a majority of the Sentinels, instead of trusting the first
+// reply.
 func TestDialAwaitsMostSentinels(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
@@ -175,7 +176,8 @@ func TestDialAwaitsMostSentinels(t *testing.T) {
 	}
 }
 
-// An operator names another primary, without a failover, while one Sentinel is dead.
+// An operator points the Sentinels at another primary without a failover, while one Sentinel is
+// down. The client follows the change.
 func TestSwitchByHand(t *testing.T) {
 	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 		c := w.listing(3)
@@ -184,10 +186,11 @@ func TestSwitchByHand(t *testing.T) {
 		w.name(w.b, 0, 1)
 		time.Sleep(2 * nextAnswer)
 		for range 100 {
-			w.uses(c, w.b) // although the first one still names a
+			w.uses(c, w.b) // even though Sentinel 0 still reports a
 			time.Sleep(30 * time.Millisecond)
 		}
-		// The dead one returns, and is outvoted. So is one that is reset.
+		// The majority overrules a Sentinel that reports the old primary after a restart or a
+		// reset.
 		w.name(w.b, 0, 0)
 		w.sentinels[2].RestartEmpty()
 		w.serveSentinel(w.sentinels[2])
@@ -200,14 +203,14 @@ func TestSwitchByHand(t *testing.T) {
 	})
 }
 
-// A Sentinel that is known to be silent delays no dial.
+// New connections do not wait for a Sentinel that is known to be unresponsive.
 func TestSilentSentinelsAreNotAwaitedAgain(t *testing.T) {
 	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 		w.sentinels[0].Stall()
 		c := w.listing(2)
-		time.Sleep(time.Minute + 500*time.Millisecond) // between two questions
+		time.Sleep(time.Minute + 500*time.Millisecond) // between two polls
 		w.a.Reset()
-		w.sentinels[1].Reset() // nor does one whose connection breaks
+		w.sentinels[1].Reset() // a broken Sentinel connection must not cause a delay either
 		if took := w.uses(c, w.a); took > 10*time.Millisecond {
 			t.Errorf("took %v", took)
 		}
@@ -227,7 +230,8 @@ func TestSpareSentinels(t *testing.T) {
 		w.a.Kill()
 		w.uses(c, w.b)
 
-		// The listed one returns. It has missed the failover, and at first knows no others.
+		// The Sentinel from the URL returns. It missed the failover, and initially knows no other
+		// Sentinels.
 		alone := func(is bool) {
 			w.sentinels[0].mu.Lock()
 			defer w.sentinels[0].mu.Unlock()
@@ -245,14 +249,15 @@ func TestSpareSentinels(t *testing.T) {
 			t.Errorf("%d commands went to the old primary, or its Sentinel was not asked", n)
 		}
 
-		// It is set up anew, and the others are retired but still run.
+		// That Sentinel is reconfigured to run alone, while the retired ones keep running.
 		alone(true)
 		time.Sleep(time.Minute + 2*nextAnswer)
 		w.uses(c, w.a)
 	})
 }
 
-// Without Sentinels the primary stays. While it is down, callers share their questions.
+// The client keeps using the primary while the Sentinels are down. While the primary is down,
+// callers share their Sentinel queries.
 func TestSentinelsAndOutages(t *testing.T) {
 	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 		c := w.listing(3)
@@ -283,7 +288,7 @@ func TestSentinelsAndOutages(t *testing.T) {
 		if n := w.questions(); n[0] > 21 {
 			t.Errorf("%v questions in a second", n)
 		}
-		// What failed at the old primary delays nothing at the new one.
+		// Backoff from the old primary must not delay requests to the new one.
 		time.Sleep(10 * time.Second)
 		w.name(w.b, 1, 0, 1, 2)
 		time.Sleep(260 * time.Millisecond)

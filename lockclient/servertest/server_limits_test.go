@@ -19,7 +19,8 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// refusedWith acquires demo, which is refused at once with that cause and words.
+// refusedWith checks that acquiring demo fails with the given cause, and that the error contains
+// words.
 func refusedWith(t *testing.T, c *lockclient.Client, cause lockclient.Cause, words ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -37,8 +38,7 @@ func refusedWith(t *testing.T, c *lockclient.Client, cause lockclient.Cause, wor
 	}
 }
 
-// A Redis that is full of clients says so; it does not look like a connection that
-// breaks.
+// Reaching maxclients is reported as CauseClients rather than as a broken connection.
 func TestTooManyClients(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -72,7 +72,7 @@ func TestTooManyClients(t *testing.T) {
 	var err error
 	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
 		var l *lockclient.Lock
-		if l, err = c.TryAcquire(t.Context(), "demo"); err == nil { // a process of its own: there is nothing to wait on
+		if l, err = c.TryAcquire(t.Context(), "demo"); err == nil { // Redis is a separate process, so poll
 			l.Release(t.Context())
 			return
 		}
@@ -86,8 +86,8 @@ func TestNoSuchDatabase(t *testing.T) {
 	refusedWith(t, s.Client(t, func(cfg *lockclient.Config) { cfg.URL += "/99" }), lockclient.CauseDatabase, "no database with this number", "redis url")
 }
 
-// What another program has put where a lock belongs is told at once, to newcomers
-// and to waiters, with the key.
+// If another program overwrites a lock's keys, new requests and waiters fail with an error that
+// identifies the key.
 func TestForeignValue(t *testing.T) {
 	for name, put := range map[string]func(ctx context.Context, w locktest.Env) error{
 		"a string": func(ctx context.Context, w locktest.Env) error {
@@ -134,8 +134,8 @@ func TestForeignValue(t *testing.T) {
 	}
 }
 
-// A proxy that passes all but subscriptions: a caller that would wait is told, for it could
-// not be called; a try works.
+// Behind a proxy without SUBSCRIBE, waiting fails because the waiter could not be notified.
+// TryAcquire still works.
 func TestProxyWithoutPubSub(t *testing.T) {
 	t.Parallel()
 	s := locktest.StartRedis(t)
@@ -156,7 +156,7 @@ func TestProxyWithoutPubSub(t *testing.T) {
 	}
 }
 
-// withoutSubscribe is server behind a proxy that does not know SUBSCRIBE.
+// withoutSubscribe wraps server in a proxy that rejects SUBSCRIBE.
 func withoutSubscribe(server net.Conn) net.Conn {
 	near, far := net.Pipe()
 	go func() {
@@ -181,7 +181,7 @@ func withoutSubscribe(server net.Conn) net.Conn {
 	return near
 }
 
-// readCommand reads one command of RESP: as it came, and its words.
+// readCommand reads one RESP command, and returns its raw text and its arguments.
 func readCommand(r *bufio.Reader) (raw string, words []string, err error) {
 	line, err := r.ReadString('\n')
 	if err != nil {

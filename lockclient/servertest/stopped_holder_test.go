@@ -57,7 +57,8 @@ func runHolderProcess(url string) {
 	}
 }
 
-// A holder is stopped for three times its time to live, and goes on.
+// A holder is suspended for three times its TTL. On resuming it sees that the lock is lost, and the
+// fence check rejects its write.
 func TestHolderStopped(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -87,7 +88,7 @@ func TestHolderStopped(t *testing.T) {
 	testenv.Suspend(cmd.Process)
 	stopped := time.Now()
 	c := s.Client(t)
-	// Its beat would come half a minute later only.
+	// With this TTL, the waiter's first heartbeat is not due for 30 seconds.
 	l := locktest.Hold(t, c, "demo", lockclient.WithTTL(time.Hour))
 	if d := time.Since(stopped); d > 20*time.Second {
 		t.Errorf("the next got it after %v", d)
@@ -98,7 +99,7 @@ func TestHolderStopped(t *testing.T) {
 		t.Fatal(ok, err)
 	}
 	time.Sleep(3*time.Second - time.Since(stopped))
-	fmt.Fprintln(in, "now") // the first that it sees when it goes on
+	fmt.Fprintln(in, "now") // the holder reads this as soon as it resumes
 	testenv.Resume(cmd.Process)
 	if !lines.Scan() {
 		t.Fatal("it says nothing")
@@ -116,7 +117,7 @@ func TestHolderStopped(t *testing.T) {
 	}
 }
 
-// As many replicas as asked for must have confirmed a grant.
+// A grant succeeds only after WaitReplicas replicas have confirmed it.
 func TestWaitReplicas(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -131,7 +132,7 @@ func TestWaitReplicas(t *testing.T) {
 	if !errors.Is(err, lockclient.ErrNotReplicated) {
 		t.Errorf("without a replica: got %v, want ErrNotReplicated", err)
 	}
-	if d := time.Since(start); d > 7*time.Second { // the call would end after eight
+	if d := time.Since(start); d > 7*time.Second { // the call's timeout is eight seconds
 		t.Errorf("took %v", d)
 	}
 	l, err := primary.Client(t).Acquire(t.Context(), "demo")
@@ -144,7 +145,7 @@ func TestWaitReplicas(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatal("no replica after 20 s")
 		}
-		time.Sleep(20 * time.Millisecond) // a process of its own: there is nothing to wait on
+		time.Sleep(20 * time.Millisecond) // Redis is a separate process, so poll
 	}
 	next := locktest.AcquireInBackground(t, c, "demo")
 	l.Release(t.Context())

@@ -15,8 +15,8 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// A movableAddress is an address at which a proxy, a virtual IP or DNS puts the current primary.
-// Open connections stay with the old one.
+// A movableAddress forwards to the current primary, like a proxy, virtual IP or DNS name. Existing
+// connections stay with the old primary.
 type movableAddress struct {
 	net.Listener
 	primary atomic.Pointer[locktest.Server]
@@ -54,7 +54,7 @@ func startAddress(t *testing.T, primary *locktest.Server) *movableAddress {
 	return a
 }
 
-// A switchover makes a replica the primary while both servers go on.
+// A switchover promotes a replica while both servers keep running.
 type switchover struct {
 	url        string
 	old, next  *locktest.Server
@@ -108,8 +108,8 @@ func inCluster(t *testing.T) *switchover {
 	}}
 }
 
-// After a switchover the waiters get the lock one after the other, and soon.
-// The first call of a client that was idle works.
+// After a switchover, waiters still get the lock one at a time, and an idle client's first call
+// succeeds.
 func TestSwitchover(t *testing.T) {
 	slow.Test(t)
 	for name, start := range map[string]func(*testing.T) *switchover{"address": behindAddress, "cluster": inCluster} {
@@ -153,7 +153,8 @@ func TestSwitchover(t *testing.T) {
 						t.Fatalf("waiters %d and %d have the lock", next.waiter+1, other.waiter+1)
 					case <-time.After(50 * time.Millisecond):
 					}
-					// Just after the switch one that has found the new primary may overtake another.
+					// Right after the switch, a waiter that finds the new primary first may
+					// overtake the others.
 					if pause > time.Second && next.waiter != i {
 						t.Errorf("waiter %d has turn %d", next.waiter+1, i+1)
 					}
@@ -167,7 +168,7 @@ func TestSwitchover(t *testing.T) {
 	}
 }
 
-// A seed whose host is dead does not delay the first call until its dial has timed out.
+// The first call does not wait for the dial to an unreachable seed to time out.
 func TestClusterSeedWithoutPower(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -192,7 +193,7 @@ func TestClusterSeedWithoutPower(t *testing.T) {
 	}
 }
 
-// A primary that is frozen does not keep its clients from learning of its successor.
+// Clients discover the new primary even if the old one is frozen.
 func TestClusterPrimaryFrozen(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

@@ -14,7 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A dial that fails after its caller has left is not the answer to the next call.
+// The error of a dial whose caller has cancelled must not be returned to the next caller.
 func TestAbandonedDial(t *testing.T) {
 	first, leave := context.WithCancel(t.Context())
 	left := make(chan struct{})

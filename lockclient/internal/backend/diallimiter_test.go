@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A dial that is not allowed fails like the last one to its own address.
+// A rate-limited dial returns the last error for the same address.
 func TestLimitedDialsFailLikeTheirAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d dialLimiter
@@ -26,7 +26,7 @@ func TestLimitedDialsFailLikeTheirAddress(t *testing.T) {
 	})
 }
 
-// A dead node of a Cluster uses up its own dials only.
+// Each Cluster node has its own dial limit, so a dead node does not block the others.
 func TestDialsAreLimitedForEachNode(t *testing.T) {
 	var d dialLimiter
 	d.recordFailure(syscall.ECONNREFUSED)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// The manual lists each error code, and no reply under another action than the one that follows.
+// The manual lists every error code under the action that the client actually takes.
 func TestManualReplies(t *testing.T) {
 	page, err := os.ReadFile("../../../cmd/peer/manual/redis.md")
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Every refusal is a sentence of its own, whichever version of Redis says it, and
-// from inside a script or not.
+// Each error reply maps to a clear message, across Redis versions and whether or not it comes from
+// a script.
 func TestRefusalWords(t *testing.T) {
 	const sha = "0123456789abcdef0123456789abcdef01234567"
 	for _, tt := range []struct {
@@ -57,7 +57,8 @@ func TestRefusalWords(t *testing.T) {
 	}
 }
 
-// Redis gives only the line of the script in which it has refused a command.
+// Redis reports only the script line of a refused command, so the client looks up the command's
+// name.
 func TestRefusedCommandIsNamed(t *testing.T) {
 	const source = "local call = redis.call\nlocal t = call('TIME')\nreturn redis.call(ARGV[1], 'channel', '')\n"
 	for said, want := range map[string]string{
@@ -75,8 +76,8 @@ func TestRefusedCommandIsNamed(t *testing.T) {
 	}
 }
 
-// An error reply keeps its error, and one with a known cause names a fix. The first word
-// decides, whatever follows it.
+// classifyReply always wraps the original error, and suggests a fix for each known cause. The
+// leading error code takes precedence over the rest of the reply.
 func FuzzRefused(f *testing.F) {
 	for _, s := range []string{
 		"", "NOPERM User a has no permissions to run the 'eval' command", "ERR unknown command 'x'",

@@ -49,7 +49,8 @@ func TestParseURL(t *testing.T) {
 	}
 }
 
-// A password that is not escaped is either read whole, or the URL is refused without a part of it.
+// An unescaped password is either parsed correctly or rejected. No part of it appears in the error
+// or the redacted URL.
 func TestPasswordInURL(t *testing.T) {
 	forms := map[string]string{
 		"redis://:%s@h:1/0": "h:1", "rediss://u:%s@h:1": "h:1", "redis+cluster://:%s@h:1,i:1": "h:1,i:1",

@@ -8,7 +8,7 @@ import (
 
 func at(ms int) Moment { return Moment{Time: time.UnixMilli(int64(1_000_000 + ms))} }
 
-// A hold of 12 s, through its first renewals.
+// The steps follow a 12-second lease through its first renewals.
 func TestHolder(t *testing.T) {
 	h, _ := NewHolder(at(1), at(0), 12*time.Second, 12*time.Second)
 	second := func(int) time.Duration { return time.Second }
@@ -42,7 +42,7 @@ func TestHolder(t *testing.T) {
 	}
 }
 
-// A grant counts if it is newer than the last answer, and enough of the claim is left.
+// A waiter accepts a grant only if it is newer than the last reply and enough of the claim remains.
 func TestWaiterTakesAGrant(t *testing.T) {
 	for _, tt := range []struct {
 		fence     uint64

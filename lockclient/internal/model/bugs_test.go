@@ -76,7 +76,7 @@ var scriptBugs = []scriptBug{
 	{"the cut off are shown", "inspect.lua", "if deadline and deadline > now then", "if deadline then"},
 }
 
-// TestModelScriptBugs plants bugs in the scripts: the traces find each.
+// TestModelScriptBugs plants bugs in the scripts and checks that the traces catch each one.
 func TestModelScriptBugs(t *testing.T) {
 	slow.LargeSimulation(t)
 	witnesses, random := modelTraces()

@@ -1,6 +1,6 @@
 package model_test
 
-// send sends script for the request that c is about.
+// send sends script for client i's current request.
 func (m *model) send(s *modelState, i int, script modelScript) {
 	c := &s.clients[i]
 	c.call = modelCall{script: script, id: m.id(s, i)}
@@ -68,14 +68,14 @@ func (m *model) tick(s *modelState) {
 		if c.belief > 0 {
 			c.belief--
 			if c.belief == 0 {
-				c.leave() // lost, and gives back what the server may hold for it
+				c.leave() // the lease expired, so release any state on the server
 			}
 		}
 	}
 }
 
-// failover runs c's call on a server that answers and is gone: its replica knows
-// nothing of what the call did. Nobody is subscribed there yet.
+// failover runs c's call, and then switches to a replica that missed the call and has no
+// subscribers.
 func (m *model) failover(s *modelState, c *modelClient, e *modelEffect) {
 	before := s.srv
 	*e = modelEffect{}
@@ -87,7 +87,8 @@ func (m *model) failover(s *modelState, c *modelClient, e *modelEffect) {
 	m.breakSubscriptions(s)
 }
 
-// excuse excuses the holder, whose hold after does not know, or not all of.
+// excuse exempts the holder from the invariant if the new server state has lost or shortened its
+// hold.
 func (m *model) excuse(s *modelState, after modelServer) {
 	v := &s.srv
 	if v.holder != 0 && v.holder != modelNobody && (after.fence != v.fence || after.ttl < v.ttl) {
@@ -95,7 +96,7 @@ func (m *model) excuse(s *modelState, after modelServer) {
 	}
 }
 
-// forgive has c believe in the hold with fence though the server no longer does.
+// forgive allows c to believe that it holds fence even though the server disagrees.
 func (c *modelClient) forgive(fence uint16) {
 	if !c.renewed {
 		c.excuse = fence
@@ -103,7 +104,7 @@ func (c *modelClient) forgive(fence uint16) {
 	c.renewed = false
 }
 
-// deafen breaks all subscriptions.
+// breakSubscriptions breaks all subscriptions.
 func (m *model) breakSubscriptions(s *modelState) {
 	for i := range s.clients {
 		if o := &s.clients[i]; o.ear == subUp || o.ear == subHalfOpen {
@@ -112,7 +113,7 @@ func (m *model) breakSubscriptions(s *modelState) {
 	}
 }
 
-// giveUp has c's call fail.
+// giveUp makes c's call fail.
 func (m *model) giveUp(s *modelState, c *modelClient) {
 	if !c.call.answered {
 		s.late = c.call.abandoned()
@@ -120,7 +121,7 @@ func (m *model) giveUp(s *modelState, c *modelClient) {
 	script := c.call.script
 	c.call = modelCall{}
 	switch {
-	case script == callBeat, script == callRenew, script == callLeave: // once more, later
+	case script == callBeat, script == callRenew, script == callLeave: // retried later
 	case c.phase == phaseWait:
 		c.again = true
 	default:
@@ -128,7 +129,7 @@ func (m *model) giveUp(s *modelState, c *modelClient) {
 	}
 }
 
-// answer has c read the answer to its call.
+// answer delivers the reply to c's call.
 func (m *model) answer(s *modelState, c *modelClient, i int, e *modelEffect) {
 	a := c.call
 	c.call = modelCall{}
@@ -136,7 +137,7 @@ func (m *model) answer(s *modelState, c *modelClient, i int, e *modelEffect) {
 	case callAcquire, callTry:
 		switch {
 		case a.got == 1 && a.age >= m.ttl:
-			c.again = true // it is over already
+			c.again = true // the grant has already expired
 		case a.got == 1:
 			m.hold(c, a.gotFence, m.ttl-a.age)
 		case a.script == callTry:
@@ -159,7 +160,7 @@ func (m *model) answer(s *modelState, c *modelClient, i int, e *modelEffect) {
 		}
 	case callRenew:
 		switch {
-		case c.phase != phaseHold: // too late: it revives nothing
+		case c.phase != phaseHold: // a late renewal does not revive the hold
 		case a.got == 1:
 			c.belief = max(c.belief, m.ttl-a.age)
 		default:
@@ -186,7 +187,7 @@ func (m *model) hold(c *modelClient, fence uint16, belief uint8) {
 	c.asked = 0
 }
 
-// hear has c read what was said to it first.
+// hear delivers c's oldest pending message.
 func (m *model) hear(s *modelState, c *modelClient, i int) {
 	msg := c.msgs[0]
 	copy(c.msgs[:], c.msgs[1:])

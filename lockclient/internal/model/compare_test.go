@@ -10,8 +10,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// heard returns what was published before the marker of moment i, without the messages
-// that only try whether anybody hears.
+// heard returns the messages published before the marker for moment i, omitting empty probes for
+// subscribers.
 func (b *replayBatch) heard(ctx context.Context, i int) ([]string, error) {
 	var heard []string
 	for {
@@ -60,7 +60,7 @@ func (b *replayBatch) compare(ctx context.Context, a replayAsked) error {
 	return nil
 }
 
-// ticksOf is a number of ms in ticks; what is not positive stays.
+// ticksOf converts milliseconds to ticks, rounding up. Values that are not positive are unchanged.
 func ticksOf(ms string) string {
 	n, err := strconv.ParseInt(ms, 10, 64)
 	if err != nil || n <= 0 {
@@ -69,7 +69,7 @@ func ticksOf(ms string) string {
 	return strconv.FormatInt((n+tickMillis-1)/tickMillis, 10)
 }
 
-// replayAnswer writes an answer as the model does.
+// replayAnswer converts a reply to the model's format.
 func replayAnswer(cmd *redis.Cmd, script modelScript) string {
 	v, err := cmd.Result()
 	if err != nil {
@@ -95,8 +95,8 @@ func replayAnswer(cmd *redis.Cmd, script modelScript) string {
 	return fmt.Sprint(v)
 }
 
-// replayWaiter writes a record as the model does; live is false when its time is
-// over.
+// replayWaiter converts a waiter record to the model's format. live is false if its claim has
+// expired.
 func replayWaiter(record string, micros int64) (text string, live bool) {
 	deadline, rest, _ := strings.Cut(record, "|")
 	ms, err := strconv.ParseInt(deadline, 10, 64)
@@ -113,7 +113,7 @@ func replayWaiter(record string, micros int64) (text string, live bool) {
 	return strconv.FormatInt(left/tickMillis, 10) + "|" + rest, true
 }
 
-// replayKept writes what the look script read as the model does.
+// replayKept converts the result of the look script to the model's format.
 func replayKept(cmd *redis.Cmd, micros int64) string {
 	v, err := replayStrings(cmd)
 	if err != nil {
@@ -152,7 +152,7 @@ func replayStrings(cmd *redis.Cmd) ([]string, error) {
 	return v, err
 }
 
-// replayInspected writes what inspect.lua answered as the model does.
+// replayInspected converts the result of inspect.lua to the model's format.
 func replayInspected(cmd *redis.Cmd, micros int64) string {
 	v, err := replayStrings(cmd)
 	if err != nil {

@@ -1,6 +1,6 @@
 package model_test
 
-// A modelEffect is what a step did on the server, for a replay and for coverage.
+// A modelEffect records a step's effect on the server, for replay and coverage.
 type modelEffect struct {
 	call     modelCall // script callNone: nothing ran
 	position int
@@ -9,10 +9,10 @@ type modelEffect struct {
 	fence    uint16
 	pushes   [4]modelPush
 	npushes  int
-	dead     int  // waiters passed over because their time was over
-	unheard  int  // waiters passed over because nobody heard
-	risen    bool // a fence was raised by one, not to the time
-	existed  bool // it had a place before
+	dead     int  // waiters skipped because their claim had expired
+	unheard  int  // waiters skipped because they had no subscriber
+	risen    bool // the fence was incremented instead of taken from the clock
+	existed  bool // the request was already queued
 	before   modelBefore
 	granted  uint8
 	failover bool
@@ -24,9 +24,9 @@ type modelPush struct {
 	heard bool
 }
 
-// A modelBefore is what a script finds: the hold is none (0), the caller's (1, or 2
-// if some of its time is over), another's (3) or nobody's (4); the caller's place
-// is none (0), fresh (1), older (2) or cut off (3).
+// A modelBefore classifies the state before a script runs. The lock is free (0), held by the caller
+// (1, or 2 if partly expired), held by another client (3), or reserved after data loss (4). The
+// caller's queue record is absent (0), fresh (1), older (2) or expired (3).
 type modelBefore struct{ hold, record int8 }
 
 func (m *model) before(v *modelServer, id uint8) (b modelBefore) {
@@ -56,13 +56,13 @@ func (m *model) before(v *modelServer, id uint8) (b modelBefore) {
 	return b
 }
 
-// A modelClass is a kind of thing that a script does.
+// A modelClass groups script runs that behave alike, for coverage.
 type modelClass struct {
 	before                                             modelBefore
 	script                                             modelScript
 	got                                                int16
 	again, placed, existed, subscribed, raised, missed bool
-	granted                                            int8 // 1 to who asked, 2 to another
+	granted                                            int8 // 1 for the caller, 2 for another client
 	dead, unheard, position                            int8
 	grants, losses                                     [2]int8 // unheard, heard
 }

@@ -1,19 +1,18 @@
 package model_test
 
-// A model of one lock that is held alone: what the scripts do to its keys, what a
-// client does with their answers, and what goes wrong between the two. Time goes
-// in ticks. A call is sent, runs on the server in one step, and is answered; any
-// step of another, and any tick, may come between.
+// This models one exclusive lock: how the scripts change its keys, how clients handle the replies,
+// and the faults in between. Time advances in ticks. Sending a call, running it and receiving its
+// reply are separate steps, and any other step may come between them.
 //
-// The model leaves out shared holds, Lock.AtLeast, replicas that are waited for, and
-// more than one call of a client at a time. A failover loses what one script did, right
-// after that script; a replica that is further behind is as one that lost all.
+// The model omits shared holds, Lock.AtLeast, WaitReplicas and concurrent calls from one client. A
+// failover loses only the latest script's writes. A replica that lags further is modelled as a
+// total data loss.
 
 const (
 	modelClients = 3
 	modelIDs     = 6            // requests of all clients
-	modelJump    = 16           // clock step of a tick or failover; more than fences run ahead within one
-	modelNobody  = modelIDs + 1 // holds a lock that waits for its waiters to come back
+	modelJump    = 16           // clock advance per tick or failover; exceeds the fence increments in between
+	modelNobody  = modelIDs + 1 // placeholder holder while waiters rejoin after data loss
 )
 
 // A modelConfig bounds a model.
@@ -23,7 +22,7 @@ type modelConfig struct {
 	bug                       modelBug
 }
 
-// A modelBug is a fault of the model, to see that an invariant finds it.
+// A modelBug is a deliberate bug in the model that an invariant must catch.
 type modelBug uint8
 
 const (
@@ -39,14 +38,14 @@ const (
 
 type modelWaiter struct {
 	place      uint16 // ticket in the queue; 0 for none
-	left       uint8  // ticks until it counts as cut off; 0 when it does
+	left       uint8  // ticks until the claim expires
 	subscribed bool   // its notify mode is P: a message without a receiver proves that it is gone
 }
 
 type modelServer struct {
 	now    uint16 // the clock that fences and places are taken from
 	last   uint16 // the fence counter; 0 for none
-	lastAt uint16 // the same, to be compared with places: a search numbers those apart
+	lastAt uint16 // a copy of last that the search renumbers along with places
 	fence  uint16 // fence of the hold
 	holder uint8  // id; 0 for none
 	ttl    uint8  // ticks left of the hold
@@ -70,7 +69,7 @@ var modelScriptNames = [...]string{"", "acquire", "try", "release", "renew", "le
 
 // A modelCall is a call on its way to the server, or its answer on the way back.
 type modelCall struct {
-	place      uint16 // asked with
+	place      uint16 // the ticket sent with the request
 	gotFence   uint16
 	gotPlace   uint16
 	script     modelScript
@@ -79,20 +78,20 @@ type modelCall struct {
 	subscribed bool
 	again      bool
 	answered   bool
-	got        int16 // 1, 0, -1; of a beat the position
+	got        int16 // 1, 0 or -1; the queue position for a heartbeat
 }
 
 type modelMessage struct {
 	fence uint16
 	id    uint8
-	lost  bool // else a grant
+	lost  bool // false for a grant
 }
 
 type modelPhase uint8
 
 const (
 	phaseIdle modelPhase = iota
-	phaseAsk             // the first question has no answer yet
+	phaseAsk             // waiting for the first reply
 	phaseTry
 	phaseWait
 	phaseHold
@@ -114,21 +113,21 @@ const (
 
 type modelClient struct {
 	place  uint16 // ticket from an answer, or 0
-	known  uint16 // the last fence that an answer told while waiting
+	known  uint16 // the last fence seen in a reply while waiting
 	fence  uint16 // fence of the hold that the client believes it has
 	excuse uint16 // fence of the last hold taken by force or by a failover
 	msgs   [3]modelMessage
 	call   modelCall
 	nmsgs  uint16
 	phase  modelPhase
-	used   uint8 // attempts that are over
+	used   uint8 // completed attempts
 	asked  uint8 // age of the last answer that found it queued, at most claim
 	belief uint8 // ticks left of the hold
 	ear    modelSubscription
 	again  bool  // ask again
-	stray  uint8 // id that was granted something after the client gave it up
-	// An excused hold was renewed: the same request got the lock again after a
-	// failover, and goes on with the fence of the grant that was lost.
+	stray  uint8 // ID of an abandoned request that was granted the lock
+	// renewed is set if an excused hold was renewed. The same request got the lock again after a
+	// failover, and still uses the lost grant's fence.
 	renewed bool
 }
 
@@ -137,10 +136,10 @@ type modelState struct {
 	top     uint16 // greatest fence ever granted
 	clients [modelClients]modelClient
 	late    modelCall // given up by its client, and may still reach the server
-	faults  uint16    // left
+	faults  uint16    // remaining fault budget
 }
 
-// A model is a modelConfig that runs.
+// A model is the state machine for a modelConfig.
 type model struct {
 	modelConfig
 }
@@ -161,7 +160,7 @@ func (e *modelEffect) fail(why string) {
 	}
 }
 
-// countsSubscriber reports whether the server counts a subscriber when it calls client i.
+// countsSubscriber reports whether a PUBLISH to client i would count a subscriber.
 func (s *modelState) countsSubscriber(i int) bool {
 	c := &s.clients[i]
 	return c.phase != phaseOff && (c.ear == subUp || c.ear == subHalfOpen)
@@ -177,7 +176,7 @@ func (m *model) noWaiterSubscribed(s *modelState) bool {
 	return true
 }
 
-// publish is PUBLISH in a script.
+// publish models PUBLISH in a script.
 func (m *model) publish(s *modelState, msg modelMessage, e *modelEffect) {
 	i := m.client(msg.id)
 	heard := s.countsSubscriber(i)
@@ -193,7 +192,7 @@ func (m *model) publish(s *modelState, msg modelMessage, e *modelEffect) {
 	}
 }
 
-// nextFence is fence.lua.
+// nextFence models fence.lua.
 func (m *model) nextFence(s *modelState, e *modelEffect) uint16 {
 	f := s.srv.now
 	if s.srv.last >= f {
@@ -219,7 +218,7 @@ func (m *model) grant(s *modelState, id uint8, fence uint16, ttl uint8, e *model
 	e.granted = id
 }
 
-// first returns the first in the queue, 0 for none, and position that of id.
+// first returns the ID at the front of the queue, or 0 if the queue is empty.
 func (v *modelServer) first() uint8 {
 	var best uint8
 	for i := range v.queue {
@@ -246,7 +245,7 @@ func (v *modelServer) position(id uint8) int {
 	return n
 }
 
-// handOver is handover.lua; it reports whether me got the lock.
+// handOver models handover.lua, and reports whether the request me got the lock.
 func (m *model) handOver(s *modelState, me uint8, e *modelEffect) bool {
 	for {
 		id := s.srv.first()
@@ -309,7 +308,7 @@ func (m *model) run(s *modelState, c *modelCall, e *modelEffect) {
 		case v.holder == c.id, m.bug == bugRenewTakesAny && v.holder != 0:
 			v.ttl = m.ttl
 			c.got = 1
-			// renew.lua asks for the id, not for the fence.
+			// renew.lua checks the ID, not the fence.
 			if o := &s.clients[m.client(c.id)]; o.fence == v.fence {
 				o.excuse = 0
 			} else {
@@ -354,7 +353,7 @@ func (m *model) run(s *modelState, c *modelCall, e *modelEffect) {
 	}
 	c.answered = true
 	e.call = *c
-	// What the client does not look at makes no other state.
+	// Clear the values that the client ignores, so that they do not create extra states.
 	if !c.timed() {
 		c.got = 0
 	}
@@ -372,7 +371,7 @@ func (m *model) run(s *modelState, c *modelCall, e *modelEffect) {
 	}
 }
 
-// acquire is acquire.lua.
+// acquire models acquire.lua.
 func (m *model) acquire(s *modelState, c *modelCall, e *modelEffect) {
 	v := &s.srv
 	held := func() {
@@ -381,7 +380,7 @@ func (m *model) acquire(s *modelState, c *modelCall, e *modelEffect) {
 	}
 	switch {
 	case v.holder == 0 && v.first() == 0 && c.place > v.lastAt:
-		// The data was lost: those who waited before it get a moment to ask, too.
+		// Redis lost its data, so give earlier waiters time to rejoin the queue.
 		m.grant(s, modelNobody, m.nextFence(s, e), 1, e)
 	case v.holder == 0 && v.first() == 0:
 		m.grant(s, c.id, m.nextFence(s, e), m.ttl, e)
@@ -430,7 +429,7 @@ func (m *model) acquire(s *modelState, c *modelCall, e *modelEffect) {
 	c.gotFence = v.fence
 }
 
-// release is release.lua; it reports whether it freed the lock.
+// release models release.lua, and reports whether it freed the lock.
 func (m *model) release(s *modelState, c *modelCall, e *modelEffect) bool {
 	v := &s.srv
 	switch {

@@ -18,9 +18,9 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
-// A replayServer runs the scripts as the model says. On the embedded Redis they
-// are as they are shipped, and its clock is set. On redis-server they read the
-// time from a key, and a tick shortens what the keys have left to live.
+// A replayServer replays model traces with the real scripts. The embedded Redis runs them unchanged
+// with a fake clock. On redis-server they read the time from a key, and each tick shortens the
+// lock's TTL.
 type replayServer struct {
 	mini    *miniredis.Miniredis // nil for redis-server
 	rdb     *redis.Client
@@ -54,7 +54,7 @@ if left >= 0 then
   if left > 0 then redis.call('PEXPIRE', KEYS[1], left) else redis.call('DEL', KEYS[1]) end
 end
 return 0`,
-	// From KEYS 1 to 5 to KEYS 6 to 10.
+	// Copies the first lock's keys (from KEYS[1]) to the second lock's (from KEYS[6]).
 	"copy": `
 for i = 1, 4 do
   local from, to = KEYS[i], KEYS[i + 5]
@@ -75,7 +75,7 @@ end
 return 0`,
 }
 
-// What the scripts are called that the model runs.
+// replayFiles maps each modelScript to its file name.
 var replayFiles = [...]string{"", "acquire", "acquire", "release", "renew", "leave", "beat", "force"}
 
 func newReplayServer(t *testing.T, embedded bool) *replayServer {
@@ -133,7 +133,7 @@ func source(t testing.TB, file string, bug *scriptBug) string {
 	return out.String()
 }
 
-// load has the server know the scripts, changed by bug.
+// load loads the scripts into the server, with bug applied.
 func (s *replayServer) load(t testing.TB, bug *scriptBug) {
 	t.Helper()
 	s.hashes = map[string]string{}
@@ -175,7 +175,7 @@ func (s *replayServer) confirmed() error {
 	}
 }
 
-// listen subscribes to the channels of those clients that are to listen.
+// listen subscribes to the channels of exactly the clients selected in who.
 func (s *replayServer) listen(ctx context.Context, who [modelClients]bool) error {
 	for i := range who {
 		if s.listens[i] == who[i] {
@@ -200,7 +200,7 @@ func traceKeys(base string) []string {
 	return []string{base, base + ":f", base + ":q", base + ":w", base + ":h"}
 }
 
-// A replayBatch are the steps that are sent to the server together.
+// A replayBatch is a group of steps sent in one pipeline.
 type replayBatch struct {
 	s     *replayServer
 	pipe  redis.Pipeliner
@@ -213,7 +213,7 @@ type replayAsked struct {
 	answer, look, state *redis.Cmd
 }
 
-// replay replays r, and returns where the server differs.
+// replay replays r, and returns an error if the server disagrees with the model.
 func (s *replayServer) replay(r *modelTrace) error {
 	ctx := context.Background()
 	if err := s.listen(ctx, [modelClients]bool{}); err != nil {
@@ -263,7 +263,7 @@ func (b *replayBatch) clock(ctx context.Context, micros int64) {
 	b.pipe.Set(ctx, replayClock, micros, 0)
 }
 
-// pass sets the clock later, by a tick if there was one.
+// pass advances the clock to micros, and also ages the keys if tick is true.
 func (b *replayBatch) pass(ctx context.Context, tick bool, micros int64) error {
 	if b.s.mini != nil {
 		if err := b.flush(ctx); err != nil {
@@ -280,7 +280,7 @@ func (b *replayBatch) pass(ctx context.Context, tick bool, micros int64) error {
 	return nil
 }
 
-// run asks for the script of moment i.
+// run queues the script call for moment i.
 func (b *replayBatch) run(ctx context.Context, i int) {
 	m := &b.r.moments[i]
 	e := &m.effect
@@ -300,7 +300,7 @@ func (b *replayBatch) run(ctx context.Context, i int) {
 	}
 }
 
-// look asks for what is in the keys after moment i, and ends its pushes.
+// look queues a read of the keys after moment i, and a marker that ends that moment's messages.
 func (b *replayBatch) look(ctx context.Context, i int) {
 	if n := len(b.asked); n == 0 || b.asked[n-1].at != i {
 		b.asked = append(b.asked, replayAsked{at: i})
@@ -311,7 +311,7 @@ func (b *replayBatch) look(ctx context.Context, i int) {
 	b.pipe.Publish(ctx, replayMarker, strconv.Itoa(i))
 }
 
-// flush sends what was asked, and compares the answers.
+// flush sends the queued commands and compares the replies with the model.
 func (b *replayBatch) flush(ctx context.Context) error {
 	if b.pipe.Len() == 0 {
 		return nil

@@ -156,7 +156,7 @@ func describeKeys(m *miniredis.Miniredis) (lines []string) {
 	return lines
 }
 
-// A renewal that arrives after the release does not shorten it.
+// A renewal that arrives after the release does not shorten the AtLeast period.
 func TestAtLeastOutlivesALateRenewal(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		renew := source(t, "renew.lua", nil)
@@ -177,11 +177,12 @@ func TestAtLeastOutlivesALateRenewal(t *testing.T) {
 	})
 }
 
-// Redis 6.0 answers SET with GET as later ones answer any unknown option.
+// Fences must work on Redis 6.0, which lacks the GET option of SET. An unknown option simulates
+// that.
 func TestFenceWithoutSetGet(t *testing.T) {
 	s := newScenario(t)
 	acquire := source(t, "acquire.lua", &scriptBug{"Redis 6.0", "raisefence.lua", "'90000000', 'GET')", "'90000000', 'UNKNOWN')"})
-	for _, want := range []string{"3599090000", "3599090001"} { // the clock stands
+	for _, want := range []string{"3599090000", "3599090001"} { // the clock is frozen
 		locktest.Must[any](t)(s.rdb.Eval(t.Context(), acquire, scenarioKeys, "a/1", 900, "m", "x 0 0 p a").Result())
 		if got, _ := s.mini.Get("f"); got != want || s.mini.TTL("f") != locktest.FenceLife {
 			t.Errorf("fence %s for %v, want %s for %v", got, s.mini.TTL("f"), want, locktest.FenceLife)

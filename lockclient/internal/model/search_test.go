@@ -32,14 +32,15 @@ func modelEnv(name string, otherwise float64) int {
 	return int(otherwise)
 }
 
-// now in the search is always modelNow: of what was before only the order counts.
+// The search resets the clock to modelNow in every state, because only the order of earlier times
+// matters.
 const modelNow = 24
 
 // A modelScale renumbers fences, or places.
 type modelScale struct {
 	seen  uint64
 	now   uint16
-	exact bool // keep the distances from now on: the next one may be one more
+	exact bool // preserve offsets from now, since the next value may be an increment
 }
 
 func (m *modelScale) see(v *uint16) {
@@ -72,8 +73,8 @@ func (m *model) rename(s *modelState) {
 	s.srv.now = modelNow
 }
 
-// forget drops what no later step can tell: new fences are greater than any
-// before, so that an old one matters only to those that know it.
+// forget clears values that cannot affect later steps. Fences only increase, so an old fence
+// matters only while a client still refers to it.
 func (m *model) forget(s *modelState) {
 	if s.top < s.srv.now {
 		s.top = 0
@@ -128,8 +129,8 @@ func (m *model) numbers(s *modelState, fence, place func(*uint16)) {
 	}
 }
 
-// orders returns the ways to number the clients anew, other than the one there is:
-// states that differ only in which client is which are the same.
+// orders returns all permutations of the clients except the identity. States that differ only by
+// such a permutation are equivalent.
 func (m *model) orders() [][modelClients]uint8 {
 	switch m.clients {
 	case 2:
@@ -164,7 +165,7 @@ func (m *model) permute(s *modelState, order [modelClients]uint8, t *modelState)
 	}
 }
 
-// A modelNode is a state that was found, and how.
+// A modelNode is a visited state and the step that led to it.
 type modelNode struct {
 	parent, fair int32 // fair is the state that follows when nothing goes wrong; -1 for none
 	step         modelStep
@@ -181,7 +182,7 @@ type modelSearch struct {
 	wrong     string      // the invariant that broke
 	trace     []modelStep // steps that lead to the violation
 	witnesses map[modelClass][]modelStep
-	worst     int // ticks until nobody waits when nothing goes wrong any more
+	worst     int // most ticks needed to serve all waiters once faults stop
 }
 
 func (r *modelSearch) String() string {
@@ -190,9 +191,8 @@ func (r *modelSearch) String() string {
 		c.clients, c.attempts, c.faults, c.ttl, c.claim, len(r.nodes), r.depth, r.complete, len(r.witnesses), r.worst, r.took.Round(time.Millisecond))
 }
 
-// search walks all states of m, breadth first, up to limit of them. What it knows
-// of a state that is done with is a hash of 64 bits: of two million states two
-// are taken for one with a chance of one in nine million.
+// search visits up to limit states of m, breadth first. It remembers each by a 64-bit hash, so the
+// chance of a collision among two million states is one in nine million.
 func (m *model) search(limit int) *modelSearch {
 	began := time.Now()
 	r := &modelSearch{m: m, witnesses: map[modelClass][]modelStep{}}
@@ -277,8 +277,7 @@ func (r *modelSearch) path(at int32) []modelStep {
 	return steps
 }
 
-// settle follows each state to its end when nothing goes wrong any more, and
-// counts the ticks on the way.
+// settle checks that every state terminates once faults stop, and counts the ticks needed.
 func (r *modelSearch) settle() {
 	const unknown, underway = -1, -2
 	ticks := make([]int, len(r.nodes))

@@ -5,8 +5,7 @@ import (
 	"slices"
 )
 
-// A modelStep is one step of the model: of the server, of one client, of time, or
-// of chance.
+// A modelStep is one transition: a server action, a client action, a tick or a fault.
 type modelStep struct {
 	op modelOp
 	i  uint8 // the client
@@ -18,7 +17,7 @@ const (
 	opTick modelOp = iota
 	opLate         // a call that its client gave up reaches the server
 	opForce
-	opLose       // Redis starts anew without its data
+	opLose       // Redis restarts without its data
 	opSwitchover // a replica with all data becomes the primary; the old one is its replica
 	opWait       // Acquire
 	opTry        // TryAcquire
@@ -32,14 +31,14 @@ const (
 	opRenew
 	opRelease
 	opLeave
-	// What goes wrong. Each costs one of the faults.
+	// Each of these faults uses one unit of the fault budget.
 	opResend     // the connection broke before the call ran, or after: it is sent again
 	opGiveUp     // the call fails and may reach the server later, or its answer is lost
 	opFailover   // the server runs the call, and fails over to a replica that missed it
 	opCrash      // the client's process ends
 	opBreak      // the subscription breaks
 	opBreakHalf  // the subscription breaks and the server has not noticed
-	opCancel     // who waits goes
+	opCancel     // a waiter gives up
 	opsOf        // number of operations
 	opsOfClients = opWait
 	opsOfChance  = opResend
@@ -95,8 +94,8 @@ func (m *model) can(s *modelState, c *modelClient, a modelStep) bool {
 	quiet := c.call.script == callNone
 	switch a.op {
 	case opTick:
-		// A call takes at most ttl, unless it is given up. A waiter that is called often
-		// hears it in the end.
+		// Time stops while a call is ttl ticks old or a client has several unread messages. This
+		// bounds both delays.
 		for i := range m.clients {
 			if c := &s.clients[i]; c.call.age >= m.ttl || c.nmsgs > 1 {
 				return false
@@ -239,9 +238,9 @@ func (m *model) take(s *modelState, c *modelClient, a modelStep, e *modelEffect)
 	}
 }
 
-// check checks what holds in every state: whoever believes that it holds the lock
-// is who the server says, for at least as long, with the same fence; except after
-// a hold was taken by force or lost in a failover, until its client knows.
+// check verifies the safety invariant. If a client believes that it holds the lock, the server must
+// agree on the holder and the fence, for at least as long. A client is exempt until it learns of a
+// forced release or a loss in a failover.
 func (m *model) check(s *modelState, e *modelEffect) {
 	for i := range m.clients {
 		c := &s.clients[i]
@@ -258,13 +257,12 @@ func (m *model) check(s *modelState, e *modelEffect) {
 	}
 }
 
-// excuses reports whether the client may still believe in the hold with fence: it hears of
-// one after the other, and the last one may have been taken already.
+// excuses reports whether the client may still believe that it holds fence. Earlier fences are
+// excused too, because their grants may still be in transit.
 func (c *modelClient) excuses(fence uint16) bool { return fence != 0 && fence <= c.excuse }
 
-// fair returns the step that follows s when nothing goes wrong any more, and
-// false when nobody has anything to do. Nobody begins anew, and whoever holds
-// releases at once.
+// fair returns the next step in a fault-free schedule, or false if all clients are done. In that
+// schedule no new requests start, and holders release immediately.
 func (m *model) fair(s *modelState) (modelStep, bool) {
 	if s.late.script != callNone {
 		return modelStep{op: opLate}, true

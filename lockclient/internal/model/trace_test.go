@@ -14,18 +14,18 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// What a tick is on a server. The clock stands between ticks, so that fences and
-// places are also raised by one; a failover takes a moment.
+// These constants map model time to server time. The clock is frozen between ticks, which exercises
+// the code that increments fences and places.
 const (
 	tickMillis     = 10_000
 	failoverMicros = 100
-	traceBegin     = 1_700_000_000_090_010 // µs; those of its second have fewer than six digits
+	traceBegin     = 1_700_000_000_090_010 // µs; the fractional second has a leading zero
 	traceKey       = "peer:{model}"
 	traceChannel   = "peer:process:"
 	traceMeta      = `{"node":"n"}`
 )
 
-// A modelTrace is a run of the model, and what a server should say at each step.
+// A modelTrace is a run of the model, with the expected server replies for each step.
 type modelTrace struct {
 	m       *model
 	name    string
@@ -34,7 +34,7 @@ type modelTrace struct {
 	class   modelClass // expected class of the last step, if it runs a script
 }
 
-// A modelMoment is what is after a step.
+// A modelMoment is the expected state after a step.
 type modelMoment struct {
 	step     modelStep
 	effect   modelEffect
@@ -51,7 +51,7 @@ type modelMoment struct {
 func (m *model) play(name string, steps []modelStep) (*modelTrace, error) {
 	r := &modelTrace{m: m, name: name, steps: steps}
 	s := m.start()
-	epochs := []int64{0, traceBegin} // the clock when the model's was modelJump*i
+	epochs := []int64{0, traceBegin} // epochs[i] is the server time at model time modelJump*i
 	var next modelState
 	var e modelEffect
 	for i, a := range steps {
@@ -86,7 +86,7 @@ func (m *model) play(name string, steps []modelStep) (*modelTrace, error) {
 	return r, nil
 }
 
-// modelWords writes what the model knows as the scripts do.
+// modelWords formats model values the way the scripts do.
 type modelWords struct {
 	m      *model
 	epochs []int64
@@ -150,7 +150,7 @@ func (w modelWords) args(e *modelEffect) []string {
 	return []string{w.id(c.id)}
 }
 
-// answer is that of a script, with times to live in ticks.
+// answer returns a script's expected reply, with TTLs in ticks.
 func (w modelWords) answer(e *modelEffect) string {
 	c := &e.call
 	ttl := "-1"
@@ -174,7 +174,7 @@ func (w modelWords) answer(e *modelEffect) string {
 	return strconv.Itoa(int(c.got))
 }
 
-// pushes are the messages that somebody is subscribed to.
+// pushes returns the published messages that had a subscriber.
 func (w modelWords) pushes(e *modelEffect) []string {
 	var out []string
 	for _, p := range e.pushes[:e.npushes] {
@@ -211,8 +211,7 @@ func (v *modelServer) waiters(f func(id uint8)) {
 	}
 }
 
-// kept is what traceLook reads: of a waiter whose time is over, how it is called
-// does not matter.
+// kept returns the expected result of the look script, omitting the records of expired waiters.
 func (w modelWords) kept(v *modelServer) string {
 	var b strings.Builder
 	last := ""
@@ -243,7 +242,7 @@ func (w modelWords) inspects(v *modelServer) string {
 	return strings.Join(out, " ")
 }
 
-// walk returns n steps of m by chance.
+// walk returns n random steps of m.
 func (m *model) walk(rnd *rand.Rand, n int) []modelStep {
 	all := m.steps()
 	weight := func(op modelOp) int {
@@ -285,8 +284,8 @@ func (m *model) walk(rnd *rand.Rand, n int) []modelStep {
 	return steps
 }
 
-// modelTraces are the shortest way to each class of step that the searches found,
-// and after those, random ones.
+// modelTraces returns the shortest trace for each class of step that the searches found, and a set
+// of random traces.
 var modelTraces = sync.OnceValues(func() (witnesses, random []*modelTrace) {
 	seen := map[modelClass]bool{}
 	larger := &model{modelConfig{clients: 3, attempts: 2, faults: 1, ttl: 3, claim: 2}}
@@ -356,7 +355,7 @@ func TestModelTraces(t *testing.T) {
 			steps := 0
 			all := all
 			if s.mini != nil {
-				all = all[:len(witnesses)+len(random)/5] // it takes ten times as long
+				all = all[:len(witnesses)+len(random)/5] // the embedded Redis is ten times slower
 			}
 			for _, r := range all {
 				if err := s.replay(r); err != nil {

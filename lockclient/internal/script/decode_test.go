@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/testcluster/seeds"
 )
 
-// FuzzDecodeText gives any text to all that reads a text of Redis.
+// FuzzDecodeText feeds arbitrary text to the decoders of Redis replies.
 func FuzzDecodeText(f *testing.F) {
 	for _, s := range []string{
 		"", "1", "1 5 6", "0 1 250 17 4 a/b/1|4|99|{}", "0 0 -1 0 0 ", "0 -1 0 0 0 x", "1 99999999999999999999 1", "0 1 2", "2 1 2",
@@ -49,7 +49,7 @@ func checkAnswer(t *testing.T, s string) {
 	}
 }
 
-// What beat.lua writes is read as it was meant, and what is read survives being written.
+// checkBeat checks that heartbeat replies survive an encode and decode round trip.
 func checkBeat(t *testing.T, s string, n int) {
 	encode := func(answers []Answer) string {
 		var positions []string
@@ -80,7 +80,8 @@ func checkBeat(t *testing.T, s string, n int) {
 	}
 }
 
-// Any text survives as a node and a command, and a value that is read survives being written.
+// checkValue checks that lock values survive an encode and decode round trip, with any text as the
+// node and command.
 func checkValue(t *testing.T, s string) {
 	text := string([]rune(s)) // JSON is UTF-8
 	cases := []Value{{Meta{"n" + text, 7, text, 1000, true, "agent", 3}, EscapeNode(s) + "/b/1", 4, time.UnixMilli(99).UTC()}}

@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// A smallHistory has bounds that a few runs reach.
+// A smallHistory has limits low enough to reach in a few runs.
 type smallHistory struct {
 	script.History
 	t      *testing.T
@@ -166,7 +166,7 @@ func TestSemaphoresLeaveAPeriodicJob(t *testing.T) {
 	}
 }
 
-// An election has more shards than the history has names. Jobs are recorded all the same.
+// Jobs are still recorded when an election has more shards than the history's limit on names.
 func TestShardsLeaveSpaceForJobs(t *testing.T) {
 	h := newSmallHistory(t)
 	h.record(script.Report{Name: "nightly", Kind: "periodic", Expect: time.Hour})
