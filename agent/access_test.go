@@ -53,7 +53,7 @@ func TestUsersLeaveRoomForOperators(t *testing.T) {
 	}
 }
 
-// tcpClient returns a client that the agent does not know.
+// tcpClient returns an unauthenticated client that cannot fall back to the socket.
 func tcpClient(t *testing.T, a *agent.Agent) *api.Client {
 	c, err := api.NewClient(a.HTTPAddr(), api.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if network == "unix" {

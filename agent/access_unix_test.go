@@ -157,7 +157,7 @@ func TestLongSocketPath(t *testing.T) {
 	}
 }
 
-// A job that cleans /run or /tmp may delete the socket, or its directory as well.
+// The agent recreates its socket if a cleanup job deletes the socket or its directory.
 func TestSocketIsDeleted(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

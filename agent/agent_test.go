@@ -46,7 +46,7 @@ func client(t *testing.T, a *agent.Agent) *api.Client {
 	return c
 }
 
-// operatorClient returns a client that may change a, by its unix socket.
+// operatorClient returns a client with operator access through a's Unix socket.
 func operatorClient(t testing.TB, a *agent.Agent) *api.Client {
 	t.Helper()
 	testenv.NeedsUnix(t, "the agent's socket")
@@ -113,7 +113,7 @@ func threeAgents(t *testing.T, host string) {
 	if err := b.Stop(t.Context()); err != nil {
 		t.Error(err)
 	}
-	testenv.Eventually(t, "a knows that b has left", func() bool { // TestLeaveIsQuick in package cluster says when
+	testenv.Eventually(t, "a knows that b has left", func() bool { // cluster's TestLeaveIsQuick checks the timing
 		m, err := ca.Member(t.Context(), "b")
 		return err == nil && m.State == "left" && !m.Eligible
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// Each call that changes something is followed at once by the read that must show it.
+// Every write is visible to a read that immediately follows it.
 func TestReadYourWrites(t *testing.T) {
 	redis := testredis.StartAny(t)
 	a := start(t, func(c *agent.Config) { c.Redis.URL = "redis://" + redis.Addr() })

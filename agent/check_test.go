@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// The agent reads a file or sends a request that changes something only for an operator.
+// Only operators may register checks that read a file or send a state-changing request.
 func TestUsersChecksOnlyAsk(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)

@@ -10,7 +10,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// An instance with several checks has the one check of v0.2.0 beside the numbered ones of v0.3.0.
+// An instance with several checks lists both a summary check (as in v0.2.0) and numbered checks (as
+// in v0.3.0).
 func TestConsulCheckOfAWholeInstance(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {

@@ -18,7 +18,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// consulGet reads path of a's Consul-shaped endpoint.
+// consulGet requests path from a's Consul-compatible API.
 func consulGet(t *testing.T, a *agent.Agent, path string, edit func(*http.Request)) (status int, index, body string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+a.ConsulAddr()+"/v1/"+path, nil)
@@ -79,16 +79,16 @@ func TestConsul(t *testing.T) {
 	case <-time.After(20 * time.Second):
 		t.Fatal("a blocking read slept through it")
 	}
-	// A page of a foreign site that points its name here.
+	// An unknown Host header is rejected, to prevent DNS rebinding.
 	if status, _, body := consulGet(t, a, "catalog/services", func(r *http.Request) { r.Host = "evil.example" }); status != http.StatusMisdirectedRequest {
 		t.Errorf("a foreign host: %d %s", status, body)
 	}
-	// The agent's own port sends a client of Consul here.
+	// A Consul request on the main port gets an error that gives the right address.
 	_, err := client(t, a).Raw(t.Context(), http.MethodGet, "/v1/catalog/services", nil, nil)
 	if p, ok := errors.AsType[*api.Problem](err); !ok || !strings.Contains(p.Fix, "send the request to "+a.ConsulAddr()) {
 		t.Errorf("a path of Consul's at the agent's own port: %v", err)
 	}
-	// It is counted beside the endpoint.
+	// Consul requests appear in the agent's metrics.
 	m, err := client(t, a).Raw(t.Context(), http.MethodGet, "/metrics", nil, nil)
 	if err != nil || !strings.Contains(string(m), `peer_consul_requests_total{code="200",route="/v1/health/service/{service}"}`) {
 		t.Errorf("no metrics of it: %v", err)
@@ -102,7 +102,7 @@ func TestConsul(t *testing.T) {
 	}
 	defer conn.Close()
 	fmt.Fprintf(conn, "GET /v1/%s&wait=10m&index=%s HTTP/1.0\r\n\r\n", passing, index)
-	time.Sleep(100 * time.Millisecond) // it waits by now, or comes too late: both are well
+	time.Sleep(100 * time.Millisecond) // the test is valid whether or not the read has started blocking
 	if err := a.Stop(t.Context()); err != nil {
 		t.Error(err)
 	}
@@ -122,11 +122,11 @@ func TestConsul(t *testing.T) {
 	}
 }
 
-// An agent that has not joined yet does not pass its own services off as all there are.
+// Before it has joined, an agent returns an error rather than an incomplete list of services.
 func TestConsulBeforeTheJoin(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0") // a seed that says nothing
+	l, err := net.Listen("tcp", "127.0.0.1:0") // a seed that never responds
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +155,7 @@ func TestConsulBeforeTheJoin(t *testing.T) {
 	})
 }
 
-// With a token, Consul's own header may carry it.
+// The Consul API accepts the token in the X-Consul-Token header.
 func TestConsulToken(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "token")
@@ -176,7 +176,7 @@ func TestConsulToken(t *testing.T) {
 			t.Errorf("%q: got %d, want %d", header, status, want)
 		}
 	}
-	// Our own endpoint does not take it.
+	// The agent's own API does not accept that header.
 	req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+a.HTTPAddr()+"/v1/status", nil)
 	req.Header.Set("X-Consul-Token", "secret")
 	res, err := http.DefaultClient.Do(req)
@@ -219,7 +219,7 @@ func TestConsulSettings(t *testing.T) {
 	}
 }
 
-// A connection to Consul's port that says nothing must not delay the goodbye.
+// An idle connection to the Consul port must not delay the agent's departure from the cluster.
 func TestSilentConsulClientDelaysNoGoodbye(t *testing.T) {
 	t.Parallel()
 	b := start(t, func(c *agent.Config) { c.Name = "b" })
@@ -242,7 +242,7 @@ func TestSilentConsulClientDelaysNoGoodbye(t *testing.T) {
 	}
 }
 
-// consulPut returns the status and the text of the answer to a write below /v1/agent/.
+// consulPut sends a PUT to a path under /v1/agent/, and returns the status and body.
 func consulPut(t *testing.T, a *agent.Agent, path, body string) string {
 	t.Helper()
 	status, _, text := consulGet(t, a, "agent/"+path, func(r *http.Request) {

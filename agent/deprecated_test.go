@@ -132,7 +132,7 @@ func TestDeprecatedServices(t *testing.T) {
 		}
 	}
 
-	// Services has no error, so it must answer before the agent has joined.
+	// Services cannot return an error, so it must work before the agent has joined.
 	lone := start(t, func(c *agent.Config) {
 		gone := start(t, nil)
 		wantKind(t, "stop", gone.Stop(ctx), "")

@@ -167,7 +167,7 @@ func checkResolution(t *testing.T, a *agent.Agent) {
 	}
 }
 
-// countFirstAddresses returns how many addresses come first in n look-ups of many.service.peer.
+// countFirstAddresses resolves many.service.peer n times, and counts the distinct first addresses.
 func countFirstAddresses(n int) int {
 	seen := map[string]bool{}
 	words := getent("ahosts", slices.Repeat([]string{"many.service.peer"}, n)...)
@@ -189,7 +189,8 @@ func TestDNSThroughGlibc(t *testing.T) {
 			t.Errorf("the name of %s: got %q, want %s", addr, got, want)
 		}
 	}
-	// An even number of turns for each look-up would leave at most 20.
+	// If each lookup advanced the rotation by an even number, at most 20 addresses could come
+	// first.
 	if n := countFirstAddresses(300); n <= 20 {
 		t.Errorf("%d of 40 instances came first", n)
 	}
@@ -202,7 +203,8 @@ func TestDNSThroughDnsmasq(t *testing.T) {
 	a := startDNSSetup(t, "127.0.0.1:8600", "nameserver 127.0.0.1\n", 1)
 	startDnsmasq(t, "127.0.0.1", "server="+upstreamDNSAddr+"\nstop-dns-rebind\nrebind-domain-ok=/example.net/\n"+manualSnippet(t, "dnsmasq"))
 	checkResolution(t, a)
-	// With the limit, glibc has nothing to sort in its own subnet, and nothing is truncated.
+	// With a limit of one record, glibc cannot reorder addresses in its own subnet, and no response
+	// is truncated.
 	mustRun(t, "ip", "addr", "add", "10.2.0.1/24", "dev", "lo")
 	if n := countFirstAddresses(80); n != 40 {
 		t.Errorf("%d of 40 instances came first", n)
@@ -218,8 +220,8 @@ func TestDNSThroughUnbound(t *testing.T) {
 		return
 	}
 	a := startDNSSetup(t, "127.0.0.1:8600", "nameserver 127.0.0.1\n", 0)
-	// Each of these settings breaks a server or a recipe that is careless. The trust anchor is
-	// one that nothing matches.
+	// These strict settings expose mistakes in the server or in the manual's recipe. The trust
+	// anchor deliberately matches nothing.
 	startNameServer(t, `server:
     username: ""
     chroot: ""

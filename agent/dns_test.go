@@ -87,7 +87,8 @@ func TestDNS(t *testing.T) {
 	}
 	testenv.Eventually(t, "db is named", func() bool { return ask("db.service.peer.", mdns.TypeSRV) == "NOERROR b.node.peer.:5432" })
 
-	// b's agent crashes. Its db is still returned, and the SRV target resolves, while it is needed.
+	// After b's agent crashes, its db instance and SRV target still resolve until another instance
+	// is available.
 	b.Kill()
 	testenv.Eventually(t, "b has failed", func() bool {
 		m, err := client(t, a).Member(t.Context(), "b")
@@ -140,7 +141,7 @@ func TestDNSSettings(t *testing.T) {
 	}
 }
 
-// A newcomer does not take over the DNS name of a member that is called the same in another
+// A new member does not take over the DNS name of an existing member whose name differs only in
 // case.
 func TestDNSOfNamesThatDifferInCaseOnly(t *testing.T) {
 	t.Parallel()
@@ -161,7 +162,7 @@ func TestDNSOfNamesThatDifferInCaseOnly(t *testing.T) {
 	}
 }
 
-// queryAddresses returns the answer of a to a question about a service.
+// queryAddresses queries a's DNS server for a service, and returns the answer records.
 func queryAddresses(t *testing.T, a *agent.Agent, service string, qtype uint16) []mdns.RR {
 	t.Helper()
 	m, _, err := (&mdns.Client{Timeout: 20 * time.Second}).Exchange(new(mdns.Msg).SetQuestion(service+".service.peer.", qtype), a.DNSAddr())
@@ -171,7 +172,8 @@ func queryAddresses(t *testing.T, a *agent.Agent, service string, qtype uint16) 
 	return m.Answer
 }
 
-// A resolver asks for A and AAAA. Its answers still rotate, and take no turns from `peer next`.
+// Addresses rotate even when a resolver queries both A and AAAA. DNS queries do not advance the
+// rotation of `peer next`.
 func TestDNSRotation(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
@@ -206,7 +208,7 @@ func TestDNSRotation(t *testing.T) {
 	}
 }
 
-// A member whose valid name is no domain name does not silence DNS.
+// DNS keeps working when a member's name is not a valid domain name.
 func TestMemberNameBeyondDNS(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{strings.Repeat("f", 64), "b.example.net."} {

@@ -17,8 +17,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// Problems with the settings name files, so only operators see them: a request over
-// plain TCP is not authenticated.
+// Only operators see configuration problems, because those reveal file paths. Plain TCP requests
+// are unauthenticated.
 func TestDoctorTellsOperatorsOfSettings(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
@@ -60,8 +60,8 @@ func TestSettingsOnADiskThatHangs(t *testing.T) {
 	}
 }
 
-// Settings that name another Redis server than the running agent uses are a problem,
-// even if they are valid.
+// The doctor reports a problem if the configuration points to a different Redis keyspace than the
+// running agent uses.
 func TestDoctorComparesLocks(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
@@ -96,7 +96,7 @@ func TestDoctorComparesLocks(t *testing.T) {
 	}
 }
 
-// A host that comes back without the key has one problem, not one with each member.
+// A host that restarts without the gossip key gets a single finding, rather than one per member.
 func TestDoctorOfAMisfit(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -139,7 +139,8 @@ func TestDoctorOfAMisfit(t *testing.T) {
 	}
 }
 
-// Before gossip is encrypted no key can be sent, so a rotation is no advice.
+// Keys cannot be distributed over unencrypted gossip, so the doctor suggests installing the key
+// rather than rotating it.
 func TestDoctorOfAMissingKey(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -156,7 +157,8 @@ func TestDoctorOfAMissingKey(t *testing.T) {
 	}
 }
 
-// The doctor of one member must not blame it for the clock of this host.
+// When only two clocks are compared, the doctor reports the difference without saying which is
+// wrong.
 func TestDoctorBlamesNoRightClock(t *testing.T) {
 	t.Parallel()
 	b := start(t, func(c *agent.Config) { c.Name = "b" })
@@ -179,7 +181,7 @@ func TestDoctorBlamesNoRightClock(t *testing.T) {
 	}
 }
 
-// A member that has left is no problem of the cluster, but it is one if it is asked for.
+// A member that has left is reported as a finding when the doctor is asked about it by name.
 func TestDoctorOfAMemberThatLeft(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)

@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A program with an agent in it ends when an operator makes the agent leave.
+// A program that embeds an agent can exit when an operator makes the agent leave.
 func ExampleAgent_Done() {
 	dir, err := os.MkdirTemp("", "peer")
 	if err != nil {
@@ -24,7 +24,7 @@ func ExampleAgent_Done() {
 	cfg.Name = "anna"
 	cfg.Bind = "127.0.0.1:0"
 	cfg.HTTP.Addr = "none"
-	cfg.HTTP.Socket = filepath.Join(dir, "peer.sock")             // where operators are known by their user
+	cfg.HTTP.Socket = filepath.Join(dir, "peer.sock")             // identifies operators by their user ID
 	cfg.Reload = func() (agent.Config, error) { return cfg, nil } // Load sets it
 	a, err := agent.Start(cfg)
 	if err != nil {

@@ -100,7 +100,8 @@ func TestShardsAreExpectedUntilForgotten(t *testing.T) {
 	})
 }
 
-// The newest runs show a pause of an hour, and only older ones show that the job rests for longer.
+// A job's recent runs are hourly, but its older runs include a longer gap. It must not be reported
+// as overdue.
 func TestOverdueJobIsJudgedByAllItsRuns(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		r := w.StartRedis()

@@ -207,7 +207,7 @@ func TestBadCandidacies(t *testing.T) {
 	}
 }
 
-// Candidates have the owners and the share of room that registrations have.
+// Candidates follow the same ownership rules and quotas as registrations.
 func TestCandidatesOfUsers(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)

@@ -61,7 +61,8 @@ func FuzzBodies(f *testing.F) {
 	h := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", c.HTTP.Socket)
 	}}}
-	// send returns the status and the first line of the answer: a hold has no end.
+	// send returns the status and only the first line of the response, because a hold streams
+	// indefinitely.
 	send := func(t testing.TB, route, body string) (int, []byte) {
 		method, path, _ := strings.Cut(route, " ")
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second) // no request has a reason to wait
@@ -125,8 +126,8 @@ func FuzzBodies(f *testing.F) {
 	})
 }
 
-// FuzzOutcomeReports gives an agent any report of another member about the results of its callers. It
-// does not outweigh four other hosts.
+// FuzzOutcomeReports sends an agent arbitrary outcome reports. One host's report must not outweigh
+// those of four others.
 func FuzzOutcomeReports(f *testing.F) {
 	c := agent.DefaultConfig()
 	c.Name = "a"
@@ -146,14 +147,14 @@ func FuzzOutcomeReports(f *testing.F) {
 	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, body []byte, here, hereFailed, others, othersFailed float64) {
 		r := outlier.Report{Key: "web", Instance: outlier.Count{Requests: here, Failed: hereFailed}, Others: outlier.Count{Requests: others, Failed: othersFailed}}
-		told, _ := json.Marshal(r) // nothing for NaN
+		told, _ := json.Marshal(r) // empty if r contains NaN
 		agent.ReceiveFromSelf(a, told)
 		agent.ReceiveFromSelf(a, body)
 		for _, failed := range []float64{0, 100} {
 			var j outlier.Evaluator
 			why := ""
 			for range 3 {
-				_ = j.Record("forger", r) // nonsense is refused
+				_ = j.Record("forger", r) // invalid reports are rejected
 				for _, host := range []string{"w", "x", "y", "z"} {
 					_ = j.Record(host, outlier.Report{Instance: outlier.Count{Requests: 100, Failed: failed}, Others: outlier.Count{Requests: 100}})
 				}

@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// An agent inside another program. Everything that one can ask it is in package api.
+// Embed an agent in your program, and query it with package api.
 func Example() {
 	cfg := agent.DefaultConfig()
 	cfg.Name = "anna"
@@ -55,10 +55,10 @@ func ExampleLoad() {
 	}
 	e, err := agent.Load(agent.Sources{Environ: environ, Flags: flags})
 	if err != nil {
-		fmt.Println(err) // all mistakes, each with its place and fix
+		fmt.Println(err) // lists every error with its location and fix
 		return
 	}
-	for _, w := range e.Config.Warnings() { // valid, but probably not meant
+	for _, w := range e.Config.Warnings() { // valid, but probably unintended
 		fmt.Println(w)
 	}
 	for _, v := range e.Values {
@@ -86,7 +86,7 @@ func ExampleAgent_DNSAddr() {
 	cfg.DNS.Addr = "127.0.0.1:0"
 	cfg.Consul.Addr = "127.0.0.1:0"
 	cfg.Services = []agent.ServiceConfig{{Name: "web", Port: 8080}}
-	if err := cfg.Validate(); err != nil { // Start does so too
+	if err := cfg.Validate(); err != nil { // optional: Start also validates
 		fmt.Println(err)
 		return
 	}
@@ -164,7 +164,7 @@ func ExampleAgent_Kill() {
 	// Output: bert has failed; members: 2
 }
 
-// A program that cannot reach an agent asks why none runs.
+// Diagnose explains why an agent cannot start.
 func ExampleDiagnose() {
 	l, err := net.Listen("tcp", "127.0.0.1:0") // something else has the port
 	if err != nil {
@@ -179,7 +179,7 @@ func ExampleDiagnose() {
 	// Output: [settings] port true
 }
 
-// A program takes locks in the Redis of the agent.
+// Read only the Redis settings, to use the same locks as the agent.
 func ExampleReadConfigFor() {
 	src := agent.Sources{Environ: []string{"PEER_REDIS_PREFIX=staging:", "PEER_FORGET_AFTER=soon"}}
 	cfg, err := agent.ReadConfigFor(src, "redis")

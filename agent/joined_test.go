@@ -16,12 +16,12 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// Until an agent has joined, every reader is told so, and none gets the agent's own
-// services for all there are; the first answer that any gets has everybody in it.
+// Until the agent has joined, every interface returns an error rather than only the local services.
+// The first successful response is complete.
 func TestNoReaderBeforeTheJoin(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0") // a seed that says nothing
+	l, err := net.Listen("tcp", "127.0.0.1:0") // a seed that never responds
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func TestNoReaderBeforeTheJoin(t *testing.T) {
 		}
 		return out.String()
 	}
-	// Each says how many instances of web it knows, or why none.
+	// Each reader returns the number of web instances, or an error.
 	raw := func(path, mark string) func() string {
 		return func() string {
 			body, err := c.Raw(t.Context(), http.MethodGet, path, nil, nil)
@@ -117,7 +117,7 @@ func TestServiceOutOfRotation(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
 		c.Services = []agent.ServiceConfig{
-			{Name: "batch", Port: 81, Check: agent.CheckConfig{TTL: time.Hour}}, // no sign of life yet
+			{Name: "batch", Port: 81, Check: agent.CheckConfig{TTL: time.Hour}}, // critical until its first report
 			{Name: "web", Port: 80},
 		}
 	})

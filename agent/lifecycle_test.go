@@ -105,8 +105,8 @@ func (w *killFixture) waiters(t *testing.T, name string) int {
 	return len(info.Waiters)
 }
 
-// A killed agent gives nothing back and leaves no queue: for Redis it is a
-// process whose connections broke.
+// A killed agent neither releases its locks nor leaves its queues. Redis sees only broken
+// connections.
 func TestKillAbandonsLocks(t *testing.T) {
 	t.Parallel()
 	w := newKillFixture(t)
@@ -146,11 +146,11 @@ func TestStopReleasesLocks(t *testing.T) {
 	if n := w.waiters(t, "theirs"); n != 0 {
 		t.Errorf("%d wait after the stop", n)
 	}
-	w.agent.Kill() // nothing is left to do
+	w.agent.Kill() // does nothing after Stop
 }
 
-// A client that does not end its hold, a lease to be kept, and its withdrawal would each take two
-// seconds. The peer command exits before five.
+// With Redis stalled, Stop must finish before the peer command's five-second limit. An open hold,
+// an AtLeast lease and its withdrawal could each take two seconds.
 func TestStopWhileRedisIsSilent(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		redis := w.StartRedis()

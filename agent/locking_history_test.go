@@ -11,7 +11,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A client writes only the runs of its own lease. Every agent shows them, also one that records none.
+// A client can record runs only under its own lease. Every agent shows them, even one with
+// recording disabled.
 func TestHistoryThroughAgents(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()

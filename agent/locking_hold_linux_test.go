@@ -21,8 +21,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// The lock ends soon, but not while the client may still work. By itself TCP would take a quarter
-// of an hour, or with keep-alives give up too early.
+// When a client's host loses power, its lock is released promptly, but not before its lease ends.
+// TCP alone would take 15 minutes, or give up too early with keep-alives.
 func TestHoldOfAHostWithoutPower(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

@@ -146,8 +146,8 @@ func checkWithPromtool(t *testing.T, text string) {
 	}
 }
 
-// A Redis that answers every question with a refusal keeps no locks: nothing says
-// that they are ok, until one is granted again.
+// While Redis rejects every command, the status reports that locks do not work. It recovers when
+// Redis does.
 func TestRefusingRedisIsDown(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -176,8 +176,8 @@ func TestRefusingRedisIsDown(t *testing.T) {
 	}
 }
 
-// The page shows the locks of everybody, holders and waiters in order, though
-// the feed tells of this agent's only.
+// The page shows holders and waiters from other hosts, even though the event feed covers only local
+// locks.
 func TestPageShowsLocksOfOtherHosts(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)

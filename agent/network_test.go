@@ -17,7 +17,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// lateNetwork has loopback at once, and other addresses and names from a time on.
+// lateNetwork provides loopback immediately, but other addresses and name resolution only after up.
 type lateNetwork struct {
 	cluster.Network
 	cluster.Resolver

@@ -40,7 +40,7 @@ func deploy(ctx context.Context, self cluster.Config, seed, redisURL string) err
 	})
 }
 
-// Membership, round robin and a lock without an agent, from the three packages that it is made of.
+// Use the cluster, selector and lockclient packages directly, without an agent.
 func Example_withoutAgent() {
 	redis := miniredis.NewMiniRedis() // or a real one
 	if err := redis.Start(); err != nil {

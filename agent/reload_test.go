@@ -45,7 +45,7 @@ func startFromFile(t *testing.T, dir, more string) (*agent.Agent, hclog.Logger) 
 	// Parallel tests would compete for the default socket, and then ask one another's agents.
 	socket := testenv.Socket(t)
 	if socket != "none" {
-		if err := os.Chmod(filepath.Dir(socket), 0o755); err != nil { // other users ask too
+		if err := os.Chmod(filepath.Dir(socket), 0o755); err != nil { // other users connect too
 			t.Fatal(err)
 		}
 	}
@@ -97,7 +97,7 @@ func servedCertificate(a *agent.Agent) string {
 		return err.Error()
 	}
 	defer c.Close()
-	// With TLS 1.3 a client hears with its first read that its certificate is wanted.
+	// With TLS 1.3, a missing client certificate is reported only on the first read.
 	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
 	_, _ = io.WriteString(c, "GET /livez HTTP/1.0\r\n\r\n") // the read reports a refusal
 	if _, err := c.Read(make([]byte, 1)); err != nil {
@@ -220,7 +220,8 @@ func TestReloadWithAnotherKey(t *testing.T) {
 	check("the gossip key none, and the others have ")
 }
 
-// An editor that finds the disk full may leave an empty file.
+// A reload rejects a file that has become empty, which can happen when an editor saves to a full
+// disk.
 func TestReloadOfAnEmptiedFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -238,7 +239,8 @@ func TestReloadOfAnEmptiedFile(t *testing.T) {
 	}
 }
 
-// conf.d counts without the default file, and so does a default file that comes later.
+// conf.d is read even if the default file is missing, and a reload picks up that file once it
+// exists.
 func TestOptionalFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -288,7 +290,7 @@ func TestLogLevelForAWhile(t *testing.T) {
 	if err != nil || !slices.ContainsFunc(logs.Lines, func(l api.LogLine) bool { return strings.HasPrefix(l.Text, "agent is up: member=a") }) {
 		t.Errorf("the log has %+v, %v", logs.Lines, err)
 	}
-	// Another level in the settings is applied, as the answer says.
+	// Changing the configured level ends the override, and the reload reports it as applied.
 	if _, err := operatorClient(t, a).SetLogLevel(t.Context(), api.LogLevel{Level: "debug", ForMS: 3600_000}); err != nil {
 		t.Fatal(err)
 	}
@@ -340,7 +342,7 @@ func TestSettingsShowWhatOperatorsSet(t *testing.T) {
 	check("log.level", "info", "peer.yaml:4:14")
 }
 
-// Profiles are for the unix socket, and off until they are asked for.
+// Profiles are served only on the Unix socket, and only when enabled.
 func TestProfiles(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
@@ -373,7 +375,8 @@ func TestProfiles(t *testing.T) {
 	}
 }
 
-// A reload accepts all settings with which the agent would start.
+// A reload succeeds after the password file has moved, since the agent could start with the new
+// settings.
 func TestReloadAfterAFileHasMoved(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -390,7 +393,8 @@ func TestReloadAfterAFileHasMoved(t *testing.T) {
 	}
 }
 
-// The lock client reads the password for each connection.
+// A new Redis password needs no restart, because the lock client reads the file for each
+// connection.
 func TestNewRedisPasswordNeedsNoRestart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -416,7 +420,7 @@ func TestReloadOfDNSOnTheSamePort(t *testing.T) {
 	}
 }
 
-// Tags and services share 64 KiB. New tags may need the room that old services give up.
+// Tags and services share 64 KiB. A reload can give the space of removed services to new tags.
 func TestReloadTradesServicesForTags(t *testing.T) {
 	t.Parallel()
 	value := strings.Repeat("x", 250)

@@ -39,7 +39,7 @@ func statusAsGroupMember(a *agent.Agent, method, url string, args ...string) str
 	return string(out)
 }
 
-// A reload puts every Reloadable setting of the table in force.
+// A reload applies every setting that is marked Reloadable.
 func TestReloadTakesEveryLiveSetting(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -53,8 +53,8 @@ func TestReloadTakesEveryLiveSetting(t *testing.T) {
 		return api.ServiceInstance{}
 	}
 	for path, c := range map[string]struct {
-		before, after string // more of peer.yaml, and a file of conf.d; DIR is where they are
-		renew         bool   // the certificate
+		before, after string // conf.d files for the start and the reload; DIR is the config directory
+		renew         bool   // replace the certificate before the reload
 		see           func(*agent.Agent, hclog.Logger) string
 		was, is       string
 	}{
@@ -147,7 +147,7 @@ func TestReloadTakesEveryLiveSetting(t *testing.T) {
 			writeCertificate(t, dir, "old")
 			writeFile(t, filepath.Join(dir, "token"), "secret\n")
 			here := strings.NewReplacer("DIR", dir).Replace
-			// Of http there is one already.
+			// peer.yaml already has an http key, so the extra settings go in conf.d.
 			writeFile(t, filepath.Join(dir, "more.yaml"), "")
 			if err := os.MkdirAll(filepath.Join(dir, "conf.d"), 0o755); err != nil {
 				t.Fatal(err)
@@ -177,7 +177,8 @@ func TestReloadTakesEveryLiveSetting(t *testing.T) {
 	}
 }
 
-// A reload that opened a pipe could wait forever for a writer, and so could the agent's end.
+// A reload rejects named pipes, because opening one could block both the reload and shutdown
+// forever.
 func TestReloadOpensNoPipe(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

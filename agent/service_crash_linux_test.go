@@ -28,7 +28,8 @@ func awaitText(t *testing.T, addr, path, want string) {
 	})
 }
 
-// awaitCause waits until each place where an operator looks says want about the service web.
+// awaitCause waits until the Consul API, the selection explanation, the doctor and the page all
+// show want.
 func awaitCause(t *testing.T, a *agent.Agent, want string) {
 	t.Helper()
 	awaitText(t, a.ConsulAddr(), "/v1/health/service/web", want)

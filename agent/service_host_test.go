@@ -84,7 +84,7 @@ func TestTagsAtRunTime(t *testing.T) {
 	if err := a.Stop(context.Background()); err != nil {
 		t.Error(err)
 	}
-	again := begin("r9") // and the configuration changed meanwhile
+	again := begin("r9") // restart with a different configured tag
 	if m, err := client(t, again).Member(t.Context(), "a"); err != nil || fmt.Sprint(m.Tags) != "map[rack:r9 zone:y]" {
 		t.Errorf("after a restart: %v, %v", m.Tags, err)
 	}
@@ -112,7 +112,8 @@ func TestDrainAHost(t *testing.T) {
 	ca := client(t, a)
 	cb := client(t, b)
 	ctx := t.Context()
-	// sees says whether a hands b out, and by how many instances of web.
+	// sees returns a's view of b: its eligibility, the number of eligible web instances, and the
+	// drain reason.
 	sees := func() string {
 		m, err := ca.Member(ctx, "b")
 		if err != nil {
@@ -156,8 +157,8 @@ func TestDrainAHost(t *testing.T) {
 	testenv.Eventually(t, "a hands b out again", func() bool { return sees() == "true 1 " })
 }
 
-// A host with a full disk can still be drained and put back, also if it was drained before
-// the disk was full, and services there register again.
+// With a full disk, draining and undraining still work, and so does repeating an unchanged
+// registration.
 func TestDrainWithAFullDisk(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
@@ -229,7 +230,8 @@ func (h hangingFS) WriteFile(name string, data []byte) error {
 	return h.faultyFS.WriteFile(name, data)
 }
 
-// A registration is refused, and does not stay in the file. A drain takes effect.
+// While the disk hangs, a registration fails and is not left in the file. A drain still takes
+// effect.
 func TestDiskHangs(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -264,8 +266,8 @@ func TestDiskHangs(t *testing.T) {
 	}
 }
 
-// A host stays drained when its tags no longer fit beside those of a new configuration, and
-// its status says which are lost.
+// If its runtime tags no longer fit after a configuration change, a host warns that they were
+// dropped but stays drained.
 func TestDrainOutlivesTags(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()

@@ -15,8 +15,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// Two instances of one service on one host are two wherever services are shown, on
-// another host too.
+// Two instances of a service on one host appear separately in another host's API, DNS and Consul
+// responses.
 func TestTwoInstancesOnOneHost(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
@@ -98,7 +98,7 @@ func TestTwoInstancesOnOneHost(t *testing.T) {
 	})
 }
 
-// A name stands for an instance where there is one.
+// A service name can replace an instance ID only if the service has a single instance.
 func TestWhichInstance(t *testing.T) {
 	t.Parallel()
 	c := client(t, start(t, nil))
@@ -125,7 +125,7 @@ func TestWhichInstance(t *testing.T) {
 	}
 }
 
-// To drain a service does not drain another one whose id is its name, nor end its drain.
+// If one service's name is another's instance ID, drain and undrain match the name.
 func TestDrainNameBeforeID(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
@@ -168,7 +168,7 @@ func TestDrainNameBeforeID(t *testing.T) {
 	}
 }
 
-// A name that DNS cannot carry is taken, and told of where DNS is answered.
+// A service name that is invalid in DNS is accepted, with a warning if DNS is enabled.
 func TestNamesBeyondDNS(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
@@ -183,8 +183,8 @@ func TestNamesBeyondDNS(t *testing.T) {
 	}
 }
 
-// Services whose names differ in case only hide one another in DNS: both hosts are told once,
-// however many instances they run, also where no DNS is answered.
+// Service names that differ only in case collide in DNS. Each host warns once per pair, even with
+// DNS disabled.
 func TestServicesThatDifferInCaseOnly(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
@@ -202,7 +202,7 @@ func TestServicesThatDifferInCaseOnly(t *testing.T) {
 	}
 }
 
-// Others reach a service where it is announced, or it is not announced.
+// A registration is rejected if its address is invalid or unusable from other hosts.
 func TestAddressesAreReachable(t *testing.T) {
 	t.Parallel()
 	alone := start(t, nil)
@@ -304,7 +304,7 @@ func TestRoomForWhatBefalls(t *testing.T) {
 	})
 }
 
-// The drain of a service by its name outlives registrations, and ends by its name.
+// A drain by service name also applies to later registrations, until it is undone.
 func TestDrainByName(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()

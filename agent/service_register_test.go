@@ -79,8 +79,8 @@ func TestNamesThatDNSCannotCarry(t *testing.T) {
 	}
 }
 
-// BenchmarkRegister registers services one after the other at the socket of an agent with a data
-// dir, until a read shows them all. 500 may take 12 times as long as 50.
+// BenchmarkRegister registers services one at a time with an agent that has a data dir. Registering
+// 500 should take at most 12 times as long as registering 50.
 func BenchmarkRegister(b *testing.B) {
 	register := func(n int) time.Duration {
 		cfg := agent.DefaultConfig()
@@ -107,7 +107,7 @@ func BenchmarkRegister(b *testing.B) {
 		return time.Since(began)
 	}
 	var few, many time.Duration
-	for b.Loop() { // in turns and for about the same time, so that both see the same load
+	for b.Loop() { // alternate the sizes so that both see the same machine load
 		for range 10 {
 			few += register(50) / 10
 		}

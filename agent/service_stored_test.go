@@ -22,7 +22,7 @@ func dataDirOfFirstRelease(t *testing.T) string {
 
 func TestAddressesOfFirstRelease(t *testing.T) {
 	t.Parallel()
-	for advertise, want := range map[string]map[string]bool{ // by service: on this host only
+	for advertise, want := range map[string]map[string]bool{ // the expected HostOnly for each service
 		"":          {"web": false, "batch": false, "wildcard": false, "cache": false}, // the whole cluster is on this host
 		"127.0.0.1": {"web": false, "batch": false, "wildcard": false, "cache": true},
 	} {

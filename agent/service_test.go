@@ -217,7 +217,8 @@ func TestNothingIsRegisteredByHalf(t *testing.T) {
 	}
 }
 
-// A file that is damaged or of another host is set aside, and the agent runs and says so.
+// If the state file is corrupt or belongs to another host, the agent sets it aside and starts with
+// a warning.
 func TestUnusableRegistrations(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
@@ -274,7 +275,7 @@ func TestUnusableRegistrations(t *testing.T) {
 	if w := fmt.Sprint(clone.Status(t.Context()).Warnings); !strings.Contains(w, "belongs to the member original, but this agent is called clone") {
 		t.Errorf("the warnings are %s", w)
 	}
-	// One entry that makes no sense does not take the others along.
+	// One invalid entry does not prevent the others from loading.
 	disk = &faultyFS{files: map[string][]byte{"services.json": []byte(`{"schema":"peer.kept-services/v1","services":[{"name":" web","port":1},{"name":"db","port":2}]}`)}}
 	a := start(t, func(c *agent.Config) {
 		c.DataDir = "/data"
@@ -288,7 +289,8 @@ func TestUnusableRegistrations(t *testing.T) {
 	}
 }
 
-// A peer that warns stands by, a reported one cools down, and weights count.
+// An instance with a warning is a last resort, a reported failure starts a cool-down, and weights
+// are respected.
 func TestTurnsOfAService(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
@@ -385,7 +387,7 @@ func TestTurnsOfAService(t *testing.T) {
 	}
 }
 
-// However much is registered, the agent can read its file again.
+// Registrations are rejected before the state file becomes too large to load.
 func TestRegistrationsFitTheirFile(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()

@@ -144,7 +144,7 @@ func TestEveryValueThatWasReadIsChecked(t *testing.T) {
 	for _, c := range []struct {
 		text  string
 		flags map[string][]string
-		want  []string // one a line
+		want  []string // one entry per error line
 	}{
 		{"bnd: 3\nbind: 127.0.0.1:99999", nil, []string{`1:1: unknown key "bnd"`, `2:7: bind "127.0.0.1:99999": port`}},
 		{"forget_after: soon\nadvertise: foo bar\nlog: {level: loud}", nil, []string{`1:15: forget_after: `, `2:12: advertise "foo bar": `, `3:14: log.level: `}},
@@ -208,7 +208,7 @@ func TestOneMistakeIsOneError(t *testing.T) {
 	}
 }
 
-// PEER_HTTP_ADDR tells clients too where to ask; only HOST:PORT is for the agent.
+// Clients also read PEER_HTTP_ADDR, so the agent ignores URLs and socket paths in it.
 func TestAddressOfClients(t *testing.T) {
 	for value, want := range map[string]string{
 		"127.0.0.1:1": "127.0.0.1:1", "none": "none",
@@ -221,7 +221,7 @@ func TestAddressOfClients(t *testing.T) {
 	}
 }
 
-// A password in the wrong place is not in the error either.
+// Errors never reveal a password, even one in the wrong setting.
 func TestMistakesShowNoPassword(t *testing.T) {
 	for _, text := range []string{
 		"redis: redis://u:CANARY@h:1\n", "redis: {url: [redis://u:CANARY@h]}\n", "redis: {url: 'redis://u:CANARY@h:x'}\n", "http: redis://u:CAN/ARY@h:1\n",
@@ -294,7 +294,7 @@ func TestEverySettingStandsInTheTable(t *testing.T) {
 	}
 }
 
-// Each source of a setting overrides the previous one; the weakest comes first.
+// Flags override the environment, which overrides the file and the defaults.
 func TestLoad(t *testing.T) {
 	file := writeConfigFiles(t, map[string]string{"peer.yaml": "name: of-file\nhttp: {addr: 127.0.0.1:1}\ntags: {a: file, b: file}\njoin: [x, y]\nforget_after: 1h\n"})
 	for _, c := range []struct {

@@ -46,7 +46,8 @@ func TestAgentLeavesEvidenceThatItRan(t *testing.T) {
 	}
 }
 
-// The gossip port is taken, which the agent finds out after it has opened its socket.
+// Startup fails on the gossip port after the socket has been opened. Clients must not conclude that
+// an agent ran.
 func TestFailedStartLeavesNoEvidence(t *testing.T) {
 	t.Parallel()
 	socket := filepath.Join(testenv.ShortDir(t), "peer", "peer.sock")

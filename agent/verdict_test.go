@@ -68,7 +68,7 @@ func TestVerdict(t *testing.T) {
 			nil, false,
 			"3 of 3 peers alive; another member named b is running at 10.0.0.9:7946; another member named b is running at 10.0.0.9:7946; no locks",
 		},
-		// This peer's own trouble comes first.
+		// This member's own problem is listed first.
 		{
 			[]cluster.Member{memberInState("a", cluster.Failed, cluster.CauseCrashed), asSelf(memberInState("b", cluster.Suspect, cluster.CauseLossy))},
 			nil, false, "0 of 2 peers alive; this member is out of rotation: loses packets, for 12s; a failed (crashed) for 12s; no locks",
@@ -118,7 +118,7 @@ func TestEventsAndExplanations(t *testing.T) {
 	}
 }
 
-// briefError is an error of a seed, as package cluster makes them.
+// briefError imitates the seed errors of package cluster.
 type briefError struct {
 	brief string
 	error
@@ -182,7 +182,7 @@ func TestJoined(t *testing.T) {
 	}
 }
 
-// Many hosts set their clock after their agent has started. Ages stay right.
+// Reported ages stay correct when the clock is set after the agent has started.
 func TestClockSetAfterTheStart(t *testing.T) {
 	t.Parallel()
 	var ahead atomic.Int64
@@ -243,7 +243,7 @@ func TestRestartTellsWhoIsMissing(t *testing.T) {
 		c.Join = []string{a.GossipAddr()}
 	})
 	testenv.Eventually(t, "a knows two", func() bool { return a.Status(t.Context()).Cluster.Alive == 3 })
-	if err := c.Stop(t.Context()); err != nil { // one that left is not missed
+	if err := c.Stop(t.Context()); err != nil { // a member that left cleanly is not reported as missing
 		t.Fatal(err)
 	}
 	testenv.Eventually(t, "a knows that c left", func() bool { return a.Status(t.Context()).Cluster.Left == 1 })
@@ -296,7 +296,7 @@ func TestRestartTellsWhoIsMissing(t *testing.T) {
 	}
 }
 
-// A member that is gone is forgotten by everybody.
+// Forgetting a member on one agent removes it from the whole cluster.
 func TestForgetHoldsForTheCluster(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()

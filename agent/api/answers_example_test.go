@@ -31,7 +31,7 @@ func ExampleClient_SendAndWait() {
 		for e := range handler.Follow(ctx, api.EventID{}) { // the first event is the agent's start
 			ready()
 			if u := e.User; u != nil && u.Name == "deploy" && u.WaitMS > 0 {
-				_ = handler.Answer(ctx, u.ID, 0, []byte("runs "+u.Payload)) // else the sender sees that it has none
+				_ = handler.Answer(ctx, u.ID, 0, []byte("runs "+u.Payload)) // on failure, the sender sees a missing response
 			}
 		}
 	}()

@@ -153,7 +153,7 @@ func TestNewTokenInTheFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, token := range []string{"", "new", "new"} { // it is empty while it is written
+	for _, token := range []string{"", "new", "new"} { // the file is briefly empty while being rewritten
 		write(token)
 		_ = client.Forget(t.Context(), "x")
 	}
@@ -224,7 +224,7 @@ func TestProblemsAndStrangers(t *testing.T) {
 	if !errors.As(err, &problem) || problem.Kind() != api.KindNoPeers || problem.Fix != "start one" {
 		t.Errorf("got %v, want the problem", err)
 	}
-	// A service that runs nowhere can be waited for.
+	// The error for an unknown service includes an index to wait on.
 	p, _ = json.Marshal(api.NewProblem(404, api.KindNoService, "", ""))
 	c = clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Peer-Index", "42")
@@ -372,7 +372,7 @@ func TestTimeouts(t *testing.T) {
 	})
 }
 
-// A client whose connection does not fit into the queue of the socket tries again.
+// The client retries when the socket's listen backlog is full.
 func TestFullSocketQueue(t *testing.T) {
 	tries := 0
 	c, err := api.NewClient("unix:///agent.sock", api.WithDialer(func(context.Context, string, string) (net.Conn, error) {
@@ -390,8 +390,8 @@ func TestFullSocketQueue(t *testing.T) {
 	}
 }
 
-// A caller that works between events, and never past a Deadline, is not told that it
-// holds a lock which Hold itself has given up.
+// A slow caller must not receive a stale event saying that the lock is held after Hold has given it
+// up.
 func TestHoldAfterItsOwnCancel(t *testing.T) {
 	slow.Test(t)
 	var released atomic.Bool

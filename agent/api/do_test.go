@@ -247,7 +247,7 @@ func TestDoReleasesAGrantThatCrossesItsCancellation(t *testing.T) {
 	})
 }
 
-// The server sees the half close as a cancellation, and responds all the same.
+// Cancelling Do half-closes its connection, so that connection must not be shared with other calls.
 func TestCancelledDoFailsNoOtherCall(t *testing.T) {
 	s := &leaseServer{releases: make(chan api.LeaseRequest, 1)}
 	ctx, cancel := context.WithCancel(t.Context())

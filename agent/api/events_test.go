@@ -72,7 +72,7 @@ func FuzzEventsDecode(f *testing.F) {
 			return client, nil
 		}))
 		for e, err := range c.Events(context.Background(), api.EventID{}) {
-			b, _ := json.Marshal(e) // a time that cannot be written gives nothing, each time
+			b, _ := json.Marshal(e) // an unencodable time consistently yields empty output
 			out = append(out, fmt.Sprint(string(b), err))
 		}
 		return out
@@ -90,8 +90,8 @@ func FuzzEventsDecode(f *testing.F) {
 	})
 }
 
-// TestFollow breaks the stream again and again: no event is lost, none comes
-// twice, the pauses grow, and each break is told once.
+// When the stream breaks repeatedly, Follow backs off, delivers each event exactly once, and
+// reports each outage once.
 func TestFollow(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		var asked []string

@@ -21,8 +21,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// startAgent runs an agent and a Redis, and returns the agent's unix socket. On a host
-// with an agent all this is not needed: NewClient("") finds it.
+// startAgent starts an agent and Redis, and returns the agent's Unix socket. On a host that already
+// runs an agent, just call NewClient("").
 func startAgent() (socket string, stop func()) {
 	dir, err := os.MkdirTemp("", "peer")
 	if err != nil {
@@ -85,7 +85,7 @@ func Example() {
 	// no-match 503
 }
 
-// The instances of a service, now and after every change.
+// FollowService yields a service's instances now and after every change.
 func ExampleClient_FollowService() {
 	socket, stop := startAgent()
 	defer stop()
@@ -99,7 +99,7 @@ func ExampleClient_FollowService() {
 
 	for web, err := range client.FollowService(ctx, "web", api.ServicesQuery{Eligible: true}, api.FollowOptions{}) {
 		if err != nil {
-			fmt.Println(err) // the last list is still the best that is known
+			fmt.Println(err) // keep using the last list
 			continue
 		}
 		fmt.Println("instances:", len(web.Instances))
@@ -150,7 +150,7 @@ func ExampleClient_Hold() {
 	// Output: deploying true <nil>
 }
 
-// A lock that the program renews itself, before Lease.Deadline.
+// With Acquire, the program must renew the lock itself before Lease.Deadline.
 func ExampleClient_Acquire() {
 	socket, stop := startAgent()
 	defer stop()
@@ -221,7 +221,7 @@ func ExampleClient_Register() {
 		return
 	}
 	fmt.Println(len(web.Instances), web.Instances[0].Health)
-	if err := client.Deregister(ctx, name); err != nil { // before it ends
+	if err := client.Deregister(ctx, name); err != nil { // before exiting
 		fmt.Println(err)
 	}
 	all, err := client.Services(ctx, api.ServicesQuery{})
@@ -254,7 +254,7 @@ func ExampleClient_Report() {
 	// <nil>
 }
 
-// A deployment takes the host out of rotation, marks the new version, and tells everybody.
+// A deployment drains the host, tags it with the new version, and broadcasts an event.
 func ExampleClient_Drain() {
 	client, stop := newClient()
 	defer stop()
@@ -301,7 +301,7 @@ func ExampleClient_Drain() {
 	// anna deployed v2
 }
 
-// The members now, and after every change.
+// FollowMembers yields the members now and after every change.
 func ExampleClient_FollowMembers() {
 	client, stop := newClient()
 	defer stop()
@@ -323,7 +323,7 @@ func ExampleClient_FollowMembers() {
 	fmt.Println(errors.As(err, &p) && p.Kind() == api.KindJoinFailed)
 	err = client.Forget(ctx, "anna")
 	fmt.Println(errors.As(err, &p) && p.Kind() == api.KindLiving)
-	_, err = client.ForgetFailed(ctx) // there is none, which is no error
+	_, err = client.ForgetFailed(ctx) // succeeds even if no member has failed
 	fmt.Println(err)
 	// Output:
 	// anna alive
@@ -371,7 +371,7 @@ func ExampleClient_ForceRelease() {
 		fmt.Println(err)
 		return
 	}
-	// The work begins: other hosts need not repeat it within the next minute.
+	// Keep other hosts from repeating the job within the next minute.
 	if lease, err = client.KeepAtLeast(ctx, lease, time.Minute); err != nil {
 		fmt.Println(err)
 		return
@@ -398,7 +398,7 @@ func ExampleClient_ForceRelease() {
 	// report.sh
 }
 
-// A program announces the shard whose lock it holds. Package agent/shard does this for all.
+// A program announces the shard whose lock it holds. Package agent/shard automates this.
 func ExampleClient_Stand() {
 	client, stop := newClient()
 	defer stop()
@@ -430,7 +430,7 @@ func ExampleClient_Stand() {
 	// 1 <nil>
 }
 
-// A program is tested without an agent: a server answers as one.
+// To test a program without an agent, point the client at a fake server.
 func ExampleNewClient() {
 	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("service") != "web" {
@@ -445,7 +445,7 @@ func ExampleNewClient() {
 	}))
 	defer agent.Close()
 
-	// A real agent beyond loopback needs a token and TLS, whose files the environment names.
+	// A remote agent needs a token and TLS. Environment variables specify those files.
 	options, err := api.CredentialsOf(os.Getenv).Options()
 	if err != nil {
 		fmt.Println(err)
@@ -470,7 +470,7 @@ func ExampleNewClient() {
 	// no live peer matches: no such service
 }
 
-// Raw is for answers that are passed on unchanged, and for paths without a method.
+// Use Raw to get an undecoded response, or to call a route that has no client method.
 func ExampleClient_Raw() {
 	client, stop := newClient()
 	defer stop()
@@ -509,7 +509,7 @@ func ExampleClient_SetLogLevel() {
 		fmt.Println(p.Kind()) // the agent of this example has no files
 	}
 	if _, err = client.ChangeKeyring(ctx, api.KeyringRequest{Op: api.KeyringRotate}); errors.As(err, &p) {
-		fmt.Println(p.Kind()) // nor a key
+		fmt.Println(p.Kind()) // this agent has no gossip key
 	}
 	keys, err := client.Keyring(ctx)
 	fmt.Println(keys.Encrypted, err)

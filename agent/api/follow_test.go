@@ -82,8 +82,8 @@ func TestFollowChanges(t *testing.T) {
 	}
 }
 
-// An agent that is up and does not know its cluster yet is told from one that is away, and
-// followed as soon as it does.
+// FollowService reports ErrUnsettled while the agent is still joining, and yields instances once it
+// has joined.
 func TestFollowAnAgentThatJoins(t *testing.T) {
 	var reads atomic.Int32
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

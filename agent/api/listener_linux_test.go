@@ -211,8 +211,8 @@ func nameOf(t *testing.T, uid int) string {
 	return strconv.Itoa(uid)
 }
 
-// A user who has accepted the connection does not get the token because the agent has taken
-// the port since.
+// Another user accepts the connection, and then the agent takes over the port. The client must not
+// send the token on that connection.
 func TestTokenStaysWhenThePortChangesHands(t *testing.T) {
 	needOtherUsers(t)
 	keepProcessOfUser(t, otherUID)

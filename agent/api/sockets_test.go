@@ -69,7 +69,7 @@ func TestNoSocketInAnotherUsersDirectory(t *testing.T) {
 	}
 }
 
-// The agent's socket is in a directory that this process cannot know.
+// The client finds a socket in a nonstandard directory through the agent's response header.
 func TestLocalClientFollowsTheSocketHeader(t *testing.T) {
 	const socket = "/elsewhere/peer.sock"
 	tcp := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -9,8 +9,8 @@ import (
 	"github.com/peerhq/peer/agent/balance"
 )
 
-// A pick from the program's own view; for scale, BenchmarkRequest is one over
-// loopback by way of a Transport, and peers=0 one without.
+// BenchmarkNext measures a local pick. For comparison, BenchmarkRequest measures a loopback request
+// with a Transport, and without one in the peers=0 case.
 func BenchmarkNext(b *testing.B) {
 	agent := httptest.NewServer(oneList("10.0.0.1:80"))
 	b.Cleanup(agent.Close)

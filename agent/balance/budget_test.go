@@ -15,8 +15,8 @@ import (
 func TestRetryBudget(t *testing.T) {
 	slow.Simulation(t)
 	const requests = 3000
-	// run sends so many requests, a hundred a second, and returns how many the peers saw
-	// for each, and how many came back with a failure.
+	// run sends 100 requests per second. It returns the mean number of attempts that reached a peer
+	// per request, and the number of failed requests.
 	run := func(f *testService) (perRequest float64, failed int) {
 		f.takeHits()
 		for range requests {
@@ -75,7 +75,7 @@ func TestRetryBudget(t *testing.T) {
 		if !tried.NoBudget || len(tried.Tries) != 1 || !strings.Contains(tried.Error(), "budget is spent") {
 			t.Errorf("got %v", tried)
 		}
-		// It comes back with time.
+		// The budget refills over time.
 		time.Sleep(20 * time.Second)
 		_, err := f.get()
 		if !errors.As(err, &tried) || len(tried.Tries) != 3 {
@@ -83,7 +83,7 @@ func TestRetryBudget(t *testing.T) {
 		}
 		f.checkNoLeaks()
 	})
-	// Nothing of a refused request reaches anybody, so it adds no load.
+	// A refused connection adds no load, so retrying it does not use the budget.
 	bubble(t, "refused", func(t *testing.T) {
 		f := newTestService(t, nil, append(servers(nil, 9)[:9:9], answer(200))...)
 		f.tr.Attempts = 10

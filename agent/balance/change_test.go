@@ -17,9 +17,9 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// fakeCluster is a cluster, as an agent's catalog sees it, in which one member changes at a time.
+// fakeCluster provides the catalog with a cluster view in which one member changes at a time.
 type fakeCluster struct {
-	httpapi.StateReader // nil: what is not below is not called
+	httpapi.StateReader // nil, because only the methods below are called
 
 	mu      sync.Mutex
 	view    *cluster.View
@@ -68,8 +68,8 @@ func (t *fakeCluster) toggleHealth(i int) uint64 {
 	return v.Index
 }
 
-// One of many instances changes, and a program's selector has it: by way of the agent's
-// catalog, its HTTP endpoint and a Watch.
+// BenchmarkChange measures how long a change to one instance takes to reach a selector through the
+// catalog, the HTTP API and a Watch.
 func BenchmarkChange(b *testing.B) {
 	for _, n := range []int{100, 10_000} {
 		b.Run(fmt.Sprintf("instances=%d", n), func(b *testing.B) {

@@ -37,7 +37,7 @@ func webHosts(w *testcluster.World, n int, edit func(i int, s *testcluster.Spec)
 		nodes = append(nodes, w.Start(s))
 	}
 	w.Whole(nodes, 5*time.Second)
-	w.Sleep(time.Second) // what runs on a member is known a moment after it
+	w.Sleep(time.Second) // services propagate shortly after membership
 	return nodes
 }
 
@@ -77,8 +77,7 @@ func countPicks(w *testcluster.World, x *balance.Watch, n int) map[string]int {
 	return got
 }
 
-// With real agents: a program's view is as fresh as its agent's, survives the
-// agent's restart and crash, and never has less in it than is known.
+// A Watch follows a real agent, and keeps all its peers when that agent restarts or crashes.
 func TestBesideAgents(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := webHosts(w, 4, firstRunsNothing)
@@ -101,8 +100,7 @@ func TestBesideAgents(t *testing.T) {
 			w.Errorf("a member is at %s, %v", p.HostPort(), err)
 		}
 
-		// The agent beside the program restarts politely, and crashes, and stays
-		// away for a while.
+		// The local agent is down for 20 seconds, first after a clean stop and then after a crash.
 		for _, end := range []func(){nodes[0].Stop, nodes[0].Kill} {
 			end()
 			w.Sleep(20 * time.Second)
@@ -121,7 +119,7 @@ func TestBesideAgents(t *testing.T) {
 			w.Errorf("a view of %d of three was handed out", n)
 		}
 
-		// A peer crashes while the agent is up, and another one while it is away.
+		// One peer crashes while the local agent is up, and another while it is down.
 		nodes[3].Kill()
 		took := see(time.Second, web, "p1 p2")
 		w.Logf("a crashed peer is out of the program's rotation after %v", took)
@@ -131,7 +129,7 @@ func TestBesideAgents(t *testing.T) {
 		nodes[0].Restart(nil)
 		see(15*time.Second, web, "p1")
 
-		// An agent that does not find its cluster again is not believed.
+		// The Watch ignores a restarted agent that cannot rejoin its cluster.
 		nodes[0].Kill()
 		w.Isolate(nodes[0])
 		nodes[0].Restart(func(s *testcluster.Spec) { s.Join = []string{nodes[1].Addr()} })
@@ -143,7 +141,7 @@ func TestBesideAgents(t *testing.T) {
 		w.Eventually(30*time.Second, "the agent is believed again", func() error { return web.View().Err })
 		see(time.Second, web, "p1")
 
-		// Nobody, and back: with a program that waits.
+		// The last instance is drained. NextWait returns as soon as it is back in rotation.
 		if err := nodes[1].Client().Drain(w.Context(), "web", ""); err != nil {
 			w.Fatal(err)
 		}
@@ -169,7 +167,7 @@ func TestBesideAgents(t *testing.T) {
 	})
 }
 
-// At home is where the agent is, without anybody saying so.
+// The home zone defaults to the agent's zone.
 func TestZoneOfTheAgent(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := webHosts(w, 3, func(i int, s *testcluster.Spec) { s.Tags = map[string]string{"zone": "xxy"[i : i+1]} })
@@ -181,7 +179,7 @@ func TestZoneOfTheAgent(t *testing.T) {
 				}
 			}
 		}
-		// One of two at home drains. The other one does its own work and not all.
+		// One of the two home instances is drained. Its half of the traffic goes to the other zone.
 		if err := nodes[1].Client().Drain(w.Context(), "web", ""); err != nil {
 			w.Fatal(err)
 		}
@@ -191,7 +189,7 @@ func TestZoneOfTheAgent(t *testing.T) {
 			w.Errorf("one of two at home drains: %v, want half of the turns at home", got)
 		}
 
-		// Nobody is nearer than the instance on this host.
+		// Nearest prefers the instance on this host.
 		near := startWatch(w, nodes[0], balance.Config{Service: "web", Policy: selector.Nearest})
 		if got := countPicks(w, near, 5); got["p0"] != 5 {
 			w.Errorf("nearest to p0: %v", got)
@@ -199,7 +197,7 @@ func TestZoneOfTheAgent(t *testing.T) {
 	})
 }
 
-// In real time, over real sockets, TCP and unix: an agent restarts in its place.
+// A Watch works over real TCP and Unix sockets, and reconnects after its agent restarts.
 func TestOverSockets(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	testcluster.Loopback(t, func(w *testcluster.World) {
@@ -241,7 +239,7 @@ func TestOverSockets(t *testing.T) {
 	})
 }
 
-// Each host uses some of the instances, and each instance is used by as many hosts.
+// Each host uses a subset of the instances, and the hosts are spread evenly over them.
 func TestSubset(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := webHosts(w, 8, nil)
@@ -267,7 +265,7 @@ func TestSubset(t *testing.T) {
 				w.Errorf("%d hosts use %s, the mean is 3", n, name)
 			}
 		}
-		// One that has gone is replaced.
+		// A failed instance is replaced in every subset.
 		nodes[7].Kill()
 		all = all[:7]
 		w.Sleep(2 * time.Second)
@@ -277,8 +275,8 @@ func TestSubset(t *testing.T) {
 	})
 }
 
-// A subset is of those that are preferred: at home, which the hosts there share, and on this
-// host for Nearest. One that warns is in none while others are well.
+// Subsets prefer instances in the home zone, or on the same host with Nearest. An instance with a
+// warning is left out while healthy ones are available.
 func TestSubsetAtHome(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := webHosts(w, 10, func(i int, s *testcluster.Spec) {
@@ -297,7 +295,8 @@ func TestSubsetAtHome(t *testing.T) {
 		}
 		pass(nodes[9], "warning")
 		w.Sleep(2 * time.Second)
-		// used returns by how many hosts each instance is used, and how many get turns elsewhere.
+		// used returns the number of picks per instance, and how many picks left the zone (or the
+		// host, with Nearest).
 		used := func(k int, policy selector.Policy) (count map[string]int, away int) {
 			count = map[string]int{}
 			for _, n := range nodes {
@@ -332,7 +331,8 @@ func TestSubsetAtHome(t *testing.T) {
 		if count, away := used(1, selector.Nearest); away != 1 || count["p9"] != 0 {
 			w.Errorf("nearest: %d hosts do not use their own instance, want that of p9, which warns: %v", away, count)
 		}
-		// Three of five at home drain: the others get half of the turns from there.
+		// Three of the five home instances are drained. The other two get half of the zone's
+		// traffic.
 		for _, n := range nodes[:6] {
 			if n.Name[1]%2 == 0 {
 				if err := n.Client().Drain(w.Context(), "web", ""); err != nil {

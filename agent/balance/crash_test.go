@@ -24,8 +24,8 @@ func serveWeb(w *testcluster.World, n *testcluster.Node) {
 	w.Cleanup(func() { _ = s.Close() })
 }
 
-// Hosts crash, lose power, are drained and come back, the program's own agent
-// among them, and no request fails: 200 a second for a minute.
+// A client sends 200 requests per second for a minute while hosts crash, lose power, stop and
+// restart. No request fails, even when the client's own agent is down.
 func TestNoRequestFails(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := webHosts(w, 6, firstRunsNothing)
@@ -33,7 +33,7 @@ func TestNoRequestFails(t *testing.T) {
 			serveWeb(w, n)
 		}
 		web := startWatch(w, nodes[0], balance.Config{Service: "web"})
-		// The program is on a host of its own, so that it outlives its agent's.
+		// The client runs on a separate host, so it survives when its agent is killed.
 		program := w.Intruder()
 		base := &http.Transport{DialContext: program.DialContext}
 		w.Cleanup(base.CloseIdleConnections)

@@ -36,8 +36,8 @@ func dropPackets(t *testing.T, conn net.Conn) {
 	}
 }
 
-// The kernel gives up a connection to a silent host, with no word from the agent, and keeps
-// one to a slow program. By the system's own limits none would end within the deadline.
+// The kernel times out a connection to a silent host without the agent's help, but keeps a
+// connection to a slow server. The system's default timeouts would exceed the test's deadline.
 func TestSilentConnection(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// A call of Next right after Start fails. Its error has the fix, and no other error has it.
+// The error suggests NextWait only when Next was called before the first view arrived.
 func TestErrorSaysHowToWait(t *testing.T) {
 	waited := fmt.Errorf("%w: %w", selector.ErrNoPeers, context.DeadlineExceeded)
 	for name, c := range map[string]struct {

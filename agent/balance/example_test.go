@@ -16,8 +16,8 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// webServers runs web as two programs, each beside an agent of its own, and
-// returns where the first agent, which knows of both, answers, and the programs.
+// webServers starts two instances of web, each with its own agent. It returns once the first agent
+// knows about both.
 func webServers() (agentAddr string, programs []*httptest.Server, stop func()) {
 	var agents []*agent.Agent
 	for _, name := range []string{"anna", "bert"} {
@@ -64,14 +64,14 @@ func Example() {
 	addr, programs, stop := webServers()
 	defer stop()
 
-	// In a program beside an agent with its usual address, Service is enough.
+	// Omit Agent if the local agent listens on its default address.
 	web, err := balance.Start(balance.Config{Service: "web", Agent: addr})
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
 	defer web.Close()
-	if err := web.Ready(context.Background()); err != nil { // a request would wait by itself
+	if err := web.Ready(context.Background()); err != nil { // optional: requests wait too
 		fmt.Println(err)
 		return
 	}
@@ -108,7 +108,7 @@ func Example() {
 	// web/hello by bert <nil>
 }
 
-// Without HTTP: pick, ask, and report how it went.
+// For protocols other than HTTP, pick a peer, call it, and report the outcome.
 func ExampleWatch_Next() {
 	addr, _, stop := webServers()
 	defer stop()
@@ -137,14 +137,14 @@ func ExampleWatch_Next() {
 	// web <nil>
 }
 
-// Without an agent there is nobody to hand out, and the error says why.
+// If the agent is unreachable there are no peers to select, and the error explains why.
 func ExampleNoPeersError() {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
-	l.Close() // nobody answers there
+	l.Close() // nothing listens on this port now
 	web, err := balance.Start(balance.Config{Service: "web", Agent: l.Addr().String()})
 	if err != nil {
 		fmt.Println(err)
@@ -164,8 +164,7 @@ func ExampleNoPeersError() {
 	// true true
 }
 
-// With a key, the requests for one user go to the same peer. All has the others, for when it
-// does not answer.
+// Requests with the same key go to the same peer. Use All to find a fallback if that peer fails.
 func ExampleWatch_NextFor() {
 	addr, _, stop := webServers()
 	defer stop()
@@ -191,7 +190,7 @@ func ExampleWatch_NextFor() {
 	}
 	fmt.Println(first == again)
 
-	// Take counts the request until Done, for policies that go by load.
+	// Take counts the request as in flight until Done, which load-aware policies rely on.
 	turn, err := web.Take(selector.Want{Key: "user-42", Exclude: []string{first.Name}})
 	if err != nil {
 		fmt.Println(err)
@@ -213,7 +212,8 @@ func ExampleWatch_NextFor() {
 	// 2 true <nil>
 }
 
-// A Base of one's own, as for TLS, notices a dead host in seconds if it has this dialer.
+// Use DialContext in a custom Base transport, such as one for TLS, to detect a dead host within
+// seconds.
 func ExampleDialContext() {
 	addr, _, stop := webServers()
 	defer stop()

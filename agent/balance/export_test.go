@@ -10,7 +10,7 @@ func (t *Transport) RefillBudget() {
 	t.testBudget.spent = 0
 }
 
-// InFlight returns how many tries w holds.
+// InFlight returns the number of attempts that w is tracking.
 func (w *Watch) InFlight() int {
 	w.inFlight.mu.Lock()
 	defer w.inFlight.mu.Unlock()

@@ -20,8 +20,9 @@ type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-// One of three instances begins to fail at once, while the others take 10 ms on average. It
-// gets no more than its third of the requests, and almost none if it fails them all.
+// One of three instances starts failing instantly, while the others take 10 ms on average. Its
+// speed must not attract extra traffic, and it gets almost none if every request counts as a
+// failure.
 func TestFastFailureAttractsNoRequests(t *testing.T) {
 	slow.Simulation(t)
 	for _, fault := range []struct {
@@ -36,7 +37,7 @@ func TestFastFailureAttractsNoRequests(t *testing.T) {
 		{name: "503", status: 503, rate: 1, most: 0.03},
 		{name: "refused", err: &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}, rate: 1, most: 0.03},
 		{name: "reset", err: &net.OpError{Op: "read", Err: syscall.ECONNRESET}, rate: 1, most: 0.03},
-		// A third, and four standard deviations of random picks.
+		// The limit is one third plus four standard deviations.
 		{name: "500 for half", status: 500, rate: 0.5, most: 0.37},
 		{name: "500 for a fifth", status: 500, rate: 0.2, most: 0.37},
 		{name: "500 outside RetryStatus", status: 500, retry: []int{503}, rate: 1, most: 0.37},
@@ -92,7 +93,7 @@ func TestFastFailureAttractsNoRequests(t *testing.T) {
 				run(300)
 				most := fault.most
 				keepsKeys := most > 1.0/3 || fault.status == http.StatusInternalServerError
-				if policy == selector.ByKey && keepsKeys { // its own keys, and few that overflow
+				if policy == selector.ByKey && keepsKeys { // its own keys plus a little overflow
 					most = 0.01
 					for i := range requests {
 						if p, _ := web.NextFor(fmt.Sprint(i + 1)); p.Name == "b" {

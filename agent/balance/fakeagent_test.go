@@ -31,8 +31,8 @@ type fakeAgent struct {
 	peers     []string // NAME or NAME=HOST:PORT
 	joined    string   // status of the check
 	changed   chan struct{}
-	requests  map[string]int                                    // overrides the answer if it returns true
-	intercept func(w http.ResponseWriter, r *http.Request) bool // answers in its place
+	requests  map[string]int                                    // request counts by kind
+	intercept func(w http.ResponseWriter, r *http.Request) bool // returns true if it handled the request
 }
 
 // newFakeAgent returns a running fakeAgent.

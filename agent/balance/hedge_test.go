@@ -15,9 +15,8 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// Of requests of which three in two hundred wait 200 ms for no reason of their own, the 99th
-// percentile is that of the others, for less than 2 % more requests. When the servers
-// have more to do than they can, nothing is sent twice.
+// When 1.5% of requests are randomly delayed by 200 ms, hedging removes that delay from p99 at a
+// cost of about 2% more requests. Overloaded servers get no hedged requests.
 func TestHedge(t *testing.T) {
 	slow.LargeSimulation(t)
 	held := sim.Fault{Name: "some are held up", Sick: 10, Late: 200 * time.Millisecond, Seldom: 0.015}
@@ -76,7 +75,8 @@ func TestHedgedRequests(t *testing.T) {
 		f, _ := start(t)
 		began := time.Now()
 		for range 3 {
-			// The end of the caller's context, as http.Client ends it, is no end to the slower try.
+			// Cancelling the context after the response, as http.Client does, must not abort the
+			// slower attempt.
 			ctx, cancel := context.WithCancel(t.Context())
 			if _, err := f.send(request("GET", nil).WithContext(ctx)); err != nil {
 				t.Error(err)

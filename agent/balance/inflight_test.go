@@ -15,17 +15,17 @@ import (
 	"github.com/peerhq/peer/testcluster/memnet"
 )
 
-// Requests that take a minute are under way to a when something happens to it. They are given
-// up within seconds if its host is down, and otherwise never.
+// A fault hits peer a during requests that take a minute. They are aborted within seconds if its
+// host is down, and otherwise run to completion.
 func TestRequestsInFlight(t *testing.T) {
 	const cut, requests = "its host is down", 30 // more than the retry budget
 	powerOff := func(h *memnet.Host, _ *http.Server) { h.PowerOff() }
 	stop := func(_ *memnet.Host, s *http.Server) { go s.Shutdown(context.Background()) }
 	for _, c := range []struct {
 		name, method, path string
-		before             bool // the fault comes before the requests, and the verdict after
+		before             bool // inject the fault before the requests start
 		fault              func(*memnet.Host, *http.Server)
-		becomes            string // a in the agent's list, as instance reads it
+		becomes            string // a's new entry in the agent's list; see instance
 		want               string
 	}{
 		{name: "power off, GET", fault: powerOff, becomes: "a?", want: "by b"},
@@ -98,7 +98,7 @@ func TestRequestsInFlight(t *testing.T) {
 				if n := f.web.InFlight(); n != 0 {
 					t.Errorf("%d tries are still held", n)
 				}
-				f.net.Host("10.1.0.1").Restart() // resets what still waits for it
+				f.net.Host("10.1.0.1").Restart() // resets the remaining connections
 				time.Sleep(5 * time.Minute)
 			})
 		}

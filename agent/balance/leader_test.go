@@ -9,7 +9,8 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// A Watch has the leader with the highest fence, and nobody once that one has gone.
+// A Watch selects the leader with the highest fence, and does not fall back to an older one when
+// that leader resigns.
 func TestFollowsTheLeader(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := w.StartMany(3)

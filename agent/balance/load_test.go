@@ -12,8 +12,7 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// What an instance says of itself reaches every agent, and the programs beside them, and is
-// forgotten when it says no more.
+// An instance's reported load reaches every agent and Watch, and expires when the reports stop.
 func TestReportedLoad(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := webHosts(w, 6, nil)

@@ -16,8 +16,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// What comes of requests is reported: failures with their peer, successes with
-// their latency.
+// The Transport reports each peer's failures and latencies to the selector.
 func TestReports(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		slow := func(w http.ResponseWriter, r *http.Request) {
@@ -56,7 +55,7 @@ func TestReports(t *testing.T) {
 	})
 }
 
-// Load is what is under way, to the last byte of the answer.
+// A request counts as load until the caller has finished with the response body.
 func TestLoad(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newTestService(t, func(c *balance.Config) { c.Policy = selector.LeastLoaded }, answer(200), answer(200))
@@ -78,8 +77,8 @@ func TestLoad(t *testing.T) {
 	})
 }
 
-// When the caller gives up no other peer is asked, and none is blamed: but a
-// deadline that passed while the first was asked tells of it.
+// A request is not retried after its context ends. An expired deadline counts as a failure of the
+// peer, but a cancellation does not.
 func TestGivingUp(t *testing.T) {
 	for name, c := range map[string]struct {
 		ctx     func() (context.Context, context.CancelFunc)
@@ -141,7 +140,7 @@ func TestGivingUp(t *testing.T) {
 	}
 }
 
-// A client's own Timeout is told as such.
+// Both http.Client.Timeout and TryTimeout produce errors whose Timeout method returns true.
 func TestClientTimeout(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newTestService(t, nil, hang)
@@ -160,7 +159,7 @@ func TestClientTimeout(t *testing.T) {
 	})
 }
 
-// A peer that hangs costs the time of one try.
+// TryTimeout limits the wait for a hung peer, but does not cut off a slow response body.
 func TestTryTimeout(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		slowBody := func(w http.ResponseWriter, r *http.Request) {
@@ -189,8 +188,7 @@ func TestTryTimeout(t *testing.T) {
 	})
 }
 
-// Nothing is sent to a peer that can not be dialled, however it can not: then
-// any request may go to another one.
+// If the dial times out, nothing has been sent, so even a POST is retried on another peer.
 func TestNotSent(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newTestService(t, nil, nil, answer(200))
@@ -210,7 +208,7 @@ func TestNotSent(t *testing.T) {
 	})
 }
 
-// A caller that ends a stream by closing its body blames no peer.
+// Closing a response body in the middle of a read does not count as a failure of the peer.
 func TestCloseDuringRead(t *testing.T) {
 	peer := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.(http.Flusher).Flush()

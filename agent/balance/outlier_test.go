@@ -110,8 +110,8 @@ func unavailableFor(share float64) http.HandlerFunc {
 	}
 }
 
-// An instance that fails its callers while its agent beats is out for all hosts within five
-// seconds, and comes back.
+// An instance fails requests while its agent stays healthy. Every host ejects it within five
+// seconds, and restores it after it recovers.
 func TestGrayFailure(t *testing.T) {
 	slow.Test(t)
 	random := testenv.NewRand(0)
@@ -149,7 +149,7 @@ func TestGrayFailure(t *testing.T) {
 	}
 }
 
-// When all instances fail alike, none is taken out.
+// When all instances fail at the same rate, none is ejected.
 func TestBrownOutIsNoGrayFailure(t *testing.T) {
 	slow.Simulation(t)
 	testcluster.Virtual(t, func(w *testcluster.World) {

@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// With real agents: a key goes to the instance that the agent names for it, or nowhere.
+// A Watch and a real agent agree on each key's owner, and both return an error if it has none.
 func TestOwner(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := w.StartMany(3)
@@ -35,7 +35,7 @@ func TestOwner(t *testing.T) {
 			key := fmt.Sprint("user ", i)
 			keys[crc32.ChecksumIEEE([]byte(key))%3] = key
 		}
-		// expect takes the index of the node for each of keys, or "-".
+		// want has one character per key: the index of the owning node, or "-" for no owner.
 		expect := func(what, want string) {
 			w.Helper()
 			w.Sleep(time.Second)

@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// While the agent is away the last view stays, and says so.
+// While the agent is down, the Watch keeps its last view and reports the error and the view's age.
 func TestAgentAway(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a", "b")
@@ -33,14 +33,14 @@ func TestAgentAway(t *testing.T) {
 		if names(w) != "a b" || !errors.As(v.Err, &u) || v.Age() < time.Minute {
 			t.Errorf("after a minute without the agent: %q, %v old: %v", names(w), v.Age(), v.Err)
 		}
-		// A tenth of a second at first, then doubling to five, minus up to half.
+		// The backoff doubles from 100 ms to 5 s, and jitter subtracts up to half.
 		if v.Tries < 12 || v.Tries > 36 {
 			t.Errorf("%d tries in a minute", v.Tries)
 		}
 		if _, err := w.Next(); err != nil {
 			t.Error(err)
 		}
-		// The same start comes back, as after a broken connection.
+		// The agent returns with the same instance ID, as after a broken connection.
 		a.up()
 		time.Sleep(5*time.Second + time.Millisecond)
 		if v := w.View(); v.Err != nil || v.Tries != 0 || v.Age() > 5*time.Second {
@@ -51,7 +51,7 @@ func TestAgentAway(t *testing.T) {
 	})
 }
 
-// An agent that hangs is away, though its connections are open.
+// A hung agent is treated as unreachable, even though its connections stay open.
 func TestAgentHangs(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a")
@@ -74,8 +74,8 @@ func TestAgentHangs(t *testing.T) {
 	})
 }
 
-// An agent that has just started is believed when it knows everybody, or when it
-// has had its time.
+// The Watch accepts a restarted agent's list once it includes all previous peers, or after the
+// settle time.
 func TestAgentRestarts(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a", "b", "c")
@@ -84,7 +84,7 @@ func TestAgentRestarts(t *testing.T) {
 		if err := w.Ready(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		// It knows nobody, then some, then all and one more.
+		// The agent reports no peers, then some, then all of them plus a new one.
 		a.restart("2", 1)
 		time.Sleep(500 * time.Millisecond)
 		if v := w.View(); names(w) != "a b c" || v.Err == nil || !strings.Contains(v.Err.Error(), "restarted") || v.Instance != "1" {
@@ -102,19 +102,19 @@ func TestAgentRestarts(t *testing.T) {
 		if least != 3 {
 			t.Errorf("a view of %d was handed out", least)
 		}
-		// What it has known and knows to have gone is gone.
+		// From now on, removals take effect immediately.
 		a.set("a", "d")
 		synctest.Wait()
 		expect(t, "two have gone", names(w), "a d")
 
-		// One goes while the agent is away: believed after its time, not before.
+		// A peer that left while the agent was down is removed only after the settle time.
 		a.restart("3", 1, "a")
 		time.Sleep(2 * time.Second)
 		expect(t, "two seconds after a start", names(w), "a d")
 		time.Sleep(3 * time.Second)
 		expect(t, "five seconds after a start", names(w), "a")
 
-		// As long as it has not found its cluster it is not believed at all.
+		// The Watch ignores the agent's list until the agent has joined its cluster.
 		a.change(func() { a.joined = "fail" })
 		a.restart("4", 1)
 		time.Sleep(time.Minute)
@@ -129,8 +129,8 @@ func TestAgentRestarts(t *testing.T) {
 	})
 }
 
-// An index means nothing to a later start, also when the restart was not seen:
-// the connection was closed between two reads.
+// The agent restarts between two reads, so no request fails. The Watch must still discard the old
+// index.
 func TestIndexOfAnEarlierStart(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a", "b")
@@ -139,8 +139,8 @@ func TestIndexOfAnEarlierStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		// The answer to the read under way is the last on its connection, and the
-		// next one finds another start with the same index.
+		// The connection closes after the current read. The next read reaches a new agent instance
+		// that has the same index.
 		var once sync.Once
 		a.change(func() {
 			a.intercept = func(w http.ResponseWriter, r *http.Request) bool {
@@ -162,7 +162,7 @@ func TestIndexOfAnEarlierStart(t *testing.T) {
 	})
 }
 
-// Without connections that are kept it still follows, and does not run hot.
+// With keep-alives disabled, the Watch still follows changes and does not poll in a busy loop.
 func TestWithoutKeepAlive(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a")

@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// What may be sent again, and what not.
+// Whether a request is retried depends on its method, its body and how it failed.
 func TestWhatIsRetried(t *testing.T) {
 	with := func(r *http.Request, key string) *http.Request {
 		r.Header.Set(key, "1")
@@ -25,8 +25,8 @@ func TestWhatIsRetried(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		req   *http.Request
-		first http.HandlerFunc // nil refuses
-		want  int              // peers that see it
+		first http.HandlerFunc // nil refuses connections
+		want  int              // number of peers that receive the request
 	}{
 		"GET":                                {request("GET", nil), answer(503), 2},
 		"HEAD":                               {request("HEAD", nil), answer(502), 2},
@@ -52,7 +52,7 @@ func TestWhatIsRetried(t *testing.T) {
 	} {
 		bubble(t, name, func(t *testing.T) {
 			f := newTestService(t, func(c *balance.Config) { c.Policy = selector.ByKey }, c.first, answer(200), answer(200))
-			// By key, so that a is the first, and c the second.
+			// Choose a key that selects a first and c second.
 			key := keyOf(f.web, "a c")
 			f.tr.Key = func(*http.Request) string { return key }
 			closed := &closeCounter{}
@@ -82,7 +82,7 @@ func TestWhatIsRetried(t *testing.T) {
 	}
 }
 
-// Never the same peer twice, and never more than so many.
+// A request tries each peer at most once, and stops at the attempt limit.
 func TestTries(t *testing.T) {
 	bubble(t, "all refuse", func(t *testing.T) {
 		f := newTestService(t, nil, nil, nil, nil, nil)
@@ -133,7 +133,7 @@ func TestTries(t *testing.T) {
 	})
 }
 
-// An application's own error moves no key. A status in RetryStatus does.
+// An error status moves a key to another peer only if the status is in RetryStatus.
 func TestStatusMovesKey(t *testing.T) {
 	for name, c := range map[string]struct {
 		set   []int

@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// testService is a service whose peers answer as a test tells them, with a client for it.
+// testService is a service with scripted peers, and a client for it.
 type testService struct {
 	*fakeAgent
 	web *balance.Watch
@@ -110,7 +110,7 @@ func answer(status int) http.HandlerFunc {
 	}
 }
 
-// after is h after a delay.
+// after returns a handler that waits for d and then calls h.
 func after(d time.Duration, h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		select {
@@ -125,7 +125,7 @@ func reset(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 
 func hang(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 
-// send does one request and returns the answer's body, or the error.
+// send sends req and returns the response body.
 func (f *testService) send(req *http.Request) (string, error) {
 	resp, err := f.tr.RoundTrip(req)
 	if err != nil {

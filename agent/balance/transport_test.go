@@ -36,7 +36,7 @@ func TestTurnsOfRequests(t *testing.T) {
 	})
 }
 
-// The request that the peers see, and the one that the caller has.
+// Peers see the original host and path, and the caller's request is not modified.
 func TestHostAndURL(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		show := func(w http.ResponseWriter, r *http.Request) {
@@ -70,7 +70,7 @@ func TestHostAndURL(t *testing.T) {
 		if _, err := f.send(req); err != nil {
 			t.Error(err)
 		}
-		f.tr.Services = map[string]*balance.Watch{"Web": f.web} // a service with a capital
+		f.tr.Services = map[string]*balance.Watch{"Web": f.web} // a capitalized service name
 		for _, host := range []string{"Web", "web"} {
 			req.URL.Host = host
 			if _, err := f.send(req); err != nil {
@@ -95,14 +95,14 @@ func TestHostAndURL(t *testing.T) {
 		if _, err := f.send(req); err == nil || !strings.Contains(err.Error(), "leave it out") || closed.n.Load() != 1 {
 			t.Errorf("with a port: %v", err)
 		}
-		// A request without a host is nobody's, also when members are followed.
+		// A request without a URL fails, even if a Watch is registered under the empty name.
 		f.tr.Services[""] = f.web
 		req = request("GET", nil)
 		req.URL = nil
 		if _, err := f.send(req); err == nil || len(f.takeHits()) != 0 {
 			t.Errorf("without a URL: %v", err)
 		}
-		// Another host is none of ours.
+		// A request to any other host passes through without load balancing.
 		req = request("GET", nil)
 		req.URL.Host = "10.1.0.1"
 		body, err = f.send(req)
@@ -113,7 +113,7 @@ func TestHostAndURL(t *testing.T) {
 	})
 }
 
-// What is wrong with the request itself is no peer's fault.
+// An invalid request is neither retried nor counted as a failure of the peer.
 func TestTheCallersFault(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newTestService(t, nil, answer(200), answer(200))
@@ -143,7 +143,7 @@ type failingReader struct{}
 
 func (failingReader) Read([]byte) (int, error) { return 0, errors.New("no such disk") }
 
-// Nobody: at once, or after as long as is asked for.
+// With no peers, a request fails immediately unless Transport.Wait is set.
 func TestNobodyToSendTo(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newTestService(t, nil, answer(200))
@@ -174,7 +174,7 @@ func TestNobodyToSendTo(t *testing.T) {
 		}
 		f.checkNoLeaks()
 
-		// At its start a program has no view yet: that is waited for.
+		// A request made right after startup waits for the first view.
 		f.set(a)
 		f.down()
 		w := f.watch(nil)
@@ -230,8 +230,8 @@ func TestSwitchingProtocols(t *testing.T) {
 	})
 }
 
-// With the transport of its own: over real sockets, and with the service's name
-// in the TLS handshake.
+// The default base transport works over real sockets, and uses the service name as the TLS server
+// name.
 func TestOwnTransport(t *testing.T) {
 	plain := httptest.NewServer(answer(200))
 	defer plain.Close()
@@ -264,8 +264,8 @@ func TestOwnTransport(t *testing.T) {
 	}
 }
 
-// Many requests while peers come, go and fail: each has an answer, nobody is
-// asked twice for one, and no turn is forgotten.
+// Concurrent requests run while peers join, leave and fail. Every request succeeds, and nothing
+// leaks.
 func TestRequestsWhileViewsChange(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newTestService(t, func(c *balance.Config) { c.Policy = selector.LeastLoaded }, answer(200), nil, answer(503), answer(200), reset, answer(200))
@@ -275,7 +275,7 @@ func TestRequestsWhileViewsChange(t *testing.T) {
 		for range 8 {
 			sending.Go(func() {
 				for range 50 {
-					f.tr.RefillBudget() // peers that come and go so fast are never avoided for long
+					f.tr.RefillBudget() // the churn keeps resetting cool-downs, so retries are frequent
 					if body, err := f.send(request("PUT", strings.NewReader("body"))); err != nil || !strings.HasPrefix(body, "200") {
 						t.Errorf("got %q, %v", body, err)
 					}
@@ -284,7 +284,7 @@ func TestRequestsWhileViewsChange(t *testing.T) {
 			})
 		}
 		for i := range 100 {
-			// a is always there; of the others one is not.
+			// Remove a different peer each time, but never a.
 			f.set(slices.Delete(slices.Clone(all), 1+i%5, 2+i%5)...)
 			time.Sleep(time.Millisecond)
 		}

@@ -41,14 +41,14 @@ func simulateAt(t *testing.T, load float64, p selector.Policy, hedge bool, fault
 			programs = append(programs, tr)
 		}
 		out = service.Run(programs, load, fault)
-		time.Sleep(10 * time.Second) // tries that were outrun go on for a moment
+		time.Sleep(10 * time.Second) // lets the losing hedged attempts finish
 	})
 	t.Logf("%v, load %v, %s: %+v", p, load, fault.Name, out)
 	return out
 }
 
-// Programs whose policy is Fastest hardly feel one sick instance of ten, and turn neither
-// to one of the others nor to retries for it.
+// With Fastest, one unhealthy instance in ten barely affects latency. The load stays evenly spread
+// and there are few retries.
 func TestOneSickInstance(t *testing.T) {
 	slow.LargeSimulation(t)
 	base := simulate(t, selector.Fastest, sim.Fault{Name: "all are well"})
@@ -69,7 +69,7 @@ func TestOneSickInstance(t *testing.T) {
 	}
 }
 
-// When all are sick nobody is blamed, and the instances see a tenth more requests at most.
+// When all instances are unhealthy, the load stays spread over them and retries add only about 10%.
 func TestAllInstancesSick(t *testing.T) {
 	slow.Test(t)
 	for _, f := range []sim.Fault{

@@ -26,8 +26,7 @@ func expect(t testing.TB, when, got, want string) {
 	}
 }
 
-// Of a subset, one that has gone is out at once, also while it takes time to find out who
-// comes in its place.
+// A removed peer leaves the subset immediately, even if finding its replacement takes time.
 func TestSubsetLosesOne(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a", "b", "c", "d")
@@ -58,7 +57,7 @@ func TestSubsetLosesOne(t *testing.T) {
 	})
 }
 
-// A change is seen at once, and by name: the order of turns keeps its place.
+// A Watch sees changes immediately, and makes one blocking read every 30 seconds when idle.
 func TestFollows(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a", "b", "c!")
@@ -103,7 +102,7 @@ func TestFollows(t *testing.T) {
 	})
 }
 
-// Through nobody and back: a call that waits has its peer at once.
+// Picks fail while no instance is eligible, and NextWait returns as soon as one is.
 func TestEmptyAndBack(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a")
@@ -134,7 +133,7 @@ func TestEmptyAndBack(t *testing.T) {
 	})
 }
 
-// What is no whole list of the service is not taken for one.
+// After a truncated or unrelated response, the Watch keeps its last view and reports an error.
 func TestHalfAndForeignLists(t *testing.T) {
 	whole := `{"name":"web","index":9,"instances":[{"node":"x","addr":"10.0.0.1","port":80,"eligible":true}]}`
 	for name, spoil := range map[string]http.HandlerFunc{
@@ -190,8 +189,8 @@ func TestHalfAndForeignLists(t *testing.T) {
 	}
 }
 
-// An agent at which too many wait is looked at now and then, and one that does
-// not wait is not asked without a pause.
+// If the agent rejects blocking reads or responds without blocking, the Watch polls at a limited
+// rate.
 func TestNoRoomToWait(t *testing.T) {
 	for name, spoil := range map[string]func(http.ResponseWriter, *http.Request) bool{
 		"no room": func(w http.ResponseWriter, r *http.Request) bool {
@@ -225,7 +224,7 @@ func TestNoRoomToWait(t *testing.T) {
 	}
 }
 
-// Tags, zones and policies go by what the agent tells.
+// The tag, zone and policy settings apply to the instances that the agent reports.
 func TestChoice(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a", "b", "c")
@@ -312,7 +311,7 @@ func TestIgnoredAgentIsLogged(t *testing.T) {
 	}
 }
 
-// Close ends a read under way and whoever waits for the first view.
+// Close interrupts the current read, and unblocks callers that are waiting for the first view.
 func TestClose(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a")
@@ -339,8 +338,8 @@ func TestClose(t *testing.T) {
 	})
 }
 
-// Many pick while views change: only instances that existed are handed out, and no
-// view is seen by half.
+// Goroutines pick while the view changes. Every pick succeeds, and no goroutine sees a partly
+// updated view.
 func TestPicksWhileViewsChange(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "x0", "y0")

@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// A simulatedGroup is candidates whose shards move as their Assignment says.
+// A simulatedGroup is a set of candidates whose shards move according to their Assignment.
 type simulatedGroup struct {
 	shards     int
 	candidates []api.Candidate
@@ -30,7 +30,8 @@ func (f *simulatedGroup) move(s, to int) {
 	}
 }
 
-// fewestMoves returns how many shards must get a new holder for counts that differ by at most one.
+// fewestMoves returns the minimum number of shard moves that balances the candidates to within one
+// shard.
 func (f *simulatedGroup) fewestMoves() int {
 	var counts []int
 	for _, c := range f.candidates {
@@ -40,7 +41,7 @@ func (f *simulatedGroup) fewestMoves() int {
 	}
 	slices.Sort(counts)
 	moves := f.shards
-	for i, n := range counts { // the fullest get the remainder
+	for i, n := range counts { // the candidates with the most shards keep the remainder
 		moves -= min(n, (f.shards+i)/len(counts))
 	}
 	return moves
@@ -61,7 +62,7 @@ func TestAssignThousandShards(t *testing.T) {
 	}
 }
 
-// checkAssign lets hosts join, go and be drained at random, and checks each assignment.
+// checkAssign adds, removes and drains hosts at random, and checks each assignment.
 func checkAssign(t *testing.T, seed uint64, shards, hosts int) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	f := &simulatedGroup{shards: shards}

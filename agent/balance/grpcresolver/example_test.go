@@ -16,12 +16,12 @@ import (
 	"github.com/peerhq/peer/agent/balance/grpcresolver" // registers peer://
 )
 
-// A gRPC client of a service that runs wherever its agent says.
+// A gRPC client that discovers its servers through the agent.
 func Example() {
 	addr, stop := grpcServer()
 	defer stop()
 
-	// In a program beside an agent with its usual address: peer:///greeter.
+	// Use peer:///greeter if the local agent listens on its default address.
 	conn, err := grpc.NewClient("peer://"+addr+"/greeter",
 		grpc.WithDefaultServiceConfig(`{"loadBalancingConfig":[{"round_robin":{}}]}`),
 		grpc.WithContextDialer(grpcresolver.Dial),
@@ -41,7 +41,7 @@ func Example() {
 	// SERVING <nil>
 }
 
-// With a resolver of its own a client can have settings that a target cannot express.
+// Create your own resolver to use settings that a target string cannot express.
 func ExampleNew() {
 	addr, stop := grpcServer()
 	defer stop()
@@ -66,8 +66,7 @@ func ExampleNew() {
 	// SERVING <nil>
 }
 
-// grpcServer runs a gRPC server beside an agent, and returns where the agent
-// answers.
+// grpcServer starts a gRPC server and an agent, and returns the agent's HTTP address.
 func grpcServer() (agentAddr string, stop func()) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -35,11 +35,11 @@ type host struct {
 	cfg    agent.Config
 	agent  *agent.Agent
 	server *grpc.Server
-	at     string // of the server
+	at     string // the gRPC server's address
 }
 
-// newHost starts an agent, joined to seeds, and if serves a gRPC server that it
-// announces as web.
+// newHost starts an agent that joins seeds. If serves is true, it also starts a gRPC server and
+// registers it as web.
 func newHost(t testing.TB, name string, serves bool, seeds ...*host) *host {
 	t.Helper()
 	h := &host{t: t, cfg: agent.DefaultConfig()}
@@ -100,7 +100,7 @@ func (h *host) drain(draining bool) {
 	}
 }
 
-// dial returns a connection to web by the agent of h.
+// dial connects to target, resolving it through h's agent.
 func dial(t testing.TB, h *host, target string) *grpc.ClientConn {
 	t.Helper()
 	conn, err := grpc.NewClient(target,
@@ -126,7 +126,7 @@ func ask(ctx context.Context, conn *grpc.ClientConn, opts ...grpc.CallOption) (s
 	return from.Addr.String(), nil
 }
 
-// eventually waits; the deadline is only for what is broken.
+// eventually polls f until it succeeds, and fails the test after 30 seconds.
 func eventually(t testing.TB, what string, f func() error) {
 	t.Helper()
 	var err error
@@ -139,7 +139,7 @@ func eventually(t testing.TB, what string, f func() error) {
 	}
 }
 
-// answers waits until exactly these hosts answer, each as often as any other.
+// answers waits until RPCs are spread evenly over exactly these hosts.
 func answers(t testing.TB, conn *grpc.ClientConn, want ...*host) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("%d servers answer in turn", len(want)), func() error {
@@ -160,7 +160,7 @@ func answers(t testing.TB, conn *grpc.ClientConn, want ...*host) {
 	})
 }
 
-// Servers come and go under the stock balancer, all of them too, and come back.
+// gRPC's round-robin balancer follows servers as they leave and return, even after all have left.
 func TestServersComeAndGo(t *testing.T) {
 	a := newHost(t, "a", false)
 	b := newHost(t, "b", true, a)
@@ -173,14 +173,13 @@ func TestServersComeAndGo(t *testing.T) {
 	b.drain(false)
 	answers(t, conn, b, c)
 
-	// The server ends as a deploy ends it: it is drained first, and no RPC fails.
+	// The server is drained before it stops, as in a deployment.
 	c.drain(true)
 	answers(t, conn, b)
 	c.server.GracefulStop()
 	answers(t, conn, b)
 
-	// Nobody: a call that does not wait is told, and one that does is served when somebody is
-	// back.
+	// With no servers left, a normal call fails and a WaitForReady call waits for one to return.
 	b.drain(true)
 	eventually(t, "nobody answers", func() error {
 		if at, err := ask(t.Context(), conn); status.Code(err) != codes.Unavailable {
@@ -213,8 +212,7 @@ func TestServersComeAndGo(t *testing.T) {
 	answers(t, conn, b)
 }
 
-// While the agent restarts RPCs go on as before, and after it changes are seen
-// again.
+// RPCs keep working while the agent restarts, and updates resume afterwards.
 func TestAgentRestarts(t *testing.T) {
 	slow.Test(t)
 	a := newHost(t, "a", false)
@@ -232,7 +230,7 @@ func TestAgentRestarts(t *testing.T) {
 			if _, err := ask(t.Context(), conn); err != nil {
 				t.Fatalf("%s: %v", name, err)
 			}
-			time.Sleep(10 * time.Millisecond) // some of them while the watch tries
+			time.Sleep(10 * time.Millisecond) // spreads the RPCs over the Watch's reconnect attempts
 		}
 		a.startAgent()
 		for range 50 {
@@ -249,7 +247,8 @@ func TestAgentRestarts(t *testing.T) {
 	}
 }
 
-// Without an agent RPCs fail and say why, and wait for it if they may.
+// While the agent is down, RPCs fail with an explanation. A WaitForReady call succeeds once the
+// agent is back.
 func TestNoAgent(t *testing.T) {
 	b := newHost(t, "b", true)
 	a := newHost(t, "a", false, b)
@@ -264,7 +263,7 @@ func TestNoAgent(t *testing.T) {
 	}
 }
 
-// What a target may say.
+// Valid targets resolve to the matching servers, and invalid ones produce a helpful error.
 func TestTargets(t *testing.T) {
 	a := newHost(t, "a", true)
 	b := newHost(t, "b", true, a)

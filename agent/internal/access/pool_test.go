@@ -36,7 +36,7 @@ func TestOneUserLeavesRoomForOthers(t *testing.T) {
 	}
 }
 
-// An operator over TCP does not share places with the other clients over TCP.
+// An operator's slots do not count against the share of anonymous TCP clients.
 func TestOperatorsTakeNoShare(t *testing.T) {
 	p := NewPool(8)
 	for range 5 {

@@ -75,14 +75,14 @@ func formatService(s *catalog.Service) string {
 	return out.String()
 }
 
-// What is taken in step by step is what a catalog that begins now would show, and an
-// index moves exactly when what it stands for does.
+// An incrementally updated catalog matches one built from scratch, and a service's index changes
+// only when the service does.
 func TestDifferencesAddUp(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	w := newFakeCluster()
 	c := w.catalog()
 	old := c.State()
-	read := map[string]api.ServiceGroup{} // what a client has that asks for changes now and then
+	read := map[string]api.ServiceGroup{} // the state of a client that occasionally polls for changes
 	for step := range 2000 {
 		for range 1 + rng.IntN(3) {
 			id := cluster.Instance(1 + rng.IntN(12))
@@ -92,7 +92,7 @@ func TestDifferencesAddUp(t *testing.T) {
 				continue
 			}
 			m := cluster.Member{
-				Name: string(rune('a' + id%5)), Instance: id, // several starts have one name
+				Name: string(rune('a' + id%5)), Instance: id, // several agent instances share a name
 				Ephemeral: true, // no grace periods, which a new catalog cannot know
 				State:     []cluster.State{cluster.Alive, cluster.Alive, cluster.Suspect, cluster.Failed, cluster.Left}[rng.IntN(5)],
 			}
@@ -100,7 +100,7 @@ func TestDifferencesAddUp(t *testing.T) {
 				if rng.IntN(2) == 0 {
 					m.Services = append(m.Services, cluster.Service{Name: name, Health: []string{"", "critical"}[rng.IntN(2)]})
 				}
-				if rng.IntN(4) == 0 { // a second one, before the first in the order of ids
+				if rng.IntN(4) == 0 { // a second instance, whose ID sorts first
 					m.Services = append(m.Services, cluster.Service{Name: name, ID: "a-" + name, Port: uint16(rng.IntN(2))})
 				}
 			}
@@ -130,7 +130,7 @@ func TestDifferencesAddUp(t *testing.T) {
 	}
 }
 
-// reread returns the service called name, by applying the changes since before to before.
+// reread applies the service's latest changes to before, and checks the result against a full read.
 func reread(t *testing.T, c *catalog.Catalog, name string, before api.ServiceGroup) api.ServiceGroup {
 	t.Helper()
 	got, err := c.Service(name, before.Index)
@@ -151,8 +151,8 @@ func reread(t *testing.T, c *catalog.Catalog, name string, before api.ServiceGro
 	return got
 }
 
-// A change of services moves nobody in the rotation of the members, and whoever is
-// gone is not handed out by the next question.
+// Service health does not affect the rotation of members, and an ineligible instance is dropped by
+// the very next query.
 func TestTurnsFollow(t *testing.T) {
 	w := newFakeCluster()
 	web := []cluster.Service{{Name: "web"}}
@@ -192,8 +192,8 @@ func TestTurnsFollow(t *testing.T) {
 	}
 }
 
-// When most instances in this zone fail, the last one does not get every turn; and nobody is
-// nearer than oneself.
+// When most instances in the local zone fail, round robin does not send all traffic to the last
+// one. Nearest still prefers the local instance.
 func TestZoneThatFails(t *testing.T) {
 	w := newFakeCluster()
 	for i, zone := range []string{"x", "x", "x", "x", "y", "y"} {
@@ -228,7 +228,7 @@ func TestZoneThatFails(t *testing.T) {
 	}
 }
 
-// One service instance changes among members=N, each of which runs it.
+// BenchmarkChange updates one instance of a service that runs on every member.
 func BenchmarkChange(b *testing.B) {
 	for _, n := range []int{100, 1000, 10_000} {
 		b.Run(fmt.Sprintf("members=%d", n), func(b *testing.B) {
@@ -251,7 +251,7 @@ func BenchmarkChange(b *testing.B) {
 			index := w.index
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
-				index++ // each View is newer, and shows that one member anew
+				index++ // each new View marks that member as changed
 				v := *views[i%2]
 				v.Index = index
 				v.Members[n/2].Index = index
@@ -264,7 +264,8 @@ func BenchmarkChange(b *testing.B) {
 	}
 }
 
-// The turns of an excluded member fall on all others alike, as does its share.
+// An excluded member's picks are spread evenly over the others, and Explain reports matching
+// shares.
 func TestExcludedTurns(t *testing.T) {
 	w := newFakeCluster()
 	for i := range 4 {

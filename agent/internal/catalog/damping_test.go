@@ -59,8 +59,8 @@ func TestDampedIsLastResort(t *testing.T) {
 	}
 }
 
-// A client that follows the changes learns that a damped instance is needed, although only another
-// one has changed.
+// When the last live instance fails, the incremental update also marks the damped instance as
+// eligible.
 func TestDampedBecomesEligible(t *testing.T) {
 	w := newDampedCluster()
 	c := w.catalog()

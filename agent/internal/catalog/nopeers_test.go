@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// The reason why nobody can be handed out stays one line, also at a thousand members.
+// The error for an empty selection fits on one line, even with a thousand members.
 func TestNobody(t *testing.T) {
 	w := newFakeCluster()
 	var all []string
@@ -56,7 +56,7 @@ func TestNobody(t *testing.T) {
 	}
 }
 
-// Instances get back into rotation in different ways, and each answer names the right one.
+// Each reason for being out of rotation comes with the matching fix.
 func TestWaysBack(t *testing.T) {
 	for _, tt := range []struct {
 		member         cluster.Member

@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/agent"
 )
 
-// A definition of Consul's gives the same settings as its counterpart with peer's keys.
+// A Consul service definition yields the same settings as the equivalent peer definition.
 func TestConsulDefinitions(t *testing.T) {
 	for _, c := range []struct{ consul, peer, warning string }{
 		{
@@ -58,7 +58,7 @@ func TestConsulDefinitions(t *testing.T) {
 	}
 }
 
-// Each file has one mistake, and nothing is reported that only follows from it.
+// Each file has one error, and no follow-on errors are reported.
 func TestConsulDefinitionsThatAreRefused(t *testing.T) {
 	for text, want := range map[string]string{
 		"service: {name: a, port: 1, check: {args: [x], interval: 1s}}":  "services[0]: args is not supported: the agent runs no commands",
@@ -82,7 +82,8 @@ func TestConsulDefinitionsThatAreRefused(t *testing.T) {
 	}
 }
 
-// One key of Consul's changes the defaults of all checks of its service.
+// A single Consul key switches all of a service's checks to Consul's defaults, which produces a
+// warning.
 func TestWarningAboutConsulDefaults(t *testing.T) {
 	const tcp = "tcp: 'h:1', interval: 10s"
 	service := func(keys string) string { return "services: [{name: a, port: 1, " + keys + "}]" }
@@ -110,7 +111,7 @@ func TestWarningAboutConsulDefaults(t *testing.T) {
 	}
 }
 
-// The definition may be meant as Consul's, so the doctor tells of it and finds no fault.
+// Consul's defaults may be intended, so the doctor reports them as a note rather than a finding.
 func TestDoctorOnlyNotesConsulDefaults(t *testing.T) {
 	input{yaml: "bind: 127.0.0.1:0\nhttp: {addr: none}\nservices: [{name: a, port: 1, address: h, tags: ['${TAG}'], check: {tcp: 'h:1', interval: 10s}}]"}.load(t) // writes the file
 	d := agent.Diagnose(t.Context(), agent.Sources{File: "etc/peer.yaml"})

@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/config"
 )
 
-// input is what a person has typed. Its files are in etc, below the working directory.
+// input is the configuration that a user supplies. Its files are written to ./etc.
 type input struct {
 	yaml  string // etc/peer.yaml; empty: it is absent
 	files map[string]string

@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/agent"
 )
 
-// Whatever is wrong with a header, no error, warning or shown setting has its value.
+// A check's header values never appear in errors, warnings or printed settings.
 func TestCheckKeys(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "ca.pem")
 	for _, c := range []struct {

@@ -17,7 +17,8 @@ func TestAllowedHostsAreChecked(t *testing.T) {
 	}
 }
 
-// A binary without cgo cannot see the groups of LDAP by name.
+// Groups may be given by numeric ID, because a binary without cgo cannot look up LDAP groups by
+// name.
 func TestGroupsMayBeIDs(t *testing.T) {
 	check := func(group string) error {
 		return agent.Config{Name: "a", Access: agent.AccessConfig{OperatorGroup: group}}.Validate()

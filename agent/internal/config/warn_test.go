@@ -13,7 +13,7 @@ const web = "services:\n- name: web\n  port: 80\n  "
 
 func confD(name, text string) map[string]string { return map[string]string{"conf.d/" + name: text} }
 
-// What is suspicious has one warning, and stays in force as it was typed.
+// A suspicious value produces exactly one warning, and is still applied unchanged.
 func TestWarnings(t *testing.T) {
 	for _, c := range []struct {
 		in              input

@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// Each file means the same as its plain form.
+// Files that use advanced YAML syntax load the same settings as their plain equivalents.
 func TestOrdinaryYAML(t *testing.T) {
 	for _, c := range []struct{ yaml, plain string }{
 		{"%YAML 1.2\n---\nname: a\n...\n", "name: a"},
@@ -25,7 +25,7 @@ func TestOrdinaryYAML(t *testing.T) {
 			"services:\n- check: &id001\n    tcp: h:1\n  name: a\n- check: *id001\n  name: b\n",
 			"services: [{name: a, check: {tcp: 'h:1'}}, {name: b, check: {tcp: 'h:1'}}]",
 		},
-		{ // a key of its own replaces a merged one whole, wherever it stands
+		{ // an explicit key fully replaces a merged one, regardless of order
 			"services:\n- &web\n  name: a\n  port: 80\n  tags: [x]\n- tags: [y]\n  <<: *web\n  name: b\n",
 			"services: [{name: a, port: 80, tags: [x]}, {name: b, port: 80, tags: [y]}]",
 		},
@@ -103,7 +103,8 @@ func TestTooManyTokens(t *testing.T) {
 	}
 }
 
-// A pipe is read up to the limit only, and its rest is not taken for the settings later.
+// An oversized pipe is rejected, and a second load does not treat its unread remainder as the
+// configuration.
 func TestPipeAboveTheLimit(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("needs /dev/fd")

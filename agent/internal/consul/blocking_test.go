@@ -16,7 +16,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// The index of an answer moves with the data that the answer is selected from.
+// A response's index increases only when the underlying data changes.
 func TestIndexMovesWithTheData(t *testing.T) {
 	f := newFakeSource()
 	sick := func(i *consul.Instance) { i.Health = "critical" }
@@ -64,20 +64,20 @@ func TestBlocking(t *testing.T) {
 			began := time.Now()
 			return get(t, h, p), time.Since(began)
 		}
-		// Nothing changes: for as long as was asked for, and a little longer.
+		// With no change, the read blocks for the requested time plus jitter.
 		for wait, want := range map[string]time.Duration{"": 5 * time.Minute, "&wait=10s": 10 * time.Second, "&wait=300000ms": 5 * time.Minute, "&wait=1h": 10 * time.Minute, "&wait=0s": 5 * time.Minute} {
 			r, d := took(first.withIndex(path) + wait)
 			if r.index != first.index || r.body != first.body || d < want || d > want+want/16+time.Second {
 				t.Errorf("%q: index %d, was %d, after %v", wait, r.index, first.index, d)
 			}
 		}
-		// A lower index, and none.
+		// An older or zero index returns immediately.
 		for _, i := range []uint64{1, first.index - 1, 0} {
 			if r, d := took(fmt.Sprintf("%s&index=%d&wait=1m", path, i)); d != 0 || r.index != first.index {
 				t.Errorf("index %d: %d after %v", i, r.index, d)
 			}
 		}
-		// The index of another agent that is ahead: neither at once nor after the whole wait.
+		// A higher index, as from another agent, blocks for one second or until a change.
 		ahead := fmt.Sprintf("%s&index=%d&wait=1m", path, first.index+1000)
 		if r, d := took(ahead); d != time.Second || r.index != first.index {
 			t.Errorf("an index that is ahead: %d after %v", r.index, d)
@@ -98,7 +98,7 @@ func TestBlocking(t *testing.T) {
 		if second.index <= first.index || d != 2*time.Second {
 			t.Errorf("a change: index %d, was %d, after %v", second.index, first.index, d)
 		}
-		// One that nobody runs can be waited for.
+		// A client can wait for a service that does not exist yet.
 		none := get(t, h, "health/service/cache?x")
 		go func() {
 			time.Sleep(time.Second)
@@ -109,7 +109,7 @@ func TestBlocking(t *testing.T) {
 		if r, d := took(none.withIndex("health/service/cache?x")); r.index <= none.index || d != 2*time.Second || none.body != "[]\n" {
 			t.Errorf("cache: index %d, was %d, after %v", r.index, none.index, d)
 		}
-		// A server that stops, a client that goes.
+		// The read returns when its context ends, as on shutdown or disconnect.
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		began := time.Now()
@@ -119,8 +119,8 @@ func TestBlocking(t *testing.T) {
 	})
 }
 
-// Those who wait for one answer have it made once, and one of them too many is answered
-// soon as if nothing had changed.
+// Readers of the same query share one response. A reader over the limit gets the unchanged result
+// after a second.
 func TestManyWaitForOneAnswer(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newFakeSource()
@@ -143,7 +143,7 @@ func TestManyWaitForOneAnswer(t *testing.T) {
 			t.Errorf("one too many: %d %s after %v", r.status, r.body, time.Since(began))
 		}
 		f.reads = 0
-		f.set("db", f.instanceOn(0, nil)) // does not matter here
+		f.set("db", f.instanceOn(0, nil)) // an unrelated change
 		synctest.Wait()
 		f.set("web", f.instanceOn(0, nil), f.instanceOn(1, nil))
 		wg.Wait()
@@ -153,9 +153,8 @@ func TestManyWaitForOneAnswer(t *testing.T) {
 	})
 }
 
-// Whoever follows an answer by its index ends with the last one, however the
-// changes fall between its reads. It may be told the same twice, when something
-// came and went in between.
+// A client that follows the index always ends up with the latest result, however changes interleave
+// with its reads. It may see the same result twice if a change was reverted.
 func TestFollowersMissNothing(t *testing.T) {
 	random := testenv.NewRand(0)
 	testenv.Bubble(t, func(t *testing.T) {
@@ -205,7 +204,7 @@ func TestFollowersMissNothing(t *testing.T) {
 	})
 }
 
-// slowClient is a client during whose answer something happens.
+// slowClient calls meanwhile while its response is being written.
 type slowClient struct {
 	http.ResponseWriter
 	meanwhile func()
@@ -216,7 +215,7 @@ func (w slowClient) Write(b []byte) (int, error) {
 	return w.ResponseWriter.Write(b)
 }
 
-// A request that comes after a change shows it, also while another client is being answered.
+// A new request sees the latest change, even while an older response is still being written.
 func TestUnblockingAnswersAreFresh(t *testing.T) {
 	f := newFakeSource()
 	f.set("web", f.instanceOn(0, func(i *consul.Instance) { i.Health = "passing" }))

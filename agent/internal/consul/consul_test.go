@@ -103,8 +103,8 @@ func TestShapes(t *testing.T) {
 	}
 }
 
-// Traefik drops all its routes when one listed name is not answered. Clients do not escape
-// slashes and dots.
+// Every listed service name must be readable, or Traefik drops all its routes. Clients do not
+// escape slashes or dots.
 func TestEveryNameIsAnswered(t *testing.T) {
 	for _, name := range []string{"shop/db", "/", "/a", "a/", "a//b", ".", "..", "a/../..", "50%?#"} {
 		f := newFakeSource()
@@ -118,7 +118,7 @@ func TestEveryNameIsAnswered(t *testing.T) {
 	}
 }
 
-// Services that are well, by what Consul calls so.
+// As in Consul, ?passing omits instances with a warning or on an unhealthy node.
 func TestPassing(t *testing.T) {
 	f := newFakeSource()
 	f.set("web",
@@ -143,7 +143,7 @@ func TestNear(t *testing.T) {
 		"health/service/web":              "b c a",
 		"health/service/web?near=_agent":  "a c b",
 		"health/service/web?near=a":       "a c b",
-		"health/service/web?near=b":       "b c a", // how far others are from b nobody knows
+		"health/service/web?near=b":       "b c a", // distances from b are unknown
 		"catalog/service/web?near=_agent": "a c b",
 		"catalog/nodes":                   "a b c",
 		"catalog/nodes?near=_agent":       "a c b",
@@ -161,7 +161,7 @@ func TestNear(t *testing.T) {
 	}
 }
 
-// An agent that has not joined does not pass its own services off as all there are.
+// Before it has joined, an agent returns an error rather than an incomplete list of services.
 func TestNotReady(t *testing.T) {
 	f := newFakeSource()
 	f.set("web", f.instanceOn(0, nil))
@@ -221,7 +221,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// ?filter= is about the fields of the answer, as in Consul.
+// As in Consul, ?filter= applies to the fields of the response.
 func TestFilter(t *testing.T) {
 	f := newFakeSource()
 	f.set("web",
@@ -267,8 +267,8 @@ func TestFilter(t *testing.T) {
 	}
 }
 
-// Of two nodes with one name, the name stands for the one in rotation. The routes of the
-// agent show its own services.
+// If two nodes share a name, lookups return the one in rotation. The agent routes still show the
+// local services.
 func TestNodesOfOneName(t *testing.T) {
 	f := newFakeSource()
 	f.nodes[0].UnhealthyReason = "another live peer has its name"

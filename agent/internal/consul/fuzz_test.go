@@ -21,8 +21,8 @@ import (
 	"github.com/peerhq/peer/testcluster/seeds"
 )
 
-// Whatever is asked for, the answer is JSON with an index, or a line of text that
-// says what is wrong with it. Neither costs much.
+// Any read returns either JSON with an index or a one-line error, and allocates a bounded amount of
+// memory.
 func FuzzRead(f *testing.F) {
 	for _, s := range []string{
 		"catalog/services", "health/service/web?passing&tag=v1&near=_agent&index=7&wait=10s", "catalog/service/web?node-meta=a:b&dc=peer",
@@ -106,7 +106,7 @@ func checkRead(t *testing.T, h http.Handler, s string) {
 		t.Errorf("%q: allocates %d MB", s, n>>20)
 	}
 	if dc := u.Query().Get("dc"); w.Code == http.StatusInternalServerError && (dc == "" || dc == "peer") {
-		t.Errorf("%q: 500 %s", s, w.Body) // Consul's status for another datacenter, and for nothing else
+		t.Errorf("%q: 500 %s", s, w.Body) // Consul uses 500 only for an unknown datacenter
 	}
 	if strings.HasPrefix(path.Clean(u.Path), "/v1/agent/health/") || strings.HasPrefix(u.Path, "/v1/agent/health/") {
 		return // the status code is the health
@@ -132,8 +132,7 @@ func checkRead(t *testing.T, h http.Handler, s string) {
 	}
 }
 
-// What a read of one service costs, and what each of many who wait for one of
-// them pays when it changes.
+// BenchmarkHealthService measures a read of one service with various numbers of instances.
 func BenchmarkHealthService(b *testing.B) {
 	for _, n := range []int{3, 100, 1000} {
 		b.Run(fmt.Sprintf("instances=%d", n), func(b *testing.B) {

@@ -60,7 +60,7 @@ func (h hookedSource) Nodes() ([]consul.Node, uint64) {
 	return h.fakeSource.Nodes()
 }
 
-// The last client of an answer leaves while that answer is built.
+// The last reader times out while its response is being built. That must not block other reads.
 func TestSlowAnswerStallsNoOther(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newFakeSource()
@@ -77,7 +77,7 @@ func TestSlowAnswerStallsNoOther(t *testing.T) {
 		synctest.Wait()
 		slow = true
 		f.set("web", f.instanceOn(0, nil))
-		wg.Wait() // hangs if the client waits for a mutex: then virtual time stands still
+		wg.Wait() // hangs if the reader blocks on a mutex, which stops virtual time
 		get(t, h, "catalog/services")
 		if d := time.Since(began); d > 2*time.Second {
 			t.Errorf("another read was answered after %v", d)
@@ -86,7 +86,7 @@ func TestSlowAnswerStallsNoOther(t *testing.T) {
 	})
 }
 
-// A cluster may change faster than an answer is built.
+// A response is built only once, even if the cluster changes while it is being built.
 func TestAnswerIsBuiltOnce(t *testing.T) {
 	f := newFakeSource()
 	reads := 0

@@ -66,7 +66,7 @@ func TestChecksHaveConsulsDefaults(t *testing.T) {
 	}
 }
 
-// refusedRegistrations are the ends of registrations that are refused, with a part of the answer.
+// refusedRegistrations maps fragments of invalid registrations to the expected error text.
 var refusedRegistrations = map[string]string{
 	`"Checks":[{"TTL":"1h"},{"ScriptArgs":["true"],"Interval":"1s"}]`: "ScriptArgs is not supported: the agent runs no commands; use",
 	`"check":{"script":"true","interval":"1s"}`:                       "runs no commands",
@@ -94,7 +94,7 @@ func TestRefusedRegistrationChangesNothing(t *testing.T) {
 	}
 }
 
-// The check at the end would be refused for another reason, if it were read.
+// The number of checks is validated first, so an invalid check beyond the limit is never parsed.
 func TestTooManyChecksAreRefusedUnread(t *testing.T) {
 	for n, want := range map[int]string{16: "runs no commands", 17: "18 checks, but the limit is 16"} {
 		body := `{"Name":"web","Port":80,"Checks":[` + strings.Repeat(`{"TTL":"1h"},`, n) + `{"Script":"true"}]}`
@@ -104,7 +104,7 @@ func TestTooManyChecksAreRefusedUnread(t *testing.T) {
 	}
 }
 
-// v0.3.0 accepts any TaggedAddresses, so invalid ones must not cost the registration.
+// Invalid TaggedAddresses are ignored rather than rejected, because v0.3.0 accepted them.
 func TestInvalidTaggedAddressesAreIgnored(t *testing.T) {
 	for _, tagged := range []string{`{"wan":"a"}`, `{"wan":{"Port":65536}}`, `{"":{"Port":1}}`, `{"wan":{"Address":"a\nb"}}`} {
 		h := newTestHost(t)
@@ -152,7 +152,7 @@ func TestWriteFromAnotherHost(t *testing.T) {
 	}
 }
 
-// What is not in force as it was sent is logged, once.
+// Fields that the agent changes or ignores are logged once.
 func TestChangedRegistrationIsLogged(t *testing.T) {
 	h := newTestHost(t)
 	for range 2 {
@@ -164,7 +164,7 @@ func TestChangedRegistrationIsLogged(t *testing.T) {
 	}
 }
 
-// Whatever the body is, it is registered whole, or refused in one line.
+// Any body is either registered in full or rejected with a one-line error.
 func FuzzRegister(f *testing.F) {
 	f.Add(`{"Name":"web","Port":80,"Tags":[""],"Checks":[{"CheckID":"a","TTL":"1h"},{"HTTP":"http://u@a","Interval":1}]}`)
 	for rest := range refusedRegistrations {

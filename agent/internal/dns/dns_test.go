@@ -172,7 +172,7 @@ func formatMsg(m *mdns.Msg) string {
 	return out.String()
 }
 
-// exchange asks at addr, and waits longer than a slow machine takes.
+// exchange sends a query to addr, with a generous timeout for slow machines.
 func exchange(m *mdns.Msg, network, addr string) (*mdns.Msg, error) {
 	c := mdns.Client{Net: network, Timeout: 20 * time.Second}
 	m, _, err := c.Exchange(m, addr)
@@ -308,7 +308,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// Two answers in a row begin with another host.
+// Consecutive responses start with different hosts.
 func TestRotation(t *testing.T) {
 	addr := serve(t)
 	first := map[string]int{}
@@ -324,8 +324,8 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// Two answers begin differently: whole ones that have no room for addresses, and cut ones of two
-// hosts, although each client is 127.0.0.1.
+// Large responses still spread the load. Complete responses rotate even without additional records,
+// and truncated ones differ between agents even for the same client address.
 func TestLargeAnswersSpread(t *testing.T) {
 	a := serve(t)
 	for name, other := range map[string]string{"ten": a, "large": serveSource(t, &fakeSource{self: "b"})} {
@@ -343,8 +343,8 @@ func TestLargeAnswersSpread(t *testing.T) {
 	}
 }
 
-// What does not fit is cut, says so, and names the same ones each time, in whatever
-// order the source has them. Over TCP 1,000 instances are whole.
+// An oversized response is marked as truncated, and always has the same records regardless of
+// source order. Over TCP, 1,000 instances fit.
 func TestTruncation(t *testing.T) {
 	addr := serve(t)
 	for _, c := range []struct {
@@ -399,7 +399,8 @@ func TestTruncation(t *testing.T) {
 	}
 }
 
-// The limit keeps an answer whole and rotating, behind an alias too. SRV records have none.
+// With a record limit, responses rotate and are not truncated, even through an alias. The limit
+// does not apply to SRV records.
 func TestLimit(t *testing.T) {
 	s := dns.Unserved(new(fakeSource))
 	s.Configure("", 3)
@@ -424,8 +425,8 @@ func TestTruncationKeepsTheAlias(t *testing.T) {
 	}
 }
 
-// Whatever share of the answers a client uses, each instance is first about equally often; with
-// all of them, exactly. Instances of another address family take no share.
+// Each instance comes first equally often, and roughly so if a client uses only every nth response.
+// Instances of another address family do not skew the result.
 func TestRounds(t *testing.T) {
 	for _, c := range []struct{ v4, v6, stride int }{{12, 0, 1}, {12, 0, 4}, {2, 0, 2}, {6, 0, 3}, {3, 9, 1}} {
 		var all []dns.Target
@@ -482,7 +483,7 @@ func TestOddQueries(t *testing.T) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
-	// Garbage is survived.
+	// The server survives malformed packets.
 	c, err := net.Dial("udp", addr)
 	if err != nil {
 		t.Fatal(err)
@@ -498,7 +499,7 @@ func TestOddQueries(t *testing.T) {
 	}
 }
 
-// smallBufferListener has small send buffers, only so that the test is quick and the same everywhere.
+// smallBufferListener shrinks the send buffers, so that they fill quickly on every system.
 type smallBufferListener struct{ net.Listener }
 
 func (l smallBufferListener) Accept() (net.Conn, error) {

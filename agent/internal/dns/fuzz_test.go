@@ -68,8 +68,8 @@ func TestOneNameSpoilsNoAnswer(t *testing.T) {
 	}
 }
 
-// Whatever is asked, and whatever name and address a member announces, the client gets an
-// answer to its question, and over UDP in a packet that no path breaks up.
+// Any query gets a valid response, whatever name and address a member announces. UDP responses are
+// small enough to avoid fragmentation.
 func FuzzAnswer(f *testing.F) {
 	for _, name := range []string{"web.service.peer.", "canary.web.service.peer.", "_web._tcp.service.peer.", "a.node.peer.", "PEER.", "store.service.peer.", "_tcp.peer.", "large.service.peer.", "odd.service.peer.", "down.service.peer.", "0a000001.addr.peer.", "1.0.0.10.in-addr.arpa.", `\000.node.peer.`} {
 		for _, qtype := range []uint16{mdns.TypeA, mdns.TypeANY} {

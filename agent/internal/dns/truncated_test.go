@@ -10,7 +10,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/dns"
 )
 
-// The fake counts in turn how often the instances of a large service are listed.
+// A truncated response is cached until the source changes. source.turn counts how often it is
+// built.
 func TestTruncatedAnswersAreBuiltOnce(t *testing.T) {
 	for _, qtype := range []uint16{mdns.TypeA, mdns.TypeSRV} {
 		synctest.Test(t, func(t *testing.T) {
@@ -36,7 +37,7 @@ func TestTruncatedAnswersAreBuiltOnce(t *testing.T) {
 	}
 }
 
-// With a limit the addresses rotate, also if they do not fit.
+// With a record limit, addresses rotate even in a truncated response.
 func TestLimitedAnswersAreNotReused(t *testing.T) {
 	s := dns.Unserved(new(fakeSource))
 	s.Configure("", 40)

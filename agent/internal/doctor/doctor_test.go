@@ -11,8 +11,8 @@ import (
 	"github.com/peerhq/peer/testcluster/seeds"
 )
 
-// FuzzReports gives a diagnosis any report of another member. It says nothing about other
-// members, and spoils no diagnosis.
+// FuzzReports feeds the doctor arbitrary reports from one member. The diagnosis must stay
+// encodable, and its findings must concern only that member.
 func FuzzReports(f *testing.F) {
 	c, err := cluster.Start(cluster.Config{Name: "a", Bind: "127.0.0.1:0"})
 	if err != nil {
@@ -23,9 +23,9 @@ func FuzzReports(f *testing.F) {
 	f.Cleanup(dr.Stop)
 	status, _ := json.Marshal(api.Status{Schema: api.SchemaStatus})
 	f.Add(status, "2000-01-01T00:00:00.5Z")
-	f.Add([]byte(`null`), "2000-01-01T00:00:00+24:00") // Go reads this time, and cannot write it
+	f.Add([]byte(`null`), "2000-01-01T00:00:00+24:00") // Go can parse this time but cannot marshal it
 	f.Add([]byte(`{"schema":1}`), "dev")
-	// Random bytes are rarely a report, so text goes into well-formed ones.
+	// Random bytes rarely form a valid report, so also embed text in well-formed reports.
 	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, body []byte, text string) {
 		quoted, _ := json.Marshal(text)
@@ -55,7 +55,7 @@ func FuzzReports(f *testing.F) {
 	})
 }
 
-// The errors of package cluster have the methods that this package asks for.
+// Real join errors from package cluster implement the interfaces that this package expects.
 func TestJoinErrors(t *testing.T) {
 	start := func(label string) *cluster.Cluster {
 		c, err := cluster.Start(cluster.Config{Name: label, Label: label, Bind: "127.0.0.1:0"})

@@ -101,7 +101,7 @@ func TestHandOverOnOneHost(t *testing.T) {
 	}
 }
 
-// The limits that the manual states.
+// The shard limits stated in the manual fit in a gossip record.
 func TestRoom(t *testing.T) {
 	for _, tt := range []struct {
 		shards  int

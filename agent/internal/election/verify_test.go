@@ -35,7 +35,7 @@ func heldBy(node string, pid int, via api.Via) api.Lock {
 	return api.Lock{Fence: 7, Holder: &api.LockHolder{Node: node, PID: pid, Via: via}}
 }
 
-// Anybody can read a fence, so a claim that has the right one may still be false.
+// Any client can read a fence, so a matching fence is not enough to verify a claim.
 func TestClaimsToHoldsOfOtherNames(t *testing.T) {
 	own := heldBy("self", 42, api.ViaRedis)
 	for name, tt := range map[string]struct {

@@ -19,7 +19,7 @@ const (
 
 var now = time.Date(2026, 3, 2, 12, 0, 0, 0, time.UTC)
 
-// exited returns a run on node from one time before now to another.
+// exited returns a finished run on node. from and to say how long ago it started and ended.
 func exited(node string, from, to time.Duration, code int) lockclient.Run {
 	return lockclient.Run{Name: "x", Node: node, Started: now.Add(-from), Ended: now.Add(-to), Outcome: lockclient.RunExited, ExitCode: code}
 }
@@ -41,7 +41,7 @@ func because(reason string, r lockclient.Run) lockclient.Run {
 	return r
 }
 
-// startedAgo returns successful runs of a minute.
+// startedAgo returns successful one-minute runs that started at the given ages.
 func startedAgo(ages ...time.Duration) (runs []lockclient.Run) {
 	for _, age := range ages {
 		runs = append(runs, exited("a", age, age-time.Minute, 0))

@@ -39,8 +39,8 @@ func TestWhereAReaderBegins(t *testing.T) {
 		{"2", "3 4 5 6"},
 		{"1", "!2 3 4 5 6"},
 		{"now.0", "!2 3 4 5 6"},
-		{"7", "!2 3 4 5 6"},        // ahead
-		{"before.5", "!2 3 4 5 6"}, // an id from another start, whose number exists here
+		{"7", "!2 3 4 5 6"},        // ahead of the feed
+		{"before.5", "!2 3 4 5 6"}, // a valid sequence number from an earlier run of the agent
 	} {
 		id, err := api.ParseEventID(tt.since)
 		if err != nil {
@@ -112,8 +112,8 @@ func TestReadersDoNotRaceTheWriter(t *testing.T) {
 	wg.Wait()
 }
 
-// A flood of one class leaves the other classes alone. A reader that keeps up gets every event, and
-// one that does not is told about each gap, wherever it resumes.
+// A flood of one event class does not evict other classes. A reader that keeps up gets every event,
+// and a slow reader gets a reset for each gap.
 func TestFloodKeepsOtherEvents(t *testing.T) {
 	for _, flood := range []api.EventType{api.EventLockAcquired, api.EventLockReleased, api.EventLockLost, api.EventUpdated} {
 		f := feed.New("now", 4, time.Now)

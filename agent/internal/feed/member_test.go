@@ -56,7 +56,7 @@ func TestWhatChanged(t *testing.T) {
 	}
 }
 
-// A member that this agent only remembered has no state but unseen.
+// When a remembered member is forgotten, its event has the state "unseen".
 func TestForgottenWasUnseen(t *testing.T) {
 	e := feed.FromClusterEvent(cluster.Event{Type: cluster.Forgot, Member: cluster.Member{Name: "b"}})
 	if e.Member.State != "unseen" || e.Text != "b was forgotten" {

@@ -54,7 +54,8 @@ func (u osUser) dial(path string) (net.Conn, error) {
 	return o.conn, o.err
 }
 
-// Every route, through both doors, by whom: from the table of routes itself.
+// Every route in the route table enforces its access level for each kind of caller, over TCP and
+// the socket.
 func TestAccess(t *testing.T) {
 	if os.Geteuid() != 0 {
 		testenv.Unavailable(t, "root", "other users cannot be played")
@@ -63,11 +64,11 @@ func TestAccess(t *testing.T) {
 	group := func(id int) *int { return &id }
 	tests := []struct {
 		name   string
-		token  string // the agent's
+		token  string // the token that the agent requires
 		access access.Policy
 		by     *osUser // nil: over TCP
-		shows  string  // a token
-		may    string  // the highest level; "" for the probes alone
+		shows  string  // the token that the client sends
+		may    string  // the highest level allowed
 		code   int     // status code of a rejected request
 	}{
 		{"tcp", "", access.Policy{}, nil, "", "use", 403},
@@ -119,7 +120,7 @@ func TestAccess(t *testing.T) {
 			defer client.CloseIdleConnections()
 			for pattern, level := range httpapi.RouteLevels() {
 				method, target, _ := strings.Cut(pattern, " ")
-				// No route knows this parameter, so none does anything.
+				// Every route rejects this parameter, so the request has no side effects.
 				req, _ := http.NewRequest(method, "http://localhost"+variable.ReplaceAllString(target, "x")+"?nonsense=1", nil)
 				req.Header.Set("Content-Type", "application/json")
 				if tt.shows != "" {
@@ -151,7 +152,8 @@ func TestAccess(t *testing.T) {
 	}
 }
 
-// The level of a route is the least: force wants more. The answer names the socket.
+// force=true requires an operator, even though the route itself does not. The response includes the
+// socket path.
 func TestForceNeedsAnOperator(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -176,7 +178,8 @@ func TestForceNeedsAnOperator(t *testing.T) {
 	}
 }
 
-// There is a user called nobody.
+// A caller is shown by user name, or by ID if it has no name. This assumes that the user nobody
+// exists.
 func TestCallerIsNamedAsAUser(t *testing.T) {
 	for uid, want := range map[int]string{0: "user root", 65534: "user nobody", 61001: "user 61001"} {
 		if got := (access.Caller{HasUID: true, UID: uid}).String(); got != want {

@@ -29,7 +29,7 @@ func TestClientAndServerAgree(t *testing.T) {
 			return api.Next{Policy: q.Policy, Peers: []api.NextPeer{{Name: q.Key}}}, nil
 		}
 		a.join = func(context.Context, []string) api.JoinResult {
-			time.Sleep(15 * time.Second) // slower than other requests may be
+			time.Sleep(15 * time.Second) // longer than the normal request timeout
 			return api.JoinResult{Errors: []api.JoinError{{Addr: "x:1", Error: "refused"}}}
 		}
 		e := startServer(t, a, func(c *httpserver.Config) { c.Policy.Token = []byte("a token of the agent") })
@@ -76,7 +76,7 @@ func TestClientAndServerAgree(t *testing.T) {
 		for range 3 {
 			a.emit("updated", "x")
 		}
-		time.AfterFunc(5*time.Minute, func() { a.emit("left", "y") }) // longer than the client bears silence
+		time.AfterFunc(5*time.Minute, func() { a.emit("left", "y") }) // longer than the client's idle timeout
 		var seqs []uint64
 		for ev, err := range c.Events(ctx, api.EventID{Seq: 1}) {
 			if err != nil {

@@ -61,7 +61,7 @@ func TestHugeHeaderIsRefused(t *testing.T) {
 		e := startServer(t, newFakeAgent())
 		for size, want := range map[int]string{15 << 10: "200", 17 << 10: "431"} {
 			c, r := e.dialRaw("GET /livez HTTP/1.1\r\nHost: localhost\r\n")
-			go io.WriteString(c, "X: "+strings.Repeat("x", size)+"\r\n\r\n") // a refused one is not read to its end
+			go io.WriteString(c, "X: "+strings.Repeat("x", size)+"\r\n\r\n") // the server stops reading an oversized header
 			line, err := r.ReadString('\n')
 			if err != nil || !strings.Contains(line, want) {
 				t.Errorf("a header of %d bytes: %q %v, want %s", size, line, err, want)
@@ -101,7 +101,7 @@ func TestBlockingRead(t *testing.T) {
 		if got, d := timed("/v1/members?index=3&wait=1m"); d != 4*time.Second || got.header.Get("X-Peer-Index") != "4" {
 			t.Errorf("a change: index %s after %v, want 4 after 4s", got.header.Get("X-Peer-Index"), d)
 		}
-		// The four that were answered at once.
+		// The histogram counts only the four reads that did not block.
 		if m := e.get("/metrics").body; !strings.Contains(m, `peer_http_request_seconds_count{route="GET /v1/members"} 4`+"\n") {
 			t.Errorf("the histogram of answers has reads that waited: %s", grep(m, "request_seconds_count"))
 		}
@@ -131,7 +131,7 @@ func TestWaitingClientsStarveNobody(t *testing.T) {
 				io.Copy(io.Discard, resp.Body) // ends with ctx
 			})
 		}
-		for range 512 { // more than there are connections, and 12 more than may wait
+		for range 512 { // exceeds the connection limit, and the waiter limit by 12
 			wg.Go(func() {
 				if r := e.get("/v1/members?index=3&wait=1m"); r.code != 200 || r.header.Get("X-Peer-Index") != "3" {
 					t.Errorf("blocking read: %d index %s", r.code, r.header.Get("X-Peer-Index"))
@@ -160,7 +160,7 @@ func TestWaitingClientsStarveNobody(t *testing.T) {
 		if count[60] != 500 || count[1] != 12 {
 			t.Errorf("seconds that reads waited: %v, want 60 for 500 of them and 1 for 12", count)
 		}
-		// What was taken is given back.
+		// The stream slots are free again.
 		got := e.do(e.http, "HEAD", "/v1/events", "")
 		if got.code != 200 {
 			t.Errorf("a stream afterwards: %d", got.code)
@@ -168,7 +168,7 @@ func TestWaitingClientsStarveNobody(t *testing.T) {
 	})
 }
 
-// Those who wait for one change have its answer made once.
+// Readers that wait for the same change share one response.
 func TestReadersShareAnAnswer(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
@@ -201,8 +201,7 @@ func TestReadersShareAnAnswer(t *testing.T) {
 	})
 }
 
-// Clients that stall, a thousand of them, delay no probe by a second, whatever the agent
-// waits for.
+// A thousand stalled clients do not delay a probe by more than a second, wherever they stall.
 func TestStalledClientsStarveNobody(t *testing.T) {
 	const head = " HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
 	for name, says := range map[string]string{
@@ -227,7 +226,7 @@ func TestStalledClientsStarveNobody(t *testing.T) {
 					if !strings.HasSuffix(name, "nobody reads") {
 						go io.Copy(io.Discard, c)
 					}
-					go io.WriteString(c, says) // an evicted one does not take it
+					go io.WriteString(c, says) // the write blocks or fails if the connection is evicted
 					if i%100 != 0 {
 						continue
 					}
@@ -322,7 +321,7 @@ func TestBusyConnectionsStarveNobody(t *testing.T) {
 	})
 }
 
-// One that has just sent the first part of a request is not idle.
+// A connection that has just sent its headers is not evicted as idle.
 func TestABodyMayFollowItsHeader(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		e := startServer(t, newFakeAgent(), withConnPool(0))

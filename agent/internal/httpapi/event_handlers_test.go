@@ -44,7 +44,7 @@ func TestRequestsOfHandlers(t *testing.T) {
 	}
 }
 
-// A client that may only read is no handler, and still gets the events.
+// A read-only client is not registered as a handler, but still receives events.
 func TestHandlerThatMayOnlyRead(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -53,7 +53,7 @@ func TestHandlerThatMayOnlyRead(t *testing.T) {
 	a := newFakeAgent()
 	a.emit(api.EventUser, "deploy")
 	p := toAgent(a)
-	p.Answers = nil // it must not be asked
+	p.Answers = nil // panics if used
 	s, err := httpapi.Start(httpserver.Config{TCP: l, Policy: httpserver.Policy{Access: access.Policy{UserGroup: new(4343)}}}, p)
 	if err != nil {
 		t.Fatal(err)

@@ -86,7 +86,7 @@ func (a *fakeAgent) emit(typ api.EventType, text string) {
 	})
 }
 
-// Status hides the one of its feed.
+// Status shadows the embedded feed's Status method.
 func (a *fakeAgent) Status(context.Context) api.Status {
 	a.mu.Lock()
 	defer a.mu.Unlock()

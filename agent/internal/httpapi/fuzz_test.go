@@ -34,8 +34,8 @@ const (
 	mayOperate
 )
 
-// FuzzRequest sends any request, from callers who do not have the token. The agent does not
-// panic, says what is wrong, and does nothing that the caller has no right to.
+// FuzzRequest sends arbitrary requests without the token. The agent must not panic, must explain
+// each error, and must not exceed the caller's permissions.
 func FuzzRequest(f *testing.F) {
 	token := []byte(rand.Text())
 	group := new(4343)
@@ -106,7 +106,7 @@ func isFromForeignPage(r *http.Request, reads bool) bool {
 	} else if !reads && r.Header.Get("Sec-Fetch-Site") == "cross-site" {
 		return true
 	}
-	// A browser asks before a DELETE, and the agent never agrees.
+	// A browser sends a CORS preflight before a DELETE, and the agent never approves it.
 	return !reads && r.Method != http.MethodDelete && !strings.Contains(strings.ToLower(r.Header.Get("Content-Type")), "application/json")
 }
 

@@ -156,7 +156,7 @@ func TestLetsIn(t *testing.T) {
 	if got := e.get("/", "Sec-Fetch-Site: cross-site", "Sec-Fetch-Mode: navigate", "Sec-Fetch-Dest: document"); got.code != http.StatusOK {
 		t.Errorf("a link from elsewhere: %d", got.code)
 	}
-	// A user that may open the socket may do everything, under any name.
+	// Requests on the socket may use any Host header.
 	if got := e.do(e.local, "POST", "/v1/leave", "", "Host: x"); got.code != http.StatusAccepted {
 		t.Errorf("socket: %d %s", got.code, got.body)
 	}

@@ -57,7 +57,7 @@ func TestLockRequests(t *testing.T) {
 	for _, c := range []struct {
 		request, body, header string
 		code                  int
-		want                  string // what the agent was asked, or what the problem says
+		want                  string // the expected call to the agent, or the expected error text
 	}{
 		{"POST /v1/locks/demo", `{"ttl_ms":500,"wait_ms":0,"command":"c","pid":3}`, jsonType, 200, "acquire demo ttl 500 wait 0 c 3"},
 		{"POST /v1/locks/demo", ``, jsonType, 200, "acquire demo ttl - wait - Go-http-client 0"},
@@ -126,7 +126,7 @@ func TestLockRequests(t *testing.T) {
 	}
 }
 
-// A wait outlasts the time that its body had, and the usual time of an answer.
+// A lock wait may outlast the server's read and write timeouts.
 func TestAWaitForALockIsLong(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
@@ -156,8 +156,7 @@ func TestAWaitForALockIsLong(t *testing.T) {
 	})
 }
 
-// A client that goes while it waits ends the wait, and one that goes just as the
-// lock comes has it released.
+// A disconnect ends the client's wait. If the lock is granted at that moment, it is released.
 func TestAClientThatGoesHasNoLock(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
@@ -195,7 +194,7 @@ func TestAClientThatGoesHasNoLock(t *testing.T) {
 	})
 }
 
-// A client that goes with its lease in hand, as curl does, keeps it.
+// A client that disconnects after receiving its lease, as curl does, keeps the lock.
 func TestAClientThatHasItsLeaseMayGo(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
@@ -224,7 +223,7 @@ func TestAClientThatHasItsLeaseMayGo(t *testing.T) {
 	})
 }
 
-// However many wait for locks, and the agent bounds them, others are answered.
+// Requests that wait for a lock do not block other requests.
 func TestLockWaitsKeepNobodyOut(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
@@ -236,7 +235,7 @@ func TestLockWaitsKeepNobodyOut(t *testing.T) {
 			return api.Lease{}, nil
 		}
 		e := startServer(t, a)
-		const n = 600 // more than connections are allowed otherwise
+		const n = 600 // more than the normal connection limit
 		codes := make(chan int, n)
 		for range n {
 			go func() { codes <- e.do(e.http, "POST", "/v1/locks/hot", `{"wait_ms":60000}`, jsonType).code }()
@@ -326,7 +325,7 @@ func TestHoldStream(t *testing.T) {
 	})
 }
 
-// The agent hears whether a client has gone or only does not read.
+// The agent can distinguish a disconnected client from one that has stopped reading.
 func TestHoldTellsHowItBroke(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
@@ -498,7 +497,7 @@ func TestHoldClient(t *testing.T) {
 				t.Errorf("%s: took %v, want %v", tt.name, took, tt.took)
 			}
 		}
-		// Leaving the range lets go.
+		// Breaking out of the loop ends the hold.
 		for ev, err := range c.Hold(t.Context(), "left", api.LockOptions{}) {
 			if err != nil {
 				t.Fatal(err)

@@ -43,7 +43,7 @@ func TestOpenAPIIsOfTheseRoutesAndTypes(t *testing.T) {
 	}
 }
 
-// Package api names every policy of the selector, and the agent's own.
+// Package api has a constant for every selector policy and for the owner policy.
 func TestPoliciesHaveNames(t *testing.T) {
 	g := generator{t: t, comments: map[string]string{}, words: map[string][]enumValue{}}
 	g.parseComments("../../api")
@@ -78,7 +78,7 @@ type schema struct {
 	Nullable    bool               `json:"nullable,omitempty"`
 	AllOf       []schema           `json:"allOf,omitempty"`
 	Enum        []string           `json:"enum,omitempty"`
-	Words       []string           `json:"x-extensible-enum,omitempty"` // those of today
+	Words       []string           `json:"x-extensible-enum,omitempty"` // the currently known values
 	Minimum     *int               `json:"minimum,omitempty"`
 	Maximum     *int               `json:"maximum,omitempty"`
 	Example     string             `json:"example,omitempty"`
@@ -90,11 +90,11 @@ type schema struct {
 
 type object = map[string]any
 
-// generator gathers the schemas of the types that it meets.
+// generator collects the schemas of the types that it visits.
 type generator struct {
 	t        *testing.T
 	comments map[string]string      // "Member" and "Member.Since"
-	words    map[string][]enumValue // the constants of a type of words, such as State
+	words    map[string][]enumValue // the constants of each string enum, such as State
 	schemas  map[string]*schema
 	types    map[string]reflect.Type
 }
@@ -410,7 +410,7 @@ func (g *generator) parseComments(dirs ...string) {
 	}
 }
 
-// constants takes the constants of spec that have a type of their own.
+// constants records spec if it declares a string constant of a named type.
 func (g *generator) constants(spec *ast.ValueSpec) {
 	typ, ok := spec.Type.(*ast.Ident)
 	if !ok || len(spec.Values) != 1 {
@@ -437,7 +437,7 @@ func typeComments(out map[string]string, g *ast.GenDecl, spec *ast.TypeSpec) {
 
 func asText(c *ast.CommentGroup) string { return strings.Join(strings.Fields(c.Text()), " ") }
 
-// sentence makes a sentence of a comment at the end of a line.
+// sentence capitalizes a trailing comment and adds a full stop.
 func sentence(s string) string {
 	if s == "" {
 		return ""

@@ -11,15 +11,15 @@ type operation struct {
 	id      string // stable: client generators name functions by it
 	summary string
 	more    string     // further sentences
-	body    any        // a value of the type that is read; nil: none
-	answer  any        // a value of the type that is answered with 200, as JSON
+	body    any        // a value of the request body's type, or nil
+	answer  any        // a value of the JSON response's type
 	status  []int      // status codes of a success; default 200
 	types   []string   // content types of the answer; default JSON
 	fails   []api.Kind // problem kinds in addition to the ones of every route
 	problem any        // a value of the type that problems have; default api.Problem
 }
 
-// Content types of answers, beside those that the handlers name.
+// Response content types that the handlers do not define.
 const (
 	typePlain = "text/plain"
 	typeYAML  = "application/yaml"
@@ -222,7 +222,7 @@ var operations = map[string]operation{
 	"GET /openapi.json": {id: "openapi", summary: "This document", types: []string{typeJSON}},
 }
 
-// policies are the names of all that selector knows.
+// policies returns the names of all selector policies.
 func policies() (names []string) {
 	for p := selector.Policy(0); ; p++ {
 		if _, err := selector.ParsePolicy(p.String()); err != nil {
@@ -232,8 +232,8 @@ func policies() (names []string) {
 	}
 }
 
-// parameters has every query parameter by its name, or by operation and name
-// where one means something else there.
+// parameters describes the query parameters by name. An OPERATION.NAME key overrides the
+// description for one operation.
 var parameters = map[string]schema{
 	"member":           {Type: "string", Description: "Show this member instead of the overview."},
 	"page.service":     {Type: "string", Description: "Show this service instead of the overview."},

@@ -15,12 +15,12 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// Pages share their looks at Redis, and look the less often the longer it takes.
+// Open pages share one listing of the locks, and slower listings are refreshed less often.
 func TestPagesShareALookAtTheLocks(t *testing.T) {
 	for _, tt := range []struct {
 		name       string
 		took       time.Duration
-		least, max int // looks in a minute of five pages that ask every 2 s
+		least, max int // listings per minute for five pages that poll every 2 s
 	}{
 		{"few keys", 500 * time.Microsecond, 25, 31},
 		{"a million keys", 800 * time.Millisecond, 3, 5},
@@ -60,7 +60,8 @@ func TestPagesShareALookAtTheLocks(t *testing.T) {
 	}
 }
 
-// What happens here shows at once, and a Redis that is back within seconds.
+// A local lock event refreshes the page's locks immediately, and a Redis recovery shows within
+// seconds.
 func TestALookAtTheLocksIsFreshWhenItMatters(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
@@ -93,7 +94,7 @@ func TestALookAtTheLocksIsFreshWhenItMatters(t *testing.T) {
 			t.Errorf("without Redis: %+v", l)
 		}
 		down.Store(false)
-		time.Sleep(5 * time.Second) // the look that hangs has to end
+		time.Sleep(5 * time.Second) // lets the hung listing time out
 		if l := look(); len(l.Rows) != 1 {
 			t.Errorf("with Redis again: %+v", l)
 		}
@@ -170,7 +171,7 @@ func TestBadPageQueries(t *testing.T) {
 	})
 }
 
-// A list of locks that no page waits for any more ends before Close returns.
+// Close waits for a background listing of locks, even if no page needs it any more.
 func TestCloseWaitsForTheListOfLocks(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()

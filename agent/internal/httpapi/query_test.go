@@ -36,8 +36,8 @@ func TestWildcard(t *testing.T) {
 	}
 }
 
-// FuzzQuery feeds every parser of query strings: each either refuses with a
-// fix, or returns values within their bounds that are the same when read again.
+// FuzzQuery exercises the query string parsers. Each must return either an error with a fix, or
+// valid values that survive a round trip.
 func FuzzQuery(f *testing.F) {
 	for _, s := range []string{
 		"", "state=alive,left&tag=a:b:c&name=n*&index=3&wait=5s", "count=3&exclude=a,b&exclude=c&policy=p&key=k&service=s",

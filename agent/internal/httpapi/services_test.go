@@ -346,8 +346,8 @@ func TestPrometheusSDHasTheZoneOfZoneTag(t *testing.T) {
 	}
 }
 
-// Two keys that become one label give it the same value each time: otherwise each refresh
-// would begin new time series.
+// If two keys map to the same label, the same one always wins. Otherwise each refresh would create
+// new time series.
 func TestPrometheusSDWithLikeKeys(t *testing.T) {
 	a := newFakeAgent()
 	a.services = twoServices()
@@ -367,7 +367,7 @@ func TestPrometheusSDWithLikeKeys(t *testing.T) {
 	}
 }
 
-// What Prometheus itself makes of it.
+// promtool can read the service discovery response.
 func TestPromtoolReadsSD(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()

@@ -64,7 +64,7 @@ func TestEventStream(t *testing.T) {
 func TestEventStreamBegins(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
-		a.Feed = feed.New("this", 4, time.Now) // the first of five is gone
+		a.Feed = feed.New("this", 4, time.Now) // drops the first of five events
 		e := startServer(t, a)
 		for i := range 5 {
 			a.emit("updated", fmt.Sprint(i+1))
@@ -79,7 +79,7 @@ func TestEventStreamBegins(t *testing.T) {
 			{"/v1/events?since=3", "Last-Event-ID: this.4", "5"},
 			{"/v1/events", "Last-Event-ID: this.0", "!1 2 3 4 5"},
 			{"/v1/events?since=99", "", "!1 2 3 4 5"},
-			// Of an earlier start of the agent, whatever the number.
+			// An ID from an earlier run of the agent causes a reset, whatever its number.
 			{"/v1/events", "Last-Event-ID: before.4", "!1 2 3 4 5"},
 			{"/v1/events?since=before.99", "", "!1 2 3 4 5"},
 			{"/v1/events", "Last-Event-ID: 4", "!1 2 3 4 5"},
@@ -131,7 +131,7 @@ func TestAClientThatDoesNotReadIsCutOff(t *testing.T) {
 		if m := e.get("/metrics").body; !strings.Contains(m, "peer_http_streams 1\n") {
 			t.Errorf("the deaf stream lives on: %s", grep(m, "peer_http_streams"))
 		}
-		// Hours later the other one still gets what happens.
+		// Hours later, the other stream still receives events.
 		go func() {
 			time.Sleep(3 * time.Hour)
 			a.emit("left", "b left")
@@ -144,7 +144,7 @@ func TestAClientThatDoesNotReadIsCutOff(t *testing.T) {
 	})
 }
 
-// A client that connects again before its first event must know where it was.
+// A stream starts with an ID, so a client that reconnects before its first event misses nothing.
 func TestStreamTellsWhereItBegins(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()

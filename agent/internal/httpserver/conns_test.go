@@ -117,7 +117,8 @@ func TestUnreadConnectionsStay(t *testing.T) {
 	}
 }
 
-// Kept connections move from the listener's count to a bounded pool, and leave both when they close.
+// Connections kept for locks move from the listener's count to a bounded pool. Closing a connection
+// frees its slot in either.
 func TestConnectionsKeptForLocksAreBounded(t *testing.T) {
 	s := serverWithPool(0)
 	s.lockConns = access.NewPool(4)

@@ -21,7 +21,7 @@ func FuzzHost(f *testing.F) {
 	l := newHostAllowlist("10.0.0.1:7980", []string{"peer.example"})
 	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, host string) {
-		if !l.allows(host) || host == "" || !httpguts.ValidHostHeader(host) { // net/http refuses the last
+		if !l.allows(host) || host == "" || !httpguts.ValidHostHeader(host) { // net/http rejects invalid headers
 			return
 		}
 		// A browser must not look this host up in DNS, unless the name is ours.

@@ -31,7 +31,7 @@ type fixture struct {
 	redis    *miniredis.Miniredis
 	cut      atomic.Bool // dials are refused
 	table    *Table
-	user     access.User        // who sends all requests
+	user     access.User        // the sender of all requests
 	other    *lockclient.Client // another process
 	mu       sync.Mutex
 	observed []string
@@ -146,7 +146,7 @@ func (w *fixture) info(name string) lockclient.Info {
 	return i
 }
 
-// wantProblem checks that err is a problem of this status and kind that says so.
+// wantProblem checks that err is a Problem with this status and kind, whose text contains says.
 func wantProblem(t testing.TB, what string, err error, status int, kind api.Kind, says string) {
 	t.Helper()
 	var p *api.Problem
@@ -178,7 +178,7 @@ func TestLease(t *testing.T) {
 		if errors.As(err, &p) && (p.Holder == nil || p.Holder.Command != "backup") {
 			t.Errorf("the problem names %+v", p.Holder)
 		}
-		for range 10 { // 20 s of a lease of 3 s
+		for range 10 { // keeps a 3 s lease for 20 s
 			time.Sleep(2 * time.Second)
 			r, err := w.table.renew(ctx, "demo", api.LeaseRequest{Lease: l.Lease})
 			if err != nil || r.Fence != l.Fence || r.Lease != l.Lease || r.ExpiresInMS < 2900 {
@@ -239,7 +239,7 @@ func TestLeaseOfAVanishedClient(t *testing.T) {
 func TestLeaseTakenByForce(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		l := w.acquire("demo", 60000, 0)
-		time.Sleep(time.Second) // it listens by now
+		time.Sleep(time.Second) // lets the holder subscribe
 		if _, err := w.other.ForceRelease(t.Context(), "demo"); err != nil {
 			t.Fatal(err)
 		}
@@ -275,7 +275,7 @@ func TestLeaseWaits(t *testing.T) {
 			t.Errorf("handed over with %+v, want a whole time to live, and how long that took", l)
 		}
 
-		// The connection goes while it waits.
+		// The client disconnects while waiting.
 		gone, leave := context.WithCancel(ctx)
 		time.AfterFunc(time.Second, leave)
 		_, err = w.table.acquire(gone, "demo", mustQuery(t, 3000, 60000))
@@ -287,7 +287,7 @@ func TestLeaseWaits(t *testing.T) {
 			t.Errorf("%d are left in the queue", n)
 		}
 
-		// And it goes when the lock has just come.
+		// The client disconnects just as the lock is granted.
 		if _, err := w.table.release(ctx, "demo", api.LeaseRequest{Lease: l.Lease}); err != nil {
 			t.Fatal(err)
 		}
@@ -386,7 +386,7 @@ func TestWaitersAreBounded(t *testing.T) {
 	})
 }
 
-// A hold that is released by its lease ends, and with it the stream.
+// Releasing a hold by its lease also ends its stream.
 func TestHoldIsReleased(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		var told []api.HoldEventType
@@ -433,7 +433,7 @@ func TestLeaseAtLeast(t *testing.T) {
 		if d := time.Since(began); d < time.Minute || d > 61*time.Second {
 			t.Errorf("the next one has it after %v", d)
 		}
-		// It may be said later, and taken back.
+		// A renewal can set at_least_ms, and a later renewal can clear it.
 		if l, err = w.table.acquire(t.Context(), "late", mustQuery(t, 3000, 0)); err != nil {
 			t.Fatal(err)
 		}
@@ -452,8 +452,8 @@ func TestLeaseAtLeast(t *testing.T) {
 	})
 }
 
-// A client that is gone before it hears of its grant has done nothing that another
-// should not do.
+// at_least_ms does not apply if the client never received its grant, because its job cannot have
+// started.
 func TestHoldAtLeastUnheard(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		q := mustQuery(t, 3000, 0)
@@ -474,8 +474,8 @@ func TestHoldAtLeastUnheard(t *testing.T) {
 	})
 }
 
-// A lease that expires because Redis refuses says so, and a renewal that waits for Redis to store
-// at_least_ms delays no other client.
+// If a lease expires because Redis refuses renewals, the error gives that cause. A renewal that is
+// waiting to store at_least_ms does not block other clients.
 func TestLeaseWhileRedisRefuses(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		l, err := w.table.acquire(t.Context(), "demo", mustQuery(t, 9000, 0))
@@ -567,7 +567,7 @@ func TestLeasesWithoutRedis(t *testing.T) {
 		w.acquire("busy", 600000, 0)
 		time.AfterFunc(time.Second, func() {
 			w.cut.Store(true)
-			w.redis.Server().Close() // what is open breaks
+			w.redis.Server().Close() // breaks the open connections
 		})
 		_, err = w.table.acquire(ctx, "busy", mustQuery(t, 3000, 20000))
 		wantProblem(t, "gone while waiting", err, 502, api.KindRedis, "is redis-server running there?")
@@ -630,8 +630,8 @@ func TestLeasesWhenTheAgentStops(t *testing.T) {
 	})
 }
 
-// A client that has a lease, or does not close its connection, when the agent stops may
-// still work: its lock expires, and nobody gets it before.
+// When the agent stops, a client with a lease or an open connection may still be running its job.
+// Its lock is left to expire rather than released.
 func TestLocksOutliveTheAgent(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		conn, leave := context.WithCancel(t.Context())
@@ -699,7 +699,7 @@ func TestHold(t *testing.T) {
 				}
 				held++
 				if held == 100 {
-					leave() // the connection
+					leave() // simulates a disconnect
 				}
 			}
 			return nil
@@ -752,8 +752,8 @@ func TestHoldIsLost(t *testing.T) {
 	})
 }
 
-// A client that does not read may work all the same: the lock stays its own for
-// as long as it was told, and no longer.
+// A client that stops reading may still be running its job, so it keeps the lock until the last
+// deadline that it was sent.
 func TestHoldOfAClientThatDoesNotRead(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
@@ -822,7 +822,7 @@ func (c slowConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// A wait that is shorter than the round trip gets a free lock.
+// A free lock is acquired even if the wait limit is shorter than the round trip.
 func TestShortWaitForAFreeLock(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		far, err := lockclient.Start(lockclient.Config{
@@ -861,7 +861,7 @@ func (c muteConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// The agent stops while Redis is silent, with leases that have at_least_ms.
+// Close returns within five seconds when Redis hangs, even if several leases have at_least_ms.
 func TestCloseWhileRedisIsSilent(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		var silent atomic.Bool
@@ -933,7 +933,7 @@ func TestSlotsAndShared(t *testing.T) {
 				t.Errorf("holder %d is %+v, want that of %+v", i, h, leases[i])
 			}
 		}
-		// Each client that is not strict is let in by its own number.
+		// A client without Strict is admitted according to its own slot limit.
 		if third, err := w.other.TryAcquire(ctx, "pool", lockclient.Slots(3)); err != nil || third.Release(ctx) != nil {
 			t.Errorf("a third one with three slots: %v", err)
 		}

@@ -95,7 +95,8 @@ func (w *restartFixture) release() error {
 	return err
 }
 
-// want checks that call takes from after to after+slack, and fails with kind unless that is empty.
+// want checks that call takes between after and after+slack. It must fail with kind, or succeed if
+// kind is empty.
 func (w *restartFixture) want(call func() error, kind api.Kind, after, slack time.Duration) {
 	w.Helper()
 	began := time.Now()

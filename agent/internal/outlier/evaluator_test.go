@@ -10,14 +10,15 @@ import (
 	"github.com/peerhq/peer/agent/internal/outlier"
 )
 
-// Hosts send ten requests a second each to one instance, and ninety to the others; or one
-// and nine. An instance that is not at fault stays in rotation either way.
+// An instance is ejected only if enough hosts see it fail more than its peers. Each host sends it
+// 10 requests per second, and 90 to the others. Cases without an ejection also run at a tenth of
+// that rate.
 func TestJudge(t *testing.T) {
 	for name, c := range map[string]struct {
 		here, others float64 // share of requests that fail
 		broken       int     // hosts whose requests all fail, wherever they go
 		hosts        int
-		within       int // seconds until it is out; 0: never, in ten minutes
+		within       int // limit on the seconds until ejection; 0 means no ejection
 	}{
 		"fails all":                  {1, 0, 0, 30, 3},
 		"fails half":                 {0.5, 0, 0, 30, 3},
@@ -76,8 +77,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// One host that reports ten million requests a second hides no failure, wherever it says that
-// all is well or that all fail; nor does it make one up.
+// One host that reports ten million requests per second can neither prevent nor cause an ejection.
 func TestOneHostShouts(t *testing.T) {
 	const shout = 1e7
 	honest := func(failed float64) outlier.Report {
@@ -111,7 +111,8 @@ func TestOneHostShouts(t *testing.T) {
 	}
 }
 
-// It is out for 10, 20, 40, 40 seconds, and back at once when the others need it.
+// Repeated ejections last 10, 20, 40 and 40 seconds. An ejection ends early if the service needs
+// the instance.
 func TestWayBack(t *testing.T) {
 	var j outlier.Evaluator
 	bad := outlier.Report{Instance: outlier.Count{Requests: 50, Failed: 50}, Others: outlier.Count{Requests: 50}}

@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// What cannot be a count of one second is refused, and says what was wrong.
+// A report with impossible counts is rejected entirely, and the error includes the count.
 func TestOutcomesThatCannotBe(t *testing.T) {
 	v := &cluster.View{Index: 1, Members: []cluster.Member{{Name: "a", Instance: 1, Index: 1, State: cluster.Alive, Services: []cluster.Service{{Name: "web"}}}}}
 	d := New(Config{State: catalog.New(catalog.Config{View: func() *cluster.View { return v }}).State})

@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 )
 
-// A service crashes on a new port each time. Its leftovers give way to everything else, but both it
-// and a service that crashed earlier keep their newest critical instance.
+// A service crashes repeatedly, on a new port each time. Its dead instances are evicted when space
+// is needed, but every crashed service keeps its newest one.
 func TestAbandonedInstancesGiveWay(t *testing.T) {
 	for name, caller := range map[string]access.Caller{
 		"user quota":    {HasUID: true, UID: 54321, Level: access.Use},

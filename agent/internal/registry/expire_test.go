@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/internal/checks"
 )
 
-// The ExpireAfter of a check is stored, and counts for no other check.
+// A check's ExpireAfter survives a restart, and applies only to that check.
 func TestExpiryOfOneCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newDisk()

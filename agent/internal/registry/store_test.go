@@ -33,7 +33,8 @@ func mustRegister(t *testing.T, r *Registry, s Service) {
 	}
 }
 
-// The files of all releases open whole, and are written back so that they can read them.
+// The state file of every release loads completely, and is written back in a format that the
+// release can read.
 func TestFilesOfReleases(t *testing.T) {
 	for _, release := range []string{"v0.1.0", "v0.2.0", "v0.3.0", "v0.4.0", "v0.5.0", "v0.6.0", "v0.7.0"} {
 		data, err := os.ReadFile("../../../testcluster/compat/testdata/" + release + "/agent/data/services.json")
@@ -136,7 +137,7 @@ func TestSchemaV3(t *testing.T) {
 	}
 }
 
-// A list beyond its limit costs no more than one at the limit.
+// Validation stops at a list's length limit, so a huge list yields few errors.
 func TestLongListsAreNotValidatedWhole(t *testing.T) {
 	s := ttlService("web", time.Minute)
 	s.Checks = make([]checks.Spec, 20_000)
@@ -147,7 +148,8 @@ func TestLongListsAreNotValidatedWhole(t *testing.T) {
 	}
 }
 
-// A file of an earlier release may be readable by all, and the next one has secrets.
+// A world-readable state file from an earlier release becomes private when rewritten, because it
+// may now hold secrets.
 func TestFileIsPrivate(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("no file modes")

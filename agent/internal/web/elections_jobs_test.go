@@ -201,7 +201,7 @@ func TestALargeClusterMakesAShortPage(t *testing.T) {
 	}
 }
 
-// The agent sorts, because the page has only the first members.
+// Members are sorted before the list is truncated for the page.
 func TestMembersAreSortedBeforeTheyAreCut(t *testing.T) {
 	s := crowdedSnapshot()
 	s.Members.Members[500].State = api.StateFailed

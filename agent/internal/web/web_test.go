@@ -78,7 +78,7 @@ func render(t testing.TB, s web.Snapshot) string {
 	return b.String()
 }
 
-// renderAll returns the overview, and the page of each kind about the things of snapshot(s).
+// renderAll renders the overview and each kind of detail page for snapshot(s).
 func renderAll(t testing.TB, s string) []string {
 	t.Helper()
 	var out []string
@@ -98,8 +98,8 @@ func renderAll(t testing.TB, s string) []string {
 
 var ownLink = regexp.MustCompile(`^(#|/$|/[^/\\])`)
 
-// htmlStructure lists the elements of a document, and the names of their attributes:
-// all that text must not be able to change.
+// htmlStructure lists a document's elements and attribute names. Untrusted text must never change
+// them.
 func htmlStructure(t testing.TB, doc string) []string {
 	t.Helper()
 	root, err := html.Parse(strings.NewReader(doc))
@@ -135,7 +135,7 @@ func FuzzRender(f *testing.F) {
 	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, s string) {
 		if s == "" || s == "alive" || s == "left" || s == "suspect" || s == "failed" || s == "unseen" {
-			return // these mean something
+			return // these values legitimately change the page
 		}
 		got := htmlStructure(t, strings.Join(renderAll(t, s), ""))
 		if !reflect.DeepEqual(got, want) {
@@ -223,8 +223,8 @@ func TestNamesAreInTheOrderOfPeople(t *testing.T) {
 	}
 }
 
-// Members of an earlier run that are missing are counted, named and told how to be
-// dropped.
+// The page counts and lists remembered members that have not been seen, and explains how to forget
+// them.
 func TestViewOfTheUnseen(t *testing.T) {
 	s := snapshot("x")
 	s.Members.Members = s.Members.Members[:1]
@@ -332,7 +332,7 @@ func TestOrderOfServices(t *testing.T) {
 	}
 }
 
-// A peer that waits for its return into rotation says for how long.
+// The page shows how long a damped member must wait to return to rotation.
 func TestViewOfADampedPeer(t *testing.T) {
 	s := web.Snapshot{Status: api.Status{Node: api.StatusNode{State: api.PhaseAlive, DampedMS: 28000}}}
 	want := web.Fact{Key: "state", Value: "alive", Note: "in rotation again after 28 s without trouble"}
@@ -341,8 +341,7 @@ func TestViewOfADampedPeer(t *testing.T) {
 	}
 }
 
-// The headline is one short statement. Its reasons are below it, and do not push the
-// tables away.
+// The headline is one short statement, followed by a limited number of reasons.
 func TestHeadline(t *testing.T) {
 	var failed []string
 	for i := range 40 {
@@ -373,8 +372,7 @@ func TestHeadline(t *testing.T) {
 	}
 }
 
-// What keeps a service from being handed out is said in words, not by colour
-// alone.
+// The reason that a service is out of rotation is shown as text, not just as a colour.
 func TestViewOfServices(t *testing.T) {
 	s := snapshot("x")
 	s.Members.Members = []api.Member{{Name: "a", State: "alive", Services: []api.Service{
@@ -436,7 +434,7 @@ func TestViewOfLocks(t *testing.T) {
 	}
 }
 
-// TestNeverATickOnWhatIsNotWell checks the marks that say all is well.
+// The page shows a check mark only when the status is healthy.
 func TestNeverATickOnWhatIsNotWell(t *testing.T) {
 	s := snapshot("x")
 	if v := web.NewView(s); v.Verdict.State != "bad" || !strings.HasPrefix(v.Title, "✕") || v.Checks[0].State != "fail" ||
@@ -536,7 +534,7 @@ func checkAccessible(t *testing.T, page string) {
 	}
 }
 
-// TestContrast reads the colours of both schemes from the style sheet.
+// Both colour schemes in the style sheet have a contrast ratio of at least 4.5.
 func TestContrast(t *testing.T) {
 	css, err := os.ReadFile("assets/style.css")
 	if err != nil {
