@@ -147,8 +147,8 @@ func FuzzOutcomeReports(f *testing.F) {
 	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, body []byte, here, hereFailed, others, othersFailed float64) {
 		r := outlier.Report{Key: "web", Instance: outlier.Count{Requests: here, Failed: hereFailed}, Others: outlier.Count{Requests: others, Failed: othersFailed}}
-		told, _ := json.Marshal(r) // empty if r contains NaN
-		agent.ReceiveFromSelf(a, told)
+		encoded, _ := json.Marshal(r) // empty if r contains NaN
+		agent.ReceiveFromSelf(a, encoded)
 		agent.ReceiveFromSelf(a, body)
 		for _, failed := range []float64{0, 100} {
 			var j outlier.Evaluator

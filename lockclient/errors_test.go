@@ -31,7 +31,7 @@ func TestUnavailable(t *testing.T) {
 		name    string
 		args    []string // arguments of redis-server
 		prepare []string // a command
-		mend    []string
+		repair  []string
 		cause   lockclient.Cause
 		text    string
 	}{
@@ -40,24 +40,24 @@ func TestUnavailable(t *testing.T) {
 			cause: lockclient.CausePassword, text: "set Config.PasswordFile, or the password in Config.URL or in your own client; if a password file is already set, check that it is not blank",
 		},
 		{
-			name: "replica", prepare: []string{"REPLICAOF", "127.0.0.1", "1"}, mend: []string{"REPLICAOF", "NO", "ONE"},
+			name: "replica", prepare: []string{"REPLICAOF", "127.0.0.1", "1"}, repair: []string{"REPLICAOF", "NO", "ONE"},
 			cause: lockclient.CauseReadOnly, text: "connect to the primary",
 		},
 		{
 			name: "too few replicas", prepare: []string{"CONFIG", "SET", "min-replicas-to-write", "1"},
-			mend:  []string{"CONFIG", "SET", "min-replicas-to-write", "0"},
-			cause: lockclient.CauseReadOnly, text: "too few replicas",
+			repair: []string{"CONFIG", "SET", "min-replicas-to-write", "0"},
+			cause:  lockclient.CauseReadOnly, text: "too few replicas",
 		},
 		{
-			name: "out of memory", prepare: []string{"CONFIG", "SET", "maxmemory", "1"}, mend: []string{"CONFIG", "SET", "maxmemory", "0"},
+			name: "out of memory", prepare: []string{"CONFIG", "SET", "maxmemory", "1"}, repair: []string{"CONFIG", "SET", "maxmemory", "0"},
 			cause: lockclient.CauseMemory, text: "raise maxmemory",
 		},
 		{
-			name: "no right", prepare: []string{"ACL", "SETUSER", "default", "-evalsha"}, mend: []string{"ACL", "SETUSER", "default", "+evalsha"},
+			name: "no right", prepare: []string{"ACL", "SETUSER", "default", "-evalsha"}, repair: []string{"ACL", "SETUSER", "default", "+evalsha"},
 			cause: lockclient.CausePermission, text: "rights that the lock needs",
 		},
 		{
-			name: "no right inside", prepare: []string{"ACL", "SETUSER", "default", "-time"}, mend: []string{"ACL", "SETUSER", "default", "+time"},
+			name: "no right inside", prepare: []string{"ACL", "SETUSER", "default", "-time"}, repair: []string{"ACL", "SETUSER", "default", "+time"},
 			cause: lockclient.CausePermission, text: "may not run TIME (+time)",
 		},
 		{
@@ -65,7 +65,7 @@ func TestUnavailable(t *testing.T) {
 			cause: lockclient.CauseCommand, text: "refuses the command TIME",
 		},
 		{
-			name: "no right to the key", prepare: []string{"ACL", "SETUSER", "default", "resetkeys", "~other"}, mend: []string{"ACL", "SETUSER", "default", "allkeys"},
+			name: "no right to the key", prepare: []string{"ACL", "SETUSER", "default", "resetkeys", "~other"}, repair: []string{"ACL", "SETUSER", "default", "allkeys"},
 			cause: lockclient.CausePermission, text: "rights that the lock needs",
 		},
 	} {
@@ -98,10 +98,10 @@ func TestUnavailable(t *testing.T) {
 			if s := c.Stats(); s.LastError == nil {
 				t.Error("Stats does not know")
 			}
-			if tt.mend == nil {
+			if tt.repair == nil {
 				return
 			}
-			s.Do(locktest.Words(tt.mend)...)
+			s.Do(locktest.Words(tt.repair)...)
 			l, err := c.Acquire(t.Context(), "demo")
 			if err != nil {
 				t.Fatalf("after it was mended: %v", err)

@@ -40,8 +40,8 @@ func TestPassingReplies(t *testing.T) {
 		t.Run(strings.Fields(reply)[0], func(t *testing.T) {
 			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 				l := locktest.Hold(t, w.Client("a"), "demo")
-				var told []error
-				waiter := locktest.AcquireInBackground(t, w.Client("b"), "demo", lockclient.OnRetry(func(err error) { told = append(told, err) }))
+				var retryErrs []error
+				waiter := locktest.AcquireInBackground(t, w.Client("b"), "demo", lockclient.OnRetry(func(err error) { retryErrs = append(retryErrs, err) }))
 				time.Sleep(4 * time.Second) // a renewal and a heartbeat are due in the next three
 				w.Refuse(reply)
 				time.AfterFunc(3*time.Second, func() { w.Refuse("") })
@@ -55,8 +55,8 @@ func TestPassingReplies(t *testing.T) {
 				if err := locktest.ReceiveWithin(t, time.Second, "the turn", waiter).Err; (err == nil) != want.waiter {
 					t.Errorf("the waiter got %v", err)
 				}
-				if want.waiter && (len(told) != 2 || !errors.Is(told[0], lockclient.ErrUnavailable) || told[1] != nil) {
-					t.Errorf("the waiter was told %v, want the refusal and its end", told)
+				if want.waiter && (len(retryErrs) != 2 || !errors.Is(retryErrs[0], lockclient.ErrUnavailable) || retryErrs[1] != nil) {
+					t.Errorf("the waiter was told %v, want the refusal and its end", retryErrs)
 				}
 			})
 		})
@@ -118,9 +118,9 @@ func TestWaiterHearsOfALockWithoutExpiry(t *testing.T) {
 		locktest.Hold(t, a, "demo")
 		a.Abandon()
 		w.Admin().Persist(t.Context(), "peer:{demo}")
-		told := make(chan error, 1)
-		locktest.AcquireInBackground(t, w.Client("b"), "demo", lockclient.OnRetry(func(err error) { told <- err }))
-		if err := locktest.ReceiveWithin(t, time.Second, "the reason", told); !strings.Contains(fmt.Sprint(err), "by force") {
+		retryErrs := make(chan error, 1)
+		locktest.AcquireInBackground(t, w.Client("b"), "demo", lockclient.OnRetry(func(err error) { retryErrs <- err }))
+		if err := locktest.ReceiveWithin(t, time.Second, "the reason", retryErrs); !strings.Contains(fmt.Sprint(err), "by force") {
 			t.Errorf("got %v", err)
 		}
 	})

@@ -78,11 +78,11 @@ func TestExamineCountsKeys(t *testing.T) {
 	locktest.WithLimitedUser(t, append(locktest.MinimalRights(t), "+info"), s)(&cfg)
 	for _, tt := range []struct {
 		maxmemory          string
-		works, countedConn bool
+		works, keysCounted bool
 	}{{"10mb", false, true}, {"48mb", true, true}, {"1gb", true, false}} {
 		s.Do("CONFIG", "SET", "maxmemory", tt.maxmemory)
 		got, err := lockclient.Examine(t.Context(), cfg)
-		if (err == nil) != tt.works || (got.Keys != nil) != tt.countedConn {
+		if (err == nil) != tt.works || (got.Keys != nil) != tt.keysCounted {
 			t.Fatalf("with %s: got %+v, %v, want %+v", tt.maxmemory, got.Keys, err, tt)
 		}
 		if k := got.Keys; k != nil && (k.Fences < 1000 || k.PermanentFences < 990 || k.Others != 1 || k.Partial) {

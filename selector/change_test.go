@@ -135,7 +135,7 @@ func TestRemovedPeerDoesNotCool(t *testing.T) {
 		s.Report("a", errRefused, 0)
 		set(s, "b", "c")
 		s.Report("b", errRefused, 0)
-		expect(t, "b fails after a has left", handed(t, s, 4, itself), "c")
+		expect(t, "b fails after a has left", pickedPeers(t, s, 4, itself), "c")
 	})
 }
 

@@ -87,7 +87,7 @@ func churnAll(t *testing.T, policy selector.Policy, n, steps int) {
 		}
 	}
 	set()
-	var hand []selector.Turn[backend]
+	var inFlight []selector.Turn[backend]
 	for range steps {
 		x := s
 		filtered := false
@@ -105,14 +105,14 @@ func churnAll(t *testing.T, policy selector.Policy, n, steps int) {
 		case 1:
 			time.Sleep(time.Duration(rnd.IntN(2000)) * time.Millisecond)
 		case 2, 3:
-			for i, turn := range hand {
+			for i, turn := range inFlight {
 				if rnd.IntN(3) == 0 {
 					turn.Done(errRefused, 0)
 				} else {
 					turn.Done(nil, time.Duration(i)*time.Millisecond)
 				}
 			}
-			hand = hand[:0]
+			inFlight = inFlight[:0]
 		case 4:
 			seen := map[string]bool{}
 			last := selector.Live
@@ -144,7 +144,7 @@ func churnAll(t *testing.T, policy selector.Policy, n, steps int) {
 			turn, err := x.Take(selector.Want{Key: fmt.Sprint("k", rnd.IntN(50))})
 			check(x, turn.Peer, err, filtered)
 			if err == nil {
-				hand = append(hand, turn)
+				inFlight = append(inFlight, turn)
 				if turn.Tier != best {
 					t.Fatalf("got a turn of tier %v, the best there is %v", turn.Tier, best)
 				}

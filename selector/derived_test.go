@@ -16,7 +16,7 @@ func TestWhere(t *testing.T) {
 	s := ofStrings("me")
 	s.Set(names("p", 10))
 	w := s.Where("even", even)
-	expect(t, "even", handed(t, w, 50, itself), "p0", "p2", "p4", "p6", "p8")
+	expect(t, "even", pickedPeers(t, w, 50, itself), "p0", "p2", "p4", "p6", "p8")
 	if again := s.Where("even", even); again != w {
 		t.Error("the same name gives another selector")
 	}
@@ -24,9 +24,9 @@ func TestWhere(t *testing.T) {
 		t.Error("With gives a new selector for the same policy")
 	}
 	both := w.Where("above 4", func(p string) bool { return p > "p4" })
-	expect(t, "filter of a filter", handed(t, both, 50, itself), "p6", "p8")
-	expect(t, "by lot", handed(t, both.With(selector.Random), 200, itself), "p6", "p8")
-	expect(t, "no filter in a filter", handed(t, both.Where("all", nil), 20, itself), "p6", "p8")
+	expect(t, "filter of a filter", pickedPeers(t, both, 50, itself), "p6", "p8")
+	expect(t, "by lot", pickedPeers(t, both.With(selector.Random), 200, itself), "p6", "p8")
+	expect(t, "no filter in a filter", pickedPeers(t, both.Where("all", nil), 20, itself), "p6", "p8")
 	if outer := s.Where("above 4", func(p string) bool { return p > "p4" }); outer == both {
 		t.Error("one name under two selectors gives one selector")
 	}
@@ -38,8 +38,8 @@ func TestWhere(t *testing.T) {
 
 	// As soon as Set returns, the views include the new peers and omit the removed ones.
 	s.Set([]string{"p2", "p12", "p6", "p1"})
-	expect(t, "after Set", handed(t, w, 50, itself), "p12", "p2", "p6")
-	expect(t, "after Set, inner", handed(t, both, 50, itself), "p6")
+	expect(t, "after Set", pickedPeers(t, w, 50, itself), "p12", "p2", "p6")
+	expect(t, "after Set, inner", pickedPeers(t, both, 50, itself), "p6")
 	w.Set([]string{"p1"})
 	if _, err := both.Next(); !errors.Is(err, selector.ErrNoMatch) || err.Error() != "selector: no peer matches: none of 1" {
 		t.Errorf("got %v, want ErrNoMatch", err)
@@ -104,7 +104,7 @@ func TestWhereIsBounded(t *testing.T) {
 		t.Error("300 names later the first is still there")
 	}
 	s.Set([]string{"p4", "p5"})
-	expect(t, "dropped", handed(t, first, 10, itself), "p4")
+	expect(t, "dropped", pickedPeers(t, first, 10, itself), "p4")
 }
 
 // New views start at different peers, so short-lived views spread their load too.

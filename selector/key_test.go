@@ -213,29 +213,29 @@ func TestKeysAreBounded(t *testing.T) {
 		s := byKey("me", names("p", n))
 		rnd := rand.New(rand.NewPCG(9, uint64(n)))
 		zipf := rand.NewZipf(rnd, 1.2, 1, 1<<20)
-		var hand []selector.Turn[string]
+		var inFlight []selector.Turn[string]
 		load := make(map[string]int)
 		for i := range 4000 {
-			finishOne := len(hand) > 30*n
-			if !finishOne && len(hand) > 0 {
+			finishOne := len(inFlight) > 30*n
+			if !finishOne && len(inFlight) > 0 {
 				finishOne = rnd.IntN(3) == 0
 			}
 			if finishOne {
-				k := rnd.IntN(len(hand))
-				load[hand[k].Peer]--
-				hand[k].Done(nil, 0)
-				hand[k] = hand[len(hand)-1]
-				hand = hand[:len(hand)-1]
+				k := rnd.IntN(len(inFlight))
+				load[inFlight[k].Peer]--
+				inFlight[k].Done(nil, 0)
+				inFlight[k] = inFlight[len(inFlight)-1]
+				inFlight = inFlight[:len(inFlight)-1]
 			}
 			turn, err := s.Take(selector.Want{Key: fmt.Sprint("key", zipf.Uint64())})
 			if err != nil {
 				t.Fatal(err)
 			}
-			hand = append(hand, turn)
+			inFlight = append(inFlight, turn)
 			load[turn.Peer]++
 			// All peers have the same weight, so they have the same bound.
-			if bound := math.Ceil(1.25 * float64(len(hand)) / float64(n)); float64(load[turn.Peer]) > bound {
-				t.Fatalf("members=%d pick %d: %s has %d of %d in hand, at most %.0f allowed", n, i, turn.Peer, load[turn.Peer], len(hand), bound)
+			if bound := math.Ceil(1.25 * float64(len(inFlight)) / float64(n)); float64(load[turn.Peer]) > bound {
+				t.Fatalf("members=%d pick %d: %s has %d of %d in hand, at most %.0f allowed", n, i, turn.Peer, load[turn.Peer], len(inFlight), bound)
 			}
 		}
 	}

@@ -170,15 +170,15 @@ func (tr trial) run(t *testing.T) (out outcome) {
 			})
 		}
 		for _, s := range picks {
-			var hear func()
-			hear = func() {
+			var pollLoads func()
+			pollLoads = func() {
 				s.SetLoads(func(id string) (float64, bool) {
 					return float64(all[id].busy+len(all[id].queue)) / workers, true
 				})
-				in(tr.loadInterval, hear)
+				in(tr.loadInterval, pollLoads)
 			}
 			if tr.loadInterval > 0 {
-				in(time.Duration(rng.Float64()*float64(tr.loadInterval)), hear)
+				in(time.Duration(rng.Float64()*float64(tr.loadInterval)), pollLoads)
 			}
 		}
 		rate := tr.load * servers * workers / meanWork.Seconds()
@@ -223,16 +223,16 @@ func TestOneSickServer(t *testing.T) {
 	base := trial{policy: selector.Fastest, load: 0.7}.run(t)
 	t.Logf("%-12v %-16s p50 %v, p99 %v", selector.Fastest, healthy.name, base.p50, base.p99)
 	for _, f := range []fault{delayed, slow, busy, refusing, erring} {
-		inTurn := trial{selector.RoundRobin, 0.7, f, 1, 0}.run(t)
+		roundRobin := trial{selector.RoundRobin, 0.7, f, 1, 0}.run(t)
 		fastest := trial{selector.Fastest, 0.7, f, 1, 0}.run(t)
-		for p, o := range map[selector.Policy]outcome{selector.RoundRobin: inTurn, selector.Fastest: fastest} {
+		for p, o := range map[selector.Policy]outcome{selector.RoundRobin: roundRobin, selector.Fastest: fastest} {
 			t.Logf("%-12v %-16s p50 %v, p99 %v, failed %.4f, the sick one's share %.3f", p, f.name, o.p50, o.p99, o.failed, o.share)
 		}
 		if float64(fastest.p99) > 1.15*float64(base.p99) || fastest.failed > 0.001 {
 			t.Errorf("%s: got p99 %v and %.4f failed, want at most 1.15 × %v", f.name, fastest.p99, fastest.failed, base.p99)
 		}
-		if f.errors == 0 && inTurn.p99 < 3*fastest.p99 {
-			t.Errorf("%s: p99 is %v even in turn: the trial shows nothing", f.name, inTurn.p99)
+		if f.errors == 0 && roundRobin.p99 < 3*fastest.p99 {
+			t.Errorf("%s: p99 is %v even in turn: the trial shows nothing", f.name, roundRobin.p99)
 		}
 	}
 }

@@ -57,8 +57,8 @@ func picksAfter(t *testing.T, cfg selector.Config[string], peers, script string)
 			view.Len() // builds its rotation
 			play(t, s, step)
 		}
-		got := handed(t, s, 40, itself)
-		expect(t, script+", in a view", handed(t, view, 40, itself), got...)
+		got := pickedPeers(t, s, 40, itself)
+		expect(t, script+", in a view", pickedPeers(t, view, 40, itself), got...)
 		picked = strings.Join(got, "")
 	})
 	return picked

@@ -27,7 +27,7 @@ func TestHandOver(t *testing.T) {
 		}
 		for before := range 8 {
 			for during := range 30 {
-				calm := start()
+				control := start()
 				s := start()
 				var want, got []string
 				turns := func(s *Selector[string], to *[]string, n int) {
@@ -44,7 +44,7 @@ func TestHandOver(t *testing.T) {
 						*to = append(*to, p)
 					}
 				}
-				turns(calm, &want, before+during+30)
+				turns(control, &want, before+during+30)
 
 				turns(s, &got, before)
 				old := s.ring.Load()
@@ -93,11 +93,11 @@ func handOverChange(t *testing.T, build func(*builder[string], *ring[string], de
 					}
 					return out
 				}
-				calm := start()
+				control := start()
 				s := start()
-				want := turns(calm, before+during)
-				calm.Change(nil, strings.Split(gone, ""))
-				want += turns(calm, 10)
+				want := turns(control, before+during)
+				control.Change(nil, strings.Split(gone, ""))
+				want += turns(control, 10)
 
 				got := turns(s, before)
 				var e delta[string]

@@ -221,10 +221,10 @@ func TestEmptyUnderAllPolicies(t *testing.T) {
 		s := selector.New(selector.Config[string]{ID: itself, Policy: p})
 		s.Set(nil)
 		w := selector.Want{Key: "key", Exclude: []string{"a"}}
-		_, ofTake := s.Take(w)
-		_, ofKey := s.NextFor(w.Key)
-		_, ofCursor := s.Cursor().Next()
-		for _, err := range []error{ofTake, ofKey, ofCursor} {
+		_, takeErr := s.Take(w)
+		_, keyErr := s.NextFor(w.Key)
+		_, cursorErr := s.Cursor().Next()
+		for _, err := range []error{takeErr, keyErr, cursorErr} {
 			if !errors.Is(err, selector.ErrNoPeers) {
 				t.Errorf("%v: got %v, want ErrNoPeers", p, err)
 			}
@@ -307,9 +307,9 @@ func TestChangeItself(t *testing.T) {
 	s.Set([]string{"a", "b", "me"})
 	for range 2 {
 		s.Change(nil, []string{"me"})
-		expect(t, "me has gone", handed(t, s, 9, itself), "a", "b")
+		expect(t, "me has gone", pickedPeers(t, s, 9, itself), "a", "b")
 		s.Change([]string{"me"}, nil)
-		expect(t, "me is there", handed(t, s, 9, itself), "a", "b")
+		expect(t, "me is there", pickedPeers(t, s, 9, itself), "a", "b")
 	}
 }
 

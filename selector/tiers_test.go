@@ -17,7 +17,7 @@ import (
 var errRefused = errors.New("connection refused")
 
 // pickedPeers returns the sorted IDs of the distinct peers selected in n picks.
-func handed[T any](t testing.TB, s *selector.Selector[T], n int, id func(T) string) []string {
+func pickedPeers[T any](t testing.TB, s *selector.Selector[T], n int, id func(T) string) []string {
 	t.Helper()
 	var out []string
 	for range n {
@@ -52,13 +52,13 @@ func TestCoolingEndsForEach(t *testing.T) {
 			time.Sleep(1001 * time.Millisecond)
 			s.Report(long, errRefused, 0) // this cool-down lasts two seconds
 			s.Report(short, errRefused, 0)
-			expect(t, "both have failed", handed(t, s, 60, itself), "b", "c", "d", "e")
+			expect(t, "both have failed", pickedPeers(t, s, 60, itself), "b", "c", "d", "e")
 			time.Sleep(1001 * time.Millisecond)
-			if got := handed(t, s, 60, itself); len(got) != 5 || !slices.Contains(got, short) {
+			if got := pickedPeers(t, s, 60, itself); len(got) != 5 || !slices.Contains(got, short) {
 				t.Errorf("after a second: got %q, want %s among them", got, short)
 			}
 			time.Sleep(time.Second)
-			expect(t, "after two", handed(t, s, 60, itself), peers...)
+			expect(t, "after two", pickedPeers(t, s, 60, itself), peers...)
 		})
 	}
 }
@@ -71,7 +71,7 @@ func TestFailureCoolsDown(t *testing.T) {
 				s.Set([]string{"a", "b", "c", "d"})
 				all := func(when string, want ...string) {
 					t.Helper()
-					expect(t, when, handed(t, s, 300, itself), want...)
+					expect(t, when, pickedPeers(t, s, 300, itself), want...)
 				}
 				all("at first", "a", "b", "c", "d")
 				s.Report("b", errRefused, 0)
@@ -115,12 +115,12 @@ func TestSingleFailuresAreForgiven(t *testing.T) {
 		s.Report("b", nil, time.Millisecond)
 		for i, want := range [][]string{{"a", "b", "c"}, {"a", "b", "c"}, {"a", "c"}} {
 			s.Report("b", errRefused, 0)
-			expect(t, fmt.Sprint(i+1, " failures in a row"), handed(t, s, 10, itself), want...)
+			expect(t, fmt.Sprint(i+1, " failures in a row"), pickedPeers(t, s, 10, itself), want...)
 		}
 		s.Report("b", nil, time.Millisecond)
 		time.Sleep(10*time.Second + time.Millisecond)
 		s.Report("b", errRefused, 0)
-		expect(t, "one failure after 10 s without success", handed(t, s, 10, itself), "a", "c")
+		expect(t, "one failure after 10 s without success", pickedPeers(t, s, 10, itself), "a", "c")
 	})
 }
 
@@ -136,11 +136,11 @@ func TestProvenGood(t *testing.T) {
 			s.Report(p, errRefused, 0)
 			time.Sleep(time.Millisecond)
 		}
-		expect(t, "one works", handed(t, s, 50, itself), "p0")
+		expect(t, "one works", pickedPeers(t, s, 50, itself), "p0")
 		for range 3 {
 			s.Report("p0", errRefused, 0)
 		}
-		expect(t, "none does", handed(t, s, 50, itself), "p0", "p1", "p2", "p3", "p4")
+		expect(t, "none does", pickedPeers(t, s, 50, itself), "p0", "p1", "p2", "p3", "p4")
 	})
 }
 
@@ -158,7 +158,7 @@ func TestCoolingIsNotProvenGood(t *testing.T) {
 			for range 3 {
 				s.Report(p, errRefused, 0)
 			}
-			expect(t, p+" fails", handed(t, s, 10, itself), "b")
+			expect(t, p+" fails", pickedPeers(t, s, 10, itself), "b")
 		}
 	})
 }
@@ -178,7 +178,7 @@ func TestCoolingIsCapped(t *testing.T) {
 			for _, p := range peers {
 				s.Report(p, errRefused, 0)
 			}
-			if got := len(handed(t, s, 20*c.n, itself)); got != c.want {
+			if got := len(pickedPeers(t, s, 20*c.n, itself)); got != c.want {
 				t.Errorf("%d of %d with at most %v cooling: got %d handed out, want %d", c.n, c.n, c.share, got, c.want)
 			}
 		}
@@ -193,17 +193,17 @@ func TestAllOfAFewCoolDown(t *testing.T) {
 		s.Set([]string{"a1", "a2", "b1", "b2", "b3", "b4"})
 		as := s.Where("a", func(p string) bool { return p[0] == 'a' })
 		s.Report("a1", errRefused, 0)
-		expect(t, "a1 cools", handed(t, as, 10, itself), "a2")
+		expect(t, "a1 cools", pickedPeers(t, as, 10, itself), "a2")
 		time.Sleep(100 * time.Millisecond)
 		as.Report("a2", errRefused, 0)
-		expect(t, "both cool", handed(t, as, 10, itself), "a1", "a2")
+		expect(t, "both cool", pickedPeers(t, as, 10, itself), "a1", "a2")
 		turn, err := as.Take(selector.Want{})
 		if err != nil || turn.Tier != selector.Cooling {
 			t.Errorf("got tier %v, %v, want cooling", turn.Tier, err)
 		}
 		turn.Done(nil, time.Millisecond) // ends the cool-down
-		expect(t, "one is back", handed(t, as, 10, itself), turn.Peer)
-		expect(t, "all", handed(t, s, 50, itself), append([]string{turn.Peer}, "b1", "b2", "b3", "b4")...)
+		expect(t, "one is back", pickedPeers(t, as, 10, itself), turn.Peer)
+		expect(t, "all", pickedPeers(t, s, 50, itself), append([]string{turn.Peer}, "b1", "b2", "b3", "b4")...)
 	})
 }
 
@@ -211,7 +211,7 @@ func TestCoolingMayBeOff(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Cooldown: -1})
 	s.Set([]string{"a", "b"})
 	s.Report("a", errRefused, 0)
-	expect(t, "off", handed(t, s, 10, itself), "a", "b")
+	expect(t, "off", pickedPeers(t, s, 10, itself), "a", "b")
 }
 
 // Reports about a removed peer are ignored, even if a peer with the same ID has been added since.
@@ -226,9 +226,9 @@ func TestLateReports(t *testing.T) {
 	s.Set([]string{"a", "b", "c"})
 	turn.Done(errRefused, 0)
 	s.Report("d", errRefused, 0)
-	expect(t, "late", handed(t, s, 10, itself), "a", "b", "c")
+	expect(t, "late", pickedPeers(t, s, 10, itself), "a", "b", "c")
 	s.Report("a", errRefused, 0) // only one of the three may cool down
-	expect(t, "one of now", handed(t, s, 10, itself), "b", "c")
+	expect(t, "one of now", pickedPeers(t, s, 10, itself), "b", "c")
 }
 
 func TestTiersInOrder(t *testing.T) {
@@ -315,7 +315,7 @@ func TestSelfRules(t *testing.T) {
 			}
 			continue
 		}
-		expect(t, fmt.Sprint("rule ", c.rule), handed(t, s, 30, itself), c.want...)
+		expect(t, fmt.Sprint("rule ", c.rule), pickedPeers(t, s, 30, itself), c.want...)
 	}
 }
 
@@ -323,7 +323,7 @@ func TestSlowStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := selector.New(selector.Config[string]{ID: itself, Seed: "me", SlowStart: 10 * time.Second})
 		s.Change(names("p", 9), nil)
-		expect(t, "the first are no newcomers", handed(t, s, 9, itself), names("p", 9)...)
+		expect(t, "the first are no newcomers", pickedPeers(t, s, 9, itself), names("p", 9)...)
 		share := func(next func() (string, error)) float64 {
 			n := 0
 			for range 9100 {
@@ -339,19 +339,19 @@ func TestSlowStart(t *testing.T) {
 		last := 0.0
 		for sec := range 12 {
 			got := share(s.Next)
-			ofCursor := share(c.Next)
+			cursorShare := share(c.Next)
 			weight := min(1, 0.1+0.09*float64(sec))
 			want := 10 * weight / (9 + weight)
 			if math.Abs(got-want) > 0.03 || got < last-0.01 {
 				t.Errorf("%d s after it joined: got %.3f of a full share, want %.3f", sec, got, want)
 			}
-			if math.Abs(ofCursor-want) > 0.1 { // the cursor's seed differs on each run
-				t.Errorf("%d s after it joined: got %.3f of a full share of a cursor, want %.3f", sec, ofCursor, want)
+			if math.Abs(cursorShare-want) > 0.1 { // the cursor's seed differs on each run
+				t.Errorf("%d s after it joined: got %.3f of a full share of a cursor, want %.3f", sec, cursorShare, want)
 			}
 			last = got
 			time.Sleep(time.Second)
 		}
-		if got := handed(t, s, 10, itself); len(got) != 10 {
+		if got := pickedPeers(t, s, 10, itself); len(got) != 10 {
 			t.Errorf("got %d peers in ten turns at the end, want 10", len(got))
 		}
 	})
@@ -499,16 +499,16 @@ func TestNearest(t *testing.T) {
 		RTT: func(p string) time.Duration { return rtt[p] },
 	})
 	s.Set([]string{"f", "e", "d", "c", "b", "a"})
-	expect(t, "nearest", handed(t, s, 30, itself), "a", "b", "c")
+	expect(t, "nearest", pickedPeers(t, s, 30, itself), "a", "b", "c")
 	if got := slices.Collect(s.All())[3:]; !slices.Equal(got, []string{"d", "e", "f"}) {
 		t.Errorf("got %q after the nearest, want them by distance", got)
 	}
 	rtt["e"] = 10 * time.Microsecond
 	s.Set([]string{"f", "e", "d"})
-	expect(t, "after a change", handed(t, s, 30, itself), "e")
+	expect(t, "after a change", pickedPeers(t, s, 30, itself), "e")
 	s.Set([]string{"a", "b"})
 	s.Change([]string{"d"}, nil)
-	expect(t, "a far one has come", handed(t, s, 30, itself), "a", "b")
+	expect(t, "a far one has come", pickedPeers(t, s, 30, itself), "a", "b")
 }
 
 // Nearest prefers the client itself, even though it has no measured round-trip time.
@@ -518,7 +518,7 @@ func TestNearestIsSelf(t *testing.T) {
 		RTT: func(p string) time.Duration { return map[string]time.Duration{"a": time.Millisecond}[p] },
 	})
 	s.Set([]string{"a", "b", "me"})
-	expect(t, "nearest", handed(t, s, 10, itself), "me")
+	expect(t, "nearest", pickedPeers(t, s, 10, itself), "me")
 }
 
 // Without an RTT function, Nearest uses the reported latencies.
@@ -526,19 +526,19 @@ func TestNearestByReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := selector.New(selector.Config[string]{ID: itself, Policy: selector.Nearest})
 		s.Set([]string{"a", "b", "c"})
-		expect(t, "unknown", handed(t, s, 30, itself), "a", "b", "c")
+		expect(t, "unknown", pickedPeers(t, s, 30, itself), "a", "b", "c")
 		s.Report("a", nil, 5*time.Millisecond)
 		s.Report("b", nil, 20*time.Millisecond)
 		time.Sleep(1100 * time.Millisecond)
-		expect(t, "c is not known yet", handed(t, s, 30, itself), "a", "c")
+		expect(t, "c is not known yet", pickedPeers(t, s, 30, itself), "a", "c")
 		s.Report("c", nil, 30*time.Millisecond)
 		time.Sleep(1100 * time.Millisecond)
-		expect(t, "all are known", handed(t, s, 30, itself), "a")
+		expect(t, "all are known", pickedPeers(t, s, 30, itself), "a")
 		for range 100 {
 			s.Report("a", nil, 90*time.Millisecond)
 		}
 		time.Sleep(1100 * time.Millisecond)
-		expect(t, "changed", handed(t, s, 30, itself), "b")
+		expect(t, "changed", pickedPeers(t, s, 30, itself), "b")
 		if got := testing.AllocsPerRun(10, func() { _, _ = s.Next() }); got != 0 {
 			t.Errorf("Next allocates %v times", got)
 		}
@@ -700,7 +700,7 @@ func TestSetLoads(t *testing.T) {
 		}
 	}
 	s.SetLoads(func(string) (float64, bool) { return 0, false })
-	expect(t, "nobody says", handed(t, s, 200, itself), slices.Sorted(s.All())...)
+	expect(t, "nobody says", pickedPeers(t, s, 200, itself), slices.Sorted(s.All())...)
 }
 
 // Fastest assumes the mean latency for a peer that has no reports yet.
@@ -729,7 +729,7 @@ func TestFastestSeesLoads(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Seed: "me", Policy: selector.Fastest})
 	s.Set([]string{"a", "b", "busy"})
 	s.SetLoads(func(id string) (float64, bool) { return map[string]float64{"a": 0.5, "b": 0.5, "busy": 4}[id], true })
-	expect(t, "one is busy", handed(t, s, 300, itself), "a", "b")
+	expect(t, "one is busy", pickedPeers(t, s, 300, itself), "a", "b")
 }
 
 // Fastest penalizes a peer whose reported load is at least three times the median. A median below
@@ -753,7 +753,7 @@ func TestFastestWeighsOutlyingLoad(t *testing.T) {
 			s.SetLoads(func(p string) (float64, bool) {
 				return map[string]float64{"a": c.median, "b": c.median, "c": c.load}[p], true
 			})
-			if got := handed(t, s, 30, itself); slices.Contains(got, "c") != c.picked {
+			if got := pickedPeers(t, s, 30, itself); slices.Contains(got, "c") != c.picked {
 				t.Errorf("%+v: got %q", c, got)
 			}
 		})

@@ -110,7 +110,7 @@ func (a *fakeAgent) requestCount(kind string) int {
 
 func (a *fakeAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	a.mu.Lock()
-	spoil := a.intercept
+	badHandler := a.intercept
 	kind := "read"
 	if r.URL.Path == "/v1/status" {
 		kind = "status"
@@ -120,7 +120,7 @@ func (a *fakeAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	a.requests[kind]++
 	changed := a.changed
 	a.mu.Unlock()
-	if spoil != nil && spoil(w, r) {
+	if badHandler != nil && badHandler(w, r) {
 		return
 	}
 	if kind == "wait" {
@@ -170,14 +170,14 @@ func instance(s string) api.ServiceInstance {
 	}
 	host, port, _ := net.SplitHostPort(at)
 	n, _ := strconv.Atoi(port)
-	name, sick := strings.CutSuffix(name, "!")
+	name, unhealthy := strings.CutSuffix(name, "!")
 	name, failed := strings.CutSuffix(name, "?")
 	state := api.StateAlive
 	if failed {
 		state = api.StateFailed
 	}
 	return api.ServiceInstance{
-		Node: name, Addr: host, Port: uint16(n), Tags: []string{"v1"}, Weight: 1, State: state, Eligible: !sick && !failed,
+		Node: name, Addr: host, Port: uint16(n), Tags: []string{"v1"}, Weight: 1, State: state, Eligible: !unhealthy && !failed,
 		NodeTags: map[string]string{"zone": "z-" + name},
 	}
 }

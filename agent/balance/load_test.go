@@ -31,7 +31,7 @@ func TestReportedLoad(t *testing.T) {
 			}
 			return errors.Join(err, fmt.Errorf("%s does not know", n.Name))
 		}
-		tell := func(load float64) {
+		reportLoads := func(load float64) {
 			for _, n := range nodes {
 				l := 0.5
 				if n == nodes[5] {
@@ -42,7 +42,7 @@ func TestReportedLoad(t *testing.T) {
 				}
 			}
 		}
-		tell(3)
+		reportLoads(3)
 		took := w.Eventually(20*time.Second, "all know that p5 is busy", func() error {
 			var errs []error
 			for _, n := range nodes {

@@ -19,9 +19,9 @@ import (
 func TestAgentAway(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a", "b")
-		var told []string
+		var updates []string
 		w := a.watch(func(c *balance.Config) {
-			c.OnChange = func(v balance.View) { told = append(told, fmt.Sprint(len(v.Peers), v.Err != nil)) }
+			c.OnChange = func(v balance.View) { updates = append(updates, fmt.Sprint(len(v.Peers), v.Err != nil)) }
 		})
 		if err := w.Ready(t.Context()); err != nil {
 			t.Fatal(err)
@@ -47,7 +47,7 @@ func TestAgentAway(t *testing.T) {
 			t.Errorf("it is back: %v after %d tries", v.Err, v.Tries)
 		}
 		synctest.Wait()
-		expect(t, "what was told", strings.Join(told, ", "), "2 false, 2 true, 2 false")
+		expect(t, "what was told", strings.Join(updates, ", "), "2 false, 2 true, 2 false")
 	})
 }
 

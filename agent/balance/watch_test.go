@@ -61,9 +61,9 @@ func TestSubsetLosesOne(t *testing.T) {
 func TestFollows(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a", "b", "c!")
-		var told []string
+		var updates []string
 		w := a.watch(func(c *balance.Config) {
-			c.OnChange = func(v balance.View) { told = append(told, fmt.Sprint(len(v.Peers), v.Err)) }
+			c.OnChange = func(v balance.View) { updates = append(updates, fmt.Sprint(len(v.Peers), v.Err)) }
 		})
 		if _, err := w.Next(); !errors.Is(err, selector.ErrNoPeers) {
 			t.Errorf("before the first answer: %v", err)
@@ -98,7 +98,7 @@ func TestFollows(t *testing.T) {
 			t.Errorf("%d blocking reads in ten quiet minutes, want one each 30 s", got)
 		}
 		synctest.Wait()
-		expect(t, "what was told", strings.Join(told, ", "), "2 <nil>, 2 <nil>")
+		expect(t, "what was told", strings.Join(updates, ", "), "2 <nil>, 2 <nil>")
 	})
 }
 
@@ -136,7 +136,7 @@ func TestEmptyAndBack(t *testing.T) {
 // After a truncated or unrelated response, the Watch keeps its last view and reports an error.
 func TestHalfAndForeignLists(t *testing.T) {
 	whole := `{"name":"web","index":9,"instances":[{"node":"x","addr":"10.0.0.1","port":80,"eligible":true}]}`
-	for name, spoil := range map[string]http.HandlerFunc{
+	for name, badHandler := range map[string]http.HandlerFunc{
 		"cut off in the middle": func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Length", fmt.Sprint(len(whole)))
 			io.WriteString(w, whole[:len(whole)/2])
@@ -169,7 +169,7 @@ func TestHalfAndForeignLists(t *testing.T) {
 						if r.URL.Path == "/v1/status" {
 							return false
 						}
-						spoil(w, r)
+						badHandler(w, r)
 						return true
 					}
 				})
@@ -192,7 +192,7 @@ func TestHalfAndForeignLists(t *testing.T) {
 // If the agent rejects blocking reads or responds without blocking, the Watch polls at a limited
 // rate.
 func TestNoRoomToWait(t *testing.T) {
-	for name, spoil := range map[string]func(http.ResponseWriter, *http.Request) bool{
+	for name, badHandler := range map[string]func(http.ResponseWriter, *http.Request) bool{
 		"no room": func(w http.ResponseWriter, r *http.Request) bool {
 			if !r.URL.Query().Has("wait") {
 				return false
@@ -210,7 +210,7 @@ func TestNoRoomToWait(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			testenv.Bubble(t, func(t *testing.T) {
 				a := newFakeAgent(t, "a")
-				a.intercept = spoil
+				a.intercept = badHandler
 				w := a.watch(nil)
 				time.Sleep(time.Minute)
 				a.set("b")

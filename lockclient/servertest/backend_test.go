@@ -183,7 +183,7 @@ func TestMinimalRights(t *testing.T) {
 	l := locktest.Hold(t, s.Client(t, user), "long", lockclient.WithTTL(3*time.Second), lockclient.Shared())
 	next := locktest.AcquireInBackground(t, s.Client(t, user), "long", lockclient.WithTTL(3*time.Second))
 	// Commands such as ZRANGEBYSCORE are counted separately.
-	whole := s.Since("7.0") // older versions do not count subcommands
+	countsSubcommands := s.Since("7.0") // older versions do not count subcommands
 	unused := func() (rights []any) {
 		used := commandsUsed(s)
 		if s.Since("6.2") {
@@ -191,7 +191,7 @@ func TestMinimalRights(t *testing.T) {
 		}
 		for _, w := range rule {
 			name, ok := strings.CutPrefix(fmt.Sprint(w), "+")
-			if !whole {
+			if !countsSubcommands {
 				name, _, _ = strings.Cut(name, "|")
 			}
 			if ok && !used[name] {

@@ -21,11 +21,11 @@ func TestCommandsOverFailovers(t *testing.T) {
 	slow.Long(t)
 	p := startFailoverSet(t)
 	hosts := startAgents(t, 3)
-	office := testenv.NewSection(t)
+	leader := testenv.NewSection(t)
 	reload := testenv.NewSection(t)
 	for _, h := range hosts {
 		for _, args := range [][]string{
-			office.Args(time.Hour, "elect", "--restart", "--redis", p.url(), "office"),
+			leader.Args(time.Hour, "elect", "--restart", "--redis", p.url(), "office"),
 			reload.Args(300*time.Millisecond, "watch", "--lock", "reload", "--redis", p.url(), "--event", "go"),
 		} {
 			h.start(args...)
@@ -34,7 +34,7 @@ func TestCommandsOverFailovers(t *testing.T) {
 	entered := func(s *testenv.Section, n int) {
 		p.await(fmt.Sprint(n, " have entered"), func() bool { return s.Entries() >= n })
 	}
-	entered(office, 1)
+	entered(leader, 1)
 	time.Sleep(2 * time.Second) // watch ignores the events before its start
 	var delays []time.Duration
 	for i := range 100 {
@@ -44,8 +44,8 @@ func TestCommandsOverFailovers(t *testing.T) {
 		if n, err := admin.Wait(t.Context(), 1, time.Minute).Result(); n != 1 {
 			t.Fatal("the replica is behind: ", err)
 		}
-		if said, err := hosts[0].command("event", "go").CombinedOutput(); err != nil {
-			t.Fatalf("peer event: %v\n%s", err, said)
+		if output, err := hosts[0].command("event", "go").CombinedOutput(); err != nil {
+			t.Fatalf("peer event: %v\n%s", err, output)
 		}
 		entered(reload, 3*i+1)
 		_, promoted := p.failover()
@@ -55,7 +55,7 @@ func TestCommandsOverFailovers(t *testing.T) {
 		entered(reload, 3*i+3)
 		p.rejoin()
 	}
-	if n := office.Entries(); n != 1 {
+	if n := leader.Entries(); n != 1 {
 		t.Errorf("%d leaders, want one throughout", n)
 	}
 	slices.Sort(delays)

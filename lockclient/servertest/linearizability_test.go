@@ -116,10 +116,10 @@ func work(ctx context.Context, ttl time.Duration, c *lockclient.Client, id int, 
 				add(o, call, time.Now())
 			}
 		case <-l.Lost():
-			told := time.Now()
+			notified := time.Now()
 			end := l.Deadline()
-			if end.After(told) {
-				end = told
+			if end.After(notified) {
+				end = notified
 			}
 			add(o, end, end)
 			l.Release(ctx)

@@ -19,8 +19,8 @@ import (
 // A response's index increases only when the underlying data changes.
 func TestIndexMovesWithTheData(t *testing.T) {
 	f := newFakeSource()
-	sick := func(i *consul.Instance) { i.Health = "critical" }
-	f.set("web", f.instanceOn(0, nil), f.instanceOn(1, sick))
+	critical := func(i *consul.Instance) { i.Health = "critical" }
+	f.set("web", f.instanceOn(0, nil), f.instanceOn(1, critical))
 	h := handlerOf(f, unlimitedWaiting)
 	paths := []string{"health/service/web?passing", "health/service/web?", "health/service/web?near=_agent", "catalog/service/web?", "health/service/db?", "catalog/services?", "catalog/nodes?", "health/state/warning?", "health/node/a?"}
 	last := map[string]uint64{}
@@ -40,9 +40,9 @@ func TestIndexMovesWithTheData(t *testing.T) {
 	step("nothing", false, false, false, false, false, false, false, false, false)
 	f.set("other", f.instanceOn(2, nil))
 	step("another service", false, false, false, false, false, true, false, true, false)
-	f.set("web", f.instanceOn(0, nil), f.instanceOn(1, sick), f.instanceOn(2, sick))
+	f.set("web", f.instanceOn(0, nil), f.instanceOn(1, critical), f.instanceOn(2, critical))
 	step("a sick one more", true, true, true, true, false, true, false, true, false)
-	f.set("web", f.instanceOn(0, nil), f.instanceOn(1, nil), f.instanceOn(2, sick))
+	f.set("web", f.instanceOn(0, nil), f.instanceOn(1, nil), f.instanceOn(2, critical))
 	step("one is well again", true, true, true, true, false, true, false, true, false)
 	f.nodes[1].RTT = time.Second
 	step("a round trip", false, false, false, false, false, false, false, false, false)

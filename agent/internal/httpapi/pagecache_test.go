@@ -28,9 +28,9 @@ func TestPagesShareALookAtTheLocks(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			testenv.Bubble(t, func(t *testing.T) {
 				a := newFakeAgent()
-				looks := 0
+				listings := 0
 				a.lock = func(context.Context) (api.Locks, error) {
-					looks++
+					listings++
 					time.Sleep(tt.took)
 					return api.Locks{Locks: []api.Lock{{Name: "l", TTLMS: 60000, ExpiresInMS: 60000, Holder: &api.LockHolder{Node: "b"}}}}, nil
 				}
@@ -52,8 +52,8 @@ func TestPagesShareALookAtTheLocks(t *testing.T) {
 					})
 				}
 				pages.Wait()
-				if looks < tt.least || looks > tt.max {
-					t.Errorf("%d looks, want %d to %d", looks, tt.least, tt.max)
+				if listings < tt.least || listings > tt.max {
+					t.Errorf("%d looks, want %d to %d", listings, tt.least, tt.max)
 				}
 			})
 		})
@@ -103,9 +103,9 @@ func TestALookAtTheLocksIsFreshWhenItMatters(t *testing.T) {
 
 // slowLocks makes each listing of a's locks take d, and returns a counter of the listings.
 func slowLocks(a *fakeAgent, d time.Duration) *int {
-	looks := new(int)
+	listings := new(int)
 	a.lock = func(ctx context.Context) (api.Locks, error) {
-		*looks++
+		*listings++
 		select {
 		case <-time.After(d):
 			return api.Locks{Locks: []api.Lock{{Name: "l"}}}, nil
@@ -113,20 +113,20 @@ func slowLocks(a *fakeAgent, d time.Duration) *int {
 			return api.Locks{}, ctx.Err()
 		}
 	}
-	return looks
+	return listings
 }
 
 func TestPageOfALargeRedis(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
-		looks := slowLocks(a, 1600*time.Millisecond) // two million keys
+		listings := slowLocks(a, 1600*time.Millisecond) // two million keys
 		e := startServer(t, a)
 		shown := false
 		for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(2 * time.Second) {
 			shown = len(decode[web.View](t, e.get("/page.json")).Locks.Rows) == 1 || shown
 		}
-		if !shown || *looks > 5 {
-			t.Errorf("%d scans in a minute; locks ever shown: %v", *looks, shown)
+		if !shown || *listings > 5 {
+			t.Errorf("%d scans in a minute; locks ever shown: %v", *listings, shown)
 		}
 	})
 }

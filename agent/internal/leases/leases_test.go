@@ -389,9 +389,9 @@ func TestWaitersAreBounded(t *testing.T) {
 // Releasing a hold by its lease also ends its stream.
 func TestHoldIsReleased(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
-		var told []api.HoldEventType
+		var events []api.HoldEventType
 		err := w.table.hold(t.Context(), "demo", mustQuery(t, 3000, 0), func(e api.HoldEvent) error {
-			told = append(told, e.Type)
+			events = append(events, e.Type)
 			if e.Type == api.HoldAcquired {
 				time.AfterFunc(time.Minute, func() {
 					if _, err := w.table.release(t.Context(), "demo", api.LeaseRequest{Lease: e.Lease}); err != nil {
@@ -401,8 +401,8 @@ func TestHoldIsReleased(t *testing.T) {
 			}
 			return nil
 		})
-		if err != nil || told[len(told)-1] != api.HoldReleased || len(told) < 50 {
-			t.Errorf("told %v, ended with %v", told, err)
+		if err != nil || events[len(events)-1] != api.HoldReleased || len(events) < 50 {
+			t.Errorf("told %v, ended with %v", events, err)
 		}
 		synctest.Wait() // the stream ends before Redis answers
 		if h := w.info("demo").Holder; h != nil {
@@ -584,13 +584,13 @@ func TestLeasesWhenTheAgentStops(t *testing.T) {
 		ctx := t.Context()
 		l := w.acquire("demo", 600000, 0)
 		w.acquire("busy", 600000, 0)
-		var told []string
+		var events []string
 		var hold, wait error
 		var wg sync.WaitGroup
 		conn, leave := context.WithCancel(ctx)
 		wg.Go(func() {
 			hold = w.table.hold(conn, "held", mustQuery(t, 600000, 0), func(e api.HoldEvent) error {
-				told = append(told, string(e.Type)+" "+e.Reason)
+				events = append(events, string(e.Type)+" "+e.Reason)
 				if e.Type == api.HoldLost {
 					time.AfterFunc(400*time.Millisecond, func() { // its work takes a while to stop
 						if h := w.info("held").Holder; h == nil {
@@ -610,8 +610,8 @@ func TestLeasesWhenTheAgentStops(t *testing.T) {
 			t.Errorf("the hold is held by %v", h)
 		}
 		wg.Wait()
-		if fmt.Sprint(told) != "[acquired  lost the agent is stopping]" || hold != nil {
-			t.Errorf("the hold was told %q and ended with %v", told, hold)
+		if fmt.Sprint(events) != "[acquired  lost the agent is stopping]" || hold != nil {
+			t.Errorf("the hold was told %q and ended with %v", events, hold)
 		}
 		wantProblem(t, "a wait", wait, 503, api.KindStopping, "another agent")
 		_, err := w.table.acquire(ctx, "new", mustQuery(t, 3000, 0))
@@ -677,11 +677,11 @@ func TestHold(t *testing.T) {
 		began := time.Now()
 		deadline := time.Time{}
 		good := time.Duration(0)
-		var told []api.HoldEventType
+		var events []api.HoldEventType
 		held := 0
 		err = w.table.hold(conn, "demo", lockRequest{ttl: 3 * time.Second, wait: waitForever, command: "c"}, func(e api.HoldEvent) error {
-			if n := len(told); n == 0 || told[n-1] != e.Type {
-				told = append(told, e.Type)
+			if n := len(events); n == 0 || events[n-1] != e.Type {
+				events = append(events, e.Type)
 			}
 			if left := time.Until(deadline); !deadline.IsZero() && left < good/2 {
 				t.Errorf("told that it is good for %v, the next line came when %v were left", good, left)
@@ -704,7 +704,7 @@ func TestHold(t *testing.T) {
 			}
 			return nil
 		})
-		if got := fmt.Sprint(told); got != "[waiting acquired held]" || err != nil {
+		if got := fmt.Sprint(events); got != "[waiting acquired held]" || err != nil {
 			t.Errorf("told %v, ended with %v", got, err)
 		}
 		if h := w.info("demo").Holder; h != nil {

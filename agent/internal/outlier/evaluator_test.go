@@ -79,7 +79,7 @@ func TestJudge(t *testing.T) {
 
 // One host that reports ten million requests per second can neither prevent nor cause an ejection.
 func TestOneHostShouts(t *testing.T) {
-	const shout = 1e7
+	const hugeCount = 1e7
 	honest := func(failed float64) outlier.Report {
 		return outlier.Report{Instance: outlier.Count{Requests: 10, Failed: failed}, Others: outlier.Count{Requests: 90}}
 	}
@@ -89,10 +89,10 @@ func TestOneHostShouts(t *testing.T) {
 		hosts  int
 		out    bool
 	}{
-		"all is well there, of three":  {outlier.Report{Instance: outlier.Count{Requests: shout}, Others: outlier.Count{Requests: 1}}, 10, 3, true},
-		"all is well there, half fail": {outlier.Report{Instance: outlier.Count{Requests: shout}, Others: outlier.Count{Requests: 1}}, 5, 10, true},
-		"all fail elsewhere":           {outlier.Report{Instance: outlier.Count{Requests: 10}, Others: outlier.Count{Requests: shout, Failed: shout}}, 5, 10, true},
-		"all fail there":               {outlier.Report{Instance: outlier.Count{Requests: shout, Failed: shout}, Others: outlier.Count{Requests: shout}}, 0, 3, false},
+		"all is well there, of three":  {outlier.Report{Instance: outlier.Count{Requests: hugeCount}, Others: outlier.Count{Requests: 1}}, 10, 3, true},
+		"all is well there, half fail": {outlier.Report{Instance: outlier.Count{Requests: hugeCount}, Others: outlier.Count{Requests: 1}}, 5, 10, true},
+		"all fail elsewhere":           {outlier.Report{Instance: outlier.Count{Requests: 10}, Others: outlier.Count{Requests: hugeCount, Failed: hugeCount}}, 5, 10, true},
+		"all fail there":               {outlier.Report{Instance: outlier.Count{Requests: hugeCount, Failed: hugeCount}, Others: outlier.Count{Requests: hugeCount}}, 0, 3, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var j outlier.Evaluator
@@ -116,12 +116,12 @@ func TestOneHostShouts(t *testing.T) {
 func TestWayBack(t *testing.T) {
 	var j outlier.Evaluator
 	bad := outlier.Report{Instance: outlier.Count{Requests: 50, Failed: 50}, Others: outlier.Count{Requests: 50}}
-	out := func(mayGo func(second int) bool) (seconds int) {
+	out := func(mayEject func(second int) bool) (seconds int) {
 		for second := range 100 {
 			for _, h := range []string{"a", "b", "c"} {
 				_ = j.Record(h, bad)
 			}
-			if j.Tick(mayGo(second)) != "" {
+			if j.Tick(mayEject(second)) != "" {
 				seconds++
 			} else if seconds > 0 {
 				return seconds

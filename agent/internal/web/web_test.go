@@ -249,7 +249,7 @@ func TestTurnsOfServices(t *testing.T) {
 		change(&i)
 		return i
 	}
-	well := func(*api.ServiceInstance) {}
+	healthy := func(*api.ServiceInstance) {}
 	unchecked := func(i *api.ServiceInstance) { i.Health = "" }
 	warns := func(i *api.ServiceInstance) { i.Health = api.HealthWarning }
 	critical := func(i *api.ServiceInstance) {
@@ -266,7 +266,7 @@ func TestTurnsOfServices(t *testing.T) {
 		instances []api.ServiceInstance
 		want      string
 	}{
-		{"all well", []api.ServiceInstance{with("a10", well), with("a9", well)}, "alive 2 of 2 in rotation (): a9, a10"},
+		{"all well", []api.ServiceInstance{with("a10", healthy), with("a9", healthy)}, "alive 2 of 2 in rotation (): a9, a10"},
 		{"one", []api.ServiceInstance{with("a", unchecked)}, "alive 1 of 1 in rotation (no health check): a"},
 		{"by weight", []api.ServiceInstance{
 			with("a", func(i *api.ServiceInstance) {
@@ -275,7 +275,7 @@ func TestTurnsOfServices(t *testing.T) {
 			}), with("b", unchecked), with("c", warns),
 		}, "suspect 2 of 3 in rotation (percentages by weight, 1 without a health check): c warning!, a (web-2) 75 %, b 25 %"},
 		{"all kinds", []api.ServiceInstance{
-			with("a", well),
+			with("a", healthy),
 			with("b", drains),
 			with("c", critical),
 			with("d", func(i *api.ServiceInstance) {
@@ -296,7 +296,7 @@ func TestTurnsOfServices(t *testing.T) {
 		})}, "alive 1 of 1 in rotation (): a host damped: a last resort!"},
 		{"drained", []api.ServiceInstance{with("a", drains)}, "left 0 of 1 in rotation (): a draining (new kernel)!"},
 		{"down", []api.ServiceInstance{with("a", drains), with("b", critical)}, "failed 0 of 2 in rotation (): b critical!!, a draining (new kernel)!"},
-		{"many", slices.Repeat([]api.ServiceInstance{with("a", well)}, 300), "alive 300 of 300 in rotation (): a" + strings.Repeat(", a", 15) + ", and 284 more"},
+		{"many", slices.Repeat([]api.ServiceInstance{with("a", healthy)}, 300), "alive 300 of 300 in rotation (): a" + strings.Repeat(", a", 15) + ", and 284 more"},
 	} {
 		r := web.NewView(web.Snapshot{Services: api.Services{Services: []api.ServiceGroup{{Name: "web", Instances: tt.instances}}}}).Services.Rows[0]
 		var instances []string

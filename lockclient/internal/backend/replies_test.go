@@ -12,7 +12,7 @@ import (
 func TestRefusalWords(t *testing.T) {
 	const sha = "0123456789abcdef0123456789abcdef01234567"
 	for _, tt := range []struct {
-		said  string
+		reply string
 		cause string
 		text  string
 	}{
@@ -37,17 +37,17 @@ func TestRefusalWords(t *testing.T) {
 		{"MOVED 3999 127.0.0.1:6381", CauseOther, movingText},
 		{"ERR this is new script: " + sha + ", on @user_script:115.", CauseOther, "ERR this is new"},
 	} {
-		err := classifyReply("", errors.New(tt.said), tt.said)
+		err := classifyReply("", errors.New(tt.reply), tt.reply)
 		cause := err.Cause
 		fix := err.Fix
 		if cause != tt.cause || err.Error() != tt.text {
-			t.Errorf("%s\n got %q: %q\nwant %q: %q", tt.said, cause, err, tt.cause, tt.text)
+			t.Errorf("%s\n got %q: %q\nwant %q: %q", tt.reply, cause, err, tt.cause, tt.text)
 		}
 		if cause != CauseOther && fix == "" {
-			t.Errorf("%s: no fix", tt.said)
+			t.Errorf("%s: no fix", tt.reply)
 		}
-		if errors.Unwrap(err).Error() != tt.said {
-			t.Errorf("does not unwrap to %s", tt.said)
+		if errors.Unwrap(err).Error() != tt.reply {
+			t.Errorf("does not unwrap to %s", tt.reply)
 		}
 	}
 	for _, m := range replyRules {
@@ -61,17 +61,17 @@ func TestRefusalWords(t *testing.T) {
 // name.
 func TestRefusedCommandIsNamed(t *testing.T) {
 	const source = "local call = redis.call\nlocal t = call('TIME')\nreturn redis.call(ARGV[1], 'channel', '')\n"
-	for said, want := range map[string]string{
+	for reply, want := range map[string]string{
 		"ERR This Redis command is not allowed from script script: 1a, on @user_script:2.":                                       "it refuses the command TIME inside a script",
 		"ERR Unknown Redis command called from script script: 1a, on @user_script:3.":                                            "it refuses the command PUBLISH inside a script",
 		"ERR Error running script (call to f_1a): @user_script:2: @user_script: 2: Unknown Redis command called from Lua script": "it refuses the command TIME inside a script",
 		"ERR The user executing the script can't run this command or subcommand script: 1a, on @user_script:2.":                  "its user may not run TIME (+time)",
 		"ERR This Redis command is not allowed from script script: 1a, on @user_script:99.":                                      refusedInScript,
 	} {
-		err := classifyReply("", errors.New(said), said)
+		err := classifyReply("", errors.New(reply), reply)
 		nameRefusedCommand(err, source)
 		if err.Error() != want || err.Action != Final {
-			t.Errorf("%s\n got %q, action %d\nwant %q, final", said, err, err.Action, want)
+			t.Errorf("%s\n got %q, action %d\nwant %q, final", reply, err, err.Action, want)
 		}
 	}
 }
@@ -86,13 +86,13 @@ func FuzzRefused(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		said := errors.New(s)
-		e := classifyReply("", said, s)
+		reply := errors.New(s)
+		e := classifyReply("", reply, s)
 		lacksFix := e.Cause != CauseOther && e.Fix == ""
-		if !errors.Is(e, said) || lacksFix {
+		if !errors.Is(e, reply) || lacksFix {
 			t.Errorf("%q: got %+v", s, e)
 		}
-		if e := classifyReply("", said, "WRONGPASS "+s); e.Cause != CausePassword {
+		if e := classifyReply("", reply, "WRONGPASS "+s); e.Cause != CausePassword {
 			t.Errorf("WRONGPASS %q: got %v", s, e.Cause)
 		}
 	})

@@ -12,8 +12,8 @@ import (
 
 // TestModelInvariants breaks the model, to see that each invariant can fail.
 func TestModelInvariants(t *testing.T) {
-	calm := modelConfig{clients: 2, attempts: 1, ttl: 2, claim: 1}
-	faulty := calm
+	faultFree := modelConfig{clients: 2, attempts: 1, ttl: 2, claim: 1}
+	faulty := faultFree
 	faulty.faults = 1
 	for _, tt := range []struct {
 		bug  modelBug
@@ -21,11 +21,11 @@ func TestModelInvariants(t *testing.T) {
 		want string
 	}{
 		{bugLosesPlace, faulty, "a place was lost"},
-		{bugReleaseCallsNobody, calm, "the lock is free while somebody waits"},
+		{bugReleaseCallsNobody, faultFree, "the lock is free while somebody waits"},
 		{bugRenewTakesAny, faulty, "believes in fence"},
 		{bugGrantCountsFromPush, modelConfig{clients: 2, attempts: 1, ttl: 3, claim: 2}, "believes in fence"},
-		{bugFenceNotRaised, calm, "a fence did not rise"},
-		{bugNoBeat, calm, "somebody waits for ever"},
+		{bugFenceNotRaised, faultFree, "a fence did not rise"},
+		{bugNoBeat, faultFree, "somebody waits for ever"},
 		{bugTellsFirst, faulty, "believes in fence"},
 	} {
 		m := &model{tt.in}

@@ -7,15 +7,15 @@ func (m *model) send(s *modelState, i int, script modelScript) {
 	switch script {
 	case callAcquire:
 		c.call.place = c.place
-		c.call.subscribed = c.ear != subNone
+		c.call.subscribed = c.subscription != subNone
 	case callBeat:
-		c.call.subscribed = c.ear != subNone
+		c.call.subscribed = c.subscription != subNone
 	}
 }
 
 // end ends c's attempt.
 func (c *modelClient) end() {
-	*c = modelClient{msgs: c.msgs, nmsgs: c.nmsgs, used: c.used + 1, ear: c.ear, stray: c.stray}
+	*c = modelClient{msgs: c.msgs, nmsgs: c.nmsgs, used: c.used + 1, subscription: c.subscription, stray: c.stray}
 }
 
 // timed reports whether it matters when c was sent.
@@ -107,8 +107,8 @@ func (c *modelClient) forgive(fence uint16) {
 // breakSubscriptions breaks all subscriptions.
 func (m *model) breakSubscriptions(s *modelState) {
 	for i := range s.clients {
-		if o := &s.clients[i]; o.ear == subUp || o.ear == subHalfOpen {
-			o.ear = subBroken
+		if o := &s.clients[i]; o.subscription == subUp || o.subscription == subHalfOpen {
+			o.subscription = subBroken
 		}
 	}
 }

@@ -2,21 +2,21 @@ package model_test
 
 // A modelEffect records a step's effect on the server, for replay and coverage.
 type modelEffect struct {
-	call     modelCall // script callNone: nothing ran
-	position int
-	ttl      uint8 // ticks left of the hold in the answer; 0 for none
-	holder   uint8
-	fence    uint16
-	pushes   [4]modelPush
-	npushes  int
-	dead     int  // waiters skipped because their claim had expired
-	unheard  int  // waiters skipped because they had no subscriber
-	risen    bool // the fence was incremented instead of taken from the clock
-	existed  bool // the request was already queued
-	before   modelBefore
-	granted  uint8
-	failover bool
-	wrong    string // the invariant that broke
+	call        modelCall // script callNone: nothing ran
+	position    int
+	ttl         uint8 // ticks left of the hold in the answer; 0 for none
+	holder      uint8
+	fence       uint16
+	pushes      [4]modelPush
+	npushes     int
+	dead        int  // waiters skipped because their claim had expired
+	unheard     int  // waiters skipped because they had no subscriber
+	incremented bool // the fence was incremented instead of taken from the clock
+	existed     bool // the request was already queued
+	before      modelBefore
+	granted     uint8
+	failover    bool
+	wrong       string // the invariant that broke
 }
 
 type modelPush struct {
@@ -70,7 +70,7 @@ type modelClass struct {
 func (e *modelEffect) class() modelClass {
 	c := modelClass{
 		before: e.before, script: e.call.script, got: e.call.got, again: e.call.again, placed: e.call.place != 0, existed: e.existed,
-		subscribed: e.call.subscribed, raised: e.risen, missed: e.failover, dead: int8(e.dead), unheard: int8(e.unheard), position: int8(e.position),
+		subscribed: e.call.subscribed, raised: e.incremented, missed: e.failover, dead: int8(e.dead), unheard: int8(e.unheard), position: int8(e.position),
 	}
 	switch e.granted {
 	case 0:

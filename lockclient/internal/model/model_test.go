@@ -112,20 +112,20 @@ const (
 )
 
 type modelClient struct {
-	place  uint16 // ticket from an answer, or 0
-	known  uint16 // the last fence seen in a reply while waiting
-	fence  uint16 // fence of the hold that the client believes it has
-	excuse uint16 // fence of the last hold taken by force or by a failover
-	msgs   [3]modelMessage
-	call   modelCall
-	nmsgs  uint16
-	phase  modelPhase
-	used   uint8 // completed attempts
-	asked  uint8 // age of the last answer that found it queued, at most claim
-	belief uint8 // ticks left of the hold
-	ear    modelSubscription
-	again  bool  // ask again
-	stray  uint8 // ID of an abandoned request that was granted the lock
+	place        uint16 // ticket from an answer, or 0
+	known        uint16 // the last fence seen in a reply while waiting
+	fence        uint16 // fence of the hold that the client believes it has
+	excuse       uint16 // fence of the last hold taken by force or by a failover
+	msgs         [3]modelMessage
+	call         modelCall
+	nmsgs        uint16
+	phase        modelPhase
+	used         uint8 // completed attempts
+	asked        uint8 // age of the last answer that found it queued, at most claim
+	belief       uint8 // ticks left of the hold
+	subscription modelSubscription
+	again        bool  // ask again
+	stray        uint8 // ID of an abandoned request that was granted the lock
 	// renewed is set if an excused hold was renewed. The same request got the lock again after a
 	// failover, and still uses the lost grant's fence.
 	renewed bool
@@ -163,7 +163,7 @@ func (e *modelEffect) fail(why string) {
 // countsSubscriber reports whether a PUBLISH to client i would count a subscriber.
 func (s *modelState) countsSubscriber(i int) bool {
 	c := &s.clients[i]
-	return c.phase != phaseOff && (c.ear == subUp || c.ear == subHalfOpen)
+	return c.phase != phaseOff && (c.subscription == subUp || c.subscription == subHalfOpen)
 }
 
 // noWaiterSubscribed reports whether no waiter is subscribed.
@@ -182,7 +182,7 @@ func (m *model) publish(s *modelState, msg modelMessage, e *modelEffect) {
 	heard := s.countsSubscriber(i)
 	e.pushes[e.npushes] = modelPush{msg, heard}
 	e.npushes++
-	if c := &s.clients[i]; c.phase != phaseOff && (c.ear == subUp || c.ear == subAtReplica) {
+	if c := &s.clients[i]; c.phase != phaseOff && (c.subscription == subUp || c.subscription == subAtReplica) {
 		if int(c.nmsgs) == len(c.msgs) {
 			e.fail("the model has too little room for messages")
 			return
@@ -197,7 +197,7 @@ func (m *model) nextFence(s *modelState, e *modelEffect) uint16 {
 	f := s.srv.now
 	if s.srv.last >= f {
 		f = s.srv.last + 1
-		e.risen = true
+		e.incremented = true
 		if m.bug == bugFenceNotRaised {
 			f--
 		}

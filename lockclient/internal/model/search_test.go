@@ -79,7 +79,7 @@ func (m *model) forget(s *modelState) {
 	if s.top < s.srv.now {
 		s.top = 0
 	}
-	told := false
+	hasMessages := false
 	for i := range m.clients {
 		c := &s.clients[i]
 		answerExcused := c.call.answered && c.excuses(c.call.gotFence)
@@ -90,7 +90,7 @@ func (m *model) forget(s *modelState) {
 		if !known {
 			c.excuse = 0
 		}
-		told = told || c.nmsgs > 0
+		hasMessages = hasMessages || c.nmsgs > 0
 		if c.nmsgs > 0 {
 			continue
 		}
@@ -99,7 +99,7 @@ func (m *model) forget(s *modelState) {
 			c.call.gotFence = 0
 		}
 	}
-	if !told && s.srv.last > 0 && s.srv.last < s.srv.now {
+	if !hasMessages && s.srv.last > 0 && s.srv.last < s.srv.now {
 		s.srv.last = 1
 	}
 }

@@ -32,25 +32,25 @@ const (
 	opRelease
 	opLeave
 	// Each of these faults uses one unit of the fault budget.
-	opResend     // the connection broke before the call ran, or after: it is sent again
-	opGiveUp     // the call fails and may reach the server later, or its answer is lost
-	opFailover   // the server runs the call, and fails over to a replica that missed it
-	opCrash      // the client's process ends
-	opBreak      // the subscription breaks
-	opBreakHalf  // the subscription breaks and the server has not noticed
-	opCancel     // a waiter gives up
-	opsOf        // number of operations
-	opsOfClients = opWait
-	opsOfChance  = opResend
+	opResend      // the connection broke before the call ran, or after: it is sent again
+	opGiveUp      // the call fails and may reach the server later, or its answer is lost
+	opFailover    // the server runs the call, and fails over to a replica that missed it
+	opCrash       // the client's process ends
+	opBreak       // the subscription breaks
+	opBreakHalf   // the subscription breaks and the server has not noticed
+	opCancel      // a waiter gives up
+	numOps        // number of operations
+	firstClientOp = opWait
+	firstFaultOp  = opResend
 )
 
-var modelOpNames = [opsOf]string{
+var modelOpNames = [numOps]string{
 	"tick", "late", "force", "lose data", "switchover", "wait", "try", "run", "answer", "hear", "subscribe", "notice", "ask", "beat",
 	"renew", "release", "leave", "resend", "give up", "failover", "crash", "break", "break half", "cancel",
 }
 
 func (a modelStep) String() string {
-	if a.op < opsOfClients {
+	if a.op < firstClientOp {
 		return modelOpNames[a.op]
 	}
 	return fmt.Sprintf("%s(%d)", modelOpNames[a.op], a.i)
@@ -60,7 +60,7 @@ func (a modelStep) String() string {
 func (m *model) steps() []modelStep {
 	all := []modelStep{{op: opTick}, {op: opLate}, {op: opForce}, {op: opLose}, {op: opSwitchover}}
 	for i := range m.clients {
-		for op := opsOfClients; op < opsOf; op++ {
+		for op := firstClientOp; op < numOps; op++ {
 			all = append(all, modelStep{op, uint8(i)})
 		}
 	}
@@ -70,7 +70,7 @@ func (m *model) steps() []modelStep {
 // apply takes the step a from s to next, and reports whether it could be taken.
 // e is set if a script ran, or an invariant broke.
 func (m *model) apply(s *modelState, a modelStep, next *modelState, e *modelEffect) bool {
-	chance := a.op >= opsOfChance || a.op == opForce || a.op == opLose || a.op == opSwitchover
+	chance := a.op >= firstFaultOp || a.op == opForce || a.op == opLose || a.op == opSwitchover
 	if chance && s.faults == 0 {
 		return false
 	}
@@ -109,7 +109,7 @@ func (m *model) can(s *modelState, c *modelClient, a modelStep) bool {
 	case opLose:
 		return s.srv.last != 0
 	case opSwitchover:
-		return slices.ContainsFunc(s.clients[:], func(c modelClient) bool { return c.ear == subUp })
+		return slices.ContainsFunc(s.clients[:], func(c modelClient) bool { return c.subscription == subUp })
 	case opWait, opTry:
 		return c.phase == phaseIdle && int(c.used) < m.attempts && quiet && c.stray == 0
 	case opRun, opFailover:
@@ -119,9 +119,9 @@ func (m *model) can(s *modelState, c *modelClient, a modelStep) bool {
 	case opHear:
 		return c.nmsgs > 0 && quiet && c.phase != phaseAsk
 	case opSubscribe:
-		return c.ear == subNone && (c.phase == phaseWait || c.phase == phaseHold)
+		return c.subscription == subNone && (c.phase == phaseWait || c.phase == phaseHold)
 	case opNotice:
-		return c.ear == subBroken || c.ear == subHalfOpen || c.ear == subAtReplica
+		return c.subscription == subBroken || c.subscription == subHalfOpen || c.subscription == subAtReplica
 	case opAsk:
 		return c.again && quiet
 	case opBeat:
@@ -140,7 +140,7 @@ func (m *model) can(s *modelState, c *modelClient, a modelStep) bool {
 	case opCrash:
 		return c.phase != phaseIdle && c.phase != phaseOff
 	case opBreak, opBreakHalf:
-		return c.ear == subUp
+		return c.subscription == subUp
 	case opCancel:
 		return c.phase == phaseWait && quiet
 	}
@@ -166,8 +166,8 @@ func (m *model) take(s *modelState, c *modelClient, a modelStep, e *modelEffect)
 		m.breakSubscriptions(s)
 	case opSwitchover:
 		for i := range s.clients {
-			if c := &s.clients[i]; c.ear == subUp {
-				c.ear = subAtReplica
+			if c := &s.clients[i]; c.subscription == subUp {
+				c.subscription = subAtReplica
 			}
 		}
 	case opWait:
@@ -186,10 +186,10 @@ func (m *model) take(s *modelState, c *modelClient, a modelStep, e *modelEffect)
 	case opHear:
 		m.hear(s, c, i)
 	case opSubscribe:
-		c.ear = subUp
+		c.subscription = subUp
 		c.again = c.again || c.phase == phaseWait
 	case opNotice:
-		c.ear = subNone
+		c.subscription = subNone
 	case opAsk:
 		script := callAcquire
 		if c.phase == phaseTry {
@@ -227,9 +227,9 @@ func (m *model) take(s *modelState, c *modelClient, a modelStep, e *modelEffect)
 		}
 		*c = modelClient{phase: phaseOff, used: c.used}
 	case opBreak, opBreakHalf:
-		c.ear = subBroken
+		c.subscription = subBroken
 		if a.op == opBreakHalf {
-			c.ear = subHalfOpen
+			c.subscription = subHalfOpen
 		}
 		c.msgs = [3]modelMessage{}
 		c.nmsgs = 0

@@ -122,7 +122,7 @@ func (w modelWords) value(id uint8, fence uint16) string {
 	return w.id(id) + "|" + w.number(fence) + "|" + w.since(fence) + "|" + traceMeta
 }
 
-func (w modelWords) ear(subscribed bool) string {
+func (w modelWords) subscription(subscribed bool) string {
 	if subscribed {
 		return "P"
 	}
@@ -135,7 +135,7 @@ func (w modelWords) args(e *modelEffect) []string {
 	c := &e.call
 	switch c.script {
 	case callAcquire:
-		return []string{w.id(c.id), ttl, traceMeta, "x " + claim + " " + w.number(c.place) + " " + w.ear(c.subscribed) + " " + traceChannel + w.node(c.id)}
+		return []string{w.id(c.id), ttl, traceMeta, "x " + claim + " " + w.number(c.place) + " " + w.subscription(c.subscribed) + " " + traceChannel + w.node(c.id)}
 	case callTry:
 		return []string{w.id(c.id), ttl, traceMeta, "x 0 0 p -"}
 	case callRenew:
@@ -143,7 +143,7 @@ func (w modelWords) args(e *modelEffect) []string {
 	case callLeave:
 		return []string{w.id(c.id), "", "0"}
 	case callBeat:
-		return []string{w.ear(c.subscribed), "1", "PUBLISH", traceChannel, "", w.id(c.id)}
+		return []string{w.subscription(c.subscribed), "1", "PUBLISH", traceChannel, "", w.id(c.id)}
 	case callForce:
 		return []string{"PUBLISH", traceChannel}
 	}
@@ -194,7 +194,7 @@ func (w modelWords) pushes(e *modelEffect) []string {
 
 func (w modelWords) waiter(v *modelServer, id uint8) string {
 	q := v.queue[id-1]
-	return fmt.Sprintf("%d|%d|%s|x|%s%s|%s", q.left, int(w.m.claim)*tickMillis, w.ear(q.subscribed), traceChannel, w.node(id), traceMeta)
+	return fmt.Sprintf("%d|%d|%s|x|%s%s|%s", q.left, int(w.m.claim)*tickMillis, w.subscription(q.subscribed), traceChannel, w.node(id), traceMeta)
 }
 
 // waiters calls f with the ids in the queue, in order.
