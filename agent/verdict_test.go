@@ -96,7 +96,7 @@ func TestVerdictCountsServices(t *testing.T) {
 	}
 }
 
-// The feed, and a person that asks why a peer is not handed out, get the same words.
+// Events and selection explanations use the same wording for why a member is out of rotation.
 func TestEventsAndExplanations(t *testing.T) {
 	for _, tt := range []struct {
 		m          cluster.Member

@@ -212,7 +212,7 @@ func (g *generator) responses(rt route, op operation) object {
 			ref := g.schema(reflect.TypeOf(op.answer), "").Ref
 			content[typ] = object{
 				"schema":              schema{Type: "string", Format: "binary", Description: "One " + path.Base(ref) + " per line, until the stream ends."},
-				"x-ogen-raw-response": true, // else its client reads to the end first
+				"x-ogen-raw-response": true, // otherwise the ogen client buffers the whole stream
 			}
 		}
 	}
