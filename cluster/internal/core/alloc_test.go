@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// What happens all the time costs no allocation, whatever the size.
+// Idle ticks and heartbeats allocate nothing, whatever the size of the cluster.
 func TestIdleAllocatesNothing(t *testing.T) {
 	for _, n := range sizes {
 		c, links, now := coreOf(n)
@@ -21,8 +21,8 @@ func TestIdleAllocatesNothing(t *testing.T) {
 	}
 }
 
-// A newcomer learns thousands within a bounded time and memory, says so once, and
-// hands nothing on: it is news to nobody else. It asks for what it lacks in parts.
+// A newcomer that learns of thousands of members logs one line and does not rebroadcast their
+// records, which the others already have. It requests the missing metadata in batches.
 func TestLearnManyAtOnce(t *testing.T) {
 	const n, now = 3_000, time.Hour
 	c := New(Config{Self: recOf(0), ForgetAfter: 72 * time.Hour, Seed: 1}, now)

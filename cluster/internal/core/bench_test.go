@@ -31,8 +31,8 @@ func tableOf(n int) []Record {
 	return recs
 }
 
-// coreOf returns the core of instance 0 in a cluster of n, with all streams open
-// and all heard at now.
+// coreOf returns the core of instance 0 in a cluster of n, its links, and the current time. All
+// streams are open, and every partner has just been heard.
 func coreOf(n int) (*Core, []Link, time.Duration) {
 	const now = time.Hour
 	c := New(Config{Self: recOf(0), ForgetAfter: 72 * time.Hour, Seed: 1}, now)
@@ -90,7 +90,8 @@ func BenchmarkIdleTick(b *testing.B) {
 	})
 }
 
-// BenchmarkTickBesideGone is a tick while 150 members are failed and looked for.
+// BenchmarkTickBesideGone measures a tick while the peer tries to reconnect to up to 150 failed
+// members.
 func BenchmarkTickBesideGone(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c, _, now := coreOf(n)
@@ -128,8 +129,8 @@ func BenchmarkVote(b *testing.B) {
 	})
 }
 
-// BenchmarkDeathAndReturn is a partner that crashes, is declared failed by this
-// peer and one other, and comes back with its next epoch: six inputs.
+// BenchmarkDeathAndReturn measures a partner that crashes, is declared failed by a majority, and
+// returns with its next incarnation.
 func BenchmarkDeathAndReturn(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c, _, now := coreOf(n)
@@ -162,8 +163,8 @@ func BenchmarkDeathAndReturn(b *testing.B) {
 	})
 }
 
-// BenchmarkFarDeathAndReturn is the same for a member that others watch: two
-// announcements.
+// BenchmarkFarDeathAndReturn measures the gossip about the crash and return of a member that is not
+// a partner.
 func BenchmarkFarDeathAndReturn(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c, _, now := coreOf(n)
@@ -224,7 +225,7 @@ func BenchmarkShown(b *testing.B) {
 	})
 }
 
-// BenchmarkOwnOutage is this peer that reads that it is suspect, and contradicts.
+// BenchmarkOwnOutage measures a peer refuting a suspicion about itself.
 func BenchmarkOwnOutage(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c, _, now := coreOf(n)
@@ -238,7 +239,7 @@ func BenchmarkOwnOutage(b *testing.B) {
 	})
 }
 
-// BenchmarkRow reports what a row costs.
+// BenchmarkRow reports the memory used per member.
 func BenchmarkRow(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		recs := tableOf(n)

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// receiveOwnNews announces s, as parseRec reads it, about each of ids. The sender is that member.
+// receiveOwnNews has each member in ids gossip the record s about itself. See parseRec for the
+// format.
 func (r *fixture) receiveOwnNews(s string, ids ...ID) {
 	for _, id := range ids {
 		rec := r.table.export(r.table.rows[id])
@@ -18,12 +19,13 @@ func (r *fixture) receiveOwnNews(s string, ids ...ID) {
 	}
 }
 
-// ringMemberAt returns the member so many places after this peer on the ring, or before it.
+// ringMemberAt returns the member at the given offset from this peer on the ring. The offset may be
+// negative.
 func (r *fixture) ringMemberAt(places int) *memberRow {
 	return r.table.ring[(slices.Index(r.table.ring, r.self)+places+len(r.table.ring))%len(r.table.ring)]
 }
 
-// newsRecipients returns the receivers of all news of id since the last call.
+// newsRecipients returns the members that were sent gossip about id since the last call.
 func (r *fixture) newsRecipients(id ID) (to []ID) {
 	for _, s := range r.sends {
 		if m, ok := s.Msg.(Gossip); ok && m.Records[0].ID == id {
@@ -34,7 +36,7 @@ func (r *fixture) newsRecipients(id ID) (to []ID) {
 	return to
 }
 
-// newIdleFixture returns a fixture that has sent all that its start has caused.
+// newIdleFixture returns a fixture that has finished sending its startup messages.
 func newIdleFixture(t *testing.T, members int) *fixture {
 	r := newFixture(t, members)
 	r.wait(2 * replayWindow)
@@ -42,7 +44,8 @@ func newIdleFixture(t *testing.T, members int) *fixture {
 	return r
 }
 
-// Whoever decides tells everybody in a small cluster, and in a large one the subject and a batch.
+// In a small cluster, a verdict is sent to every member. In a large one, it is sent to the subject,
+// both neighbours and a few random members.
 func TestWhoIsToldOfAVerdict(t *testing.T) {
 	for members, want := range map[int]int{maxDirectClusterSize - 1: maxDirectClusterSize - 2, 3 * maxDirectClusterSize: 1 + 2 + rebroadcastFanout} {
 		r := newIdleFixture(t, members)
@@ -92,7 +95,7 @@ func TestChangesAreRelayed(t *testing.T) {
 	}
 }
 
-// Many changes travel together, and all of them do.
+// A burst of changes is relayed in a few batches, and no change is dropped.
 func TestBatchesArePaced(t *testing.T) {
 	r := newIdleFixture(t, 300)
 	for i := range 100 {

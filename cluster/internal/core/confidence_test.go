@@ -7,22 +7,21 @@ import (
 	"time"
 )
 
-// hearOnly makes all members quiet but these.
+// hearOnly silences all members except the given ones.
 func (r *fixture) hearOnly(heard ...*memberRow) {
 	for _, o := range r.table.byID {
 		r.quiet[o.ID] = !slices.Contains(heard, o)
 	}
 }
 
-// shownAs returns how id is shown, such as "suspect overdue".
+// shownAs returns id's state and cause in this peer's view, such as "suspect overdue".
 func (r *fixture) shownAs(id ID) string {
 	in, _ := r.Shown(id)
 	return verdict(in.ShownState, in.ShownCause)
 }
 
-// When a peer has lost most of its partners, a member that it heard before may be dead.
-// So a peer that hears few shows nobody alive without a sign of life since, and vouches
-// for nobody else.
+// A peer that has lost most of its partners cannot tell which members are still running. It shows a
+// member as alive, and vouches for it to others, only after a new sign of life.
 func TestDoubt(t *testing.T) {
 	r := newFixture(t, 7)
 	heard := recOf(4).ID
@@ -34,7 +33,7 @@ func TestDoubt(t *testing.T) {
 	r.wait(silentAfter + 3*TickEvery)
 	r.now += TickEvery
 	r.step(Beats{Beats: []Beat{{Peer: beats, Count: 1 << 20}}})
-	for id, want := range map[ID]string{heard: "alive", beats: "suspect", dead: "suspect"} { // beats is silent for this peer itself
+	for id, want := range map[ID]string{heard: "alive", beats: "suspect", dead: "suspect"} { // a relayed heartbeat does not clear a silent partner
 		if in, _ := r.Shown(id); in.ShownState.String() != want || in.State != Alive {
 			t.Errorf("%d is shown %v and is %v in the table, want %s and alive", id, in.ShownState, in.State, want)
 		}
@@ -58,7 +57,7 @@ func TestDoubt(t *testing.T) {
 	}
 }
 
-// With a third of the partners left a peer cannot tell who else lives; with more it can.
+// A peer doubts its view when it hears a third of its partners or fewer.
 func TestDoubtBeginsAtAThird(t *testing.T) {
 	for _, tt := range []struct {
 		members, heard int
@@ -70,7 +69,7 @@ func TestDoubtBeginsAtAThird(t *testing.T) {
 		{7, 2, true},
 		{7, 3, false},
 		{50, 1, true},
-		{50, 3, true}, // it watches more members for those that do not answer
+		{50, 3, true}, // silent partners make it watch extra members
 		{50, 4, false},
 	} {
 		r := newFixture(t, tt.members)
@@ -96,7 +95,8 @@ func TestRefusalsCauseNoDoubt(t *testing.T) {
 	}
 }
 
-// A newcomer gives its partners time to answer before it doubts, or takes itself for cut off.
+// A newcomer gives its partners time to respond before it doubts its view or considers itself cut
+// off.
 func TestNewcomerWaitsForItsPartners(t *testing.T) {
 	for _, tt := range []struct {
 		members       int
@@ -106,7 +106,7 @@ func TestNewcomerWaitsForItsPartners(t *testing.T) {
 		{7, silentAfter - redialAfter, false, false},
 		{7, silentAfter, false, false},
 		{7, silentAfter + TickEvery, true, true},
-		{3, silentAfter, false, false}, // two partners are too few to speak of a third
+		{3, silentAfter, false, false}, // the one-third rule needs more than two partners
 		{3, silentAfter + TickEvery, true, true},
 	} {
 		r := newLoneFixture(t)
@@ -139,7 +139,7 @@ func TestOpeningStreamsCauseNoDoubt(t *testing.T) {
 }
 
 // When a partition heals, a broken stream may deliver its last bytes before the partner refutes.
-// Its new stream has time from the refutation on.
+// The time allowed for opening a new stream starts at the refutation.
 func TestStreamsAfterARefutationCauseNoDoubt(t *testing.T) {
 	for age, want := range map[time.Duration]bool{streamOpensWithin: false, streamOpensWithin + 2*TickEvery: true} {
 		r := newFixture(t, 5)
@@ -197,8 +197,9 @@ func TestSignsOfLife(t *testing.T) {
 	}
 }
 
-// Doubt ends when all partners in rotation are heard, unless they are few. Each letter is a
-// partner of a peer that was cut off: h is heard again, q is quiet, s is quiet and suspect.
+// Doubt ends when all partners in rotation are heard, provided that there are enough of them. Each
+// letter is a partner of a peer that was cut off: h is heard again, q is quiet, s is quiet and
+// suspect.
 func TestDoubtEnds(t *testing.T) {
 	for partners, ends := range map[string]bool{"hhhhhh": true, "hhhhhq": false, "hhhhhs": true, "hhssss": false, "ss": false} {
 		r := newFixture(t, len(partners)+1)
@@ -218,8 +219,8 @@ func TestDoubtEnds(t *testing.T) {
 	}
 }
 
-// A peer that hears few partners decides only when nobody contradicted it for degradedObjectionWait,
-// even with a majority.
+// A peer that hears few partners waits degradedObjectionWait for objections before it reaches a
+// verdict, even with a majority.
 func TestDoubtWaitsLonger(t *testing.T) {
 	r := newFixture(t, 7)
 	r.hearOnly(r.table.rows[recOf(1).ID], r.table.rows[recOf(2).ID])
@@ -280,8 +281,8 @@ func TestCutOff(t *testing.T) {
 	}
 }
 
-// A peer that is cut off for long shows all others as failed, also those of whom SWIM says
-// nothing and that are no partners, and also if it is held up at that moment.
+// A peer that stays cut off eventually shows all other members as failed, even if it stalls at the
+// deadline. That includes members that it does not watch and that SWIM has not reported.
 func TestCutOffForLong(t *testing.T) {
 	const members = 200
 	r := newFixture(t, members)
@@ -313,8 +314,8 @@ func TestCutOffBelievesSwim(t *testing.T) {
 	}
 }
 
-// A peer that is cut off neither votes nor decides on silence, whatever it is told. It still
-// believes refusals.
+// A peer that is cut off does not vote, and does not act on reports of silence. It still acts on
+// refused connections.
 func TestCutOffDecidesNothing(t *testing.T) {
 	for _, members := range []int{3, 4} {
 		r := newFixture(t, members)
@@ -367,7 +368,7 @@ func TestCutOffEnds(t *testing.T) {
 	}
 	heard := recOf(1).ID
 	idle := recOf(2).ID
-	lost := recOf(4).ID // the dial to member 3 goes on
+	lost := recOf(4).ID // the dial to member 3 stays pending
 	r.receiveOwnNews("1 failed crashed", lost)
 	r.step(DialDone{Peer: heard, Result: TimedOut})
 	r.step(DialDone{Peer: idle, Result: TimedOut})
@@ -383,7 +384,7 @@ func TestCutOffEnds(t *testing.T) {
 	}
 }
 
-// The answer to a ping ends the doubt about its sender at once.
+// A peer that doubts its view shows a member as alive as soon as that member acknowledges a ping.
 func TestAckEndsADoubt(t *testing.T) {
 	r := newFixture(t, 200)
 	far := r.ringMemberAt(100).ID
@@ -411,8 +412,8 @@ func TestCutOffIsNotBlind(t *testing.T) {
 	}
 }
 
-// A doubt may last long: one partner that is never heard keeps it from ending. Signs of life
-// from that time do not count when most partners fall silent again, or the last one does.
+// A single silent partner can keep a peer in doubt for a long time. Signs of life from that period
+// are discarded when most partners fall silent again, or when the last one does.
 func TestDoubtBeginsAgain(t *testing.T) {
 	for why, recovers := range map[string]bool{"few are heard again": true, "none is heard": false} {
 		r := newFixture(t, 200)
@@ -437,7 +438,8 @@ func TestDoubtBeginsAgain(t *testing.T) {
 	}
 }
 
-// A partner behind a broken link is never heard. That others hear it ends the doubt.
+// A partner behind a broken link is never heard directly. The doubt ends when another member
+// reports hearing it.
 func TestDoubtEndsBesideABrokenLink(t *testing.T) {
 	r := newFixture(t, 7)
 	r.hearOnly()

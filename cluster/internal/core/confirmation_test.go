@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// receiveNews announces s, as parseRec reads it, about the subject.
+// receiveNews delivers the record s about the subject as gossip. See parseRec for the format.
 func (r *fixture) receiveNews(from ID, s string, change ...func(*Record)) *Output {
 	rec := r.table.export(r.subject)
 	in := parseRec(r.t, s)
@@ -19,7 +19,7 @@ func (r *fixture) receiveNews(from ID, s string, change ...func(*Record)) *Outpu
 	return r.step(Gossip{From: from, Records: []Record{rec}})
 }
 
-// Verdicts that may come from the far side of a broken network do not count at once.
+// A verdict that may come from the other side of a partition does not take effect immediately.
 func TestHearsay(t *testing.T) {
 	other := recOf(1).ID
 	nothing := func(*fixture) {}
@@ -75,8 +75,8 @@ func TestVouching(t *testing.T) {
 	}
 }
 
-// A verdict that does not count at once is put to the member and its partners. The worst
-// one counts after verdictConfirmWait, measured from the first.
+// A peer checks a pending verdict with the member and its partners. If several verdicts arrive, the
+// most severe takes effect verdictConfirmWait after the first.
 func TestPendingVerdict(t *testing.T) {
 	r := newFixture(t, 7)
 	r.setOwnEvidence(NoEvidence)
@@ -104,7 +104,8 @@ func TestPendingVerdict(t *testing.T) {
 	}
 }
 
-// Each row is a verdict in a table, what happens while it waits, and the record after verdictConfirmWait.
+// Each row gives a verdict received in a table, an event while that verdict is pending, and the
+// expected record after verdictConfirmWait.
 func TestPendingVerdictAndOtherNews(t *testing.T) {
 	votes := func(line string) func(*fixture) { return func(r *fixture) { r.votes(line) } }
 	for _, tt := range []struct {
@@ -137,8 +138,9 @@ func TestPendingVerdictAndOtherNews(t *testing.T) {
 	}
 }
 
-// When a partition heals, the far side's table accuses a member of this side. The far side is also
-// most of those who are asked to confirm that, and its answers may come before the refutation.
+// When a partition heals, the other side's table accuses a member on this side. Most voters were on
+// the other side too, and may confirm the accusation first. The member still gets time to refute
+// it.
 func TestFarSideDoesNotConfirmItsOwnVerdict(t *testing.T) {
 	r := newFixture(t, 5)
 	r.setOwnEvidence(Hears)
@@ -182,7 +184,7 @@ func (r *fixture) askedForVotes() bool {
 	})
 }
 
-// Only the member itself, with a higher epoch, changes its address, version and level.
+// A member's address, versions and damping level change only with a higher incarnation.
 func TestOwnFields(t *testing.T) {
 	moved := recOf(77).Addr
 	for news, taken := range map[string]bool{"1 suspect overdue": false, "2 alive": true} {
@@ -213,7 +215,7 @@ func TestOwnFields(t *testing.T) {
 	}
 }
 
-// A higher epoch refutes silence, but not that an address cannot be dialled.
+// A higher incarnation clears evidence of silence or a crash, but not of an unreachable address.
 func TestEpochVoidsEvidence(t *testing.T) {
 	for said, want := range map[Evidence]Evidence{Silent: NoEvidence, Refuses: NoEvidence, NoRoute: NoRoute, Hears: Hears} {
 		r := newFixture(t, 7)
@@ -227,8 +229,8 @@ func TestEpochVoidsEvidence(t *testing.T) {
 	}
 }
 
-// A higher epoch does not help a member whose address cannot be dialled: its partners say so
-// again at once. Nor does it restart the silence of a member that is not accused yet.
+// When an unreachable member raises its incarnation, its partners accuse it again immediately. A
+// new incarnation does not reset the silence timer of a member that is not yet accused, either.
 func TestEvidenceAfterANewEpoch(t *testing.T) {
 	for before, want := range map[Evidence]Evidence{NoRoute: NoRoute, Hears: Silent} {
 		r := newFixture(t, 7)
@@ -244,7 +246,7 @@ func TestEvidenceAfterANewEpoch(t *testing.T) {
 	}
 }
 
-// Votes that arrive before the record of their epoch decide when it arrives.
+// Votes for a future incarnation are kept, and take effect when its record arrives.
 func TestVotesBeforeTheirEpoch(t *testing.T) {
 	for _, before := range []string{"1 alive", "1 failed crashed"} {
 		r := newFixture(t, 7)
@@ -260,7 +262,7 @@ func TestVotesBeforeTheirEpoch(t *testing.T) {
 	}
 }
 
-// While two accuse and one hears, the partners are asked in each tick.
+// While two partners accuse a member and one hears it, the peer requests votes on every tick.
 func TestInsist(t *testing.T) {
 	for votes, want := range map[string]bool{"ssh...": true, "sh....": false, "ssss..": false} {
 		r := newFixture(t, 7)
@@ -273,7 +275,7 @@ func TestInsist(t *testing.T) {
 	}
 }
 
-// Two accusers need longer if this peer is out of rotation itself.
+// A peer that is out of rotation waits longer before it acts on two accusations.
 func TestOutOfRotationWaitsLonger(t *testing.T) {
 	r := newFixture(t, 7)
 	r.leaveRotation()

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A new peer is alive, in its first epoch and with its first record, and knows only itself.
+// A new peer is alive with incarnation 1 and metadata version 1, and knows only itself.
 func TestNew(t *testing.T) {
 	c := New(Config{Self: Record{ID: 5, Name: "a", Addr: recOf(0).Addr}, Body: []byte("tags")}, time.Second)
 	if rec, ok := c.Lookup(5); !ok || formatRec(&rec) != "1 alive" || rec.MetaVersion != 1 {
@@ -34,8 +34,9 @@ func TestStatsOfTheTable(t *testing.T) {
 	}
 }
 
-// A peer knows its cluster when it has a table and the tags of all in rotation. It waits for tags
-// for maxMetadataWait after its first table, and for the newest ones for newestMetadataWait.
+// The initial sync is done when a peer has a table and the tags of every member in rotation. After
+// the first table, it waits up to maxMetadataWait for missing tags and newestMetadataWait for newer
+// ones.
 func TestWhole(t *testing.T) {
 	table := Table{From: recOf(1).ID, Records: append(tableOf(2), failedRecs(1)...)}
 	tags := Metadata{Peer: recOf(1).ID, Version: 1}
@@ -65,8 +66,8 @@ func TestWhole(t *testing.T) {
 	}
 }
 
-// A member that says on its stream that it leaves has left, unless its record is worse.
-// A stream in the name of this peer or of an unknown instance changes nothing.
+// A member that announces its departure on a stream is marked as left, unless it is already
+// forgotten or replaced. An announcement with this peer's ID or an unknown ID is ignored.
 func TestSaidLeave(t *testing.T) {
 	for before, want := range map[string]string{
 		"1 alive": "1 left", "1 failed crashed": "1 left", "1 forgotten": "1 forgotten", "1 replaced": "1 replaced",
@@ -82,8 +83,8 @@ func TestSaidLeave(t *testing.T) {
 	}
 }
 
-// A suspicion that only its member can have raised counts at once, even from the table of
-// another. A failure does not, whatever its cause.
+// A suspicion that only the member itself can raise takes effect immediately, even if it arrives in
+// another member's table. A failure does not, whatever its cause.
 func TestOwnWordInATable(t *testing.T) {
 	for says, want := range map[string]State{"1 suspect overdue": Alive, "1 suspect stalled": Suspect, "1 failed deaf": Alive} {
 		r := newFixture(t, 3)

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A peer watches three members on either side of it, those that it dials and those
-// that dial it, and one more for each suspect among them.
+// A peer watches three members on each side of the ring and dials those on one side. It watches one
+// extra member for each suspect among them.
 func TestPartners(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 4, 7, 8, 50} {
 		c, _, _ := coreOf(n)
@@ -31,14 +31,14 @@ func TestPartners(t *testing.T) {
 	rec.State = Suspect
 	rec.Cause = Deaf
 	c.Step(now, Gossip{From: rec.ID, Records: []Record{rec}})
-	c.table.ringChanged = true // a suspect alone moves nothing: the next change of the ring does
+	c.table.ringChanged = true // partners are chosen again only when the ring changes
 	c.Step(now, Tick{})
 	if len(c.watches.partners) != len(before)+1 || !slices.Contains(c.watches.partners, before[0]) {
 		t.Errorf("%d partners beside a suspect, want one more than %d", len(c.watches.partners), len(before))
 	}
 }
 
-// For each partner that does not answer one more is watched beyond.
+// A peer watches one extra member for each silent partner.
 func TestWatchBeyondTheSilent(t *testing.T) {
 	r := newFixture(t, 50)
 	before := len(r.watches.partners)
@@ -51,7 +51,7 @@ func TestWatchBeyondTheSilent(t *testing.T) {
 	}
 }
 
-// Watching is mutual: whoever decides on a member has a stream to it.
+// Watching is mutual, and a peer votes on exactly the members that it watches.
 func TestPartnersAreMutual(t *testing.T) {
 	for _, n := range []int{2, 5, 7, 8, 13, 40} {
 		watches := map[ID][]ID{}
@@ -79,7 +79,7 @@ func TestPartnersAreMutual(t *testing.T) {
 	}
 }
 
-// Whoever is no partner any more is said goodbye to, and one that is gone too.
+// When a partner leaves, the peer closes both streams and stops watching it.
 func TestUnwatch(t *testing.T) {
 	r := newFixture(t, 7)
 	rec := r.table.export(r.subject)
@@ -93,8 +93,8 @@ func TestUnwatch(t *testing.T) {
 	}
 }
 
-// A member may be dropped and watched anew within one Step: its new stream comes after the
-// end of the old ones, and one that nobody wants any more is not dialled.
+// If a member is dropped and watched again within one Step, its old streams are closed and a new
+// one is dialled. Dropping it again cancels that dial.
 func TestWatchAnew(t *testing.T) {
 	r := newFixture(t, 7)
 	p := r.watches.partners[0]
@@ -114,7 +114,7 @@ func TestWatchAnew(t *testing.T) {
 	}
 }
 
-// A silent partner is dialled before it is accused, once a second.
+// A silent partner is redialled before it is accused, with only one dial in flight at a time.
 func TestRedial(t *testing.T) {
 	r := newFixture(t, 4)
 	r.quiet[r.subject.ID] = true
@@ -143,7 +143,7 @@ func TestRedial(t *testing.T) {
 	}
 }
 
-// A handshake counts as heard. One that reached this peer is dialled back.
+// A handshake counts as hearing the partner. If its address is unverified, the peer dials back.
 func TestUp(t *testing.T) {
 	r := newFixture(t, 4)
 	r.setOwnEvidence(Silent)
@@ -160,7 +160,7 @@ func TestUp(t *testing.T) {
 	if len(r.dials) != 1 {
 		t.Errorf("dials %v, want it back", r.dials)
 	}
-	// One that is held for gone is told so, and may contradict.
+	// A failed member that connects is sent its record, so that it can refute it.
 	rec := r.table.export(r.subject)
 	rec.State = Failed
 	rec.Cause = Crashed
@@ -172,8 +172,8 @@ func TestUp(t *testing.T) {
 	}
 }
 
-// A crash is not taken back by the silence that follows, and a byte that came before
-// the stream broke proves nothing.
+// Data received before a stream broke does not prove that the member is alive. Later silence does
+// not overwrite the evidence of a crash.
 func TestBroke(t *testing.T) {
 	r := newFixture(t, 4)
 	before := r.now
@@ -193,7 +193,7 @@ func TestBroke(t *testing.T) {
 	}
 }
 
-// A partner that is asked while its own stream is broken answers when it hears the member again.
+// A peer that is asked to vote while its stream is broken responds once it hears the member again.
 func TestAnswerAfterABreak(t *testing.T) {
 	r := newFixture(t, 4)
 	r.setOwnEvidence(Hears)
@@ -212,8 +212,8 @@ func TestAnswerAfterABreak(t *testing.T) {
 	t.Errorf("sends %v, want that it hears it", r.sends)
 }
 
-// Accusations of a silent suspect are repeated to that suspect alone. After many deaths at
-// once they were most of what the survivors sent.
+// Accusations against a silent suspect are repeated only to that suspect. Otherwise they would
+// dominate the traffic after a mass failure.
 func TestRenewedAccusations(t *testing.T) {
 	r := newFixture(t, 7)
 	r.quiet[r.subject.ID] = true
@@ -236,7 +236,8 @@ func TestRenewedAccusations(t *testing.T) {
 	}
 }
 
-// A suspect that is heard is told what is held of it, not in each beat.
+// A suspect that is still heard is sent its record once per refutePromptEvery, not on every
+// heartbeat.
 func TestTellTheSuspect(t *testing.T) {
 	r := newFixture(t, 4)
 	rec := r.table.export(r.subject)
@@ -256,8 +257,8 @@ func TestTellTheSuspect(t *testing.T) {
 	}
 }
 
-// An address that refuses this peer alone is shown as unreachable here, and said
-// of nobody else's view.
+// A member that refuses only this peer's connections is shown as unreachable locally, but stays
+// alive in the shared table.
 func TestUnreachableForMeAlone(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("rhhhhh")
@@ -274,7 +275,7 @@ func TestUnreachableForMeAlone(t *testing.T) {
 	}
 }
 
-// Hostile and unlikely inputs harm nobody.
+// Inputs with a zero ID, an unknown ID or this peer's own ID leave the table intact.
 func TestUnlikelyInputs(t *testing.T) {
 	r := newFixture(t, 4)
 	for _, id := range []ID{0, r.self.ID, 77, 1 << 63} {
@@ -306,7 +307,7 @@ func TestUnlikelyInputs(t *testing.T) {
 	}
 }
 
-// Streams and dials of a member that is no partner count for nothing.
+// Stream and dial events are ignored for a member that is not a partner.
 func TestOnlyPartnersAreWatched(t *testing.T) {
 	r := newFixture(t, 30)
 	r.subject = r.ringMemberAt(15)
@@ -316,9 +317,10 @@ func TestOnlyPartnersAreWatched(t *testing.T) {
 	}
 }
 
-// playPartnerEvents plays what happens between this peer and the subject, a word each
-// millisecond. A duration passes in ticks, in which the member is heard on open streams
-// unless it is "quiet", this peer's stream is "closed", or it is "unlinked" altogether.
+// playPartnerEvents plays events between this peer and the subject, one word per millisecond. A
+// duration runs ticks for that long. During those ticks the subject is heard on open streams,
+// unless an earlier word was "quiet" (it sends nothing), "closed" (no outbound stream) or
+// "unlinked" (no streams).
 func (r *fixture) playPartnerEvents(story string) {
 	id := r.subject.ID
 	inputs := map[string]Input{
@@ -365,8 +367,7 @@ func (r *fixture) dialsTo(p *memberRow) (dials string) {
 	return dials
 }
 
-// Each row is what happens to a partner that was healthy for a while, and what this peer
-// says of it then.
+// Each row gives a sequence of events for a healthy partner, and the evidence that results.
 func TestEvidence(t *testing.T) {
 	for _, tt := range []struct {
 		why, story string
@@ -393,8 +394,8 @@ func TestEvidence(t *testing.T) {
 	}
 }
 
-// Each row is what happens to a healthy partner after or before this peer on the ring, and
-// how this peer dials it.
+// Each row gives a sequence of events for a healthy partner, and the dials expected if that partner
+// comes after or before this peer on the ring.
 func TestWhenAPartnerIsDialled(t *testing.T) {
 	for _, tt := range []struct{ why, story, after, before string }{
 		{"never while all is well", "6s in", "", ""},
@@ -422,7 +423,7 @@ func TestWhenAPartnerIsDialled(t *testing.T) {
 	}
 }
 
-// Many silent partners are dialled in turn, watchWidth in a tick.
+// Silent partners are redialled round robin, watchWidth per tick.
 func TestRedialsTakeTurns(t *testing.T) {
 	r := newFixture(t, 7)
 	r.hearOnly()
@@ -443,8 +444,8 @@ func TestRedialsTakeTurns(t *testing.T) {
 	}
 }
 
-// A peer announces an accusation at once, with a question, and so its end, without one.
-// That it hears a member that nobody doubts is no news.
+// A peer sends accusations and retractions immediately, and requests a reply only to accusations.
+// It sends no vote when it reconnects to a member that it has not accused.
 func TestWhatIsAnnounced(t *testing.T) {
 	r := newFixture(t, 7)
 	for _, tt := range []struct {
@@ -472,8 +473,8 @@ func TestOwnVoteCompletesAMajority(t *testing.T) {
 	}
 }
 
-// Other accusations than those of a silent suspect are repeated to all partners. Each
-// repetition has a higher number, or it would be taken for a copy.
+// Accusations are repeated to all partners, except those against a silent suspect. Each repetition
+// has a higher sequence number, so that it is not dropped as a duplicate.
 func TestWhoGetsARenewal(t *testing.T) {
 	for _, tt := range []struct {
 		rec  string
@@ -497,7 +498,7 @@ func TestWhoGetsARenewal(t *testing.T) {
 	}
 }
 
-// The clock of Step may begin at 0. That is not the time at which a new partner was heard.
+// When the clock starts at 0, a new partner's zero timestamp does not count as a recent heartbeat.
 func TestNewPartnerIsNotHeardAtTheStart(t *testing.T) {
 	c := New(Config{Self: recOf(0)}, 0)
 	c.Step(time.Millisecond, Table{From: recOf(1).ID, Records: tableOf(4)})
@@ -506,8 +507,8 @@ func TestNewPartnerIsNotHeardAtTheStart(t *testing.T) {
 	}
 }
 
-// A heartbeat is a sign of life: a member that took itself out of rotation fails only
-// dampedSuspectTimeout after its last one.
+// A member that took itself out of rotation is not failed until dampedSuspectTimeout after its last
+// heartbeat.
 func TestHeartbeatDelaysFailure(t *testing.T) {
 	r := newFixture(t, 4)
 	r.receiveOwnNews("1 suspect lossy", r.subject.ID)
@@ -520,7 +521,8 @@ func TestHeartbeatDelaysFailure(t *testing.T) {
 	}
 }
 
-// A peer that nobody could dial returns when a partner dials it. Its own dials prove nothing.
+// An unreachable peer returns to rotation when a partner connects to it. Its own outbound streams
+// do not count.
 func TestOnlyAnIncomingStreamProvesTheAddress(t *testing.T) {
 	for story, want := range map[string]State{"out 50ms": Suspect, "in 50ms": Alive} {
 		r := newFixture(t, 4)
@@ -532,7 +534,7 @@ func TestOnlyAnIncomingStreamProvesTheAddress(t *testing.T) {
 	}
 }
 
-// Only delays on a stream that works are lost packets.
+// Delays count as packet loss only on a working stream.
 func TestWhichDelaysAreLoss(t *testing.T) {
 	const late = BeatEvery + 2*echoDelayedAfter
 	for _, tt := range []struct {
@@ -565,7 +567,7 @@ func TestWhichDelaysAreLoss(t *testing.T) {
 	}
 }
 
-// Partners get their whole time to contradict, however long this peer was held up meanwhile.
+// Partners get the full time to object, however long this peer stalls during the wait.
 func TestWaitsPauseWhileHeldUp(t *testing.T) {
 	for _, tt := range []struct {
 		why  string
@@ -592,8 +594,8 @@ func TestWaitsPauseWhileHeldUp(t *testing.T) {
 	}
 }
 
-// A peer that was held up does not blame its network for the silence, whether it has heard
-// its partners before or not.
+// A peer that stalled does not consider itself cut off, whether or not it had heard its partners
+// before.
 func TestHeldUpIsNeitherCutOffNorBlind(t *testing.T) {
 	for _, heard := range []int{0, 3} {
 		r := newLoneFixture(t)
@@ -610,15 +612,16 @@ func TestHeldUpIsNeitherCutOffNorBlind(t *testing.T) {
 	}
 }
 
-// For a peer that is held up again and again time counts an eighth, and only while it runs. So it
-// is slow to accuse, but does in the end. Long before that it stops saying that it hears.
+// When a peer stalls repeatedly, its timers stop during each stall and run at an eighth of the
+// speed in between. It still accuses a silent member eventually, and stops vouching for it much
+// earlier.
 func TestShortOfCPUTime(t *testing.T) {
 	r := newFixture(t, 4)
 	r.quiet[r.subject.ID] = true
 	ticks := 0
 	for ; r.subject.watch.evidence != Silent && ticks < 100; ticks++ {
 		r.now += TickEvery + 100*time.Millisecond
-		r.step(Beats{}) // an input that came before the tick, when that was due already
+		r.step(Beats{}) // an input arrives before the overdue tick
 		r.now += 900 * time.Millisecond
 		r.step(Stall{Gap: time.Second})
 		r.tickNow()
@@ -631,8 +634,8 @@ func TestShortOfCPUTime(t *testing.T) {
 	}
 }
 
-// A peer that is held up again and again knows what speaks for a member as long as it waits:
-// its heartbeats, and the votes of those that hear it.
+// A peer that stalls repeatedly keeps the evidence in a member's favour (heartbeats and votes)
+// while it waits, but lets accusations expire.
 func TestShortOfCPUTimeKeepsTheDefence(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("hhs...")
@@ -649,7 +652,7 @@ func TestShortOfCPUTimeKeepsTheDefence(t *testing.T) {
 	}
 }
 
-// The clock of a dial does not stop while this peer is held up, so its timeout proves nothing.
+// A dial's timer keeps running while this peer stalls, so a timeout just after a stall is ignored.
 func TestHeldUpBlamesNoRoute(t *testing.T) {
 	for wait, want := range map[time.Duration]Evidence{0: Hears, stallWindow: NoRoute} {
 		r := newFixture(t, 4)
@@ -664,7 +667,7 @@ func TestHeldUpBlamesNoRoute(t *testing.T) {
 	}
 }
 
-// Nor does the clock of an echo.
+// A late echo just after a stall does not count as packet loss.
 func TestHeldUpLosesNoPackets(t *testing.T) {
 	r := newFixture(t, 4)
 	r.step(Stall{Gap: time.Second})
@@ -674,7 +677,7 @@ func TestHeldUpLosesNoPackets(t *testing.T) {
 	}
 }
 
-// A peer is patient by as much as it was held up, and no more.
+// A stall extends the silence timeout by exactly the length of the stall.
 func TestPatienceEqualsTheGap(t *testing.T) {
 	for story, want := range map[string]Evidence{"quiet 2s": Hears, "quiet 2200ms": Silent} {
 		r := newFixture(t, 4)

@@ -45,7 +45,7 @@ func (r *fixture) step(in Input) *Output {
 	return out
 }
 
-// wait ticks every 50 ms until d is over; all that are not quiet are heard.
+// wait ticks every 50 ms for d. Every partner that is not marked quiet is heard.
 func (r *fixture) wait(d time.Duration) {
 	for end := r.now + d; r.now < end; {
 		r.now = min(r.now+50*time.Millisecond, end)
@@ -73,7 +73,7 @@ func (r *fixture) setOwnEvidence(e Evidence) {
 	case NoEvidence:
 		w.lastHeard = 0
 		w.startedAt = never / 2
-		w.evidence = NoEvidence // the watch never gets as far as silence
+		w.evidence = NoEvidence // the silence timeout never expires
 	case Hears:
 		w.startedAt = 0
 		r.step(HeardAgain{Peer: r.subject.ID})
@@ -93,13 +93,13 @@ func (r *fixture) setOwnEvidence(e Evidence) {
 	}
 }
 
-// vote lets partner i of the subject, other than this peer, vote.
+// vote delivers a vote on the subject from member i, which must not be this peer.
 func (r *fixture) vote(i int, e Evidence) {
 	r.seq++
 	r.step(VoteReceived{Vote{About: r.subject.ID, From: recOf(i).ID, Incarnation: r.subject.Incarnation, Seq: r.seq, Evidence: e}})
 }
 
-// votes takes in a line of votes, this peer's first.
+// votes applies one vote per letter of line, starting with this peer's own.
 func (r *fixture) votes(line string) {
 	for i := range len(line) {
 		e, ok := evidenceByLetter[line[i]]
@@ -117,9 +117,8 @@ func (r *fixture) votes(line string) {
 
 func verdict(s State, why Cause) string { return strings.TrimSpace(fmt.Sprint(s, " ", why)) }
 
-// Each row is the votes of all partners on one member, this peer's first (. says
-// nothing, h hears, s silent, n no route, r refuses), how long this
-// peer waits then, and what it makes of the member.
+// Each row gives the partners' votes on a member, a wait, and the expected verdict. This peer's
+// vote comes first (. no vote, h hears, s silent, n no route, r refuses).
 func TestJudge(t *testing.T) {
 	for _, tt := range []struct {
 		why, votes string
@@ -177,7 +176,8 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// Votes come and go.
+// Only each partner's newest vote counts, and only if it is unexpired and for the current
+// incarnation.
 func TestVotesCount(t *testing.T) {
 	v := func(r *fixture, from int, incarnation, seq uint64, e Evidence) {
 		r.step(VoteReceived{Vote{About: r.subject.ID, From: recOf(from).ID, Incarnation: incarnation, Seq: seq, Evidence: e}})
@@ -185,7 +185,7 @@ func TestVotesCount(t *testing.T) {
 	for _, tt := range []struct {
 		why  string
 		do   func(r *fixture)
-		want string // accuse, hear
+		want string // the numbers of accusing and hearing votes
 	}{
 		{"each partner has one vote", func(r *fixture) { v(r, 1, 1, 1, Silent); v(r, 1, 1, 2, Silent) }, "1 0"},
 		{"its newest", func(r *fixture) { v(r, 1, 1, 1, Silent); v(r, 1, 1, 2, Hears) }, "0 1"},
@@ -231,7 +231,7 @@ func TestVotesCount(t *testing.T) {
 	}
 }
 
-// A vote too many takes the place of the oldest.
+// Once maxVotes are stored, a new vote evicts the oldest.
 func TestOldestVoteMakesRoom(t *testing.T) {
 	r := newFixture(t, 3)
 	for i := range maxVotes + 2 {
@@ -245,8 +245,8 @@ func TestOldestVoteMakesRoom(t *testing.T) {
 	}
 }
 
-// A vote of another epoch makes one of the two learn what it missed, and does not
-// undo a verdict: only the member itself does.
+// A vote for a different incarnation does not undo a verdict. The voter is sent the local record,
+// so that whichever side is behind can catch up.
 func TestVoteOfAnotherEpoch(t *testing.T) {
 	for _, incarnation := range []uint64{1, 3} {
 		r := newFixture(t, 7)
@@ -266,7 +266,7 @@ func TestVoteOfAnotherEpoch(t *testing.T) {
 	}
 }
 
-// Whoever asks about a member that is gone has missed the verdict.
+// A member that requests votes on a failed member is sent the verdict that it missed.
 func TestVoteOnTheGone(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("rrrr..")
@@ -279,7 +279,7 @@ func TestVoteOnTheGone(t *testing.T) {
 	}
 }
 
-// newsTo returns the last record of about that sends has for to.
+// newsTo returns the last record of member about that was sent to member to, or nil.
 func newsTo(sends []Send, to, about ID) (rec *Record) {
 	for _, s := range sends {
 		m, ok := s.Msg.(Gossip)
@@ -341,10 +341,11 @@ func TestJudgeSwim(t *testing.T) {
 	}
 }
 
-// Whoever asks is answered by those who hear the member, and not many times at once.
+// A peer responds to an accusation if it hears the member. It normally tells all partners, but
+// tells only the accuser if it has just responded or stalled.
 func TestAnswer(t *testing.T) {
 	r := newFixture(t, 4)
-	answers := func(e Evidence) (n int) { // how many are told that this peer hears it
+	answers := func(e Evidence) (n int) { // returns the number of recipients of a Hears vote
 		r.sends = nil
 		r.seq++
 		r.step(VoteReceived{Vote{About: r.subject.ID, From: recOf(1).ID, Incarnation: 1, Seq: r.seq, Evidence: e, WantsReply: true}})
@@ -377,8 +378,8 @@ func TestAnswer(t *testing.T) {
 	}
 }
 
-// Votes alone decide nothing at a peer that is no partner of the member: it hears neither
-// the member nor all of the votes.
+// A peer does not act on votes about a member that it does not watch, because it hears neither that
+// member nor all of the votes.
 func TestOnlyPartnersDecide(t *testing.T) {
 	r := newFixture(t, 40)
 	for _, o := range r.table.ring {
@@ -395,7 +396,7 @@ func TestOnlyPartnersDecide(t *testing.T) {
 	}
 }
 
-// However many partners are silent, a tick renews a few accusations only.
+// However many partners are silent, each tick renews at most watchWidth accusations.
 func TestRenewals(t *testing.T) {
 	r := newFixture(t, 8)
 	for _, p := range r.watches.partners[1:] {
@@ -422,7 +423,7 @@ func TestRenewals(t *testing.T) {
 	}
 }
 
-// A crash that one sees makes the others look for themselves.
+// A report of a refused connection makes the peer dial the member. A report of silence does not.
 func TestCrashVoteMakesOthersLook(t *testing.T) {
 	r := newFixture(t, 7)
 	r.now += time.Second
@@ -439,13 +440,13 @@ func TestCrashVoteMakesOthersLook(t *testing.T) {
 	}
 }
 
-// A peer that was held up forgives the others that time, and is patient with them for a
-// while, but no longer.
+// A peer does not count its own stall as its partners' silence. It accuses them only after a
+// limited grace period.
 func TestLate(t *testing.T) {
 	r := newFixture(t, 4)
 	const gap = 10 * time.Second
 	r.now += gap
-	r.step(HeardAgain{Peer: recOf(1).ID}) // came first
+	r.step(HeardAgain{Peer: recOf(1).ID}) // arrives before the stall is reported
 	out := r.step(Stall{Gap: gap})
 	if out.Stalled != gap {
 		t.Errorf("stalled %v, want %v", out.Stalled, gap)
@@ -470,8 +471,8 @@ func TestLate(t *testing.T) {
 	}
 }
 
-// What was held against a member is void when it raises its epoch, and nothing
-// keeps looking at one that is gone.
+// A failed member is no longer checked on every tick. When it raises its incarnation, it is alive
+// again and the accusations are dropped.
 func TestVerdictEndsTheDoubt(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("rrrr..")
@@ -495,7 +496,7 @@ func TestVerdictEndsTheDoubt(t *testing.T) {
 	}
 }
 
-// The wait for a contradiction starts again after an accusation was taken back.
+// If an accusation is retracted and then repeated, the wait for objections restarts.
 func TestWaitStartsAgain(t *testing.T) {
 	for votes, wait := range map[string]time.Duration{".r": crashObjectionWait, "ss": silenceObjectionWait} {
 		r := newFixture(t, 7)
@@ -514,7 +515,7 @@ func TestWaitStartsAgain(t *testing.T) {
 	}
 }
 
-// A peer that loses packets may miss every contradiction, so it needs a majority.
+// A peer that loses packets may miss every objection, so it needs a majority.
 func TestLossyPeerNeedsAMajority(t *testing.T) {
 	for accusers, want := range map[int]State{3: Alive, 4: Suspect} {
 		r := newFixture(t, 7)
@@ -540,8 +541,8 @@ func TestLeftPeerDecidesNothing(t *testing.T) {
 	}
 }
 
-// SWIM holds a member dead, and one other partner misses it. Each row is what else happens,
-// half of verdictConfirmWait later, and the record when verdictConfirmWait is over.
+// SWIM reports a member as dead, and one other partner does not hear it. Each row gives an event
+// halfway through verdictConfirmWait, and the expected record at the end.
 func TestSwimAndOtherNews(t *testing.T) {
 	for _, tt := range []struct {
 		why  string
@@ -567,8 +568,8 @@ func TestSwimAndOtherNews(t *testing.T) {
 	}
 }
 
-// The time to refute counts from the partners' suspicion, so SWIM's later verdict needs only
-// their answers.
+// The time to refute starts when a member becomes suspect. If it has already passed, SWIM's verdict
+// only has to wait for the partners' votes.
 func TestSwimVerdictOnAnEarlierSuspect(t *testing.T) {
 	r := newFixture(t, 7)
 	r.receiveNews(recOf(1).ID, "1 suspect overdue")
@@ -620,7 +621,8 @@ func TestLoneAccuserAsksUntilItIsAnswered(t *testing.T) {
 	}
 }
 
-// A member that did not judge for a while has no answers left. Their absence confirms nothing.
+// If the votes expire while this peer is out of rotation, it requests them again instead of
+// treating their absence as confirmation.
 func TestExpiredAnswersAreRequestedAgain(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
@@ -635,7 +637,7 @@ func TestExpiredAnswersAreRequestedAgain(t *testing.T) {
 	}
 }
 
-// If SWIM still holds a member dead that has come back, its partners are asked again.
+// If SWIM still considers a member dead after it returns, its partners are asked to vote again.
 func TestSwimVerdictOutlastsAReturn(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
@@ -650,7 +652,8 @@ func TestSwimVerdictOutlastsAReturn(t *testing.T) {
 	}
 }
 
-// Only a suspect fails without SWIM's verdict, however long a member has been in its state.
+// suspectTimeout applies only to suspects: one accusation does not fail a member that has been
+// alive for that long.
 func TestOneAccuserBuriesNobody(t *testing.T) {
 	r := newFixture(t, 7)
 	r.wait(suspectTimeout)
@@ -661,8 +664,8 @@ func TestOneAccuserBuriesNobody(t *testing.T) {
 	}
 }
 
-// A member that is watched again has the whole wait for a contradiction, whatever was said of
-// it when it was last watched.
+// When a member becomes a partner again, earlier accusations do not shorten the wait for
+// objections.
 func TestWaitStartsAgainWithTheWatch(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("hr....")
@@ -681,7 +684,7 @@ func TestWaitStartsAgainWithTheWatch(t *testing.T) {
 	}
 }
 
-// SWIM may still hold a member dead that has returned. The partners get time to contradict a new
+// SWIM may still consider a member dead after it returns. The partners get time to object to a new
 // accusation, however long ago they were asked about SWIM's verdict.
 func TestOldVerdictOfSwimWaitsForAnswers(t *testing.T) {
 	r := newFixture(t, 7)
@@ -697,8 +700,8 @@ func TestOldVerdictOfSwimWaitsForAnswers(t *testing.T) {
 	}
 }
 
-// An extra partner has no vote on the member. It must still not confirm SWIM's verdict on one that
-// it hears, by an accusation that is left from a partition.
+// An extra partner has no vote. Even so, while it hears the member, it must not let an accusation
+// left over from a partition confirm SWIM's verdict.
 func TestExtraPartnerDoesNotSuspectWhatItHears(t *testing.T) {
 	r := newFixture(t, 12)
 	at := slices.Index(r.table.ring, r.self)

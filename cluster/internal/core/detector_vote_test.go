@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// receiveVote delivers v as the newest vote on the subject, in its present epoch unless
-// v has one.
+// receiveVote delivers v as the newest vote on the subject. The incarnation defaults to the current
+// one.
 func (r *fixture) receiveVote(v Vote) *Output {
 	r.seq++
 	v.About = r.subject.ID
@@ -30,13 +30,13 @@ func (r *fixture) sentVotes() (votes []Vote) {
 	return votes
 }
 
-// A member that is no partner by this peer's ring may watch all the same. Its vote counts
-// while it is in rotation, and raises the number of which a majority is needed.
+// A member may watch the subject without being its partner on this peer's ring. While that member
+// is in rotation, its vote counts and adds to the number of voters.
 func TestVotesFromAfar(t *testing.T) {
 	for _, tt := range []struct {
 		voter       string
 		incarnation uint64
-		want        string // all, accuse
+		want        string // the numbers of voters and accusers
 	}{
 		{"1 alive", 1, "7 1"},
 		{"1 alive", 2, "6 0"},
@@ -55,7 +55,8 @@ func TestVotesFromAfar(t *testing.T) {
 	}
 }
 
-// Any member that asks is answered. A stranger is not, nor this peer itself.
+// A peer responds to vote requests from any known member, but not from an unknown ID or from
+// itself.
 func TestWhoIsAnswered(t *testing.T) {
 	for who, want := range map[string]int{"partner": 1, "far": 1, "stranger": 0, "self": 0} {
 		r := newFixture(t, 40)
@@ -88,8 +89,8 @@ func TestVotesAreNumbered(t *testing.T) {
 	}
 }
 
-// A refusal that another partner reports is checked by a dial, unless this peer knows or is
-// about to.
+// A peer dials a member to verify a reported refusal, unless the report is outdated, the peer
+// already accuses the member, or a dial is recent or in flight.
 func TestWhenARefusalIsChecked(t *testing.T) {
 	for _, tt := range []struct {
 		why    string

@@ -12,8 +12,8 @@ func (r *fixture) refuse(p *memberRow) {
 	r.step(DialDone{Peer: p.ID, Result: Refused})
 }
 
-// setNeighbours gives the members on one side of this peer their condition, the nearest first:
-// h is heard, q is quiet, s is quiet and suspect, r refuses.
+// setNeighbours sets the state of the members on one side of this peer, nearest first: h is heard,
+// q is quiet, s is quiet and suspect, r refuses connections.
 func (r *fixture) setNeighbours(side int, line string) {
 	for i, c := range line {
 		p := r.ringMemberAt(side * (i + 1))
@@ -55,8 +55,8 @@ func TestPlacesAreFixed(t *testing.T) {
 	}
 }
 
-// A peer dials the partners after it. Of those before it, it dials only the ones beyond the
-// usual three, because they do not expect it.
+// A peer dials the partners after it on the ring. It also dials extra partners before it, which do
+// not know that they are watched.
 func TestWhoIsWatched(t *testing.T) {
 	for _, tt := range []struct{ why, line, after, before string }{
 		{"three on either side", "hhhh", "ddd.", "www."},
@@ -95,8 +95,8 @@ func TestPartnersAnswerBetweenBeats(t *testing.T) {
 	}
 }
 
-// When a member before this peer becomes a usual partner, it is its turn to dial. This peer
-// gives up its own dial, and still finds out whether the address answers.
+// When an extra partner before this peer on the ring becomes a regular one, it takes over dialling.
+// This peer closes its outbound stream, but still probes the partner's address.
 func TestUsualPartnerTakesOverTheDial(t *testing.T) {
 	r := newFixture(t, 30)
 	r.setNeighbours(-1, "q")
@@ -120,7 +120,8 @@ func TestUsualPartnerTakesOverTheDial(t *testing.T) {
 	}
 }
 
-// Among very many suspects a peer neither watches nor asks members beyond maxRingWalk.
+// However many neighbours are suspect, a peer looks no further than maxRingWalk for partners and
+// voters.
 func TestReachIsBounded(t *testing.T) {
 	r := newFixture(t, 200)
 	for i := 1; i <= maxRingWalk+watchWidth; i++ {
@@ -137,8 +138,8 @@ func TestReachIsBounded(t *testing.T) {
 	}
 }
 
-// This peer accuses the member before it. Each row is the members after it, as setNeighbours reads
-// them, and which of them are told.
+// This peer accuses its predecessor on the ring. Each row gives the state of its successors (see
+// setNeighbours), and marks with t those that receive the accusation.
 func TestWhoIsToldOfAnAccusation(t *testing.T) {
 	for _, tt := range []struct{ why, line, want string }{
 		{"this peer is the first of three", "hhh", "tt."},

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// A part reaches another through a field with the name that Core gives it. So x.table.hot = … is
-// a write to the field of another part, and so is taking its address.
+// No component of Core assigns to another component's fields or takes their address. Components
+// refer to each other by Core's field names, so such a write looks like x.table.hash = ….
 func TestPartsWriteOnlyTheirOwnFields(t *testing.T) {
 	parts := map[string]bool{}
 	for field := range reflect.TypeFor[Core]().Fields() {

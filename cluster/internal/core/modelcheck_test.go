@@ -11,13 +11,12 @@ import (
 	"time"
 )
 
-// The walk tries all orders in which what happens in a small cluster can happen:
-// messages arrive, are lost, come twice or overtake one another; one instance
-// crashes, one is accused wrongly, one is taken out wrongly, and time passes. A
-// cluster is a few cores and what is on its way between them.
+// The model checker explores every order of events in a small cluster. Messages can be delivered,
+// lost, duplicated or reordered. A member can crash, be falsely accused or be falsely declared
+// failed, and time can pass.
 
-// walkEvent is something on its way. in is what core to takes in; with in nil, to dials
-// peer, or exchanges tables with it.
+// walkEvent is an input in flight to the core at index to. If in is nil, that core instead dials
+// peer or exchanges tables with it.
 type walkEvent struct {
 	to, peer int
 	in       Input
@@ -38,7 +37,7 @@ func (e walkEvent) String() string {
 	return fmt.Sprintf("%d takes in %+v", e.to, e.in)
 }
 
-// message says whether e is a datagram, which may be lost or come twice.
+// message reports whether e is a datagram, which may be lost or duplicated.
 func (e walkEvent) message() bool {
 	switch e.in.(type) {
 	case VoteReceived, Gossip:
@@ -47,7 +46,7 @@ func (e walkEvent) message() bool {
 	return false
 }
 
-// budget is what may still happen in a cluster.
+// budget counts the faults and ticks that a run may use, or has used.
 type budget struct{ crashes, accusations, verdicts, losses, copies, ticks uint8 }
 
 // modelCluster is one state of the model checker: a few cores and the events in flight.
@@ -57,12 +56,12 @@ type modelCluster struct {
 	queue  []walkEvent
 	left   budget
 	spent  budget
-	alive  []uint64 // for each instance, a bit set of the epochs in which it called itself alive
-	epochs []uint64 // each instance's own current or last epoch
+	alive  []uint64 // for each instance, a bit set of the incarnations in which it called itself alive
+	epochs []uint64 // each instance's latest incarnation
 }
 
-// newModelCluster returns n cores that know one another, with all streams open. The last
-// two have one name.
+// newModelCluster returns n cores that know one another, with all streams open. If n is above 3,
+// the last two share a name.
 func newModelCluster(n int, left budget) *modelCluster {
 	w := &modelCluster{now: time.Hour, left: left, alive: make([]uint64, n), epochs: make([]uint64, n)}
 	recs := tableOf(n)
@@ -85,7 +84,7 @@ func newModelCluster(n int, left budget) *modelCluster {
 
 func index(id ID) int { return int(id - firstID) }
 
-// do lets core i do f, and takes in what comes of it.
+// do runs f on core i and queues the resulting messages, dials and table exchanges.
 func (w *modelCluster) do(i int, f func(c *Core) *Output) {
 	c := w.cores[i]
 	if c == nil {
@@ -101,7 +100,7 @@ func (w *modelCluster) do(i int, f func(c *Core) *Output) {
 			case Gossip:
 				e.in = m
 			default:
-				continue // records of tags are not walked
+				continue // metadata is not modelled
 			}
 			w.queue = append(w.queue, e)
 		}
@@ -125,7 +124,7 @@ func (w *modelCluster) step(i int, in Input) {
 	w.do(i, func(c *Core) *Output { return c.Step(w.now, in) })
 }
 
-// deliver lets e arrive.
+// deliver applies e to the cores that it involves.
 func (w *modelCluster) deliver(e walkEvent) {
 	id := func(i int) ID { return firstID + ID(i) }
 	c := w.cores[e.to]
@@ -181,7 +180,7 @@ func (w *modelCluster) crash(i int) {
 	}
 }
 
-// injectMistake lets core i act on member j by f, as if it had reason to.
+// injectMistake runs f on core i's row for member j, to simulate a false accusation or verdict.
 func (w *modelCluster) injectMistake(i, j int, f func(c *Core, r *memberRow)) {
 	w.do(i, func(c *Core) *Output {
 		c.now = w.now
@@ -194,8 +193,8 @@ func (w *modelCluster) injectMistake(i, j int, f func(c *Core, r *memberRow)) {
 	})
 }
 
-// actions calls f with each thing that can happen next, in a cluster of its own, until
-// f returns false.
+// actions calls f with each possible next event and a copy of the cluster after that event, until f
+// returns false.
 func (w *modelCluster) actions(f func(what func() string, next *modelCluster) bool) {
 	try := func(what func() string, can uint8, pay func(b *budget) *uint8, act func(n *modelCluster)) bool {
 		if can == 0 {
@@ -237,7 +236,7 @@ func (w *modelCluster) actions(f func(what func() string, next *modelCluster) bo
 		})
 }
 
-// check returns what must never be, at any time.
+// check returns an error if the step from before to w broke an invariant.
 func (w *modelCluster) check(before *modelCluster) error {
 	for i, c := range w.cores {
 		if c == nil {
@@ -263,7 +262,7 @@ func (w *modelCluster) check(before *modelCluster) error {
 				}
 			}
 		}
-		// A Step ends with all names and addresses settled, and its hash in step.
+		// After a Step, all name and address conflicts are resolved and the hash is up to date.
 		var sum uint64
 		for _, r := range c.table.byID {
 			sum += r.checksum()
@@ -275,8 +274,8 @@ func (w *modelCluster) check(before *modelCluster) error {
 	return nil
 }
 
-// converge lets all arrive, and tables be exchanged, and returns whether all views
-// are the same then, and right.
+// converge delivers all events and exchanges tables. It returns an error unless all views are then
+// identical and correct.
 func (w *modelCluster) converge() error {
 	drain := func() error {
 		for n := 0; len(w.queue) > 0; n++ {
@@ -326,7 +325,7 @@ func (w *modelCluster) converge() error {
 			case own == nil && b.ShownState != Failed:
 				return fmt.Errorf("%d has %d, which is dead, as %s", i, j, formatRec(&b.Record))
 			case own != nil && own.self.State != Alive && own.selfState.requiredHealthy > 0 && w.spent.verdicts+w.spent.accusations > 1:
-				// Taken out wrongly twice, it waits before it comes back.
+				// After two false alarms, damping delays the member's return.
 			case own != nil && b.ShownState != Alive:
 				return fmt.Errorf("%d has %d, which is well, as %s", i, j, formatRec(&b.Record))
 			case own != nil && own.self.supersedes(&b.Record):
@@ -337,9 +336,9 @@ func (w *modelCluster) converge() error {
 	return nil
 }
 
-// walker visits every world within a number of steps, and stops at the first violation.
+// walker visits every state within a number of steps, and stops at the first violation.
 type walker struct {
-	seen      map[uint64]uint8 // worlds, and how deep they were walked on from
+	seen      map[uint64]uint8 // the depth explored from each state, by hash
 	seed      maphash.Seed
 	buf       []byte
 	steps     int
@@ -347,7 +346,7 @@ type walker struct {
 	violation error
 }
 
-// walk looks at all worlds within depth of w.
+// walk visits all states within depth steps of w.
 func (k *walker) walk(w *modelCluster, depth uint8) {
 	h := k.hash(w)
 	if d, ok := k.seen[h]; ok && d >= depth+1 {
@@ -397,8 +396,8 @@ func TestWalk(t *testing.T) {
 	}
 }
 
-// The same inputs give the same outputs, and a copy of a cluster goes on as the cluster
-// does: the walk relies on both.
+// A cluster and its clone produce the same outputs from the same inputs. The model checker relies
+// on this.
 func TestSameInputsSameOutputs(t *testing.T) {
 	k := &walker{seed: maphash.MakeSeed()}
 	for seed := range uint64(10) {
@@ -424,8 +423,8 @@ func TestSameInputsSameOutputs(t *testing.T) {
 	}
 }
 
-// hash returns what tells w from another cluster: all that its future depends on, with
-// times counted from now. Jitter is left out.
+// hash covers all state that affects w's future behaviour, except jitter. Times are relative to
+// now.
 func (k *walker) hash(w *modelCluster) uint64 {
 	b := k.buf[:0]
 	num := func(n ...uint64) {
@@ -529,7 +528,7 @@ func (w *modelCluster) clone() *modelCluster {
 	return &n
 }
 
-// clone returns a copy of c that shares nothing that changes.
+// clone returns a copy of c that shares no mutable state.
 func (c *Core) clone() *Core {
 	n := *c
 	n.connectComponents()

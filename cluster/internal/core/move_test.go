@@ -35,7 +35,8 @@ func TestSpent(t *testing.T) {
 	}
 }
 
-// A peer that learns of two names with one ID tells the holder of that ID both, once.
+// A peer that sees two names for one ID sends both records to the member with that ID. That message
+// has no sender, so it does not trigger another.
 func TestTwinIsTold(t *testing.T) {
 	for from, want := range map[ID]bool{recOf(1).ID: true, 0: false} {
 		r := newFixture(t, 3)
@@ -54,7 +55,8 @@ func TestTwinIsTold(t *testing.T) {
 	}
 }
 
-// The new instance keeps its tags, begins anew in all else, and replaces the old one.
+// After a move, the new instance replaces the old one. It keeps the tags and resets everything
+// else.
 func TestMove(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(SetMetadata{Body: []byte("tags")})
@@ -73,8 +75,8 @@ func TestMove(t *testing.T) {
 	}
 }
 
-// The old instance is replaced although it has refuted a start that compares greater than
-// the new one.
+// A move replaces the old instance even if that instance has refuted an ID greater than the new
+// one.
 func TestMoveAfterRefuting(t *testing.T) {
 	r := newFixture(t, 3)
 	old := r.self
@@ -87,7 +89,8 @@ func TestMoveAfterRefuting(t *testing.T) {
 	}
 }
 
-// A senior has this peer's name and a greater ID, and has run for longer.
+// LongerRunningDuplicate finds a live member that has this peer's name and a greater ID, but has
+// been running for longer.
 func TestSenior(t *testing.T) {
 	for _, tt := range []struct {
 		why   string
@@ -103,7 +106,7 @@ func TestSenior(t *testing.T) {
 	} {
 		r := newFixture(t, 3)
 		young := recOf(8)
-		rec := recOf(9) // with young there is a conflict in any case
+		rec := recOf(9) // young ensures a name conflict in every case
 		young.Name = r.self.Name
 		rec.ID = tt.id
 		rec.Name = r.self.Name
@@ -122,7 +125,7 @@ func TestSenior(t *testing.T) {
 	}
 }
 
-// A heartbeat tells when its member started, at the latest.
+// A member's heartbeat count gives an upper bound on its start time.
 func TestBegan(t *testing.T) {
 	r := newFixture(t, 3)
 	met := r.now

@@ -9,14 +9,14 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// cost is what a phase of a partition took.
+// cost is the time and traffic of one phase of a partition.
 type cost struct {
 	took             time.Duration
 	datagrams, dials int // counts per member, until 5 s after the views converged
 }
 
-// partition cuts n members in halves and heals them. It also returns how often one was shown
-// as out of rotation in its own half.
+// partition splits a cluster of n members in half and then heals it. falseSuspicions counts how
+// often a member was shown as out of rotation within its own half.
 func partition(t *testing.T, n int) (cut, heal cost, falseSuspicions int) {
 	s := newScenario(max(firstSeed(), 1))
 	w := s.w
@@ -27,7 +27,7 @@ func partition(t *testing.T, n int) (cut, heal cost, falseSuspicions int) {
 		packets := w.packets
 		clear(w.dials)
 		s.do(command)
-		// A look at all views costs n² steps, and so many views change: look by the clock.
+		// Checking all views takes n² steps, so poll instead of checking after every change.
 		const lookEvery = 20 * time.Millisecond
 		var took time.Duration
 		for ; !s.holds("whole", nil); took += lookEvery {
@@ -54,7 +54,7 @@ func partition(t *testing.T, n int) (cut, heal cost, falseSuspicions int) {
 	return cut, heal, falseSuspicions
 }
 
-// What a partition costs each member does not grow with the cluster.
+// The traffic per member during a partition barely grows with the size of the cluster.
 func TestPartitionCostIsBounded(t *testing.T) {
 	slow.Simulation(t)
 	smallCut, smallHeal, smallWronged := partition(t, 50)

@@ -13,9 +13,9 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// TestRandomFaults plays random faults and checks the invariants: after each step
-// those of every single core and every single change, and at rest that all views
-// are equal and right. A run that fails is shrunk, and kept in testdata/found.
+// TestRandomFaults injects random faults and checks the invariants after each one. Once the cluster
+// settles, all views must be identical and correct. A failing run is shrunk and, if it used a
+// custom seed, saved in testdata/found.
 func TestRandomFaults(t *testing.T) {
 	t.Parallel()
 	slow.WithoutRace(t)
@@ -51,7 +51,7 @@ func keepFound(t *testing.T, seed uint64, broken string, lines []string) {
 	t.Logf("kept as %s: TestFoundFaults plays it from now on", file)
 }
 
-// TestFoundFaults plays again what TestRandomFaults has kept, and checks the same invariants.
+// TestFoundFaults replays the runs that TestRandomFaults saved, and checks the same invariants.
 func TestFoundFaults(t *testing.T) {
 	files, err := filepath.Glob(foundDir + "/*")
 	must(err)
@@ -131,7 +131,7 @@ func randomFaults(seed uint64) []string {
 	return lines
 }
 
-// playFaults plays lines, then lets all come to rest, and returns what broke.
+// playFaults runs the commands in lines, lets the cluster settle, and returns the first violation.
 func playFaults(seed uint64, lines []string) (steps uint64, broken string) {
 	s := newScenario(seed)
 	w := s.w
@@ -170,7 +170,7 @@ func playFaults(seed uint64, lines []string) (steps uint64, broken string) {
 		s.do("start n1")
 	}
 	w.markDisturbed()
-	for _, p := range w.running() { // an operator helps those that know nobody
+	for _, p := range w.running() { // join isolated members, as an operator would
 		if p.h.index > 0 {
 			p.exchange(w.hosts[0].addr)
 		}
@@ -232,7 +232,7 @@ func playFaults(seed uint64, lines []string) (steps uint64, broken string) {
 	return w.steps, ""
 }
 
-// shrink leaves out what does not matter to a failure, and shortens what does.
+// shrink minimizes a failing scenario by dropping commands and halving durations.
 func shrink(seed uint64, lines []string, broken string) ([]string, string) {
 	tries := 0
 	for again := true; again && tries < 150; {
@@ -269,7 +269,7 @@ func shrink(seed uint64, lines []string, broken string) ([]string, string) {
 	return lines, broken
 }
 
-// check checks what must hold of a core after every step.
+// check describes the first invariant that c violates, or returns "".
 func (c *Core) check() string {
 	hash := uint64(0)
 	live := 0
@@ -334,7 +334,7 @@ func (c *Core) check() string {
 	return ""
 }
 
-// differences writes the records in which the tables differ.
+// differences lists the records on which the tables disagree.
 func (s *scenario) differences() string {
 	var b strings.Builder
 	for _, o := range s.w.procs {

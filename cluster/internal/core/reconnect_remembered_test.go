@@ -8,13 +8,14 @@ import (
 	"time"
 )
 
-// memoryOf returns a member, as parseMember reads it, as a peer of an earlier run.
+// memoryOf parses s with parseMember and returns it as a member remembered from an earlier run.
 func memoryOf(t testing.TB, s string, absent time.Duration) RememberedMember {
 	rec := parseMember(t, s)
 	return RememberedMember{ID: rec.ID, Name: rec.Name, Addr: rec.Addr, Left: rec.State == Left, Absent: absent}
 }
 
-// Each row is members in the table, and whether they account for the remembered peer "5 a 9".
+// Each row lists the members in the table, and whether the remembered peer "5 a 9" then counts as
+// seen.
 func TestWhenARememberedPeerIsSeen(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
@@ -45,7 +46,7 @@ func TestWhenARememberedPeerIsSeen(t *testing.T) {
 	}
 }
 
-// A remembered peer with this peer's name may lead to the cluster, but nobody misses it.
+// A remembered peer with this peer's own name is dialled, but is not reported as unseen.
 func TestRememberedDuplicate(t *testing.T) {
 	r := newLoneFixture(t)
 	r.step(Remembered{[]RememberedMember{memoryOf(t, "5 "+r.self.Name+" 9 alive", 0)}})
@@ -77,8 +78,8 @@ func TestRememberedPeerBacksOff(t *testing.T) {
 	}
 }
 
-// A remembered peer is absent for the time that this peer runs. After ForgetAfter it is
-// forgotten, and that is reported once.
+// A remembered peer's absence grows only while this peer is running. After ForgetAfter it is
+// forgotten, which is reported once.
 func TestAbsenceAddsUp(t *testing.T) {
 	r := newLoneFixture(t)
 	r.step(Remembered{[]RememberedMember{memoryOf(t, "5 a 9 failed", r.cfg.ForgetAfter-time.Minute)}})
@@ -101,7 +102,8 @@ func TestAbsenceAddsUp(t *testing.T) {
 	}
 }
 
-// The next run remembers the other members that are shown, and how long they were gone.
+// The members saved for the next run are the other visible ones, each with the length of its
+// absence.
 func TestMemories(t *testing.T) {
 	r := newLoneFixture(t)
 	for _, s := range []string{"2 a 1 failed", "3 a 2 alive", "4 b 3 suspect", "5 c 4 failed", "6 d 5 left", "7 e 6 forgotten"} {

@@ -19,8 +19,8 @@ func (r *fixture) answerRollCalls() {
 	}
 }
 
-// A partition may leave a peer any few of its neighbours on the ring. However they are placed, it
-// keeps its own half in rotation, with no other news than the answers to its roll calls.
+// Whichever ring neighbours a partition cuts off, a peer keeps its own half in rotation using only
+// the responses to its roll calls.
 func TestOwnHalfStaysInRotation(t *testing.T) {
 	slow.WithoutRace(t)
 	for cut := range 1 << 9 {
@@ -46,8 +46,8 @@ func TestOwnHalfStaysInRotation(t *testing.T) {
 	}
 }
 
-// A roll call may reach too few members of the own half. A peer that still hears a partner keeps
-// that half in rotation through two such calls, and doubts its view only if the third fails too.
+// A roll call may reach too few members on this side of a partition. A peer that still hears a
+// partner tolerates two failed roll calls, and doubts its view only after the third.
 func TestDoubtAwaitsRollCalls(t *testing.T) {
 	for unanswered, wantDoubt := range []bool{false, false, false, true} {
 		r := newFixture(t, 60)
@@ -74,9 +74,8 @@ func TestDoubtAwaitsRollCalls(t *testing.T) {
 	}
 }
 
-// After a partition the datagrams of the other side arrive before its streams are open. Its
-// accusations are answered, and do not make this peer mute, although they outnumber the votes of
-// the remaining partners.
+// When a partition heals, datagrams from the other side arrive before its streams open. The peer
+// responds to their accusations without declaring itself mute, however many there are.
 func TestAccusationsAcrossAPartitionAreOutdated(t *testing.T) {
 	for _, tt := range []struct {
 		accusersAre string

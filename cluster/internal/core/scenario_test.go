@@ -18,17 +18,16 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the expected output in testdata")
 
-// scenario carries out commands, one a line, in one world. Peers are called by
-// the name of their host, n1, n2 and so on; n3-n7 are five of them, and all is
-// everybody that runs.
+// scenario runs commands, one per line, in a simulated world. Peers are named after their hosts:
+// n1, n2 and so on. "n3-n7" is a range, and "all" is every running peer.
 //
 //	start 5                     n1 to n5 start, with n1 as their seed
-//	start n6 name=n3 seed=n1,n2 one starts; also: fresh (no data directory),
+//	start n6 name=n3 seed=n1,n2 n6 starts; options: fresh (no data directory),
 //	                            back=1h (the clock went back), noroute,
 //	                            keep=1m (ForgetAfter), copy=n1 (with a copy of
 //	                            its data directory), ephemeral
-//	kill, poweroff, leave n3    one ends
-//	pause n2 3s                 one is stopped and runs again
+//	kill, poweroff, leave n3    n3 exits
+//	pause n2 3s                 n2 is suspended for 3 s
 //	cut n1 n2 | n3              nothing passes either way
 //	cut n1 > n3                 nothing passes this way
 //	deaf, mute, isolate n3      it gets nothing, sends nothing, both
@@ -42,28 +41,28 @@ var update = flag.Bool("update", false, "rewrite the expected output in testdata
 //	flap n7 in 100% 20s 240s    on and off for 20 s each, for 240 s in all
 //	slow 5%, twice 5%           datagrams are late, or come twice
 //	cpu 1ms                     all peers share one CPU, on which each event takes this long
-//	heal                        the network is whole again
+//	heal                        all network faults end
 //	forget n1 n4                an operator on n1 forgets the name n4
-//	join n1 n4                  n1 is told of the address of n4
+//	join n1 n4                  n1 joins through n4
 //	run 10s
 //	mark                        changes count from here on
-//	bar 2s out n3 n4            a state is reached everywhere in this time: out,
+//	bar 2s out n3 n4            every view must reach a state within 2 s: out,
 //	                            failed, in, gone (not shown), whole (each shows as
 //	                            alive those that it can send to), agree, told (each
 //	                            has the tags of all), and knows (the peer itself says
 //	                            what is wrong)
-//	hold 10s whole              it stays so
-//	most 4 n7                   changes of state about n7 in each other view
-//	most 0 but n7               about and by all others
-//	never failed n2             nobody showed n2 so since mark
-//	idle 60s                    no message of the core is sent
+//	hold 10s whole              the state must hold for 10 s
+//	most 4 n7                   n7 changes state at most 4 times in any other view
+//	most 0 but n7               the same limit, for all members except n7
+//	never failed n2             no view has shown n2 as failed since mark
+//	idle 60s                    no core sends a message for 60 s
 //	views, stats n7, changes n7, holder n3
 type scenario struct {
 	w      *world
 	ring   []*simHost // neighbours on the ring
 	marked int
 	missed []string
-	bars   []deadlineResult // what each bar took
+	bars   []deadlineResult // the result of each bar and most command
 }
 
 type deadlineResult struct {
@@ -279,7 +278,7 @@ func perMille(s string) int {
 	return int(v * 10)
 }
 
-// hosts returns the hosts that words name.
+// hosts resolves names and ranges to hosts.
 func (s *scenario) hosts(words []string) []*simHost {
 	var out []*simHost
 	for _, word := range words {
@@ -362,7 +361,7 @@ func (s *scenario) miss(line, format string, args ...any) string {
 	return "missed: " + text + "\n"
 }
 
-// viewers returns those that run and are not paused.
+// viewers returns the running processes that are neither paused nor leaving.
 func (s *scenario) viewers() []*simProc {
 	return slices.DeleteFunc(s.w.running(), func(p *simProc) bool { return p.paused || p.leaving })
 }
@@ -448,7 +447,7 @@ func (s *scenario) holds(what string, hosts []*simHost) bool {
 
 func (s *scenario) bar(line string, d time.Duration, what string, hosts []*simHost) string {
 	took, ok := s.w.until(d, func() bool { return s.holds(what, hosts) })
-	if !ok { // how long does it take?
+	if !ok { // keep running to report how late it is
 		var more time.Duration
 		more, ok = s.w.until(min(max(10*d, 5*time.Second), 6*time.Minute), func() bool { return s.holds(what, hosts) })
 		took += more
@@ -492,7 +491,7 @@ func (s *scenario) worst(but bool, hosts []*simHost) (int, string) {
 			continue
 		}
 		if slices.Contains(hosts, ch.viewer.h) {
-			continue // what a faulty one sees of others is its own matter
+			continue // ignore a faulty member's view of the others
 		}
 		k := pair{ch.viewer, o}
 		counts[k]++
@@ -514,7 +513,7 @@ func (s *scenario) never(line, state string, hosts []*simHost) string {
 	return "ok\n"
 }
 
-// names writes hosts in short.
+// names formats hosts compactly, with ranges such as n3-n7.
 func names(hosts []*simHost) string {
 	var out []string
 	for i := 0; i < len(hosts); {
@@ -535,7 +534,7 @@ func names(hosts []*simHost) string {
 	return strings.Join(out, " ")
 }
 
-// views writes who shows what; those that show the same are together.
+// views formats each member's view, grouping members whose views are identical.
 func (s *scenario) views() string {
 	var texts []string
 	var who [][]*simHost
@@ -623,7 +622,7 @@ func (s *scenario) changes(hosts []*simHost) string {
 	return b.String()
 }
 
-// holder writes who of a name is eligible, in each view.
+// holder lists the hosts that own name in the members' views.
 func (s *scenario) holder(name string) string {
 	var labels []string
 	for _, p := range s.viewers() {
@@ -645,7 +644,7 @@ func (s *scenario) holder(name string) string {
 	return name + ": " + strings.Join(labels, ", ") + "\n"
 }
 
-// block is some commands and what they write.
+// block is a group of commands and their expected output.
 type block struct {
 	head     []string // comments and commands
 	expected string
@@ -665,7 +664,7 @@ func commands(lines []string) []string {
 	return slices.DeleteFunc(slices.Clone(lines), func(l string) bool { return l == "" || l[0] == '#' })
 }
 
-// TestScenarios plays each scenario in testdata, and compares what it writes.
+// TestScenarios runs each scenario in testdata and checks its output.
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -717,8 +716,7 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
-// TestScenarioFigures plays the scenarios with many seeds, and writes what each of
-// their bars took.
+// TestScenarioFigures runs the scenarios with many seeds and prints how long each bar command took.
 func TestScenarioFigures(t *testing.T) {
 	n, _ := strconv.Atoi(os.Getenv("PEER_SIM_FIGURES"))
 	if n == 0 {
@@ -782,8 +780,8 @@ func TestScenarioFigures(t *testing.T) {
 	}
 }
 
-// TestSameSeed plays ten runs of random faults twice, and wants each of them the same
-// bit for bit, and no two seeds alike.
+// TestSameSeed runs ten random scenarios twice. The same seed must give an identical trace, and
+// different seeds must give different traces.
 func TestSameSeed(t *testing.T) {
 	slow.WithoutRace(t)
 	play := func(seed uint64) (trace, steps uint64) {
@@ -806,7 +804,7 @@ func TestSameSeed(t *testing.T) {
 	}
 }
 
-// A member that goes and comes back is counted once each way.
+// A member that pauses and recovers counts as one suspicion and one flap.
 func TestSuspicionsAndFlapsAreCounted(t *testing.T) {
 	s := newScenario(1)
 	s.do("start 6")

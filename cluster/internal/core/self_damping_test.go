@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// newStartedFixture returns a fixture whose clock has just begun, as that of a new process.
+// newStartedFixture returns a fixture whose clock is near zero, like that of a new process.
 func newStartedFixture(t testing.TB, members int) *fixture {
 	const now = time.Millisecond
 	r := &fixture{Core: New(Config{Self: recOf(0), ForgetAfter: time.Hour, Seed: 1}, now), t: t, now: now, quiet: map[ID]bool{}}
@@ -20,9 +20,9 @@ func newStartedFixture(t testing.TB, members int) *fixture {
 	return r
 }
 
-// playOutage plays a story of this peer, word by word:
+// playOutage applies a sequence of events to this peer, one per word:
 //
-//	21s            so much time passes
+//	21s            21 seconds pass
 //	out            it is told that it is overdue
 //	unreachable    it is told that nobody can dial it
 //	failed, left   it is told that it has failed, or left
@@ -33,7 +33,7 @@ func newStartedFixture(t testing.TB, members int) *fixture {
 //	dialled        a partner opens a stream to it
 //	miss=3, deaf   from now on it does not hear three partners, or any
 //	hear           from now on it hears all
-//	lossy=4,10s    the links to four partners are held up for ten seconds
+//	lossy=4,10s    the links to four partners are delayed for ten seconds
 //	stall          its process did not run for a second
 //	paused         the same, and that second passes
 //	leave          it leaves
@@ -111,8 +111,8 @@ func (r *fixture) delayHeartbeats(n int, d time.Duration) {
 	}
 }
 
-// An outage counts as a relapse unless the network broke. Each row gives the time for
-// which this peer must still be healthy at the end of its story.
+// An outage counts as a relapse unless the network was at fault. Each row gives a sequence of
+// events, and how much longer this peer must then stay healthy before it returns.
 func TestWhichOutagesCount(t *testing.T) {
 	const free = 0
 	for _, tt := range []struct {
@@ -176,8 +176,8 @@ func TestWhichOutagesCount(t *testing.T) {
 	}
 }
 
-// Each row is a story, and this peer's record at its end. All members know that record,
-// and Stats gives its cause.
+// Each row gives a sequence of events and this peer's resulting record. The record is sent to all
+// members, and Stats reports its cause.
 func TestOwnRecord(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
@@ -256,8 +256,8 @@ func TestOwnRecord(t *testing.T) {
 	}
 }
 
-// The log has one line for each event of an outage. Each row is a story, and the end of
-// the line on this peer that its last step causes.
+// Each event of an outage logs at most one line. Each row gives a sequence of events, and the
+// suffix of the line that the last event logs about this peer.
 func TestOutagesAreLogged(t *testing.T) {
 	for _, tt := range []struct{ story, want string }{
 		{"out", ""}, // it is back at once
@@ -282,8 +282,8 @@ func TestOutagesAreLogged(t *testing.T) {
 	}
 }
 
-// On a lossy host partners fall silent for seconds, and others are watched in their place. Those
-// links are too new to have shown a delay.
+// On a lossy host, partners fall silent for seconds and extra ones are watched. The new links have
+// shown no delay yet, but that must not put the host back in rotation.
 func TestExtraPartnersDoNotEndPacketLoss(t *testing.T) {
 	r := newStartedFixture(t, 16)
 	r.delayHeartbeats(2*watchWidth, 10*time.Second)

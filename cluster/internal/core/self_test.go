@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// receiveClaim lets another say of this peer what s says.
+// receiveClaim delivers the record s about this peer as gossip from another member.
 func (r *fixture) receiveClaim(s string) {
-	r.selfState.outageBeganAt = 0 // however soon, it is another outage
+	r.selfState.outageBeganAt = 0 // count each claim as a separate outage
 	rec := r.table.export(r.self)
 	in := parseRec(r.t, s)
 	rec.Incarnation = in.Incarnation
@@ -29,8 +29,8 @@ func (r *fixture) leaveRotation() {
 	r.selfState.healthySince = r.now
 }
 
-// Each row is what this peer is told of itself, one after the other, and what it
-// says of itself then.
+// Each row gives a sequence of claims about this peer, and the record that it announces in
+// response.
 func TestTold(t *testing.T) {
 	for _, tt := range []struct {
 		why  string
@@ -80,8 +80,8 @@ func TestTold(t *testing.T) {
 	}
 }
 
-// A member that sends an outdated verdict gets this peer's record, also after it left.
-// Other records get no answer: two peers that left would never stop.
+// A peer responds to an outdated verdict with its own record, even after leaving. It ignores other
+// records, or two peers that have left would reply to each other forever.
 func TestToldOfThePast(t *testing.T) {
 	for _, tt := range []struct{ story, told, want string }{
 		{"out", "1 failed crashed", "2 alive"},
@@ -103,8 +103,8 @@ func TestToldOfThePast(t *testing.T) {
 	}
 }
 
-// What a peer tells an earlier instance at its address comes back to it. An answer to that
-// would come back as well, and so on without end.
+// A message to an earlier instance at this peer's address reaches the peer itself. It must not
+// respond, or it would loop forever.
 func TestToldByItself(t *testing.T) {
 	r := newFixture(t, 7)
 	r.receiveClaim("1 suspect unreachable")
@@ -115,8 +115,8 @@ func TestToldByItself(t *testing.T) {
 	}
 }
 
-// Whoever asks whether a verdict stands is told so by a peer that is out of rotation:
-// its partners hear it, and their word alone would keep the two views apart.
+// A peer that is out of rotation confirms that verdict when asked. Its partners still hear it, so
+// their votes alone would never convince a member that missed the verdict.
 func TestToldOfWhatStands(t *testing.T) {
 	r := newFixture(t, 7)
 	r.receiveClaim("1 suspect unreachable")
@@ -127,7 +127,7 @@ func TestToldOfWhatStands(t *testing.T) {
 		t.Fatalf("answer %+v, want 1 suspect unreachable", n)
 	}
 
-	o := newFixture(t, 7) // one that missed the verdict
+	o := newFixture(t, 7) // a member that missed the verdict
 	out := o.table.export(o.subject)
 	out.State = Suspect
 	out.Cause = Unreachable
@@ -203,7 +203,8 @@ func (r *fixture) accuse(line string) {
 	}
 }
 
-// A later vote of a partner stands, whichever comes last.
+// A partner's vote with the highest sequence number wins, whatever the order of arrival. Votes on
+// this peer are limited in number and expire.
 func TestVotesOnThisPeer(t *testing.T) {
 	r := newFixture(t, 7)
 	v := func(from int, seq uint64, e Evidence) {
@@ -231,8 +232,7 @@ func TestVotesOnThisPeer(t *testing.T) {
 	}
 }
 
-// A time in which this process did not run is no time in which all was well, nor one in
-// rotation.
+// For damping, a stall counts neither as healthy time nor as time in rotation.
 func TestStallsDoNotHeal(t *testing.T) {
 	r := newFixture(t, 7)
 	stall := func(d time.Duration) {
@@ -258,7 +258,7 @@ func TestStallsDoNotHeal(t *testing.T) {
 	}
 }
 
-// Nor is it one in which nobody was heard.
+// A stall does not count towards the time that a peer has been cut off.
 func TestStalledWhenCutOff(t *testing.T) {
 	r := newFixture(t, 7)
 	for _, p := range r.watches.partners {
@@ -277,7 +277,7 @@ func TestStalledWhenCutOff(t *testing.T) {
 	}
 }
 
-// A peer that leaves says so, and nothing more of anybody.
+// A leaving peer announces its departure and stops reporting on other members.
 func TestLeave(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(Leave{})
@@ -300,7 +300,8 @@ func TestLeave(t *testing.T) {
 	}
 }
 
-// The others understand a goodbye, even when somebody forged the last epoch there is.
+// A peer's departure message is still valid after a forged record has forced it to the maximum
+// incarnation.
 func TestLeaveInTheLastEpoch(t *testing.T) {
 	r := newFixture(t, 7)
 	r.receiveClaim("1099511627776 left")
@@ -316,7 +317,7 @@ func TestLeaveInTheLastEpoch(t *testing.T) {
 	}
 }
 
-// Whoever waits to come back does not wait for a partner that is out for good.
+// A damped peer returns to rotation even if a suspect partner stays silent.
 func TestBackWithoutTheDead(t *testing.T) {
 	r := newFixture(t, 3)
 	rec := r.table.export(r.subject)
@@ -335,7 +336,7 @@ func TestBackWithoutTheDead(t *testing.T) {
 	}
 }
 
-// A partner that accuses this peer in an earlier epoch is told of the present one.
+// A partner that accuses an earlier incarnation of this peer is sent the current record.
 func TestAccusedInThePast(t *testing.T) {
 	for says, want := range map[Evidence]bool{Silent: true, Hears: false} {
 		r := newFixture(t, 7)
@@ -348,7 +349,7 @@ func TestAccusedInThePast(t *testing.T) {
 	}
 }
 
-// A damped peer measures its time from the last sign of trouble.
+// The damping period restarts at each sign of trouble.
 func TestDampingBeginsAnew(t *testing.T) {
 	for _, tt := range []struct {
 		why  string
@@ -378,7 +379,7 @@ func TestDampingBeginsAnew(t *testing.T) {
 	}
 }
 
-// silencePartners lets this peer hear nothing of n partners for d.
+// silencePartners silences n partners for d.
 func (r *fixture) silencePartners(n int, d time.Duration) {
 	for i := range n {
 		r.quiet[recOf(i+1).ID] = true

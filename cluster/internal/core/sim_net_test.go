@@ -38,7 +38,7 @@ func (n *network) latency() time.Duration {
 	return n.w.between(150*time.Microsecond, 350*time.Microsecond)
 }
 
-// datagram sends one to whoever is at the address when it arrives.
+// datagram sends a datagram to whichever process runs at the address when it arrives.
 func (n *network) datagram(from *simHost, to netip.AddrPort, deliver func(*simProc)) {
 	n.w.packets++
 	h := n.w.byAddr[to]
@@ -82,7 +82,7 @@ const (
 type simStream struct {
 	w      *world
 	kind   streamKind
-	want   ID // whom the dialer expects
+	want   ID // the ID that the dialler expects
 	target *simHost
 	ends   [2]simEnd
 	done   bool   // the dial has a result
@@ -99,14 +99,14 @@ type simEnd struct {
 	vanished bool // the host lost power
 	msgs     []simMsg
 	sent     []time.Duration // when each of msgs was first sent
-	una      int             // the first of msgs that is not acknowledged
-	got      int             // how much of the other's came
+	una      int             // the index of the first unacknowledged message
+	got      int             // the number of messages received
 	rto      time.Duration
 	timer    int
-	arrives  time.Duration // the last packet to it; they keep their order
+	arrives  time.Duration // when the last packet arrives, to keep packets in order
 	heard    time.Duration
-	echoes   []time.Duration // beats without echo
-	bye      bool            // the other said goodbye
+	echoes   []time.Duration // send times of heartbeats that await an echo
+	bye      bool            // the other end said goodbye
 }
 
 // simMsg is what a stream carries.
@@ -134,7 +134,7 @@ func (p *simProc) exchange(addr netip.AddrPort) { p.connect(exchangeStream, 0, a
 
 func (p *simProc) contact(c PushPull) { p.connect(exchangeStream, 0, c.Addr).lost = c.LostName }
 
-// connect begins a stream.
+// connect starts dialling a stream.
 func (p *simProc) connect(kind streamKind, want ID, addr netip.AddrPort) *simStream {
 	w := p.w
 	w.dials[addr]++
@@ -223,7 +223,7 @@ func (st *simStream) result(res DialResult) {
 		return
 	}
 	if res == Answered && st.kind == watchStream {
-		return // Up says it
+		return // StreamUp reports the success
 	}
 	p.step(DialDone{Peer: st.want, Result: res})
 }
@@ -248,7 +248,7 @@ func (st *simStream) push(i int, m simMsg) {
 	}
 }
 
-// transmit sends all from a message on in one packet.
+// transmit sends side i's messages, starting at index from, in one packet.
 func (st *simStream) transmit(i, from int) {
 	w := st.w
 	e := &st.ends[i]
@@ -261,7 +261,7 @@ func (st *simStream) transmit(i, from int) {
 	w.at(o.arrives, func() { st.arrive(1-i, from, to) })
 }
 
-// arm starts the timer of retransmission.
+// arm starts the retransmission timer.
 func (st *simStream) arm(i int) {
 	e := &st.ends[i]
 	e.timer++
@@ -282,7 +282,7 @@ func (st *simStream) arm(i int) {
 	})
 }
 
-// arrive takes in a packet at side j, in its kernel.
+// arrive simulates the kernel receiving a packet at side j.
 func (st *simStream) arrive(j, from, to int) {
 	w := st.w
 	e := &st.ends[j]
@@ -316,8 +316,8 @@ func (st *simStream) arrive(j, from, to int) {
 	}
 }
 
-// msgsEnd reports whether the message before to closes the stream. Its acknowledgement
-// comes even from a host that has closed its own end.
+// msgsEnd reports whether msgs[to-1] closes the stream. Such a message is acknowledged even by a
+// host that has closed its own end.
 func (e *simEnd) msgsEnd(to int) bool { return to > 0 && e.msgs[to-1].kind == 'f' }
 
 func (st *simStream) acked(i, got int) {
@@ -335,7 +335,7 @@ func (st *simStream) acked(i, got int) {
 	}
 }
 
-// breaks ends a side whose other end is not there.
+// breaks closes side i because the other end is gone.
 func (st *simStream) breaks(i int) {
 	e := &st.ends[i]
 	if e.closed {
@@ -400,7 +400,7 @@ func (p *simProc) streamTo(peer ID) *simStream {
 	return nil
 }
 
-// read takes in a message at side j, in its process.
+// read simulates the process reading a message at side j.
 func (st *simStream) read(j int, m simMsg) {
 	e := &st.ends[j]
 	p := e.p
@@ -467,7 +467,7 @@ func (st *simStream) read(j int, m simMsg) {
 	}
 }
 
-// hear writes down that a byte came, and tells the core after a second of silence.
+// hear records that data arrived, and notifies the core if that ends over a second of silence.
 func (st *simStream) hear(j int) {
 	e := &st.ends[j]
 	p := e.p
@@ -489,7 +489,7 @@ func (p *simProc) lastHeard(peer ID) time.Duration {
 	return last
 }
 
-// supersede closes an older stream of the same direction between the same two.
+// supersede closes older streams in the same direction between the same two processes.
 func (st *simStream) supersede(j int) {
 	p := st.ends[j].p
 	peer := st.ends[1-j].p

@@ -78,7 +78,7 @@ func (s *swimNode) add(st swimState) *swimMember {
 	return m
 }
 
-// apply merges what is said of one member.
+// apply merges an update about one member.
 func (s *swimNode) apply(st swimState) {
 	p := s.p
 	if st.id == p.id {
@@ -134,7 +134,7 @@ func (s *swimNode) apply(st swimState) {
 	}
 }
 
-// queueBroadcast queues what is said of one member; it takes the place of what was said.
+// queueBroadcast queues an update about a member, replacing any earlier one.
 func (s *swimNode) queueBroadcast(st swimState) {
 	s.queue = slices.DeleteFunc(s.queue, func(b *broadcast) bool { return b.about == st.id })
 	s.queue = append(s.queue, &broadcast{about: st.id, deliver: func(o *simProc) { o.swim.apply(st) }})
@@ -155,7 +155,7 @@ func (s *swimNode) states() []swimState {
 	return out
 }
 
-// merge takes in the members of another, which may be wrong about the dead.
+// merge applies another node's member list, which may wrongly report members as dead.
 func (s *swimNode) merge(all []swimState) {
 	for _, st := range all {
 		if st.state == swimDead {
@@ -168,7 +168,7 @@ func (s *swimNode) merge(all []swimState) {
 	}
 }
 
-// gossip sends the queue on.
+// gossip sends the queued updates to random members.
 func (s *swimNode) gossip() {
 	w := s.p.w
 	w.after(gossipEvery, s.p.do(s.gossip))
@@ -256,7 +256,7 @@ func (s *swimNode) probe() {
 	}))
 }
 
-// ping asks an instance for an answer.
+// ping pings an instance, and calls done when the ack arrives.
 func (s *swimNode) ping(id ID, addr netip.AddrPort, direct bool, done func()) {
 	p := s.p
 	p.w.net.datagram(p.h, addr, func(o *simProc) {

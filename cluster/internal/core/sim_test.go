@@ -9,10 +9,9 @@ import (
 	"time"
 )
 
-// world is a discrete-event simulation of many cores in one thread. Everything
-// that happens is an event, ordered by time and then by number; the generator is
-// its own, and no map is ranged over. So a seed gives the same run bit for bit,
-// which trace proves.
+// world is a single-threaded discrete-event simulation of many cores. Events are ordered by time
+// and then by sequence number. It has its own random generator and never iterates over a map, so a
+// seed always produces the same run and the same trace.
 type world struct {
 	now    time.Duration
 	number uint64
@@ -21,24 +20,24 @@ type world struct {
 	net    network
 	hosts  []*simHost
 	byAddr map[netip.AddrPort]*simHost
-	procs  []*simProc // all that ever ran
+	procs  []*simProc // every process started so far
 	byID   map[ID]*simProc
 
 	trace      uint64 // a hash of all that happened
 	steps      uint64
-	second     time.Duration          // the one that stormAt counts
-	stormAt    uint64                 // the step at which there were too many in it
-	version    uint64                 // grows with every change of what is shown
+	second     time.Duration          // the second that stormAt applies to
+	stormAt    uint64                 // the step count at which that second becomes a message storm
+	version    uint64                 // incremented whenever a view changes
 	sends      uint64                 // core messages
 	packets    uint64                 // datagrams, also those of SWIM
 	dials      map[netip.AddrPort]int // number of dials to each address
 	starts     uint64
 	moves      int // hosts that got another address
 	history    []shownChange
-	faulty     bool          // a fault of the network is there, or a process is paused
-	faults     time.Duration // when there was one last, or somebody came or went
+	faulty     bool          // the network has a fault, or a process is paused
+	faults     time.Duration // the time of the last fault, start or stop
 	healed     time.Duration // when the last fault of the network ended
-	cpu        time.Duration // what each event takes on the one CPU that all share, 0 if nothing
+	cpu        time.Duration // the time each event takes on the shared CPU, or 0
 	free       time.Duration // when that CPU is free
 	violations []string      // invariants that did not hold
 	verbose    func(format string, args ...any)
@@ -51,7 +50,7 @@ type event struct {
 	do     func()
 }
 
-// shownChange is one change of what one peer shows of another.
+// shownChange is a change in one peer's view of another.
 type shownChange struct {
 	at       time.Duration
 	viewer   *simProc
@@ -133,8 +132,8 @@ func (w *world) run(d time.Duration) {
 	}
 }
 
-// until lets time pass until ok holds, for at most d, and says for how long. ok is
-// asked whenever something that is shown changed.
+// until runs the simulation until ok returns true or d has passed, and returns the elapsed time. It
+// checks ok whenever a view changes, and about every 100 ms.
 func (w *world) until(d time.Duration, ok func() bool) (time.Duration, bool) {
 	begin := w.now
 	end := w.now + d
@@ -166,7 +165,7 @@ func (w *world) addToTrace(xs ...uint64) {
 // below returns a number in [0, n).
 func (r *rng) below(n int) int { return int(r.next() % uint64(n)) }
 
-// chance is true in n of 1000.
+// chance returns true with a probability of n/1000.
 func (w *world) chance(n int) bool { return n > 0 && w.rng.below(1000) < n }
 
 func (w *world) between(a, b time.Duration) time.Duration {
@@ -198,11 +197,11 @@ type simHost struct {
 	cut     []bool // by host index: packets to that host are dropped
 	refuse  []bool // by host index: a firewall refuses dials to that host
 	proc    *simProc
-	last    *simProc // the latest that ran
+	last    *simProc // the most recently started process
 	disk    disk
 }
 
-// disk is what outlives a process.
+// disk is the state that survives a restart.
 type disk struct {
 	name  string
 	last  ID
@@ -229,7 +228,7 @@ func (w *world) host(label string) *simHost {
 	return h
 }
 
-// simProc is one run of a peer: a core and what stands around it.
+// simProc is one simulated process: a core with its SWIM node and streams.
 type simProc struct {
 	w       *world
 	h       *simHost
@@ -249,7 +248,7 @@ type simProc struct {
 	sends   uint64
 }
 
-// startOptions are those of one start.
+// startOptions configures a new process.
 type startOptions struct {
 	name  string
 	seeds []netip.AddrPort
@@ -259,11 +258,11 @@ type startOptions struct {
 
 	ephemeral bool
 
-	copied *simHost // whose data directory this one got a copy of
+	copied *simHost // the host whose data directory is copied
 }
 
 const (
-	simLate   = 300 * time.Millisecond // a tick that is later than this was held up
+	simLate   = 300 * time.Millisecond // a tick later than this counts as a stall
 	simForget = 72 * time.Hour
 	simWire   = 1
 )
@@ -320,7 +319,7 @@ func (w *world) start(h *simHost, o startOptions) *simProc {
 	return p
 }
 
-// join calls the seeds until one answered, and now and then after that.
+// join contacts the seeds every second until p has joined, and every 30 seconds after that.
 func (p *simProc) join(seeds []netip.AddrPort) {
 	for _, a := range seeds {
 		if a != p.h.addr {
@@ -337,8 +336,7 @@ func (p *simProc) join(seeds []netip.AddrPort) {
 	p.w.after(p.w.between(wait*9/10, wait), p.do(func() { p.join(seeds) }))
 }
 
-// do returns f as something that happens in p: not when it is gone, and later
-// when it is paused.
+// do wraps f to run inside p. The call is dropped if p has exited, and deferred while p is paused.
 func (p *simProc) do(f func()) func() {
 	return func() {
 		switch {
@@ -377,7 +375,7 @@ func (p *simProc) tick() {
 	p.w.at(p.due, p.do(p.tick))
 }
 
-// step feeds the core, after telling it if this process was held up.
+// step passes in to the core, after reporting any stall.
 func (p *simProc) step(in Input) {
 	if gap := p.w.now - p.due; p.due > 0 && gap > simLate {
 		p.due = p.w.now
@@ -451,7 +449,7 @@ func (p *simProc) applyOutput(out *Output) {
 	}
 }
 
-// changed writes down one change of what p shows.
+// changed records a change in p's view.
 func (p *simProc) changed(ch Change) {
 	w := p.w
 	w.version++
@@ -469,7 +467,7 @@ func (p *simProc) changed(ch Change) {
 	}
 }
 
-// checkChange checks what must hold of every single change.
+// checkChange checks the invariants that apply to every change in a view.
 func (w *world) checkChange(p, o *simProc, sc shownChange) {
 	quiet := w.now - w.faults
 	if w.faulty {
@@ -516,7 +514,7 @@ func (w *world) running() []*simProc {
 	return out
 }
 
-// end ends p. Its kernel says goodbye to nobody in its name.
+// end marks p as exited without closing its streams.
 func (p *simProc) end() {
 	p.gone = true
 	p.died = p.w.now
@@ -554,7 +552,7 @@ func (w *world) powerOff(h *simHost) {
 	}
 }
 
-// pause stops p for d, and its kernel goes on.
+// pause suspends the process on h for d. The kernel keeps running.
 func (w *world) pause(h *simHost, d time.Duration) {
 	p := h.proc
 	if p == nil || p.paused {
@@ -598,8 +596,8 @@ func (w *world) reset(h *simHost) {
 	}
 }
 
-// readdress gives h another address. Its peer goes on as another instance with the same
-// core, and nobody answers at the old address any more.
+// readdress gives h a new address. Its peer continues as a new instance with the same core, and the
+// old address stops responding.
 func (w *world) readdress(h *simHost) {
 	old := h.proc
 	if old != nil && (old.leaving || old.paused) {
@@ -645,7 +643,7 @@ func (w *world) readdress(h *simHost) {
 	w.version++
 }
 
-// leave lets p say goodbye and end.
+// leave makes the process on h leave the cluster and exit.
 func (w *world) leave(h *simHost) {
 	p := h.proc
 	if p == nil || p.leaving {
@@ -678,7 +676,8 @@ func (p *simProc) send(s Send) {
 	}
 }
 
-// encodeDelivery returns what m does where it arrives. It goes by the wire.
+// encodeDelivery returns a function that delivers m to a process. Votes and gossip pass through the
+// wire encoding.
 func (p *simProc) encodeDelivery(m Message) func(*simProc) {
 	switch m := m.(type) {
 	case Vote:
@@ -714,8 +713,7 @@ func (p *simProc) encodeDelivery(m Message) func(*simProc) {
 	panic(fmt.Sprintf("unknown message %T", m))
 }
 
-// compatibleRecs leaves out the members that speak no wire version of ours, as the owner of a
-// core does.
+// compatibleRecs drops members with an incompatible wire version, as the cluster package does.
 func compatibleRecs(recs []Record) []Record {
 	return slices.DeleteFunc(recs, func(r Record) bool { return r.WireMin > simWire || r.WireMax < simWire })
 }
@@ -726,7 +724,7 @@ func must(err error) {
 	}
 }
 
-// view is all that p shows, as a text to compare.
+// view formats p's view for comparison.
 func (p *simProc) view() string {
 	var b strings.Builder
 	for _, r := range p.core.table.byID {
@@ -737,7 +735,7 @@ func (p *simProc) view() string {
 	return b.String()
 }
 
-// markDisturbed writes down that something happens to the world now.
+// markDisturbed records the time of a disturbance, and whether any fault is still active.
 func (w *world) markDisturbed() {
 	was := w.faulty
 	w.faults = w.now

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// contacted ticks for d and returns whom the peer contacted how often.
+// contacted ticks for d and counts the table exchanges started with each member.
 func (r *fixture) contacted(d time.Duration) map[ID]int {
 	n := map[ID]int{}
 	for end := r.now + d; r.now < end; {
@@ -45,8 +45,8 @@ func failedRecs(n int) (recs []Record) {
 	return recs
 }
 
-// At a new address no ping tells whose table differs, so a peer exchanges tables with its
-// partners until one answers.
+// After a move, pings cannot reveal whose table differs, so the peer tries a table exchange with
+// each partner until one responds.
 func TestExchangeAtNewAddress(t *testing.T) {
 	r := newFixture(t, 7)
 	if got := r.contacted(time.Second); len(got) > 0 {
@@ -62,7 +62,7 @@ func TestExchangeAtNewAddress(t *testing.T) {
 	}
 }
 
-// These exchanges go to a partner that is heard, and less and less often.
+// After a move, table exchanges back off and skip silent partners.
 func TestExchangeAtNewAddressBacksOff(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(Move{ID: r.self.ID + 1<<40, Addr: recOf(99).Addr})
@@ -73,7 +73,7 @@ func TestExchangeAtNewAddressBacksOff(t *testing.T) {
 	}
 }
 
-// Each row is a member and whether it is looked for.
+// Each row gives the known members, and which of them the peer tries to reconnect to.
 func TestWhoIsLookedFor(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
@@ -149,8 +149,8 @@ func TestWhoIsLookedFor(t *testing.T) {
 	}
 }
 
-// The dials for those that are lost are bounded for all together, each has its turn,
-// and a single one is dialled at least every maxReconnectWait.
+// All lost members share one rate limit for reconnection, and each is dialled eventually. A single
+// lost member is dialled about every maxReconnectWait.
 func TestLookingIsBounded(t *testing.T) {
 	r := newFixture(t, 3)
 	recs := failedRecs(150)
@@ -165,7 +165,7 @@ func TestLookingIsBounded(t *testing.T) {
 		t.Errorf("%d of 150 had their turn", len(got))
 	}
 
-	// The other side of a partition, heard after the 150 died, does not wait for them.
+	// Recently heard members, such as those behind a new partition, have priority.
 	for _, rec := range recs[70:72] {
 		r.table.rows[rec.ID].lastSeen = r.now
 	}
@@ -186,8 +186,8 @@ func TestLookingIsBounded(t *testing.T) {
 	}
 }
 
-// If SWIM holds a partner dead that is heard, tables are exchanged with it. The dials to lost
-// members do not crowd that out.
+// If SWIM considers a partner dead although it is heard, the peer exchanges tables with it.
+// Reconnecting to lost members does not starve those exchanges.
 func TestSwimIsCorrectedBesideLostMembers(t *testing.T) {
 	for phase := range 5 { // the ticks in which the bucket gains a whole number of tokens
 		r := newFixture(t, 3)
@@ -203,7 +203,7 @@ func TestSwimIsCorrectedBesideLostMembers(t *testing.T) {
 	}
 }
 
-// A peer does not look for anybody at its own address, in rotation or not.
+// A peer never dials its own address, even when it is cut off.
 func TestOwnAddressIsNotDialled(t *testing.T) {
 	r := newFixture(t, 3)
 	rec := parseMember(t, "5 a 1 forgotten")
@@ -230,8 +230,7 @@ func TestForgottenAreDialledRarely(t *testing.T) {
 	}
 }
 
-// Peers of an earlier run that never come back keep nobody from being found: neither each
-// other nor a member that is lost now.
+// Remembered peers that never return do not starve each other, or a newly lost member, of dials.
 func TestRememberedPeersTakeTurns(t *testing.T) {
 	r := newFixture(t, 3)
 	var peers []RememberedMember
@@ -251,8 +250,8 @@ func TestRememberedPeersTakeTurns(t *testing.T) {
 	}
 }
 
-// Tables that differ for a second are exchanged, the less often the longer they
-// differ; equal ones are not.
+// Tables that differ for a second are exchanged, with backoff while they keep differing. Equal
+// tables are not exchanged.
 func TestExchangeWhenTablesDiffer(t *testing.T) {
 	r := newFixture(t, 3)
 	id := recOf(1).ID
@@ -281,8 +280,8 @@ func TestExchangeWhenTablesDiffer(t *testing.T) {
 	}
 }
 
-// Votes on an unknown member cause one exchange, even if another's table is equal in
-// between.
+// Repeated votes on an unknown member cause only one exchange, even if another member reports a
+// matching hash in between.
 func TestEqualTableKeepsThePause(t *testing.T) {
 	r := newFixture(t, 3)
 	n := 0
@@ -295,7 +294,7 @@ func TestEqualTableKeepsThePause(t *testing.T) {
 	}
 }
 
-// The hash tells tables apart, and does not depend on how they came about.
+// The hash depends on a table's contents, not on the order of the updates.
 func TestHash(t *testing.T) {
 	hash := func(recs ...string) uint64 {
 		r := newFixture(t, 3)
@@ -313,7 +312,7 @@ func TestHash(t *testing.T) {
 	if hash("5 a 1 alive") == hash("5 a 1 suspect") || hash() == hash("5 a 1 alive") {
 		t.Error("different tables are the same")
 	}
-	// Whatever happened, the running sum is the sum of the rows.
+	// After all kinds of updates, the incremental hash still equals the sum of the row checksums.
 	r := newFixture(t, 7)
 	r.votes("rrrr..")
 	r.receiveClaim("1 suspect mute")
@@ -330,7 +329,7 @@ func TestHash(t *testing.T) {
 	}
 }
 
-// Everything that is counted or indexed follows the rows.
+// checkIndexes verifies that the table's counters and indexes match its rows.
 func checkIndexes(t testing.TB, c *Core) {
 	t.Helper()
 	gone := 0
@@ -419,8 +418,8 @@ func TestIndexesFollow(t *testing.T) {
 	}
 }
 
-// A peer behind NAT gets answers only from members behind the same one. It must still learn
-// what the others say of it.
+// A peer behind NAT gets acks only from members behind the same NAT. It exchanges tables with the
+// others to learn what they report about it.
 func TestBlindToSome(t *testing.T) {
 	r := newFixture(t, 4)
 	r.antiEntropy.nextFallbackAt = 0
@@ -436,7 +435,7 @@ func TestBlindToSome(t *testing.T) {
 	}
 }
 
-// When UDP is blocked, nobody answers a ping: tables are exchanged all the same.
+// When UDP is blocked and no ping is acknowledged, tables are still exchanged periodically.
 func TestBlind(t *testing.T) {
 	r := newFixture(t, 20)
 	r.antiEntropy.lastAckAt = r.now
@@ -464,8 +463,7 @@ func TestNotBlind(t *testing.T) {
 	}
 }
 
-// The answer to a ping is a sign of life of its sender, partner or not, and carries those
-// of others.
+// An ack is a sign of life from its sender, partner or not, and relays other members' heartbeats.
 func TestAckCarriesSignsOfLife(t *testing.T) {
 	r := newFixture(t, 20)
 	r.wait(5 * time.Second)
@@ -480,7 +478,7 @@ func TestAckCarriesSignsOfLife(t *testing.T) {
 	}
 }
 
-// Those of an earlier run that were not seen are told of.
+// Stats lists a remembered member as unseen until it reappears or is forgotten.
 func TestUnseen(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(Remembered{[]RememberedMember{{ID: 5, Name: "a", Addr: recOf(9).Addr}, {ID: 7, Name: "b", Addr: recOf(8).Addr}}})
@@ -501,8 +499,7 @@ func TestUnseen(t *testing.T) {
 	}
 }
 
-// Another peer forgets a name by the start that it remembers, which may be an earlier
-// one.
+// A remembered member is forgotten by name, even if the gossip refers to an earlier instance.
 func TestUnseenIsForgottenByName(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(Remembered{[]RememberedMember{{ID: 5, Name: "a", Addr: recOf(9).Addr}, {ID: 7, Name: "b", Addr: recOf(8).Addr}}})
@@ -515,12 +512,13 @@ func TestUnseenIsForgottenByName(t *testing.T) {
 	}
 }
 
-// The members of a large cluster share the search, so their first dials must cover all lost ones.
+// Members of a large cluster share the work of reconnecting, so their first dials must be spread
+// over all lost members.
 func TestMembersSearchInDifferentOrders(t *testing.T) {
 	first := map[ID]bool{}
 	for member := range 60 {
 		r := newFixture(t, 20)
-		for range member { // each member has other random numbers
+		for range member { // give each member a different random sequence
 			r.rng.next()
 		}
 		r.step(Gossip{Records: failedRecs(7)})
@@ -541,8 +539,8 @@ func TestMembersSearchInDifferentOrders(t *testing.T) {
 	}
 }
 
-// Each row is the table at the address of the lost member a. b is lost too, c is alive, and d is
-// remembered from an earlier run.
+// Each row gives the table found at the address of the lost member a, and whether it belongs to
+// this cluster. Member b is also lost, c is alive, and d is remembered from an earlier run.
 func TestWhichTablesAreRelated(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
@@ -576,7 +574,8 @@ func TestWhichTablesAreRelated(t *testing.T) {
 	}
 }
 
-// One of 40 members makes a fortieth of all dials.
+// The reconnection rate grows with the number of failed members, but drops again after a mass
+// failure. Each of 40 members makes a fortieth of the dials.
 func TestSearchGrowsWithFewFailedMembers(t *testing.T) {
 	for _, tt := range []struct{ failed, searches int }{{1, 1}, {4, 4}, {12, maxReconnectRate}, {20, 1}} {
 		r := newFixture(t, 40)

@@ -44,9 +44,9 @@ func permutations(n int, f func(order []int)) {
 	rec(nil)
 }
 
-// Each row is a set of members and what is shown of them, in whatever order they
-// come, all at once or one by one: the instance, its state, ! if another live one
-// has its name, and - if that one is the earlier.
+// Each row gives a set of members and the resulting view, which must not depend on their order or
+// batching. In the view, ! marks a name conflict and - marks an instance shadowed by an earlier
+// one.
 func TestNames(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
@@ -85,7 +85,7 @@ func TestNames(t *testing.T) {
 				for _, together := range []bool{true, false} {
 					r := newFixture(t, 3)
 					shown := map[ID]bool{}
-					follow := func(out *Output) { // what the changes make of the view is what is shown
+					follow := func(out *Output) { // replaying the changes must reproduce the view
 						for _, ch := range out.Changes {
 							shown[ch.Peer] = ch.Kind != Dropped && ch.Kind != Superseded
 						}
@@ -122,8 +122,8 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// Two live instances that replace each other come to terms: each contradicts a few
-// times, and both are shown.
+// A live instance that is repeatedly declared replaced stays alive and names the other instance as
+// its predecessor. It refutes at most once a second.
 func TestReplacedAndAlive(t *testing.T) {
 	for _, tt := range []struct{ why, self, other string }{
 		{"a copy of its data", "5 a 1 alive", "6 a 2 alive prev 5"},
@@ -148,8 +148,8 @@ func TestReplacedAndAlive(t *testing.T) {
 	}
 }
 
-// A peer that is told by one message that an unknown start replaced it refutes that at
-// once, also if it has just refuted something else.
+// A peer that learns that a previously unknown instance has replaced it refutes that immediately,
+// even right after another refutation.
 func TestToldWhoReplacedIt(t *testing.T) {
 	r := newFixture(t, 3)
 	back := parseMember(t, "5 a 1 alive") // with a clock that was set back
@@ -170,8 +170,7 @@ func TestToldWhoReplacedIt(t *testing.T) {
 	}
 }
 
-// A peer refutes only a start that takes its place. It does not name a forgotten one as
-// its predecessor.
+// A peer that refutes being replaced does not name a forgotten instance as its predecessor.
 func TestForgottenHeir(t *testing.T) {
 	r := newFixture(t, 3)
 	heir := recOf(9)
@@ -184,7 +183,7 @@ func TestForgottenHeir(t *testing.T) {
 	}
 }
 
-// A peer that leaves still shows itself, also beside a live instance of its name.
+// A leaving peer stays in its own view, even if a live instance has the same name.
 func TestLeaverShowsItself(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(Gossip{Records: []Record{parseMember(t, "5 "+r.self.Name+" 1 alive")}})
@@ -194,8 +193,8 @@ func TestLeaverShowsItself(t *testing.T) {
 	}
 }
 
-// Each row is the next record of one name, the instances for which it causes an update,
-// and the number of warnings: one for each instance that comes into conflict.
+// Each row gives the next record for one name, the instances reported as updated, and the number of
+// warnings. There is one warning for each instance that enters the conflict.
 func TestConflictsAreReported(t *testing.T) {
 	r := newFixture(t, 3)
 	for _, tt := range []struct {
@@ -231,7 +230,8 @@ func warningsIn(out *Output) (n int) {
 	return n
 }
 
-// A forgotten name is forgotten for all; whoever lives is not.
+// Forget removes every departed instance of a name and tells the other members. It does not affect
+// alive or suspect members.
 func TestForget(t *testing.T) {
 	r := newFixture(t, 3)
 	var recs []Record
@@ -263,8 +263,8 @@ func TestForget(t *testing.T) {
 	}
 }
 
-// Each row is what this peer knows, whether it calls the name a gone, and the state of
-// instance 5 after the name is forgotten. It remembers 5 and 9 from an earlier run.
+// Each row gives the known members, whether the name "a" counts as departed, and the state of
+// instance 5 after Forget. Instances 5 and 9 are remembered from an earlier run.
 func TestForgetInstances(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
@@ -315,7 +315,7 @@ func TestForgetItself(t *testing.T) {
 	}
 }
 
-// A name that differs in case from that of a member is warned of once.
+// A name that differs from a current member's only in case causes one warning.
 func TestNamesInCase(t *testing.T) {
 	for members, want := range map[string]int{
 		"5 web 1 alive, 6 Web 2 alive, 6 Web 2 suspect, 5 web 1 suspect": 1,

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// parseRec reads "2 suspect overdue": epoch, state, cause.
+// parseRec parses an incarnation, a state and an optional cause, such as "2 suspect overdue".
 func parseRec(t testing.TB, s string) (rec Record) {
 	var state, cause string
 	if n, _ := fmt.Sscan(s, &rec.Incarnation, &state, &cause); n < 2 {
@@ -34,7 +34,7 @@ func formatRec(r *Record) string {
 	return strings.TrimSpace(fmt.Sprint(r.Incarnation, " ", r.State, " ", r.Cause))
 }
 
-// apply makes rec what the row of the member says, as if it had always been so.
+// apply updates the subject's row if rec is newer, and discards the messages sent so far.
 func (r *fixture) apply(rec Record) {
 	if rec.supersedes(&r.subject.Record) {
 		full := r.table.export(r.subject)
@@ -46,15 +46,15 @@ func (r *fixture) apply(rec Record) {
 	r.sends = nil
 }
 
-// Each row is the record of a member here, the one that comes, what is made of it
-// at once, and after verdictConfirmWait in which the member is silent or heard.
+// Each row gives the local record, an incoming record, and whether the member is heard. The result
+// is checked immediately and again after verdictConfirmWait.
 func TestMerge(t *testing.T) {
 	for _, tt := range []struct {
-		have, got, how string // how: news, table of another, its own table
+		have, got, how string // how: by gossip, in another member's table, or in the member's own
 		heard          bool
 		now, later     string
 	}{
-		// What is announced counts at once, if it is greater.
+		// Gossip takes effect immediately if it supersedes the local record.
 		{"1 alive", "1 suspect overdue", "news", true, "1 suspect overdue", "1 suspect overdue"},
 		{"1 alive", "1 failed crashed", "news", true, "1 failed crashed", "1 failed crashed"},
 		{"1 suspect overdue", "1 suspect deaf", "news", true, "1 suspect deaf", "1 suspect deaf"},
@@ -81,11 +81,11 @@ func TestMerge(t *testing.T) {
 		{"1 alive", "3 failed crashed", "table", true, "1 alive", "1 alive"},
 		{"1 alive", "3 failed crashed", "table", false, "1 alive", "3 failed crashed"},
 
-		// That the sender cannot vouch for a known member is no verdict.
+		// A sender's doubt about a known member is not a verdict.
 		{"1 alive", "1 alive overdue", "table", false, "1 alive", "1 alive"},
 		{"1 failed crashed", "2 alive overdue", "table", true, "2 alive", "2 alive"},
 
-		// What nobody but the member may say, and what is no worse, needs no answer.
+		// Records that only the member can issue, or that are no worse, need no confirmation.
 		{"1 alive", "1 left", "table", true, "1 left", "1 left"},
 		{"1 alive", "1 replaced", "table", true, "1 replaced", "1 replaced"},
 		{"1 failed crashed", "2 alive", "table", true, "2 alive", "2 alive"},
@@ -140,8 +140,8 @@ func TestMerge(t *testing.T) {
 	}
 }
 
-// Whoever announces what is out of date is told so; a member that tells of itself
-// is not.
+// The sender of outdated gossip gets the current record, unless the gossip was about the sender
+// itself.
 func TestOutOfDateNewsIsAnswered(t *testing.T) {
 	for _, tt := range []struct {
 		from ID
@@ -160,7 +160,7 @@ func TestOutOfDateNewsIsAnswered(t *testing.T) {
 	}
 }
 
-// Gossip that is known already is neither answered nor handed on, or it would circle for ever.
+// Gossip that is already known gets no response and is not relayed, or it would circulate forever.
 func TestKnownNewsEndsHere(t *testing.T) {
 	r := newFixture(t, 7)
 	r.apply(parseRec(t, "1 suspect overdue"))
@@ -169,8 +169,8 @@ func TestKnownNewsEndsHere(t *testing.T) {
 	}
 }
 
-// A table is no announcement. Its verdicts are not handed on,
-// and its sender gets this peer's table anyway.
+// Verdicts received in a table are not relayed. They need no response either, because the sender
+// receives this peer's table anyway.
 func TestTableCausesNoNews(t *testing.T) {
 	for _, tt := range []struct {
 		member int
@@ -189,7 +189,8 @@ func TestTableCausesNoNews(t *testing.T) {
 	}
 }
 
-// Members that have just joined may be missing from the first tables of others.
+// A newcomer relays the recently joined members in its first table, because other newcomers may
+// have missed them.
 func TestFirstTableHandsOnWhatIsFresh(t *testing.T) {
 	r := newLoneFixture(t)
 	recs := tableOf(7)
@@ -209,8 +210,8 @@ func TestFirstTableHandsOnWhatIsFresh(t *testing.T) {
 	}
 }
 
-// After its first table a peer announces itself to all in one message, and hands on
-// nothing of the others. It logs a large cluster in one line, once.
+// After its first table, a peer announces itself to every member in one message and relays no old
+// records. A large cluster is logged once, in a single line.
 func TestFirstTable(t *testing.T) {
 	for members, lines := range map[int]int{7: 6, maxDirectClusterSize: maxDirectClusterSize - 1, maxDirectClusterSize + 1: 1} {
 		r := newLoneFixture(t)
@@ -233,8 +234,8 @@ func TestFirstTable(t *testing.T) {
 	}
 }
 
-// A peer whose seed is its own address has not joined anybody. Nor does its own table undo
-// that it has met another peer with its ID.
+// Receiving its own table does not make a peer joined, nor does it clear an ID collision detected
+// earlier.
 func TestOwnTable(t *testing.T) {
 	r := newLoneFixture(t)
 	twin := recOf(0)
@@ -246,8 +247,8 @@ func TestOwnTable(t *testing.T) {
 	}
 }
 
-// A table carries the newest record number that was announced, even if the record is still
-// missing here. Otherwise tables that were exchanged would still differ.
+// A table carries the newest announced metadata version, even if that metadata has not arrived yet.
+// Otherwise tables would still differ after an exchange.
 func TestTableCarriesTheNewestNumber(t *testing.T) {
 	x := newFixture(t, 3)
 	y := newFixture(t, 3)
@@ -258,8 +259,8 @@ func TestTableCarriesTheNewestNumber(t *testing.T) {
 	}
 }
 
-// A member that returns before this peer knew that it went counts towards a break of the
-// network, like one that is seen to go. Two of seven are a break.
+// A member that returns from an outage that this peer never saw still counts as evidence of a
+// partition. Two such members out of seven are enough.
 func TestUnseenOutagesCount(t *testing.T) {
 	for _, tt := range []struct {
 		members int
@@ -316,8 +317,7 @@ func TestTablesBecomeEqual(t *testing.T) {
 	}
 }
 
-// A vote on an unknown instance shows that its sender knows more: their tables are
-// exchanged, but not again with each vote.
+// A vote on an unknown instance triggers a table exchange with the sender. A second vote does not.
 func TestVoteOnAnUnknownMember(t *testing.T) {
 	r := newFixture(t, 7)
 	for seq, want := range []int{1, 0} {
@@ -328,7 +328,7 @@ func TestVoteOnAnUnknownMember(t *testing.T) {
 	}
 }
 
-// A member is remembered from when it went, not from when this peer learned of it.
+// A departed member's age counts from its departure, not from when this peer learned of it.
 func TestAge(t *testing.T) {
 	r := newFixture(t, 7)
 	rec := r.table.export(r.subject)
@@ -344,7 +344,7 @@ func TestAge(t *testing.T) {
 	}
 }
 
-// The age of a record is that of its state: a new cause does not restart it.
+// A record's age counts from its last change of state. A new cause does not reset it.
 func TestAgeOutlastsTheCause(t *testing.T) {
 	r := newFixture(t, 7)
 	r.receiveNews(recOf(1).ID, "1 suspect overdue")
@@ -355,8 +355,7 @@ func TestAgeOutlastsTheCause(t *testing.T) {
 	}
 }
 
-// A new peer takes an unknown member in the state that the table gives, but not one that has
-// been gone for too long.
+// An unknown member is added in the state given by the table, unless it departed too long ago.
 func TestAdmit(t *testing.T) {
 	const forget = 72 * time.Hour
 	for _, tt := range []struct {
@@ -397,7 +396,7 @@ func TestAdmit(t *testing.T) {
 	}
 }
 
-// A new member whose tags and services do not follow is asked for them.
+// If a new member's metadata does not arrive, the peer requests it.
 func TestNewMemberIsAskedForItsRecord(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(Gossip{Records: []Record{recOf(3)}})
@@ -407,7 +406,7 @@ func TestNewMemberIsAskedForItsRecord(t *testing.T) {
 	}
 }
 
-// Each of the departed has its own time, and users are told when it is over.
+// Each departed member expires at its own deadline, which is reported as a change.
 func TestSweepOneByOne(t *testing.T) {
 	r := newFixture(t, 7)
 	recs := []Record{recOf(50), recOf(51), recOf(52)}
@@ -426,7 +425,7 @@ func TestSweepOneByOne(t *testing.T) {
 	}
 }
 
-// The departed are dropped when their time is over, and that once.
+// A departed member is dropped when its retention ends, and no further sweep is scheduled.
 func TestSweep(t *testing.T) {
 	for state, keep := range map[State]time.Duration{Left: 72 * time.Hour, Forgotten: 72 * time.Hour, Replaced: replacedRetention} {
 		r := newFixture(t, 7)
@@ -452,7 +451,8 @@ func TestSweep(t *testing.T) {
 	}
 }
 
-// A failed member is no longer shown when its time is over. It is looked for as long again.
+// A failed member disappears from the view after ForgetAfter. Its row is kept for reconnection for
+// another ForgetAfter.
 func TestFailedAreForgotten(t *testing.T) {
 	r := newFixture(t, 7)
 	rec := recOf(50)
@@ -476,8 +476,8 @@ func TestFailedAreForgotten(t *testing.T) {
 	}
 }
 
-// The table is bounded: the longest gone go first, and nobody alive is dropped. Members drop
-// them in different orders, so one that another still has does not come back.
+// When the table holds maxGone departed members, the oldest are evicted first. Members evict in
+// different orders, so a full table accepts no departed members from another table.
 func TestTableIsBounded(t *testing.T) {
 	r := newFixture(t, 7)
 	var recs []Record
@@ -528,7 +528,7 @@ func TestRingIsBounded(t *testing.T) {
 	}
 }
 
-// A heartbeat counts once, and never comes from the future.
+// Duplicate and outdated heartbeats are ignored, and a negative age cannot date one in the future.
 func TestBeats(t *testing.T) {
 	r := newFixture(t, 7)
 	r.now += time.Minute
@@ -549,8 +549,8 @@ func TestBeats(t *testing.T) {
 	}
 }
 
-// A digest has this peer's own heartbeat, and one of each other member that may be alive,
-// with its present age.
+// A digest contains this peer's heartbeat and those of other members that may be alive, each with
+// its current age.
 func TestDigest(t *testing.T) {
 	r := newFixture(t, 3)
 	early := recOf(9)
@@ -570,7 +570,7 @@ func TestDigest(t *testing.T) {
 	}
 }
 
-// In a large cluster all heartbeats have their turn.
+// In a large cluster, successive digests cover every member's heartbeat.
 func TestDigestInTurn(t *testing.T) {
 	c, _, now := coreOf(300)
 	var beats []Beat

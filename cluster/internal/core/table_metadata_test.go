@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Each row is what comes about the record of one member; want is the number of what
-// is shown, and whether it is asked for within a second.
+// Each row gives messages about a member's metadata, the version shown afterwards, and whether the
+// peer requests the metadata within a second.
 func TestRecords(t *testing.T) {
 	id := recOf(1).ID
 	for _, tt := range []struct {
@@ -55,8 +55,8 @@ func (r *fixture) requests(id ID) (n int) {
 	return n
 }
 
-// A missing record is requested at once, and then less and less often, no
-// matter how often it is announced, until its owner is gone.
+// Missing metadata is requested immediately and then with backoff, however often it is announced.
+// The requests stop when its owner leaves.
 func TestRequestsBackOff(t *testing.T) {
 	r := newFixture(t, 3)
 	id := r.subject.ID
@@ -83,8 +83,8 @@ func TestRequestsBackOff(t *testing.T) {
 	}
 }
 
-// A member that relays a number is asked at once. Then the owner and others take turns, and answer
-// over streams.
+// Metadata is first requested from the member that relayed its version. Retries use TCP, and
+// alternate between the owner and other members.
 func TestWhoIsAsked(t *testing.T) {
 	r := newFixture(t, 5)
 	rec := recOf(1)
@@ -128,8 +128,8 @@ func TestRequestsComeInBursts(t *testing.T) {
 	}
 }
 
-// A newer record is reported as an update, unless it is the first and empty. It counts in
-// the hash of the table, whether its number was announced or not.
+// New metadata is reported as an update, unless it is the first version and empty. The table's hash
+// is the same whether or not the version was announced separately.
 func TestRecordIsAnUpdate(t *testing.T) {
 	for _, tt := range []struct {
 		why    string
@@ -158,7 +158,7 @@ func TestRecordIsAnUpdate(t *testing.T) {
 	}
 }
 
-// Whoever spreads a record in this peer's name is contradicted.
+// A peer overrides forged metadata about itself by publishing its own with a higher version.
 func TestForgedRecord(t *testing.T) {
 	for why, tt := range map[string]struct {
 		in   Input
@@ -191,7 +191,7 @@ func TestForgedRecord(t *testing.T) {
 	}
 }
 
-// A new record of this peer's goes to all, and is shown.
+// A peer's new metadata appears in its own view and is sent to every member.
 func TestSetRecord(t *testing.T) {
 	r := newFixture(t, 3)
 	out := r.step(SetMetadata{Body: []byte("new"), Data: 7})
@@ -223,8 +223,8 @@ func TestNewcomerSendsItsRecord(t *testing.T) {
 	}
 }
 
-// A record that was announced while its owner was failed is asked for when the owner
-// is back, and for as long as it does not come.
+// Metadata announced while its owner was failed is requested when the owner returns, and retried
+// until it arrives.
 func TestRecordOfOneThatWasFailed(t *testing.T) {
 	r := newFixture(t, 3)
 	rec := recOf(1)
@@ -234,7 +234,7 @@ func TestRecordOfOneThatWasFailed(t *testing.T) {
 	rec.MetaVersion = 1
 	r.step(Gossip{From: recOf(2).ID, Records: []Record{rec}})
 	rec.MetaVersion = 2
-	r.step(Gossip{From: recOf(2).ID, Records: []Record{rec}}) // one that is gone cannot be asked
+	r.step(Gossip{From: recOf(2).ID, Records: []Record{rec}}) // a failed member cannot be asked
 	rec.Incarnation = 2
 	rec.State = Alive
 	rec.Cause = NoCause
@@ -247,7 +247,8 @@ func TestRecordOfOneThatWasFailed(t *testing.T) {
 	}
 }
 
-// Settings beyond what others accept, or what a clock can count, do no harm.
+// An overlong version string still produces a readable record, and a huge ForgetAfter does not
+// overflow.
 func TestGreatSettings(t *testing.T) {
 	self := recOf(0)
 	self.Version = strings.Repeat("v", 2*MaxVersion)

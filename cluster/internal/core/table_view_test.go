@@ -76,7 +76,8 @@ func TestLaterJoinsAreLogged(t *testing.T) {
 	}
 }
 
-// What this peer alone observes makes a member look worse only where its record says less.
+// A peer's own observations affect how it shows a member only if they are worse than the shared
+// record.
 func TestWhatIsShown(t *testing.T) {
 	cutOff := func(r *fixture, d time.Duration) { r.hearOnly(); r.wait(silentAfter + TickEvery + d) }
 	for _, tt := range []struct {
@@ -114,8 +115,8 @@ func TestWhatIsShown(t *testing.T) {
 	}
 }
 
-// A member that refuses this peer alone is shown as alive again once it is no partner:
-// nothing else would end that.
+// A member that refuses only this peer is shown as alive again once it stops being a partner,
+// because no later dial would clear the refusal.
 func TestRefusalEndsWithTheWatch(t *testing.T) {
 	r := newFixture(t, 30)
 	nearer := r.ringMemberAt(1).ID
@@ -131,7 +132,7 @@ func TestRefusalEndsWithTheWatch(t *testing.T) {
 	}
 }
 
-// A crashed member has no process, so the search for it is not urgent.
+// A crashed member needs time to restart, so the first reconnection attempt is delayed.
 func TestCrashedMemberIsLookedForLater(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("rrrr..")

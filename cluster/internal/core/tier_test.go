@@ -8,21 +8,21 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// The tests take some seconds by default. By the environment they look further:
+// By default the tests take a few seconds. These environment variables extend them:
 //
-//	PEER_TEST_TIER=long     300 members, random faults for 10,000,000 steps, deeper walks
-//	PEER_SIM_STEPS=5e6   how many inputs all cores of the random faults take in
+//	PEER_TEST_TIER=long  300 members, random faults for 10,000,000 steps, deeper walks
+//	PEER_SIM_STEPS=5e6   the total number of inputs in TestRandomFaults
 //	PEER_SIM_SEED=42     the first seed of the random faults and of the figures
 //	PEER_WALK=7          how many steps deep each walk goes
-//	PEER_SIM_FIGURES=20  plays each scenario with so many seeds, and writes figures
-//	PEER_SIM_ONLY=rapid  those scenarios alone whose names have this in them
-//	PEER_SIM_LOG=1       with -v: writes all that happens in a scenario
+//	PEER_SIM_FIGURES=20  runs each scenario with 20 seeds and prints timings
+//	PEER_SIM_ONLY=rapid  prints timings only for scenarios with "rapid" in their name
+//	PEER_SIM_LOG=1       with -v: logs every event of a scenario
 //
-// The race detector finds nothing in what has one goroutine, and slows it tenfold:
-// under it the walk and all that is large are left out.
+// The race detector slows single-threaded code tenfold and finds nothing in it, so the model
+// checker and the large simulations are skipped under -race.
 func long() bool { return slow.LongEnabled() }
 
-// steps returns how many inputs the random faults take in, and their first seed.
+// steps returns the number of inputs and the first seed for TestRandomFaults.
 func steps() (n, seed uint64) {
 	switch {
 	case long():
@@ -38,7 +38,7 @@ func steps() (n, seed uint64) {
 	return n, max(firstSeed(), 1)
 }
 
-// firstSeed is 0 if none is asked for.
+// firstSeed returns PEER_SIM_SEED, or 0 if it is unset.
 func firstSeed() uint64 {
 	seed, _ := strconv.ParseUint(os.Getenv("PEER_SIM_SEED"), 10, 64)
 	return seed

@@ -24,8 +24,8 @@ func sampleRec() Record {
 	}
 }
 
-// frames are one of each kind. The golden file keeps their bytes: a change there
-// is a change of the protocol.
+// frames returns a sample of each kind of frame. The golden file stores their bytes, so changing
+// that file changes the protocol.
 func frames() []struct {
 	name  string
 	frame []byte
@@ -70,7 +70,7 @@ func TestGoldenFrames(t *testing.T) {
 	}
 }
 
-// What was written is read, and what is cut short is an error, wherever it is cut.
+// Every frame survives a round trip, and a truncated frame is an error.
 func TestFramesRoundTrip(t *testing.T) {
 	for _, f := range frames() {
 		kind := f.frame[0]
@@ -101,11 +101,11 @@ func TestFramesRoundTrip(t *testing.T) {
 		for n := range b {
 			again, err := read(b[:n])
 			whole := (kind == FrameGossip || kind == FrameTable) && err == nil && bytes.Equal(again, f.frame[:n+1])
-			if !errors.Is(err, ErrWire) && !whole { // a table may end behind each of its records
+			if !errors.Is(err, ErrWire) && !whole { // a table may end after any record
 				t.Errorf("%s cut to %d bytes: %v, want ErrWire", f.name, n, err)
 			}
 		}
-		if kind == FrameVote || kind == FrameMetadataVersion { // a later version adds to it
+		if kind == FrameVote || kind == FrameMetadataVersion { // a later version may append fields
 			if again, err := read(append(bytes.Clone(b), 1, 2, 3)); err != nil || !bytes.Equal(again, f.frame) {
 				t.Errorf("%s with more behind it: %x, %v, want it as if there were nothing", f.name, again, err)
 			}
@@ -137,8 +137,8 @@ func addr(s string) func(r *Record) {
 	return func(r *Record) { r.Addr = netip.MustParseAddrPort(s) }
 }
 
-// A record that cannot be used is left out alone; what is new in a later version
-// is passed on.
+// An unusable record is skipped without affecting the others, but a malformed one fails the whole
+// frame. Additions from later versions are preserved.
 func TestOtherVersionsAndHostileRecords(t *testing.T) {
 	const fine, alone, spoils = "fine", "left out alone", "spoils the frame"
 	for _, tt := range []struct {
@@ -201,7 +201,7 @@ func TestOtherVersionsAndHostileRecords(t *testing.T) {
 	}
 }
 
-// What a later version says in a vote is ignored alone.
+// Unknown evidence and flags in a vote are ignored, and the other fields are still parsed.
 func TestVoteOfALaterVersion(t *testing.T) {
 	b := Vote{About: 1, From: 2, Incarnation: 3, Seq: 4, Evidence: Refuses + 1, WantsReply: true}.Append(nil)
 	b[len(b)-1] |= 0xf0
@@ -211,7 +211,7 @@ func TestVoteOfALaterVersion(t *testing.T) {
 	}
 }
 
-// The last epoch and the last record number are read, and nothing beyond them.
+// The maximum incarnation and metadata version are accepted, and larger values are rejected.
 func TestBoundsOfVotesAndNumbers(t *testing.T) {
 	for beyond, want := range []error{nil, ErrWire} {
 		if _, err := ParseVote(Vote{Incarnation: maxIncarnation + uint64(beyond)}.Append(nil)[1:]); !errors.Is(err, want) {
@@ -223,8 +223,8 @@ func TestBoundsOfVotesAndNumbers(t *testing.T) {
 	}
 }
 
-// Gossip of one sender are joined if they fit. The first frame may go to others as well, so
-// nothing is written behind it.
+// Gossip frames from one sender are concatenated if they fit. The result uses a new buffer, because
+// the first frame may also be sent to other members.
 func TestJoinNews(t *testing.T) {
 	recs := tableOf(3)
 	a := AppendRecords(make([]byte, 0, 512), FrameGossip, 1, recs[:1])
@@ -241,7 +241,7 @@ func TestJoinNews(t *testing.T) {
 	}
 }
 
-// What is too long to be kept is not kept, and the record is.
+// An oversized extension is dropped, but its record is kept.
 func TestTooMuchBehindARecord(t *testing.T) {
 	rec := sampleRec()
 	rec.Ext = make([]byte, maxExt+1)
@@ -280,11 +280,11 @@ func TestAgeOnTheWire(t *testing.T) {
 	}
 }
 
-// minRecSize is how many bytes a record has at least.
+// minRecSize is the smallest possible size of an encoded record, in bytes.
 const minRecSize = 35
 
-// What a frame costs to read is bounded by its length: a record takes 160 bytes to
-// hold, and the slice of them grows by doubling.
+// The memory needed to parse a frame is proportional to its length. Each record takes 160 bytes,
+// and the slice grows by doubling.
 func TestReadingCostsInProportion(t *testing.T) {
 	least := Record{ID: 1, Name: "a", Addr: netip.MustParseAddrPort("10.0.0.1:1"), Incarnation: 1, State: Alive}
 	unknown := least
