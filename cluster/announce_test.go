@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// No virtual time passes between a call and the read that must show it.
+// Each change is visible as soon as its call returns, without any virtual time passing.
 func TestChangesAreVisibleWhenTheyReturn(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		p := w.group(3, keyed(testKey))[0]
@@ -66,7 +66,8 @@ func TestChangesAreVisibleWhenTheyReturn(t *testing.T) {
 	})
 }
 
-// Others hear of a new member before they have its record, which says that it is draining.
+// A member that starts in the draining state is never eligible, even though the others learn of it
+// before they receive its record.
 func TestMemberThatStartsDrainingIsNeverEligible(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		others := w.group(5)
@@ -93,7 +94,8 @@ func TestMemberThatStartsDrainingIsNeverEligible(t *testing.T) {
 	})
 }
 
-// A newcomer does not get the record of a crashed member, which says that the drain is over.
+// A member stops draining and then crashes. A newcomer cannot fetch its record, but must not show
+// it as draining.
 func TestCrashedMemberDoesNotShowAnOldDrain(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		others := w.group(2)
@@ -115,8 +117,7 @@ func TestCrashedMemberDoesNotShowAnOldDrain(t *testing.T) {
 	})
 }
 
-// A peer that drains is eligible nowhere within a second, with the reason, and is
-// alive all the while.
+// Within a second, every member shows a draining peer as alive but ineligible, with the reason.
 func TestDraining(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)

@@ -21,11 +21,11 @@ func perSize(b *testing.B, f func(b *testing.B, n int)) {
 	}
 }
 
-// BenchmarkOneEvent is one announcement to the View that shows it, with a View of
-// its own each time. A large cluster puts several into one: see publishGapPerMember.
+// BenchmarkOneEvent measures handling one announcement and publishing a View for it. A large
+// cluster batches announcements: see publishGapPerMember.
 func BenchmarkOneEvent(b *testing.B) { benchEvents(b, 1) }
 
-// BenchmarkEvents is one announcement of 50 that one View shows.
+// BenchmarkEvents measures the cost per announcement when 50 are batched into one View.
 func BenchmarkEvents(b *testing.B) { benchEvents(b, 50) }
 
 func benchEvents(b *testing.B, together int) {
@@ -59,7 +59,7 @@ func benchEvents(b *testing.B, together int) {
 	})
 }
 
-// BenchmarkHealth is a change of health on a host with ten services, from its datagram to the View.
+// BenchmarkHealth measures a health change on a host with ten services, from datagram to View.
 func BenchmarkHealth(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c := newOfflineClusterOf(b, n)
@@ -83,7 +83,7 @@ func BenchmarkHealth(b *testing.B) {
 	})
 }
 
-// BenchmarkOneJoin is one member more, and one that left and is forgotten.
+// BenchmarkOneJoin measures adding one member.
 func BenchmarkOneJoin(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c := newOfflineClusterOf(b, n)
@@ -97,8 +97,8 @@ func BenchmarkOneJoin(b *testing.B) {
 	})
 }
 
-// BenchmarkLearn is a join of a cluster of n members, through memberlist's
-// callbacks and the frames of a push/pull, which has the ten services of the first 150.
+// BenchmarkLearn measures joining a cluster of n members, including memberlist's callbacks and a
+// push/pull that carries ten services each for about 150 members.
 func BenchmarkLearn(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		nodes, state := joinState(n)
@@ -155,7 +155,7 @@ func joinState(n int) (nodes []*memberlist.Node, state []byte) {
 	return nodes, state
 }
 
-// BenchmarkDigest is the heartbeats that come with one ack.
+// BenchmarkDigest measures processing the heartbeats in one ack.
 func BenchmarkDigest(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c := newOfflineClusterOf(b, n)
@@ -173,7 +173,7 @@ func BenchmarkDigest(b *testing.B) {
 	})
 }
 
-// BenchmarkAck is the answer to one ping.
+// BenchmarkAck measures building the response to a ping.
 func BenchmarkAck(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c := newOfflineClusterOf(b, n)
@@ -184,7 +184,7 @@ func BenchmarkAck(b *testing.B) {
 	})
 }
 
-// BenchmarkLocalState is this peer's half of a push/pull.
+// BenchmarkLocalState measures building this peer's half of a push/pull.
 func BenchmarkLocalState(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c := newOfflineClusterOf(b, n)
@@ -194,7 +194,7 @@ func BenchmarkLocalState(b *testing.B) {
 	})
 }
 
-// BenchmarkMergeEqual is a push/pull with one whose table is the same.
+// BenchmarkMergeEqual measures merging a table that is identical to the local one.
 func BenchmarkMergeEqual(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		_, state := joinState(n)

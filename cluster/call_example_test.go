@@ -7,7 +7,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// A member asks those with a tag, and one of them answers with more than a datagram holds.
+// A member queries the members with a given tag. One of them sends a response that is too large for
+// a datagram.
 func ExampleCluster_Ask() {
 	answers := make(chan []byte, 1)
 	calls := make(chan cluster.Event, 1)
@@ -20,7 +21,7 @@ func ExampleCluster_Ask() {
 		return
 	}
 	defer anna.Close()
-	defer anna.Leave(context.Background()) // runs before Close, which alone looks like a crash
+	defer anna.Leave(context.Background()) // runs first; Close without Leave looks like a crash
 	bert, err := cluster.Start(cluster.Config{
 		Name: "bert", Bind: "127.0.0.1:0", Answers: true, Seeds: []string{anna.Self().Addr.String()},
 		Tags: map[string]string{"role": "web"},

@@ -42,7 +42,8 @@ func TestAgeOfACall(t *testing.T) {
 	})
 }
 
-// A sender with a new address repeats its calls, so that they can be recognized.
+// After a move, a sender repeats its calls with the original instance and number, so that receivers
+// can recognize duplicates.
 func TestCallBeforeAMove(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3)
@@ -63,7 +64,7 @@ func TestCallBeforeAMove(t *testing.T) {
 			want := from
 			calls++
 			if calls == 1 {
-				want = 0 // it takes room
+				want = 0 // omitted from the original to save space
 			}
 			if e.Call.From != want || e.Call.Number != 1 {
 				t.Errorf("call %d from %v, want 1 from %v", e.Call.Number, e.Call.From, want)
@@ -75,7 +76,8 @@ func TestCallBeforeAMove(t *testing.T) {
 	})
 }
 
-// An event arrives although its sender leaves at once, also in a record that must be fetched.
+// An event arrives even if its sender leaves immediately and its record is too large for a
+// datagram.
 func TestCallBeforeLeave(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4)
@@ -100,7 +102,7 @@ func TestCallBeforeLeave(t *testing.T) {
 	})
 }
 
-// A member that joins gets an event also if it first sees the sender as suspect.
+// A newcomer receives an event even if the sender is suspect when the newcomer joins.
 func TestCallOfASuspect(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4)

@@ -31,8 +31,8 @@ func hostsOf(ps ...*peer) (out []*memnet.Host) {
 	return out
 }
 
-// Every host loses power, so that no disk has a last write, after a time with no
-// event that is longer than ForgetAfter. The data dirs bring the cluster back.
+// Every host loses power without a final write. The cluster recovers from its data directories,
+// even if it had been idle for longer than ForgetAfter.
 func TestPowerCutAfterQuietTime(t *testing.T) {
 	for _, quiet := range []time.Duration{time.Minute, 15 * time.Minute} {
 		t.Run("quiet for "+quiet.String(), func(t *testing.T) {
@@ -65,8 +65,8 @@ func TestPowerCutAfterQuietTime(t *testing.T) {
 	}
 }
 
-// A member is killed after a quiet time and starts again without a seed and
-// without a data dir: the others look for it.
+// After a long idle period, a member is killed and restarts without seeds or a data directory. The
+// others reconnect to it.
 func TestKilledAfterQuietTimeIsLookedFor(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3, forgetAfter(10*time.Minute))
@@ -82,8 +82,7 @@ func TestKilledAfterQuietTimeIsLookedFor(t *testing.T) {
 	})
 }
 
-// A member that is alive behind a partition is forgotten on the other side. After
-// the heal it is a member again, everywhere.
+// A member that was forgotten while behind a partition rejoins everywhere when the partition heals.
 func TestForgottenBehindAPartition(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4)
@@ -116,8 +115,8 @@ func formatInstances(p *peer, name string) string {
 	return s.String()
 }
 
-// A name is started again elsewhere while its first holder lives on behind a
-// partition. After the heal all show both, and the same one is eligible.
+// A second member starts with the name of one that is behind a partition. When the partition heals,
+// every view shows both, and only the original is eligible.
 func TestNameStartedElsewhereDuringAPartition(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)
@@ -148,8 +147,7 @@ func TestNameStartedElsewhereDuringAPartition(t *testing.T) {
 	})
 }
 
-// Join beside Close ends with an outcome for each address, and leaves nothing
-// running.
+// Join can run concurrently with Close, and still reports an error for each unreachable address.
 func TestJoinBesideClose(t *testing.T) {
 	for range 20 {
 		c, err := cluster.Start(cluster.Config{Name: "a", Bind: "127.0.0.1:0"})
@@ -204,9 +202,8 @@ func (c tapped) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// A stranger without the key recorded what a member wrote on its streams, its
-// handshakes, its beats and its goodbye, and plays that to everybody. Nothing
-// moves.
+// An attacker without the key replays a member's recorded watch streams to the other members. No
+// view changes.
 func TestReplayedStreamsMoveNothing(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		key := func(c *cluster.Config) { c.Keys = [][]byte{[]byte("0123456789abcdef0123456789abcdef")} }
@@ -264,8 +261,8 @@ func TestReplayedStreamsMoveNothing(t *testing.T) {
 	})
 }
 
-// What a stranger makes gossip say of a member is undone by that member within
-// seconds, and with a key nobody believes it.
+// Without a key, a member refutes a forged verdict about itself. With a key, the forgery is
+// ignored.
 func TestForgedVerdictsAreUndone(t *testing.T) {
 	slow.Simulation(t)
 	for _, state := range []core.State{core.Suspect, core.Failed, core.Left, core.Forgotten, core.Replaced} {
@@ -297,8 +294,8 @@ func TestForgedVerdictsAreUndone(t *testing.T) {
 	}
 }
 
-// Names that leave, as autoscaling makes them, are forgotten in the View and in
-// the data dir.
+// Members that leave for good, as with autoscaling, are eventually removed from the View and the
+// data directory.
 func TestLeftNamesAreForgotten(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
@@ -331,8 +328,8 @@ func TestLeftNamesAreForgotten(t *testing.T) {
 	})
 }
 
-// All others lose power: the last one says that it hears nobody, and never that
-// they answer again.
+// When all other members lose power, the survivor logs once that it is cut off, and never logs a
+// recovery.
 func TestLastOneSaysThatItIsAlone(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		var log logBuffer
@@ -359,7 +356,7 @@ func TestLastOneSaysThatItIsAlone(t *testing.T) {
 	})
 }
 
-// Where nobody was, no ping was answered, and that says nothing about UDP.
+// A member that was alone or isolated got no acks, but must not report that UDP is blocked.
 func TestNobodyAnsweredIsNoBlockedUDP(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		a := w.start("a", 0)
@@ -445,8 +442,8 @@ func (c tappedStream) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// A stranger without the key recorded all that reached a member, and sends it again: to it,
-// to another member and to one that has started since. No message counts twice.
+// An attacker without the key replays a member's inbound traffic to every member, including one
+// that started later. No message takes effect twice.
 func TestRecordedGossipMovesNothing(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		var told atomic.Int32
@@ -514,7 +511,7 @@ func (r *countedDials) Dial(ctx context.Context, a netip.AddrPort) (net.Conn, er
 	return r.Network.Dial(ctx, a)
 }
 
-// The suspicions of the memberlist of an ended session must not reach the core.
+// After a move, suspicions from the old session's memberlist must not reach the core.
 func TestOldSessionHasNoVerdicts(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
@@ -572,8 +569,8 @@ func TestForgedUnreachable(t *testing.T) {
 	})
 }
 
-// A member refutes that it was replaced by naming the other instance as its predecessor. It
-// can name only one, so against a second, earlier one it becomes a new instance.
+// A member refutes being replaced by naming the other instance as its predecessor. It can name only
+// one, so a second forgery with a lower ID makes it continue as a new instance.
 func TestForgedHeirs(t *testing.T) {
 	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		ps := w.group(4, edit)

@@ -27,7 +27,7 @@ func newOfflineCluster(tb testing.TB) *Cluster {
 	tb.Helper()
 	c := newCluster(Config{Name: "self", Version: "1.2.3"}.withDefaults(), nil)
 	c.started = time.Now().Add(-time.Hour)
-	c.receiver.replySlots = make(chan struct{}) // no slot: nobody is answered
+	c.receiver.replySlots = make(chan struct{}) // unbuffered, so no replies are sent
 	c.loop.joiner = join.New(noDials{joinAdapter{c.sessions}}, join.Config{})
 	idle := watch.New(watch.Config{})
 	idle.Close() // it dials nobody
@@ -145,8 +145,7 @@ func (c *Cluster) addMembers(n int) {
 	c.publisher.queue = nil
 }
 
-// UsualServices returns n services as a host in production has them. Ten take 1.7 KB, more than
-// a datagram.
+// UsualServices returns n typical production services. Ten take 1.7 KB, more than a datagram.
 func UsualServices(n int) (out []Service) {
 	for i := range n {
 		out = append(out, Service{

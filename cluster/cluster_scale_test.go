@@ -14,14 +14,14 @@ import (
 
 func long() bool { return slow.LongEnabled() }
 
-// TestScale lives through a cluster's life at growing sizes, with ten services a host, on links of
-// 1 ms, where every time is exact. 512 and 1,000 members, which are not cut in halves,
-// take minutes of real time and some gigabytes, and run on demand:
+// TestScale runs joins, changes and failures in clusters of increasing size, in virtual time, with
+// ten services per host and 1 ms links. The runs with 512 and 1,000 members skip the partition.
+// They take minutes and several gigabytes, so they run only on demand:
 //
 //	PEER_TEST_TIER=long go test -run TestScale -v -timeout 2h ./cluster
 func TestScale(t *testing.T) {
 	slow.LargeSimulation(t)
-	sizes := []int{8, 32, 72} // beyond 64 nobody tells everybody
+	sizes := []int{8, 32, 72} // above 64, changes are relayed instead of sent to all
 	if long() {
 		sizes = []int{8, 32, 128, 512, 1000}
 	}
@@ -75,7 +75,7 @@ func idle(t *testing.T, ps []*peer) {
 }
 
 func scale(t *testing.T, w *world, n int) {
-	wide := time.Duration(max(1, n/128)) // beyond 128 gossip carries what no stream does
+	wide := time.Duration(max(1, n/128)) // allow more time for gossip above 128 members
 	var ps []*peer
 	offered := 0
 	for i := range n {
@@ -106,12 +106,12 @@ func scale(t *testing.T, w *world, n int) {
 	}
 	limit := 100 * time.Millisecond
 	passed := 0
-	if n > 17 { // more than a newcomer talks to at once: gossip brings it to the others
+	if n > 17 { // too many to contact directly, so the rest learn by gossip
 		limit = wide * time.Second
 		passed = 1
 	}
 	took = w.within(limit, "everybody but one at most knows the newcomer", func() bool { return unaware() <= passed })
-	// Whom gossip passes by hears of it from the next few acks.
+	// Members that missed the gossip catch up within a few acks.
 	took += w.within(10*time.Second, "everybody knows the newcomer", func() bool { return unaware() == 0 })
 	t.Logf("one joined: all saw it after %v", took)
 	late := ps[n]
@@ -125,8 +125,8 @@ func scale(t *testing.T, w *world, n int) {
 	t.Logf("a change of health: in every view after %v", failService(t, w, ps, ps[1], 100*time.Millisecond))
 	settle()
 
-	// lose takes the victim away, and returns when the first and when the last of
-	// the others had it out of rotation.
+	// lose applies a fault to the victim, and returns how long the first and the last of the other
+	// members took to remove it from rotation.
 	lose := func(victim int, limit time.Duration, how func(*memnet.Host)) (first, last time.Duration) {
 		v := ps[victim]
 		ps = slices.Delete(ps, victim, victim+1)

@@ -63,7 +63,7 @@ func inWorld(t *testing.T, f func(t *testing.T, w *world)) {
 	})
 }
 
-// lossInSearch returns share in a search, and otherwise 0.
+// lossInSearch returns share if slow.Searching reports true, and otherwise 0.
 func lossInSearch(share float64) float64 {
 	if slow.Searching() {
 		return share
@@ -73,7 +73,7 @@ func lossInSearch(share float64) float64 {
 
 func ip(i int) string { return fmt.Sprintf("10.0.%d.%d", i/250, i%250+1) }
 
-// start starts name at ip(i), changed by edits.
+// start starts a peer called name at ip(i), after applying each edit to its config.
 func (w *world) start(name string, i int, edit ...func(*cluster.Config)) *peer {
 	w.t.Helper()
 	host := w.net.Host(ip(i))
@@ -262,8 +262,8 @@ func TestRestartSupersedes(t *testing.T) {
 	})
 }
 
-// A host without a data dir, whose clock was set back while it was down, starts
-// as what looks like the past.
+// A host without a data directory restarts with its clock set back. Its new instance looks older
+// than the previous one, but still replaces it.
 func TestRestartAfterTheClockWasSetBack(t *testing.T) {
 	for _, down := range []time.Duration{0, time.Minute} {
 		t.Run(down.String(), func(t *testing.T) {
@@ -301,7 +301,7 @@ func TestRestartAfterTheClockWasSetBack(t *testing.T) {
 func TestNewAddressSameName(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)
-		time.Sleep(time.Second) // until others have a stream to each
+		time.Sleep(time.Second) // let the watch streams open
 		ps[4].host.Crash()
 		ps[4].Close()
 		again := w.start("p04", 30, seeds(0))
@@ -345,7 +345,7 @@ func TestLateSeed(t *testing.T) {
 			t.Fatalf("a seed that is down: joined %v, error %v", st.Joined, st.Seeds[0].Err)
 		}
 		q := w.start("p0", 0)
-		// A dial of up to 2 s that came too early, and a pause of up to 2.5 s.
+		// Allow 2 s for a dial that started too early, and 2.5 s until the retry.
 		w.within(5*time.Second, "whole", func() bool {
 			return p.View().Count(cluster.Alive) == 2 && q.View().Count(cluster.Alive) == 2
 		})
@@ -428,7 +428,7 @@ func TestValidateReportsAll(t *testing.T) {
 	}
 }
 
-// A member that is suspect may be dead, so Join has to ask it.
+// A suspect member may be dead, so Join must contact it instead of assuming success.
 func TestJoinAtASuspect(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3)

@@ -14,7 +14,7 @@ import (
 	"github.com/peerhq/peer/testcluster/seeds"
 )
 
-// What a peer tells in a push/pull is what another one then knows.
+// A push/pull transfers members, metadata and heartbeats.
 func TestStateGoesAcross(t *testing.T) {
 	a := newOfflineClusterOf(t, 20)
 	body := []byte(`{"tags":{"zone":"b"}}`)
@@ -50,8 +50,8 @@ func TestStateGoesAcross(t *testing.T) {
 	}
 }
 
-// A frame that a later version sends, and bytes that it puts behind what is known
-// of a frame or of a record, are left alone; all else in the exchange counts.
+// Unknown frames and trailing fields from a later version are tolerated, and the rest of the
+// exchange is applied.
 func TestLaterFramesAreLeftAlone(t *testing.T) {
 	c := newOfflineClusterOf(t, 3)
 	recs := []core.Record{testRec(1), testRec(9)}
@@ -80,8 +80,7 @@ func TestLaterFramesAreLeftAlone(t *testing.T) {
 	}
 }
 
-// One frame that is broken, and one record that cannot be used, spoil themselves
-// alone.
+// Malformed frames and unusable records are skipped without affecting the rest of the exchange.
 func TestBrokenFramesSpoilThemselvesAlone(t *testing.T) {
 	c := newOfflineClusterOf(t, 3)
 	evil := testRec(6)
@@ -118,7 +117,7 @@ func TestBrokenFramesSpoilThemselvesAlone(t *testing.T) {
 	}
 }
 
-// What a caller does to its maps afterwards is announced by nobody.
+// SetTags and SetServices copy their arguments, so the caller's later changes have no effect.
 func TestTagsAndServicesAreCopied(t *testing.T) {
 	c := newOfflineCluster(t)
 	tags := map[string]string{"a": "1"}
@@ -149,7 +148,8 @@ func TestTagsAndServicesAreCopied(t *testing.T) {
 	}
 }
 
-// A View shows its members in order, each once, whatever came and went.
+// As members come and go, each View stays sorted and free of duplicates, and earlier Views do not
+// change.
 func TestViewsStaySorted(t *testing.T) {
 	c := newOfflineClusterOf(t, 50)
 	before := c.View()
@@ -238,8 +238,8 @@ func TestNotifyAlive(t *testing.T) {
 		{"protocol 1 alone", alive(p2, "10.0.0.2", 7946, good, 1, 1, 1, 0, 0, 0), "protocol versions"},
 		{"protocol 9", alive(p2, "10.0.0.2", 7946, good, 1, 9, 9, 0, 0, 0), "protocol versions"},
 		{"protocol 0", alive(p2, "10.0.0.2", 7946, good, 1, 5, 0, 0, 0, 0), "protocol versions"},
-		// Versions are told in the meta: one that raised memberlist's delegate version
-		// would shut out all that have none.
+		// Wire versions belong in the meta. Raising memberlist's delegate version would exclude
+		// every member that has none.
 		{"delegate 1", alive(p2, "10.0.0.2", 7946, good, 1, 5, 2, 0, 1, 1), "protocol versions"},
 		{"another name for this instance", alive(nodeName("evil", selfInstance), "10.6.6.6", 7946, good), "forged"},
 		{"another address for this instance", alive(nodeName("self", selfInstance), "10.6.6.6", 7946, good), "forged"},
@@ -276,7 +276,7 @@ func TestNotifyAlive(t *testing.T) {
 	})
 }
 
-// The departed are remembered within bounds, and never keep a newcomer out.
+// The number of departed members is capped, and reaching the cap does not block a newcomer.
 func TestManyDepartedKeepNobodyOut(t *testing.T) {
 	c := newOfflineCluster(t)
 	const n = 6_000
@@ -331,7 +331,7 @@ func FuzzNotifyAlive(f *testing.F) {
 			d.NotifyUpdate(n)
 			d.NotifyPingComplete(n, time.Millisecond, meta)
 		})
-		checkAfterForgery(t, c, nil) // SWIM alone makes no member
+		checkAfterForgery(t, c, nil) // SWIM alone does not add a member
 		c.withLoop(func() { d.NotifyLeave(n) })
 		checkAfterForgery(t, c, nil)
 	})

@@ -134,7 +134,7 @@ func golden(tb testing.TB, name string) []byte {
 	return nil
 }
 
-// What a peer of this version wrote is understood.
+// The messages in the golden file decode to the expected values.
 func TestGoldenWireIsRead(t *testing.T) {
 	if name, i, err := parseNodeName(string(golden(t, "node name"))); name != "web-1.example.org" || i != p1 || err != nil {
 		t.Errorf("node name: got %q, %v, %v", name, i, err)
@@ -143,7 +143,7 @@ func TestGoldenWireIsRead(t *testing.T) {
 		t.Errorf("meta: got version %d, %v, want 2", v, err)
 	}
 	older := []core.Beat{goldenBeats[0], goldenBeats[1]}
-	older[1].Age += time.Second // for so long the ack had waited
+	older[1].Age += time.Second // the ack was a second old when it was encoded
 	if a, err := wire.ParseAck(golden(t, "ack")); a.Hash != 1<<63+5 || !slices.Equal(a.Beats, older) || err != nil {
 		t.Errorf("ack: got %+v, %v", a, err)
 	}
@@ -208,8 +208,8 @@ func FuzzNodeName(f *testing.F) {
 	})
 }
 
-// A cluster of which nobody speaks a version of this peer has not answered, though it may
-// have heard of this peer.
+// A merge fails if no other member has a wire version in common with this peer, even if the remote
+// list includes this peer.
 func TestMergeNeedsAVersionInCommon(t *testing.T) {
 	d := delegate{c: newCluster(Config{Name: "self"}, nil)}
 	node := func(name string, version byte) *memberlist.Node {
@@ -260,8 +260,8 @@ func TestRecordRoundTrip(t *testing.T) {
 	}
 }
 
-// What a later version announces and this one does not know changes nothing else:
-// an unknown health counts as unchecked, and the record is passed on as it came.
+// A record from a later version is accepted. Unknown fields are ignored, an unknown health counts
+// as unchecked, and the record is relayed unchanged.
 func TestRecordOfALaterVersion(t *testing.T) {
 	body := []byte(`{"tags":{"a":"b"},"shape":{"round":[1]},"services":[
 		{"name":"web","port":80,"health":"passing","paint":"red"},{"name":"db","port":5432,"health":"maintenance"}]}`)
@@ -364,8 +364,8 @@ func TestHostileRecords(t *testing.T) {
 	}
 }
 
-// The first releases refuse a record with a service that they do not understand. They
-// are sent what they do, in the place that they know.
+// The earliest releases reject a record with a service that they cannot parse, so the field that
+// they read contains only compatible services.
 func TestEarlierReleasesReadRecords(t *testing.T) {
 	r := record{Services: []Service{
 		{Name: "web", Port: 80, Tags: []string{"v2"}},
@@ -410,7 +410,7 @@ func TestEarlierReleasesReadRecords(t *testing.T) {
 	}
 }
 
-// v0.3.0 refuses a record with a tag of more than 255 bytes. It is sent the service without it.
+// v0.3.0 rejects a record with a tag over 255 bytes, so long tags are sent in a separate field.
 func TestLongTagsAreSentApart(t *testing.T) {
 	short := strings.Repeat("s", 255)
 	long := strings.Repeat("l", 256)
@@ -537,7 +537,7 @@ func FuzzRecord(f *testing.F) {
 		checkRecord(t, r)
 		body, err := encodeRecord(r)
 		if err != nil {
-			return // larger once written out
+			return // re-encoding can exceed the size limit
 		}
 		again, err := decodeRecord(body)
 		if err != nil || len(again.Tags) != len(r.Tags) || len(again.Services) != len(r.Services) || len(again.Calls) != len(r.Calls) {

@@ -13,8 +13,9 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// Two members on one host. Between hosts, set Keys, and Bind to "0.0.0.0:PORT". An agent on the
-// same host has the default port and the host's name, so choose others.
+// This example runs two members on one host. Across hosts, set Keys and set Bind to "0.0.0.0:PORT".
+// If an agent runs on the same host, it uses the default port and the hostname, so choose a
+// different port and name.
 func Example() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -24,7 +25,7 @@ func Example() {
 		return
 	}
 	defer anna.Close()
-	defer anna.Leave(context.Background()) // runs before Close, which alone looks like a crash
+	defer anna.Leave(context.Background()) // runs first; Close without Leave looks like a crash
 	bert, err := cluster.Start(cluster.Config{
 		Name: "bert", Bind: "127.0.0.1:0",
 		Seeds: []string{anna.Self().Addr.String()}, // any member will do
@@ -36,7 +37,7 @@ func Example() {
 	defer bert.Close()
 	defer bert.Leave(context.Background())
 
-	// show waits until anna sees n members that may get work, and prints all.
+	// show waits until anna sees n eligible members, and then prints every member.
 	show := func(n int) {
 		view := anna.View()
 		for len(view.Eligible()) != n {
@@ -62,7 +63,7 @@ func Example() {
 	// bert left
 }
 
-// OnEvent is called for every change. Here it takes what happens to one member.
+// OnEvent is called for every change. This example follows the events of one member.
 func ExampleConfig_onEvent() {
 	events := make(chan cluster.Event, 100)
 	anna, err := cluster.Start(cluster.Config{
@@ -142,14 +143,14 @@ func await(c *cluster.Cluster, name string, ok func(cluster.Member) bool) cluste
 	}
 }
 
-// A member announces what it is and what runs on it, and later that it wants no new work.
+// A member announces its tags and services, and later drains so that it gets no new work.
 func ExampleCluster_SetServices() {
 	anna, bert, stop := startTwo()
 	defer stop()
 
 	tags := map[string]string{"zone": "east"}
 	services := []cluster.Service{{Name: "web", Port: 8080, Weight: 2}}
-	if err := cluster.ValidateRecord(tags, services); err != nil { // all mistakes at once
+	if err := cluster.ValidateRecord(tags, services); err != nil { // reports all errors at once
 		fmt.Println(err)
 		return
 	}
@@ -213,7 +214,7 @@ func ExampleCluster_Rotate() {
 	// false true
 }
 
-// What a monitor asks: the state of this peer and the ways to the others.
+// A monitor can check this peer's warnings and its network paths to the other members.
 func ExampleCluster_Reach() {
 	anna, _, stop := startTwo()
 	defer stop()
@@ -256,12 +257,12 @@ func ExampleCluster_Join() {
 		}
 	}
 	fmt.Println("carl sees bert:", len(carl.View().Lookup("bert")) == 1)
-	if err := carl.SetSeeds([]string{seed}); err != nil { // to be tried again after a long cut
+	if err := carl.SetSeeds([]string{seed}); err != nil { // seeds are retried after a long partition
 		fmt.Println(err)
 	}
 	await(anna, "carl", cluster.Member.Live)
 
-	carl.Close() // stands for a crash; a program calls Leave first
+	carl.Close() // simulates a crash; a real program calls Leave first
 	await(anna, "carl", func(m cluster.Member) bool { return m.State == cluster.Failed })
 	fmt.Println(anna.Forget("carl"), len(anna.View().Lookup("carl")))
 	// Output:
@@ -269,8 +270,8 @@ func ExampleCluster_Join() {
 	// <nil> 0
 }
 
-// A key is replaced in three steps, to check between them that every member follows. Rotate
-// does all of it.
+// Replacing a key in three steps lets you check every member after each one. Rotate does this in
+// one call.
 func ExampleCluster_InstallKey() {
 	old := []byte("0123456789abcdef") // NewKey makes better keys
 	new := []byte("fedcba9876543210")
@@ -308,8 +309,8 @@ func ExampleCluster_InstallKey() {
 	// bert 1
 }
 
-// An agent tells another one how its service fares. Messages may be lost; for what must
-// arrive there is Call.
+// One member sends another a message about its service. Messages can be lost, so use Call for
+// anything that must arrive.
 func ExampleCluster_Tell() {
 	told := make(chan string, 1)
 	anna, err := cluster.Start(cluster.Config{

@@ -7,7 +7,8 @@ import (
 	"github.com/peerhq/peer/cluster/internal/watch"
 )
 
-// A peer that runs late reads datagrams late. It keeps the blocks that it knows, and finds no new ones.
+// An overloaded peer reads datagrams late, so it marks no new links as UDP-blocked. Links that are
+// already marked stay marked.
 func TestBusyPeerFindsNoNewBlocks(t *testing.T) {
 	find := func(peer uint64) (destination, bool) {
 		return destination{addr: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), uint16(peer))}, true

@@ -99,7 +99,7 @@ func TestMisfitsAreToldWhy(t *testing.T) {
 						t.Errorf("%s sees %s, before it saw %s", o.cfg.Name, got, before[i])
 					}
 				}
-				// It was tried some three hundred times.
+				// By now the join has been attempted about 300 times.
 				if got := seedLog.with(tt.warning); len(got) < 1 || len(got) > 12 {
 					t.Errorf("%d warnings in ten minutes, want one a minute at most:\n%s", len(got), strings.Join(got, "\n"))
 				}
@@ -116,7 +116,7 @@ func TestMisfitsOnLoopback(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			cs := onLoopback(t, 2, tt.theirs)
 			p := oneOnLoopback(t, "misfit", nil, tt.joiner)
-			for range 20 { // a stream that is closed too early loses its answer now and then
+			for range 20 { // closing the stream too early would lose the response only sometimes
 				out := p.Join(t.Context(), []string{cs[0].Self().Addr.String()})
 				check(t, out[0].Err, tt.want)
 			}
@@ -127,7 +127,7 @@ func TestMisfitsOnLoopback(t *testing.T) {
 	}
 }
 
-// Of a seed that cannot be reached at all.
+// The error for an unreachable seed names the likely cause.
 func TestUnreachableSeeds(t *testing.T) {
 	for _, tt := range []struct {
 		name  string

@@ -87,7 +87,7 @@ func TestRotate(t *testing.T) {
 				t.Errorf("%s reports keys %q", m.Name, m.Keys)
 			}
 		}
-		// Again, from elsewhere: nothing changes.
+		// Repeating the rotation from another member changes nothing.
 		r, err = ps[7].Rotate(t.Context(), newKey)
 		requireRotated(t, r, err, 10)
 		if !haveKeys(ps, "9 7*")() {
@@ -113,7 +113,8 @@ func TestRotate(t *testing.T) {
 	})
 }
 
-// Rotation again and again while tags change, peers come and datagrams are lost.
+// Repeated rotations cause no false suspicions while tags change, members join and datagrams may be
+// lost.
 func TestRotateUnderLoad(t *testing.T) {
 	slow.Test(t)
 	inWorld(t, func(t *testing.T, w *world) {
@@ -128,10 +129,10 @@ func TestRotateUnderLoad(t *testing.T) {
 			key := keys[(i+1)%4]
 			r, err := ps[(3*i)%10].Rotate(t.Context(), key)
 			requireRotated(t, r, err, 10+i)
-			// A newcomer that was made with the key before.
+			// Start a newcomer with the previous key.
 			late := w.start(fmt.Sprintf("late%02d", i), 20+i, seeds(0), keyed(keys[i%4]))
 			ps = append(ps, late)
-			// Whom gossip passes by hears of it from the next few acks.
+			// Members that missed the gossip catch up within a few acks.
 			w.within(10*time.Second, "it is in, and has the new key", func() bool {
 				return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == len(ps) }) &&
 					late.Keys()[0].Fingerprint == cluster.Fingerprint(key)
@@ -182,7 +183,7 @@ func TestRotateWithOneAbsent(t *testing.T) {
 	})
 }
 
-// A host that was shut down in order misses a change of keys like one that crashed.
+// A rotation reports a member that left gracefully as absent, like one that crashed.
 func TestRotateListsThoseThatLeft(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3, keyed(testKey))
@@ -196,7 +197,8 @@ func TestRotateListsThoseThatLeft(t *testing.T) {
 	})
 }
 
-// One that is stopped, or cut off, while the key changes.
+// A member that is paused or cut off during a rotation is named in the report, and gets the new key
+// when it returns.
 func TestRotateWithOneSilent(t *testing.T) {
 	for _, how := range []string{"stopped", "cut off"} {
 		t.Run(how, func(t *testing.T) {
@@ -230,8 +232,8 @@ func TestRotateWithOneSilent(t *testing.T) {
 	}
 }
 
-// Members that nobody can reach, and that nobody misses yet, keep no other from the new key.
-// Nor does a stream whose first packets are lost.
+// An unreachable member that is not yet suspect does not keep the new key from the others. Neither
+// does a stream whose first packets are lost.
 func TestRotateWithSilentMembers(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5, keyed(testKey))
@@ -343,7 +345,7 @@ func TestInstallUseRemove(t *testing.T) {
 	})
 }
 
-// A cluster in plain text becomes an encrypted one while it runs.
+// A running cluster switches from plaintext to encryption once every member has the key.
 func TestSealing(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)
@@ -426,7 +428,8 @@ func TestSealing(t *testing.T) {
 	})
 }
 
-// Members that are cut off while the others switch, two with the key and one without.
+// Three members are cut off while the others switch to encryption. The two that have the key rejoin
+// when the partition heals, and the third needs the key first.
 func TestSealingWhileSomeAreAway(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
@@ -507,7 +510,7 @@ func TestSealingWithARestart(t *testing.T) {
 	})
 }
 
-// What the switch to encryption is not: hurried by somebody without the key.
+// Forged progress messages cannot make a member switch to encryption early.
 func TestSealingIsNotHurried(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3)
@@ -532,7 +535,7 @@ func TestSealingIsNotHurried(t *testing.T) {
 	})
 }
 
-// Commands about keys by somebody without one, and those that were recorded.
+// Key commands without a valid signature are ignored.
 func TestForgedKeyCommands(t *testing.T) {
 	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		ps := w.group(3, edit)
@@ -640,7 +643,7 @@ func TestKeyFileThatCanNotBeWritten(t *testing.T) {
 	})
 }
 
-// readOnly is a file system that an agent cannot write, as a Secret of Kubernetes.
+// readOnly is a read-only file system, like a mounted Kubernetes Secret.
 type readOnly struct{ cluster.FS }
 
 func (readOnly) WriteFile(string, []byte) error { return syscall.EROFS }
@@ -715,8 +718,8 @@ func TestRotationWithReadOnlyKeyFile(t *testing.T) {
 	})
 }
 
-// Two at once, from two hosts: whatever wins, all understand each other, and
-// who loses is told so.
+// When two hosts rotate at the same time, the cluster stays connected. If one rotation fails, its
+// error mentions the later change.
 func TestRotationsAtOnce(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(6, keyed(testKey))
@@ -751,7 +754,8 @@ func TestRotationsAtOnce(t *testing.T) {
 	})
 }
 
-// Where UDP is blocked the exchange itself tells who came with the old key.
+// With UDP blocked, a member that returns with the old key is identified by its push/pull and gets
+// the new key.
 func TestAbsentComesBackWithoutUDP(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3, keyed(testKey))
@@ -769,7 +773,7 @@ func TestAbsentComesBackWithoutUDP(t *testing.T) {
 	})
 }
 
-// Over the real network, with one that is down while the key changes.
+// Over real sockets, a member that was down during a rotation rejoins and gets the new key.
 func TestRotateOnLoopback(t *testing.T) {
 	slow.Test(t)
 	cs := onLoopback(t, 4, keyed(testKey))
@@ -798,7 +802,7 @@ func TestRotateOnLoopback(t *testing.T) {
 	}
 }
 
-// gatedNetwork closes new inbound connections while it is shut. Open ones go on.
+// gatedNetwork closes new inbound connections while shut is set. Existing ones are unaffected.
 type gatedNetwork struct {
 	cluster.Network
 	shut atomic.Bool

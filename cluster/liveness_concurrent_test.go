@@ -13,10 +13,9 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// Several that die in one instant are partners of one another, and the ring
-// moves with each verdict: a partner that has just moved next to an accused never had a
-// stream to it and has no word against it. In whatever order the notices come,
-// that must not look like a living member's friends.
+// When several members crash at once, each verdict changes the ring and gives the others new
+// partners that have no evidence yet. Those partners must not delay the remaining verdicts, in
+// whatever order the messages arrive.
 func TestSeveralCrashInAnyOrder(t *testing.T) {
 	slow.Simulation(t)
 	worst := time.Duration(0)

@@ -43,9 +43,8 @@ func (r *resettingNetwork) die() {
 	clear(r.dials)
 }
 
-// When all others die at once the survivor's ring moves with each doubt, and it
-// dials new successors while they die. A reset then must not count as a dial
-// that said nothing, to be repeated a second later.
+// When all other members crash at once, the survivor dials new partners that are still exiting. It
+// must retry a reset dial immediately, not a second later.
 func TestResetsWhileAllOthersDie(t *testing.T) {
 	for _, n := range []int{2, 6, 10, 20} {
 		inWorld(t, func(t *testing.T, w *world) {
@@ -69,7 +68,8 @@ func TestResetsWhileAllOthersDie(t *testing.T) {
 	}
 }
 
-// A stranger that fills the memory for streams loses its own, not the larger ones of members.
+// When an attacker exhausts the memory for streams, the attacker's streams are evicted and members
+// can still join.
 func TestStrangersDisplaceNoMember(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		seed := w.start("seed", 0, keyed(testKey))

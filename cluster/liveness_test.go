@@ -11,7 +11,7 @@ import (
 func TestLive(t *testing.T) {
 	for _, tt := range []struct {
 		name         string
-		blocked, ask time.Duration // both from the same instant
+		blocked, ask time.Duration // both measured from the same instant
 		want         string
 	}{
 		{"idle", 0, time.Hour, ""},

@@ -207,8 +207,8 @@ func TestLoss(t *testing.T) {
 	slow.Simulation(t)
 	for _, test := range []struct {
 		loss   float64
-		views  int // changes of single views that are let pass
-		failed int // of them verdicts of SWIM
+		views  int // false accusations allowed, over all views
+		failed int // how many of them may be failures
 	}{{0.05, 0, 0}, {0.10, 3, 0}, {0.20, 40, 0}} {
 		t.Run(fmt.Sprintf("%.0f %%", 100*test.loss), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {

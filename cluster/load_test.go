@@ -22,8 +22,7 @@ func TestLoadsAreBounded(t *testing.T) {
 			t.Errorf("load of %d: got %v, want %v", id, got, want)
 		}
 	}
-	// What was told earlier does not replace what was told later, by whatever way it
-	// comes.
+	// An older load does not replace a newer one, even if it arrives later.
 	l.merge([]core.Beat{{Peer: 2, Count: 900, Age: 2 * time.Second}}, now)
 	if got, _ := l.get(2, now); got != 0.25 {
 		t.Errorf("an older load counts: %v", got)

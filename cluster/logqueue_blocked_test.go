@@ -22,8 +22,8 @@ func (s blockedWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// A reader of the log that stalls stalls nothing else: the peer sees who comes
-// and goes, nobody suspects it, and Close returns.
+// A blocked log does not block the peer. It still tracks members, is not suspected, and closes
+// promptly.
 func TestStalledLogStallsNothing(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		log := blockedWriter{free: make(chan struct{}), calls: new(atomic.Int64)}
@@ -36,7 +36,7 @@ func TestStalledLogStallsNothing(t *testing.T) {
 		w.within(5*time.Second, "all see all", func() bool {
 			return all([]*peer{a, b, c}, func(p *peer) bool { return p.View().Count(cluster.Alive) == 3 })
 		})
-		time.Sleep(3 * time.Second) // the address of one that has just joined may refuse though it lives
+		time.Sleep(3 * time.Second) // a refusal right after a join does not count as a crash
 		c.host.Crash()
 		w.within(time.Second, "the crash is seen", func() bool {
 			return a.View().Count(cluster.Failed) == 1 && b.View().Count(cluster.Failed) == 1

@@ -42,7 +42,7 @@ func TestLogQueueDropsAndCounts(t *testing.T) {
 		for i := range maxLogLines + 500 {
 			log.Info(fmt.Sprintf("line %d", i))
 			if i == 0 {
-				synctest.Wait() // it hangs in the writer's hands
+				synctest.Wait() // the first line is now blocked in the writer
 			}
 		}
 		if got := q.dropped.Load(); got != 499 {
@@ -66,7 +66,7 @@ func TestLogQueueDropsAndCounts(t *testing.T) {
 	})
 }
 
-// Close waits for the lines that were logged, and not for a reader that stalls.
+// Close flushes the queued lines, but gives up on a blocked writer after logDrainTimeout.
 func TestLogQueueCloses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out := &pausableWriter{free: make(chan struct{})}
@@ -96,8 +96,7 @@ func TestLogQueueCloses(t *testing.T) {
 	})
 }
 
-// What a line says is settled when it is logged, and a level that is off costs
-// nothing.
+// A line's arguments are captured when it is logged, and a disabled level allocates nothing.
 func TestLogQueueKeepsWhatWasSaid(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out := &pausableWriter{free: make(chan struct{})}

@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// A peer that was held up tells it: by an event that the View has, in the figures and
-// by a warning.
+// A long stall is counted and published as an event with a new View. A short one is not.
 func TestStallIsTold(t *testing.T) {
 	c := newOfflineClusterOf(t, 3)
 	before := c.View().Index

@@ -16,13 +16,13 @@ func clock(ahead time.Duration) func(*cluster.Config) {
 	return func(c *cluster.Config) { c.Now = func() time.Time { return time.Now().Add(ahead) } }
 }
 
-// Of two peers with one name the one that has run for longer stays in rotation, whatever
-// their clocks say, and whether they meet when the newcomer starts or only later.
+// If two peers share a name, the one that has run longer stays in rotation, regardless of their
+// clocks and of when they meet.
 func TestFirstOfANameStays(t *testing.T) {
 	for _, tt := range []struct {
 		why         string
 		first, next time.Duration // how far each host's clock is ahead
-		alone       bool          // the first is alone before
+		alone       bool          // the first peer starts without other members
 		later       bool          // the newcomer joins when it has run for a while
 	}{
 		{why: "right clocks"},
@@ -74,8 +74,8 @@ func TestFirstOfANameStays(t *testing.T) {
 	}
 }
 
-// After an outage of all, duplicates start in any order, by clocks that differ, and without
-// seeds. They agree on the one that started first.
+// After a total outage, peers that share a name restart with skewed clocks and no seeds. They agree
+// that the first to start stays in rotation.
 func TestDuplicatesAfterAnOutage(t *testing.T) {
 	for _, gap := range []time.Duration{0, 2 * time.Second} {
 		inWorld(t, func(t *testing.T, w *world) {
@@ -137,8 +137,8 @@ func (s *sameAtFirst) Read(b []byte) (int, error) {
 	return memnet.Rand.Read(b)
 }
 
-// Two peers that start in the same millisecond may draw the same instance. They find that out,
-// also if one is the seed of the other, and go on as new ones.
+// Peers that start in the same millisecond may generate the same instance ID. They detect the
+// collision and pick new IDs, even if one is the other's seed.
 func TestTwoDrawTheSameInstance(t *testing.T) {
 	for _, twins := range [][]int{{1, 4}, {0, 3}, {0, 1}, {1, 2, 5}} {
 		t.Run(fmt.Sprint(twins), func(t *testing.T) {

@@ -70,7 +70,7 @@ func TestValidateLabel(t *testing.T) {
 		strings.Repeat("ü", 128): "256 bytes",
 		"a\nb":                   "at byte 1",
 		"ab\xffc":                "at byte 2",
-		"�":                      "", // a replacement character that was really written
+		"�":                      "", // a literal U+FFFD is valid
 		" a":                     "white space",
 		"a ":                     "white space",
 	} {

@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-// News that waits for the same member goes in one datagram, as far as it fits.
+// Gossip queued for the same member is packed into as few datagrams as possible.
 func TestPack(t *testing.T) {
 	sender := core.ID(1)
 	frame := func(name string) []byte {

@@ -7,7 +7,7 @@ import (
 )
 
 func TestEventsBehindABlockedCallbackAreBounded(t *testing.T) {
-	c := newOfflineCluster(t) // nobody takes its events
+	c := newOfflineCluster(t) // nothing consumes its events
 	pb := c.publisher
 	self := c.Self()
 	for len(pb.queue)+len(pb.pending) < maxQueuedEvents+7 {
@@ -36,7 +36,7 @@ func TestDroppedNewsIsCounted(t *testing.T) {
 
 func TestNewsThatOvertakesTheFirstTable(t *testing.T) {
 	c := newOfflineCluster(t)
-	for from, about := range map[int]int{1: 5, 8: 9} { // 8 is of another cluster
+	for from, about := range map[int]int{1: 5, 8: 9} { // 8 belongs to another cluster
 		c.loop.handle(task{input: core.Gossip{From: testRec(from).ID, Records: []core.Record{testRec(about)}}})
 	}
 	c.loop.handle(task{batch: []core.Input{core.Table{From: testRec(1).ID, Records: []core.Record{testRec(1)}}}})

@@ -8,9 +8,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// A reader that follows the events or the Index has the newest View in the end: nothing
-// changes without either. The peer that comes back at a new address is the one
-// that finds out for itself that its own earlier start is gone.
+// Every change to the View raises its Index and emits an event. This includes a peer that restarts
+// at a new address and discovers that its earlier instance is gone.
 func TestNothingChangesSilently(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		var mu sync.Mutex

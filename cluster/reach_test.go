@@ -10,8 +10,7 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// Each way between two members is proven by itself: what is closed is named, and what is
-// open is not.
+// Reach tests each protocol and direction separately, and reports exactly which paths work.
 func TestReach(t *testing.T) {
 	type link = memnet.Link
 	for _, tt := range []struct {

@@ -26,7 +26,7 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// memberlist's wire, as a stranger would write it.
+// memberlist's message types, for building forged messages.
 
 const (
 	wirePing, wireSuspect, wireAlive, wireDead, wirePushPull = 0, 3, 4, 5, 6
@@ -129,7 +129,7 @@ func (l *logBuffer) with(s string) []string {
 	return out
 }
 
-// attacker is a host that is no member.
+// attacker is a host outside the cluster.
 type attacker struct {
 	t      *testing.T
 	host   *memnet.Host
@@ -160,7 +160,7 @@ func (a *attacker) stream(p *peer, b []byte, d time.Duration) {
 	defer cancel()
 	c, err := a.host.Dial(ctx, p.Self().Addr)
 	if err != nil {
-		return // full of others: no harm done
+		return // the listener may be full, which is fine
 	}
 	go func() {
 		defer c.Close()
@@ -259,7 +259,8 @@ func TestGarbage(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		w.requireUnchanged(ps, before, 1, edit)
 		got := log.with("[WARN]")[warned:]
-		// One a minute of one source and of each kind without one, at four peers.
+		// Each of the four peers may warn once a minute per source, or per kind if there is no
+		// source.
 		if len(got) > 4*4 {
 			t.Errorf("%d warnings about one stranger:\n%s", len(got), strings.Join(got, "\n"))
 		}
@@ -284,7 +285,7 @@ func TestForgedAlive(t *testing.T) {
 		var nobody cluster.Instance = 1 << 50
 		for _, n := range []wireNode{
 			{Incarnation: 1, Node: nodeName("evil", nobody), Addr: mine, Port: 7946, Meta: meta(1)}, // no versions
-			{Incarnation: 1, Node: "x"}, // the shortest that poisons
+			{Incarnation: 1, Node: "x"}, // the shortest harmful message
 			{Incarnation: 1, Node: nodeName("evil", nobody), Addr: mine, Port: 7946, Meta: meta(1), Vsn: vsn[:5]},                   // too few
 			{Incarnation: 1, Node: nodeName("evil", nobody), Addr: mine, Port: 7946, Meta: meta(1), Vsn: []uint8{5, 5, 5, 0, 0, 0}}, // shuts out all others
 			{Incarnation: 1, Node: nodeName("evil", nobody), Addr: mine, Port: 7946, Meta: meta(1), Vsn: []uint8{1, 5, 2, 3, 3, 3}},
@@ -300,7 +301,7 @@ func TestForgedAlive(t *testing.T) {
 			{Incarnation: 1, Node: nodeName("evil", nobody), Addr: mine, Port: 7946, Meta: make([]byte, 513), Vsn: vsn},
 			{Incarnation: 1 << 20, Node: nodeName("evil", victim.Instance), Addr: mine, Port: 7946, Meta: meta(1), Vsn: vsn},                 // a second name
 			{Incarnation: 1 << 20, Node: nodeName(victim.Name, victim.Instance), Addr: mine, Port: 7946, Meta: meta(200), Vsn: vsn},          // moved
-			{Incarnation: 1 << 20, Node: strings.ToUpper(nodeName("P01", victim.Instance)), Addr: mine, Port: 7946, Meta: meta(1), Vsn: vsn}, // spelt otherwise
+			{Incarnation: 1 << 20, Node: strings.ToUpper(nodeName("P01", victim.Instance)), Addr: mine, Port: 7946, Meta: meta(1), Vsn: vsn}, // different case
 		} {
 			b := pack(wireAlive, n)
 			for _, b := range [][]byte{b, withCRC(b), compound(b, b), labelled("other", b)} {
@@ -315,7 +316,7 @@ func TestForgedAlive(t *testing.T) {
 				a.stream(p, labelled("peer", push), time.Second)
 			}
 		}
-		// A later start of a peer, told to that very peer: it knows better.
+		// Tell a peer that a later instance runs at its own address.
 		a.send(ps[1], labelled("peer", pack(wireAlive, wireNode{
 			Incarnation: 1, Node: nodeName(victim.Name, later), Addr: victim.Addr.Addr().AsSlice(), Port: victim.Addr.Port(), Meta: meta(1), Vsn: vsn,
 		})))
@@ -326,8 +327,8 @@ func TestForgedAlive(t *testing.T) {
 	})
 }
 
-// memberlist's own verdicts, up to the last incarnation, which it cannot refute: its members
-// forget that one after half a minute. Nobody's view depends on it meanwhile.
+// Forged memberlist verdicts change no view. That holds even at the maximum incarnation, which
+// memberlist cannot refute and forgets only after 30 seconds.
 func TestForgedDead(t *testing.T) {
 	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		ps := w.group(4, edit)
@@ -393,11 +394,11 @@ func TestForgedFrames(t *testing.T) {
 				if len(ps[0].cfg.Keys) > 0 && !own() {
 					t.Error("a record was changed without the key")
 				}
-				// Without a key it is believed for a moment, and then the owner speaks. After
-				// the last number only a new instance can.
+				// Without a key, the forgery is accepted until the owner overrides it. At the
+				// maximum version, the owner has to become a new instance to do so.
 				w.within(5*time.Second, "the owner's record is back", own)
 			}
-			// To one peer only: the others pass it on, so that its owner hears of it.
+			// Send the forgery to only one peer. The owner learns of it by gossip.
 			for _, count := range []uint64{1, 1 << 20, 1 << 40, 1 << 62, 1<<64 - 1} {
 				a.send(ps[0], labelled("peer", frame('F', victim, count, "")))
 				time.Sleep(5 * time.Millisecond)
@@ -411,7 +412,8 @@ func TestForgedFrames(t *testing.T) {
 	})
 }
 
-// A peer that joins at an address where a stranger answers.
+// Joining an address that sends an invalid response returns a descriptive error and adds no
+// members.
 func TestHostileAnswer(t *testing.T) {
 	for _, tt := range []struct {
 		name, want string
@@ -533,8 +535,8 @@ func waitReal(t *testing.T, what string, f func() bool) time.Duration {
 	return time.Since(start)
 }
 
-// A thousand streams that claim much, over the real network. memberlist alone
-// takes 13.6 GB for the first of these.
+// Memory stays bounded when 1,000 real connections announce huge messages. Without the limits,
+// memberlist allocates 13.6 GB in the first case.
 func TestGreedyStreams(t *testing.T) {
 	slow.LargeSimulation(t)
 	million := labelled("peer", pack(wirePushPull, wireHeader{Nodes: 1_000_000, UserStateLen: 20 << 20, Join: true}))
@@ -609,7 +611,7 @@ func TestGreedyStreams(t *testing.T) {
 	}
 }
 
-// A datagram of 60 KB that unpacks to 40 MB.
+// Datagrams of 60 KB that would each decompress to 40 MB do not exhaust memory.
 func TestCompressedDatagrams(t *testing.T) {
 	slow.Simulation(t)
 	cs := onLoopback(t, 1, keyed())

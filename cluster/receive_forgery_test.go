@@ -34,7 +34,7 @@ type sinkNetwork struct {
 	ml             *memberlist.Memberlist
 
 	mu      sync.Mutex
-	longest int // bytes of a datagram
+	longest int // size of the longest datagram sent
 }
 
 func newSinkNetwork(tb testing.TB) *sinkNetwork {
@@ -124,7 +124,8 @@ func checkAfterForgery(t *testing.T, c *Cluster, b []byte) {
 	self := v.Lookup("self")
 	ours := slices.IndexFunc(self, func(m Member) bool { return m.Self })
 	rec, ok := c.loop.core.Lookup(core.ID(selfInstance))
-	// It refutes a verdict at once, unless that takes a partner who dials it, or it has relapsed.
+	// The peer refutes a verdict immediately, unless it is damped or must first be dialled by a
+	// partner.
 	waits := rec.State == core.Suspect && (bytes.Contains(b, []byte{byte(core.Suspect), byte(core.Unreachable)}) || rec.DampingLevel > 0)
 	if ours < 0 || (self[ours].State != Alive && !waits) || self[ours].Addr != netip.MustParseAddrPort("10.0.0.7:7946") ||
 		len(self[ours].Tags)+len(self[ours].Services) != 0 || self[ours].Draining {
@@ -184,7 +185,7 @@ func forgedFrames() [][]byte {
 	}
 }
 
-// FuzzFrame is one message, by datagram or stream.
+// FuzzFrame delivers one arbitrary message.
 func FuzzFrame(f *testing.F) {
 	for _, name := range []string{"record", "empty record", "beats"} {
 		f.Add(golden(f, name))
@@ -197,7 +198,7 @@ func FuzzFrame(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) { s.forge(t, b, false) })
 }
 
-// FuzzState is the other half of a push/pull, frames and all.
+// FuzzState delivers arbitrary input as the remote state of a push/pull.
 func FuzzState(f *testing.F) {
 	c := newOfflineClusterOf(f, 3)
 	c.withLoop(func() { f.Add(c.receiver.localState()) })

@@ -82,7 +82,7 @@ func TestChangeCostsItsOwnSize(t *testing.T) {
 	}
 }
 
-// Two members that cannot talk get the changes of one another from a third.
+// Two members that cannot reach each other get each other's changes through a third.
 func TestChangeIsPassedOn(t *testing.T) {
 	slow.WithoutRace(t)
 	for _, services := range []int{1, 10, 300} {
@@ -100,7 +100,7 @@ func TestChangeIsPassedOn(t *testing.T) {
 	}
 }
 
-// A newcomer has not joined while services are missing, also if they take seconds to arrive.
+// A newcomer reports Joined only when it has all services, even if they take seconds to arrive.
 func TestJoinedMeansAllServices(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {

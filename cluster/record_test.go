@@ -42,8 +42,7 @@ func seen(ps []*peer, name string, tags map[string]string, services []cluster.Se
 	})
 }
 
-// What fits a datagram is broadcast, what does not is fetched; both are seen by
-// all within a second.
+// Small records are broadcast and large ones are fetched. Both reach every member within a second.
 func TestRecordsSpread(t *testing.T) {
 	slow.Simulation(t)
 	for _, tt := range []struct {
@@ -98,8 +97,7 @@ func TestRecordsSpread(t *testing.T) {
 	}
 }
 
-// A peer to which nothing has happened for a while rarely wakes up. It asks for a large
-// record as early as ever.
+// An idle peer ticks less often, but still fetches a large record promptly.
 func TestLargeRecordsAfterQuietTime(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4)
@@ -114,7 +112,7 @@ func TestLargeRecordsAfterQuietTime(t *testing.T) {
 	})
 }
 
-// One change after the other: the last one counts, whatever overtakes what.
+// After a burst of changes, every member ends up with the last one, even if messages are reordered.
 func TestRecordsKeepTheLast(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(10)
@@ -178,7 +176,7 @@ func TestRecordsAreRepairedAfterAPartition(t *testing.T) {
 	}
 }
 
-// Without UDP a record still comes, over streams alone.
+// A large record spreads without being sent in full as datagrams.
 func TestLargeRecordsAreFetchedOverStreams(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3)

@@ -33,8 +33,8 @@ func inDir(fs cluster.FS) func(*cluster.Config) {
 	}
 }
 
-// Hosts may be made from the image of one that runs, and their clocks may be behind the
-// clock of that one.
+// Hosts cloned from a running member's disk join as separate members, even if their clocks are
+// behind.
 func TestCopiesOfADataDir(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		disk := new(memfs.FS)
@@ -62,8 +62,8 @@ func TestCopiesOfADataDir(t *testing.T) {
 	})
 }
 
-// Hosts without seeds lose power, and each comes back at the address of another. Each row has the
-// new address of each host.
+// All hosts crash and restart without seeds, each at another's address, and the cluster re-forms.
+// Each row lists the new addresses.
 func TestAllHostsSwapAddresses(t *testing.T) {
 	for _, addrs := range [][]int{{1, 0}, {1, 2, 0}, {1, 0, 3, 2}, {2, 3, 0, 1}, {1, 2, 3, 4, 0}} {
 		for _, pause := range []time.Duration{0, 5 * time.Second} {
@@ -94,8 +94,8 @@ func TestAllHostsSwapAddresses(t *testing.T) {
 	}
 }
 
-// A host has taken the address of the only member that it remembers. Another cluster has taken its
-// own, even with the name of that member.
+// A host restarts at the address of the only member that it remembers. Its old address now belongs
+// to another cluster, which even uses that member's name. The clusters must not merge.
 func TestAnotherClusterAtTheOwnFormerAddress(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		disk := new(memfs.FS)
@@ -114,8 +114,8 @@ func TestAnotherClusterAtTheOwnFormerAddress(t *testing.T) {
 	})
 }
 
-// A goodbye is on the disk a tenth of a second after it was heard: a peer that is killed
-// then does not look for the one that left.
+// A departure is saved within 100 ms, so a peer that is killed after that does not try to reconnect
+// to the member that left.
 func TestGoodbyeOutlivesAKill(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		disk := new(memfs.FS)
@@ -145,8 +145,7 @@ func (s *slowFS) WriteFile(name string, data []byte) error {
 	return s.FS.WriteFile(name, data)
 }
 
-// One write that hangs, or a process that is stopped in it, does not keep the next ones
-// from the disk.
+// After one very slow write, later changes are still saved.
 func TestWritesGoOnAfterOneThatHung(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		disk := &slowFS{FS: new(memfs.FS)}
@@ -184,8 +183,7 @@ func TestHangingDiskIsReportedAndNotAwaited(t *testing.T) {
 	})
 }
 
-// The file has no tags, so that a change of them is no reason to write it. A member at a
-// new address is one.
+// Tags are not stored, so changing them causes no write. A member's new address does.
 func TestOnlyWhatIsKeptIsWritten(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		const file = "/data/members.json"
@@ -213,8 +211,8 @@ func TestOnlyWhatIsKeptIsWritten(t *testing.T) {
 	})
 }
 
-// A disk that has room again is noticed though no member changes, also by a peer that
-// started when it was full.
+// The warning about a full disk clears once there is space, even if no member changes or the disk
+// was already full at startup.
 func TestMendedDiskIsNoticed(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		disks := []*memfs.FS{new(memfs.FS), new(memfs.FS)}
@@ -240,9 +238,8 @@ func TestMendedDiskIsNoticed(t *testing.T) {
 	})
 }
 
-// A cluster that was quiet for longer than ForgetAfter loses power everywhere,
-// and every host boots with a wrong clock. Nobody has been absent while another
-// watched, so nobody is forgotten, and no seeds are needed.
+// A cluster that was idle for longer than ForgetAfter loses power, and every host boots with a
+// wrong clock. Downtime does not count as absence, so the cluster re-forms without seeds.
 func TestQuietClusterOutlivesAnOutage(t *testing.T) {
 	for _, clock := range []time.Duration{30 * 24 * time.Hour, -30 * 365 * 24 * time.Hour} {
 		inWorld(t, func(t *testing.T, w *world) {
@@ -271,8 +268,8 @@ func TestQuietClusterOutlivesAnOutage(t *testing.T) {
 	}
 }
 
-// A member that is absent is remembered for as long as this peer runs without seeing it,
-// whatever number of starts that takes, and however long it was off in between.
+// An absent member is forgotten after this peer has run for ForgetAfter without seeing it. The time
+// adds up across restarts, and downtime does not count.
 func TestAbsentPeerIsForgottenByRunningTime(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		disk := new(memfs.FS)
@@ -287,7 +284,7 @@ func TestAbsentPeerIsForgottenByRunningTime(t *testing.T) {
 		b.host.PowerOff()
 		b.Close()
 		for range 2 {
-			time.Sleep(2 * time.Minute) // of five
+			time.Sleep(2 * time.Minute) // ForgetAfter is five minutes
 			a.Close()
 			time.Sleep(time.Hour)
 			a = w.start("a", 0, inDir(disk), forget)
@@ -303,8 +300,8 @@ func TestAbsentPeerIsForgottenByRunningTime(t *testing.T) {
 	})
 }
 
-// A peer that is only remembered is forgotten by everybody at once, also by one that
-// was down meanwhile, and a reader that waits for a change hears of it.
+// Forgetting a peer that is known only from an earlier run takes effect on every member, including
+// one that was down at the time. It also wakes callers of Changed.
 func TestUnseenPeerIsForgottenEverywhere(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {

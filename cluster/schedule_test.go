@@ -29,8 +29,8 @@ func (s *tickSchedule) run(from, d, ahead time.Duration, links []core.Link) (tic
 	return ticks, beats, tickGap, beatGap
 }
 
-// While all is well there are two ticks a beat, and beats fall on the same instants
-// whenever a peer started. Anything else brings back the quick ticks.
+// An idle peer ticks twice per heartbeat and aligns its heartbeats with the wall clock. A late echo
+// restores the fast tick rate.
 func TestPace(t *testing.T) {
 	for _, ahead := range []time.Duration{0, 123 * time.Millisecond, time.Hour + 899*time.Millisecond} {
 		p := newTickSchedule(0)

@@ -10,7 +10,8 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// No peer in this file has a data directory: one that is started again knows nobody.
+// crash kills ps. The peers in this file have no data directory, so they remember no members after
+// a restart.
 
 func crash(ps ...*peer) {
 	for _, p := range ps {
@@ -62,7 +63,8 @@ func TestReplacedSeedIsFound(t *testing.T) {
 	}
 }
 
-// Nobody searches for a member that has left, and the first host has no seed of its own.
+// A seed leaves and restarts without seeds of its own. Members do not reconnect to those that left,
+// but find this one by retrying their seeds.
 func TestSeedThatLeftIsFound(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4)
@@ -104,8 +106,8 @@ func TestLostMembersThatFoundEachOtherFirstAreFound(t *testing.T) {
 	})
 }
 
-// The cluster p00 to p04 loses p02, p03 and p04. Another one with the same key and label gets the
-// address of p04.
+// The cluster p00 to p04 loses p02, p03 and p04. Another cluster with the same key and label reuses
+// p04's address. The two must not merge.
 func TestReusedAddressJoinsNoClusters(t *testing.T) {
 	for _, tt := range []struct {
 		why   string
@@ -133,7 +135,7 @@ func TestReusedAddressJoinsNoClusters(t *testing.T) {
 				crash(ps[2:]...)
 				time.Sleep(20 * time.Second)
 				start(tt.young)
-				// While it is alone, an heir with the name p04 is taken for p04.
+				// Until it joins its own cluster, a new host named p04 looks like the lost p04.
 				w.net.Cut([]*memnet.Host{ps[0].host, ps[1].host}, []*memnet.Host{ps[4].host})
 				theirs = append(theirs, w.start(tt.heir, 4, seeds(100)))
 				w.awaitConverged(time.Second, theirs...)

@@ -74,8 +74,7 @@ func (l *logLines) about(word string) []string {
 	return out
 }
 
-// A stale name with hundreds of records is one short line, not one each
-// attempt and not one each record.
+// A seed name with hundreds of dead DNS records logs one short line, not one per attempt or record.
 func TestSeedNameWithManyDeadRecords(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		dns := &fakeResolver{}
@@ -101,7 +100,7 @@ func TestSeedNameWithManyDeadRecords(t *testing.T) {
 	})
 }
 
-// Hundreds of seeds that are down are one line, which names some of them.
+// Hundreds of unreachable seeds are logged in one line that names a few of them.
 func TestManyDeadSeedsAreOneLine(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		log := &logLines{}
@@ -119,8 +118,7 @@ func TestManyDeadSeedsAreOneLine(t *testing.T) {
 	})
 }
 
-// All hosts may have the same list of seeds: the own address is worth a warning only when
-// there is no other one.
+// Hosts may share a seed list, so a peer warns about its own address only if that is the only seed.
 func TestOwnAddressAmongTheSeeds(t *testing.T) {
 	for _, tt := range []struct{ seeds, want string }{{"0 1", ""}, {"0 2", ip(2)}, {"0", ip(0)}} {
 		inWorld(t, func(t *testing.T, w *world) {
@@ -163,7 +161,7 @@ func TestMembersShareTheTriesOfASeed(t *testing.T) {
 	})
 }
 
-// A seed that is a suspect member is left to its partners.
+// The seed loop does not dial a suspect member, because its partners already do.
 func TestSuspectSeedIsNotTried(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		dns := &fakeResolver{}
@@ -184,7 +182,7 @@ func TestSuspectSeedIsNotTried(t *testing.T) {
 	})
 }
 
-// The name of a seed is the resolver's of Config, and asked anew each time.
+// A seed's name is looked up with Config.Resolver on every attempt.
 func TestSeedIsLookedUpByTheResolverOfConfig(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		dns := &fakeResolver{}
@@ -220,8 +218,8 @@ func TestSeedThatIsThePeerItself(t *testing.T) {
 	})
 }
 
-// All hosts may have the same single seed. The seed itself is told so only until another peer has
-// joined it. Each row has the addresses to which the name resolves on the seed's own host.
+// Hosts may share a single seed. That host reports that its seed is itself only until another peer
+// joins. Each row lists the addresses that the name resolves to on the seed's own host.
 func TestOnlySeedIsThePeerItself(t *testing.T) {
 	for _, tt := range []struct {
 		addrs  string

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// What is sent while the address of this host changes may be lost, and does no harm.
+// Sending while the host's address changes is safe, although messages may be lost.
 func TestSendWhileMoving(t *testing.T) {
 	a, err := Start(Config{Name: "a", Insecure: true, Bind: "127.0.0.1:0"})
 	if err != nil {

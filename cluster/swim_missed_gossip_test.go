@@ -9,15 +9,14 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// TestPassedBy lets gossip pass some by: while a newcomer is announced not one
-// packet reaches them, for less time than makes UDP count as blocked. They must
-// find out for themselves, long before memberlist's own exchange is due.
+// Some members miss the gossip about a newcomer during a UDP outage that is too short to trigger
+// the TCP fallback. They must catch up long before memberlist's periodic push/pull.
 func TestPassedBy(t *testing.T) {
 	slow.Simulation(t)
 	const n, deaf = 40, 16
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(n)
-		time.Sleep(2 * time.Minute) // what a start has to repeat is over
+		time.Sleep(2 * time.Minute) // let the startup gossip finish
 		for _, p := range ps[:deaf] {
 			for _, o := range ps {
 				if o != p {

@@ -18,7 +18,8 @@ func pingsAll(p *peer) bool {
 	return !slices.ContainsFunc(p.View().Members, func(m cluster.Member) bool { return !m.Self && m.RTT() == 0 })
 }
 
-// Below ten members memberlist gossips a join twice, which misses some.
+// In a cluster of fewer than ten, memberlist gossips a join only twice and may miss some members.
+// They must all end up pinging one another anyway.
 func TestMembersThatStartTogetherPingOneAnother(t *testing.T) {
 	for range 3 {
 		inWorld(t, func(t *testing.T, w *world) {
@@ -48,7 +49,7 @@ func TestDeadMemberStrainsNobody(t *testing.T) {
 	})
 }
 
-// Leave waits for no gossip, and still no memberlist goes on to ping the member.
+// Leave returns without waiting for gossip, yet the other members stop pinging the one that left.
 func TestLeaveIsQuick(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(12, func(c *cluster.Config) { c.Keys = [][]byte{testKey} })
@@ -83,7 +84,7 @@ func TestLeaveIsQuick(t *testing.T) {
 	})
 }
 
-// narrowNetwork fails the test if a datagram is longer than those with which Reach tests a path.
+// narrowNetwork fails the test if a datagram is larger than the probes that Reach sends.
 type narrowNetwork struct {
 	cluster.Network
 	t *testing.T
@@ -106,7 +107,8 @@ func (c narrowConn) WriteTo(b []byte, to net.Addr) (int, error) {
 	return c.PacketConn.WriteTo(b, to)
 }
 
-// Names of all lengths let memberlist fill its datagrams to the last byte.
+// Gossip never exceeds the datagram size that Reach tests. Names of many lengths make memberlist
+// fill its datagrams completely.
 func TestGossipFitsTheLongestDatagram(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for i := range 24 {
@@ -119,8 +121,8 @@ func TestGossipFitsTheLongestDatagram(t *testing.T) {
 	})
 }
 
-// After a partition SWIM suspects every member, and its gossip is too slow for the refutations.
-// That must cost neither many exchanges of tables nor a healthy member its place in rotation.
+// After a partition, SWIM suspects every member and spreads the refutations slowly. Healing must
+// still take few table exchanges and keep healthy members in rotation.
 func TestHealingIsCheap(t *testing.T) {
 	slow.LargeSimulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
@@ -164,7 +166,7 @@ func TestHealingIsCheap(t *testing.T) {
 	})
 }
 
-// Above 64 members not all are told at once who has the key.
+// The switch to encryption also completes above 64 members, where progress is announced in batches.
 func TestSealingOfALargeCluster(t *testing.T) {
 	slow.LargeSimulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
@@ -172,7 +174,7 @@ func TestSealingOfALargeCluster(t *testing.T) {
 		for _, p := range ps {
 			go p.InstallKey(t.Context(), newKey)
 		}
-		time.Sleep(12 * time.Second) // two stages of 3 s, and two ticks to tell all of each
+		time.Sleep(12 * time.Second) // two stages, each 3 s plus two ticks to announce it
 		for _, p := range ps {
 			if s := p.Stats(); !s.Encrypted || slices.ContainsFunc(s.Warnings, func(w cluster.Warning) bool { return w.Code == "gossip_sealing" }) {
 				t.Fatalf("%s has not finished: %+v", p.cfg.Name, s.Warnings)

@@ -36,7 +36,7 @@ func TestRefuse(t *testing.T) {
 		{"10.0.0.2:7946", lan, ""},
 		{"[2001:db8::2]:7946", lan, ""},
 		{"169.254.3.4:7946", lan, ""},
-		{"10.0.0.2:7946", lo, ""}, // from here it may be reached
+		{"10.0.0.2:7946", lo, ""}, // a peer on loopback may still reach it
 		{"127.0.0.2:7946", lo, ""},
 		{"127.0.0.2:7946", lo6, ""},
 		{"[::1]:7947", lo, ""},

@@ -16,7 +16,7 @@ type fakeHost struct {
 	routes []netip.Addr // sources of the default routes
 	broken error        // returned by Addrs and Interfaces
 
-	listed, routed int // how often it was asked
+	listed, routed int // call counts
 }
 
 // newFakeHost reads "eth0 10.0.0.5/24, lo 127.0.0.1" and the sources of the default routes.
@@ -109,7 +109,7 @@ func TestChooseLeadsToThePeers(t *testing.T) {
 	}
 }
 
-// Only what the network may still bring is waited for.
+// IsMissing is true only for errors that may go away once the network is up.
 func TestMissing(t *testing.T) {
 	for in, want := range map[string]bool{
 		`{{ GetInterfaceIP "nosuch0" }}`:                         true,
@@ -204,7 +204,7 @@ func TestChooseStartsWhateverTheHostAnswers(t *testing.T) {
 	}
 }
 
-// A port that is bound to a link-local address has no address for others.
+// Binding to a link-local address requires an explicit advertised address.
 func TestChooseRefusesALinkLocalBind(t *testing.T) {
 	c := Chooser{Bind: netip.MustParseAddr("fe80::1%eth0")}
 	_, err := c.Choose(t.Context(), Peers{})
@@ -310,7 +310,7 @@ func TestThisHost(t *testing.T) {
 		}
 	}
 	for _, bind := range []string{"0.0.0.0", "::"} {
-		// With or without a network, it starts, at an address of this host.
+		// Choose returns a local address whether or not the host has a network.
 		c := Chooser{Bind: netip.MustParseAddr(bind)}
 		got, err := c.Choose(t.Context(), Peers{})
 		if err != nil {
@@ -328,7 +328,7 @@ func TestThisHost(t *testing.T) {
 	}
 }
 
-// BenchmarkChoose is what a choice costs while nothing changes.
+// BenchmarkChoose measures Choose on a host whose network does not change.
 func BenchmarkChoose(b *testing.B) {
 	c := Chooser{Bind: netip.IPv4Unspecified()}
 	peers := Peers{Seeds: addrs("192.0.2.1 192.0.2.2 192.0.2.3")}
@@ -340,7 +340,7 @@ func BenchmarkChoose(b *testing.B) {
 	}
 }
 
-// The way to other peers may be another than that to the Internet.
+// SourceAddr uses the route to the given address, which may differ from the default route.
 func TestRouteToPeers(t *testing.T) {
 	addrs, err := (localHost{}).Addrs()
 	if err != nil {

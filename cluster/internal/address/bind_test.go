@@ -66,7 +66,7 @@ func FuzzParseBind(f *testing.F) {
 	}
 	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, s string) {
-		if strings.Contains(s, "{{") { // a template language is its library's to fuzz
+		if strings.Contains(s, "{{") { // fuzzing templates is left to their library
 			host, port, ok := splitHostPort(s)
 			wrongPort := ok && !strings.HasSuffix(s, ":"+port)
 			if wrongPort || strings.Contains(port, "}}") || len(host) > len(s) {

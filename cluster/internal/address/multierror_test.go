@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// deadAddresses are the errors of n addresses of which none answers.
+// deadAddresses returns the errors for n unreachable addresses.
 func deadAddresses(n int) []error {
 	errs := make([]error, 0, n)
 	for i := range n {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A choice follows the host, and is not given up for a passing trouble.
+// The advertised address follows changes in the host's network, but survives a temporary outage.
 func TestChooseAgain(t *testing.T) {
 	seed := Peers{Seeds: addrs("10.0.0.1")}
 	member := Peers{Members: addrs("10.0.0.1")}
@@ -47,7 +47,8 @@ func TestChooseAgain(t *testing.T) {
 	}
 }
 
-// What cannot change is not looked at, and what has not changed is not listed.
+// Repeated calls to Choose look up no routes for a fixed address, and do not list unchanged
+// interfaces again.
 func TestAgainIsCheap(t *testing.T) {
 	var many Peers
 	for i := range 1000 {
@@ -80,8 +81,8 @@ func TestAgainIsCheap(t *testing.T) {
 	}
 }
 
-// A name is looked up once a minute, its order does not matter, and one that is
-// not answered changes nothing.
+// An advertised hostname is resolved once a minute. Reordered records and failed lookups do not
+// change the address.
 func TestAgainLooksANameUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dns := &fakeDNS{hosts: map[string]string{"me": "198.51.100.7 198.51.100.8"}}
@@ -118,7 +119,7 @@ func TestAgainLooksANameUp(t *testing.T) {
 		dns.err = nil
 		again("198.51.100.8", false, 1)
 
-		// New interfaces are a reason to look at once.
+		// A change in the interfaces triggers an immediate lookup.
 		dns.asked = nil
 		dns.hosts["me"] = "198.51.100.10"
 		c.Host.(*fakeHost).set("eth0 10.0.0.6", "10.0.0.6")

@@ -69,7 +69,7 @@ func TestDirRemembers(t *testing.T) {
 	}
 	mustHold(t, dir, want)
 
-	// Any order and finer times come back as the same value.
+	// The order of the peers and fractions of a second do not affect what is loaded.
 	shuffled := sample()
 	p := shuffled.Peers
 	p[0], p[1], p[2], p[3] = p[2], p[3], p[1], p[0]
@@ -83,7 +83,7 @@ func TestDirRemembers(t *testing.T) {
 }
 
 func TestDirWithoutDirKeepsNothing(t *testing.T) {
-	s, r, warning := mustOpen(t, faultyFS{}, "") // a nil FS inside: it would panic if it were asked
+	s, r, warning := mustOpen(t, faultyFS{}, "") // the embedded FS is nil, so any use would panic
 	if err := s.Save(sample()); err != nil || warning != "" || len(r.Peers) != 0 {
 		t.Errorf("%v, %q, %+v", err, warning, r)
 	}
@@ -111,7 +111,7 @@ func TestDirFileIsForPeopleToo(t *testing.T) {
 	if !strings.Contains(string(data), "\n"+line+"\n") {
 		t.Errorf("no line for peer a in\n%s", data)
 	}
-	// Another layout is the same content.
+	// Whitespace does not affect decoding.
 	flat := bytes.ReplaceAll(bytes.ReplaceAll(data, []byte("\n"), nil), []byte("  "), nil)
 	if got, _, err := decode(flat); err != nil || !reflect.DeepEqual(got, sample()) {
 		t.Errorf("laid out otherwise: %+v, %v", got, err)
@@ -124,7 +124,7 @@ func TestDirSeesEveryCutAndFlippedBit(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := sample()
-	for n := range len(data) - 2 { // without the last newline it is whole still
+	for n := range len(data) - 2 { // the final newline is optional
 		if _, _, err := decode(data[:n]); err == nil {
 			t.Errorf("cut after %d of %d bytes: not seen", n, len(data))
 		}
@@ -323,7 +323,7 @@ func TestDirDirThatCannotBeMade(t *testing.T) {
 	if err := s.Save(sample()); !errors.Is(err, syscall.EROFS) {
 		t.Errorf("save: %v, want EROFS", err)
 	}
-	f.mkdir = nil // mounted at last
+	f.mkdir = nil // the disk becomes writable
 	if err := s.Save(sample()); err != nil {
 		t.Fatal(err)
 	}
@@ -413,7 +413,7 @@ func FuzzDecode(f *testing.F) {
 			}
 		}
 		check(data)
-		// With the right checksum, so that the payload's own decoder is met.
+		// Add a valid checksum, so that the input reaches the payload decoder.
 		if sum, err := checksum(formatVersion, data); err == nil {
 			check(fmt.Appendf(nil, `{"version":%d,"checksum":%q,"payload":%s}`, formatVersion, sum, data))
 		}

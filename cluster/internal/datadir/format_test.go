@@ -17,8 +17,8 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// The file as it lies on the disk. A difference is a change of the format:
-// other versions must still read it, and the package comment must tell of it.
+// The encoding must match the golden file. If the format changes, other versions must still be able
+// to read it, and the package comment must describe the change.
 func TestFormatIsTheGoldenFile(t *testing.T) {
 	golden := filepath.Join("testdata", "members-v3.json")
 	got, err := encode(sample())
@@ -42,8 +42,7 @@ func TestFormatIsTheGoldenFile(t *testing.T) {
 	}
 }
 
-// A file of version 1, as a peer of that version wrote it: years of the wall
-// clock age nobody.
+// A version 1 file is still readable, and its old timestamps do not count as absence.
 func TestFormatReadsVersion1(t *testing.T) {
 	data, err := os.ReadFile(filepath.Join("testdata", "members-v1.json"))
 	if err != nil {
@@ -72,8 +71,8 @@ func TestFormatReadsVersion2(t *testing.T) {
 	}
 }
 
-// A newer version has fields that this one does not know, in the payload and in
-// a peer, and one peer that makes no sense here. The rest is read.
+// In a file from a newer version, unknown fields and an unparsable peer are skipped. The rest is
+// loaded.
 func TestFormatReadsANewerVersion(t *testing.T) {
 	const payload = `{"self":"0123456789abcdef","prev":{"of":"another shape"},"addr":[],"epoch":9,"peers":[
 		{"name":"a","instance":"0123456789abcde0","addr":"10.0.0.1:7946","state":"resting","absent":60,"zone":"x"},
@@ -111,7 +110,7 @@ func TestBound(t *testing.T) {
 		return out
 	}
 
-	add(1500, func(i int) time.Duration { return time.Duration(1500-i) * time.Minute }) // the first ones longest
+	add(1500, func(i int) time.Duration { return time.Duration(1500-i) * time.Minute }) // longest absence first
 	add(3000, func(int) time.Duration { return 0 })
 	before := slices.Clone(peers)
 	got := names(LimitPeers(peers))
@@ -136,7 +135,7 @@ func TestBound(t *testing.T) {
 	}
 }
 
-// The longest names and addresses, as many as there may be, are read again.
+// A file with the maximum number of peers and the longest possible fields can be read back.
 func TestFormatFitsItsBounds(t *testing.T) {
 	slow.WithoutRace(t)
 	var c Contents

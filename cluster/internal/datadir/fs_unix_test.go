@@ -39,7 +39,7 @@ func TestOSFSRootKeepsTheOwner(t *testing.T) {
 	}
 }
 
-// Nobody writes into this pipe: to open it would take for ever.
+// ReadFile rejects a named pipe, because opening one without a writer would block forever.
 func TestOSFSReadsNoPipe(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "f")
 	if err := syscall.Mkfifo(name, 0o600); err != nil {

@@ -103,7 +103,7 @@ func TestReadFileRefuses(t *testing.T) {
 		if !strings.Contains(err.Error(), path) {
 			t.Errorf("%s: %v, want the path in it", tt.name, err)
 		}
-		for n := 6; n < len(secret); n++ { // no piece of it
+		for n := 6; n < len(secret); n++ { // no fragment of the key may leak
 			if strings.Contains(err.Error(), secret[n-6:n]) {
 				t.Fatalf("%s: the error shows a piece of the key: %v", tt.name, err)
 			}

@@ -25,7 +25,7 @@ type fakeCluster struct {
 	rings map[string]*Keyring
 	away  map[string]bool
 	sent  int    // frames over streams
-	dead  string // the names of those to which no stream can be opened, although they seem alive
+	dead  string // names of members that appear alive but accept no streams
 }
 
 // fakeMembers implements Members for one peer of a fakeCluster.
@@ -76,7 +76,7 @@ func (p *fakeCluster) leave(name string) {
 	r.Close()
 }
 
-// deliver passes frame to one peer. It returns nil if that peer is absent.
+// deliver passes frame to one peer. It returns an error if that peer is absent.
 func (p *fakeCluster) deliver(name string, frame []byte) error {
 	p.mu.Lock()
 	r := p.rings[name]
@@ -238,7 +238,7 @@ func TestCommands(t *testing.T) {
 	})
 }
 
-// The log names the key that is removed, wherever it stands.
+// The log names the key that expired, even if it is not the last in the keyring.
 func TestExpiryNamesTheKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
@@ -265,17 +265,18 @@ func TestExpiryNamesTheKey(t *testing.T) {
 
 func errOnly(_ Report, err error) error { return err }
 
-// A member that is live and does not answer, or refuses.
+// The report names members that do not respond or that refuse the command. A refusal rolls back the
+// rotation.
 func TestCommandsSayWhoDidNot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "ab", 1)
-		p.start(t, "c", 9) // it understands nobody
+		p.start(t, "c", 9) // shares no key with the others
 		r, err := p.rings["a"].Rotate(t.Context(), key(t, 2).raw)
 		if err != nil || !strings.HasPrefix(formatOutcomes(r), "a b c!no answer") {
 			t.Errorf("%v, %s", err, formatOutcomes(r))
 		}
 		p.want(t, "a=2,1* b=2,1* c=9")
-		if p.sent < 2*5 { // it was asked again and again
+		if p.sent < 2*5 { // the command was retried
 			t.Errorf("%d frames were sent", p.sent)
 		}
 		full := p.rings["b"]
@@ -296,7 +297,7 @@ func TestCommandsSayWhoDidNot(t *testing.T) {
 	})
 }
 
-// A rotation that is interrupted before any member encrypts with the new key is taken back.
+// A rotation that is interrupted before any member encrypts with the new key is rolled back.
 func TestRotateIsInterrupted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "abc", 1)
@@ -313,7 +314,7 @@ func TestRotateIsInterrupted(t *testing.T) {
 	})
 }
 
-// It is also taken back if a member has refused it before the interruption.
+// A rotation that one member refuses is rolled back even if it is then interrupted.
 func TestRefusedRotateIsInterrupted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "abc", 1)
@@ -330,11 +331,12 @@ func TestRefusedRotateIsInterrupted(t *testing.T) {
 	})
 }
 
-// Only a new primary key is handed to a member that has missed the command.
+// Only a new primary key is handed off automatically, so a missed Remove tells the operator to
+// repeat it.
 func TestMissedRemoveMustBeRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "a", 1, 2)
-		p.start(t, "b", 9) // it understands nobody
+		p.start(t, "b", 9) // shares no key with the others
 		r, err := p.rings["a"].Remove(t.Context(), key(t, 2).fingerprint)
 		want := "a b!no answer: repeat the command when it is back"
 		if got := formatOutcomes(r); err != nil || got != want {
@@ -343,7 +345,7 @@ func TestMissedRemoveMustBeRepeated(t *testing.T) {
 	})
 }
 
-// More dead members than are asked at once keep no other from being asked.
+// A command reaches the live members even if the dead ones outnumber its concurrency limit.
 func TestCommandsPassTheDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const dead = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -356,7 +358,8 @@ func TestCommandsPassTheDead(t *testing.T) {
 	})
 }
 
-// A host that was not there when a clock ahead of all others changed the keys.
+// A member whose clock is ahead rotates the key. Members that start later can still change keys,
+// although Install first tells them to try again.
 func TestCommandsAfterAClockAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "ab", 1)
@@ -405,7 +408,7 @@ func TestRemoveElsewhere(t *testing.T) {
 	})
 }
 
-// A member that was absent is handed the key by the one that hears from it.
+// A member that missed a rotation gets the new key from a member that sees it use the old one.
 func TestHandoff(t *testing.T) {
 	for how, stale := range map[string]func(r *Keyring){
 		"a datagram": func(r *Keyring) { r.HandleOldKey(key(t, 1).fingerprint, member("c").Addr, 0) },
@@ -433,7 +436,7 @@ func TestHandoff(t *testing.T) {
 					t.Errorf("its old key stays for %v, want as long as the others'", left)
 				}
 				time.Sleep(handoffInterval)
-				// By then it has it; whoever is asked with an unknown key sends nothing.
+				// An unknown key, the current key and an unknown member trigger no handoff.
 				before = p.sent
 				p.rings["b"].HandleOldKey("0123456789abcdef", member("c").Addr, 0)
 				p.rings["b"].HandleOldKey(key(t, 2).fingerprint, member("a").Addr, 0)
@@ -447,8 +450,7 @@ func TestHandoff(t *testing.T) {
 	}
 }
 
-// A cluster in plain text becomes an encrypted one, and not before all have
-// the key.
+// An unencrypted cluster switches to encryption only when every member has the key.
 func TestSwitch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "abc")
@@ -507,7 +509,7 @@ func TestSwitch(t *testing.T) {
 	})
 }
 
-// An old command, recorded and sent again, and one signed with an old key.
+// Replayed commands, and commands signed with an old or unknown key, do not change the keys.
 func TestCommandsAreNotReplayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "ab", 1)
@@ -568,7 +570,7 @@ func TestCommandsAreNotReplayed(t *testing.T) {
 	})
 }
 
-// An answer counts when it comes from a member that was asked.
+// A response is accepted only from a member that was sent the command.
 func TestAnswersOfOthersDoNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newFakeCluster(t, "ab", 1).rings["a"]
@@ -585,7 +587,7 @@ func TestAnswersOfOthersDoNotCount(t *testing.T) {
 	})
 }
 
-// What comes after Close is dropped, and Close waits for what came before.
+// Close waits for commands that were already received. Later ones are dropped.
 func TestClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "ab", 1)
@@ -611,7 +613,7 @@ func TestClose(t *testing.T) {
 	})
 }
 
-// A packet costs the memory of its message and no more.
+// BenchmarkPacket measures sealing and opening a packet, which should allocate only the message.
 func BenchmarkPacket(b *testing.B) {
 	r, err := New(Config{Label: "peer", Keys: [][]byte{bytes.Repeat([]byte{1}, 32)}})
 	if err != nil {

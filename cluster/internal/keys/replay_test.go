@@ -70,8 +70,8 @@ func TestFresh(t *testing.T) {
 	})
 }
 
-// A machine that is restored from a snapshot continues at a time when it has sent already. Its
-// clock is set soon after.
+// A machine restored from a snapshot would reuse nonces. When its wall clock is corrected, the jump
+// makes it choose a new sender ID.
 func TestSnapshotGetsNewName(t *testing.T) {
 	n := newNonceSource()
 	before := n.nextAt(time.Hour, time.Hour+replayWindow)
@@ -84,7 +84,8 @@ func TestSnapshotGetsNewName(t *testing.T) {
 	}
 }
 
-// Two copies of a running machine go on with one name, at the same times.
+// Two clones of a running machine share a sender ID and a clock, but almost never produce the same
+// nonce.
 func TestCopiesUseOtherNonces(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
@@ -98,7 +99,7 @@ func TestCopiesUseOtherNonces(t *testing.T) {
 			seen[a.nextAt(i*tt.every, i*tt.every)] = true
 			seen[b.nextAt(i*tt.every, i*tt.every)] = true
 		}
-		if repeated := 2*messages - len(seen); repeated > 1 { // one is possible
+		if repeated := 2*messages - len(seen); repeated > 1 { // allow one chance collision
 			t.Errorf("%s: %d of %d nonces repeated", tt.name, repeated, messages)
 		}
 	}

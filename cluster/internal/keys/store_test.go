@@ -57,7 +57,8 @@ func (d *fakeDisk) WriteFile(_ string, data []byte) error {
 	return nil
 }
 
-// The disk fills up in the middle of a rotation, or the key comes by a handoff.
+// A write that fails on a full disk is retried until it succeeds, unless the operator replaces the
+// key file first.
 func TestFullDiskIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &fakeDisk{}
@@ -115,7 +116,7 @@ func onDisk(t *testing.T, disk *fakeDisk, members Members) *Keyring {
 	return r
 }
 
-// A file that could not be read for a while was not replaced.
+// A temporary read error is not mistaken for a replaced file, so the write is retried.
 func TestUnreadableFileIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &fakeDisk{}
@@ -132,7 +133,7 @@ func TestUnreadableFileIsTriedAgain(t *testing.T) {
 	})
 }
 
-// The end of an old key does not bring back the keys that an operator has replaced.
+// When an old key expires, a key file that the operator has replaced is not overwritten.
 func TestExpiryKeepsAReplacedFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &fakeDisk{}
@@ -161,7 +162,7 @@ func (l losesAnswers) SendStream(ctx context.Context, to Member, frame []byte, k
 	return l.fakeMembers.SendStream(ctx, to, frame, key)
 }
 
-// The answer to a repeated command tells of the key file, as the first one did.
+// If the first response is lost, the response to the retry still reports the key file error.
 func TestRepeatedAnswerHasTheNote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "b", 1)

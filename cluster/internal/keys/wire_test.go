@@ -22,7 +22,7 @@ func isPrintable(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) })
 }
 
-// The bytes are what peers of the last version send and take.
+// The encoding of the frames must stay compatible with earlier releases.
 func TestFramesStay(t *testing.T) {
 	for _, tt := range []struct {
 		got  []byte
@@ -41,7 +41,7 @@ func TestFramesStay(t *testing.T) {
 			"6b" + "0000000000000001" + "0000000000400000" + "02" + "00" + "0000000000000005" + "6e6f",
 		},
 		{progress{p1, stageSendEncrypted, "0123456789abcdef"}.encode(), "53" + "0000000000400000" + "02" + "30313233343536373839616263646566"},
-		// Taken from the version in which this was written.
+		// The signature must not change either.
 		{sign(bytes.Repeat([]byte{1}, 32), "peer", []byte("frame")), "39fe8e910f4b1f9a1debdcc01fcce2ed"},
 	} {
 		if got := hex.EncodeToString(tt.got); got != tt.want {

@@ -31,7 +31,7 @@ func (l *lockedBuffer) String() string {
 	return l.b.String()
 }
 
-// A real memberlist on loopback, and one that may not join it.
+// Repeated attempts to join a real memberlist with the wrong key or label produce one log line.
 func TestRealStrangersAreOneLine(t *testing.T) {
 	key := bytes.Repeat([]byte{1}, 32)
 	other := bytes.Repeat([]byte{2}, 32)

@@ -24,7 +24,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// newTestLog returns memberlist's end of a logger and what comes out of it.
+// newTestLog returns the Printf function that memberlist would call, and the buffer that receives
+// the output.
 func newTestLog(level hclog.Level, now func() time.Time) (func(format string, args ...any), *bytes.Buffer) {
 	var out bytes.Buffer
 	l := newMemberlistLogger(hclog.New(&hclog.LoggerOptions{Output: &out, Level: level, DisableTime: true}), now)
@@ -83,7 +84,7 @@ func TestMemberlistLines(t *testing.T) {
 		{"", "[INFO]  memberlist said nothing"},
 		{"[ERR] memberlist:  ", "[WARN]  memberlist said nothing"},
 
-		// A stranger's text forges neither a line nor a source.
+		// Untrusted text cannot forge a log line or a source address.
 		{"[INFO] memberlist: hello\n[ERROR] all is lost\x1b[2J\xff", "[INFO]  hello?[ERROR] all is lost?[2J?"},
 		{
 			"[WARN] memberlist: ignoring alive message for 'x from=9.9.9.9:9' (10.0.0.1:7946) because Vsn is not present",
@@ -103,7 +104,7 @@ func TestMemberlistLines(t *testing.T) {
 	}
 }
 
-// Whoever moves to another memberlist learns here which lines are new.
+// Every log message in memberlist's source has a rule, so an upgrade that adds messages fails here.
 func TestEveryLineOfMemberlistHasARule(t *testing.T) {
 	if _, err := exec.LookPath("go"); err != nil {
 		testenv.Unavailable(t, "go", err.Error())
@@ -118,7 +119,7 @@ func TestEveryLineOfMemberlistHasARule(t *testing.T) {
 		t.Fatalf("no source of memberlist in %s: %v", dir, err)
 	}
 
-	// Those that have no rule of their own, and why they need none.
+	// Messages that need no rule, each with the reason.
 	unruled := map[string]string{
 		"%v":                           "a stranger's label error, by its source, or a join's",
 		"Blocked alive":                "debug",
@@ -223,7 +224,7 @@ func TestStrangersAreLimited(t *testing.T) {
 			{time.Minute, "10.0.0.1:3", 1, line("10.0.0.1:3", " suppressed=4")},
 			{time.Hour, "10.0.0.1:3", 1, line("10.0.0.1:3", "")},
 			{0, "10.0.0.2:1", 1, line("10.0.0.2:1", " suppressed=1")},
-			// Whoever has one IPv6 address has the rest of its network.
+			// Addresses in the same IPv6 /64 count as one source.
 			{0, "[2001:db8::1]:1", 3, line("[2001:db8::1]:1", "")},
 			{0, "[2001:db8::2]:1", 3, ""},
 			{0, "[2001:db8:0:1::1]:1", 3, line("[2001:db8:0:1::1]:1", "")},
@@ -282,7 +283,7 @@ func TestCrowdOfStrangersIsBounded(t *testing.T) {
 		if !strings.Contains(out.String(), "many sources") || !strings.Contains(out.String(), want) {
 			t.Errorf("no line with %q for the crowd", want)
 		}
-		// A new one with a real trouble is named again when the crowd is gone.
+		// After the flood, a new source is logged by its address again.
 		time.Sleep(time.Hour)
 		out.Reset()
 		fmt.Fprintf(w, "[ERR] memberlist: Decrypt packet failed: x from=192.168.0.1:7946\n")
@@ -304,8 +305,8 @@ func TestSuppressedLinesAreNotForgotten(t *testing.T) {
 		for range 7 {
 			knock(0, 3)
 		}
-		// The next minute's sources take their places; the one too many tells
-		// of those that were dropped.
+		// New sources evict the old ones. The overflow line reports the evicted sources' suppressed
+		// count.
 		time.Sleep(time.Minute)
 		for i := range maxLogSources + 1 {
 			knock(1, i)
@@ -326,7 +327,7 @@ func TestOwnTroubleIsLimited(t *testing.T) {
 		if n := strings.Count(out.String(), "\n"); n != 1 {
 			t.Errorf("%d lines in 20 s, want 1:\n%s", n, out)
 		}
-		// Other trouble is not hidden by it.
+		// Other messages are still logged.
 		printf("[WARN] memberlist: Was able to connect to a#1 over TCP but UDP probes failed, network may be misconfigured")
 		printf("[ERR] memberlist: new trouble: x")
 		printf("[ERR] memberlist: new trouble: y")

@@ -214,7 +214,7 @@ func BenchmarkCheckPacket(b *testing.B) {
 	}
 }
 
-// remoteConn is a stream of a remote address.
+// remoteConn is a connection with a fake remote address.
 type remoteConn struct {
 	net.Conn
 	addr string
@@ -294,14 +294,14 @@ func TestGuardBoundsMemory(t *testing.T) {
 			t.Error("the greedy pushed a modest stream out")
 		}
 		a, _ := net.Pipe()
-		own := g.addDialled(a, nil) // nobody has a better claim, but none is beyond the limit
+		own := g.addDialled(a, nil) // dialled streams have priority, but the limit still applies
 		if err := own.reserve(maxReservedBytes + 1); !errors.Is(err, errEvicted) {
 			t.Errorf("got %v", err)
 		}
 	})
 }
 
-// What is read late is cut off.
+// A request that stalls and then ends halfway fails with io.ErrUnexpectedEOF.
 func TestReadAllTakesItsTime(t *testing.T) {
 	a, b := net.Pipe()
 	defer b.Close()

@@ -18,8 +18,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// aesKey is a key of AES-GCM whose nonce is always the same, which only a test
-// may do.
+// aesKey is an AES-GCM key with a fixed nonce, which is safe only in tests.
 type aesKey struct {
 	aead cipher.AEAD
 	name string
@@ -48,10 +47,10 @@ func (k *aesKey) Overhead() int       { return 29 }
 func (k *aesKey) Fingerprint() string { return k.name }
 func (k *aesKey) IsOld() bool         { return k.old }
 
-// aesKeys is a Sealer of such keys, the first of which encrypts.
+// aesKeys is a Sealer that encrypts with its first key.
 type aesKeys struct {
 	keys  []*aesKey
-	plain bool // plain text is taken in, and sent
+	plain bool // accept and send plaintext
 }
 
 func (s aesKeys) PrimaryFingerprint() string { return s.keys[0].name }
@@ -112,7 +111,7 @@ func TestOpenTakesBothHalvesOrNone(t *testing.T) {
 	if err := errors.Join(p.Shutdown(), p.Shutdown()); err != nil {
 		t.Error(err)
 	}
-	// Only the packet half is taken: the other one is given back.
+	// If only the UDP port is in use, Open fails and releases the TCP port.
 	u, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(at))
 	if err != nil {
 		t.Skipf("somebody else was quicker: %v", err)
@@ -133,7 +132,8 @@ func TestOpenTakesBothHalvesOrNone(t *testing.T) {
 	}
 }
 
-// Every way a message may go, with every pair of keys.
+// Datagrams and streams arrive if the two sides have compatible keys, and are refused with an
+// explanation if not.
 func TestMessagesArrive(t *testing.T) {
 	one := newAES(t, '1')
 	two := newAES(t, '2')
@@ -142,7 +142,7 @@ func TestMessagesArrive(t *testing.T) {
 	for _, tt := range []struct {
 		name         string
 		from, to     Sealer
-		stale        string // fingerprint that Stale is told
+		stale        string // the fingerprint expected in OnOldKey
 		log, explain string // the expected log line and join error if the message is refused
 	}{
 		{"plain", noKeys{}, noKeys{}, "", "", ""},
@@ -176,7 +176,7 @@ func TestMessagesArrive(t *testing.T) {
 			addr := to.Addr().String()
 
 			ping := labelled(encodeMessage(msgPing, pingBody{1, "x"}))
-			for range 3 { // loopback loses none, but that is no promise
+			for range 3 { // even loopback may drop a datagram
 				if _, err := from.WriteTo(ping, addr); err != nil {
 					t.Fatal(err)
 				}
@@ -238,7 +238,7 @@ func TestMessagesArrive(t *testing.T) {
 	}
 }
 
-// A frame that is sent with a key of choice is one message of memberlist's.
+// Send encrypts a frame with the given key, and it arrives as one memberlist user message.
 func TestSend(t *testing.T) {
 	key := newAES(t, '1')
 	to := openTestPort(t, func(c *Config) { c.Keys = aesKeys{keys: []*aesKey{newAES(t, '2'), key}} })
@@ -261,7 +261,7 @@ func TestSend(t *testing.T) {
 	}
 }
 
-// A stream of ours goes to Watch, which Shutdown waits for.
+// A watch stream is passed to OnWatchStream, and Shutdown waits for that call to return.
 func TestWatchStreams(t *testing.T) {
 	got := make(chan string)
 	ended := make(chan struct{})
@@ -299,8 +299,7 @@ func TestWatchStreams(t *testing.T) {
 	}
 }
 
-// An attempt to join is explained by what came back on its stream, not by
-// another one's.
+// Each join attempt explains its error from its own stream, not from another attempt's.
 func TestAttemptsAreTheirOwn(t *testing.T) {
 	p := openTestPort(t, nil)
 	at := netip.MustParseAddrPort("127.0.0.1:1")
@@ -341,7 +340,7 @@ func TestUserState(t *testing.T) {
 	}
 }
 
-// A peer that accepts and then hangs does not delay the end of this one.
+// Shutdown closes a dialled stream whose remote end hangs.
 func TestShutdownEndsDialledStreams(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -370,7 +369,7 @@ func TestShutdownEndsDialledStreams(t *testing.T) {
 	}
 }
 
-// A peer that accepts and never reads does not hold the sender of a user message.
+// Writes time out if the remote end accepts the connection but never reads.
 func TestWritesToADialledStreamTimeOut(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

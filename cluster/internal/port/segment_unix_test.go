@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/cluster/internal/port"
 )
 
-// A tunnel whose routers report nothing drops larger segments, so neither end sends any,
-// even if the other end is an older or a foreign one.
+// Some tunnels silently drop large TCP segments. Both ends must use small segments, even if only
+// one of them sets the limit.
 func TestSegmentsFitIntoTunnels(t *testing.T) {
 	for _, host := range []string{"127.0.0.1", "::1"} {
 		l, err := port.Machine().Listen(netip.AddrPortFrom(netip.MustParseAddr(host), 0))
@@ -45,7 +45,7 @@ func TestSegmentsFitIntoTunnels(t *testing.T) {
 			}
 			defer in.Close()
 			for _, end := range []net.Conn{out, in} {
-				if got := segment(t, end); got > 1220 { // IPv6 passes 1,280 bytes everywhere
+				if got := segment(t, end); got > 1220 { // the minimum IPv6 MTU of 1,280, less headers
 					t.Errorf("%s, %s: segments of %d bytes", host, tt.why, got)
 				}
 			}

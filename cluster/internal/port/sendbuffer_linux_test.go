@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A heartbeat does not wait for a send buffer that is full, as it is while datagrams wait
-// for the ARP of dead hosts. A datagram that is not finished (MSG_MORE) fills it here.
+// A heartbeat is dropped rather than blocking on a full send buffer, which happens while datagrams
+// to dead hosts wait for ARP. The test fills the buffer with an unfinished datagram (MSG_MORE).
 func TestSendWatchWithAFullBuffer(t *testing.T) {
 	c, err := net.ListenUDP("udp4", net.UDPAddrFromAddrPort(netip.MustParseAddrPort("127.0.0.1:0")))
 	if err != nil {

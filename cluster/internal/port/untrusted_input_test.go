@@ -18,7 +18,7 @@ import (
 	"github.com/peerhq/peer/testcluster/seeds"
 )
 
-// The tests of this file send a stranger's bytes through a port to a real memberlist.
+// The tests in this file send untrusted bytes through a port to a real memberlist.
 
 var (
 	targetAddr   = netip.MustParseAddrPort("10.0.0.1:7946")
@@ -207,7 +207,7 @@ func oversizedClaim(kind byte) []byte {
 	return append([]byte{kind}, "\x81\xa1x\xc9\x04\x00\x00\x00\xff"...)
 }
 
-// oversizedClaims are short messages that ask for much.
+// oversizedClaims are short messages that try to cause large allocations or many replies.
 var oversizedClaims = []struct {
 	name string
 	b    []byte
@@ -245,7 +245,7 @@ func TestGreedyMessagesCostLittle(t *testing.T) {
 	}
 }
 
-// FuzzIntake is all that a stranger, or a peer with the key, can send to memberlist.
+// FuzzIntake sends arbitrary input to memberlist, with and without the key.
 func FuzzIntake(f *testing.F) {
 	for _, tt := range oversizedClaims {
 		f.Add(tt.b)

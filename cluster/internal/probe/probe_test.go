@@ -50,7 +50,7 @@ func TestEachWayIsProvenByItself(t *testing.T) {
 
 func TestReachRepliesCannotBeGuessed(t *testing.T) {
 	pr := New(&fakeHost{}, Config{Now: time.Now})
-	seen, _ := pr.pending.register() // the stranger is one of the members that are asked
+	seen, _ := pr.pending.register() // the attacker is probed too, so it knows one ID
 	_, replies := pr.pending.register()
 	for i := range uint64(100) {
 		_ = pr.HandleFrame(fmt.Appendf(nil, `q{"id":%d}`, i))
@@ -61,7 +61,7 @@ func TestReachRepliesCannotBeGuessed(t *testing.T) {
 	}
 }
 
-// FuzzReply is a reply to a test that is running.
+// FuzzReply sends arbitrary replies to a pending probe.
 func FuzzReply(f *testing.F) {
 	f.Add([]byte(`{"id":7,"way":"udp","back":"tcp","sent":1,"taken":2,"replied":3,"key":"0123456789abcdef","report":{}}`))
 	f.Add([]byte(`{"id":7,"key":"\u001b[2J"}`))

@@ -104,7 +104,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// Requests wait for a stream, up to a bound, and one that is repeated meanwhile is answered once.
+// Requests are queued up to a limit, and duplicates in the queue get a single response.
 func TestRequestsWait(t *testing.T) {
 	var n fakeNetwork
 	tb := fakeTable{number: 1, body: []byte("{}")}
@@ -122,7 +122,8 @@ func TestRequestsWait(t *testing.T) {
 	}
 }
 
-// Members of v0.3.0 read a small record, and the number of a large one.
+// A small record is announced in full, and a large one as a version with a patch. Both use frames
+// that v0.3.0 can parse.
 func TestAnnouncement(t *testing.T) {
 	if frame := AnnouncementFrame(fakeTable{number: 5, body: noise(maxDatagramBody)}, owner); frame[0] != wire.FrameRecord {
 		t.Errorf("a small record is announced as %.20q", frame)

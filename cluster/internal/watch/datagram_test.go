@@ -63,7 +63,8 @@ func (w *world) withDatagrams(id uint64) (*peer, *fakeUDP) {
 	return p, x
 }
 
-// pairWithDatagrams starts two, the first with a stream to the second.
+// pairWithDatagrams starts two peers that use datagrams, with a stream from the first to the
+// second.
 func (w *world) pairWithDatagrams() (a, b *peer, fromA, fromB *fakeUDP) {
 	w.Helper()
 	a, fromA = w.withDatagrams(1)
@@ -75,8 +76,8 @@ func (w *world) pairWithDatagrams() (a, b *peer, fromA, fromB *fakeUDP) {
 	return a, b, fromA, fromB
 }
 
-// beatAndRepeat lets a beat for so long, as its owner does, and returns the longest
-// time for which either side did not hear the other, to 50 ms.
+// beatAndRepeat makes peer a send and retransmit heartbeats for d. It returns the longest silence
+// that either side saw, sampled every 50 ms.
 func beatAndRepeat(d time.Duration, a, b *peer) (silence time.Duration) {
 	const step = 50 * time.Millisecond
 	for at := time.Duration(0); at < d; at += step {
@@ -92,7 +93,7 @@ func beatAndRepeat(d time.Duration, a, b *peer) (silence time.Duration) {
 	return silence
 }
 
-// While datagrams get through the streams rest.
+// While datagrams get through, nothing is sent on the streams.
 func TestBeatsAreDatagrams(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b, _, _ := w.pairWithDatagrams()
@@ -116,7 +117,8 @@ func TestBeatsAreDatagrams(t *testing.T) {
 	})
 }
 
-// Beats whose datagrams get lost go on the stream, the first 200 ms late.
+// When datagrams are lost, heartbeats fall back to the stream. Only the first is delayed, by 200
+// ms.
 func TestDatagramsAreLost(t *testing.T) {
 	for _, who := range []string{"beats", "echoes"} {
 		inWorld(t, func(w *world) {
@@ -146,7 +148,7 @@ func TestDatagramsAreLost(t *testing.T) {
 	}
 }
 
-// A datagram counts once, and only unchanged.
+// Replayed, modified and truncated datagrams are ignored.
 func TestDatagramsOfStrangers(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b, fromA, fromB := w.pairWithDatagrams()
@@ -162,7 +164,7 @@ func TestDatagramsOfStrangers(t *testing.T) {
 				b.HandlePacket(d[:i], a.addr)
 			}
 		}
-		for _, d := range fromB.sent { // it does not take its own for those of the other
+		for _, d := range fromB.sent { // reflect b's own datagrams back to it
 			b.HandlePacket(d, a.addr)
 		}
 		if l := b.link(); l.LastHeard != heard || !l.In {

@@ -16,7 +16,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/watch"
 )
 
-// recorder is a network that writes down what passes, both ways.
+// recorder records a connection's traffic in both directions.
 type recorder struct {
 	mu            sync.Mutex
 	written, read bytes.Buffer
@@ -43,7 +43,7 @@ func (c recordingConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// wrapDials puts conns of dials into a wrapper.
+// wrapDials applies wrap to every dialled connection.
 func wrapDials(wrap func(net.Conn) net.Conn) func(*watch.Config) {
 	return func(c *watch.Config) {
 		dial := c.Dial
@@ -57,7 +57,7 @@ func wrapDials(wrap func(net.Conn) net.Conn) func(*watch.Config) {
 	}
 }
 
-// A stranger replays, byte for byte, a stream that ended in a leave.
+// Replaying a recorded stream that ended with a leave has no effect on either peer.
 func TestReplayMovesNothing(t *testing.T) {
 	inWorld(t, func(w *world) {
 		rec := new(recorder)
@@ -74,7 +74,7 @@ func TestReplayMovesNothing(t *testing.T) {
 		a.news()
 
 		mallory := w.net.Host("10.0.0.66")
-		for cut := range 3 { // the whole, without the leave, the hello alone
+		for cut := range 3 { // everything, everything but the leave, only the hello
 			said := rec.written.Bytes()[:54+16+4*9+9]
 			said = said[:len(said)-[]int{0, 9, len(said) - 54}[cut]]
 			conn, err := mallory.Dial(w.Context(), b.addr)
@@ -94,7 +94,7 @@ func TestReplayMovesNothing(t *testing.T) {
 	})
 }
 
-// A stranger at the address of a dead peer replays what that one once answered.
+// A dial fails authentication if an attacker responds with a peer's recorded reply.
 func TestReplayedReply(t *testing.T) {
 	inWorld(t, func(w *world) {
 		rec := new(recorder)
@@ -142,13 +142,14 @@ type corruptingConn struct {
 func (f *corruptingConn) Write(b []byte) (int, error) {
 	b = bytes.Clone(b)
 	if i := f.at - f.n; i >= 0 && i < len(b) {
-		b[i] ^= 'b' ^ 'L' // makes a beat a leave
+		b[i] ^= 'b' ^ 'L' // turns a heartbeat into a leave
 	}
 	f.n += len(b)
 	return f.Conn.Write(b)
 }
 
-// Somebody on the path changes a frame: the stream ends, and that is all.
+// A frame that was modified in transit closes the stream, but the receiver reports neither a leave
+// nor a break.
 func TestForgedFrameIsNoEvidence(t *testing.T) {
 	for _, at := range []int{0, 5, 8} {
 		inWorld(t, func(w *world) {
@@ -158,7 +159,7 @@ func TestForgedFrameIsNoEvidence(t *testing.T) {
 			beat(3*time.Second, a)
 			w.want("who gets it", b.news(), "1 up in")
 			w.want("its streams", b.streams(), "")
-			w.want("who is forged", a.news(), "2 broke out, 2 up out") // it sees the end only
+			w.want("who is forged", a.news(), "2 broke out, 2 up out") // the sender only sees the stream close
 			if n := b.AuthFailures(); n != 1 {
 				w.Errorf("%d strangers, want 1", n)
 			}
@@ -166,7 +167,7 @@ func TestForgedFrameIsNoEvidence(t *testing.T) {
 	}
 }
 
-// shortWriteConn takes few bytes of each write while it is on, as a full buffer does.
+// shortWriteConn accepts at most limit bytes per write, like a nearly full buffer.
 type shortWriteConn struct {
 	net.Conn
 	mu    sync.Mutex
@@ -193,7 +194,7 @@ func (c *shortWriteConn) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// A frame that could be written only in part is written to its end later.
+// After a short write, the rest of the frame is sent later.
 func TestHalfWrittenFrames(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var thin *shortWriteConn
@@ -215,8 +216,8 @@ func TestHalfWrittenFrames(t *testing.T) {
 	})
 }
 
-// pipePair joins two peers by net.Pipe, which holds nothing: a peer that does not
-// read holds up every write.
+// pipePair connects two peers with an unbuffered net.Pipe, so writes block until the other side
+// reads.
 func pipePair(t *testing.T, on func(watch.Event)) (a, b *peer) {
 	a = &peer{id: 1}
 	b = &peer{id: 2}
@@ -273,7 +274,7 @@ func TestStalledPeerComesBack(t *testing.T) {
 		stall := make(chan struct{})
 		a, b := pipePair(w.T, func(watch.Event) { <-stall })
 		a.Dial(2, netip.AddrPort{}, false)
-		beat(30*time.Second, a) // more than 16 beats: no more are added, what is unsent still goes out
+		beat(30*time.Second, a) // exceeds the limit of 16 pending heartbeats
 		close(stall)
 		synctest.Wait()
 		w.want("dialler", a.news(), "2 up out")
@@ -286,8 +287,8 @@ func TestStalledPeerComesBack(t *testing.T) {
 	})
 }
 
-// Echoes that could not be written go out with the acceptor's own beat: the
-// dialler has 16 beats without an echo by then and writes none to ask for them.
+// The acceptor flushes unsent echoes on its own heartbeat timer. It must, because the dialler stops
+// writing once 16 heartbeats are unacknowledged.
 func TestUnsentEchoesGoOut(t *testing.T) {
 	inWorld(t, func(w *world) {
 		stall := make(chan struct{})
@@ -305,7 +306,7 @@ func TestUnsentEchoesGoOut(t *testing.T) {
 	})
 }
 
-// A stranger that says half a hello is hung up on before long.
+// A connection that sends an incomplete hello is closed within two seconds.
 func TestMuteStranger(t *testing.T) {
 	inWorld(t, func(w *world) {
 		b := w.peer(2)

@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/internal/neterr"
 )
 
-// onLoopback starts peers on the real network, each with a port of its own. With
-// datagrams set their beats need not go on the streams.
+// onLoopback starts peers on real loopback ports. If datagrams is set, they can send heartbeats
+// over UDP.
 func onLoopback(t testing.TB, datagrams bool, ids ...uint64) []*peer {
 	t.Helper()
 	var out []*peer
@@ -67,7 +67,7 @@ func (p *peer) waitFor(t testing.TB, kind watch.Kind) watch.Event {
 	return watch.Event{}
 }
 
-// echoed waits until no beat is pending. It allocates nothing, dst given.
+// echoed waits until every heartbeat has been echoed. It reuses dst to avoid allocating.
 func (p *peer) echoed(dst []watch.Link) []watch.Link {
 	for {
 		dst = p.Links(dst[:0])
@@ -131,7 +131,7 @@ func TestLoopbackLeave(t *testing.T) {
 	}
 }
 
-// A beat, its reading, the echo and its reading allocate nothing.
+// Sending and receiving a heartbeat and its echo allocates nothing.
 func TestBeatAllocatesNothing(t *testing.T) {
 	for _, datagrams := range []bool{false, true} {
 		ps := onLoopback(t, datagrams, 1, 2)
@@ -154,7 +154,7 @@ func TestBeatAllocatesNothing(t *testing.T) {
 	}
 }
 
-// BenchmarkBeat is a beat and its echo over loopback, both ends counted.
+// BenchmarkBeat measures both ends of a heartbeat and its echo over loopback.
 func BenchmarkBeat(b *testing.B) {
 	ps := onLoopback(b, true, 1, 2)
 	ps[0].Dial(2, ps[1].addr, false)
@@ -167,8 +167,7 @@ func BenchmarkBeat(b *testing.B) {
 	}
 }
 
-// BenchmarkHandshake is a dial with its handshake over loopback, both ends
-// counted.
+// BenchmarkHandshake measures both ends of a dial and its handshake over loopback.
 func BenchmarkHandshake(b *testing.B) {
 	ps := onLoopback(b, true, 1, 2)
 	b.ReportAllocs()

@@ -22,8 +22,8 @@ import (
 
 const port = 7946
 
-// world is a network with a latency of 1 ms, in virtual time. At its end every
-// goroutine has ended, or the bubble says which has not.
+// world is a network with 1 ms of latency, in virtual time. Its synctest bubble reports leaked
+// goroutines.
 type world struct {
 	*testing.T
 	net *memnet.Net
@@ -44,7 +44,7 @@ type peer struct {
 	addr netip.AddrPort
 	host *memnet.Host
 
-	stall chan struct{} // events wait for it
+	stall chan struct{} // if set, blocks event handling
 
 	mu     sync.Mutex
 	events []watch.Event
@@ -131,7 +131,7 @@ func (p *peer) news() string {
 	return strings.Join(out, ", ")
 }
 
-// lastErr is that of the last event.
+// lastErr returns the error of the last event.
 func (p *peer) lastErr() error {
 	synctest.Wait()
 	p.mu.Lock()
@@ -142,7 +142,7 @@ func (p *peer) lastErr() error {
 	return p.events[len(p.events)-1].Err
 }
 
-// streams returns the streams that stand, such as "2 out in".
+// streams describes the open streams, such as "2 out in".
 func (p *peer) streams() string {
 	synctest.Wait()
 	var out []string
@@ -164,7 +164,7 @@ func (p *peer) link() watch.Link {
 	return append(p.Links(nil), watch.Link{})[0]
 }
 
-// beat lets ps beat every 750 ms for so long.
+// beat makes ps send heartbeats every 750 ms for d.
 func beat(d time.Duration, ps ...*peer) {
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(750 * time.Millisecond) {
 		for _, p := range ps {
@@ -254,7 +254,8 @@ func TestBrokeThenRefused(t *testing.T) {
 	})
 }
 
-// A firewall that closes a port of a running host ends the streams in one direction only.
+// A firewall may close the stream in only one direction. A break is reported only when both streams
+// are gone.
 func TestOneStreamBreaks(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var dialled net.Conn
@@ -356,8 +357,8 @@ func TestLeaveIsHeardOnce(t *testing.T) {
 	})
 }
 
-// The last word is out when Leave returns, whatever happens then; Close lets one
-// that Disconnect began be written.
+// The leave frame has been sent by the time Leave returns. Close also waits for a frame that
+// Disconnect is sending.
 func TestLastWordIsOut(t *testing.T) {
 	for name, end := range map[string]func(a *peer){
 		"Leave, then a crash": func(a *peer) { a.Leave(); a.host.Crash() },
@@ -506,7 +507,7 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-// The first dials that end in a reset are repeated, a time-out is not.
+// A dial that is reset is retried a limited number of times. A timeout is not retried.
 func TestDialTries(t *testing.T) {
 	reset := &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNRESET}
 	for _, tt := range []struct {
@@ -602,8 +603,8 @@ func TestHangGivesUpDials(t *testing.T) {
 	}
 }
 
-// However late in its handshake a dial is given up, no stream stands at the end
-// and neither side calls it a break.
+// Cancelling a dial at any point in the handshake leaves no stream open, and neither side reports a
+// break.
 func TestHangInTheHandshake(t *testing.T) {
 	for at := range 8 {
 		inWorld(t, func(w *world) {
@@ -621,7 +622,7 @@ func TestHangInTheHandshake(t *testing.T) {
 	}
 }
 
-// A handshake that nobody answers ends at once when it is given up.
+// Cancelling a handshake that gets no response closes its connection immediately.
 func TestHangClosesTheConnection(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.peer(1)
@@ -659,8 +660,7 @@ func (c *confirmHookConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// A dial that is given up when the acceptor is about to keep its stream ends in
-// a goodbye.
+// A dial that is cancelled just before its confirmation ends with a goodbye, not a break.
 func TestHangAtTheConfirm(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var a *peer
@@ -676,14 +676,14 @@ func TestHangAtTheConfirm(t *testing.T) {
 	})
 }
 
-// Close ends whatever is under way; the bubble tells of goroutines that stay.
+// Close promptly ends all streams, dials and handshakes, and leaks no goroutines.
 func TestCloseEndsEverything(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var dials atomic.Int64
 		a, b := w.pair()
 		c := w.peer(3, unansweredDials(&dials), func(c *watch.Config) { c.IsKnown = func(uint64) bool { return false } })
 		c.Dial(1, a.addr, false)
-		a.Dial(3, c.addr, false) // waits for Know
+		a.Dial(3, c.addr, false) // stays pending, because c does not know a
 		mute, err := w.net.Host("10.0.0.9").Dial(w.Context(), c.addr)
 		if err != nil {
 			w.Fatal(err)

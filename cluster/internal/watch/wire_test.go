@@ -27,8 +27,7 @@ var (
 	goldenReply = reply{version: 2, versions: [2]byte{2, 2}, id: 0x2222222222222222, nonce: nonce([]byte("nonce, acceptor."))}
 )
 
-// The bytes on the wire do not change by accident. A change that is meant gets a
-// new version.
+// The wire format must match the golden file. A deliberate change needs a new protocol version.
 func TestGolden(t *testing.T) {
 	h := goldenHello.encode(&goldenKey)
 	r := goldenReply.encode(&goldenKey, h)
@@ -126,7 +125,7 @@ func TestCommonVersion(t *testing.T) {
 		{[2]byte{2, 9}, [2]byte{3, 4}, 4},
 		{[2]byte{2, 2}, [2]byte{3, 4}, 0},
 		{[2]byte{5, 6}, [2]byte{3, 4}, 0},
-		{[2]byte{4, 2}, [2]byte{2, 4}, 0}, // a range that is none
+		{[2]byte{4, 2}, [2]byte{2, 4}, 0}, // an inverted range
 	} {
 		if got := commonVersion(tt.a, tt.b); got != tt.want {
 			t.Errorf("%v and %v: got %d, want %d", tt.a, tt.b, got, tt.want)
@@ -134,8 +133,7 @@ func TestCommonVersion(t *testing.T) {
 	}
 }
 
-// Frames count: one that is repeated, left out, moved or turned back is not
-// taken.
+// Frames are numbered, so verification fails if one is repeated, dropped, reordered or reflected.
 func TestFramesInTheirOrder(t *testing.T) {
 	for _, tt := range []struct {
 		name string
@@ -177,7 +175,7 @@ func flipped(b []byte) []byte {
 	return b
 }
 
-// FuzzHello feeds what a stranger sends, and the same as a peer would sign it.
+// FuzzHello parses arbitrary input as a hello, both unsigned and correctly signed.
 func FuzzHello(f *testing.F) {
 	whole := goldenHello.encode(&goldenKey)
 	f.Add(whole)
@@ -215,7 +213,7 @@ func FuzzHello(f *testing.F) {
 	})
 }
 
-// FuzzReply does the same for the answer.
+// FuzzReply parses arbitrary input as a reply, both unsigned and correctly signed.
 func FuzzReply(f *testing.F) {
 	to := goldenHello.encode(&goldenKey)
 	whole := goldenReply.encode(&goldenKey, to)
@@ -262,7 +260,7 @@ func BenchmarkFrame(b *testing.B) {
 	}
 }
 
-// endlessReader is a stranger that never stops. It counts what is read.
+// endlessReader returns zeros forever, and counts the bytes read.
 type endlessReader int
 
 func (e *endlessReader) Read(b []byte) (int, error) {
@@ -282,8 +280,8 @@ func TestLongMessagesAreNotRead(t *testing.T) {
 	}
 }
 
-// A confirmation keeps a stream only where this very instance is wanted, to be
-// watched. Frames of a later version's types are then ignored.
+// A confirmed stream stays open only if it is a watch stream addressed to this instance. Unknown
+// frame types on that stream are ignored.
 func TestWhatAConfirmationKeeps(t *testing.T) {
 	for _, tt := range []struct {
 		name string

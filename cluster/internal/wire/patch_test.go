@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-// services returns the JSON of n services, of which those that failing names are critical.
+// services returns the JSON of n services. Service i is critical if failing(i) is true.
 func services(n int, failing func(int) bool) (b []byte) {
 	for i := range n {
 		health := "passing"

@@ -23,8 +23,8 @@ var (
 	someAck   = Ack{Hash: 1<<63 + 5, Beats: someBeats}
 )
 
-// Members work together whose ranges of wire versions overlap, and the words say
-// what to do where they do not.
+// Members are compatible if their ranges of wire versions overlap. Otherwise the error says to
+// upgrade.
 func TestWireVersions(t *testing.T) {
 	for _, tt := range []struct {
 		name string
@@ -128,7 +128,7 @@ func TestAckCutShort(t *testing.T) {
 	b := someAck.Append(nil, 0)
 	for n := range b {
 		a, err := ParseAck(b[:n])
-		whole := n >= 8 && err == nil && bytes.Equal(a.Append(nil, 0), b[:n]) // it may end behind each heartbeat
+		whole := n >= 8 && err == nil && bytes.Equal(a.Append(nil, 0), b[:n]) // an ack may end after any heartbeat
 		if !errors.Is(err, core.ErrWire) && !whole {
 			t.Errorf("%d bytes of it: %+v, %v, want ErrWire", n, a, err)
 		}
@@ -161,7 +161,7 @@ func TestLoadsOnTheWire(t *testing.T) {
 	if err != nil || len(got.Beats) != 1 || len(got.Loads) != 1 || got.Loads[0] != (core.Beat{Peer: 99, Count: 700, Age: 3 * time.Second}) {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	// An earlier release takes all of them for heartbeats, of peers that it does not know.
+	// Earlier releases parse loads as heartbeats of unknown peers.
 	if old, err := ParseBeats(a.Append(nil, a.At)[8:]); err != nil || len(old) != 3 {
 		t.Errorf("got %+v, %v", old, err)
 	}
