@@ -18,7 +18,7 @@ var namespacesOnly = map[string]world{"namespaces": testcluster.Namespaces}
 // anyAddress is the bind address of an agent that advertises its host's current address.
 const anyAddress = "0.0.0.0:7946"
 
-// awaitAliveAtAddr waits until each of by sees n alive at the address that its host has.
+// awaitAliveAtAddr waits until every node in by sees n alive at its host's current address.
 func awaitAliveAtAddr(w *World, by []*Node, n *Node, within time.Duration) time.Duration {
 	w.Helper()
 	return w.Eventually(within, "all see it at its address", func() error {
@@ -35,7 +35,8 @@ func awaitAliveAtAddr(w *World, by []*Node, n *Node, within time.Duration) time.
 	})
 }
 
-// A host gets another address while its peer runs, as DHCP may have it.
+// When a host's address changes, as with DHCP, every member sees its agent at the new address
+// without a restart.
 func TestAddressChangesWhileRunning(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
@@ -63,7 +64,8 @@ func TestAddressChangesWhileRunning(t *testing.T) {
 	}, namespacesOnly)
 }
 
-// An interface is down for so long that the others bury its host, and up again.
+// An interface stays down until the others declare its host failed. The host rejoins when the
+// interface comes back up.
 func TestInterfaceDown(t *testing.T) {
 	slow.Full(t)
 	runInWorlds(t, func(w *World) {
@@ -85,8 +87,8 @@ func TestInterfaceDown(t *testing.T) {
 	}, namespacesOnly)
 }
 
-// A host boots, and its peer starts before there is an address. It joins when there
-// is one. Nobody is ever told an address that means another host there.
+// An agent starts before its host has an address, and joins once it gets one. The others never see
+// it at a loopback or unspecified address.
 func TestStartBeforeTheAddress(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
@@ -116,8 +118,8 @@ func TestStartBeforeTheAddress(t *testing.T) {
 	}, namespacesOnly)
 }
 
-// A peer that advertises an address at which nobody is reached hears that from
-// those who dial it back, and says so. The others do not take it for dead.
+// A peer that advertises an unreachable address warns about it. The others consistently show it as
+// unreachable.
 func TestAdvertisedAddressNobodyReaches(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(4)
@@ -139,8 +141,8 @@ func TestAdvertisedAddressNobodyReaches(t *testing.T) {
 			return nil
 		})
 		w.Logf("all said that it is unreachable after %v", took)
-		// Nobody can send it anything: it asks when no ping of its own was answered
-		// for 15 s.
+		// Nothing can reach the peer, so it finds out only by exchanging tables after 15 s without
+		// an ack.
 		w.Eventually(20*time.Second, "it says so itself", func() error {
 			s := w.Status(lost)
 			for _, warning := range s.Warnings {

@@ -8,8 +8,8 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// The default route leads elsewhere, and the seed's name resolves only after the start. The
-// seed is never told the guess.
+// The seed is not on the default route's network, and its name resolves only after startup. It
+// never sees the address that the agent first guessed.
 func TestSeedNameOnSecondNetwork(t *testing.T) {
 	slow.Test(t)
 	runInWorlds(t, func(w *World) {

@@ -15,7 +15,8 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// handle runs a handler of the event name on n, which answers after took, until stop is called.
+// handle runs a handler for the named event on n until stop is called. The handler responds after
+// the delay took.
 func handle(w *World, n *Node, name string, took time.Duration, code int, output string) (stop func()) {
 	ctx, stop := context.WithCancel(w.Context())
 	h := n.Client().Handler(name)
@@ -26,7 +27,7 @@ func handle(w *World, n *Node, name string, took time.Duration, code int, output
 			}
 			select {
 			case <-time.After(took):
-				_ = h.Answer(ctx, e.User.ID, code, []byte(output)) // else its member's status is wrong
+				_ = h.Answer(ctx, e.User.ID, code, []byte(output)) // an error shows up in the member's result
 			case <-ctx.Done():
 			}
 		}
@@ -118,7 +119,7 @@ func TestAnswersOfMembersThatFail(t *testing.T) {
 		handle(w, p[5], "deploy", time.Hour, 0, "")
 		p[1].Kill()
 		p[2].Stop()
-		// A member of a version without answers.
+		// Simulate a member whose version cannot respond to events.
 		host := w.Intruder()
 		old, err := cluster.Start(cluster.Config{
 			Name: "old", Bind: host.String() + ":7946", Seeds: []string{p[0].Addr()}, Label: "peer", Insecure: true, Network: host, Rand: w.Net().Rand(),
@@ -170,7 +171,7 @@ func TestAnswersAreRefusedOrGivenUp(t *testing.T) {
 			}
 		}
 
-		// Senders go away while a handler hangs: its member keeps 256 of their events.
+		// Senders disconnect while a handler hangs, until its member has 256 pending events.
 		stop := handle(w, b, "deploy", time.Hour, 0, "")
 		for range 256 {
 			w.Sleep(2 * time.Second)

@@ -84,15 +84,15 @@ func TestClaimIsForgottenWithItsLock(t *testing.T) {
 		c.awaitLeader("a", time.Second)
 		w.Redis.Stall()
 		w.Sleep(4 * time.Second)
-		c.awaitLeader("a", 0) // an agent that cannot ask keeps what it knows
+		c.awaitLeader("a", 0) // while Redis is stalled, agents keep the last known leader
 		w.Redis.Heal()
 		noError(w, lock.Release(w.Context()))
 		c.awaitLeader("", 5*time.Second)
 	})
 }
 
-// While the lock is free, a claim counts: its candidate may use another Redis than its agent. The
-// holder of the lock is found in the end, although a higher fence has been seen.
+// A claim is accepted while the lock is free, because the candidate may use a different Redis than
+// its agent. Once the lock has a holder, that holder wins even with a lower fencing token.
 func TestHolderReplacesAClaimFromAnotherRedis(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		c := newClaimFixture(w)

@@ -26,8 +26,8 @@ type contenders struct {
 	loops   []*exec.Cmd
 }
 
-// contendedTTL is shorter than a stay in the section, so that a holder that is not stopped
-// in time meets the next one.
+// contendedTTL is shorter than the critical section, so a holder that is not stopped in time
+// overlaps with the next one.
 const contendedTTL = 3 * time.Second
 
 var lockModes = []string{"through an agent", "directly"}
@@ -85,7 +85,7 @@ func (c *contenders) progress() {
 	})
 }
 
-// kill is kill -9 of each peer lock.
+// kill sends SIGKILL to every contender.
 func (c *contenders) kill() {
 	for _, loop := range c.loops {
 		syscall.Kill(-loop.Process.Pid, syscall.SIGKILL)

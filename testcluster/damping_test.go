@@ -18,8 +18,8 @@ import (
 
 const dampingConsulAddr = "127.0.0.1:8500"
 
-// pauseTwice pauses the nodes together, twice, for long enough to take one alone out of rotation.
-// They stop and resume lag apart.
+// pauseTwice pauses all the nodes twice, each time for long enough that a single paused node would
+// leave rotation. The nodes pause and resume at intervals of lag.
 func pauseTwice(w *World, lag time.Duration, nodes ...*Node) {
 	for range 2 {
 		w.Sleep(8 * time.Second)
@@ -78,7 +78,7 @@ func instancesByConsul(w *World, n *Node, service, tag string) (hosts []string) 
 	return hosts
 }
 
-// checkSelected checks that every way to ask each of nodes selects the hosts in want.
+// checkSelected checks that every discovery API on each node selects the hosts in want.
 func checkSelected(w *World, nodes []*Node, service, tag, want string) {
 	w.Helper()
 	for way, ask := range map[string]func(*World, *Node, string, string) []string{
@@ -92,7 +92,8 @@ func checkSelected(w *World, nodes []*Node, service, tag, want string) {
 	}
 }
 
-// Of ten members, three are not partners of the damped one, and know only by gossip that it is heard.
+// A damped host's instances are selected only if there are no others. With ten members, three are
+// not its partners and learn only by gossip that it is responding.
 func TestDampedHostIsLastResort(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		services := map[int][]agent.ServiceConfig{
@@ -173,7 +174,8 @@ func TestSharedTroubleDampsNobody(t *testing.T) {
 	}
 }
 
-// Most others do not hear the host, so it is suspect in its own view too.
+// A host that most others cannot hear is suspect even in its own view, but still selects its own
+// instance.
 func TestSuspectHostPicksItsOwnInstance(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		nodes := w.StartMany(6)

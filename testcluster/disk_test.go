@@ -62,7 +62,7 @@ func TestDiskFails(t *testing.T) {
 					return nil
 				})
 
-				// It starts with such a disk, too, and knows whom it knew.
+				// The agent also starts on the failing disk, and still remembers the other members.
 				disk.Fail(fault)
 				n.Kill()
 				n.Restart(func(s *Spec) { s.Join = nil })
@@ -120,8 +120,8 @@ func TestRealDiskFails(t *testing.T) {
 	}, map[string]world{"loopback": testcluster.Loopback, "namespaces": testcluster.Namespaces})
 }
 
-// A peer whose disk takes its time knows the others after two seconds all the same. Killed
-// and back at a new address, where nobody looks for it, it finds them without a seed.
+// Even a slow disk has the member list within two seconds. After a crash and a move to a new
+// address, the peer rejoins without a seed.
 func TestSlowDisk(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		disk := new(memfs.FS)
@@ -209,7 +209,7 @@ func TestGossipKeys(t *testing.T) {
 		foreign := w.Start(Spec{Name: "label", Join: []string{nodes[0].Addr()}, KeyFile: right, Cluster: "other"})
 		strangers := []struct {
 			n    *Node
-			want []string // one of them in its error
+			want []string // the error must contain one of these
 		}{
 			{w.Start(Spec{Name: "wrong", KeyFile: wrong, Join: []string{nodes[0].Addr()}}), []string{"key"}},
 			{w.Start(Spec{Name: "none", Join: []string{nodes[0].Addr()}}), []string{"key", "encrypt"}},

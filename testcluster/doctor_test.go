@@ -26,8 +26,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A firewall closes the port of the host that is asked. No answer arrives there, and the
-// others are not to blame.
+// When the local firewall blocks the gossip port, no member responds, and doctor suggests opening
+// the local port.
 func TestDoctorBehindItsOwnFirewall(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		p := w.StartMany(3)
@@ -48,8 +48,8 @@ func TestDoctorBehindItsOwnFirewall(t *testing.T) {
 	})
 }
 
-// Doctor names each fault of the network and of other hosts, and no other: "CODE ABOUT"
-// of all that it finds.
+// Doctor reports exactly the injected fault in the network or on another host. Findings are written
+// as "CODE ABOUT".
 func TestDoctorNamesFaults(t *testing.T) {
 	link := func(change func(*memnet.Link)) memnet.Link {
 		l := memnet.Wire
@@ -76,8 +76,8 @@ func TestDoctorNamesFaults(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		conf  func(*agent.Config)                           // configures p1, the member under test
-		fault func(*testcluster.World, []*testcluster.Node) // when all see all
-		on    int                                           // the peer that is asked
+		fault func(*testcluster.World, []*testcluster.Node) // injected once the cluster has converged
+		on    int                                           // the peer that runs doctor
 		want  string
 	}{
 		{name: "none", want: ""},
@@ -143,7 +143,7 @@ func TestDoctorNamesFaults(t *testing.T) {
 	}
 }
 
-// Doctor names members whose locks are elsewhere: in another Redis, or under another prefix.
+// Doctor reports members that use a different Redis server or key prefix for their locks.
 func TestDoctorNamesAnotherRedis(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		other := testredis.StartSimulated(w.TB, w.Net().Host("10.1.0.2"))
@@ -178,8 +178,8 @@ func TestDoctorNamesAnotherRedis(t *testing.T) {
 	})
 }
 
-// So it is between processes on the kernel's own network, where a packet that is too long
-// holds up streams too.
+// Doctor also finds faults between real processes on a kernel network, where dropping large packets
+// stalls TCP too.
 func TestDoctorInNamespaces(t *testing.T) {
 	t.Parallel()
 	testcluster.Namespaces(t, func(w *testcluster.World) {
@@ -217,7 +217,7 @@ func TestDoctorInNamespaces(t *testing.T) {
 	})
 }
 
-// keyFiles returns two files with the same two gossip keys, each with another one first.
+// keyFiles returns two files with the same two gossip keys in opposite order.
 func keyFiles(t *testing.T) [2]string {
 	var lines []string
 	for i := range byte(2) {
@@ -248,8 +248,8 @@ func formatFindings(d api.Diagnosis) string {
 	return strings.Join(out, ", ")
 }
 
-// The binary names each fault of this host and of the Redis, and no other, and ends with 2
-// where there is one.
+// peer doctor reports exactly the injected fault on this host or in Redis, and exits with status 2
+// if it finds one.
 func TestDoctorOfTheBinary(t *testing.T) {
 	t.Parallel()
 	testcluster.Processes(t, func(w *testcluster.World) {
@@ -356,7 +356,7 @@ func TestDoctorOfTheBinary(t *testing.T) {
 				w.Fatalf("%s: %v\n%s%s", tt.name, err, out, errOut)
 			}
 			found := len(d.Findings) > 0
-			if tt.want != "redis_slow redis" { // on a busy machine it is slow indeed
+			if tt.want != "redis_slow redis" { // Redis can really be slow on a busy machine
 				d.Findings = slices.DeleteFunc(d.Findings, func(f api.Finding) bool { return f.Code == "redis_slow" })
 			}
 			validCode := code == 0 || code == 2
@@ -374,7 +374,7 @@ func TestDoctorOfTheBinary(t *testing.T) {
 	})
 }
 
-// A disk without room is found out, though it takes an empty file.
+// Doctor detects a full disk even though an empty file can still be created on it.
 func TestDoctorOnAFullDisk(t *testing.T) {
 	testcluster.Processes(t, func(w *testcluster.World) {
 		dir := smallDisk(w, "4k")
@@ -398,7 +398,7 @@ func (futureDelegate) GetBroadcasts(int, int) [][]byte { return nil }
 func (futureDelegate) LocalState(bool) []byte          { return nil }
 func (futureDelegate) MergeRemoteState([]byte, bool)   {}
 
-// A seed whose gossip has no version in common is named, with what to do.
+// If a seed's protocol version is incompatible, doctor says to upgrade the older member.
 func TestDoctorOfAnotherWire(t *testing.T) {
 	testcluster.Processes(t, func(w *testcluster.World) {
 		m := memberlist.DefaultLocalConfig()

@@ -13,10 +13,10 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// podSeed is the name of the headless Service of the example for Kubernetes.
+// podSeed is the name of the headless Service in the Kubernetes example.
 const podSeed = "peer-gossip"
 
-// startPods starts n agents with the settings of that example. DNS does not know them yet.
+// startPods starts n agents with the Kubernetes example's settings. They are not in DNS yet.
 func startPods(w *World, prefix string, n int) (pods []*Node) {
 	for i := range n {
 		pods = append(pods, w.Start(Spec{Name: fmt.Sprint(prefix, i), Join: []string{"dns+" + podSeed}, Config: func(c *agent.Config) {
@@ -68,7 +68,8 @@ func TestFirstPodIsReadyAlone(t *testing.T) {
 	})
 }
 
-// The old addresses are silent, and DNS lags: a dial to each of them runs into its timeout.
+// All pods are replaced while DNS still returns the old addresses, where dials time out. The new
+// pods converge soon after DNS catches up.
 func TestAllPodsReplaced(t *testing.T) {
 	slow.Simulation(t)
 	for _, tt := range []struct {

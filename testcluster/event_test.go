@@ -31,8 +31,8 @@ func userEvents(w *World, n *Node) ([]string, error) {
 	return out, nil
 }
 
-// An event reaches every member once, also those that were cut off or start within a
-// minute, and nobody after that.
+// An event reaches every member once, including those that reconnect or start within a minute.
+// Members that start later do not get it.
 func TestUserEvents(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		a := w.Start(Spec{Name: "a"})

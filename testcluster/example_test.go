@@ -20,6 +20,6 @@ func killed(w *testcluster.World) {
 // The same scenario runs in virtual time, and with Loopback, Processes or Namespaces in
 // real time.
 func ExampleVirtual() {
-	var t *testing.T // the parameter of the test
+	var t *testing.T // in a real test, use its t parameter
 	testcluster.Virtual(t, killed)
 }

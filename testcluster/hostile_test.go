@@ -39,8 +39,8 @@ func checkMemoryGrowth(w *World, n *Node, mb uint64, attack func()) {
 	}
 }
 
-// A real agent without a gossip key gets garbage, a forged member, and 1,000 streams that
-// each announce a million members.
+// An agent without a gossip key receives garbage, a forged member, and 1,000 streams that each
+// announce a million members. Its memory stays bounded, and a real member can still join.
 func TestGossipPortUnderAttack(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
@@ -67,7 +67,8 @@ func TestGossipPortUnderAttack(t *testing.T) {
 	}, namespacesOnly)
 }
 
-// A real agent gets 1,000 requests that never end, and then 10,000 that do, 200 at a time.
+// An agent stays responsive, with bounded memory, under 1,000 unfinished requests followed by
+// 10,000 normal ones, 200 at a time.
 func TestEndpointUnderAttack(t *testing.T) {
 	if !long() {
 		t.Skip("needs the machine for itself: PEER_TEST_TIER=long")

@@ -18,9 +18,8 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// TestLargeCluster takes real agents, each in its own namespace, through all that is
-// expensive in a large cluster. PEER_TEST_TIER=long makes them 100, and PEER_TEST_AGENTS any
-// number.
+// TestLargeCluster runs the operations that are expensive at scale on real agents, each in its own
+// namespace. PEER_TEST_TIER=long uses 100 agents, and PEER_TEST_AGENTS sets any other number.
 func TestLargeCluster(t *testing.T) {
 	slow.Full(t)
 	agents := 8
@@ -50,8 +49,8 @@ func TestLargeCluster(t *testing.T) {
 	})
 }
 
-// TestLargePartition is only the last step of TestLargeCluster. With some hundred agents on
-// two cores it is a test of overload: they must calm down by themselves.
+// TestLargePartition runs only the partition step of TestLargeCluster. A few hundred agents
+// overload two cores, and must then recover without help.
 func TestLargePartition(t *testing.T) {
 	if !long() {
 		t.Skip("takes minutes: PEER_TEST_TIER=long")
@@ -176,7 +175,7 @@ func (c *largeCluster) lock(locks, waiters int) {
 		c.Sleep(20 * time.Second) // longer than their time to live
 	}
 
-	// Ten wait for each of some locks.
+	// Queue ten waiters per lock.
 	for i := range waiters {
 		h.hold(c.nodes[i%len(c.nodes)], fmt.Sprint("job-", i/10), true)
 	}
@@ -199,7 +198,7 @@ func (c *largeCluster) killQuarter(binary string) {
 	left := len(c.nodes) * 3 / 4
 	rest := c.nodes[:left]
 	victims := c.nodes[left:]
-	c.Sleep(3 * time.Second) // until the last step costs no more CPU time
+	c.Sleep(3 * time.Second) // let the CPU load of the previous step subside
 	// The first deaths keep the machine so busy that a loop here would take seconds.
 	kill := fmt.Sprint("kill -9 ", strings.Trim(fmt.Sprint(pids(c.World, victims...)), "[]"))
 	start := time.Now()
@@ -207,7 +206,7 @@ func (c *largeCluster) killQuarter(binary string) {
 		c.Fatalf("%v: %s", err, out)
 	}
 	for _, n := range victims {
-		n.Kill() // waits for its end
+		n.Kill() // waits for the process to exit
 	}
 	for _, n := range victims {
 		c.Told(start, rest, "failed", n.Name, c.timeout)
@@ -225,7 +224,7 @@ func (c *largeCluster) killQuarter(binary string) {
 	c.endStep(victims...)
 }
 
-// restartAll restarts one after the other, with the binary of this tree.
+// restartAll restarts the agents one at a time with the current build.
 func (c *largeCluster) restartAll() {
 	start := time.Now()
 	for _, n := range c.nodes {
@@ -262,8 +261,8 @@ type holders struct {
 	asking   chan struct{} // limits the number of concurrent requests
 	wg       sync.WaitGroup
 	releases []context.CancelFunc
-	waiting  atomic.Int64 // so far
-	acquired atomic.Int64 // so far
+	waiting  atomic.Int64 // cumulative count
+	acquired atomic.Int64 // cumulative count
 }
 
 // hold takes the lock called name through n. It is held until it is released, or only for a

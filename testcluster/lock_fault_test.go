@@ -122,7 +122,7 @@ func TestLockUnderRedisFaults(t *testing.T) {
 		const hold = 150 * ms
 		ttl := time.Second
 		if w.Name != "virtual" {
-			ttl = 3 * time.Second // a hold of a moment must not be lost to a busy machine
+			ttl = 3 * time.Second // so that a busy machine does not lose a brief hold
 		}
 		r := w.StartRedis()
 		ctx, cancel := context.WithCancel(w.Context())
@@ -185,7 +185,7 @@ func TestLockUnderRedisFaults(t *testing.T) {
 
 		slow := time.Now()
 		r.Slow(ttl / 5)
-		w.Sleep(ttl) // what was under way may be lost
+		w.Sleep(ttl) // holds that were in progress may be lost
 		settled := time.Now()
 		w.Sleep(4 * ttl)
 		if lost := h.lost(settled); lost > 0 {
@@ -205,8 +205,8 @@ func TestLockUnderRedisFaults(t *testing.T) {
 	}, andLong(inProcessWorlds))
 }
 
-// TestHolderIsStoppedAndGoesOn: a holder that is stopped for three times its
-// ttl finds its lock lost, and leaves the new one alone.
+// A holder that is paused for three times its TTL finds its lock lost, and does not disturb the new
+// holder.
 func TestHolderIsStoppedAndGoesOn(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		const ttl = 2 * time.Second
@@ -265,7 +265,7 @@ func TestRedisDown(t *testing.T) {
 			}
 		}
 		if w.Name == "namespaces" {
-			count = nil // a process has no seams
+			count = nil // a separate process cannot be instrumented
 		}
 		nodes := []*Node{w.Start(Spec{Name: "p0", Redis: true, Config: count})}
 		nodes = append(nodes, w.Start(Spec{Name: "p1", Redis: true, Config: count, Join: []string{nodes[0].Addr()}}))
@@ -349,7 +349,7 @@ func TestRedisRefusesForAReason(t *testing.T) {
 			if !errors.As(err, &u) || u.Cause == lockclient.CauseOther || u.Fix == "" {
 				w.Errorf("%s: got %v", tt.answer, err)
 			}
-			// A replica answers pings, and so does one without memory.
+			// A replica and a server that is out of memory both still respond to pings.
 			if tt.want != "loading" && tt.want != "password" {
 				mini.SetError("")
 				continue
@@ -372,7 +372,7 @@ func TestRedisRefusesForAReason(t *testing.T) {
 	}, virtual)
 }
 
-// The binary names the cause for which a real redis-server refuses, and does not run COMMAND.
+// When a real Redis server refuses a lock, peer lock reports why and does not run the command.
 func TestRealRedisRefuses(t *testing.T) {
 	t.Parallel()
 	testcluster.Processes(t, func(w *World) {

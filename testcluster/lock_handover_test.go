@@ -12,11 +12,10 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// TestLockHandOver: holders are programs on two hosts; the one that dies is on a
-// host that loses power, so that nobody can tell Redis.
+// A lock passes to a waiter on another host when its holder dies without releasing it.
 func TestLockHandOver(t *testing.T) {
 	runInWorlds(t, func(w *World) {
-		ttl := w.Limit(2 * time.Second) // no busy machine loses the lock
+		ttl := w.Limit(2 * time.Second) // long enough for a busy machine to renew
 		nodes := []*Node{
 			w.Start(Spec{Name: "p0", Redis: true}),
 			w.Start(Spec{Name: "p1", Redis: true}),
@@ -88,7 +87,7 @@ func TestLockHandOver(t *testing.T) {
 	}, inProcessWorlds)
 }
 
-// lockClient is a program that takes locks in the world's Redis.
+// lockClient returns a client for the world's Redis server.
 func lockClient(w *World, cfg lockclient.Config) *lockclient.Client {
 	w.Helper()
 	cfg.URL = "redis://" + w.StartRedis().Addr()

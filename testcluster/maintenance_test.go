@@ -52,8 +52,9 @@ func TestLastViewOfAnAgent(t *testing.T) {
 	}
 }
 
-// Three agents are restarted one after the other, in order and then by kill -9, under 12 shards, a
-// leader, and a job whose lock an agent holds. With -v it shows for how long instances were missing.
+// A rolling restart of three agents, first graceful and then with kill -9, interrupts none of 12
+// shards, a leader and a job that locks through an agent. Run with -v to see how long instances
+// were missing.
 func TestRollingRestartStopsNoWork(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -88,7 +89,7 @@ func TestRollingRestartStopsNoWork(t *testing.T) {
 				work.awaitSettled(nodes)
 			}
 		}
-		w.Sleep(1500 * time.Millisecond) // more than the longest time between two looks into a queue
+		w.Sleep(1500 * time.Millisecond) // longer than the maximum queue polling interval
 		if starts := work.starts()[before:]; len(starts) > 0 {
 			w.Errorf("%d starts of workers and leaders, want 0: %v", len(starts), starts)
 		}
@@ -106,7 +107,7 @@ func registerChecked(w *World, nodes []*Node, service string) {
 	}
 }
 
-// awaitInRotation waits until n has so many instances of each service in rotation.
+// awaitInRotation waits until n has the wanted number of instances of each service in rotation.
 func awaitInRotation(w *World, n *Node, want map[string]int) time.Duration {
 	return w.Eventually(20*time.Second, "all instances are in rotation", func() error {
 		for service, count := range want {

@@ -15,9 +15,8 @@ import (
 // 20 runs took 3.1 s; the manual promises 5 s.
 const majorityLimit = silenceLimit + 600*ms + 2*400*ms + 2*200*ms
 
-// Most hosts lose their power in one instant. Those that are left have lost most
-// of the ones they watch, and those that watch them; they must find all the same
-// that the others are gone.
+// Most hosts lose power at once. The survivors must detect every failure, even though most of their
+// watch partners are gone.
 func TestMostLosePower(t *testing.T) {
 	slow.LargeSimulation(t)
 	for _, tt := range []struct{ n, left int }{{10, 1}, {10, 3}, {20, 4}, {64, 4}} {
@@ -38,8 +37,8 @@ func TestMostLosePower(t *testing.T) {
 					}
 					return out
 				}
-				// A peer that hears no other cannot tell which are left: the survivors may lose
-				// each other for a moment, but no dead one is handed out.
+				// Survivors may briefly lose sight of each other, but must stop selecting the dead
+				// hosts.
 				w.Eventually(majorityLimit, "none of the dead is handed out", func() error {
 					for _, n := range rest {
 						if c := w.Status(n).Cluster; c.Alive > tt.left {

@@ -111,7 +111,7 @@ func TestSeedsDownAtTheStart(t *testing.T) {
 	}, allWorlds)
 }
 
-// TestSeedsDownForLong: a seed that was away for ten minutes is found as fast.
+// A seed that was down for ten minutes is still found within seconds.
 func TestSeedsDownForLong(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		seed := w.Place(Spec{Name: "seed"})
@@ -203,7 +203,7 @@ func TestTwoLivePeersWithOneName(t *testing.T) {
 		}
 		w.Unharmed(start)
 
-		// With the second gone the first stands alone again.
+		// Stopping the duplicate ends the conflict.
 		twin.Stop()
 		w.Eventually(5*time.Second, "the conflict is over", func() error {
 			for _, by := range nodes {
@@ -270,8 +270,8 @@ func TestOneHostsClockIsWrong(t *testing.T) {
 					}
 				}
 
-				// It dies and comes back with the clock set right, which may
-				// lie behind its last start.
+				// The host restarts with a correct clock, which may be earlier than its previous
+				// start time.
 				down := time.Now()
 				wrong.Kill()
 				w.Told(down, nodes[:4], "failed", "wrong", failureTimeout(5))

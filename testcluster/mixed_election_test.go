@@ -87,8 +87,8 @@ func (l *workload) starts() []workerStart {
 	return starts
 }
 
-// awaitSettled waits until the leader runs, the shards are spread evenly over nodes, and all these can
-// find each owner. It returns the number of starts so far.
+// awaitSettled waits until the leader runs, the shards are spread evenly, and every node knows each
+// owner. It returns the number of starts so far.
 func (l *workload) awaitSettled(nodes []*Node) (starts int) {
 	l.w.Helper()
 	l.w.Eventually(20*time.Second, "all work runs, evenly spread", func() error {
@@ -138,16 +138,16 @@ func (l *workload) agrees(n *Node, running map[string]string, share int) error {
 	return err
 }
 
-// Agents and candidates of the last release are replaced host by host, and go back. After each step
-// all work runs and stays where it is, also when a host of either version is drained. Replacing an
-// agent restarts no worker.
+// Agents and candidates are upgraded from the last release one host at a time, and then rolled
+// back. After each step, including a drain on either version, all workers run and stay in place.
+// Replacing an agent restarts no worker.
 func TestElectionsThroughAnUpgrade(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	electionsThroughAnUpgrade(t, testcluster.LastRelease())
 }
 
-// Candidates of v0.3.0 announce no state, and take a stop of their agent for a drain.
+// v0.3.0 candidates announce no state, and treat their agent stopping as a drain.
 func TestElectionsThroughAnUpgradeFromV030(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
@@ -172,7 +172,7 @@ func electionsThroughAnUpgrade(t *testing.T, from testcluster.Release) {
 		steady := func(when string, on []*Node) {
 			w.Helper()
 			before := work.awaitSettled(on)
-			w.Sleep(1500 * time.Millisecond) // more than the longest time between two looks into a queue
+			w.Sleep(1500 * time.Millisecond) // longer than the maximum queue polling interval
 			if moves := len(work.starts()) - before; moves != 0 {
 				w.Errorf("%s: %d moves in a steady state", when, moves)
 			}

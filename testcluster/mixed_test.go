@@ -12,16 +12,15 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// Half of the agents are of the last release. Whichever version a change or a failure
-// concerns, the agents of both learn of it. Above 64 members news spreads by other rules,
-// hence the second size.
+// Half of the agents run the last release. Both versions learn of changes and failures on either
+// version. Gossip works differently above 64 members, so a larger cluster is tested separately.
 func TestMixedVersions(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	testcluster.Namespaces(t, func(w *World) { mixedVersions(w, testcluster.LastRelease(), 10) })
 }
 
-// Records above 1,000 bytes reach an agent of v0.3.0 by other rules.
+// v0.3.0 is tested separately because it receives records over 1,000 bytes differently.
 func TestMixedVersionsWithV030(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
@@ -50,7 +49,7 @@ func mixedVersions(w *World, old testcluster.Release, agents int) {
 		c.await("a tag of "+n.Name+" is known", nodes, []*Node{n}, hasTag("changed"))
 	}
 
-	// A record that fits into no datagram travels by other rules, and so does a change of it.
+	// Records too large for a datagram, and changes to them, use a different code path.
 	for _, n := range tagged {
 		c.setTags(n, longTags("long"))
 		c.await("long tags of "+n.Name+" are known", nodes, []*Node{n}, hasTag("long"))
@@ -104,7 +103,8 @@ type mixedCluster struct {
 	timeout time.Duration // timeout for one step; the test is not about speed
 }
 
-// start starts agents of the binary old and of this tree alternately. Each version joins through each.
+// start starts agents that alternate between the old binary and the current build, covering every
+// combination of joiner and seed.
 func (c mixedCluster) start(old string, agents int) []*Node {
 	key := keyFile(c.World, 'a')
 	var nodes []*Node
@@ -148,7 +148,8 @@ func (c mixedCluster) setTags(n *Node, tags map[string]string) {
 	}
 }
 
-// await waits until each of by has seen all of about as wanted, and logs how long that took.
+// await waits until want holds for every node in about, as seen by every node in by. It logs how
+// long that took.
 func (c mixedCluster) await(what string, by, about []*Node, want func(api.Member) bool) {
 	c.Helper()
 	took := c.Eventually(c.timeout, what, func() error {

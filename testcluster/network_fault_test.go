@@ -38,8 +38,8 @@ func TestOneWayDrop(t *testing.T) {
 	}, networkWorlds)
 }
 
-// A switch fails three times. Nobody's links are worse than those of others, so all are
-// back in rotation whenever the switch is.
+// A switch fails three times. All members are equally affected, so none is damped and all return as
+// soon as the switch does.
 func TestSwitchFailsAgain(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
@@ -59,8 +59,8 @@ func TestSwitchFailsAgain(t *testing.T) {
 	}, andLong(virtual))
 }
 
-// TestLossyNetwork: bare memberlist calls 1 to 3 of 32 failed at 20 % loss on
-// this network, in ten minutes.
+// No member is declared failed at 10% or 20% packet loss. For comparison, bare memberlist fails 1
+// to 3 of 32 members in ten minutes at 20%.
 func TestLossyNetwork(t *testing.T) {
 	slow.Search(t)
 	slow.LargeSimulation(t)
@@ -75,7 +75,7 @@ func TestLossyNetwork(t *testing.T) {
 	}
 }
 
-// lossy returns how many of 32 were called failed: in ten minutes, if the long tests are wanted.
+// lossy runs 32 members with packet loss, and returns how many were declared failed.
 func lossy(w *World, loss float64) int {
 	nodes := w.StartMany(32)
 	w.Whole(nodes, 10*time.Second)
@@ -95,7 +95,7 @@ func lossy(w *World, loss float64) int {
 	return len(victims)
 }
 
-// A drain is known to all at once, although one of ten packets is lost.
+// With 10% packet loss, most drains still reach every member within a second.
 func TestDrainsOnLossyNetwork(t *testing.T) {
 	slow.Search(t)
 	slow.Simulation(t)
@@ -128,7 +128,7 @@ func TestDrainsOnLossyNetwork(t *testing.T) {
 	}, virtual)
 }
 
-// TestStreamsCut: every stream between peers is killed, again and again.
+// Repeatedly resetting every stream between peers changes no view.
 func TestStreamsCut(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(8)
@@ -153,7 +153,7 @@ func TestStreamsCut(t *testing.T) {
 	}, andLong(virtual))
 }
 
-// TestRejectingFirewallBetweenAPair may change that pair's own views only.
+// A firewall that rejects traffic between two members affects only their views of each other.
 func TestRejectingFirewallBetweenAPair(t *testing.T) {
 	slow.Simulation(t)
 	runInWorlds(t, func(w *World) {
@@ -232,9 +232,8 @@ func TestSlowQuarter(t *testing.T) {
 			}
 			w.Sleep(50 * ms)
 		}
-		// What the slow ones themselves think of others is not counted: a
-		// process that is really stopped has no timers that run meanwhile. A
-		// verdict that several see within a few seconds is one.
+		// Ignore the slow members' own verdicts, because their timers would not run in a real
+		// stopped process. Count reports about the same member within ten seconds as one.
 		names := testcluster.Names(healthy)
 		last := map[string]time.Time{}
 		own := 0
@@ -254,14 +253,14 @@ func TestSlowQuarter(t *testing.T) {
 		if len(verdicts) > 5 {
 			w.Errorf("%d verdicts on healthy peers, want at most 5; first %v", len(verdicts), verdicts[0])
 		}
-		// A slow one was out more than once: it comes back when all was well for 30 s.
+		// The slow members are damped, so they return after 30 healthy seconds.
 		w.Whole(nodes, 45*time.Second)
 	}, virtual)
 }
 
-// forgedAlive is memberlist's "alive" message (type 4) in MessagePack, without
-// the version vector: it makes a member of protocol 0, with which nobody can
-// talk, and which an unprotected memberlist never forgets.
+// forgedAlive returns memberlist's "alive" message (type 4) in MessagePack, without the version
+// vector. An unprotected memberlist would add an unreachable member with protocol 0, and never
+// remove it.
 func forgedAlive(name string) []byte {
 	b := []byte{4, 0x84}
 	str := func(s string) { b = append(append(b, 0xa0|byte(len(s))), s...) }

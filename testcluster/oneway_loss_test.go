@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// These are the experiments of the Rapid paper (Suresh et al., USENIX ATC 2018,
-// section 7): a member that is half broken for minutes, without being dead.
+// fault is a partial network failure that lasts for minutes, as in the experiments of the Rapid
+// paper (Suresh et al., USENIX ATC 2018, section 7).
 
 type fault struct {
 	name         string
@@ -62,8 +62,8 @@ func TestHalfBrokenMember(t *testing.T) {
 	}
 }
 
-// No packet gets into a rack, twice. Its three hosts hear one another and take all others
-// for dead. These verdicts get out, and must not be believed.
+// A rack loses all inbound traffic, twice. Its three hosts still hear one another and declare the
+// rest dead. The rest receive those verdicts and must ignore them.
 func TestDeafRack(t *testing.T) {
 	slow.Simulation(t)
 	runInWorlds(t, func(w *World) {
@@ -117,11 +117,11 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 		}
 	}
 
-	settled := start // the changes of the sick members count from here on
+	settled := start // count the faulty members' changes from this time
 	if 3*len(sick) >= n {
-		// So many at once look like a partition, which is not damped. So each returns after every
-		// verdict, until it has measured its own loss. Until they are first out, they can also
-		// outvote a healthy member for a moment.
+		// This many faulty members look like a partition, which is not damped, so each returns
+		// after every verdict until it has measured its own loss. At first they can also briefly
+		// outvote a healthy member.
 		settled = start.Add(diagnosisLimit)
 		start = start.Add(20 * time.Second)
 		for _, o := range nodes {
@@ -175,7 +175,7 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 
 	w.Heal()
 	if during < 4*time.Minute {
-		return // whoever was in trouble is held back for minutes
+		return // damping would delay the recovery by minutes
 	}
 	took := w.Whole(nodes, 6*time.Minute)
 	w.Logf("whole again %v after it was well", took)
@@ -200,8 +200,7 @@ func findWarning(s api.Status, codes []string) string {
 	return ""
 }
 
-// The sick ones are neighbours on the ring as often as chance has it; so many of so
-// few always are.
+// With three faulty members out of eight, some are always watch partners of one another.
 func TestHalfBrokenNeighbours(t *testing.T) {
 	if !long() {
 		t.Skip("takes minutes: PEER_TEST_TIER=long")

@@ -21,11 +21,10 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// TestThreeProcesses is the whole house as its user meets it: real binaries, a
-// real redis-server, the command line.
+// TestThreeProcesses is an end-to-end test with real binaries, a real Redis server and the CLI.
 func TestThreeProcesses(t *testing.T) {
 	t.Parallel()
-	testredis.Start(t) // skips, or fails, without one
+	testredis.Start(t) // skips or fails if redis-server is missing
 	testcluster.Processes(t, func(w *World) {
 		w.StartRedis()
 		nodes := []*Node{w.Start(Spec{Name: "p0", Redis: true})}
@@ -60,14 +59,13 @@ func TestThreeProcesses(t *testing.T) {
 			}
 		}
 
-		// The lock: COMMAND's own exit code, and contenders in the order of
-		// their coming.
+		// peer lock returns the command's exit status, and serves waiters in order.
 		mustRun(w, nodes[0], 3, "lock", "demo", "--", "sh", "-c", "exit 3")
 		fences := contend(w, nodes[:2])
 		w.Logf("fences of two contenders: %v", fences)
 
 		start = time.Now()
-		nodes[1].Stop() // SIGTERM; the exit code is looked at
+		nodes[1].Stop() // sends SIGTERM and checks the exit status
 		w.Logf("SIGTERM to gone: %v", time.Since(start))
 		w.Told(start, nodes[:1], "left", "p1", time.Second)
 		if out := mustRun(w, nodes[0], 0, "members"); !strings.Contains(out, "left") {
@@ -79,7 +77,7 @@ func TestThreeProcesses(t *testing.T) {
 	})
 }
 
-// mustRun runs peer and fails the test when it does not end with code.
+// mustRun runs peer and fails the test unless it exits with the given status.
 func mustRun(w *World, n *Node, code int, args ...string) string {
 	w.Helper()
 	out, errOut, got := n.Run(args...)
@@ -89,12 +87,11 @@ func mustRun(w *World, n *Node, code int, args ...string) string {
 	return out
 }
 
-// contend has three processes want one lock. The first is killed; the others
-// get it in the order in which they asked, long before it would expire. It returns
-// the fences in that order.
+// contend starts three processes that compete for one lock, and kills the holder. The others must
+// get the lock in order, long before it would expire. It returns the fencing tokens in that order.
 func contend(w *World, nodes []*Node) []uint64 {
 	w.Helper()
-	const ttl = 30 * time.Second // no busy machine loses the lock
+	const ttl = 30 * time.Second // long enough for a busy machine to renew
 	type contender struct {
 		cmd *exec.Cmd
 		out bytes.Buffer // when it began, its fence, and when it ended
@@ -164,8 +161,8 @@ func contend(w *World, nodes []*Node) []uint64 {
 	return fences
 }
 
-// TestProcessStopped: the kernel of a stopped process goes on, its timers do
-// not.
+// An agent that is stopped for three seconds is not declared failed, and reports the stall when it
+// resumes.
 func TestProcessStopped(t *testing.T) {
 	t.Parallel()
 	testcluster.Processes(t, func(w *World) {
@@ -203,7 +200,7 @@ func checkStallReported(w *World, n *testcluster.Node, start time.Time) {
 	}
 }
 
-// An agent whose log takes nothing loses lines, counts them, and is a member as before.
+// An agent that cannot write its log still joins, and counts the dropped lines.
 func TestLogThatTakesNothing(t *testing.T) {
 	t.Parallel()
 	testcluster.Processes(t, func(w *World) {

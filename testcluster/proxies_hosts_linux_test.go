@@ -57,8 +57,8 @@ func typeLine(w *World, shell io.Writer, line string) {
 	noError(w, err)
 }
 
-// startShell starts a shell on n in dir, and returns its input. A PID namespace ends its children
-// with the test, also daemons.
+// startShell starts a shell on n in dir, and returns its input. A PID namespace ensures that its
+// children, including daemons, exit with the test.
 func startShell(w *World, n *Node, dir string) io.Writer {
 	var output bytes.Buffer
 	shell := exec.Command("ip", "netns", "exec", namespaceOf(n), "unshare", "--pid", "--fork", "--mount-proc", "sh")
@@ -137,8 +137,8 @@ func (a *webApp) listen() {
 	a.serve(":8080", server)
 }
 
-// crash closes all sockets, as the kernel does for a killed process. It returns how many connections
-// were open, with one for each proxy that only the kernel may have known.
+// crash closes all sockets, as the kernel does for a killed process. It returns the number of open
+// connections, plus one per proxy for connections not yet accepted.
 func (a *webApp) crash() int {
 	const proxies = 4
 	defer a.server.Load().Close()

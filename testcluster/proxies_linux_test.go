@@ -188,7 +188,7 @@ func deploy(w *World, apps []*webApp) {
 	awaitWebInstances(w, apps[0], len(apps))
 }
 
-// A proxy is one way to the service web, with the results of the last sendSteadily.
+// A proxy forwards requests to the web service, and stores the results of the last sendSteadily.
 type proxy struct {
 	name, url string
 	transport http.RoundTripper
@@ -319,7 +319,7 @@ func (p *proxy) sendSteadily(ctx context.Context, responseTime time.Duration) {
 	}
 }
 
-// awaitAnswersOf waits until so many hosts have answered through p.
+// awaitAnswersOf waits until the given number of hosts have responded through p.
 func (p *proxy) awaitAnswersOf(w *World, hosts int) {
 	w.Helper()
 	seen := map[string]bool{}

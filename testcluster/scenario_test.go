@@ -44,8 +44,8 @@ func runInWorlds(t *testing.T, scenario func(*World), worlds map[string]world) {
 	}
 }
 
-// A scenario that has run in virtual time is repeated in real time in the tier full only, but
-// see realInCI.
+// Scenarios run in virtual time. Only the full tier repeats them in real time, unless they use
+// realInCI.
 var (
 	virtual         = map[string]world{"virtual": testcluster.Virtual}
 	inProcessWorlds = map[string]world{"virtual": testcluster.Virtual, "loopback": inFull(testcluster.Loopback)}
@@ -61,15 +61,15 @@ func inFull(run world) world {
 	}
 }
 
-// realInCI runs a scenario with real binaries in the tier ci too. One scenario for each kind of
-// fault does that.
+// realInCI makes a scenario run with real binaries in the ci tier too. It is used for one scenario
+// per kind of fault.
 func realInCI(worlds map[string]world) map[string]world {
 	worlds = maps.Clone(worlds)
 	maps.Copy(worlds, namespacesOnly)
 	return worlds
 }
 
-// andLong adds namespaces to worlds if the long tests are wanted.
+// andLong adds the namespaces world in the long tier.
 func andLong(worlds map[string]world) map[string]world {
 	worlds = maps.Clone(worlds)
 	if long() {
@@ -232,7 +232,7 @@ func pauseScenario(w *World, stop time.Duration) {
 	victim.Resume()
 	limit := returnLimit
 	if stop > 5*time.Second {
-		limit = 5 * time.Second // it was buried meanwhile
+		limit = 5 * time.Second // it has been declared failed by now
 	}
 	took := w.Whole(nodes, limit)
 	w.Logf("stopped for %v, whole %v after it went on", stop, took)
@@ -267,12 +267,12 @@ func TestGracefulLeave(t *testing.T) {
 		took := w.Told(start, rest, "left", leaver.Name, 50*ms)
 		w.Logf("seen as left everywhere after %v", took)
 
-		// Asked for over HTTP it is no different.
+		// Leaving through the HTTP API has the same effect.
 		second := rest[3]
 		rest2 := rest[:3]
 		again := time.Now()
 		second.Leave()
-		// It waits 100 ms, so that the answer gets through.
+		// The agent waits 100 ms so that its response is delivered.
 		w.Told(again, rest2, "left", second.Name, 150*ms)
 
 		w.Sleep(2 * time.Second)
@@ -283,7 +283,7 @@ func TestGracefulLeave(t *testing.T) {
 		w.AllSee(rest2, second.Name, "left", 0)
 		w.Unharmed(start)
 
-		// Who left may come back.
+		// A member that left can rejoin.
 		back := time.Now()
 		leaver.Restart(nil)
 		w.Told(back, rest2, "joined", leaver.Name, 2*time.Second)
@@ -314,7 +314,7 @@ func TestHealedPartition(t *testing.T) {
 				}
 				w.Sleep(tt.cut - time.Since(start))
 				if tt.cut >= time.Minute {
-					// While half of the probes fail a few views may waver.
+					// A few false suspicions are allowed while half of the probes fail.
 					doubts := 0
 					for _, half := range [][]*Node{a, b} {
 						w.Whole(half, 0)
@@ -341,8 +341,8 @@ func TestHealedPartition(t *testing.T) {
 	}
 }
 
-// TestHealedCut is the partition with real processes: as short as it can be for
-// both sides to have dropped each other.
+// A partition lasts just long enough for each side to declare the other failed, and then heals.
+// This also runs with real processes.
 func TestHealedCut(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		const size = 5
@@ -434,5 +434,5 @@ func TestFullRestartStaggered(t *testing.T) {
 	}, andLong(virtual))
 }
 
-// The scenario of ExampleVirtual, which is not run by itself.
+// TestExample runs the scenario of ExampleVirtual, which go test only compiles.
 func TestExample(t *testing.T) { testcluster.Virtual(t, killed) }

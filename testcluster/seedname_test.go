@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// place makes hosts for peers that join by a name.
+// place creates hosts whose peers use a DNS name as their seed.
 func place(w *World, seed string, names ...string) []*Node {
 	var out []*Node
 	for _, name := range names {
@@ -30,8 +30,7 @@ func startAll(w *World, nodes []*Node) {
 	wg.Wait()
 }
 
-// The name of a headless service stands for all of its peers: each finds itself
-// among its seeds.
+// A cluster forms when the seed name resolves to all of its peers, as with a headless service.
 func TestSeedNameStandsForAll(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := place(w, "seeds.test:7946", "p0", "p1", "p2", "p3")
@@ -41,8 +40,8 @@ func TestSeedNameStandsForAll(t *testing.T) {
 	}, realInCI(networkWorlds))
 }
 
-// Most of the addresses behind the name of the seeds are of hosts that have no power:
-// those that run find one another all the same.
+// The running peers find each other even if most of the seed name's addresses belong to powered-off
+// hosts.
 func TestSeedNameWithDeadAddresses(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := place(w, "seeds.test:7946", "p0", "p1", "p2", "p3", "p4", "p5")
@@ -55,12 +54,12 @@ func TestSeedNameWithDeadAddresses(t *testing.T) {
 	}, networkWorlds)
 }
 
-// Two clusters have grown apart, for the name of their seeds stood for one half
-// here and for the other there. When it stands for all they become one.
+// Two clusters form because each seed name resolves to only half of the hosts. They merge once the
+// names resolve to all hosts.
 func TestGrownApart(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := append(place(w, "ab.test:7946", "p0", "p1"), place(w, "cd.test:7946", "p2", "p3")...)
-		// Each of them has another seed beside itself, which answers.
+		// Each peer has one reachable seed other than itself.
 		w.Resolve("ab.test", nodes[:2]...)
 		w.Resolve("cd.test", nodes[2:]...)
 		startAll(w, nodes)
@@ -73,8 +72,8 @@ func TestGrownApart(t *testing.T) {
 	}, networkWorlds)
 }
 
-// Whoever is the first of three with one name is handed out, the same one in
-// every view, and the next one when it has gone.
+// When three members share a name, every view selects the oldest. When it leaves, the next takes
+// over.
 func TestThreeOfOneName(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		watcher := w.Start(Spec{Name: "watcher"})
@@ -126,7 +125,7 @@ func TestThreeOfOneName(t *testing.T) {
 	}, inProcessWorlds)
 }
 
-// No peer waits for another that leaves as well.
+// When all peers leave at once, they do not wait for each other.
 func TestAllLeaveAtOnce(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(5)

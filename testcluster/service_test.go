@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// program is a web server beside a peer whose health a test sets.
+// program is a web server whose health the test controls.
 type program struct {
 	code   atomic.Int64
 	fell   atomic.Int64 // when the check saw the last of three bad answers, in ns
@@ -41,8 +41,8 @@ func (p *program) serve(w *World, n *Node) {
 	w.Cleanup(func() { _ = p.server.Close() })
 }
 
-// A service that goes unhealthy on one of ten hosts is out of every host's
-// rotation within a second of its fall, and back within a second of its rise.
+// All ten hosts remove an instance from rotation within a second of it becoming unhealthy, and
+// restore it within a second of its recovery.
 func TestUnhealthyIsOutOfRotationEverywhere(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		var nodes []*Node
@@ -117,8 +117,8 @@ func TestUnhealthyIsOutOfRotationEverywhere(t *testing.T) {
 	})
 }
 
-// What is registered while an agent runs is handed out by others, survives a
-// crash, and can be drained without going out of sight.
+// A service registered at runtime is selected by other hosts, survives an agent crash, and stays
+// listed while drained.
 func TestRegistrationsAreKept(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		nodes := w.StartMany(3)

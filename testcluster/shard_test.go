@@ -101,7 +101,7 @@ func (f *shardCluster) crash(n *Node) {
 	delete(f.members, n)
 }
 
-// check fails the test where a shard had two owners at once, or its fence fell.
+// check fails the test if a shard had two owners at once, or its fencing token decreased.
 func (f *shardCluster) check() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -118,8 +118,8 @@ func (f *shardCluster) check() {
 	}
 }
 
-// awaitBalanced waits until the shards are spread evenly over nodes, and have stayed for a moment. It returns
-// how often one was started since a time, and the longest gap before that.
+// awaitBalanced waits until the shards are stable and evenly spread over nodes. It returns the
+// number of moves since the given time, and the longest time that a moving shard had no owner.
 func (f *shardCluster) awaitBalanced(since time.Time, nodes []*Node, within time.Duration) (moves int, gap time.Duration) {
 	f.Helper()
 	f.Eventually(within, "the shards are spread evenly", func() error {
@@ -205,7 +205,8 @@ func TestShardsMove(t *testing.T) {
 	}
 }
 
-// Ten times the shards cost at most ten times the commands while idle, and the time to rebalance.
+// The number of idle Redis commands and the time to rebalance grow at most linearly with the number
+// of shards.
 func TestShardsScale(t *testing.T) {
 	slow.Simulation(t)
 	var commands [2]int
@@ -238,7 +239,7 @@ func noError(w *World, err error) {
 	}
 }
 
-// No verdict of gossip takes a lock, so a host that gossip loses again and again keeps its shards.
+// Gossip never revokes a lock, so a flapping host's shards move away and back at most once.
 func TestShardsStayOnAFlappingHost(t *testing.T) {
 	slow.Simulation(t)
 	testcluster.Virtual(t, func(w *World) {
@@ -259,7 +260,7 @@ func TestShardsStayOnAFlappingHost(t *testing.T) {
 	})
 }
 
-// Work that fails on one host only is done by another.
+// A shard that fails on only one host moves to another.
 func TestShardsLeaveAFailingHost(t *testing.T) {
 	slow.Simulation(t)
 	testcluster.Virtual(t, func(w *World) {
@@ -395,8 +396,8 @@ func TestShardCountsDisagree(t *testing.T) {
 	})
 }
 
-// Partitions, pauses, restarts and outages of Redis at random: never two owners, and all are owned
-// in the end.
+// Under random partitions, pauses, restarts and Redis outages, no shard ever has two owners, and
+// every shard ends up with one.
 func TestShardHistories(t *testing.T) {
 	slow.Simulation(t)
 	for seed := range uint64(3) {

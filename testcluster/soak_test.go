@@ -28,7 +28,7 @@ type soakFault struct {
 // pick returns one of nodes.
 func pick(nodes []*Node, r *rand.Rand) *Node { return nodes[r.IntN(len(nodes))] }
 
-// nodeFault ends a peer in one way or another and brings it back later.
+// nodeFault returns a fault that stops a random peer with end, and restarts it when undone.
 func nodeFault(end func(*Node), back func(*Node)) func(w *World, nodes []*Node, r *rand.Rand) func() {
 	return func(_ *World, nodes []*Node, r *rand.Rand) func() {
 		n := pick(nodes, r)
@@ -108,8 +108,8 @@ type operators struct {
 	end      context.CancelFunc               // stops the watcher
 }
 
-// follow has a program on n's host follow the service, whatever happens to the agent there.
-// It begins anew only on another host: a simulated one that moves is another one.
+// follow watches the service from n's host, across agent restarts. It starts a new watcher only if
+// n has moved, because a new address is a new simulated host.
 func (o *operators) follow(w *World, n *Node) {
 	if o.host == n.Addr() {
 		return
@@ -130,7 +130,7 @@ func (o *operators) follow(w *World, n *Node) {
 	}()
 }
 
-// instances is a text of all instances, to compare.
+// instances formats a service's instances for comparison.
 func instances(g *api.ServiceGroup) (out string) {
 	if g == nil {
 		return "nothing"
@@ -141,7 +141,7 @@ func instances(g *api.ServiceGroup) (out string) {
 	return out
 }
 
-// change lets the operator of n change everything. Every other turn it is drained.
+// change updates n's tags and service, and alternates between draining and undraining.
 func (o *operators) change(w *World, n *Node) error {
 	ctx, cancel := context.WithTimeout(w.Context(), time.Second)
 	defer cancel()
@@ -162,7 +162,7 @@ func (o *operators) change(w *World, n *Node) error {
 	return err
 }
 
-// known returns an error unless each of nodes has the last change of all.
+// known returns an error unless every node has seen every host's latest change.
 func (o *operators) known(w *World, nodes []*Node) error {
 	for _, by := range nodes {
 		members, err := w.Members(by)
@@ -189,10 +189,9 @@ func (o *operators) known(w *World, nodes []*Node) error {
 	return nil
 }
 
-// TestSoak lets one fault after another happen, some on top of each other, and
-// wants the cluster whole after each round; in the end nothing may have leaked.
-// PEER_TEST_SEED replays a list of faults, which is not the same run: what happens
-// at one instant comes in any order.
+// TestSoak injects rounds of random, sometimes overlapping faults. The cluster must converge after
+// each round, and leak no goroutines or memory. PEER_TEST_SEED repeats the same faults, but
+// simultaneous events may still happen in a different order.
 func TestSoak(t *testing.T) {
 	slow.Search(t)
 	slow.Simulation(t)
@@ -216,8 +215,8 @@ func TestSoak(t *testing.T) {
 	}, virtual)
 }
 
-// soak makes random faults happen to nodes for a time, and returns how many. It calls round
-// before each round of them.
+// soak injects random faults for the given duration, and returns their number. It calls round
+// before each round.
 func soak(w *World, nodes []*Node, seed uint64, lasts time.Duration, round func()) int {
 	r := rand.New(rand.NewPCG(seed, 0))
 	real := w.Net() == nil
@@ -257,7 +256,7 @@ func soak(w *World, nodes []*Node, seed uint64, lasts time.Duration, round func(
 		}
 		people.follow(w, nodes[0])
 		w.Sleep(15 * time.Second)
-		for _, n := range nodes { // one that was out twice within five minutes may be suspect still
+		for _, n := range nodes { // a damped member may still be suspect
 			if s := w.Status(n); s.Cluster.Alive+s.Cluster.Suspect != len(nodes) {
 				w.Fatalf("seed %d: 15 s after the end of the last of these %s sees %+v, want %d alive or suspect:\n%s", seed, n.Name, s.Cluster, len(nodes), last(done, 6))
 			}
@@ -270,7 +269,7 @@ func soak(w *World, nodes []*Node, seed uint64, lasts time.Duration, round func(
 			if least == len(nodes) {
 				break
 			}
-			if waited > 6*time.Minute { // more than any relapse costs
+			if waited > 6*time.Minute { // longer than the maximum damping
 				w.Fatalf("seed %d: %v after the end of the last of these one sees %d alive, want %d:\n%s", seed, waited, least, len(nodes), last(done, 6))
 			}
 			w.Sleep(5 * time.Second)
@@ -303,7 +302,7 @@ func last(list []string, n int) (out string) {
 	return out
 }
 
-// footprint returns how many goroutines and bytes of heap there are.
+// footprint returns the number of goroutines and the heap size in bytes.
 func footprint(w *World) (int, uint64) {
 	w.ForgetEvents()
 	runtime.GC()

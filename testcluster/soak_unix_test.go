@@ -15,8 +15,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// TestSoakOfProcesses is TestSoak with real binaries in real time, for as long as
-// PEER_TEST_SOAK says. Meanwhile all hosts contend for one lock, and the Redis fails too.
+// TestSoakOfProcesses runs TestSoak with real binaries for the duration in PEER_TEST_SOAK. It also
+// has all hosts contend for one lock, and injects Redis faults.
 func TestSoakOfProcesses(t *testing.T) {
 	lasts, err := time.ParseDuration(cmp.Or(os.Getenv("PEER_TEST_SOAK"), "0s"))
 	if err != nil {

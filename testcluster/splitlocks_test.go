@@ -10,7 +10,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// The status names a member that has other locks, for as long as it is there.
+// The status warns about a member that uses a different Redis server, database or prefix, until
+// that member leaves.
 func TestStatusNamesSplitLocks(t *testing.T) {
 	for _, tt := range []struct {
 		name   string

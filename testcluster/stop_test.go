@@ -9,8 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// TestStoppedTwice: whoever else stops or kills an agent waits until it is gone,
-// in a way that lets virtual time go on.
+// Concurrent calls to Stop and Kill all wait for the agent to exit, without blocking virtual time.
 func TestStoppedTwice(t *testing.T) {
 	Virtual(t, func(w *World) {
 		n := w.Start(Spec{Name: "p0", Redis: true})
@@ -23,7 +22,7 @@ func TestStoppedTwice(t *testing.T) {
 			}
 		}()
 		<-held
-		w.Redis.Pause() // slows the shutdown down, which has a lock to release
+		w.Redis.Pause() // slows the shutdown, which has a lock to release
 		a := n.host.(*virtualHost).agent
 		var wg sync.WaitGroup
 		start := time.Now()

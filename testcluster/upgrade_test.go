@@ -17,10 +17,9 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// Three hosts of the last release are upgraded one after the other, and go back. Nobody
-// takes a member for failed meanwhile, services and locks stay known to all, and those
-// who wait for a lock get it in their order, whatever they run. Through every restart one
-// lock is held and another process waits for it.
+// Three hosts are upgraded from the last release one at a time, and then rolled back, while a lock
+// has a holder and a waiter. No member is declared failed, services and locks stay visible, and
+// waiters of both versions are served in order.
 func TestUpgradeAndBack(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

@@ -191,7 +191,7 @@ func TestRiseAndFall(t *testing.T) {
 		if n := until("passing"); n != 2 {
 			t.Errorf("rose after %d results, want 2", n)
 		}
-		// Two bad ones, then a good one: the count begins anew.
+		// A good result after two bad ones resets the count.
 		for range 3 {
 			s.set(nil)
 			for before := count(); count() < before+2; time.Sleep(10 * time.Millisecond) {
@@ -267,8 +267,7 @@ func TestTTL(t *testing.T) {
 	})
 }
 
-// A hundred targets that never answer delay no other check, and a removed one says nothing
-// any more.
+// A hundred unresponsive targets do not delay another check, and a removed check has no status.
 func TestSilentTargetsDelayNoOtherCheck(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		web := &fakeTarget{serve: func(net.Conn) {}}
@@ -390,7 +389,7 @@ func TestChangedCheckKeepsTheHealth(t *testing.T) {
 		if err := c.Set("web", checks.Spec{TTL: time.Minute}); err != nil {
 			t.Fatal(err)
 		}
-		for _, want := range []string{"passing", "critical"} { // a minute after the sign of life
+		for _, want := range []string{"passing", "critical"} { // expires a minute after the last report
 			time.Sleep(39*time.Second + 500*time.Millisecond)
 			if st := webStatus(t, c); st.Health != want {
 				t.Errorf("got %+v, want %s", st, want)
@@ -433,7 +432,8 @@ func TestSeveralChecks(t *testing.T) {
 	})
 }
 
-// A report may be for one check alone, and may come from before a restart.
+// A report can target a single TTL check. A report restored after a restart keeps its original
+// expiry.
 func TestReportsForOneCheck(t *testing.T) {
 	first := checks.Spec{TTL: time.Minute, ID: "a", Initial: checks.Passing}
 	withChecker(t, first, nil, func(c *checks.Checker, _ *fakeTarget, _ *[]string) {

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// An eager check sees its service start, however long that takes, and then keeps its interval.
+// An eager check passes soon after its service starts, however late that is, and then uses its
+// normal interval.
 func TestEager(t *testing.T) {
 	for _, starts := range []time.Duration{0, 50 * time.Millisecond, 4 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
@@ -40,7 +41,8 @@ func TestEager(t *testing.T) {
 	}
 }
 
-// Any new check is probed often until its service is first in rotation, and needs all its passes.
+// A new check probes frequently until its service first becomes healthy, which still takes Rise
+// passes.
 func TestNewServiceIsProbedOften(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var up atomic.Bool

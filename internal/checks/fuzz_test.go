@@ -16,8 +16,8 @@ import (
 	"github.com/peerhq/peer/testcluster/seeds"
 )
 
-// FuzzProbe gives a check any answer, over HTTP and over gRPC. Of gRPC only a whole message
-// counts. In it the last field 1 is the status, and other fields change nothing.
+// FuzzProbe gives HTTP and gRPC checks arbitrary responses. A gRPC message must be complete. Its
+// status is the last occurrence of field 1, and other fields are ignored.
 func FuzzProbe(f *testing.F) {
 	for _, s := range []string{
 		"", "\x00\x00\x00\x00\x00", "\x00\x00\x00\x00\x02\x08\x01", "\x01\x00\x00\x00\x02\x08\x01", "\x00\xff\xff\xff\xff\x08\x01",
@@ -69,7 +69,7 @@ func isRejected(b []byte) bool {
 	return !ok
 }
 
-// cannedConn is a connection to a target that has answered already.
+// cannedConn is a connection that returns a fixed response.
 type cannedConn struct {
 	net.Conn
 	answer io.Reader
@@ -85,7 +85,8 @@ var (
 		`(; if it speaks TLS, use https://|; too many redirects|; a check follows redirects on the same host and port only: check the final URL)?$`)
 )
 
-// Only a status of 2xx passes. The output, which all users may read, has no text of the target.
+// checkHTTP verifies that only a 2xx status passes, and that the output, which every user can read,
+// contains no text from the target.
 func checkHTTP(t *testing.T, answer []byte) {
 	c := &Checker{cfg: Config{Dial: func(context.Context, string, string) (net.Conn, error) {
 		return cannedConn{answer: bytes.NewReader(answer)}, nil
@@ -97,7 +98,7 @@ func checkHTTP(t *testing.T, answer []byte) {
 	}
 }
 
-// Only SERVING with a status of 0 passes.
+// checkGRPC verifies that only SERVING with gRPC status 0 passes.
 func checkGRPC(t *testing.T, body []byte, status string) {
 	health, output := grpcHealth(&http.Response{
 		StatusCode: http.StatusOK,

@@ -18,7 +18,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// A server that speaks the gRPC health protocol over HTTP/2 without TLS.
+// A gRPC check interprets the responses of a health server that uses HTTP/2 without TLS.
 func TestGRPC(t *testing.T) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /grpc.health.v1.Health/Check", func(w http.ResponseWriter, r *http.Request) {
@@ -83,7 +83,7 @@ func TestGRPC(t *testing.T) {
 	}
 }
 
-// A gRPC target that drops SYNs costs one connection for the length of a timeout.
+// When a gRPC target drops SYNs, each dial ends with its probe, so dials do not pile up.
 func TestGRPCDialEndsWithItsProbe(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		var dialing atomic.Int64

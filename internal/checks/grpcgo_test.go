@@ -19,7 +19,8 @@ import (
 	"github.com/peerhq/peer/internal/checks"
 )
 
-// grpc-go's own health server, which wants a deadline, an authority and a token.
+// Checks work against grpc-go's health server, configured to require a deadline, an authority and a
+// token.
 func TestGRPCGo(t *testing.T) {
 	t.Parallel()
 	serve := func(options ...grpc.ServerOption) string {

@@ -188,7 +188,8 @@ func TestRedirects(t *testing.T) {
 	}
 }
 
-// A server can write a large body to its end, also if it begins late.
+// A check reads the whole of a large body, even one that starts late, so the server gets no write
+// error.
 func TestBodyIsRead(t *testing.T) {
 	var failed error
 	withChecker(t, checks.Spec{HTTP: "http://10.0.0.1/"}, func(c net.Conn) {
@@ -298,7 +299,8 @@ http {
 	expectProbe(t, checks.Spec{HTTP: "http://" + plain + "/health", Header: host}, "passing")
 	expectProbe(t, checks.Spec{HTTP: "https://" + secure + "/health", Header: host, TLSSkipVerify: true}, "critical", "set tls_server_name")
 	expectProbe(t, checks.Spec{HTTP: "https://" + secure + "/health", Header: host, TLSServerName: "shop.example", CAFile: cert}, "passing")
-	// It redirects plain text to TLS on the same port, where an address is no name.
+	// The server redirects to TLS on the same port, which fails because an IP address is not sent
+	// as a server name.
 	expectProbe(t, checks.Spec{HTTP: "http://" + secure + "/health", Header: host, TLSSkipVerify: true}, "critical", "unrecognized name")
 }
 

@@ -86,7 +86,7 @@ func TestReloadEndsThePauseAfterFailures(t *testing.T) {
 					reload(c)
 					time.Sleep(time.Second)
 				})
-				// The backoff begins anew too: the first pause is at most a second.
+				// The backoff is reset too, so the first delay is at most a second.
 				if i, found := slices.BinarySearch(log.starts, reloadAt); !found || len(log.starts) < i+2 {
 					t.Errorf("the workers started at %v", log.starts)
 				}

@@ -33,11 +33,12 @@ func (soleCandidate) Changed() <-chan struct{}                 { return nil }
 func (soleCandidate) Announce([]api.Owned, api.CandidateState) {}
 func (soleCandidate) Close()                                   {}
 
-// Only the time for which a new worker has run counts: not a slow start, nor a slow cleanup.
+// A rolling restart moves to the next shard once the new worker has run for a second. Time spent
+// starting or cleaning up does not count.
 func TestRestartGoesOnAfterASecondOfRunning(t *testing.T) {
 	const never = -1
 	for name, c := range map[string]struct {
-		start, run, cleanup time.Duration // of the new worker of shard 0
+		start, run, cleanup time.Duration // timings of shard 0's new worker
 		want                time.Duration // when the worker of shard 1 is stopped
 	}{
 		"runs":                     {run: time.Hour, want: time.Second},

@@ -8,7 +8,8 @@ import (
 	"github.com/peerhq/peer/internal/lockinfo"
 )
 
-// An agent that has its name from a flag shares it with no command.
+// Commands cannot see a name that was passed to the agent as a flag, so candidates in a plain
+// election are also matched by hostname.
 func TestCandidateOfHost(t *testing.T) {
 	hostname, err := os.Hostname()
 	if err != nil {

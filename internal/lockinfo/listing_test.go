@@ -14,7 +14,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A list goes on for as long as Redis answers.
+// A listing may outlast its timeout while Redis keeps responding, but times out once Redis stalls.
 func TestWhileListing(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		network := memnet.New(1, memnet.Link{})

@@ -11,7 +11,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A lock is lost when Redis is away, so that end is written later, with the times of the run.
+// A run loses its lock while Redis is down. Its report is written when Redis returns, with the
+// original times.
 func TestEndIsWrittenWhenRedisReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		back := time.Now().Add(time.Minute)

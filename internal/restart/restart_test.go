@@ -21,7 +21,7 @@ func check(t *testing.T, err error) {
 func TestRanRecently(t *testing.T) {
 	for name, tc := range map[string]struct {
 		dir         string
-		age         time.Duration // of the file; 0 if there is none
+		age         time.Duration // age of the .alive file; 0 if there is none
 		failedStart bool
 		want        bool
 	}{

@@ -79,7 +79,7 @@ func TestMounts(t *testing.T) {
 	}
 }
 
-// The same with the kernel's own table: the test runs itself among real mounts.
+// Read recognizes real secret mounts. The test creates them by running itself in a mount namespace.
 func TestRealMounts(t *testing.T) {
 	if dir := os.Getenv("PEER_TEST_MOUNTS"); dir != "" {
 		for name, private := range map[string]bool{"volume/key": true, "single": true, "source": false} {

@@ -12,10 +12,10 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// lan is the latency of a link, one way, unless the environment has another.
+// lan is the default one-way latency of a link.
 const lan = time.Millisecond
 
-// environment is a network that operators have, for as long as the cluster runs.
+// environment describes network conditions that last for a whole run.
 type environment struct {
 	name       string
 	dropUDP    func(from, to int) bool // from and to are machine indexes
@@ -35,7 +35,7 @@ func (e environment) separates(i, j int) bool {
 
 func (e environment) delay() time.Duration { return cmp.Or(e.latency, lan) }
 
-// lacksUDP reports whether machine i gets an answer by UDP from no other.
+// lacksUDP reports whether machine i has no working UDP round trip to any other machine.
 func (e environment) lacksUDP(i int) bool {
 	for j := range size {
 		if j == i || e.rejectUDP {
@@ -113,8 +113,8 @@ var scenarios = []scenario{
 	{name: "warning", run: diagnose, peerOnly: true},
 }
 
-// boundsIn returns the bounds of s in env. They are the same everywhere, unless the network
-// hides what a fast path needs.
+// boundsIn returns the time limits for s in env. They are relaxed only where the network defeats a
+// fast path.
 func (s scenario) boundsIn(env environment) []bound {
 	switch {
 	case env.proxy && s.name == "kill -9": // no dial is refused, so a crash looks like silence
@@ -125,8 +125,9 @@ func (s scenario) boundsIn(env environment) []bound {
 	return s.bounds
 }
 
-// handicapIn returns by how much peer may be later than memberlist. That is so in one cell: a member
-// that receives no datagrams cannot tell that its own arrive, so Tell waits for a TCP handshake.
+// handicapIn returns how much slower than memberlist peer may be. It is zero except in one case: a
+// member that receives no datagrams cannot tell whether its own arrive, so Tell waits for a TCP
+// handshake.
 func (s scenario) handicapIn(env environment) time.Duration {
 	if env.name == "no UDP to it" && s.name == "message" {
 		return 2 * env.delay()
@@ -228,7 +229,8 @@ func (c cell) later(env environment, s scenario) (out []string) {
 	return out
 }
 
-// faults lists what is wrong in the first bad run of peer, and where memberlist is sooner.
+// faults lists the errors in peer's first failing run, and the conclusions that memberlist reaches
+// sooner.
 func (c cell) faults(env environment, s scenario) (out []string) {
 	for _, o := range c.peer {
 		out = slices.Clone(o.wrong)

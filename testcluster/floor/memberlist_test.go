@@ -46,7 +46,7 @@ func startBare(w *world, i int, name string, seeds []string) (member, error) {
 	cfg.Delegate = b
 	cfg.Events = b
 	cfg.LogOutput = io.Discard
-	cfg.EnableCompression = false // it changes no time here, and costs a third of the test's CPU
+	cfg.EnableCompression = false // does not affect timing, but takes a third of the CPU
 	if os.Getenv("PEER_TEST_LOG") != "" {
 		cfg.LogOutput = os.Stderr
 	}

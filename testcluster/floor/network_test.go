@@ -14,8 +14,7 @@ import (
 
 const gossipPort = 7946
 
-// machine is a simulated host with the middleboxes that its environment puts before it. It
-// is a cluster.Network.
+// machine is a simulated host behind its environment's middleboxes. It implements cluster.Network.
 type machine struct {
 	*memnet.Host
 	w      *world
@@ -61,8 +60,8 @@ func (m *machine) hosts() []*memnet.Host {
 	return []*memnet.Host{m.Host}
 }
 
-// forward is a TCP proxy on a host of its own. It has accepted front before it knows whether
-// the member is there, and closes it if not.
+// forward proxies an accepted TCP connection to the member, and closes it if the member is
+// unreachable.
 func (m *machine) forward(front net.Conn) {
 	defer front.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)

@@ -127,7 +127,7 @@ func (p *peer) has(name string, k kind) (value string) {
 func (p *peer) leave() { _ = p.Leave(context.Background()) }
 func (p *peer) stop()  { _ = p.Close() }
 
-// udpBlocked returns Stats.UDPBlocked, and whether there is the warning.
+// udpBlocked returns Stats.UDPBlocked, and whether the udp_blocked warning is present.
 func (p *peer) udpBlocked() (flag, warning bool) {
 	s := p.Stats()
 	return s.UDPBlocked, slices.ContainsFunc(s.Warnings, func(w cluster.Warning) bool { return w.Code == "udp_blocked" })

@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/testcluster/memnet"
 )
 
-// outage is how long a pause or a partition lasts at least.
+// outage is the minimum duration of a pause or a partition.
 const outage = 20 * time.Second
 
 func kill(w *world) {
@@ -133,13 +133,14 @@ func announce(k kind, value string) func(*world) {
 			w.t.Fatal(err)
 		}
 		w.settle("known", w.observers(func(m member) bool {
-			cutOff := k == message && w.env.brokenPair && m == w.members[bystander] // nobody passes on a message to one member
+			cutOff := k == message && w.env.brokenPair && m == w.members[bystander] // direct messages are not relayed
 			return cutOff || m.has(name(subject), k) == value
 		}))
 	}
 }
 
-// changeHealth turns one of ten services of the subject critical. Together they fit into no datagram.
+// changeHealth makes one of the subject's ten services critical. The full list is too large for a
+// datagram.
 func changeHealth(w *world) {
 	var list []cluster.Service
 	for part := range slices.Chunk([]byte(noise(2000)), 200) {

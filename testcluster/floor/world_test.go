@@ -47,7 +47,7 @@ const (
 	load
 )
 
-// member is what the scenarios need of a peer and of bare memberlist.
+// member is the interface through which scenarios drive both a peer and bare memberlist.
 type member interface {
 	// sees returns the state and address of name in this member's view.
 	sees(name string) (cluster.State, netip.AddrPort)
@@ -142,7 +142,7 @@ func (w *world) close() {
 	time.Sleep(2 * time.Minute) // memberlist's last probes and timers end
 }
 
-// setLinks sets the links between the machines to what change makes of the environment's.
+// setLinks resets each link to the environment's settings, and then applies change to it.
 func (w *world) setLinks(change func(from, to int, l *memnet.Link)) {
 	for i, from := range w.machines {
 		for j, to := range w.machines {
@@ -217,7 +217,7 @@ func (w *world) conclude(conclusion string, cond func() bool) bool {
 	return w.times[conclusion] != never
 }
 
-// settle is conclude for a final state: peers must then keep it for 10 s.
+// settle is like conclude, but also requires peers to stay in that state for 10 s.
 func (w *world) settle(conclusion string, cond func() bool) {
 	if !w.conclude(conclusion, cond) || w.bare {
 		return
@@ -231,7 +231,8 @@ func (w *world) settle(conclusion string, cond func() bool) {
 	}
 }
 
-// observers returns the condition that f holds for all of the first members but the subject.
+// observers returns a condition that is true when f holds for every original member except the
+// subject.
 func (w *world) observers(f func(member) bool) func() bool {
 	return func() bool { return !slices.ContainsFunc(w.members[:subject], func(m member) bool { return !f(m) }) }
 }

@@ -393,7 +393,7 @@ func TestCrash(t *testing.T) {
 		}
 		wantElapsed(t, start, 3*ms)
 
-		// Bytes to the dead are answered with RST.
+		// Writing to a dead process causes a reset.
 		write(t, read, "anybody?")
 		time.Sleep(10 * ms)
 		if _, err := read.Write([]byte("x")); !errors.Is(err, syscall.ECONNRESET) {
@@ -426,8 +426,8 @@ func TestPowerOff(t *testing.T) {
 		}
 		c.SetReadDeadline(time.Time{})
 
-		// Rebooted, its kernel knows nothing of the stream. Tries were made
-		// after 0.2, 0.6, 1.4, 3, 6.2 s; the next is at 12.6 s.
+		// After the reboot, the next retransmission gets a reset. The earlier ones were at 0.2,
+		// 0.6, 1.4, 3 and 6.2 s, so the next is at 12.6 s.
 		b.Restart()
 		start := time.Now()
 		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
@@ -559,7 +559,7 @@ func TestPause(t *testing.T) {
 		}
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			server.SetReadDeadline(time.Now().Add(3 * time.Second)) // passes while it is stopped
+			server.SetReadDeadline(time.Now().Add(3 * time.Second)) // expires during the pause
 			b := make([]byte, 5)
 			_, err := io.ReadFull(server, b)
 			note("stream "+string(b), err)
@@ -677,7 +677,7 @@ func TestHTTP(t *testing.T) {
 			t.Errorf("got %q", body)
 		}
 
-		// A client that never finishes its header is cut.
+		// A client that never finishes its header is disconnected.
 		slow, err := a.Dial(t.Context(), addrOf(l))
 		if err != nil {
 			t.Fatal(err)

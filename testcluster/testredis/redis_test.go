@@ -22,8 +22,8 @@ type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
 var realDial dialFunc = new(net.Dialer).DialContext
 
-// redisClient is a client without retries, so that a test sees each error. It waits
-// so long for an answer.
+// redisClient returns a client with the given timeout and no retries, so that a test sees every
+// error.
 func redisClient(t testing.TB, addr string, dial dialFunc, patience time.Duration) *redis.Client {
 	c := redis.NewClient(&redis.Options{
 		Addr: addr, Dialer: dial, MaxRetries: -1, DialerRetries: 1, Protocol: 2, DisableIdentity: true,
@@ -33,7 +33,7 @@ func redisClient(t testing.TB, addr string, dial dialFunc, patience time.Duratio
 	return c
 }
 
-// testRedisFaults is the contract of a Redis, the same for all.
+// testRedisFaults checks the behaviour that every implementation of Redis must share.
 func testRedisFaults(t *testing.T, r testredis.Redis, dial dialFunc) {
 	c := redisClient(t, r.Addr(), dial, 10*time.Second)
 	brief := redisClient(t, r.Addr(), dial, 300*time.Millisecond)
@@ -114,7 +114,7 @@ func testRedisFaults(t *testing.T, r testredis.Redis, dial dialFunc) {
 
 	r.Slow(100 * time.Millisecond)
 	quickest := time.Hour
-	for range 20 { // a busy machine adds to some of them
+	for range 20 { // a busy machine delays some pings
 		start := time.Now()
 		if err := c.Ping(ctx).Err(); err != nil {
 			t.Errorf("slow by 100 ms: %v", err)
@@ -176,7 +176,8 @@ func TestRedisServerArguments(t *testing.T) {
 	}
 }
 
-// If this fails, it hangs: virtual time stands still while a command waits for the server's mutex.
+// A client that does not read its reply must not block other clients. A regression makes this test
+// hang, because virtual time stops while a command waits for the server's mutex.
 func TestSimulatedRedisBuffersReplies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New(1, memnet.Link{Latency: time.Millisecond / 2})

@@ -219,7 +219,7 @@ func (s *site) checkCalls(o outage, calls []call, totals map[string]tally) {
 // A tally summarizes calls.
 type tally struct {
 	sent, failed int
-	slowest      time.Duration // of the successful calls
+	slowest      time.Duration // the slowest successful call
 }
 
 func (t tally) with(c call) tally {

@@ -19,7 +19,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// A service is an application. For the example's two, start and reload begin lines of its README.
+// A service is an application. For the two in the example, start and reload are prefixes of
+// commands in its README.
 type service struct{ name, port, start, reload string }
 
 var (
@@ -127,7 +128,7 @@ func readmeLine(t testing.TB, dir, prefix string) string {
 
 func (h *host) shell(script string) *exec.Cmd {
 	peer := h.Command()
-	namespace := peer.Args[3] // of "ip netns exec NAME"
+	namespace := peer.Args[3] // NAME in "ip netns exec NAME"
 	cmd := exec.Command("ip", "netns", "exec", namespace, "sh", "-c", script)
 	cmd.Dir = h.dir
 	cmd.Env = append(peer.Env, "PATH="+h.dir+":"+os.Getenv("PATH"), "no_proxy=*",

@@ -80,7 +80,7 @@ func TestCheckerWithRareSeeds(t *testing.T) {
 	}
 }
 
-// The checker must miss a goal without any one of the rules.
+// Disabling any one rule must make the checker find a violation.
 func TestEachRuleIsNeeded(t *testing.T) {
 	slow.Simulation(t)
 	for name, r := range map[string]rule{

@@ -18,7 +18,8 @@ func TestSlowLeaderFailureDelaysTheTrial(t *testing.T) {
 	}
 }
 
-// The candidates have no state, as with agents of v0.3.0, and the plan gives shard 1 to a.
+// A candidate waits until its trial is due before it requests a shard that has failed on it. This
+// holds even if candidates have no state, as with v0.3.0 agents, and the plan assigns it the shard.
 func TestLegacyOwnerWaitsForItsTrial(t *testing.T) {
 	m := New(Config{ID: "1", Shards: 2, HasAgent: true}, api.Election{Node: "a", Candidates: []api.Candidate{
 		{ID: "1", Node: "a", Shards: 2},

@@ -63,7 +63,8 @@ func TestHandover(t *testing.T) {
 	}
 }
 
-// Agents stop or are killed, one or several at a time, and are back within AgentRestartGrace.
+// No worker moves when agents stop or are killed, singly or in groups, and return within
+// AgentRestartGrace.
 func TestAgentRestartMovesNothing(t *testing.T) {
 	workers := func(w *world) []*worker {
 		var all []*worker
@@ -175,7 +176,8 @@ func TestOutOfRotationFirst(t *testing.T) {
 	}
 }
 
-// Hosts join and go at random.
+// As hosts join and leave at random, the assignment balances the shards in the fewest moves and
+// stays stable while they move.
 func TestAssignByAge(t *testing.T) {
 	for _, shards := range []int{1, 3, 12, 64} {
 		rng := rand.New(rand.NewPCG(uint64(shards), 0))
@@ -189,7 +191,7 @@ func TestAssignByAge(t *testing.T) {
 			}
 			slices.Sort(counts)
 			moves := shards
-			for i, n := range counts { // the fullest get the remainder
+			for i, n := range counts { // the hosts with the most shards keep the remainder
 				moves -= min(n, (shards+i)/len(counts))
 			}
 			return moves

@@ -316,7 +316,7 @@ func (p *process) watchRoster() {
 	})
 }
 
-// A poster keeps one post in Redis.
+// A poster maintains one published entry in Redis: a roster entry or a request.
 type poster struct {
 	process  *process
 	isRoster bool

@@ -135,7 +135,7 @@ func (h *host) deploy() {
 	}
 }
 
-// handOver posts the request of an operator for some seconds.
+// handOver publishes an operator's handover request for a few seconds.
 func (w *world) handOver(to string) {
 	leader := w.checker.shards[0].worker
 	if leader == nil {

@@ -83,7 +83,7 @@ type shardRecord struct {
 
 	yielded   bool        // the last worker was stopped before it had failed
 	takenFrom *worker     // the healthy worker that was stopped in a steady state, until the next starts
-	forTrial  bool        // a host that has failed had asked for the shard then
+	forTrial  bool        // a previously failing host had requested the shard at that time
 	onTrial   bool        // the worker is unhealthy, and a healthy one was stopped for it
 	moves     []time.Time // the times of the moves in the last minute
 }
@@ -200,7 +200,7 @@ func (j *invariantChecker) outOfPlace(h *host) bool {
 // outageGoal returns the goal that bounds an outage of a shard, or nil if it cannot run.
 func (j *invariantChecker) outageGoal(shard int) *goal {
 	if j.w.redis.rosterConflict(j.w.shards) != nil {
-		return nil // the other count came first
+		return nil // a different shard count was registered first
 	}
 	var g *goal
 	for _, h := range j.w.allHosts {
@@ -312,7 +312,7 @@ func (j *invariantChecker) onWorkerStarted(k *worker) {
 	j.observe(k.shard)
 }
 
-// checkMove judges a worker for which a healthy one was stopped in a steady state.
+// checkMove checks whether it was justified to stop a healthy worker for k in a steady state.
 func (j *invariantChecker) checkMove(k *worker) {
 	s := &j.shards[k.shard]
 	c := j.recordFor(k.process)

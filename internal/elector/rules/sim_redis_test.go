@@ -10,7 +10,8 @@ import (
 // A lockID is a shard, or None for the lock of a leader.
 type lockID int
 
-// A lease is a place in a queue, a hold or a post. It expires when its process no longer renews it.
+// A lease is a queue position, a held lock or a published entry. It expires unless its process
+// renews it.
 type lease struct {
 	process *process
 	shard   int
@@ -33,7 +34,7 @@ type fakeRedis struct {
 	fence    uint64
 }
 
-// nextFence returns the time in microseconds, as the real fences are.
+// nextFence returns a fencing token based on the time in microseconds, like the real ones.
 func (r *fakeRedis) nextFence() uint64 {
 	r.fence = max(r.fence+1, uint64(r.now.UnixMicro()))
 	return r.fence

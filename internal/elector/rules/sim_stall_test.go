@@ -9,8 +9,8 @@ import (
 
 var (
 	unreportedStall = &goal{"a shard stands still, and an agent's verdict is ok", 30, "s"}
-	// A host says that it is failing until its worker has run twice as long as the one that failed.
-	// The alarm rightly lasts for that proof, so only the time beyond it counts.
+	// A host reports itself as failing until its worker has run twice as long as the one that
+	// failed. The alarm is correct during that period, so only the time after it counts.
 	falseAlarm               = &goal{"a shard runs, and is called stalled, beyond the proof", (stall.StableAfter + stall.SuspectStableAfter).Seconds(), "s"}
 	falseAlarmWithoutFailure = &goal{"the same, if no worker has failed", 3, "s"}
 )
@@ -76,8 +76,8 @@ func conditionDuration(times map[int]time.Time, shard int, now time.Time, condit
 	return now.Sub(times[shard])
 }
 
-// isStalled reports whether a shard has no worker, or one in a quick crash loop or a hang that
-// its host knows of.
+// isStalled reports whether a shard has no worker, or its host knows that the worker hangs or keeps
+// crashing quickly.
 func (j *invariantChecker) isStalled(shard int) bool {
 	w := j.w
 	s := &j.shards[shard]
