@@ -38,10 +38,10 @@ const maxRecordCopies = 1 << 16
 // size.
 const idleBytes = 1200
 
-// backlogLasts bounds how long memberlist still gossips after n members have started at once. Each
-// member repeats every member that is new to it twice for each decimal digit of n. Its gossip, pings
-// and acks have room for 26 such messages a second (measured with 512); the bound assumes 22.
-func backlogLasts(n int) time.Duration {
+// backlogDuration bounds how long memberlist still gossips after n members have started at once.
+// Each member repeats every member that is new to it twice for each decimal digit of n. Its gossip,
+// pings and acks have room for 26 such messages a second (measured with 512); the bound assumes 22.
+func backlogDuration(n int) time.Duration {
 	repeats := 2 * int(math.Ceil(math.Log10(float64(n+1))))
 	return time.Duration(n*repeats) * time.Second / 22
 }
@@ -63,7 +63,7 @@ func idle(t *testing.T, ps []*peer) {
 	}
 	const step = 15 * time.Second
 	var draining []int
-	for left := max(time.Minute, backlogLasts(len(ps))); left > 0; left -= step {
+	for left := max(time.Minute, backlogDuration(len(ps))); left > 0; left -= step {
 		draining = append(draining, int(measure(step)))
 	}
 	t.Logf("after the start, in steps of %v, each sends %v bytes a second", step, draining)

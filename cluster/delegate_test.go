@@ -85,11 +85,11 @@ func TestBrokenFramesSpoilThemselvesAlone(t *testing.T) {
 	c := newOfflineClusterOf(t, 3)
 	evil := testRec(6)
 	later := testRec(7)
-	lonely := testRec(8)
+	loopbackOnly := testRec(8)
 	evil.Name = "p\x1b[2J"
 	later.WireMin = wire.MaxVersion + 1
 	later.WireMax = wire.MaxVersion + 1
-	lonely.Addr = netip.MustParseAddrPort("127.0.0.1:7946")
+	loopbackOnly.Addr = netip.MustParseAddrPort("127.0.0.1:7946")
 	good := testRec(9)
 	good.Version = "1.0\x1b[2J\u202e"
 	var state []byte
@@ -99,7 +99,7 @@ func TestBrokenFramesSpoilThemselvesAlone(t *testing.T) {
 		{wire.FrameRecord},
 		{wire.FrameBeats, 1},
 		wire.RecordFrame(core.ID(testInstance(1)), 5, []byte(`{"tags":`)),
-		core.AppendRecords(nil, core.FrameTable, core.ID(testInstance(1)), []core.Record{evil, later, lonely, good}),
+		core.AppendRecords(nil, core.FrameTable, core.ID(testInstance(1)), []core.Record{evil, later, loopbackOnly, good}),
 	} {
 		state = wire.AppendFrame(state, frame)
 	}

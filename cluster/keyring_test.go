@@ -834,13 +834,13 @@ func TestRemovedKeyExcludes(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4, keyed(testKey))
-		door := &gatedNetwork{}
+		gate := &gatedNetwork{}
 		out := w.start("out", 9, seeds(0), keyed(testKey), func(c *cluster.Config) {
-			door.Network = c.Network
-			c.Network = door
+			gate.Network = c.Network
+			c.Network = gate
 		})
 		time.Sleep(time.Minute)
-		door.shut.Store(true)
+		gate.shut.Store(true)
 		if _, err := ps[0].Rotate(t.Context(), newKey); err != nil {
 			t.Fatal(err)
 		}
@@ -848,7 +848,7 @@ func TestRemovedKeyExcludes(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		door.shut.Store(false)
+		gate.shut.Store(false)
 		time.Sleep(10 * time.Minute)
 		if !haveKeys(ps, "9")() || keysOf(out) != "7" {
 			t.Fatalf("this test shows nothing: keys %q and %q", keysOf(ps[0]), keysOf(out))

@@ -127,10 +127,10 @@ func TestDuplicatesAfterAnOutage(t *testing.T) {
 	}
 }
 
-// sameAtFirst gives the same bytes at its first read, and then random ones.
-type sameAtFirst struct{ read atomic.Bool }
+// fixedFirstRead gives the same bytes at its first read, and then random ones.
+type fixedFirstRead struct{ read atomic.Bool }
 
-func (s *sameAtFirst) Read(b []byte) (int, error) {
+func (s *fixedFirstRead) Read(b []byte) (int, error) {
 	if !s.read.Swap(true) {
 		return copy(b, "same"), nil
 	}
@@ -147,7 +147,7 @@ func TestTwoDrawTheSameInstance(t *testing.T) {
 				for i := range slices.Max(twins) + 1 {
 					edit := []func(*cluster.Config){seeds(0)}
 					if slices.Contains(twins, i) {
-						edit = append(edit, func(c *cluster.Config) { c.Rand = new(sameAtFirst) })
+						edit = append(edit, func(c *cluster.Config) { c.Rand = new(fixedFirstRead) })
 					}
 					ps = append(ps, w.start(fmt.Sprint("p", i), i, edit...))
 				}

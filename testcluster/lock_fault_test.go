@@ -202,7 +202,7 @@ func TestLockUnderRedisFaults(t *testing.T) {
 		wg.Wait()
 		h.check(w)
 		w.Logf("%d grants, %d lost, %d errors", len(h.holds), h.lost(time.Time{}), len(h.errs))
-	}, andLong(inProcessWorlds))
+	}, withNamespacesIfLong(inProcessWorlds))
 }
 
 // A holder that is paused for three times its TTL finds its lock lost, and does not disturb the new

@@ -41,7 +41,7 @@ func TestManyJoinAtOnce(t *testing.T) {
 		t.Run(fmt.Sprintf("members=%d,spread=%v", tt.n, tt.spread), func(t *testing.T) {
 			worlds := virtual
 			if tt.n == 50 {
-				worlds = andLong(virtual)
+				worlds = withNamespacesIfLong(virtual)
 			}
 			runInWorlds(t, func(w *World) {
 				nodes := []*Node{w.Start(Spec{Name: "seed"})}

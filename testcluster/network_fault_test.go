@@ -56,7 +56,7 @@ func TestSwitchFailsAgain(t *testing.T) {
 				w.Rotation(n, nodes)
 			}
 		}
-	}, andLong(virtual))
+	}, withNamespacesIfLong(virtual))
 }
 
 // No member is declared failed at 10% or 20% packet loss. For comparison, bare memberlist fails 1
@@ -70,7 +70,7 @@ func TestLossyNetwork(t *testing.T) {
 				if failed := lossy(w, loss); failed > 0 {
 					w.Errorf("%v %% loss: %d of 32 were called failed, want none", 100*loss, failed)
 				}
-			}, andLong(virtual))
+			}, withNamespacesIfLong(virtual))
 		})
 	}
 }
@@ -150,7 +150,7 @@ func TestStreamsCut(t *testing.T) {
 			w.Errorf("cut streams made %d changes of view, first %v", len(changes), changes[0])
 		}
 		w.Whole(nodes, 0)
-	}, andLong(virtual))
+	}, withNamespacesIfLong(virtual))
 }
 
 // A firewall that rejects traffic between two members affects only their views of each other.
@@ -175,7 +175,7 @@ func TestRejectingFirewallBetweenAPair(t *testing.T) {
 		}
 		w.Heal()
 		w.Whole(nodes, 5*time.Second)
-	}, andLong(virtual))
+	}, withNamespacesIfLong(virtual))
 }
 
 func TestUDPBlocked(t *testing.T) {

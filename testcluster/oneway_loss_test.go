@@ -17,7 +17,7 @@ import (
 
 type fault struct {
 	name         string
-	begin        func(w *World, sick, rest []*Node)
+	begin        func(w *World, faulty, rest []*Node)
 	pulse        time.Duration // the fault is on and off for this long in alternation; 0 means permanent
 	wantWarnings []string      // the faulty member must report one of these warning codes
 }
@@ -26,11 +26,11 @@ type fault struct {
 var selfWarnings = []string{"packets_lost", "not_heard", "cut_off", "out_of_rotation"}
 
 var oneWayFaults = []fault{
-	{"egress loses 80%", func(w *World, sick, rest []*Node) { w.Lose(sick, rest, .8) }, 0, selfWarnings},
-	{"ingress loses 80%", func(w *World, sick, rest []*Node) { w.Lose(rest, sick, .8) }, 0, selfWarnings},
-	{"ingress cut by turns", func(w *World, sick, rest []*Node) { w.CutOneWay(rest, sick) }, 20 * time.Second, nil},
-	{"deaf for good", func(w *World, sick, rest []*Node) { w.CutOneWay(rest, sick) }, 0, selfWarnings},
-	{"mute for good", func(w *World, sick, rest []*Node) { w.CutOneWay(sick, rest) }, 0, selfWarnings},
+	{"egress loses 80%", func(w *World, faulty, rest []*Node) { w.Lose(faulty, rest, .8) }, 0, selfWarnings},
+	{"ingress loses 80%", func(w *World, faulty, rest []*Node) { w.Lose(rest, faulty, .8) }, 0, selfWarnings},
+	{"ingress cut by turns", func(w *World, faulty, rest []*Node) { w.CutOneWay(rest, faulty) }, 20 * time.Second, nil},
+	{"deaf for good", func(w *World, faulty, rest []*Node) { w.CutOneWay(rest, faulty) }, 0, selfWarnings},
+	{"mute for good", func(w *World, faulty, rest []*Node) { w.CutOneWay(faulty, rest) }, 0, selfWarnings},
 }
 
 // A member with one-way packet loss leaves rotation once and, when it has been healthy for long
@@ -84,7 +84,7 @@ func TestDeafRack(t *testing.T) {
 			w.Whole(nodes, time.Minute)
 		}
 		w.Unharmed(start, rack...)
-	}, andLong(virtual))
+	}, withNamespacesIfLong(virtual))
 }
 
 // maxStateChanges bounds the changes of state about a half-broken member in one view in
@@ -100,13 +100,13 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 	nodes := w.StartMany(n)
 	w.Whole(nodes, 10*time.Second)
 	w.Sleep(5 * time.Second)
-	var sick []*Node
+	var faulty []*Node
 	for _, i := range which {
-		sick = append(sick, nodes[i])
+		faulty = append(faulty, nodes[i])
 	}
 	start := time.Now()
 	for time.Since(start) < during {
-		for _, n := range sick {
+		for _, n := range faulty {
 			f.begin(w, []*Node{n}, testcluster.Without(nodes, n))
 		}
 		left := func() time.Duration { return during - time.Since(start) }
@@ -118,15 +118,15 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 	}
 
 	settled := start // count the faulty members' changes from this time
-	if 3*len(sick) >= n {
+	if 3*len(faulty) >= n {
 		// This many faulty members look like a partition, which is not damped, so each returns
 		// after every verdict until it has measured its own loss. At first they can also briefly
 		// outvote a healthy member.
 		settled = start.Add(diagnosisLimit)
 		start = start.Add(20 * time.Second)
 		for _, o := range nodes {
-			if c := w.Status(o).Cluster; !isOneOf(o.Name, sick) && c.Alive != n-len(sick) {
-				w.Errorf("%s has %d members in rotation, want the %d healthy ones", o.Name, c.Alive, n-len(sick))
+			if c := w.Status(o).Cluster; !isOneOf(o.Name, faulty) && c.Alive != n-len(faulty) {
+				w.Errorf("%s has %d members in rotation, want the %d healthy ones", o.Name, c.Alive, n-len(faulty))
 			}
 		}
 	}
@@ -135,9 +135,9 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 	healthy := 0
 	for _, s := range w.Events(start, func(s testcluster.Seen) bool { return s.Event.Member != nil && states[string(s.Event.Type)] }) {
 		switch {
-		case isOneOf(s.By, sick):
-		case isOneOf(s.Event.Member.Name, sick) && s.At.Before(settled):
-		case isOneOf(s.Event.Member.Name, sick):
+		case isOneOf(s.By, faulty):
+		case isOneOf(s.Event.Member.Name, faulty) && s.At.Before(settled):
+		case isOneOf(s.Event.Member.Name, faulty):
 			pair := s.By + " about " + s.Event.Member.Name
 			about[pair] = append(about[pair], s.String())
 		default:
@@ -147,7 +147,7 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 			}
 		}
 	}
-	if want := (n - len(sick)) * len(sick); 3*len(sick) < n && len(about) != want {
+	if want := (n - len(faulty)) * len(faulty); 3*len(faulty) < n && len(about) != want {
 		w.Errorf("a sick one has left the rotation of a healthy one in %d cases, want %d: %v", len(about), want, about)
 	}
 	var most []string
@@ -158,11 +158,11 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 		}
 		all += len(events)
 	}
-	w.Logf("%s: %d changes of state about %d, at most %d in one view, %d about healthy ones", f.name, all, len(sick), len(most), healthy)
+	w.Logf("%s: %d changes of state about %d, at most %d in one view, %d about healthy ones", f.name, all, len(faulty), len(most), healthy)
 	if len(most) > maxStateChanges {
 		w.Errorf("%d changes of state about one in one view, want at most %d:\n%s", len(most), maxStateChanges, strings.Join(most, "\n"))
 	}
-	for _, n := range sick {
+	for _, n := range faulty {
 		if len(f.wantWarnings) > 0 {
 			s := w.Status(n)
 			said := findWarning(s, f.wantWarnings)

@@ -69,8 +69,8 @@ func realInCI(worlds map[string]world) map[string]world {
 	return worlds
 }
 
-// andLong adds the namespaces world in the long tier.
-func andLong(worlds map[string]world) map[string]world {
+// withNamespacesIfLong adds the namespaces world in the long tier.
+func withNamespacesIfLong(worlds map[string]world) map[string]world {
 	worlds = maps.Clone(worlds)
 	if long() {
 		maps.Copy(worlds, namespacesOnly)
@@ -207,7 +207,7 @@ func TestStoppedPeerComesBack(t *testing.T) {
 	slow.Simulation(t)
 	for _, stop := range []time.Duration{2 * time.Second, 4500 * ms, 30 * time.Second, time.Hour} {
 		t.Run(stop.String(), func(t *testing.T) {
-			runInWorlds(t, func(w *World) { pauseScenario(w, stop) }, andLong(virtual))
+			runInWorlds(t, func(w *World) { pauseScenario(w, stop) }, withNamespacesIfLong(virtual))
 		})
 	}
 }
@@ -431,7 +431,7 @@ func TestFullRestartStaggered(t *testing.T) {
 		}
 		took := w.Whole(nodes, 5*time.Second)
 		w.Logf("nine peers restarted 7 s apart: whole %v after the last", took)
-	}, andLong(virtual))
+	}, withNamespacesIfLong(virtual))
 }
 
 // TestExample runs the scenario of ExampleVirtual, which go test only compiles.

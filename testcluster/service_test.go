@@ -81,8 +81,8 @@ func TestUnhealthyIsOutOfRotationEverywhere(t *testing.T) {
 
 		var worst time.Duration
 		for round := range 5 {
-			sick := nodes[2*round]
-			p := programs[sick.Name]
+			faulty := nodes[2*round]
+			p := programs[faulty.Name]
 			p.fell.Store(0)
 			p.bad.Store(0)
 			p.code.Store(500)
@@ -98,7 +98,7 @@ func TestUnhealthyIsOutOfRotationEverywhere(t *testing.T) {
 			for _, n := range nodes {
 				for range 20 {
 					next, err := n.Client().Next(w.Context(), api.NextQuery{Service: "web"})
-					if err != nil || next.Peers[0].Name == sick.Name || next.Peers[0].Port != 8080 {
+					if err != nil || next.Peers[0].Name == faulty.Name || next.Peers[0].Port != 8080 {
 						w.Fatalf("%s hands out %+v, %v", n.Name, next.Peers, err)
 					}
 				}

@@ -99,9 +99,9 @@ var soakFaults = []soakFault{
 // operators change tags, drains and services of random hosts while things go wrong. Every change
 // that an agent has confirmed must be known to all members once the cluster has converged again.
 type operators struct {
-	turn    int
-	wanted  map[string]int  // number of each host's last change, by host name
-	unclear map[string]bool // hosts whose last change was not confirmed
+	turn        int
+	wanted      map[string]int  // number of each host's last change, by host name
+	unconfirmed map[string]bool // hosts whose last change was not confirmed
 
 	followed atomic.Pointer[api.ServiceGroup] // the service as a watcher on the first host sees it
 	host     string                           // the address of that host
@@ -147,7 +147,7 @@ func (o *operators) change(w *World, n *Node) error {
 	defer cancel()
 	o.turn++
 	o.wanted[n.Name] = o.turn
-	o.unclear[n.Name] = true
+	o.unconfirmed[n.Name] = true
 	c := n.Client()
 	_, err := c.ChangeTags(ctx, api.TagsRequest{Set: map[string]string{"turn": strconv.Itoa(o.turn)}})
 	if err == nil {
@@ -158,7 +158,7 @@ func (o *operators) change(w *World, n *Node) error {
 	} else if err == nil {
 		err = c.Undrain(ctx, "")
 	}
-	o.unclear[n.Name] = err != nil
+	o.unconfirmed[n.Name] = err != nil
 	return err
 }
 
@@ -221,7 +221,7 @@ func soak(w *World, nodes []*Node, seed uint64, lasts time.Duration, round func(
 	r := rand.New(rand.NewPCG(seed, 0))
 	real := w.Net() == nil
 	var done []string
-	people := &operators{wanted: map[string]int{}, unclear: map[string]bool{}}
+	people := &operators{wanted: map[string]int{}, unconfirmed: map[string]bool{}}
 	people.follow(w, nodes[0])
 	defer func() { people.end() }()
 	for start := time.Now(); time.Since(start) < lasts; {
@@ -275,7 +275,7 @@ func soak(w *World, nodes []*Node, seed uint64, lasts time.Duration, round func(
 			w.Sleep(5 * time.Second)
 		}
 		for _, n := range nodes {
-			if people.unclear[n.Name] {
+			if people.unconfirmed[n.Name] {
 				if err := people.change(w, n); err != nil {
 					w.Fatalf("seed %d: change %s after these: %v\n%s", seed, n.Name, err, last(done, 6))
 				}

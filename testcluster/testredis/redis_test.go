@@ -24,10 +24,10 @@ var realDial dialFunc = new(net.Dialer).DialContext
 
 // redisClient returns a client with the given timeout and no retries, so that a test sees every
 // error.
-func redisClient(t testing.TB, addr string, dial dialFunc, patience time.Duration) *redis.Client {
+func redisClient(t testing.TB, addr string, dial dialFunc, ioTimeout time.Duration) *redis.Client {
 	c := redis.NewClient(&redis.Options{
 		Addr: addr, Dialer: dial, MaxRetries: -1, DialerRetries: 1, Protocol: 2, DisableIdentity: true,
-		DialTimeout: 10 * time.Second, ReadTimeout: patience, WriteTimeout: patience, ContextTimeoutEnabled: true,
+		DialTimeout: 10 * time.Second, ReadTimeout: ioTimeout, WriteTimeout: ioTimeout, ContextTimeoutEnabled: true,
 	})
 	t.Cleanup(func() { c.Close() })
 	return c

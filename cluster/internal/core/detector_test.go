@@ -321,14 +321,14 @@ func TestOnlyPartnersAreWatched(t *testing.T) {
 // duration runs ticks for that long. During those ticks the subject is heard on open streams,
 // unless an earlier word was "quiet" (it sends nothing), "closed" (no outbound stream) or
 // "unlinked" (no streams).
-func (r *fixture) playPartnerEvents(story string) {
+func (r *fixture) playPartnerEvents(script string) {
 	id := r.subject.ID
 	inputs := map[string]Input{
 		"in": StreamUp{Peer: id}, "out": StreamUp{Peer: id, Outbound: true}, "heard": HeardAgain{Peer: id}, "broke": StreamBroken{Peer: id},
 		"answered": DialDone{id, Answered}, "refused": DialDone{id, Refused}, "timeout": DialDone{id, TimedOut},
 	}
 	is := map[string]bool{}
-	for word := range strings.FieldsSeq(story) {
+	for word := range strings.FieldsSeq(script) {
 		r.now += time.Millisecond
 		d, err := time.ParseDuration(word)
 		switch {
@@ -370,8 +370,8 @@ func (r *fixture) dialsTo(p *memberRow) (dials string) {
 // Each row gives a sequence of events for a healthy partner, and the evidence that results.
 func TestEvidence(t *testing.T) {
 	for _, tt := range []struct {
-		why, story string
-		want       Evidence
+		why, script string
+		want        Evidence
 	}{
 		{"a refusal while it is heard is a firewall", "refused", NoRoute},
 		{"hearing it does not end that", "refused heard in 1s", NoRoute},
@@ -387,9 +387,9 @@ func TestEvidence(t *testing.T) {
 		{"a break takes no accusation back", "quiet 2s broke", Silent},
 	} {
 		r := newFixture(t, 7)
-		r.playPartnerEvents("2s " + tt.story)
+		r.playPartnerEvents("2s " + tt.script)
 		if got := r.subject.watch.evidence; got != tt.want {
-			t.Errorf("%s: %q: says %v, want %v", tt.why, tt.story, got, tt.want)
+			t.Errorf("%s: %q: says %v, want %v", tt.why, tt.script, got, tt.want)
 		}
 	}
 }
@@ -397,7 +397,7 @@ func TestEvidence(t *testing.T) {
 // Each row gives a sequence of events for a healthy partner, and the dials expected if that partner
 // comes after or before this peer on the ring.
 func TestWhenAPartnerIsDialled(t *testing.T) {
-	for _, tt := range []struct{ why, story, after, before string }{
+	for _, tt := range []struct{ why, script, after, before string }{
 		{"never while all is well", "6s in", "", ""},
 		{"at once after a break", "broke", "s", "p"},
 		{"not in the first second of silence", "quiet 950ms", "", ""},
@@ -415,9 +415,9 @@ func TestWhenAPartnerIsDialled(t *testing.T) {
 			r := newFixture(t, 7)
 			r.subject = r.ringMemberAt(side)
 			r.now += verifyAddrEvery
-			r.playPartnerEvents("50ms " + tt.story)
+			r.playPartnerEvents("50ms " + tt.script)
 			if got := r.dialsTo(r.subject); got != want {
-				t.Errorf("%s: %q on side %d: dials %q, want %q", tt.why, tt.story, side, got, want)
+				t.Errorf("%s: %q on side %d: dials %q, want %q", tt.why, tt.script, side, got, want)
 			}
 		}
 	}
@@ -449,17 +449,17 @@ func TestRedialsTakeTurns(t *testing.T) {
 func TestWhatIsAnnounced(t *testing.T) {
 	r := newFixture(t, 7)
 	for _, tt := range []struct {
-		story string
-		says  Evidence
-		ask   bool
+		script string
+		says   Evidence
+		ask    bool
 	}{{"broke out", NoEvidence, false}, {"broke refused", Refuses, true}, {"out", Hears, false}} {
-		r.playPartnerEvents(tt.story)
+		r.playPartnerEvents(tt.script)
 		got := r.sentVotes()
 		if tt.says == NoEvidence && len(got) == 0 {
 			continue
 		}
 		if len(got) != 1 || got[0].Evidence != tt.says || got[0].WantsReply != tt.ask {
-			t.Errorf("%q: sends %+v, want %v, asking %v", tt.story, got, tt.says, tt.ask)
+			t.Errorf("%q: sends %+v, want %v, asking %v", tt.script, got, tt.says, tt.ask)
 		}
 	}
 }
@@ -524,12 +524,12 @@ func TestHeartbeatDelaysFailure(t *testing.T) {
 // An unreachable peer returns to rotation when a partner connects to it. Its own outbound streams
 // do not count.
 func TestOnlyAnIncomingStreamProvesTheAddress(t *testing.T) {
-	for story, want := range map[string]State{"out 50ms": Suspect, "in 50ms": Alive} {
+	for script, want := range map[string]State{"out 50ms": Suspect, "in 50ms": Alive} {
 		r := newFixture(t, 4)
 		r.receiveClaim("1 suspect unreachable")
-		r.playPartnerEvents(story)
+		r.playPartnerEvents(script)
 		if r.self.State != want {
-			t.Errorf("%q: this peer is %v, want %v", story, r.self.State, want)
+			t.Errorf("%q: this peer is %v, want %v", script, r.self.State, want)
 		}
 	}
 }
@@ -679,12 +679,12 @@ func TestHeldUpLosesNoPackets(t *testing.T) {
 
 // A stall extends the silence timeout by exactly the length of the stall.
 func TestPatienceEqualsTheGap(t *testing.T) {
-	for story, want := range map[string]Evidence{"quiet 2s": Hears, "quiet 2200ms": Silent} {
+	for script, want := range map[string]Evidence{"quiet 2s": Hears, "quiet 2200ms": Silent} {
 		r := newFixture(t, 4)
 		r.step(Stall{Gap: 500 * time.Millisecond})
-		r.playPartnerEvents(story)
+		r.playPartnerEvents(script)
 		if r.subject.watch.evidence != want {
-			t.Errorf("%q: says %v, want %v", story, r.subject.watch.evidence, want)
+			t.Errorf("%q: says %v, want %v", script, r.subject.watch.evidence, want)
 		}
 	}
 }

@@ -51,19 +51,19 @@ type budget struct{ crashes, accusations, verdicts, losses, copies, ticks uint8 
 
 // modelCluster is one state of the model checker: a few cores and the events in flight.
 type modelCluster struct {
-	cores  []*Core // nil: crashed
-	now    time.Duration
-	queue  []walkEvent
-	left   budget
-	spent  budget
-	alive  []uint64 // for each instance, a bit set of the incarnations in which it called itself alive
-	epochs []uint64 // each instance's latest incarnation
+	cores        []*Core // nil: crashed
+	now          time.Duration
+	queue        []walkEvent
+	left         budget
+	spent        budget
+	alive        []uint64 // for each instance, a bit set of the incarnations in which it called itself alive
+	incarnations []uint64 // each instance's latest incarnation
 }
 
 // newModelCluster returns n cores that know one another, with all streams open. If n is above 3,
 // the last two share a name.
 func newModelCluster(n int, left budget) *modelCluster {
-	w := &modelCluster{now: time.Hour, left: left, alive: make([]uint64, n), epochs: make([]uint64, n)}
+	w := &modelCluster{now: time.Hour, left: left, alive: make([]uint64, n), incarnations: make([]uint64, n)}
 	recs := tableOf(n)
 	if n > 3 {
 		recs[n-1].Name = recs[n-2].Name
@@ -77,7 +77,7 @@ func newModelCluster(n int, left budget) *modelCluster {
 		}
 		w.cores = append(w.cores, c)
 		w.alive[i] = 1 << 1
-		w.epochs[i] = 1
+		w.incarnations[i] = 1
 	}
 	return w
 }
@@ -114,7 +114,7 @@ func (w *modelCluster) do(i int, f func(c *Core) *Output) {
 			w.queue = append(w.queue, e)
 		}
 	}
-	w.epochs[i] = c.self.Incarnation
+	w.incarnations[i] = c.self.Incarnation
 	if c.self.State == Alive {
 		w.alive[i] |= 1 << (c.self.Incarnation & 63)
 	}
@@ -180,8 +180,8 @@ func (w *modelCluster) crash(i int) {
 	}
 }
 
-// injectMistake runs f on core i's row for member j, to simulate a false accusation or verdict.
-func (w *modelCluster) injectMistake(i, j int, f func(c *Core, r *memberRow)) {
+// injectFalseAlarm runs f on core i's row for member j, to simulate a false accusation or verdict.
+func (w *modelCluster) injectFalseAlarm(i, j int, f func(c *Core, r *memberRow)) {
 	w.do(i, func(c *Core) *Output {
 		c.now = w.now
 		c.out.reset()
@@ -229,10 +229,10 @@ func (w *modelCluster) actions(f func(what func() string, next *modelCluster) bo
 	_ = try(say("tick"), w.left.ticks, func(b *budget) *uint8 { return &b.ticks }, (*modelCluster).tick) &&
 		try(say("0 crashes"), w.left.crashes, func(b *budget) *uint8 { return &b.crashes }, func(n *modelCluster) { n.crash(0) }) &&
 		try(say("1 does not hear 2"), w.left.accusations, func(b *budget) *uint8 { return &b.accusations }, func(n *modelCluster) {
-			n.injectMistake(1, 2, func(c *Core, r *memberRow) { c.detector.setEvidence(r, Silent) })
+			n.injectFalseAlarm(1, 2, func(c *Core, r *memberRow) { c.detector.setEvidence(r, Silent) })
 		}) &&
 		try(say("1 takes 2 out"), w.left.verdicts, func(b *budget) *uint8 { return &b.verdicts }, func(n *modelCluster) {
-			n.injectMistake(1, 2, func(c *Core, r *memberRow) { c.voting.declare(r, Failed, Crashed) })
+			n.injectFalseAlarm(1, 2, func(c *Core, r *memberRow) { c.voting.declare(r, Failed, Crashed) })
 		})
 }
 
@@ -248,8 +248,8 @@ func (w *modelCluster) check(before *modelCluster) error {
 			switch old := before.cores[i].table.rows[r.ID]; {
 			case old.supersedes(&r.Record):
 				return fmt.Errorf("%d goes back from %s to %s about %d", i, formatRec(&old.Record), formatRec(&r.Record), j)
-			case r.Incarnation > w.epochs[j]:
-				return fmt.Errorf("%d holds %s of %d, whose own epoch is %d", i, formatRec(&r.Record), j, w.epochs[j])
+			case r.Incarnation > w.incarnations[j]:
+				return fmt.Errorf("%d holds %s of %d, whose own epoch is %d", i, formatRec(&r.Record), j, w.incarnations[j])
 			case r.State == Alive && w.alive[j]>>(r.Incarnation&63)&1 == 0:
 				return fmt.Errorf("%d holds %d alive in epoch %d, which it never said itself", i, j, r.Incarnation)
 			case r.State != Alive && w.cores[j] != nil && w.spent.verdicts == 0 && w.spent.crashes == 0:
@@ -518,7 +518,7 @@ func (w *modelCluster) clone() *modelCluster {
 	n := *w
 	n.queue = slices.Clone(w.queue)
 	n.alive = slices.Clone(w.alive)
-	n.epochs = slices.Clone(w.epochs)
+	n.incarnations = slices.Clone(w.incarnations)
 	n.cores = make([]*Core, len(w.cores))
 	for i, c := range w.cores {
 		if c != nil {

@@ -114,8 +114,8 @@ func TestSenior(t *testing.T) {
 		rec.Age = tt.age
 		r.step(Gossip{From: recOf(1).ID, Records: []Record{young, rec}})
 		got := r.LongerRunningDuplicate()
-		wrongSenior := got != 0 && got != tt.id
-		if (got == tt.id) != tt.want || wrongSenior {
+		wrongDuplicate := got != 0 && got != tt.id
+		if (got == tt.id) != tt.want || wrongDuplicate {
 			t.Errorf("%s: got %d", tt.why, got)
 		}
 		r.receiveClaim("1 suspect unreachable")

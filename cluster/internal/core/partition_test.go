@@ -57,24 +57,24 @@ func partition(t *testing.T, n int) (cut, heal cost, falseSuspicions int) {
 // The traffic per member during a partition barely grows with the size of the cluster.
 func TestPartitionCostIsBounded(t *testing.T) {
 	slow.Simulation(t)
-	smallCut, smallHeal, smallWronged := partition(t, 50)
-	cut, heal, wronged := partition(t, 200)
+	smallCut, smallHeal, smallFalseSuspicions := partition(t, 50)
+	cut, heal, falseSuspicions := partition(t, 200)
 	small := smallCut.datagrams + smallHeal.datagrams
 	large := cut.datagrams + heal.datagrams
 	if 2*large > 3*small {
 		t.Errorf("%d datagrams a member among 200, %d among 50: want at most 1.5 times as many", large, small)
 	}
-	checkPartition(t, cut, heal, wronged+smallWronged)
+	checkPartition(t, cut, heal, falseSuspicions+smallFalseSuspicions)
 }
 
 // checkPartition asserts the limits that hold at every size.
-func checkPartition(t *testing.T, cut, heal cost, wronged int) {
+func checkPartition(t *testing.T, cut, heal cost, falseSuspicions int) {
 	t.Helper()
 	if cut.dials > 25 {
 		t.Errorf("%d dials a member in the cut, want at most 25", cut.dials)
 	}
-	if cut.took > 6*time.Second || heal.took > 4*time.Second || wronged > 0 {
-		t.Errorf("noticed after %v, healed after %v, %d false suspicions: want 6 s, 4 s and none", cut.took, heal.took, wronged)
+	if cut.took > 6*time.Second || heal.took > 4*time.Second || falseSuspicions > 0 {
+		t.Errorf("noticed after %v, healed after %v, %d false suspicions: want 6 s, 4 s and none", cut.took, heal.took, falseSuspicions)
 	}
 }
 
@@ -82,8 +82,8 @@ func checkPartition(t *testing.T, cut, heal cost, wronged int) {
 func TestPartitionOfAThousand(t *testing.T) {
 	slow.Long(t)
 	slow.WithoutRace(t)
-	cut, heal, wronged := partition(t, 1000)
-	checkPartition(t, cut, heal, wronged)
+	cut, heal, falseSuspicions := partition(t, 1000)
+	checkPartition(t, cut, heal, falseSuspicions)
 }
 
 // All members together dial a failed host at most twice a second, from the start.

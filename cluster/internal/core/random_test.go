@@ -34,7 +34,7 @@ func TestRandomFaults(t *testing.T) {
 		lines, broken = shrink(seed, lines, broken)
 		t.Errorf("seed %d: %s\n%s", seed, broken, strings.Join(lines, "\n"))
 		if firstSeed() != 0 { // the usual seeds are played anyway
-			keepFound(t, seed, broken, lines)
+			saveFailingRun(t, seed, broken, lines)
 		}
 	}
 	t.Logf("%d steps, seeds %d to %d", done, first, seed-1)
@@ -43,7 +43,7 @@ func TestRandomFaults(t *testing.T) {
 // foundDir has the runs that once broke an invariant, each in a file named after its seed.
 const foundDir = "testdata/found"
 
-func keepFound(t *testing.T, seed uint64, broken string, lines []string) {
+func saveFailingRun(t *testing.T, seed uint64, broken string, lines []string) {
 	what, _, _ := strings.Cut(broken, "\n")
 	file := filepath.Join(foundDir, fmt.Sprint(seed))
 	must(os.MkdirAll(foundDir, 0o755))
@@ -75,7 +75,7 @@ func randomFaults(seed uint64) []string {
 	n := []int{2, 3, 4, 5, 6, 8, 9, 12, 16}[r.below(9)]
 	host := func() string { return fmt.Sprint("n", 1+r.below(n)) }
 	lines := []string{fmt.Sprint("start ", n), "run 5s"}
-	hurry := r.below(3)
+	pace := r.below(3)
 	extra := n
 	for range 2 + r.below(9) {
 		switch r.below(24) {
@@ -124,7 +124,7 @@ func randomFaults(seed uint64) []string {
 		case 23:
 			lines = append(lines, "cpu "+pick("1ms", "3ms", "5ms"))
 		}
-		if r.below(3) >= hurry {
+		if r.below(3) >= pace {
 			lines = append(lines, "run "+pick("1ms", "100ms", "700ms", "2s", "5s", "12s", "40s"))
 		}
 	}

@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// memoryOf parses s with parseMember and returns it as a member remembered from an earlier run.
-func memoryOf(t testing.TB, s string, absent time.Duration) RememberedMember {
+// parseRemembered parses s with parseMember and returns it as a member remembered from an earlier
+// run.
+func parseRemembered(t testing.TB, s string, absent time.Duration) RememberedMember {
 	rec := parseMember(t, s)
 	return RememberedMember{ID: rec.ID, Name: rec.Name, Addr: rec.Addr, Left: rec.State == Left, Absent: absent}
 }
@@ -33,7 +34,7 @@ func TestWhenARememberedPeerIsSeen(t *testing.T) {
 		{"its name counts whatever is at its address", "6 a 1 alive, 4 b 9 failed", true},
 	} {
 		r := newFixture(t, 3)
-		r.step(Remembered{[]RememberedMember{memoryOf(t, "5 a 9 alive", 0)}})
+		r.step(Remembered{[]RememberedMember{parseRemembered(t, "5 a 9 alive", 0)}})
 		for s := range strings.SplitSeq(tt.members, ",") {
 			r.step(Gossip{Records: []Record{parseMember(t, s)}})
 		}
@@ -49,7 +50,7 @@ func TestWhenARememberedPeerIsSeen(t *testing.T) {
 // A remembered peer with this peer's own name is dialled, but is not reported as unseen.
 func TestRememberedDuplicate(t *testing.T) {
 	r := newLoneFixture(t)
-	r.step(Remembered{[]RememberedMember{memoryOf(t, "5 "+r.self.Name+" 9 alive", 0)}})
+	r.step(Remembered{[]RememberedMember{parseRemembered(t, "5 "+r.self.Name+" 9 alive", 0)}})
 	got := r.contacted(time.Second)
 	unseen := r.Stats().Unseen
 	if got[5] == 0 || len(unseen) > 0 {
@@ -62,7 +63,7 @@ func TestRememberedDuplicate(t *testing.T) {
 func TestStartWithoutSeeds(t *testing.T) {
 	r := newLoneFixture(t)
 	for i := 1; i <= 10; i++ {
-		r.step(Remembered{[]RememberedMember{memoryOf(t, fmt.Sprintf("%d m%d %d left", i, i, i), time.Hour)}})
+		r.step(Remembered{[]RememberedMember{parseRemembered(t, fmt.Sprintf("%d m%d %d left", i, i, i), time.Hour)}})
 	}
 	if got := r.contacted(TickEvery); len(got) != 10 || total(got) != 10 {
 		t.Errorf("contacts %v, want each of ten once", got)
@@ -72,7 +73,7 @@ func TestStartWithoutSeeds(t *testing.T) {
 // A remembered peer is dialled as often as a lost member.
 func TestRememberedPeerBacksOff(t *testing.T) {
 	r := newLoneFixture(t)
-	r.step(Remembered{[]RememberedMember{memoryOf(t, "5 a 9 alive", 0)}})
+	r.step(Remembered{[]RememberedMember{parseRemembered(t, "5 a 9 alive", 0)}})
 	if n := r.contacted(time.Minute)[5]; n < 24 || n > 40 {
 		t.Errorf("%d dials in a minute, want one in %v", n, maxReconnectWait)
 	}
@@ -82,13 +83,13 @@ func TestRememberedPeerBacksOff(t *testing.T) {
 // forgotten, which is reported once.
 func TestAbsenceAddsUp(t *testing.T) {
 	r := newLoneFixture(t)
-	r.step(Remembered{[]RememberedMember{memoryOf(t, "5 a 9 failed", r.cfg.ForgetAfter-time.Minute)}})
+	r.step(Remembered{[]RememberedMember{parseRemembered(t, "5 a 9 failed", r.cfg.ForgetAfter-time.Minute)}})
 	r.wait(time.Second)
 	r.now += time.Hour
 	r.step(Stall{Gap: time.Hour})
 	r.wait(stallWindow + time.Second)
 	got := r.MembersToRemember()
-	want := memoryOf(t, "5 a 9 failed", r.cfg.ForgetAfter-58*time.Second+stallWindow/localHealthMultiplier)
+	want := parseRemembered(t, "5 a 9 failed", r.cfg.ForgetAfter-58*time.Second+stallWindow/localHealthMultiplier)
 	if !slices.Equal(got, []RememberedMember{want}) {
 		t.Errorf("remembers %v, want %v", got, want)
 	}
@@ -112,8 +113,8 @@ func TestMemories(t *testing.T) {
 		r.step(Gossip{Records: []Record{rec}})
 	}
 	want := []RememberedMember{
-		memoryOf(t, "3 a 2 alive", 0), memoryOf(t, "4 b 3 suspect", 0),
-		memoryOf(t, "5 c 4 failed", time.Minute), memoryOf(t, "6 d 5 left", time.Minute),
+		parseRemembered(t, "3 a 2 alive", 0), parseRemembered(t, "4 b 3 suspect", 0),
+		parseRemembered(t, "5 c 4 failed", time.Minute), parseRemembered(t, "6 d 5 left", time.Minute),
 	}
 	if got := r.MembersToRemember(); !slices.Equal(got, want) {
 		t.Errorf("remembers %v, want %v", got, want)

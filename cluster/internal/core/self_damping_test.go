@@ -37,10 +37,10 @@ func newStartedFixture(t testing.TB, members int) *fixture {
 //	stall          its process did not run for a second
 //	paused         the same, and that second passes
 //	leave          it leaves
-func (r *fixture) playOutage(story string) {
+func (r *fixture) playOutage(script string) {
 	r.t.Helper()
 	verdicts := map[string]string{"out": "suspect overdue", "unreachable": "suspect unreachable", "failed": "failed crashed", "left": "left"}
-	for word := range strings.FieldsSeq(story) {
+	for word := range strings.FieldsSeq(script) {
 		verb, arg, _ := strings.Cut(word, "=")
 		arg, lasts, _ := strings.Cut(arg, ",")
 		n, _ := strconv.Atoi(arg)
@@ -118,7 +118,7 @@ func TestWhichOutagesCount(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
 		members int
-		story   string
+		script  string
 		want    time.Duration
 	}{
 		{"it alone is out", 7, "out 21s out", minDamping},
@@ -169,7 +169,7 @@ func TestWhichOutagesCount(t *testing.T) {
 		{"an accusation that is withdrawn at once restarts the wait", 7, "out out 10s :s :h 1s", minDamping - time.Second},
 	} {
 		r := newStartedFixture(t, tt.members)
-		r.playOutage(tt.story)
+		r.playOutage(tt.script)
 		if got := r.Stats().DampingRemaining; got != tt.want || (r.self.State == Alive) != (got == free) {
 			t.Errorf("%s: %v and damped for %v, want %v", tt.why, r.self.State, got, tt.want)
 		}
@@ -182,7 +182,7 @@ func TestOwnRecord(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
 		members int
-		story   string
+		script  string
 		want    string
 	}{
 		{"all is well", 7, "30s", "1 alive"},
@@ -238,7 +238,7 @@ func TestOwnRecord(t *testing.T) {
 		{"it left while it was cut off, and hears the others again", 7, "deaf 2s leave hear 1s", "2 left"},
 	} {
 		r := newStartedFixture(t, tt.members)
-		r.playOutage(tt.story)
+		r.playOutage(tt.script)
 		if got := formatRec(&r.self.Record); got != tt.want {
 			t.Errorf("%s: got %q, want %q", tt.why, got, tt.want)
 		}
@@ -259,7 +259,7 @@ func TestOwnRecord(t *testing.T) {
 // Each event of an outage logs at most one line. Each row gives a sequence of events, and the
 // suffix of the line that the last event logs about this peer.
 func TestOutagesAreLogged(t *testing.T) {
-	for _, tt := range []struct{ story, want string }{
+	for _, tt := range []struct{ script, want string }{
 		{"out", ""}, // it is back at once
 		{"unreachable", "was taken out of rotation"},
 		{"out out", "returns after a healthy period"},
@@ -269,7 +269,7 @@ func TestOutagesAreLogged(t *testing.T) {
 		{"left", "is gone; refuting it"},
 	} {
 		r := newStartedFixture(t, 7)
-		r.playOutage(tt.story)
+		r.playOutage(tt.script)
 		var lines []string
 		for _, l := range r.out.Logs {
 			if strings.Contains(l.Text, "this member") {
@@ -277,7 +277,7 @@ func TestOutagesAreLogged(t *testing.T) {
 			}
 		}
 		if got := strings.Join(lines, "; "); len(lines) != min(len(tt.want), 1) || !strings.HasSuffix(got, tt.want) {
-			t.Errorf("%s: logs %q, want %q", tt.story, got, tt.want)
+			t.Errorf("%s: logs %q, want %q", tt.script, got, tt.want)
 		}
 	}
 }

@@ -83,14 +83,14 @@ func TestTold(t *testing.T) {
 // A peer responds to an outdated verdict with its own record, even after leaving. It ignores other
 // records, or two peers that have left would reply to each other forever.
 func TestToldOfThePast(t *testing.T) {
-	for _, tt := range []struct{ story, told, want string }{
+	for _, tt := range []struct{ script, told, want string }{
 		{"out", "1 failed crashed", "2 alive"},
 		{"out", "1 alive", ""},
 		{"out leave", "3 suspect overdue", "3 left"},
 		{"out leave", "3 left", ""},
 	} {
 		r := newFixture(t, 7)
-		r.playOutage(tt.story)
+		r.playOutage(tt.script)
 		r.sends = nil
 		r.receiveClaim(tt.told)
 		got := ""
@@ -98,7 +98,7 @@ func TestToldOfThePast(t *testing.T) {
 			got = formatRec(n)
 		}
 		if got != tt.want {
-			t.Errorf("%s, told %s: answers %q, want %q", tt.story, tt.told, got, tt.want)
+			t.Errorf("%s, told %s: answers %q, want %q", tt.script, tt.told, got, tt.want)
 		}
 	}
 }

@@ -15,10 +15,10 @@ type network struct {
 }
 
 const (
-	rtoFirst    = 200 * time.Millisecond
-	brokenAfter = 2500 * time.Millisecond // TCP_USER_TIMEOUT
-	synAgain    = time.Second
-	dialLimit   = 1500 * time.Millisecond
+	rtoFirst      = 200 * time.Millisecond
+	brokenAfter   = 2500 * time.Millisecond // TCP_USER_TIMEOUT
+	synRetryAfter = time.Second
+	dialLimit     = 1500 * time.Millisecond
 
 	socketBuffer = 250 // datagrams that a socket keeps, of a few hundred bytes each
 )
@@ -91,22 +91,22 @@ type simStream struct {
 
 // simEnd is one end of a stream, and what it sends.
 type simEnd struct {
-	p        *simProc
-	h        *simHost
-	open     bool // the kernel has the connection
-	up       bool // the handshake is done
-	closed   bool // the process is done with it
-	vanished bool // the host lost power
-	msgs     []simMsg
-	sent     []time.Duration // when each of msgs was first sent
-	una      int             // the index of the first unacknowledged message
-	got      int             // the number of messages received
-	rto      time.Duration
-	timer    int
-	arrives  time.Duration // when the last packet arrives, to keep packets in order
-	heard    time.Duration
-	echoes   []time.Duration // send times of heartbeats that await an echo
-	bye      bool            // the other end said goodbye
+	p            *simProc
+	h            *simHost
+	open         bool // the kernel has the connection
+	up           bool // the handshake is done
+	closed       bool // the process is done with it
+	vanished     bool // the host lost power
+	msgs         []simMsg
+	sent         []time.Duration // when each of msgs was first sent
+	firstUnacked int             // the index of the first unacknowledged message
+	got          int             // the number of messages received
+	rto          time.Duration
+	timer        int
+	arrives      time.Duration // when the last packet arrives, to keep packets in order
+	heard        time.Duration
+	echoes       []time.Duration // send times of heartbeats that await an echo
+	bye          bool            // the other end said goodbye
 }
 
 // simMsg is what a stream carries.
@@ -154,7 +154,7 @@ func (p *simProc) connect(kind streamKind, want ID, addr netip.AddrPort) *simStr
 		})
 		return st
 	}
-	st.syn(synAgain)
+	st.syn(synRetryAfter)
 	return st
 }
 
@@ -242,7 +242,7 @@ func (st *simStream) push(i int, m simMsg) {
 	e.msgs = append(e.msgs, m)
 	e.sent = append(e.sent, st.w.now)
 	st.transmit(i, len(e.msgs)-1)
-	if e.una == len(e.msgs)-1 {
+	if e.firstUnacked == len(e.msgs)-1 {
 		e.rto = rtoFirst
 		st.arm(i)
 	}
@@ -267,16 +267,16 @@ func (st *simStream) arm(i int) {
 	e.timer++
 	timer := e.timer
 	st.w.after(e.rto, func() {
-		if e.timer != timer || e.vanished || e.una >= len(e.msgs) {
+		if e.timer != timer || e.vanished || e.firstUnacked >= len(e.msgs) {
 			return
 		}
-		left := brokenAfter - (st.w.now - e.sent[e.una])
+		left := brokenAfter - (st.w.now - e.sent[e.firstUnacked])
 		if left <= 0 {
-			e.una = len(e.msgs)
+			e.firstUnacked = len(e.msgs)
 			st.breaks(i)
 			return
 		}
-		st.transmit(i, e.una)
+		st.transmit(i, e.firstUnacked)
 		e.rto = max(min(2*e.rto, left), time.Millisecond)
 		st.arm(i)
 	})
@@ -295,7 +295,7 @@ func (st *simStream) arrive(j, from, to int) {
 		if w.net.passes(e.h, o.h) {
 			w.after(w.net.latency(), func() {
 				if !o.vanished && !o.closed {
-					o.una = len(o.msgs)
+					o.firstUnacked = len(o.msgs)
 					st.breaks(1 - j)
 				}
 			})
@@ -322,14 +322,14 @@ func (e *simEnd) msgsEnd(to int) bool { return to > 0 && e.msgs[to-1].kind == 'f
 
 func (st *simStream) acked(i, got int) {
 	e := &st.ends[i]
-	if got <= e.una || e.vanished {
+	if got <= e.firstUnacked || e.vanished {
 		return
 	}
-	e.una = got
+	e.firstUnacked = got
 	e.rto = rtoFirst
-	if e.una < len(e.msgs) {
-		if st.w.now-e.sent[e.una] > rtoFirst {
-			st.transmit(i, e.una)
+	if e.firstUnacked < len(e.msgs) {
+		if st.w.now-e.sent[e.firstUnacked] > rtoFirst {
+			st.transmit(i, e.firstUnacked)
 		}
 		st.arm(i)
 	}

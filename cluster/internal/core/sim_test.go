@@ -262,9 +262,9 @@ type startOptions struct {
 }
 
 const (
-	simLate   = 300 * time.Millisecond // a tick later than this counts as a stall
-	simForget = 72 * time.Hour
-	simWire   = 1
+	simStallAfter = 300 * time.Millisecond // a tick later than this counts as a stall
+	simForget     = 72 * time.Hour
+	simWire       = 1
 )
 
 func (w *world) start(h *simHost, o startOptions) *simProc {
@@ -377,7 +377,7 @@ func (p *simProc) tick() {
 
 // step passes in to the core, after reporting any stall.
 func (p *simProc) step(in Input) {
-	if gap := p.w.now - p.due; p.due > 0 && gap > simLate {
+	if gap := p.w.now - p.due; p.due > 0 && gap > simStallAfter {
 		p.due = p.w.now
 		p.feed(Stall{Gap: gap})
 	}

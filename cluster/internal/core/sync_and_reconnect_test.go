@@ -335,7 +335,7 @@ func checkIndexes(t testing.TB, c *Core) {
 	gone := 0
 	names := 0
 	addrs := 0
-	heirs := 0
+	successorCount := 0
 	var ring, missing []ID
 	if len(c.table.dirty) > 0 {
 		t.Errorf("%d rows wait to be settled after a Step", len(c.table.dirty))
@@ -355,7 +355,7 @@ func checkIndexes(t testing.TB, c *Core) {
 			ring = append(ring, r.ID)
 		}
 		if r.Prev != 0 {
-			heirs++
+			successorCount++
 		}
 	}
 	for _, r := range c.table.byName {
@@ -372,7 +372,7 @@ func checkIndexes(t testing.TB, c *Core) {
 		}
 	}
 	for _, h := range c.table.successors {
-		heirs -= len(h)
+		successorCount -= len(h)
 	}
 	ids := func(rows []*memberRow) (out []ID) {
 		for _, r := range rows {
@@ -382,8 +382,8 @@ func checkIndexes(t testing.TB, c *Core) {
 		return out
 	}
 	n := len(c.table.rows)
-	if gone != c.table.numGone || names != n || addrs != n || heirs != 0 || len(c.table.byID) != n {
-		t.Errorf("%d rows: gone %d and %d, %d by name, %d by address, %d heirs too few", n, gone, c.table.numGone, names, addrs, heirs)
+	if gone != c.table.numGone || names != n || addrs != n || successorCount != 0 || len(c.table.byID) != n {
+		t.Errorf("%d rows: gone %d and %d, %d by name, %d by address, %d heirs too few", n, gone, c.table.numGone, names, addrs, successorCount)
 	}
 	if !slices.Equal(ids(c.table.ring), ring) || !slices.Equal(ids(c.table.missing), missing) {
 		t.Errorf("ring %v, want %v; missing %v, want %v", ids(c.table.ring), ring, ids(c.table.missing), missing)
@@ -560,7 +560,7 @@ func TestWhichTablesAreRelated(t *testing.T) {
 		{"a beside a name that is alive here", []string{"20 a 1 alive", "21 c 2 alive"}, time.Second, false},
 	} {
 		r := newFixture(t, 3)
-		r.step(Remembered{[]RememberedMember{memoryOf(t, "8 d 9 alive", 0)}})
+		r.step(Remembered{[]RememberedMember{parseRemembered(t, "8 d 9 alive", 0)}})
 		r.step(Gossip{Records: []Record{parseMember(t, "5 a 1 failed"), parseMember(t, "6 b 2 failed"), parseMember(t, "7 c 3 alive")}})
 		var recs []Record
 		for _, s := range tt.members {

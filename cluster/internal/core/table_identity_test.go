@@ -173,10 +173,10 @@ func TestToldWhoReplacedIt(t *testing.T) {
 // A peer that refutes being replaced does not name a forgotten instance as its predecessor.
 func TestForgottenHeir(t *testing.T) {
 	r := newFixture(t, 3)
-	heir := recOf(9)
-	heir.Prev = r.self.ID
-	heir.State = Forgotten
-	r.step(Gossip{Records: []Record{heir}})
+	successor := recOf(9)
+	successor.Prev = r.self.ID
+	successor.State = Forgotten
+	r.step(Gossip{Records: []Record{successor}})
 	r.receiveClaim("1 replaced")
 	if r.self.Prev != 0 {
 		t.Errorf("names %d as its predecessor", r.self.Prev)

@@ -140,7 +140,7 @@ func addr(s string) func(r *Record) {
 // An unusable record is skipped without affecting the others, but a malformed one fails the whole
 // frame. Additions from later versions are preserved.
 func TestOtherVersionsAndHostileRecords(t *testing.T) {
-	const fine, alone, spoils = "fine", "left out alone", "spoils the frame"
+	const fine, alone, failsFrame = "fine", "left out alone", "spoils the frame"
 	for _, tt := range []struct {
 		name string
 		rec  []byte
@@ -161,22 +161,22 @@ func TestOtherVersionsAndHostileRecords(t *testing.T) {
 		{"a number beyond", encode(func(r *Record) { r.MetaVersion = maxMetaVersion + 1 }), alone},
 		{"no name", encode(func(r *Record) { r.Name = "" }), alone},
 		{"the longest name", encode(func(r *Record) { r.Name = strings.Repeat("n", MaxName) }), fine},
-		{"a longer name", encode(func(r *Record) { r.Name = strings.Repeat("n", MaxName+1) }), spoils},
-		{"a longer version", encode(func(r *Record) { r.Version = strings.Repeat("n", MaxVersion+1) }), spoils},
+		{"a longer name", encode(func(r *Record) { r.Name = strings.Repeat("n", MaxName+1) }), failsFrame},
+		{"a longer version", encode(func(r *Record) { r.Version = strings.Repeat("n", MaxVersion+1) }), failsFrame},
 		{"control characters in its name: the caller's to check", encode(func(r *Record) { r.Name = "a\x00\n\x1b[2J" }), fine},
 		{"an IPv6 address", encode(addr("[2001:db8::2]:1")), fine},
 		{"port 0", encode(addr("192.0.2.1:0")), alone},
 		{"no address", encode(func(r *Record) { r.Addr = netip.AddrPort{} }), alone},
 		{"only a port", encode(func(r *Record) { r.Addr = netip.AddrPortFrom(netip.Addr{}, 1) }), alone},
 		{"a zone", encode(addr("[fe80::1%eth0]:1")), alone},
-		{"a zone too long for an address", encode(addr("[fe80::1%" + strings.Repeat("z", 64) + "]:1")), spoils},
+		{"a zone too long for an address", encode(addr("[fe80::1%" + strings.Repeat("z", 64) + "]:1")), failsFrame},
 		{"an IPv4 address in IPv6", encode(addr("[::ffff:192.0.2.1]:1")), alone},
 		{"an unspecified address", encode(addr("0.0.0.0:1")), alone},
 		{"a multicast address", encode(addr("224.0.0.1:1")), alone},
 		{"the broadcast address", encode(addr("255.255.255.255:1")), alone},
-		{"nothing", []byte{0}, spoils},
-		{"a length beyond the frame", []byte{0x20, 1}, spoils},
-		{"an endless length", bytes.Repeat([]byte{0xff}, 11), spoils},
+		{"nothing", []byte{0}, failsFrame},
+		{"a length beyond the frame", []byte{0x20, 1}, failsFrame},
+		{"an endless length", bytes.Repeat([]byte{0xff}, 11), failsFrame},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			other := Record{ID: 9, Name: "other", Addr: netip.MustParseAddrPort("10.0.0.9:9"), Incarnation: 1, State: Alive}
@@ -186,7 +186,7 @@ func TestOtherVersionsAndHostileRecords(t *testing.T) {
 			got := fine
 			switch {
 			case errors.Is(err, ErrWire) && recs == nil:
-				got = spoils
+				got = failsFrame
 			case err != nil:
 				t.Fatal(err)
 			case len(recs) == 2:

@@ -103,8 +103,8 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 	})
 }
 
-// onDisk starts the peer a with the key 1 in a file. Old keys last for five minutes.
-func onDisk(t *testing.T, disk *fakeDisk, members Members) *Keyring {
+// newKeyringOnDisk starts the peer a with the key 1 in a file. Old keys last for five minutes.
+func newKeyringOnDisk(t *testing.T, disk *fakeDisk, members Members) *Keyring {
 	t.Helper()
 	disk.data.Store(string(encodeKeys((&keySet{}).withKey(key(t, 1)), time.Now())))
 	r, err := New(Config{Label: "peer", Keys: [][]byte{key(t, 1).raw}, File: "gossip.key", FS: disk, Grace: 5 * time.Minute, Members: members})
@@ -120,7 +120,7 @@ func onDisk(t *testing.T, disk *fakeDisk, members Members) *Keyring {
 func TestUnreadableFileIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &fakeDisk{}
-		r := onDisk(t, disk, fakeMembers{&fakeCluster{}, member("a")})
+		r := newKeyringOnDisk(t, disk, fakeMembers{&fakeCluster{}, member("a")})
 		disk.broken.Store(true)
 		if _, err := r.runCommand(t.Context(), opRotate, key(t, 2), r.cfg.Grace); err != nil {
 			t.Fatal(err)
@@ -137,7 +137,7 @@ func TestUnreadableFileIsTriedAgain(t *testing.T) {
 func TestExpiryKeepsAReplacedFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &fakeDisk{}
-		r := onDisk(t, disk, fakeMembers{&fakeCluster{}, member("a")})
+		r := newKeyringOnDisk(t, disk, fakeMembers{&fakeCluster{}, member("a")})
 		if _, err := r.Rotate(t.Context(), key(t, 2).raw); err != nil {
 			t.Fatal(err)
 		}
@@ -168,7 +168,7 @@ func TestRepeatedAnswerHasTheNote(t *testing.T) {
 		p := newFakeCluster(t, "b", 1)
 		disk := &fakeDisk{}
 		disk.full.Store(true)
-		p.rings["a"] = onDisk(t, disk, losesAnswers{fakeMembers{p, member("a")}, new(atomic.Int64)})
+		p.rings["a"] = newKeyringOnDisk(t, disk, losesAnswers{fakeMembers{p, member("a")}, new(atomic.Int64)})
 		for _, change := range []func(context.Context, []byte) (Report, error){p.rings["b"].Install, p.rings["b"].Rotate} {
 			r, err := change(t.Context(), key(t, 2).raw)
 			if err != nil || !strings.Contains(r.Members[0].Note, "no space left") {

@@ -50,9 +50,9 @@ func TestFramesStay(t *testing.T) {
 	}
 }
 
-// takeSigned gives body to a keyring as each kind of frame. Without a signature, or with that
-// of an unknown or old key, the keys must stay. With any signature a primary key must remain.
-func takeSigned(t *testing.T, body []byte) {
+// checkSignedFrames gives body to a keyring as each kind of frame. Without a signature, or with
+// that of an unknown or old key, the keys must stay. With any signature a primary key must remain.
+func checkSignedFrames(t *testing.T, body []byte) {
 	p := newFakeCluster(t, "ab", 1, 2, 3)
 	r := p.rings["a"]
 	if _, err := r.apply(command{op: opUse, epoch: 1, grace: 3600, key: bytes.Repeat([]byte{2}, 32)}); err != nil {
@@ -116,7 +116,7 @@ func FuzzKeyFrames(f *testing.F) {
 	f.Add(progress{from, stageAcceptEncrypted, "0123456789abcdef"}.encode()[1:])
 	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
-		synctest.Test(t, func(t *testing.T) { takeSigned(t, b) })
+		synctest.Test(t, func(t *testing.T) { checkSignedFrames(t, b) })
 		if cmd, err := parseCommand(b); err == nil && !bytes.Equal(cmd.encode()[1:], b) {
 			t.Errorf("command %+v of %x", cmd, b)
 		}

@@ -120,7 +120,7 @@ func TestEveryLineOfMemberlistHasARule(t *testing.T) {
 	}
 
 	// Messages that need no rule, each with the reason.
-	unruled := map[string]string{
+	withoutRule := map[string]string{
 		"%v":                           "a stranger's label error, by its source, or a join's",
 		"Blocked alive":                "debug",
 		"Ignoring CNAME":               "debug, of look-ups that are not made",
@@ -170,7 +170,7 @@ func TestEveryLineOfMemberlistHasARule(t *testing.T) {
 					return true
 				}
 			}
-			for begin := range unruled {
+			for begin := range withoutRule {
 				if strings.HasPrefix(l.message, begin) {
 					used[begin] = true
 					return true
@@ -183,7 +183,7 @@ func TestEveryLineOfMemberlistHasARule(t *testing.T) {
 	if lines < 60 {
 		t.Errorf("only %d lines found in %s", lines, dir)
 	}
-	for begin := range unruled {
+	for begin := range withoutRule {
 		if !used[begin] {
 			t.Errorf("no line begins with %q any more", begin)
 		}

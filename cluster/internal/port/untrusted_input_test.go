@@ -21,8 +21,8 @@ import (
 // The tests in this file send untrusted bytes through a port to a real memberlist.
 
 var (
-	targetAddr   = netip.MustParseAddrPort("10.0.0.1:7946")
-	strangerAddr = netip.MustParseAddrPort("10.0.0.66:7946")
+	targetAddr    = netip.MustParseAddrPort("10.0.0.1:7946")
+	untrustedAddr = netip.MustParseAddrPort("10.0.0.66:7946")
 )
 
 // fakeNetwork is the in-memory network of one port. The test plays an unauthenticated sender at the
@@ -59,7 +59,7 @@ func (s *fakeNetwork) Accept() (net.Conn, error) {
 func (s *fakeNetwork) ReadFromUDPAddrPort(buf []byte) (int, netip.AddrPort, error) {
 	select {
 	case b := <-s.datagrams:
-		return copy(buf, b), strangerAddr, nil
+		return copy(buf, b), untrustedAddr, nil
 	case <-s.closed.Done():
 		return 0, netip.AddrPort{}, net.ErrClosed
 	}
@@ -85,7 +85,7 @@ func (replayConn) Close() error                     { return nil }
 func (replayConn) SetDeadline(time.Time) error      { return nil }
 func (replayConn) SetReadDeadline(time.Time) error  { return nil }
 func (replayConn) SetWriteDeadline(time.Time) error { return nil }
-func (replayConn) RemoteAddr() net.Addr             { return net.TCPAddrFromAddrPort(strangerAddr) }
+func (replayConn) RemoteAddr() net.Addr             { return net.TCPAddrFromAddrPort(untrustedAddr) }
 
 // target is a memberlist behind a port with the label "peer". It needs a bubble.
 type target struct {
@@ -184,7 +184,7 @@ func attack(t *testing.T, b []byte) {
 			try("datagram", func() { x.datagrams <- way.datagram })
 			try("stream", func() { x.streams <- way.stream })
 			if way.answer != nil {
-				try("answer", func() { _, _ = x.ml.Join([]string{strangerAddr.String()}) })
+				try("answer", func() { _, _ = x.ml.Join([]string{untrustedAddr.String()}) })
 			}
 		}
 	})

@@ -71,14 +71,14 @@ func (w *world) pairWithDatagrams() (a, b *peer, fromA, fromB *fakeUDP) {
 	b, fromB = w.withDatagrams(2)
 	a.Dial(2, b.addr, false)
 	time.Sleep(100 * time.Millisecond)
-	w.want("dialler", a.news(), "2 up out")
-	w.want("acceptor", b.news(), "1 up in")
+	w.want("dialler", a.takeEvents(), "2 up out")
+	w.want("acceptor", b.takeEvents(), "1 up in")
 	return a, b, fromA, fromB
 }
 
-// beatAndRepeat makes peer a send and retransmit heartbeats for d. It returns the longest silence
-// that either side saw, sampled every 50 ms.
-func beatAndRepeat(d time.Duration, a, b *peer) (silence time.Duration) {
+// beatWithRetransmits makes peer a send and retransmit heartbeats for d. It returns the longest
+// silence that either side saw, sampled every 50 ms.
+func beatWithRetransmits(d time.Duration, a, b *peer) (silence time.Duration) {
 	const step = 50 * time.Millisecond
 	for at := time.Duration(0); at < d; at += step {
 		switch at % (750 * time.Millisecond) {
@@ -97,9 +97,9 @@ func beatAndRepeat(d time.Duration, a, b *peer) (silence time.Duration) {
 func TestBeatsAreDatagrams(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b, _, _ := w.pairWithDatagrams()
-		beatAndRepeat(10*time.Second, a, b)
+		beatWithRetransmits(10*time.Second, a, b)
 		before := a.host.Counters()
-		if got := beatAndRepeat(time.Minute, a, b); got > 750*time.Millisecond {
+		if got := beatWithRetransmits(time.Minute, a, b); got > 750*time.Millisecond {
 			w.Errorf("silent for %v", got)
 		}
 		after := a.host.Counters()
@@ -112,8 +112,8 @@ func TestBeatsAreDatagrams(t *testing.T) {
 		if p := a.link().EchoWait; p != 0 {
 			w.Errorf("pending %v", p)
 		}
-		w.want("dialler", a.news(), "")
-		w.want("acceptor", b.news(), "")
+		w.want("dialler", a.takeEvents(), "")
+		w.want("acceptor", b.takeEvents(), "")
 	})
 }
 
@@ -123,27 +123,27 @@ func TestDatagramsAreLost(t *testing.T) {
 	for _, who := range []string{"beats", "echoes"} {
 		inWorld(t, func(w *world) {
 			a, b, fromA, fromB := w.pairWithDatagrams()
-			beatAndRepeat(15*time.Second, a, b)
+			beatWithRetransmits(15*time.Second, a, b)
 			lossy := fromA
 			if who == "echoes" {
 				lossy = fromB
 			}
 			lossy.setBlocked(true)
-			if got := beatAndRepeat(1500*time.Millisecond, a, b); got > time.Second {
+			if got := beatWithRetransmits(1500*time.Millisecond, a, b); got > time.Second {
 				w.Errorf("%s: silent for %v when they begin to be lost", who, got)
 			}
-			if got := beatAndRepeat(time.Minute, a, b); got > 750*time.Millisecond {
+			if got := beatWithRetransmits(time.Minute, a, b); got > 750*time.Millisecond {
 				w.Errorf("%s: silent for %v while they are lost", who, got)
 			}
 			lossy.setBlocked(false)
-			beatAndRepeat(15*time.Second, a, b)
+			beatWithRetransmits(15*time.Second, a, b)
 			before := a.host.Counters()
-			beatAndRepeat(time.Minute, a, b)
+			beatWithRetransmits(time.Minute, a, b)
 			if n := a.host.Counters().StreamBytes - before.StreamBytes; n != 0 {
 				w.Errorf("%s: %d bytes on the streams after all, want 0", who, n)
 			}
-			w.want(who+": dialler", a.news(), "")
-			w.want(who+": acceptor", b.news(), "")
+			w.want(who+": dialler", a.takeEvents(), "")
+			w.want(who+": acceptor", b.takeEvents(), "")
 		})
 	}
 }
@@ -152,7 +152,7 @@ func TestDatagramsAreLost(t *testing.T) {
 func TestDatagramsOfStrangers(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b, fromA, fromB := w.pairWithDatagrams()
-		beatAndRepeat(3*time.Second, a, b)
+		beatWithRetransmits(3*time.Second, a, b)
 		heard := b.link().LastHeard
 		answers := len(fromB.sent)
 		for _, d := range fromA.sent {

@@ -67,11 +67,11 @@ func TestReplayMovesNothing(t *testing.T) {
 		beat(3*time.Second, a)
 		a.Disconnect(2, watch.Leaving)
 		time.Sleep(100 * time.Millisecond)
-		w.want("recorded", b.news(), "1 left, 1 up in")
+		w.want("recorded", b.takeEvents(), "1 left, 1 up in")
 		a.Dial(2, b.addr, false)
 		beat(3*time.Second, a)
-		w.want("stands again", b.news(), "1 up in")
-		a.news()
+		w.want("stands again", b.takeEvents(), "1 up in")
+		a.takeEvents()
 
 		mallory := w.net.Host("10.0.0.66")
 		for cut := range 3 { // everything, everything but the leave, only the hello
@@ -84,8 +84,8 @@ func TestReplayMovesNothing(t *testing.T) {
 			_, _ = conn.Write(said)
 			beat(4*time.Second, a)
 			conn.Close()
-			w.want("who is replayed to", b.news(), "")
-			w.want("who is replayed", a.news(), "")
+			w.want("who is replayed to", b.takeEvents(), "")
+			w.want("who is replayed", a.takeEvents(), "")
 			w.want("streams", b.streams(), "1 in")
 		}
 		if n := b.AuthFailures(); n != 2 { // the hello alone timed out
@@ -102,7 +102,7 @@ func TestReplayedReply(t *testing.T) {
 		b := w.peer(2)
 		a.Dial(2, b.addr, true)
 		time.Sleep(100 * time.Millisecond)
-		w.want("recorded", a.news(), "2 answered")
+		w.want("recorded", a.takeEvents(), "2 answered")
 		mallory := netip.AddrPortFrom(netip.MustParseAddr("10.0.0.66"), port)
 		l, err := w.net.Host("10.0.0.66").Listen(mallory)
 		if err != nil {
@@ -127,7 +127,7 @@ func TestReplayedReply(t *testing.T) {
 			if err := a.lastErr(); !errors.Is(err, watch.ErrAuth) {
 				w.Errorf("failed because of %v", err)
 			}
-			w.want("dialler", a.news(), "2 failed")
+			w.want("dialler", a.takeEvents(), "2 failed")
 		}
 	})
 }
@@ -157,9 +157,9 @@ func TestForgedFrameIsNoEvidence(t *testing.T) {
 			b := w.peer(2)
 			a.Dial(2, b.addr, false)
 			beat(3*time.Second, a)
-			w.want("who gets it", b.news(), "1 up in")
+			w.want("who gets it", b.takeEvents(), "1 up in")
 			w.want("its streams", b.streams(), "")
-			w.want("who is forged", a.news(), "2 broke out, 2 up out") // the sender only sees the stream close
+			w.want("who is forged", a.takeEvents(), "2 broke out, 2 up out") // the sender only sees the stream close
 			if n := b.AuthFailures(); n != 1 {
 				w.Errorf("%d strangers, want 1", n)
 			}
@@ -245,7 +245,7 @@ func TestStalledPeerHoldsNobodyUp(t *testing.T) {
 		a, _ := pipePair(w.T, func(watch.Event) { <-stall }) // it does not read
 		a.Dial(2, netip.AddrPort{}, false)
 		time.Sleep(100 * time.Millisecond)
-		w.want("dialler", a.news(), "2 up out")
+		w.want("dialler", a.takeEvents(), "2 up out")
 		for n := range 30 {
 			start := time.Now()
 			a.SendHeartbeats()
@@ -258,7 +258,7 @@ func TestStalledPeerHoldsNobodyUp(t *testing.T) {
 		if l := a.link(); l.EchoWait < 3*time.Second {
 			w.Errorf("pending %v", l.EchoWait)
 		}
-		w.want("stalled", a.news(), "")
+		w.want("stalled", a.takeEvents(), "")
 		start := time.Now()
 		a.Leave()
 		if took := time.Since(start); took > 20*time.Millisecond {
@@ -277,9 +277,9 @@ func TestStalledPeerComesBack(t *testing.T) {
 		beat(30*time.Second, a) // exceeds the limit of 16 pending heartbeats
 		close(stall)
 		synctest.Wait()
-		w.want("dialler", a.news(), "2 up out")
+		w.want("dialler", a.takeEvents(), "2 up out")
 		beat(2*time.Second, a)
-		w.want("back", a.news(), "2 heard out")
+		w.want("back", a.takeEvents(), "2 heard out")
 		w.want("streams", a.streams(), "2 out")
 		if l := a.link(); l.EchoWait != 0 || b.AuthFailures() != 0 {
 			w.Errorf("pending %v, %d strangers", l.EchoWait, b.AuthFailures())
@@ -299,7 +299,7 @@ func TestUnsentEchoesGoOut(t *testing.T) {
 		close(stall)
 		synctest.Wait()
 		beat(2*time.Second, a, b)
-		w.want("dialler", a.news(), "2 heard out, 2 up out")
+		w.want("dialler", a.takeEvents(), "2 heard out, 2 up out")
 		if l := a.link(); l.EchoWait != 0 || a.AuthFailures() != 0 {
 			w.Errorf("pending %v, %d strangers", l.EchoWait, a.AuthFailures())
 		}

@@ -67,8 +67,8 @@ func (p *peer) waitFor(t testing.TB, kind watch.Kind) watch.Event {
 	return watch.Event{}
 }
 
-// echoed waits until every heartbeat has been echoed. It reuses dst to avoid allocating.
-func (p *peer) echoed(dst []watch.Link) []watch.Link {
+// awaitEchoes waits until every heartbeat has been echoed. It reuses dst to avoid allocating.
+func (p *peer) awaitEchoes(dst []watch.Link) []watch.Link {
 	for {
 		dst = p.Links(dst[:0])
 		if !slices.ContainsFunc(dst, func(l watch.Link) bool { return l.EchoWait != 0 }) {
@@ -93,7 +93,7 @@ func TestLoopback(t *testing.T) {
 	}
 	for range 100 {
 		a.SendHeartbeats()
-		a.echoed(nil)
+		a.awaitEchoes(nil)
 	}
 	b.Close()
 	if e := a.waitFor(t, watch.Broken); e.Err == nil {
@@ -143,7 +143,7 @@ func TestBeatAllocatesNothing(t *testing.T) {
 		dst := make([]watch.Link, 0, 4)
 		round := func() {
 			a.SendHeartbeats()
-			a.echoed(dst)
+			a.awaitEchoes(dst)
 		}
 		for range 20 {
 			round()
@@ -163,7 +163,7 @@ func BenchmarkBeat(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		ps[0].SendHeartbeats()
-		ps[0].echoed(dst)
+		ps[0].awaitEchoes(dst)
 	}
 }
 

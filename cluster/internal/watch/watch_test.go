@@ -109,8 +109,8 @@ func (p *peer) on(e watch.Event) {
 	p.events = append(p.events, e)
 }
 
-// news returns the events since the last call, such as "2 up out, 2 broke out".
-func (p *peer) news() string {
+// takeEvents returns the events since the last call, such as "2 up out, 2 broke out".
+func (p *peer) takeEvents() string {
 	synctest.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -187,8 +187,8 @@ func (w *world) pair(edit ...func(*watch.Config)) (a, b *peer) {
 	b = w.peer(2, edit...)
 	a.Dial(2, b.addr, false)
 	time.Sleep(100 * time.Millisecond)
-	w.want("dialler", a.news(), "2 up out")
-	w.want("acceptor", b.news(), "1 up in")
+	w.want("dialler", a.takeEvents(), "2 up out")
+	w.want("acceptor", b.takeEvents(), "1 up in")
 	return a, b
 }
 
@@ -196,8 +196,8 @@ func TestBeatsAreHeardOnBothEnds(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.pair()
 		beat(time.Minute, a, b)
-		w.want("dialler", a.news(), "")
-		w.want("acceptor", b.news(), "")
+		w.want("dialler", a.takeEvents(), "")
+		w.want("acceptor", b.takeEvents(), "")
 		w.want("dialler's streams", a.streams(), "2 out")
 		w.want("acceptor's streams", b.streams(), "1 in")
 		for _, p := range []*peer{a, b} {
@@ -227,11 +227,11 @@ func TestPendingAndHeardAfterAnOutage(t *testing.T) {
 		if l.EchoWait < 2*time.Second || l.EchoWait > 2500*time.Millisecond {
 			w.Errorf("pending %v after an outage of 2.25 s", l.EchoWait)
 		}
-		w.want("during the outage", a.news(), "")
+		w.want("during the outage", a.takeEvents(), "")
 		w.net.Heal()
 		time.Sleep(2 * time.Second) // retransmission
-		w.want("dialler, healed", a.news(), "2 heard out")
-		w.want("acceptor, healed", b.news(), "1 heard in")
+		w.want("dialler, healed", a.takeEvents(), "2 heard out")
+		w.want("acceptor, healed", b.takeEvents(), "1 heard in")
 		if l := a.link(); l.EchoWait != 0 {
 			w.Errorf("pending %v after all echoes", l.EchoWait)
 		}
@@ -243,14 +243,14 @@ func TestBrokeThenRefused(t *testing.T) {
 		a, b := w.pair()
 		b.host.Crash()
 		time.Sleep(10 * time.Millisecond)
-		w.want("after the crash", a.news(), "2 broke out")
+		w.want("after the crash", a.takeEvents(), "2 broke out")
 		w.want("streams", a.streams(), "")
 		a.Dial(2, b.addr, true)
 		time.Sleep(10 * time.Millisecond)
 		if err := a.lastErr(); !errors.Is(err, syscall.ECONNREFUSED) {
 			w.Errorf("refused because of %v", err)
 		}
-		w.want("after the probe", a.news(), "2 refused")
+		w.want("after the probe", a.takeEvents(), "2 refused")
 	})
 }
 
@@ -270,16 +270,16 @@ func TestOneStreamBreaks(t *testing.T) {
 		a.Dial(2, b.addr, false)
 		b.Dial(1, a.addr, false)
 		time.Sleep(100 * time.Millisecond)
-		a.news()
-		b.news()
+		a.takeEvents()
+		b.takeEvents()
 		dialled.Close()
 		time.Sleep(100 * time.Millisecond)
-		w.want("dialler", a.news(), "")
-		w.want("acceptor", b.news(), "")
+		w.want("dialler", a.takeEvents(), "")
+		w.want("acceptor", b.takeEvents(), "")
 		w.want("streams", a.streams()+", "+b.streams(), "2 in, 1 out")
 		b.host.Crash()
 		time.Sleep(10 * time.Millisecond)
-		w.want("after the crash", a.news(), "2 broke in")
+		w.want("after the crash", a.takeEvents(), "2 broke in")
 	})
 }
 
@@ -293,8 +293,8 @@ func TestAnotherInstanceAnswers(t *testing.T) {
 			if err := a.lastErr(); !errors.Is(err, watch.ErrWrongPeer) {
 				w.Errorf("refused because of %v", err)
 			}
-			w.want("dialler", a.news(), "9 refused")
-			w.want("who answered", b.news(), "")
+			w.want("dialler", a.takeEvents(), "9 refused")
+			w.want("who answered", b.takeEvents(), "")
 		}
 		if n := b.AuthFailures(); n != 0 {
 			w.Errorf("%d strangers", n)
@@ -308,8 +308,8 @@ func TestProbe(t *testing.T) {
 		b := w.peer(2)
 		a.Dial(2, b.addr, true)
 		time.Sleep(100 * time.Millisecond)
-		w.want("who asks", a.news(), "2 answered")
-		w.want("who is asked", b.news(), "")
+		w.want("who asks", a.takeEvents(), "2 answered")
+		w.want("who is asked", b.takeEvents(), "")
 		w.want("streams", a.streams()+b.streams(), "")
 		if n := a.host.Streams() + b.host.Streams(); n != 0 {
 			w.Errorf("%d connections stay after a probe", n)
@@ -330,12 +330,12 @@ func TestGoodbyeIsNoBreak(t *testing.T) {
 			a, b := w.pair()
 			b.Dial(1, a.addr, false)
 			time.Sleep(100 * time.Millisecond)
-			w.want("acceptor dials back", b.news(), "1 up out")
-			w.want("dialler", a.news(), "2 up in")
+			w.want("acceptor dials back", b.takeEvents(), "1 up out")
+			w.want("dialler", a.takeEvents(), "2 up in")
 			tt.hang(a)
 			time.Sleep(100 * time.Millisecond)
-			w.want(tt.name+": who hangs up", a.news(), "")
-			w.want(tt.name+": the other", b.news(), "")
+			w.want(tt.name+": who hangs up", a.takeEvents(), "")
+			w.want(tt.name+": the other", b.takeEvents(), "")
 			w.want(tt.name+": streams", a.streams(), tt.mine)
 			w.want(tt.name+": the other's streams", b.streams(), tt.peer)
 		})
@@ -348,11 +348,11 @@ func TestLeaveIsHeardOnce(t *testing.T) {
 		b.Dial(1, a.addr, false)
 		time.Sleep(100 * time.Millisecond)
 		w.want("streams", b.streams(), "1 out in")
-		b.news()
+		b.takeEvents()
 		a.Leave()
 		a.Close() // Leave has already written its frames
 		time.Sleep(100 * time.Millisecond)
-		w.want("the other", b.news(), "1 left")
+		w.want("the other", b.takeEvents(), "1 left")
 		w.want("the other's streams", b.streams(), "")
 	})
 }
@@ -368,7 +368,7 @@ func TestLastWordIsOut(t *testing.T) {
 			a, b := w.pair()
 			end(a)
 			time.Sleep(100 * time.Millisecond)
-			w.want(name, b.news(), "1 left")
+			w.want(name, b.takeEvents(), "1 left")
 		})
 	}
 }
@@ -381,8 +381,8 @@ func TestWhoeverDialsALeaverIsTold(t *testing.T) {
 		b.Dial(1, a.addr, false)
 		a.Dial(2, b.addr, false)
 		time.Sleep(100 * time.Millisecond)
-		w.want("dialler", a.news(), "2 left, 2 up out")
-		w.want("leaver", b.news(), "")
+		w.want("dialler", a.takeEvents(), "2 left, 2 up out")
+		w.want("leaver", b.takeEvents(), "")
 	})
 }
 
@@ -392,13 +392,13 @@ func TestNewerStreamReplacesOlder(t *testing.T) {
 		for range 3 {
 			a.Dial(2, b.addr, false)
 			time.Sleep(100 * time.Millisecond)
-			w.want("dialler", a.news(), "2 up out")
-			w.want("acceptor", b.news(), "1 up in")
+			w.want("dialler", a.takeEvents(), "2 up out")
+			w.want("acceptor", b.takeEvents(), "1 up in")
 		}
 		beat(3*time.Second, a)
 		w.want("dialler's streams", a.streams(), "2 out")
 		w.want("acceptor's streams", b.streams(), "1 in")
-		w.want("later", a.news()+b.news(), "")
+		w.want("later", a.takeEvents()+b.takeEvents(), "")
 		if n := a.host.Streams(); n != 1 {
 			w.Errorf("%d connections stand, want 1", n)
 		}
@@ -419,10 +419,10 @@ func TestUnknownPeerWaitsForItsAnnouncement(t *testing.T) {
 			b := w.peer(2, func(c *watch.Config) { c.IsKnown = func(uint64) bool { return time.Now().After(known) } })
 			a.Dial(2, b.addr, false)
 			time.Sleep(400 * time.Millisecond)
-			w.want("before", b.news(), "")
+			w.want("before", b.takeEvents(), "")
 			time.Sleep(time.Second)
-			w.want("acceptor", b.news(), tt.acceptor)
-			w.want("dialler", a.news(), "2 up out")
+			w.want("acceptor", b.takeEvents(), tt.acceptor)
+			w.want("dialler", a.takeEvents(), "2 up out")
 			w.want("dialler's streams", a.streams(), tt.stream)
 		})
 	}
@@ -450,10 +450,10 @@ func TestVersions(t *testing.T) {
 					w.Errorf("%v and %v: %v", tt.a, tt.b, err)
 				}
 			}
-			w.want(fmt.Sprint(tt.a, tt.b), a.news(), tt.watch)
+			w.want(fmt.Sprint(tt.a, tt.b), a.takeEvents(), tt.watch)
 			a.Dial(2, b.addr, true)
 			time.Sleep(100 * time.Millisecond)
-			w.want("a probe needs no version in common", a.news(), "2 answered")
+			w.want("a probe needs no version in common", a.takeEvents(), "2 answered")
 			if n := a.AuthFailures() + b.AuthFailures(); n != 0 {
 				w.Errorf("%d strangers", n)
 			}
@@ -493,10 +493,10 @@ func TestKeys(t *testing.T) {
 			a.Dial(2, b.addr, false)
 			time.Sleep(2 * time.Second)
 			if tt.ok {
-				w.want(tt.a+" to "+tt.b, a.news()+", "+b.news(), "2 up out, 1 up in")
+				w.want(tt.a+" to "+tt.b, a.takeEvents()+", "+b.takeEvents(), "2 up out, 1 up in")
 				return
 			}
-			w.want(tt.a+" to "+tt.b, a.news()+b.news(), "2 failed")
+			w.want(tt.a+" to "+tt.b, a.takeEvents()+b.takeEvents(), "2 failed")
 			if b.AuthFailures() == 0 {
 				w.Errorf("%s to %s: no stranger counted", tt.a, tt.b)
 			}
@@ -532,7 +532,7 @@ func TestDialTries(t *testing.T) {
 			})
 			a.Dial(2, a.addr, false)
 			time.Sleep(time.Second)
-			w.want(tt.name, a.news(), tt.want)
+			w.want(tt.name, a.takeEvents(), tt.want)
 			if n := tries.Load(); n != tt.tries {
 				w.Errorf("%s: %d tries, want %d", tt.name, n, tt.tries)
 			}
@@ -576,7 +576,7 @@ func TestDialsBesideOneAnother(t *testing.T) {
 			}
 		}
 		time.Sleep(2 * time.Second)
-		w.want("each has its outcome", a.news(), "2 failed, 2 failed, 2 failed")
+		w.want("each has its outcome", a.takeEvents(), "2 failed, 2 failed, 2 failed")
 	})
 }
 
@@ -598,7 +598,7 @@ func TestHangGivesUpDials(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 			tt.hang(a)
 			time.Sleep(3 * time.Second)
-			w.want(tt.name, a.news(), tt.want)
+			w.want(tt.name, a.takeEvents(), tt.want)
 		})
 	}
 }
@@ -615,7 +615,7 @@ func TestHangInTheHandshake(t *testing.T) {
 			a.Disconnect(2, watch.Goodbye)
 			time.Sleep(3 * time.Second)
 			w.want(fmt.Sprint("streams at ", at), a.streams()+b.streams(), "")
-			if n := a.news() + b.news(); strings.Contains(n, "broke") || strings.Contains(n, "failed") {
+			if n := a.takeEvents() + b.takeEvents(); strings.Contains(n, "broke") || strings.Contains(n, "failed") {
 				w.Errorf("given up at %d ms: %s", at, n)
 			}
 		})
@@ -641,7 +641,7 @@ func TestHangClosesTheConnection(t *testing.T) {
 		if after := a.host.Streams(); before != 1 || after != 0 {
 			w.Errorf("%d connections before, %d after; want 1, 0", before, after)
 		}
-		w.want("dialler", a.news(), "")
+		w.want("dialler", a.takeEvents(), "")
 	})
 }
 
@@ -670,8 +670,8 @@ func TestHangAtTheConfirm(t *testing.T) {
 		b := w.peer(2)
 		a.Dial(2, b.addr, false)
 		time.Sleep(100 * time.Millisecond)
-		w.want("dialler", a.news(), "")
-		w.want("acceptor", b.news(), "1 up in")
+		w.want("dialler", a.takeEvents(), "")
+		w.want("acceptor", b.takeEvents(), "1 up in")
 		w.want("streams", a.streams()+b.streams(), "")
 	})
 }
@@ -691,7 +691,7 @@ func TestCloseEndsEverything(t *testing.T) {
 		defer mute.Close()
 		_, _ = mute.Write([]byte{watch.Magic, 2})
 		time.Sleep(10 * time.Millisecond)
-		a.news()
+		a.takeEvents()
 		start := time.Now()
 		for _, p := range []*peer{c, b, a} {
 			p.Close()
@@ -704,6 +704,6 @@ func TestCloseEndsEverything(t *testing.T) {
 		if took := time.Since(start); took > 50*time.Millisecond {
 			w.Errorf("Close took %v", took)
 		}
-		w.want("who closes says nothing", c.news()+b.news(), "")
+		w.want("who closes says nothing", c.takeEvents()+b.takeEvents(), "")
 	})
 }
