@@ -159,8 +159,8 @@ func TestUnreachableSeeds(t *testing.T) {
 	})
 }
 
-// A peer that listens on only on loopback is told so, and not to advertise another
-// address: nobody would reach it there.
+// When a peer on loopback tries to join a remote seed, the error says that it listens only locally.
+// It does not suggest Advertise, which would not help.
 func TestPeerOfItsOwnHostOnly(t *testing.T) {
 	for _, tt := range []struct {
 		name string
