@@ -42,7 +42,7 @@ func TestAbandonedInstancesGiveWay(t *testing.T) {
 				expectResult(s.T, err, "<nil>")
 				expectResult(s.T, s.r.host.Load().clone().addCandidate(caller, candidate), "<nil>")
 				var configured []Service
-				for _, service := range strings.Fields("a b c d e f g h") {
+				for service := range strings.FieldsSeq("a b c d e f g h") {
 					configured = append(configured, FromAPI(service, api.Registration{Port: 1, Tags: tags}))
 				}
 				expectResult(s.T, s.r.Configure(nil, configured), "<nil>")
