@@ -95,7 +95,8 @@ func TestAnswersOfHandlers(t *testing.T) {
 			t.Errorf("took %v, the slowest handler a second", took)
 		}
 
-		// Control characters take six bytes each in JSON, and the limit is inside a character.
+		// The limit falls inside p1's "é", so its output is cut before that character; p2's output fits
+		// exactly. The padding is the worst case for JSON, at six bytes per control character.
 		long := strings.Repeat("\x01", api.MaxOutput-1)
 		handle(w, p[1], "long", 0, 0, long+"é and more")
 		handle(w, p[2], "long", 0, 0, long+"x")
@@ -171,7 +172,8 @@ func TestAnswersAreRefusedOrGivenUp(t *testing.T) {
 			}
 		}
 
-		// Senders disconnect while a handler hangs, until its member has 256 pending events.
+		// While b's handler hangs, 256 senders each send an event and disconnect. That fills b's queue
+		// of pending events, so the next sender gets cannot_answer.
 		stop := handle(w, b, "deploy", time.Hour, 0, "")
 		for range 256 {
 			w.Sleep(2 * time.Second)

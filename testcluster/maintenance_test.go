@@ -52,9 +52,9 @@ func TestLastViewOfAnAgent(t *testing.T) {
 	}
 }
 
-// A rolling restart of three agents, first graceful and then with kill -9, interrupts none of 12
-// shards, a leader and a job that locks through an agent. Run with -v to see how long instances
-// were missing.
+// Three agents are restarted one at a time, first gracefully and then with kill -9. Twelve shard
+// workers, a leader and a job that holds its lock through an agent must all keep running. Run with
+// -v to see how long instances take to return to rotation.
 func TestRollingRestartStopsNoWork(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

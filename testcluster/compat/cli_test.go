@@ -185,7 +185,7 @@ func (f facts) addRuns(t *testing.T, p peer, env []string, script string) {
 				f.add(subject, "sets "+name)
 			}
 		case strings.HasSuffix(line, " json"), strings.HasSuffix(line, " cat"):
-			f.addShape("output of "+line+" $", decode(r.stdout), 1) // the part http has the rest
+			f.addShape("output of "+line+" $", decode(r.stdout), 1) // the "http" part covers the nested fields
 		case strings.HasPrefix(line, "next"), strings.Contains(line, " -o "):
 			f.add(subject, fmt.Sprintf("prints %q", r.stdout))
 		}

@@ -181,7 +181,8 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-// Each paragraph of the list begins with a reason, and each entry is one that judge looks at.
+// Each paragraph of accepted.txt begins with a reason, and each entry names a known release and
+// part.
 func TestAcceptedBreaksHaveReasons(t *testing.T) {
 	for paragraph := range strings.SplitSeq(readFile(t, "testdata/accepted.txt"), "\n\n") {
 		if !strings.HasPrefix(paragraph, "# ") {

@@ -75,7 +75,7 @@ func describeConfig(t *testing.T, p peer, release string) facts {
 		setting := "setting " + name
 		variable := "PEER_" + strings.ToUpper(strings.ReplaceAll(name, ".", "_"))
 		f.add(setting)
-		// The name is the host's. The others stand for "not set".
+		// The default name depends on the host, and "-" and "0s" mean "not set".
 		if value := defaults[name]; name != "name" && value != "-" && value != "0s" {
 			f.add(setting, "default "+value)
 		}

@@ -64,7 +64,7 @@ func TestLastReleaseCommand(t *testing.T) {
 	released := build(nil)
 	files := blackBoxTests(t, source, released)
 
-	// Tests that started the release's own peer would pass for ever.
+	// Check that the tests start the given binary. They would always pass against the release's own.
 	broken := released
 	broken.env = envWithPeer(t, writeBrokenPeer(t))
 	if got := broken.run("TestScripts/version"); !strings.Contains(got.output, brokenPeerMessage) {

@@ -174,7 +174,7 @@ func (a *agent) askAt(network, addr, request string) answer {
 	if kind := resp.Header.Get("Content-Type"); strings.Contains(kind, "ndjson") || strings.Contains(kind, "event-stream") {
 		return got // it does not end
 	}
-	text, _ := io.ReadAll(resp.Body) // a short body loses facts
+	text, _ := io.ReadAll(resp.Body) // a truncated body shows up as missing facts
 	got.text = string(text)
 	got.json = decode(string(text))
 	return got

@@ -88,7 +88,8 @@ func TestSets(t *testing.T) {
 	}
 }
 
-// Two candidates of one host announce a shard once, with the port and check of its owner.
+// During a handover, two candidates on one host both claim shard 3. The host announces one
+// instance, with the port and health check of the candidate that has the higher fence.
 func TestHandOverOnOneHost(t *testing.T) {
 	var entries []*election.Entry
 	for i, port := range []int{8000, 9000} {

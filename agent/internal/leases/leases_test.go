@@ -531,7 +531,8 @@ func TestLeaseRequests(t *testing.T) {
 		if err != nil || q.ttl != 15*time.Second || q.wait != waitForever || q.command == "" {
 			t.Errorf("an empty one: %+v, %v", q, err)
 		}
-		// `peer lock` sends any --wait, and the name of any COMMAND.
+		// `peer lock` does not restrict --wait or COMMAND's name, so the agent accepts a very long
+		// wait, and sanitizes and truncates the name instead of rejecting it.
 		long := strings.Repeat("x", 63)
 		q, err = parseLockRequest(api.LockRequest{WaitMS: new(int64(9999 * 3600 * 1000)), Command: "\n" + long + "üü"}, waitForever)
 		if err != nil || q.wait != 9999*time.Hour || q.command != long {

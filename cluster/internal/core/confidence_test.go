@@ -81,8 +81,8 @@ func TestDoubtBeginsAtAThird(t *testing.T) {
 	}
 }
 
-// A partner whose address refuses is known to be gone or behind a firewall. It is no reason
-// to doubt the view.
+// Four of six partners refuse connections, so they are known to be down or behind a firewall. Their
+// silence must not make this member doubt its view of the cluster.
 func TestRefusalsCauseNoDoubt(t *testing.T) {
 	r := newFixture(t, 7)
 	for i := 3; i < 7; i++ {

@@ -58,8 +58,8 @@ func TestRememberedDuplicate(t *testing.T) {
 	}
 }
 
-// A peer that has not joined dials ten remembered peers in its first tick, also those that
-// had left.
+// A peer that starts without seeds dials each of its ten remembered members once in its first tick,
+// even though they had all left the cluster.
 func TestStartWithoutSeeds(t *testing.T) {
 	r := newLoneFixture(t)
 	for i := 1; i <= 10; i++ {

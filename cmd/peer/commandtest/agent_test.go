@@ -41,7 +41,7 @@ func TestSecondSignal(t *testing.T) {
 		sigs := make(chan os.Signal, 2)
 		stop := make(slowStopper)
 		defer close(stop)
-		sigs <- syscall.SIGHUP // asks for nothing here
+		sigs <- syscall.SIGHUP // must not stop the agent
 		sigs <- syscall.SIGTERM
 		start := time.Now()
 		time.AfterFunc(time.Second, func() { sigs <- syscall.SIGTERM })
@@ -139,7 +139,7 @@ func TestLongListsAreCut(t *testing.T) {
 	defer fake.Close()
 	for _, c := range []struct {
 		format     string
-		most, more int // lines, and of them those that say how many more there are
+		most, more int // the line limit, and the number of lines that summarize omitted entries
 	}{{"table", 40, 3}, {"wide", 800, 0}} {
 		_, out, said := runInProcess(t, nil, "status", "--addr", fake.URL, "-o", c.format)
 		lines := strings.Count(out, "\n")
@@ -176,8 +176,8 @@ func TestCommandEnvironmentHasNoSecrets(t *testing.T) {
 	}
 }
 
-// An agent is found at its socket also if its TCP address is not the default, and also if
-// its file has got another http.socket since it started. Other agents are not taken for it.
+// An agent is found at its socket even if its TCP address is not the default, or if http.socket has
+// changed since it started. No other agent is mistaken for it.
 func TestAgentAddr(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	dir := testenv.ShortDir(t)

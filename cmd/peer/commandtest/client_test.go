@@ -53,7 +53,7 @@ func TestHealthInTheEnvironmentOfAnAgentWithTLS(t *testing.T) {
 	if code, out, said := runInProcess(t, env, "health"); code != 0 {
 		t.Errorf("code %d: %s%s", code, out, said)
 	}
-	for _, addr := range []string{"db2:7980", "192.0.2.200:7980"} { // the socket is not theirs
+	for _, addr := range []string{"db2:7980", "192.0.2.200:7980"} { // remote hosts must not use the local socket
 		l := &locate.Locator{Environ: append(env, "PEER_HTTP_ADDR="+addr)}
 		c, err := l.Client()
 		if err != nil {
@@ -79,7 +79,7 @@ func TestReloadOfATokenInTheEnvironment(t *testing.T) {
 	}
 }
 
-// peer drain --addr "$HOST" with an unset variable must not hit this host. So for leave.
+// If HOST is unset, `peer drain --addr "$HOST"` is a usage error and does not drain the local host.
 func TestEmptyAddr(t *testing.T) {
 	a := startAgent(t, "a", nil)
 	code, out, _ := runInProcess(t, []string{"PEER_HTTP_SOCKET=" + a.Socket()}, "drain", "--addr", "")

@@ -40,7 +40,7 @@ func expectLine(t *testing.T, lines []string, want string) {
 func TestZshCompletion(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
-	// The completion system needs a terminal; what it is handed does not.
+	// zsh's completion system needs a terminal, so stubs print the candidates that it would receive.
 	script := func(words string) []string {
 		return inShell(t, "zsh", "-f", "-c", `compdef() { }; _files() { }; _normal() { print -- normal $words }
 			_describe() { print -l -- "${(@P)3}" }

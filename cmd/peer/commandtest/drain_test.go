@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// A worker that is slow to stop has no claim any more, but still runs.
+// `peer drain --until-stopped` waits for a COMMAND that has received TERM but is slow to exit.
 func TestDrainWaitsForCommand(t *testing.T) {
 	e := newElectionCluster(t, "a", "b")
 	const slowToStop = `cd "$0"; trap ': >stopping; until [ -e stop ]; do sleep 0.05; done; : >ended; exit' TERM

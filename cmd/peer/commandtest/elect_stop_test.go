@@ -90,8 +90,9 @@ func TestHUPRestartKeepsTheLeader(t *testing.T) {
 	}
 }
 
-// The new COMMAND is missing, and is tried for longer than a worker needs to count as ready. One that
-// exits must do so within a second, so package elector tests that in virtual time.
+// A restart on HUP ends at the first worker if COMMAND no longer exists, and the other workers keep
+// running. A COMMAND that starts and then fails must do so within a second, so package elector
+// tests that case in virtual time.
 func TestHUPRestartEndsAtAFailure(t *testing.T) {
 	e := newElectionCluster(t, "a")
 	shell := filepath.Join(t.TempDir(), "sh")

@@ -179,7 +179,7 @@ func TestElectOutlivesRedis(t *testing.T) {
 		pid := d.await(1 + i)
 		r.Cut()
 		testenv.Eventually(t, "COMMAND is stopped", func() bool { return !isRunning(pid) })
-		time.Sleep(time.Second) // it finds no Redis when it stands again
+		time.Sleep(time.Second) // Redis is still unreachable when the candidate retries
 		r.Heal()
 	}
 	d.await(1 + outages)
@@ -342,20 +342,20 @@ func TestElectHeedsSignals(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	d := newLineLog(t)
-	// While COMMAND runs: no other COMMAND, whatever its code.
+	// After a signal to a running COMMAND, peer exits with COMMAND's status instead of restarting it.
 	p := peerElect(t, r, "--restart", "chief", "--", "sh", "-c", `trap 'exit 5' INT; echo $$ >>"$0"; while :; do sleep 0.02; done`, d.path).start()
 	d.await(1)
 	_ = p.Process.Signal(syscall.SIGINT)
 	if got := p.code(); got != 5 {
 		t.Errorf("while it runs: code %d: %s", got, &p.errOut)
 	}
-	// While it stands back.
+	// A signal during the backoff also makes peer exit.
 	p = peerElect(t, r, "--restart", "chief", "--", "sh", "-c", `echo $$ >>"$0"; exit 5`, d.path).start()
 	command := d.await(4) // the third pause is two seconds or more
 	testenv.Eventually(t, "COMMAND has ended", func() bool { return !isRunning(command) })
 	start := time.Now()
 	_ = p.Process.Signal(syscall.SIGTERM)
-	if got := p.code(); got != 143 && got != 5 { // 5 when the signal came before the end was seen
+	if got := p.code(); got != 143 && got != 5 { // 5 if the signal arrived before peer saw COMMAND exit
 		t.Errorf("while it stands back: code %d: %s", got, &p.errOut)
 	}
 	if took := time.Since(start); took > 10*time.Second {

@@ -20,7 +20,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// The deadline counts from the request, and applies also when the agent says nothing more.
+// The example client measures its deadline from the time of its request, and enforces it even if
+// the agent stops responding.
 func TestExampleHTTPLockDeadline(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -69,7 +70,8 @@ func TestExampleHTTPLockDeadline(t *testing.T) {
 	wg.Wait()
 }
 
-// Of four hosts two restart together, and another one begins whenever one is back.
+// With two slots, two of four hosts restart at a time. The next one starts when either has
+// recovered.
 func TestExampleRollingRestartOfTwo(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

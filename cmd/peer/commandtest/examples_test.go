@@ -652,7 +652,8 @@ func TestRollingRestartAfterAFailedRestart(t *testing.T) {
 	}
 }
 
-// The script restarts an instance that is out itself, but none if another one is, or may be.
+// The script restarts a local instance that is already out of rotation. It restarts nothing if
+// another instance is, or might be, out of rotation.
 func TestRollingRestartAsksFirst(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

@@ -248,8 +248,8 @@ func TestLockNamesInEveryFace(t *testing.T) {
 	}
 }
 
-// A lease whose process is known, because curl ran below it on the agent's socket,
-// ends with that process and not with curl.
+// A shell takes a lease with curl over the agent's socket and passes its own PID. The lease must
+// end when the shell exits, not when curl does.
 func TestLeaseEndsWithItsProcess(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

@@ -99,7 +99,7 @@ func TestLockWithoutThePassword(t *testing.T) {
 	if got := p.run(); got != 7 || p.out.String() != "demo 1\n" {
 		t.Errorf("got %d, %q: %s", got, &p.out, &p.errOut)
 	}
-	// The agent's lock is not the one that root would get with the same command.
+	// With a different prefix, the agent would take the wrong lock, so the command fails instead.
 	for _, file := range []string{dir + "/peer.yaml", os.DevNull} {
 		p = run("lock", "demo", "--", "true")
 		p.Env = append(p.Env, "PEER_HTTP_ADDR=", "PEER_CONFIG="+file, "PEER_REDIS_PREFIX=other:")
@@ -122,7 +122,7 @@ func TestLockWithoutThePassword(t *testing.T) {
 			t.Errorf("%v beside it: %d: %s", args, got, &try.errOut)
 		}
 	}
-	// Known to be lost: COMMAND is stopped, and it says so.
+	// After a forced release, peer stops COMMAND and reports the reason.
 	if _, err := c.ForceRelease(t.Context(), "office"); err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +133,7 @@ func TestLockWithoutThePassword(t *testing.T) {
 	if got := watch.run(); got != 0 || watch.out.String() != "reload\n" {
 		t.Errorf("peer watch: %d, %q: %s", got, &watch.out, &watch.errOut)
 	}
-	// A Redis of one's own is never taken for that of the agent.
+	// A user who sets a Redis URL explicitly does not fall back to the agent.
 	own := run("lock", "demo", "--", "true")
 	own.Env = append(own.Env, "PEER_REDIS_URL=redis://"+r.Addr())
 	if got := own.run(); got != exit.Config || !strings.Contains(own.errOut.String(), "permission denied") {
@@ -222,7 +222,7 @@ func TestLockWhereTheAgentDoes(t *testing.T) {
 	_ = a.Stop(t.Context())
 	locked("file", "")
 	taken("file", "")
-	// An agent that hangs keeps nobody from the lock.
+	// The lock can still be acquired when the agent hangs.
 	hung, err := net.Listen("unix", a.Socket())
 	if err != nil {
 		t.Fatal(err)
@@ -230,7 +230,8 @@ func TestLockWhereTheAgentDoes(t *testing.T) {
 	defer hung.Close()
 	locked("file", "")
 
-	// One that ends without an answer may have released the lock already.
+	// An agent that disconnects without responding may already have released the lock, so unlock
+	// fails.
 	go func() {
 		for c, err := hung.Accept(); err == nil; c, err = hung.Accept() {
 			_ = c.Close()
@@ -305,7 +306,7 @@ func TestWaitOutlivesTheAgent(t *testing.T) {
 	}
 }
 
-// An agent that says that it is stopping is waited for, too, also if it says nothing else.
+// If the agent's first response says that it is stopping, peer retries unless --wait is 0.
 func TestWaitForStoppingAgent(t *testing.T) {
 	t.Parallel()
 	to := &url.URL{Scheme: "http", Host: startHTTPLockAgent(t, testredis.Start(t))}
@@ -330,7 +331,7 @@ func TestWaitForStoppingAgent(t *testing.T) {
 	}
 }
 
-// Peer and its guard are both killed: a child that goes on keeps the lock.
+// If peer and its guard are both killed, the lock stays held until COMMAND's surviving child exits.
 func TestLockKeptByAnOrphan(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -383,8 +384,8 @@ func TestLockAtLeast(t *testing.T) {
 	}
 }
 
-// A lock under which nothing was done is free at once, whatever --at-least says: peer
-// was killed before it knew of its grant, or COMMAND cannot be started.
+// Despite --at-least, the lock is released immediately if COMMAND never ran: either it could not be
+// started, or peer was killed before it learned of the grant.
 func TestLockAtLeastUnused(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t)

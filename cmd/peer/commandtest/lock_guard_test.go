@@ -74,8 +74,7 @@ func TestDaemonDoesNotKeepTheLockOfAKilledJob(t *testing.T) {
 	}
 }
 
-// A peer that is only stopped has its lock until its lease ends, also when its
-// COMMAND is over and its guard has nothing left to guard.
+// A suspended peer keeps its lock until the lease expires, even if its COMMAND has exited.
 func TestLockStoppedIsNotDead(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -100,7 +99,8 @@ func TestLockStoppedIsNotDead(t *testing.T) {
 	if !isRunning(guard) {
 		t.Error("the guard is gone before the lock is given back")
 	}
-	// Killed now, between the end of COMMAND and its own release: no lease is waited for.
+	// If peer is killed between COMMAND's exit and the release, the lock is freed before the lease
+	// expires.
 	_ = p.Process.Kill()
 	start := time.Now()
 	testenv.Eventually(t, "the lock is free", func() bool { return inspect(t, c, "demo").Holder == nil })
@@ -139,13 +139,13 @@ func TestLockGuardKeepsSecrets(t *testing.T) {
 			t.Errorf("%s: %q", file, b)
 		}
 	}
-	// It can use it.
+	// The guard uses the password to release the lock when peer is killed.
 	if err := os.Remove(dir + "/command"); err != nil {
 		t.Fatal(err)
 	}
 	_ = p.Process.Kill()
 	next := start()
-	awaitNumber(t, dir+"/command") // after ten minutes, without a guard that knows
+	awaitNumber(t, dir+"/command") // would take ten minutes if the guard lacked the password
 	// The guard of a killed peer would outlive the test, and try to reach its Redis.
 	_ = next.Process.Signal(syscall.SIGTERM)
 	next.code()
@@ -210,7 +210,8 @@ func TestLockGuardStopped(t *testing.T) {
 	}
 }
 
-// A peer that was granted the lock and is killed before it knows.
+// If peer is killed before it learns that it was granted the lock, the lock is still released
+// promptly.
 func TestLockKilledInTheGrant(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -231,7 +232,7 @@ func TestLockKilledInTheGrant(t *testing.T) {
 	}
 	start := time.Now()
 	_ = p.Process.Kill()
-	// Its claim is 30 s.
+	// Without a release, the unclaimed grant would last 30 s.
 	testenv.Eventually(t, "the lock is free", func() bool { return inspect(t, c, "demo").Holder == nil })
 	t.Logf("free after %v", time.Since(start))
 }
@@ -283,7 +284,8 @@ func TestGuardReleasesWithoutRedis(t *testing.T) {
 	testenv.Eventually(t, "the guard gives up", func() bool { return !isRunning(guard) })
 }
 
-// The job is in a session of its own, as under su -c. Only a COMMAND that ends by itself leaves it.
+// COMMAND starts a job in a separate session, as su -c does. The job survives only if COMMAND exits
+// on its own.
 func TestStoppedJobEndsBeforeItsLock(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {

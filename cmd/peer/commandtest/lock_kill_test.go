@@ -56,8 +56,9 @@ var victims = []victimSet{
 	{name: "peer", peer: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild, scriptWithDaemon, "trap '' TERM; " + scriptWithDaemon}},
 	{name: "COMMAND", command: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild}},
 	{name: "guard", guard: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild, scriptWithDaemon}},
-	// A daemon rightly goes on if the guard sees COMMAND's end before that of peer. That order is
-	// tested in TestDaemonDoesNotKeepTheLockOfAKilledJob, and the other one by the victim "peer".
+	// No daemon here: it is allowed to survive if the guard sees COMMAND exit before peer.
+	// TestDaemonDoesNotKeepTheLockOfAKilledJob covers that order, and the victim "peer" covers the
+	// reverse.
 	{name: "peer and COMMAND", peer: true, command: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild}},
 	// No process is left to release the lock, so the lease must expire.
 	{name: "peer, guard and COMMAND", peer: true, guard: true, command: true, maxPause: expiringTTL * 2, scripts: []string{scriptAlone}},
@@ -155,7 +156,7 @@ func (k killRound) run(wait, slow time.Duration, ends bool, script string) (paus
 		}
 	}
 	if ends {
-		// A daemon in a session of its own would be let go.
+		// Start no daemon, because it would be allowed to outlive COMMAND.
 		script = `: >"$0/ready"; until test -e "$0/end"; do sleep 0.005; done`
 		if !k.victim.peer || !k.victim.guard { // else nobody is left to stop a child
 			script = `(trap '' TERM; sleep 60) & ` + script
@@ -204,7 +205,7 @@ func (k killRound) run(wait, slow time.Duration, ends bool, script string) (paus
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Without a COMMAND no guard knew of the hold yet: its claim decides.
+	// If COMMAND never started, the guard may not know of the grant, so maxPause does not apply.
 	if _, err := os.Stat(dir + "/command"); err != nil {
 		return 0, false
 	}
@@ -246,7 +247,7 @@ func (k killRound) killVictims(peer int) bool {
 		if k.victim.command {
 			pids = append(pids, commandsOf(guard)...)
 		}
-		if k.victim.guard && (k.victim.peer || len(commandsOf(guard)) > 0) { // one without a COMMAND is replaced
+		if k.victim.guard && (k.victim.peer || len(commandsOf(guard)) > 0) { // an idle guard would just be replaced
 			pids = append(pids, guard)
 		}
 	}

@@ -81,7 +81,7 @@ func TestLockNamesTheRefusal(t *testing.T) {
 	})
 }
 
-// Also a short wait asks again after a refusal that passes.
+// peer retries after a temporary Redis error even if --wait is short, but not if it is 0.
 func TestLockShortWaitAsksAgain(t *testing.T) {
 	runDirectAndViaAgent(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
 		needReplicas(t, r, 1)
@@ -94,7 +94,8 @@ func TestLockShortWaitAsksAgain(t *testing.T) {
 	})
 }
 
-// The time is in Redis while COMMAND runs, so it does not depend on the release.
+// The --at-least period is already stored in Redis while COMMAND runs, so it does not depend on the
+// release.
 func TestLockAtLeastIsStoredFirst(t *testing.T) {
 	runDirectAndViaAgent(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
 		p := lock("--at-least", "10m", "demo", "--", "sh", "-c", "echo in; exec sleep 60").start()

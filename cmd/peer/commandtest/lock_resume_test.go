@@ -244,7 +244,8 @@ func TestCommandEndsWhileTheAgentIsAway(t *testing.T) {
 	}
 }
 
-// After a loss COMMAND would have a quarter of a second.
+// If the agent exits and never returns, COMMAND gets its full grace period, not the quarter of a
+// second that it gets after a known loss.
 func TestWholeGraceIfNoAgentReturns(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -291,7 +292,8 @@ func TestResumedLockTakenByForce(t *testing.T) {
 	}
 }
 
-// Over TCP the caller is not the user that the socket has named.
+// Only the user who took a lease over the socket can resume it. A TCP client can neither renew nor
+// release it.
 func TestLeaseIsResumedByItsUserOnly(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -366,7 +368,7 @@ func TestShardsOutliveRestartsOfTheAgent(t *testing.T) {
 	pids.await(2)
 	names := []string{"pool/0", "pool/1", api.RosterLock("pool")}
 	fences := func() (all []uint64) {
-		for _, name := range names[:2] { // a post on the roster is replaced when its text changes
+		for _, name := range names[:2] { // skip the roster, whose entries are replaced when their text changes
 			all = append(all, inspect(t, a.locks, name).Fence)
 		}
 		return all

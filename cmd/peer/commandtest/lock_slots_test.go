@@ -61,7 +61,8 @@ func TestSlots(t *testing.T) {
 			}
 		}
 	}
-	// Who holds the lock after each has ended. The last one does not overtake the exclusive one.
+	// Each row lists the holders after process i exits. The last waiter must not overtake the
+	// exclusive one.
 	for i, want := range [][]int{{1, 2}, {2}, {3}, {4}} {
 		_ = all[i].Process.Signal([]syscall.Signal{syscall.SIGKILL, syscall.SIGTERM}[i%2])
 		testenv.Eventually(t, fmt.Sprint("it is held by ", want), func() bool {

@@ -226,8 +226,8 @@ func TestLockCommandSees(t *testing.T) {
 	}
 }
 
-// A lock that waits for the COMMAND that it is part of says so. A daemon that has outlived
-// such a COMMAND waits for others as usual.
+// A nested `peer lock` warns if it is waiting for the lock that its enclosing COMMAND holds. A
+// daemon that has outlived that COMMAND waits without a warning.
 func TestLockWithinItself(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -371,7 +371,7 @@ func TestLockSilentRedisIsNotHeld(t *testing.T) {
 	} {
 		start := time.Now()
 		p := peerLock(t, r, append(flags, "demo", "--", "true")...).realTimeouts()
-		// The wait and the first ping end at the same time, and the message is that of the earlier.
+		// The wait and the first ping time out together, so either message may appear.
 		if got := p.run(); got != exit.Unavailable || !regexp.MustCompile(`no answer (for|within)`).MatchString(p.errOut.String()) {
 			t.Errorf("%v: got code %d, want %d; it says %s", flags, got, exit.Unavailable, &p.errOut)
 		}
@@ -599,7 +599,7 @@ func TestLockDeadBeforeTheNext(t *testing.T) {
 			name: "peer stopped",
 			hurt: func(p *process, _ *testredis.Server) { _ = p.Process.Signal(syscall.SIGSTOP) },
 			heal: func(p *process, _ *testredis.Server) { _ = p.Process.Signal(syscall.SIGCONT) },
-			ttl:  "12s", // here the next one comes at once, and each second is 10 ms to die in
+			ttl:  "12s", // the next holder starts at once; each second of TTL gives COMMAND 10 ms to die
 			want: exit.LockLost,
 		},
 		{
@@ -628,8 +628,8 @@ func TestLockDeadBeforeTheNext(t *testing.T) {
 			n := startNextHolder(t, r, pids)
 			waiter := lockClient(t, r)
 			testenv.Eventually(t, "the next one waits", func() bool { return len(inspect(t, waiter, "demo").Waiters) == 1 })
-			// And knows it, else it ends with the Redis: a waiter listens once it has its
-			// answer.
+			// Wait until the waiter subscribes, which shows that it knows it is queued. Before that, a
+			// Redis failure would make it exit.
 			testenv.Eventually(t, "the holder and the next one listen", func() bool { return r.Listeners() == 2 })
 			start := time.Now()
 			c.hurt(p, r)
@@ -663,8 +663,8 @@ func TestLockDeadBeforeTheNext(t *testing.T) {
 	}
 }
 
-// A lock that is handed over is granted for a part of --ttl at first: COMMAND begins
-// with a whole lease, or half of it could be over before the first renewal.
+// A waiter is first granted only part of --ttl. peer must extend that to a full lease before
+// COMMAND starts, or half of the lease could pass before the first renewal.
 func TestLockHandedOverIsWhole(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -685,7 +685,8 @@ func TestLockHandedOverIsWhole(t *testing.T) {
 	}
 }
 
-// TERM comes a grace before the deadline, so that COMMAND can put things right.
+// If the lock cannot be renewed, COMMAND gets TERM one grace period before the deadline, so it can
+// clean up.
 func TestLockLostTermFirst(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -713,7 +714,7 @@ func TestLockTakenByForce(t *testing.T) {
 	p := peerLock(t, r, "--ttl", "10m", "demo", "--", "sh", "-c", `echo ready >"$0"; while :; do sleep 0.02; done`, out).start()
 	testenv.Eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
 	unlock := peerLock(t, r)
-	unlock.Args = []string{"peer", "unlock", "demo", "--force"} // also behind the name
+	unlock.Args = []string{"peer", "unlock", "demo", "--force"} // the flag may follow the name
 	start := time.Now()
 	if got := unlock.run(); got != 0 || !strings.Contains(unlock.out.String(), "took demo from here (pid "+strconv.Itoa(p.Process.Pid)+", sh)") {
 		t.Errorf("unlock: code %d, %s%s", got, &unlock.out, &unlock.errOut)
@@ -731,8 +732,8 @@ func TestLockTakenByForce(t *testing.T) {
 	}
 }
 
-// Once the lock is known to be lost COMMAND has half a second, not its grace: the
-// next holder runs beside it.
+// Once the lock is known to be lost, COMMAND gets half a second instead of its grace period,
+// because the next holder may already be running.
 func TestLockKnownLossIsShort(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)

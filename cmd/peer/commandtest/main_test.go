@@ -283,9 +283,9 @@ func cmdUntil(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Fatalf("%s does not come to that", strings.Join(args, " "))
 }
 
-// subscribed NAME: waits until the agent at $PEER_HTTP_ADDR would hear why it loses the lock NAME.
-// For that it must have subscribed in its Redis, and have sent the renewal with which it then looks
-// for a missed message: the answer to that one could overtake the message.
+// subscribed NAME: waits until the agent at $PEER_HTTP_ADDR can be told why it loses the lock NAME.
+// The agent must have subscribed in Redis and sent the renewal that checks for missed messages.
+// Otherwise the reply to that renewal could arrive before the message.
 func cmdSubscribed(ts *testscript.TestScript, _ bool, args []string) {
 	if len(args) != 1 {
 		ts.Fatalf("usage: subscribed NAME")
@@ -344,7 +344,7 @@ func cmdExamples(ts *testscript.TestScript, _ bool, names []string) {
 			err := ts.Exec("sh", "-c", line)
 			var ee *exec.ExitError
 			if errors.As(err, &ee) && ee.ExitCode() == exit.Negative && strings.HasPrefix(line, "peer locks ") {
-				continue // nobody has it
+				continue // the lock is not held
 			}
 			if err != nil {
 				ts.Fatalf("%s: %s: %v", name, line, err)

@@ -175,10 +175,10 @@ func TestLockTerminalFromTheStart(t *testing.T) {
 	t.Parallel()
 	s := openShell(t, testredis.StartAny(t))
 	const n = 40
-	// Of what follows the name in brackets, the 3rd is its group, the 6th that
-	// which has the terminal.
+	// In /proc/self/stat, the third field after the name is the process group, and the sixth is the
+	// terminal's foreground group.
 	s.enter(fmt.Sprintf(`for i in $(seq %d); do peer lock demo -- sh -c 'read -r l </proc/self/stat; set -- ${l##*\) }; echo "<$(($6 - $3))>"'; done; echo all"" done`+"\n", n))
-	for range n { // the time to wait is for each
+	for range n { // each run gets its own timeout
 		s.expect("<0>")
 	}
 	s.expect("all done")
@@ -217,8 +217,7 @@ func TestLockTerminalInterrupt(t *testing.T) {
 	if got := s.code(); got != 5 || strings.Contains(s.all(), "int 3") {
 		t.Errorf("got code %d, screen %q", got, s.all())
 	}
-	// By exec: a shell that forks at that very moment (dash) keeps ^C to itself,
-	// with or without us.
+	// Use exec, because dash swallows a ^C that arrives while it forks, even without peer.
 	s = openTerminal(t, peerLock(t, r, "demo", "--", "sh", "-c", `echo ready; exec sleep 60`).Cmd)
 	s.expect("ready")
 	s.enter(keyInterrupt)
@@ -463,7 +462,7 @@ func TestLockTerminalModesAreRestored(t *testing.T) {
 	s.code()
 }
 
-// After the first COMMAND ^Z also works while none runs.
+// ^Z also suspends `peer elect --restart` between two runs of COMMAND.
 func TestElectTerminalSuspendBetween(t *testing.T) {
 	t.Parallel()
 	s := openShell(t, testredis.StartAny(t))
@@ -484,8 +483,7 @@ func TestLockTerminalSuspendedTooLong(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	s := openShell(t, testredis.StartAny(t))
-	// It starts nothing: a shell that does so at the very moment of ^Z (dash, by
-	// vfork) is not stopped, with or without us.
+	// The script starts no child, because ^Z does not stop dash during a vfork, even without peer.
 	s.enter("peer lock --ttl 6s demo -- sh -c 'trap \"echo term\\\"\\\"inated\" TERM; echo rea\"\"dy; while :; do read x; done'\n")
 	s.expect("ready")
 	s.enter(keySuspend)

@@ -27,7 +27,7 @@ func TestTop(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// Words, as only what changes is written.
+	// Match single words, because top redraws only what has changed.
 	s.expect("alone:")
 	s.expect("HEARTBEAT")
 	s.expect("joined")

@@ -142,8 +142,8 @@ func sendEvent(t testing.TB, a *agent.Agent, name, payload string) {
 	}
 }
 
-// An agent that was started again has the events of the last minute once more, also
-// those that were sent before anybody watched.
+// A restarted agent receives the last minute's events again, including those sent before the watch
+// started.
 func TestWatchEventsOfARestartedAgent(t *testing.T) {
 	t.Parallel()
 	b := startAgent(t, "b", nil)
@@ -164,7 +164,7 @@ func TestWatchEventsOfARestartedAgent(t *testing.T) {
 			break
 		}
 	}
-	awaitSubscribers(t, a, 0) // the stream above has ended, and is not taken for that below
+	awaitSubscribers(t, a, 0) // so that the stream above is not mistaken for the watch below
 	in := newInputLog(t)
 	peerWatch(t, a, nil, "--event", "deploy", "--", "sh", "-c", `{ cat; echo; } >>"$0"`, in.path).start()
 	awaitSubscriber(t, a)

@@ -177,8 +177,8 @@ func proxyAgent(t testing.TB, a *agent.Agent, p *process) (knows func(what strin
 	}
 }
 
-// Changes while COMMAND runs make one more run, with the last of them; one that
-// comes and goes makes none.
+// Several changes while COMMAND runs cause just one more run, with the latest state. A change that
+// is reverted in the meantime causes none.
 func TestWatchCoalesces(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
@@ -314,7 +314,7 @@ func TestWatchOutlivesRedis(t *testing.T) {
 	}
 }
 
-// An agent that is started again, alone at first, empties no list.
+// A watch keeps its list of instances while a restarted agent has not yet rejoined the cluster.
 func TestWatchStaysWithWhatItKnows(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -449,7 +449,7 @@ func TestWatchOnce(t *testing.T) {
 	}
 }
 
-// The agent of this host holds the lock, which is taken at first.
+// A watch that locks through its agent waits while another process holds the lock.
 func TestWatchWaitsForALockOfTheAgent(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)

@@ -9,8 +9,9 @@ import (
 
 var (
 	unreportedStall = &goal{"a shard stands still, and an agent's verdict is ok", 30, "s"}
-	// A host reports itself as failing until its worker has run twice as long as the one that
-	// failed. The alarm is correct during that period, so only the time after it counts.
+	// After a worker fails, its host reports itself as failing until the replacement has run twice as
+	// long as the failed worker did (see proofTime). A running shard that is reported as stalled
+	// counts as a false alarm only after that period.
 	falseAlarm               = &goal{"a shard runs, and is called stalled, beyond the proof", (stall.StableAfter + stall.SuspectStableAfter).Seconds(), "s"}
 	falseAlarmWithoutFailure = &goal{"the same, if no worker has failed", 3, "s"}
 )

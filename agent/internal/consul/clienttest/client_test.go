@@ -41,7 +41,7 @@ func startWith(t *testing.T, name string, edits ...func(*agent.Config)) *agent.A
 	return a
 }
 
-// local is a client that operates a: it asks at the socket.
+// local returns a client that connects to a's socket, as an operator does.
 func local(t *testing.T, a *agent.Agent) *api.Client {
 	t.Helper()
 	c, err := api.NewClient("unix://" + a.Socket())
@@ -76,8 +76,8 @@ func addrs(entries []*consulapi.ServiceEntry) []string {
 	return out
 }
 
-// A watch as consul-template, Traefik and others write it: read with the last
-// index, again and again. It sees every state that lasts.
+// A watch repeats a blocking query with the last index, as consul-template and Traefik do. It must
+// see every lasting state.
 func TestWatch(t *testing.T) {
 	a := start(t, "a", nil, agent.ServiceConfig{Name: "web", Port: 80, Tags: []string{"v1"}, Check: agent.CheckConfig{TTL: time.Hour}})
 	b := start(t, "b", []string{a.GossipAddr()}, agent.ServiceConfig{Name: "web", Port: 81, Addr: "10.0.0.2", Check: agent.CheckConfig{TTL: time.Hour}})
@@ -135,7 +135,7 @@ func TestWatch(t *testing.T) {
 	next("b too", "a@127.0.0.1:80", "b@10.0.0.2:81")
 	pass(b, "critical")
 	next("b is not", "a@127.0.0.1:80")
-	// What does not matter to this answer: a sick one that drains, another service.
+	// Draining an unhealthy instance and registering another service do not affect the result.
 	if err := local(t, b).Drain(t.Context(), "web", ""); err != nil {
 		t.Fatal(err)
 	}
@@ -231,7 +231,7 @@ func TestReads(t *testing.T) {
 	}
 }
 
-// What clients ask of the agent beside them.
+// Consul's client can read the local agent's services, checks and members.
 func TestAgentReads(t *testing.T) {
 	a := start(t, "a", nil, agent.ServiceConfig{Name: "web", ID: "web-1", Port: 80, Check: agent.CheckConfig{TTL: time.Hour}})
 	c := consulClient(t, a)

@@ -141,8 +141,8 @@ func listedDifferences(t *testing.T) map[string]bool {
 // differences has, by name, an example of each difference between two answers.
 type differences map[string]string
 
-// ask counts one question, whose answers compare compares. Consul's catalog follows its agent
-// with a delay, so a difference that is not listed must last to be an error.
+// ask counts a request and calls compare to find the differences between the two responses.
+// Consul's catalog lags behind its agent, so a read fails only if an unlisted difference persists.
 func (j *comparer) ask(kind, question string, compare func(differences)) {
 	j.t.Helper()
 	j.asked[kind]++
@@ -190,8 +190,8 @@ func (j *comparer) put(status int, path, body string, query ...string) {
 	j.expectPeerStatus("", status, "PUT", path, body, query...)
 }
 
-// expectPeerStatus sends a request that peer must answer with status. If Consul does not, the difference
-// has that name.
+// expectPeerStatus sends a request to both agents and expects status from peer. If Consul returns
+// another status, the difference is recorded under name.
 func (j *comparer) expectPeerStatus(name string, status int, method, path, body string, query ...string) {
 	j.t.Helper()
 	kind := "writes"
@@ -227,7 +227,7 @@ func (j *comparer) getAs(rename func(string) string, path string, query ...strin
 		switch {
 		case theirs != ours:
 			d["other status"] = fmt.Sprintf("Consul %d %s, peer %d %s", theirs, theirBody, ours, ourBody)
-		case json.Unmarshal([]byte(theirBody), &a) != nil: // text; that of errors is free
+		case json.Unmarshal([]byte(theirBody), &a) != nil: // plain text; error messages may differ
 			if slices.Contains([]int{200, 429, 503}, ours) && theirBody != ourBody {
 				d["other text"] = fmt.Sprintf("Consul %q, peer %q", theirBody, ourBody)
 			}
@@ -388,8 +388,8 @@ func (e endpoint) lookup(name string, kind uint16) (out dnsAnswer) {
 	return out
 }
 
-// dig compares the answers to a DNS query. If peer's answer is one of the keys of known, a
-// difference has the name that is its value.
+// dig compares the responses to a DNS query. If they differ, known maps peer's response to the name
+// of the difference.
 func (j *comparer) dig(name string, kind uint16, known map[string]string) {
 	j.t.Helper()
 	j.ask("dns", name+" "+dns.TypeToString[kind], func(found differences) {

@@ -205,7 +205,7 @@ func (j *comparer) compareRejections() {
 	}
 	j.expectPeerStatus("an unknown ID in a write", 404, "PUT", "agent/check/register", `{"Name":"c","ServiceID":"unknown","TTL":"1h"}`)
 
-	// Consul takes most of these, and must forget them again.
+	// Consul accepts most of these registrations, so they must be removed afterwards.
 	for _, tt := range []struct{ name, rest string }{
 		{"a service without a port", `"Tags":["worker"]`},
 		{"sizes", `"Port":1,"Tags":["` + strings.Repeat("t", 8193) + `"]`},
@@ -303,7 +303,8 @@ func (j *comparer) compareOtherReads() {
 	j.dig("_vault._udp.service.consul.", dns.TypeSRV, map[string]string{"NOERROR, SRV 1 8200 n1.node.consul. A 127.0.0.1": "DNS: _NAME._udp"})
 }
 
-// changedRegistrations are those that both take, but peer does not show as they were sent.
+// changedRegistrations compares registrations that both agents accept but peer returns in modified
+// form.
 func (j *comparer) changedRegistrations() {
 	const ignored = "EnableTagOverride, Weights.Warning"
 	for _, tt := range []struct{ name, rest string }{

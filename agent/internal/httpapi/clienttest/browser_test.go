@@ -250,7 +250,7 @@ func TestPageInABrowser(t *testing.T) {
 		_, url := serveReal(t, a)
 		ctx, c := openTab(t, b)
 		run(t, ctx, withoutPolls(), chromedp.Navigate(url))
-		// The stream asks for it once, as it opens.
+		// The page fetches page.json once when its event stream opens.
 		waitFor(t, ctx, "a first view", `performance.getEntriesByType("resource").some((e) => e.name.endsWith("/page.json"))`)
 		run(t, ctx, chromedp.Evaluate[chromedp.Void](`window.here = true; document.querySelector('#members-table [title="b"]').focus()`))
 		a.setState("b", "failed")
@@ -596,8 +596,8 @@ func crowdedAgent() *fakeAgent {
 	return a
 }
 
-// busyAgent has something of everything, at a fixed time. Its lease has run out:
-// what is left of one depends on when the page is drawn.
+// busyAgent returns an agent with sample data of every kind, at a fixed time. Its lock's lease has
+// expired, because the remaining time would depend on when the page is rendered.
 func busyAgent() *fakeAgent {
 	a := newFakeAgent()
 	at := a.status.AsOf.Add(-90 * time.Second)

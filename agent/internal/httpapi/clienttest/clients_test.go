@@ -37,9 +37,8 @@ func run(t *testing.T, stdin []byte, args ...string) []byte {
 	return out
 }
 
-// Two generators make clients of what an agent says of itself. They compile, and each
-// asks every route that reads, registers a service and takes a lock. Whatever has a name is
-// called web.
+// Two generators build clients from the agent's OpenAPI document. Each client must compile, call
+// every read route, register a service and take a lock. All named objects are called web.
 func TestGeneratedClients(t *testing.T) {
 	slow.Full(t)
 	c := agent.DefaultConfig()
@@ -82,7 +81,7 @@ func TestGeneratedClients(t *testing.T) {
 	run(t, nil, "go", "tool", "oapi-codegen", "-generate", "types,client", "-package", "oapi", "-o", path("oapi.go"), path("openapi.json"))
 	run(t, nil, "go", "tool", "ogen", "--target", path("ogen"), "--package", "ogen", "--config", "testdata/ogen.yml", path("openapi.json"))
 
-	// The packages generated/… are there for one command only.
+	// The generated/… packages exist only in the overlay of one go command.
 	here, err := os.Getwd()
 	if err != nil {
 		t.Fatal(err)

@@ -171,7 +171,7 @@ func TestViewsAgreeWithTheTruth(t *testing.T) {
 	}
 }
 
-// The states of an election beside the name of its working leader.
+// An election's expected state is either the name of its working leader or one of these.
 const (
 	down    = "down"
 	unknown = "unknown"
@@ -217,7 +217,7 @@ func textOf(draw func(*output.Table)) string {
 	return text.String()
 }
 
-// says fails the test unless view matches pattern exactly if it is true.
+// says checks that view matches pattern if isTrue is set, and that it does not match otherwise.
 func (s *site) says(name, view, pattern string, isTrue bool) {
 	s.Helper()
 	if regexp.MustCompile("(?m)"+pattern).MatchString(view) != isTrue {

@@ -189,7 +189,8 @@ func TestStdin(t *testing.T) {
 	}
 }
 
-// A guard that stops its command closes the connection, though the holder has it open.
+// A guard that stops its command shuts down the connection, even though the holder still has it
+// open.
 func TestConn(t *testing.T) {
 	t.Parallel()
 	const inherits = "readlink /proc/$$/fd/[1-9]?* | grep -q socket"
@@ -281,8 +282,8 @@ func TestCommandInheritsNothingOfTheGuard(t *testing.T) {
 	}
 }
 
-// A guard that dies before the command runs is an error, however much there was to
-// tell it, and no call that does not return.
+// If the guard dies before the command runs, Start returns an error instead of hanging, even for a
+// very long command line.
 func TestGuardDiesAtOnce(t *testing.T) {
 	for _, size := range []int{0, 1 << 20} {
 		failed := make(chan error, 1)
@@ -374,8 +375,8 @@ func TestSignalReachesTheGroupOnce(t *testing.T) {
 	await(t, out, "ready\ngot\n")
 }
 
-// Many programs take a second TERM for "end at once". systemd sends the one that ends a unit
-// to all its processes. And a command may end before its children.
+// The command's child must get only one TERM, because many programs exit immediately on a second.
+// That holds even if systemd signals the whole unit, or the command exits before its child.
 func TestOneTERM(t *testing.T) {
 	const script = `sh -c 'trap "echo got >>$DIR/out" TERM; echo ready >>$DIR/out; until grep -q got $DIR/out; do sleep 0.01; done; for i in $(seq 30); do sleep 0.01; done; echo done >>$DIR/out' & wait`
 	for _, unit := range []bool{false, true} {
@@ -569,8 +570,8 @@ func TestStopReachesTheStopped(t *testing.T) {
 	await(t, dir+"/term", "\n")
 }
 
-// What the command leaves in its group is stopped before the guard ends, and has the grace
-// for it; what went into a session of its own is a daemon, and left alone.
+// Processes left in the command's group get the grace period and are stopped before the guard
+// exits. A process in its own session counts as a daemon and keeps running.
 func TestClearsUpBehindTheCommand(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -713,7 +714,8 @@ func TestHolderKilled(t *testing.T) {
 	}
 }
 
-// What shoots at the holder's whole process group misses the guard.
+// The guard survives a KILL sent to the holder's process group, and stops the command and its
+// descendants.
 func TestHolderGroupKilled(t *testing.T) {
 	t.Parallel()
 	cmd, f, _ := startHolder(t, "1h", "100ms")

@@ -36,7 +36,8 @@ func TestManyGuards(t *testing.T) {
 	for _, g := range others {
 		fds, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", g.PID()))
 		for _, fd := range fds {
-			// Guards get theirs from 100 on. This process may have inherited some itself.
+			// Guards use descriptors from 100 up. Ignore those that this process has open, which it may
+			// have inherited.
 			if _, err := os.Lstat("/proc/self/fd/" + fd.Name()); err != nil && len(fd.Name()) > 2 {
 				t.Errorf("a command has inherited descriptor %s", fd.Name())
 			}

@@ -41,7 +41,8 @@ func idle(pid int) bool {
 	return true
 }
 
-// The command gets one TERM, whoever has got one before the holder acts.
+// The command gets exactly one TERM, even if the guard or the whole unit got one before the holder
+// acts.
 func TestOneTERMInAStop(t *testing.T) {
 	t.Parallel()
 	const script = `trap 'echo got >>$DIR/out' TERM; echo ready >>$DIR/out

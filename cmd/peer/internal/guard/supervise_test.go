@@ -123,7 +123,7 @@ func TestTERMReachesAStoppedGroup(t *testing.T) {
 	}
 }
 
-// Without a terminal a command that stops concerns neither the guard nor the holder.
+// Without a terminal, the guard and the holder keep running while the command is suspended.
 func TestSuspendedWithoutATerminal(t *testing.T) {
 	t.Parallel()
 	const script = `{ until grep -q 'State:.T' /proc/$$/status; do sleep 0.01; done; sleep 0.05; kill -CONT $$; } & kill -TTIN $$; exit 4`

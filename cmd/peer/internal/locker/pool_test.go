@@ -28,7 +28,8 @@ func (l *slowLock) Release(context.Context) error {
 	return nil
 }
 
-// An entry that outlives its candidate keeps out other numbers of shards until it expires.
+// Close waits until the candidate's entry is released. A leftover entry would block candidates with
+// a different shard count until it expired.
 func TestCloseWaitsForTheReleaseOfEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		refuse := func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
