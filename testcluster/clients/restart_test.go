@@ -36,6 +36,8 @@ func (h *host) intercept(handle func(http.ResponseWriter, *http.Request) bool) {
 	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !handle(w, r) {
+			// Otherwise a quick response closes the request body under the proxy, which then cuts the stream.
+			_ = http.NewResponseController(w).EnableFullDuplex()
 			proxy.ServeHTTP(w, r)
 		}
 	}))

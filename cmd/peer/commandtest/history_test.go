@@ -50,6 +50,8 @@ func TestLockWithAnAgentWithoutHistory(t *testing.T) {
 			reports.Add(1)
 			req.URL.Path = "/v1/unknown"
 		}
+		// Otherwise a quick response closes the request body under the proxy, which then cuts the stream.
+		_ = http.NewResponseController(w).EnableFullDuplex()
 		proxy.ServeHTTP(w, req)
 	}))
 	defer old.Close()

@@ -319,6 +319,8 @@ func TestWaitForStoppingAgent(t *testing.T) {
 			_ = json.NewEncoder(w).Encode(api.NewProblem(http.StatusServiceUnavailable, api.KindStopping, "it is stopping", ""))
 			return
 		}
+		// Otherwise a quick response closes the request body under the proxy, which then cuts the stream.
+		_ = http.NewResponseController(w).EnableFullDuplex()
 		forward.ServeHTTP(w, r)
 	}))
 	defer s.Close()
