@@ -13,7 +13,7 @@ import (
 )
 
 // ErrCalls is returned when this peer has sent too many user events within a minute.
-var ErrCalls = fmt.Errorf("%d events were sent within the last minute, which is the limit", userevent.MaxEvents)
+var ErrCalls = fmt.Errorf("%d events were sent within the last minute, and more are not kept", userevent.MaxEvents)
 
 // Call is a user event: a short message to all members, or to the members that have all of Tags.
 // It travels in the sender's record, the metadata that each member gossips about itself.

@@ -15,7 +15,7 @@ const ClientUnix = "unix"
 
 // ReasonNoAgent is the Reason of a HoldHeld while a resumable hold waits for the agent
 // to restart.
-const ReasonNoAgent = "the agent stopped and has not come back"
+const ReasonNoAgent = "the agent has ended, and is not back"
 
 // maxResumePause is the longest pause between two attempts to reach a restarting agent.
 const maxResumePause = 250 * time.Millisecond
