@@ -270,7 +270,7 @@ type document struct {
 }
 
 // streamOf matches the description of a stream, for which OpenAPI has no schema.
-var streamOf = regexp.MustCompile(`^One (\w+) (?:a|per) line`)
+var streamOf = regexp.MustCompile(`^One (\w+) a line`)
 
 // resolve follows references.
 func (d document) resolve(node any) any {

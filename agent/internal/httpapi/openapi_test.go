@@ -211,7 +211,7 @@ func (g *generator) responses(rt route, op operation) object {
 		default:
 			ref := g.schema(reflect.TypeOf(op.answer), "").Ref
 			content[typ] = object{
-				"schema":              schema{Type: "string", Format: "binary", Description: "One " + path.Base(ref) + " per line, until the stream ends."},
+				"schema":              schema{Type: "string", Format: "binary", Description: "One " + path.Base(ref) + " a line, until the stream ends."},
 				"x-ogen-raw-response": true, // otherwise the ogen client buffers the whole stream
 			}
 		}
