@@ -169,7 +169,7 @@ func TestLeftWhileItIsSent(t *testing.T) {
 	})
 }
 
-// A watchedWriter calls before ahead of each script.
+// A watchedWriter calls its before function each time it is about to send a script.
 type watchedWriter struct {
 	net.Conn
 	before func()

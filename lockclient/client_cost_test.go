@@ -98,7 +98,7 @@ func TestResentTakesOneSlotOfMany(t *testing.T) {
 	})
 }
 
-// Of the operations on a shared lock only the first Resume reads all its holders.
+// Only the first Resume reads the full list of a shared lock's holders. No other operation does.
 func TestNoOperationReadsAllHolds(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		const readers = 20

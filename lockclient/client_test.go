@@ -27,7 +27,7 @@ func inEveryEnv(t *testing.T, f func(t *testing.T, w locktest.Env)) {
 	})
 }
 
-// embedded is a Redis without faults.
+// embedded is a Redis that does not support fault injection.
 type embedded struct {
 	testredis.Redis
 	addr string

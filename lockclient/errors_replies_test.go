@@ -21,7 +21,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// withEitherClient runs f in a bubble with a client made from a URL, and with a program's own.
+// withEitherClient runs f in a bubble twice: with a client configured by URL, and with a go-redis
+// client supplied by the caller.
 func withEitherClient(t *testing.T, f func(t *testing.T, w locktest.Env, c *lockclient.Client)) {
 	t.Run("url", func(t *testing.T) {
 		locktest.InBubble(t, func(t *testing.T, w locktest.Env) { f(t, w, w.Client("a")) })
@@ -80,8 +81,9 @@ func TestActionsOnTheWire(t *testing.T) {
 				defer mu.Unlock()
 				got := fmt.Sprint(seen)
 				if runtime.GOOS == "windows" {
-					// There, go-redis does not check a pooled connection before using it. The retired
-					// connection costs an attempt, and a third attempt includes the script's source.
+					// On Windows, go-redis does not check a pooled connection before using it. The
+					// retired connection costs an attempt, and a third attempt includes the
+					// script's source.
 					got = strings.Replace(got, "EVAL on 1", "EVALSHA on 1", 1)
 				}
 				if got != want || (err != nil) != (want == fail) {

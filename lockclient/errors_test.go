@@ -229,8 +229,8 @@ func TestWrongPassword(t *testing.T) {
 	}
 }
 
-// New connections use the password that is in the file by then, so a change of the password
-// disturbs no lock.
+// New connections reread the password file, so changing the password does not affect holders or
+// waiters.
 func TestPasswordChanges(t *testing.T) {
 	t.Parallel()
 	s := locktest.StartRedis(t)

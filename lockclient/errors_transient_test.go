@@ -42,7 +42,7 @@ func TestPassingReplies(t *testing.T) {
 				l := locktest.Hold(t, w.Client("a"), "demo")
 				var retryErrs []error
 				waiter := locktest.AcquireInBackground(t, w.Client("b"), "demo", lockclient.OnRetry(func(err error) { retryErrs = append(retryErrs, err) }))
-				time.Sleep(4 * time.Second) // a renewal and a heartbeat are due in the next three
+				time.Sleep(4 * time.Second) // a renewal and a heartbeat are due in the next 3 s
 				w.Refuse(reply)
 				time.AfterFunc(3*time.Second, func() { w.Refuse("") })
 				if _, err := w.Client("c").Acquire(t.Context(), "other"); (err == nil) != want.newcomer {
@@ -197,8 +197,8 @@ func TestOnlyAPrimaryTellsOfALoss(t *testing.T) {
 	}
 }
 
-// READONLY makes the client retire its connections, also one that another call is about to use.
-// That call must still reach the replica, and name it as the cause.
+// After READONLY, the client retires all its connections, even one that another call is about to
+// use. That call must still reach the replica and report the read-only error.
 func TestConcurrentCallsNameTheReplica(t *testing.T) {
 	const roundTrip = 10 * time.Millisecond
 	for lead := roundTrip / 4; lead < 4*roundTrip; lead += roundTrip / 2 {

@@ -137,14 +137,14 @@ func ExampleClient_Acquire() {
 	// <nil> lock released
 }
 
-// Of all programs that call Elect with this name, one leads.
+// Elect chooses one leader among all programs that call it with the same name.
 func ExampleClient_Elect() {
 	client, stop := oneClient()
 	defer stop()
 
 	err := client.Elect(context.Background(), "scheduler", func(ctx context.Context, l *lockclient.Lock) error {
 		fmt.Println("leading")
-		// A real leader works until ctx ends. One that returns gives up the leadership.
+		// A real leader runs until ctx is cancelled. Returning gives up the leadership.
 		return nil
 	})
 	fmt.Println(err)
@@ -153,7 +153,7 @@ func ExampleClient_Elect() {
 	// <nil>
 }
 
-// At most two backups at a time, on all hosts together.
+// Slots limits the backups to two at a time across all hosts.
 func ExampleSlots() {
 	client, stop := oneClient()
 	defer stop()
@@ -200,7 +200,7 @@ func ExampleStrict() {
 	// limits differ: true worth another try: false
 }
 
-// Readers share the lock; a writer has it alone.
+// Readers can share the lock, while a writer needs exclusive access.
 func ExampleShared() {
 	client, stop := oneClient()
 	defer stop()
@@ -223,7 +223,7 @@ func ExampleShared() {
 	// writer waits: true
 }
 
-// An operator looks for the holder of a lock, and takes the lock from it.
+// An operator finds out who holds a lock, and releases it by force.
 func ExampleClient_ForceRelease() {
 	client, stop := oneClient()
 	defer stop()
@@ -249,7 +249,7 @@ func ExampleClient_ForceRelease() {
 	}
 	fmt.Println(released.Fence == lock.Fence())
 
-	<-lock.Lost() // the holder learns of it
+	<-lock.Lost() // the holder is notified
 	fmt.Println(errors.Is(lock.Err(), lockclient.ErrLost), client.Stats().Lost)
 	info, err := client.Inspect(ctx, "deploy/web")
 	fmt.Println(info.Holder == nil, err)
@@ -304,8 +304,8 @@ func ExampleClient_Page() {
 	// 1 locks
 }
 
-// A server that takes a lock for its client, and holds it only as long as the client
-// shows that it is alive.
+// A server acquires a lock on behalf of a client, and renews it only while the client sends
+// heartbeats.
 func ExampleLock_Renew() {
 	client, stop := oneClient()
 	defer stop()
@@ -327,8 +327,8 @@ func ExampleLock_Renew() {
 	}
 	fmt.Println(lock.Deadline().After(first))
 
-	// The report is ready. The other hosts, whose timers are seconds late, need not write
-	// it again.
+	// The report is done. Keep the lock for a minute, so that hosts whose timers fire a few seconds
+	// later do not write the report again.
 	if err := lock.AtLeast(time.Minute); err != nil {
 		fmt.Println(err)
 	}
@@ -342,8 +342,8 @@ func ExampleLock_Renew() {
 	// true
 }
 
-// A supervisor releases the lock of a process that has died, so that the next one need not
-// wait until it expires.
+// A supervisor releases a dead process's lock, so that the next holder does not have to wait for it
+// to expire.
 func ExampleHandle() {
 	client, stop := oneClient()
 	defer stop()
@@ -351,7 +351,7 @@ func ExampleHandle() {
 	// The worker takes the lock, and writes the handle to a pipe to its supervisor.
 	ctx := context.Background()
 	lock, err := client.Acquire(ctx, "import", lockclient.OnWait(func(w lockclient.Waiting) {
-		_ = w.Handle() // also for a worker that dies while it waits
+		_ = w.Handle() // a waiter has a handle too, in case it dies in the queue
 	}))
 	if err != nil {
 		fmt.Println(err)
@@ -363,7 +363,7 @@ func ExampleHandle() {
 		return
 	}
 
-	// The supervisor reads it, and closes dead when the worker has ended.
+	// The supervisor reads the handle, and closes dead when the worker exits.
 	var h lockclient.Handle
 	if err := json.Unmarshal(pipe, &h); err != nil || h.IsZero() {
 		fmt.Println(err)

@@ -44,7 +44,7 @@ func TestListInFewRoundTrips(t *testing.T) {
 	w.Redis.Slow(20 * time.Millisecond)
 	start := time.Now()
 	infos := locktest.Must[[]lockclient.Info](t)(c.List(t.Context()))
-	// Some forty round trips; one for each lock would take more than 100 s.
+	// List needs about 40 round trips. One round trip per lock would take more than 100 s.
 	if d := time.Since(start); d > 30*time.Second {
 		t.Errorf("took %v", d)
 	}

@@ -9,7 +9,7 @@ import (
 
 // Times are in milliseconds since the request was sent.
 func TestDeadlines(t *testing.T) {
-	const feared = -1 // the loss is not known
+	const feared = -1 // no loss has been detected
 	for _, c := range []struct {
 		name                   string
 		ttl, grace, lost, now  int

@@ -66,7 +66,7 @@ func TestFenceOutlastsAtLeast(t *testing.T) {
 	})
 }
 
-// A fence that is ahead of the clock stays until the clock has passed it.
+// If a fence is ahead of the clock, its key does not expire before the clock catches up.
 func TestFenceAheadOfTheClock(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		const ahead = 100 * time.Hour

@@ -308,7 +308,7 @@ func TestClose(t *testing.T) {
 		start := time.Now()
 		a.Close()
 		a.Close()
-		if d := time.Since(start); d > min(100*time.Millisecond+w.Slack, 1900*time.Millisecond) { // it gives up after two seconds
+		if d := time.Since(start); d > min(100*time.Millisecond+w.Slack, 1900*time.Millisecond) { // Close times out after two seconds
 			t.Errorf("took %v", d)
 		}
 		for _, l := range []*lockclient.Lock{l, s} {
@@ -386,7 +386,7 @@ func TestReleaseOutcomes(t *testing.T) {
 	})
 }
 
-// Events come in order, from one goroutine, and Stats agree.
+// Events are delivered in order from one goroutine, and match the counters in Stats.
 func TestEvents(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		var got []string

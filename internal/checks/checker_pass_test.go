@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// One of a service's two probes starts to fail. The other must not vouch for the service after that,
-// although the health is still passing.
+// When one of a service's two probes starts failing, OnPass must not report a newer pass, even
+// though the service still counts as healthy.
 func TestOnPassNeedsEveryProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var down atomic.Bool

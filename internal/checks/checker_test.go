@@ -468,7 +468,7 @@ func TestReportsForOneCheck(t *testing.T) {
 	})
 }
 
-// The log says once why a service is unhealthy from the start.
+// If a service is unhealthy from the start, the reason is logged once.
 func TestFirstResultIsLogged(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		var log bytes.Buffer

@@ -93,7 +93,7 @@ func TestGRPCDialEndsWithItsProbe(t *testing.T) {
 			select {
 			case <-ctx.Done():
 				return nil, ctx.Err()
-			case <-time.After(127 * time.Second): // Linux gives up
+			case <-time.After(127 * time.Second): // Linux's connect timeout
 				return nil, os.ErrDeadlineExceeded
 			}
 		}})
@@ -110,6 +110,6 @@ func TestGRPCDialEndsWithItsProbe(t *testing.T) {
 		if n := dialing.Load(); n > 0 {
 			t.Errorf("%d dials after Close", n)
 		}
-		time.Sleep(3 * time.Minute) // let them end
+		time.Sleep(3 * time.Minute) // let any remaining dials finish
 	})
 }

@@ -41,7 +41,7 @@ func (a *crashingApp) isHealthy() bool {
 	return status.Health == Passing
 }
 
-// start returns when the application has passed a probe.
+// start starts the application, and waits until it passes a probe.
 func (a *crashingApp) start(reasons ...Reason) {
 	a.passes.Store(0)
 	a.up.Store(true)
@@ -53,14 +53,14 @@ func (a *crashingApp) start(reasons ...Reason) {
 	}
 }
 
-// crash returns when the application is out of rotation.
+// crash stops the application, and waits until it is out of rotation.
 func (a *crashingApp) crash() {
 	a.up.Store(false)
 	time.Sleep((DefaultFall + 1) * DefaultInterval)
 }
 
-// crashLoop starts the application ten times, each time until 2 s after its first pass. It returns
-// how many of those starts got into rotation.
+// crashLoop starts the application ten times, and lets it run for 2 s after its first pass each
+// time. It returns how many of those runs got into rotation.
 func (a *crashingApp) crashLoop(reasons ...Reason) (returns int) {
 	for range 10 {
 		a.crash()

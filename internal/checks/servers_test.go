@@ -67,7 +67,8 @@ func awaitStatus(t *testing.T, c *checks.Checker, done func(checks.Status) bool)
 	}
 }
 
-// expectProbe probes once over the real network. The result must have each of want.
+// expectProbe probes once over the real network, and checks that the result contains every string
+// in want.
 func expectProbe(t *testing.T, s checks.Spec, want ...string) {
 	t.Helper()
 	c := checks.Start(checks.Config{})

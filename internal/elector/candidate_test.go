@@ -27,7 +27,7 @@ func (l *runLog) note(times *[]time.Duration) {
 	*times = append(*times, time.Since(l.began))
 }
 
-// lead runs a sole candidate for the leadership while play runs.
+// lead runs an election with a single candidate until play returns.
 func lead(t *testing.T, check *Check, work func(context.Context) rules.Outcome, play func(*Candidate)) *runLog {
 	log := &runLog{began: time.Now()}
 	c, err := Start(t.Context(), Config{
@@ -113,7 +113,7 @@ func TestOnlyAnImmediateSuccessIsPaused(t *testing.T) {
 	}
 }
 
-// A testEntry is a published text.
+// A testEntry is a fake published entry that records its release.
 type testEntry struct {
 	freeLocks
 	text  string

@@ -23,7 +23,7 @@ func TestCandidateOfHost(t *testing.T) {
 		{member, false, true},
 		{member, true, true},
 		{hostname, true, true},
-		{hostname, false, false}, // another agent of this host has announced it
+		{hostname, false, false}, // announced by another agent on this host
 		{"elsewhere", true, false},
 	} {
 		set := api.ShardSet{Plain: tt.plain, Hosts: []api.ShardHost{{Node: "bystander"}, {Node: tt.node, Owned: 1}}}

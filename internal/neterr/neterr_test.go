@@ -69,7 +69,7 @@ func TestErrorsOfSimulatedSockets(t *testing.T) {
 		syscall.ETIMEDOUT:      "timed out",
 		syscall.EADDRNOTAVAIL:  "not available",
 		syscall.EMFILE:         "too many files",
-		syscall.EHOSTDOWN:      "", // on macOS, this has the number of a reset on Windows
+		syscall.EHOSTDOWN:      "", // its errno on macOS means a reset on Windows
 		os.ErrDeadlineExceeded: "",
 	} {
 		checkClass(t, &net.OpError{Op: "dial", Err: err}, want)

@@ -59,6 +59,6 @@ func TestRedisThatHangsDelaysOnlyTheExit(t *testing.T) {
 		if took := time.Since(began); took > flushTimeout {
 			t.Errorf("the exit was delayed by %v", took)
 		}
-		time.Sleep(3 * reportTimeout) // the last attempts end
+		time.Sleep(3 * reportTimeout) // lets the last attempts time out
 	})
 }

@@ -12,7 +12,7 @@ func TestDue(t *testing.T) {
 	const office = "CRON_TZ=Europe/Berlin 0 8-17 * * 1-5"
 	friday := time.Date(2026, 3, 27, 7, 0, 0, 0, time.UTC) // summer time begins on Sunday
 	for name, tt := range map[string]struct {
-		later      time.Duration // the start of a run without the flag, after the one that had it
+		later      time.Duration // delay until a second run without --expect; 0 for none
 		zone, want string
 	}{
 		"stated":                {0, "Europe/Berlin", "Fri 09:00 Europe/Berlin"},
@@ -42,7 +42,7 @@ func TestDue(t *testing.T) {
 	}
 }
 
-// This text is in users' histories, and must stay readable.
+// This format is already stored in users' histories, so Due must keep reading it.
 func TestDueReadsFormat3(t *testing.T) {
 	const text = `{"cron":"0 * * * *","at_least_ms":5400000,"connect_wait_ms":60000,"zone":"Asia/Tokyo","offset":32400,"at":1774594800}`
 	_, overdue := Due(lockclient.Run{Started: time.Unix(1774594800, 0), KeptExpect: time.Hour, Schedule: text})

@@ -67,7 +67,7 @@ func TestMounts(t *testing.T) {
 		"/etc/peer/keys/..2026_01_01/key":   true,  // Kubernetes
 		"/run/secrets/gossip key":           true,  // Docker Compose
 		"/run/credentials/peer.service/key": true,  // systemd
-		"/etc/peer/key":                     false, // a disk that is only read-only, as under ProtectSystem
+		"/etc/peer/key":                     false, // an ordinary read-only disk, as under ProtectSystem
 		"/etc/peer/keys.old":                false,
 		"/etc/peer/keys/disk/key":           false,
 		"/tmp/key":                          false,

@@ -9,11 +9,11 @@ import (
 
 var epoch = time.Unix(1_800_000_000, 0)
 
-// A phase is a state of a leader election between a and b that lasts for some seconds.
+// A phase is a period in which the election between hosts a and b does not change.
 type phase struct {
 	seconds   int
 	owner     string // "" for none; each phase has a new fence
-	failing   string // the candidates that say that they keep failing
+	failing   string // the candidates that report repeated failures
 	unhealthy bool
 }
 

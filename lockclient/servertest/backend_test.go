@@ -115,7 +115,7 @@ func TestUnixSocket(t *testing.T) {
 	}
 }
 
-// moreRights returns the first ACL rules that follow the text lead in the manual.
+// moreRights finds lead in the manual, and returns the first ACL rules after it.
 func moreRights(t *testing.T, lead string) []any {
 	t.Helper()
 	m := regexp.MustCompile(regexp.QuoteMeta(lead) + "[^+]*(\\+[^`]*)`").FindStringSubmatch(locktest.SecurityPage(t))

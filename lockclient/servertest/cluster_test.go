@@ -149,7 +149,7 @@ func TestOwnClusterClientWithAFailedPrimary(t *testing.T) {
 	}
 }
 
-// The reason why a client cannot find a lock's node reaches the caller.
+// If the client cannot find a lock's Cluster node, the error says why.
 func TestClusterWithoutSlots(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

@@ -51,8 +51,8 @@ func TestHolderWithDeadConnections(t *testing.T) {
 	}
 }
 
-// Every call notices that its connection is dead, and is sent again over a new one. Redis does
-// not count as down meanwhile.
+// A call that finds its connection dead is resent on a new connection, and Redis is not reported as
+// down.
 func TestCallsWithDeadConnections(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		f := &locktest.Firewall{}
@@ -141,7 +141,8 @@ type lingeringConn struct {
 
 func (c lingeringConn) SetLinger(int) error { c.resets.Add(1); return nil }
 
-// A silent connection with a command on it is replaced: its unsent data must be dropped.
+// When the client replaces an unresponsive connection, it must discard that connection's unsent
+// commands.
 func TestUnsentIsDiscarded(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		var f locktest.Firewall

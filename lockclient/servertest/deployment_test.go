@@ -14,13 +14,13 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
-// A deployment is a Redis of one topology, with a replica if its test needs a failover.
+// A deployment is a running Redis in a given topology, with a replica if the test needs a failover.
 type deployment struct {
 	t        *testing.T
 	url      string
 	primary  *locktest.Server
 	replica  *locktest.Server // nil unless it was asked for
-	admin    *redis.Client    // one connection to the primary, which outlives a fault that refuses new ones
+	admin    *redis.Client    // an open connection to the primary, usable while new ones are refused
 	failover func()           // kills the primary, and promotes the replica
 }
 
@@ -32,8 +32,8 @@ type topology struct {
 
 var topologies = []topology{{"single", startSingle}, {"Sentinel", startWithSentinel}, {"Cluster", startCluster}}
 
-// startSingle starts one server. With a replica it is behind an address that moves, as at a hosted
-// Redis.
+// startSingle starts a standalone server. With a replica, clients connect through an address that
+// follows the primary, as with hosted Redis.
 func startSingle(t *testing.T, withReplica bool) *deployment {
 	d := &deployment{t: t, primary: locktest.StartRedis(t)}
 	d.url = d.primary.URL()
@@ -86,7 +86,7 @@ func startCluster(t *testing.T, withReplica bool) *deployment {
 	return d
 }
 
-// killPrimary kills the primary, and continues a replica that was stopped.
+// killPrimary kills the primary, and resumes the replica if it was paused.
 func (d *deployment) killPrimary() {
 	d.primary.Kill()
 	d.replica.Resume()

@@ -38,7 +38,8 @@ func TestCommandsOverFailovers(t *testing.T) {
 	time.Sleep(2 * time.Second) // watch ignores the events before its start
 	var delays []time.Duration
 	for i := range 100 {
-		// A replica that has missed a release keeps that lock for its time to live.
+		// Wait for the replica to catch up. If it missed a release, that lock would stay held for
+		// its TTL after the failover.
 		admin := p.primary.Admin().Conn()
 		admin.Incr(t.Context(), "written")
 		if n, err := admin.Wait(t.Context(), 1, time.Minute).Result(); n != 1 {
@@ -87,7 +88,7 @@ func (h agentHost) start(args ...string) {
 	})
 }
 
-// startAgents returns when n agents have formed a cluster.
+// startAgents starts n agents, and waits until they form a cluster.
 func startAgents(t *testing.T, n int) []agentHost {
 	var hosts []agentHost
 	var seeds []string

@@ -36,9 +36,11 @@ const (
 const granted lockclient.Cause = ""
 
 const (
-	// renewedTTL is for a fault that must outlast a time to live. A renewal may take two thirds of it.
+	// renewedTTL is used when the fault must outlast the TTL. A renewal may take up to two thirds
+	// of this time.
 	renewedTTL = 4500 * time.Millisecond
-	// unrenewedTTL is so long that no renewal, heartbeat or expiry explains what a test sees.
+	// unrenewedTTL is long enough that renewals, heartbeats and expiry cannot affect a test's
+	// result.
 	unrenewedTTL = 10 * time.Minute
 	// waiterTTL gives a claim of 20 s, which outlasts each fault.
 	waiterTTL = time.Minute
@@ -197,8 +199,8 @@ var guarantees = []guarantee{
 	},
 }
 
-// A lockCell is one cell of the table: a lock with its holders and two waiters, each a client of
-// its own.
+// A lockCell is one cell of the table: a lock with its holders and two waiters, each using a
+// separate client.
 type lockCell struct {
 	locktest.LockMode
 	holders  []*lockclient.Lock
@@ -207,8 +209,8 @@ type lockCell struct {
 	newcomer *lockclient.Client
 }
 
-// Each promise holds for each mode of a lock, and in each topology. The three modes share a server,
-// and so its fault.
+// Each guarantee holds for every lock mode and topology. The three modes share a server, so they
+// experience the same fault.
 func TestGuarantees(t *testing.T) {
 	slow.Test(t) // not parallel: it starts dozens of servers
 	for i, topology := range topologies {
@@ -302,7 +304,7 @@ func (g guarantee) checkNewRequest(t *testing.T, d *deployment, c *lockCell) {
 		client = d.client(unrenewedTTL)
 	}
 	if g.newRequest == granted {
-		// After a restart or a failover, a client first has to find that Redis is back.
+		// After a restart or a failover, wait for the client to reconnect.
 		(&failoverSet{t: t}).await("the client finds Redis", func() bool {
 			_, err := client.Mark(t.Context())
 			return err == nil
@@ -349,7 +351,7 @@ func (g guarantee) checkDuringFault(t *testing.T, c *lockCell, latestDeadline ti
 	}
 }
 
-// checkAfterFault releases what is still held, and checks the waiters' turns.
+// checkAfterFault releases the remaining locks, and checks that the waiters acquire them.
 func (g guarantee) checkAfterFault(t *testing.T, c *lockCell) {
 	held := c.resumed
 	if g.holders == keepTheLock {

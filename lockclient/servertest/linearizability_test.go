@@ -232,7 +232,7 @@ func record(t *testing.T, w locktest.Env, random testenv.Rand, clients int, leng
 	}
 	enough := 20
 	if w.Net == nil {
-		enough = 5 // on a slow machine
+		enough = 5 // allow for a slow machine
 	}
 	h.check(t, exclusion, faults, enough)
 }

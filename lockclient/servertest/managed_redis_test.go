@@ -33,7 +33,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// An acl is the set of rights that one version of the documentation gives to a user.
+// An acl is the set of Redis permissions listed in one version of the documentation.
 type acl struct{ name, base, cluster, sentinel, wait, quiet string }
 
 // releasedACLs returns the ACLs that earlier releases documented. They must keep working, because
@@ -243,7 +243,7 @@ func TestManaged(t *testing.T) {
 	acls = append(acls, acls[len(acls)-1])
 	own := &acls[len(acls)-1]
 	own.name = "own"
-	own.cluster = own.cluster + " +command" // or go-redis logs that it is refused
+	own.cluster = own.cluster + " +command" // otherwise go-redis logs a permission error
 	for _, a := range acls {
 		grant := func(s secureServer, more string) {
 			s.run("ACL SETUSER", a.name, "on >SECRET", a.base, more)
@@ -340,7 +340,8 @@ func TestManaged(t *testing.T) {
 	}
 }
 
-// useEveryFeature uses clients of config, whose argument names an extra right: "-wait", "-quiet" or none.
+// useEveryFeature exercises every feature with clients created from config. The argument of config
+// selects an extra permission: "-wait", "-quiet" or "" for none.
 func useEveryFeature(t *testing.T, config func(right string) lockclient.Config) {
 	ctx := t.Context()
 	cfg := config("")

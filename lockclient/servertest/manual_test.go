@@ -20,7 +20,8 @@ import (
 // applicationKeys is the number of keys that another program has in Redis before the first step.
 const applicationKeys = 1000
 
-// stepsIn returns the indented blocks of a section of the manual, of which there must be n.
+// stepsIn returns the indented blocks in a section of the manual. It fails the test unless there
+// are exactly n.
 func stepsIn(t *testing.T, page, heading string, n int) []string {
 	t.Helper()
 	text := string(locktest.Must[[]byte](t)(os.ReadFile("../../cmd/peer/manual/" + page)))

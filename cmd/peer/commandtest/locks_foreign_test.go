@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// The lock of another library is listed without a process ID.
+// A lock held through another library is listed without a process ID.
 func TestLocksShowsForeignHolder(t *testing.T) {
 	t.Parallel()
 	server := testredis.StartEmbedded(t)

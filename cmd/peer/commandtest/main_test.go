@@ -40,13 +40,13 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// TestMain puts `peer` on the PATH, where scripts and tests find it and run it as a process of
-// its own, guard included. That is the binary in PEER_TEST_BINARY, or else this one.
+// TestMain puts `peer` on the PATH, so that scripts and tests can run it and its guard as separate
+// processes. It uses the binary in PEER_TEST_BINARY if that is set, and otherwise the test binary.
 func TestMain(m *testing.M) {
 	os.Setenv("GORACE", "atexit_sleep_ms=0") // under the race detector every process would end a second late
 	unignoreSignals()
 	binary := os.Getenv("PEER_TEST_BINARY")
-	// A Job that a test runs in this process starts this binary as its guard.
+	// When a test runs a job in this process, the test binary is started as the job's guard.
 	if binary == "" || os.Args[0] == guard.Name {
 		testenv.DefaultParallel(10, 3)
 		testscript.Main(m, map[string]func(){"peer": cli.Main, guard.Name: cli.Main}) // exits
@@ -78,16 +78,16 @@ func putOnPath(binary string) (dir string, err error) {
 	return dir, os.WriteFile(filepath.Join(dir, name), program, 0o755)
 }
 
-// exitTimeoutVar lengthens the times for which peer waits for Redis when it ends. They are below
-// a second, which a healthy Redis misses on a busy machine.
+// exitTimeoutVar extends how long peer waits for Redis before exiting. The normal timeouts are
+// under a second, which even a healthy Redis can exceed on a busy machine.
 const (
 	exitTimeoutVar  = "PEER_TEST_EXIT_TIMEOUT"
 	longExitTimeout = "10s"
 )
 
-// unignoreSignals stops ignoring the signals that nohup, or a shell's background job,
-// ignores: every process started here would inherit that. The processes
-// themselves (peer, lock-guard) are left as they are started.
+// unignoreSignals catches the signals that are ignored under nohup or in a background job, so that
+// child processes do not ignore them too. It does nothing when this binary runs as peer or
+// lock-guard.
 func unignoreSignals() {
 	if !strings.HasSuffix(os.Args[0], ".test") {
 		return
@@ -107,7 +107,7 @@ func TestScripts(t *testing.T) {
 		RequireUniqueNames:  true,
 		UpdateScripts:       os.Getenv("UPDATE_SCRIPTS") != "",
 		Setup: func(e *testscript.Env) error {
-			// No file of this machine takes part.
+			// Keep the host's own configuration file out of the test.
 			empty := filepath.Join(e.WorkDir, "no-settings.yaml")
 			e.Setenv("PEER_CONFIG", empty)
 			e.Setenv("GORACE", os.Getenv("GORACE"))
@@ -119,7 +119,7 @@ func TestScripts(t *testing.T) {
 			switch cond {
 			case "root":
 				return os.Geteuid() == 0, nil
-			case "installed": // an agent of this host may answer
+			case "installed": // an agent may be running on this host
 				_, err := os.Stat(filepath.Join(api.SocketDirs()[0], "peer.sock"))
 				return err == nil, nil
 			}
@@ -141,7 +141,7 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// exits CODE PROGRAM ARG...: runs it, and it ends with CODE.
+// exits CODE PROGRAM ARG...: runs PROGRAM and checks that it exits with status CODE.
 func cmdExits(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: exits CODE PROGRAM ARG...")
@@ -161,9 +161,10 @@ func cmdExits(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// returns CODE peer ARG...: like exits, but it calls the command in this process, which saves the
-// start of a large binary. It is for commands that use no file, signal or child, and no variable
-// but those below. With PEER_TEST_BINARY, as in .ci/run, it starts that binary all the same.
+// returns CODE peer ARG...: like exits, but runs the command in this process to avoid starting a
+// large binary. Use it only for commands that need no files, signals or child processes, and no
+// environment variables except those below. If PEER_TEST_BINARY is set, as in .ci/run, it runs that
+// binary instead.
 func cmdReturns(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 || args[1] != "peer" {
 		ts.Fatalf("usage: returns CODE peer ARG...")
@@ -183,7 +184,7 @@ func cmdReturns(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// dev [N]: a cluster of N peers in this process; $PEER_HTTP_ADDR is its first.
+// dev [N]: starts a cluster of N agents in this process, and points $PEER_HTTP_ADDR at the first.
 func cmdDev(ts *testscript.TestScript, _ bool, args []string) {
 	n := 3
 	if len(args) > 0 {
@@ -201,8 +202,8 @@ func cmdDev(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// answer PATH STATUS FILE...: an agent that answers PATH with FILE, the content
-// type by its status. Further calls add to it. $PEER_HTTP_ADDR is its address.
+// answer PATH STATUS FILE: starts a fake agent at $PEER_HTTP_ADDR that responds to PATH with STATUS
+// and the contents of FILE. The content type depends on STATUS. Later calls add more paths.
 func cmdAnswer(ts *testscript.TestScript, _ bool, args []string) {
 	if len(args) != 3 {
 		ts.Fatalf("usage: answer PATH STATUS FILE")
@@ -257,7 +258,7 @@ func (f *fakeAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(a.body)
 }
 
-// signal SIGNAL: sends it to the command started last in the background.
+// signal SIGNAL: sends SIGNAL to the most recently started background command.
 func cmdSignal(ts *testscript.TestScript, _ bool, args []string) {
 	sig, ok := map[string]syscall.Signal{
 		"TERM": syscall.SIGTERM, "INT": syscall.SIGINT, "HUP": syscall.SIGHUP, "KILL": syscall.SIGKILL,
@@ -269,8 +270,8 @@ func cmdSignal(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(cmds[len(cmds)-1].Process.Signal(sig))
 }
 
-// until PROGRAM ARG...: runs it again and again until it succeeds. The pause grows, because
-// each attempt takes CPU from the process that it waits for.
+// until PROGRAM ARG...: retries PROGRAM until it succeeds. It backs off, because each attempt takes
+// CPU time from the process being waited for.
 func cmdUntil(ts *testscript.TestScript, neg bool, args []string) {
 	pause := 20 * time.Millisecond
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); {
@@ -283,9 +284,9 @@ func cmdUntil(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Fatalf("%s does not come to that", strings.Join(args, " "))
 }
 
-// subscribed NAME: waits until the agent at $PEER_HTTP_ADDR can be told why it loses the lock NAME.
-// The agent must have subscribed in Redis and sent the renewal that checks for missed messages.
-// Otherwise the reply to that renewal could arrive before the message.
+// subscribed NAME: waits until the agent at $PEER_HTTP_ADDR is ready to receive a loss notification
+// for the lock NAME. The agent must have subscribed in Redis and sent the renewal that checks for
+// missed messages. Otherwise the reply to that renewal could arrive before the notification.
 func cmdSubscribed(ts *testscript.TestScript, _ bool, args []string) {
 	if len(args) != 1 {
 		ts.Fatalf("usage: subscribed NAME")
@@ -310,7 +311,7 @@ func cmdSubscribed(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Fatalf("the agent does not subscribe")
 }
 
-// mode OCTAL FILE: the file has these permissions.
+// mode OCTAL FILE: checks that FILE has the given permissions.
 func cmdMode(ts *testscript.TestScript, _ bool, args []string) {
 	fi, err := os.Stat(ts.MkAbs(args[1]))
 	ts.Check(err)
@@ -356,8 +357,8 @@ func cmdExamples(ts *testscript.TestScript, _ bool, names []string) {
 	}
 }
 
-// example VERB WORD: $EXAMPLE is the command line with WORD in the examples of VERB, for
-// one that does not end by itself.
+// example VERB WORD: sets $EXAMPLE to the example command line of VERB that contains WORD. Use it
+// for examples that keep running until they are stopped.
 func cmdExample(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: example VERB WORD")
@@ -372,7 +373,7 @@ func cmdExample(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Fatalf("%s has no example with %s", args[0], args[1])
 }
 
-// usejson: the standard output of the last command is JSON, on one line or many.
+// usejson: checks that the last command's standard output is valid JSON.
 func cmdJSON(ts *testscript.TestScript, _ bool, _ []string) {
 	if out := ts.ReadFile("stdout"); !json.Valid([]byte(out)) {
 		ts.Fatalf("not JSON: %q", out)
@@ -402,7 +403,7 @@ func startAgent(t testing.TB, name string, edit func(*agent.Config)) *agent.Agen
 	c.HTTP.Addr = "127.0.0.1:0"
 	c.HTTP.Socket = testenv.Socket(t)
 	if c.HTTP.Socket != "none" {
-		_ = os.Chmod(filepath.Dir(c.HTTP.Socket), 0o755) // other users ask, too
+		_ = os.Chmod(filepath.Dir(c.HTTP.Socket), 0o755) // other users connect too
 	}
 	if edit != nil {
 		edit(&c)
@@ -415,8 +416,8 @@ func startAgent(t testing.TB, name string, edit func(*agent.Config)) *agent.Agen
 	return a
 }
 
-// checkPromptness fails the test if what took longer than limit. Only an idle machine keeps to
-// such a limit, so it applies in the tier full. The caller asserts the cause in every tier.
+// checkPromptness fails the test if took exceeds limit. Such limits are reliable only on an idle
+// machine, so they apply only in the full tier. The caller checks the cause in every tier.
 func checkPromptness(t testing.TB, what string, took, limit time.Duration) {
 	t.Helper()
 	if slow.FullEnabled() && took > limit {

@@ -20,7 +20,7 @@ import (
 )
 
 var (
-	// shownCommand matches a command after a prompt, and the lines of its answer.
+	// shownCommand matches a command after a prompt, and its output.
 	shownCommand = regexp.MustCompile(`(?m)^    \$ (.*)\n((?:    [^$].*\n)+)`)
 	// varyingNumber and varyingText match the fields whose values differ between runs.
 	varyingNumber = regexp.MustCompile(`"(fence|elapsed_ms|expires_in_ms)":\d+`)
@@ -32,8 +32,8 @@ func withoutVaryingValues(line string) string {
 	return varyingText.ReplaceAllString(varyingNumber.ReplaceAllString(line, `"$1":0`), `"$1":""`)
 }
 
-// The commands of `peer help http` get the answers that it shows. Only the addresses and the
-// lease are replaced in them.
+// The commands in `peer help http` produce the responses shown on that page. The test substitutes
+// only the addresses and the lease.
 func TestHTTPPageShowsRealAnswers(t *testing.T) {
 	t.Parallel()
 	requireTool(t, "curl")
@@ -90,8 +90,8 @@ func TestHTTPPageShowsRealAnswers(t *testing.T) {
 	testenv.Eventually(t, "closing the hold releases the lock", func() bool { return inspect(t, hostB, "report").Holder == nil })
 }
 
-// checkShownAnswer runs command, passes each line that it prints to onLine, and compares the lines
-// with answer. At a line ^C in answer it ends the command.
+// checkShownAnswer runs command, passes each output line to onLine, and compares the output with
+// answer. It kills the command when it reaches a ^C line in answer.
 func checkShownAnswer(t *testing.T, command, answer string, onLine func(string)) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)

@@ -37,7 +37,7 @@ func TestManual(t *testing.T) {
 			t.Errorf("topic %s has the name of a verb, which hides it", name)
 		}
 		for line := range strings.Lines(page) {
-			forCrontab := strings.HasPrefix(line, "    peer lock --wait 0 ") // which has no continuation lines
+			forCrontab := strings.HasPrefix(line, "    peer lock --wait 0 ") // a crontab line cannot be wrapped
 			if len([]rune(line)) > 101 && !strings.HasPrefix(line, "|") && !forCrontab {
 				t.Errorf("%s: this line is too long for a terminal: %s", name, line)
 			}
@@ -50,12 +50,12 @@ var (
 	codeSpan     = regexp.MustCompile("`([^`]+)`")
 	codeLine     = regexp.MustCompile(`(?m)^ {4,}(.*)`)
 	substitution = regexp.MustCompile(`"\$\(.*\)"`)
-	// peerWord is where a command line of ours begins within a line of shell.
+	// peerWord matches a peer command within a shell command line.
 	peerWord = regexp.MustCompile(`(?:^|^[\w-]*[$>] |[;&|(] ?|\b(?:until|exec|sudo) |^docker run .* )peer ([a-z-]+(?:[^:a-z-].*)?)$`)
 )
 
-// commandLines returns what follows the word peer in the code of a page: in blocks, which
-// people copy, and in the text.
+// commandLines returns the arguments of each peer command on a page. Commands in code blocks, which
+// people copy, are returned separately from those in inline code.
 func commandLines(page string) (blocks, text []string) {
 	find := func(line string) (out []string) {
 		for m := peerWord.FindStringSubmatch(line); m != nil; m = peerWord.FindStringSubmatch(line) {
@@ -80,7 +80,7 @@ func commandLines(page string) (blocks, text []string) {
 	return blocks, text
 }
 
-// shellWords splits the first command of a line of shell.
+// shellWords splits the first command on a shell command line into words.
 func shellWords(line string) (words []string) {
 	line = substitution.ReplaceAllString(line, "1")
 	line = strings.ReplaceAll(line, " 2>", " >")
@@ -122,7 +122,7 @@ func TestCommandsInTheDocumentation(t *testing.T) {
 			t.Fatalf("%s: got %q, %v", pattern, files, err)
 		}
 		for _, f := range files {
-			if filepath.Base(f) == "CHANGELOG.md" { // it tells of earlier releases too
+			if filepath.Base(f) == "CHANGELOG.md" { // it also describes earlier releases
 				continue
 			}
 			b, err := os.ReadFile(f)
@@ -195,7 +195,8 @@ func usageErrorOf(t *testing.T, words []string, complete bool) string {
 	return usageErr.Error()
 }
 
-// The manual has each metric that an agent has, and no other, and so do the alerts.
+// The manual lists exactly the metrics that an agent exports, and the alerts use only those
+// metrics.
 func TestMetricsInTheManual(t *testing.T) {
 	r := testredis.StartAny(t)
 	a := startAgent(t, "a", func(c *agent.Config) {

@@ -22,10 +22,11 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// controlSequences clears the screen, reverses the text, and has a character that needs two escapes.
+// controlSequences contains codes that clear the screen and reverse the text direction, and a
+// character that JSON escapes as a surrogate pair.
 const controlSequences = "\u009b2J\u202e\x7f\U000e0041"
 
-// textField finds the start of each string in JSON that is a value, and no time or schema.
+// textField matches the start of each JSON string value, except timestamps and schema names.
 var textField = regexp.MustCompile(`("\w+":\[?")([^0-9"p]|p[^e])`)
 
 // startControlSequenceAgent returns the address of a proxy that inserts controlSequences into almost
@@ -61,7 +62,7 @@ func startControlSequenceAgent(t *testing.T) string {
 	return s.Listener.Addr().String()
 }
 
-// firstEventOrAll reads the body of r, but a stream of events only up to the first.
+// firstEventOrAll reads the whole body of r, or only the first event if it is an event stream.
 func firstEventOrAll(r *http.Response) (b []byte, err error) {
 	if !strings.HasPrefix(r.Header.Get("Content-Type"), "text/event-stream") {
 		return io.ReadAll(r.Body)

@@ -49,7 +49,7 @@ func TestUnit(t *testing.T) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
-	// The settings that come with it.
+	// Check the packaged configuration file too.
 	cfg, err := agent.ReadConfig(agent.Sources{File: "../packaging/systemd/peer.yaml"})
 	if err != nil {
 		t.Fatal(err)
@@ -59,7 +59,7 @@ func TestUnit(t *testing.T) {
 	}
 }
 
-// The candidate's unit has a command line that peer accepts, and does not end with the agent.
+// The candidate's unit has a valid command line, and keeps running when the agent's unit stops.
 func TestElectUnit(t *testing.T) {
 	const file = "../packaging/systemd/peer-elect@.service"
 	start := findLines(t, file, `ExecStart=/usr/bin/peer (.*)`)[0]
@@ -162,7 +162,7 @@ func TestBashCompletion(t *testing.T) {
 	if got := complete("peer next --policy="); !slices.Contains(got, "fastest") {
 		t.Errorf("--policy=: got %q", got)
 	}
-	// A peer that leaves a mark when it is asked anything.
+	// This fake peer creates a marker file whenever it is run.
 	dir := t.TempDir()
 	mark := filepath.Join(dir, "asked")
 	fake := filepath.Join(dir, "peer")

@@ -10,7 +10,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/lifecycle"
 )
 
-// Pages of the program's file leave the process, and come back when needed.
+// ReleaseExecutablePages drops the executable's pages from resident memory, and they are loaded
+// again on demand.
 func TestReturnPages(t *testing.T) {
 	resident := func() int {
 		t.Helper()

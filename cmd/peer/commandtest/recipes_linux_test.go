@@ -31,12 +31,12 @@ import (
 // A recipe is a command line that users copy, up to its COMMAND.
 type recipe struct {
 	args       []string // without "peer" and "--"
-	supervised bool     // systemd starts it again a second after its end
+	supervised bool     // systemd restarts it a second after it exits
 }
 
 func (r recipe) name() string { return r.args[len(r.args)-1] }
 
-// findRecipe returns the command line of peer in text that contains word.
+// findRecipe returns the first peer command line in text that contains word.
 func findRecipe(t *testing.T, text, word string) recipe {
 	t.Helper()
 	for _, m := range regexp.MustCompile(`(?m)\bpeer ((?:lock|elect|watch) .*) -- `).FindAllStringSubmatch(text, -1) {
@@ -78,13 +78,14 @@ func shardedUnit(t *testing.T) recipe {
 // A fleet has three hosts, each with an agent and its own copy of an application.
 type fleet struct {
 	*electionCluster
-	processes map[string]*atomic.Pointer[os.Process] // the current peer of each host
+	processes map[string]*atomic.Pointer[os.Process] // the current peer process on each host
 	log       syncBuffer
 }
 
 var fleetHosts = []string{"a", "b", "c"}
 
-// The scripts of releases. The good one ends in order, as most servers do.
+// These scripts simulate application releases. The good release shuts down gracefully, as most
+// servers do.
 const (
 	goodRelease  = `trap 'kill $!; exit 0' TERM; sleep 600 & wait`
 	crashAtOnce  = `exit 1`
@@ -109,12 +110,13 @@ func newFleet(t *testing.T) *fleet {
 	return f
 }
 
-// release replaces the application of hosts. Each start of it is noted.
+// release installs script as the application on hosts. The application records each start time.
 func (f *fleet) release(script string, hosts ...string) {
 	for _, host := range hosts {
 		app := filepath.Join(f.dir, host)
 		text := fmt.Sprintf("#!/bin/sh\ndate +%%s%%N >>%s.starts\n%s\n", app, script)
-		// No file is written by this process, whose children could inherit it while it is executed.
+		// Write the file from a shell. If this process opened it, a child could inherit the
+		// descriptor, and executing the file would fail with ETXTBSY.
 		if out, err := exec.Command("sh", "-c", `printf %s "$1" >$0.new && chmod +x $0.new && mv $0.new $0`, app, text).CombinedOutput(); err != nil {
 			f.Fatal(err, string(out))
 		}
@@ -209,7 +211,7 @@ func (f *fleet) owners(name string) (owned map[string]int, candidates, unowned i
 	return owned, 0, 1
 }
 
-// runWell starts a good release on all hosts, and waits until the work runs.
+// runWell starts a good release on all hosts, and waits until the application is running.
 func (f *fleet) runWell(r recipe) {
 	f.release(goodRelease, fleetHosts...)
 	f.run(r, fleetHosts...)
@@ -234,7 +236,8 @@ func (f *fleet) problems() []api.ExpectedName {
 	return f.agents["c"].Status(f.Context()).Expected.Problems
 }
 
-// awaitAlarm waits until the status, the page and the metric of the alert name the election.
+// awaitAlarm waits until peer status, the status page and the alert's metric all report a problem
+// with the election.
 func (f *fleet) awaitAlarm(name string, firstFailure time.Time) {
 	f.Helper()
 	said := regexp.MustCompile(name + ` (has no|keeps failing)`)
@@ -421,7 +424,7 @@ func TestRecipesWithABadRelease(t *testing.T) {
 	})
 }
 
-// startHangingEndpoint returns the URL of a health check that passes for no shard.
+// startHangingEndpoint returns the URL of a health check that hangs for every shard.
 func (f *fleet) startHangingEndpoint(shards int) string {
 	h := f.startHealthEndpoint(shards)
 	h.allHung.Store(true)

@@ -21,8 +21,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// One process runs several jobs. Each is stopped by its own context, with TERM, and its lock is
-// free afterwards.
+// One process runs several jobs. Cancelling a job's context stops only that job, with TERM, and
+// releases its lock.
 func TestJobsEndWithTheirContexts(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)

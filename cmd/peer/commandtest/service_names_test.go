@@ -29,8 +29,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// awkwardNames are valid as the name, the id or a tag of a service, and mean something else in a
-// path, a query, a command line, a domain name or a page.
+// awkwardNames are valid service names, IDs and tags that have a special meaning in a URL path, a
+// query string, a command line, a domain name or HTML.
 var awkwardNames = append(strings.Fields(`
 	web Web WEB Shop my_shop _web _tcp com.shop v1.2.3 a. .a -a a- -- - --help -h 0 10.0.0.1 null
 	. .. ... / // /a a/ a/b a//b a/../b ./a web/pass web/drain a\b % %2F %2e%2e %zz a+b a?b=c a#b a&b a;b a:b a,b a=b * @
@@ -79,8 +79,8 @@ func generateEntries(r *rand.Rand) (out []serviceEntry) {
 	return out
 }
 
-// Every interface can show any registration that one of them accepts: each entry is registered on one
-// member, and looked up on another. PEER_TEST_SEED chooses other combinations.
+// A service registered through any interface is visible through all of them. Each entry is
+// registered on one member and looked up on another. Set PEER_TEST_SEED to try other combinations.
 func TestEveryInterfaceShowsWhatIsRegistered(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -117,7 +117,8 @@ func TestEveryInterfaceShowsWhatIsRegistered(t *testing.T) {
 		for k, v := range e.Meta {
 			args = append(args, "--meta="+k+"="+v)
 		}
-		// Over TCP, like the others: the user who registers web at the socket also owns WEB.
+		// Register over TCP like the other cases, because a user who registers web through the
+		// socket would also own WEB.
 		code, _, said := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, append(args, "--", e.name)...)
 		lacksWarning := !api.HasDNSName(e.name) && !strings.Contains(said, "DNS clients")
 		if code != 0 || lacksWarning {
@@ -202,7 +203,7 @@ func fetchBody(t *testing.T, address string) string {
 	return string(body)
 }
 
-// decodeJSON returns the zero value for a body of another shape, which no entry matches.
+// decodeJSON ignores errors. A malformed body yields the zero value, which matches no entry.
 func decodeJSON[T any](body string) (doc T) {
 	_ = json.Unmarshal([]byte(body), &doc)
 	return doc
@@ -264,7 +265,7 @@ func dnsShows(t *testing.T, a *agent.Agent, e serviceEntry) bool {
 		}
 		return append(m.Answer, m.Ns...)
 	}
-	// leads reports whether the name has the address of e, or is its host name or an alias of it.
+	// leads reports whether name resolves to e's address, or is e's host name or an alias for it.
 	leads := func(name string) bool {
 		want := dns.Fqdn(e.addr())
 		qtype := dns.TypeA
@@ -283,7 +284,7 @@ func dnsShows(t *testing.T, a *agent.Agent, e serviceEntry) bool {
 		}
 	}
 	for _, name := range names {
-		if _, ok := dns.IsDomainName(name); !ok { // the longest label has no room for the underscore
+		if _, ok := dns.IsDomainName(name); !ok { // the underscore can make a label too long
 			continue
 		}
 		for _, i := range dns.Split(name) { // query each suffix, like a resolver with QNAME minimisation
@@ -298,7 +299,8 @@ func dnsShows(t *testing.T, a *agent.Agent, e serviceEntry) bool {
 	return leads(names[0])
 }
 
-// consulShows asks own, the member that runs e, and another.
+// consulShows reports whether the Consul API shows e, both on the member that runs it (own) and on
+// another member.
 func consulShows(t *testing.T, own, other *agent.Agent, e serviceEntry) bool {
 	type service struct {
 		ID, Service string
@@ -318,7 +320,7 @@ func consulShows(t *testing.T, own, other *agent.Agent, e serviceEntry) bool {
 			!is(decodeJSON[struct{ Service service }](get(own, "agent/health/service/id/"+escape(e.ID))).Service) {
 			return false
 		}
-		// As in Consul, these are the paths of writes.
+		// As in Consul, these paths are reserved for write endpoints.
 		reserved := e.ID == "register" || strings.HasPrefix(e.ID, "deregister/")
 		if !reserved && !is(decodeJSON[service](get(own, "agent/service/"+escape(e.ID)))) {
 			return false

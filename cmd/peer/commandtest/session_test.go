@@ -71,7 +71,7 @@ func newSession(t *testing.T) *session {
 	return s
 }
 
-// start begins command at the terminal of host.
+// start runs command in a new terminal for host.
 func (s *session) start(host, command string) {
 	s.t.Helper()
 	if p := s.screen[host]; p != nil {
@@ -79,7 +79,7 @@ func (s *session) start(host, command string) {
 	}
 	line := command
 	if strings.HasPrefix(line, "peer ") {
-		line = "exec " + line // so that what is killed is peer
+		line = "exec " + line // so that a kill reaches peer rather than the shell
 	}
 	cmd := exec.Command("sh", "-c", line)
 	cmd.Dir = s.dir
@@ -119,7 +119,7 @@ func (s *session) label(host, text string) string {
 	return b.String()
 }
 
-// await waits until the terminal of host shows text, with the line that it is in.
+// await waits until host's terminal shows a complete line that contains text.
 func (s *session) await(host, text string) {
 	s.t.Helper()
 	from := s.copied[host]
@@ -135,7 +135,7 @@ func (s *session) await(host, text string) {
 	}
 }
 
-// end waits until what runs at host has ended.
+// end waits for the command running on host to exit.
 func (s *session) end(host string) {
 	s.t.Helper()
 	p := s.screen[host]
@@ -191,8 +191,8 @@ var (
 	sessionProgress = regexp.MustCompile(`\r\x1b\[K.*\r\x1b\[K`)
 )
 
-// normalizedTranscript returns the transcript without the parts that differ between runs. Fences are
-// numbered in ascending order, so that their rise stays visible.
+// normalizedTranscript returns the transcript without the parts that differ between runs. Fences
+// are replaced by their rank, so the transcript still shows that they increase.
 func (s *session) normalizedTranscript() string {
 	text := strings.ReplaceAll(s.out.String(), s.redis.Addr(), "127.0.0.1:6379")
 	text = sessionProgress.ReplaceAllString(text, "")

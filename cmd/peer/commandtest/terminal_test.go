@@ -43,7 +43,7 @@ func openTerminal(t testing.TB, cmd *exec.Cmd) *screen {
 	if err != nil {
 		testenv.Unavailable(t, "pty", err.Error())
 	}
-	raw, err := master.SyscallConn() // not Fd, after which Close would wait for Read
+	raw, err := master.SyscallConn() // calling Fd would make Close wait for Read
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func openTerminal(t testing.TB, cmd *exec.Cmd) *screen {
 			s.shown.Write(b[:n])
 			s.mu.Unlock()
 			if err != nil {
-				return // EIO: nobody has the terminal any more
+				return // EIO: no process has the terminal open any more
 			}
 		}
 	}()
@@ -187,7 +187,7 @@ func TestLockTerminalFromTheStart(t *testing.T) {
 	}
 }
 
-// A COMMAND that cannot be run leaves the terminal to the script that wanted it.
+// If COMMAND cannot be started, the calling script gets the terminal back.
 func TestLockTerminalIsGivenBack(t *testing.T) {
 	bad := filepath.Join(t.TempDir(), "bad.sh")
 	if err := os.WriteFile(bad, []byte("#!/no/such/interpreter\n"), 0o700); err != nil {
@@ -203,7 +203,7 @@ func TestLockTerminalIsGivenBack(t *testing.T) {
 	s.code()
 }
 
-// ^C goes to COMMAND alone, once, and COMMAND decides what comes of it.
+// Each ^C is delivered once and only to COMMAND, which decides whether to exit.
 func TestLockTerminalInterrupt(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -362,7 +362,7 @@ func TestLockTerminalSuspend(t *testing.T) {
 	// Suspend it again, this time by a read from the background.
 	s.enter("peer lock demo -- sh -c 'read x; echo \"got:$x\"' &\n")
 	s.expect("peer lock: suspended")
-	s.enterUntil("\n", "Stopped") // a shell tells of it with a prompt, once it knows
+	s.enterUntil("\n", "Stopped") // the shell reports a stopped job only at a later prompt
 	s.enter("fg\n")
 	s.expect("peer lock demo")
 	s.enter("later\n")
@@ -371,7 +371,7 @@ func TestLockTerminalSuspend(t *testing.T) {
 	s.code()
 }
 
-// A COMMAND that ends in the background leaves the terminal to the program that has it.
+// When COMMAND exits in the background, the foreground program keeps the terminal.
 func TestLockTerminalInTheBackground(t *testing.T) {
 	t.Parallel()
 	s := openShell(t, testredis.StartAny(t))
@@ -387,7 +387,7 @@ func TestLockTerminalInTheBackground(t *testing.T) {
 	s.code()
 }
 
-// A COMMAND that is continued by bg leaves the terminal to the shell.
+// When bg resumes COMMAND, the shell keeps the terminal.
 func TestLockTerminalContinuedInTheBackground(t *testing.T) {
 	t.Parallel()
 	s := openShell(t, testredis.StartAny(t))
@@ -398,7 +398,7 @@ func TestLockTerminalContinuedInTheBackground(t *testing.T) {
 	s.code()
 }
 
-// ^Z stops the whole job. A shell waits for the script that it started, not for peer.
+// ^Z must stop the whole job, because the shell is waiting for the script rather than for peer.
 func TestLockTerminalSuspendScript(t *testing.T) {
 	t.Parallel()
 	script := filepath.Join(t.TempDir(), "deploy")
@@ -449,8 +449,8 @@ func TestLockTerminalSuspendIsIgnored(t *testing.T) {
 	s.code()
 }
 
-// A shell restores the terminal's modes only after a job that died of a signal, and peer
-// does not die when COMMAND is killed.
+// peer restores the terminal modes when COMMAND is killed. The shell does so only for a job that
+// dies from a signal, and here peer exits normally.
 func TestLockTerminalModesAreRestored(t *testing.T) {
 	t.Parallel()
 	s := openShell(t, testredis.StartAny(t))
@@ -499,8 +499,8 @@ func TestLockTerminalSuspendedTooLong(t *testing.T) {
 	}
 }
 
-// In a pipeline the other end may be what reads the terminal: COMMAND gets it
-// only when it asks.
+// In a pipeline, another command may be reading from the terminal. COMMAND therefore gets the
+// terminal only when it tries to use it.
 func TestLockTerminalPipeline(t *testing.T) {
 	t.Parallel()
 	s := openShell(t, testredis.StartAny(t))
@@ -517,7 +517,7 @@ func TestLockTerminalPipeline(t *testing.T) {
 	s.enter("\n")
 }
 
-// When its terminal is closed, COMMAND ends, and the lock with it.
+// When the terminal is closed, COMMAND exits and the lock is released.
 func TestLockTerminalClosed(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -532,9 +532,8 @@ func TestLockTerminalClosed(t *testing.T) {
 	}
 }
 
-// When its terminal is closed and COMMAND does not care, the lock stays with it;
-// and when peer is killed then, COMMAND and its children are dead before the next
-// one begins.
+// A COMMAND that keeps running after its terminal is closed keeps the lock. If peer is then killed,
+// COMMAND and its children are dead before the next holder starts.
 func TestLockTerminalClosedOnStubbornCommand(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -552,7 +551,7 @@ func TestLockTerminalClosedOnStubbornCommand(t *testing.T) {
 	testenv.Eventually(t, "the next one waits", func() bool { return len(inspect(t, looker, "demo").Waiters) == 1 })
 	held := inspect(t, looker, "demo").Fence
 	s.master.Close()
-	time.Sleep(500 * time.Millisecond) // time for harm to show
+	time.Sleep(500 * time.Millisecond) // allow time for any unwanted effect
 	for _, pid := range pids {
 		if !isRunning(pid) {
 			t.Errorf("%d of %v is gone: it traps HUP and TERM", pid, pids)

@@ -23,7 +23,7 @@ func TestScriptUnderSetsidLeadsItsGroup(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 
-	// The script ends its child through its own process ID, and then chooses its exit code.
+	// The script kills its child using its own PID as the group ID, and then exits with status 7.
 	p := peerLock(t, r, "group", "--", "setsid", "-w", "sh", "-c", `sleep 600 & trap '' TERM; while kill -0 $! && kill -TERM -$$; do sleep 0.1; done; wait; exit 7`)
 	if code := p.run(); code != 7 {
 		t.Errorf("exit code %d, want 7: %s", code, &p.errOut)
@@ -44,8 +44,8 @@ func TestScriptUnderSetsidLeadsItsGroup(t *testing.T) {
 	}
 }
 
-// A user without the password of the agent's Redis sees its locks through the agent, also through
-// one that has only a TCP port. The agent's locks never stand in for those of another keyspace.
+// A user who lacks the Redis password can list locks through the agent, even if the agent has only
+// a TCP port. This fallback does not apply when the user asks for a different keyspace.
 func TestLocksWithoutThePasswordAsksTheAgent(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t, "--requirepass", "secret")

@@ -42,7 +42,7 @@ func awaitSubscribers(t testing.TB, a *agent.Agent, n int) {
 	})
 }
 
-// COMMAND is run for each event, one after the other, and again when it fails.
+// COMMAND runs for each event, one at a time, and is retried if it fails.
 func TestWatchEvents(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
@@ -97,7 +97,7 @@ func TestWatchEvents(t *testing.T) {
 	}
 }
 
-// Events of several names share one queue, and each has its own attempts.
+// Events with different names share one queue, and attempts are counted separately for each event.
 func TestWatchGivesEventsUp(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
@@ -142,8 +142,8 @@ func sendEvent(t testing.TB, a *agent.Agent, name, payload string) {
 	}
 }
 
-// A restarted agent receives the last minute's events again, including those sent before the watch
-// started.
+// A restarted agent receives the last minute's events again. The watch skips those that it has
+// already handled, and those sent before it started.
 func TestWatchEventsOfARestartedAgent(t *testing.T) {
 	t.Parallel()
 	b := startAgent(t, "b", nil)
@@ -186,7 +186,7 @@ func TestWatchEventsOfARestartedAgent(t *testing.T) {
 	lines("v2\nv3\n")
 }
 
-// The first event may arrive while Redis is unreachable.
+// If the first event arrives while Redis is unreachable, COMMAND runs once Redis is back.
 func TestWatchEventsOutliveRedis(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -206,7 +206,7 @@ func TestWatchEventsOutliveRedis(t *testing.T) {
 	}
 }
 
-// A command whose request for events is refused ends; it does not wait for ever.
+// If the agent refuses the request for events, the watch exits instead of waiting forever.
 func TestWatchEventsRefused(t *testing.T) {
 	t.Parallel()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -248,14 +248,15 @@ func TestWatchMembers(t *testing.T) {
 	lines(one + two + `1 "name":"a""name":"b"` + "\n")
 }
 
-// An agent that joins the cluster later gets the events of the last minute.
+// An agent that joins the cluster late receives the last minute's events. The watch skips those
+// sent before it started.
 func TestWatchEventsOfALateJoin(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	a := startAgent(t, "a", nil)
 	b := startAgent(t, "b", nil)
 	sendEvent(t, a, "deploy", "v1")
-	time.Sleep(4 * time.Second) // the age of an event is exact to a second or two
+	time.Sleep(4 * time.Second) // event ages are accurate only to a second or two
 	in := newInputLog(t)
 	peerWatch(t, b, nil, "--event", "deploy", "--", "sh", "-c", `{ cat; echo; } >>"$0"`, in.path).start()
 	awaitSubscriber(t, b)
@@ -274,7 +275,7 @@ func TestWatchEventsOfALateJoin(t *testing.T) {
 	}
 }
 
-// NTP may set the clock back soon after a host has started.
+// A watch still handles events after the clock is set back, as NTP may do soon after boot.
 func TestWatchEventsAfterTheClockWentBack(t *testing.T) {
 	t.Parallel()
 	var back atomic.Int64

@@ -53,7 +53,7 @@ func drainWeb(t testing.TB, a *agent.Agent, undrain bool) {
 	}
 }
 
-// peerWatch prepares `peer watch ARGS` at a, with r if there is one.
+// peerWatch prepares `peer watch ARGS` for agent a. It uses r as its Redis unless r is nil.
 func peerWatch(t testing.TB, a *agent.Agent, r *testredis.Server, args ...string) *process {
 	t.Helper()
 	p := peerLock(t, r)
@@ -95,7 +95,7 @@ func (in inputLog) all() []string {
 	return out
 }
 
-// await waits until COMMAND has been run for want.
+// await waits until the inputs of COMMAND's runs so far match want.
 func (in inputLog) await(want ...string) {
 	in.t.Helper()
 	for end := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
@@ -221,7 +221,7 @@ func TestWatchRunsAgain(t *testing.T) {
 	}
 }
 
-// Of a fleet that shares a lock one at a time runs COMMAND.
+// Watches that share a lock run COMMAND one at a time.
 func TestWatchOneHostAtATime(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -247,7 +247,7 @@ func TestWatchOneHostAtATime(t *testing.T) {
 	}
 }
 
-// Signals that are for COMMAND do not end the wait for the lock.
+// Signals meant for COMMAND do not interrupt the wait for the lock.
 func TestWatchKeepsItsPlace(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -390,7 +390,7 @@ func TestWatchHeedsSignals(t *testing.T) {
 	if code := p.code(); code != 143 || strings.Join(d.lines(), "") != "12" {
 		t.Errorf("while COMMAND runs: code %d, %v: %s", code, d.lines(), &p.errOut)
 	}
-	// While it waits for its splay.
+	// TERM also stops the watch during the splay delay.
 	in := newInputLog(t)
 	p = peerWatch(t, a, nil, "--splay", "1000h", "web", "--", "sh", "-c", `cat >>"$0"`, in.path).start()
 	in.await("")
@@ -400,7 +400,7 @@ func TestWatchHeedsSignals(t *testing.T) {
 	if code := p.code(); code != 143 || len(in.all()) != 1 {
 		t.Errorf("during its splay: code %d, %v: %s", code, in.all(), &p.errOut)
 	}
-	// When peer is killed COMMAND does not go on.
+	// Killing peer also kills COMMAND.
 	pids := newLineLog(t)
 	p = peerWatch(t, a, nil, "web", "--", "sh", "-c", `echo $$ >>"$0"; exec sleep 1000`, pids.path).start()
 	pid := pids.await(1)
@@ -483,7 +483,7 @@ func TestWatchWaitsForALockOfTheAgent(t *testing.T) {
 	}
 }
 
-// A watch that starts before an agent with TLS finds its socket, as a later one does.
+// A watch finds the socket of an agent that uses TLS, even if the watch starts first.
 func TestWatchBeforeAnAgentWithTLS(t *testing.T) {
 	t.Parallel()
 	dir := testenv.ShortDir(t)
@@ -508,7 +508,8 @@ func TestWatchBeforeAnAgentWithTLS(t *testing.T) {
 	testenv.Eventually(t, "COMMAND is run", func() bool { _, err := os.Stat(dir + "/ran"); return err == nil })
 }
 
-// After the token has changed, a watch ends, so that its supervisor starts it with the new one.
+// When the agent's token changes, the watch exits so that its supervisor can restart it with the
+// new token.
 func TestWatchAfterANewToken(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -537,7 +538,8 @@ func TestWatchAfterANewToken(t *testing.T) {
 	}
 }
 
-// After a refusal it reads the settings again, which may have a new password.
+// When Redis rejects the password, the watch rereads its configuration and picks up the new
+// password.
 func TestWatchOutlivesPassword(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

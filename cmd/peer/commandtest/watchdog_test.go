@@ -68,7 +68,7 @@ func TestWatchdogIsFedOnlyWhileLive(t *testing.T) {
 	}
 }
 
-// An agent is live without its seed and its Redis.
+// The agent notifies the watchdog even when its seed and Redis are unreachable.
 func TestAgentFeedsWatchdog(t *testing.T) {
 	next := fakeSystemd(t, "40000")
 	dir := testenv.ShortDir(t)

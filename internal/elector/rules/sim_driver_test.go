@@ -47,7 +47,7 @@ type worker struct {
 	failed    bool
 }
 
-// supervise starts the candidate of a host after a pause.
+// supervise simulates h's process supervisor, which starts a candidate after pause.
 func (w *world) supervise(h *host, pause time.Duration) {
 	w.after(pause, func() {
 		switch {
@@ -240,7 +240,7 @@ func (p *process) acquire(shard int) {
 	p.after(p.w.randomDuration(ms, 2*time.Second), func() { p.leaseLost(l) })
 }
 
-// endWait takes a process out of a queue, unless it has got the lock.
+// endWait removes the process from a shard's queue, unless it already holds the lock.
 func (p *process) endWait(shard int, reason string) {
 	l := p.locks[shard]
 	if l == nil || l.fence != 0 {
@@ -408,7 +408,8 @@ func (p *process) start(shard int) {
 	}
 }
 
-// failsAfter returns how long a worker of a shard lasts on a host, or 0 if it works.
+// failsAfter returns how long the shard's worker runs on h before failing, or 0 if it does not
+// fail.
 func (w *world) failsAfter(h *host, shard int) time.Duration {
 	if h.hangs {
 		return failoverAfter

@@ -176,7 +176,8 @@ func drawScenario(rng *rand.Rand) scenario {
 	return s
 }
 
-// change applies a change of the faults, and informs the workers and the invariant checker.
+// change calls do to inject or repair a fault, and then notifies the workers and the invariant
+// checker.
 func (w *world) change(h *host, what string, disturbs bool, do func()) {
 	w.log(h.name, faultLine, "== %s", what)
 	do()
@@ -193,7 +194,7 @@ func (w *world) change(h *host, what string, disturbs bool, do func()) {
 	w.checker.faultsChanged(disturbs)
 }
 
-// inject begins a fault, and returns its repair.
+// inject injects a fault, and returns a function that repairs it.
 func (w *world) inject(f fault, h *host) (repair func()) {
 	var undo func()
 	w.change(h, f.name, !f.workersOnly, func() { undo = f.begin(w, h) })

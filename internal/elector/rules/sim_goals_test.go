@@ -16,8 +16,8 @@ type goal struct {
 }
 
 const (
-	// settleTime is how long after a change of the faults the state counts as steady: all leases
-	// and posts of a lost host have expired, and the resulting moves are over.
+	// settleTime is how long the election may take to become steady after a fault starts or ends.
+	// By then a lost host's leases and posts have expired, and its shards have moved.
 	settleTime = 2*simTTL + 10*time.Second
 	resumeTime = simTTL + 5*time.Second
 )
@@ -91,7 +91,7 @@ type shardRecord struct {
 type candidateRecord struct {
 	failed         map[int]bool // shards that have failed here
 	knowsHostFails bool         // all its workers have kept failing since the faults changed
-	repaired       bool         // a fault of workers has ended since then
+	repaired       bool         // a worker fault has been repaired since a shard failed here
 	seenMessages   map[Action]bool
 	givesUp        map[int]bool
 	busySteps      int
@@ -161,13 +161,13 @@ func (j *invariantChecker) onWorkersRepaired() {
 	}
 }
 
-// canRun reports whether the candidate of a host could run a shard.
+// canRun reports whether the candidate on h could run the shard.
 func (j *invariantChecker) canRun(h *host, shard int) bool {
 	p := h.process
 	return p != nil && p.shardCount == j.w.shards && !p.machine.leaving && !h.noRedis && j.w.failsAfter(h, shard) == 0
 }
 
-// reachesMajority reports whether gossip connects a host with more than half of all.
+// reachesMajority reports whether h can gossip with a majority of the hosts.
 func (j *invariantChecker) reachesMajority(h *host) bool {
 	return 2*j.reachableHosts(h) > j.w.hostCount
 }
@@ -186,7 +186,7 @@ func (j *invariantChecker) eligible(h *host) bool {
 	return !j.w.announced || (!h.drained && j.reachesMajority(h))
 }
 
-// outOfPlace reports whether a host should leave its work to an eligible one.
+// outOfPlace reports whether h should hand its shards over to an eligible host.
 func (j *invariantChecker) outOfPlace(h *host) bool {
 	switch {
 	case !j.w.announced || h.noRedis:
@@ -235,8 +235,8 @@ func (j *invariantChecker) observe(shard int) {
 	}
 	k := s.worker
 	runs := k != nil && !k.stopping
-	// A host's failure is known when a worker has failed there twice. An agent of v0.3.0 does
-	// not pass that on.
+	// A host is known to be failing once a worker has failed there twice. v0.3.0 agents do not
+	// gossip that state.
 	knownToFail := runs && k.unhealthy && s.failures[k.process.host] >= failureThreshold && j.w.oldAgents == 0
 	var g *goal
 	if !runs || knownToFail {
@@ -301,8 +301,8 @@ func (j *invariantChecker) onWorkerStarted(k *worker) {
 	if k.unhealthy || j.lacksEligibilities() || !j.anyFailed() {
 		judgeMove()
 	} else if s.takenFrom != nil {
-		// On its way to a trial, a shard may stay for a round of gossip with a candidate that is
-		// ahead in the queue.
+		// While a shard moves to a host for a trial, a candidate that is ahead in the queue may
+		// hold it for one gossip round.
 		j.w.after(time.Second, func() {
 			if s.worker == k && !k.stopping {
 				judgeMove()
@@ -312,7 +312,8 @@ func (j *invariantChecker) onWorkerStarted(k *worker) {
 	j.observe(k.shard)
 }
 
-// checkMove checks whether it was justified to stop a healthy worker for k in a steady state.
+// checkMove checks that there was a valid reason to replace a healthy worker with k while the
+// election was steady.
 func (j *invariantChecker) checkMove(k *worker) {
 	s := &j.shards[k.shard]
 	c := j.recordFor(k.process)
@@ -434,7 +435,7 @@ func (j *invariantChecker) onStep(p *process) {
 	j.measure(busySteps, None, float64(c.busySteps))
 }
 
-// settled reports whether all candidates are eligible, and all shards where they belong.
+// settled reports whether all candidates are eligible and all shards are on the right hosts.
 func (j *invariantChecker) settled() bool {
 	var counts []int
 	total := 0

@@ -16,7 +16,7 @@ type gossipRecord struct {
 }
 
 type fakeAgent struct {
-	old      bool // the agent is of v0.3.0, and neither gossips nor shows a candidate's state
+	old      bool // a v0.3.0 agent, which neither gossips nor shows a candidate's state
 	up       bool
 	stopping bool
 	version  int
@@ -130,7 +130,7 @@ func (w *world) send(from, to *host, r gossipRecord) {
 	}
 }
 
-// scheduleViewRead lets the candidate of a host read the view of its agent.
+// scheduleViewRead schedules the candidate on h to read its agent's view.
 func (w *world) scheduleViewRead(h *host) {
 	if p := h.process; p != nil && p.attached && !p.viewIsDue {
 		p.viewIsDue = true

@@ -28,7 +28,7 @@ type verdictRecord struct {
 func (j *invariantChecker) observeVerdicts() {
 	w := j.w
 	for _, h := range w.allHosts {
-		// An agent without a candidate in its view knows of no election.
+		// An agent that sees no candidates does not know that the election exists.
 		if w.announced && (!h.agent.up || len(w.view(h).Candidates) == 0) {
 			delete(j.verdicts, h)
 			continue
@@ -90,7 +90,7 @@ func (j *invariantChecker) isStalled(shard int) bool {
 			return false
 		}
 	}
-	// Redis shows nothing of a plain election whose candidates are gone or cut off.
+	// A plain election is invisible in Redis once all its candidates are gone or cut off.
 	return w.announced || slices.ContainsFunc(w.redis.roster, func(l *lease) bool { return !l.lost && l.process.reachesRedis() })
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// TestModelInvariants breaks the model, to see that each invariant can fail.
+// TestModelInvariants plants bugs in the model to check that each invariant can fail.
 func TestModelInvariants(t *testing.T) {
 	faultFree := modelConfig{clients: 2, attempts: 1, ttl: 2, claim: 1}
 	faulty := faultFree

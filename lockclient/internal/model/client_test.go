@@ -53,7 +53,7 @@ func (m *model) tick(s *modelState) {
 		if w := &v.queue[i]; w.left > 0 {
 			w.left--
 			if w.left == 0 {
-				w.subscribed = false // which no longer matters
+				w.subscribed = false // irrelevant once the claim has expired
 			}
 		}
 	}

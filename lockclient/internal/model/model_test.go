@@ -39,7 +39,7 @@ const (
 type modelWaiter struct {
 	place      uint16 // ticket in the queue; 0 for none
 	left       uint8  // ticks until the claim expires
-	subscribed bool   // its notify mode is P: a message without a receiver proves that it is gone
+	subscribed bool   // notify mode P: the waiter counts as gone if its channel has no subscriber
 }
 
 type modelServer struct {
@@ -121,7 +121,7 @@ type modelClient struct {
 	nmsgs        uint16
 	phase        modelPhase
 	used         uint8 // completed attempts
-	asked        uint8 // age of the last answer that found it queued, at most claim
+	asked        uint8 // age of the last reply that showed the client as queued, at most claim
 	belief       uint8 // ticks left of the hold
 	subscription modelSubscription
 	again        bool  // ask again
@@ -135,7 +135,7 @@ type modelState struct {
 	srv     modelServer
 	top     uint16 // greatest fence ever granted
 	clients [modelClients]modelClient
-	late    modelCall // given up by its client, and may still reach the server
+	late    modelCall // an abandoned call that may still reach the server
 	faults  uint16    // remaining fault budget
 }
 

@@ -101,10 +101,10 @@ func newReplayServer(t *testing.T, embedded bool) *replayServer {
 	return s
 }
 
-// A scriptBug is a change of a script's source.
+// A scriptBug is an edit that plants a bug in a script.
 type scriptBug struct{ what, file, old, new string }
 
-// source returns the script file with those it includes, changed by bug.
+// source returns the script's text with its includes expanded and bug applied.
 func source(t testing.TB, file string, bug *scriptBug) string {
 	t.Helper()
 	dir := "../script"

@@ -17,16 +17,16 @@ import (
 
 var update = flag.Bool("update", false, "write what the scripts do to testdata/scripts")
 
-// TestScripts runs the stories in testdata/scripts on the embedded Redis, whose clock stands
-// between the steps. They show what the model leaves out, such as shared holds, and times to
-// the millisecond. A step is one of these lines:
+// TestScripts runs the scenarios in testdata/scripts on the embedded Redis with a frozen clock.
+// They cover what the model omits, such as shared holds and millisecond timing. A step is one of
+// these lines:
 //
 //	acquire a/1, 900, m, x 0 0 p a    a script and its arguments; its keys are lock f q w h
-//	DEL w                             a command of Redis
+//	DEL w                             a Redis command
 //	after 100ms                       time passes
 //
-// The indented lines below it are the answer, the messages, and the keys that it has changed.
-// The processes a, b and c are subscribed to the channels of these names.
+// The indented lines below a step show its reply, the published messages and the changed keys.
+// Processes a, b and c each subscribe to the channel with their name.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/scripts/*.txt")
 	if err != nil || len(files) == 0 {
@@ -71,7 +71,7 @@ type scenario struct {
 }
 
 func newScenario(t *testing.T) *scenario {
-	// Just before a full hour, and with fewer than six digits of microseconds.
+	// Start just before the hour, at a time whose microsecond part has fewer than six digits.
 	s := &scenario{newReplayServer(t, true), time.UnixMicro(3599_090_000)}
 	s.mini.SetTime(s.now)
 	for _, channel := range []string{"a", "b", "c"} {

@@ -14,13 +14,12 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// The tests of the model take some seconds by default. By the environment they
-// look further:
+// The model tests take a few seconds by default. These environment variables extend them:
 //
 //	PEER_MODEL=3/1/1/3/2    searches 3 clients with 1 attempt each and 1 fault, ttl
 //	                        3 and claim 2 ticks; several are separated by commas
-//	PEER_MODEL_STATES=2e7   stops each such search after so many states; 4e6 by
-//	                        default, of some 200 bytes each
+//	PEER_MODEL_STATES=2e7   stops each such search after this many states; 4e6 by
+//	                        default, at about 200 bytes each
 //	PEER_MODEL_TRACES=5000  how many random traces are replayed on redis-server,
 //	                        and a fifth as many on the embedded Redis; 300 by default
 //	PEER_MODEL_SEED=7       the seed of the random traces
@@ -62,8 +61,8 @@ func (m *modelScale) put(v *uint16) {
 	}
 }
 
-// rename renumbers fences and places by rank, so that states that differ in
-// nothing else are the same.
+// rename renumbers fences and places by rank, so that states that differ only in those numbers
+// compare equal.
 func (m *model) rename(s *modelState) {
 	m.forget(s)
 	fences := modelScale{now: s.srv.now}
@@ -167,7 +166,7 @@ func (m *model) permute(s *modelState, order [modelClients]uint8, t *modelState)
 
 // A modelNode is a visited state and the step that led to it.
 type modelNode struct {
-	parent, fair int32 // fair is the state that follows when nothing goes wrong; -1 for none
+	parent, fair int32 // fair is the next state in the fault-free schedule; -1 for none
 	step         modelStep
 	tick         bool // whether the step to fair is a tick
 }
@@ -263,7 +262,7 @@ func (m *model) search(limit int) *modelSearch {
 	return r
 }
 
-// path returns the steps to the state at.
+// path returns the steps that lead to the node with index at.
 func (r *modelSearch) path(at int32) []modelStep {
 	n := 0
 	for i := at; i > 0; i = r.nodes[i].parent {
@@ -337,7 +336,7 @@ func TestModel(t *testing.T) {
 	}
 }
 
-// TestModelFurther searches what PEER_MODEL asks for.
+// TestModelFurther searches the configurations listed in PEER_MODEL.
 func TestModelFurther(t *testing.T) {
 	for text := range strings.SplitSeq(os.Getenv("PEER_MODEL"), ",") {
 		if text == "" {

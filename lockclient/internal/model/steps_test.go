@@ -15,7 +15,7 @@ type modelOp uint8
 
 const (
 	opTick modelOp = iota
-	opLate         // a call that its client gave up reaches the server
+	opLate         // an abandoned call reaches the server
 	opForce
 	opLose       // Redis restarts without its data
 	opSwitchover // a replica with all data becomes the primary; the old one is its replica
@@ -32,7 +32,7 @@ const (
 	opRelease
 	opLeave
 	// Each of these faults uses one unit of the fault budget.
-	opResend      // the connection broke before the call ran, or after: it is sent again
+	opResend      // the connection breaks before the reply arrives, so the call is resent
 	opGiveUp      // the call fails and may reach the server later, or its answer is lost
 	opFailover    // the server runs the call, and fails over to a replica that missed it
 	opCrash       // the client's process ends
@@ -56,7 +56,7 @@ func (a modelStep) String() string {
 	return fmt.Sprintf("%s(%d)", modelOpNames[a.op], a.i)
 }
 
-// steps returns all steps that m knows.
+// steps returns every step of the model, whether or not it is currently possible.
 func (m *model) steps() []modelStep {
 	all := []modelStep{{op: opTick}, {op: opLate}, {op: opForce}, {op: opLose}, {op: opSwitchover}}
 	for i := range m.clients {
@@ -67,8 +67,8 @@ func (m *model) steps() []modelStep {
 	return all
 }
 
-// apply takes the step a from s to next, and reports whether it could be taken.
-// e is set if a script ran, or an invariant broke.
+// apply applies step a to s, stores the result in next, and reports whether the step was possible.
+// It fills in e if a script ran or an invariant was violated.
 func (m *model) apply(s *modelState, a modelStep, next *modelState, e *modelEffect) bool {
 	chance := a.op >= firstFaultOp || a.op == opForce || a.op == opLose || a.op == opSwitchover
 	if chance && s.faults == 0 {
@@ -147,7 +147,7 @@ func (m *model) can(s *modelState, c *modelClient, a modelStep) bool {
 	return false
 }
 
-// take takes the step a, which is possible.
+// take executes step a, which must be possible in s.
 func (m *model) take(s *modelState, c *modelClient, a modelStep, e *modelEffect) {
 	i := int(a.i)
 	switch a.op {

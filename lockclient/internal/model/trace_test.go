@@ -228,7 +228,7 @@ func (w modelWords) kept(v *modelServer) string {
 	return b.String()
 }
 
-// inspects is what inspect.lua should answer.
+// inspects returns the expected reply of inspect.lua.
 func (w modelWords) inspects(v *modelServer) string {
 	out := []string{w.number(v.last), "0"}
 	if v.holder != 0 {
@@ -333,7 +333,8 @@ var modelTraces = sync.OnceValues(func() (witnesses, random []*modelTrace) {
 	return witnesses, random
 })
 
-// TestModelTraces replays traces of the model on the scripts, on both servers.
+// TestModelTraces replays the model's traces with the real scripts, on both the embedded Redis and
+// redis-server.
 func TestModelTraces(t *testing.T) {
 	slow.Simulation(t)
 	witnesses, random := modelTraces()

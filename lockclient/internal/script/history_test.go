@@ -75,7 +75,7 @@ func TestCrashLoopKeepsTheLastSuccessAndOtherNames(t *testing.T) {
 		t.Errorf("the loop has %v", got)
 	}
 
-	h.MaxBytes = 2600 // less than three full names and the nightly one
+	h.MaxBytes = 2600 // too small for three full histories plus nightly's
 	for i := range 24 {
 		h.run(fmt.Sprint("loop", i%2), "job", "1")
 	}

@@ -18,7 +18,7 @@ func withSite(t *testing.T, scenario func(*site)) {
 	})
 }
 
-// wantReady checks on which hosts the probe of election passes.
+// wantReady checks that the election's health probe passes on exactly the hosts in want.
 func (s *site) wantReady(election, want string) {
 	s.Helper()
 	var ready []string

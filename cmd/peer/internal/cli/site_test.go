@@ -23,7 +23,7 @@ type site struct {
 	stop    map[string]func() // by "ELECTION on NODE"
 	crash   chan struct{}     // once it is closed, every worker fails at once
 	leaders sync.Map          // the node on which the worker of each election runs
-	ports   []net.Listener    // what the check of db connects to
+	ports   []net.Listener    // the targets of db's health check
 	clients []*lockclient.Client
 }
 

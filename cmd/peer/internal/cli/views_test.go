@@ -20,8 +20,9 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// TestViewsAgreeWithTheTruth brings about situations, and reads each view of them on host p0. The
-// election db has a service, and cron is known only to Redis. At first p0 leads both, and p1 waits.
+// TestViewsAgreeWithTheTruth sets up each situation and checks that every view on host p0 reports
+// it correctly. The election db has a service, while cron exists only in Redis. Initially p0 leads
+// both, and p1 waits.
 func TestViewsAgreeWithTheTruth(t *testing.T) {
 	for name, tt := range map[string]struct {
 		bringAbout func(*site)
@@ -180,8 +181,8 @@ const (
 type truth struct {
 	cause    string // why the cluster is not ok, or ""
 	db, cron string
-	locks    string // those of p0; "" if they keep changing
-	unready  string // the elections in which p0 cannot be known to be able to work
+	locks    string // p0's lock count; "" if it keeps changing
+	unready  string // the elections whose health probe fails on p0
 	drained  bool
 	finished bool   // the job nightly has ended, and its lock is kept
 	overdue  bool   // the job export is overdue

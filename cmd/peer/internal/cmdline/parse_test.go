@@ -8,7 +8,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 )
 
-// A flag that is given twice counts twice, or a warning says that it does not. The command runs.
+// A repeated flag either accumulates its values or warns that only the last value counts. The
+// command runs in both cases.
 func TestRepeatedFlags(t *testing.T) {
 	flags := []cmdline.Flag{{Name: "output", Alias: "o"}, {Name: "tag", Kind: cmdline.List}, {Name: "wide", Kind: cmdline.Switch}, {Name: "meta", Kind: cmdline.List, Keyed: true}}
 	show := func(c *cmdline.Call) error {

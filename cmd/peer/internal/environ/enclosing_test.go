@@ -14,7 +14,7 @@ func TestEnclosingLocks(t *testing.T) {
 	for i := range maxEnclosing + 2 {
 		env = append(env.ForChild(), fmt.Sprint("PEER_LOCK_NAME=a b=", i), fmt.Sprint("PEER_LOCK_FENCE=", 100+i))
 	}
-	env = env.ForChild() // as below peer watch, which holds no lock
+	env = env.ForChild() // like a child of peer watch, which holds no lock
 	for name, want := range map[string][]int64{"a b=1": nil, "a b=2": {102}, "a b=33": {133}, "a b": nil} {
 		if got := env.EnclosingFences(name); !slices.Equal(got, want) {
 			t.Errorf("%s: got %v, want %v", name, got, want)

@@ -19,8 +19,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// Start uses the waiting guard, also if that is stopped, and replaces it if it is dead.
-// Close then has nothing to end.
+// Start uses the prepared guard even if it is suspended, and replaces it if it is dead. A later
+// Close does not affect the running command.
 func TestAheadStart(t *testing.T) {
 	t.Parallel()
 	for sig, same := range map[syscall.Signal]bool{syscall.SIGSTOP: true, syscall.SIGKILL: false} {
@@ -46,7 +46,8 @@ func TestAheadStart(t *testing.T) {
 	}
 }
 
-// A holder such as `peer elect --restart` starts guards for months.
+// Guards must not leak descriptors, processes or goroutines, because a holder such as `peer elect
+// --restart` keeps starting them for months.
 func TestNothingLeaks(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // the collector would close forgotten files
 	start := func(change func(*guard.Config)) {
@@ -91,7 +92,7 @@ func TestNothingLeaks(t *testing.T) {
 	}
 }
 
-// withDescriptors calls f while this process can open only so many descriptors.
+// withDescriptors calls f with only the given number of file descriptors available.
 func withDescriptors(free int, f func()) {
 	var old syscall.Rlimit
 	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &old)
@@ -111,7 +112,7 @@ func withDescriptors(free int, f func()) {
 	f()
 }
 
-// someHold returns a hold that no Redis knows.
+// someHold returns a handle for a lock that does not exist in Redis.
 func someHold(t *testing.T) (h lockclient.Handle) {
 	if err := json.Unmarshal([]byte(`{"name":"demo"}`), &h); err != nil {
 		t.Fatal(err)
@@ -119,7 +120,7 @@ func someHold(t *testing.T) (h lockclient.Handle) {
 	return h
 }
 
-// Close ends a guard that has a hold, too. The next Prepare starts a new guard.
+// Close also terminates a guard that has a lock handle. The next Prepare starts a new guard.
 func TestAheadAfterClose(t *testing.T) {
 	t.Parallel()
 	ahead := new(guard.Ahead)
@@ -132,8 +133,8 @@ func TestAheadAfterClose(t *testing.T) {
 	}
 }
 
-// A guard with a hold outlives its command, because the holder may still die before it
-// releases the lock. Dismiss ends it, also if it is stopped.
+// A guard with a lock handle outlives its command, because the holder may still die before
+// releasing the lock. Dismiss terminates the guard even if it is suspended.
 func TestDismiss(t *testing.T) {
 	g, err := run(t, "exit 3", func(c *guard.Config) { c.Hold = someHold(t) })
 	if err != nil {
@@ -143,7 +144,7 @@ func TestDismiss(t *testing.T) {
 		t.Errorf("got %+v, want code 3", r)
 	}
 	g.Extend(deadlines(time.Minute, time.Second))
-	time.Sleep(50 * time.Millisecond) // give a wrong effect time to show
+	time.Sleep(50 * time.Millisecond) // allow time for any unwanted effect
 	pid := guardOf(t)
 	suspend(t, pid)
 	mustReturn(t, "Dismiss", g.Dismiss)

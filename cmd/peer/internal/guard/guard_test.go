@@ -26,15 +26,15 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// holderVar makes the test binary a holder: a process of its own that guards a
-// shell script and can be killed.
+// holderVar makes the test binary act as a holder, which runs a shell script under a guard. The
+// holder is a separate process so that tests can kill it.
 const holderVar = "GUARD_TEST_HOLDER"
 
 // exitAtOnceVar makes a guard exit before it has read an order.
 const exitAtOnceVar = "GUARD_TEST_STILLBORN"
 
-// startingVar makes a guard report that it starts the command, record that in the file that the
-// variable names, and exit.
+// startingVar makes a guard report that it is starting the command, append a line to the named
+// file, and exit.
 const startingVar = "GUARD_TEST_STARTING"
 
 func TestMain(m *testing.M) {
@@ -63,9 +63,9 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// holder runs a script under a guard: "LEASE GRACE SCRIPT". It renews for ever,
-// prints how the command ended, and passes signals on. USR2 makes it stop the command. It
-// continues a suspended command, and then sends it WINCH and USR1.
+// holder runs a script under a guard. spec is "LEASE GRACE SCRIPT". The holder keeps renewing the
+// lease, forwards signals, and prints the command's result. On USR2 it stops the command. If the
+// command is suspended, the holder resumes it and sends it WINCH and USR1.
 func holder(spec string) int {
 	f := strings.SplitN(spec, " ", 3)
 	lease, err1 := time.ParseDuration(f[0])
@@ -109,7 +109,7 @@ func holder(spec string) int {
 	}
 }
 
-// config runs a shell script with a lease of a minute.
+// config returns the configuration for running a shell script with a one-minute lease.
 func config(t *testing.T, script string) guard.Config {
 	return guard.Config{
 		Title: t.Name(), Path: "/bin/sh", Args: []string{"sh", "-c", script},
@@ -132,7 +132,7 @@ func run(t *testing.T, script string, change func(*guard.Config)) (*guard.Guard,
 	return g, err
 }
 
-// deadlines are those of a lock that was granted for ttl just now.
+// deadlines returns the deadlines of a lock that has just been granted for ttl.
 func deadlines(ttl, grace time.Duration) lockclient.Deadlines {
 	now := time.Now()
 	return lockclient.Lease{Sent: now, TTL: ttl}.Deadlines(now, grace)
@@ -240,7 +240,7 @@ func TestCannotStart(t *testing.T) {
 	if !errors.As(err, &se) || se.Code != 76 {
 		t.Errorf("after the deadline: got %v, want code 76", err)
 	}
-	none := guard.Config{Title: "\x00"} // no process can have that argument
+	none := guard.Config{Title: "\x00"} // exec rejects a NUL in an argument
 	ahead := new(guard.Ahead)
 	ahead.Prepare(none)
 	if _, err := ahead.Start(none); !errors.Is(err, syscall.EINVAL) {
@@ -253,7 +253,7 @@ func TestCannotStart(t *testing.T) {
 func TestCommandInheritsNothingOfTheGuard(t *testing.T) {
 	t.Parallel()
 	out := filepath.Join(t.TempDir(), "out")
-	own, _ := exec.Command("sh", "-c", "ls /proc/self/fd | tr '\\n' ' '").Output() // what any child has
+	own, _ := exec.Command("sh", "-c", "ls /proc/self/fd | tr '\\n' ' '").Output() // the descriptors that every child has
 	g, err := run(t, `{ ls /proc/self/fd | tr '\n' ' '; echo; env | grep -c GUARD_PIPES; printf %s "$1" | od -An -tx1; ps -o pgid= -p $$; echo $$; } >`+out, func(c *guard.Config) {
 		c.Args = append(c.Args, "arg0", "\xff\xfe")
 	})
@@ -302,8 +302,8 @@ func TestGuardDiesAtOnce(t *testing.T) {
 	}
 }
 
-// A guard that dies while it starts the command may have started it: then no other one
-// starts it again.
+// If a guard dies while starting the command, the command may already have run. No other guard may
+// start it again.
 func TestGuardDiesWhileItStarts(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "starts")
 	cfg := guard.Config{
@@ -324,7 +324,7 @@ func TestGuardDiesWhileItStarts(t *testing.T) {
 	}
 }
 
-// One guard waits, however often it is prepared, and Close ends it even if it is stopped.
+// Repeated calls to Prepare start only one guard, and Close terminates it even if it is suspended.
 func TestAheadIsOne(t *testing.T) {
 	before := children()
 	ahead := new(guard.Ahead)
@@ -365,7 +365,7 @@ func TestSignalReachesTheGroupOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	await(t, out, "ready\n")
-	g.Signal(syscall.SIGCONT) // no signal needs a terminal
+	g.Signal(syscall.SIGCONT) // must work without a terminal
 	g.Signal(syscall.SIGUSR1)
 	await(t, out, "ready\ngot\n")
 	g.Signal(syscall.SIGTERM)
@@ -403,8 +403,8 @@ func TestOneTERM(t *testing.T) {
 	}
 }
 
-// Signals to the guard itself neither end nor stop it, and do not reach the command. Outside
-// a unit they do not replace the holder's signal.
+// Signals sent directly to the guard do not terminate or suspend it, and do not reach the command.
+// Outside a systemd unit, they do not suppress the same signal from the holder either.
 func TestSignalsToTheGuard(t *testing.T) {
 	t.Parallel()
 	out := filepath.Join(t.TempDir(), "out")
@@ -417,14 +417,14 @@ func TestSignalsToTheGuard(t *testing.T) {
 	for _, sig := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGTSTP, syscall.SIGUSR2} {
 		_ = syscall.Kill(pid, sig)
 	}
-	time.Sleep(100 * time.Millisecond) // give a wrong effect time to show
+	time.Sleep(100 * time.Millisecond) // allow time for any unwanted effect
 	g.Signal(syscall.SIGUSR2)
 	if r := result(t, g); r.Code != 4 || r.Stopped {
 		t.Errorf("got %+v, want code 4", r)
 	}
 }
 
-// In a unit a signal to the holder alone reaches the command too.
+// In a systemd unit, a signal sent only to the holder is forwarded to the command.
 func TestSignalToTheMainProcessOfAUnit(t *testing.T) {
 	t.Parallel()
 	g, err := run(t, "exec sleep 60", func(c *guard.Config) { c.Env = append(c.Env, fmt.Sprint("SYSTEMD_EXEC_PID=", os.Getpid())) })
@@ -437,7 +437,8 @@ func TestSignalToTheMainProcessOfAUnit(t *testing.T) {
 	}
 }
 
-// A command that starts just after its unit got TERM gets it from the holder.
+// If the unit receives TERM just before the command starts, the holder's TERM is still forwarded to
+// the command.
 func TestSignalToAUnitBeforeTheCommand(t *testing.T) {
 	t.Parallel()
 	ahead := new(guard.Ahead)
@@ -448,11 +449,12 @@ func TestSignalToAUnitBeforeTheCommand(t *testing.T) {
 	ahead.Prepare(cfg)
 	defer ahead.Close()
 	pid := guardOf(t)
-	// Go leaves TSTP alone until the guard asks for it, which it does after TERM.
+	// The guard installs its TSTP handler after its TERM handler, and Go does not catch TSTP by
+	// default. Once TSTP is caught, the guard is therefore ready for TERM.
 	testenv.Eventually(t, "the guard catches signals", func() bool { return inMask(t, pid, "SigCgt", syscall.SIGTSTP) })
 	_ = syscall.Kill(pid, syscall.SIGTERM)
 	testenv.Eventually(t, "TERM is delivered", func() bool { return !inMask(t, pid, "ShdPnd", syscall.SIGTERM) })
-	time.Sleep(500 * time.Millisecond) // nothing shows when the guard has read it from its channel
+	time.Sleep(500 * time.Millisecond) // the test cannot observe when the guard handles the signal
 	g, err := ahead.Start(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -479,7 +481,8 @@ func inMask(t *testing.T, pid int, name string, sig syscall.Signal) bool {
 	return mask&(1<<(sig-1)) != 0
 }
 
-// TERM at deadline - grace, KILL at the deadline, and nothing of it afterwards.
+// The command gets TERM one grace period before the deadline, and KILL at the deadline. No process
+// in its group survives.
 func TestDeadline(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -498,7 +501,7 @@ func TestDeadline(t *testing.T) {
 	if !r.Stopped || r.Code != 137 {
 		t.Errorf("got %+v, want stopped by KILL", r)
 	}
-	if late < -70*time.Millisecond || late > 10*time.Second { // room for a busy machine
+	if late < -70*time.Millisecond || late > 10*time.Second { // allow for a busy machine
 		t.Errorf("ended %v after the deadline, want some 50 ms before it", late)
 	}
 	if err := syscall.Kill(-g.Group(), 0); !errors.Is(err, syscall.ESRCH) {
@@ -554,7 +557,7 @@ func TestStop(t *testing.T) {
 	await(t, out, "ready\nterm\n")
 }
 
-// Descendants in other sessions get TERM, too, also if they are stopped.
+// Descendants in other sessions also get TERM, even if they are suspended.
 func TestStopReachesTheStopped(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -601,8 +604,8 @@ func TestClearsUpBehindTheCommand(t *testing.T) {
 	_ = syscall.Kill(daemon, syscall.SIGKILL)
 }
 
-// timeout(1) and shells with job control move their children to another group. These are no
-// daemons: they would go on with the work beside the next holder.
+// timeout(1) and shells with job control move their children to another process group. The guard
+// must stop those children too, or they would keep running alongside the next holder.
 func TestClearsUpOtherGroups(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -623,7 +626,7 @@ func TestClearsUpOtherGroups(t *testing.T) {
 	await(t, dir+"/term", "\n")
 }
 
-// A process that forks and ends while /proc is read must not hide its child.
+// The guard must find a child even if its parent forks and exits during a scan of /proc.
 func TestClearsUpBehindAFork(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -749,7 +752,8 @@ func TestGuardKilled(t *testing.T) {
 	}
 }
 
-// The holder then stops what the guard would have, but not the daemons of earlier commands.
+// If the guard is killed, the holder stops the command's processes, but spares daemons left by
+// earlier commands.
 func TestGuardKilledBesideADaemon(t *testing.T) {
 	const script = `setsid sh -c 'echo $$ >$DIR/daemon; exec sleep 60' >/dev/null 2>&1 & until test -s $DIR/daemon; do sleep 0.02; done; $REST`
 	start := func(rest string) (*guard.Guard, int) {
@@ -804,7 +808,7 @@ func pidIn(t *testing.T, path string) int {
 	return 0
 }
 
-// alive does not count a zombie, which runs nothing any more.
+// alive reports whether a process exists and is not a zombie.
 func alive(pid int) bool {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {

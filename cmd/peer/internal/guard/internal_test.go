@@ -18,7 +18,7 @@ import (
 // unusedPID is greater than any process ID.
 const unusedPID = 1 << 30
 
-// The guard wakes when a signal is due, and polls only what nothing reports.
+// The guard wakes up when a signal is due, and polls only for changes that it is not notified of.
 func TestPause(t *testing.T) {
 	const past, far = 0, 1 << 62
 	for name, c := range map[string]struct {
@@ -43,7 +43,8 @@ func TestPause(t *testing.T) {
 	}
 }
 
-// In a unit the holder's signal is held back, and dropped if the guard has just got its own.
+// In a systemd unit, the guard delays a signal from the holder, and drops it if the guard has just
+// received the same signal directly.
 func TestPassHeld(t *testing.T) {
 	const term, hup = syscall.SIGTERM, syscall.SIGHUP
 	for name, c := range map[string]struct {
@@ -75,7 +76,8 @@ func TestPassHeld(t *testing.T) {
 	}
 }
 
-// The guard cannot tell whether systemd has sent a signal that it does not catch.
+// A signal that the guard does not catch is never delayed, because the guard cannot tell whether
+// systemd sent it too.
 func TestOnlyCaughtSignalsAreHeld(t *testing.T) {
 	s := supervisor{job: job{unusedPID, unusedPID}, holderIsUnitMain: true, delayed: map[syscall.Signal]int64{}}
 	s.sendOrDelay(syscall.SIGCONT)
@@ -84,7 +86,8 @@ func TestOnlyCaughtSignalsAreHeld(t *testing.T) {
 	}
 }
 
-// What a command leaves gets TERM, unless it has got one within the grace.
+// When the command exits, its remaining processes get TERM, unless TERM was already sent within the
+// grace period.
 func TestSecondTERM(t *testing.T) {
 	now := clock()
 	for name, c := range map[string]struct {
@@ -137,7 +140,8 @@ func TestReports(t *testing.T) {
 	}
 }
 
-// Kill also reaches other sessions without the guard's help. Here a shell stands for the guard.
+// Kill reaches processes in other sessions without the guard's help. A shell stands in for the
+// guard here.
 func TestKillReachesDaemons(t *testing.T) {
 	cmd := exec.Command("sh", "-c", `setsid sh -c 'echo; exec sleep 20' & wait $!`)
 	out, _ := cmd.StdoutPipe()
@@ -160,7 +164,7 @@ func TestKillReachesDaemons(t *testing.T) {
 	}
 }
 
-// Kill gives the order, but does not rely on it.
+// Kill orders the guard to kill the command, but also kills the command directly.
 func TestKillNeedsNoGuard(t *testing.T) {
 	cmd := exec.Command("sleep", "20")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

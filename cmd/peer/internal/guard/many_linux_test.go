@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 )
 
-// Guards that one process starts at the same time inherit nothing of one another, and the
-// death of one leaves the others alone.
+// Guards started concurrently by one process do not inherit each other's descriptors, and killing
+// one guard does not affect the others.
 func TestManyGuards(t *testing.T) {
 	first, err := run(t, "exec sleep 60", nil)
 	if err != nil {

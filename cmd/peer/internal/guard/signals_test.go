@@ -51,7 +51,7 @@ func TestOneTERMInAStop(t *testing.T) {
 	const wrapped = "INVOCATION_ID=1"
 	planned := func(g *guard.Guard) { g.StopWithin(time.Hour, true) }
 	passed := func(g *guard.Guard) { g.Signal(syscall.SIGTERM) }
-	twice := func(g *guard.Guard) { // both reach the guard together, also if this test stalls
+	twice := func(g *guard.Guard) { // both signals reach the guard together, even if this test stalls
 		pid := parentOf(t, g.PID())
 		_ = syscall.Kill(pid, syscall.SIGSTOP)
 		passed(g)
@@ -85,7 +85,8 @@ func TestOneTERMInAStop(t *testing.T) {
 			await(t, dir+"/out", "ready\n")
 			pid := parentOf(t, g.PID())
 			_ = syscall.Kill(pid, syscall.SIGTERM)
-			// At a loss the guard waits for nothing, so the signal must have arrived by then.
+			// The guard acts immediately when the lock is lost, so it must receive the signal
+			// first.
 			testenv.Eventually(t, "the guard has caught its TERM", func() bool { return idle(pid) })
 			if c.wholeUnit {
 				for _, child := range childrenOf(pid) {

@@ -17,8 +17,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// startWithoutTimeouts starts a script with an hour of lease and of grace, so that no timer ends it. The
-// script has dir as $D.
+// startWithoutTimeouts starts a script with a lease and a grace period of one hour each, so that no
+// timer stops it. The script can refer to dir as $D.
 func startWithoutTimeouts(t *testing.T, script string, all bool) (g *guard.Guard, dir string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -34,8 +34,8 @@ func startWithoutTimeouts(t *testing.T, script string, all bool) (g *guard.Guard
 	return g, dir
 }
 
-// leftover is a script that ends with code 5. It leaves a process that ignores TERM, whose
-// ID is in $D/left. A prefix such as "setsid" applies to that process.
+// leftover is a script that exits with status 5. It leaves behind a process that ignores TERM,
+// whose PID is in $D/left. A prefix such as "setsid" applies to that process.
 const leftover = ` sh -c 'trap "" TERM; echo $$ >$D/left; exec sleep 60' & until test -s $D/left; do sleep 0.01; done; exit 5`
 
 func reaped(t *testing.T, pid int) {
@@ -54,7 +54,7 @@ func TestNoDeadlines(t *testing.T) {
 	}
 }
 
-// The guard reaps orphans too. Their exit codes are not the command's.
+// The guard reaps orphans without mistaking their exit status for the command's.
 func TestOrphanEndsFirst(t *testing.T) {
 	t.Parallel()
 	g, _ := startWithoutTimeouts(t, `orphan=$(sh -c 'sleep 0.01; exit 9' & echo $!); while test -e /proc/$orphan; do sleep 0.01; done; exit 4`, false)
@@ -63,7 +63,7 @@ func TestOrphanEndsFirst(t *testing.T) {
 	}
 }
 
-// A stopped guard must not keep a command alive: Kill and a new deadline continue it.
+// A suspended guard must not keep a command alive, so Kill and Extend both resume the guard.
 func TestGuardStopped(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(*guard.Guard){
@@ -83,8 +83,8 @@ func TestGuardStopped(t *testing.T) {
 	}
 }
 
-// A guard that was stopped finds the order and the end of the command at once. Daemons are
-// spared only if the command has ended by itself.
+// A suspended guard resumes to find both a stop order and a dead command. It must kill the daemons
+// too, because they are spared only when the command exits on its own.
 func TestOrderComesBeforeTheKill(t *testing.T) {
 	t.Parallel()
 	for round := range 10 {
@@ -132,7 +132,7 @@ func TestSuspendedWithoutATerminal(t *testing.T) {
 	}
 }
 
-// A stop includes the daemons, also if the command itself ends at the first TERM.
+// Stop also kills daemons, even if the command exits on the first TERM.
 func TestStopOutlastsTheCommand(t *testing.T) {
 	t.Parallel()
 	g, dir := startWithoutTimeouts(t, `setsid sh -c 'trap "" TERM; echo $$ >$D/daemon; exec sleep 60' & wait`, false)
@@ -151,7 +151,8 @@ func TestAllStopsDaemons(t *testing.T) {
 	}
 }
 
-// The deadline also applies to what a command has left, however long the grace is.
+// Processes left behind by the command are killed at the deadline, however long the grace period
+// is.
 func TestDeadlineOfALeftover(t *testing.T) {
 	t.Parallel()
 	for prefix, all := range map[string]bool{"": false, "setsid": true} {
@@ -174,7 +175,7 @@ func TestExitedComesBeforeTheEndOfALeftover(t *testing.T) {
 	}
 }
 
-// The holder takes over if the guard dies while it waits for a leftover.
+// If the guard dies while waiting for a leftover process, the holder kills that process.
 func TestGuardKilledAfterTheCommand(t *testing.T) {
 	g, dir := startWithoutTimeouts(t, `sh -c 'trap "echo >$D/term" TERM; echo $$ >$D/left; while :; do sleep 0.01; done' 2>/dev/null &
 		until test -s $D/left; do sleep 0.01; done; exit 5`, false)
@@ -192,19 +193,19 @@ func TestHolderAndGuardKilled(t *testing.T) {
 	suspend(t, cmd.Process.Pid)
 	_ = syscall.Kill(parentOf(t, f.command), syscall.SIGKILL)
 	testenv.Eventually(t, "the command is dead", func() bool { return !alive(f.command) })
-	_ = cmd.Process.Signal(syscall.SIGCONT) // it kills the rest
+	_ = cmd.Process.Signal(syscall.SIGCONT) // the holder kills the remaining processes
 	_ = cmd.Wait()
 }
 
-// The guard says once that it cannot kill a leftover of another user, and waits for it. The
-// leftover is in the command's group (+m) or in its own (-m).
+// If a leftover process belongs to another user and cannot be killed, the guard warns once and
+// waits for it. The process is either in the command's group (+m) or in its own group (-m).
 func TestLeftoverOfAnotherUser(t *testing.T) {
 	t.Parallel()
 	if err := exec.Command("setpriv", "--bounding-set", "-kill", "--reuid", "65534", "--clear-groups", "true").Run(); err != nil {
 		t.Skip("needs root and setpriv: ", err)
 	}
 	for _, jobs := range []string{"+m", "-m"} {
-		// Without CAP_KILL root, too, may not kill a process of another user.
+		// Drop CAP_KILL, so that even root cannot kill another user's process.
 		cmd := holderAfter(t, "exec setpriv --bounding-set -kill",
 			`setpriv --reuid 65534 --clear-groups bash -c 'set `+jobs+`; { read <&3; echo last words; } &' 3<&0`)
 		in, _ := cmd.StdinPipe()

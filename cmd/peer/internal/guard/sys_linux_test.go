@@ -23,7 +23,8 @@ func init() { // only init is sure to run on the main thread
 	}
 }
 
-// A process whose main thread has ended looks like a zombie, but it may still work.
+// A process whose main thread has exited looks like a zombie. It must count as alive while its
+// other threads are running.
 func TestZombies(t *testing.T) {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), headlessVar+"=1")
@@ -54,7 +55,7 @@ func TestZombies(t *testing.T) {
 	}
 }
 
-// Start times are in ticks, so a command may have the same one as its guard.
+// Start times are measured in clock ticks, so a command and its guard may have the same start time.
 func TestDescendantsSince(t *testing.T) {
 	cmd := exec.Command("true")
 	if err := cmd.Start(); err != nil {
@@ -69,8 +70,9 @@ func TestDescendantsSince(t *testing.T) {
 	}
 }
 
-// Processes fork and end while /proc is read. Each listing is a line of "PID<PARENT", with
-// "z" after a zombie; a PID alone has ended before it is read. The guard is process 1.
+// Processes fork and exit during a scan of /proc. Each listing has entries of the form
+// "PID<PARENT", with "z" after a zombie. A bare PID is a process that exits before its entry is
+// read. The guard is process 1.
 func TestProcessesThatChange(t *testing.T) {
 	for name, c := range map[string]struct {
 		listings []string

@@ -52,8 +52,9 @@ func inTerminal(t *testing.T, prefix, grace, script string) string {
 	return strings.Join(strings.Fields(string(screen)), " ")
 }
 
-// The holder has the terminal while the command is suspended, and after it. The command gets it
-// again only if it had it. Then it gets WINCH from the terminal, and not from the holder.
+// The holder takes the terminal while the command is suspended and after it exits. A resumed
+// command gets the terminal back only if it was in the foreground before. In that case the holder's
+// WINCH is not forwarded, because the terminal sends WINCH itself.
 func TestTerminal(t *testing.T) {
 	t.Parallel()
 	const (

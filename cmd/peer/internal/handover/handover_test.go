@@ -75,7 +75,8 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// A fakeElection is led by a. Once the request is posted, the next of holders leads each second.
+// A fakeElection starts with host a as its leader. Once the request is posted, leadership moves to
+// the next entry in holders every second.
 type fakeElection struct {
 	elector.Lock
 	holders  []string

@@ -24,7 +24,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// The lines with which a scriptedAgent answers a hold. lineExit closes the connection instead.
+// A scriptedAgent sends these lines in response to a hold request. lineExit closes the connection
+// instead.
 const (
 	lineWaiting  = `{"type":"waiting","position":3}`
 	lineAcquired = `{"type":"acquired","fence":7,"lease":"l","ttl_ms":15000,"expires_in_ms":15000}`
@@ -32,7 +33,8 @@ const (
 	lineExit     = ""
 )
 
-// A scriptedAgent answers each hold with the next of its scripts, and hangs on all other requests.
+// A scriptedAgent responds to each hold request with its next script, and hangs on all other
+// requests.
 type scriptedAgent struct {
 	Connector
 	scripts   [][]string
@@ -98,7 +100,7 @@ type pipeControl struct {
 
 func (c pipeControl) Control(func(uintptr)) error { return c.pipe.Close() }
 
-// waitLog is an Observer that notes what it is told.
+// waitLog is an Observer that records its notifications.
 type waitLog struct{ strings.Builder }
 
 func (l *waitLog) Waiting(position int, _ lockclient.Holder) {
@@ -113,7 +115,7 @@ func withAgent(t *testing.T, scripts [][]string, f func(*testing.T, Locker, *scr
 	testenv.Bubble(t, func(t *testing.T) {
 		agent := &scriptedAgent{scripts: scripts}
 		locks := agentLocker{AgentPublisher{connector: agent, connect: agent.connect}, recorder.New()}
-		defer time.Sleep(time.Minute) // the requests that hang time out
+		defer time.Sleep(time.Minute) // lets the hung requests time out
 		defer locks.Close()
 		f(t, locks, agent)
 	})
@@ -149,7 +151,8 @@ func TestAcquireThroughTheAgent(t *testing.T) {
 	}
 }
 
-// Daemons of COMMAND have copies of the connection, so only its shutdown frees the lock.
+// If a release gets no response, the connection is shut down. Closing it would not free the lock,
+// because COMMAND's daemons inherit copies of it.
 func TestUnansweredReleaseEndsTheConnection(t *testing.T) {
 	withAgent(t, [][]string{{lineAcquired}}, func(t *testing.T, locks Locker, agent *scriptedAgent) {
 		held, err := locks.Acquire(t.Context(), Request{Name: "demo"}, new(waitLog))

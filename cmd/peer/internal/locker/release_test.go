@@ -34,7 +34,8 @@ func (h unresponsiveHold) Release(context.Context) error {
 	return nil
 }
 
-// A silent Redis delays the exit after COMMAND by less than a second, and never beyond the lease.
+// An unresponsive Redis delays peer's exit by less than a second. peer never waits for the release
+// beyond the end of the lease.
 func TestExitWithSilentRedis(t *testing.T) {
 	for lease, want := range map[time.Duration]time.Duration{
 		time.Minute:            900 * time.Millisecond,

@@ -31,7 +31,7 @@ func TestLogWriterNeverWaits(t *testing.T) {
 		w := NewLogWriter(r)
 		line := []byte("line 0\n")
 		for i := range maxLogLines + 10 {
-			line = fmt.Appendf(line[:0], "line %d\n", i) // the caller's bytes stay the caller's
+			line = fmt.Appendf(line[:0], "line %d\n", i) // the caller may reuse its buffer
 			if n, err := w.Write(line); n != len(line) || err != nil {
 				t.Fatal(n, err)
 			}

@@ -25,7 +25,8 @@ func (l unresponsiveLocker) Acquire(context.Context, locker.Request, locker.Obse
 	return nil, context.Canceled
 }
 
-// A signal ends the wait for a lock, although a silent Redis keeps the waiter in its queue.
+// A signal interrupts the wait for a lock, even if Redis is unresponsive and the waiter cannot
+// leave the queue.
 func TestSignalWithSilentRedis(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sigs := make(chan os.Signal, 1)

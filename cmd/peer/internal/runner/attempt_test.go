@@ -26,8 +26,8 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// A stage has one Attempt with a lock, a guard and a COMMAND that exist only in memory. It plays
-// all three, and notes what is done to them.
+// A stage fakes the lock, the guard and COMMAND for one Attempt, and records the calls made to
+// them.
 type stage struct {
 	locker.Locker // the methods that Run does not call
 	attempt       *Attempt
@@ -137,8 +137,8 @@ func (g stageGuard) Done() <-chan struct{}              { return g.s.done }
 func (g stageGuard) Result() (guard.Result, error)      { return g.s.result, nil }
 func (g stageGuard) Dismiss()                           { g.s.note("dismiss") }
 
-// Each way in which a run ends: what is done to the guard and the lock, in which order, and what
-// the exit code and the history say.
+// For each way that a run can end, TestRun checks the sequence of calls to the guard and the lock,
+// the exit status and the history entry.
 func TestRun(t *testing.T) {
 	planned := guard.Result{Planned: true}
 	for name, tt := range map[string]struct {
@@ -262,8 +262,7 @@ func TestFailedStartFreesTheLock(t *testing.T) {
 	})
 }
 
-// A lock that is renewed while its COMMAND starts has a longer deadline than the guard was given,
-// and the guard is told so at once.
+// If the lock is renewed while COMMAND is starting, the guard gets the new deadline promptly.
 func TestRenewalDuringTheStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStage(roleJob)

@@ -19,7 +19,7 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// A scriptedLocker answers each request for a lock by the time since it was made.
+// A scriptedLocker's response to a lock request depends on the time elapsed since began.
 type scriptedLocker struct {
 	locker.Locker
 	began  time.Time
@@ -36,7 +36,7 @@ func (l scriptedLocker) Acquire(_ context.Context, _ locker.Request, o locker.Ob
 func TestConnectWait(t *testing.T) {
 	down := &lockclient.UnavailableError{Cause: lockclient.CauseRefused, Err: errors.New("no")}
 	held := &lockclient.HeldError{Name: "demo"}
-	// until answers with first until d, and then with second.
+	// until makes the locker return first until d has elapsed, and second after that.
 	until := func(d time.Duration, first, second error) func(time.Duration, locker.Observer) error {
 		return func(elapsed time.Duration, _ locker.Observer) error {
 			if elapsed < d {
@@ -98,7 +98,8 @@ func (l scriptedLocker) Inspect(context.Context, string) (api.Lock, error) {
 	return api.Lock{}, l.answer(time.Since(l.began), nil)
 }
 
-// The outage begins between the release and the final report.
+// If Redis goes down between the release and the final report, peer waits up to --connect-wait to
+// write the report.
 func TestConnectWaitCoversTheFinalReport(t *testing.T) {
 	for name, tt := range map[string]struct {
 		outage, signalAfter, wait time.Duration

@@ -49,7 +49,8 @@ func TestCopyLines(t *testing.T) {
 	}
 }
 
-// The output is blocked for longer than strayWait, and a stray process keeps the pipe open.
+// flush returns and loses no output, even if the writer blocks for longer than strayWait and a
+// stray process keeps the pipe open.
 func TestPrefixedOutputEndsAndLosesNothing(t *testing.T) {
 	t.Parallel()
 	got := &writeRecorder{blocked: make(chan struct{})}

@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// COMMAND may read its input or not, however long it is.
+// A large input does not block peer, whether or not COMMAND reads it.
 func TestFeed(t *testing.T) {
 	body := bytes.Repeat([]byte("x"), 1<<20)
 	for _, read := range []bool{true, false} {

@@ -29,7 +29,8 @@ func startUnit(t *testing.T) (u *Unit, addr string, systemd *relaySocket) {
 	return u, u.Environ(env).Get("NOTIFY_SOCKET"), systemd
 }
 
-// await reads from systemd's socket until a message has text, and calls f with its descriptors.
+// await reads from systemd's socket until a message contains text, and calls f with that message's
+// descriptors.
 func await(t *testing.T, systemd *relaySocket, text string, f func(fds []int)) {
 	t.Helper()
 	defer time.AfterFunc(time.Minute, systemd.close).Stop()
@@ -54,7 +55,8 @@ func TestFullSocketDelaysOnlyTheMessages(t *testing.T) {
 	await(t, systemd, "READY=1\nSTATUS=standby for mail: b leads", func([]int) {})
 }
 
-// systemd-notify waits until all copies of its barrier's descriptor are closed.
+// The relay must close the descriptors that it forwards, because systemd-notify waits until all
+// copies of its barrier descriptor are closed.
 func TestDescriptorsArePassedOnAndClosed(t *testing.T) {
 	t.Setenv("TMPDIR", "/nonexistent") // as in a sandbox
 	_, addr, systemd := startUnit(t)

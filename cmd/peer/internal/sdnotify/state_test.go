@@ -20,7 +20,7 @@ func newStateDriver(t *testing.T, cfg Config) *stateDriver {
 	return &stateDriver{state: newState(cfg, 4*time.Second, now), t: t, now: now}
 }
 
-// expect lets d pass, and compares the lines that systemd gets meanwhile.
+// expect advances the time by d, and checks the lines sent to systemd during that time.
 func (s *stateDriver) expect(d time.Duration, want string) {
 	s.t.Helper()
 	var got []string

@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/internal/sandbox"
 )
 
-// packaged returns the properties of the unit in the packages, followed by dropIn.
+// packaged returns the properties of the packaged unit with dropIn appended.
 func packaged(t *testing.T, dropIn string) properties {
 	text, err := os.ReadFile("../../packaging/systemd/peer.service")
 	if err != nil {
