@@ -76,7 +76,8 @@ func TestChangeIsLikeSet(t *testing.T) {
 	}
 }
 
-// withSetAndChange runs test in a bubble with Set, and with a Change that has the same result.
+// withSetAndChange runs test twice in a synctest bubble: once updating the peers with Set, and once
+// with the equivalent Change.
 func withSetAndChange(t *testing.T, test func(t *testing.T, set func(*selector.Selector[string], ...string))) {
 	for name, set := range map[string]func(*selector.Selector[string], ...string){
 		"Set": func(s *selector.Selector[string], peers ...string) { s.Set(peers) },
@@ -92,7 +93,7 @@ func withSetAndChange(t *testing.T, test func(t *testing.T, set func(*selector.S
 	}
 }
 
-// Each place in the rotation is equally likely for a new peer.
+// A new peer is equally likely to land at any position in the rotation.
 func TestNewPeerGetsRandomPlace(t *testing.T) {
 	withSetAndChange(t, func(t *testing.T, set func(*selector.Selector[string], ...string)) {
 		s := ofStrings("me")

@@ -96,14 +96,14 @@ func TestCursorsBeginApart(t *testing.T) {
 	s.Set([]string{"a", "b", "c"})
 	first := sequence(t, 100, func() (string, error) { return s.Cursor().Next() })
 	for p := range s.All() {
-		if !strings.Contains(first, p) { // by chance once in 10^17
+		if !strings.Contains(first, p) { // the odds of a false failure are 1 in 10^17
 			t.Errorf("none of 100 cursors begins with %s", p)
 		}
 	}
 }
 
-// A cursor keeps its place among weighted turns, and follows when weights become equal or
-// unequal.
+// A cursor keeps its position in a weighted rotation, and adapts when the weights switch between
+// equal and unequal.
 func TestCursorFollowsWeights(t *testing.T) {
 	s := weighted("me", backends(1, 1, 1))
 	c := s.Cursor()

@@ -241,8 +241,8 @@ func TestKeysAreBounded(t *testing.T) {
 	}
 }
 
-// Clients of different releases must agree, so these owners never change. The keys have 1 to
-// 62 bytes.
+// Clients of different releases must map each key to the same peer, so the expected owners must
+// never change. The keys are 1 to 62 bytes long.
 func TestKeysAreTheSameInEveryRelease(t *testing.T) {
 	const text = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 	const want = "74332848626575088404914815549409402472934992263995273642621807"
@@ -277,7 +277,8 @@ func TestWeightedKeysMoveLittleAmongThousands(t *testing.T) {
 	}
 }
 
-// Retries for a key follow its order, which ends with the last resorts.
+// Retries for a key go through the peers in the same sequence as Order, ending with the last-resort
+// peers.
 func TestRetriesFollowOrderOfKey(t *testing.T) {
 	s := ofLetters(selector.Config[string]{Policy: selector.ByKey}, "a1 b1 c1 x0 y0")
 	for _, key := range names("key", 6) {

@@ -32,7 +32,7 @@ type fault struct {
 	slower float64       // multiplies the processing time
 	delay  time.Duration // delays the response without occupying a worker
 	errors float64       // share of requests that fail at once
-	sheds  int           // queue length from which requests fail at once; 0 means no limit
+	sheds  int           // requests are rejected at this queue length; 0 means no limit
 	taken  int           // workers that are busy with other work
 }
 

@@ -43,7 +43,8 @@ func play(t testing.TB, s *selector.Selector[string], script string) {
 	}
 }
 
-// picksAfter returns which of the peers are picked after a script. A view must agree.
+// picksAfter plays a script and returns the peers that are picked afterwards. It also checks that a
+// view picks the same peers.
 func picksAfter(t *testing.T, cfg selector.Config[string], peers, script string) (picked string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -106,7 +107,7 @@ func TestLatencyIsMovingAverage(t *testing.T) {
 		"a=10ms a=20ms a=60ms":    30 * time.Millisecond,
 		"a=10ms a+ a-":            10 * time.Millisecond,  // only known latencies count
 		"100*a=100ms 10s a=200ms": 163 * time.Millisecond, // 1/e of the old mean is left
-		"b=10ms a=1h":             200 * time.Millisecond, // at most 20 times the mean of all
+		"b=10ms a=1h":             200 * time.Millisecond, // capped at 20 times the overall mean
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := ofStrings("me")

@@ -32,7 +32,7 @@ func TestHandOver(t *testing.T) {
 				var want, got []string
 				turns := func(s *Selector[string], to *[]string, n int) {
 					for i := range n {
-						if i%2 == 1 { // Next and Take share the turns
+						if i%2 == 1 { // Next and Take advance the same rotation
 							turn, _ := s.Take(Want{})
 							*to = append(*to, turn.Peer)
 							continue

@@ -12,7 +12,7 @@ import (
 // strain. The affected peer is normally tried again within 30 seconds.
 func TestOneLatencyOutOfProportion(t *testing.T) {
 	for after, most := range map[int]time.Duration{ // keyed by the number of earlier 10 ms requests
-		0:    70 * time.Second, // there is nothing to compare it with
+		0:    70 * time.Second, // no earlier latency to compare the outlier with
 		1:    30 * time.Second,
 		5:    30 * time.Second,
 		1000: 30 * time.Second,

@@ -25,8 +25,8 @@ func subsets(peers, clients []string, k int) (load map[string]int, pairs map[str
 	return load, pairs
 }
 
-// moved returns the share of the pairs in before that are not in after, ignoring the pairs of
-// gone.
+// moved returns the fraction of the pairs in before that are missing from after. Pairs that involve
+// the peer or client named gone do not count as moved.
 func moved(before, after map[string]bool, gone string) float64 {
 	n := 0
 	for p := range before {

@@ -276,8 +276,8 @@ func TestTiersInOrder(t *testing.T) {
 	})
 }
 
-// Outside the rotation, last resorts take turns. Cooling peers stay in the order in which
-// they return.
+// Order rotates through the last-resort peers, even though they are out of rotation. It always
+// lists cooling peers by when their cool-downs end.
 func TestLastResortsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ofLetters(selector.Config[string]{}, "a1 b1 c1 x0 y0")
@@ -442,8 +442,8 @@ func TestHomeFirst(t *testing.T) {
 	}
 	for _, c := range []struct {
 		home, away, enough int
-		fail               int     // peers at home that fail
-		want               float64 // share of the turns that stays at home
+		fail               int     // number of failing peers in the home zone
+		want               float64 // fraction of picks that stay in the home zone
 	}{
 		{3, 6, 0, 0, 1},
 		{10, 10, 0, 3, 1},          // seven of ten are enough
@@ -760,8 +760,8 @@ func TestFastestWeighsOutlyingLoad(t *testing.T) {
 	}
 }
 
-// Under LeastLoaded each unfinished turn counts twice at a peer that reports full capacity.
-// Random ignores both.
+// LeastLoaded counts each in-flight request twice if the peer reports that it is fully loaded.
+// Random ignores both in-flight requests and reported load.
 func TestTurnsCountMoreAtBusyPeer(t *testing.T) {
 	for policy, want := range map[selector.Policy][2]int{selector.LeastLoaded: {100, 100}, selector.Random: {130, 170}} {
 		s := ofLetters(selector.Config[string]{Policy: policy}, "a1 b1")

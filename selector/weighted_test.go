@@ -236,13 +236,13 @@ func wait(t testing.TB, s *selector.Selector[backend], name string) int {
 	return 0
 }
 
-// When the weight of a peer changes, the rest of its wait changes in proportion. Sixty
-// peers of weight 1 serve as a clock.
+// When a peer's weight changes, the remaining wait for its next pick is scaled to match. The other
+// peers, whose weights add up to 60, serve as a clock.
 func TestWaitScalesWithWeight(t *testing.T) {
 	for _, c := range []struct{ from, to, waited, want int }{
 		{3, 1, 0, 60}, {3, 1, 5, 45}, {3, 1, 15, 15}, {3, 6, 10, 5}, {2, 3, 15, 10}, {1, 2, 20, 20},
 	} {
-		for turns := 1; turns <= c.from; turns++ { // from each of its turns in a period
+		for turns := 1; turns <= c.from; turns++ { // start from each of b0's picks in a period
 			peers := backends(append([]int{c.from, 2}, repeat(58, 1)...)...)
 			s := weighted("me", peers)
 			for range turns {
@@ -277,7 +277,7 @@ func TestOrderOutlastsEqualWeights(t *testing.T) {
 	}
 }
 
-// Among weighted turns too, a new peer gets a random place.
+// A new peer also gets a random position in a weighted rotation.
 func TestNewWeightedPeerGetsRandomPlace(t *testing.T) {
 	waits := map[int]int{}
 	for _, seed := range names("client", 200) {
@@ -293,7 +293,7 @@ func TestNewWeightedPeerGetsRandomPlace(t *testing.T) {
 // Goroutines pick while Set runs. Over a whole number of periods, each peer still gets exactly its
 // weighted share.
 func TestWeightedNoTurnLostOrDoubled(t *testing.T) {
-	weights := []int{5, 1, 1, 2, 3, 3, 1, 4} // 20 in a period
+	weights := []int{5, 1, 1, 2, 3, 3, 1, 4} // one period is 20 picks
 	s := weighted("me", backends(weights...))
 	done := make(chan struct{})
 	var sets, wg sync.WaitGroup

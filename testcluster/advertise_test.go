@@ -8,8 +8,8 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// The seed is not on the default route's network, and its name resolves only after startup. It
-// never sees the address that the agent first guessed.
+// The seed is not on the default route's network, and its name resolves only after the agent has
+// started. The seed must never see the address that the agent initially guessed.
 func TestSeedNameOnSecondNetwork(t *testing.T) {
 	slow.Test(t)
 	runInWorlds(t, func(w *World) {

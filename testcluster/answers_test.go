@@ -133,7 +133,7 @@ func TestAnswersOfMembersThatFail(t *testing.T) {
 		w.Sleep(5 * time.Second)
 		time.AfterFunc(time.Second, p[3].Host().PowerOff)
 		time.AfterFunc(time.Second, p[4].Host().Crash)
-		// The first attempts of p6 to answer are lost.
+		// p6's first attempts to respond are lost.
 		time.AfterFunc(19900*time.Millisecond, func() { w.CutOneWay(p[6:], p[:1]) })
 		time.AfterFunc(20500*time.Millisecond, w.Heal)
 		got, took := answersTo(w, p[0], api.SendRequest{Name: "deploy"}, 30*time.Second)
@@ -185,7 +185,7 @@ func TestAnswersAreRefusedOrGivenUp(t *testing.T) {
 		got, _ := answersTo(w, a, web, time.Minute)
 		wantAnswers(w, got, map[string]string{"b": "cannot_answer"})
 		stop()
-		w.Sleep(2 * time.Second) // long enough only if answers that nobody waits for are acknowledged
+		w.Sleep(2 * time.Second) // enough only if responses to abandoned events are acknowledged
 		got, _ = answersTo(w, a, web, time.Minute)
 		wantAnswers(w, got, map[string]string{"b": "no_handler"})
 
@@ -212,7 +212,7 @@ func TestHundredHostsAnswer(t *testing.T) {
 			handle(w, n, "large", 0, 0, output["large"])
 		}
 		w.Sleep(time.Second)
-		// From the third on, the events of the last minute no longer fit into a datagram.
+		// Starting with the third event, the last minute's events no longer fit in one datagram.
 		for _, name := range []string{"small", "large", "small", "large"} {
 			got, took := answersTo(w, p[0], api.SendRequest{Name: name, Payload: strings.Repeat("p", 300)}, time.Minute)
 			t.Logf("%s answers of %d hosts after %v", name, len(got), took)

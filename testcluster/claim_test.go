@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// claimFixture is a fixture of two agents with one Redis, whose clients claim to lead "db".
+// claimFixture is two agents that share one Redis server. Their clients claim to lead "db".
 type claimFixture struct {
 	*World
 	a, b *Node
@@ -39,7 +39,7 @@ func (c claimFixture) claim(n *Node, fence uint64) *api.Campaign {
 	return campaign
 }
 
-// awaitLeader waits until both agents name this leader, or none.
+// awaitLeader waits until both agents report want as the leader. An empty want means no leader.
 func (c claimFixture) awaitLeader(want string, within time.Duration) {
 	c.Helper()
 	c.Eventually(within, fmt.Sprintf("the leader is %q", want), func() error {

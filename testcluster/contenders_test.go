@@ -32,8 +32,8 @@ const contendedTTL = 3 * time.Second
 
 var lockModes = []string{"through an agent", "directly"}
 
-// checkBothModes fails the test if one of the two modes never got the lock. Waiters are served in order,
-// so after a few entries each that cannot be chance.
+// checkBothModes fails the test if either mode never got the lock. Waiters are served in order, so
+// once there have been a few grants per contender, a missing mode cannot be bad luck.
 func (c *contenders) checkBothModes() {
 	for _, way := range lockModes {
 		if _, err := os.Stat(filepath.Join(c.dir, way)); err != nil && c.section.Entries() >= 3*len(c.nodes) {

@@ -93,7 +93,7 @@ func checkSelected(w *World, nodes []*Node, service, tag, want string) {
 }
 
 // A damped host's instances are selected only if there are no others. With ten members, three are
-// not its partners and learn only by gossip that it is responding.
+// not the damped host's watch partners, and learn only by gossip that it is responding again.
 func TestDampedHostIsLastResort(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		services := map[int][]agent.ServiceConfig{
@@ -153,7 +153,7 @@ func TestSharedTroubleDampsNobody(t *testing.T) {
 			w.Sleep(15 * time.Second)
 			w.Heal()
 		}
-		w.Sleep(15 * time.Second) // a member needs that long to measure that its links are good
+		w.Sleep(15 * time.Second) // time for each member to measure that its links have recovered
 	}
 	for name, trouble := range map[string]func(*World, []*Node){
 		"pause":           func(w *World, nodes []*Node) { pauseTwice(w, 0, nodes...) },

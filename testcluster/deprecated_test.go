@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A test that uses the names of v0.3.0 still reaches a Redis over the simulated network.
+// Tests that use the deprecated v0.3.0 names can still reach Redis over the simulated network.
 func TestDeprecatedNames(t *testing.T) {
 	Bubble(t, func(t *testing.T) {
 		network := NewNet(1, Wire)

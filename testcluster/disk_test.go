@@ -89,7 +89,7 @@ func smallDisk(w *World, size string) string {
 	return dir
 }
 
-// An agent starts on a real file system that is broken, joins, and says what is wrong.
+// An agent that starts on a real, broken file system still joins, and warns about the fault.
 func TestRealDiskFails(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(2)
@@ -97,7 +97,7 @@ func TestRealDiskFails(t *testing.T) {
 			{"! cat /dev/zero >full", "no space left"},
 			{"mount -o remount,bind,ro .", "read-only"},
 			{"truncate -s 40 members.json", "members.json"},
-			{"sed -i s/p0/q0/ members.json", "members.json"}, // one bit
+			{"sed -i s/p0/q0/ members.json", "members.json"}, // flips one bit
 		} {
 			dir := smallDisk(w, "64k")
 			n := w.Start(Spec{Name: fmt.Sprint("broken", i), Join: []string{nodes[0].Addr()}, DataDir: dir})
@@ -120,8 +120,8 @@ func TestRealDiskFails(t *testing.T) {
 	}, map[string]world{"loopback": testcluster.Loopback, "namespaces": testcluster.Namespaces})
 }
 
-// Even a slow disk has the member list within two seconds. After a crash and a move to a new
-// address, the peer rejoins without a seed.
+// The member list is saved within two seconds, even on a slow disk. After a crash and a move to a
+// new address, the peer rejoins without a seed.
 func TestSlowDisk(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		disk := new(memfs.FS)
@@ -172,7 +172,7 @@ func TestSpoiledSnapshot(t *testing.T) {
 				}
 				n.Restart(nil)
 				w.Whole(nodes, 5*time.Second)
-				if s := w.Status(n); len(s.Warnings) < 2 { // the other one is about encryption
+				if s := w.Status(n); len(s.Warnings) < 2 { // one warning is always about encryption
 					w.Errorf("it does not say that its data dir was spoiled: %+v", s.Warnings)
 				}
 				if after := disk.Files(); len(after) <= len(before) {

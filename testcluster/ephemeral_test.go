@@ -61,7 +61,7 @@ func TestFirstPodIsReadyAlone(t *testing.T) {
 		}
 		w.Sleep(time.Minute)
 		want(patient, false)
-		// Only the first pod can make the contact: the other one has no seed.
+		// The second pod has no seed, so the first pod has to contact it.
 		both := append(first, w.Start(Spec{Name: "second"}))
 		w.Resolve(podSeed, both...)
 		w.Whole(both, 3*time.Second)
@@ -127,7 +127,7 @@ func TestScaleDown(t *testing.T) {
 				if m, err := rest[0].Client().Member(w.Context(), "pod4"); err != nil || !m.Ephemeral || m.Eligible {
 					w.Errorf("after 45 s: %+v, %v", m, err)
 				}
-				if err := clusterProblem(w, rest); err != nil && tt.keep > 1 { // the last one may be cut off
+				if err := clusterProblem(w, rest); err != nil && tt.keep > 1 { // a lone survivor may report being cut off
 					w.Errorf("after 45 s: %v", err)
 				}
 				w.Sleep(5*time.Minute - time.Since(start))

@@ -76,8 +76,9 @@ func TestEndpointUnderAttack(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		const addr = "127.0.0.1:7980"
 		n := w.Start(Spec{Name: "p0", Env: []string{"PEER_HTTP_ADDR=" + addr}})
-		// Without MaxConnsPerHost the transport dials spare connections while its requests wait. Above
-		// 256 the agent closes those that are silent, as it does those of the slow clients.
+		// Without MaxConnsPerHost, the transport dials spare connections while requests wait. Above
+		// 256 connections, the agent closes the silent ones, so it would treat the spares like slow
+		// clients.
 		client := http.Client{Transport: &http.Transport{DialContext: n.Dial, MaxIdleConnsPerHost: 200, MaxConnsPerHost: 200}}
 		defer client.CloseIdleConnections()
 		status := func() time.Duration {

@@ -68,7 +68,7 @@ func startLarge(w *World, agents int) *largeCluster {
 	return c
 }
 
-// largeCluster has the steps of TestLargeCluster.
+// largeCluster implements the steps of TestLargeCluster.
 type largeCluster struct {
 	*World
 	nodes   []*Node
@@ -116,7 +116,7 @@ func (c *largeCluster) idle() {
 		return
 	}
 	const lasts = 20 * time.Second
-	c.Sleep(lasts) // until gossip has nothing to repeat
+	c.Sleep(lasts) // wait for gossip rebroadcasts to finish
 	ids := pids(c.World, c.nodes...)
 	before, _ := usage(c.World, ids)
 	c.Sleep(lasts)
@@ -172,7 +172,7 @@ func (c *largeCluster) lock(locks, waiters int) {
 	}
 	c.Logf("%d locks listed in %v", locks, time.Since(start))
 	if long() {
-		c.Sleep(20 * time.Second) // longer than their time to live
+		c.Sleep(20 * time.Second) // longer than the locks' TTL
 	}
 
 	// Queue ten waiters per lock.
@@ -193,13 +193,14 @@ func (c *largeCluster) lock(locks, waiters int) {
 	c.endStep()
 }
 
-// killQuarter kills a quarter at once, and brings them back with another binary.
+// killQuarter kills a quarter of the agents at once, and restarts them with the given binary.
 func (c *largeCluster) killQuarter(binary string) {
 	left := len(c.nodes) * 3 / 4
 	rest := c.nodes[:left]
 	victims := c.nodes[left:]
 	c.Sleep(3 * time.Second) // let the CPU load of the previous step subside
-	// The first deaths keep the machine so busy that a loop here would take seconds.
+	// Kill all the victims with one command. The first kills make the machine so busy that a loop
+	// would take seconds.
 	kill := fmt.Sprint("kill -9 ", strings.Trim(fmt.Sprint(pids(c.World, victims...)), "[]"))
 	start := time.Now()
 	if out, err := exec.Command("nice", "-n", "-20", "sh", "-c", kill).CombinedOutput(); err != nil {
@@ -265,8 +266,8 @@ type holders struct {
 	acquired atomic.Int64 // cumulative count
 }
 
-// hold takes the lock called name through n. It is held until it is released, or only for a
-// moment if brief.
+// hold acquires the named lock through n and keeps it until release is called. If brief is set, the
+// lock is released immediately.
 func (h *holders) hold(n *Node, name string, brief bool) {
 	ctx, release := context.WithCancel(h.w.Context())
 	h.releases = append(h.releases, release)

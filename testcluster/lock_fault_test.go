@@ -31,7 +31,7 @@ type history struct {
 	mu    sync.Mutex
 	holds []*holdSpan // ordered by start time
 	errs  []error
-	stay  atomic.Bool // the next holder stays until it has lost the lock
+	stay  atomic.Bool // makes the next holder keep the lock until it is lost
 }
 
 // contend takes the lock again and again until ctx is done.
@@ -72,7 +72,7 @@ func (h *history) contend(ctx context.Context, c *lockclient.Client, by string, 
 	}
 }
 
-// grants returns how often the lock was granted since a moment.
+// grants returns the number of grants since the given time.
 func (h *history) grants(since time.Time) (n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -84,7 +84,7 @@ func (h *history) grants(since time.Time) (n int) {
 	return n
 }
 
-// lost returns how many holds were lost since a moment.
+// lost returns how many of the holds granted since the given time were lost.
 func (h *history) lost(since time.Time) (n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -19,7 +19,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// A candidate yields at once if the last view of its agent shows the host as drained.
+// A candidate yields immediately if the final update from its agent shows the host as drained.
 func TestLastViewOfAnAgent(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
@@ -72,7 +72,7 @@ func TestRollingRestartStopsNoWork(t *testing.T) {
 		work := newWorkload(w, 12)
 		throughAgent := func(n *Node) []string { return []string{"--addr", n.Client().Addr()} }
 		work.start(nodes[0], throughAgent(nodes[0])...)
-		work.awaitSettled(nodes[:1]) // so it leads
+		work.awaitSettled(nodes[:1]) // makes p0 the leader
 		work.start(nodes[1], "--redis", "redis://"+redis.Addr())
 		work.start(nodes[2], throughAgent(nodes[2])...)
 		finishJob := startJob(w, nodes[1], throughAgent(nodes[1]))
@@ -82,7 +82,7 @@ func TestRollingRestartStopsNoWork(t *testing.T) {
 			for i, n := range nodes {
 				observer := nodes[(i+1)%len(nodes)]
 				end(n)
-				w.Sleep(1200 * time.Millisecond) // after a second all candidates wait for a shard that nobody claims
+				w.Sleep(1200 * time.Millisecond) // after 1 s, every candidate queues for any unclaimed shard
 				n.Restart(func(s *Spec) { s.Join = seeds })
 				w.Logf("%s: all instances are in rotation %v after its agent answers", n.Name,
 					awaitInRotation(w, observer, map[string]int{"web": 3, "mail": 12, "db": 1}).Round(time.Millisecond))
@@ -123,7 +123,8 @@ func awaitInRotation(w *World, n *Node, want map[string]int) time.Duration {
 	})
 }
 
-// startJob starts a job under a lock. finish lets it end, and checks that nothing has stopped it.
+// startJob starts a job under a lock. finish tells the job to exit, and checks that it was not
+// interrupted.
 func startJob(w *World, n *Node, flags []string) (finish func()) {
 	started := filepath.Join(testenv.ShortDir(w.TB), "started")
 	cmd := n.Command(slices.Concat([]string{"lock"}, flags, []string{"job", "--", "sh", "-c", `touch "$0"; read -r line`, started})...)

@@ -8,11 +8,11 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// majorityLimit is how long dead hosts may stay in rotation when most have lost their power. A
-// survivor that still hears a partner first has to rule out a partition with half of the cluster on
-// its side. After silenceLimit the members that it watches in place of the silent ones get 600 ms to
-// answer, two roll calls fail in 400 ms each, and the doubt takes two ticks of 200 ms. The slowest of
-// 20 runs took 3.1 s; the manual promises 5 s.
+// majorityLimit is how long dead hosts may stay in rotation when most hosts lose power. A survivor
+// that still hears a partner must first rule out a partition that leaves half of the cluster on its
+// side. After silenceLimit, its replacement watch partners get 600 ms to respond, two roll calls
+// take 400 ms each to fail, and suspecting the dead hosts takes two 200 ms ticks. The slowest of 20
+// runs took 3.1 s; the manual promises 5 s.
 const majorityLimit = silenceLimit + 600*ms + 2*400*ms + 2*200*ms
 
 // Most hosts lose power at once. The survivors must detect every failure, even though most of their

@@ -153,7 +153,7 @@ func TestSameNameOnANewAddress(t *testing.T) {
 			return nil
 		})
 		w.Logf("back under its name at a new address after %v", time.Since(start))
-		w.Sleep(20 * time.Second) // its predecessor would be dead by now
+		w.Sleep(20 * time.Second) // long enough for the old process to be declared failed
 		w.Whole(nodes, 0)
 		w.Unharmed(start, n)
 		instance := w.Status(n).Node.Instance

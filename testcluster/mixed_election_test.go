@@ -18,12 +18,14 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// loggedWorker holds a file lock for its piece of work, so that the kernel notices a second owner.
+// loggedWorker holds a file lock for its shard or election, so that a second concurrent owner is
+// detected.
 const loggedWorker = `cd "$0"; work=$(echo "$PEER_LOCK_NAME" | tr / -); exec 9>"$work.lock"
 	flock -n 9 || echo "$work" >>twice
 	echo "$work $1 $$" >>starts; exec sleep 600`
 
-// workload is the candidates for one leader and some shards on real hosts, and their workers.
+// workload manages the candidate processes for one leader election and one set of shards, and
+// tracks their workers.
 type workload struct {
 	w          *World
 	dir        string
@@ -44,7 +46,7 @@ func newWorkload(w *World, shards int) *workload {
 	return l
 }
 
-// start starts the candidates of a host, with the binary of its agent.
+// start runs peer elect on n for both elections, using the same binary as n's agent.
 func (l *workload) start(n *Node, flags ...string) {
 	for _, election := range [][]string{
 		{"--restart", "--service=db", "--port=5432", "db"},
@@ -113,7 +115,8 @@ func (l *workload) awaitSettled(nodes []*Node) (starts int) {
 	return starts
 }
 
-// agrees checks that n runs its share, and that its agent names the hosts on which the work runs.
+// agrees checks that n owns its share of the shards, and that its agent reports the hosts where the
+// workers really run.
 func (l *workload) agrees(n *Node, running map[string]string, share int) error {
 	mail, err := n.Client().ShardSet(l.w.Context(), "mail")
 	if err != nil {

@@ -13,13 +13,13 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// An agent of the last release sees an announced instance arrive and crash.
+// An agent running the last release sees an announced instance appear and then crash.
 func TestMixedVersionsSeeHeldInstance(t *testing.T) {
 	slow.Test(t)
 	seesHeldInstance(t, testcluster.LastRelease())
 }
 
-// v0.6.0 is the last release that has no announcements of its own.
+// v0.6.0 is the last release that does not support announcements itself.
 func TestV060SeesHeldInstance(t *testing.T) {
 	slow.Full(t)
 	seesHeldInstance(t, testcluster.Releases[5])

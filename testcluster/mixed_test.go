@@ -39,7 +39,7 @@ func TestMixedVersionsLarge(t *testing.T) {
 func mixedVersions(w *World, old testcluster.Release, agents int) {
 	c := mixedCluster{World: w, timeout: 2 * testcluster.Detection(agents)}
 	nodes := c.start(old.Binary(w.TB), agents)
-	// Each pair has one agent of either version, and no seed.
+	// Each pair has one agent of each version, and neither agent is a seed.
 	tagged := nodes[2:4]
 	killed := nodes[4:6]
 	silent := nodes[6:8]
@@ -82,7 +82,7 @@ func mixedVersions(w *World, old testcluster.Release, agents int) {
 	w.Cut(left, right)
 	c.await("cut: the right half is out of rotation", left, right, outOfRotation)
 	c.await("the left half is out of rotation", right, left, outOfRotation)
-	apart := slices.Concat(tagged, nodes[agents-2:]) // either version in either half
+	apart := slices.Concat(tagged, nodes[agents-2:]) // both versions in each half
 	for _, n := range apart {
 		c.tag(n, "apart")
 	}
@@ -97,7 +97,7 @@ func mixedVersions(w *World, old testcluster.Release, agents int) {
 	c.await("tags that changed during the cut are known", nodes, apart, hasTag("apart"))
 }
 
-// mixedCluster has the steps of mixedVersions.
+// mixedCluster implements the steps of mixedVersions.
 type mixedCluster struct {
 	*World
 	timeout time.Duration // timeout for one step; the test is not about speed

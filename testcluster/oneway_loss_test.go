@@ -37,7 +37,7 @@ var oneWayFaults = []fault{
 // enough, returns once. No healthy member is suspected because of it.
 func TestHalfBrokenMember(t *testing.T) {
 	slow.Simulation(t)
-	defer t.Parallel() // the subtests in real time run beside other tests
+	defer t.Parallel() // the real-time subtests run in parallel with other tests
 	for _, f := range oneWayFaults {
 		t.Run(f.name, func(t *testing.T) {
 			if strings.Contains(f.name, "loses") {
@@ -87,12 +87,12 @@ func TestDeafRack(t *testing.T) {
 	}, withNamespacesIfLong(virtual))
 }
 
-// maxStateChanges bounds the changes of state about a half-broken member in one view in
-// four minutes: it leaves rotation, returns for a moment, and then stays out.
+// maxStateChanges is how often one observer may see a half-broken member change state in four
+// minutes: the member leaves rotation, returns briefly, and then stays out.
 const maxStateChanges = 3
 
-// diagnosisLimit is how long a member may need to find that it loses 80 % of what it receives. The
-// core's scenarios rapid-ingress assert the same limit.
+// diagnosisLimit is how long a member may take to detect that it is losing 80% of its inbound
+// packets. The core's rapid-ingress scenarios assert the same limit.
 const diagnosisLimit = 2 * time.Minute
 
 // run starts n members, and applies the fault to the members at the indexes in which.
@@ -119,9 +119,9 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 
 	settled := start // count the faulty members' changes from this time
 	if 3*len(faulty) >= n {
-		// This many faulty members look like a partition, which is not damped, so each returns
-		// after every verdict until it has measured its own loss. At first they can also briefly
-		// outvote a healthy member.
+		// This many faulty members look like a partition, which is not damped. Each faulty member
+		// therefore keeps returning to rotation until it has measured its own packet loss. Early
+		// on, the faulty members can also briefly outvote a healthy member.
 		settled = start.Add(diagnosisLimit)
 		start = start.Add(20 * time.Second)
 		for _, o := range nodes {

@@ -94,7 +94,7 @@ func contend(w *World, nodes []*Node) []uint64 {
 	const ttl = 30 * time.Second // long enough for a busy machine to renew
 	type contender struct {
 		cmd *exec.Cmd
-		out bytes.Buffer // when it began, its fence, and when it ended
+		out bytes.Buffer // the command's start time, fence and end time
 	}
 	begin := func(n *Node, script string) *contender {
 		c := new(contender)

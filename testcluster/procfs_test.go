@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// pids returns the IDs of the processes of nodes.
+// pids returns the nodes' process IDs.
 func pids(w *World, nodes ...*Node) (ids []int) {
 	for _, n := range nodes {
 		ids = append(ids, w.Status(n).Node.PID)
@@ -14,7 +14,7 @@ func pids(w *World, nodes ...*Node) (ids []int) {
 	return ids
 }
 
-// fromProc reads what Linux knows of a process.
+// fromProc reads information about a process from /proc.
 func fromProc[T any](w *World, id int, read func(procfs.Proc) (T, error)) T {
 	p, err := procfs.NewProc(id)
 	if err != nil {
@@ -37,7 +37,7 @@ func usage(w *World, ids []int) (cpu time.Duration, rss int) {
 	return cpu / time.Duration(len(ids)), rss / len(ids)
 }
 
-// failedDials returns how many TCP connections the hosts of nodes could not open.
+// failedDials returns the number of failed TCP connection attempts on the nodes' hosts.
 func failedDials(w *World, nodes []*Node) (n int64) {
 	for _, id := range pids(w, nodes...) {
 		n += int64(*fromProc(w, id, procfs.Proc.Snmp).AttemptFails)

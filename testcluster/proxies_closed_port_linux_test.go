@@ -40,7 +40,8 @@ func TestProxiesAvoidAClosedPort(t *testing.T) {
 
 		s.victim.crash()
 		awaitWebHealth(w, s.victim.node, api.HealthWarning)
-		// Polling with requests would teach nginx and agent/balance about the crash without the agent.
+		// Sleep instead of polling, because failed requests would let nginx and agent/balance
+		// detect the crash without the agent's help.
 		w.Sleep(w.Limit(2 * time.Second))
 		for _, p := range s.proxies {
 			iptables("-Z INPUT")
@@ -60,7 +61,8 @@ func TestProxiesAvoidAClosedPort(t *testing.T) {
 	})
 }
 
-// A server replaces its processes while its port stays open. It gets a warning only when it stops.
+// A server reloads by replacing its processes while its port stays open. Its health changes to
+// warning only when the server really stops.
 func TestReloadCausesNoWarning(t *testing.T) {
 	slow.Full(t)
 	// Both servers respond with the ID of the worker process.

@@ -21,7 +21,8 @@ import (
 // namespaceOf returns the name of n's network namespace, from "ip netns exec NAME".
 func namespaceOf(n *Node) string { return n.Command().Args[3] }
 
-// An exampleCopy is a directory of cmd/peer/examples on one host. It is on the PATH, with peer in it.
+// An exampleCopy is one host's copy of a directory in cmd/peer/examples. The copy is on the PATH
+// and contains the peer binary.
 type exampleCopy struct {
 	w     *World
 	shell io.Writer

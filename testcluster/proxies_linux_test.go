@@ -23,9 +23,9 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// The times that the application takes for one request.
+// The application's response times.
 const (
-	fastResponse = 10 * time.Millisecond // long enough for a crash to find requests in flight
+	fastResponse = 10 * time.Millisecond // long enough for requests to be in flight during a crash
 	slowResponse = time.Second
 )
 
@@ -169,7 +169,7 @@ func awaitWebInstances(w *World, observer *webApp, want int) {
 	})
 }
 
-// deploy runs the example of a rolling restart, and returns when each of apps has restarted once.
+// deploy runs the rolling restart example, and waits until every app has restarted once.
 func deploy(w *World, apps []*webApp) {
 	if _, stderr, code := apps[0].node.Run("event", "restart-web"); code != 0 {
 		w.Fatal(stderr)
@@ -222,7 +222,7 @@ func (p *proxy) unexpectedFailures(crashedAt time.Time) []failedRequest {
 			return nil
 		}
 	case "agent/balance":
-		// It retries the other methods, but cannot know whether a POST has arrived.
+		// agent/balance retries other methods, but cannot know whether a POST reached the server.
 		return slices.DeleteFunc(later, func(f failedRequest) bool { return f.method == http.MethodPost })
 	}
 	return later
@@ -252,8 +252,8 @@ func startProxies(w *World, seeds, edits []string) (proxies []*proxy) {
 		dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return host.Dial(ctx, network, "127.0.0.1:8000")
 		}
-		// HAProxy uses idle connections only for clients that keep theirs open. A reload of nginx
-		// closes the idle connections of its clients, which would race with a POST.
+		// HAProxy reuses idle backend connections only for keep-alive clients. Keep-alive is off
+		// for nginx, because a reload closes idle client connections, which would race with a POST.
 		client := &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 100, IdleConnTimeout: 10 * time.Second, DisableKeepAlives: name == "nginx"}
 		w.Cleanup(client.CloseIdleConnections)
 		proxies = append(proxies, &proxy{name: name, url: "http://web.localhost/", transport: client})
@@ -263,7 +263,7 @@ func startProxies(w *World, seeds, edits []string) (proxies []*proxy) {
 	w.Cleanup(func() { watch.Close() })
 	transport := balance.NewTransport(watch)
 	namespace := namespaceOf(n)
-	// The pool is as large as that of the default Base.
+	// Use the same pool size as the default Base transport.
 	transport.Base = &http.Transport{MaxIdleConnsPerHost: 32, DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 		return testenv.Inside(namespace, func() (net.Conn, error) { return balance.DialContext(ctx, network, addr) })
 	}}
@@ -274,7 +274,7 @@ func startProxies(w *World, seeds, edits []string) (proxies []*proxy) {
 	return proxies
 }
 
-// ask sends one request, and returns the host that has answered it.
+// ask sends one request, and returns the name of the host that served it.
 func (p *proxy) ask(method, body string, responseTime time.Duration) (string, error) {
 	req, _ := http.NewRequest(method, p.url+"?sleep="+responseTime.String(), strings.NewReader(body))
 	resp, err := (&http.Client{Transport: p.transport, Timeout: 15 * time.Second}).Do(req)

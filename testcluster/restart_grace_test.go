@@ -14,7 +14,8 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// startGraceCluster starts three members. p0 and p2 run web. Only p2 has web's canary, and db.
+// startGraceCluster starts three members. p0 and p2 run web, and p2's instance is tagged canary.
+// Only p2 runs db.
 func startGraceCluster(w *World) (nodes []*Node) {
 	for i, services := range [][]agent.ServiceConfig{
 		{{Name: "web", Port: 80}},
@@ -35,7 +36,7 @@ func startGraceCluster(w *World) (nodes []*Node) {
 	return nodes
 }
 
-// countByConsul returns the length and the index of a list in Consul's API.
+// countByConsul fetches a list from the Consul API, and returns its length and its X-Consul-Index.
 func countByConsul(w *World, n *Node, path string) (count int, index string) {
 	client := http.Client{Transport: &http.Transport{DialContext: n.Dial, DisableKeepAlives: true}}
 	resp, err := client.Get("http://" + dampingConsulAddr + path)
@@ -46,8 +47,8 @@ func countByConsul(w *World, n *Node, path string) (count int, index string) {
 	return len(entries), resp.Header.Get("X-Consul-Index")
 }
 
-// An agent ends and stays down. Its instances are a last resort for five seconds, and then the
-// blocking queries wake up, although no member has changed.
+// An agent stops and stays down. Its instances remain a last resort for five seconds. When that
+// grace period ends, blocking queries must wake up even though no member has changed.
 func TestGraceOfStoppedAgent(t *testing.T) {
 	for _, tt := range []struct {
 		state     string
@@ -89,8 +90,8 @@ func TestGraceOfStoppedAgent(t *testing.T) {
 	}
 }
 
-// The new agent has a critical check for db, and lacks web. The other agents keep both, although
-// they got no query while the agent was down.
+// An agent restarts without web and with a critical check for db. The other agents keep both
+// instances as a last resort, even though nothing queried them while the agent was down.
 func TestGraceOutlastsFirstRecord(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		nodes := startGraceCluster(w)
@@ -113,7 +114,7 @@ func TestGraceOutlastsFirstRecord(t *testing.T) {
 	})
 }
 
-// A drain counts even if the agent stops immediately after it.
+// A drain takes effect even if the agent stops immediately afterwards.
 func TestGraceSkipsLastMomentDrain(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		nodes := startGraceCluster(w)
@@ -127,7 +128,8 @@ func TestGraceSkipsLastMomentDrain(t *testing.T) {
 	})
 }
 
-// All agents restart together, so none remembers db. A pick waits for it, but only briefly.
+// All agents restart together, so none of them remembers db. A pick waits for the service to
+// appear, but only briefly.
 func TestPickWaitsAfterOwnRestart(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		nodes := startGraceCluster(w)

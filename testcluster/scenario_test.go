@@ -216,7 +216,7 @@ func TestStoppedProcessComesBack(t *testing.T) {
 	runInWorlds(t, func(w *World) { pauseScenario(w, 3*time.Second) }, namespacesOnly)
 }
 
-// pauseScenario is a scenario: one member gets SIGSTOP, and SIGCONT after the duration stop.
+// pauseScenario sends one member SIGSTOP, and then SIGCONT after the given duration.
 func pauseScenario(w *World, stop time.Duration) {
 	nodes := w.StartMany(5)
 	w.Whole(nodes, 5*time.Second)
@@ -309,7 +309,7 @@ func TestHealedPartition(t *testing.T) {
 				b := nodes[tt.n/2:]
 				start := time.Now()
 				w.Cut(a, b)
-				for _, half := range [][]*Node{a, b} { // some have all their partners on the other side
+				for _, half := range [][]*Node{a, b} { // some members have all their partners in the other half
 					w.Whole(half, 6*time.Second)
 				}
 				w.Sleep(tt.cut - time.Since(start))
@@ -372,8 +372,9 @@ func TestHealedCut(t *testing.T) {
 // long reports whether the tests that take minutes run too.
 func long() bool { return slow.LongEnabled() }
 
-// scenarioDuration returns how much virtual time a scenario gets: short by default, all in the tier long, and
-// less than short under the race detector, which makes virtual time five times as expensive.
+// scenarioDuration returns how much virtual time a scenario gets. The result is the argument all in
+// the long tier, and the argument short otherwise. Under the race detector, which makes virtual
+// time five times as expensive, short is divided by four.
 func scenarioDuration(short, all time.Duration) time.Duration {
 	switch {
 	case long():

@@ -16,7 +16,7 @@ import (
 // program is a web server whose health the test controls.
 type program struct {
 	code   atomic.Int64
-	fell   atomic.Int64 // when the check saw the last of three bad answers, in ns
+	fell   atomic.Int64 // time of the third failed health check, in Unix nanoseconds
 	bad    atomic.Int64
 	server http.Server
 }

@@ -31,7 +31,7 @@ type shardCluster struct {
 	*World
 	shards  int
 	members map[*Node]*candidate
-	work    func(n *Node, s shard.Shard) error // if it returns an error, so does Run
+	work    func(n *Node, s shard.Shard) error // Run returns any error from work
 	edit    func(n *Node, cfg *shard.Config)   // may change a candidate's configuration
 
 	mu      sync.Mutex
@@ -193,7 +193,7 @@ func TestShardsMove(t *testing.T) {
 						w.Errorf("%s: %d moves and a gap of %v, want about %d and at most %v", step.what, moves, gap, share, step.gap)
 					}
 				}
-				for i := range 20 { // all agree with the history
+				for i := range 20 { // every candidate must report the recorded owner
 					key := strconv.Itoa(i)
 					h := f.history[api.ShardOf(key, size.shards)]
 					if o, ok := f.members[rest[i%len(rest)]].Owner(key); !ok || o.Node != h[len(h)-1].by || o.Fence != h[len(h)-1].fence {
@@ -284,7 +284,8 @@ func TestShardsLeaveAFailingHost(t *testing.T) {
 	})
 }
 
-// A bad release on two of three hosts leaves all shards to the third, and each host says why.
+// When workers keep failing on two of three hosts, as after a bad release, all shards move to the
+// third host. Both failing hosts report the reason.
 func TestShardsLeaveTwoFailingHosts(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		f, nodes := newShardCluster(w, 6, 3)
@@ -317,7 +318,8 @@ func TestShardsLeaveTwoFailingHosts(t *testing.T) {
 	})
 }
 
-// A shard whose check stops passing moves after FailoverAfter, and its neighbour stays.
+// A shard whose check stops passing moves after FailoverAfter. The other shard on that host stays
+// in place.
 func TestShardsFailOverWhenTheyHang(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		f, nodes := newShardCluster(w, 4, 2)

@@ -96,8 +96,8 @@ var soakFaults = []soakFault{
 	}},
 }
 
-// operators change tags, drains and services of random hosts while things go wrong. Every change
-// that an agent has confirmed must be known to all members once the cluster has converged again.
+// operators changes the tags, drains and services of random hosts during faults. Once the cluster
+// has converged again, every member must know about every change that an agent confirmed.
 type operators struct {
 	turn        int
 	wanted      map[string]int  // number of each host's last change, by host name
@@ -233,7 +233,8 @@ func soak(w *World, nodes []*Node, seed uint64, lasts time.Duration, round func(
 			i := r.IntN(len(soakFaults))
 			m := soakFaults[i]
 			unsupported := real && m.sim
-			// Two faults that each end a peer would have to agree on their victims.
+			// Allow only one fault per round that stops peers, because two could pick the same
+			// victim.
 			mustBeFirst := i < 4 || i == len(soakFaults)-1
 			conflicts := len(used) > 0 && mustBeFirst
 			if used[i] || unsupported || conflicts {
@@ -248,7 +249,7 @@ func soak(w *World, nodes []*Node, seed uint64, lasts time.Duration, round func(
 			done = append(done, fmt.Sprintf("%v: %s for %v", time.Since(start).Round(time.Second), m.name, lasts.Round(ms)))
 			undo = append(undo, m.do(w, nodes, r))
 			w.Sleep(time.Duration(r.Int64N(int64(5 * time.Second))))
-			_ = people.change(w, pick(nodes, r)) // it may be down
+			_ = people.change(w, pick(nodes, r)) // the agent may be down
 		}
 		w.Sleep(longest)
 		for _, u := range slices.Backward(undo) {

@@ -75,7 +75,7 @@ func TestUpgradeAndBack(t *testing.T) {
 				line.join(n)
 				line.next()
 				if n == nodes[0] {
-					contend(w, nodes[:2]) // one of either version
+					contend(w, nodes[:2]) // one node of each version
 				}
 			}
 			contend(w, nodes[:2])
@@ -118,7 +118,7 @@ func (q *queue) join(n *Node) {
 	})
 }
 
-// next ends the holder, which must still hold the lock.
+// next tells the current holder to exit, and checks that it had not lost the lock.
 func (q *queue) next() {
 	q.w.Helper()
 	if err := os.WriteFile(filepath.Join(q.dir, fmt.Sprint("end", q.ended)), nil, 0o600); err != nil {
@@ -130,8 +130,8 @@ func (q *queue) next() {
 	q.ended++
 }
 
-// end ends all waiters. It checks that each held the lock once, alone and in order, and that the
-// fences rose.
+// end lets all remaining processes finish. It checks that each held the lock once, exclusively and
+// in order, and that the fences increased.
 func (q *queue) end() {
 	q.w.Helper()
 	for q.ended < len(q.peers) {

@@ -86,7 +86,7 @@ func (p keyPrefix) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pro
 type clientKind struct {
 	name  string
 	url   string // URL of the same servers
-	nodes bool   // it returns a ClusterClient
+	nodes bool   // open returns a ClusterClient
 	open  func(*redis.UniversalOptions) redis.UniversalClient
 }
 
@@ -97,10 +97,10 @@ type clientUse struct {
 	wrap    func(*testing.T, redis.UniversalClient) redis.UniversalClient
 	hook    keyPrefix
 	wait    int  // Config.WaitReplicas
-	apart   bool // its keys differ from the keys of a client with the URL
+	apart   bool // the client uses different Redis keys than a URL-based client
 }
 
-// addReplica gives a primary of a Cluster a replica, to which a client could route commands.
+// addReplica adds a replica to a Redis Cluster primary, so that clients could route commands to it.
 func addReplica(t *testing.T, primary *locktest.Server) *locktest.Server {
 	replica := locktest.StartRedis(t, "--cluster-enabled", "yes", "--cluster-config-file", "nodes.conf", "--cluster-node-timeout", "60000")
 	host, port, _ := net.SplitHostPort(primary.Addr)
@@ -128,7 +128,7 @@ func clientKinds(p *failoverSet, nodes []*locktest.Server) []clientKind {
 			return redis.NewClient(o.Simple())
 		}},
 		{"NewFailoverClient", p.url(), false, func(o *redis.UniversalOptions) redis.UniversalClient {
-			o.RouteByLatency = false // go-redis panics
+			o.RouteByLatency = false // go-redis panics if this is set
 			o.RouteRandomly = false
 			o.ReadOnly = false // see TestOwnClientOfTheWrongServer
 			return redis.NewFailoverClient(failover(o))
@@ -208,7 +208,7 @@ func clientUses() []clientUse {
 	}
 }
 
-// Every constructor of go-redis keeps the guarantees, however the program configures it.
+// The lock guarantees hold for every kind of go-redis client, however the program configures it.
 func TestOwnClients(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -216,7 +216,7 @@ func TestOwnClients(t *testing.T) {
 }
 
 func TestOwnClientsWithEveryOption(t *testing.T) {
-	slow.Full(t) // not parallel: its rows take both cores from the other tests
+	slow.Full(t) // not parallel, because the subtests would starve other tests of CPU
 	nodes := threePrimaries(t)
 	for _, n := range nodes {
 		addReplica(t, n)
@@ -225,7 +225,7 @@ func TestOwnClientsWithEveryOption(t *testing.T) {
 }
 
 func testOwnClients(t *testing.T, kinds []clientKind, uses []clientUse) {
-	var wg sync.WaitGroup // the rows mostly wait, so more of them run at once than -parallel allows
+	var wg sync.WaitGroup // the subtests mostly wait, so run more at once than -parallel allows
 	running := make(chan struct{}, 25)
 	for i, use := range uses {
 		for _, kind := range kinds {
@@ -234,8 +234,8 @@ func testOwnClients(t *testing.T, kinds []clientKind, uses []clientUse) {
 				defer func() { <-running }()
 				t.Run(kind.name+"/"+use.name, func(t *testing.T) {
 					if kind.nodes && use.options.RouteByLatency {
-						// go-redis v9.23.0 has a data race of its own: it begins to measure a new
-						// node's latency before it has set that node's field himport.
+						// go-redis v9.23.0 has a data race: it starts measuring a new node's
+						// latency before it sets the node's himport field.
 						slow.WithoutRace(t)
 					}
 					cfg := lockclient.Config{Prefix: fmt.Sprint(kind.name, i, ":"), TTL: 3 * time.Minute, WaitReplicas: use.wait}
@@ -278,7 +278,7 @@ func testOwnClients(t *testing.T, kinds []clientKind, uses []clientUse) {
 // come from a notification.
 func keepsGuarantees(t *testing.T, c, other *lockclient.Client) {
 	ctx := t.Context()
-	names := []string{"a", "b", "c"} // one at each node of a Cluster
+	names := []string{"a", "b", "c"} // one lock on each Redis Cluster node
 	var locks []*lockclient.Lock
 	for _, name := range names {
 		locks = append(locks, locktest.Hold(t, c, name))
@@ -367,7 +367,7 @@ func TestOwnClientsWithASlowReplica(t *testing.T) {
 	wg.Wait()
 }
 
-// refusingClient returns an error of its own for each single command.
+// refusingClient fails every command passed to Process, like an open circuit breaker.
 type refusingClient struct{ redis.UniversalClient }
 
 var errBreakerOpen = errors.New("the circuit breaker is open")

@@ -24,7 +24,7 @@ func fillPool(t *testing.T, rdb *redis.Client, n int) {
 	}
 }
 
-// inPlacePrefix is a hook that puts "app:" before the keys of scripts, in the arguments it is given.
+// inPlacePrefix is a hook that prepends "app:" to script keys, modifying the arguments in place.
 type inPlacePrefix struct{}
 
 func (inPlacePrefix) rewrite(cmds ...redis.Cmder) {

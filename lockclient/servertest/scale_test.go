@@ -25,11 +25,11 @@ type crowd struct {
 	server *locktest.Server
 	n      int
 	shared bool
-	cost   map[string]time.Duration // the CPU time of each operation, for all n
+	cost   map[string]time.Duration // CPU time by operation, summed over all n holds
 }
 
-// BenchmarkScale reports how many times more CPU time 5,000 holds cost than 500, in the client and in
-// Redis together, for each operation. A cost that does not depend on the other holds gives 10.
+// BenchmarkScale reports, for each operation, the ratio of the CPU time for 5,000 holds to the CPU
+// time for 500, counting both the client and Redis. Linear scaling gives a ratio of 10.
 //
 //	go test ./lockclient/servertest -run '^$' -bench Scale -benchtime 3x
 func BenchmarkScale(b *testing.B) {
@@ -72,7 +72,7 @@ func startForScale(b *testing.B, setup string) (*locktest.Server, lockclient.Con
 	return node, cfg
 }
 
-// live takes the holds through all operations.
+// live measures each operation in the life cycle of the holds, from acquire to release.
 func (c crowd) live(cfg lockclient.Config) {
 	c.server.Do("FLUSHALL")
 	ctx := c.b.Context()
@@ -116,7 +116,8 @@ func (c crowd) options(more ...lockclient.Option) []lockclient.Option {
 	return more
 }
 
-// measure does an operation for each hold, and waits for the work that follows in the background.
+// measure runs an operation on every hold and records the CPU time, including any background work
+// that the operation triggers.
 func (c crowd) measure(operation string, do func(i int) error) {
 	const workers, idle = 32, 5 * time.Millisecond
 	runtime.GC()

@@ -36,7 +36,8 @@ func startFailoverSet(t testing.TB) *failoverSet {
 	return p
 }
 
-// startSentinel starts a Sentinel that knows primary as main, with more lines of configuration.
+// startSentinel starts a Sentinel that monitors primary under the name "main". The lines in more
+// are appended to its configuration.
 func startSentinel(t testing.TB, primary *locktest.Server, more ...string) *locktest.Server {
 	t.Helper()
 	host, port, _ := net.SplitHostPort(primary.Addr)
@@ -131,7 +132,7 @@ func TestSentinelFailover(t *testing.T) {
 	p := startFailoverSet(t)
 	const ttl = 3 * time.Second
 	url := p.url()
-	if p.sentinel.Since("6.2") { // before that, a Sentinel has no users
+	if p.sentinel.Since("6.2") { // older Sentinels do not support ACL users
 		rights := moreRights(t, "the user on each Sentinel")
 		p.sentinel.Do(append([]any{"ACL", "SETUSER", "looker", "on", ">SECRET"}, rights...)...)
 		url += "?sentinel_username=looker&sentinel_password=SECRET"
@@ -211,9 +212,9 @@ func TestSentinelOldPrimaryGoesOn(t *testing.T) {
 	}
 }
 
-// failoverModel is the model of a lock across failovers: one holder at a time, except for a holder
-// whose grant the new primary never received, and that for at most a time to live after the old
-// primary died. Fences always rise.
+// failoverModel models a lock across failovers. The lock has one holder at a time, with one
+// exception: a hold that never reached the new primary may overlap other holds for up to one TTL
+// after the old primary dies. Fences always increase.
 type failoverModel struct {
 	ttl   time.Duration
 	kills []time.Time                 // when each primary was killed, in order
@@ -356,8 +357,8 @@ func TestSentinelHistory(t *testing.T) {
 	h.check(t, s.model(), faults, 4)
 }
 
-// startPassiveSentinels starts three Sentinels for the primary, which never fail it over, and returns them
-// and their URL.
+// startPassiveSentinels starts three Sentinels that monitor primary but never trigger a failover.
+// It returns the Sentinels and their URL.
 func startPassiveSentinels(t *testing.T, primary *locktest.Server) (sentinels []*locktest.Server, url string) {
 	var addrs []string
 	for range 3 {
@@ -368,8 +369,8 @@ func startPassiveSentinels(t *testing.T, primary *locktest.Server) (sentinels []
 	return sentinels, "redis+sentinel://" + strings.Join(addrs, ",") + "/main"
 }
 
-// A Sentinel that accepts connections and never answers delays a client for seconds, not for
-// a time to live.
+// A Sentinel that accepts connections but never responds delays a client by only seconds, rather
+// than by a whole TTL.
 func TestSentinelFrozen(t *testing.T) {
 	t.Parallel()
 	primary := locktest.StartRedis(t)
@@ -422,7 +423,7 @@ func TestSentinelsDiffer(t *testing.T) {
 	}
 	expect(url+"ly", lockclient.CauseOther, "check the name")
 	if !primary.Since("6.2") {
-		return // a Sentinel has no users
+		return // older Sentinels do not support ACL users
 	}
 	url += "?sentinel_username=nobody&sentinel_password=SECRET"
 	expect(url, lockclient.CausePassword, "")

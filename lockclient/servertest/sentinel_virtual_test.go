@@ -16,8 +16,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A sentinelEnv has two servers that both grant locks, and three fake Sentinels whose answers the
-// test controls. At first they name server a.
+// A sentinelEnv has two servers that both grant locks, and three fake Sentinels whose replies the
+// test controls. The Sentinels initially report server a as the primary.
 type sentinelEnv struct {
 	locktest.Env
 	a, b      *testredis.Simulated
@@ -58,7 +58,7 @@ func (w *sentinelEnv) answer(p *fakeSentinel, c *server.Peer, question string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch question {
-	case "master": // while it leads a failover, a Sentinel has the old address here
+	case "master": // a Sentinel that is leading a failover still reports the old address here
 		p.asked++
 		c.WriteStrings([]string{"ip", "10.0.0.1", "port", "6379", "config-epoch", fmt.Sprint(p.epoch)})
 	case "get-master-addr-by-name":

@@ -210,7 +210,7 @@ func TestClusterPrimaryFrozen(t *testing.T) {
 	defer s.old.Kill()
 	s.next.Do("CLUSTER", "FAILOVER", "TAKEOVER")
 	s.next.Await("cluster_state:ok", "CLUSTER", "INFO")
-	deadline := time.Now().Add(15 * time.Second) // half of the timeout of a call
+	deadline := time.Now().Add(15 * time.Second) // half of the call timeout
 	var all sync.WaitGroup
 	for i, c := range clients {
 		all.Go(func() {

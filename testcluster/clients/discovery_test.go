@@ -120,7 +120,8 @@ func TestTCPWithTokenAndTLS(t *testing.T) {
 	})
 }
 
-// The agent has a token that the client lacks, so only a client that has found its socket is served.
+// The client does not have the agent's HTTP token, so it can succeed only by finding the agent's
+// Unix socket.
 func TestFindsTheAgent(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		h.wrapper = []string{"unshare", "--net", "--pid", "--mount-proc", "--fork", "--kill-child"}
@@ -142,7 +143,7 @@ func TestBadAnswers(t *testing.T) {
 		for _, answer := range []func(io.Writer){
 			func(w io.Writer) { fmt.Fprint(w, "Content-Length: 200\r\n\r\n", `{"type":"acquired","fence":1`) },
 			func(w io.Writer) { fmt.Fprint(w, "\r\n<html>") },
-			func(w io.Writer) { // without end
+			func(w io.Writer) { // an endless body
 				spaces := bytes.Repeat([]byte(" "), 1<<20)
 				for _, err := fmt.Fprint(w, "\r\n"); err == nil; {
 					_, err = w.Write(spaces)

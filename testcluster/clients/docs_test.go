@@ -20,8 +20,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// runDocs runs each block of the README in the host's language, as a file in its
-// directory. Each picks an instance, and prints the fence of the lock report.
+// runDocs runs each README code block that is written in the host's language. Each program must
+// pick an instance and print the fence of the "report" lock.
 func (h *host) runDocs(interpreter string) {
 	check(h.client.Register(h.Context(), "web", api.Registration{Port: 8080}))
 	tag := map[string]string{"python": "python", "node": "js"}[h.language]
@@ -32,7 +32,7 @@ func (h *host) runDocs(interpreter string) {
 	}
 }
 
-// programsOf returns the code blocks of a page that have this tag.
+// programsOf returns the page's code blocks with the given language tag.
 func (h *host) programsOf(page, tag string) (programs []string) {
 	text := string(must(os.ReadFile(filepath.Join(testenv.ModuleRoot(), page))))
 	for _, block := range regexp.MustCompile("(?ms)^```"+tag+"\n(.*?)^```").FindAllStringSubmatch(text, -1) {
@@ -88,8 +88,8 @@ func TestDocs(t *testing.T) {
 	})
 }
 
-// Each way to install gives a package with its types, with which the documented programs run. No
-// package index is asked, so pip builds with the system's setuptools.
+// Every installation method yields a package that includes type information and can run the
+// documented programs. The test uses no package index, so pip builds with the system's setuptools.
 func TestInstall(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()

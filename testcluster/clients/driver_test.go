@@ -23,7 +23,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// driverVariable makes this test binary the driver for Go.
+// driverVariable is the environment variable that makes this test binary act as the Go driver.
 const driverVariable = "CLIENTS_TEST_DRIVER"
 
 func TestMain(m *testing.M) {
@@ -90,7 +90,7 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-// describe returns the class and the type that err would have in the other languages.
+// describe returns the error class and type that the Python and Node clients would report for err.
 func describe(err error) string {
 	p, ok := errors.AsType[*api.Problem](err)
 	if !ok {

@@ -26,9 +26,10 @@ type fileAges map[string]time.Duration
 
 const removed = time.Duration(math.MaxInt64)
 
-// failOnce points later drivers at a fake agent. It sets the ages of the files as it fails the first
-// request, so they do not depend on how long a driver takes to start. An empty kind cuts the
-// connection. Later requests get "unauthorized", which shows that the client has retried.
+// failOnce points drivers started afterwards at a fake agent that fails the first request with the
+// given kind, or drops the connection if kind is empty. The file ages are set at that moment, so
+// they do not depend on a driver's startup time. Later requests get "unauthorized", which shows
+// that the client retried.
 func (h *host) failOnce(dirName string, ages fileAges, kind api.Kind) {
 	dir := filepath.Join(testenv.ShortDir(h), dirName)
 	socket := filepath.Join(dir, "peer.sock")
@@ -60,7 +61,7 @@ func (h *host) failOnce(dirName string, ages fileAges, kind api.Kind) {
 	h.env = append(h.env, "PEER_HTTP_ADDR="+socket)
 }
 
-// Python's two clients share these rules, so only one of them runs.
+// Python's sync and async clients share the retry rules, so only the sync client is tested.
 func TestFirstCallRetriesOnlyWithEvidence(t *testing.T) {
 	const alive, socket, dir = "peer.sock.alive", "peer.sock", "."
 	cases := []struct {
@@ -68,7 +69,7 @@ func TestFirstCallRetriesOnlyWithEvidence(t *testing.T) {
 		dirName string
 		ages    fileAges
 		refusal api.Kind
-		args    string // of the driver; by default it makes call
+		args    string // the driver's arguments; if empty, the driver runs call
 		call    string
 		retries bool
 	}{
@@ -104,7 +105,8 @@ func TestFirstCallRetriesOnlyWithEvidence(t *testing.T) {
 	})
 }
 
-// A failed TLS handshake is the only failure to connect that a server can count.
+// The test makes the TLS handshake fail, because a server cannot count any other kind of failed
+// connection attempt.
 func TestOnlyAnExplicitWaitRetriesWithoutEvidence(t *testing.T) {
 	inEach(t, []string{"python", "node"}, func(h *host) {
 		var attempts atomic.Int32

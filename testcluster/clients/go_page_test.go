@@ -48,7 +48,8 @@ func TestGoPage(t *testing.T) {
 			p.expect(output)
 		}
 
-		// The caller reaches the server. After SIGTERM, the instance is removed instead of critical.
+		// The caller reaches the server. After SIGTERM, the instance is removed rather than marked
+		// critical.
 		server := h.start(h.env, binary, "server")
 		server.expect(`announced web-\d+`)
 		run("call", "200 OK")

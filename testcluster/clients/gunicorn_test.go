@@ -65,7 +65,8 @@ func TestGunicornRecipeReloadsAndStops(t *testing.T) {
 	})
 }
 
-// startGunicornRecipe runs the manual's files on a free loopback port, and waits until they serve and lead.
+// startGunicornRecipe runs the manual's gunicorn recipe on a free loopback port, and waits until
+// the application is serving and one worker is the leader.
 func (h *host) startGunicornRecipe(options ...string) (p *process, url string) {
 	const systemPython = "/usr/bin/python3"
 	if err := exec.Command(systemPython, "-c", "import flask, gunicorn").Run(); err != nil {

@@ -24,8 +24,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// patience is how long a test waits for what must happen. It is shorter than the TTL forMinute, so
-// no lock with that TTL changes hands by expiry.
+// patience is how long a test waits for an expected event. It is shorter than forMinute, so a lock
+// with that TTL cannot expire during the wait.
 const patience = 30 * time.Second
 
 // Arguments of the drivers.
@@ -42,7 +42,7 @@ var (
 	packages     = []string{"python", "asyncio", "node"}
 )
 
-// A host has a Redis and an agent, on which the drivers of one language run.
+// A host has a Redis server and an agent, and runs the drivers for one language.
 type host struct {
 	*testing.T
 	language string
@@ -50,7 +50,7 @@ type host struct {
 	redis    *testredis.Server
 	agent    *process
 	agentEnv []string
-	env      []string // of the drivers
+	env      []string // the drivers' environment
 	wrapper  []string // the command that runs a driver, if any
 	client   *api.Client
 }
@@ -135,7 +135,7 @@ type process struct {
 	output *os.File
 	lines  *bufio.Reader
 	ended  chan struct{}
-	stderr string // the path of a file
+	stderr string // path of the file that captures stderr
 }
 
 func (h *host) start(env []string, line ...string) *process {
@@ -205,7 +205,7 @@ func (p *process) expect(patterns ...string) (line string) {
 	return line
 }
 
-// acquired returns the fence of the lock that a driver gets next.
+// acquired waits for the driver to acquire a lock, and returns the fence.
 func (p *process) acquired() uint64 {
 	p.t.Helper()
 	return must(strconv.ParseUint(strings.TrimPrefix(p.expect(`acquired \d+`), "acquired "), 10, 64))
@@ -217,7 +217,7 @@ func (p *process) release() {
 	p.expect("released")
 }
 
-// exits closes the input, after which the process must end by itself, and with success.
+// exits closes the process's stdin and checks that the process then exits successfully.
 func (p *process) exits() {
 	p.t.Helper()
 	p.input.Close()

@@ -16,7 +16,7 @@ import (
 
 const lockLost = "error LockLost lock-lost"
 
-// The fence is beyond the whole numbers of JavaScript, and the name needs escaping.
+// The test uses a fence above JavaScript's safe integer range, and a lock name that needs escaping.
 func TestQueue(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		const name, lastFence = "../a b/ü?", 1 << 53
@@ -68,7 +68,8 @@ func TestSharedLock(t *testing.T) {
 	})
 }
 
-// The agent that receives the release is not the one that was told the period.
+// The agent restarts while the job runs. The job must still run only once per period, even though
+// the new agent never saw the request that set the period.
 func TestOncePerPeriod(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		first := h.drive("once", "job", "600000")
@@ -81,7 +82,8 @@ func TestOncePerPeriod(t *testing.T) {
 	})
 }
 
-// By the time that the agent responds, another host's run of this period may be over.
+// A grant that takes longer than the period must not run the job, because another host may already
+// have run it for that period.
 func TestLateGrantRunsNoJob(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		h.intercept(func(http.ResponseWriter, *http.Request) bool {

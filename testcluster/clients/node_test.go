@@ -162,12 +162,13 @@ func TestNodeUnderTypeScript(t *testing.T) {
 			p.expect("8000 report true", "leading", "0 instances")
 			p.exits()
 		}
-		// The declarations also suit a project that knows nothing of Symbol.asyncDispose.
+		// The type declarations also compile in a project that lacks Symbol.asyncDispose.
 		h.runTool("tsc", "--strict", "--skipDefaultLibCheck", "--noEmit", "--target", "es2020", "node_modules/@peerhq/client/types.d.ts")
 	})
 }
 
-// The namespaces end pm2's daemon with the test, and leave it no route out.
+// pm2 runs in its own namespaces, so its daemon exits with the test and has no outside network
+// access.
 func TestNodeUnderPM2(t *testing.T) {
 	slow.Full(t)
 	inNodeProject(t, func(h *host) {

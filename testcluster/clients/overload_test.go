@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// An agent at its connection limit turns a release away. The client sends it again.
+// When an agent at its connection limit rejects a release, the client retries the release.
 func TestReleaseIsRepeatedAtTheConnectionLimit(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		var releases atomic.Int32

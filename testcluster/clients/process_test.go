@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// uWSGI forks like this.
+// The driver forks without running Python's fork hooks, as uWSGI does. The child must not inherit
+// or release the parent's lock.
 func TestForkWithoutHooks(t *testing.T) {
 	inEach(t, []string{"python"}, func(h *host) {
 		p := h.drive("fork-without-hooks")
@@ -21,7 +22,8 @@ func TestForkWithoutHooks(t *testing.T) {
 	})
 }
 
-// A child that is forked while another thread imports a module hangs when it needs that module.
+// Calls must not import modules lazily. If a process forks while another thread is importing a
+// module, the child hangs as soon as it needs that module.
 func TestCallsImportNothing(t *testing.T) {
 	inEach(t, []string{"python"}, func(h *host) {
 		h.drive("late-imports").expect(`imported \[\]`)

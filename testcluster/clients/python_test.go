@@ -10,17 +10,19 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// uWSGI forks without resetting the GIL, so its workers hang if a thread of the master was asking for it.
+// uWSGI forks without resetting the GIL, so its workers hang if a thread in the master was waiting
+// for the GIL.
 func TestLockAtImportLeavesNoThread(t *testing.T) {
 	inEach(t, []string{"python"}, func(h *host) { h.drive("threads-after-lock").expect("MainThread", "MainThread") })
 }
 
-// Before uWSGI forks, renewals start in another way.
+// A lock acquired before uWSGI forks starts its renewals through a different code path.
 func TestLockAtImportIsRenewed(t *testing.T) {
 	inEach(t, []string{"python"}, func(h *host) { h.drive("renew-before-fork").expect("held True") })
 }
 
-// asyncio.run cancels all tasks when it ends, including those of the package.
+// On exit, asyncio.run cancels all tasks, including the client's own. The instance must still be
+// deregistered.
 func TestCancellingAllTasksEndsAnAnnouncementInOrder(t *testing.T) {
 	inEach(t, asyncio, func(h *host) {
 		h.drive("cancel-all").expect("aborted")

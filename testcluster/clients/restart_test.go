@@ -21,8 +21,8 @@ import (
 // allowance is how long the clients wait for a restarting agent.
 const allowance = 5 * time.Second
 
-// intercept puts a proxy between later drivers and the agent. It forwards the requests for which
-// handle returns false.
+// intercept puts a proxy between the agent and any drivers started afterwards. The proxy forwards
+// the requests for which handle returns false.
 func (h *host) intercept(handle func(http.ResponseWriter, *http.Request) bool) {
 	proxy := &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
@@ -36,7 +36,8 @@ func (h *host) intercept(handle func(http.ResponseWriter, *http.Request) bool) {
 	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !handle(w, r) {
-			// Otherwise a quick response closes the request body under the proxy, which then cuts the stream.
+			// Without full duplex, a quick response closes the request body while the proxy is
+			// still reading it, and the proxy aborts the stream.
 			_ = http.NewResponseController(w).EnableFullDuplex()
 			proxy.ServeHTTP(w, r)
 		}
@@ -60,8 +61,9 @@ func (h *host) newCaller() *process {
 	return p
 }
 
-// The only instance is announced on this host, so the restarted agent at first has none. The second
-// restart begins after the allowance for the first has run out, and must get its own.
+// The only instance is announced on this host, so the restarted agent starts with no instances. The
+// second restart begins after the first restart's allowance has run out, and must get a fresh
+// allowance.
 func TestCallsRideOutARestart(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		h.announce()
@@ -131,7 +133,7 @@ func TestOnlySafeCallsAreRepeated(t *testing.T) {
 		for call, want := range map[string]string{
 			"pick":       "81",
 			"deregister": "error Unavailable cut",
-			"lock":       "error Unavailable cut", // not a LockTimeout: the lost request may be the holder
+			"lock":       "error Unavailable cut", // not LockTimeout: the lost request may have won the lock
 		} {
 			cutNext.Store(true)
 			p.call(call, want)

@@ -29,7 +29,7 @@ func TestWSGIServers(t *testing.T) {
 		command string
 		// noThreads means that no thread runs between requests, so an idle worker cannot announce itself again.
 		noThreads bool
-		// leadsAtImport means that threads of the package are running when the server forks.
+		// leadsAtImport means that the client's threads are already running when the server forks.
 		leadsAtImport bool
 	}{
 		{name: "gunicorn-sync", command: gunicorn},

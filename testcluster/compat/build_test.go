@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// TestReleasesBuild builds what the tests of all packages need of earlier releases. .ci/run calls it
-// first, so that no compiler runs beside a test.
+// TestReleasesBuild builds everything that any package's tests need from earlier releases. .ci/run
+// calls it first, so that these builds do not compete with tests for CPU.
 func TestReleasesBuild(t *testing.T) {
 	slow.Test(t)
 	apidiff := buildAPIDiff(t)
@@ -31,8 +31,9 @@ func TestReleasesBuild(t *testing.T) {
 	}
 }
 
-// cachedBeside returns the path of a file that depends only on a release's source, on Go and on key.
-// It calls create if there is none. The file appears by a rename, because several runs may ask at once.
+// cachedBeside returns the path of a cached file that depends only on a release's source, the Go
+// toolchain and key. It calls create on a cache miss. The file is renamed into place, because
+// several test runs may need it at once.
 func cachedBeside(t *testing.T, source, extension, key string, create func(file string)) string {
 	cache := filepath.Dir(source)
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %s", runtime.Version(), runtime.GOARCH, key))

@@ -34,7 +34,8 @@ func describeCLI(t *testing.T, p peer, release string) facts {
 	return f
 }
 
-// addCommand adds what the help of a command and of its subcommands declares, if it is one.
+// addCommand adds the facts from the help text of a command and its subcommands. It does nothing if
+// there is no such command.
 func (f facts) addCommand(t *testing.T, p peer, command string) {
 	if _, done := f["command "+command]; done {
 		return
@@ -60,13 +61,13 @@ func (f facts) addCommand(t *testing.T, p peer, command string) {
 		}
 	}
 	for _, m := range helpCommand.FindAllStringSubmatch(help, -1) {
-		if m[1] != "peer" { // an example
+		if m[1] != "peer" { // lines that start with "peer" are examples
 			f.addCommand(t, p, command+" "+m[1])
 		}
 	}
 }
 
-// script is run from top to bottom, beside one agent with the service web.
+// script lists the commands to run, in order, against one agent that has the service web.
 const script = `version -o json
 status -o json
 health
@@ -142,14 +143,15 @@ next --service-tag canary web
 lock --expect 7d x -- env
 lock --expect @reboot x -- env`
 
-// shardScript follows script, while the agent's host owns both shards of mail.
+// shardScript runs after script, while the agent's host owns both shards of mail.
 const shardScript = `shards -o json
 shards mail -o json
 shards -o name
 next --policy owner --key anna mail
 next --policy owner --key bert mail`
 
-// addScript adds what a script sees: exit codes, output, and the variables of COMMAND.
+// addScript adds what a shell script can observe: exit codes, output, and the environment variables
+// passed to COMMAND.
 func (f facts) addScript(t *testing.T, p peer) {
 	redis := "redis://" + testredis.StartAny(t).Addr()
 	a := p.start(t, p.agentDir(t, "services: [{name: web, port: 80, addr: 192.0.2.1, tags: [v1]}]"), "a", "127.0.0.1", "--redis", redis)
@@ -175,7 +177,7 @@ func (f facts) addRuns(t *testing.T, p peer, env []string, script string) {
 		if f[subject] != nil {
 			subject += " (again)"
 		}
-		if r.code == 64 { // this version does not have it
+		if r.code == 64 { // usage error: this version lacks the command or flag
 			continue
 		}
 		f.add(subject, fmt.Sprint("exit code ", r.code))

@@ -41,8 +41,8 @@ func TestClientAPI(t *testing.T) {
 	}
 }
 
-// A type may change as long as existing programs still pass their type checker. Comparing
-// declarations as text could not tell that, so the real checkers decide.
+// A type may change as long as existing programs still type-check. A textual comparison of the
+// declarations cannot show that, so the test runs the real type checkers.
 func TestClientTypes(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

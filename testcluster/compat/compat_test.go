@@ -23,7 +23,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// parts describe a binary, given the directory in testdata of the release to compare it with.
+// parts holds the functions that each describe one aspect of a binary. Their release argument is
+// the testdata directory of the release to compare against.
 var parts = map[string]func(t *testing.T, p peer, release string) facts{
 	"cli":    describeCLI,
 	"config": describeConfig,

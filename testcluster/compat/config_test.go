@@ -33,8 +33,8 @@ var samples = []sample{
 	{``, "sample", "sample"},
 }
 
-// services uses every key of a service that the first release has. Recording adds those of
-// later ones if the release accepts them.
+// services uses every service key that the first release supports. The other constants add keys
+// from later releases, and are recorded only if the release accepts them.
 const (
 	services = `services:
   - {name: a, port: 1, addr: 192.0.2.1, tags: [x], weight: 3, meta: {k: v}, check: {ttl: 5s}}
@@ -54,7 +54,7 @@ const (
 `
 )
 
-// recordConfig keeps what peer config show prints, because people save that as their peer.yaml.
+// recordConfig records the output of peer config show, because people save it as their peer.yaml.
 func recordConfig(t *testing.T, p peer, release string) {
 	file := filepath.Join(t.TempDir(), "peer.yaml")
 	byRelease := []string{services, servicesV020, servicesV030, servicesV040}
@@ -100,13 +100,14 @@ func describeConfig(t *testing.T, p peer, release string) facts {
 	return f
 }
 
-// settings returns the value in force of each setting, or none if peer refuses them.
+// settings returns the effective value of each setting, or an empty map if peer rejects the
+// configuration.
 func settings(t *testing.T, p peer, env []string, flags ...string) map[string]string {
 	values := map[string]string{}
 	_, rows, _ := strings.Cut(p.run(t, env, append([]string{"config", "show", "--origin"}, flags...)...).stdout, "\n")
 	for row := range strings.Lines(rows) {
 		if columns := columnGap.Split(row, -1); len(columns) > 2 && !strings.HasPrefix(row, "services") {
-			values[columns[0]] = strings.ReplaceAll(columns[1], ",", " ") // either separates a list
+			values[columns[0]] = strings.ReplaceAll(columns[1], ",", " ") // lists use commas or spaces
 		}
 	}
 	return values
@@ -114,7 +115,7 @@ func settings(t *testing.T, p peer, env []string, flags ...string) map[string]st
 
 var columnGap = regexp.MustCompile(`  +`)
 
-// addServiceKeys adds the keys of the services in a configuration that have a value.
+// addServiceKeys adds every service key that has a non-zero value in config.
 func (f facts) addServiceKeys(t *testing.T, config string) {
 	text, err := yaml.YAMLToJSON([]byte(config))
 	if err != nil {

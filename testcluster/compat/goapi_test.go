@@ -17,7 +17,7 @@ import (
 
 const repoRoot = "../.."
 
-// Each package is loaded in its own directory, so that it does not matter which module has it.
+// Each package is loaded from its own directory, so it does not matter which module it belongs to.
 func TestGoAPI(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -51,13 +51,13 @@ func buildAPIDiff(t *testing.T) string {
 	return strings.TrimSpace(output(t, repoRoot, "go", "tool", "-modfile=.tools/apidiff.mod", "-n", "apidiff"))
 }
 
-// releasedAPI returns the file with the API of a package of the release in source.
+// releasedAPI returns the path of the apidiff export file for pkg, as of the release in source.
 func releasedAPI(t *testing.T, apidiff, source, pkg string) string {
 	version := readFile(t, filepath.Join(repoRoot, ".tools/apidiff.mod"))
 	return cachedBeside(t, source, "api", pkg+version, func(file string) { output(t, filepath.Join(source, pkg), apidiff, "-w", file, ".") })
 }
 
-// notPublic matches the names of directories about which nothing is promised.
+// notPublic matches the names of directories that have no compatibility guarantee.
 var notPublic = regexp.MustCompile(`^(clienttest|cmd|internal|testcluster|testdata|[._].+)$`)
 
 func publicPackages(t *testing.T, root string) (dirs []string) {

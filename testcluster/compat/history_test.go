@@ -9,8 +9,8 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// The data has version 1 of the history, as the program wrote it after a job that failed, a drain and
-// a power loss. It must stay readable, also after a further run was added.
+// The test data is a version 1 history that peer wrote after a failed job, a drain and a power
+// loss. It must stay readable, even after another run is added.
 func TestHistoryOfVersion1(t *testing.T) {
 	c, err := lockclient.Start(lockclient.Config{URL: "redis://" + restoreRedis(t, "testdata/history-v1"), Node: "d"})
 	if err != nil {
@@ -28,7 +28,8 @@ func TestHistoryOfVersion1(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// They come in the order in which Redis would drop them, which is not part of the format.
+	// Summaries are returned in the order in which Redis would drop them. That order is not part of
+	// the format, so sort them by name.
 	slices.SortFunc(summaries, func(a, b lockclient.RunSummary) int { return strings.Compare(a.Name, b.Name) })
 	var got strings.Builder
 	for _, r := range runs {

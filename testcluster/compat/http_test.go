@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// requests are sent from top to bottom to one agent, whose OpenAPI document could otherwise
-// promise what it does not do. LEASE stands for the last lease in an answer.
+// requests are sent in order to one agent, to check its actual behaviour as well as its OpenAPI
+// document. LEASE is replaced with the lease that the agent returned most recently.
 const requests = `PUT /v1/services/job {"port":81,"check":{"ttl_ms":60000}}
 PUT /v1/services/job {"port":81,"weight":-1}
 PUT /v1/services/job/pass {"health":"passing","output":"fine"}
@@ -89,13 +89,13 @@ POST /v1/services/shop/hold {"port":84}
 POST /v1/services/shop/hold {"port":84,"weight":-1}
 POST /v1/services/shop/release {"lease":"wrong"}`
 
-// shardRequests follow requests, while the agent's host owns both shards of mail.
+// shardRequests are sent after requests, while the agent's host owns both shards of mail.
 const shardRequests = `GET /v1/shards
 GET /v1/shards/mail
 GET /v1/next?service=mail&policy=owner&key=anna
 GET /v1/next?service=mail&policy=owner`
 
-// consulRequests go to Consul's API from top to bottom, without a token.
+// consulRequests are sent in order to the Consul API, without a token.
 const consulRequests = `PUT /v1/agent/service/register {"ID":"api-1","Name":"api","Port":83,"Check":{"TTL":"1h"}}
 PUT /v1/agent/service/register {"Name":"api"}
 PUT /v1/agent/check/register {"ID":"disk","Name":"Disk","ServiceID":"api-1","TTL":"1h"}
@@ -115,7 +115,7 @@ PUT /v1/agent/service/deregister/nothing
 PUT /v1/agent/maintenance?enable=true
 GET /v1/kv/key`
 
-// tcpRequests come without a token: one for each level of access.
+// tcpRequests are sent over TCP without a token. There is one for each access level.
 const tcpRequests = `GET /v1/members
 POST /v1/locks/tcp {}
 PUT /v1/services/tcp {"port":82}
@@ -168,7 +168,7 @@ func describeHTTP(t *testing.T, p peer, _ string) facts {
 			}
 		}
 	}
-	if offers("GET /v1/shards") { // since v0.3.0, as are the writes of Consul's API
+	if offers("GET /v1/shards") { // shards and Consul API writes were both added in v0.3.0
 		for request := range strings.SplitSeq(consulRequests, "\n") {
 			got := a.askConsul(request)
 			f.addAnswer("consul "+request, got)
@@ -210,8 +210,8 @@ var (
 	manualMetric = regexp.MustCompile("(?m)^\\| `(peer_\\w+)")
 )
 
-// addMetrics adds the metrics that are served, and those of the manual: some appear only
-// after what they count.
+// addMetrics adds the metrics that the agent serves and those that the manual lists. Some metrics
+// are not served until the event that they count has occurred.
 func (f facts) addMetrics(served, manual string) {
 	for _, m := range metricType.FindAllStringSubmatch(served, -1) {
 		f.add("metric "+m[1], m[2])
@@ -227,7 +227,8 @@ func (f facts) addMetrics(served, manual string) {
 
 var pathParameter = regexp.MustCompile(`\{\w+\}`)
 
-// addOpenAPI adds the routes of a document, and returns whether a request is for one of them.
+// addOpenAPI adds the routes in an OpenAPI document. The returned function reports whether a
+// request matches one of those routes.
 func (f facts) addOpenAPI(root any) (offers func(request string) bool) {
 	d := document{root, f}
 	var patterns []string
@@ -283,9 +284,10 @@ func (d document) resolve(node any) any {
 	return node
 }
 
-// addSchema adds the fields of a schema, and reports whether its value may be null. What a
-// client relies on depends on the direction: a request must not require more, and an answer
-// must not omit more. Enumerations are constants of agent/api, which apidiff compares.
+// addSchema adds the fields of a schema, and reports whether its value may be null. Compatibility
+// depends on the direction: a request must not gain required fields, and a response must not lose
+// guaranteed fields. Enumerations are skipped because they are constants in agent/api, which
+// apidiff compares.
 func (d document) addSchema(subject string, schema any, request bool) (nullable bool) {
 	schema = d.resolve(schema)
 	d.facts.add(subject)

@@ -18,7 +18,7 @@ const clientsDir = "testcluster/clients"
 // because it imports a private module.
 var clientTests = []struct {
 	file     string
-	ci, full []string // by tier
+	ci, full []string // the tests to run in each tier
 }{
 	{"docs_test.go", inBothLanguages("TestDocs"), []string{"TestPythonPage/python"}},
 	{"node_test.go", nil, []string{"TestNodePage/node", "TestNodeUnderJest/node"}},

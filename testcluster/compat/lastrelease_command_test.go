@@ -22,7 +22,7 @@ const commandDir = "cmd/peer/commandtest"
 // blackBoxFiles matches the files in commandDir with the tests of lock, elect and watch.
 var blackBoxFiles = regexp.MustCompile(`^(lock|elect|watch|terminal|session|event_wait|http_lock)(_.+)?_test\.go$`)
 
-// inProcessTests are in those files, but never start the binary.
+// inProcessTests are the tests in blackBoxFiles that never start the binary.
 var inProcessTests = []string{
 	"TestKilledOverHTTP", "TestLeaseEndsWithItsProcess", "TestLockRenewedWhileItStarts", "TestTakenByForceOverHTTP",
 }
@@ -32,8 +32,9 @@ var upgradeTests = []string{
 	"TestHoldsOfTheLastReleaseAreResumed", "TestLastReleaseReadsAndKeepsADeadline", "TestV050ReadsAndKeepsADeadline",
 }
 
-// ciTests run in the tier ci, beside all scripts; the other tests run in the tier full. These are
-// short, and cover each command once with Redis and once with an agent of the release.
+// ciTests run in the ci tier, along with all the scripts. The other tests run only in the full
+// tier. ciTests are short, and cover each command once with Redis and once with the release's
+// agent.
 var ciTests = []string{
 	"TestLockCommandSees", "TestLockEndsAsCommandEnds", "TestLockTakenByForce", "TestCommandRunsAsUnderFlock",
 	"TestLockWithoutThePassword", "TestResumedLockTakenByForce", "TestSlots",
@@ -41,10 +42,10 @@ var ciTests = []string{
 	"TestWatchOnce", "TestWatchFollows", "TestWatchEvents", "TestWatchOneHostAtATime", "TestEventWait",
 }
 
-// patches correct faults of the release's tests that show only now and then. So, unlike an accepted
-// difference, a patch needs no test that fails without it.
+// patches fix flaky tests in the release. The failures are intermittent, so a patch, unlike an
+// accepted difference, does not need a test that fails without it.
 var patches = []edit{
-	// These bounds of real time hold only on an idle machine. The tests also assert the causes.
+	// These wall-clock limits hold only on an idle machine. The tests still check the causes.
 	{commandDir + "/main_test.go", "slow.FullEnabled() && took > limit", "slow.FullEnabled() && false"},
 }
 
@@ -96,7 +97,7 @@ func writeBrokenPeer(t *testing.T) string {
 	return script
 }
 
-// envWithPeer returns the variables with which the release's tests start binary as peer.
+// envWithPeer returns the environment variables that make the release's tests run binary as peer.
 func envWithPeer(t *testing.T, binary string) []string {
 	binary, err := filepath.Abs(binary)
 	if err != nil {
@@ -112,7 +113,7 @@ func envWithPeer(t *testing.T, binary string) []string {
 	}
 }
 
-// blackBoxTests returns the file of each script and test that judges the binary.
+// blackBoxTests maps each script and test that exercises the binary to its source file.
 func blackBoxTests(t *testing.T, source string, program testProgram) map[string]string {
 	glob := func(pattern string) []string {
 		matches, err := fs.Glob(os.DirFS(source), path.Join(commandDir, pattern))
@@ -143,8 +144,8 @@ func blackBoxTests(t *testing.T, source string, program testProgram) map[string]
 	return files
 }
 
-// buildCommandTests returns the release's tests of the command, with the edits. Edits of Go
-// files are compiled in. Edits of scripts and golden files go to a copy of the source.
+// buildCommandTests builds the release's command tests with the edits applied. Edits to Go files
+// are compiled in. Edits to scripts and golden files are applied to a copy of the source.
 func buildCommandTests(t *testing.T, source string, edits []edit, env []string) testProgram {
 	codeEdits, dataEdits := splitEdits(edits)
 	root := source

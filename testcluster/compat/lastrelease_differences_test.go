@@ -114,7 +114,7 @@ func editedFiles(t *testing.T, source string, edits []edit) map[string]string {
 	return files
 }
 
-// splitEdits separates the edits that must be compiled in from those of files that tests read.
+// splitEdits separates edits to Go code from edits to data files that the tests read at run time.
 func splitEdits(edits []edit) (code, data []edit) {
 	for _, e := range edits {
 		if strings.HasSuffix(e.file, ".go") {

@@ -60,9 +60,9 @@ func TestLastReleaseExamples(t *testing.T) {
 	oldSuite{source, files, differences, build}.run(t, slices.Sorted(maps.Keys(files)))
 }
 
-// examplesProgram returns the sources of the program by their paths, and the release's file of
-// each Example that has an output. The files with the Examples of one package become an ordinary
-// package, so they must not depend on its other test files.
+// examplesProgram returns the program's sources, keyed by path, and a map from each Example with
+// expected output to its file in the release. Each package's Example files are compiled as an
+// ordinary package, so they must not depend on other test files.
 func examplesProgram(t *testing.T, source string, edits []edit) (sources, files map[string]string) {
 	sources = map[string]string{}
 	files = map[string]string{}
@@ -88,7 +88,7 @@ func examplesProgram(t *testing.T, source string, edits []edit) (sources, files 
 			importName = cmp.Or(importName, "_")
 			for _, example := range examples {
 				if example.Output == "" && !example.EmptyOutput {
-					continue // it is only compiled, as by go test
+					continue // like go test, compile the Example but do not run it
 				}
 				importName = alias
 				name := alias + ".Example" + example.Name

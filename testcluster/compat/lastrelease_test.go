@@ -48,7 +48,7 @@ func (p testProgram) run(test string) outcome {
 	return outcome{"FAIL", fmt.Sprintf("%sthe test did not run", out)}
 }
 
-// An oldSuite is a set of the last release's tests, which judge this tree.
+// An oldSuite is a set of the last release's tests that run against this tree.
 type oldSuite struct {
 	source      string            // the directory of the release
 	files       map[string]string // the file of each test, relative to source
@@ -59,17 +59,19 @@ type oldSuite struct {
 // An oldTest is one test of an oldSuite, with the programs that run it.
 type oldTest struct {
 	name     string
-	accepted testProgram // has the accepted differences
+	accepted testProgram // built with the accepted differences applied
 	controls []control
 }
 
-// A control lacks one accepted difference. The test must fail there, or the entry is not needed.
+// A control is a build that omits one accepted difference. The test must fail in that build;
+// otherwise the entry is unnecessary.
 type control struct {
 	lacks   difference
 	program testProgram
 }
 
-// prepare builds the programs for the named tests, so that no compiler runs beside the tests.
+// prepare builds the programs for the named tests up front, so that the builds do not compete with
+// the tests for CPU.
 func (s oldSuite) prepare(t *testing.T, names []string) []oldTest {
 	for _, d := range s.differences {
 		for _, name := range d.tests {
@@ -145,8 +147,8 @@ To run only this test: PEER_TEST_TIER=full go test ./testcluster/compat -run '%s
 		testcluster.LastRelease().Name, filepath.Join(s.source, s.files[test]), differencesFile, test, s.files[test], t.Name())
 }
 
-// overlayFlag returns the flag with which the go command sees files, by their paths relative
-// to root, in place of what is on the disk.
+// overlayFlag returns an -overlay flag that makes the go command use the given file contents
+// instead of what is on disk. The paths in files are relative to root.
 func overlayFlag(t *testing.T, root string, files map[string]string) string {
 	t.Helper()
 	root, err := filepath.Abs(root)

@@ -62,7 +62,7 @@ func (p peer) must(t *testing.T, env []string, args ...string) string {
 	return r.stdout
 }
 
-// spawn runs a command until the test ends, or until the function that it returns kills it.
+// spawn runs a command until the test ends or kill is called.
 func (p peer) spawn(t *testing.T, env []string, args ...string) (kill func()) {
 	t.Helper()
 	var log strings.Builder
@@ -84,7 +84,7 @@ func (p peer) spawn(t *testing.T, env []string, args ...string) (kill func()) {
 	return kill
 }
 
-// An agent is a process of peer agent. Its files are data, gossip.key and peer.yaml in one
+// An agent is a running peer agent process. It keeps data, gossip.key and peer.yaml in one
 // directory.
 type agent struct {
 	t                *testing.T
@@ -94,7 +94,7 @@ type agent struct {
 	kill             func()
 }
 
-// start returns when the agent answers.
+// start starts an agent and waits until it responds.
 func (p peer) start(t *testing.T, dir, name, ip string, flags ...string) *agent {
 	t.Helper()
 	a := &agent{
@@ -111,8 +111,8 @@ func (p peer) start(t *testing.T, dir, name, ip string, flags ...string) *agent 
 	return a
 }
 
-// runShards makes the host of a own both shards of the service mail until the test ends. It
-// returns the environment of a worker.
+// runShards makes the agent's host own both shards of the mail service until the test ends. It
+// returns one worker's environment.
 func (p peer) runShards(t *testing.T, a *agent) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "env")
@@ -172,7 +172,7 @@ func (a *agent) askAt(network, addr, request string) answer {
 	defer resp.Body.Close()
 	got := answer{status: resp.StatusCode, header: resp.Header}
 	if kind := resp.Header.Get("Content-Type"); strings.Contains(kind, "ndjson") || strings.Contains(kind, "event-stream") {
-		return got // it does not end
+		return got // a stream never ends, so do not read the body
 	}
 	text, _ := io.ReadAll(resp.Body) // a truncated body shows up as missing facts
 	got.text = string(text)
@@ -212,7 +212,8 @@ func at(v any, keys ...string) any {
 func object(v any) map[string]any { m, _ := v.(map[string]any); return m }
 func list(v any) []any            { l, _ := v.([]any); return l }
 
-// addShape adds the type of each field of a JSON value, down to a depth of objects.
+// addShape adds the type of each field in a JSON value, descending through at most depth levels of
+// objects.
 func (f facts) addShape(subject string, v any, depth int) {
 	switch v := v.(type) {
 	case map[string]any:
@@ -243,7 +244,7 @@ func (f facts) addValues(subject string, v any, paths ...string) {
 	f.add(subject)
 	for _, path := range paths {
 		if field := at(v, strings.Split(path, ".")...); field != nil {
-			text, _ := json.Marshal(field) // it was decoded from JSON
+			text, _ := json.Marshal(field) // cannot fail: field was decoded from JSON
 			f.add(subject, path+"="+string(text))
 		}
 	}

@@ -30,7 +30,8 @@ services: [{name: fixed, port: 70}, {name: spare, port: 71}]
 // other test listens here.
 const storedIP = "127.77.0.1"
 
-// recordDataDir keeps the files of an agent that has stored all it can, and is then killed.
+// recordDataDir makes an agent persist every kind of state, kills it, and saves its files as test
+// data.
 func recordDataDir(t *testing.T, p peer, release string) {
 	dir := p.agentDir(t, storedConfig)
 	other := p.agentDir(t, "tags: {role: db}")
@@ -65,8 +66,8 @@ func recordDataDir(t *testing.T, p peer, release string) {
 // storedHeader is the value of a check's header, which no API shows.
 const storedHeader = "stored-header-value"
 
-// recordVersion2 makes an agent of v0.3.0 or later store what needs version 2 of services.json,
-// and reports in reports.json.
+// recordVersion2 makes an agent (v0.3.0 or later) store registrations that require version 2 of
+// services.json. It also makes the agent write check reports to reports.json.
 func recordVersion2(t *testing.T, a *agent, dir string) {
 	registered := a.askConsul(`PUT /v1/agent/service/register {"ID":"api-1","Name":"api","Port":85,"Checks":[` +
 		`{"CheckID":"alive","Name":"Alive","Notes":"a note","TTL":"24h","DeregisterCriticalServiceAfter":"2h"},{"TTL":"24h"}]}`)
@@ -88,14 +89,14 @@ func recordVersion2(t *testing.T, a *agent, dir string) {
 	}
 }
 
-// recordVersion3 makes an agent of v0.4.0 or later store what needs version 3 of services.json.
-// Earlier releases refuse the long tag.
+// recordVersion3 makes an agent (v0.4.0 or later) store a registration that requires version 3 of
+// services.json. Earlier releases reject the long tag.
 func recordVersion3(a *agent) {
 	a.askConsul(`PUT /v1/agent/service/register {"Name":"rpc","Port":87,"Tags":["first","` + strings.Repeat("t", 256) + `","last"],` +
 		`"TaggedAddresses":{"grpc":{"Address":"grpc://192.0.2.1:87","Port":87}}}`)
 }
 
-// addVersion3 adds what recordVersion3 has stored, and addServices does not show.
+// addVersion3 adds the data from recordVersion3 that addServices does not cover.
 func (f facts) addVersion3(a *agent) {
 	if got := a.askConsul("GET /v1/agent/service/rpc"); got.status == 200 {
 		f.addValues("consul service rpc", got.json, "Tags", "TaggedAddresses")
@@ -104,7 +105,7 @@ func (f facts) addVersion3(a *agent) {
 
 var reportTime = regexp.MustCompile(`"at": ?"[^"]+"`)
 
-// renewReports dates the stored reports to now, because none is valid for more than a day.
+// renewReports sets the stored reports' timestamps to now, because reports expire within a day.
 func renewReports(t *testing.T, dir string) {
 	path := filepath.Join(dir, "data", "reports.json")
 	if _, err := os.Stat(path); err != nil {
@@ -114,14 +115,14 @@ func renewReports(t *testing.T, dir string) {
 	writeFile(t, path, reportTime.ReplaceAllString(readFile(t, path), now))
 }
 
-// addVersion2 adds what recordVersion2 has stored, and addServices does not show.
+// addVersion2 adds the data from recordVersion2 that addServices does not cover.
 func (f facts) addVersion2(t *testing.T, a *agent, dir string) {
 	for id, check := range object(a.askConsul("GET /v1/agent/checks").json) {
 		if at(check, "ServiceID") == "api-1" {
 			f.addValues("consul check "+id, check, "Name", "Notes", "Status", "Output")
 		}
 	}
-	// No API shows these keys, so the file that this binary has written must have them.
+	// No API exposes these settings, so look for them in the file that this binary wrote.
 	stored := readFile(t, filepath.Join(dir, "data", "services.json"))
 	for _, text := range []string{storedHeader, "HEAD", "disable_redirects", "shop.example", "3600000", "7200000"} {
 		if strings.Contains(stored, text) {
@@ -130,7 +131,8 @@ func (f facts) addVersion2(t *testing.T, a *agent, dir string) {
 	}
 }
 
-// copyFiles gives the copies the modes of private files, which git does not keep.
+// copyFiles copies a directory tree and makes the copies private, because git does not preserve
+// those permissions.
 func copyFiles(t *testing.T, from, to string) {
 	err := fs.WalkDir(os.DirFS(from), ".", func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() {
@@ -146,17 +148,17 @@ func copyFiles(t *testing.T, from, to string) {
 // heldLock has characters that need escaping in a key.
 const heldLock = "a{b}%/é c"
 
-// A redisDump is the content of a Redis at one time.
+// A redisDump is a snapshot of the data in Redis.
 type redisDump struct {
 	Time     time.Time
 	Commands [][]string
 }
 
-// recordRedis keeps the keys of a held lock with two waiters, of one that --at-least keeps, of
-// a released one, of a semaphore, of a shared lock, of an election and of the history.
+// recordRedis saves the Redis keys for a held lock with two waiters, a lock kept by --at-least, a
+// released lock, a semaphore, a shared lock, an election and the history.
 func recordRedis(t *testing.T, p peer, release string) {
 	addr := testredis.Start(t).Addr()
-	env := []string{"PEER_REDIS_URL=redis://" + addr, "PEER_TEST_EXIT_TIMEOUT=10s"} // the history gets each run's end
+	env := []string{"PEER_REDIS_URL=redis://" + addr, "PEER_TEST_EXIT_TIMEOUT=10s"} // time to record each run's end
 	path := "/v1/locks/" + url.PathEscape(heldLock)
 	a := p.start(t, p.agentDir(t, "{}"), "a", storedIP, "--redis", "redis://"+addr)
 	a.await("POST " + path + ` {"ttl_ms":300000,"command":"backup","pid":7}`)
@@ -168,7 +170,7 @@ func recordRedis(t *testing.T, p peer, release string) {
 	}
 	p.must(t, append(env, "PEER_NAME=b"), "lock", "released", "--", "true")
 	p.run(t, append(env, "PEER_NAME=b"), "lock", "--at-least", "5m", "nightly", "--", "true") // not in every release
-	if a.ask("GET /v1/shards").status == 200 {                                                // since v0.3.0, as are slots
+	if a.ask("GET /v1/shards").status == 200 {                                                // shards and slots were both added in v0.3.0
 		for pid := range 2 {
 			a.await(fmt.Sprintf(`POST /v1/locks/pool {"ttl_ms":300000,"slots":3,"command":"worker","pid":%d}`, 10+pid))
 			a.await(fmt.Sprintf(`POST /v1/locks/readers {"ttl_ms":300000,"shared":true,"command":"reader","pid":%d}`, 20+pid))
@@ -209,17 +211,17 @@ func recordRedis(t *testing.T, p peer, release string) {
 	writeFile(t, filepath.Join(release, "redis.json"), string(text)+"\n")
 }
 
-// recordRuns adds a job that has failed, a shard that has yielded and a leader that still runs to
-// the history, which has the jobs of recordRedis already.
+// recordRuns adds a failed job, a shard that yielded and a running leader to the history, which
+// already contains the jobs from recordRedis.
 func recordRuns(t *testing.T, p peer, a *agent, env []string) {
 	p.run(t, append(env, "PEER_NAME=b"), "lock", "failed", "--", "sh", "-c", "exit 3")
 	p.run(t, append(env, "PEER_NAME=b"), "elect", "retired", "--", "true")
 	a.ask("DELETE /v1/history/retired") // since v0.5.0
-	// Since v0.6.0 a run can have a deadline, which is version 2 of the history.
+	// Version 2 of the history (v0.6.0) lets a run have a deadline.
 	for name, expect := range map[string]string{"interval": "26h", "cron": "0 3 * * *", "manual": "never"} {
 		p.run(t, append(env, "PEER_NAME=b"), "lock", "--expect", expect, name, "--", "true")
 	}
-	// Since v0.7.0 a run keeps the previous run's schedule and can have a stop cause, which is version 3.
+	// In version 3 (v0.7.0), a run inherits the previous run's schedule and can have a stop cause.
 	p.run(t, append(env, "PEER_NAME=b"), "lock", "--expect", "26h", "kept", "--", "true")
 	p.run(t, append(env, "PEER_NAME=b"), "lock", "kept", "--", "true")
 	hung := at(a.await(`POST /v1/locks/hung {"ttl_ms":300000}`).json, "lease")
@@ -256,8 +258,9 @@ func (a *agent) metricsWithRuns() (text string) {
 	return text
 }
 
-// restoreRedis starts a Redis whose clock stands a minute before the time of the dump. So no
-// waiter has expired, and the next fence follows from the stored one and not from the clock.
+// restoreRedis loads the dump into a Redis server whose clock is frozen one minute before the dump
+// was taken. As a result, no waiter has expired, and the next fence is derived from the stored
+// fence rather than from the clock.
 func restoreRedis(t *testing.T, release string) (addr string) {
 	var dump redisDump
 	if err := json.Unmarshal([]byte(readFile(t, filepath.Join(release, "redis.json"))), &dump); err != nil {
@@ -322,7 +325,7 @@ func describeStored(t *testing.T, p peer, release string) facts {
 	a.ask("POST /v1/members/b/forget") // an agent lists no services while it waits for a member
 	f.addServices("", a)
 
-	// The drain of the host hides those of its services.
+	// Undrain the host, because a host drain masks the drains of individual services.
 	if a.ask(`PUT /v1/drain {"draining":false}`).status == 200 {
 		f.addServices(" after undrain", a)
 	}

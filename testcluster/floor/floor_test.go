@@ -21,7 +21,7 @@ type environment struct {
 	dropUDP    func(from, to int) bool // from and to are machine indexes
 	rejectUDP  bool                    // sending a datagram fails with EPERM
 	reject     bool                    // a partition resets streams, and a dial to a dead host fails with EHOSTUNREACH
-	proxy      bool                    // streams pass a TCP proxy, see machine.forward
+	proxy      bool                    // streams go through a TCP proxy; see machine.forward
 	nat        bool                    // each member advertises a mapped port, and sends from a third one
 	brokenPair bool                    // nothing passes between subject and bystander
 	mtu        int                     // longer datagrams are lost
@@ -64,7 +64,7 @@ var environments = []environment{
 	{name: "proxy", proxy: true},
 	{name: "proxy, no UDP", proxy: true, dropUDP: everywhere},
 	{name: "NAT", nat: true},
-	{name: "MTU 576", mtu: 576 - 28}, // less the headers of IP and UDP
+	{name: "MTU 576", mtu: 576 - 28}, // minus the IP and UDP headers
 	{name: "300 ms", latency: 300 * time.Millisecond},
 }
 
@@ -73,7 +73,7 @@ type scenario struct {
 	name     string
 	run      func(*world)
 	bounds   []bound
-	peerOnly bool // memberlist has nothing like it
+	peerOnly bool // memberlist has no equivalent feature
 }
 
 // bound is the time limit for a conclusion: the duration of timers plus a number of one-way trips.
@@ -85,8 +85,9 @@ type bound struct {
 
 func (b bound) in(e environment) time.Duration { return b.timers + time.Duration(b.trips)*e.delay() }
 
-// A silent member is out within the 2 s that the manual promises. It is failed after two
-// rounds of memberlist's probes and a suspicion. A change needs no timer.
+// A silent member leaves rotation within the 2 s that the manual promises. It is declared failed
+// after two rounds of memberlist probes plus the suspicion timeout. An announced change spreads
+// without waiting for any timer.
 var (
 	silent = bound{"out", 2 * time.Second, 10}
 	failed = bound{"failed", 20 * time.Second, 10}
@@ -125,9 +126,9 @@ func (s scenario) boundsIn(env environment) []bound {
 	return s.bounds
 }
 
-// handicapIn returns how much slower than memberlist peer may be. It is zero except in one case: a
-// member that receives no datagrams cannot tell whether its own arrive, so Tell waits for a TCP
-// handshake.
+// handicapIn returns how far peer is allowed to lag behind memberlist. It is zero except in one
+// case: a member that receives no datagrams cannot tell whether its own datagrams arrive, so Tell
+// waits for a TCP handshake.
 func (s scenario) handicapIn(env environment) time.Duration {
 	if env.name == "no UDP to it" && s.name == "message" {
 		return 2 * env.delay()
@@ -135,9 +136,9 @@ func (s scenario) handicapIn(env environment) time.Duration {
 	return 0
 }
 
-// TestEnvironments runs, in each environment, the scenarios whose result does not depend on whom
-// memberlist probes: a member sends these changes itself, and heartbeats find blocked UDP. The
-// faults that need a timeout are seeded scenarios in cluster/internal/core.
+// TestEnvironments runs, in each environment, the scenarios that do not depend on memberlist's
+// probe order: changes that a member sends directly, and blocked UDP, which heartbeats detect.
+// Faults that are detected by a timeout are covered by seeded scenarios in cluster/internal/core.
 func TestEnvironments(t *testing.T) {
 	slow.Test(t)
 	direct := []string{"leave", "tags", "health, 10 services", "message", "warning"}
@@ -188,7 +189,7 @@ type cell struct{ peer, bare runs }
 
 type runs []outcome
 
-// median returns the median time of a conclusion, and false if no run has looked for it.
+// median returns the median time to reach a conclusion, or false if no run measured it.
 func (r runs) median(conclusion string) (time.Duration, bool) {
 	var times []time.Duration
 	for _, o := range r {
@@ -207,7 +208,7 @@ func (r runs) median(conclusion string) (time.Duration, bool) {
 // and then.
 const runsPerCell = 9
 
-// runCell runs s with peers, and as often with memberlist.
+// runCell runs s the same number of times with peer and with bare memberlist.
 func runCell(t *testing.T, env environment, s scenario) (c cell) {
 	for run := range runsPerCell {
 		c.peer = append(c.peer, runScenario(t, env, s, false, run))

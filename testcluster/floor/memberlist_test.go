@@ -100,7 +100,7 @@ func (b *bare) note(n *memberlist.Node, s cluster.State) {
 
 func (b *bare) NotifyJoin(n *memberlist.Node)   { b.note(n, cluster.Alive) }
 func (b *bare) NotifyUpdate(n *memberlist.Node) { b.note(n, cluster.Alive) }
-func (b *bare) NotifyLeave(n *memberlist.Node)  { b.note(n, cluster.Failed) } // also if it left
+func (b *bare) NotifyLeave(n *memberlist.Node)  { b.note(n, cluster.Failed) } // includes graceful leaves
 
 func (b *bare) NodeMeta(int) []byte {
 	b.mu.Lock()

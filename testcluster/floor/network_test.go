@@ -21,7 +21,7 @@ type machine struct {
 	bind   netip.AddrPort
 	public netip.AddrPort // the advertised address
 	masked netip.AddrPort // the source of its datagrams, as others see it
-	proxy  *memnet.Host   // takes the streams to public; nil without a proxy
+	proxy  *memnet.Host   // accepts streams at the public address; nil without a proxy
 }
 
 func newMachine(w *world, i int) *machine {
@@ -120,7 +120,7 @@ func (m *machine) ListenPacket(addr netip.AddrPort) (net.PacketConn, error) {
 	return packetConn{p, m.w}, nil
 }
 
-// natConn is a stream whose remote address has passed a NAT.
+// natConn is a stream whose remote address was translated by a NAT.
 type natConn struct {
 	net.Conn
 	remote netip.AddrPort
@@ -160,7 +160,8 @@ func (p packetConn) ReadFrom(b []byte) (int, net.Addr, error) {
 }
 
 func (p packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
-	// Only the sender's own firewall shows: ICMP errors do not reach an unconnected socket.
+	// Only the sender's own firewall causes a send error, because ICMP errors do not reach an
+	// unconnected socket.
 	if p.w.env.rejectUDP {
 		return 0, &net.OpError{Op: "write", Net: "udp", Addr: addr, Err: os.NewSyscallError("sendto", syscall.EPERM)}
 	}

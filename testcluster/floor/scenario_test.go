@@ -63,7 +63,8 @@ func split(w *world) {
 	})
 }
 
-// shortPartition ends before memberlist has given up on both sides, so that it can heal too.
+// shortPartition heals the network before memberlist gives up on both sides, so that bare
+// memberlist can recover too.
 func shortPartition(w *world) {
 	split(w)
 	time.Sleep(10 * time.Second)
@@ -109,8 +110,8 @@ func leave(w *world) {
 	w.settle("left", w.subjectIs(want))
 }
 
-// restart replaces the subject as a scheduler replaces a pod: the old address goes silent,
-// and the new process has the name but no data directory.
+// restart replaces the subject the way a scheduler replaces a pod: the old address goes silent, and
+// the new process has the same name but no data directory.
 func restart(w *world) {
 	powerOff(w)
 	w.wg.Go(w.members[subject].stop)
@@ -156,14 +157,15 @@ func changeHealth(w *world) {
 	}
 }
 
-// noise returns n bytes of text that do not compress below half.
+// noise returns n bytes of text that cannot be compressed to less than half its size.
 func noise(n int) string {
 	b := make([]byte, n/2)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(b)
 	return hex.EncodeToString(b)
 }
 
-// diagnose expects that exactly the members without working UDP say so, after the warm-up.
+// diagnose checks that, after the warm-up, a member reports blocked UDP if and only if it has no
+// working UDP.
 func diagnose(w *world) {
 	for range 20 {
 		for i, m := range w.members {

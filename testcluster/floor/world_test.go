@@ -29,7 +29,8 @@ const (
 const (
 	// warmUp is how long a converged cluster runs before the fault.
 	warmUp = 8 * time.Second
-	// conclusionTimeout is how long a conclusion is waited for: two of memberlist's full exchanges.
+	// conclusionTimeout is how long to wait for a conclusion. It covers two of memberlist's full
+	// state exchanges.
 	conclusionTimeout = 60 * time.Second
 	// never is the time of a conclusion that was not reached within conclusionTimeout.
 	never = time.Duration(math.MaxInt64)
@@ -52,13 +53,13 @@ type member interface {
 	// sees returns the state and address of name in this member's view.
 	sees(name string) (cluster.State, netip.AddrPort)
 	announce(k kind, value string) error
-	// has returns the value that this member has from name.
+	// has returns the value of kind k that this member last received from the named member.
 	has(name string, k kind) string
 	leave()
 	stop()
 }
 
-// outcome is what one run of a scenario has shown.
+// outcome is the result of one run of a scenario.
 type outcome struct {
 	times map[string]time.Duration // time until each conclusion was reached
 	wrong []string
@@ -139,7 +140,7 @@ func (w *world) close() {
 		m.stop()
 	}
 	w.wg.Wait()
-	time.Sleep(2 * time.Minute) // memberlist's last probes and timers end
+	time.Sleep(2 * time.Minute) // let memberlist's last probes and timers finish
 }
 
 // setLinks resets each link to the environment's settings, and then applies change to it.
@@ -166,7 +167,7 @@ func (w *world) setLinks(change func(from, to int, l *memnet.Link)) {
 // connect gives all links the properties of the environment.
 func (w *world) connect() { w.setLinks(func(int, int, *memnet.Link) {}) }
 
-// affect says that the members on these machines are about to be separated from the others.
+// affect records that the members on these machines are about to be separated from the others.
 func (w *world) affect(machines ...int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

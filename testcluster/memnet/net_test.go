@@ -82,7 +82,7 @@ func send(t testing.TB, p net.PacketConn, to net.PacketConn, what string) {
 	}
 }
 
-// received reads datagrams until none comes for wait.
+// received returns the datagrams that arrive on p until a read times out after wait.
 func received(p net.PacketConn, wait time.Duration) []string {
 	var out []string
 	b := make([]byte, 2048)

@@ -20,7 +20,7 @@ import (
 
 const module = "github.com/peerhq/peer"
 
-// mainFile has what the process does before it runs a command.
+// mainFile contains the process setup that runs before any command.
 const mainFile = "cmd/peer/internal/cli/main.go"
 
 // importEdge is one import: the Go file at the path file imports the package pkg. file has forward
@@ -235,8 +235,8 @@ var importRules = []struct {
 	},
 }
 
-// pureImports are the packages that cluster/internal/core may import: values and
-// algorithms. Of time it uses durations, and of net addresses.
+// pureImports are the packages that cluster/internal/core may import. They provide values and
+// algorithms: the core uses time only for durations, and net/netip only for addresses.
 var pureImports = []string{
 	"bytes", "cmp", "encoding/binary", "errors", "fmt", "maps", "math", "math/bits", "net/netip", "slices", "strings", "time",
 }
@@ -472,7 +472,7 @@ func scanImports(t *testing.T, root string) (edges []importEdge, dirs []string) 
 	return edges, dirs
 }
 
-// TestNamedTestsExist looks up each test that a document names as its proof.
+// TestNamedTestsExist checks that every test cited in the documents exists.
 func TestNamedTestsExist(t *testing.T) {
 	var all strings.Builder
 	err := filepath.WalkDir(".", func(p string, _ fs.DirEntry, err error) error {

@@ -11,8 +11,9 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// searchesErrorText matches a line that looks for words in the text of an error. Cutting the text
-// into lines, and comparing it with an earlier one to say it only once, depend on no wording.
+// searchesErrorText matches a line of code that searches an error's text. It does not match
+// splitting the text into lines, or comparing it with an earlier error to suppress repeats, because
+// neither depends on the wording.
 var searchesErrorText = regexp.MustCompile(`strings\.(Contains|Index|Has\w+|Cut\w*|Trim(Prefix|Suffix))\([^,]*(\.Error\b|LastError|OneLine)[^,]*, ([^"]|"[^\\])` +
 	`|\.Error\(\) [!=]= "|case \S+\.Error\(\)` +
 	`|(strings\.(Contains|Index|Has\w+|Cut\w*)|MatchString|Submatch)\(\w+\.(Detail|Reason)\b`)
@@ -23,7 +24,8 @@ var errorTextExempt = map[string]string{
 	"cmd/peer/internal/runner/exit_codes.go": "it only avoids printing the name of the command twice",
 }
 
-// Rewording an error changes no behaviour: code that acts on one uses its type.
+// Code must act on an error's type rather than its text, so that rewording an error never changes
+// behaviour.
 func TestNoCodeMatchesErrorText(t *testing.T) {
 	slow.WithoutRace(t)
 	for line, want := range map[string]bool{

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// publicPackages are the packages that other programs import. testcluster is for the tests of this
-// module, which are its examples.
+// publicPackages are the packages that other programs import. testcluster is left out because it is
+// meant for this module's tests, which serve as its examples.
 var publicPackages = []string{"agent", "agent/api", "agent/balance", "agent/balance/grpcresolver", "agent/shard", "cluster", "lockclient", "selector"}
 
 // interfaceMethods are the methods that fmt, errors, encoding/json and net/http call. They need no

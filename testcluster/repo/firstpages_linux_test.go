@@ -27,9 +27,9 @@ var prompt = regexp.MustCompile(`(?m)^(host-\w)\$ `)
 // fileComment matches the first line of a program, which names the file to save it in.
 var fileComment = regexp.MustCompile(`^(?:#|//) (\w+\.\w+)\n`)
 
-// steps returns what a page tells its reader to type. A block of sh runs on the workstation,
-// unless its first line is "# on each host" or "# on HOST". A block of console has prompts. A block
-// of python, js or go is saved in the workstation's current directory.
+// steps returns the commands that a page tells its reader to type. An sh block runs on the
+// workstation, unless its first line is "# on each host" or "# on HOST". In a console block, each
+// prompt names the host. A python, js or go block is saved in the workstation's current directory.
 func steps(t *testing.T, page string) (all []step) {
 	t.Helper()
 	for _, b := range codeBlocks(t, page) {
@@ -74,9 +74,9 @@ func machinesOf(script string) []string {
 	}
 }
 
-// TestFirstPages types the blocks of the README and of the manual's first page as they stand, each
-// once, into the shells of three empty hosts and of a workstation that has only the sources. With
-// -v it prints the transcript.
+// TestFirstPages runs each code block in the README and the manual's first page once, exactly as
+// written. It uses three fresh hosts and a workstation that has only the source code. With -v it
+// prints the transcript.
 func TestFirstPages(t *testing.T) {
 	slow.Test(t)
 	for name, page := range map[string]string{"README": "README.md", "start": "cmd/peer/manual/start.md"} {
@@ -97,14 +97,14 @@ func TestFirstPages(t *testing.T) {
 	}
 }
 
-// follow takes one step, and then waits for its effect, as a reader does. It returns the output.
+// follow runs one step and waits for it to take effect, as a reader would. It returns the output.
 func follow(t *testing.T, lan *lan, s step) string {
 	t.Helper()
 	machine := lan.machines[s.machine]
 	if machine == nil {
 		t.Fatalf("there is no machine called %q for\n%s", s.machine, s.input)
 	}
-	if dev, rest, _ := strings.Cut(s.input, "\n"); rest == "go test ./..." { // which would run this test again
+	if dev, rest, _ := strings.Cut(s.input, "\n"); rest == "go test ./..." { // skip go test, which would recurse
 		fmt.Printf("%s$ %s\n", s.machine, dev)
 		t.Cleanup(machine.foreground(t, dev)) // it may have to compile everything
 		machine.awaitFor(t, 10*time.Minute, `curl -fs http://127.0.0.1:7980/v1/status | jq -e '.verdict.ok and .locks.backend.up'`)
@@ -152,8 +152,8 @@ func awaitMembers(t *testing.T, lan *lan) {
 	}
 }
 
-// checkBasicJob asserts what both pages must leave behind: a static binary, and three healthy hosts
-// that each pick every member, take a lock, and persist their state.
+// checkBasicJob checks the result of following either page: a static binary, and three healthy
+// hosts that each pick every member, take a lock, and persist their state.
 func checkBasicJob(t *testing.T, lan *lan) {
 	t.Helper()
 	binary, err := elf.Open(filepath.Join(lan.dir, workstation, "peer"))

@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// runsPerHost makes 60 runs. The chance that a given host is never the first pick is 3 in 10^11.
+// runsPerHost gives 60 runs in total. The chance that a given host is never the first pick is 3 in
+// 10^11.
 const runsPerHost = 20
 
 // checkGoProgram builds the embedding example in a module of its own, and runs it on all hosts at
@@ -41,12 +42,12 @@ func checkGoProgram(t *testing.T, lan *lan, program string) {
 	}
 }
 
-// buildInOwnModule leaves the program in app/app. The lan has no module proxy, so the checksums
-// are the clone's.
+// buildInOwnModule builds the program as app/app. The lan has no module proxy, so the build reuses
+// the clone's go.sum.
 func buildInOwnModule(t *testing.T, lan *lan, program string) {
 	t.Helper()
 	builder := lan.machines[workstation]
-	builder.run(t, "cd ../"+workstation) // the README has left the clone
+	builder.run(t, "cd ../"+workstation) // the README's steps end outside the clone
 	builder.run(t, "mkdir ../app; cp go.sum ../app")
 	if err := os.WriteFile(filepath.Join(lan.dir, "app", "main.go"), []byte(program), 0o600); err != nil {
 		t.Fatal(err)
@@ -56,8 +57,8 @@ func buildInOwnModule(t *testing.T, lan *lan, program string) {
 		GOPROXY=off go -C ../app build -ldflags=-s -o app .`)
 }
 
-// checkTasks asserts that no two runs have overlapped, that each has gone round the hosts twice, and
-// that they have not all begun with the same hosts.
+// checkTasks checks that no two runs overlapped, that each run cycled through the hosts twice, and
+// that every host was the first pick of some run.
 func checkTasks(t *testing.T, output string) {
 	t.Helper()
 	const tasksPerRun = 6

@@ -31,9 +31,9 @@ func shell(t *testing.T, dir string, env []string, line string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// publish commits the files of this checkout, as they are now, to a new repository in dir.
-// In the environment that it returns, the go command finds that one at the module's URL,
-// and git can reach no other host.
+// publish commits the current working tree to a new repository in dir. It returns an environment in
+// which the go command resolves the module's URL to that repository, and git cannot reach any
+// remote host.
 //
 // The usual module cache is used, because the build cache identifies a library by its path, and
 // another module cache would recompile everything. The test's version of peer is removed from the
@@ -52,11 +52,12 @@ func publish(t *testing.T, dir string) (env []string) {
 	proxies = slices.DeleteFunc(proxies, func(p string) bool { return p == "direct" })
 	env = []string{
 		"GIT_CONFIG_GLOBAL=" + filepath.Join(dir, "gitconfig"), "GIT_ALLOW_PROTOCOL=file",
-		// The same files give the same version, which the build cache then has.
+		// With fixed dates, unchanged files get the same version and hit the build cache.
 		"GIT_AUTHOR_DATE=2001-01-01T00:00:00Z", "GIT_COMMITTER_DATE=2001-01-01T00:00:00Z",
 		"GOPROXY=" + strings.Join(append([]string{"file://" + cache + "/cache/download"}, proxies...), ","),
 		"GONOPROXY=" + module, "GOSUMDB=off", "GOWORK=off",
-		// With other flags than the test's own, such as -trimpath, every library would be compiled again.
+		// Keep the test's own flags. Changing one, such as -trimpath, would recompile every
+		// library.
 		"GOFLAGS=-modcacherw " + shell(t, ".", nil, "go env GOFLAGS"),
 	}
 	commit := shell(t, ".", append(env, "GIT_DIR="+repo, "GIT_WORK_TREE=."),
@@ -70,8 +71,8 @@ func publish(t *testing.T, dir string) (env []string) {
 	return env
 }
 
-// balancingProgram returns a program that runs the two blocks of Go in the manual's page on load
-// balancing, and then shows that the gRPC client connects.
+// balancingProgram returns a program that runs the two Go blocks from the manual's load balancing
+// page, and then shows that the gRPC client connects.
 func balancingProgram(t *testing.T) string {
 	t.Helper()
 	blocks := goBlocks(t, "cmd/peer/manual/balancing.md")

@@ -20,14 +20,14 @@ const workstation = "workstation"
 
 var hostNames = []string{"host-a", "host-b", "host-c"}
 
-// A lan is a network without a way out. It has the hosts, a workstation with a copy of the sources,
-// and a Redis at redis.lan.
+// A lan is an isolated network. It contains the hosts, a workstation with a copy of the source
+// code, and a Redis server at redis.lan.
 type lan struct {
 	dir      string // has a home directory for each machine
 	machines map[string]*machine
 }
 
-// lanDir names the lan's directory for the test's second process.
+// lanDir is the environment variable that passes the lan's directory to the re-executed test.
 const lanDir = "PEER_TEST_LAN_DIR"
 
 // inNamespaces runs the calling test again in namespaces of its own, and calls f there.
@@ -59,7 +59,8 @@ func inNamespaces(t *testing.T, f func(*lan)) {
 	}
 }
 
-// copySources copies what a source archive has to dir, and downloads the modules that a build needs.
+// copySources copies the files that a source archive would contain to dir, and downloads the
+// modules needed to build them.
 func copySources(t *testing.T, dir string) {
 	t.Helper()
 	shell(t, ".", []string{"DIR=" + dir}, `mkdir "$DIR"
@@ -186,7 +187,7 @@ func (m *machine) run(t *testing.T, script string) string {
 	return output
 }
 
-// await waits until a condition, in shell, holds.
+// await waits until the shell command in condition succeeds.
 func (m *machine) await(t *testing.T, condition string) {
 	t.Helper()
 	m.awaitFor(t, time.Minute, condition)
@@ -220,6 +221,6 @@ func (m *machine) foreground(t *testing.T, command string) (stop func()) {
 	}
 	return func() {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGINT)
-		_ = cmd.Wait() // it reports the signal
+		_ = cmd.Wait() // the error only reports the signal
 	}
 }

@@ -50,7 +50,7 @@ func testRedisFaults(t *testing.T, r testredis.Redis, dial dialFunc) {
 	}
 	works := func(when string) {
 		t.Helper()
-		// The pool may still hold streams that have ended.
+		// The pool may still contain closed connections.
 		for range 20 {
 			if set(when) == nil {
 				break

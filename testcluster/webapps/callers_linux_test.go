@@ -24,7 +24,8 @@ const dnsAddr = "127.0.0.1:8600"
 type caller struct {
 	name string
 	send func(*host) error
-	// exempt reports whether a call is counted separately, and may fail. It is nil if no call is.
+	// exempt reports whether a call is allowed to fail. Such calls are counted separately. If
+	// exempt is nil, every call must succeed.
 	exempt func(outage, call) bool
 }
 

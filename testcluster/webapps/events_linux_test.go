@@ -28,10 +28,10 @@ type event struct {
 	name string
 	// inject causes the event, and returns which requests may fail because of it.
 	inject       func(*site, victim) (mayFail func(*request) bool)
-	service      service // whose leader is the victim
-	endsLeader   bool    // all other leaders must keep their locks
+	service      service // the service whose leader is the victim
+	endsLeader   bool    // the victim loses leadership; all other leaders must keep it
 	maySkipJob   bool
-	usesRotation bool // see load
+	usesRotation bool // see load.usesRotation
 }
 
 // A victim is a worker that leads its service.
@@ -131,7 +131,8 @@ func (s *site) measure(e event, due time.Time) []*request {
 
 func noRequest(*request) bool { return false }
 
-// inFlight matches the requests that have gone to the victim's instance so far, and got no error response.
+// inFlight returns a predicate for requests that were already sent to the victim's instance and did
+// not get an error response.
 func (v victim) inFlight() func(*request) bool {
 	now := time.Now()
 	return func(r *request) bool {
@@ -181,7 +182,7 @@ func restartAgent(s *site, v victim) func(*request) bool {
 func restartRedis(s *site, _ victim) func(*request) bool {
 	redis := s.Redis.(*testredis.Server)
 	redis.Shutdown()
-	s.Sleep(time.Second) // leaves a slow machine half of the two seconds that the agents wait
+	s.Sleep(time.Second) // the agents wait 2 s, which leaves 1 s of slack on a slow machine
 	redis.Restart()
 	return noRequest
 }

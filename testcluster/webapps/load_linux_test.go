@@ -26,7 +26,7 @@ type request struct {
 	service      service
 	method, path string
 
-	host                       *host // the last one that was tried
+	host                       *host // the last host that was tried
 	sentAt, dialedAt, finished time.Time
 	status                     int
 	body                       string
@@ -67,8 +67,8 @@ func (l *load) during(event func()) {
 	event()
 }
 
-// burst sends ten increments to one instance, and returns while its workers are likely to hold the
-// lock and wait for it. They take at least 200 ms together.
+// burst sends ten increments to one instance, which take at least 200 ms in total. It returns
+// partway through, when one worker is likely to hold the lock while others wait.
 func (l *load) burst(h *host, svc service) {
 	for range 10 {
 		l.start(h, svc, http.MethodPost, counterPath)

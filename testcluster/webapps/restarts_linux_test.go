@@ -74,7 +74,7 @@ func TestQuickRestarts(t *testing.T) {
 	})
 }
 
-// An outage is a restart that has happened.
+// An outage is a completed restart, with its start and end times.
 type outage struct {
 	restart
 	began, ended time.Time
@@ -91,7 +91,8 @@ func (o outage) affectsLock(c call) bool {
 	return needed && c.overlaps(o.began, o.ended)
 }
 
-// restartUnderLoad carries out r, and replaces workers of the example on a host that r affects.
+// restartUnderLoad performs the restart r while replacing some of the example's workers on an
+// affected host.
 func (s *site) restartUnderLoad(r restart) (outage, []call) {
 	recycled := s.hosts[0]
 	if len(r.agents) > 0 {

@@ -19,8 +19,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// A service is an application. For the two in the example, start and reload are prefixes of
-// commands in its README.
+// A service is an application under test. For the example's two services, start and reload are
+// prefixes of commands in the example's README.
 type service struct{ name, port, start, reload string }
 
 var (
@@ -47,8 +47,8 @@ type host struct {
 	servers map[service]server
 }
 
-// A server is the process group of a service. It is killed when its input is closed, and so
-// also when the test's process dies.
+// A server is the process group of a service. It is killed when its stdin closes, which also
+// happens if the test process dies.
 type server struct {
 	shell *exec.Cmd
 	input io.Closer
@@ -74,7 +74,8 @@ func requirePrograms(t testing.TB, programs ...string) {
 	}
 }
 
-// startSite adds env to the environment of the applications.
+// startSite starts three hosts that run both services, with env added to the applications'
+// environment.
 func startSite(w *testcluster.World, env ...string) *site {
 	requirePrograms(w.TB, "redis-server", "gunicorn", "pm2")
 	s := &site{World: w, data: w.TempDir()}
@@ -101,7 +102,7 @@ func (h *host) install(data string) {
 	} {
 		must(h.w.TB, os.CopyFS(filepath.Join(h.dir, to), os.DirFS("../../"+from)))
 	}
-	must(h.w.TB, os.RemoveAll(filepath.Join(h.dir, "data"))) // left by somebody who has tried the example
+	must(h.w.TB, os.RemoveAll(filepath.Join(h.dir, "data"))) // may be left over from a manual run
 	must(h.w.TB, os.Symlink(data, filepath.Join(h.dir, "data")))
 	must(h.w.TB, os.Symlink(testenv.Binary(h.w.TB), filepath.Join(h.dir, "peer")))
 	h.w.Cleanup(func() {
@@ -147,8 +148,8 @@ func (h *host) run(prefix string) string {
 	return string(output)
 }
 
-// start uses no PID namespace, because the agent would take it for a container, and would not free
-// the locks of a killed worker at once.
+// start runs svc without a PID namespace. Otherwise the agent would assume that svc runs in a
+// container, and would not release a killed worker's locks immediately.
 func (h *host) start(svc service) { h.spawn(svc, readmeLine(h.w.TB, h.dir, svc.start)) }
 
 // spawn runs command as the server of svc.
@@ -174,7 +175,7 @@ func (h *host) signal(pidFile string, sig syscall.Signal) error {
 	return syscall.Kill(pid, sig)
 }
 
-// await is Eventually with pauses, which leave the CPU to the servers.
+// await is like Eventually, but sleeps between attempts to leave CPU time for the servers.
 func (s *site) await(description string, condition func() error) {
 	s.Helper()
 	s.Eventually(2*time.Minute, description, func() error {
