@@ -16,7 +16,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// Other users can never take the half of the space that is reserved for operators.
+// Half of the space for registrations is reserved for operators. Other users cannot fill it.
 func TestUsersLeaveRoomForOperators(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -68,9 +68,9 @@ func tcpClient(t *testing.T, a *agent.Agent) *api.Client {
 	return c
 }
 
-// A wrong token that the caller chose is refused, even if the socket would admit this
-// user. A token from the settings, which may be newer than the agent, falls back to the
-// socket.
+// If the caller passes a wrong token explicitly, the request fails even if the user has access
+// through the socket. If the token comes from the settings, which may have changed since the agent
+// started, the client falls back to the socket.
 func TestWrongToken(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()

@@ -19,7 +19,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// A registration belongs to the user who made it, also after a restart.
+// A registration belongs to the user who made it, even after a restart.
 func TestRegistrationsHaveOwners(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
@@ -117,8 +117,8 @@ func TestRegistrationsHaveOwners(t *testing.T) {
 	expect("bob replaces what came with the token", as(bob, "PUT", "own"), "403")
 }
 
-// A request that is refused over TCP is retried at the socket, where the agent knows
-// the user. Another agent's socket does not accept it.
+// If a request is refused over TCP, the client retries on the Unix socket, where the agent can
+// identify the user. The retry fails if the socket belongs to a different agent.
 func TestOperatorOverLoopback(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)
@@ -177,7 +177,7 @@ func TestSocketIsDeleted(t *testing.T) {
 	}
 }
 
-// The agent removes only a socket from its path, and reports any other kind of file.
+// If a regular file is at the socket path, the agent fails to start and leaves the file untouched.
 func TestSocketPathIsTaken(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(testenv.ShortDir(t), "peer.sock")

@@ -17,7 +17,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// start runs an agent on free loopback ports and stops it with the test.
+// start runs an agent on free loopback ports until the test ends.
 func start(t *testing.T, edit func(*agent.Config)) *agent.Agent {
 	t.Helper()
 	c := agent.DefaultConfig()

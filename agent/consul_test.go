@@ -40,8 +40,7 @@ func consulGet(t *testing.T, a *agent.Agent, path string, edit func(*http.Reques
 	return res.StatusCode, res.Header.Get("X-Consul-Index"), string(b)
 }
 
-// Consul's clients read the services of all members from one agent, and see their
-// changes.
+// A Consul client can read every member's services from a single agent, and sees them change.
 func TestConsul(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
@@ -93,8 +92,8 @@ func TestConsul(t *testing.T) {
 	if err != nil || !strings.Contains(string(m), `peer_consul_requests_total{code="200",route="/v1/health/service/{service}"}`) {
 		t.Errorf("no metrics of it: %v", err)
 	}
-	// The server stops with the agent, and a blocking read gets no changed result. In
-	// particular, it must not see this host's services disappear.
+	// When the agent stops, a blocking read ends without reporting a change. In particular, the
+	// client must not see this host's services disappear.
 	_, index, before := consulGet(t, a, passing, nil)
 	conn, err := net.Dial("tcp", a.ConsulAddr())
 	if err != nil {
@@ -111,8 +110,7 @@ func TestConsul(t *testing.T) {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("a blocking read outlives the agent")
 	}
-	// A late request may get the error that there is no leader, which is no change
-	// either.
+	// A request that arrives late may get a "No cluster leader" error instead, which is fine.
 	if len(last) > 0 && !strings.HasSuffix(string(last), before) && !strings.Contains(string(last), "No cluster leader: ") {
 		t.Errorf("at the end it answers %s, before %s", last, before)
 	}
@@ -233,7 +231,7 @@ func TestSilentConsulClientDelaysNoGoodbye(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	consulGet(t, a, "health/service/web", nil) // accepted after the silent one
+	consulGet(t, a, "health/service/web", nil) // accepted after the idle connection
 	began := time.Now()
 	go func() { _ = a.Stop(context.Background()) }()
 	testenv.Eventually(t, "b knows that a is gone", func() bool { return b.Status(t.Context()).Cluster.Alive == 1 })
@@ -253,8 +251,8 @@ func consulPut(t *testing.T, a *agent.Agent, path, body string) string {
 	return fmt.Sprint(status, " ", text)
 }
 
-// Without a token, a client of Consul's API has the same rights as one at the agent's
-// TCP port.
+// Without a token, a Consul client has the same permissions as a client on the agent's own TCP
+// port.
 func TestConsulWritesHaveLevelsAndOwners(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
@@ -303,7 +301,7 @@ func TestConsulWritesHaveLevelsAndOwners(t *testing.T) {
 	}
 }
 
-// With the token, maintenance mode is also an operator's drain.
+// A client with the token can use maintenance mode to drain and undrain a configured instance.
 func TestConsulMaintenanceWithToken(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "token")

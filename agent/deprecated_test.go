@@ -15,7 +15,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// wantKind fails unless err is a problem of that kind, or nil if kind is empty.
+// wantKind fails the test unless err is a Problem of the given kind. If kind is empty, err must be
+// nil.
 func wantKind(t *testing.T, what string, err error, kind api.Kind) {
 	t.Helper()
 	p, ok := errors.AsType[*api.Problem](err)

@@ -20,11 +20,13 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// upstreamDNSAddr is the address of the name server for all other names, as in the manual.
+// upstreamDNSAddr is the name server for names outside the agent's zone. The manual uses the same
+// address.
 const upstreamDNSAddr = "10.0.0.53"
 
-// runInNamespaces reports whether t runs in network and mount namespaces of its own, where it can
-// have port 53 and /etc/resolv.conf. If not, it runs t there, in a new process.
+// runInNamespaces reports whether the test is running in its own network and mount namespaces,
+// where it can bind port 53 and replace /etc/resolv.conf. If not, runInNamespaces reruns the test
+// in a new process that has such namespaces.
 func runInNamespaces(t *testing.T, tools ...string) bool {
 	t.Helper()
 	slow.Full(t)
@@ -67,8 +69,8 @@ func mustRun(t *testing.T, name string, args ...string) {
 	}
 }
 
-// startNameServer runs a name server with the configuration conf until the test ends. The last argument
-// is followed by the path of the configuration.
+// startNameServer runs a name server until the test ends. It writes conf to a file and appends the
+// file's path to args.
 func startNameServer(t *testing.T, conf, name string, args ...string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name+".conf")
@@ -104,8 +106,8 @@ func manualSnippet(t *testing.T, section string) string {
 	return out.String()
 }
 
-// startDNSSetup starts the site's name server and an agent with DNS at addr, and makes resolvConf
-// the configuration of glibc.
+// startDNSSetup starts the upstream name server and an agent that serves DNS on addr. It also
+// installs resolvConf as /etc/resolv.conf.
 func startDNSSetup(t *testing.T, addr, resolvConf string, limit int) *agent.Agent {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "resolv.conf")
@@ -129,7 +131,7 @@ func startDNSSetup(t *testing.T, addr, resolvConf string, limit int) *agent.Agen
 	})
 }
 
-// getent returns the words that glibc finds in DNS for the keys.
+// getent looks up keys in DNS through glibc, and returns the output split into words.
 func getent(database string, keys ...string) []string {
 	out, _ := exec.Command("getent", append([]string{"-s", "dns", database}, keys...)...).Output()
 	return strings.Fields(string(out))
@@ -157,7 +159,7 @@ func checkResolution(t *testing.T, a *agent.Agent) {
 			t.Errorf("%s SRV: got %v, %v, want port %d", name, m, err, want)
 		}
 	}
-	// Nothing is cached, not even that a name does not exist.
+	// Nothing is cached, not even NXDOMAIN responses.
 	for _, addr := range []string{"10.1.0.2", "10.1.0.3"} {
 		getent("ahosts", "new.service.peer")
 		if err := client(t, a).Register(t.Context(), "new", api.Registration{Port: 80, Addr: addr}); err != nil {

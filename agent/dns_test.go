@@ -66,7 +66,7 @@ func TestDNS(t *testing.T) {
 		"canary.web.service.peer.": "NOERROR",
 		"db.service.peer.":         "NXDOMAIN",
 		"beta.web.service.peer.":   "NXDOMAIN",
-		"web.service.east.peer.":   "NOERROR 0a000002.addr.peer.:81", // the cluster's label, as in Consul's read API
+		"web.service.east.peer.":   "NOERROR 0a000002.addr.peer.:81", // the datacenter is the cluster's label
 		"web.service.peer.peer.":   "NXDOMAIN",
 	} {
 		if s := ask(query, mdns.TypeSRV); s != want {

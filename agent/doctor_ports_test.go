@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A DNS server needs its port over UDP and over TCP.
+// The DNS server needs both UDP and TCP, so the doctor reports a port that is in use for TCP only.
 func TestDoctorFindsTakenDNSPort(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -25,14 +25,14 @@ func ExampleAgent_Done() {
 	cfg.Bind = "127.0.0.1:0"
 	cfg.HTTP.Addr = "none"
 	cfg.HTTP.Socket = filepath.Join(dir, "peer.sock")             // identifies operators by their user ID
-	cfg.Reload = func() (agent.Config, error) { return cfg, nil } // Load sets it
+	cfg.Reload = func() (agent.Config, error) { return cfg, nil } // normally set by Load
 	a, err := agent.Start(cfg)
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
 	defer a.Stop(context.Background())
-	_, err = a.Reload(context.Background()) // after SIGHUP
+	_, err = a.Reload(context.Background()) // call this on SIGHUP
 	fmt.Println(err)
 
 	client, err := api.NewClient(a.Socket())
@@ -41,7 +41,7 @@ func ExampleAgent_Done() {
 		return
 	}
 	defer client.Close()
-	if err := client.Leave(context.Background()); err != nil { // peer leave
+	if err := client.Leave(context.Background()); err != nil { // same as `peer leave`
 		fmt.Println(err)
 		return
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// verdictReasons returns a function that lists the reasons of the verdict of n, without their durations.
+// verdictReasons returns a function that lists the reasons in n's verdict, with durations removed.
 func verdictReasons(w *testcluster.World, n *testcluster.Node) func() string {
 	return func() string {
 		s, err := n.Client().Status(w.Context())

@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// startCandidate starts a candidate on n, whose id is n's name.
+// startCandidate starts a candidate on n, using n's name as the candidate ID.
 func startCandidate(w *testcluster.World, n *testcluster.Node, name string, c api.Candidacy) *api.Campaign {
 	w.Helper()
 	c.ID = n.Name
@@ -35,7 +35,7 @@ func waitForValue(w *testcluster.World, within time.Duration, want string, get f
 	})
 }
 
-// describeCandidates returns a function that describes the last view of s.
+// describeCandidates returns a function that lists the candidates as s last saw them.
 func describeCandidates(s *api.Campaign) func() string {
 	return func() string {
 		var out []string
@@ -118,7 +118,7 @@ func TestOnlyTheHigherFenceLeads(t *testing.T) {
 		old.Own([]api.Owned{{Fence: 1}})
 		waitForValue(w, 50*time.Millisecond, "p0@1 p0@1 p0@1", describeLeaders(w, nodes...))
 
-		// A drained host that still leads is in rotation.
+		// A drained host's instance stays in rotation for as long as it is the leader.
 		if err := nodes[0].Client().Drain(w.Context(), "", ""); err != nil {
 			w.Fatal(err)
 		}

@@ -22,9 +22,9 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// FuzzBodies sends arbitrary bodies to the routes that take one. The agent must answer,
-// treat a bad body as a client error, and suggest a fix. LOCK stands for a lock that is
-// free, or that is held with the lease LEASE when it is renewed.
+// FuzzBodies sends arbitrary bodies to the routes that accept a body. The agent must respond, treat
+// a bad body as a client error, and suggest a fix. LOCK is a placeholder for a free lock. In a
+// renewal, that lock is already held, and LEASE stands for its lease.
 func FuzzBodies(f *testing.F) {
 	testenv.NeedsUnix(f, "the agent's socket")
 	routes := []struct{ route, valid string }{
@@ -65,7 +65,7 @@ func FuzzBodies(f *testing.F) {
 	// indefinitely.
 	send := func(t testing.TB, route, body string) (int, []byte) {
 		method, path, _ := strings.Cut(route, " ")
-		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second) // no request has a reason to wait
+		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second) // no request should block
 		defer cancel()
 		req, err := http.NewRequestWithContext(ctx, method, "http://agent"+path, strings.NewReader(body))
 		if err != nil {

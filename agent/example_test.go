@@ -43,7 +43,7 @@ func Example() {
 	// Output: anna alive 1
 }
 
-// A program that takes the settings of its agent from peer.yaml, variables and flags.
+// Load an embedded agent's settings from peer.yaml, environment variables and flags.
 func ExampleLoad() {
 	environ := []string{"PEER_NAME=anna", "PEER_REDSI_URL=redis://10.0.0.9"} // or os.Environ()
 	fmt.Println(len(agent.StrayVariables(environ)), "variable is unknown")
@@ -166,7 +166,7 @@ func ExampleAgent_Kill() {
 
 // Diagnose explains why an agent cannot start.
 func ExampleDiagnose() {
-	l, err := net.Listen("tcp", "127.0.0.1:0") // something else has the port
+	l, err := net.Listen("tcp", "127.0.0.1:0") // simulates a port that is in use
 	if err != nil {
 		fmt.Println(err)
 		return

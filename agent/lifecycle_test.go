@@ -18,14 +18,14 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// killFixture is an agent with a lease, a held stream and a waiting one, and a
-// client of the same Redis that observes the locks.
+// killFixture is an agent with three clients: one has a lease, one holds a lock through a stream,
+// and one is waiting for a lock. A separate Redis client observes the locks.
 type killFixture struct {
 	agent  *agent.Agent
 	redis  *miniredis.Miniredis
 	other  *lockclient.Client
-	theirs atomic.Int32   // connections of other
-	calls  sync.WaitGroup // the running requests of its HTTP clients
+	theirs atomic.Int32   // number of connections that the other client has open
+	calls  sync.WaitGroup // HTTP requests in flight
 }
 
 func newKillFixture(t *testing.T) *killFixture {
@@ -129,8 +129,8 @@ func TestKillAbandonsLocks(t *testing.T) {
 	}
 }
 
-// A stopping agent leaves the queues and releases the locks held by connections. It
-// releases no lease, because the client may still be working.
+// A stopping agent leaves the lock queues and releases the locks that are tied to connections. It
+// does not release leases, because their clients may still be running jobs.
 func TestStopReleasesLocks(t *testing.T) {
 	t.Parallel()
 	w := newKillFixture(t)

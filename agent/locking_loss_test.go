@@ -21,8 +21,8 @@ import (
 
 const expiredSeries = `peer_lock_lost_total{reason="expired"}`
 
-// Redis goes down under two jobs. One finishes by itself and raises no alert. The other has to stop,
-// which shows in the event, the log and the shipped alert.
+// Redis goes down while two jobs hold locks. One job finishes in time and raises no alert. The
+// other has to stop, which produces an event and a log line, and fires the example alert.
 func TestOutageRaisesLockLost(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
@@ -73,8 +73,8 @@ func TestOutageRaisesLockLost(t *testing.T) {
 	checkLockLostAlert(t, afterFinish, afterStop)
 }
 
-// checkLockLostAlert checks that PeerLockLost is silent when the counter reaches the value quiet, and
-// fires when it reaches firing.
+// checkLockLostAlert evaluates the PeerLockLost alert for two counter values. The alert must fire
+// for firing, but not for quiet.
 func checkLockLostAlert(t *testing.T, quiet, firing float64) {
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A holder that sends no pid is shown with the one that the kernel reports, or with none.
+// If a lock request has no PID, the agent uses the PID that the kernel reports for the Unix socket.
+// Over TCP, no PID is shown.
 func TestHolderPID(t *testing.T) {
 	t.Parallel()
 	redis := testredis.StartEmbedded(t)

@@ -9,7 +9,8 @@ import (
 	"github.com/peerhq/peer/agent"
 )
 
-// The settings for hosted Redis reach the lock client, and wrong ones are refused with the fix.
+// The settings for hosted Redis are passed to the lock client. Invalid settings are rejected with a
+// suggested fix.
 func TestHostedRedisSettings(t *testing.T) {
 	password := filepath.Join(t.TempDir(), "password")
 	writeFile(t, password, "secret\n")

@@ -20,7 +20,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// metricValue reads one sample of the text format.
+// metricValue returns the value of a series from metrics in the Prometheus text format.
 func metricValue(t *testing.T, text, series string) float64 {
 	t.Helper()
 	m := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(series) + ` (\S+)$`).FindStringSubmatch(text)
@@ -35,7 +35,7 @@ func metricValue(t *testing.T, text, series string) float64 {
 	return v
 }
 
-// Locks of HTTP clients show in the status, in the feed and in the metrics.
+// Locks held by HTTP clients appear in the status, the event feed and the metrics.
 func TestLocksShow(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -63,8 +63,7 @@ func TestLocksShow(t *testing.T) {
 	if _, err := c.Renew(ctx, l); err != nil {
 		t.Error(err)
 	}
-	// An agent that has not subscribed yet would miss the reason for the loss of its
-	// lock.
+	// Wait for the agent to subscribe, or it would not learn why it lost the lock.
 	testenv.Eventually(t, "the agent listens", func() bool { return r.Listeners() == 1 })
 	if _, err := c.ForceRelease(ctx, "kept"); err != nil {
 		t.Error(err)

@@ -11,7 +11,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// No component that starts later, such as the lock client, can add an event ahead of the join.
+// The agent's own join is in the feed as soon as membership has started. Components that start
+// later, such as the lock client, cannot add an event ahead of it.
 func TestOwnJoinIsTheFirstEvent(t *testing.T) {
 	cfg := Config{Name: "a"}.withDefaults()
 	ms := &membership{cfg: &cfg, logger: hclog.NewNullLogger()}

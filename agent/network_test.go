@@ -17,7 +17,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// lateNetwork provides loopback immediately, but other addresses and name resolution only after up.
+// lateNetwork simulates a network that comes up late. Until the time up, only loopback is available
+// and name resolution fails.
 type lateNetwork struct {
 	cluster.Network
 	cluster.Resolver

@@ -42,7 +42,7 @@ func startFromFile(t *testing.T, dir, more string) (*agent.Agent, hclog.Logger) 
 	if err := os.MkdirAll(filepath.Join(dir, "conf.d"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	// Parallel tests would compete for the default socket, and then ask one another's agents.
+	// Use a private socket. With the default path, parallel tests would reach each other's agents.
 	socket := testenv.Socket(t)
 	if socket != "none" {
 		if err := os.Chmod(filepath.Dir(socket), 0o755); err != nil { // other users connect too
@@ -90,7 +90,7 @@ func writeCertificate(t *testing.T, dir, name string) {
 	writeFile(t, filepath.Join(dir, "tls.key"), string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: k})))
 }
 
-// servedCertificate returns the name in a's certificate, or the error of the handshake.
+// servedCertificate returns the name in the agent's certificate, or the handshake error.
 func servedCertificate(a *agent.Agent) string {
 	c, err := tls.Dial("tcp", a.HTTPAddr(), &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // whose it is, is the question
 	if err != nil {
@@ -178,8 +178,8 @@ func TestReloadTakesAllOrNothing(t *testing.T) {
 	}
 }
 
-// A key file that does not match the cluster, here the one from before a rotation, is
-// an error for a reload and for the doctor.
+// After a key rotation, the old key is written back to the key file. Both a reload and the doctor
+// report that this key does not match the cluster.
 func TestReloadWithAnotherKey(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -274,7 +274,7 @@ func TestSettingsOfAProgramAreNotReloaded(t *testing.T) {
 	}
 }
 
-// After a temporary log level the configured one applies again.
+// When a temporary log level expires, the configured level is restored.
 func TestLogLevelForAWhile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -300,8 +300,8 @@ func TestLogLevelForAWhile(t *testing.T) {
 	}
 }
 
-// The effective settings include the changes by operators, and a reload that ends a log
-// level override reports it.
+// The effective settings include changes that operators made at run time. If a reload ends a log
+// level override, it reports that change.
 func TestSettingsShowWhatOperatorsSet(t *testing.T) {
 	t.Parallel()
 	a, l := startFromFile(t, t.TempDir(), "log: {level: info}\ntags: {x: '1', y: '1'}\n")

@@ -38,8 +38,8 @@ func awaitCause(t *testing.T, a *agent.Agent, want string) {
 	awaitText(t, a.HTTPAddr(), "/", want)
 }
 
-// A server stops between two probes. Only the service that has a replacement and no explicit fall
-// gets a warning, which ends when the server listens again.
+// A server stops listening between two probes. A service gets a warning only if it has another
+// instance and its check does not set fall. The warning clears when the server listens again.
 func TestClosedPortIsAWarning(t *testing.T) {
 	t.Parallel()
 	server, err := net.Listen("tcp", "127.0.0.88:0") // no other test can take a port at this address
@@ -93,7 +93,7 @@ func TestEndedProcessIsExplained(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := hold.Body.Read(make([]byte, 1)); err != nil { // the confirmation
+	if _, err := hold.Body.Read(make([]byte, 1)); err != nil { // wait for the confirmation
 		t.Error(err)
 	}
 	hold.Body.Close()

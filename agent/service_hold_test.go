@@ -185,7 +185,8 @@ func TestHeldInstanceReturnsAfterAgentRestart(t *testing.T) {
 					host.Stop()
 				}
 				w.Sleep(20 * time.Second)
-				// A simulated kill closes the sockets first, so the agent may log what a dead process cannot.
+				// A simulated kill closes the sockets first, so the agent may still log that the
+				// process has ended. Check the log only after a clean stop.
 				loggedCrash := !killed && strings.Contains(host.Log(), "process has ended")
 				if a.Err() == nil || loggedCrash || strings.Contains(remote(), "critical") {
 					w.Errorf("while the agent is down: %v, %s\n%s", a.Err(), remote(), host.Log())
@@ -212,7 +213,7 @@ func TestHeldInstanceStaysDrained(t *testing.T) {
 			waitForValue(w, time.Second, "web-8000 passing drained out", remote)
 			host.Stop()
 			host.Restart(nil)
-			waitForValue(w, 5*time.Second, webIsGone, describeWeb(host.Client())) // it was not stored
+			waitForValue(w, 5*time.Second, webIsGone, describeWeb(host.Client())) // held instances are not stored
 			holdWebOn(w, host, `{"port":8000}`)
 			waitForValue(w, 0, "web-8000 passing drained out", describeWeb(host.Client()))
 		})

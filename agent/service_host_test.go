@@ -200,7 +200,7 @@ func TestDrainWithAFullDisk(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	// When there is space again, the last change is stored after all.
+	// Once the disk has space again, the latest change is stored.
 	if err := c.Drain(ctx, "", "full disk"); err != nil {
 		t.Fatal(err)
 	}
@@ -266,8 +266,8 @@ func TestDiskHangs(t *testing.T) {
 	}
 }
 
-// If its runtime tags no longer fit after a configuration change, a host warns that they were
-// dropped but stays drained.
+// After a configuration change, the tags that were set at run time no longer fit. The host drops
+// them with a warning, but stays drained.
 func TestDrainOutlivesTags(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()

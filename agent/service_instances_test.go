@@ -98,7 +98,7 @@ func TestTwoInstancesOnOneHost(t *testing.T) {
 	})
 }
 
-// A service name can replace an instance ID only if the service has a single instance.
+// A service name can be used in place of an instance ID only if the service has a single instance.
 func TestWhichInstance(t *testing.T) {
 	t.Parallel()
 	c := client(t, start(t, nil))
@@ -206,7 +206,7 @@ func TestServicesThatDifferInCaseOnly(t *testing.T) {
 func TestAddressesAreReachable(t *testing.T) {
 	t.Parallel()
 	alone := start(t, nil)
-	a := start(t, func(c *agent.Config) { // it assumes that other hosts can reach it
+	a := start(t, func(c *agent.Config) { // this agent expects other hosts to reach it
 		c.Name = "b"
 		c.Advertise = "127.0.0.1"
 	})

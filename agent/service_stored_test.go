@@ -8,9 +8,9 @@ import (
 	"github.com/peerhq/peer/agent"
 )
 
-// dataDirOfFirstRelease returns a copy of what the binary of v0.1.0 wrote. Its configuration
-// had the services fixed and spare. web, batch, cache (at 127.0.0.1) and wildcard (at 0.0.0.0)
-// were registered, and fixed and batch were drained.
+// dataDirOfFirstRelease returns a copy of a data directory written by v0.1.0. The services "fixed"
+// and "spare" came from the configuration. "web", "batch", "cache" (at 127.0.0.1) and "wildcard"
+// (at 0.0.0.0) were registered at run time. "fixed" and "batch" were drained.
 func dataDirOfFirstRelease(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -50,7 +50,7 @@ func TestDrainsOfFirstRelease(t *testing.T) {
 	dir := dataDirOfFirstRelease(t)
 	for _, step := range []struct {
 		name  string
-		fixed bool // it is drained at this start
+		fixed bool // whether the service "fixed" starts out drained
 		then  func(*agent.Agent) error
 	}{
 		{"the upgrade", true, func(a *agent.Agent) error { return operatorClient(t, a).Undrain(ctx, "spare") }}, // writes the file

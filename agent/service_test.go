@@ -19,7 +19,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// All errors in the services of a file are reported at once, syntax errors with line
+// All errors in a file's service definitions are reported together. Syntax errors include the line
 // and column.
 func TestServicesOfAFile(t *testing.T) {
 	t.Parallel()
@@ -251,7 +251,7 @@ func TestUnusableRegistrations(t *testing.T) {
 			t.Errorf("after a restart: %+v, %v", g, err)
 		}
 	}
-	// The file came here in a copy of another host's disk.
+	// The disk was cloned from another host, so the state file belongs to that host.
 	disk := &faultyFS{files: map[string][]byte{}}
 	original := start(t, func(c *agent.Config) {
 		c.Name = "original"
@@ -362,7 +362,8 @@ func TestTurnsOfAService(t *testing.T) {
 		if got == "map[b:81 live:3]" {
 			break
 		}
-		// The cool-down of 1 s may be over before the last turn. The next one is longer.
+		// On a slow machine, the 1 s cool-down may end before the last pick. In that case, try
+		// again: the next cool-down is longer.
 		if time.Since(began) < time.Second {
 			t.Fatalf("a request to a has failed: %s", got)
 		}
@@ -426,7 +427,7 @@ func TestRegistrationsFitTheirFile(t *testing.T) {
 	}
 }
 
-// Two agents with one data dir do not take over each other's services.
+// Two agents that share a data directory do not take over each other's services.
 func TestTwoAgentsOnOneDataDir(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

@@ -165,7 +165,7 @@ func TestEveryValueThatWasReadIsChecked(t *testing.T) {
 	}
 }
 
-// Two listeners at one address and port are a configuration error.
+// It is an error to configure two listeners with the same address and port.
 func TestListenersHavePortsOfTheirOwn(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"http: {addr: '127.0.0.1:1'}\ndns: {addr: 'localhost:1'}\nconsul: {addr: '127.0.0.1:1'}", "2:13: dns.addr: localhost:1 is taken by http.addr|3:16: consul.addr: 127.0.0.1:1 is taken by http.addr"},
@@ -256,7 +256,7 @@ func FuzzReadConfigFile(f *testing.F) {
 	})
 }
 
-// The table has a row for every setting of Config, and no other.
+// The settings table lists exactly the settings in Config.
 func TestEverySettingStandsInTheTable(t *testing.T) {
 	var fields []string
 	var walk func(reflect.Type, string)
@@ -353,8 +353,7 @@ func TestPasswordCloserToTheCall(t *testing.T) {
 	}
 }
 
-// A world-readable file must not contain a password; a file of root may be
-// group-readable.
+// A world-readable file must not contain a password. A file owned by root may be group-readable.
 func TestPasswordInAnOpenFile(t *testing.T) {
 	testenv.NeedsUnix(t, "file modes")
 	for _, c := range []struct {

@@ -20,7 +20,7 @@ import (
 
 var noon = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
-// memberInState returns a member that came into its state 12 s before noon.
+// memberInState returns a member that entered the given state 12 s before noon.
 func memberInState(name string, s cluster.State, why cluster.Cause) cluster.Member {
 	return cluster.Member{Name: name, State: s, Cause: why, Addr: netip.MustParseAddrPort("10.0.0.9:7946"), Since: noon.Add(-12 * time.Second)}
 }
@@ -126,7 +126,7 @@ type briefError struct {
 
 func (e briefError) Brief() string { return e.brief }
 
-// mismatchError is a refusal because of the gossip key or the label.
+// mismatchError is a join error caused by a different gossip key or cluster label.
 type mismatchError struct{ error }
 
 func (mismatchError) IsMisfit() {}
@@ -170,7 +170,8 @@ func TestJoined(t *testing.T) {
 			t.Errorf("%q after alone_after: got %s %q, want pass", tt.want, got.Status, got.Text)
 		}
 	}
-	// A peer without seeds is no longer alone once it has found the members that it remembers.
+	// An agent without seeds has found the members that it remembers. It does not count as joined
+	// until their services have arrived.
 	found := &cluster.View{Members: []cluster.Member{{State: cluster.Alive, Self: true}, {State: cluster.Alive}}}
 	if got := agent.CheckJoined(found, cluster.Stats{}, false); got.Status != api.CheckFail {
 		t.Errorf("before their services have arrived: got %s %q, want fail", got.Status, got.Text)
@@ -223,8 +224,8 @@ func TestNamesThatDifferInCaseOnly(t *testing.T) {
 	}
 }
 
-// An agent that restarts while another is down reports that in every interface. It is
-// not ready until a member answers or the missing one is forgotten.
+// An agent restarts while another member is down. Every interface reports the missing member. The
+// agent is not ready until some member responds or the missing member is forgotten.
 func TestRestartTellsWhoIsMissing(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()

@@ -9,8 +9,8 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// A member that got its address late leaves behind a departed instance on loopback. Only a live
-// instance on loopback causes a warning.
+// A member that starts before its network is up leaves behind a departed instance with a loopback
+// address. Such an address causes a warning only if the instance is still alive.
 func TestNoWarningAboutAnEarlierLoopbackAddress(t *testing.T) {
 	for state, warnings := range map[core.State]int{core.Alive: 1, core.Failed: 0, core.Left: 0} {
 		c := newCluster(Config{}.withDefaults(), nil)

@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// A member that joins within a minute gets an event, and learns how old it is.
+// A member that joins within a minute of an event still receives the event, along with its age.
 func TestAgeOfACall(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
@@ -42,8 +42,8 @@ func TestAgeOfACall(t *testing.T) {
 	})
 }
 
-// After a move, a sender repeats its calls with the original instance and number, so that receivers
-// can recognize duplicates.
+// After moving to a new session, a sender repeats its calls with the original instance and number,
+// so that receivers can recognize duplicates.
 func TestCallBeforeAMove(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3)

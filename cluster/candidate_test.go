@@ -8,7 +8,7 @@ import (
 func TestCandidatesInRecord(t *testing.T) {
 	c := Candidate{Election: "jobs", ID: "a", Shards: 1024}
 	for i := range c.Shards {
-		c.Owned = append(c.Owned, Claim{i, 1 + uint64(i%2)*(MaxFence-1)}) // the largest differences
+		c.Owned = append(c.Owned, Claim{i, 1 + uint64(i%2)*(MaxFence-1)}) // maximizes the fence deltas
 	}
 	later := Candidate{Election: "jobs", ID: "b", Shards: 1 << 20}
 	b, err := encodeRecord(record{Candidates: []Candidate{later, c}})

@@ -309,7 +309,7 @@ func TestLeftNamesAreForgotten(t *testing.T) {
 			_ = p.Leave(t.Context())
 			p.Close()
 		}
-		settle() // what changed is written a moment later
+		settle() // changes are saved after a short delay
 		named := func() int {
 			data, err := disk.ReadFile("/data/members.json")
 			if err != nil {
@@ -356,7 +356,8 @@ func TestLastOneSaysThatItIsAlone(t *testing.T) {
 	})
 }
 
-// A member that was alone or isolated got no acks, but must not report that UDP is blocked.
+// A member that was alone or isolated has received no acks. It must not conclude that UDP is
+// blocked.
 func TestNobodyAnsweredIsNoBlockedUDP(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		a := w.start("a", 0)
@@ -522,7 +523,7 @@ func TestOldSessionHasNoVerdicts(t *testing.T) {
 			c.Network = dials
 		})
 		time.Sleep(time.Minute)
-		w.net.Isolate(mover.host) // its address is gone
+		w.net.Isolate(mover.host) // simulates losing the address
 		time.Sleep(4500 * time.Millisecond)
 		w.net.Heal()
 		if err := mover.NewSession(); err != nil {
@@ -548,7 +549,8 @@ func TestOldSessionHasNoVerdicts(t *testing.T) {
 	})
 }
 
-// The verdict that nobody can dial a member is refuted by the partners that have dialled it.
+// A forged verdict claims that a member is unreachable. Its partners can still connect to it, so
+// the verdict is refuted.
 func TestForgedUnreachable(t *testing.T) {
 	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		ps := w.group(4, edit)
@@ -569,8 +571,9 @@ func TestForgedUnreachable(t *testing.T) {
 	})
 }
 
-// A member refutes being replaced by naming the other instance as its predecessor. It can name only
-// one, so a second forgery with a lower ID makes it continue as a new instance.
+// A forged record claims to have replaced a member. The member refutes the claim by naming the
+// forged instance as its predecessor. A member has only one predecessor, so after a second forgery
+// with a lower ID, it continues as a new instance.
 func TestForgedHeirs(t *testing.T) {
 	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		ps := w.group(4, edit)

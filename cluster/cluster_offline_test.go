@@ -16,7 +16,7 @@ import (
 // selfInstance is the instance of an offline cluster.
 const selfInstance = Instance(7) << instanceRandomBits
 
-// noDials is a host that starts no exchange.
+// noDials treats every address as its own, so the joiner never dials.
 type noDials struct{ joinAdapter }
 
 func (noDials) IsSelf(netip.AddrPort) bool { return true }
@@ -30,7 +30,7 @@ func newOfflineCluster(tb testing.TB) *Cluster {
 	c.receiver.replySlots = make(chan struct{}) // unbuffered, so no replies are sent
 	c.loop.joiner = join.New(noDials{joinAdapter{c.sessions}}, join.Config{})
 	idle := watch.New(watch.Config{})
-	idle.Close() // it dials nobody
+	idle.Close() // a closed watcher never dials
 	c.session.Store(&session{instance: selfInstance, addr: netip.MustParseAddrPort("10.0.0.7:7946"), watch: idle})
 	var err error
 	if c.keys, err = c.newKeyring(); err != nil {
@@ -83,8 +83,8 @@ func (c *Cluster) withLoop(f func()) {
 	}
 }
 
-// awaitSpawned waits for the goroutines that the cluster has spawned. Like Close, it lets no further
-// one start meanwhile: a WaitGroup must not be reused during Wait.
+// awaitSpawned waits for the goroutines that the cluster has spawned. Like Close, it prevents new
+// goroutines from starting, because a WaitGroup must not be reused during Wait.
 func (c *Cluster) awaitSpawned() {
 	setClosed := func(closed bool) {
 		c.mu.Lock()
@@ -114,7 +114,7 @@ func testInstance(i int) Instance {
 	return (1_700_000_000_000+Instance(i))<<instanceRandomBits | Instance(i)
 }
 
-// testRec is the record of peer i, alive.
+// testRec returns a record that shows peer i as alive.
 func testRec(i int) core.Record {
 	return core.Record{
 		ID: core.ID(testInstance(i)), Name: fmt.Sprintf("host-%05d", i), Addr: testAddr(i), Incarnation: 1, State: core.Alive, MetaVersion: 1,

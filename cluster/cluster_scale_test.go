@@ -30,24 +30,25 @@ func TestScale(t *testing.T) {
 	}
 }
 
-// maxRecordCopies bounds the records with services in all views together, which share one process here.
-// So above 256 members only the first hosts have services.
+// maxRecordCopies limits the total number of records with services across all views, because all
+// members share one process. With more than 256 members, only the first hosts run services.
 const maxRecordCopies = 1 << 16
 
 // idleBytes bounds the bytes per second that an idle peer sends, headers included, at any cluster
 // size.
 const idleBytes = 1200
 
-// backlogDuration bounds how long memberlist still gossips after n members have started at once.
-// Each member repeats every member that is new to it twice for each decimal digit of n. Its gossip,
-// pings and acks have room for 26 such messages a second (measured with 512); the bound assumes 22.
+// backlogDuration returns an upper bound on how long memberlist keeps gossiping after n members
+// start at once. Each member rebroadcasts each new member twice per decimal digit of n. Gossip,
+// pings and acks carry 26 such messages per second (measured with 512 members); the bound assumes
+// 22.
 func backlogDuration(n int) time.Duration {
 	repeats := 2 * int(math.Ceil(math.Log10(float64(n+1))))
 	return time.Duration(n*repeats) * time.Second / 22
 }
 
-// idle measures the traffic of the peers while nothing changes. It first waits for the end of
-// memberlist's backlog, which is a cost of the start.
+// idle measures the peers' traffic while nothing changes. It first waits for memberlist's startup
+// backlog to drain.
 func idle(t *testing.T, ps []*peer) {
 	sent := func() (sum uint64) {
 		for _, p := range ps {

@@ -106,7 +106,7 @@ func seeds(i ...int) func(*cluster.Config) {
 	}
 }
 
-// group starts n peers that join through the first, and waits until each sees all.
+// group starts n peers that join through the first, and waits until they all see each other.
 func (w *world) group(n int, edit ...func(*cluster.Config)) []*peer {
 	w.t.Helper()
 	var ps []*peer
@@ -121,7 +121,7 @@ func all(ps []*peer, f func(*peer) bool) bool {
 	return !slices.ContainsFunc(ps, func(p *peer) bool { return !f(p) })
 }
 
-// within fails unless f holds before d has passed; it returns how long it took.
+// within waits for f to return true, and returns the time taken. It fails the test after d.
 func (w *world) within(d time.Duration, what string, f func() bool) time.Duration {
 	w.t.Helper()
 	start := time.Now()

@@ -159,7 +159,7 @@ func TestViewsStaySorted(t *testing.T) {
 		back := testRec(60 - i)
 		late := testRec(1 + i)
 		gone.State = core.Left
-		late.ID++ // a second start of the name, at another address
+		late.ID++ // a new instance with the same name and a different address
 		late.Addr = testAddr(200 + i)
 		c.loop.step(core.Gossip{From: gone.ID, Records: []core.Record{back, gone, late}})
 		if i%3 == 0 {
@@ -238,8 +238,8 @@ func TestNotifyAlive(t *testing.T) {
 		{"protocol 1 alone", alive(p2, "10.0.0.2", 7946, good, 1, 1, 1, 0, 0, 0), "protocol versions"},
 		{"protocol 9", alive(p2, "10.0.0.2", 7946, good, 1, 9, 9, 0, 0, 0), "protocol versions"},
 		{"protocol 0", alive(p2, "10.0.0.2", 7946, good, 1, 5, 0, 0, 0, 0), "protocol versions"},
-		// Wire versions belong in the meta. Raising memberlist's delegate version would exclude
-		// every member that has none.
+		// Wire versions belong in the node metadata. Raising memberlist's delegate version would
+		// exclude every member that leaves it at 0.
 		{"delegate 1", alive(p2, "10.0.0.2", 7946, good, 1, 5, 2, 0, 1, 1), "protocol versions"},
 		{"another name for this instance", alive(nodeName("evil", selfInstance), "10.6.6.6", 7946, good), "forged"},
 		{"another address for this instance", alive(nodeName("self", selfInstance), "10.6.6.6", 7946, good), "forged"},
@@ -314,7 +314,7 @@ func FuzzNotifyAlive(f *testing.F) {
 	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, name string, addr []byte, port uint16, meta, vsn []byte) {
 		if len(vsn) < 6 {
-			return // memberlist refuses those
+			return // memberlist rejects a short version list
 		}
 		c := newOfflineClusterOf(t, 3)
 		d := delegate{c, c.instance()}

@@ -62,8 +62,9 @@ func goldenTable() []core.Record {
 	return []core.Record{first, second}
 }
 
-// samples returns one of each message that this package sends. The golden file stores their
-// bytes: a change there is a change of the protocol, which the next version must still read.
+// samples returns one example of each message that this package sends. The golden file stores their
+// bytes. Changing those bytes changes the protocol, and the next version must still read the old
+// form.
 func samples(tb testing.TB) []struct {
 	name string
 	b    []byte
@@ -364,8 +365,8 @@ func TestHostileRecords(t *testing.T) {
 	}
 }
 
-// The earliest releases reject a record with a service that they cannot parse, so the field that
-// they read contains only compatible services.
+// The earliest releases reject a whole record if they cannot parse one of its services. The field
+// that those releases read must therefore contain only compatible services.
 func TestEarlierReleasesReadRecords(t *testing.T) {
 	r := record{Services: []Service{
 		{Name: "web", Port: 80, Tags: []string{"v2"}},
@@ -443,7 +444,7 @@ const fullRecord = `{"tags":{"zone":"b"},"draining":true,"drain_reason":"why",` 
 	`"more_services":[{"name":"My_Shop","tagged_addresses":{"wan":{"address":"a","port":1}}}],"long_tags":{"w1":["","y"]},` +
 	`"calls":[{"n":1,"name":"deploy","payload":"v2","sent":5,"tags":{"a":"b"}},{"n":2,"name":"all"}]}`
 
-// hostileRecords returns fullRecord with a control character in each of its strings in turn.
+// hostileRecords returns copies of fullRecord, each with a control character in a different string.
 func hostileRecords() (out [][]byte) {
 	for i := range len(fullRecord) - 1 {
 		if fullRecord[i] == '"' && unicode.IsLetter(rune(fullRecord[i+1])) {
@@ -453,17 +454,18 @@ func hostileRecords() (out [][]byte) {
 	return out
 }
 
-// recordWithRepeatedLists returns a valid record whose lists first have n elements and then one.
+// recordWithRepeatedLists returns a valid record in which each list appears twice: first with n
+// elements, and then with a single element.
 func recordWithRepeatedLists(n int) []byte {
 	list := func(of string) string { return "[" + strings.Repeat(of+",", n-1) + of + "]" }
 	return []byte(`{"services":` + list("{}") + `,"services":[{"name":"a","tags":` + list(`""`) + `,"tags":["x"]}],` +
 		`"calls":` + list("{}") + `,"calls":[{"n":1,"name":"a"}]}`)
 }
 
-// hasExcessCapacity reports whether s holds more memory than rounding explains.
+// hasExcessCapacity reports whether s has more capacity than normal slice growth would give it.
 func hasExcessCapacity[T any](s []T) bool { return cap(s) > 2*len(s)+32 }
 
-// checkRecord fails the test unless r is safe to show and to keep.
+// checkRecord fails the test unless r is safe to display and store.
 func checkRecord(t *testing.T, r record) {
 	t.Helper()
 	shown := func(what, s string, most int) {

@@ -105,7 +105,7 @@ func ExampleConfig_onEvent() {
 	// left
 }
 
-// startTwo returns two members that know each other. With a key their gossip is encrypted.
+// startTwo returns two members of the same cluster. Pass a key to encrypt their gossip.
 func startTwo(keys ...[]byte) (anna, bert *cluster.Cluster, stop func()) {
 	anna, err := cluster.Start(cluster.Config{Name: "anna", Bind: "127.0.0.1:0", Keys: keys})
 	if err != nil {
@@ -128,7 +128,7 @@ func startTwo(keys ...[]byte) (anna, bert *cluster.Cluster, stop func()) {
 	}
 }
 
-// await waits until c sees the member called name in a state that ok accepts.
+// await waits until ok returns true for the named member in c's view.
 func await(c *cluster.Cluster, name string, ok func(cluster.Member) bool) cluster.Member {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -172,8 +172,8 @@ func ExampleCluster_SetServices() {
 	// new kernel true false 1
 }
 
-// The gossip key of a running cluster is replaced, and absent members can still return with
-// the old one.
+// Replace the gossip key of a running cluster. Members that are down can still rejoin with the old
+// key.
 func ExampleCluster_Rotate() {
 	line, err := cluster.NewKey(rand.Reader) // for a key file, see ReadKeyFile
 	if err != nil {
@@ -236,7 +236,7 @@ func ExampleCluster_Reach() {
 	// true true true
 }
 
-// An operator joins two clusters, and removes a member that will not come back.
+// An operator merges two clusters, and removes a member that will not come back.
 func ExampleCluster_Join() {
 	anna, bert, stop := startTwo()
 	defer stop()
@@ -273,7 +273,7 @@ func ExampleCluster_Join() {
 // Replacing a key in three steps lets you check every member after each one. Rotate does this in
 // one call.
 func ExampleCluster_InstallKey() {
-	old := []byte("0123456789abcdef") // NewKey makes better keys
+	old := []byte("0123456789abcdef") // use NewKey for real keys
 	new := []byte("fedcba9876543210")
 	anna, _, stop := startTwo(old)
 	defer stop()
@@ -290,10 +290,10 @@ func ExampleCluster_InstallKey() {
 	if failed(anna.InstallKey(ctx, new)) { // all members accept both keys
 		return
 	}
-	if failed(anna.UseKey(ctx, cluster.Fingerprint(new))) { // all encrypt with the new one
+	if failed(anna.UseKey(ctx, cluster.Fingerprint(new))) { // members now encrypt with the new key
 		return
 	}
-	if failed(anna.RemoveKey(ctx, cluster.Fingerprint(old))) { // a member that has only this one is excluded
+	if failed(anna.RemoveKey(ctx, cluster.Fingerprint(old))) { // the old key is no longer accepted
 		return
 	}
 	report, err := anna.ListKeys(ctx)

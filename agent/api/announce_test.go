@@ -34,8 +34,8 @@ func TestAnnounceAtOldAgent(t *testing.T) {
 	}
 }
 
-// The context ends while the request is in flight. Announce releases an instance that the agent
-// confirms, and does not wait long for an agent that hangs.
+// The context is cancelled while the request is in flight. If the agent still confirms the
+// instance, Announce releases it. If the agent hangs, Announce gives up after a short wait.
 func TestAnnounceCanceledInFlight(t *testing.T) {
 	for delay, wantReleases := range map[time.Duration]int{10 * time.Millisecond: 1, time.Hour: 0} {
 		synctest.Test(t, func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A program on each host handles an event, and its sender waits for all of them.
+// A program on each host handles an event, and the sender waits for all of their responses.
 func ExampleClient_SendAndWait() {
 	socket, stop := startAgent()
 	defer stop()

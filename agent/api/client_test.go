@@ -65,7 +65,7 @@ func TestAddresses(t *testing.T) {
 	}
 }
 
-// clientOfHandler returns a client of a server that answers with h.
+// clientOfHandler starts a server with handler h and returns a client for it.
 func clientOfHandler(t *testing.T, h http.HandlerFunc, opts ...api.Option) *api.Client {
 	t.Helper()
 	s := httptest.NewServer(h)
@@ -269,7 +269,7 @@ func TestUnreachable(t *testing.T) {
 		filepath.Join(dir, "peer.sock"): "no such socket",
 	} {
 		if runtime.GOOS == "windows" && target != addr {
-			continue // the agent has no socket there
+			continue // the agent has no Unix socket on Windows
 		}
 		c, err := api.NewClient(target)
 		if err != nil {
@@ -288,7 +288,7 @@ func TestUnreachable(t *testing.T) {
 	}
 }
 
-// The error of a failed request does not suggest starting an agent if one is running.
+// If the agent is running but does not respond, the error must not suggest starting an agent.
 func TestNoAnswer(t *testing.T) {
 	for says, c := range map[string]*api.Client{
 		"closed the connection": clientOfHandler(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }),
@@ -390,8 +390,7 @@ func TestFullSocketQueue(t *testing.T) {
 	}
 }
 
-// A slow caller must not receive a stale event saying that the lock is held after Hold has given it
-// up.
+// Once Hold has given up the lock, a slow caller must not receive a stale "held" event.
 func TestHoldAfterItsOwnCancel(t *testing.T) {
 	slow.Test(t)
 	var released atomic.Bool

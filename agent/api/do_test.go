@@ -21,7 +21,7 @@ import (
 // A leaseServer grants every request for the lock "demo", with a TTL of 15 s. It also confirms
 // announcements of the service "web".
 type leaseServer struct {
-	down     atomic.Bool // it refuses connections
+	down     atomic.Bool // refuse connections while true
 	hung     atomic.Bool
 	lost     atomic.Bool
 	renewals atomic.Int32

@@ -33,7 +33,7 @@ func TestEventsDecode(t *testing.T) {
 		{": hi\n\nretry: 5\n\n", ""},
 		{"id: 1\nevent: joined\ndata: {\"seq\":1,\"type\":\"joined\"}\n\n", "1"},
 		{"data:{\"seq\":1}\r\n\r\ndata: {\"seq\":\ndata: 2}\n\n", "1 2"},
-		{"data: {\"seq\":1}\n\ndata: {\"seq\":2}", "1"}, // the last one is not complete
+		{"data: {\"seq\":1}\n\ndata: {\"seq\":2}", "1"}, // the last event is incomplete
 		{"data: {\"seq\":1}\n\ndata: nonsense\n\n", "1 !"},
 		{"data: {\"seq\":1}\n\ndata: " + strings.Repeat("x", 2<<20) + "\n\n", "1 !"},
 		{strings.Repeat("data: "+strings.Repeat("x", 1<<10)+"\n", 2<<10) + "\n", "!"},
@@ -137,7 +137,7 @@ func TestFollow(t *testing.T) {
 		if s := strings.Join(got, " "); s != "1 2 3 4 ! 5 6" {
 			t.Errorf("got %q", s)
 		}
-		// 250 ms, then 0.25 + 0.5 + 1 + 2 + 4 + 8 + 10 s
+		// The backoff is 250 ms, and later 0.25 + 0.5 + 1 + 2 + 4 + 8 + 10 s.
 		if d := time.Since(began); d < 20*time.Second || d > 30*time.Second {
 			t.Errorf("took %v", d)
 		}

@@ -29,7 +29,7 @@ func startAgent() (socket string, stop func()) {
 		panic(err)
 	}
 	redis := miniredis.NewMiniRedis()
-	redis.RequireAuth("example") // refuses clients of another test that used the same port before
+	redis.RequireAuth("example") // keeps out clients of an earlier test on the same port
 	if err := redis.Start(); err != nil {
 		panic(err)
 	}
@@ -74,7 +74,7 @@ func Example() {
 	}
 	fmt.Println(next.Peers[0].Name, next.Peers[0].Port)
 
-	// Programs act on the kind of a Problem. Its text and its fix are for people.
+	// Programs should check a Problem's kind. Its text and suggested fix are meant for people.
 	_, err = client.Next(ctx, api.NextQuery{Service: "mail"})
 	var p *api.Problem
 	if errors.As(err, &p) {
@@ -116,7 +116,7 @@ func ExampleClient_FollowService() {
 	// instances: 1
 }
 
-// The agent renews the lock for as long as this program and its connection live.
+// The agent renews the lock for as long as this program is running and connected.
 func ExampleClient_Hold() {
 	socket, stop := startAgent()
 	defer stop()
@@ -132,7 +132,7 @@ func ExampleClient_Hold() {
 	deploy := func(ctx context.Context, fence uint64) { fmt.Println("deploying", fence > 0, ctx.Err()) }
 	for e, err := range client.Hold(ctx, "deploy", api.LockOptions{}) {
 		switch {
-		case ctx.Err() != nil: // the work has ended
+		case ctx.Err() != nil: // the job has finished
 		case err != nil:
 			fmt.Println(err)
 		case e.Type == api.HoldAcquired:
@@ -145,7 +145,7 @@ func ExampleClient_Hold() {
 			cancel()
 		}
 	}
-	cancel() // however the hold has ended, the work must stop
+	cancel() // stop the job, no matter why the hold ended
 	work.Wait()
 	// Output: deploying true <nil>
 }
@@ -182,7 +182,7 @@ func ExampleClient_Acquire() {
 	// <nil>
 }
 
-// newClient returns a client of an agent that runs for the example.
+// newClient starts an agent for an example and returns a client for it.
 func newClient() (client *api.Client, stop func()) {
 	socket, stopAgent := startAgent()
 	client, err := api.NewClient(socket)
@@ -192,8 +192,8 @@ func newClient() (client *api.Client, stop func()) {
 	return client, func() { client.Close(); stopAgent() }
 }
 
-// A server that reports its own health and load. If it is silent for longer than its TTL it
-// is taken out of rotation on all hosts.
+// A server reports its own health and load. If it stops reporting for longer than its TTL, every
+// host takes it out of rotation.
 func ExampleClient_Register() {
 	client, stop := newClient()
 	defer stop()
@@ -231,8 +231,8 @@ func ExampleClient_Register() {
 	// 0 <nil>
 }
 
-// A script that selects through the agent reports the outcome of its request. Programs
-// with many requests use package balance, which sends Outcomes.
+// A script asks the agent for an instance, and then reports how its request went. Programs that
+// send many requests should use package balance, which calls Outcomes for them.
 func ExampleClient_Report() {
 	client, stop := newClient()
 	defer stop()
@@ -279,8 +279,8 @@ func ExampleClient_Drain() {
 		return
 	}
 
-	// Follow continues after the last event that a program has handled. It may keep the id
-	// as text.
+	// Follow resumes after the last event that the program handled. The event's ID can be stored as
+	// text.
 	last, err := api.ParseEventID(api.EventID{}.String())
 	if err != nil {
 		fmt.Println(err)
@@ -338,9 +338,9 @@ func ExampleClient_Status() {
 	defer stop()
 	ctx := context.Background()
 
-	live, err := client.Live(ctx) // restart the agent if not
+	live, err := client.Live(ctx) // if this fails, restart the agent
 	fmt.Println(live.OK, err)
-	ready, err := client.Ready(ctx) // send no work to this host if not
+	ready, err := client.Ready(ctx) // if this fails, send no work to this host
 	fmt.Println(ready.OK, err)
 	status, err := client.Status(ctx)
 	if err != nil {
@@ -360,7 +360,7 @@ func ExampleClient_Status() {
 	// anna 1
 }
 
-// An operator looks for the holder of a lock, and releases it.
+// An operator finds out who holds a lock, and then forces its release.
 func ExampleClient_ForceRelease() {
 	client, stop := newClient()
 	defer stop()
@@ -383,7 +383,7 @@ func ExampleClient_ForceRelease() {
 		fmt.Println(err)
 		return
 	}
-	for _, hold := range lock.Holds() { // a semaphore has several
+	for _, hold := range lock.Holds() { // a semaphore can have several holders
 		fmt.Println(hold.Command, hold.Fence == lease.Fence)
 	}
 	released, err := client.ForceRelease(ctx, "report")
@@ -416,7 +416,7 @@ func ExampleClient_Stand() {
 		fmt.Println(err)
 		return
 	}
-	defer client.Release(ctx, lease) // longer work must also call Renew
+	defer client.Release(ctx, lease) // a longer job must also call Renew
 	campaign.Own([]api.Owned{{Shard: shard, Fence: lease.Fence}})
 	for c := campaign.Election().Candidates; len(c) == 0 || len(c[0].Owned) == 0; c = campaign.Election().Candidates {
 		<-campaign.Changed()
@@ -445,7 +445,7 @@ func ExampleNewClient() {
 	}))
 	defer agent.Close()
 
-	// A remote agent needs a token and TLS. Environment variables specify those files.
+	// A remote agent requires a token and TLS. The file paths come from environment variables.
 	options, err := api.CredentialsOf(os.Getenv).Options()
 	if err != nil {
 		fmt.Println(err)
@@ -486,7 +486,7 @@ func ExampleClient_Raw() {
 	// true
 }
 
-// An operator changes a running agent.
+// An operator changes the settings of a running agent.
 func ExampleClient_SetLogLevel() {
 	client, stop := newClient()
 	defer stop()
@@ -506,7 +506,7 @@ func ExampleClient_SetLogLevel() {
 	}
 	var p *api.Problem
 	if _, err = client.Reload(ctx); errors.As(err, &p) {
-		fmt.Println(p.Kind()) // the agent of this example has no files
+		fmt.Println(p.Kind()) // this agent has no configuration file
 	}
 	if _, err = client.ChangeKeyring(ctx, api.KeyringRequest{Op: api.KeyringRotate}); errors.As(err, &p) {
 		fmt.Println(p.Kind()) // this agent has no gossip key
@@ -521,7 +521,7 @@ func ExampleClient_SetLogLevel() {
 	// false <nil>
 }
 
-// An agent on another host, with a token and a certificate.
+// Connect to an agent on another host with a token and TLS.
 func ExampleWithToken() {
 	agent := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Println(r.Header.Get("Authorization"))

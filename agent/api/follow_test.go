@@ -13,8 +13,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// Changes are merged into the previous list. An agent of an earlier release, which
-// cannot send changes, sends all instances.
+// The client merges incremental changes into its previous list. An older agent cannot send changes,
+// so it sends the full list each time.
 func TestFollowChanges(t *testing.T) {
 	on := func(nodes ...string) (out []api.ServiceInstance) {
 		for _, n := range nodes {

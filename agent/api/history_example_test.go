@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A program records its run under a lock, as peer lock does. Any host can then read how it ended.
+// A program records its run under a lock, as peer lock does. Any host can then read the outcome.
 func ExampleClient_History() {
 	client, stop := newClient()
 	defer stop()

@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// An agent of v0.6.0 refuses the fields schedule and stop_cause, but must still get the deadline.
+// A v0.6.0 agent rejects the schedule and stop_cause fields, but must still receive the deadline.
 func TestRecordRunAtAnOldAgent(t *testing.T) {
 	var recorded atomic.Int64
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -23,7 +23,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// Users of these tests. Most systems have the user daemon, with a group of the same id.
+// The user IDs for these tests. Most systems have a daemon user, and a group with the same ID.
 const daemonUID, otherUID = 1, 54321
 
 // asUser calls f as the user uid, so that this user owns the sockets that f opens or accepts.
@@ -46,12 +46,12 @@ func needOtherUsers(t *testing.T) {
 type fakeListener struct {
 	listen, dial    string // hosts; default: 127.0.0.1
 	owner, acceptor int
-	late            bool // it accepts only after the client has decided
+	late            bool // accept only after the client has checked the listener
 	control         func(fd int) error
 }
 
-// receivesToken reports whether the server gets the token of a client with opts, and returns the
-// client's error.
+// receivesToken reports whether a client created with opts sends its token to the server. It also
+// returns the client's error.
 func (s fakeListener) receivesToken(t *testing.T, opts ...api.Option) (bool, error) {
 	t.Helper()
 	if s.listen == "" {
@@ -120,8 +120,8 @@ type hookedConn struct {
 func (c *hookedConn) Write(b []byte) (int, error) { c.f(); return c.Conn.Write(b) }
 func (c *hookedConn) Close() error                { c.f(); return c.Conn.Close() }
 
-// keepProcessOfUser keeps a process of the user uid running: in a container, a user without one belongs
-// to another container.
+// keepProcessOfUser keeps a process running as uid. Inside a container, the client assumes that a
+// user with no visible process belongs to another container.
 func keepProcessOfUser(t *testing.T, uid int) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "sleep", "600")
@@ -250,8 +250,8 @@ func TestTokenStaysWhenThePortChangesHands(t *testing.T) {
 	}
 }
 
-// In a container the user of a sidecar gets the token, and another user of the container
-// itself does not.
+// Inside a container, the client sends its token to a sidecar, but not to a different user in the
+// same container.
 func TestTokenInAContainer(t *testing.T) {
 	if os.Getpid() != 1 {
 		needOtherUsers(t)

@@ -25,7 +25,7 @@ func TestFirstCallDuringARestart(t *testing.T) {
 	const tcp = "127.0.0.1:1"
 	for name, tc := range map[string]struct {
 		addr             string
-		announce         bool // instead of Do
+		announce         bool // call Announce instead of Do
 		returns          bool // the agent is back a second after the call
 		down, wait, want time.Duration
 	}{

@@ -12,7 +12,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// An agent of v0.3.0 refuses the field resumable, and grants an ordinary lock without it.
+// A v0.3.0 agent rejects the resumable field. The client retries without it and gets an ordinary
+// lock.
 func TestResumableAtAnOldAgent(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)

@@ -50,7 +50,7 @@ func TestNoSocketInAnotherUsersDirectory(t *testing.T) {
 					t.Fatal(err)
 				}
 				if err := tt.change(dir); err != nil {
-					t.Skip(err) // only root may give a directory away
+					t.Skip(err) // only root can change a directory's owner
 				}
 				dialled := false
 				c, _ := api.NewClient("unix://"+filepath.Join(dir, "s"), api.WithDialer(func(context.Context, string, string) (net.Conn, error) {

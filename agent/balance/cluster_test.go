@@ -21,8 +21,8 @@ func runsWeb(port uint16) func(*agent.Config) {
 	return func(c *agent.Config) { c.Services = []agent.ServiceConfig{{Name: "web", Port: port}} }
 }
 
-// webHosts starts n members that run web, with their specs changed by edit. It returns when the
-// cluster has converged.
+// webHosts starts n members that run web, applying edit to each spec. It returns when the cluster
+// has converged.
 func webHosts(w *testcluster.World, n int, edit func(i int, s *testcluster.Spec)) []*testcluster.Node {
 	w.Helper()
 	var nodes []*testcluster.Node
@@ -41,7 +41,7 @@ func webHosts(w *testcluster.World, n int, edit func(i int, s *testcluster.Spec)
 	return nodes
 }
 
-// startWatch starts a Watch with cfg that uses the agent of n.
+// startWatch starts a Watch that is configured by cfg and uses n's agent.
 func startWatch(w *testcluster.World, n *testcluster.Node, cfg balance.Config) *balance.Watch {
 	w.Helper()
 	client, err := api.NewClient("127.0.0.1:7980", api.WithDialer(n.Dial))
@@ -63,7 +63,7 @@ func firstRunsNothing(i int, s *testcluster.Spec) {
 	}
 }
 
-// countPicks counts n picks of x by peer.
+// countPicks calls x.Next n times and returns how often each peer was picked.
 func countPicks(w *testcluster.World, x *balance.Watch, n int) map[string]int {
 	w.Helper()
 	got := map[string]int{}
@@ -179,7 +179,8 @@ func TestZoneOfTheAgent(t *testing.T) {
 				}
 			}
 		}
-		// One of the two home instances is drained. Its half of the traffic goes to the other zone.
+		// One of the two instances in the home zone is drained. Its half of the traffic goes to the
+		// other zone.
 		if err := nodes[1].Client().Drain(w.Context(), "web", ""); err != nil {
 			w.Fatal(err)
 		}
@@ -354,7 +355,7 @@ func TestSubsetAtHome(t *testing.T) {
 	})
 }
 
-// An agent without a zone prefers none, as its /v1/next does.
+// If the agent has no zone, the Watch does not prefer any zone. This matches /v1/next.
 func TestAgentWithoutZone(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := webHosts(w, 4, func(i int, s *testcluster.Spec) {

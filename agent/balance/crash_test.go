@@ -53,7 +53,7 @@ func TestNoRequestFails(t *testing.T) {
 			10: back(nodes[1]),
 			15: nodes[2].PowerOff,
 			20: nodes[0].Kill,
-			25: nodes[3].Kill, // the program gets no notice
+			25: nodes[3].Kill, // the client's agent is down and cannot report this
 			30: func() { nodes[0].Restart(nil) },
 			35: back(nodes[3]),
 			40: back(nodes[2]),

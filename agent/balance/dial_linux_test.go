@@ -41,7 +41,7 @@ func dropPackets(t *testing.T, conn net.Conn) {
 func TestSilentConnection(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	const pause = 12 * time.Second // longer than the limit
+	const pause = 12 * time.Second // longer than the timeout for a silent host
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for _, c := range []struct {

@@ -59,7 +59,7 @@ func webServers() (agentAddr string, programs []*httptest.Server, stop func()) {
 	}
 }
 
-// A program that sends requests to web, wherever it runs.
+// This program sends requests to the web service, on whichever hosts it runs.
 func Example() {
 	addr, programs, stop := webServers()
 	defer stop()
@@ -98,7 +98,7 @@ func Example() {
 	}
 	fmt.Println(counts)
 
-	// One of the programs crashes: the request goes to the other.
+	// When one server crashes, requests go to the other server.
 	programs[0].Close()
 	get()
 	get()
@@ -238,7 +238,7 @@ func ExampleDialContext() {
 	// Output: 200 OK
 }
 
-// The Transport tries several peers. If none answers, the error lists all tries.
+// The Transport tries several peers. If none responds, the error lists every attempt.
 func ExampleTransport() {
 	addr, programs, stop := webServers()
 	defer stop()

@@ -20,9 +20,9 @@ type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-// One of three instances starts failing instantly, while the others take 10 ms on average. Its
-// speed must not attract extra traffic, and it gets almost none if every request counts as a
-// failure.
+// One of three instances starts failing instantly, while the others take 10 ms on average. The fast
+// responses must not attract extra traffic. If they all count as failures, the instance gets almost
+// no traffic.
 func TestFastFailureAttractsNoRequests(t *testing.T) {
 	slow.Simulation(t)
 	for _, fault := range []struct {
@@ -84,7 +84,7 @@ func TestFastFailureAttractsNoRequests(t *testing.T) {
 							for i := sent.Add(1); i <= n; i = sent.Add(1) {
 								req := request("GET", nil)
 								req.Header.Set("Key", fmt.Sprint(i))
-								_, _ = tr.RoundTrip(req) // some fail
+								_, _ = tr.RoundTrip(req) // some failures are expected
 							}
 						})
 					}

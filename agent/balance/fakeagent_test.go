@@ -29,7 +29,7 @@ type fakeAgent struct {
 	instance  string
 	index     uint64
 	peers     []string // NAME or NAME=HOST:PORT
-	joined    string   // status of the check
+	joined    string   // status of the "joined" check
 	changed   chan struct{}
 	requests  map[string]int                                    // request counts by kind
 	intercept func(w http.ResponseWriter, r *http.Request) bool // returns true if it handled the request
@@ -47,7 +47,7 @@ func newFakeAgent(t testing.TB, peers ...string) *fakeAgent {
 	return a
 }
 
-// up listens and serves.
+// up starts the agent's HTTP server.
 func (a *fakeAgent) up() {
 	a.t.Helper()
 	l, err := a.host.ListenContext(a.t.Context(), "tcp", "127.0.0.1:7980")
@@ -61,7 +61,7 @@ func (a *fakeAgent) up() {
 	go func() { _ = s.Serve(l) }()
 }
 
-// down resets all connections.
+// down stops the server and closes all connections.
 func (a *fakeAgent) down() {
 	a.mu.Lock()
 	s := a.server
@@ -101,7 +101,7 @@ func (a *fakeAgent) restart(instance string, index uint64, peers ...string) {
 	a.up()
 }
 
-// requestCount returns how many requests of a kind there were: status, read or wait.
+// requestCount returns the number of requests of the given kind: status, read or wait.
 func (a *fakeAgent) requestCount(kind string) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -161,8 +161,8 @@ func (a *fakeAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(doc)
 }
 
-// instance parses NAME, NAME=HOST:PORT, NAME! for an instance out of rotation, and NAME? for
-// one whose member has failed.
+// instance parses NAME or NAME=HOST:PORT. A "!" after the name means that the instance is out of
+// rotation, and a "?" means that its member has failed.
 func instance(s string) api.ServiceInstance {
 	name, at, ok := strings.Cut(s, "=")
 	if !ok {
@@ -182,7 +182,7 @@ func instance(s string) api.ServiceInstance {
 	}
 }
 
-// watch starts a Watch of web that uses a.
+// watch starts a Watch that follows the web service through this agent.
 func (a *fakeAgent) watch(edit func(*balance.Config)) *balance.Watch {
 	a.t.Helper()
 	client, err := api.NewClient("127.0.0.1:7980", api.WithDialer(a.host.DialContext))
@@ -220,8 +220,8 @@ func names(w *balance.Watch) string {
 	return strings.Join(out, " ")
 }
 
-// peer serves h as the peer called name on a host of its own, and returns its description for
-// set.
+// peer starts a peer with the given name and handler on its own host. It returns a description to
+// pass to set.
 func (a *fakeAgent) peer(name string, h http.Handler) string {
 	a.t.Helper()
 	host := a.net.Host("10.1.0." + strconv.Itoa(1+int(name[0]-'a')))
@@ -243,8 +243,7 @@ func (a *fakeAgent) refusingPeer(name string) string {
 // discardLog is a logger that discards its output.
 var discardLog = log.New(io.Discard, "", 0)
 
-// oneList answers like an agent that knows one peer and whose list never
-// changes.
+// oneList returns a handler that imitates an agent with a fixed list of one peer.
 func oneList(hostPort string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch {

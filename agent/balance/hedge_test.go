@@ -52,7 +52,7 @@ func warm(f *testService) {
 }
 
 func TestHedgedRequests(t *testing.T) {
-	// a hangs on demand, b and c do not.
+	// Peer a hangs while stuck is true. Peers b and c always respond.
 	start := func(t *testing.T) (f *testService, stuck *atomic.Bool) {
 		stuck = new(atomic.Bool)
 		takes := func(w http.ResponseWriter, r *http.Request) {

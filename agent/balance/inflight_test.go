@@ -15,8 +15,8 @@ import (
 	"github.com/peerhq/peer/testcluster/memnet"
 )
 
-// A fault hits peer a during requests that take a minute. They are aborted within seconds if its
-// host is down, and otherwise run to completion.
+// Peer a suffers a fault while serving requests that take a minute. If its host is down, the
+// requests are aborted within seconds. Otherwise they run to completion.
 func TestRequestsInFlight(t *testing.T) {
 	const cut, requests = "its host is down", 30 // more than the retry budget
 	powerOff := func(h *memnet.Host, _ *http.Server) { h.PowerOff() }

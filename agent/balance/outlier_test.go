@@ -19,14 +19,14 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// busyWeb is six hosts. Each runs an HTTP server as an instance of web, and calls web.
+// busyWeb is a cluster of six hosts. Each runs an instance of web and also sends requests to web.
 type busyWeb struct {
 	*testcluster.World
 	nodes   []*testcluster.Node
 	answers [6]atomic.Value // the http.HandlerFunc of each instance
 }
 
-// withBusyWeb runs f while each host begins 50 requests a second.
+// withBusyWeb runs f while each host sends 50 requests per second.
 func withBusyWeb(w *testcluster.World, f func(*busyWeb)) {
 	b := &busyWeb{World: w}
 	b.setHandlers(unavailableFor(0))
@@ -79,7 +79,8 @@ func (b *busyWeb) setHandlers(h http.HandlerFunc) {
 	}
 }
 
-// checkEjected returns an error unless every host has these instances out of rotation, and no others.
+// checkEjected returns an error unless every host shows exactly the instances in want as out of
+// rotation.
 func (b *busyWeb) checkEjected(want string) error {
 	for _, n := range b.nodes {
 		g, err := n.Client().Service(b.Context(), "web", api.ServicesQuery{})
@@ -100,7 +101,7 @@ func (b *busyWeb) checkEjected(want string) error {
 	return nil
 }
 
-// unavailableFor answers a share of the requests with 503.
+// unavailableFor returns a handler that fails the given share of requests with status 503.
 func unavailableFor(share float64) http.HandlerFunc {
 	random := testenv.NewRand(0)
 	return func(w http.ResponseWriter, _ *http.Request) {
@@ -139,7 +140,7 @@ func TestGrayFailure(t *testing.T) {
 			})
 		}
 		t.Run(name+"/virtual", func(t *testing.T) {
-			slow.WithoutRace(t) // the detector sees the same code on loopback
+			slow.WithoutRace(t) // the loopback run covers this code with -race
 			testcluster.Virtual(t, scenario)
 		})
 		t.Run(name+"/loopback", func(t *testing.T) {

@@ -72,7 +72,8 @@ func (b *countedBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// newTestService runs one peer a, b, c … for each handler; nil refuses connections.
+// newTestService starts one peer per handler, named a, b, c and so on. A peer with a nil handler
+// refuses connections.
 func newTestService(t *testing.T, edit func(*balance.Config), handlers ...http.HandlerFunc) *testService {
 	t.Helper()
 	f := &testService{fakeAgent: newFakeAgent(t), trafficLog: &trafficLog{}}
@@ -146,7 +147,7 @@ func request(method string, body io.Reader) *http.Request {
 	return r
 }
 
-// standing returns the selector's state of the peer called name.
+// standing returns the selector's state for the named peer.
 func (f *testService) standing(name string) selector.Standing[*balance.Peer] {
 	f.t.Helper()
 	for _, s := range f.web.Explain(selector.Want{}) {
@@ -158,7 +159,8 @@ func (f *testService) standing(name string) selector.Standing[*balance.Peer] {
 	return selector.Standing[*balance.Peer]{}
 }
 
-// checkNoLeaks fails the test if a response body was not closed, or a turn was not ended.
+// checkNoLeaks fails the test if a response body is still open, or if a request still counts as in
+// flight.
 func (f *testService) checkNoLeaks() {
 	f.t.Helper()
 	o := f.opened.Load()
@@ -188,7 +190,7 @@ func (c *closeCounter) Close() error {
 	return nil
 }
 
-// keyOf returns a key that belongs to these peers in this order.
+// keyOf returns a key for which the selector ranks the peers in the given order.
 func keyOf(w *balance.Watch, order string) string {
 	for i := 0; ; i++ {
 		key := fmt.Sprint(i)

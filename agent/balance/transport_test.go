@@ -196,7 +196,7 @@ func TestNobodyToSendTo(t *testing.T) {
 	})
 }
 
-// An upgraded connection reads and writes.
+// After a protocol upgrade, the caller can both read from and write to the connection.
 func TestSwitchingProtocols(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newTestService(t, nil, func(w http.ResponseWriter, r *http.Request) {

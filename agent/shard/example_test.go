@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// A sharded worker. Each host runs one, and leaves out Config.Agent to use its own agent.
+// Run one sharded worker on each host. Omit Config.Agent to use the local agent.
 func Example() {
 	ctx := context.Background()
 	client, redisURL, stop := hostWithRedis()
@@ -32,7 +32,7 @@ func Example() {
 		Name: "mail", Shards: 4, Locks: shard.InRedis(locks), Agent: client,
 		Run: func(ctx context.Context, s shard.Shard) error {
 			started <- s.Index
-			<-ctx.Done() // work until then, and pass s.Fence with each write
+			<-ctx.Done() // do the work here, passing s.Fence with each write
 			return nil
 		},
 	})

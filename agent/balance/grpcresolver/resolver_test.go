@@ -29,7 +29,7 @@ import (
 
 const roundRobin = `{"loadBalancingConfig":[{"round_robin":{}}]}`
 
-// host is an agent with a gRPC server beside it.
+// host runs an agent and, optionally, a gRPC server.
 type host struct {
 	t      testing.TB
 	cfg    agent.Config
@@ -316,7 +316,7 @@ func TestTargets(t *testing.T) {
 	}
 }
 
-// An instance that warns is used only if no other is left.
+// An instance with a warning is used only if no other instance is available.
 func TestWarningIsLastResort(t *testing.T) {
 	a := newHost(t, "a", true)
 	b := newHost(t, "b", true, a)

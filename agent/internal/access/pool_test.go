@@ -2,8 +2,8 @@ package access
 
 import "testing"
 
-// One user gets half of the slots, the next half of the rest, and an operator all free
-// ones.
+// The first user can take half of the slots, and the next user half of the rest. An operator can
+// take every free slot.
 func TestOneUserLeavesRoomForOthers(t *testing.T) {
 	p := NewPool(64)
 	for _, c := range []struct {

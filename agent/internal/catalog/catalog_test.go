@@ -18,7 +18,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// fakeCluster is a cluster whose View a test changes.
+// fakeCluster is a cluster whose View is controlled by the test.
 type fakeCluster struct {
 	index   uint64
 	members map[cluster.Instance]cluster.Member
@@ -93,7 +93,7 @@ func TestDifferencesAddUp(t *testing.T) {
 			}
 			m := cluster.Member{
 				Name: string(rune('a' + id%5)), Instance: id, // several agent instances share a name
-				Ephemeral: true, // no grace periods, which a new catalog cannot know
+				Ephemeral: true, // avoids grace periods, which depend on history
 				State:     []cluster.State{cluster.Alive, cluster.Alive, cluster.Suspect, cluster.Failed, cluster.Left}[rng.IntN(5)],
 			}
 			for _, name := range []string{"api", "db", "web"} {

@@ -73,7 +73,7 @@ func TestDampedBecomesEligible(t *testing.T) {
 	}
 }
 
-// A key reaches its shard on the agent's own host, although that host is suspect.
+// The agent's own host is suspect. A key is still routed to the shard that this host owns.
 func TestSuspectHostFindsItsOwnShard(t *testing.T) {
 	const key = "k"
 	own := api.ShardOf(key, 2)

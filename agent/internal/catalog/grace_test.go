@@ -50,8 +50,8 @@ func setServices(services ...cluster.Service) func(*cluster.Member) {
 	return func(m *cluster.Member) { m.Services = services }
 }
 
-// The member with the only instance of web goes through some steps. Steps joined by "+" arrive in
-// one View.
+// Each case applies a sequence of changes to the member that runs the only instance of web, and
+// gives the expected tier. Changes joined by "+" arrive in the same View.
 func TestGrace(t *testing.T) {
 	const grace, live, none = api.TierLastResort, api.TierLive, api.Tier("")
 	for steps, want := range map[string]api.Tier{
@@ -86,7 +86,7 @@ func TestGrace(t *testing.T) {
 		t.Run(steps, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newFakeCluster()
-				idle := w.catalog() // gets no query until the end
+				idle := w.catalog() // not queried until the end
 				followed := w.catalog()
 				var list api.ServiceGroup
 				m := cluster.Member{Name: "b", Addr: netip.MustParseAddrPort("10.0.0.2:7946")}

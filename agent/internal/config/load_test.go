@@ -13,13 +13,13 @@ import (
 
 // input is the configuration that a user supplies. Its files are written to ./etc.
 type input struct {
-	yaml  string // etc/peer.yaml; empty: it is absent
+	yaml  string // contents of etc/peer.yaml; "" means no file
 	files map[string]string
 	env   string // KEY=VALUE
 	flag  string // name=value
 }
 
-// load returns the settings of in that are not defaults, as "path=value; path=value".
+// load loads the configuration. values lists the non-default settings as "path=value; path=value".
 func (in input) load(t *testing.T) (c agent.Config, values string, warnings []string, err error) {
 	t.Helper()
 	t.Chdir(t.TempDir())

@@ -47,8 +47,8 @@ func TestOrdinaryYAML(t *testing.T) {
 	}
 }
 
-// lines returns n lines of format, in which I is the number of the line from 0, J is I+1, and _
-// is I spaces.
+// lines returns n copies of format, one per line. In each copy, I is replaced by the zero-based
+// line number, J by I+1, and _ by I%100 spaces.
 func lines(n int, format string) string {
 	var b strings.Builder
 	for i := range n {

@@ -77,7 +77,8 @@ func TestBlocking(t *testing.T) {
 				t.Errorf("index %d: %d after %v", i, r.index, d)
 			}
 		}
-		// A higher index, as from another agent, blocks for one second or until a change.
+		// A read with a higher index, such as one from another agent, blocks for one second or
+		// until the next change.
 		ahead := fmt.Sprintf("%s&index=%d&wait=1m", path, first.index+1000)
 		if r, d := took(ahead); d != time.Second || r.index != first.index {
 			t.Errorf("an index that is ahead: %d after %v", r.index, d)
@@ -87,7 +88,7 @@ func TestBlocking(t *testing.T) {
 			t.Errorf("an index that is ahead, and a change: %s after %v", r.body, d)
 		}
 		first = get(t, h, path)
-		// Another service does not end the wait.
+		// A change to a different service does not end the wait.
 		go func() {
 			time.Sleep(time.Second)
 			f.set("db", f.instanceOn(1, nil))
@@ -204,7 +205,7 @@ func TestFollowersMissNothing(t *testing.T) {
 	})
 }
 
-// slowClient calls meanwhile while its response is being written.
+// slowClient calls its meanwhile hook while the response is being written.
 type slowClient struct {
 	http.ResponseWriter
 	meanwhile func()

@@ -22,7 +22,7 @@ import (
 // unlimitedWaiting is a consul.WaitSlotFunc that always has a free slot.
 func unlimitedWaiting(*http.Request) (func(), bool) { return func() {}, true }
 
-// handlerOf returns the API over source, on a host that has no registrations.
+// handlerOf returns a Consul API handler backed by source, with no local registrations.
 func handlerOf(source consul.Source, waiting consul.WaitSlotFunc) http.Handler {
 	return consul.New(source, consul.WriteHandler{Registry: noRegistrations}, waiting).Handler
 }
@@ -32,11 +32,11 @@ var noRegistrations = registry.Open(registry.Config{Logger: hclog.NewNullLogger(
 // fakeSource is a Source with three nodes, and the instances that a test puts on them.
 type fakeSource struct {
 	mu       sync.Mutex
-	changed  chan struct{} // closed at a change
+	changed  chan struct{} // closed on every change
 	nodes    []consul.Node
 	services map[string][]consul.Instance
 	index    uint64            // the index of the whole catalog
-	since    map[string]uint64 // when a service changed last
+	since    map[string]uint64 // the index of each service's last change
 	reads    int
 	why      error // the result of Ready
 }
@@ -51,7 +51,7 @@ func newFakeSource() *fakeSource {
 	return f
 }
 
-// set changes where a service runs; a nil list takes it away.
+// set replaces a service's instances. A nil list removes the service.
 func (f *fakeSource) set(service string, list ...consul.Instance) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

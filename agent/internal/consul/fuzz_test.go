@@ -88,7 +88,7 @@ func countInstructions(t *testing.T, tree any) int {
 	return 0
 }
 
-// checkRead gets s, below /v1/, without waiting for a change.
+// checkRead requests the path s under /v1/ without blocking, and checks the response.
 func checkRead(t *testing.T, h http.Handler, s string) {
 	u, err := url.Parse("/v1/" + s)
 	if err != nil || u.Host != "" {
@@ -109,7 +109,7 @@ func checkRead(t *testing.T, h http.Handler, s string) {
 		t.Errorf("%q: 500 %s", s, w.Body) // Consul uses 500 only for an unknown datacenter
 	}
 	if strings.HasPrefix(path.Clean(u.Path), "/v1/agent/health/") || strings.HasPrefix(u.Path, "/v1/agent/health/") {
-		return // the status code is the health
+		return // these routes report health in the status code
 	}
 	switch w.Code {
 	case http.StatusOK:

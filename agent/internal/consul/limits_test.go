@@ -49,7 +49,7 @@ func TestFilterSizeIsBounded(t *testing.T) {
 	}
 }
 
-// hookedSource is a source that calls reading whenever its nodes have been read.
+// hookedSource calls its reading hook after each read of the nodes.
 type hookedSource struct {
 	*fakeSource
 	reading func()

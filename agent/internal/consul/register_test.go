@@ -21,7 +21,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// testHost is a registry behind the API, in a cluster of several hosts. Its checks connect to nothing.
+// testHost serves the Consul API from a registry, as one host of a larger cluster. Its health
+// checks never open a connection.
 type testHost struct {
 	*registry.Registry
 	api http.Handler
@@ -35,7 +36,7 @@ func newTestHost(t *testing.T) *testHost {
 	return h
 }
 
-// put returns the status and the body of the answer.
+// put sends a PUT request and returns the response's status and body.
 func (h *testHost) put(path, body string) string {
 	w := httptest.NewRecorder()
 	h.api.ServeHTTP(w, httptest.NewRequest(http.MethodPut, "/v1/agent/"+path, strings.NewReader(body)))

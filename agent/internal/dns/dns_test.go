@@ -249,7 +249,7 @@ func TestAnswers(t *testing.T) {
 			"dc1.dc.peer A":                                   "NOERROR | SOA",
 			"peer AXFR":                                       "REFUSED",
 
-			// The names of RFC 2782, and dots in names.
+			// RFC 2782 names, and names that contain dots.
 			"_v6._tcp.peer SRV":         "NOERROR c.node.peer.:80*256 | fd00::3",
 			"_v6._udp.dc1.peer SRV":     "NOERROR c.node.peer.:80*256 | fd00::3",
 			"_web._canary.peer SRV":     "NOERROR b.node.peer.:81*256 | 10.0.0.2",
@@ -510,7 +510,7 @@ func (l smallBufferListener) Accept() (net.Conn, error) {
 	return c, err
 }
 
-// A client that does not read its answers does not keep the server from closing.
+// The server can shut down even if a client never reads its responses.
 func TestCloseWithAClientThatDoesNotRead(t *testing.T) {
 	slow.Test(t)
 	tcp, err := net.Listen("tcp", "127.0.0.1:0")

@@ -28,7 +28,7 @@ func (j sourceWithExtraMember) ReverseNames(ip netip.Addr) []string {
 	return append(j.fakeSource.ReverseNames(ip), j.node+".node")
 }
 
-// roundTrip returns the answer of s to req as a client reads it.
+// roundTrip returns the server's response to req, packed and unpacked as it would be on the wire.
 func roundTrip(t *testing.T, s *dns.Server, req *mdns.Msg, udp bool) *mdns.Msg {
 	t.Helper()
 	b, err := s.Answer(req, udp).Pack()
@@ -49,7 +49,7 @@ func hostNameOfLength(n int) string { return strings.Repeat("abcdefgh.", 30)[:n-
 func TestOneNameSpoilsNoAnswer(t *testing.T) {
 	for _, tt := range []struct {
 		node, addr string
-		want       int // SRV records, of which two are those of other members
+		want       int // number of SRV records, including two for other members
 	}{
 		{"c", `\a\`, 2},
 		{"c", `a\`, 2},

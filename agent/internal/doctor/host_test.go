@@ -39,7 +39,7 @@ func TestIgnoredCAFileIsNoted(t *testing.T) {
 	}
 }
 
-// A Redis that can forget locks in a crash gets a note, which is neither a problem nor a warning.
+// If Redis could lose locks in a crash, the doctor adds a note rather than a finding or a warning.
 func TestMissingPersistenceIsNoted(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

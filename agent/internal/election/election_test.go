@@ -21,7 +21,8 @@ func mustEntry(t *testing.T, c api.Candidacy) *election.Entry {
 
 func neverSuperseded(string, cluster.Claim) bool { return false }
 
-// memberWithClaims returns a member with a candidate that has these fences, by shard; 0 is not owned.
+// memberWithClaims returns a member with one candidate. fences has one entry per shard, and 0 means
+// that the candidate does not own that shard.
 func memberWithClaims(t *testing.T, name string, state cluster.State, fences ...uint64) cluster.Member {
 	t.Helper()
 	c := api.Candidacy{ID: name, Shards: len(fences), Service: &api.ElectedService{Name: "web", Port: 80}}

@@ -10,7 +10,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// verifierOf returns the Verifier of a leader on the member "self", whose agent reads locks.
+// verifierOf returns a Verifier for the member "self" that looks up locks in the given map. An
+// empty map simulates a Redis outage.
 func verifierOf(locks map[string]api.Lock) *election.Verifier {
 	view := &cluster.View{Index: 1, Members: []cluster.Member{
 		{Name: "alive", Instance: 1, State: cluster.Alive},

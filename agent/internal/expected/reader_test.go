@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// While Redis is slow, the last snapshot counts as current only until its locks may have expired.
-// Its details stay for longer, so that no alert disappears.
+// While Redis is slow, the last snapshot stops being current as soon as its locks could have
+// expired. Its details are kept longer, so that active alerts do not disappear.
 func TestSnapshotAgesWhileRedisIsSlow(t *testing.T) {
 	for _, tc := range []struct {
 		age     time.Duration

@@ -81,8 +81,8 @@ func TestWaits(t *testing.T) {
 	})
 }
 
-// Readers keep their slices while the writer drops old events. The race detector
-// notices a slice that is modified meanwhile; without it, the sequence numbers do.
+// The writer drops old events while readers still hold slices of them. If the writer modifies such
+// a slice, either the race detector or the sequence number check fails the test.
 func TestReadersDoNotRaceTheWriter(t *testing.T) {
 	f := feed.New("now", 64, time.Now)
 	const last = 20_000

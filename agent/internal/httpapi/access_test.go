@@ -30,8 +30,8 @@ type osUser struct {
 	groups []int
 }
 
-// dial connects to the unix socket at path as this user. On Linux each thread has its own
-// credentials, and the kernel reports the dialling thread's to the server.
+// dial connects to the Unix socket at path as this user. On Linux, credentials are per thread, and
+// the server sees the credentials of the thread that dialled.
 func (u osUser) dial(path string) (net.Conn, error) {
 	type outcome struct {
 		conn net.Conn

@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/internal/legacy"
 )
 
-// decodeProblem returns the problem with decoding an invalid body into v.
+// decodeProblem decodes an invalid body into v and returns the resulting Problem.
 func decodeProblem(t *testing.T, body string, v any) *api.Problem {
 	t.Helper()
 	r := &request{Request: httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body))}
@@ -50,7 +50,8 @@ func TestInvalidBodyGetsItsFix(t *testing.T) {
 	}
 }
 
-// Clients read the detail to find out that an agent is too old for a field, and retry without it.
+// Clients must recognize the error for an unknown field, so that they can retry without that field
+// on an older agent.
 func TestClientsRecognizeAnUnknownField(t *testing.T) {
 	p := decodeProblem(t, `{"future":true}`, new(api.LockRequest))
 	if !legacy.IsUnknownField(p.Detail) {

@@ -47,7 +47,7 @@ func TestHalfARequestIsCutOff(t *testing.T) {
 			testenv.Bubble(t, func(t *testing.T) {
 				e := startServer(t, newFakeAgent())
 				_, r := e.dialRaw(tt.text)
-				// net/http lingers for half a second with some closes.
+				// net/http sometimes waits half a second before closing a connection.
 				if d := timeUntilClosed(t, r); d < tt.after || d > tt.after+time.Second {
 					t.Errorf("open for %v, want %v", d, tt.after)
 				}
@@ -354,8 +354,8 @@ func readResponse(t *testing.T, r *bufio.Reader) *http.Response {
 	return resp
 }
 
-// A burst of connections that are silent at first is served. Those beyond the pool are told not to
-// send a second request.
+// Many clients connect at once and wait before sending a request. All are served, but those that do
+// not fit in the pool get "Connection: close".
 func TestSilentBurstIsServed(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		const pooled = 1000
@@ -452,7 +452,7 @@ func TestClose(t *testing.T) {
 		wg.Go(func() { blocked = e.get("/v1/members?index=3&wait=5m"); blockedFor = time.Since(began) })
 		wg.Go(func() { next = e.get("/v1/next") })
 		wg.Go(func() {
-			if _, err := io.Copy(io.Discard, resp.Body); err != nil { // a clean end, not a cut
+			if _, err := io.Copy(io.Discard, resp.Body); err != nil { // the stream must end cleanly
 				t.Errorf("stream: %v", err)
 			}
 			streamFor = time.Since(began)

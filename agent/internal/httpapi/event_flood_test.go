@@ -11,8 +11,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// A reader does not read for an hour of lock traffic. It stays connected and gets its event, which
-// the page also shows, and it does not delay the server's shutdown.
+// A client stops reading for an hour while lock events flood the feed. It stays connected and still
+// receives a user event, which also appears on the page. The client does not delay shutdown.
 func TestBusyReaderSurvivesLockTraffic(t *testing.T) {
 	t.Run("reader", func(t *testing.T) { testBusyReader(t, "") })
 	t.Run("handler", func(t *testing.T) { testBusyReader(t, "?handle=deploy&handler=h") })

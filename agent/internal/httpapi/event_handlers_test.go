@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/httpserver"
 )
 
-// fakeAnswers is a cluster of one member without a handler.
+// fakeAnswers simulates a cluster whose only member has no event handler.
 type fakeAnswers struct{}
 
 func (fakeAnswers) Handle(_, _ string) func() { return func() {} }

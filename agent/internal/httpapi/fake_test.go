@@ -21,11 +21,11 @@ import (
 	"github.com/peerhq/peer/agent/internal/httpserver"
 )
 
-// fakeAgent is an agent whose state a test sets. It keeps the contract of the interfaces: it
-// blocks where a real agent blocks.
+// fakeAgent is an agent whose state is controlled by the test. Its methods block wherever a real
+// agent's methods would.
 type fakeAgent struct {
 	mu      sync.Mutex
-	changed chan struct{} // closed and renewed with every change
+	changed chan struct{} // closed and replaced on every change
 	status  api.Status
 	members api.Members
 	locks   api.Locks
@@ -77,7 +77,7 @@ func (a *fakeAgent) change(f func(*fakeAgent)) {
 	a.changed = make(chan struct{})
 }
 
-// emit adds an event about a member and moves the members' index.
+// emit adds an event and increments the index of the member list.
 func (a *fakeAgent) emit(typ api.EventType, text string) {
 	a.Add(api.Event{Type: typ, Text: text})
 	a.change(func(a *fakeAgent) {
@@ -100,7 +100,7 @@ func (a *fakeAgent) Members() api.Members {
 	return a.members
 }
 
-// await blocks until done, which is called with a.mu held, returns true.
+// await blocks until done returns true. It calls done with a.mu held.
 func (a *fakeAgent) await(ctx context.Context, done func() bool) error {
 	for {
 		a.mu.Lock()
@@ -195,7 +195,7 @@ func toAgent(a fullAgent) httpapi.Agent {
 	return httpapi.Agent{Metrics: metrics, View: a, Picker: a, Services: a, Registry: a, Locks: a, History: fakeHistory{}, Feed: a, Answers: fakeAnswers{}, Host: a, Admin: a, Doctor: a, Elections: fakeElections{}}
 }
 
-// fakeElections has no elections. Package agent tests their routes.
+// fakeElections has no elections. The election routes are tested in package agent.
 type fakeElections struct{ httpapi.Elections }
 
 func (f fakeElections) ShardsWith(string) (api.Shards, error) { return f.Shards() }
@@ -262,7 +262,8 @@ type testServer struct {
 	local  *http.Client // through the socket
 }
 
-// startServer serves a on in-memory listeners; set changes the configuration.
+// startServer serves the agent on in-memory listeners, after applying each function in set to the
+// configuration.
 func startServer(t testing.TB, a fullAgent, set ...func(*httpserver.Config)) *testServer {
 	t.Helper()
 	e := &testServer{t: t, tcp: newMemListener(), socket: newMemListener()}

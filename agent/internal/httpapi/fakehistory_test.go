@@ -6,7 +6,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// fakeHistory has no runs, and takes every report.
+// fakeHistory has no runs, and accepts every report.
 type fakeHistory struct{}
 
 func (fakeHistory) History(context.Context, api.HistoryQuery) (api.History, error) {

@@ -24,7 +24,7 @@ import (
 	"github.com/peerhq/peer/testcluster/seeds"
 )
 
-// A permission is an access level, as `peer help security` defines them.
+// A permission is one of the access levels described in `peer help security`.
 type permission int
 
 const (
@@ -97,7 +97,7 @@ func FuzzRequest(f *testing.F) {
 	})
 }
 
-// isFromForeignPage reports whether a foreign web page could have made a browser send r.
+// isFromForeignPage reports whether a page on another site could have made a browser send r.
 func isFromForeignPage(r *http.Request, reads bool) bool {
 	if origin := r.Header.Get("Origin"); origin != "" {
 		if u, err := url.Parse(origin); err != nil || !strings.EqualFold(u.Host, r.Host) {

@@ -144,7 +144,7 @@ func TestLetsIn(t *testing.T) {
 	}
 	for _, headers := range [][]string{
 		{"Origin: http://localhost:7980"},
-		{"Origin: https://peer.example.com", "Sec-Fetch-Site: cross-site"}, // a proxy renames the host
+		{"Origin: https://peer.example.com", "Sec-Fetch-Site: cross-site"}, // a proxy rewrote the Host header
 		{"Origin: http://localhost:7980", "Sec-Fetch-Site: same-origin", "Sec-Fetch-Mode: cors"},
 		{"Sec-Fetch-Site: none", "Sec-Fetch-Mode: navigate", "Sec-Fetch-Dest: document"},
 	} {

@@ -260,7 +260,7 @@ func TestLockWaitsKeepNobodyOut(t *testing.T) {
 	})
 }
 
-// hold opens a hold and returns its connection and the lines of its answer.
+// hold sends a hold request. It returns the connection, the response and a reader for the body.
 func (e *testServer) hold(name string) (net.Conn, *http.Response, *bufio.Reader) {
 	e.t.Helper()
 	c, r := e.dialRaw("POST /v1/locks/" + name + "/hold HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}")
@@ -315,7 +315,7 @@ func TestHoldStream(t *testing.T) {
 			t.Errorf("late: %q", got)
 		}
 		_, _, r = e.hold("free")
-		all, err := io.ReadAll(r) // 100 minutes
+		all, err := io.ReadAll(r) // the stream lasts 100 minutes
 		if n := strings.Count(string(all), "\n"); err != nil || n != 101 || !strings.HasSuffix(string(all), `{"type":"lost","elapsed_ms":0,"reason":"expired"}`+"\n") {
 			t.Errorf("free: %d lines, %v: %.200s", n, err, all)
 		}

@@ -54,7 +54,7 @@ func TestPoliciesHaveNames(t *testing.T) {
 	}
 }
 
-// Each kind has a row in the table of statuses, and its comment names that status.
+// Every problem kind has an HTTP status, and the kind's comment starts with that status.
 func TestKindsHaveTheirStatus(t *testing.T) {
 	g := generator{t: t, comments: map[string]string{}, words: map[string][]enumValue{}}
 	g.parseComments("../../api")
@@ -93,7 +93,7 @@ type object = map[string]any
 // generator collects the schemas of the types that it visits.
 type generator struct {
 	t        *testing.T
-	comments map[string]string      // "Member" and "Member.Since"
+	comments map[string]string      // keyed by type or field, such as "Member.Since"
 	words    map[string][]enumValue // the constants of each string enum, such as State
 	schemas  map[string]*schema
 	types    map[string]reflect.Type
@@ -179,7 +179,8 @@ func (g *generator) operation(rt route, op operation, at string) object {
 	if op.more != "" {
 		out["description"] = op.more
 	}
-	// Over TCP a write needs its content type, which generated clients send only with a body.
+	// Writes over TCP require a Content-Type header, and generated clients send that header only if
+	// the request has a body.
 	required := !strings.HasPrefix(rt.pattern, "GET ") && !strings.HasPrefix(rt.pattern, "DELETE ")
 	if required && op.body == nil {
 		op.body = struct{}{}
@@ -350,7 +351,7 @@ func (g *generator) structSchema(typ reflect.Type, name string) *schema {
 		typ := field.Type
 		optional := strings.Contains(options, "omitempty") || strings.Contains(options, "omitzero")
 		if optional && typ.Kind() == reflect.Pointer {
-			typ = typ.Elem() // it is left out, and never null
+			typ = typ.Elem() // a nil pointer is omitted, not encoded as null
 		}
 		s.Properties[key] = g.schema(typ, text)
 		if name == "Problem" && key == "type" {
@@ -377,8 +378,8 @@ func (g *generator) enumValues(typ, prefix string) []string {
 	return out
 }
 
-// parseComments reads from the Go files in dirs the comments of struct types and their fields,
-// and the constants of other types.
+// parseComments parses the Go files in dirs. It collects the comments on structs and their fields,
+// and the typed string constants.
 func (g *generator) parseComments(dirs ...string) {
 	t := g.t
 	t.Helper()

@@ -8,15 +8,15 @@ import (
 // An operation holds the parts of a route's OpenAPI description that cannot be derived from the
 // route and its types.
 type operation struct {
-	id      string // stable: client generators name functions by it
+	id      string // must not change: generated clients use it as a function name
 	summary string
-	more    string     // further sentences
+	more    string     // additional description
 	body    any        // a value of the request body's type, or nil
 	answer  any        // a value of the JSON response's type
 	status  []int      // status codes of a success; default 200
 	types   []string   // content types of the answer; default JSON
-	fails   []api.Kind // problem kinds in addition to the ones of every route
-	problem any        // a value of the type that problems have; default api.Problem
+	fails   []api.Kind // problem kinds beyond those common to all routes
+	problem any        // a value of the error response's type; default api.Problem
 }
 
 // Response content types that the handlers do not define.
@@ -30,7 +30,7 @@ func lockErrorKinds(more ...api.Kind) []api.Kind {
 	return append([]api.Kind{api.KindRedis, api.KindNoRedis}, more...)
 }
 
-// operations has every route by its pattern.
+// operations describes every route, keyed by pattern.
 var operations = map[string]operation{
 	"GET /{$}":              {id: "page", summary: "The status page", types: []string{"text/html"}},
 	"GET /page.json":        {id: "pageData", summary: "Internal data for the status page; the format may change between releases", types: []string{typeJSON}},

@@ -119,7 +119,7 @@ func slowLocks(a *fakeAgent, d time.Duration) *int {
 func TestPageOfALargeRedis(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
-		listings := slowLocks(a, 1600*time.Millisecond) // two million keys
+		listings := slowLocks(a, 1600*time.Millisecond) // as slow as a Redis with two million keys
 		e := startServer(t, a)
 		shown := false
 		for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(2 * time.Second) {
@@ -138,7 +138,7 @@ func TestPageAfterAnotherWasClosed(t *testing.T) {
 		e := startServer(t, a)
 		c, _ := e.dialRaw("GET /page.json HTTP/1.1\r\nHost: localhost\r\n\r\n")
 		time.Sleep(100 * time.Millisecond)
-		c.Close() // a reload
+		c.Close() // the user reloads the page
 		synctest.Wait()
 		if l := decode[web.View](t, e.get("/page.json")).Locks; l.Problem != "" {
 			t.Errorf("Redis is well, and the page says %q", l.Problem)

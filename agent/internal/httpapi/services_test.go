@@ -112,7 +112,7 @@ func (a *fakeAgent) ServicesChanged(ctx context.Context, name string, index uint
 	})
 }
 
-// twoServices runs web on b and c, of which c is critical, and db on b.
+// twoServices returns two services: web, which is passing on b and critical on c, and db on b.
 func twoServices() api.Services {
 	instance := func(id, node, addr string, port uint16, health string, tags ...string) api.ServiceInstance {
 		return api.ServiceInstance{
@@ -183,7 +183,7 @@ func TestServices(t *testing.T) {
 	}
 }
 
-// A blocking read answers when its own service changes, and not before.
+// A blocking read returns only when the requested service changes.
 func TestServiceBlocks(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
@@ -297,7 +297,7 @@ func TestNextAsText(t *testing.T) {
 		t.Errorf("format=xml: %d", r.code)
 	}
 	a.next = func(q httpapi.NextQuery) (api.Next, error) {
-		if !q.Explain || fmt.Sprint(q.ServiceTags) != "[a,b]" { // the catalog splits it, unless it is one tag
+		if !q.Explain || fmt.Sprint(q.ServiceTags) != "[a,b]" { // splitting is left to the catalog
 			t.Errorf("query %+v", q)
 		}
 		return api.Next{Explain: []api.Standing{{Name: "b", Rank: -1, Why: "draining"}}}, nil
@@ -346,7 +346,7 @@ func TestPrometheusSDHasTheZoneOfZoneTag(t *testing.T) {
 	}
 }
 
-// If two keys map to the same label, the same one always wins. Otherwise each refresh would create
+// If two keys map to the same label, the same key always wins. Otherwise each refresh would create
 // new time series.
 func TestPrometheusSDWithLikeKeys(t *testing.T) {
 	a := newFakeAgent()

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// One connection carries many requests, and each may name another process.
+// Requests on the same connection may carry different PIDs. Each PID is translated separately.
 func TestTranslatePID(t *testing.T) {
 	listener, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
 	if err != nil {

@@ -26,7 +26,8 @@ func serverWithPool(size int) *Server {
 	return s
 }
 
-// An ordinary user gets one slot of two. The second connection overflows, and the third evicts it.
+// An ordinary user may take one of the pool's two slots. The second connection uses the overflow
+// slot until the third evicts it. The evicted client receives an explanation.
 func TestEvictedClientIsToldWhy(t *testing.T) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -117,8 +118,8 @@ func TestUnreadConnectionsStay(t *testing.T) {
 	}
 }
 
-// Connections kept for locks move from the listener's count to a bounded pool. Closing a connection
-// frees its slot in either.
+// A connection that is kept open for a lock counts against a separate, bounded pool instead of the
+// listener's limit. Closing a connection frees whichever slot it was using.
 func TestConnectionsKeptForLocksAreBounded(t *testing.T) {
 	s := serverWithPool(0)
 	s.lockConns = access.NewPool(4)

@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/testcluster/seeds"
 )
 
-// FuzzHost checks that no Host header but a known name or an IP address is
-// let in, however it is written.
+// FuzzHost checks that a Host header is accepted only if it is a known name or an IP address,
+// however it is spelled.
 func FuzzHost(f *testing.F) {
 	for _, s := range []string{"localhost", "127.0.0.1:80", "[::1]", "evil", "localhost.evil", "evil:7980", "[::ffff:127.0.0.1]:1", "127.1", "0", "127.0.0.1.", "[", "]:", "localhost:80:80", "LOCALHOST.", "127.evil.com", "[2001:db8::1]"} {
 		f.Add(s)
@@ -24,7 +24,7 @@ func FuzzHost(f *testing.F) {
 		if !l.allows(host) || host == "" || !httpguts.ValidHostHeader(host) { // net/http rejects invalid headers
 			return
 		}
-		// A browser must not look this host up in DNS, unless the name is ours.
+		// An accepted host must be an allowed name, or an IP address that needs no DNS lookup.
 		u, err := url.Parse("http://" + host + "/")
 		if err != nil {
 			return // no browser sends it

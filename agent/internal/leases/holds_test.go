@@ -49,7 +49,7 @@ func TestHoldThatStopsWaiting(t *testing.T) {
 				}
 				_ = w.table.client.Close()
 				w.table.client = c
-				t.Cleanup(func() { time.Sleep(time.Second) }) // for the last delayed writes
+				t.Cleanup(func() { time.Sleep(time.Second) }) // lets the delayed writes finish
 				if _, err := w.other.Acquire(t.Context(), "demo"); err != nil {
 					t.Fatal(err)
 				}

@@ -39,7 +39,7 @@ type fixture struct {
 }
 
 func withFixture(t *testing.T, f func(t *testing.T, w *fixture)) {
-	// As testenv.Bubble does, which this package cannot import.
+	// This duplicates testenv.Bubble, which this package cannot import.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	synctest.Test(t, func(t *testing.T) {
 		w := &fixture{t: t, user: access.User{IsOperator: true}, redis: miniredis.NewMiniRedis()}
@@ -329,7 +329,7 @@ func TestLeasesAreBounded(t *testing.T) {
 		if len(w.table.ended) != maxEndedLeases+1 {
 			t.Errorf("%d ends remembered, want %d losses and one release", len(w.table.ended), maxEndedLeases)
 		}
-		// Routine releases displace earlier releases, but no losses.
+		// In the history of ended leases, new releases evict older releases but never lost leases.
 		busy := w.acquire("busy", 60000, 0)
 		released := w.table.live[busy.Lease]
 		w.table.releaseQuietly(released.Lock)
@@ -593,7 +593,7 @@ func TestLeasesWhenTheAgentStops(t *testing.T) {
 			hold = w.table.hold(conn, "held", mustQuery(t, 600000, 0), func(e api.HoldEvent) error {
 				events = append(events, string(e.Type)+" "+e.Reason)
 				if e.Type == api.HoldLost {
-					time.AfterFunc(400*time.Millisecond, func() { // its work takes a while to stop
+					time.AfterFunc(400*time.Millisecond, func() { // the job takes a while to stop
 						if h := w.info("held").Holder; h == nil {
 							t.Error("released while the client stops its work")
 						}

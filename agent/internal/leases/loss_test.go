@@ -16,8 +16,9 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// Redis fails a second after a grant with the default TTL. A command then stops 9.65 s after the grant,
-// and the job of a client library after 13.35 s. Only a job that had to stop has lost its lock.
+// Redis fails one second after granting a lock with the default TTL. A command must then stop 9.65
+// s after the grant, and a job that uses a client library 13.35 s after it. The lock is reported as
+// lost only if the job had to stop.
 func TestReleaseDuringAnOutage(t *testing.T) {
 	const ms = time.Millisecond
 	down := (*testredis.Simulated).Cut

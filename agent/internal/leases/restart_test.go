@@ -72,7 +72,7 @@ func (w *restartFixture) hold() {
 // restart takes Redis down, and brings it back with its data after d.
 func (w *restartFixture) restart(d time.Duration) {
 	w.redis.Cut()
-	time.AfterFunc(d-time.Nanosecond, w.redis.Heal) // before an attempt that is due at the same time
+	time.AfterFunc(d-time.Nanosecond, w.redis.Heal) // just ahead of any retry due at d
 }
 
 func (w *restartFixture) request(name string, wait time.Duration) func() error {
@@ -95,8 +95,8 @@ func (w *restartFixture) release() error {
 	return err
 }
 
-// want checks that call takes between after and after+slack. It must fail with kind, or succeed if
-// kind is empty.
+// want checks that call takes at least after, and at most slack longer. The call must fail with the
+// given kind, or succeed if kind is empty.
 func (w *restartFixture) want(call func() error, kind api.Kind, after, slack time.Duration) {
 	w.Helper()
 	began := time.Now()
@@ -194,7 +194,8 @@ func TestWaitsDuringRedisRestart(t *testing.T) {
 	})
 }
 
-// If Redis restarts without its data, only a job that was still running afterwards has lost its lock.
+// Redis restarts without its data. A lock counts as lost only if its job was still running after
+// the restart.
 func TestReleaseAfterRedisLostItsData(t *testing.T) {
 	runRestart(t, "finished in the outage", func(w *restartFixture) {
 		w.restart(time.Second)

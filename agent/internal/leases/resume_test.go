@@ -13,8 +13,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 )
 
-// A lease that is renewed at a second agent moves there, and back again, whether or not the first
-// agent has heard of the move.
+// Renewing a lease through a second agent moves the lease to that agent. The lease can also move
+// back, whether or not the first agent has noticed the move.
 func TestLeaseMovesToTheAgentThatResumesIt(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
@@ -43,7 +43,8 @@ func TestLeaseMovesToTheAgentThatResumesIt(t *testing.T) {
 	})
 }
 
-// A long poll that the client has left behind at its first agent must not disturb the second one.
+// A client moves its lease to a second agent while a renewal is still waiting on the first. That
+// old renewal must not take the lease back.
 func TestWaitingRenewalDoesNotTakeAMovedLeaseBack(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()

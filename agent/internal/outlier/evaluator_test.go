@@ -10,9 +10,9 @@ import (
 	"github.com/peerhq/peer/agent/internal/outlier"
 )
 
-// An instance is ejected only if enough hosts see it fail more than its peers. Each host sends it
-// 10 requests per second, and 90 to the others. Cases without an ejection also run at a tenth of
-// that rate.
+// An instance is ejected only if enough hosts see it fail more often than the other instances. Each
+// host sends 10 requests per second to this instance and 90 to the others. Cases that expect no
+// ejection also run at a tenth of that rate.
 func TestJudge(t *testing.T) {
 	for name, c := range map[string]struct {
 		here, others float64 // share of requests that fail

@@ -59,7 +59,7 @@ func TestAbandonedInstancesGiveWay(t *testing.T) {
 				if want := []string{"quiet-1 critical", "shop-100 critical", "web-80 passing"}; !slices.Equal(got, want) {
 					s.Errorf("a full host has %q, want %q", got, want)
 				}
-				crash("shop", 200) // a replacement can take the space of the last one
+				crash("shop", 200) // a replacement may evict even the newest dead instance
 			})
 		})
 	}

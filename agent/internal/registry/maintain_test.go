@@ -11,8 +11,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// runScenario runs steps on a host with s, which is called web. A step is a duration to wait, a health to
-// report, an event, or =HEALTH for what must be announced now.
+// runScenario runs steps on a host with the service s, which must be named web. Each step is a
+// duration to wait, a health status to report, an event, or =HEALTH to check the announced health.
 func runScenario(t *testing.T, s Service, steps string) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newDisk()

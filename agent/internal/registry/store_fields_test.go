@@ -12,13 +12,13 @@ import (
 	"github.com/peerhq/peer/internal/checks"
 )
 
-// A service reaches its file through hand-written copies. A new field of a service or of a check
-// fails this test until it is stored, or listed as not stored.
+// Services are copied to the state file field by field. If you add a field to a service or a check,
+// this test fails until the field is stored or listed in notStored.
 func TestEveryFieldIsStored(t *testing.T) {
 	notStored := []string{
 		"Health", "Failing", // set when the service is announced
-		"FromConfig", "hold", // such a service is not in the file
-		"Initial", "Eager", // they concern only the first probes
+		"FromConfig", "hold", // configured and held services are never stored
+		"Initial", "Eager", // these affect only the first probes
 	}
 	check := checks.Spec{
 		HTTP: "h", TCP: "t", GRPC: "g", TTL: time.Second, Interval: 2 * time.Second, Timeout: 3 * time.Second, Rise: 4, Fall: 5,

@@ -58,8 +58,8 @@ func TestFilesOfReleases(t *testing.T) {
 	}
 }
 
-// Each key that an earlier release would drop survives a restart, and changes the schema for as
-// long as it is used.
+// Fields that an earlier release would drop survive a restart. The file uses schema v2 only while
+// such a field is in use.
 func TestNewKeysAreStored(t *testing.T) {
 	const url = "https://127.0.0.1:1/"
 	check := func(k checks.Spec) func(*Service) { return func(s *Service) { s.Checks = append(s.Checks, k) } }
@@ -102,8 +102,8 @@ func TestNewKeysAreStored(t *testing.T) {
 	}
 }
 
-// Fields that v0.3.0 would drop survive a restart, and raise the schema while they are
-// in use.
+// Fields that v0.3.0 would drop survive a restart. The file uses schema v3 only while such a field
+// is in use.
 func TestSchemaV3(t *testing.T) {
 	for name, edit := range map[string]func(*Service){
 		"a long tag":       func(s *Service) { s.Tags = []string{"a", strings.Repeat("t", 256), "z"} },

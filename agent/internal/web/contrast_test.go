@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// contrast returns the ratio of two colours by WCAG 2.
+// contrast returns the WCAG 2 contrast ratio of two colours.
 func contrast(t *testing.T, a, b string) float64 {
 	t.Helper()
 	x := luminance(t, a)

@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/internal/hint"
 )
 
-// runBetween is a run between two times, in minutes before asOf.
+// runBetween returns a run whose start and end are given in minutes before asOf.
 func runBetween(name, node string, from, to float64, outcome api.RunOutcome, code int, reason string) api.Run {
 	before := func(minutes float64) time.Time { return asOf.Add(-time.Duration(minutes * float64(time.Minute))) }
 	r := api.Run{Name: name, Node: node, Fence: uint64(10000 - from), Started: before(from), Outcome: outcome, Reason: reason}
@@ -159,7 +159,8 @@ alive a (exit 0, 1 d 23 h ago) run:12+0 run:25+0 run:37+0 run:62+0 run:75+0
 	}
 }
 
-// crowdedSnapshot has 1,000 members, which share the 1,024 shards of mail and run web, and one other lock.
+// crowdedSnapshot returns 1,000 members that run web and share the 1,024 shards of mail. There is
+// also one unrelated lock.
 func crowdedSnapshot() web.Snapshot {
 	s := largeSnapshot(1000)
 	mail := api.ShardSet{Name: "mail"}
@@ -218,7 +219,7 @@ func TestOneFilterServesTheWholePage(t *testing.T) {
 	s := crowdedSnapshot()
 	for filter, want := range map[string]string{
 		"HOST-0007":      "1 of 1000 members, 1 lanes, 1 instances, 1 locks, 0 events",
-		"host-0999":      "1 of 1000 members, 1 lanes, 1 instances, 0 locks, 0 events", // beyond what is shown without a filter
+		"host-0999":      "1 of 1000 members, 1 lanes, 1 instances, 0 locks, 0 events", // not shown without a filter
 		"mail host-099":  "0 of 1000 members, 8 lanes, 0 instances, 0 locks, 0 events",
 		"nothing at all": "0 of 1000 members, 0 lanes, 0 instances, 0 locks, 0 events",
 	} {

@@ -23,7 +23,7 @@ import (
 
 var asOf = time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)
 
-// snapshot returns a cluster in which every untrusted text is s.
+// snapshot returns a cluster snapshot with every untrusted string set to s.
 func snapshot(s string) web.Snapshot {
 	ago := asOf.Add(-90 * time.Second)
 	ms := 0.5

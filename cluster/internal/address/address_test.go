@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// wantErr checks that err is nil when want is empty, and otherwise holds every
-// part of want between "|" on one line.
+// wantErr checks that err is nil if want is empty. Otherwise, err must be a single line that
+// contains every "|"-separated part of want.
 func wantErr(t testing.TB, what string, err error, want string) {
 	t.Helper()
 	if want == "" {

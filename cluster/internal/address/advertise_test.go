@@ -13,13 +13,14 @@ import (
 type fakeHost struct {
 	ifaces []Interface
 	links  []netip.Prefix
-	routes []netip.Addr // sources of the default routes
+	routes []netip.Addr // source addresses of the default routes
 	broken error        // returned by Addrs and Interfaces
 
 	listed, routed int // call counts
 }
 
-// newFakeHost reads "eth0 10.0.0.5/24, lo 127.0.0.1" and the sources of the default routes.
+// newFakeHost returns a host with the given interfaces, such as "eth0 10.0.0.5/24, lo 127.0.0.1".
+// routes lists the source addresses of its default routes.
 func newFakeHost(t testing.TB, ifaces, routes string) *fakeHost {
 	t.Helper()
 	m := &fakeHost{}
@@ -217,7 +218,7 @@ func TestChooseRefusesALinkLocalBind(t *testing.T) {
 
 func TestChooseAdvertiseExplicit(t *testing.T) {
 	for _, tt := range []struct{ in, bind, want, warning, err string }{
-		{"198.51.100.7", "0.0.0.0", "198.51.100.7", "", ""}, // behind NAT: not this host's own
+		{"198.51.100.7", "0.0.0.0", "198.51.100.7", "", ""}, // not a local address, as with NAT
 		{"198.51.100.7", "10.0.0.5", "198.51.100.7", "", ""},
 		{"::ffff:10.0.0.7", "0.0.0.0", "10.0.0.7", "", ""},
 		{"[2001:db8::7]", "::", "2001:db8::7", "", ""},
@@ -352,7 +353,7 @@ func TestRouteToPeers(t *testing.T) {
 			continue
 		}
 		tried++
-		// A host reaches its own address from that address.
+		// The route to a local address uses that same address as its source.
 		if got := (localHost{}).SourceAddr(a); got != a {
 			t.Errorf("to %v: from %v", a, got)
 		}

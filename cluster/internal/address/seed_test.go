@@ -18,8 +18,8 @@ import (
 
 var _ Resolver = (*net.Resolver)(nil)
 
-// fakeDNS answers from two maps: "host" to "1.2.3.4 ::1", and "name" to
-// "target:port target:port". Each look-up takes delay.
+// fakeDNS resolves names from two maps. Values in hosts look like "1.2.3.4 ::1", and values in srvs
+// like "target:port target:port". Each lookup waits for delay.
 type fakeDNS struct {
 	hosts, srvs map[string]string
 	delay       time.Duration

@@ -9,7 +9,7 @@ import (
 func TestIdleAllocatesNothing(t *testing.T) {
 	for _, n := range sizes {
 		c, links, now := coreOf(n)
-		c.antiEntropy.nextFallbackAt = 1 << 60 // pings are answered all the time
+		c.antiEntropy.nextFallbackAt = 1 << 60 // as if every ping were acknowledged
 		for name, f := range map[string]func(){
 			"tick":  func() { now = idle(c, links, now) },
 			"heard": func() { now += time.Microsecond; c.Step(now, HeardAgain{Peer: links[0].Peer}) },

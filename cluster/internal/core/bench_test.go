@@ -11,8 +11,7 @@ import (
 
 const firstID ID = 1_000
 
-// recOf returns the record of instance i: alive, with a name and an address of
-// its own.
+// recOf returns a record that shows instance i as alive, with a unique name and address.
 func recOf(i int) Record {
 	var ip [4]byte
 	binary.BigEndian.PutUint32(ip[:], 10<<24|uint32(i))
@@ -22,7 +21,7 @@ func recOf(i int) Record {
 	}
 }
 
-// tableOf returns the records of n instances, from 0 on.
+// tableOf returns the records of instances 0 to n-1.
 func tableOf(n int) []Record {
 	recs := make([]Record, n)
 	for i := range recs {
@@ -83,7 +82,7 @@ func idle(c *Core, links []Link, now time.Duration) time.Duration {
 func BenchmarkIdleTick(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c, links, now := coreOf(n)
-		c.antiEntropy.nextFallbackAt = 1 << 60 // pings are answered all the time
+		c.antiEntropy.nextFallbackAt = 1 << 60 // as if every ping were acknowledged
 		for b.Loop() {
 			now = idle(c, links, now)
 		}

@@ -57,7 +57,7 @@ func TestDoubt(t *testing.T) {
 	}
 }
 
-// A peer doubts its view when it hears a third of its partners or fewer.
+// A peer doubts its view when it hears from no more than a third of its partners.
 func TestDoubtBeginsAtAThird(t *testing.T) {
 	for _, tt := range []struct {
 		members, heard int
@@ -119,8 +119,8 @@ func TestNewcomerWaitsForItsPartners(t *testing.T) {
 	}
 }
 
-// On a slow link the first stream of a partner may open only after silentAfter. That is no reason
-// to doubt the view, even if the streams of later newcomers are opening too.
+// On a slow link, a partner's first stream may take longer than silentAfter to open. The peer must
+// not doubt its view while it waits, even if more members join in the meantime.
 func TestOpeningStreamsCauseNoDoubt(t *testing.T) {
 	for age, want := range map[time.Duration]bool{streamOpensWithin: false, streamOpensWithin + 2*TickEvery: true} {
 		r := newFixture(t, 2)
@@ -156,8 +156,8 @@ func TestStreamsAfterARefutationCauseNoDoubt(t *testing.T) {
 	}
 }
 
-// A peer doubts from the second tick in which it hears few partners. Then each member needs
-// a sign of life to be shown as alive.
+// After hearing from too few partners for two ticks, a peer doubts its view. From then on, it shows
+// a member as alive only after a new sign of life.
 func TestSignsOfLife(t *testing.T) {
 	r := newFixture(t, 200)
 	heard := r.ringMemberAt(1)
@@ -197,9 +197,9 @@ func TestSignsOfLife(t *testing.T) {
 	}
 }
 
-// Doubt ends when all partners in rotation are heard, provided that there are enough of them. Each
-// letter is a partner of a peer that was cut off: h is heard again, q is quiet, s is quiet and
-// suspect.
+// A peer that was cut off trusts its view again once it hears from every partner in rotation,
+// provided that there are enough of them. Each letter is one partner: h is heard again, q is quiet,
+// and s is quiet and suspect.
 func TestDoubtEnds(t *testing.T) {
 	for partners, ends := range map[string]bool{"hhhhhh": true, "hhhhhq": false, "hhhhhs": true, "hhssss": false, "ss": false} {
 		r := newFixture(t, len(partners)+1)
@@ -236,7 +236,7 @@ func TestDoubtWaitsLonger(t *testing.T) {
 	}
 }
 
-// A peer that hears nobody accuses nobody, and shows nobody but itself as alive.
+// A peer that hears from no other member makes no accusations, and shows only itself as alive.
 func TestCutOff(t *testing.T) {
 	r := newFixture(t, 4)
 	for i := 1; i < 4; i++ {
@@ -302,7 +302,7 @@ func TestCutOffForLong(t *testing.T) {
 	}
 }
 
-// A peer that is cut off shows a member as failed as soon as SWIM says so.
+// A peer that is cut off shows a member as failed as soon as SWIM declares the member dead.
 func TestCutOffBelievesSwim(t *testing.T) {
 	r := newFixture(t, 50)
 	far := r.ringMemberAt(25).ID
@@ -339,7 +339,7 @@ func TestCutOffDecidesNothing(t *testing.T) {
 	}
 }
 
-// A peer that knows that all others are gone is alone, and no longer cut off.
+// Once all other members are known to have left, a peer no longer considers itself cut off.
 func TestAloneIsNotCutOff(t *testing.T) {
 	r := newFixture(t, 3)
 	r.hearOnly()
@@ -353,8 +353,8 @@ func TestAloneIsNotCutOff(t *testing.T) {
 	}
 }
 
-// A peer warns when it is cut off. When it hears a partner again it says so, and at once
-// dials the other partners and the lost members.
+// A peer logs a warning when it is cut off. When it hears from a partner again, it logs the
+// recovery and immediately dials the other partners and the failed members.
 func TestCutOffEnds(t *testing.T) {
 	r := newFixture(t, 5)
 	logged := func(level LogLevel, text string) bool {
@@ -397,7 +397,7 @@ func TestAckEndsADoubt(t *testing.T) {
 	}
 }
 
-// Unanswered pings show that UDP is blocked only while partners are heard.
+// A peer treats unanswered pings as a sign of blocked UDP only if it still hears from its partners.
 func TestCutOffIsNotBlind(t *testing.T) {
 	for _, heard := range []bool{true, false} {
 		r := newFixture(t, 3)
@@ -438,8 +438,8 @@ func TestDoubtBeginsAgain(t *testing.T) {
 	}
 }
 
-// A partner behind a broken link is never heard directly. The doubt ends when another member
-// reports hearing it.
+// A broken link keeps this peer from hearing one partner. The peer trusts its view again when
+// another member reports hearing that partner.
 func TestDoubtEndsBesideABrokenLink(t *testing.T) {
 	r := newFixture(t, 7)
 	r.hearOnly()

@@ -75,8 +75,8 @@ func TestVouching(t *testing.T) {
 	}
 }
 
-// A peer checks a pending verdict with the member and its partners. If several verdicts arrive, the
-// most severe takes effect verdictConfirmWait after the first.
+// A peer asks the accused member and that member's partners to confirm a pending verdict. If
+// several verdicts arrive, the most severe takes effect verdictConfirmWait after the first arrived.
 func TestPendingVerdict(t *testing.T) {
 	r := newFixture(t, 7)
 	r.setOwnEvidence(NoEvidence)
@@ -157,7 +157,7 @@ func TestFarSideDoesNotConfirmItsOwnVerdict(t *testing.T) {
 	}
 }
 
-// A member that has just sent news of itself is alive, even if its address refuses.
+// A member that has just gossiped its own record stays alive, even if it refuses connections.
 func TestRefusalAfterNews(t *testing.T) {
 	for why, rec := range map[string]Record{"it joins": recOf(2), "it raises its epoch": recOf(1)} {
 		r := newFixture(t, 2)
@@ -229,8 +229,8 @@ func TestEpochVoidsEvidence(t *testing.T) {
 	}
 }
 
-// When an unreachable member raises its incarnation, its partners accuse it again immediately. A
-// new incarnation does not reset the silence timer of a member that is not yet accused, either.
+// When an unreachable member raises its incarnation, its partners accuse it again immediately. If a
+// silent member has not been accused yet, a new incarnation does not reset its silence timer.
 func TestEvidenceAfterANewEpoch(t *testing.T) {
 	for before, want := range map[Evidence]Evidence{NoRoute: NoRoute, Hears: Silent} {
 		r := newFixture(t, 7)
@@ -290,7 +290,7 @@ func TestOutOfRotationWaitsLonger(t *testing.T) {
 	}
 }
 
-// A suspect fails after suspectTimeout, also without SWIM's verdict.
+// A suspect is declared failed after suspectTimeout, even without a verdict from SWIM.
 func TestSuspectFailsWithoutSwim(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("ssss..")

@@ -83,8 +83,9 @@ func TestSaidLeave(t *testing.T) {
 	}
 }
 
-// A suspicion that only the member itself can raise takes effect immediately, even if it arrives in
-// another member's table. A failure does not, whatever its cause.
+// Some suspicions, such as "stalled", can only come from the affected member. They take effect
+// immediately, even when they arrive in another member's table. A failure in such a table does not,
+// whatever its cause.
 func TestOwnWordInATable(t *testing.T) {
 	for says, want := range map[string]State{"1 suspect overdue": Alive, "1 suspect stalled": Suspect, "1 failed deaf": Alive} {
 		r := newFixture(t, 3)
@@ -99,8 +100,7 @@ func TestOwnWordInATable(t *testing.T) {
 	}
 }
 
-// A member sends its metadata to the alive and suspect members, each once, and to at most
-// maxBroadcastTargets.
+// A member sends its metadata once to each alive or suspect member, up to maxBroadcastTargets.
 func TestWhoIsToldOfThisPeer(t *testing.T) {
 	r := newFixture(t, 2)
 	for _, s := range []string{"5 a 1 suspect", "6 b 2 failed", "7 c 3 left", "8 d 4 forgotten"} {
@@ -121,7 +121,7 @@ func TestWhoIsToldOfThisPeer(t *testing.T) {
 	}
 }
 
-// Jitter spreads over its whole range, so that peers do not act in step.
+// Jitter covers its whole range, so that peers do not act in lockstep.
 func TestJitter(t *testing.T) {
 	g := rng(1)
 	var got []time.Duration

@@ -143,7 +143,8 @@ func TestRedial(t *testing.T) {
 	}
 }
 
-// A handshake counts as hearing the partner. If its address is unverified, the peer dials back.
+// A handshake counts as hearing from the partner. If the partner's address is unverified, the peer
+// dials back.
 func TestUp(t *testing.T) {
 	r := newFixture(t, 4)
 	r.setOwnEvidence(Silent)
@@ -160,7 +161,7 @@ func TestUp(t *testing.T) {
 	if len(r.dials) != 1 {
 		t.Errorf("dials %v, want it back", r.dials)
 	}
-	// A failed member that connects is sent its record, so that it can refute it.
+	// When a member that is marked as failed connects, the peer sends it that verdict to refute.
 	rec := r.table.export(r.subject)
 	rec.State = Failed
 	rec.Cause = Crashed
@@ -193,7 +194,8 @@ func TestBroke(t *testing.T) {
 	}
 }
 
-// A peer that is asked to vote while its stream is broken responds once it hears the member again.
+// A peer is asked to vote on a member while the stream to that member is broken. The peer responds
+// once it hears from the member again.
 func TestAnswerAfterABreak(t *testing.T) {
 	r := newFixture(t, 4)
 	r.setOwnEvidence(Hears)
@@ -236,8 +238,8 @@ func TestRenewedAccusations(t *testing.T) {
 	}
 }
 
-// A suspect that is still heard is sent its record once per refutePromptEvery, not on every
-// heartbeat.
+// If a suspect still sends heartbeats, the peer prompts it to refute once per refutePromptEvery,
+// not on every heartbeat.
 func TestTellTheSuspect(t *testing.T) {
 	r := newFixture(t, 4)
 	rec := r.table.export(r.subject)
@@ -507,8 +509,8 @@ func TestNewPartnerIsNotHeardAtTheStart(t *testing.T) {
 	}
 }
 
-// A member that took itself out of rotation is not failed until dampedSuspectTimeout after its last
-// heartbeat.
+// A member that took itself out of rotation is not declared failed until dampedSuspectTimeout after
+// its last heartbeat.
 func TestHeartbeatDelaysFailure(t *testing.T) {
 	r := newFixture(t, 4)
 	r.receiveOwnNews("1 suspect lossy", r.subject.ID)
@@ -612,9 +614,8 @@ func TestHeldUpIsNeitherCutOffNorBlind(t *testing.T) {
 	}
 }
 
-// When a peer stalls repeatedly, its timers stop during each stall and run at an eighth of the
-// speed in between. It still accuses a silent member eventually, and stops vouching for it much
-// earlier.
+// When a peer stalls repeatedly, its timers stop during each stall and run at one eighth of normal
+// speed in between. The peer soon stops vouching for a silent member, and eventually accuses it.
 func TestShortOfCPUTime(t *testing.T) {
 	r := newFixture(t, 4)
 	r.quiet[r.subject.ID] = true
