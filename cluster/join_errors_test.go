@@ -116,7 +116,7 @@ func TestMisfitsOnLoopback(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			cs := onLoopback(t, 2, tt.theirs)
 			p := oneOnLoopback(t, "misfit", nil, tt.joiner)
-			for range 20 { // closing the stream too early would lose the response only sometimes
+			for range 20 { // repeat, because an early close only sometimes loses the response
 				out := p.Join(t.Context(), []string{cs[0].Self().Addr.String()})
 				check(t, out[0].Err, tt.want)
 			}

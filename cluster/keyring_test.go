@@ -232,8 +232,8 @@ func TestRotateWithOneSilent(t *testing.T) {
 	}
 }
 
-// An unreachable member that is not yet suspect does not keep the new key from the others. Neither
-// does a stream whose first packets are lost.
+// A member is unreachable but not yet suspect, and the connection to another member loses its first
+// packets. Every reachable member still gets the new key promptly.
 func TestRotateWithSilentMembers(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5, keyed(testKey))
@@ -380,7 +380,7 @@ func TestSealing(t *testing.T) {
 				t.Fatalf("encrypted with %d of 5 keys", i+1)
 			}
 		}
-		for _, key := range [][]byte{otherKey, newKey} { // the wrong one by mistake
+		for _, key := range [][]byte{otherKey, newKey} { // the wrong key first, by mistake
 			if _, err := ps[0].InstallKey(t.Context(), key); err != nil {
 				t.Error(err)
 			}
@@ -482,7 +482,8 @@ func TestSealingWhileSomeAreAway(t *testing.T) {
 	})
 }
 
-// A member that restarts with the key too early does not hold up the others.
+// A member restarts with the key before the cluster has switched to encryption. The switch still
+// completes.
 func TestSealingWithARestart(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
@@ -695,7 +696,7 @@ func TestRotationWithReadOnlyKeyFile(t *testing.T) {
 			t.Errorf("the file that can be written has %d keys, %v", len(keys), err)
 		}
 
-		mount(testKey, newKey) // a restart would encrypt with the old one
+		mount(testKey, newKey) // after a restart, p01 would encrypt with the old key
 		if _, err := ps[0].InstallKey(t.Context(), newKey); err != nil {
 			t.Fatal(err)
 		}
@@ -828,8 +829,8 @@ func (l gatedListener) Accept() (net.Conn, error) {
 	}
 }
 
-// A member that has only a removed key is excluded, also if its streams are open. The streams
-// of the others are replaced, and nobody suspects them.
+// A member whose only key has been removed is excluded from the cluster, even if its streams are
+// still open. The other members reopen their streams without being suspected.
 func TestRemovedKeyExcludes(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {

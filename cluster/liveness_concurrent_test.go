@@ -65,8 +65,8 @@ func TestSeveralCrashInAnyOrder(t *testing.T) {
 	t.Logf("slowest %v", worst)
 }
 
-// Peers that join at the same time are missing from one another's first tables. News must
-// reach them all, without waiting for tables to be compared.
+// Peers that join at the same time are missing from one another's first tables. They must learn of
+// one another by gossip, without waiting for a table exchange.
 func TestSeveralJoinAtOnce(t *testing.T) {
 	slow.Simulation(t)
 	for seed := range uint64(20) {

@@ -13,9 +13,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// resettingNetwork is a host's network on which, once a peer dies, the first dials to each address end
-// in a reset and only later ones in a refusal. That happens while a kernel is still closing the
-// files of a dead process.
+// resettingNetwork simulates a kernel that is still closing a dead process's sockets. After die is
+// called, the first few dials to each address are reset, and only later dials are refused.
 type resettingNetwork struct {
 	cluster.Network
 	times int
@@ -75,7 +74,8 @@ func TestStrangersDisplaceNoMember(t *testing.T) {
 		seed := w.start("seed", 0, keyed(testKey))
 		late := w.start("late", 1, keyed(testKey), func(c *cluster.Config) { c.Services = servicesOf(80, "a") }) // 24 KB
 		a := w.attacker()
-		// It claims 1 MiB and sends 31 KiB: four chunks. 255 of them leave 32 KiB of maxReservedBytes.
+		// Each stream announces 1 MiB but sends only 31 KiB, which reserves four chunks. With 255
+		// such streams, only 32 KiB of maxReservedBytes is left.
 		b := append(labelled("peer", []byte{wireEncrypt, 0, 16, 0, 0}), make([]byte, 31<<10)...)
 		for range 255 {
 			a.stream(seed, b, 9*time.Second)

@@ -12,13 +12,13 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// gone reports whether o no longer offers name for new work.
+// gone reports whether the named member is out of rotation in o's view.
 func gone(o *peer, name string) bool {
 	return !slices.ContainsFunc(o.View().Lookup(name), cluster.Member.Eligible)
 }
 
-// falseAccusations lists the events in which a member other than the ones in but was called suspect or
-// failed.
+// falseAccusations lists the events that marked a member as suspect or failed. It ignores the
+// members named in "but".
 func falseAccusations(ps []*peer, but ...string) []string {
 	var out []string
 	for _, o := range ps {
@@ -157,8 +157,8 @@ func TestRejectingFirewallBetweenOnePair(t *testing.T) {
 	})
 }
 
-// A new partner is dialled again as soon as a dial has timed out. Here the first
-// five packets of its handshake are lost.
+// The first five packets of the handshake with a new partner are lost. The peer redials as soon as
+// a dial times out, so no member is falsely suspected.
 func TestNewPartnerHardToReach(t *testing.T) {
 	slow.Simulation(t)
 	for i := 1; i < 10; i++ {

@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// blockedWriter is a log whose reader does not read.
+// blockedWriter is a log writer that blocks, like a pipe that is never read.
 type blockedWriter struct {
 	free  chan struct{}
 	calls *atomic.Int64

@@ -31,7 +31,7 @@ func TestStallIsTold(t *testing.T) {
 	}
 }
 
-// A peer's own change is in its View at once, also in a large cluster.
+// A peer's own change appears in its View immediately, even in a large cluster.
 func TestOwnChangeIsShownAtOnce(t *testing.T) {
 	c := newOfflineClusterOf(t, 10_000)
 	c.withLoop(func() {

@@ -127,7 +127,7 @@ func TestDuplicatesAfterAnOutage(t *testing.T) {
 	}
 }
 
-// fixedFirstRead gives the same bytes at its first read, and then random ones.
+// fixedFirstRead returns fixed bytes from its first Read, and random bytes after that.
 type fixedFirstRead struct{ read atomic.Bool }
 
 func (s *fixedFirstRead) Read(b []byte) (int, error) {

@@ -10,8 +10,8 @@ import (
 	"github.com/peerhq/peer/testcluster/seeds"
 )
 
-// wantErr checks that err is nil when want is empty, and otherwise holds every
-// part of want between "|".
+// wantErr checks that err contains each "|"-separated part of want, or that err is nil if want is
+// empty.
 func wantErr(t testing.TB, what string, err error, want string) {
 	t.Helper()
 	if want == "" {

@@ -66,7 +66,8 @@ func TestReach(t *testing.T) {
 	}
 }
 
-// A stream whose first packets are lost does not delay the next one.
+// The first connection attempts are lost. Reach opens a new connection without waiting for them,
+// and finishes soon after the network recovers.
 func TestReachAfterLostPackets(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(2)

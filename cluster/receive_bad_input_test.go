@@ -173,8 +173,8 @@ func (a *attacker) stream(p *peer, b []byte, d time.Duration) {
 // members formats the members that p shows, with their states.
 func members(p *peer) string { return formatView(p.View()) }
 
-// requireUnchanged fails the test unless the view of every peer of ps is unchanged, and a legitimate new
-// member is seen by all within a second.
+// requireUnchanged checks that no peer's view has changed, and that every peer sees a legitimate
+// new member within a second.
 func (w *world) requireUnchanged(ps []*peer, before []string, i int, edit ...func(*cluster.Config)) {
 	w.t.Helper()
 	for j, p := range ps {
@@ -237,10 +237,10 @@ func TestGarbage(t *testing.T) {
 			switch rnd.IntN(4) {
 			case 0: // any type
 				b[0] = byte(rnd.IntN(16))
-			case 1: // behind the right label
+			case 1: // with the right label
 				b[0] = byte(rnd.IntN(16))
 				b = labelled("peer", b)
-			case 2: // behind another one
+			case 2: // with a wrong label
 				b = labelled("l\x1b[2J\nx", b)
 			}
 			return b
@@ -286,8 +286,8 @@ func TestForgedAlive(t *testing.T) {
 		for _, n := range []wireNode{
 			{Incarnation: 1, Node: nodeName("evil", nobody), Addr: mine, Port: 7946, Meta: meta(1)}, // no versions
 			{Incarnation: 1, Node: "x"}, // the shortest harmful message
-			{Incarnation: 1, Node: nodeName("evil", nobody), Addr: mine, Port: 7946, Meta: meta(1), Vsn: vsn[:5]},                   // too few
-			{Incarnation: 1, Node: nodeName("evil", nobody), Addr: mine, Port: 7946, Meta: meta(1), Vsn: []uint8{5, 5, 5, 0, 0, 0}}, // shuts out all others
+			{Incarnation: 1, Node: nodeName("evil", nobody), Addr: mine, Port: 7946, Meta: meta(1), Vsn: vsn[:5]},                   // too few version bytes
+			{Incarnation: 1, Node: nodeName("evil", nobody), Addr: mine, Port: 7946, Meta: meta(1), Vsn: []uint8{5, 5, 5, 0, 0, 0}}, // incompatible with every real member
 			{Incarnation: 1, Node: nodeName("evil", nobody), Addr: mine, Port: 7946, Meta: meta(1), Vsn: []uint8{1, 5, 2, 3, 3, 3}},
 			{Incarnation: 1, Node: nodeName("evil", nobody), Addr: mine, Port: 7946, Meta: meta(1), Vsn: []uint8{0, 0, 0, 0, 0, 0}},
 			{Incarnation: 1, Node: "evil", Addr: mine, Port: 7946, Meta: meta(1), Vsn: vsn},
@@ -300,7 +300,7 @@ func TestForgedAlive(t *testing.T) {
 			{Incarnation: 1, Node: nodeName("evil", nobody), Addr: mine, Port: 7946, Vsn: vsn},
 			{Incarnation: 1, Node: nodeName("evil", nobody), Addr: mine, Port: 7946, Meta: make([]byte, 513), Vsn: vsn},
 			{Incarnation: 1 << 20, Node: nodeName("evil", victim.Instance), Addr: mine, Port: 7946, Meta: meta(1), Vsn: vsn},                 // a second name
-			{Incarnation: 1 << 20, Node: nodeName(victim.Name, victim.Instance), Addr: mine, Port: 7946, Meta: meta(200), Vsn: vsn},          // moved
+			{Incarnation: 1 << 20, Node: nodeName(victim.Name, victim.Instance), Addr: mine, Port: 7946, Meta: meta(200), Vsn: vsn},          // a different address
 			{Incarnation: 1 << 20, Node: strings.ToUpper(nodeName("P01", victim.Instance)), Addr: mine, Port: 7946, Meta: meta(1), Vsn: vsn}, // different case
 		} {
 			b := pack(wireAlive, n)
@@ -443,7 +443,7 @@ func TestHostileAnswer(t *testing.T) {
 						if err != nil {
 							return
 						}
-						_, _ = c.Read(make([]byte, 64<<10)) // or the answer would be cut short
+						_, _ = c.Read(make([]byte, 64<<10)) // unread data would truncate the response
 						_, _ = c.Write(tt.answer)
 						c.Close()
 					}
@@ -490,7 +490,7 @@ func peakMemory(f func()) (peak uint64) {
 	return peak
 }
 
-// onLoopback starts n peers on the real network that join the first.
+// onLoopback starts a cluster of n peers on real loopback sockets.
 func onLoopback(t *testing.T, n int, edit func(*cluster.Config)) []*cluster.Cluster {
 	t.Helper()
 	var cs []*cluster.Cluster
@@ -643,7 +643,7 @@ func TestCompressedDatagrams(t *testing.T) {
 	}
 }
 
-// lzwBomb returns size bytes of LZW that unpack to as much as they can.
+// lzwBomb returns size bytes of LZW data that expand as much as possible.
 func lzwBomb(size int) []byte {
 	var b bytes.Buffer
 	w := lzw.NewWriter(&b, lzw.LSB, 8)

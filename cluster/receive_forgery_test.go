@@ -78,8 +78,9 @@ func (s *sinkNetwork) WriteTo(b []byte, _ net.Addr) (int, error) {
 	return len(b), nil
 }
 
-// forge passes b to a cluster of three that answers into s, as one frame or as the state of
-// a push/pull. It checks the cluster at once and again later, and returns it.
+// forge delivers b to a new three-member cluster, either as a single frame or as push/pull state.
+// The cluster sends its replies to s. forge checks the cluster immediately and ten seconds later,
+// and then returns it.
 func (s *sinkNetwork) forge(t *testing.T, b []byte, state bool) *Cluster {
 	t.Helper()
 	c := newOfflineClusterOf(t, 3)
@@ -234,7 +235,7 @@ func TestRecordsKeepOnlyTheirContent(t *testing.T) {
 	heap := func() int {
 		var m runtime.MemStats
 		runtime.GC()
-		runtime.GC() // the second one empties the pools
+		runtime.GC() // the second collection empties the sync.Pools
 		runtime.ReadMemStats(&m)
 		return int(m.HeapAlloc)
 	}

@@ -49,7 +49,8 @@ func servicesKnown(p *peer) (n int) {
 	return n
 }
 
-// failService turns the first service of p critical, and returns how long all of ps took to show it.
+// failService marks p's first service as critical, and returns how long the change took to reach
+// all of ps.
 func failService(t *testing.T, w *world, ps []*peer, p *peer, limit time.Duration) time.Duration {
 	t.Helper()
 	services := slices.Clone(p.Self().Services)
@@ -60,7 +61,8 @@ func failService(t *testing.T, w *world, ps []*peer, p *peer, limit time.Duratio
 	return w.within(limit, "all know the change of health", func() bool { return seen(ps, p.cfg.Name, nil, services) })
 }
 
-// A change of health takes one trip and no connection, however large the record is.
+// A health change reaches every member in a single network hop, without opening a connection,
+// however large the record is.
 func TestChangeCostsItsOwnSize(t *testing.T) {
 	for _, services := range []int{10, 300} {
 		inWorld(t, func(t *testing.T, w *world) {
@@ -104,7 +106,7 @@ func TestChangeIsPassedOn(t *testing.T) {
 func TestJoinedMeansAllServices(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
-		const members, services = 7, 300 // more than a table carries
+		const members, services = 7, 300 // too many to fit in one table exchange
 		startWithServices(w, members, services)
 		time.Sleep(20 * time.Second)
 		w.net.SetDefault(memnet.Link{Latency: 400 * time.Millisecond})

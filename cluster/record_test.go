@@ -14,7 +14,7 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// tagsOf returns n tags with values of size bytes that begin with mark.
+// tagsOf returns n tags. Each value starts with mark and is size bytes long.
 func tagsOf(n, size int, mark string) map[string]string {
 	tags := map[string]string{}
 	for i := range n {
@@ -80,7 +80,7 @@ func TestRecordsSpread(t *testing.T) {
 				if worst > time.Second {
 					t.Errorf("took %v, want less than a second", worst)
 				}
-				// A newcomer gets them all with its first exchange.
+				// A newcomer receives every record in its first table exchange.
 				late := w.start("late", 20, seeds(0))
 				took := w.within(time.Second, "a newcomer knows all of it", func() bool {
 					for i, p := range ps {
@@ -155,7 +155,7 @@ func TestRecordsAreRepairedAfterAPartition(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				time.Sleep(2 * time.Minute) // all gossip about them is over
+				time.Sleep(2 * time.Minute) // wait until the changes are no longer gossiped
 				for i := range ps {
 					if seen(ps, ps[i].cfg.Name, want[i], nil) {
 						t.Fatal("a change crossed the cut")
@@ -238,7 +238,8 @@ func TestRecordsThatDoNotFit(t *testing.T) {
 	})
 }
 
-// A host can always be drained, and its services can always fail, however many there are.
+// Even with the maximum number of services, the record has enough space to drain the host and mark
+// every service as critical.
 func TestDrainFits(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {

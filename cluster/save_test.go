@@ -179,7 +179,7 @@ func TestHangingDiskIsReportedAndNotAwaited(t *testing.T) {
 		if took := time.Since(began); took > 2*time.Second {
 			t.Errorf("closed after %v", took)
 		}
-		time.Sleep(2 * time.Minute) // the writes end
+		time.Sleep(2 * time.Minute) // let the blocked writes finish
 	})
 }
 

@@ -20,7 +20,7 @@ func crash(ps ...*peer) {
 	}
 }
 
-// seedless starts a group whose members have no seeds, as after peer join.
+// seedless starts a cluster whose members have no seeds, as if it had been formed with `peer join`.
 func (w *world) seedless(n int) []*peer {
 	w.t.Helper()
 	ps := w.group(n)
@@ -63,8 +63,9 @@ func TestReplacedSeedIsFound(t *testing.T) {
 	}
 }
 
-// A seed leaves and restarts without seeds of its own. Members do not reconnect to those that left,
-// but find this one by retrying their seeds.
+// A seed leaves the cluster and restarts with no seeds of its own. Members normally do not
+// reconnect to a member that left, but they find the seed again because they keep retrying their
+// seeds.
 func TestSeedThatLeftIsFound(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4)
@@ -111,9 +112,9 @@ func TestLostMembersThatFoundEachOtherFirstAreFound(t *testing.T) {
 func TestReusedAddressJoinsNoClusters(t *testing.T) {
 	for _, tt := range []struct {
 		why   string
-		old   []string // members of the other cluster from before the loss
-		young []string // and from after it
-		heir  string   // the one that gets the address
+		old   []string // members of the other cluster that start before the crash
+		young []string // members that start after the crash
+		heir  string   // the member that takes over p04's address
 	}{
 		{why: "its first host", heir: "q"},
 		{why: "other names", old: []string{"q0"}, heir: "q1"},

@@ -18,14 +18,14 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// fakeResolver is a resolver that knows addresses by name.
+// fakeResolver resolves names from a map and counts the lookups.
 type fakeResolver struct {
 	mu    sync.Mutex
 	addrs map[string][]netip.Addr
 	asked atomic.Int64
 }
 
-// set makes name resolve to the addresses of the hosts i.
+// set makes name resolve to the addresses of the given hosts.
 func (n *fakeResolver) set(name string, i ...int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -143,7 +143,8 @@ func TestOwnAddressAmongTheSeeds(t *testing.T) {
 	}
 }
 
-// A seed that is down is tried ten times a second by all members together, however many they are.
+// The cluster as a whole retries an unreachable seed about ten times a second, regardless of its
+// size.
 func TestMembersShareTheTriesOfASeed(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
@@ -201,7 +202,7 @@ func TestSeedIsLookedUpByTheResolverOfConfig(t *testing.T) {
 	})
 }
 
-// All hosts may have one list of seeds, themselves included.
+// All hosts may share one seed list, so a peer silently skips its own address in the list.
 func TestSeedThatIsThePeerItself(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		log := &logLines{}
@@ -218,8 +219,9 @@ func TestSeedThatIsThePeerItself(t *testing.T) {
 	})
 }
 
-// Hosts may share a single seed. That host reports that its seed is itself only until another peer
-// joins. Each row lists the addresses that the name resolves to on the seed's own host.
+// All hosts may share a single seed. The seed's own host reports an error that it is its own seed,
+// but only until another peer joins. Each row lists the addresses that the seed's name resolves to
+// on that host.
 func TestOnlySeedIsThePeerItself(t *testing.T) {
 	for _, tt := range []struct {
 		addrs  string

@@ -32,7 +32,8 @@ func TestMembersThatStartTogetherPingOneAnother(t *testing.T) {
 	}
 }
 
-// The nacks of the other members tell memberlist that a failed ping is not its own fault.
+// Failed pings to a dead member do not worsen the sender's health score, because nacks from the
+// other members show memberlist that its own network works.
 func TestDeadMemberStrainsNobody(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)

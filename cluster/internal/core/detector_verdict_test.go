@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// evidenceByLetter is the notation of votes: one letter for each partner of the member
-// in question, this peer first.
+// evidenceByLetter maps the letters in a line of votes to evidence. A line has one letter for each
+// partner of the member being voted on, starting with this peer.
 var evidenceByLetter = map[byte]Evidence{'.': NoEvidence, 'h': Hears, 's': Silent, 'n': NoRoute, 'r': Refuses}
 
 // fixture is a Core in a cluster whose members are all its partners. The tests accuse and vote on
@@ -31,7 +31,7 @@ func newFixture(t testing.TB, members int) *fixture {
 	return &fixture{Core: c, t: t, now: now, subject: c.table.rows[recOf(members-1).ID], quiet: map[ID]bool{}}
 }
 
-// newLoneFixture returns a fixture whose core has not met anybody yet.
+// newLoneFixture returns a fixture whose core knows no other members yet.
 func newLoneFixture(t testing.TB) *fixture {
 	c := New(Config{Self: recOf(0), ForgetAfter: 72 * time.Hour, Seed: 1}, time.Hour)
 	return &fixture{Core: c, t: t, now: time.Hour, quiet: map[ID]bool{}}
@@ -231,7 +231,7 @@ func TestVotesCount(t *testing.T) {
 	}
 }
 
-// Once maxVotes are stored, a new vote evicts the oldest.
+// Once maxVotes votes are stored, a new vote evicts the oldest.
 func TestOldestVoteMakesRoom(t *testing.T) {
 	r := newFixture(t, 3)
 	for i := range maxVotes + 2 {
@@ -279,7 +279,7 @@ func TestVoteOnTheGone(t *testing.T) {
 	}
 }
 
-// newsTo returns the last record of member about that was sent to member to, or nil.
+// newsTo returns the last record with the ID "about" that was sent to the member "to", or nil.
 func newsTo(sends []Send, to, about ID) (rec *Record) {
 	for _, s := range sends {
 		m, ok := s.Msg.(Gossip)
@@ -294,12 +294,13 @@ func newsTo(sends []Send, to, about ID) (rec *Record) {
 	return rec
 }
 
-// SWIM's verdict counts when the partners were asked and none hears the member.
+// When SWIM reports a member as dead, the peer asks that member's partners to vote. It accepts
+// SWIM's verdict only if none of them hears the member.
 func TestJudgeSwim(t *testing.T) {
 	for _, tt := range []struct {
 		why, votes string
 		level      uint8
-		heard      time.Duration // how long ago its heartbeat came
+		heard      time.Duration // the age of the member's last heartbeat
 		wait       time.Duration
 		want       string
 	}{
@@ -341,8 +342,8 @@ func TestJudgeSwim(t *testing.T) {
 	}
 }
 
-// A peer responds to an accusation if it hears the member. It normally tells all partners, but
-// tells only the accuser if it has just responded or stalled.
+// A peer that hears an accused member objects to the accusation. It normally sends the objection to
+// all partners, but only to the accuser if it has recently objected or stalled.
 func TestAnswer(t *testing.T) {
 	r := newFixture(t, 4)
 	answers := func(e Evidence) (n int) { // returns the number of recipients of a Hears vote
@@ -568,8 +569,8 @@ func TestSwimAndOtherNews(t *testing.T) {
 	}
 }
 
-// The time to refute starts when a member becomes suspect. If it has already passed, SWIM's verdict
-// only has to wait for the partners' votes.
+// A member's time to refute starts when it becomes suspect. If that time is already up when SWIM
+// reports the member as dead, the member fails as soon as the wait for votes ends.
 func TestSwimVerdictOnAnEarlierSuspect(t *testing.T) {
 	r := newFixture(t, 7)
 	r.receiveNews(recOf(1).ID, "1 suspect overdue")
@@ -582,8 +583,8 @@ func TestSwimVerdictOnAnEarlierSuspect(t *testing.T) {
 	}
 }
 
-// While SWIM's verdict is not confirmed, the partners are asked every voteRequestRetryEvery. If the member
-// is heard, a table exchange with it corrects SWIM.
+// While SWIM's verdict is unconfirmed, the peer requests votes every voteRequestRetryEvery. If the
+// peer still hears the member, it also exchanges tables with that member to correct SWIM.
 func TestUnconfirmedSwimVerdict(t *testing.T) {
 	for says, exchanges := range map[Evidence]int{Hears: 2, NoEvidence: 0} {
 		r := newFixture(t, 7)
@@ -599,8 +600,9 @@ func TestUnconfirmedSwimVerdict(t *testing.T) {
 	}
 }
 
-// A member that loses most packets may be the only accuser, and miss every answer to one request.
-// So it asks in each tick until a partner objects to SWIM's verdict.
+// A peer with heavy packet loss may be a member's only accuser, and may miss every response to a
+// single vote request. The peer therefore repeats the request on every tick, until a partner
+// replies that it still hears the member.
 func TestLoneAccuserAsksUntilItIsAnswered(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("s.....")
@@ -684,8 +686,9 @@ func TestWaitStartsAgainWithTheWatch(t *testing.T) {
 	}
 }
 
-// SWIM may still consider a member dead after it returns. The partners get time to object to a new
-// accusation, however long ago they were asked about SWIM's verdict.
+// SWIM may still consider a member dead after the member has returned. If the member is then
+// accused again, its partners get time to object, even though they were asked about SWIM's verdict
+// earlier.
 func TestOldVerdictOfSwimWaitsForAnswers(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
@@ -700,8 +703,9 @@ func TestOldVerdictOfSwimWaitsForAnswers(t *testing.T) {
 	}
 }
 
-// An extra partner has no vote. Even so, while it hears the member, it must not let an accusation
-// left over from a partition confirm SWIM's verdict.
+// This peer watches a member as an extra partner, so it has no vote. SWIM reports the member as
+// dead, and a stale accusation from a partition agrees. The peer still hears the member, so it must
+// not suspect it.
 func TestExtraPartnerDoesNotSuspectWhatItHears(t *testing.T) {
 	r := newFixture(t, 12)
 	at := slices.Index(r.table.ring, r.self)

@@ -30,8 +30,8 @@ func (r *fixture) sentVotes() (votes []Vote) {
 	return votes
 }
 
-// A member may watch the subject without being its partner on this peer's ring. While that member
-// is in rotation, its vote counts and adds to the number of voters.
+// A vote may come from a member that, on this peer's ring, is not a partner of the subject. If the
+// voter is in rotation, its vote still counts and increases the number of voters.
 func TestVotesFromAfar(t *testing.T) {
 	for _, tt := range []struct {
 		voter       string

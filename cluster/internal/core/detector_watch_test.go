@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// refuse ends the streams of p, and lets its address refuse the next dial.
+// refuse simulates p's streams breaking and the next dial to p being refused.
 func (r *fixture) refuse(p *memberRow) {
 	r.step(StreamBroken{Peer: p.ID})
 	r.step(DialDone{Peer: p.ID, Result: Refused})
@@ -55,8 +55,9 @@ func TestPlacesAreFixed(t *testing.T) {
 	}
 }
 
-// A peer dials the partners after it on the ring. It also dials extra partners before it, which do
-// not know that they are watched.
+// A peer dials the partners that follow it on the ring, and waits to be dialled by those that
+// precede it. It dials extra partners on both sides, because they do not know that they are being
+// watched.
 func TestWhoIsWatched(t *testing.T) {
 	for _, tt := range []struct{ why, line, after, before string }{
 		{"three on either side", "hhhh", "ddd.", "www."},
@@ -85,7 +86,7 @@ func TestAnswerAfterARefusalEndsTheExtraWatch(t *testing.T) {
 	}
 }
 
-// The pause between two heartbeats is no reason to watch more members, or to dial any.
+// The normal gap between heartbeats does not make a peer watch more members or dial any of them.
 func TestPartnersAnswerBetweenBeats(t *testing.T) {
 	r := newFixture(t, 30)
 	r.now += BeatEvery
@@ -95,8 +96,9 @@ func TestPartnersAnswerBetweenBeats(t *testing.T) {
 	}
 }
 
-// When an extra partner before this peer on the ring becomes a regular one, it takes over dialling.
-// This peer closes its outbound stream, but still probes the partner's address.
+// When an extra partner that precedes this peer on the ring becomes a regular partner, that partner
+// becomes the dialler. This peer closes its outbound stream, but still probes the partner's
+// address.
 func TestUsualPartnerTakesOverTheDial(t *testing.T) {
 	r := newFixture(t, 30)
 	r.setNeighbours(-1, "q")
@@ -164,7 +166,8 @@ func TestWhoIsToldOfAnAccusation(t *testing.T) {
 	}
 }
 
-// Two of six partners are a majority if three others are suspect or refuse.
+// Partners that are suspect or refuse connections have no vote. With three of six partners in that
+// state, two votes are a majority.
 func TestPartnersWithoutAVoteAreNotWaitedFor(t *testing.T) {
 	for why, disable := range map[string]func(*fixture, *memberRow){
 		"suspect": func(r *fixture, p *memberRow) { r.receiveOwnNews("1 suspect lossy", p.ID) },

@@ -385,7 +385,7 @@ func TestWalk(t *testing.T) {
 		t.Run(fmt.Sprintf("%d cores", n), func(t *testing.T) {
 			k := &walker{seed: maphash.MakeSeed()}
 			start := newModelCluster(n, budget{crashes: 1, accusations: 1, verdicts: 1, losses: 1, copies: 1, ticks: 2})
-			for depth := range limit { // one step more each time, to report the shortest path
+			for depth := range limit { // deepen gradually, to find the shortest failing path
 				k.seen = map[uint64]uint8{}
 				if k.walk(start, depth+1); k.violation != nil {
 					t.Fatal(k.violation)

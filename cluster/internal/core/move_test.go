@@ -35,8 +35,8 @@ func TestSpent(t *testing.T) {
 	}
 }
 
-// A peer that sees two names for one ID sends both records to the member with that ID. That message
-// has no sender, so it does not trigger another.
+// A peer that sees two names for one ID sends both records to the member with that ID. The message
+// names no sender, which stops its receiver from sending the same notice again.
 func TestTwinIsTold(t *testing.T) {
 	for from, want := range map[ID]bool{recOf(1).ID: true, 0: false} {
 		r := newFixture(t, 3)
@@ -75,8 +75,8 @@ func TestMove(t *testing.T) {
 	}
 }
 
-// A move replaces the old instance even if that instance has refuted an ID greater than the new
-// one.
+// The old instance has refuted being replaced by an instance with a high ID. A move still replaces
+// the old instance, even though the new ID is lower than the refuted ID.
 func TestMoveAfterRefuting(t *testing.T) {
 	r := newFixture(t, 3)
 	old := r.self

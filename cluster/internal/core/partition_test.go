@@ -78,7 +78,8 @@ func checkPartition(t *testing.T, cut, heal cost, falseSuspicions int) {
 	}
 }
 
-// A cluster of the largest stated size notices a partition and heals within the limits of a small one.
+// A cluster of 1,000 members, the largest documented size, detects a partition and heals within the
+// same limits as a small cluster.
 func TestPartitionOfAThousand(t *testing.T) {
 	slow.Long(t)
 	slow.WithoutRace(t)
@@ -86,7 +87,7 @@ func TestPartitionOfAThousand(t *testing.T) {
 	checkPartition(t, cut, heal, falseSuspicions)
 }
 
-// All members together dial a failed host at most twice a second, from the start.
+// The cluster as a whole dials a failed host at most twice a second, even right after the failure.
 func TestMembersShareTheSearch(t *testing.T) {
 	slow.Simulation(t)
 	s := newScenario(1)

@@ -33,14 +33,14 @@ func TestRandomFaults(t *testing.T) {
 		failed++
 		lines, broken = shrink(seed, lines, broken)
 		t.Errorf("seed %d: %s\n%s", seed, broken, strings.Join(lines, "\n"))
-		if firstSeed() != 0 { // the usual seeds are played anyway
+		if firstSeed() != 0 { // the default seeds run every time, so there is no need to save them
 			saveFailingRun(t, seed, broken, lines)
 		}
 	}
 	t.Logf("%d steps, seeds %d to %d", done, first, seed-1)
 }
 
-// foundDir has the runs that once broke an invariant, each in a file named after its seed.
+// foundDir holds the runs that once violated an invariant. Each file is named after its seed.
 const foundDir = "testdata/found"
 
 func saveFailingRun(t *testing.T, seed uint64, broken string, lines []string) {
@@ -162,7 +162,7 @@ func playFaults(seed uint64, lines []string) (steps uint64, broken string) {
 		}
 	}
 	s.do("heal")
-	w.run(21 * time.Second) // the longest pause ends
+	w.run(21 * time.Second) // wait out the longest pause
 	if len(w.running()) == 0 {
 		return w.steps, ""
 	}

@@ -103,8 +103,8 @@ func TestAbsenceAddsUp(t *testing.T) {
 	}
 }
 
-// The members saved for the next run are the other visible ones, each with the length of its
-// absence.
+// For its next run, a peer remembers every other visible member and how long that member has been
+// absent.
 func TestMemories(t *testing.T) {
 	r := newLoneFixture(t)
 	for _, s := range []string{"2 a 1 failed", "3 a 2 alive", "4 b 3 suspect", "5 c 4 failed", "6 d 5 left", "7 e 6 forgotten"} {

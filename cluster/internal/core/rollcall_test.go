@@ -8,7 +8,8 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// answerRollCalls lets the members that are not quiet answer the roll calls that were sent.
+// answerRollCalls delivers a response to each roll call sent so far, unless its recipient is marked
+// quiet.
 func (r *fixture) answerRollCalls() {
 	sends := r.sends
 	r.sends = nil
@@ -33,7 +34,7 @@ func TestOwnHalfStaysInRotation(t *testing.T) {
 		}
 		for range 6 * time.Second / TickEvery {
 			r.now += TickEvery
-			if cut>>8 == 1 { // it is short of CPU time
+			if cut>>8 == 1 { // this peer is starved of CPU
 				r.step(Stall{Gap: time.Millisecond})
 			}
 			r.tickNow()
@@ -74,8 +75,9 @@ func TestDoubtAwaitsRollCalls(t *testing.T) {
 	}
 }
 
-// When a partition heals, datagrams from the other side arrive before its streams open. The peer
-// responds to their accusations without declaring itself mute, however many there are.
+// When a partition heals, stale accusations from the other side arrive by UDP before the streams
+// reopen. The peer responds to the accusers, but does not declare itself mute, however many there
+// are.
 func TestAccusationsAcrossAPartitionAreOutdated(t *testing.T) {
 	for _, tt := range []struct {
 		accusersAre string
@@ -95,7 +97,7 @@ func TestAccusationsAcrossAPartitionAreOutdated(t *testing.T) {
 			if n := len(r.watches.partners); n != tt.partners {
 				t.Fatalf("%d partners, want %d", n, tt.partners)
 			}
-			r.now += refutePromptEvery // without ticks, which would prompt the suspects themselves
+			r.now += refutePromptEvery // no ticks, which would also prompt the suspects
 			r.sends = nil
 			for i := 1; i <= tt.accusers; i++ {
 				id := recOf(i).ID

@@ -366,7 +366,7 @@ func (s *scenario) viewers() []*simProc {
 	return slices.DeleteFunc(s.w.running(), func(p *simProc) bool { return p.paused || p.leaving })
 }
 
-// holds says whether a state is reached in all views.
+// holds reports whether the named condition is true in every view.
 func (s *scenario) holds(what string, hosts []*simHost) bool {
 	viewers := s.viewers()
 	switch what {
@@ -470,7 +470,8 @@ func (s *scenario) hold(line string, d time.Duration, what string, hosts []*simH
 	return "ok\n"
 }
 
-// most says whether there were at most n changes of state in each view since mark.
+// most checks that, since the last mark, no selected member has changed state more than n times in
+// any view.
 func (s *scenario) most(line string, n int, but bool, hosts []*simHost) string {
 	worst, where := s.worst(but, hosts)
 	s.bars = append(s.bars, deadlineResult{line, time.Duration(worst), worst <= n})

@@ -260,12 +260,12 @@ func TestOwnRecord(t *testing.T) {
 // suffix of the line that the last event logs about this peer.
 func TestOutagesAreLogged(t *testing.T) {
 	for _, tt := range []struct{ script, want string }{
-		{"out", ""}, // it is back at once
+		{"out", ""}, // the peer returns to rotation immediately
 		{"unreachable", "was taken out of rotation"},
 		{"out out", "returns after a healthy period"},
 		{"out out 30s", "is back in rotation"},
 		{":ssss 1.05s", "taking itself out of rotation"},
-		{"out out :ssss 1.05s", ""}, // it has said that it is mute
+		{"out out :ssss 1.05s", ""}, // the peer has already reported itself as mute
 		{"left", "is gone; refuting it"},
 	} {
 		r := newStartedFixture(t, 7)
@@ -282,8 +282,8 @@ func TestOutagesAreLogged(t *testing.T) {
 	}
 }
 
-// On a lossy host, partners fall silent for seconds and extra ones are watched. The new links have
-// shown no delay yet, but that must not put the host back in rotation.
+// On a host with packet loss, partners fall silent for seconds, so the peer watches extra partners.
+// The new links have shown no delay yet, but that must not put the host back in rotation.
 func TestExtraPartnersDoNotEndPacketLoss(t *testing.T) {
 	r := newStartedFixture(t, 16)
 	r.delayHeartbeats(2*watchWidth, 10*time.Second)

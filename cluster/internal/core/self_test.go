@@ -115,8 +115,9 @@ func TestToldByItself(t *testing.T) {
 	}
 }
 
-// A peer that is out of rotation confirms that verdict when asked. Its partners still hear it, so
-// their votes alone would never convince a member that missed the verdict.
+// A peer that is out of rotation confirms this when another member asks. Without the confirmation,
+// a member that missed the verdict would never accept it, because the peer's partners still hear
+// the peer.
 func TestToldOfWhatStands(t *testing.T) {
 	r := newFixture(t, 7)
 	r.receiveClaim("1 suspect unreachable")
@@ -172,7 +173,7 @@ func TestDamping(t *testing.T) {
 	}
 }
 
-// Verdicts that follow one another within silentAfter are signs of one outage.
+// Verdicts that arrive less than silentAfter apart count as a single outage.
 func TestOneOutageCountsOnce(t *testing.T) {
 	for gap, relapse := range map[time.Duration]bool{time.Millisecond: false, time.Second: false, silentAfter: true} {
 		r := newFixture(t, 7)
@@ -193,7 +194,7 @@ func TestOneOutageCountsOnce(t *testing.T) {
 	}
 }
 
-// accuse lets partners of this peer vote on it.
+// accuse delivers votes on this peer from its partners, one per letter of line.
 func (r *fixture) accuse(line string) {
 	for i := range len(line) {
 		if e := evidenceByLetter[line[i]]; e != NoEvidence {

@@ -20,7 +20,7 @@ const (
 	synRetryAfter = time.Second
 	dialLimit     = 1500 * time.Millisecond
 
-	socketBuffer = 250 // datagrams that a socket keeps, of a few hundred bytes each
+	socketBuffer = 250 // capacity in datagrams of a few hundred bytes each
 )
 
 // passes reports whether a packet gets from a to b now.
@@ -86,10 +86,10 @@ type simStream struct {
 	target *simHost
 	ends   [2]simEnd
 	done   bool   // the dial has a result
-	lost   string // the dialler only fetches the table, in search of this member
+	lost   string // the lost member being sought; if set, the dialler only fetches the table
 }
 
-// simEnd is one end of a stream, and what it sends.
+// simEnd is one end of a stream, including the messages that it has sent.
 type simEnd struct {
 	p            *simProc
 	h            *simHost
@@ -345,7 +345,8 @@ func (st *simStream) breaks(i int) {
 	e.p.do(func() { st.ended(i) })()
 }
 
-// shut closes a side: with a goodbye, or as a kernel does for a process that died.
+// shut closes side i. If bye is set it sends a goodbye first; otherwise it acts like the kernel
+// closing a dead process's socket.
 func (st *simStream) shut(i int, bye bool) {
 	e := &st.ends[i]
 	if e.closed {
@@ -368,7 +369,7 @@ func withoutStream(all []*simStream, st *simStream) []*simStream {
 	return all
 }
 
-// ended tells the process of a side that the stream is over.
+// ended notifies the process on side i that the stream has closed.
 func (st *simStream) ended(i int) {
 	e := &st.ends[i]
 	o := &st.ends[1-i]
@@ -390,7 +391,7 @@ func (st *simStream) ended(i int) {
 	}
 }
 
-// streamTo returns a stream of p to or from a peer.
+// streamTo returns an open watch stream between p and peer, in either direction, or nil.
 func (p *simProc) streamTo(peer ID) *simStream {
 	for _, st := range p.streams {
 		if i := st.side(p); st.kind == watchStream && st.ends[i].up && st.ends[1-i].p.id == peer {

@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// swimNode is memberlist, simplified: probes, indirect probes, suspicion,
-// refutation, gossip of alive and dead. It has no periodic exchange of tables and
-// no probe by TCP.
+// swimNode is a simplified memberlist. It models direct and indirect probes, suspicion, refutation
+// and gossip, but not the periodic push/pull or TCP probes.
 type swimNode struct {
 	p       *simProc
 	members []*swimMember
@@ -19,7 +18,7 @@ type swimNode struct {
 	left    bool
 	queue   []*broadcast
 	acks    uint64 // number of the last probe
-	open    uint64 // the probe that is not answered, 0 if none
+	open    uint64 // the probe that is awaiting an ack, or 0
 }
 
 type swimMember struct {
@@ -45,7 +44,7 @@ const (
 	swimLeft
 )
 
-// broadcast is one item in the queue of gossip.
+// broadcast is one item in the gossip queue.
 type broadcast struct {
 	about   ID
 	deliver func(*simProc)

@@ -29,21 +29,21 @@ type world struct {
 	stormAt    uint64                 // the step count at which that second becomes a message storm
 	version    uint64                 // incremented whenever a view changes
 	sends      uint64                 // core messages
-	packets    uint64                 // datagrams, also those of SWIM
+	packets    uint64                 // datagrams, including SWIM's
 	dials      map[netip.AddrPort]int // number of dials to each address
 	starts     uint64
-	moves      int // hosts that got another address
+	moves      int // the number of address changes
 	history    []shownChange
 	faulty     bool          // the network has a fault, or a process is paused
 	faults     time.Duration // the time of the last fault, start or stop
-	healed     time.Duration // when the last fault of the network ended
+	healed     time.Duration // when the last network fault ended
 	cpu        time.Duration // the time each event takes on the shared CPU, or 0
 	free       time.Duration // when that CPU is free
 	violations []string      // invariants that did not hold
 	verbose    func(format string, args ...any)
 }
 
-// event is something that will happen.
+// event is a function that is scheduled to run at a simulated time.
 type event struct {
 	at     time.Duration
 	number uint64
@@ -60,7 +60,7 @@ type shownChange struct {
 	cause    Cause
 }
 
-// stormSteps is how many inputs within a second are too many for a small cluster.
+// stormSteps is the number of inputs per second that counts as a message storm in a small cluster.
 const stormSteps = 5_000
 
 func newWorld(seed uint64) *world {
@@ -126,7 +126,7 @@ func (w *world) next(end time.Duration) bool {
 	return true
 }
 
-// run lets d pass.
+// run advances the simulation by d.
 func (w *world) run(d time.Duration) {
 	for end := w.now + d; w.next(end); {
 	}
@@ -182,7 +182,7 @@ func (w *world) recordViolation(format string, args ...any) {
 	}
 }
 
-// simHost is a machine with one address, on which one process at a time runs.
+// simHost is a machine that has one address and runs one process at a time.
 type simHost struct {
 	w       *world
 	index   int
@@ -349,7 +349,7 @@ func (p *simProc) do(f func()) func() {
 	}
 }
 
-// compute does f as soon as the CPU is free.
+// compute runs f as soon as the shared CPU is free.
 func (p *simProc) compute(f func()) {
 	w := p.w
 	from := max(w.now, w.free)
@@ -375,7 +375,7 @@ func (p *simProc) tick() {
 	p.w.at(p.due, p.do(p.tick))
 }
 
-// step passes in to the core, after reporting any stall.
+// step passes an input to the core, after reporting any stall.
 func (p *simProc) step(in Input) {
 	if gap := p.w.now - p.due; p.due > 0 && gap > simStallAfter {
 		p.due = p.w.now
@@ -503,7 +503,7 @@ func (w *world) label(id ID) string {
 	return p.h.label
 }
 
-// running returns the processes that run.
+// running returns the processes that have not exited.
 func (w *world) running() []*simProc {
 	var out []*simProc
 	for _, h := range w.hosts {
@@ -539,7 +539,7 @@ func (w *world) kill(h *simHost) {
 	p.streams = nil
 }
 
-// powerOff takes h from the network at once.
+// powerOff stops h abruptly, without closing its streams.
 func (w *world) powerOff(h *simHost) {
 	h.on = false
 	if p := h.proc; p != nil {
@@ -582,7 +582,7 @@ func (w *world) unlink(h *simHost) {
 	h.noLink = true
 }
 
-// reset ends all streams of h, at both ends if the network carries it.
+// reset breaks all of h's streams. The remote ends notice only if the network delivers the reset.
 func (w *world) reset(h *simHost) {
 	if h.proc == nil {
 		return
@@ -660,7 +660,7 @@ func (w *world) leave(h *simHost) {
 	}))
 }
 
-// send carries out one Send.
+// send sends the message in s to each of its recipients as a datagram.
 func (p *simProc) send(s Send) {
 	w := p.w
 	p.sends++
@@ -700,7 +700,7 @@ func (p *simProc) encodeDelivery(m Message) func(*simProc) {
 	case MetadataVersion:
 		return func(o *simProc) { o.step(m) }
 	case MetadataRequest:
-		return func(o *simProc) { // it may not know the sender, so it answers to the source address
+		return func(o *simProc) { // o may not know the sender, so it replies to the source address
 			if number, _ := o.core.Body(m.Owner); number >= m.MinVersion {
 				o.w.net.datagram(o.h, p.h.addr, o.encodeDelivery(MetadataOf{m.Owner}))
 			}

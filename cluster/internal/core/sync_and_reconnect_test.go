@@ -126,7 +126,7 @@ func TestWhoIsLookedFor(t *testing.T) {
 				recs = append(recs, parseMember(t, s))
 			}
 			r.step(Gossip{Records: recs})
-			for id, row := range r.table.rows { // the new ones have just begun to be watched
+			for id, row := range r.table.rows { // the watches on new members have just started
 				if row.watch != nil && id < 100 {
 					row.watch.startedAt = never / 2
 					if row.State == Suspect { // the other partners hear it
@@ -189,7 +189,7 @@ func TestLookingIsBounded(t *testing.T) {
 // If SWIM considers a partner dead although it is heard, the peer exchanges tables with it.
 // Reconnecting to lost members does not starve those exchanges.
 func TestSwimIsCorrectedBesideLostMembers(t *testing.T) {
-	for phase := range 5 { // the ticks in which the bucket gains a whole number of tokens
+	for phase := range 5 { // vary the timing relative to the token bucket's refills
 		r := newFixture(t, 3)
 		r.step(Gossip{Records: failedRecs(50)})
 		r.contacted(time.Second + time.Duration(phase)*TickEvery)
@@ -215,8 +215,8 @@ func TestOwnAddressIsNotDialled(t *testing.T) {
 	}
 }
 
-// A forgotten member is dialled rarely. A table from it shows that it is back, and ends
-// the wait.
+// A forgotten member is dialled only rarely. Receiving its table shows that it is back, and resets
+// the backoff.
 func TestForgottenAreDialledRarely(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(Gossip{Records: []Record{parseMember(t, "5 a 1 forgotten")}})
@@ -230,7 +230,8 @@ func TestForgottenAreDialledRarely(t *testing.T) {
 	}
 }
 
-// Remembered peers that never return do not starve each other, or a newly lost member, of dials.
+// Remembered peers that never return do not use up the dial budget: each of them is dialled, and a
+// newly lost member is still dialled often.
 func TestRememberedPeersTakeTurns(t *testing.T) {
 	r := newFixture(t, 3)
 	var peers []RememberedMember
@@ -408,7 +409,7 @@ func TestIndexesFollow(t *testing.T) {
 			checkIndexes(t, r.Core)
 		}
 	}
-	for range 2 { // failed ones are forgotten first
+	for range 2 { // the first pass marks failed members as forgotten, and the second drops them
 		r.now += 100 * time.Hour
 		r.tickNow()
 		checkIndexes(t, r.Core)
@@ -419,7 +420,7 @@ func TestIndexesFollow(t *testing.T) {
 }
 
 // A peer behind NAT gets acks only from members behind the same NAT. It exchanges tables with the
-// others to learn what they report about it.
+// remaining members, to learn how they see it.
 func TestBlindToSome(t *testing.T) {
 	r := newFixture(t, 4)
 	r.antiEntropy.nextFallbackAt = 0
@@ -451,7 +452,7 @@ func TestBlind(t *testing.T) {
 	}
 }
 
-// While all partners answer pings and the tables are equal, none are exchanged.
+// No tables are exchanged while all partners acknowledge pings and report a matching hash.
 func TestNotBlind(t *testing.T) {
 	r := newFixture(t, 3)
 	r.antiEntropy.nextFallbackAt = 0

@@ -27,7 +27,7 @@ func parseMember(t testing.TB, s string) (rec Record) {
 	return rec
 }
 
-// permutations calls f with each order of 0 to n-1.
+// permutations calls f with every permutation of the numbers 0 to n-1.
 func permutations(n int, f func(order []int)) {
 	var rec func(order []int)
 	rec = func(order []int) {
@@ -148,11 +148,11 @@ func TestReplacedAndAlive(t *testing.T) {
 	}
 }
 
-// A peer that learns that a previously unknown instance has replaced it refutes that immediately,
-// even right after another refutation.
+// A peer is told that an instance it has never heard of has replaced it. The peer refutes this
+// immediately, even though it has just refuted another claim.
 func TestToldWhoReplacedIt(t *testing.T) {
 	r := newFixture(t, 3)
-	back := parseMember(t, "5 a 1 alive") // with a clock that was set back
+	back := parseMember(t, "5 a 1 alive") // restarted after its clock was set back
 	r.step(Gossip{Records: []Record{parseMember(t, "6 a 1 alive")}})
 	r.sends = nil
 	r.step(Gossip{From: back.ID, Records: []Record{back}})

@@ -70,7 +70,7 @@ func TestMerge(t *testing.T) {
 		{"1 replaced", "1 forgotten", "news", true, "1 replaced", "1 replaced"},
 		{"1 replaced", "2 alive", "news", true, "2 alive", "2 alive"},
 
-		// An old verdict in a table waits for the member's answer.
+		// A verdict in a table may be stale, so the member first gets a chance to refute it.
 		{"1 alive", "1 suspect overdue", "table", false, "1 alive", "1 suspect overdue"},
 		{"1 alive", "1 failed crashed", "table", false, "1 alive", "1 failed crashed"},
 		{"1 alive", "1 forgotten", "table", true, "1 alive", "1 alive"},
@@ -100,7 +100,7 @@ func TestMerge(t *testing.T) {
 		t.Run(fmt.Sprint(tt.have, " + ", tt.how, " ", tt.got, " heard ", tt.heard), func(t *testing.T) {
 			r := newFixture(t, 7)
 			r.apply(parseRec(t, tt.have))
-			if !tt.heard && r.subject.watch != nil { // silent for a while: nobody has decided yet
+			if !tt.heard && r.subject.watch != nil { // silent for a while, but no verdict yet
 				r.subject.watch.lastHeard = 0
 				r.subject.watch.startedAt = r.now - silentAfter/2
 				r.quiet[r.subject.ID] = true
@@ -284,7 +284,7 @@ func TestUnseenOutagesCount(t *testing.T) {
 	}
 }
 
-// Two tables that are exchanged become equal, in whatever order their records come.
+// After an exchange, two tables are equal, whichever record each side started with.
 func TestTablesBecomeEqual(t *testing.T) {
 	states := []string{
 		"1 alive", "1 suspect overdue", "1 suspect deaf", "1 failed crashed", "1 left", "1 forgotten",
@@ -361,7 +361,7 @@ func TestAdmit(t *testing.T) {
 	for _, tt := range []struct {
 		rec  string
 		age  time.Duration
-		want string // shown
+		want string // the state shown, or "" if the member is hidden
 	}{
 		{"1 alive", 1000 * time.Hour, "alive"},
 		{"1 suspect overdue", 1000 * time.Hour, "suspect overdue"},
@@ -507,8 +507,8 @@ func TestTableIsBounded(t *testing.T) {
 	}
 }
 
-// Forged records cannot grow the ring without bounds, as new members or as failed ones that
-// return.
+// Forged records cannot grow the ring beyond maxLive, whether they add new members or revive failed
+// members.
 func TestRingIsBounded(t *testing.T) {
 	r := newLoneFixture(t)
 	r.step(Table{From: recOf(1).ID, Records: tableOf(maxLive + 1)})

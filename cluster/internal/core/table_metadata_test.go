@@ -147,7 +147,7 @@ func TestRecordIsAnUpdate(t *testing.T) {
 		got := 0
 		for i, body := range tt.bodies {
 			rec.MetaVersion = uint64(i + 1)
-			for range 2 { // the copy changes nothing
+			for range 2 { // the duplicate must change nothing
 				got += len(r.step(Metadata{Peer: rec.ID, Version: rec.MetaVersion, Body: []byte(body)}).Changes)
 			}
 		}
@@ -204,7 +204,8 @@ func TestSetRecord(t *testing.T) {
 	}
 }
 
-// A newcomer sends its record to all as soon as it knows them, so that nobody has to ask.
+// A newcomer sends its metadata to every member as soon as it receives its first table, so that
+// they do not have to request it.
 func TestNewcomerSendsItsRecord(t *testing.T) {
 	c := New(Config{Self: recOf(0), ForgetAfter: 72 * time.Hour, Seed: 1}, time.Hour)
 	sent := func() (to int) {

@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// Each row is news of a member, the change that is reported, the line that is logged, and
-// the counters after it.
+// Each row gives gossip about a member, followed by the expected change, log levels and counters.
 func TestChangesAreReported(t *testing.T) {
 	info := []LogLevel{LogInfo}
 	warn := []LogLevel{LogWarn}
@@ -67,7 +66,8 @@ func TestOnlyThisPeerIsShownAsSelf(t *testing.T) {
 	}
 }
 
-// Only the first table of a large cluster is logged as one line.
+// A large cluster's first table is summarized in one log line, but members that join later are
+// logged individually.
 func TestLaterJoinsAreLogged(t *testing.T) {
 	r := newFixture(t, 2*maxDirectClusterSize)
 	rec := recOf(1000)
@@ -115,8 +115,8 @@ func TestWhatIsShown(t *testing.T) {
 	}
 }
 
-// A member that refuses only this peer is shown as alive again once it stops being a partner,
-// because no later dial would clear the refusal.
+// A member that refuses connections only from this peer is shown as alive again once it stops being
+// a partner. The peer no longer dials it, so the refusal would otherwise never be cleared.
 func TestRefusalEndsWithTheWatch(t *testing.T) {
 	r := newFixture(t, 30)
 	nearer := r.ringMemberAt(1).ID
@@ -143,7 +143,8 @@ func TestCrashedMemberIsLookedForLater(t *testing.T) {
 	}
 }
 
-// Members that had failed before this peer heard of them are no sign of a broken network.
+// Members that had already failed when this peer learned of them do not count as evidence of a
+// partition.
 func TestOldFailuresAreNoSplit(t *testing.T) {
 	r := newFixture(t, 4)
 	recs := tableOf(10)[4:]

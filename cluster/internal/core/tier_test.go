@@ -44,8 +44,8 @@ func firstSeed() uint64 {
 	return seed
 }
 
-// walkDepths returns the depth of the walk for each number of cores. One step more takes about
-// eight times as long.
+// walkDepths returns the model checker's search depth for each cluster size. Each extra step makes
+// the search about eight times slower.
 func walkDepths(t *testing.T) map[int]uint8 {
 	if s := os.Getenv("PEER_WALK"); s != "" {
 		depth, err := strconv.ParseUint(s, 10, 7)

@@ -113,7 +113,8 @@ func TestFramesRoundTrip(t *testing.T) {
 	}
 }
 
-// The fields that a request has gained are optional, and a later version may add more.
+// The fields added to MetadataRequest since v0.3.0 are optional, and trailing fields from future
+// versions are ignored.
 func TestWantRoundTrip(t *testing.T) {
 	for _, w := range []MetadataRequest{{From: 2, Owner: 3, MinVersion: 1}, {From: 2, Owner: 3, MinVersion: 300, OverTCP: true}} {
 		b := w.Append(nil)[1:]

@@ -137,7 +137,7 @@ func TestDirSeesEveryCutAndFlippedBit(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		harmless++ // white space, and the case of the outer keys
+		harmless++ // the flip changed only whitespace or the case of an outer key
 		if skipped != 0 || !reflect.DeepEqual(got, want) {
 			t.Errorf("bit %d of byte %d flipped (%q): read as something else", i%8, i/8, data[i/8])
 		}

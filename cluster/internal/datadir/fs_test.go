@@ -33,7 +33,7 @@ func TestOSFSWriteFileReplacesAndKeepsOthersOut(t *testing.T) {
 func TestOSFSFailedWriteLeavesNothingBehind(t *testing.T) {
 	dir := t.TempDir()
 	name := filepath.Join(dir, "f")
-	if err := os.Mkdir(name, 0o700); err != nil { // nothing can be renamed over it
+	if err := os.Mkdir(name, 0o700); err != nil { // renaming a file over a directory fails
 		t.Fatal(err)
 	}
 	if err := Disk().WriteFile(name, []byte("x")); err == nil {

@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// An agent that root runs once by hand must not lock out the agent's own user.
+// When root writes a file, it preserves the owner of the existing file or of the directory.
+// Otherwise, running the agent once as root would lock out the user that normally runs it.
 func TestOSFSRootKeepsTheOwner(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can change an owner")

@@ -23,8 +23,8 @@ var (
 	otherAddr = netip.MustParseAddrPort("10.0.0.2:7946")
 )
 
-// fakeHost is a member of a cluster of four. Each exchange succeeds, and each lost member's
-// address has an unrelated peer.
+// fakeHost is a member of a four-member cluster. Every table exchange succeeds, and every lost
+// member's address is now used by an unrelated peer.
 type fakeHost struct {
 	wg sync.WaitGroup
 
@@ -108,7 +108,8 @@ func TestWhenASeedThatAnsweredIsTriedAgain(t *testing.T) {
 	}
 }
 
-// The first address of each row leads to this peer, and the second fails with err.
+// A seed name resolves to two addresses. The first is this peer itself, and the second fails with
+// err. Each row gives the error that should be reported.
 func TestErrorOfANameThatLeadsToThisPeer(t *testing.T) {
 	for _, tt := range []struct {
 		second    string

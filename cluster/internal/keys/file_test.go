@@ -136,7 +136,7 @@ func TestDraw(t *testing.T) {
 func TestFingerprint(t *testing.T) {
 	a := bytes.Repeat([]byte{1}, 32)
 	b := bytes.Repeat([]byte{2}, 32)
-	// The digits are shown to people who compare them across versions.
+	// Operators compare fingerprints across versions, so this value must not change.
 	const want = "dddea6e04e6ee51d"
 	if got := Fingerprint(a); got != want {
 		t.Errorf("got %s, want %s", got, want)
@@ -165,7 +165,7 @@ func FuzzParseKeys(f *testing.F) {
 	})
 }
 
-// wantErr fails unless err has every part of want, which '|' separates.
+// wantErr fails the test unless err contains each "|"-separated part of want.
 func wantErr(t testing.TB, what string, err error, want string) {
 	t.Helper()
 	if err == nil {

@@ -24,6 +24,6 @@ func TestReadFileThatIsNone(t *testing.T) {
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, err = ReadFile(pipe) // nobody writes to it
+	_, err = ReadFile(pipe) // the pipe has no writer
 	wantErr(t, "pipe", err, "not a regular file")
 }

@@ -145,7 +145,7 @@ func (g fakeMembers) SendStream(ctx context.Context, to Member, frame []byte, ke
 		<-ctx.Done()
 		return errors.New("no route")
 	}
-	// It comes encrypted, so a peer without the key never sees it.
+	// The frame is encrypted, so a peer without the key never sees it.
 	if _, _, err := r.Open(netip.AddrPort{}, nil, key.Seal(nil, frame, nil), nil); err != nil {
 		return nil //nolint:nilerr // the sender does not hear of it
 	}
@@ -331,8 +331,8 @@ func TestRefusedRotateIsInterrupted(t *testing.T) {
 	})
 }
 
-// Only a new primary key is handed off automatically, so a missed Remove tells the operator to
-// repeat it.
+// Only a new primary key is handed off automatically. If a member misses a Remove, the report
+// therefore tells the operator to repeat the command.
 func TestMissedRemoveMustBeRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "a", 1, 2)
@@ -478,7 +478,7 @@ func TestSwitch(t *testing.T) {
 		if got := p.rings["a"].Status().LaggingMembers; !slices.Equal(got, []string{"c"}) {
 			t.Errorf("waits for %q, want c", got)
 		}
-		// The wrong key by mistake, and then the right one.
+		// The operator installs the wrong key by mistake, and then the right key.
 		if r, err := p.rings["c"].Install(t.Context(), key(t, 2).raw); err != nil || !slices.Equal(r.Absent, []string{"a", "b"}) {
 			t.Errorf("the wrong key: %v, absent %q", err, r.Absent)
 		}

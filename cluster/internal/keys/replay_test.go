@@ -151,8 +151,9 @@ func BenchmarkFresh(b *testing.B) {
 	}
 }
 
-// FuzzOpen uses the input as a message, as changes to a recorded one, and as a series of
-// nonces. Only the unchanged recording is opened, and no nonce is fresh twice.
+// FuzzOpen uses its input in three ways: as a sealed message, as an XOR mask over a valid message,
+// and as a series of nonces. Only the unmodified valid message may decrypt, and no nonce may be
+// accepted twice.
 func FuzzOpen(f *testing.F) {
 	cfg := Config{Keys: [][]byte{bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 16)}}
 	r, err := New(cfg)

@@ -31,8 +31,8 @@ func (m lossyMembers) SendStream(ctx context.Context, to Member, frame []byte, k
 	return m.fakeMembers.SendStream(ctx, to, frame, key)
 }
 
-// gossip plays the part of the gossip port: every other member that receives a datagram with a
-// replaced key reports it to its keyring.
+// gossip simulates the gossip port. It sends a datagram to each member, and a receiver with a
+// different primary key reports the sender's key to its keyring as an old key.
 func (m lossyMembers) gossip() {
 	fingerprint := m.p.rings[m.self.Name].PrimaryFingerprint()
 	for _, to := range m.Live() {
@@ -43,8 +43,8 @@ func (m lossyMembers) gossip() {
 	}
 }
 
-// rotateWithLoss lets each of five members rotate the key once. It returns how many of the 20
-// commands to other members were not confirmed, and how many of those had not arrived at all.
+// rotateWithLoss has each of five members rotate the key once. It returns how many of the 20
+// commands to other members went unconfirmed, and how many of those never arrived.
 func rotateWithLoss(t *testing.T, seed int, loss float64) (unconfirmed, missed int) {
 	p := &fakeCluster{rings: map[string]*Keyring{}}
 	var members []lossyMembers

@@ -30,7 +30,7 @@ func TestKeyNotes(t *testing.T) {
 	}
 }
 
-// fakeDisk is an FS of one file that may be full.
+// fakeDisk is an FS that holds a single file and can simulate a full disk.
 type fakeDisk struct {
 	full   atomic.Bool
 	broken atomic.Bool // reads fail too
@@ -103,7 +103,8 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 	})
 }
 
-// newKeyringOnDisk starts the peer a with the key 1 in a file. Old keys last for five minutes.
+// newKeyringOnDisk starts a keyring whose key file contains key 1. Old keys expire after five
+// minutes.
 func newKeyringOnDisk(t *testing.T, disk *fakeDisk, members Members) *Keyring {
 	t.Helper()
 	disk.data.Store(string(encodeKeys((&keySet{}).withKey(key(t, 1)), time.Now())))
@@ -149,7 +150,7 @@ func TestExpiryKeepsAReplacedFile(t *testing.T) {
 	})
 }
 
-// losesAnswers is a member whose every other frame is lost, beginning with the first.
+// losesAnswers drops every second frame that a member sends, starting with the first.
 type losesAnswers struct {
 	fakeMembers
 	frames *atomic.Int64

@@ -50,8 +50,9 @@ func TestFramesStay(t *testing.T) {
 	}
 }
 
-// checkSignedFrames gives body to a keyring as each kind of frame. Without a signature, or with
-// that of an unknown or old key, the keys must stay. With any signature a primary key must remain.
+// checkSignedFrames sends body to a keyring as each kind of frame. A frame that is unsigned, or
+// signed with an unknown or old key, must not change the keys. Even a correctly signed frame must
+// leave the keyring with a primary key.
 func checkSignedFrames(t *testing.T, body []byte) {
 	p := newFakeCluster(t, "ab", 1, 2, 3)
 	r := p.rings["a"]
@@ -77,7 +78,7 @@ func checkSignedFrames(t *testing.T, body []byte) {
 		p.want(t, before)
 	}
 	take(2)
-	for range 2 { // before and after a short grace
+	for range 2 { // before and after a short grace period
 		set := r.set.Load()
 		if len(set.keys) == 0 || set.keys[0].IsOld() || r.AcceptsUnencrypted() {
 			t.Fatalf("no primary key remains: %s", p.keys())

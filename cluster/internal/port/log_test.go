@@ -72,7 +72,7 @@ func TestMemberlistLines(t *testing.T) {
 			"[DEBUG] failed to receive: read tcp 10.0.0.2:7946->10.0.0.1:4711: i/o timeout: addr=10.0.0.1:4711",
 		},
 
-		// Unknown lines keep their level, errors excepted.
+		// Unrecognized lines keep their level, except that errors become warnings.
 		{"[ERR] memberlist: something new", "[WARN]  something new"},
 		{"[ERROR] memberlist: something new from=10.0.0.1:1", "[WARN]  something new: addr=10.0.0.1:1"},
 		{"[WARN] something new", "[WARN]  something new"},
@@ -218,7 +218,7 @@ func TestStrangersAreLimited(t *testing.T) {
 			want  string
 		}{
 			{0, "10.0.0.1:1", 1000, line("10.0.0.1:1", "")},
-			{59 * time.Second, "10.0.0.1:2", 1, ""}, // another port is the same source
+			{59 * time.Second, "10.0.0.1:2", 1, ""}, // a different port counts as the same source
 			{0, "10.0.0.2:1", 2, line("10.0.0.2:1", "")},
 			{time.Second, "10.0.0.1:3", 5, line("10.0.0.1:3", " suppressed=1000")},
 			{time.Minute, "10.0.0.1:3", 1, line("10.0.0.1:3", " suppressed=4")},
@@ -320,7 +320,7 @@ func TestSuppressedLinesAreNotForgotten(t *testing.T) {
 func TestOwnTroubleIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		printf, out := newTestLog(hclog.Info, time.Now)
-		for range 300 { // as a host without a network does, 15 a second
+		for range 300 { // 15 lines a second, as on a host whose network is down
 			printf("[ERR] memberlist: Failed to send gossip to 10.0.0.1:7946: network is unreachable")
 			time.Sleep(time.Second / 15)
 		}

@@ -53,7 +53,8 @@ type (
 	errorBody struct{ Error string }
 )
 
-// pushPullMessage is a push/pull of n nodes and user bytes.
+// pushPullMessage returns a push/pull message with n nodes and the given number of bytes of user
+// state.
 func pushPullMessage(n, user int) []byte {
 	vs := []any{stateHeader{n, user, true}}
 	for i := range n {
@@ -67,7 +68,7 @@ func pushPullMessage(n, user int) []byte {
 
 func reserveNothing(int) error { return nil }
 
-// The bounds of the tests.
+// The message limits used in these tests.
 const (
 	testNodes = 20_000
 	testFrame = 64<<10 + 128
@@ -159,7 +160,7 @@ func TestIntakeRefuses(t *testing.T) {
 	}
 }
 
-// validDatagrams returns one of each kind that memberlist sends, without the label.
+// validDatagrams returns an unlabelled sample of each kind of datagram that memberlist sends.
 func validDatagrams() [][]byte {
 	type fields = map[string]any
 	addr := []byte{10, 0, 0, 2}
@@ -246,7 +247,7 @@ func TestGuardMakesRoom(t *testing.T) {
 	honest := admitFrom(t, g, "10.0.0.1:5")
 	var crowd []*limitedConn
 	for i := range 2 * maxStreams {
-		crowd = append(crowd, admitFrom(t, g, fmt.Sprintf("[2001:db8::%x]:9", i+1))) // one network
+		crowd = append(crowd, admitFrom(t, g, fmt.Sprintf("[2001:db8::%x]:9", i+1))) // a single /64
 	}
 	if evicted(honest) {
 		t.Error("the crowd pushed an honest stream out")

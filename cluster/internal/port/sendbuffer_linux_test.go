@@ -39,7 +39,7 @@ func TestSendWatchWithAFullBuffer(t *testing.T) {
 	if p.canSend() {
 		t.Fatal("the buffer has room")
 	}
-	p.SendWatchPacket([]byte("beat"), self) // would finish the datagram, or wait
+	p.SendWatchPacket([]byte("beat"), self) // a write here would complete the datagram or block
 	if p.canSend() {
 		t.Error("the heartbeat was written")
 	}

@@ -73,7 +73,7 @@ func (s *fakeNetwork) WriteToUDPAddrPort(b []byte, _ netip.AddrPort) (int, error
 	return len(b), nil
 }
 
-// replayConn is a stream that plays r and discards what is written.
+// replayConn is a connection that reads from r and discards writes.
 type replayConn struct {
 	net.Conn
 	r *bytes.Reader
@@ -87,7 +87,7 @@ func (replayConn) SetReadDeadline(time.Time) error  { return nil }
 func (replayConn) SetWriteDeadline(time.Time) error { return nil }
 func (replayConn) RemoteAddr() net.Addr             { return net.TCPAddrFromAddrPort(untrustedAddr) }
 
-// target is a memberlist behind a port with the label "peer". It needs a bubble.
+// target is a memberlist behind a port with the label "peer". It must run in a synctest bubble.
 type target struct {
 	*fakeNetwork
 	keys *struct{ Sealer } // may be replaced between two messages
@@ -112,7 +112,7 @@ func newTarget(t *testing.T) *target {
 	cfg.EnableCompression = false
 	cfg.ProbeInterval = 0
 	cfg.GossipInterval = 0
-	cfg.PushPullInterval = 0 // it only answers
+	cfg.PushPullInterval = 0 // the target only responds, and initiates nothing
 	ml, err := memberlist.Create(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -134,9 +134,9 @@ func allocated() int {
 	return int(s[0].Value.Uint64())
 }
 
-// attack sends b as a datagram, as a stream and as the answer to a join: as it is, with the
-// right label and checksum, and encrypted. It fails the test if the cost is out of
-// proportion.
+// attack sends b as a datagram, as a stream and as the response to a join. It tries b unmodified,
+// with a valid label and checksum, and encrypted. The test fails if the target allocates too much
+// for the size of b, or replies with more than one datagram.
 func attack(t *testing.T, b []byte) {
 	t.Helper()
 	_, message, _ := cutLabel(b)
@@ -149,8 +149,9 @@ func attack(t *testing.T, b []byte) {
 	keyed := aesKeys{keys: []*aesKey{key}}
 	plain := slices.Concat(head, message)
 	sealed := sealStream(key, message, "peer")
-	// The runtime counts small objects late, by up to a megabyte or so. memberlist makes a
-	// decoder of some kilobytes for each part of a compound, which takes four bytes.
+	// The runtime's count of small allocations can lag by about a megabyte. Also, memberlist
+	// allocates a decoder of several kilobytes for each part of a compound message, and a part can
+	// be as short as four bytes.
 	most := 2<<20 + 2<<10*len(b)
 
 	synctest.Test(t, func(t *testing.T) {

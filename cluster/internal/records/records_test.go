@@ -11,7 +11,8 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// owner is the member whose record a table has. Members from firstUnknown on are unknown.
+// owner is the member whose record a fakeTable holds. IDs of firstUnknown and above are unknown
+// members.
 const owner, firstUnknown core.ID = 1, 1 << 20
 
 // fakeTable is a Table with one record.
@@ -49,7 +50,7 @@ func (n *fakeNetwork) finish() {
 	n.spawned = nil
 }
 
-// read returns the record that a member with the table t gets from frame, nil if none.
+// read returns the record that a member with table t obtains from frame, or nil.
 func read(t fakeTable, frame []byte) []byte {
 	if frame[0] == wire.FrameRecord {
 		in, _ := wire.ParseRecord(frame[1:])

@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/testcluster/seeds"
 )
 
-// The steps of a script of FuzzAccept. Each is followed by one byte, its argument.
+// The steps in a FuzzAccept script. Each step is followed by a one-byte argument.
 const (
 	stepFrame          = iota // a signed frame of this type, in two pieces
 	stepForgedFrame           // a frame of this type without the right MAC
@@ -25,8 +25,9 @@ const (
 	steps
 )
 
-// FuzzAccept dials a Watcher with any hello, and plays a script on the stream. signs is how
-// many of the two messages of the handshake are signed. Only what is signed may have an effect.
+// FuzzAccept sends an arbitrary hello to a Watcher, and then runs a script on the stream. The
+// argument signs says how many of the dialler's two handshake messages are signed. Unsigned input
+// must have no effect.
 func FuzzAccept(f *testing.F) {
 	unsigned := func(edit func(*hello)) []byte {
 		h := goldenHello
@@ -95,7 +96,7 @@ type acceptor struct {
 	echoes int // datagrams that it sent
 
 	mu     sync.Mutex
-	events []Kind // without Heard
+	events []Kind // excluding Heard events
 }
 
 func newAcceptor() *acceptor {
@@ -116,7 +117,7 @@ func newAcceptor() *acceptor {
 	return a
 }
 
-// want fails the test unless these are the events since the last call.
+// want fails the test unless the events since the last call match kinds.
 func (a *acceptor) want(t *testing.T, kinds ...Kind) {
 	t.Helper()
 	synctest.Wait()
@@ -128,7 +129,7 @@ func (a *acceptor) want(t *testing.T, kinds ...Kind) {
 	a.events = nil
 }
 
-// play carries out script on s, the dialler's end of an open stream, and checks a after each
+// play runs script on s, the dialler's end of an open stream, and checks the acceptor after each
 // step.
 func (a *acceptor) play(t *testing.T, s *stream, script []byte) {
 	t.Helper()

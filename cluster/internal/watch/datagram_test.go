@@ -16,8 +16,8 @@ import (
 type fakeUDP struct {
 	conn    net.PacketConn
 	mu      sync.Mutex
-	blocked bool     // nothing goes out
-	sent    [][]byte // all that went out
+	blocked bool     // drop outgoing datagrams
+	sent    [][]byte // every datagram sent
 }
 
 func (x *fakeUDP) send(b []byte, to netip.AddrPort) {
@@ -35,7 +35,7 @@ func (x *fakeUDP) setBlocked(cut bool) {
 	x.blocked = cut
 }
 
-// withDatagrams starts a peer whose beats may go as datagrams.
+// withDatagrams starts a peer that can send its heartbeats as datagrams.
 func (w *world) withDatagrams(id uint64) (*peer, *fakeUDP) {
 	w.Helper()
 	x := &fakeUDP{}

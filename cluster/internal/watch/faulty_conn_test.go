@@ -88,7 +88,7 @@ func TestReplayMovesNothing(t *testing.T) {
 			w.want("who is replayed", a.takeEvents(), "")
 			w.want("streams", b.streams(), "1 in")
 		}
-		if n := b.AuthFailures(); n != 2 { // the hello alone timed out
+		if n := b.AuthFailures(); n != 2 { // the hello-only replay times out instead
 			w.Errorf("%d strangers, want 2", n)
 		}
 	})
@@ -171,7 +171,7 @@ func TestForgedFrameIsNoEvidence(t *testing.T) {
 type shortWriteConn struct {
 	net.Conn
 	mu    sync.Mutex
-	limit int // -1: all
+	limit int // -1 means unlimited
 }
 
 func (c *shortWriteConn) setLimit(take int) {
@@ -242,7 +242,7 @@ func pipePair(t *testing.T, on func(watch.Event)) (a, b *peer) {
 func TestStalledPeerHoldsNobodyUp(t *testing.T) {
 	inWorld(t, func(w *world) {
 		stall := make(chan struct{})
-		a, _ := pipePair(w.T, func(watch.Event) { <-stall }) // it does not read
+		a, _ := pipePair(w.T, func(watch.Event) { <-stall }) // the acceptor stops reading
 		a.Dial(2, netip.AddrPort{}, false)
 		time.Sleep(100 * time.Millisecond)
 		w.want("dialler", a.takeEvents(), "2 up out")

@@ -74,7 +74,7 @@ func (p *peer) awaitEchoes(dst []watch.Link) []watch.Link {
 		if !slices.ContainsFunc(dst, func(l watch.Link) bool { return l.EchoWait != 0 }) {
 			return dst
 		}
-		time.Sleep(10 * time.Microsecond) // lets the network be polled on one CPU, too
+		time.Sleep(10 * time.Microsecond) // lets the network poller run, even on a single CPU
 	}
 }
 

@@ -36,8 +36,7 @@ func inWorld(t *testing.T, f func(w *world)) {
 	})
 }
 
-// peer is a Watcher that accepts at an address. Its ID is the last number of
-// that address.
+// peer is a Watcher with a listener. Its ID is the last octet of its IP address.
 type peer struct {
 	*watch.Watcher
 	id   uint64
@@ -62,7 +61,7 @@ func (w *world) peer(id uint64, edit ...func(*watch.Config)) *peer {
 	return p
 }
 
-// run starts p behind l until the end of the test.
+// run starts p's Watcher and passes it the connections from l until the test ends.
 func (p *peer) run(t testing.TB, l net.Listener, dial func(context.Context, netip.AddrPort) (net.Conn, error), edit ...func(*watch.Config)) {
 	cfg := watch.Config{
 		Self:    p.id,
@@ -159,7 +158,7 @@ func (p *peer) streams() string {
 	return strings.Join(out, ", ")
 }
 
-// link returns the first Link, a zero one if there is none.
+// link returns p's first Link, or the zero Link if it has none.
 func (p *peer) link() watch.Link {
 	return append(p.Links(nil), watch.Link{})[0]
 }
@@ -229,7 +228,7 @@ func TestPendingAndHeardAfterAnOutage(t *testing.T) {
 		}
 		w.want("during the outage", a.takeEvents(), "")
 		w.net.Heal()
-		time.Sleep(2 * time.Second) // retransmission
+		time.Sleep(2 * time.Second) // wait for TCP to retransmit
 		w.want("dialler, healed", a.takeEvents(), "2 heard out")
 		w.want("acceptor, healed", b.takeEvents(), "1 heard in")
 		if l := a.link(); l.EchoWait != 0 {
@@ -254,8 +253,8 @@ func TestBrokeThenRefused(t *testing.T) {
 	})
 }
 
-// A firewall may close the stream in only one direction. A break is reported only when both streams
-// are gone.
+// Two peers have dialled each other, and a firewall closes one of the two streams. A break is
+// reported only when both streams are gone.
 func TestOneStreamBreaks(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var dialled net.Conn
@@ -540,7 +539,7 @@ func TestDialTries(t *testing.T) {
 	}
 }
 
-// unansweredDials is a network on which nobody answers. It counts the dials.
+// unansweredDials makes every dial hang until it is cancelled, and counts the dials.
 func unansweredDials(dials *atomic.Int64) func(*watch.Config) {
 	return func(c *watch.Config) {
 		c.Dial = func(ctx context.Context, _ netip.AddrPort) (net.Conn, error) {
@@ -587,7 +586,7 @@ func TestHangGivesUpDials(t *testing.T) {
 		want string
 	}{
 		{"Hang", func(a *peer) { a.Disconnect(2, watch.Goodbye) }, ""},
-		{"HangOut", func(a *peer) { a.CloseOutbound(2) }, "2 failed"}, // the probe
+		{"HangOut", func(a *peer) { a.CloseOutbound(2) }, "2 failed"}, // the probe still times out
 		{"Leave", (*peer).Leave, ""},
 	} {
 		inWorld(t, func(w *world) {

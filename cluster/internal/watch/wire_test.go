@@ -66,8 +66,8 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// appendFutureFields appends fields of a later version to the body of a message and signs
-// it anew.
+// appendFutureFields appends fields to a message's body, as a future version might, and re-signs
+// the message.
 func appendFutureFields(b, more []byte, k *secret, what string, before ...[]byte) []byte {
 	b = append(bytes.Clone(b[:len(b)-macSize]), more...)
 	binary.BigEndian.PutUint16(b[3:], uint16(len(b)-headerSize))
@@ -92,7 +92,7 @@ func TestLaterFieldsAreIgnored(t *testing.T) {
 	}
 }
 
-// The MAC covers every byte, and the reply's covers the hello.
+// A message's MAC covers all of its bytes, and the reply's MAC also covers the hello.
 func TestEveryByteIsSigned(t *testing.T) {
 	h := appendFutureFields(goldenHello.encode(&goldenKey), []byte("and more"), &goldenKey, "hello")
 	r := goldenReply.encode(&goldenKey, h)
@@ -167,7 +167,7 @@ func TestFramesInTheirOrder(t *testing.T) {
 	}
 }
 
-// flipped returns b with one bit changed, which depends on b.
+// flipped returns a copy of b with one bit flipped. The checksum of b selects the bit.
 func flipped(b []byte) []byte {
 	b = bytes.Clone(b)
 	bit := int(crc32.ChecksumIEEE(b) % uint32(8*len(b)))

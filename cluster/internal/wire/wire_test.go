@@ -56,7 +56,8 @@ func TestWireVersions(t *testing.T) {
 	}
 }
 
-// Only the first two bytes and the length of a meta matter, so all can be tried.
+// ParseMeta looks only at the length and the first two bytes, so the test can try every pair of
+// bytes.
 func TestEveryMeta(t *testing.T) {
 	b := make([]byte, memberlist.MetaMaxSize+1)
 	for pair := range 1 << 16 {

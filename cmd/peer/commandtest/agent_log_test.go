@@ -28,7 +28,7 @@ func TestAgentOutlivesTheReaderOfItsLog(t *testing.T) {
 	cmd := exec.Command("peer", "agent", "--name", "solo", "--bind", "127.0.0.1:0", "--http", "none", "--socket", dir+"/s")
 	cmd.Env = append(os.Environ(), "PEER_CONFIG="+emptyFile(t))
 	cmd.Stderr = w
-	// Full before the agent writes its first line.
+	// Fill the pipe before the agent writes its first line.
 	if err := w.SetWriteDeadline(time.Now().Add(50 * time.Millisecond)); err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestAgentOutlivesTheReaderOfItsLog(t *testing.T) {
 			if err == nil && f(s) {
 				return
 			}
-			if err == nil { // it handles signals by now
+			if err == nil { // the agent has installed its signal handlers by now
 				_ = cmd.Process.Signal(syscall.SIGHUP)
 			}
 		}

@@ -42,7 +42,7 @@ func TestStartupTellsSystemdWhatItWaitsFor(t *testing.T) {
 		const waiting = "STATUS=waiting for the network: no eth0"
 		s.ReportMissingAddress(errors.New("no\neth0"))
 		s.ReportMissingAddress(errors.New("no\neth0"))
-		for range 21 { // the last one asks for 90 s at 210 s
+		for range 21 { // the last extension, at 210 s, asks for another 90 s
 			hear(waiting + "\nEXTEND_TIMEOUT_USEC=90000000")
 			tick()
 		}
@@ -54,7 +54,8 @@ func TestStartupTellsSystemdWhatItWaitsFor(t *testing.T) {
 	})
 }
 
-// The log has priorities, and no time of its own, only if JOURNAL_STREAM names the agent's stderr.
+// If JOURNAL_STREAM identifies the agent's stderr, log lines get a syslog priority prefix, and text
+// lines omit the timestamp. If stderr is redirected elsewhere, the format is unchanged.
 func TestAgentLogsToTheJournal(t *testing.T) {
 	const late = `--bind={{ GetInterfaceIP "nosuch0" }}:7946`
 	for name, tt := range map[string]struct {

@@ -120,7 +120,8 @@ func TestCallMe(t *testing.T) {
 	}
 }
 
-// A cluster of 250 seeds, of which none answers, fits a terminal.
+// With 250 unreachable seeds, `peer status` truncates its lists to fit a terminal, unless -o wide
+// is passed.
 func TestLongListsAreCut(t *testing.T) {
 	var s api.Status
 	var names []string

@@ -23,8 +23,9 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// The keys of a check reach its target from the file, the flags and HTTP, also after a restart.
-// The values of its headers reach nothing else, although the target sends them back.
+// HTTP check options take effect whether they come from the configuration file, flags or the API,
+// and they survive a restart. Header values never appear in output, logs or API responses, even
+// though the checked server echoes them.
 func TestCheckHeadersStaySecret(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -63,7 +64,7 @@ services:
 		cmd := exec.Command("peer", args...)
 		cmd.Env = env
 		cmd.Dir = dir
-		out, _ := cmd.CombinedOutput() // the errors are part of it
+		out, _ := cmd.CombinedOutput() // error messages are searched for secrets too
 		said[fmt.Sprint("peer ", args)] = string(out)
 		return string(out)
 	}

@@ -42,7 +42,8 @@ func putCert(t testing.TB, dir string) (cert, key string) {
 		putFile(t, dir, "tls.key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})))
 }
 
-// HEALTHCHECK and ExecReload have the environment of the agent.
+// HEALTHCHECK and ExecReload run with the agent's environment, so `peer health` must work with the
+// agent's TLS variables set.
 func TestHealthInTheEnvironmentOfAnAgentWithTLS(t *testing.T) {
 	cert, key := putCert(t, t.TempDir())
 	a := startAgent(t, "a", func(c *agent.Config) {
@@ -94,11 +95,11 @@ func TestOneTagTwice(t *testing.T) {
 	}
 }
 
-// Settings from a pipe apply even if a command reads them twice.
+// Settings that are piped to stdin still apply when a command loads its configuration twice.
 func TestWatchLockWithSettingsFromAPipe(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
-	a := startAgent(t, "a", nil) // without a Redis
+	a := startAgent(t, "a", nil) // this agent has no Redis configured
 	p := peerLock(t, nil)
 	p.Args = []string{"peer", "watch", "--config", "-", "--once", "--lock", "x", "web", "--", "true"}
 	p.Env = append(p.Env, "PEER_HTTP_ADDR=")

@@ -10,8 +10,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// inShell runs a script of a real shell and returns its lines. There is no agent to
-// ask.
+// inShell runs a script in a real shell, with no agent available, and returns the lines of its
+// output.
 func inShell(t *testing.T, shell string, args ...string) []string {
 	t.Helper()
 	path, err := exec.LookPath(shell)

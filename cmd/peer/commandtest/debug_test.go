@@ -23,8 +23,9 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// The bundle contains every file that its manifest lists, and no secret of the settings, not even one
-// that was sent as an event. Without an agent it still contains the host's files.
+// The debug bundle contains every file in its manifest. It contains no configured secret, even if
+// the secret was also sent in an event. If no agent is running, the bundle still contains the
+// host's files.
 func TestDebug(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -84,7 +85,7 @@ services: [{name: web, port: 1, check: {http: "http://127.0.0.1:1/healthz?api_ke
 	bundle := filepath.Join(dir, strings.TrimSpace(out))
 	m, files := unpackBundle(t, bundle)
 	for _, f := range m.Files {
-		unavailable := f.Name == "journal.txt" || f.Name == "locks.json" // there is no such unit, and no Redis
+		unavailable := f.Name == "journal.txt" || f.Name == "locks.json" // no systemd unit or Redis
 		broken := !unavailable && (f.Error != "" || len(files[f.Name]) != f.Bytes)
 		if broken || f.About == "" {
 			t.Errorf("%+v, and it has %d bytes", f, len(files[f.Name]))
@@ -125,7 +126,7 @@ func TestDebugOfAStuckAgent(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Bool
 	stuck := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/v1/status" && !asked.Swap(true) { // once, or the test would take 25 s
+		if r.URL.Path == "/v1/status" && !asked.Swap(true) { // hang only once, to save time
 			<-r.Context().Done()
 		}
 		w.Header().Set("Content-Type", "application/json")
@@ -167,7 +168,7 @@ func unpackBundle(t *testing.T, file string) (m manifest, files map[string][]byt
 			t.Fatal(err)
 		}
 		files[path.Base(h.Name)] = text
-		if z, err := gzip.NewReader(bytes.NewReader(text)); err == nil { // a profile
+		if z, err := gzip.NewReader(bytes.NewReader(text)); err == nil { // profiles are gzipped
 			text, _ = io.ReadAll(z)
 		}
 		for _, secret := range []string{"CANARY", "Q0FOQVJZ"} {

@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// The help texts state these defaults in words, so only their effect shows a change.
+// The help texts hard-code these defaults, so only a behavioural test can detect a change to them.
 
 func TestLockAndElectDefaultTTL(t *testing.T) {
 	t.Parallel()
@@ -30,7 +30,8 @@ func TestLockAndElectDefaultTTL(t *testing.T) {
 func TestLockDefaultGrace(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	// The child that COMMAND leaves behind ignores TERM, so it lives for the whole grace.
+	// COMMAND leaves behind a child that ignores TERM, so the child survives for the full grace
+	// period.
 	p := peerLock(t, testredis.StartAny(t), "demo", "--", "sh", "-c", `trap '' TERM; sleep 600 & exit 0`)
 	start := time.Now()
 	if code := p.run(); code != 0 {

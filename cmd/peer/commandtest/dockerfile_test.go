@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// findLines returns the first group of pattern for each line of a file that matches it.
+// findLines returns the first capture group from each line of file that matches pattern.
 func findLines(t *testing.T, file, pattern string) (found []string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
@@ -53,7 +53,7 @@ func TestDockerfile(t *testing.T) {
 		}
 	}
 
-	command := func(pattern string) (args []string) { // the image has no shell for another form
+	command := func(pattern string) (args []string) { // exec form, as the image has no shell
 		if err := json.Unmarshal([]byte(findLines(t, file, pattern)[0]), &args); err != nil {
 			t.Fatalf("%s: %v", pattern, err)
 		}
@@ -73,7 +73,7 @@ func TestDockerfile(t *testing.T) {
 	}
 }
 
-// The build gets every tracked file, and nothing that git ignores.
+// The Docker build context includes every tracked file, and excludes everything that git ignores.
 func TestDockerignore(t *testing.T) {
 	patterns := findLines(t, "../../../.dockerignore", `(?:\*\*/)?([^#\n].*)`)
 	for _, p := range findLines(t, "../../../.gitignore", `([^#\n].*)`) {
@@ -90,7 +90,7 @@ func TestDockerignore(t *testing.T) {
 	}
 }
 
-// Debian's policy wants a name and an email address.
+// Debian policy requires the maintainer field to have a name and an email address.
 func TestPackageMaintainer(t *testing.T) {
 	if a, err := mail.ParseAddress(findLines(t, "../packaging/nfpm.yaml", `maintainer: (.*)`)[0]); err != nil || a.Name == "" {
 		t.Errorf("got %v, %v", a, err)

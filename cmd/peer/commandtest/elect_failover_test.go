@@ -33,7 +33,8 @@ func (e *electionCluster) startCandidateWith(host string, flags []string, comman
 	return p.start()
 }
 
-// runningTerm returns the last COMMAND that recordTerm has recorded for a shard, if it runs.
+// runningTerm returns the last term that recordTerm wrote for a shard, and whether its COMMAND is
+// still running.
 func (e *electionCluster) runningTerm(shard int) (t term, ok bool) {
 	text, _ := os.ReadFile(filepath.Join(e.dir, strconv.Itoa(shard)))
 	_, err := fmt.Sscan(string(text), &t.host, &t.pid, &t.port, &t.fence)
@@ -57,10 +58,11 @@ func (e *electionCluster) awaitStandbys(n int) {
 	testenv.Eventually(e, fmt.Sprint(n, " standbys wait"), func() bool { return len(inspect(e, locks, "work").Waiters) == n })
 }
 
-// A healthEndpoint answers the checks of all shards. It does not answer for the COMMAND that hangs.
+// A healthEndpoint serves the health checks of all shards. It does not respond to checks of a
+// COMMAND that is marked as hung.
 type healthEndpoint struct {
 	url     string
-	hung    atomic.Int64 // a PID
+	hung    atomic.Int64 // the PID of the hung COMMAND
 	allHung atomic.Bool
 	probes  atomic.Int64
 }
@@ -97,7 +99,8 @@ func (e *electionCluster) startHealthEndpoint(shards int) *healthEndpoint {
 	return h
 }
 
-// failoverFlags returns flags with which a healthy COMMAND survives a busy machine.
+// failoverFlags returns health check flags that are lenient enough not to fail a healthy COMMAND on
+// a busy machine.
 func (h *healthEndpoint) failoverFlags(more ...string) []string {
 	return append(more, "--check="+h.url, "--failover-after=4s", "--check-interval=1s")
 }
@@ -176,7 +179,7 @@ func TestCheckWithoutFailoverStopsNothing(t *testing.T) {
 	}
 }
 
-// At the default interval so many probes would take five minutes.
+// The agent must use --check-interval: at the default interval, 30 probes would take five minutes.
 func TestCheckIntervalReachesTheAgent(t *testing.T) {
 	e := newElectionCluster(t, "a")
 	health := e.startHealthEndpoint(1)

@@ -92,7 +92,8 @@ func TestElectIsReadyWithoutAgent(t *testing.T) {
 	p.code()
 }
 
-// A program feeds the watchdog only if WATCHDOG_PID is unset or its own.
+// Programs ping the systemd watchdog only if WATCHDOG_PID is unset or matches their own PID, so
+// peer unsets the variable for COMMAND.
 func TestCommandMayFeedTheWatchdog(t *testing.T) {
 	t.Parallel()
 	p := peerLock(t, testredis.StartAny(t), "job", "--", "sh", "-c", `echo "${WATCHDOG_PID-unset} $WATCHDOG_USEC"`)

@@ -12,7 +12,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// The standby's guard is started while it waits, directly or through the agent.
+// A standby starts its guard while it is still waiting. --prefix-output must work once the standby
+// is elected, whether it locks directly in Redis or through the agent.
 func TestPrefixOutputOfALeader(t *testing.T) {
 	for _, host := range []string{"a", "b"} {
 		t.Run(host, func(t *testing.T) {

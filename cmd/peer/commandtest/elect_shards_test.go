@@ -177,7 +177,7 @@ func TestElectShards(t *testing.T) {
 	}
 }
 
-// HAProxy, with the configuration of its example, sends all requests to the leader.
+// With the example configuration, HAProxy sends every request to the leader.
 func TestExampleLeaderBehindHAProxy(t *testing.T) {
 	slow.Full(t)
 	e := newElectionCluster(t, "a", "b")
@@ -192,7 +192,7 @@ func TestExampleLeaderBehindHAProxy(t *testing.T) {
 	}
 	stand("a")
 	first := e.awaitOwners("b", map[string]int{"a": 1})
-	e.runPeer("a", "drain") // nobody could take over
+	e.runPeer("a", "drain") // a keeps leading, because there is no standby
 	e.runPeer("b", "drain")
 	b := stand("b")
 	waits()
@@ -209,7 +209,7 @@ func TestExampleLeaderBehindHAProxy(t *testing.T) {
 	awaitBackends(t, addr, "b")
 	e.awaitOwners("a", map[string]int{"b": 1})
 	e.runPeer("a", "undrain")
-	waits() // it has stayed a candidate
+	waits() // a is still a candidate
 	_ = b.Process.Kill()
 	awaitBackends(t, addr, "a")
 }
@@ -232,7 +232,8 @@ func TestElectUsage(t *testing.T) {
 	}
 }
 
-// The agent of a leader and of a shard's owner is replaced by one with another name, as in a new pod.
+// A shard owner's agent is replaced by an agent with a different name, as happens in a new pod. The
+// workers keep running and are announced under the new name.
 func TestAgentReturnsUnderAnotherName(t *testing.T) {
 	for via, flags := range map[string]func(e *electionCluster) []string{
 		"agent": func(*electionCluster) []string { return nil },
@@ -280,7 +281,8 @@ func TestHealthOfACandidate(t *testing.T) {
 	awaitProbe("b", "work", 0, "ready")
 	awaitProbe("c", "work", 2, "c has no candidate")
 
-	// In a plain election, too, the failures on one host do not concern another.
+	// In an election without shards, failures on one host do not affect another host's health
+	// either.
 	peerElect(t, nil, "--addr=unix://"+e.agents["a"].Socket(), "--restart", "plain", "--", "false").start()
 	awaitProbe("a", "plain", 2, "keep failing")
 	peerElect(t, nil, "--addr=unix://"+e.agents["b"].Socket(), "--restart", "plain", "--", "sleep", "600").start()

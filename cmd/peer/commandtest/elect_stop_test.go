@@ -21,7 +21,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// restartableWorker is recordTerm, and also appends each start to the file "starts".
+// restartableWorker is like recordTerm, but also logs each start to the file "starts".
 const restartableWorker = `echo $1/${PEER_SHARD:-0} >>"$0/starts"; ` + recordTerm
 
 func (e *electionCluster) startRestartable(host string, flags ...string) *process {
@@ -39,7 +39,8 @@ func touch(t testing.TB, path string) {
 	}
 }
 
-// The host a holds its locks in Redis, and b through its agent. Five shards do not divide evenly.
+// HUP restarts every worker without moving any shard, even though five shards do not divide evenly
+// between two hosts. Host a locks directly in Redis, and host b through its agent.
 func TestHUPRestartMovesNoShard(t *testing.T) {
 	e := newElectionCluster(t, "a", "b")
 	flags := []string{"--shards=5", "--service=mail", "--port=9000"}
@@ -90,9 +91,9 @@ func TestHUPRestartKeepsTheLeader(t *testing.T) {
 	}
 }
 
-// A restart on HUP ends at the first worker if COMMAND no longer exists, and the other workers keep
-// running. A COMMAND that starts and then fails must do so within a second, so package elector
-// tests that case in virtual time.
+// If COMMAND no longer exists, a restart on HUP stops at the first worker, and the other workers
+// keep running. The case where COMMAND starts and then fails depends on a one-second window, so
+// package elector tests it in virtual time.
 func TestHUPRestartEndsAtAFailure(t *testing.T) {
 	e := newElectionCluster(t, "a")
 	shell := filepath.Join(t.TempDir(), "sh")
@@ -123,7 +124,7 @@ func TestHUPRestartWaitsForTheCheck(t *testing.T) {
 	p := e.startRestartable("a", "--shards=2", "--check="+server.URL, "--check-interval=200ms")
 	before := e.awaitOwners("a", map[string]int{"a": 2})
 	restarted := before[0]
-	for range 2 { // a second bad release begins with the same worker
+	for range 2 { // a second bad deploy restarts the same worker first
 		_ = p.Process.Signal(syscall.SIGHUP)
 		restarted = e.awaitRunningOn(0, "a", restarted)
 		testenv.Eventually(t, "it waits", p.stderrContains("work/0: the restart of 1 more waits until this check passes"))
@@ -135,7 +136,7 @@ func TestHUPRestartWaitsForTheCheck(t *testing.T) {
 	e.awaitRunningOn(1, "a", before[1])
 }
 
-// stubbornWorker notes its start and each TERM and HUP, and ends when the file $0.end exists.
+// stubbornWorker logs its start and every TERM and HUP, and exits only when the file $0.end exists.
 const stubbornWorker = `trap 'echo term >>"$0"' TERM; trap 'echo hup >>"$0"' HUP; echo start >>"$0"
 	until test -e "$0.end"; do sleep 0.02; done 2>/dev/null; exit 7`
 
@@ -170,7 +171,7 @@ func TestOnHUP(t *testing.T) {
 func TestStopTimeout(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	// stopping returns a leader whose COMMAND has got TERM.
+	// stopping returns a leader whose COMMAND has received TERM.
 	stopping := func(t *testing.T, flags ...string) (*process, *testredis.Server, lineLog) {
 		t.Parallel()
 		r := testredis.StartAny(t)
@@ -184,7 +185,7 @@ func TestStopTimeout(t *testing.T) {
 	t.Run("outlasts the time to live", func(t *testing.T) {
 		p, _, d := stopping(t, "--ttl=3s", "--grace=100ms", "--stop-timeout=1h")
 		_ = p.Process.Signal(syscall.SIGTERM)
-		time.Sleep(3200 * time.Millisecond) // the deadline that the stop began with passes
+		time.Sleep(3200 * time.Millisecond) // outlast the current lease
 		touch(t, d.path+".end")
 		if p.code() != 7 || len(d.lines()) != 2 {
 			t.Errorf("code %d after %v, want 7 after one TERM: %s", p.code(), d.lines(), &p.errOut)
@@ -214,7 +215,7 @@ func TestStopUsage(t *testing.T) {
 	}
 }
 
-// The leader runs COMMAND, and exits after losing the lock, although it can log neither.
+// Even when writes to stderr block, the leader runs COMMAND and exits after losing the lock.
 func TestElectWithBlockedStderr(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -250,7 +251,7 @@ func TestElectOutlivesAMissingCommand(t *testing.T) {
 	d := newLineLog(t)
 	path := filepath.Join(t.TempDir(), "worker")
 	install := func(interpreter string) {
-		syscall.ForkLock.RLock() // a file that a forked process has open for writing cannot be run
+		syscall.ForkLock.RLock() // avoids ETXTBSY if another test forks during the write
 		defer syscall.ForkLock.RUnlock()
 		if err := os.WriteFile(path, []byte("#!"+interpreter+"\necho 1 >>"+d.path+"\n"), 0o700); err != nil {
 			t.Fatal(err)

@@ -23,7 +23,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// peerElect prepares `peer elect ARGS` on r.
+// peerElect prepares `peer elect ARGS`, using the Redis server r.
 func peerElect(t testing.TB, r *testredis.Server, args ...string) *process {
 	t.Helper()
 	p := peerLock(t, r)
@@ -105,7 +105,8 @@ func TestElectOneAfterTheOther(t *testing.T) {
 	}
 }
 
-// A daemon of the old leader does not keep running alongside the next leader.
+// A daemon started by the leader's COMMAND is stopped, so that it cannot run alongside the next
+// leader.
 func TestElectStopsDaemons(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -190,7 +191,7 @@ func TestElectOutlivesRedis(t *testing.T) {
 	if n := len(d.lines()); n != 1+outages {
 		t.Errorf("COMMAND ran %d times", n)
 	}
-	// Redis outages do not increase its backoff.
+	// Redis outages do not increase the candidate's backoff.
 	for _, m := range regexp.MustCompile(`retrying in (\S+)`).FindAllStringSubmatch(p.errOut.String(), -1) {
 		if pause, err := time.ParseDuration(m[1]); err != nil || pause > time.Second {
 			t.Errorf("it stands back for %s, want at most 1s", m[1])
@@ -205,8 +206,8 @@ func TestElectOutlivesRedis(t *testing.T) {
 	}
 }
 
-// With --restart a refused password is retried: during a rotation, the file on some hosts changes
-// before Redis does.
+// With --restart, peer retries when Redis rejects the password. During a password rotation, a
+// host's configuration may briefly disagree with Redis.
 func TestElectOutlivesPassword(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -351,7 +352,7 @@ func TestElectHeedsSignals(t *testing.T) {
 	}
 	// A signal during the backoff also makes peer exit.
 	p = peerElect(t, r, "--restart", "chief", "--", "sh", "-c", `echo $$ >>"$0"; exit 5`, d.path).start()
-	command := d.await(4) // the third pause is two seconds or more
+	command := d.await(4) // the third backoff lasts at least two seconds
 	testenv.Eventually(t, "COMMAND has ended", func() bool { return !isRunning(command) })
 	start := time.Now()
 	_ = p.Process.Signal(syscall.SIGTERM)
@@ -388,8 +389,8 @@ func TestElectRefuses(t *testing.T) {
 	}
 }
 
-// A candidate is first refused by Redis, then elected through the agent, and then killed. Its COMMAND
-// ends before another process gets the lock.
+// Redis first rejects a candidate's commands. The candidate is later elected through the agent, and
+// then killed. Its COMMAND must exit before another process acquires the lock.
 func TestElectLeadsAloneAfterARefusal(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -443,8 +444,8 @@ func TestElectLeadsAloneAfterARefusal(t *testing.T) {
 	}
 }
 
-// A supervisor such as systemd gives up after a few failures, so elect and watch wait for an agent or
-// a Redis that is unavailable at their start.
+// Supervisors such as systemd give up after a few failures. If the agent or Redis is unavailable at
+// startup, `peer elect` and `peer watch` therefore wait instead of exiting.
 func TestWaitsForItsRedisAndAgent(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -469,7 +470,7 @@ func TestWaitsForItsRedisAndAgent(t *testing.T) {
 	testenv.Eventually(t, "elect has tried", elect.stderrContains("retrying in"))
 	r.Heal()
 	a := startAgent(t, "a", func(c *agent.Config) { c.HTTP.Addr = addr })
-	sendEvent(t, a, "deploy", "v1") // before watch asks again
+	sendEvent(t, a, "deploy", "v1") // sent before `peer watch` reconnects
 	if code := elect.code(); code != 0 {
 		t.Errorf("elect: code %d: %s", code, &elect.errOut)
 	}

@@ -17,7 +17,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// eventWait runs `peer event --wait` at a, and returns its output without the times.
+// eventWait runs `peer event --wait` against agent a, and returns the output with the durations
+// removed.
 func eventWait(t *testing.T, a *agent.Agent, args ...string) (code int, stdout, stderr string) {
 	code, stdout, stderr = runInProcess(t, nil, append([]string{"event", "--addr", "unix://" + a.Socket(), "--wait"}, args...)...)
 	return code, regexp.MustCompile(` +[0-9.]+m?s\b`).ReplaceAllString(stdout, ""), stderr
@@ -68,7 +69,8 @@ func TestEventWait(t *testing.T) {
 	}
 }
 
-// The second handler waits for the lock, so its guard is started in advance.
+// Two event handlers share a lock, so the second starts its guard while it waits. The output of
+// both must reach `peer event --wait`.
 func TestEventWaitUnderALock(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

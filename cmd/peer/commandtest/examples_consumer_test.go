@@ -37,8 +37,8 @@ func (m *consumerDB) send(n int) {
 	}
 }
 
-// query returns the first row of a statement's result, or the error. It waits for a locked database
-// for so many seconds.
+// query returns the first row of a statement's result, or the error message. If the database is
+// locked, query waits up to the given number of seconds.
 func (m *consumerDB) query(seconds int, statement string) string {
 	const script = `import sqlite3, sys
 print(*sqlite3.connect(sys.argv[1], timeout=int(sys.argv[2])).execute(sys.argv[3]).fetchone() or ["ok"])`
@@ -53,7 +53,8 @@ func (m *consumerDB) awaitAllProcessed() {
 	})
 }
 
-// worker prepares a worker of shard 0 that peer does not supervise, with a fence older than any.
+// worker prepares a worker for shard 0 that runs without peer. Its fencing token is lower than any
+// real token.
 func (m *consumerDB) worker() *process {
 	p := peerLock(m, nil)
 	p.Path = m.python
@@ -62,7 +63,7 @@ func (m *consumerDB) worker() *process {
 	return p
 }
 
-// freeze stops a worker while it has no lock of SQLite.
+// freeze suspends a worker at a moment when it holds no SQLite lock.
 func (m *consumerDB) freeze(p *process) {
 	testenv.Eventually(m, "the worker is frozen outside a transaction", func() bool {
 		_ = p.Process.Signal(syscall.SIGSTOP)
@@ -76,7 +77,8 @@ func (m *consumerDB) freeze(p *process) {
 
 func TestExampleShardedConsumer(t *testing.T) {
 	e := newElectionCluster(t, "a", "b")
-	// python3 may be the script of a version manager, which takes longer than each query.
+	// Find the real interpreter: python3 may be a version manager's shim, which takes longer to
+	// start than a query takes to run.
 	python, err := exec.Command(requireTool(t, "python3"), "-c", "import sys; print(sys.executable, end='')").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -109,7 +111,7 @@ func TestExampleShardedConsumer(t *testing.T) {
 		t.Errorf("a worker with a stale fence has started: %s%s", &late.out, &late.errOut)
 	}
 
-	// A deploy restarts one host after the other.
+	// A deploy restarts the hosts one at a time.
 	redeploy := func(old *process, host string) *process {
 		_ = old.Process.Signal(syscall.SIGTERM)
 		m.send(40)

@@ -19,8 +19,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// The new version is in a crash loop that the agents' checks have not noticed. It stays on the first
-// host, drained, and the rollout continues when it is fixed.
+// The new version is in a crash loop that the agents' checks have not noticed. The rollout pauses
+// at the first host and leaves its instance drained, then continues once the version is fixed.
 func TestRollingRestartStopsAtACrashingVersion(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -75,8 +75,8 @@ func TestRollingRestartStopsAtACrashingVersion(t *testing.T) {
 	testenv.Eventually(t, "both are back", func() bool { return inRotation(restarted.lines()[1]) == 2 })
 }
 
-// The other host's instance has a warning, as it does after a crash. The script leaves a passing
-// local instance alone, but restarts an unhealthy one.
+// The other host's instance is in the warning state, as it would be after a crash. The script then
+// restarts the local instance only if that instance is unhealthy too.
 func TestRollingRestartWaitsForAWarning(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

@@ -115,7 +115,7 @@ func copyExample(t testing.TB, dir, path string, values ...string) string {
 		t.Fatal(err)
 	}
 	to := filepath.Join(dir, filepath.Base(path))
-	syscall.ForkLock.RLock() // a file that a forked process has open for writing cannot be run
+	syscall.ForkLock.RLock() // avoids ETXTBSY if another test forks during the write
 	defer syscall.ForkLock.RUnlock()
 	if err := os.WriteFile(to, []byte(s), fi.Mode().Perm()); err != nil {
 		t.Fatal(err)
@@ -203,8 +203,8 @@ func assertFollowsHealth(t *testing.T, addr string, b *backend) {
 	awaitBackends(t, addr, "a", "b")
 }
 
-// haproxyExample writes the configuration into a new directory, with other values. ask
-// sends a command to the HAProxy that runs with it.
+// haproxyExample copies the example configuration to a new directory, applying the given
+// replacements. The returned function ask sends a command to HAProxy's stats socket.
 func haproxyExample(t testing.TB, agentDNS, addr string, values ...string) (cfg string, ask func(command string) string) {
 	t.Helper()
 	dir := testenv.ShortDir(t)
@@ -231,7 +231,7 @@ func TestExampleHAProxy(t *testing.T) {
 	haproxy := requireTool(t, "haproxy")
 	at, a, b := startTwoBackends(t, func(c *agent.Config) { c.DNS.Addr = "127.0.0.1:0" })
 	addr := freeAddr()
-	cfg, _ := haproxyExample(t, at.DNSAddr(), addr, "hold other      1h", "hold other 0s") // the variant that its README offers
+	cfg, _ := haproxyExample(t, at.DNSAddr(), addr, "hold other      1h", "hold other 0s") // the variant described in the example's README
 	startTool(t, haproxy, "-db", "-f", cfg)
 	awaitBackends(t, addr, "a", "b")
 	a.unhealthy.Store(true)
@@ -239,11 +239,11 @@ func TestExampleHAProxy(t *testing.T) {
 	awaitBackends(t, addr, "503 Service Unavailable")
 	b.unhealthy.Store(false)
 	awaitBackends(t, addr, "b")
-	// Requests that come before the first lookup of a new process succeed too.
+	// A newly started HAProxy does not fail requests that arrive before its first DNS lookup.
 	addr = freeAddr()
 	cfg, _ = haproxyExample(t, at.DNSAddr(), addr)
 	startTool(t, haproxy, "-db", "-f", cfg)
-	for got := []string{"nobody"}; slices.Contains(got, "nobody"); { // until it listens
+	for got := []string{"nobody"}; slices.Contains(got, "nobody"); { // until HAProxy is listening
 		got = respondingBackends(addr)
 		if slices.Contains(got, "503 Service Unavailable") {
 			t.Fatal("the first requests fail")
@@ -251,7 +251,7 @@ func TestExampleHAProxy(t *testing.T) {
 	}
 }
 
-// A service that nobody has registered any more gets no more traffic.
+// After a service's last instance is deregistered, HAProxy stops sending it traffic.
 func TestExampleHAProxyLastInstance(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
@@ -276,8 +276,8 @@ func TestExampleHAProxyLastInstance(t *testing.T) {
 	}
 }
 
-// No request fails while HAProxy reloads, nor while the agent is away, or back but not joined
-// yet.
+// No request fails while HAProxy reloads, while the agent is down, or while the restarted agent has
+// yet to rejoin the cluster.
 func TestExampleHAProxyReloads(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
@@ -300,7 +300,7 @@ func TestExampleHAProxyReloads(t *testing.T) {
 		if time.Now().After(end) {
 			t.Fatal("HAProxy does not reload")
 		}
-		cmd := exec.Command("/bin/sh", "-c", reload) // a signal right after the start is lost
+		cmd := exec.Command("/bin/sh", "-c", reload) // HAProxy may miss an early signal
 		cmd.Dir = dir
 		if out, err := cmd.CombinedOutput(); err != nil || reload == "" {
 			t.Fatalf("%q: %v: %s", reload, err, out)
@@ -322,7 +322,8 @@ func TestExampleHAProxyReloads(t *testing.T) {
 	assertBackendsStay(t, addr, 2*time.Second, "a", "b")
 }
 
-// The example has every instance in rotation, and keeps it there, at any size.
+// With anywhere from 5 to 500 instances, HAProxy discovers all of them and its server list stays
+// stable.
 func TestExampleHAProxyAtSize(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
@@ -350,7 +351,7 @@ func TestExampleHAProxyAtSize(t *testing.T) {
 			all := strconv.Itoa(n) + " "
 			testenv.Eventually(t, "HAProxy has them all", func() bool { return strings.HasPrefix(addressed(), all) })
 			first := addressed()
-			for range 3 { // lookups
+			for range 3 { // wait through three more DNS lookups
 				time.Sleep(time.Second)
 				if now := addressed(); now != first {
 					t.Fatalf("servers changed though nothing did:\n%s\n%s", first, now)
@@ -381,7 +382,7 @@ func TestExampleTraefik(t *testing.T) {
 		"127.0.0.1:8500", consul, "127.0.0.1:8000", addr, "{{ .Name }}.localhost", "127.0.0.1")
 	startTool(t, traefik, "--configFile="+cfg)
 	awaitBackends(t, addr, "a", "b")
-	// Traefik follows again as soon as its agent is back, however long that was away.
+	// Traefik picks up changes again soon after its agent returns, however long the agent was down.
 	if err := at.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -425,7 +426,8 @@ func TestExampleNginx(t *testing.T) {
 	testenv.Eventually(t, "the upstreams are written", func() bool { _, err := os.Stat(upstreams); return err == nil })
 	startTool(t, nginx, "-p", dir, "-c", conf, "-g", "daemon off;")
 	awaitBackends(t, addr, "a", "b")
-	// A host name that does not resolve keeps out its own instance only.
+	// An instance whose host name does not resolve is skipped without affecting the other
+	// instances.
 	if err := agentClient(t, at).Register(t.Context(), "web", api.Registration{ID: "lost", Addr: "lost.invalid", Port: 80}); err != nil {
 		t.Fatal(err)
 	}
@@ -459,7 +461,7 @@ func TestNginxUpstreams(t *testing.T) {
 	}
 }
 
-// The unit's command line works.
+// The ExecStart command in the example systemd unit works.
 func TestExampleUnit(t *testing.T) {
 	t.Parallel()
 	unit, err := os.ReadFile("../examples/nginx/peer-watch-web.service")
@@ -477,7 +479,8 @@ func TestExampleUnit(t *testing.T) {
 	testenv.Eventually(t, "COMMAND is run", func() bool { _, err := os.Stat(ran); return err == nil })
 }
 
-// scrapedTargets returns what Prometheus at addr scrapes with success, as JOB NODE HEALTH.
+// scrapedTargets returns the web targets that Prometheus at addr scrapes successfully, each
+// formatted as "JOB NODE HEALTH".
 func scrapedTargets(t testing.TB, addr string) []string {
 	t.Helper()
 	var doc struct {
@@ -556,7 +559,7 @@ func TestExamplePrometheus(t *testing.T) {
 	awaitTargets(t, addr, "peer a passing", "peer b critical")
 	b.unhealthy.Store(false)
 	awaitTargets(t, addr, "peer a passing", "peer b passing")
-	// The changes of b's health began no new time series.
+	// The changes in b's health must not have created new time series.
 	if n := countSeries(addr, `count_over_time(up{service="web"}[1h])`); n != 2 {
 		t.Errorf("%d time series for two instances", n)
 	}
@@ -593,7 +596,7 @@ func TestExampleAlerts(t *testing.T) {
 	}
 }
 
-// Every query of the dashboard has an answer in a real Prometheus that scrapes an agent.
+// Every dashboard query returns data from a real Prometheus that scrapes an agent.
 func TestExampleDashboard(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
@@ -629,7 +632,7 @@ func TestExampleDashboard(t *testing.T) {
 	}
 }
 
-// A restart that fails is repeated: the instance must not stay drained.
+// The script retries a failed restart, so that the instance does not stay drained.
 func TestRollingRestartAfterAFailedRestart(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -677,7 +680,7 @@ func TestRollingRestartAsksFirst(t *testing.T) {
 	if _, out, _ := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, "services", "-o", "json", "web"); !strings.Contains(out, `"draining":true`) {
 		t.Errorf("the operator's drain has ended: %s", out)
 	}
-	// An agent that has not joined yet lists no services, but drains.
+	// Simulate an agent that has not joined yet: listing services fails, but draining works.
 	syscall.ForkLock.RLock() // copyExample explains the lock
 	err := os.WriteFile(filepath.Join(dir, "peer"), []byte("#!/bin/sh\ntest $1 != services || exit 69\n"), 0o700)
 	syscall.ForkLock.RUnlock()

@@ -17,7 +17,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// plainCandidate prepares a candidate of a plain election, which knows no agent.
+// plainCandidate prepares a candidate that uses Redis directly and has no agent.
 func (e *electionCluster) plainCandidate(host string, flags ...string) *process {
 	p := peerElect(e, e.redis, append(flags, "work", "--", "sh", "-c", recordTerm, e.dir, host)...)
 	p.Env = append(p.Env, "PEER_NAME="+host)
@@ -34,7 +34,8 @@ func (e *electionCluster) handover(host string, args ...string) *process {
 	return p
 }
 
-// assertRefused asserts that p refuses for a reason, and leaves the leader alone.
+// assertRefused asserts that the handover p is refused with the given reason, and that the leader
+// keeps running.
 func (e *electionCluster) assertRefused(p *process, reason string, leader term) {
 	e.Helper()
 	if code := p.run(); code != exit.Negative || !p.stderrContains(reason)() || p.out.Len() > 0 {
@@ -156,7 +157,7 @@ func TestPriority(t *testing.T) {
 	e.awaitStandbys(1)
 	started := time.Now()
 	e.startCandidate("b", "--priority=5") // through its agent
-	time.Sleep(rules.PreemptAfter / 2)    // leaves the wait below enough time on a busy machine
+	time.Sleep(rules.PreemptAfter / 2)    // keeps the wait below from timing out on a busy machine
 	high := e.awaitRunningOn(0, "b", low)
 	if took := time.Since(started); took < rules.PreemptAfter {
 		t.Errorf("the leader was preempted after %v", took)

@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cli"
 )
 
-// helpPages returns the help of peer and of each command, by the name of its man page.
+// helpPages returns the help text for peer and each of its commands, keyed by man page name.
 func helpPages(t *testing.T) map[string]string {
 	pages := map[string]string{}
 	_, pages["peer"], _ = runInProcess(t, nil, "help")
@@ -36,7 +36,7 @@ func checkPinned(t *testing.T, file, got string) {
 	}
 }
 
-// The help of each command is as in testdata/help.
+// Each command's help text matches its golden file in testdata/help.
 func TestHelpIsPinned(t *testing.T) {
 	pages := helpPages(t)
 	for name, help := range pages {
@@ -47,11 +47,12 @@ func TestHelpIsPinned(t *testing.T) {
 	}
 }
 
-// markup matches what may differ between a help and its man page: roff's requests and fonts,
-// the backslashes of its escapes, Markdown's marks, and white space.
+// markup matches the formatting that may differ between a help text and its man page: roff
+// requests, font changes and escapes, Markdown punctuation, and whitespace.
 var markup = regexp.MustCompile(`(?m)^\.[A-Z]+|\\f[BIRP]|\\&|\\\(bu 2|[-\\:\s\x60]`)
 
-// Each command has a man page with every line of its help. One page pins the layout.
+// Each command has a man page that contains every line of its help text. One page is also compared
+// with a golden file, to check the layout.
 func TestManPages(t *testing.T) {
 	dir := t.TempDir()
 	if code, _, said := runInProcess(t, nil, "man", dir); code != 0 {

@@ -18,7 +18,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// The setting turns the history off, and cron gets nothing to mail.
+// With redis.history set to false, runs are not recorded. peer prints no warning either, because
+// cron would email it.
 func TestHistoryTurnedOff(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -38,7 +39,8 @@ func TestHistoryTurnedOff(t *testing.T) {
 	}
 }
 
-// An agent of v0.3.0 has no route for the history, and a job must not notice that.
+// A v0.3.0 agent has no history endpoint. A job that locks through such an agent must still
+// succeed, without warnings.
 func TestLockWithAnAgentWithoutHistory(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -50,7 +52,8 @@ func TestLockWithAnAgentWithoutHistory(t *testing.T) {
 			reports.Add(1)
 			req.URL.Path = "/v1/unknown"
 		}
-		// Otherwise a quick response closes the request body under the proxy, which then cuts the stream.
+		// Without full duplex, an early response closes the request body while the proxy is still
+		// reading it, and the proxy aborts the stream.
 		_ = http.NewResponseController(w).EnableFullDuplex()
 		proxy.ServeHTTP(w, req)
 	}))

@@ -33,8 +33,8 @@ func startHTTPLockAgent(t testing.TB, r *testredis.Server) string {
 	return startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() }).HTTPAddr()
 }
 
-// httpLockClient prepares a program that holds a lock over HTTP, in the language args[0]. Those for
-// Python and Node are the examples of v0.5.0, which users have copied.
+// httpLockClient prepares a program that holds a lock over HTTP. args[0] selects the language. The
+// Python and Node programs are the v0.5.0 examples, which users have copied.
 func httpLockClient(t testing.TB, addr string, args ...string) *process {
 	t.Helper()
 	program := "sh"
@@ -69,7 +69,8 @@ func requireInterpreters(t testing.TB) {
 	requireTool(t, "node")
 }
 
-// A shell with curl, Python, Node and peer lock get one lock in the order in which they asked.
+// Shell, Python and Node clients queue for the same lock as `peer lock`. They acquire it in the
+// order in which they requested it.
 func TestOneLockInFourLanguages(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -142,7 +143,7 @@ func TestKilledOverHTTP(t *testing.T) {
 		language string
 		within   time.Duration
 	}{
-		{"python", 4 * time.Second}, // sooner than by its lease
+		{"python", 4 * time.Second}, // before the lease would expire
 		{"shell", 6*time.Second + 5*time.Second},
 	} {
 		out := filepath.Join(t.TempDir(), "out")
@@ -188,7 +189,7 @@ func TestTakenByForceOverHTTP(t *testing.T) {
 			t.Errorf("%s: its work goes on", language)
 		}
 	}
-	// Without an agent, and without a Redis behind it.
+	// The shell client exits with status 75 if there is no agent, or if Redis is down.
 	p := httpLockClient(t, freeAddr(), "shell", "demo", "true")
 	if got := p.run(); got != 75 {
 		t.Errorf("no agent: code %d: %s", got, &p.errOut)
@@ -272,7 +273,7 @@ func TestLeaseEndsWithItsProcess(t *testing.T) {
 	p.Stderr = nil
 	p.start()
 	awaitNumber(t, dir+"/pid")
-	time.Sleep(300 * time.Millisecond) // curl is gone: time for a wrong release to show
+	time.Sleep(300 * time.Millisecond) // curl has exited; allow time for a premature release
 	if inspect(t, c, "demo").Holder == nil {
 		t.Fatal("the lease ended with curl")
 	}
@@ -288,8 +289,8 @@ func TestLeaseEndsWithItsProcess(t *testing.T) {
 	}
 }
 
-// lengthenTTL makes p run a copy of its client with a time to live of a minute. With the client's own
-// 6 s, Redis rightly passes over a waiter whose agent stalls for a second.
+// lengthenTTL makes p run a copy of its client script with a one-minute TTL. With the script's own
+// 6 s TTL, a waiter would be skipped, by design, if its agent stalled for a second.
 func lengthenTTL(t *testing.T, p *process) {
 	for i, arg := range p.Args {
 		if strings.Contains(arg, "testdata/http/lock.") {

@@ -13,7 +13,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// As process 1 of a container each command reaps orphans, ends on SIGTERM, and keeps its exit code.
+// When it runs as PID 1 in a container, each command reaps orphans, exits on SIGTERM, and reports
+// its usual exit status.
 func TestAsProcessOne(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -44,7 +45,7 @@ func TestAsProcessOne(t *testing.T) {
 			one := childrenOf(p.Process.Pid)[0]
 			own := len(childrenOf(one))
 
-			// As with docker exec, whose shell leaves processes behind.
+			// Leave orphans in the namespace, as a `docker exec` shell might.
 			if out, err := exec.Command("nsenter", "--pid", "--target", fmt.Sprint(one), "sh", "-c", "sleep 0.1 & sleep 0.1 &").CombinedOutput(); err != nil {
 				t.Fatal(err, string(out))
 			}

@@ -44,8 +44,8 @@ func (p *process) asUser(uid uint32) *process {
 	p.t.Cleanup(func() { os.RemoveAll(dir) })
 	exe, err := os.ReadFile(p.Path)
 	if err == nil {
-		// A process that another test forks meanwhile would have the file open for writing,
-		// and such a file cannot be run (golang/go#22315).
+		// If another test forked during the write, its child would hold the file open for writing,
+		// and executing the file would fail (golang/go#22315).
 		syscall.ForkLock.RLock()
 		err = os.WriteFile(filepath.Join(dir, "peer"), exe, 0o755)
 		syscall.ForkLock.RUnlock()
@@ -64,8 +64,8 @@ func (p *process) asUser(uid uint32) *process {
 
 const nobodyUID = 65534
 
-// A user who can read Redis's address but not its password gets the same locks through the agent, and
-// `peer locks` shows that they were taken through it.
+// A user who can read the Redis address but not the password falls back to locking through the
+// agent. `peer locks` shows that the agent was used.
 func TestLockWithoutThePassword(t *testing.T) {
 	slow.Test(t)
 	if os.Geteuid() != 0 {
@@ -141,8 +141,8 @@ func TestLockWithoutThePassword(t *testing.T) {
 	}
 }
 
-// All processes on a host take their locks in the agent's Redis, even if the configuration file has
-// named another Redis since the agent started.
+// All processes on a host lock in the Redis server that the agent uses, even if the configuration
+// file was changed to a different server after the agent started.
 func TestLockWhereTheAgentDoes(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -216,7 +216,7 @@ func TestLockWhereTheAgentDoes(t *testing.T) {
 	locked("file", "", "--redis", url)
 	locked("file", "", "--config", file)
 	locked("file", "PEER_REDIS_PREFIX=peer:")
-	write("b") // another agent of this host has other locks
+	write("b") // the file now describes a different agent, so its own Redis URL applies
 	locked("file", "")
 	write("a")
 	_ = a.Stop(t.Context())
@@ -248,7 +248,7 @@ var agentShutdowns = map[string]func(a *agent.Agent){
 	"killed":  func(a *agent.Agent) { a.Kill() },
 }
 
-// When the agent is stopped or killed, COMMAND is dead before the next holder gets the lock.
+// When the agent is stopped or killed, COMMAND exits before the next holder gets the lock.
 func TestLockOutlivesNoAgent(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -274,7 +274,7 @@ func TestLockOutlivesNoAgent(t *testing.T) {
 	}
 }
 
-// A waiter outlives a restart of the agent.
+// A waiter survives an agent restart: it rejoins the queue and later acquires the lock.
 func TestWaitOutlivesTheAgent(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -294,7 +294,7 @@ func TestWaitOutlivesTheAgent(t *testing.T) {
 		waiters := func() int { return len(inspect(t, c, name).Waiters) }
 		p := peerLock(t, nil, "--wait", "1m", name, "--", "echo", "ran").viaAgent(a.HTTPAddr()).start()
 		testenv.Eventually(t, "it waits", func() bool { return waiters() == 1 })
-		guardOf(t, p.Process.Pid) // it knows its place in the queue
+		guardOf(t, p.Process.Pid) // a guard shows that peer knows it is queued
 		end(a)
 		testenv.Eventually(t, "the agent has left the queue", func() bool { return waiters() == 0 })
 		startAgent(t, "a", config)
@@ -319,7 +319,8 @@ func TestWaitForStoppingAgent(t *testing.T) {
 			_ = json.NewEncoder(w).Encode(api.NewProblem(http.StatusServiceUnavailable, api.KindStopping, "it is stopping", ""))
 			return
 		}
-		// Otherwise a quick response closes the request body under the proxy, which then cuts the stream.
+		// Without full duplex, an early response closes the request body while the proxy is still
+		// reading it, and the proxy aborts the stream.
 		_ = http.NewResponseController(w).EnableFullDuplex()
 		forward.ServeHTTP(w, r)
 	}))
@@ -345,12 +346,12 @@ func TestLockKeptByAnOrphan(t *testing.T) {
 	p.Stderr = nil
 	p.start()
 	child := awaitNumber(t, file)
-	p.suspend() // else it kills the child when its guard is dead
+	p.suspend() // otherwise peer would kill the child when the guard dies
 	for _, pid := range append(childrenOf(p.Process.Pid), p.Process.Pid) {
 		_ = syscall.Kill(pid, syscall.SIGKILL)
 	}
 	p.code()
-	time.Sleep(4 * time.Second) // more than a lease lasts
+	time.Sleep(4 * time.Second) // longer than the TTL
 	if inspect(t, c, "demo").Holder == nil || !isRunning(child) {
 		t.Error("the lock is free while a child of COMMAND runs")
 	}
@@ -362,8 +363,8 @@ func TestLockKeptByAnOrphan(t *testing.T) {
 	}
 }
 
-// With --at-least only one host runs COMMAND although their clocks differ, and peer exits without
-// waiting for the lock to expire.
+// Three hosts start the same job one after another, as if their clocks differed. With --at-least
+// only the first runs COMMAND, and peer exits without waiting for the lock to expire.
 func TestLockAtLeast(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t)
@@ -447,7 +448,7 @@ func TestLockInACommandWithoutThePassword(t *testing.T) {
 	}
 }
 
-// A COMMAND of peer lock that runs peer lock finds the same Redis.
+// A nested `peer lock` uses the same Redis server as the outer command.
 func TestLockInALock(t *testing.T) {
 	t.Parallel()
 	p := peerLock(t, testredis.Start(t), "outer", "--", "peer", "lock", "inner", "--", "echo", "in")

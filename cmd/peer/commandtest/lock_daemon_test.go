@@ -27,17 +27,19 @@ func TestSignalStopsTheJobButNotTheDaemon(t *testing.T) {
 	const (
 		prepare = `cd "$0"; chmod 777 .; umask 022; echo $$ >command; echo 'echo $$ >$1; exec sleep 600 >/dev/null 2>&1' >program
 			setsid --wait sh -c 'sh program daemon &'; `
-		// su installs its signal handlers only after it has forked. Until then any signal acts like KILL.
+		// su installs its signal handlers only after it forks. Wait for them, because an earlier
+		// signal would kill su outright.
 		awaitHandlers = `until grep -q "^SigCgt:.*[4-7c-f]...$" /proc/$PPID/status; do sleep 0.01; done; `
-		// For root, su would start no session.
+		// Switch to the user nobody, because su does not start a new session for root.
 		su = `su -s /bin/sh nobody -c '` + awaitHandlers + `sh program job; true'`
-		// The guard looks for daemons every 100 ms, and may stop one that is younger. Except after KILL,
-		// su takes longer than that to exit.
+		// The guard scans for daemons every 100 ms, so it may stop a daemon that started since the
+		// last scan. This delay is needed only with KILL: after other signals, su takes more than
+		// 100 ms to exit.
 		ageDaemon = "sleep 1; "
 	)
 	for name, tt := range map[string]struct {
 		script      string
-		target      string // "group" is what ^C reaches
+		target      string // "group" is the process group, which ^C would signal
 		signal      syscall.Signal
 		sameSession bool
 	}{

@@ -15,8 +15,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// Each line runs under flock(1) and under each command of peer that has a COMMAND, as $RUN. It
-// prints the same under all, except for the differences that the manual lists.
+// Each shell line runs with $RUN set to flock(1), and then to the peer commands that take a
+// COMMAND. The output must be the same, apart from the differences listed in the manual.
 func TestCommandRunsAsUnderFlock(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

@@ -18,8 +18,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// However a job ends, every Unix system stops COMMAND's process group and releases the lock long
-// before it would expire. The group has a child that ignores TERM.
+// On every Unix system, and however the job ends, COMMAND's process group is stopped and the lock
+// is released long before it would expire. The group includes a child that ignores TERM.
 func TestLockStopsProcessGroup(t *testing.T) {
 	t.Parallel()
 	const script = `trap '' TERM; sleep 60 & trap 'exit 3' TERM; echo $PPID; while :; do sleep 0.05; done`

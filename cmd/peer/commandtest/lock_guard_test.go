@@ -34,16 +34,17 @@ func guardOf(t *testing.T, peer int) (pid int) {
 	return pid
 }
 
-// suspend stops p and waits until it is stopped: on a busy machine its threads go on for
-// some milliseconds.
+// suspend sends SIGSTOP to p and waits for it to take effect. On a busy machine, p's threads can
+// keep running for a few milliseconds.
 func (p *process) suspend() {
 	p.t.Helper()
 	_ = p.Process.Signal(syscall.SIGSTOP)
 	testenv.Eventually(p.t, "it is stopped", func() bool { return stateOf(p.Process.Pid) == "T" })
 }
 
-// A daemon inherits the connection to the agent, but must not keep the lock by it. COMMAND ends by
-// itself just as peer is killed; suspending peer makes the guard see COMMAND's end first.
+// A daemon inherits the connection to the agent, but that must not keep the lock held. Here COMMAND
+// exits on its own just as peer is killed. The test suspends peer so that the guard sees COMMAND
+// exit first.
 func TestDaemonDoesNotKeepTheLockOfAKilledJob(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -108,8 +109,8 @@ func TestLockStoppedIsNotDead(t *testing.T) {
 	testenv.Eventually(t, "the guard ends", func() bool { return !isRunning(guard) })
 }
 
-// The guard knows Redis's password, but it appears in no command line or environment of the guard or
-// of COMMAND.
+// The guard knows the Redis password, but the password does not appear in the command line or
+// environment of either the guard or COMMAND.
 func TestLockGuardKeepsSecrets(t *testing.T) {
 	t.Parallel()
 	const secret = "hush-hush"
@@ -131,7 +132,7 @@ func TestLockGuardKeepsSecrets(t *testing.T) {
 		fmt.Sprintf("/proc/%d/cmdline", command), fmt.Sprintf("/proc/%d/environ", command),
 	} {
 		var b []byte
-		testenv.Eventually(t, file+" says something", func() bool { // nothing while its process begins another program
+		testenv.Eventually(t, file+" says something", func() bool { // empty during an exec
 			b, _ = os.ReadFile(file)
 			return len(b) > 0
 		})
@@ -146,7 +147,8 @@ func TestLockGuardKeepsSecrets(t *testing.T) {
 	_ = p.Process.Kill()
 	next := start()
 	awaitNumber(t, dir+"/command") // would take ten minutes if the guard lacked the password
-	// The guard of a killed peer would outlive the test, and try to reach its Redis.
+	// Stop peer gracefully. If it were killed, its guard would outlive the test and keep trying to
+	// reach Redis.
 	_ = next.Process.Signal(syscall.SIGTERM)
 	next.code()
 	testenv.Eventually(t, "the first guard ends", func() bool { return !isRunning(guard) })
@@ -197,14 +199,15 @@ func TestLockGuardAhead(t *testing.T) {
 	}
 }
 
-// A guard that was stopped with SIGSTOP continues at the next renewal, and COMMAND ends normally.
+// A guard that was suspended with SIGSTOP is resumed at the next renewal, and COMMAND exits
+// normally.
 func TestLockGuardStopped(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	p := peerLock(t, testredis.Start(t), "--ttl", "4s", "--grace", "100ms", "demo", "--", "sh", "-c", "sleep 5; echo done").start()
 	guard := guardOf(t, p.Process.Pid)
 	testenv.Eventually(t, "COMMAND runs", func() bool { return len(childrenOf(guard)) == 1 })
-	_ = syscall.Kill(guard, syscall.SIGSTOP) // perhaps before peer knows that it runs
+	_ = syscall.Kill(guard, syscall.SIGSTOP) // possibly before peer knows that COMMAND has started
 	if got := p.code(); got != 0 || p.out.String() != "done\n" {
 		t.Errorf("got %d, %q: %s", got, &p.out, &p.errOut)
 	}
@@ -237,8 +240,8 @@ func TestLockKilledInTheGrant(t *testing.T) {
 	t.Logf("free after %v", time.Since(start))
 }
 
-// A COMMAND of another user cannot be killed: peer says so at once and only once, and not that
-// it was stopped.
+// peer cannot kill a COMMAND that runs as another user. It reports this immediately and only once,
+// and does not claim to have stopped COMMAND.
 func TestLockDefied(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -248,7 +251,7 @@ func TestLockDefied(t *testing.T) {
 	}
 	r := testredis.Start(t)
 	c := lockClient(t, r)
-	// Without CAP_KILL root, too, may not kill a process of another user.
+	// Drop CAP_KILL, so that even root cannot kill another user's process.
 	p := peerLock(t, r, "demo", "--", setpriv, "--reuid", "65534", "--clear-groups", "sh", "-c", `trap "" TERM; echo ready; sleep 5`)
 	p.Args = append([]string{setpriv, "--bounding-set", "-kill", p.Path}, p.Args[1:]...)
 	p.Path = setpriv
@@ -262,8 +265,9 @@ func TestLockDefied(t *testing.T) {
 	}
 }
 
-// The guard of a killed peer tries to release the lock for as long as that may be held. It does
-// not keep the output of COMMAND open meanwhile, and TERM makes it give up.
+// peer is killed while Redis is stalled. The guard keeps trying to release the lock for as long as
+// the lock may still be held, but does not keep COMMAND's output open. TERM makes the guard give
+// up.
 func TestGuardReleasesWithoutRedis(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -276,7 +280,7 @@ func TestGuardReleasesWithoutRedis(t *testing.T) {
 	guard := guardOf(t, p.Process.Pid)
 	r.Stall()
 	_ = p.Process.Kill()
-	p.code() // waits for the end of the output
+	p.code() // also waits until the output pipes are closed
 	if !isRunning(guard) {
 		t.Fatal("the guard has not waited for Redis")
 	}

@@ -56,9 +56,9 @@ var victims = []victimSet{
 	{name: "peer", peer: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild, scriptWithDaemon, "trap '' TERM; " + scriptWithDaemon}},
 	{name: "COMMAND", command: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild}},
 	{name: "guard", guard: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild, scriptWithDaemon}},
-	// No daemon here: it is allowed to survive if the guard sees COMMAND exit before peer.
-	// TestDaemonDoesNotKeepTheLockOfAKilledJob covers that order, and the victim "peer" covers the
-	// reverse.
+	// No daemon here, because a daemon is allowed to survive if the guard sees COMMAND die first
+	// and peer second. TestDaemonDoesNotKeepTheLockOfAKilledJob covers that order, and the "peer"
+	// row covers the reverse.
 	{name: "peer and COMMAND", peer: true, command: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild}},
 	// No process is left to release the lock, so the lease must expire.
 	{name: "peer, guard and COMMAND", peer: true, guard: true, command: true, maxPause: expiringTTL * 2, scripts: []string{scriptAlone}},
@@ -99,7 +99,7 @@ func TestKills(t *testing.T) {
 			}
 			for _, v := range victims {
 				if addr != "" {
-					v.maxPause = killTTL / 4 // also when all are killed: their connection ends
+					v.maxPause = killTTL / 4 // the agent notices even if all are killed
 				}
 				for _, m := range killMoments {
 					// By default, slow combinations run only in the steady state.
@@ -158,7 +158,7 @@ func (k killRound) run(wait, slow time.Duration, ends bool, script string) (paus
 	if ends {
 		// Start no daemon, because it would be allowed to outlive COMMAND.
 		script = `: >"$0/ready"; until test -e "$0/end"; do sleep 0.005; done`
-		if !k.victim.peer || !k.victim.guard { // else nobody is left to stop a child
+		if !k.victim.peer || !k.victim.guard { // peer or the guard survives to stop the child
 			script = `(trap '' TERM; sleep 60) & ` + script
 		}
 	}
@@ -180,12 +180,12 @@ func (k killRound) run(wait, slow time.Duration, ends bool, script string) (paus
 			t.Fatal(err)
 		}
 	} else if wait > 100*time.Millisecond {
-		awaitNumber(t, dir+"/command") // it runs
+		awaitNumber(t, dir+"/command") // wait until COMMAND is running
 	}
 	k.r.Slow(slow)
 	time.Sleep(wait)
 	died := time.Now()
-	for !k.killVictims(first.Process.Pid) { // what is to be killed has not begun yet
+	for !k.killVictims(first.Process.Pid) { // the victims have not started yet
 		time.Sleep(time.Millisecond)
 		died = time.Now()
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// Any request takes longer than this --at-least, so the job is always late.
+// Every request takes longer than --at-least=1us, so the job always counts as late. It then runs
+// only if the history is enabled.
 func TestLateFirstRun(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

@@ -18,8 +18,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// runDirectAndViaAgent runs test twice, each time with a new Redis: once with direct locks and once
-// through an agent. The test's argument lock prepares `peer lock` accordingly.
+// runDirectAndViaAgent runs test twice, each time with a new Redis server: once locking directly
+// and once through an agent. The lock function passed to test prepares `peer lock` for that mode.
 func runDirectAndViaAgent(t *testing.T, test func(t *testing.T, r *testredis.Server, lock func(args ...string) *process)) {
 	slow.Test(t)
 	t.Parallel()
@@ -61,7 +61,8 @@ func tellRedis(t *testing.T, r *testredis.Server, command string) {
 	}
 }
 
-// Without a terminal, the holder and a waiter both say what Redis refuses.
+// When Redis rejects writes, the holder and the waiter both print the reason, even without a
+// terminal.
 func TestLockNamesTheRefusal(t *testing.T) {
 	runDirectAndViaAgent(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
 		c := lockClient(t, r)

@@ -34,15 +34,16 @@ func TestLockSignalWhileWaitingForASickRedis(t *testing.T) {
 			}
 			p := peerLock(t, r, "demo", "--", "true").realTimeouts().start()
 			testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, client, "demo").Waiters) == 1 })
-			testenv.Eventually(t, "and knows it", func() bool { return r.Listeners() == 2 }) // else it ends with 69
+			testenv.Eventually(t, "and knows it", func() bool { return r.Listeners() == 2 }) // otherwise the waiter exits with status 69
 			c.hurt(r)
-			time.Sleep(100 * time.Millisecond) // the signal must end it before and after its client notices
+			time.Sleep(100 * time.Millisecond) // peer may or may not have noticed the fault
 			start := time.Now()
 			_ = p.Process.Signal(syscall.SIGTERM)
 			if got := p.code(); got != 128+int(syscall.SIGTERM) {
 				t.Errorf("got code %d: %s", got, &p.errOut)
 			}
-			// A call may take 5 s. TestSignalWithSilentRedis of package runner has the exact time.
+			// The exit must not wait for a Redis call, which can take 5 s.
+			// TestSignalWithSilentRedis in package runner checks the exact timing.
 			checkPromptness(t, "the exit", time.Since(start), 4*time.Second)
 		})
 	}

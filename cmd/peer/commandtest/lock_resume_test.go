@@ -26,7 +26,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A restartedAgent is a process of peer agent that comes back at the same addresses.
+// A restartedAgent is a `peer agent` process that can be restarted at the same addresses.
 type restartedAgent struct {
 	t       *testing.T
 	redis   *testredis.Server
@@ -74,7 +74,8 @@ func (a *restartedAgent) awaitHeld(n int, what string) {
 	})
 }
 
-// gatedJob is a COMMAND that writes down its fence, and exits with 7 when its gate is opened.
+// gatedJob is a COMMAND that records its fencing token, and exits with status 7 once its gate is
+// opened.
 type gatedJob struct {
 	fences lineLog
 	gate   string
@@ -123,7 +124,8 @@ func TestLockOutlivesRestartsOfTheAgent(t *testing.T) {
 			}
 		}()
 	}
-	// The first restart ends the connections, and the others the renewals.
+	// The first restart breaks the holders' original connections. The later restarts interrupt the
+	// renewals of the resumed locks.
 	for _, s := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGKILL} {
 		a.stop(s)
 		a.start()
@@ -150,7 +152,8 @@ func TestLockOutlivesRestartsOfTheAgent(t *testing.T) {
 	}
 }
 
-// The agent stays down until one job's lock has expired. The other job's lock outlasts the outage.
+// Two jobs finish while the agent is down. One job's lock expires during the outage, and the
+// other's does not. Both results are recorded when the agent returns.
 func TestJobThatEndsWhileTheAgentIsDownIsRecorded(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
@@ -190,7 +193,7 @@ func TestJobThatEndsWhileTheAgentIsDownIsRecorded(t *testing.T) {
 	}
 }
 
-// An upgrade of the agent keeps the holds that the last release has taken.
+// Locks acquired through an agent from the previous release stay held when that agent is upgraded.
 func TestHoldsOfTheLastReleaseAreResumed(t *testing.T) {
 	slow.Test(t)
 	old := testcluster.LastRelease().Binary(t)
@@ -219,7 +222,8 @@ func TestHoldsOfTheLastReleaseAreResumed(t *testing.T) {
 	}
 }
 
-// The release waits for the next agent, and COMMAND's exit code stays whether or not one comes.
+// If COMMAND exits while the agent is down, peer waits for the agent to return so that it can
+// release the lock. peer exits with COMMAND's status whether or not the agent returns.
 func TestCommandEndsWhileTheAgentIsAway(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -271,7 +275,8 @@ func TestWholeGraceIfNoAgentReturns(t *testing.T) {
 	}
 }
 
-// A resumed hold learns of a loss at once, and not with its next renewal in twenty minutes.
+// A lock is resumed after an agent restart, and then released by force. The holder finds out
+// immediately, not at its next renewal twenty minutes later.
 func TestResumedLockTakenByForce(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -322,7 +327,8 @@ func TestLeaseIsResumedByItsUserOnly(t *testing.T) {
 	}
 }
 
-// When a proxy dies, the agent lives and releases the lock, so COMMAND must not go on.
+// If a proxy between peer and the agent dies, the agent keeps running and releases the lock, so
+// peer must stop COMMAND.
 func TestLockEndsWithAProxy(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -357,7 +363,8 @@ func TestLockEndsWithAProxy(t *testing.T) {
 	}
 }
 
-// A worker that crashes later is started again under the resumed lock.
+// Shard workers keep running across agent restarts. A worker that crashes afterwards is restarted
+// under the resumed lock.
 func TestShardsOutliveRestartsOfTheAgent(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -389,14 +396,15 @@ func TestShardsOutliveRestartsOfTheAgent(t *testing.T) {
 	}
 	_ = p.Process.Signal(syscall.SIGTERM)
 	p.code()
-	for _, name := range names[:2] { // on a slow host a post is left to expire
+	for _, name := range names[:2] { // skip the roster, which a slow host may leave to expire
 		if holder := inspect(t, a.locks, name).Holder; holder != nil {
 			t.Errorf("%s is held by %v after the candidate's end: %s", name, holder, &p.errOut)
 		}
 	}
 }
 
-// Each program begins once before a stop of the agent, and once before a kill.
+// The Python and Node examples keep their locks across agent restarts. Each is started once before
+// the agent is stopped, and once before it is killed.
 func TestExampleHTTPLockResumes(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

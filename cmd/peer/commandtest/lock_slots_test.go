@@ -15,7 +15,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// Processes that use Redis and those that ask the agent share one limit and one queue.
+// Processes share the same slot limit and queue, whether they lock directly in Redis or through the
+// agent.
 func TestSlots(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -77,7 +78,7 @@ func TestSlots(t *testing.T) {
 	if got := strings.Join(d.lines(), ""); got != "01234" {
 		t.Errorf("they began in the order %s", got)
 	}
-	// A reader runs inside a reader.
+	// A shared lock can be acquired again from inside a COMMAND that already holds it.
 	if p := command("lock", direct, "--shared", "read", "--", "peer", "lock", agent, "--shared", "--wait=0", "read", "--", "true"); p.run() != 0 {
 		t.Errorf("two readers: %s", &p.errOut)
 	}

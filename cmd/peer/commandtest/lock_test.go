@@ -54,7 +54,7 @@ func (p *syncBuffer) String() string {
 
 func (p *syncBuffer) Len() int { return len(p.String()) }
 
-// peerLock prepares `peer lock ARGS` on r, in the test's directory.
+// peerLock prepares `peer lock ARGS`, using the Redis server r, to run in the test's directory.
 func peerLock(t testing.TB, r *testredis.Server, args ...string) *process {
 	t.Helper()
 	p := &process{Cmd: exec.Command("peer", append([]string{"lock"}, args...)...), t: t, ended: make(chan struct{})}
@@ -73,7 +73,7 @@ func peerLock(t testing.TB, r *testredis.Server, args ...string) *process {
 	return p
 }
 
-// realTimeouts gives p the exit timeouts that users have. It is for tests in which Redis fails.
+// realTimeouts makes p use the production exit timeouts. Use it in tests in which Redis fails.
 func (p *process) realTimeouts() *process {
 	p.Env = append(p.Env, exitTimeoutVar+"=")
 	return p
@@ -92,7 +92,7 @@ func (p *process) start() *process {
 	return p
 }
 
-// code waits for the end and returns the exit code, or 128 + the signal.
+// code waits for p to exit and returns its exit status, or 128 plus the signal number.
 func (p *process) code() int {
 	p.t.Helper()
 	select {
@@ -252,7 +252,7 @@ func TestLockWithinItself(t *testing.T) {
 	}
 }
 
-// The password may come from a pipe, as that of a password manager.
+// The password file can be a pipe, for example from a password manager.
 func TestLockPasswordFromPipe(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t, "--requirepass", "secret")
@@ -375,7 +375,7 @@ func TestLockSilentRedisIsNotHeld(t *testing.T) {
 		if got := p.run(); got != exit.Unavailable || !regexp.MustCompile(`no answer (for|within)`).MatchString(p.errOut.String()) {
 			t.Errorf("%v: got code %d, want %d; it says %s", flags, got, exit.Unavailable, &p.errOut)
 		}
-		if d := time.Since(start); d > lockclient.DefaultTTL/2 { // 2.7 s where nothing else runs
+		if d := time.Since(start); d > lockclient.DefaultTTL/2 { // takes 2.7 s on an idle machine
 			t.Errorf("%v: took %v", flags, d)
 		}
 	}
@@ -399,7 +399,7 @@ func TestLockShortWaitOverALongWay(t *testing.T) {
 	}
 }
 
-// A grant that too few replicas have acknowledged does not count.
+// If too few replicas acknowledge the grant, peer releases the lock and does not run COMMAND.
 func TestLockWaitsForReplicas(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t)
@@ -421,7 +421,7 @@ func TestLockWaitsForReplicas(t *testing.T) {
 	}
 }
 
-// A signal while waiting leaves the queue, and COMMAND never starts.
+// A waiter that receives a terminating signal leaves the queue and never starts COMMAND.
 func TestLockSignalWhileWaiting(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -435,7 +435,7 @@ func TestLockSignalWhileWaiting(t *testing.T) {
 		p := peerLock(t, r, "demo", "--", "touch", ran).start()
 		testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, "demo").Waiters) == 1 })
 		start := time.Now()
-		_ = p.Process.Signal(syscall.SIGUSR1) // is for COMMAND
+		_ = p.Process.Signal(syscall.SIGUSR1) // meant for COMMAND, so a waiter ignores it
 		_ = p.Process.Signal(s)
 		if got := p.code(); got != 128+int(s) {
 			t.Errorf("%v: got code %d: %s", s, got, &p.errOut)
@@ -458,7 +458,8 @@ func TestLockSignalWhileWaiting(t *testing.T) {
 	}
 }
 
-// A signal while running goes to COMMAND's group, once, and COMMAND decides.
+// While COMMAND runs, peer forwards each signal to COMMAND's process group exactly once. COMMAND
+// decides whether to exit.
 func TestLockSignalWhileRunning(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -480,7 +481,7 @@ func TestLockSignalWhileRunning(t *testing.T) {
 	}
 }
 
-// COMMAND inherits the signals that peer was started to ignore, as under nohup.
+// If a signal is ignored when peer starts, as under nohup, COMMAND ignores it too.
 func TestLockIgnoredSignalStaysIgnored(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -535,8 +536,8 @@ func TestLockContendersInOrder(t *testing.T) {
 	}
 }
 
-// stubbornScript is a COMMAND that will not stop: it, a child, and a child in a session of its own
-// all ignore TERM. Each writes its process ID to a file in the directory $0.
+// stubbornScript is a COMMAND that starts two children, one of them in a separate session. All
+// three processes ignore TERM, and each writes its PID to a file in the directory $0.
 const stubbornScript = `trap '' TERM INT HUP
 setsid sh -c 'trap "" TERM INT HUP; echo $$ >$0/far; while :; do sleep 1; done' $0 &
 sh -c 'trap "" TERM INT HUP; echo $$ >$0/child; while :; do sleep 1; done' $0 &
@@ -561,7 +562,8 @@ func startStubborn(t *testing.T, r *testredis.Server, flags ...string) (*process
 	return p, pids
 }
 
-// startNextHolder starts a waiter whose COMMAND immediately prints those of pids that still run.
+// startNextHolder starts a waiter whose COMMAND immediately prints which of the given PIDs are
+// still running.
 func startNextHolder(t *testing.T, r *testredis.Server, pids []int) *process {
 	t.Helper()
 	script := `for p; do case $(cut -d' ' -f3 /proc/$p/stat 2>/dev/null) in ''|Z|X) ;; *) echo $p;; esac; done`
@@ -572,8 +574,8 @@ func startNextHolder(t *testing.T, r *testredis.Server, pids []int) *process {
 	return peerLock(t, r, args...).start()
 }
 
-// Whatever happens to the holder, COMMAND and all that it has started are dead
-// before the next holder begins.
+// Whatever happens to the holder, COMMAND and all its descendants are dead before the next holder
+// starts.
 func TestLockDeadBeforeTheNext(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -581,7 +583,7 @@ func TestLockDeadBeforeTheNext(t *testing.T) {
 		name string
 		hurt func(p *process, r *testredis.Server)
 		heal func(p *process, r *testredis.Server)
-		back func(r *testredis.Server) // five seconds later
+		back func(r *testredis.Server) // restores Redis five seconds later
 		ttl  string                    // "4s" if empty
 		want int
 	}{
@@ -748,14 +750,14 @@ func TestLockKnownLossIsShort(t *testing.T) {
 		t.Fatal(err)
 	}
 	start := time.Now()
-	if got := p.code(); got != exit.LockLost { // code does not wait as long as the grace
+	if got := p.code(); got != exit.LockLost { // p.code times out long before the grace period ends
 		t.Errorf("got code %d, want %d", got, exit.LockLost)
 	}
 	checkPromptness(t, "the end of COMMAND", time.Since(start), 5*time.Second)
 }
 
-// A caller that waits for the exit code does not wait for a Redis that is gone: not when
-// the lock was lost, nor when COMMAND has ended by itself.
+// peer exits promptly even if Redis is unresponsive, both after losing the lock and after COMMAND
+// exits on its own.
 func TestLockEndsWithoutRedis(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -824,7 +826,8 @@ func TestLockBadNames(t *testing.T) {
 	}
 }
 
-// systemd counts a death by SIGTERM as a clean end, and exit code 143 as a failure.
+// When a forwarded signal kills COMMAND, peer terminates itself with the same signal. systemd
+// treats death by SIGTERM as a clean exit, but exit status 143 as a failure.
 func TestEndsByTheSignal(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
