@@ -276,8 +276,9 @@ func TestTiersInOrder(t *testing.T) {
 	})
 }
 
-// Order rotates through the last-resort peers, even though they are out of rotation. It always
-// lists cooling peers by when their cool-downs end.
+// Peers x and y are last resorts (weight 0), and b and c are cooling down after a failure.
+// Successive calls to Order alternate between x and y in the last two positions, but always list c
+// before b, because c's cool-down ends first.
 func TestLastResortsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ofLetters(selector.Config[string]{}, "a1 b1 c1 x0 y0")

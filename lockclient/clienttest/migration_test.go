@@ -1,5 +1,5 @@
-// Package clienttest runs lockclient beside other lock libraries. It is a module of its own, so that
-// they are no dependencies of peer.
+// Package clienttest tests lockclient together with other lock libraries. It is a separate module,
+// so that peer does not depend on those libraries.
 package clienttest
 
 import (
@@ -22,10 +22,10 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// ttl is so long that no lock expires during a test.
+// ttl is long enough that no lock expires during a test.
 const ttl = 10 * time.Minute
 
-// A tryLock makes one attempt to take a lock, and returns what releases it.
+// A tryLock makes one attempt to acquire a lock, and returns a function that releases the lock.
 type tryLock func(ctx context.Context) (release func() error, err error)
 
 var libraries = map[string]func(rdb *redis.Client, key string) tryLock{
@@ -47,7 +47,7 @@ var libraries = map[string]func(rdb *redis.Client, key string) tryLock{
 	},
 }
 
-// keyInReadme returns the key that the README gives to library for the lock orders.
+// keyInReadme returns the Redis key that the README says library should use for the "orders" lock.
 func keyInReadme(t *testing.T, library string) string {
 	t.Helper()
 	page, err := os.ReadFile("../README.md")
@@ -61,7 +61,8 @@ func keyInReadme(t *testing.T, library string) string {
 	return m[1]
 }
 
-// With the README's recipe, old and new code exclude each other.
+// If a migration follows the README, the old library and lockclient never hold the same lock at the
+// same time.
 func TestMigration(t *testing.T) {
 	slow.Full(t)
 	for library, open := range libraries {
@@ -83,7 +84,8 @@ func TestMigration(t *testing.T) {
 	}
 }
 
-// takeTurns has client wait for old, and then keep it out.
+// takeTurns checks that client waits while the old library holds the lock, and that the old library
+// cannot acquire the lock while client holds it.
 func takeTurns(ctx context.Context, t *testing.T, old tryLock, client *lockclient.Client) {
 	release, err := old(ctx)
 	if err != nil {
@@ -109,7 +111,8 @@ func takeTurns(ctx context.Context, t *testing.T, old tryLock, client *lockclien
 	}
 }
 
-// contend has two workers of each kind take the lock 20 times each.
+// contend runs two workers with the old library and two with client. Each worker acquires the lock
+// 20 times, and no two may hold it at once.
 func contend(ctx context.Context, t *testing.T, old tryLock, client *lockclient.Client) {
 	current := func(ctx context.Context) (func() error, error) {
 		l, err := client.Acquire(ctx, "orders")

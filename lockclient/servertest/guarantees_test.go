@@ -408,7 +408,8 @@ func (g guarantee) checkTurns(t *testing.T, c *lockCell) {
 	}
 }
 
-// wantCause checks that err has the cause want and a fix, or is nil if want is granted.
+// wantCause checks that err is an UnavailableError with the expected Cause and a non-empty Fix. If
+// want is the special value granted, it expects no error.
 func wantCause(t *testing.T, who string, err error, want lockclient.Cause) {
 	t.Helper()
 	if err == nil && want == granted {

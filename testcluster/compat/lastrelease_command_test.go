@@ -27,7 +27,8 @@ var inProcessTests = []string{
 	"TestKilledOverHTTP", "TestLeaseEndsWithItsProcess", "TestLockRenewedWhileItStarts", "TestTakenByForceOverHTTP",
 }
 
-// upgradeTests build an earlier release from the git history, which the release's source lacks.
+// upgradeTests are the tests that build an earlier release from git history. They cannot run here,
+// because our copy of the last release's source has no git history.
 var upgradeTests = []string{
 	"TestHoldsOfTheLastReleaseAreResumed", "TestLastReleaseReadsAndKeepsADeadline", "TestV050ReadsAndKeepsADeadline",
 }

@@ -734,8 +734,8 @@ func TestLockTakenByForce(t *testing.T) {
 	}
 }
 
-// Once the lock is known to be lost, COMMAND gets half a second instead of its grace period,
-// because the next holder may already be running.
+// Once the lock is known to be lost, COMMAND gets a quarter of a second instead of its grace
+// period, because the next holder may already be running.
 func TestLockKnownLossIsShort(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)

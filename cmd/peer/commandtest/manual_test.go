@@ -204,7 +204,7 @@ func TestMetricsInTheManual(t *testing.T) {
 		c.Consul.Addr = "127.0.0.1:0"
 		c.DNS.Addr = "127.0.0.1:0"
 	})
-	// Metrics of runs appear after the first run.
+	// The agent exports metrics about job runs only after a run has been recorded, so record one.
 	locks, err := lockclient.Start(lockclient.Config{URL: "redis://" + r.Addr()})
 	if err != nil {
 		t.Fatal(err)
@@ -214,7 +214,7 @@ func TestMetricsInTheManual(t *testing.T) {
 		t.Fatal(err)
 	}
 	var body []byte
-	// Metrics of requests appear after the first request.
+	// Likewise, request metrics appear only after the agent has served a request.
 	for _, url := range []string{a.ConsulAddr() + "/v1/status/leader", a.HTTPAddr() + "/metrics", a.HTTPAddr() + "/metrics"} {
 		res, err := http.Get("http://" + url)
 		if err != nil {

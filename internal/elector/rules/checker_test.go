@@ -71,8 +71,9 @@ func TestCheckerWithMoreSeeds(t *testing.T) {
 	runSeeds(t, fastSeeds, end)
 }
 
-// These seeds lie beyond ciSeeds, and reach rare states: hangs that outlast a stable claim, and a
-// host whose only working shard moves away while another shard fails everywhere.
+// These seeds are outside the range that ciSeeds covers, and produce two rare situations. In the
+// first, a hung worker holds its shard long enough for the shard to count as stable. In the second,
+// a host loses its only working shard to another host while a different shard fails on every host.
 func TestCheckerWithRareSeeds(t *testing.T) {
 	slow.Simulation(t)
 	for _, seed := range []int{642, 818, 897, 987, 1197, 1247, 1343} {

@@ -13,8 +13,9 @@ import (
 	"github.com/peerhq/peer/agent"
 )
 
-// blockingRoutes has each route that blocks, with the parameters that narrow its answer. A route
-// must wake whenever Consul's does for a change that touches its subject.
+// blockingRoutes lists the routes that support blocking queries, with and without parameters that
+// filter the response. If a change affects a route's subject and wakes the query in Consul, it must
+// also wake the query in peer.
 var blockingRoutes = []struct{ path, subject string }{
 	{"catalog/services?", "all"},
 	{"catalog/services?node-meta=zone:z-n1", "all"},
@@ -36,7 +37,7 @@ var blockingRoutes = []struct{ path, subject string }{
 	{"health/node/n1?", "n1"},
 }
 
-// waitFor makes a blocking query, and returns the index of its answer, or 0 after an error.
+// waitFor sends a blocking query and returns the response's index, or 0 on error.
 func (e endpoint) waitFor(ctx context.Context, path string, index uint64, wait string) uint64 {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("http://%s/v1/%s&index=%d&wait=%s", e.http, path, index, wait), nil)
 	if err != nil {
@@ -48,7 +49,7 @@ func (e endpoint) waitFor(ctx context.Context, path string, index uint64, wait s
 		return 0
 	}
 	defer res.Body.Close()
-	_, _ = io.Copy(io.Discard, res.Body) // only so that the connection is used again
+	_, _ = io.Copy(io.Discard, res.Body) // drain the body so that the connection is reused
 	index, _ = strconv.ParseUint(res.Header.Get("X-Consul-Index"), 10, 64)
 	return index
 }
@@ -98,8 +99,8 @@ func (j *comparer) compareWakeups(what, touches string, change func()) {
 	}
 }
 
-// compareBlockingQueries tries each kind of change with each blocking route. It starts agents of
-// its own, on which no health check changes anything.
+// compareBlockingQueries tests each kind of change against each blocking route. It starts fresh
+// agents, so that health checks from earlier steps cannot wake the queries.
 func (j *comparer) compareBlockingQueries() {
 	quiet := newComparer(j.t)
 	quiet.listed = j.listed
@@ -151,8 +152,8 @@ func (j *comparer) changesOfOneNode() {
 	}
 }
 
-// changesOfAnotherNode starts and stops a second agent of peer. Consul's catalog gets the writes
-// that its leader would make.
+// changesOfAnotherNode starts and stops a second peer agent. To simulate the same node in Consul,
+// it makes the catalog writes that Consul's leader would make.
 func (j *comparer) changesOfAnotherNode() {
 	var seed string
 	if _, body := j.peer.do(j.t, "GET", "status/leader", nil, ""); json.Unmarshal([]byte(body), &seed) != nil {

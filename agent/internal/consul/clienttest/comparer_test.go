@@ -24,10 +24,10 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// endpoint is an agent of Consul or of peer.
+// endpoint holds the addresses of a Consul agent or a peer agent.
 type endpoint struct{ http, dns string }
 
-// do sends a request for path, which is below /v1/ and escaped as Consul's Go client does it.
+// do sends a request for path, relative to /v1/. It escapes path the way Consul's Go client does.
 func (e endpoint) do(t *testing.T, method, path string, query url.Values, body string) (int, string) {
 	t.Helper()
 	u := url.URL{Scheme: "http", Host: e.http, Path: "/v1/" + path, RawQuery: query.Encode()}
@@ -39,7 +39,7 @@ func (e endpoint) do(t *testing.T, method, path string, query url.Values, body s
 	return send(req)
 }
 
-// send returns the status and the body of the answer, or 0 and the error.
+// send returns the response's status and body, or 0 and the error message.
 func send(req *http.Request) (int, string) {
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {
@@ -53,13 +53,13 @@ func send(req *http.Request) (int, string) {
 	return res.StatusCode, string(answer)
 }
 
-// comparer sends the same requests to Consul and to peer, and compares the answers. Each difference
-// has a name, and the manual must list exactly the names that occur.
+// comparer sends the same requests to Consul and to peer, and compares the responses. Each
+// difference has a name, and the manual must list exactly the differences that the test finds.
 type comparer struct {
 	t            *testing.T
 	consul, peer endpoint
-	listed       map[string]bool // by name: whether it has occurred
-	asked        map[string]int  // by kind of question
+	listed       map[string]bool // whether each difference in the manual has been seen
+	asked        map[string]int  // number of requests of each kind
 }
 
 // newComparer starts both agents on loopback, as the node n1 of the datacenter dc1.
@@ -97,7 +97,7 @@ func newComparer(t *testing.T) *comparer {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test has killed it
+	t.Cleanup(func() { _ = cmd.Wait() }) // Consul is killed when the test ends
 	if !eventually(func() bool {
 		_, body := j.consul.do(t, "GET", "health/service/consul", nil, "")
 		return strings.Contains(body, "z-n1") && strings.Contains(body, "serfHealth")
@@ -138,7 +138,7 @@ func listedDifferences(t *testing.T) map[string]bool {
 	return names
 }
 
-// differences has, by name, an example of each difference between two answers.
+// differences maps the name of each difference between two responses to an example.
 type differences map[string]string
 
 // ask counts a request and calls compare to find the differences between the two responses.
@@ -164,7 +164,7 @@ func (j *comparer) ask(kind, question string, compare func(differences)) {
 	}
 }
 
-// finish fails for each listed difference that has not occurred.
+// finish fails the test if the manual lists a difference that was never seen.
 func (j *comparer) finish() {
 	for name, occurred := range j.listed {
 		if !occurred {
@@ -175,7 +175,7 @@ func (j *comparer) finish() {
 		j.asked["writes"]+j.asked["reads"]+j.asked["dns"], j.asked["writes"], j.asked["reads"], j.asked["dns"], len(j.listed))
 }
 
-// params returns a query of keys and values.
+// params builds query parameters from alternating keys and values.
 func params(pairs ...string) url.Values {
 	v := url.Values{}
 	for pair := range slices.Chunk(pairs, 2) {
@@ -184,7 +184,7 @@ func params(pairs ...string) url.Values {
 	return v
 }
 
-// put sends a write, which both must answer with status.
+// put sends a PUT request to both agents and expects the given status from each.
 func (j *comparer) put(status int, path, body string, query ...string) {
 	j.t.Helper()
 	j.expectPeerStatus("", status, "PUT", path, body, query...)
@@ -216,7 +216,7 @@ func (j *comparer) get(path string, query ...string) {
 	j.getAs(func(name string) string { return name }, path, query...)
 }
 
-// getAs is get, with the names that rename gives to the differences.
+// getAs is like get, but passes the name of each difference through rename.
 func (j *comparer) getAs(rename func(string) string, path string, query ...string) {
 	j.t.Helper()
 	j.ask("reads", fmt.Sprint("GET ", path, " ", query), func(found differences) {
@@ -246,7 +246,7 @@ func (j *comparer) getAs(rename func(string) string, path string, query ...strin
 	})
 }
 
-// withoutServer removes the service by which Consul announces its own servers.
+// withoutServer removes the "consul" service, under which Consul registers its own servers.
 func (d differences) withoutServer(doc any) any {
 	isServer := func(x any) bool {
 		m, _ := x.(map[string]any)
@@ -267,7 +267,7 @@ func (d differences) withoutServer(doc any) any {
 	return doc
 }
 
-// foldChecks replaces the checks of each instance in a list by one with the worst status.
+// foldChecks merges each instance's checks in a list into a single check with the worst status.
 func (d differences) foldChecks(doc any) any {
 	list, _ := doc.([]any)
 	var out []any
@@ -296,9 +296,10 @@ func (d differences) foldChecks(doc any) any {
 	return out
 }
 
-// compare adds the differences between Consul's value a and peer's b of the field key. A field
-// that is absent equals one that is empty, as for a client that decodes it. Lists of objects
-// have no order; those of strings have one, unless sets is true.
+// compare records the differences between a (from Consul) and b (from peer), the two values of the
+// field named key. A missing field equals an empty field, because clients decode both the same way.
+// Order matters only in lists of strings. If sets is true, order never matters, and a missing field
+// counts as a difference.
 func (d differences) compare(key string, a, b any, sets bool) {
 	example := func() string { return fmt.Sprintf("Consul %v, peer %v", a, b) }
 	ma, _ := a.(map[string]any)
@@ -356,9 +357,9 @@ func empty(x any) bool {
 
 // dnsAnswer is what a client learns from DNS.
 type dnsAnswer struct {
-	text    string // the code and the sorted records, each SRV record with the addresses of its target
-	weights string // of the SRV records
-	withDC  bool   // a target has the label of the datacenter
+	text    string // the response code and sorted records; SRV records include the target's address
+	weights string // the weights of the SRV records
+	withDC  bool   // whether any target name includes the datacenter
 }
 
 func (e endpoint) lookup(name string, kind uint16) (out dnsAnswer) {

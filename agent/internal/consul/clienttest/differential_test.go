@@ -18,9 +18,9 @@ import (
 
 const register = "agent/service/register"
 
-// registrations are in the manner of the programs that register with Consul most often.
+// registrations imitates the requests of the programs that most commonly register with Consul.
 var registrations = []string{
-	// Spring Cloud, with every key that it has not set as null.
+	// Spring Cloud, which sends null for every unset field.
 	`{"ID":"order-service-8080","Name":"order-service","Tags":[],"Address":"app-1.example.com","Meta":{"secure":"false","group":"eu"},
 	  "Port":8080,"EnableTagOverride":null,"Checks":null,"Check":{"Args":null,"Interval":null,"TTL":"1800s","HTTP":null,"Header":null}}`,
 	// Registrator.
@@ -36,17 +36,17 @@ var registrations = []string{
 	  "check":{"ttl":"30m","DeregisterCriticalServiceAfter":"150m"}}`,
 	// Vault, which adds its check later.
 	`{"ID":"vault:10.1.0.9:8200","Name":"vault","Address":"10.1.0.9","Port":8200,"Tags":["active","initialized"],"Check":null,"Connect":null}`,
-	// gRPC servers, and a file in snake case with a number for a duration.
+	// A gRPC server, then a config file with snake_case keys and a numeric duration.
 	`{"Name":"helloworld.Greeter","Address":"10.1.0.10","Port":50051,"Meta":{"version":"v1.4.0+build.7","empty":""},"Check":{}}`,
 	`{"name":"PaymentAPI","port":443,"enable_tag_override":false,"check":{"ttl":3600000000000,"status":"passing","deregister_critical_service_after":"90m"}}`,
-	// Names that people have typed.
+	// Free-form names, as a person might type them.
 	`{"Name":"shop/db","Port":5433}`,
 	`{"Name":"Order Service (EU)","ID":"50% of #1?","Port":8081,"Tags":["größe=XL"],"Check":{"TTL":"1h"}}`,
 	`{"Name":"订单服务","Port":8082,"Meta":{"owner":"支付 <pay@example.com>"}}`,
 }
 
-// TestAgainstConsul sends the same registrations and questions to the real Consul and to peer.
-// The answers may differ only as the manual's page "consul" says.
+// TestAgainstConsul sends the same registrations and queries to a real Consul agent and to peer.
+// The responses may differ only in the ways listed on the manual's "consul" page.
 func TestAgainstConsul(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -67,7 +67,7 @@ func TestAgainstConsul(t *testing.T) {
 	j.compareAllReads()
 	j.filters()
 
-	for _, r := range registrations { // as after a restart of the programs
+	for _, r := range registrations { // register again, as if the programs had restarted
 		j.put(200, register, r)
 	}
 	j.put(200, "agent/maintenance", "", "enable", "true", "reason", "new kernel")
@@ -94,7 +94,7 @@ func TestAgainstConsul(t *testing.T) {
 // noData names the difference in DNS for a service without a matching instance.
 var noData = map[string]string{"NOERROR": "DNS: a name that exists, but has no records"}
 
-// compareAllReads compares every read about the registrations.
+// compareAllReads compares the responses to every query about the registered services.
 func (j *comparer) compareAllReads() {
 	for _, path := range []string{
 		"agent/services", "agent/checks", "catalog/services", "catalog/nodes", "catalog/node/n1", "catalog/node-services/n1", "health/node/n1", "health/state/any",
@@ -177,8 +177,8 @@ func (j *comparer) filters() {
 	}
 }
 
-// compareRejections sends requests that peer refuses. The questions afterwards show that they have changed
-// nothing.
+// compareRejections sends requests that peer rejects. Later reads verify that these requests
+// changed nothing.
 func (j *comparer) compareRejections() {
 	for _, body := range []string{
 		``, `[]`, `{"Port":1}`, `{"Name":"x","Port":"80"}`, `{"Name":"x","Port":1,"Chekc":{"TTL":"1s"}}`, `{"Name":"x","Port":1,"Address":"0.0.0.0"}`,
@@ -242,8 +242,8 @@ func (j *comparer) compareRejections() {
 	j.expectPeerStatus("other paths", 404, "GET", "agent/metrics", "")
 }
 
-// groupAs returns a function that gives all differences one name, except a different status or a
-// different value of a field in keep.
+// groupAs returns a rename function for getAs that reports differences under a single name. A
+// difference in the status, or in the value of a field listed in keep, retains its own name.
 func groupAs(name string, keep ...string) func(string) string {
 	return func(found string) string {
 		if found == "other status" || slices.Contains(keep, strings.TrimPrefix(found, "other value of ")) {
@@ -253,7 +253,7 @@ func groupAs(name string, keep ...string) func(string) string {
 	}
 }
 
-// compareOtherReads compares the reads about nodes and the agent, and the parameters of reads.
+// compareOtherReads compares the node and agent endpoints, and the handling of query parameters.
 func (j *comparer) compareOtherReads() {
 	for _, path := range []string{
 		"catalog/datacenters", "catalog/node/N1", "catalog/node/unknown", "catalog/node-services/unknown", "health/node/unknown",
@@ -316,7 +316,8 @@ func (j *comparer) changedRegistrations() {
 		j.getAs(groupAs(tt.name, "ID", "Service", "Port", "Passing"), "agent/services", "filter", "ID == x")
 		j.put(200, "agent/service/deregister/x", "")
 	}
-	// In the manner of kratos and go-micro. The filters find the instance only if it has the address.
+	// Register the way kratos and go-micro do. The filters match only if the agent has kept the
+	// tagged address.
 	j.put(200, register, `{"Name":"x","Port":1,"Tags":["a","`+strings.Repeat("9c", 200)+`","z"],"TaggedAddresses":{"grpc":{"Address":"grpc://10.1.0.7:1","Port":1}}}`)
 	j.get("health/service/x", "filter", `Service.TaggedAddresses.grpc.Address == "grpc://10.1.0.7:1"`)
 	j.get("catalog/service/x", "filter", "ServiceTaggedAddresses.grpc.Port == 1")
@@ -327,7 +328,8 @@ func (j *comparer) changedRegistrations() {
 	j.put(200, "agent/service/deregister/Vault", "")
 }
 
-// mixedInstances asks DNS for services whose instances are not alike.
+// mixedInstances compares DNS responses for services whose instances differ in health or in the
+// type of address.
 func (j *comparer) mixedInstances() {
 	j.put(200, register, `{"Name":"tired","ID":"tired-1","Address":"10.2.0.1","Port":1,"Check":{"TTL":"1h","Status":"passing"}}`)
 	j.put(200, register, `{"Name":"tired","ID":"tired-2","Address":"10.2.0.2","Port":1,"Check":{"TTL":"1h","Status":"warning"}}`)
@@ -344,7 +346,7 @@ func (j *comparer) mixedInstances() {
 	}
 }
 
-// compareHealthChecks compares what the checks of both find at the same servers.
+// compareHealthChecks has both agents check the same servers, and compares the results.
 func (j *comparer) compareHealthChecks() {
 	other := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer other.Close()

@@ -105,7 +105,7 @@ func TestOtherClientsRegister(t *testing.T) {
 			"npm-consul", "node", "-e", `process.exit(require("consul/package.json").version === "2.0.1" ? 0 : 1)`, "testdata/client.js",
 			"npm's consul@2.0.1 in NODE_PATH",
 		},
-		{ // Debian's python3-consul is too old for Consul itself: it writes with GET.
+		{ // Debian's python3-consul sends writes as GET requests, which even Consul rejects.
 			"python-consul", "/usr/bin/python3", "-c", "import consul; consul.Consul.Agent.Connect", "testdata/client.py",
 			"Debian's python3-consul2",
 		},
@@ -116,7 +116,7 @@ func TestOtherClientsRegister(t *testing.T) {
 			}
 			host, port, _ := net.SplitHostPort(startWith(t, "a", withToken(t)).ConsulAddr())
 			cmd := exec.CommandContext(t.Context(), tt.program, tt.script, host, port, token)
-			cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CONSUL_") }) // they would name another agent
+			cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CONSUL_") }) // these could point the client at another agent
 			cmd.Stderr = t.Output()
 			out, err := cmd.Output()
 			if err != nil {
@@ -127,8 +127,8 @@ func TestOtherClientsRegister(t *testing.T) {
 	}
 }
 
-// The requests of Spring Cloud Consul, from the start of an application to its end. It escapes
-// the colon of a check's id, and sends null for what is not set.
+// This test replays the requests that Spring Cloud Consul sends from application startup to
+// shutdown. Spring escapes the colon in a check ID, and sends null for unset fields.
 func TestSpringCloudRequests(t *testing.T) {
 	t.Parallel()
 	a := startWith(t, "a", withToken(t))
@@ -148,14 +148,14 @@ func TestSpringCloudRequests(t *testing.T) {
 		{"PUT", heartbeat, "", "200 "},
 		{"GET", "health/service/shop?passing=true&stale", "", `"Address":"app-1.example.com","Meta":{"secure":"false"},"Port":8080`},
 		{"PUT", "agent/service/maintenance/shop-8080?enable=true", "", "200 "},
-		{"GET", "health/checks/shop", "", `"Name":"Service Maintenance Mode"`}, // OUT_OF_SERVICE
+		{"GET", "health/checks/shop", "", `"Name":"Service Maintenance Mode"`}, // Spring reports this as OUT_OF_SERVICE
 		{"GET", "health/service/shop?passing=true", "", "200 []"},
 		{"PUT", "agent/service/maintenance/shop-8080?enable=false", "", "200 "},
 		{"GET", "health/service/shop?passing=true&dc=peer", "", `"ID":"shop-8080"`},
 		{"PUT", "agent/service/deregister/shop-8080", "", "200 "},
-		{"PUT", heartbeat, "", "404 Unknown check ID"}, // on 404 it registers again
+		{"PUT", heartbeat, "", "404 Unknown check ID"}, // a 404 makes Spring register again
 		{"PUT", register, app, "200 "},
-		{"PUT", heartbeat + "?token=" + token, "", "200 "}, // as its older releases send the token
+		{"PUT", heartbeat + "?token=" + token, "", "200 "}, // older releases send the token in the URL
 		{"GET", "kv/config%2Fshop%2F?recurse", "", "501 peer has no key-value store"},
 	} {
 		req, err := http.NewRequestWithContext(t.Context(), tt.method, "http://"+a.ConsulAddr()+"/v1/"+tt.path, strings.NewReader(tt.body))

@@ -28,7 +28,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// browser starts a headless Chromium, or skips where there is none.
+// browser starts a headless Chromium, or skips the test if Chromium is not installed.
 func browser(t *testing.T) context.Context {
 	t.Helper()
 	path := ""
@@ -115,7 +115,7 @@ func withoutPolls() chromedp.Action[chromedp.Void] {
 	})
 }
 
-// withShortTimers shortens the long waits of a page.
+// withShortTimers makes page timers longer than two seconds fire 50 times sooner.
 func withShortTimers() chromedp.Action[chromedp.Void] {
 	return call(page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{
 		Source: `const real = setTimeout; window.setTimeout = (f, ms) => real(f, ms > 2000 ? ms / 50 : ms)`,
@@ -155,7 +155,7 @@ func run(t *testing.T, ctx context.Context, actions ...chromedp.Action[chromedp.
 }
 
 func do(ctx context.Context, a chromedp.Action[chromedp.Void]) error {
-	if err := chromedp.Do(ctx); err != nil { // opens the tab: without a time limit, which would be the tab's
+	if err := chromedp.Do(ctx); err != nil { // open the tab first, or the timeout below would close it
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
@@ -163,7 +163,7 @@ func do(ctx context.Context, a chromedp.Action[chromedp.Void]) error {
 	return chromedp.Do(ctx, a)
 }
 
-// eval returns what a script gives.
+// eval runs script in the page and returns its result.
 func eval[T any](t *testing.T, ctx context.Context, script string) T {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
@@ -175,7 +175,7 @@ func eval[T any](t *testing.T, ctx context.Context, script string) T {
 	return v
 }
 
-// waitFor waits for a script to give true.
+// waitFor waits until script evaluates to true.
 func waitFor(t *testing.T, ctx context.Context, what, script string) {
 	t.Helper()
 	for end := time.Now().Add(stepTimeout); !eval[bool](t, ctx, "Boolean("+script+")"); time.Sleep(20 * time.Millisecond) {
@@ -185,7 +185,7 @@ func waitFor(t *testing.T, ctx context.Context, what, script string) {
 	}
 }
 
-// serveReal serves a on a loopback port.
+// serveReal starts a real HTTP server for the fake agent on a loopback port.
 func serveReal(t *testing.T, a *fakeAgent) (*httpserver.Server, string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -342,7 +342,7 @@ func TestPageInABrowser(t *testing.T) {
 		waitFor(t, live, "live", `document.querySelector("#pulse").hasAttribute("data-live")`)
 		for _, step := range []func(*fakeAgent){
 			func(*fakeAgent) {},
-			func(a *fakeAgent) { // everything else
+			func(a *fakeAgent) { // change the data throughout the page
 				a.members.Members = slices.Concat(a.members.Members[1:2], []api.Member{{Name: "new", State: "left", Cause: "left", Tags: map[string]string{"x": "y"}}})
 				a.locks.Locks = nil
 				a.shards.Elections = a.shards.Elections[1:]
@@ -355,7 +355,7 @@ func TestPageInABrowser(t *testing.T) {
 				a.status.Cluster.Label = ""
 				a.status.Node.Mode = "dev"
 			},
-			func(a *fakeAgent) { // and back
+			func(a *fakeAgent) { // restore the original data
 				b := busyAgent()
 				seq := a.status.Events.Seq
 				a.status = b.status
@@ -465,7 +465,7 @@ func TestPageInABrowser(t *testing.T) {
 	t.Run("by keyboard from the overview to an election", func(t *testing.T) {
 		_, url := serveReal(t, busyAgent())
 		ctx, c := openTab(t, b)
-		// KeyEvent would type the slash too, whatever the page does with the key.
+		// chromedp.KeyEvent would type the slash even if the page handled the key as a shortcut.
 		slash := call(input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: "keyDown", Key: "/", Text: "/"})
 		run(t, ctx, chromedp.Navigate(url), call(page.BringToFront, cdp.Empty{}), slash, chromedp.KeyEvent("mail"))
 		waitFor(t, ctx, "only mail", `location.search === "?filter=mail" && document.querySelectorAll("main li.work, main tbody tr").length === 1`)
@@ -534,7 +534,7 @@ func TestPageInABrowser(t *testing.T) {
 	t.Run("the title of a hidden page is true", func(t *testing.T) {
 		a := newFakeAgent()
 		s, url := serveReal(t, a)
-		ctx, _ := openTab(t, b) // which complains about the refused connections
+		ctx, _ := openTab(t, b) // ignore browser errors: refused connections are expected
 		run(t, ctx, withShortTimers(), chromedp.Navigate(url))
 		waitFor(t, ctx, "live", `document.querySelector("#pulse").hasAttribute("data-live")`)
 		run(t, ctx, chromedp.Evaluate[chromedp.Void](`Object.defineProperty(document, "hidden", { value: true }); document.dispatchEvent(new Event("visibilitychange"))`))
@@ -553,7 +553,7 @@ func TestPageInABrowser(t *testing.T) {
 
 	t.Run("old figures say so", func(t *testing.T) {
 		s, url := serveReal(t, newFakeAgent())
-		ctx, _ := openTab(t, b) // which complains about the refused connections
+		ctx, _ := openTab(t, b) // ignore browser errors: refused connections are expected
 		run(t, ctx, chromedp.Navigate(url))
 		waitFor(t, ctx, "live", `document.querySelector("#pulse").hasAttribute("data-live")`)
 		stop, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -574,7 +574,8 @@ func TestPageInABrowser(t *testing.T) {
 	})
 }
 
-// crowdedAgent has 1,000 members that share 1,024 shards, and a lock whose name sorts behind theirs.
+// crowdedAgent returns an agent with 1,000 members that share 1,024 shards, plus one ordinary lock
+// whose name sorts after all the shard locks.
 func crowdedAgent() *fakeAgent {
 	a := newFakeAgent()
 	like := a.members.Members[1]

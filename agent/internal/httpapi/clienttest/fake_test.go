@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/httpapi"
 )
 
-// fakeAgent has the state that the status page shows, which a test sets.
+// fakeAgent holds the state that the status page shows. Tests set this state directly.
 type fakeAgent struct {
 	feed *feed.Feed
 
@@ -45,14 +45,14 @@ func newFakeAgent() *fakeAgent {
 	return a
 }
 
-// change runs f with the agent's state.
+// change calls f with the agent's mutex held.
 func (a *fakeAgent) change(f func(*fakeAgent)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	f(a)
 }
 
-// emit adds an event about a member and moves the members' index.
+// emit adds a member event and increments the index of the member list.
 func (a *fakeAgent) emit(typ api.EventType, text string) {
 	a.feed.Add(api.Event{Type: typ, Text: text})
 	a.change(func(a *fakeAgent) {
@@ -92,7 +92,8 @@ func (f fakeView) Members() api.Members {
 	return f.agent.members
 }
 
-// These names let a fake embed an interface that has a method of its own name.
+// These aliases let a fake embed an interface such as Locks and also define a method named Locks.
+// Without them, the embedded field and the method would have the same name.
 type (
 	servicesPart = httpapi.Services
 	locksPart    = httpapi.Locks
@@ -149,7 +150,7 @@ func (f fakeElections) Shards() (api.Shards, error) {
 	return f.agent.shards, nil
 }
 
-// twoServices runs web on b and c, of which c is critical, and db on b.
+// twoServices returns two services: web on members b and c (critical on c), and db on b.
 func twoServices() api.Services {
 	instance := func(id, node, addr string, port uint16, health string, tags ...string) api.ServiceInstance {
 		return api.ServiceInstance{

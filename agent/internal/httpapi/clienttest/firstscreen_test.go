@@ -115,8 +115,8 @@ func TestFirstScreenInABrowser(t *testing.T) {
 	})
 }
 
-// smallCluster has five members, three services, three locks, 20 jobs and 20 elections. The member
-// host-1 leads all elections, and each of them announces a service.
+// smallCluster returns an agent with five members, three services, three locks, 20 jobs and 20
+// elections. Every election is led by host-1 and announces a service.
 func smallCluster() *fakeAgent {
 	a := newFakeAgent()
 	since := a.status.AsOf.Add(-time.Hour)
