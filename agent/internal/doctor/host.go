@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"os/user"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -128,7 +129,7 @@ func (d *diagnosis) checkPorts(ctx context.Context, settings Settings) {
 			return
 		}
 		allFree = false
-		fix := cmp.Or(sandbox.PortHint(addr, err), "`ss -lnp` shows which process uses a port: stop it, or choose another address")
+		fix := cmp.Or(sandbox.PortHint(addr, err), portInUseHint(runtime.GOOS))
 		if call, ok := errors.AsType[*os.SyscallError](err); ok {
 			err = call.Err // the finding names the address itself
 		}
@@ -261,4 +262,18 @@ func skipsVerification(redisURL string) bool {
 	}
 	skips, _ := strconv.ParseBool(values[len(values)-1]) // the last value wins
 	return skips
+}
+
+// portInUseHint says how to find a port's owner, with a command that comes with the system.
+func portInUseHint(goos string) string {
+	command := "ss -lnp"
+	switch goos {
+	case "darwin":
+		command = "lsof -nP -i"
+	case "freebsd":
+		command = "sockstat -l"
+	case "windows":
+		command = "netstat -ano"
+	}
+	return "`" + command + "` shows which process uses a port: stop it, or choose another address"
 }

@@ -1,7 +1,9 @@
 package doctor
 
 import (
+	"net"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -59,5 +61,21 @@ func TestMissingPersistenceIsNoted(t *testing.T) {
 		if noted != tt.want {
 			t.Errorf("%+v: notes %v", tt, d.Notes)
 		}
+	}
+}
+
+// When the gossip port is in use, the fix names a command that comes with this system.
+func TestPortInUse(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	commands := map[string]string{"linux": "ss", "darwin": "lsof", "freebsd": "sockstat", "windows": "netstat"}
+	want := "`" + commands[runtime.GOOS] + " "
+
+	d := DiagnoseHost(t.Context(), Settings{Gossip: cluster.Config{Bind: listener.Addr().String()}})
+	if !slices.ContainsFunc(d.Findings, func(f api.Finding) bool { return strings.HasPrefix(f.Fix, want) }) {
+		t.Errorf("no fix starts with %q: %+v", want, d.Findings)
 	}
 }
