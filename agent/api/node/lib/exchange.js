@@ -42,7 +42,10 @@ async function exchange(pool, endpoint, request, { deadline, connectDeadline, bo
       const interrupt = () => {
         const lingers = lateSuccess && !interruption && outgoing.writableFinished;
         interruption = socketError("ETIMEDOUT", "no response in time");
-        if (!lingers) return reject(interruption);
+        if (!lingers) {
+          outgoing.destroy(); // before node:http can send the request in its next tick
+          return reject(interruption);
+        }
         outgoing.socket?.end();
         clearTimeout(timer);
         timer = setDeadline(now() + CANCEL_TIMEOUT, interrupt);

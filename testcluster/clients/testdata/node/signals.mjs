@@ -78,6 +78,17 @@ test("every way to ask reports a loss right after a blocked event loop", async (
   }
 });
 
+test("a request that is aborted just before it is sent does not take the lock", async () => {
+  const names = Array.from({ length: 50 }, (_, i) => `aborted/${i}`);
+  for (const name of names) {
+    await agent.status(); // leaves an open connection in the pool
+    const stop = new AbortController();
+    process.nextTick(() => stop.abort());
+    await assert.rejects(agent.lock(name, { signal: stop.signal }, assert.fail), { name: "AbortError" });
+  }
+  for (const name of names) await agent.lock(name, { wait: 0 }, () => {});
+});
+
 test("options after the function apply", async () => {
   const job = () => agent.lock("digest", () => {}, { wait: 0, atLeast: 600_000 });
   await job();
