@@ -96,6 +96,21 @@ class Asyncio(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(seen, [True] * (len(FAILURES) + 1))
         self.assertNotIn(True, await asyncio.gather(*followers))
 
+    async def test_lead_ends_if_a_watchdog_cancels_work_that_has_returned(self):
+        watchdogs = []
+
+        async def cancel_when_lost(lock, task):
+            await lock.lost.wait()
+            task.cancel()
+
+        async def work(lock):
+            watchdogs.append(asyncio.create_task(cancel_when_lost(lock, asyncio.current_task())))
+
+        await asyncio.wait_for(self.agent.lead("db", work), 20)
+        self.assertEqual(len(watchdogs), 1)
+        async with self.agent.lock("db", wait=0) as lock:
+            self.assertTrue(lock.held)
+
     async def test_is_set_notices_an_expiry(self):
         with self.assertRaises(LockLost):
             async with self.agent.lock("db", ttl=60) as lock:

@@ -152,15 +152,18 @@ class AsyncAgent:
         campaign = Campaign(name)
 
         async def term(lock: AsyncLock) -> None:
+            nonlocal finished
             async with lock:
                 campaign.won()
                 try:
                     await work(lock)
+                    finished = lock.held
                 finally:
                     lock.lost.set()
                     await asyncio.sleep(0)  # lets the tasks that wait for the event run before the release
 
         while True:
+            finished: bool = False
             # In a task of its own, work cannot swallow the cancellation that stops lead.
             task = start_task(term(self.lock(name, ttl=ttl)))
             try:
@@ -169,6 +172,8 @@ class AsyncAgent:
                 task.cancel()
                 await asyncio.wait([task])
                 raise
+            if finished and task.cancelled():  # a watchdog has reacted to `lost` after work returned
+                return
             try:
                 return task.result()
             except FAILURES as error:
