@@ -17,6 +17,7 @@ type outageTracker struct {
 	mu        sync.Mutex
 	reached   bool
 	downSince time.Time
+	failedAt  time.Time
 }
 
 func (o *outageTracker) recordResponse() {
@@ -31,13 +32,17 @@ func (o *outageTracker) recordResponse() {
 func (o *outageTracker) recordFailure(askedToWait bool) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.downSince.IsZero() {
-		o.downSince = time.Now()
+	ranRecently := slices.ContainsFunc(o.addr.sockets(), restart.RanRecently)
+	// The agent may have come back, and stopped again, while this client made no calls.
+	newOutage := ranRecently && time.Since(o.failedAt) >= restart.Allowance
+	o.failedAt = time.Now()
+	if o.downSince.IsZero() || newOutage {
+		o.downSince = o.failedAt
 	}
 	if time.Since(o.downSince) >= restart.Allowance {
 		return false
 	}
-	return o.reached || askedToWait || slices.ContainsFunc(o.addr.sockets(), restart.RanRecently)
+	return o.reached || askedToWait || ranRecently
 }
 
 // agentDown reports whether a restart of the agent can cause err.

@@ -71,3 +71,28 @@ func TestFirstCallDuringARestart(t *testing.T) {
 		})
 	}
 }
+
+// A call fails, and the client is then idle for a minute. Its next call waits for the agent only if
+// the agent has been running in the meantime.
+func TestRestartAfterAnEarlierOutage(t *testing.T) {
+	for agentRan, want := range map[bool]error{true: nil, false: syscall.ECONNREFUSED} {
+		socket := filepath.Join(testenv.ShortDir(t), "peer.sock")
+		withLeaseServerAt(t, socket, func(t *testing.T, s *leaseServer, c *api.Client) {
+			lock := func() error { return c.Do(t.Context(), "demo", api.LockOptions{Wait: time.Hour}, doNothing) }
+			s.down.Store(true)
+			if lock() == nil {
+				t.Fatal("got the lock without an agent")
+			}
+			time.Sleep(time.Minute)
+			if agentRan {
+				if err := restart.MarkAlive(socket); err != nil {
+					t.Fatal(err)
+				}
+			}
+			defer time.AfterFunc(time.Second, func() { s.down.Store(false) }).Stop()
+			if err := lock(); !errors.Is(err, want) {
+				t.Errorf("the agent ran: %v; got %v, want %v", agentRan, err, want)
+			}
+		})
+	}
+}

@@ -63,7 +63,7 @@ func (h *host) newCaller() *process {
 
 // The only instance is announced on this host, so the restarted agent starts with no instances. The
 // second restart begins after the first restart's allowance has run out, and must get a fresh
-// allowance.
+// allowance, even for a client that has been idle since it failed during the first one.
 func TestCallsRideOutARestart(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		h.announce()
@@ -71,11 +71,17 @@ func TestCallsRideOutARestart(t *testing.T) {
 		picker.call("pick", "8000")
 		locker := h.drive("calls")
 		locker.call("lock", "locked")
+		idler := h.newCaller()
 		var nextRestart time.Time
 		for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 			newPicker := h.newCaller()
 			time.Sleep(time.Until(nextRestart))
 			h.agent.end(signal)
+			if nextRestart.IsZero() {
+				idler.call("status", "error Unavailable unreachable")
+			} else {
+				idler.send("pick")
+			}
 			picker.send("pick")
 			newPicker.send("pick")
 			locker.send("lock")
@@ -85,6 +91,7 @@ func TestCallsRideOutARestart(t *testing.T) {
 			locker.expect("locked")
 			nextRestart = time.Now().Add(allowance)
 		}
+		idler.expect("8000")
 	})
 }
 

@@ -21,6 +21,7 @@ class Outage {
   #downSince = Infinity;
   #unjoinedSince = Infinity; // such an agent grants locks, but cannot select instances
   #failedAt = -Infinity;
+  #gapEndedAt = -Infinity; // the end of the last long gap between failures
 
   /** @param {string} type @param {number} at @returns {void} */
   recordFailure(type, at) {
@@ -32,6 +33,7 @@ class Outage {
     } else {
       return;
     }
+    if (at - this.#failedAt >= RESTART) this.#gapEndedAt = at;
     this.#failedAt = at;
   }
 
@@ -62,7 +64,9 @@ class Outage {
   mayBeRestart(type, at, evidence = [], hasWait = false) {
     const socketAges = evidence.filter((agent) => agent.sinceAlive < RESTART).map((agent) => agent.socketAge);
     if (AGENT_DOWN.includes(type)) {
-      const expectsAgent = this.#reached || socketAges.length > 0 || hasWait;
+      // If an agent ran moments ago, failures before a gap belong to an earlier outage.
+      if (socketAges.length > 0) return at < Math.max(this.#downSince, this.#gapEndedAt) + RESTART;
+      const expectsAgent = this.#reached || hasWait;
       return expectsAgent && at < this.#downSince + RESTART;
     }
     if (type === "not-joined") {

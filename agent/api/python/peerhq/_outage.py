@@ -30,6 +30,7 @@ class Outage:
         self._down_since = math.inf
         self._unjoined_since = math.inf  # such an agent grants locks, but cannot select instances
         self._failed_at = -math.inf
+        self._gap_ended_at = -math.inf  # the end of the last long gap between failures
 
     def record_failure(self, kind: str, at: float) -> None:
         if kind in AGENT_DOWN:
@@ -39,6 +40,8 @@ class Outage:
             self._unjoined_since = min(self._unjoined_since, at)
         else:
             return
+        if at - self._failed_at >= RESTART:
+            self._gap_ended_at = at
         self._failed_at = at
 
     def record_disconnect(self, at: float) -> None:
@@ -59,7 +62,9 @@ class Outage:
         """
         socket_ages = [agent.socket_age for agent in evidence if agent.since_alive < RESTART]
         if kind in AGENT_DOWN:
-            expects_agent = self._reached or bool(socket_ages) or has_wait
+            if socket_ages:  # an agent ran moments ago, so failures before a gap belong to an earlier outage
+                return at < max(self._down_since, self._gap_ended_at) + RESTART
+            expects_agent = self._reached or has_wait
             return expects_agent and at < self._down_since + RESTART
         if kind == "not-joined":
             saw_restart = self._reached and at < self._unjoined_since + RESTART
