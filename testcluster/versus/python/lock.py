@@ -1,8 +1,8 @@
-"""Measures the locks of the Python and Node packages beside libraries that talk to Redis directly.
+"""Measures the locks of the Python, Node and Go packages beside libraries that talk to Redis directly.
 
     PYTHONPATH=agent/api/python python3 testcluster/versus/python/lock.py ./peer
 
-It needs redis-server, redis-py, node, and ioredis and redis-semaphore in NODE_PATH.
+It needs redis-server, redis-py, go, node, and ioredis and redis-semaphore in NODE_PATH.
 It prints the medians of alternating rounds.
 """
 
@@ -31,6 +31,7 @@ RUNTIMES = {
     "Python": [sys.executable, f"{VERSUS}/python/free_lock.py", "sync"],
     "asyncio": [sys.executable, f"{VERSUS}/python/free_lock.py", "asyncio"],
     "Node": ["node", f"{VERSUS}/node/free_lock.mjs"],
+    "Go": ["go", "run", "-C", str(VERSUS), "./agentlock"],
 }
 
 
