@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What .ci/scenario-compose and .ci/scenario-kubernetes share. They print a transcript, and use only
+# What the Docker, Compose and Kubernetes scenarios share. They print a transcript, and use only
 # engines that were named for them, so that they never change the one that the user works with.
 
 # shellcheck source=.ci/transcript.sh
