@@ -150,9 +150,11 @@ class AsyncAgent:
         before the lock is released.
         """
         campaign = Campaign(name)
+        finished = False
 
         async def term(lock: AsyncLock) -> None:
             nonlocal finished
+            finished = False
             async with lock:
                 campaign.won()
                 try:
@@ -163,7 +165,6 @@ class AsyncAgent:
                     await asyncio.sleep(0)  # lets the tasks that wait for the event run before the release
 
         while True:
-            finished: bool = False
             # In a task of its own, work cannot swallow the cancellation that stops lead.
             task = start_task(term(self.lock(name, ttl=ttl)))
             try:
