@@ -155,6 +155,27 @@ func TestRenewalPassesABusyPool(t *testing.T) {
 	}
 }
 
+// The program uses every connection that MaxActiveConns allows. Locks still work through the
+// pipeline pool. Without that pool, the error names the option to change.
+func TestMaxActiveConnsIsReached(t *testing.T) {
+	s := locktest.StartRedis(t)
+	exhaustedClient := func(pipelinePool int) *lockclient.Client {
+		rdb := redis.NewClient(&redis.Options{Addr: s.Addr, MaxActiveConns: 1, PipelinePoolSize: pipelinePool})
+		t.Cleanup(func() { rdb.Close() })
+		if err := rdb.Conn().Ping(t.Context()).Err(); err != nil { // keeps the connection
+			t.Fatal(err)
+		}
+		return s.Client(t, locktest.WithRedisClient(rdb), locktest.WithMinuteTTL)
+	}
+	if err := locktest.Hold(t, exhaustedClient(0), "demo").Release(t.Context()); err != nil {
+		t.Errorf("release: %v", err)
+	}
+	_, err := exhaustedClient(-1).TryAcquire(t.Context(), "demo")
+	if u, ok := errors.AsType[*lockclient.UnavailableError](err); !ok || !strings.Contains(u.Fix, "MaxActiveConns") {
+		t.Errorf("without a pipeline pool: got %v, want a fix that names MaxActiveConns", err)
+	}
+}
+
 func oneReplica(cfg *lockclient.Config) { cfg.WaitReplicas = 1 }
 
 func TestRenewalPassesWait(t *testing.T) {

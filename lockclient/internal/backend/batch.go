@@ -376,7 +376,8 @@ func (s *Server) endsCall(c *call, bt *batch, err error) bool {
 
 // shouldResend reports whether to resend c at once after err. That is the case if its connection
 // broke, unless c is NoResend, and if a new connection or the script's source may fix the error
-// reply. A command that met a retired connection was not sent, so it is always resent. All other
+// reply. A command that met a retired connection was not sent, so it is always resent. One that
+// hit MaxActiveConns is resent through the pipeline pool, which that limit does not cover. All other
 // retries are left to the caller, which knows how long it can wait.
 func (c *call) shouldResend(err error) bool {
 	if errors.Is(err, errRetired) {
@@ -387,7 +388,8 @@ func (c *call) shouldResend(err error) bool {
 		return false
 	}
 	brokenAndRepeatable := e.broken && !c.NoResend
-	return e.Action == LoadScript || e.Action == Reconnect || brokenAndRepeatable
+	hasAnotherPool := errors.Is(err, redis.ErrPoolExhausted) && !c.usePipelinePool
+	return e.Action == LoadScript || e.Action == Reconnect || brokenAndRepeatable || hasAnotherPool
 }
 
 // completeOrRequeue ends c with value and err, or queues it again for a resend. It ignores a result
@@ -412,6 +414,9 @@ func (s *Server) completeOrRequeue(c *call, bt *batch, value any, err error) {
 	}
 	if errors.Is(err, errRetired) { // this attempt does not count towards the limit
 		c.extraAttempts++
+	}
+	if errors.Is(err, redis.ErrPoolExhausted) {
+		c.usePipelinePool = true
 	}
 	c.attempts++
 	s.queues[c.lane] = append(s.queues[c.lane], c)

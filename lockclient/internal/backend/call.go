@@ -50,9 +50,9 @@ type call struct {
 	result        Result
 	attempts      int
 	extraAttempts int // further resends allowed: one per idle connection, as each may be stale
-	// usePipelinePool is set once the watchdog has declared the call's connection dead. go-redis
-	// has one connection pool for commands and one for pipelines. The real cause of the silence may
-	// have been an exhausted command pool, so the resend uses the pipeline pool.
+	// go-redis has one connection pool for commands and one for pipelines. usePipelinePool is set
+	// if the command pool is exhausted, and once the watchdog has declared the call's connection
+	// dead, because the real cause of the silence may have been a wait for that pool.
 	usePipelinePool bool
 	batch           *batch // batch in flight; nil while the call is queued, and after it has ended
 	ended           bool

@@ -118,6 +118,9 @@ func classifyError(addr string, err error) error {
 	case errors.Is(err, redis.ErrPoolTimeout):
 		e.Cause = CauseTimeout
 		e.Fix = "the program uses all connections in the pool of Config.Redis: raise its PoolSize"
+	case errors.Is(err, redis.ErrPoolExhausted):
+		e.Fix = "the program uses all connections that Config.Redis allows: raise its MaxActiveConns"
+		e.notExecuted = true
 	case errors.Is(err, context.DeadlineExceeded), timeout != nil && timeout.Timeout():
 		e.Cause = CauseTimeout
 		e.Fix = TimeoutFix
