@@ -23,6 +23,7 @@ var Releases = []Release{
 	{"v0.5.0", "7e2c890b93a5c493a4467a94996496b64d8e11df"},
 	{"v0.6.0", "f2c90a366e52c8b953babe9212c2a7e6023f6e66"},
 	{"v0.7.0", "3c678955fa80799fa851e80d74037ae1855ca613"},
+	{"v0.8.0", "2d08415dc71ae2e908ba78c1602d2900cc157a87"},
 }
 
 // LastRelease returns the newest release. Tests upgrade from it and roll back to it.

@@ -22,7 +22,7 @@ func TestReleasesBuild(t *testing.T) {
 		for _, pkg := range publicPackages(t, source) {
 			releasedAPI(t, apidiff, source, pkg)
 		}
-		hasOldHistory := r.Name == "v0.5.0" || r.Name == "v0.6.0"
+		hasOldHistory := r.Name == "v0.5.0" || r.Name == "v0.6.0" || r.Name == "v0.7.0"
 		testsOldHistory := hasOldHistory && slow.FullEnabled()
 		testsOldCandidates := r.Name == "v0.3.0"
 		if r == testcluster.LastRelease() || testsOldHistory || testsOldCandidates {

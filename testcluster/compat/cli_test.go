@@ -141,7 +141,10 @@ lock --expect never x -- env
 next --service-tag v1 web
 next --service-tag canary web
 lock --expect 7d x -- env
-lock --expect @reboot x -- env`
+lock --expect @reboot x -- env
+lock x --ttl 1m -- env
+elect x --ttl 1m -- env
+watch web --once -- env`
 
 // shardScript runs after script, while the agent's host owns both shards of mail.
 const shardScript = `shards -o json

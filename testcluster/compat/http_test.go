@@ -87,7 +87,8 @@ GET /v1/next?service=web&service_tag=v1
 POST /v1/history/nightly {"lease":"LEASE","outcome":"yielded","stop_cause":"signal"}
 POST /v1/services/shop/hold {"port":84}
 POST /v1/services/shop/hold {"port":84,"weight":-1}
-POST /v1/services/shop/release {"lease":"wrong"}`
+POST /v1/services/shop/release {"lease":"wrong"}
+POST /v1/locks/typo {"ttl":60000}`
 
 // shardRequests are sent after requests, while the agent's host owns both shards of mail.
 const shardRequests = `GET /v1/shards

@@ -14,16 +14,24 @@ import (
 // clientsDir has the last release's tests of the client packages, and the programs that they drive.
 const clientsDir = "testcluster/clients"
 
-// clientTests are the release's tests that use only the public API. TestNodePackage is left out
-// because it imports a private module.
+// clientTests are the release's tests that use only the public API. TestPythonLostEvent is left out
+// because it imports private modules, and TestNodePackage because it depends on how sockets are used.
 var clientTests = []struct {
 	file     string
 	ci, full []string // the tests to run in each tier
 }{
 	{"docs_test.go", inBothLanguages("TestDocs"), []string{"TestPythonPage/python"}},
-	{"node_test.go", nil, []string{"TestNodePage/node", "TestNodeUnderJest/node"}},
+	{"node_test.go", nil, []string{"TestNodePage/node", "TestNodeSignals/node", "TestNodeUnderJest/node", "TestNodeUnderHTTPMocks/node"}},
+	{"gunicorn_test.go", nil, []string{"TestGunicornRecipeWithMaxRequests/python", "TestGunicornRecipeReloadsAndStops/python"}},
+	{"evidence_test.go", nil, inBothLanguages("TestFirstCallRetriesOnlyWithEvidence", "TestOnlyAnExplicitWaitRetriesWithoutEvidence")},
+	{"overload_test.go", nil, inEveryClient("TestReleaseIsRepeatedAtTheConnectionLimit")},
 	{"asyncio_test.go", nil, []string{"TestCancellationLeavesNoLock/asyncio", "TestLossSwallowsNoCancellation/asyncio"}},
-	{"announce_test.go", inEveryClient("TestWorkersShareAnInstance"), inEveryClient("TestAnnouncementLivesAsLongAsItsProcess")},
+	{
+		"announce_test.go",
+		inEveryClient("TestWorkersShareAnInstance"),
+		inEveryClient("TestAnnouncementLivesAsLongAsItsProcess",
+			"TestOptionalAnnouncementStartsWithoutAnAgent", "TestOptionalAnnouncementWithARunningAgent"),
+	},
 	{"lead_test.go", inEveryClient("TestLeaderCampaignsAgain"), inEveryClient("TestLeaderOutlastsOutages", "TestLeadExcludesElect")},
 	{"restart_test.go", nil, inEveryClient("TestCallsRideOutARestart", "TestOnlySafeCallsAreRepeated", "TestWatchSettlesAfterARestart")},
 	{

@@ -30,7 +30,8 @@ var inProcessTests = []string{
 // upgradeTests are the tests that build an earlier release from git history. They cannot run here,
 // because our copy of the last release's source has no git history.
 var upgradeTests = []string{
-	"TestHoldsOfTheLastReleaseAreResumed", "TestLastReleaseReadsAndKeepsADeadline", "TestV050ReadsAndKeepsADeadline",
+	"TestHoldsOfTheLastReleaseAreResumed", "TestLastReleaseReadsAndKeepsADeadline",
+	"TestV050ReadsAndKeepsADeadline", "TestV060ReadsAndKeepsADeadline",
 }
 
 // ciTests run in the ci tier, along with all the scripts. The other tests run only in the full

@@ -50,6 +50,7 @@ func recordDataDir(t *testing.T, p peer, release string) {
 	a.ask(`PUT /v1/services/job/drain {"draining":true,"reason":"migration"}`)
 	recordVersion2(t, a, dir)
 	recordVersion3(a)
+	recordReservedID(a)
 	a.ask(`PATCH /v1/tags {"set":{"rack":"r2","role":"db"},"unset":["old"]}`)
 	a.ask(`PUT /v1/drain {"draining":true,"reason":"new kernel"}`)
 	p.must(t, a.env, "keyring", "rotate")
@@ -100,6 +101,20 @@ func recordVersion3(a *agent) {
 func (f facts) addVersion3(a *agent) {
 	if got := a.askConsul("GET /v1/agent/service/rpc"); got.status == 200 {
 		f.addValues("consul service rpc", got.json, "Tags", "TaggedAddresses")
+	}
+}
+
+// These requests announce the same name and port at two addresses.
+const (
+	announceDrained   = `POST /v1/services/cart/hold {"port":88,"addr":"192.0.2.1"}`
+	announceBystander = `POST /v1/services/cart/hold {"port":88,"addr":"192.0.2.2"}`
+)
+
+// recordReservedID drains an announced instance, which makes an agent (v0.8.0 or later) store the
+// instance's id and address in reserved-ids.json.
+func recordReservedID(a *agent) {
+	if a.ask(announceDrained).status == 200 {
+		a.await(`PUT /v1/services/cart-88/drain {"draining":true,"reason":"bad disk"}`)
 	}
 }
 
@@ -324,6 +339,10 @@ func describeStored(t *testing.T, p peer, release string) facts {
 	f.addMembersAndKeys(" after a restart", a)
 	a.ask("POST /v1/members/b/forget") // an agent lists no services while it waits for a member
 	f.addServices("", a)
+
+	// The bystander is first, so only reserved-ids.json keeps it from getting the drained id.
+	a.ask(announceBystander)
+	a.ask(announceDrained)
 
 	// Undrain the host, because a host drain masks the drains of individual services.
 	if a.ask(`PUT /v1/drain {"draining":false}`).status == 200 {

@@ -82,6 +82,12 @@ func TestV060ReadsAndKeepsADeadline(t *testing.T) {
 	readsAndKeepsADeadline(t, testcluster.Releases[5])
 }
 
+// v0.7.0 is the last release that does not rank a job with a deadline above other names.
+func TestV070ReadsAndKeepsADeadline(t *testing.T) {
+	slow.Full(t)
+	readsAndKeepsADeadline(t, testcluster.Releases[6])
+}
+
 func readsAndKeepsADeadline(t *testing.T, release testcluster.Release) {
 	t.Parallel()
 	r := testredis.StartAny(t)

@@ -86,3 +86,7 @@ announcement satisfies Disposes & { close(): Promise<void> };
 acquired satisfies Disposes & types.Lock & { name: string; release(): Promise<void> };
 new PeerError();
 new PeerError(text, text, text, { cause: text });
+
+// v0.8.0
+
+agent.announce(text, count, { required: flag }) satisfies Promise<types.Announcement>;

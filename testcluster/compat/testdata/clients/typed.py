@@ -127,3 +127,10 @@ async def hold_async(
     await lock.release()
     async with agent.lock("report") as held:
         return held.name, held.fence, held.held, held.lost
+
+
+# v0.8.0
+
+
+async def announce_optionally(required: bool) -> tuple[Announcement, AsyncAnnouncement]:
+    return Agent().announce("web", 80, required=required), await AsyncAgent().announce("web", 80, required=required)
