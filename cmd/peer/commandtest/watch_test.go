@@ -563,3 +563,39 @@ func TestWatchOutlivesPassword(t *testing.T) {
 	write("new")
 	in.await("")
 }
+
+// A local instance gets a warning while COMMAND runs, as if COMMAND had restarted it. The next run
+// still sees the instance as passing.
+func TestWatchHidesWarningCausedByItsCommand(t *testing.T) {
+	t.Parallel()
+	a := startAgent(t, "a", func(c *agent.Config) {
+		c.Services = []agent.ServiceConfig{{Name: "web", Port: 8080, Check: agent.CheckConfig{TTL: time.Hour}}}
+	})
+	report := func(health api.ServiceHealth) {
+		if err := agentClient(t, a).Pass(t.Context(), "web", api.PassRequest{Health: health}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	in := newInputLog(t)
+	gate := filepath.Join(t.TempDir(), "gate")
+	p := peerWatch(t, a, nil, "web", "--", "sh", "-c", `cat >"$1.last"; cat "$1.last" >>"$0"; until test -e "$1"; do sleep 0.02; done`, in.path, gate)
+	knows := proxyAgent(t, a, p)
+	p.start()
+	in.await("")
+	for _, health := range []api.ServiceHealth{api.HealthPassing, api.HealthWarning} {
+		report(health)
+		testenv.Eventually(t, "the watch knows of "+string(health), func() bool { return knows(`"` + string(health) + `"`) })
+	}
+	if err := os.WriteFile(gate, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	in.await("", "127.0.0.1:8080")
+	last, err := os.ReadFile(gate + ".last")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var g api.ServiceGroup
+	if err := json.Unmarshal(last, &g); err != nil || g.Instances[0].Health != api.HealthPassing {
+		t.Errorf("COMMAND got %s, %v; want a passing instance", last, err)
+	}
+}

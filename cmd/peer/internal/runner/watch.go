@@ -162,6 +162,8 @@ func (w *watcher) attempt(ctx context.Context, handledKey string) (current trigg
 	ctl := w.sigs.ForegroundControl()
 	ctl.Env = current.env
 	in.feed(current.body)
+	endRun := w.triggers.damper.beginRun()
+	defer endRun()
 	if held != nil {
 		err = attempt.Run(ctx, held, ctl)
 	} else {

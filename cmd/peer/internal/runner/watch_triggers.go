@@ -41,8 +41,9 @@ const maxQueuedEvents = 64
 // A triggerQueue watches the agent in its own goroutine, and queues the triggers for COMMAND. stop
 // ends the goroutine.
 type triggerQueue struct {
-	changed chan struct{} // signals that the result of peek has changed; capacity 1
-	failed  chan error    // receives the fatal error that ends the watch
+	changed chan struct{}  // signals that the result of peek has changed; capacity 1
+	failed  chan error     // receives the fatal error that ends the watch
+	damper  *warningDamper // filters the snapshots of a service
 
 	connector  locker.Connector
 	out        *output.Printer
@@ -68,8 +69,10 @@ const (
 func startTriggerQueue(ctx context.Context, connector locker.Connector, c *api.Client, spec *Spec, o WatchOptions) *triggerQueue {
 	ctx, cancel := context.WithCancel(ctx)
 	q := &triggerQueue{changed: make(chan struct{}, 1), failed: make(chan error, 1), connector: connector, out: spec.Out, cancel: cancel, ended: make(chan struct{})}
+	q.damper = newWarningDamper(o.Splay, q.putService)
 	go func() {
 		defer close(q.ended)
+		defer q.damper.stop()
 		q.follow(ctx, c, o, spec.ConnectWait)
 	}()
 	return q
@@ -263,7 +266,7 @@ func updatesFrom(ctx context.Context, c *api.Client, o WatchOptions, start time.
 				// COMMAND always reads all instances, so clear the fields that describe a delta.
 				g.Since = 0
 				g.Nodes = nil
-				if !yield(func(q *triggerQueue) error { return q.putService(g) }, err) {
+				if !yield(func(q *triggerQueue) error { return q.damper.put(g) }, err) {
 					return
 				}
 			}
