@@ -70,6 +70,10 @@ func TestNodeSignals(t *testing.T) {
 	inNodeProject(t, func(h *host) { h.runTool("node", "signals.mjs") })
 }
 
+func TestNodeBatchKeepsItsLocks(t *testing.T) {
+	inNodeProject(t, func(h *host) { h.runTool("node", "busy.mjs", testenv.Binary(h)) })
+}
+
 func TestNodePage(t *testing.T) {
 	inNodeProject(t, func(h *host) {
 		unused := nodePagePrograms()
@@ -89,6 +93,7 @@ func TestNodePage(t *testing.T) {
 		server.exits()
 		h.awaitHealth("")
 
+		delete(unused, "publish.mjs") // signals.mjs imports it
 		run("acquire.mjs").expect(`{"name":"report","fence":"\d+","held":true}`)
 		for _, want := range []string{"sending", "skipped"} {
 			job := run("digest.mjs")

@@ -2,27 +2,34 @@
 // a connection for each call, and thousands of simultaneous locks exceed the agent's timeout for Redis.
 "use strict";
 
+const { setImmediate } = require("./builtins.js").timers; // fake timers in tests replace the global one
 const { PeerError, Unavailable } = require("./errors.js");
-const { now, onAbort } = require("./waiting.js");
+const { onAbort } = require("./waiting.js");
 
 const WINDOW = 64; // calls
-const PARKED_AFTER = 100; // such a call is probably waiting for a lock, and no longer counts
-const TICK = 25;
+const TICK = 25; // delays are counted in ticks, because a blocked event loop says nothing about the agent
+const PARKED_TICKS = 4; // such a call is probably waiting for a lock, and no longer counts
 const STALLED_TICKS = 80; // the agent may be hung, so all calls start, and with them their timeouts
 
 class Backpressure {
-  /** @type {Set<{ started: number }>} oldest first */
+  /** @type {Set<{ ticks: number }>} */
   #running = new Set();
   /** @type {Set<() => void>} */
   #queue = new Set();
-  #silentTicks = 0; // not a time, because a blocked event loop says nothing about the agent
+  #silentTicks = 0;
   /** @type {NodeJS.Timeout | undefined} */
   #timer;
+  #lowPriority;
+
+  /** @param {{ lowPriority?: boolean }} options with lowPriority, other requests get a freed connection first */
+  constructor({ lowPriority = false } = {}) {
+    this.#lowPriority = lowPriority;
+  }
 
   /** @template T @param {() => Promise<T>} call @param {AbortSignal} [signal] @returns {Promise<T>} */
   async run(call, signal) {
-    const slot = { started: 0 };
-    if (this.#queue.size === 0 && this.#running.size < WINDOW) this.#occupy(slot);
+    const slot = { ticks: 0 };
+    if (this.#queue.size === 0 && this.#running.size < WINDOW) this.#running.add(slot);
     else await this.#waitFor(slot, signal);
     try {
       const result = await call();
@@ -34,11 +41,12 @@ class Backpressure {
       throw error;
     } finally {
       this.#running.delete(slot);
-      if (this.#timer) this.#advance();
+      if (this.#timer && this.#lowPriority) setImmediate(() => this.#advance());
+      else if (this.#timer) this.#advance();
     }
   }
 
-  /** @param {{ started: number }} slot @param {AbortSignal} [signal] @returns {Promise<void>} */
+  /** @param {{ ticks: number }} slot @param {AbortSignal} [signal] @returns {Promise<void>} */
   #waitFor(slot, signal) {
     if (!this.#timer) {
       this.#silentTicks = 0;
@@ -47,7 +55,7 @@ class Backpressure {
     return new Promise((resolve, reject) => {
       const start = () => {
         unlisten();
-        this.#occupy(slot);
+        this.#running.add(slot);
         resolve();
       };
       this.#queue.add(start);
@@ -77,17 +85,11 @@ class Backpressure {
     this.#timer = undefined;
   }
 
-  /** @param {{ started: number }} slot @returns {void} */
-  #occupy(slot) {
-    slot.started = now();
-    this.#running.add(slot);
-  }
-
   /** @returns {void} */
   #forgetParked() {
     for (const slot of this.#running) {
-      if (now() - slot.started < PARKED_AFTER) break;
-      this.#running.delete(slot);
+      slot.ticks++;
+      if (slot.ticks >= PARKED_TICKS) this.#running.delete(slot);
     }
   }
 }

@@ -6,7 +6,7 @@
 /** @import { Request, Response, Stream } from "./http.js" */
 const { http, https } = require("./builtins.js");
 const { socketError } = require("./errors.js");
-const { now, onAbort, setDeadline } = require("./waiting.js");
+const { now, onAbort, setDeadline, setSoftDeadline } = require("./waiting.js");
 
 const MAX_RESPONSE = 64 << 20; // bytes, as in the Go client
 const CANCEL_TIMEOUT = 1000;
@@ -19,6 +19,7 @@ const CANCEL_TIMEOUT = 1000;
  * @property {string} [token]
  * @property {AbortSignal} [signal]
  * @property {boolean} [background] the request does not keep the process from exiting
+ * @property {boolean} [soft] a blocked event loop postpones the deadlines
  * @property {boolean} [lateSuccess] an abort or a timeout first tells the agent to give up, and a
  *   success that was already on its way is still returned
  */
@@ -27,7 +28,8 @@ const CANCEL_TIMEOUT = 1000;
  * @param {Agent} pool @param {Endpoint} endpoint @param {Request} request @param {ExchangeOptions} options
  * @returns {Promise<Response>} rejects with the error of the socket or of node:http
  */
-async function exchange(pool, endpoint, request, { deadline, connectDeadline, body, token, signal, background, lateSuccess }) {
+async function exchange(pool, endpoint, request, { deadline, connectDeadline, body, token, signal, background, soft, lateSuccess }) {
+  const setTimer = soft ? setSoftDeadline : setDeadline;
   const sent = now();
   const outgoing = open(pool, endpoint, request, token);
   if (background) outgoing.on("socket", (socket) => socket.unref());
@@ -50,8 +52,9 @@ async function exchange(pool, endpoint, request, { deadline, connectDeadline, bo
         clearTimeout(timer);
         timer = setDeadline(now() + CANCEL_TIMEOUT, interrupt);
       };
-      timer = setDeadline(connectDeadline, () => {
-        if (outgoing.writableFinished && connectDeadline < deadline) timer = setDeadline(deadline, interrupt);
+      timer = setTimer(connectDeadline, () => {
+        clearTimeout(timer);
+        if (outgoing.writableFinished && connectDeadline < deadline) timer = setTimer(deadline, interrupt);
         else interrupt();
       });
       unlisten = onAbort(signal, interrupt);

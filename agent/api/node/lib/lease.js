@@ -25,6 +25,7 @@ class Lease {
   #grant;
   #atLeast;
   #deadline;
+  #finished = false; // the holder has asked for the release, which may still be queued
   #released = false;
   /** @type {unknown} */
   #renewalError;
@@ -81,12 +82,13 @@ class Lease {
 
   /** @returns {Promise<void>} never rejects, but sets loss if the lock had ended before */
   release() {
+    this.check();
+    this.#finished = true;
     return this.#transport.queues.releases.run(() => this.#release());
   }
 
   /** @returns {Promise<void>} */
   async #release() {
-    this.check();
     this.#released = true;
     clearTimeout(this.#renewalTimer);
     const end = now() + RELEASE_TIMEOUT;
@@ -99,7 +101,8 @@ class Lease {
       return mayReturn && now() < this.#deadline;
     };
     try {
-      await this.#transport.retry(() => this.#call("release", { deadline: now() + RELEASE_TIMEOUT }), retryable);
+      // The response may report a loss, so other holders' synchronous work must not time it out.
+      await this.#transport.retry(() => this.#call("release", { deadline: now() + RELEASE_TIMEOUT, soft: true }), retryable);
     } catch (error) {
       if (!(error instanceof LockLost)) warn(`failed to release lock "${this.name}", which will expire`, error);
       else if (!maybeReleased) this.#lose(error);
@@ -114,6 +117,9 @@ class Lease {
 
   /** @param {LockLost} loss @returns {void} */
   #lose(loss) {
+    // An expiry after the holder has finished is harmless. Before the deadline, the agent reports
+    // only a lock that was taken away, possibly while the holder was still working.
+    if (this.#finished && now() >= this.#deadline) return;
     this.loss ??= loss;
     this.stop.abort(this.loss);
   }
@@ -144,11 +150,11 @@ class Lease {
   }
 
   /** @param {string} action @param {CallOptions} options @param {boolean} [wait] @returns {Promise<Response>} */
-  async #call(action, { deadline, background }, wait) {
+  async #call(action, { deadline, background, soft }, wait) {
     // A restarted agent does not know at_least_ms, so each request repeats it.
     const body = { lease: this.#grant.lease, at_least_ms: this.#atLeast, wait };
     const request = { method: "POST", path: `/v1/locks/${segment(this.name)}/${action}`, body };
-    const response = await this.#transport.request(request, { deadline, background, via: this.#endpoint });
+    const response = await this.#transport.request(request, { deadline, background, soft, via: this.#endpoint });
     const { name, fence } = resultOf(response);
     if (name !== this.name || fence !== this.#grant.fence) {
       throw malformed(response, `is not about this grant of lock "${this.name}"`);
@@ -157,7 +163,7 @@ class Lease {
   }
 }
 
-/** @typedef {{ deadline?: number, background?: boolean }} CallOptions */
+/** @typedef {{ deadline?: number, background?: boolean, soft?: boolean }} CallOptions */
 
 /** @param {Record<string, number>} lease @param {number} sent when its request was sent @returns {number} */
 function deadlineOf(lease, sent) {

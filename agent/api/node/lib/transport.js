@@ -12,12 +12,13 @@ const { Link } = require("./link.js");
 const { AGENT_DOWN, Outage, RETRY_PAUSE } = require("./outage.js");
 const { now, sleep } = require("./waiting.js");
 
-/** @typedef {import("./waiting.js").WaitOptions & { deadline?: number, via?: Endpoint, lateSuccess?: boolean }} RequestOptions */
+/** @typedef {import("./waiting.js").WaitOptions & { deadline?: number, via?: Endpoint, soft?: boolean, lateSuccess?: boolean }} RequestOptions */
 
 class Transport {
   outage = new Outage();
   // Each kind has its own queue, so that no pick or release waits behind requests for locks.
-  queues = { calls: new Backpressure(), locks: new Backpressure(), releases: new Backpressure() };
+  // A release that had to open a connection would wait for all the synchronous work in between.
+  queues = { calls: new Backpressure(), locks: new Backpressure({ lowPriority: true }), releases: new Backpressure() };
   #link;
   #token;
 
@@ -80,14 +81,14 @@ class Transport {
    * Sends a request once, and returns a successful response.
    * @param {Request} request @param {RequestOptions} options @returns {Promise<Response>}
    */
-  async request(request, { deadline = now() + this.timeout, via, signal, background, lateSuccess }) {
+  async request(request, { deadline = now() + this.timeout, via, signal, background, soft, lateSuccess }) {
     signal?.throwIfAborted();
     const body = request.body && Buffer.from(JSON.stringify(request.body));
     const token = currentToken(this.#token);
     const connectDeadline = Math.min(deadline, now() + this.timeout);
     let response;
     try {
-      response = await this.#link.send(via, request, { deadline, connectDeadline, body, token, signal, background, lateSuccess });
+      response = await this.#link.send(via, request, { deadline, connectDeadline, body, token, signal, background, soft, lateSuccess });
     } catch (error) {
       signal?.throwIfAborted();
       this.outage.recordFailure(typeOf(error), now());

@@ -2,6 +2,7 @@
 "use strict";
 
 const MAX_TIMER = 2 ** 31 - 1; // a longer timer would fire at once
+const SOFT_STEPS = 6; // twice the turns of the event loop that it takes to connect, send and read
 
 /** @type {WeakMap<AbortSignal, Set<() => void>>} */
 const listenersOf = new WeakMap();
@@ -15,6 +16,20 @@ function now() {
 function setDeadline(deadline, expire) {
   const delay = Math.max(Math.ceil(deadline - now()), 1);
   return delay > MAX_TIMER ? undefined : setTimeout(expire, delay).unref();
+}
+
+/**
+ * Like setDeadline, but one turn of the event loop uses up only one step of the time, however long
+ * it blocks. The caller must clear the timer, even after it has expired.
+ * @type {typeof setDeadline}
+ */
+function setSoftDeadline(deadline, expire) {
+  let steps = 0;
+  const step = () => {
+    steps++;
+    if (steps === SOFT_STEPS) expire();
+  };
+  return setInterval(step, Math.max(Math.ceil((deadline - now()) / SOFT_STEPS), 1)).unref();
 }
 
 /**
@@ -76,4 +91,4 @@ async function sleep(delay, { signal, background } = {}) {
   unlisten();
 }
 
-module.exports = { checkOnRead, MAX_TIMER, now, onAbort, setDeadline, sleep };
+module.exports = { checkOnRead, MAX_TIMER, now, onAbort, setDeadline, setSoftDeadline, sleep };

@@ -1,8 +1,11 @@
 // When a lock's signal is aborted, and what happens to misplaced arguments.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
 import { test } from "node:test";
 import { Agent, LockLost, LockTimeout, PeerError } from "@peerhq/client";
+import { publish } from "./publish.mjs"; // from the manual
 
 const agent = new Agent();
 
@@ -22,6 +25,20 @@ test("a failure aborts the signal before the release, and a success does not", a
   await assert.rejects(agent.lock("order", work), (error) => error === failure);
   assert.deepEqual(seen, [true, "AbortError", failure]);
   assert.equal((await agent.lock("order", (lock) => lock.signal)).aborted, false);
+});
+
+test("the manual's program survives the abort that follows its throw", async (t) => {
+  const logged = t.mock.method(console, "error", () => {});
+  const server = createServer(({ url }, response) => {
+    if (url.startsWith("/good/")) response.end(url);
+    if (url === "/bad/approval") response.writeHead(403).end("declined");
+  }).listen(0, "127.0.0.1");
+  t.after(() => server.close().closeAllConnections());
+  await once(server, "listening");
+  const run = (path) => agent.lock("publish", (lock) => publish(`http://127.0.0.1:${server.address().port}/${path}`, lock));
+  await assert.rejects(run("bad"), { message: "declined" });
+  assert.equal(await run("good"), "/good/page");
+  assert.deepEqual(logged.mock.calls.map((call) => call.arguments[0].name), ["AbortError"]);
 });
 
 test("a leader that returns is aborted before the release, and warned if it still listens", async (t) => {
