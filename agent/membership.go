@@ -17,6 +17,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/feed"
 	"github.com/peerhq/peer/agent/internal/outlier"
+	"github.com/peerhq/peer/agent/internal/recent"
 	"github.com/peerhq/peer/agent/internal/registry"
 	"github.com/peerhq/peer/cluster"
 )
@@ -36,6 +37,7 @@ type membership struct {
 	cluster  *cluster.Cluster
 	resolver *election.Resolver // picks one owner when several members report owning a shard
 	catalog  *catalog.Catalog
+	recent   *recent.Tracker
 	feed     *feed.Feed
 	answers  *answers.Exchange
 	outliers *outlier.Detector
@@ -71,6 +73,7 @@ func (ms *membership) start(cc cluster.Config, r *registry.Registry, report func
 			ms.feed.Add(out)
 		}
 	}
+	ms.recent = recent.Open(recent.Config{DataDir: r.DataDir(), FS: ms.cfg.Seams.FS, Logger: ms.logger})
 	ms.cluster, err = cluster.Start(cc)
 	if err != nil {
 		if _, listens := errors.AsType[*net.OpError](err); listens {
@@ -83,7 +86,8 @@ func (ms *membership) start(cc cluster.Config, r *registry.Registry, report func
 	ms.resolver = election.NewResolver(ms.cluster.View)
 	ms.answers = answers.New(ms.cluster)
 	ms.catalog = catalog.New(catalog.Config{
-		View: ms.view, WaitForChange: ms.cluster.Changed, CheckSettled: ms.requireJoined, Restarted: ms.cluster.Stats().Restarted,
+		View: ms.view, WaitForChange: ms.cluster.Changed, CheckSettled: ms.requireJoined,
+		Restarted: ms.cluster.Stats().Restarted, MayReturn: ms.recent.MayReturn,
 		Name: ms.cfg.Name, ZoneTag: ms.cfg.ZoneTag, LocalZone: func() string { return r.Tag(ms.cfg.ZoneTag) },
 		LocalService: r.LocalDetails, OnReport: func(e *catalog.Endpoint, ok bool) { ms.outliers.RecordOutcome(e, ok) }, Now: ms.cfg.Seams.Now,
 	})

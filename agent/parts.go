@@ -42,6 +42,11 @@ func (a *Agent) parts(r resolved) []part {
 			stop:  stopFunc(func() { a.membership.outliers.Stop(); a.registry.Stop() }),
 			kill:  func() { a.membership.outliers.Stop(); a.registry.Kill() },
 		},
+		{
+			start: startFunc(func() { a.membership.recent.Start(a.membership.catalog) }),
+			stop:  stopFunc(func() { a.membership.recent.Stop() }),
+			kill:  func() { a.membership.recent.Kill() },
+		},
 		{start: func() error { return a.locks.start(a.logger, a.membership.feed) }, stop: a.locks.stop, kill: a.locks.abandon},
 		{start: startFunc(a.monitor.start), stop: stopFunc(a.monitor.stop)},
 		{start: a.dns.start, stop: a.dns.stop},

@@ -129,14 +129,13 @@ func TestGraceSkipsLastMomentDrain(t *testing.T) {
 }
 
 // All agents restart together, so none of them remembers db. A pick waits for the service to
-// appear, but only briefly.
+// appear.
 func TestPickWaitsAfterOwnRestart(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		nodes := startGraceCluster(w)
 		for _, n := range nodes {
 			n.Stop()
 		}
-		start := time.Now()
 		nodes[0].Restart(nil)
 		nodes[1].Restart(nil)
 		w.Sleep(500 * time.Millisecond)
@@ -147,11 +146,45 @@ func TestPickWaitsAfterOwnRestart(t *testing.T) {
 		if got := <-picked; !slices.Equal(got, []string{"p2"}) {
 			w.Errorf("picked %v, want p2", got)
 		}
-		for range 2 {
-			_, err := nodes[0].Client().Next(w.Context(), api.NextQuery{Service: "unknown"})
-			if took := time.Since(start); err == nil || took.Round(time.Second) != 3*time.Second {
-				w.Errorf("got %v at %v after the restart, want an error at 3s", err, took)
-			}
-		}
 	})
+}
+
+// p2 stops for good, and p0 restarts. A lookup on p0 that finds nothing waits only if it would have
+// found something just before the restart.
+func TestPickAfterOwnRestartWaitsOnlyForRecentServices(t *testing.T) {
+	stopLater := func(n *Node) {
+		time.Sleep(15 * time.Second)
+		n.Stop()
+	}
+	for name, tt := range map[string]struct {
+		stop  func(*Node)
+		query api.NextQuery
+		want  time.Duration
+	}{
+		"recent service":               {(*Node).Stop, api.NextQuery{Service: "db"}, 3 * time.Second},
+		"recent service after a kill":  {(*Node).Kill, api.NextQuery{Service: "db"}, 3 * time.Second},
+		"recent tag":                   {(*Node).Stop, api.NextQuery{Service: "web", ServiceTags: []string{"canary"}}, 3 * time.Second},
+		"retired service":              {stopLater, api.NextQuery{Service: "db"}, 0},
+		"unknown service":              {(*Node).Stop, api.NextQuery{Service: "cache"}, 0},
+		"unknown service after a kill": {(*Node).Kill, api.NextQuery{Service: "cache"}, 0},
+		"unknown tag":                  {(*Node).Stop, api.NextQuery{Service: "web", ServiceTags: []string{"blue"}}, 0},
+		"unknown host tag":             {(*Node).Stop, api.NextQuery{Service: "web", Tags: map[string]string{"zone": "b"}}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testcluster.Virtual(t, func(w *World) {
+				nodes := startGraceCluster(w)
+				nodes[2].Stop()
+				tt.stop(nodes[0])
+				start := time.Now()
+				nodes[0].Restart(nil)
+				w.Sleep(300 * time.Millisecond)
+				for range 2 {
+					_, err := nodes[0].Client().Next(w.Context(), tt.query)
+					if took := time.Since(start); err == nil || took.Round(time.Second) != tt.want {
+						w.Errorf("Next(%+v) = %v at %v after the restart, want an error at %v", tt.query, err, took, tt.want)
+					}
+				}
+			})
+		})
+	}
 }

@@ -42,6 +42,8 @@ type Config struct {
 	OnReport func(e *Endpoint, ok bool)
 	// Restarted says that an earlier agent ran on this host, whose instances may not be back yet.
 	Restarted bool
+	// MayReturn reports whether that agent may have had a match for q. It is required if Restarted is set.
+	MayReturn func(q api.NextQuery) bool
 	// Now is the wall clock.
 	Now func() time.Time
 }

@@ -14,10 +14,17 @@ import (
 // clients' watches allow the same time.
 const settleTime = 3 * time.Second
 
-// awaitInstance blocks while this agent has only just restarted and q would find no instance. A new
-// agent has no grace periods to fall back on, and a new client cannot know about the restart.
+// Settling reports whether this agent has restarted so recently that instances may still be missing.
+func (c *Catalog) Settling() bool { return time.Now().Before(c.settledAt) }
+
+// awaitInstance blocks while this agent is settling and q would miss an instance that may return. A
+// new agent has no grace periods to fall back on, and a new client cannot know about the restart.
 func (c *Catalog) awaitInstance(q api.NextQuery) {
-	if q.Service == "" || q.Explain || !time.Now().Before(c.settledAt) {
+	if q.Service == "" || q.Explain || !c.Settling() {
+		return
+	}
+	// A comma may separate two tags, or be part of a missing instance's tag.
+	if !c.cfg.MayReturn(q) && !c.cfg.MayReturn(c.splitLists(q)) {
 		return
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), c.settledAt)
