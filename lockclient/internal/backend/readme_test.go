@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// The manual lists every error code under the action that the client actually takes.
-func TestManualReplies(t *testing.T) {
-	page, err := os.ReadFile("../../../cmd/peer/manual/redis.md")
+// The README lists every error code under the action that the client actually takes.
+func TestReadmeListsEachReplyUnderItsAction(t *testing.T) {
+	page, err := os.ReadFile("../../README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,11 +29,11 @@ func TestManualReplies(t *testing.T) {
 		wrongAction := ok && action != r.action
 		missing := !ok && isCode
 		if wrongAction || missing {
-			t.Errorf("%s: its action is %d; listed in the manual: %v, under %d", prefix, r.action, ok, action)
+			t.Errorf("%s: its action is %d; listed in the README: %v, under %d", prefix, r.action, ok, action)
 		}
 		delete(listed, prefix)
 	}
 	if len(listed) > 0 {
-		t.Errorf("only in the manual: %v", listed)
+		t.Errorf("only in the README: %v", listed)
 	}
 }
