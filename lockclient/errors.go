@@ -1,6 +1,7 @@
 package lockclient
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -219,6 +220,7 @@ type Holder struct {
 	Command string    // program name, without arguments
 	Via     string    // proxy that took the lock, see Via; empty if there is none
 	Since   time.Time // when it was granted, by Redis's clock
+	HostPID int       // process ID outside its container, displayed instead of PID; 0 if unknown or the same
 }
 
 // String returns node, process and command for people.
@@ -227,8 +229,8 @@ func (h Holder) String() string {
 	if s == "" {
 		s = "somebody"
 	}
-	if h.PID != 0 {
-		s += fmt.Sprintf(" (pid %d", h.PID)
+	if pid := cmp.Or(h.HostPID, h.PID); pid != 0 {
+		s += fmt.Sprintf(" (pid %d", pid)
 		if h.Command != "" {
 			s += ", " + h.Command
 		}
@@ -240,7 +242,7 @@ func (h Holder) String() string {
 }
 
 func holderOf(v script.Value) Holder {
-	return Holder{Node: v.Node, PID: v.PID, Command: v.Command, Via: v.Via, Since: v.Since}
+	return Holder{Node: v.Node, PID: v.PID, HostPID: v.HostPID, Command: v.Command, Via: v.Via, Since: v.Since}
 }
 
 // decodeHolder returns the holder that is named in the stored value of a lock, or the zero Holder
@@ -252,6 +254,7 @@ func decodeHolder(value string) Holder {
 	}
 	if v.Released() {
 		v.PID = 0
+		v.HostPID = 0
 	}
 	return holderOf(v)
 }

@@ -156,6 +156,9 @@ func WithPID(pid int) Option {
 	}
 }
 
+// WithHostPID sets Holder.HostPID, for a holder that runs in a container.
+func WithHostPID(pid int) Option { return func(r *request) { r.holderMeta.HostPID = max(pid, 0) } }
+
 // Via names the proxy that takes the lock on behalf of its holder, such as "agent". It is shown
 // with the holder.
 func Via(proxy string) Option { return func(r *request) { r.holderMeta.Via = proxy } }

@@ -201,6 +201,9 @@ type LockHolder struct {
 	Command string     `json:"command"` // the holder's command, without its arguments
 	Since   *time.Time `json:"since"`
 	Via     Via        `json:"via"`
+	// HostPID is the process id that the holder's agent sees, if it differs from pid, as for a
+	// holder in a container. It is for display only.
+	HostPID int `json:"host_pid,omitempty"`
 }
 
 // Via is how a process holds a lock.

@@ -83,7 +83,6 @@ func (a *locksAPI) acquire(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	req.Process = r.conn().TranslatePID(req.PID)
 	defer a.trackLockRequest(r)()
 	l, err := a.locks.AcquireLock(r.Context(), r.name(), req)
 	r.extendDeadline()
@@ -239,6 +238,7 @@ func (a *locksAPI) trackLockRequest(r *request) func() {
 func readLockRequest(r *request) (req api.LockRequest, err error) {
 	err = r.decodeBody(&req)
 	req.Command = cmp.Or(req.Command, userAgentProduct(r.UserAgent()))
+	req.Process = r.conn().TranslatePID(req.PID)
 	return req, err
 }
 

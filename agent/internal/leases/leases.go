@@ -267,8 +267,8 @@ func (t *Table) addLease(ctx context.Context, id string, l *lockclient.Lock, u a
 		return nil, lockError(l.Name(), err)
 	}
 	lease = &liveLease{Lock: l, user: u, ttl: q.ttl, shared: q.sharing != nil, unwatch: func() {}, streamed: q.streamed, outcome: new(outcome)}
-	if q.watchPID != 0 {
-		lease.unwatch = t.processes.onExit(q.watchPID, func() { t.releaseQuietly(lease) })
+	if q.hostPID != 0 && !q.streamed { // a hold lasts as long as its connection, which a child may inherit
+		lease.unwatch = t.processes.onExit(q.hostPID, func() { t.releaseQuietly(lease) })
 	}
 	t.trackLease(id, lease)
 	return lease, nil
@@ -477,6 +477,9 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 	defer cancel(nil)
 	defer context.AfterFunc(t.stopped, func() { cancel(errStopping) })()
 	opts = append(opts, lockclient.WithTTL(q.ttl), lockclient.WithCommand(q.command), lockclient.WithPID(t.holderPID(ctx, q)), lockclient.Via(string(api.ViaAgent)))
+	if q.hostPID != q.pid {
+		opts = append(opts, lockclient.WithHostPID(q.hostPID))
+	}
 	if wait == waitForever {
 		ctx = rideout.Allow(ctx)
 	} else {

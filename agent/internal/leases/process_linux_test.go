@@ -1,9 +1,13 @@
 package leases
 
 import (
+	"context"
+	"os"
 	"os/exec"
 	"testing"
 	"time"
+
+	"github.com/peerhq/peer/agent/api"
 )
 
 // A process takes three locks and releases one. Its exit is reported for the other two.
@@ -42,4 +46,24 @@ func TestLocksShareTheWatchOnTheirProcess(t *testing.T) {
 	if _, err := p.file.Stat(); err == nil || len(w.byPID) != 0 {
 		t.Error("the watch outlived its last lock")
 	}
+}
+
+// If peer lock is killed, its guard keeps the connection, and so the lock, until the job has stopped.
+func TestHoldDoesNotWatchItsProcess(t *testing.T) {
+	withFixture(t, func(t *testing.T, w *fixture) {
+		q := mustQuery(t, 3000, 0)
+		q.hostPID = os.Getpid()
+		ctx, leave := context.WithCancel(t.Context())
+		defer leave()
+		err := w.table.hold(ctx, "job", q, func(api.HoldEvent) error {
+			if got := len(w.table.processes.byPID); got != 0 {
+				t.Errorf("hold watches %d processes, want none", got)
+			}
+			leave()
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	})
 }

@@ -22,13 +22,13 @@ const (
 
 // lockRequest is a validated api.LockRequest.
 type lockRequest struct {
-	ttl      time.Duration
-	wait     time.Duration // 0 means no waiting, waitForever means no limit
-	command  string
-	pid      int                 // the pid that the client sent, or 0
-	watchPID int                 // the pid whose exit releases the lease, or 0
-	atLeast  time.Duration       // the minimum time that the lock stays taken
-	sharing  []lockclient.Option // the options for a shared lock or semaphore; nil if exclusive
+	ttl     time.Duration
+	wait    time.Duration // 0 means no waiting, waitForever means no limit
+	command string
+	pid     int                 // the pid that the client sent, or 0
+	hostPID int                 // pid in the agent's namespace, or 0; its exit releases a lease, but not a hold
+	atLeast time.Duration       // the minimum time that the lock stays taken
+	sharing []lockclient.Option // the options for a shared lock or semaphore; nil if exclusive
 
 	resumable bool // the lease can be recovered after a restart of the agent
 	streamed  bool // the request came from HoldLock
@@ -36,7 +36,7 @@ type lockRequest struct {
 
 // parseLockRequest validates r. wait is how long to wait for the lock if r has no WaitMS.
 func parseLockRequest(r api.LockRequest, wait time.Duration) (lockRequest, error) {
-	q := lockRequest{ttl: lockclient.DefaultTTL, wait: wait, command: cmp.Or(sanitizeCommand(r.Command), "http"), pid: r.PID, watchPID: r.Process}
+	q := lockRequest{ttl: lockclient.DefaultTTL, wait: wait, command: cmp.Or(sanitizeCommand(r.Command), "http"), pid: r.PID, hostPID: r.Process}
 	q.resumable = r.Resumable
 	if r.TTLMS != nil {
 		low := lockclient.MinTTL.Milliseconds()

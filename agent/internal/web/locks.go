@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -170,8 +171,8 @@ func describeProcess(h *api.LockHolder, now time.Time) string {
 	if h.Command != "" {
 		words = append(words, sanitize(h.Command))
 	}
-	if h.PID != 0 {
-		words = append(words, "pid "+strconv.Itoa(h.PID))
+	if pid := cmp.Or(h.HostPID, h.PID); pid != 0 {
+		words = append(words, "pid "+strconv.Itoa(pid))
 	}
 	if h.Since != nil && !now.IsZero() {
 		words = append(words, "for "+formatDuration(now.Sub(*h.Since)))

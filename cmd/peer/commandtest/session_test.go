@@ -186,6 +186,7 @@ var (
 	sessionPID   = regexp.MustCompile(`(\bpid |\b[a-z]/)\d+`)
 	sessionFence = regexp.MustCompile(`\b\d{16}\b`)
 	sessionLease = regexp.MustCompile(`(fence-\d+  )\S+`)
+	sessionHeld  = regexp.MustCompile(`(HELD\n.*  )\S+`)
 	sessionGap   = regexp.MustCompile(` {2,}`)
 	// sessionProgress matches the lines of progress that a slow command shows, and then erases.
 	sessionProgress = regexp.MustCompile(`\r\x1b\[K.*\r\x1b\[K`)
@@ -205,6 +206,7 @@ func (s *session) normalizedTranscript() string {
 	})
 	text = strings.ReplaceAll(text, "fence fence-", "fence-")
 	text = sessionGap.ReplaceAllString(text, "  ")
+	text = sessionHeld.ReplaceAllString(text, "${1}1s")
 	return sessionLease.ReplaceAllString(text, "${1}1s")
 }
 

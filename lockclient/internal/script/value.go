@@ -11,6 +11,7 @@ import (
 type Meta struct {
 	Node    string `json:"node"`
 	PID     int    `json:"pid"`
+	HostPID int    `json:"host_pid,omitempty"`
 	Command string `json:"cmd,omitempty"`
 	TTLMS   int64  `json:"ttl_ms"`
 	Shared  bool   `json:"shared,omitempty"`

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -31,9 +32,9 @@ func locksCommand() *cmdline.Command {
 Lists the locks in Redis that are held or waited for: the process that holds each lock,
 whether it uses Redis directly or through its agent (VIA), the fencing token (FENCE), when
 the lock expires unless it is renewed, and how many processes are waiting. With NAME it
-shows only that lock; -o wide lists the waiters in queue order. A semaphore or a shared lock
-has a row for each holder. The SLOT column then shows the semaphore slot, such as "2 of 3",
-or the word "shared".
+shows only that lock; -o wide lists the waiters in queue order, and shows how long each lock
+has been held (HELD). A semaphore or a shared lock has a row for each holder. The SLOT
+column then shows the semaphore slot, such as "2 of 3", or the word "shared".
 
 By default, the command asks the agent. If you specify another Redis server or key prefix
 with --redis, --config or PEER_REDIS_PREFIX, it connects to Redis directly and lists the
@@ -258,8 +259,18 @@ func drawLocks(t *output.Table, l api.Locks, wide bool) {
 	if slices.ContainsFunc(l.Locks, func(l api.Lock) bool { return l.Shared }) {
 		head = append(head, "SLOT")
 	}
+	columns := len(head)
+	if wide {
+		head = append(head, "HELD")
+	}
 	t.SetHeader(head...)
-	add := func(cells ...string) { t.Add(output.Plain, cells[:len(head)]...) }
+	add := func(held string, cells ...string) {
+		cells = cells[:columns]
+		if wide {
+			cells = append(cells, held)
+		}
+		t.Add(output.Plain, cells...)
+	}
 	for _, lock := range l.Locks {
 		waiting := fmt.Sprint(len(lock.Waiters))
 		if wide {
@@ -270,18 +281,26 @@ func drawLocks(t *output.Table, l api.Locks, wide bool) {
 			waiting = strings.Join(w, ", ")
 		}
 		if len(lock.Holds()) == 0 {
-			add(lock.Name, "-", "-", "-", fmt.Sprint(lock.Fence), "-", output.FormatMillis(lock.TTLMS), waiting, "-")
+			add("-", lock.Name, "-", "-", "-", fmt.Sprint(lock.Fence), "-", output.FormatMillis(lock.TTLMS), waiting, "-")
 		}
 		for i, h := range lock.Holds() {
-			holder := processName(h.Node, h.PID)
+			holder := processName(h.Node, cmp.Or(h.HostPID, h.PID))
 			if h.Released {
 				holder = h.Node + "/finished"
 			}
-			add(lock.Name, holder, h.Command, string(h.Via), fmt.Sprint(h.Fence),
+			add(heldFor(h), lock.Name, holder, h.Command, string(h.Via), fmt.Sprint(h.Fence),
 				output.FormatMillis(h.ExpiresInMS), output.FormatMillis(h.TTLMS), waiting, describe.LockMode(lock, i))
 			waiting = "-"
 		}
 	}
+}
+
+// heldFor returns how long ago h was granted, or "-" if that is unknown or its job has finished.
+func heldFor(h api.LockHold) string {
+	if h.Since == nil || h.Released {
+		return "-"
+	}
+	return output.FormatDuration(max(time.Since(*h.Since), 0)) // the Redis server's clock may be ahead
 }
 
 // processName returns MEMBER/PID. The lock of another program has no process ID.

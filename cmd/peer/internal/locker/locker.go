@@ -129,7 +129,7 @@ func ToClientHolder(h *api.LockHolder) lockclient.Holder {
 	if h == nil {
 		return lockclient.Holder{}
 	}
-	out := lockclient.Holder{Node: h.Node, PID: h.PID, Command: h.Command}
+	out := lockclient.Holder{Node: h.Node, PID: h.PID, HostPID: h.HostPID, Command: h.Command}
 	if h.Since != nil {
 		out.Since = *h.Since
 	}
