@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -36,6 +37,9 @@ type Snapshot struct {
 	Full  bool      // the history has no room for the summary of a further election or periodic job
 	// Unknown is set if the present state cannot be read. Nothing in Names then shows that work runs.
 	Unknown *api.Unknown
+
+	// overdueHolders has the process of each overdue job that is still running, by the job's name.
+	overdueHolders map[string]lockclient.Holder
 }
 
 // namesOnly returns what is still known of s at that age.
@@ -75,7 +79,33 @@ func Read(ctx context.Context, c *lockclient.Client) (Snapshot, error) {
 	if err := s.readRuns(ctx, c, allRuns, seemsOverdue); err != nil { // older runs may show longer pauses
 		return Snapshot{}, err
 	}
+	if err := s.readOverdueHolders(ctx, c); err != nil {
+		return Snapshot{}, err
+	}
 	return s, nil
+}
+
+// readOverdueHolders sets overdueHolders, for as many jobs as can get a warning.
+func (s *Snapshot) readOverdueHolders(ctx context.Context, c *lockclient.Client) error {
+	s.overdueHolders = map[string]lockclient.Holder{}
+	for _, n := range s.Names {
+		if len(s.overdueHolders) == maxWarnings {
+			break
+		}
+		if problem, _ := n.judge(s.At); problem != api.RunOverdue || n.Runs[0][0].Outcome != lockclient.RunRunning {
+			continue
+		}
+		info, err := c.Inspect(ctx, n.Name)
+		if err != nil {
+			return err
+		}
+		for _, hold := range info.Holds {
+			if hold.Fence == n.Runs[0][0].Fence && !hold.Released {
+				s.overdueHolders[n.Name] = hold.Holder
+			}
+		}
+	}
+	return nil
 }
 
 // makesRoom reports whether the history drops n for a further name, because it has run only once.
@@ -191,6 +221,11 @@ func (s Snapshot) Warnings(status api.StatusExpected) []api.Warning {
 		fix := seeHistory + "; if it is retired, run " + hint.Command("peer history --forget %s", p.Name)
 		switch p.Problem {
 		case api.RunOverdue:
+			if holder, running := s.overdueHolders[p.Name]; running {
+				process := strings.ReplaceAll(holder.String(), "`", "'") // backticks would mark a command to run
+				fix = fmt.Sprintf("if it hangs, stop its process on %s; use %s only as a last resort, because the job may keep running",
+					process, hint.Command("peer unlock --force %s", p.Name))
+			}
 			fix += "; to change its expected schedule, run the job with a new `--expect`, or with `--expect never`"
 		case api.RunFailing:
 			fix = seeHistory + " and the candidates' logs"

@@ -267,6 +267,9 @@ func (s *site) compare(want truth) {
 	}
 	s.says("page", page, `"locks here","value":"`+want.locks, true)
 	s.says("status", status, "export is overdue.*was due.*\n.*--expect never", want.overdue)
+	for name, view := range map[string]string{"status": status, "doctor": doctor, "page": page} {
+		s.says(name, view, `stop its process on p0 \(pid \d+`, want.overdue && strings.Contains(want.job, "running"))
+	}
 	s.says("doctor", doctor, "^runs +the job export is overdue", want.overdue)
 	s.says("metrics", metrics, `^peer_run_problem.*name="export"`, want.overdue)
 	s.says("page", page, `"name":"export","link":"[^"]*","state":`+want.job, want.job != "")
