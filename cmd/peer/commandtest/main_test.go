@@ -327,7 +327,7 @@ func cmdExamples(ts *testscript.TestScript, _ bool, names []string) {
 		text := ""
 		indent := "    peer "
 		if v := cmdline.Find(cli.App().Commands, name); v != nil {
-			text = v.Examples
+			text = strings.ReplaceAll(v.Examples, "\\\n", "")
 			indent = "peer "
 		} else if page, ok := manual.Page(name); ok {
 			text = page

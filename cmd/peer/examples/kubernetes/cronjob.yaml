@@ -21,7 +21,8 @@ spec:
             - name: job
               image: app
               command: [peer, lock, --wait=0, --connect-wait=2m, --ttl=5m, --exit-on-timeout=0, --at-least=10m, --expect=26h, nightly, --]
-              args: [echo, the job has run]
+              # timeout stops a hung job, which would otherwise block all later runs.
+              args: [timeout, -k, 1m, 6h, echo, the job has run]
               securityContext:
                 allowPrivilegeEscalation: false
                 capabilities: {drop: [ALL]}

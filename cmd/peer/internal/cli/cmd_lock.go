@@ -31,8 +31,9 @@ agent holds the lock for you.`,
 			peer lock deploy -- ./deploy.sh production
 			# at most three imports at a time, across all hosts
 			peer lock --slots 3 import -- ./import.sh
-			# in the crontab of every host: one runs it, the others exit with 0 at once
-			peer lock --wait 0 --connect-wait 2m --ttl 5m --exit-on-timeout 0 --at-least 10m nightly -- backup
+			# on one line in the crontab of every host: one runs it, the others exit with 0 at once
+			peer lock --wait 0 --connect-wait 2m --ttl 5m --exit-on-timeout 0 --at-least 10m nightly -- \
+			timeout -k 1m 6h backup
 			# the status warns if this job fails, or has not started again after 26 hours
 			peer lock --expect 26h export -- ./export.sh
 			# a shell command that uses the fencing token
