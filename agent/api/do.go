@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"time"
 
@@ -31,6 +32,9 @@ const (
 // and f must stop. When renewals fail, that happens 10% of the TTL before the lock expires. A
 // forced release or a paused process leaves no such margin, and only the fence protects your data.
 //
+// With o.AtMost, the lock is also lost if f runs for that long without calling [Extend]. Do then logs
+// a warning with log/slog and stops renewing, so the lock expires even if f never returns.
+//
 // Do returns f's error unchanged, unless the lock was lost or could not be released, in which case
 // it joins the two errors. So nil means that f succeeded and held the lock throughout.
 //
@@ -40,18 +44,21 @@ const (
 // an agent was serving at c's unix socket moments ago. Otherwise, as on a first call over TCP, it
 // retries only within a positive o.Wait, and for at most five seconds.
 func (c *Client) Do(ctx context.Context, name string, o LockOptions, f func(ctx context.Context, fence uint64) error) (err error) {
+	if o.AtMost < 0 {
+		return KindBadRequest.Problem(fmt.Sprintf("LockOptions.AtMost is negative (%v)", o.AtMost), "use a positive duration, or 0 for no limit")
+	}
 	lease, err := newLockWaiter(c, name, o).acquire(ctx)
 	if err != nil {
 		return err
 	}
 	workCtx, cancelWork := context.WithCancelCause(ctx)
 	defer cancelWork(nil)
-	renewCtx, stopRenewing := context.WithCancel(context.WithoutCancel(ctx))
+	renewCtx, stopRenewing := context.WithCancelCause(context.WithoutCancel(ctx))
 	outcome := make(chan error)
 	go func() { outcome <- c.keepLease(renewCtx, lease, cancelWork) }()
 	defer func() {
 		cancelWork(nil)
-		stopRenewing()
+		stopRenewing(nil)
 		lost := <-outcome
 		releaseErr := c.releaseAcrossRestart(ctx, name, lease.request())
 		switch {
@@ -62,6 +69,11 @@ func (c *Client) Do(ctx context.Context, name string, o LockOptions, f func(ctx 
 			err = errors.Join(err, lost)
 		}
 	}()
+	if o.AtMost > 0 {
+		limit := startHoldLimit(o.AtMost, func() { stopRenewing(limitProblem(name, o.AtMost)) })
+		defer limit.stop()
+		workCtx = context.WithValue(workCtx, holdLimitKey{}, limit)
+	}
 	return f(workCtx, lease.Fence)
 }
 
@@ -69,7 +81,7 @@ func (c *Client) Do(ctx context.Context, name string, o LockOptions, f func(ctx 
 func (l Lease) stopMargin() time.Duration { return l.ttl() / 10 }
 
 // keepLease renews l until ctx is done. If the lock is lost or about to expire, it calls onLoss at
-// once and returns the same error.
+// once and returns the same error. Cancelling ctx with a limitProblem counts as a loss too.
 func (c *Client) keepLease(ctx context.Context, l Lease, onLoss func(error)) error {
 	margin := l.stopMargin()
 	stopBy := l.Deadline.Add(-margin)
@@ -90,6 +102,10 @@ func (c *Client) keepLease(ctx context.Context, l Lease, onLoss func(error)) err
 	switch {
 	case refused:
 		lost = KindLockLost.Problem(refusal.detail, lostLockFix)
+	case leaseEnded(context.Cause(ctx)):
+		lost = context.Cause(ctx)
+		// A hung function will never see the error. A blocked log must not delay onLoss.
+		defer slog.WarnContext(ctx, "stopped renewing a lock", "lock", l.Name, "error", lost)
 	case time.Now().Before(stopBy):
 		return nil
 	default:

@@ -129,6 +129,9 @@ func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2
 // openHold sends the request of Hold, and returns its response and connection. holdCtx
 // is derived from ctx, the caller's context.
 func (c *Client) openHold(ctx, holdCtx context.Context, name string, o LockOptions) (*heldStream, error) {
+	if err := o.refuseAtMost("Hold"); err != nil {
+		return nil, err
+	}
 	body, err := json.Marshal(o.request())
 	if err != nil {
 		return nil, fmt.Errorf("encode request: %w", err)

@@ -176,6 +176,10 @@ type LockOptions struct {
 	// lease from the same user. A v0.3.0 agent grants an ordinary lock instead. See
 	// Hold. Do always sets it.
 	Resumable bool
+	// AtMost limits how long the function of Do may run without calling [Extend]. After that the
+	// lock is lost: it is released when the function returns, and otherwise expires. Acquire and
+	// Hold refuse it. Default: no limit.
+	AtMost time.Duration
 }
 
 func (o LockOptions) request() LockRequest {
@@ -207,6 +211,9 @@ func lockPath(name string) string { return "/v1/locks/" + PathSegment(name) }
 // the Lease's Deadline. If another client still has the lock after o.Wait, the error is a
 // *Problem of kind KindLockHeld. When ctx is done, Acquire leaves the queue.
 func (c *Client) Acquire(ctx context.Context, name string, o LockOptions) (Lease, error) {
+	if err := o.refuseAtMost("Acquire"); err != nil {
+		return Lease{}, err
+	}
 	l, err := c.lease(ctx, lockPath(name), o.request(), max(o.Wait, 0))
 	if o.Resumable && refusesNewFields(err) {
 		o.Resumable = false

@@ -30,6 +30,7 @@ type lockWaiter struct {
 
 func newLockWaiter(c *Client, name string, o LockOptions) lockWaiter {
 	o.Resumable = true
+	o.AtMost = 0 // Do enforces it after the grant
 	wait := min(max(cmp.Or(o.Wait, waitForever), 0), waitForever)
 	return lockWaiter{client: c, name: name, options: o, end: time.Now().Add(wait)}
 }

@@ -10,6 +10,8 @@
 //	once NAME AT_LEAST         "running NAME" under a lock without a block, then "released"
 //	batch COUNT                takes that many different locks at the same time
 //	lead NAME                  "acquired FENCE" and "ended" for each term; a line of input fails the term
+//	limited CALL WORK TTL AT_MOST SLOTS
+//	                           "acquired FENCE" for demo, inside an unlimited lock; see limit_test.go
 //	announce [optional]        "announced" for web at port 8000, and at the end of its input "closed"
 //	calls                      makes the call that each line of input names
 //	count FILE TIMES           adds 1 to the number in FILE under a lock, TIMES in each of two threads

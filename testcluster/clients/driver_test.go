@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/retry"
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
@@ -53,6 +54,8 @@ func drive(command string, args []string) {
 	switch command {
 	case "lock":
 		driveLock(ctx, c, args[0], must(strconv.Atoi(args[1])), must(strconv.Atoi(args[2])), must(strconv.Atoi(args[3])))
+	case "limited":
+		driveLimited(ctx, c, args[0], args[1], args[2:])
 	case "once":
 		driveOnce(ctx, c, args[0], must(strconv.Atoi(args[1])))
 	case "count":
@@ -124,6 +127,48 @@ func driveLock(ctx context.Context, c *api.Client, name string, ttl, wait, slots
 		return nil
 	}))
 	fmt.Println("released")
+}
+
+func driveLimited(ctx context.Context, c *api.Client, call, behavior string, numbers []string) {
+	slots := must(strconv.Atoi(numbers[2]))
+	o := api.LockOptions{
+		TTL: must(time.ParseDuration(numbers[0] + "ms")), AtMost: must(time.ParseDuration(numbers[1] + "ms")),
+		Slots: max(slots, 0), Shared: slots < 0,
+	}
+	work := func(ctx context.Context, fence uint64) error {
+		fmt.Println("acquired", fence)
+		input, gotLine := context.WithCancel(context.Background())
+		go func() {
+			_, _ = fmt.Scanln()
+			gotLine()
+		}()
+		switch behavior {
+		case "hang":
+			<-input.Done()
+		case "obey":
+			<-ctx.Done()
+		default:
+			for retry.Sleep(input, 50*time.Millisecond) {
+				api.Extend(ctx)
+			}
+		}
+		api.Extend(ctx)
+		fmt.Println(map[bool]string{true: "held", false: "lost"}[ctx.Err() == nil])
+		return nil
+	}
+	check(c.Do(ctx, "bystander", api.LockOptions{TTL: time.Minute}, func(ctx context.Context, _ uint64) error {
+		api.Extend(ctx)
+		err := c.Do(ctx, "demo", o, work)
+		for call == "lead" && err != nil {
+			err = c.Do(ctx, "demo", o, work)
+		}
+		if err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			fmt.Println("error", describe(err))
+		}
+		return nil
+	}))
+	fmt.Println("bystander released")
 }
 
 func driveOnce(ctx context.Context, c *api.Client, name string, atLeast int) {

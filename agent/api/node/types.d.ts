@@ -101,9 +101,11 @@ export interface LockOptions extends Abortable {
   shared?: boolean;
   /** Keeps the lock for this long after the grant, even if it is released sooner. With wait: 0, a job runs once per period. */
   atLeast?: number;
+  /** The lock is lost if your code holds it for this long without calling Lock.extend. Default: no limit. */
+  atMost?: number;
 }
 
-export type LeadOptions = Pick<LockOptions, "ttl" | "signal">;
+export type LeadOptions = Pick<LockOptions, "ttl" | "atMost" | "signal">;
 
 export type Work<T> = (lock: Lock) => T | PromiseLike<T>;
 
@@ -117,6 +119,13 @@ export interface Lock {
    * before the release if the work throws, or if a leader's work returns.
    */
   readonly signal: AbortSignal;
+  // Every real lock has this method. Only an optional any can be called without a check, and yet be
+  // missing from a Lock that a test builds.
+  /**
+   * `extend(): void` restarts the clock of atMost. Call it whenever the work has made progress. It sends
+   * no request, and does nothing without a limit or after a loss.
+   */
+  extend?: any;
 }
 
 export interface AcquiredLock extends Lock {

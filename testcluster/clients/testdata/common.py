@@ -27,5 +27,7 @@ def reporting():
     except peerhq.PeerError as error:
         print(error, file=sys.stderr)
         print("error", type(error).__name__, error.type if error.fix else "without a fix")
+    except ValueError as error:
+        print("invalid:", error)
     except (KeyboardInterrupt, asyncio.CancelledError):
         print("aborted")

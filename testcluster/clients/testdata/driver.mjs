@@ -102,6 +102,33 @@ const commands = {
     console.log(interrupt.signal.aborted ? "aborted" : "released");
   },
 
+  async limited(call, behavior, ttl, atMost, slots) {
+    const work = async (lock) => {
+      console.log(`acquired ${lock.fence}`);
+      const line = once(input, "line");
+      if (behavior === "hang") await line;
+      if (behavior === "obey" && lock.held) await once(lock.signal, "abort");
+      while (behavior === "extend" && !(await Promise.race([line, sleep(50)]))) lock.extend();
+      lock.extend();
+      console.log(lock.held ? "held" : "lost");
+    };
+    const options = { ttl: +ttl, atMost: +atMost };
+    const holders = {
+      lock: () => agent.lock("demo", { ...options, slots: slots > 0 ? +slots : undefined, shared: slots < 0 }, work),
+      lead: () => agent.lead("demo", options, work),
+      async forget() {
+        console.log(`acquired ${(await agent.acquire("demo", options)).fence}`);
+        globalThis.gc();
+        await once(input, "line");
+      },
+    };
+    await agent.lock("bystander", { ttl: 60_000 }, (bystander) => {
+      bystander.extend();
+      return holders[call]().catch(report);
+    });
+    console.log("bystander released");
+  },
+
   async announce(mode) {
     const options = mode === "optional" ? { required: false } : {};
     const announcement = await agent.announce("web", 8000, { tags: ["canary"], ...options });
@@ -133,6 +160,7 @@ const commands = {
 function report(error) {
   console.error(error);
   if (error instanceof PeerError) console.log("error", error.name, error.fix ? error.type : "without a fix");
+  else if (error instanceof RangeError) console.log("invalid:", error.message);
   else console.log(error === interrupt.signal.reason ? "aborted" : "unknown error");
 }
 

@@ -113,6 +113,34 @@ def lead(name):
     print("aborted" if stop.is_set() else "released")
 
 
+def limited(call, behavior, ttl, at_most, slots):
+    def work(held):
+        print("acquired", held.fence)
+        if behavior == "hang":
+            sys.stdin.readline()
+        elif behavior == "obey":
+            held.lost.wait()
+        else:
+            while not select.select([sys.stdin], [], [], 0.05)[0]:
+                held.extend()
+        held.extend()
+        print("held" if held.held else "lost")
+
+    options = {**lock_options(ttl, "-1", slots), "at_most": int(at_most) / 1000}
+    with agent.lock("bystander", ttl=60) as bystander, reporting():
+        bystander.extend()
+        if call == "lead":
+            agent.lead("demo", work, options["ttl"], at_most=options["at_most"])
+        elif call == "forget":
+            print("acquired", agent.lock("demo", **options).acquire().fence)
+            gc.collect()
+            sys.stdin.readline()
+        else:
+            with agent.lock("demo", **options) as held:
+                work(held)
+    print("bystander released")
+
+
 def announce(mode="required"):
     with agent.announce("web", 8000, tags=["canary"], **announce_options(mode)):
         print("announced")

@@ -1,6 +1,7 @@
 """The driver for Python's asyncio; see ../doc.go."""
 
 import asyncio
+import contextlib
 import gc
 import os
 import resource
@@ -100,6 +101,40 @@ async def lead(name):
 
     await agent.lead(name, work, ttl=5)
     print("released")
+
+
+async def limited(call, behavior, ttl, at_most, slots):
+    async def work(held):
+        print("acquired", held.fence)
+        line = asyncio.create_task(stdin.readline())
+        try:
+            while not line.done():
+                if behavior == "hang":
+                    with contextlib.suppress(asyncio.CancelledError):
+                        await asyncio.wait([line])
+                elif behavior == "obey":
+                    await line
+                else:
+                    held.extend()
+                    await asyncio.sleep(0.05)
+        finally:
+            held.extend()
+            print("held" if held.held else "lost")
+
+    options = {**lock_options(ttl, "-1", slots), "at_most": int(at_most) / 1000}
+    async with agent.lock("bystander", ttl=60) as bystander:
+        bystander.extend()
+        with reporting():
+            if call == "lead":
+                await agent.lead("demo", work, options["ttl"], at_most=options["at_most"])
+            elif call == "forget":
+                print("acquired", (await agent.lock("demo", **options).acquire()).fence)
+                gc.collect()
+                await stdin.readline()
+            else:
+                async with agent.lock("demo", **options) as held:
+                    await work(held)
+    print("bystander released")
 
 
 async def announce(mode="required"):

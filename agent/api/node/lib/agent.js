@@ -12,7 +12,7 @@ const { Transport } = require("./transport.js");
 const { Waiter } = require("./waiter.js");
 const { watch } = require("./watch.js");
 
-const LOCK_OPTIONS = ["wait", "ttl", "slots", "shared", "atLeast", "signal"];
+const LOCK_OPTIONS = ["wait", "ttl", "slots", "shared", "atLeast", "atMost", "signal"];
 const NEXT_OPTIONS = ["tags", "policy", "key", "signal"];
 const REGISTER_OPTIONS = ["id", "host", "tags", "meta", "check", "expireAfter", "signal"];
 const MEMBERS = { method: "GET", path: "/v1/members" };
@@ -106,7 +106,7 @@ class Agent {
 
   /** @param {string} name @param {...(api.LeadOptions | api.Work<unknown>)} args @returns {Promise<void>} */
   async lead(name, ...args) {
-    const [options, work] = optionsAndWork("lead", args, "ttl", "signal");
+    const [options, work] = optionsAndWork("lead", args, "ttl", "atMost", "signal");
     return lead(new Waiter(this.#transport, name, options), work);
   }
 

@@ -5,6 +5,7 @@
 /** @import { Transport } from "./transport.js" */
 const { hasType, LockLost, warn } = require("./errors.js");
 const { malformed, resultOf, segment } = require("./http.js");
+const { Limit } = require("./limit.js");
 const { AGENT_DOWN, RETRY_PAUSE } = require("./outage.js");
 const { checkOnRead, now, sleep } = require("./waiting.js");
 
@@ -25,6 +26,8 @@ class Lease {
   #grant;
   #atLeast;
   #deadline;
+  /** @type {Limit | undefined} */
+  #limit;
   #finished = false; // the holder has asked for the release, which may still be queued
   #released = false;
   /** @type {unknown} */
@@ -48,12 +51,28 @@ class Lease {
   /** @returns {boolean} whether the lock is held; a deadline that has passed is a loss from now on */
   check() {
     if (this.#released || this.loss) return false;
+    if (this.#limit && this.#limit.end <= Math.min(now(), this.#deadline)) {
+      this.#lose(this.#limit.exceed());
+      return false;
+    }
     if (now() < this.#deadline) return true;
     const cause = this.#renewalError;
     const detail = `lock "${this.name}" was lost: ${cause ?? "it was not renewed in time"}`;
     const fix = "another process may have held it meanwhile: check the fence, or raise ttl";
     this.#lose(new LockLost(detail, "lock-lost", fix, cause ? { cause } : {}));
     return false;
+  }
+
+  /** @param {number | undefined} atMost @returns {void} */
+  startLimit(atMost) {
+    if (atMost === undefined) return;
+    this.#limit = new Limit(this.name, atMost);
+    this.#limit.watch(() => this.check());
+  }
+
+  /** @returns {void} */
+  extend() {
+    if (this.#limit && this.check()) this.#limit.restart();
   }
 
   /** @returns {AbortSignal} created at the first use, because many holders never need it */
@@ -84,6 +103,8 @@ class Lease {
   release() {
     this.check();
     this.#finished = true;
+    this.#limit?.stop();
+    this.#limit = undefined;
     return this.#transport.queues.releases.run(() => this.#release());
   }
 
@@ -129,7 +150,7 @@ class Lease {
     let whenDue = true; // the agent responds when the renewal is due, or at once when the lock is lost
     while (this.check()) {
       try {
-        const deadline = await this.#renew({ deadline: this.#deadline, background: true }, whenDue);
+        const deadline = await this.#renew({ deadline: this.#deadline, background: true, signal: this.#limit?.signal }, whenDue);
         if (this.check()) this.#deadline = deadline; // a late response revives nothing
         this.#renewalError = undefined;
         whenDue = true;
@@ -150,11 +171,11 @@ class Lease {
   }
 
   /** @param {string} action @param {CallOptions} options @param {boolean} [wait] @returns {Promise<Response>} */
-  async #call(action, { deadline, background, soft }, wait) {
+  async #call(action, { deadline, background, soft, signal }, wait) {
     // A restarted agent does not know at_least_ms, so each request repeats it.
     const body = { lease: this.#grant.lease, at_least_ms: this.#atLeast, wait };
     const request = { method: "POST", path: `/v1/locks/${segment(this.name)}/${action}`, body };
-    const response = await this.#transport.request(request, { deadline, background, soft, via: this.#endpoint });
+    const response = await this.#transport.request(request, { deadline, background, soft, signal, via: this.#endpoint });
     const { name, fence } = resultOf(response);
     if (name !== this.name || fence !== this.#grant.fence) {
       throw malformed(response, `is not about this grant of lock "${this.name}"`);
@@ -163,7 +184,7 @@ class Lease {
   }
 }
 
-/** @typedef {{ deadline?: number, background?: boolean, soft?: boolean }} CallOptions */
+/** @typedef {{ deadline?: number, background?: boolean, soft?: boolean, signal?: AbortSignal }} CallOptions */
 
 /** @param {Record<string, number>} lease @param {number} sent when its request was sent @returns {number} */
 function deadlineOf(lease, sent) {

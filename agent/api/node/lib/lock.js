@@ -15,6 +15,7 @@ const { onAbort } = require("./waiting.js");
  */
 async function withLock(waiter, work, onReturn) {
   const lease = await waiter.acquire();
+  lease.startLimit(waiter.atMost);
   const unlisten = relayAbort(waiter.signal, lease);
   let result;
   try {
@@ -34,6 +35,7 @@ async function withLock(waiter, work, onReturn) {
 /** @param {Waiter} waiter @returns {Promise<api.AcquiredLock>} */
 async function acquire(waiter) {
   const lease = await waiter.acquire();
+  lease.startLimit(waiter.atMost);
   const unlisten = relayAbort(waiter.signal, lease);
   /** @type {Promise<void> | undefined} */
   let released;
@@ -64,7 +66,10 @@ function viewOf(lease) {
     },
   };
   const toJSON = () => ({ name: lease.name, fence: String(lease.fence), held: lease.check() });
-  return Object.defineProperty(lock, "toJSON", { value: toJSON, writable: true });
+  return Object.defineProperties(lock, {
+    extend: { value: () => lease.extend(), writable: true, configurable: true },
+    toJSON: { value: toJSON, writable: true },
+  });
 }
 
 module.exports = { acquire, withLock };

@@ -5,6 +5,7 @@ const { path } = require("./builtins.js");
 const { hasType, LockLost, LockTimeout, Unavailable, warn } = require("./errors.js");
 const { segment } = require("./http.js");
 const { Lease } = require("./lease.js");
+const { checkAtMost } = require("./limit.js");
 const { AGENT_DOWN, RETRY_PAUSE } = require("./outage.js");
 const { now } = require("./waiting.js");
 
@@ -25,11 +26,13 @@ class Waiter {
    * @param {import("./transport.js").Transport} transport @param {string} name
    * @param {import("../types.js").LockOptions} options
    */
-  constructor(transport, name, { wait = FOREVER, ttl = 15_000, atLeast = 0, slots, shared, signal }) {
+  constructor(transport, name, { wait = FOREVER, ttl = 15_000, atLeast = 0, atMost, slots, shared, signal }) {
     if (!(wait >= 0) || !Number.isFinite(ttl) || !Number.isFinite(atLeast) || atLeast < 0) {
       throw new RangeError("wait, ttl and atLeast must be milliseconds, 0 or more");
     }
+    checkAtMost(atMost);
     this.name = name;
+    this.atMost = atMost;
     this.signal = signal;
     this.#transport = transport;
     this.#path = `/v1/locks/${segment(name)}`;

@@ -143,25 +143,34 @@ class Agent:
         shared: bool = False,
         *,
         at_least: float | None = None,
+        at_most: float | None = None,
     ) -> Lock:
         """Returns a context manager that waits for a lock, renews it and releases it.
 
         It raises LockTimeout after `wait`, and LockLost at the end of a block that has lost the lock.
         `ttl` is how long a dead host keeps it. With `slots` it is a semaphore, and with `shared` a
         lock for any number of readers. With `at_least` it stays taken for that long after the grant,
-        even if the block ends sooner. It is not reentrant.
+        even if the block ends sooner. With `at_most` it is lost if the block runs for that long without
+        calling `extend`. It is not reentrant.
         """
-        return Lock(Waiter(self._transport, name, wait, ttl, slots, shared, at_least))
+        return Lock(Waiter(self._transport, name, wait, ttl, slots, shared, at_least, at_most))
 
     def lead(
-        self, name: str, work: Callable[[Lock], object], ttl: float = 15, stop: threading.Event | None = None
+        self,
+        name: str,
+        work: Callable[[Lock], object],
+        ttl: float = 15,
+        stop: threading.Event | None = None,
+        *,
+        at_most: float | None = None,
     ) -> None:
         """Calls `work(lock)` whenever this process holds the lock `name`.
 
         `work` must return soon after `lock.lost` is set, which also happens when `stop` is set. After a
         loss, an exception or an outage, `lead` logs the cause and waits for the lock again. It returns
         after `stop`, or when `work` returns without having lost the lock, which gives up the leadership.
-        However `work` ends, `lock.lost` is set before the lock is released.
+        However `work` ends, `lock.lost` is set before the lock is released. With `at_most`, the lock is
+        lost if `work` runs for that long without calling `lock.extend()`.
         """
         if inspect.iscoroutinefunction(work):
             raise TypeError("work is an async function: use AsyncAgent.lead")
@@ -169,7 +178,7 @@ class Agent:
         stop = stop or threading.Event()
         campaign = Campaign(name)
         while not stop.is_set():
-            lock = Lock(Waiter(self._transport, name, None, ttl, stopped=stop.is_set))
+            lock = Lock(Waiter(self._transport, name, None, ttl, at_most=at_most, stopped=stop.is_set))
             try:
                 with lock:
                     campaign.won()

@@ -133,22 +133,33 @@ class AsyncAgent:
         shared: bool = False,
         *,
         at_least: float | None = None,
+        at_most: float | None = None,
     ) -> AsyncLock:
         """Returns a context manager that waits for a lock, renews it and releases it.
 
         The arguments are those of `Agent.lock`. A cancelled waiter leaves the queue. If the lock is
         lost, the block is cancelled and raises LockLost, as asyncio.timeout raises TimeoutError.
         """
-        return AsyncLock(Waiter(self._transport, name, wait, ttl, slots, shared, at_least))
+        return AsyncLock(Waiter(self._transport, name, wait, ttl, slots, shared, at_least, at_most))
 
-    async def lead(self, name: str, work: Callable[[AsyncLock], Awaitable[object]], ttl: float = 15) -> None:
+    async def lead(
+        self,
+        name: str,
+        work: Callable[[AsyncLock], Awaitable[object]],
+        ttl: float = 15,
+        *,
+        at_most: float | None = None,
+    ) -> None:
         """Awaits `work(lock)` whenever this process holds the lock `name`.
 
         A loss of the lock cancels `work`. After a loss, an exception or an outage, `lead` logs the cause
         and waits for the lock again. It returns when `work` returns without having lost the lock, which
         gives up the leadership. To stop it, cancel its task. However `work` ends, `lock.lost` is set
-        before the lock is released.
+        before the lock is released. With `at_most`, the lock is lost if `work` runs for that long without
+        calling `lock.extend()`.
         """
+        # A subclass may override lock without accepting at_most.
+        limit: dict[str, Any] = {} if at_most is None else {"at_most": at_most}
         campaign = Campaign(name)
         finished = False
 
@@ -166,7 +177,7 @@ class AsyncAgent:
 
         while True:
             # In a task of its own, work cannot swallow the cancellation that stops lead.
-            task = start_task(term(self.lock(name, ttl=ttl)))
+            task = start_task(term(self.lock(name, ttl=ttl, **limit)))
             try:
                 await asyncio.wait([task])
             except asyncio.CancelledError:

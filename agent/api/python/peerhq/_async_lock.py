@@ -38,6 +38,15 @@ class AsyncLock:
         lease = self._lease
         return lease is not None and lease.held and not self.lost.is_set()
 
+    def extend(self) -> None:
+        """Restarts the clock of `at_most`. Call it whenever your code has made progress.
+
+        It sends no request, and is safe from any thread. It does nothing without a limit or after a loss.
+        """
+        lease = self._lease
+        if lease:
+            lease.extend()
+
     async def acquire(self) -> "AsyncLock":
         """Waits for the lock, and returns it. Without a block, a loss cancels nothing: watch `held` or `lost`."""
         if self._used:
@@ -96,6 +105,7 @@ class AsyncLock:
         self.lost.set()
         if self._block:
             self._block.cancel()
+        lease.warn_if_exceeded()
 
 
 class _Block:

@@ -8,8 +8,9 @@ from typing import Any
 from ._clock import now
 from ._errors import LockLost, PeerError, log
 from ._http import Request, Response, given, segment
+from ._limit import Limit
 from ._outage import AGENT_DOWN, RETRY_PAUSE
-from ._transport import Transport
+from ._transport import Stopped, Transport
 
 RELEASE_TIMEOUT = 3.0  # seconds
 OVERLOADED = "too-many-streams"  # the agent has not executed the request
@@ -41,7 +42,9 @@ class Lease:
         self._maybe_released = False
         self._reason = "it was not renewed in time"
         self._deadline = -math.inf
-        self._extend(sent, fields)
+        self._limit: Limit | None = None
+        self._exceeded: Limit | None = None  # the limit, if it caused the loss
+        self._set_deadline(sent, fields)
 
     @property
     def held(self) -> bool:
@@ -53,16 +56,36 @@ class Lease:
 
     def check_lost(self) -> bool:
         """Updates `lost` from the clock, and returns it. A loss is final, even if a renewal then arrives."""
-        ended = now() >= self._deadline or self.inherited
-        if ended and not self._released:
+        if self.lost or self._released:
+            return self.lost
+        at = now()
+        if self.inherited:
+            self.lost = True
+        elif self._limit and self._limit.end <= min(at, self._deadline):
+            self._exceeded = self._limit
+            self.lost = True
+        elif at >= self._deadline:
             self.lost = True
         return self.lost
+
+    def start_limit(self, at_most: float) -> None:
+        self._limit = Limit(self._name, at_most)
+
+    def extend(self) -> None:
+        if self._limit and self.held:
+            self._limit.restart()
+
+    def warn_if_exceeded(self) -> None:
+        if self._exceeded:
+            self._exceeded.warn_once()
 
     def lose(self, reason: str) -> None:
         self._reason = reason
         self.lost = True
 
     def loss(self) -> LockLost:
+        if self._exceeded:
+            return self._exceeded.loss()
         reason = "it belongs to the parent of this forked process" if self.inherited else self._reason
         fix = "another process may have held it meanwhile: check the fence, or raise ttl"
         return LockLost(f"lock {self._name!r} was lost: {reason}", "lock-lost", fix)
@@ -71,7 +94,7 @@ class Lease:
         """Renews a grant that a busy or paused process has read late. Raises LockLost if it has expired."""
         sent = now()
         if self._deadline - sent < self._ttl / 2:
-            self._extend(sent, await self._call("renew", sent + self._transport.timeout))
+            self._set_deadline(sent, await self._call("renew", sent + self._transport.timeout))
         if not self.held:
             raise self.loss()
 
@@ -83,8 +106,10 @@ class Lease:
             try:
                 renewal = await self._call("renew", self._deadline, wait=when_due)
                 if self.held:  # a late response revives nothing
-                    self._extend(sent, renewal)
+                    self._set_deadline(sent, renewal)
                 when_due = True
+            except Stopped:
+                break
             except Exception as error:  # whatever fails, the loss must be reported
                 if self._released:
                     return
@@ -112,6 +137,7 @@ class Lease:
             await self._transport.retry(self._send_release, retryable)
         except PeerError as error:
             log.warning("failed to release lock %r, which will expire: %s", self._name, error)
+        self.warn_if_exceeded()
 
     async def release_unused(self) -> None:
         """Frees the lock in spite of at_least, because the job has not started."""
@@ -129,7 +155,7 @@ class Lease:
             self._maybe_released = self._maybe_released or not unsent
             raise
 
-    def _extend(self, sent: float, lease: dict[str, Any]) -> None:
+    def _set_deadline(self, sent: float, lease: dict[str, Any]) -> None:
         written = min(sent + lease["elapsed_ms"] / 1000, now())  # the response may have been delayed since
         self._deadline = written + lease["expires_in_ms"] / 1000 - MARGIN * self._ttl
 
@@ -137,7 +163,9 @@ class Lease:
         # A restarted agent does not know at_least_ms, so each request repeats it.
         body = given(lease=self._secret, at_least_ms=self._at_least_ms, wait=wait)
         request = Request("POST", f"{lock_path(self._name)}/{action}", body)
-        response = await self._transport.request(request, deadline, self._endpoint)
+        # A renewal that was left waiting past the limit would keep the lock for another ttl.
+        stopped = self.check_lost if self._limit and action == "renew" else None
+        response = await self._transport.request(request, deadline, self._endpoint, stopped=stopped)
         fields = response.result()
         if fields.get("name") != self._name or fields.get("fence") != self.fence:
             raise response.malformed(f"is not about this grant of lock {self._name!r}")

@@ -39,6 +39,15 @@ class Lock:
         lease = self._lease
         return lease is not None and lease.held and not self.lost.is_set()
 
+    def extend(self) -> None:
+        """Restarts the clock of `at_most`. Call it whenever your code has made progress.
+
+        It sends no request, and is safe from any thread. It does nothing without a limit or after a loss.
+        """
+        lease = self._lease
+        if lease:
+            lease.extend()
+
     def acquire(self) -> "Lock":
         """Waits for the lock, and returns it. Raises LockTimeout if it is still taken after `wait`."""
         if not self._used.acquire(blocking=False):
@@ -108,6 +117,7 @@ class Lock:
         run(lease.keep())
         if lease.lost:
             self.lost.set()
+        lease.warn_if_exceeded()
 
     def _disown(self) -> None:
         self._timer = None

@@ -9,6 +9,7 @@ from ._clock import now
 from ._errors import LockLost, LockTimeout, PeerError, Unavailable, log
 from ._http import Request, Response, given, milliseconds
 from ._lease import Lease, lock_path
+from ._limit import check_at_most
 from ._outage import AGENT_DOWN, RETRY_PAUSE
 from ._transport import Stopped, Transport
 
@@ -28,11 +29,14 @@ class Waiter:
         slots: int | None = None,
         shared: bool = False,
         at_least: float | None = None,
+        at_most: float | None = None,
         stopped: Callable[[], bool] | None = None,
     ) -> None:
         if wait is not None and not wait >= 0:
             raise ValueError("wait must be 0 or more, or None for no limit")
+        check_at_most(at_most)
         self.name = name
+        self._at_most = at_most
         self._transport = transport
         self._path = lock_path(name)
         self._wait = FOREVER if wait is None else min(wait, FOREVER)
@@ -102,6 +106,8 @@ class Waiter:
         except BaseException:
             await self._transport.runtime.shield(lease.release_unused())
             raise
+        if self._at_most:
+            lease.start_limit(self._at_most)
         return lease
 
     def _refuse_repeat(self, delay: float) -> None:

@@ -1,0 +1,73 @@
+package api_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+)
+
+func TestDoStopsRenewingAtItsLimit(t *testing.T) {
+	withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
+		s.onGrant = func() { time.Sleep(time.Hour) } // the wait does not count
+		err := c.Do(t.Context(), "demo", api.LockOptions{AtMost: time.Minute}, func(ctx context.Context, _ uint64) error {
+			for range 10 {
+				time.Sleep(59 * time.Second)
+				api.Extend(ctx)
+			}
+			extended := time.Now()
+			<-ctx.Done()
+			if took := time.Since(extended); took != time.Minute || !isLockLost(context.Cause(ctx)) {
+				t.Errorf("the context ended with %v at %v after the last Extend, want a loss at 1m", context.Cause(ctx), took)
+			}
+			time.Sleep(10 * time.Second) // the server counts even a cancelled renewal
+			s.renewals.Store(0)
+			api.Extend(ctx)
+			time.Sleep(time.Hour)
+			if s.renewals.Load() != 0 || len(s.releases) != 0 {
+				t.Errorf("after the limit: %d renewals and %d releases, want none", s.renewals.Load(), len(s.releases))
+			}
+			return nil
+		})
+		if !isLockLost(err) || !strings.Contains(err.Error(), "AtMost (1m0s)") || len(s.releases) != 1 {
+			t.Errorf("Do = %v with %d releases, want a loss that names the limit, and one release", err, len(s.releases))
+		}
+	})
+}
+
+func TestExtendAffectsTheInnermostLimit(t *testing.T) {
+	for innerLimit, wantOuterLost := range map[time.Duration]bool{0: false, time.Minute: true} {
+		withLeaseServer(t, func(t *testing.T, _ *leaseServer, c *api.Client) {
+			err := c.Do(t.Context(), "demo", api.LockOptions{AtMost: time.Minute}, func(ctx context.Context, _ uint64) error {
+				return c.Do(ctx, "demo", api.LockOptions{AtMost: innerLimit}, func(ctx context.Context, _ uint64) error {
+					for range 3 {
+						time.Sleep(40 * time.Second)
+						api.Extend(ctx)
+					}
+					return nil
+				})
+			})
+			if isLockLost(err) != wantOuterLost {
+				t.Errorf("with an inner limit of %v, the outer Do = %v; want a loss: %v", innerLimit, err, wantOuterLost)
+			}
+		})
+	}
+}
+
+func TestUnusableAtMostIsRefused(t *testing.T) {
+	withLeaseServer(t, func(t *testing.T, _ *leaseServer, c *api.Client) {
+		errs := map[string]error{"Do": c.Do(t.Context(), "demo", api.LockOptions{AtMost: -1}, mustNotRun)}
+		_, errs["Acquire"] = c.Acquire(t.Context(), "demo", api.LockOptions{AtMost: time.Minute})
+		for _, err := range c.Hold(t.Context(), "demo", api.LockOptions{AtMost: time.Minute}) {
+			errs["Hold"] = err
+		}
+		for call, err := range errs {
+			if p, ok := errors.AsType[*api.Problem](err); !ok || p.Kind() != api.KindBadRequest || !strings.Contains(p.Detail, "AtMost") {
+				t.Errorf("%s = %v, want a bad request that names AtMost", call, err)
+			}
+		}
+	})
+}
