@@ -8,6 +8,7 @@ const express = require("express");
 
 const PORT = 8002;
 const PERIOD = 10_000; // milliseconds between runs of the job
+const HUNG_AFTER = 60_000; // milliseconds without progress, after which a job or leader loses its lock
 const DATA = "data"; // stands in for your database
 
 const agent = new Agent();
@@ -66,7 +67,7 @@ async function runSchedule(signal) {
     const period = Math.floor(Date.now() / PERIOD) + 1;
     try {
       await sleep(period * PERIOD - Date.now(), undefined, { signal });
-      await agent.lock("express/job", { wait: 0, atLeast: PERIOD / 2 }, () => record("job", period));
+      await agent.lock("express/job", { wait: 0, atLeast: PERIOD / 2, atMost: HUNG_AFTER }, () => record("job", period));
     } catch (error) {
       const anotherWasFirst = error instanceof LockTimeout;
       if (!anotherWasFirst && !signal.aborted) console.error("failed to run the job:", error);
@@ -81,6 +82,7 @@ async function runSchedule(signal) {
 async function lead(lock) {
   while (lock.held && !lock.signal.aborted) {
     record("leader", lock.fence);
+    lock.extend();
     await sleep(100);
   }
 }
@@ -104,7 +106,7 @@ async function main() {
   const announcement = await agent.announce("express", PORT, { required: false });
   process.send?.("ready"); // pm2 may now stop the worker that this one replaces
 
-  await Promise.all([runSchedule(stop.signal), agent.lead("express/leader", { signal: stop.signal }, lead)]);
+  await Promise.all([runSchedule(stop.signal), agent.lead("express/leader", { atMost: HUNG_AFTER, signal: stop.signal }, lead)]);
 
   await announcement.close();
   server.close();

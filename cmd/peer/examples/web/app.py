@@ -15,6 +15,7 @@ from peerhq import AsyncAgent, AsyncLock, LockTimeout, PeerError
 
 PORT = 8001
 PERIOD = 10  # seconds between runs of the job
+HUNG_AFTER = 60  # seconds without progress, after which a job or leader loses its lock
 DATA = Path("data")  # stands in for your database
 
 log = logging.getLogger(__name__)
@@ -26,7 +27,10 @@ client = httpx.AsyncClient()
 async def lifespan(_: FastAPI) -> AsyncIterator[None]:
     DATA.mkdir(exist_ok=True)
     async with agent, client, agent.announce("fastapi", PORT, required=False):
-        tasks = [asyncio.create_task(run_schedule()), asyncio.create_task(agent.lead("fastapi/leader", lead))]
+        tasks = [
+            asyncio.create_task(run_schedule()),
+            asyncio.create_task(agent.lead("fastapi/leader", lead, at_most=HUNG_AFTER)),
+        ]
         yield
         for task in tasks:
             task.cancel()
@@ -81,7 +85,7 @@ async def run_schedule() -> None:
         period = int(time.time() // PERIOD) + 1
         await asyncio.sleep(period * PERIOD - time.time())
         try:
-            async with agent.lock("fastapi/job", wait=0, at_least=PERIOD / 2):
+            async with agent.lock("fastapi/job", wait=0, at_least=PERIOD / 2, at_most=HUNG_AFTER):
                 record("job", period)
         except LockTimeout:
             pass  # another worker was first
@@ -93,6 +97,7 @@ async def lead(lock: AsyncLock) -> None:
     """Runs on one worker at a time, as a queue consumer would."""
     while lock.held:
         record("leader", lock.fence)
+        lock.extend()
         await asyncio.sleep(0.1)
 
 
