@@ -297,7 +297,8 @@ func (c *Client) Outcomes(ctx context.Context, service string, o Outcomes) error
 }
 
 // Report reports the result of one request to a peer. After a failure, this agent picks the
-// peer less often for a while. Other agents are not affected.
+// peer less often for a while. If callers on three or more hosts use the instance, and most of them
+// report failures, it can also be ejected on all hosts (see `peer help balancing`).
 func (c *Client) Report(ctx context.Context, r NextReport) error {
 	body, err := json.Marshal(r)
 	if err != nil {

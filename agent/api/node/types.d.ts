@@ -15,6 +15,11 @@ export class Agent {
   /** Picks different instances to try in order, starting with the one that next would pick. */
   pick(service?: string, options?: PickOptions): Promise<Peer[]>;
   /**
+   * Reports the outcome of a request, so that next and pick can avoid a failing or slow instance. peer is one of their
+   * results; any other object is ignored. You need not await it: invalid arguments throw at once, and it never rejects.
+   */
+  report(peer: Peer, outcome: { ok: boolean; latency?: number }): Promise<void>;
+  /**
    * Keeps an instance in rotation until it is closed or this process ends. Workers on one address and port share it.
    * If required is false and the agent is down, the call emits a warning, resolves, and keeps trying in the background.
    */

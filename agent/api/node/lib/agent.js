@@ -8,6 +8,7 @@ const { Hold } = require("./hold.js");
 const { resultOf, segment } = require("./http.js");
 const { acquire, withLock } = require("./lock.js");
 const { only, optionsAndWork, signalIn } = require("./options.js");
+const { reportable, Reporter } = require("./report.js");
 const { Transport } = require("./transport.js");
 const { Waiter } = require("./waiter.js");
 const { watch } = require("./watch.js");
@@ -20,10 +21,12 @@ const MEMBERS = { method: "GET", path: "/v1/members" };
 /** @implements {api.Agent} */
 class Agent {
   #transport;
+  #reporter;
 
   /** @param {api.AgentOptions} options */
   constructor(options = {}) {
     this.#transport = new Transport(only(options, "address", "token", "tls", "timeout"));
+    this.#reporter = new Reporter(this.#transport);
   }
 
   /** @type {api.Agent["close"]} */
@@ -62,6 +65,11 @@ class Agent {
   async pick(service, options = {}) {
     const { count = 3, ...rest } = only(options, "count", ...NEXT_OPTIONS);
     return this.#select(service, { count, ...rest });
+  }
+
+  /** @type {api.Agent["report"]} */
+  report(peer, outcome) {
+    return this.#reporter.report(peer, outcome);
   }
 
   /** @type {api.Agent["announce"]} */
@@ -118,7 +126,7 @@ class Agent {
     }
     for (const tag of [tags].flat()) query.append("service_tag", tag);
     const { peers } = await this.#readCatalog({ method: "GET", path: `/v1/next?${query}` }, signal);
-    return Array.from(peers, ({ name, addr, port }) => peerAt(name, addr, port));
+    return Array.from(peers, ({ name, addr, port, service, id }) => reportable(peerAt(name, addr, port), { name, service, id }));
   }
 
   /** @param {Request} request @param {AbortSignal} [signal] @returns {Promise<any>} */

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable, Generator, Sequence
 from typing import Any, TypeVar
 
-from . import _calls
+from . import _calls, _report
 from ._announcement import Announcement
 from ._campaign import FAILURES, Campaign
 from ._errors import LockLost
@@ -80,6 +80,14 @@ class Agent:
     ) -> list[Peer]:
         """Returns up to `count` different instances to try in order, beginning with the choice of `next`."""
         return run(_calls.pick(self._transport, service, count, tags, policy, key))
+
+    def report(self, peer: Peer, *, ok: bool, latency: float | None = None) -> None:
+        """Reports the outcome of a request, so that `next` and `pick` can avoid a failing or slow instance.
+
+        `peer` is one of their results; any other object is ignored. The call raises only for invalid
+        arguments, and drops the report if the agent does not take it within 0.25 seconds.
+        """
+        run(_report.report(self._transport, peer, ok, latency))
 
     def announce(
         self,

@@ -5,7 +5,7 @@ import ssl
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from typing import Any, TypeVar
 
-from . import _calls
+from . import _calls, _report
 from ._announcement import AsyncAnnouncement
 from ._async_lock import AsyncLock
 from ._campaign import FAILURES, Campaign
@@ -72,6 +72,10 @@ class AsyncAgent:
     ) -> list[Peer]:
         """Returns up to `count` different instances to try in order, beginning with the choice of `next`."""
         return await _calls.pick(self._transport, service, count, tags, policy, key)
+
+    async def report(self, peer: Peer, *, ok: bool, latency: float | None = None) -> None:
+        """Reports the outcome of a request to a result of `next` or `pick`. See `Agent.report`."""
+        await _report.report(self._transport, peer, ok, latency)
 
     def announce(
         self,

@@ -6,6 +6,7 @@ from urllib.parse import urlencode
 
 from ._http import Request, given, milliseconds, segment
 from ._peers import Instance, Member, Peer
+from ._report import reportable_peer
 from ._transport import Transport
 
 MEMBERS = Request("GET", "/v1/members")
@@ -29,7 +30,7 @@ async def pick(
 ) -> list[Peer]:
     query = given(service=service, count=count, service_tag=tags, policy=policy, key=key)
     result = await _read_catalog(transport, Request("GET", "/v1/next?" + urlencode(query, doseq=True)))
-    return [Peer(peer["name"], peer["addr"], peer["port"]) for peer in result["peers"]]
+    return [reportable_peer(peer) for peer in result["peers"]]
 
 
 async def register(transport: Transport, name: str, body: dict[str, Any]) -> None:

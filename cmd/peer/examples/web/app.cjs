@@ -18,14 +18,22 @@ app.get("/hello", (request, response) => {
   response.json(`hello from express, process ${process.pid}`);
 });
 
-// Calls the other service. A GET is safe to repeat, so any failure moves on to the next instance.
+// Calls the other service. A GET is safe to repeat, so a failure moves on to the next instance.
 app.get("/relay", async (request, response) => {
   for (const peer of await agent.pick("fastapi")) {
+    const start = performance.now();
     try {
       const hello = await fetch(`http://${peer.address}/hello`, { signal: AbortSignal.timeout(5000) });
-      if (!hello.ok) throw new Error(await hello.text());
-      return response.json(await hello.json());
+      const body = await hello.text();
+      if (hello.status >= 500) throw new Error(body);
+      if (!hello.ok) {
+        agent.report(peer, { ok: true }); // without a latency, or quick 404s would attract calls
+        return response.status(502).json({ detail: `fastapi refused the request with status ${hello.status}` });
+      }
+      agent.report(peer, { ok: true, latency: performance.now() - start });
+      return response.type("json").send(body);
     } catch (error) {
+      agent.report(peer, { ok: false });
       console.warn(`failed to call fastapi on ${peer.name}: ${error}`);
     }
   }

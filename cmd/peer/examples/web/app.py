@@ -48,13 +48,18 @@ async def hello() -> str:
 
 @app.get("/relay")
 async def relay() -> str:
-    """Calls the other service. A GET is safe to repeat, so any failure moves on to the next instance."""
+    """Calls the other service. A GET is safe to repeat, so a failure moves on to the next instance."""
     for peer in await agent.pick("express"):
         try:
             response = await client.get(f"http://{peer.address}/hello")
+            if response.is_client_error:
+                await agent.report(peer, ok=True)  # without a latency, or quick 404s would attract calls
+                raise HTTPException(502, f"express refused the request with status {response.status_code}")
             response.raise_for_status()
+            await agent.report(peer, ok=True, latency=response.elapsed.total_seconds())
             return str(response.json())
         except httpx.HTTPError as error:
+            await agent.report(peer, ok=False)
             log.warning("failed to call express on %s: %r", peer.name, error)
     raise HTTPException(502, "no instance of express responded")
 
