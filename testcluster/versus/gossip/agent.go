@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// agent is one process under measure.
+// agent is one process under test.
 type agent struct {
 	spec
 	viewer  viewer
@@ -29,8 +29,8 @@ type agent struct {
 	mark    string
 }
 
-// start runs an agent; it does not wait until it answers. An agent of the same
-// name that ran before keeps its log: the new one appends to it.
+// start starts an agent without waiting for it to respond. A restarted agent appends to its earlier
+// log.
 func (l *lab) start(s spec) (*agent, error) {
 	s.Debug = l.job.Debug
 	if s.Key == "" {
@@ -93,7 +93,7 @@ func (a *agent) running() bool {
 	}
 }
 
-// verdicts counts how often its log calls a member failed.
+// verdicts counts how often the agent's log reports a member as failed.
 func (a *agent) verdicts() (int, error) {
 	b, err := os.ReadFile(a.logFile)
 	if err != nil {

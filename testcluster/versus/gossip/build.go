@@ -22,13 +22,13 @@ const (
 // binaries are the programs that are measured.
 type binaries struct {
 	ours, serf, bare string
-	revision         string // of ours
+	revision         string // peer's commit
 	serfVersion      string
 }
 
-// build makes those that the run needs and that the flags do not name, as one builds
-// for a release: serf from its module, ours from the module that this one replaces,
-// with the versions of its own go.mod.
+// build makes release builds of the binaries that the run needs, unless the flags supply them. It
+// builds serf from its module, and peer from this repository with the dependency versions in the
+// root go.mod.
 func build(ctx context.Context, dir string, s settings) (binaries, error) {
 	b := binaries{ours: s.peer, serf: s.serf, bare: filepath.Join(dir, "bare")}
 	if b.serf == "" && slices.Contains(s.products, "serf") {

@@ -1,7 +1,6 @@
-// Command gossip measures peer beside serf: the same faults, done to real agents
-// of both, one after the other in one run, on network namespaces in which there
-// is nothing else. It prints a table with a line for each thing that was
-// measured: peer's figure, serf's, and their ratio.
+// Command gossip compares peer with serf. It applies the same faults to real agents
+// of each product in turn, in isolated network namespaces. It prints a table with a
+// row for each measurement: peer's figure, serf's, and their ratio.
 //
 //	cd testcluster/versus
 //	go run ./gossip                    # everything, an hour and a quarter
@@ -13,47 +12,47 @@
 //	go run ./gossip -broken 2m         # a half-broken host, beside bare memberlist too
 //	go run ./gossip -mass 50,200       # start, partition and healing of many agents
 //
-// It also draws what package cluster measures of larger, simulated clusters:
+// It also plots package cluster's measurements of larger, simulated clusters:
 //
 //	PEER_TEST_TIER=long go test -C ../.. -v -timeout 0 -run TestScale -bench OneEvent ./cluster >figures
 //	go run ./gossip -simulated figures -plot simulated.svg
 //
-// serf is built from its module, at the version in this module's go.mod, and
-// runs with its LAN profile; peer is built from the repository around, and runs
-// with its defaults. Neither has a gossip key unless -encrypt is given. Clusters
-// have ten agents where the row does not say otherwise.
+// serf is built at the version in this module's go.mod, and runs with its LAN
+// profile. peer is built from this repository, and runs with its defaults. Neither
+// has a gossip key unless you pass -encrypt. Clusters have ten agents unless the
+// row says otherwise.
 //
 // # How it measures
 //
-// Each figure is taken in a worker: this program again, in network, mount and
-// process namespaces of its own. It starts the agents on addresses of their own
-// in 127.0.0.0/8, does something to some of them, and reads the views of all
-// others until what it waits for holds in all of them at one moment. The time
-// runs from just before the signal or the start of the process. Rows that cut
-// the network put each agent on a host of its own instead, a namespace at the
-// end of a veth pair, and drop packets in between, silently.
+// Each figure is measured by a worker, which is a copy of this program in its own
+// network, mount and process namespaces. The worker starts the agents on separate
+// addresses in 127.0.0.0/8, and applies a fault to some of them. It then reads the
+// other agents' views until all of them show the expected state at the same time.
+// Timing begins just before the signal or the start of the process. Rows that cut
+// the network instead put each agent in its own namespace behind a veth pair, and
+// silently drop packets between the namespaces.
 //
-// A peer is read through GET /v1/members, which answers when something is new;
-// a serf agent is polled over its RPC port every 5 ms, or one percent of the
-// time that has passed if that is longer. So a figure for serf can be late by
-// that much, and one for peer by the way of an HTTP answer. Out of rotation
-// means anything but alive. What an agent called failed is counted in its log,
-// so that nothing is missed between two polls.
+// A peer agent is read through GET /v1/members, which blocks until something
+// changes, so its figures include the latency of one HTTP response. A serf agent is
+// polled over its RPC port every 5 ms, or every 1% of the elapsed time if that is
+// longer, so its figures can be too high by that much. "Out of rotation" means any
+// state other than alive. Reports of failed members are counted in the agents'
+// logs, so that none is missed between two polls.
 //
-// Idle figures are taken while nobody reads, of peer, serf and a floor of bare
-// memberlist (the command bare) at the same time: the processor time of each
-// process from the kernel's clock for it, the traffic from the counters of the
-// loopback interface, headers included.
+// Idle costs are measured without reading any views. peer, serf and a baseline of
+// bare memberlist (the command bare) run at the same time. CPU time comes from the
+// kernel's per-process clock. Traffic comes from the loopback interface's counters,
+// and includes headers.
 //
 // With -mass, reading every view all the time would be most of the load. One agent
 // at a time is asked for its number of members; ../README.md has the method.
 //
 // # What it needs
 //
-// Linux, the go tool, and root, or a kernel that lets users make namespaces;
-// the rows cable and heal, -broken and -mass also need ip (iproute2) and nft
-// (nftables). It listens only inside its namespaces. When it ends, however it
-// ends, the kernel ends what runs in there, and the namespaces with it.
+// The command needs Linux, the go tool, and either root or unprivileged user
+// namespaces. The rows cable and heal, -broken and -mass also need ip (iproute2)
+// and nft (nftables). It listens only inside its namespaces. However the command
+// exits, the kernel removes those namespaces and kills their processes.
 //
 // Figures depend on the machine, and on what else runs on it: the load is
 // printed with them.

@@ -17,17 +17,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// host is a network namespace of one agent: a veth pair leads from it to the
-// worker's namespace, which forwards between the hosts and can drop what goes
-// from some to others. Loopback addresses will not do for that: a stream that
-// is dialled comes from 127.0.0.1 whoever dials.
+// host is an agent's network namespace. A veth pair connects it to the worker's namespace, which
+// forwards or drops the packets between hosts. Loopback addresses cannot be filtered in this way,
+// because every agent's outgoing TCP connections would come from 127.0.0.1.
 type host struct {
 	addr   string
 	holder *exec.Cmd
 }
 
-// hostSpecs makes n hosts and says how an agent starts on each; the first is
-// the seed of the others.
+// hostSpecs creates n hosts and returns an agent spec for each. The first agent is the seed.
 func (l *lab) hostSpecs(n int) ([]spec, error) {
 	for _, tool := range []string{"ip", "nft"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -129,7 +127,7 @@ func (h *host) inside(start func() error) error {
 	if h == nil {
 		return start()
 	}
-	runtime.LockOSThread() // a namespace is a thread's, and its children inherit it
+	runtime.LockOSThread() // namespaces are per thread, and child processes inherit them
 	defer runtime.UnlockOSThread()
 	home, err := os.Open("/proc/thread-self/ns/net")
 	if err != nil {
@@ -159,7 +157,7 @@ func (l *lab) cut(a, b []*agent) error {
 		"add rule ip versus forward ip saddr " + bs + " ip daddr " + as + " drop")
 }
 
-// mend takes all cuts back.
+// mend restores the network after all cuts.
 func (l *lab) mend() error { return nft("flush chain ip versus forward") }
 
 func hostSet(agents []*agent) string {

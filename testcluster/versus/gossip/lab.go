@@ -22,29 +22,29 @@ type job struct {
 	Scenario string
 	Product  string
 	Binary   string
-	Dir      string // for logs and data; the caller's to delete
+	Dir      string // for logs and data; the caller deletes it
 	Key      string
 	Debug    bool
-	Env      []string // of the agents
-	Nice     int      // added to the priority number of all that runs
+	Env      []string // the agents' environment
+	Nice     int      // added to the niceness of every process
 	Rounds   int
-	Agents   int           // in a cluster whose size is measured
+	Agents   int           // cluster size, for scenarios that vary it
 	Idle     time.Duration // how long an idle cluster is watched
 	Down     time.Duration // how long the seed is down
 	Cut      time.Duration // how long a partition lasts
 	Churn    time.Duration
-	Fault    string // of a half-broken host
+	Fault    string // the fault of the half-broken host
 	Broken   time.Duration
 	Dials    time.Duration // how long the dials to a failed host are counted
-	Limit    time.Duration // of the whole job
+	Limit    time.Duration // timeout for the whole job
 }
 
-// lab is where a scenario runs, and what it reports to.
+// lab runs a scenario's agents and collects its results.
 type lab struct {
 	ctx     context.Context
 	job     job
 	product product
-	hosts   map[string]*host // by address; none where loopback will do
+	hosts   map[string]*host // by address; empty if the scenario uses loopback
 
 	mu     sync.Mutex
 	agents []*agent // all that were started
@@ -55,8 +55,8 @@ type lab struct {
 type sample struct {
 	Row   string
 	Value float64 // in the row's unit
-	Never bool    // it did not happen within Value
-	Note  string  `json:",omitempty"` // a line of its own: Row is empty then
+	Never bool    // the event had not happened when Value elapsed
+	Note  string  `json:",omitempty"` // a progress message; Row is empty if this is set
 }
 
 func newLab(ctx context.Context, j job, out io.Writer) (*lab, error) {
@@ -79,7 +79,7 @@ func (l *lab) report(s sample) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.out.Encode(s); err != nil {
-		panic(fmt.Errorf("report: %w", err)) // whoever asked is gone
+		panic(fmt.Errorf("report: %w", err)) // the parent process has exited
 	}
 }
 
@@ -88,7 +88,7 @@ func (l *lab) took(row string, d time.Duration) {
 	l.report(sample{Row: row, Value: float64(d) / float64(time.Millisecond)})
 }
 
-// reached reports when something held everywhere, or that it never did.
+// reached reports when a condition became true on all agents, or that it never did.
 func (l *lab) reached(row string, r reached, limit time.Duration) {
 	if r.ok {
 		l.took(row, r.all)
@@ -97,12 +97,12 @@ func (l *lab) reached(row string, r reached, limit time.Duration) {
 	l.report(sample{Row: row, Value: float64(limit) / float64(time.Millisecond), Never: true})
 }
 
-// note reports a line for the person who watches.
+// note reports a progress message.
 func (l *lab) note(format string, args ...any) {
 	l.report(sample{Note: fmt.Sprintf(format, args...)})
 }
 
-// wait passes d, or ends early with the job.
+// wait sleeps for d, or until the job is cancelled.
 func (l *lab) wait(d time.Duration) error {
 	select {
 	case <-time.After(d):
@@ -112,7 +112,7 @@ func (l *lab) wait(d time.Duration) error {
 	}
 }
 
-// address of agent number i; of its second home when moved.
+// address returns the address of agent i, or its second address if it has moved.
 func address(i int, moved bool) string {
 	if moved {
 		return fmt.Sprintf("127.%d.2.%d", i/250, i%250+1)
@@ -122,8 +122,7 @@ func address(i int, moved bool) string {
 
 func agentName(i int) string { return fmt.Sprintf("n%02d", i+1) }
 
-// whole starts n agents, the first of them the seed of the others, and waits
-// until everybody sees everybody.
+// whole starts n agents, with the first as the seed, and waits until the cluster has converged.
 func (l *lab) whole(n int, data bool) ([]*agent, error) { return l.wholeOf(specs(n), data) }
 
 func specs(n int) (specs []spec) {
@@ -158,8 +157,8 @@ func (l *lab) wholeOf(specs []spec, data bool) ([]*agent, error) {
 	return out, nil
 }
 
-// settle waits until these are whole, and a little more: what follows must not
-// be measured in the wake of a start.
+// settle waits until the agents have converged, and then a little longer, so that their startup
+// does not affect the next measurement.
 func (l *lab) settle(agents []*agent) error {
 	const limit = 90 * time.Second
 	if r := l.until(time.Now(), limit, agents, allAlive(agents...)); !r.ok {
@@ -185,7 +184,7 @@ func kill(agents ...*agent) time.Time {
 	return at
 }
 
-// without returns agents without some of them.
+// without returns the agents that are not excluded.
 func without(agents []*agent, some ...*agent) []*agent {
 	return slices.DeleteFunc(slices.Clone(agents), func(a *agent) bool { return slices.Contains(some, a) })
 }
@@ -197,12 +196,12 @@ func victims(agents []*agent, n int) []*agent {
 	return rest[:n]
 }
 
-// verdicts adds up what the logs of all agents say about failures.
+// verdicts counts the reports of failed members in all agents' logs.
 func (l *lab) verdicts() (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	sum := 0
-	logs := map[string]bool{} // an agent that was restarted goes on in its log
+	logs := map[string]bool{} // a restarted agent appends to the same log
 	for _, a := range l.agents {
 		if logs[a.logFile] {
 			continue

@@ -34,7 +34,7 @@ func main() {
 	}
 }
 
-// settings are what the flags say.
+// settings holds the command-line flags.
 type settings struct {
 	rows      []string
 	products  []string
@@ -203,8 +203,8 @@ func run(ctx context.Context, args []string) error {
 	return err
 }
 
-// measure does all jobs, product by product in turn. A job that fails is told
-// of, and the others are done.
+// measure runs all jobs, alternating between the products. If a job fails, measure reports the
+// error and continues.
 func measure(ctx context.Context, s settings, b binaries, dir string, t *table) error {
 	if s.keep != "" {
 		dir = s.keep
@@ -250,7 +250,7 @@ func measure(ctx context.Context, s settings, b binaries, dir string, t *table) 
 	return nil
 }
 
-// do does jobs, one after the other or all at once, and returns how many failed.
+// do runs jobs sequentially or concurrently, and returns how many failed.
 func do(ctx context.Context, s settings, jobs []job, together bool, t *table) int {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
@@ -273,7 +273,7 @@ func do(ctx context.Context, s settings, jobs []job, together bool, t *table) in
 				}
 			}
 			if s.keep == "" {
-				_ = os.RemoveAll(j.Dir) // the directory above goes in any case
+				_ = os.RemoveAll(j.Dir) // the parent directory is removed later anyway
 			}
 		}
 		wg.Go(one)
@@ -302,7 +302,7 @@ func brief(samples []sample) string {
 	return strings.Join(out, " · ")
 }
 
-// say tells the person who waits how far it has come.
+// say prints a progress message.
 func say(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, time.Now().Format("15:04:05 ")+format+"\n", args...)
 }

@@ -7,7 +7,7 @@ import (
 	"os/exec"
 )
 
-// The states of a member, in the words of peer.
+// The states of a member, as peer names them.
 const (
 	alive   = "alive"
 	suspect = "suspect"
@@ -15,10 +15,10 @@ const (
 	left    = "left"
 )
 
-// seen is one member as an agent sees it. Only a member that is alive is handed out.
+// seen is one member as an agent sees it. Only a member that is alive is in rotation.
 type seen struct{ Name, Host, State string }
 
-// view is everybody as one agent sees them.
+// view is one agent's list of members.
 type view []seen
 
 // spec says how one agent is started.
@@ -42,23 +42,22 @@ type product interface {
 	name() string
 	command(s spec) (*exec.Cmd, error)
 	watch(s spec) viewer
-	// rotate has the whole cluster of s encrypt with a new key, and forget the old
-	// one, as its manual says; it returns whom the answers name as left behind.
+	// rotate replaces the gossip key in the cluster of s, following the product's manual. It returns
+	// the members that the product reports as having missed the rotation.
 	rotate(ctx context.Context, s spec, key string) ([]string, error)
-	// failedMark is what a line of its log holds when it calls a member failed.
+	// failedMark returns the text that identifies a log line about a failed member.
 	failedMark() string
-	// aliveMark is what a line that change matches holds when the member is in rotation.
+	// aliveMark returns the text that identifies a state change that puts a member in rotation.
 	aliveMark() string
-	// change matches what its log says when the state of a member is another. The first
-	// group is the member's name.
+	// change returns a pattern for log lines about a member's state change. The first group is the
+	// member's name.
 	change() string
 }
 
 // viewer reads the view of one agent. It belongs to one goroutine at a time.
 type viewer interface {
-	// view returns the newest view, of one member if of names one. A product that
-	// can tell of changes waits for one, a second at the most, unless fresh is set;
-	// the others answer at once.
+	// view returns the latest view, limited to one member if the parameter "of" is set. If the product
+	// supports blocking reads and fresh is false, view waits up to a second for a change.
 	view(ctx context.Context, of string, fresh bool) (view, error)
 	// count returns how many members are alive, at less cost than view.
 	count(ctx context.Context) (int, error)

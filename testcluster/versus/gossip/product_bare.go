@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// bareAgent is bare memberlist, the floor of what an agent costs.
+// bareAgent is bare memberlist, the baseline for an agent's costs.
 type bareAgent struct{ binary string }
 
 func (p bareAgent) name() string       { return "bare" }
@@ -73,7 +73,7 @@ func (v *bareViewer) view(ctx context.Context, _ string, _ bool) (view, error) {
 	var out view
 	for _, m := range members {
 		host, _, _ := net.SplitHostPort(m.Addr)
-		out = append(out, seen{Name: m.Name, Host: host, State: alive}) // memberlist lists nobody else
+		out = append(out, seen{Name: m.Name, Host: host, State: alive}) // memberlist lists only live members
 	}
 	return out, nil
 }

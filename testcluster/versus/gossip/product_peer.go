@@ -14,9 +14,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// peerAgent is ours. It is read by blocking reads of /v1/members: each answers
-// when something newer is known, so that nothing is lost to polling and an idle
-// agent is not disturbed.
+// peerAgent is peer's agent. It is observed with blocking reads of /v1/members, which add no
+// polling delay and do not disturb an idle agent.
 type peerAgent struct{ binary, dir string }
 
 func (p peerAgent) name() string       { return "ours" }
@@ -51,7 +50,7 @@ func (p peerAgent) command(s spec) (*exec.Cmd, error) {
 	return exec.Command(p.binary, args...), nil
 }
 
-// writeOnce writes a key file, unless there is one: agents keep theirs up to date.
+// writeOnce writes a key file unless it exists, because an agent updates its own key file.
 func writeOnce(file, text string) error {
 	if _, err := os.Stat(file); err == nil {
 		return nil
@@ -83,7 +82,7 @@ func (p peerAgent) rotate(ctx context.Context, s spec, key string) ([]string, er
 func (p peerAgent) watch(s spec) viewer {
 	c, err := api.NewClient("http://"+net.JoinHostPort(s.Host, apiPort), api.WithTimeout(5*time.Second))
 	if err != nil {
-		panic(err) // the address is our own making
+		panic(err) // this program generated the address
 	}
 	return &peerViewer{client: c}
 }
@@ -108,7 +107,7 @@ func (v *peerViewer) view(ctx context.Context, of string, fresh bool) (view, err
 	}
 	m, err := v.client.Members(ctx, q)
 	if err != nil {
-		v.index = 0 // it may be another process by now
+		v.index = 0 // the agent may have restarted
 		return nil, err
 	}
 	v.index = m.Index
@@ -117,7 +116,7 @@ func (v *peerViewer) view(ctx context.Context, of string, fresh bool) (view, err
 		host, _, _ := net.SplitHostPort(p.Addr)
 		s := seen{Name: p.Name, Host: host, State: string(p.State)}
 		if s.State == alive && !p.Eligible {
-			s.State = suspect // a conflict: it is not handed out
+			s.State = suspect // a member with a name conflict is out of rotation
 		}
 		out = append(out, s)
 	}

@@ -16,8 +16,7 @@ import (
 	"github.com/hashicorp/serf/client"
 )
 
-// serfAgent is the agent to beat, with its LAN profile. It is polled over its
-// RPC port.
+// serfAgent is serf's agent with its LAN profile. It is polled over its RPC port.
 type serfAgent struct{ binary, dir string }
 
 func (p serfAgent) name() string       { return "serf" }
@@ -132,7 +131,7 @@ func (v *serfViewer) view(ctx context.Context, of string, _ bool) (view, error) 
 	for _, m := range members {
 		s := seen{Name: m.Name, Host: m.Addr.String(), State: m.Status}
 		if s.State == "leaving" {
-			s.State = suspect // not handed out any more
+			s.State = suspect // out of rotation
 		}
 		out = append(out, s)
 	}

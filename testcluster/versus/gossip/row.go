@@ -73,7 +73,7 @@ func rowOf(id string) (row, bool) {
 	return rows[i], true
 }
 
-// show writes a figure for a person.
+// show formats a figure for display.
 func (u unit) show(v float64) string {
 	switch u {
 	case millis:
@@ -99,7 +99,7 @@ func (u unit) show(v float64) string {
 // figures are the samples of one row and one product.
 type figures []sample
 
-// median returns the middle value; +Inf when most of the tries never got there.
+// median returns the middle value, or +Inf if most trials timed out.
 func (f figures) median() float64 {
 	if len(f) == 0 {
 		return math.NaN()
@@ -112,7 +112,7 @@ func (f figures) median() float64 {
 	return (v[n/2-1] + v[n/2]) / 2
 }
 
-// values returns the values in order; who never got there counts as infinite.
+// values returns the sorted values. A trial that timed out counts as +Inf.
 func (f figures) values() []float64 {
 	var v []float64
 	for _, s := range f {
@@ -126,7 +126,7 @@ func (f figures) values() []float64 {
 	return v
 }
 
-// cell writes the figures into the table.
+// cell formats the figures as a table cell.
 func (f figures) cell(u unit) string {
 	if len(f) == 0 {
 		return "–"
@@ -174,7 +174,7 @@ func unitIfOther(u unit, a, b float64) string {
 	return " " + fa[1]
 }
 
-// ratio says how many times less ours takes than theirs.
+// ratio formats the other product's median divided by peer's.
 func ratio(u unit, ours, theirs figures) string {
 	if u == wrong || len(ours) == 0 || len(theirs) == 0 {
 		return "–"

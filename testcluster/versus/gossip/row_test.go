@@ -20,8 +20,7 @@ func ms(values ...float64) figures {
 	return f
 }
 
-// A negative figure stands for one that did not come within so many
-// milliseconds.
+// In these cases, a figure of -n stands for a trial that timed out after n milliseconds.
 func TestCells(t *testing.T) {
 	for _, c := range []struct {
 		f    figures
@@ -63,7 +62,7 @@ func TestRatios(t *testing.T) {
 	}
 }
 
-// Every row has one scenario that yields it, and scenarios yield rows only.
+// Each row is measured by exactly one scenario, and no scenario names an unknown row.
 func TestRowsHaveScenarios(t *testing.T) {
 	var yielded []string
 	for _, s := range scenarios {

@@ -7,24 +7,24 @@ import (
 	"time"
 )
 
-// scenario is what yields the figures of some rows.
+// scenario is an experiment that measures one or more rows.
 type scenario struct {
 	name string
 	rows []string
 	run  func(*lab) error
-	// perRun is how many figures of a row one run can give at little cost; 1 means
-	// that a run is long, and gives one.
+	// perRun is the number of samples per row that one run can take cheaply. It is 1 for slow
+	// scenarios.
 	perRun int
-	// floor says that bare memberlist is measured too, and all at one time: each
-	// bears the load of the machine that the others bear.
+	// floor adds bare memberlist as a baseline, and runs all products at the same time so that the
+	// machine's load affects them equally.
 	floor bool
-	// extra keeps it out of a run that names no rows.
+	// extra excludes the scenario from the default run.
 	extra bool
-	limit time.Duration // of one run
+	limit time.Duration // timeout for one run
 }
 
-// scenarios in the order in which they run. It is filled by init, for the
-// workers look themselves up in it.
+// scenarios lists the scenarios in the order in which they run. It is filled by init, because
+// workers look up their scenario in it.
 var scenarios []scenario
 
 func init() {
@@ -54,8 +54,8 @@ func init() {
 	}
 }
 
-// wanted says whether s yields one of ids, or belongs to the usual run when
-// there are none.
+// wanted reports whether s measures one of the rows in ids. If ids is empty, it reports whether s
+// is part of the default run.
 func (s scenario) wanted(ids []string) bool {
 	if len(ids) == 0 {
 		return !s.extra

@@ -37,7 +37,7 @@ func (t *table) add(product string, samples []sample) {
 	t.loads = append(t.loads, load())
 }
 
-// saved is a line of the file of figures.
+// saved is one line of the results file.
 type saved struct {
 	Revision, Product string
 	Load              float64
@@ -63,8 +63,8 @@ func (t *table) save(file, product string, samples []sample) error {
 	return nil
 }
 
-// load takes in what an earlier part of the run has saved: all figures of serf
-// and of the floor, and those of this revision of ours.
+// load reads previously saved samples: all those of serf and bare memberlist, and those of this
+// revision of peer.
 func (t *table) load(file string) error {
 	b, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -104,7 +104,7 @@ func (t *table) print(w io.Writer, ids []string, md bool) {
 	t.printLines(w, lines, md)
 }
 
-// printLines writes lines, of which the first has the titles, below what was measured.
+// printLines prints a description of the run, and then a table whose first line is the header.
 func (t *table) printLines(w io.Writer, lines [][]string, md bool) {
 	if len(lines) == 1 {
 		return

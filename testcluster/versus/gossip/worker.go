@@ -20,21 +20,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A worker is this same program once more, in network, mount and process
-// namespaces made for it: inside, there is nothing but a loopback interface.
-// It is process 1 in there, so that the kernel itself ends all that it started
-// when it ends, and takes the namespaces away.
+// A worker is a copy of this program in new network, mount and process namespaces, with only a
+// loopback interface. It runs as PID 1, so when it exits, the kernel kills its descendants and
+// removes the namespaces.
 
-// insideEnv tells the program which part it plays.
+// insideEnv is the environment variable that selects a child process's role.
 const insideEnv = "PEER_VERSUS_INSIDE"
 
 const (
 	partWorker = "worker" // the job comes on stdin, samples go to stdout
-	partHold   = "hold"   // hold a namespace
+	partHold   = "hold"   // keeps a host's namespace alive
 )
 
-// runWorker does a job in namespaces of its own and returns its samples as they
-// come; notes go to say.
+// runWorker runs a job in new namespaces and returns its samples. It passes progress messages to
+// say.
 func runWorker(ctx context.Context, j job, say func(string)) ([]sample, error) {
 	if err := os.MkdirAll(j.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make directory: %w", err)
@@ -50,8 +49,8 @@ func runWorker(ctx context.Context, j job, say func(string)) ([]sample, error) {
 	cmd.Stderr = &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS | syscall.CLONE_NEWPID,
-		Pdeathsig:  syscall.SIGKILL, // should even this process be killed
-		Setpgid:    true,            // ^C is for this process, which then ends the others
+		Pdeathsig:  syscall.SIGKILL, // in case this process is killed
+		Setpgid:    true,            // Ctrl-C reaches only this process, which stops the workers
 	}
 	if os.Geteuid() != 0 {
 		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
@@ -96,7 +95,7 @@ func explainStart(err error) error {
 	return fmt.Errorf("start worker: %w", err)
 }
 
-// inside plays the part that insideEnv names and returns the exit code.
+// inside runs the role that insideEnv selects, and returns the exit status.
 func inside(part string) int {
 	var err error
 	switch part {
@@ -139,7 +138,7 @@ func work(in io.Reader, out io.Writer) error {
 	return scenarios[i].run(l)
 }
 
-// isolate makes a /proc that knows the processes in here, and brings loopback up.
+// isolate mounts /proc for the new process namespace, and brings loopback up.
 func isolate() error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)
@@ -150,8 +149,8 @@ func isolate() error {
 	return linkUp("lo")
 }
 
-// renice sets the niceness of this process. It is a thread's, and inherited by
-// the threads and processes that a thread starts.
+// renice sets the niceness of this process. Niceness is per thread, and new threads and processes
+// inherit it.
 func renice(n int) error {
 	if n == 0 {
 		return nil
@@ -193,7 +192,7 @@ func linkUp(name string) error {
 	return nil
 }
 
-// sane is checked before anything runs: a job that cannot work is told at once.
+// sane runs an empty job, so that the command fails early if workers cannot start on this machine.
 func sane(ctx context.Context, dir string) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// TestMain lets the test program be its own workers.
+// TestMain lets the test binary also run as a worker.
 func TestMain(m *testing.M) {
 	if part := os.Getenv(insideEnv); part != "" {
 		scenarios = append(scenarios,
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// try runs a scenario of TestMain's and returns its notes.
+// try runs a scenario that TestMain registered, and returns its progress messages.
 func try(ctx context.Context, t *testing.T, name string) ([]string, error) {
 	t.Helper()
 	var notes []string
@@ -46,7 +46,7 @@ func lookAround(l *lab) error {
 	return nil
 }
 
-// A worker is alone: process 1, with a loopback interface and nothing else.
+// A worker runs as PID 1, and its only network interface is loopback.
 func TestWorkerIsAlone(t *testing.T) {
 	notes, err := try(t.Context(), t, "look around")
 	if err != nil {
@@ -57,8 +57,8 @@ func TestWorkerIsAlone(t *testing.T) {
 	}
 }
 
-// leaveSomething starts a process that would outlive everybody, and tells where
-// it can be seen: it holds a file open.
+// leaveSomething starts a long-running process that holds a file open. It reports the file's name,
+// which the test uses to find the process.
 func leaveSomething(l *lab) error {
 	f, err := os.Create(l.job.Dir + "/fifo")
 	if err != nil {
@@ -73,7 +73,7 @@ func leaveSomething(l *lab) error {
 	return l.wait(time.Hour)
 }
 
-// Whatever a worker has started ends with it.
+// When a worker exits, the processes that it started are killed.
 func TestNothingIsLeft(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -116,7 +116,7 @@ func holders(t *testing.T, file string) int {
 	return n
 }
 
-// twoHosts has one host ask the other something before, during and after a cut.
+// twoHosts connects from one host to another before, during and after a partition.
 func twoHosts(l *lab) error {
 	specs, err := l.hostSpecs(2)
 	if err != nil {
@@ -124,7 +124,7 @@ func twoHosts(l *lab) error {
 	}
 	a, b := []*agent{{spec: specs[0]}}, []*agent{{spec: specs[1]}}
 	ask := func() string {
-		// Nobody listens, so a host that is reached refuses.
+		// Nothing listens on the port, so a reachable host refuses the connection.
 		cmd := exec.Command("/bin/sh", "-c", fmt.Sprintf("timeout 1 bash -c 'echo > /dev/tcp/%s/9' 2>&1", specs[1].Host))
 		var out strings.Builder
 		cmd.Stdout = &out

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// TestMain lets the test program be the waiters that are killed.
+// TestMain lets the test binary also run as the waiters that a scenario kills.
 func TestMain(m *testing.M) {
 	if job := os.Getenv(waiterEnv); job != "" {
 		os.Exit(waiter(job))
@@ -51,7 +51,7 @@ func TestCells(t *testing.T) {
 	}
 }
 
-// Each row is yielded by one scenario, and scenarios yield rows only.
+// Each row is measured by exactly one scenario, and no scenario names an unknown row.
 func TestRowsHaveScenarios(t *testing.T) {
 	yielded := map[string]int{}
 	for _, s := range scenarios {
@@ -85,8 +85,7 @@ func TestFlags(t *testing.T) {
 	}
 }
 
-// All rows once, as short as can be: what they say is not looked at, but that
-// every product has a figure in each.
+// After one very short round, every product has a figure in each row. The values are not checked.
 func TestAllRows(t *testing.T) {
 	if _, err := exec.LookPath("redis-server"); err != nil {
 		fmt.Fprintf(os.Stderr, "SKIP %s: no redis-server on the PATH\n", t.Name())
@@ -97,7 +96,7 @@ func TestAllRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	if testing.Short() {
-		// Those without long waits.
+		// Run only the rows without long waits.
 		s.rows = []string{"pair-p50", "ops", "hand-p50", "gone", "allocs"}
 	}
 	table, begun := newTable(), time.Now()

@@ -29,7 +29,7 @@ func main() {
 	}
 }
 
-// settings are what the flags say.
+// settings holds the command-line flags.
 type settings struct {
 	rows     []string
 	products []product
@@ -104,8 +104,7 @@ func run(ctx context.Context, args []string) error {
 	return err
 }
 
-// measure takes round after round; a scenario that fails is told of, and the
-// others are done.
+// measure runs all rounds. If a scenario fails, measure reports the error and continues.
 func measure(ctx context.Context, s settings, t *table) error {
 	failed := 0
 	for round := range s.rounds {
@@ -128,7 +127,7 @@ func measure(ctx context.Context, s settings, t *table) error {
 	return nil
 }
 
-// scenario is what yields the figures of some rows.
+// scenario is an experiment that measures one or more rows.
 type scenario struct {
 	name  string
 	rows  []string
@@ -150,13 +149,13 @@ var scenarios = []scenario{
 	{"growth", []string{"burst-1000", "burst-10000", "shared-100", "shared-3000"}, growth, time.Minute},
 }
 
-// wanted says whether sc yields one of ids, or whether there are none.
+// wanted reports whether ids is empty or sc measures one of its rows.
 func (sc scenario) wanted(ids []string) bool {
 	return len(ids) == 0 || slices.ContainsFunc(sc.rows, func(id string) bool { return slices.Contains(ids, id) })
 }
 
-// once runs sc on a server of its own. Who waits for that server when the time
-// is over, or at a ^C, hears of its end: it is killed.
+// once runs sc on a new Redis server. A timeout or Ctrl-C kills the server, which unblocks any
+// client that is waiting for it.
 func (sc scenario) once(ctx context.Context, s settings, round int, t *table) error {
 	begun := time.Now()
 	ctx, cancel := context.WithTimeoutCause(ctx, sc.limit+s.idle, fmt.Errorf("not done after %v", sc.limit+s.idle))
@@ -181,7 +180,7 @@ func (sc scenario) once(ctx context.Context, s settings, round int, t *table) er
 	return err
 }
 
-// say tells the person who waits how far it has come.
+// say prints a progress message.
 func say(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, time.Now().Format("15:04:05 ")+format+"\n", args...)
 }

@@ -7,22 +7,22 @@ import (
 	"time"
 )
 
-// product is one library under measure.
+// product is one library under test.
 type product struct {
 	name   string
-	module string // "" for what has no version of its own
-	// sends are the commands that it sends itself; others of INFO commandstats
-	// are called by its scripts.
+	module string // empty if the product has no version of its own
+	// sends lists the commands that the library sends directly. Any others in INFO commandstats come
+	// from its scripts.
 	sends []string
-	// signals says that it tells a holder of the loss of a lock.
+	// signals is true if the library notifies a holder that has lost its lock.
 	signals bool
 	open    func(addr string, ttl time.Duration) (client, error)
-	asIs    func(addr string, ttl time.Duration) (client, error) // with a default that open had to change
+	asIs    func(addr string, ttl time.Duration) (client, error) // like open, but keeps a default that open overrides
 }
 
 // client is one user of a Redis, with connections of its own.
 type client interface {
-	// pair takes a lock that is free and gives it back, with nothing around it.
+	// pair acquires and releases a free lock, with no other overhead.
 	pair(ctx context.Context, key string) error
 	// lock waits for a lock.
 	lock(ctx context.Context, key string) (hold, error)
@@ -32,7 +32,7 @@ type client interface {
 // hold is a lock that is held.
 type hold struct {
 	release func() error
-	lost    <-chan struct{} // closed when it is lost; nil when nobody says so
+	lost    <-chan struct{} // closed when the lock is lost; nil if the library cannot tell
 }
 
 // products in the order of the columns.

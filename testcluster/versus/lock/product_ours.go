@@ -24,7 +24,7 @@ func openOurs(addr string, ttl time.Duration) (client, error) {
 	return oursClient{c: c}, nil
 }
 
-// openOursOwn is openOurs with a go-redis client of the program's, as the other libraries have.
+// openOursOwn is like openOurs, but passes in a go-redis client, as the other libraries require.
 func openOursOwn(addr string, ttl time.Duration) (client, error) {
 	rdb := redis.NewClient(&redis.Options{Addr: addr})
 	c, err := lockclient.Start(lockclient.Config{Redis: rdb, TTL: ttl})

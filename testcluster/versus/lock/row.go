@@ -15,7 +15,7 @@ type unit int
 const (
 	micros    unit = iota // microseconds
 	millis                // milliseconds
-	perSecond             // of whatever the row says
+	perSecond             // a rate; the row's title says what is counted
 	fraction              // 0 to 1
 	pieces                // a plain number
 )
@@ -66,7 +66,7 @@ func rowOf(id string) (row, bool) {
 	return rows[i], true
 }
 
-// show writes a figure for a person.
+// show formats a figure for display.
 func (u unit) show(v float64) string {
 	switch u {
 	case micros:
@@ -93,13 +93,13 @@ func (u unit) show(v float64) string {
 	return fmt.Sprintf("%.4g", math.Round(v*100)/100)
 }
 
-// figure is one round's.
+// figure is the result of one round.
 type figure struct {
 	value float64
-	never string // it did not happen; this is what to say
+	never string // the text to show if the event never happened
 }
 
-// figures are those of one row and one product, by round.
+// figures holds the results of one row and one product, by round.
 type figures []figure
 
 func (f figures) values() []float64 {
@@ -113,7 +113,7 @@ func (f figures) values() []float64 {
 	return v
 }
 
-// cell writes the figures into the table.
+// cell formats the figures as a table cell.
 func (f figures) cell(u unit) string {
 	v := f.values()
 	switch {
@@ -148,7 +148,7 @@ func median(v []float64) float64 {
 	return (v[n/2-1] + v[n/2]) / 2
 }
 
-// ratios are those of a to b, of each round that has both.
+// ratios returns a divided by b for each round that has both figures.
 func ratios(a, b figures) []float64 {
 	var v []float64
 	for i := range min(len(a), len(b)) {
@@ -160,7 +160,7 @@ func ratios(a, b figures) []float64 {
 	return v
 }
 
-// ratioText says how many times b ours is.
+// ratioText formats the ratio of our figures to b.
 func ratioText(r row, a, b figures) string {
 	v := ratios(a, b)
 	if len(v) == 0 || r.unit == fraction || r.id == "told" {

@@ -31,7 +31,7 @@ func (t *table) add(row, product string, f figure) {
 	t.of[row][product] = append(t.of[row][product], f)
 }
 
-// footnotes say how each is used.
+// footnotes describe how each library is configured.
 const footnotes = `ours: Acquire, Release, ttl 15 s. redsync: Lock, Unlock, expiry 8 s, retry after 50..250 ms. redislock: Obtain, Release,
 ttl 15 s, LinearBackoff(100 ms). rueidislock: WithContext, KeyMajority 1, NoLoopTracking, validity 5 s, TryNextAfter 1 s (its
 default where many wait, and far). raw: SET NX PX and compare-and-delete over go-redis, tries each 1 ms while it waits. In the rows of cut-off
@@ -94,7 +94,7 @@ func text(w io.Writer, lines [][]string) {
 	tw.Flush()
 }
 
-// version is that of p's module in this program.
+// version returns the version of p's module that this program was built with.
 func version(p product) string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

@@ -20,7 +20,7 @@ func main() {
 	}
 }
 
-// settings are what the flags say.
+// settings holds the command-line flags.
 type settings struct {
 	kinds  []string
 	rounds int
@@ -66,7 +66,7 @@ func parse(args []string) (settings, error) {
 	return s, errors.Join(errs...)
 }
 
-// kinds of rows: those of picks, then what else there is.
+// kinds lists the kinds of rows, starting with those that measure picks.
 var kinds = []string{"floor", "rr", "weighted", "two", "key", "update", "quality"}
 
 func (s settings) wants(kind string) bool { return slices.Contains(s.kinds, kind) }
@@ -89,7 +89,7 @@ func run(args []string) error {
 	return nil
 }
 
-// names makes n of them.
+// names returns n peer names.
 func names(prefix string, n int) []string {
 	out := make([]string, n)
 	for i := range out {
@@ -98,10 +98,10 @@ func names(prefix string, n int) []string {
 	return out
 }
 
-// uneven are shares from 1 to 4.
+// uneven assigns weights from 1 to 4.
 func uneven(p string) int { return 1 + int(p[len(p)-1]-'0')%4 }
 
-// say tells the person who waits how far it has come.
+// say prints a progress message.
 func say(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, time.Now().Format("15:04:05 ")+format+"\n", args...)
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// bench is something that picks.
+// bench is a balancer that is ready to be timed.
 type bench struct {
-	loop  func(n int) int // picks n times, and returns something of all, so that none is left out
+	loop  func(n int) int // picks n times; the result keeps the compiler from removing the picks
 	close func()
 }
 
@@ -26,7 +26,7 @@ type pick struct {
 	make       func(peers []string) bench
 }
 
-// taker is a balancer under test: it is given peers and hands them out.
+// taker is a balancer under test, which selects from a list of peers.
 type taker interface {
 	set(peers []string)
 	next() string
@@ -65,7 +65,7 @@ var picks = []pick{
 	{"key", "kkdai/maglev", func(p []string) bench { return newLookup(p).bench() }},
 }
 
-// weighted has gRPC go by reports at once, where it would wait for ten seconds.
+// weighted makes gRPC use load reports immediately, instead of after ten seconds.
 const weighted = `{"blackoutPeriod": "0s", "weightUpdatePeriod": "0.1s", "weightExpirationPeriod": "3600s"}`
 
 // sink keeps what the loops return.
@@ -113,12 +113,12 @@ func measurePicks(s settings) table {
 	return t
 }
 
-// tries is how many times a pick is measured each round. The least counts: what
-// else the machine does can only make it longer.
+// tries is how many times a pick is measured in each round. The fastest try counts, because noise
+// can only add time.
 const tries = 10
 
-// perPick returns the ns by the clock over all picks of so many goroutines, the
-// least of several tries in about d.
+// perPick returns the elapsed nanoseconds divided by the number of picks on all goroutines. It
+// takes the fastest of several tries, which last about d in total.
 func perPick(b bench, goroutines int, d time.Duration) float64 {
 	once := func(n int) time.Duration {
 		var wg sync.WaitGroup
@@ -131,7 +131,7 @@ func perPick(b bench, goroutines int, d time.Duration) float64 {
 	}
 	n, took := 64, once(64)
 	for took < d/tries/2 {
-		// A short try is mostly the start of goroutines: no more than tenfold.
+		// A short try mostly measures goroutine startup, so grow n at most tenfold.
 		n = min(10*n, int(float64(n)*float64(d/tries)/float64(max(took, 1)))+1)
 		took = once(n)
 	}
@@ -158,7 +158,7 @@ func allocsPer(b bench) float64 {
 	return least
 }
 
-// span writes figures as their median, with the least and the most.
+// span formats figures as their median, minimum and maximum.
 func span(v []float64) string {
 	v = slices.Sorted(slices.Values(v))
 	return fmt.Sprintf("%s (%s..%s)", ns(median(v)), strip(ns(v[0])), strip(ns(v[len(v)-1])))

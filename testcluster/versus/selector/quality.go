@@ -14,14 +14,14 @@ import (
 // every is how many picks there are between two changes.
 const every = 37
 
-// quality is what matters of a rotation under churn.
+// quality describes how evenly a balancer picks while its peers change.
 type quality struct {
-	spread  float64 // most over fewest turns of the peers that stayed
+	spread  float64 // highest pick count of a stable peer, divided by the lowest
 	longest int     // their longest wait, in turns
-	flapper float64 // turns of the one that comes and goes, over its fair share
+	flapper float64 // picks of the flapping peer, divided by its fair share
 }
 
-// churn lets n peers stay for so many picks while one more joins and leaves.
+// churn runs the picks over n stable peers, while one more peer keeps joining and leaving.
 func churn(t taker, n, picks int) quality {
 	base := names("p", n)
 	withFlapper := append(slices.Clone(base), "flapper")
@@ -57,7 +57,7 @@ func churn(t taker, n, picks int) quality {
 	least, most := math.MaxInt, 0
 	for _, p := range base {
 		least, most = min(least, turns[p]), max(most, turns[p])
-		note(p, picks) // one that never came waits still
+		note(p, picks) // count the wait since the peer's last pick, if it had any
 	}
 	q.spread = float64(most) / float64(least)
 	q.flapper = float64(turns["flapper"]) / max(fair, 1)
@@ -80,7 +80,7 @@ var churned = []struct {
 	{"kratos wrr", func() taker { return newKratos(wrr.New(), nil) }},
 }
 
-// measureQuality churns them all.
+// measureQuality measures each balancer under churn.
 func measureQuality(s settings) table {
 	if !s.wants("quality") {
 		return table{}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Everybody hands out those that were set, and follows a change.
+// Every balancer picks from the peers that it was given, also after the list changes.
 func TestTakers(t *testing.T) {
 	for _, c := range churned {
 		t.Run(c.name, func(t *testing.T) {
@@ -30,14 +30,14 @@ func TestTakers(t *testing.T) {
 	}
 }
 
-// A rotation that starts anew at each change is told from one that does not.
+// The churn measurement detects a balancer that restarts its rotation at each change.
 func TestQualityTells(t *testing.T) {
 	if q := churn(&resetting{}, 100, 5000); q.spread < 2 {
 		t.Errorf("one that begins anew looks even: %+v", q)
 	}
 }
 
-// resetting begins anew at each change.
+// resetting is a balancer that restarts its rotation at each change.
 type resetting struct {
 	peers []string
 	at    int
@@ -50,7 +50,7 @@ func (r *resetting) next() string {
 	return r.peers[(r.at-1)%len(r.peers)]
 }
 
-// All tables once, as short as can be.
+// One very short round produces all tables.
 func TestAllTables(t *testing.T) {
 	s, err := parse([]string{"-n", "1", "-t", "1ms", "-picks", "2000"})
 	if err != nil {

@@ -27,14 +27,14 @@ import (
 
 var draw = flag.Bool("draw", false, "run all experiments with sick instances, and draw them in sick.svg")
 
-// choice is one instance handed out by a balancer, and how it hears what came of it.
+// choice is the instance that a balancer picked, with a callback that reports the outcome.
 type choice struct {
 	addr string
 	done func(*http.Response)
 }
 
-// sender sends requests to what a balancer chooses, and again to another one when that
-// refuses, twice at most, as a Transport of ours does.
+// sender sends each request to the instance that a balancer picks. Like peer's Transport, it
+// retries a refused request up to twice on other instances.
 type sender struct {
 	service *sim.Service
 	choose  func(tried []string) choice
@@ -57,7 +57,7 @@ func (s sender) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// contestants make a client each; what they start ends with t.
+// contestants are the balancers under test. Their clients are stopped when the test ends.
 var contestants = []struct {
 	name string
 	make func(t *testing.T, s *sim.Service) http.RoundTripper
@@ -84,7 +84,8 @@ func ours(t *testing.T, s *sim.Service, p selector.Policy) http.RoundTripper {
 	return tr
 }
 
-// ofTwo takes of two drawn by lot the one with fewer requests of this client under way.
+// ofTwo draws two random instances, and picks the one with fewer of this client's requests in
+// flight.
 func ofTwo(_ *testing.T, s *sim.Service) http.RoundTripper {
 	hand := map[string]int{}
 	lock := make(chan struct{}, 1)
@@ -110,7 +111,7 @@ func ofTwo(_ *testing.T, s *sim.Service) http.RoundTripper {
 }
 
 func kratosOfTwo(_ *testing.T, s *sim.Service) http.RoundTripper {
-	time.Sleep(time.Nanosecond) // its generator starts from the time: each client has another
+	time.Sleep(time.Nanosecond) // the time seeds the generator, and each client needs a different seed
 	k := newKratos(p2c.New(), nil)
 	k.set(s.Addrs)
 	return sender{s, func(tried []string) choice {
@@ -131,7 +132,7 @@ func kratosOfTwo(_ *testing.T, s *sim.Service) http.RoundTripper {
 	}}
 }
 
-// weightedRoundRobin has the loads that the instances report with each answer.
+// weightedRoundRobin is gRPC's balancer, which uses the load reported with each response.
 func weightedRoundRobin(t *testing.T, s *sim.Service) http.RoundTripper {
 	g := newGRPC("weighted_round_robin", `{"blackoutPeriod": "1s", "weightUpdatePeriod": "1s"}`)
 	g.set(s.Addrs)
@@ -155,7 +156,7 @@ func weightedRoundRobin(t *testing.T, s *sim.Service) http.RoundTripper {
 	}}
 }
 
-// experiments have ten instances, or as many as is said.
+// experiments lists each fault with the number of instances to simulate.
 var experiments = []struct {
 	sim.Fault
 	instances int
@@ -170,8 +171,9 @@ var experiments = []struct {
 	{sim.Fault{Name: "all fail 50 %", Sick: 10, Errors: 0.5}, 10},
 }
 
-// What 30 clients meet at 70 % load while some instances are sick, by each balancer. With
-// -draw it runs all, in a few minutes, prints them as Markdown and draws sick.svg.
+// This test measures the latency that 30 clients see with each balancer, at 70% load with some
+// unhealthy instances. With -draw, it runs all experiments, which takes a few minutes, prints them
+// as Markdown and draws sick.svg.
 func TestSick(t *testing.T) {
 	results := make([][]sim.Outcome, len(experiments))
 	for i, e := range experiments {

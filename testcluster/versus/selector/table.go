@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// table is one of the three.
+// table holds the results for picks, updates or churn.
 type table struct {
 	head  []string
 	lines [][]string
@@ -47,7 +47,7 @@ func (s settings) print(w io.Writer, t table) {
 	tw.Flush()
 }
 
-// ns writes nanoseconds for a person.
+// ns formats nanoseconds for display.
 func ns(v float64) string {
 	switch {
 	case v < 10:
@@ -60,15 +60,15 @@ func ns(v float64) string {
 	return fmt.Sprintf("%.0f ms", v/1e6)
 }
 
-// strip leaves out the unit of what ns wrote, where the reader can tell.
+// strip removes the unit from a result of ns, where the unit is clear from the context.
 func strip(s string) string {
 	return strings.TrimSuffix(s, " ns")
 }
 
-// median of v; the upper of two.
+// median returns the median of v, or the upper middle value if the length is even.
 func median(v []float64) float64 { return slices.Sorted(slices.Values(v))[len(v)/2] }
 
-// version is that of a module in this program.
+// version returns the version of a module that this program was built with.
 func version(module string) string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

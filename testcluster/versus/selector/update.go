@@ -11,17 +11,17 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// swapper has one peer leave and another one join.
+// swapper replaces one peer with another.
 type swapper func(gone, come string)
 
 // update is a row of the second table.
 type update struct {
 	name string
-	most int // peers that are worth the wait
+	most int // the largest number of peers to measure; more would take too long
 	make func(peers []string) swapper
 }
 
-// whole is how a taker is updated: it gets the list as it is now.
+// whole updates a balancer by passing it the complete list of peers.
 func whole(t taker, peers []string) swapper {
 	list := slices.Clone(peers)
 	t.set(list)

@@ -1,8 +1,8 @@
 //go:build linux
 
-// Command serve measures what the answers of peer's agent cost beside those of Consul's, over DNS and
-// HTTP. It prints a Markdown table of the answers for each second of the agent's CPU time, in which
-// the load generator and the noise of the machine count little.
+// Command serve compares the cost of peer's DNS and HTTP responses with Consul's. It prints a
+// Markdown table of responses per second of the agent's CPU time, a measure that depends little on
+// the load generator or on noise.
 //
 //	go run ./serve PEER CONSUL
 //
@@ -35,7 +35,7 @@ var (
 // clients is the number of requests in flight.
 const clients = 8
 
-// A request makes the function with which one client asks p once.
+// A request creates the function that one client calls to query p once.
 type request struct {
 	name      string
 	newClient func(p *product) (ask func() error, err error)
@@ -72,7 +72,7 @@ func run(peerBinary, consulBinary string) error {
 
 	fmt.Println("| answers for each CPU second | instances | ours | Consul | ours ÷ Consul | our cost ÷ that with 10 |\n|---|---|---|---|---|---|")
 	withTen := map[string]float64{}
-	for _, instances := range []int{10, 100, 400} { // one host has no room for many more
+	for _, instances := range []int{10, 100, 400} { // close to the limit for one host
 		if err := errors.Join(ours.register(instances), consul.register(instances)); err != nil {
 			return err
 		}

@@ -52,7 +52,7 @@ func (p *product) stop() {
 	_ = p.cmd.Wait()
 }
 
-// call sends a request to Consul's API, and returns the body of its answer.
+// call sends a request to Consul's API, and returns the response body.
 func (p *product) call(method, path, body string) (string, error) {
 	req, err := http.NewRequest(method, "http://"+p.httpAddr+path, strings.NewReader(body))
 	if err != nil {
@@ -70,7 +70,7 @@ func (p *product) call(method, path, body string) (string, error) {
 	return string(answer), err
 }
 
-// await waits until the answer at path has text so many times.
+// await waits until the response from path contains text the given number of times.
 func (p *product) await(path, text string, times int) error {
 	for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
 		answer, err := p.call(http.MethodGet, path, "")
@@ -102,7 +102,7 @@ func (p *product) cpuTime() (total time.Duration) {
 	for _, path := range threads {
 		var onCPU time.Duration
 		text, _ := os.ReadFile(path)
-		_, _ = fmt.Sscan(string(text), &onCPU) // a thread that has ended counts nothing
+		_, _ = fmt.Sscan(string(text), &onCPU) // a thread that has exited counts as zero
 		total += onCPU
 	}
 	return total
