@@ -1,27 +1,30 @@
 //go:build linux
 
-// Command crash measures how long a killed application stays in rotation, for peer and Consul.
+// Command crash measures how long a killed or frozen application stays in rotation, for peer and
+// Consul.
 //
 //	crash [-n TRIALS] [-only ROW] PEER CONSUL
 //
 // Each row starts ten agents on loopback, with default timing. One of Consul's agents is its only
 // server. Each trial starts two instances of a service of its own on different agents, waits until
-// all agents list both as passing, and sends one of them SIGKILL. The result is the time until the
-// last agent stops listing it. Both products are observed in the same way, with a blocking query
-// for /v1/health/service/NAME?passing on each agent.
+// all agents list both as passing, and sends one of them SIGKILL or SIGSTOP. The result is the time
+// until the last agent stops listing it. Both products are observed in the same way, with a blocking
+// query for /v1/health/service/NAME?passing on each agent.
 //
-// The trials of a row overlap, but their kills are spread evenly over one check interval.
+// The trials of a row overlap, but their signals are spread evenly over ten seconds, which is a
+// whole number of check intervals in every row.
 package main
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"log"
 	"os"
 	"slices"
+	"strings"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -30,31 +33,51 @@ const (
 	// checkInterval is peer's default. Consul has no default, and is given the same value.
 	checkInterval = 10 * time.Second
 	// rowTimeout is about three times as long as the slowest row takes.
-	rowTimeout = 3 * time.Minute
+	rowTimeout = 4 * time.Minute
 )
 
-// A row is one way for an application to register.
+// A row is one way for an application to register, and one way for it to fail.
 type row struct {
 	name, title string
-	consul      bool // the agents are Consul's
-	// The registration request. The application expands $service and $port.
+	signal      syscall.Signal
+	registration
+}
+
+// A registration is the request that an application sends to its agent. The application expands
+// $service and $port.
+type registration struct {
+	consul             bool // the agents are Consul's
 	method, path, body string
 }
 
-var rows = []row{
-	{
-		name: "hold", title: "peer, held instance",
-		method: "POST", path: "/v1/services/$service/hold", body: `{"port":$port}`,
-	},
-	{
-		name: "check", title: "peer, default HTTP check",
-		method: "PUT", path: "/v1/services/$service", body: `{"port":$port,"check":{"http":"http://127.0.0.1:$port/"}}`,
-	},
-	{
-		name: "consul", title: "Consul, HTTP check every 10 s", consul: true,
-		method: "PUT", path: "/v1/agent/service/register",
+var (
+	held        = registration{method: "POST", path: "/v1/services/$service/hold", body: `{"port":$port}`}
+	peerDefault = registration{
+		method: "PUT", path: "/v1/services/$service",
+		body: `{"port":$port,"check":{"http":"http://127.0.0.1:$port/"}}`,
+	}
+	peerShort = registration{
+		method: "PUT", path: "/v1/services/$service",
+		body: `{"port":$port,"check":{"http":"http://127.0.0.1:$port/","interval_ms":2000,"timeout_ms":5000}}`,
+	}
+	consulDefault = registration{
+		consul: true, method: "PUT", path: "/v1/agent/service/register",
 		body: `{"Name":"$service","Port":$port,"Check":{"HTTP":"http://127.0.0.1:$port/","Interval":"10s"}}`,
-	},
+	}
+	consulShort = registration{
+		consul: true, method: "PUT", path: "/v1/agent/service/register",
+		body: `{"Name":"$service","Port":$port,"Check":{"HTTP":"http://127.0.0.1:$port/","Interval":"2s","Timeout":"5s"}}`,
+	}
+)
+
+var rows = []row{
+	{"hold", "killed: peer, held instance", syscall.SIGKILL, held},
+	{"check", "killed: peer, default HTTP check", syscall.SIGKILL, peerDefault},
+	{"consul", "killed: Consul, HTTP check every 10 s", syscall.SIGKILL, consulDefault},
+	{"frozen", "frozen: peer, default HTTP check", syscall.SIGSTOP, peerDefault},
+	{"frozen-consul", "frozen: Consul, HTTP check every 10 s", syscall.SIGSTOP, consulDefault},
+	{"frozen-2s", "frozen: peer, interval 2 s, timeout 5 s", syscall.SIGSTOP, peerShort},
+	{"frozen-2s-consul", "frozen: Consul, interval 2 s, timeout 5 s", syscall.SIGSTOP, consulShort},
 }
 
 func main() {
@@ -62,10 +85,15 @@ func main() {
 		log.Fatal(runApplication(os.Args[2], os.Args[3], os.Args[4], os.Args[5]))
 	}
 	trials := flag.Int("n", 9, "trials for each row")
-	flag.Func("only", "measure only this `row`: hold, check or consul", func(name string) error {
+	var names []string
+	for _, r := range rows {
+		names = append(names, r.name)
+	}
+	choices := strings.Join(names, ", ")
+	flag.Func("only", "measure only this `row`: "+choices, func(name string) error {
 		rows = slices.DeleteFunc(rows, func(r row) bool { return r.name != name })
 		if len(rows) == 0 {
-			return errors.New("want hold, check or consul")
+			return fmt.Errorf("want one of %s", choices)
 		}
 		return nil
 	})
@@ -76,7 +104,7 @@ func main() {
 	if *trials < 1 {
 		log.Fatal("-n: want at least 1")
 	}
-	fmt.Printf("| | kill -9 → out of rotation on all %d hosts |\n|---|---|\n", hostCount)
+	fmt.Printf("| | signal → out of rotation on all %d hosts |\n|---|---|\n", hostCount)
 	for _, r := range rows {
 		binary := flag.Arg(0)
 		if r.consul {
@@ -122,7 +150,7 @@ func measureRow(r row, binary string, trials int) (times []time.Duration, err er
 	return times, context.Cause(c.ctx)
 }
 
-// measureTrial kills an application that has been in rotation for lifetime, and returns the time
+// measureTrial signals an application that has been in rotation for lifetime, and returns the time
 // until no agent lists it. A second instance of the service stays healthy.
 func measureTrial(c *cluster, r row, trial int, lifetime time.Duration) (time.Duration, error) {
 	service := fmt.Sprint("app", trial)
@@ -139,10 +167,10 @@ func measureTrial(c *cluster, r row, trial int, lifetime time.Duration) (time.Du
 			return 0, err
 		}
 	}
-	killed := make(chan time.Time, 1)
+	signaled := make(chan time.Time, 1)
 	timer := time.AfterFunc(lifetime, func() {
-		killed <- time.Now()
-		if err := application.Kill(); err != nil {
+		signaled <- time.Now()
+		if err := application.Signal(r.signal); err != nil {
 			c.fail(err)
 		}
 	})
@@ -151,11 +179,11 @@ func measureTrial(c *cluster, r row, trial int, lifetime time.Duration) (time.Du
 	if err != nil {
 		return 0, err
 	}
-	killedAt := <-killed
-	if first.Before(killedAt) {
-		return 0, fmt.Errorf("%s left the rotation before it was killed", service)
+	signaledAt := <-signaled
+	if first.Before(signaledAt) {
+		return 0, fmt.Errorf("%s left the rotation before the signal", service)
 	}
-	return last.Sub(killedAt), nil
+	return last.Sub(signaledAt), nil
 }
 
 func formatDuration(d time.Duration) string {
