@@ -58,7 +58,7 @@ install_programs() {
 	[ -d "$node_linters/@types/express" ] || timeout 300 npm install --silent --ignore-scripts --prefix "${node_linters%/*}" \
 		eslint@9.39 @eslint/js@9.39 globals@16 typescript@5.9 @types/node@20 @types/express@5.0
 	[ "$1" = full ] || return 0
-	from_debian chromium:chromium promtool:prometheus nginx:nginx-light zsh:zsh fish:fish \
+	from_debian chromium:chromium promtool:prometheus nginx:nginx-light caddy:caddy zsh:zsh fish:fish \
 		dnsmasq:dnsmasq-base unbound:unbound /usr/share/doc/python3-consul2:python3-consul2 \
 		qemu-system-x86_64:qemu-system-x86 debootstrap:debootstrap mkfs.ext4:e2fsprogs ssh:openssh-client \
 		/usr/share/doc/python3-pip:python3-pip /usr/share/doc/python3-setuptools:python3-setuptools \

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -43,13 +44,19 @@ func copyExampleTo(w *World, n *Node, name string) exampleCopy {
 
 // run starts the line of the README that begins with prefix.
 func (e exampleCopy) run(prefix string) {
-	readme, err := os.ReadFile(filepath.Join(e.dir, "README.md"))
-	noError(e.w, err)
-	line := regexp.MustCompile(`(?m)^` + prefix + `.*`).FindString(string(readme))
-	if line == "" {
-		e.w.Fatalf("no line of the README begins with %q", prefix)
-	}
+	line := findRecipe(e.w, filepath.Join(e.dir, "README.md"), `(?m)^`+prefix+`.*`)
 	typeLine(e.w, e.shell, "{ "+line+"\n} </dev/null &")
+}
+
+// findRecipe returns the first match of pattern in a page of the documentation.
+func findRecipe(w *World, path, pattern string) string {
+	page, err := os.ReadFile(path)
+	noError(w, err)
+	recipe := regexp.MustCompile(pattern).Find(page)
+	if recipe == nil {
+		w.Fatalf("nothing in %s matches %q", path, pattern)
+	}
+	return string(recipe)
 }
 
 // typeLine sends a command to a shell, without waiting for it to run.
@@ -81,6 +88,12 @@ func startShell(w *World, n *Node, dir string) io.Writer {
 // restartAddr is where the stand-in for systemctl asks a webApp to restart.
 const restartAddr = "127.0.0.1:8079"
 
+// Requests with these bodies fail on every instance.
+const (
+	abortBody = "abort" // the connection is closed without a response
+	errorBody = "error" // the response has status 500
+)
+
 // A webApp is the instance of web on one host. It answers with the host's name and the request's body.
 type webApp struct {
 	w           *World
@@ -89,6 +102,10 @@ type webApp struct {
 	server      atomic.Pointer[http.Server]
 	connections atomic.Int32
 	restarted   chan struct{}
+
+	frozen  atomic.Bool  // new requests get no response
+	failing atomic.Bool  // new requests get status 500 at once
+	aborted atomic.Int32 // requests with the body abortBody
 }
 
 func startWebApp(w *World, n *Node) *webApp {
@@ -100,11 +117,17 @@ func startWebApp(w *World, n *Node) *webApp {
 		a.listen()
 		a.restarted <- struct{}{}
 	})})
-	if _, stderr, code := n.Run("services", "register", "web", "--port", "8080", "--check", "http://127.0.0.1:8080/healthz"); code != 0 {
-		w.Fatal(stderr)
-	}
+	a.register()
 	copyExampleTo(w, n, "rolling-restart").run("peer watch")
 	return a
+}
+
+// register registers the instance with the command that the proxy examples recommend.
+func (a *webApp) register(flags ...string) {
+	command := findRecipe(a.w, "../cmd/peer/examples/nginx/README.md", `services register web .*`)
+	if _, stderr, code := a.node.Run(append(strings.Fields(command), flags...)...); code != 0 {
+		a.w.Fatal(stderr)
+	}
 }
 
 func (a *webApp) serve(addr string, server *http.Server) {
@@ -121,6 +144,17 @@ func (a *webApp) listen() {
 	server := &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)
+			switch {
+			case a.frozen.Load():
+				<-r.Context().Done()
+				panic(http.ErrAbortHandler)
+			case string(body) == abortBody:
+				a.aborted.Add(1)
+				panic(http.ErrAbortHandler)
+			case a.failing.Load(), string(body) == errorBody:
+				w.WriteHeader(http.StatusInternalServerError)
+				return
+			}
 			responseTime, _ := time.ParseDuration(r.URL.Query().Get("sleep")) // zero for a health check
 			time.Sleep(responseTime)
 			fmt.Fprintf(w, "%s %s", a.node.Name, body)

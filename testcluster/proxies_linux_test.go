@@ -30,7 +30,7 @@ const (
 )
 
 // TestProxiesLoseNoRequest sends requests through the shipped examples, unchanged, and through
-// agent/balance. All have their default timings. A request may fail only if it was in flight when
+// agent/balance. The agents have default timings. A request may fail only if it was in flight when
 // its instance died; proxy.unexpectedFailures has the exceptions. The test prints the table of
 // failed and delayed requests.
 func TestProxiesLoseNoRequest(t *testing.T) {
@@ -127,15 +127,13 @@ func (s *webSite) burst() {
 	requests.Wait()
 }
 
-// measure runs event under a steady load, waits until each proxy reaches hostsAfter hosts, and
-// checks and logs what happened to the requests.
-func (s *webSite) measure(name string, responseTime time.Duration, hostsAfter int, event func()) {
-	s.crashedAt = time.Time{}
-	s.lostConnections = 0
+// underLoad runs event while each proxy gets one request per interval, waits until each proxy
+// reaches hostsAfter hosts, and logs what happened to the requests.
+func (s *webSite) underLoad(name string, interval, responseTime time.Duration, hostsAfter int, event func()) {
 	ctx, stop := context.WithCancel(s.w.Context())
 	var load sync.WaitGroup
 	for _, p := range s.proxies {
-		load.Go(func() { p.sendSteadily(ctx, responseTime) })
+		load.Go(func() { p.sendSteadily(ctx, interval, responseTime) })
 	}
 	s.w.Sleep(time.Second + responseTime)
 	event()
@@ -144,10 +142,19 @@ func (s *webSite) measure(name string, responseTime time.Duration, hostsAfter in
 	}
 	stop()
 	load.Wait()
+	for _, p := range s.proxies {
+		s.w.Logf("%s: %s: %d sent, %d failed, %d delayed; longest delay %.1f s", name, p.name, p.sent, len(p.failures), p.delayed, p.longestDelay.Seconds())
+	}
+}
+
+// measure runs event at 50 requests a second, and checks that only requests in flight fail.
+func (s *webSite) measure(name string, responseTime time.Duration, hostsAfter int, event func()) {
+	s.crashedAt = time.Time{}
+	s.lostConnections = 0
+	s.underLoad(name, 20*time.Millisecond, responseTime, hostsAfter, event)
 
 	var failures []failedRequest
 	for _, p := range s.proxies {
-		s.w.Logf("%s: %s: %d sent, %d failed, %d delayed; longest delay %.1f s", name, p.name, p.sent, len(p.failures), p.delayed, p.longestDelay.Seconds())
 		failures = append(failures, p.failures...)
 		if unexpected := p.unexpectedFailures(s.crashedAt); len(unexpected) > 0 {
 			s.w.Errorf("%s: %s lost %d requests that were not in flight: %v", name, p.name, len(unexpected), unexpected)
@@ -248,15 +255,7 @@ func startProxies(w *World, seeds, edits []string) (proxies []*proxy) {
 			})
 		}
 		example.run(name + " -")
-		host := n
-		dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
-			return host.Dial(ctx, network, "127.0.0.1:8000")
-		}
-		// HAProxy reuses idle backend connections only for keep-alive clients. Keep-alive is off
-		// for nginx, because a reload closes idle client connections, which would race with a POST.
-		client := &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 100, IdleConnTimeout: 10 * time.Second, DisableKeepAlives: name == "nginx"}
-		w.Cleanup(client.CloseIdleConnections)
-		proxies = append(proxies, &proxy{name: name, url: "http://web.localhost/", transport: client})
+		proxies = append(proxies, proxyOn(w, n))
 	}
 	watch, err := balance.Start(balance.Config{Service: "web", Client: n.Client()})
 	noError(w, err)
@@ -272,6 +271,18 @@ func startProxies(w *World, seeds, edits []string) (proxies []*proxy) {
 		p.awaitAnswersOf(w, len(seeds))
 	}
 	return proxies
+}
+
+// proxyOn returns a client for the proxy that n is named after.
+func proxyOn(w *World, n *Node) *proxy {
+	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return n.Dial(ctx, network, "127.0.0.1:8000")
+	}
+	// HAProxy reuses idle backend connections only for keep-alive clients. Keep-alive is off
+	// for nginx, because a reload closes idle client connections, which would race with a POST.
+	client := &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 100, IdleConnTimeout: 10 * time.Second, DisableKeepAlives: n.Name == "nginx"}
+	w.Cleanup(client.CloseIdleConnections)
+	return &proxy{name: n.Name, url: "http://web.localhost/", transport: client}
 }
 
 // ask sends one request, and returns the name of the host that served it.
@@ -290,14 +301,14 @@ func (p *proxy) ask(method, body string, responseTime time.Duration) (string, er
 	return host, err
 }
 
-// sendSteadily sends 50 requests a second, a quarter of them POST, until ctx ends.
-func (p *proxy) sendSteadily(ctx context.Context, responseTime time.Duration) {
+// sendSteadily sends one request per interval, a quarter of them POST, until ctx ends.
+func (p *proxy) sendSteadily(ctx context.Context, interval, responseTime time.Duration) {
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	p.failures = nil
 	p.delayed = 0
 	p.longestDelay = 0
-	for p.sent = 0; retry.Sleep(ctx, 20*time.Millisecond); p.sent++ {
+	for p.sent = 0; retry.Sleep(ctx, interval); p.sent++ {
 		method, body := http.MethodGet, ""
 		if p.sent%4 == 0 {
 			method, body = http.MethodPost, "order"

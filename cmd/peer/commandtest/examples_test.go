@@ -445,18 +445,21 @@ func TestNginxUpstreams(t *testing.T) {
 	script := copyExample(t, dir, "nginx/reload-nginx")
 	file := filepath.Join(dir, "web.conf")
 	for _, tt := range []struct{ name, instances, want string }{
-		{"a warning beside another", `{"addr":"10.0.0.1","health":"warning"},{"addr":"10.0.0.2","health":""}`, "10.0.0.2"},
-		{"a zone", `{"addr":"fe80::1%eth0"},{"addr":"::2"}`, "[::2]"},
-		{"only a warning", `{"addr":"10.0.0.1","health":"warning"}`, "10.0.0.1"},
-		{"no name resolves", `{"addr":"lost.invalid"}`, "10.0.0.1"},
+		{"a warning beside another", `{"addr":"10.0.0.1","health":"warning"},{"addr":"10.0.0.2","health":""}`, "least_conn 10.0.0.1 backup 10.0.0.2"},
+		{"different weights", `{"addr":"10.0.0.1","weight":1},{"addr":"10.0.0.2","weight":9}`, "10.0.0.1 10.0.0.2"},
+		{"a zone", `{"addr":"fe80::1%eth0"},{"addr":"::2"}`, "least_conn [::2]"},
+		{"only a warning", `{"addr":"10.0.0.1","health":"warning"}`, "least_conn 10.0.0.1"},
+		{"no name resolves", `{"addr":"lost.invalid"}`, "least_conn 10.0.0.1"},
 		{"nobody", ``, "127.0.0.1"},
 	} {
 		cmd := exec.Command(script, file)
 		cmd.Env = append(os.Environ(), "NGINX_COMMAND=true", "PEER_WATCH_SERVICE=web")
 		cmd.Stdin = strings.NewReader(`{"instances":[` + tt.instances + `]}`)
 		out, _ := cmd.CombinedOutput()
-		if got, _ := os.ReadFile(file); strings.Count(string(got), "server ") != 1 || !strings.Contains(string(got), "server "+tt.want+":") {
-			t.Errorf("%s: got %s, want only %s; it said %s", tt.name, got, tt.want, out)
+		upstream, _ := os.ReadFile(file)
+		words := regexp.MustCompile(`least_conn|backup|\S+\.\w+|\[.*\]`).FindAllString(string(upstream), -1)
+		if got := strings.Join(words, " "); got != tt.want {
+			t.Errorf("%s: reload-nginx wrote %q, want %q; it said %s", tt.name, got, tt.want, out)
 		}
 	}
 }
