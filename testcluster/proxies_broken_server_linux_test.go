@@ -35,8 +35,8 @@ func TestProxiesAvoidABrokenServer(t *testing.T) {
 		breakVictim("status 500", &s.victim.failing)
 		breakVictim("frozen", &s.victim.frozen)
 		for _, p := range s.proxies {
-			// Round robin, which the Traefik example uses, loses about a quarter of the requests.
-			if p.name != "traefik" && len(p.failures) > p.sent/8 {
+			// Round robin loses about a quarter of the requests.
+			if len(p.failures) > p.sent/8 {
 				w.Errorf("%s lost %d of %d requests to a frozen server, want at most an eighth", p.name, len(p.failures), p.sent)
 			}
 		}

@@ -125,6 +125,7 @@ func startWebApp(w *World, n *Node) *webApp {
 // register registers the instance with the command that the proxy examples recommend.
 func (a *webApp) register(flags ...string) {
 	command := findRecipe(a.w, "../cmd/peer/examples/nginx/README.md", `services register web .*`)
+	command += findRecipe(a.w, "../cmd/peer/examples/traefik/README.md", ` --tag \S+p2c`)
 	if _, stderr, code := a.node.Run(append(strings.Fields(command), flags...)...); code != 0 {
 		a.w.Fatal(stderr)
 	}

@@ -3,4 +3,4 @@ http:
   middlewares:
     retry:
       retry:
-        attempts: 12           # all requests share one round robin, so the dead instance may come up again
+        attempts: 24           # a dead instance may come up again: with p2c, in two of three attempts
