@@ -88,17 +88,17 @@ func (h agentHost) start(args ...string) {
 	})
 }
 
-// startAgents starts n agents, and waits until they form a cluster.
-func startAgents(t *testing.T, n int) []agentHost {
+// startAgents starts n agents with these extra flags, and waits until they form a cluster.
+func startAgents(t *testing.T, n int, flags ...string) []agentHost {
 	var hosts []agentHost
 	var seeds []string
 	for i := range n {
 		h := agentHost{t, filepath.Join(testenv.ShortDir(t), "peer.sock")}
 		bind := "127.0.0.1:" + testenv.FreePort()
-		h.start(append([]string{
+		h.start(slices.Concat([]string{
 			"agent", "--name", fmt.Sprint("host-", i), "--bind", bind, "--gossip-insecure",
 			"--socket", h.socket, "--http", "127.0.0.1:" + testenv.FreePort(),
-		}, seeds...)...)
+		}, seeds, flags)...)
 		hosts = append(hosts, h)
 		seeds = append(seeds, "--join", bind)
 	}

@@ -1,0 +1,256 @@
+package servertest_test
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os/exec"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+// The blocks under "Planned maintenance" in redis.md, in order.
+const (
+	sentinelSteps = iota
+	clusterSteps
+	dnsSteps
+)
+
+// Three Sentinels have the timeout that the manual recommends. The pause must not make them fail
+// over a second time.
+func TestPlannedSentinelFailoverFailsNoCall(t *testing.T) {
+	slow.Full(t)
+	p := startFailoverSet(t)
+	p.primary.Need("6.2")
+	sentinels := []*locktest.Server{p.sentinel, startSentinel(t, p.primary), startSentinel(t, p.primary)}
+	var addrs []string
+	for _, s := range sentinels {
+		s.Do("SENTINEL", "SET", "main", "quorum", 2, "down-after-milliseconds", 5000, "failover-timeout", 180000)
+		s.Await("num-other-sentinels:2", "SENTINEL", "MASTER", "main")
+		addrs = append(addrs, s.Addr)
+	}
+	failed := lockDuring(t, "redis+sentinel://"+strings.Join(addrs, ",")+"/main", lockclient.DefaultTTL, func() {
+		maintain(t, sentinelSteps, p.primary, "26379", portOf(p.sentinel), "mymaster", "main")
+		wantRoles(t, p.replica, p.primary)
+	})
+	wantNoFailedCall(t, failed)
+	for _, s := range sentinels {
+		s.Await(portOf(p.replica), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "main")
+		s.Await("config-epoch:1 ", "SENTINEL", "MASTER", "main")
+	}
+}
+
+// Sentinel refuses to fail over without a replica. The script must then end the pause.
+func TestPlannedSentinelFailoverResumesWritesIfRefused(t *testing.T) {
+	slow.Full(t)
+	primary := locktest.StartRedis(t)
+	primary.Need("6.2")
+	const hour = "3600000" // so that the pause cannot end by itself
+	maintain(t, sentinelSteps, primary, "26379", portOf(startSentinel(t, primary)), "mymaster", "main", "30000", hour)
+	primary.Do("SET", "written", "yes")
+}
+
+func TestPlannedClusterFailoverFailsNoCall(t *testing.T) {
+	slow.Full(t)
+	s := inCluster(t)
+	wantNoFailedCall(t, lockDuring(t, s.url, lockclient.DefaultTTL, func() {
+		maintain(t, clusterSteps, s.next)
+		s.old.Await("role:slave", "INFO", "replication")
+		wantRoles(t, s.next, s.old)
+	}))
+}
+
+// Calls may fail while the name still leads to the old primary, but holders must not overlap.
+func TestPlannedDNSSwitchKeepsOneHolder(t *testing.T) {
+	slow.Full(t)
+	old := locktest.StartRedis(t)
+	old.Need("6.2")
+	next := locktest.StartRedis(t, "--replicaof", "127.0.0.1", portOf(old))
+	old.Await("state=online", "INFO", "replication")
+	name := startAddress(t, old)
+	lockDuring(t, "redis://"+name.Addr().String(), 35*time.Second, func() {
+		maintain(t, dnsSteps, old, "REPLICA-IP", "127.0.0.1", "6379", portOf(next))
+		wantRoles(t, next, old)
+		time.Sleep(3 * time.Second) // the record's TTL
+		name.primary.Store(next)
+	})
+}
+
+func portOf(s *locktest.Server) string {
+	_, port, _ := net.SplitHostPort(s.Addr)
+	return port
+}
+
+// maintain runs a block of "Planned maintenance" after replacing pairs of old and new strings in
+// it. Commands that name no port go to s.
+func maintain(t *testing.T, block int, s *locktest.Server, replace ...string) {
+	t.Helper()
+	steps := strings.NewReplacer(replace...).Replace(stepsIn(t, "redis.md", "Planned maintenance", 3)[block])
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	const cli = `redis-cli() { command redis-cli -p "$0" "$@"; }` + "\n" // the last -p wins
+	began := time.Now()
+	out, err := exec.CommandContext(ctx, "bash", "-ec", cli+steps, portOf(s)).CombinedOutput()
+	t.Logf("the steps took %v:\n%s%s", time.Since(began), steps, out)
+	if err != nil {
+		t.Fatalf("the manual's steps returned %v, want success", err)
+	}
+}
+
+func wantRoles(t *testing.T, primary, replica *locktest.Server) {
+	t.Helper()
+	for s, want := range map[*locktest.Server]string{primary: "master", replica: "slave"} {
+		if got := s.Do("ROLE").([]any)[0]; got != want {
+			t.Errorf("ROLE of %s after the steps = %v, want %s", s.Addr, got, want)
+		}
+	}
+}
+
+func wantNoFailedCall(t *testing.T, failed []error) {
+	t.Helper()
+	if len(failed) > 0 {
+		t.Errorf("%d calls failed, want none; the first: %v", len(failed), failed[0])
+	}
+}
+
+// lockDuring calls maintenance while two agents serve 50 locks a second, and returns the errors of
+// the failed calls. It fails the test if holders overlap, if a job under peer lock with jobTTL does
+// not survive, or if an agent cannot lock afterwards.
+func lockDuring(t *testing.T, url string, jobTTL time.Duration, maintenance func()) []error {
+	hosts := startAgents(t, 2, "--redis", url)
+	defer hosts[0].startJob("--ttl", jobTTL.String(), "through-agent")()
+	defer hosts[1].startJob("--ttl", jobTTL.String(), "--redis", url, "direct")()
+	load := &lockLoad{t: t, agents: []*http.Client{hosts[0].httpClient(), hosts[1].httpClient()}}
+	stop := load.start()
+	defer stop()
+	time.Sleep(jobTTL/3 - time.Second/2) // the jobs are about to renew, which is the worst moment
+	maintenance()
+	time.Sleep(jobTTL * 2 / 3) // a job that could not renew has now been stopped
+	stop()
+	for i, agent := range load.agents {
+		if err := withLease(agent, "afterwards", func() {}); err != nil {
+			t.Errorf("a lock through agent %d after the switch returned %v, want success", i, err)
+		}
+	}
+	t.Logf("%d of %d calls failed; the slowest took %v", len(load.failed), load.calls, load.slowest)
+	return load.failed
+}
+
+// startJob runs peer lock with args, and waits until its job has started. The returned function
+// lets the job finish, and fails the test if it had been stopped.
+func (h agentHost) startJob(args ...string) (finish func()) {
+	cmd := h.command("lock")
+	cmd.Args = append(append(cmd.Args, args...), "--", "sh", "-c", "echo started; exec cat")
+	cmd.Stderr = h.t.Output()
+	stdin := locktest.Must[io.WriteCloser](h.t)(cmd.StdinPipe())
+	stdout := locktest.Must[io.ReadCloser](h.t)(cmd.StdoutPipe())
+	if err := cmd.Start(); err != nil {
+		h.t.Fatal(err)
+	}
+	if !bufio.NewScanner(stdout).Scan() {
+		h.t.Fatalf("peer lock %v returned %v, want its job to start", args, cmd.Wait())
+	}
+	return func() {
+		stdin.Close()
+		if err := cmd.Wait(); err != nil {
+			h.t.Errorf("peer lock %v returned %v, want success", args, err)
+		}
+	}
+}
+
+func (h agentHost) httpClient() *http.Client {
+	transport := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", h.socket)
+	}}
+	h.t.Cleanup(transport.CloseIdleConnections)
+	return &http.Client{Transport: transport, Timeout: time.Minute}
+}
+
+// A lockLoad is an application that takes 50 short locks a second.
+type lockLoad struct {
+	t       *testing.T
+	agents  []*http.Client
+	holders [21]atomic.Int32 // by lock; the number is odd so that each lock is taken through both agents
+
+	mu      sync.Mutex
+	calls   int
+	failed  []error
+	slowest time.Duration
+}
+
+// start makes calls until stop is called, which waits for the calls in flight.
+func (l *lockLoad) start() (stop func()) {
+	ctx, cancel := context.WithCancel(l.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		tick := time.Tick(time.Second / 50)
+		for i := 0; ctx.Err() == nil; i++ {
+			running.Go(func() { l.call(l.agents[i%len(l.agents)], i%len(l.holders)) })
+			<-tick
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+func (l *lockLoad) call(agent *http.Client, lock int) {
+	name := fmt.Sprint("account-", lock)
+	began := time.Now()
+	err := withLease(agent, name, func() {
+		holders := l.holders[lock].Add(1)
+		defer l.holders[lock].Add(-1)
+		if holders != 1 {
+			l.t.Errorf("%s has %d holders, want 1", name, holders)
+		}
+		time.Sleep(200 * time.Millisecond)
+	})
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.calls++
+	l.slowest = max(l.slowest, time.Since(began))
+	if err != nil {
+		l.failed = append(l.failed, err)
+	}
+}
+
+// withLease runs job under a lock. The wait is shorter than the TTL, so a release that Redis has
+// lost makes the next call fail.
+func withLease(agent *http.Client, name string, job func()) error {
+	body, err := postLock(agent, name, `{"ttl_ms":30000,"wait_ms":20000}`)
+	if err != nil {
+		return err
+	}
+	var grant struct{ Lease string }
+	if err := json.Unmarshal(body, &grant); err != nil {
+		return err
+	}
+	job()
+	_, err = postLock(agent, name+"/release", fmt.Sprintf(`{"lease":%q}`, grant.Lease))
+	return err
+}
+
+func postLock(agent *http.Client, path, request string) ([]byte, error) {
+	resp, err := agent.Post("http://localhost/v1/locks/"+path, "application/json", strings.NewReader(request))
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("POST /v1/locks/%s: %s: %s", path, resp.Status, body)
+	}
+	return body, err
+}
