@@ -230,27 +230,22 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 		return l.Err()
 	}
 	atLeast := l.currentAtLeast()
-	release := l.req.Release(l.sharedValue, atLeast)
-	r := l.client.store.run(ctx, release, releaseGrace)
-	afterRestart := false
-	for l.client.store.rideOutRestart(ctx, r.Err) {
-		afterRestart = true
-		r = l.client.store.run(ctx, release, releaseGrace)
-	}
+	r := l.client.store.release(ctx, l.req.Release(l.sharedValue, atLeast))
 	if r.Err != nil && !errors.Is(r.Err, ErrClosed) {
 		l.client.store.withdrawRequest(&l.req.Request, atLeast)
 	}
-	err := outcomeErr(r)
-	// The job ended under a valid lease before Redis was back. It no longer matters whether the lock
-	// has since expired, was lost in the restart, or was released by an unanswered attempt.
-	if afterRestart && isNotHeld(err) {
-		err = nil
-	}
+	err := outcomeErr(r.Result)
 	// If a resent release finds no lock, the first attempt may have removed it, so this is no proof
 	// of a loss. This does not apply before atLeast has passed, when a release leaves the lock in
 	// Redis. age is an upper bound of the time since the grant.
 	age := min(time.Since(l.req.began), time.Since(l.acquiredAt)+l.req.TTL)
-	if isNotHeld(err) && r.MayHaveRun && age >= atLeast {
+	mayBeReleased := r.MayHaveRun && age >= atLeast
+	// After a restart, a missing lock is harmless: the job ended under a valid lease before Redis was
+	// back. After a refusal it is a loss, because another primary may have been granting locks.
+	harmless := r.retried && (mayBeReleased || !r.refused)
+	if isNotHeld(err) && harmless {
+		err = nil
+	} else if isNotHeld(err) && mayBeReleased {
 		err = &UnavailableError{Addr: l.client.store.Addr, Cause: CauseCut, Fix: "Redis or a proxy closed the connection", Err: errAnswerLost}
 	}
 	switch {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/peerhq/peer/internal/rideout"
 	"github.com/peerhq/peer/lockclient/internal/backend"
+	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
 // minRestartPause keeps the pauses from shrinking to nothing at the end of a caller's wait.
@@ -16,9 +17,45 @@ const minRestartPause = 10 * time.Millisecond
 // be restarting.
 func (s *store) rideOutRestart(ctx context.Context, err error) bool {
 	pause, restarting := backend.RestartPause(err)
-	if !restarting {
-		return false
+	return restarting && s.pauseIfAllowed(ctx, pause)
+}
+
+// rideOutRefusal is like rideOutRestart, for replies such as READONLY. Only releases use it.
+func (s *store) rideOutRefusal(ctx context.Context, err error, firstFailure time.Time) bool {
+	pause, recent := backend.RefusalPause(err, firstFailure)
+	retry := recent && s.pauseIfAllowed(ctx, pause)
+	if retry {
+		s.AllowDial() // after READONLY, dials are limited to one a second
 	}
+	return retry
+}
+
+// A releaseResult is the result of a release's last attempt. Its MayHaveRun covers all attempts.
+type releaseResult struct {
+	backend.Result
+	retried bool
+	refused bool // a running Redis has refused an attempt
+}
+
+// release runs the script call, and repeats it during a restart or failover if ctx allows that.
+func (s *store) release(ctx context.Context, call script.Call) releaseResult {
+	r := releaseResult{Result: s.run(ctx, call, releaseGrace)}
+	firstFailure := time.Now()
+	for r.Err != nil {
+		refused := s.rideOutRefusal(ctx, r.Err, firstFailure)
+		retry := refused || s.rideOutRestart(ctx, r.Err)
+		if !retry {
+			break
+		}
+		next := s.run(ctx, call, releaseGrace)
+		next.MayHaveRun = next.MayHaveRun || r.MayHaveRun
+		r = releaseResult{Result: next, retried: true, refused: refused || r.refused}
+	}
+	return r
+}
+
+// pauseIfAllowed waits for at most pause, and reports whether ctx allows another attempt.
+func (s *store) pauseIfAllowed(ctx context.Context, pause time.Duration) bool {
 	until, allowed := rideout.Allowed(ctx)
 	if !allowed {
 		return false

@@ -45,7 +45,8 @@ type Server struct {
 
 	openingSpare atomic.Bool   // OpenSpareConn is opening a connection
 	outage       outageTracker // whether the server is down, and since when
-	waits        waitQueue     // callers of Replicate that need a WAIT command
+	refusals     refusalTracker
+	waits        waitQueue // callers of Replicate that need a WAIT command
 
 	mu          sync.Mutex
 	queues      [2][]*call   // calls that are not sent yet, by lane
@@ -292,6 +293,7 @@ func (s *Server) runBatch(bt *batch) *batch {
 			nameRefusedCommand(classified, c.Source)
 			s.markWritePause(classified, bt.began)
 			s.outage.recordFailure(classified, bt.began)
+			s.refusals.recordFailure(classified)
 			if !demoted && ActionOf(classified) == Reconnect {
 				demoted = true
 				s.replaceConnections(ctx, err)
@@ -303,6 +305,9 @@ func (s *Server) runBatch(bt *batch) *batch {
 		if err == nil && !c.ReadOnly {
 			wrote = true
 		}
+	}
+	if wrote {
+		s.refusals.recordWrite()
 	}
 	if slices.Contains(errs, nil) { // update the health before any caller gets its result
 		roundTrips := 1 + len(bt.calls)/callsPerTrip

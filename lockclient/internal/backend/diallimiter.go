@@ -106,6 +106,18 @@ func (d *dialLimiter) takeToken(addr string, now time.Time) error {
 	return nil
 }
 
+// AllowDial lets the next dial to each address through, so that a retry does not get an old error.
+func (b *Backend) AllowDial() { b.dialer.limiter.refill() }
+
+func (d *dialLimiter) refill() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for addr, b := range d.buckets {
+		b.tokens = max(b.tokens, 1)
+		d.buckets[addr] = b
+	}
+}
+
 // recordFailure turns the limit on. It is called when a dial has failed, or its connection was
 // unusable.
 func (d *dialLimiter) recordFailure(err error) {

@@ -54,7 +54,8 @@ type Error struct {
 	notExecuted bool   // the command certainly did not run
 	broken      bool   // a connection that had worked broke, so a new one may work
 
-	restartEnds time.Time // when the outage stops counting as a restart; zero if it does not count as one
+	restartEnds   time.Time  // when the outage stops counting as a restart; zero if it does not count as one
+	refusingSince *time.Time // when the server began to refuse writes; nil if unknown
 }
 
 func (e *Error) Error() string {

@@ -12,7 +12,9 @@ from ._limit import Limit
 from ._outage import AGENT_DOWN, RETRY_PAUSE
 from ._transport import Stopped, Transport
 
-RELEASE_TIMEOUT = 3.0  # seconds
+# All times are in seconds.
+RELEASE_TIMEOUT = 8.0  # outlasts the 7 s for which the agent may wait for a stalled Redis
+RELEASE_RETRY_WINDOW = 3.0  # applies even if the agent does not seem to be restarting
 OVERLOADED = "too-many-streams"  # the agent has not executed the request
 MARGIN = 0.1  # the share of the time to live that is left for stopping the critical section
 
@@ -127,7 +129,7 @@ class Lease:
         self._released = True
         if self.inherited:
             return
-        end = now() + RELEASE_TIMEOUT
+        end = now() + RELEASE_RETRY_WINDOW
 
         def retryable(error: PeerError) -> bool:
             may_return = now() < end or self._transport.may_be_restart(error)

@@ -43,23 +43,23 @@ func (a agentLocker) Release(held Hold) error {
 	if errors.Is(h.RenewErr(), ErrAgentAway) {
 		limit = max(limit, agentRestartWait)
 	}
-	// A slow release is worth waiting for if Redis is restarting, but not if Redis or the agent
-	// hangs. A read tells the two apart, because the agent does not retry reads.
+	// A slow release is worth waiting for if Redis is restarting or failing over, but not if Redis or
+	// the agent hangs. Any response to a read rules out a hang, because the agent does not retry reads.
 	ctx, cancel := context.WithCancel(context.Background())
 	var probe sync.WaitGroup
 	defer probe.Wait()
 	defer cancel()
-	redisDown := make(chan struct{})
+	retrying := make(chan struct{})
 	probe.Go(func() {
 		if !retry.Sleep(ctx, limit/2) {
 			return
 		}
 		_, err := h.client.Lock(ctx, h.name)
-		if _, down := lockinfo.UnavailableOf(err); down {
-			close(redisDown)
+		if err == nil || errors.As(err, new(*api.Problem)) {
+			close(retrying)
 		}
 	})
-	return release(h, limit, a.history, redisDown)
+	return release(h, limit, a.history, retrying)
 }
 
 // RecordRun reports to the agent that has granted the lock.

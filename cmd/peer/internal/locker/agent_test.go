@@ -42,6 +42,7 @@ type scriptedAgent struct {
 	openHolds atomic.Int32
 
 	redisDownFor time.Duration // if set, reads fail and a release succeeds after this time
+	readOnly     bool          // reads succeed in spite of redisDownFor
 }
 
 func (*scriptedAgent) Client(opts ...api.Option) (*api.Client, error) {
@@ -76,6 +77,9 @@ func (a *scriptedAgent) serve(conn net.Conn) {
 	case err != nil, a.redisDownFor == 0, strings.HasSuffix(r.URL.Path, "/hold"):
 	case r.Method == http.MethodDelete:
 		time.Sleep(a.redisDownFor)
+		fmt.Fprint(conn, "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n{}")
+		return
+	case a.readOnly:
 		fmt.Fprint(conn, "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n{}")
 		return
 	default:
@@ -190,6 +194,20 @@ func TestLossThroughTheAgent(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestReleaseWaitsWhileRedisIsReadOnly(t *testing.T) {
+	withAgent(t, [][]string{{lineAcquired}}, func(t *testing.T, locks Locker, agent *scriptedAgent) {
+		agent.redisDownFor = redisRestartWait
+		agent.readOnly = true
+		held, err := locks.Acquire(t.Context(), Request{Name: "demo"}, new(waitLog))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := locks.Release(held); err != nil {
+			t.Errorf("Release = %v, want nil", err)
+		}
+	})
 }
 
 // A release waits while Redis restarts, but not for an agent that hangs.

@@ -30,8 +30,8 @@ const redisRestartWait = 2 * time.Second
 var errWaitTimeout = errors.New("time is up")
 
 // release releases held. It tries for at most limit, and not after the lock has expired. If
-// redisDown is closed by then, it also waits while the agent retries the release.
-func release(held Hold, limit time.Duration, history *recorder.Recorder, redisDown <-chan struct{}) error {
+// retrying is closed by then, it also waits while the agent retries the release.
+func release(held Hold, limit time.Duration, history *recorder.Recorder, retrying <-chan struct{}) error {
 	if held.Err() != nil {
 		return held.Release(context.Background()) // sends no request
 	}
@@ -49,7 +49,7 @@ func release(held Hold, limit time.Duration, history *recorder.Recorder, redisDo
 	case <-time.After(timeout):
 	}
 	select {
-	case <-redisDown:
+	case <-retrying:
 		timeout = redisRestartWait
 	default:
 		// If Redis is slow, the release may have been queued behind a write to the run history. That
