@@ -25,7 +25,7 @@ type Client struct {
 	spare   bool // the token comes from WithSpareToken
 	timeout time.Duration
 	outage  *outageTracker
-	private privatePool
+	private *privatePool
 }
 
 // Option configures a Client.
@@ -123,7 +123,7 @@ func NewClient(addr string, opts ...Option) (*Client, error) {
 		spare:   o.spare,
 		timeout: o.timeout,
 		outage:  &outageTracker{addr: a},
-		private: make(privatePool, maxIdleConns),
+		private: new(privatePool),
 		http: &http.Client{
 			// Following a redirect could send the token to another server.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

@@ -9,16 +9,11 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/internal/restart"
-	"github.com/peerhq/peer/internal/retry"
 )
 
-const (
-	// renewAfter delays the first renewal, so that a short hold needs only two requests on one
-	// connection. It is a quarter of the shortest TTL.
-	renewAfter = 25 * time.Millisecond
-	// releaseTimeout bounds one request to release a lock, which expires anyway.
-	releaseTimeout = 3 * time.Second
-)
+// releaseTimeout bounds one request to release a lock. It outlasts the 7 s for which the agent may wait
+// for a stalled Redis, so that the error names the real cause.
+const releaseTimeout = 8 * time.Second
 
 // Do runs f while it holds the lock called name. It waits for the lock, renews it while f runs, and
 // releases it when f returns or panics. f should pass fence, the fencing token, to whatever it
@@ -47,20 +42,20 @@ func (c *Client) Do(ctx context.Context, name string, o LockOptions, f func(ctx 
 	if o.AtMost < 0 {
 		return KindBadRequest.Problem(fmt.Sprintf("LockOptions.AtMost is negative (%v)", o.AtMost), "use a positive duration, or 0 for no limit")
 	}
-	lease, err := newLockWaiter(c, name, o).acquire(ctx)
+	own := *c
+	own.http = c.private.get(c.http)
+	defer func() { c.private.put(own.http) }()
+	lease, err := newLockWaiter(&own, name, o).acquire(ctx)
 	if err != nil {
 		return err
 	}
 	workCtx, cancelWork := context.WithCancelCause(ctx)
-	defer cancelWork(nil)
-	renewCtx, stopRenewing := context.WithCancelCause(context.WithoutCancel(ctx))
-	outcome := make(chan error)
-	go func() { outcome <- c.keepLease(renewCtx, lease, cancelWork) }()
+	keeper := own.keepLease(ctx, lease, cancelWork)
 	defer func() {
 		cancelWork(nil)
-		stopRenewing(nil)
-		lost := <-outcome
-		releaseErr := c.releaseAcrossRestart(ctx, name, lease.request())
+		lost := keeper.finish()
+		releaseErr := own.releaseAcrossRestart(ctx, name, lease.request())
+		keeper.close()
 		switch {
 		case lost == nil && releaseErr == nil: // callers may compare f's error with ==
 		case lost == nil:
@@ -70,58 +65,17 @@ func (c *Client) Do(ctx context.Context, name string, o LockOptions, f func(ctx 
 		}
 	}()
 	if o.AtMost > 0 {
-		limit := startHoldLimit(o.AtMost, func() { stopRenewing(limitProblem(name, o.AtMost)) })
+		limit := startHoldLimit(o.AtMost, func() {
+			problem := limitProblem(name, o.AtMost)
+			first := keeper.lose(problem)
+			if first { // a hung function will never see the error
+				slog.WarnContext(ctx, "stopped renewing a lock", "lock", name, "error", problem)
+			}
+		})
 		defer limit.stop()
 		workCtx = context.WithValue(workCtx, holdLimitKey{}, limit)
 	}
 	return f(workCtx, lease.Fence)
-}
-
-// stopMargin is how long before the deadline the function of Do is told to stop.
-func (l Lease) stopMargin() time.Duration { return l.ttl() / 10 }
-
-// keepLease renews l until ctx is done. If the lock is lost or about to expire, it calls onLoss at
-// once and returns the same error. Cancelling ctx with a limitProblem counts as a loss too.
-func (c *Client) keepLease(ctx context.Context, l Lease, onLoss func(error)) error {
-	margin := l.stopMargin()
-	stopBy := l.Deadline.Add(-margin)
-	failure := ""
-	var ended error
-	if retry.Sleep(ctx, renewAfter) {
-		c.resume(ctx, l, margin, func(e HoldEvent, err error) bool {
-			if e.Type == HoldHeld {
-				stopBy = e.Deadline
-				failure = e.Reason
-			}
-			ended = err
-			return true
-		})
-	}
-	var lost error
-	refusal, refused := errors.AsType[*renewalRefusedError](ended)
-	switch {
-	case refused:
-		lost = KindLockLost.Problem(refusal.detail, lostLockFix)
-	case leaseEnded(context.Cause(ctx)):
-		lost = context.Cause(ctx)
-		// A hung function will never see the error. A blocked log must not delay onLoss.
-		defer slog.WarnContext(ctx, "stopped renewing a lock", "lock", l.Name, "error", lost)
-	case time.Now().Before(stopBy):
-		return nil
-	default:
-		lost = expiredProblem(l.Name, failure)
-	}
-	onLoss(lost)
-	return lost
-}
-
-const lostLockFix = "another process may have held the lock meanwhile: check the fence, or raise LockOptions.TTL"
-
-func expiredProblem(name, failure string) *Problem {
-	if failure == ReasonNoAgent { // unlike Hold, Do has not seen the agent end
-		failure = "the agent is down or does not respond"
-	}
-	return KindLockLost.Problem(fmt.Sprintf("lock %q was lost: %s", name, expiryReason(failure)), lostLockFix)
 }
 
 // releaseUnused frees a lock whose job has not started, in spite of its AtLeast. If that fails, the

@@ -117,7 +117,7 @@ func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2
 		case context.Cause(holdCtx) == errNotConfirmed:
 			yield(HoldEvent{Type: HoldLost, Reason: lostReason}, nil)
 		case resumes:
-			c.resume(ctx, lease, 0, yield)
+			c.resume(ctx, lease, resumeOptions{}, yield)
 		case held:
 			yield(HoldEvent{}, fmt.Errorf("%w (%w)", ErrHoldEnded, orEOF(lines.Err())))
 		default:

@@ -33,15 +33,19 @@ func isDirectConn(conn net.Conn, acquired HoldEvent) bool {
 	return acquired.Client == conn.LocalAddr().String()
 }
 
+type resumeOptions struct {
+	margin      time.Duration // every deadline counts as this much earlier
+	justGranted bool          // the first renewal is not due yet
+}
+
 // resume keeps a lease of Do, or of a hold whose agent has stopped: it renews l across
-// restarts, and yields the events of Hold, until the lock is lost or the caller stops. It treats
-// every deadline as earlier by margin.
-func (c *Client) resume(ctx context.Context, l Lease, margin time.Duration, yield func(HoldEvent, error) bool) {
-	l.Deadline = l.Deadline.Add(-margin)
+// restarts, and yields the events of Hold, until the lock is lost or the caller stops.
+func (c *Client) resume(ctx context.Context, l Lease, o resumeOptions, yield func(HoldEvent, error) bool) {
+	l.Deadline = l.Deadline.Add(-o.margin)
 	backoff := retry.Backoff{First: 10 * time.Millisecond, Max: min(maxResumePause, l.ttl()/10)}
 	failures := 0
 	reason := ""
-	wait := false // let the agent delay the next renewal until it is due; only after a success
+	wait := o.justGranted // let the agent delay the next renewal until it is due; only after a success
 	for time.Now().Before(l.Deadline) {
 		renewed, err := c.renewResumed(ctx, l, wait)
 		wait = err == nil
@@ -54,7 +58,7 @@ func (c *Client) resume(ctx context.Context, l Lease, margin time.Duration, yiel
 			return
 		case !time.Now().Before(l.Deadline): // a late answer does not revive the hold
 		case err == nil:
-			l.Deadline = renewed.Deadline.Add(-margin)
+			l.Deadline = renewed.Deadline.Add(-o.margin)
 			failures = 0
 			reason = ""
 			if !yield(heldUntil(l.Deadline, ""), nil) {

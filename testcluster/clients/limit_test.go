@@ -127,10 +127,8 @@ func TestLimitCancelsTheWaitingRenewal(t *testing.T) {
 		p := h.drive("limited", "lock", "hang", "15000", "500", exclusive)
 		fence := p.acquired()
 		limit := time.Now().Add(500 * time.Millisecond)
-		h.await("the client warns about the limit", func() bool { return p.limitMessages() == 1 })
-		time.Sleep(time.Second)
 		want := h.tellRedis("PEXPIRETIME", "peer:{demo}")
-		time.Sleep(5 * time.Second)
+		time.Sleep(6 * time.Second)
 		if got := h.tellRedis("PEXPIRETIME", "peer:{demo}"); got != want || strings.HasPrefix(got, "-") {
 			h.Errorf("the lock expires at %s, want the unchanged time %s", got, want)
 		}

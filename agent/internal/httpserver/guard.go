@@ -33,7 +33,7 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	}
 	defer s.requests.leave()
 	c := ConnOf(r.Context())
-	rec := &statusRecorder{ResponseWriter: w}
+	rec := &statusRecorder{ResponseWriter: w, request: r}
 	rt := s.api.Route(r)
 	open := c.beginRequest() // net/http's ConnState hook calls c.endRequest when the response is sent
 	var err error
