@@ -26,8 +26,8 @@ func (h *host) buildGoPage() string {
 		args = append(args, h.write(name+".go", program))
 		entries = append(entries, fmt.Sprintf("%q: %sMain", name, name))
 	}
-	if len(entries) != 4 {
-		h.Fatalf("the page has %d programs, and the test runs 4", len(entries))
+	if len(entries) != 5 {
+		h.Fatalf("the page has %d programs, and the test runs 5", len(entries))
 	}
 	const dispatcher = `package main; import "os"; func main() { map[string]func(){%s}[os.Args[1]]() }`
 	args = append(args, h.write("main.go", fmt.Sprintf(dispatcher, strings.Join(entries, ", "))))
@@ -62,6 +62,8 @@ func TestGoPage(t *testing.T) {
 		run("lock", `writing with fence \d+`)
 		must(h.client.Acquire(h.Context(), "report", api.LockOptions{TTL: time.Minute}))
 		run("lock", "busy")
+
+		run("digest", "sending the digest")
 
 		// A leader that loses its lock rejoins the queue, and leads again when its successor stops.
 		const leading = `leading with fence \d+`

@@ -51,7 +51,7 @@ func events() []event {
 			event{name: "a restart of the agent", inject: restartAgent, service: svc},
 		)
 	}
-	return append(all, event{name: "a restart of Redis", inject: restartRedis, service: services[0], maySkipJob: true})
+	return append(all, event{name: "a restart of Redis", inject: restartRedis, service: services[0]})
 }
 
 // TestWebExample prints the table of events and failed requests. All timings are the defaults.

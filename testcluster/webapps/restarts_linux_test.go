@@ -68,7 +68,7 @@ func TestQuickRestarts(t *testing.T) {
 			s.Logf("| %s | %s |", row, totals[row])
 		}
 		for _, svc := range services {
-			s.checkJob(svc, nil) // the job has a wait of 0, so it may skip a period
+			s.checkJob(svc, nil) // a worker that is being replaced may take its period with it
 			s.checkLeaders(svc)
 		}
 	})

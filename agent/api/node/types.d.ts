@@ -104,7 +104,7 @@ export interface LockOptions extends Abortable {
   slots?: number;
   /** Makes it a lock for any number of readers. */
   shared?: boolean;
-  /** Keeps the lock for this long after the grant, even if it is released sooner. With wait: 0, a job runs once per period. */
+  /** Keeps the lock for this long after the grant, even if it is released sooner. With a much shorter wait, a job runs once per period. */
   atLeast?: number;
   /** The lock is lost if your code holds it for this long without calling Lock.extend. Default: no limit. */
   atMost?: number;

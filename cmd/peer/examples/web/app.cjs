@@ -8,6 +8,8 @@ const express = require("express");
 
 const PORT = 8002;
 const PERIOD = 10_000; // milliseconds between runs of the job
+const JOB_WAIT = 3000; // outlasts a restart of Redis
+const JOB_AT_LEAST = 6000; // more than JOB_WAIT plus the clock difference, and less than PERIOD minus JOB_WAIT
 const HUNG_AFTER = 60_000; // milliseconds without progress, after which a job or leader loses its lock
 const DATA = "data"; // stands in for your database
 
@@ -75,7 +77,8 @@ async function runSchedule(signal) {
     const period = Math.floor(Date.now() / PERIOD) + 1;
     try {
       await sleep(period * PERIOD - Date.now(), undefined, { signal });
-      await agent.lock("express/job", { wait: 0, atLeast: PERIOD / 2, atMost: HUNG_AFTER }, () => record("job", period));
+      const options = { wait: JOB_WAIT, atLeast: JOB_AT_LEAST, atMost: HUNG_AFTER, signal };
+      await agent.lock("express/job", options, () => record("job", period));
     } catch (error) {
       const anotherWasFirst = error instanceof LockTimeout;
       if (!anotherWasFirst && !signal.aborted) console.error("failed to run the job:", error);

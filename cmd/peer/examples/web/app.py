@@ -15,6 +15,8 @@ from peerhq import AsyncAgent, AsyncLock, LockTimeout, PeerError
 
 PORT = 8001
 PERIOD = 10  # seconds between runs of the job
+JOB_WAIT = 3  # outlasts a restart of Redis
+JOB_AT_LEAST = 6  # more than JOB_WAIT plus the clock difference, and less than PERIOD minus JOB_WAIT
 HUNG_AFTER = 60  # seconds without progress, after which a job or leader loses its lock
 DATA = Path("data")  # stands in for your database
 
@@ -90,7 +92,7 @@ async def run_schedule() -> None:
         period = int(time.time() // PERIOD) + 1
         await asyncio.sleep(period * PERIOD - time.time())
         try:
-            async with agent.lock("fastapi/job", wait=0, at_least=PERIOD / 2, at_most=HUNG_AFTER):
+            async with agent.lock("fastapi/job", wait=JOB_WAIT, at_least=JOB_AT_LEAST, at_most=HUNG_AFTER):
                 record("job", period)
         except LockTimeout:
             pass  # another worker was first
