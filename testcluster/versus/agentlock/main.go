@@ -2,25 +2,31 @@
 // method as ../python/free_lock.py, and ../python/lock.py runs both.
 //
 // PEER_HTTP_ADDR is the path of the agent's socket, and PEER_REDIS_URL is the agent's Redis. The
-// output is a JSON array with the median microseconds of agent/api, a bare socket and redislock.
+// output is a JSON array with the median microseconds of agent/api, a bare socket, redislock, the
+// floor (see floor.go) and lockclient, followed by the locks a second that 32 callers of Do achieve.
 package main
 
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
 	"log"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/bsm/redislock"
 	"github.com/redis/go-redis/v9"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/lockclient"
 )
 
 const (
-	batches       = 15
+	batches       = 30
 	warmUpBatches = 5
 	batchSize     = 50
 	lockName      = "free"
@@ -28,12 +34,19 @@ const (
 )
 
 func main() {
-	if err := run(context.Background()); err != nil {
+	isFloor := flag.Bool("serve-floor", false, "act as the floor's server, which the benchmark starts itself")
+	flag.Parse()
+	if *isFloor {
+		log.Fatal(serveFloor())
+	}
+	if err := run(); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(ctx context.Context) error {
+func run() error {
+	ctx, cancel := context.WithCancel(context.Background()) // cancellable, as in a real program
+	defer cancel()
 	agent, err := api.NewClientFromEnv("")
 	if err != nil {
 		return err
@@ -51,8 +64,27 @@ func run(ctx context.Context) error {
 	defer rdb.Close()
 	locker := redislock.New(rdb)
 
-	withPackage := func() error {
-		return agent.Do(ctx, lockName, api.LockOptions{}, func(context.Context, uint64) error { return nil })
+	floor, err := startFloor(os.Getenv("PEER_HTTP_ADDR") + ".floor")
+	if err != nil {
+		return err
+	}
+	defer floor.stop()
+	locks, err := lockclient.Start(lockclient.Config{URL: os.Getenv("PEER_REDIS_URL")})
+	if err != nil {
+		return err
+	}
+	defer locks.Close()
+
+	do := func(name string) error {
+		return agent.Do(ctx, name, api.LockOptions{}, func(context.Context, uint64) error { return nil })
+	}
+	withPackage := func() error { return do(lockName) }
+	withLockclient := func() error {
+		lock, err := locks.Acquire(ctx, lockName)
+		if err != nil {
+			return err
+		}
+		return lock.Release(ctx)
 	}
 	direct := func() error {
 		lock, err := locker.Obtain(ctx, lockName, ttl, nil)
@@ -61,11 +93,32 @@ func run(ctx context.Context) error {
 		}
 		return lock.Release(ctx)
 	}
-	medians, err := medianMicroseconds(withPackage, socket.acquireAndRelease, direct)
+	medians, err := medianMicroseconds(withPackage, socket.acquireAndRelease, direct, floor.acquireAndRelease, withLockclient)
 	if err != nil {
 		return err
 	}
-	return json.NewEncoder(os.Stdout).Encode(medians)
+	rate, err := locksPerSecond(do)
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(os.Stdout).Encode(append(medians, rate))
+}
+
+// locksPerSecond runs concurrent callers, each with a lock of its own.
+func locksPerSecond(lock func(name string) error) (int64, error) {
+	const callers, locksEach = 32, 150
+	errs := make([]error, callers)
+	var all sync.WaitGroup
+	start := time.Now()
+	for i := range callers {
+		all.Go(func() {
+			for n := 0; n < locksEach && errs[i] == nil; n++ {
+				errs[i] = lock(fmt.Sprint(lockName, i))
+			}
+		})
+	}
+	all.Wait()
+	return int64(callers * locksEach / time.Since(start).Seconds()), errors.Join(errs...)
 }
 
 // medianMicroseconds runs the variants in alternating batches, so that noise affects them equally.

@@ -13,8 +13,8 @@ const load = createRequire(import.meta.url); // unlike import, it searches NODE_
 const Redis = load("ioredis");
 const { Mutex } = load("redis-semaphore");
 
-const BATCHES = 15;
-const WARM_UP = 5; // batches that do not count
+const BATCHES = 50;
+const WARM_UP = 40; // batches that do not count; V8 needs about 1,500 locks to optimize the client
 const BATCH_SIZE = 50;
 const PATH = "/v1/locks/free";
 const OPTIONS = { ttl_ms: 15000, wait_ms: 60000, resumable: true, pid: process.pid, command: "free_lock.mjs" };

@@ -63,16 +63,23 @@ def contended_lock(library: str) -> tuple[float, float]:
 
 def report_free_locks() -> None:
     rounds: dict[str, list[tuple[float, ...]]] = {runtime: [] for runtime in RUNTIMES}
+    go_rounds: list[tuple[float, ...]] = []
     for _ in range(ROUNDS):
         for runtime, command in RUNTIMES.items():
-            package, bare, direct = json.loads(subprocess.check_output(command))
+            package, bare, direct, *go_only = json.loads(subprocess.check_output(command))
             rounds[runtime].append((package, bare, direct, package / bare))
+            if go_only:
+                floor, lockclient, rate = go_only
+                go_rounds.append((floor, package / floor, lockclient, rate))
     print("| runtime | package | bare socket | package / bare socket | direct library |\n|---|---|---|---|---|")
     for runtime, results in rounds.items():
         *times, ratios = zip(*results, strict=True)
         package, bare, direct = map(statistics.median, times)
         ratio = f"{statistics.median(ratios):.2f} ({min(ratios):.2f}..{max(ratios):.2f})"
         print(f"| {runtime} | {package:.0f} µs | {bare:.0f} µs | {ratio} | {direct:.0f} µs |")
+    floor, to_floor, lockclient, rate = map(statistics.median, zip(*go_rounds, strict=True))
+    print(f"\nGo: the floor takes {floor:.0f} µs, and Do {to_floor:.2f} times that.")
+    print(f"lockclient takes {lockclient:.0f} µs. 32 callers of Do take {rate:.0f} locks a second.")
 
 
 def report_contended_locks() -> None:
