@@ -6,7 +6,7 @@
 // status code. The package knows nothing else about HTTP.
 //
 // A quick restart of Redis delays releases, renewals and requests that may wait, but does not fail
-// them (see package rideout).
+// them (see package rideout). Releases also ride out a quick failover.
 package leases
 
 import (
@@ -46,6 +46,8 @@ const (
 	// tryTimeout bounds a TryAcquire. It is short, because a client that does not wait for the
 	// lock expects a quick answer.
 	tryTimeout = redisTimeout / 2
+	// processLinger lets a process that takes many short locks reuse the watch on its exit.
+	processLinger = time.Second
 )
 
 // Table tracks the locks that HTTP clients hold through this agent, and reads all other
@@ -140,7 +142,7 @@ func New(cfg Config) *Table {
 	t := &Table{
 		client: cfg.Locks, node: cfg.Node, logger: cfg.Logger, userOf: cfg.User, limits: cfg.Limits,
 		waiters: access.NewPool(cfg.Waiters), holders: access.NewPool(maxLeases), rand: cfg.Rand, observe: cfg.Observe,
-		callerPID: cfg.CallerPID, onLoss: cfg.OnLoss,
+		callerPID: cfg.CallerPID, onLoss: cfg.OnLoss, processes: processWatcher{linger: processLinger},
 		live: map[string]*liveLease{}, ended: map[string]endedLease{},
 	}
 	t.stopped, t.stop = context.WithCancel(context.Background())
@@ -181,6 +183,7 @@ func (t *Table) Close() {
 		all.Go(l.Abandon) // each may wait for Redis
 	}
 	all.Wait()
+	t.processes.stopLingering()
 }
 
 // beginRequest admits a lock request of u, or returns a problem if u may hold no more locks. After
@@ -388,6 +391,9 @@ func (t *Table) renewSince(ctx context.Context, name string, r api.LeaseRequest,
 	}
 	if r.Wait && !resumed {
 		t.awaitRenewal(ctx, l)
+		if ctx.Err() != nil && l.Err() == nil { // a client that has hung up no longer wants the renewal
+			return api.Lease{}, context.Cause(ctx)
+		}
 	}
 	l.awaitsRenewal.Store(true)
 	ctx, cancel := context.WithTimeoutCause(ctx, redisTimeout, errSlowRedis)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -11,6 +12,8 @@ import (
 // A processWatcher reports when processes exit. It uses one file descriptor and one goroutine for each
 // process, however many locks that process holds. The zero value is ready to use.
 type processWatcher struct {
+	linger time.Duration // the minimum life of a watch on a running process
+
 	mu    sync.Mutex
 	byPID map[int]*watchedProcess
 }
@@ -20,6 +23,7 @@ type watchedProcess struct {
 	file       *os.File // owns fd
 	exited     context.Context
 	markExited context.CancelFunc
+	endLinger  context.CancelFunc
 	watchers   int // guarded by processWatcher.mu
 }
 
@@ -52,14 +56,29 @@ func (w *processWatcher) watch(pid int) (*watchedProcess, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &watchedProcess{fd: fd, file: os.NewFile(uintptr(fd), "process"), watchers: 1}
+	p := &watchedProcess{fd: fd, file: os.NewFile(uintptr(fd), "process"), watchers: 1, endLinger: func() {}}
 	p.exited, p.markExited = context.WithCancel(context.Background())
 	if w.byPID == nil {
 		w.byPID = map[int]*watchedProcess{}
 	}
 	w.byPID[pid] = p
 	go p.awaitExit()
+	if w.linger > 0 {
+		var lingering context.Context
+		lingering, p.endLinger = context.WithTimeout(p.exited, w.linger)
+		p.watchers++
+		context.AfterFunc(lingering, func() { w.unwatch(pid, p) })
+	}
 	return p, nil
+}
+
+// stopLingering ends the watches that no lock needs.
+func (w *processWatcher) stopLingering() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, p := range w.byPID {
+		p.endLinger()
+	}
 }
 
 func (w *processWatcher) unwatch(pid int, p *watchedProcess) {

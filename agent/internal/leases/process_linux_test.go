@@ -67,3 +67,23 @@ func TestHoldDoesNotWatchItsProcess(t *testing.T) {
 		}
 	})
 }
+
+func TestSuccessiveLocksReuseALingeringWatch(t *testing.T) {
+	w := processWatcher{linger: time.Hour}
+	var watches [2]*watchedProcess
+	for i := range watches {
+		stop := w.onExit(os.Getpid(), func() {})
+		stop()
+		watches[i] = w.byPID[os.Getpid()]
+	}
+	if watches[0] == nil || watches[0] != watches[1] {
+		t.Fatalf("watches after two locks = %v, want the same one twice", watches)
+	}
+	w.stopLingering()
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(time.Millisecond) {
+		if _, err := watches[0].file.Stat(); err != nil {
+			return
+		}
+	}
+	t.Error("the pidfd is open after stopLingering, want it closed")
+}

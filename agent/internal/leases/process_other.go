@@ -2,7 +2,11 @@
 
 package leases
 
-type processWatcher struct{}
+import "time"
+
+type processWatcher struct{ linger time.Duration }
+
+func (*processWatcher) stopLingering() {}
 
 // onExit does nothing: only Linux has pidfds.
 func (*processWatcher) onExit(int, func()) (stop func()) { return func() {} }
