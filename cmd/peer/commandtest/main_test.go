@@ -192,7 +192,7 @@ func cmdDev(ts *testscript.TestScript, _ bool, args []string) {
 		n, err = strconv.Atoi(args[0])
 		ts.Check(err)
 	}
-	d, err := devcluster.Start(n, "127.0.0.1:0", "devel", hclog.NewNullLogger())
+	d, err := devcluster.Start(n, "127.0.0.1:0", "", "devel", hclog.NewNullLogger())
 	ts.Check(err)
 	ts.Defer(func() { _ = d.Stop(context.Background()) })
 	ts.Setenv("PEER_HTTP_ADDR", d.Agents[0].HTTPAddr())

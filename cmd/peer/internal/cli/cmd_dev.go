@@ -2,10 +2,12 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"os"
 	"os/signal"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -42,6 +44,10 @@ The agents are called dev-1, dev-2 and so on. The first one listens at --http, w
 other commands find it; ` + "`peer lock`" + ` uses its Redis. If an agent is already running on this
 host, or Redis is configured, the commands use those instead. To reach the test cluster in
 that case, add the --addr flag that peer dev prints. Ctrl-C stops everything.
+
+The first agent also has a unix socket in a temporary directory. On Linux, a program that
+uses it loses its locks as soon as it is killed. Python and Node find the socket through the
+default port. For Go, or with another port, set PEER_HTTP_ADDR to the printed socket.
 
 A demo workload runs alongside the agents: 12 shards (the service dev-shards), a leader (the
 service dev-leader), and the job dev-job, which runs every 10 s and fails one time in five.
@@ -98,7 +104,9 @@ func runDev(inv *invocation) error {
 	if err := checkLoopback(addr); err != nil {
 		return exit.WithCode(exit.Config, err)
 	}
-	dev, err := devcluster.Start(nodes, addr, readBuildInfo().Version, inv.Logger(level, false))
+	socket, removeSocket := devcluster.PrivateSocket()
+	defer removeSocket()
+	dev, err := devcluster.Start(nodes, addr, socket, readBuildInfo().Version, inv.Logger(level, false))
 	if neterr.AddrInUse(err) {
 		return fmt.Errorf("dev: %s is in use, probably by another `peer dev` or `peer agent`; stop that one, or choose another port: %s", addr, hint.Line("peer dev --http %v", nextPort(addr)))
 	}
@@ -169,7 +177,8 @@ func printWelcome(inv *invocation, dev *devcluster.Cluster) {
 	fmt.Fprintf(w, "DEVELOPMENT CLUSTER: %d peers (agents) in one process, with an embedded Redis in memory.\n", len(dev.Agents))
 	fmt.Fprintf(w, "It stores nothing and every user may do everything: use it to try peer, not in production.\n\n")
 	fmt.Fprintf(w, "  page   http://%s/\n", addr)
-	fmt.Fprintf(w, "  redis  redis://%s\n\n", dev.Redis.Addr())
+	fmt.Fprintf(w, "  redis  redis://%s\n", dev.Redis.Addr())
+	printDevSocket(w, dev.Agents[0].Socket())
 	fmt.Fprintf(w, "Try in another terminal:\n\n")
 	for _, try := range []struct{ command, args string }{
 		{"members", ""},
@@ -187,6 +196,18 @@ func printWelcome(inv *invocation, dev *devcluster.Cluster) {
 		fmt.Fprintf(w, "Stop dev-%d, and see its shards move:\n\n  %s %s\n  %s shards%s\n\n", n, program, hint.Line("leave --addr %v", dev.Agents[n-1].HTTPAddr()), program, addrFlag)
 	}
 	fmt.Fprintf(w, "Press Ctrl-C to stop the cluster.\n")
+}
+
+// printDevSocket prints the socket, if there is one, and what happens to a killed program's locks.
+func printDevSocket(w io.Writer, socket string) {
+	if socket != "" {
+		fmt.Fprintf(w, "  socket unix://%s\n", socket)
+	}
+	if socket == "" || runtime.GOOS != "linux" {
+		fmt.Fprintf(w, "\nOn this system, a killed program keeps its locks until they expire.\n\n")
+		return
+	}
+	fmt.Fprintf(w, "\nFor a Go program, set PEER_HTTP_ADDR to the socket, so that its locks are freed if it is killed.\n\n")
 }
 
 // isDefaultAgent reports whether commands without --addr reach the agent at addr. Another agent on

@@ -24,8 +24,8 @@ type Cluster struct {
 }
 
 // Start starts an embedded Redis and the given number of agents. The first agent serves HTTP at
-// addr. After an error nothing is left running.
-func Start(nodes int, addr, version string, logger hclog.Logger) (*Cluster, error) {
+// addr, and at the unix socket unless that is empty. After an error nothing is left running.
+func Start(nodes int, addr, socket, version string, logger hclog.Logger) (*Cluster, error) {
 	c := &Cluster{Redis: miniredis.NewMiniRedis()}
 	c.Redis.ClockTTL(true) // let keys expire in real time
 	if err := c.Redis.StartAddr("127.0.0.1:0"); err != nil {
@@ -44,6 +44,7 @@ func Start(nodes int, addr, version string, logger hclog.Logger) (*Cluster, erro
 		cfg.Seams.Logger = logger.Named(cfg.Name)
 		if i == 0 {
 			cfg.HTTP.Addr = addr
+			cfg.HTTP.Socket = socket
 		} else {
 			cfg.Join = []string{c.Agents[0].GossipAddr()}
 		}
