@@ -19,7 +19,7 @@ const (
 	MinInterval       = 100 * time.Millisecond
 	MaxInterval       = time.Hour
 	minTimeout        = 10 * time.Millisecond
-	maxTimeout        = time.Minute
+	MaxTimeout        = time.Minute
 	minTTL            = time.Second
 	maxTTL            = 24 * time.Hour
 	maxStreak         = 100     // the largest Rise and Fall
@@ -84,7 +84,7 @@ func (s Spec) Validate() error {
 	checkRange("ttl", s.TTL, minTTL, maxTTL)
 	if s.TTL == 0 {
 		checkRange("interval", s.Interval, MinInterval, MaxInterval)
-		checkRange("timeout", s.Timeout, minTimeout, maxTimeout)
+		checkRange("timeout", s.Timeout, minTimeout, MaxTimeout)
 	} else if s.Interval != 0 || s.Timeout != 0 || s.Rise != 0 || s.Fall != 0 {
 		addError("ttl", "interval, timeout, rise and fall cannot be combined with ttl: the service reports its health itself")
 	}

@@ -39,6 +39,7 @@ type handler struct {
 	acquireWaitSlot WaitSlotFunc
 	indexOffset     uint64 // added to every index, so that indexes rise after a restart
 	indexer         indexer
+	refusalLog      httpserver.ClientLog
 
 	mu    sync.Mutex
 	reads map[string]*sharedRead // reads in progress, by query.cacheKey; guarded by mu
@@ -126,21 +127,27 @@ func statusError(status int, format string, a ...any) error {
 
 // writeError sends err in Consul's format, one line of plain text.
 func writeError(w http.ResponseWriter, err error) {
-	status := http.StatusInternalServerError
-	text := err.Error()
+	status, text := describeError(err)
+	w.Header().Del("WWW-Authenticate") // the status is never 401
+	http.Error(w, text, status)
+}
+
+// describeError returns the HTTP status and the line of text that a client gets for err.
+func describeError(err error) (status int, text string) {
+	status = http.StatusInternalServerError
+	text = err.Error()
 	if p, ok := errors.AsType[*api.Problem](err); ok {
 		status = p.Status
 		text = strings.TrimSuffix(p.Detail+"; "+p.Fix, "; ")
 		switch p.Kind() {
 		case api.KindUnauthorized: // Consul's clients take 401 for "ACLs are disabled"
-			w.Header().Del("WWW-Authenticate")
 			status = http.StatusForbidden
 			text = "Permission denied: " + p.Detail + "; give the client the token in the agent's http.token_file (X-Consul-Token)"
 		case api.KindBadRequest: // p.Fix refers to the agent's own API, so omit it
 			text = p.Detail
 		}
 	}
-	http.Error(w, strings.ReplaceAll(text, "\n", "; "), status)
+	return status, strings.ReplaceAll(text, "\n", "; ")
 }
 
 func encodeJSON(doc any) []byte {

@@ -23,6 +23,7 @@ const (
 // A query holds the parsed parameters of a request. Consistency and formatting parameters are
 // ignored, and so are unknown ones, as in Consul.
 type query struct {
+	body     []byte // the body of a write
 	name     string // the service, node, check or state named at the end of the path
 	values   url.Values
 	index    uint64

@@ -2,12 +2,13 @@ package consul
 
 import (
 	"cmp"
-	"io"
+	"fmt"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -25,6 +26,8 @@ type WriteHandler struct {
 	SingleHost bool // the whole cluster runs on this host, so loopback addresses are reachable
 	Insecure   bool // other hosts may write without the agent's HTTP token
 	Logger     hclog.Logger
+
+	shortenedLog *httpserver.ClientLog // set by New
 }
 
 // withWriteAccess wraps f with the permission check for writes. A successful write has an empty
@@ -44,7 +47,7 @@ func (h WriteHandler) withWriteAccess(f func(*http.Request, query) error) serveF
 // keeps its maintenance mode and its other checks, unless ?replace-existing-checks is given.
 func (h WriteHandler) register(r *http.Request, q query) error {
 	var d decoder
-	s, err := d.decodeService(readBody(r))
+	s, err := d.decodeService(q.body)
 	if err != nil {
 		return err
 	}
@@ -55,6 +58,7 @@ func (h WriteHandler) register(r *http.Request, q query) error {
 	// A loopback address is useless to other hosts, so announce it on this host only. Consul's
 	// clients have no way to set Local themselves.
 	s.Local = !h.SingleHost && registry.IsLoopback(strings.TrimSuffix(s.Addr, "."))
+	shortened := shortenChecks(s.Checks)
 	isNew := false
 	err = h.Registry.Update(r.Context(), s.Key(), func(old *registry.Service) (registry.Service, error) {
 		isNew = old == nil
@@ -71,7 +75,33 @@ func (h WriteHandler) register(r *http.Request, q query) error {
 	if err == nil && isNew {
 		h.warnIgnoredKeys(s.Key(), d)
 	}
+	if err == nil {
+		h.warnShortened(s.Name, shortened)
+	}
 	return err
+}
+
+// shortenChecks lowers each excessive timeout and interval in specs to peer's limit, and describes
+// the changes. It leaves a TTL to be refused, because a shorter one would fail a punctual service.
+func shortenChecks(specs []checks.Spec) (changes []string) {
+	shorten := func(key string, d *time.Duration, limit time.Duration) {
+		if *d > limit {
+			changes = append(changes, fmt.Sprintf("%s from %v to %v", key, *d, limit))
+			*d = limit
+		}
+	}
+	for i := range specs {
+		shorten("timeout", &specs[i].Timeout, checks.MaxTimeout)
+		shorten("interval", &specs[i].Interval, checks.MaxInterval)
+	}
+	return changes
+}
+
+// warnShortened logs the changes that shortenChecks has made to the checks of a service.
+func (h WriteHandler) warnShortened(service string, changes []string) {
+	if len(changes) > 0 {
+		h.shortenedLog.Warn(h.Logger, "a check of a Consul registration exceeds peer's limits", "service", service, "shortened", strings.Join(changes, ", "))
+	}
 }
 
 // warnIgnoredKeys logs the keys that d has ignored in the definition of the instance id.
@@ -112,13 +142,13 @@ func (h WriteHandler) updateService(r *http.Request, id string, f func(s *regist
 }
 
 // registerCheck serves /v1/agent/check/register.
-func (h WriteHandler) registerCheck(r *http.Request, _ query) error {
+func (h WriteHandler) registerCheck(r *http.Request, q query) error {
 	var d decoder
 	var c struct {
 		ID, ServiceID string
 		checkDefinition
 	}
-	err := d.decodeObject(readBody(r), &c)
+	err := d.decodeObject(q.body, &c)
 	switch {
 	case err != nil:
 		return err
@@ -127,11 +157,17 @@ func (h WriteHandler) registerCheck(r *http.Request, _ query) error {
 	case c.ServiceID == "":
 		return statusError(http.StatusBadRequest, "a check without ServiceID is not supported: peer checks services, not hosts; add it to each service, or take the host out with /v1/agent/maintenance")
 	}
+	var shortened []string
 	err = h.updateService(r, c.ServiceID, func(s *registry.Service) error {
-		return cmp.Or(c.addTo(s, cmp.Or(c.ID, c.CheckID, c.Name)), h.validateUniqueCheckIDs(*s))
+		if err := c.addTo(s, cmp.Or(c.ID, c.CheckID, c.Name)); err != nil {
+			return err
+		}
+		shortened = shortenChecks(s.Checks)
+		return h.validateUniqueCheckIDs(*s)
 	})
 	if err == nil {
 		h.warnIgnoredKeys(c.ServiceID, d)
+		h.warnShortened(c.ServiceID, shortened)
 	}
 	return err
 }
@@ -162,7 +198,7 @@ func (h WriteHandler) reportCheck(status api.ServiceHealth) func(*http.Request, 
 // updateCheck serves /v1/agent/check/update/{id}.
 func (h WriteHandler) updateCheck(r *http.Request, q query) error {
 	var u struct{ Status, Output string }
-	if err := new(decoder).decodeObject(readBody(r), &u); err != nil {
+	if err := new(decoder).decodeObject(q.body, &u); err != nil {
 		return err
 	}
 	if !slices.Contains([]string{passing, warning, critical}, u.Status) {
@@ -239,12 +275,6 @@ func (q query) drainRequest() (d api.DrainRequest, err error) {
 		}
 	}
 	return d, nil
-}
-
-// readBody returns the body of r, which the server has read into memory.
-func readBody(r *http.Request) []byte {
-	data, _ := io.ReadAll(r.Body)
-	return data
 }
 
 func unknownService(id string) error {

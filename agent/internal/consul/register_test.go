@@ -67,6 +67,29 @@ func TestChecksHaveConsulsDefaults(t *testing.T) {
 	}
 }
 
+func TestExcessiveCheckIsShortenedInAPIOnly(t *testing.T) {
+	h := newTestHost(t)
+	for range 2 {
+		h.put("service/register", `{"Name":"web","Port":80,"Check":{"TCP":":80","Interval":"15s","Timeout":"90s"}}`)
+		h.put("check/register", `{"Name":"slow","ServiceID":"web","TCP":":80","Interval":"2h"}`)
+	}
+	s, _ := h.Service("web")
+	var durations []time.Duration
+	for _, c := range s.Checks {
+		durations = append(durations, c.Interval, c.Timeout)
+	}
+	if got, want := fmt.Sprint(durations), "[15s 1m0s 1h0m0s 10s]"; got != want {
+		t.Errorf("intervals and timeouts = %s, want %s", got, want)
+	}
+	h.expectLogged(t, "timeout from 1m30s to 1m0s", 1)
+	h.expectLogged(t, "interval from 2h0m0s to 1h0m0s", 1)
+
+	s, _, err := consul.ServiceFromFile(map[string]any{"name": "web", "check": map[string]any{"tcp": ":80", "interval": "2h"}})
+	if err != nil || s.Checks[0].Interval != 2*time.Hour {
+		t.Errorf("ServiceFromFile = %+v, %v; want the interval unchanged", s, err)
+	}
+}
+
 // refusedRegistrations maps fragments of invalid registrations to the expected error text.
 var refusedRegistrations = map[string]string{
 	`"Checks":[{"TTL":"1h"},{"ScriptArgs":["true"],"Interval":"1s"}]`: "ScriptArgs is not supported: the agent runs no commands; use",

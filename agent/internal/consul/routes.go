@@ -2,10 +2,13 @@ package consul
 
 import (
 	"cmp"
+	"io"
 	"net/http"
 	"path"
 	"strings"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/httpserver"
@@ -25,13 +28,17 @@ type serveFunc func(w http.ResponseWriter, r *http.Request, q query) error
 // New returns the Consul-compatible API, which serves reads from source and passes writes to
 // writes. It calls acquireWaitSlot before a blocking query waits.
 func New(source Source, writes WriteHandler, acquireWaitSlot WaitSlotFunc) httpserver.API {
+	if writes.Logger == nil {
+		writes.Logger = hclog.NewNullLogger()
+	}
+	writes.shortenedLog = new(httpserver.ClientLog)
 	h := &handler{source: source, writes: writes, acquireWaitSlot: acquireWaitSlot, indexOffset: uint64(time.Now().UnixMilli()), reads: map[string]*sharedRead{}}
 	write := writes.withWriteAccess
 	h.routes = []route{ // the first match wins
-		{"/v1/agent/service/register", access.Use, nil, write(writes.register)},
+		{registerServicePath, access.Use, nil, write(writes.register)},
 		{"/v1/agent/service/deregister/{id}", access.Use, nil, write(writes.deregister)},
 		{"/v1/agent/service/maintenance/{id}", access.Use, nil, write(writes.serviceMaintenance)},
-		{"/v1/agent/check/register", access.Use, nil, write(writes.registerCheck)},
+		{registerCheckPath, access.Use, nil, write(writes.registerCheck)},
 		{"/v1/agent/check/deregister/{id}", access.Use, nil, write(writes.deregisterCheck)},
 		{"/v1/agent/check/pass/{id}", access.Use, nil, write(writes.reportCheck(passing))},
 		{"/v1/agent/check/warn/{id}", access.Use, nil, write(writes.reportCheck(warning))},
@@ -60,7 +67,7 @@ func New(source Source, writes WriteHandler, acquireWaitSlot WaitSlotFunc) https
 		{"/v1/status/peers", access.Read, nil, h.readHandler(h.statusPeers)},
 	}
 	return httpserver.API{
-		MetricPrefix: "peer_consul", Title: "the Consul-compatible endpoint", Handler: h, WriteError: writeError,
+		MetricPrefix: "peer_consul", Title: "the Consul-compatible endpoint", Handler: h, WriteError: writeError, OnRefused: h.logRefusal,
 		Route: func(r *http.Request) httpserver.Route {
 			rt, _ := h.findRoute(r.URL.Path)
 			return httpserver.Route{Pattern: rt.pattern, Level: rt.level}
@@ -89,13 +96,18 @@ func (h *handler) findRoute(p string) (rt route, name string) {
 }
 
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if err := h.serve(w, r); err != nil {
+	var body []byte
+	if r.ContentLength != 0 {
+		body, _ = io.ReadAll(r.Body) // the server has read it into memory
+	}
+	if err := h.serve(w, r, body); err != nil {
+		h.logRefusal(r, body, err)
 		writeError(w, err)
 	}
 }
 
 // serve validates the method, path and query of r, and calls the handler of its route.
-func (h *handler) serve(w http.ResponseWriter, r *http.Request) error {
+func (h *handler) serve(w http.ResponseWriter, r *http.Request, body []byte) error {
 	rt, name := h.findRoute(r.URL.Path)
 	allow := "PUT"
 	allowed := r.Method == http.MethodPut
@@ -117,6 +129,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	q.name = name
+	q.body = body
 	return rt.serve(w, r, q)
 }
 
@@ -134,6 +147,9 @@ var unsupportedPaths = []struct{ prefixes, why string }{
 
 // unknownPathError returns a 501 for a path in unsupportedPaths, and a 404 for any other.
 func unknownPathError(p string) error {
+	if p == "/" || strings.HasPrefix(p+"/", "/ui/") {
+		return statusError(http.StatusNotFound, "Invalid URL path: this port serves only Consul's API; the status page is at the agent's http.addr, by default http://127.0.0.1:7980/")
+	}
 	for _, d := range unsupportedPaths {
 		for prefix := range strings.FieldsSeq(d.prefixes) {
 			// To a key-value client, a 404 would mean that the key does not exist.

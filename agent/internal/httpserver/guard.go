@@ -36,10 +36,11 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	rec := &statusRecorder{ResponseWriter: w, request: r}
 	rt := s.api.Route(r)
 	open := c.beginRequest() // net/http's ConnState hook calls c.endRequest when the response is sent
+	var body []byte
 	var err error
 	if r.ContentLength != 0 {
 		c.endRequest() // until the body has arrived, the connection is idle and may be evicted
-		err = s.bufferBody(rec, r, cmp.Or(rt.MaxBody, maxBody))
+		body, err = s.bufferBody(rec, r, cmp.Or(rt.MaxBody, maxBody))
 		if err == nil {
 			open = c.beginRequest()
 		} else {
@@ -69,6 +70,9 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 		r, err = s.authorize(rec, r, rt.Level, c)
 	}
 	if err != nil {
+		if s.api.OnRefused != nil {
+			s.api.OnRefused(r, body, err)
+		}
 		s.api.WriteError(rec, err)
 		return
 	}
@@ -128,9 +132,9 @@ func (s *Server) authorize(w http.ResponseWriter, r *http.Request, l access.Leve
 	return r.WithContext(ctx), RequireLevel(ctx, l, r.Method+" "+r.URL.Path)
 }
 
-// bufferBody reads the body of r into memory. It returns an error if the body is larger than
+// bufferBody reads the body of r into memory, and returns it. It fails if the body is larger than
 // limit bytes, takes longer than bodyTimeout, or comes with a GET or HEAD request.
-func (s *Server) bufferBody(w http.ResponseWriter, r *http.Request, limit int64) error {
+func (s *Server) bufferBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
 	// The deadline also applies when net/http discards a rejected body. Every connection here
 	// supports deadlines, so there is no error.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout))
@@ -140,20 +144,20 @@ func (s *Server) bufferBody(w http.ResponseWriter, r *http.Request, limit int64)
 		tooLarge = api.KindBadRequest.Problem(fmt.Sprintf("a %s request must not have a body", r.Method), "send parameters in the query")
 	}
 	if r.ContentLength > limit {
-		return tooLarge
+		return nil, tooLarge
 	}
 	raw, err := s.readBody(r, http.MaxBytesReader(w, r.Body, limit))
 	if errors.As(err, new(*api.Problem)) {
-		return err
+		return nil, err
 	}
 	if errors.As(err, new(*http.MaxBytesError)) {
-		return tooLarge
+		return nil, tooLarge
 	}
 	if err != nil {
-		return api.KindBadRequest.Problem(fmt.Sprintf("the body did not arrive: %v", err), "send the whole body within 10 s")
+		return nil, api.KindBadRequest.Problem(fmt.Sprintf("the body did not arrive: %v", err), "send the whole body within 10 s")
 	}
 	r.Body = io.NopCloser(bytes.NewReader(raw))
-	return nil
+	return raw, nil
 }
 
 // readBody reads body, the body of r. Reading beyond smallBody takes a slot in s.largeBodies, so that

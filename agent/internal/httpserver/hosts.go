@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/text"
 )
 
 // A hostAllowlist contains the hosts that a request's Host header may name. It protects against
@@ -82,6 +83,8 @@ func (s *Server) checkHost(r *http.Request) error {
 		return nil
 	}
 	name := hostOnly(r.Host)
+	s.hostLog.Warn(s.log, "refused a request for an unknown host name", "host", text.Clip(normalizeHost(name)),
+		"fix", "if your clients use this name for the agent, add it to http.allowed_hosts")
 	return api.KindMisdirected.Problem(
 		fmt.Sprintf("the request is for host %q, which is not one of this agent's names", r.Host),
 		fmt.Sprintf("use localhost or the listen address, or add %q to http.allowed_hosts", name))

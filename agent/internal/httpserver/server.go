@@ -117,6 +117,9 @@ type API struct {
 	// WriteError writes the response to a rejected request in the API's error format. The error is
 	// an *api.Problem.
 	WriteError func(w http.ResponseWriter, err error)
+	// OnRefused is told of a request that the server rejects without calling Handler. body is nil if
+	// the server has not read it. May be nil.
+	OnRefused func(r *http.Request, body []byte, err error)
 	// Token extracts the token of a request that has none in its Authorization header. May be
 	// nil.
 	Token func(r *http.Request) string
@@ -143,6 +146,7 @@ type Server struct {
 	largeBodies *access.Pool
 	lockConns   *access.Pool // see Conn.KeepForLock
 	panicCount  atomic.Uint64
+	hostLog     ClientLog // refused host names
 
 	stopping  context.Context // done when Close begins: streams and waits end
 	stop      context.CancelFunc
