@@ -29,13 +29,14 @@ type monitor struct {
 	limits     *access.LimitLog
 
 	doctor    *doctor.Doctor
+	dataDir   doctor.DataDirProbe
 	elections *election.Monitor // detects elections that stay without a working leader
 }
 
 func (mon *monitor) start() {
 	mon.elections = election.StartMonitor(mon.membership.resolver, mon.membership.cluster.Changed)
 	c := doctor.Config{
-		Settings: mon.cfg.doctorSettings(nil), Version: mon.cfg.Version, Cluster: mon.membership.cluster, Locks: mon.locks.client, Status: mon.Status, Members: mon.membership.Members,
+		Settings: mon.cfg.doctorSettings(nil), Version: mon.cfg.Version, Cluster: mon.membership.cluster, Locks: mon.locks.client, Status: mon.statusWithoutDisk, Members: mon.membership.Members,
 		Summary: func() api.Status { return mon.buildStatus(redisView{}) }, Dial: mon.cfg.Seams.CheckDial, Services: mon.membership.catalog.KnownServices,
 	}
 	if mon.cfg.Reload != nil {
@@ -45,6 +46,7 @@ func (mon *monitor) start() {
 			return next.doctorSettings(err)
 		}
 	}
+	mon.dataDir.Dir = c.DataDir
 	mon.doctor = doctor.Start(c)
 }
 
@@ -64,7 +66,18 @@ func (mon *monitor) doctorReport() []byte {
 
 // Status summarises this agent and its cluster. It may scan Redis for Redis-only elections: leader
 // elections that exist only as locks, and that gossip does not announce.
-func (mon *monitor) Status(context.Context) api.Status {
+func (mon *monitor) Status(ctx context.Context) api.Status {
+	s := mon.statusWithoutDisk(ctx)
+	w := mon.dataDir.Warning()
+	if w != nil && !slices.ContainsFunc(s.Warnings, func(other api.Warning) bool { return other.Code == w.Code }) {
+		s.Warnings = append(s.Warnings, *w)
+	}
+	return s
+}
+
+// statusWithoutDisk is Status without the test of the data dir. `peer doctor` runs its own test, and
+// another member's doctor would turn the warning into a finding, and so into its exit status.
+func (mon *monitor) statusWithoutDisk(context.Context) api.Status {
 	scanners := max(mon.membership.cluster.View().Count(cluster.Alive), 1)
 	return mon.buildStatus(mon.locks.readRedisView(statusScanWait, scanners))
 }

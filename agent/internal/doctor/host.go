@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -149,44 +148,6 @@ func (d *diagnosis) checkPorts(ctx context.Context, settings Settings) {
 	if allFree {
 		d.addNote("ports", "all configured ports are free")
 	}
-}
-
-// checkDataDir tests whether the data dir is writable. otherUser is true if this process may be
-// running as a different user than the agent.
-func (d *diagnosis) checkDataDir(disk *diskqueue.Queue, dir string, otherUser bool) {
-	if dir == "" {
-		return
-	}
-	err := disk.Do(diskqueue.Timeout, func() error {
-		f, err := os.CreateTemp(dir, ".doctor-*")
-		if err != nil {
-			return err
-		}
-		_, err = f.Write(make([]byte, 4096)) // an empty file would succeed on a full disk
-		return errors.Join(err, f.Sync(), f.Close(), os.Remove(f.Name()))
-	})
-	if errors.Is(err, diskqueue.ErrTimeout) {
-		d.addFinding("settings", "data_dir", "cannot write to data_dir: "+err.Error(), "check the disk or mount of "+dir)
-		return
-	}
-	if err != nil {
-		cause := err
-		// The agent creates the directory when it starts. If it is missing, the likely cause is a
-		// read-only file system, so suggest the fix for that.
-		if errors.Is(err, fs.ErrNotExist) {
-			cause = syscall.EROFS
-		}
-		fix := cmp.Or(sandbox.Hint(dir, cause), "make "+dir+" a directory that the agent's user can write to")
-		if otherUser && errors.Is(err, fs.ErrPermission) {
-			fix = "if the agent runs as another user, run `peer doctor` as that user or with sudo; otherwise " + fix
-		}
-		if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-			fix = "free space on its file system"
-		}
-		d.addFinding("settings", "data_dir", "cannot write to data_dir: "+text.OneLine(err), fix)
-		return
-	}
-	d.addNote("data_dir", "%s is writable", dir)
 }
 
 // checkRedis tests Redis by acquiring a lock, and adds findings about its latency, memory,

@@ -3,10 +3,13 @@
 package commandtest
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 func TestChangesSayIfARestartLosesThem(t *testing.T) {
@@ -31,4 +34,18 @@ func TestChangesSayIfARestartLosesThem(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestStatusWarnsOfUnwritableDataDirAndSucceeds(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "data")
+	a := startAgent(t, "a", func(c *agent.Config) { c.DataDir = dir })
+	testenv.Eventually(t, "the status warns of the missing data dir", func() bool {
+		_ = os.RemoveAll(dir) // unlike permissions, this also stops root; the agent's first save may undo it
+		code, stdout, stderr := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, "status")
+		if code != 0 {
+			t.Fatalf("peer status: exit %d, want 0\n%s%s", code, stdout, stderr)
+		}
+		return strings.Contains(stdout, dir)
+	})
 }
