@@ -18,6 +18,8 @@ var synonyms = map[string]string{
 	"hostname":       "name",
 	"bind_addr":      "bind",
 	"advertise_addr": "advertise",
+	"datacenter":     "cluster",
+	"node_meta":      "tags",
 	"labels":         "tags",
 	"http.listen":    "http.addr",
 	"http.port":      "http.addr",

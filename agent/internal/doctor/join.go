@@ -3,6 +3,7 @@ package doctor
 import (
 	"errors"
 	"net"
+	"strings"
 
 	"github.com/peerhq/peer/agent/internal/text"
 )
@@ -12,6 +13,10 @@ import (
 func FormatJoinError(addr string, err error) string {
 	if e, ok := err.(interface{ Dialled() string }); ok && e.Dialled() == addr {
 		err = errors.Unwrap(err)
+	}
+	// The error itself rarely shows this mistake: most agents serve HTTP on loopback only.
+	if strings.HasSuffix(addr, ":7980") && !IsGossipMismatch(err) {
+		return text.OneLine(err) + "; 7980 is the default HTTP port, but joining needs the gossip port, 7946 by default"
 	}
 	return text.OneLine(err)
 }

@@ -284,5 +284,7 @@ func (h *hostState) removeHolder(client holder, released bool) (e *entry, evicte
 }
 
 func heldServiceProblem(key, fix string) error {
-	return api.KindServiceID.Problem(fmt.Sprintf("the instance %q is held by a running process", text.Clip(key)), fix)
+	p := api.KindServiceID.Problem(fmt.Sprintf("the instance %q is held by a running process", text.Clip(key)), fix)
+	p.Title = "the instance is in use"
+	return p
 }

@@ -54,6 +54,9 @@ func TestHoldAndOtherRegistrations(t *testing.T) {
 		expectResult(t, hold(), "still held")
 		expectResult(t, r.Register(ctx, "web", reg), "another id, or stop that process")
 		expectResult(t, r.Deregister(ctx, "web"), "peer drain --service w")
+		if err := r.Deregister(ctx, "web"); !strings.HasPrefix(err.Error(), "the instance is in use") {
+			t.Errorf("Deregister of a held instance = %v, want a title that says it is in use", err)
+		}
 		crash()
 		expectResult(t, hold(), "<nil>")
 		expectResult(t, r.Register(ctx, "web", reg), "<nil>")

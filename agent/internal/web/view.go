@@ -245,7 +245,7 @@ func summaryFacts(st api.Status) []Fact {
 	if st.Selector.Eligible == 0 {
 		rotation.Tone = "bad"
 	}
-	return []Fact{rotation, lockFact(st.Locks), redisFact(st.Locks.Backend), gossipFact(st.Cluster)}
+	return []Fact{rotation, lockFact(st.Locks), redisFact(st.Locks.Backend), gossipFact(st)}
 }
 
 func lockFact(l api.StatusLocks) Fact {
@@ -284,8 +284,13 @@ func redisFact(b api.LockBackend) Fact {
 	return f
 }
 
-func gossipFact(c api.StatusCluster) Fact {
+func gossipFact(st api.Status) Fact {
+	c := st.Cluster
 	f := Fact{Key: "gossip", Value: "healthy", Note: "not encrypted"}
+	if slices.ContainsFunc(st.Checks, func(k api.Check) bool { return k.Name == "gossip" && k.Status != api.CheckPass }) {
+		f.Value = "degraded"
+		f.Tone = "bad"
+	}
 	if c.HealthScore > 0 {
 		f.Value = fmt.Sprintf("degraded (score %d)", c.HealthScore)
 		f.Tone = "bad"

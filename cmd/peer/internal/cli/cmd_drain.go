@@ -97,13 +97,40 @@ service out of rotation.`,
 	}
 }
 
+// drainArgumentError explains what to run instead of `peer drain NAME` or `peer undrain NAME`.
+func drainArgumentError(inv *invocation, name string) error {
+	if namesOnlyMember(inv, name) {
+		return exit.Usagef("%q is a member: run `peer %s` on its host, without a name", name, inv.Name)
+	}
+	return exit.Usagef("for a whole host, run `peer %s` on that host, without a name; for a single service, run: %s",
+		inv.Name, hint.Line("peer "+inv.Name+" --service %v", name))
+}
+
+// namesOnlyMember reports whether the agent knows name as a member, and not as one of its services.
+func namesOnlyMember(inv *invocation, name string) (isMember bool) {
+	c, err := inv.locator.Client()
+	if err != nil {
+		return false
+	}
+	all, _ := c.Members(inv, api.MembersQuery{}) // without an agent, the general advice will do
+	for _, m := range all.Members {
+		isMember = isMember || m.Name == name
+		for _, s := range m.Services {
+			if m.Self && s.Name == name {
+				return false
+			}
+		}
+	}
+	return isMember
+}
+
 // setDrain drains or undrains this host, or the service given by --service, as r says. It prints
 // and returns the agent's response.
 func setDrain(inv *invocation, r api.DrainRequest) (doc api.Drain, err error) {
 	service := inv.Flag("service")
 	switch {
 	case len(inv.Args) > 0:
-		return doc, exit.Usagef("peer %s applies to the whole host; for a single service, run: %s", inv.Name, hint.Line("peer "+inv.Name+" --service %v", inv.Args[0]))
+		return doc, drainArgumentError(inv, inv.Args[0])
 	case inv.IsSet("service") && service == "":
 		return doc, exit.Usagef("the name of the service is empty")
 	}

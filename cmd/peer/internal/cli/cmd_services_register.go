@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -66,6 +67,11 @@ func runRegister(inv *invocation) error {
 	r := api.Registration{ID: inv.Flag("id"), Addr: inv.Flag("at"), Tags: inv.List("tag"), Draining: inv.Bool("draining"), Local: inv.Bool("local")}
 	port := inv.Int("port")
 	weight := inv.Int("weight")
+	looksLikeFile := slices.Contains([]string{".json", ".hcl", ".yaml", ".yml"}, filepath.Ext(inv.Args[0]))
+	if !inv.IsSet("port") && looksLikeFile {
+		return exit.Usagef("this command takes a service name and --port, not a file; save the definition as JSON or YAML in conf.d/NAME.yaml, " +
+			"next to peer.yaml, and run `peer reload` (see `peer help moving`)")
+	}
 	if !inv.IsSet("port") {
 		return exit.Usagef("--port is missing")
 	}
