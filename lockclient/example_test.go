@@ -223,6 +223,37 @@ func ExampleShared() {
 	// writer waits: true
 }
 
+// A proxy takes a lock for a process that has the pid 1 in its container.
+func ExampleWithHostPID() {
+	client, stop := oneClient()
+	defer stop()
+
+	ctx := context.Background()
+	_, err := client.Acquire(ctx, "report", lockclient.WithPID(1), lockclient.WithHostPID(4090))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	info, err := client.Inspect(ctx, "report")
+	fmt.Println(info.Holder.PID, info.Holder.HostPID, err)
+	// Output: 1 4090 <nil>
+}
+
+// A timer stops the renewals if the job hangs, so that the lock expires.
+func ExampleLock_Abandon() {
+	client, stop := oneClient()
+	defer stop()
+
+	err := client.Do(context.Background(), "outbox", func(ctx context.Context, lock *lockclient.Lock) error {
+		limit := time.AfterFunc(10*time.Millisecond, lock.Abandon) // Reset it after each round of work
+		defer limit.Stop()
+		<-ctx.Done() // this round hangs
+		return nil
+	})
+	fmt.Println(errors.Is(err, lockclient.ErrLost))
+	// Output: true
+}
+
 // An operator finds out who holds a lock, and releases it by force.
 func ExampleClient_ForceRelease() {
 	client, stop := oneClient()

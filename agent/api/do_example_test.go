@@ -24,3 +24,22 @@ func ExampleClient_Do() {
 	// charging true
 	// <nil>
 }
+
+// If one batch hangs for a minute, the lock is lost, and another process can take over.
+func ExampleExtend() {
+	client, stop := newClient()
+	defer stop()
+
+	err := client.Do(context.Background(), "outbox", api.LockOptions{AtMost: time.Minute}, func(ctx context.Context, _ uint64) error {
+		for batch := range 2 {
+			fmt.Println("sending batch", batch)
+			api.Extend(ctx)
+		}
+		return nil
+	})
+	fmt.Println(err)
+	// Output:
+	// sending batch 0
+	// sending batch 1
+	// <nil>
+}
