@@ -5,6 +5,7 @@ package api_test
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/peerhq/peer/agent/api"
 )
