@@ -11,7 +11,7 @@ PATH=$PATH:$cache/peer-ci-ruff/bin
 node_linters=$cache/peer-ci-eslint/node_modules
 PATH=$PATH:$node_linters/.bin
 export NODE_PATH=$cache/peer-ci-npm/node_modules
-PATH=$PATH:$NODE_PATH/.bin
+PATH=$PATH:$NODE_PATH/.bin:$cache/peer-ci-next/node_modules/.bin
 export PEER_TEST_REQUIRE=redis # or some tests would fall back to an embedded Redis
 
 # from_debian PROGRAM:PACKAGE... installs the packages whose program is missing. A PROGRAM with a
@@ -75,4 +75,6 @@ install_programs() {
 	fi
 	[ -d "$NODE_PATH/nock" ] || timeout 600 npm install --silent --ignore-scripts --prefix "$cache/peer-ci-npm" \
 		consul@2.0.1 express@5.1.0 jest@30.2.0 msw@2.15.0 nock@14.0.17 pm2@6.0.13
+	[ -d "$cache/peer-ci-next/node_modules/next" ] || timeout 600 npm install --silent --ignore-scripts --prefix "$cache/peer-ci-next" \
+		next@16.5.3 react@19.3.1 react-dom@19.3.1
 }

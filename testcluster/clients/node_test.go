@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,6 +26,7 @@ func inNodeProject(t *testing.T, scenario func(*host)) {
 		check(os.CopyFS(h.path("node_modules/@peerhq/client"), os.DirFS("../../agent/api/node")))
 		h.write("package.json", "{}")
 		for name, text := range nodePagePrograms() {
+			check(os.MkdirAll(filepath.Dir(h.path(name)), 0o700))
 			h.write(name, text)
 		}
 		scenario(h)
@@ -54,7 +56,7 @@ func (h *host) toolPath(name string) string {
 // runTool runs a command in the host's directory, and fails the test unless it succeeds.
 func (h *host) runTool(name string, args ...string) {
 	h.Helper()
-	cmd := exec.Command("timeout", append([]string{"--signal=KILL", "180", h.toolPath(name)}, args...)...)
+	cmd := exec.Command("timeout", append([]string{"--signal=KILL", "420", h.toolPath(name)}, args...)...)
 	cmd.Dir = h.dir
 	cmd.Env = slices.Concat(testenv.CleanEnv(), h.env, []string{"TMPDIR=" + h.dir})
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -114,16 +116,16 @@ func TestNodePage(t *testing.T) {
 		run("scheduler.mjs")
 		h.awaitWaiters("scheduler", 1)
 
-		underJest := []string{"mocked.test.cjs", "orders.cjs", "orders.test.cjs"}
-		if left := slices.Sorted(maps.Keys(unused)); !slices.Equal(left, underJest) {
-			h.Errorf("did not run %s, and TestNodeUnderJest runs %s", left, underJest)
+		elsewhere := []string{"app/charge/route.js", "instrumentation.js", "mocked.test.cjs", "orders.cjs", "orders.test.cjs"}
+		if left := slices.Sorted(maps.Keys(unused)); !slices.Equal(left, elsewhere) {
+			h.Errorf("did not run %s, and the Next.js and jest tests run %s", left, elsewhere)
 		}
 	})
 }
 
 // startDev starts peer dev at the address in the host's environment, and waits until it is ready.
 func (h *host) startDev() {
-	h.start(h.env, testenv.Binary(h), "dev", "--nodes", "1")
+	h.start(append(h.env, "TMPDIR="+h.dir), testenv.Binary(h), "dev", "--nodes", "1")
 	h.start(h.env, "sh", "-c", `until "$0" health --ready; do sleep 0.1; done`, testenv.Binary(h)).exits()
 }
 
@@ -172,19 +174,38 @@ func TestNodeUnderTypeScript(t *testing.T) {
 	})
 }
 
-// pm2 runs in its own namespaces, so its daemon exits with the test and has no outside network
-// access.
+// runIsolated runs a shell script, with arg as $0, in its own namespaces. Its processes exit with
+// the test and have no outside network access.
+func (h *host) runIsolated(script, arg string) {
+	h.Helper()
+	namespaces := []string{"--net", "--pid", "--mount-proc", "--fork", "--kill-child"}
+	if err := exec.Command("unshare", append(namespaces, "ip", "link")...).Run(); err != nil {
+		testenv.Unavailable(h, "netns", "needs root and ip")
+	}
+	h.runTool("unshare", append(namespaces, "sh", "-ec", "ip link set lo up; "+script, arg)...)
+}
+
+func TestNodeUnderNextJS(t *testing.T) {
+	slow.Full(t)
+	inNodeProject(t, func(h *host) {
+		h.env = append(h.env, "NEXT_TELEMETRY_DISABLED=1", "HOME="+h.dir, "NODE_USE_ENV_PROXY=0")
+		// The bundler does not follow symbolic links that lead out of the project.
+		h.runIsolated(`for name in $(ls "$0"); do
+				mkdir "node_modules/$name"
+				mount --bind "$0/$name" "node_modules/$name"
+			done
+			node nextjs.mjs`, filepath.Join(h.toolPath("next"), "../.."))
+		h.awaitHealth("")
+	})
+}
+
 func TestNodeUnderPM2(t *testing.T) {
 	slow.Full(t)
 	inNodeProject(t, func(h *host) {
-		namespaces := []string{"--net", "--pid", "--mount-proc", "--fork", "--kill-child"}
-		if err := exec.Command("unshare", append(namespaces, "ip", "link")...).Run(); err != nil {
-			testenv.Unavailable(h, "netns", "needs root and ip")
-		}
 		h.write("touch", "") // without this file, pm2 checks for updates at its first start
 		h.env = append(h.env, "PM2_HOME="+h.dir, "PM2_DISABLE_VERSION_CHECK=true", "PM2_NO_INTERACTION=true",
 			"HOST=127.0.0.1", "PORT=8000", "NODE_USE_ENV_PROXY=0")
-		h.runTool("unshare", append(namespaces, "sh", "-ec", `ip link set lo up; node reload.mjs "$0"`, h.toolPath("pm2"))...)
+		h.runIsolated(`node reload.mjs "$0"`, h.toolPath("pm2"))
 	})
 }
 

@@ -5,6 +5,12 @@ const { nameOf } = require("./address.js");
 
 const NOT_CONNECTED = ["ECONNREFUSED", "FailedToOpenSocket"]; // the second is Bun's code for a missing socket
 
+// A bundler such as Next.js can load several copies of this package. Each error class has a global
+// symbol, its brand, by which instanceof recognizes the other copies' errors. A user's subclass has
+// no entry here, so it matches only its own instances.
+/** @type {Map<Function, symbol>} */
+const brands = new Map();
+
 class PeerError extends Error {
   /** @param {string} detail @param {string} type @param {string} fix @param {ErrorOptions} [options] */
   constructor(detail = "", type = "", fix = "", options = undefined) {
@@ -12,6 +18,13 @@ class PeerError extends Error {
     this.name = new.target.name;
     this.type = type;
     this.fix = fix;
+  }
+
+  /** @param {any} value @returns {boolean} */
+  static [Symbol.hasInstance](value) {
+    const brand = brands.get(this);
+    if (!brand) return super[Symbol.hasInstance](value);
+    return Object.getPrototypeOf(Object(value))?.[brand] === true;
   }
 }
 
@@ -23,6 +36,9 @@ class LockLost extends PeerError {}
 // A minifier renames classes, but not keys.
 for (const [name, Class] of Object.entries({ PeerError, Unavailable, NoPeer, LockTimeout, LockLost })) {
   Object.defineProperty(Class, "name", { value: name });
+  const brand = Symbol.for(`@peerhq/client.${name}`);
+  Object.defineProperty(Class.prototype, brand, { value: true });
+  brands.set(Class, brand);
 }
 
 /** @type {[typeof PeerError, string[]][]} */

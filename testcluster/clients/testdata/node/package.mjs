@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { subscribe } from "node:diagnostics_channel";
 import { getEventListeners, once } from "node:events";
+import { cpSync } from "node:fs";
 import { createRequire } from "node:module";
 import { createServer } from "node:net";
 import { test } from "node:test";
@@ -19,6 +20,23 @@ test("import and require share each class", () => {
   for (const name of ["PeerError", "Unavailable", "NoPeer", "LockTimeout", "LockLost"]) {
     assert.equal(required[name], imported[name]);
     assert.equal(String(new required[name]()), name);
+  }
+});
+
+test("instanceof recognizes another copy's errors, and a subclass matches only its own", () => {
+  cpSync("node_modules/@peerhq/client", "copy", { recursive: true });
+  const copy = createRequire(import.meta.url)("./copy");
+  class Mine extends imported.LockTimeout {}
+  const kinds = ["Unavailable", "NoPeer", "LockTimeout", "LockLost"];
+  const classes = [imported.PeerError, ...kinds.map((name) => imported[name]), Mine];
+  const classesOf = (value) => classes.filter((Class) => value instanceof Class).map((Class) => Class.name);
+
+  for (const name of kinds) assert.deepEqual(classesOf(new copy[name]()), ["PeerError", name]);
+  assert.deepEqual(classesOf(new Mine()), ["PeerError", "LockTimeout", "Mine"]);
+  const namesake = new (class LockTimeout extends copy.PeerError {})();
+  assert.deepEqual(classesOf(namesake), ["PeerError"]);
+  for (const value of [null, undefined, "LockTimeout", Object.create(null), new Error(), { ...new Mine() }]) {
+    assert.deepEqual(classesOf(value), []);
   }
 });
 
