@@ -13,6 +13,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	testenv.UnsetUserEnv()
 	testenv.DefaultParallel(8, 4) // the tests mostly wait
 	m.Run()
 }

@@ -500,7 +500,7 @@ func TestBadInput(t *testing.T) {
 // Start and Validate reject invalid configurations without revealing the password.
 func TestBadConfig(t *testing.T) {
 	open := filepath.Join(t.TempDir(), "open")
-	if err := os.WriteFile(open, []byte("secret"), 0o644); err != nil {
+	if err := errors.Join(os.WriteFile(open, []byte("secret"), 0o600), os.Chmod(open, 0o644)); err != nil {
 		t.Fatal(err)
 	}
 	for name, cfg := range map[string]lockclient.Config{

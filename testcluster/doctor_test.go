@@ -285,7 +285,10 @@ func TestDoctorOfTheBinary(t *testing.T) {
 			}
 		}
 		open := filepath.Join(filepath.Dir(file), "open")
-		if err := os.WriteFile(open, []byte("secret"), 0o644); err != nil {
+		if err := os.WriteFile(open, []byte("secret"), 0o600); err != nil {
+			w.Fatal(err)
+		}
+		if err := os.Chmod(open, 0o644); err != nil {
 			w.Fatal(err)
 		}
 		do("CONFIG", "SET", "maxmemory", "100mb")()

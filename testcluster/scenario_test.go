@@ -79,6 +79,7 @@ func withNamespacesIfLong(worlds map[string]world) map[string]world {
 }
 
 func TestMain(m *testing.M) {
+	testenv.UnsetUserEnv()
 	testenv.DefaultParallel(24, 8)
 	code := m.Run()
 	testenv.RemoveBinary()

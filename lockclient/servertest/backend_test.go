@@ -467,7 +467,7 @@ func TestTLSFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(open, b, 0o644); err != nil {
+	if err := errors.Join(os.WriteFile(open, b, 0o600), os.Chmod(open, 0o644)); err != nil {
 		t.Fatal(err)
 	}
 	for want, cfg := range map[string]lockclient.Config{

@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -64,9 +63,4 @@ func RemoveBinary() {
 	if built.dir != "" {
 		os.RemoveAll(built.dir)
 	}
-}
-
-// CleanEnv returns the process's environment without the PEER_ variables.
-func CleanEnv() []string {
-	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "PEER_") })
 }

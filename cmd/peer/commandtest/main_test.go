@@ -44,7 +44,11 @@ import (
 // processes. It uses the binary in PEER_TEST_BINARY if that is set, and otherwise the test binary.
 func TestMain(m *testing.M) {
 	os.Setenv("GORACE", "atexit_sleep_ms=0") // under the race detector every process would end a second late
-	unignoreSignals()
+	// This binary also runs as peer and lock-guard, which must keep what a test has set up.
+	if strings.Contains(filepath.Base(os.Args[0]), ".test") {
+		testenv.UnsetUserEnv()
+		unignoreSignals()
+	}
 	binary := os.Getenv("PEER_TEST_BINARY")
 	// When a test runs a job in this process, the test binary is started as the job's guard.
 	if binary == "" || os.Args[0] == guard.Name {
@@ -86,12 +90,8 @@ const (
 )
 
 // unignoreSignals catches the signals that are ignored under nohup or in a background job, so that
-// child processes do not ignore them too. It does nothing when this binary runs as peer or
-// lock-guard.
+// child processes do not ignore them too.
 func unignoreSignals() {
-	if !strings.HasSuffix(os.Args[0], ".test") {
-		return
-	}
 	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGQUIT, syscall.SIGHUP} {
 		if signal.Ignored(s) {
 			signal.Notify(make(chan os.Signal, 1), s)

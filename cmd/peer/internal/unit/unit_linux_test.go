@@ -52,7 +52,11 @@ func TestLowPortNeedsBothLines(t *testing.T) {
 }
 
 func TestFilesOfAnotherUser(t *testing.T) {
-	dir := t.TempDir()
+	dir, err := os.MkdirTemp("/tmp", "peer") // TMPDIR may be closed to other users
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
 	key := filepath.Join(dir, "key")
 	if err := os.WriteFile(key, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -70,7 +74,7 @@ func TestFilesOfAnotherUser(t *testing.T) {
 		{member, 0o750, 0o640, ""},
 		{otherUser, 0o750, 0o644, "let peer enter " + dir},
 	} {
-		for path, mode := range map[string]os.FileMode{filepath.Dir(dir): 0o755, dir: tt.dir, key: tt.key} {
+		for path, mode := range map[string]os.FileMode{dir: tt.dir, key: tt.key} {
 			if err := os.Chmod(path, mode); err != nil {
 				t.Fatal(err)
 			}

@@ -1,0 +1,12 @@
+package grpcresolver_test
+
+import (
+	"testing"
+
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+func TestMain(m *testing.M) {
+	testenv.UnsetUserEnv()
+	m.Run()
+}
