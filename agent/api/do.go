@@ -86,7 +86,7 @@ func (c *Client) releaseUnused(ctx context.Context, l Lease) {
 
 // releaseAcrossRestart releases a lease even if ctx is done, and retries while the agent restarts.
 func (c *Client) releaseAcrossRestart(ctx context.Context, name string, r LeaseRequest) error {
-	end := time.Now().Add(restart.Allowance)
+	end := time.Now().Add(restart.AgentWindow)
 	maybeReleased := false
 	for {
 		attempt, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), releaseTimeout, &UnreachableError{Addr: c.addr.shown, Err: errTimeout})

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/peerhq/peer/internal/restart"
 )
 
 // ErrUnsettled means that the agent answers but may not know the whole cluster: it has
@@ -38,7 +40,7 @@ func (o FollowOptions) withDefaults() FollowOptions {
 		o.Wait = 30 * time.Second
 	}
 	if o.Settle == 0 {
-		o.Settle = 3 * time.Second
+		o.Settle = restart.CatchUpWindow
 	}
 	return o
 }

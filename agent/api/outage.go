@@ -34,12 +34,12 @@ func (o *outageTracker) recordFailure(askedToWait bool) bool {
 	defer o.mu.Unlock()
 	ranRecently := slices.ContainsFunc(o.addr.sockets(), restart.RanRecently)
 	// The agent may have come back, and stopped again, while this client made no calls.
-	newOutage := ranRecently && time.Since(o.failedAt) >= restart.Allowance
+	newOutage := ranRecently && time.Since(o.failedAt) >= restart.AgentWindow
 	o.failedAt = time.Now()
 	if o.downSince.IsZero() || newOutage {
 		o.downSince = o.failedAt
 	}
-	if time.Since(o.downSince) >= restart.Allowance {
+	if time.Since(o.downSince) >= restart.AgentWindow {
 		return false
 	}
 	return o.reached || askedToWait || ranRecently

@@ -82,9 +82,9 @@ func (w lockWaiter) acquireAcrossRestart(ctx context.Context) (Lease, error) {
 // left for the differences between the hosts' clocks.
 func (w lockWaiter) maxOvertime() time.Duration {
 	if w.options.AtLeast > 0 {
-		return min(restart.Allowance, w.options.AtLeast/2)
+		return min(restart.AgentWindow, w.options.AtLeast/2)
 	}
-	return restart.Allowance
+	return restart.AgentWindow
 }
 
 func (w lockWaiter) attempt(ctx context.Context) (Lease, error) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/restart"
 	"github.com/peerhq/peer/selector"
 )
 
@@ -73,7 +74,7 @@ func (c Config) withDefaults() Config {
 		c.Wait = 30 * time.Second
 	}
 	if c.Settle == 0 {
-		c.Settle = 3 * time.Second
+		c.Settle = restart.CatchUpWindow
 	}
 	return c
 }

@@ -1,5 +1,6 @@
 // Package restart lets a process that has never reached the agent tell a restart, which is worth
-// waiting for, from a longer outage, in which calls must fail at once.
+// waiting for, from a longer outage, in which calls must fail at once. It also defines how long a
+// restart of the agent or Redis may take.
 //
 // The evidence is two modification times. That of the empty file SOCKET.alive is when an agent last
 // served at the unix socket SOCKET. That of the socket itself is when the agent started or began to
@@ -16,17 +17,6 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/internal/neterr"
-)
-
-const (
-	// Allowance is how long a restart may take: the agent needs up to 2 s to stop, systemd waits
-	// 1 s, and the rest is for starting.
-	Allowance = 5 * time.Second
-	// Settle is how long a new agent may lack instances. They are announced and checked again
-	// within a second.
-	Settle = 1500 * time.Millisecond
-	// Pause is the time between two attempts during a restart.
-	Pause = 100 * time.Millisecond
 )
 
 const aliveSuffix = ".alive"
@@ -66,7 +56,7 @@ func touch(path string, at time.Time) error {
 	return os.Chtimes(path, at, at)
 }
 
-// RanRecently reports whether an agent has served at socket within the Allowance.
+// RanRecently reports whether an agent has served at socket within AgentWindow.
 func RanRecently(socket string) bool {
 	info, err := os.Stat(socket + aliveSuffix)
 	dir := filepath.Dir(socket)
@@ -75,7 +65,7 @@ func RanRecently(socket string) bool {
 		// socket. That means something in /run/peer, and nothing in a shared directory like /tmp.
 		info, err = os.Stat(dir)
 	}
-	return err == nil && modifiedWithin(info, Allowance)
+	return err == nil && modifiedWithin(info, AgentWindow)
 }
 
 // InTransition reports whether the agent at socket started, or began to stop, less than limit ago.

@@ -66,7 +66,7 @@ var importRules = []struct {
 		func(e importEdge) bool {
 			for _, dir := range []string{"cluster", "selector", "lockclient"} {
 				if e.inDir(dir) {
-					return e.imports(module) && !e.importsOwn(dir, "internal/hint", "internal/naming", "internal/neterr", "internal/rideout", "internal/secret", "internal/sandbox") && !(e.inTestFile() && e.importsOwn("testcluster"))
+					return e.imports(module) && !e.importsOwn(dir, "internal/hint", "internal/naming", "internal/neterr", "internal/restart", "internal/rideout", "internal/secret", "internal/sandbox") && !(e.inTestFile() && e.importsOwn("testcluster"))
 				}
 			}
 			return false
@@ -85,7 +85,7 @@ var importRules = []struct {
 		"backend knows no lock, and lease and script know neither go-redis nor each other: lockclient joins them",
 		func(e importEdge) bool {
 			return e.inDir("lockclient/internal") && !e.inTestFile() && !e.importsStdlib() &&
-				!(e.inDir("lockclient/internal/backend") && (e.imports("github.com/redis/go-redis") || e.importsOwn("lockclient/internal/task", "internal/hint", "internal/naming", "internal/neterr", "internal/secret"))) &&
+				!(e.inDir("lockclient/internal/backend") && (e.imports("github.com/redis/go-redis") || e.importsOwn("lockclient/internal/task", "internal/hint", "internal/naming", "internal/neterr", "internal/restart", "internal/secret"))) &&
 				!e.imports("golang.org/x/sys")
 		},
 	},
@@ -105,9 +105,9 @@ var importRules = []struct {
 	},
 	{
 		"balance light",
-		"agent/balance imports agent/api, agent/internal/rotation, internal/hint, internal/naming, internal/neterr, selector and the standard library only: programs that ask for a peer import it, and must not get an agent, a gossip port or a Redis client with it",
+		"agent/balance imports agent/api, agent/internal/rotation, internal/hint, internal/naming, internal/neterr, internal/restart, selector and the standard library only: programs that ask for a peer import it, and must not get an agent, a gossip port or a Redis client with it",
 		func(e importEdge) bool {
-			return e.inDir("agent/balance") && !e.inDir("agent/balance/grpcresolver") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/balance", "agent/api", "agent/internal/rotation", "internal/hint", "internal/naming", "internal/neterr", "selector")
+			return e.inDir("agent/balance") && !e.inDir("agent/balance/grpcresolver") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/balance", "agent/api", "agent/internal/rotation", "internal/hint", "internal/naming", "internal/neterr", "internal/restart", "selector")
 		},
 	},
 	{

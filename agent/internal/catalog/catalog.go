@@ -15,6 +15,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/restart"
 	"github.com/peerhq/peer/selector"
 )
 
@@ -65,7 +66,7 @@ type Catalog struct {
 func New(cfg Config) *Catalog {
 	c := &Catalog{cfg: cfg, state: &State{view: &cluster.View{}, members: &Service{}}, graces: newGraceTable(), selectors: map[selectorKey]*cachedSelector{}}
 	if cfg.Restarted {
-		c.settledAt = time.Now().Add(settleTime)
+		c.settledAt = time.Now().Add(restart.CatchUpWindow)
 	}
 	return c
 }

@@ -9,12 +9,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/restart"
 )
-
-// restartGrace is how long an instance remains a last resort after its agent has stopped. Clients
-// wait equally long for their own agent: it takes up to 2 s to stop, systemd waits 1 s, and the
-// rest is for starting and joining.
-const restartGrace = 5 * time.Second
 
 // crashVerdictDelay is how long a crashed member may be shown as suspect (unreachable) while its
 // partners vote. It is the failure detector's longest wait for objections.
@@ -85,7 +81,7 @@ func (t *graceTable) start(m *cluster.Member, now time.Time) {
 		if elected || hasGrace || e.Status() == rotation.Out {
 			continue
 		}
-		t.byMember[m.Name] = append(t.byMember[m.Name], grace{e, now.Add(restartGrace)})
+		t.byMember[m.Name] = append(t.byMember[m.Name], grace{e, now.Add(restart.AgentWindow)})
 		t.changed[service.Name] = true
 	}
 }

@@ -28,7 +28,7 @@ func (c *Catalog) PickCounts() *PickCounts { return &c.picks }
 // service, members. It returns the load balancer's pick, followed by others in
 // failover order. If no peer is live or matches q, the error is an *api.Problem. With q.Explain
 // it describes the choice without advancing the rotation. Right after a restart of this agent, Next
-// may block for up to settleTime.
+// may block for up to restart.CatchUpWindow.
 func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 	if err := c.cfg.CheckSettled(); err != nil {
 		return api.Next{}, err

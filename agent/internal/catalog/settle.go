@@ -9,11 +9,6 @@ import (
 	"github.com/peerhq/peer/agent/internal/rotation"
 )
 
-// settleTime is how long after a restart of this agent a missing instance is likely to return: the
-// first checks are pending, clients are reconnecting, and other agents may be restarting too. The
-// clients' watches allow the same time.
-const settleTime = 3 * time.Second
-
 // Settling reports whether this agent has restarted so recently that instances may still be missing.
 func (c *Catalog) Settling() bool { return time.Now().Before(c.settledAt) }
 

@@ -86,7 +86,7 @@ func (t *Tracker) Start(c Catalog) {
 func (t *Tracker) Stop() {
 	t.Kill()
 	if t.file != nil {
-		t.store(t.catalog.State(), restart.Allowance)
+		t.store(t.catalog.State(), restart.AgentWindow)
 	}
 }
 

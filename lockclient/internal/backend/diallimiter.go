@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/peerhq/peer/internal/restart"
 )
 
 // A dialLimiter limits failing dials to about one a second for each address: a dead node of a
@@ -39,7 +41,7 @@ const (
 	// callers that retry without a pause cause only a few hundred dials a second.
 	restartDialDelay = 10 * time.Millisecond
 	// restartDialTime includes the last attempts of all callers, which are due together.
-	restartDialTime = restartTime + restartRetryInterval
+	restartDialTime = restart.RedisWindow + restartRetryInterval
 )
 
 // dial calls dial unless the limit is reached.

@@ -5,16 +5,13 @@ import (
 	"errors"
 	"sync/atomic"
 	"time"
+
+	"github.com/peerhq/peer/internal/restart"
 )
 
-const (
-	// restartTime is how long an outage counts as a restart. It is measured from the first failure,
-	// because an idle client cannot tell when Redis really went down.
-	restartTime = 2 * time.Second
-	// restartRetryInterval is the pause between attempts during a restart. go-redis redials at the
-	// same interval by default.
-	restartRetryInterval = 100 * time.Millisecond
-)
+// restartRetryInterval is the pause between attempts during a restart. go-redis redials at the
+// same interval by default.
+const restartRetryInterval = 100 * time.Millisecond
 
 // isDown reports whether a restart of Redis could have caused e. That includes DNS and routing
 // errors, because a container loses its name and address while it restarts.
@@ -54,7 +51,7 @@ func (t *outageTracker) recordFailure(err error, sent time.Time) {
 		next.began = previous.began
 	}
 	t.current.CompareAndSwap(previous, next) // a concurrent result is just as recent
-	if end := next.began.Add(restartTime); sent.Before(end) {
+	if end := next.began.Add(restart.RedisWindow); sent.Before(end) {
 		e.restartEnds = end
 	}
 }
@@ -72,7 +69,7 @@ func (t *outageTracker) recordSubscribed() {
 }
 
 // RestartPause reports whether Redis may just be restarting after the failure err, and if so, how
-// long to wait before the next attempt. The last attempt is due at the end of restartTime.
+// long to wait before the next attempt. The last attempt is due at the end of restart.RedisWindow.
 func RestartPause(err error) (pause time.Duration, ok bool) {
 	e, ok := errors.AsType[*Error](err)
 	if !ok || e.restartEnds.IsZero() {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"sync/atomic"
 	"time"
+
+	"github.com/peerhq/peer/internal/restart"
 )
 
 // isRefusal reports whether a running Redis has rejected the command for a reason that usually
@@ -38,9 +40,9 @@ func RefusalPause(err error, firstFailure time.Time) (pause time.Duration, ok bo
 	if !ok || !e.isRefusal() {
 		return 0, false
 	}
-	left := restartTime - time.Since(firstFailure)
+	left := restart.RedisWindow - time.Since(firstFailure)
 	if e.refusingSince != nil {
-		left = min(left, restartTime-time.Since(*e.refusingSince))
+		left = min(left, restart.RedisWindow-time.Since(*e.refusingSince))
 	}
 	return min(restartRetryInterval, left), left > 0
 }

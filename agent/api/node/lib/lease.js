@@ -7,11 +7,11 @@ const { hasType, LockLost, warn } = require("./errors.js");
 const { malformed, resultOf, segment } = require("./http.js");
 const { Limit } = require("./limit.js");
 const { AGENT_DOWN, RETRY_PAUSE } = require("./outage.js");
+const { RELEASE_WINDOW } = require("./restart.js");
 const { checkOnRead, now, sleep } = require("./waiting.js");
 
 const RENEW_AFTER = 25; // a shorter hold needs no second connection
 const RELEASE_TIMEOUT = 8000; // outlasts the 7 s for which the agent may wait for a stalled Redis
-const RELEASE_RETRY_WINDOW = 3000; // applies even if the agent does not seem to be restarting
 const OVERLOADED = "too-many-streams"; // the agent has not executed the request
 const MARGIN = 0.1; // the share of the time to live that is left for stopping the critical section
 
@@ -113,7 +113,7 @@ class Lease {
   async #release() {
     this.#released = true;
     clearTimeout(this.#renewalTimer);
-    const end = now() + RELEASE_RETRY_WINDOW;
+    const end = now() + RELEASE_WINDOW;
     let maybeReleased = false;
     /** @param {unknown} error */
     const retryable = (error) => {

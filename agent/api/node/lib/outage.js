@@ -1,8 +1,8 @@
 // Tells a restart of the agent, which calls wait for, from an outage, in which they fail at once.
 "use strict";
 
-const RESTART = 5000; // an agent takes up to 2 s to stop, systemd waits 1 s, and the rest is for starting and joining
-const SETTLE = 1500; // after a restart, instances are announced and checked again within a second
+const { AGENT_WINDOW, NO_PEER_WINDOW } = require("./restart.js");
+
 const RETRY_PAUSE = 100;
 
 /** The types of the errors that a restart causes. Only after "cut" may the request have had an effect. */
@@ -33,7 +33,7 @@ class Outage {
     } else {
       return;
     }
-    if (at - this.#failedAt >= RESTART) this.#gapEndedAt = at;
+    if (at - this.#failedAt >= AGENT_WINDOW) this.#gapEndedAt = at;
     this.#failedAt = at;
   }
 
@@ -62,19 +62,19 @@ class Outage {
    * @returns {boolean} whether such an error is likely to end within moments
    */
   mayBeRestart(type, at, evidence = [], hasWait = false) {
-    const socketAges = evidence.filter((agent) => agent.sinceAlive < RESTART).map((agent) => agent.socketAge);
+    const socketAges = evidence.filter((agent) => agent.sinceAlive < AGENT_WINDOW).map((agent) => agent.socketAge);
     if (AGENT_DOWN.includes(type)) {
       // If an agent ran moments ago, failures before a gap belong to an earlier outage.
-      if (socketAges.length > 0) return at < Math.max(this.#downSince, this.#gapEndedAt) + RESTART;
+      if (socketAges.length > 0) return at < Math.max(this.#downSince, this.#gapEndedAt) + AGENT_WINDOW;
       const expectsAgent = this.#reached || hasWait;
-      return expectsAgent && at < this.#downSince + RESTART;
+      return expectsAgent && at < this.#downSince + AGENT_WINDOW;
     }
     if (type === "not-joined") {
-      const sawRestart = this.#reached && at < this.#unjoinedSince + RESTART;
+      const sawRestart = this.#reached && at < this.#unjoinedSince + AGENT_WINDOW;
       // A leaving agent may have removed its socket since it responded.
-      return sawRestart || socketAges.some((age) => age < RESTART || age === Infinity);
+      return sawRestart || socketAges.some((age) => age < AGENT_WINDOW || age === Infinity);
     }
-    return NO_PEER.includes(type) && Math.min(at - this.#failedAt, ...socketAges) < SETTLE;
+    return NO_PEER.includes(type) && Math.min(at - this.#failedAt, ...socketAges) < NO_PEER_WINDOW;
   }
 }
 

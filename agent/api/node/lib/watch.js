@@ -4,11 +4,11 @@
 const { util } = require("./builtins.js");
 const { hasType, Unavailable, warn } = require("./errors.js");
 const { resultOf } = require("./http.js");
+const { CATCH_UP_WINDOW } = require("./restart.js");
 const { now, sleep } = require("./waiting.js");
 
 const POLL = 30_000;
 const RETRY_PAUSE = 250;
-const SETTLE = 3000; // a restarted agent may need this long to know all members
 
 /**
  * Yields the list that request returns, and then each one that differs.
@@ -31,7 +31,7 @@ async function* watch(transport, request, decode, signal) {
       const response = await transport.request({ ...request, path }, { deadline: now() + POLL + transport.timeout, signal });
       list = decode(resultOf(response));
       index = String(response.headers["x-peer-index"] ?? "");
-      if (away) settledAt = now() + SETTLE;
+      if (away) settledAt = now() + CATCH_UP_WINDOW;
     } catch (error) {
       signal?.throwIfAborted();
       const mayPass = last ? error instanceof Unavailable : hasType(error, "not-joined");

@@ -10,11 +10,10 @@ from ._errors import LockLost, PeerError, log
 from ._http import Request, Response, given, segment
 from ._limit import Limit
 from ._outage import AGENT_DOWN, RETRY_PAUSE
+from ._restart import RELEASE_WINDOW
 from ._transport import Stopped, Transport
 
-# All times are in seconds.
-RELEASE_TIMEOUT = 8.0  # outlasts the 7 s for which the agent may wait for a stalled Redis
-RELEASE_RETRY_WINDOW = 3.0  # applies even if the agent does not seem to be restarting
+RELEASE_TIMEOUT = 8.0  # seconds; outlasts the 7 s for which the agent may wait for a stalled Redis
 OVERLOADED = "too-many-streams"  # the agent has not executed the request
 MARGIN = 0.1  # the share of the time to live that is left for stopping the critical section
 
@@ -129,7 +128,7 @@ class Lease:
         self._released = True
         if self.inherited:
             return
-        end = now() + RELEASE_RETRY_WINDOW
+        end = now() + RELEASE_WINDOW
 
         def retryable(error: PeerError) -> bool:
             may_return = now() < end or self._transport.may_be_restart(error)

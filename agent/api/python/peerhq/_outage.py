@@ -4,10 +4,9 @@ import math
 from collections.abc import Iterable
 from typing import NamedTuple
 
-# All times are in seconds.
-RESTART = 5.0  # an agent takes up to 2 s to stop, systemd waits 1 s, and the rest is for starting and joining
-SETTLE = 1.5  # after a restart, instances are announced and checked again within a second
-RETRY_PAUSE = 0.1
+from ._restart import AGENT_WINDOW, NO_PEER_WINDOW
+
+RETRY_PAUSE = 0.1  # seconds
 
 AGENT_DOWN = ("unreachable", "cut", "stopping")
 """The types of the errors that a restart causes. Only after "cut" may the request have had an effect."""
@@ -40,7 +39,7 @@ class Outage:
             self._unjoined_since = min(self._unjoined_since, at)
         else:
             return
-        if at - self._failed_at >= RESTART:
+        if at - self._failed_at >= AGENT_WINDOW:
             self._gap_ended_at = at
         self._failed_at = at
 
@@ -60,14 +59,14 @@ class Outage:
 
         `has_wait` means that the caller has explicitly asked to wait, and so needs no evidence of an agent.
         """
-        socket_ages = [agent.socket_age for agent in evidence if agent.since_alive < RESTART]
+        socket_ages = [agent.socket_age for agent in evidence if agent.since_alive < AGENT_WINDOW]
         if kind in AGENT_DOWN:
             if socket_ages:  # an agent ran moments ago, so failures before a gap belong to an earlier outage
-                return at < max(self._down_since, self._gap_ended_at) + RESTART
+                return at < max(self._down_since, self._gap_ended_at) + AGENT_WINDOW
             expects_agent = self._reached or has_wait
-            return expects_agent and at < self._down_since + RESTART
+            return expects_agent and at < self._down_since + AGENT_WINDOW
         if kind == "not-joined":
-            saw_restart = self._reached and at < self._unjoined_since + RESTART
+            saw_restart = self._reached and at < self._unjoined_since + AGENT_WINDOW
             # A leaving agent may have removed its socket since it responded.
-            return saw_restart or any(age < RESTART or age == math.inf for age in socket_ages)
-        return kind in NO_PEER and min([at - self._failed_at, *socket_ages]) < SETTLE
+            return saw_restart or any(age < AGENT_WINDOW or age == math.inf for age in socket_ages)
+        return kind in NO_PEER and min([at - self._failed_at, *socket_ages]) < NO_PEER_WINDOW

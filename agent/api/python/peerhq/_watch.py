@@ -6,12 +6,12 @@ from typing import Any, Generic, TypeVar
 from ._clock import now
 from ._errors import Unavailable, log
 from ._http import Request
+from ._restart import CATCH_UP_WINDOW
 from ._transport import Transport
 
 # All times are in seconds.
 POLL = 30
 RETRY_PAUSE = 0.25
-SETTLE = 3.0  # a restarted agent may need this long to know all members
 
 T = TypeVar("T")
 
@@ -57,7 +57,7 @@ class Watch(Generic[T]):
             self._agent_down = True
             return None
         if self._agent_down:
-            self._settled_at = now() + SETTLE
+            self._settled_at = now() + CATCH_UP_WINDOW
         self._agent_down = False
         self._index = response.header("x-peer-index")
         return current

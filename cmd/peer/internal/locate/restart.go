@@ -18,7 +18,7 @@ import (
 // AcrossRestart calls lookup, and repeats it while a restart of the agent explains its error. lookup
 // should call Client each time, because the preferred address depends on whether the agent is up.
 func (l *Locator) AcrossRestart(ctx context.Context, lookup func() error) error {
-	end := time.Now().Add(restart.Allowance + restart.Settle)
+	end := time.Now().Add(restart.AgentWindow + restart.NoPeerWindow)
 	for {
 		err := lookup()
 		if err == nil || !time.Now().Before(end) {
@@ -46,9 +46,9 @@ func restartExplains(err error, socket string) bool {
 	}
 	switch p.Kind() {
 	case api.KindNotJoined:
-		return inTransitionOrGone(socket, restart.Allowance)
+		return inTransitionOrGone(socket, restart.AgentWindow)
 	case api.KindNoPeers, api.KindNoMatch, api.KindNoOwner:
-		return restart.InTransition(socket, restart.Settle)
+		return restart.InTransition(socket, restart.NoPeerWindow)
 	}
 	return false
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/peerhq/peer/internal/legacy"
 	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/internal/recorder"
+	"github.com/peerhq/peer/internal/restart"
 	"github.com/peerhq/peer/internal/retry"
 	"github.com/peerhq/peer/internal/schedule"
 	"github.com/peerhq/peer/lockclient"
@@ -41,7 +42,7 @@ func (a agentLocker) Release(held Hold) error {
 	defer h.disconnect()
 	limit := ReleaseTimeout
 	if errors.Is(h.RenewErr(), ErrAgentAway) {
-		limit = max(limit, agentRestartWait)
+		limit = max(limit, restart.ReleaseWindow)
 	}
 	// A slow release is worth waiting for if Redis is restarting or failing over, but not if Redis or
 	// the agent hangs. Any response to a read rules out a hang, because the agent does not retry reads.
@@ -121,10 +122,6 @@ func (a agentLocker) Close() error {
 // agentReplyTimeout is how long the agent may take to answer, in addition to the wait for the lock.
 // It is longer than the agent's own timeout for Redis.
 const agentReplyTimeout = 2900 * time.Millisecond
-
-// agentRestartWait is how long a release waits for an agent that has gone. A restart takes a second
-// or two.
-const agentRestartWait = 3 * time.Second
 
 // Acquire waits for the lock. An agent that becomes unreachable after it has answered may be
 // restarting, so Acquire waits for the agent to return and then joins the queue again.

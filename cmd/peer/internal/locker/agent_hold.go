@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/restart"
 	"github.com/peerhq/peer/internal/retry"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -172,10 +173,10 @@ func (h *agentHold) apiLease() api.Lease {
 }
 
 // retryAcrossRestart calls send with the lease. If the lease is resumable and the agent is gone, it
-// retries for agentRestartWait. repeated is true if send was called more than once.
+// retries for restart.ReleaseWindow. repeated is true if send was called more than once.
 func (h *agentHold) retryAcrossRestart(ctx context.Context, send func(context.Context, api.Lease) error) (repeated bool, err error) {
 	lease := h.apiLease()
-	for end := time.Now().Add(agentRestartWait); ; repeated = true {
+	for end := time.Now().Add(restart.ReleaseWindow); ; repeated = true {
 		err = send(ctx, lease)
 		again := lease.Resumable && AgentGone(err) && time.Until(end) > AgentRetryInterval
 		if !again || !retry.Sleep(ctx, AgentRetryInterval) {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/recorder"
+	"github.com/peerhq/peer/internal/restart"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster/testenv"
 )
@@ -198,7 +199,7 @@ func TestLossThroughTheAgent(t *testing.T) {
 
 func TestReleaseWaitsWhileRedisIsReadOnly(t *testing.T) {
 	withAgent(t, [][]string{{lineAcquired}}, func(t *testing.T, locks Locker, agent *scriptedAgent) {
-		agent.redisDownFor = redisRestartWait
+		agent.redisDownFor = restart.RedisWindow
 		agent.readOnly = true
 		held, err := locks.Acquire(t.Context(), Request{Name: "demo"}, new(waitLog))
 		if err != nil {
@@ -212,7 +213,7 @@ func TestReleaseWaitsWhileRedisIsReadOnly(t *testing.T) {
 
 // A release waits while Redis restarts, but not for an agent that hangs.
 func TestReleaseWaitsOnlyForARestart(t *testing.T) {
-	for downFor, want := range map[time.Duration]time.Duration{0: ReleaseTimeout, redisRestartWait: redisRestartWait} {
+	for downFor, want := range map[time.Duration]time.Duration{0: ReleaseTimeout, restart.RedisWindow: restart.RedisWindow} {
 		withAgent(t, [][]string{{lineAcquired}}, func(t *testing.T, locks Locker, agent *scriptedAgent) {
 			agent.redisDownFor = downFor
 			held, err := locks.Acquire(t.Context(), Request{Name: "demo"}, new(waitLog))

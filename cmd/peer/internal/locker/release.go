@@ -10,6 +10,7 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/recorder"
+	"github.com/peerhq/peer/internal/restart"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -23,9 +24,6 @@ var (
 	// exits before the answer.
 	flushTimeout = exit.MaxDelay(200 * time.Millisecond)
 )
-
-// redisRestartWait is how long the agent retries a release while Redis restarts.
-const redisRestartWait = 2 * time.Second
 
 var errWaitTimeout = errors.New("time is up")
 
@@ -50,7 +48,7 @@ func release(held Hold, limit time.Duration, history *recorder.Recorder, retryin
 	}
 	select {
 	case <-retrying:
-		timeout = redisRestartWait
+		timeout = restart.RedisWindow
 	default:
 		// If Redis is slow, the release may have been queued behind a write to the run history. That
 		// write must not make the release fail, so wait once more.
