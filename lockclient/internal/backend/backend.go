@@ -86,7 +86,6 @@ type Backend struct {
 	cancel         context.CancelFunc
 	disconnectOnce sync.Once
 	tasks          task.Group
-	idleRunner     chan *batch // unbuffered; runnerLoop receives from it
 
 	// mayHideCluster is true while the user-supplied client may hide a ClusterClient, see
 	// hiddencluster.go.
@@ -113,7 +112,7 @@ func Open(cfg Config) (*Backend, error) {
 	if err := Check(cfg); err != nil {
 		return nil, err
 	}
-	b := &Backend{cfg: cfg, rdb: cfg.Redis, servers: map[string]*Server{}, idleRunner: make(chan *batch)}
+	b := &Backend{cfg: cfg, rdb: cfg.Redis, servers: map[string]*Server{}}
 	b.lifetime, b.cancel = context.WithCancel(context.Background())
 	b.Addr, _ = AddrAndDB(cfg.Redis, cfg.URL)
 	if b.Addr == "" {
@@ -136,7 +135,6 @@ func Open(cfg Config) (*Backend, error) {
 // Start starts the goroutines that monitor Redis. From then on the callbacks may be called.
 func (b *Backend) Start() {
 	b.tasks.Go(b.health.pingLoop)
-	b.tasks.Go(b.runnerLoop)
 	if b.sentinels != nil {
 		b.tasks.Go(b.sentinels.pollLoop)
 	}

@@ -151,35 +151,15 @@ func (s *Server) enqueue(calls ...*call) (bt *batch, alone bool) {
 	return bt, bt != nil && len(bt.calls) == 1 && len(s.inFlight) == 1
 }
 
-// startBatch runs bt, if it is not nil, on another goroutine.
+// startBatch runs bt, if it is not nil, on a new goroutine, followed by the batches that are queued
+// in its lane meanwhile.
 func (s *Server) startBatch(bt *batch) {
-	if bt == nil {
-		return
-	}
-	select {
-	case s.b.idleRunner <- bt:
-	default: // never wait for the runner, whose server may hang
-		s.b.tasks.Go(bt.runWithSuccessors)
-	}
-}
-
-// runWithSuccessors runs bt, followed by the batches that are queued in its lane meanwhile.
-func (bt *batch) runWithSuccessors() {
-	s := bt.calls[0].server
-	for next := bt; next != nil; {
-		next = s.runBatch(next)
-	}
-}
-
-// runnerLoop runs batches on a goroutine whose stack has already grown to what go-redis needs.
-func (b *Backend) runnerLoop() {
-	for {
-		select {
-		case bt := <-b.idleRunner:
-			bt.runWithSuccessors()
-		case <-b.lifetime.Done():
-			return
-		}
+	if bt != nil {
+		s.b.tasks.Go(func() {
+			for next := bt; next != nil; {
+				next = s.runBatch(next)
+			}
+		})
 	}
 }
 
