@@ -17,7 +17,7 @@ import (
 )
 
 // Half of the space for registrations is reserved for operators. Other users cannot fill it.
-func TestUsersLeaveRoomForOperators(t *testing.T) {
+func TestUserQuotaReservesSpaceForOperators(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	long := strings.Repeat("x", 250)
@@ -71,7 +71,7 @@ func tcpClient(t *testing.T, a *agent.Agent) *api.Client {
 // If the caller passes a wrong token explicitly, the request fails even if the user has access
 // through the socket. If the token comes from the settings, which may have changed since the agent
 // started, the client falls back to the socket.
-func TestWrongToken(t *testing.T) {
+func TestWrongTokenFailsOnlyIfPassedExplicitly(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "token")

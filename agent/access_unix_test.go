@@ -119,7 +119,7 @@ func TestRegistrationsHaveOwners(t *testing.T) {
 
 // If a request is refused over TCP, the client retries on the Unix socket, where the agent can
 // identify the user. The retry fails if the socket belongs to a different agent.
-func TestOperatorOverLoopback(t *testing.T) {
+func TestRefusedTCPRequestIsRetriedOnTheSocket(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)
 	b := start(t, func(c *agent.Config) { c.Name = "b" })
@@ -142,7 +142,7 @@ func TestOperatorOverLoopback(t *testing.T) {
 	}
 }
 
-func TestLongSocketPath(t *testing.T) {
+func TestValidateRejectsLongSocketPathAndUnknownGroup(t *testing.T) {
 	t.Parallel()
 	c := agent.DefaultConfig()
 	c.HTTP.Socket = "/tmp/" + strings.Repeat("x", 103)
@@ -158,7 +158,7 @@ func TestLongSocketPath(t *testing.T) {
 }
 
 // The agent recreates its socket if a cleanup job deletes the socket or its directory.
-func TestSocketIsDeleted(t *testing.T) {
+func TestDeletedSocketIsRecreated(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	dir := filepath.Join(testenv.ShortDir(t), "run")
@@ -178,7 +178,7 @@ func TestSocketIsDeleted(t *testing.T) {
 }
 
 // If a regular file is at the socket path, the agent fails to start and leaves the file untouched.
-func TestSocketPathIsTaken(t *testing.T) {
+func TestStartFailsIfSocketPathIsARegularFile(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(testenv.ShortDir(t), "peer.sock")
 	writeFile(t, path, "a file")

@@ -61,7 +61,7 @@ func operatorClient(t testing.TB, a *agent.Agent) *api.Client {
 	return c
 }
 
-func TestThreeAgents(t *testing.T) {
+func TestThreeAgentsJoinBalanceAndDetectDepartures(t *testing.T) {
 	t.Parallel()
 	for _, host := range []string{"127.0.0.1", "[::1]"} {
 		t.Run(host, func(t *testing.T) { threeAgents(t, host) })

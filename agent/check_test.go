@@ -9,7 +9,7 @@ import (
 )
 
 // Only operators may register checks that read a file or send a state-changing request.
-func TestUsersChecksOnlyAsk(t *testing.T) {
+func TestUsersMayRegisterOnlyReadOnlyChecks(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)
 	user := tcpClient(t, a)

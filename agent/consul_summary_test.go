@@ -12,7 +12,7 @@ import (
 
 // An instance with several checks lists both a summary check (as in v0.2.0) and numbered checks (as
 // in v0.3.0).
-func TestConsulCheckOfAWholeInstance(t *testing.T) {
+func TestConsulListsSummaryAndNumberedChecks(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
 		c.Consul.Addr = "127.0.0.1:0"

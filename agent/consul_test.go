@@ -41,7 +41,7 @@ func consulGet(t *testing.T, a *agent.Agent, path string, edit func(*http.Reques
 }
 
 // A Consul client can read every member's services from a single agent, and sees them change.
-func TestConsul(t *testing.T) {
+func TestConsulAPIServesServicesOfAllMembers(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
 		c.Consul.Addr = "127.0.0.1:0"
@@ -121,7 +121,7 @@ func TestConsul(t *testing.T) {
 }
 
 // Before it has joined, an agent returns an error rather than an incomplete list of services.
-func TestConsulBeforeTheJoin(t *testing.T) {
+func TestConsulReadsFailBeforeJoin(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0") // a seed that never responds
@@ -154,7 +154,7 @@ func TestConsulBeforeTheJoin(t *testing.T) {
 }
 
 // The Consul API accepts the token in the X-Consul-Token header.
-func TestConsulToken(t *testing.T) {
+func TestConsulAPIAcceptsTokenHeader(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(file, []byte("secret\n"), 0o600); err != nil {
@@ -187,7 +187,7 @@ func TestConsulToken(t *testing.T) {
 	}
 }
 
-func TestConsulSettings(t *testing.T) {
+func TestInvalidConsulSettingsAreRejected(t *testing.T) {
 	t.Parallel()
 	for want, c := range map[string]agent.ConsulConfig{
 		"beyond loopback": {Addr: "0.0.0.0:8500"},
@@ -218,7 +218,7 @@ func TestConsulSettings(t *testing.T) {
 }
 
 // An idle connection to the Consul port must not delay the agent's departure from the cluster.
-func TestSilentConsulClientDelaysNoGoodbye(t *testing.T) {
+func TestIdleConsulClientDoesNotDelayLeave(t *testing.T) {
 	t.Parallel()
 	b := start(t, func(c *agent.Config) { c.Name = "b" })
 	a := start(t, func(c *agent.Config) {
@@ -253,7 +253,7 @@ func consulPut(t *testing.T, a *agent.Agent, path, body string) string {
 
 // Without a token, a Consul client has the same permissions as a client on the agent's own TCP
 // port.
-func TestConsulWritesHaveLevelsAndOwners(t *testing.T) {
+func TestConsulWritesEnforceAccessAndOwnership(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
 		c.Consul.Addr = "127.0.0.1:0"

@@ -50,7 +50,7 @@ func TestDeprecatedSettings(t *testing.T) {
 	}
 }
 
-func TestDeprecatedMembers(t *testing.T) {
+func TestDeprecatedMemberMethodsStillWork(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	keyed := func(name string) *agent.Agent {
@@ -104,7 +104,7 @@ func TestDeprecatedMembers(t *testing.T) {
 	}
 }
 
-func TestDeprecatedServices(t *testing.T) {
+func TestDeprecatedServiceMethodsStillWork(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	a := start(t, nil)
@@ -146,7 +146,7 @@ func TestDeprecatedServices(t *testing.T) {
 	}
 }
 
-func TestDeprecatedLocks(t *testing.T) {
+func TestDeprecatedLockMethodsStillWork(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	_, err := start(t, nil).Locks(ctx)

@@ -16,7 +16,7 @@ import (
 )
 
 // One agent's DNS server answers for the services of all members.
-func TestDNS(t *testing.T) {
+func TestDNSResolvesServicesOfAllMembers(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
@@ -109,7 +109,7 @@ func TestDNS(t *testing.T) {
 	}
 }
 
-func TestDNSSettings(t *testing.T) {
+func TestInvalidDNSSettingsAreRejected(t *testing.T) {
 	t.Parallel()
 	for want, c := range map[string]agent.DNSConfig{
 		"beyond loopback": {Addr: "0.0.0.0:8600"},
@@ -209,7 +209,7 @@ func TestDNSRotation(t *testing.T) {
 }
 
 // DNS keeps working when a member's name is not a valid domain name.
-func TestMemberNameBeyondDNS(t *testing.T) {
+func TestDNSWorksWithInvalidMemberName(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{strings.Repeat("f", 64), "b.example.net."} {
 		t.Run(name[:10], func(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 
 // Only operators see configuration problems, because those reveal file paths. Plain TCP requests
 // are unauthenticated.
-func TestDoctorTellsOperatorsOfSettings(t *testing.T) {
+func TestDoctorShowsConfigProblemsOnlyToOperators(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
@@ -40,7 +40,7 @@ func TestDoctorTellsOperatorsOfSettings(t *testing.T) {
 	}
 }
 
-func TestSettingsOnADiskThatHangs(t *testing.T) {
+func TestReloadAndDoctorReportAHungDisk(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	back := make(chan struct{})
@@ -62,7 +62,7 @@ func TestSettingsOnADiskThatHangs(t *testing.T) {
 
 // The doctor reports a problem if the configuration points to a different Redis keyspace than the
 // running agent uses.
-func TestDoctorComparesLocks(t *testing.T) {
+func TestDoctorReportsChangedRedisKeyspace(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	for url, want := range map[string]string{
@@ -97,7 +97,7 @@ func TestDoctorComparesLocks(t *testing.T) {
 }
 
 // A host that restarts without the gossip key gets a single finding, rather than one per member.
-func TestDoctorOfAMisfit(t *testing.T) {
+func TestDoctorReportsEncryptionMismatchOnce(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	key := filepath.Join(dir, "gossip.key")
@@ -141,7 +141,7 @@ func TestDoctorOfAMisfit(t *testing.T) {
 
 // Keys cannot be distributed over unencrypted gossip, so the doctor suggests installing the key
 // rather than rotating it.
-func TestDoctorOfAMissingKey(t *testing.T) {
+func TestDoctorSuggestsInstallingAMissingKey(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	b := start(t, func(c *agent.Config) { c.Name = "b" })
@@ -159,7 +159,7 @@ func TestDoctorOfAMissingKey(t *testing.T) {
 
 // When only two clocks are compared, the doctor reports the difference without saying which is
 // wrong.
-func TestDoctorBlamesNoRightClock(t *testing.T) {
+func TestDoctorBlamesNeitherOfTwoSkewedClocks(t *testing.T) {
 	t.Parallel()
 	b := start(t, func(c *agent.Config) { c.Name = "b" })
 	start(t, func(c *agent.Config) {
@@ -182,7 +182,7 @@ func TestDoctorBlamesNoRightClock(t *testing.T) {
 }
 
 // A member that has left is reported as a finding when the doctor is asked about it by name.
-func TestDoctorOfAMemberThatLeft(t *testing.T) {
+func TestDoctorReportsAMemberThatLeft(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)
 	b := start(t, func(c *agent.Config) {

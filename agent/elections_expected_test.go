@@ -102,7 +102,7 @@ func TestShardsAreExpectedUntilForgotten(t *testing.T) {
 
 // A job's recent runs are hourly, but its older runs include a longer gap. It must not be reported
 // as overdue.
-func TestOverdueJobIsJudgedByAllItsRuns(t *testing.T) {
+func TestOverdueCheckConsidersOlderRuns(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		r := w.StartRedis()
 		n := w.Start(testcluster.Spec{Name: "p0", Redis: true})
@@ -130,7 +130,7 @@ func TestOverdueJobIsJudgedByAllItsRuns(t *testing.T) {
 	})
 }
 
-func TestLimitWarningNeedsNamesThatRecur(t *testing.T) {
+func TestNameLimitWarnsOnlyForRecurringNames(t *testing.T) {
 	slow.Simulation(t)
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		r := w.StartRedis()

@@ -80,7 +80,7 @@ func TestVerdictReportsAnOwnerWhoseCheckFails(t *testing.T) {
 	})
 }
 
-func TestPlainElectionIsListedAndJudged(t *testing.T) {
+func TestRedisOnlyElectionIsListedAndMonitored(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		w.StartRedis()
 		n := w.Start(testcluster.Spec{Name: "p0", Redis: true})

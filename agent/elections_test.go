@@ -142,7 +142,7 @@ func TestOnlyTheHigherFenceLeads(t *testing.T) {
 	})
 }
 
-func TestPolicyOwner(t *testing.T) {
+func TestOwnerPolicySelectsTheShardOwner(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := w.StartMany(2)
 		w.Whole(nodes, 10*time.Second)
@@ -182,7 +182,7 @@ func TestPolicyOwner(t *testing.T) {
 	})
 }
 
-func TestBadCandidacies(t *testing.T) {
+func TestInvalidCandidaciesAreRejected(t *testing.T) {
 	t.Parallel()
 	c := operatorClient(t, start(t, nil))
 	web := func(port int, check string, tags ...string) *api.ElectedService {
@@ -208,7 +208,7 @@ func TestBadCandidacies(t *testing.T) {
 }
 
 // Candidates follow the same ownership rules and quotas as registrations.
-func TestCandidatesOfUsers(t *testing.T) {
+func TestCandidatesObeyOwnershipAndQuotas(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)
 	stand := func(c *api.Client, name, service string, shards int) error {

@@ -18,7 +18,7 @@ import (
 
 // Until the agent has joined, every interface returns an error rather than only the local services.
 // The first successful response is complete.
-func TestNoReaderBeforeTheJoin(t *testing.T) {
+func TestAllInterfacesFailReadsBeforeJoin(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0") // a seed that never responds
@@ -112,7 +112,7 @@ func TestNoReaderBeforeTheJoin(t *testing.T) {
 
 // A service without an instance in rotation makes the verdict fail, unless an operator
 // has drained it.
-func TestServiceOutOfRotation(t *testing.T) {
+func TestServiceOutOfRotationFailsTheVerdict(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {

@@ -151,7 +151,7 @@ func TestStopReleasesLocks(t *testing.T) {
 
 // With Redis stalled, Stop must finish before the peer command's five-second limit. An open hold,
 // an AtLeast lease and its withdrawal could each take two seconds.
-func TestStopWhileRedisIsSilent(t *testing.T) {
+func TestStopFinishesWhileRedisHangs(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		redis := w.StartRedis()
 		n := w.Start(testcluster.Spec{Name: "a", Redis: true})

@@ -36,7 +36,7 @@ func metricValue(t *testing.T, text, series string) float64 {
 }
 
 // Locks held by HTTP clients appear in the status, the event feed and the metrics.
-func TestLocksShow(t *testing.T) {
+func TestLocksAppearInStatusEventsAndMetrics(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	a := start(t, func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() })
@@ -147,7 +147,7 @@ func checkWithPromtool(t *testing.T, text string) {
 
 // While Redis rejects every command, the status reports that locks do not work. It recovers when
 // Redis does.
-func TestRefusingRedisIsDown(t *testing.T) {
+func TestStatusReportsRedisThatRejectsCommands(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	m := miniredis.RunT(t)
@@ -221,7 +221,7 @@ func TestPageShowsLocksOfOtherHosts(t *testing.T) {
 	})
 }
 
-func TestLockIsKeptAtLeast(t *testing.T) {
+func TestAtLeastKeepsLockAfterRelease(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := client(t, start(t, func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() }))

@@ -12,7 +12,7 @@ import (
 )
 
 // Dropped log lines are reported as a warning and as a metric.
-func TestLostLogLinesAreTold(t *testing.T) {
+func TestDroppedLogLinesAreReported(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) { c.Seams.LogDropped = func() uint64 { return 7 } })
 	ws := a.Status(t.Context()).Warnings

@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-func TestErrorsNameFields(t *testing.T) {
+func TestValidateErrorsNameConfigFields(t *testing.T) {
 	for want, cfg := range map[string]agent.Config{
 		"Config.Join[1]: ":            {Join: []string{"a", "a:b:c"}},
 		"Config.Redis.WaitReplicas: ": {Redis: agent.RedisConfig{WaitReplicas: -1}},

@@ -131,7 +131,7 @@ func queryRcode(a *agent.Agent, name string) string {
 var testedSettings = map[string]bool{}
 
 // An invalid setting changes nothing, and is reported with its location.
-func TestReloadTakesAllOrNothing(t *testing.T) {
+func TestReloadIsAtomic(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	a, l := startFromFile(t, dir, "tags: {x: '1'}\n")
@@ -180,7 +180,7 @@ func TestReloadTakesAllOrNothing(t *testing.T) {
 
 // After a key rotation, the old key is written back to the key file. Both a reload and the doctor
 // report that this key does not match the cluster.
-func TestReloadWithAnotherKey(t *testing.T) {
+func TestReloadReportsMismatchedGossipKey(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "gossip.key")
@@ -222,7 +222,7 @@ func TestReloadWithAnotherKey(t *testing.T) {
 
 // A reload rejects a file that has become empty, which can happen when an editor saves to a full
 // disk.
-func TestReloadOfAnEmptiedFile(t *testing.T) {
+func TestReloadRejectsAnEmptiedFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	a, _ := startFromFile(t, dir, "tags: {x: '1'}\n")
@@ -241,7 +241,7 @@ func TestReloadOfAnEmptiedFile(t *testing.T) {
 
 // conf.d is read even if the default file is missing, and a reload picks up that file once it
 // exists.
-func TestOptionalFile(t *testing.T) {
+func TestOptionalConfigFileMayAppearLater(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	src := agent.Sources{File: filepath.Join(dir, "peer.yaml"), Optional: true}
@@ -265,7 +265,7 @@ func TestOptionalFile(t *testing.T) {
 	}
 }
 
-func TestSettingsOfAProgramAreNotReloaded(t *testing.T) {
+func TestProgrammaticConfigIsNotReloadable(t *testing.T) {
 	t.Parallel()
 	_, err := start(t, nil).Reload(t.Context())
 	var p *api.Problem
@@ -275,7 +275,7 @@ func TestSettingsOfAProgramAreNotReloaded(t *testing.T) {
 }
 
 // When a temporary log level expires, the configured level is restored.
-func TestLogLevelForAWhile(t *testing.T) {
+func TestTemporaryLogLevelExpires(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	a, l := startFromFile(t, dir, "")
@@ -302,7 +302,7 @@ func TestLogLevelForAWhile(t *testing.T) {
 
 // The effective settings include changes that operators made at run time. If a reload ends a log
 // level override, it reports that change.
-func TestSettingsShowWhatOperatorsSet(t *testing.T) {
+func TestSettingsIncludeRuntimeChanges(t *testing.T) {
 	t.Parallel()
 	a, l := startFromFile(t, t.TempDir(), "log: {level: info}\ntags: {x: '1', y: '1'}\n")
 	check := func(path, value, from string) {
@@ -343,7 +343,7 @@ func TestSettingsShowWhatOperatorsSet(t *testing.T) {
 }
 
 // Profiles are served only on the Unix socket, and only when enabled.
-func TestProfiles(t *testing.T) {
+func TestPprofIsServedOnlyOnSocketIfEnabled(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	for pprof, want := range map[bool]string{false: "403 Forbidden", true: "200 OK"} {
@@ -377,7 +377,7 @@ func TestProfiles(t *testing.T) {
 
 // A reload succeeds after the password file has moved, since the agent could start with the new
 // settings.
-func TestReloadAfterAFileHasMoved(t *testing.T) {
+func TestReloadSucceedsAfterPasswordFileMoves(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	was := filepath.Join(dir, "old.password")
@@ -407,7 +407,7 @@ func TestNewRedisPasswordNeedsNoRestart(t *testing.T) {
 	}
 }
 
-func TestReloadOfDNSOnTheSamePort(t *testing.T) {
+func TestNewDNSAddrOnSamePortNeedsRestart(t *testing.T) {
 	t.Parallel()
 	for _, host := range []string{"0.0.0.0", "localhost"} {
 		dir := t.TempDir()
@@ -421,7 +421,7 @@ func TestReloadOfDNSOnTheSamePort(t *testing.T) {
 }
 
 // Tags and services share 64 KiB. A reload can give the space of removed services to new tags.
-func TestReloadTradesServicesForTags(t *testing.T) {
+func TestReloadReusesFreedServiceSpaceForTags(t *testing.T) {
 	t.Parallel()
 	value := strings.Repeat("x", 250)
 	var services, tags strings.Builder

@@ -40,7 +40,7 @@ func statusAsGroupMember(a *agent.Agent, method, url string, args ...string) str
 }
 
 // A reload applies every setting that is marked Reloadable.
-func TestReloadTakesEveryLiveSetting(t *testing.T) {
+func TestReloadAppliesEveryReloadableSetting(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	other := start(t, func(c *agent.Config) { c.Name = "other" })
@@ -179,7 +179,7 @@ func TestReloadTakesEveryLiveSetting(t *testing.T) {
 
 // A reload rejects named pipes, because opening one could block both the reload and shutdown
 // forever.
-func TestReloadOpensNoPipe(t *testing.T) {
+func TestReloadRejectsNamedPipes(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	a, _ := startFromFile(t, dir, "")

@@ -232,7 +232,7 @@ func TestHeldInstanceWithFailingCheckDoesNotExpire(t *testing.T) {
 	})
 }
 
-func TestHeldInstanceInCrashLoop(t *testing.T) {
+func TestHeldInstanceCrashLoopIsThrottled(t *testing.T) {
 	for name, runOnce := range map[string]func(*testcluster.World, *testcluster.Node){
 		"killed": func(w *testcluster.World, n *testcluster.Node) { holdWebOn(w, n, `{"port":8000}`).conn.Close() },
 		"closed, with a check": func(w *testcluster.World, n *testcluster.Node) {

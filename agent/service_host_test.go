@@ -31,7 +31,7 @@ func formatTags(tags api.Tags) string {
 
 // Tags set at run time override the configuration, change atomically, and survive a
 // restart.
-func TestTagsAtRunTime(t *testing.T) {
+func TestRuntimeTagsOverrideConfigAndPersist(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}
@@ -94,7 +94,7 @@ func errorOf[T any](_ T, err error) error { return err }
 
 // Within a second all members take a drained host out of rotation and show the reason.
 // The drain survives a restart, and the host's agent stays ready.
-func TestDrainAHost(t *testing.T) {
+func TestHostDrainPropagatesAndSurvivesRestart(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}
@@ -159,7 +159,7 @@ func TestDrainAHost(t *testing.T) {
 
 // With a full disk, draining and undraining still work, and so does repeating an unchanged
 // registration.
-func TestDrainWithAFullDisk(t *testing.T) {
+func TestDrainWorksWithAFullDisk(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}
@@ -232,7 +232,7 @@ func (h hangingFS) WriteFile(name string, data []byte) error {
 
 // While the disk hangs, a registration fails and is not left in the file. A drain still takes
 // effect.
-func TestDiskHangs(t *testing.T) {
+func TestHungDiskFailsRegisterButNotDrain(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	for _, drain := range []bool{false, true} {
@@ -268,7 +268,7 @@ func TestDiskHangs(t *testing.T) {
 
 // After a configuration change, the tags that were set at run time no longer fit. The host drops
 // them with a warning, but stays drained.
-func TestDrainOutlivesTags(t *testing.T) {
+func TestDrainSurvivesWhenStoredTagsAreDropped(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}

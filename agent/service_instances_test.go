@@ -17,7 +17,7 @@ import (
 
 // Two instances of a service on one host appear separately in another host's API, DNS and Consul
 // responses.
-func TestTwoInstancesOnOneHost(t *testing.T) {
+func TestTwoInstancesOnOneHostAreListedSeparately(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
@@ -99,7 +99,7 @@ func TestTwoInstancesOnOneHost(t *testing.T) {
 }
 
 // A service name can be used in place of an instance ID only if the service has a single instance.
-func TestWhichInstance(t *testing.T) {
+func TestServiceNameIdentifiesOnlyASoleInstance(t *testing.T) {
 	t.Parallel()
 	c := client(t, start(t, nil))
 	ctx := t.Context()
@@ -126,7 +126,7 @@ func TestWhichInstance(t *testing.T) {
 }
 
 // If one service's name is another's instance ID, drain and undrain match the name.
-func TestDrainNameBeforeID(t *testing.T) {
+func TestDrainMatchesServiceNameBeforeID(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	c := client(t, start(t, nil))
@@ -169,7 +169,7 @@ func TestDrainNameBeforeID(t *testing.T) {
 }
 
 // A service name that is invalid in DNS is accepted, with a warning if DNS is enabled.
-func TestNamesBeyondDNS(t *testing.T) {
+func TestNonDNSServiceNameIsAcceptedWithWarning(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
 		c.DNS.Addr = "127.0.0.1:0"
@@ -185,7 +185,7 @@ func TestNamesBeyondDNS(t *testing.T) {
 
 // Service names that differ only in case collide in DNS. Each host warns once per pair, even with
 // DNS disabled.
-func TestServicesThatDifferInCaseOnly(t *testing.T) {
+func TestServiceNameCaseCollisionWarns(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
 		c.Services = []agent.ServiceConfig{{Name: "Web", Port: 80}, {Name: "Web", ID: "2", Port: 81}}
@@ -203,7 +203,7 @@ func TestServicesThatDifferInCaseOnly(t *testing.T) {
 }
 
 // A registration is rejected if its address is invalid or unusable from other hosts.
-func TestAddressesAreReachable(t *testing.T) {
+func TestRegisterRejectsUnreachableAddresses(t *testing.T) {
 	t.Parallel()
 	alone := start(t, nil)
 	a := start(t, func(c *agent.Config) { // this agent expects other hosts to reach it
@@ -248,7 +248,7 @@ func TestAddressesAreReachable(t *testing.T) {
 }
 
 // A local service is found on its own host, and is not announced to other hosts.
-func TestLocalServices(t *testing.T) {
+func TestLocalServiceIsNotAnnounced(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)
 	b := start(t, func(c *agent.Config) {
@@ -278,7 +278,7 @@ func TestLocalServices(t *testing.T) {
 
 // A host whose announcement is full can still announce that a service is unhealthy or
 // drained.
-func TestRoomForWhatBefalls(t *testing.T) {
+func TestFullAnnouncementStillFitsHealthAndDrain(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	a := start(t, nil)
@@ -305,7 +305,7 @@ func TestRoomForWhatBefalls(t *testing.T) {
 }
 
 // A drain by service name also applies to later registrations, until it is undone.
-func TestDrainByName(t *testing.T) {
+func TestDrainByNameAppliesToLaterInstances(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	for _, tt := range []struct {

@@ -52,7 +52,7 @@ func TestReadsSeeRegistrations(t *testing.T) {
 	}
 }
 
-func TestNamesThatDNSCannotCarry(t *testing.T) {
+func TestNonDNSServiceNamesAreReported(t *testing.T) {
 	t.Parallel()
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	if err != nil {

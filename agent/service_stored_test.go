@@ -20,7 +20,7 @@ func dataDirOfFirstRelease(t *testing.T) string {
 	return dir
 }
 
-func TestAddressesOfFirstRelease(t *testing.T) {
+func TestAddressesStoredByFirstReleaseStillLoad(t *testing.T) {
 	t.Parallel()
 	for advertise, want := range map[string]map[string]bool{ // the expected HostOnly for each service
 		"":          {"web": false, "batch": false, "wildcard": false, "cache": false}, // the whole cluster is on this host
@@ -44,7 +44,7 @@ func TestAddressesOfFirstRelease(t *testing.T) {
 	}
 }
 
-func TestDrainsOfFirstRelease(t *testing.T) {
+func TestDrainsStoredByFirstReleaseStillApply(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	dir := dataDirOfFirstRelease(t)

@@ -21,7 +21,7 @@ import (
 
 // All errors in a file's service definitions are reported together. Syntax errors include the line
 // and column.
-func TestServicesOfAFile(t *testing.T) {
+func TestServicesInConfigFileAreValidated(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "peer.yaml")
 	read := func(text string) (agent.Config, error) {
@@ -152,7 +152,7 @@ func kindOf(err error) string {
 }
 
 // Registration is atomic: a refused request or a failed write changes nothing.
-func TestNothingIsRegisteredByHalf(t *testing.T) {
+func TestRegistrationIsAtomic(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}
@@ -219,7 +219,7 @@ func TestNothingIsRegisteredByHalf(t *testing.T) {
 
 // If the state file is corrupt or belongs to another host, the agent sets it aside and starts with
 // a warning.
-func TestUnusableRegistrations(t *testing.T) {
+func TestUnusableStateFileIsSetAside(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	for _, text := range []string{"", "{", "[]", `{"schema":"peer.kept-services/v9"}`, "\x00\x01", `{"schema":"peer.kept-services/v1","services":[{"name":"web","port":"x"}]}`} {
@@ -291,7 +291,7 @@ func TestUnusableRegistrations(t *testing.T) {
 
 // An instance with a warning is a last resort, a reported failure starts a cool-down, and weights
 // are respected.
-func TestTurnsOfAService(t *testing.T) {
+func TestNextRespectsHealthFailuresAndWeights(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 80, Check: agent.CheckConfig{TTL: 3600e9}}}
@@ -389,7 +389,7 @@ func TestTurnsOfAService(t *testing.T) {
 }
 
 // Registrations are rejected before the state file becomes too large to load.
-func TestRegistrationsFitTheirFile(t *testing.T) {
+func TestRegisterFailsBeforeStateFileIsTooLarge(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}
@@ -428,7 +428,7 @@ func TestRegistrationsFitTheirFile(t *testing.T) {
 }
 
 // Two agents that share a data directory do not take over each other's services.
-func TestTwoAgentsOnOneDataDir(t *testing.T) {
+func TestAgentsSharingADataDirKeepServicesApart(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	dir := t.TempDir()

@@ -91,7 +91,7 @@ func TestConfigDirMerges(t *testing.T) {
 }
 
 // Every error is reported with its location and a suggestion.
-func TestConfigFileMistakes(t *testing.T) {
+func TestConfigErrorsHaveLocationAndSuggestion(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"nmae: a\n", `peer.yaml:1:1: unknown key "nmae"; did you mean "name"?`},
 		{"http:\n  adr: x\n", `peer.yaml:2:3: unknown key "http.adr"; did you mean "http.addr"?`},
@@ -140,7 +140,7 @@ func TestConfigFileMistakes(t *testing.T) {
 
 // An error that keeps one setting from being read does not hide the errors in other
 // values.
-func TestEveryValueThatWasReadIsChecked(t *testing.T) {
+func TestUnreadableSettingHidesNoOtherErrors(t *testing.T) {
 	for _, c := range []struct {
 		text  string
 		flags map[string][]string
@@ -166,7 +166,7 @@ func TestEveryValueThatWasReadIsChecked(t *testing.T) {
 }
 
 // It is an error to configure two listeners with the same address and port.
-func TestListenersHavePortsOfTheirOwn(t *testing.T) {
+func TestListenersOnTheSamePortAreRejected(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"http: {addr: '127.0.0.1:1'}\ndns: {addr: 'localhost:1'}\nconsul: {addr: '127.0.0.1:1'}", "2:13: dns.addr: localhost:1 is taken by http.addr|3:16: consul.addr: 127.0.0.1:1 is taken by http.addr"},
 		{"dns: {addr: '127.0.0.1:7946'}\nlog: {level: loud}", "1:13: dns.addr: 127.0.0.1:7946 is taken by bind|2:14: log.level"},
@@ -184,7 +184,7 @@ func TestListenersHavePortsOfTheirOwn(t *testing.T) {
 }
 
 // One invalid value causes one error, located at that value.
-func TestOneMistakeIsOneError(t *testing.T) {
+func TestOneInvalidValueCausesOneError(t *testing.T) {
 	noPEM := writeConfigFiles(t, map[string]string{"peer.yaml": "x"})
 	for _, c := range []struct{ text, want string }{
 		{"services: [{name: web, port: 99999}]", `1:30: services[0].port: "99999": want a whole number up to 65535`},
@@ -209,7 +209,7 @@ func TestOneMistakeIsOneError(t *testing.T) {
 }
 
 // Clients also read PEER_HTTP_ADDR, so the agent ignores URLs and socket paths in it.
-func TestAddressOfClients(t *testing.T) {
+func TestAgentIgnoresClientURLsInHTTPAddrEnv(t *testing.T) {
 	for value, want := range map[string]string{
 		"127.0.0.1:1": "127.0.0.1:1", "none": "none",
 		"unix:///run/peer/x.sock": api.DefaultAddr, "/run/peer/x.sock": api.DefaultAddr, "https://web-1:7980": api.DefaultAddr,
@@ -222,7 +222,7 @@ func TestAddressOfClients(t *testing.T) {
 }
 
 // Errors never reveal a password, even one in the wrong setting.
-func TestMistakesShowNoPassword(t *testing.T) {
+func TestConfigErrorsNeverRevealPasswords(t *testing.T) {
 	for _, text := range []string{
 		"redis: redis://u:CANARY@h:1\n", "redis: {url: [redis://u:CANARY@h]}\n", "redis: {url: 'redis://u:CANARY@h:x'}\n", "http: redis://u:CAN/ARY@h:1\n",
 		"log: {level: 'redis://:CANARY@h'}\n", "forget_after: redis+sentinel://h/m?sentinel_password=CANARY\n", "join: redis://:CANARY@h\n",
@@ -236,7 +236,7 @@ func TestMistakesShowNoPassword(t *testing.T) {
 	}
 }
 
-func TestConfigFileAbsent(t *testing.T) {
+func TestMissingConfigFileIsAnError(t *testing.T) {
 	_, err := readConfigFile(filepath.Join(t.TempDir(), "peer.yaml"))
 	if err == nil || !strings.Contains(err.Error(), "read configuration: open ") {
 		t.Errorf("got %v", err)
@@ -257,7 +257,7 @@ func FuzzReadConfigFile(f *testing.F) {
 }
 
 // The settings table lists exactly the settings in Config.
-func TestEverySettingStandsInTheTable(t *testing.T) {
+func TestSettingsTableMatchesConfigFields(t *testing.T) {
 	var fields []string
 	var walk func(reflect.Type, string)
 	walk = func(c reflect.Type, prefix string) {
@@ -295,7 +295,7 @@ func TestEverySettingStandsInTheTable(t *testing.T) {
 }
 
 // Flags override the environment, which overrides the file and the defaults.
-func TestLoad(t *testing.T) {
+func TestLoadPrefersFlagsThenEnvThenFile(t *testing.T) {
 	file := writeConfigFiles(t, map[string]string{"peer.yaml": "name: of-file\nhttp: {addr: 127.0.0.1:1}\ntags: {a: file, b: file}\njoin: [x, y]\nforget_after: 1h\n"})
 	for _, c := range []struct {
 		environ []string
@@ -336,7 +336,7 @@ func TestLoad(t *testing.T) {
 }
 
 // The user and password in PEER_REDIS_URL take precedence over the password in the file.
-func TestPasswordCloserToTheCall(t *testing.T) {
+func TestEnvRedisCredentialsOverrideFile(t *testing.T) {
 	file := writeConfigFiles(t, map[string]string{"peer.yaml": "redis: {url: redis://h, username: of-file, password_file: /f}\n"})
 	for _, c := range []struct{ environ, username, passwordFile string }{
 		{"PEER_REDIS_URL=redis://u:secret@h", "", ""},
@@ -354,7 +354,7 @@ func TestPasswordCloserToTheCall(t *testing.T) {
 }
 
 // A world-readable file must not contain a password. A file owned by root may be group-readable.
-func TestPasswordInAnOpenFile(t *testing.T) {
+func TestPasswordInWorldReadableFileIsRejected(t *testing.T) {
 	testenv.NeedsUnix(t, "file modes")
 	for _, c := range []struct {
 		text string

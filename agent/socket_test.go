@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-func TestAgentLeavesEvidenceThatItRan(t *testing.T) {
+func TestAgentTouchesItsAliveFile(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)
 	alive := a.Socket() + ".alive"
@@ -48,7 +48,7 @@ func TestAgentLeavesEvidenceThatItRan(t *testing.T) {
 
 // Startup fails on the gossip port after the socket has been opened. Clients must not conclude that
 // an agent ran.
-func TestFailedStartLeavesNoEvidence(t *testing.T) {
+func TestFailedStartDoesNotCountAsRecentRun(t *testing.T) {
 	t.Parallel()
 	socket := filepath.Join(testenv.ShortDir(t), "peer", "peer.sock")
 	if err := os.Mkdir(filepath.Dir(socket), 0o755); err != nil {

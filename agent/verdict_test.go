@@ -97,7 +97,7 @@ func TestVerdictCountsServices(t *testing.T) {
 }
 
 // Events and selection explanations use the same wording for why a member is out of rotation.
-func TestEventsAndExplanations(t *testing.T) {
+func TestEventsAndExplanationsShareWording(t *testing.T) {
 	for _, tt := range []struct {
 		m          cluster.Member
 		event, why string
@@ -131,7 +131,7 @@ type mismatchError struct{ error }
 
 func (mismatchError) IsMisfit() {}
 
-func TestJoined(t *testing.T) {
+func TestCheckJoined(t *testing.T) {
 	itself := briefError{"it leads back to this peer itself", errors.New("the whole text")}
 	refused := briefError{"connection refused", errors.New("join 10.0.0.2:7946: connection refused: no agent listens there")}
 	unknown := fmt.Errorf(`resolve seed "host-c": %w`, &net.DNSError{Err: "no such host", Name: "host-c", Server: "10.0.0.53:53"})
@@ -184,7 +184,7 @@ func TestJoined(t *testing.T) {
 }
 
 // Reported ages stay correct when the clock is set after the agent has started.
-func TestClockSetAfterTheStart(t *testing.T) {
+func TestAgesStayCorrectAfterClockStep(t *testing.T) {
 	t.Parallel()
 	var ahead atomic.Int64
 	a := start(t, nil)
@@ -205,7 +205,7 @@ func TestClockSetAfterTheStart(t *testing.T) {
 	}
 }
 
-func TestNamesThatDifferInCaseOnly(t *testing.T) {
+func TestMemberNameCaseCollisionWarns(t *testing.T) {
 	warned := func(ms ...cluster.Member) (out []string) {
 		for _, w := range agent.NameCase(&cluster.View{Members: ms}) {
 			if w.Code != "name_case" || w.Fix == "" {
@@ -226,7 +226,7 @@ func TestNamesThatDifferInCaseOnly(t *testing.T) {
 
 // An agent restarts while another member is down. Every interface reports the missing member. The
 // agent is not ready until some member responds or the missing member is forgotten.
-func TestRestartTellsWhoIsMissing(t *testing.T) {
+func TestRestartedAgentReportsMissingMembers(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}
@@ -298,7 +298,7 @@ func TestRestartTellsWhoIsMissing(t *testing.T) {
 }
 
 // Forgetting a member on one agent removes it from the whole cluster.
-func TestForgetHoldsForTheCluster(t *testing.T) {
+func TestForgetRemovesMemberClusterWide(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	a := start(t, nil)

@@ -17,7 +17,7 @@ import (
 	"github.com/peerhq/peer/internal/retry"
 )
 
-func TestAnnounceAtOldAgent(t *testing.T) {
+func TestAnnounceReportsThatAgentIsTooOld(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.WriteHeader(http.StatusNotFound)
@@ -36,7 +36,7 @@ func TestAnnounceAtOldAgent(t *testing.T) {
 
 // The context is cancelled while the request is in flight. If the agent still confirms the
 // instance, Announce releases it. If the agent hangs, Announce gives up after a short wait.
-func TestAnnounceCanceledInFlight(t *testing.T) {
+func TestCanceledAnnounceReleasesALateConfirmation(t *testing.T) {
 	for delay, wantReleases := range map[time.Duration]int{10 * time.Millisecond: 1, time.Hour: 0} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())

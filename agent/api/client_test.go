@@ -26,7 +26,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-func TestAddresses(t *testing.T) {
+func TestNewClientParsesAddresses(t *testing.T) {
 	tests := []struct{ addr, shown string }{
 		{"", "127.0.0.1:7980"},
 		{"127.0.0.1:7980", "127.0.0.1:7980"},
@@ -78,7 +78,7 @@ func clientOfHandler(t *testing.T, h http.HandlerFunc, opts ...api.Option) *api.
 	return c
 }
 
-func TestRequests(t *testing.T) {
+func TestClientMethodsSendExpectedRequests(t *testing.T) {
 	var got *http.Request
 	var body string
 	c := clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) {
@@ -132,7 +132,7 @@ func TestRequests(t *testing.T) {
 	}
 }
 
-func TestNewTokenInTheFile(t *testing.T) {
+func TestClientRereadsAChangedTokenFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
 	write := func(token string) {
 		if err := os.WriteFile(file, []byte(token), 0o600); err != nil {
@@ -163,7 +163,7 @@ func TestNewTokenInTheFile(t *testing.T) {
 	}
 }
 
-func TestTokenFile(t *testing.T) {
+func TestTokenFileParsing(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
 	for _, tt := range []struct{ content, want string }{
 		{"tok\n", ""},
@@ -200,7 +200,7 @@ func TestTokenFile(t *testing.T) {
 	}
 }
 
-func TestRawIsUnchanged(t *testing.T) {
+func TestRawReturnsTheBodyUnchanged(t *testing.T) {
 	const want = "{ \"b\" : 1,\n\"a\":1.0e0}\n"
 	c := clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, want) })
 	if got, err := c.Raw(t.Context(), "GET", "/v1/status", nil, nil); err != nil || string(got) != want {
@@ -208,7 +208,7 @@ func TestRawIsUnchanged(t *testing.T) {
 	}
 }
 
-func TestProblemsAndStrangers(t *testing.T) {
+func TestClientDecodesProblemsAndDetectsNonAgents(t *testing.T) {
 	answer := func(status int, contentType, body string) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", contentType)
@@ -261,7 +261,7 @@ func TestProblemsAndStrangers(t *testing.T) {
 	}
 }
 
-func TestUnreachable(t *testing.T) {
+func TestUnreachableErrorNamesCauseAndFix(t *testing.T) {
 	addr := "127.0.0.1:" + testenv.FreePort()
 	dir := testenv.ShortDir(t)
 	for target, says := range map[string]string{
@@ -289,7 +289,7 @@ func TestUnreachable(t *testing.T) {
 }
 
 // If the agent is running but does not respond, the error must not suggest starting an agent.
-func TestNoAnswer(t *testing.T) {
+func TestUnresponsiveAgentErrorOmitsStartHint(t *testing.T) {
 	for says, c := range map[string]*api.Client{
 		"closed the connection": clientOfHandler(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }),
 		"timed out":             clientOfHandler(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, api.WithTimeout(50*time.Millisecond)),
@@ -301,7 +301,7 @@ func TestNoAnswer(t *testing.T) {
 	}
 }
 
-func TestUnixSocket(t *testing.T) {
+func TestClientConnectsOverUnixSocket(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	path := filepath.Join(testenv.ShortDir(t), "peer.sock")
 	l, err := net.Listen("unix", path)
@@ -325,7 +325,7 @@ func TestUnixSocket(t *testing.T) {
 	}
 }
 
-func TestTimeouts(t *testing.T) {
+func TestCallsToAHungAgentTimeOut(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		deaf := func(ctx context.Context, _, _ string) (net.Conn, error) {
 			a, b := net.Pipe()
@@ -373,7 +373,7 @@ func TestTimeouts(t *testing.T) {
 }
 
 // The client retries when the socket's listen backlog is full.
-func TestFullSocketQueue(t *testing.T) {
+func TestClientRetriesWhenListenBacklogIsFull(t *testing.T) {
 	tries := 0
 	c, err := api.NewClient("unix:///agent.sock", api.WithDialer(func(context.Context, string, string) (net.Conn, error) {
 		tries++
@@ -391,7 +391,7 @@ func TestFullSocketQueue(t *testing.T) {
 }
 
 // Once Hold has given up the lock, a slow caller must not receive a stale "held" event.
-func TestHoldAfterItsOwnCancel(t *testing.T) {
+func TestHoldYieldsNoStaleEventAfterGivingUp(t *testing.T) {
 	slow.Test(t)
 	var released atomic.Bool
 	c := clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) {

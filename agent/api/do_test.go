@@ -125,7 +125,7 @@ func isLockLost(err error) bool {
 	return ok && p.Kind() == api.KindLockLost
 }
 
-func TestDoOutlivesItsContext(t *testing.T) {
+func TestDoKeepsRenewingAfterCancelUntilJobReturns(t *testing.T) {
 	withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -198,7 +198,7 @@ func TestDoReleasesAfterAPanicDuringARestart(t *testing.T) {
 	})
 }
 
-func TestDoTellsARestartFromAnOutage(t *testing.T) {
+func TestDoWaitsForAgentRestartButNotForOutage(t *testing.T) {
 	withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
 		want := func(situation string, wantErr error, after time.Duration) {
 			began := time.Now()
@@ -231,7 +231,7 @@ func TestDoRunsNoJobAfterALateGrant(t *testing.T) {
 	})
 }
 
-func TestDoReleasesAGrantThatCrossesItsCancellation(t *testing.T) {
+func TestDoReleasesALockGrantedDuringCancellation(t *testing.T) {
 	withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()

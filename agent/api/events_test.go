@@ -92,7 +92,7 @@ func FuzzEventsDecode(f *testing.F) {
 
 // When the stream breaks repeatedly, Follow backs off, delivers each event exactly once, and
 // reports each outage once.
-func TestFollow(t *testing.T) {
+func TestFollowReconnectsAndDeliversEachEventOnce(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		var asked []string
 		down := 0
@@ -148,7 +148,7 @@ func TestFollow(t *testing.T) {
 	})
 }
 
-func TestFollowEnds(t *testing.T) {
+func TestFollowStopsOnProblemOrCancellation(t *testing.T) {
 	c := clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.WriteHeader(401)

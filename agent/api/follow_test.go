@@ -15,7 +15,7 @@ import (
 
 // The client merges incremental changes into its previous list. An older agent cannot send changes,
 // so it sends the full list each time.
-func TestFollowChanges(t *testing.T) {
+func TestFollowServiceMergesIncrementalChanges(t *testing.T) {
 	on := func(nodes ...string) (out []api.ServiceInstance) {
 		for _, n := range nodes {
 			out = append(out, api.ServiceInstance{Node: n[:1], ID: n, Eligible: true})
@@ -84,7 +84,7 @@ func TestFollowChanges(t *testing.T) {
 
 // FollowService reports ErrUnsettled while the agent is still joining, and yields instances once it
 // has joined.
-func TestFollowAnAgentThatJoins(t *testing.T) {
+func TestFollowServiceIsUnsettledUntilAgentJoins(t *testing.T) {
 	var reads atomic.Int32
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var doc any = api.Status{Schema: api.SchemaStatus, Node: api.StatusNode{Instance: "1"}}

@@ -11,7 +11,7 @@ import (
 )
 
 // A v0.6.0 agent rejects the schedule and stop_cause fields, but must still receive the deadline.
-func TestRecordRunAtAnOldAgent(t *testing.T) {
+func TestRecordRunOmitsNewFieldsForOldAgent(t *testing.T) {
 	var recorded atomic.Int64
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var report api.RunReport

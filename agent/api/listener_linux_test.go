@@ -213,7 +213,7 @@ func nameOf(t *testing.T, uid int) string {
 
 // Another user accepts the connection, and then the agent takes over the port. The client must not
 // send the token on that connection.
-func TestTokenStaysWhenThePortChangesHands(t *testing.T) {
+func TestTokenIsNotSentAfterPortChangesOwner(t *testing.T) {
 	needOtherUsers(t)
 	keepProcessOfUser(t, otherUID)
 	var first net.Listener

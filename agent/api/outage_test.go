@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-func TestFirstCallDuringARestart(t *testing.T) {
+func TestFirstCallWaitsForARestartingAgent(t *testing.T) {
 	dir := testenv.ShortDir(t)
 	t.Setenv("XDG_RUNTIME_DIR", dir)
 	socket := filepath.Join(dir, "peer", "peer.sock")

@@ -19,7 +19,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-func TestSocketDirsWithoutASession(t *testing.T) {
+func TestSocketDirsWithoutHomeOrRuntimeDir(t *testing.T) {
 	t.Setenv("XDG_RUNTIME_DIR", "")
 	t.Setenv("HOME", "")
 	for _, format := range []string{"/tmp/peer-uid%d", "/run/user/%d/peer"} {
@@ -29,7 +29,7 @@ func TestSocketDirsWithoutASession(t *testing.T) {
 	}
 }
 
-func TestNoSocketInAnotherUsersDirectory(t *testing.T) {
+func TestSocketInAnotherUsersDirectoryIsIgnored(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		change  func(dir string) error

@@ -78,7 +78,7 @@ func countPicks(w *testcluster.World, x *balance.Watch, n int) map[string]int {
 }
 
 // A Watch follows a real agent, and keeps all its peers when that agent restarts or crashes.
-func TestBesideAgents(t *testing.T) {
+func TestWatchKeepsPeersAcrossRealAgentRestart(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := webHosts(w, 4, firstRunsNothing)
 		var least atomic.Int64
@@ -168,7 +168,7 @@ func TestBesideAgents(t *testing.T) {
 }
 
 // The home zone defaults to the agent's zone.
-func TestZoneOfTheAgent(t *testing.T) {
+func TestHomeZoneDefaultsToAgentZone(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := webHosts(w, 3, func(i int, s *testcluster.Spec) { s.Tags = map[string]string{"zone": "xxy"[i : i+1]} })
 		for i, want := range []string{"map[p0:3 p1:3]", "map[p0:3 p1:3]", "map[p2:6]"} {
@@ -199,7 +199,7 @@ func TestZoneOfTheAgent(t *testing.T) {
 }
 
 // A Watch works over real TCP and Unix sockets, and reconnects after its agent restarts.
-func TestOverSockets(t *testing.T) {
+func TestWatchReconnectsOverRealSockets(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	testcluster.Loopback(t, func(w *testcluster.World) {
 		socket := testenv.ShortDir(w.TB) + "/peer.sock"
@@ -241,7 +241,7 @@ func TestOverSockets(t *testing.T) {
 }
 
 // Each host uses a subset of the instances, and the hosts are spread evenly over them.
-func TestSubset(t *testing.T) {
+func TestSubsetsSpreadHostsEvenly(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := webHosts(w, 8, nil)
 		var all []*balance.Watch
@@ -278,7 +278,7 @@ func TestSubset(t *testing.T) {
 
 // Subsets prefer instances in the home zone, or on the same host with Nearest. An instance with a
 // warning is left out while healthy ones are available.
-func TestSubsetAtHome(t *testing.T) {
+func TestSubsetPrefersHealthyHomeZoneInstances(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := webHosts(w, 10, func(i int, s *testcluster.Spec) {
 			s.Tags = map[string]string{"zone": "xy"[i%2 : i%2+1]}
@@ -356,7 +356,7 @@ func TestSubsetAtHome(t *testing.T) {
 }
 
 // If the agent has no zone, the Watch does not prefer any zone. This matches /v1/next.
-func TestAgentWithoutZone(t *testing.T) {
+func TestNoZoneIsPreferredIfAgentHasNone(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := webHosts(w, 4, func(i int, s *testcluster.Spec) {
 			firstRunsNothing(i, s)

@@ -26,7 +26,7 @@ func serveWeb(w *testcluster.World, n *testcluster.Node) {
 
 // A client sends 200 requests per second for a minute while hosts crash, lose power, stop and
 // restart. No request fails, even when the client's own agent is down.
-func TestNoRequestFails(t *testing.T) {
+func TestNoRequestFailsWhileHostsCrash(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := webHosts(w, 6, firstRunsNothing)
 		for _, n := range nodes[1:] {

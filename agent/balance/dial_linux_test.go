@@ -38,7 +38,7 @@ func dropPackets(t *testing.T, conn net.Conn) {
 
 // The kernel times out a connection to a silent host without the agent's help, but keeps a
 // connection to a slow server. The system's default timeouts would exceed the test's deadline.
-func TestSilentConnection(t *testing.T) {
+func TestConnectionTimesOutOnDeadHostButNotSlowOne(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	const pause = 12 * time.Second // longer than the timeout for a silent host

@@ -17,7 +17,7 @@ import (
 
 // Peer a suffers a fault while serving requests that take a minute. If its host is down, the
 // requests are aborted within seconds. Otherwise they run to completion.
-func TestRequestsInFlight(t *testing.T) {
+func TestInFlightRequestsAbortOnlyIfHostIsDown(t *testing.T) {
 	const cut, requests = "its host is down", 30 // more than the retry budget
 	powerOff := func(h *memnet.Host, _ *http.Server) { h.PowerOff() }
 	stop := func(_ *memnet.Host, s *http.Server) { go s.Shutdown(context.Background()) }

@@ -13,7 +13,7 @@ import (
 )
 
 // An instance's reported load reaches every agent and Watch, and expires when the reports stop.
-func TestReportedLoad(t *testing.T) {
+func TestReportedLoadPropagatesAndExpires(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := webHosts(w, 6, nil)
 		client := nodes[0].Client()

@@ -17,7 +17,7 @@ import (
 )
 
 // The Transport reports each peer's failures and latencies to the selector.
-func TestReports(t *testing.T) {
+func TestTransportReportsFailuresAndLatency(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		slow := func(w http.ResponseWriter, r *http.Request) {
 			time.Sleep(40 * time.Millisecond)
@@ -56,7 +56,7 @@ func TestReports(t *testing.T) {
 }
 
 // A request counts as load until the caller has finished with the response body.
-func TestLoad(t *testing.T) {
+func TestRequestCountsAsLoadUntilBodyIsDone(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newTestService(t, func(c *balance.Config) { c.Policy = selector.LeastLoaded }, answer(200), answer(200))
 		first, err := f.tr.RoundTrip(request("GET", nil))
@@ -79,7 +79,7 @@ func TestLoad(t *testing.T) {
 
 // A request is not retried after its context ends. An expired deadline counts as a failure of the
 // peer, but a cancellation does not.
-func TestGivingUp(t *testing.T) {
+func TestRequestIsNotRetriedAfterContextEnds(t *testing.T) {
 	for name, c := range map[string]struct {
 		ctx     func() (context.Context, context.CancelFunc)
 		handler http.HandlerFunc
@@ -141,7 +141,7 @@ func TestGivingUp(t *testing.T) {
 }
 
 // Both http.Client.Timeout and TryTimeout produce errors whose Timeout method returns true.
-func TestClientTimeout(t *testing.T) {
+func TestTimeoutErrorsImplementTimeout(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newTestService(t, nil, hang)
 		c := http.Client{Transport: f.tr, Timeout: time.Second}
@@ -160,7 +160,7 @@ func TestClientTimeout(t *testing.T) {
 }
 
 // TryTimeout limits the wait for a hung peer, but does not cut off a slow response body.
-func TestTryTimeout(t *testing.T) {
+func TestTryTimeoutLimitsHungPeerButNotSlowBody(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		slowBody := func(w http.ResponseWriter, r *http.Request) {
 			io.WriteString(w, "200 ")
@@ -189,7 +189,7 @@ func TestTryTimeout(t *testing.T) {
 }
 
 // If the dial times out, nothing has been sent, so even a POST is retried on another peer.
-func TestNotSent(t *testing.T) {
+func TestPostIsRetriedAfterDialTimeout(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newTestService(t, nil, nil, answer(200))
 		f.net.Isolate(f.net.Host("10.1.0.1"))
@@ -209,7 +209,7 @@ func TestNotSent(t *testing.T) {
 }
 
 // Closing a response body in the middle of a read does not count as a failure of the peer.
-func TestCloseDuringRead(t *testing.T) {
+func TestClosingBodyMidReadIsNotAPeerFailure(t *testing.T) {
 	peer := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.(http.Flusher).Flush()
 		hang(w, r)

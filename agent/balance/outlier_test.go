@@ -151,7 +151,7 @@ func TestGrayFailure(t *testing.T) {
 }
 
 // When all instances fail at the same rate, none is ejected.
-func TestBrownOutIsNoGrayFailure(t *testing.T) {
+func TestUniformFailureRateEjectsNoInstance(t *testing.T) {
 	slow.Simulation(t)
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		withBusyWeb(w, func(b *busyWeb) {

@@ -16,7 +16,7 @@ import (
 )
 
 // A Watch and a real agent agree on each key's owner, and both return an error if it has none.
-func TestOwner(t *testing.T) {
+func TestWatchAndAgentAgreeOnKeyOwner(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 10*time.Second)

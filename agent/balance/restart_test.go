@@ -16,7 +16,7 @@ import (
 )
 
 // While the agent is down, the Watch keeps its last view and reports the error and the view's age.
-func TestAgentAway(t *testing.T) {
+func TestWatchKeepsLastViewWhileAgentIsDown(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a", "b")
 		var updates []string
@@ -52,7 +52,7 @@ func TestAgentAway(t *testing.T) {
 }
 
 // A hung agent is treated as unreachable, even though its connections stay open.
-func TestAgentHangs(t *testing.T) {
+func TestHungAgentIsTreatedAsUnreachable(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a")
 		w := a.watch(nil)
@@ -76,7 +76,7 @@ func TestAgentHangs(t *testing.T) {
 
 // The Watch accepts a restarted agent's list once it includes all previous peers, or after the
 // settle time.
-func TestAgentRestarts(t *testing.T) {
+func TestWatchWaitsForRestartedAgentToSettle(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a", "b", "c")
 		least := 3
@@ -131,7 +131,7 @@ func TestAgentRestarts(t *testing.T) {
 
 // The agent restarts between two reads, so no request fails. The Watch must still discard the old
 // index.
-func TestIndexOfAnEarlierStart(t *testing.T) {
+func TestWatchDiscardsIndexAfterAgentRestart(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a", "b")
 		w := a.watch(func(c *balance.Config) { c.Settle = -1 })
@@ -163,7 +163,7 @@ func TestIndexOfAnEarlierStart(t *testing.T) {
 }
 
 // With keep-alives disabled, the Watch still follows changes and does not poll in a busy loop.
-func TestWithoutKeepAlive(t *testing.T) {
+func TestWatchDoesNotBusyPollWithoutKeepAlive(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a")
 		a.server.SetKeepAlivesEnabled(false)

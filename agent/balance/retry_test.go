@@ -13,7 +13,7 @@ import (
 )
 
 // Whether a request is retried depends on its method, its body and how it failed.
-func TestWhatIsRetried(t *testing.T) {
+func TestRetryDependsOnMethodBodyAndFailure(t *testing.T) {
 	with := func(r *http.Request, key string) *http.Request {
 		r.Header.Set(key, "1")
 		return r
@@ -83,7 +83,7 @@ func TestWhatIsRetried(t *testing.T) {
 }
 
 // A request tries each peer at most once, and stops at the attempt limit.
-func TestTries(t *testing.T) {
+func TestRequestTriesEachPeerAtMostOnce(t *testing.T) {
 	bubble(t, "all refuse", func(t *testing.T) {
 		f := newTestService(t, nil, nil, nil, nil, nil)
 		f.tr.Attempts = 10
@@ -134,7 +134,7 @@ func TestTries(t *testing.T) {
 }
 
 // An error status moves a key to another peer only if the status is in RetryStatus.
-func TestStatusMovesKey(t *testing.T) {
+func TestOnlyRetryStatusMovesKeyToAnotherPeer(t *testing.T) {
 	for name, c := range map[string]struct {
 		set   []int
 		code  int

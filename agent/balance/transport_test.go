@@ -21,7 +21,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-func TestTurnsOfRequests(t *testing.T) {
+func TestTransportSpreadsRequestsRoundRobin(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newTestService(t, nil, answer(200), answer(200), answer(404))
 		for range 9 {
@@ -37,7 +37,7 @@ func TestTurnsOfRequests(t *testing.T) {
 }
 
 // Peers see the original host and path, and the caller's request is not modified.
-func TestHostAndURL(t *testing.T) {
+func TestTransportPreservesHostAndURL(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		show := func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/moved" {
@@ -114,7 +114,7 @@ func TestHostAndURL(t *testing.T) {
 }
 
 // An invalid request is neither retried nor counted as a failure of the peer.
-func TestTheCallersFault(t *testing.T) {
+func TestInvalidRequestIsNotRetriedOrBlamedOnPeer(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newTestService(t, nil, answer(200), answer(200))
 		f.tr.Base = f.tr.Base.(countingTransport).RoundTripper
@@ -144,7 +144,7 @@ type failingReader struct{}
 func (failingReader) Read([]byte) (int, error) { return 0, errors.New("no such disk") }
 
 // With no peers, a request fails immediately unless Transport.Wait is set.
-func TestNobodyToSendTo(t *testing.T) {
+func TestRequestWithoutPeersFailsUnlessWaitIsSet(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newTestService(t, nil, answer(200))
 		a := f.refusingPeer("a")
@@ -197,7 +197,7 @@ func TestNobodyToSendTo(t *testing.T) {
 }
 
 // After a protocol upgrade, the caller can both read from and write to the connection.
-func TestSwitchingProtocols(t *testing.T) {
+func TestUpgradedConnectionIsReadWrite(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newTestService(t, nil, func(w http.ResponseWriter, r *http.Request) {
 			c, rw, err := http.NewResponseController(w).Hijack()
@@ -232,7 +232,7 @@ func TestSwitchingProtocols(t *testing.T) {
 
 // The default base transport works over real sockets, and uses the service name as the TLS server
 // name.
-func TestOwnTransport(t *testing.T) {
+func TestDefaultTransportUsesServiceAsTLSName(t *testing.T) {
 	plain := httptest.NewServer(answer(200))
 	defer plain.Close()
 	names := make(chan string, 10)
@@ -266,7 +266,7 @@ func TestOwnTransport(t *testing.T) {
 
 // Concurrent requests run while peers join, leave and fail. Every request succeeds, and nothing
 // leaks.
-func TestRequestsWhileViewsChange(t *testing.T) {
+func TestRequestsSucceedWhileViewsChange(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newTestService(t, func(c *balance.Config) { c.Policy = selector.LeastLoaded }, answer(200), nil, answer(503), answer(200), reset, answer(200))
 		f.tr.Attempts = 6

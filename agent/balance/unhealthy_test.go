@@ -49,7 +49,7 @@ func simulateAt(t *testing.T, load float64, p selector.Policy, hedge bool, fault
 
 // With Fastest, one unhealthy instance in ten barely affects latency. The load stays evenly spread
 // and there are few retries.
-func TestOneSickInstance(t *testing.T) {
+func TestOneUnhealthyInstanceBarelyAffectsLatency(t *testing.T) {
 	slow.LargeSimulation(t)
 	base := simulate(t, selector.Fastest, sim.Fault{Name: "all are well"})
 	late := sim.Fault{Name: "one answers 200 ms late", Sick: 1, Late: 200 * time.Millisecond}
@@ -70,7 +70,7 @@ func TestOneSickInstance(t *testing.T) {
 }
 
 // When all instances are unhealthy, the load stays spread over them and retries add only about 10%.
-func TestAllInstancesSick(t *testing.T) {
+func TestLoadStaysSpreadWhenAllAreUnhealthy(t *testing.T) {
 	slow.Test(t)
 	for _, f := range []sim.Fault{
 		{Name: "all are 1.3 times as slow", Sick: 10, Slower: 1.3},

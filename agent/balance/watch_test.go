@@ -27,7 +27,7 @@ func expect(t testing.TB, when, got, want string) {
 }
 
 // A removed peer leaves the subset immediately, even if finding its replacement takes time.
-func TestSubsetLosesOne(t *testing.T) {
+func TestRemovedPeerLeavesSubsetImmediately(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a", "b", "c", "d")
 		w := a.watch(func(c *balance.Config) { c.Subset = 2 })
@@ -58,7 +58,7 @@ func TestSubsetLosesOne(t *testing.T) {
 }
 
 // A Watch sees changes immediately, and makes one blocking read every 30 seconds when idle.
-func TestFollows(t *testing.T) {
+func TestWatchFollowsChangesWithBlockingReads(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a", "b", "c!")
 		var updates []string
@@ -103,7 +103,7 @@ func TestFollows(t *testing.T) {
 }
 
 // Picks fail while no instance is eligible, and NextWait returns as soon as one is.
-func TestEmptyAndBack(t *testing.T) {
+func TestPicksFailUntilAnInstanceIsEligible(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a")
 		w := a.watch(nil)
@@ -134,7 +134,7 @@ func TestEmptyAndBack(t *testing.T) {
 }
 
 // After a truncated or unrelated response, the Watch keeps its last view and reports an error.
-func TestHalfAndForeignLists(t *testing.T) {
+func TestWatchKeepsViewAfterInvalidResponse(t *testing.T) {
 	whole := `{"name":"web","index":9,"instances":[{"node":"x","addr":"10.0.0.1","port":80,"eligible":true}]}`
 	for name, badHandler := range map[string]http.HandlerFunc{
 		"cut off in the middle": func(w http.ResponseWriter, r *http.Request) {
@@ -191,7 +191,7 @@ func TestHalfAndForeignLists(t *testing.T) {
 
 // If the agent rejects blocking reads or responds without blocking, the Watch polls at a limited
 // rate.
-func TestNoRoomToWait(t *testing.T) {
+func TestWatchPollsSlowlyIfReadsCannotBlock(t *testing.T) {
 	for name, badHandler := range map[string]func(http.ResponseWriter, *http.Request) bool{
 		"no room": func(w http.ResponseWriter, r *http.Request) bool {
 			if !r.URL.Query().Has("wait") {
@@ -225,7 +225,7 @@ func TestNoRoomToWait(t *testing.T) {
 }
 
 // The tag, zone and policy settings apply to the instances that the agent reports.
-func TestChoice(t *testing.T) {
+func TestWatchAppliesTagsZoneAndPolicy(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a", "b", "c")
 		turns := func(edit func(*balance.Config)) string {
@@ -266,7 +266,7 @@ func TestChoice(t *testing.T) {
 	})
 }
 
-func TestMistakes(t *testing.T) {
+func TestStartRejectsInvalidConfig(t *testing.T) {
 	for want, cfg := range map[string]balance.Config{
 		"tags without a service": {Tags: []string{"x"}},
 		"home without zones":     {Home: "x"},
@@ -312,7 +312,7 @@ func TestIgnoredAgentIsLogged(t *testing.T) {
 }
 
 // Close interrupts the current read, and unblocks callers that are waiting for the first view.
-func TestClose(t *testing.T) {
+func TestCloseInterruptsReadAndUnblocksWaiters(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a")
 		w := a.watch(nil)
@@ -340,7 +340,7 @@ func TestClose(t *testing.T) {
 
 // Goroutines pick while the view changes. Every pick succeeds, and no goroutine sees a partly
 // updated view.
-func TestPicksWhileViewsChange(t *testing.T) {
+func TestPicksSeeNoPartialViews(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "x0", "y0")
 		w := a.watch(nil)

@@ -118,7 +118,7 @@ func checkAssign(t *testing.T, seed uint64, shards, hosts int) {
 	}
 }
 
-func TestAssignDoubts(t *testing.T) {
+func TestAssignResolvesConflictsByHigherFence(t *testing.T) {
 	got := shard.Assign(2, []api.Candidate{
 		{ID: "a", Draining: true, Owned: []api.Owned{{Shard: 0, Fence: 7}, {Shard: 1, Fence: 9}, {Shard: 2, Fence: 9}}},
 		{ID: "b", Draining: true, Owned: []api.Owned{{Shard: 0, Fence: 8}, {Shard: -1, Fence: 9}}},

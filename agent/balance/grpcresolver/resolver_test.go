@@ -161,7 +161,7 @@ func answers(t testing.TB, conn *grpc.ClientConn, want ...*host) {
 }
 
 // gRPC's round-robin balancer follows servers as they leave and return, even after all have left.
-func TestServersComeAndGo(t *testing.T) {
+func TestResolverFollowsServersLeavingAndReturning(t *testing.T) {
 	a := newHost(t, "a", false)
 	b := newHost(t, "b", true, a)
 	c := newHost(t, "c", true, a)
@@ -213,7 +213,7 @@ func TestServersComeAndGo(t *testing.T) {
 }
 
 // RPCs keep working while the agent restarts, and updates resume afterwards.
-func TestAgentRestarts(t *testing.T) {
+func TestRPCsSucceedWhileAgentRestarts(t *testing.T) {
 	slow.Test(t)
 	a := newHost(t, "a", false)
 	b := newHost(t, "b", true, a)
@@ -249,7 +249,7 @@ func TestAgentRestarts(t *testing.T) {
 
 // While the agent is down, RPCs fail with an explanation. A WaitForReady call succeeds once the
 // agent is back.
-func TestNoAgent(t *testing.T) {
+func TestRPCsAreUnavailableUntilAgentStarts(t *testing.T) {
 	b := newHost(t, "b", true)
 	a := newHost(t, "a", false, b)
 	a.agent.Kill()
@@ -264,7 +264,7 @@ func TestNoAgent(t *testing.T) {
 }
 
 // Valid targets resolve to the matching servers, and invalid ones produce a helpful error.
-func TestTargets(t *testing.T) {
+func TestTargetsResolveOrExplainTheError(t *testing.T) {
 	a := newHost(t, "a", true)
 	b := newHost(t, "b", true, a)
 	eventually(t, "b sees both", func() error {
@@ -342,7 +342,7 @@ func TestWarningIsLastResort(t *testing.T) {
 	}
 }
 
-func TestOwnerIsRefused(t *testing.T) {
+func TestOwnerPolicyIsRejected(t *testing.T) {
 	target := resolver.Target{URL: url.URL{Scheme: grpcresolver.Scheme, Path: "/web"}}
 	_, err := grpcresolver.New(balance.Config{Policy: balance.Owner, Agent: "127.0.0.1:" + testenv.FreePort()}).Build(target, nil, resolver.BuildOptions{})
 	if err == nil || !strings.Contains(err.Error(), "sees no keys") {

@@ -4,7 +4,7 @@ import "testing"
 
 // The first user can take half of the slots, and the next user half of the rest. An operator can
 // take every free slot.
-func TestOneUserLeavesRoomForOthers(t *testing.T) {
+func TestOneUserCannotTakeAllSlots(t *testing.T) {
 	p := NewPool(64)
 	for _, c := range []struct {
 		user User
@@ -37,7 +37,7 @@ func TestOneUserLeavesRoomForOthers(t *testing.T) {
 }
 
 // An operator's slots do not count against the share of anonymous TCP clients.
-func TestOperatorsTakeNoShare(t *testing.T) {
+func TestOperatorSlotsDoNotCountAgainstUsers(t *testing.T) {
 	p := NewPool(8)
 	for range 5 {
 		p.TryAcquire(User{UID: AnonymousUID, IsOperator: true})
@@ -48,7 +48,7 @@ func TestOperatorsTakeNoShare(t *testing.T) {
 }
 
 // A released slot is free again, and leaves no entry behind.
-func TestPlacesComeBack(t *testing.T) {
+func TestReleasedSlotIsFreeAgain(t *testing.T) {
 	p := NewPool(2)
 	u := User{UID: 1000}
 	for range 3 {

@@ -77,7 +77,7 @@ func formatService(s *catalog.Service) string {
 
 // An incrementally updated catalog matches one built from scratch, and a service's index changes
 // only when the service does.
-func TestDifferencesAddUp(t *testing.T) {
+func TestIncrementalCatalogMatchesRebuiltOne(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	w := newFakeCluster()
 	c := w.catalog()
@@ -153,7 +153,7 @@ func reread(t *testing.T, c *catalog.Catalog, name string, before api.ServiceGro
 
 // Service health does not affect the rotation of members, and an ineligible instance is dropped by
 // the very next query.
-func TestTurnsFollow(t *testing.T) {
+func TestNextDropsIneligibleInstancesImmediately(t *testing.T) {
 	w := newFakeCluster()
 	web := []cluster.Service{{Name: "web"}}
 	for i, name := range []string{"a", "b", "c"} {
@@ -194,7 +194,7 @@ func TestTurnsFollow(t *testing.T) {
 
 // When most instances in the local zone fail, round robin does not send all traffic to the last
 // one. Nearest still prefers the local instance.
-func TestZoneThatFails(t *testing.T) {
+func TestFailingZoneDoesNotOverloadLastInstance(t *testing.T) {
 	w := newFakeCluster()
 	for i, zone := range []string{"x", "x", "x", "x", "y", "y"} {
 		s := cluster.Service{Name: "web"}
@@ -266,7 +266,7 @@ func BenchmarkChange(b *testing.B) {
 
 // An excluded member's picks are spread evenly over the others, and Explain reports matching
 // shares.
-func TestExcludedTurns(t *testing.T) {
+func TestExcludedMembersPicksAreSpreadEvenly(t *testing.T) {
 	w := newFakeCluster()
 	for i := range 4 {
 		w.set(cluster.Member{Name: fmt.Sprint("n", i), Instance: cluster.Instance(1 + i), State: cluster.Alive})

@@ -61,7 +61,7 @@ func TestDampedIsLastResort(t *testing.T) {
 
 // When the last live instance fails, the incremental update also marks the damped instance as
 // eligible.
-func TestDampedBecomesEligible(t *testing.T) {
+func TestDampedBecomesEligibleWhenLastLiveFails(t *testing.T) {
 	w := newDampedCluster()
 	c := w.catalog()
 	before := reread(t, c, "web", api.ServiceGroup{})

@@ -10,7 +10,7 @@ import (
 )
 
 // The error for an empty selection fits on one line, even with a thousand members.
-func TestNobody(t *testing.T) {
+func TestEmptySelectionErrorFitsOneLine(t *testing.T) {
 	w := newFakeCluster()
 	var all []string
 	for i := range 1000 {
@@ -57,7 +57,7 @@ func TestNobody(t *testing.T) {
 }
 
 // Each reason for being out of rotation comes with the matching fix.
-func TestWaysBack(t *testing.T) {
+func TestOutOfRotationReasonsSuggestAFix(t *testing.T) {
 	for _, tt := range []struct {
 		member         cluster.Member
 		nobody         string // expected in the error of Next

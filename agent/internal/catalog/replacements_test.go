@@ -48,7 +48,7 @@ func TestReplacementsAreInRotation(t *testing.T) {
 }
 
 // Two agents stop, and one of their instances had a closed port. The other instance is preferred.
-func TestGraceKeepsWarning(t *testing.T) {
+func TestWarningIsKeptDuringGracePeriod(t *testing.T) {
 	w := newFakeCluster()
 	c := w.catalog()
 	for _, state := range []cluster.State{cluster.Alive, cluster.Left} {

@@ -10,7 +10,7 @@ import (
 )
 
 // A Consul service definition yields the same settings as the equivalent peer definition.
-func TestConsulDefinitions(t *testing.T) {
+func TestConsulDefinitionsMatchPeerEquivalents(t *testing.T) {
 	for _, c := range []struct{ consul, peer, warning string }{
 		{
 			"{\n\t\"service\": {\n\t\t\"name\": \"web\",\n\t\t\"port\": 80,\n\t\t\"tags\": [\"007\", \"true\", \"a\\/b\"]\n\t}\n}\n",

@@ -14,7 +14,7 @@ import (
 )
 
 // A check's header values never appear in errors, warnings or printed settings.
-func TestCheckKeys(t *testing.T) {
+func TestCheckSettingsNeverRevealHeaderValues(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "ca.pem")
 	for _, c := range []struct {
 		keys string

@@ -14,7 +14,7 @@ const web = "services:\n- name: web\n  port: 80\n  "
 func confD(name, text string) map[string]string { return map[string]string{"conf.d/" + name: text} }
 
 // A suspicious value produces exactly one warning, and is still applied unchanged.
-func TestWarnings(t *testing.T) {
+func TestSuspiciousValueWarnsOnceAndIsApplied(t *testing.T) {
 	for _, c := range []struct {
 		in              input
 		values, warning string
@@ -81,7 +81,7 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
-func TestNoWarnings(t *testing.T) {
+func TestOrdinarySettingsProduceNoWarnings(t *testing.T) {
 	for _, in := range []input{
 		{yaml: config.Sample()},
 		{yaml: "alone_after: 0s\nephemeral: false\ndata_dir: ''\njoin:\ntags:\nredis:\nhttp: {addr: none, socket: auto}"},

@@ -14,7 +14,7 @@ import (
 )
 
 // Files that use advanced YAML syntax load the same settings as their plain equivalents.
-func TestOrdinaryYAML(t *testing.T) {
+func TestAdvancedYAMLMatchesPlainEquivalent(t *testing.T) {
 	for _, c := range []struct{ yaml, plain string }{
 		{"%YAML 1.2\n---\nname: a\n...\n", "name: a"},
 		{"# c\n%YAML 1.1\n# c\n---\nname: a\n", "name: a"},
@@ -95,7 +95,7 @@ func TestRefusedYAML(t *testing.T) {
 	}
 }
 
-func TestTooManyTokens(t *testing.T) {
+func TestTooManyYAMLTokensAreRejected(t *testing.T) {
 	slow.Test(t)
 	_, _, _, err := input{yaml: "join: [" + strings.Repeat("a,", 125_000) + "]"}.load(t)
 	if !strings.Contains(fmt.Sprint(err), "limit of 250000 keys, values") {
@@ -105,7 +105,7 @@ func TestTooManyTokens(t *testing.T) {
 
 // An oversized pipe is rejected, and a second load does not treat its unread remainder as the
 // configuration.
-func TestPipeAboveTheLimit(t *testing.T) {
+func TestOversizedPipeIsRejectedOnEveryLoad(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("needs /dev/fd")
 	}

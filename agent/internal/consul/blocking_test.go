@@ -17,7 +17,7 @@ import (
 )
 
 // A response's index increases only when the underlying data changes.
-func TestIndexMovesWithTheData(t *testing.T) {
+func TestIndexIncreasesOnlyWhenDataChanges(t *testing.T) {
 	f := newFakeSource()
 	critical := func(i *consul.Instance) { i.Health = "critical" }
 	f.set("web", f.instanceOn(0, nil), f.instanceOn(1, critical))
@@ -52,7 +52,7 @@ func TestIndexMovesWithTheData(t *testing.T) {
 	step("web goes", true, true, true, true, false, true, false, true, true)
 }
 
-func TestBlocking(t *testing.T) {
+func TestBlockingQueryReturnsOnChangeOrTimeout(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newFakeSource()
 		f.set("web", f.instanceOn(0, nil))
@@ -122,7 +122,7 @@ func TestBlocking(t *testing.T) {
 
 // Readers of the same query share one response. A reader over the limit gets the unchanged result
 // after a second.
-func TestManyWaitForOneAnswer(t *testing.T) {
+func TestBlockedReadersShareOneResponse(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newFakeSource()
 		f.set("web", f.instanceOn(0, nil))
@@ -156,7 +156,7 @@ func TestManyWaitForOneAnswer(t *testing.T) {
 
 // A client that follows the index always ends up with the latest result, however changes interleave
 // with its reads. It may see the same result twice if a change was reverted.
-func TestFollowersMissNothing(t *testing.T) {
+func TestBlockingClientsEndWithLatestResult(t *testing.T) {
 	random := testenv.NewRand(0)
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newFakeSource()
@@ -217,7 +217,7 @@ func (w slowClient) Write(b []byte) (int, error) {
 }
 
 // A new request sees the latest change, even while an older response is still being written.
-func TestUnblockingAnswersAreFresh(t *testing.T) {
+func TestNewRequestSeesLatestChange(t *testing.T) {
 	f := newFakeSource()
 	f.set("web", f.instanceOn(0, func(i *consul.Instance) { i.Health = "passing" }))
 	h := handlerOf(f, unlimitedWaiting)

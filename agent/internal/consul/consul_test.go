@@ -25,7 +25,7 @@ func compactJSON(t *testing.T, s string) string {
 	return b.String() + "\n"
 }
 
-func TestShapes(t *testing.T) {
+func TestResponsesHaveConsulsJSONFormat(t *testing.T) {
 	f := newFakeSource()
 	f.set("web",
 		f.instanceOn(0, func(i *consul.Instance) {
@@ -105,7 +105,7 @@ func TestShapes(t *testing.T) {
 
 // Every listed service name must be readable, or Traefik drops all its routes. Clients do not
 // escape slashes or dots.
-func TestEveryNameIsAnswered(t *testing.T) {
+func TestServiceNamesWithSlashesOrDotsAreReadable(t *testing.T) {
 	for _, name := range []string{"shop/db", "/", "/a", "a/", "a//b", ".", "..", "a/../..", "50%?#"} {
 		f := newFakeSource()
 		f.set(name, f.instanceOn(0, nil))
@@ -119,7 +119,7 @@ func TestEveryNameIsAnswered(t *testing.T) {
 }
 
 // As in Consul, ?passing omits instances with a warning or on an unhealthy node.
-func TestPassing(t *testing.T) {
+func TestPassingParameterOmitsUnhealthyInstances(t *testing.T) {
 	f := newFakeSource()
 	f.set("web",
 		f.instanceOn(0, func(i *consul.Instance) { i.Health = "warning" }),
@@ -133,7 +133,7 @@ func TestPassing(t *testing.T) {
 	}
 }
 
-func TestNear(t *testing.T) {
+func TestNearParameterSortsByRTT(t *testing.T) {
 	f := newFakeSource()
 	f.nodes[1].RTT = 5 * time.Millisecond
 	f.nodes[2].RTT = 2 * time.Millisecond
@@ -162,7 +162,7 @@ func TestNear(t *testing.T) {
 }
 
 // Before it has joined, an agent returns an error rather than an incomplete list of services.
-func TestNotReady(t *testing.T) {
+func TestReadsFailBeforeJoin(t *testing.T) {
 	f := newFakeSource()
 	f.set("web", f.instanceOn(0, nil))
 	h := handlerOf(f, unlimitedWaiting)
@@ -185,7 +185,7 @@ func TestNotReady(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidOrUnsupportedRequestsAreRejected(t *testing.T) {
 	h := handlerOf(newFakeSource(), unlimitedWaiting)
 	for path, want := range map[string]string{
 		"catalog/nodes?index=x":              "400 Invalid index",
@@ -222,7 +222,7 @@ func TestRefusals(t *testing.T) {
 }
 
 // As in Consul, ?filter= applies to the fields of the response.
-func TestFilter(t *testing.T) {
+func TestFilterAppliesToResponseFields(t *testing.T) {
 	f := newFakeSource()
 	f.set("web",
 		f.instanceOn(0, func(i *consul.Instance) {
@@ -269,7 +269,7 @@ func TestFilter(t *testing.T) {
 
 // If two nodes share a name, lookups return the one in rotation. The agent routes still show the
 // local services.
-func TestNodesOfOneName(t *testing.T) {
+func TestDuplicateNodeNameResolvesToHealthyNode(t *testing.T) {
 	f := newFakeSource()
 	f.nodes[0].UnhealthyReason = "another live peer has its name"
 	f.nodes[1].Name = "a"

@@ -6,7 +6,7 @@ import (
 )
 
 // A value of the wrong type is reported by its key, without the names of Go's types.
-func TestDefinitionOfWrongType(t *testing.T) {
+func TestWrongTypeErrorNamesTheKey(t *testing.T) {
 	for _, tt := range []struct {
 		key   string
 		value any

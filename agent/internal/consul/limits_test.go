@@ -61,7 +61,7 @@ func (h hookedSource) Nodes() ([]consul.Node, uint64) {
 }
 
 // The last reader times out while its response is being built. That must not block other reads.
-func TestSlowAnswerStallsNoOther(t *testing.T) {
+func TestSlowResponseDoesNotBlockOtherReads(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		f := newFakeSource()
 		slow := false
@@ -87,7 +87,7 @@ func TestSlowAnswerStallsNoOther(t *testing.T) {
 }
 
 // A response is built only once, even if the cluster changes while it is being built.
-func TestAnswerIsBuiltOnce(t *testing.T) {
+func TestResponseIsBuiltOnce(t *testing.T) {
 	f := newFakeSource()
 	reads := 0
 	h := handlerOf(hookedSource{f, func() {

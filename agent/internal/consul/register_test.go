@@ -119,7 +119,7 @@ func TestRefusedRegistrationChangesNothing(t *testing.T) {
 }
 
 // The number of checks is validated first, so an invalid check beyond the limit is never parsed.
-func TestTooManyChecksAreRefusedUnread(t *testing.T) {
+func TestCheckCountIsValidatedBeforeParsing(t *testing.T) {
 	for n, want := range map[int]string{16: "runs no commands", 17: "18 checks, but the limit is 16"} {
 		body := `{"Name":"web","Port":80,"Checks":[` + strings.Repeat(`{"TTL":"1h"},`, n) + `{"Script":"true"}]}`
 		if got := newTestHost(t).put("service/register", body); !strings.HasPrefix(got, "400 ") || !strings.Contains(got, want) {
@@ -139,7 +139,7 @@ func TestInvalidTaggedAddressesAreIgnored(t *testing.T) {
 	}
 }
 
-func TestNotesAndReasonsAreNotRefused(t *testing.T) {
+func TestUnusualNotesAndLongReasonsAreAccepted(t *testing.T) {
 	h := newTestHost(t)
 	h.put("service/register", `{"Name":"web","Port":80,"Check":{"TTL":"1h"}}`)
 	got := h.put("check/pass/service:web?note=load=1;5", "")
@@ -177,7 +177,7 @@ func TestWriteFromAnotherHost(t *testing.T) {
 }
 
 // Fields that the agent changes or ignores are logged once.
-func TestChangedRegistrationIsLogged(t *testing.T) {
+func TestChangedOrIgnoredFieldsAreLoggedOnce(t *testing.T) {
 	h := newTestHost(t)
 	for range 2 {
 		h.put("service/register", `{"Name":"web","Port":80,"Address":"localhost","EnableTagOverride":true,"Token":"secret","Connect":{"Native":false}}`)

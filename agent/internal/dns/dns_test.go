@@ -179,7 +179,7 @@ func exchange(m *mdns.Msg, network, addr string) (*mdns.Msg, error) {
 	return m, err
 }
 
-func TestAnswers(t *testing.T) {
+func TestQueriesReturnExpectedRecords(t *testing.T) {
 	addr := serve(t)
 	for _, network := range []string{"udp", "tcp"} {
 		for query, want := range map[string]string{
@@ -309,7 +309,7 @@ func TestAnswers(t *testing.T) {
 }
 
 // Consecutive responses start with different hosts.
-func TestRotation(t *testing.T) {
+func TestConsecutiveResponsesRotateHosts(t *testing.T) {
 	addr := serve(t)
 	first := map[string]int{}
 	for range 10 {
@@ -326,7 +326,7 @@ func TestRotation(t *testing.T) {
 
 // Large responses still spread the load. Complete responses rotate even without additional records,
 // and truncated ones differ between agents even for the same client address.
-func TestLargeAnswersSpread(t *testing.T) {
+func TestLargeResponsesStillSpreadLoad(t *testing.T) {
 	a := serve(t)
 	for name, other := range map[string]string{"ten": a, "large": serveSource(t, &fakeSource{self: "b"})} {
 		var first []string
@@ -345,7 +345,7 @@ func TestLargeAnswersSpread(t *testing.T) {
 
 // An oversized response is marked as truncated, and always has the same records regardless of
 // source order. Over TCP, 1,000 instances fit.
-func TestTruncation(t *testing.T) {
+func TestOversizedResponseIsTruncatedConsistently(t *testing.T) {
 	addr := serve(t)
 	for _, c := range []struct {
 		name    string
@@ -401,7 +401,7 @@ func TestTruncation(t *testing.T) {
 
 // With a record limit, responses rotate and are not truncated, even through an alias. The limit
 // does not apply to SRV records.
-func TestLimit(t *testing.T) {
+func TestRecordLimitRotatesWithoutTruncating(t *testing.T) {
 	s := dns.Unserved(new(fakeSource))
 	s.Configure("", 3)
 	first := map[string]bool{}
@@ -427,7 +427,7 @@ func TestTruncationKeepsTheAlias(t *testing.T) {
 
 // Each instance comes first equally often, and roughly so if a client uses only every nth response.
 // Instances of another address family do not skew the result.
-func TestRounds(t *testing.T) {
+func TestEachInstanceComesFirstEquallyOften(t *testing.T) {
 	for _, c := range []struct{ v4, v6, stride int }{{12, 0, 1}, {12, 0, 4}, {2, 0, 2}, {6, 0, 3}, {3, 9, 1}} {
 		var all []dns.Target
 		for i := range c.v4 {
@@ -457,7 +457,7 @@ func TestRounds(t *testing.T) {
 	}
 }
 
-func TestOddQueries(t *testing.T) {
+func TestUnsupportedAndMalformedQueriesAreRejected(t *testing.T) {
 	addr := serve(t)
 	for want, q := range map[string]*mdns.Msg{
 		"REFUSED": {Question: []mdns.Question{{Name: "a.node.peer.", Qtype: mdns.TypeA, Qclass: mdns.ClassCHAOS}}},

@@ -46,7 +46,7 @@ func roundTrip(t *testing.T, s *dns.Server, req *mdns.Msg, udp bool) *mdns.Msg {
 // hostNameOfLength returns a host name of n bytes.
 func hostNameOfLength(n int) string { return strings.Repeat("abcdefgh.", 30)[:n-1] + "z" }
 
-func TestOneNameSpoilsNoAnswer(t *testing.T) {
+func TestInvalidNodeNameDoesNotBreakResponse(t *testing.T) {
 	for _, tt := range []struct {
 		node, addr string
 		want       int // number of SRV records, including two for other members

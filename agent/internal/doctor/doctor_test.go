@@ -56,7 +56,7 @@ func FuzzReports(f *testing.F) {
 }
 
 // Real join errors from package cluster implement the interfaces that this package expects.
-func TestJoinErrors(t *testing.T) {
+func TestRealJoinErrorsAreFormattedAndClassified(t *testing.T) {
 	start := func(label string) *cluster.Cluster {
 		c, err := cluster.Start(cluster.Config{Name: label, Label: label, Bind: "127.0.0.1:0"})
 		if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-func TestSettingsWithAProblemAreNotPraised(t *testing.T) {
+func TestSettingsOKNoteIsOmittedAfterAWarning(t *testing.T) {
 	for _, warnings := range [][]string{nil, {"a stray file"}} {
 		d := DiagnoseHost(t.Context(), Settings{Gossip: cluster.Config{Bind: "127.0.0.1:0"}, Warnings: warnings})
 		praised := slices.ContainsFunc(d.Notes, func(n api.Note) bool { return n.Text == settingsOKNote })
@@ -65,7 +65,7 @@ func TestMissingPersistenceIsNoted(t *testing.T) {
 }
 
 // When the gossip port is in use, the fix names a command that comes with this system.
-func TestPortInUse(t *testing.T) {
+func TestPortInUseFixNamesASystemCommand(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-func TestInstanceListensWhereItIsAnnounced(t *testing.T) {
+func TestDoctorChecksListenerAtAnnouncedAddress(t *testing.T) {
 	const public, private, loopback = "203.0.113.1", "10.0.0.1", "127.0.0.1"
 	own := []netip.Addr{netip.MustParseAddr(loopback), netip.MustParseAddr(private), netip.MustParseAddr(public)}
 	for name, c := range map[string]struct {

@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-func TestFinderSparesRedisAndItsCallers(t *testing.T) {
+func TestFinderLimitsRedisScansAndCallerWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const took = 2 * time.Second
 		var scans atomic.Int32

@@ -61,7 +61,7 @@ func kept(expect time.Duration, all runs) runs {
 	return all
 }
 
-func TestPeriodicJobs(t *testing.T) {
+func TestPeriodicJobProblemsAreClassified(t *testing.T) {
 	for name, tt := range map[string]struct {
 		runs runs
 		want api.RunProblem
@@ -125,7 +125,7 @@ func TestElectionsWithoutCandidates(t *testing.T) {
 	}
 }
 
-func TestFailingElections(t *testing.T) {
+func TestFailingElectionsAreDetected(t *testing.T) {
 	failedTwice := func(node string) runs {
 		return runs{exited(node, 35*second, 5*second, 1), exited(node, 65*second, 35*second, 1)}
 	}

@@ -28,7 +28,7 @@ func formatEvents(events []api.Event) string {
 	return strings.Join(out, " ")
 }
 
-func TestWhereAReaderBegins(t *testing.T) {
+func TestEventsStartAfterTheGivenID(t *testing.T) {
 	f := feed.New("now", 4, time.Now)
 	for range 6 {
 		f.Add(api.Event{Type: api.EventUpdated})
@@ -58,7 +58,7 @@ func TestWhereAReaderBegins(t *testing.T) {
 	}
 }
 
-func TestWaits(t *testing.T) {
+func TestEventsBlocksUntilEventDeadlineOrClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := feed.New("now", 4, time.Now)
 		go func() {

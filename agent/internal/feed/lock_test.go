@@ -6,7 +6,7 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-func TestLossNamesTheRefusal(t *testing.T) {
+func TestLockLostEventIncludesRedisError(t *testing.T) {
 	for detail, want := range map[string]string{
 		"":               "a lost lock job: expired",
 		"wrong password": "a lost lock job: expired, after wrong password",

@@ -18,7 +18,7 @@ func TestIDOfAUserEvent(t *testing.T) {
 	}
 }
 
-func TestWhatChanged(t *testing.T) {
+func TestUpdateEventDescribesChangedFields(t *testing.T) {
 	was := cluster.Member{
 		Name: "b", Addr: netip.MustParseAddrPort("10.0.0.2:7946"), State: cluster.Alive, Version: "1.0.0",
 		Tags: map[string]string{"role": "db", "zone": "a"}, Services: []cluster.Service{{Name: "api"}, {Name: "web", Health: "passing"}},
@@ -57,7 +57,7 @@ func TestWhatChanged(t *testing.T) {
 }
 
 // When a remembered member is forgotten, its event has the state "unseen".
-func TestForgottenWasUnseen(t *testing.T) {
+func TestForgottenMemberEventHasStateUnseen(t *testing.T) {
 	e := feed.FromClusterEvent(cluster.Event{Type: cluster.Forgot, Member: cluster.Member{Name: "b"}})
 	if e.Member.State != "unseen" || e.Text != "b was forgotten" {
 		t.Errorf("%+v %q", e.Member, e.Text)

@@ -180,7 +180,7 @@ func TestForceNeedsAnOperator(t *testing.T) {
 
 // A caller is shown by user name, or by ID if it has no name. This assumes that the user nobody
 // exists.
-func TestCallerIsNamedAsAUser(t *testing.T) {
+func TestCallerStringShowsUserNameOrID(t *testing.T) {
 	for uid, want := range map[int]string{0: "user root", 65534: "user nobody", 61001: "user 61001"} {
 		if got := (access.Caller{HasUID: true, UID: uid}).String(); got != want {
 			t.Errorf("got %q, want %q", got, want)

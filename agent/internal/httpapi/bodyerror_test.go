@@ -21,7 +21,7 @@ func decodeProblem(t *testing.T, body string, v any) *api.Problem {
 	return p
 }
 
-func TestInvalidBodyGetsItsFix(t *testing.T) {
+func TestInvalidBodyErrorSuggestsAFix(t *testing.T) {
 	for _, tt := range []struct {
 		into      any
 		body, fix string

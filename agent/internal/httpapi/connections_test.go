@@ -30,7 +30,7 @@ func timeUntilClosed(t *testing.T, r io.Reader) time.Duration {
 	return time.Since(began)
 }
 
-func TestHalfARequestIsCutOff(t *testing.T) {
+func TestIncompleteRequestTimesOut(t *testing.T) {
 	tests := []struct {
 		name, text string
 		after      time.Duration
@@ -108,7 +108,7 @@ func TestBlockingRead(t *testing.T) {
 	})
 }
 
-func TestWaitingClientsStarveNobody(t *testing.T) {
+func TestWaitingClientsDoNotBlockOtherRequests(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		e := startServer(t, a, withConnPool(1), func(c *httpserver.Config) { c.ReadWaiters = 500 })
@@ -169,7 +169,7 @@ func TestWaitingClientsStarveNobody(t *testing.T) {
 }
 
 // Readers that wait for the same change share one response.
-func TestReadersShareAnAnswer(t *testing.T) {
+func TestBlockedReadersShareOneResponse(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		a.services = twoServices()
@@ -256,7 +256,7 @@ func grep(text, word string) string {
 	return strings.Join(out, "")
 }
 
-func TestIdleConnectionsStarveNobody(t *testing.T) {
+func TestIdleConnectionsDoNotDelayProbes(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		e := startServer(t, newFakeAgent(), withConnPool(256))
 		for range 256 {
@@ -274,7 +274,7 @@ func TestIdleConnectionsStarveNobody(t *testing.T) {
 	})
 }
 
-func TestDiagnosesGiveWay(t *testing.T) {
+func TestDoctorRequestsDoNotDelayProbes(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		e := startServer(t, newFakeAgent(), withConnPool(0))
 		for range 256 {
@@ -289,7 +289,7 @@ func TestDiagnosesGiveWay(t *testing.T) {
 	})
 }
 
-func TestBusyConnectionsStarveNobody(t *testing.T) {
+func TestBusyConnectionsDoNotDelayProbes(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		e := startServer(t, newFakeAgent(), withConnPool(256))
 		const request = "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n"
@@ -322,7 +322,7 @@ func TestBusyConnectionsStarveNobody(t *testing.T) {
 }
 
 // A connection that has just sent its headers is not evicted as idle.
-func TestABodyMayFollowItsHeader(t *testing.T) {
+func TestConnectionAwaitingBodyIsNotEvicted(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		e := startServer(t, newFakeAgent(), withConnPool(0))
 		first, r := e.dialRaw("POST /v1/join")
@@ -356,7 +356,7 @@ func readResponse(t *testing.T, r *bufio.Reader) *http.Response {
 
 // Many clients connect at once and wait before sending a request. All are served, but those that do
 // not fit in the pool get "Connection: close".
-func TestSilentBurstIsServed(t *testing.T) {
+func TestBurstOfInitiallyIdleConnectionsIsServed(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		const pooled = 1000
 		e := startServer(t, newFakeAgent(), withConnPool(pooled))
@@ -407,7 +407,7 @@ func TestALargeBodyIsRefusedBeforeItIsSent(t *testing.T) {
 	})
 }
 
-func TestBusyConnectionsStay(t *testing.T) {
+func TestBusyConnectionsAreNotEvicted(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		release := make(chan struct{})
@@ -432,7 +432,7 @@ func TestBusyConnectionsStay(t *testing.T) {
 	})
 }
 
-func TestClose(t *testing.T) {
+func TestCloseEndsStreamsAndFinishesRequests(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		slow := make(chan struct{})
@@ -485,7 +485,7 @@ func TestClose(t *testing.T) {
 	})
 }
 
-func TestCloseCutsOffWhatDoesNotEnd(t *testing.T) {
+func TestCloseAbortsRequestsAtItsDeadline(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		var ended atomic.Bool

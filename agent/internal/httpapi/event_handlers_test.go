@@ -23,7 +23,7 @@ func (fakeAnswers) Ask(_ context.Context, _ api.SendRequest, _ time.Duration, te
 	return tell(api.Answer{Node: "a", Status: api.AnswerWaiting}, api.Answer{Node: "a", Status: api.AnswerNoHandler})
 }
 
-func TestRequestsOfHandlers(t *testing.T) {
+func TestEventHandlerRequestsAreValidated(t *testing.T) {
 	e := startServer(t, newFakeAgent())
 	answer := func(rest string) string { return `{"id":"1.1","handler":"h",` + rest + "}" }
 	for _, tt := range []struct {
@@ -45,7 +45,7 @@ func TestRequestsOfHandlers(t *testing.T) {
 }
 
 // A read-only client is not registered as a handler, but still receives events.
-func TestHandlerThatMayOnlyRead(t *testing.T) {
+func TestReadOnlyHandlerStillReceivesEvents(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

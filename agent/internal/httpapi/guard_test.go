@@ -27,7 +27,7 @@ func problemOf(t *testing.T, a testResponse) api.Problem {
 	return p
 }
 
-func TestRefusals(t *testing.T) {
+func TestRejectedRequestsReturnAProblem(t *testing.T) {
 	e := startServer(t, newFakeAgent(), func(c *httpserver.Config) { c.Policy.AllowedHosts = []string{"peer.example.com"} })
 	const js = "Content-Type: application/json"
 	tests := []struct {
@@ -128,7 +128,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-func TestLetsIn(t *testing.T) {
+func TestAllowedHostsAndOriginsAreAccepted(t *testing.T) {
 	a := newFakeAgent()
 	e := startServer(t, a, func(c *httpserver.Config) {
 		c.Addr = "10.1.2.3:7980"
@@ -165,7 +165,7 @@ func TestLetsIn(t *testing.T) {
 	}
 }
 
-func TestOldClientWithoutHost(t *testing.T) {
+func TestHTTP10RequestWithoutHostIsServed(t *testing.T) {
 	e := startServer(t, newFakeAgent())
 	_, r := e.dialRaw("GET /livez HTTP/1.0\r\n\r\n")
 	line, err := r.ReadString('\n')
@@ -174,7 +174,7 @@ func TestOldClientWithoutHost(t *testing.T) {
 	}
 }
 
-func TestToken(t *testing.T) {
+func TestTokenIsRequiredOverTCPButNotOnSocket(t *testing.T) {
 	a := newFakeAgent()
 	e := startServer(t, a, func(c *httpserver.Config) { c.Policy.Token = []byte("s3cret-of-the-agent") })
 	tests := []struct {
@@ -221,7 +221,7 @@ func TestToken(t *testing.T) {
 	}
 }
 
-func TestEveryAnswerHasSecurityHeaders(t *testing.T) {
+func TestEveryResponseHasSecurityHeaders(t *testing.T) {
 	e := startServer(t, newFakeAgent())
 	for _, target := range []string{"/", "/v1/status", "/livez", "/metrics", "/nope", "/v1/members?x=1", "/openapi.json"} {
 		for _, host := range []string{"localhost", "evil.example.net"} {

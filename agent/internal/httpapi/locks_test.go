@@ -21,7 +21,7 @@ import (
 
 const jsonType = "Content-Type: application/json"
 
-func TestLockRequests(t *testing.T) {
+func TestLockRequestsAreValidatedAndForwarded(t *testing.T) {
 	a := newFakeAgent()
 	var got string
 	lease := api.Lease{Name: "n", Lease: "l", Fence: 7, TTLMS: 15000, ExpiresInMS: 14800}
@@ -127,7 +127,7 @@ func TestLockRequests(t *testing.T) {
 }
 
 // A lock wait may outlast the server's read and write timeouts.
-func TestAWaitForALockIsLong(t *testing.T) {
+func TestLockWaitOutlastsServerTimeouts(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		a.locking.acquire = func(ctx context.Context, _ string, _ api.LockRequest) (api.Lease, error) {
@@ -157,7 +157,7 @@ func TestAWaitForALockIsLong(t *testing.T) {
 }
 
 // A disconnect ends the client's wait. If the lock is granted at that moment, it is released.
-func TestAClientThatGoesHasNoLock(t *testing.T) {
+func TestDisconnectEndsWaitAndReleasesLateGrant(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		var ended time.Time
@@ -195,7 +195,7 @@ func TestAClientThatGoesHasNoLock(t *testing.T) {
 }
 
 // A client that disconnects after receiving its lease, as curl does, keeps the lock.
-func TestAClientThatHasItsLeaseMayGo(t *testing.T) {
+func TestDisconnectAfterGrantKeepsTheLease(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		a.locking.acquire = func(context.Context, string, api.LockRequest) (api.Lease, error) {
@@ -224,7 +224,7 @@ func TestAClientThatHasItsLeaseMayGo(t *testing.T) {
 }
 
 // Requests that wait for a lock do not block other requests.
-func TestLockWaitsKeepNobodyOut(t *testing.T) {
+func TestLockWaitsDoNotBlockOtherRequests(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		free := make(chan struct{})
@@ -326,7 +326,7 @@ func TestHoldStream(t *testing.T) {
 }
 
 // The agent can distinguish a disconnected client from one that has stopped reading.
-func TestHoldTellsHowItBroke(t *testing.T) {
+func TestHoldDistinguishesDisconnectFromStall(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		ended := make(chan error, 1)

@@ -30,7 +30,7 @@ import (
 //	go test ./agent/internal/httpapi -run OpenAPI -update
 var update = flag.Bool("update", false, "write openapi.json anew")
 
-func TestOpenAPIIsOfTheseRoutesAndTypes(t *testing.T) {
+func TestOpenAPIDocumentIsUpToDate(t *testing.T) {
 	got := document(t)
 	if *update {
 		if err := os.WriteFile("openapi.json", got, 0o644); err != nil {
@@ -44,7 +44,7 @@ func TestOpenAPIIsOfTheseRoutesAndTypes(t *testing.T) {
 }
 
 // Package api has a constant for every selector policy and for the owner policy.
-func TestPoliciesHaveNames(t *testing.T) {
+func TestEveryPolicyHasAnAPIConstant(t *testing.T) {
 	g := generator{t: t, comments: map[string]string{}, words: map[string][]enumValue{}}
 	g.parseComments("../../api")
 	want := append(policies(), string(api.PolicyOwner))
@@ -55,7 +55,7 @@ func TestPoliciesHaveNames(t *testing.T) {
 }
 
 // Every problem kind has an HTTP status, and the kind's comment starts with that status.
-func TestKindsHaveTheirStatus(t *testing.T) {
+func TestProblemKindCommentsMatchHTTPStatus(t *testing.T) {
 	g := generator{t: t, comments: map[string]string{}, words: map[string][]enumValue{}}
 	g.parseComments("../../api")
 	if len(g.words["Kind"]) < 30 {

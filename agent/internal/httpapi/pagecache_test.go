@@ -16,7 +16,7 @@ import (
 )
 
 // Open pages share one listing of the locks, and slower listings are refreshed less often.
-func TestPagesShareALookAtTheLocks(t *testing.T) {
+func TestPagesShareOneLockListing(t *testing.T) {
 	for _, tt := range []struct {
 		name       string
 		took       time.Duration
@@ -62,7 +62,7 @@ func TestPagesShareALookAtTheLocks(t *testing.T) {
 
 // A local lock event refreshes the page's locks immediately, and a Redis recovery shows within
 // seconds.
-func TestALookAtTheLocksIsFreshWhenItMatters(t *testing.T) {
+func TestLockListingRefreshesOnEventOrRecovery(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		var down atomic.Bool
@@ -116,7 +116,7 @@ func slowLocks(a *fakeAgent, d time.Duration) *int {
 	return listings
 }
 
-func TestPageOfALargeRedis(t *testing.T) {
+func TestSlowLockListingIsShownAndRarelyRepeated(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		listings := slowLocks(a, 1600*time.Millisecond) // as slow as a Redis with two million keys
@@ -131,7 +131,7 @@ func TestPageOfALargeRedis(t *testing.T) {
 	})
 }
 
-func TestPageAfterAnotherWasClosed(t *testing.T) {
+func TestClosedPageDoesNotFailNextLockListing(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		slowLocks(a, 300*time.Millisecond)
@@ -146,7 +146,7 @@ func TestPageAfterAnotherWasClosed(t *testing.T) {
 	})
 }
 
-func TestPageOfMoreLocksThanItShows(t *testing.T) {
+func TestPageSaysWhenLockListIsTruncated(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		for i := range 1000 {
@@ -160,7 +160,7 @@ func TestPageOfMoreLocksThanItShows(t *testing.T) {
 	})
 }
 
-func TestBadPageQueries(t *testing.T) {
+func TestInvalidPageQueriesAreRejected(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		e := startServer(t, newFakeAgent())
 		for _, target := range []string{"/?member=a&lock=b", "/?span=0s", "/?sort=age", "/page.json?span=week", "/?members=a"} {

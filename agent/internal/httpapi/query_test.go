@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/testcluster/seeds"
 )
 
-func TestWildcard(t *testing.T) {
+func TestMatchWildcard(t *testing.T) {
 	for _, tt := range []struct {
 		pattern, s string
 		want       bool

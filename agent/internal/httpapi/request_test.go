@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestAcceptHasWeights(t *testing.T) {
+func TestAcceptHeaderWeightsAreRespected(t *testing.T) {
 	for accept, want := range map[string]bool{
 		"":                                    false,
 		"*/*":                                 false,

@@ -73,7 +73,7 @@ func TestMembersFilters(t *testing.T) {
 	}
 }
 
-func TestMemberOfTwoWithOneName(t *testing.T) {
+func TestDuplicateNameReturnsEligibleMember(t *testing.T) {
 	a := newFakeAgent()
 	for i, eligible := range []bool{false, true, false} {
 		a.members.Members[i].Name = "b"
@@ -109,7 +109,7 @@ func nullPaths(v any, at string) []string {
 	return out
 }
 
-func TestNothingIsNullThatShouldBeEmpty(t *testing.T) {
+func TestEmptyListsAndMapsAreNotNull(t *testing.T) {
 	a := newFakeAgent()
 	a.members = api.Members{Members: []api.Member{{Name: "x", Services: []api.Service{{Name: "s"}}}}}
 	a.locks.Locks = []api.Lock{{Name: "l"}}
@@ -128,7 +128,7 @@ func TestNothingIsNullThatShouldBeEmpty(t *testing.T) {
 	}
 }
 
-func TestNext(t *testing.T) {
+func TestNextRoute(t *testing.T) {
 	a := newFakeAgent()
 	var got httpapi.NextQuery
 	var fail error
@@ -168,7 +168,7 @@ func TestNext(t *testing.T) {
 	}
 }
 
-func TestLocks(t *testing.T) {
+func TestLockReadRoutes(t *testing.T) {
 	a := newFakeAgent()
 	a.locks.Locks = []api.Lock{{Name: "deploy/eu", Fence: 7, Holder: &api.LockHolder{Node: "b", PID: 9}}}
 	e := startServer(t, a)
@@ -190,7 +190,7 @@ func TestLocks(t *testing.T) {
 	}
 }
 
-func TestJoin(t *testing.T) {
+func TestJoinRouteReportsEachAddress(t *testing.T) {
 	a := newFakeAgent()
 	const js = "Content-Type: application/json"
 	e := startServer(t, a)
@@ -212,7 +212,7 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-func TestLeave(t *testing.T) {
+func TestLeaveWhileLeavingReturnsConflict(t *testing.T) {
 	a := newFakeAgent()
 	e := startServer(t, a)
 	a.leaving = errors.New("leaving already")
@@ -221,7 +221,7 @@ func TestLeave(t *testing.T) {
 	}
 }
 
-func TestProbes(t *testing.T) {
+func TestLivenessAndReadinessProbes(t *testing.T) {
 	a := newFakeAgent()
 	a.checks = []api.Check{
 		{Name: "gossip", Status: "pass", Text: "listens"},
@@ -277,7 +277,7 @@ func TestHeadHasTheHeadersAndNoBody(t *testing.T) {
 	}
 }
 
-func TestPanicIsAnsweredAndLogged(t *testing.T) {
+func TestPanicReturns500WithoutLeakingItsValue(t *testing.T) {
 	a := newFakeAgent()
 	a.next = func(httpapi.NextQuery) (api.Next, error) { panic("boom with a s3cret") }
 	e := startServer(t, a)

@@ -128,7 +128,7 @@ func twoServices() api.Services {
 	}}
 }
 
-func TestServices(t *testing.T) {
+func TestServiceReadRoutes(t *testing.T) {
 	a := newFakeAgent()
 	a.services = twoServices()
 	e := startServer(t, a)
@@ -184,7 +184,7 @@ func TestServices(t *testing.T) {
 }
 
 // A blocking read returns only when the requested service changes.
-func TestServiceBlocks(t *testing.T) {
+func TestBlockingReadWakesOnlyForItsService(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		a.services = twoServices()
@@ -212,7 +212,7 @@ func TestServiceBlocks(t *testing.T) {
 	})
 }
 
-func TestServiceChanges(t *testing.T) {
+func TestServiceWritesAreValidatedAndForwarded(t *testing.T) {
 	const json = "Content-Type: application/json"
 	for _, c := range []struct {
 		method, target, body string
@@ -327,7 +327,7 @@ func TestPrometheusSD(t *testing.T) {
 	}
 }
 
-func TestPrometheusSDHasTheZoneOfZoneTag(t *testing.T) {
+func TestPrometheusSDZoneLabelFollowsZoneTag(t *testing.T) {
 	for tag, want := range map[string]string{"": "by default", "az": "eu-1a", "missing": ""} {
 		a := newFakeAgent()
 		a.services = twoServices()
@@ -348,7 +348,7 @@ func TestPrometheusSDHasTheZoneOfZoneTag(t *testing.T) {
 
 // If two keys map to the same label, the same key always wins. Otherwise each refresh would create
 // new time series.
-func TestPrometheusSDWithLikeKeys(t *testing.T) {
+func TestPrometheusSDLabelCollisionIsDeterministic(t *testing.T) {
 	a := newFakeAgent()
 	a.services = twoServices()
 	for i := range a.services.Services {

@@ -61,7 +61,7 @@ func TestEventStream(t *testing.T) {
 	})
 }
 
-func TestEventStreamBegins(t *testing.T) {
+func TestEventStreamStartsAtRequestedPosition(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		a.Feed = feed.New("this", 4, time.Now) // drops the first of five events
@@ -145,7 +145,7 @@ func TestAClientThatDoesNotReadIsCutOff(t *testing.T) {
 }
 
 // A stream starts with an ID, so a client that reconnects before its first event misses nothing.
-func TestStreamTellsWhereItBegins(t *testing.T) {
+func TestReconnectBeforeFirstEventMissesNothing(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		e := startServer(t, a)

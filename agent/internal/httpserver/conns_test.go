@@ -69,7 +69,7 @@ func TestEvictedClientIsToldWhy(t *testing.T) {
 
 // A connection with unread input is not evicted. It is evicted once the input has been read and
 // has turned out to be an incomplete request.
-func TestUnreadConnectionsStay(t *testing.T) {
+func TestConnectionWithUnreadInputIsNotEvicted(t *testing.T) {
 	testenv.NeedsUnix(t, "peeking at a socket")
 	for _, network := range []string{"tcp", "unix"} {
 		t.Run(network, func(t *testing.T) {

@@ -14,7 +14,7 @@ func (w *restartFixture) refuse(reply string, d time.Duration) {
 	time.AfterFunc(d, func() { w.redis.Mini().SetError("") })
 }
 
-func TestReleaseRidesOutTransientReplies(t *testing.T) {
+func TestReleaseRetriesTransientRedisErrors(t *testing.T) {
 	const brief = restartTime - 100*time.Millisecond
 	for _, code := range []string{"READONLY", "MASTERDOWN", "BUSY", "CLUSTERDOWN", "TRYAGAIN", "NOREPLICAS"} {
 		reply := code + " not now"

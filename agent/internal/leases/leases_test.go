@@ -159,7 +159,7 @@ func wantProblem(t testing.TB, what string, err error, status int, kind api.Kind
 	}
 }
 
-func TestLease(t *testing.T) {
+func TestLeaseAcquireRenewAndRelease(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		l := w.acquire("demo", 3000, 0)
@@ -207,7 +207,7 @@ func TestLease(t *testing.T) {
 }
 
 // The lease of a client that stops renewing expires.
-func TestLeaseOfAVanishedClient(t *testing.T) {
+func TestLeaseExpiresWhenClientStopsRenewing(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		began := time.Now()
@@ -236,7 +236,7 @@ func TestLeaseOfAVanishedClient(t *testing.T) {
 	})
 }
 
-func TestLeaseTakenByForce(t *testing.T) {
+func TestForceReleaseEndsTheLease(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		l := w.acquire("demo", 60000, 0)
 		time.Sleep(time.Second) // lets the holder subscribe
@@ -252,7 +252,7 @@ func TestLeaseTakenByForce(t *testing.T) {
 	})
 }
 
-func TestLeaseWaits(t *testing.T) {
+func TestAcquireWaitsUntilGrantTimeoutOrCancel(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		first, err := w.other.Acquire(ctx, "demo")
@@ -387,7 +387,7 @@ func TestWaitersAreBounded(t *testing.T) {
 }
 
 // Releasing a hold by its lease also ends its stream.
-func TestHoldIsReleased(t *testing.T) {
+func TestReleasingAHoldEndsItsStream(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		var events []api.HoldEventType
 		err := w.table.hold(t.Context(), "demo", mustQuery(t, 3000, 0), func(e api.HoldEvent) error {
@@ -412,7 +412,7 @@ func TestHoldIsReleased(t *testing.T) {
 }
 
 // A lock with at_least_ms stays taken for that time, even after its connection is gone.
-func TestLeaseAtLeast(t *testing.T) {
+func TestAtLeastKeepsTheLockTaken(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		q := mustQuery(t, 3000, 0)
 		q.atLeast = time.Minute
@@ -454,7 +454,7 @@ func TestLeaseAtLeast(t *testing.T) {
 
 // at_least_ms does not apply if the client never received its grant, because its job cannot have
 // started.
-func TestHoldAtLeastUnheard(t *testing.T) {
+func TestAtLeastIsIgnoredIfGrantWasNotDelivered(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		q := mustQuery(t, 3000, 0)
 		q.atLeast = time.Minute
@@ -476,7 +476,7 @@ func TestHoldAtLeastUnheard(t *testing.T) {
 
 // If a lease expires because Redis refuses renewals, the error gives that cause. A renewal that is
 // waiting to store at_least_ms does not block other clients.
-func TestLeaseWhileRedisRefuses(t *testing.T) {
+func TestRefusedRenewalReportsTheRedisCause(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		l, err := w.table.acquire(t.Context(), "demo", mustQuery(t, 9000, 0))
 		if err != nil {
@@ -507,7 +507,7 @@ func TestLeaseWhileRedisRefuses(t *testing.T) {
 	})
 }
 
-func TestLeaseRequests(t *testing.T) {
+func TestLockRequestValidationAndDefaults(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		for _, c := range []struct {
 			r    api.LockRequest
@@ -552,7 +552,7 @@ func TestLeaseRequests(t *testing.T) {
 	})
 }
 
-func TestLeasesWithoutRedis(t *testing.T) {
+func TestRedisFailuresAreReportedAsProblems(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		l := w.acquire("demo", 60000, 0)
@@ -580,7 +580,7 @@ func TestLeasesWithoutRedis(t *testing.T) {
 	})
 }
 
-func TestLeasesWhenTheAgentStops(t *testing.T) {
+func TestCloseEndsHoldsAndWaitsButKeepsLeases(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		l := w.acquire("demo", 600000, 0)
@@ -666,7 +666,7 @@ func TestLocksOutliveTheAgent(t *testing.T) {
 	})
 }
 
-func TestHold(t *testing.T) {
+func TestHoldStreamsEventsAndReleasesOnDisconnect(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		first, err := w.other.Acquire(ctx, "demo")
@@ -718,7 +718,7 @@ func TestHold(t *testing.T) {
 	})
 }
 
-func TestHoldIsLost(t *testing.T) {
+func TestHoldReportsLostOrBusyLock(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		var last api.HoldEvent
@@ -755,7 +755,7 @@ func TestHoldIsLost(t *testing.T) {
 
 // A client that stops reading may still be running its job, so it keeps the lock until the last
 // deadline that it was sent.
-func TestHoldOfAClientThatDoesNotRead(t *testing.T) {
+func TestStalledHoldClientKeepsLockUntilDeadline(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		for _, c := range []struct {
@@ -799,7 +799,7 @@ func TestHoldOfAClientThatDoesNotRead(t *testing.T) {
 	})
 }
 
-func TestLock(t *testing.T) {
+func TestLockReturnsHolderOrProblem(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		_, err := w.table.Lock(t.Context(), "demo")
 		wantProblem(t, "a free one", err, 404, api.KindNoLock, "nobody holds")
@@ -824,7 +824,7 @@ func (c slowConn) Write(p []byte) (int, error) {
 }
 
 // A free lock is acquired even if the wait limit is shorter than the round trip.
-func TestShortWaitForAFreeLock(t *testing.T) {
+func TestFreeLockIsAcquiredDespiteShortWait(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		far, err := lockclient.Start(lockclient.Config{
 			URL: "redis://redis:6379", Node: "far",
@@ -863,7 +863,7 @@ func (c muteConn) Write(p []byte) (int, error) {
 }
 
 // Close returns within five seconds when Redis hangs, even if several leases have at_least_ms.
-func TestCloseWhileRedisIsSilent(t *testing.T) {
+func TestCloseReturnsWhileRedisHangs(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		var silent atomic.Bool
 		c, err := lockclient.Start(lockclient.Config{
@@ -895,7 +895,7 @@ func TestCloseWhileRedisIsSilent(t *testing.T) {
 	})
 }
 
-func TestSlotsAndShared(t *testing.T) {
+func TestSemaphoresAndSharedLocks(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		take := func(r api.LockRequest) (api.Lease, error) { return w.table.AcquireLock(ctx, "pool", r) }

@@ -111,7 +111,7 @@ func (w *restartFixture) want(call func() error, kind api.Kind, after, slack tim
 	}
 }
 
-func TestCallsRideOutRedisRestart(t *testing.T) {
+func TestCallsSurviveRedisRestart(t *testing.T) {
 	for name, callOf := range map[string]func(*restartFixture) func() error{
 		"short wait":   func(w *restartFixture) func() error { return w.request("free", tryTimeout-promptly) },
 		"long wait":    func(w *restartFixture) func() error { return w.request("free", time.Minute) },

@@ -14,7 +14,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/logs"
 )
 
-func TestRing(t *testing.T) {
+func TestRingKeepsRecentLogLines(t *testing.T) {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "peer", Level: hclog.Info, Output: io.Discard})
 	r := logs.New(time.Now, l.GetLevel)
 	l.RegisterSink(r)
@@ -49,7 +49,7 @@ func TestRing(t *testing.T) {
 	}
 }
 
-func TestWait(t *testing.T) {
+func TestWaitBlocksUntilALineIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := logs.New(time.Now, func() hclog.Level { return hclog.Info })
 		said := make(chan string, 1)

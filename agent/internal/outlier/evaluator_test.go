@@ -78,7 +78,7 @@ func TestJudge(t *testing.T) {
 }
 
 // One host that reports ten million requests per second can neither prevent nor cause an ejection.
-func TestOneHostShouts(t *testing.T) {
+func TestOneHostCannotCauseOrPreventEjection(t *testing.T) {
 	const hugeCount = 1e7
 	honest := func(failed float64) outlier.Report {
 		return outlier.Report{Instance: outlier.Count{Requests: 10, Failed: failed}, Others: outlier.Count{Requests: 90}}
@@ -113,7 +113,7 @@ func TestOneHostShouts(t *testing.T) {
 
 // Repeated ejections last 10, 20, 40 and 40 seconds. An ejection ends early if the service needs
 // the instance.
-func TestWayBack(t *testing.T) {
+func TestEjectionBacksOffAndEndsEarlyIfNeeded(t *testing.T) {
 	var j outlier.Evaluator
 	bad := outlier.Report{Instance: outlier.Count{Requests: 50, Failed: 50}, Others: outlier.Count{Requests: 50}}
 	out := func(mayEject func(second int) bool) (seconds int) {
@@ -142,7 +142,7 @@ func TestWayBack(t *testing.T) {
 	}
 }
 
-func TestNonsense(t *testing.T) {
+func TestRecordRejectsInvalidCounts(t *testing.T) {
 	var j outlier.Evaluator
 	for _, c := range []outlier.Count{{-1, 0}, {1, 2}, {math.NaN(), 0}, {1, math.NaN()}, {math.Inf(1), 1}, {1e13, 1}, {1, -1}} {
 		if j.Record("a", outlier.Report{Instance: c}) == nil || j.Record("a", outlier.Report{Others: c}) == nil {

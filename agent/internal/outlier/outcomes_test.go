@@ -12,7 +12,7 @@ import (
 )
 
 // A report with impossible counts is rejected entirely, and the error includes the count.
-func TestOutcomesThatCannotBe(t *testing.T) {
+func TestReportWithImpossibleCountsIsRejected(t *testing.T) {
 	v := &cluster.View{Index: 1, Members: []cluster.Member{{Name: "a", Instance: 1, Index: 1, State: cluster.Alive, Services: []cluster.Service{{Name: "web"}}}}}
 	d := New(Config{State: catalog.New(catalog.Config{View: func() *cluster.View { return v }}).State})
 	for _, o := range []api.InstanceOutcomes{

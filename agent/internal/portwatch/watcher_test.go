@@ -134,7 +134,7 @@ func TestRules(t *testing.T) {
 	}
 }
 
-func TestCrashLoopIsQuiet(t *testing.T) {
+func TestCrashLoopCausesFewChangesAndOneLogLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.play(t, crashLoop+strings.Repeat("open looping pass close looping ", 1000))
@@ -144,7 +144,7 @@ func TestCrashLoopIsQuiet(t *testing.T) {
 	})
 }
 
-func TestLookupsEndWithTheInstance(t *testing.T) {
+func TestLookupsStopAfterDeregistration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.play(t, "5s pass 5s deregister 5s 5s")

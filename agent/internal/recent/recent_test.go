@@ -69,7 +69,7 @@ func (h *host) ServicesChanged(ctx context.Context, _ string, _ uint64) error {
 	return nil
 }
 
-func TestOnlyWhatWasInRotationMayReturn(t *testing.T) {
+func TestMayReturnMatchesOnlyPreviousRotation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var manyTags []string
 		for i := range 100 {

@@ -14,7 +14,7 @@ import (
 
 // A service crashes repeatedly, on a new port each time. Its dead instances are evicted when space
 // is needed, but every crashed service keeps its newest one.
-func TestAbandonedInstancesGiveWay(t *testing.T) {
+func TestAbandonedInstancesAreEvictedForSpace(t *testing.T) {
 	for name, caller := range map[string]access.Caller{
 		"user quota":    {HasUID: true, UID: 54321, Level: access.Use},
 		"gossip record": {HasUID: true, Level: access.Operate},

@@ -79,7 +79,7 @@ func (s *holdScenario) expect(want string) {
 	}
 }
 
-func TestHoldsAtDifferentAddresses(t *testing.T) {
+func TestHoldsAtDifferentAddressesGetDistinctIDs(t *testing.T) {
 	runHolds(t, func(s *holdScenario) {
 		crash := s.at("a")
 		s.at("B.")

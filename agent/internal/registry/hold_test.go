@@ -42,7 +42,7 @@ func expectResult(t *testing.T, err error, want string) {
 	}
 }
 
-func TestHoldAndOtherRegistrations(t *testing.T) {
+func TestHoldConflictsWithOtherRegistrations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := openRegistry(t, newDisk())
 		ctx := t.Context()
@@ -74,7 +74,7 @@ func TestHoldAndOtherRegistrations(t *testing.T) {
 	})
 }
 
-func TestHoldHasOwnersAndQuotas(t *testing.T) {
+func TestHoldEnforcesOwnershipAndQuotas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newDisk()
 		disk.fail(syscall.ENOSPC) // a hold does not need the disk
@@ -93,7 +93,7 @@ func TestHoldHasOwnersAndQuotas(t *testing.T) {
 
 // A crashed process keeps its service's name reserved. Another user is told how to free the name,
 // but only once none of the owner's processes is running.
-func TestAbandonedInstanceOfAnotherUser(t *testing.T) {
+func TestAbandonedInstanceKeepsItsNameReserved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := openRegistry(t, newDisk())
 		owner := access.WithCaller(t.Context(), access.Caller{HasUID: true, UID: 54321, Level: access.Use})

@@ -40,7 +40,7 @@ func TestFingerprint(t *testing.T) {
 	}
 }
 
-func TestStateAfterANewName(t *testing.T) {
+func TestStoredStateAfterHostRename(t *testing.T) {
 	type boot struct {
 		node, machine string
 		want          string // the service that is restored

@@ -66,7 +66,7 @@ func runScenario(t *testing.T, s Service, steps string) {
 	})
 }
 
-func TestExpiry(t *testing.T) {
+func TestUnhealthyInstanceExpires(t *testing.T) {
 	s := ttlService("web", time.Minute)
 	s.ExpireAfter = 10 * time.Minute
 	for _, steps := range []string{
@@ -83,7 +83,7 @@ func TestExpiry(t *testing.T) {
 	runScenario(t, s, "9m reload =critical 2m =gone reload =gone 1h passing =passing 10m =critical 2m =gone")
 }
 
-func TestBadExpiry(t *testing.T) {
+func TestInvalidExpireAfterIsRejected(t *testing.T) {
 	for want, reg := range map[string]api.Registration{
 		"needs a check or a ttl": {Port: 1, ExpireAfterMS: 5000},
 		"999ms: want 1s":         {Port: 1, ExpireAfterMS: 999, Check: &api.ServiceCheck{TTLMS: 1000}},
@@ -96,7 +96,7 @@ func TestBadExpiry(t *testing.T) {
 	}
 }
 
-func TestReportsOutliveTheAgent(t *testing.T) {
+func TestTTLReportsSurviveAgentRestart(t *testing.T) {
 	s := ttlService("web", 10*time.Minute)
 	for _, steps := range []string{
 		"passing stop 4m start =passing 5m59s =passing 2s =critical",
@@ -116,7 +116,7 @@ func TestReportsOutliveTheAgent(t *testing.T) {
 	runScenario(t, ttlService("web", time.Hour), "passing 1s deregister register 1s crash start =critical")
 }
 
-func TestHeartbeatsAreWrittenTogether(t *testing.T) {
+func TestHeartbeatWritesAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newDisk()
 		r := openRegistry(t, disk, ttlService("a", time.Minute), ttlService("b", time.Minute))

@@ -82,7 +82,7 @@ func openRegistry(t *testing.T, disk *memFS, fixed ...Service) *Registry {
 	return r
 }
 
-func TestFullDiskIsTriedAgain(t *testing.T) {
+func TestWriteIsRetriedAfterFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newDisk()
 		disk.fail(syscall.ENOSPC)

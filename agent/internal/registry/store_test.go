@@ -60,7 +60,7 @@ func TestFilesOfReleases(t *testing.T) {
 
 // Fields that an earlier release would drop survive a restart. The file uses schema v2 only while
 // such a field is in use.
-func TestNewKeysAreStored(t *testing.T) {
+func TestSchemaV2IsUsedOnlyWhenNeeded(t *testing.T) {
 	const url = "https://127.0.0.1:1/"
 	check := func(k checks.Spec) func(*Service) { return func(s *Service) { s.Checks = append(s.Checks, k) } }
 	for name, edit := range map[string]func(*Service){
@@ -104,7 +104,7 @@ func TestNewKeysAreStored(t *testing.T) {
 
 // Fields that v0.3.0 would drop survive a restart. The file uses schema v3 only while such a field
 // is in use.
-func TestSchemaV3(t *testing.T) {
+func TestSchemaV3IsUsedOnlyWhenNeeded(t *testing.T) {
 	for name, edit := range map[string]func(*Service){
 		"a long tag":       func(s *Service) { s.Tags = []string{"a", strings.Repeat("t", 256), "z"} },
 		"a tagged address": func(s *Service) { s.TaggedAddresses = map[string]cluster.TaggedAddress{"wan": {Address: "a", Port: 1}} },
@@ -138,7 +138,7 @@ func TestSchemaV3(t *testing.T) {
 }
 
 // Validation stops at a list's length limit, so a huge list yields few errors.
-func TestLongListsAreNotValidatedWhole(t *testing.T) {
+func TestValidationStopsAtListLengthLimit(t *testing.T) {
 	s := ttlService("web", time.Minute)
 	s.Checks = make([]checks.Spec, 20_000)
 	s.Tags = make([]string, 20_000)
@@ -150,7 +150,7 @@ func TestLongListsAreNotValidatedWhole(t *testing.T) {
 
 // A world-readable state file from an earlier release becomes private when rewritten, because it
 // may now hold secrets.
-func TestFileIsPrivate(t *testing.T) {
+func TestRewrittenStateFileIsPrivate(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("no file modes")
 	}
@@ -168,7 +168,7 @@ func TestFileIsPrivate(t *testing.T) {
 }
 
 // The shortcut in validateRecord accepts the same records as the cluster does.
-func TestRoomIsThatOfTheCluster(t *testing.T) {
+func TestRecordSizeLimitMatchesTheClusters(t *testing.T) {
 	for _, tags := range [][]string{{"t"}, {strings.Repeat("<", 200)}, append(slices.Repeat([]string{"t"}, 63), strings.Repeat("t", 256))} {
 		tag := tags[0]
 		r := Open(Config{FS: newDisk(), Tags: map[string]string{"rack": tag}, Logger: hclog.NewNullLogger()})
@@ -187,7 +187,7 @@ func TestRoomIsThatOfTheCluster(t *testing.T) {
 	}
 }
 
-func TestChecksForOperatorsOnly(t *testing.T) {
+func TestPostCheckRequiresAnOperator(t *testing.T) {
 	user := access.WithCaller(t.Context(), access.Caller{HasUID: true, UID: 4242, Level: access.Use})
 	r := openRegistry(t, newDisk())
 	reg := api.Registration{Port: 1, Check: &api.ServiceCheck{HTTP: "http://127.0.0.1:1/", Method: "POST"}}

@@ -215,7 +215,7 @@ func TestMembersAreSortedBeforeTheyAreCut(t *testing.T) {
 	}
 }
 
-func TestOneFilterServesTheWholePage(t *testing.T) {
+func TestFilterAppliesToAllPageSections(t *testing.T) {
 	s := crowdedSnapshot()
 	for filter, want := range map[string]string{
 		"HOST-0007":      "1 of 1000 members, 1 lanes, 1 instances, 1 locks, 0 events",
@@ -238,7 +238,7 @@ func TestOneFilterServesTheWholePage(t *testing.T) {
 	}
 }
 
-func TestPagesAboutOneThing(t *testing.T) {
+func TestDetailPages(t *testing.T) {
 	critical := func(node string, local *api.LocalService) api.ServiceInstance {
 		return api.ServiceInstance{ID: "web", Node: node, Addr: "10.0.0.1", Port: 80, State: api.StateAlive, Health: api.HealthCritical, Local: local}
 	}

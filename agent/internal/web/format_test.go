@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestSpan(t *testing.T) {
+func TestFormatDuration(t *testing.T) {
 	for _, tt := range []struct {
 		d    time.Duration
 		want string
@@ -31,7 +31,7 @@ func TestSpan(t *testing.T) {
 	}
 }
 
-func TestMillis(t *testing.T) {
+func TestFormatMillis(t *testing.T) {
 	for ms, want := range map[float64]string{0: "0.00 ms", 0.417: "0.42 ms", 9.99: "9.99 ms", 12.6: "13 ms", 1500: "1.5 s"} {
 		if got := formatMillis(ms); got != want {
 			t.Errorf("%v: got %q, want %q", ms, got, want)

@@ -194,7 +194,7 @@ z left cause= self=false skew=false held=false rtt=–
 	}
 }
 
-func TestNamesAreInTheOrderOfPeople(t *testing.T) {
+func TestNamesAreSortedInNaturalOrder(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 0))
 	names := []string{"web-10", "web-2", "db", "web-02", "web-1b", "web-1", "web-", "web-99999999999999999999", "Web-3", "10", "9"}
 	const want = "9 10 Web-3 db web- web-1 web-1b web-02 web-2 web-10 web-99999999999999999999"
@@ -225,7 +225,7 @@ func TestNamesAreInTheOrderOfPeople(t *testing.T) {
 
 // The page counts and lists remembered members that have not been seen, and explains how to forget
 // them.
-func TestViewOfTheUnseen(t *testing.T) {
+func TestPageListsUnseenMembers(t *testing.T) {
 	s := snapshot("x")
 	s.Members.Members = s.Members.Members[:1]
 	s.Status.Cluster.Unseen = []api.StatusUnseen{{Name: "n4", Addr: "10.0.0.4:7946", AbsentMS: 75000}}
@@ -243,7 +243,7 @@ func TestViewOfTheUnseen(t *testing.T) {
 }
 
 // The table of services says which instances are in rotation, and why the others are not.
-func TestTurnsOfServices(t *testing.T) {
+func TestServiceTableExplainsRotation(t *testing.T) {
 	with := func(node string, change func(*api.ServiceInstance)) api.ServiceInstance {
 		i := api.ServiceInstance{Node: node, ID: "web", Addr: "fd00::1", Port: 80, State: api.StateAlive, Eligible: true, Health: api.HealthPassing, Weight: 1}
 		change(&i)
@@ -317,7 +317,7 @@ func TestTurnsOfServices(t *testing.T) {
 }
 
 // The services that are down come first.
-func TestOrderOfServices(t *testing.T) {
+func TestDownServicesAreListedFirst(t *testing.T) {
 	group := func(name string, eligible, draining bool) api.ServiceGroup {
 		return api.ServiceGroup{Name: name, Instances: []api.ServiceInstance{{ID: name, Node: "a", State: api.StateAlive, Eligible: eligible, Draining: draining}}}
 	}
@@ -333,7 +333,7 @@ func TestOrderOfServices(t *testing.T) {
 }
 
 // The page shows how long a damped member must wait to return to rotation.
-func TestViewOfADampedPeer(t *testing.T) {
+func TestPageShowsRemainingDampingTime(t *testing.T) {
 	s := web.Snapshot{Status: api.Status{Node: api.StatusNode{State: api.PhaseAlive, DampedMS: 28000}}}
 	want := web.Fact{Key: "state", Value: "alive", Note: "in rotation again after 28 s without trouble"}
 	if got := web.NewView(s).Agent; !slices.Contains(got, want) {
@@ -342,7 +342,7 @@ func TestViewOfADampedPeer(t *testing.T) {
 }
 
 // The headline is one short statement, followed by a limited number of reasons.
-func TestHeadline(t *testing.T) {
+func TestHeadlineIsShortAndLimitsReasons(t *testing.T) {
 	var failed []string
 	for i := range 40 {
 		failed = append(failed, fmt.Sprintf("h%d failed", i))
@@ -373,7 +373,7 @@ func TestHeadline(t *testing.T) {
 }
 
 // The reason that a service is out of rotation is shown as text, not just as a colour.
-func TestViewOfServices(t *testing.T) {
+func TestOutOfRotationReasonIsShownAsText(t *testing.T) {
 	s := snapshot("x")
 	s.Members.Members = []api.Member{{Name: "a", State: "alive", Services: []api.Service{
 		{Name: "plain", Port: 1},
@@ -435,7 +435,7 @@ func TestViewOfLocks(t *testing.T) {
 }
 
 // The page shows a check mark only when the status is healthy.
-func TestNeverATickOnWhatIsNotWell(t *testing.T) {
+func TestCheckMarkIsShownOnlyWhenHealthy(t *testing.T) {
 	s := snapshot("x")
 	if v := web.NewView(s); v.Verdict.State != "bad" || !strings.HasPrefix(v.Title, "✕") || v.Checks[0].State != "fail" ||
 		v.Seeds[0].State != "fail" || v.Facts[0].Tone != "bad" || v.Facts[2].Tone != "bad" {
@@ -535,7 +535,7 @@ func checkAccessible(t *testing.T, page string) {
 }
 
 // Both colour schemes in the style sheet have a contrast ratio of at least 4.5.
-func TestContrast(t *testing.T) {
+func TestColourSchemesHaveEnoughContrast(t *testing.T) {
 	css, err := os.ReadFile("assets/style.css")
 	if err != nil {
 		t.Fatal(err)

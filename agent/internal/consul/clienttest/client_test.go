@@ -78,7 +78,7 @@ func addrs(entries []*consulapi.ServiceEntry) []string {
 
 // A watch repeats a blocking query with the last index, as consul-template and Traefik do. It must
 // see every lasting state.
-func TestWatch(t *testing.T) {
+func TestConsulClientWatchSeesEachChange(t *testing.T) {
 	a := start(t, "a", nil, agent.ServiceConfig{Name: "web", Port: 80, Tags: []string{"v1"}, Check: agent.CheckConfig{TTL: time.Hour}})
 	b := start(t, "b", []string{a.GossipAddr()}, agent.ServiceConfig{Name: "web", Port: 81, Addr: "10.0.0.2", Check: agent.CheckConfig{TTL: time.Hour}})
 	health := consulClient(t, a).Health()
@@ -154,7 +154,7 @@ func TestWatch(t *testing.T) {
 }
 
 // Everything else that the client reads.
-func TestReads(t *testing.T) {
+func TestConsulClientReadsCatalogAndHealth(t *testing.T) {
 	a := start(t, "a", nil, agent.ServiceConfig{Name: "web", Port: 80, Tags: []string{"v1", "canary"}, Meta: map[string]string{"k": "v"}})
 	b := start(t, "b", []string{a.GossipAddr()}, agent.ServiceConfig{Name: "web", Port: 81, Tags: []string{"v1"}, Check: agent.CheckConfig{TTL: time.Hour}})
 	c := consulClient(t, a)
@@ -232,7 +232,7 @@ func TestReads(t *testing.T) {
 }
 
 // Consul's client can read the local agent's services, checks and members.
-func TestAgentReads(t *testing.T) {
+func TestConsulClientReadsLocalAgent(t *testing.T) {
 	a := start(t, "a", nil, agent.ServiceConfig{Name: "web", ID: "web-1", Port: 80, Check: agent.CheckConfig{TTL: time.Hour}})
 	c := consulClient(t, a)
 	services, err := c.Agent().Services()
