@@ -40,14 +40,14 @@ func TestUserQuotaReservesSpaceForOperators(t *testing.T) {
 			}
 		}
 		if n != tt.fit || !strings.Contains(fmt.Sprint(err), "have used up their quota") {
-			t.Errorf("local %v: %d fit, want %d; then %v", tt.local, n, tt.fit, err)
+			t.Errorf("local=%v: a user registered %d services, want %d and then a quota error; got %v", tt.local, n, tt.fit, err)
 		}
 		if err := user.Register(t.Context(), "s0", r); err != nil {
-			t.Errorf("local %v: the same again: %v", tt.local, err)
+			t.Errorf("local=%v: repeating a registration with a full quota = %v, want nil", tt.local, err)
 		}
 		for i := range tt.fit {
 			if err := client(t, a).Register(t.Context(), fmt.Sprint("own", i), r); err != nil {
-				t.Fatalf("local %v: service %d of an operator: %v", tt.local, i, err)
+				t.Fatalf("local=%v: Register of the operator's service %d = %v, want nil", tt.local, i, err)
 			}
 		}
 	}
@@ -96,7 +96,7 @@ func TestWrongTokenFailsOnlyIfPassedExplicitly(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := kindOf(client.Forget(t.Context(), "x")); got != c.want {
-			t.Errorf("got %s, want %s", got, c.want)
+			t.Errorf("Forget = %s, want %s", got, c.want)
 		}
 		client.Close()
 	}

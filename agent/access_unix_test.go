@@ -70,30 +70,30 @@ func TestRegistrationsHaveOwners(t *testing.T) {
 	a = start(t, edit)
 	expect("bob replaces", as(bob, "PUT", "web"), "403")
 	expect("bob deregisters", as(bob, "DELETE", "web"), "403")
-	expect("bob joins alice's", as(bob, "PUT", "web/evil"), "403")
-	expect("bob joins what is configured", as(bob, "PUT", "fixed/evil"), "403")
+	expect("bob adds an instance to alice's service", as(bob, "PUT", "web/evil"), "403")
+	expect("bob adds an instance to a configured service", as(bob, "PUT", "fixed/evil"), "403")
 	expect("alice registers another one", as(alice, "PUT", "web/2"), "200")
 	expect("alice registers with an id", as(alice, "PUT", "db/db-1"), "200")
-	expect("bob takes its name as an id", as(bob, "PUT", "evil/db"), "403")
-	expect("bob takes its id as a name", as(bob, "PUT", "db-1/x"), "409")
-	expect("root takes its id as a name", as(0, "PUT", "db-1/x"), "409")
-	expect("alice may", as(alice, "PUT", "db-1/x"), "200")
-	expect("alice takes that back", as(alice, "DELETE", "x"), "200")
-	expect("bob takes what is the same in DNS", as(bob, "PUT", "Web"), "403")
-	expect("bob does so with what is configured", as(bob, "PUT", "FIXED"), "403")
+	expect("bob uses alice's service name as an ID", as(bob, "PUT", "evil/db"), "403")
+	expect("bob uses alice's instance ID as a service name", as(bob, "PUT", "db-1/x"), "409")
+	expect("root uses alice's instance ID as a service name", as(0, "PUT", "db-1/x"), "409")
+	expect("alice uses her instance ID as a service name", as(alice, "PUT", "db-1/x"), "200")
+	expect("alice deregisters instance x", as(alice, "DELETE", "x"), "200")
+	expect("bob registers alice's service name in another case", as(bob, "PUT", "Web"), "403")
+	expect("bob registers a configured name in another case", as(bob, "PUT", "FIXED"), "403")
 	expect("bob registers the id /", as(bob, "PUT", "odd//"), "200")
-	expect("root removes it", as(0, "DELETE", "%2F"), "200")
-	expect("alice takes it back by its name", as(alice, "DELETE", "db"), "200")
-	expect("root adds one of alice's", as(0, "PUT", "web/3"), "200")
-	expect("alice takes it back", as(alice, "DELETE", "3"), "200")
-	expect("alice takes the other one back", as(alice, "DELETE", "2"), "200")
+	expect("root deregisters the ID /", as(0, "DELETE", "%2F"), "200")
+	expect("alice deregisters db by its service name", as(alice, "DELETE", "db"), "200")
+	expect("root adds an instance to alice's service", as(0, "PUT", "web/3"), "200")
+	expect("alice deregisters the instance that root added", as(alice, "DELETE", "3"), "200")
+	expect("alice deregisters her second instance", as(alice, "DELETE", "2"), "200")
 	if err := tcpClient(t, a).Register(t.Context(), "web", api.Registration{ID: "evil", Port: 1}); kindOf(err) != "403 not-allowed" {
-		t.Errorf("nobody in particular joins alice's: got %v", err)
+		t.Errorf("anonymous Register in alice's service = %v, want 403 not-allowed", err)
 	}
 	if err := tcpClient(t, a).Deregister(t.Context(), "web"); err == nil || !strings.Contains(err.Error(), "cannot identify the user of a request over TCP") {
-		t.Errorf("nobody in particular deregisters: got %v", err)
+		t.Errorf("anonymous Deregister = %v, want an error that the user cannot be identified", err)
 	}
-	expect("bob deregisters nobody's", as(bob, "DELETE", "open"), "200")
+	expect("bob deregisters a service without an owner", as(bob, "DELETE", "open"), "200")
 	expect("root changes", as(0, "PUT", "web"), "200")
 	expect("alice deregisters", as(alice, "DELETE", "web"), "200")
 
@@ -114,7 +114,7 @@ func TestRegistrationsHaveOwners(t *testing.T) {
 	if err := c.Register(t.Context(), "own", api.Registration{Port: 1}); err != nil {
 		t.Fatal(err)
 	}
-	expect("bob replaces what came with the token", as(bob, "PUT", "own"), "403")
+	expect("bob replaces a service registered with the token", as(bob, "PUT", "own"), "403")
 }
 
 // If a request is refused over TCP, the client retries on the Unix socket, where the agent can
@@ -124,7 +124,7 @@ func TestRefusedTCPRequestIsRetriedOnTheSocket(t *testing.T) {
 	a := start(t, nil)
 	b := start(t, func(c *agent.Config) { c.Name = "b" })
 	if got := kindOf(client(t, a).Forget(t.Context(), "x")); got != "404 no-such-member" {
-		t.Errorf("got %s", got)
+		t.Errorf("Forget over loopback = %s, want 404 no-such-member", got)
 	}
 	wrong, err := api.NewClient(a.HTTPAddr(), api.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if network == "unix" {
@@ -138,7 +138,7 @@ func TestRefusedTCPRequestIsRetriedOnTheSocket(t *testing.T) {
 	defer wrong.Close()
 	err = wrong.Forget(t.Context(), "x")
 	if got := kindOf(err); got != "403 not-allowed" || !strings.Contains(err.(*api.Problem).Fix, a.Socket()) || !strings.Contains(err.(*api.Problem).Fix, "token") {
-		t.Errorf("got %v", err)
+		t.Errorf("Forget with another agent's socket = %v, want a 403 whose fix names the socket and the token", err)
 	}
 }
 
@@ -148,12 +148,12 @@ func TestValidateRejectsLongSocketPathAndUnknownGroup(t *testing.T) {
 	c.HTTP.Socket = "/tmp/" + strings.Repeat("x", 103)
 	limit := strconv.Itoa(len(syscall.RawSockaddrUnix{}.Path) - 1) // 107 on Linux, 103 on macOS
 	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "108 bytes") || !strings.Contains(err.Error(), limit) {
-		t.Errorf("got %v", err)
+		t.Errorf("Validate = %v, want an error with the socket path's length and the limit", err)
 	}
 	c.HTTP.Socket = "none"
 	c.Access.OperatorGroup = "no-such-group"
 	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "Config.Access.OperatorGroup") {
-		t.Errorf("got %v", err)
+		t.Errorf("Validate = %v, want an error that names Config.Access.OperatorGroup", err)
 	}
 }
 
@@ -187,9 +187,9 @@ func TestStartFailsIfSocketPathIsARegularFile(t *testing.T) {
 		_ = a.Stop(t.Context())
 	}
 	if err == nil || !strings.Contains(err.Error(), "is not a socket: remove it") {
-		t.Errorf("got %v", err)
+		t.Errorf("Start = %v, want an error that the path is not a socket", err)
 	}
 	if b, _ := os.ReadFile(path); string(b) != "a file" {
-		t.Error("the file has changed")
+		t.Error("Start changed the file at the socket path, want it untouched")
 	}
 }

@@ -87,7 +87,7 @@ func threeAgents(t *testing.T, host string) {
 	c := on("c", a.GossipAddr())
 	ca := client(t, a)
 	cb := client(t, b)
-	testenv.Eventually(t, "a and b see three", func() bool {
+	testenv.Eventually(t, "a and b see three members", func() bool {
 		sa, erra := ca.Status(t.Context())
 		sb, errb := cb.Status(t.Context())
 		return erra == nil && errb == nil && sa.Cluster.Alive == 3 && sb.Cluster.Alive == 3
@@ -101,11 +101,11 @@ func threeAgents(t *testing.T, host string) {
 		seen[n.Peers[0].Name]++
 	}
 	if seen["a"] != 3 || seen["b"] != 3 || seen["c"] != 3 {
-		t.Errorf("nine turns among three: %v", seen)
+		t.Errorf("picks in 9 calls of Next = %v, want 3 for each member", seen)
 	}
 	n, err := ca.Next(t.Context(), api.NextQuery{Count: 5, Exclude: []string{"b"}})
 	if err != nil || len(n.Peers) != 2 {
-		t.Errorf("five of two that are not excluded: %v, %v", n.Peers, err)
+		t.Errorf("Next(count 5, exclude b) = %v, %v; want 2 peers", n.Peers, err)
 	}
 	m, err := ca.Member(t.Context(), "c")
 	if err != nil || m.Addr != c.GossipAddr() || !strings.HasPrefix(m.Addr, host+":") {

@@ -28,7 +28,7 @@ func TestUsersMayRegisterOnlyReadOnlyChecks(t *testing.T) {
 			t.Errorf("a user registers %+v: got %s, want %s", c.check, got, c.want)
 		}
 		if err := operatorClient(t, a).Register(t.Context(), "operators", r); err != nil {
-			t.Errorf("an operator registers %+v: %v", c.check, err)
+			t.Errorf("an operator registers %+v: %v, want no error", c.check, err)
 		}
 	}
 }

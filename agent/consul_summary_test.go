@@ -21,7 +21,7 @@ func TestConsulListsSummaryAndNumberedChecks(t *testing.T) {
 	put := func(path, body string) {
 		t.Helper()
 		if got := consulPut(t, a, path, body); got != "200 " {
-			t.Fatalf("%s: %s", path, got)
+			t.Fatalf("PUT %s = %s, want 200", path, got)
 		}
 	}
 	// A service registered through Consul's API has only the checks that Consul would
@@ -35,7 +35,7 @@ func TestConsulListsSummaryAndNumberedChecks(t *testing.T) {
 		_, _, body := consulGet(t, a, "agent/checks", nil)
 		var checks map[string]struct{ Status string }
 		if err := json.Unmarshal([]byte(body), &checks); err != nil {
-			t.Fatalf("%v: %s", err, body)
+			t.Fatalf("decode agent/checks: %v: %s", err, body)
 		}
 		got := map[string]string{}
 		for id, c := range checks {

@@ -53,13 +53,13 @@ func TestConsulAPIServesServicesOfAllMembers(t *testing.T) {
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 81, Addr: "10.0.0.2", Check: agent.CheckConfig{TTL: time.Hour}}}
 	})
 	const passing = "health/service/web?passing"
-	testenv.Eventually(t, "two run web", func() bool {
+	testenv.Eventually(t, "the catalog lists two web instances", func() bool {
 		_, _, body := consulGet(t, a, "catalog/service/web", nil)
 		return strings.Count(body, `"ServiceID":"web"`) == 2 && strings.Contains(body, `"ServiceAddress":"10.0.0.2"`)
 	})
 	_, index, body := consulGet(t, a, passing, nil)
 	if strings.Contains(body, `"Node":"b"`) || !strings.Contains(body, `"Node":"a","Address":"127.0.0.1"`) {
-		t.Errorf("before it gave a sign of life: %s", body)
+		t.Errorf("passing instances before b's first heartbeat = %s, want only a", body)
 	}
 	type reply struct{ index, body string }
 	waiting := make(chan reply, 1)
@@ -73,24 +73,24 @@ func TestConsulAPIServesServicesOfAllMembers(t *testing.T) {
 	select {
 	case r := <-waiting:
 		if r.index == index || !strings.Contains(r.body, `"Node":"b"`) {
-			t.Errorf("index %s, was %s: %s", r.index, index, r.body)
+			t.Errorf("blocking read: index %s, was %s: %s; want a new index and node b", r.index, index, r.body)
 		}
 	case <-time.After(20 * time.Second):
-		t.Fatal("a blocking read slept through it")
+		t.Fatal("the blocking read did not return within 20s of the change")
 	}
 	// An unknown Host header is rejected, to prevent DNS rebinding.
 	if status, _, body := consulGet(t, a, "catalog/services", func(r *http.Request) { r.Host = "evil.example" }); status != http.StatusMisdirectedRequest {
-		t.Errorf("a foreign host: %d %s", status, body)
+		t.Errorf("GET with an unknown Host = %d %s, want 421", status, body)
 	}
 	// A Consul request on the main port gets an error that gives the right address.
 	_, err := client(t, a).Raw(t.Context(), http.MethodGet, "/v1/catalog/services", nil, nil)
 	if p, ok := errors.AsType[*api.Problem](err); !ok || !strings.Contains(p.Fix, "send the request to "+a.ConsulAddr()) {
-		t.Errorf("a path of Consul's at the agent's own port: %v", err)
+		t.Errorf("Consul path on the main port = %v, want a fix that names the Consul address", err)
 	}
 	// Consul requests appear in the agent's metrics.
 	m, err := client(t, a).Raw(t.Context(), http.MethodGet, "/metrics", nil, nil)
 	if err != nil || !strings.Contains(string(m), `peer_consul_requests_total{code="200",route="/v1/health/service/{service}"}`) {
-		t.Errorf("no metrics of it: %v", err)
+		t.Errorf("/metrics lacks peer_consul_requests_total for the health route (error %v)", err)
 	}
 	// When the agent stops, a blocking read ends without reporting a change. In particular, the
 	// client must not see this host's services disappear.
@@ -108,15 +108,15 @@ func TestConsulAPIServesServicesOfAllMembers(t *testing.T) {
 	_ = conn.SetReadDeadline(time.Now().Add(20 * time.Second))
 	last, err := io.ReadAll(conn)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Error("a blocking read outlives the agent")
+		t.Error("a blocking read is still open 20s after the agent stopped")
 	}
 	// A request that arrives late may get a "No cluster leader" error instead, which is fine.
 	if len(last) > 0 && !strings.HasSuffix(string(last), before) && !strings.Contains(string(last), "No cluster leader: ") {
-		t.Errorf("at the end it answers %s, before %s", last, before)
+		t.Errorf("response at shutdown = %s, want the unchanged %s", last, before)
 	}
 	if c, err := net.Dial("tcp", a.ConsulAddr()); err == nil {
 		c.Close()
-		t.Error("it still listens")
+		t.Error("the Consul port accepts connections after Stop")
 	}
 }
 
@@ -135,7 +135,7 @@ func TestConsulReadsFailBeforeJoin(t *testing.T) {
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 80}}
 	})
 	if status, _, body := consulGet(t, a, "health/service/web", nil); status != 503 || !strings.HasPrefix(body, "No cluster leader: ") {
-		t.Errorf("before: %d %s", status, body)
+		t.Errorf("GET before the join = %d %s, want 503 No cluster leader", status, body)
 	}
 	b := start(t, func(c *agent.Config) {
 		c.Name = "b"
@@ -144,10 +144,10 @@ func TestConsulReadsFailBeforeJoin(t *testing.T) {
 	if _, err := client(t, a).Join(t.Context(), []string{b.GossipAddr()}); err != nil {
 		t.Fatal(err)
 	}
-	testenv.Eventually(t, "it answers", func() bool {
+	testenv.Eventually(t, "the Consul API responds with 200", func() bool {
 		status, _, body := consulGet(t, a, "health/service/web", nil)
 		if status == 200 && strings.Count(body, `"Service":{`) != 2 {
-			t.Errorf("its first answer: %s", body)
+			t.Errorf("first successful response = %s, want 2 instances", body)
 		}
 		return status == 200
 	})
@@ -183,7 +183,7 @@ func TestConsulAPIAcceptsTokenHeader(t *testing.T) {
 	}
 	res.Body.Close()
 	if res.StatusCode != 401 {
-		t.Errorf("at our own endpoint: %d", res.StatusCode)
+		t.Errorf("status with the Consul token header on the main port = %d, want 401", res.StatusCode)
 	}
 }
 
@@ -210,7 +210,7 @@ func TestInvalidConsulSettingsAreRejected(t *testing.T) {
 	cfg.HTTP.Addr = "127.0.0.1:0"
 	cfg.Consul.Addr = l.Addr().String()
 	if a, err := agent.Start(cfg); err == nil || !strings.Contains(err.Error(), "Config.Consul.Addr: ") || !strings.Contains(err.Error(), "in use") {
-		t.Errorf("a port in use: %v", err)
+		t.Errorf("Start = %v, want an error that Config.Consul.Addr is in use", err)
 		if a != nil {
 			a.Kill()
 		}
@@ -236,7 +236,7 @@ func TestIdleConsulClientDoesNotDelayLeave(t *testing.T) {
 	go func() { _ = a.Stop(context.Background()) }()
 	testenv.Eventually(t, "b knows that a is gone", func() bool { return b.Status(t.Context()).Cluster.Alive == 1 })
 	if d := time.Since(began); d > 4*time.Second {
-		t.Errorf("the goodbye came after %v; `peer agent` exits after 4.75s", d)
+		t.Errorf("b saw a leave after %v, want at most 4s because `peer agent` exits after 4.75s", d)
 	}
 }
 
@@ -290,14 +290,14 @@ func TestConsulWritesEnforceAccessAndOwnership(t *testing.T) {
 		}
 	}
 	if _, _, body := consulGet(t, a, "agent/checks", nil); strings.Count(body, `"CheckID"`) != 3 || !strings.Contains(body, `"Notes":"by an operator"`) {
-		t.Errorf("the checks afterwards: %s", body)
+		t.Errorf("agent/checks = %s, want 3 checks including the operator's note", body)
 	}
 	status, _, _ := consulGet(t, a, "agent/service/deregister/drained", func(r *http.Request) {
 		r.Method = http.MethodPut
 		r.Header.Set("Origin", "https://evil.example")
 	})
 	if status != http.StatusForbidden {
-		t.Errorf("from a web page: %d", status)
+		t.Errorf("status of a cross-origin PUT = %d, want 403", status)
 	}
 }
 
@@ -345,7 +345,7 @@ func TestConsulRegistrationSurvivesARestart(t *testing.T) {
 		`"Name":"Service Maintenance Mode","Status":"critical","Notes":"deploy"`,
 	} {
 		if !strings.Contains(got, want) {
-			t.Errorf("got %s, want %s", got, want)
+			t.Errorf("after a restart: got %s, want %s", got, want)
 		}
 	}
 }

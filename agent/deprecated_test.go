@@ -28,7 +28,7 @@ func wantKind(t *testing.T, what string, err error, kind api.Kind) {
 
 func TestDeprecatedSettings(t *testing.T) {
 	if d := agent.DefaultConfig(); d.HTTP.Addr != agent.DefaultHTTPAddr || d.Mode != agent.ModeAgent || agent.ModeDev != agent.Mode("dev") {
-		t.Errorf("the defaults are %s and %s", d.HTTP.Addr, d.Mode)
+		t.Errorf("default address and mode = %s, %s; want DefaultHTTPAddr and ModeAgent", d.HTTP.Addr, d.Mode)
 	}
 	t.Setenv("PEER_CLUSTER", "ignored")
 	dir := t.TempDir()
@@ -41,11 +41,11 @@ func TestDeprecatedSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := agent.ReadConfigFile(file); err != nil || !reflect.DeepEqual(got, agent.Config{Name: "z", Join: []string{"b", "c"}}) {
-		t.Errorf("got %+v, %v", got, err)
+		t.Errorf("ReadConfigFile = %+v, %v; want name z and join [b c]", got, err)
 	}
 	for _, path := range []string{"", file + ".missing"} {
 		if _, err := agent.ReadConfigFile(path); err == nil {
-			t.Errorf("%q is read", path)
+			t.Errorf("ReadConfigFile(%q) succeeded, want an error", path)
 		}
 	}
 }
@@ -66,7 +66,7 @@ func TestDeprecatedMemberMethodsStillWork(t *testing.T) {
 	a := keyed("a")
 	b := keyed("b")
 	if a.Name() != "a" || a.Live() != nil {
-		t.Errorf("name %q, liveness %v", a.Name(), a.Live())
+		t.Errorf("Name() = %q, Live() = %v; want a and nil", a.Name(), a.Live())
 	}
 
 	rotated, err := a.ChangeKeyring(ctx, api.KeyringRequest{Op: api.KeyringInstall, Key: "ZmVkY2JhOTg3NjU0MzIxMGZlZGNiYTk4NzY1NDMyMTA="})
@@ -77,16 +77,16 @@ func TestDeprecatedMemberMethodsStillWork(t *testing.T) {
 
 	index := a.Members().Index
 	if r := a.Join(ctx, []string{b.GossipAddr()}); len(r.Joined) != 1 {
-		t.Fatalf("join: %+v", r)
+		t.Fatalf("Join = %+v, want 1 address joined", r)
 	}
 	if err := a.MembersChanged(ctx, index); err != nil || a.Members().Index <= index {
-		t.Errorf("after the join: index %d as before, %v", index, err)
+		t.Errorf("MembersChanged(%d) after the join = %v, want nil and a higher index", index, err)
 	}
 	var since uint64
-	testenv.Eventually(t, "an event tells of b", func() bool {
+	testenv.Eventually(t, "Events returns an event about b", func() bool {
 		events, err := a.Events(ctx, since)
 		if err != nil || events[0].Seq != since+1 {
-			t.Fatalf("events after %d: %+v, %v", since, events, err)
+			t.Fatalf("Events(%d) = %+v, %v; want the next sequence number first", since, events, err)
 		}
 		since = events[len(events)-1].Seq
 		return slices.ContainsFunc(events, func(e api.Event) bool { return e.Member != nil && e.Member.Name == "b" })
@@ -111,7 +111,7 @@ func TestDeprecatedServiceMethodsStillWork(t *testing.T) {
 	index := a.ServiceIndex("web")
 	wantKind(t, "register", a.Register(ctx, "web", api.Registration{Port: 80, Check: &api.ServiceCheck{TTLMS: 3_600_000}}), "")
 	if err := a.ServicesChanged(ctx, "web", index); err != nil || a.ServiceIndex("web") == index {
-		t.Errorf("after the registration: index %d as before, %v", index, err)
+		t.Errorf("ServicesChanged(%d) after Register = %v, want nil and a new index", index, err)
 	}
 	for _, step := range []struct {
 		name     string
@@ -129,7 +129,7 @@ func TestDeprecatedServiceMethodsStillWork(t *testing.T) {
 	} {
 		wantKind(t, step.name, step.do(), step.kind)
 		if next, err := a.Next(api.NextQuery{Service: "web"}); (err == nil) != step.selected {
-			t.Errorf("after %s: got %+v, %v", step.name, next, err)
+			t.Errorf("Next after %s = %+v, %v; want success: %v", step.name, next, err, step.selected)
 		}
 	}
 
@@ -157,10 +157,10 @@ func TestDeprecatedLockMethodsStillWork(t *testing.T) {
 	lease, err := a.AcquireLock(ctx, "x", api.LockRequest{})
 	wantKind(t, "acquire", err, "")
 	if renewed, err := a.RenewLock(ctx, "x", lease.Lease); err != nil || renewed.Fence != lease.Fence {
-		t.Errorf("renew: %+v, %v", renewed, err)
+		t.Errorf("RenewLock = %+v, %v; want the lease's fence", renewed, err)
 	}
 	if l, err := a.Lock(ctx, "x"); err != nil || l.Fence != lease.Fence {
-		t.Errorf("lock: %+v, %v", l, err)
+		t.Errorf("Lock = %+v, %v; want the lease's fence", l, err)
 	}
 
 	events := make(chan api.HoldEvent, 100)
@@ -172,7 +172,7 @@ func TestDeprecatedLockMethodsStillWork(t *testing.T) {
 	if all, err := a.Locks(ctx); err != nil || len(all.Locks) != 2 {
 		t.Errorf("locks: %+v, %v, want x and y", all, err)
 	}
-	testenv.Eventually(t, "the agent listens", func() bool { return redis.Listeners() == 1 })
+	testenv.Eventually(t, "the agent subscribes to Redis", func() bool { return redis.Listeners() == 1 })
 	if r, err := a.ForceReleaseLock(ctx, "y"); err != nil || r.Fence != held.Fence {
 		t.Errorf("release by force: %+v, %v, want the fence %d", r, err, held.Fence)
 	}

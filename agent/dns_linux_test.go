@@ -49,7 +49,7 @@ func runInNamespaces(t *testing.T, tools ...string) bool {
 		testenv.Unavailable(t, "netns", fmt.Sprintf("namespaces do not work here: %v", err))
 	}
 	if err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()) {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("the test failed inside its namespaces: %v\n%s", err, out)
 	}
 	return false
 }
@@ -194,7 +194,7 @@ func TestDNSThroughGlibc(t *testing.T) {
 	// If each lookup advanced the rotation by an even number, at most 20 addresses could come
 	// first.
 	if n := countFirstAddresses(300); n <= 20 {
-		t.Errorf("%d of 40 instances came first", n)
+		t.Errorf("%d of 40 instances came first, want more than 20", n)
 	}
 }
 
@@ -209,11 +209,11 @@ func TestDNSThroughDnsmasq(t *testing.T) {
 	// is truncated.
 	mustRun(t, "ip", "addr", "add", "10.2.0.1/24", "dev", "lo")
 	if n := countFirstAddresses(80); n != 40 {
-		t.Errorf("%d of 40 instances came first", n)
+		t.Errorf("%d of 40 instances came first, want all", n)
 	}
 	m, _, err := (&mdns.Client{Timeout: 20 * time.Second}).Exchange(new(mdns.Msg).SetQuestion("many.service.peer.", mdns.TypeA), "127.0.0.1:53")
 	if err != nil || len(m.Answer) != 1 || m.Truncated {
-		t.Errorf("without EDNS and TCP: got %v, %v", m, err)
+		t.Errorf("without EDNS and TCP: got %v, %v; want 1 record, not truncated", m, err)
 	}
 }
 
@@ -243,6 +243,6 @@ forward-zone:
     forward-addr: `+upstreamDNSAddr+"\n"+manualSnippet(t, "unbound"), "unbound", "-d", "-c")
 	checkResolution(t, a)
 	if got := getent("ahosts", "files.service.peer"); !slices.Contains(got, "192.0.2.9") {
-		t.Errorf("an alias of a name outside: got %q", got)
+		t.Errorf("lookup of an alias for an external name = %q, want 192.0.2.9", got)
 	}
 }

@@ -47,15 +47,15 @@ func TestDNSResolvesServicesOfAllMembers(t *testing.T) {
 		}
 		return strings.Join(out, " ")
 	}
-	testenv.Eventually(t, "both are named", func() bool {
+	testenv.Eventually(t, "DNS returns both web instances", func() bool {
 		s := ask("web.service.peer.", mdns.TypeA)
 		return s == "NOERROR 127.0.0.1 10.0.0.2" || s == "NOERROR 10.0.0.2 127.0.0.1"
 	})
 	if s := ask("b.node.peer.", mdns.TypeA); s != "NOERROR 127.0.0.1" {
-		t.Error(s)
+		t.Errorf("A b.node.peer. = %s, want NOERROR 127.0.0.1", s)
 	}
 	if s := ask("canary.web.service.peer.", mdns.TypeSRV); s != "NOERROR a.node.peer.:80" {
-		t.Error(s)
+		t.Errorf("SRV canary.web.service.peer. = %s, want NOERROR a.node.peer.:80", s)
 	}
 	if err := client(t, a).Drain(t.Context(), "web", ""); err != nil {
 		t.Fatal(err)
@@ -79,13 +79,13 @@ func TestDNSResolvesServicesOfAllMembers(t *testing.T) {
 	}
 	for _, result := range []string{"ok", "none"} {
 		if n := metricValue(t, string(raw), `peer_dns_queries_total{result="`+result+`"}`); n < 3 {
-			t.Errorf("%v queries with the result %s", n, result)
+			t.Errorf("peer_dns_queries_total = %v for the result %s, want at least 3", n, result)
 		}
 	}
 	if err := client(t, b).Register(t.Context(), "db", api.Registration{Port: 5432}); err != nil {
 		t.Fatal(err)
 	}
-	testenv.Eventually(t, "db is named", func() bool { return ask("db.service.peer.", mdns.TypeSRV) == "NOERROR b.node.peer.:5432" })
+	testenv.Eventually(t, "DNS returns db", func() bool { return ask("db.service.peer.", mdns.TypeSRV) == "NOERROR b.node.peer.:5432" })
 
 	// After b's agent crashes, its db instance and SRV target still resolve until another instance
 	// is available.
@@ -96,7 +96,7 @@ func TestDNSResolvesServicesOfAllMembers(t *testing.T) {
 	})
 	lookUpDB := func() string { return ask("db.service.peer.", mdns.TypeSRV) + ", " + ask("b.node.peer.", mdns.TypeA) }
 	if s := lookUpDB(); s != "NOERROR b.node.peer.:5432, NOERROR 127.0.0.1" {
-		t.Errorf("during the grace period: %s", s)
+		t.Errorf("lookups during the grace period = %s, want b's instance and address", s)
 	}
 	if err := client(t, a).Register(t.Context(), "db", api.Registration{Port: 5432}); err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func TestDNSResolvesServicesOfAllMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s := lookUpDB(); s != "NOERROR a.node.peer.:5432, NOERROR" {
-		t.Errorf("with other instances in rotation: %s", s)
+		t.Errorf("lookups with other instances in rotation = %s, want a's instance and no address for b", s)
 	}
 }
 
@@ -134,7 +134,7 @@ func TestInvalidDNSSettingsAreRejected(t *testing.T) {
 	cfg.HTTP.Addr = "127.0.0.1:0"
 	cfg.DNS.Addr = l.Addr().String()
 	if a, err := agent.Start(cfg); err == nil || !strings.Contains(err.Error(), "in use") {
-		t.Errorf("a port in use: %v", err)
+		t.Errorf("Start = %v, want an error that the DNS port is in use", err)
 		if a != nil {
 			a.Kill()
 		}
@@ -158,7 +158,7 @@ func TestDNSOfNamesThatDifferInCaseOnly(t *testing.T) {
 	name := strings.ToLower(second.Status(t.Context()).Node.Name) + ".node.peer."
 	m, _, err := new(mdns.Client).Exchange(new(mdns.Msg).SetQuestion(name, mdns.TypeA), first.DNSAddr())
 	if err != nil || len(m.Answer) != 1 || m.Answer[0].(*mdns.A).A.String() != "127.0.0.1" {
-		t.Errorf("%s is %v, %v", name, m, err)
+		t.Errorf("A %s = %v, %v; want the older member's 127.0.0.1", name, m, err)
 	}
 }
 
@@ -184,14 +184,14 @@ func TestDNSRotation(t *testing.T) {
 		}
 	})
 	query := func(qtype uint16) []mdns.RR { return queryAddresses(t, a, "web", qtype) }
-	testenv.Eventually(t, "both are named", func() bool { return len(query(mdns.TypeA)) == 2 })
+	testenv.Eventually(t, "DNS returns both instances", func() bool { return len(query(mdns.TypeA)) == 2 })
 	first := map[string]int{}
 	for range 40 {
 		first[query(mdns.TypeA)[0].(*mdns.A).A.String()]++
 		query(mdns.TypeAAAA)
 	}
 	if len(first) != 2 {
-		t.Errorf("first address of 40 look-ups (A and AAAA): %v", first)
+		t.Errorf("first address of 40 look-ups (A and AAAA): %v, want both addresses", first)
 	}
 	turns := map[string]int{}
 	c := client(t, a)
@@ -204,7 +204,7 @@ func TestDNSRotation(t *testing.T) {
 		query(mdns.TypeSRV)
 	}
 	if turns["w1"] != 20 {
-		t.Errorf("40 turns beside a DNS client: %v", turns)
+		t.Errorf("40 Next picks between DNS queries = %v, want 20 each", turns)
 	}
 }
 
@@ -224,17 +224,17 @@ func TestDNSWorksWithInvalidMemberName(t *testing.T) {
 				c.Join = []string{a.GossipAddr()}
 			})
 			for _, x := range []*agent.Agent{a, b} {
-				testenv.Eventually(t, "two run web", func() bool {
+				testenv.Eventually(t, "web has two eligible instances", func() bool {
 					s := agent.ServicesOf(x).Services
 					return len(s) == 1 && s[0].Eligible == 2
 				})
 			}
 			resolver := mdns.Client{Timeout: 2 * time.Second}
 			if m, _, err := resolver.Exchange(new(mdns.Msg).SetQuestion("web.service.peer.", mdns.TypeSRV), a.DNSAddr()); err != nil || len(m.Answer) == 0 {
-				t.Errorf("SRV at another host: %v, %v", m, err)
+				t.Errorf("SRV query at the other host = %v, %v; want records", m, err)
 			}
 			if _, _, err := resolver.Exchange(new(mdns.Msg).SetQuestion("web.service.peer.", mdns.TypeAAAA), b.DNSAddr()); err != nil {
-				t.Errorf("an empty answer at its own host: %v", err)
+				t.Errorf("AAAA query at the member with the invalid name failed: %v", err)
 			}
 		})
 	}

@@ -35,7 +35,7 @@ func TestDoctorShowsConfigProblemsOnlyToOperators(t *testing.T) {
 			t.Errorf("%s: got %+v, %v; want %d findings", addr, d.Findings, err, want)
 		}
 		if silent := slices.ContainsFunc(d.Notes, func(n api.Note) bool { return n.About == "settings" }); silent == (want == 1) {
-			t.Errorf("%s: notes %+v", addr, d.Notes)
+			t.Errorf("%s: notes %+v, want a settings note only if the finding is hidden", addr, d.Notes)
 		}
 	}
 }
@@ -49,14 +49,14 @@ func TestReloadAndDoctorReportAHungDisk(t *testing.T) {
 		c.Reload = func() (agent.Config, error) { <-back; return agent.Config{}, os.ErrNotExist }
 	})
 	if _, err := a.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "the disk does not answer") {
-		t.Errorf("reload: got %v", err)
+		t.Errorf("Reload = %v, want an error about the hung disk", err)
 	}
 	c, err := api.NewClient("unix://" + a.Socket())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if d, err := c.Doctor(t.Context(), ""); err != nil || !strings.Contains(fmt.Sprint(d.Findings), "the disk does not answer") {
-		t.Errorf("doctor: got %+v, %v", d.Findings, err)
+		t.Errorf("Doctor = %+v, %v; want a finding about the hung disk", d.Findings, err)
 	}
 }
 
@@ -135,7 +135,7 @@ func TestDoctorReportsEncryptionMismatchOnce(t *testing.T) {
 		t.Errorf("findings:\n%s\nwant:\n%s", strings.Join(got, "\n"), want[0])
 	}
 	if text := a.Status(t.Context()).Verdict.Text; !strings.Contains(text, "2 remembered members accepts this agent: the cluster there is encrypted") {
-		t.Errorf("verdict %q", text)
+		t.Errorf("verdict = %q, want it to say that the remembered members use encryption", text)
 	}
 }
 
@@ -153,7 +153,7 @@ func TestDoctorSuggestsInstallingAMissingKey(t *testing.T) {
 	}
 	d, err := operatorClient(t, a).Doctor(t.Context(), "b")
 	if err != nil || len(d.Findings) != 1 || !strings.Contains(d.Findings[0].Fix, "peer keyring install FILE") {
-		t.Errorf("findings %+v, %v", d.Findings, err)
+		t.Errorf("Doctor = %+v, %v; want one finding that suggests peer keyring install", d.Findings, err)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestDoctorBlamesNeitherOfTwoSkewedClocks(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !slices.ContainsFunc(d.Findings, func(f api.Finding) bool { return f.Code == "clock" && strings.HasSuffix(f.Text, "behind that of a") }) {
-		t.Errorf("two clocks do not tell which one is wrong, but got %+v", d.Findings)
+		t.Errorf("findings = %+v, want a clock finding relative to a's clock", d.Findings)
 	}
 }
 

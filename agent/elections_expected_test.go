@@ -19,7 +19,7 @@ func expectedProblems(w *testcluster.World, n *testcluster.Node) func() string {
 	return func() string {
 		s, err := n.Client().Status(w.Context())
 		if err != nil || !s.Verdict.OK {
-			w.Fatalf("%+v, %v", s.Verdict, err)
+			w.Fatalf("verdict = %+v, %v; want OK", s.Verdict, err)
 		}
 		var problems []string
 		for _, p := range s.Expected.Problems {
@@ -80,7 +80,7 @@ func TestShardsAreExpectedUntilForgotten(t *testing.T) {
 		}
 		d, err := n.Client().Doctor(w.Context(), "")
 		if err != nil || strings.Contains(fmt.Sprint(d.Findings), "mail") || !strings.Contains(fmt.Sprint(d.Notes), "peer history --forget mail") {
-			w.Errorf("doctor: %+v, %v", d, err)
+			w.Errorf("Doctor = %+v, %v; want a note about mail and no finding", d, err)
 		}
 
 		if err := n.Client().ForgetHistory(w.Context(), "mail"); err != nil {
@@ -90,7 +90,7 @@ func TestShardsAreExpectedUntilForgotten(t *testing.T) {
 		requireKind(w, n.Client().ForgetHistory(w.Context(), "mail"), api.KindNoLock)
 		h, err := n.Client().History(w.Context(), api.HistoryQuery{Name: "mail"})
 		if err != nil || len(h.Runs) != 2 || h.Runs[0].Node != "p0" || h.Runs[0].Reason != "this candidate is shutting down" || strings.Contains(metrics(), `name="mail"`) {
-			w.Errorf("the metrics have the name, or its runs are wrong: %+v, %v", h, err)
+			w.Errorf("History = %+v, %v; want 2 runs, the newest ended by p0's shutdown, and no metric for mail", h, err)
 		}
 
 		mail = start("mail", true)
@@ -149,7 +149,7 @@ func TestNameLimitWarnsOnlyForRecurringNames(t *testing.T) {
 			}
 			w.Sleep(time.Second)
 			if s := w.Status(n); s.Expected.Known != 200 || strings.Contains(fmt.Sprint(s.Warnings), "its limit") != want {
-				w.Errorf("after %d runs of %d names: %v", round+1, s.Expected.Known, s.Warnings)
+				w.Errorf("after %d runs: %d known names, warnings %v; want 200, and a limit warning: %v", round+1, s.Expected.Known, s.Warnings, want)
 			}
 		}
 	})

@@ -16,7 +16,7 @@ func verdictReasons(w *testcluster.World, n *testcluster.Node) func() string {
 	return func() string {
 		s, err := n.Client().Status(w.Context())
 		if err != nil || s.Verdict.OK != (len(s.Verdict.Reasons) == 0) {
-			w.Fatalf("%+v, %v", s.Verdict, err)
+			w.Fatalf("verdict = %+v, %v; want OK exactly when it has no reasons", s.Verdict, err)
 		}
 		return stalledFor.ReplaceAllString(strings.Join(s.Verdict.Reasons, "\n"), "")
 	}
@@ -54,7 +54,7 @@ func TestVerdictReportsShardsThatStayUnowned(t *testing.T) {
 			"mail has no owner that works for 1 of 2 shards; on p0: its worker for shard 1 keeps failing; on p1: it cannot use Redis: refused",
 			verdictReasons(w, bystander))
 		if h, err := bystander.Client().Ready(w.Context()); err != nil || !h.OK {
-			w.Errorf("readiness: %+v, %v", h, err)
+			w.Errorf("the bystander's readiness: %+v, %v; want OK", h, err)
 		}
 		metrics, _ := bystander.Client().Raw(w.Context(), "GET", "/metrics", nil, nil)
 		for _, want := range []string{`peer_shards_stalled{cluster="peer"} 1`, `peer_shards_unowned{cluster="peer"} 2`, "peer_status_ok 0"} {
@@ -63,7 +63,7 @@ func TestVerdictReportsShardsThatStayUnowned(t *testing.T) {
 			}
 		}
 		if doc, err := bystander.Client().Raw(w.Context(), "GET", "/v1/doctor", nil, nil); !strings.Contains(string(doc), `"election_stalled"`) {
-			w.Errorf("doctor: %s, %v", doc, err)
+			w.Errorf("doctor: %s, %v; want election_stalled", doc, err)
 		}
 
 		b.Announce([]api.Owned{{Shard: 1, Fence: 3}}, api.CandidateState{})

@@ -53,7 +53,7 @@ func describeLeaders(w *testcluster.World, nodes ...*testcluster.Node) func() st
 		for _, n := range nodes {
 			g, _ := n.Client().Service(w.Context(), "db", api.ServicesQuery{})
 			if len(g.Instances) > 1 {
-				w.Errorf("%s names %d leaders", n.Name, len(g.Instances))
+				w.Errorf("%s lists %d leaders, want at most 1", n.Name, len(g.Instances))
 			}
 			for _, i := range g.Instances {
 				if i.Eligible {
@@ -80,7 +80,7 @@ func TestCandidatesSeeOneAnother(t *testing.T) {
 		<-a.Changed()
 		w.Sleep(time.Minute)
 		if len(a.Changed()) > 0 {
-			w.Error("a view came although nothing changed")
+			w.Error("Changed() fired although nothing changed")
 		}
 
 		for _, service := range []string{"", "jobs"} {
@@ -169,7 +169,7 @@ func TestOwnerPolicySelectsTheShardOwner(t *testing.T) {
 		}
 		set, err := nodes[0].Client().ShardSet(w.Context(), "jobs")
 		if err != nil || len(set.Unowned) != 0 || set.Hosts[0].Owned != 256 || time.Since(*set.Shards[38].Since) > time.Second {
-			w.Errorf("got %+v, %v", set, err)
+			w.Errorf("ShardSet = %+v, %v; want all 256 shards newly owned by one host", set, err)
 		}
 		s.Own(all[6:])
 		w.Sleep(time.Second)
@@ -202,7 +202,7 @@ func TestInvalidCandidaciesAreRejected(t *testing.T) {
 	} {
 		_, err := c.Stand(t.Context(), "jobs", bad)
 		if p, ok := errors.AsType[*api.Problem](err); !ok || p.Status != http.StatusBadRequest || !strings.Contains(p.Detail+p.Fix, want) {
-			t.Errorf("got %v, want %q", err, want)
+			t.Errorf("invalid candidacy: got %v, want a 400 with %q", err, want)
 		}
 	}
 }
@@ -232,7 +232,7 @@ func TestCandidatesObeyOwnershipAndQuotas(t *testing.T) {
 		"more than half of the room":      stand(user, "more", "more", 100),
 	} {
 		if kindOf(err) != "403 not-allowed" {
-			t.Errorf("%s: got %v", what, err)
+			t.Errorf("%s: got %v, want 403 not-allowed", what, err)
 		}
 	}
 }

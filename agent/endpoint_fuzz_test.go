@@ -94,7 +94,7 @@ func FuzzBodies(f *testing.F) {
 		if acquire, ok := strings.CutSuffix(route, "/renew"); ok {
 			var l api.Lease
 			if code, answer := send(t, acquire, `{"ttl_ms":60000}`); json.Unmarshal(answer, &l) != nil || l.Lease == "" {
-				t.Fatalf("%s: %d %s", acquire, code, answer)
+				t.Fatalf("%s: %d %s, want a lease", acquire, code, answer)
 			}
 			body = strings.ReplaceAll(body, "LEASE", l.Lease)
 		}
@@ -121,7 +121,7 @@ func FuzzBodies(f *testing.F) {
 		var p api.Problem
 		serverError := code >= 500 && code != 503
 		if err := json.Unmarshal(answer, &p); err != nil || p.Detail == "" || p.Fix == "" || serverError {
-			t.Errorf("%s %q: %d %s", route, body, code, answer)
+			t.Errorf("%s %q: %d %s; want a problem with detail and fix, and no 5xx but 503", route, body, code, answer)
 		}
 	})
 }
@@ -161,7 +161,7 @@ func FuzzOutcomeReports(f *testing.F) {
 				why = j.Tick(true)
 			}
 			if (why != "") != (failed > 0) {
-				t.Errorf("%+v, while %v %% fail for four hosts: %q", r, failed, why)
+				t.Errorf("report %+v while four hosts see %v %% fail: ejection reason %q, want one only if they see failures", r, failed, why)
 			}
 		}
 	})

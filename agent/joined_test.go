@@ -78,7 +78,7 @@ func TestAllInterfacesFailReadsBeforeJoin(t *testing.T) {
 		},
 	}
 	if s := a.Status(t.Context()); s.Selector.Eligible != 0 || s.Services.Known != 0 {
-		t.Errorf("status before the join: %+v, %+v", s.Selector, s.Services)
+		t.Errorf("status before the join: %+v, %+v; want no eligible members or known services", s.Selector, s.Services)
 	}
 	before := map[string]string{"dns": "SERVFAIL 0 Not Ready", "dns node": "SERVFAIL 0 Not Ready", "consul": "503 0"}
 	after := map[string]string{"dns": "NOERROR 2", "dns node": "NOERROR 0", "consul": "200 2"}
@@ -106,7 +106,7 @@ func TestAllInterfacesFailReadsBeforeJoin(t *testing.T) {
 		}
 	}
 	if ok, checks := a.Ready(); !ok {
-		t.Errorf("not ready when its readers are answered: %v", checks)
+		t.Errorf("Ready() = false although reads succeed: %v", checks)
 	}
 }
 
@@ -124,22 +124,22 @@ func TestServiceOutOfRotationFailsTheVerdict(t *testing.T) {
 	s := a.Status(t.Context())
 	want := "no instance of batch is in rotation"
 	if s.Verdict.OK || s.Verdict.Reasons[0] != want || s.Services.Known != 2 {
-		t.Errorf("%+v, %+v", s.Verdict, s.Services)
+		t.Errorf("verdict %+v, services %+v; want 2 known services and the reason %q", s.Verdict, s.Services, want)
 	}
 	if err := client(t, a).Pass(t.Context(), "batch", api.PassRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	if s := a.Status(t.Context()); !s.Verdict.OK || len(s.Services.Down) != 0 {
-		t.Errorf("after its sign of life: %+v, %+v", s.Verdict, s.Services)
+		t.Errorf("after Pass: verdict %+v, services %+v; want OK and none down", s.Verdict, s.Services)
 	}
 	if err := client(t, a).Drain(t.Context(), "batch", ""); err != nil {
 		t.Fatal(err)
 	}
 	if s := a.Status(t.Context()); !s.Verdict.OK || len(s.Services.Down) != 0 || !strings.Contains(s.Verdict.Text, "every instance of batch is draining") {
-		t.Errorf("drained: %+v, %+v", s.Verdict, s.Services)
+		t.Errorf("after Drain: verdict %+v, services %+v; want OK with a mention of the drain", s.Verdict, s.Services)
 	}
 	var p *api.Problem
 	if _, err := client(t, a).Next(t.Context(), api.NextQuery{Service: "nope"}); !errors.As(err, &p) || p.Kind() != api.KindNoMatch {
-		t.Errorf("an agent that is alone by design: %v", err)
+		t.Errorf("Next of an unknown service on a standalone agent = %v, want no-match", err)
 	}
 }

@@ -52,7 +52,7 @@ func newKillFixture(t *testing.T) *killFixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testenv.Eventually(t, "the other one has settled", func() bool {
+	testenv.Eventually(t, "the other lock client has settled", func() bool {
 		return w.redis.PubSubNumSub() != nil && theirs.Valid() && len(w.redis.PubSubChannels("*")) == 1
 	})
 	w.agent = start(t, func(c *agent.Config) { c.Redis.URL = "redis://" + w.redis.Addr() })
@@ -67,7 +67,7 @@ func newKillFixture(t *testing.T) *killFixture {
 			}
 		})
 	}
-	testenv.Eventually(t, "the agent holds two and waits for one", func() bool {
+	testenv.Eventually(t, "the agent holds two locks and waits for one", func() bool {
 		return w.holder(t, "lease") == "a" && w.holder(t, "stream") == "a" && w.waiters(t, "theirs") == 1
 	})
 	return w
@@ -112,20 +112,20 @@ func TestKillAbandonsLocks(t *testing.T) {
 	w := newKillFixture(t)
 	w.agent.Kill()
 	w.calls.Wait()
-	testenv.Eventually(t, "its connections are gone", func() bool { return w.redis.CurrentConnectionCount() == int(w.theirs.Load()) })
+	testenv.Eventually(t, "the killed agent's Redis connections are closed", func() bool { return w.redis.CurrentConnectionCount() == int(w.theirs.Load()) })
 	for _, name := range []string{"lease", "stream"} {
 		if h := w.holder(t, name); h != "a" {
-			t.Errorf("%s is held by %q after the kill, want a still", name, h)
+			t.Errorf("holder of %s after Kill = %q, want a", name, h)
 		}
 	}
 	if n := w.waiters(t, "theirs"); n != 1 {
-		t.Errorf("%d wait after the kill, want 1 still", n)
+		t.Errorf("waiters after Kill = %d, want 1", n)
 	}
 	// The locks that it held expire.
 	w.redis.SetTime(time.Now().Add(time.Minute))
 	w.redis.FastForward(time.Minute)
 	if h := w.holder(t, "lease"); h != "" {
-		t.Errorf("the lease is held by %q a minute later", h)
+		t.Errorf("the lease is held by %q a minute later, want it expired", h)
 	}
 }
 
@@ -144,7 +144,7 @@ func TestStopReleasesLocks(t *testing.T) {
 		}
 	}
 	if n := w.waiters(t, "theirs"); n != 0 {
-		t.Errorf("%d wait after the stop", n)
+		t.Errorf("waiters after Stop = %d, want 0", n)
 	}
 	w.agent.Kill() // does nothing after Stop
 }
@@ -166,7 +166,7 @@ func TestStopFinishesWhileRedisHangs(t *testing.T) {
 		began := time.Now()
 		n.Stop()
 		if took := time.Since(began); took > 4500*time.Millisecond {
-			t.Errorf("stopped after %v", took)
+			t.Errorf("Stop took %v, want at most 4.5s", took)
 		}
 	})
 }

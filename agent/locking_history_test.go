@@ -55,7 +55,7 @@ func TestRunsNeedOwnLeaseAndShowOnAllAgents(t *testing.T) {
 
 	history, err := reader.History(ctx, api.HistoryQuery{})
 	if err != nil || len(history.Runs) != 1 || history.Runs[0].Fence != lease.Fence {
-		t.Fatalf("history: %+v, %v", history, err)
+		t.Fatalf("History = %+v, %v; want 1 run with the lease's fence", history, err)
 	}
 	metrics, err := reader.Raw(ctx, http.MethodGet, "/metrics", nil, nil)
 	if err != nil {
@@ -67,6 +67,6 @@ func TestRunsNeedOwnLeaseAndShowOnAllAgents(t *testing.T) {
 		t.Errorf("last success: got %v, want %v", got, want)
 	}
 	if got := metricValue(t, string(metrics), "peer_run_owner_changes_total"+labels); got != 0 {
-		t.Errorf("changes of owner: %v", got)
+		t.Errorf("peer_run_owner_changes_total = %v, want 0", got)
 	}
 }

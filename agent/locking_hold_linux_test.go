@@ -56,7 +56,7 @@ func TestHoldIsReleasedAfterClientPowerLoss(t *testing.T) {
 			dropIncomingPackets(t, c)
 			testenv.Eventually(t, "the lock is free", func() bool { return !redis.Exists("peer:{demo}") })
 			if d := time.Since(asked); d < ttl*9/10 {
-				t.Errorf("released after %v, when the client may still work", d)
+				t.Errorf("the lock was released after %v, want it held for at least 90%% of the TTL", d)
 			}
 		})
 	}

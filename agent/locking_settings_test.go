@@ -34,7 +34,7 @@ func TestHostedRedisSettings(t *testing.T) {
 		missingErr := tt.wantErr != "" && !strings.Contains(fmt.Sprint(err), tt.wantErr)
 		wrongResult := tt.wantErr == "" && (err != nil || c.ServerName != tt.serverName || c.SentinelPasswordFile != tt.passwordFile)
 		if missingErr || wrongResult {
-			t.Errorf("got %q, %q, %v; want %+v", c.ServerName, c.SentinelPasswordFile, err, tt)
+			t.Errorf("server name, sentinel password file, error = %q, %q, %v; want %+v", c.ServerName, c.SentinelPasswordFile, err, tt)
 		}
 	}
 }

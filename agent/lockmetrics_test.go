@@ -25,12 +25,12 @@ func metricValue(t *testing.T, text, series string) float64 {
 	t.Helper()
 	m := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(series) + ` (\S+)$`).FindStringSubmatch(text)
 	if m == nil {
-		t.Errorf("no %s", series)
+		t.Errorf("the metrics lack %s", series)
 		return -1
 	}
 	v, err := strconv.ParseFloat(m[1], 64)
 	if err != nil {
-		t.Errorf("%s: %v", series, err)
+		t.Errorf("parse the value of %s: %v", series, err)
 	}
 	return v
 }
@@ -64,15 +64,15 @@ func TestLocksAppearInStatusEventsAndMetrics(t *testing.T) {
 		t.Error(err)
 	}
 	// Wait for the agent to subscribe, or it would not learn why it lost the lock.
-	testenv.Eventually(t, "the agent listens", func() bool { return r.Listeners() == 1 })
+	testenv.Eventually(t, "the agent subscribes to Redis", func() bool { return r.Listeners() == 1 })
 	if _, err := c.ForceRelease(ctx, "kept"); err != nil {
 		t.Error(err)
 	}
 	if err := <-waits; err != nil {
-		t.Errorf("the next one: %v", err)
+		t.Errorf("the waiter's acquire after ForceRelease = %v, want nil", err)
 	}
 	if err := c.Release(ctx, short); err == nil {
-		t.Error("the short one was not lost")
+		t.Error("Release of the short lease succeeded, want it lost")
 	}
 	var feed []string
 	for e, err := range c.Events(ctx, api.EventID{}) {
@@ -89,7 +89,7 @@ func TestLocksAppearInStatusEventsAndMetrics(t *testing.T) {
 	got := fmt.Sprint(feed)
 	for _, want := range []string{"acquired kept", "acquired short", "lost short", "lost kept"} {
 		if !strings.Contains(got, want) {
-			t.Errorf("the feed says %s, not %s", got, want)
+			t.Errorf("events = %s, want them to contain %s", got, want)
 		}
 	}
 
@@ -118,10 +118,10 @@ func TestLocksAppearInStatusEventsAndMetrics(t *testing.T) {
 		}
 	}
 	if v := metricValue(t, text, `peer_lock_renewals_total{result="ok"}`); v < 1 {
-		t.Errorf("%v renewals", v)
+		t.Errorf("successful renewals = %v, want at least 1", v)
 	}
 	if v := metricValue(t, text, `peer_redis_latency_seconds`); v <= 0 || v > 5 {
-		t.Errorf("latency %v", v)
+		t.Errorf("peer_redis_latency_seconds = %v, want above 0 and at most 5", v)
 	}
 	r.Kill()
 	testenv.Eventually(t, "Redis is down", func() bool {

@@ -18,7 +18,7 @@ func TestDroppedLogLinesAreReported(t *testing.T) {
 	ws := a.Status(t.Context()).Warnings
 	i := slices.IndexFunc(ws, func(w api.Warning) bool { return w.Code == "log_dropped" })
 	if i < 0 || !strings.Contains(ws[i].Text, "7 lines") || ws[i].Fix == "" {
-		t.Errorf("the warnings are %+v", ws)
+		t.Errorf("the warnings are %+v, want log_dropped with 7 lines and a fix", ws)
 	}
 	r, err := http.Get("http://" + a.HTTPAddr() + "/metrics")
 	if err != nil {
@@ -27,9 +27,9 @@ func TestDroppedLogLinesAreReported(t *testing.T) {
 	defer r.Body.Close()
 	body, err := io.ReadAll(r.Body)
 	if err != nil || !strings.Contains(string(body), "\npeer_log_lines_dropped_total 7\n") {
-		t.Errorf("no such metric in %d bytes, %v", len(body), err)
+		t.Errorf("/metrics (%d bytes, error %v) lacks peer_log_lines_dropped_total 7", len(body), err)
 	}
 	if ws := start(t, nil).Status(t.Context()).Warnings; slices.ContainsFunc(ws, func(w api.Warning) bool { return w.Code == "log_dropped" }) {
-		t.Errorf("warned of no loss: %+v", ws)
+		t.Errorf("warnings without dropped lines = %+v, want no log_dropped", ws)
 	}
 }

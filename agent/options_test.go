@@ -17,7 +17,7 @@ func TestValidateErrorsNameConfigFields(t *testing.T) {
 		"set Config.Insecure":         {Bind: "0.0.0.0:1"},
 	} {
 		if got := fmt.Sprint(cfg.Validate()); !strings.Contains(got, want) || strings.Contains(got, "--") {
-			t.Errorf("got %q, want %q and no flag", got, want)
+			t.Errorf("Validate = %q, want %q and no flag name", got, want)
 		}
 	}
 }

@@ -159,22 +159,22 @@ func TestReloadIsAtomic(t *testing.T) {
 			t.Errorf("%q: got %v, want %s", text, err, want)
 		}
 		if tag := a.Members().Members[0].Tags["x"]; tag != "1" || l.GetLevel() != hclog.Info {
-			t.Errorf("%q: something has changed: tag %s, level %s", text, tag, l.GetLevel())
+			t.Errorf("%q: after a rejected reload: tag %s, level %s; want 1 and info", text, tag, l.GetLevel())
 		}
 		if !slices.Contains(scrapeMetrics(t, a), "peer_config_last_reload_successful 0") || !refused() {
-			t.Error("the metric or the status does not say that it failed")
+			t.Error("the metric or the status does not report the failed reload")
 		}
 	}
 	writeFile(t, file, "tags: {x: '3'}\nname: b\nredis: {url: 'redis://h'}\n")
 	out, err := a.Reload(t.Context())
 	if err != nil || fmt.Sprint(out.Applied, out.NeedsRestart) != "[tags] [name redis.url]" || !slices.Contains(out.Unchanged, "bind") {
-		t.Errorf("got %+v, %v", out, err)
+		t.Errorf("Reload = %+v, %v; want tags applied, and a restart for name and redis.url", out, err)
 	}
 	if !slices.Contains(scrapeMetrics(t, a), "peer_config_last_reload_successful 1") || refused() {
-		t.Error("the metric or the status does not say that it succeeded")
+		t.Error("the metric or the status does not report the successful reload")
 	}
 	if again, _ := a.Reload(t.Context()); fmt.Sprint(again.NeedsRestart) != "[name redis.url]" {
-		t.Errorf("what needs a restart still does: %v", again.NeedsRestart)
+		t.Errorf("NeedsRestart of the second reload = %v, want [name redis.url]", again.NeedsRestart)
 	}
 }
 
@@ -205,7 +205,7 @@ func TestReloadReportsMismatchedGossipKey(t *testing.T) {
 		}
 		for _, got := range []string{fmt.Sprint(err), fmt.Sprint(d.Findings)} {
 			if strings.Contains(got, "after a restart this agent would have the gossip key") != (want != "") || !strings.Contains(got, want) {
-				t.Errorf("got %s, want %q", got, want)
+				t.Errorf("gossip key report = %s, want %q", got, want)
 			}
 		}
 	}
@@ -228,10 +228,10 @@ func TestReloadRejectsAnEmptiedFile(t *testing.T) {
 	a, _ := startFromFile(t, dir, "tags: {x: '1'}\n")
 	writeFile(t, filepath.Join(dir, "peer.yaml"), "")
 	if _, err := a.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "peer.yaml is empty now") {
-		t.Errorf("got %v", err)
+		t.Errorf("Reload = %v, want an error that peer.yaml is empty", err)
 	}
 	if tag := a.Members().Members[0].Tags["x"]; tag != "1" {
-		t.Errorf("tag %q is left of the settings", tag)
+		t.Errorf("tag x after the rejected reload = %q, want 1", tag)
 	}
 	writeFile(t, filepath.Join(dir, "peer.yaml"), "# nothing\n")
 	if _, err := a.Reload(t.Context()); err != nil {
@@ -251,17 +251,17 @@ func TestOptionalConfigFileMayAppearLater(t *testing.T) {
 	writeFile(t, filepath.Join(dir, "conf.d", "1.yaml"), "tags: {x: '1'}\n")
 	without, err := agent.Load(src)
 	if err != nil || without.Config.Tags["x"] != "1" {
-		t.Fatalf("tags %v, %v", without.Config.Tags, err)
+		t.Fatalf("Load without the file: tags %v, %v; want x=1 from conf.d", without.Config.Tags, err)
 	}
 	writeFile(t, src.File, "tags: {y: '2'}\n")
 	if c, err := without.Config.Reload(); err != nil || len(c.Tags) != 2 {
-		t.Errorf("with a new file: tags %v, %v", c.Tags, err)
+		t.Errorf("Reload with a new file: tags %v, %v; want x and y", c.Tags, err)
 	}
 	if err := os.Remove(src.File); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := without.Config.Reload(); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the file has gone: got %v", err)
+		t.Errorf("Reload after the file was removed = %v, want os.ErrNotExist", err)
 	}
 }
 
@@ -270,7 +270,7 @@ func TestProgrammaticConfigIsNotReloadable(t *testing.T) {
 	_, err := start(t, nil).Reload(t.Context())
 	var p *api.Problem
 	if !errors.As(err, &p) || p.Kind() != api.KindNotReloadable {
-		t.Errorf("got %v", err)
+		t.Errorf("Reload = %v, want KindNotReloadable", err)
 	}
 }
 
@@ -280,15 +280,15 @@ func TestTemporaryLogLevelExpires(t *testing.T) {
 	dir := t.TempDir()
 	a, l := startFromFile(t, dir, "")
 	if _, err := operatorClient(t, a).SetLogLevel(t.Context(), api.LogLevel{Level: "debug", ForMS: 300}); err != nil || l.GetLevel() != hclog.Debug {
-		t.Errorf("level %s, %v", l.GetLevel(), err)
+		t.Errorf("after SetLogLevel: level %s, %v; want debug", l.GetLevel(), err)
 	}
 	if _, err := a.Reload(t.Context()); err != nil || l.GetLevel() != hclog.Debug {
-		t.Errorf("after a reload in the while: level %s, %v", l.GetLevel(), err)
+		t.Errorf("after a reload during the override: level %s, %v; want debug", l.GetLevel(), err)
 	}
-	testenv.Eventually(t, "info is back", func() bool { return l.GetLevel() == hclog.Info })
+	testenv.Eventually(t, "the log level returns to info", func() bool { return l.GetLevel() == hclog.Info })
 	logs, err := operatorClient(t, a).Logs(t.Context(), api.LogsQuery{})
 	if err != nil || !slices.ContainsFunc(logs.Lines, func(l api.LogLine) bool { return strings.HasPrefix(l.Text, "agent is up: member=a") }) {
-		t.Errorf("the log has %+v, %v", logs.Lines, err)
+		t.Errorf("Logs = %+v, %v; want the startup line", logs.Lines, err)
 	}
 	// Changing the configured level ends the override, and the reload reports it as applied.
 	if _, err := operatorClient(t, a).SetLogLevel(t.Context(), api.LogLevel{Level: "debug", ForMS: 3600_000}); err != nil {
@@ -296,7 +296,7 @@ func TestTemporaryLogLevelExpires(t *testing.T) {
 	}
 	writeFile(t, filepath.Join(dir, "conf.d", "2.yaml"), "log: {level: warn}\n")
 	if r, err := a.Reload(t.Context()); err != nil || fmt.Sprint(r.Applied) != "[log.level]" || l.GetLevel() != hclog.Warn {
-		t.Errorf("after a reload with another level: applied %v, level %s, %v", r.Applied, l.GetLevel(), err)
+		t.Errorf("after a reload with another level: applied %v, level %s, %v; want [log.level] and warn", r.Applied, l.GetLevel(), err)
 	}
 }
 
@@ -331,7 +331,7 @@ func TestSettingsIncludeRuntimeChanges(t *testing.T) {
 	}
 	check("tags", "", "runtime")
 	if b, err := operatorClient(t, a).Raw(t.Context(), "GET", "/v1/config", url.Values{"format": {"yaml"}}, nil); err != nil || !strings.Contains(string(b), "level: error") || !strings.Contains(string(b), "tags: {}") {
-		t.Errorf("got %s, %v", b, err)
+		t.Errorf("GET /v1/config = %s, %v; want level error and no tags", b, err)
 	}
 	for _, want := range []string{"[log.level]", "[]"} {
 		r, err := a.Reload(t.Context())
@@ -370,7 +370,7 @@ func TestPprofIsServedOnlyOnSocketIfEnabled(t *testing.T) {
 		body, _ := io.ReadAll(r.Body)
 		r.Body.Close()
 		if r.StatusCode != http.StatusForbidden || !strings.Contains(string(body), string(api.KindNotAllowed)) {
-			t.Errorf("pprof %v: %s over TCP: %s", pprof, r.Status, body)
+			t.Errorf("pprof %v: %s over TCP: %s; want 403 not-allowed", pprof, r.Status, body)
 		}
 	}
 }
@@ -403,7 +403,7 @@ func TestNewRedisPasswordNeedsNoRestart(t *testing.T) {
 	a, _ := startFromFile(t, dir, "redis: {url: 'redis://127.0.0.1:1', password_file: "+file+"}\n")
 	writeFile(t, file, "another\n")
 	if out, err := a.Reload(t.Context()); err != nil || len(out.NeedsRestart) > 0 {
-		t.Errorf("a restart for %v, %v", out.NeedsRestart, err)
+		t.Errorf("Reload: NeedsRestart = %v, error %v; want neither", out.NeedsRestart, err)
 	}
 }
 

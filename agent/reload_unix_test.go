@@ -161,18 +161,18 @@ func TestReloadAppliesEveryReloadableSetting(t *testing.T) {
 			writeFile(t, filepath.Join(dir, "conf.d", "2.yaml"), here(c.after))
 			out, err := a.Reload(t.Context())
 			if err != nil || !slices.Contains(out.Applied, path) || len(out.NeedsRestart) > 0 {
-				t.Fatalf("got %+v, %v", out, err)
+				t.Fatalf("Reload = %+v, %v; want %s applied without a restart", out, err, path)
 			}
 			testenv.Eventually(t, "after: "+c.is+", not "+c.see(a, l), func() bool { return c.see(a, l) == c.is })
 			if again, err := a.Reload(t.Context()); err != nil || len(again.Applied)+len(again.NeedsRestart) > 0 {
-				t.Errorf("a second reload without a change: %+v, %v", again, err)
+				t.Errorf("a second reload without a change: %+v, %v; want nothing applied or pending", again, err)
 			}
 		})
 		testedSettings[path] = true
 	}
 	for _, s := range config.Settings {
 		if s.Reloadable && !testedSettings[s.Path] {
-			t.Errorf("%s is Live in the table; show here that a reload takes it", s.Path)
+			t.Errorf("%s is Reloadable but has no case in this test; add one", s.Path)
 		}
 	}
 }
@@ -190,7 +190,7 @@ func TestReloadRejectsNamedPipes(t *testing.T) {
 	refused := func() {
 		t.Helper()
 		if _, err := a.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "pipe.yaml is not a regular file") {
-			t.Errorf("got %v", err)
+			t.Errorf("Reload = %v, want an error that pipe.yaml is not a regular file", err)
 		}
 	}
 	refused()

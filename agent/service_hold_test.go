@@ -38,7 +38,7 @@ func holdWeb(t testing.TB, conn net.Conn, body string) rawHold {
 	hold := rawHold{conn: conn}
 	err = json.NewDecoder(resp.Body).Decode(&hold)
 	if err != nil || hold.Type != "registered" {
-		t.Fatalf("first line: %+v, %v", hold, err)
+		t.Fatalf("the hold's first line: %+v, %v; want registered", hold, err)
 	}
 	return hold
 }
@@ -109,7 +109,7 @@ func TestHeldInstanceCrashesAndExpires(t *testing.T) {
 			waitForValue(w, 50*time.Millisecond, "web-8000 critical out", remote)
 			g, _ := host.Client().Service(w.Context(), "web", api.ServicesQuery{})
 			if got := g.Instances[0].Local.Check.Output; got != "its process has ended" {
-				w.Errorf("reason: %q", got)
+				w.Errorf("check output = %q, want it to say that the process has ended", got)
 			}
 			w.Sleep(expiry - time.Second)
 			waitForValue(w, 0, "[web]", func() string { return fmt.Sprint(w.Status(host).Services.Down) })
@@ -138,7 +138,7 @@ func TestHeldInstanceSurvivesReplacedWorkers(t *testing.T) {
 			waitForValue(w, 0, before, index)
 		}
 		if took := time.Since(began); took > 3*time.Second {
-			w.Errorf("took %v: the workers were delayed like a crash loop", took)
+			w.Errorf("replacing the workers took %v, want at most 3s and no crash-loop delay", took)
 		}
 		last := holdWebOn(w, host, `{"port":8000,"tags":["v2"]}`)
 		worker.Close()
@@ -150,7 +150,7 @@ func TestHeldInstanceSurvivesReplacedWorkers(t *testing.T) {
 		} {
 			_, err := c.Raw(w.Context(), http.MethodPost, "/v1/services/web/release", nil, fmt.Appendf(nil, `{"lease":%q}`, step.lease))
 			if kindOf(err) != step.result {
-				w.Errorf("release %q: %v", step.lease, err)
+				w.Errorf("release %q: %v, want %s", step.lease, err, step.result)
 			}
 			w.Sleep(time.Second)
 			waitForValue(w, 0, step.want, remote)
@@ -189,7 +189,7 @@ func TestHeldInstanceReturnsAfterAgentRestart(t *testing.T) {
 				// process has ended. Check the log only after a clean stop.
 				loggedCrash := !killed && strings.Contains(host.Log(), "process has ended")
 				if a.Err() == nil || loggedCrash || strings.Contains(remote(), "critical") {
-					w.Errorf("while the agent is down: %v, %s\n%s", a.Err(), remote(), host.Log())
+					w.Errorf("while the agent is down: Err() = %v, remote state %s; want an error and no reported crash\n%s", a.Err(), remote(), host.Log())
 				}
 				host.Restart(nil)
 				waitForValue(w, time.Second, "web-8000 passing<nil>", func() string { return remote() + fmt.Sprint(a.Err()) })
@@ -254,7 +254,7 @@ func TestHeldInstanceCrashLoopIsThrottled(t *testing.T) {
 				}
 			}
 			if starts > 41 || lines > 11 || strings.Count(host.Log(), "crash loop") != 1 {
-				w.Errorf("%s: %d registrations and %d log lines in a minute:\n%s", name, starts, lines, host.Log())
+				w.Errorf("%s: %d registrations and %d log lines in a minute, want at most 41 and 11, with one crash-loop warning:\n%s", name, starts, lines, host.Log())
 			}
 			fixed := holdWebOn(w, host, `{"port":8000}`)
 			waitForValue(w, time.Second, "web-8000 passing", remote)
@@ -286,14 +286,14 @@ func TestHeldInstanceInDNSAndConsul(t *testing.T) {
 		_, _, body := consulGet(t, a, "health/service/web?passing", nil)
 		records := queryAddresses(t, a, "web", mdns.TypeSRV)
 		if strings.Count(body, `"ID":"web-8000"`) != inRotation || len(records) != inRotation {
-			t.Errorf("%s: Consul has %s, DNS has %v", state, body, records)
+			t.Errorf("%s: Consul has %s, DNS has %v; want %d instances in each", state, body, records, inRotation)
 		}
 	}
 	first := hold()
 	expect("web-8000 passing", 1)
 	for _, path := range []string{"service/register", "service/deregister/web-8000"} {
 		if got := consulPut(t, a, path, `{"ID":"web-8000","Name":"web","Port":1}`); !strings.Contains(got, "held by a running process") {
-			t.Errorf("%s: %s", path, got)
+			t.Errorf("PUT %s = %s, want an error that a running process holds the instance", path, got)
 		}
 	}
 	first.conn.Close()

@@ -70,15 +70,15 @@ func TestRuntimeTagsOverrideConfigAndPersist(t *testing.T) {
 
 	before := disk.file("services.json")
 	if got := kindOf(errorOf(c.ChangeTags(t.Context(), api.TagsRequest{Set: map[string]string{"a b": "c"}}))); got != "400 bad-request" {
-		t.Errorf("a bad key: %s", got)
+		t.Errorf("ChangeTags with an invalid key = %s, want 400 bad-request", got)
 	}
 	disk.fail(errors.New("no space left on device"))
 	if got := kindOf(errorOf(c.ChangeTags(t.Context(), api.TagsRequest{Set: map[string]string{"a": "c"}}))); got != "500 not-kept" {
-		t.Errorf("a full disk: %s", got)
+		t.Errorf("ChangeTags on a full disk = %s, want 500 not-kept", got)
 	}
 	disk.fail(nil)
 	if m, err := c.Member(t.Context(), "a"); err != nil || fmt.Sprint(m.Tags) != shown || disk.file("services.json") != before {
-		t.Errorf("after changes that were refused: %v, %v", m.Tags, err)
+		t.Errorf("tags after changes that were refused: %v, %v; want the tags and the state file unchanged", m.Tags, err)
 	}
 
 	if err := a.Stop(context.Background()); err != nil {
@@ -86,7 +86,7 @@ func TestRuntimeTagsOverrideConfigAndPersist(t *testing.T) {
 	}
 	again := begin("r9") // restart with a different configured tag
 	if m, err := client(t, again).Member(t.Context(), "a"); err != nil || fmt.Sprint(m.Tags) != "map[rack:r9 zone:y]" {
-		t.Errorf("after a restart: %v, %v", m.Tags, err)
+		t.Errorf("tags after a restart: %v, %v; want rack:r9 and zone:y", m.Tags, err)
 	}
 }
 
@@ -125,7 +125,7 @@ func TestHostDrainPropagatesAndSurvivesRestart(t *testing.T) {
 		}
 		return fmt.Sprintf("%v %d %s", m.Eligible, g.Eligible, g.Instances[0].DrainReason)
 	}
-	testenv.Eventually(t, "a hands b out", func() bool { return sees() == "true 1 " })
+	testenv.Eventually(t, "a has b in rotation", func() bool { return sees() == "true 1 " })
 
 	began := time.Now()
 	if err := cb.Drain(ctx, "", "new kernel"); err != nil {
@@ -134,13 +134,13 @@ func TestHostDrainPropagatesAndSurvivesRestart(t *testing.T) {
 	testenv.Eventually(t, "a hears of the drain", func() bool { return sees() == "false 0 new kernel" })
 	t.Logf("drained for the other after %v", time.Since(began))
 	if n, err := ca.Next(ctx, api.NextQuery{Explain: true}); err != nil || !strings.Contains(fmt.Sprint(n.Explain), "draining (new kernel)") {
-		t.Errorf("explained: %+v, %v", n.Explain, err)
+		t.Errorf("Next explanation = %+v, %v; want the drain reason", n.Explain, err)
 	}
 	if s, err := ca.Status(ctx); err != nil || !s.Verdict.OK || s.Cluster.Draining != 1 || !strings.Contains(s.Verdict.Text, "b draining (new kernel)") {
-		t.Errorf("status: %+v, %v", s.Verdict, err)
+		t.Errorf("verdict = %+v, %v; want OK with b draining", s.Verdict, err)
 	}
 	if h, err := cb.Ready(ctx); err != nil || !h.OK {
-		t.Errorf("the drained agent: %+v, %v", h, err)
+		t.Errorf("Ready of the drained agent = %+v, %v; want OK", h, err)
 	}
 
 	if err := b.Stop(context.Background()); err != nil {
@@ -148,13 +148,13 @@ func TestHostDrainPropagatesAndSurvivesRestart(t *testing.T) {
 	}
 	b = begin()
 	if m, err := client(t, b).Member(ctx, "b"); err != nil || m.Eligible || m.DrainReason != "new kernel" {
-		t.Errorf("after a restart: %+v, %v", m, err)
+		t.Errorf("b after a restart: %+v, %v; want it still drained with its reason", m, err)
 	}
 	testenv.Eventually(t, "a sees b again", func() bool { return sees() == "false 0 new kernel" })
 	if err := client(t, b).Undrain(ctx, ""); err != nil {
 		t.Fatal(err)
 	}
-	testenv.Eventually(t, "a hands b out again", func() bool { return sees() == "true 1 " })
+	testenv.Eventually(t, "a has b in rotation again", func() bool { return sees() == "true 1 " })
 }
 
 // With a full disk, draining and undraining still work, and so does repeating an unchanged
@@ -173,7 +173,7 @@ func TestDrainWorksWithAFullDisk(t *testing.T) {
 		return kindOf(c.Register(ctx, "web", api.Registration{Port: port}))
 	}
 	if got := register(80); got != "<nil>" {
-		t.Fatal(got)
+		t.Fatalf("Register = %s, want nil", got)
 	}
 	if err := c.Drain(ctx, "", "before"); err != nil {
 		t.Fatal(err)
@@ -181,20 +181,20 @@ func TestDrainWorksWithAFullDisk(t *testing.T) {
 	disk.fail(syscall.ENOSPC)
 	var d api.Drain
 	if raw, err := c.Raw(ctx, "PUT", "/v1/drain", nil, []byte(`{"draining":false}`)); err != nil || json.Unmarshal(raw, &d) != nil || d.Kept {
-		t.Errorf("put back: %s, %v, want that this is not kept", raw, err)
+		t.Errorf("undrain on a full disk = %s, %v; want success with kept false", raw, err)
 	}
 	if m, err := c.Member(ctx, "a"); err != nil || !m.Eligible {
-		t.Errorf("put back: %+v, %v", m, err)
+		t.Errorf("member after the undrain = %+v, %v; want it eligible", m, err)
 	}
 	if got := register(80) + " " + register(81); got != "<nil> 500 not-kept" {
-		t.Errorf("registered as before, and with another port: %s", got)
+		t.Errorf("Register unchanged, then with a new port = %s; want nil, then 500 not-kept", got)
 	}
 	for _, service := range []string{"", "web"} {
 		if err := c.Drain(ctx, service, "full disk"); err != nil {
 			t.Fatal(err)
 		}
 		if g, err := c.Service(ctx, "web", api.ServicesQuery{}); err != nil || g.Eligible != 0 {
-			t.Errorf("%d of web are handed out, %v", g.Eligible, err)
+			t.Errorf("eligible web instances after the drain = %d, %v; want 0", g.Eligible, err)
 		}
 		if err := c.Undrain(ctx, service); err != nil {
 			t.Error(err)
@@ -247,7 +247,7 @@ func TestHungDiskFailsRegisterButNotDrain(t *testing.T) {
 			defer back()
 			c := client(t, a)
 			if err := c.Register(t.Context(), "web", api.Registration{Port: 1}); kindOf(err) != "500 not-kept" {
-				t.Fatalf("got %v", err)
+				t.Fatalf("Register on a hung disk = %v, want 500 not-kept", err)
 			}
 			if drain {
 				if err := c.Drain(t.Context(), "", "disk"); err != nil {
@@ -255,10 +255,10 @@ func TestHungDiskFailsRegisterButNotDrain(t *testing.T) {
 				}
 			}
 			if m, err := c.Member(t.Context(), "a"); err != nil || m.Eligible == drain {
-				t.Errorf("eligible %v, %v", m.Eligible, err)
+				t.Errorf("member eligible = %v, %v; want %v", m.Eligible, err, !drain)
 			}
 			back()
-			testenv.Eventually(t, "the file is set right", func() bool {
+			testenv.Eventually(t, "the state file is corrected after the disk recovers", func() bool {
 				kept := disk.file("services.json")
 				return kept != "" && !strings.Contains(kept, "web") && strings.Contains(kept, "drained") == drain
 			})
@@ -301,7 +301,7 @@ func TestDrainSurvivesWhenStoredTagsAreDropped(t *testing.T) {
 		t.Errorf("after a restart: eligible %v, %d tags, %v, want a drained host with 30", m.Eligible, len(m.Tags), err)
 	}
 	if w := fmt.Sprint(again.Status(t.Context()).Warnings); !strings.Contains(w, "tags that were set at run time are lost: 70 tags") {
-		t.Errorf("the warnings are %s", w)
+		t.Errorf("the warnings are %s, want one about the lost run-time tags", w)
 	}
 	if _, err := client(t, again).ChangeTags(t.Context(), api.TagsRequest{Set: tags("runtime", 1)}); err != nil {
 		t.Fatal(err)
@@ -310,7 +310,7 @@ func TestDrainSurvivesWhenStoredTagsAreDropped(t *testing.T) {
 		t.Error(err)
 	}
 	if w := begin(30).Status(t.Context()).Warnings; len(w) != 0 {
-		t.Errorf("after a change and a restart the warnings are %s", w)
+		t.Errorf("after a change and a restart the warnings are %s, want none", w)
 	}
 }
 
@@ -327,7 +327,7 @@ func TestDrainOutlivesARegistration(t *testing.T) {
 			t.Fatal(err)
 		}
 		if g, err := c.Service(ctx, "web", api.ServicesQuery{}); err != nil || g.Eligible != want {
-			t.Errorf("%d of web are handed out, want %d (%v)", g.Eligible, want, err)
+			t.Errorf("eligible web instances = %d, want %d (error %v)", g.Eligible, want, err)
 		}
 	}
 	register(1)

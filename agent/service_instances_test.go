@@ -66,14 +66,14 @@ func TestTwoInstancesOnOneHostAreListedSeparately(t *testing.T) {
 	}
 	x, err := cb.Next(ctx, api.NextQuery{Service: "web", Explain: true, Exclude: []string{"a/web-2"}})
 	if err != nil || len(x.Explain) != 3 || x.Explain[0].ID != "web" || x.Explain[1].ID != "web-2" || x.Explain[2].Name != "b" {
-		t.Errorf("explained: %+v, %v", x.Explain, err)
+		t.Errorf("Next explanation = %+v, %v; want web, web-2 and b", x.Explain, err)
 	}
 	m, _, err := new(mdns.Client).Exchange(new(mdns.Msg).SetQuestion("WEB.service.peer.", mdns.TypeSRV), b.DNSAddr())
 	if err != nil || len(m.Answer) != 2 {
-		t.Errorf("DNS: %v, %v", m, err)
+		t.Errorf("SRV query = %v, %v; want 2 records", m, err)
 	}
 	if _, _, body := consulGet(t, b, "catalog/node/a", nil); !strings.Contains(body, `"web":{`) || !strings.Contains(body, `"web-2":{"ID":"web-2","Service":"web"`) {
-		t.Errorf("Consul: %s", body)
+		t.Errorf("Consul catalog/node/a = %s, want web and web-2", body)
 	}
 	for want, f := range map[string]func() error{
 		"409 service-id":      func() error { return ca.Register(ctx, "api", api.Registration{ID: "web-2", Port: 1}) },
@@ -82,7 +82,7 @@ func TestTwoInstancesOnOneHostAreListedSeparately(t *testing.T) {
 		"404 no-such-service": func() error { return ca.Deregister(ctx, "web-3") },
 	} {
 		if got := kindOf(f()); got != strings.TrimSpace(want) {
-			t.Errorf("got %s, want %s", got, want)
+			t.Errorf("result of the call = %s, want %s", got, want)
 		}
 	}
 	if err := ca.Drain(ctx, "web", ""); err != nil {
@@ -92,7 +92,7 @@ func TestTwoInstancesOnOneHostAreListedSeparately(t *testing.T) {
 	if err := ca.Deregister(ctx, "web-2"); err != nil {
 		t.Fatal(err)
 	}
-	testenv.Eventually(t, "one is left", func() bool {
+	testenv.Eventually(t, "one instance is left", func() bool {
 		g, err := cb.Service(ctx, "web", api.ServicesQuery{})
 		return err == nil && len(g.Instances) == 1
 	})
@@ -111,7 +111,7 @@ func TestServiceNameIdentifiesOnlyASoleInstance(t *testing.T) {
 	}
 	err := c.Pass(ctx, "db", api.PassRequest{})
 	if kindOf(err) != "409 service-id" || !strings.Contains(fmt.Sprintf("%+v", err.(*api.Problem).Fix), "db-1, db-2") {
-		t.Errorf("one of two: %v", err)
+		t.Errorf("Pass by name with two instances = %v, want a 409 that lists both IDs", err)
 	}
 	if err := c.Deregister(ctx, "db-1"); err != nil {
 		t.Fatal(err)
@@ -121,7 +121,7 @@ func TestServiceNameIdentifiesOnlyASoleInstance(t *testing.T) {
 	}
 	g, err := c.Service(ctx, "db", api.ServicesQuery{})
 	if err != nil || g.Eligible != 1 || len(g.Instances[0].Local.Checks) != 2 {
-		t.Errorf("%+v, %v", g, err)
+		t.Errorf("Service(db) = %+v, %v; want 1 eligible instance, and 2 checks on the first", g, err)
 	}
 }
 
@@ -176,10 +176,10 @@ func TestNonDNSServiceNameIsAcceptedWithWarning(t *testing.T) {
 		c.Services = []agent.ServiceConfig{{Name: "My_Shop.v2", Port: 80}, {Name: "Web", Port: 81}}
 	})
 	if n, err := client(t, a).Next(t.Context(), api.NextQuery{Service: "My_Shop.v2"}); err != nil || n.Peers[0].Port != 80 {
-		t.Errorf("%+v, %v", n, err)
+		t.Errorf("Next(My_Shop.v2) = %+v, %v; want port 80", n, err)
 	}
 	if w := fmt.Sprint(a.Status(t.Context()).Warnings); !strings.Contains(w, `"My_Shop.v2"`) || strings.Contains(w, "Web") {
-		t.Errorf("warnings: %s", w)
+		t.Errorf("warnings: %s, want one for My_Shop.v2 and none for Web", w)
 	}
 }
 
@@ -196,7 +196,7 @@ func TestServiceNameCaseCollisionWarns(t *testing.T) {
 		c.Join = []string{a.GossipAddr()}
 	})
 	for x, pairs := range map[*agent.Agent]int{a: 2, b: 3} {
-		testenv.Eventually(t, "it is told", func() bool {
+		testenv.Eventually(t, "the status warns about the case collision", func() bool {
 			return strings.Count(fmt.Sprint(x.Status(t.Context()).Warnings), `differ in case only, and DNS finds only "web"`) == pairs
 		})
 	}
@@ -268,7 +268,7 @@ func TestLocalServiceIsNotAnnounced(t *testing.T) {
 		}
 		return len(g.Instances)
 	}
-	testenv.Eventually(t, "a hears of the other", func() bool { return instances(a) > 0 })
+	testenv.Eventually(t, "a sees b's non-local instance", func() bool { return instances(a) > 0 })
 	here := instances(b)
 	there := instances(a)
 	if here != 2 || there != 1 {
@@ -296,9 +296,9 @@ func TestFullAnnouncementStillFitsHealthAndDrain(t *testing.T) {
 		}
 	}
 	if err := c.Drain(ctx, "many", ""); err != nil {
-		t.Errorf("with %d instances: %v", n, err)
+		t.Errorf("Drain with %d instances = %v, want nil", n, err)
 	}
-	testenv.Eventually(t, "others hear that all are unwell and drained", func() bool {
+	testenv.Eventually(t, "all instances are announced as unhealthy and drained", func() bool {
 		all := a.Members().Members[0].Services
 		return len(all) == n && !slices.ContainsFunc(all, func(s api.Service) bool { return !s.Draining || s.Health != api.HealthCritical })
 	})
@@ -343,7 +343,7 @@ func TestDrainByNameAppliesToLaterInstances(t *testing.T) {
 				}
 			}
 			if g, err := c.Service(ctx, "web", api.ServicesQuery{}); err != nil || g.Eligible != tt.eligible {
-				t.Errorf("%d are handed out, want %d (%v)", g.Eligible, tt.eligible, err)
+				t.Errorf("eligible instances = %d, want %d (error %v)", g.Eligible, tt.eligible, err)
 			}
 		})
 	}

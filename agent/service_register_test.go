@@ -36,18 +36,18 @@ func TestReadsSeeRegistrations(t *testing.T) {
 			err = c.SetLoad(ctx, name, 0.5)
 		case 2:
 			if n := len(a.Members().Members[0].Services); n != 1 {
-				t.Errorf("the member has %d services", n)
+				t.Errorf("the member has %d services, want 1", n)
 			}
 		default:
 			if n := a.Status(ctx).Services.Known; n != 1 {
-				t.Errorf("the status has %d services", n)
+				t.Errorf("the status has %d services, want 1", n)
 			}
 		}
 		if err := errors.Join(err, c.Deregister(ctx, name)); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := c.Service(ctx, name, api.ServicesQuery{}); kindOf(err) != "404 no-such-service" {
-			t.Fatalf("after the deregistration: %v", err)
+			t.Fatalf("Service after the deregistration: %v, want 404 no-such-service", err)
 		}
 	}
 }
@@ -64,7 +64,7 @@ func TestNonDNSServiceNamesAreReported(t *testing.T) {
 		c.Services = []agent.ServiceConfig{{Name: "my shop", Port: 1}, {Name: "db", Port: 2}}
 	})
 	if got, _ := os.ReadFile(log.Name()); strings.Count(string(got), "DNS clients may not find") != 1 || !strings.Contains(string(got), `the service "my shop"`) {
-		t.Errorf("the log: %s", got)
+		t.Errorf("log = %s, want exactly one DNS warning, for my shop", got)
 	}
 	for _, c := range []struct{ name, want string }{
 		{"web", `{}`},
@@ -102,7 +102,7 @@ func BenchmarkRegister(b *testing.B) {
 			}
 		}
 		if known := a.Status(b.Context()).Services.Known; known != n {
-			b.Fatalf("%d services are known", known)
+			b.Fatalf("%d services are known, want %d", known, n)
 		}
 		return time.Since(began)
 	}

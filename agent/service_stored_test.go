@@ -35,7 +35,7 @@ func TestAddressesStoredByFirstReleaseStillLoad(t *testing.T) {
 			i := s.Instances[0]
 			got[s.Name] = i.Local.HostOnly
 			if i.Addr != "127.0.0.1" {
-				t.Errorf("advertise %q: %s is at %s", advertise, s.Name, i.Addr)
+				t.Errorf("advertise %q: %s is at %s, want 127.0.0.1", advertise, s.Name, i.Addr)
 			}
 		}
 		if !maps.Equal(got, want) {

@@ -49,7 +49,7 @@ services:
   check: {ttl: 30s}
 `)
 	if err != nil || len(c.Services) != 2 || *c.Services[0].Weight != 3 || c.Services[1].Weight != nil || c.Services[0].Check.Fall != 2 {
-		t.Fatalf("%+v, %v", c.Services, err)
+		t.Fatalf("services read = %+v, %v; want both, with the file's weight and fall", c.Services, err)
 	}
 	c.Services = append(c.Services, agent.ServiceConfig{Name: "unchecked", Port: 1})
 	shown, err := agent.Effective{Config: c}.YAML()
@@ -57,7 +57,7 @@ services:
 		t.Fatal(err)
 	}
 	if again, err := read(string(shown)); err != nil || len(again.Services) != 3 {
-		t.Errorf("the printed settings: %v", err)
+		t.Errorf("reading the printed settings back: error %v, want nil and 3 services", err)
 	}
 	for text, want := range map[string]string{
 		"services:\n- name: web\n  prot: 1":                            `:3:3: unknown key "services[0].prot"; did you mean "services[0].port"?`,
@@ -89,7 +89,7 @@ services:
 	}
 	_, err = read("services:\n- {name: ' a', weight: 0, tags: ['a '], check: {tcp: 'x:0', fall: 9999}}")
 	if err == nil || strings.Count(err.Error(), "Services[0]") < 6 {
-		t.Errorf("not all mistakes at once: %v", err)
+		t.Errorf("error = %v, want at least 6 errors for Services[0]", err)
 	}
 }
 
@@ -204,10 +204,10 @@ func TestRegistrationIsAtomic(t *testing.T) {
 		},
 	} {
 		if got := kindOf(f()); got != strings.TrimSpace(want) {
-			t.Errorf("got %s, want %s", got, want)
+			t.Errorf("result of the call = %s, want %s", got, want)
 		}
 		if got := shown(); got != "fixed:1 web:80" || disk.file("services.json") != before {
-			t.Fatalf("after %s: %s, %s", want, got, disk.file("services.json"))
+			t.Fatalf("after %s: services %s, state file %s; want both unchanged", want, got, disk.file("services.json"))
 		}
 	}
 	for i := range 200 {
@@ -229,7 +229,7 @@ func TestUnusableStateFileIsSetAside(t *testing.T) {
 			c.Seams.FS = disk
 		})
 		if disk.file("services.json.unused") != text {
-			t.Errorf("%q is not set aside", text)
+			t.Errorf("the state file %q was not moved to services.json.unused", text)
 		}
 		warnings := fmt.Sprint(a.Status(t.Context()).Warnings)
 		for _, want := range []string{"services.json", "services, tags and drains", "`peer drain`", "and then restart the agent"} {
@@ -248,7 +248,7 @@ func TestUnusableStateFileIsSetAside(t *testing.T) {
 			c.Seams.FS = disk
 		})
 		if g, err := client(t, again).Service(t.Context(), "web", api.ServicesQuery{}); err != nil || g.Eligible != 1 {
-			t.Errorf("after a restart: %+v, %v", g, err)
+			t.Errorf("web after a restart: %+v, %v; want 1 eligible instance", g, err)
 		}
 	}
 	// The disk was cloned from another host, so the state file belongs to that host.
@@ -270,10 +270,10 @@ func TestUnusableStateFileIsSetAside(t *testing.T) {
 		c.Seams.FS = disk
 	})
 	if m := clone.Members().Members[0]; len(m.Services) != 0 || m.Draining {
-		t.Errorf("the clone announces %+v", m)
+		t.Errorf("the clone announces %+v, want no services and no drain", m)
 	}
 	if w := fmt.Sprint(clone.Status(t.Context()).Warnings); !strings.Contains(w, "belongs to the member original, but this agent is called clone") {
-		t.Errorf("the warnings are %s", w)
+		t.Errorf("the warnings are %s, want one that the file belongs to another member", w)
 	}
 	// One invalid entry does not prevent the others from loading.
 	disk = &faultyFS{files: map[string][]byte{"services.json": []byte(`{"schema":"peer.kept-services/v1","services":[{"name":" web","port":1},{"name":"db","port":2}]}`)}}
@@ -282,10 +282,10 @@ func TestUnusableStateFileIsSetAside(t *testing.T) {
 		c.Seams.FS = disk
 	})
 	if doc, err := client(t, a).Services(t.Context(), api.ServicesQuery{}); err != nil || len(doc.Services) != 1 || doc.Services[0].Name != "db" {
-		t.Errorf("%+v", doc.Services)
+		t.Errorf("services = %+v, want only db", doc.Services)
 	}
 	if w := fmt.Sprint(a.Status(t.Context()).Warnings); !strings.Contains(w, "services that were registered at run time are lost: \" web\" (") {
-		t.Errorf("the warnings are %s", w)
+		t.Errorf("the warnings are %s, want one about the lost service", w)
 	}
 }
 
@@ -323,7 +323,7 @@ func TestNextRespectsHealthFailuresAndWeights(t *testing.T) {
 		return err == nil && len(g.Instances) == 2
 	})
 	if got := turns(6, api.NextQuery{}); got != "map[b:81 live:6]" {
-		t.Errorf("a has given no sign of life: %s", got)
+		t.Errorf("picks before a's first heartbeat = %s, want only b", got)
 	}
 	if err := ca.Pass(ctx, "web", api.PassRequest{Health: "warning", Output: "slow"}); err != nil {
 		t.Fatal(err)
@@ -337,21 +337,21 @@ func TestNextRespectsHealthFailuresAndWeights(t *testing.T) {
 	}
 	health("warning")
 	if got := turns(6, api.NextQuery{}); got != "map[b:81 live:6]" {
-		t.Errorf("a warns and b is well: %s", got)
+		t.Errorf("picks while a has a warning = %s, want only b", got)
 	}
 	if got := turns(2, api.NextQuery{Exclude: []string{"b"}}); got != "map[a:80 last_resort:2]" {
-		t.Errorf("a warns and b is excluded: %s", got)
+		t.Errorf("picks with b excluded = %s, want a as the last resort", got)
 	}
 	if err := ca.Pass(ctx, "web", api.PassRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	health("passing")
 	if got := turns(6, api.NextQuery{Policy: "weighted"}); got != "map[a:80 live:2 b:81 live:4]" {
-		t.Errorf("by weight: %s", got)
+		t.Errorf("weighted picks = %s, want 2 for a and 4 for b", got)
 	}
 	x, err := cb.Next(ctx, api.NextQuery{Service: "web", Explain: true, Count: 2, Exclude: []string{"a"}})
 	if err != nil || len(x.Peers) != 1 || len(x.Explain) != 2 || x.Explain[1].Name != "a" || x.Explain[1].Rank != -1 {
-		t.Errorf("explained: %+v, %v", x, err)
+		t.Errorf("Next with Explain = %+v, %v; want 1 peer, and a excluded with rank -1", x, err)
 	}
 	for {
 		began := time.Now()
@@ -365,14 +365,14 @@ func TestNextRespectsHealthFailuresAndWeights(t *testing.T) {
 		// On a slow machine, the 1 s cool-down may end before the last pick. In that case, try
 		// again: the next cool-down is longer.
 		if time.Since(began) < time.Second {
-			t.Fatalf("a request to a has failed: %s", got)
+			t.Fatalf("picks after a reported failure of a = %s, want only b", got)
 		}
 	}
 	if err := cb.Report(ctx, api.NextReport{Name: "a", Service: "web", OK: true, LatencyMS: 2}); err != nil {
 		t.Fatal(err)
 	}
 	if got := turns(4, api.NextQuery{}); got != "map[a:80 live:2 b:81 live:2]" {
-		t.Errorf("and one has not: %s", got)
+		t.Errorf("picks after a reported success of a = %s, want 2 each", got)
 	}
 	for want, r := range map[string]api.NextReport{
 		"404 no-such-member":  {Name: "z", Service: "web"},
@@ -384,7 +384,7 @@ func TestNextRespectsHealthFailuresAndWeights(t *testing.T) {
 		}
 	}
 	if got := turns(1, api.NextQuery{Exclude: []string{"a", "b"}}); got != fmt.Sprintf("%d no-match", http.StatusServiceUnavailable) {
-		t.Errorf("everybody excluded: %s", got)
+		t.Errorf("Next with all excluded = %s, want 503 no-match", got)
 	}
 }
 
@@ -411,7 +411,7 @@ func TestRegisterFailsBeforeStateFileIsTooLarge(t *testing.T) {
 	for ; n < 100; n++ {
 		if err := c.Register(t.Context(), fmt.Sprintf("s%d", n), r); err != nil {
 			if !strings.Contains(err.Error(), "use fewer or shorter checks") {
-				t.Errorf("the last is refused with %v", err)
+				t.Errorf("Register over the limit = %v, want advice to use fewer or shorter checks", err)
 			}
 			break
 		}
@@ -420,10 +420,10 @@ func TestRegisterFailsBeforeStateFileIsTooLarge(t *testing.T) {
 	again := start(t, inDir)
 	doc, err := client(t, again).Services(t.Context(), api.ServicesQuery{})
 	if err != nil || len(doc.Services) != n || n == 100 {
-		t.Errorf("%d of %d services are there after a restart, %v", len(doc.Services), n, err)
+		t.Errorf("%d of %d services are there after a restart, %v; want all, and fewer than 100", len(doc.Services), n, err)
 	}
 	if w := again.Status(t.Context()).Warnings; len(w) != 0 {
-		t.Errorf("warnings: %v", w)
+		t.Errorf("warnings: %v, want none", w)
 	}
 }
 
@@ -440,20 +440,20 @@ func TestAgentsSharingADataDirKeepServicesApart(t *testing.T) {
 	second := start(t, inDir)
 	c := client(t, second)
 	if doc, err := c.Services(t.Context(), api.ServicesQuery{}); err != nil || len(doc.Services) != 0 {
-		t.Errorf("the second announces %+v, %v", doc.Services, err)
+		t.Errorf("the second agent's services = %+v, %v; want none", doc.Services, err)
 	}
 	if err := c.Register(t.Context(), "db", api.Registration{Port: 5432}); err != nil {
 		t.Fatal(err)
 	}
 	if w := fmt.Sprint(second.Status(t.Context()).Warnings); !strings.Contains(w, "another agent is using the data dir "+dir) {
-		t.Errorf("the second warns of %s", w)
+		t.Errorf("the second agent's warnings = %s, want one that the data dir is in use", w)
 	}
 	if w := first.Status(t.Context()).Warnings; len(w) != 0 {
-		t.Errorf("the first warns of %v", w)
+		t.Errorf("the first agent's warnings = %v, want none", w)
 	}
 	first.Kill()
 	again := start(t, inDir)
 	if doc, err := client(t, again).Services(t.Context(), api.ServicesQuery{}); err != nil || len(doc.Services) != 1 || doc.Services[0].Name != "web" {
-		t.Errorf("started again, the first has %+v, %v", doc.Services, err)
+		t.Errorf("the first agent's services after a restart = %+v, %v; want only web", doc.Services, err)
 	}
 }

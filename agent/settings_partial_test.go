@@ -47,11 +47,11 @@ func TestReadConfigForIgnoresUnrelatedErrors(t *testing.T) {
 		}
 		src := agent.Sources{File: filepath.Join(dir, "peer.yaml"), Optional: true}
 		if _, err := agent.ReadConfig(src); err == nil {
-			t.Errorf("%q has no mistake", text)
+			t.Errorf("ReadConfig(%q) succeeded, want an error", text)
 		}
 		cfg, err := agent.ReadConfigFor(src, "redis", "name", "http.addr")
 		if (err != nil) != counts || cfg.Redis.URL != "redis://r" {
-			t.Errorf("%q: got %q, %v", text, cfg.Redis.URL, err)
+			t.Errorf("ReadConfigFor(%q) = URL %q, %v; want redis://r, and an error: %v", text, cfg.Redis.URL, err, counts)
 		}
 	}
 }

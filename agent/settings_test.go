@@ -68,7 +68,7 @@ ready:
 		Ready:       agent.ReadyConfig{RequireRedis: true},
 	}
 	if !reflect.DeepEqual(got, want) {
-		t.Errorf("got %+v\nwant %+v", got, want)
+		t.Errorf("config = %+v\nwant %+v", got, want)
 	}
 }
 
@@ -86,7 +86,7 @@ func TestConfigDirMerges(t *testing.T) {
 	}
 	want := agent.Config{Name: "third", Join: []string{"b", "c", "d"}, Tags: map[string]string{"x": "1", "y": "3", "z": "2"}}
 	if !reflect.DeepEqual(got, want) {
-		t.Errorf("got %+v\nwant %+v", got, want)
+		t.Errorf("merged config = %+v\nwant %+v", got, want)
 	}
 }
 
@@ -133,7 +133,7 @@ func TestConfigErrorsHaveLocationAndSuggestion(t *testing.T) {
 	}))
 	for _, want := range []string{`"nam"`, `"http.adr"`, `"http.sockt"`, `one.yaml:1:9: unknown key "redis.prefx"`} {
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("got %v, want %s in it", err, want)
+			t.Errorf("error = %v, want it to contain %s", err, want)
 		}
 	}
 }
@@ -231,7 +231,7 @@ func TestConfigErrorsNeverRevealPasswords(t *testing.T) {
 	} {
 		_, err := agent.Load(agent.Sources{File: writeConfigFiles(t, map[string]string{"peer.yaml": text})})
 		if err == nil || strings.Contains(err.Error(), "CANARY") || strings.Contains(err.Error(), "ARY@") {
-			t.Errorf("%s: got %v", text, err)
+			t.Errorf("Load(%s) = %v, want an error without the password", text, err)
 		}
 	}
 }
@@ -239,7 +239,7 @@ func TestConfigErrorsNeverRevealPasswords(t *testing.T) {
 func TestMissingConfigFileIsAnError(t *testing.T) {
 	_, err := readConfigFile(filepath.Join(t.TempDir(), "peer.yaml"))
 	if err == nil || !strings.Contains(err.Error(), "read configuration: open ") {
-		t.Errorf("got %v", err)
+		t.Errorf("reading a missing file = %v, want an open error", err)
 	}
 }
 
@@ -251,7 +251,7 @@ func FuzzReadConfigFile(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		_, err := readConfigFile(writeConfigFiles(t, map[string]string{"peer.yaml": text}))
 		if err != nil && !strings.Contains(err.Error(), "peer.yaml") {
-			t.Errorf("an error that names no file: %v", err)
+			t.Errorf("error = %v, want it to name peer.yaml", err)
 		}
 	})
 }
@@ -285,7 +285,7 @@ func TestSettingsTableMatchesConfigFields(t *testing.T) {
 		fields = slices.Delete(fields, i, i+1)
 		duplicateFlag := s.Flag != "" && flags[s.Flag]
 		if s.Usage == "" || duplicateFlag {
-			t.Errorf("%s has no help text, or the flag of another", s.Path)
+			t.Errorf("%s has no help text, or a duplicate flag", s.Path)
 		}
 		flags[s.Flag] = true
 	}
@@ -322,7 +322,7 @@ func TestLoadPrefersFlagsThenEnvThenFile(t *testing.T) {
 	} {
 		e, err := agent.Load(agent.Sources{File: file, Environ: c.environ, Flags: c.flags})
 		if err != nil {
-			t.Errorf("%v %v: %v", c.environ, c.flags, err)
+			t.Errorf("Load with the environment %v and flags %v failed: %v", c.environ, c.flags, err)
 		}
 		i := slices.IndexFunc(e.Values, func(v agent.Value) bool { return v.Path == c.path })
 		if i < 0 {

@@ -42,7 +42,7 @@ func TestAgentTouchesItsAliveFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !touched(alive) || !touched(socket) {
-		t.Errorf("the stop touched the file: %v, and the socket: %v", touched(alive), touched(socket))
+		t.Errorf("the stop touched the file: %v, and the socket: %v; want both", touched(alive), touched(socket))
 	}
 }
 
@@ -57,9 +57,9 @@ func TestFailedStartDoesNotCountAsRecentRun(t *testing.T) {
 	a, err := agent.Start(agent.Config{Name: "b", Bind: start(t, nil).GossipAddr(), HTTP: agent.HTTPConfig{Addr: "none", Socket: socket}})
 	if err == nil {
 		a.Kill()
-		t.Fatal("the agent started")
+		t.Fatal("Start on a gossip port in use succeeded, want an error")
 	}
 	if restart.RanRecently(socket) {
-		t.Error("clients would wait for an agent that never ran")
+		t.Error("RanRecently = true after a failed start, want false")
 	}
 }

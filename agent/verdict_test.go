@@ -80,7 +80,7 @@ func TestVerdict(t *testing.T) {
 		s.Cluster.Alive = v.Count(cluster.Alive)
 		s.Cluster.Size = len(v.Members) + len(s.Cluster.Unseen)
 		if got := agent.Verdict(s, v, noon); got.OK != tt.ok || got.Text != tt.want {
-			t.Errorf("got  %v %q\nwant %v %q", got.OK, got.Text, tt.ok, tt.want)
+			t.Errorf("Verdict = %v %q\nwant %v %q", got.OK, got.Text, tt.ok, tt.want)
 		}
 	}
 }
@@ -92,7 +92,7 @@ func TestVerdictCountsServices(t *testing.T) {
 	}
 	const want = "2 of 2 peers alive; 2 services have no instance in rotation: old, shop; 2 services are draining on every host: db, web"
 	if got := agent.Verdict(s, &cluster.View{}, noon).Text; got != want {
-		t.Errorf("got  %q\nwant %q", got, want)
+		t.Errorf("verdict text = %q\nwant %q", got, want)
 	}
 }
 
@@ -110,11 +110,11 @@ func TestEventsAndExplanationsShareWording(t *testing.T) {
 			t.Errorf("event: got %q, want %q", got, tt.event)
 		}
 		if got := (&catalog.Endpoint{Member: tt.m}).IneligibleReason(); got != tt.why {
-			t.Errorf("why: got %q, want %q", got, tt.why)
+			t.Errorf("IneligibleReason() = %q, want %q", got, tt.why)
 		}
 	}
 	if got := (&catalog.Endpoint{Member: memberInState("b", cluster.Failed, cluster.CauseUnreachable)}).IneligibleReason(); got != "failed (unreachable)" {
-		t.Errorf("of a failed one: %q", got)
+		t.Errorf("IneligibleReason() = %q, want failed (unreachable)", got)
 	}
 }
 
@@ -164,7 +164,7 @@ func TestCheckJoined(t *testing.T) {
 	} {
 		got := agent.CheckJoined(&cluster.View{Members: make([]cluster.Member, 1)}, tt.stats, false)
 		if got.Status != tt.status || got.Text != tt.want {
-			t.Errorf("got  %s %q\nwant %s %q", got.Status, got.Text, tt.status, tt.want)
+			t.Errorf("CheckJoined = %s %q\nwant %s %q", got.Status, got.Text, tt.status, tt.want)
 		}
 		if got := agent.CheckJoined(&cluster.View{}, tt.stats, true); got.Status != api.CheckPass {
 			t.Errorf("%q after alone_after: got %s %q, want pass", tt.want, got.Status, got.Text)
@@ -179,7 +179,7 @@ func TestCheckJoined(t *testing.T) {
 	wrongKey := cluster.Stats{Seeds: seeds(refused), Warnings: []cluster.Warning{{Code: "misfit", Text: "its key differs", Fix: "copy it"}}}
 	want := api.Check{Name: "joined", Status: api.CheckWarn, Text: "alone, because another member refuses this one: its key differs: copy it"}
 	if got := agent.CheckJoined(&cluster.View{}, wrongKey, true); got != want {
-		t.Errorf("got  %+v\nwant %+v", got, want)
+		t.Errorf("CheckJoined with a wrong key = %+v\nwant %+v", got, want)
 	}
 }
 
@@ -199,7 +199,7 @@ func TestAgesStayCorrectAfterClockStep(t *testing.T) {
 		s := b.Status(t.Context())
 		for what, at := range map[string]time.Time{"started": s.Node.StartedAt, "seed answered": *s.Cluster.Seeds[0].LastOKAt} {
 			if age := s.AsOf.Sub(at); age < -time.Second || age > time.Hour {
-				t.Errorf("clock set by %v: %s %v ago", step, what, age)
+				t.Errorf("after a clock step of %v: %s %v ago, want between -1s and 1h", step, what, age)
 			}
 		}
 	}
@@ -209,7 +209,7 @@ func TestMemberNameCaseCollisionWarns(t *testing.T) {
 	warned := func(ms ...cluster.Member) (out []string) {
 		for _, w := range agent.NameCase(&cluster.View{Members: ms}) {
 			if w.Code != "name_case" || w.Fix == "" {
-				t.Errorf("%+v", w)
+				t.Errorf("warning = %+v, want code name_case and a fix", w)
 			}
 			out = append(out, w.Text)
 		}
@@ -217,10 +217,10 @@ func TestMemberNameCaseCollisionWarns(t *testing.T) {
 	}
 	if got := warned(memberInState("Web", cluster.Alive, ""), memberInState("web", cluster.Suspect, ""), memberInState("db", cluster.Alive, "")); len(got) != 1 ||
 		got[0] != "the names of the live members Web and web differ only in case, which DNS ignores" {
-		t.Errorf("of Web and web: %q", got)
+		t.Errorf("warnings for Web and web = %q, want one about case", got)
 	}
 	if got := warned(memberInState("Web", cluster.Alive, ""), memberInState("web", cluster.Failed, ""), memberInState("x", cluster.Alive, ""), memberInState("x", cluster.Alive, "")); got != nil {
-		t.Errorf("of one that is dead, and of two of one name: %q", got)
+		t.Errorf("warnings for a failed member and for identical names = %q, want none", got)
 	}
 }
 
@@ -243,13 +243,13 @@ func TestRestartedAgentReportsMissingMembers(t *testing.T) {
 		c.Name = "c"
 		c.Join = []string{a.GossipAddr()}
 	})
-	testenv.Eventually(t, "a knows two", func() bool { return a.Status(t.Context()).Cluster.Alive == 3 })
+	testenv.Eventually(t, "a sees three live members", func() bool { return a.Status(t.Context()).Cluster.Alive == 3 })
 	if err := c.Stop(t.Context()); err != nil { // a member that left cleanly is not reported as missing
 		t.Fatal(err)
 	}
 	testenv.Eventually(t, "a knows that c left", func() bool { return a.Status(t.Context()).Cluster.Left == 1 })
 	if got := kindOf(client(t, a).Forget(t.Context(), "b")); got != "409 member-not-gone" {
-		t.Errorf("to forget one that lives: %s", got)
+		t.Errorf("Forget of a live member = %s, want 409 member-not-gone", got)
 	}
 	at := b.GossipAddr()
 	b.Kill()
@@ -265,16 +265,16 @@ func TestRestartedAgentReportsMissingMembers(t *testing.T) {
 	}
 	u := s.Cluster.Unseen
 	if len(u) != 1 || u[0].Name != "b" || u[0].Addr != at || !u[0].Since.Equal(s.Node.StartedAt) || s.Cluster.Size != 2 {
-		t.Fatalf("size %d, unseen %+v", s.Cluster.Size, u)
+		t.Fatalf("cluster size %d, unseen %+v; want 2, with b unseen since the start", s.Cluster.Size, u)
 	}
 	if ok, _ := a.Ready(); ok || s.Verdict.OK || !slices.Contains(s.Verdict.Reasons, "b not seen since this agent started") {
-		t.Errorf("ready %v, %+v", ok, s.Verdict)
+		t.Errorf("ready = %v, verdict %+v; want not ready, with b reported as not seen", ok, s.Verdict)
 	}
 	all, err := ca.Members(t.Context(), api.MembersQuery{States: []api.State{api.StateUnseen}})
 	if err != nil || len(all.Members) != 1 || all.Members[0].Name != "b" || all.Members[0].Addr != at || all.Members[0].Eligible {
-		t.Errorf("members: %+v, %v", all.Members, err)
+		t.Errorf("unseen members: %+v, %v; want only b, not eligible", all.Members, err)
 	} else if m := all.Members[0]; all.AsOf.Sub(m.Since).Milliseconds() != m.HeartbeatAgeMS {
-		t.Errorf("b is absent for %d ms, and unseen since %v before %v", m.HeartbeatAgeMS, m.Since, all.AsOf)
+		t.Errorf("b's heartbeat age = %d ms, want the time from %v to %v", m.HeartbeatAgeMS, m.Since, all.AsOf)
 	}
 	for _, want := range []string{
 		`peer_members_unseen{cluster="peer"} 1`, `peer_members{cluster="peer",state="alive"} 1`, `peer_services_down{cluster="peer"} 0`, "peer_ready 0", "peer_suspicions_total 0", "peer_flaps_total 0", "peer_stalls_total ",
@@ -287,13 +287,13 @@ func TestRestartedAgentReportsMissingMembers(t *testing.T) {
 	if err := ca.Forget(t.Context(), "b"); err != nil {
 		t.Errorf("forget b: %v", err)
 	}
-	testenv.Eventually(t, "b is not missed any more", func() bool {
+	testenv.Eventually(t, "b is no longer reported as missing", func() bool {
 		ok, _ := a.Ready()
 		s := a.Status(t.Context())
 		return ok && s.Verdict.OK && len(s.Cluster.Unseen) == 0
 	})
 	if got := kindOf(ca.Forget(t.Context(), "b")); got != "404 no-such-member" {
-		t.Errorf("to forget it again: %s", got)
+		t.Errorf("second Forget = %s, want 404 no-such-member", got)
 	}
 }
 
@@ -310,7 +310,7 @@ func TestForgetRemovesMemberClusterWide(t *testing.T) {
 		c.Name = "c"
 		c.Join = []string{a.GossipAddr()}
 	})
-	testenv.Eventually(t, "all know all", func() bool {
+	testenv.Eventually(t, "the cluster has converged", func() bool {
 		return a.Status(t.Context()).Cluster.Alive == 3 && b.Status(t.Context()).Cluster.Alive == 3
 	})
 	if err := c.Stop(t.Context()); err != nil {
@@ -321,5 +321,5 @@ func TestForgetRemovesMemberClusterWide(t *testing.T) {
 	if err := client(t, a).Forget(t.Context(), "c"); err != nil {
 		t.Fatal(err)
 	}
-	testenv.Eventually(t, "b forgets it too", func() bool { return left(a) == 0 && left(b) == 0 })
+	testenv.Eventually(t, "a and b have both forgotten c", func() bool { return left(a) == 0 && left(b) == 0 })
 }

@@ -30,7 +30,7 @@ func TestAnnounceReportsThatAgentIsTooOld(t *testing.T) {
 	}
 	_, err = client.Announce(t.Context(), "web", api.Registration{Port: 80})
 	if err == nil || !strings.Contains(err.Error(), "too old for Announce") {
-		t.Errorf("got %v", err)
+		t.Errorf("Announce = %v, want an error that the agent is too old", err)
 	}
 }
 
@@ -68,7 +68,7 @@ func TestCanceledAnnounceReleasesALateConfirmation(t *testing.T) {
 			_, err = client.Announce(ctx, "web", api.Registration{Port: 80})
 			took := time.Since(began)
 			if !errors.Is(err, context.Canceled) || len(releases) != wantReleases || took > time.Second {
-				t.Errorf("confirmation after %v: got %v and %d releases after %v", delay, err, len(releases), took)
+				t.Errorf("confirmation after %v: Announce = %v with %d releases after %v; want context.Canceled with %d within 1s", delay, err, len(releases), took, wantReleases)
 			}
 		})
 	}

@@ -45,11 +45,11 @@ func TestNewClientParsesAddresses(t *testing.T) {
 	for _, tt := range tests {
 		c, err := api.NewClient(tt.addr)
 		if err != nil {
-			t.Errorf("%q: %v", tt.addr, err)
+			t.Errorf("NewClient(%q) = %v, want no error", tt.addr, err)
 			continue
 		}
 		if c.Addr() != tt.shown {
-			t.Errorf("%q: got %q, want %q", tt.addr, c.Addr(), tt.shown)
+			t.Errorf("NewClient(%q).Addr() = %q, want %q", tt.addr, c.Addr(), tt.shown)
 		}
 	}
 	for _, bad := range []string{
@@ -58,7 +58,7 @@ func TestNewClientParsesAddresses(t *testing.T) {
 	} {
 		_, err := api.NewClient(bad)
 		if err == nil {
-			t.Errorf("%q: no error", bad)
+			t.Errorf("NewClient(%q) succeeded, want an error", bad)
 		} else if strings.Contains(err.Error(), "s3cret") {
 			t.Errorf("%q: the error repeats the password: %v", bad, err)
 		}
@@ -121,13 +121,13 @@ func TestClientMethodsSendExpectedRequests(t *testing.T) {
 			continue
 		}
 		if s := got.Method + " " + got.RequestURI + " " + body; s != tt.want {
-			t.Errorf("got %s\nwant %s", s, tt.want)
+			t.Errorf("request = %s\nwant %s", s, tt.want)
 		}
 		if got.Header.Get("Authorization") != "Bearer tok" {
-			t.Errorf("%s: no token", tt.want)
+			t.Errorf("%s: the request lacks the bearer token", tt.want)
 		}
 		if ct := got.Header.Get("Content-Type"); (got.Method != "GET") != (ct == "application/json") {
-			t.Errorf("%s: content type %q", tt.want, ct)
+			t.Errorf("%s: Content-Type = %q, want application/json on every method but GET", tt.want, ct)
 		}
 	}
 }
@@ -159,7 +159,7 @@ func TestClientRereadsAChangedTokenFile(t *testing.T) {
 	}
 	agent.Close()
 	if want := "Bearer old, Bearer old, Bearer new"; strings.Join(got, ", ") != want {
-		t.Errorf("the agent gets %q, want %s", got, want)
+		t.Errorf("Authorization headers = %q, want %s", got, want)
 	}
 }
 
@@ -178,12 +178,12 @@ func TestTokenFileParsing(t *testing.T) {
 		opts, err := api.Credentials{TokenFile: file}.Options()
 		if tt.want != "" {
 			if err == nil || !strings.Contains(err.Error(), tt.want) {
-				t.Errorf("%q: got %v, want %s", tt.content, err, tt.want)
+				t.Errorf("token file %q: got %v, want %s", tt.content, err, tt.want)
 			}
 			continue
 		}
 		if err != nil {
-			t.Errorf("%q: %v", tt.content, err)
+			t.Errorf("token file %q: got %v, want no error", tt.content, err)
 			continue
 		}
 		var got string
@@ -195,7 +195,7 @@ func TestTokenFileParsing(t *testing.T) {
 		_ = client.Forget(t.Context(), "x") // the response is not JSON
 		agent.Close()
 		if got != "Bearer tok" {
-			t.Errorf("%q: the agent gets %q", tt.content, got)
+			t.Errorf("token file %q: Authorization = %q, want Bearer tok", tt.content, got)
 		}
 	}
 }
@@ -204,7 +204,7 @@ func TestRawReturnsTheBodyUnchanged(t *testing.T) {
 	const want = "{ \"b\" : 1,\n\"a\":1.0e0}\n"
 	c := clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, want) })
 	if got, err := c.Raw(t.Context(), "GET", "/v1/status", nil, nil); err != nil || string(got) != want {
-		t.Errorf("got %q, %v", got, err)
+		t.Errorf("Raw = %q, %v; want %q", got, err, want)
 	}
 }
 
@@ -222,7 +222,7 @@ func TestClientDecodesProblemsAndDetectsNonAgents(t *testing.T) {
 	_, err := c.Next(t.Context(), api.NextQuery{})
 	var problem *api.Problem
 	if !errors.As(err, &problem) || problem.Kind() != api.KindNoPeers || problem.Fix != "start one" {
-		t.Errorf("got %v, want the problem", err)
+		t.Errorf("error = %v, want the server's no-peers problem with its fix", err)
 	}
 	// The error for an unknown service includes an index to wait on.
 	p, _ = json.Marshal(api.NewProblem(404, api.KindNoService, "", ""))
@@ -231,7 +231,7 @@ func TestClientDecodesProblemsAndDetectsNonAgents(t *testing.T) {
 		answer(404, "application/problem+json", string(p))(w, r)
 	})
 	if _, err = c.Service(t.Context(), "web", api.ServicesQuery{}); !errors.As(err, &problem) || problem.Index != 42 {
-		t.Errorf("got %v with index %d, want 42", err, problem.Index)
+		t.Errorf("Service = %v with index %d, want a problem with index 42", err, problem.Index)
 	}
 	for name, h := range map[string]http.HandlerFunc{
 		"a page":          answer(200, "text/html", "<html>"),
@@ -249,7 +249,7 @@ func TestClientDecodesProblemsAndDetectsNonAgents(t *testing.T) {
 		for method, err := range errs {
 			var u *api.UnreachableError
 			if !errors.As(err, &u) || !strings.Contains(err.Error(), "not a peer agent") || !strings.Contains(err.Error(), "PEER_HTTP_ADDR") {
-				t.Errorf("%s, %s: got %v", method, name, err)
+				t.Errorf("%s, %s: got %v, want an *UnreachableError that says it is not a peer agent", method, name, err)
 			}
 		}
 	}
@@ -257,7 +257,7 @@ func TestClientDecodesProblemsAndDetectsNonAgents(t *testing.T) {
 	c = clientOfHandler(t, answer(502, "application/problem+json", res))
 	r, err := c.Join(t.Context(), []string{"h:1"})
 	if !errors.As(err, &problem) || len(r.Errors) != 1 || r.Errors[0].Error != "refused" {
-		t.Errorf("join: %+v, %v", r, err)
+		t.Errorf("Join = %+v, %v; want a problem and one refused address", r, err)
 	}
 }
 
@@ -282,7 +282,7 @@ func TestUnreachableErrorNamesCauseAndFix(t *testing.T) {
 		}
 		for _, err := range c.Events(t.Context(), api.EventID{}) {
 			if !errors.As(err, &u) {
-				t.Errorf("%s: events: %v", target, err)
+				t.Errorf("%s: Events = %v, want an *UnreachableError", target, err)
 			}
 		}
 	}
@@ -296,7 +296,7 @@ func TestUnresponsiveAgentErrorOmitsStartHint(t *testing.T) {
 	} {
 		_, err := c.Status(t.Context())
 		if err == nil || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "start one") {
-			t.Errorf("got %v, want it to say %q and not to start an agent", err, says)
+			t.Errorf("error = %v, want %q and no advice to start an agent", err, says)
 		}
 	}
 }
@@ -321,7 +321,7 @@ func TestClientConnectsOverUnixSocket(t *testing.T) {
 	defer c.Close()
 	st, err := c.Status(t.Context())
 	if err != nil || st.Node.Name != "localhost" {
-		t.Errorf("got %+v, %v", st.Node, err)
+		t.Errorf("Status = %+v, %v; want the node name localhost", st.Node, err)
 	}
 }
 
@@ -345,14 +345,14 @@ func TestCallsToAHungAgentTimeOut(t *testing.T) {
 		var u *api.UnreachableError
 		d, err := timed(func() error { _, err := c.Status(t.Context()); return err })
 		if d != 10*time.Second || !errors.As(err, &u) || !errors.Is(err, os.ErrDeadlineExceeded) || !strings.Contains(err.Error(), "timed out") {
-			t.Errorf("status: %v after %v", err, d)
+			t.Errorf("Status = %v after %v, want a timeout after 10s", err, d)
 		}
 		d, err = timed(func() error {
 			_, err := c.Members(t.Context(), api.MembersQuery{Index: 1, Wait: time.Minute})
 			return err
 		})
 		if d != 70*time.Second || !errors.As(err, &u) {
-			t.Errorf("blocking read: %v after %v", err, d)
+			t.Errorf("blocking Members = %v after %v, want an *UnreachableError after 70s", err, d)
 		}
 		d, err = timed(func() error {
 			for _, err := range c.Events(t.Context(), api.EventID{}) {
@@ -361,13 +361,13 @@ func TestCallsToAHungAgentTimeOut(t *testing.T) {
 			return nil
 		})
 		if d != 45*time.Second || !errors.As(err, &u) {
-			t.Errorf("events: %v after %v", err, d)
+			t.Errorf("Events = %v after %v, want an *UnreachableError after 45s", err, d)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		d, err = timed(func() error { _, err := c.Status(ctx); return err })
 		if d != time.Second || err != context.DeadlineExceeded {
-			t.Errorf("the caller's own deadline: %v after %v", err, d)
+			t.Errorf("Status with a 1s deadline = %v after %v, want context.DeadlineExceeded after 1s", err, d)
 		}
 	})
 }
@@ -386,7 +386,7 @@ func TestClientRetriesWhenListenBacklogIsFull(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := c.Live(t.Context()); tries != 3 || err == nil {
-		t.Errorf("%d tries, %v", tries, err)
+		t.Errorf("Live dialled %d times and returned %v, want 3 dials and an error", tries, err)
 	}
 }
 
@@ -414,7 +414,7 @@ func TestHoldYieldsNoStaleEventAfterGivingUp(t *testing.T) {
 			return
 		}
 		if left := time.Until(e.Deadline); released.Load() && left > 0 {
-			t.Fatalf("%s for another %v, but the connection is closed and the lock is free", e.Type, left)
+			t.Fatalf("Hold yielded %s, valid for another %v, after the lock was released", e.Type, left)
 		}
 		n++
 		switch n {

@@ -10,12 +10,12 @@ import (
 func TestDeprecatedRawKey(t *testing.T) {
 	for key, want := range map[string][]byte{"": nil, "AQID": {1, 2, 3}} {
 		if got, err := (api.KeyringRequest{Key: key}).RawKey(); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%q: got %#v, %v, want %#v", key, got, err, want)
+			t.Errorf("RawKey of %q: got %#v, %v, want %#v", key, got, err, want)
 		}
 	}
 	for _, key := range []string{"not base64", "AR=="} {
 		if _, err := (api.KeyringRequest{Key: key}).RawKey(); err == nil {
-			t.Errorf("%q is accepted", key)
+			t.Errorf("RawKey of %q succeeded, want an error", key)
 		}
 	}
 }

@@ -67,7 +67,7 @@ func (s *leaseServer) wantUnusedRelease(t *testing.T) {
 	}
 	release := <-s.releases
 	if release.AtLeastMS == nil || *release.AtLeastMS != 0 {
-		t.Error("the release leaves the lock taken for AtLeast")
+		t.Error("the release does not set at_least_ms to 0, so the unused lock stays taken")
 	}
 }
 
@@ -133,12 +133,12 @@ func TestDoKeepsRenewingAfterCancelUntilJobReturns(t *testing.T) {
 			cancel()
 			time.Sleep(time.Minute)
 			if fence != 7 || s.renewals.Load() != 11 || len(s.releases) != 0 {
-				t.Errorf("got the fence %d, %d renewals and %d releases", fence, s.renewals.Load(), len(s.releases))
+				t.Errorf("a minute after cancellation: fence %d, %d renewals, %d releases; want 7, 11, 0", fence, s.renewals.Load(), len(s.releases))
 			}
 			return ctx.Err()
 		})
 		if !errors.Is(err, context.Canceled) || isLockLost(err) || len(s.releases) != 1 {
-			t.Errorf("got %v and %d releases", err, len(s.releases))
+			t.Errorf("Do = %v with %d releases, want context.Canceled and 1 release", err, len(s.releases))
 		}
 	})
 }
@@ -177,7 +177,7 @@ func TestDoReportsALossThatOnlyTheReleaseFinds(t *testing.T) {
 			return io.ErrShortWrite
 		})
 		if !isLockLost(err) || !errors.Is(err, io.ErrShortWrite) {
-			t.Errorf("got %v, want both errors", err)
+			t.Errorf("Do = %v, want both the lock loss and the job's error", err)
 		}
 	})
 }
@@ -187,7 +187,7 @@ func TestDoReleasesAfterAPanicDuringARestart(t *testing.T) {
 		defer func() {
 			got := recover()
 			if got != "bug" || len(s.releases) != 1 {
-				t.Errorf("got the panic %v and %d releases", got, len(s.releases))
+				t.Errorf("recovered %v after %d releases, want the job's panic and 1 release", got, len(s.releases))
 			}
 		}()
 		_ = c.Do(t.Context(), "demo", api.LockOptions{}, func(context.Context, uint64) error {
@@ -225,7 +225,7 @@ func TestDoRunsNoJobAfterALateGrant(t *testing.T) {
 		s.onGrant = func() { time.Sleep(2 * time.Second) }
 		err := c.Do(t.Context(), "demo", api.LockOptions{Wait: -1, AtLeast: time.Second}, mustNotRun)
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("got %v", err)
+			t.Errorf("Do = %v, want os.ErrDeadlineExceeded", err)
 		}
 		s.wantUnusedRelease(t)
 	})
@@ -241,7 +241,7 @@ func TestDoReleasesALockGrantedDuringCancellation(t *testing.T) {
 		}
 		err := c.Do(ctx, "demo", api.LockOptions{AtLeast: time.Hour}, mustNotRun)
 		if !errors.Is(err, context.Canceled) {
-			t.Errorf("got %v", err)
+			t.Errorf("Do = %v, want context.Canceled", err)
 		}
 		s.wantUnusedRelease(t)
 	})
@@ -260,7 +260,7 @@ func TestCancelledDoFailsNoOtherCall(t *testing.T) {
 			return
 		case http.MethodPost:
 			if r.RemoteAddr == shared.Load() {
-				t.Error("Do half closes a connection that other calls use")
+				t.Error("Do used the shared connection, want one of its own")
 			}
 			_, _ = io.Copy(io.Discard, r.Body)
 			cancel()
@@ -274,7 +274,7 @@ func TestCancelledDoFailsNoOtherCall(t *testing.T) {
 	}
 	err = c.Do(ctx, "demo", api.LockOptions{}, mustNotRun)
 	if !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
+		t.Errorf("Do = %v, want context.Canceled", err)
 	}
 }
 

@@ -135,14 +135,14 @@ func TestFollowReconnectsAndDeliversEachEventOnce(t *testing.T) {
 			}
 		}
 		if s := strings.Join(got, " "); s != "1 2 3 4 ! 5 6" {
-			t.Errorf("got %q", s)
+			t.Errorf("Follow yielded %q, want 1 2 3 4 ! 5 6 (! is an error)", s)
 		}
 		// The backoff is 250 ms, and later 0.25 + 0.5 + 1 + 2 + 4 + 8 + 10 s.
 		if d := time.Since(began); d < 20*time.Second || d > 30*time.Second {
-			t.Errorf("took %v", d)
+			t.Errorf("Follow took %v, want 20s to 30s of backoff", d)
 		}
 		if len(asked) != 3 {
-			t.Errorf("asked %q", asked)
+			t.Errorf("requests = %q, want 3", asked)
 		}
 		c.Close()
 	})
@@ -159,11 +159,11 @@ func TestFollowStopsOnProblemOrCancellation(t *testing.T) {
 		n++
 		var p *api.Problem
 		if !errors.As(err, &p) {
-			t.Errorf("got %v", err)
+			t.Errorf("Follow yielded %v, want an *api.Problem", err)
 		}
 	}
 	if n != 1 {
-		t.Errorf("%d errors, want one and the end", n)
+		t.Errorf("Follow yielded %d errors, want 1", n)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -174,6 +174,6 @@ func TestFollowStopsOnProblemOrCancellation(t *testing.T) {
 		cancel()
 	}
 	if !errors.Is(last, context.Canceled) {
-		t.Errorf("ended with %v, want the context's error", last)
+		t.Errorf("Follow ended with %v, want context.Canceled", last)
 	}
 }

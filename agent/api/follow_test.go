@@ -39,7 +39,7 @@ func TestFollowServiceMergesIncrementalChanges(t *testing.T) {
 				_ = json.NewEncoder(w).Encode(api.Status{Schema: api.SchemaStatus, Node: api.StatusNode{Instance: "1"}})
 				return
 			case only != (n > 0) && !old, only && q.Get("index") != fmt.Sprint(n):
-				t.Errorf("read %d asks for %q", n, r.URL.RawQuery)
+				t.Errorf("read %d has the query %q, want a full read first and then changes since the last index", n, r.URL.RawQuery)
 			case only && old:
 				w.Header().Set("Content-Type", "application/problem+json")
 				w.WriteHeader(http.StatusBadRequest)
@@ -115,6 +115,6 @@ func TestFollowServiceIsUnsettledUntilAgentJoins(t *testing.T) {
 		got = append(got, fmt.Sprint(errors.Is(err, api.ErrUnsettled), strings.Contains(err.Error(), "no seed answers")))
 	}
 	if want := "true true, true true, b"; strings.Join(got, ", ") != want {
-		t.Errorf("got %q, want %q", got, want)
+		t.Errorf("FollowService yielded %q, want %q", got, want)
 	}
 }

@@ -33,7 +33,7 @@ func TestRecordRunOmitsNewFieldsForOldAgent(t *testing.T) {
 	for _, report := range []api.RunReport{{ExpectMS: 1000, Schedule: "{}"}, {ExpectMS: 2000, StopCause: api.StopSignal}} {
 		err = c.RecordRun(t.Context(), "nightly", report)
 		if err != nil || recorded.Load() != report.ExpectMS {
-			t.Errorf("recorded %d, %v", recorded.Load(), err)
+			t.Errorf("RecordRun sent expect_ms %d and returned %v, want %d and nil", recorded.Load(), err, report.ExpectMS)
 		}
 	}
 }

@@ -199,7 +199,7 @@ func TestTokenGoesOnlyToTheAgent(t *testing.T) {
 		})
 	}
 	if _, err := by(otherUID).receivesToken(t); err != nil {
-		t.Errorf("without a token: %v", err)
+		t.Errorf("a request without a token failed: %v", err)
 	}
 }
 
@@ -246,7 +246,7 @@ func TestTokenIsNotSentAfterPortChangesOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := c.Tags(t.Context()); err == nil || !strings.Contains(err.Error(), "the token was not sent") {
-		t.Errorf("got %v", err)
+		t.Errorf("Tags = %v, want an error that the token was not sent", err)
 	}
 }
 
@@ -260,7 +260,7 @@ func TestTokenInAContainer(t *testing.T) {
 			testenv.Unavailable(t, "root", fmt.Sprintf("unshare: %v: %s", err, out))
 		}
 		if out, err := exec.Command("unshare", append(container, os.Args[0], "-test.run=^"+t.Name()+"$")...).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
+			t.Fatalf("the test failed inside the container: %v: %s", err, out)
 		}
 		return
 	}

@@ -81,7 +81,7 @@ func TestRestartAfterAnEarlierOutage(t *testing.T) {
 			lock := func() error { return c.Do(t.Context(), "demo", api.LockOptions{Wait: time.Hour}, doNothing) }
 			s.down.Store(true)
 			if lock() == nil {
-				t.Fatal("got the lock without an agent")
+				t.Fatal("Do succeeded while the agent was down, want an error")
 			}
 			time.Sleep(time.Minute)
 			if agentRan {
@@ -91,7 +91,7 @@ func TestRestartAfterAnEarlierOutage(t *testing.T) {
 			}
 			defer time.AfterFunc(time.Second, func() { s.down.Store(false) }).Stop()
 			if err := lock(); !errors.Is(err, want) {
-				t.Errorf("the agent ran: %v; got %v, want %v", agentRan, err, want)
+				t.Errorf("agentRan=%v: Do = %v, want %v", agentRan, err, want)
 			}
 		})
 	}

@@ -33,13 +33,13 @@ func TestResumableFallsBackToPlainLockOnOldAgent(t *testing.T) {
 	defer c.Close()
 	o := api.LockOptions{Resumable: true}
 	if l, err := c.Acquire(t.Context(), "demo", o); err != nil || l.Fence != 7 || l.Resumable {
-		t.Errorf("Acquire: got %+v, %v", l, err)
+		t.Errorf("Acquire = %+v, %v; want a non-resumable lease with fence 7", l, err)
 	}
 	var got []string
 	for e, err := range c.Hold(t.Context(), "demo", o) {
 		got = append(got, fmt.Sprintf("%s %t", e.Type, err != nil))
 	}
 	if want := "acquired false, true"; strings.Join(got, ",") != want {
-		t.Errorf("Hold: got %q, want the grant, and an error at the end of the answer", got)
+		t.Errorf("Hold yielded %q, want the grant, then an error when the response ends", got)
 	}
 }

@@ -24,7 +24,7 @@ func TestSocketDirsWithoutHomeOrRuntimeDir(t *testing.T) {
 	t.Setenv("HOME", "")
 	for _, format := range []string{"/tmp/peer-uid%d", "/run/user/%d/peer"} {
 		if want := fmt.Sprintf(format, os.Geteuid()); !slices.Contains(api.SocketDirs(), want) {
-			t.Errorf("got %v, want %s among them", api.SocketDirs(), want)
+			t.Errorf("SocketDirs() = %v, want it to include %s", api.SocketDirs(), want)
 		}
 	}
 }
@@ -63,7 +63,7 @@ func TestSocketInAnotherUsersDirectoryIsIgnored(t *testing.T) {
 				}
 			}
 			if listed := slices.Contains(api.SocketDirs(), filepath.Join(parent, "peer")); listed != tt.trusted {
-				t.Errorf("listed %v, want %v", listed, tt.trusted)
+				t.Errorf("directory listed by SocketDirs = %v, want %v", listed, tt.trusted)
 			}
 		})
 	}

@@ -49,7 +49,7 @@ func TestRetryBudget(t *testing.T) {
 		bubble(t, "one "+name, func(t *testing.T) {
 			f := newTestService(t, nil, servers(bad, 1)...)
 			if n, failed := run(f); failed != 0 || n > 1.1 {
-				t.Errorf("%d callers met it, with %.2f requests for each: want none, and at most 1.1", failed, n)
+				t.Errorf("%d calls failed, with %.2f requests per call; want 0 and at most 1.1", failed, n)
 			}
 			f.checkNoLeaks()
 		})
@@ -57,7 +57,7 @@ func TestRetryBudget(t *testing.T) {
 			f := newTestService(t, nil, servers(bad, 10)...)
 			n, _ := run(f)
 			if n > 1.2 {
-				t.Errorf("%.2f requests for each, want at most 1.2", n)
+				t.Errorf("requests per call = %.2f, want at most 1.2", n)
 			}
 			t.Logf("%.3f requests for each", n)
 			f.checkNoLeaks()
@@ -73,13 +73,13 @@ func TestRetryBudget(t *testing.T) {
 			}
 		}
 		if !tried.NoBudget || len(tried.Tries) != 1 || !strings.Contains(tried.Error(), "budget is spent") {
-			t.Errorf("got %v", tried)
+			t.Errorf("error = %v, want one attempt and a spent retry budget", tried)
 		}
 		// The budget refills over time.
 		time.Sleep(20 * time.Second)
 		_, err := f.get()
 		if !errors.As(err, &tried) || len(tried.Tries) != 3 {
-			t.Errorf("after 20 s: %v", err)
+			t.Errorf("error after 20s = %v, want 3 attempts from a refilled budget", err)
 		}
 		f.checkNoLeaks()
 	})
@@ -88,7 +88,7 @@ func TestRetryBudget(t *testing.T) {
 		f := newTestService(t, nil, append(servers(nil, 9)[:9:9], answer(200))...)
 		f.tr.Attempts = 10
 		if n, failed := run(f); failed != 0 || n != 1 {
-			t.Errorf("%d callers met it, with %.2f requests for each", failed, n)
+			t.Errorf("%d calls failed, with %.2f requests per call; want 0 and 1", failed, n)
 		}
 		f.checkNoLeaks()
 	})

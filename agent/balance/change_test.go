@@ -99,7 +99,7 @@ func BenchmarkChange(b *testing.B) {
 			w := start(b, balance.Config{Service: "web", Agent: l.Addr().String(), OnChange: func(v balance.View) { views <- v }}, nil)
 			defer w.Close()
 			if v := <-views; len(v.Peers) != n {
-				b.Fatalf("%d peers, %v", len(v.Peers), v.Err)
+				b.Fatalf("the first view has %d peers and error %v, want %d peers", len(v.Peers), v.Err, n)
 			}
 			for b.Loop() {
 				index := t.toggleHealth(n / 2)

@@ -87,9 +87,9 @@ func TestWatchKeepsPeersAcrossRealAgentRestart(t *testing.T) {
 		all := startWatch(w, nodes[0], balance.Config{})
 		see := func(within time.Duration, of *balance.Watch, want string) time.Duration {
 			w.Helper()
-			return w.Eventually(within, "it hands out "+want, func() error {
+			return w.Eventually(within, "the Watch selects "+want, func() error {
 				if got := names(of); got != want {
-					return fmt.Errorf("it hands out %q, %v", got, of.View().Err)
+					return fmt.Errorf("the Watch has the peers %q, error %v", got, of.View().Err)
 				}
 				return nil
 			})
@@ -97,7 +97,7 @@ func TestWatchKeepsPeersAcrossRealAgentRestart(t *testing.T) {
 		see(time.Second, web, "p1 p2 p3")
 		see(time.Second, all, "p0 p1 p2 p3")
 		if p, err := all.Next(); err != nil || p.HostPort() != p.Addr+":7946" {
-			w.Errorf("a member is at %s, %v", p.HostPort(), err)
+			w.Errorf("Next = %s, %v; want a member's gossip address", p.HostPort(), err)
 		}
 
 		// The local agent is down for 20 seconds, first after a clean stop and then after a crash.
@@ -105,18 +105,18 @@ func TestWatchKeepsPeersAcrossRealAgentRestart(t *testing.T) {
 			end()
 			w.Sleep(20 * time.Second)
 			if v := web.View(); v.Err == nil || v.Age() < 15*time.Second {
-				w.Errorf("the agent is away: %v, %v old", v.Err, v.Age())
+				w.Errorf("view while the agent is down: error %v, age %v; want an error and at least 15s", v.Err, v.Age())
 			}
 			if got := names(web); got != "p1 p2 p3" {
-				w.Errorf("the agent is away, and %q are handed out", got)
+				w.Errorf("peers while the agent is down = %q, want p1 p2 p3", got)
 			}
 			nodes[0].Restart(nil)
-			w.Eventually(15*time.Second, "the agent is believed again", func() error { return web.View().Err })
+			w.Eventually(15*time.Second, "the Watch accepts the restarted agent's view", func() error { return web.View().Err })
 			see(time.Second, web, "p1 p2 p3")
 			see(5*time.Second, all, "p0 p1 p2 p3")
 		}
 		if n := least.Load(); n != 3 {
-			w.Errorf("a view of %d of three was handed out", n)
+			w.Errorf("the smallest view had %d peers, want 3", n)
 		}
 
 		// One peer crashes while the local agent is up, and another while it is down.
@@ -135,10 +135,10 @@ func TestWatchKeepsPeersAcrossRealAgentRestart(t *testing.T) {
 		nodes[0].Restart(func(s *testcluster.Spec) { s.Join = []string{nodes[1].Addr()} })
 		w.Sleep(30 * time.Second)
 		if got := names(web); got != "p1" {
-			w.Errorf("it is alone, and %q are handed out", got)
+			w.Errorf("peers while the agent is isolated = %q, want p1", got)
 		}
 		w.Heal()
-		w.Eventually(30*time.Second, "the agent is believed again", func() error { return web.View().Err })
+		w.Eventually(30*time.Second, "the Watch accepts the restarted agent's view", func() error { return web.View().Err })
 		see(time.Second, web, "p1")
 
 		// The last instance is drained. NextWait returns as soon as it is back in rotation.
@@ -162,7 +162,7 @@ func TestWatchKeepsPeersAcrossRealAgentRestart(t *testing.T) {
 		}
 		back := time.Now()
 		if err := <-came; err != nil || time.Since(back) > time.Second {
-			w.Errorf("back after %v: %v", time.Since(back), err)
+			w.Errorf("the waiting pick returned after %v with %v, want nil within 1s", time.Since(back), err)
 		}
 	})
 }
@@ -175,7 +175,7 @@ func TestHomeZoneDefaultsToAgentZone(t *testing.T) {
 			for _, service := range []string{"web", ""} {
 				x := startWatch(w, nodes[i], balance.Config{Service: service, ZoneTag: "zone"})
 				if got := countPicks(w, x, 6); fmt.Sprint(got) != want {
-					w.Errorf("beside %s, of service %q: %v, want %s", nodes[i].Name, service, got, want)
+					w.Errorf("picks on %s for the service %q = %v, want %s", nodes[i].Name, service, got, want)
 				}
 			}
 		}
@@ -187,13 +187,13 @@ func TestHomeZoneDefaultsToAgentZone(t *testing.T) {
 		w.Sleep(time.Second)
 		x := startWatch(w, nodes[0], balance.Config{Service: "web", ZoneTag: "zone"})
 		if got := countPicks(w, x, 6); fmt.Sprint(got) != "map[p0:3 p2:3]" {
-			w.Errorf("one of two at home drains: %v, want half of the turns at home", got)
+			w.Errorf("picks with one of two home-zone instances drained = %v, want 3 each for p0 and p2", got)
 		}
 
 		// Nearest prefers the instance on this host.
 		near := startWatch(w, nodes[0], balance.Config{Service: "web", Policy: selector.Nearest})
 		if got := countPicks(w, near, 5); got["p0"] != 5 {
-			w.Errorf("nearest to p0: %v", got)
+			w.Errorf("Nearest picks on p0 = %v, want all 5 for p0", got)
 		}
 	})
 }
@@ -213,13 +213,13 @@ func TestWatchReconnectsOverRealSockets(t *testing.T) {
 			p, err := x.NextWait(ctx)
 			cancel()
 			if err != nil || p.HostPort() != "127.0.0.1:8080" || p.Name != "b" {
-				w.Fatalf("got %+v, %v", p, err)
+				w.Fatalf("pick = %+v, %v; want b at 127.0.0.1:8080", p, err)
 			}
 		}
 		a.Kill()
-		w.Eventually(20*time.Second, "the program knows that its agent is away", func() error {
+		w.Eventually(20*time.Second, "the Watch reports that its agent is down", func() error {
 			if web.View().Err == nil {
-				return errors.New("it does not")
+				return errors.New("View().Err is nil")
 			}
 			return nil
 		})
@@ -227,13 +227,13 @@ func TestWatchReconnectsOverRealSockets(t *testing.T) {
 			w.Error(err)
 		}
 		a.Restart(nil)
-		w.Eventually(20*time.Second, "and that it is back", func() error { return web.View().Err })
+		w.Eventually(20*time.Second, "the Watch reconnects to its agent", func() error { return web.View().Err })
 		if err := b.Client().Drain(w.Context(), "web", ""); err != nil {
 			w.Fatal(err)
 		}
-		w.Eventually(20*time.Second, "nobody is handed out", func() error {
+		w.Eventually(20*time.Second, "Next finds no peer", func() error {
 			if p, err := web.Next(); err == nil {
-				return errors.New(p.Name + " is")
+				return errors.New(p.Name + " is still selected")
 			}
 			return nil
 		})
@@ -253,7 +253,7 @@ func TestSubsetsSpreadHostsEvenly(t *testing.T) {
 			for i, x := range all {
 				v := x.View()
 				if v.Err == nil && len(v.Peers) != 3 {
-					w.Errorf("p%d uses %q of %d", i, names(x), v.Known)
+					w.Errorf("p%d uses %q of %d instances, want a subset of 3", i, names(x), v.Known)
 				}
 				for _, p := range v.Peers {
 					out[p.Name]++
@@ -263,7 +263,7 @@ func TestSubsetsSpreadHostsEvenly(t *testing.T) {
 		}
 		for name, n := range used() {
 			if n > 4 {
-				w.Errorf("%d hosts use %s, the mean is 3", n, name)
+				w.Errorf("%d hosts use %s, want at most 4", n, name)
 			}
 		}
 		// A failed instance is replaced in every subset.
@@ -321,16 +321,16 @@ func TestSubsetPrefersHealthyHomeZoneInstances(t *testing.T) {
 		for k := 1; k <= 2; k++ {
 			count, away := used(k, selector.RoundRobin)
 			if away != 0 || count["p9"] != 0 {
-				w.Errorf("subsets of %d: %d turns away from home, %d at one that warns", k, away, count["p9"])
+				w.Errorf("subsets of %d: %d picks outside the home zone and %d of the instance with a warning, want none", k, away, count["p9"])
 			}
 			for name, n := range count {
 				if n > k+1 {
-					w.Errorf("subsets of %d: %s is used by %d hosts", k, name, n)
+					w.Errorf("subsets of %d: %s is used by %d hosts, want at most %d", k, name, n, k+1)
 				}
 			}
 		}
 		if count, away := used(1, selector.Nearest); away != 1 || count["p9"] != 0 {
-			w.Errorf("nearest: %d hosts do not use their own instance, want that of p9, which warns: %v", away, count)
+			w.Errorf("Nearest: %d hosts do not use their own instance, want only p9, which has a warning: %v", away, count)
 		}
 		// Three of the five home instances are drained. The other two get half of the zone's
 		// traffic.
@@ -350,7 +350,7 @@ func TestSubsetPrefersHealthyHomeZoneInstances(t *testing.T) {
 			}
 		}
 		if home != 0.5 {
-			w.Errorf("two of five are left at home: they get %.2f of the turns, want half", home)
+			w.Errorf("with two of five instances left, the home zone gets %.2f of the picks, want 0.5", home)
 		}
 	})
 }
@@ -366,7 +366,7 @@ func TestNoZoneIsPreferredIfAgentHasNone(t *testing.T) {
 		})
 		x := startWatch(w, nodes[0], balance.Config{Service: "web", ZoneTag: "zone"})
 		if got := fmt.Sprint(countPicks(w, x, 6)); got != "map[p1:2 p2:2 p3:2]" {
-			w.Errorf("got %s, want equal turns", got)
+			w.Errorf("picks = %s, want 2 each", got)
 		}
 	})
 }

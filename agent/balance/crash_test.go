@@ -69,12 +69,12 @@ func TestNoRequestFailsWhileHostsCrash(t *testing.T) {
 			began := time.Now()
 			resp, err := client.Get("http://web/")
 			if err != nil {
-				w.Fatalf("in second %d: %v", i/200, err)
+				w.Fatalf("GET failed in second %d: %v", i/200, err)
 			}
 			body, err := io.ReadAll(resp.Body)
 			resp.Body.Close()
 			if err != nil {
-				w.Fatalf("in second %d: %v", i/200, err)
+				w.Fatalf("reading the body failed in second %d: %v", i/200, err)
 			}
 			answers[string(body)]++
 			worst = max(worst, time.Since(began))
@@ -82,10 +82,10 @@ func TestNoRequestFailsWhileHostsCrash(t *testing.T) {
 		}
 		w.Logf("12,000 requests, none failed; the slowest took %v; %v", worst, answers)
 		if worst > time.Second {
-			w.Errorf("the slowest took %v", worst)
+			w.Errorf("the slowest request took %v, want at most 1s", worst)
 		}
 		if got := names(web); got != "p1 p2 p3 p4 p5" {
-			w.Errorf("in the end %q are handed out", got)
+			w.Errorf("final peers = %q, want p1 to p5", got)
 		}
 	})
 }

@@ -106,7 +106,7 @@ func TestFastFailureAttractsNoRequests(t *testing.T) {
 				share := float64(got.Load()) / requests
 				t.Logf("share %.3f of %.3f", share, most)
 				if share > most || share == 0 {
-					t.Errorf("it got %.3f of the requests, want at most %.2f", share, most)
+					t.Errorf("the failing instance got %.3f of the requests, want more than 0 and at most %.2f", share, most)
 				}
 			})
 		}

@@ -84,14 +84,14 @@ func TestHedgedRequests(t *testing.T) {
 			cancel()
 		}
 		if took := time.Since(began); took > 100*time.Millisecond {
-			t.Errorf("three requests took %v", took)
+			t.Errorf("three requests took %v, want at most 100ms", took)
 		}
 		if n := len(f.takeHits()); n != 4 {
 			t.Errorf("%d requests were sent, want 4", n)
 		}
 		time.Sleep(2 * time.Second)
 		if s := f.standing("a"); s.Strikes != 1 || s.Load != 0 {
-			t.Errorf("it hung, and is not blamed: %+v", s)
+			t.Errorf("hung peer = %+v, want 1 strike and no load", s)
 		}
 		f.checkNoLeaks()
 	})
@@ -103,7 +103,7 @@ func TestHedgedRequests(t *testing.T) {
 				_, _ = f.send(request(c.method, strings.NewReader(c.body)).WithContext(ctx))
 				cancel()
 				if n := len(f.takeHits()); n != 1 {
-					t.Errorf("%s: %d requests were sent", c.method, n)
+					t.Errorf("%s: %d requests were sent, want 1", c.method, n)
 				}
 			}
 		}
@@ -117,10 +117,10 @@ func TestHedgedRequests(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := f.send(request("GET", nil).WithContext(ctx)); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v", err)
+			t.Errorf("GET = %v, want context.DeadlineExceeded", err)
 		}
 		if s := f.standing("a"); s.Strikes != 1 {
-			t.Errorf("its deadline passed, and it is not blamed: %+v", s)
+			t.Errorf("peer after the deadline = %+v, want 1 strike", s)
 		}
 		f.checkNoLeaks()
 	})
@@ -131,7 +131,7 @@ func TestHedgedRequests(t *testing.T) {
 		synctest.Wait()
 		time.AfterFunc(time.Millisecond, func() { f.set(f.all()[0], broken) }) // in time for the hedge
 		if body, err := f.get(); err != nil || !strings.HasPrefix(body, "200") || f.standing("y").Strikes != 1 {
-			t.Errorf("got %q, %v; y: %+v", body, err, f.standing("y"))
+			t.Errorf("GET = %q, %v with peer y at %+v; want 200 and 1 strike for y", body, err, f.standing("y"))
 		}
 		f.checkNoLeaks()
 	})
@@ -148,7 +148,7 @@ func TestHedgedRequests(t *testing.T) {
 		began := time.Now()
 		body, err := f.get()
 		if err != nil || !strings.HasPrefix(body, "503") || time.Since(began) > 2100*time.Millisecond {
-			t.Errorf("got %q, %v after %v: want the third answer after two seconds", body, err, time.Since(began))
+			t.Errorf("GET = %q, %v after %v; want the third attempt's 503 after 2s", body, err, time.Since(began))
 		}
 		f.checkNoLeaks()
 	})

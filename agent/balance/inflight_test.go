@@ -96,7 +96,7 @@ func TestInFlightRequestsAbortOnlyIfHostIsDown(t *testing.T) {
 				wg.Wait()
 				f.checkNoLeaks()
 				if n := f.web.InFlight(); n != 0 {
-					t.Errorf("%d tries are still held", n)
+					t.Errorf("InFlight() = %d, want 0", n)
 				}
 				f.net.Host("10.1.0.1").Restart() // resets the remaining connections
 				time.Sleep(5 * time.Minute)

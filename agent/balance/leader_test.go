@@ -20,7 +20,7 @@ func TestWatchSelectsLeaderWithHighestFence(t *testing.T) {
 			w.Helper()
 			w.Sleep(200 * time.Millisecond)
 			if names(db) != want {
-				w.Errorf("got %q, want %q", names(db), want)
+				w.Errorf("selected leader = %q, want %q", names(db), want)
 			}
 		}
 		var last *api.Campaign

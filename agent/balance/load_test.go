@@ -53,18 +53,18 @@ func TestReportedLoadPropagatesAndExpires(t *testing.T) {
 		w.Logf("all know after %v", took)
 		w.Sleep(5 * time.Second)
 		if got := countPicks(w, web, 600); got["p5"] != 0 || got["p1"] < 60 {
-			w.Errorf("p5 is the busiest: %v", got)
+			w.Errorf("picks = %v, want none for the busy p5 and at least 60 for p1", got)
 		}
 		after, err := client.Service(w.Context(), "web", api.ServicesQuery{})
 		if err != nil || after.Index != before.Index {
-			w.Errorf("readers that wait for a change were woken by a load: %d, %d, %v", before.Index, after.Index, err)
+			w.Errorf("a load report moved the index from %d to %d (error %v), want it unchanged", before.Index, after.Index, err)
 		}
 		w.Sleep(40 * time.Second)
 		if knows(nodes[0], 3) == nil {
-			w.Error("what it said long ago counts")
+			w.Error("the load report still applies after 40s, want it expired")
 		}
 		if got := countPicks(w, web, 600); got["p5"] < 60 {
-			w.Errorf("it is exiled: %v", got)
+			w.Errorf("picks after the load expired = %v, want at least 60 for p5", got)
 		}
 	})
 }

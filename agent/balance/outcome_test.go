@@ -40,15 +40,15 @@ func TestTransportReportsFailuresAndLatency(t *testing.T) {
 			}
 		}
 		if broken != 1 {
-			t.Errorf("%d answers broke off, want the first: then its peer cools down", broken)
+			t.Errorf("%d responses were cut off, want only 1 before that peer cools down", broken)
 		}
 		for name, cools := range map[string]bool{"a": false, "b": true, "c": true, "d": false} {
 			s := f.standing(name)
 			if (s.Strikes == 1) != cools || (s.Tier == selector.Cooling) != cools {
-				t.Errorf("%s: %+v", name, s)
+				t.Errorf("peer %s = %+v, want one strike and a cool-down: %v", name, s, cools)
 			}
 			if !cools && s.Latency != 40*time.Millisecond {
-				t.Errorf("%s: latency %v", name, s.Latency)
+				t.Errorf("peer %s: latency %v, want 40ms", name, s.Latency)
 			}
 		}
 		f.checkNoLeaks()
@@ -65,11 +65,11 @@ func TestRequestCountsAsLoadUntilBodyIsDone(t *testing.T) {
 		}
 		busy := first.Header.Get("Peer")
 		if got := f.standing(busy).Load; got != 1 {
-			t.Errorf("%d under way, want 1", got)
+			t.Errorf("load with an open response body = %d, want 1", got)
 		}
 		for range 5 {
 			if body, err := f.get(); err != nil || body == "200 by "+busy {
-				t.Errorf("got %q, %v", body, err)
+				t.Errorf("GET = %q, %v; want a response from the idle peer", body, err)
 			}
 		}
 		first.Body.Close()
@@ -119,7 +119,7 @@ func TestRequestIsNotRetriedAfterContextEnds(t *testing.T) {
 			req.GetBody = func() (io.ReadCloser, error) { return http.NoBody, nil }
 			_, err := f.send(req)
 			if !errors.Is(err, c.err) {
-				t.Errorf("got %v, want %v", err, c.err)
+				t.Errorf("request error = %v, want %v", err, c.err)
 			}
 			var tried *balance.TriedError
 			if errors.As(err, &tried) && len(tried.Tries) != 1 {
@@ -127,13 +127,13 @@ func TestRequestIsNotRetriedAfterContextEnds(t *testing.T) {
 			}
 			synctest.Wait()
 			if hits := f.takeHits(); len(hits) != c.hits {
-				t.Errorf("asked %q", hits)
+				t.Errorf("requests received = %q, want %d", hits, c.hits)
 			}
 			if got := f.standing("a").Strikes+f.standing("b").Strikes > 0; got != c.blamed {
-				t.Errorf("blamed: %v, want %v", got, c.blamed)
+				t.Errorf("counted as a peer failure = %v, want %v", got, c.blamed)
 			}
 			if closed.n.Load() != 1 {
-				t.Errorf("the request's body was closed %d times", closed.n.Load())
+				t.Errorf("the request's body was closed %d times, want once", closed.n.Load())
 			}
 			f.checkNoLeaks()
 		})
@@ -148,13 +148,13 @@ func TestTimeoutErrorsImplementTimeout(t *testing.T) {
 		_, err := c.Get("http://web/")
 		var timeout interface{ Timeout() bool }
 		if !errors.As(err, &timeout) || !timeout.Timeout() {
-			t.Errorf("got %v", err)
+			t.Errorf("Get with Client.Timeout = %v, want an error whose Timeout() is true", err)
 		}
 		f.tr.TryTimeout = time.Second
 		c.Timeout = 0
 		_, err = c.Get("http://web/")
 		if !errors.As(err, &timeout) || !timeout.Timeout() {
-			t.Errorf("got %v", err)
+			t.Errorf("Get with TryTimeout = %v, want an error whose Timeout() is true", err)
 		}
 	})
 }
@@ -174,15 +174,15 @@ func TestTryTimeoutLimitsHungPeerButNotSlowBody(t *testing.T) {
 			began := time.Now()
 			body, err := f.get()
 			if err != nil || body != "200 at last" || time.Since(began) > 12*time.Second {
-				t.Errorf("got %q, %v after %v", body, err, time.Since(began))
+				t.Errorf("GET = %q, %v after %v; want the whole slow body within 12s", body, err, time.Since(began))
 			}
 		}
 		if f.standing("a").Strikes == 0 {
-			t.Error("the one that hangs is not blamed")
+			t.Error("the hung peer has no strikes, want at least 1")
 		}
 		hits := strings.Join(f.takeHits(), ",")
 		if strings.Count(hits, "a GET") > 2 {
-			t.Errorf("it was asked again and again: %s", hits)
+			t.Errorf("requests received = %s, want at most 2 at the hung peer a", hits)
 		}
 		f.checkNoLeaks()
 	})
@@ -198,12 +198,12 @@ func TestPostIsRetriedAfterDialTimeout(t *testing.T) {
 		for range 2 {
 			body := io.NopCloser(strings.NewReader("body"))
 			if got, err := f.send(request("POST", body)); err != nil || got != "200 by b" {
-				t.Errorf("got %q, %v", got, err)
+				t.Errorf("POST = %q, %v; want 200 by b", got, err)
 			}
 		}
-		expect(t, "what was seen", strings.Join(f.takeHits(), ","), "b POST body,b POST body")
+		expect(t, "requests received", strings.Join(f.takeHits(), ","), "b POST body,b POST body")
 		if f.standing("a").Strikes != 1 {
-			t.Errorf("a: %+v", f.standing("a"))
+			t.Errorf("unreachable peer a = %+v, want 1 strike", f.standing("a"))
 		}
 	})
 }

@@ -95,7 +95,7 @@ func (b *busyWeb) checkEjected(want string) error {
 			}
 		}
 		if strings.Join(got, ", ") != want {
-			return fmt.Errorf("out for %s: %q, want %q", n.Name, got, want)
+			return fmt.Errorf("ejected according to %s: %q, want %q", n.Name, got, want)
 		}
 	}
 	return nil
@@ -130,12 +130,12 @@ func TestGrayFailure(t *testing.T) {
 				if w.Name != "virtual" {
 					within = time.Minute // on a busy machine healthy instances time out too
 				}
-				took := w.Eventually(within, "it is out for all", func() error { return b.checkEjected("p3 fails its callers") })
+				took := w.Eventually(within, "every host has ejected p3", func() error { return b.checkEjected("p3 fails its callers") })
 				w.Logf("out for all after %v", took)
 				if w.Name == "virtual" {
 					b.setHandlers(unavailableFor(0))
 					w.Sleep(11 * time.Second)
-					w.Eventually(20*time.Second, "it is back", func() error { return b.checkEjected("") })
+					w.Eventually(20*time.Second, "p3 is back in rotation", func() error { return b.checkEjected("") })
 				}
 			})
 		}
@@ -160,7 +160,7 @@ func TestUniformFailureRateEjectsNoInstance(t *testing.T) {
 				for range 20 {
 					w.Sleep(time.Second)
 					if err := b.checkEjected(""); err != nil {
-						w.Fatalf("all fail %v: %v", share, err)
+						w.Fatalf("all instances fail at the rate %v: %v", share, err)
 					}
 				}
 			}

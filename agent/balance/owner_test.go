@@ -44,10 +44,10 @@ func TestWatchAndAgentAgreeOnKeyOwner(t *testing.T) {
 				next, agentErr := nodes[2].Client().Next(w.Context(), api.NextQuery{Service: "mail", Policy: api.PolicyOwner, Key: key})
 				if want[i] == '-' {
 					if !errors.Is(err, balance.ErrNoOwner) || agentErr == nil {
-						w.Errorf("%s: shard %d: got %v, %v; the agent: %v", what, i, p, err, agentErr)
+						w.Errorf("%s: shard %d: got %v, %v; the agent: %v; want a no-owner error from both", what, i, p, err, agentErr)
 					}
 				} else if err != nil || agentErr != nil || p.Name != nodes[want[i]-'0'].Name || p.Port != next.Peers[0].Port {
-					w.Errorf("%s: shard %d: got %+v, %v; the agent: %+v, %v", what, i, p, err, next, agentErr)
+					w.Errorf("%s: shard %d: got %+v, %v; the agent: %+v, %v; want both to select the owner", what, i, p, err, next, agentErr)
 				}
 			}
 		}
@@ -60,13 +60,13 @@ func TestWatchAndAgentAgreeOnKeyOwner(t *testing.T) {
 		expect("a higher fence", "01-")
 		synctest.Wait() // the agents must not allocate meanwhile
 		if n := testing.AllocsPerRun(100, func() { _, _ = mail.NextFor(keys[0]) }); n != 0 {
-			w.Errorf("a pick makes %v allocations", n)
+			w.Errorf("NextFor makes %v allocations, want 0", n)
 		}
 		for election, shards := range map[string]int{"mail": 5, "other": 3} {
 			c := stand(2, election, shards, api.Owned{Shard: shards - 1, Fence: 3})
 			expect("owners disagree", "---")
 			c.Close()
-			expect("and agree again", "01-")
+			expect("owners agree again", "01-")
 		}
 
 		var tried []string
@@ -81,7 +81,7 @@ func TestWatchAndAgentAgreeOnKeyOwner(t *testing.T) {
 		_, next := mail.NextWait(w.Context())
 		for _, err := range []error{noKey, next} {
 			if !strings.Contains(fmt.Sprint(err), "needs a key") {
-				w.Errorf("without a key: %v", err)
+				w.Errorf("pick without a key = %v, want an error that it needs a key", err)
 			}
 		}
 		time.AfterFunc(time.Second, func() { second.Own([]api.Owned{{Shard: 1, Fence: 2}, {Shard: 2, Fence: 4}}) })
@@ -92,9 +92,9 @@ func TestWatchAndAgentAgreeOnKeyOwner(t *testing.T) {
 			}
 		}
 		if got := strings.Join(tried, " "); got != "9302 9302 9302 9302" {
-			w.Errorf("requests that wait for an owner, which fails them, went to %s", got)
+			w.Errorf("requests for a failing owner went to the ports %s, want 9302 four times", got)
 		}
 		nodes[0].Kill()
-		expect("its member fails", "-11")
+		expect("an owner's member fails", "-11")
 	})
 }

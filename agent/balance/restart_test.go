@@ -31,11 +31,11 @@ func TestWatchKeepsLastViewWhileAgentIsDown(t *testing.T) {
 		v := w.View()
 		var u *api.UnreachableError
 		if names(w) != "a b" || !errors.As(v.Err, &u) || v.Age() < time.Minute {
-			t.Errorf("after a minute without the agent: %q, %v old: %v", names(w), v.Age(), v.Err)
+			t.Errorf("after a minute without the agent: peers %q, age %v, error %v; want a b, at least 1m, an *UnreachableError", names(w), v.Age(), v.Err)
 		}
 		// The backoff doubles from 100 ms to 5 s, and jitter subtracts up to half.
 		if v.Tries < 12 || v.Tries > 36 {
-			t.Errorf("%d tries in a minute", v.Tries)
+			t.Errorf("reconnect attempts in a minute = %d, want 12 to 36", v.Tries)
 		}
 		if _, err := w.Next(); err != nil {
 			t.Error(err)
@@ -44,10 +44,10 @@ func TestWatchKeepsLastViewWhileAgentIsDown(t *testing.T) {
 		a.up()
 		time.Sleep(5*time.Second + time.Millisecond)
 		if v := w.View(); v.Err != nil || v.Tries != 0 || v.Age() > 5*time.Second {
-			t.Errorf("it is back: %v after %d tries", v.Err, v.Tries)
+			t.Errorf("after the agent returned: Err = %v, Tries = %d; want a fresh view with nil and 0", v.Err, v.Tries)
 		}
 		synctest.Wait()
-		expect(t, "what was told", strings.Join(updates, ", "), "2 false, 2 true, 2 false")
+		expect(t, "OnChange calls", strings.Join(updates, ", "), "2 false, 2 true, 2 false")
 	})
 }
 
@@ -64,12 +64,12 @@ func TestHungAgentIsTreatedAsUnreachable(t *testing.T) {
 		})
 		time.Sleep(45 * time.Second)
 		if v := w.View(); names(w) != "a" || v.Err == nil || v.Age() < 40*time.Second {
-			t.Errorf("%q, %v old, %v", names(w), v.Age(), v.Err)
+			t.Errorf("while the agent hangs: peers %q, age %v, error %v; want a, at least 40s, an error", names(w), v.Age(), v.Err)
 		}
 		a.change(func() { a.intercept = nil; a.index++; a.peers = []string{"b"} })
 		time.Sleep(20 * time.Second)
 		if v := w.View(); names(w) != "b" || v.Err != nil {
-			t.Errorf("it goes on: %q, %v", names(w), v.Err)
+			t.Errorf("after the agent recovered: peers %q, error %v; want b and nil", names(w), v.Err)
 		}
 	})
 }
@@ -88,19 +88,19 @@ func TestWatchWaitsForRestartedAgentToSettle(t *testing.T) {
 		a.restart("2", 1)
 		time.Sleep(500 * time.Millisecond)
 		if v := w.View(); names(w) != "a b c" || v.Err == nil || !strings.Contains(v.Err.Error(), "restarted") || v.Instance != "1" {
-			t.Errorf("a new start that knows nobody: %q, %v", names(w), v.Err)
+			t.Errorf("restarted agent lists no peers: view %q, %v; want a b c and a restart error", names(w), v.Err)
 		}
 		a.set("b", "c")
 		time.Sleep(500 * time.Millisecond)
-		expect(t, "it knows two of three", names(w), "a b c")
+		expect(t, "restarted agent lists two of three peers", names(w), "a b c")
 		a.set("a", "b", "c", "d")
 		synctest.Wait()
 		if v := w.View(); names(w) != "a b c d" || v.Err != nil || v.Instance != "2" {
-			t.Errorf("it knows all: %q, %v", names(w), v.Err)
+			t.Errorf("restarted agent lists all peers: view %q, %v; want a b c d from the new agent", names(w), v.Err)
 		}
 		synctest.Wait()
 		if least != 3 {
-			t.Errorf("a view of %d was handed out", least)
+			t.Errorf("the smallest view had %d peers, want 3", least)
 		}
 		// From now on, removals take effect immediately.
 		a.set("a", "d")
@@ -119,12 +119,12 @@ func TestWatchWaitsForRestartedAgentToSettle(t *testing.T) {
 		a.restart("4", 1)
 		time.Sleep(time.Minute)
 		if v := w.View(); names(w) != "a" || v.Err == nil || !strings.Contains(v.Err.Error(), "joined: fail") {
-			t.Errorf("it has not joined: %q, %v", names(w), v.Err)
+			t.Errorf("before the agent joined: view %q, %v; want a and a not-joined error", names(w), v.Err)
 		}
 		a.change(func() { a.joined = "pass" })
 		time.Sleep(2 * time.Second)
 		if v := w.View(); names(w) != "" || v.Err != nil {
-			t.Errorf("it has joined, and nobody is there: %q, %v", names(w), v.Err)
+			t.Errorf("after the agent joined without instances: view %q, %v; want it empty and no error", names(w), v.Err)
 		}
 	})
 }
@@ -158,7 +158,7 @@ func TestWatchDiscardsIndexAfterAgentRestart(t *testing.T) {
 		a.server.SetKeepAlivesEnabled(false)
 		a.mu.Unlock()
 		time.Sleep(time.Second)
-		expect(t, "a second after", names(w), "c")
+		expect(t, "peers a second after the restart", names(w), "c")
 	})
 }
 
@@ -173,7 +173,7 @@ func TestWatchDoesNotBusyPollWithoutKeepAlive(t *testing.T) {
 		synctest.Wait()
 		expect(t, "after a change", names(w), "b")
 		if n := a.requestCount("status") + a.requestCount("read") + a.requestCount("wait"); n > 20 || w.View().Err != nil {
-			t.Errorf("%d requests in a minute, %v", n, w.View().Err)
+			t.Errorf("%d requests in a minute, error %v; want at most 20 and nil", n, w.View().Err)
 		}
 	})
 }

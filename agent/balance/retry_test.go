@@ -63,19 +63,19 @@ func TestRetryDependsOnMethodBodyAndFailure(t *testing.T) {
 			_, err := f.send(c.req)
 			hits := f.takeHits()
 			if len(hits) != c.want {
-				t.Errorf("%d peers have seen it: %q, %v", len(hits), hits, err)
+				t.Errorf("the request reached %d peers (%q, error %v), want %d", len(hits), hits, err, c.want)
 			}
 			for _, h := range hits {
 				if c.req.ContentLength > 0 && !strings.HasSuffix(h, " body") {
-					t.Errorf("a peer has seen %q", h)
+					t.Errorf("a peer received %q, want the whole body", h)
 				}
 			}
 			wrongPeer := len(hits) > 0 && hits[0][0] != 'c'
 			if c.first == nil && (err != nil || wrongPeer) {
-				t.Errorf("refused by the first, seen by %q: %v", hits, err)
+				t.Errorf("after a refused connection: requests %q, error %v; want a successful retry at c", hits, err)
 			}
 			if closed.Reader != nil && closed.n.Load() != 1 {
-				t.Errorf("the request's body was closed %d times", closed.n.Load())
+				t.Errorf("the request's body was closed %d times, want once", closed.n.Load())
 			}
 			f.checkNoLeaks()
 		})
@@ -90,12 +90,12 @@ func TestRequestTriesEachPeerAtMostOnce(t *testing.T) {
 		_, err := f.get()
 		var tried *balance.TriedError
 		if !errors.As(err, &tried) || len(tried.Tries) != 4 || !strings.Contains(err.Error(), "from any of 4 peers") {
-			t.Fatalf("got %v", err)
+			t.Fatalf("GET = %v, want a *TriedError with 4 attempts", err)
 		}
 		seen := map[string]bool{}
 		for _, try := range tried.Tries {
 			if seen[try.Peer.Name] || try.Err == nil || try.Status != 0 || !strings.Contains(err.Error(), try.Peer.HostPort()) {
-				t.Errorf("a try of %s: %+v", try.Peer.Name, try)
+				t.Errorf("attempt at %s = %+v, want a single failed attempt that the error text names", try.Peer.Name, try)
 			}
 			seen[try.Peer.Name] = true
 		}
@@ -106,18 +106,18 @@ func TestRequestTriesEachPeerAtMostOnce(t *testing.T) {
 		body, err := f.get()
 		hits := f.takeHits()
 		if err != nil || len(hits) != 3 || body != "503 by "+hits[2][:1] {
-			t.Errorf("got %q, %v, from %q: want the third answer", body, err, hits)
+			t.Errorf("GET = %q, %v after the requests %q; want the third peer's 503", body, err, hits)
 		}
 		slices.Sort(hits)
 		if len(slices.Compact(hits)) != 3 {
-			t.Errorf("one was asked twice: %q", hits)
+			t.Errorf("requests received = %q, want 3 different peers", hits)
 		}
 		f.checkNoLeaks()
 	})
 	bubble(t, "the only one is unwell", func(t *testing.T) {
 		f := newTestService(t, nil, answer(503))
 		if body, err := f.get(); err != nil || body != "503 by a" {
-			t.Errorf("got %q, %v", body, err)
+			t.Errorf("GET = %q, %v; want 503 by a", body, err)
 		}
 		f.checkNoLeaks()
 	})
@@ -126,7 +126,7 @@ func TestRequestTriesEachPeerAtMostOnce(t *testing.T) {
 		f.tr.Key = func(*http.Request) string { return "" }
 		for range 4 {
 			if body, err := f.get(); err == nil && body != "503 by a" {
-				t.Errorf("got %q", body)
+				t.Errorf("GET = %q, want 503 by a", body)
 			}
 		}
 		f.checkNoLeaks()
@@ -160,7 +160,7 @@ func TestOnlyRetryStatusMovesKeyToAnotherPeer(t *testing.T) {
 				t.Fatal(err)
 			}
 			if moved := p.Name != "a"; moved != c.moves {
-				t.Errorf("the key is at %s after the requests %q", p.Name, f.takeHits())
+				t.Errorf("the key is at %s after the requests %q, want moved from a: %v", p.Name, f.takeHits(), c.moves)
 			}
 			f.checkNoLeaks()
 		})
@@ -192,7 +192,7 @@ func TestRetryStatus(t *testing.T) {
 			}
 			strikes := f.standing("a").Strikes + f.standing("b").Strikes
 			if blamed := strikes > 0; blamed != c.blamed {
-				t.Errorf("%d failures are reported", strikes)
+				t.Errorf("strikes = %d, want any: %v", strikes, c.blamed)
 			}
 			f.checkNoLeaks()
 		})

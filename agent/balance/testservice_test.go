@@ -155,7 +155,7 @@ func (f *testService) standing(name string) selector.Standing[*balance.Peer] {
 			return s
 		}
 	}
-	f.t.Fatalf("nobody is called %s", name)
+	f.t.Fatalf("Explain lists no peer named %s", name)
 	return selector.Standing[*balance.Peer]{}
 }
 
@@ -166,11 +166,11 @@ func (f *testService) checkNoLeaks() {
 	o := f.opened.Load()
 	c := f.closed.Load()
 	if o != c {
-		f.t.Errorf("%d bodies of answers, and %d closed", o, c)
+		f.t.Errorf("%d response bodies were opened and %d closed, want all closed", o, c)
 	}
 	for _, s := range f.web.Explain(selector.Want{}) {
 		if s.Load != 0 {
-			f.t.Errorf("%s has %d turns in hand", s.ID, s.Load)
+			f.t.Errorf("%s has %d requests in flight, want 0", s.ID, s.Load)
 		}
 	}
 }

@@ -57,14 +57,14 @@ func TestTransportPreservesHostAndURL(t *testing.T) {
 		resp.Body.Close()
 		expect(t, "by default", string(b), "web /path?q=1")
 		if resp.Request != req || fmt.Sprint(req.URL, req.Host, req.Header) != before {
-			t.Errorf("the request is not as it was: %v, %v", resp.Request.URL, req.URL)
+			t.Errorf("the caller's request was modified or replaced: response URL %v, request URL %v", resp.Request.URL, req.URL)
 		}
 		req.Host = "shop.example.com"
 		body, _ := f.send(req)
 		expect(t, "with a Host", body, "shop.example.com /path?q=1")
 		req.Host = ""
 		body, _ = f.send(req)
-		expect(t, "without any", body, "web /path?q=1")
+		expect(t, "without a Host", body, "web /path?q=1")
 		req = request("GET", nil)
 		req.URL.Host = "WEB"
 		if _, err := f.send(req); err != nil {
@@ -74,7 +74,7 @@ func TestTransportPreservesHostAndURL(t *testing.T) {
 		for _, host := range []string{"Web", "web"} {
 			req.URL.Host = host
 			if _, err := f.send(req); err != nil {
-				t.Errorf("%s for the service Web: %v", host, err)
+				t.Errorf("request to host %s for the service Web failed: %v", host, err)
 			}
 		}
 
@@ -86,28 +86,28 @@ func TestTransportPreservesHostAndURL(t *testing.T) {
 		b, _ = io.ReadAll(r.Body)
 		r.Body.Close()
 		expect(t, "after a redirect", string(b), "web /here")
-		expect(t, "where it ended", r.Request.URL.String(), "http://web/here")
+		expect(t, "final URL", r.Request.URL.String(), "http://web/here")
 
 		f.takeHits()
 		closed := &closeCounter{Reader: strings.NewReader("x")}
 		req = request("PUT", closed)
 		req.URL.Host = "web:80"
 		if _, err := f.send(req); err == nil || !strings.Contains(err.Error(), "leave it out") || closed.n.Load() != 1 {
-			t.Errorf("with a port: %v", err)
+			t.Errorf("request to web:80 = %v, want advice to omit the port, and the body closed once", err)
 		}
 		// A request without a URL fails, even if a Watch is registered under the empty name.
 		f.tr.Services[""] = f.web
 		req = request("GET", nil)
 		req.URL = nil
 		if _, err := f.send(req); err == nil || len(f.takeHits()) != 0 {
-			t.Errorf("without a URL: %v", err)
+			t.Errorf("request without a URL = %v, want an error and nothing sent", err)
 		}
 		// A request to any other host passes through without load balancing.
 		req = request("GET", nil)
 		req.URL.Host = "10.1.0.1"
 		body, err = f.send(req)
 		if err != nil || body != "web /path?q=1" || f.takeHits()[0] != "a GET" {
-			t.Errorf("another host: %q, %v", body, err)
+			t.Errorf("request to an IP address = %q, %v; want it sent directly to a", body, err)
 		}
 		f.checkNoLeaks()
 	})
@@ -127,13 +127,13 @@ func TestInvalidRequestIsNotRetriedOrBlamedOnPeer(t *testing.T) {
 		for name, req := range map[string]*http.Request{"a header": bad, "a body": torn, "a body with GetBody": again} {
 			var tried *balance.TriedError
 			if _, err := f.send(req); !errors.As(err, &tried) || len(tried.Tries) != 1 {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("%s that is invalid: got %v, want a *TriedError with 1 attempt", name, err)
 			}
 		}
 		synctest.Wait()
 		for _, s := range f.web.Explain(selector.Want{}) {
 			if s.Strikes != 0 || s.Load != 0 {
-				t.Errorf("%s is blamed: %+v", s.ID, s)
+				t.Errorf("peer %s = %+v, want no strikes and no load", s.ID, s)
 			}
 		}
 	})
@@ -153,24 +153,24 @@ func TestRequestWithoutPeersFailsUnlessWaitIsSet(t *testing.T) {
 		closed := &closeCounter{Reader: strings.NewReader("x")}
 		var none *balance.NoPeersError
 		if _, err := f.send(request("PUT", closed)); !errors.As(err, &none) || !errors.Is(err, selector.ErrNoPeers) || closed.n.Load() != 1 {
-			t.Errorf("got %v", err)
+			t.Errorf("PUT without peers = %v, want a *NoPeersError and the body closed once", err)
 		}
 		f.tr.Wait = 10 * time.Second
 		began := time.Now()
 		if _, err := f.get(); !errors.As(err, &none) || errors.Is(err, context.DeadlineExceeded) || time.Since(began) != 10*time.Second {
-			t.Errorf("got %v after %v", err, time.Since(began))
+			t.Errorf("GET with Wait = %v after %v, want a *NoPeersError after 10s", err, time.Since(began))
 		}
 		time.AfterFunc(5*time.Second, func() { f.set(a) })
 		began = time.Now()
 		if body, err := f.get(); err != nil || body != "200 by a" || time.Since(began) != 5*time.Second {
-			t.Errorf("got %q, %v after %v", body, err, time.Since(began))
+			t.Errorf("GET with Wait = %q, %v after %v; want 200 by a after 5s", body, err, time.Since(began))
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		f.set()
 		synctest.Wait()
 		if _, err := f.send(request("GET", nil).WithContext(ctx)); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v", err)
+			t.Errorf("GET with a deadline = %v, want context.DeadlineExceeded", err)
 		}
 		f.checkNoLeaks()
 
@@ -190,7 +190,7 @@ func TestRequestWithoutPeersFailsUnlessWaitIsSet(t *testing.T) {
 		tr = balance.NewTransport(f.watch(nil))
 		began = time.Now()
 		if _, err := tr.RoundTrip(request("GET", nil)); !errors.As(err, &none) || none.Agent == nil || time.Since(began) != 5*time.Second {
-			t.Errorf("got %v after %v", err, time.Since(began))
+			t.Errorf("RoundTrip = %v after %v, want a *NoPeersError with the agent's error after 5s", err, time.Since(began))
 		}
 		f.up()
 	})
@@ -218,12 +218,12 @@ func TestUpgradedConnectionIsReadWrite(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := f.standing("a").Load; got != 1 {
-			t.Errorf("%d under way, want 1", got)
+			t.Errorf("load with an upgraded connection = %d, want 1", got)
 		}
 		io.WriteString(resp.Body.(io.Writer), "ping")
 		b, err := io.ReadAll(resp.Body)
 		if string(b) != "PING" || err != nil {
-			t.Errorf("got %q, %v", b, err)
+			t.Errorf("read from the upgraded connection = %q, %v; want PING", b, err)
 		}
 		resp.Body.Close()
 		f.checkNoLeaks()
@@ -257,7 +257,7 @@ func TestDefaultTransportUsesServiceAsTLSName(t *testing.T) {
 			}
 			resp.Body.Close()
 		} else if got := <-names; got != "web" || err == nil || !strings.Contains(err.Error(), "certificate") {
-			t.Errorf("the peer was asked for %q: %v", got, err)
+			t.Errorf("TLS server name = %q, error %v; want web and a certificate error", got, err)
 		}
 		tr.CloseIdleConnections()
 		w.Close()
@@ -277,7 +277,7 @@ func TestRequestsSucceedWhileViewsChange(t *testing.T) {
 				for range 50 {
 					f.tr.RefillBudget() // the churn keeps resetting cool-downs, so retries are frequent
 					if body, err := f.send(request("PUT", strings.NewReader("body"))); err != nil || !strings.HasPrefix(body, "200") {
-						t.Errorf("got %q, %v", body, err)
+						t.Errorf("PUT = %q, %v; want 200", body, err)
 					}
 					time.Sleep(time.Millisecond)
 				}

@@ -65,7 +65,7 @@ func TestOneUnhealthyInstanceBarelyAffectsLatency(t *testing.T) {
 		}
 	}
 	if got := simulate(t, selector.RoundRobin, late); got.P99 < 200*time.Millisecond {
-		t.Errorf("in turn p99 is %v: the experiment shows nothing", got.P99)
+		t.Errorf("round robin p99 = %v, want at least 200ms to show that the fault matters", got.P99)
 	}
 }
 
@@ -78,7 +78,7 @@ func TestLoadStaysSpreadWhenAllAreUnhealthy(t *testing.T) {
 	} {
 		got := simulate(t, selector.Fastest, f)
 		if got.P99 > 100*time.Millisecond || got.Failed > f.Errors || got.Tries > 1.12 || got.Spread > 2 {
-			t.Errorf("%s: got %+v", f.Name, got)
+			t.Errorf("%s: got %+v, want p99 <= 100ms, no extra failures, tries <= 1.12 and spread <= 2", f.Name, got)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func TestRemovedPeerLeavesSubsetImmediately(t *testing.T) {
 		}
 		used := w.View().Peers
 		if len(used) != 2 {
-			t.Fatalf("uses %q, want two", names(w))
+			t.Fatalf("subset = %q, want 2 peers", names(w))
 		}
 		a.change(func() {
 			a.peers = slices.DeleteFunc(a.peers, func(p string) bool { return p == used[0].Name })
@@ -49,10 +49,10 @@ func TestRemovedPeerLeavesSubsetImmediately(t *testing.T) {
 			}
 		})
 		time.Sleep(time.Second / 2)
-		expect(t, "at once", names(w), used[1].Name)
+		expect(t, "subset right after the removal", names(w), used[1].Name)
 		time.Sleep(time.Second)
 		if got := w.View().Peers; len(got) != 2 {
-			t.Errorf("uses %q after a while, want two", names(w))
+			t.Errorf("subset after the replacement = %q, want 2 peers", names(w))
 		}
 	})
 }
@@ -66,25 +66,25 @@ func TestWatchFollowsChangesWithBlockingReads(t *testing.T) {
 			c.OnChange = func(v balance.View) { updates = append(updates, fmt.Sprint(len(v.Peers), v.Err)) }
 		})
 		if _, err := w.Next(); !errors.Is(err, selector.ErrNoPeers) {
-			t.Errorf("before the first answer: %v", err)
+			t.Errorf("Next before the first view = %v, want ErrNoPeers", err)
 		}
 		if err := w.Ready(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		expect(t, "at first", names(w), "a b")
 		if v := w.View(); v.Known != 3 || v.Index != 7 || v.Instance != "1" || v.Err != nil || v.Age() != 0 {
-			t.Errorf("the view is %+v", v)
+			t.Errorf("View() = %+v, want a fresh view of 3 known instances at index 7", v)
 		}
 		turns := map[string]int{}
 		for range 10 {
 			p, err := w.Next()
 			if err != nil || p.HostPort() != "10.1.0.1:80" || p.MemberTags["zone"] != "z-"+p.Name {
-				t.Fatalf("got %+v, %v", p, err)
+				t.Fatalf("Next = %+v, %v; want a peer at 10.1.0.1:80 with its zone tag", p, err)
 			}
 			turns[p.Name]++
 		}
 		if turns["a"] != 5 || turns["b"] != 5 {
-			t.Errorf("ten turns of two: %v", turns)
+			t.Errorf("picks = %v, want 5 each for a and b", turns)
 		}
 		a.set("b", "c")
 		synctest.Wait()
@@ -92,13 +92,13 @@ func TestWatchFollowsChangesWithBlockingReads(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		synctest.Wait()
 		if v := w.View(); v.Err != nil || v.Age() > 30*time.Second {
-			t.Errorf("after ten quiet minutes the view is %v old: %v", v.Age(), v.Err)
+			t.Errorf("after ten idle minutes: view age %v, error %v; want at most 30s and nil", v.Age(), v.Err)
 		}
 		if got := a.requestCount("wait"); got < 20 || got > 25 {
 			t.Errorf("%d blocking reads in ten quiet minutes, want one each 30 s", got)
 		}
 		synctest.Wait()
-		expect(t, "what was told", strings.Join(updates, ", "), "2 <nil>, 2 <nil>")
+		expect(t, "OnChange calls", strings.Join(updates, ", "), "2 <nil>, 2 <nil>")
 	})
 }
 
@@ -116,18 +116,18 @@ func TestPicksFailUntilAnInstanceIsEligible(t *testing.T) {
 			_, err := w.Next()
 			var none *balance.NoPeersError
 			if !errors.As(err, &none) || !errors.Is(err, selector.ErrNoPeers) || none.Known != len(peers) || none.Agent != nil {
-				t.Errorf("of %q: %v", peers, err)
+				t.Errorf("Next with the instances %q = %v, want a *NoPeersError that counts them", peers, err)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			if _, err := w.NextWait(ctx); !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, selector.ErrNoPeers) {
-				t.Errorf("waited in vain: %v", err)
+				t.Errorf("NextWait = %v, want both DeadlineExceeded and ErrNoPeers", err)
 			}
 			cancel()
 			back := time.Now().Add(time.Hour)
 			time.AfterFunc(time.Hour, func() { a.set("b") })
 			p, err := w.NextWait(t.Context())
 			if err != nil || p.Name != "b" || time.Since(back) != 0 {
-				t.Errorf("got %s, %v, %v after it came", p.Name, err, time.Since(back))
+				t.Errorf("NextWait = %s, %v, %v after b appeared; want b immediately", p.Name, err, time.Since(back))
 			}
 		}
 	})
@@ -177,12 +177,12 @@ func TestWatchKeepsViewAfterInvalidResponse(t *testing.T) {
 				a.up()
 				time.Sleep(10 * time.Second)
 				if v := w.View(); names(w) != "a b" || v.Err == nil {
-					t.Errorf("got %q, %v", names(w), v.Err)
+					t.Errorf("view after an invalid response = %q, %v; want a b and an error", names(w), v.Err)
 				}
 				a.change(func() { a.intercept = nil; a.peers = []string{"b"} })
 				time.Sleep(6 * time.Second)
 				if v := w.View(); names(w) != "b" || v.Err != nil {
-					t.Errorf("and well again: got %q, %v", names(w), v.Err)
+					t.Errorf("view after the agent recovered = %q, %v; want b and nil", names(w), v.Err)
 				}
 			})
 		})
@@ -217,7 +217,7 @@ func TestWatchPollsSlowlyIfReadsCannotBlock(t *testing.T) {
 				time.Sleep(5 * time.Second)
 				expect(t, "five seconds after a change", names(w), "b")
 				if n := a.requestCount("status") + a.requestCount("read") + a.requestCount("wait"); n > 120 || w.View().Err != nil {
-					t.Errorf("%d requests in a minute, %v", n, w.View().Err)
+					t.Errorf("%d requests in a minute, error %v; want at most 120 and nil", n, w.View().Err)
 				}
 			})
 		})
@@ -248,10 +248,10 @@ func TestWatchAppliesTagsZoneAndPolicy(t *testing.T) {
 		expect(t, "a tag that all have", turns(func(c *balance.Config) { c.Tags = []string{"v1"} }), "map[a:2 b:2 c:2]")
 		expect(t, "a member's tag", turns(func(c *balance.Config) { c.MemberTags = map[string]string{"zone": "z-b"} }), "map[b:6]")
 		if got := turns(func(c *balance.Config) { c.Tags = []string{"v1", "v2"} }); !strings.Contains(got, "3 known, none of them eligible") {
-			t.Errorf("a tag that nobody has: %s", got)
+			t.Errorf("picks with an unmatched tag = %s, want an error that none is eligible", got)
 		}
 		if got := turns(func(c *balance.Config) { c.Policy = selector.ByKey }); !strings.Contains(got, ":6]") {
-			t.Errorf("by key: %s", got)
+			t.Errorf("picks by key = %s, want all 6 at one peer", got)
 		}
 		expect(t, "by zone", turns(func(c *balance.Config) {
 			c.ZoneTag = "zone"
@@ -276,7 +276,7 @@ func TestStartRejectsInvalidConfig(t *testing.T) {
 		"parse agent address":    {Agent: "ftp://x"},
 	} {
 		if w, err := balance.Start(cfg); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("got %v, want %q", err, want)
+			t.Errorf("Start = %v, want an error with %q", err, want)
 			if w != nil {
 				w.Close()
 			}
@@ -284,7 +284,7 @@ func TestStartRejectsInvalidConfig(t *testing.T) {
 	}
 	_, err := balance.Start(balance.Config{Tags: []string{"x"}, Home: "x", Wait: 1})
 	if err == nil || strings.Count(err.Error(), "\n") != 2 {
-		t.Errorf("not all mistakes at once: %v", err)
+		t.Errorf("Start = %v, want all 3 errors", err)
 	}
 }
 
@@ -323,17 +323,17 @@ func TestCloseInterruptsReadAndUnblocksWaiters(t *testing.T) {
 		w.Close()
 		w.Close()
 		if d := time.Since(began); d != 0 {
-			t.Errorf("took %v", d)
+			t.Errorf("Close took %v, want no delay", d)
 		}
 		if p, err := w.Next(); err != nil || p.Name != "a" {
-			t.Errorf("the last view stays: %v, %v", p, err)
+			t.Errorf("Next after Close = %v, %v; want a from the last view", p, err)
 		}
 		a.down()
 		w = a.watch(nil)
 		go func() { time.Sleep(time.Second); w.Close() }()
 		var none *balance.NoPeersError
 		if err := w.Ready(t.Context()); !errors.Is(err, balance.ErrClosed) || !errors.As(err, &none) || none.Age >= 0 || none.Agent == nil {
-			t.Errorf("closed before the first view: %v", err)
+			t.Errorf("Ready when closed before the first view = %v, want ErrClosed and a *NoPeersError", err)
 		}
 	})
 }
@@ -369,12 +369,12 @@ func TestPicksSeeNoPartialViews(t *testing.T) {
 					turn.Done(nil, time.Millisecond)
 					v := w.View()
 					if len(v.Peers) != 2 || v.Peers[0].Name[1:] != v.Peers[1].Name[1:] {
-						t.Errorf("half a view: %v", v.Peers)
+						t.Errorf("View().Peers = %v, want 2 peers from the same update", v.Peers)
 						return
 					}
 					w.Report(v.Peers[0], errors.New("refused"), 0)
 					if len(slices.Collect(w.All())) != 2 {
-						t.Error("half a walk")
+						t.Error("All() did not yield exactly 2 peers")
 						return
 					}
 					time.Sleep(time.Millisecond)

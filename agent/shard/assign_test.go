@@ -124,6 +124,6 @@ func TestAssignResolvesConflictsByHigherFence(t *testing.T) {
 		{ID: "b", Draining: true, Owned: []api.Owned{{Shard: 0, Fence: 8}, {Shard: -1, Fence: 9}}},
 	})
 	if s := fmt.Sprint(got); s != "{[1 0] [1 0] [0 1]}" {
-		t.Errorf("got %s, want the higher fences to hold and to stay, although all are draining", s)
+		t.Errorf("Assign = %s, want each shard to stay with its higher fence, although all candidates are draining", s)
 	}
 }

@@ -135,7 +135,7 @@ func eventually(t testing.TB, what string, f func() error) {
 		return err == nil
 	})
 	if !ok {
-		t.Fatalf("never: %s: %v", what, err)
+		t.Fatalf("timed out waiting until %s: %v", what, err)
 	}
 }
 
@@ -153,7 +153,7 @@ func answers(t testing.TB, conn *grpc.ClientConn, want ...*host) {
 		}
 		for _, h := range want {
 			if got[h.at] != 4 {
-				return fmt.Errorf("%v", got)
+				return fmt.Errorf("RPCs per server = %v, want 4 each", got)
 			}
 		}
 		return nil
@@ -181,9 +181,9 @@ func TestResolverFollowsServersLeavingAndReturning(t *testing.T) {
 
 	// With no servers left, a normal call fails and a WaitForReady call waits for one to return.
 	b.drain(true)
-	eventually(t, "nobody answers", func() error {
+	eventually(t, "RPCs fail with Unavailable", func() error {
 		if at, err := ask(t.Context(), conn); status.Code(err) != codes.Unavailable {
-			return fmt.Errorf("%s answers: %v", at, err)
+			return fmt.Errorf("RPC = %s, %v; want Unavailable", at, err)
 		}
 		return nil
 	})
@@ -199,14 +199,14 @@ func TestResolverFollowsServersLeavingAndReturning(t *testing.T) {
 	}()
 	select {
 	case r := <-waiting:
-		t.Fatalf("did not wait: %s, %v", r.at, r.err)
+		t.Fatalf("the waiting RPC returned %s, %v with no server up, want it to block", r.at, r.err)
 	case <-time.After(300 * time.Millisecond):
 	}
 	b.drain(false)
 	back := time.Now()
 	r := <-waiting
 	if r.err != nil || r.at != b.at {
-		t.Errorf("who waited: %s, %v", r.at, r.err)
+		t.Errorf("the waiting RPC = %s, %v; want a response from b", r.at, r.err)
 	}
 	t.Logf("who waited was served %v after somebody was back", r.took.Sub(back))
 	answers(t, conn, b)
@@ -228,14 +228,14 @@ func TestRPCsSucceedWhileAgentRestarts(t *testing.T) {
 		end()
 		for range 20 {
 			if _, err := ask(t.Context(), conn); err != nil {
-				t.Fatalf("%s: %v", name, err)
+				t.Fatalf("RPC failed after the agent was %s: %v", name, err)
 			}
 			time.Sleep(10 * time.Millisecond) // spreads the RPCs over the Watch's reconnect attempts
 		}
 		a.startAgent()
 		for range 50 {
 			if _, err := ask(t.Context(), conn); err != nil {
-				t.Fatalf("after it was %s: %v", name, err)
+				t.Fatalf("RPC failed after the agent was %s and restarted: %v", name, err)
 			}
 			time.Sleep(10 * time.Millisecond)
 		}
@@ -255,11 +255,11 @@ func TestRPCsAreUnavailableUntilAgentStarts(t *testing.T) {
 	a.agent.Kill()
 	conn := dial(t, a, "peer:///web")
 	if _, err := ask(t.Context(), conn); status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "no agent answers") {
-		t.Errorf("got %v", err)
+		t.Errorf("RPC without an agent = %v, want Unavailable with the reason", err)
 	}
 	a.startAgent()
 	if at, err := ask(t.Context(), conn, grpc.WaitForReady(true)); err != nil || at != b.at {
-		t.Errorf("got %s, %v", at, err)
+		t.Errorf("WaitForReady RPC = %s, %v; want a response from b", at, err)
 	}
 }
 
@@ -269,7 +269,7 @@ func TestTargetsResolveOrExplainTheError(t *testing.T) {
 	b := newHost(t, "b", true, a)
 	eventually(t, "b sees both", func() error {
 		if g, err := b.client().Service(t.Context(), "web", api.ServicesQuery{}); err != nil || g.Eligible != 2 {
-			return fmt.Errorf("%d, %v", g.Eligible, err)
+			return fmt.Errorf("eligible instances = %d, %v; want 2", g.Eligible, err)
 		}
 		return nil
 	})
@@ -284,7 +284,7 @@ func TestTargetsResolveOrExplainTheError(t *testing.T) {
 		conn := dial(t, b, target)
 		if want == nil {
 			if _, err := ask(t.Context(), conn); status.Code(err) != codes.Unavailable {
-				t.Errorf("%s: %v", target, err)
+				t.Errorf("RPC to %s = %v, want Unavailable", target, err)
 			}
 			continue
 		}
@@ -334,7 +334,7 @@ func TestWarningIsLastResort(t *testing.T) {
 	for n, end := 0, time.Now().Add(30*time.Second); n < 20; n++ {
 		at, err := ask(t.Context(), conn)
 		if err != nil || time.Now().After(end) {
-			t.Fatalf("the instance that warns still gets calls while another is well: %v", err)
+			t.Fatalf("RPCs fail or still reach the instance with a warning, want only the healthy one used: %v", err)
 		}
 		if at == b.at {
 			n = 0
@@ -346,7 +346,7 @@ func TestOwnerPolicyIsRejected(t *testing.T) {
 	target := resolver.Target{URL: url.URL{Scheme: grpcresolver.Scheme, Path: "/web"}}
 	_, err := grpcresolver.New(balance.Config{Policy: balance.Owner, Agent: "127.0.0.1:" + testenv.FreePort()}).Build(target, nil, resolver.BuildOptions{})
 	if err == nil || !strings.Contains(err.Error(), "sees no keys") {
-		t.Errorf("got %v", err)
+		t.Errorf("Build with the Owner policy = %v, want an error that the resolver sees no keys", err)
 	}
 }
 

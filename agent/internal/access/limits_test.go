@@ -19,16 +19,16 @@ func TestEachOverloadIsLoggedOnce(t *testing.T) {
 				time.Sleep(time.Minute)
 			}
 			if n := strings.Count(log.String(), "limit=connections"); n != overload {
-				t.Errorf("%d lines for %d overloads", n, overload)
+				t.Errorf("logged %d lines for %d overloads, want one each", n, overload)
 			}
 			for _, c := range l.Counts() {
 				if c.Recent != (c.Limit == Connections) {
-					t.Errorf("during the overload: %+v", c)
+					t.Errorf("count during the overload: %+v, want Recent only for connections", c)
 				}
 			}
 			time.Sleep(quietPeriod)
 			if c := l.Counts()[0]; c.Recent || c.Total != uint64(10*overload) {
-				t.Errorf("after the overload: %+v", c)
+				t.Errorf("count after the overload: %+v, want it not recent and 10 per overload", c)
 			}
 		}
 	})

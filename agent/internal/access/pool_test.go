@@ -21,18 +21,18 @@ func TestOneUserCannotTakeAllSlots(t *testing.T) {
 			got++
 		}
 		if got != c.want {
-			t.Errorf("user %d got %d places, want %d", c.user.UID, got, c.want)
+			t.Errorf("user %d got %d slots, want %d", c.user.UID, got, c.want)
 		}
 	}
 	p.ForceAcquire(User{UID: 1002})
 	if p.InUse() != 65 || p.CanAcquire(User{IsOperator: true}) {
-		t.Errorf("%d taken, want 65 and none free", p.InUse())
+		t.Errorf("InUse() = %d, want 65 and no free slot", p.InUse())
 	}
 	for range 8 {
 		p.Release(User{UID: 0, IsOperator: true})
 	}
 	if p.CanAcquire(User{UID: 1001}) || !p.CanAcquire(User{UID: 1002}) {
-		t.Error("with 7 places free, who has 8 may take one, or who has 1 may not")
+		t.Error("with 7 slots free, want CanAcquire false for the user with 8 and true for the user with 1")
 	}
 }
 
@@ -43,7 +43,7 @@ func TestOperatorSlotsDoNotCountAgainstUsers(t *testing.T) {
 		p.TryAcquire(User{UID: AnonymousUID, IsOperator: true})
 	}
 	if !p.TryAcquire(User{UID: AnonymousUID}) {
-		t.Error("a user without a place got none of three")
+		t.Error("TryAcquire = false for an anonymous user with 3 slots free, want true")
 	}
 }
 
@@ -53,11 +53,11 @@ func TestReleasedSlotIsFreeAgain(t *testing.T) {
 	u := User{UID: 1000}
 	for range 3 {
 		if !p.TryAcquire(u) || p.TryAcquire(u) {
-			t.Fatal("one user gets one place of two")
+			t.Fatal("want TryAcquire to give one user exactly 1 of 2 slots")
 		}
 		p.Release(u)
 	}
 	if p.InUse() != 0 || len(p.inUseByUID) != 0 {
-		t.Errorf("%d taken, %v", p.InUse(), p.inUseByUID)
+		t.Errorf("after Release: InUse() = %d, by user %v; want 0 and no entries", p.InUse(), p.inUseByUID)
 	}
 }

@@ -120,7 +120,7 @@ func TestIncrementalCatalogMatchesRebuiltOne(t *testing.T) {
 			}
 			same := formatService(a) == formatService(b)
 			if moved := a.Index != b.Index; moved == same {
-				t.Fatalf("step %d: the index of %s moved: %v, and it is the same: %v", step, name, moved, same)
+				t.Fatalf("step %d: %s: index changed = %v, content unchanged = %v; want a new index exactly when the content changes", step, name, moved, same)
 			}
 		}
 		old = now
@@ -146,7 +146,7 @@ func reread(t *testing.T, c *catalog.Catalog, name string, before api.ServiceGro
 	}
 	want, err := c.Service(name, 0)
 	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Fatalf("%s by its changes:\ngot  %+v\nwant %+v, %v", name, got, want, err)
+		t.Fatalf("%s rebuilt from incremental changes:\ngot  %+v\nwant %+v, %v", name, got, want, err)
 	}
 	return got
 }
@@ -174,21 +174,21 @@ func TestNextDropsIneligibleInstancesImmediately(t *testing.T) {
 		return strings.Join(slices.Compact(out), " ")
 	}
 	if got := turns("") + ", " + turns("web"); got != "a b c, a b c" {
-		t.Errorf("got %s", got)
+		t.Errorf("selected members, instances = %s; want a b c, a b c", got)
 	}
 	w.set(cluster.Member{Name: "b", Instance: 2, State: cluster.Suspect, Services: web})
 	w.set(cluster.Member{Name: "c", Instance: 3, State: cluster.Alive, Services: []cluster.Service{{Name: "web", Health: "critical"}}})
 	w.publish()
 	if got := turns("") + ", " + turns("web"); got != "a c, a" {
-		t.Errorf("after b is suspect and web critical on c: got %s", got)
+		t.Errorf("after b is suspect and web critical on c: got %s; want a c, a", got)
 	}
 	if s := c.State(); !s.Find("web").AnyEligible() || s.Find("").EligibleCount() != 2 {
-		t.Errorf("web is in rotation: %v, %d members are handed out", s.Find("web").AnyEligible(), s.Find("").EligibleCount())
+		t.Errorf("web in rotation = %v, eligible members = %d; want true and 2", s.Find("web").AnyEligible(), s.Find("").EligibleCount())
 	}
 	w.set(cluster.Member{Name: "a", Instance: 1, State: cluster.Left, Draining: true, Services: web})
 	w.publish()
 	if s := c.State(); s.Find("web").AnyEligible() || len(s.Find("web").Endpoints) != 2 {
-		t.Errorf("web is in rotation without any: %v", formatState(s))
+		t.Errorf("state = %v, want 2 web instances and none eligible", formatState(s))
 	}
 }
 
@@ -223,7 +223,7 @@ func TestFailingZoneDoesNotOverloadLastInstance(t *testing.T) {
 			}
 		}
 		if got != want {
-			t.Errorf("%s: a gets %d of 30 turns, want %d", policy, got, want)
+			t.Errorf("%s: a got %d of 30 picks, want %d", policy, got, want)
 		}
 	}
 }
@@ -283,7 +283,7 @@ func TestExcludedMembersPicksAreSpreadEvenly(t *testing.T) {
 		got[n.Peers[0].Name]++
 	}
 	if want := map[string]int{"n0": 8, "n2": 8, "n3": 8}; !maps.Equal(got, want) {
-		t.Errorf("got turns %v, want %v", got, want)
+		t.Errorf("picks = %v, want %v", got, want)
 	}
 	q.Explain = true
 	n, err := c.Next(q)

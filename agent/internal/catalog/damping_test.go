@@ -69,7 +69,7 @@ func TestDampedBecomesEligibleWhenLastLiveFails(t *testing.T) {
 	w.publish()
 	after := reread(t, c, "web", before)
 	if before.Instances[1].Eligible || !after.Instances[1].Eligible || after.Eligible != 1 {
-		t.Errorf("before: %+v\nafter: %+v", before, after)
+		t.Errorf("before: %+v\nafter: %+v\nwant the damped instance to become the only eligible one", before, after)
 	}
 }
 
@@ -94,7 +94,7 @@ func TestSuspectHostFindsItsOwnShard(t *testing.T) {
 			t.Errorf("b is %s: got %+v, %v, want a as the owner", other, next, err)
 		}
 		if listed := reread(t, c, "work", api.ServiceGroup{}).Instances[0]; !listed.Eligible || listed.Damped {
-			t.Errorf("b is %s: clients of the list would skip %+v", other, listed)
+			t.Errorf("b is %s: listed instance = %+v, want it eligible and not damped", other, listed)
 		}
 	}
 }

@@ -114,7 +114,7 @@ func TestGrace(t *testing.T) {
 					return i.AgentRestarting && i.Damped && i.Eligible && i.State == api.State(m.State)
 				})
 				if marked != (want == grace) || len(list.Instances) > 1 {
-					t.Errorf("the list is %+v", list.Instances)
+					t.Errorf("instances = %+v, want at most one, marked as restarting only during the grace period", list.Instances)
 				}
 			})
 		})
@@ -132,6 +132,6 @@ func TestDampedHostIsPreferredToRestartingOne(t *testing.T) {
 	w.publish()
 	next, err := c.Next(api.NextQuery{Service: "web", Count: 2})
 	if err != nil || len(next.Peers) != 1 || next.Peers[0].Name != "b" {
-		t.Errorf("got %+v, %v, want only b", next.Peers, err)
+		t.Errorf("Next = %+v, %v; want only b", next.Peers, err)
 	}
 }

@@ -38,7 +38,7 @@ func TestEmptySelectionErrorFitsOneLine(t *testing.T) {
 	} {
 		var p *api.Problem
 		if _, err := c.Next(tt.q); !errors.As(err, &p) || p.Kind() != api.KindNoMatch || p.Detail != tt.want {
-			t.Errorf("got  %v\nwant %s", err, tt.want)
+			t.Errorf("Next = %v\nwant %s", err, tt.want)
 		}
 	}
 	w = newFakeCluster()
@@ -46,13 +46,13 @@ func TestEmptySelectionErrorFitsOneLine(t *testing.T) {
 	w.publish()
 	var p *api.Problem
 	if _, err := w.catalog().Next(api.NextQuery{}); !errors.As(err, &p) || p.Kind() != api.KindNoPeers || p.Detail != "no member is in rotation: 1 draining (a)" {
-		t.Errorf("all drained: %v", err)
+		t.Errorf("Next with all members drained = %v, want a no-peers problem that names a", err)
 	}
 	w.set(cluster.Member{Name: "a", Instance: 1, State: cluster.Alive, Draining: true, Services: []cluster.Service{{Name: "web"}, {Name: "web", ID: "web-2"}}})
 	w.set(cluster.Member{Name: "b", Instance: 2, State: cluster.Alive})
 	w.publish()
 	if _, err := w.catalog().Next(api.NextQuery{Service: "web"}); !errors.As(err, &p) || p.Detail != "instances of web: 2 draining (a)" {
-		t.Errorf("two instances on one host: %v", err)
+		t.Errorf("Next with two drained instances on one host = %v, want a problem that names a once", err)
 	}
 }
 
@@ -92,16 +92,16 @@ func TestOutOfRotationReasonsSuggestAFix(t *testing.T) {
 		c := w.catalog()
 		var p *api.Problem
 		if _, err := c.Next(api.NextQuery{Service: "web"}); !errors.As(err, &p) || p.Detail != "instances of web: "+tt.nobody || p.Fix != "see `peer next --explain web`; "+tt.way {
-			t.Errorf("got %v\nwant %s; %s", err, tt.nobody, tt.way)
+			t.Errorf("Next = %v\nwant %s; %s", err, tt.nobody, tt.way)
 		}
 		if got, want := c.ExplainOutOfRotation("a", "web"), tt.why+"; "+tt.way; got != want {
-			t.Errorf("the service is still out: %q\nwant %q", got, want)
+			t.Errorf("ExplainOutOfRotation for the service = %q\nwant %q", got, want)
 		}
 		got := c.ExplainOutOfRotation("a", "")
 		wrong := got != "" && got != tt.host+"; "+tt.way
 		missing := got == "" && tt.host != ""
 		if wrong || missing {
-			t.Errorf("the member is still out: %q, want %q", got, tt.host)
+			t.Errorf("ExplainOutOfRotation for the member = %q, want %q", got, tt.host)
 		}
 	}
 }

@@ -118,6 +118,6 @@ func TestDoctorOnlyNotesConsulDefaults(t *testing.T) {
 	findings := fmt.Sprint(d.Findings)
 	const text = "Consul's defaults"
 	if !strings.Contains(fmt.Sprint(d.Notes), text) || strings.Contains(findings, text) || !strings.Contains(findings, "it has a variable") {
-		t.Errorf("findings %s\nnotes %v", findings, d.Notes)
+		t.Errorf("findings %s\nnotes %v\nwant Consul's defaults only in the notes, and the variable in the findings", findings, d.Notes)
 	}
 }

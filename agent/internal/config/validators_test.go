@@ -27,6 +27,6 @@ func TestGroupsMayBeIDs(t *testing.T) {
 		t.Error(err)
 	}
 	if err := check("domain users"); err == nil || !strings.Contains(err.Error(), hint.Command("getent group %s", "domain users")) {
-		t.Errorf("got %v, want the way to find the id", err)
+		t.Errorf("Validate = %v, want an error that suggests getent group", err)
 	}
 }

@@ -103,7 +103,7 @@ func TestOrdinarySettingsProduceNoWarnings(t *testing.T) {
 		{env: "PEER_REDIS_SERVICE_HOST=10.0.0.9"},
 	} {
 		if _, _, warnings, err := in.load(t); err != nil || warnings != nil {
-			t.Errorf("%+v: %q, %v", in, warnings, err)
+			t.Errorf("load(%+v) = %q, %v; want no warnings and no error", in, warnings, err)
 		}
 	}
 }

@@ -89,7 +89,7 @@ func TestRefusedYAML(t *testing.T) {
 			_, _, _, err := in.load(t)
 			runtime.ReadMemStats(&after)
 			if mb := (after.TotalAlloc - before.TotalAlloc) >> 20; !strings.Contains(fmt.Sprint(err), c.want) || mb > 32 {
-				t.Errorf("%.60q: %.200v, with %d MiB; want %s", c.yaml, err, mb, c.want)
+				t.Errorf("load(%.60q) = %.200v, allocating %d MiB; want %s and at most 32 MiB", c.yaml, err, mb, c.want)
 			}
 		}
 	}
@@ -99,7 +99,7 @@ func TestTooManyYAMLTokensAreRejected(t *testing.T) {
 	slow.Test(t)
 	_, _, _, err := input{yaml: "join: [" + strings.Repeat("a,", 125_000) + "]"}.load(t)
 	if !strings.Contains(fmt.Sprint(err), "limit of 250000 keys, values") {
-		t.Errorf("got %v", err)
+		t.Errorf("load = %v, want an error about the limit of 250000 tokens", err)
 	}
 }
 
@@ -120,7 +120,7 @@ func TestOversizedPipeIsRejectedOnEveryLoad(t *testing.T) {
 	}()
 	for _, file := range []string{fmt.Sprint("/dev/fd/", r.Fd()), fmt.Sprint("/dev/fd/", r.Fd()), "/dev/zero"} {
 		if _, err := config.Load(config.Sources{File: file}, new(agent.Config)); !strings.Contains(fmt.Sprint(err), "limit of 1 MiB") {
-			t.Errorf("%s: got %v", file, err)
+			t.Errorf("Load(%s) = %v, want an error about the 1 MiB limit", file, err)
 		}
 	}
 }

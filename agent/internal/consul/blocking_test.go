@@ -32,7 +32,7 @@ func TestIndexIncreasesOnlyWhenDataChanges(t *testing.T) {
 		for i, p := range paths {
 			now := get(t, h, p).index
 			if now < last[p] || (now > last[p]) != moves[i] {
-				t.Errorf("%s: %s went from %d to %d", what, p, last[p], now)
+				t.Errorf("%s: the index of %s went from %d to %d, want an increase: %v", what, p, last[p], now, moves[i])
 			}
 			last[p] = now
 		}
@@ -68,24 +68,24 @@ func TestBlockingQueryReturnsOnChangeOrTimeout(t *testing.T) {
 		for wait, want := range map[string]time.Duration{"": 5 * time.Minute, "&wait=10s": 10 * time.Second, "&wait=300000ms": 5 * time.Minute, "&wait=1h": 10 * time.Minute, "&wait=0s": 5 * time.Minute} {
 			r, d := took(first.withIndex(path) + wait)
 			if r.index != first.index || r.body != first.body || d < want || d > want+want/16+time.Second {
-				t.Errorf("%q: index %d, was %d, after %v", wait, r.index, first.index, d)
+				t.Errorf("%q: index %d, was %d, after %v; want an unchanged result after about %v", wait, r.index, first.index, d, want)
 			}
 		}
 		// An older or zero index returns immediately.
 		for _, i := range []uint64{1, first.index - 1, 0} {
 			if r, d := took(fmt.Sprintf("%s&index=%d&wait=1m", path, i)); d != 0 || r.index != first.index {
-				t.Errorf("index %d: %d after %v", i, r.index, d)
+				t.Errorf("query with the old index %d returned index %d after %v, want the current one immediately", i, r.index, d)
 			}
 		}
 		// A read with a higher index, such as one from another agent, blocks for one second or
 		// until the next change.
 		ahead := fmt.Sprintf("%s&index=%d&wait=1m", path, first.index+1000)
 		if r, d := took(ahead); d != time.Second || r.index != first.index {
-			t.Errorf("an index that is ahead: %d after %v", r.index, d)
+			t.Errorf("query with a future index returned index %d after %v, want the current one after 1s", r.index, d)
 		}
 		time.AfterFunc(time.Millisecond, func() { f.set("web", f.instanceOn(2, nil)) })
 		if r, d := took(ahead); d != time.Millisecond || r.body == first.body {
-			t.Errorf("an index that is ahead, and a change: %s after %v", r.body, d)
+			t.Errorf("query with a future index returned %s after %v, want the changed result after 1ms", r.body, d)
 		}
 		first = get(t, h, path)
 		// A change to a different service does not end the wait.
@@ -97,7 +97,7 @@ func TestBlockingQueryReturnsOnChangeOrTimeout(t *testing.T) {
 		}()
 		second, d := took(first.withIndex(path) + "&wait=1m")
 		if second.index <= first.index || d != 2*time.Second {
-			t.Errorf("a change: index %d, was %d, after %v", second.index, first.index, d)
+			t.Errorf("a change: index %d, was %d, after %v; want a higher index after 2s", second.index, first.index, d)
 		}
 		// A client can wait for a service that does not exist yet.
 		none := get(t, h, "health/service/cache?x")
@@ -108,14 +108,14 @@ func TestBlockingQueryReturnsOnChangeOrTimeout(t *testing.T) {
 			f.set("cache", f.instanceOn(1, nil))
 		}()
 		if r, d := took(none.withIndex("health/service/cache?x")); r.index <= none.index || d != 2*time.Second || none.body != "[]\n" {
-			t.Errorf("cache: index %d, was %d, after %v", r.index, none.index, d)
+			t.Errorf("new service cache: index %d, was %d, after %v; want a higher index after 2s", r.index, none.index, d)
 		}
 		// The read returns when its context ends, as on shutdown or disconnect.
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		began := time.Now()
 		if r := getContext(t, ctx, h, second.withIndex(path)+"&wait=1m"); time.Since(began) > 3*time.Second || r.status != 200 {
-			t.Errorf("when it ends: %+v after %v", r, time.Since(began))
+			t.Errorf("query with a 3s deadline = %+v after %v, want 200 by then", r, time.Since(began))
 		}
 	})
 }
@@ -134,14 +134,14 @@ func TestBlockedReadersShareOneResponse(t *testing.T) {
 		for range 1000 {
 			wg.Go(func() {
 				if r := get(t, h, first.withIndex(path)); r.status != 200 || r.index <= first.index {
-					t.Errorf("got %d, index %d, was %d", r.status, r.index, first.index)
+					t.Errorf("blocking read: got %d, index %d, was %d; want 200 and a higher index", r.status, r.index, first.index)
 				}
 			})
 			synctest.Wait()
 		}
 		began := time.Now()
 		if r := get(t, h, first.withIndex(path)); r.status != 200 || r.body != first.body || time.Since(began) != time.Second {
-			t.Errorf("one too many: %d %s after %v", r.status, r.body, time.Since(began))
+			t.Errorf("reader over the limit got %d %s after %v, want the unchanged result after 1s", r.status, r.body, time.Since(began))
 		}
 		f.reads = 0
 		f.set("db", f.instanceOn(0, nil)) // an unrelated change
@@ -149,7 +149,7 @@ func TestBlockedReadersShareOneResponse(t *testing.T) {
 		f.set("web", f.instanceOn(0, nil), f.instanceOn(1, nil))
 		wg.Wait()
 		if f.reads > 2 {
-			t.Errorf("one change was read %d times for 1,000 readers", f.reads)
+			t.Errorf("one change was read %d times for 1,000 readers, want at most 2", f.reads)
 		}
 	})
 }
@@ -172,7 +172,7 @@ func TestBlockingClientsEndWithLatestResult(t *testing.T) {
 				for ctx.Err() == nil {
 					r := getContext(t, ctx, h, before.withIndex(path)+"&wait=5m")
 					if r.index < before.index {
-						t.Errorf("%s: from %d back to %d", path, before.index, r.index)
+						t.Errorf("%s: the index decreased from %d to %d", path, before.index, r.index)
 					}
 					before = r
 					last[n] = r.body
@@ -197,7 +197,7 @@ func TestBlockingClientsEndWithLatestResult(t *testing.T) {
 		synctest.Wait()
 		for n, body := range last {
 			if now := get(t, h, paths[n%len(paths)]).body; body != now {
-				t.Errorf("%s: left with\n%swhere it is\n%s", paths[n%len(paths)], body, now)
+				t.Errorf("%s: the client's last result is\n%swant\n%s", paths[n%len(paths)], body, now)
 			}
 		}
 		cancel()
@@ -224,7 +224,7 @@ func TestNewRequestSeesLatestChange(t *testing.T) {
 	h.ServeHTTP(slowClient{httptest.NewRecorder(), func() {
 		f.set("web", f.instanceOn(0, func(i *consul.Instance) { i.Health = "critical" }))
 		if body := get(t, h, "agent/checks").body; !strings.Contains(body, "critical") {
-			t.Errorf("after the check has become critical: %s", body)
+			t.Errorf("agent/checks = %s, want the new critical status", body)
 		}
 	}}, httptest.NewRequest(http.MethodGet, "/v1/agent/checks", nil))
 }

@@ -20,7 +20,7 @@ func compactJSON(t *testing.T, s string) string {
 	t.Helper()
 	var b bytes.Buffer
 	if err := json.Compact(&b, []byte(s)); err != nil {
-		t.Fatalf("%v in %s", err, s)
+		t.Fatalf("invalid JSON: %v in %s", err, s)
 	}
 	return b.String() + "\n"
 }
@@ -85,21 +85,21 @@ func TestResponsesHaveConsulsJSONFormat(t *testing.T) {
 		Checks  []struct{ CheckID, Status, Output string }
 	}
 	if err := json.Unmarshal([]byte(get(t, h, "health/service/web").body), &all); err != nil || len(all) != 2 {
-		t.Fatalf("web: %v, %v", all, err)
+		t.Fatalf("health/service/web = %v, %v; want 2 instances", all, err)
 	}
 	if b := fmt.Sprint(all[1]); b != "{{10.9.9.9} [{serfHealth critical the peer is suspect} {_service_maintenance:web critical }]}" {
-		t.Errorf("b: %s", b)
+		t.Errorf("b's instance = %s, want 10.9.9.9 with critical serfHealth and maintenance checks", b)
 	}
 	var self map[string]map[string]any
 	if err := json.Unmarshal([]byte(get(t, h, "agent/self").body), &self); err != nil || self["Config"]["Datacenter"] != "peer" || self["Config"]["NodeName"] != "a" {
-		t.Errorf("self: %v, %v", self, err)
+		t.Errorf("agent/self = %v, %v; want datacenter peer and node a", self, err)
 	}
 	if c := self["Config"]; c["Version"] != "1.8.0" || c["PeerVersion"] != "1.2.3" {
-		t.Errorf("got %v, want the version that Nomad asks for, and the agent's own", c)
+		t.Errorf("agent/self Config = %v, want Version 1.8.0 (for Nomad) and PeerVersion 1.2.3", c)
 	}
 	r := get(t, h, "catalog/nodes")
 	if r.header.Get("X-Consul-KnownLeader") != "true" || r.header.Get("X-Consul-LastContact") != "0" {
-		t.Errorf("headers: %v", r.header)
+		t.Errorf("headers: %v, want X-Consul-KnownLeader true and X-Consul-LastContact 0", r.header)
 	}
 }
 
@@ -112,7 +112,7 @@ func TestServiceNamesWithSlashesOrDotsAreReadable(t *testing.T) {
 		for _, path := range []string{"health/service/", "catalog/service/", "agent/service/"} {
 			path += (&url.URL{Path: name}).EscapedPath()
 			if r := get(t, handlerOf(f, unlimitedWaiting), path); r.status != 200 || !strings.Contains(r.body, `ID":"`+name+`"`) {
-				t.Errorf("%s: got %d %s", path, r.status, r.body)
+				t.Errorf("%s: got %d %s, want 200 with the instance", path, r.status, r.body)
 			}
 		}
 	}
@@ -128,7 +128,7 @@ func TestPassingParameterOmitsUnhealthyInstances(t *testing.T) {
 	h := handlerOf(f, unlimitedWaiting)
 	for query, want := range map[string]int{"": 3, "?passing": 1, "?passing=1": 1, "?passing=false": 3, "?passing=true&tag=x": 0} {
 		if n := strings.Count(get(t, h, "health/service/web"+query).body, `"Service":{`); n != want {
-			t.Errorf("%q: %d, want %d", query, n, want)
+			t.Errorf("query %q returned %d instances, want %d", query, n, want)
 		}
 	}
 }
@@ -170,18 +170,18 @@ func TestReadsFailBeforeJoin(t *testing.T) {
 	for _, path := range []string{"health/service/web", "health/service/web?index=7", "catalog/services", "catalog/nodes", "health/state/any"} {
 		r := get(t, h, path)
 		if r.status != 503 || r.body != "No cluster leader: none of 2 seeds answers\n" || r.header.Get("X-Consul-KnownLeader") != "false" {
-			t.Errorf("%s: got %d %s", path, r.status, r.body)
+			t.Errorf("%s: got %d %s, want 503 No cluster leader", path, r.status, r.body)
 		}
 	}
 	if r := get(t, h, "status/leader"); r.body != "\"\"\n" {
-		t.Errorf("leader: %s", r.body)
+		t.Errorf("status/leader = %s, want an empty string", r.body)
 	}
 	if r := get(t, h, "agent/self"); r.status != 200 {
-		t.Errorf("self: %d", r.status)
+		t.Errorf("GET agent/self = %d, want 200", r.status)
 	}
 	f.why = nil
 	if r := get(t, h, "health/service/web"); r.status != 200 {
-		t.Errorf("afterwards: %d", r.status)
+		t.Errorf("status after the join = %d, want 200", r.status)
 	}
 }
 
@@ -216,7 +216,7 @@ func TestInvalidOrUnsupportedRequestsAreRejected(t *testing.T) {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest(http.MethodPut, path, strings.NewReader("{}")))
 		if w.Code != http.StatusMethodNotAllowed || w.Header().Get("Allow") != "GET, HEAD" {
-			t.Errorf("PUT %s: got %d, Allow %q", path, w.Code, w.Header().Get("Allow"))
+			t.Errorf("PUT %s: got %d, Allow %q; want 405 and GET, HEAD", path, w.Code, w.Header().Get("Allow"))
 		}
 	}
 }

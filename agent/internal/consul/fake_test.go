@@ -183,10 +183,10 @@ func getContext(t testing.TB, ctx context.Context, h http.Handler, path string) 
 	if w.Code == http.StatusOK {
 		var err error
 		if r.index, err = strconv.ParseUint(w.Header().Get("X-Consul-Index"), 10, 64); err != nil || r.index == 0 {
-			t.Errorf("%s: the index is %q", path, w.Header().Get("X-Consul-Index"))
+			t.Errorf("%s: X-Consul-Index = %q, want a positive number", path, w.Header().Get("X-Consul-Index"))
 		}
 		if !json.Valid(w.Body.Bytes()) || w.Header().Get("Content-Type") != "application/json" {
-			t.Errorf("%s: got %s %q", path, w.Header().Get("Content-Type"), r.body)
+			t.Errorf("%s: got %s %q, want JSON", path, w.Header().Get("Content-Type"), r.body)
 		}
 	}
 	return r

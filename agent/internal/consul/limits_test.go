@@ -80,7 +80,7 @@ func TestSlowResponseDoesNotBlockOtherReads(t *testing.T) {
 		wg.Wait() // hangs if the reader blocks on a mutex, which stops virtual time
 		get(t, h, "catalog/services")
 		if d := time.Since(began); d > 2*time.Second {
-			t.Errorf("another read was answered after %v", d)
+			t.Errorf("an unrelated read returned after %v, want at most 2s", d)
 		}
 		time.Sleep(time.Minute) // until the answer is built
 	})

@@ -113,7 +113,7 @@ func TestRefusedRegistrationChangesNothing(t *testing.T) {
 			t.Errorf("%s: got %s, want 400 with %q", rest, got, want)
 		}
 		if after := h.Services(); len(after) != 1 || !reflect.DeepEqual(after, before) {
-			t.Fatalf("%s: has left %+v", rest, after)
+			t.Fatalf("%s: services = %+v, want them unchanged", rest, after)
 		}
 	}
 }
@@ -134,7 +134,7 @@ func TestInvalidTaggedAddressesAreIgnored(t *testing.T) {
 		h := newTestHost(t)
 		got := h.put("service/register", `{"Name":"web","Port":80,"TaggedAddresses":`+tagged+`}`)
 		if s, _ := h.Service("web"); got != "200 " || s.TaggedAddresses != nil || !strings.Contains(h.log.String(), "TaggedAddresses") {
-			t.Errorf("%s: got %s, %+v, and the log %s", tagged, got, s, &h.log)
+			t.Errorf("%s: got %s, %+v, and the log %s; want 200, no tagged addresses and a log line about them", tagged, got, s, &h.log)
 		}
 	}
 }
@@ -144,12 +144,12 @@ func TestUnusualNotesAndLongReasonsAreAccepted(t *testing.T) {
 	h.put("service/register", `{"Name":"web","Port":80,"Check":{"TTL":"1h"}}`)
 	got := h.put("check/pass/service:web?note=load=1;5", "")
 	if st, _ := h.Checks().Status("web"); got != "200 " || st.Output != "load=1;5" {
-		t.Errorf("a note with a semicolon: got %s, %+v", got, st)
+		t.Errorf("a note with a semicolon: got %s, %+v; want 200 and the whole note", got, st)
 	}
 	fits := strings.Repeat("x", 199)
 	got = h.put("service/maintenance/web?enable=true&reason="+fits+"%C3%BCber", "")
 	if s, _ := h.Service("web"); got != "200 " || !s.Draining || s.DrainReason != fits {
-		t.Errorf("a long reason: got %s, %+v", got, s)
+		t.Errorf("a long reason: got %s, %+v; want 200 and a drain with the reason cut to 199 bytes", got, s)
 	}
 }
 
@@ -171,7 +171,7 @@ func TestWriteFromAnotherHost(t *testing.T) {
 		r.RemoteAddr = tt.from
 		consul.New(newFakeSource(), consul.WriteHandler{Registry: newTestHost(t).Registry, Insecure: tt.insecure}, unlimitedWaiting).Handler.ServeHTTP(w, r)
 		if w.Code != tt.want {
-			t.Errorf("%+v: got %d %s", tt, w.Code, w.Body)
+			t.Errorf("%+v: got %d %s, want %d", tt, w.Code, w.Body, tt.want)
 		}
 	}
 }
@@ -184,7 +184,7 @@ func TestChangedOrIgnoredFieldsAreLoggedOnce(t *testing.T) {
 	}
 	log := h.log.String()
 	if s, _ := h.Service("web"); !s.Local || strings.Count(log, "on this host only") != 1 || strings.Count(log, "EnableTagOverride, Token") != 1 || strings.Contains(log, "secret") {
-		t.Errorf("got %+v, and the log %s", s, log)
+		t.Errorf("service = %+v, log = %s; want a local service, each change logged once, and no token", s, log)
 	}
 }
 
@@ -201,7 +201,7 @@ func FuzzRegister(f *testing.F) {
 			services := h.Services()
 			whole := got == "200 " && len(services) == 1 && len(h.Checks().Statuses(services[0].Key())) == len(services[0].Checks)
 			if !whole && (!strings.HasPrefix(got, "400 ") || strings.Count(got, "\n") != 1 || len(services) > 0) {
-				t.Errorf("got %q, and %+v", got, services)
+				t.Errorf("register = %q with the services %+v; want 200 and a complete service, or a one-line 400 and none", got, services)
 			}
 		})
 	})

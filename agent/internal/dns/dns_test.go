@@ -299,7 +299,7 @@ func TestQueriesReturnExpectedRecords(t *testing.T) {
 				continue
 			}
 			if ours := got.Rcode == mdns.RcodeSuccess || got.Rcode == mdns.RcodeNameError; got.Authoritative != ours {
-				t.Errorf("%s %s: authoritative: %v", network, query, got.Authoritative)
+				t.Errorf("%s %s: authoritative: %v, want %v", network, query, got.Authoritative, ours)
 			}
 			if s := formatMsg(got); s != want || got.Truncated {
 				t.Errorf("%s %s: got %s, want %s", network, query, s, want)
@@ -315,12 +315,12 @@ func TestConsecutiveResponsesRotateHosts(t *testing.T) {
 	for range 10 {
 		m, err := exchange(new(mdns.Msg).SetQuestion("web.service.peer.", mdns.TypeA), "udp", addr)
 		if err != nil || len(m.Answer) != 2 {
-			t.Fatal(m, err)
+			t.Fatalf("A query = %v, %v; want 2 records", m, err)
 		}
 		first[m.Answer[0].(*mdns.A).A.String()]++
 	}
 	if first["10.0.0.1"] != 5 || first["10.0.0.2"] != 5 {
-		t.Errorf("first of ten answers: %v", first)
+		t.Errorf("first addresses of 10 responses = %v, want 5 each", first)
 	}
 }
 
@@ -333,12 +333,12 @@ func TestLargeResponsesStillSpreadLoad(t *testing.T) {
 		for _, addr := range []string{a, other} {
 			m, err := exchange(new(mdns.Msg).SetQuestion(name+".service.peer.", mdns.TypeSRV), "udp", addr)
 			if err != nil || m.Truncated != (name == "large") || len(m.Extra) > 0 {
-				t.Fatal(m, err)
+				t.Fatalf("SRV %s = %v, %v; want no additional records, and only large truncated", name, m, err)
 			}
 			first = append(first, m.Answer[0].String())
 		}
 		if first[0] == first[1] {
-			t.Errorf("%s: both begin with %s", name, first[0])
+			t.Errorf("%s: both responses begin with %s, want different records", name, first[0])
 		}
 	}
 }
@@ -375,7 +375,7 @@ func TestOversizedResponseIsTruncatedConsistently(t *testing.T) {
 				}
 				m.Compress = true // measure the size on the wire
 				if m.Truncated != c.cut || m.Len() > c.most || len(m.Answer) == 0 || (!c.cut && len(m.Answer) != 1000) {
-					t.Errorf("%+v: %d bytes, %d answers, truncated %v", c, m.Len(), len(m.Answer), m.Truncated)
+					t.Errorf("%+v: %d bytes, %d answers, truncated %v; want at most %d bytes, truncated %v", c, m.Len(), len(m.Answer), m.Truncated, c.most, c.cut)
 				}
 				opt := m.IsEdns0()
 				optNotLast := opt != nil && m.Extra[len(m.Extra)-1] != mdns.RR(opt)
@@ -391,7 +391,7 @@ func TestOversizedResponseIsTruncatedConsistently(t *testing.T) {
 				}
 				slices.Sort(now)
 				if before != nil && !slices.Equal(before, now) {
-					t.Errorf("%+v %d: another answer names others", c, qtype)
+					t.Errorf("%+v, type %d: two responses have different records, want the same", c, qtype)
 				}
 				before = now
 			}
@@ -412,7 +412,7 @@ func TestRecordLimitRotatesWithoutTruncating(t *testing.T) {
 	}{{"huge", mdns.TypeA, 3}, {"huge", mdns.TypeA, 3}, {"crowd", mdns.TypeA, 1 + 3}, {"web", mdns.TypeA, 2}, {"ten", mdns.TypeSRV, 10}} {
 		m := roundTrip(t, s, new(mdns.Msg).SetQuestion(c.name+".service.peer.", c.qtype), true)
 		if len(m.Answer) != c.want || m.Truncated || first[m.Answer[0].String()] {
-			t.Fatalf("%+v: got %s, truncated: %v", c, formatMsg(m), m.Truncated)
+			t.Fatalf("%+v: got %s, truncated: %v; want %d records, a new one first, not truncated", c, formatMsg(m), m.Truncated, c.want)
 		}
 		first[m.Answer[0].String()] = true
 	}
@@ -421,7 +421,7 @@ func TestRecordLimitRotatesWithoutTruncating(t *testing.T) {
 func TestTruncationKeepsTheAlias(t *testing.T) {
 	m := roundTrip(t, dns.Unserved(new(fakeSource)), new(mdns.Msg).SetQuestion("crowd.service.peer.", mdns.TypeA), true)
 	if !m.Truncated || !strings.HasPrefix(formatMsg(m), "NOERROR CNAME large.service.peer. 10.1.") {
-		t.Errorf("got %s, truncated: %v", formatMsg(m), m.Truncated)
+		t.Errorf("got %s, truncated: %v; want a truncated response that starts with the CNAME", formatMsg(m), m.Truncated)
 	}
 }
 
@@ -472,7 +472,7 @@ func TestUnsupportedAndMalformedQueriesAreRejected(t *testing.T) {
 		q.Id = mdns.Id()
 		m, err := exchange(q, "udp", addr)
 		if err != nil {
-			t.Errorf("%s: %v", want, err)
+			t.Errorf("the query that should return %s failed: %v", want, err)
 			continue
 		}
 		got := mdns.RcodeToString[m.Rcode]
@@ -480,7 +480,7 @@ func TestUnsupportedAndMalformedQueriesAreRejected(t *testing.T) {
 			got = "BADVERS"
 		}
 		if got != want || len(m.Answer) > 0 {
-			t.Errorf("got %s, want %s", got, want)
+			t.Errorf("response code = %s, want %s and no records", got, want)
 		}
 	}
 	// The server survives malformed packets.
@@ -495,7 +495,7 @@ func TestUnsupportedAndMalformedQueriesAreRejected(t *testing.T) {
 		}
 	}
 	if m, err := exchange(new(mdns.Msg).SetQuestion("a.node.peer.", mdns.TypeA), "udp", addr); err != nil || len(m.Answer) != 1 {
-		t.Errorf("after garbage: %v, %v", m, err)
+		t.Errorf("query after malformed packets = %v, %v; want 1 record", m, err)
 	}
 }
 

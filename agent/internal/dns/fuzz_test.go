@@ -34,7 +34,7 @@ func roundTrip(t *testing.T, s *dns.Server, req *mdns.Msg, udp bool) *mdns.Msg {
 	b, err := s.Answer(req, udp).Pack()
 	tooLong := udp && len(b) > 1232
 	if err != nil || tooLong {
-		t.Fatalf("%v: sends %d bytes, %v", req.Question, len(b), err)
+		t.Fatalf("%v: Pack = %d bytes, %v; want no error and at most 1232 bytes over UDP", req.Question, len(b), err)
 	}
 	m := new(mdns.Msg)
 	if err := m.Unpack(b); err != nil {
@@ -93,7 +93,7 @@ func FuzzAnswer(f *testing.F) {
 		for _, udp := range []bool{true, false} {
 			m := roundTrip(t, s, req, udp)
 			if !m.Response || m.Id != req.Id || !slices.Equal(m.Question, req.Question[:min(len(req.Question), 1)]) {
-				t.Errorf("asked %v, got %v", req, m)
+				t.Errorf("query %v got %v, want a response with the same ID and question", req, m)
 			}
 		}
 	})

@@ -27,7 +27,7 @@ func TestWeightsAreSmallAndKeepTheirProportions(t *testing.T) {
 			got = append(got, int(scale.weight(target)))
 		}
 		if !slices.Equal(got, c.want) {
-			t.Errorf("%v: got %v, want %v", c.instances, got, c.want)
+			t.Errorf("weights for %v: got %v, want %v", c.instances, got, c.want)
 		}
 	}
 }

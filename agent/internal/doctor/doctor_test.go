@@ -48,7 +48,7 @@ func FuzzReports(f *testing.F) {
 			}
 			for _, x := range d.Findings {
 				if !slices.Equal(x.About, []string{"b"}) {
-					t.Errorf("%q: %+v", report, x)
+					t.Errorf("report %q: finding %+v, want it to be about b only", report, x)
 				}
 			}
 		}
@@ -76,7 +76,7 @@ func TestRealJoinErrorsAreFormattedAndClassified(t *testing.T) {
 	} {
 		err := a.Join(t.Context(), []string{c.addr})[0].Err
 		if FormatJoinError(c.addr, err) != c.cause || FormatJoinErrorBrief(c.addr, err) != c.brief || IsGossipMismatch(err) != c.misfit {
-			t.Errorf("%v: got %q, %q, misfit: %v", err, FormatJoinError(c.addr, err), FormatJoinErrorBrief(c.addr, err), IsGossipMismatch(err))
+			t.Errorf("%v: cause, brief, mismatch = %q, %q, %v; want %q, %q, %v", err, FormatJoinError(c.addr, err), FormatJoinErrorBrief(c.addr, err), IsGossipMismatch(err), c.cause, c.brief, c.misfit)
 		}
 	}
 }

@@ -59,7 +59,7 @@ func TestResolver(t *testing.T) {
 				ids = append(ids, s.ID)
 			}
 			if len(ids) != len(m.Candidates[0].Owned) {
-				t.Errorf("%s: %s has the instances %v and owns %v", step.what, m.Name, ids, m.Candidates[0].Owned)
+				t.Errorf("%s: %s has the instances %v and owns %v, want one instance per shard", step.what, m.Name, ids, m.Candidates[0].Owned)
 			}
 			got = append(got, fmt.Sprintf("%s.%d%v", m.Name, m.Index, ids))
 		}
@@ -78,14 +78,14 @@ func TestShardSetsAndKeyOwnersFollowClaims(t *testing.T) {
 	got := fmt.Sprint(s.Hosts, s.Unowned, s.Conflicts)
 	want := "[{a alive false 1  } {b failed false 0  }] [1 2] [{d 2} {e 2}]"
 	if got != want {
-		t.Errorf("got %s, want %s", got, want)
+		t.Errorf("shard sets = %s, want %s", got, want)
 	}
 	if id, err := election.InstanceForKey(v, "web", "123456789"); id != "jobs/2" {
-		t.Errorf("got %q, %v", id, err)
+		t.Errorf("InstanceForKey = %q, %v; want jobs/2", id, err)
 	}
 	v.Members[4] = memberWithClaims(t, "e", cluster.Alive, 0, 4)
 	if id, err := election.InstanceForKey(v, "web", "k"); err == nil {
-		t.Errorf("owners of 2 and of 3 shards: got %q", id)
+		t.Errorf("InstanceForKey with conflicting shard counts = %q, want an error", id)
 	}
 }
 
@@ -99,7 +99,7 @@ func TestHandoverOnOneHostAnnouncesHigherFence(t *testing.T) {
 	}
 	a := election.NewAnnouncement(entries, neverSuperseded)
 	if len(a.Instances) != 1 || a.Instances[0].Port != 9003 || a.Checks["jobs/3"].HTTP != "http://[::1]:9103/up?x=1" {
-		t.Errorf("got %+v", a)
+		t.Errorf("announcement = %+v, want one instance on port 9003, checked on port 9103", a)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestDocumentedShardLimitsFitGossipRecord(t *testing.T) {
 		}
 		a := election.LargestAnnouncement([]*election.Entry{mustEntry(t, c)})
 		if err := cluster.ValidateRecordWith(nil, a.Instances, a.Candidates); (err == nil) != tt.fits {
-			t.Errorf("%d shards of %q: %v", tt.shards, tt.service, err)
+			t.Errorf("ValidateRecordWith for %d shards of %q: %v, want success: %v", tt.shards, tt.service, err, tt.fits)
 		}
 	}
 }
@@ -125,7 +125,7 @@ func TestTagsOfAllShardsMustFit(t *testing.T) {
 	for shards, fits := range map[int]bool{8: true, 1024: false} {
 		service := &api.ElectedService{Name: "jobs", Port: 9000, Tags: []string{strings.Repeat("t", 4000)}}
 		if _, err := election.NewEntry("jobs", api.Candidacy{ID: "a", Shards: shards, Service: service}); (err == nil) != fits {
-			t.Errorf("%d shards: got %v", shards, err)
+			t.Errorf("NewEntry with %d shards: got %v, want success: %v", shards, err, fits)
 		}
 	}
 }

@@ -39,21 +39,21 @@ func TestFinderLimitsRedisScansAndCallerWaits(t *testing.T) {
 		start := time.Now()
 		for range 3 {
 			if f.Find(100*time.Millisecond, 1).Err == nil {
-				t.Error("a result before the first scan has ended")
+				t.Error("Find succeeded before the first scan ended, want an error")
 			}
 		}
 		if waited := time.Since(start); waited != 100*time.Millisecond {
-			t.Errorf("three requests waited for %v", waited)
+			t.Errorf("three requests waited for %v, want 100ms in total", waited)
 		}
 		time.Sleep(took)
 		if got := f.Find(0, 1); len(got.Elections) != 1 || got.Elections[0].Name != "scheduler" {
-			t.Errorf("found %+v", got)
+			t.Errorf("Find = %+v, want only the election scheduler", got)
 		}
 		wantScans("within the pause", 1)
 
 		time.Sleep(scanPauseFactor * took)
 		f.Find(0, 1000)
-		wantScans("as one of 1,000", 1)
+		wantScans("in a cluster of 1,000", 1)
 		f.Find(0, 1)
 		wantScans("after the pause", 2)
 	})

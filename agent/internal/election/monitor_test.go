@@ -19,7 +19,7 @@ func TestLacksRedis(t *testing.T) {
 	} {
 		w := watchedElection{set: api.ShardSet{Hosts: []api.ShardHost{tt.host}}}
 		if got := LacksRedis(w.describeStall(stall.Stall{}, time.Time{})); got != tt.want {
-			t.Errorf("%s: got %v, want %v", name, got, tt.want)
+			t.Errorf("%s: LacksRedis = %v, want %v", name, got, tt.want)
 		}
 	}
 }

@@ -60,7 +60,7 @@ func TestMatchingFenceAloneDoesNotVerifyClaim(t *testing.T) {
 		claim := cluster.Claim{Fence: 7}
 		v.VerifyNew(t.Context(), []cluster.Claim{claim})
 		if got := v.IsAnnounced(claim); got != tt.announced {
-			t.Errorf("%s: announced: %v", name, got)
+			t.Errorf("%s: IsAnnounced = %v, want %v", name, got, tt.announced)
 		}
 	}
 }
@@ -73,7 +73,7 @@ func TestClaimEndsWithItsLock(t *testing.T) {
 		t.Helper()
 		v.VerifyAll(t.Context(), func() []cluster.Claim { return claims })
 		if got := v.IsAnnounced(claims[0]); got != want {
-			t.Errorf("%s: announced: %v", when, got)
+			t.Errorf("%s: IsAnnounced = %v, want %v", when, got, want)
 		}
 	}
 	expect("held", true)

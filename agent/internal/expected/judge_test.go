@@ -161,7 +161,7 @@ func TestFailingElectionsAreDetected(t *testing.T) {
 	} {
 		n := Name{Name: "x", Kind: lockclient.KindShard, Runs: tt.locks, Roster: api.Lock{Holder: &api.LockHolder{Node: "a"}}}
 		if got, text := n.judge(now); (got == api.RunFailing) != tt.failing {
-			t.Errorf("%s: got %q (%s)", name, got, text)
+			t.Errorf("%s: got %q (%s), want failing: %v", name, got, text, tt.failing)
 		}
 	}
 }
@@ -173,11 +173,11 @@ func TestWarningsAreBounded(t *testing.T) {
 	}
 	status := s.Status([]api.StalledElection{{Name: "a"}, {Name: "without history"}})
 	if len(status.Problems) != 14 || status.Problems[0].Problem != api.RunStalled || status.Known != 13 {
-		t.Errorf("got %+v", status)
+		t.Errorf("Status = %+v, want 13 known names and 14 problems, a stalled one first", status)
 	}
 	w := s.Warnings(status)
 	if len(w) != 12 || !strings.Contains(w[0].Fix, "`peer history --forget b`") || !strings.HasPrefix(w[10].Text, "2 more") || !strings.Contains(w[11].Text, "its limit") {
-		t.Errorf("got %+v", w)
+		t.Errorf("Warnings = %+v, want 10 for names, one for 2 more, and one about the limit", w)
 	}
 }
 

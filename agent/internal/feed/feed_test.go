@@ -52,7 +52,7 @@ func TestEventsStartAfterTheGivenID(t *testing.T) {
 		}
 		for _, e := range got {
 			if e.Instance != "now" || e.At.IsZero() {
-				t.Errorf("since %s: %+v", tt.since, e)
+				t.Errorf("since %s: event %+v, want the feed's instance and a time", tt.since, e)
 			}
 		}
 	}
@@ -68,15 +68,15 @@ func TestEventsBlocksUntilEventDeadlineOrClose(t *testing.T) {
 			f.Close()
 		}()
 		if got, err := f.Events(t.Context(), f.Last()); err != nil || formatEvents(got) != "1" {
-			t.Errorf("got %q, %v", formatEvents(got), err)
+			t.Errorf("Events = %q, %v; want event 1", formatEvents(got), err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := f.Events(ctx, f.Last()); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("a reader whose time is up: %v", err)
+			t.Errorf("Events after the deadline = %v, want context.DeadlineExceeded", err)
 		}
 		if _, err := f.Events(t.Context(), f.Last()); !errors.Is(err, feed.ErrClosed) {
-			t.Errorf("a reader of a closed feed: %v", err)
+			t.Errorf("Events on a closed feed = %v, want ErrClosed", err)
 		}
 	})
 }
@@ -98,7 +98,7 @@ func TestReadersDoNotRaceTheWriter(t *testing.T) {
 				}
 				for i, e := range events {
 					if i > 0 && e.Seq != events[i-1].Seq+1 {
-						t.Errorf("%d after %d", e.Seq, events[i-1].Seq)
+						t.Errorf("got event %d after %d, want consecutive numbers", e.Seq, events[i-1].Seq)
 						return
 					}
 					since = e.ID()
@@ -122,24 +122,24 @@ func TestFloodKeepsOtherEvents(t *testing.T) {
 			f.Add(api.Event{Type: cmp.Or(rare[seq+1], flood)})
 			got, _ := f.Events(t.Context(), api.EventID{Seq: seq})
 			if formatEvents(got) != fmt.Sprint(seq+1) {
-				t.Fatalf("%s: after %d, a prompt reader got %s", flood, seq, formatEvents(got))
+				t.Fatalf("%s: after %d, a prompt reader got %s, want only the next event", flood, seq, formatEvents(got))
 			}
 		}
 		all, _ := f.Events(t.Context(), api.EventID{})
 		if got := formatEvents(all); got != "1 !49 50 !95 96 97 98 99 100" {
-			t.Fatalf("%s: got %s", flood, got)
+			t.Fatalf("flood of %s: events = %s, want 1, 50 and 96 to 100, with a reset for each gap", flood, got)
 		}
 		for i, e := range all[:len(all)-1] {
 			rest, _ := f.Events(t.Context(), e.ID())
 			if formatEvents(rest) != formatEvents(all[i+1:]) {
-				t.Errorf("%s: resuming after %d gave %s", flood, e.Seq, formatEvents(rest))
+				t.Errorf("%s: resuming after %d gave %s, want all later events", flood, e.Seq, formatEvents(rest))
 			}
 			if e.Type == api.EventReset && !slices.Equal(e.Missed, []api.EventType{flood}) {
-				t.Errorf("%s: the reset lists %v", flood, e.Missed)
+				t.Errorf("%s: the reset lists %v, want only the flooding type", flood, e.Missed)
 			}
 		}
 		if got := f.Status().Oldest; got != 96 {
-			t.Errorf("%s: the events are complete from %d, want 96", flood, got)
+			t.Errorf("%s: Status().Oldest = %d, want 96", flood, got)
 		}
 	}
 }

@@ -13,7 +13,7 @@ func TestLockLostEventIncludesRedisError(t *testing.T) {
 	} {
 		e := lockclient.Event{Type: lockclient.LockLost, Name: "job", Reason: "expired", Detail: detail}
 		if got := FromLockEvent(e, "a").Text; got != want {
-			t.Errorf("got %q, want %q", got, want)
+			t.Errorf("event text = %q, want %q", got, want)
 		}
 	}
 }

@@ -51,7 +51,7 @@ func TestUpdateEventDescribesChangedFields(t *testing.T) {
 		tt.edit(&m)
 		e := feed.FromClusterEvent(cluster.Event{Type: cluster.Updated, Member: m, Before: was})
 		if got := fmt.Sprint(e.Changed, " ", e.Text); got != tt.want {
-			t.Errorf("got  %s\nwant %s", got, tt.want)
+			t.Errorf("changed fields and text = %s\nwant %s", got, tt.want)
 		}
 	}
 }
@@ -60,6 +60,6 @@ func TestUpdateEventDescribesChangedFields(t *testing.T) {
 func TestForgottenMemberEventHasStateUnseen(t *testing.T) {
 	e := feed.FromClusterEvent(cluster.Event{Type: cluster.Forgot, Member: cluster.Member{Name: "b"}})
 	if e.Member.State != "unseen" || e.Text != "b was forgotten" {
-		t.Errorf("%+v %q", e.Member, e.Text)
+		t.Errorf("event member = %+v, text %q; want state unseen and the text b was forgotten", e.Member, e.Text)
 	}
 }

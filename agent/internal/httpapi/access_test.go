@@ -141,11 +141,11 @@ func TestAccess(t *testing.T) {
 					want = tt.code
 					lacksSocketHint := tt.by == nil && !strings.Contains(refusal.Fix, path)
 					if !strings.Contains(refusal.Fix, "--token-file") || lacksSocketHint {
-						t.Errorf("%s: the fix %q does not name both ways in", pattern, refusal.Fix)
+						t.Errorf("%s: fix = %q, want it to name --token-file and, over TCP, the socket", pattern, refusal.Fix)
 					}
 				}
 				if resp.StatusCode != want {
-					t.Errorf("%s, which is for %s: got %d, want %d", pattern, level, resp.StatusCode, want)
+					t.Errorf("%s (access level %s): status %d, want %d", pattern, level, resp.StatusCode, want)
 				}
 			}
 		})
@@ -183,7 +183,7 @@ func TestForceNeedsAnOperator(t *testing.T) {
 func TestCallerStringShowsUserNameOrID(t *testing.T) {
 	for uid, want := range map[int]string{0: "user root", 65534: "user nobody", 61001: "user 61001"} {
 		if got := (access.Caller{HasUID: true, UID: uid}).String(); got != want {
-			t.Errorf("got %q, want %q", got, want)
+			t.Errorf("Caller.String() = %q, want %q", got, want)
 		}
 	}
 }

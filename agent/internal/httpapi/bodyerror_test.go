@@ -55,6 +55,6 @@ func TestInvalidBodyErrorSuggestsAFix(t *testing.T) {
 func TestClientsRecognizeAnUnknownField(t *testing.T) {
 	p := decodeProblem(t, `{"future":true}`, new(api.LockRequest))
 	if !legacy.IsUnknownField(p.Detail) {
-		t.Errorf("clients do not recognize %q", p.Detail)
+		t.Errorf("IsUnknownField(%q) = false, want true", p.Detail)
 	}
 }

@@ -41,36 +41,36 @@ func TestClientAndServerAgree(t *testing.T) {
 		defer c.Close()
 		ctx := t.Context()
 		if s, err := c.Status(ctx); err != nil || s.Node.Name != "a" {
-			t.Errorf("status: %+v, %v", s, err)
+			t.Errorf("Status = %+v, %v; want node a", s, err)
 		}
 		if m, err := c.Members(ctx, api.MembersQuery{Tags: map[string]string{"zone": "zb"}, States: []api.State{api.StateAlive}}); err != nil || len(m.Members) != 1 || m.Members[0].Name != "b" {
-			t.Errorf("members: %+v, %v", m, err)
+			t.Errorf("filtered Members = %+v, %v; want only b", m, err)
 		}
 		began := time.Now()
 		if m, err := c.Members(ctx, api.MembersQuery{Index: 3, Wait: time.Minute}); err != nil || m.Index != 3 || time.Since(began) != time.Minute {
-			t.Errorf("blocking read: %+v, %v after %v", m, err, time.Since(began))
+			t.Errorf("blocking read: %+v, %v after %v; want index 3 after 1m", m, err, time.Since(began))
 		}
 		if m, err := c.Member(ctx, "b"); err != nil || m.Name != "b" {
-			t.Errorf("member: %+v, %v", m, err)
+			t.Errorf("Member(b) = %+v, %v; want b", m, err)
 		}
 		var p *api.Problem
 		if _, err := c.Member(ctx, ".."); !errors.As(err, &p) || p.Kind() != api.KindNoMember {
-			t.Errorf("member ..: %v", err)
+			t.Errorf("Member(..) = %v, want no-such-member", err)
 		}
 		if n, err := c.Next(ctx, api.NextQuery{Policy: "by_key", Key: "k&ü", Count: 1}); err != nil || n.Policy != "by_key" || n.Peers[0].Name != "k&ü" {
-			t.Errorf("next: %+v, %v", n, err)
+			t.Errorf("Next = %+v, %v; want the policy and key echoed", n, err)
 		}
 		if _, err := c.Next(ctx, api.NextQuery{Exclude: []string{"a", "b", "c"}}); !errors.As(err, &p) || p.Kind() != api.KindNoMatch || p.Fix != "leave out fewer" {
-			t.Errorf("no next: %v", err)
+			t.Errorf("Next with all excluded = %v, want no-match with the agent's fix", err)
 		}
 		if l, err := c.Lock(ctx, "a/b"); err != nil || l.Fence != 3 {
-			t.Errorf("lock: %+v, %v", l, err)
+			t.Errorf("Lock = %+v, %v; want fence 3", l, err)
 		}
 		if r, err := c.Join(ctx, []string{"x:1"}); !errors.As(err, &p) || p.Kind() != api.KindJoinFailed || len(r.Errors) != 1 {
-			t.Errorf("join: %+v, %v", r, err)
+			t.Errorf("Join = %+v, %v; want KindJoinFailed and 1 address error", r, err)
 		}
 		if err := c.Leave(ctx); err != nil || a.left != 1 {
-			t.Errorf("leave: %v, %d times", err, a.left)
+			t.Errorf("Leave = %v with %d calls to the agent, want nil and 1", err, a.left)
 		}
 
 		for range 3 {
@@ -120,7 +120,7 @@ func TestTLS(t *testing.T) {
 	defer c.Close()
 	for range 3 {
 		if st, err := c.Status(t.Context()); err != nil || st.Node.Name != "a" {
-			t.Errorf("status: %v, %v", st.Node, err)
+			t.Errorf("Status over TLS = %v, %v; want node a", st.Node, err)
 		}
 	}
 	plain, err := api.NewClient("http://" + l.Addr().String())
@@ -130,6 +130,6 @@ func TestTLS(t *testing.T) {
 	defer plain.Close()
 	var u *api.UnreachableError
 	if _, err := plain.Status(t.Context()); !errors.As(err, &u) {
-		t.Errorf("plain text to TLS: %v", err)
+		t.Errorf("plain HTTP to the TLS port = %v, want an *UnreachableError", err)
 	}
 }

@@ -49,7 +49,7 @@ func TestIncompleteRequestTimesOut(t *testing.T) {
 				_, r := e.dialRaw(tt.text)
 				// net/http sometimes waits half a second before closing a connection.
 				if d := timeUntilClosed(t, r); d < tt.after || d > tt.after+time.Second {
-					t.Errorf("open for %v, want %v", d, tt.after)
+					t.Errorf("the connection stayed open for %v, want %v", d, tt.after)
 				}
 			})
 		})
@@ -103,7 +103,7 @@ func TestBlockingRead(t *testing.T) {
 		}
 		// The histogram counts only the four reads that did not block.
 		if m := e.get("/metrics").body; !strings.Contains(m, `peer_http_request_seconds_count{route="GET /v1/members"} 4`+"\n") {
-			t.Errorf("the histogram of answers has reads that waited: %s", grep(m, "request_seconds_count"))
+			t.Errorf("want the latency histogram to count only the 4 non-blocking reads, got %s", grep(m, "request_seconds_count"))
 		}
 	})
 }
@@ -134,14 +134,14 @@ func TestWaitingClientsDoNotBlockOtherRequests(t *testing.T) {
 		for range 512 { // exceeds the connection limit, and the waiter limit by 12
 			wg.Go(func() {
 				if r := e.get("/v1/members?index=3&wait=1m"); r.code != 200 || r.header.Get("X-Peer-Index") != "3" {
-					t.Errorf("blocking read: %d index %s", r.code, r.header.Get("X-Peer-Index"))
+					t.Errorf("blocking read: %d index %s, want 200 index 3", r.code, r.header.Get("X-Peer-Index"))
 				}
 				waited <- time.Since(began)
 			})
 		}
 		synctest.Wait()
 		if got := e.get("/livez"); got.code != 200 {
-			t.Errorf("probe: %d", got.code)
+			t.Errorf("GET /livez = %d, want 200", got.code)
 		}
 		count := map[int]int{}
 		for range len(opened) {
@@ -163,7 +163,7 @@ func TestWaitingClientsDoNotBlockOtherRequests(t *testing.T) {
 		// The stream slots are free again.
 		got := e.do(e.http, "HEAD", "/v1/events", "")
 		if got.code != 200 {
-			t.Errorf("a stream afterwards: %d", got.code)
+			t.Errorf("status of a new stream after the others ended = %d, want 200", got.code)
 		}
 	})
 }
@@ -185,7 +185,7 @@ func TestBlockedReadersShareOneResponse(t *testing.T) {
 			for range 300 {
 				wg.Go(func() {
 					if r := e.get(tt.target); r.code != 200 || r.header.Get("X-Peer-Index") != tt.now {
-						t.Errorf("%s: %d index %s", tt.target, r.code, r.header.Get("X-Peer-Index"))
+						t.Errorf("%s: %d index %s, want 200 index %s", tt.target, r.code, r.header.Get("X-Peer-Index"), tt.now)
 					}
 				})
 			}
@@ -194,7 +194,7 @@ func TestBlockedReadersShareOneResponse(t *testing.T) {
 			wg.Wait()
 			a.mu.Lock()
 			if a.reads != 1 {
-				t.Errorf("%s: read %d times for 300 readers", tt.target, a.reads)
+				t.Errorf("%s: read %d times for 300 readers, want once", tt.target, a.reads)
 			}
 			a.mu.Unlock()
 		}
@@ -232,14 +232,14 @@ func TestStalledClientsStarveNobody(t *testing.T) {
 					}
 					e.http.CloseIdleConnections()
 					if got := e.get("/livez"); got.code != 200 || time.Since(began) > time.Second {
-						t.Fatalf("probe among %d: %d after %v", i, got.code, time.Since(began))
+						t.Fatalf("GET /livez with %d stalled clients = %d after %v, want 200 within 1s", i, got.code, time.Since(began))
 					}
 				}
 				synctest.Wait()
 				time.Sleep(40 * time.Second)
 				synctest.Wait()
 				if m := e.get("/metrics").body; !strings.Contains(m, "peer_http_connections 1\n") {
-					t.Errorf("they live on: %s", grep(m, "peer_http_conn"))
+					t.Errorf("want 1 connection after the stalled ones timed out, got %s", grep(m, "peer_http_conn"))
 				}
 			})
 		})
@@ -262,14 +262,14 @@ func TestIdleConnectionsDoNotDelayProbes(t *testing.T) {
 		for range 256 {
 			_, r := e.dialRaw("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
 			if line, err := r.ReadString('\n'); err != nil || !strings.Contains(line, "200") {
-				t.Fatalf("%q, %v", line, err)
+				t.Fatalf("GET /livez = %q, %v; want 200", line, err)
 			}
 			go io.Copy(io.Discard, r)
 		}
 		time.Sleep(time.Second)
 		began := time.Now()
 		if got := e.get("/livez"); got.code != 200 || time.Since(began) > 0 {
-			t.Errorf("among idle ones: %d after %v", got.code, time.Since(began))
+			t.Errorf("GET /livez among idle connections = %d after %v, want 200 immediately", got.code, time.Since(began))
 		}
 	})
 }
@@ -284,7 +284,7 @@ func TestDoctorRequestsDoNotDelayProbes(t *testing.T) {
 		time.Sleep(time.Second)
 		began := time.Now()
 		if got := e.get("/livez"); got.code != 200 || time.Since(began) > 0 {
-			t.Errorf("got %d after %v", got.code, time.Since(began))
+			t.Errorf("GET /livez = %d after %v, want 200 immediately", got.code, time.Since(began))
 		}
 	})
 }
@@ -315,7 +315,7 @@ func TestBusyConnectionsDoNotDelayProbes(t *testing.T) {
 		time.Sleep(time.Second + time.Millisecond)
 		began := time.Now()
 		if got := e.get("/livez"); got.code != 200 || time.Since(began) > 50*time.Millisecond {
-			t.Errorf("among busy ones: %d after %v", got.code, time.Since(began))
+			t.Errorf("GET /livez among busy connections = %d after %v, want 200 within 50ms", got.code, time.Since(began))
 		}
 		clients.Wait()
 	})
@@ -369,7 +369,7 @@ func TestBurstOfInitiallyIdleConnectionsIsServed(t *testing.T) {
 		for i, c := range conns {
 			_, _ = io.WriteString(c, "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
 			if resp := readResponse(t, readers[i]); resp.StatusCode != 200 || resp.Close != (i >= pooled) {
-				t.Fatalf("connection %d: status %d, close %v", i, resp.StatusCode, resp.Close)
+				t.Fatalf("connection %d: status %d, close %v; want 200, and close only beyond the pool", i, resp.StatusCode, resp.Close)
 			}
 		}
 	})
@@ -391,7 +391,7 @@ func TestStalledUploadsAreBounded(t *testing.T) {
 		}
 		time.Sleep(11 * time.Second)
 		if got := e.do(e.local, "POST", "/x", large); got.code != 404 {
-			t.Errorf("after the uploads timed out: status %d", got.code)
+			t.Errorf("after the uploads timed out: status %d, want 404", got.code)
 		}
 	})
 }
@@ -426,7 +426,7 @@ func TestBusyConnectionsAreNotEvicted(t *testing.T) {
 		wg.Wait()
 		for range 300 {
 			if c := <-codes; c != 200 {
-				t.Fatalf("a request was answered %d", c)
+				t.Fatalf("status = %d, want 200", c)
 			}
 		}
 	})
@@ -453,7 +453,7 @@ func TestCloseEndsStreamsAndFinishesRequests(t *testing.T) {
 		wg.Go(func() { next = e.get("/v1/next") })
 		wg.Go(func() {
 			if _, err := io.Copy(io.Discard, resp.Body); err != nil { // the stream must end cleanly
-				t.Errorf("stream: %v", err)
+				t.Errorf("the stream did not end cleanly: %v", err)
 			}
 			streamFor = time.Since(began)
 			resp.Body.Close()
@@ -468,16 +468,16 @@ func TestCloseEndsStreamsAndFinishesRequests(t *testing.T) {
 			t.Errorf("blocking read: %d after %v, want an answer when the close begins", blocked.code, blockedFor)
 		}
 		if streamFor > 2*time.Second {
-			t.Errorf("stream ended after %v", streamFor)
+			t.Errorf("stream ended after %v, want at most 2s", streamFor)
 		}
 		if next.code != 200 {
-			t.Errorf("a request in progress: %d", next.code)
+			t.Errorf("status of a request in progress during Close = %d, want 200", next.code)
 		}
 		if d := time.Since(began); d < 3*time.Second || d > 4*time.Second {
-			t.Errorf("close took until %v, want when the last request ended", d)
+			t.Errorf("Close returned at %v, want 3s to 4s, when the last request ended", d)
 		}
 		if _, err := e.http.Get("http://localhost/livez"); err == nil {
-			t.Error("still answers after Close")
+			t.Error("GET /livez succeeded after Close, want an error")
 		}
 		if err := e.server.Close(t.Context()); err != nil {
 			t.Errorf("second close: %v", err)
@@ -501,7 +501,7 @@ func TestCloseAbortsRequestsAtItsDeadline(t *testing.T) {
 		wg.Go(func() {
 			if resp, err := c.Get("http://localhost/v1/locks"); err == nil {
 				resp.Body.Close()
-				t.Error("the request was answered")
+				t.Error("the hung request got a response, want its connection closed")
 			}
 		})
 		synctest.Wait()

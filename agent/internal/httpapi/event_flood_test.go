@@ -51,7 +51,7 @@ func testBusyReader(t *testing.T, query string) {
 		began := time.Now()
 		e.close()
 		if took := time.Since(began); took > time.Second {
-			t.Errorf("the shutdown took %v", took)
+			t.Errorf("the shutdown took %v, want at most 1s", took)
 		}
 	})
 }

@@ -65,7 +65,7 @@ func TestReadOnlyHandlerStillReceivesEvents(t *testing.T) {
 	}
 	for e, err := range c.Handler("deploy").Follow(t.Context(), api.EventID{}) {
 		if err != nil || e.Text != "deploy" {
-			t.Errorf("%+v, %v", e, err)
+			t.Errorf("Follow yielded %+v, %v; want the deploy event", e, err)
 		}
 		break
 	}

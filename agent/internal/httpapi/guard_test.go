@@ -22,7 +22,7 @@ func problemOf(t *testing.T, a testResponse) api.Problem {
 		t.Fatalf("problem does not parse: %v: %s", err, a.body)
 	}
 	if p.Status != a.code || p.Kind() == "" || p.Title == "" || p.Fix == "" {
-		t.Fatalf("problem %+v of answer %d lacks something", p, a.code)
+		t.Fatalf("problem = %+v, want status %d, a kind, a title and a fix", p, a.code)
 	}
 	return p
 }
@@ -122,7 +122,7 @@ func TestRejectedRequestsReturnAProblem(t *testing.T) {
 				t.Errorf("%s: %s does not say %q", tt.request, a.body, tt.says)
 			}
 			if allow := a.header.Get("Allow"); (a.code == 405) != (allow != "") {
-				t.Errorf("%s: %d with Allow %q", tt.request, a.code, allow)
+				t.Errorf("%s: %d with Allow %q, want Allow exactly on a 405", tt.request, a.code, allow)
 			}
 		})
 	}
@@ -139,7 +139,7 @@ func TestAllowedHostsAndOriginsAreAccepted(t *testing.T) {
 		"10.1.2.3:7980", "peer.example.com", "PEER.example.com:8443", "[2001:db8::7]:7980", "[2001:db8::7]",
 	} {
 		if got := e.get("/v1/status", "Host: "+h); got.code != http.StatusOK {
-			t.Errorf("host %s: %d %s", h, got.code, got.body)
+			t.Errorf("host %s: %d %s, want 200", h, got.code, got.body)
 		}
 	}
 	for _, headers := range [][]string{
@@ -150,18 +150,18 @@ func TestAllowedHostsAndOriginsAreAccepted(t *testing.T) {
 	} {
 		headers = append(headers, "Content-Type: application/json; charset=UTF-8")
 		if got := e.do(e.http, "POST", "/v1/leave", "{}", headers...); got.code != http.StatusAccepted {
-			t.Errorf("%q: %d %s", headers, got.code, got.body)
+			t.Errorf("POST /v1/leave with %q: %d %s, want 202", headers, got.code, got.body)
 		}
 	}
 	if got := e.get("/", "Sec-Fetch-Site: cross-site", "Sec-Fetch-Mode: navigate", "Sec-Fetch-Dest: document"); got.code != http.StatusOK {
-		t.Errorf("a link from elsewhere: %d", got.code)
+		t.Errorf("status of a cross-site navigation = %d, want 200", got.code)
 	}
 	// Requests on the socket may use any Host header.
 	if got := e.do(e.local, "POST", "/v1/leave", "", "Host: x"); got.code != http.StatusAccepted {
-		t.Errorf("socket: %d %s", got.code, got.body)
+		t.Errorf("POST /v1/leave on the socket: %d %s, want 202", got.code, got.body)
 	}
 	if a.left != 5 {
-		t.Errorf("left %d times, want 5", a.left)
+		t.Errorf("Leave was called %d times, want 5", a.left)
 	}
 }
 
@@ -209,7 +209,7 @@ func TestTokenIsRequiredOverTCPButNotOnSocket(t *testing.T) {
 				t.Errorf("%s: no WWW-Authenticate", tt.target)
 			}
 			if strings.Contains(got.body, "s3cret") {
-				t.Errorf("%s: the answer has the token: %s", tt.target, got.body)
+				t.Errorf("%s: the response reveals the token: %s", tt.target, got.body)
 			}
 		}
 	}
@@ -248,7 +248,7 @@ func TestEveryResponseHasSecurityHeaders(t *testing.T) {
 			}
 			for name := range h {
 				if strings.HasPrefix(name, "Access-Control-") {
-					t.Errorf("%s: has %s", target, name)
+					t.Errorf("%s: the response has %s, want no CORS headers", target, name)
 				}
 			}
 		}
@@ -257,6 +257,6 @@ func TestEveryResponseHasSecurityHeaders(t *testing.T) {
 
 func TestStartNeedsAListener(t *testing.T) {
 	if _, err := httpapi.Start(httpserver.Config{}, toAgent(newFakeAgent())); err == nil {
-		t.Error("started without a listener")
+		t.Error("Start without a listener succeeded, want an error")
 	}
 }

@@ -33,7 +33,7 @@ func TestKeyringRoutes(t *testing.T) {
 	got := e.get("/v1/keyring")
 	k := decode[api.Keyring](t, got)
 	if k.Schema != api.SchemaKeyring || len(k.Members) != 1 || strings.Contains(got.body, "null") {
-		t.Errorf("got %s", got.body)
+		t.Errorf("GET /v1/keyring = %s, want the keyring schema, 1 member and no nulls", got.body)
 	}
 	for _, body := range []string{
 		`{"op":"rotate"}`, `{"op":"rotate","key":"eA=="}`, `{"op":"install","key":"eA=="}`,
@@ -41,18 +41,18 @@ func TestKeyringRoutes(t *testing.T) {
 	} {
 		got := e.do(e.http, "POST", "/v1/keyring", body, js)
 		if k := decode[api.Keyring](t, got); k.Fingerprint != "0123456789abcdef" {
-			t.Errorf("%s: got %s", body, got.body)
+			t.Errorf("POST /v1/keyring %s: got %s, want the agent's fingerprint", body, got.body)
 		}
 	}
 	if len(a.keys.asked) != 5 {
-		t.Errorf("the agent was asked %d times", len(a.keys.asked))
+		t.Errorf("keyring calls to the agent = %d, want 5", len(a.keys.asked))
 	}
 	for _, body := range []string{
 		``, `{}`, `{"op":"rot"}`, `{"op":"install"}`, `{"op":"use"}`, `{"op":"use","key":"eA=="}`, `{"op":"remove","fingerprint":"x","key":"y"}`,
 		`{"op":"rotate","fingerprint":"x"}`, `{"op":"rotate","secret":"x"}`, `[]`,
 	} {
 		if p := problemOf(t, e.do(e.http, "POST", "/v1/keyring", body, js)); p.Status != 400 {
-			t.Errorf("%s: got %+v", body, p)
+			t.Errorf("POST /v1/keyring %s: got %+v, want 400", body, p)
 		}
 	}
 	if len(a.keys.asked) != 5 {
@@ -60,6 +60,6 @@ func TestKeyringRoutes(t *testing.T) {
 	}
 	a.keys.err = api.NewProblem(http.StatusConflict, "keys-not-changed", "gossip is not encrypted", "make a key")
 	if p := problemOf(t, e.do(e.http, "POST", "/v1/keyring", `{"op":"rotate"}`, js)); p.Status != 409 || p.Fix != "make a key" {
-		t.Errorf("got %+v", p)
+		t.Errorf("failed rotation = %+v, want the agent's 409 with its fix", p)
 	}
 }

@@ -115,13 +115,13 @@ func TestLockRequestsAreValidatedAndForwarded(t *testing.T) {
 		if c.code >= 400 {
 			problemOf(t, ans)
 			if !strings.Contains(ans.body, c.want) || got != "" {
-				t.Errorf("%s %s: %s does not say %q, or the agent was asked %q", c.request, c.body, ans.body, c.want, got)
+				t.Errorf("%s %s: response %s, want %q in it; agent call %q, want none", c.request, c.body, ans.body, c.want, got)
 			}
 		} else if c.want != "" && got != c.want {
 			t.Errorf("%s %s: the agent was asked %q, want %q", c.request, c.body, got, c.want)
 		}
 		if strings.HasPrefix(c.header, "User-Agent") && !strings.HasSuffix(got, " curl 0") {
-			t.Errorf("the agent was asked %q, want the name of the client", got)
+			t.Errorf("agent call = %q, want the command curl from the User-Agent", got)
 		}
 	}
 }
@@ -148,10 +148,10 @@ func TestLockWaitOutlastsServerTimeouts(t *testing.T) {
 		}
 		e := startServer(t, a)
 		if ans := e.do(e.http, "POST", "/v1/locks/demo", `{"wait_ms":900000}`, jsonType); ans.code != 200 {
-			t.Errorf("a wait of 10 minutes: %d %s", ans.code, ans.body)
+			t.Errorf("a wait of 10 minutes: %d %s, want 200", ans.code, ans.body)
 		}
 		if ans := e.do(e.http, "POST", "/v1/join", `{"addrs":["x:1"]}`, jsonType); ans.code != 200 {
-			t.Errorf("a join of 15 s: %d %s", ans.code, ans.body)
+			t.Errorf("a join of 15 s: %d %s, want 200", ans.code, ans.body)
 		}
 	})
 }
@@ -185,11 +185,11 @@ func TestDisconnectEndsWaitAndReleasesLateGrant(t *testing.T) {
 			closed := time.Now()
 			synctest.Wait()
 			if !ended.Equal(closed) {
-				t.Errorf("%s: the wait ended %v after the connection", name, ended.Sub(closed))
+				t.Errorf("%s: the wait ended %v after the connection closed, want immediately", name, ended.Sub(closed))
 			}
 		}
 		if released != "crossed the lease" {
-			t.Errorf("released %q, want the lease that crossed", released)
+			t.Errorf("released %q, want the lease that was granted during the disconnect", released)
 		}
 	})
 }
@@ -218,7 +218,7 @@ func TestDisconnectAfterGrantKeepsTheLease(t *testing.T) {
 			synctest.Wait()
 		}
 		if released > 0 {
-			t.Errorf("%d of 500 leases were released as their clients left with them", released)
+			t.Errorf("%d of 500 delivered leases were released on disconnect, want 0", released)
 		}
 	})
 }
@@ -242,20 +242,20 @@ func TestLockWaitsDoNotBlockOtherRequests(t *testing.T) {
 		}
 		synctest.Wait()
 		if ans := e.do(e.http, "POST", "/v1/locks/free", `{}`, jsonType); ans.code != 200 {
-			t.Errorf("a try beside them: %d %s", ans.code, ans.body)
+			t.Errorf("acquiring a free lock while others wait = %d %s, want 200", ans.code, ans.body)
 		}
 		if m := e.get("/metrics").body; !strings.Contains(m, "peer_http_lock_waits 600\n") {
-			t.Errorf("metrics: %s", grep(m, "lock_waits"))
+			t.Errorf("metrics: %s, want peer_http_lock_waits 600", grep(m, "lock_waits"))
 		}
 		close(free)
 		for range n {
 			if code := <-codes; code != 200 {
-				t.Fatalf("one that waited: %d", code)
+				t.Fatalf("status of a waiting request = %d, want 200", code)
 			}
 		}
 		synctest.Wait()
 		if ans := e.get("/v1/status"); ans.code != 200 {
-			t.Errorf("afterwards: %d", ans.code)
+			t.Errorf("GET /v1/status after the waits = %d, want 200", ans.code)
 		}
 	})
 }
@@ -301,26 +301,26 @@ func TestHoldStream(t *testing.T) {
 		}
 		e := startServer(t, a)
 		if ans := e.do(e.http, "POST", "/v1/locks/held/hold", `{}`, jsonType); ans.code != 409 {
-			t.Errorf("held: %d", ans.code)
+			t.Errorf("hold of a held lock: status %d, want 409", ans.code)
 		} else if p := problemOf(t, ans); p.Kind() != api.KindLockHeld {
-			t.Errorf("held: %+v", p)
+			t.Errorf("hold of a held lock = %+v, want lock-held", p)
 		}
 		_, resp, r := e.hold("late")
 		if ct := resp.Header.Get("Content-Type"); resp.StatusCode != 200 || ct != "application/x-ndjson" {
-			t.Errorf("late: %d %s", resp.StatusCode, ct)
+			t.Errorf("waiting hold = %d %s, want 200 application/x-ndjson", resp.StatusCode, ct)
 		}
 		got := readLines(t, r, 2)
 		if got[0] != `{"type":"waiting","position":2,"holder":{"node":"b\n","pid":0,"command":"","since":null,"via":""},"elapsed_ms":0}` ||
 			!strings.HasPrefix(got[1], `{"type":"failed","elapsed_ms":0,"problem":{"type":"urn:peer:error:lock-held"`) {
-			t.Errorf("late: %q", got)
+			t.Errorf("waiting hold streamed %q, want waiting and then failed", got)
 		}
 		_, _, r = e.hold("free")
 		all, err := io.ReadAll(r) // the stream lasts 100 minutes
 		if n := strings.Count(string(all), "\n"); err != nil || n != 101 || !strings.HasSuffix(string(all), `{"type":"lost","elapsed_ms":0,"reason":"expired"}`+"\n") {
-			t.Errorf("free: %d lines, %v: %.200s", n, err, all)
+			t.Errorf("hold of a free lock: %d lines, %v: %.200s; want 101 lines that end with lost", n, err, all)
 		}
 		if m := e.get("/metrics").body; strings.Contains(m, `peer_http_request_seconds_count{route="POST /v1/locks/{name}/hold"}`) {
-			t.Error("how long a hold lasts is in the histogram of answers")
+			t.Error("the latency histogram includes the hold route, want it excluded")
 		}
 	})
 }
@@ -347,14 +347,14 @@ func TestHoldDistinguishesDisconnectFromStall(t *testing.T) {
 		e := startServer(t, a)
 		e.hold("deaf") // reads no more than the header
 		if err := <-ended; !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("a deaf client: %v", err)
+			t.Errorf("error for a client that stopped reading = %v, want os.ErrDeadlineExceeded", err)
 		}
 		c, _, r := e.hold("gone")
 		go func() { _, _ = io.Copy(io.Discard, r) }()
 		time.Sleep(time.Hour)
 		c.Close()
 		if err := <-ended; errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("a client that is gone: %v", err)
+			t.Errorf("error for a disconnected client = %v, want anything but a timeout", err)
 		}
 	})
 }
@@ -366,7 +366,7 @@ func TestLockClient(t *testing.T) {
 		a.locking = fakeLocks{
 			acquire: func(_ context.Context, name string, r api.LockRequest) (api.Lease, error) {
 				if *r.TTLMS != 3000 || *r.WaitMS != 60000 || r.PID != os.Getpid() || r.Command != "c" {
-					t.Errorf("asked for %+v", r)
+					t.Errorf("lock request = %+v, want TTL 3s, wait 1m, this PID and command c", r)
 				}
 				time.Sleep(40 * time.Second)
 				return api.Lease{Name: name, Lease: "l", Fence: 9, TTLMS: 3000, ElapsedMS: 40000, ExpiresInMS: 2900}, nil
@@ -379,7 +379,7 @@ func TestLockClient(t *testing.T) {
 			},
 			release: func(_ context.Context, name, lease string) (api.Released, error) {
 				if name != "a/b" || lease != "l" {
-					t.Errorf("released %s %s", name, lease)
+					t.Errorf("released %s %s, want lock a/b with lease l", name, lease)
 				}
 				return api.Released{}, nil
 			},
@@ -395,22 +395,22 @@ func TestLockClient(t *testing.T) {
 		began := time.Now()
 		l, err := c.Acquire(ctx, "a/b", api.LockOptions{TTL: 3 * time.Second, Wait: time.Minute, Command: "c"})
 		if err != nil || l.Fence != 9 || l.Deadline.Sub(began) != 42900*time.Millisecond {
-			t.Errorf("acquired %+v, good for %v, %v", l, l.Deadline.Sub(began), err)
+			t.Errorf("Acquire = %+v, valid for %v, %v; want fence 9, valid for 42.9s", l, l.Deadline.Sub(began), err)
 		}
 		time.Sleep(time.Second)
 		began = time.Now()
 		if l, err = c.Renew(ctx, l); err != nil || l.Deadline.Sub(began) != 2970*time.Millisecond {
-			t.Errorf("renewed %+v, good for %v, %v", l, l.Deadline.Sub(began), err)
+			t.Errorf("Renew = %+v, valid for %v, %v; want 2.97s", l, l.Deadline.Sub(began), err)
 		}
 		if err := c.Release(ctx, l); err != nil {
-			t.Errorf("released: %v", err)
+			t.Errorf("Release = %v, want nil", err)
 		}
 		var p *api.Problem
 		if _, err := c.Renew(ctx, api.Lease{Name: "x", Lease: "other"}); !errors.As(err, &p) || p.Kind() != api.KindLockLost {
-			t.Errorf("renewed another: %v", err)
+			t.Errorf("Renew of another lease = %v, want lock-lost", err)
 		}
 		if r, err := c.ForceRelease(ctx, "a/b"); err != nil || r.Name != "a/b" || r.Fence != 3 {
-			t.Errorf("forced: %+v, %v", r, err)
+			t.Errorf("ForceRelease = %+v, %v; want a/b with fence 3", r, err)
 		}
 	})
 }
@@ -510,7 +510,7 @@ func TestHoldClient(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		if !ended["left"].Equal(time.Now()) {
-			t.Error("the hold goes on after the range was left")
+			t.Error("the hold did not end when the caller left the range loop")
 		}
 	})
 }

@@ -39,7 +39,7 @@ func TestOpenAPIDocumentIsUpToDate(t *testing.T) {
 		return
 	}
 	if !bytes.Equal(got, openAPI) {
-		t.Error("openapi.json is not what the routes, types and comments say: run go test ./agent/internal/httpapi -run OpenAPI -update")
+		t.Error("openapi.json is out of date: run go test ./agent/internal/httpapi -run OpenAPI -update")
 	}
 }
 
@@ -50,7 +50,7 @@ func TestEveryPolicyHasAnAPIConstant(t *testing.T) {
 	want := append(policies(), string(api.PolicyOwner))
 	slices.Sort(want)
 	if got := g.enumValues("Policy", ""); !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
+		t.Errorf("api.Policy constants = %v, want %v", got, want)
 	}
 }
 
@@ -59,11 +59,11 @@ func TestProblemKindCommentsMatchHTTPStatus(t *testing.T) {
 	g := generator{t: t, comments: map[string]string{}, words: map[string][]enumValue{}}
 	g.parseComments("../../api")
 	if len(g.words["Kind"]) < 30 {
-		t.Fatalf("found the kinds %v", g.words["Kind"])
+		t.Fatalf("found the kinds %v, want at least 30", g.words["Kind"])
 	}
 	for _, w := range g.words["Kind"] {
 		if got := strconv.Itoa(api.Kind(w.value).Problem("", "").Status); !strings.HasPrefix(w.comment, got) {
-			t.Errorf("%s has the status %s, and the comment %q", w.value, got, w.comment)
+			t.Errorf("%s has the status %s, and the comment %q; want the comment to start with the status", w.value, got, w.comment)
 		}
 	}
 }
@@ -110,7 +110,7 @@ func document(t *testing.T) []byte {
 	for _, rt := range allRoutes {
 		op, ok := operations[rt.pattern]
 		if !ok || ids[op.id] {
-			t.Fatalf("%s: operations_test.go does not describe it, or with the id of another one: %q", rt.pattern, op.id)
+			t.Fatalf("%s: missing from operations_test.go, or its ID %q is a duplicate", rt.pattern, op.id)
 		}
 		ids[op.id] = true
 		delete(described, rt.pattern)

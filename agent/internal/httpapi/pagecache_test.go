@@ -42,10 +42,10 @@ func TestPagesShareOneLockListing(t *testing.T) {
 						for time.Since(began) < time.Minute {
 							v := decode[web.View](t, e.get("/page.json"))
 							if v.Locks.Problem != "" || len(v.Locks.Rows) != 1 {
-								t.Errorf("the page says %+v", v.Locks)
+								t.Errorf("the page's locks = %+v, want 1 row and no problem", v.Locks)
 							}
 							if old := strings.Contains(v.Locks.Total, "as of"); old && v.Locks.Rows[0].RemainingMS == "60000" {
-								t.Errorf("an old look at a fresh lease: %+v", v.Locks)
+								t.Errorf("cached listing = %+v, want the remaining time reduced by its age", v.Locks)
 							}
 							time.Sleep(2 * time.Second)
 						}
@@ -53,7 +53,7 @@ func TestPagesShareOneLockListing(t *testing.T) {
 				}
 				pages.Wait()
 				if listings < tt.least || listings > tt.max {
-					t.Errorf("%d looks, want %d to %d", listings, tt.least, tt.max)
+					t.Errorf("the locks were listed %d times, want %d to %d", listings, tt.least, tt.max)
 				}
 			})
 		})
@@ -78,25 +78,25 @@ func TestLockListingRefreshesOnEventOrRecovery(t *testing.T) {
 		e := startServer(t, a)
 		look := func() web.Locks { return decode[web.View](t, e.get("/page.json")).Locks }
 		if l := look(); !l.Empty {
-			t.Errorf("at first %+v", l)
+			t.Errorf("initial locks = %+v, want none", l)
 		}
 		a.change(func(a *fakeAgent) { a.locks.Locks = []api.Lock{{Name: "l"}} })
 		if l := look(); !l.Empty {
-			t.Errorf("at the same moment, without an event: %+v", l)
+			t.Errorf("locks without an event = %+v, want the cached empty listing", l)
 		}
 		a.emit("lock_acquired", "a acquired lock l")
 		if l := look(); len(l.Rows) != 1 {
-			t.Errorf("after an event: %+v", l)
+			t.Errorf("locks after an event: %+v, want 1 row", l)
 		}
 		down.Store(true)
 		time.Sleep(2 * time.Second)
 		if l := look(); l.Problem == "" {
-			t.Errorf("without Redis: %+v", l)
+			t.Errorf("locks without Redis: %+v, want a problem", l)
 		}
 		down.Store(false)
 		time.Sleep(5 * time.Second) // lets the hung listing time out
 		if l := look(); len(l.Rows) != 1 {
-			t.Errorf("with Redis again: %+v", l)
+			t.Errorf("locks with Redis again: %+v, want 1 row", l)
 		}
 	})
 }
@@ -126,7 +126,7 @@ func TestSlowLockListingIsShownAndRarelyRepeated(t *testing.T) {
 			shown = len(decode[web.View](t, e.get("/page.json")).Locks.Rows) == 1 || shown
 		}
 		if !shown || *listings > 5 {
-			t.Errorf("%d scans in a minute; locks ever shown: %v", *listings, shown)
+			t.Errorf("%d scans in a minute; locks ever shown: %v; want at most 5 and true", *listings, shown)
 		}
 	})
 }
@@ -141,7 +141,7 @@ func TestClosedPageDoesNotFailNextLockListing(t *testing.T) {
 		c.Close() // the user reloads the page
 		synctest.Wait()
 		if l := decode[web.View](t, e.get("/page.json")).Locks; l.Problem != "" {
-			t.Errorf("Redis is well, and the page says %q", l.Problem)
+			t.Errorf("the page reports %q with a healthy Redis, want no problem", l.Problem)
 		}
 	})
 }
@@ -155,7 +155,7 @@ func TestPageSaysWhenLockListIsTruncated(t *testing.T) {
 		a.locks.Next = "l0999"
 		e := startServer(t, a)
 		if l := decode[web.View](t, e.get("/page.json")).Locks; l.Total != "the first 1000 locks" {
-			t.Errorf("there are more, and the page says %q", l.Total)
+			t.Errorf("Locks.Total = %q, want the first 1000 locks", l.Total)
 		}
 	})
 }
@@ -165,7 +165,7 @@ func TestInvalidPageQueriesAreRejected(t *testing.T) {
 		e := startServer(t, newFakeAgent())
 		for _, target := range []string{"/?member=a&lock=b", "/?span=0s", "/?sort=age", "/page.json?span=week", "/?members=a"} {
 			if got := e.get(target); got.code != 400 {
-				t.Errorf("%s: status %d", target, got.code)
+				t.Errorf("%s: status %d, want 400", target, got.code)
 			}
 		}
 	})
@@ -185,7 +185,7 @@ func TestCloseWaitsForTheListOfLocks(t *testing.T) {
 		e := startServer(t, a)
 		e.get("/page.json")
 		if err := e.server.Close(t.Context()); err != nil || !ended.Load() {
-			t.Errorf("Close returned %v; the list has ended: %v", err, ended.Load())
+			t.Errorf("Close = %v, listing finished = %v; want nil and true", err, ended.Load())
 		}
 	})
 }

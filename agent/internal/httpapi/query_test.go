@@ -31,7 +31,7 @@ func TestMatchWildcard(t *testing.T) {
 		{strings.Repeat("*a", 30) + "b", strings.Repeat("a", 200), false}, // must not take exponential time
 	} {
 		if got := matchWildcard(tt.pattern, tt.s); got != tt.want {
-			t.Errorf("wildcard(%q, %q) = %v", tt.pattern, tt.s, got)
+			t.Errorf("matchWildcard(%q, %q) = %v, want %v", tt.pattern, tt.s, got, tt.want)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func FuzzQuery(f *testing.F) {
 			p := toProblem(q.err)
 			q.err = nil
 			if p != nil && (p.Status != 400 || p.Fix == "" || p.Detail == "") {
-				t.Fatalf("refused with %+v", p)
+				t.Fatalf("query refused with %+v, want a 400 with detail and fix", p)
 			}
 			return p == nil
 		}
@@ -67,35 +67,35 @@ func FuzzQuery(f *testing.F) {
 		}
 		for name := range q.Values {
 			if !slices.Contains(all, name) {
-				t.Fatalf("let %q through", name)
+				t.Fatalf("the unknown parameter %q was accepted", name)
 			}
 		}
 		if mf := q.memberFilter(); valid() {
 			for _, s := range mf.states {
 				if !slices.Contains(memberStates, s) {
-					t.Fatalf("state %q", s)
+					t.Fatalf("the unknown state %q was accepted", s)
 				}
 			}
 			if len(mf.name) < 100 && utf8.ValidString(mf.name) {
 				re := regexp.MustCompile("(?s)^" + strings.NewReplacer(`\\`, `\\`, `\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(mf.name)) + "$")
 				for _, name := range []string{"a name to hold against", "aab", strings.ReplaceAll(mf.name, "*", "a*")} {
 					if got := matchWildcard(mf.name, name); got != re.MatchString(name) {
-						t.Fatalf("wildcard(%q, %q) = %v", mf.name, name, got)
+						t.Fatalf("matchWildcard(%q, %q) = %v, but the equivalent regexp disagrees", mf.name, name, got)
 					}
 				}
 			}
 		}
 		if n := q.nextQuery(); valid() {
 			if n.Count < 1 || n.Count > maxCount {
-				t.Fatalf("count %d", n.Count)
+				t.Fatalf("accepted count %d, want 1 to maxCount", n.Count)
 			}
 			again := parseQuery(n.Values().Encode(), all)
 			if m := again.nextQuery(); again.err != nil || !reflect.DeepEqual(m, n) {
-				t.Fatalf("%+v became %+v, %v", n, m, again.err)
+				t.Fatalf("query %+v became %+v, %v after encoding and parsing, want it unchanged", n, m, again.err)
 			}
 		}
 		if b := q.blocking(); valid() && (b.wait < 0 || b.wait > 10*time.Minute) {
-			t.Fatalf("wait %v", b.wait)
+			t.Fatalf("accepted wait %v, want 0 to 10m", b.wait)
 		}
 		q.boolean("verbose")
 		valid()

@@ -30,7 +30,7 @@ func TestAcceptHeaderWeightsAreRespected(t *testing.T) {
 		r := &request{Request: httptest.NewRequest(http.MethodGet, "/", nil), w: httptest.NewRecorder()}
 		r.Header["Accept"] = strings.Split(accept, "\n")
 		if got := r.prefers([]string{typeNDJSON}, typeSSE); got != want {
-			t.Errorf("Accept: %q: lines are preferred: %v, want %v", accept, got, want)
+			t.Errorf("Accept %q: prefers NDJSON = %v, want %v", accept, got, want)
 		}
 	}
 }

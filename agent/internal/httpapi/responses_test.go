@@ -21,7 +21,7 @@ func decode[T any](t *testing.T, a testResponse) T {
 	t.Helper()
 	var v T
 	if a.code != http.StatusOK || a.header.Get("Content-Type") != "application/json" {
-		t.Fatalf("got %d %s: %s", a.code, a.header.Get("Content-Type"), a.body)
+		t.Fatalf("got %d %s: %s; want 200 application/json", a.code, a.header.Get("Content-Type"), a.body)
 	}
 	if err := json.Unmarshal([]byte(a.body), &v); err != nil {
 		t.Fatalf("decode: %v: %s", err, a.body)
@@ -81,7 +81,7 @@ func TestDuplicateNameReturnsEligibleMember(t *testing.T) {
 	}
 	e := startServer(t, a)
 	if m := decode[api.Member](t, e.get("/v1/members/b")); m.Instance != a.members.Members[1].Instance {
-		t.Errorf("got %+v, want the one that is handed out", m)
+		t.Errorf("GET /v1/members/b = %+v, want the eligible member", m)
 	}
 	a.change(func(a *fakeAgent) {
 		a.members.Members = []api.Member{{Name: "sp ace/ü%"}, {Name: ".."}, {Name: "/"}}
@@ -123,7 +123,7 @@ func TestEmptyListsAndMapsAreNotNull(t *testing.T) {
 			}
 		}
 		if m, _ := doc.(map[string]any); target != "/page.json" && !strings.HasPrefix(fmt.Sprint(m["schema"]), "peer.") {
-			t.Errorf("%s: schema is %v", target, m["schema"])
+			t.Errorf("%s: schema is %v, want peer.*", target, m["schema"])
 		}
 	}
 }
@@ -146,25 +146,25 @@ func TestNextRoute(t *testing.T) {
 		t.Errorf("agent was asked %+v, want %+v", got, want)
 	}
 	if n.Schema != api.SchemaNext || len(n.Peers) != 1 || n.Peers[0].Tags == nil {
-		t.Errorf("answer %+v", n)
+		t.Errorf("GET /v1/next = %+v, want its schema and 1 peer with non-null tags", n)
 	}
 	e.get("/v1/next")
 	if got.Count != 1 {
-		t.Errorf("count %d without one, want 1", got.Count)
+		t.Errorf("default count = %d, want 1", got.Count)
 	}
 
 	fail = fmt.Errorf("take a turn: %w", api.NewProblem(503, api.KindNoMatch, "3 live, none has tag z:1", "drop the tag"))
 	if p := problemOf(t, e.get("/v1/next")); p.Kind() != api.KindNoMatch || p.Detail != "3 live, none has tag z:1" {
-		t.Errorf("problem %+v is not the agent's", p)
+		t.Errorf("problem = %+v, want the agent's no-match unchanged", p)
 	}
 	fail = errors.New("odd")
 	if p := problemOf(t, e.get("/v1/next")); p.Status != 500 {
-		t.Errorf("an error of its own: %+v", p)
+		t.Errorf("problem for a plain error = %+v, want 500", p)
 	}
 	a.next = func(httpapi.NextQuery) (api.Next, error) { return api.Next{}, nil }
 	r := e.get("/v1/next")
 	if p := problemOf(t, r); p.Status != 503 || p.Kind() != api.KindNoPeers || r.header.Get("Retry-After") == "" {
-		t.Errorf("nobody live: %+v, Retry-After %q", p, r.header.Get("Retry-After"))
+		t.Errorf("empty selection = %+v, Retry-After %q; want 503 no-peers with Retry-After", p, r.header.Get("Retry-After"))
 	}
 }
 
@@ -173,20 +173,20 @@ func TestLockReadRoutes(t *testing.T) {
 	a.locks.Locks = []api.Lock{{Name: "deploy/eu", Fence: 7, Holder: &api.LockHolder{Node: "b", PID: 9}}}
 	e := startServer(t, a)
 	if l := decode[api.Locks](t, e.get("/v1/locks")); len(l.Locks) != 1 || l.Locks[0].Waiters == nil {
-		t.Errorf("locks %+v", l)
+		t.Errorf("GET /v1/locks = %+v, want 1 lock with non-null waiters", l)
 	}
 	if l := decode[api.Lock](t, e.get("/v1/locks/deploy%2Feu")); l.Fence != 7 {
 		t.Errorf("lock %+v, want fence 7", l)
 	}
 	a.lock = func(context.Context) (api.Locks, error) { return api.Locks{}, errors.New("dial redis: refused") }
 	if p := problemOf(t, e.get("/v1/locks")); p.Status != 502 || p.Kind() != api.KindRedis || !strings.Contains(p.Detail, "refused") {
-		t.Errorf("redis down: %+v", p)
+		t.Errorf("redis down: %+v, want a 502 with the cause", p)
 	}
 	a.lock = func(context.Context) (api.Locks, error) {
 		return api.Locks{}, api.NewProblem(503, api.KindNoRedis, "none", "set redis.url")
 	}
 	if p := problemOf(t, e.get("/v1/locks/x")); p.Status != 503 || p.Fix != "set redis.url" {
-		t.Errorf("no redis: %+v", p)
+		t.Errorf("no redis: %+v, want a 503 with the agent's fix", p)
 	}
 }
 
@@ -196,7 +196,7 @@ func TestJoinRouteReportsEachAddress(t *testing.T) {
 	e := startServer(t, a)
 	r := decode[api.JoinResult](t, e.do(e.http, "POST", "/v1/join", `{"addrs":["b:7946"]}`, js))
 	if len(r.Joined) != 1 || r.Errors == nil {
-		t.Errorf("joined %+v", r)
+		t.Errorf("POST /v1/join = %+v, want 1 joined and non-null errors", r)
 	}
 	a.join = func(context.Context, []string) api.JoinResult {
 		return api.JoinResult{Errors: []api.JoinError{{Addr: "b:7946", Error: "refused"}, {Addr: "c:7946", Error: "time-out"}}}
@@ -208,7 +208,7 @@ func TestJoinRouteReportsEachAddress(t *testing.T) {
 		t.Errorf("the problem does not carry the outcomes: %v %s", err, got.body)
 	}
 	if p.Status != 502 || p.Kind() != api.KindJoinFailed || !strings.Contains(p.Detail, "b:7946: refused") {
-		t.Errorf("nobody answered: %+v", p)
+		t.Errorf("failed join = %+v, want a 502 that names the refused address", p)
 	}
 }
 
@@ -217,7 +217,7 @@ func TestLeaveWhileLeavingReturnsConflict(t *testing.T) {
 	e := startServer(t, a)
 	a.leaving = errors.New("leaving already")
 	if p := problemOf(t, e.do(e.local, "POST", "/v1/leave", "")); p.Status != 409 {
-		t.Errorf("leave twice: %+v", p)
+		t.Errorf("leave twice: %+v, want 409", p)
 	}
 }
 
@@ -254,7 +254,7 @@ func TestLivenessAndReadinessProbes(t *testing.T) {
 	}
 	got := e.get("/readyz", "Accept: application/json")
 	if !strings.Contains(got.body, `"ok":false`) || !strings.Contains(got.body, `"joined"`) || got.code != 503 {
-		t.Errorf("as JSON: %d %s", got.code, got.body)
+		t.Errorf("GET /readyz as JSON: %d %s, want 503 with ok false and the joined check", got.code, got.body)
 	}
 }
 
@@ -266,10 +266,10 @@ func TestHeadHasTheHeadersAndNoBody(t *testing.T) {
 		if target != "/v1/events" {
 			get = e.get(target)
 			if get.code != head.code || get.header.Get("Content-Type") != head.header.Get("Content-Type") {
-				t.Errorf("HEAD %s: %d %v, GET: %d %v", target, head.code, head.header, get.code, get.header)
+				t.Errorf("HEAD %s: %d %v, GET: %d %v; want the same status and Content-Type", target, head.code, head.header, get.code, get.header)
 			}
 		} else if head.code != 200 || head.header.Get("Content-Type") != "text/event-stream" {
-			t.Errorf("HEAD %s: %d %v", target, head.code, head.header)
+			t.Errorf("HEAD %s: %d %v, want 200 text/event-stream", target, head.code, head.header)
 		}
 		if head.body != "" {
 			t.Errorf("HEAD %s has a body: %q", target, head.body)
@@ -284,13 +284,13 @@ func TestPanicReturns500WithoutLeakingItsValue(t *testing.T) {
 	got := e.get("/v1/next")
 	p := problemOf(t, got)
 	if p.Status != 500 || !strings.Contains(p.Detail, "panic 1") || strings.Contains(got.body, "s3cret") {
-		t.Errorf("panic: %s", got.body)
+		t.Errorf("response to a panic: %s, want a 500 with panic 1 and without the panic value", got.body)
 	}
 	if p := problemOf(t, e.get("/v1/next")); !strings.Contains(p.Detail, "panic 2") {
-		t.Errorf("second panic: %+v", p)
+		t.Errorf("second panic: %+v, want panic 2 in the detail", p)
 	}
 	if got := e.get("/livez"); got.code != 200 {
-		t.Errorf("after a panic: %d", got.code)
+		t.Errorf("GET /livez after a panic: %d, want 200", got.code)
 	}
 }
 
@@ -319,7 +319,7 @@ func TestMetrics(t *testing.T) {
 		}
 	}
 	if strings.Contains(got.body, "guess") {
-		t.Error("a guessed path became a label")
+		t.Error("an unknown request path appears as a metric label")
 	}
 }
 

@@ -172,14 +172,14 @@ func TestServiceReadRoutes(t *testing.T) {
 			t.Errorf("%s: got %s, want %s: %s", target, got.String(), want, r.body)
 		}
 		if r.code != 400 && r.header.Get("X-Peer-Index") != "9" {
-			t.Errorf("%s: index %q", target, r.header.Get("X-Peer-Index"))
+			t.Errorf("%s: index %q, want 9", target, r.header.Get("X-Peer-Index"))
 		}
 	}
 	if r := e.get("/v1/services/db"); r.header.Get("X-Peer-Index") != "4" {
-		t.Errorf("index of db: %q", r.header.Get("X-Peer-Index"))
+		t.Errorf("index of db: %q, want 4", r.header.Get("X-Peer-Index"))
 	}
 	if r := e.get("/v1/services/wbe"); !strings.Contains(r.body, `did you mean \"web\"?`) {
-		t.Errorf("no suggestion: %s", r.body)
+		t.Errorf("GET /v1/services/wbe = %s, want it to suggest web", r.body)
 	}
 }
 
@@ -203,11 +203,11 @@ func TestBlockingReadWakesOnlyForItsService(t *testing.T) {
 			})
 		}()
 		if r := e.get("/v1/services/db?index=4&wait=1m"); r.header.Get("X-Peer-Index") != "13" || time.Since(began) != 6*time.Second {
-			t.Errorf("after %v index %s", time.Since(began), r.header.Get("X-Peer-Index"))
+			t.Errorf("the blocking read returned after %v with index %s, want 6s and 13", time.Since(began), r.header.Get("X-Peer-Index"))
 		}
 		began = time.Now()
 		if r := e.get("/v1/services/db?index=13&wait=5s"); r.code != 200 || time.Since(began) != 5*time.Second {
-			t.Errorf("after %v %d", time.Since(began), r.code)
+			t.Errorf("the blocking read without a change returned after %v with status %d, want 5s and 200", time.Since(began), r.code)
 		}
 	})
 }
@@ -259,13 +259,13 @@ func TestServiceWritesAreValidatedAndForwarded(t *testing.T) {
 			want = c.code // another content type would not help, or none is needed
 		}
 		if r := e.do(e.http, c.method, c.target, c.body); r.code != want {
-			t.Errorf("%s %s as a form may send it: %d, want %d", c.method, c.target, r.code, want)
+			t.Errorf("%s %s without the JSON content type: %d, want %d", c.method, c.target, r.code, want)
 		}
 	}
 	a := newFakeAgent()
 	a.calls.err = api.NewProblem(409, api.KindServiceFixed, "no", "yes")
 	if r := startServer(t, a).do(startServer(t, a).local, "DELETE", "/v1/services/web", ""); r.code != 409 {
-		t.Errorf("an agent's problem: %d", r.code)
+		t.Errorf("DELETE status = %d, want the agent's 409", r.code)
 	}
 }
 
@@ -290,20 +290,20 @@ func TestNextAsText(t *testing.T) {
 	} {
 		r := e.get(c.target, c.accept)
 		if (r.body == text) != c.text || strings.HasPrefix(r.header.Get("Content-Type"), "text/plain") != c.text {
-			t.Errorf("%s %q: %s %q", c.target, c.accept, r.header.Get("Content-Type"), r.body)
+			t.Errorf("%s %q: %s %q, want plain text: %v", c.target, c.accept, r.header.Get("Content-Type"), r.body, c.text)
 		}
 	}
 	if r := e.get("/v1/next?format=xml"); r.code != 400 {
-		t.Errorf("format=xml: %d", r.code)
+		t.Errorf("format=xml: %d, want 400", r.code)
 	}
 	a.next = func(q httpapi.NextQuery) (api.Next, error) {
 		if !q.Explain || fmt.Sprint(q.ServiceTags) != "[a,b]" { // splitting is left to the catalog
-			t.Errorf("query %+v", q)
+			t.Errorf("query %+v, want Explain and the unsplit service tag a,b", q)
 		}
 		return api.Next{Explain: []api.Standing{{Name: "b", Rank: -1, Why: "draining"}}}, nil
 	}
 	if r := e.get("/v1/next?explain&service=web&service_tag=a,b"); r.code != 200 || !strings.Contains(r.body, "draining") {
-		t.Errorf("explain when it is nobody's turn: %d %s", r.code, r.body)
+		t.Errorf("explain with no eligible instance = %d %s, want 200 with the reason", r.code, r.body)
 	}
 }
 
@@ -316,14 +316,14 @@ func TestPrometheusSD(t *testing.T) {
 	e := startServer(t, a)
 	r := e.get("/v1/sd/prometheus?service=db", "Accept: application/json", "X-Prometheus-Refresh-Interval-Seconds: 60")
 	if r.code != 200 || r.header.Get("Content-Type") != "application/json" || r.body != wantPrometheusTargets {
-		t.Errorf("%d %s %s", r.code, r.header.Get("Content-Type"), r.body)
+		t.Errorf("targets of db = %d %s %s, want 200 application/json %s", r.code, r.header.Get("Content-Type"), r.body, wantPrometheusTargets)
 	}
 	if r := e.get("/v1/sd/prometheus?service=nobody"); r.code != 200 || r.body != "[]\n" {
-		t.Errorf("nobody: %d %s", r.code, r.body)
+		t.Errorf("targets of an unknown service = %d %s, want 200 []", r.code, r.body)
 	}
 	var groups []struct{ Targets []string }
 	if err := json.Unmarshal([]byte(e.get("/v1/sd/prometheus").body), &groups); err != nil || fmt.Sprint(groups) != "[{[10.0.0.2:5432]} {[10.0.0.2:8080]} {[[fd00::3]:8080]}]" {
-		t.Errorf("all: %v %v", groups, err)
+		t.Errorf("targets of all services = %v, %v; want db and both web instances", groups, err)
 	}
 }
 
@@ -362,7 +362,7 @@ func TestPrometheusSDLabelCollisionIsDeterministic(t *testing.T) {
 	for range 20 {
 		body := e.get("/v1/sd/prometheus?service=db").body
 		if !strings.Contains(body, `_tag_rack_id":"underscore"`) || !strings.Contains(body, `_meta_rack_id":"underscore"`) {
-			t.Fatal(body)
+			t.Fatalf("targets = %s, want the rack_id labels to come from the key with an underscore", body)
 		}
 	}
 }

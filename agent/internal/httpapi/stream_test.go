@@ -20,7 +20,7 @@ func (e *testServer) stream(target string, headers ...string) (net.Conn, *bufio.
 	c, r := e.dialRaw(fmt.Sprintf("GET %s HTTP/1.1\r\nHost: localhost\r\n%s\r\n", target, strings.Join(append(headers, ""), "\r\n")))
 	resp, err := http.ReadResponse(r, nil)
 	if err != nil || resp.StatusCode != 200 {
-		e.t.Fatalf("%s: %v %v", target, resp, err)
+		e.t.Fatalf("GET %s: %v %v, want 200", target, resp, err)
 	}
 	return c, bufio.NewReader(resp.Body)
 }
@@ -32,7 +32,7 @@ func readLines(t *testing.T, r *bufio.Reader, n int) []string {
 	for len(out) < n {
 		line, err := r.ReadString('\n')
 		if err != nil {
-			t.Fatalf("after %q: %v", out, err)
+			t.Fatalf("reading the stream failed after %q: %v", out, err)
 		}
 		line = strings.TrimRight(line, "\n")
 		if line != "" {
@@ -52,11 +52,11 @@ func TestEventStream(t *testing.T) {
 		a.emit("failed", "line\nand another")
 		got := readLines(t, r, 3)
 		if got[0] != "id: this.2" || got[1] != "event: failed" || !strings.Contains(got[2], `line\nand another`) {
-			t.Errorf("got %q", got)
+			t.Errorf("stream lines = %q, want the failed event this.2 with its newline escaped", got)
 		}
 		began := time.Now()
 		if got := readLines(t, r, 2); got[0] != ": still here" || time.Since(began) != 30*time.Second {
-			t.Errorf("%q after %v, want two comments after 30s", got, time.Since(began))
+			t.Errorf("the idle stream sent %q after %v, want two comments after 30s", got, time.Since(began))
 		}
 	})
 }
@@ -123,13 +123,13 @@ func TestAClientThatDoesNotReadIsCutOff(t *testing.T) {
 		for i := range 3 {
 			a.emit("updated", fmt.Sprint(i))
 			if got := readLines(t, r, 3); got[0] != fmt.Sprintf("id: this.%d", i+1) {
-				t.Errorf("the other stream: %q", got)
+				t.Errorf("the reading client got %q, want event %d", got, i+1)
 			}
 		}
 		time.Sleep(11 * time.Second)
 		synctest.Wait()
 		if m := e.get("/metrics").body; !strings.Contains(m, "peer_http_streams 1\n") {
-			t.Errorf("the deaf stream lives on: %s", grep(m, "peer_http_streams"))
+			t.Errorf("want 1 stream after the stalled one timed out, got %s", grep(m, "peer_http_streams"))
 		}
 		// Hours later, the other stream still receives events.
 		go func() {

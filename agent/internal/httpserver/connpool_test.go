@@ -18,10 +18,10 @@ func TestConnPoolSize(t *testing.T) {
 		{524_288, 256 << 20, 2048, 10_082},
 	} {
 		if got := connPoolSize(tt.openFiles, tt.memory); got != tt.want {
-			t.Errorf("%+v: got %d", tt, got)
+			t.Errorf("%+v: connPoolSize = %d, want %d", tt, got, tt.want)
 		}
 		if got := lockConnPoolSize(tt.openFiles, tt.memory); got != tt.wantForLocks {
-			t.Errorf("%+v: got %d for locks", tt, got)
+			t.Errorf("%+v: lockConnPoolSize = %d, want %d", tt, got, tt.wantForLocks)
 		}
 	}
 }

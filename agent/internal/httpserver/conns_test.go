@@ -57,7 +57,7 @@ func TestEvictedClientIsToldWhy(t *testing.T) {
 	var p api.Problem
 	err = json.NewDecoder(resp.Body).Decode(&p)
 	if err != nil || resp.StatusCode != 503 || p.Kind() != api.KindTooManyStreams {
-		t.Errorf("got %d %+v, %v", resp.StatusCode, p, err)
+		t.Errorf("the evicted client got %d %+v, %v; want 503 KindTooManyStreams", resp.StatusCode, p, err)
 	}
 	if err := accepted[0].Close(); err != nil {
 		t.Errorf("the pooled connection was closed: %v", err)
@@ -103,15 +103,15 @@ func TestConnectionWithUnreadInputIsNotEvicted(t *testing.T) {
 			}()
 			select {
 			case <-second:
-				t.Fatal("it gave way with a request that nobody had read")
+				t.Fatal("a connection with unread input was evicted")
 			case <-time.After(3 * minIdle):
 			}
 			b := make([]byte, 16)
 			if n, err := first.Read(b); string(b[:n]) != "GET /" {
-				t.Fatalf("read %q, %v", b[:n], err)
+				t.Fatalf("read %q, %v; want GET /", b[:n], err)
 			}
 			if _, err := first.Read(b); err == nil {
-				t.Error("half a request did not give way")
+				t.Error("a connection with an incomplete request was not evicted")
 			}
 			(<-second).Close()
 		})
@@ -138,12 +138,12 @@ func TestConnectionsKeptForLocksAreBounded(t *testing.T) {
 	}
 	done()
 	if l.open != 1 || s.lockConns.InUse() != 2 || w.Header().Get("Connection") != "close" {
-		t.Errorf("%d counted and %d kept, want 1 and 2; last header: %v", l.open, s.lockConns.InUse(), w.Header())
+		t.Errorf("%d listener slots and %d lock slots in use, want 1 and 2 and Connection: close; last header: %v", l.open, s.lockConns.InUse(), w.Header())
 	}
 	for _, c := range conns {
 		l.drop(c)
 	}
 	if l.open != 0 || s.lockConns.InUse() != 0 {
-		t.Errorf("after closing: %d counted and %d kept", l.open, s.lockConns.InUse())
+		t.Errorf("after closing: %d listener slots and %d lock slots in use, want 0", l.open, s.lockConns.InUse())
 	}
 }

@@ -32,7 +32,7 @@ func FuzzHost(f *testing.F) {
 		name := strings.TrimSuffix(strings.ToLower(u.Hostname()), ".")
 		ip, _ := netip.ParseAddr(name)
 		if !ip.IsValid() && !slices.Contains([]string{"localhost", "peer.example"}, name) {
-			t.Errorf("host %q was let in", host)
+			t.Errorf("host %q was allowed, want it rejected", host)
 		}
 	})
 }

@@ -20,10 +20,10 @@ func TestRequestsLockRequiresAnOperator(t *testing.T) {
 		}
 	}
 	if err := table.authorize(t.Context(), api.RosterLock("db")); err != nil {
-		t.Errorf("a user on the roster: %v", err)
+		t.Errorf("authorize of a user for the roster lock = %v, want nil", err)
 	}
 	user.IsOperator = true
 	if err := table.authorize(t.Context(), name); err != nil {
-		t.Errorf("an operator: %v", err)
+		t.Errorf("authorize of an operator = %v, want nil", err)
 	}
 }

@@ -49,7 +49,7 @@ func TestRestartedAgentCompletesOnlyAnOrphanedRun(t *testing.T) {
 				defer restarted.Close()
 				err = restarted.RecordRun(ctx, "job", api.RunReport{Lease: resumablePrefix + "00", Outcome: api.RunExited, AgeMS: tt.ageMS})
 				if accepted := err == nil; accepted != (tt.want == lockclient.RunExited) {
-					t.Errorf("the report returned %v", err)
+					t.Errorf("RecordRun = %v, want success only for an orphaned run", err)
 				}
 				runs, _, err := w.other.LatestRuns(ctx, []string{"job"}, 2)
 				if got := runs["job"]; len(got) != 1 || got[0].Outcome != tt.want {

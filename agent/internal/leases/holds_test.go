@@ -62,7 +62,7 @@ func TestCanceledHoldLeavesQueueUnlessRedisHangs(t *testing.T) {
 				})
 				err = w.table.hold(ctx, "demo", mustQuery(t, 15_000, 60_000), func(api.HoldEvent) error { return nil })
 				if !errors.Is(err, context.Canceled) {
-					t.Errorf("got %v, want a cancellation", err)
+					t.Errorf("hold = %v, want context.Canceled", err)
 				}
 				// A script that Redis has not seen yet takes a second round trip.
 				if took := time.Since(hungUpAt); took < tt.took || took > tt.took+latency {

@@ -164,44 +164,44 @@ func TestLeaseAcquireRenewAndRelease(t *testing.T) {
 		ctx := t.Context()
 		l := w.acquire("demo", 3000, 0)
 		if l.Schema != api.SchemaLease || l.Name != "demo" || len(l.Lease) != 32 || l.Fence == 0 || l.TTLMS != 3000 {
-			t.Errorf("got %+v", l)
+			t.Errorf("lease = %+v, want demo with a 32-character ID, a fence and a 3000 ms TTL", l)
 		}
 		if left := l.ElapsedMS + l.ExpiresInMS; left > 2970 || left < 2900 {
-			t.Errorf("it is good for %d ms of 3000, want a margin and no more", left)
+			t.Errorf("the lease is valid for %d ms, want 2900 to 2970", left)
 		}
 		if h := w.info("demo").Holder; h == nil || h.Node != "here" || h.Command != "backup" || h.PID != 42 {
-			t.Errorf("it is held by %v", h)
+			t.Errorf("holder = %v, want here (pid 42, backup)", h)
 		}
 		_, err := w.table.acquire(ctx, "demo", mustQuery(t, 3000, 0))
-		wantProblem(t, "a second one", err, 409, api.KindLockHeld, "held by here (pid 42, backup)")
+		wantProblem(t, "a second acquire", err, 409, api.KindLockHeld, "held by here (pid 42, backup)")
 		var p *api.Problem
 		if errors.As(err, &p) && (p.Holder == nil || p.Holder.Command != "backup") {
-			t.Errorf("the problem names %+v", p.Holder)
+			t.Errorf("the problem's holder = %+v, want the command backup", p.Holder)
 		}
 		for range 10 { // keeps a 3 s lease for 20 s
 			time.Sleep(2 * time.Second)
 			r, err := w.table.renew(ctx, "demo", api.LeaseRequest{Lease: l.Lease})
 			if err != nil || r.Fence != l.Fence || r.Lease != l.Lease || r.ExpiresInMS < 2900 {
-				t.Fatalf("renewed: %+v, %v", r, err)
+				t.Fatalf("renew = %+v, %v; want the same lease and fence with a full TTL", r, err)
 			}
 		}
 		if st := w.table.client.Stats(); st.Held != 1 || st.Renewed != 10 {
-			t.Errorf("%d held, %d renewals, want 1 and the 10 of the client", st.Held, st.Renewed)
+			t.Errorf("%d locks held and %d renewals, want 1 and 10", st.Held, st.Renewed)
 		}
 		out, err := w.table.release(ctx, "demo", api.LeaseRequest{Lease: l.Lease})
 		if err != nil || out.Name != "demo" || out.Fence != l.Fence {
-			t.Errorf("released: %+v, %v", out, err)
+			t.Errorf("release = %+v, %v; want demo with the lease's fence", out, err)
 		}
 		if w.info("demo").Holder != nil {
-			t.Error("it is held after its release")
+			t.Error("the lock is still held after its release")
 		}
 		if out, err = w.table.release(ctx, "demo", api.LeaseRequest{Lease: l.Lease}); err != nil || out.Fence != l.Fence {
-			t.Errorf("released again: %+v, %v", out, err)
+			t.Errorf("second release = %+v, %v; want success with the same fence", out, err)
 		}
 		_, err = w.table.renew(ctx, "demo", api.LeaseRequest{Lease: l.Lease})
 		wantProblem(t, "renewed after its release", err, 409, api.KindLockLost, "it was released")
 		if again := w.acquire("demo", 3000, 0); again.Fence <= l.Fence || again.Lease == l.Lease {
-			t.Errorf("%+v after %+v", again, l)
+			t.Errorf("acquired %+v after %+v, want a higher fence and a new lease ID", again, l)
 		}
 	})
 }
@@ -218,14 +218,14 @@ func TestLeaseExpiresWhenClientStopsRenewing(t *testing.T) {
 			t.Fatal(err)
 		}
 		if after := time.Since(began); after < good || after > 3100*time.Millisecond {
-			t.Errorf("the next one had it after %v; the lease was good for %v", after, good)
+			t.Errorf("the next client got the lock after %v, want between the lease's %v and 3.1s", after, good)
 		}
 		_, err = w.table.renew(ctx, "demo", api.LeaseRequest{Lease: l.Lease})
 		wantProblem(t, "renewed", err, 409, api.KindLockLost, "not renewed in time")
 		_, err = w.table.release(ctx, "demo", api.LeaseRequest{Lease: l.Lease})
 		wantProblem(t, "released", err, 409, api.KindLockLost, "not renewed in time")
 		if !next.Valid() || w.info("demo").Holder.Node != "there" {
-			t.Error("the next holder was disturbed")
+			t.Error("calls with the expired lease cost the next holder its lock")
 		}
 		for _, c := range [][2]string{{"demo", "0123"}, {"other", l.Lease}, {"demo", ""}} {
 			_, err = w.table.renew(ctx, c[0], api.LeaseRequest{Lease: c[1]})
@@ -245,7 +245,7 @@ func TestForceReleaseEndsTheLease(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := w.table.client.Stats().Held; n != 0 {
-			t.Errorf("%d held at once afterwards", n)
+			t.Errorf("%d locks held after ForceRelease, want 0", n)
 		}
 		_, err := w.table.renew(t.Context(), "demo", api.LeaseRequest{Lease: l.Lease})
 		wantProblem(t, "renewed", err, 409, api.KindLockLost, "released by force")
@@ -263,16 +263,16 @@ func TestAcquireWaitsUntilGrantTimeoutOrCancel(t *testing.T) {
 		_, err = w.table.acquire(ctx, "demo", mustQuery(t, 3000, 1500))
 		wantProblem(t, "waited", err, 409, api.KindLockHeld, "not obtained in 1.5s; it is held by there (pid 7, test); this request was number 1")
 		if d := time.Since(began); d != 1500*time.Millisecond {
-			t.Errorf("waited %v", d)
+			t.Errorf("acquire waited %v, want 1.5s", d)
 		}
 		time.AfterFunc(4*time.Second, func() { _ = first.Release(ctx) })
 		began = time.Now()
 		l := w.acquire("demo", 3000, 60000)
 		if d := time.Since(began); d > 4100*time.Millisecond {
-			t.Errorf("waited %v for what was free after 4 s", d)
+			t.Errorf("acquire waited %v, want about 4s, when the lock was freed", d)
 		}
 		if l.ElapsedMS < 3990 || l.ExpiresInMS < 2900 {
-			t.Errorf("handed over with %+v, want a whole time to live, and how long that took", l)
+			t.Errorf("lease after waiting = %+v, want a full TTL and about 4000 ms elapsed", l)
 		}
 
 		// The client disconnects while waiting.
@@ -280,11 +280,11 @@ func TestAcquireWaitsUntilGrantTimeoutOrCancel(t *testing.T) {
 		time.AfterFunc(time.Second, leave)
 		_, err = w.table.acquire(gone, "demo", mustQuery(t, 3000, 60000))
 		if !errors.Is(err, context.Canceled) {
-			t.Errorf("gone while waiting: %v", err)
+			t.Errorf("acquire cancelled while waiting = %v, want context.Canceled", err)
 		}
 		synctest.Wait()
 		if n := len(w.info("demo").Waiters); n != 0 {
-			t.Errorf("%d are left in the queue", n)
+			t.Errorf("%d waiters after the cancellation, want 0", n)
 		}
 
 		// The client disconnects just as the lock is granted.
@@ -294,14 +294,14 @@ func TestAcquireWaitsUntilGrantTimeoutOrCancel(t *testing.T) {
 		gone, leave = context.WithCancel(ctx)
 		w.onResult = func(string) { leave() }
 		if _, err := w.table.acquire(gone, "demo", mustQuery(t, 60000, 0)); !errors.Is(err, context.Canceled) {
-			t.Errorf("gone when it came: %v", err)
+			t.Errorf("acquire cancelled at the grant = %v, want context.Canceled", err)
 		}
 		w.onResult = nil
 		if h := w.info("demo").Holder; h != nil {
-			t.Errorf("held by %v for a client that is gone", h)
+			t.Errorf("holder after a cancelled acquire = %v, want none", h)
 		}
 		if got := fmt.Sprint(w.observed); got != "[held acquired cancelled acquired]" {
-			t.Errorf("observed %v", got)
+			t.Errorf("observed results = %v, want [held acquired cancelled acquired]", got)
 		}
 	})
 }
@@ -316,7 +316,7 @@ func TestLeasesAreBounded(t *testing.T) {
 			all = append(all, w.acquire(fmt.Sprint("lock", i), 60000, 0))
 		}
 		_, err := w.table.acquire(ctx, "one more", mustQuery(t, 60000, 0))
-		wantProblem(t, "one more", err, 503, api.KindTooManyLeases, "peer lock")
+		wantProblem(t, "a lease over the limit", err, 503, api.KindTooManyLeases, "peer lock")
 		if _, err := w.table.release(ctx, "lock0", api.LeaseRequest{Lease: all[0].Lease}); err != nil {
 			t.Fatal(err)
 		}
@@ -324,10 +324,10 @@ func TestLeasesAreBounded(t *testing.T) {
 		time.Sleep(61 * time.Second) // nobody renews
 		synctest.Wait()
 		if len(w.table.live) != 0 {
-			t.Errorf("%d leases live after their time", len(w.table.live))
+			t.Errorf("%d leases are live after their TTL, want 0", len(w.table.live))
 		}
 		if len(w.table.ended) != maxEndedLeases+1 {
-			t.Errorf("%d ends remembered, want %d losses and one release", len(w.table.ended), maxEndedLeases)
+			t.Errorf("%d ended leases are remembered, want %d losses and one release", len(w.table.ended), maxEndedLeases)
 		}
 		// In the history of ended leases, new releases evict older releases but never lost leases.
 		busy := w.acquire("busy", 60000, 0)
@@ -340,7 +340,7 @@ func TestLeasesAreBounded(t *testing.T) {
 		_, err = w.table.renew(ctx, "lock9", api.LeaseRequest{Lease: all[9].Lease})
 		wantProblem(t, "renewed late", err, 409, api.KindLockLost, "")
 		_, err = w.table.renew(ctx, "lock0", api.LeaseRequest{Lease: all[0].Lease})
-		wantProblem(t, "renewed, and forgotten", err, 404, api.KindNoLease, "")
+		wantProblem(t, "renewal of a forgotten lease", err, 404, api.KindNoLease, "")
 	})
 }
 
@@ -356,9 +356,9 @@ func TestWaitersAreBounded(t *testing.T) {
 		}
 		synctest.Wait()
 		_, err := w.table.acquire(ctx, "hot", mustQuery(t, 3000, 1000))
-		wantProblem(t, "one more", err, 503, api.KindTooManyLeases, "http.lock_waiters")
+		wantProblem(t, "a waiter over the limit", err, 503, api.KindTooManyLeases, "http.lock_waiters")
 		err = w.table.hold(ctx, "hot", lockRequest{ttl: time.Second, wait: waitForever}, nil)
-		wantProblem(t, "a hold", err, 503, api.KindTooManyLeases, "wait_ms 0")
+		wantProblem(t, "a hold over the waiter limit", err, 503, api.KindTooManyLeases, "wait_ms 0")
 		w.acquire("free", 3000, 0)
 		w.acquire("free too", 3000, 1000)
 		for _, c := range w.table.limits.Counts() {
@@ -367,7 +367,7 @@ func TestWaitersAreBounded(t *testing.T) {
 			}
 		}
 		_, err = w.table.acquire(ctx, "hot", mustQuery(t, 3000, 0))
-		wantProblem(t, "a try", err, 409, api.KindLockHeld, "held by here")
+		wantProblem(t, "acquire without waiting", err, 409, api.KindLockHeld, "held by here")
 		for range 3 {
 			if _, err := w.table.release(ctx, "hot", api.LeaseRequest{Lease: hot.Lease}); err != nil {
 				t.Fatal(err)
@@ -381,7 +381,7 @@ func TestWaitersAreBounded(t *testing.T) {
 		}
 		wg.Wait()
 		if n := w.table.waiters.InUse(); n != 0 {
-			t.Errorf("%d wait when nobody does", n)
+			t.Errorf("%d waiter slots in use after all waits ended, want 0", n)
 		}
 	})
 }
@@ -402,11 +402,11 @@ func TestReleasingAHoldEndsItsStream(t *testing.T) {
 			return nil
 		})
 		if err != nil || events[len(events)-1] != api.HoldReleased || len(events) < 50 {
-			t.Errorf("told %v, ended with %v", events, err)
+			t.Errorf("hold sent %v and returned %v, want at least 50 events ending in released, and nil", events, err)
 		}
 		synctest.Wait() // the stream ends before Redis answers
 		if h := w.info("demo").Holder; h != nil {
-			t.Errorf("held by %v", h)
+			t.Errorf("holder after the release = %v, want none", h)
 		}
 	})
 }
@@ -431,7 +431,7 @@ func TestAtLeastKeepsTheLockTaken(t *testing.T) {
 			t.Fatal(err)
 		}
 		if d := time.Since(began); d < time.Minute || d > 61*time.Second {
-			t.Errorf("the next one has it after %v", d)
+			t.Errorf("the next client got the lock after %v, want 60s to 61s", d)
 		}
 		// A renewal can set at_least_ms, and a later renewal can clear it.
 		if l, err = w.table.acquire(t.Context(), "late", mustQuery(t, 3000, 0)); err != nil {
@@ -439,7 +439,7 @@ func TestAtLeastKeepsTheLockTaken(t *testing.T) {
 		}
 		for _, ms := range []int64{60000, 0} {
 			if w.info("late").Holder == nil {
-				t.Fatal("not held")
+				t.Fatal("the lock is free before its renewal, want it held")
 			}
 			r := api.LeaseRequest{Lease: l.Lease, AtLeastMS: &ms}
 			if _, err := w.table.renew(t.Context(), "late", r); err != nil {
@@ -447,7 +447,7 @@ func TestAtLeastKeepsTheLockTaken(t *testing.T) {
 			}
 		}
 		if _, err := w.table.release(t.Context(), "late", api.LeaseRequest{Lease: l.Lease}); err != nil || w.info("late").Holder != nil {
-			t.Errorf("kept, though that was taken back: %v", err)
+			t.Errorf("release after resetting at_least_ms to 0 = %v, want nil and a free lock", err)
 		}
 	})
 }
@@ -463,13 +463,13 @@ func TestAtLeastIsIgnoredIfGrantWasNotDelivered(t *testing.T) {
 			t.Fatal(err)
 		}
 		if w.info("heard").Holder == nil {
-			t.Error("not kept, though its client was told")
+			t.Error("the lock is free after its grant was delivered, want it held for at_least_ms")
 		}
 		if err := w.table.hold(t.Context(), "unheard", q, func(api.HoldEvent) error { return syscall.EPIPE }); err != nil {
 			t.Fatal(err)
 		}
 		if h := w.info("unheard").Holder; h != nil {
-			t.Errorf("kept for a client that was gone: held by %v", h)
+			t.Errorf("holder after an undelivered grant = %v, want none", h)
 		}
 	})
 }
@@ -490,13 +490,13 @@ func TestRefusedRenewalReportsTheRedisCause(t *testing.T) {
 		}()
 		synctest.Wait()
 		if !w.table.mu.TryLock() {
-			t.Fatal("the table is locked meanwhile")
+			t.Fatal("the table's mutex is held while a renewal waits for Redis")
 		}
 		w.table.mu.Unlock()
 		names := func(err error, kind api.Kind) {
 			t.Helper()
 			if p, ok := errors.AsType[*api.Problem](err); !ok || p.Kind() != kind || !strings.Contains(p.Detail, string(lockclient.CauseLoading)) {
-				t.Errorf("got %v, want %s with the refusal", err, kind)
+				t.Errorf("got %v, want %s that says Redis is loading", err, kind)
 			}
 		}
 		names(<-kept, api.KindRedis)
@@ -529,14 +529,14 @@ func TestLockRequestValidationAndDefaults(t *testing.T) {
 		}
 		q, err := parseLockRequest(api.LockRequest{}, waitForever)
 		if err != nil || q.ttl != 15*time.Second || q.wait != waitForever || q.command == "" {
-			t.Errorf("an empty one: %+v, %v", q, err)
+			t.Errorf("parseLockRequest of an empty request = %+v, %v; want the defaults", q, err)
 		}
 		// `peer lock` does not restrict --wait or COMMAND's name, so the agent accepts a very long
 		// wait, and sanitizes and truncates the name instead of rejecting it.
 		long := strings.Repeat("x", 63)
 		q, err = parseLockRequest(api.LockRequest{WaitMS: new(int64(9999 * 3600 * 1000)), Command: "\n" + long + "üü"}, waitForever)
 		if err != nil || q.wait != 9999*time.Hour || q.command != long {
-			t.Errorf("a long one: %+v, %v", q, err)
+			t.Errorf("parseLockRequest = %+v, %v; want a 9999h wait and the command cut to 63 bytes", q, err)
 		}
 		q = mustQuery(t, 1000, 0)
 		for _, name := range []string{"", strings.Repeat("x", 513), "a\x00b", "\xff"} {
@@ -544,7 +544,7 @@ func TestLockRequestValidationAndDefaults(t *testing.T) {
 			wantProblem(t, fmt.Sprintf("%.9q", name), err, 400, api.KindBadRequest, "1 to 512 bytes")
 		}
 		if len(w.observed) != 0 {
-			t.Errorf("observed %v, where Redis was not asked", w.observed)
+			t.Errorf("observed results = %v, want none for invalid requests", w.observed)
 		}
 		for _, name := range []string{"{brace}", "a/b c", "ü", strings.Repeat("x", 512)} {
 			w.acquire(name, 1000, 0)
@@ -563,7 +563,7 @@ func TestRedisFailuresAreReportedAsProblems(t *testing.T) {
 		wantProblem(t, "renewed, out of memory", err, 502, api.KindRedis, "out of memory: its memory is full")
 		w.redis.SetError("")
 		if _, err = w.table.renew(ctx, "demo", api.LeaseRequest{Lease: l.Lease}); err != nil {
-			t.Errorf("renewed when it is well: %v", err)
+			t.Errorf("renew after Redis recovered = %v, want nil", err)
 		}
 		w.acquire("busy", 600000, 0)
 		time.AfterFunc(time.Second, func() {
@@ -571,11 +571,11 @@ func TestRedisFailuresAreReportedAsProblems(t *testing.T) {
 			w.redis.Server().Close() // breaks the open connections
 		})
 		_, err = w.table.acquire(ctx, "busy", mustQuery(t, 3000, 20000))
-		wantProblem(t, "gone while waiting", err, 502, api.KindRedis, "is redis-server running there?")
+		wantProblem(t, "Redis stopped during the wait", err, 502, api.KindRedis, "is redis-server running there?")
 		_, err = w.table.acquire(ctx, "next", mustQuery(t, 3000, 0))
 		wantProblem(t, "refused", err, 502, api.KindRedis, "refused")
 		if got := fmt.Sprint(w.observed); got != "[acquired unavailable acquired unavailable unavailable]" {
-			t.Errorf("observed %v", got)
+			t.Errorf("observed results = %v, want [acquired unavailable acquired unavailable unavailable]", got)
 		}
 	})
 }
@@ -595,7 +595,7 @@ func TestCloseEndsHoldsAndWaitsButKeepsLeases(t *testing.T) {
 				if e.Type == api.HoldLost {
 					time.AfterFunc(400*time.Millisecond, func() { // the job takes a while to stop
 						if h := w.info("held").Holder; h == nil {
-							t.Error("released while the client stops its work")
+							t.Error("the lock was released while the client was still stopping its job")
 						}
 						leave()
 					})
@@ -608,23 +608,23 @@ func TestCloseEndsHoldsAndWaitsButKeepsLeases(t *testing.T) {
 		began := time.Now()
 		w.table.Close()
 		if h := w.info("held").Holder; h != nil {
-			t.Errorf("the hold is held by %v", h)
+			t.Errorf("holder of the hold's lock after Close = %v, want none", h)
 		}
 		wg.Wait()
 		if fmt.Sprint(events) != "[acquired  lost the agent is stopping]" || hold != nil {
-			t.Errorf("the hold was told %q and ended with %v", events, hold)
+			t.Errorf("hold sent %q and returned %v, want acquired, lost (the agent is stopping) and nil", events, hold)
 		}
-		wantProblem(t, "a wait", wait, 503, api.KindStopping, "another agent")
+		wantProblem(t, "a wait during Close", wait, 503, api.KindStopping, "another agent")
 		_, err := w.table.acquire(ctx, "new", mustQuery(t, 3000, 0))
-		wantProblem(t, "a new one", err, 503, api.KindStopping, "another agent")
+		wantProblem(t, "acquire after Close", err, 503, api.KindStopping, "another agent")
 		_ = w.table.client.Close()
 		for _, name := range []string{"demo", "busy"} {
 			if h := w.info(name).Holder; h == nil {
-				t.Errorf("%s: released while its client may work", name)
+				t.Errorf("lock %s was released while its client's job may still be running", name)
 			}
 		}
 		if d := time.Since(began); d > 500*time.Millisecond {
-			t.Errorf("it took %v", d)
+			t.Errorf("Close took %v, want at most 500ms", d)
 		}
 		_, err = w.table.renew(ctx, "demo", api.LeaseRequest{Lease: l.Lease})
 		wantProblem(t, "renewed", err, 409, api.KindLockLost, "closed")
@@ -654,7 +654,7 @@ func TestLocksOutliveTheAgent(t *testing.T) {
 		names := []string{"deaf", "stopped", "leased"}
 		for _, name := range names {
 			if h := w.info(name).Holder; h == nil {
-				t.Errorf("%s: released while its client may work", name)
+				t.Errorf("lock %s was released while its client's job may still be running", name)
 			}
 		}
 		time.Sleep(time.Minute)
@@ -685,18 +685,18 @@ func TestHoldStreamsEventsAndReleasesOnDisconnect(t *testing.T) {
 				events = append(events, e.Type)
 			}
 			if left := time.Until(deadline); !deadline.IsZero() && left < good/2 {
-				t.Errorf("told that it is good for %v, the next line came when %v were left", good, left)
+				t.Errorf("the lock was valid for %v and the next event came with %v left, want at least half", good, left)
 			}
 			switch e.Type {
 			case api.HoldWaiting:
 				if e.Position != 1 || e.Holder == nil || e.Holder.Node != "there" {
-					t.Errorf("waiting: %+v", e)
+					t.Errorf("waiting event = %+v, want position 1 behind the other node", e)
 				}
 			case api.HoldAcquired, api.HoldHeld:
 				deadline = began.Add(time.Duration(e.ElapsedMS+e.ExpiresInMS) * time.Millisecond)
 				good = time.Until(deadline)
 				if i := w.info("demo"); i.Holder == nil || i.Holder.Node != "here" || time.Until(deadline) > i.ExpiresIn {
-					t.Errorf("told %v of %v, held by %v", time.Until(deadline), i.ExpiresIn, i.Holder)
+					t.Errorf("the event promises %v, Redis has %v left, holder %v; want this node and no more time than Redis has", time.Until(deadline), i.ExpiresIn, i.Holder)
 				}
 				held++
 				if held == 100 {
@@ -706,14 +706,14 @@ func TestHoldStreamsEventsAndReleasesOnDisconnect(t *testing.T) {
 			return nil
 		})
 		if got := fmt.Sprint(events); got != "[waiting acquired held]" || err != nil {
-			t.Errorf("told %v, ended with %v", got, err)
+			t.Errorf("hold sent %v and returned %v, want [waiting acquired held] and nil", got, err)
 		}
 		if h := w.info("demo").Holder; h != nil {
 			t.Errorf("held by %v after the connection is gone", h)
 		}
 		synctest.Wait()
 		if w.table.waiters.InUse() != 0 || len(w.table.live) != 0 {
-			t.Errorf("%d wait, %d hold", w.table.waiters.InUse(), len(w.table.live))
+			t.Errorf("%d waiters and %d leases remain, want none", w.table.waiters.InUse(), len(w.table.live))
 		}
 	})
 }
@@ -725,19 +725,19 @@ func TestHoldReportsLostOrBusyLock(t *testing.T) {
 		note := func(e api.HoldEvent) error { last = e; return nil }
 		time.AfterFunc(10*time.Second, func() { _, _ = w.other.ForceRelease(ctx, "demo") })
 		if err := w.table.hold(ctx, "demo", mustQuery(t, 3000, 0), note); err != nil || last.Type != api.HoldLost || last.Reason != "released by force" {
-			t.Errorf("taken by force: told %+v, ended with %v", last, err)
+			t.Errorf("after ForceRelease, hold sent %+v and returned %v; want lost (released by force) and nil", last, err)
 		}
 		w.acquire("busy", 600000, 0)
 		last = api.HoldEvent{}
 		err := w.table.hold(ctx, "busy", mustQuery(t, 3000, 0), note)
 		wantProblem(t, "busy", err, 409, api.KindLockHeld, `"busy" is held by here`)
 		if last.Type != "" {
-			t.Errorf("told %+v", last)
+			t.Errorf("hold of a busy lock without a wait sent %+v, want no event", last)
 		}
 		err = w.table.hold(ctx, "busy", mustQuery(t, 3000, 1000), note)
 		wantProblem(t, "busy for long", err, 409, api.KindLockHeld, "not obtained in 1s")
 		if last.Type != api.HoldWaiting {
-			t.Errorf("told %+v", last)
+			t.Errorf("hold of a busy lock last sent %+v, want waiting", last)
 		}
 		began := time.Now()
 		time.AfterFunc(10*time.Second, func() {
@@ -745,10 +745,10 @@ func TestHoldReportsLostOrBusyLock(t *testing.T) {
 			w.redis.Server().Close()
 		})
 		if err := w.table.hold(ctx, "demo", mustQuery(t, 3000, 0), note); err != nil || last.Type != api.HoldLost || !strings.Contains(last.Reason, "not renewed in time") {
-			t.Errorf("without Redis: told %+v, ended with %v", last, err)
+			t.Errorf("without Redis, hold sent %+v and returned %v; want lost (not renewed in time) and nil", last, err)
 		}
 		if d := time.Since(began); d > 13*time.Second {
-			t.Errorf("told after %v", d)
+			t.Errorf("the loss was reported after %v, want at most 13s", d)
 		}
 	})
 }
@@ -777,24 +777,24 @@ func TestStalledHoldClientKeepsLockUntilDeadline(t *testing.T) {
 				return nil
 			})
 			if err != nil {
-				t.Errorf("%s: %v", c.name, err)
+				t.Errorf("%s: hold = %v, want nil", c.name, err)
 			}
 			if early := time.Until(deadline); c.kept != (early <= 0) || early < -60*time.Millisecond {
-				t.Errorf("%s: released %v before what it was told", c.name, early)
+				t.Errorf("%s: released %v before the last deadline sent, want it kept until then: %v", c.name, early, c.kept)
 			}
 			if h := w.info(c.name).Holder; h != nil {
-				t.Errorf("%s: held by %v", c.name, h)
+				t.Errorf("%s: held by %v, want the lock free", c.name, h)
 			}
 			synctest.Wait()
 			if w.table.waiters.InUse() != 0 || len(w.table.live) != 0 {
-				t.Errorf("%s: %d wait, %d hold", c.name, w.table.waiters.InUse(), len(w.table.live))
+				t.Errorf("%s: %d waiters and %d leases remain, want none", c.name, w.table.waiters.InUse(), len(w.table.live))
 			}
 		}
 		w.acquire("busy", 600000, 0)
 		began := time.Now()
 		err := w.table.hold(ctx, "busy", mustQuery(t, 3000, 60000), func(api.HoldEvent) error { return syscall.EPIPE })
 		if d := time.Since(began); err == nil || d > time.Second {
-			t.Errorf("gone while it waits: ended with %v after %v", err, d)
+			t.Errorf("hold of a disconnected waiter = %v after %v, want an error within 1s", err, d)
 		}
 	})
 }
@@ -802,16 +802,16 @@ func TestStalledHoldClientKeepsLockUntilDeadline(t *testing.T) {
 func TestLockReturnsHolderOrProblem(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		_, err := w.table.Lock(t.Context(), "demo")
-		wantProblem(t, "a free one", err, 404, api.KindNoLock, "nobody holds")
+		wantProblem(t, "Lock of a free lock", err, 404, api.KindNoLock, "nobody holds")
 		w.acquire("demo", 60000, 0)
 		if l, err := w.table.Lock(t.Context(), "demo"); err != nil || l.Holder == nil || l.Holder.Node != "here" {
 			t.Errorf("got %+v, %v, want it held by here", l, err)
 		}
 		var none *Table
 		_, err = none.Lock(t.Context(), "demo")
-		wantProblem(t, "read without a Redis", err, 503, api.KindNoRedis, "--redis")
+		wantProblem(t, "Lock without Redis", err, 503, api.KindNoRedis, "--redis")
 		_, err = none.ForceReleaseLock(t.Context(), "demo")
-		wantProblem(t, "taken by force without a Redis", err, 503, api.KindNoRedis, "--redis")
+		wantProblem(t, "forced release without Redis", err, 503, api.KindNoRedis, "--redis")
 	})
 }
 
@@ -841,7 +841,7 @@ func TestFreeLockIsAcquiredDespiteShortWait(t *testing.T) {
 		w.acquire("warm", 60000, 0)
 		time.Sleep(time.Second)
 		if _, err := w.table.acquire(t.Context(), "demo", mustQuery(t, 3000, 5)); err != nil {
-			t.Errorf("nobody else wants it: %v", err)
+			t.Errorf("acquire of a free lock with a 5ms wait = %v, want nil", err)
 		}
 		w.table.Close()
 		_ = far.Close()
@@ -890,7 +890,7 @@ func TestCloseReturnsWhileRedisHangs(t *testing.T) {
 		began := time.Now()
 		w.table.Close()
 		if d := time.Since(began); d > 5*time.Second {
-			t.Errorf("Close took %v", d)
+			t.Errorf("Close took %v, want at most 5s", d)
 		}
 	})
 }
@@ -927,7 +927,7 @@ func TestSemaphoresAndSharedLocks(t *testing.T) {
 		}
 		l, err := w.table.Lock(ctx, "pool")
 		if err != nil || !l.Shared || l.Slots != 2 || len(l.Holders) != 2 || len(l.Waiters) != 0 {
-			t.Fatalf("got %+v, %v", l, err)
+			t.Fatalf("Lock = %+v, %v; want a shared lock with 2 slots, 2 holders and no waiters", l, err)
 		}
 		for i, h := range l.Holders {
 			if h.Fence != leases[i].Fence || h.TTLMS != leases[i].TTLMS {
@@ -936,7 +936,7 @@ func TestSemaphoresAndSharedLocks(t *testing.T) {
 		}
 		// A client without Strict is admitted according to its own slot limit.
 		if third, err := w.other.TryAcquire(ctx, "pool", lockclient.Slots(3)); err != nil || third.Release(ctx) != nil {
-			t.Errorf("a third one with three slots: %v", err)
+			t.Errorf("a third holder with Slots(3) failed to acquire or release: %v", err)
 		}
 		_, err = w.table.RenewLock(ctx, "pool", api.LeaseRequest{Lease: leases[0].Lease, AtLeastMS: new(int64(60000))})
 		wantProblem(t, "renew", err, 400, api.KindBadRequest, "only an exclusive lock")
@@ -947,10 +947,10 @@ func TestSemaphoresAndSharedLocks(t *testing.T) {
 		}
 		for range 3 {
 			if _, err := take(api.LockRequest{Shared: true}); err != nil {
-				t.Errorf("shared, when all have ended: %v", err)
+				t.Errorf("shared acquire after all holders ended = %v, want nil", err)
 			}
 		}
 		_, err = take(api.LockRequest{Slots: new(5)})
-		wantProblem(t, "beside readers", err, 409, api.KindSlotsDiffer, "uses it as a shared lock")
+		wantProblem(t, "acquire while the lock is shared", err, 409, api.KindSlotsDiffer, "uses it as a shared lock")
 	})
 }

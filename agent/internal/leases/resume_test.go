@@ -31,11 +31,11 @@ func TestLeaseMovesToTheAgentThatResumesIt(t *testing.T) {
 			for step, agent := range []*Table{second, w.table, second} {
 				time.Sleep(pause)
 				if renewed, err := agent.renew(ctx, "demo", request); err != nil || renewed.Fence != lease.Fence {
-					t.Fatalf("renewal %d: got %+v, %v", step, renewed, err)
+					t.Fatalf("renewal %d: got %+v, %v; want the original fence", step, renewed, err)
 				}
 			}
 			if _, err := w.table.release(ctx, "demo", request); err != nil {
-				t.Errorf("the release at the first agent: %v", err)
+				t.Errorf("release at the first agent = %v, want nil", err)
 			}
 			_, err = second.renew(ctx, "demo", request)
 			wantProblem(t, "a renewal after the release", err, http.StatusConflict, api.KindLockLost, "has ended")
@@ -65,12 +65,12 @@ func TestWaitingRenewalDoesNotTakeAMovedLeaseBack(t *testing.T) {
 		synctest.Wait()
 
 		if _, err := second.renew(ctx, "demo", request); err != nil {
-			t.Errorf("the move to the second agent: %v", err)
+			t.Errorf("renew at the second agent = %v, want nil", err)
 		}
 		wantProblem(t, "the renewal that was left behind", <-leftBehind, http.StatusConflict, api.KindLockLost, "demo")
 		renewed, err := second.renew(ctx, "demo", request)
 		if err != nil || renewed.Fence != lease.Fence {
-			t.Errorf("the next renewal at the second agent: got %+v, %v", renewed, err)
+			t.Errorf("the next renewal at the second agent: got %+v, %v; want the original fence", renewed, err)
 		}
 	})
 }
@@ -89,10 +89,10 @@ func TestFullQuotaDoesNotBlockAnEarlierHolder(t *testing.T) {
 		}
 		request := api.LeaseRequest{Lease: lease.Lease}
 		if _, err := restarted.renew(t.Context(), "demo", request); err != nil {
-			t.Errorf("renew: %v", err)
+			t.Errorf("renew with a full quota = %v, want nil", err)
 		}
 		if _, err := restarted.release(t.Context(), "demo", request); err != nil {
-			t.Errorf("release: %v", err)
+			t.Errorf("release with a full quota = %v, want nil", err)
 		}
 	})
 }

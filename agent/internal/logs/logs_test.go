@@ -24,28 +24,28 @@ func TestRingKeepsRecentLogLines(t *testing.T) {
 	l.Debug("in force")
 	lines, last := r.After(0)
 	if len(lines) != 2 || last != 2 {
-		t.Fatalf("got %+v, %d", lines, last)
+		t.Fatalf("After(0) = %+v, %d; want 2 lines and 2", lines, last)
 	}
 	got := lines[0].Text
 	want := `gone: member=a err="no route" n=3`
 	if got != want || lines[0].Logger != "peer.gossip" || lines[0].Level != "warn" {
-		t.Errorf("got %+v, want %s", lines[0], want)
+		t.Errorf("first line = %+v, want %s from peer.gossip at warn", lines[0], want)
 	}
 	if got, _ := r.After(1); len(got) != 1 || got[0].Text != "in force" {
-		t.Errorf("behind 1: %+v", got)
+		t.Errorf("After(1) = %+v, want only the second line", got)
 	}
 	if got, _ := r.After(2); got != nil {
-		t.Errorf("behind the last: %+v", got)
+		t.Errorf("After(2) = %+v, want nil", got)
 	}
 	if got, _ := r.After(99); len(got) != 2 {
-		t.Errorf("behind a line of an earlier start: %+v", got)
+		t.Errorf("After(99) = %+v, want both lines for a position from before a restart", got)
 	}
 	for i := range 5000 {
 		l.Info(strings.Repeat("x", 3000), "i", i)
 	}
 	lines, last = r.After(0)
 	if len(lines) > 1000 || len(lines) < 900 || last != 5002 || lines[len(lines)-1].Seq != last || len(lines[0].Text) > 2010 {
-		t.Errorf("%d lines are kept, the last is %d", len(lines), last)
+		t.Errorf("%d lines are kept, the last is %d; want 900 to 1000 truncated lines, up to 5002", len(lines), last)
 	}
 }
 
@@ -56,11 +56,11 @@ func TestWaitBlocksUntilALineIsLogged(t *testing.T) {
 		go func() { said <- fmt.Sprint(r.Wait(t.Context(), 0)) }()
 		synctest.Wait()
 		if len(said) > 0 {
-			t.Fatal("it does not wait")
+			t.Fatal("Wait returned before a line was logged")
 		}
 		r.Accept("peer", hclog.Info, "x")
 		if got := <-said; got != "<nil>" {
-			t.Error(got)
+			t.Errorf("Wait = %s, want nil", got)
 		}
 	})
 }
@@ -75,9 +75,9 @@ func TestFloodKeepsOtherLines(t *testing.T) {
 	}
 	lines, last := r.After(0)
 	if lines[0].Text != "member failed" || lines[1].Text != "limit reached" {
-		t.Errorf("the oldest lines are %+v", lines[:2])
+		t.Errorf("the oldest lines are %+v, want the two from before the flood", lines[:2])
 	}
 	if newest, _ := r.After(last - 800); len(newest) != 800 {
-		t.Errorf("%d of the newest 800 lines are kept", len(newest))
+		t.Errorf("%d of the newest 800 lines are kept, want all", len(newest))
 	}
 }

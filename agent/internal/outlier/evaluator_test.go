@@ -65,10 +65,10 @@ func TestJudge(t *testing.T) {
 						continue
 					}
 					if why != "" && (c.within == 0 || second > c.within || !strings.Contains(why, "of their requests")) {
-						t.Errorf("out after %d s, want %d: %s", second, c.within, why)
+						t.Errorf("ejected after %d s, want within %d (0 means never): %s", second, c.within, why)
 					}
 					if why == "" && c.within > 0 {
-						t.Error("it is never out")
+						t.Error("the instance was never ejected, want an ejection")
 					}
 					return
 				}
@@ -105,7 +105,7 @@ func TestOneHostCannotCauseOrPreventEjection(t *testing.T) {
 				out = out || j.Tick(true) != ""
 			}
 			if out != c.out {
-				t.Errorf("out: %v, want %v", out, c.out)
+				t.Errorf("ejected = %v, want %v", out, c.out)
 			}
 		})
 	}
@@ -131,14 +131,14 @@ func TestEjectionBacksOffAndEndsEarlyIfNeeded(t *testing.T) {
 	}
 	for _, want := range []int{10, 20, 40, 40} {
 		if got := out(func(int) bool { return true }); got != want {
-			t.Errorf("out for %d s, want %d", got, want)
+			t.Errorf("ejected for %d s, want %d", got, want)
 		}
 	}
 	if got := out(func(s int) bool { return s < 5 }); got > 4 {
-		t.Errorf("out for %d s though the others need it", got)
+		t.Errorf("ejected for %d s, want at most 4 because the service needs the instance", got)
 	}
 	if got := out(func(int) bool { return false }); got != 0 {
-		t.Error("out though it may not go")
+		t.Error("the instance was ejected although ejection was not allowed")
 	}
 }
 
@@ -146,7 +146,7 @@ func TestRecordRejectsInvalidCounts(t *testing.T) {
 	var j outlier.Evaluator
 	for _, c := range []outlier.Count{{-1, 0}, {1, 2}, {math.NaN(), 0}, {1, math.NaN()}, {math.Inf(1), 1}, {1e13, 1}, {1, -1}} {
 		if j.Record("a", outlier.Report{Instance: c}) == nil || j.Record("a", outlier.Report{Others: c}) == nil {
-			t.Errorf("%v is taken for a count", c)
+			t.Errorf("Record accepted the count %v, want an error", c)
 		}
 	}
 }

@@ -20,14 +20,14 @@ func TestReportWithImpossibleCountsIsRejected(t *testing.T) {
 	} {
 		err := d.ReportOutcomes("web", api.Outcomes{Instances: []api.InstanceOutcomes{{Node: "a", Requests: 5}, o}})
 		if p, ok := errors.AsType[*api.Problem](err); !ok || p.Kind() != api.KindBadRequest || !strings.Contains(p.Detail, fmt.Sprint(o.Requests)) {
-			t.Errorf("%+v: got %v", o, err)
+			t.Errorf("ReportOutcomes(%+v) = %v, want a bad request that includes the count", o, err)
 		}
 	}
 	if counts := d.takeCounts(); len(counts) != 0 {
-		t.Errorf("of a report that was refused %v counts", counts)
+		t.Errorf("counts after rejected reports = %v, want none", counts)
 	}
 	err := d.ReportOutcomes("web", api.Outcomes{Instances: []api.InstanceOutcomes{{Node: "a", Requests: 5, Failed: 2}}})
 	if got := d.takeCounts()["web"][d.cfg.State().Find("web").Endpoints[0]]; err != nil || got != (Count{5, 2}) {
-		t.Errorf("got %v, %v", got, err)
+		t.Errorf("count after a valid report = %v, %v; want {5 2}", got, err)
 	}
 }

@@ -48,7 +48,7 @@ func TestKernelFindsListeners(t *testing.T) {
 				l.Close()
 			}
 			if listens, err := kernel.Listens(addr); listens || err != nil {
-				t.Errorf("after closing: got %v, %v", listens, err)
+				t.Errorf("Listens after closing = %v, %v; want false, nil", listens, err)
 			}
 		})
 	}
@@ -62,7 +62,7 @@ func TestKernelOwnsOnlyItsAddresses(t *testing.T) {
 	}
 	for _, a := range all {
 		if !kernel.Owns(netip.MustParsePrefix(a.String()).Addr()) {
-			t.Errorf("%s is not recognized", a)
+			t.Errorf("Owns(%s) = false for a local address, want true", a)
 		}
 	}
 	if kernel.Owns(netip.MustParseAddr("203.0.113.87")) {

@@ -35,7 +35,7 @@ func TestAbandonedInstancesAreEvictedForSpace(t *testing.T) {
 					crash("shop", port)
 				}
 				if n := len(s.r.host.Load().instancesOf("shop")); n < 10 {
-					s.Errorf("only %d crashed instances are listed, although more fit", n)
+					s.Errorf("%d crashed instances are listed, want at least 10", n)
 				}
 
 				candidate, err := election.NewEntry("jobs", api.Candidacy{ID: "c", Shards: 512})

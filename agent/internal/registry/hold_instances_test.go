@@ -75,7 +75,7 @@ func (s *holdScenario) expect(want string) {
 		all = append(all, strings.Join(words, " "))
 	}
 	if got := strings.Join(all, ", "); got != want {
-		s.Errorf("got %.200q, want %q", got, want)
+		s.Errorf("instances = %.200q, want %q", got, want)
 	}
 }
 

@@ -21,7 +21,7 @@ func TestFingerprint(t *testing.T) {
 	}
 	host := of("1", "aa", "bb", "/data")
 	if host == "" || of("1", "aa", "cc", "/data") != host {
-		t.Error("a new bridge makes another machine")
+		t.Error("the fingerprint is empty or changes with a bridge's address, want it stable")
 	}
 	for name, other := range map[string]string{
 		"an image with its machine-id": of("1", "cc", "bb", "/data"),
@@ -29,14 +29,14 @@ func TestFingerprint(t *testing.T) {
 		"a second agent":               of("1", "aa", "bb", "/copy"),
 	} {
 		if other == host {
-			t.Errorf("%s is the same machine", name)
+			t.Errorf("%s has the host's fingerprint, want a different one", name)
 		}
 	}
 	if of("1", "", "bb", "/data") == of("1", "", "cc", "/data") {
-		t.Error("two containers are the same machine")
+		t.Error("two containers have the same fingerprint, want different ones")
 	}
 	if of("", "", "bb", "/data") != "" || of("1", "", "", "/data") != "" {
-		t.Error("a fingerprint without evidence")
+		t.Error("the fingerprint is not empty although the machine ID or every interface is missing")
 	}
 }
 

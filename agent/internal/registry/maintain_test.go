@@ -91,7 +91,7 @@ func TestInvalidExpireAfterIsRejected(t *testing.T) {
 		"want 1s to 8760h":       {Port: 1, ExpireAfterMS: 1 << 62, Check: &api.ServiceCheck{TTLMS: 1000}},
 	} {
 		if errs := FromAPI("web", reg).Validate(true); len(errs) != 1 || errs[0].Field != "expire_after" || !strings.Contains(errs.Error(), want) {
-			t.Errorf("got %v, want %q", errs, want)
+			t.Errorf("Validate = %v, want one expire_after error with %q", errs, want)
 		}
 	}
 }

@@ -87,13 +87,13 @@ func TestWriteIsRetriedAfterFullDisk(t *testing.T) {
 		disk := newDisk()
 		disk.fail(syscall.ENOSPC)
 		if stored, err := openRegistry(t, disk).Drain("", api.DrainRequest{Draining: true}); stored || err != nil {
-			t.Fatalf("stored: %v, %v", stored, err)
+			t.Fatalf("Drain on a full disk = %v, %v; want false (not stored), nil", stored, err)
 		}
 		time.Sleep(time.Hour)
 		disk.fail(nil)
 		time.Sleep(31 * time.Second)
 		if got := disk.file(stateFileName); !strings.Contains(got, `"drained"`) {
-			t.Errorf("stored: %s, want the drain", got)
+			t.Errorf("state file = %s, want it to contain the drain", got)
 		}
 	})
 }
@@ -111,7 +111,7 @@ func FuzzKeptServices(f *testing.F) {
 		}
 		n, written := read(content)
 		if again, _ := read(written); again != n {
-			t.Errorf("%q: %d services, then %d", content, n, again)
+			t.Errorf("state file %q has %d services, but %d after it is rewritten", content, n, again)
 		}
 	})
 }

@@ -43,6 +43,6 @@ func TestEveryFieldIsStored(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := stored.service(); !reflect.DeepEqual(got, service) {
-		t.Errorf("got  %+v\nwant %+v", got, service)
+		t.Errorf("restored service = %+v\nwant %+v", got, service)
 	}
 }

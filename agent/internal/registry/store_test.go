@@ -50,7 +50,7 @@ func TestFilesOfReleases(t *testing.T) {
 		before.Node = "a"
 		before.Draining = nil
 		if err != nil || len(before.Services) < 2 || !reflect.DeepEqual(after, before) || r.Warnings() != nil {
-			t.Errorf("%s: got %s, %v, %v", release, written, err, r.Warnings())
+			t.Errorf("%s: rewritten file = %s, error %v, warnings %v; want the same state and no warnings", release, written, err, r.Warnings())
 		}
 		if release != "v0.1.0" && !bytes.Equal(written, data) {
 			t.Errorf("the format has changed: got\n%s\nwant\n%s", written, data)
@@ -84,19 +84,19 @@ func TestSchemaV2IsUsedOnlyWhenNeeded(t *testing.T) {
 			edit(&s)
 			mustRegister(t, openRegistry(t, disk), s)
 			if got := disk.file(stateFileName); !strings.Contains(got, schemaV2) || !strings.Contains(got, `"`+name) {
-				t.Errorf("stored: %s", got)
+				t.Errorf("state file = %s, want schema v2 and the new key", got)
 			}
 			r := openRegistry(t, disk)
 			s.Owner = new(os.Geteuid())
 			if got := r.Services(); !reflect.DeepEqual(got, []Service{s}) {
-				t.Errorf("got %+v, want %+v", got, s)
+				t.Errorf("services after a restart = %+v, want %+v", got, s)
 			}
 			if shown, _ := json.Marshal([]any{r.Announcement(), r.LocalDetails("web")}); bytes.Contains(shown, []byte("secret")) {
-				t.Errorf("shown: %s", shown)
+				t.Errorf("the announcement or local details reveal the secret: %s", shown)
 			}
 			mustRegister(t, r, ttlService("web", time.Minute))
 			if !strings.Contains(disk.file(stateFileName), schemaV1) {
-				t.Errorf("without the key: %s", disk.file(stateFileName))
+				t.Errorf("state file without the key: %s, want schema v1", disk.file(stateFileName))
 			}
 		})
 	}
@@ -120,7 +120,7 @@ func TestSchemaV3IsUsedOnlyWhenNeeded(t *testing.T) {
 			before := disk.file(stateFileName)
 			mustRegister(t, openRegistry(t, disk), s)
 			if !strings.Contains(before, schemaV2) || !strings.Contains(disk.file(stateFileName), schemaV3) {
-				t.Errorf("stored %s, and then %s", before, disk.file(stateFileName))
+				t.Errorf("stored %s, and then %s; want schema v2 and then v3", before, disk.file(stateFileName))
 			}
 			r := openRegistry(t, disk)
 			s.Owner = new(os.Geteuid())
@@ -128,10 +128,10 @@ func TestSchemaV3IsUsedOnlyWhenNeeded(t *testing.T) {
 			got := r.Services()
 			want := []Service{s, other}
 			if !reflect.DeepEqual(got, want) {
-				t.Errorf("got %+v, want %+v", got, want)
+				t.Errorf("after a restart: got %+v, want %+v", got, want)
 			}
 			if err := r.Deregister(t.Context(), "api"); err != nil || disk.file(stateFileName) != before {
-				t.Errorf("without it: %v, %s", err, disk.file(stateFileName))
+				t.Errorf("Deregister = %v, state file %s; want the earlier v2 file", err, disk.file(stateFileName))
 			}
 		})
 	}
@@ -144,7 +144,7 @@ func TestValidationStopsAtListLengthLimit(t *testing.T) {
 	s.Tags = make([]string, 20_000)
 	errs := s.Validate(true)
 	if got := errs.Error(); len(errs) > 100 || !strings.Contains(got, "20000 checks") || !strings.Contains(got, "20000 tags") {
-		t.Errorf("got %d errors: %.300s", len(errs), got)
+		t.Errorf("Validate returned %d errors: %.300s; want at most 100, naming both list lengths", len(errs), got)
 	}
 }
 
@@ -163,7 +163,7 @@ func TestRewrittenStateFileIsPrivate(t *testing.T) {
 	defer r.Close()
 	mustRegister(t, r, ttlService("web", time.Minute))
 	if fi, err := os.Stat(path); err != nil || fi.Mode().Perm() != 0o600 {
-		t.Errorf("got %v, %v", fi, err)
+		t.Errorf("Stat of the state file = %v, %v; want mode 0600", fi, err)
 	}
 }
 
@@ -178,7 +178,7 @@ func TestRecordSizeLimitMatchesTheClusters(t *testing.T) {
 			s := cluster.Service{Name: fmt.Sprint("web_", i), Port: 80, Weight: 1, Tags: tags}
 			if r.Register(t.Context(), s.Name, api.Registration{Port: 80, Tags: s.Tags}) != nil {
 				if cluster.ValidateRecord(r.cfg.Tags, all) != nil || cluster.ValidateRecord(r.cfg.Tags, append(all, s)) == nil {
-					t.Errorf("%d services with a tag of %d bytes are not the most that fit", i, len(tag))
+					t.Errorf("Register stopped at %d services with a %d-byte tag, want the same limit as cluster.ValidateRecord", i, len(tag))
 				}
 				break
 			}
@@ -192,9 +192,9 @@ func TestPostCheckRequiresAnOperator(t *testing.T) {
 	r := openRegistry(t, newDisk())
 	reg := api.Registration{Port: 1, Check: &api.ServiceCheck{HTTP: "http://127.0.0.1:1/", Method: "POST"}}
 	if p, ok := errors.AsType[*api.Problem](r.Register(user, "web", reg)); !ok || p.Kind() != api.KindNotAllowed || r.Services() != nil {
-		t.Errorf("a user: got %v", p)
+		t.Errorf("a user's Register with a POST check = %v, want not-allowed", p)
 	}
 	if err := r.Register(t.Context(), "web", reg); err != nil {
-		t.Errorf("an operator: got %v", err)
+		t.Errorf("an operator's Register with a POST check = %v, want nil", err)
 	}
 }

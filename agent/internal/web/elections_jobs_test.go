@@ -152,7 +152,7 @@ alive a (exit 0, 1 d 23 h ago) run:12+0 run:25+0 run:37+0 run:62+0 run:75+0
 			History: api.History{Runs: tt.runs},
 		})
 		if all := append(v.Elections.Rows, v.Jobs.Rows...); len(all) != 1 {
-			t.Errorf("%s: %d timelines", tt.name, len(all))
+			t.Errorf("%s: %d timelines, want 1", tt.name, len(all))
 		} else if got := describeWork(all[0]); got != tt.want {
 			t.Errorf("%s: got\n%swant\n%s", tt.name, got, tt.want)
 		}
@@ -187,18 +187,18 @@ func TestALargeClusterMakesAShortPage(t *testing.T) {
 	s := crowdedSnapshot()
 	v := web.NewView(s)
 	if l := v.Locks; len(l.Rows) != 1 || l.Total != "1 lock; 1024 more in elections" {
-		t.Errorf("%d rows of locks: %s", len(l.Rows), l.Total)
+		t.Errorf("%d rows of locks: %s; want 1 row and 1024 more in elections", len(l.Rows), l.Total)
 	}
 	if e := v.Elections.Rows[0]; len(e.Lanes) != 8 || e.Lanes[0].Name != "host-0900.example.com" || e.More != "and 992 more" {
-		t.Errorf("%d lanes from %s, %s", len(e.Lanes), e.Lanes[0].Name, e.More)
+		t.Errorf("%d lanes from %s, %s; want 8 from host-0900 and 992 more", len(e.Lanes), e.Lanes[0].Name, e.More)
 	}
 	s.Query = web.Query{Kind: web.KindElection, Name: "mail"}
 	v = web.NewView(s)
 	if shards := v.Detail.Tables[0]; shards.Note != "200 of 1024; use the filter to find the rest" || shards.Rows[10].Cells[0].Text != "10" {
-		t.Errorf("%s; the eleventh is %+v", shards.Note, shards.Rows[10])
+		t.Errorf("shard table note = %s, row 10 = %+v; want 200 of 1024 and shard 10", shards.Note, shards.Rows[10])
 	}
 	if raw, err := json.Marshal(v); err != nil || len(raw) > 250_000 {
-		t.Errorf("the view of the election has %d bytes: %v", len(raw), err)
+		t.Errorf("the view of the election has %d bytes: %v; want at most 250000", len(raw), err)
 	}
 }
 
@@ -210,7 +210,7 @@ func TestMembersAreSortedBeforeTheyAreCut(t *testing.T) {
 		s.Query.Sort = order
 		m := web.NewView(s).Members
 		if !strings.HasPrefix(m.Rows[0].Name, want) || m.Total != "200 of 1000 members; use the filter to find the rest" {
-			t.Errorf("by %q: %s is the first of %s", order, m.Rows[0].Name, m.Total)
+			t.Errorf("sorted by %q: %s is the first of %s; want %s first of 200", order, m.Rows[0].Name, m.Total, want)
 		}
 	}
 }
@@ -293,7 +293,7 @@ Runs: 24 Nov 11:30:00 | b | 1 min | lost its lock | released by force | 9970`},
 	}
 	s.Query = web.Query{}
 	if got := web.NewView(s).Services.Rows[0].FailureReason; got != "a: tcp check 10.0.0.1:80: refused" {
-		t.Errorf("the overview says %q", got)
+		t.Errorf("FailureReason = %q, want a's refused TCP check", got)
 	}
 }
 
@@ -337,7 +337,7 @@ func TestWhichTimelinesAreOpen(t *testing.T) {
 	}
 	s.Query = web.Query{Filter: "recovered"}
 	if got := web.NewView(s).Jobs.Rows[0].Latest; got != "11:31:00 host-a exit 1" {
-		t.Errorf("the closed line says %q about the earlier failure", got)
+		t.Errorf("Latest = %q, want the earlier failure at 11:31:00", got)
 	}
 }
 

@@ -26,7 +26,7 @@ func TestFormatDuration(t *testing.T) {
 		{10000 * time.Hour, "416 d 16 h"},
 	} {
 		if got := formatDuration(tt.d); got != tt.want {
-			t.Errorf("%v: got %q, want %q", tt.d, got, tt.want)
+			t.Errorf("formatDuration(%v) = %q, want %q", tt.d, got, tt.want)
 		}
 	}
 }
@@ -34,7 +34,7 @@ func TestFormatDuration(t *testing.T) {
 func TestFormatMillis(t *testing.T) {
 	for ms, want := range map[float64]string{0: "0.00 ms", 0.417: "0.42 ms", 9.99: "9.99 ms", 12.6: "13 ms", 1500: "1.5 s"} {
 		if got := formatMillis(ms); got != want {
-			t.Errorf("%v: got %q, want %q", ms, got, want)
+			t.Errorf("formatMillis(%v) = %q, want %q", ms, got, want)
 		}
 	}
 }

@@ -14,6 +14,6 @@ func TestShardsOfAMemberAreOneTag(t *testing.T) {
 	}
 	tags := NewView(Snapshot{Members: api.Members{Members: []api.Member{m}}}).Members.Rows[0].Tags
 	if len(tags) != 2 || tags[0].Text != "web: 3 shards" || tags[1].Text != "web (jobs/1) critical" {
-		t.Errorf("got %v", tags)
+		t.Errorf("tags = %v, want one for the 3 healthy shards and one for the critical shard", tags)
 	}
 }

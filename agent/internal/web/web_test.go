@@ -119,7 +119,7 @@ func htmlStructure(t testing.TB, doc string) []string {
 		for _, a := range n.Attr {
 			s.WriteString(" " + a.Key)
 			if a.Key == "href" && !ownLink.MatchString(a.Val) {
-				t.Errorf("a link to %q", a.Val)
+				t.Errorf("the page links to %q, want only its own URLs", a.Val)
 			}
 		}
 		out = append(out, s.String())
@@ -153,11 +153,11 @@ func TestHiddenCharactersAreShown(t *testing.T) {
 	page := strings.Join(renderAll(t, "a\u202eb\u200bc\x07d\u00a0e\nf\ufeffg"), "")
 	for _, r := range "\u202e\u200b\x07\ufeff" {
 		if n := strings.Count(visibleText(page), string(r)); n > 0 {
-			t.Errorf("%q is on the page %d times", r, n)
+			t.Errorf("%q is on the page %d times, want it escaped", r, n)
 		}
 	}
 	if !strings.Contains(page, `a\u{202e}b\u{200b}c\u{7}d`) {
-		t.Error("the hidden characters are not named")
+		t.Error("the page does not show the hidden characters as escapes")
 	}
 }
 
@@ -190,7 +190,7 @@ b alive cause=conflict self=false skew=true held=true rtt=1.5 s
 z left cause= self=false skew=false held=false rtt=–
 `
 	if got.String() != want {
-		t.Errorf("got\n%swant\n%s", got.String(), want)
+		t.Errorf("member rows:\n%swant\n%s", got.String(), want)
 	}
 }
 
@@ -231,14 +231,14 @@ func TestPageListsUnseenMembers(t *testing.T) {
 	s.Status.Cluster.Unseen = []api.StatusUnseen{{Name: "n4", Addr: "10.0.0.4:7946", AbsentMS: 75000}}
 	v := web.NewView(s)
 	if c := v.Counts[len(v.Counts)-1]; c.State != "not seen" || c.N != "1" || v.Members.Alone {
-		t.Errorf("counts %+v, alone %v", v.Counts, v.Members.Alone)
+		t.Errorf("counts %+v, alone %v; want 1 not seen, and not alone", v.Counts, v.Members.Alone)
 	}
 	if page := visibleText(render(t, s)); !strings.Contains(page, "n4 at 10.0.0.4:7946, absent for 1 min 15 s") || !strings.Contains(page, "peer forget NAME") {
-		t.Error("n4 is not on the page")
+		t.Error("the page lacks the unseen member n4 or the peer forget hint")
 	}
 	s.Status.Cluster.Unseen = nil
 	if v := web.NewView(s); len(v.Counts) != 4 || v.Members.Unseen == nil || len(v.Members.Unseen) != 0 {
-		t.Errorf("nobody is missing: %+v, %+v", v.Counts, v.Members.Unseen)
+		t.Errorf("without unseen members: counts %+v, unseen %+v; want 4 counts and an empty non-nil list", v.Counts, v.Members.Unseen)
 	}
 }
 
@@ -303,7 +303,7 @@ func TestServiceTableExplainsRotation(t *testing.T) {
 		for _, i := range r.Instances {
 			instances = append(instances, i.Text+map[string]string{"unwell": "!!", "standby": "!"}[i.Kind])
 			if i.Kind != "more" && !strings.HasPrefix(i.Title, "[fd00::1]:80, ") {
-				t.Errorf("%s: the title is %s", tt.name, i.Title)
+				t.Errorf("%s: the title is %s, want it to start with the address", tt.name, i.Title)
 			}
 		}
 		if got := fmt.Sprintf("%s %s (%s): %s", r.State, r.Rotation, r.Note, strings.Join(instances, ", ")); got != tt.want {
@@ -312,7 +312,7 @@ func TestServiceTableExplainsRotation(t *testing.T) {
 	}
 	v := web.NewView(web.Snapshot{ServicesProblem: api.NewProblem(503, api.KindNotJoined, "this peer is starting", "wait")}).Services
 	if !strings.Contains(v.Problem, "this peer is starting") || v.Fix[0].Text != "wait" || v.Empty || v.Total != "" {
-		t.Errorf("not joined: %+v", v)
+		t.Errorf("services before the join = %+v, want only the problem and its fix", v)
 	}
 }
 
@@ -328,7 +328,7 @@ func TestDownServicesAreListedFirst(t *testing.T) {
 		got = append(got, r.Name)
 	}
 	if want := []string{"c", "b", "a"}; !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
+		t.Errorf("service order = %q, want %q", got, want)
 	}
 }
 
@@ -337,7 +337,7 @@ func TestPageShowsRemainingDampingTime(t *testing.T) {
 	s := web.Snapshot{Status: api.Status{Node: api.StatusNode{State: api.PhaseAlive, DampedMS: 28000}}}
 	want := web.Fact{Key: "state", Value: "alive", Note: "in rotation again after 28 s without trouble"}
 	if got := web.NewView(s).Agent; !slices.Contains(got, want) {
-		t.Errorf("got %+v, want %+v among them", got, want)
+		t.Errorf("agent facts = %+v, want them to include %+v", got, want)
 	}
 }
 
@@ -393,7 +393,7 @@ func TestOutOfRotationReasonIsShownAsText(t *testing.T) {
 		"standby: drains:5 draining", "unwell: both critical draining", "unwell: garbage perhaps",
 	}
 	if !reflect.DeepEqual(got, want) {
-		t.Errorf("got %q, want %q", got, want)
+		t.Errorf("service tags = %q, want %q", got, want)
 	}
 }
 
@@ -409,10 +409,10 @@ func TestViewOfLocks(t *testing.T) {
 	l := v.Locks.Rows[0]
 	if l.Node != "b" || l.Process != "make, pid 7, for 12 min" || l.HolderState != "failed" || l.Fence != "18446744073709551615" ||
 		l.Remaining != "8.2 s of 15 s" || l.Link != "/?lock=deploy%2Feu" || l.Waiters[0].Text != "a, pid 9" || l.Waiters[1].Text != "c" {
-		t.Errorf("held: %+v", l)
+		t.Errorf("row of the held lock = %+v, want the failed holder b, 8.2 s left, and the waiters a and c", l)
 	}
 	if l := v.Locks.Rows[1]; l.State != "freed" || l.Node != "nobody yet" || l.Remaining != "–" || l.HolderState != "" {
-		t.Errorf("waited for: %+v", l)
+		t.Errorf("row of a lock with only waiters = %+v, want state freed and no holder", l)
 	}
 	s.Locks.Locks[0].Shared = true
 	s.Locks.Locks[0].Slots = 3
@@ -422,15 +422,15 @@ func TestViewOfLocks(t *testing.T) {
 	}
 	if r := web.NewView(s).Locks.Rows; len(r) != 3 || r[0].Key == r[1].Key || r[0].Node != "a" || len(r[0].Waiters) != 2 || len(r[1].Waiters) != 0 ||
 		r[1].Process != "2 of 3: pid 7" || r[1].Fence != "2" || r[1].HolderState != "failed" || r[1].Remaining != "2.0 s of 3.0 s" {
-		t.Errorf("a semaphore: %+v", r)
+		t.Errorf("rows with a semaphore = %+v, want one per holder, with the waiters on the first", r)
 	}
 	s.LocksProblem = api.NewProblem(502, api.KindRedis, "refuses the password", "mend it")
 	if l := web.NewView(s).Locks; !strings.Contains(l.Problem, "refuses the password") || l.Fix[0].Text != "mend it" || l.Tone != "bad" || l.Empty || len(l.Rows) != 0 {
-		t.Errorf("trouble: %+v", l)
+		t.Errorf("locks during a Redis error = %+v, want the problem, its fix and tone bad", l)
 	}
 	s.LocksProblem = api.NewProblem(503, api.KindNoRedis, "", "set redis.url")
 	if l := web.NewView(s).Locks; l.Tone != "" || l.Problem == "" {
-		t.Errorf("no redis: %+v", l)
+		t.Errorf("locks without Redis configured = %+v, want a problem with no tone", l)
 	}
 }
 
@@ -439,11 +439,11 @@ func TestCheckMarkIsShownOnlyWhenHealthy(t *testing.T) {
 	s := snapshot("x")
 	if v := web.NewView(s); v.Verdict.State != "bad" || !strings.HasPrefix(v.Title, "✕") || v.Checks[0].State != "fail" ||
 		v.Seeds[0].State != "fail" || v.Facts[0].Tone != "bad" || v.Facts[2].Tone != "bad" {
-		t.Errorf("view %+v", v)
+		t.Errorf("unhealthy view = %+v, want the verdict, title, check, seed and facts marked as failing", v)
 	}
 	s.Status.Verdict.OK = true
 	if v := web.NewView(s); v.Verdict.State != "ok" || !strings.HasPrefix(v.Title, "✓") {
-		t.Errorf("verdict %+v", v.Verdict)
+		t.Errorf("healthy verdict = %+v, want ok and a check mark in the title", v.Verdict)
 	}
 }
 
@@ -453,7 +453,7 @@ func TestJSONHasNoNulls(t *testing.T) {
 		t.Fatal(err)
 	}
 	if strings.Contains(string(raw), "null") {
-		t.Errorf("%s", raw)
+		t.Errorf("empty view = %s, want no nulls", raw)
 	}
 }
 
@@ -486,14 +486,14 @@ func checkAccessible(t *testing.T, page string) {
 		}
 		if id := attr(n, "id"); id != "" {
 			if ids[id] {
-				t.Errorf("id %s twice", id)
+				t.Errorf("duplicate element id %s", id)
 			}
 			ids[id] = true
 		}
 		if n.Data == "section" || attr(n, "role") == "region" {
 			label := attr(n, "aria-label") + attr(n, "aria-labelledby")
 			if label == "" || landmarks[label] {
-				t.Errorf("a landmark %s whose label %q is not its own", n.Data, label)
+				t.Errorf("landmark %s has the empty or duplicate label %q", n.Data, label)
 			}
 			landmarks[label] = true
 		}
@@ -503,7 +503,7 @@ func checkAccessible(t *testing.T, page string) {
 		switch n.Data {
 		case "html":
 			if attr(n, "lang") == "" {
-				t.Error("no language")
+				t.Error("the html element has no lang attribute")
 			}
 		case "th":
 			if attr(n, "scope") == "" {

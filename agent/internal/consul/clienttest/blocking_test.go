@@ -69,7 +69,7 @@ func (j *comparer) compareWakeups(what, touches string, change func()) {
 	for _, r := range blockingRoutes {
 		w := wait{j.consul.waitFor(ctx, r.path, 0, "1ms"), j.peer.waitFor(ctx, r.path, 0, "1ms"), make(chan uint64, 1)}
 		if w.theirs == 0 || w.ours == 0 {
-			j.t.Fatalf("%s: Consul has the index %d, peer %d", r.path, w.theirs, w.ours)
+			j.t.Fatalf("%s: Consul has the index %d, peer %d; want both nonzero", r.path, w.theirs, w.ours)
 		}
 		go func() { w.ended <- j.peer.waitFor(ctx, r.path, w.ours, "1m") }()
 		waits = append(waits, w)
@@ -94,7 +94,7 @@ func (j *comparer) compareWakeups(what, touches string, change func()) {
 			}
 		})
 		if ours && <-w.ended <= w.ours {
-			j.t.Errorf("%s: %s: the index has risen, but the query that waited has not got it", what, r.path)
+			j.t.Errorf("%s: %s: the index increased, but the blocked query did not return the new one", what, r.path)
 		}
 	}
 }
@@ -157,18 +157,18 @@ func (j *comparer) changesOfOneNode() {
 func (j *comparer) changesOfAnotherNode() {
 	var seed string
 	if _, body := j.peer.do(j.t, "GET", "status/leader", nil, ""); json.Unmarshal([]byte(body), &seed) != nil {
-		j.t.Fatalf("status/leader: %s", body)
+		j.t.Fatalf("status/leader: %s, want a JSON string", body)
 	}
 	write := func(path, body string, present bool) {
 		if status, answer := j.consul.do(j.t, "PUT", path, nil, body); status != http.StatusOK {
-			j.t.Fatalf("%s: %d %s", path, status, answer)
+			j.t.Fatalf("PUT %s at Consul = %d %s, want 200", path, status, answer)
 		}
 		if !eventually(func() bool {
 			_, nodes := j.peer.do(j.t, "GET", "catalog/nodes", nil, "")
 			_, instances := j.peer.do(j.t, "GET", "catalog/service/web", nil, "")
 			return strings.Contains(nodes, `"n2"`) == present && strings.Contains(instances, `"n2"`) == present
 		}) {
-			j.t.Fatalf("peer does not follow %s", path)
+			j.t.Fatalf("peer's catalog never showed the equivalent of %s", path)
 		}
 	}
 	var second *agent.Agent

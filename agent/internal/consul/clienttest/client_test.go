@@ -108,7 +108,7 @@ func TestConsulClientWatchSeesEachChange(t *testing.T) {
 				return
 			}
 			if meta.LastIndex == 0 || !meta.KnownLeader || meta.LastIndex < index {
-				t.Errorf("meta %+v after index %d", meta, index)
+				t.Errorf("meta %+v after index %d, want a known leader and a nonzero index that does not decrease", meta, index)
 			}
 			if meta.LastIndex != index && (index == 0 || !slices.Equal(addrs(entries), last)) {
 				last = addrs(entries)
@@ -125,7 +125,7 @@ func TestConsulClientWatchSeesEachChange(t *testing.T) {
 				t.Errorf("%s: got %v, want %v", what, r.addrs, want)
 			}
 		case <-time.After(30 * time.Second):
-			t.Fatalf("%s: nothing", what)
+			t.Fatalf("%s: the watch returned nothing in 30s", what)
 		}
 	}
 	next("at first")
@@ -164,7 +164,7 @@ func TestConsulClientReadsCatalogAndHealth(t *testing.T) {
 			break
 		}
 		if time.Now().After(end) {
-			t.Fatalf("web: %v, %v", all, err)
+			t.Fatalf("instances of web: %v, %v; want 2", all, err)
 		}
 	}
 	check := func(what string, got any, err error, want string) {
@@ -190,15 +190,15 @@ func TestConsulClientReadsCatalogAndHealth(t *testing.T) {
 
 	nodes, _, err := c.Catalog().Nodes(&consulapi.QueryOptions{Near: "_agent"})
 	if err != nil || len(nodes) != 2 || nodes[0].Node != "a" || nodes[0].Address != "127.0.0.1" || nodes[0].Meta["zone"] != "z-a" {
-		t.Errorf("nodes: %+v, %v", nodes, err)
+		t.Errorf("Catalog.Nodes = %+v, %v; want 2 nodes, a first", nodes, err)
 	}
 	listed, _, err := c.Catalog().ServiceMultipleTags("web", []string{"v1", "canary"}, nil)
 	if err != nil || len(listed) != 1 || listed[0].Node != "a" || listed[0].ServicePort != 80 || listed[0].ServiceMeta["k"] != "v" || listed[0].ServiceWeights.Passing != 1 {
-		t.Errorf("catalog: %+v, %v", listed, err)
+		t.Errorf("Catalog.ServiceMultipleTags = %+v, %v; want only a's instance", listed, err)
 	}
 	entries, _, err := c.Health().ServiceMultipleTags("web", []string{"v1"}, false, nil)
 	if err != nil || len(entries) != 2 || entries[0].Checks.AggregatedStatus() != "passing" || entries[1].Checks.AggregatedStatus() != "critical" {
-		t.Errorf("health: %+v, %v", entries, err)
+		t.Errorf("Health.ServiceMultipleTags = %+v, %v; want one passing and one critical", entries, err)
 	}
 	if err := local(t, b).Drain(t.Context(), "web", ""); err != nil {
 		t.Fatal(err)
@@ -209,25 +209,25 @@ func TestConsulClientReadsCatalogAndHealth(t *testing.T) {
 			break
 		}
 		if time.Now().After(end) {
-			t.Fatalf("one that drains: %+v, %v", checks, err)
+			t.Fatalf("checks after a drain = %+v, %v; want maintenance", checks, err)
 		}
 	}
 	state, _, err := c.Health().State("critical", nil)
 	check("critical", len(state), err, "2")
 	node, _, err := c.Catalog().Node("b", nil)
 	if err != nil || node.Node.Node != "b" || node.Services["web"].Port != 81 {
-		t.Errorf("node b: %+v, %v", node, err)
+		t.Errorf("Catalog.Node(b) = %+v, %v; want web on port 81", node, err)
 	}
 	node, _, err = c.Catalog().Node("nobody", nil)
 	if err != nil || node != nil {
-		t.Errorf("nobody: %+v, %v", node, err)
+		t.Errorf("Catalog.Node(nobody) = %+v, %v; want nil, nil", node, err)
 	}
 	entries, _, err = c.Health().Service("web", "", false, &consulapi.QueryOptions{Filter: `Service.Port == 80 and "v1" in Service.Tags`})
 	if err != nil || len(entries) != 1 || entries[0].Node.Node != "a" {
-		t.Errorf("with a filter: %+v, %v", entries, err)
+		t.Errorf("Health.Service with a filter = %+v, %v; want only a", entries, err)
 	}
 	if _, _, err = c.Health().Service("web", "", false, &consulapi.QueryOptions{Filter: `Service.Colour == red`}); err == nil {
-		t.Error("a filter that cannot be heeded is not refused")
+		t.Error("Health.Service with an unknown filter field succeeded, want an error")
 	}
 }
 
@@ -237,18 +237,18 @@ func TestConsulClientReadsLocalAgent(t *testing.T) {
 	c := consulClient(t, a)
 	services, err := c.Agent().Services()
 	if err != nil || services["web-1"] == nil || services["web-1"].Service != "web" || services["web-1"].Port != 80 {
-		t.Errorf("services: %+v, %v", services, err)
+		t.Errorf("Agent.Services = %+v, %v; want web-1 on port 80", services, err)
 	}
 	checks, err := c.Agent().Checks()
 	if err != nil || checks["service:web-1"] == nil || checks["service:web-1"].Status != consulapi.HealthCritical {
-		t.Errorf("checks: %+v, %v", checks, err)
+		t.Errorf("Agent.Checks = %+v, %v; want service:web-1 critical", checks, err)
 	}
 	members, err := c.Agent().Members(false)
 	if err != nil || len(members) != 1 || members[0].Name != "a" || members[0].Status != 1 {
-		t.Errorf("members: %+v, %v", members, err)
+		t.Errorf("Agent.Members = %+v, %v; want only a, alive", members, err)
 	}
 	list, _, err := c.Catalog().NodeServiceList("a", nil)
 	if err != nil || list.Node.Node != "a" || len(list.Services) != 1 || list.Services[0].ID != "web-1" {
-		t.Errorf("services of the node: %+v, %v", list, err)
+		t.Errorf("Catalog.NodeServiceList(a) = %+v, %v; want only web-1", list, err)
 	}
 }

@@ -76,7 +76,7 @@ func newComparer(t *testing.T) *comparer {
 	j := &comparer{t: t, peer: endpoint{a.ConsulAddr(), a.DNSAddr()}, listed: listedDifferences(t), asked: map[string]int{}}
 	var self struct{ Config struct{ NodeID string } }
 	if _, body := j.peer.do(t, "GET", "agent/self", nil, ""); json.Unmarshal([]byte(body), &self) != nil {
-		t.Fatalf("agent/self: %s", body)
+		t.Fatalf("agent/self: %s, want valid JSON", body)
 	}
 
 	httpPort := testenv.FreePort()

@@ -67,7 +67,7 @@ func TestPrometheus(t *testing.T) {
 					}
 				}
 			case <-end:
-				t.Fatalf("%s: it finds %q, want %q", what, got, want)
+				t.Fatalf("%s: Prometheus discovered %q, want %q", what, got, want)
 			}
 		}
 	}

@@ -48,7 +48,7 @@ func checkLifecycle(t *testing.T, transcript string) {
 	t.Helper()
 	t.Log("\n" + transcript)
 	if kv, ok := strings.CutPrefix(transcript, wantLifecycle); !ok || !strings.Contains(kv, "peer has no key-value store; use") {
-		t.Errorf("want\n%sand that there is no key-value store", wantLifecycle)
+		t.Errorf("the transcript above differs; want\n%sand then the key-value store error", wantLifecycle)
 	}
 }
 
@@ -84,7 +84,7 @@ func TestGoClientRegisters(t *testing.T) {
 	status, info, err := a.AgentHealthServiceByID("api-1")
 	if err != nil || status != consulapi.HealthCritical || info.AggregatedStatus != consulapi.HealthMaint ||
 		info.Checks[0].Notes != "deploy" || info.Checks[1].Output != "all fine" {
-		t.Errorf("in maintenance: %s, %+v, %v", status, info, err)
+		t.Errorf("AgentHealthServiceByID in maintenance: %s, %+v, %v; want critical, with the reason and the check's output", status, info, err)
 	}
 	step("back", a.DisableServiceMaintenance("api-1"))
 	step("host maintenance", a.EnableNodeMaintenance("reboot"))

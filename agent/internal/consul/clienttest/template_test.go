@@ -52,7 +52,7 @@ func TestConsulTemplate(t *testing.T) {
 				return
 			}
 			if time.Now().After(end) {
-				t.Fatalf("it renders %q, want %q", got, want)
+				t.Fatalf("consul-template rendered %q, want %q", got, want)
 			}
 		}
 	}

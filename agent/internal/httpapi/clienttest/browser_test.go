@@ -138,7 +138,7 @@ func (c *browserErrors) assertNone(t *testing.T) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, message := range c.list {
-		t.Errorf("the browser complains: %s", message)
+		t.Errorf("browser error: %s", message)
 	}
 }
 
@@ -180,7 +180,7 @@ func waitFor(t *testing.T, ctx context.Context, what, script string) {
 	t.Helper()
 	for end := time.Now().Add(stepTimeout); !eval[bool](t, ctx, "Boolean("+script+")"); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("%s: not so; the page says:\n%s", what, eval[string](t, ctx, "document.body.innerText"))
+			t.Fatalf("timed out waiting for: %s; the page says:\n%s", what, eval[string](t, ctx, "document.body.innerText"))
 		}
 	}
 }
@@ -230,17 +230,17 @@ func TestPageInABrowser(t *testing.T) {
 		run(t, ctx, withoutScripts(), chromedp.Navigate(url))
 		rows := eval[[]string](t, ctx, `[...document.querySelectorAll("#members-table tbody tr")].map((r) => r.innerText)`)
 		if len(rows) != 3 || !strings.Contains(rows[1], "b") || !strings.Contains(rows[1], "alive") || !strings.Contains(rows[1], "zone=zb") {
-			t.Errorf("members: %q", rows)
+			t.Errorf("member rows = %q, want 3, with b alive in zone zb", rows)
 		}
 		services := eval[string](t, ctx, `document.querySelector("#services table").innerText.replace(/\s+/g, " ")`)
 		if !strings.Contains(services, "web 1 of 2 in rotation c critical b to see why, open the status page on c or run this there: peer services --local web db 1 of 1 in rotation b (db-1)") {
-			t.Errorf("services: %q", services)
+			t.Errorf("services table = %q, want web with 1 of 2 and db with 1 of 1 in rotation", services)
 		}
 		if refresh := eval[bool](t, ctx, `document.querySelector('meta[http-equiv="refresh"]') !== null`); !refresh {
 			t.Error("without scripts the page does not refresh itself")
 		}
 		if tools := eval[int](t, ctx, `document.querySelectorAll("input:not([hidden]), button:not([hidden])").length`); tools != 0 {
-			t.Errorf("%d tools are shown that need a script", tools)
+			t.Errorf("%d controls are shown without scripts, want 0", tools)
 		}
 		c.assertNone(t)
 	})
@@ -258,13 +258,13 @@ func TestPageInABrowser(t *testing.T) {
 		waitFor(t, ctx, "b failed", rowState+` === "failed"`)
 		waitFor(t, ctx, "the feed", `document.querySelector("#events li").innerText.includes("b failed: crashed")`)
 		if !eval[bool](t, ctx, "window.here === true") {
-			t.Error("the page was loaded anew")
+			t.Error("the page reloaded, want an update in place")
 		}
 		if first := eval[string](t, ctx, `document.querySelector("#members-table tbody tr .name a").textContent`); first != "b" {
 			t.Errorf("%q is first, want the failed one", first)
 		}
 		if focused := eval[string](t, ctx, `document.activeElement.title`); focused != "b" {
-			t.Errorf("the focus went to %q", focused)
+			t.Errorf("the focus went to %q, want it to stay on b", focused)
 		}
 		a.change(func(a *fakeAgent) { a.members.Members = a.members.Members[:1] })
 		a.emit("forgotten", "b and c are forgotten")
@@ -291,7 +291,7 @@ func TestPageInABrowser(t *testing.T) {
 		for _, want := range []string{"deploy", "b", "make, pid 42, for 1 min 5 s", "17", "of 15 s", "c, pid 43", "a, pid 44"} {
 			i := strings.Index(row, want)
 			if i < at {
-				t.Errorf("the row does not say %q in its place: %q", want, row)
+				t.Errorf("want %q next in the lock's row %q", want, row)
 			}
 			at = i
 		}
@@ -326,7 +326,7 @@ func TestPageInABrowser(t *testing.T) {
 			a.services = doc
 		})
 		a.emit("updated", "web on c is well")
-		waitFor(t, ctx, "c takes turns", rows+` === "web 2 of 2 in rotation percentages by weight b 25 % c 75 %"`)
+		waitFor(t, ctx, "c in rotation", rows+` === "web 2 of 2 in rotation percentages by weight b 25 % c 75 %"`)
 		a.change(func(a *fakeAgent) { a.services = api.Services{} })
 		a.emit("updated", "web is gone")
 		waitFor(t, ctx, "no service", rows+` === "" && document.querySelector("#services").innerText.includes("No service is running")`)
@@ -409,13 +409,13 @@ func TestPageInABrowser(t *testing.T) {
 			t.Error("a name ran as a script")
 		}
 		if n := eval[int](t, ctx, `document.querySelectorAll("img, body script, iframe").length`); n != 0 {
-			t.Errorf("names became %d elements", n)
+			t.Errorf("names were rendered as %d HTML elements, want 0", n)
 		}
 		if n := eval[int](t, ctx, `[...document.links].filter((a) => a.origin !== location.origin).length`); n != 0 {
-			t.Errorf("%d links lead elsewhere", n)
+			t.Errorf("%d links point to another origin, want 0", n)
 		}
 		if !eval[bool](t, ctx, `document.querySelector("#members-table .name").innerText.includes('<img src=x')`) {
-			t.Error("the name is not shown as it is")
+			t.Error("the name with HTML is not shown literally")
 		}
 		c.assertNone(t)
 	})
@@ -457,7 +457,7 @@ func TestPageInABrowser(t *testing.T) {
 			return [bar.left, bar.right].map((x) => Math.round(100 * (x - all.left) / all.width)).join(" to ");
 		})()`)
 		if got != "50 to 75" {
-			t.Errorf("the bar is from %s percent of the hour", got)
+			t.Errorf("the bar is from %s percent of the hour, want 50 to 75", got)
 		}
 		c.assertNone(t)
 	})
@@ -471,12 +471,12 @@ func TestPageInABrowser(t *testing.T) {
 		waitFor(t, ctx, "only mail", `location.search === "?filter=mail" && document.querySelectorAll("main li.work, main tbody tr").length === 1`)
 		for tabs := 0; eval[string](t, ctx, `document.activeElement.title`) != "mail"; tabs++ {
 			if tabs == 10 {
-				t.Fatal("ten tabs do not reach the election")
+				t.Fatal("pressing Tab 10 times did not focus the election")
 			}
 			run(t, ctx, chromedp.KeyEvent(kb.Tab))
 		}
 		if style := eval[string](t, ctx, `getComputedStyle(document.activeElement).outlineStyle`); style != "solid" {
-			t.Errorf("the outline of the focus is %q", style)
+			t.Errorf("focus outline style = %q, want solid", style)
 		}
 		run(t, ctx, chromedp.KeyEvent(kb.Enter), chromedp.WaitVisible(chromedp.CSS("#h-subject")))
 		waitFor(t, ctx, "the reason", `location.search === "?election=mail" && document.body.innerText.includes("its worker exits with 3")`)
@@ -498,10 +498,10 @@ func TestPageInABrowser(t *testing.T) {
 				first := eval[string](t, ctx, pageContent)
 				waitFor(t, ctx, "a refresh", `performance.getEntriesByType("resource").some((e) => e.name.includes("/page.json")) && document.querySelector("#pulse").hasAttribute("data-live")`)
 				if eval[string](t, ctx, pageContent) != first {
-					t.Errorf("%q: the script draws it differently", view)
+					t.Errorf("%q: the script's rendering differs from the server's", view)
 				}
 				if paper := eval[string](t, ctx, `getComputedStyle(document.documentElement).backgroundColor`); paper != look.paper {
-					t.Errorf("%q in %s is on %s", view, look.scheme, paper)
+					t.Errorf("%q in the %s scheme has the background %s, want %s", view, look.scheme, paper, look.paper)
 				}
 				if eval[bool](t, ctx, `[document.documentElement, ...document.querySelectorAll(".scroll")].some((e) => e.scrollWidth > e.clientWidth)`) {
 					t.Errorf("%q scrolls sideways at %d px", view, look.width)
@@ -519,9 +519,9 @@ func TestPageInABrowser(t *testing.T) {
 		_, url := serveReal(t, a)
 		ctx, c := openTab(t, b)
 		run(t, ctx, chromedp.Navigate(url))
-		waitFor(t, ctx, "the lock behind those of the shards", `document.querySelector("#locks tbody .name")?.innerText === "nightly"`)
+		waitFor(t, ctx, "the lock nightly, listed despite the shard locks", `document.querySelector("#locks tbody .name")?.innerText === "nightly"`)
 		if height := eval[int](t, ctx, `document.documentElement.scrollHeight`); height > 3000 {
-			t.Errorf("the page is %d px high", height)
+			t.Errorf("the page is %d px high, want at most 3000", height)
 		}
 		if blank := eval[float64](t, ctx, `document.documentElement.scrollHeight - document.body.offsetHeight`); blank > 1 {
 			t.Errorf("%.0f px of blank space below the footer", blank)
@@ -563,13 +563,13 @@ func TestPageInABrowser(t *testing.T) {
 		}
 		waitFor(t, ctx, "stale", `!document.querySelector("#stale").hidden && /This page is \d+ s old/.test(document.querySelector("#stale").textContent)`)
 		if title := eval[string](t, ctx, "document.title"); title != "? no answer · a" {
-			t.Errorf("the title is %q", title)
+			t.Errorf("the stale page's title is %q, want it to say no answer", title)
 		}
 		if live := eval[bool](t, ctx, `document.querySelector("#pulse").hasAttribute("data-live")`); live {
-			t.Error("the page still says live")
+			t.Error("the page is still marked live after the server closed")
 		}
 		if !eval[bool](t, ctx, `getComputedStyle(document.querySelector(".verdict .mark")).color === getComputedStyle(document.querySelector("#members-table .mark")).color`) {
-			t.Error("the verdict keeps its colour on old figures")
+			t.Error("the verdict keeps its colour on a stale page")
 		}
 	})
 }

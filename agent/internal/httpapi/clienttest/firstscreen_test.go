@@ -69,7 +69,7 @@ func TestFirstScreenInABrowser(t *testing.T) {
 			run(t, ctx, chromedp.EmulateViewport(width, screenHeight), chromedp.Navigate(url))
 			lines := eval[[]float64](t, ctx, `[...document.querySelectorAll("li.work")].map((w) => w.offsetHeight / parseFloat(getComputedStyle(w).lineHeight))`)
 			if most := slices.Max(lines); most >= 2 {
-				t.Errorf("at %d px a timeline is %.1f lines high", width, most)
+				t.Errorf("at %d px a timeline is %.1f lines high, want less than 2", width, most)
 			}
 		}
 		c.assertNone(t)
