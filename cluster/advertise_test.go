@@ -17,7 +17,7 @@ func TestNoWarningAboutAnEarlierLoopbackAddress(t *testing.T) {
 		c.session.Store(&session{addr: netip.MustParseAddrPort("10.0.0.1:7946")})
 		rec := core.Record{Name: "late", State: state, Addr: netip.MustParseAddrPort("127.0.0.1:7946"), WireMin: wire.MinVersion, WireMax: wire.MaxVersion}
 		if kept := c.receiver.filterUsable([]core.Record{rec}); len(kept) > 0 || len(c.receiver.addrWarnings) != warnings {
-			t.Errorf("%v: kept %v, warned %v, want %d warnings", state, kept, c.receiver.addrWarnings, warnings)
+			t.Errorf("%v member on loopback: filterUsable kept %v and warned %v, want none kept and %d warnings", state, kept, c.receiver.addrWarnings, warnings)
 		}
 	}
 }
@@ -25,7 +25,7 @@ func TestNoWarningAboutAnEarlierLoopbackAddress(t *testing.T) {
 func TestDefaultBindIsNotBlamed(t *testing.T) {
 	for want, cfg := range map[string]Config{"Config.KeyFile": {}, "set Config.Bind": {Insecure: true}} {
 		if got := cfg.withDefaults().loopbackFix(false); !strings.Contains(got, want) || strings.Contains(got, "loopback") {
-			t.Errorf("got %q, want %q and no word of a loopback address", got, want)
+			t.Errorf("loopbackFix() = %q, want it to contain %q and not mention loopback", got, want)
 		}
 	}
 }

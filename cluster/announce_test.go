@@ -54,13 +54,13 @@ func TestChangesAreVisibleWhenTheyReturn(t *testing.T) {
 			{"Rotate", withKey(p.Rotate, testKey), primaryIs(testKey)},
 		} {
 			if step.visible() {
-				t.Fatalf("the effect of %s shows before the call", step.name)
+				t.Fatalf("the effect of %s is already visible before the call", step.name)
 			}
 			if err := step.change(); err != nil {
 				t.Fatalf("%s: %v", step.name, err)
 			}
 			if !step.visible() {
-				t.Errorf("%s has returned, and its effect does not show", step.name)
+				t.Errorf("%s returned, but its effect is not visible yet", step.name)
 			}
 		}
 	})
@@ -83,14 +83,14 @@ func TestMemberThatStartsDrainingIsNeverEligible(t *testing.T) {
 		for i, p := range others {
 			for _, e := range p.events() {
 				if e.Member.Name == "app" && e.Member.Eligible() {
-					t.Errorf("at peer %d it is eligible after the event %q", i, e.Type)
+					t.Errorf("peer %d shows the draining member as eligible after the event %q, want ineligible", i, e.Type)
 				}
 			}
 		}
 		if err := app.SetDraining(false, ""); err != nil {
 			t.Fatal(err)
 		}
-		w.within(time.Second, "it is eligible after the drain", eligibleEverywhere("app"))
+		w.within(time.Second, "app is eligible after its drain", eligibleEverywhere("app"))
 	})
 }
 
@@ -107,9 +107,9 @@ func TestCrashedMemberDoesNotShowAnOldDrain(t *testing.T) {
 		app.host.Crash()
 		check := func(p *peer) {
 			t.Helper()
-			w.within(time.Minute, "it has failed", func() bool { return p.View().Count(cluster.Failed) == 1 })
+			w.within(time.Minute, "the member is declared failed", func() bool { return p.View().Count(cluster.Failed) == 1 })
 			if p.View().Lookup("app")[0].Draining {
-				t.Errorf("%s shows it as draining", p.Self().Name)
+				t.Errorf("%s shows the crashed member as draining, although its drain ended before the crash", p.Self().Name)
 			}
 		}
 		check(others[0])
@@ -136,16 +136,16 @@ func TestDraining(t *testing.T) {
 		if err := ps[1].SetDraining(true, "new kernel"); err != nil {
 			t.Fatal(err)
 		}
-		w.within(time.Second, "nobody hands it out", all(true, "new kernel"))
+		w.within(time.Second, "p01 is draining in every view", all(true, "new kernel"))
 		if n := ps[0].View().Draining(); n != 1 {
-			t.Errorf("%d members drain, want 1", n)
+			t.Errorf("View.Draining() = %d, want 1", n)
 		}
 		if err := ps[1].SetDraining(true, strings.Repeat("x", 201)); err == nil || !strings.Contains(err.Error(), "shorten it to 200") {
-			t.Errorf("a long reason: %v", err)
+			t.Errorf("SetDraining with a 201-byte reason = %v, want an error that names the limit of 200", err)
 		}
 		if err := ps[1].SetDraining(false, ""); err != nil {
 			t.Fatal(err)
 		}
-		w.within(time.Second, "everybody hands it out", all(false, ""))
+		w.within(time.Second, "p01 is eligible in every view", all(false, ""))
 	})
 }

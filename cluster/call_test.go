@@ -32,7 +32,7 @@ func TestAgeOfACall(t *testing.T) {
 				}
 				calls++
 				if e.Call.Age < tt.least || e.Call.Age > tt.most {
-					t.Errorf("%s: sent %v ago, want %v to %v", tt.p.Self().Name, e.Call.Age, tt.least, tt.most)
+					t.Errorf("%s: Call.Age = %v, want %v to %v", tt.p.Self().Name, e.Call.Age, tt.least, tt.most)
 				}
 			}
 			if calls != 1 {
@@ -116,7 +116,7 @@ func TestCallOfASuspect(t *testing.T) {
 		late := w.start("late", 100, seeds(0))
 		time.Sleep(500 * time.Millisecond)
 		ps[1].host.Resume()
-		w.within(10*time.Second, "late has the event", func() bool {
+		w.within(10*time.Second, "the newcomer has the event", func() bool {
 			return slices.ContainsFunc(late.events(), func(e cluster.Event) bool { return e.Type == cluster.Called })
 		})
 	})

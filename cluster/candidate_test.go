@@ -13,14 +13,14 @@ func TestCandidatesInRecord(t *testing.T) {
 	later := Candidate{Election: "jobs", ID: "b", Shards: 1 << 20}
 	b, err := encodeRecord(record{Candidates: []Candidate{later, c}})
 	if err != nil || len(b) > 13<<10 {
-		t.Fatalf("%d bytes, %v", len(b), err)
+		t.Fatalf("encodeRecord() = %d bytes, %v, want at most 13 KiB", len(b), err)
 	}
 	if r, err := decodeRecord(b); err != nil || !reflect.DeepEqual(r.Candidates, []Candidate{c}) {
-		t.Errorf("got %d candidates, %v", len(r.Candidates), err)
+		t.Errorf("decodeRecord() = %d candidates, %v, want only candidate a, unchanged", len(r.Candidates), err)
 	}
 	for _, text := range []string{"!", "AQ", "/////////////w"} {
 		if err := new(Claims).UnmarshalText([]byte(text)); err == nil {
-			t.Errorf("%q was accepted", text)
+			t.Errorf("Claims.UnmarshalText(%q) succeeded, want an error", text)
 		}
 	}
 }

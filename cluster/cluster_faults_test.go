@@ -44,7 +44,7 @@ func TestPowerCutAfterQuietTime(t *testing.T) {
 					ps = append(ps, w.start(fmt.Sprintf("p%02d", i), i, seeds(0), forgetAfter(10*time.Minute), inDir(disks[i])))
 				}
 				whole := func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 3 }) }
-				w.within(10*time.Second, "all see all", whole)
+				w.within(10*time.Second, "all members see each other", whole)
 				time.Sleep(quiet)
 				for _, p := range ps {
 					p.host.PowerOff()
@@ -58,7 +58,7 @@ func TestPowerCutAfterQuietTime(t *testing.T) {
 				for i := range disks {
 					ps[i] = w.start(fmt.Sprintf("p%02d", i), i, forgetAfter(10*time.Minute), inDir(disks[i]))
 				}
-				took := w.within(time.Second, "whole from the data dirs", whole)
+				took := w.within(time.Second, "the cluster converges from its data directories", whole)
 				t.Logf("whole after %v", took)
 			})
 		})
@@ -75,7 +75,7 @@ func TestKilledAfterQuietTimeIsLookedFor(t *testing.T) {
 		ps[2].Close()
 		time.Sleep(10 * time.Second)
 		w.start("p02", 2, forgetAfter(10*time.Minute))
-		took := w.within(3*time.Second, "it is let in again", func() bool {
+		took := w.within(3*time.Second, "the restarted member rejoins", func() bool {
 			return all(ps[:2], func(p *peer) bool { return stateOf(p, "p02") == "alive" })
 		})
 		t.Logf("let in after %v", took)
@@ -88,18 +88,18 @@ func TestForgottenBehindAPartition(t *testing.T) {
 		ps := w.group(4)
 		settle()
 		w.net.Cut(hostsOf(ps[:3]...), hostsOf(ps[3]))
-		w.within(30*time.Second, "failed", func() bool {
+		w.within(30*time.Second, "the member is declared failed", func() bool {
 			return all(ps[:3], func(p *peer) bool { return strings.HasPrefix(stateOf(p, "p03"), "failed") })
 		})
 		if err := ps[0].Forget("p03"); err != nil {
 			t.Fatal(err)
 		}
-		w.within(time.Second, "forgotten by all who see it failed", func() bool {
+		w.within(time.Second, "the other members forget p03", func() bool {
 			return all(ps[:3], func(p *peer) bool { return stateOf(p, "p03") == "" })
 		})
 		time.Sleep(time.Minute)
 		w.net.Heal()
-		took := w.within(5*time.Second, "one view everywhere", func() bool {
+		took := w.within(5*time.Second, "the views converge", func() bool {
 			return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 4 })
 		})
 		t.Logf("after %v", took)
@@ -122,7 +122,7 @@ func TestNameStartedElsewhereDuringAPartition(t *testing.T) {
 		ps := w.group(5)
 		settle()
 		w.net.Cut(append(hostsOf(ps[:3]...), w.net.Host(ip(50))), hostsOf(ps[3:]...))
-		w.within(30*time.Second, "failed", func() bool {
+		w.within(30*time.Second, "the member is declared failed", func() bool {
 			return all(ps[:3], func(p *peer) bool { return strings.HasPrefix(stateOf(p, "p04"), "failed") })
 		})
 		again := w.start("p04", 50, seeds(0))
@@ -136,12 +136,12 @@ func TestNameStartedElsewhereDuringAPartition(t *testing.T) {
 				return s == formatInstances(ps[0], "p04") && strings.Contains(s, first) && strings.Count(s, "eligible=true") == 1
 			})
 		}
-		took := w.within(5*time.Second, "one view of the name, and its first holder eligible", agree)
+		took := w.within(5*time.Second, "all views agree that only the original p04 is eligible", agree)
 		t.Logf("after %v: %s", took, formatInstances(again, "p04"))
 		time.Sleep(10 * time.Minute)
 		if !agree() {
 			for _, p := range everybody {
-				t.Errorf("ten minutes later %s at %s sees %s", p.cfg.Name, p.host.Addr(), formatInstances(p, "p04"))
+				t.Errorf("ten minutes later %s at %s sees %s, want both instances and only the original eligible", p.cfg.Name, p.host.Addr(), formatInstances(p, "p04"))
 			}
 		}
 	})
@@ -159,7 +159,7 @@ func TestJoinBesideClose(t *testing.T) {
 			wg.Go(func() {
 				for _, o := range c.Join(context.Background(), []string{"127.0.0.1:1", "127.0.0.2:1"}) {
 					if o.Err == nil {
-						t.Errorf("join %s: nobody is there, and there is no error", o.Addr)
+						t.Errorf("Join(%s) succeeded, want an error because nothing listens there", o.Addr)
 					}
 				}
 			})
@@ -219,7 +219,7 @@ func TestReplayedStreamsMoveNothing(t *testing.T) {
 			}
 			ps = append(ps, w.start(fmt.Sprintf("p%02d", i), i, edit...))
 		}
-		w.within(10*time.Second, "all see all", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 4 }) })
+		w.within(10*time.Second, "all members see each other", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 4 }) })
 		time.Sleep(time.Minute)
 		rec.mu.Lock()
 		var streams [][]byte
@@ -251,7 +251,7 @@ func TestReplayedStreamsMoveNothing(t *testing.T) {
 				time.Sleep(10 * time.Millisecond)
 				for _, p := range ps {
 					if s := stateOf(p, "p01"); s != "alive" {
-						t.Fatalf("%s sees p01 %s", p.cfg.Name, s)
+						t.Fatalf("after a replayed stream, %s sees p01 as %s, want alive", p.cfg.Name, s)
 					}
 				}
 			}
@@ -283,9 +283,9 @@ func TestForgedVerdictsAreUndone(t *testing.T) {
 					}
 					time.Sleep(50 * time.Millisecond)
 					if len(ps[0].cfg.Keys) > 0 && !all(ps, func(p *peer) bool { return stateOf(p, "p01") == "alive" }) {
-						t.Fatal("a verdict without the key is believed")
+						t.Fatal("a verdict forged without the key took effect, want p01 alive everywhere")
 					}
-					w.within(5*time.Minute, "it is back", func() bool {
+					w.within(5*time.Minute, "the member is alive again", func() bool {
 						return all(ps, func(p *peer) bool { return stateOf(p, "p01") == "alive" && p.View().Count(cluster.Alive) == 4 })
 					})
 				}
@@ -305,7 +305,7 @@ func TestLeftNamesAreForgotten(t *testing.T) {
 		a := w.start("a", 0, forget, seeds(1), inDir(disk))
 		for i := range 10 {
 			p := w.start(fmt.Sprintf("pod-%d", i), 10+i, forget, seeds(1))
-			w.within(5*time.Second, "joined", func() bool { return a.View().Count(cluster.Alive) == 3 })
+			w.within(5*time.Second, "the new member has joined", func() bool { return a.View().Count(cluster.Alive) == 3 })
 			_ = p.Leave(t.Context())
 			p.Close()
 		}
@@ -318,12 +318,12 @@ func TestLeftNamesAreForgotten(t *testing.T) {
 			return strings.Count(string(data), "pod-")
 		}
 		if named() == 0 {
-			t.Fatal("the data dir never named one that left")
+			t.Fatal("members.json lists no departed member before ForgetAfter, want some")
 		}
 		time.Sleep(15 * time.Minute)
 		n := named()
 		if s := formatView(a.View()); n > 0 || strings.Contains(s, "pod-") {
-			t.Errorf("with ForgetAfter of a minute, 15 minutes later the data dir names %d of them and the view is %s", n, s)
+			t.Errorf("long after ForgetAfter, members.json lists %d departed members and the view is %s, want none in either", n, s)
 		}
 	})
 }
@@ -335,23 +335,23 @@ func TestLastOneSaysThatItIsAlone(t *testing.T) {
 		var log logBuffer
 		ps := w.group(3)
 		s := w.start("s", 20, seeds(0), logTo(&log))
-		w.within(10*time.Second, "joined", func() bool { return all(ps, func(p *peer) bool { return stateOf(p, "s") == "alive" }) })
+		w.within(10*time.Second, "the new member has joined", func() bool { return all(ps, func(p *peer) bool { return stateOf(p, "s") == "alive" }) })
 		settle()
 		for _, p := range ps {
 			p.host.PowerOff()
 		}
-		w.within(3*time.Second, "it knows that it is cut off", func() bool { return s.Stats().CutOff })
+		w.within(3*time.Second, "the survivor reports that it is cut off", func() bool { return s.Stats().CutOff })
 		for range 120 {
 			time.Sleep(time.Second)
 			if !s.Stats().CutOff {
-				t.Fatal("it counts itself in touch with somebody")
+				t.Fatal("CutOff = false while all other members are down, want true")
 			}
 		}
 		if len(log.with("no neighbour is responding")) != 1 {
-			t.Errorf("it should say once that no neighbour is responding: %q", log.all)
+			t.Errorf("log = %q, want exactly one line saying that no neighbour is responding", log.all)
 		}
 		if again := log.with("neighbours are responding again"); len(again) > 0 {
-			t.Errorf("nobody has answered since, and it says: %q", again)
+			t.Errorf("logged %q while all other members are down, want no recovery message", again)
 		}
 	})
 }
@@ -366,10 +366,10 @@ func TestNobodyAnsweredIsNoBlockedUDP(t *testing.T) {
 		whole := func() bool { return a.View().Count(cluster.Alive) == 2 && b.View().Count(cluster.Alive) == 2 }
 		seen := func(when string) {
 			t.Helper()
-			w.within(5*time.Second, "they meet", whole)
+			w.within(5*time.Second, "the members see each other", whole)
 			for range 100 {
 				if a.Stats().UDPBlocked || b.Stats().UDPBlocked {
-					t.Fatalf("UDP is said to be blocked %s", when)
+					t.Fatalf("UDPBlocked = true %s, want false", when)
 				}
 				time.Sleep(50 * time.Millisecond)
 			}
@@ -459,13 +459,13 @@ func TestRecordedGossipMovesNothing(t *testing.T) {
 		for i := range 3 {
 			ps = append(ps, w.start(fmt.Sprintf("p%02d", i+1), i+1, edits...))
 		}
-		w.within(10*time.Second, "all see all", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 4 }) })
+		w.within(10*time.Second, "all members see each other", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 4 }) })
 		for _, p := range ps[1:] {
 			if err := p.Tell(ps[0].Self(), []byte("slow")); err != nil {
 				t.Fatal(err)
 			}
 		}
-		w.within(time.Second, "told", func() bool { return told.Load() == 3 })
+		w.within(time.Second, "the messages are delivered", func() bool { return told.Load() == 3 })
 		tap.mu.Lock()
 		datagrams := tap.datagrams
 		streams := tap.streams
@@ -475,7 +475,7 @@ func TestRecordedGossipMovesNothing(t *testing.T) {
 		ps = append(ps, w.start("late", 10, append(edits, func(c *cluster.Config) {
 			c.OnTold = func(cluster.Instance, []byte) { told.Add(1) }
 		})...))
-		w.within(10*time.Second, "it has joined", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 5 }) })
+		w.within(10*time.Second, "the new member has joined", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 5 }) })
 		before := views(ps)
 		a := w.attacker()
 		for range 3 {
@@ -491,13 +491,13 @@ func TestRecordedGossipMovesNothing(t *testing.T) {
 				time.Sleep(20 * time.Millisecond)
 				for i, p := range ps {
 					if got := members(p); got != before[i] {
-						t.Fatalf("%s sees %s, before it saw %s", p.cfg.Name, got, before[i])
+						t.Fatalf("after the replay, %s sees %s, want the unchanged view %s", p.cfg.Name, got, before[i])
 					}
 				}
 			}
 		}
 		if n := told.Load(); n != 3 {
-			t.Errorf("%d messages were told, want 3", n)
+			t.Errorf("OnTold was called %d times, want 3", n)
 		}
 	})
 }
@@ -533,7 +533,7 @@ func TestOldSessionHasNoVerdicts(t *testing.T) {
 		before := dials.n.Load()
 		time.Sleep(time.Minute)
 		if n := dials.n.Load() - before; n > 4 {
-			t.Errorf("%d dials in a quiet minute, ten minutes after the move", n)
+			t.Errorf("%d dials in a quiet minute, ten minutes after the move, want at most 4", n)
 		}
 		for _, p := range ps {
 			p.host.Pause()
@@ -543,7 +543,7 @@ func TestOldSessionHasNoVerdicts(t *testing.T) {
 		}
 		for _, line := range falseAccusations(ps, "mover") {
 			if strings.Contains(line, " failed ") {
-				t.Errorf("after a pause of 3.5 s: %s", line)
+				t.Errorf("after a pause of 3.5 s: %s, want no member declared failed", line)
 			}
 		}
 	})
@@ -565,7 +565,7 @@ func TestForgedUnreachable(t *testing.T) {
 			a.send(p, labelled("peer", core.AppendRecords([]byte{wireUser}, core.FrameGossip, core.ID(ps[2].Self().Instance), []core.Record{rec})))
 		}
 		time.Sleep(50 * time.Millisecond)
-		w.within(2*time.Second, "it is back", func() bool {
+		w.within(2*time.Second, "the member is alive again", func() bool {
 			return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 4 })
 		})
 	})
@@ -589,7 +589,7 @@ func TestForgedHeirs(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 			if !all(ps, func(p *peer) bool { return stateOf(p, "p01") == "alive" }) {
-				t.Fatalf("after instance %d it is %q", id, stateOf(ps[0], "p01"))
+				t.Fatalf("after forged successor %d, p00 sees p01 as %q, want alive in every view", id, stateOf(ps[0], "p01"))
 			}
 		}
 	})

@@ -71,7 +71,7 @@ func idle(t *testing.T, ps []*peer) {
 	rate := measure(3 * time.Minute)
 	t.Logf("idle, each sends %.0f bytes a second", rate)
 	if rate > idleBytes {
-		t.Errorf("idle, each sends %.0f bytes a second, want at most %d", rate, idleBytes)
+		t.Errorf("each idle member sends %.0f bytes a second, want at most %d", rate, idleBytes)
 	}
 }
 
@@ -87,7 +87,7 @@ func scale(t *testing.T, w *world, n int) {
 		offered += services
 		ps = append(ps, w.start(fmt.Sprintf("p%03d", i), i, seeds(0), withServices(services)))
 	}
-	took := w.within(wide*5*time.Second, "all see all", func() bool {
+	took := w.within(wide*5*time.Second, "all members see each other", func() bool {
 		return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == n })
 	})
 	t.Logf("%d started at once: all saw all after %v", n, took)
@@ -111,7 +111,7 @@ func scale(t *testing.T, w *world, n int) {
 		limit = wide * time.Second
 		passed = 1
 	}
-	took = w.within(limit, "everybody but one at most knows the newcomer", func() bool { return unaware() <= passed })
+	took = w.within(limit, "at most one member is unaware of the newcomer", func() bool { return unaware() <= passed })
 	// Members that missed the gossip catch up within a few acks.
 	took += w.within(10*time.Second, "everybody knows the newcomer", func() bool { return unaware() == 0 })
 	t.Logf("one joined: all saw it after %v", took)
@@ -134,9 +134,9 @@ func scale(t *testing.T, w *world, n int) {
 		how(v.host)
 		start := time.Now()
 		out := func(o *peer) bool { return gone(o, v.cfg.Name) }
-		w.within(limit, "somebody has it out of rotation", func() bool { return slices.ContainsFunc(ps, out) })
+		w.within(limit, "the lost member is out of rotation in one view", func() bool { return slices.ContainsFunc(ps, out) })
 		first = time.Since(start)
-		w.within(limit-first, "everybody has it out of rotation", func() bool { return all(ps, out) })
+		w.within(limit-first, "the lost member is out of rotation in every view", func() bool { return all(ps, out) })
 		return first, time.Since(start)
 	}
 	first, last := lose(n/3, 100*time.Millisecond, (*memnet.Host).Crash)
@@ -163,7 +163,7 @@ func scale(t *testing.T, w *world, n int) {
 	w.net.Cut(a, b)
 	time.Sleep(time.Minute)
 	w.net.Heal()
-	took = w.within(wide*3*time.Second, "whole again", func() bool {
+	took = w.within(wide*3*time.Second, "the cluster converges again", func() bool {
 		return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == len(ps) })
 	})
 	t.Logf("cut in halves for a minute: whole %v after", took)

@@ -113,7 +113,7 @@ func (w *world) group(n int, edit ...func(*cluster.Config)) []*peer {
 	for i := range n {
 		ps = append(ps, w.start(fmt.Sprintf("p%02d", i), i, append(edit, seeds(0))...))
 	}
-	w.within(10*time.Second, "all see all", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == n }) })
+	w.within(10*time.Second, "all members see each other", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == n }) })
 	return ps
 }
 
@@ -132,7 +132,7 @@ func (w *world) within(d time.Duration, what string, f func() bool) time.Duratio
 					w.t.Logf("%s sees %s", p.cfg.Name, formatView(p.View()))
 				}
 			}
-			w.t.Fatalf("not within %v: %s", d, what)
+			w.t.Fatalf("timed out after %v waiting until %s", d, what)
 		}
 		time.Sleep(time.Millisecond)
 	}
@@ -176,7 +176,7 @@ func TestJoin(t *testing.T) {
 			return all(ps, func(o *peer) bool { return stateOf(o, "late") == "alive" }) && p.View().Count(cluster.Alive) == 9
 		})
 		t.Logf("join seen by all after %v", took)
-		w.within(time.Second, "everybody knows its tags", func() bool {
+		w.within(time.Second, "everybody knows the newcomer's tags", func() bool {
 			return all(ps, func(o *peer) bool { return o.View().Lookup("late")[0].Tags["zone"] == "a" })
 		})
 		_ = start
@@ -187,14 +187,14 @@ func TestCrashIsAVerdict(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)
 		ps[4].host.Crash()
-		took := w.within(20*time.Second, "everybody calls it failed", func() bool {
+		took := w.within(20*time.Second, "every view shows the member as failed", func() bool {
 			return all(ps[:4], func(o *peer) bool { return strings.HasPrefix(stateOf(o, "p04"), "failed") })
 		})
 		t.Logf("failed everywhere after %v", took)
 		for _, o := range ps[:4] {
 			for _, e := range o.events() {
 				if e.Member.Name != "p04" && (e.Type == cluster.Fell || e.Type == cluster.Overdue) {
-					t.Errorf("%s called %s %s", o.cfg.Name, e.Member.Name, e.Type)
+					t.Errorf("%s reported the healthy member %s as %s, want only p04 accused", o.cfg.Name, e.Member.Name, e.Type)
 				}
 			}
 		}
@@ -207,7 +207,7 @@ func TestLeaveIsToldFromFailure(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		go ps[4].Leave(ctx)
-		took := w.within(50*time.Millisecond, "everybody shows it as left", func() bool {
+		took := w.within(50*time.Millisecond, "every view shows the member as left", func() bool {
 			return all(ps[:4], func(o *peer) bool { return stateOf(o, "p04") == "left/left" })
 		})
 		t.Logf("left everywhere after %v", took)
@@ -216,7 +216,7 @@ func TestLeaveIsToldFromFailure(t *testing.T) {
 		time.Sleep(time.Minute)
 		for _, o := range ps[:4] {
 			if got := stateOf(o, "p04"); got != "left/left" {
-				t.Errorf("%s: got %q a minute later, want left", o.cfg.Name, got)
+				t.Errorf("%s sees p04 as %q a minute after it left, want left/left", o.cfg.Name, got)
 			}
 		}
 	})
@@ -246,7 +246,7 @@ func TestRestartSupersedes(t *testing.T) {
 		ps[4].host.Crash()
 		ps[4].Close()
 		again := w.start("p04", 4, seeds(0))
-		took := w.within(400*time.Millisecond, "everybody sees the new start alone", func() bool {
+		took := w.within(400*time.Millisecond, "every view shows only the new instance", func() bool {
 			return all(ps[:4], func(o *peer) bool {
 				ms := o.View().Lookup("p04")
 				return len(ms) == 1 && ms[0].Instance == again.Self().Instance && ms[0].Eligible()
@@ -256,7 +256,7 @@ func TestRestartSupersedes(t *testing.T) {
 		time.Sleep(time.Minute)
 		for _, o := range append(ps[:4:4], again) {
 			if ms := o.View().Lookup("p04"); len(ms) != 1 || ms[0].Instance == old || !ms[0].Eligible() {
-				t.Errorf("%s a minute later: %s", o.cfg.Name, formatView(o.View()))
+				t.Errorf("a minute after the restart, %s sees %s, want only the new p04, and eligible", o.cfg.Name, formatView(o.View()))
 			}
 		}
 	})
@@ -277,7 +277,7 @@ func TestRestartAfterTheClockWasSetBack(t *testing.T) {
 				back := w.start("p04", 4, seeds(0), func(c *cluster.Config) {
 					c.Now = func() time.Time { return time.Now().Add(-24 * time.Hour) }
 				})
-				took := w.within(500*time.Millisecond, "all see its new start", func() bool {
+				took := w.within(500*time.Millisecond, "every view shows only the new instance", func() bool {
 					return all(ps[:4], func(o *peer) bool {
 						ms := o.View().Lookup("p04")
 						return len(ms) == 1 && ms[0].State == cluster.Alive && ms[0].Instance == back.Self().Instance && ms[0].Eligible()
@@ -286,11 +286,11 @@ func TestRestartAfterTheClockWasSetBack(t *testing.T) {
 				t.Logf("its new start is seen by all after %v", took)
 				time.Sleep(2 * time.Minute)
 				if n := back.View().Count(cluster.Alive); n != 5 {
-					t.Errorf("it sees %d alive", n)
+					t.Errorf("the restarted member sees %d members alive, want 5", n)
 				}
 				for _, o := range ps[:4] {
 					if s := stateOf(o, "p04"); s != "alive" {
-						t.Errorf("%s sees it %s", o.cfg.Name, s)
+						t.Errorf("%s sees the restarted member as %s, want alive", o.cfg.Name, s)
 					}
 				}
 			})
@@ -305,7 +305,7 @@ func TestNewAddressSameName(t *testing.T) {
 		ps[4].host.Crash()
 		ps[4].Close()
 		again := w.start("p04", 30, seeds(0))
-		took := w.within(500*time.Millisecond, "everybody sees it at its new address", func() bool {
+		took := w.within(500*time.Millisecond, "every view shows the member's new address", func() bool {
 			return all(append(ps[:4:4], again), func(o *peer) bool {
 				ms := o.View().Lookup("p04")
 				return len(ms) == 1 && ms[0].Addr == again.Self().Addr && ms[0].Eligible()
@@ -342,11 +342,11 @@ func TestLateSeed(t *testing.T) {
 		time.Sleep(40 * time.Second)
 		st := p.Stats()
 		if st.Joined || st.Seeds[0].Err == nil {
-			t.Fatalf("a seed that is down: joined %v, error %v", st.Joined, st.Seeds[0].Err)
+			t.Fatalf("while the seed is down: Joined = %v, seed error = %v, want false and an error", st.Joined, st.Seeds[0].Err)
 		}
 		q := w.start("p0", 0)
 		// Allow 2 s for a dial that started too early, and 2.5 s until the retry.
-		w.within(5*time.Second, "whole", func() bool {
+		w.within(5*time.Second, "the cluster converges", func() bool {
 			return p.View().Count(cluster.Alive) == 2 && q.View().Count(cluster.Alive) == 2
 		})
 	})
@@ -356,18 +356,18 @@ func TestForget(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3)
 		if err := ps[0].Forget("nobody"); err != cluster.ErrUnknown {
-			t.Errorf("unknown: got %v", err)
+			t.Errorf("Forget(unknown name) = %v, want ErrUnknown", err)
 		}
 		if err := ps[0].Forget("p01"); err != cluster.ErrLiving {
-			t.Errorf("living: got %v", err)
+			t.Errorf("Forget(live member) = %v, want ErrLiving", err)
 		}
 		ps[2].host.Crash()
-		w.within(20*time.Second, "failed", func() bool { return strings.HasPrefix(stateOf(ps[0], "p02"), "failed") })
+		w.within(20*time.Second, "the member is declared failed", func() bool { return strings.HasPrefix(stateOf(ps[0], "p02"), "failed") })
 		if err := ps[0].Forget("p02"); err != nil {
-			t.Errorf("failed: got %v", err)
+			t.Errorf("Forget(failed member) = %v, want nil", err)
 		}
 		if s := stateOf(ps[0], "p02"); s != "" {
-			t.Errorf("forgotten: got %q", s)
+			t.Errorf("the forgotten member is shown as %q, want it absent", s)
 		}
 	})
 }
@@ -379,17 +379,17 @@ func TestEventsAreInOrder(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		for i, e := range ps[0].events() {
 			if first := ps[0].events()[0].Seq; e.Seq != first+uint64(i) {
-				t.Fatalf("event %d has sequence number %d, and the first %d", i+1, e.Seq, first)
+				t.Fatalf("event %d has sequence number %d, and the first %d, want consecutive numbers", i+1, e.Seq, first)
 			}
 		}
 		last := ps[0].events()[len(ps[0].events())-1].Seq
 		if got := ps[0].View().Index; got != last {
-			t.Errorf("index %d after event %d", got, last)
+			t.Errorf("View.Index = %d, want %d, the last event's sequence number", got, last)
 		}
 		before := ps[7].View().Index
 		ps[7].Close()
 		if got := w.start("p07", 7, seeds(0)).View().Index; got <= before {
-			t.Errorf("a later start begins with index %d, the one before ended with %d", got, before)
+			t.Errorf("View.Index after a restart = %d, want more than the previous %d", got, before)
 		}
 	})
 }
@@ -401,16 +401,16 @@ func TestClosed(t *testing.T) {
 			t.Fatal(err)
 		}
 		if o := p.Join(t.Context(), []string{ip(3)}); !errors.Is(o[0].Err, cluster.ErrClosed) {
-			t.Errorf("join after leave: %v", o[0].Err)
+			t.Errorf("Join after Leave = %v, want ErrClosed", o[0].Err)
 		}
 		if o := p.Join(t.Context(), []string{ip(1)}); !errors.Is(o[0].Err, cluster.ErrClosed) {
-			t.Errorf("join a live member after leave: %v", o[0].Err)
+			t.Errorf("Join(live member) after Leave = %v, want ErrClosed", o[0].Err)
 		}
 		p.Close()
 		_, call := p.Call("x", "", nil)
 		for i, err := range []error{call, p.SetTags(nil), p.SetServices(nil), p.SetDraining(true, ""), p.Forget("p01"), p.Changed(t.Context(), p.View().Index)} {
 			if !errors.Is(err, cluster.ErrClosed) {
-				t.Errorf("%d after close: %v", i, err)
+				t.Errorf("call %d after Close returned %v, want ErrClosed", i, err)
 			}
 		}
 	})
@@ -423,7 +423,7 @@ func TestValidateReportsAll(t *testing.T) {
 	}.Validate()
 	for _, want := range []string{"a#b", `"a b"`, "weight -1", "reason", "a:b:c", "Config.ForgetAfter"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q is not in: %v", want, err)
+			t.Errorf("Validate() = %v, want it to mention %q", err, want)
 		}
 	}
 }
@@ -436,7 +436,7 @@ func TestJoinAtASuspect(t *testing.T) {
 		ps[1].host.PowerOff()
 		w.within(3*time.Second, "p01 is suspect", func() bool { return ps[0].View().Count(cluster.Suspect) == 1 })
 		if o := ps[0].Join(t.Context(), []string{ip(1)}); o[0].Err == nil {
-			t.Error("a host without power has answered")
+			t.Error("Join(powered-off suspect) succeeded, want an error")
 		}
 	})
 }

@@ -37,16 +37,16 @@ func TestStateGoesAcross(t *testing.T) {
 	b.receiver.mergeState(state)
 	b.runQueuedTasks()
 	if got := len(b.View().Members); got != 21 {
-		t.Fatalf("%d members came across, want 21: %v", got, b.View().Members)
+		t.Fatalf("%d members after the merge, want 21: %v", got, b.View().Members)
 	}
 	if m := b.View().Lookup("host-00003"); len(m) != 1 || m[0].Tags["zone"] != "b" {
-		t.Errorf("the record did not come across: %+v", m)
+		t.Errorf("host-00003 after the merge = %+v, want the tag zone=b", m)
 	}
 	if m := b.View().Lookup("host-00005")[0]; time.Since(m.Heartbeat()) > 3*time.Second {
-		t.Errorf("the heartbeat did not come across: %v", time.Since(m.Heartbeat()))
+		t.Errorf("heartbeat age after the merge = %v, want at most 3s", time.Since(m.Heartbeat()))
 	}
 	if m := b.View().Lookup("self"); len(m) != 1 || m[0].Version != "1.2.3" || m[0].State != Alive {
-		t.Errorf("the sender did not come across: %+v", m)
+		t.Errorf("sender after the merge = %+v, want it alive with version 1.2.3", m)
 	}
 }
 
@@ -70,13 +70,13 @@ func TestLaterFramesAreLeftAlone(t *testing.T) {
 	c.receiver.mergeState(state)
 	c.runQueuedTasks()
 	if m := c.View().Lookup("host-00009"); len(m) != 1 || m[0].Tags["zone"] != "c" {
-		t.Errorf("got %+v", m)
+		t.Errorf("host-00009 after the merge = %+v, want the tag zone=c", m)
 	}
 	if rec, _ := c.loop.core.Lookup(core.ID(testInstance(9))); string(rec.Ext) != "of a later version" {
-		t.Errorf("passed on with %q", rec.Ext)
+		t.Errorf("Ext after the merge = %q, want it unchanged", rec.Ext)
 	}
 	if rec, _ := c.loop.core.Lookup(core.ID(testInstance(1))); rec.MetaVersion != 8 {
-		t.Errorf("number %d, want 8", rec.MetaVersion)
+		t.Errorf("MetaVersion = %d, want 8", rec.MetaVersion)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestBrokenFramesSpoilThemselvesAlone(t *testing.T) {
 		t.Fatalf("members %q, want %q", names, want)
 	}
 	if m := c.View().Lookup("host-00009")[0]; !isPrintable(m.Version) {
-		t.Errorf("version %q could act on a terminal", m.Version)
+		t.Errorf("Version = %q, want only printable characters", m.Version)
 	}
 }
 
@@ -144,7 +144,7 @@ func TestTagsAndServicesAreCopied(t *testing.T) {
 		}
 	})
 	if m.Tags["a"] != "1" || c.Self().Services[0].Name != "web" {
-		t.Error("a later change reached an earlier View, or the services with it")
+		t.Error("SetTags modified an earlier View or the services, want both unchanged")
 	}
 }
 
@@ -177,7 +177,7 @@ func TestViewsStaySorted(t *testing.T) {
 	seen := map[Instance]bool{}
 	for _, m := range v.Members {
 		if seen[m.Instance] {
-			t.Errorf("%s stands twice", m.Name)
+			t.Errorf("%s appears twice in the View", m.Name)
 		}
 		seen[m.Instance] = true
 		if i, ok := c.loop.core.Shown(core.ID(m.Instance)); !ok || stateOf(i.ShownState) != m.State {
@@ -249,9 +249,9 @@ func TestNotifyAlive(t *testing.T) {
 			err := delegate{c: newOfflineCluster(t)}.NotifyAlive(tt.n)
 			switch {
 			case tt.want == "" && err != nil:
-				t.Errorf("got %v, want it accepted", err)
+				t.Errorf("NotifyAlive() = %v, want nil", err)
 			case tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)):
-				t.Errorf("got %v, want %q in it", err, tt.want)
+				t.Errorf("NotifyAlive() = %v, want an error containing %q", err, tt.want)
 			}
 		})
 	}
@@ -264,14 +264,14 @@ func TestNotifyAlive(t *testing.T) {
 			c.nodes.add(Instance(100<<22 + i))
 		}
 		if err := d.NotifyAlive(alive(nodeName("p3", 3<<22), "10.0.0.3", 7946, good)); err != errTableFull {
-			t.Errorf("one more than fit: got %v", err)
+			t.Errorf("NotifyAlive(newcomer) with a full table = %v, want errTableFull", err)
 		}
 		if err := d.NotifyAlive(known); err != nil {
-			t.Errorf("a known one: got %v", err)
+			t.Errorf("NotifyAlive(known member) with a full table = %v, want nil", err)
 		}
 		d.NotifyLeave(known)
 		if err := d.NotifyAlive(alive(nodeName("p3", 3<<22), "10.0.0.3", 7946, good)); err != nil {
-			t.Errorf("when one has gone: got %v", err)
+			t.Errorf("NotifyAlive(newcomer) after a member left = %v, want nil", err)
 		}
 	})
 }
@@ -298,10 +298,10 @@ func TestManyDepartedKeepNobodyOut(t *testing.T) {
 	})
 	v := c.View()
 	if m := v.Lookup(late.Name); len(m) != 1 || !m[0].Eligible() {
-		t.Errorf("the newcomer is %+v", m)
+		t.Errorf("the newcomer is %+v, want one eligible member", m)
 	}
 	if left := v.Count(Left); left > 4_100 || left < 4_000 {
-		t.Errorf("%d that left are remembered, want about 4,096", left)
+		t.Errorf("the View has %d departed members, want about 4,096", left)
 	}
 }
 
@@ -322,7 +322,7 @@ func FuzzNotifyAlive(f *testing.F) {
 		n.Addr = addr
 		if err := d.NotifyAlive(n); err != nil {
 			if len(err.Error()) > 1024 || !isPrintable(err.Error()) {
-				t.Errorf("error %.200q", err)
+				t.Errorf("NotifyAlive error = %.200q, want at most 1024 printable bytes", err)
 			}
 			return
 		}

@@ -110,7 +110,7 @@ func TestGoldenWire(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got.String() != string(want) {
-		t.Errorf("got\n%swant\n%s", got.String(), want)
+		t.Errorf("encoded messages differ from wire.golden: got\n%swant\n%s", got.String(), want)
 	}
 }
 
@@ -138,7 +138,7 @@ func golden(tb testing.TB, name string) []byte {
 // The messages in the golden file decode to the expected values.
 func TestGoldenWireIsRead(t *testing.T) {
 	if name, i, err := parseNodeName(string(golden(t, "node name"))); name != "web-1.example.org" || i != p1 || err != nil {
-		t.Errorf("node name: got %q, %v, %v", name, i, err)
+		t.Errorf("parseNodeName() = %q, %v, %v, want web-1.example.org, %v", name, i, err, p1)
 	}
 	if v, err := wire.ParseMeta(golden(t, "meta")); v != 2 || err != nil {
 		t.Errorf("meta: got version %d, %v, want 2", v, err)
@@ -146,20 +146,20 @@ func TestGoldenWireIsRead(t *testing.T) {
 	older := []core.Beat{goldenBeats[0], goldenBeats[1]}
 	older[1].Age += time.Second // the ack was a second old when it was encoded
 	if a, err := wire.ParseAck(golden(t, "ack")); a.Hash != 1<<63+5 || !slices.Equal(a.Beats, older) || err != nil {
-		t.Errorf("ack: got %+v, %v", a, err)
+		t.Errorf("ParseAck() = %+v, %v, want hash 1<<63+5 and heartbeats %+v", a, err, older)
 	}
 	c := newOfflineCluster(t)
 	if in, ok := c.receiver.readFrame(golden(t, "record")).(core.Metadata); !ok || in.Peer != core.ID(p1) || in.Version != 12 || !reflect.DeepEqual(in.Data, goldenRecord()) {
-		t.Errorf("record: got %+v", in)
+		t.Errorf("readFrame(record) = %+v, want version 12 of the golden record", in)
 	}
 	if in, ok := c.receiver.readFrame(golden(t, "beats")).(core.Beats); !ok || !slices.Equal(in.Beats, goldenBeats) {
-		t.Errorf("beats: got %+v", in)
+		t.Errorf("readFrame(beats) = %+v, want %+v", in, goldenBeats)
 	}
 	c.receiver.mergeState(golden(t, "state"))
 	c.runQueuedTasks()
 	ms := c.View().Lookup("host-00001")
 	if len(ms) != 1 || ms[0].State != Suspect || ms[0].Cause != CauseLossy || ms[0].Addr != testAddr(1) || len(c.View().Members) != 3 {
-		t.Errorf("state: got %+v", ms)
+		t.Errorf("host-00001 after mergeState = %+v, want it suspect/lossy at its address, among 3 members", ms)
 	}
 }
 
@@ -168,7 +168,7 @@ func TestNodeNameRoundTrip(t *testing.T) {
 		for _, inst := range []Instance{1, p1, math.MaxUint64} {
 			n, i, err := parseNodeName(nodeName(name, inst))
 			if n != name || i != inst || err != nil {
-				t.Errorf("%s, %v: got %q, %v, %v", name, inst, n, i, err)
+				t.Errorf("parseNodeName(nodeName(%s, %v)) = %q, %v, %v, want the inputs back", name, inst, n, i, err)
 			}
 		}
 	}
@@ -183,9 +183,9 @@ func TestHostileNodeNames(t *testing.T) {
 		strings.Repeat("x", maxNameBytes+1) + "#0000000000000001", strings.Repeat("x", 1<<20), "p1#" + strings.Repeat("\xff", 16),
 	} {
 		if n, i, err := parseNodeName(s); err == nil {
-			t.Errorf("%.40q: got %q, %v, want an error", s, n, i)
+			t.Errorf("parseNodeName(%.40q) = %q, %v, want an error", s, n, i)
 		} else if !errors.Is(err, core.ErrWire) || len(err.Error()) > 1024 || !isPrintable(err.Error()) {
-			t.Errorf("%.40q: error %.200q", s, err)
+			t.Errorf("parseNodeName(%.40q) error = %.200q, want a short, printable ErrWire", s, err)
 		}
 	}
 }
@@ -199,12 +199,12 @@ func FuzzNodeName(f *testing.F) {
 		name, inst, err := parseNodeName(s)
 		if err != nil {
 			if len(err.Error()) > 1024 || !isPrintable(err.Error()) {
-				t.Errorf("error %q", err)
+				t.Errorf("parseNodeName error = %q, want at most 1024 printable bytes", err)
 			}
 			return
 		}
 		if nodeName(name, inst) != s || inst == 0 || !isPrintable(name) || len(name) > maxNameBytes {
-			t.Errorf("%q: got %q and %v", s, name, inst)
+			t.Errorf("parseNodeName(%q) = %q, %v, want a valid name and instance that encode to the input", s, name, inst)
 		}
 	})
 }
@@ -232,7 +232,7 @@ func TestMergeNeedsAVersionInCommon(t *testing.T) {
 		{[]*memberlist.Node{namesake}, wire.ErrVersion},
 	} {
 		if err := d.NotifyMerge(tt.all); !errors.Is(err, tt.want) {
-			t.Errorf("%v: got %v, want %v", tt.all, err, tt.want)
+			t.Errorf("NotifyMerge(%v) = %v, want %v", tt.all, err, tt.want)
 		}
 	}
 }
@@ -244,20 +244,20 @@ func TestRecordRoundTrip(t *testing.T) {
 	}
 	in, err := parseRecord(wire.RecordFrame(core.ID(p1), 12, body)[1:])
 	if in.Peer != core.ID(p1) || in.Version != 12 || err != nil || !bytes.Equal(in.Body, body) || !reflect.DeepEqual(in.Data, goldenRecord()) {
-		t.Fatalf("got %+v, %v", in, err)
+		t.Fatalf("parseRecord() = %+v, %v, want version 12 of the golden record", in, err)
 	}
 	if _, err := parseRecord(wire.RecordFrame(core.ID(p1), 1, make([]byte, wire.MaxRecord+1))[1:]); !errors.Is(err, core.ErrWire) {
-		t.Errorf("%d bytes: %v", wire.MaxRecord+1, err)
+		t.Errorf("parseRecord(%d bytes) = %v, want ErrWire", wire.MaxRecord+1, err)
 	}
 	if _, err := parseRecord(wire.RecordFrame(core.ID(p1), wire.MaxCount+1, []byte("{}"))[1:]); !errors.Is(err, core.ErrWire) {
-		t.Errorf("a number that no peer reaches: %v", err)
+		t.Errorf("parseRecord(version above MaxCount) = %v, want ErrWire", err)
 	}
 	largest := record{Services: []Service{{Name: "web", Meta: map[string]string{}}}}
 	for i := range 300 {
 		largest.Services[0].Meta[fmt.Sprintf("k%03d", i)] = strings.Repeat("x", maxTagValueBytes)
 	}
 	if _, err := encodeRecord(largest); err == nil || !strings.Contains(err.Error(), "announce fewer or shorter ones") {
-		t.Errorf("its own too large record: %v, want words that name the fix", err)
+		t.Errorf("encodeRecord(oversized record) = %v, want an error that names the fix", err)
 	}
 }
 
@@ -268,19 +268,19 @@ func TestRecordOfALaterVersion(t *testing.T) {
 		{"name":"web","port":80,"health":"passing","paint":"red"},{"name":"db","port":5432,"health":"maintenance"}]}`)
 	r, err := decodeRecord(body)
 	if err != nil {
-		t.Fatalf("the whole record is dropped for one unknown health: %v", err)
+		t.Fatalf("decodeRecord with unknown fields and health = %v, want nil", err)
 	}
 	if r.Tags["a"] != "b" || len(r.Services) != 2 || r.Services[0].Health != "passing" || r.Services[1].Health != "" {
-		t.Errorf("got %+v", r)
+		t.Errorf("decodeRecord() = %+v, want the tag a=b, one passing service and one unchecked service", r)
 	}
 	c := newOfflineClusterOf(t, 3)
 	c.loop.step(c.receiver.readFrame(wire.RecordFrame(core.ID(testInstance(1)), 2, body)))
 	c.runQueuedTasks()
 	if m := c.View().Lookup("host-00001")[0]; m.Tags["a"] != "b" || len(m.Services) != 2 {
-		t.Errorf("shown: %+v", m)
+		t.Errorf("member = %+v, want the tag a=b and 2 services", m)
 	}
 	if n, held := c.loop.core.Body(core.ID(testInstance(1))); n != 2 || !bytes.Equal(held, body) {
-		t.Errorf("passed on: number %d, %s", n, held)
+		t.Errorf("Body() = version %d, %s, want version 2 and the unchanged record", n, held)
 	}
 }
 
@@ -344,13 +344,13 @@ func TestHostileRecords(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			r, err := decodeRecord([]byte(tt.json))
 			if !errors.Is(err, core.ErrWire) {
-				t.Fatalf("got %+v, %v, want it refused", r, err)
+				t.Fatalf("decodeRecord() = %+v, %v, want ErrWire", r, err)
 			}
 			if r.Tags != nil || r.Services != nil {
-				t.Error("a refused record came back all the same")
+				t.Error("decodeRecord returned tags or services with its error, want an empty record")
 			}
 			if len(err.Error()) > 300 || !isPrintable(err.Error()) {
-				t.Errorf("error of %d bytes: %.300q", len(err.Error()), err)
+				t.Errorf("error of %d bytes: %.300q, want at most 300 printable bytes", len(err.Error()), err)
 			}
 		})
 	}
@@ -360,7 +360,7 @@ func TestHostileRecords(t *testing.T) {
 		`{"services":[` + many(1000, `{"name":"s%d"}`, ",") + `]}`,
 	} {
 		if _, err := decodeRecord([]byte(s)); err != nil {
-			t.Errorf("%.60s: %v", s, err)
+			t.Errorf("decodeRecord(%.60s) = %v, want nil", s, err)
 		}
 	}
 }
@@ -396,7 +396,7 @@ func TestEarlierReleasesReadRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s := first.Services; len(s) != 64 || s[0].Name != "web" || s[0].Tags[0] != "v2" || s[1].Name != "db" || s[2].Name != "s0" {
-		t.Errorf("the first releases are sent %+v", s)
+		t.Errorf("the earliest releases read %+v, want 64 services, starting with web, db and s0", s)
 	}
 	got, err := decodeRecord(body)
 	if err != nil {
@@ -431,7 +431,7 @@ func TestLongTagsAreSentApart(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s := append(old.Services, old.More...); len(s) != 2 || s[0].Tags != nil || !slices.Equal(s[1].Tags, []string{"a", short, "z"}) {
-		t.Errorf("v0.3.0 is sent %+v", s)
+		t.Errorf("v0.3.0 reads %+v, want both services without their long tags", s)
 	}
 	if got, err := decodeRecord(body); err != nil || !reflect.DeepEqual(got, r) {
 		t.Errorf("this release reads %+v, %v, want %+v", got, err, r)
@@ -470,12 +470,12 @@ func checkRecord(t *testing.T, r record) {
 	t.Helper()
 	shown := func(what, s string, most int) {
 		if len(s) > most || strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
-			t.Errorf("%s of %d bytes: %.100q", what, len(s), s)
+			t.Errorf("%s of %d bytes: %.100q, want at most %d printable bytes", what, len(s), s, most)
 		}
 	}
 	tags := func(what string, m map[string]string) {
 		if len(m) > maxTags {
-			t.Errorf("%s: %d entries", what, len(m))
+			t.Errorf("%s: %d entries, want at most %d", what, len(m), maxTags)
 		}
 		for k, v := range m {
 			shown("key in "+what, k, maxTagKeyBytes)
@@ -485,7 +485,7 @@ func checkRecord(t *testing.T, r record) {
 	tags("tags", r.Tags)
 	shown("reason", r.DrainReason, maxDrainReasonBytes)
 	if hasExcessCapacity(r.Services) || hasExcessCapacity(r.Calls) || len(r.Calls) > userevent.MaxEvents {
-		t.Errorf("room for %d services and %d calls, with %d and %d in it", cap(r.Services), cap(r.Calls), len(r.Services), len(r.Calls))
+		t.Errorf("the record has capacity for %d services and %d calls and holds %d and %d, want no excess capacity and at most MaxEvents calls", cap(r.Services), cap(r.Calls), len(r.Services), len(r.Calls))
 	}
 	seen := map[string]bool{}
 	for _, s := range r.Services {
@@ -502,10 +502,10 @@ func checkRecord(t *testing.T, r record) {
 			shown("tagged address", a.Address, maxTextBytes)
 		}
 		if hasExcessCapacity(s.Tags) || len(s.Tags) > maxServiceTags {
-			t.Errorf("room for %d tags of a service, with %d in it", cap(s.Tags), len(s.Tags))
+			t.Errorf("service tags have capacity %d and length %d, want no excess capacity and at most maxServiceTags", cap(s.Tags), len(s.Tags))
 		}
 		if s.Name == "" || seen[s.Key()] || s.Local || !knownHealth(s.Health) || s.Weight < 0 || s.Weight > maxWeight {
-			t.Errorf("service %+v", s)
+			t.Errorf("accepted the invalid or duplicate service %+v", s)
 		}
 		seen[s.Key()] = true
 	}
@@ -513,7 +513,7 @@ func checkRecord(t *testing.T, r record) {
 		shown("name of a call", c.Name, core.MaxName)
 		tags("tags of a call", c.Tags)
 		if len(c.Payload) > userevent.MaxPayload || !utf8.ValidString(c.Payload) {
-			t.Errorf("payload %.100q", c.Payload)
+			t.Errorf("accepted the payload %.100q, want valid UTF-8 within MaxPayload", c.Payload)
 		}
 	}
 }
@@ -532,7 +532,7 @@ func FuzzRecord(f *testing.F) {
 		r, err := decodeRecord(b)
 		if err != nil {
 			if len(err.Error()) > 1024 || !isPrintable(err.Error()) {
-				t.Errorf("error %.200q", err)
+				t.Errorf("decodeRecord error = %.200q, want at most 1024 printable bytes", err)
 			}
 			return
 		}
@@ -543,10 +543,10 @@ func FuzzRecord(f *testing.F) {
 		}
 		again, err := decodeRecord(body)
 		if err != nil || len(again.Tags) != len(r.Tags) || len(again.Services) != len(r.Services) || len(again.Calls) != len(r.Calls) {
-			t.Errorf("again: %+v, %v, want %+v", again, err, r)
+			t.Errorf("record after a round trip = %+v, %v, want %+v", again, err, r)
 		}
 		if same, _ := encodeRecord(again); !bytes.Equal(same, body) {
-			t.Errorf("again: %s, want %s", same, body)
+			t.Errorf("second encoding = %s, want %s", same, body)
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 
 func TestDeprecatedNames(t *testing.T) {
 	if cluster.DefaultPort != 7946 || cluster.DefaultLabel != "peer" {
-		t.Errorf("the defaults are %d and %q", cluster.DefaultPort, cluster.DefaultLabel)
+		t.Errorf("DefaultPort, DefaultLabel = %d, %q, want 7946, peer", cluster.DefaultPort, cluster.DefaultLabel)
 	}
 	if !errors.Is(cluster.ErrSwitching, cluster.ErrSealing) {
 		t.Error("ErrSealing does not match ErrSwitching")

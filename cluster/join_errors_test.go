@@ -66,11 +66,11 @@ func both(fs ...func(*cluster.Config)) func(*cluster.Config) {
 func check(t *testing.T, err error, want []string) {
 	t.Helper()
 	if err == nil {
-		t.Fatal("it joined")
+		t.Fatal("got no error, want one")
 	}
 	for _, s := range want {
 		if !strings.Contains(err.Error(), s) {
-			t.Errorf("got %q, want %q in it", err, s)
+			t.Errorf("error = %q, want it to contain %q", err, s)
 		}
 	}
 }
@@ -90,13 +90,13 @@ func TestMisfitsAreToldWhy(t *testing.T) {
 				check(t, p.Stats().Seeds[0].Err, tt.want)
 				check(t, p.Join(t.Context(), []string{ip(1)})[0].Err, tt.want)
 				if p.Stats().Joined {
-					t.Error("it says that it has joined")
+					t.Error("Joined = true despite the mismatch, want false")
 				}
 				time.Sleep(10 * time.Minute)
 				check(t, p.Stats().Seeds[0].Err, tt.want)
 				for i, o := range ps {
 					if got := members(o); got != before[i] {
-						t.Errorf("%s sees %s, before it saw %s", o.cfg.Name, got, before[i])
+						t.Errorf("%s sees %s, want the unchanged view %s", o.cfg.Name, got, before[i])
 					}
 				}
 				// By now the join has been attempted about 300 times.
@@ -104,7 +104,7 @@ func TestMisfitsAreToldWhy(t *testing.T) {
 					t.Errorf("%d warnings in ten minutes, want one a minute at most:\n%s", len(got), strings.Join(got, "\n"))
 				}
 				if got := log.with("seed refuses this member"); len(got) != 1 {
-					t.Errorf("the joiner says it %d times, want once:\n%s", len(got), strings.Join(got, "\n"))
+					t.Errorf("the joining member logged the refusal %d times, want once:\n%s", len(got), strings.Join(got, "\n"))
 				}
 			})
 		})
@@ -174,7 +174,7 @@ func TestPeerOfItsOwnHostOnly(t *testing.T) {
 			err := oneOnLoopback(t, "p1", nil, tt.keys).Join(t.Context(), []string{"192.0.2.1"})[0].Err
 			check(t, err, []string{tt.want, "only local connections"})
 			if strings.Contains(err.Error(), "Config.Advertise") {
-				t.Errorf("got %q, which does not help", err)
+				t.Errorf("Join() = %q, want no mention of Config.Advertise", err)
 			}
 		})
 	}

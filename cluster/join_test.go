@@ -26,7 +26,7 @@ func TestJoinIsVisibleWhenItReturns(t *testing.T) {
 				t.Errorf("got %d tagged members in %q, joined: %v; want 3 and true", tagged, formatView(view), p.Stats().Joined)
 			}
 			if err := p.Leave(t.Context()); err != nil || p.Self().State != cluster.Left {
-				t.Errorf("after Leave: %v, %s", err, p.Self().State)
+				t.Errorf("Leave() = %v with state %s, want nil and left", err, p.Self().State)
 			}
 		}
 	})

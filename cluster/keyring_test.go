@@ -77,35 +77,35 @@ func TestRotate(t *testing.T) {
 		requireRotated(t, r, err, 10)
 		t.Logf("ten members in %v", took)
 		if r.Fingerprint != cluster.Fingerprint(newKey) || time.Until(r.Until) < 9*time.Minute {
-			t.Errorf("report about %s until %v", r.Fingerprint, r.Until)
+			t.Errorf("report has key %s and Until = %v, want the new key and about 10 minutes from now", r.Fingerprint, r.Until)
 		}
 		if !haveKeys(ps, "9 7*")() {
-			t.Errorf("keys %q", keysOf(ps[0]))
+			t.Errorf("keys of p00 after Rotate = %q, want 9 7* on every member", keysOf(ps[0]))
 		}
 		for _, m := range r.Members {
 			if !slices.Equal(m.Keys, []string{cluster.Fingerprint(newKey), cluster.Fingerprint(testKey)}) {
-				t.Errorf("%s reports keys %q", m.Name, m.Keys)
+				t.Errorf("%s reports keys %q, want the new key and then the old one", m.Name, m.Keys)
 			}
 		}
 		// Repeating the rotation from another member changes nothing.
 		r, err = ps[7].Rotate(t.Context(), newKey)
 		requireRotated(t, r, err, 10)
 		if !haveKeys(ps, "9 7*")() {
-			t.Errorf("after a second time: keys %q", keysOf(ps[0]))
+			t.Errorf("keys of p00 after a repeated Rotate = %q, want 9 7* on every member", keysOf(ps[0]))
 		}
 		if s := ps[0].Stats(); !s.Encrypted || s.KeyFingerprint != cluster.Fingerprint(newKey) {
-			t.Errorf("stats: encrypted %v, %s", s.Encrypted, s.KeyFingerprint)
+			t.Errorf("Encrypted = %v, KeyFingerprint = %s, want true and the new key", s.Encrypted, s.KeyFingerprint)
 		}
 		late := w.start("late", 20, seeds(0), keyed(newKey))
-		w.within(time.Second, "a newcomer with the new key is in", func() bool { return late.View().Count(cluster.Alive) == 11 })
+		w.within(time.Second, "a newcomer with the new key has joined", func() bool { return late.View().Count(cluster.Alive) == 11 })
 
 		time.Sleep(9 * time.Minute)
 		if !haveKeys(ps, "9 7*")() {
-			t.Errorf("a minute before its time: keys %q", keysOf(ps[0]))
+			t.Errorf("keys of p00 within the grace period = %q, want 9 7* on every member", keysOf(ps[0]))
 		}
 		time.Sleep(time.Minute + 5*time.Second)
 		if !haveKeys(ps, "9")() {
-			t.Errorf("after the grace period: keys %q", keysOf(ps[0]))
+			t.Errorf("keys of p00 after the grace period = %q, want only 9 on every member", keysOf(ps[0]))
 		}
 		if b := falseAccusations(append(ps, late)); len(b) > 0 {
 			t.Error(strings.Join(b, "\n"))
@@ -133,7 +133,7 @@ func TestRotateUnderLoad(t *testing.T) {
 			late := w.start(fmt.Sprintf("late%02d", i), 20+i, seeds(0), keyed(keys[i%4]))
 			ps = append(ps, late)
 			// Members that missed the gossip catch up within a few acks.
-			w.within(10*time.Second, "it is in, and has the new key", func() bool {
+			w.within(10*time.Second, "the newcomer has joined and has the new key", func() bool {
 				return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == len(ps) }) &&
 					late.Keys()[0].Fingerprint == cluster.Fingerprint(key)
 			})
@@ -152,21 +152,21 @@ func TestRotateWithOneAbsent(t *testing.T) {
 		settle()
 		ps[4].host.Crash()
 		ps[4].Close()
-		w.within(time.Second, "it is failed", func() bool { return strings.HasPrefix(stateOf(ps[0], "p04"), "failed") })
+		w.within(time.Second, "the member is declared failed", func() bool { return strings.HasPrefix(stateOf(ps[0], "p04"), "failed") })
 		r, err := ps[0].Rotate(t.Context(), nil)
 		requireRotated(t, r, err, 4, "p04")
 		if until := time.Until(r.Until); until < 23*time.Minute || until > 24*time.Minute {
-			t.Errorf("let in for %v, want 24 min", until)
+			t.Errorf("the old key is accepted for %v, want 24m", until)
 		}
 		time.Sleep(5 * time.Minute)
 		again := w.start("p04", 4, seeds(0), keyed(testKey))
-		took := w.within(time.Second, "it is back, and has the new key", func() bool {
+		took := w.within(time.Second, "the member rejoins with the new key", func() bool {
 			return all(append(ps[:4:4], again), func(p *peer) bool { return stateOf(p, "p04") == "alive" && p.View().Count(cluster.Alive) == 5 }) &&
 				again.Keys()[0].Fingerprint == r.Fingerprint
 		})
 		t.Logf("back with the new key after %v", took)
 		if k := again.Keys(); len(k) != 2 || time.Until(k[1].Until) > 19*time.Minute+time.Second {
-			t.Errorf("its old key stays until %v, want no longer than the others'", k[1].Until)
+			t.Errorf("the returned member's old key expires at %v, want no later than on the other members", k[1].Until)
 		}
 		time.Sleep(20 * time.Minute)
 		late := w.start("late", 9, seeds(0), keyed(testKey))
@@ -174,7 +174,7 @@ func TestRotateWithOneAbsent(t *testing.T) {
 		check(t, late.Stats().Seeds[0].Err, []string{"uses another gossip key"})
 		for _, p := range append(ps[:4:4], again) {
 			if p.View().Count(cluster.Alive) != 5 || len(p.Keys()) != 1 {
-				t.Errorf("%s sees %s, %d keys", p.cfg.Name, formatView(p.View()), len(p.Keys()))
+				t.Errorf("%s sees %s, %d keys, want 5 members alive and 1 key", p.cfg.Name, formatView(p.View()), len(p.Keys()))
 			}
 		}
 		if b := falseAccusations(append(ps[:4:4], again), "p04"); len(b) > 0 {
@@ -215,7 +215,7 @@ func TestRotateWithOneSilent(t *testing.T) {
 					t.Fatal(err)
 				}
 				if e := r.Err(); e == nil || !strings.Contains(e.Error(), "p05 at") || strings.Contains(e.Error(), "p04") {
-					t.Errorf("got %v, want p05 named and nobody else", e)
+					t.Errorf("KeyReport.Err() = %v, want it to name only p05", e)
 				}
 				time.Sleep(30 * time.Second)
 				if how == "stopped" {
@@ -223,7 +223,7 @@ func TestRotateWithOneSilent(t *testing.T) {
 				} else {
 					w.net.Heal()
 				}
-				took := w.within(5*time.Second, "all are there with the new key", func() bool {
+				took := w.within(5*time.Second, "all members are eligible and have the new key", func() bool {
 					return haveKeys(ps, "9 7*")() && all(ps, func(p *peer) bool { return len(p.View().Eligible()) == 6 })
 				})
 				t.Logf("whole after %v", took)
@@ -251,11 +251,11 @@ func TestRotateWithSilentMembers(t *testing.T) {
 		defer cancel()
 		r, err := ps[0].Rotate(ctx, newKey)
 		if err != nil || ctx.Err() != nil {
-			t.Fatal(err, ctx.Err())
+			t.Fatal("Rotate failed or timed out:", err, ctx.Err())
 		}
 		for _, m := range r.Members {
 			if (m.Err != nil) != (m.Name == "p04") {
-				t.Errorf("%s: %v", m.Name, m.Err)
+				t.Errorf("outcome for %s = %v, want an error for p04 only", m.Name, m.Err)
 			}
 		}
 	})
@@ -279,7 +279,7 @@ func TestRotateInHalfOfACluster(t *testing.T) {
 		requireRotated(t, r, err, 3, "p03", "p04", "p05")
 		time.Sleep(5 * time.Minute)
 		w.net.Heal()
-		took := w.within(3*time.Second, "whole again, with the new key", func() bool {
+		took := w.within(3*time.Second, "the cluster converges with the new key", func() bool {
 			return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 6 }) && haveKeys(ps, "9 7*")()
 		})
 		t.Logf("whole after %v", took)
@@ -293,12 +293,12 @@ func TestInstallUseRemove(t *testing.T) {
 		r, err := ps[1].InstallKey(t.Context(), newKey)
 		requireRotated(t, r, err, 4)
 		if !haveKeys(ps, "7 9")() {
-			t.Errorf("installed: keys %q", keysOf(ps[0]))
+			t.Errorf("keys of p00 after InstallKey = %q, want 7 9 on every member", keysOf(ps[0]))
 		}
 		r, err = ps[2].UseKey(t.Context(), cluster.Fingerprint(newKey))
 		requireRotated(t, r, err, 4)
 		if !haveKeys(ps, "9 7*")() {
-			t.Errorf("used: keys %q", keysOf(ps[0]))
+			t.Errorf("keys of p00 after UseKey = %q, want 9 7* on every member", keysOf(ps[0]))
 		}
 		r, err = ps[0].ListKeys(t.Context())
 		requireRotated(t, r, err, 4)
@@ -310,24 +310,24 @@ func TestInstallUseRemove(t *testing.T) {
 		r, err = ps[3].RemoveKey(t.Context(), cluster.Fingerprint(testKey))
 		requireRotated(t, r, err, 4)
 		if !haveKeys(ps, "9")() {
-			t.Errorf("removed: keys %q", keysOf(ps[0]))
+			t.Errorf("keys of p00 after RemoveKey = %q, want only 9 on every member", keysOf(ps[0]))
 		}
 		if _, err := ps[0].UseKey(t.Context(), cluster.Fingerprint(testKey)); !errors.Is(err, cluster.ErrUnknownKey) {
-			t.Errorf("use an unknown key: %v", err)
+			t.Errorf("UseKey(unknown key) = %v, want ErrUnknownKey", err)
 		}
 		if _, err := ps[0].RemoveKey(t.Context(), "0123456789abcdef"); !errors.Is(err, cluster.ErrUnknownKey) {
-			t.Errorf("remove an unknown key: %v", err)
+			t.Errorf("RemoveKey(unknown key) = %v, want ErrUnknownKey", err)
 		}
 		if _, err := ps[0].RemoveKey(t.Context(), cluster.Fingerprint(newKey)); !errors.Is(err, cluster.ErrPrimaryKey) {
-			t.Errorf("remove the key in use: %v", err)
+			t.Errorf("RemoveKey(primary key) = %v, want ErrPrimaryKey", err)
 		}
 		for _, n := range []int{0, 1, 31, 33} {
 			if _, err := ps[0].InstallKey(t.Context(), make([]byte, n)); err == nil || !strings.Contains(err.Error(), "peer keygen") {
-				t.Errorf("a key of %d bytes: %v", n, err)
+				t.Errorf("InstallKey(%d bytes) = %v, want an error that suggests peer keygen", n, err)
 			}
 			if n > 0 {
 				if _, err := ps[0].Rotate(t.Context(), make([]byte, n)); err == nil {
-					t.Errorf("rotate to a key of %d bytes: %v", n, err)
+					t.Errorf("Rotate(%d bytes) = %v, want an error", n, err)
 				}
 			}
 		}
@@ -337,7 +337,7 @@ func TestInstallUseRemove(t *testing.T) {
 			}
 		}
 		if err == nil || !strings.Contains(err.Error(), "limit") {
-			t.Errorf("too many keys: %v", err)
+			t.Errorf("InstallKey with too many keys = %v, want an error that names the limit", err)
 		}
 		if b := falseAccusations(ps); len(b) > 0 {
 			t.Error(strings.Join(b, "\n"))
@@ -351,7 +351,7 @@ func TestSealing(t *testing.T) {
 		ps := w.group(5)
 		settle()
 		if _, err := ps[0].Rotate(t.Context(), newKey); !errors.Is(err, cluster.ErrPlainGossip) {
-			t.Errorf("rotate without a key: %v", err)
+			t.Errorf("Rotate without a key = %v, want ErrPlainGossip", err)
 		}
 		encrypted := func(want bool) func() bool {
 			return func() bool { return all(ps, func(p *peer) bool { return p.Stats().Encrypted == want }) }
@@ -365,19 +365,19 @@ func TestSealing(t *testing.T) {
 			return ""
 		}
 		if s := warned(ps[0]); !strings.Contains(s, "is not encrypted: ") {
-			t.Errorf("without a key: %q", s)
+			t.Errorf("warning without a key = %q, want it to say that gossip is not encrypted", s)
 		}
 		if r, err := ps[0].ListKeys(t.Context()); err != nil || len(r.Members) != 1 || len(r.Members[0].Keys) != 0 {
-			t.Errorf("list without a key: %+v, %v", r, err)
+			t.Errorf("ListKeys without a key = %+v, %v, want one member with no keys", r, err)
 		}
 		for i, p := range ps[:4] {
 			r, err := p.InstallKey(t.Context(), newKey)
 			if err != nil || len(r.Members) != 1 {
-				t.Fatalf("%v, %+v", err, r)
+				t.Fatalf("InstallKey: error %v, report %+v, want a report of one member", err, r)
 			}
 			time.Sleep(10 * time.Second)
 			if !encrypted(false)() {
-				t.Fatalf("encrypted with %d of 5 keys", i+1)
+				t.Fatalf("a member is encrypted when only %d of 5 have the key, want none", i+1)
 			}
 		}
 		for _, key := range [][]byte{otherKey, newKey} { // the wrong key first, by mistake
@@ -386,7 +386,7 @@ func TestSealing(t *testing.T) {
 			}
 		}
 		if _, err := ps[0].Rotate(t.Context(), otherKey); !errors.Is(err, cluster.ErrSwitching) {
-			t.Errorf("rotate meanwhile: %v", err)
+			t.Errorf("Rotate during the switch = %v, want ErrSwitching", err)
 		}
 		time.Sleep(time.Minute)
 		if got := warned(ps[0]); !strings.Contains(got, "p04") || strings.Contains(got, "p03") {
@@ -394,9 +394,9 @@ func TestSealing(t *testing.T) {
 		}
 		// A peer without the key still joins.
 		late := w.start("late", 9, seeds(0))
-		w.within(time.Second, "a newcomer in plain text", func() bool { return late.View().Count(cluster.Alive) == 6 })
+		w.within(time.Second, "a newcomer without a key has joined", func() bool { return late.View().Count(cluster.Alive) == 6 })
 		if r, err := late.InstallKey(t.Context(), newKey); err != nil {
-			t.Fatalf("%v, %+v", err, r)
+			t.Fatalf("InstallKey on the newcomer: %v (report %+v)", err, r)
 		}
 		ps = append(ps, late)
 		r, err := ps[4].InstallKey(t.Context(), newKey)
@@ -404,12 +404,12 @@ func TestSealing(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(r.Absent) > 0 {
-			t.Errorf("%q are waited for, and have the key", r.Absent)
+			t.Errorf("Absent = %q after the last InstallKey, want none", r.Absent)
 		}
-		took := w.within(20*time.Second, "all is encrypted", encrypted(true))
+		took := w.within(20*time.Second, "all members encrypt", encrypted(true))
 		t.Logf("encrypted %v after the last key", took)
 		if got := warned(ps[0]); got != "" {
-			t.Errorf("still warned: %q", got)
+			t.Errorf("warning after the switch = %q, want none", got)
 		}
 		misfit := w.start("misfit", 11, seeds(0))
 		time.Sleep(time.Second)
@@ -419,7 +419,7 @@ func TestSealing(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		for _, p := range ps {
 			if p.View().Count(cluster.Alive) != 6 || keysOf(p) != "10 9*" {
-				t.Errorf("%s sees %s with keys %s", p.cfg.Name, formatView(p.View()), keysOf(p))
+				t.Errorf("%s sees %s with keys %s, want 6 members alive and keys 10 9*", p.cfg.Name, formatView(p.View()), keysOf(p))
 			}
 		}
 		if b := falseAccusations(ps); len(b) > 0 {
@@ -451,10 +451,10 @@ func TestSealingWhileSomeAreAway(t *testing.T) {
 				t.Fatal(err)
 			}
 			if i == 4 && !slices.Equal(r.Absent, []string{"p05", "p06", "p07"}) {
-				t.Errorf("the key may be missing at %q, want all that are away", r.Absent)
+				t.Errorf("Absent = %q, want the partitioned members p05, p06 and p07", r.Absent)
 			}
 		}
-		w.within(20*time.Second, "those that are there encrypt", func() bool {
+		w.within(20*time.Second, "the five connected members encrypt", func() bool {
 			return all(ps[:5], func(p *peer) bool { return p.Stats().Encrypted })
 		})
 		time.Sleep(2 * time.Minute)
@@ -463,19 +463,19 @@ func TestSealingWhileSomeAreAway(t *testing.T) {
 		for _, p := range ps[:7] {
 			for _, m := range p.View().Members {
 				if m.Name != "p07" && m.State != cluster.Alive {
-					t.Errorf("%s sees %s", p.cfg.Name, formatView(p.View()))
+					t.Errorf("%s sees %s, want all except p07 alive", p.cfg.Name, formatView(p.View()))
 				}
 			}
 		}
 		for _, warning := range ps[5].Stats().Warnings {
 			if warning.Code == "gossip_sealing" && !strings.HasSuffix(warning.Text, "the key is missing at p07") {
-				t.Errorf("p05 warns: %s", warning.Text)
+				t.Errorf("p05 warns: %s; want only p07 named as missing the key", warning.Text)
 			}
 		}
 		if _, err := ps[7].InstallKey(t.Context(), newKey); err != nil {
 			t.Fatal(err)
 		}
-		took := w.within(time.Minute, "all are there, and encrypt", func() bool {
+		took := w.within(time.Minute, "all members are alive and encrypt", func() bool {
 			return all(ps, func(p *peer) bool { return p.Stats().Encrypted && p.View().Count(cluster.Alive) == 8 })
 		})
 		t.Logf("all of them %v after the last key", took)
@@ -504,7 +504,7 @@ func TestSealingWithARestart(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		took := w.within(time.Minute, "all are there, and encrypt", func() bool {
+		took := w.within(time.Minute, "all members are alive and encrypt", func() bool {
 			return all(ps, func(p *peer) bool { return p.Stats().Encrypted && p.View().Count(cluster.Alive) == 5 })
 		})
 		t.Logf("all of them %v after the last key", took)
@@ -531,7 +531,7 @@ func TestSealingIsNotHurried(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		if s := ps[0].Stats(); s.Encrypted || ps[0].View().Count(cluster.Alive) != 3 {
-			t.Errorf("encrypted %v, sees %s", s.Encrypted, formatView(ps[0].View()))
+			t.Errorf("Encrypted = %v, view = %s, want false and 3 members alive", s.Encrypted, formatView(ps[0].View()))
 		}
 	})
 }
@@ -584,7 +584,7 @@ func TestKeyFileFollows(t *testing.T) {
 		for i := range 3 {
 			ps = append(ps, w.start(fmt.Sprintf("p%02d", i), i, seeds(0), keyedByFile(t, file(i), testKey), graceOf(10*time.Minute)))
 		}
-		w.within(5*time.Second, "all see all", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 3 }) })
+		w.within(5*time.Second, "all members see each other", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 3 }) })
 		r, err := ps[0].Rotate(t.Context(), newKey)
 		requireRotated(t, r, err, 3)
 		for i := range ps {
@@ -593,27 +593,27 @@ func TestKeyFileFollows(t *testing.T) {
 				t.Fatal(err)
 			}
 			if info.Mode().Perm() != 0o600 && runtime.GOOS != "windows" {
-				t.Errorf("%s has mode %v", file(i), info.Mode())
+				t.Errorf("%s has mode %v, want 0600", file(i), info.Mode())
 			}
 		}
 		time.Sleep(time.Minute)
 		ps[2].host.Crash()
 		ps[2].Close()
 		again := w.start("p02", 2, seeds(0), keyedByFile(t, file(2)))
-		w.within(time.Second, "it is back", func() bool { return again.View().Count(cluster.Alive) == 3 })
+		w.within(time.Second, "the member is alive again", func() bool { return again.View().Count(cluster.Alive) == 3 })
 		if got := keysOf(again); got != "9 7*" {
-			t.Errorf("keys after a restart: %q", got)
+			t.Errorf("keys after a restart: %q, want 9 7*", got)
 		}
 		if until := time.Until(again.Keys()[1].Until); until > 9*time.Minute+time.Second {
-			t.Errorf("its old key stays for %v, want a minute less than 10", until)
+			t.Errorf("after a restart the old key expires in %v, want at most 9m", until)
 		}
 		time.Sleep(10 * time.Minute)
 		if got := keysOf(again); got != "9" {
-			t.Errorf("keys after the grace period: %q", got)
+			t.Errorf("keys after the grace period: %q, want only 9", got)
 		}
 		data, err := os.ReadFile(file(2))
 		if err != nil || strings.Contains(string(data), "until") {
-			t.Errorf("key file: %v, the old key is still in it: %q", err, data)
+			t.Errorf("key file (read error %v) = %q, want the old key removed", err, data)
 		}
 	})
 }
@@ -623,7 +623,7 @@ func TestKeyFileThatCanNotBeWritten(t *testing.T) {
 		ps := w.group(2, keyed(testKey))
 		bad := w.start("p02", 2, seeds(0), keyedByFile(t, filepath.Join(t.TempDir(), "gone", "key"), testKey))
 		ps = append(ps, bad)
-		w.within(5*time.Second, "all see all", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 3 }) })
+		w.within(5*time.Second, "all members see each other", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 3 }) })
 		r, err := ps[0].Rotate(t.Context(), newKey)
 		requireRotated(t, r, err, 3)
 		for _, m := range r.Members {
@@ -636,10 +636,10 @@ func TestKeyFileThatCanNotBeWritten(t *testing.T) {
 			}
 		}
 		if keysOf(bad) != "9 7*" {
-			t.Errorf("it has keys %q", keysOf(bad))
+			t.Errorf("keys of the member with the unwritable file = %q, want 9 7*", keysOf(bad))
 		}
 		if !slices.ContainsFunc(bad.Stats().Warnings, func(w cluster.Warning) bool { return w.Code == "key_file" }) {
-			t.Error("no warning")
+			t.Error("Stats has no key_file warning, want one")
 		}
 	})
 }
@@ -671,20 +671,20 @@ func TestRotationWithReadOnlyKeyFile(t *testing.T) {
 				c.FS = readOnly{cluster.Disk()}
 			}),
 		}
-		w.within(5*time.Second, "all see all", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 2 }) })
+		w.within(5*time.Second, "all members see each other", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 2 }) })
 		want := func(when, keys string, warned bool) {
 			t.Helper()
 			if keysOf(ps[0]) != keys || keysOf(ps[1]) != keys {
 				t.Errorf("%s: keys %q and %q, want %q", when, keysOf(ps[0]), keysOf(ps[1]), keys)
 			}
 			if got := slices.ContainsFunc(ps[1].Stats().Warnings, func(w cluster.Warning) bool { return w.Code == "key_file" }); got != warned {
-				t.Errorf("%s: warning about the key file: %v", when, got)
+				t.Errorf("%s: key_file warning present = %v, want %v", when, got, warned)
 			}
 		}
 		refused := func(when string, err error) {
 			t.Helper()
 			if err == nil || !strings.Contains(err.Error(), "p01 would be locked out") || !strings.Contains(err.Error(), "read-only") {
-				t.Errorf("%s: %v", when, err)
+				t.Errorf("%s: error = %v, want one saying that a read-only file would lock p01 out", when, err)
 			}
 		}
 		for _, p := range ps {
@@ -693,7 +693,7 @@ func TestRotationWithReadOnlyKeyFile(t *testing.T) {
 			want("after a refused rotation", "7", false)
 		}
 		if keys, err := cluster.ReadKeyFile(own); err != nil || len(keys) != 1 || !bytes.Equal(keys[0], testKey) {
-			t.Errorf("the file that can be written has %d keys, %v", len(keys), err)
+			t.Errorf("the writable key file has %d keys (error %v), want only the original key", len(keys), err)
 		}
 
 		mount(testKey, newKey) // after a restart, p01 would encrypt with the old key
@@ -741,13 +741,13 @@ func TestRotationsAtOnce(t *testing.T) {
 		for _, p := range ps {
 			t.Logf("%s has keys %s", p.cfg.Name, keysOf(p))
 			if p.View().Count(cluster.Alive) != 6 {
-				t.Errorf("%s sees %s", p.cfg.Name, formatView(p.View()))
+				t.Errorf("%s sees %s, want 6 members alive", p.cfg.Name, formatView(p.View()))
 			}
 		}
 		r, err := ps[2].Rotate(t.Context(), otherKey)
 		requireRotated(t, r, err, 6)
 		if !all(ps, func(p *peer) bool { return p.Keys()[0].Fingerprint == cluster.Fingerprint(otherKey) }) {
-			t.Error("one more rotation did not settle it")
+			t.Error("some members do not use the new primary key after a further rotation")
 		}
 		if b := falseAccusations(ps); len(b) > 0 {
 			t.Error(strings.Join(b, "\n"))
@@ -765,11 +765,11 @@ func TestAbsentComesBackWithoutUDP(t *testing.T) {
 		ps[2].Close()
 		time.Sleep(time.Second)
 		if r, err := ps[0].Rotate(t.Context(), newKey); err != nil || len(r.Absent) != 1 {
-			t.Fatalf("%+v, %v", r, err)
+			t.Fatalf("Rotate() = %+v, %v, want one absent member", r, err)
 		}
 		w.net.SetDefault(memnet.Link{Latency: time.Millisecond, BlockUDP: true})
 		again := w.start("p02", 2, seeds(0), keyed(testKey))
-		took := w.within(2*time.Second, "it has the new key", func() bool { return keysOf(again) == "9 7*" })
+		took := w.within(2*time.Second, "the returned member has the new key", func() bool { return keysOf(again) == "9 7*" })
 		t.Logf("after %v", took)
 	})
 }
@@ -779,7 +779,7 @@ func TestRotateOnLoopback(t *testing.T) {
 	slow.Test(t)
 	cs := onLoopback(t, 4, keyed(testKey))
 	cs[3].Close()
-	waitReal(t, "it is gone", func() bool {
+	waitReal(t, "the closed member is out of every view", func() bool {
 		for _, c := range cs[:3] {
 			if c.View().Count(cluster.Alive) != 3 {
 				return false
@@ -790,7 +790,7 @@ func TestRotateOnLoopback(t *testing.T) {
 	r, err := cs[1].Rotate(t.Context(), newKey)
 	requireRotated(t, r, err, 3, "p3")
 	back := oneOnLoopback(t, "p3", cs, keyed(testKey))
-	took := waitReal(t, "it is back with the new key", func() bool {
+	took := waitReal(t, "the member rejoins with the new key", func() bool {
 		return back.Keys()[0].Fingerprint == cluster.Fingerprint(newKey) && back.View().Count(cluster.Alive) == 4 &&
 			cs[0].View().Count(cluster.Alive) == 4
 	})
@@ -852,14 +852,14 @@ func TestRemovedKeyExcludes(t *testing.T) {
 		gate.shut.Store(false)
 		time.Sleep(10 * time.Minute)
 		if !haveKeys(ps, "9")() || keysOf(out) != "7" {
-			t.Fatalf("this test shows nothing: keys %q and %q", keysOf(ps[0]), keysOf(out))
+			t.Fatalf("setup: the cluster has the keys %q and the excluded member %q, want 9 and 7", keysOf(ps[0]), keysOf(out))
 		}
 		for _, p := range ps {
 			if lines := falseAccusations([]*peer{p}, "out"); len(lines) > 0 {
-				t.Errorf("%q", lines)
+				t.Errorf("false accusations: %q", lines)
 			}
 			if !gone(p, "out") {
-				t.Errorf("ten minutes after its only key was removed, %s sees %s", p.cfg.Name, formatView(p.View()))
+				t.Errorf("ten minutes after RemoveKey, %s sees %s, want the member named out to be ineligible", p.cfg.Name, formatView(p.View()))
 			}
 		}
 	})

@@ -41,13 +41,13 @@ func TestSeveralCrashInAnyOrder(t *testing.T) {
 				for _, p := range dead {
 					p.host.Crash()
 				}
-				took := w.within(15*time.Second, "none of the dead is handed out", func() bool {
+				took := w.within(15*time.Second, "all crashed members are out of rotation", func() bool {
 					return all(rest, func(o *peer) bool {
 						return gone(o, dead[0].cfg.Name) && gone(o, dead[1].cfg.Name) && gone(o, dead[2].cfg.Name)
 					})
 				})
 				if took > 150*time.Millisecond {
-					t.Errorf("out of rotation everywhere after %v", took)
+					t.Errorf("the crashed members were out of rotation everywhere after %v, want at most 150ms", took)
 				}
 				worst = max(worst, took)
 				time.Sleep(10 * time.Second)
@@ -86,7 +86,7 @@ func TestSeveralJoinAtOnce(t *testing.T) {
 				ps = append(ps, w.start(fmt.Sprintf("p%02d", i), i, seeds(0)))
 				time.Sleep(time.Duration(seed) * time.Millisecond / 2)
 			}
-			took := w.within(3*time.Second, "all see all", func() bool {
+			took := w.within(3*time.Second, "all members see each other", func() bool {
 				return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == len(ps) })
 			})
 			t.Logf("all saw all after %v", took)

@@ -58,10 +58,10 @@ func TestResetsWhileAllOthersDie(t *testing.T) {
 			for _, p := range ps[:n-1] {
 				p.host.Crash()
 			}
-			took := w.within(200*time.Millisecond, "all others out of rotation", func() bool { return len(lone.View().Eligible()) == 1 })
+			took := w.within(200*time.Millisecond, "all other members are out of rotation", func() bool { return len(lone.View().Eligible()) == 1 })
 			t.Logf("%d: after %v", n, took)
 			if _, err := last.Dial(t.Context(), ps[0].Self().Addr); !errors.Is(err, syscall.ECONNREFUSED) {
-				t.Errorf("%d: a last dial ends in %v, want a refusal: no dial met a reset", n, err)
+				t.Errorf("%d members: final Dial = %v, want ECONNREFUSED because the peer's retries used up the resets", n, err)
 			}
 		})
 	}
@@ -82,11 +82,11 @@ func TestStrangersDisplaceNoMember(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		if err := late.Join(t.Context(), []string{ip(0)})[0].Err; err != nil {
-			t.Errorf("a member cannot join the attacked one: %v", err)
+			t.Errorf("Join to the flooded member = %v, want nil", err)
 		}
 		if late.View().Count(cluster.Alive) == 1 {
 			if err := seed.Join(t.Context(), []string{ip(1)})[0].Err; err != nil {
-				t.Errorf("the attacked one cannot join a member: %v", err)
+				t.Errorf("Join from the flooded member = %v, want nil", err)
 			}
 		}
 	})

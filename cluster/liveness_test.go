@@ -32,12 +32,12 @@ func TestLive(t *testing.T) {
 					got = err.Error()
 				}
 				if got != tt.want {
-					t.Errorf("got %q, want %q", got, tt.want)
+					t.Errorf("Live() = %q, want %q", got, tt.want)
 				}
 				close(c.closing)
 				time.Sleep(2 * time.Hour)
 				if err := c.Live(); err != nil {
-					t.Errorf("after Close: %v", err)
+					t.Errorf("Live() after Close = %v, want nil", err)
 				}
 			})
 		})

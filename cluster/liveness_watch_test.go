@@ -24,7 +24,7 @@ func falseAccusations(ps []*peer, but ...string) []string {
 	for _, o := range ps {
 		for _, e := range o.events() {
 			if (e.Type == cluster.Fell || e.Type == cluster.Overdue) && !slices.Contains(but, e.Member.Name) {
-				out = append(out, fmt.Sprintf("%s called %s %s (%s)", o.cfg.Name, e.Member.Name, e.Type, e.Member.Cause))
+				out = append(out, fmt.Sprintf("%s wrongly reported %s as %s (%s)", o.cfg.Name, e.Member.Name, e.Type, e.Member.Cause))
 			}
 		}
 	}
@@ -46,7 +46,7 @@ func TestCrash(t *testing.T) {
 					names = append(names, p.cfg.Name)
 				}
 				rest := ps[:test.n-test.dead]
-				took := w.within(50*time.Millisecond, "failed, crashed everywhere", func() bool {
+				took := w.within(50*time.Millisecond, "every view shows the crashes", func() bool {
 					return all(rest, func(o *peer) bool {
 						return !slices.ContainsFunc(names, func(n string) bool { return stateOf(o, n) != "failed/crashed" })
 					})
@@ -69,10 +69,10 @@ func TestSilence(t *testing.T) {
 				settle()
 				last := ps[n-1]
 				last.host.PowerOff()
-				took := w.within(2*time.Second, "out of rotation everywhere", func() bool {
+				took := w.within(2*time.Second, "the member is out of rotation everywhere", func() bool {
 					return all(ps[:n-1], func(o *peer) bool { return gone(o, last.cfg.Name) })
 				})
-				verdict := w.within(30*time.Second, "failed everywhere", func() bool {
+				verdict := w.within(30*time.Second, "every view shows the member as failed", func() bool {
 					return all(ps[:n-1], func(o *peer) bool { return stateOf(o, last.cfg.Name) == "failed/unreachable" })
 				})
 				t.Logf("out after %v, verdict after %v", took, took+verdict)
@@ -97,14 +97,14 @@ func TestPause(t *testing.T) {
 				if d > 5*time.Second {
 					back = 5 * time.Second
 				}
-				took := w.within(back, "back in rotation everywhere", func() bool {
+				took := w.within(back, "the member is back in rotation everywhere", func() bool {
 					return all(ps, func(o *peer) bool { return len(o.View().Eligible()) == 10 })
 				})
 				t.Logf("back after %v", took)
 				for _, o := range ps {
 					for _, e := range o.events() {
 						if e.Type == cluster.Fell && (e.Member.Name != "p09" || d < 5*time.Second) {
-							t.Errorf("%s called %s failed (%s)", o.cfg.Name, e.Member.Name, e.Member.Cause)
+							t.Errorf("%s wrongly reported %s as failed (%s)", o.cfg.Name, e.Member.Name, e.Member.Cause)
 						}
 					}
 				}
@@ -150,7 +150,7 @@ func TestRejectingFirewallBetweenOnePair(t *testing.T) {
 				pair := (o == a || o == b) && (e.Member.Name == a.cfg.Name || e.Member.Name == b.cfg.Name)
 				suspected := e.Type == cluster.Overdue && !pair
 				if e.Type == cluster.Fell || suspected {
-					t.Errorf("%s called %s %s (%s)", o.cfg.Name, e.Member.Name, e.Type, e.Member.Cause)
+					t.Errorf("%s wrongly reported %s as %s (%s)", o.cfg.Name, e.Member.Name, e.Type, e.Member.Cause)
 				}
 			}
 		}
@@ -169,7 +169,7 @@ func TestNewPartnerHardToReach(t *testing.T) {
 			w.net.Cut([]*memnet.Host{ps[i].host}, []*memnet.Host{host})
 			late := w.start("late", 20, seeds(0))
 			if late.host != host {
-				t.Fatal("the newcomer is at another host")
+				t.Fatal("setup: the newcomer did not start on the partitioned host")
 			}
 			time.Sleep(2750 * time.Millisecond)
 			w.net.Heal()
@@ -228,7 +228,7 @@ func TestLoss(t *testing.T) {
 					t.Error(strings.Join(b, "\n"))
 				}
 				if c := widelySuspected(ps, 3); c != "" {
-					t.Errorf("%s was out of several views at once: want single views only", c)
+					t.Errorf("%s was suspected 3 or more times within a second, want only isolated suspicions", c)
 				}
 			})
 		})
@@ -254,7 +254,7 @@ func TestLoneSurvivor(t *testing.T) {
 					if how == "silent" {
 						limit = 2 * time.Second
 					}
-					took := w.within(limit, "all others out of rotation", func() bool { return len(ps[0].View().Eligible()) == 1 })
+					took := w.within(limit, "all other members are out of rotation", func() bool { return len(ps[0].View().Eligible()) == 1 })
 					t.Logf("after %v", took)
 				})
 			})

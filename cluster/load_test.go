@@ -25,21 +25,21 @@ func TestLoadsAreBounded(t *testing.T) {
 	// An older load does not replace a newer one, even if it arrives later.
 	l.merge([]core.Beat{{Peer: 2, Count: 900, Age: 2 * time.Second}}, now)
 	if got, _ := l.get(2, now); got != 0.25 {
-		t.Errorf("an older load counts: %v", got)
+		t.Errorf("load after merging an older report = %v, want 0.25", got)
 	}
 	for i := range 3 * maxLoads {
 		l.merge([]core.Beat{{Peer: core.ID(100 + i), Count: 1}}, now)
 	}
 	if len(l.byID) != maxLoads || len(l.nextBatch(now)) > maxLoadsPerAck {
-		t.Errorf("%d loads are kept, %d are sent", len(l.byID), len(l.nextBatch(now)))
+		t.Errorf("%d loads are kept, %d are sent, want %d and at most %d", len(l.byID), len(l.nextBatch(now)), maxLoads, maxLoadsPerAck)
 	}
 	if _, ok := l.get(2, now+loadTTL+time.Second); ok || len(l.nextBatch(now+loadTTL+time.Second)) != 0 || len(l.byID) != 0 {
-		t.Errorf("%d old loads are kept", len(l.byID))
+		t.Errorf("%d loads are stored after loadTTL, want none stored, returned or sent", len(l.byID))
 	}
 	var c Cluster
 	for _, bad := range []float64{-1, math.NaN(), math.Inf(1), 1001} {
 		if err := c.SetLoad("web", bad); err != ErrLoad {
-			t.Errorf("%v: got %v", bad, err)
+			t.Errorf("SetLoad(%v) = %v, want ErrLoad", bad, err)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func TestStalledLogStallsNothing(t *testing.T) {
 		})
 		b := w.start("b", 1, seeds(0))
 		c := w.start("c", 2, seeds(0))
-		w.within(5*time.Second, "all see all", func() bool {
+		w.within(5*time.Second, "all members see each other", func() bool {
 			return all([]*peer{a, b, c}, func(p *peer) bool { return p.View().Count(cluster.Alive) == 3 })
 		})
 		time.Sleep(3 * time.Second) // a refusal right after a join does not count as a crash
@@ -44,16 +44,16 @@ func TestStalledLogStallsNothing(t *testing.T) {
 		time.Sleep(time.Minute)
 		for _, e := range b.events() {
 			if e.Member.Name == "a" && e.Type == cluster.Overdue {
-				t.Errorf("a was suspected: %+v", e)
+				t.Errorf("the member with the blocked log was suspected: %+v", e)
 			}
 		}
 		if n := log.calls.Load(); n != 1 {
-			t.Errorf("%d lines were written to a log that is stuck", n)
+			t.Errorf("%d writes to the blocked log, want 1", n)
 		}
 		start := time.Now()
 		a.Close()
 		if took := time.Since(start); took > time.Second {
-			t.Errorf("close took %v", took)
+			t.Errorf("Close took %v, want at most 1s", took)
 		}
 	})
 }

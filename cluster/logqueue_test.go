@@ -60,7 +60,7 @@ func TestLogQueueDropsAndCounts(t *testing.T) {
 			t.Errorf("out of order: line 7 at %d, line 8 at %d", i, j)
 		}
 		if strings.Count(text, "log lines dropped") != 1 || !strings.Contains(text, "lines=499") {
-			t.Errorf("what was dropped is not told of: %s", text[max(0, len(text)-200):])
+			t.Errorf("the log ends with %s, want one notice of 499 dropped lines", text[max(0, len(text)-200):])
 		}
 		q.close()
 	})
@@ -79,7 +79,7 @@ func TestLogQueueCloses(t *testing.T) {
 		start := time.Now()
 		q.close()
 		if n := strings.Count(out.text(), "last words"); n != 100 || time.Since(start) != 0 {
-			t.Errorf("%d of 100 lines are there after %v", n, time.Since(start))
+			t.Errorf("close flushed %d of 100 lines in %v, want all without delay", n, time.Since(start))
 		}
 		log.Warn("after the end")
 		q.close()
@@ -114,10 +114,10 @@ func TestLogQueueKeepsWhatWasSaid(t *testing.T) {
 		synctest.Wait()
 		want := "[INFO]  gossip.sub: said: member=a err=before n=1\n[WARN]  gossip: standard\n"
 		if got := out.text(); got != want {
-			t.Errorf("got %q\nwant %q", got, want)
+			t.Errorf("log output:\n got %q\nwant %q", got, want)
 		}
 		if n := testing.AllocsPerRun(100, func() { log.Debug("unseen") }); n > 0 {
-			t.Errorf("a line that nobody wants costs %v allocations", n)
+			t.Errorf("logging at a disabled level made %v allocations, want 0", n)
 		}
 	})
 }

@@ -17,17 +17,17 @@ func TestStallIsTold(t *testing.T) {
 	}
 	c.runQueuedTasks()
 	if len(c.publisher.queue) != 1 {
-		t.Fatalf("told of %+v, want one stall", c.publisher.queue)
+		t.Fatalf("queued events = %+v, want one stall", c.publisher.queue)
 	}
 	e := c.publisher.queue[0]
 	if e.Type != Stalled || !e.Member.Self || e.Took.Round(time.Second) != 3*time.Second {
-		t.Errorf("told of %s of %s for %v", e.Type, e.Member.Name, e.Took)
+		t.Errorf("event = %s for %s lasting %v, want a 3s stall of this member", e.Type, e.Member.Name, e.Took)
 	}
 	if v := c.View(); v.Index != before+1 || e.Seq != v.Index || len(v.Members) != 3 {
-		t.Errorf("event %d, view %d, after view %d", e.Seq, v.Index, before)
+		t.Errorf("event Seq = %d, View.Index = %d, want both one above %d, with 3 members", e.Seq, v.Index, before)
 	}
 	if n := c.loop.stalls.Load() - counted; n != 1 {
-		t.Errorf("%d stalls counted", n)
+		t.Errorf("%d stalls counted, want 1", n)
 	}
 }
 

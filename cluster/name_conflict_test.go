@@ -61,12 +61,12 @@ func TestFirstOfANameStays(t *testing.T) {
 						return len(ms) == 2
 					})
 				}
-				w.within(time.Second, "all show the first in rotation and the newcomer not", right)
+				w.within(time.Second, "every view has only the original in rotation", right)
 				t.Log("took", time.Since(began))
 				for range 120 {
 					time.Sleep(time.Second)
 					if !right() {
-						t.Fatalf("not so %v later", time.Since(began))
+						t.Fatalf("%v after the join, some view no longer shows the original in rotation and the newcomer shadowed", time.Since(began))
 					}
 				}
 			})
@@ -104,7 +104,7 @@ func TestDuplicatesAfterAnOutage(t *testing.T) {
 				start(i, seeds(0))
 				time.Sleep(gap)
 			}
-			w.within(time.Second, "one is in rotation", agree)
+			w.within(time.Second, "exactly one member is in rotation", agree)
 			time.Sleep(time.Minute)
 			for _, p := range ps {
 				p.host.PowerOff()
@@ -117,7 +117,7 @@ func TestDuplicatesAfterAnOutage(t *testing.T) {
 				start(i)
 				time.Sleep(gap)
 			}
-			w.within(2*time.Second, "one is in rotation again", agree)
+			w.within(2*time.Second, "exactly one member is in rotation again", agree)
 			before := len(ps[0].events())
 			time.Sleep(time.Minute)
 			if n := len(ps[0].events()); !agree() || n > before {
@@ -154,13 +154,13 @@ func TestTwoDrawTheSameInstance(t *testing.T) {
 				a := ps[twins[0]].Self()
 				b := ps[twins[1]].Self()
 				if a.Instance != b.Instance {
-					t.Fatal("the instances differ: this test shows nothing")
+					t.Fatal("setup: the two instance IDs differ, want a collision")
 				}
 				time.Sleep(time.Minute)
 				for _, p := range ps {
 					for _, o := range ps {
 						if m := p.View().Lookup(o.cfg.Name); len(m) != 1 || m[0].State != cluster.Alive || m[0].Instance != o.Self().Instance {
-							t.Errorf("%s lacks %s: %s", p.cfg.Name, o.cfg.Name, formatView(p.View()))
+							t.Errorf("%s does not show the current instance of %s as alive: %s", p.cfg.Name, o.cfg.Name, formatView(p.View()))
 						}
 					}
 				}

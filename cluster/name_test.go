@@ -54,7 +54,7 @@ func TestValidateName(t *testing.T) {
 		err := validateName(in)
 		wantErr(t, fmt.Sprintf("name %.20q", in), err, want)
 		if err != nil && (len(err.Error()) > 600 || strings.ContainsRune(err.Error(), '\x1b')) {
-			t.Errorf("name %.20q: an error that is long or not printable: %q", in, err)
+			t.Errorf("validateName(%.20q) = %q, want a short, printable error", in, err)
 		}
 	}
 }
@@ -120,10 +120,10 @@ func FuzzValidateName(f *testing.F) {
 			return !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.", r)
 		}) && !strings.ContainsAny(s[:1], "-_.")
 		if ok != (err == nil) {
-			t.Fatalf("%q: %v", s, err)
+			t.Fatalf("validateName(%q) = %v, want valid = %v", s, err, ok)
 		}
 		if err != nil && (!utf8.ValidString(err.Error()) || text.Unprintable(strings.ReplaceAll(err.Error(), "\n", "")) >= 0) {
-			t.Fatalf("%q: an error that cannot be printed: %q", s, err)
+			t.Fatalf("validateName(%q) = %q, want a printable error", s, err)
 		}
 	})
 }

@@ -41,11 +41,11 @@ func TestPack(t *testing.T) {
 			got = append(got, d.to.name+" vote")
 			continue
 		case len(d.frame) > maxGossipFrameBytes:
-			t.Errorf("a datagram of %d bytes", len(d.frame))
+			t.Errorf("pack built a datagram of %d bytes, want at most %d", len(d.frame), maxGossipFrameBytes)
 		}
 		n, err := core.ParseGossip(d.frame[1:])
 		if err != nil || (n.From != 1 && n.Records[0].Name != "e") {
-			t.Fatalf("%+v, %v", n, err)
+			t.Fatalf("ParseGossip(packed frame) = %+v, %v, want the original sender", n, err)
 		}
 		if d.to.name == "long" {
 			records += len(n.Records)
@@ -59,7 +59,7 @@ func TestPack(t *testing.T) {
 		got = append(got, line.String())
 	}
 	if want := []string{"x a c", "y a b c", "x vote", "z b", "z e"}; !reflect.DeepEqual(got, want) {
-		t.Errorf("got %q, want %q", got, want)
+		t.Errorf("pack() = %q, want %q", got, want)
 	}
 	if records != 20 {
 		t.Errorf("%d of 20 long records are sent", records)

@@ -39,7 +39,7 @@ func TestNothingChangesSilently(t *testing.T) {
 			for name, p := range everybody {
 				v := p.View()
 				if old := seen[name]; old != nil && old != v && old.Index == v.Index {
-					t.Fatalf("%s: two views of index %d: %s, and then %s", name, v.Index, formatView(old), formatView(v))
+					t.Fatalf("%s: the view changed but its Index stayed %d: %s, and then %s", name, v.Index, formatView(old), formatView(v))
 				}
 				seen[name] = v
 			}
@@ -53,10 +53,10 @@ func TestNothingChangesSilently(t *testing.T) {
 			a := formatView(told[key])
 			b := formatView(p.View())
 			if a != b {
-				t.Errorf("%s was last told of %s, and sees %s", key, a, b)
+				t.Errorf("%s: the last OnEvent view is %s, want the current view %s", key, a, b)
 			}
 			if s := stateOf(p, "p02"); s != "alive" {
-				t.Errorf("%s sees p02 %s", key, s)
+				t.Errorf("%s sees p02 as %s, want alive", key, s)
 			}
 		}
 	})

@@ -51,14 +51,14 @@ func TestReach(t *testing.T) {
 					began := time.Now()
 					r := a.Reach(t.Context(), a.View().Lookup("b"))[0]
 					if got := formatReach(r); got != tt.want {
-						t.Errorf("after %v got %q, want %q", time.Since(began), got, tt.want)
+						t.Errorf("Reach() after %v = %q, want %q", time.Since(began), got, tt.want)
 					}
 					if tt.want == "tcp to from, udp to from, long" && time.Since(began) > 3*time.Second {
-						t.Errorf("it took %v", time.Since(began))
+						t.Errorf("Reach took %v, want at most 3s", time.Since(began))
 					}
 					wrongReport := r.FromTCP && string(r.Report) != `{"of":"b"}`
 					if wrongReport || (key != "") != (r.Key != "") {
-						t.Errorf("b reports %s and key %q", r.Report, r.Key)
+						t.Errorf("Reach() has Report = %s and Key = %q, want member b's report, and a key only if one is configured", r.Report, r.Key)
 					}
 				})
 			})
@@ -78,7 +78,7 @@ func TestReachAfterLostPackets(t *testing.T) {
 		r := ps[0].Reach(t.Context(), ps[0].View().Lookup("p01"))[0]
 		took := time.Since(began)
 		if got := formatReach(r); got != "tcp to from, udp to from, long" || took > 1600*time.Millisecond {
-			t.Errorf("after %v got %q, want all ways after 1.5 s", took, got)
+			t.Errorf("Reach() after %v = %q, want all network paths within 1.6s", took, got)
 		}
 	})
 }

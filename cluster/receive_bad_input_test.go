@@ -179,7 +179,7 @@ func (w *world) requireUnchanged(ps []*peer, before []string, i int, edit ...fun
 	w.t.Helper()
 	for j, p := range ps {
 		if got := members(p); got != before[j] {
-			w.t.Errorf("%s sees %s, before it saw %s", p.cfg.Name, got, before[j])
+			w.t.Errorf("%s sees %s, want the unchanged view %s", p.cfg.Name, got, before[j])
 		}
 	}
 	late := w.start(fmt.Sprintf("late%02d", i), 100+i, append(edit, seeds(0))...)
@@ -262,11 +262,11 @@ func TestGarbage(t *testing.T) {
 		// Each of the four peers may warn once a minute per source, or per kind if there is no
 		// source.
 		if len(got) > 4*4 {
-			t.Errorf("%d warnings about one stranger:\n%s", len(got), strings.Join(got, "\n"))
+			t.Errorf("%d warnings about one unauthenticated sender, want at most 16:\n%s", len(got), strings.Join(got, "\n"))
 		}
 		for _, l := range got {
 			if strings.ContainsAny(l, "\x1b\x00") {
-				t.Errorf("a stranger's bytes in the log: %q", l)
+				t.Errorf("the log contains a sender's control characters: %q", l)
 			}
 		}
 	})
@@ -392,7 +392,7 @@ func TestForgedFrames(t *testing.T) {
 				}
 				time.Sleep(5 * time.Millisecond)
 				if len(ps[0].cfg.Keys) > 0 && !own() {
-					t.Error("a record was changed without the key")
+					t.Error("a record forged without the key was accepted")
 				}
 				// Without a key, the forgery is accepted until the owner overrides it. At the
 				// maximum version, the owner has to become a new instance to do so.
@@ -402,7 +402,7 @@ func TestForgedFrames(t *testing.T) {
 			for _, count := range []uint64{1, 1 << 20, 1 << 40, 1 << 62, 1<<64 - 1} {
 				a.send(ps[0], labelled("peer", frame('F', victim, count, "")))
 				time.Sleep(5 * time.Millisecond)
-				w.within(2*time.Second, "everybody sees that it is still there", func() bool {
+				w.within(2*time.Second, "every view shows p01 as alive", func() bool {
 					return all(ps, func(p *peer) bool { return stateOf(p, "p01") == "alive" })
 				})
 			}
@@ -451,10 +451,10 @@ func TestHostileAnswer(t *testing.T) {
 				p := w.start("p1", 1)
 				out := p.Join(t.Context(), []string{"10.66.6.6"})
 				if out[0].Err == nil || !strings.Contains(out[0].Err.Error(), tt.want) {
-					t.Errorf("got %v, want %q in it", out[0].Err, tt.want)
+					t.Errorf("Join() = %v, want an error containing %q", out[0].Err, tt.want)
 				}
 				if members(p) != "p1 alive" {
-					t.Errorf("it sees %s", members(p))
+					t.Errorf("view after the failed join = %s, want only p1 alive", members(p))
 				}
 			})
 		})
@@ -497,7 +497,7 @@ func onLoopback(t *testing.T, n int, edit func(*cluster.Config)) []*cluster.Clus
 	for i := range n {
 		cs = append(cs, oneOnLoopback(t, fmt.Sprintf("p%d", i), cs, edit))
 	}
-	waitReal(t, "all see all", func() bool {
+	waitReal(t, "all members see each other", func() bool {
 		for _, c := range cs {
 			if c.View().Count(cluster.Alive) != n {
 				return false
@@ -528,7 +528,7 @@ func waitReal(t *testing.T, what string, f func() bool) time.Duration {
 	start := time.Now()
 	for !f() {
 		if time.Since(start) > 15*time.Second {
-			t.Fatalf("not within 15 s: %s", what)
+			t.Fatalf("timed out after 15s waiting until %s", what)
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
@@ -601,7 +601,7 @@ func TestGreedyStreams(t *testing.T) {
 				}
 				t.Logf("+%.1f MB, honest join after %v", float64(peak)/1e6, joined)
 				if peak > 50e6 {
-					t.Errorf("took %.1f MB, want less than 50", float64(peak)/1e6)
+					t.Errorf("memory grew by %.1f MB, want less than 50", float64(peak)/1e6)
 				}
 				if n := len(cs[1].View().Members); n != 4 {
 					t.Errorf("%d members, want 4", n)
@@ -639,7 +639,7 @@ func TestCompressedDatagrams(t *testing.T) {
 	})
 	t.Logf("+%.1f MB", float64(peak)/1e6)
 	if peak > 50e6 {
-		t.Errorf("took %.1f MB, want less than 50", float64(peak)/1e6)
+		t.Errorf("memory grew by %.1f MB, want less than 50", float64(peak)/1e6)
 	}
 }
 

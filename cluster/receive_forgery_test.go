@@ -90,7 +90,7 @@ func (s *sinkNetwork) forge(t *testing.T, b []byte, state bool) *Cluster {
 	s.longest = 0
 	c.cfg.OnTold = func(_ Instance, body []byte) {
 		if len(body) > userevent.MaxStreamBody || hasExcessCapacity(body) {
-			t.Errorf("told %d bytes with room for %d", len(body), cap(body))
+			t.Errorf("OnTold got %d bytes with capacity %d, want at most MaxStreamBody and no excess capacity", len(body), cap(body))
 		}
 	}
 	c.withLoop(func() {
@@ -102,7 +102,7 @@ func (s *sinkNetwork) forge(t *testing.T, b []byte, state bool) *Cluster {
 	})
 	c.awaitSpawned()
 	if s.longest > probe.MaxDatagramSize {
-		t.Errorf("%d bytes are answered with a datagram of %d", len(b), s.longest)
+		t.Errorf("an input of %d bytes got a reply of %d, want at most MaxDatagramSize", len(b), s.longest)
 	}
 	checkAfterForgery(t, c, b)
 	c.advance(10 * time.Second)
@@ -130,18 +130,18 @@ func checkAfterForgery(t *testing.T, c *Cluster, b []byte) {
 	waits := rec.State == core.Suspect && (bytes.Contains(b, []byte{byte(core.Suspect), byte(core.Unreachable)}) || rec.DampingLevel > 0)
 	if ours < 0 || (self[ours].State != Alive && !waits) || self[ours].Addr != netip.MustParseAddrPort("10.0.0.7:7946") ||
 		len(self[ours].Tags)+len(self[ours].Services) != 0 || self[ours].Draining {
-		t.Fatalf("self became %+v", self)
+		t.Fatalf("own member after the forgery = %+v, want it unchanged", self)
 	}
 	if most := 3 + len(b)/16; len(v.Members) > most {
 		t.Errorf("%d members, want at most %d", len(v.Members), most)
 	}
 	for _, m := range v.Members {
 		if !isPrintable(m.Name) || !isPrintable(m.Version) || !core.IsUsableAddr(m.Addr) || m.Instance == 0 {
-			t.Errorf("member %+v", m)
+			t.Errorf("the View contains the invalid member %+v", m)
 		}
 		checkRecord(t, record{Tags: m.Tags, Services: m.Services, DrainReason: m.DrainReason})
 		if _, body := c.loop.core.Body(core.ID(m.Instance)); hasExcessCapacity(body) {
-			t.Errorf("a record of %d bytes keeps %d", len(body), cap(body))
+			t.Errorf("a record of %d bytes retains a buffer of %d, want no excess capacity", len(body), cap(body))
 		}
 	}
 	for _, e := range c.publisher.queue {
@@ -150,7 +150,7 @@ func checkAfterForgery(t *testing.T, c *Cluster, b []byte) {
 		}
 	}
 	if !ok || rec.Incarnation > 1<<40 {
-		t.Errorf("own record became %+v", rec)
+		t.Errorf("own record after the forgery = %+v, want it present with an incarnation of at most 1<<40", rec)
 	}
 }
 
@@ -220,14 +220,14 @@ func TestForgedSeedsAreAccepted(t *testing.T) {
 	s := newSinkNetwork(t)
 	c := s.forge(t, wire.RecordFrame(core.ID(testInstance(1)), 20, []byte(fullRecord)), false)
 	if m := c.View().Lookup("host-00001")[0]; m.Tags["zone"] != "b" || len(m.Services) != 2 {
-		t.Errorf("the record is not shown: %+v", m)
+		t.Errorf("member after the seed record = %+v, want the tag zone=b and 2 services", m)
 	}
 	if !slices.ContainsFunc(c.publisher.queue, func(e Event) bool { return e.Type == Called }) {
-		t.Error("no call is announced")
+		t.Error("the seed record caused no Called event, want one")
 	}
 	s.forge(t, probeFrame("udp"), false)
 	if s.longest == 0 {
-		t.Error("the question is not answered")
+		t.Error("the seed probe got no reply, want one")
 	}
 }
 
@@ -255,7 +255,7 @@ func TestRecordsKeepOnlyTheirContent(t *testing.T) {
 			c.runQueuedTasks()
 		}
 		if each := (heap() - before) / n; each > 2*wire.MaxRecord {
-			t.Errorf("%s: a record of %d bytes keeps %d", tt.name, len(tt.body), each)
+			t.Errorf("%s: a record of %d bytes retains %d, want at most 2*MaxRecord", tt.name, len(tt.body), each)
 		}
 		if number, _ := c.loop.core.Body(core.ID(testInstance(n))); number != 2 {
 			t.Errorf("%s: the record is not accepted", tt.name)
@@ -268,6 +268,6 @@ func TestReachEchoesNothing(t *testing.T) {
 	b := probeFrame(strings.Repeat("<", 60_000))
 	c := s.forge(t, b, false)
 	if err := c.prober.HandleFrame(b); !errors.Is(err, core.ErrWire) || s.longest > 0 {
-		t.Errorf("got %v, want the question dropped", err)
+		t.Errorf("HandleFrame(oversized probe) = %v, want ErrWire and no reply", err)
 	}
 }

@@ -78,7 +78,7 @@ func TestChangeCostsItsOwnSize(t *testing.T) {
 			before := sent()
 			failService(t, w, ps, ps[1], 2*time.Millisecond)
 			if each := (sent() - before) / 4; each > 600 {
-				t.Errorf("with %d services the change took %d bytes for each member", services, each)
+				t.Errorf("with %d services the change took %d bytes for each member, want at most 600", services, each)
 			}
 		})
 	}
@@ -111,7 +111,7 @@ func TestJoinedMeansAllServices(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		w.net.SetDefault(memnet.Link{Latency: 400 * time.Millisecond})
 		late := w.start("late", members, seeds(0))
-		w.within(20*time.Second, "it has joined", func() bool { return late.Stats().Joined })
+		w.within(20*time.Second, "the new member has joined", func() bool { return late.Stats().Joined })
 		if got := servicesKnown(late); got != members*services {
 			t.Errorf("joined with %d of %d services", got, members*services)
 		}

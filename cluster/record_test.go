@@ -78,11 +78,11 @@ func TestRecordsSpread(t *testing.T) {
 				}
 				t.Logf("seen by ten after %v at the worst", worst)
 				if worst > time.Second {
-					t.Errorf("took %v, want less than a second", worst)
+					t.Errorf("the slowest change took %v to spread, want less than a second", worst)
 				}
 				// A newcomer receives every record in its first table exchange.
 				late := w.start("late", 20, seeds(0))
-				took := w.within(time.Second, "a newcomer knows all of it", func() bool {
+				took := w.within(time.Second, "a newcomer has every record", func() bool {
 					for i, p := range ps {
 						mark := fmt.Sprintf("m%d-", i)
 						if !seen([]*peer{late}, p.cfg.Name, tt.tags(mark), tt.services(mark)) {
@@ -126,7 +126,7 @@ func TestRecordsKeepTheLast(t *testing.T) {
 			}
 			time.Sleep(20 * time.Millisecond)
 		}
-		took := w.within(5*time.Second, "everybody has the last one", func() bool { return seen(ps, "p03", last, nil) })
+		took := w.within(5*time.Second, "everybody has the latest tags", func() bool { return seen(ps, "p03", last, nil) })
 		t.Logf("after %v", took)
 	})
 }
@@ -158,7 +158,7 @@ func TestRecordsAreRepairedAfterAPartition(t *testing.T) {
 				time.Sleep(2 * time.Minute) // wait until the changes are no longer gossiped
 				for i := range ps {
 					if seen(ps, ps[i].cfg.Name, want[i], nil) {
-						t.Fatal("a change crossed the cut")
+						t.Fatal("setup: a change crossed the partition")
 					}
 				}
 				w.net.Heal()
@@ -189,14 +189,14 @@ func TestLargeRecordsAreFetchedOverStreams(t *testing.T) {
 		if err := ps[1].SetTags(big); err != nil {
 			t.Fatal(err)
 		}
-		took := w.within(time.Second, "everybody has it", func() bool { return seen(ps, "p01", big, nil) })
+		took := w.within(time.Second, "everybody has the large record", func() bool { return seen(ps, "p01", big, nil) })
 		var after uint64
 		for _, p := range ps {
 			after += p.host.Counters().PacketBytes
 		}
 		t.Logf("16 KiB in %v, with %d bytes of datagrams", took, after-before)
 		if after-before > 8<<10 {
-			t.Errorf("%d bytes of datagrams: it did not go over streams", after-before)
+			t.Errorf("sent %d bytes of datagrams, want at most 8 KiB", after-before)
 		}
 	})
 }
@@ -222,7 +222,7 @@ func TestRecordsThatDoNotFit(t *testing.T) {
 				t.Errorf("%s: got %v, want %q in it", tt.what, err, tt.want)
 			}
 			if m := p.Self(); m.Tags["zone"] != "a" || len(m.Tags) != 1 || len(m.Services) != 0 {
-				t.Errorf("%s: a refused change was made: %v", tt.what, m.Tags)
+				t.Errorf("%s: the rejected change took effect; tags = %v", tt.what, m.Tags)
 			}
 		}
 		bad := p.cfg
@@ -230,7 +230,7 @@ func TestRecordsThatDoNotFit(t *testing.T) {
 		bad.Bind = netip.AddrPortFrom(w.net.Host(ip(9)).Addr(), 7946).String()
 		bad.Services = huge
 		if c, err := cluster.Start(bad); err == nil || !strings.Contains(err.Error(), "announce fewer") {
-			t.Errorf("start: got %v", err)
+			t.Errorf("Start with oversized services = %v, want an error that says to announce fewer", err)
 			if c != nil {
 				c.Close()
 			}
@@ -273,13 +273,13 @@ func TestDrainFits(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := ps[0].Call("deploy", strings.Repeat("x", 512), nil); err == nil {
-			t.Error("an event was sent that does not fit")
+			t.Error("Call succeeded with a full record, want an error")
 		}
 		settle()
 		self := ps[0].Self()
 		seen := ps[1].View().Lookup(self.Name)[0]
 		if sent != 32 || len(seen.Services) != len(all) || !seen.Services[0].Draining || !seen.Draining || seen.DrainReason != reason || self.Services[0].DrainReason != reason {
-			t.Errorf("%d events sent; the other sees %d services, draining %v", sent, len(seen.Services), seen.Draining)
+			t.Errorf("%d events sent; the other member sees %d services and Draining = %v, want 32, %d and true, with the reasons", sent, len(seen.Services), seen.Draining, len(all))
 		}
 	})
 }

@@ -54,10 +54,10 @@ func TestCopiesOfADataDir(t *testing.T) {
 			}))
 		}
 		whole := func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 4 }) }
-		w.within(5*time.Second, "all see all", whole)
+		w.within(5*time.Second, "all members see each other", whole)
 		time.Sleep(time.Minute)
 		if !whole() {
-			t.Error("not all see all a minute later")
+			t.Error("a minute later, some members no longer see all 4 alive")
 		}
 	})
 }
@@ -85,7 +85,7 @@ func TestAllHostsSwapAddresses(t *testing.T) {
 					time.Sleep(time.Second)
 					for _, p := range ps {
 						if unseen := p.Stats().Unseen; len(unseen) > 0 || len(p.View().Members) != len(ps) {
-							t.Errorf("%s has %d members, and misses %v", p.cfg.Name, len(p.View().Members), unseen)
+							t.Errorf("%s has %d members and Unseen = %v, want %d and none", p.cfg.Name, len(p.View().Members), unseen, len(ps))
 						}
 					}
 				})
@@ -121,7 +121,7 @@ func TestGoodbyeOutlivesAKill(t *testing.T) {
 		disk := new(memfs.FS)
 		a := w.start("a", 0, inDir(disk))
 		b := w.start("b", 1, seeds(0))
-		w.within(5*time.Second, "they meet", func() bool { return a.View().Count(cluster.Alive) == 2 })
+		w.within(5*time.Second, "the members see each other", func() bool { return a.View().Count(cluster.Alive) == 2 })
 		time.Sleep(time.Minute)
 		go b.Leave(context.Background())
 		for a.View().Count(cluster.Left) == 0 {
@@ -129,7 +129,7 @@ func TestGoodbyeOutlivesAKill(t *testing.T) {
 		}
 		time.Sleep(100 * time.Millisecond)
 		if data, err := disk.ReadFile("/data/members.json"); err != nil || !strings.Contains(string(data), `"state":"left"`) {
-			t.Errorf("%s, %v", data, err)
+			t.Errorf("members.json = %s, %v, want member b saved as left", data, err)
 		}
 	})
 }
@@ -151,7 +151,7 @@ func TestWritesGoOnAfterOneThatHung(t *testing.T) {
 		disk := &slowFS{FS: new(memfs.FS)}
 		a := w.start("a", 0, inDir(disk))
 		b := w.start("b", 1, seeds(0))
-		w.within(5*time.Second, "they meet", func() bool { return a.View().Count(cluster.Alive) == 2 })
+		w.within(5*time.Second, "the members see each other", func() bool { return a.View().Count(cluster.Alive) == 2 })
 		time.Sleep(time.Minute)
 		disk.takes.Store(int64(time.Minute))
 		go b.Leave(context.Background())
@@ -173,11 +173,11 @@ func TestHangingDiskIsReportedAndNotAwaited(t *testing.T) {
 		time.Sleep(time.Second)
 		disk.takes.Store(int64(time.Minute))
 		w.start("b", 1, seeds(0))
-		w.within(15*time.Second, "a warns", func() bool { return strings.Contains(dataDirWarning(a), "does not answer") })
+		w.within(15*time.Second, "member a warns about the disk", func() bool { return strings.Contains(dataDirWarning(a), "does not answer") })
 		began := time.Now()
 		a.Close()
 		if took := time.Since(began); took > 2*time.Second {
-			t.Errorf("closed after %v", took)
+			t.Errorf("Close took %v with a hanging disk, want at most 2s", took)
 		}
 		time.Sleep(2 * time.Minute) // let the blocked writes finish
 	})
@@ -190,7 +190,7 @@ func TestOnlyWhatIsKeptIsWritten(t *testing.T) {
 		disk := new(memfs.FS)
 		a := w.start("a", 0, inDir(disk))
 		b := w.start("b", 1, seeds(0))
-		w.within(5*time.Second, "they meet", func() bool { return a.View().Count(cluster.Alive) == 2 })
+		w.within(5*time.Second, "the members see each other", func() bool { return a.View().Count(cluster.Alive) == 2 })
 		time.Sleep(5 * time.Second)
 		disk.Spoil(file, func([]byte) []byte { return nil })
 		if err := b.SetTags(map[string]string{"k": "v"}); err != nil {
@@ -199,7 +199,7 @@ func TestOnlyWhatIsKeptIsWritten(t *testing.T) {
 		w.within(5*time.Second, "a sees the tag", func() bool { return a.View().Lookup("b")[0].Tags["k"] == "v" })
 		time.Sleep(5 * time.Second)
 		if data, err := disk.ReadFile(file); err != nil || len(data) > 0 {
-			t.Errorf("written after a change of tags: %s, %v", data, err)
+			t.Errorf("members.json after a tag change = %s, %v, want no write", data, err)
 		}
 		b.host.Crash()
 		b.Close()
@@ -223,7 +223,7 @@ func TestMendedDiskIsNoticed(t *testing.T) {
 		}
 		ps := []*peer{a, w.start("b", 1, inDir(disks[1]), seeds(0))}
 		for _, p := range ps {
-			w.within(5*time.Second, "the failed write is told of", func() bool { return dataDirWarning(p) != "" })
+			w.within(5*time.Second, "the failed write causes a warning", func() bool { return dataDirWarning(p) != "" })
 			ws := slices.DeleteFunc(p.Stats().Warnings, func(w cluster.Warning) bool { return w.Code != "data_dir" })
 			if len(ws) != 1 || !strings.Contains(ws[0].Fix, "free space") {
 				t.Errorf("%s warns of %+v, want one warning that names the fix", p.Self().Name, ws)
@@ -233,7 +233,7 @@ func TestMendedDiskIsNoticed(t *testing.T) {
 			d.Fail(nil)
 		}
 		for _, p := range ps {
-			w.within(time.Minute, "the warning goes", func() bool { return dataDirWarning(p) == "" })
+			w.within(time.Minute, "the warning clears", func() bool { return dataDirWarning(p) == "" })
 		}
 	})
 }
@@ -249,7 +249,7 @@ func TestQuietClusterOutlivesAnOutage(t *testing.T) {
 			for i, name := range []string{"a", "b", "c"} {
 				ps = append(ps, w.start(name, i, inDir(disks[i]), seeds(0), forget))
 			}
-			w.within(10*time.Second, "all see all", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 3 }) })
+			w.within(10*time.Second, "all members see each other", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 3 }) })
 			time.Sleep(5 * time.Minute)
 			for _, p := range ps {
 				p.host.PowerOff()
@@ -263,7 +263,7 @@ func TestQuietClusterOutlivesAnOutage(t *testing.T) {
 					c.Now = func() time.Time { return time.Now().Add(clock) }
 				})
 			}
-			w.within(time.Second, "the cluster is whole again", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 3 }) })
+			w.within(time.Second, "the cluster converges again", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 3 }) })
 		})
 	}
 }
@@ -289,7 +289,7 @@ func TestAbsentPeerIsForgottenByRunningTime(t *testing.T) {
 			time.Sleep(time.Hour)
 			a = w.start("a", 0, inDir(disk), forget)
 			if !knows() {
-				t.Fatal("b was forgotten for the time that this peer was off")
+				t.Fatal("member b was forgotten early, want this peer's downtime not to count")
 			}
 		}
 		time.Sleep(2 * time.Minute)
@@ -311,7 +311,7 @@ func TestUnseenPeerIsForgottenEverywhere(t *testing.T) {
 			disks = append(disks, new(memfs.FS))
 			ps = append(ps, w.start(name, i, inDir(disks[i]), seeds(0)))
 		}
-		w.within(10*time.Second, "all see all", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 4 }) })
+		w.within(10*time.Second, "all members see each other", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 4 }) })
 		for _, p := range ps {
 			p.Close()
 		}
@@ -330,15 +330,15 @@ func TestUnseenPeerIsForgottenEverywhere(t *testing.T) {
 			t.Fatal(err)
 		}
 		if s := unseen(a); s != "late " {
-			t.Errorf("the one that was asked misses %s", s)
+			t.Errorf("Unseen after Forget = %s, want only the member named late", s)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		for p, index := range before {
 			if err := p.Changed(ctx, index); err != nil || unseen(p) != "late " {
-				t.Errorf("%s: %v, unseen %s", p.Self().Name, err, unseen(p))
+				t.Errorf("%s: Changed() = %v, Unseen = %s, want nil and only the member named late", p.Self().Name, err, unseen(p))
 			}
-			w.within(time.Second, "it is told of", func() bool {
+			w.within(time.Second, "a Forgot event is emitted", func() bool {
 				es := p.events()
 				last := es[len(es)-1]
 				return last.Type == cluster.Forgot && last.Member.Name == "gone" && last.Member.State == ""
@@ -346,6 +346,6 @@ func TestUnseenPeerIsForgottenEverywhere(t *testing.T) {
 		}
 		time.Sleep(2 * time.Hour)
 		late := w.start("late", 2, inDir(disks[2]))
-		w.within(2*time.Second, "the late one has learnt of it", func() bool { return late.View().Count(cluster.Alive) == 3 && unseen(late) == "" })
+		w.within(2*time.Second, "the late member forgets the name too", func() bool { return late.View().Count(cluster.Alive) == 3 && unseen(late) == "" })
 	})
 }

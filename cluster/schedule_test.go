@@ -36,20 +36,20 @@ func TestPace(t *testing.T) {
 		p := newTickSchedule(0)
 		links := []core.Link{{Peer: 1}}
 		if _, _, tick, beat := p.run(0, idleAfter, ahead, links); tick > core.TickEvery || beat > core.BeatEvery+clockSlack {
-			t.Errorf("ahead %v: after the start up to %v between ticks and %v between beats", ahead, tick, beat)
+			t.Errorf("clock offset %v: after the start, gaps reach %v between ticks and %v between heartbeats, want at most TickEvery and BeatEvery", ahead, tick, beat)
 		}
 		ticks, beats, _, beat := p.run(idleAfter, 90*time.Second, ahead, links)
 		if ticks < 198 || ticks > 203 || beats < 99 || beats > 102 || beat > idleBeatInterval+clockSlack {
-			t.Errorf("ahead %v: %d ticks and %d beats, up to %v apart, in 90 s", ahead, ticks, beats, beat)
+			t.Errorf("clock offset %v: %d ticks and %d heartbeats in 90 s, up to %v apart, want about 200 and 100, idleBeatInterval apart", ahead, ticks, beats, beat)
 		}
 		if off := (p.nextBeat + ahead) % idleBeatInterval; off != 0 {
-			t.Errorf("ahead %v: beats %v beside the common instant", ahead, off)
+			t.Errorf("clock offset %v: the next heartbeat is %v off the wall-clock boundary, want 0", ahead, off)
 		}
 		now := p.nextTick
 		links[0].EchoWait = beatSlack + 1
 		p.checkLinks(now, links)
 		if wait := p.scheduleNext(now); wait > core.TickEvery {
-			t.Errorf("ahead %v: next tick %v after a beat without its echo", ahead, wait)
+			t.Errorf("clock offset %v: the next tick after a late echo is in %v, want at most TickEvery", ahead, wait)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func (w *world) seedless(n int) []*peer {
 // awaitConverged fails the test unless each of ps sees exactly len(ps) members alive within d.
 func (w *world) awaitConverged(d time.Duration, ps ...*peer) {
 	w.t.Helper()
-	took := w.within(d, "one cluster", func() bool {
+	took := w.within(d, "the cluster converges", func() bool {
 		return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == len(ps) })
 	})
 	w.t.Logf("one cluster after %v", took)

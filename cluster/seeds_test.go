@@ -92,10 +92,10 @@ func TestSeedNameWithManyDeadRecords(t *testing.T) {
 		time.Sleep(time.Minute)
 		err := p.Stats().Seeds[0].Err
 		if err == nil || len(err.Error()) > 200 || strings.Contains(err.Error(), "\n") || !strings.Contains(err.Error(), "64 addresses, none answers; first: join ") {
-			t.Errorf("the seed's error: %v", err)
+			t.Errorf("seed error = %v, want one short line that summarizes 64 addresses", err)
 		}
 		if lines := log.about("seed does not answer"); len(lines) != 1 || len(lines[0]) > 400 {
-			t.Errorf("in a minute %d lines about the seed: %.600q", len(lines), lines)
+			t.Errorf("%d log lines about the seed in a minute: %.600q, want one short line", len(lines), lines)
 		}
 	})
 }
@@ -113,7 +113,7 @@ func TestManyDeadSeedsAreOneLine(t *testing.T) {
 		time.Sleep(time.Minute)
 		lines := log.about("answer")
 		if len(lines) != 1 || !strings.Contains(lines[0], "count=250") || !strings.Contains(lines[0], ip(300)) || len(lines[0]) > 500 {
-			t.Errorf("%d lines about the seeds: %.600q", len(lines), lines)
+			t.Errorf("%d lines about the seeds: %.600q, want one short line with count=250", len(lines), lines)
 		}
 	})
 }
@@ -137,7 +137,7 @@ func TestOwnAddressAmongTheSeeds(t *testing.T) {
 			loggedOnce := len(lines) == 1 && strings.Contains(lines[0], "seed="+tt.want+" ")
 			missing := tt.want != "" && !loggedOnce
 			if unexpected || missing {
-				t.Errorf("seeds %s: got %q, want one warning about %q", tt.seeds, lines, tt.want)
+				t.Errorf("seeds %s: warnings = %q, want one about %q (none if empty)", tt.seeds, lines, tt.want)
 			}
 		})
 	}
@@ -168,7 +168,7 @@ func TestSuspectSeedIsNotTried(t *testing.T) {
 		dns := &fakeResolver{}
 		ps := w.group(5, func(c *cluster.Config) { c.Resolver = dns })
 		w.net.Isolate(ps[4].host)
-		w.within(3*time.Second, "it is suspect", func() bool { return ps[0].View().Count(cluster.Suspect) == 1 })
+		w.within(3*time.Second, "the isolated member is suspect", func() bool { return ps[0].View().Count(cluster.Suspect) == 1 })
 		dns.set("both", 0, 4)
 		if err := ps[0].SetSeeds([]string{"both"}); err != nil {
 			t.Fatal(err)
@@ -176,7 +176,7 @@ func TestSuspectSeedIsNotTried(t *testing.T) {
 		time.Sleep(2500 * time.Millisecond)
 		n := dns.asked.Load()
 		if s := ps[0].Stats().Seeds[0]; n != 2 || s.Err != nil || !s.LastOK.IsZero() {
-			t.Errorf("looked up %d times, want twice, and no result: %+v", n, s)
+			t.Errorf("the seed was looked up %d times and has the status %+v, want 2 lookups and no join attempt", n, s)
 		}
 		w.net.Heal()
 		w.within(10*time.Second, "the seed has answered", func() bool { return !ps[0].Stats().Seeds[0].LastOK.IsZero() })
@@ -195,9 +195,9 @@ func TestSeedIsLookedUpByTheResolverOfConfig(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		w.start("b", 1)
 		dns.set("seed", 1)
-		w.within(20*time.Second, "the seed is found where the name has moved", func() bool { return p.View().Count(cluster.Alive) == 2 })
+		w.within(20*time.Second, "the seed is found at its new address", func() bool { return p.View().Count(cluster.Alive) == 2 })
 		if out := p.Join(t.Context(), []string{"nobody"}); out[0].Err == nil || !strings.Contains(out[0].Err.Error(), "no such host") {
-			t.Errorf("a name that nobody has: %v", out[0].Err)
+			t.Errorf("Join(unknown name) = %v, want a no such host error", out[0].Err)
 		}
 	})
 }
@@ -211,10 +211,10 @@ func TestSeedThatIsThePeerItself(t *testing.T) {
 			c.Logger = hclog.New(&hclog.LoggerOptions{Output: log})
 		})
 		w.start("b", 1)
-		w.within(20*time.Second, "they find each other", func() bool { return p.View().Count(cluster.Alive) == 2 })
+		w.within(20*time.Second, "the members see each other", func() bool { return p.View().Count(cluster.Alive) == 2 })
 		time.Sleep(time.Minute)
 		if got := p.Stats().Seeds; len(got) != 1 || got[0].Err != nil || len(log.about("itself")) > 0 {
-			t.Errorf("seeds %v, log %q", got, log.about("itself"))
+			t.Errorf("Seeds = %v, log = %q, want one healthy seed and no mention of this peer itself", got, log.about("itself"))
 		}
 	})
 }
@@ -244,19 +244,19 @@ func TestOnlySeedIsThePeerItself(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			got := a.Stats().Seeds
 			if len(got) != 1 || got[0].Err == nil || strings.Contains(got[0].Err.Error(), "itself") != tt.isSelf {
-				t.Errorf("%s, alone: seeds %v", tt.addrs, got)
+				t.Errorf("%s, alone: Seeds = %v, want one seed with an error, about the peer itself = %v", tt.addrs, got, tt.isSelf)
 			}
 			b := w.start("b", 1, seeds(0))
 			w.within(5*time.Second, "b joins a", func() bool { return a.Stats().Joined })
 			if got := a.Stats().Seeds; (len(got) == 0) != tt.isSelf {
-				t.Errorf("%s, joined: seeds %v", tt.addrs, got)
+				t.Errorf("%s, joined: Seeds = %v, want empty = %v", tt.addrs, got, tt.isSelf)
 			}
 			if err := b.Leave(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(10 * time.Second)
 			if got := a.Stats().Seeds; (len(got) == 0) != tt.isSelf {
-				t.Errorf("%s, after the other has left: seeds %v", tt.addrs, got)
+				t.Errorf("%s, after the other member left: Seeds = %v, want empty = %v", tt.addrs, got, tt.isSelf)
 			}
 		})
 	}

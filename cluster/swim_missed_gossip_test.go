@@ -31,14 +31,14 @@ func TestPassedBy(t *testing.T) {
 		time.Sleep(time.Second)
 		knows := func(p *peer) bool { return stateOf(p, "late") == "alive" }
 		if !all(ps[deaf:], knows) {
-			t.Error("somebody who hears gossip does not know the newcomer")
+			t.Error("a member with working UDP does not know the newcomer after a second")
 		}
 		passed := slices.DeleteFunc(slices.Clone(ps[:deaf]), knows)
 		if len(passed) == 0 {
-			t.Fatal("the newcomer came to all who hear no gossip: nothing is left to find out")
+			t.Fatal("setup: every member with blocked UDP already knows the newcomer")
 		}
 		w.net.Heal()
-		took := w.within(20*time.Second, "those who were passed by know the newcomer", func() bool { return all(passed, knows) })
+		took := w.within(20*time.Second, "the members that missed the gossip know the newcomer", func() bool { return all(passed, knows) })
 		t.Logf("%d whom gossip had passed by knew the newcomer after %v", len(passed), took)
 	})
 }

@@ -61,10 +61,10 @@ func TestLeaveIsQuick(t *testing.T) {
 		}
 		ps[11].Close()
 		if took := time.Since(start); took > 60*time.Millisecond {
-			t.Errorf("took %v, want at most 60 ms", took)
+			t.Errorf("Leave and Close took %v, want at most 60ms", took)
 		}
 		if !all(ps[:11], func(o *peer) bool { return stateOf(o, "p11") == "left/left" }) {
-			t.Error("Leave has returned before all show it as left")
+			t.Error("Leave returned before every view showed the member as left")
 		}
 		time.Sleep(time.Second)
 		socket, err := ps[11].host.ListenPacket(ps[11].Self().Addr)
@@ -80,7 +80,7 @@ func TestLeaveIsQuick(t *testing.T) {
 			t.Errorf("views changed for no reason: %q", b)
 		}
 		if !all(ps[:11], func(o *peer) bool { return stateOf(o, "p11") == "left/left" }) {
-			t.Error("not all show it as left")
+			t.Error("a minute after Leave, some view no longer shows the member as left")
 		}
 	})
 }
@@ -144,7 +144,7 @@ func TestHealingIsCheap(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		before := streamed()
 		w.net.Heal()
-		w.within(4*time.Second, "converged", func() bool {
+		w.within(4*time.Second, "the cluster converges", func() bool {
 			return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == n })
 		})
 		time.Sleep(20 * time.Second)
@@ -160,7 +160,7 @@ func TestHealingIsCheap(t *testing.T) {
 		for _, p := range ps {
 			for _, e := range p.events() {
 				if e.Before.State == cluster.Alive && e.Member.State != cluster.Alive && half[e.Member.Name] == half[p.cfg.Name] {
-					t.Fatalf("%s has taken %s of its own half out of rotation", p.cfg.Name, e.Member.Name)
+					t.Fatalf("%s took %s out of rotation, although both were on the same side of the partition", p.cfg.Name, e.Member.Name)
 				}
 			}
 		}
@@ -178,7 +178,7 @@ func TestSealingOfALargeCluster(t *testing.T) {
 		time.Sleep(12 * time.Second) // two stages, each 3 s plus two ticks to announce it
 		for _, p := range ps {
 			if s := p.Stats(); !s.Encrypted || slices.ContainsFunc(s.Warnings, func(w cluster.Warning) bool { return w.Code == "gossip_sealing" }) {
-				t.Fatalf("%s has not finished: %+v", p.cfg.Name, s.Warnings)
+				t.Fatalf("%s has not switched to encryption after 12s; warnings: %+v", p.cfg.Name, s.Warnings)
 			}
 		}
 	})

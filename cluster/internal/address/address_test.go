@@ -21,7 +21,7 @@ func wantErr(t testing.TB, what string, err error, want string) {
 		return
 	}
 	if strings.Contains(err.Error(), "\n") {
-		t.Errorf("%s: an error of several lines: %q", what, err)
+		t.Errorf("%s: error = %q, want a single line", what, err)
 	}
 	for part := range strings.SplitSeq(want, "|") {
 		if !strings.Contains(err.Error(), part) {

@@ -104,7 +104,7 @@ func TestChooseLeadsToThePeers(t *testing.T) {
 		for _, bind := range addrs("0.0.0.0 ::") {
 			c := Chooser{Bind: bind, Host: newFakeHost(t, tt.ifaces, tt.routes)}
 			if got, err := c.Choose(t.Context(), tt.peers); err != nil || got != (Choice{Addr: netip.MustParseAddr(tt.want)}) {
-				t.Errorf("%s, bound to %s: got %+v, %v, want %s", tt.name, bind, got, err, tt.want)
+				t.Errorf("%s, bound to %s: Choose() = %+v, %v, want %s", tt.name, bind, got, err, tt.want)
 			}
 		}
 	}
@@ -126,10 +126,10 @@ func TestMissing(t *testing.T) {
 	} {
 		c := Chooser{Bind: netip.IPv4Unspecified(), Advertise: in, Resolver: &fakeDNS{}}
 		if _, err := c.Choose(t.Context(), Peers{}); err == nil || IsMissing(err) != want {
-			t.Errorf("advertise %s: %v, want missing %v", in, err, want)
+			t.Errorf("Choose with Advertise %s = %v, want an error with IsMissing = %v", in, err, want)
 		}
 		if _, err := ParseBind(in + ":7946"); isTemplate(in) && IsMissing(err) != want {
-			t.Errorf("bind %s: %v, want missing %v", in, err, want)
+			t.Errorf("ParseBind(%s) = %v, want IsMissing = %v", in, err, want)
 		}
 	}
 }
@@ -176,7 +176,7 @@ func TestChooseAdvertise(t *testing.T) {
 		c := Chooser{Bind: netip.MustParseAddr(tt.bind), Host: newFakeHost(t, tt.ifaces, tt.route)}
 		got, err := c.Choose(t.Context(), Peers{})
 		if err != nil || got.Addr.String() != tt.want {
-			t.Errorf("%s: got %s, %v, want %s", tt.name, got.Addr, err, tt.want)
+			t.Errorf("%s: Choose() = %s, %v, want %s", tt.name, got.Addr, err, tt.want)
 		}
 		checkWarning(t, tt.name, got.Warning, tt.warning)
 	}
@@ -192,7 +192,7 @@ func checkWarning(t testing.TB, name, got, want string) {
 	}
 	wantErr(t, name, errors.New(got), want)
 	if strings.Contains(got, "\n") {
-		t.Errorf("%s: a warning of several lines: %q", name, got)
+		t.Errorf("%s: warning = %q, want a single line", name, got)
 	}
 }
 
@@ -201,7 +201,7 @@ func TestChooseStartsWhateverTheHostAnswers(t *testing.T) {
 	c := Chooser{Bind: netip.IPv4Unspecified(), Host: &fakeHost{broken: broken}}
 	got, err := c.Choose(t.Context(), Peers{})
 	if err != nil || got.Addr.String() != "127.0.0.1" || !strings.Contains(got.Warning, broken.Error()) {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("Choose() = %+v, %v, want 127.0.0.1 and a warning with the host's error", got, err)
 	}
 }
 
@@ -251,10 +251,10 @@ func TestChooseAdvertiseExplicit(t *testing.T) {
 		got, err := c.Choose(t.Context(), Peers{})
 		wantErr(t, tt.in, err, tt.err)
 		if err == nil && got.Addr.String() != tt.want {
-			t.Errorf("%s: got %s, want %s", tt.in, got.Addr, tt.want)
+			t.Errorf("Choose with Advertise %s = %s, want %s", tt.in, got.Addr, tt.want)
 		}
 		if m.listed > 0 {
-			t.Errorf("%s: asked for interfaces", tt.in)
+			t.Errorf("%s: Choose listed the interfaces despite an explicit address", tt.in)
 		}
 		checkWarning(t, tt.in, got.Warning, tt.warning)
 	}
@@ -291,7 +291,7 @@ func TestSplitAdvertise(t *testing.T) {
 		host, port, err := SplitAdvertise(tt.in)
 		wantErr(t, tt.in, err, tt.err)
 		if host != tt.host || port != tt.port {
-			t.Errorf("%s: got %s and %d, want %s and %d", tt.in, host, port, tt.host, tt.port)
+			t.Errorf("SplitAdvertise(%s) = %s, %d, want %s, %d", tt.in, host, port, tt.host, tt.port)
 		}
 	}
 }
@@ -307,7 +307,7 @@ func TestThisHost(t *testing.T) {
 	}
 	for _, i := range all {
 		if i.Name == "" || !i.Addr.IsValid() || i.Addr.Is4In6() || !slices.Contains(addrs, i.Addr) {
-			t.Errorf("interface %+v, addresses %v", i, addrs)
+			t.Errorf("interface = %+v, want a name and one of the unmapped addresses in %v", i, addrs)
 		}
 	}
 	for _, bind := range []string{"0.0.0.0", "::"} {
@@ -315,16 +315,16 @@ func TestThisHost(t *testing.T) {
 		c := Chooser{Bind: netip.MustParseAddr(bind)}
 		got, err := c.Choose(t.Context(), Peers{})
 		if err != nil {
-			t.Fatalf("%s: %v", bind, err)
+			t.Fatalf("Choose when bound to %s: %v", bind, err)
 		}
 		t.Logf("bound to %s: %s %s", bind, got.Addr, got.Warning)
 		if l, err := net.Listen("tcp", netip.AddrPortFrom(got.Addr, 0).String()); err != nil {
-			t.Errorf("%s is no address of this host: %v", got.Addr, err)
+			t.Errorf("cannot listen on the chosen address %s: %v", got.Addr, err)
 		} else {
 			l.Close()
 		}
 		if again, err := c.Choose(t.Context(), Peers{}); err != nil || again != got {
-			t.Errorf("bound to %s: a moment later %+v, %v", bind, again, err)
+			t.Errorf("bound to %s: second Choose() = %+v, %v, want %+v", bind, again, err, got)
 		}
 	}
 }
@@ -355,7 +355,7 @@ func TestRouteToPeers(t *testing.T) {
 		tried++
 		// The route to a local address uses that same address as its source.
 		if got := (localHost{}).SourceAddr(a); got != a {
-			t.Errorf("to %v: from %v", a, got)
+			t.Errorf("SourceAddr(%v) = %v, want the same local address", a, got)
 		}
 	}
 	if tried == 0 {

@@ -52,10 +52,10 @@ func TestParseBind(t *testing.T) {
 		got, err := ParseBind(tt.in)
 		wantErr(t, tt.in, err, tt.err)
 		if err == nil && got.String() != tt.want {
-			t.Errorf("%s: got %s, want %s", tt.in, got, tt.want)
+			t.Errorf("ParseBind(%s) = %s, want %s", tt.in, got, tt.want)
 		}
 		if err != nil && !strings.HasPrefix(err.Error(), "bind \"") {
-			t.Errorf("%s: %v, want the setting named", tt.in, err)
+			t.Errorf("ParseBind(%s) = %v, want an error that starts with the setting's name", tt.in, err)
 		}
 	}
 }
@@ -70,7 +70,7 @@ func FuzzParseBind(f *testing.F) {
 			host, port, ok := splitHostPort(s)
 			wrongPort := ok && !strings.HasSuffix(s, ":"+port)
 			if wrongPort || strings.Contains(port, "}}") || len(host) > len(s) {
-				t.Fatalf("%q parted into %q and %q", s, host, port)
+				t.Fatalf("splitHostPort(%q) = %q, %q, want a split at the last colon, outside the template", s, host, port)
 			}
 			return
 		}
@@ -80,7 +80,7 @@ func FuzzParseBind(f *testing.F) {
 		}
 		again, err := ParseBind(addr.String())
 		if err != nil || again != addr {
-			t.Fatalf("%q is %s, which is %s, %v", s, addr, again, err)
+			t.Fatalf("ParseBind(%q) = %s, which parses as %s, %v, want the same address", s, addr, again, err)
 		}
 	})
 }

@@ -23,27 +23,27 @@ func TestSeveralIsShort(t *testing.T) {
 	err := JoinErrors(what, deadAddresses(250))
 	wantErr(t, "250", err, "250 addresses, none answers; first: join 10.0.0.0:7946: no route to it")
 	if n := len(err.Error()); n > maxMultiErrorBytes {
-		t.Errorf("%d bytes: %v", n, err)
+		t.Errorf("JoinErrors() has %d bytes: %v, want at most %d", n, err, maxMultiErrorBytes)
 	}
 	if !errors.Is(err, syscall.EHOSTUNREACH) {
-		t.Errorf("%v hides its causes", err)
+		t.Errorf("JoinErrors() = %v, want it to wrap EHOSTUNREACH", err)
 	}
 	long := JoinErrors(what, []error{errors.New(strings.Repeat("é\n", 500)), errors.New("b")})
 	if n := len(long.Error()); n > maxMultiErrorBytes || strings.Contains(long.Error(), "\n") {
-		t.Errorf("%d bytes: %q", n, long)
+		t.Errorf("JoinErrors() has %d bytes: %q, want one line of at most %d", n, long, maxMultiErrorBytes)
 	}
 }
 
 func TestSeveralOfFew(t *testing.T) {
 	if err := JoinErrors("things", nil); err != nil {
-		t.Errorf("nothing is %v", err)
+		t.Errorf("JoinErrors(empty list) = %v, want nil", err)
 	}
 	if err := JoinErrors("things", []error{nil, nil}); err != nil {
-		t.Errorf("no errors are %v", err)
+		t.Errorf("JoinErrors(nil, nil) = %v, want nil", err)
 	}
 	one := errors.New("one")
 	if err := JoinErrors("things", []error{nil, one}); err != one {
-		t.Errorf("one error is %v", err)
+		t.Errorf("JoinErrors(single error) = %v, want that error itself", err)
 	}
 }
 
@@ -66,7 +66,7 @@ func TestSameFailure(t *testing.T) {
 		{"one instead of many", none, dead[0], false},
 	} {
 		if got := SameFailure(tt.a, tt.b); got != tt.want {
-			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
+			t.Errorf("%s: SameFailure() = %v, want %v", tt.name, got, tt.want)
 		}
 	}
 }
@@ -76,9 +76,9 @@ func TestSameFailureIgnoresTheSourcePort(t *testing.T) {
 		return &net.DNSError{Name: "seed", Err: "read udp [::1]:" + port + "->[::1]:53: " + why}
 	}
 	if !SameFailure(lookup("4001", "refused"), lookup("4002", "refused")) {
-		t.Error("another source port makes another failure")
+		t.Error("SameFailure() = false for errors that differ only in source port, want true")
 	}
 	if SameFailure(lookup("4001", "refused"), lookup("4001", "timeout")) {
-		t.Error("another cause makes the same failure")
+		t.Error("SameFailure() = true for errors with different causes, want false")
 	}
 }

@@ -40,7 +40,7 @@ func TestChooseAgain(t *testing.T) {
 			m.set("lo 127.0.0.1,"+ifaces, route)
 			for range 2 {
 				if got, err := c.Choose(t.Context(), tt.peers); err != nil || got.Addr.String() != want {
-					t.Errorf("%s, step %d: got %s, %v, want %s", tt.name, i, got.Addr, err, want)
+					t.Errorf("%s, step %d: Choose() = %s, %v, want %s", tt.name, i, got.Addr, err, want)
 				}
 			}
 		}
@@ -72,11 +72,11 @@ func TestAgainIsCheap(t *testing.T) {
 		m.routed = 0
 		for range 10 {
 			if _, err := c.Choose(t.Context(), many); err != nil {
-				t.Errorf("%+v: %v", tt, err)
+				t.Errorf("%+v: Choose: %v", tt, err)
 			}
 		}
 		if m.listed > 0 || m.routed != tt.routed {
-			t.Errorf("%+v: interfaces listed %d times, routes asked for %d times", tt, m.listed, m.routed)
+			t.Errorf("%+v: %d interface listings and %d route lookups, want 0 and %d", tt, m.listed, m.routed, tt.routed)
 		}
 	}
 }
@@ -88,7 +88,7 @@ func TestAgainLooksANameUp(t *testing.T) {
 		dns := &fakeDNS{hosts: map[string]string{"me": "198.51.100.7 198.51.100.8"}}
 		c := Chooser{Bind: netip.IPv4Unspecified(), Advertise: "me", Resolver: dns, Host: newFakeHost(t, "eth0 10.0.0.5", "10.0.0.5")}
 		if got, err := c.Choose(t.Context(), Peers{}); err != nil || got.Addr.String() != "198.51.100.7" {
-			t.Fatalf("%+v, %v", got, err)
+			t.Fatalf("Choose() = %+v, %v, want 198.51.100.7", got, err)
 		}
 		again := func(want string, wantChange bool, lookups int) {
 			t.Helper()
@@ -97,13 +97,13 @@ func TestAgainLooksANameUp(t *testing.T) {
 				time.Sleep(3 * time.Second)
 				got, err := c.Choose(t.Context(), Peers{})
 				if dns.err != nil && len(dns.asked) > 0 && err == nil {
-					t.Error("a look-up that failed is not told of")
+					t.Error("Choose succeeded after a failed DNS lookup, want an error")
 				}
 				if dns.err == nil && err != nil {
 					t.Error(err)
 				}
 				if got.Addr.String() != want && (len(dns.asked) > 0 || !wantChange) {
-					t.Errorf("got %s, want %s", got.Addr, want)
+					t.Errorf("Choose() = %s, want %s", got.Addr, want)
 				}
 			}
 			if len(dns.asked) != lookups {
@@ -124,7 +124,7 @@ func TestAgainLooksANameUp(t *testing.T) {
 		dns.hosts["me"] = "198.51.100.10"
 		c.Host.(*fakeHost).set("eth0 10.0.0.6", "10.0.0.6")
 		if got, err := c.Choose(t.Context(), Peers{}); err != nil || got.Addr.String() != "198.51.100.10" {
-			t.Errorf("%+v, %v", got, err)
+			t.Errorf("Choose() after an interface change = %+v, %v, want 198.51.100.10", got, err)
 		}
 	})
 }

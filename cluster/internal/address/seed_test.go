@@ -140,7 +140,7 @@ func TestParseSeed(t *testing.T) {
 		wantErr(t, tt.in, err, tt.err)
 		if err != nil {
 			if !strings.HasPrefix(err.Error(), "seed ") {
-				t.Errorf("%s: %v, want the seed named", tt.in, err)
+				t.Errorf("ParseSeed(%s) = %v, want an error that names the seed", tt.in, err)
 			}
 			continue
 		}
@@ -154,7 +154,7 @@ func TestParseSeed(t *testing.T) {
 			got = fmt.Sprintf("host %s %d", s.host, s.port)
 		}
 		if got != tt.want || s.String() != tt.in {
-			t.Errorf("%s: got %s (%s), want %s", tt.in, got, s, tt.want)
+			t.Errorf("ParseSeed(%s) = %s (%s), want %s", tt.in, got, s, tt.want)
 		}
 	}
 }
@@ -208,11 +208,11 @@ func TestSeedResolves(t *testing.T) {
 			got = append(got, a.String())
 		}
 		if g := strings.Join(got, " "); g != tt.want {
-			t.Errorf("%s: got %s, want %s", tt.in, g, tt.want)
+			t.Errorf("Resolve(%s) = %s, want %s", tt.in, g, tt.want)
 		}
 	}
 	if slices.Contains(dns.asked, "10.9.9.9") {
-		t.Error("looked an IP address up")
+		t.Error("Resolve sent a DNS query for an IP address, want none")
 	}
 }
 
@@ -226,7 +226,7 @@ func TestSeedIsResolvedAnew(t *testing.T) {
 		dns.hosts["moving"] = at
 		addrs, err := s.Resolve(t.Context(), dns)
 		if err != nil || len(addrs) != 1 || addrs[0].Addr().String() != at {
-			t.Errorf("got %v, %v, want %s", addrs, err, at)
+			t.Errorf("Resolve() = %v, %v, want %s", addrs, err, at)
 		}
 	}
 }
@@ -248,7 +248,7 @@ func TestSeedIsBounded(t *testing.T) {
 		}
 	}
 	if len(seen) < 4*maxSeedAddrs {
-		t.Errorf("20 times the same %d of 5000 addresses: dead ones hide the living for ever", len(seen))
+		t.Errorf("20 calls to Resolve returned only %d of 5000 addresses, want at least %d", len(seen), 4*maxSeedAddrs)
 	}
 }
 
@@ -264,10 +264,10 @@ func TestSeedLooksTargetsUpInParallel(t *testing.T) {
 		start := time.Now()
 		addrs, err := resolveSeed(t, "dnssrv+all", dns)
 		if err != nil || len(addrs) != maxSeedAddrs || addrs[0].Addr().String() != "10.0.0.1" {
-			t.Errorf("%d addresses from %v, %v", len(addrs), addrs[:1], err)
+			t.Errorf("Resolve() = %d addresses starting with %v, %v, want %d starting with 10.0.0.1", len(addrs), addrs[:1], err, maxSeedAddrs)
 		}
 		if took := time.Since(start); took != time.Second+maxSeedAddrs/maxSRVLookups*time.Second {
-			t.Errorf("took %s", took)
+			t.Errorf("Resolve took %s, want 1s plus 1s for each batch of %d lookups", took, maxSRVLookups)
 		}
 		if dns.busiest != maxSRVLookups {
 			t.Errorf("%d look-ups at a time, want %d", dns.busiest, maxSRVLookups)
@@ -288,7 +288,7 @@ func TestSeedObeysItsContext(t *testing.T) {
 			_, err = s.Resolve(ctx, dns)
 			cancel()
 			if !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != 2*time.Second {
-				t.Errorf("%s: %v after %s", text, err, time.Since(start))
+				t.Errorf("Resolve(%s) = %v after %s, want DeadlineExceeded after 2s", text, err, time.Since(start))
 			}
 			wantErr(t, text, err, "DNS server answers")
 		}
@@ -300,7 +300,7 @@ func TestSeedErrorsNameTheFix(t *testing.T) {
 	wantErr(t, "server", err, `seed "host"|server misbehaving|check that this host's DNS server answers`)
 	var dns *net.DNSError
 	if !errors.As(err, &dns) {
-		t.Errorf("%v hides the cause", err)
+		t.Errorf("Resolve() = %v, want it to wrap a *net.DNSError", err)
 	}
 }
 
@@ -313,7 +313,7 @@ func FuzzParseSeed(f *testing.F) {
 		s, err := ParseSeed(text, 7946)
 		if err != nil {
 			if len(err.Error()) > 512 {
-				t.Fatalf("an error of %d bytes", len(err.Error()))
+				t.Fatalf("ParseSeed error has %d bytes, want at most 512", len(err.Error()))
 			}
 			return
 		}
@@ -324,7 +324,7 @@ func FuzzParseSeed(f *testing.F) {
 			}
 		}
 		if forms != 1 || s.port == 0 || s.text != text || s.addr.Is4In6() {
-			t.Fatalf("%q: %+v", text, s)
+			t.Fatalf("ParseSeed(%q) = %+v, want the original text, a port, and exactly one of unmapped address, host and SRV name", text, s)
 		}
 	})
 }

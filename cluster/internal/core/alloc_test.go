@@ -35,7 +35,7 @@ func TestLearnManyAtOnce(t *testing.T) {
 	}
 	for _, s := range out.Sends {
 		if m, ok := s.Msg.(Gossip); ok && len(m.Records) == 1 && m.Records[0].ID != c.self.ID {
-			t.Fatalf("hands on %v", m.Records[0].ID)
+			t.Fatalf("the newcomer rebroadcast the record of %v, want only its own", m.Records[0].ID)
 		}
 	}
 	wants := func(out *Output) (n int) {

@@ -55,7 +55,7 @@ func TestWhoIsToldOfAVerdict(t *testing.T) {
 		r.wait(crashObjectionWait)
 		to := slices.Compact(slices.Sorted(slices.Values(r.newsRecipients(r.subject.ID))))
 		if len(to) != want || !slices.Contains(to, r.subject.ID) {
-			t.Errorf("%d members: tells %d, want %d and the member among them", members, len(to), want)
+			t.Errorf("%d members: the verdict was sent to %d, want %d including the accused member", members, len(to), want)
 		}
 	}
 }
@@ -85,12 +85,12 @@ func TestChangesAreRelayed(t *testing.T) {
 		r.step(in)
 		to := r.newsRecipients(id)
 		if len(to) != 2+rebroadcastFanout || !slices.Contains(to, r.ringMemberAt(1).ID) || !slices.Contains(to, r.ringMemberAt(-1).ID) {
-			t.Errorf("%s: relayed to %v", why, to)
+			t.Errorf("%s: relayed to %v, want both neighbours and %d other members", why, to, rebroadcastFanout)
 		}
 		r.step(in)
 		r.wait(time.Second)
 		if len(r.newsRecipients(id)) > 0 {
-			t.Errorf("%s: relayed again", why)
+			t.Errorf("%s: the same change was relayed twice, want once", why)
 		}
 	}
 }
@@ -112,7 +112,7 @@ func TestBatchesArePaced(t *testing.T) {
 		}
 	}
 	if batches > rebroadcastBurst+3*2 || recs != 100 {
-		t.Errorf("%d records in %d datagrams to each, want 100 in at most %d", recs, batches, rebroadcastBurst+3*2)
+		t.Errorf("relayed %d records in %d batches, want 100 in at most %d", recs, batches, rebroadcastBurst+3*2)
 	}
 }
 

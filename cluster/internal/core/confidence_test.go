@@ -35,25 +35,25 @@ func TestDoubt(t *testing.T) {
 	r.step(Beats{Beats: []Beat{{Peer: beats, Count: 1 << 20}}})
 	for id, want := range map[ID]string{heard: "alive", beats: "suspect", dead: "suspect"} { // a relayed heartbeat does not clear a silent partner
 		if in, _ := r.Shown(id); in.ShownState.String() != want || in.State != Alive {
-			t.Errorf("%d is shown %v and is %v in the table, want %s and alive", id, in.ShownState, in.State, want)
+			t.Errorf("member %d is shown as %v and is %v in the table, want %s and alive", id, in.ShownState, in.State, want)
 		}
 	}
 	for _, rec := range r.Table(nil) {
 		if doubted := rec.Cause != NoCause; rec.State != Alive || doubted != (rec.ID != heard && rec.ID != r.self.ID) {
-			t.Errorf("exports %d as %v %v", rec.ID, rec.State, rec.Cause)
+			t.Errorf("Table() has member %d as %v %v, want alive, with a cause only if it is unheard", rec.ID, rec.State, rec.Cause)
 		}
 	}
 	other := newFixture(t, 2)
 	other.step(Table{From: recOf(1).ID, Records: r.Table(nil)})
 	for id, want := range map[ID]State{heard: Alive, dead: Suspect} {
 		if o := other.table.rows[id]; o == nil || o.State != want {
-			t.Errorf("who learns %d from that table has it %v, want %v", id, o, want)
+			t.Errorf("a peer that merged the table has member %d as %v, want %v", id, o, want)
 		}
 	}
 	clear(r.quiet)
 	r.wait(2 * TickEvery)
 	if in, _ := r.Shown(dead); in.ShownState != Alive || r.confidence.doubtSince != 0 {
-		t.Errorf("shown %v when all are heard again", in.ShownState)
+		t.Errorf("after all partners are heard again, the member is shown as %v, want alive and the view trusted", in.ShownState)
 	}
 }
 
@@ -114,7 +114,7 @@ func TestNewcomerWaitsForItsPartners(t *testing.T) {
 		r.hearOnly()
 		r.wait(tt.wait)
 		if doubt := r.confidence.doubtSince > 0; doubt != tt.doubt || r.Stats().CutOff != tt.cutOff {
-			t.Errorf("%+v: in doubt %v, cut off %v", tt, doubt, r.Stats().CutOff)
+			t.Errorf("want %+v, got doubt = %v, cutOff = %v", tt, doubt, r.Stats().CutOff)
 		}
 	}
 }
@@ -192,7 +192,7 @@ func TestSignsOfLife(t *testing.T) {
 
 	for _, rec := range r.Table(nil) {
 		if rec.ID == crashed.ID && rec.Cause != Crashed {
-			t.Errorf("its table says %q of a member that crashed", formatRec(&rec))
+			t.Errorf("Table() has the crashed member as %q, want the cause crashed", formatRec(&rec))
 		}
 	}
 }
@@ -214,7 +214,7 @@ func TestDoubtEnds(t *testing.T) {
 		}
 		r.wait(TickEvery)
 		if got := r.confidence.doubtSince == 0; got != ends {
-			t.Errorf("%s: ends %v, want %v", partners, got, ends)
+			t.Errorf("partners %s: view trusted again = %v, want %v", partners, got, ends)
 		}
 	}
 }
@@ -228,11 +228,11 @@ func TestDoubtWaitsLonger(t *testing.T) {
 	r.votes("ssss..")
 	r.wait(degradedObjectionWait - 50*time.Millisecond)
 	if r.subject.State != Alive {
-		t.Errorf("%v before degradedObjectionWait", r.subject.State)
+		t.Errorf("state before degradedObjectionWait = %v, want alive", r.subject.State)
 	}
 	r.wait(50 * time.Millisecond)
 	if r.subject.State != Suspect {
-		t.Errorf("%v after degradedObjectionWait", r.subject.State)
+		t.Errorf("state after degradedObjectionWait = %v, want suspect", r.subject.State)
 	}
 }
 
@@ -244,13 +244,13 @@ func TestCutOff(t *testing.T) {
 	}
 	r.wait(silentAfter - 50*time.Millisecond)
 	if r.confidence.cutOff {
-		t.Fatal("cut off before the silence is over")
+		t.Fatal("cutOff = true before silentAfter has passed, want false")
 	}
 	r.sends = nil
 	r.wait(silenceObjectionWait + 100*time.Millisecond)
 	for _, s := range r.sends {
 		if v, ok := s.Msg.(Vote); ok && v.Evidence.accuses() {
-			t.Errorf("accuses %d", v.About)
+			t.Errorf("the isolated peer accused member %d, want no accusations", v.About)
 		}
 	}
 	for i := range 4 {
@@ -267,7 +267,7 @@ func TestCutOff(t *testing.T) {
 		}
 	}
 	if r.self.State != Suspect || r.self.Cause != Deaf {
-		t.Errorf("says of itself %v %v, want suspect deaf", r.self.State, r.self.Cause)
+		t.Errorf("own state = %v %v, want suspect deaf", r.self.State, r.self.Cause)
 	}
 	clear(r.quiet)
 	r.wait(recoverTicks * TickEvery)
@@ -277,7 +277,7 @@ func TestCutOff(t *testing.T) {
 		}
 	}
 	if r.self.State != Alive || r.self.Incarnation != 2 {
-		t.Errorf("says of itself %d %v, want 2 alive", r.self.Incarnation, r.self.State)
+		t.Errorf("own incarnation and state = %d %v, want 2 alive", r.self.Incarnation, r.self.State)
 	}
 }
 
@@ -330,7 +330,7 @@ func TestCutOffDecidesNothing(t *testing.T) {
 			t.Errorf("%d members: cut off %v, the member is %v in the table, want alive", members, r.confidence.cutOff, r.subject.State)
 		}
 		if got := r.sentVotes(); len(got) > 0 {
-			t.Errorf("%d members: votes %+v", members, got)
+			t.Errorf("%d members: the isolated peer sent the votes %+v, want none", members, got)
 		}
 		r.votes("rr")
 		if r.subject.State != Failed {
@@ -374,13 +374,13 @@ func TestCutOffEnds(t *testing.T) {
 	r.step(DialDone{Peer: idle, Result: TimedOut})
 	out := r.step(HeardAgain{Peer: heard})
 	if !logged(LogInfo, "responding again") {
-		t.Errorf("logs %v, want that partners answer again", out.Logs)
+		t.Errorf("logs = %v, want a line saying that partners are responding again", out.Logs)
 	}
 	if len(out.Dials) != 1 || out.Dials[0].Peer != idle {
-		t.Errorf("dials %v, want %d alone", out.Dials, idle)
+		t.Errorf("dials = %v, want only member %d", out.Dials, idle)
 	}
 	if got := r.contacted(TickEvery); got[lost] != 1 {
-		t.Errorf("contacts %v, want %d", got, lost)
+		t.Errorf("contacts = %v, want one with the failed member %d", got, lost)
 	}
 }
 
@@ -407,7 +407,7 @@ func TestCutOffIsNotBlind(t *testing.T) {
 		r.wait(udpBlockedAfter + TickEvery)
 		r.step(HeardAgain{Peer: r.subject.ID})
 		if got := r.now-r.antiEntropy.lastAckAt > udpBlockedAfter; got != heard {
-			t.Errorf("partners heard %v: blind %v", heard, got)
+			t.Errorf("partners heard = %v: UDP considered blocked = %v, want %v", heard, got, heard)
 		}
 	}
 }
@@ -450,6 +450,6 @@ func TestDoubtEndsBesideABrokenLink(t *testing.T) {
 	r.vote(1, Hears)
 	r.wait(TickEvery)
 	if got := r.shownAs(r.subject.ID); r.confidence.doubtSince > 0 || got != "alive" {
-		t.Errorf("in doubt: %v, and shows the partner as %s", r.confidence.doubtSince > 0, got)
+		t.Errorf("view doubted = %v, partner shown as %s, want false and alive", r.confidence.doubtSince > 0, got)
 	}
 }

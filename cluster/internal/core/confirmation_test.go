@@ -45,7 +45,7 @@ func TestHearsay(t *testing.T) {
 		tt.before(r)
 		r.receiveNews(tt.from, tt.news)
 		if got := formatRec(&r.subject.Record); (got == tt.news) != tt.counts {
-			t.Errorf("%s: got %q after %q", tt.why, got, tt.news)
+			t.Errorf("%s: record = %q after the gossip %q, want applied = %v", tt.why, got, tt.news, tt.counts)
 		}
 	}
 }
@@ -70,7 +70,7 @@ func TestVouching(t *testing.T) {
 		r.out.reset()
 		r.broadcaster.sendRows([]ID{recOf(1).ID}, r.subject)
 		if got := r.out.Sends[0].Msg.(Gossip).From == r.self.ID; got != tt.vouches {
-			t.Errorf("%+v: vouches %v", tt, got)
+			t.Errorf("%+v: gossip names this peer as its sender = %v, want %v", tt, got, tt.vouches)
 		}
 	}
 }
@@ -89,18 +89,18 @@ func TestPendingVerdict(t *testing.T) {
 	}
 	table("1 suspect overdue")
 	if newsTo(r.sends, r.subject.ID, r.subject.ID) == nil || !r.askedForVotes() {
-		t.Error("the member or its partners were not asked")
+		t.Error("the accused member or its partners were not asked to confirm the verdict")
 	}
 	r.wait(verdictConfirmWait / 2)
 	table("1 failed crashed")
 	table("1 suspect overdue")
 	r.wait(verdictConfirmWait/2 - 50*time.Millisecond)
 	if r.subject.State != Alive {
-		t.Errorf("%v before verdictConfirmWait", r.subject.State)
+		t.Errorf("state before verdictConfirmWait = %v, want alive", r.subject.State)
 	}
 	r.wait(50 * time.Millisecond)
 	if got := formatRec(&r.subject.Record); got != "1 failed crashed" {
-		t.Errorf("got %q, want the worst of the three", got)
+		t.Errorf("record = %q, want the most severe verdict, 1 failed crashed", got)
 	}
 }
 
@@ -133,7 +133,7 @@ func TestPendingVerdictAndOtherNews(t *testing.T) {
 		tt.then(r)
 		r.wait(verdictConfirmWait)
 		if got := formatRec(&r.subject.Record); got != tt.want {
-			t.Errorf("%s: got %q, want %q", tt.why, got, tt.want)
+			t.Errorf("%s: record = %q, want %q", tt.why, got, tt.want)
 		}
 	}
 }
@@ -199,17 +199,17 @@ func TestOwnFields(t *testing.T) {
 			out := r.receiveNews(recOf(1).ID, news, change)
 			a := r.subject
 			if got := a.Addr == moved || a.Version == "v9" || a.DampingLevel == 3 || a.WireMax == 7; got != taken {
-				t.Errorf("%s with another %s: taken %v", news, what, got)
+				t.Errorf("gossip %s with a different %s: applied = %v, want %v", news, what, got, taken)
 			}
 			updated := slices.ContainsFunc(out.Changes, func(c Change) bool { return c.Kind == Updated })
 			if updated != (taken && (what == "address" || what == "version")) {
-				t.Errorf("%s with another %s: shown as updated %v", news, what, updated)
+				t.Errorf("gossip %s with a different %s: Updated reported = %v, want %v", news, what, updated, !updated)
 			}
 			dialled := slices.ContainsFunc(r.dials, func(d Dial) bool { return d.Peer == a.ID })
 			wantDial := taken && what == "address"
 			stillVerified := dialled && a.watch.addrVerified
 			if dialled != wantDial || stillVerified {
-				t.Errorf("%s with another %s: dialled %v, proven %v", news, what, dialled, a.watch.addrVerified)
+				t.Errorf("gossip %s with a different %s: dialled = %v, addrVerified = %v, want dialled = %v, and unverified if dialled", news, what, dialled, a.watch.addrVerified, wantDial)
 			}
 		}
 	}
@@ -224,7 +224,7 @@ func TestEpochVoidsEvidence(t *testing.T) {
 		r.receiveNews(r.subject.ID, "2 alive")
 		r.tickNow()
 		if a := r.subject; r.watches.ownVote(a) != want || len(a.votes) > 0 || a.accusedSince != 0 || a.dialRefusedSince != 0 {
-			t.Errorf("after %v it says %v, want %v; %d votes, accused at %v", said, r.watches.ownVote(a), want, len(a.votes), a.accusedSince)
+			t.Errorf("evidence %v, then a new incarnation: own vote = %v, want %v; %d votes and accusedSince = %v, want all cleared", said, r.watches.ownVote(a), want, len(a.votes), a.accusedSince)
 		}
 	}
 }
@@ -241,7 +241,7 @@ func TestEvidenceAfterANewEpoch(t *testing.T) {
 		r.receiveNews(recOf(1).ID, "2 alive")
 		r.wait(TickEvery + 50*time.Millisecond)
 		if got := r.sentVotes(); len(got) != 1 || got[0].Evidence != want || got[0].Incarnation != 2 {
-			t.Errorf("after %v it sends %+v, want %v in epoch 2", before, got, want)
+			t.Errorf("evidence %v, then a new incarnation: sent %+v, want one vote of %v for incarnation 2", before, got, want)
 		}
 	}
 }
@@ -270,7 +270,7 @@ func TestInsist(t *testing.T) {
 		r.askedForVotes()
 		r.wait(50 * time.Millisecond)
 		if got := r.askedForVotes(); got != want {
-			t.Errorf("%s: asks again %v, want %v", votes, got, want)
+			t.Errorf("votes %s: vote request repeated = %v, want %v", votes, got, want)
 		}
 	}
 }
@@ -282,11 +282,11 @@ func TestOutOfRotationWaitsLonger(t *testing.T) {
 	r.votes("ss....")
 	r.wait(degradedObjectionWait - 50*time.Millisecond)
 	if r.subject.State != Alive {
-		t.Errorf("%v before degradedObjectionWait", r.subject.State)
+		t.Errorf("state before degradedObjectionWait = %v, want alive", r.subject.State)
 	}
 	r.wait(50 * time.Millisecond)
 	if r.subject.State != Suspect {
-		t.Errorf("%v after degradedObjectionWait", r.subject.State)
+		t.Errorf("state after degradedObjectionWait = %v, want suspect", r.subject.State)
 	}
 }
 
@@ -300,6 +300,6 @@ func TestSuspectFailsWithoutSwim(t *testing.T) {
 		r.wait(TickEvery)
 	}
 	if took := r.now - began; r.subject.State != Failed || took < suspectTimeout+verdictConfirmWait || took > suspectTimeout+verdictConfirmWait+2*TickEvery {
-		t.Errorf("%v after %v, want failed after %v", r.subject.State, took, suspectTimeout+verdictConfirmWait)
+		t.Errorf("state = %v after %v, want failed after %v", r.subject.State, took, suspectTimeout+verdictConfirmWait)
 	}
 }

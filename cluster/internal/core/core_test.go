@@ -10,27 +10,27 @@ import (
 func TestNew(t *testing.T) {
 	c := New(Config{Self: Record{ID: 5, Name: "a", Addr: recOf(0).Addr}, Body: []byte("tags")}, time.Second)
 	if rec, ok := c.Lookup(5); !ok || formatRec(&rec) != "1 alive" || rec.MetaVersion != 1 {
-		t.Errorf("its record is %+v, %v", rec, ok)
+		t.Errorf("Lookup(self) = %+v, %v, want alive with incarnation 1 and MetaVersion 1", rec, ok)
 	}
 	if number, body := c.Body(5); number != 1 || string(body) != "tags" {
-		t.Errorf("its tags are %q with number %d", body, number)
+		t.Errorf("Body(self) = %q with version %d, want the configured body with version 1", body, number)
 	}
 	if rec, ok := c.Lookup(6); ok {
-		t.Errorf("an unknown instance has the record %+v", rec)
+		t.Errorf("Lookup(unknown ID) = %+v, want no record", rec)
 	}
 	if number, body := c.Body(6); number != 0 || body != nil {
-		t.Errorf("an unknown instance has the tags %q with number %d", body, number)
+		t.Errorf("Body(unknown ID) = %q with version %d, want nil and 0", body, number)
 	}
 }
 
 func TestStatsOfTheTable(t *testing.T) {
 	r := newLoneFixture(t)
 	if s := r.Stats(); s.Joined || s.Known != 1 || s.Partners != 0 {
-		t.Errorf("alone: %+v", s)
+		t.Errorf("Stats() of a lone peer = %+v, want not joined, 1 known and no partners", s)
 	}
 	r.step(Table{From: recOf(1).ID, Records: tableOf(20)})
 	if s := r.Stats(); !s.Joined || s.Known != 20 || s.Partners != 2*watchWidth {
-		t.Errorf("among 20: %+v", s)
+		t.Errorf("Stats() = %+v, want joined, 20 known and %d partners", s, 2*watchWidth)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestWhole(t *testing.T) {
 		r.now += tt.after
 		r.step(Beats{})
 		if r.InitialSyncDone() != tt.want {
-			t.Errorf("%s: got %v, want %v", tt.why, r.InitialSyncDone(), tt.want)
+			t.Errorf("%s: InitialSyncDone() = %v, want %v", tt.why, r.InitialSyncDone(), tt.want)
 		}
 	}
 }
@@ -78,7 +78,7 @@ func TestSaidLeave(t *testing.T) {
 			r.step(LeaveAnnounced{Peer: id})
 		}
 		if got := formatRec(&r.subject.Record); got != want || r.self.State != Alive {
-			t.Errorf("%s: got %s, want %s; this peer is %v", before, got, want, r.self.State)
+			t.Errorf("LeaveAnnounced for %s: record = %s, want %s; own state = %v, want alive", before, got, want, r.self.State)
 		}
 	}
 }
@@ -95,7 +95,7 @@ func TestOwnWordInATable(t *testing.T) {
 		rec.Cause = in.Cause
 		r.step(Table{From: recOf(1).ID, Records: []Record{rec}})
 		if r.subject.State != want {
-			t.Errorf("%s: got %v, want %v", says, r.subject.State, want)
+			t.Errorf("table with %s: state = %v, want %v", says, r.subject.State, want)
 		}
 	}
 }
@@ -110,14 +110,14 @@ func TestWhoIsToldOfThisPeer(t *testing.T) {
 	got := slices.Sorted(slices.Values(to))
 	want := []ID{5, recOf(1).ID}
 	if !slices.Equal(got, want) {
-		t.Errorf("tells %v, want %v", got, want)
+		t.Errorf("metadata was sent to %v, want %v", got, want)
 	}
 
 	r = newFixture(t, 2*maxBroadcastTargets)
 	r.step(Gossip{Records: []Record{parseMember(t, "6 b 2 failed")}})
 	to = r.step(SetMetadata{}).Sends[0].To
 	if len(to) != maxBroadcastTargets || slices.Contains(to, 6) {
-		t.Errorf("tells %d in a large cluster, want %d that are alive", len(to), maxBroadcastTargets)
+		t.Errorf("metadata was sent to %d members of a large cluster, want %d live ones", len(to), maxBroadcastTargets)
 	}
 }
 
@@ -131,6 +131,6 @@ func TestJitter(t *testing.T) {
 	least := slices.Min(got).Seconds()
 	most := slices.Max(got).Seconds()
 	if least < 0.75 || least > 0.8 || most < 1.2 || most > 1.25 {
-		t.Errorf("from %v to %v s, want from 0.75 to 1.25", least, most)
+		t.Errorf("jitter(1s) ranges from %v to %v s, want about 0.75 to 1.25", least, most)
 	}
 }

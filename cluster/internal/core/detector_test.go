@@ -34,7 +34,7 @@ func TestPartners(t *testing.T) {
 	c.table.ringChanged = true // partners are chosen again only when the ring changes
 	c.Step(now, Tick{})
 	if len(c.watches.partners) != len(before)+1 || !slices.Contains(c.watches.partners, before[0]) {
-		t.Errorf("%d partners beside a suspect, want one more than %d", len(c.watches.partners), len(before))
+		t.Errorf("%d partners when one is suspect, want one more than %d, including the suspect", len(c.watches.partners), len(before))
 	}
 }
 
@@ -65,7 +65,7 @@ func TestPartnersAreMutual(t *testing.T) {
 			for _, r := range c.table.byID {
 				decides := slices.Contains(c.watches.voteRecipients(nil, r), c.self)
 				if decides != (r.watch != nil) {
-					t.Errorf("%d members: %d decides on %d %v, watches it %v", n, c.self.ID, r.ID, decides, r.watch != nil)
+					t.Errorf("%d members: %d votes on %d = %v, watches it = %v, want both the same", n, c.self.ID, r.ID, decides, r.watch != nil)
 				}
 			}
 		}
@@ -110,7 +110,7 @@ func TestWatchAnew(t *testing.T) {
 	}
 	r.watches.unwatch(p)
 	if dials() {
-		t.Error("dials a member that it no longer watches")
+		t.Error("a dial is still queued after unwatch, want it cancelled")
 	}
 }
 
@@ -129,17 +129,17 @@ func TestRedial(t *testing.T) {
 		return n
 	}
 	if n := dials(redialAfter); n != 0 {
-		t.Errorf("%d dials before %v", n, redialAfter)
+		t.Errorf("%d dials before %v of silence, want 0", n, redialAfter)
 	}
 	if n := dials(silentAfter - redialAfter); n != 1 {
-		t.Errorf("%d dials before it is silent, want 1", n)
+		t.Errorf("%d dials before silentAfter, want 1", n)
 	}
 	if n := dials(3 * time.Second); n != 0 {
-		t.Errorf("%d more dials while one is on its way", n)
+		t.Errorf("%d more dials while one is in flight, want 0", n)
 	}
 	r.step(DialDone{Peer: r.subject.ID, Result: TimedOut})
 	if n := dials(100 * time.Millisecond); n != 1 {
-		t.Errorf("%d dials after that timed out, want 1", n)
+		t.Errorf("%d dials after the first dial timed out, want 1", n)
 	}
 }
 
@@ -149,17 +149,17 @@ func TestUp(t *testing.T) {
 	r := newFixture(t, 4)
 	r.setOwnEvidence(Silent)
 	if r.subject.watch.evidence != Silent {
-		t.Fatal("not silent")
+		t.Fatal("setup: the evidence on the partner is not Silent")
 	}
 	r.subject.watch.addrVerified = false
 	r.subject.watch.dialing = false
 	r.dials = nil
 	r.step(StreamUp{Peer: r.subject.ID})
 	if r.subject.watch.evidence != Hears || !r.watches.hears(r.subject) {
-		t.Errorf("says %v, want that it hears it", r.subject.watch.evidence)
+		t.Errorf("evidence after a handshake = %v, want Hears", r.subject.watch.evidence)
 	}
 	if len(r.dials) != 1 {
-		t.Errorf("dials %v, want it back", r.dials)
+		t.Errorf("dials = %v, want one to verify the partner's address", r.dials)
 	}
 	// When a member that is marked as failed connects, the peer sends it that verdict to refute.
 	rec := r.table.export(r.subject)
@@ -169,7 +169,7 @@ func TestUp(t *testing.T) {
 	r.sends = nil
 	r.step(StreamUp{Peer: rec.ID})
 	if n := newsTo(r.sends, rec.ID, rec.ID); n == nil || n.State != Failed {
-		t.Errorf("is told %+v, want that it failed", n)
+		t.Errorf("a failed member that connected was sent %+v, want its failed record", n)
 	}
 }
 
@@ -182,7 +182,7 @@ func TestBroke(t *testing.T) {
 	r.step(StreamBroken{Peer: r.subject.ID})
 	r.step(Tick{Links: []Link{{Peer: r.subject.ID, LastHeard: before}}})
 	if r.watches.hears(r.subject) {
-		t.Error("hears it by what came before the stream broke")
+		t.Error("hears() = true based on data from before the stream broke, want false")
 	}
 	r.step(DialDone{Peer: r.subject.ID, Result: Refused})
 	r.vote(1, Hears)
@@ -190,7 +190,7 @@ func TestBroke(t *testing.T) {
 	r.quiet[r.subject.ID] = true
 	r.wait(silentAfter + TickEvery)
 	if got := r.subject.watch.evidence; got != Refuses {
-		t.Errorf("says that it is %v, want that it vanished", got)
+		t.Errorf("evidence after a refusal and then silence = %v, want Refuses", got)
 	}
 }
 
@@ -203,7 +203,7 @@ func TestAnswerAfterABreak(t *testing.T) {
 	r.sends = nil
 	r.step(VoteReceived{Vote{About: r.subject.ID, From: recOf(1).ID, Incarnation: 1, Seq: 1, Evidence: Refuses, WantsReply: true}})
 	if len(r.sends) != 0 {
-		t.Errorf("answers %v without hearing it", r.sends)
+		t.Errorf("sent %v while the stream is broken, want no reply yet", r.sends)
 	}
 	r.step(StreamUp{Peer: r.subject.ID, Outbound: true})
 	for _, s := range r.sends {
@@ -211,7 +211,7 @@ func TestAnswerAfterABreak(t *testing.T) {
 			return
 		}
 	}
-	t.Errorf("sends %v, want that it hears it", r.sends)
+	t.Errorf("sent %v after the stream reopened, want a Hears vote to the requester", r.sends)
 }
 
 // Accusations against a silent suspect are repeated only to that suspect. Otherwise they would
@@ -234,7 +234,7 @@ func TestRenewedAccusations(t *testing.T) {
 		}
 	}
 	if n < 2 || n > 3 {
-		t.Errorf("%d datagrams in %v, want one in %v", n, 3*renewAccusationEvery, renewAccusationEvery)
+		t.Errorf("sent %d accusations in %v, want one every %v", n, 3*renewAccusationEvery, renewAccusationEvery)
 	}
 }
 
@@ -255,7 +255,7 @@ func TestTellTheSuspect(t *testing.T) {
 		}
 	}
 	if n < 3 || n > 4 {
-		t.Errorf("told %d times in %v, want one in %v", n, 3*refutePromptEvery, refutePromptEvery)
+		t.Errorf("the suspect was prompted to refute %d times in %v, want once every %v", n, 3*refutePromptEvery, refutePromptEvery)
 	}
 }
 
@@ -391,7 +391,7 @@ func TestEvidence(t *testing.T) {
 		r := newFixture(t, 7)
 		r.playPartnerEvents("2s " + tt.script)
 		if got := r.subject.watch.evidence; got != tt.want {
-			t.Errorf("%s: %q: says %v, want %v", tt.why, tt.script, got, tt.want)
+			t.Errorf("%s: evidence after %q = %v, want %v", tt.why, tt.script, got, tt.want)
 		}
 	}
 }
@@ -441,7 +441,7 @@ func TestRedialsTakeTurns(t *testing.T) {
 	}
 	for _, p := range r.watches.partners {
 		if got := r.dialsTo(p); len(got) != 1 {
-			t.Errorf("%d is dialled %q, want once", p.ID, got)
+			t.Errorf("dials to partner %d = %q, want exactly one", p.ID, got)
 		}
 	}
 }
@@ -461,7 +461,7 @@ func TestWhatIsAnnounced(t *testing.T) {
 			continue
 		}
 		if len(got) != 1 || got[0].Evidence != tt.says || got[0].WantsReply != tt.ask {
-			t.Errorf("%q: sends %+v, want %v, asking %v", tt.script, got, tt.says, tt.ask)
+			t.Errorf("after %q: sent %+v, want one vote of %v with WantsReply = %v", tt.script, got, tt.says, tt.ask)
 		}
 	}
 }
@@ -495,7 +495,7 @@ func TestWhoGetsARenewal(t *testing.T) {
 			}
 		}
 		if got != tt.want {
-			t.Errorf("%s, says %v: renewed to %d members, want %d", tt.rec, tt.says, got, tt.want)
+			t.Errorf("record %s, evidence %v: the accusation was repeated to %d members, want %d", tt.rec, tt.says, got, tt.want)
 		}
 	}
 }
@@ -519,7 +519,7 @@ func TestHeartbeatDelaysFailure(t *testing.T) {
 	r.votes("ss.")
 	r.wait(verdictConfirmWait + TickEvery)
 	if r.subject.State != Suspect {
-		t.Errorf("got %v, want suspect", r.subject.State)
+		t.Errorf("state soon after the last heartbeat = %v, want suspect", r.subject.State)
 	}
 }
 
@@ -564,7 +564,7 @@ func TestWhichDelaysAreLoss(t *testing.T) {
 		first := r.self.Cause
 		r.tickNow()
 		if first != tt.want || r.self.Cause != tt.want {
-			t.Errorf("%s: got %q, after a tick %q, want %q", tt.why, first, r.self.Cause, tt.want)
+			t.Errorf("%s: own cause = %q, and %q after a tick, want %q", tt.why, first, r.self.Cause, tt.want)
 		}
 	}
 }
@@ -609,7 +609,7 @@ func TestHeldUpIsNeitherCutOffNorBlind(t *testing.T) {
 		r.step(Stall{Gap: time.Minute})
 		r.step(Tick{})
 		if s := r.Stats(); s.CutOff || r.watches.countHeard() != heard {
-			t.Errorf("heard %d: cut off %v, hears %d", heard, s.CutOff, r.watches.countHeard())
+			t.Errorf("%d partners heard before the stall: CutOff = %v, countHeard() = %d, want false and the same count", heard, s.CutOff, r.watches.countHeard())
 		}
 	}
 }
@@ -627,7 +627,7 @@ func TestShortOfCPUTime(t *testing.T) {
 		r.step(Stall{Gap: time.Second})
 		r.tickNow()
 		if ticks == 4 && r.watches.ownVote(r.subject) != NoEvidence {
-			t.Errorf("says %v after six seconds, want nothing", r.watches.ownVote(r.subject))
+			t.Errorf("own vote after six seconds = %v, want NoEvidence", r.watches.ownVote(r.subject))
 		}
 	}
 	if want := int(localHealthMultiplier*silentAfter/TickEvery) + 1; ticks != want {
@@ -649,7 +649,7 @@ func TestShortOfCPUTimeKeepsTheDefence(t *testing.T) {
 		r.step(Tick{Links: []Link{{Peer: r.subject.ID, LastHeard: r.now - time.Second}}})
 	}
 	if got := r.voting.countVotes(r.subject); got.hearing != 2 || got.accusing != 0 {
-		t.Errorf("%+v, want that it is heard by this peer and another, and no accusation left", got)
+		t.Errorf("countVotes() = %+v, want 2 hearing and 0 accusing", got)
 	}
 }
 
@@ -663,7 +663,7 @@ func TestHeldUpBlamesNoRoute(t *testing.T) {
 		r.subject.watch.addrVerified = false
 		r.step(DialDone{Peer: r.subject.ID, Result: TimedOut})
 		if r.subject.watch.evidence != want {
-			t.Errorf("%v later: says %v, want %v", wait, r.subject.watch.evidence, want)
+			t.Errorf("dial timeout %v after a stall: evidence = %v, want %v", wait, r.subject.watch.evidence, want)
 		}
 	}
 }
@@ -685,7 +685,7 @@ func TestPatienceEqualsTheGap(t *testing.T) {
 		r.step(Stall{Gap: 500 * time.Millisecond})
 		r.playPartnerEvents(script)
 		if r.subject.watch.evidence != want {
-			t.Errorf("%q: says %v, want %v", script, r.subject.watch.evidence, want)
+			t.Errorf("evidence after a stall and %q = %v, want %v", script, r.subject.watch.evidence, want)
 		}
 	}
 }

@@ -104,7 +104,7 @@ func (r *fixture) votes(line string) {
 	for i := range len(line) {
 		e, ok := evidenceByLetter[line[i]]
 		if !ok {
-			r.t.Fatalf("vote %q", line[i])
+			r.t.Fatalf("unknown vote letter %q", line[i])
 		}
 		switch {
 		case i == 0:
@@ -170,7 +170,7 @@ func TestJudge(t *testing.T) {
 			r.votes(tt.votes)
 			r.wait(tt.wait)
 			if got := verdict(r.subject.State, r.subject.Cause); got != tt.want {
-				t.Errorf("%s after %v: got %q, want %q", tt.votes, tt.wait, got, tt.want)
+				t.Errorf("votes %s: verdict after %v = %q, want %q", tt.votes, tt.wait, got, tt.want)
 			}
 		})
 	}
@@ -225,7 +225,7 @@ func TestVotesCount(t *testing.T) {
 			r.Core.now = r.now
 			c := r.voting.countVotes(r.subject)
 			if got := fmt.Sprint(c.accusing, c.hearing); got != tt.want {
-				t.Errorf("accuse, hear: got %s, want %s", got, tt.want)
+				t.Errorf("accusing and hearing votes = %s, want %s", got, tt.want)
 			}
 		})
 	}
@@ -240,7 +240,7 @@ func TestOldestVoteMakesRoom(t *testing.T) {
 	}
 	for i := range maxVotes + 2 {
 		if kept := r.subject.voteIndex(ID(2000+i)) >= 0; kept != (i >= 2) {
-			t.Errorf("vote %d of %d: kept %v", i, maxVotes+2, kept)
+			t.Errorf("vote %d of %d: kept %v, want only the two oldest evicted", i, maxVotes+2, kept)
 		}
 	}
 }
@@ -258,10 +258,10 @@ func TestVoteOfAnotherEpoch(t *testing.T) {
 		r.sends = nil
 		r.step(VoteReceived{Vote{About: rec.ID, From: recOf(1).ID, Incarnation: incarnation, Seq: 9, Evidence: Hears}})
 		if got := verdict(r.subject.State, r.subject.Cause); got != "suspect overdue" || r.subject.Incarnation != 2 {
-			t.Errorf("vote of epoch %d: got %d %s, want 2 suspect overdue", incarnation, r.subject.Incarnation, got)
+			t.Errorf("vote for incarnation %d: record = %d %s, want 2 suspect overdue", incarnation, r.subject.Incarnation, got)
 		}
 		if n := newsTo(r.sends, recOf(1).ID, rec.ID); n == nil || n.Incarnation != 2 {
-			t.Errorf("vote of epoch %d: the voter is sent %+v, want the record here", incarnation, n)
+			t.Errorf("vote for incarnation %d: the voter was sent %+v, want the record with incarnation 2", incarnation, n)
 		}
 	}
 }
@@ -274,7 +274,7 @@ func TestVoteOnTheGone(t *testing.T) {
 		r.sends = nil
 		r.step(VoteReceived{Vote{About: r.subject.ID, From: recOf(4).ID, Incarnation: 1, Seq: 9, Evidence: Refuses, WantsReply: ask}})
 		if n := newsTo(r.sends, recOf(4).ID, r.subject.ID); (n != nil && n.State == Failed) != ask {
-			t.Errorf("asks %v: is sent %+v", ask, n)
+			t.Errorf("WantsReply = %v: the voter was sent %+v, want the failed record exactly when it asks for a reply", ask, n)
 		}
 	}
 }
@@ -332,11 +332,11 @@ func TestJudgeSwim(t *testing.T) {
 				}
 			}
 			if asks != 1 {
-				t.Errorf("asks %d times, want once", asks)
+				t.Errorf("sent %d vote requests, want 1", asks)
 			}
 			r.wait(tt.wait)
 			if got := verdict(r.subject.State, r.subject.Cause); got != tt.want {
-				t.Errorf("got %q, want %q", got, tt.want)
+				t.Errorf("verdict = %q, want %q", got, tt.want)
 			}
 		})
 	}
@@ -359,23 +359,23 @@ func TestAnswer(t *testing.T) {
 	}
 	const all = 3 // the other partners, and the member itself
 	if got := answers(Silent); got != all {
-		t.Errorf("%d are answered, want %d", got, all)
+		t.Errorf("the objection was sent to %d members, want %d", got, all)
 	}
 	if got := answers(Silent); got != 1 {
-		t.Errorf("%d are answered when one asks again at once, want 1", got)
+		t.Errorf("an immediate second objection was sent to %d members, want 1", got)
 	}
 	r.now += crashObjectionWait
 	if got := answers(Silent); got != all {
-		t.Errorf("%d are answered a while later, want %d", got, all)
+		t.Errorf("a later objection was sent to %d members, want %d", got, all)
 	}
 	r.now += crashObjectionWait
 	r.step(Stall{Gap: time.Second})
 	if got := answers(Silent); got != 1 {
-		t.Errorf("%d are answered by a peer that was held up, want 1", got)
+		t.Errorf("after a stall, the objection was sent to %d members, want 1", got)
 	}
 	r.now += silentAfter + time.Second + 1
 	if got := answers(Silent); got != 0 {
-		t.Errorf("%d answers of who does not hear it either, want 0", got)
+		t.Errorf("a peer that no longer hears the member sent %d objections, want 0", got)
 	}
 }
 
@@ -432,12 +432,12 @@ func TestCrashVoteMakesOthersLook(t *testing.T) {
 	r.dials = nil
 	r.vote(1, Silent)
 	if len(r.dials) != 0 {
-		t.Errorf("silence makes it dial %v", r.dials)
+		t.Errorf("dials after a Silent vote = %v, want none", r.dials)
 	}
 	r.step(HeardAgain{Peer: r.subject.ID})
 	r.vote(1, Refuses)
 	if len(r.dials) != 1 || r.dials[0].Peer != r.subject.ID {
-		t.Errorf("dials %v, want the one that vanished", r.dials)
+		t.Errorf("dials after a Refuses vote = %v, want one to the accused member", r.dials)
 	}
 }
 
@@ -455,19 +455,19 @@ func TestLate(t *testing.T) {
 	for _, p := range r.watches.partners {
 		r.quiet[p.ID] = true
 		if p.watch.lastHeard > r.now {
-			t.Errorf("member %d was heard in %v", p.ID, p.watch.lastHeard-r.now)
+			t.Errorf("lastHeard of member %d is %v in the future", p.ID, p.watch.lastHeard-r.now)
 		}
 	}
 	r.wait(stallWindow + time.Second)
 	for _, p := range r.watches.partners {
 		if p.watch.evidence.accuses() {
-			t.Errorf("accuses %d of this peer's own silence", p.ID)
+			t.Errorf("accused member %d right after this peer's own stall, want no accusation yet", p.ID)
 		}
 	}
 	r.wait(400 * time.Millisecond)
 	for _, p := range r.watches.partners {
 		if p.watch.evidence != Silent {
-			t.Errorf("says %v of %d, want that it is silent", p.watch.evidence, p.ID)
+			t.Errorf("evidence = %v for member %d after the grace period, want Silent", p.watch.evidence, p.ID)
 		}
 	}
 }
@@ -482,7 +482,7 @@ func TestVerdictEndsTheDoubt(t *testing.T) {
 	}
 	r.wait(100 * time.Millisecond)
 	if len(r.table.scheduled) != 0 {
-		t.Errorf("%d rows are looked at in each tick, want none", len(r.table.scheduled))
+		t.Errorf("%d rows are still scheduled after the verdict, want none", len(r.table.scheduled))
 	}
 	rec := r.table.export(r.subject)
 	rec.Incarnation = 2
@@ -490,10 +490,10 @@ func TestVerdictEndsTheDoubt(t *testing.T) {
 	rec.Cause = NoCause
 	r.step(Gossip{From: rec.ID, Records: []Record{rec}})
 	if got := verdict(r.subject.State, r.subject.Cause); got != "alive" {
-		t.Errorf("it contradicts: got %q, want alive", got)
+		t.Errorf("verdict after the refutation = %q, want alive", got)
 	}
 	if n := r.voting.countVotes(r.subject); n.accusing != 0 {
-		t.Errorf("%d accuse it still", n.accusing)
+		t.Errorf("%d accusations remain after the refutation, want 0", n.accusing)
 	}
 }
 
@@ -507,11 +507,11 @@ func TestWaitStartsAgain(t *testing.T) {
 		r.votes(votes)
 		r.wait(wait - 50*time.Millisecond)
 		if r.subject.State != Alive {
-			t.Errorf("%s: %v before %v", votes, r.subject.State, wait)
+			t.Errorf("votes %s: state = %v before %v, want alive", votes, r.subject.State, wait)
 		}
 		r.wait(50 * time.Millisecond)
 		if r.subject.State == Alive {
-			t.Errorf("%s: alive after %v", votes, wait)
+			t.Errorf("votes %s: the member is still alive after %v, want a verdict", votes, wait)
 		}
 	}
 }
@@ -564,7 +564,7 @@ func TestSwimAndOtherNews(t *testing.T) {
 		tt.then(r)
 		r.wait(verdictConfirmWait / 2)
 		if got := formatRec(&r.subject.Record); got != tt.want {
-			t.Errorf("%s: got %q, want %q", tt.why, got, tt.want)
+			t.Errorf("%s: record = %q, want %q", tt.why, got, tt.want)
 		}
 	}
 }
@@ -579,7 +579,7 @@ func TestSwimVerdictOnAnEarlierSuspect(t *testing.T) {
 	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
 	r.wait(verdictConfirmWait)
 	if got, want := formatRec(&r.subject.Record), "1 failed unreachable"; got != want {
-		t.Errorf("got %q, want %q", got, want)
+		t.Errorf("record after verdictConfirmWait = %q, want %q", got, want)
 	}
 }
 
@@ -591,11 +591,11 @@ func TestUnconfirmedSwimVerdict(t *testing.T) {
 		r.setOwnEvidence(says)
 		r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
 		if got := r.contacted(2*voteRequestRetryEvery + TickEvery)[r.subject.ID]; got != exchanges {
-			t.Errorf("says %v: %d exchanges, want %d", says, got, exchanges)
+			t.Errorf("evidence %v: %d table exchanges, want %d", says, got, exchanges)
 		}
 		votes := r.sentVotes()
 		if len(votes) != 3 || !votes[2].WantsReply || votes[2].Evidence != says {
-			t.Errorf("says %v: sends %+v, want three questions with its own vote", says, votes)
+			t.Errorf("evidence %v: sent %+v, want three vote requests with that evidence", says, votes)
 		}
 	}
 }
@@ -614,12 +614,12 @@ func TestLoneAccuserAsksUntilItIsAnswered(t *testing.T) {
 	}
 	for tick := range 2 {
 		if !asksInNextTick() {
-			t.Errorf("tick %d: the partners are not asked again", tick)
+			t.Errorf("tick %d: no vote request was sent, want one on every tick", tick)
 		}
 	}
 	r.vote(1, Hears)
 	if asksInNextTick() {
-		t.Error("the partners are asked again after an objection")
+		t.Error("a vote request was sent after an objection, want none")
 	}
 }
 
@@ -650,7 +650,7 @@ func TestSwimVerdictOutlastsAReturn(t *testing.T) {
 	r.receiveNews(r.subject.ID, "2 alive")
 	r.wait(TickEvery)
 	if !r.askedForVotes() {
-		t.Error("the partners are not asked")
+		t.Error("no vote request was sent after the member returned, want one")
 	}
 }
 
@@ -662,7 +662,7 @@ func TestOneAccuserBuriesNobody(t *testing.T) {
 	r.votes(".s....")
 	r.wait(2 * verdictConfirmWait)
 	if r.subject.State != Alive {
-		t.Errorf("got %v, want alive", r.subject.State)
+		t.Errorf("state after one accusation = %v, want alive", r.subject.State)
 	}
 }
 
@@ -675,14 +675,14 @@ func TestWaitStartsAgainWithTheWatch(t *testing.T) {
 	r.step(Table{From: recOf(1).ID, Records: newcomers})
 	r.wait(voteTTL)
 	if r.subject.watch != nil {
-		t.Fatal("the member is still a partner")
+		t.Fatal("setup: the member is still a partner, want it displaced by the newcomers")
 	}
 	for _, rec := range newcomers {
 		r.receiveOwnNews("1 left", rec.ID)
 	}
 	r.vote(1, Refuses)
 	if r.subject.State != Alive {
-		t.Errorf("%v at once after one refusal, want alive", r.subject.State)
+		t.Errorf("state right after one refusal = %v, want alive", r.subject.State)
 	}
 }
 
@@ -695,7 +695,7 @@ func TestOldVerdictOfSwimWaitsForAnswers(t *testing.T) {
 	r.quiet[r.subject.ID] = true
 	r.wait(silentAfter + TickEvery)
 	if says := r.watches.ownVote(r.subject); says != Silent || r.subject.State != Alive {
-		t.Fatalf("this peer says %q, and the member is %v: want it accused and alive", says, r.subject.State)
+		t.Fatalf("own vote = %q, member state = %v, want Silent and alive", says, r.subject.State)
 	}
 	r.wait(verdictConfirmWait)
 	if r.subject.State == Alive {
@@ -715,12 +715,12 @@ func TestExtraPartnerDoesNotSuspectWhatItHears(t *testing.T) {
 	r.wait(2 * silentAfter)
 	r.subject = ringAt(r.table.ring, at, watchWidth+1)
 	if !r.watches.hears(r.subject) || slices.Contains(r.watches.voters(nil, r.subject), r.self) {
-		t.Fatal("the subject is not an extra partner that is heard")
+		t.Fatal("setup: the subject must be an extra partner that this peer hears")
 	}
 	r.receiveVote(Vote{From: ringAt(r.table.ring, at, watchWidth+2).ID, Incarnation: 1, Evidence: Silent})
 	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
 	r.wait(2 * verdictConfirmWait)
 	if got := formatRec(&r.subject.Record); got != "1 alive" {
-		t.Errorf("got %q, want 1 alive", got)
+		t.Errorf("record of a member that is still heard = %q, want 1 alive", got)
 	}
 }

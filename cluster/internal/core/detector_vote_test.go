@@ -50,7 +50,7 @@ func TestVotesFromAfar(t *testing.T) {
 		r.receiveVote(Vote{From: far, Incarnation: tt.incarnation, Evidence: Silent})
 		n := r.voting.countVotes(r.subject)
 		if got := fmt.Sprint(n.voters, n.accusing); got != tt.want {
-			t.Errorf("%s votes in epoch %d: got %s, want %s", tt.voter, tt.incarnation, got, tt.want)
+			t.Errorf("voter %s, vote for incarnation %d: voters and accusers = %s, want %s", tt.voter, tt.incarnation, got, tt.want)
 		}
 	}
 }
@@ -65,14 +65,14 @@ func TestWhoIsAnswered(t *testing.T) {
 		got := 0
 		for _, s := range r.receiveVote(Vote{From: asker, Evidence: Silent, WantsReply: true}).Sends {
 			if len(s.To) == 0 || who == "self" {
-				t.Errorf("%s: sends %+v to %v", who, s.Msg, s.To)
+				t.Errorf("request from %s: sent %+v to %v, want no empty recipient list and no reply to self", who, s.Msg, s.To)
 			}
 			if slices.Contains(s.To, asker) {
 				got++
 			}
 		}
 		if got != want {
-			t.Errorf("%s: %d answers, want %d", who, got, want)
+			t.Errorf("request from %s: %d replies, want %d", who, got, want)
 		}
 	}
 }
@@ -119,10 +119,10 @@ func TestExpiredVotesNeedNoTicks(t *testing.T) {
 	r.vote(1, Silent)
 	r.wait(voteTTL - TickEvery)
 	if !r.NeedsTick() {
-		t.Error("nothing is open while a vote counts")
+		t.Error("NeedsTick() = false while a vote is valid, want true")
 	}
 	r.wait(2 * TickEvery)
 	if r.NeedsTick() {
-		t.Error("something is open after the vote expired")
+		t.Error("NeedsTick() = true after the vote expired, want false")
 	}
 }

@@ -50,7 +50,7 @@ func (r *fixture) watching(side, n int) (line string) {
 func TestPlacesAreFixed(t *testing.T) {
 	for id, want := range map[ID]uint64{1: 0xb456bcfc34c2cb2c, 1<<64 - 1: 0x64b5720b4b825f21} {
 		if got := ringPosition(id); got != want {
-			t.Errorf("place of %#x: got %#x, want %#x", id, got, want)
+			t.Errorf("ringPosition(%#x) = %#x, want %#x", id, got, want)
 		}
 	}
 }
@@ -71,7 +71,7 @@ func TestWhoIsWatched(t *testing.T) {
 			r := newFixture(t, 30)
 			r.setNeighbours(side, tt.line)
 			if got := r.watching(side, len(want)); got != want {
-				t.Errorf("%s: %s on side %d: got %s, want %s", tt.why, tt.line, side, got, want)
+				t.Errorf("%s: neighbours %s on side %d: watching() = %s, want %s", tt.why, tt.line, side, got, want)
 			}
 		}
 	}
@@ -82,7 +82,7 @@ func TestAnswerAfterARefusalEndsTheExtraWatch(t *testing.T) {
 	r.setNeighbours(1, "r")
 	r.step(StreamUp{Peer: r.ringMemberAt(1).ID, Outbound: true})
 	if got := r.watching(1, 4); got != "ddd." {
-		t.Errorf("got %s, want ddd.", got)
+		t.Errorf("watching() = %s, want ddd. (three partners and no extra one)", got)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestPartnersAnswerBetweenBeats(t *testing.T) {
 	r.now += BeatEvery
 	r.receiveOwnNews("1 left", r.ringMemberAt(15).ID)
 	if got := r.watching(1, 4); got != "ddd." || len(r.dials) > 0 {
-		t.Errorf("got %s and dials %v, want ddd. and none", got, r.dials)
+		t.Errorf("watching() = %s, dials = %v, want ddd. (three partners) and no dials", got, r.dials)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestUsualPartnerTakesOverTheDial(t *testing.T) {
 	r.dials = nil
 	r.wait(verifyAddrEvery)
 	if got := r.dialsTo(usual); got != "p" {
-		t.Errorf("then dials %q, want one probe", got)
+		t.Errorf("dials to the promoted partner = %q, want one probe", got)
 	}
 }
 
@@ -132,11 +132,11 @@ func TestReachIsBounded(t *testing.T) {
 	r.receiveOwnNews("1 left", r.ringMemberAt(100).ID)
 	for side, want := range map[int]string{1: "d.", -1: "w."} {
 		if got := r.watching(side, maxRingWalk+1)[maxRingWalk-1:]; got != want {
-			t.Errorf("at the limit on side %d: got %s, want %s", side, got, want)
+			t.Errorf("watching() at maxRingWalk on side %d = %s, want %s", side, got, want)
 		}
 	}
 	if asked := r.watches.voteRecipients(nil, r.ringMemberAt(1)); !slices.Equal(asked, []*memberRow{r.self}) {
-		t.Errorf("%d members decide on the next one, want this peer alone", len(asked))
+		t.Errorf("voteRecipients(successor) has %d members, want only this peer", len(asked))
 	}
 }
 
@@ -161,7 +161,7 @@ func TestWhoIsToldOfAnAccusation(t *testing.T) {
 			}
 		}
 		if string(got) != tt.want {
-			t.Errorf("%s: %s: got %s, want %s", tt.why, tt.line, got, tt.want)
+			t.Errorf("%s: neighbours %s: recipients = %s, want %s", tt.why, tt.line, got, tt.want)
 		}
 	}
 }

@@ -32,9 +32,9 @@ func (e walkEvent) String() string {
 		return fmt.Sprintf("%d dials %d", e.to, e.peer)
 	}
 	if n, ok := e.in.(Gossip); ok {
-		return fmt.Sprintf("%d takes in that %d is %s", e.to, index(n.Records[0].ID), formatRec(&n.Records[0]))
+		return fmt.Sprintf("%d receives gossip that %d is %s", e.to, index(n.Records[0].ID), formatRec(&n.Records[0]))
 	}
-	return fmt.Sprintf("%d takes in %+v", e.to, e.in)
+	return fmt.Sprintf("%d receives %+v", e.to, e.in)
 }
 
 // message reports whether e is a datagram, which may be lost or duplicated.
@@ -231,7 +231,7 @@ func (w *modelCluster) actions(f func(what func() string, next *modelCluster) bo
 		try(say("1 does not hear 2"), w.left.accusations, func(b *budget) *uint8 { return &b.accusations }, func(n *modelCluster) {
 			n.injectFalseAlarm(1, 2, func(c *Core, r *memberRow) { c.detector.setEvidence(r, Silent) })
 		}) &&
-		try(say("1 takes 2 out"), w.left.verdicts, func(b *budget) *uint8 { return &b.verdicts }, func(n *modelCluster) {
+		try(say("1 declares 2 failed"), w.left.verdicts, func(b *budget) *uint8 { return &b.verdicts }, func(n *modelCluster) {
 			n.injectFalseAlarm(1, 2, func(c *Core, r *memberRow) { c.voting.declare(r, Failed, Crashed) })
 		})
 }
@@ -247,13 +247,13 @@ func (w *modelCluster) check(before *modelCluster) error {
 			j := index(r.ID)
 			switch old := before.cores[i].table.rows[r.ID]; {
 			case old.supersedes(&r.Record):
-				return fmt.Errorf("%d goes back from %s to %s about %d", i, formatRec(&old.Record), formatRec(&r.Record), j)
+				return fmt.Errorf("core %d regressed from %s to %s for member %d", i, formatRec(&old.Record), formatRec(&r.Record), j)
 			case r.Incarnation > w.incarnations[j]:
-				return fmt.Errorf("%d holds %s of %d, whose own epoch is %d", i, formatRec(&r.Record), j, w.incarnations[j])
+				return fmt.Errorf("core %d has the record %s for member %d, whose own incarnation is only %d", i, formatRec(&r.Record), j, w.incarnations[j])
 			case r.State == Alive && w.alive[j]>>(r.Incarnation&63)&1 == 0:
-				return fmt.Errorf("%d holds %d alive in epoch %d, which it never said itself", i, j, r.Incarnation)
+				return fmt.Errorf("core %d has member %d alive in incarnation %d, which that member never announced", i, j, r.Incarnation)
 			case r.State != Alive && w.cores[j] != nil && w.spent.verdicts == 0 && w.spent.crashes == 0:
-				return fmt.Errorf("%d takes %d out on one voice", i, j)
+				return fmt.Errorf("core %d took member %d out of rotation on a single accusation", i, j)
 			}
 			if r.visible && r.shownState == Alive && !r.shadowed {
 				eligible[r.Name]++
@@ -268,7 +268,7 @@ func (w *modelCluster) check(before *modelCluster) error {
 			sum += r.checksum()
 		}
 		if sum != c.table.hash || len(c.table.dirty) != 0 {
-			return fmt.Errorf("%d has its hash out of step", i)
+			return fmt.Errorf("the hash of core %d does not match its rows", i)
 		}
 	}
 	return nil
@@ -280,7 +280,7 @@ func (w *modelCluster) converge() error {
 	drain := func() error {
 		for n := 0; len(w.queue) > 0; n++ {
 			if n == 3_000 {
-				return fmt.Errorf("never quiet: %v", w.queue[0])
+				return fmt.Errorf("the event queue never drains; next event: %v", w.queue[0])
 			}
 			e := w.queue[0]
 			w.queue = slices.Delete(w.queue, 0, 1)
@@ -319,17 +319,17 @@ func (w *modelCluster) converge() error {
 			a, _ := first.Shown(id)
 			b, _ := c.Shown(id)
 			if a.ShownState != b.ShownState || a.ShownCause != b.ShownCause || a.Incarnation != b.Incarnation || a.Shadowed != b.Shadowed {
-				return fmt.Errorf("two views of %d for good: %s, and %s in that of %d", j, formatRec(&a.Record), formatRec(&b.Record), i)
+				return fmt.Errorf("views of member %d never converge: %s in the first core, %s in core %d", j, formatRec(&a.Record), formatRec(&b.Record), i)
 			}
 			switch own := w.cores[j]; {
 			case own == nil && b.ShownState != Failed:
-				return fmt.Errorf("%d has %d, which is dead, as %s", i, j, formatRec(&b.Record))
+				return fmt.Errorf("core %d shows the dead member %d as %s, want failed", i, j, formatRec(&b.Record))
 			case own != nil && own.self.State != Alive && own.selfState.requiredHealthy > 0 && w.spent.verdicts+w.spent.accusations > 1:
 				// After two false alarms, damping delays the member's return.
 			case own != nil && b.ShownState != Alive:
-				return fmt.Errorf("%d has %d, which is well, as %s", i, j, formatRec(&b.Record))
+				return fmt.Errorf("core %d shows the healthy member %d as %s, want alive", i, j, formatRec(&b.Record))
 			case own != nil && own.self.supersedes(&b.Record):
-				return fmt.Errorf("%d holds %s of %d, which says %s", i, formatRec(&b.Record), j, formatRec(&own.self.Record))
+				return fmt.Errorf("core %d has the stale record %s for member %d, want %s", i, formatRec(&b.Record), j, formatRec(&own.self.Record))
 			}
 		}
 	}

@@ -26,11 +26,11 @@ func TestSpent(t *testing.T) {
 		r := newFixture(t, 3)
 		r.step(tt.in)
 		if r.NeedsNewID() != tt.want {
-			t.Errorf("%s: spent %v", why, r.NeedsNewID())
+			t.Errorf("%s: NeedsNewID() = %v, want %v", why, r.NeedsNewID(), tt.want)
 		}
 		r.step(Move{ID: recOf(9).ID, Addr: recOf(0).Addr})
 		if r.NeedsNewID() {
-			t.Errorf("%s: still spent after a move", why)
+			t.Errorf("%s: NeedsNewID() = true after a move, want false", why)
 		}
 	}
 }
@@ -50,7 +50,7 @@ func TestTwinIsTold(t *testing.T) {
 			}
 		}
 		if got := names["twin"] && names[r.subject.Name]; got != want {
-			t.Errorf("news from %d: it is told %v", from, names)
+			t.Errorf("gossip from %d: the member was sent the names %v, want both names = %v", from, names, want)
 		}
 	}
 }
@@ -68,10 +68,10 @@ func TestMove(t *testing.T) {
 		t.Errorf("closes %v and dials %v, want new streams to both partners", out.Closes, out.Dials)
 	}
 	if s := r.self; s.ID != next.ID || s.Prev != old.ID || s.Addr != next.Addr || formatRec(&s.Record) != "1 alive" || s.bodyVersion != 1 || string(s.body) != "tags" || r.selfState.inOutage {
-		t.Errorf("it goes on as %+v with %q, out of rotation %v", s.Record, s.body, r.selfState.inOutage)
+		t.Errorf("after Move: record = %+v, body = %q, inOutage = %v, want a new, live instance with the old body", s.Record, s.body, r.selfState.inOutage)
 	}
 	if old.State != Replaced || newsTo(r.sends, recOf(1).ID, next.ID) == nil {
-		t.Errorf("the old instance is %v, and it sends %+v", old.State, r.sends)
+		t.Errorf("after Move: old instance = %v, sent %+v, want it replaced and the new one announced", old.State, r.sends)
 	}
 }
 
@@ -116,11 +116,11 @@ func TestSenior(t *testing.T) {
 		got := r.LongerRunningDuplicate()
 		wrongDuplicate := got != 0 && got != tt.id
 		if (got == tt.id) != tt.want || wrongDuplicate {
-			t.Errorf("%s: got %d", tt.why, got)
+			t.Errorf("%s: LongerRunningDuplicate() = %d, want a duplicate found = %v", tt.why, got, tt.want)
 		}
 		r.receiveClaim("1 suspect unreachable")
 		if r.LongerRunningDuplicate() != 0 {
-			t.Errorf("%s: a peer that is out of rotation takes no name, but has the senior %d", tt.why, r.LongerRunningDuplicate())
+			t.Errorf("%s: LongerRunningDuplicate() = %d while out of rotation, want 0", tt.why, r.LongerRunningDuplicate())
 		}
 	}
 }
@@ -131,15 +131,15 @@ func TestBegan(t *testing.T) {
 	met := r.now
 	r.wait(time.Second)
 	if got := r.StartedAt(r.subject.ID); got != met {
-		t.Errorf("without a heartbeat: %v, want %v", got, met)
+		t.Errorf("StartedAt() without a heartbeat = %v, want %v", got, met)
 	}
 	if got := r.StartedAt(recOf(9).ID); got != r.now {
-		t.Errorf("an unknown one: %v, want %v", got, r.now)
+		t.Errorf("StartedAt(unknown ID) = %v, want %v", got, r.now)
 	}
 	r.step(Beats{Beats: []Beat{{Peer: r.subject.ID, Count: 61, Age: 2 * time.Second}}})
 	got := r.StartedAt(r.subject.ID)
 	want := r.now - 62*time.Second
 	if got != want {
-		t.Errorf("after a minute of heartbeats: %v, want %v", got, want)
+		t.Errorf("StartedAt() after a minute of heartbeats = %v, want %v", got, want)
 	}
 }

@@ -32,7 +32,7 @@ func partition(t *testing.T, n int) (cut, heal cost, falseSuspicions int) {
 		var took time.Duration
 		for ; !s.holds("whole", nil); took += lookEvery {
 			if took > time.Minute {
-				t.Fatalf("%s: not converged", command)
+				t.Fatalf("%s: the views did not converge within a minute", command)
 			}
 			w.run(lookEvery)
 		}
@@ -62,7 +62,7 @@ func TestPartitionCostIsBounded(t *testing.T) {
 	small := smallCut.datagrams + smallHeal.datagrams
 	large := cut.datagrams + heal.datagrams
 	if 2*large > 3*small {
-		t.Errorf("%d datagrams a member among 200, %d among 50: want at most 1.5 times as many", large, small)
+		t.Errorf("%d datagrams per member with 200 members and %d with 50, want at most 1.5 times as many", large, small)
 	}
 	checkPartition(t, cut, heal, falseSuspicions+smallFalseSuspicions)
 }
@@ -71,7 +71,7 @@ func TestPartitionCostIsBounded(t *testing.T) {
 func checkPartition(t *testing.T, cut, heal cost, falseSuspicions int) {
 	t.Helper()
 	if cut.dials > 25 {
-		t.Errorf("%d dials a member in the cut, want at most 25", cut.dials)
+		t.Errorf("%d dials per member during the partition, want at most 25", cut.dials)
 	}
 	if cut.took > 6*time.Second || heal.took > 4*time.Second || falseSuspicions > 0 {
 		t.Errorf("noticed after %v, healed after %v, %d false suspicions: want 6 s, 4 s and none", cut.took, heal.took, falseSuspicions)

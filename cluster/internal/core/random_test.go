@@ -205,10 +205,10 @@ func playFaults(seed uint64, lines []string) (steps uint64, broken string) {
 	}
 	limit := maxDamping + time.Minute
 	if took, ok := w.until(limit, func() bool { return s.holds("whole", nil) }); !ok {
-		return fail("not whole %v after the last fault:\n%s%s", took, s.views(), s.stats(s.hosts([]string{"all"})))
+		return fail("not converged %v after the last fault:\n%s%s", took, s.views(), s.stats(s.hosts([]string{"all"})))
 	}
 	if !s.holds("told", nil) {
-		return fail("not everybody has the tags of all:\n%s%s", s.views(), s.differences())
+		return fail("some members lack another member's current tags:\n%s%s", s.views(), s.differences())
 	}
 	for _, p := range w.running() {
 		holders := map[string]int{}
@@ -288,16 +288,16 @@ func (c *Core) check() string {
 		if r.State.gone() {
 			gone++
 			if slices.Contains(c.table.ring, r) {
-				return "a departed one is on the ring"
+				return "a departed member is on the ring"
 			}
 			if r.watch != nil && c.self.State != Left {
-				return "a departed one is watched"
+				return "a departed member is watched"
 			}
 		} else {
 			live++
 			ring++
 			if !slices.Contains(c.table.ring, r) {
-				return "a live one is not on the ring"
+				return "a live member is not on the ring"
 			}
 		}
 		if !slices.Contains(c.table.rowsNamed(r.Name), r) || !c.hasAddr(r) {
@@ -307,16 +307,16 @@ func (c *Core) check() string {
 			return "too many votes"
 		}
 		if r.scheduled != slices.Contains(c.table.scheduled, r) {
-			return "hot is wrong"
+			return "a row's scheduled flag disagrees with table.scheduled"
 		}
 		if len(r.votes) > 0 && !r.scheduled && !r.State.gone() {
-			return "votes that nobody will look at"
+			return "a row has votes but is not scheduled"
 		}
 		if (r.watch != nil) != slices.Contains(c.watches.partners, r) {
-			return "a watch without a partner"
+			return "a row's watch disagrees with the list of partners"
 		}
 		if w := r.watch; w != nil && w.dialing && c.now-w.lastDialAt > time.Minute {
-			return "a dial without a result"
+			return "a dial has been pending for over a minute"
 		}
 	}
 	switch {
@@ -329,7 +329,7 @@ func (c *Core) check() string {
 	case len(c.watches.partners) > 4*maxRingWalk:
 		return "too many partners"
 	case c.self.State >= Failed && c.self.State != Left:
-		return "this peer holds itself " + c.self.State.String()
+		return "this peer's own state is " + c.self.State.String()
 	}
 	return ""
 }

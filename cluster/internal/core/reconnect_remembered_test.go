@@ -42,7 +42,7 @@ func TestWhenARememberedPeerIsSeen(t *testing.T) {
 			t.Errorf("%s: unseen %v, want it seen: %v", tt.why, unseen, tt.seen)
 		}
 		if out := r.step(Tick{}); len(out.Forgotten) > 0 {
-			t.Errorf("%s: forgets %v", tt.why, out.Forgotten)
+			t.Errorf("%s: Forgotten = %v, want none", tt.why, out.Forgotten)
 		}
 	}
 }
@@ -54,7 +54,7 @@ func TestRememberedDuplicate(t *testing.T) {
 	got := r.contacted(time.Second)
 	unseen := r.Stats().Unseen
 	if got[5] == 0 || len(unseen) > 0 {
-		t.Errorf("contacts %v, unseen %v, want 5 and nobody", got, unseen)
+		t.Errorf("contacts = %v, Unseen = %v, want member 5 dialled and none unseen", got, unseen)
 	}
 }
 
@@ -66,7 +66,7 @@ func TestStartWithoutSeeds(t *testing.T) {
 		r.step(Remembered{[]RememberedMember{parseRemembered(t, fmt.Sprintf("%d m%d %d left", i, i, i), time.Hour)}})
 	}
 	if got := r.contacted(TickEvery); len(got) != 10 || total(got) != 10 {
-		t.Errorf("contacts %v, want each of ten once", got)
+		t.Errorf("contacts = %v, want one dial to each of the ten members", got)
 	}
 }
 
@@ -75,7 +75,7 @@ func TestRememberedPeerBacksOff(t *testing.T) {
 	r := newLoneFixture(t)
 	r.step(Remembered{[]RememberedMember{parseRemembered(t, "5 a 9 alive", 0)}})
 	if n := r.contacted(time.Minute)[5]; n < 24 || n > 40 {
-		t.Errorf("%d dials in a minute, want one in %v", n, maxReconnectWait)
+		t.Errorf("%d dials in a minute, want about one every %v", n, maxReconnectWait)
 	}
 }
 
@@ -91,7 +91,7 @@ func TestAbsenceAddsUp(t *testing.T) {
 	got := r.MembersToRemember()
 	want := parseRemembered(t, "5 a 9 failed", r.cfg.ForgetAfter-58*time.Second+stallWindow/localHealthMultiplier)
 	if !slices.Equal(got, []RememberedMember{want}) {
-		t.Errorf("remembers %v, want %v", got, want)
+		t.Errorf("MembersToRemember() = %v, want %v", got, want)
 	}
 	reported := 0
 	for range 70 {
@@ -99,7 +99,7 @@ func TestAbsenceAddsUp(t *testing.T) {
 		reported += len(r.step(Tick{}).Forgotten)
 	}
 	if got := r.MembersToRemember(); len(got) > 0 || reported != 1 {
-		t.Errorf("remembers %v after %d reports, want nobody after one", got, reported)
+		t.Errorf("after ForgetAfter: MembersToRemember() = %v with %d Forgotten reports, want no members and 1 report", got, reported)
 	}
 }
 
@@ -117,6 +117,6 @@ func TestMemories(t *testing.T) {
 		parseRemembered(t, "5 c 4 failed", time.Minute), parseRemembered(t, "6 d 5 left", time.Minute),
 	}
 	if got := r.MembersToRemember(); !slices.Equal(got, want) {
-		t.Errorf("remembers %v, want %v", got, want)
+		t.Errorf("MembersToRemember() = %v, want %v", got, want)
 	}
 }

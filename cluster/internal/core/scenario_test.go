@@ -702,7 +702,7 @@ func TestScenarios(t *testing.T) {
 				}
 				now.WriteString("\n")
 				if got.String() != b.expected && !*update {
-					t.Errorf("%s\nwrites\n%swants\n%s", strings.Join(b.head, "\n"), got.String(), b.expected)
+					t.Errorf("output of\n%s\ngot:\n%swant:\n%s", strings.Join(b.head, "\n"), got.String(), b.expected)
 				}
 			}
 			for _, b := range s.w.violations {
@@ -796,10 +796,10 @@ func TestSameSeed(t *testing.T) {
 	for seed := range uint64(10) {
 		trace, steps := play(seed)
 		if again, _ := play(seed); again != trace {
-			t.Errorf("seed %d gives %x and then %x", seed, trace, again)
+			t.Errorf("seed %d gave the traces %x and %x, want them identical", seed, trace, again)
 		}
 		if other, known := seeds[trace]; known || steps < 100 {
-			t.Errorf("seed %d gives %x after %d steps, and so does %d", seed, trace, steps, other)
+			t.Errorf("seed %d gave trace %x in %d steps (same trace as seed %d, if any), want a unique trace of at least 100 steps", seed, trace, steps, other)
 		}
 		seeds[trace] = seed
 	}
@@ -815,6 +815,6 @@ func TestSuspicionsAndFlapsAreCounted(t *testing.T) {
 	s.do("pause n3 3s")
 	s.do("run 20s")
 	if st := by.Stats(); st.Suspicions != before.Suspicions+1 || st.Flaps != before.Flaps+1 {
-		t.Errorf("%d suspicions and %d flaps, before the pause %d and %d", st.Suspicions, st.Flaps, before.Suspicions, before.Flaps)
+		t.Errorf("%d suspicions and %d flaps, before the pause %d and %d, want one more of each", st.Suspicions, st.Flaps, before.Suspicions, before.Flaps)
 	}
 }

@@ -86,7 +86,7 @@ func (r *fixture) playOutage(script string) {
 		case word == "leave":
 			r.step(Leave{})
 		default:
-			r.t.Fatalf("word %q", word)
+			r.t.Fatalf("unknown script word %q", word)
 		}
 	}
 }
@@ -171,7 +171,7 @@ func TestWhichOutagesCount(t *testing.T) {
 		r := newStartedFixture(t, tt.members)
 		r.playOutage(tt.script)
 		if got := r.Stats().DampingRemaining; got != tt.want || (r.self.State == Alive) != (got == free) {
-			t.Errorf("%s: %v and damped for %v, want %v", tt.why, r.self.State, got, tt.want)
+			t.Errorf("%s: state = %v, DampingRemaining = %v, want %v, and alive only if that is 0", tt.why, r.self.State, got, tt.want)
 		}
 	}
 }
@@ -240,10 +240,10 @@ func TestOwnRecord(t *testing.T) {
 		r := newStartedFixture(t, tt.members)
 		r.playOutage(tt.script)
 		if got := formatRec(&r.self.Record); got != tt.want {
-			t.Errorf("%s: got %q, want %q", tt.why, got, tt.want)
+			t.Errorf("%s: own record = %q, want %q", tt.why, got, tt.want)
 		}
 		if n := newsTo(r.sends, recOf(1).ID, r.self.ID); n == nil || formatRec(n) != tt.want {
-			t.Errorf("%s: others know %+v, want %q", tt.why, n, tt.want)
+			t.Errorf("%s: announced record = %+v, want %q", tt.why, n, tt.want)
 		}
 		got := r.Stats().Fault
 		want := parseRec(t, tt.want).Cause
@@ -251,7 +251,7 @@ func TestOwnRecord(t *testing.T) {
 			want = Damped
 		}
 		if got != want {
-			t.Errorf("%s: trouble %q, want %q", tt.why, got, want)
+			t.Errorf("%s: Stats().Fault = %q, want %q", tt.why, got, want)
 		}
 	}
 }

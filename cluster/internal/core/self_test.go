@@ -64,15 +64,15 @@ func TestTold(t *testing.T) {
 				r.receiveClaim(s)
 			}
 			if got := formatRec(&r.self.Record); got != tt.want {
-				t.Errorf("got %q, want %q", got, tt.want)
+				t.Errorf("own record = %q, want %q", got, tt.want)
 			}
 			if r.self.Prev != 0 {
-				t.Errorf("names %d as its predecessor", r.self.Prev)
+				t.Errorf("own predecessor = %d, want none", r.self.Prev)
 			}
 			if tt.want != "1 alive" && len(tt.told) == 1 {
 				for i := 1; i < 7; i++ {
 					if n := newsTo(r.sends, recOf(i).ID, r.self.ID); n == nil || formatRec(n) != tt.want {
-						t.Errorf("member %d is told %+v, want %q", i, n, tt.want)
+						t.Errorf("member %d was sent %+v, want %q", i, n, tt.want)
 					}
 				}
 			}
@@ -98,7 +98,7 @@ func TestToldOfThePast(t *testing.T) {
 			got = formatRec(n)
 		}
 		if got != tt.want {
-			t.Errorf("%s, told %s: answers %q, want %q", tt.script, tt.told, got, tt.want)
+			t.Errorf("after %s and the claim %s: reply = %q, want %q", tt.script, tt.told, got, tt.want)
 		}
 	}
 }
@@ -111,7 +111,7 @@ func TestToldByItself(t *testing.T) {
 	r.sends = nil
 	r.step(Gossip{From: r.self.ID, Records: []Record{r.table.export(r.self)}})
 	if len(r.sends) > 0 {
-		t.Errorf("it answers itself: %+v", r.sends)
+		t.Errorf("sent %+v in reply to its own gossip, want nothing", r.sends)
 	}
 }
 
@@ -125,7 +125,7 @@ func TestToldOfWhatStands(t *testing.T) {
 	r.receiveClaim("1 suspect unreachable")
 	n := newsTo(r.sends, recOf(1).ID, r.self.ID)
 	if n == nil || formatRec(n) != "1 suspect unreachable" {
-		t.Fatalf("answer %+v, want 1 suspect unreachable", n)
+		t.Fatalf("reply = %+v, want 1 suspect unreachable", n)
 	}
 
 	o := newFixture(t, 7) // a member that missed the verdict
@@ -134,11 +134,11 @@ func TestToldOfWhatStands(t *testing.T) {
 	out.Cause = Unreachable
 	o.step(Table{From: recOf(1).ID, Records: []Record{out}})
 	if o.subject.State != Alive || newsTo(o.sends, o.subject.ID, o.subject.ID) == nil {
-		t.Fatalf("%s, want it alive until it was asked", formatRec(&o.subject.Record))
+		t.Fatalf("record after a second-hand verdict = %s, want the member alive and asked to confirm", formatRec(&o.subject.Record))
 	}
 	o.step(Gossip{From: o.subject.ID, Records: []Record{out}})
 	if got := formatRec(&o.subject.Record); got != "1 suspect unreachable" {
-		t.Errorf("got %q after its own word", got)
+		t.Errorf("record after the member's confirmation = %q, want 1 suspect unreachable", got)
 	}
 }
 
@@ -157,19 +157,19 @@ func TestDamping(t *testing.T) {
 			}
 			r.wait(want - TickEvery)
 			if r.self.State != Suspect {
-				t.Fatalf("relapse %d: back before %v", relapse, want)
+				t.Fatalf("relapse %d: back in rotation before %v, want still suspect", relapse, want)
 			}
 			r.wait(2 * TickEvery)
 		}
 		if r.self.State != Alive {
-			t.Fatalf("relapse %d: not back after %v", relapse, want)
+			t.Fatalf("relapse %d: still out of rotation after %v, want alive", relapse, want)
 		}
 		r.wait(time.Minute)
 	}
 	r.wait(relapseWindow)
 	r.receiveClaim(formatRec(&Record{Incarnation: r.self.Incarnation, State: Suspect, Cause: Overdue}))
 	if r.self.State != Alive {
-		t.Error("after a long time in rotation the return is not free")
+		t.Error("the peer was damped after relapseWindow in rotation, want an immediate return")
 	}
 }
 
@@ -185,11 +185,11 @@ func TestOneOutageCountsOnce(t *testing.T) {
 		rec.Age = 0
 		r.step(Gossip{From: recOf(1).ID, Records: []Record{rec}})
 		if r.self.State == Alive {
-			t.Errorf("after %v: back at once, while its fault may last", gap)
+			t.Errorf("second verdict after %v: the peer returned immediately, want it to wait", gap)
 		}
 		r.wait(silentAfter)
 		if (r.self.State != Alive) != relapse || r.selfState.dampingLevel != 1 {
-			t.Errorf("after %v: %v with %d outages, want a relapse: %v", gap, r.self.State, r.selfState.dampingLevel, relapse)
+			t.Errorf("second verdict after %v: state = %v, dampingLevel = %d, want level 1 and out of rotation = %v", gap, r.self.State, r.selfState.dampingLevel, relapse)
 		}
 	}
 }
@@ -215,11 +215,11 @@ func TestVotesOnThisPeer(t *testing.T) {
 	v(1, 1, Silent)
 	v(1, 2, Silent)
 	if n, _ := r.selfState.countAccusers(); n != 0 {
-		t.Errorf("%d accuse this peer, want none: the votes are no newer than the first", n)
+		t.Errorf("countAccusers() = %d after outdated accusations, want 0", n)
 	}
 	v(1, 3, NoRoute)
 	if n, noRoute := r.selfState.countAccusers(); n != 1 || !noRoute {
-		t.Errorf("%d accuse this peer, no route %v, want 1 and true", n, noRoute)
+		t.Errorf("countAccusers() = %d, %v, want 1, true", n, noRoute)
 	}
 	for i := range 100 {
 		v(1000+i, 1, Silent)
@@ -229,7 +229,7 @@ func TestVotesOnThisPeer(t *testing.T) {
 	}
 	r.wait(voteTTL)
 	if len(r.selfState.votes) != 0 {
-		t.Errorf("keeps %d votes that are over", len(r.selfState.votes))
+		t.Errorf("%d votes remain after voteTTL, want 0", len(r.selfState.votes))
 	}
 }
 
@@ -283,11 +283,11 @@ func TestLeave(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(Leave{})
 	if got := formatRec(&r.self.Record); got != "2 left" {
-		t.Errorf("got %q, want 2 left", got)
+		t.Errorf("own record after Leave = %q, want 2 left", got)
 	}
 	for i := 1; i < 7; i++ {
 		if newsTo(r.sends, recOf(i).ID, r.self.ID) == nil {
-			t.Errorf("member %d is not told", i)
+			t.Errorf("member %d was not sent the leave announcement", i)
 		}
 	}
 	r.sends = nil
@@ -297,7 +297,7 @@ func TestLeave(t *testing.T) {
 	r.wait(3 * silentAfter)
 	r.step(Leave{})
 	if len(r.sends) != 0 || r.confidence.cutOff {
-		t.Errorf("sends %v after it left, cut off %v", r.sends, r.confidence.cutOff)
+		t.Errorf("after Leave: sent %v, cutOff = %v, want nothing and false", r.sends, r.confidence.cutOff)
 	}
 }
 
@@ -310,11 +310,11 @@ func TestLeaveInTheLastEpoch(t *testing.T) {
 	r.step(Leave{})
 	told := newsTo(r.sends, recOf(1).ID, r.self.ID)
 	if told == nil {
-		t.Fatal("nobody is told")
+		t.Fatal("Leave sent no announcement to member 1")
 	}
 	got, err := ParseGossip(AppendRecords(nil, FrameGossip, r.self.ID, []Record{*told})[1:])
 	if err != nil || len(got.Records) != 1 || got.Records[0].State != Left {
-		t.Errorf("member 1 reads %+v, %v, want a goodbye", got.Records, err)
+		t.Errorf("ParseGossip(leave announcement) = %+v, %v, want one record in state left", got.Records, err)
 	}
 }
 
@@ -329,11 +329,11 @@ func TestBackWithoutTheDead(t *testing.T) {
 	r.receiveClaim("1 suspect overdue")
 	r.receiveClaim(formatRec(&Record{Incarnation: r.self.Incarnation, State: Suspect, Cause: Overdue}))
 	if r.self.State != Suspect {
-		t.Fatal("the second return is free")
+		t.Fatal("setup: the peer is not damped after its second outage")
 	}
 	r.wait(minDamping + time.Second)
 	if r.self.State != Alive {
-		t.Errorf("is %v, want alive: the one that is alive is heard", r.self.State)
+		t.Errorf("own state after minDamping = %v, want alive", r.self.State)
 	}
 }
 
@@ -345,7 +345,7 @@ func TestAccusedInThePast(t *testing.T) {
 		r.sends = nil
 		r.step(VoteReceived{Vote{About: r.self.ID, From: recOf(1).ID, Incarnation: 1, Seq: 1, Evidence: says}})
 		if told := newsTo(r.sends, recOf(1).ID, r.self.ID) != nil; told != want || len(r.selfState.votes) > 0 {
-			t.Errorf("%v: told %v, want %v; %d votes count", says, told, want, len(r.selfState.votes))
+			t.Errorf("vote %v on an old incarnation: current record sent = %v, want %v; %d votes stored, want 0", says, told, want, len(r.selfState.votes))
 		}
 	}
 }

@@ -475,11 +475,11 @@ func (w *world) checkChange(p, o *simProc, sc shownChange) {
 	}
 	switch {
 	case !o.gone && !o.paused && !o.leaving && sc.kind == StateChanged && sc.to > Alive && sc.from == Alive && quiet > 15*time.Second:
-		w.recordViolation("%s takes the healthy %s for %v (%v) %v after the last fault", p.h.label, o.h.label, sc.to, sc.cause, quiet)
+		w.recordViolation("%s shows the healthy %s as %v (%v) %v after the last fault, want alive", p.h.label, o.h.label, sc.to, sc.cause, quiet)
 	case o.gone && w.now-o.died > 3*time.Second && sc.to == Alive && sc.from > Alive && quiet > 10*time.Second:
-		w.recordViolation("%s takes %s for alive, which died %v ago", p.h.label, o.h.label, w.now-o.died)
+		w.recordViolation("%s shows %s as alive, although that member died %v ago", p.h.label, o.h.label, w.now-o.died)
 	case o.gone && w.now-o.died > 10*time.Second && sc.kind == Joined && sc.to == Alive && !w.faulty && w.now-w.healed > 10*time.Second:
-		w.recordViolation("%s is born knowing %s as alive, which died %v ago", p.h.label, o.h.label, w.now-o.died)
+		w.recordViolation("newcomer %s shows %s as alive, although that member died %v ago", p.h.label, o.h.label, w.now-o.died)
 	}
 }
 

@@ -50,11 +50,11 @@ func failedRecs(n int) (recs []Record) {
 func TestExchangeAtNewAddress(t *testing.T) {
 	r := newFixture(t, 7)
 	if got := r.contacted(time.Second); len(got) > 0 {
-		t.Errorf("contacts %v, want nobody", got)
+		t.Errorf("contacts before the move = %v, want none", got)
 	}
 	r.step(Move{ID: r.self.ID + 1<<40, Addr: recOf(99).Addr})
 	if got := r.contacted(time.Second + 2*TickEvery); len(got) != 3 || total(got) != 3 {
-		t.Errorf("contacts %v, want three partners in turn", got)
+		t.Errorf("contacts after the move = %v, want three partners once each", got)
 	}
 	r.step(Table{From: r.subject.ID})
 	if got := r.contacted(5 * time.Second); len(got) > 0 {
@@ -69,7 +69,7 @@ func TestExchangeAtNewAddressBacksOff(t *testing.T) {
 	silent := r.watches.partners[0].ID
 	r.quiet[silent] = true
 	if got := r.contacted(10 * time.Second); total(got) < 6 || total(got) > 10 || got[silent] > 0 {
-		t.Errorf("contacts %v in 10 s, want about 8 times, and never %d", got, silent)
+		t.Errorf("contacts in 10 s = %v, want about 8 and none with the silent member %d", got, silent)
 	}
 }
 
@@ -143,7 +143,7 @@ func TestWhoIsLookedFor(t *testing.T) {
 			}
 			slices.Sort(got)
 			if !slices.Equal(got, tt.want) {
-				t.Errorf("looks for %v, want %v", got, tt.want)
+				t.Errorf("reconnect targets = %v, want %v", got, tt.want)
 			}
 		})
 	}
@@ -162,7 +162,7 @@ func TestLookingIsBounded(t *testing.T) {
 		t.Errorf("%d dials in 180 s, want about %d", n, most)
 	}
 	if len(got) != 150 {
-		t.Errorf("%d of 150 had their turn", len(got))
+		t.Errorf("%d of 150 lost members were dialled, want all", len(got))
 	}
 
 	// Recently heard members, such as those behind a new partition, have priority.
@@ -172,17 +172,17 @@ func TestLookingIsBounded(t *testing.T) {
 	got = r.contacted(10 * time.Second)
 	for _, rec := range recs[70:72] {
 		if n := got[rec.ID]; n < 3 {
-			t.Errorf("of 150, one of the two heard last is dialled %d times in 10 s, want at least 3", n)
+			t.Errorf("a recently heard member among 150 lost ones was dialled %d times in 10 s, want at least 3", n)
 		}
 	}
 
 	r = newFixture(t, 3)
 	r.step(Gossip{Records: recs[:1]})
 	if n := r.contacted(time.Second)[recs[0].ID]; n < 2 {
-		t.Errorf("one that is lost is dialled %d times in its first second, want at least 2", n)
+		t.Errorf("a single lost member was dialled %d times in the first second, want at least 2", n)
 	}
 	if n := r.contacted(time.Minute)[recs[0].ID]; n < 24 || n > 40 {
-		t.Errorf("it is dialled %d times in a minute, want every %v", n, maxReconnectWait)
+		t.Errorf("a single lost member was dialled %d times in a minute, want once every %v", n, maxReconnectWait)
 	}
 }
 
@@ -198,7 +198,7 @@ func TestSwimIsCorrectedBesideLostMembers(t *testing.T) {
 		n := got[r.subject.ID]
 		most := int(10*voteRequestRetryEvery/reconnectEvery) + 11
 		if n < 5 || total(got) > most {
-			t.Errorf("phase %d: %d exchanges with it and %d in all, want at least 5 and at most %d", phase, n, total(got), most)
+			t.Errorf("phase %d: %d exchanges with the partner and %d in total, want at least 5 and at most %d", phase, n, total(got), most)
 		}
 	}
 }
@@ -211,7 +211,7 @@ func TestOwnAddressIsNotDialled(t *testing.T) {
 	r.step(Gossip{Records: []Record{rec}})
 	r.hearOnly()
 	if got := r.contacted(5 * time.Second); !r.Stats().CutOff || got[5] > 0 || got[r.self.ID] > 0 {
-		t.Errorf("contacts %v, cut off %v, want only the others and true", got, r.Stats().CutOff)
+		t.Errorf("contacts = %v, CutOff = %v, want none at this peer's address and true", got, r.Stats().CutOff)
 	}
 }
 
@@ -244,7 +244,7 @@ func TestRememberedPeersTakeTurns(t *testing.T) {
 	r.step(Gossip{Records: []Record{lost}})
 	got := r.contacted(time.Minute)
 	if len(got) != 41 {
-		t.Errorf("%d of 41 were dialled in a minute", len(got))
+		t.Errorf("%d of 41 members were dialled in a minute, want all", len(got))
 	}
 	if n := got[lost.ID]; n < 20 {
 		t.Errorf("the lost member was dialled %d times in a minute, want at least 20", n)
@@ -264,20 +264,20 @@ func TestExchangeWhenTablesDiffer(t *testing.T) {
 		return n
 	}
 	if n := exchanges(r.Hash(), time.Minute); n != 0 {
-		t.Errorf("%d exchanges of equal tables", n)
+		t.Errorf("%d exchanges of equal tables, want 0", n)
 	}
 	if n := exchanges(1, minSyncInterval); n != 0 {
-		t.Errorf("%d exchanges before they differed for %v", n, minSyncInterval)
+		t.Errorf("%d exchanges before the tables had differed for %v, want 0", n, minSyncInterval)
 	}
 	if n := exchanges(1, 2*TickEvery); n != 1 {
 		t.Errorf("%d exchanges, want 1", n)
 	}
 	if n := exchanges(1, 10*time.Minute); n < 90 || n > 150 {
-		t.Errorf("%d exchanges in ten minutes, want one in %v", n, maxSyncInterval)
+		t.Errorf("%d exchanges in ten minutes, want about one every %v", n, maxSyncInterval)
 	}
 	exchanges(r.Hash(), TickEvery)
 	if n := exchanges(1, 2*minSyncInterval); n == 0 {
-		t.Error("after they were equal it waits as long as before")
+		t.Error("no exchange within 2*minSyncInterval, want a matching hash to reset the backoff")
 	}
 }
 
@@ -305,13 +305,13 @@ func TestHash(t *testing.T) {
 		return r.Hash()
 	}
 	if hash("5 a 1 alive", "6 b 2 failed") != hash("6 b 2 failed", "5 a 1 alive") {
-		t.Error("the order counts")
+		t.Error("Hash() depends on the order of the updates")
 	}
 	if hash("5 a 1 alive", "5 a 1 suspect") != hash("5 a 1 suspect") {
-		t.Error("the way there counts")
+		t.Error("Hash() depends on a member's earlier state")
 	}
 	if hash("5 a 1 alive") == hash("5 a 1 suspect") || hash() == hash("5 a 1 alive") {
-		t.Error("different tables are the same")
+		t.Error("Hash() is the same for different tables")
 	}
 	// After all kinds of updates, the incremental hash still equals the sum of the row checksums.
 	r := newFixture(t, 7)
@@ -326,7 +326,7 @@ func TestHash(t *testing.T) {
 		sum += row.checksum()
 	}
 	if r.Hash() != sum {
-		t.Error("the hash is out of step with the rows")
+		t.Error("Hash() differs from the sum of the row checksums")
 	}
 }
 
@@ -339,12 +339,12 @@ func checkIndexes(t testing.TB, c *Core) {
 	successorCount := 0
 	var ring, missing []ID
 	if len(c.table.dirty) > 0 {
-		t.Errorf("%d rows wait to be settled after a Step", len(c.table.dirty))
+		t.Errorf("%d rows are still dirty after a Step, want 0", len(c.table.dirty))
 	}
 	for i, r := range c.table.byID {
 		unsorted := i > 0 && c.table.byID[i-1].ID >= r.ID
 		if c.table.rows[r.ID] != r || unsorted {
-			t.Errorf("row %d is out of place", r.ID)
+			t.Errorf("row %d is unsorted in byID or missing from rows", r.ID)
 		}
 		if r.State.gone() {
 			gone++
@@ -368,7 +368,7 @@ func checkIndexes(t testing.TB, c *Core) {
 		for ; r != nil; r = r.nextByAddr {
 			addrs++
 			if r.Addr != a {
-				t.Errorf("row %d is under another address", r.ID)
+				t.Errorf("row %d is indexed under the wrong address", r.ID)
 			}
 		}
 	}
@@ -384,7 +384,7 @@ func checkIndexes(t testing.TB, c *Core) {
 	}
 	n := len(c.table.rows)
 	if gone != c.table.numGone || names != n || addrs != n || successorCount != 0 || len(c.table.byID) != n {
-		t.Errorf("%d rows: gone %d and %d, %d by name, %d by address, %d heirs too few", n, gone, c.table.numGone, names, addrs, successorCount)
+		t.Errorf("the indexes disagree with the %d rows: %d departed and numGone = %d, %d by name, %d by address, %d successors missing", n, gone, c.table.numGone, names, addrs, successorCount)
 	}
 	if !slices.Equal(ids(c.table.ring), ring) || !slices.Equal(ids(c.table.missing), missing) {
 		t.Errorf("ring %v, want %v; missing %v, want %v", ids(c.table.ring), ring, ids(c.table.missing), missing)
@@ -415,7 +415,7 @@ func TestIndexesFollow(t *testing.T) {
 		checkIndexes(t, r.Core)
 	}
 	if r.table.numGone != 0 {
-		t.Errorf("%d departed after their time", r.table.numGone)
+		t.Errorf("%d departed members remain after their retention, want 0", r.table.numGone)
 	}
 }
 
@@ -442,13 +442,13 @@ func TestBlind(t *testing.T) {
 	r.antiEntropy.lastAckAt = r.now
 	r.antiEntropy.nextFallbackAt = 0
 	if got := r.contacted(udpBlockedAfter); len(got) != 0 {
-		t.Errorf("exchanges with %v too soon", got)
+		t.Errorf("exchanges before udpBlockedAfter = %v, want none", got)
 	}
 	if n := total(r.contacted(time.Second)); n != 1 {
 		t.Errorf("%d exchanges after %v, want 1", n, udpBlockedAfter)
 	}
 	if got := r.contacted(2 * time.Minute); len(got) < 3 || len(got) > 5 || total(got) != len(got) {
-		t.Errorf("exchanges in two minutes: %v, want one in %v, each with another partner", got, fallbackSyncEvery)
+		t.Errorf("exchanges in two minutes = %v, want one every %v, each with a different partner", got, fallbackSyncEvery)
 	}
 }
 
@@ -459,7 +459,7 @@ func TestNotBlind(t *testing.T) {
 	for i := range 30 {
 		r.step(Ack{Peer: recOf(1 + i%2).ID, Hash: r.Hash()})
 		if got := r.contacted(2 * time.Second); len(got) > 0 {
-			t.Fatalf("after %d pings: exchanges with %v", i+1, got)
+			t.Fatalf("after %d pings: exchanges with %v, want none", i+1, got)
 		}
 	}
 }
@@ -475,7 +475,7 @@ func TestAckCarriesSignsOfLife(t *testing.T) {
 		t.Errorf("heard %v at %v, want %d now and %d two seconds ago", out.Heard, r.now, sender, other)
 	}
 	if got := r.AppendAckBeats(nil, r.now); !slices.Contains(got, Beat{sender, 5, 0}) {
-		t.Errorf("forwards %v, want %d without an age", got, sender)
+		t.Errorf("AppendAckBeats() = %v, want member %d with age 0", got, sender)
 	}
 }
 
@@ -486,17 +486,17 @@ func TestUnseen(t *testing.T) {
 	r.step(Gossip{Records: []Record{parseMember(t, "8 b 2 alive")}})
 	r.wait(TickEvery)
 	if got := r.Stats().Unseen; len(got) != 1 || got[0].Name != "a" {
-		t.Errorf("unseen %v, want a", got)
+		t.Errorf("Stats().Unseen = %v, want only member a", got)
 	}
 	if known, gone := r.Departed("a"); !known || !gone {
-		t.Error("a is not known as gone")
+		t.Error("Departed(a) is not true, true for a remembered member")
 	}
 	if known, _ := r.Departed("c"); known {
-		t.Error("c is known")
+		t.Error("Departed(c) reports an unknown name as known")
 	}
 	out := r.step(Forget{Name: "a"})
 	if got := r.Stats().Unseen; len(got) != 0 || len(out.Forgotten) != 1 {
-		t.Errorf("unseen %v after it was forgotten, told of %v", got, out.Forgotten)
+		t.Errorf("after Forget: Unseen = %v, Forgotten = %v, want none and one", got, out.Forgotten)
 	}
 }
 
@@ -506,10 +506,10 @@ func TestUnseenIsForgottenByName(t *testing.T) {
 	r.step(Remembered{[]RememberedMember{{ID: 5, Name: "a", Addr: recOf(9).Addr}, {ID: 7, Name: "b", Addr: recOf(8).Addr}}})
 	r.step(Gossip{Records: []Record{parseMember(t, "4 a 2 forgotten")}})
 	if got := r.Stats().Unseen; len(got) != 1 || got[0].Name != "b" {
-		t.Errorf("unseen %v, want b", got)
+		t.Errorf("Stats().Unseen = %v, want only member b", got)
 	}
 	if out := r.step(Tick{}); len(out.Forgotten) != 1 || out.Forgotten[0].Name != "a" {
-		t.Errorf("told of %v, want a", out.Forgotten)
+		t.Errorf("Forgotten = %v, want only member a", out.Forgotten)
 	}
 }
 
@@ -536,7 +536,7 @@ func TestMembersSearchInDifferentOrders(t *testing.T) {
 		}
 	}
 	if len(first) != 7 {
-		t.Errorf("the first dials of 60 members go to %d of 7 lost ones", len(first))
+		t.Errorf("the first dials of 60 members go to %d of 7 lost ones, want all 7", len(first))
 	}
 }
 
@@ -570,7 +570,7 @@ func TestWhichTablesAreRelated(t *testing.T) {
 			recs = append(recs, rec)
 		}
 		if got := r.IsSameCluster("a", recs); got != tt.want {
-			t.Errorf("%s: related %v, want %v", tt.why, got, tt.want)
+			t.Errorf("%s: IsSameCluster() = %v, want %v", tt.why, got, tt.want)
 		}
 	}
 }

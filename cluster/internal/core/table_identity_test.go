@@ -15,7 +15,7 @@ func parseMember(t testing.TB, s string) (rec Record) {
 	f := strings.Fields(s)
 	var host, prev int
 	if _, err := fmt.Sscan(strings.Join(f[:3], " "), &rec.ID, &rec.Name, &host); err != nil {
-		t.Fatalf("member %q: %v", s, err)
+		t.Fatalf("parse member %q: %v", s, err)
 	}
 	if len(f) == 6 {
 		fmt.Sscan(f[5], &prev)
@@ -105,7 +105,7 @@ func TestNames(t *testing.T) {
 					for _, row := range r.table.byID {
 						in, ok := r.Shown(row.ID)
 						if row.ID < 1000 && ok != shown[row.ID] {
-							t.Errorf("order %v: shown %v, and the changes say %v", order, ok, shown[row.ID])
+							t.Errorf("order %v: Shown() = %v, but the reported changes imply %v", order, ok, shown[row.ID])
 						}
 						if row.ID >= 1000 || !ok {
 							continue
@@ -114,7 +114,7 @@ func TestNames(t *testing.T) {
 						got = append(got, strings.TrimSpace(s))
 					}
 					if got := strings.Join(got, ", "); got != tt.want {
-						t.Errorf("order %v, together %v: got %q, want %q", order, together, got, tt.want)
+						t.Errorf("order %v, in one batch = %v: view = %q, want %q", order, together, got, tt.want)
 					}
 				}
 			})
@@ -143,7 +143,7 @@ func TestReplacedAndAlive(t *testing.T) {
 			t.Errorf("%s: %v with predecessor %d, want alive and %d", tt.why, c.self.State, c.self.Prev, other.ID)
 		}
 		if c.self.Incarnation > 7 {
-			t.Errorf("%s: contradicted %d times in five seconds, want once a second", tt.why, c.self.Incarnation-1)
+			t.Errorf("%s: refuted %d times in five seconds, want at most once a second", tt.why, c.self.Incarnation-1)
 		}
 	}
 }
@@ -166,7 +166,7 @@ func TestToldWhoReplacedIt(t *testing.T) {
 		}
 	}
 	if c.self.State != Alive || c.self.Incarnation != 3 || c.self.Prev != 6 {
-		t.Errorf("%v in epoch %d with predecessor %d, want alive, 3 and 6", c.self.State, c.self.Incarnation, c.self.Prev)
+		t.Errorf("state = %v, incarnation = %d, predecessor = %d, want alive, 3 and 6", c.self.State, c.self.Incarnation, c.self.Prev)
 	}
 }
 
@@ -179,7 +179,7 @@ func TestForgottenHeir(t *testing.T) {
 	r.step(Gossip{Records: []Record{successor}})
 	r.receiveClaim("1 replaced")
 	if r.self.Prev != 0 {
-		t.Errorf("names %d as its predecessor", r.self.Prev)
+		t.Errorf("own predecessor = %d, want none", r.self.Prev)
 	}
 }
 
@@ -189,7 +189,7 @@ func TestLeaverShowsItself(t *testing.T) {
 	r.step(Gossip{Records: []Record{parseMember(t, "5 "+r.self.Name+" 1 alive")}})
 	r.step(Leave{})
 	if in, ok := r.Shown(r.self.ID); !ok || in.ShownState != Left {
-		t.Errorf("shown %v as %v, want left", ok, in.ShownState)
+		t.Errorf("Shown(self) = %v with state %v, want true and left", ok, in.ShownState)
 	}
 }
 
@@ -241,7 +241,7 @@ func TestForget(t *testing.T) {
 	r.step(Gossip{Records: recs})
 	for name, want := range map[string][2]bool{"a": {true, true}, "A": {false, true}, "b": {true, true}, "c": {true, false}, "d": {true, false}, "e": {false, true}} {
 		if known, gone := r.Departed(name); known != want[0] || gone != want[1] {
-			t.Errorf("%s: known %v, gone %v, want %v", name, known, gone, want)
+			t.Errorf("Departed(%s) = %v, %v, want %v", name, known, gone, want)
 		}
 	}
 	r.sends = nil
@@ -250,16 +250,16 @@ func TestForget(t *testing.T) {
 	}
 	for id, want := range map[ID]State{5: Forgotten, 6: Forgotten, 7: Failed, 8: Alive, 9: Suspect, r.self.ID: Alive} {
 		if got := r.table.rows[id].State; got != want {
-			t.Errorf("%d: got %v, want %v", id, got, want)
+			t.Errorf("state of member %d after Forget = %v, want %v", id, got, want)
 		}
 	}
 	for i := 1; i < 3; i++ {
 		if n := newsTo(r.sends, recOf(i).ID, 5); n == nil || n.State != Forgotten {
-			t.Errorf("member %d is told %+v, want that 5 is forgotten", i, n)
+			t.Errorf("member %d was sent %+v, want member 5 as forgotten", i, n)
 		}
 	}
 	if known, _ := r.Departed("a"); known {
-		t.Error("a forgotten name is known")
+		t.Error("Departed reports a forgotten name as known, want unknown")
 	}
 }
 
@@ -291,14 +291,14 @@ func TestForgetInstances(t *testing.T) {
 			r.playOutage("deaf 35s")
 		}
 		if _, gone := r.Departed("a"); gone != tt.gone {
-			t.Errorf("%s: gone %v, want %v", tt.why, gone, tt.gone)
+			t.Errorf("%s: Departed(a) reports gone = %v, want %v", tt.why, gone, tt.gone)
 		}
 		r.step(Forget{Name: "a"})
 		if rec, _ := r.Lookup(5); rec.State != tt.want {
-			t.Errorf("%s: got %v, want %v", tt.why, rec.State, tt.want)
+			t.Errorf("%s: state after Forget = %v, want %v", tt.why, rec.State, tt.want)
 		}
 		if got := r.Stats().Unseen; len(got) != 1 || got[0].Name != "z" {
-			t.Errorf("%s: still looks for %v, want z", tt.why, got)
+			t.Errorf("%s: Stats().Unseen = %v, want only member z", tt.why, got)
 		}
 		checkIndexes(t, r.Core)
 	}
@@ -311,7 +311,7 @@ func TestForgetItself(t *testing.T) {
 	_, gone := r.Departed(r.self.Name)
 	r.step(Forget{Name: r.self.Name})
 	if gone || r.self.State != Left {
-		t.Errorf("gone %v and %v, want false and left", gone, r.self.State)
+		t.Errorf("own name departed = %v, own state after Forget = %v, want false and left", gone, r.self.State)
 	}
 }
 

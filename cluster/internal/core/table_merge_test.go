@@ -12,7 +12,7 @@ import (
 func parseRec(t testing.TB, s string) (rec Record) {
 	var state, cause string
 	if n, _ := fmt.Sscan(s, &rec.Incarnation, &state, &cause); n < 2 {
-		t.Fatalf("record %q", s)
+		t.Fatalf("record %q needs an incarnation and a state", s)
 	}
 	for st := Alive; st <= Replaced; st++ {
 		if st.String() == state {
@@ -25,7 +25,7 @@ func parseRec(t testing.TB, s string) (rec Record) {
 		}
 	}
 	if rec.State == 0 || rec.Cause.String() != cause {
-		t.Fatalf("record %q", s)
+		t.Fatalf("record %q has an unknown state or cause", s)
 	}
 	return rec
 }
@@ -124,17 +124,17 @@ func TestMerge(t *testing.T) {
 				r.step(Table{From: from, Records: []Record{rec}})
 			}
 			if got := formatRec(&r.subject.Record); got != tt.now {
-				t.Errorf("at once: got %q, want %q", got, tt.now)
+				t.Errorf("record right after the merge = %q, want %q", got, tt.now)
 			}
 			heldBack := tt.how == "table" && r.subject.pendingVerdict != nil
 			if tt.now != tt.later || heldBack {
 				if n := newsTo(r.sends, rec.ID, rec.ID); n == nil || formatRec(n) != tt.got || n.DampingLevel != rec.DampingLevel {
-					t.Errorf("the member is told %+v, want %+v", n, rec)
+					t.Errorf("the accused member was sent %+v, want %+v", n, rec)
 				}
 			}
 			r.wait(verdictConfirmWait)
 			if got := formatRec(&r.subject.Record); got != tt.later {
-				t.Errorf("after the wait: got %q, want %q", got, tt.later)
+				t.Errorf("record after verdictConfirmWait = %q, want %q", got, tt.later)
 			}
 		})
 	}
@@ -155,7 +155,7 @@ func TestOutOfDateNewsIsAnswered(t *testing.T) {
 		rec.Cause = Overdue
 		r.step(Gossip{From: tt.from, Records: []Record{rec}})
 		if got := newsTo(r.sends, tt.from, rec.ID) != nil; got != tt.want {
-			t.Errorf("news of %d: answered %v, want %v", tt.from, got, tt.want)
+			t.Errorf("outdated gossip from %d: replied = %v, want %v", tt.from, got, tt.want)
 		}
 	}
 }
@@ -165,7 +165,7 @@ func TestKnownNewsEndsHere(t *testing.T) {
 	r := newFixture(t, 7)
 	r.apply(parseRec(t, "1 suspect overdue"))
 	if out := r.receiveNews(recOf(1).ID, "1 suspect overdue"); len(out.Sends) > 0 {
-		t.Errorf("sends %+v", out.Sends)
+		t.Errorf("sent %+v after a known update, want nothing", out.Sends)
 	}
 }
 
@@ -184,7 +184,7 @@ func TestTableCausesNoNews(t *testing.T) {
 		rec.State = in.State
 		rec.Cause = in.Cause
 		if out := r.step(Table{From: recOf(1).ID, Records: []Record{rec}}); len(out.Sends) > 0 {
-			t.Errorf("member %d, %s: sends %+v", tt.member, tt.rec, out.Sends)
+			t.Errorf("member %d, %s: sends %+v, want nothing", tt.member, tt.rec, out.Sends)
 		}
 	}
 }
@@ -206,7 +206,7 @@ func TestFirstTableHandsOnWhatIsFresh(t *testing.T) {
 		}
 	}
 	if len(relayed) != 1 || relayed[0] != recs[3].ID {
-		t.Errorf("hands on %v, want only %v", relayed, recs[3].ID)
+		t.Errorf("relayed %v, want only %v", relayed, recs[3].ID)
 	}
 }
 
@@ -223,13 +223,13 @@ func TestFirstTable(t *testing.T) {
 			t.Errorf("%d members: %d log lines, want %d", members, len(out.Logs), lines)
 		}
 		if len(r.sends) != 3 {
-			t.Errorf("%d members: %d messages, want its news, its tags and a batch", members, len(r.sends))
+			t.Errorf("%d members: sent %d messages, want 3 (own record, metadata and one batch)", members, len(r.sends))
 		}
 		if got := r.sends[0].To; len(got) != members-1 {
 			t.Errorf("%d members: announces itself to %v, want each of the others once", members, got)
 		}
 		if out := r.step(Table{From: recOf(1).ID, Records: tableOf(members)}); len(out.Logs) > 0 {
-			t.Errorf("%d members: logs %v of the second table", members, out.Logs)
+			t.Errorf("%d members: the second table logged %v, want nothing", members, out.Logs)
 		}
 	}
 }
@@ -243,7 +243,7 @@ func TestOwnTable(t *testing.T) {
 	r.step(Table{From: r.self.ID, Records: []Record{twin}})
 	r.step(Table{From: r.self.ID, Records: r.Table(nil)})
 	if r.Stats().Joined || !r.NeedsNewID() {
-		t.Errorf("joined %v, spent %v, want false and true", r.Stats().Joined, r.NeedsNewID())
+		t.Errorf("Joined = %v, NeedsNewID() = %v, want false and true", r.Stats().Joined, r.NeedsNewID())
 	}
 }
 
@@ -255,7 +255,7 @@ func TestTableCarriesTheNewestNumber(t *testing.T) {
 	x.step(MetadataVersion{Peer: x.subject.ID, Version: 5})
 	y.step(Table{From: recOf(1).ID, Records: x.Table(nil)})
 	if x.Hash() != y.Hash() {
-		t.Errorf("the tables differ: numbers %d and %d", x.subject.Record.MetaVersion, y.subject.Record.MetaVersion)
+		t.Errorf("hashes differ after the merge (MetaVersion %d and %d), want them equal", x.subject.Record.MetaVersion, y.subject.Record.MetaVersion)
 	}
 }
 
@@ -279,7 +279,7 @@ func TestUnseenOutagesCount(t *testing.T) {
 			}
 		}
 		if got := r.selfState.partitionAt > 0; got != tt.want {
-			t.Errorf("%d members say %q: a break %v, want %v", tt.members, tt.news, got, tt.want)
+			t.Errorf("%d members gossip %q: partition detected = %v, want %v", tt.members, tt.news, got, tt.want)
 		}
 	}
 }
@@ -311,7 +311,7 @@ func TestTablesBecomeEqual(t *testing.T) {
 			gx := formatRec(&x.subject.Record)
 			gy := formatRec(&y.subject.Record)
 			if gx != gy || x.Hash() != y.Hash() {
-				t.Errorf("%q and %q become %q and %q, want them equal", a, b, gx, gy)
+				t.Errorf("records %q and %q became %q and %q, want equal records and hashes", a, b, gx, gy)
 			}
 		}
 	}
@@ -336,11 +336,11 @@ func TestAge(t *testing.T) {
 	rec.Age = time.Hour
 	r.step(Table{From: recOf(1).ID, Records: []Record{rec}})
 	if got := r.table.export(r.subject).Age; got != time.Hour {
-		t.Errorf("gone for %v, want an hour", got)
+		t.Errorf("exported Age = %v, want 1h", got)
 	}
 	in, _ := r.Shown(rec.ID)
 	if in.Since != r.now {
-		t.Errorf("shown so since %v ago, want since now", r.now-in.Since)
+		t.Errorf("Shown().Since is %v ago, want now", r.now-in.Since)
 	}
 }
 
@@ -351,7 +351,7 @@ func TestAgeOutlastsTheCause(t *testing.T) {
 	r.wait(time.Second)
 	r.receiveNews(r.subject.ID, "1 suspect mute", func(rec *Record) { rec.Age = 0 })
 	if got := r.table.export(r.subject).Age; got != time.Second {
-		t.Errorf("suspect for %v, want a second", got)
+		t.Errorf("exported Age = %v, want 1s", got)
 	}
 }
 
@@ -383,7 +383,7 @@ func TestAdmit(t *testing.T) {
 		out := r.step(Table{From: recOf(1).ID, Records: []Record{rec}})
 		for _, c := range out.Changes {
 			if c.Peer == rec.ID && c.Kind != Joined {
-				t.Errorf("%s: change %d, want that it joined alone", tt.rec, c.Kind)
+				t.Errorf("%s: change kind = %d, want only Joined", tt.rec, c.Kind)
 			}
 		}
 		got := ""
@@ -402,7 +402,7 @@ func TestNewMemberIsAskedForItsRecord(t *testing.T) {
 	r.step(Gossip{Records: []Record{recOf(3)}})
 	r.wait(2 * fetchMetadataAfter)
 	if !slices.ContainsFunc(r.sends, func(s Send) bool { return s.Msg == MetadataRequest{From: r.self.ID, Owner: recOf(3).ID, MinVersion: 1} }) {
-		t.Errorf("sends %+v, want a request", r.sends)
+		t.Errorf("sent %+v, want a MetadataRequest for the new member", r.sends)
 	}
 }
 
@@ -420,7 +420,7 @@ func TestSweepOneByOne(t *testing.T) {
 		r.now += time.Hour
 		r.tickNow()
 		if got := r.out.Changes; len(got) != 1 || got[0].Kind != Dropped || got[0].Peer != rec.ID {
-			t.Errorf("changes %+v, want that %d is dropped", got, rec.ID)
+			t.Errorf("changes = %+v, want only member %d dropped", got, rec.ID)
 		}
 	}
 }
@@ -435,18 +435,18 @@ func TestSweep(t *testing.T) {
 		r.now += keep - time.Second
 		r.tickNow()
 		if r.table.rows[rec.ID] == nil {
-			t.Errorf("%v: dropped too soon", state)
+			t.Errorf("%v member was dropped before its retention ended", state)
 		}
 		r.now += time.Second
 		r.tickNow()
 		if r.table.rows[rec.ID] != nil || r.table.numGone != 0 {
-			t.Errorf("%v: not dropped", state)
+			t.Errorf("%v member is still in the table after its retention", state)
 		}
 		if _, ok := r.Shown(rec.ID); ok {
-			t.Errorf("%v: shown still", state)
+			t.Errorf("%v member is still shown after its retention", state)
 		}
 		if r.table.nextExpiry != never {
-			t.Errorf("%v: looked for again at %v", state, r.table.nextExpiry)
+			t.Errorf("%v member: nextExpiry = %v, want never", state, r.table.nextExpiry)
 		}
 	}
 }
@@ -462,7 +462,7 @@ func TestFailedAreForgotten(t *testing.T) {
 		r.now += 72*time.Hour - time.Second
 		r.tickNow()
 		if got := r.table.rows[rec.ID]; got == nil || got.State == want {
-			t.Fatalf("%+v a second too soon, want %v later", got, want)
+			t.Fatalf("row a second before its deadline = %+v, want it present and not yet %v", got, want)
 		}
 		r.now += time.Second
 		r.tickNow()
@@ -471,7 +471,7 @@ func TestFailedAreForgotten(t *testing.T) {
 			got = row.State
 		}
 		if _, shown := r.Shown(rec.ID); got != want || shown {
-			t.Errorf("%v, shown %v, want %v", got, shown, want)
+			t.Errorf("at the deadline: state = %v, shown = %v, want %v and false", got, shown, want)
 		}
 	}
 }
@@ -489,12 +489,12 @@ func TestTableIsBounded(t *testing.T) {
 	}
 	r.step(Table{From: recOf(1).ID, Records: recs})
 	if r.table.numGone != maxGone {
-		t.Fatalf("%d are gone, want %d", r.table.numGone, maxGone)
+		t.Fatalf("numGone = %d, want %d", r.table.numGone, maxGone)
 	}
 	other := recOf(90)
 	other.State = Left
 	if out := r.step(Table{From: recOf(1).ID, Records: []Record{other}}); len(out.Changes) > 0 {
-		t.Errorf("one more in the table of another changed %+v", out.Changes)
+		t.Errorf("merging a departed member into a full table caused the changes %+v, want none", out.Changes)
 	}
 	for i := range 3 {
 		rec := r.table.export(r.table.rows[recOf(1+i).ID])
@@ -503,7 +503,7 @@ func TestTableIsBounded(t *testing.T) {
 	}
 	r.tickNow()
 	if r.table.numGone != maxGone || r.table.rows[recOf(1).ID] == nil || r.table.rows[recs[maxGone-1].ID] != nil {
-		t.Errorf("%d are gone, want the %d latest", r.table.numGone, maxGone)
+		t.Errorf("numGone = %d, want %d with the oldest evicted", r.table.numGone, maxGone)
 	}
 }
 
@@ -524,7 +524,7 @@ func TestRingIsBounded(t *testing.T) {
 	a := r.table.rows[rec.ID].State
 	b := r.table.rows[recOf(1).ID].State
 	if a != Left || b != Suspect {
-		t.Errorf("news that needs no room: got %v and %v, want left and suspect", a, b)
+		t.Errorf("states after updates to a full ring = %v and %v, want left and suspect", a, b)
 	}
 }
 
@@ -538,14 +538,14 @@ func TestBeats(t *testing.T) {
 		return len(out.Heard)
 	}
 	if beat(5, time.Second) != 1 || beat(5, 0) != 0 || beat(4, 0) != 0 || beat(6, 2*time.Second) != 0 {
-		t.Error("a heartbeat that is no news counts")
+		t.Error("want the first heartbeat reported as heard, and the duplicate and outdated ones ignored")
 	}
 	beat(7, -time.Hour)
 	if r.table.rows[id].lastSeen > r.now {
-		t.Errorf("heard in %v", r.table.rows[id].lastSeen-r.now)
+		t.Errorf("lastSeen is %v in the future after a heartbeat with a negative age", r.table.rows[id].lastSeen-r.now)
 	}
 	if got := r.AppendAckBeats(nil, r.now); len(got) != 2 || got[0].Peer != r.self.ID || got[1].Count != 7 {
-		t.Errorf("sends on %v", got)
+		t.Errorf("AppendAckBeats() = %v, want this peer's heartbeat and one with count 7", got)
 	}
 }
 
@@ -566,7 +566,7 @@ func TestDigest(t *testing.T) {
 	r.receiveOwnNews("1 left", left)
 	want := []Beat{{r.self.ID, 3661, 0}, {early.ID, 5, 1500 * time.Millisecond}} // the clock began an hour ago
 	if got := r.AppendAckBeats(nil, r.now+500*time.Millisecond); !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
+		t.Errorf("AppendAckBeats() = %v, want %v", got, want)
 	}
 }
 
@@ -589,6 +589,6 @@ func TestDigestInTurn(t *testing.T) {
 		}
 	}
 	if len(seen) != 300 {
-		t.Errorf("%d have had their turn in five digests, want 300", len(seen))
+		t.Errorf("five digests covered %d members, want 300", len(seen))
 	}
 }

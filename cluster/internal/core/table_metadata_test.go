@@ -36,10 +36,10 @@ func TestRecords(t *testing.T) {
 		}
 		r.wait(time.Second)
 		if in, _ := r.Shown(id); in.BodyVersion != tt.want {
-			t.Errorf("%s: number %d, want %d", tt.why, in.BodyVersion, tt.want)
+			t.Errorf("%s: BodyVersion = %d, want %d", tt.why, in.BodyVersion, tt.want)
 		}
 		if asks := r.requests(id); asks > 0 != tt.asks || asks > 5 {
-			t.Errorf("%s: asks %d times, want it %v", tt.why, asks, tt.asks)
+			t.Errorf("%s: %d metadata requests, want any = %v and at most 5", tt.why, asks, tt.asks)
 		}
 	}
 }
@@ -79,7 +79,7 @@ func TestRequestsBackOff(t *testing.T) {
 	r.wait(2 * maxSyncInterval)
 	r.step(MetadataVersion{Peer: id, Version: 3})
 	if n := r.requests(id); n > 0 || r.NeedsTick() {
-		t.Errorf("%d requests after its owner left, more to come %v", n, r.NeedsTick())
+		t.Errorf("after the owner left: %d requests, NeedsTick() = %v, want 0 and false", n, r.NeedsTick())
 	}
 }
 
@@ -92,7 +92,7 @@ func TestWhoIsAsked(t *testing.T) {
 	r.sends = nil
 	r.step(Gossip{From: rec.ID, Records: []Record{rec}})
 	if n := r.requests(rec.ID); n > 0 {
-		t.Errorf("%d requests for a record that is on its way", n)
+		t.Errorf("%d requests for metadata that its owner is already sending, want 0", n)
 	}
 	r.step(Gossip{From: recOf(2).ID, Records: []Record{rec}})
 	r.step(Gossip{From: recOf(3).ID, Records: []Record{rec}})
@@ -101,7 +101,7 @@ func TestWhoIsAsked(t *testing.T) {
 	for _, s := range r.sends {
 		if w, ok := s.Msg.(MetadataRequest); ok {
 			if w.MinVersion != 2 || w.OverTCP != (len(asked) > 0) {
-				t.Errorf("request %d is %+v", len(asked), w)
+				t.Errorf("request %d is %+v, want MinVersion 2 and OverTCP only on retries", len(asked), w)
 			}
 			asked = append(asked, s.To...)
 		}
@@ -174,7 +174,7 @@ func TestForgedRecord(t *testing.T) {
 		r := newFixture(t, 3)
 		out := r.step(tt.in)
 		if r.self.bodyVersion != tt.want || r.self.Record.MetaVersion != tt.want {
-			t.Errorf("%s: number %d and %d, want %d", why, r.self.bodyVersion, r.self.Record.MetaVersion, tt.want)
+			t.Errorf("%s: bodyVersion = %d, MetaVersion = %d, want both %d", why, r.self.bodyVersion, r.self.Record.MetaVersion, tt.want)
 		}
 		spread := false
 		for _, s := range out.Sends {
@@ -183,10 +183,10 @@ func TestForgedRecord(t *testing.T) {
 			}
 		}
 		if spread != (tt.want > 1) {
-			t.Errorf("%s: spreads its own %v", why, spread)
+			t.Errorf("%s: own metadata broadcast = %v, want %v", why, spread, tt.want > 1)
 		}
 		if _, record := tt.in.(Metadata); record && spread != (warningsIn(out) == 1) {
-			t.Errorf("%s: logs %v", why, out.Logs)
+			t.Errorf("%s: logs = %v, want one warning = %v", why, out.Logs, spread)
 		}
 	}
 }
@@ -197,7 +197,7 @@ func TestSetRecord(t *testing.T) {
 	out := r.step(SetMetadata{Body: []byte("new"), Data: 7})
 	in, _ := r.Shown(r.self.ID)
 	if in.BodyVersion != 2 || string(in.Body) != "new" || in.Data != 7 {
-		t.Errorf("shown %d %q %v, want 2 new 7", in.BodyVersion, in.Body, in.Data)
+		t.Errorf("own BodyVersion, Body, Data = %d, %q, %v, want 2, new, 7", in.BodyVersion, in.Body, in.Data)
 	}
 	if len(out.Changes) != 1 || out.Changes[0].Kind != Updated || len(out.Sends) != 2 || len(out.Sends[0].To) != 2 {
 		t.Errorf("changes %v, sends %v, want one change, and its record and a batch to the two others", out.Changes, out.Sends)
@@ -217,10 +217,10 @@ func TestNewcomerSendsItsRecord(t *testing.T) {
 		return to
 	}
 	if got := sent(); got != 2 {
-		t.Errorf("after its first table to %d members, want 2", got)
+		t.Errorf("metadata was sent to %d members after the first table, want 2", got)
 	}
 	if got := sent(); got != 0 {
-		t.Errorf("after a later one to %d members again", got)
+		t.Errorf("metadata was sent to %d members after the second table, want 0", got)
 	}
 }
 
@@ -243,7 +243,7 @@ func TestRecordOfOneThatWasFailed(t *testing.T) {
 	for _, within := range []time.Duration{time.Second, time.Minute, time.Minute} {
 		r.wait(within)
 		if r.requests(rec.ID) == 0 {
-			t.Errorf("its record was not asked for within %v", within)
+			t.Errorf("the returned member's metadata was not requested within %v", within)
 		}
 	}
 }
@@ -255,13 +255,13 @@ func TestGreatSettings(t *testing.T) {
 	self.Version = strings.Repeat("v", 2*MaxVersion)
 	c := New(Config{Self: self, ForgetAfter: never}, time.Hour)
 	if n, err := ParseGossip(AppendRecords(nil, FrameGossip, 0, c.Table(nil))[1:]); err != nil || len(n.Records) != 1 {
-		t.Errorf("others read %+v, %v", n.Records, err)
+		t.Errorf("ParseGossip(record with a long version) = %+v, %v, want one record", n.Records, err)
 	}
 	rec := recOf(1)
 	rec.State = Failed
 	c.Step(time.Hour, Gossip{Records: []Record{rec}})
 	c.Step(2*time.Hour, Tick{})
 	if got, _ := c.Lookup(rec.ID); got.State != Failed {
-		t.Error("a failed member is forgotten at once")
+		t.Error("the failed member was forgotten despite a huge ForgetAfter")
 	}
 }

@@ -52,7 +52,7 @@ func TestWhyAMemberIsNoLongerShown(t *testing.T) {
 	for news, want := range map[string]ChangeKind{"1 forgotten": Dropped, "1 replaced": Superseded} {
 		r := newFixture(t, 4)
 		if got := r.receiveNews(r.subject.ID, news).Changes; len(got) != 1 || got[0].Kind != want {
-			t.Errorf("%s: got %v, want kind %v", news, got, want)
+			t.Errorf("gossip %s: changes = %v, want one of kind %v", news, got, want)
 		}
 	}
 }
@@ -62,7 +62,7 @@ func TestOnlyThisPeerIsShownAsSelf(t *testing.T) {
 	self, _ := r.Shown(r.Self())
 	other, _ := r.Shown(r.subject.ID)
 	if !self.Self || other.Self {
-		t.Errorf("this peer %v, another %v, want true and false", self.Self, other.Self)
+		t.Errorf("Shown().Self = %v for this peer and %v for another, want true and false", self.Self, other.Self)
 	}
 }
 
@@ -72,7 +72,7 @@ func TestLaterJoinsAreLogged(t *testing.T) {
 	r := newFixture(t, 2*maxDirectClusterSize)
 	rec := recOf(1000)
 	if logs := r.step(Gossip{From: rec.ID, Records: []Record{rec}}).Logs; len(logs) != 1 || logs[0].Text != "member joined" {
-		t.Errorf("logs %v, want that it joined", logs)
+		t.Errorf("logs = %v, want one line saying that the member joined", logs)
 	}
 }
 
@@ -153,7 +153,7 @@ func TestOldFailuresAreNoSplit(t *testing.T) {
 	}
 	r.step(Table{From: recOf(1).ID, Records: recs})
 	if r.selfState.partitionAt != 0 {
-		t.Error("takes them for a break of the network")
+		t.Error("old failures were detected as a partition, want none")
 	}
 }
 
@@ -162,7 +162,7 @@ func TestRowsLeaveNothingBehind(t *testing.T) {
 	r := newFixture(t, 4)
 	r.votes("hhh")
 	if len(r.table.scheduled) != 1 {
-		t.Errorf("%d rows are looked at in each tick after two votes on one, want 1", len(r.table.scheduled))
+		t.Errorf("%d rows are scheduled after two votes on one member, want 1", len(r.table.scheduled))
 	}
 	r.receiveNews(r.subject.ID, "2 left", func(rec *Record) { rec.Prev = 77 })
 	r.now += r.cfg.ForgetAfter

@@ -66,7 +66,7 @@ func TestGoldenFrames(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got.String() != string(want) {
-		t.Errorf("got\n%swant\n%s", got.String(), want)
+		t.Errorf("encoded frames differ from wire.golden: got\n%swant\n%s", got.String(), want)
 	}
 }
 
@@ -96,7 +96,7 @@ func TestFramesRoundTrip(t *testing.T) {
 		}
 		again, err := read(b)
 		if err != nil || !bytes.Equal(again, f.frame) {
-			t.Errorf("%s: read and written again %x, %v, want %x", f.name, again, err, f.frame)
+			t.Errorf("%s: round trip = %x, %v, want %x", f.name, again, err, f.frame)
 		}
 		for n := range b {
 			again, err := read(b[:n])
@@ -107,7 +107,7 @@ func TestFramesRoundTrip(t *testing.T) {
 		}
 		if kind == FrameVote || kind == FrameMetadataVersion { // a later version may append fields
 			if again, err := read(append(bytes.Clone(b), 1, 2, 3)); err != nil || !bytes.Equal(again, f.frame) {
-				t.Errorf("%s with more behind it: %x, %v, want it as if there were nothing", f.name, again, err)
+				t.Errorf("%s with trailing bytes: round trip = %x, %v, want %x", f.name, again, err, f.frame)
 			}
 		}
 	}
@@ -119,10 +119,10 @@ func TestWantRoundTrip(t *testing.T) {
 	for _, w := range []MetadataRequest{{From: 2, Owner: 3, MinVersion: 1}, {From: 2, Owner: 3, MinVersion: 300, OverTCP: true}} {
 		b := w.Append(nil)[1:]
 		if got, err := ParseMetadataRequest(append(b, 1, 2, 3)); got != w || err != nil || !got.AcceptsPatches() {
-			t.Errorf("got %+v, %v, want %+v", got, err, w)
+			t.Errorf("ParseMetadataRequest() = %+v, %v, want %+v", got, err, w)
 		}
 		if got, err := ParseMetadataRequest(b[:16]); got != (MetadataRequest{From: 2, Owner: 3}) || err != nil || got.AcceptsPatches() {
-			t.Errorf("as v0.3.0 sends it: got %+v, %v", got, err)
+			t.Errorf("ParseMetadataRequest(v0.3.0 frame) = %+v, %v, want only From 2 and Owner 3", got, err)
 		}
 	}
 }
@@ -141,7 +141,7 @@ func addr(s string) func(r *Record) {
 // An unusable record is skipped without affecting the others, but a malformed one fails the whole
 // frame. Additions from later versions are preserved.
 func TestOtherVersionsAndHostileRecords(t *testing.T) {
-	const fine, alone, failsFrame = "fine", "left out alone", "spoils the frame"
+	const fine, alone, failsFrame = "accepted", "skipped", "rejected with its frame"
 	for _, tt := range []struct {
 		name string
 		rec  []byte
@@ -193,10 +193,10 @@ func TestOtherVersionsAndHostileRecords(t *testing.T) {
 			case len(recs) == 2:
 				got = alone
 			case !bytes.Equal(AppendRecord(nil, &recs[1]), tt.rec):
-				t.Errorf("passed on as %x, want %x", AppendRecord(nil, &recs[1]), tt.rec)
+				t.Errorf("re-encoded record = %x, want %x", AppendRecord(nil, &recs[1]), tt.rec)
 			}
 			if got != tt.want {
-				t.Errorf("%s, want: %s", got, tt.want)
+				t.Errorf("parseRecords: the record is %s, want %s", got, tt.want)
 			}
 		})
 	}
@@ -208,7 +208,7 @@ func TestVoteOfALaterVersion(t *testing.T) {
 	b[len(b)-1] |= 0xf0
 	got, err := ParseVote(b[1:])
 	if want := (Vote{About: 1, From: 2, Incarnation: 3, Seq: 4, WantsReply: true}); got != want || err != nil {
-		t.Errorf("%+v, %v, want %+v", got, err, want)
+		t.Errorf("ParseVote() = %+v, %v, want %+v", got, err, want)
 	}
 }
 
@@ -216,10 +216,10 @@ func TestVoteOfALaterVersion(t *testing.T) {
 func TestBoundsOfVotesAndNumbers(t *testing.T) {
 	for beyond, want := range []error{nil, ErrWire} {
 		if _, err := ParseVote(Vote{Incarnation: maxIncarnation + uint64(beyond)}.Append(nil)[1:]); !errors.Is(err, want) {
-			t.Errorf("a vote %d beyond the last epoch: %v, want %v", beyond, err, want)
+			t.Errorf("ParseVote(maxIncarnation+%d) = %v, want %v", beyond, err, want)
 		}
 		if _, err := ParseMetadataVersion(MetadataVersion{Version: maxMetaVersion + uint64(beyond)}.Append(nil)[1:]); !errors.Is(err, want) {
-			t.Errorf("%d beyond the last number: %v, want %v", beyond, err, want)
+			t.Errorf("ParseMetadataVersion(maxMetaVersion+%d) = %v, want %v", beyond, err, want)
 		}
 	}
 }
@@ -232,13 +232,13 @@ func TestJoinNews(t *testing.T) {
 	b := AppendRecords(nil, FrameGossip, 1, recs[1:])
 	want := AppendRecords(nil, FrameGossip, 1, recs)
 	if got, ok := ConcatGossip(a, b, len(want)); !ok || !bytes.Equal(got, want) || &got[0] == &a[0] {
-		t.Errorf("%x, %v, want %x in a new buffer", got, ok, want)
+		t.Errorf("ConcatGossip() = %x, %v, want %x in a new buffer", got, ok, want)
 	}
 	if _, ok := ConcatGossip(a, b, len(want)-1); ok {
-		t.Error("joined beyond the limit")
+		t.Error("ConcatGossip succeeded beyond the size limit, want false")
 	}
 	if _, ok := ConcatGossip(a, AppendRecords(nil, FrameGossip, 0, recs[1:]), len(want)); ok {
-		t.Error("joined news of different senders")
+		t.Error("ConcatGossip succeeded for different senders, want false")
 	}
 }
 
@@ -248,22 +248,22 @@ func TestTooMuchBehindARecord(t *testing.T) {
 	rec.Ext = make([]byte, maxExt+1)
 	_, recs, err := parseRecords(AppendRecord(make([]byte, 8), &rec), maxGossipRecords)
 	if err != nil || len(recs) != 1 || recs[0].Ext != nil {
-		t.Errorf("%d records, %v, want one without what is behind it", len(recs), err)
+		t.Errorf("parseRecords(oversized Ext) = %d records, %v, want one without Ext", len(recs), err)
 	}
 	rec.Ext = make([]byte, maxExt)
 	_, recs, err = parseRecords(AppendRecord(make([]byte, 8), &rec), maxGossipRecords)
 	if err != nil || len(recs) != 1 || !bytes.Equal(recs[0].Ext, rec.Ext) {
-		t.Errorf("%d records, %v, want one with all that is behind it", len(recs), err)
+		t.Errorf("parseRecords(largest Ext) = %d records, %v, want one with Ext intact", len(recs), err)
 	}
 }
 
 func TestTooManyRecords(t *testing.T) {
 	recs := tableOf(maxGossipRecords + 1)
 	if _, err := ParseGossip(AppendRecords(nil, FrameGossip, 1, recs)[1:]); !errors.Is(err, ErrWire) {
-		t.Errorf("%d records: %v, want ErrWire", len(recs), err)
+		t.Errorf("ParseGossip(%d records) = %v, want ErrWire", len(recs), err)
 	}
 	if n, err := ParseGossip(AppendRecords(nil, FrameGossip, 1, recs[1:])[1:]); err != nil || len(n.Records) != maxGossipRecords {
-		t.Errorf("%d records, %v, want %d", len(n.Records), err, maxGossipRecords)
+		t.Errorf("ParseGossip() = %d records, %v, want %d", len(n.Records), err, maxGossipRecords)
 	}
 }
 
@@ -291,7 +291,7 @@ func TestReadingCostsInProportion(t *testing.T) {
 	unknown := least
 	unknown.State = Replaced + 1
 	if got := len(AppendRecord(nil, &least)); got != minRecSize {
-		t.Errorf("the least record has %d bytes, want %d", got, minRecSize)
+		t.Errorf("the smallest record has %d bytes, want %d", got, minRecSize)
 	}
 	for name, rec := range map[string]Record{"least": least, "unknown": unknown} {
 		var b []byte
@@ -306,7 +306,7 @@ func TestReadingCostsInProportion(t *testing.T) {
 		spent := after.TotalAlloc - before.TotalAlloc
 		most := uint64(32 * len(b))
 		if err != nil || spent > most {
-			t.Errorf("%s: %d bytes with %d records cost %d, %v, want at most %d", name, len(b), len(table.Records), spent, err, most)
+			t.Errorf("%s: ParseTable(%d bytes) returned %d records and allocated %d bytes (error %v), want at most %d", name, len(b), len(table.Records), spent, err, most)
 		}
 	}
 }
@@ -319,11 +319,11 @@ func FuzzRecs(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		table, err := ParseTable(b)
 		if len(table.Records)*minRecSize > len(b) {
-			t.Errorf("%d bytes are read as %d records", len(b), len(table.Records))
+			t.Errorf("ParseTable(%d bytes) = %d records, more than can fit", len(b), len(table.Records))
 		}
 		if err != nil {
 			if !errors.Is(err, ErrWire) || table.Records != nil {
-				t.Errorf("%d records and %v, want none and ErrWire", len(table.Records), err)
+				t.Errorf("ParseTable() = %d records, %v, want none and ErrWire", len(table.Records), err)
 			}
 			return
 		}
@@ -331,12 +331,12 @@ func FuzzRecs(f *testing.F) {
 			r := &table.Records[i]
 			if !isUnicastAddr(r.Addr) || r.ID == 0 || r.Incarnation == 0 || r.Incarnation > maxIncarnation || r.State == 0 || r.State > Replaced ||
 				r.Name == "" || len(r.Name) > MaxName || len(r.Version) > MaxVersion || len(r.Ext) > maxExt || r.Age < 0 || r.Age > maxAge {
-				t.Fatalf("unusable record %+v", r)
+				t.Fatalf("ParseTable accepted the invalid record %+v", r)
 			}
 		}
 		again, err := ParseTable(AppendRecords(nil, FrameTable, table.From, table.Records)[1:])
 		if err != nil || !reflect.DeepEqual(again, table) {
-			t.Errorf("read, written and read again: %+v, %v, want %+v", again, err, table)
+			t.Errorf("table after a round trip = %+v, %v, want %+v", again, err, table)
 		}
 	})
 }
@@ -349,20 +349,20 @@ func FuzzVote(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if v, err := ParseVote(b); err == nil {
 			if again, err := ParseVote(v.Append(nil)[1:]); err != nil || again != v {
-				t.Errorf("%+v, %v, want %+v", again, err, v)
+				t.Errorf("Vote after a round trip = %+v, %v, want %+v", again, err, v)
 			}
 			if v.Evidence > Refuses {
-				t.Errorf("says %d", v.Evidence)
+				t.Errorf("ParseVote returned the unknown evidence %d", v.Evidence)
 			}
 		}
 		if n, err := ParseMetadataVersion(b); err == nil {
 			if again, err := ParseMetadataVersion(n.Append(nil)[1:]); err != nil || again != n {
-				t.Errorf("%+v, %v, want %+v", again, err, n)
+				t.Errorf("MetadataVersion after a round trip = %+v, %v, want %+v", again, err, n)
 			}
 		}
 		if w, err := ParseMetadataRequest(b); err == nil {
 			if again, err := ParseMetadataRequest(w.Append(nil)[1:]); err != nil || again != w {
-				t.Errorf("%+v, %v, want %+v", again, err, w)
+				t.Errorf("MetadataRequest after a round trip = %+v, %v, want %+v", again, err, w)
 			}
 		}
 	})

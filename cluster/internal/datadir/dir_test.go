@@ -50,10 +50,10 @@ func mustHold(t testing.TB, dir string, want Contents) {
 	t.Helper()
 	_, got, warning := mustOpen(t, Disk(), dir)
 	if warning != "" {
-		t.Errorf("warning %q", warning)
+		t.Errorf("Load warned %q, want no warning", warning)
 	}
 	if !reflect.DeepEqual(got, want) {
-		t.Errorf("remembered\n got %+v\nwant %+v", got, want)
+		t.Errorf("Load():\n got %+v\nwant %+v", got, want)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestDirRemembers(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new", "dir")
 	s, r, warning := mustOpen(t, Disk(), dir)
 	if warning != "" || r.Self != 0 || len(r.Peers) != 0 {
-		t.Fatalf("first start: %+v, %q", r, warning)
+		t.Fatalf("first Load() = %+v, %q, want no contents and no warning", r, warning)
 	}
 	want := sample()
 	if err := s.Save(want); err != nil {
@@ -85,7 +85,7 @@ func TestDirRemembers(t *testing.T) {
 func TestDirWithoutDirKeepsNothing(t *testing.T) {
 	s, r, warning := mustOpen(t, faultyFS{}, "") // the embedded FS is nil, so any use would panic
 	if err := s.Save(sample()); err != nil || warning != "" || len(r.Peers) != 0 {
-		t.Errorf("%v, %q, %+v", err, warning, r)
+		t.Errorf("Save() = %v, Load warning = %q, contents = %+v, want all empty", err, warning, r)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestDirDirThatIsAFile(t *testing.T) {
 	for _, dir := range []string{file, filepath.Join(file, "below")} {
 		_, err := Open(Disk(), dir)
 		if err == nil || !strings.Contains(err.Error(), "choose a directory") {
-			t.Errorf("%s: %v, want an error that names the fix", dir, err)
+			t.Errorf("Open(%s) = %v, want an error that names the fix", dir, err)
 		}
 	}
 }
@@ -114,7 +114,7 @@ func TestDirFileIsForPeopleToo(t *testing.T) {
 	// Whitespace does not affect decoding.
 	flat := bytes.ReplaceAll(bytes.ReplaceAll(data, []byte("\n"), nil), []byte("  "), nil)
 	if got, _, err := decode(flat); err != nil || !reflect.DeepEqual(got, sample()) {
-		t.Errorf("laid out otherwise: %+v, %v", got, err)
+		t.Errorf("decode without whitespace = %+v, %v, want the sample contents", got, err)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestDirSeesEveryCutAndFlippedBit(t *testing.T) {
 	want := sample()
 	for n := range len(data) - 2 { // the final newline is optional
 		if _, _, err := decode(data[:n]); err == nil {
-			t.Errorf("cut after %d of %d bytes: not seen", n, len(data))
+			t.Errorf("decode accepted a file truncated to %d of %d bytes, want an error", n, len(data))
 		}
 	}
 	harmless := 0
@@ -139,11 +139,11 @@ func TestDirSeesEveryCutAndFlippedBit(t *testing.T) {
 		}
 		harmless++ // the flip changed only whitespace or the case of an outer key
 		if skipped != 0 || !reflect.DeepEqual(got, want) {
-			t.Errorf("bit %d of byte %d flipped (%q): read as something else", i%8, i/8, data[i/8])
+			t.Errorf("bit %d of byte %d flipped (%q): decode returned different contents, want an error", i%8, i/8, data[i/8])
 		}
 	}
 	if harmless > len(data) {
-		t.Errorf("%d of %d flips were not seen", harmless, len(data)*8)
+		t.Errorf("decode accepted %d of %d bit flips, want at most an eighth", harmless, len(data)*8)
 	}
 }
 
@@ -171,7 +171,7 @@ func TestDirSetsABadFileAside(t *testing.T) {
 			}
 			s, r, warning := mustOpen(t, Disk(), dir)
 			if r.Self != 0 || len(r.Peers) != 0 {
-				t.Errorf("remembered %+v", r)
+				t.Errorf("Load(damaged file) = %+v, want no contents", r)
 			}
 			for _, want := range []string{path + " ", tt.reason, path + ".bad", tt.fix, "until this peer restarts"} {
 				if !strings.Contains(warning, want) {
@@ -179,7 +179,7 @@ func TestDirSetsABadFileAside(t *testing.T) {
 				}
 			}
 			if kept, err := os.ReadFile(path + ".bad"); err != nil || string(kept) != tt.content {
-				t.Errorf("kept %d bytes, %v, want the %d as they were", len(kept), err, len(tt.content))
+				t.Errorf("the .bad file has %d bytes (error %v), want the original %d unchanged", len(kept), err, len(tt.content))
 			}
 			if err := s.Save(sample()); err != nil {
 				t.Fatal(err)
@@ -237,7 +237,7 @@ func TestDirSkipsEntriesThatMakeNoSense(t *testing.T) {
 	}
 	_, r, warning := mustOpen(t, Disk(), dir)
 	if len(r.Peers) != 1 || r.Peers[0].Name != "ok" || r.Peers[0].State != "from the future" || r.Peers[0].Absent != 7*time.Second {
-		t.Errorf("remembered %+v, want ok alone, as it is", r.Peers)
+		t.Errorf("loaded peers = %+v, want only the valid entry, unchanged", r.Peers)
 	}
 	if want := fmt.Sprintf("%d entries", len(bad)); !strings.Contains(warning, want) {
 		t.Errorf("warning %q, want %q in it", warning, want)
@@ -299,14 +299,14 @@ func TestDirRunsOnWhenTheDiskDoesNot(t *testing.T) {
 			tt.fault.FS = Disk()
 			s, r, warning := mustOpen(t, tt.fault, dir)
 			if !reflect.DeepEqual(r, sample()) || warning != "" {
-				t.Errorf("remembered %+v, %q, want what the disk still gives", r, warning)
+				t.Errorf("Load() = %+v, %q, want the saved contents and no warning", r, warning)
 			}
 			err := s.Save(Contents{})
 			if want := fmt.Sprintf("write %s: %v", filepath.Join(dir, "members.json"), tt.fault.write); !errors.Is(err, tt.fault.write) || err.Error() != want {
 				t.Errorf("save: %v, want %s", err, want)
 			}
 			if fix := FixHint(err); !strings.Contains(fix, tt.fix) {
-				t.Errorf("fix %q, want %q in it", fix, tt.fix)
+				t.Errorf("FixHint() = %q, want it to contain %q", fix, tt.fix)
 			}
 			mustHold(t, dir, sample())
 		})
@@ -318,7 +318,7 @@ func TestDirDirThatCannotBeMade(t *testing.T) {
 	f := &faultyFS{FS: Disk(), mkdir: syscall.EROFS}
 	s, _, warning := mustOpen(t, f, dir)
 	if warning != "" {
-		t.Errorf("warning %q before anything is lost", warning)
+		t.Errorf("Load warned %q, want no warning", warning)
 	}
 	if err := s.Save(sample()); !errors.Is(err, syscall.EROFS) {
 		t.Errorf("save: %v, want EROFS", err)
@@ -346,13 +346,13 @@ func TestDirNeverOverwritesABadFileItCannotSetAside(t *testing.T) {
 			}
 			s, _, warning := mustOpen(t, tt.fault, dir)
 			if !strings.Contains(warning, "move it away") {
-				t.Errorf("warning %q, want what to do in it", warning)
+				t.Errorf("warning = %q, want advice to move the file away", warning)
 			}
 			if err := s.Save(sample()); !errors.Is(err, syscall.EIO) {
 				t.Errorf("save: %v, want EIO", err)
 			}
 			if got, err := os.ReadFile(path); err != nil || string(got) != "precious" {
-				t.Fatalf("the bad file holds %q, %v", got, err)
+				t.Fatalf("the bad file holds %q, %v, want it unchanged", got, err)
 			}
 			tt.fault.rename = nil
 			tt.fault.read = nil
@@ -360,7 +360,7 @@ func TestDirNeverOverwritesABadFileItCannotSetAside(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got, err := os.ReadFile(path + ".bad"); err != nil || string(got) != "precious" {
-				t.Errorf("kept %q, %v", got, err)
+				t.Errorf("the .bad file holds %q, %v, want the original contents", got, err)
 			}
 			mustHold(t, dir, sample())
 		})
@@ -401,15 +401,15 @@ func FuzzDecode(f *testing.F) {
 				return
 			}
 			if len(r.Peers) > MaxPeers {
-				t.Fatalf("%d peers", len(r.Peers))
+				t.Fatalf("decode returned %d peers, want at most MaxPeers", len(r.Peers))
 			}
 			again, err := encode(r)
 			if err != nil {
-				t.Fatalf("what was read cannot be written: %v", err)
+				t.Fatalf("encode(decoded contents) = %v, want nil", err)
 			}
 			second, skipped, err := decode(again)
 			if err != nil || skipped != 0 || len(second.Peers) != len(LimitPeers(r.Peers)) || second.Self != r.Self {
-				t.Fatalf("what was written cannot be read: %d skipped, %v", skipped, err)
+				t.Fatalf("round trip: %d peers skipped, error %v, want the same contents", skipped, err)
 			}
 		}
 		check(data)

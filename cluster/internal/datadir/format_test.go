@@ -35,10 +35,10 @@ func TestFormatIsTheGoldenFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(got) != string(want) {
-		t.Errorf("the file is now\n%swant\n%s", got, want)
+		t.Errorf("encode() =\n%swant\n%s", got, want)
 	}
 	if c, skipped, err := decode(want); err != nil || skipped != 0 || !reflect.DeepEqual(c, sample()) {
-		t.Errorf("read as %+v, %d skipped, %v", c, skipped, err)
+		t.Errorf("decode(golden file) = %+v, %d skipped, %v, want the sample contents", c, skipped, err)
 	}
 }
 
@@ -55,7 +55,7 @@ func TestFormatReadsVersion1(t *testing.T) {
 		want.Peers[i].Absent = 0
 	}
 	if c, skipped, err := decode(data); err != nil || skipped != 0 || !reflect.DeepEqual(c, want) {
-		t.Errorf("got %+v, %d skipped, %v\nwant %+v", c, skipped, err, want)
+		t.Errorf("decode() = %+v, %d skipped, %v\nwant %+v", c, skipped, err, want)
 	}
 }
 
@@ -67,7 +67,7 @@ func TestFormatReadsVersion2(t *testing.T) {
 	want := sample()
 	want.Addr = netip.AddrPort{}
 	if c, skipped, err := decode(data); err != nil || skipped != 0 || !reflect.DeepEqual(c, want) {
-		t.Errorf("got %+v, %d skipped, %v\nwant %+v", c, skipped, err, want)
+		t.Errorf("decode() = %+v, %d skipped, %v\nwant %+v", c, skipped, err, want)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestFormatReadsANewerVersion(t *testing.T) {
 		{Name: "a", Instance: 0x0123456789abcde0, Addr: netip.MustParseAddrPort("10.0.0.1:7946"), State: "resting", Absent: time.Minute},
 	}}
 	if err != nil || skipped != 1 || !reflect.DeepEqual(c, want) {
-		t.Errorf("got %+v, %d skipped, %v\nwant %+v", c, skipped, err, want)
+		t.Errorf("decode() = %+v, %d skipped, %v\nwant %+v, 1 skipped", c, skipped, err, want)
 	}
 }
 
@@ -116,10 +116,10 @@ func TestBound(t *testing.T) {
 	got := names(LimitPeers(peers))
 	want := names(peers[500:])
 	if !slices.Equal(got, want) {
-		t.Errorf("kept %d peers from %s on, want %d from %s on", len(got), got[0], len(want), want[0])
+		t.Errorf("LimitPeers kept %d peers starting at %s, want %d starting at %s", len(got), got[0], len(want), want[0])
 	}
 	if !reflect.DeepEqual(peers, before) {
-		t.Error("the argument was changed")
+		t.Error("LimitPeers modified its argument")
 	}
 
 	peers = nil
@@ -127,11 +127,11 @@ func TestBound(t *testing.T) {
 	add(MaxPeers, func(int) time.Duration { return 0 })
 	for _, p := range LimitPeers(peers) {
 		if p.Absent > 0 {
-			t.Fatalf("%s is absent and kept instead of one who is present", p.Name)
+			t.Fatalf("LimitPeers kept the absent peer %s in place of a present one", p.Name)
 		}
 	}
 	if got := LimitPeers([]Peer{{Name: "no address", Instance: 1}}); len(got) != 0 {
-		t.Errorf("kept %+v", got)
+		t.Errorf("LimitPeers(peer without an address) = %+v, want none", got)
 	}
 }
 
@@ -152,9 +152,9 @@ func TestFormatFitsItsBounds(t *testing.T) {
 	}
 	t.Logf("%d bytes for %d peers", len(data), MaxPeers)
 	if len(data) > maxFileBytes {
-		t.Errorf("%d bytes, more than decode reads", len(data))
+		t.Errorf("encode() = %d bytes, want at most maxFileBytes", len(data))
 	}
 	if got, skipped, err := decode(data); err != nil || skipped != 0 || len(got.Peers) != MaxPeers {
-		t.Errorf("%d peers, %d skipped, %v", len(got.Peers), skipped, err)
+		t.Errorf("decode() = %d peers, %d skipped, %v, want all %d", len(got.Peers), skipped, err, MaxPeers)
 	}
 }

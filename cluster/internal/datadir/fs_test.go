@@ -37,14 +37,14 @@ func TestOSFSFailedWriteLeavesNothingBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := Disk().WriteFile(name, []byte("x")); err == nil {
-		t.Fatal("wrote over a directory")
+		t.Fatal("WriteFile over a directory succeeded, want an error")
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(entries) != 1 {
-		t.Errorf("left behind: %v", entries)
+		t.Errorf("entries after the failed write = %v, want only f", entries)
 	}
 }
 
@@ -52,13 +52,13 @@ func TestOSFSErrorsAreThoseOfOS(t *testing.T) {
 	dir := t.TempDir()
 	missing := filepath.Join(dir, "no", "f")
 	if _, err := Disk().ReadFile(missing); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("read: %v", err)
+		t.Errorf("ReadFile(missing path) = %v, want ErrNotExist", err)
 	}
 	if err := Disk().WriteFile(missing, nil); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("write: %v", err)
+		t.Errorf("WriteFile(missing path) = %v, want ErrNotExist", err)
 	}
 	if err := Disk().Rename(missing, filepath.Join(dir, "g")); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("rename: %v", err)
+		t.Errorf("Rename(missing path) = %v, want ErrNotExist", err)
 	}
 }
 
@@ -71,6 +71,6 @@ func TestOSFSMkdirAll(t *testing.T) {
 	}
 	info, err := os.Stat(dir)
 	if err != nil || (runtime.GOOS != "windows" && info.Mode().Perm() != 0o700) {
-		t.Errorf("%v, %v, want mode 0700", info.Mode(), err)
+		t.Errorf("mode after MkdirAll = %v, %v, want 0700", info.Mode(), err)
 	}
 }

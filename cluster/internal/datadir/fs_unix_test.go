@@ -47,6 +47,6 @@ func TestOSFSReadsNoPipe(t *testing.T) {
 		t.Fatal(err)
 	}
 	if b, err := Disk().ReadFile(name); err == nil {
-		t.Errorf("read %q from a pipe", b)
+		t.Errorf("ReadFile(named pipe) = %q, want an error", b)
 	}
 }

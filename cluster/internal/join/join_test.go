@@ -122,7 +122,7 @@ func TestErrorOfANameThatLeadsToThisPeer(t *testing.T) {
 	} {
 		addrs := []netip.AddrPort{seedAddr, netip.MustParseAddrPort(tt.second)}
 		if got := errorsToReport(addrs, []error{ErrSelf, tt.err}); !slices.Equal(got, []error{tt.want}) {
-			t.Errorf("%s: got %v, want %v", tt.second, got, tt.want)
+			t.Errorf("second address %s: errorsToReport() = %v, want %v", tt.second, got, tt.want)
 		}
 	}
 }

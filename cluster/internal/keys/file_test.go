@@ -49,7 +49,7 @@ func TestReadFile(t *testing.T) {
 		for _, mode := range []os.FileMode{0o600, 0o400} {
 			keys, err := ReadFile(keyFile(t, tt.content, mode))
 			if err != nil {
-				t.Errorf("%s: %v", tt.name, err)
+				t.Errorf("%s: ReadFile: %v", tt.name, err)
 				continue
 			}
 			var got []byte
@@ -118,18 +118,18 @@ func TestDraw(t *testing.T) {
 	}
 	keys, err := ReadFile(keyFile(t, key+"\n", 0o600))
 	if err != nil || len(keys) != 1 || len(keys[0]) != 32 {
-		t.Errorf("read back %d keys, %v", len(keys), err)
+		t.Errorf("ReadFile(generated key) = %d keys, %v, want one 32-byte key", len(keys), err)
 	}
 	other, err := Generate(rand.Reader)
 	if err != nil || other == key {
-		t.Errorf("two keys are the same, or %v", err)
+		t.Errorf("the second Generate repeated the key or failed (error %v), want a new key", err)
 	}
 	broken := errors.New("no entropy")
 	if _, err := Generate(iotest.ErrReader(broken)); !errors.Is(err, broken) {
-		t.Errorf("%v, want %v", err, broken)
+		t.Errorf("Generate(failing reader) = %v, want %v", err, broken)
 	}
 	if _, err := Generate(bytes.NewReader(make([]byte, 31))); err == nil {
-		t.Error("made a key of 31 random bytes")
+		t.Error("Generate succeeded with only 31 random bytes, want an error")
 	}
 }
 
@@ -139,10 +139,10 @@ func TestFingerprint(t *testing.T) {
 	// Operators compare fingerprints across versions, so this value must not change.
 	const want = "dddea6e04e6ee51d"
 	if got := Fingerprint(a); got != want {
-		t.Errorf("got %s, want %s", got, want)
+		t.Errorf("Fingerprint() = %s, want %s", got, want)
 	}
 	if Fingerprint(a) == Fingerprint(b) || Fingerprint(a) != Fingerprint(bytes.Clone(a)) {
-		t.Error("it does not tell keys apart")
+		t.Error("Fingerprint is equal for different keys, or differs for equal keys")
 	}
 }
 
@@ -153,14 +153,14 @@ func FuzzParseKeys(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		keys, err := parseKeys(data)
 		if (err == nil) != (len(keys) > 0) || len(keys) > maxKeys {
-			t.Fatalf("%d keys and %v", len(keys), err)
+			t.Fatalf("parseKeys() = %d keys, %v, want either 1 to maxKeys keys or an error", len(keys), err)
 		}
 		var again strings.Builder
 		for _, k := range keys {
 			fmt.Fprintln(&again, base64.StdEncoding.EncodeToString(k))
 		}
 		if second, err := parseKeys([]byte(again.String())); len(keys) > 0 && (err != nil || len(second) != len(keys)) {
-			t.Fatalf("what was read cannot be read again: %v", err)
+			t.Fatalf("parseKeys(re-encoded keys) lost keys or failed: %v", err)
 		}
 	})
 }
@@ -169,7 +169,7 @@ func FuzzParseKeys(f *testing.F) {
 func wantErr(t testing.TB, what string, err error, want string) {
 	t.Helper()
 	if err == nil {
-		t.Errorf("%s: accepted", what)
+		t.Errorf("%s: no error, want one containing %q", what, want)
 		return
 	}
 	for part := range strings.SplitSeq(want, "|") {

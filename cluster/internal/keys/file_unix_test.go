@@ -16,7 +16,7 @@ func TestReadFileThatIsNone(t *testing.T) {
 	_, err := ReadFile(missing)
 	wantErr(t, "missing", err, "copy another member's key file|if this is a new cluster|peer keygen -o "+missing)
 	if !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("%v is not fs.ErrNotExist", err)
+		t.Errorf("ReadFile(missing file) = %v, want fs.ErrNotExist", err)
 	}
 	_, err = ReadFile(dir)
 	wantErr(t, "directory", err, "not a regular file")

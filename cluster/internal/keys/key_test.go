@@ -27,11 +27,11 @@ func TestSeal(t *testing.T) {
 		for _, message := range []string{"", "x", strings.Repeat("y", 5000)} {
 			sealed := k.Seal([]byte("head"), []byte(message), []byte("label"))
 			if len(sealed) != 4+Overhead+len(message) || bytes.Contains(sealed, []byte("yyyy")) {
-				t.Fatalf("%d bytes of %d", len(sealed), len(message))
+				t.Fatalf("Seal() = %d bytes for a message of %d, want 4+Overhead more and no plaintext", len(sealed), len(message))
 			}
 			got, err := k.open([]byte("head"), sealed[4:], []byte("label"))
 			if string(got) != "head"+message || err != nil {
-				t.Errorf("got %q, %v", got, err)
+				t.Errorf("open() = %q, %v, want the prefix and the original message", got, err)
 			}
 			for name, open := range map[string]func() ([]byte, error){
 				"another label": func() ([]byte, error) { return k.open(nil, sealed[4:], []byte("other")) },
@@ -45,7 +45,7 @@ func TestSeal(t *testing.T) {
 				},
 			} {
 				if got, err := open(); err == nil {
-					t.Errorf("%s: opened %q", name, got)
+					t.Errorf("%s: open() = %q, want an error", name, got)
 				}
 			}
 		}

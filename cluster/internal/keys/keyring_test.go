@@ -213,12 +213,12 @@ func TestCommands(t *testing.T) {
 		} {
 			r, err := step.do()
 			if err != nil || formatOutcomes(r) != "a b c" || len(r.Absent) != 0 {
-				t.Errorf("%s: %v, %s, absent %q", step.what, err, formatOutcomes(r), r.Absent)
+				t.Errorf("%s: error %v, outcomes %s, absent %q, want success on a, b and c", step.what, err, formatOutcomes(r), r.Absent)
 			}
 			p.want(t, step.want)
 			for _, m := range r.Members {
 				if got := p.rings[m.Name].set.Load().fingerprints(); !slices.Equal(m.Keys, got) {
-					t.Errorf("%s: %s answers %q and has %q", step.what, m.Name, m.Keys, got)
+					t.Errorf("%s: %s reported the keys %q, want %q", step.what, m.Name, m.Keys, got)
 				}
 			}
 		}
@@ -227,11 +227,11 @@ func TestCommands(t *testing.T) {
 			"unknown to remove": errOnly(a.Remove(ctx, "0123456789abcdef")),
 		} {
 			if !errors.Is(err, ErrUnknownKey) {
-				t.Errorf("%s: %v", what, err)
+				t.Errorf("%s: %v, want ErrUnknownKey", what, err)
 			}
 		}
 		if err := errOnly(a.Remove(ctx, key(t, 3).fingerprint)); !errors.Is(err, ErrPrimaryKey) {
-			t.Errorf("the key in use removed: %v", err)
+			t.Errorf("Remove(primary key) = %v, want ErrPrimaryKey", err)
 		}
 		time.Sleep(time.Hour + 2*time.Second)
 		p.want(t, "a=3 b=3 c=3")
@@ -273,11 +273,11 @@ func TestCommandsSayWhoDidNot(t *testing.T) {
 		p.start(t, "c", 9) // shares no key with the others
 		r, err := p.rings["a"].Rotate(t.Context(), key(t, 2).raw)
 		if err != nil || !strings.HasPrefix(formatOutcomes(r), "a b c!no answer") {
-			t.Errorf("%v, %s", err, formatOutcomes(r))
+			t.Errorf("Rotate: error %v, outcomes %s, want success on a and b, and no answer from c", err, formatOutcomes(r))
 		}
 		p.want(t, "a=2,1* b=2,1* c=9")
 		if p.sent < 2*5 { // the command was retried
-			t.Errorf("%d frames were sent", p.sent)
+			t.Errorf("%d frames were sent, want at least 10 with the retries", p.sent)
 		}
 		full := p.rings["b"]
 		full.set.Store(full.set.Load().withoutKey(key(t, 1).fingerprint))
@@ -286,13 +286,13 @@ func TestCommandsSayWhoDidNot(t *testing.T) {
 		}
 		r, err = p.rings["a"].Rotate(t.Context(), key(t, 3).raw)
 		if err == nil || !strings.Contains(err.Error(), "b did not accept the key") || !strings.Contains(formatOutcomes(r), "b!refused: it has") {
-			t.Errorf("%v, %s", err, formatOutcomes(r))
+			t.Errorf("Rotate: error %v, outcomes %s, want both to report that b refused", err, formatOutcomes(r))
 		}
 		if p.rings["a"].PrimaryFingerprint() != key(t, 2).fingerprint {
-			t.Error("a key that one member refused is used")
+			t.Error("the primary key changed although one member refused the new key")
 		}
 		if got := p.rings["a"].set.Load().fingerprints(); slices.Contains(got, key(t, 3).fingerprint) {
-			t.Error("a key that one member refused is left with the others")
+			t.Error("member a still has the key that b refused, want it rolled back")
 		}
 	})
 }
@@ -305,10 +305,10 @@ func TestRotateIsInterrupted(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := p.rings["a"].Rotate(ctx, key(t, 2).raw); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v, want the error of the context", err)
+			t.Errorf("Rotate() = %v, want DeadlineExceeded", err)
 		}
 		if _, err := p.rings["a"].Install(ctx, key(t, 3).raw); err == nil {
-			t.Error("a command began after the end of its context")
+			t.Error("Install with an expired context succeeded, want an error")
 		}
 		p.want(t, "a=1 b=1 c=1")
 	})
@@ -326,7 +326,7 @@ func TestRefusedRotateIsInterrupted(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := p.rings["a"].Rotate(ctx, key(t, 2).raw); err == nil || len(p.rings["a"].Keys()) != 1 {
-			t.Errorf("got %v and the keys %s, want an error and only the first key at a", err, p.keys())
+			t.Errorf("Rotate() = %v with the keys %s, want an error and only the first key on member a", err, p.keys())
 		}
 	})
 }
@@ -340,7 +340,7 @@ func TestMissedRemoveMustBeRepeated(t *testing.T) {
 		r, err := p.rings["a"].Remove(t.Context(), key(t, 2).fingerprint)
 		want := "a b!no answer: repeat the command when it is back"
 		if got := formatOutcomes(r); err != nil || got != want {
-			t.Errorf("got %q, %v, want %q", got, err, want)
+			t.Errorf("Remove: outcomes %q, error %v, want %q", got, err, want)
 		}
 	})
 }
@@ -353,7 +353,7 @@ func TestCommandsPassTheDead(t *testing.T) {
 		p.dead = dead
 		r, err := p.rings["a"].List(t.Context())
 		if got := formatOutcomes(r); err != nil || !strings.HasSuffix(got, "Z!not reached: no route a b") {
-			t.Errorf("%v, %s", err, got)
+			t.Errorf("List: error %v, outcomes %s, want the dead members unreached and success on a and b", err, got)
 		}
 	})
 }
@@ -370,15 +370,15 @@ func TestCommandsAfterAClockAhead(t *testing.T) {
 		}
 		c := p.start(t, "c", 2)
 		if r, err := c.Rotate(t.Context(), key(t, 3).raw); err != nil || formatOutcomes(r) != "a b c" {
-			t.Errorf("rotate: %v, %s", err, formatOutcomes(r))
+			t.Errorf("Rotate: error %v, outcomes %s, want success on a, b and c", err, formatOutcomes(r))
 		}
 		p.want(t, "a=3,2*,1* b=3,2*,1* c=3,2*")
 		d := p.start(t, "d", 3)
 		if r, err := d.Install(t.Context(), key(t, 3).raw); err != nil || !strings.Contains(formatOutcomes(r), "a!refused: the member has already applied a later key change; try again") {
-			t.Errorf("install: %v, %s", err, formatOutcomes(r))
+			t.Errorf("Install: error %v, outcomes %s, want member a to refuse and ask for a retry", err, formatOutcomes(r))
 		}
 		if r, err := d.Use(t.Context(), key(t, 3).fingerprint); err != nil || formatOutcomes(r) != "a b c d" {
-			t.Errorf("use: %v, %s", err, formatOutcomes(r))
+			t.Errorf("Use: error %v, outcomes %s, want success on all four members", err, formatOutcomes(r))
 		}
 	})
 }
@@ -389,7 +389,7 @@ func TestManyRotations(t *testing.T) {
 		for fill := byte(2); fill < 30; fill++ {
 			time.Sleep(time.Minute)
 			if r, err := p.rings["a"].Rotate(t.Context(), key(t, fill).raw); err != nil || formatOutcomes(r) != "a b" {
-				t.Fatalf("rotation %d: %v, %s", fill-1, err, formatOutcomes(r))
+				t.Fatalf("rotation %d: error %v, outcomes %s, want success on a and b", fill-1, err, formatOutcomes(r))
 			}
 		}
 		p.want(t, "a=29,28*,27*,26*,25*,24*,23*,22*,21*,20*,19*,18*,17*,16*,15*,14* b=29,28*,27*,26*,25*,24*,23*,22*,21*,20*,19*,18*,17*,16*,15*,14*")
@@ -402,7 +402,7 @@ func TestRemoveElsewhere(t *testing.T) {
 		p := newFakeCluster(t, "a", 1)
 		p.start(t, "b", 1, 2)
 		if r, err := p.rings["a"].Remove(t.Context(), key(t, 2).fingerprint); err != nil || formatOutcomes(r) != "a b" {
-			t.Errorf("%v, %s", err, formatOutcomes(r))
+			t.Errorf("Remove: error %v, outcomes %s, want success on a and b", err, formatOutcomes(r))
 		}
 		p.want(t, "a=1 b=1")
 	})
@@ -420,7 +420,7 @@ func TestHandoff(t *testing.T) {
 				p.leave("c")
 				r, err := p.rings["a"].Rotate(t.Context(), key(t, 2).raw)
 				if err != nil || formatOutcomes(r) != "a b" || !slices.Equal(r.Absent, []string{"c"}) || time.Until(r.Until) != time.Hour {
-					t.Errorf("%v, %s, absent %q until %v", err, formatOutcomes(r), r.Absent, r.Until)
+					t.Errorf("Rotate: error %v, outcomes %s, absent %q until %v, want success on a and b, and c absent with an hour's grace", err, formatOutcomes(r), r.Absent, r.Until)
 				}
 				time.Sleep(10 * time.Minute)
 				c := p.start(t, "c", 1)
@@ -430,10 +430,10 @@ func TestHandoff(t *testing.T) {
 				}
 				p.want(t, "a=2,1* b=2,1* c=2,1*")
 				if p.sent != before+1 {
-					t.Errorf("handed over %d times", p.sent-before)
+					t.Errorf("the key was handed off %d times, want once", p.sent-before)
 				}
 				if left := time.Until(c.Keys()[1].Until); left != 50*time.Minute {
-					t.Errorf("its old key stays for %v, want as long as the others'", left)
+					t.Errorf("the old key of member c expires in %v, want 50m as on the other members", left)
 				}
 				time.Sleep(handoffInterval)
 				// An unknown key, the current key and an unknown member trigger no handoff.
@@ -443,7 +443,7 @@ func TestHandoff(t *testing.T) {
 				p.rings["b"].HandleOldKey(key(t, 1).fingerprint, member("z").Addr, 0)
 				time.Sleep(time.Second)
 				if p.sent != before {
-					t.Errorf("%d frames for nobody", p.sent-before)
+					t.Errorf("sent %d handoffs for an unknown key, the current key or an unknown member, want 0", p.sent-before)
 				}
 			})
 		})
@@ -463,48 +463,48 @@ func TestSwitch(t *testing.T) {
 			return true
 		}
 		if err := errOnly(p.rings["a"].Rotate(t.Context(), nil)); !errors.Is(err, ErrNotEncrypted) {
-			t.Errorf("rotate in plain text: %v", err)
+			t.Errorf("Rotate on an unencrypted cluster = %v, want ErrNotEncrypted", err)
 		}
 		for _, n := range []string{"a", "b"} {
 			r, err := p.rings[n].Install(t.Context(), key(t, 1).raw)
 			if err != nil || formatOutcomes(r) != n || !slices.Contains(r.Absent, "c") {
-				t.Errorf("%v, %s, absent %q", err, formatOutcomes(r), r.Absent)
+				t.Errorf("Install: error %v, outcomes %s, absent %q, want success only on %s, and c absent", err, formatOutcomes(r), r.Absent, n)
 			}
 			time.Sleep(time.Minute)
 		}
 		if a := p.rings["a"]; a.Status().Encrypted || !a.AcceptsUnencrypted() || a.SendKey(netip.AddrPort{}) != nil {
-			t.Error("encrypted before all have the key")
+			t.Error("member a started encrypting before all members had the key")
 		}
 		if got := p.rings["a"].Status().LaggingMembers; !slices.Equal(got, []string{"c"}) {
-			t.Errorf("waits for %q, want c", got)
+			t.Errorf("LaggingMembers = %q, want only c", got)
 		}
 		// The operator installs the wrong key by mistake, and then the right key.
 		if r, err := p.rings["c"].Install(t.Context(), key(t, 2).raw); err != nil || !slices.Equal(r.Absent, []string{"a", "b"}) {
-			t.Errorf("the wrong key: %v, absent %q", err, r.Absent)
+			t.Errorf("Install(wrong key): error %v, absent %q, want a and b absent", err, r.Absent)
 		}
 		time.Sleep(time.Minute)
 		if r, err := p.rings["c"].Install(t.Context(), key(t, 1).raw); err != nil || len(r.Absent) != 0 {
-			t.Errorf("%v, absent %q", err, r.Absent)
+			t.Errorf("Install(right key): error %v, absent %q, want no error and none absent", err, r.Absent)
 		}
 		if all(func(s Status) bool { return s.Encrypted }) {
-			t.Error("encrypted without the steps between")
+			t.Error("all members were encrypted right after Install, want a staged switch")
 		}
 		for p.rings["a"].SendKey(netip.AddrPort{}) == nil {
 			time.Sleep(100 * time.Millisecond)
 		}
 		if err := errOnly(p.rings["a"].Install(t.Context(), key(t, 2).raw)); !errors.Is(err, ErrSwitching) {
-			t.Errorf("another key when all have one: %v", err)
+			t.Errorf("Install(another key) during the switch = %v, want ErrSwitching", err)
 		}
 		start := time.Now()
 		for !all(func(s Status) bool { return s.Encrypted }) {
 			if time.Since(start) > 20*time.Second {
-				t.Fatal("not encrypted 20 s after the last key")
+				t.Fatal("the cluster is still unencrypted 20 s after the last Install")
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
 		t.Logf("encrypted %v after the last key", time.Since(start))
 		if p.rings["b"].AcceptsUnencrypted() || p.rings["b"].SendKey(netip.AddrPort{}) == nil {
-			t.Error("plain text is taken in or sent")
+			t.Error("member b still accepts or sends plaintext after the switch")
 		}
 	})
 }
@@ -525,10 +525,10 @@ func TestCommandsAreNotReplayed(t *testing.T) {
 			return command{epoch: epoch, op: opRotate, grace: 3600, key: key(t, fill).raw}
 		}
 		if err := do(key(t, 1), to(2, 100)); err != nil || first() != 2 {
-			t.Fatalf("rotate: %v, uses %d", err, first())
+			t.Fatalf("first rotation: error %v, primary key %d, want key 2", err, first())
 		}
 		if err := do(key(t, 2), to(3, 200)); err != nil || first() != 3 {
-			t.Fatalf("rotate: %v, uses %d", err, first())
+			t.Fatalf("second rotation: error %v, primary key %d, want key 3", err, first())
 		}
 		for _, tt := range []struct {
 			what string
@@ -546,10 +546,10 @@ func TestCommandsAreNotReplayed(t *testing.T) {
 			before := b.set.Load()
 			err := do(tt.by, tt.cmd)
 			if tt.by.fingerprint != b.PrimaryFingerprint() && tt.cmd.epoch != before.epoch && !errors.Is(err, errNotCurrentKey) {
-				t.Errorf("%s: got %v, want it refused unheard", tt.what, err)
+				t.Errorf("%s: HandleFrame() = %v, want errNotCurrentKey", tt.what, err)
 			}
 			if now := b.set.Load(); !now.equal(before) {
-				t.Errorf("%s: changed the keys to %q", tt.what, now.fingerprints())
+				t.Errorf("%s: changed the keys to %q, want no change", tt.what, now.fingerprints())
 			}
 		}
 		frame := b.signFrame(key(t, 3), command{from: member("a").Instance, epoch: 500, op: opRotate, key: key(t, 4).raw}.encode())
@@ -560,11 +560,11 @@ func TestCommandsAreNotReplayed(t *testing.T) {
 		}
 		synctest.Wait()
 		if first() != 3 {
-			t.Error("a command with a flipped bit was obeyed")
+			t.Error("a command with a flipped bit changed the primary key")
 		}
 		for _, bad := range [][]byte{nil, {FrameCommand}, {FrameAnswer}, {'?'}} {
 			if err := b.HandleFrame(bad); !errors.Is(err, errMalformed) {
-				t.Errorf("%x: %v", bad, err)
+				t.Errorf("HandleFrame(%x) = %v, want errMalformed", bad, err)
 			}
 		}
 	})
@@ -582,7 +582,7 @@ func TestAnswersOfOthersDoNotCount(t *testing.T) {
 			}
 		}
 		if len(q.answers) != 1 || q.answers[member("b").Instance] == nil {
-			t.Errorf("answers %v, want that of b alone", q.answers)
+			t.Errorf("recorded responses = %v, want only member b's", q.answers)
 		}
 	})
 }
@@ -597,7 +597,7 @@ func TestClose(t *testing.T) {
 		b.Close()
 		b.Close()
 		if got := b.set.Load().keys[0].raw[0]; got != 2 {
-			t.Errorf("it uses %d: the command before Close was dropped", got)
+			t.Errorf("primary key = %d, want 2 from the command received before Close", got)
 		}
 		cmd.epoch = 200
 		cmd.key = key(t, 3).raw
@@ -605,10 +605,10 @@ func TestClose(t *testing.T) {
 		b.HandleOldKey(key(t, 1).fingerprint, member("a").Addr, 0)
 		synctest.Wait()
 		if got := b.set.Load().keys[0].raw[0]; got != 2 {
-			t.Errorf("it uses %d: a command after Close was obeyed", got)
+			t.Errorf("primary key = %d after a command that followed Close, want it still 2", got)
 		}
 		if m, _, err := b.Open(netip.AddrPort{}, nil, b.SendKey(netip.AddrPort{}).Seal(nil, []byte("x"), nil), nil); string(m) != "x" || err != nil {
-			t.Errorf("after Close: %q, %v", m, err)
+			t.Errorf("Open after Close = %q, %v, want the message x", m, err)
 		}
 	})
 }

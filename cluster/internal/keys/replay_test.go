@@ -27,38 +27,38 @@ func TestFresh(t *testing.T) {
 		take := func(name string, sealed []byte, want bool) {
 			t.Helper()
 			if got := receiver.RecordIfNew(sealed); got != want {
-				t.Errorf("%s: fresh %v, want %v", name, got, want)
+				t.Errorf("%s: RecordIfNew() = %v, want %v", name, got, want)
 			}
 		}
 		first := seal(a)
 		second := seal(a)
 		third := seal(a)
 		late := seal(a)
-		take("the first", first, true)
-		take("the first again", first, false)
-		take("one that overtook another", third, true)
-		take("the one that was overtaken", second, true)
-		take("both again", second, false)
+		take("first message", first, true)
+		take("replay of the first message", first, false)
+		take("third message, arriving early", third, true)
+		take("second message, arriving late", second, true)
+		take("replay of the second message", second, false)
 		time.Sleep(replayWindow - time.Second)
-		take("a new one", seal(a), true)
-		take("one that was long on its way", late, true)
+		take("new message", seal(a), true)
+		take("message delayed within replayWindow", late, true)
 		slow := seal(a)
 		time.Sleep(replayWindow + time.Second)
 		take("another sender", seal(b), true)
-		take("one after a pause", seal(a), true)
-		take("one that is too old", slow, false)
-		take("the first after a minute", first, false)
+		take("new message after a pause", seal(a), true)
+		take("message delayed beyond replayWindow", slow, false)
+		take("late replay of the first message", first, false)
 
 		recorded := seal(a)
-		take("the one before many", recorded, true)
+		take("message before a burst", recorded, true)
 		for range 10 * maxTimestamps {
-			take("one of many", seal(a), true)
+			take("message in a burst", seal(a), true)
 		}
-		take("the one before many again", recorded, false)
-		take("a sender of before", seal(b), true)
+		take("replay after a burst", recorded, false)
+		take("other sender after the burst", seal(b), true)
 		for _, s := range receiver.replays.windows {
 			if len(s.seen) > maxTimestamps {
-				t.Errorf("%d times are remembered", len(s.seen))
+				t.Errorf("%d timestamps are stored for one sender, want at most %d", len(s.seen), maxTimestamps)
 			}
 		}
 		for range maxSenders + 10 {
@@ -76,11 +76,11 @@ func TestSnapshotGetsNewName(t *testing.T) {
 	n := newNonceSource()
 	before := n.nextAt(time.Hour, time.Hour+replayWindow)
 	if senderID(before[:]) != n.sender {
-		t.Error("a small step of the clock changes the name")
+		t.Error("the sender ID changed after a small clock step, want it unchanged")
 	}
 	restored := n.nextAt(time.Minute, time.Hour)
 	if senderID(restored[:]) == senderID(before[:]) {
-		t.Error("it has the same name")
+		t.Error("the sender ID is unchanged after a clock jump, want a new one")
 	}
 }
 
@@ -100,7 +100,7 @@ func TestCopiesUseOtherNonces(t *testing.T) {
 			seen[b.nextAt(i*tt.every, i*tt.every)] = true
 		}
 		if repeated := 2*messages - len(seen); repeated > 1 { // allow one chance collision
-			t.Errorf("%s: %d of %d nonces repeated", tt.name, repeated, messages)
+			t.Errorf("%s: %d of %d nonces repeated, want at most 1", tt.name, repeated, messages)
 		}
 	}
 }
@@ -113,21 +113,21 @@ func TestNoncesRise(t *testing.T) {
 	for range 20_000 {
 		next := n.nextAt(0, 0)
 		if bytes.Compare(last[:], next[:]) >= 0 {
-			t.Fatalf("%x after %x", next, last)
+			t.Fatalf("nonce %x followed %x, want increasing nonces", next, last)
 		}
 		last = next
 	}
 	if n.last > maxLead+time.Millisecond {
-		t.Errorf("%v ahead of the clock", n.last)
+		t.Errorf("the nonce time is %v ahead of the clock, want at most maxLead", n.last)
 	}
 	name := n.sender
 	last = n.nextAt(senderIDLifetime, senderIDLifetime)
 	if senderID(last[:]) != name {
-		t.Error("another name before its time is over")
+		t.Error("the sender ID changed within senderIDLifetime")
 	}
 	last = n.nextAt(senderIDLifetime+1, senderIDLifetime+1)
 	if senderID(last[:]) == name {
-		t.Error("the same name after its time is over")
+		t.Error("the sender ID is unchanged after senderIDLifetime, want a new one")
 	}
 }
 
@@ -146,7 +146,7 @@ func BenchmarkFresh(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		if !r.RecordIfNew(n.sealed()) {
-			b.Fatal("refused")
+			b.Fatal("RecordIfNew(new message) = false, want true")
 		}
 	}
 }
@@ -173,7 +173,7 @@ func FuzzOpen(f *testing.F) {
 			return string(message), err
 		}
 		if got, err := open(b); err == nil {
-			t.Fatalf("%x is opened: %q", b, got)
+			t.Fatalf("Open(%x) = %q, want an error", b, got)
 		}
 		changed := append(bytes.Clone(recorded), b[min(len(b), len(recorded)):]...)
 		subtle.XORBytes(changed, recorded, b)
@@ -181,7 +181,7 @@ func FuzzOpen(f *testing.F) {
 		want := bytes.Equal(changed, recorded) && ad == label
 		wrongText := want && got != "head message"
 		if want != (err == nil) || wrongText {
-			t.Fatalf("changed by %x, with the label %q: got %q, %v", b, ad, got, err)
+			t.Fatalf("Open(message XOR %x, label %q) = %q, %v, want success = %v", b, ad, got, err, want)
 		}
 
 		clear(r.replays.windows)
@@ -194,7 +194,7 @@ func FuzzOpen(f *testing.F) {
 				acceptedReplay := fresh && seen[nonce]
 				rejectedNewSender := !fresh && !senders[senderID(rest)]
 				if acceptedReplay || rejectedNewSender {
-					t.Fatalf("%x: %x is fresh: %v", b, nonce, fresh)
+					t.Fatalf("input %x: RecordIfNew(%x) = %v, want %v", b, nonce, fresh, !fresh)
 				}
 				senders[senderID(rest)] = true
 				seen[nonce] = true

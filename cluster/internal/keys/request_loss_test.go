@@ -65,7 +65,7 @@ func rotateWithLoss(t *testing.T, seed int, loss float64) (unconfirmed, missed i
 		next := key(t, byte(i+2))
 		report, err := p.rings[sender.self.Name].Rotate(t.Context(), next.raw)
 		if err != nil {
-			t.Fatalf("seed %d: %v", seed, err)
+			t.Fatalf("seed %d: Rotate: %v", seed, err)
 		}
 		for _, outcome := range report.Members {
 			hasKey := p.rings[outcome.Name].PrimaryFingerprint() == next.fingerprint

@@ -42,7 +42,7 @@ func TestKeySet(t *testing.T) {
 		{"unchanged", draw(a), "1"},
 	} {
 		if tt.got != tt.want {
-			t.Errorf("%s: got %q, want %q", tt.what, tt.got, tt.want)
+			t.Errorf("%s: keys = %q, want %q", tt.what, tt.got, tt.want)
 		}
 	}
 	for _, tt := range []struct {
@@ -53,10 +53,10 @@ func TestKeySet(t *testing.T) {
 		s := a.clone()
 		s.stage = tt.stage
 		if (s.sendKey(false) != nil) != tt.sends || s.acceptsPlain() != tt.takes || len(s.signingKeys(false)) != tt.signers {
-			t.Errorf("stage %d: sends %v, takes plain %v, %d keys to verify with", tt.stage, s.sendKey(false) != nil, s.acceptsPlain(), len(s.signingKeys(false)))
+			t.Errorf("stage %d: encrypts = %v, accepts plaintext = %v, %d signing keys, want %+v", tt.stage, s.sendKey(false) != nil, s.acceptsPlain(), len(s.signingKeys(false)), tt)
 		}
 	}
 	if none := (&keySet{}); none.sendKey(false) != nil || !none.acceptsPlain() || len(none.signingKeys(false)) != 1 {
-		t.Error("without a key everything is plain")
+		t.Error("an empty key set must send and accept plaintext, and have one signing key")
 	}
 }

@@ -17,15 +17,15 @@ func TestKeyNotes(t *testing.T) {
 	data := encodeKeys(set, until.Add(-time.Hour))
 	keys, err := parseKeys(data)
 	if err != nil || len(keys) != 2 || keys[0][0] != 2 || keys[1][0] != 1 {
-		t.Fatalf("%v, %v", keys, err)
+		t.Fatalf("parseKeys() = %v, %v, want keys 2 and 1", keys, err)
 	}
 	ends, epoch := parseKeyComments(data)
 	if len(ends) != 1 || !ends[key(t, 1).fingerprint].Equal(until) || epoch != 1<<51 {
-		t.Errorf("got %v, %d", ends, epoch)
+		t.Errorf("parseKeyComments() = %v, %d, want key 1 expiring at %v and epoch 1<<51", ends, epoch, until)
 	}
 	for _, s := range []string{"", "# until tomorrow", "# epoch", "# epoch -1", "# epoch 99999999999999999999", "x # until 2026-11-27T08:00:00Z", string(data[:50])} {
 		if ends, epoch := parseKeyComments([]byte(s)); len(ends) != 0 || epoch != 0 {
-			t.Errorf("%q: got %v, %d", s, ends, epoch)
+			t.Errorf("parseKeyComments(%q) = %v, %d, want no expiry and epoch 0", s, ends, epoch)
 		}
 	}
 }
@@ -75,7 +75,7 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 		time.Sleep(10 * time.Minute) // the first key is gone, so nothing else wakes the process
 		synctest.Wait()
 		if r.Status().FileErr == nil || disk.writes.Load() > 25 {
-			t.Errorf("error %v after %d writes", r.Status().FileErr, disk.writes.Load())
+			t.Errorf("on a full disk: FileErr = %v after %d writes, want an error and at most 25 writes", r.Status().FileErr, disk.writes.Load())
 		}
 		disk.full.Store(false)
 		time.Sleep(saveRetryInterval + time.Second)
@@ -87,7 +87,7 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		if disk.writes.Load() != before {
-			t.Errorf("%d writes of an unchanged file", disk.writes.Load()-before)
+			t.Errorf("%d writes of an unchanged file, want 0", disk.writes.Load()-before)
 		}
 
 		disk.full.Store(true)
@@ -98,7 +98,7 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 		disk.full.Store(false)
 		time.Sleep(2 * saveRetryInterval)
 		if disk.data.Load() != "the operator's" || r.Status().FileErr != nil {
-			t.Errorf("a file that was replaced meanwhile is overwritten, or warned of: %v", r.Status().FileErr)
+			t.Errorf("key file = %q, FileErr = %v, want the operator's file and no error", disk.data.Load(), r.Status().FileErr)
 		}
 	})
 }
@@ -129,7 +129,7 @@ func TestUnreadableFileIsTriedAgain(t *testing.T) {
 		disk.broken.Store(false)
 		time.Sleep(2 * saveRetryInterval)
 		if keys, err := parseKeys([]byte(disk.data.Load().(string))); err != nil || keys[0][0] != 2 {
-			t.Errorf("keys %v, %v; want the second key first", keys, err)
+			t.Errorf("saved keys = %v, %v, want key 2 as the primary", keys, err)
 		}
 	})
 }
@@ -145,7 +145,7 @@ func TestExpiryKeepsAReplacedFile(t *testing.T) {
 		disk.data.Store("the operator's")
 		time.Sleep(10 * time.Minute)
 		if got := disk.data.Load(); got != "the operator's" || len(r.Keys()) != 1 {
-			t.Errorf("%d keys are in force, want 1; the file has %q", len(r.Keys()), got)
+			t.Errorf("after the expiry: %d keys, key file = %q, want 1 key and the operator's file", len(r.Keys()), got)
 		}
 	})
 }
@@ -173,7 +173,7 @@ func TestRepeatedAnswerHasTheNote(t *testing.T) {
 		for _, change := range []func(context.Context, []byte) (Report, error){p.rings["b"].Install, p.rings["b"].Rotate} {
 			r, err := change(t.Context(), key(t, 2).raw)
 			if err != nil || !strings.Contains(r.Members[0].Note, "no space left") {
-				t.Errorf("got %+v, %v; want a note on the full disk of a", r.Members[0], err)
+				t.Errorf("outcome for member a = %+v, %v, want a note about the full disk", r.Members[0], err)
 			}
 		}
 	})

@@ -45,7 +45,7 @@ func TestFramesStay(t *testing.T) {
 		{sign(bytes.Repeat([]byte{1}, 32), "peer", []byte("frame")), "39fe8e910f4b1f9a1debdcc01fcce2ed"},
 	} {
 		if got := hex.EncodeToString(tt.got); got != tt.want {
-			t.Errorf("got  %s\nwant %s", got, tt.want)
+			t.Errorf("encoded frame:\n got %s\nwant %s", got, tt.want)
 		}
 	}
 }
@@ -87,10 +87,10 @@ func checkSignedFrames(t *testing.T, body []byte) {
 			t.Fatalf("the primary key has changed: %s", p.keys())
 		}
 		if all := slices.Sorted(slices.Values(set.fingerprints())); len(slices.Compact(all)) != len(set.keys) {
-			t.Fatalf("a key is there twice: %s", p.keys())
+			t.Fatalf("the keyring has a duplicate key: %s", p.keys())
 		}
 		if _, _, err := r.Open(netip.AddrPort{}, nil, r.SendKey(netip.AddrPort{}).Seal(nil, body, nil), nil); err != nil {
-			t.Fatalf("it cannot read what it sends: %v", err)
+			t.Fatalf("the keyring cannot open a message that it sealed: %v", err)
 		}
 		time.Sleep(3 * loopInterval)
 	}
@@ -119,20 +119,20 @@ func FuzzKeyFrames(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		synctest.Test(t, func(t *testing.T) { checkSignedFrames(t, b) })
 		if cmd, err := parseCommand(b); err == nil && !bytes.Equal(cmd.encode()[1:], b) {
-			t.Errorf("command %+v of %x", cmd, b)
+			t.Errorf("parsed command %+v does not encode back to %x", cmd, b)
 		}
 		if a, err := parseAnswer(b); err == nil {
 			if len(a.fingerprints) > maxKeys || !isPrintable(a.text) || !isPrintable(strings.Join(a.fingerprints, "")) {
-				t.Errorf("answer %+v", a)
+				t.Errorf("parseAnswer() = %+v, want printable text and at most maxKeys fingerprints", a)
 			}
 			if again, err := parseAnswer(a.encode()[1:]); err != nil || !slices.Equal(again.fingerprints, a.fingerprints) || again.id != a.id || again.laterEpoch != a.laterEpoch {
 				if len(a.text) <= maxAnswerText {
-					t.Errorf("again: %+v, %v, want %+v", again, err, a)
+					t.Errorf("answer after a round trip = %+v, %v, want %+v", again, err, a)
 				}
 			}
 		}
 		if n, err := parseProgress(b); err == nil && !bytes.Equal(n.encode()[1:], b) {
-			t.Errorf("news %+v of %x", n, b)
+			t.Errorf("parsed progress %+v does not encode back to %x", n, b)
 		}
 	})
 }

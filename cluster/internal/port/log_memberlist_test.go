@@ -74,7 +74,7 @@ func TestRealStrangersAreOneLine(t *testing.T) {
 			b := node("b", tt.theLabel, tt.theirs, log.New(io.Discard, "", 0))
 			for range 5 {
 				if _, err := b.Join([]string{a.LocalNode().FullAddress().Addr}); err == nil {
-					t.Fatal("it joined")
+					t.Fatal("Join with the wrong key or label succeeded, want an error")
 				}
 			}
 			for end := time.Now().Add(5 * time.Second); out.String() == "" && time.Now().Before(end); {

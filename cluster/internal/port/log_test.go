@@ -99,7 +99,7 @@ func TestMemberlistLines(t *testing.T) {
 		printf, out := newTestLog(hclog.Trace, time.Now)
 		printf("%s", tt.in)
 		if got := strings.TrimSuffix(out.String(), "\n"); got != tt.want {
-			t.Errorf("%.80q\n got %s\nwant %s", tt.in, got, tt.want)
+			t.Errorf("log output for %.80q:\n got %s\nwant %s", tt.in, got, tt.want)
 		}
 	}
 }
@@ -181,17 +181,17 @@ func TestEveryLineOfMemberlistHasARule(t *testing.T) {
 		})
 	}
 	if lines < 60 {
-		t.Errorf("only %d lines found in %s", lines, dir)
+		t.Errorf("found only %d log calls in %s, want at least 60", lines, dir)
 	}
 	for begin := range withoutRule {
 		if !used[begin] {
-			t.Errorf("no line begins with %q any more", begin)
+			t.Errorf("no memberlist message starts with %q any more: remove it from withoutRule", begin)
 		}
 	}
 	for _, r := range memberlistRules {
 		inError := strings.Contains(r.prefix, "receive: ") || strings.Contains(r.prefix, "state: ") || strings.Contains(r.prefix, "label") || r.prefix == "failed to join"
 		if !used[r.prefix] && !inError {
-			t.Errorf("rule %q fits no line", r.prefix)
+			t.Errorf("rule %q matches no memberlist message", r.prefix)
 		}
 	}
 	t.Logf("%d lines", lines)
@@ -231,7 +231,7 @@ func TestStrangersAreLimited(t *testing.T) {
 		} {
 			time.Sleep(step.wait)
 			if got := knock(step.from, step.times); got != step.want {
-				t.Errorf("%s × %d after %s\n got %s\nwant %s", step.from, step.times, step.wait, got, step.want)
+				t.Errorf("log output for %s (%d packets, after %s):\n got %s\nwant %s", step.from, step.times, step.wait, got, step.want)
 			}
 		}
 	})
@@ -262,7 +262,7 @@ func TestCrowdOfStrangersIsBounded(t *testing.T) {
 			for i := range 10_000 { // forged sources, one packet each
 				fmt.Fprintf(w, "[ERR] memberlist: Decrypt packet failed: x from=10.%d.%d.%d:7946\n", i>>16, i>>8&255, i&255)
 				if len(w.sources.windows) > maxLogSources {
-					t.Fatalf("%d sources remembered", len(w.sources.windows))
+					t.Fatalf("%d sources remembered, want at most %d", len(w.sources.windows), maxLogSources)
 				}
 			}
 			return strings.Count(out.String(), "\n")
@@ -281,14 +281,14 @@ func TestCrowdOfStrangersIsBounded(t *testing.T) {
 		}
 		want := fmt.Sprintf("suppressed=%d ", 2*10_000-2*maxLogSources-1)
 		if !strings.Contains(out.String(), "many sources") || !strings.Contains(out.String(), want) {
-			t.Errorf("no line with %q for the crowd", want)
+			t.Errorf("the log has no summary for many sources with %q", want)
 		}
 		// After the flood, a new source is logged by its address again.
 		time.Sleep(time.Hour)
 		out.Reset()
 		fmt.Fprintf(w, "[ERR] memberlist: Decrypt packet failed: x from=192.168.0.1:7946\n")
 		if !strings.Contains(out.String(), "addr=192.168.0.1:7946") || strings.Contains(out.String(), "many sources") {
-			t.Errorf("got %s", out.String())
+			t.Errorf("log after the flood = %s, want a line with the new source's address", out.String())
 		}
 	})
 }
@@ -312,7 +312,7 @@ func TestSuppressedLinesAreNotForgotten(t *testing.T) {
 			knock(1, i)
 		}
 		if !strings.Contains(out.String(), "suppressed=7 ") {
-			t.Errorf("the 7 are lost:\n%s", out)
+			t.Errorf("the log does not contain suppressed=7:\n%s", out)
 		}
 	})
 }
@@ -344,7 +344,7 @@ func TestLimiterSurvivesAClockSetBack(t *testing.T) {
 	now = now.Add(-24 * time.Hour)
 	printf("[ERR] memberlist: Decrypt packet failed: x from=10.0.0.1:1")
 	if n := strings.Count(out.String(), "\n"); n != 2 {
-		t.Errorf("%d lines, want 2: silent until the clock has caught up", n)
+		t.Errorf("%d log lines after the clock was set back, want 2", n)
 	}
 }
 
@@ -368,11 +368,11 @@ func FuzzMemberlistLine(f *testing.F) {
 			kinds:   logLimiter[string]{maxKeys: maxLogKinds},
 		}
 		if n, err := w.Write(p); n != len(p) || err != nil {
-			t.Fatalf("%d of %d bytes, %v", n, len(p), err)
+			t.Fatalf("Write wrote %d of %d bytes (error %v), want all", n, len(p), err)
 		}
 		got := strings.TrimSuffix(out.String(), "\n")
 		if got == "" || strings.HasPrefix(got, "[ERROR]") || strings.ContainsFunc(got, func(r rune) bool { return !unicode.IsPrint(r) }) || len(got) > 4*maxLogLine {
-			t.Fatalf("from %q came %q", p, got)
+			t.Fatalf("Write(%q) logged %q, want one short, printable line below level ERROR", p, got)
 		}
 	})
 }

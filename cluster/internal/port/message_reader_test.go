@@ -105,7 +105,7 @@ func TestIntakeTakesWhatPeersSend(t *testing.T) {
 				in := &messageReader{r: r, limits: testLimits, reserve: reserveNothing}
 				got, err := in.readLabel()
 				if got != label || err != nil {
-					t.Fatalf("%s %s: label %q, %v", tt.name, how, got, err)
+					t.Fatalf("%s %s: readLabel() = %q, %v, want %q", tt.name, how, got, err, label)
 				}
 				kind, err := in.readMessage()
 				if err != nil || kind != tt.b[0] || in.pos != len(b) {
@@ -113,7 +113,7 @@ func TestIntakeTakesWhatPeersSend(t *testing.T) {
 				}
 				out := make([]byte, len(b)+10)
 				if n := in.copyAt(out, 0); !bytes.Equal(out[:n], b) {
-					t.Errorf("%s %s: other bytes came out", tt.name, how)
+					t.Errorf("%s %s: copyAt returned bytes that differ from the input", tt.name, how)
 				}
 				in.release()
 			}
@@ -155,7 +155,7 @@ func TestIntakeRefuses(t *testing.T) {
 			_, err = in.readMessage()
 		}
 		if !errors.Is(err, errMalformed) {
-			t.Errorf("%s: got %v", tt.name, err)
+			t.Errorf("%s: read error = %v, want errMalformed", tt.name, err)
 		}
 	}
 }
@@ -182,10 +182,10 @@ func validDatagrams() [][]byte {
 func TestCheckPacket(t *testing.T) {
 	for _, b := range validDatagrams() {
 		if err := checkPacket(b); err != nil {
-			t.Errorf("%x: %v", b, err)
+			t.Errorf("checkPacket(%x) = %v, want nil", b, err)
 		}
 		if n := testing.AllocsPerRun(100, func() { _ = checkPacket(b) }); n > 0 {
-			t.Errorf("%x: %v allocations", b, n)
+			t.Errorf("checkPacket(%x) made %v allocations, want 0", b, n)
 		}
 	}
 	ping := encodeMessage(msgPing, pingBody{1, "x"})
@@ -202,7 +202,7 @@ func TestCheckPacket(t *testing.T) {
 		compound(ping, nil), compound(ping, ping), compound(compound(ping)), compound(checksummed(ping)),
 	} {
 		if err := checkPacket(b); !errors.Is(err, errMalformed) {
-			t.Errorf("%x passed: %v", b, err)
+			t.Errorf("checkPacket(%x) = %v, want errMalformed", b, err)
 		}
 	}
 }
@@ -250,11 +250,11 @@ func TestGuardMakesRoom(t *testing.T) {
 		crowd = append(crowd, admitFrom(t, g, fmt.Sprintf("[2001:db8::%x]:9", i+1))) // a single /64
 	}
 	if evicted(honest) {
-		t.Error("the crowd pushed an honest stream out")
+		t.Error("a flood from one /64 evicted another source's stream")
 	}
 	for i, c := range crowd {
 		if want := i < len(crowd)-maxStreams+1; evicted(c) != want {
-			t.Fatalf("stream %d of the crowd: evicted %v, want the oldest to go", i, evicted(c))
+			t.Fatalf("stream %d of the flood: evicted = %v, want %v", i, evicted(c), want)
 		}
 	}
 	if _, err := crowd[0].Conn.Read(make([]byte, 1)); err == nil {
@@ -262,14 +262,14 @@ func TestGuardMakesRoom(t *testing.T) {
 	}
 	newcomer := admitFrom(t, g, "10.0.0.2:5")
 	if evicted(newcomer) || evicted(honest) {
-		t.Error("no room for a newcomer")
+		t.Error("a stream outside the flood was evicted when a new source connected")
 	}
 	for _, c := range append(crowd, honest, newcomer) {
 		c.Close()
 		c.Close()
 	}
 	if len(g.streams) != 0 || g.reserved != 0 {
-		t.Errorf("%d streams, %d bytes are left", len(g.streams), g.reserved)
+		t.Errorf("%d streams, %d bytes are left after closing all streams, want none", len(g.streams), g.reserved)
 	}
 }
 
@@ -292,12 +292,12 @@ func TestGuardBoundsMemory(t *testing.T) {
 			}
 		}
 		if evicted(honest) {
-			t.Error("the greedy pushed a modest stream out")
+			t.Error("a small stream was evicted, want only the large ones evicted")
 		}
 		a, _ := net.Pipe()
 		own := g.addDialled(a, nil) // dialled streams have priority, but the limit still applies
 		if err := own.reserve(maxReservedBytes + 1); !errors.Is(err, errEvicted) {
-			t.Errorf("got %v", err)
+			t.Errorf("reserve beyond the limit on a dialled stream = %v, want errEvicted", err)
 		}
 	})
 }
@@ -314,7 +314,7 @@ func TestReadAllTakesItsTime(t *testing.T) {
 		b.Close()
 	}()
 	if err := c.readRequest(nil); !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("got %v", err)
+		t.Errorf("readRequest() = %v, want io.ErrUnexpectedEOF", err)
 	}
 	c.Close()
 }

@@ -96,7 +96,7 @@ func receive[T any](t *testing.T, ch <-chan T, what string) (v T) {
 	select {
 	case v = <-ch:
 	case <-time.After(10 * time.Second):
-		t.Fatalf("%s: nothing came", what)
+		t.Fatalf("timed out after 10s waiting for %s", what)
 	}
 	return v
 }
@@ -105,7 +105,7 @@ func TestOpenTakesBothHalvesOrNone(t *testing.T) {
 	p := openTestPort(t, nil)
 	_, err := Open(Config{Bind: p.Addr()})
 	if err == nil || !strings.Contains(err.Error(), "Config.Bind") || !strings.Contains(err.Error(), "in use") {
-		t.Fatalf("got %v", err)
+		t.Fatalf("Open(port in use) = %v, want an error that says so and names Config.Bind", err)
 	}
 	at := p.Addr()
 	if err := errors.Join(p.Shutdown(), p.Shutdown()); err != nil {
@@ -117,7 +117,7 @@ func TestOpenTakesBothHalvesOrNone(t *testing.T) {
 		t.Skipf("somebody else was quicker: %v", err)
 	}
 	if _, err := Open(Config{Bind: at}); err == nil {
-		t.Error("it opened a port of which half was taken")
+		t.Error("Open succeeded while the UDP port was in use, want an error")
 	}
 	u.Close()
 	again, err := Open(Config{Bind: at})
@@ -128,7 +128,7 @@ func TestOpenTakesBothHalvesOrNone(t *testing.T) {
 		t.Error(err)
 	}
 	if again.Context().Err() == nil {
-		t.Error("its context has not ended")
+		t.Error("the port's context is not cancelled after Shutdown")
 	}
 }
 
@@ -168,7 +168,7 @@ func TestMessagesArrive(t *testing.T) {
 					stale = append(stale, fingerprint)
 					states = append(states, state...)
 					if from.IsValid() == (state != nil) {
-						t.Errorf("from %v with state %q", from, state)
+						t.Errorf("OnOldKey got the address %v and the state %q, want exactly one of them", from, state)
 					}
 				}
 			})
@@ -197,7 +197,7 @@ func TestMessagesArrive(t *testing.T) {
 			if tt.explain != "" {
 				_, err := conn.Read(make([]byte, 1))
 				if got := a.Explain(to.Addr(), errors.Join(err, errors.New("as memberlist has it"))).Error(); !strings.Contains(got, tt.explain) {
-					t.Errorf("explained as %q, want %q in it", got, tt.explain)
+					t.Errorf("Explain() = %q, want it to contain %q", got, tt.explain)
 				}
 				for end := time.Now().Add(5 * time.Second); !strings.Contains(out.String(), tt.log) && time.Now().Before(end); {
 					time.Sleep(time.Millisecond)
@@ -207,9 +207,9 @@ func TestMessagesArrive(t *testing.T) {
 				}
 				select {
 				case p := <-to.PacketCh():
-					t.Errorf("packet %q came through", p.Buf)
+					t.Errorf("packet %q was delivered despite incompatible keys", p.Buf)
 				case <-to.StreamCh():
-					t.Error("a stream came through")
+					t.Error("a stream was delivered despite incompatible keys")
 				default:
 				}
 				return
@@ -222,17 +222,17 @@ func TestMessagesArrive(t *testing.T) {
 			want := labelled(push)
 			got := make([]byte, len(want))
 			if _, err := io.ReadFull(in, got); err != nil || !bytes.Equal(got, want) {
-				t.Errorf("stream of %d bytes, %v", len(got), err)
+				t.Errorf("reading %d bytes from the stream: error %v, want the push/pull message unchanged", len(got), err)
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			s := strings.Join(stale, "")
 			tooFewReports := tt.stale != "" && len(s) < 2
 			if strings.Trim(s, tt.stale) != "" || tooFewReports {
-				t.Errorf("told of the old keys %q, want %q", stale, tt.stale)
+				t.Errorf("OnOldKey fingerprints = %q, want %q", stale, tt.stale)
 			}
 			if tt.stale != "" && len(states) != 5 {
-				t.Errorf("the state %q is told, want the 5 bytes of the program's own", states)
+				t.Errorf("OnOldKey state = %q, want the 5 bytes of user state", states)
 			}
 		})
 	}
@@ -251,13 +251,13 @@ func TestSend(t *testing.T) {
 	want := labelled(append(encodeMessage(msgUser), append([]byte("\x81\xaaUserMsgLen\xce\x00\x00\x00\x06"), "Kframe"...)...))
 	got, err := io.ReadAll(in)
 	if err != nil || !bytes.Equal(got, want) {
-		t.Errorf("got %q, %v, want %q", got, err, want)
+		t.Errorf("received %q, %v, want %q", got, err, want)
 	}
 	at := to.Addr()
 	in.Close()
 	_ = to.Shutdown()
 	if err := from.Send(t.Context(), at, []byte("K"), key); err == nil || !strings.Contains(err.Error(), "no agent listens there") {
-		t.Errorf("to nobody: %v", err)
+		t.Errorf("Send to a closed port = %v, want an error saying that no agent listens there", err)
 	}
 }
 
@@ -286,16 +286,16 @@ func TestWatchStreams(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s := receive(t, got, "hello"); s != "hello" {
-		t.Errorf("got %q", s)
+		t.Errorf("OnWatchStream read %q, want hello", s)
 	}
 	_ = p.Shutdown()
 	select {
 	case <-ended:
 	default:
-		t.Error("Shutdown did not wait for Watch")
+		t.Error("Shutdown returned before OnWatchStream did")
 	}
 	if _, err := p.Dial(netip.MustParseAddrPort("127.0.0.1:1"), time.Second); err == nil {
-		t.Error("a port that has shut down dials")
+		t.Error("Dial after Shutdown succeeded, want an error")
 	}
 }
 
@@ -307,35 +307,35 @@ func TestAttemptsAreTheirOwn(t *testing.T) {
 	other := p.NewJoinAttempt()
 	defer other.Done()
 	if mine.Name == other.Name || !strings.Contains(mine.Name, " ") {
-		t.Errorf("names %q and %q", mine.Name, other.Name)
+		t.Errorf("attempt names = %q and %q, want distinct names that contain a space", mine.Name, other.Name)
 	}
 	_, err := p.DialAddressTimeout(memberlist.Address{Addr: at.String(), Name: mine.Name}, time.Second)
 	if err == nil {
 		t.Skip("something listens on port 1")
 	}
 	if got := mine.Explain(at, err).Error(); !strings.Contains(got, "no agent listens there") {
-		t.Errorf("got %q", got)
+		t.Errorf("Explain() = %q, want it to say that no agent listens there", got)
 	}
 	cause := errors.New("1 error occurred: failed to join 127.0.0.1:1: broke\x1b")
 	if got := other.Explain(at, cause).Error(); got != "join 127.0.0.1:1: broke." {
-		t.Errorf("of one that dialled nobody: %q", got)
+		t.Errorf("Explain() for an attempt that never dialled = %q, want only the address and the sanitized cause", got)
 	}
 	mine.Done()
 	if _, ok := p.traces.Load(mine.Name); ok {
-		t.Error("a trace is kept")
+		t.Error("the attempt's trace is still stored after Done")
 	}
 }
 
 func TestUserState(t *testing.T) {
 	if got := userState(labelled(append(encodeMessage(msgPushPull, stateHeader{0, 3, true}), "abc"...))); string(got) != "abc" {
-		t.Errorf("got %q", got)
+		t.Errorf("userState() = %q, want abc", got)
 	}
 	if got := userState(pushPullMessage(3, 9)); len(got) != 9 {
-		t.Errorf("behind three nodes: %q", got)
+		t.Errorf("userState(message with three nodes) = %q, want 9 bytes", got)
 	}
 	for _, b := range [][]byte{nil, {msgLabel}, {msgPushPull}, encodeMessage(msgPing, pingBody{}), encodeMessage(msgPushPull, stateHeader{0, 900, true}), pushPullMessage(3, 0)} {
 		if got := userState(b); got != nil {
-			t.Errorf("%.20x: got %q", b, got)
+			t.Errorf("userState(%.20x) = %q, want nil", b, got)
 		}
 	}
 }
@@ -362,10 +362,10 @@ func TestShutdownEndsDialledStreams(t *testing.T) {
 	select {
 	case err := <-ended:
 		if err == nil {
-			t.Error("it read something")
+			t.Error("Read after Shutdown succeeded, want an error")
 		}
 	case <-time.After(10 * time.Second):
-		t.Error("the stream is open")
+		t.Error("Read is still blocked 10s after Shutdown")
 	}
 }
 
@@ -390,6 +390,6 @@ func TestWritesToADialledStreamTimeOut(t *testing.T) {
 		ended <- err
 	}()
 	if err := receive(t, ended, "the end of the writes"); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("got %v, want a timeout", err)
+		t.Errorf("Write() = %v, want a timeout", err)
 	}
 }

@@ -46,7 +46,7 @@ func TestSegmentsFitIntoTunnels(t *testing.T) {
 			defer in.Close()
 			for _, end := range []net.Conn{out, in} {
 				if got := segment(t, end); got > 1220 { // the minimum IPv6 MTU of 1,280, less headers
-					t.Errorf("%s, %s: segments of %d bytes", host, tt.why, got)
+					t.Errorf("%s, %s: segments of %d bytes, want at most 1220", host, tt.why, got)
 				}
 			}
 		}
@@ -60,7 +60,7 @@ func segment(t *testing.T, c net.Conn) (size int) {
 		err = raw.Control(func(fd uintptr) { size, _ = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG) })
 	}
 	if err != nil || size == 0 {
-		t.Fatal(size, err)
+		t.Fatal("failed to read TCP_MAXSEG; size and error:", size, err)
 	}
 	return size
 }

@@ -21,10 +21,10 @@ func TestSendWatchWithAFullBuffer(t *testing.T) {
 	p.SendWatchPacket([]byte("beat"), self)
 	_ = c.SetReadDeadline(time.Now().Add(20 * time.Second))
 	if n, err := c.Read(make([]byte, 10)); n != 4 {
-		t.Fatalf("with an empty buffer: got %d bytes, %v", n, err)
+		t.Fatalf("with an empty buffer: got %d bytes, %v, want the 4-byte heartbeat", n, err)
 	}
 	if n := testing.AllocsPerRun(100, func() { p.canSend() }); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("canSend made %v allocations, want 0", n)
 	}
 
 	_ = c.SetWriteBuffer(1)
@@ -37,10 +37,10 @@ func TestSendWatchWithAFullBuffer(t *testing.T) {
 		t.Skipf("this kernel does not hold a datagram back: %v", err)
 	}
 	if p.canSend() {
-		t.Fatal("the buffer has room")
+		t.Fatal("canSend() = true with a full buffer, want false")
 	}
 	p.SendWatchPacket([]byte("beat"), self) // a write here would complete the datagram or block
 	if p.canSend() {
-		t.Error("the heartbeat was written")
+		t.Error("the heartbeat was written to a full buffer, want it dropped")
 	}
 }

@@ -173,7 +173,7 @@ func attack(t *testing.T, b []byte) {
 				send()
 				synctest.Wait()
 				if got := allocated() - before; got > most {
-					t.Errorf("%s, %s: %d bytes allocate %d MiB", how, way.name, len(b), got>>20)
+					t.Errorf("%s, %s: %d bytes allocate %d MiB, want at most %d bytes", how, way.name, len(b), got>>20, most)
 				}
 				if len(x.sent) > 1 {
 					t.Errorf("%s, %s: more than one datagram in reply", how, way.name)
@@ -268,13 +268,13 @@ func FuzzIntake(f *testing.F) {
 			_, err = in.readMessage()
 		}
 		if held > len(b)+chunkSize {
-			t.Errorf("%d bytes kept of %d", held, len(b))
+			t.Errorf("reserved %d bytes for an input of %d, want at most one chunk more", held, len(b))
 		}
 		if err == nil && (in.pos > len(b) || in.pos > maxMessage+maxSmallMessage) {
-			t.Errorf("took %d bytes out of %d", in.pos, len(b))
+			t.Errorf("readMessage consumed %d of %d bytes, beyond the input or the size limit", in.pos, len(b))
 		}
 		if errorText(b) != "" && b[0] != msgError {
-			t.Errorf("an error of type %d", b[0])
+			t.Errorf("errorText returned text for message type %d, want it only for msgError", b[0])
 		}
 		attack(t, b)
 	})

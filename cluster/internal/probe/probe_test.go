@@ -43,7 +43,7 @@ func TestEachWayIsProvenByItself(t *testing.T) {
 		here.other = New(there, Config{Now: func() time.Time { return time.Now().Add(time.Minute) }})
 		r := there.other.Probe(t.Context(), []Target{{}})[0]
 		if !r.ToTCP || !r.FromTCP || r.ToUDP || !r.FromUDP || r.FullSizeUDP || r.ClockOffset != time.Minute || r.KeyFingerprint != "key" {
-			t.Errorf("got %+v, want all but datagrams to there, and a clock that is a minute ahead", r)
+			t.Errorf("Probe() = %+v, want every path but outbound UDP working, and a clock offset of 1m", r)
 		}
 	})
 }
@@ -57,7 +57,7 @@ func TestReachRepliesCannotBeGuessed(t *testing.T) {
 		_ = pr.HandleFrame(fmt.Appendf(nil, `q{"id":%d}`, seen+i))
 	}
 	if len(replies) > 0 {
-		t.Error("a guessed reply is taken")
+		t.Error("a reply with a guessed ID was accepted")
 	}
 }
 
@@ -75,7 +75,7 @@ func FuzzReply(f *testing.F) {
 		var r Result
 		r.addReply(<-replies)
 		if r.KeyFingerprint != text.Safe(r.KeyFingerprint) || r.RTT < 0 {
-			t.Errorf("a result with key %.100q and RTT %v", r.KeyFingerprint, r.RTT)
+			t.Errorf("a result with key %.100q and RTT %v, want a sanitized key and a non-negative RTT", r.KeyFingerprint, r.RTT)
 		}
 	})
 }

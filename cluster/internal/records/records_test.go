@@ -118,7 +118,7 @@ func TestRequestsWait(t *testing.T) {
 		workers := len(n.spawned)
 		n.finish()
 		if workers != maxStreamWorkers || len(n.streams) != min(members, maxQueuedRequests) {
-			t.Errorf("%d members: %d answers by %d goroutines", members, len(n.streams), workers)
+			t.Errorf("%d members: %d responses by %d goroutines, want %d by %d", members, len(n.streams), workers, min(members, maxQueuedRequests), maxStreamWorkers)
 		}
 	}
 }
@@ -127,12 +127,12 @@ func TestRequestsWait(t *testing.T) {
 // that v0.3.0 can parse.
 func TestAnnouncement(t *testing.T) {
 	if frame := AnnouncementFrame(fakeTable{number: 5, body: noise(maxDatagramBody)}, owner); frame[0] != wire.FrameRecord {
-		t.Errorf("a small record is announced as %.20q", frame)
+		t.Errorf("a small record is announced as %.20q, want a FrameRecord", frame)
 	}
 	before := fakeTable{number: 4, body: noise(5000)}
 	frame := AnnouncementFrame(fakeTable{number: 5, body: noise(5010), patch: BroadcastPatch(before.body, noise(5010))}, owner)
 	if n, err := core.ParseMetadataVersion(frame[1:]); frame[0] != core.FrameMetadataVersion || n != (core.MetadataVersion{Peer: owner, Version: 5}) || err != nil {
-		t.Errorf("a large record is announced as %q", frame)
+		t.Errorf("a large record is announced as %q, want a FrameMetadataVersion with version 5", frame)
 	}
 	if !bytes.Equal(read(before, frame), noise(5010)) || read(fakeTable{}, frame) != nil {
 		t.Error("the patch must apply to its base, and to nothing else")

@@ -15,7 +15,7 @@ func TestSafe(t *testing.T) {
 		strings.Repeat("x", 161): strings.Repeat("x", 160),
 	} {
 		if got := text.Safe(in); got != want {
-			t.Errorf("%q: got %q, want %q", in, got, want)
+			t.Errorf("Safe(%q) = %q, want %q", in, got, want)
 		}
 	}
 }

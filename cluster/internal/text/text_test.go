@@ -17,7 +17,7 @@ func TestQuote(t *testing.T) {
 		{strings.Repeat("a", 39) + "é", `"` + strings.Repeat("a", 39) + `"…`},
 	} {
 		if got := text.Quote(tt.in); got != tt.want {
-			t.Errorf("%q: got %s, want %s", tt.in, got, tt.want)
+			t.Errorf("Quote(%q) = %s, want %s", tt.in, got, tt.want)
 		}
 	}
 }
@@ -35,7 +35,7 @@ func TestLine(t *testing.T) {
 		{"ab", 1, "…"},
 	} {
 		if got := text.Abbreviate(tt.in, tt.n); got != tt.want {
-			t.Errorf("%q in %d bytes: got %q, want %q", tt.in, tt.n, got, tt.want)
+			t.Errorf("Abbreviate(%q, %d) = %q, want %q", tt.in, tt.n, got, tt.want)
 		}
 	}
 }
@@ -43,10 +43,10 @@ func TestLine(t *testing.T) {
 func TestUnprintable(t *testing.T) {
 	for in, want := range map[string]int{"": -1, "größe": -1, "a b": -1, "a\x1b": 1, "a\xff": 1, "é\u202e": 2, "\ufffd": -1} {
 		if got := text.Unprintable(in); got != want {
-			t.Errorf("%q: got %d, want %d", in, got, want)
+			t.Errorf("Unprintable(%q) = %d, want %d", in, got, want)
 		}
 		if !utf8.ValidString(in) && text.Unprintable(in) < 0 {
-			t.Errorf("%q is not UTF-8 and passes", in)
+			t.Errorf("Unprintable(%q) accepted invalid UTF-8", in)
 		}
 	}
 }

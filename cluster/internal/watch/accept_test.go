@@ -65,14 +65,14 @@ func FuzzAccept(f *testing.F) {
 			h, _, refused := parseHello(sent, []secret{goldenKey})
 			if refused != nil {
 				if got != nil {
-					t.Errorf("a stranger is answered with %x", got)
+					t.Errorf("an unauthenticated hello got the reply %x, want none", got)
 				}
 				a.want(t)
 				return
 			}
 			r, wrong := parseReply(got, &goldenKey, sent)
 			if err != nil || wrong != nil {
-				t.Fatalf("reply %x: %v, %v", got, err, wrong)
+				t.Fatalf("reply %x: read error %v, parse error %v, want neither", got, err, wrong)
 			}
 			confirm := make([]byte, macSize)
 			if signs > 1 {

@@ -71,8 +71,8 @@ func (w *world) pairWithDatagrams() (a, b *peer, fromA, fromB *fakeUDP) {
 	b, fromB = w.withDatagrams(2)
 	a.Dial(2, b.addr, false)
 	time.Sleep(100 * time.Millisecond)
-	w.want("dialler", a.takeEvents(), "2 up out")
-	w.want("acceptor", b.takeEvents(), "1 up in")
+	w.want("dialler's events", a.takeEvents(), "2 up out")
+	w.want("acceptor's events", b.takeEvents(), "1 up in")
 	return a, b, fromA, fromB
 }
 
@@ -100,7 +100,7 @@ func TestBeatsAreDatagrams(t *testing.T) {
 		beatWithRetransmits(10*time.Second, a, b)
 		before := a.host.Counters()
 		if got := beatWithRetransmits(time.Minute, a, b); got > 750*time.Millisecond {
-			w.Errorf("silent for %v", got)
+			w.Errorf("longest silence = %v, want at most 750ms", got)
 		}
 		after := a.host.Counters()
 		if n := after.StreamBytes - before.StreamBytes; n != 0 {
@@ -110,10 +110,10 @@ func TestBeatsAreDatagrams(t *testing.T) {
 			w.Errorf("%d datagrams in a minute, want 80", n)
 		}
 		if p := a.link().EchoWait; p != 0 {
-			w.Errorf("pending %v", p)
+			w.Errorf("EchoWait = %v, want 0", p)
 		}
-		w.want("dialler", a.takeEvents(), "")
-		w.want("acceptor", b.takeEvents(), "")
+		w.want("dialler's events", a.takeEvents(), "")
+		w.want("acceptor's events", b.takeEvents(), "")
 	})
 }
 
@@ -130,17 +130,17 @@ func TestDatagramsAreLost(t *testing.T) {
 			}
 			lossy.setBlocked(true)
 			if got := beatWithRetransmits(1500*time.Millisecond, a, b); got > time.Second {
-				w.Errorf("%s: silent for %v when they begin to be lost", who, got)
+				w.Errorf("lost %s: longest silence at the start of the loss = %v, want at most 1s", who, got)
 			}
 			if got := beatWithRetransmits(time.Minute, a, b); got > 750*time.Millisecond {
-				w.Errorf("%s: silent for %v while they are lost", who, got)
+				w.Errorf("lost %s: longest silence during the loss = %v, want at most 750ms", who, got)
 			}
 			lossy.setBlocked(false)
 			beatWithRetransmits(15*time.Second, a, b)
 			before := a.host.Counters()
 			beatWithRetransmits(time.Minute, a, b)
 			if n := a.host.Counters().StreamBytes - before.StreamBytes; n != 0 {
-				w.Errorf("%s: %d bytes on the streams after all, want 0", who, n)
+				w.Errorf("lost %s: %d bytes on the streams after UDP recovered, want 0", who, n)
 			}
 			w.want(who+": dialler", a.takeEvents(), "")
 			w.want(who+": acceptor", b.takeEvents(), "")
@@ -168,13 +168,13 @@ func TestDatagramsOfStrangers(t *testing.T) {
 			b.HandlePacket(d, a.addr)
 		}
 		if l := b.link(); l.LastHeard != heard || !l.In {
-			w.Errorf("heard %v later by what was forged or replayed, stream stands: %v", l.LastHeard.Sub(heard), l.In)
+			w.Errorf("after forged and replayed datagrams: LastHeard advanced by %v, stream open = %v, want 0 and true", l.LastHeard.Sub(heard), l.In)
 		}
 		if n := len(fromB.sent) - answers; n != 0 {
-			w.Errorf("%d answers to that", n)
+			w.Errorf("%d replies to forged and replayed datagrams, want 0", n)
 		}
 		if b.AuthFailures() == 0 {
-			w.Error("no stranger was counted")
+			w.Error("AuthFailures() = 0 after forged datagrams, want more")
 		}
 		a.Disconnect(2, watch.Goodbye)
 		time.Sleep(100 * time.Millisecond)

@@ -67,10 +67,10 @@ func TestReplayMovesNothing(t *testing.T) {
 		beat(3*time.Second, a)
 		a.Disconnect(2, watch.Leaving)
 		time.Sleep(100 * time.Millisecond)
-		w.want("recorded", b.takeEvents(), "1 left, 1 up in")
+		w.want("events while recording", b.takeEvents(), "1 left, 1 up in")
 		a.Dial(2, b.addr, false)
 		beat(3*time.Second, a)
-		w.want("stands again", b.takeEvents(), "1 up in")
+		w.want("events after the redial", b.takeEvents(), "1 up in")
 		a.takeEvents()
 
 		mallory := w.net.Host("10.0.0.66")
@@ -84,12 +84,12 @@ func TestReplayMovesNothing(t *testing.T) {
 			_, _ = conn.Write(said)
 			beat(4*time.Second, a)
 			conn.Close()
-			w.want("who is replayed to", b.takeEvents(), "")
-			w.want("who is replayed", a.takeEvents(), "")
+			w.want("events of the replay's target", b.takeEvents(), "")
+			w.want("events of the recorded peer", a.takeEvents(), "")
 			w.want("streams", b.streams(), "1 in")
 		}
 		if n := b.AuthFailures(); n != 2 { // the hello-only replay times out instead
-			w.Errorf("%d strangers, want 2", n)
+			w.Errorf("AuthFailures() = %d, want 2", n)
 		}
 	})
 }
@@ -102,7 +102,7 @@ func TestReplayedReply(t *testing.T) {
 		b := w.peer(2)
 		a.Dial(2, b.addr, true)
 		time.Sleep(100 * time.Millisecond)
-		w.want("recorded", a.takeEvents(), "2 answered")
+		w.want("events while recording", a.takeEvents(), "2 answered")
 		mallory := netip.AddrPortFrom(netip.MustParseAddr("10.0.0.66"), port)
 		l, err := w.net.Host("10.0.0.66").Listen(mallory)
 		if err != nil {
@@ -125,9 +125,9 @@ func TestReplayedReply(t *testing.T) {
 			a.Dial(2, mallory, probe)
 			time.Sleep(100 * time.Millisecond)
 			if err := a.lastErr(); !errors.Is(err, watch.ErrAuth) {
-				w.Errorf("failed because of %v", err)
+				w.Errorf("dial error = %v, want ErrAuth", err)
 			}
-			w.want("dialler", a.takeEvents(), "2 failed")
+			w.want("dialler's events", a.takeEvents(), "2 failed")
 		}
 	})
 }
@@ -157,11 +157,11 @@ func TestForgedFrameIsNoEvidence(t *testing.T) {
 			b := w.peer(2)
 			a.Dial(2, b.addr, false)
 			beat(3*time.Second, a)
-			w.want("who gets it", b.takeEvents(), "1 up in")
-			w.want("its streams", b.streams(), "")
-			w.want("who is forged", a.takeEvents(), "2 broke out, 2 up out") // the sender only sees the stream close
+			w.want("receiver's events", b.takeEvents(), "1 up in")
+			w.want("receiver's streams", b.streams(), "")
+			w.want("sender's events", a.takeEvents(), "2 broke out, 2 up out") // the sender only sees the stream close
 			if n := b.AuthFailures(); n != 1 {
-				w.Errorf("%d strangers, want 1", n)
+				w.Errorf("AuthFailures() = %d, want 1", n)
 			}
 		})
 	}
@@ -211,7 +211,7 @@ func TestHalfWrittenFrames(t *testing.T) {
 		beat(2*time.Second, a)
 		w.want("dialler's streams", a.streams(), "2 out")
 		if l := a.link(); l.EchoWait != 0 || b.AuthFailures() != 0 {
-			w.Errorf("pending %v, %d strangers", l.EchoWait, b.AuthFailures())
+			w.Errorf("EchoWait = %v, AuthFailures() = %d, want both 0", l.EchoWait, b.AuthFailures())
 		}
 	})
 }
@@ -245,24 +245,24 @@ func TestStalledPeerHoldsNobodyUp(t *testing.T) {
 		a, _ := pipePair(w.T, func(watch.Event) { <-stall }) // the acceptor stops reading
 		a.Dial(2, netip.AddrPort{}, false)
 		time.Sleep(100 * time.Millisecond)
-		w.want("dialler", a.takeEvents(), "2 up out")
+		w.want("dialler's events", a.takeEvents(), "2 up out")
 		for n := range 30 {
 			start := time.Now()
 			a.SendHeartbeats()
 			took := time.Since(start)
 			if took > 20*time.Millisecond {
-				w.Errorf("beat %d took %v", n, took)
+				w.Errorf("SendHeartbeats call %d took %v, want at most 20ms", n, took)
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
 		if l := a.link(); l.EchoWait < 3*time.Second {
-			w.Errorf("pending %v", l.EchoWait)
+			w.Errorf("EchoWait = %v, want at least 3s", l.EchoWait)
 		}
-		w.want("stalled", a.takeEvents(), "")
+		w.want("events during the stall", a.takeEvents(), "")
 		start := time.Now()
 		a.Leave()
 		if took := time.Since(start); took > 20*time.Millisecond {
-			w.Errorf("Leave took %v", took)
+			w.Errorf("Leave took %v, want at most 20ms", took)
 		}
 		close(stall)
 		synctest.Wait()
@@ -277,12 +277,12 @@ func TestStalledPeerComesBack(t *testing.T) {
 		beat(30*time.Second, a) // exceeds the limit of 16 pending heartbeats
 		close(stall)
 		synctest.Wait()
-		w.want("dialler", a.takeEvents(), "2 up out")
+		w.want("dialler's events", a.takeEvents(), "2 up out")
 		beat(2*time.Second, a)
-		w.want("back", a.takeEvents(), "2 heard out")
+		w.want("events after the stall", a.takeEvents(), "2 heard out")
 		w.want("streams", a.streams(), "2 out")
 		if l := a.link(); l.EchoWait != 0 || b.AuthFailures() != 0 {
-			w.Errorf("pending %v, %d strangers", l.EchoWait, b.AuthFailures())
+			w.Errorf("EchoWait = %v, AuthFailures() = %d, want both 0", l.EchoWait, b.AuthFailures())
 		}
 	})
 }
@@ -299,9 +299,9 @@ func TestUnsentEchoesGoOut(t *testing.T) {
 		close(stall)
 		synctest.Wait()
 		beat(2*time.Second, a, b)
-		w.want("dialler", a.takeEvents(), "2 heard out, 2 up out")
+		w.want("dialler's events", a.takeEvents(), "2 heard out, 2 up out")
 		if l := a.link(); l.EchoWait != 0 || a.AuthFailures() != 0 {
-			w.Errorf("pending %v, %d strangers", l.EchoWait, a.AuthFailures())
+			w.Errorf("EchoWait = %v, AuthFailures() = %d, want both 0", l.EchoWait, a.AuthFailures())
 		}
 	})
 }
@@ -319,7 +319,7 @@ func TestMuteStranger(t *testing.T) {
 			_, _ = conn.Write([]byte(said))
 			_ = conn.SetReadDeadline(time.Now().Add(2 * time.Second))
 			if n, err := conn.Read(make([]byte, 1)); n != 0 || errors.Is(err, os.ErrDeadlineExceeded) {
-				w.Errorf("after %q: %d bytes, %v; want the end", said, n, err)
+				w.Errorf("Read after sending %q = %d bytes, %v, want the connection closed", said, n, err)
 			}
 		}
 	})

@@ -86,10 +86,10 @@ func TestLoopback(t *testing.T) {
 	a.waitFor(t, watch.Answered)
 	a.Dial(2, b.addr, false)
 	if e := a.waitFor(t, watch.Up); !e.Outbound {
-		t.Errorf("dialler: %v", e)
+		t.Errorf("dialler's Up event = %v, want outbound", e)
 	}
 	if e := b.waitFor(t, watch.Up); e.Outbound || e.Peer != 1 {
-		t.Errorf("acceptor: %v", e)
+		t.Errorf("acceptor's Up event = %v, want inbound from peer 1", e)
 	}
 	for range 100 {
 		a.SendHeartbeats()
@@ -97,10 +97,10 @@ func TestLoopback(t *testing.T) {
 	}
 	b.Close()
 	if e := a.waitFor(t, watch.Broken); e.Err == nil {
-		t.Errorf("broke: %v", e)
+		t.Errorf("Broken event = %v, want it to carry an error", e)
 	}
 	if n := a.AuthFailures() + b.AuthFailures(); n != 0 {
-		t.Errorf("%d strangers", n)
+		t.Errorf("AuthFailures() = %d, want 0", n)
 	}
 }
 
@@ -114,7 +114,7 @@ func TestLoopbackRefuses(t *testing.T) {
 	a := onLoopback(t, true, 1)[0]
 	a.Dial(2, to, false)
 	if e := a.waitFor(t, watch.Refused); !neterr.Refused(e.Err) {
-		t.Errorf("refused because of %v", e.Err)
+		t.Errorf("error of the Refused event = %v, want connection refused", e.Err)
 	}
 }
 
@@ -127,7 +127,7 @@ func TestLoopbackLeave(t *testing.T) {
 	a.Leave()
 	a.Close()
 	if e := b.waitFor(t, watch.Left); e.Peer != 1 {
-		t.Errorf("left: %v", e)
+		t.Errorf("Left event = %v, want peer 1", e)
 	}
 }
 

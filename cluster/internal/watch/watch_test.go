@@ -186,8 +186,8 @@ func (w *world) pair(edit ...func(*watch.Config)) (a, b *peer) {
 	b = w.peer(2, edit...)
 	a.Dial(2, b.addr, false)
 	time.Sleep(100 * time.Millisecond)
-	w.want("dialler", a.takeEvents(), "2 up out")
-	w.want("acceptor", b.takeEvents(), "1 up in")
+	w.want("dialler's events", a.takeEvents(), "2 up out")
+	w.want("acceptor's events", b.takeEvents(), "1 up in")
 	return a, b
 }
 
@@ -195,18 +195,18 @@ func TestBeatsAreHeardOnBothEnds(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.pair()
 		beat(time.Minute, a, b)
-		w.want("dialler", a.takeEvents(), "")
-		w.want("acceptor", b.takeEvents(), "")
+		w.want("dialler's events", a.takeEvents(), "")
+		w.want("acceptor's events", b.takeEvents(), "")
 		w.want("dialler's streams", a.streams(), "2 out")
 		w.want("acceptor's streams", b.streams(), "1 in")
 		for _, p := range []*peer{a, b} {
 			l := p.link()
 			if quiet := time.Since(l.LastHeard); quiet > 750*time.Millisecond || l.EchoWait != 0 {
-				w.Errorf("peer %d: silent for %v, pending %v", p.id, quiet, l.EchoWait)
+				w.Errorf("peer %d: silent for %v, EchoWait = %v, want at most 750ms and 0", p.id, quiet, l.EchoWait)
 			}
 		}
 		if n := a.AuthFailures() + b.AuthFailures(); n != 0 {
-			w.Errorf("%d strangers among friends", n)
+			w.Errorf("AuthFailures() = %d, want 0", n)
 		}
 	})
 }
@@ -217,14 +217,14 @@ func TestPendingAndHeardAfterAnOutage(t *testing.T) {
 		beat(3*time.Second, a)
 		a.SendHeartbeats()
 		if l := a.link(); l.EchoWait == 0 {
-			w.Error("nothing pending before the echo can be here")
+			w.Error("EchoWait = 0 right after a heartbeat, want more")
 		}
 		time.Sleep(100 * time.Millisecond)
 		w.net.Isolate(b.host)
 		beat(2*time.Second, a)
 		l := a.link()
 		if l.EchoWait < 2*time.Second || l.EchoWait > 2500*time.Millisecond {
-			w.Errorf("pending %v after an outage of 2.25 s", l.EchoWait)
+			w.Errorf("EchoWait = %v after an outage of 2.25s, want 2s to 2.5s", l.EchoWait)
 		}
 		w.want("during the outage", a.takeEvents(), "")
 		w.net.Heal()
@@ -232,7 +232,7 @@ func TestPendingAndHeardAfterAnOutage(t *testing.T) {
 		w.want("dialler, healed", a.takeEvents(), "2 heard out")
 		w.want("acceptor, healed", b.takeEvents(), "1 heard in")
 		if l := a.link(); l.EchoWait != 0 {
-			w.Errorf("pending %v after all echoes", l.EchoWait)
+			w.Errorf("EchoWait = %v after all echoes, want 0", l.EchoWait)
 		}
 	})
 }
@@ -247,7 +247,7 @@ func TestBrokeThenRefused(t *testing.T) {
 		a.Dial(2, b.addr, true)
 		time.Sleep(10 * time.Millisecond)
 		if err := a.lastErr(); !errors.Is(err, syscall.ECONNREFUSED) {
-			w.Errorf("refused because of %v", err)
+			w.Errorf("dial error = %v, want ECONNREFUSED", err)
 		}
 		w.want("after the probe", a.takeEvents(), "2 refused")
 	})
@@ -273,8 +273,8 @@ func TestOneStreamBreaks(t *testing.T) {
 		b.takeEvents()
 		dialled.Close()
 		time.Sleep(100 * time.Millisecond)
-		w.want("dialler", a.takeEvents(), "")
-		w.want("acceptor", b.takeEvents(), "")
+		w.want("dialler's events", a.takeEvents(), "")
+		w.want("acceptor's events", b.takeEvents(), "")
 		w.want("streams", a.streams()+", "+b.streams(), "2 in, 1 out")
 		b.host.Crash()
 		time.Sleep(10 * time.Millisecond)
@@ -290,13 +290,13 @@ func TestAnotherInstanceAnswers(t *testing.T) {
 			a.Dial(9, b.addr, probe)
 			time.Sleep(100 * time.Millisecond)
 			if err := a.lastErr(); !errors.Is(err, watch.ErrWrongPeer) {
-				w.Errorf("refused because of %v", err)
+				w.Errorf("dial error = %v, want ErrWrongPeer", err)
 			}
-			w.want("dialler", a.takeEvents(), "9 refused")
-			w.want("who answered", b.takeEvents(), "")
+			w.want("dialler's events", a.takeEvents(), "9 refused")
+			w.want("acceptor's events", b.takeEvents(), "")
 		}
 		if n := b.AuthFailures(); n != 0 {
-			w.Errorf("%d strangers", n)
+			w.Errorf("AuthFailures() = %d, want 0", n)
 		}
 	})
 }
@@ -307,11 +307,11 @@ func TestProbe(t *testing.T) {
 		b := w.peer(2)
 		a.Dial(2, b.addr, true)
 		time.Sleep(100 * time.Millisecond)
-		w.want("who asks", a.takeEvents(), "2 answered")
-		w.want("who is asked", b.takeEvents(), "")
+		w.want("dialler's events", a.takeEvents(), "2 answered")
+		w.want("acceptor's events", b.takeEvents(), "")
 		w.want("streams", a.streams()+b.streams(), "")
 		if n := a.host.Streams() + b.host.Streams(); n != 0 {
-			w.Errorf("%d connections stay after a probe", n)
+			w.Errorf("%d connections are open after a probe, want 0", n)
 		}
 	})
 }
@@ -330,11 +330,11 @@ func TestGoodbyeIsNoBreak(t *testing.T) {
 			b.Dial(1, a.addr, false)
 			time.Sleep(100 * time.Millisecond)
 			w.want("acceptor dials back", b.takeEvents(), "1 up out")
-			w.want("dialler", a.takeEvents(), "2 up in")
+			w.want("dialler's events", a.takeEvents(), "2 up in")
 			tt.hang(a)
 			time.Sleep(100 * time.Millisecond)
-			w.want(tt.name+": who hangs up", a.takeEvents(), "")
-			w.want(tt.name+": the other", b.takeEvents(), "")
+			w.want(tt.name+": closing peer's events", a.takeEvents(), "")
+			w.want(tt.name+": remote peer's events", b.takeEvents(), "")
 			w.want(tt.name+": streams", a.streams(), tt.mine)
 			w.want(tt.name+": the other's streams", b.streams(), tt.peer)
 		})
@@ -351,8 +351,8 @@ func TestLeaveIsHeardOnce(t *testing.T) {
 		a.Leave()
 		a.Close() // Leave has already written its frames
 		time.Sleep(100 * time.Millisecond)
-		w.want("the other", b.takeEvents(), "1 left")
-		w.want("the other's streams", b.streams(), "")
+		w.want("remote peer's events", b.takeEvents(), "1 left")
+		w.want("remote peer's streams", b.streams(), "")
 	})
 }
 
@@ -380,8 +380,8 @@ func TestWhoeverDialsALeaverIsTold(t *testing.T) {
 		b.Dial(1, a.addr, false)
 		a.Dial(2, b.addr, false)
 		time.Sleep(100 * time.Millisecond)
-		w.want("dialler", a.takeEvents(), "2 left, 2 up out")
-		w.want("leaver", b.takeEvents(), "")
+		w.want("dialler's events", a.takeEvents(), "2 left, 2 up out")
+		w.want("leaving peer's events", b.takeEvents(), "")
 	})
 }
 
@@ -391,15 +391,15 @@ func TestNewerStreamReplacesOlder(t *testing.T) {
 		for range 3 {
 			a.Dial(2, b.addr, false)
 			time.Sleep(100 * time.Millisecond)
-			w.want("dialler", a.takeEvents(), "2 up out")
-			w.want("acceptor", b.takeEvents(), "1 up in")
+			w.want("dialler's events", a.takeEvents(), "2 up out")
+			w.want("acceptor's events", b.takeEvents(), "1 up in")
 		}
 		beat(3*time.Second, a)
 		w.want("dialler's streams", a.streams(), "2 out")
 		w.want("acceptor's streams", b.streams(), "1 in")
-		w.want("later", a.takeEvents()+b.takeEvents(), "")
+		w.want("events after more heartbeats", a.takeEvents()+b.takeEvents(), "")
 		if n := a.host.Streams(); n != 1 {
-			w.Errorf("%d connections stand, want 1", n)
+			w.Errorf("%d connections are open, want 1", n)
 		}
 	})
 }
@@ -418,10 +418,10 @@ func TestUnknownPeerWaitsForItsAnnouncement(t *testing.T) {
 			b := w.peer(2, func(c *watch.Config) { c.IsKnown = func(uint64) bool { return time.Now().After(known) } })
 			a.Dial(2, b.addr, false)
 			time.Sleep(400 * time.Millisecond)
-			w.want("before", b.takeEvents(), "")
+			w.want("events while the dialler is unknown", b.takeEvents(), "")
 			time.Sleep(time.Second)
-			w.want("acceptor", b.takeEvents(), tt.acceptor)
-			w.want("dialler", a.takeEvents(), "2 up out")
+			w.want("acceptor's events", b.takeEvents(), tt.acceptor)
+			w.want("dialler's events", a.takeEvents(), "2 up out")
 			w.want("dialler's streams", a.streams(), tt.stream)
 		})
 	}
@@ -446,7 +446,7 @@ func TestVersions(t *testing.T) {
 			if err := a.lastErr(); tt.watch == "2 failed" {
 				ranges := fmt.Sprintf("speaks %d to %d, the other %d to %d", tt.a[0], tt.a[1], tt.b[0], tt.b[1])
 				if !errors.Is(err, watch.ErrVersion) || !strings.Contains(err.Error(), ranges) {
-					w.Errorf("%v and %v: %v", tt.a, tt.b, err)
+					w.Errorf("versions %v and %v: dial error = %v, want ErrVersion naming both ranges", tt.a, tt.b, err)
 				}
 			}
 			w.want(fmt.Sprint(tt.a, tt.b), a.takeEvents(), tt.watch)
@@ -454,7 +454,7 @@ func TestVersions(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 			w.want("a probe needs no version in common", a.takeEvents(), "2 answered")
 			if n := a.AuthFailures() + b.AuthFailures(); n != 0 {
-				w.Errorf("%d strangers", n)
+				w.Errorf("AuthFailures() = %d, want 0", n)
 			}
 		})
 	}
@@ -497,10 +497,10 @@ func TestKeys(t *testing.T) {
 			}
 			w.want(tt.a+" to "+tt.b, a.takeEvents()+b.takeEvents(), "2 failed")
 			if b.AuthFailures() == 0 {
-				w.Errorf("%s to %s: no stranger counted", tt.a, tt.b)
+				w.Errorf("%s to %s: AuthFailures() = 0, want more", tt.a, tt.b)
 			}
 			if n := b.host.Counters().StreamBytes; n != 0 {
-				w.Errorf("%s to %s: the stranger was told %d bytes", tt.a, tt.b, n)
+				w.Errorf("%s to %s: the unauthenticated dialler was sent %d bytes, want 0", tt.a, tt.b, n)
 			}
 		})
 	}
@@ -575,7 +575,7 @@ func TestDialsBesideOneAnother(t *testing.T) {
 			}
 		}
 		time.Sleep(2 * time.Second)
-		w.want("each has its outcome", a.takeEvents(), "2 failed, 2 failed, 2 failed")
+		w.want("events after all dials timed out", a.takeEvents(), "2 failed, 2 failed, 2 failed")
 	})
 }
 
@@ -615,7 +615,7 @@ func TestHangInTheHandshake(t *testing.T) {
 			time.Sleep(3 * time.Second)
 			w.want(fmt.Sprint("streams at ", at), a.streams()+b.streams(), "")
 			if n := a.takeEvents() + b.takeEvents(); strings.Contains(n, "broke") || strings.Contains(n, "failed") {
-				w.Errorf("given up at %d ms: %s", at, n)
+				w.Errorf("dial cancelled at %d ms: events = %s, want no break or failure", at, n)
 			}
 		})
 	}
@@ -638,9 +638,9 @@ func TestHangClosesTheConnection(t *testing.T) {
 		a.Disconnect(2, watch.Goodbye)
 		time.Sleep(10 * time.Millisecond)
 		if after := a.host.Streams(); before != 1 || after != 0 {
-			w.Errorf("%d connections before, %d after; want 1, 0", before, after)
+			w.Errorf("%d connections before Disconnect and %d after, want 1 and 0", before, after)
 		}
-		w.want("dialler", a.takeEvents(), "")
+		w.want("dialler's events", a.takeEvents(), "")
 	})
 }
 
@@ -669,8 +669,8 @@ func TestHangAtTheConfirm(t *testing.T) {
 		b := w.peer(2)
 		a.Dial(2, b.addr, false)
 		time.Sleep(100 * time.Millisecond)
-		w.want("dialler", a.takeEvents(), "")
-		w.want("acceptor", b.takeEvents(), "1 up in")
+		w.want("dialler's events", a.takeEvents(), "")
+		w.want("acceptor's events", b.takeEvents(), "1 up in")
 		w.want("streams", a.streams()+b.streams(), "")
 	})
 }
@@ -701,8 +701,8 @@ func TestCloseEndsEverything(t *testing.T) {
 			p.Leave()
 		}
 		if took := time.Since(start); took > 50*time.Millisecond {
-			w.Errorf("Close took %v", took)
+			w.Errorf("Close took %v, want at most 50ms", took)
 		}
-		w.want("who closes says nothing", c.takeEvents()+b.takeEvents(), "")
+		w.want("events during Close", c.takeEvents()+b.takeEvents(), "")
 	})
 }

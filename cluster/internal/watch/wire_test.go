@@ -100,17 +100,17 @@ func TestEveryByteIsSigned(t *testing.T) {
 		bad := bytes.Clone(h)
 		bad[i] ^= 1
 		if _, _, err := parseHello(bad, []secret{goldenKey}); !errors.Is(err, ErrAuth) {
-			t.Errorf("hello with byte %d changed: got %v, want ErrStranger", i, err)
+			t.Errorf("hello with byte %d changed: got %v, want ErrAuth", i, err)
 		}
 		if _, err := parseReply(r, &goldenKey, bad); !errors.Is(err, ErrAuth) {
-			t.Errorf("reply to a hello with byte %d changed: got %v, want ErrStranger", i, err)
+			t.Errorf("reply to a hello with byte %d changed: got %v, want ErrAuth", i, err)
 		}
 	}
 	for i := range r {
 		bad := bytes.Clone(r)
 		bad[i] ^= 1
 		if _, err := parseReply(bad, &goldenKey, h); !errors.Is(err, ErrAuth) {
-			t.Errorf("reply with byte %d changed: got %v, want ErrStranger", i, err)
+			t.Errorf("reply with byte %d changed: got %v, want ErrAuth", i, err)
 		}
 	}
 }
@@ -128,7 +128,7 @@ func TestCommonVersion(t *testing.T) {
 		{[2]byte{4, 2}, [2]byte{2, 4}, 0}, // an inverted range
 	} {
 		if got := commonVersion(tt.a, tt.b); got != tt.want {
-			t.Errorf("%v and %v: got %d, want %d", tt.a, tt.b, got, tt.want)
+			t.Errorf("commonVersion(%v, %v) = %d, want %d", tt.a, tt.b, got, tt.want)
 		}
 	}
 }
@@ -157,13 +157,13 @@ func TestFramesInTheirOrder(t *testing.T) {
 			got++
 		}
 		if got != tt.ok {
-			t.Errorf("%s: %d frames taken, want %d", tt.name, got, tt.ok)
+			t.Errorf("%s: %d frames verified, want %d", tt.name, got, tt.ok)
 		}
 	}
 	other := goldenKey.newSigner(fromAcceptor, goldenHello.nonce, goldenReply.nonce)
 	opener := goldenKey.newSigner(fromDialler, goldenHello.nonce, goldenReply.nonce)
 	if _, ok := opener.verify(other.appendFrame(nil, frameBeat)); ok {
-		t.Error("a frame was taken that goes the other way")
+		t.Error("verify accepted a frame signed for the opposite direction")
 	}
 }
 
@@ -188,12 +188,12 @@ func FuzzHello(f *testing.F) {
 			return
 		}
 		if m, err := readMessage(bytes.NewReader(b[1:]), helloBodySize, b[0]); err == nil && len(m) > headerSize+maxBody+macSize {
-			t.Fatalf("read %d bytes of a stranger", len(m))
+			t.Fatalf("readMessage read %d unauthenticated bytes, more than the largest message", len(m))
 		}
 		h, by, err := parseHello(b, []secret{goldenKey})
 		resultWithError := err != nil && h != (hello{})
 		if (err == nil) != (by != nil) || resultWithError {
-			t.Fatalf("got %v, %v, %v", h, by, err)
+			t.Fatalf("parseHello() = %v, %v, %v, want either a hello with its key or only an error", h, by, err)
 		}
 		signed := append(bytes.Clone(b), goldenKey.mac("hello", b)...)
 		h, by, err = parseHello(signed, []secret{{}, goldenKey})
@@ -201,14 +201,14 @@ func FuzzHello(f *testing.F) {
 			return
 		}
 		if *by != goldenKey {
-			t.Fatal("signed by another key")
+			t.Fatal("parseHello returned a key other than the signing key")
 		}
 		if _, _, err := parseHello(flipped(signed), []secret{goldenKey}); err == nil {
-			t.Fatalf("%x is taken", flipped(signed))
+			t.Fatalf("parseHello accepted %x, which has a flipped bit", flipped(signed))
 		}
 		again, _, err := parseHello(h.encode(&goldenKey), []secret{goldenKey})
 		if err != nil || again != h {
-			t.Fatalf("%v encoded and parsed again: %v, %v", h, again, err)
+			t.Fatalf("round trip of hello %v = %v, %v, want it unchanged", h, again, err)
 		}
 	})
 }
@@ -224,10 +224,10 @@ func FuzzReply(f *testing.F) {
 	seeds.Add(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if m, err := readMessage(bytes.NewReader(b), replyBodySize); err == nil && len(m) > headerSize+maxBody+macSize {
-			t.Fatalf("read %d bytes of a stranger", len(m))
+			t.Fatalf("readMessage read %d unauthenticated bytes, more than the largest message", len(m))
 		}
 		if r, err := parseReply(b, &goldenKey, to); err != nil && r != (reply{}) {
-			t.Fatalf("got %v, %v", r, err)
+			t.Fatalf("parseReply() = %v, %v, want a zero reply with the error", r, err)
 		}
 		signed := append(bytes.Clone(b), goldenKey.mac("reply", to, b)...)
 		r, err := parseReply(signed, &goldenKey, to)
@@ -238,11 +238,11 @@ func FuzzReply(f *testing.F) {
 		_, otherKey := parseReply(signed, &secret{}, to)
 		_, otherHello := parseReply(signed, &goldenKey, flipped(to))
 		if changed == nil || otherKey == nil || otherHello == nil {
-			t.Fatalf("%x with a changed bit: %v, another key: %v, another hello: %v", signed, changed, otherKey, otherHello)
+			t.Fatalf("%x with a changed bit: %v, another key: %v, another hello: %v, want an error for each", signed, changed, otherKey, otherHello)
 		}
 		again, err := parseReply(r.encode(&goldenKey, to), &goldenKey, to)
 		if err != nil || again != r {
-			t.Fatalf("%v encoded and parsed again: %v, %v", r, again, err)
+			t.Fatalf("round trip of reply %v = %v, %v, want it unchanged", r, again, err)
 		}
 	})
 }
@@ -255,7 +255,7 @@ func BenchmarkFrame(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, ok := opener.verify(sealer.appendFrame(frame, frameBeat)); !ok {
-			b.Fatal("a frame of one's own is not taken")
+			b.Fatal("verify rejected a correctly signed frame")
 		}
 	}
 }
@@ -275,7 +275,7 @@ func TestLongMessagesAreNotRead(t *testing.T) {
 		head := binary.BigEndian.AppendUint16([]byte{2, 2}, n)
 		_, err := readMessage(io.MultiReader(bytes.NewReader(head), rest), helloBodySize, Magic)
 		if !errors.Is(err, ErrAuth) || *rest != 0 {
-			t.Errorf("a body of %d bytes: %v after %d bytes, want ErrStranger after none", n, err, *rest)
+			t.Errorf("readMessage(body of %d bytes) = %v after reading %d, want ErrAuth without reading the body", n, err, *rest)
 		}
 	}
 }
@@ -315,7 +315,7 @@ func TestWhatAConfirmationKeeps(t *testing.T) {
 			_, _ = mine.Write(key.mac("confirm", sent, got))
 			synctest.Wait()
 			if kept := len(events) == 1; kept != tt.kept {
-				t.Errorf("%s: kept %v, want %v", tt.name, kept, tt.kept)
+				t.Errorf("%s: stream kept open = %v, want %v", tt.name, kept, tt.kept)
 			}
 			if tt.kept {
 				r, _ := parseReply(got, &key, sent)
@@ -323,14 +323,14 @@ func TestWhatAConfirmationKeeps(t *testing.T) {
 				_, _ = mine.Write(sealer.appendFrame(nil, '?'))
 				_ = mine.SetReadDeadline(time.Now().Add(time.Minute))
 				if n, err := mine.Read(make([]byte, 1)); n != 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
-					t.Errorf("%s: an unknown frame is answered: %d bytes, %v", tt.name, n, err)
+					t.Errorf("%s: Read after an unknown frame = %d bytes, %v, want a timeout", tt.name, n, err)
 				}
 				_, _ = mine.Write(sealer.appendFrame(nil, Leaving))
 				synctest.Wait()
 				up := <-events
 				last := <-events
 				if up != Up || last != Left {
-					t.Errorf("%s: got %v, %v, want up, left", tt.name, up, last)
+					t.Errorf("%s: events = %v, %v, want up, left", tt.name, up, last)
 				}
 			}
 			w.Close()

@@ -39,10 +39,10 @@ func TestPatchIsAsSmallAsItsChange(t *testing.T) {
 	} {
 		patch := Diff(tt.base, tt.body, MaxRecord)
 		if got, err := Apply(tt.base, patch); !bytes.Equal(got, tt.body) || err != nil || len(patch) > tt.most {
-			t.Errorf("%s: %d bytes, want at most %d; applied: %v", tt.why, len(patch), tt.most, err)
+			t.Errorf("%s: patch has %d bytes, want at most %d that rebuild the body; Apply error: %v", tt.why, len(patch), tt.most, err)
 		}
 		if Diff(tt.base, tt.body, len(patch)-1) != nil {
-			t.Errorf("%s: a patch that is longer than allowed", tt.why)
+			t.Errorf("%s: Diff returned a patch above its size limit, want nil", tt.why)
 		}
 	}
 }
@@ -52,10 +52,10 @@ func TestGoldenPatch(t *testing.T) {
 	frame, _ := hex.DecodeString("410000000000000002ac021819fc214f037321530018210a637269746963616c227d0000")
 	n, patch, err := ParseRecordVersion(frame[1:])
 	if n != (core.MetadataVersion{Peer: 2, Version: 300}) || err != nil {
-		t.Fatalf("got %+v, %v", n, err)
+		t.Fatalf("ParseRecordVersion() = %+v, %v, want peer 2 and version 300", n, err)
 	}
 	if got, err := Apply([]byte(`{"name":"web","health":"passing"}`), patch); string(got) != `{"name":"web","health":"critical"}` || err != nil {
-		t.Errorf("got %s, %v", got, err)
+		t.Errorf("Apply() = %s, %v, want the health changed to critical", got, err)
 	}
 }
 
@@ -64,14 +64,14 @@ func TestPatchesThatDoNotApply(t *testing.T) {
 	patch := Diff(base, services(11, none), MaxRecord)
 	for n := range patch {
 		if _, err := Apply(base, patch[:n]); !errors.Is(err, core.ErrWire) {
-			t.Errorf("cut to %d bytes: %v", n, err)
+			t.Errorf("Apply(patch cut to %d bytes) = %v, want ErrWire", n, err)
 		}
 	}
 	if _, err := Apply(bytes.ToUpper(base), patch); !errors.Is(err, core.ErrWire) {
-		t.Errorf("to another base: %v", err)
+		t.Errorf("Apply to a different base = %v, want ErrWire", err)
 	}
 	if _, err := Apply(nil, Diff(nil, make([]byte, MaxRecord+1), MaxRecord)); !errors.Is(err, core.ErrWire) {
-		t.Errorf("a result that is too large: %v", err)
+		t.Errorf("Apply with a result above MaxRecord = %v, want ErrWire", err)
 	}
 }
 
@@ -81,11 +81,11 @@ func FuzzPatch(f *testing.F) {
 	f.Add([]byte{}, append(make([]byte, 8), 0, 1, 0))
 	f.Fuzz(func(t *testing.T, base, b []byte) {
 		if got, _ := Apply(base, b); len(got) > MaxRecord {
-			t.Errorf("%d bytes build %d", len(b), len(got))
+			t.Errorf("Apply(%d bytes) produced %d bytes, want at most MaxRecord", len(b), len(got))
 		}
 		b = b[:min(len(b), MaxRecord)]
 		if got, err := Apply(base, Diff(base, b, 2*MaxRecord)); !bytes.Equal(got, b) || err != nil {
-			t.Errorf("got %q, %v, want %q", got, err, b)
+			t.Errorf("Apply(Diff()) = %q, %v, want %q", got, err, b)
 		}
 	})
 }

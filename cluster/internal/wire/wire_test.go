@@ -43,7 +43,7 @@ func TestWireVersions(t *testing.T) {
 			t.Errorf("%s: got version %d, %v, want %d", tt.name, v, err, tt.want)
 		}
 		if tt.want == 0 && (!errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), "upgrade the older of the two")) {
-			t.Errorf("%s: got %q, want words that name the fix", tt.name, err)
+			t.Errorf("%s: ParseMeta() = %q, want an ErrVersion that says to upgrade", tt.name, err)
 		}
 	}
 	for _, b := range [][]byte{nil, {}, {MinVersion}, {0, 2}, {3, 2}} {
@@ -71,7 +71,7 @@ func TestEveryMeta(t *testing.T) {
 		}
 		for n, want := range map[int]byte{0: 0, 1: 0, 2: common, len(b) - 1: common, len(b): 0} {
 			if got, err := ParseMeta(b[:n]); got != want || (err == nil) != (want != 0) {
-				t.Fatalf("%x in %d bytes: got %d, %v, want %d", b[:2], n, got, err, want)
+				t.Fatalf("ParseMeta(%x, length %d) = %d, %v, want %d", b[:2], n, got, err, want)
 			}
 		}
 	}
@@ -81,23 +81,23 @@ func TestBeatsRoundTrip(t *testing.T) {
 	in := []core.Beat{{Peer: 1, Count: 1}, {Peer: math.MaxUint64, Count: MaxCount, Age: 200 * time.Millisecond}, {Peer: core.ID(p1), Count: 5, Age: time.Hour}}
 	got, err := ParseBeats(AppendBeats(nil, in, 0))
 	if !slices.Equal(got, in) || err != nil {
-		t.Errorf("got %v, %v", got, err)
+		t.Errorf("ParseBeats() = %v, %v, want %v", got, err, in)
 	}
 	got, err = ParseBeats(AppendBeats(nil, in, time.Minute))
 	if err != nil || got[0].Age != 0 || got[1].Age != in[1].Age+time.Minute {
-		t.Errorf("a minute later: got %v, %v, want them older, but for the sender's own", got, err)
+		t.Errorf("heartbeats encoded a minute later = %v, %v, want all except the sender's a minute older", got, err)
 	}
 	if got, err := ParseBeats(AppendBeats(nil, []core.Beat{{Peer: 1, Count: 1, Age: -time.Hour}}, 0)); err != nil || got[0].Age != 0 {
-		t.Errorf("negative age: got %v, %v", got, err)
+		t.Errorf("ParseBeats(negative age) = %v, %v, want age 0", got, err)
 	}
 	if _, err := ParseBeats(AppendBeats(nil, make([]core.Beat, MaxBeats+1), 0)); !errors.Is(err, core.ErrWire) {
-		t.Errorf("%d heartbeats: %v", MaxBeats+1, err)
+		t.Errorf("ParseBeats(%d heartbeats) = %v, want ErrWire", MaxBeats+1, err)
 	}
 	if _, err := ParseBeats(AppendBeats(nil, make([]core.Beat, MaxBeats), 0)); err != nil {
-		t.Errorf("%d heartbeats: %v", MaxBeats, err)
+		t.Errorf("ParseBeats(%d heartbeats) = %v, want nil", MaxBeats, err)
 	}
 	if _, err := ParseBeats(AppendBeats(nil, []core.Beat{{Peer: 1, Count: MaxCount + 1}}, 0)); !errors.Is(err, core.ErrWire) {
-		t.Errorf("a counter that no peer reaches: %v", err)
+		t.Errorf("ParseBeats(count above MaxCount) = %v, want ErrWire", err)
 	}
 }
 
@@ -111,16 +111,16 @@ func FuzzBeats(f *testing.F) {
 			return
 		}
 		if len(beats) > MaxBeats || len(beats) > len(b)/10 {
-			t.Errorf("%d heartbeats out of %d bytes", len(beats), len(b))
+			t.Errorf("ParseBeats returned %d heartbeats from %d bytes, want at most MaxBeats and one per 10 bytes", len(beats), len(b))
 		}
 		for _, x := range beats {
 			if x.Age < 0 || x.Count > MaxCount {
-				t.Errorf("heartbeat %+v", x)
+				t.Errorf("ParseBeats accepted %+v, whose age or count is out of range", x)
 			}
 		}
 		again, err := ParseBeats(AppendBeats(nil, beats, 0))
 		if !slices.Equal(again, beats) || err != nil {
-			t.Errorf("again: %v, %v, want %v", again, err, beats)
+			t.Errorf("heartbeats after a round trip = %v, %v, want %v", again, err, beats)
 		}
 	})
 }
@@ -131,7 +131,7 @@ func TestAckCutShort(t *testing.T) {
 		a, err := ParseAck(b[:n])
 		whole := n >= 8 && err == nil && bytes.Equal(a.Append(nil, 0), b[:n]) // an ack may end after any heartbeat
 		if !errors.Is(err, core.ErrWire) && !whole {
-			t.Errorf("%d bytes of it: %+v, %v, want ErrWire", n, a, err)
+			t.Errorf("ParseAck(first %d bytes) = %+v, %v, want ErrWire", n, a, err)
 		}
 	}
 }
@@ -145,13 +145,13 @@ func FuzzAck(f *testing.F) {
 		a, err := ParseAck(b)
 		if err != nil {
 			if !errors.Is(err, core.ErrWire) {
-				t.Errorf("error %v", err)
+				t.Errorf("ParseAck error = %v, want ErrWire", err)
 			}
 			return
 		}
 		again, err := ParseAck(a.Append(nil, 0))
 		if again.Hash != a.Hash || !slices.Equal(again.Beats, a.Beats) || !slices.Equal(again.Loads, a.Loads) || err != nil {
-			t.Errorf("again: %v, %v, want %v", again, err, a)
+			t.Errorf("ack after a round trip = %v, %v, want %v", again, err, a)
 		}
 	})
 }
@@ -160,11 +160,11 @@ func TestLoadsOnTheWire(t *testing.T) {
 	a := Ack{Hash: 7, Beats: []core.Beat{{Peer: 1, Count: 5}}, Loads: []core.Beat{{Peer: 99, Count: 700, Age: time.Second}}, At: time.Minute}
 	got, err := ParseAck(a.Append(nil, time.Minute+2*time.Second))
 	if err != nil || len(got.Beats) != 1 || len(got.Loads) != 1 || got.Loads[0] != (core.Beat{Peer: 99, Count: 700, Age: 3 * time.Second}) {
-		t.Errorf("got %+v, %v", got, err)
+		t.Errorf("ParseAck() = %+v, %v, want one heartbeat and the load of peer 99, aged 3s", got, err)
 	}
 	// Earlier releases parse loads as heartbeats of unknown peers.
 	if old, err := ParseBeats(a.Append(nil, a.At)[8:]); err != nil || len(old) != 3 {
-		t.Errorf("got %+v, %v", old, err)
+		t.Errorf("ParseBeats(ack with loads) = %+v, %v, want 3 entries", old, err)
 	}
 }
 
@@ -183,7 +183,7 @@ func TestCutFrame(t *testing.T) {
 	}
 	for _, bad := range [][]byte{nil, {0}, {5, 'F'}, {0x80}, binary.AppendUvarint(nil, math.MaxUint64), append(binary.AppendUvarint(nil, 1<<63), 'F')} {
 		if f, _, err := CutFrame(bad); !errors.Is(err, core.ErrWire) {
-			t.Errorf("%x: got %q, %v", bad, f, err)
+			t.Errorf("CutFrame(%x) = %q, %v, want ErrWire", bad, f, err)
 		}
 	}
 }
