@@ -22,7 +22,7 @@ func TestNoWarningAboutAnEarlierLoopbackAddress(t *testing.T) {
 	}
 }
 
-func TestDefaultBindIsNotBlamed(t *testing.T) {
+func TestDefaultBindHintDoesNotMentionLoopback(t *testing.T) {
 	for want, cfg := range map[string]Config{"Config.KeyFile": {}, "set Config.Bind": {Insecure: true}} {
 		if got := cfg.withDefaults().loopbackFix(false); !strings.Contains(got, want) || strings.Contains(got, "loopback") {
 			t.Errorf("loopbackFix() = %q, want it to contain %q and not mention loopback", got, want)

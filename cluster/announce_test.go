@@ -118,7 +118,7 @@ func TestCrashedMemberDoesNotShowAnOldDrain(t *testing.T) {
 }
 
 // Within a second, every member shows a draining peer as alive but ineligible, with the reason.
-func TestDraining(t *testing.T) {
+func TestDrainingMemberIsAliveButIneligible(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)
 		settle()

@@ -10,7 +10,7 @@ import (
 )
 
 // A member that joins within a minute of an event still receives the event, along with its age.
-func TestAgeOfACall(t *testing.T) {
+func TestNewcomerReceivesEventWithItsAge(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(8)
@@ -44,7 +44,7 @@ func TestAgeOfACall(t *testing.T) {
 
 // After moving to a new session, a sender repeats its calls with the original instance and number,
 // so that receivers can recognize duplicates.
-func TestCallBeforeAMove(t *testing.T) {
+func TestEventKeepsItsIdentityAfterAMove(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3)
 		from := ps[1].Self().Instance
@@ -78,7 +78,7 @@ func TestCallBeforeAMove(t *testing.T) {
 
 // An event arrives even if its sender leaves immediately and its record is too large for a
 // datagram.
-func TestCallBeforeLeave(t *testing.T) {
+func TestEventSentJustBeforeLeaveIsDelivered(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4)
 		if err := ps[1].SetServices(servicesOf(5, "a")); err != nil { // more than fits into a datagram
@@ -103,7 +103,7 @@ func TestCallBeforeLeave(t *testing.T) {
 }
 
 // A newcomer receives an event even if the sender is suspect when the newcomer joins.
-func TestCallOfASuspect(t *testing.T) {
+func TestNewcomerReceivesEventFromSuspectSender(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4)
 		time.Sleep(time.Minute)

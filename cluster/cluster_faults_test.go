@@ -33,7 +33,7 @@ func hostsOf(ps ...*peer) (out []*memnet.Host) {
 
 // Every host loses power without a final write. The cluster recovers from its data directories,
 // even if it had been idle for longer than ForgetAfter.
-func TestPowerCutAfterQuietTime(t *testing.T) {
+func TestIdleClusterRecoversFromPowerCut(t *testing.T) {
 	for _, quiet := range []time.Duration{time.Minute, 15 * time.Minute} {
 		t.Run("quiet for "+quiet.String(), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -67,7 +67,7 @@ func TestPowerCutAfterQuietTime(t *testing.T) {
 
 // After a long idle period, a member is killed and restarts without seeds or a data directory. The
 // others reconnect to it.
-func TestKilledAfterQuietTimeIsLookedFor(t *testing.T) {
+func TestIdleClusterReconnectsToRestartedMember(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3, forgetAfter(10*time.Minute))
 		time.Sleep(15 * time.Minute)
@@ -83,7 +83,7 @@ func TestKilledAfterQuietTimeIsLookedFor(t *testing.T) {
 }
 
 // A member that was forgotten while behind a partition rejoins everywhere when the partition heals.
-func TestForgottenBehindAPartition(t *testing.T) {
+func TestForgottenMemberRejoinsWhenPartitionHeals(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4)
 		settle()
@@ -117,7 +117,7 @@ func formatInstances(p *peer, name string) string {
 
 // A second member starts with the name of one that is behind a partition. When the partition heals,
 // every view shows both, and only the original is eligible.
-func TestNameStartedElsewhereDuringAPartition(t *testing.T) {
+func TestOriginalMemberKeepsNameAfterPartition(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)
 		settle()
@@ -148,7 +148,7 @@ func TestNameStartedElsewhereDuringAPartition(t *testing.T) {
 }
 
 // Join can run concurrently with Close, and still reports an error for each unreachable address.
-func TestJoinBesideClose(t *testing.T) {
+func TestJoinDuringCloseReportsErrors(t *testing.T) {
 	for range 20 {
 		c, err := cluster.Start(cluster.Config{Name: "a", Bind: "127.0.0.1:0"})
 		if err != nil {
@@ -204,7 +204,7 @@ func (c tapped) Write(b []byte) (int, error) {
 
 // An attacker without the key replays a member's recorded watch streams to the other members. No
 // view changes.
-func TestReplayedStreamsMoveNothing(t *testing.T) {
+func TestReplayedStreamsChangeNoView(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		key := func(c *cluster.Config) { c.Keys = [][]byte{[]byte("0123456789abcdef0123456789abcdef")} }
 		rec := &tap{}
@@ -296,7 +296,7 @@ func TestForgedVerdictsAreUndone(t *testing.T) {
 
 // Members that leave for good, as with autoscaling, are eventually removed from the View and the
 // data directory.
-func TestLeftNamesAreForgotten(t *testing.T) {
+func TestDepartedMembersAreForgotten(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		disk := new(memfs.FS)
@@ -330,7 +330,7 @@ func TestLeftNamesAreForgotten(t *testing.T) {
 
 // When all other members lose power, the survivor logs once that it is cut off, and never logs a
 // recovery.
-func TestLastOneSaysThatItIsAlone(t *testing.T) {
+func TestLastSurvivorLogsIsolationOnce(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		var log logBuffer
 		ps := w.group(3)
@@ -358,7 +358,7 @@ func TestLastOneSaysThatItIsAlone(t *testing.T) {
 
 // A member that was alone or isolated has received no acks. It must not conclude that UDP is
 // blocked.
-func TestNobodyAnsweredIsNoBlockedUDP(t *testing.T) {
+func TestIsolationIsNotReportedAsBlockedUDP(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		a := w.start("a", 0)
 		time.Sleep(time.Minute)
@@ -445,7 +445,7 @@ func (c tappedStream) Read(b []byte) (int, error) {
 
 // An attacker without the key replays a member's inbound traffic to every member, including one
 // that started later. No message takes effect twice.
-func TestRecordedGossipMovesNothing(t *testing.T) {
+func TestReplayedGossipHasNoEffect(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		var told atomic.Int32
 		tap := &wiretap{}
@@ -513,7 +513,7 @@ func (r *countedDials) Dial(ctx context.Context, a netip.AddrPort) (net.Conn, er
 }
 
 // After a move, suspicions from the old session's memberlist must not reach the core.
-func TestOldSessionHasNoVerdicts(t *testing.T) {
+func TestSuspicionsFromOldSessionAreIgnored(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4)
@@ -551,7 +551,7 @@ func TestOldSessionHasNoVerdicts(t *testing.T) {
 
 // A forged verdict claims that a member is unreachable. Its partners can still connect to it, so
 // the verdict is refuted.
-func TestForgedUnreachable(t *testing.T) {
+func TestForgedUnreachableVerdictIsRefuted(t *testing.T) {
 	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		ps := w.group(4, edit)
 		settle()
@@ -574,7 +574,7 @@ func TestForgedUnreachable(t *testing.T) {
 // A forged record claims to have replaced a member. The member refutes the claim by naming the
 // forged instance as its predecessor. A member has only one predecessor, so after a second forgery
 // with a lower ID, it continues as a new instance.
-func TestForgedHeirs(t *testing.T) {
+func TestMemberSurvivesForgedSuccessors(t *testing.T) {
 	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		ps := w.group(4, edit)
 		settle()

@@ -183,7 +183,7 @@ func TestJoin(t *testing.T) {
 	})
 }
 
-func TestCrashIsAVerdict(t *testing.T) {
+func TestOnlyCrashedMemberIsDeclaredFailed(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)
 		ps[4].host.Crash()
@@ -201,7 +201,7 @@ func TestCrashIsAVerdict(t *testing.T) {
 	})
 }
 
-func TestLeaveIsToldFromFailure(t *testing.T) {
+func TestLeavingMemberIsShownAsLeftNotFailed(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -222,7 +222,7 @@ func TestLeaveIsToldFromFailure(t *testing.T) {
 	})
 }
 
-func TestHeartbeatAges(t *testing.T) {
+func TestHeartbeatAgeStaysWithinLimit(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(10)
 		var worst time.Duration
@@ -239,7 +239,7 @@ func TestHeartbeatAges(t *testing.T) {
 	})
 }
 
-func TestRestartSupersedes(t *testing.T) {
+func TestRestartReplacesOldInstance(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)
 		old := ps[4].Self().Instance
@@ -298,7 +298,7 @@ func TestRestartAfterTheClockWasSetBack(t *testing.T) {
 	}
 }
 
-func TestNewAddressSameName(t *testing.T) {
+func TestMemberKeepsItsNameAtANewAddress(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)
 		time.Sleep(time.Second) // let the watch streams open
@@ -315,7 +315,7 @@ func TestNewAddressSameName(t *testing.T) {
 	})
 }
 
-func TestConflict(t *testing.T) {
+func TestNameConflictLeavesOnlyOriginalEligible(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)
 		twin := w.start("p04", 30, seeds(0))
@@ -336,7 +336,7 @@ func TestConflict(t *testing.T) {
 	})
 }
 
-func TestLateSeed(t *testing.T) {
+func TestMemberJoinsSeedThatStartsLate(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		p := w.start("p1", 1, seeds(0))
 		time.Sleep(40 * time.Second)
@@ -394,7 +394,7 @@ func TestEventsAreInOrder(t *testing.T) {
 	})
 }
 
-func TestClosed(t *testing.T) {
+func TestCallsAfterLeaveOrCloseReturnErrClosed(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		p := w.group(2)[0]
 		if err := p.Leave(t.Context()); err != nil {
@@ -416,7 +416,7 @@ func TestClosed(t *testing.T) {
 	})
 }
 
-func TestValidateReportsAll(t *testing.T) {
+func TestValidateReportsAllErrors(t *testing.T) {
 	err := cluster.Config{
 		Name: "a#b", Tags: map[string]string{"a b": ""}, Services: []cluster.Service{{Name: "web", Weight: -1}},
 		DrainReason: strings.Repeat("x", 201), Seeds: []string{"a:b:c"}, ForgetAfter: -1,
@@ -429,7 +429,7 @@ func TestValidateReportsAll(t *testing.T) {
 }
 
 // A suspect member may be dead, so Join must contact it instead of assuming success.
-func TestJoinAtASuspect(t *testing.T) {
+func TestJoinThroughDeadSuspectFails(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3)
 		settle()
@@ -441,7 +441,7 @@ func TestJoinAtASuspect(t *testing.T) {
 	})
 }
 
-func TestLeaveBesideClose(t *testing.T) {
+func TestLeaveDuringCloseDoesNotPanic(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3)
 		settle()

@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-func TestKeyFileAlone(t *testing.T) {
+func TestKeyFileIsEnoughToJoinEncryptedCluster(t *testing.T) {
 	line := []byte(base64.StdEncoding.EncodeToString(testKey))
 	for name, fsys := range map[string]cluster.FS{"disk": cluster.Disk(), "memory": &memfs.FS{}} {
 		t.Run(name, func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 )
 
 // A push/pull transfers members, metadata and heartbeats.
-func TestStateGoesAcross(t *testing.T) {
+func TestPushPullTransfersState(t *testing.T) {
 	a := newOfflineClusterOf(t, 20)
 	body := []byte(`{"tags":{"zone":"b"}}`)
 	a.loop.step(core.Metadata{Peer: core.ID(testInstance(3)), Version: 4, Body: body, Data: record{Tags: map[string]string{"zone": "b"}}})
@@ -52,7 +52,7 @@ func TestStateGoesAcross(t *testing.T) {
 
 // Unknown frames and trailing fields from a later version are tolerated, and the rest of the
 // exchange is applied.
-func TestLaterFramesAreLeftAlone(t *testing.T) {
+func TestFramesFromNewerVersionAreTolerated(t *testing.T) {
 	c := newOfflineClusterOf(t, 3)
 	recs := []core.Record{testRec(1), testRec(9)}
 	recs[1].Ext = []byte("of a later version")
@@ -81,7 +81,7 @@ func TestLaterFramesAreLeftAlone(t *testing.T) {
 }
 
 // Malformed frames and unusable records are skipped without affecting the rest of the exchange.
-func TestBrokenFramesSpoilThemselvesAlone(t *testing.T) {
+func TestOnlyMalformedFramesAreSkipped(t *testing.T) {
 	c := newOfflineClusterOf(t, 3)
 	evil := testRec(6)
 	later := testRec(7)
@@ -277,7 +277,7 @@ func TestNotifyAlive(t *testing.T) {
 }
 
 // The number of departed members is capped, and reaching the cap does not block a newcomer.
-func TestManyDepartedKeepNobodyOut(t *testing.T) {
+func TestDepartedMembersDoNotBlockNewcomer(t *testing.T) {
 	c := newOfflineCluster(t)
 	const n = 6_000
 	recs := make([]core.Record, 0, n)

@@ -136,7 +136,7 @@ func golden(tb testing.TB, name string) []byte {
 }
 
 // The messages in the golden file decode to the expected values.
-func TestGoldenWireIsRead(t *testing.T) {
+func TestGoldenWireMessagesDecode(t *testing.T) {
 	if name, i, err := parseNodeName(string(golden(t, "node name"))); name != "web-1.example.org" || i != p1 || err != nil {
 		t.Errorf("parseNodeName() = %q, %v, %v, want web-1.example.org, %v", name, i, err, p1)
 	}
@@ -174,7 +174,7 @@ func TestNodeNameRoundTrip(t *testing.T) {
 	}
 }
 
-func TestHostileNodeNames(t *testing.T) {
+func TestInvalidNodeNamesAreRejected(t *testing.T) {
 	for _, s := range []string{
 		"", "#", "p1", "p1#", "#0000000000000001", "p1#0000000000000000", "p1#1", "p1#+000000000000001",
 		"p1#00000000000000_1", "p1#00000000000000001", "p1#000000000000000A", "p1##000000000000001",
@@ -263,7 +263,7 @@ func TestRecordRoundTrip(t *testing.T) {
 
 // A record from a later version is accepted. Unknown fields are ignored, an unknown health counts
 // as unchecked, and the record is relayed unchanged.
-func TestRecordOfALaterVersion(t *testing.T) {
+func TestRecordFromNewerVersionIsAccepted(t *testing.T) {
 	body := []byte(`{"tags":{"a":"b"},"shape":{"round":[1]},"services":[
 		{"name":"web","port":80,"health":"passing","paint":"red"},{"name":"db","port":5432,"health":"maintenance"}]}`)
 	r, err := decodeRecord(body)
@@ -293,7 +293,7 @@ func many(n int, s, between string) string {
 	return strings.Join(out, between)
 }
 
-func TestHostileRecords(t *testing.T) {
+func TestInvalidRecordsAreRejected(t *testing.T) {
 	service := func(s string) string { return `{"services":[{"name":"web",` + s + `}]}` }
 	for _, tt := range []struct{ name, json string }{
 		{"nothing", ``},
@@ -412,7 +412,7 @@ func TestEarlierReleasesReadRecords(t *testing.T) {
 }
 
 // v0.3.0 rejects a record with a tag over 255 bytes, so long tags are sent in a separate field.
-func TestLongTagsAreSentApart(t *testing.T) {
+func TestLongTagsAreSentInASeparateField(t *testing.T) {
 	short := strings.Repeat("s", 255)
 	long := strings.Repeat("l", 256)
 	r := record{Services: []Service{

@@ -75,7 +75,7 @@ func check(t *testing.T, err error, want []string) {
 	}
 }
 
-func TestMisfitsAreToldWhy(t *testing.T) {
+func TestJoinExplainsKeyOrLabelMismatch(t *testing.T) {
 	slow.Simulation(t)
 	for _, tt := range mismatchCases {
 		t.Run(tt.name, func(t *testing.T) {
@@ -111,7 +111,7 @@ func TestMisfitsAreToldWhy(t *testing.T) {
 	}
 }
 
-func TestMisfitsOnLoopback(t *testing.T) {
+func TestJoinExplainsMismatchOnLoopback(t *testing.T) {
 	for _, tt := range mismatchCases {
 		t.Run(tt.name, func(t *testing.T) {
 			cs := onLoopback(t, 2, tt.theirs)
@@ -128,7 +128,7 @@ func TestMisfitsOnLoopback(t *testing.T) {
 }
 
 // The error for an unreachable seed names the likely cause.
-func TestUnreachableSeeds(t *testing.T) {
+func TestUnreachableSeedErrorNamesTheCause(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		fault func(w *world, h *memnet.Host)
@@ -161,7 +161,7 @@ func TestUnreachableSeeds(t *testing.T) {
 
 // When a peer on loopback tries to join a remote seed, the error says that it listens only locally.
 // It does not suggest Advertise, which would not help.
-func TestPeerOfItsOwnHostOnly(t *testing.T) {
+func TestLoopbackPeerExplainsFailedRemoteJoin(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		keys func(*cluster.Config)

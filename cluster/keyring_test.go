@@ -145,7 +145,7 @@ func TestRotateUnderLoad(t *testing.T) {
 	})
 }
 
-func TestRotateWithOneAbsent(t *testing.T) {
+func TestRotateReadmitsAbsentMemberWithinGrace(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5, keyed(testKey), graceOf(24*time.Minute))
@@ -184,7 +184,7 @@ func TestRotateWithOneAbsent(t *testing.T) {
 }
 
 // A rotation reports a member that left gracefully as absent, like one that crashed.
-func TestRotateListsThoseThatLeft(t *testing.T) {
+func TestRotateReportsDepartedMembersAsAbsent(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3, keyed(testKey))
 		if err := ps[2].Leave(t.Context()); err != nil {
@@ -199,7 +199,7 @@ func TestRotateListsThoseThatLeft(t *testing.T) {
 
 // A member that is paused or cut off during a rotation is named in the report, and gets the new key
 // when it returns.
-func TestRotateWithOneSilent(t *testing.T) {
+func TestRotateReachesSilentMemberWhenItReturns(t *testing.T) {
 	for _, how := range []string{"stopped", "cut off"} {
 		t.Run(how, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -234,7 +234,7 @@ func TestRotateWithOneSilent(t *testing.T) {
 
 // A member is unreachable but not yet suspect, and the connection to another member loses its first
 // packets. Every reachable member still gets the new key promptly.
-func TestRotateWithSilentMembers(t *testing.T) {
+func TestRotateIsNotBlockedByUnreachableMember(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5, keyed(testKey))
 		settle()
@@ -261,7 +261,7 @@ func TestRotateWithSilentMembers(t *testing.T) {
 	})
 }
 
-func TestRotateInHalfOfACluster(t *testing.T) {
+func TestRotateDuringPartitionSpreadsAfterHealing(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(6, keyed(testKey))
 		settle()
@@ -286,7 +286,7 @@ func TestRotateInHalfOfACluster(t *testing.T) {
 	})
 }
 
-func TestInstallUseRemove(t *testing.T) {
+func TestInstallUseAndRemoveKeyReachAllMembers(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4, keyed(testKey))
 		settle()
@@ -346,7 +346,7 @@ func TestInstallUseRemove(t *testing.T) {
 }
 
 // A running cluster switches from plaintext to encryption once every member has the key.
-func TestSealing(t *testing.T) {
+func TestClusterEncryptsOnceAllMembersHaveKey(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)
 		settle()
@@ -430,7 +430,7 @@ func TestSealing(t *testing.T) {
 
 // Three members are cut off while the others switch to encryption. The two that have the key rejoin
 // when the partition heals, and the third needs the key first.
-func TestSealingWhileSomeAreAway(t *testing.T) {
+func TestEncryptionSwitchSurvivesPartition(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(8)
@@ -484,7 +484,7 @@ func TestSealingWhileSomeAreAway(t *testing.T) {
 
 // A member restarts with the key before the cluster has switched to encryption. The switch still
 // completes.
-func TestSealingWithARestart(t *testing.T) {
+func TestEncryptionSwitchSurvivesRestart(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)
@@ -512,7 +512,7 @@ func TestSealingWithARestart(t *testing.T) {
 }
 
 // Forged progress messages cannot make a member switch to encryption early.
-func TestSealingIsNotHurried(t *testing.T) {
+func TestForgedProgressDoesNotStartEncryption(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3)
 		settle()
@@ -537,7 +537,7 @@ func TestSealingIsNotHurried(t *testing.T) {
 }
 
 // Key commands without a valid signature are ignored.
-func TestForgedKeyCommands(t *testing.T) {
+func TestForgedKeyCommandsAreIgnored(t *testing.T) {
 	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		ps := w.group(3, edit)
 		settle()
@@ -576,7 +576,7 @@ func keyedByFile(t *testing.T, path string, keys ...[]byte) func(*cluster.Config
 	}
 }
 
-func TestKeyFileFollows(t *testing.T) {
+func TestKeyFileTracksRotationAndExpiry(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		dir := t.TempDir()
 		file := func(i int) string { return filepath.Join(dir, fmt.Sprintf("key%d", i)) }
@@ -618,7 +618,7 @@ func TestKeyFileFollows(t *testing.T) {
 	})
 }
 
-func TestKeyFileThatCanNotBeWritten(t *testing.T) {
+func TestUnwritableKeyFileCausesWarning(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(2, keyed(testKey))
 		bad := w.start("p02", 2, seeds(0), keyedByFile(t, filepath.Join(t.TempDir(), "gone", "key"), testKey))
@@ -649,7 +649,7 @@ type readOnly struct{ cluster.FS }
 
 func (readOnly) WriteFile(string, []byte) error { return syscall.EROFS }
 
-func TestRotationWithReadOnlyKeyFile(t *testing.T) {
+func TestRotationNeedsNewKeyInReadOnlyKeyFile(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		own := filepath.Join(t.TempDir(), "key")
 		mounted := filepath.Join(t.TempDir(), "key")
@@ -721,7 +721,7 @@ func TestRotationWithReadOnlyKeyFile(t *testing.T) {
 
 // When two hosts rotate at the same time, the cluster stays connected. If one rotation fails, its
 // error mentions the later change.
-func TestRotationsAtOnce(t *testing.T) {
+func TestConcurrentRotationsKeepClusterConnected(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(6, keyed(testKey))
 		settle()
@@ -757,7 +757,7 @@ func TestRotationsAtOnce(t *testing.T) {
 
 // With UDP blocked, a member that returns with the old key is identified by its push/pull and gets
 // the new key.
-func TestAbsentComesBackWithoutUDP(t *testing.T) {
+func TestReturningMemberGetsNewKeyWithoutUDP(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3, keyed(testKey))
 		settle()
@@ -831,7 +831,7 @@ func (l gatedListener) Accept() (net.Conn, error) {
 
 // A member whose only key has been removed is excluded from the cluster, even if its streams are
 // still open. The other members reopen their streams without being suspected.
-func TestRemovedKeyExcludes(t *testing.T) {
+func TestMemberWithOnlyARemovedKeyIsExcluded(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4, keyed(testKey))

@@ -16,7 +16,7 @@ import (
 // When several members crash at once, each verdict changes the ring and gives the others new
 // partners that have no evidence yet. Those partners must not delay the remaining verdicts, in
 // whatever order the messages arrive.
-func TestSeveralCrashInAnyOrder(t *testing.T) {
+func TestSimultaneousCrashesAreDetectedQuickly(t *testing.T) {
 	slow.Simulation(t)
 	worst := time.Duration(0)
 	for seed := range uint64(30) {
@@ -67,7 +67,7 @@ func TestSeveralCrashInAnyOrder(t *testing.T) {
 
 // Peers that join at the same time are missing from one another's first tables. They must learn of
 // one another by gossip, without waiting for a table exchange.
-func TestSeveralJoinAtOnce(t *testing.T) {
+func TestSimultaneousJoinsConvergeQuickly(t *testing.T) {
 	slow.Simulation(t)
 	for seed := range uint64(20) {
 		testenv.Bubble(t, func(t *testing.T) {

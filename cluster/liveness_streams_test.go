@@ -44,7 +44,7 @@ func (r *resettingNetwork) die() {
 
 // When all other members crash at once, the survivor dials new partners that are still exiting. It
 // must retry a reset dial immediately, not a second later.
-func TestResetsWhileAllOthersDie(t *testing.T) {
+func TestSurvivorRetriesResetDialsImmediately(t *testing.T) {
 	for _, n := range []int{2, 6, 10, 20} {
 		inWorld(t, func(t *testing.T, w *world) {
 			var last *resettingNetwork
@@ -69,7 +69,7 @@ func TestResetsWhileAllOthersDie(t *testing.T) {
 
 // When an attacker exhausts the memory for streams, the attacker's streams are evicted and members
 // can still join.
-func TestStrangersDisplaceNoMember(t *testing.T) {
+func TestStreamFloodDoesNotBlockJoins(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		seed := w.start("seed", 0, keyed(testKey))
 		late := w.start("late", 1, keyed(testKey), func(c *cluster.Config) { c.Services = servicesOf(80, "a") }) // 24 KB

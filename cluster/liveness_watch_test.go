@@ -33,7 +33,7 @@ func falseAccusations(ps []*peer, but ...string) []string {
 
 func settle() { time.Sleep(5 * time.Second) }
 
-func TestCrash(t *testing.T) {
+func TestCrashIsDetectedWithin50ms(t *testing.T) {
 	slow.Simulation(t)
 	for _, test := range []struct{ n, dead int }{{2, 1}, {3, 1}, {5, 1}, {10, 1}, {10, 3}, {32, 1}, {32, 8}} {
 		t.Run(fmt.Sprintf("%d of %d", test.dead, test.n), func(t *testing.T) {
@@ -61,7 +61,7 @@ func TestCrash(t *testing.T) {
 	}
 }
 
-func TestSilence(t *testing.T) {
+func TestSilentHostLeavesRotationWithin2s(t *testing.T) {
 	for _, n := range []int{2, 3, 10, 32} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -84,7 +84,7 @@ func TestSilence(t *testing.T) {
 	}
 }
 
-func TestPause(t *testing.T) {
+func TestPausedMemberReturnsToRotation(t *testing.T) {
 	for _, d := range []time.Duration{500 * time.Millisecond, 2 * time.Second, 4500 * time.Millisecond, 30 * time.Second} {
 		t.Run(d.String(), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -118,7 +118,7 @@ func TestPause(t *testing.T) {
 	}
 }
 
-func TestCutStreamsChangeNothing(t *testing.T) {
+func TestStreamResetsCauseNoSuspicion(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(10)
 		settle()
@@ -135,7 +135,7 @@ func TestCutStreamsChangeNothing(t *testing.T) {
 	})
 }
 
-func TestRejectingFirewallBetweenOnePair(t *testing.T) {
+func TestFirewallBetweenTwoMembersAffectsOnlyThem(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(10)
@@ -159,7 +159,7 @@ func TestRejectingFirewallBetweenOnePair(t *testing.T) {
 
 // The first five packets of the handshake with a new partner are lost. The peer redials as soon as
 // a dial times out, so no member is falsely suspected.
-func TestNewPartnerHardToReach(t *testing.T) {
+func TestLostHandshakePacketsCauseNoSuspicion(t *testing.T) {
 	slow.Simulation(t)
 	for i := 1; i < 10; i++ {
 		inWorld(t, func(t *testing.T, w *world) {
@@ -202,7 +202,7 @@ func widelySuspected(ps []*peer, n int) string {
 	return ""
 }
 
-func TestLoss(t *testing.T) {
+func TestPacketLossCausesFewSuspicions(t *testing.T) {
 	slow.Search(t)
 	slow.Simulation(t)
 	for _, test := range []struct {
@@ -235,7 +235,7 @@ func TestLoss(t *testing.T) {
 	}
 }
 
-func TestLoneSurvivor(t *testing.T) {
+func TestLoneSurvivorDropsAllOthersFromRotation(t *testing.T) {
 	slow.Simulation(t)
 	for _, n := range []int{6, 10, 20} {
 		for _, how := range []string{"killed", "silent"} {

@@ -24,7 +24,7 @@ func (s blockedWriter) Write(p []byte) (int, error) {
 
 // A blocked log does not block the peer. It still tracks members, is not suspected, and closes
 // promptly.
-func TestStalledLogStallsNothing(t *testing.T) {
+func TestBlockedLogWriterDoesNotBlockPeer(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		log := blockedWriter{free: make(chan struct{}), calls: new(atomic.Int64)}
 		defer close(log.free)

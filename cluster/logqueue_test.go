@@ -67,7 +67,7 @@ func TestLogQueueDropsAndCounts(t *testing.T) {
 }
 
 // Close flushes the queued lines, but gives up on a blocked writer after logDrainTimeout.
-func TestLogQueueCloses(t *testing.T) {
+func TestLogQueueCloseFlushesOrTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out := &pausableWriter{free: make(chan struct{})}
 		close(out.free)
@@ -97,7 +97,7 @@ func TestLogQueueCloses(t *testing.T) {
 }
 
 // A line's arguments are captured when it is logged, and a disabled level allocates nothing.
-func TestLogQueueKeepsWhatWasSaid(t *testing.T) {
+func TestLogQueueCapturesArgumentsAtCallTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out := &pausableWriter{free: make(chan struct{})}
 		q := newLogQueue()

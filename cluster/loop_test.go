@@ -7,7 +7,7 @@ import (
 )
 
 // A long stall is counted and published as an event with a new View. A short one is not.
-func TestStallIsTold(t *testing.T) {
+func TestLongStallIsPublishedAsEvent(t *testing.T) {
 	c := newOfflineClusterOf(t, 3)
 	before := c.View().Index
 	counted := c.loop.stalls.Load()

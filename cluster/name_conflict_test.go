@@ -18,7 +18,7 @@ func clock(ahead time.Duration) func(*cluster.Config) {
 
 // If two peers share a name, the one that has run longer stays in rotation, regardless of their
 // clocks and of when they meet.
-func TestFirstOfANameStays(t *testing.T) {
+func TestLongestRunningMemberWinsNameConflict(t *testing.T) {
 	for _, tt := range []struct {
 		why         string
 		first, next time.Duration // how far each host's clock is ahead
@@ -76,7 +76,7 @@ func TestFirstOfANameStays(t *testing.T) {
 
 // After a total outage, peers that share a name restart with skewed clocks and no seeds. They agree
 // that the first to start stays in rotation.
-func TestDuplicatesAfterAnOutage(t *testing.T) {
+func TestNameConflictResolvesAfterTotalOutage(t *testing.T) {
 	for _, gap := range []time.Duration{0, 2 * time.Second} {
 		inWorld(t, func(t *testing.T, w *world) {
 			clocks := []time.Duration{time.Hour, 0, -time.Hour, 2 * time.Hour}
@@ -139,7 +139,7 @@ func (s *fixedFirstRead) Read(b []byte) (int, error) {
 
 // Peers that start in the same millisecond may generate the same instance ID. They detect the
 // collision and pick new IDs, even if one is the other's seed.
-func TestTwoDrawTheSameInstance(t *testing.T) {
+func TestInstanceIDCollisionIsResolved(t *testing.T) {
 	for _, twins := range [][]int{{1, 4}, {0, 3}, {0, 1}, {1, 2, 5}} {
 		t.Run(fmt.Sprint(twins), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {

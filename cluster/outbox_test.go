@@ -10,7 +10,7 @@ import (
 )
 
 // Gossip queued for the same member is packed into as few datagrams as possible.
-func TestPack(t *testing.T) {
+func TestPackMergesGossipForEachRecipient(t *testing.T) {
 	sender := core.ID(1)
 	frame := func(name string) []byte {
 		rec := core.Record{ID: 7, Name: name, Addr: testAddr(1), Incarnation: 1, State: core.Failed}

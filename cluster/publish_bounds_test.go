@@ -23,7 +23,7 @@ func TestEventsBehindABlockedCallbackAreBounded(t *testing.T) {
 	}
 }
 
-func TestDroppedNewsIsCounted(t *testing.T) {
+func TestDroppedGossipIsCounted(t *testing.T) {
 	c := newOfflineCluster(t)
 	news := core.AppendRecords(nil, core.FrameGossip, testRec(1).ID, []core.Record{testRec(1)})
 	for range inputQueueSize + 3 {
@@ -34,7 +34,7 @@ func TestDroppedNewsIsCounted(t *testing.T) {
 	}
 }
 
-func TestNewsThatOvertakesTheFirstTable(t *testing.T) {
+func TestMemberGossipBeforeFirstTableIsApplied(t *testing.T) {
 	c := newOfflineCluster(t)
 	for from, about := range map[int]int{1: 5, 8: 9} { // 8 belongs to another cluster
 		c.loop.handle(task{input: core.Gossip{From: testRec(from).ID, Records: []core.Record{testRec(about)}}})

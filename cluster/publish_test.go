@@ -10,7 +10,7 @@ import (
 
 // Every change to the View raises its Index and emits an event. This includes a peer that restarts
 // at a new address and discovers that its earlier instance is gone.
-func TestNothingChangesSilently(t *testing.T) {
+func TestEveryViewChangeEmitsAnEvent(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		var mu sync.Mutex
 		told := map[string]*cluster.View{}

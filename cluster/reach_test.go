@@ -68,7 +68,7 @@ func TestReach(t *testing.T) {
 
 // The first connection attempts are lost. Reach opens a new connection without waiting for them,
 // and finishes soon after the network recovers.
-func TestReachAfterLostPackets(t *testing.T) {
+func TestReachRedialsAfterLostPackets(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(2)
 		settle()

@@ -220,7 +220,7 @@ func views(ps []*peer) []string {
 	return out
 }
 
-func TestGarbage(t *testing.T) {
+func TestGarbageInputChangesNoView(t *testing.T) {
 	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		var log logBuffer
 		ps := w.group(4, edit, logTo(&log))
@@ -272,7 +272,7 @@ func TestGarbage(t *testing.T) {
 	})
 }
 
-func TestForgedAlive(t *testing.T) {
+func TestForgedAliveMessagesChangeNoView(t *testing.T) {
 	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		ps := w.group(4, edit)
 		settle()
@@ -329,7 +329,7 @@ func TestForgedAlive(t *testing.T) {
 
 // Forged memberlist verdicts change no view. That holds even at the maximum incarnation, which
 // memberlist cannot refute and forgets only after 30 seconds.
-func TestForgedDead(t *testing.T) {
+func TestForgedDeadMessagesChangeNoView(t *testing.T) {
 	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		ps := w.group(4, edit)
 		settle()
@@ -354,7 +354,7 @@ func TestForgedDead(t *testing.T) {
 	})
 }
 
-func TestForgedFrames(t *testing.T) {
+func TestForgedFramesHaveNoLastingEffect(t *testing.T) {
 	frame := func(kind byte, i cluster.Instance, number uint64, body string) []byte {
 		b := binary.BigEndian.AppendUint64([]byte{wireUser, kind}, uint64(i))
 		return append(binary.AppendUvarint(b, number), body...)
@@ -414,7 +414,7 @@ func TestForgedFrames(t *testing.T) {
 
 // Joining an address that sends an invalid response returns a descriptive error and adds no
 // members.
-func TestHostileAnswer(t *testing.T) {
+func TestJoinExplainsInvalidResponse(t *testing.T) {
 	for _, tt := range []struct {
 		name, want string
 		answer     []byte
@@ -537,7 +537,7 @@ func waitReal(t *testing.T, what string, f func() bool) time.Duration {
 
 // Memory stays bounded when 1,000 real connections announce huge messages. Without the limits,
 // memberlist allocates 13.6 GB in the first case.
-func TestGreedyStreams(t *testing.T) {
+func TestStreamFloodUsesBoundedMemory(t *testing.T) {
 	slow.LargeSimulation(t)
 	million := labelled("peer", pack(wirePushPull, wireHeader{Nodes: 1_000_000, UserStateLen: 20 << 20, Join: true}))
 	thousands := labelled("peer", pack(wirePushPull, wireHeader{Nodes: 20_000, UserStateLen: 1 << 20, Join: true}))
@@ -612,7 +612,7 @@ func TestGreedyStreams(t *testing.T) {
 }
 
 // Datagrams of 60 KB that would each decompress to 40 MB do not exhaust memory.
-func TestCompressedDatagrams(t *testing.T) {
+func TestDecompressionBombsUseBoundedMemory(t *testing.T) {
 	slow.Simulation(t)
 	cs := onLoopback(t, 1, keyed())
 	bomb := pack(wireCompress, struct {

@@ -216,7 +216,7 @@ func FuzzState(f *testing.F) {
 }
 
 // The checks of FuzzFrame and FuzzState prove nothing unless their seeds are accepted.
-func TestForgedSeedsAreAccepted(t *testing.T) {
+func TestFuzzSeedFramesAreAccepted(t *testing.T) {
 	s := newSinkNetwork(t)
 	c := s.forge(t, wire.RecordFrame(core.ID(testInstance(1)), 20, []byte(fullRecord)), false)
 	if m := c.View().Lookup("host-00001")[0]; m.Tags["zone"] != "b" || len(m.Services) != 2 {
@@ -231,7 +231,7 @@ func TestForgedSeedsAreAccepted(t *testing.T) {
 	}
 }
 
-func TestRecordsKeepOnlyTheirContent(t *testing.T) {
+func TestStoredRecordsRetainNoExtraMemory(t *testing.T) {
 	heap := func() int {
 		var m runtime.MemStats
 		runtime.GC()
@@ -263,7 +263,7 @@ func TestRecordsKeepOnlyTheirContent(t *testing.T) {
 	}
 }
 
-func TestReachEchoesNothing(t *testing.T) {
+func TestOversizedProbeGetsNoReply(t *testing.T) {
 	s := newSinkNetwork(t)
 	b := probeFrame(strings.Repeat("<", 60_000))
 	c := s.forge(t, b, false)

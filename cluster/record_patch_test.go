@@ -63,7 +63,7 @@ func failService(t *testing.T, w *world, ps []*peer, p *peer, limit time.Duratio
 
 // A health change reaches every member in a single network hop, without opening a connection,
 // however large the record is.
-func TestChangeCostsItsOwnSize(t *testing.T) {
+func TestHealthChangeIsSentAsSmallPatch(t *testing.T) {
 	for _, services := range []int{10, 300} {
 		inWorld(t, func(t *testing.T, w *world) {
 			ps := startWithServices(w, 5, services)
@@ -85,7 +85,7 @@ func TestChangeCostsItsOwnSize(t *testing.T) {
 }
 
 // Two members that cannot reach each other get each other's changes through a third.
-func TestChangeIsPassedOn(t *testing.T) {
+func TestChangeIsRelayedAroundBrokenLink(t *testing.T) {
 	slow.WithoutRace(t)
 	for _, services := range []int{1, 10, 300} {
 		inWorld(t, func(t *testing.T, w *world) {
@@ -103,7 +103,7 @@ func TestChangeIsPassedOn(t *testing.T) {
 }
 
 // A newcomer reports Joined only when it has all services, even if they take seconds to arrive.
-func TestJoinedMeansAllServices(t *testing.T) {
+func TestJoinedWaitsForAllServices(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		const members, services = 7, 300 // too many to fit in one table exchange

@@ -43,7 +43,7 @@ func seen(ps []*peer, name string, tags map[string]string, services []cluster.Se
 }
 
 // Small records are broadcast and large ones are fetched. Both reach every member within a second.
-func TestRecordsSpread(t *testing.T) {
+func TestRecordsReachAllMembersWithinASecond(t *testing.T) {
 	slow.Simulation(t)
 	for _, tt := range []struct {
 		name     string
@@ -98,7 +98,7 @@ func TestRecordsSpread(t *testing.T) {
 }
 
 // An idle peer ticks less often, but still fetches a large record promptly.
-func TestLargeRecordsAfterQuietTime(t *testing.T) {
+func TestIdlePeerFetchesLargeRecordPromptly(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4)
 		for i := range 10 {
@@ -113,7 +113,7 @@ func TestLargeRecordsAfterQuietTime(t *testing.T) {
 }
 
 // After a burst of changes, every member ends up with the last one, even if messages are reordered.
-func TestRecordsKeepTheLast(t *testing.T) {
+func TestLatestRecordWins(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(10)
 		settle()
@@ -201,7 +201,7 @@ func TestLargeRecordsAreFetchedOverStreams(t *testing.T) {
 	})
 }
 
-func TestRecordsThatDoNotFit(t *testing.T) {
+func TestOversizedOrInvalidRecordIsRejected(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		p := w.start("p1", 1, func(c *cluster.Config) { c.Tags = map[string]string{"zone": "a"} })
 		huge := make([]cluster.Service, 64)
@@ -240,7 +240,7 @@ func TestRecordsThatDoNotFit(t *testing.T) {
 
 // Even with the maximum number of services, the record has enough space to drain the host and mark
 // every service as critical.
-func TestDrainFits(t *testing.T) {
+func TestFullRecordStillHasSpaceForDrain(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		var all []cluster.Service

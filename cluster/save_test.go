@@ -35,7 +35,7 @@ func inDir(fs cluster.FS) func(*cluster.Config) {
 
 // Hosts cloned from a running member's disk join as separate members, even if their clocks are
 // behind.
-func TestCopiesOfADataDir(t *testing.T) {
+func TestClonedDataDirsJoinAsSeparateMembers(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		disk := new(memfs.FS)
 		ps := []*peer{w.start("a", 0, inDir(disk))}
@@ -64,7 +64,7 @@ func TestCopiesOfADataDir(t *testing.T) {
 
 // All hosts crash and restart without seeds, each at another's address, and the cluster re-forms.
 // Each row lists the new addresses.
-func TestAllHostsSwapAddresses(t *testing.T) {
+func TestClusterRecoversAfterHostsSwapAddresses(t *testing.T) {
 	for _, addrs := range [][]int{{1, 0}, {1, 2, 0}, {1, 0, 3, 2}, {2, 3, 0, 1}, {1, 2, 3, 4, 0}} {
 		for _, pause := range []time.Duration{0, 5 * time.Second} {
 			t.Run(fmt.Sprint(addrs, " starting ", pause, " apart"), func(t *testing.T) {
@@ -96,7 +96,7 @@ func TestAllHostsSwapAddresses(t *testing.T) {
 
 // A host restarts at the address of the only member that it remembers. Its old address now belongs
 // to another cluster, which even uses that member's name. The clusters must not merge.
-func TestAnotherClusterAtTheOwnFormerAddress(t *testing.T) {
+func TestForeignClusterAtOldAddressIsNotJoined(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		disk := new(memfs.FS)
 		a := w.start("a", 0, inDir(disk))
@@ -116,7 +116,7 @@ func TestAnotherClusterAtTheOwnFormerAddress(t *testing.T) {
 
 // A departure is saved within 100 ms, so a peer that is killed after that does not try to reconnect
 // to the member that left.
-func TestGoodbyeOutlivesAKill(t *testing.T) {
+func TestDepartureIsSavedWithin100ms(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		disk := new(memfs.FS)
 		a := w.start("a", 0, inDir(disk))
@@ -146,7 +146,7 @@ func (s *slowFS) WriteFile(name string, data []byte) error {
 }
 
 // After one very slow write, later changes are still saved.
-func TestWritesGoOnAfterOneThatHung(t *testing.T) {
+func TestSavesContinueAfterASlowWrite(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		disk := &slowFS{FS: new(memfs.FS)}
 		a := w.start("a", 0, inDir(disk))
@@ -184,7 +184,7 @@ func TestHangingDiskIsReportedAndNotAwaited(t *testing.T) {
 }
 
 // Tags are not stored, so changing them causes no write. A member's new address does.
-func TestOnlyWhatIsKeptIsWritten(t *testing.T) {
+func TestOnlyPersistedFieldsTriggerASave(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		const file = "/data/members.json"
 		disk := new(memfs.FS)
@@ -213,7 +213,7 @@ func TestOnlyWhatIsKeptIsWritten(t *testing.T) {
 
 // The warning about a full disk clears once there is space, even if no member changes or the disk
 // was already full at startup.
-func TestMendedDiskIsNoticed(t *testing.T) {
+func TestFullDiskWarningClearsAfterRecovery(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		disks := []*memfs.FS{new(memfs.FS), new(memfs.FS)}
 		a := w.start("a", 0, inDir(disks[0]))
@@ -240,7 +240,7 @@ func TestMendedDiskIsNoticed(t *testing.T) {
 
 // A cluster that was idle for longer than ForgetAfter loses power, and every host boots with a
 // wrong clock. Downtime does not count as absence, so the cluster re-forms without seeds.
-func TestQuietClusterOutlivesAnOutage(t *testing.T) {
+func TestIdleClusterRecoversDespiteWrongClocks(t *testing.T) {
 	for _, clock := range []time.Duration{30 * 24 * time.Hour, -30 * 365 * 24 * time.Hour} {
 		inWorld(t, func(t *testing.T, w *world) {
 			disks := []*memfs.FS{new(memfs.FS), new(memfs.FS), new(memfs.FS)}

@@ -31,7 +31,7 @@ func (s *tickSchedule) run(from, d, ahead time.Duration, links []core.Link) (tic
 
 // An idle peer ticks twice per heartbeat and aligns its heartbeats with the wall clock. A late echo
 // restores the fast tick rate.
-func TestPace(t *testing.T) {
+func TestIdlePeerTicksTwicePerHeartbeat(t *testing.T) {
 	for _, ahead := range []time.Duration{0, 123 * time.Millisecond, time.Hour + 899*time.Millisecond} {
 		p := newTickSchedule(0)
 		links := []core.Link{{Peer: 1}}

@@ -91,7 +91,7 @@ func TestLostMembersThatSwappedAddressesAreFound(t *testing.T) {
 	})
 }
 
-func TestLostMembersThatFoundEachOtherFirstAreFound(t *testing.T) {
+func TestLostMembersRejoinAfterFormingOwnCluster(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.seedless(5)
 		crash(ps[0], ps[1])
@@ -109,7 +109,7 @@ func TestLostMembersThatFoundEachOtherFirstAreFound(t *testing.T) {
 
 // The cluster p00 to p04 loses p02, p03 and p04. Another cluster with the same key and label reuses
 // p04's address. The two must not merge.
-func TestReusedAddressJoinsNoClusters(t *testing.T) {
+func TestReusedAddressDoesNotMergeClusters(t *testing.T) {
 	for _, tt := range []struct {
 		why   string
 		old   []string // members of the other cluster that start before the crash

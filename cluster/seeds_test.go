@@ -75,7 +75,7 @@ func (l *logLines) about(word string) []string {
 }
 
 // A seed name with hundreds of dead DNS records logs one short line, not one per attempt or record.
-func TestSeedNameWithManyDeadRecords(t *testing.T) {
+func TestSeedWithManyDeadAddressesLogsOneLine(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		dns := &fakeResolver{}
 		dead := make([]int, 250)
@@ -101,7 +101,7 @@ func TestSeedNameWithManyDeadRecords(t *testing.T) {
 }
 
 // Hundreds of unreachable seeds are logged in one line that names a few of them.
-func TestManyDeadSeedsAreOneLine(t *testing.T) {
+func TestManyDeadSeedsLogOneLine(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		log := &logLines{}
 		w.start("a", 0, func(c *cluster.Config) {
@@ -119,7 +119,7 @@ func TestManyDeadSeedsAreOneLine(t *testing.T) {
 }
 
 // Hosts may share a seed list, so a peer warns about its own address only if that is the only seed.
-func TestOwnAddressAmongTheSeeds(t *testing.T) {
+func TestOwnAddressWarnsOnlyAsSoleSeed(t *testing.T) {
 	for _, tt := range []struct{ seeds, want string }{{"0 1", ""}, {"0 2", ip(2)}, {"0", ip(0)}} {
 		inWorld(t, func(t *testing.T, w *world) {
 			w.start("b", 1)
@@ -145,7 +145,7 @@ func TestOwnAddressAmongTheSeeds(t *testing.T) {
 
 // The cluster as a whole retries an unreachable seed about ten times a second, regardless of its
 // size.
-func TestMembersShareTheTriesOfASeed(t *testing.T) {
+func TestClusterWideSeedRetriesAreLimited(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		dns := &fakeResolver{}
@@ -184,7 +184,7 @@ func TestSuspectSeedIsNotTried(t *testing.T) {
 }
 
 // A seed's name is looked up with Config.Resolver on every attempt.
-func TestSeedIsLookedUpByTheResolverOfConfig(t *testing.T) {
+func TestSeedLookupUsesConfigResolver(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		dns := &fakeResolver{}
 		dns.set("seed", 9)
@@ -203,7 +203,7 @@ func TestSeedIsLookedUpByTheResolverOfConfig(t *testing.T) {
 }
 
 // All hosts may share one seed list, so a peer silently skips its own address in the list.
-func TestSeedThatIsThePeerItself(t *testing.T) {
+func TestOwnAddressInSeedListIsSkipped(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		log := &logLines{}
 		p := w.start("a", 0, func(c *cluster.Config) {
@@ -222,7 +222,7 @@ func TestSeedThatIsThePeerItself(t *testing.T) {
 // All hosts may share a single seed. The seed's own host reports an error that it is its own seed,
 // but only until another peer joins. Each row lists the addresses that the seed's name resolves to
 // on that host.
-func TestOnlySeedIsThePeerItself(t *testing.T) {
+func TestSelfSeedErrorClearsWhenAPeerJoins(t *testing.T) {
 	for _, tt := range []struct {
 		addrs  string
 		isSelf bool

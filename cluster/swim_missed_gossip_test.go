@@ -11,7 +11,7 @@ import (
 
 // Some members miss the gossip about a newcomer during a UDP outage that is too short to trigger
 // the TCP fallback. They must catch up long before memberlist's periodic push/pull.
-func TestPassedBy(t *testing.T) {
+func TestMembersThatMissedGossipCatchUp(t *testing.T) {
 	slow.Simulation(t)
 	const n, deaf = 40, 16
 	inWorld(t, func(t *testing.T, w *world) {

@@ -34,7 +34,7 @@ func TestMembersThatStartTogetherPingOneAnother(t *testing.T) {
 
 // Failed pings to a dead member do not worsen the sender's health score, because nacks from the
 // other members show memberlist that its own network works.
-func TestDeadMemberStrainsNobody(t *testing.T) {
+func TestDeadMemberDoesNotWorsenHealthScores(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)
 		settle()
@@ -110,7 +110,7 @@ func (c narrowConn) WriteTo(b []byte, to net.Addr) (int, error) {
 
 // Gossip never exceeds the datagram size that Reach tests. Names of many lengths make memberlist
 // fill its datagrams completely.
-func TestGossipFitsTheLongestDatagram(t *testing.T) {
+func TestGossipStaysWithinDatagramLimit(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for i := range 24 {
 			w.start(strings.Repeat("p", i+1), i, seeds(0), func(c *cluster.Config) {
@@ -124,7 +124,7 @@ func TestGossipFitsTheLongestDatagram(t *testing.T) {
 
 // After a partition, SWIM suspects every member and spreads the refutations slowly. Healing must
 // still take few table exchanges and keep healthy members in rotation.
-func TestHealingIsCheap(t *testing.T) {
+func TestPartitionHealsWithLittleTraffic(t *testing.T) {
 	slow.LargeSimulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		const n = 100
@@ -168,7 +168,7 @@ func TestHealingIsCheap(t *testing.T) {
 }
 
 // The switch to encryption also completes above 64 members, where progress is announced in batches.
-func TestSealingOfALargeCluster(t *testing.T) {
+func TestEncryptionSwitchCompletesInLargeCluster(t *testing.T) {
 	slow.LargeSimulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(80)

@@ -53,7 +53,7 @@
 //	a service fails, hangs or is slow       V L    TestGrayFailure in package agent/balance
 //	wrong or missing gossip key             V L P  TestGossipKeys
 //	key rotation under load, a member down  V L    TestRotate… in package cluster
-//	garbage, forged packets, stream floods  V L P  TestForgedAndGarbage, TestGossipPortUnderAttack; TestGreedyStreams in package cluster
+//	garbage, forged packets, stream floods  V L P  TestForgedAndGarbage, TestGossipPortUnderAttack; TestStreamFloodUsesBoundedMemory in package cluster
 //	Redis down                              V L P  TestRedisDown
 //	Redis stalled, cut, restarted, slow     V L p  TestLockUnderRedisFaults (its clients are in the test's process)
 //	Redis refuses, for each reason          V P    TestRedisRefusesForAReason, TestRealRedisRefuses
@@ -66,7 +66,7 @@
 //	clock off or stepped by an hour         V      TestOneHostsClockIsWrong
 //	slow and many HTTP clients              V L p  TestEndpointUnderAttack; TestStalledClientsStarveNobody in package agent/internal/httpapi
 //	random faults, one after the other      V P    TestSoak, TestSoakOfProcesses
-//	random faults, and every order of them         TestRandomFaults, TestWalk in package cluster/internal/core
+//	random faults, and every order of them         TestRandomFaults, TestInvariantsHoldInEveryEventOrder in package cluster/internal/core
 //
 // The tests with random loss or random faults run only in .ci/night, or with PEER_TEST_TIER=long.
 //

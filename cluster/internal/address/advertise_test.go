@@ -75,7 +75,7 @@ func (m *fakeHost) SourceAddr(to netip.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-func TestChooseLeadsToThePeers(t *testing.T) {
+func TestChoosePrefersAddressThatReachesPeers(t *testing.T) {
 	const two = "lo 127.0.0.1/8, eth0 192.168.1.20/24, tailscale0 100.101.0.1/24"
 	const pod = "lo 127.0.0.1/8, v4if0 169.254.172.11/22, eth0 2001:db8::1/64"
 	for _, tt := range []struct {
@@ -111,7 +111,7 @@ func TestChooseLeadsToThePeers(t *testing.T) {
 }
 
 // IsMissing is true only for errors that may go away once the network is up.
-func TestMissing(t *testing.T) {
+func TestIsMissing(t *testing.T) {
 	for in, want := range map[string]bool{
 		`{{ GetInterfaceIP "nosuch0" }}`:                         true,
 		`{{ GetAllInterfaces | offset 99999 | attr "address" }}`: true,
@@ -196,7 +196,7 @@ func checkWarning(t testing.TB, name, got, want string) {
 	}
 }
 
-func TestChooseStartsWhateverTheHostAnswers(t *testing.T) {
+func TestChooseFallsBackToLoopbackOnInterfaceError(t *testing.T) {
 	broken := errors.New("netlink: permission denied")
 	c := Chooser{Bind: netip.IPv4Unspecified(), Host: &fakeHost{broken: broken}}
 	got, err := c.Choose(t.Context(), Peers{})
@@ -296,7 +296,7 @@ func TestSplitAdvertise(t *testing.T) {
 	}
 }
 
-func TestThisHost(t *testing.T) {
+func TestChooseReturnsALocalAddressOnRealHost(t *testing.T) {
 	all, err := (localHost{}).Interfaces()
 	if err != nil {
 		t.Fatal(err)
@@ -342,7 +342,7 @@ func BenchmarkChoose(b *testing.B) {
 }
 
 // SourceAddr uses the route to the given address, which may differ from the default route.
-func TestRouteToPeers(t *testing.T) {
+func TestSourceAddrFollowsRouteToDestination(t *testing.T) {
 	addrs, err := (localHost{}).Addrs()
 	if err != nil {
 		t.Fatal(err)

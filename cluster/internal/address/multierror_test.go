@@ -18,7 +18,7 @@ func deadAddresses(n int) []error {
 	return errs
 }
 
-func TestSeveralIsShort(t *testing.T) {
+func TestJoinErrorsReturnsOneShortLine(t *testing.T) {
 	const what = "addresses, none answers"
 	err := JoinErrors(what, deadAddresses(250))
 	wantErr(t, "250", err, "250 addresses, none answers; first: join 10.0.0.0:7946: no route to it")
@@ -34,7 +34,7 @@ func TestSeveralIsShort(t *testing.T) {
 	}
 }
 
-func TestSeveralOfFew(t *testing.T) {
+func TestJoinErrorsPassesThroughNilOrSingleError(t *testing.T) {
 	if err := JoinErrors("things", nil); err != nil {
 		t.Errorf("JoinErrors(empty list) = %v, want nil", err)
 	}

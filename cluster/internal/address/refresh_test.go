@@ -10,7 +10,7 @@ import (
 )
 
 // The advertised address follows changes in the host's network, but survives a temporary outage.
-func TestChooseAgain(t *testing.T) {
+func TestChooseFollowsNetworkChanges(t *testing.T) {
 	seed := Peers{Seeds: addrs("10.0.0.1")}
 	member := Peers{Members: addrs("10.0.0.1")}
 	for _, tt := range []struct {
@@ -49,7 +49,7 @@ func TestChooseAgain(t *testing.T) {
 
 // Repeated calls to Choose look up no routes for a fixed address, and do not list unchanged
 // interfaces again.
-func TestAgainIsCheap(t *testing.T) {
+func TestRepeatedChooseLimitsHostLookups(t *testing.T) {
 	var many Peers
 	for i := range 1000 {
 		many.Alive = append(many.Alive, netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}))
@@ -83,7 +83,7 @@ func TestAgainIsCheap(t *testing.T) {
 
 // An advertised hostname is resolved once a minute. Reordered records and failed lookups do not
 // change the address.
-func TestAgainLooksANameUp(t *testing.T) {
+func TestChooseResolvesHostnameOnceAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dns := &fakeDNS{hosts: map[string]string{"me": "198.51.100.7 198.51.100.8"}}
 		c := Chooser{Bind: netip.IPv4Unspecified(), Advertise: "me", Resolver: dns, Host: newFakeHost(t, "eth0 10.0.0.5", "10.0.0.5")}

@@ -216,7 +216,7 @@ func TestSeedResolves(t *testing.T) {
 	}
 }
 
-func TestSeedIsResolvedAnew(t *testing.T) {
+func TestSeedResolutionIsNotCached(t *testing.T) {
 	dns := &fakeDNS{hosts: map[string]string{"moving": "10.0.0.1"}}
 	s, err := ParseSeed("moving", 7946)
 	if err != nil {
@@ -231,7 +231,7 @@ func TestSeedIsResolvedAnew(t *testing.T) {
 	}
 }
 
-func TestSeedIsBounded(t *testing.T) {
+func TestSeedResolvesToABoundedRandomSample(t *testing.T) {
 	var all strings.Builder
 	for i := range 5000 {
 		fmt.Fprintf(&all, "10.0.%d.%d ", i/250, i%250+1)

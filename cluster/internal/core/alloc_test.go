@@ -23,7 +23,7 @@ func TestIdleAllocatesNothing(t *testing.T) {
 
 // A newcomer that learns of thousands of members logs one line and does not rebroadcast their
 // records, which the others already have. It requests the missing metadata in batches.
-func TestLearnManyAtOnce(t *testing.T) {
+func TestLargeTableIsLearnedWithoutFlooding(t *testing.T) {
 	const n, now = 3_000, time.Hour
 	c := New(Config{Self: recOf(0), ForgetAfter: 72 * time.Hour, Seed: 1}, now)
 	out := c.Step(now, Table{From: recOf(1).ID, Records: tableOf(n)})

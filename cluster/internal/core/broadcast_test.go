@@ -46,7 +46,7 @@ func newIdleFixture(t *testing.T, members int) *fixture {
 
 // In a small cluster, a verdict is sent to every member. In a large one, it is sent to the subject,
 // both neighbours and a few random members.
-func TestWhoIsToldOfAVerdict(t *testing.T) {
+func TestVerdictFanoutDependsOnClusterSize(t *testing.T) {
 	for members, want := range map[int]int{maxDirectClusterSize - 1: maxDirectClusterSize - 2, 3 * maxDirectClusterSize: 1 + 2 + rebroadcastFanout} {
 		r := newIdleFixture(t, members)
 		r.subject = r.ringMemberAt(2)
@@ -96,7 +96,7 @@ func TestChangesAreRelayed(t *testing.T) {
 }
 
 // A burst of changes is relayed in a few batches, and no change is dropped.
-func TestBatchesArePaced(t *testing.T) {
+func TestBurstOfChangesIsRelayedInFewBatches(t *testing.T) {
 	r := newIdleFixture(t, 300)
 	for i := range 100 {
 		r.receiveOwnNews("2 alive", r.ringMemberAt(50+i).ID)
@@ -117,7 +117,7 @@ func TestBatchesArePaced(t *testing.T) {
 }
 
 // A new neighbour gets the recent changes.
-func TestReplay(t *testing.T) {
+func TestNewNeighbourReceivesRecentChanges(t *testing.T) {
 	for after, want := range map[time.Duration]bool{time.Second: true, replayWindow: false} {
 		r := newIdleFixture(t, 100)
 		id := r.ringMemberAt(40).ID

@@ -22,7 +22,7 @@ func (r *fixture) shownAs(id ID) string {
 
 // A peer that has lost most of its partners cannot tell which members are still running. It shows a
 // member as alive, and vouches for it to others, only after a new sign of life.
-func TestDoubt(t *testing.T) {
+func TestLosingMostPartnersMakesUnheardMembersSuspect(t *testing.T) {
 	r := newFixture(t, 7)
 	heard := recOf(4).ID
 	beats := recOf(5).ID
@@ -58,7 +58,7 @@ func TestDoubt(t *testing.T) {
 }
 
 // A peer doubts its view when it hears from no more than a third of its partners.
-func TestDoubtBeginsAtAThird(t *testing.T) {
+func TestPeerDoubtsViewWhenOnlyAThirdIsHeard(t *testing.T) {
 	for _, tt := range []struct {
 		members, heard int
 		want           bool
@@ -83,7 +83,7 @@ func TestDoubtBeginsAtAThird(t *testing.T) {
 
 // Four of six partners refuse connections, so they are known to be down or behind a firewall. Their
 // silence must not make this member doubt its view of the cluster.
-func TestRefusalsCauseNoDoubt(t *testing.T) {
+func TestPeerTrustsViewDespiteRefusedConnections(t *testing.T) {
 	r := newFixture(t, 7)
 	for i := 3; i < 7; i++ {
 		r.subject = r.table.rows[recOf(i).ID]
@@ -121,7 +121,7 @@ func TestNewcomerWaitsForItsPartners(t *testing.T) {
 
 // On a slow link, a partner's first stream may take longer than silentAfter to open. The peer must
 // not doubt its view while it waits, even if more members join in the meantime.
-func TestOpeningStreamsCauseNoDoubt(t *testing.T) {
+func TestPeerTrustsViewWhileStreamsOpen(t *testing.T) {
 	for age, want := range map[time.Duration]bool{streamOpensWithin: false, streamOpensWithin + 2*TickEvery: true} {
 		r := newFixture(t, 2)
 		join := func(members int) {
@@ -140,7 +140,7 @@ func TestOpeningStreamsCauseNoDoubt(t *testing.T) {
 
 // When a partition heals, a broken stream may deliver its last bytes before the partner refutes.
 // The time allowed for opening a new stream starts at the refutation.
-func TestStreamsAfterARefutationCauseNoDoubt(t *testing.T) {
+func TestRefutationRestartsStreamOpenTimeout(t *testing.T) {
 	for age, want := range map[time.Duration]bool{streamOpensWithin: false, streamOpensWithin + 2*TickEvery: true} {
 		r := newFixture(t, 5)
 		r.wait(TickEvery)
@@ -158,7 +158,7 @@ func TestStreamsAfterARefutationCauseNoDoubt(t *testing.T) {
 
 // After hearing from too few partners for two ticks, a peer doubts its view. From then on, it shows
 // a member as alive only after a new sign of life.
-func TestSignsOfLife(t *testing.T) {
+func TestDoubtedMemberNeedsANewSignOfLife(t *testing.T) {
 	r := newFixture(t, 200)
 	heard := r.ringMemberAt(1)
 	unproven := r.ringMemberAt(2)
@@ -200,7 +200,7 @@ func TestSignsOfLife(t *testing.T) {
 // A peer that was cut off trusts its view again once it hears from every partner in rotation,
 // provided that there are enough of them. Each letter is one partner: h is heard again, q is quiet,
 // and s is quiet and suspect.
-func TestDoubtEnds(t *testing.T) {
+func TestPeerTrustsViewOncePartnersAreHeard(t *testing.T) {
 	for partners, ends := range map[string]bool{"hhhhhh": true, "hhhhhq": false, "hhhhhs": true, "hhssss": false, "ss": false} {
 		r := newFixture(t, len(partners)+1)
 		r.hearOnly()
@@ -221,7 +221,7 @@ func TestDoubtEnds(t *testing.T) {
 
 // A peer that hears few partners waits degradedObjectionWait for objections before it reaches a
 // verdict, even with a majority.
-func TestDoubtWaitsLonger(t *testing.T) {
+func TestVerdictIsDelayedWhenFewPartnersAreHeard(t *testing.T) {
 	r := newFixture(t, 7)
 	r.hearOnly(r.table.rows[recOf(1).ID], r.table.rows[recOf(2).ID])
 	r.wait(silentAfter + TickEvery)
@@ -237,7 +237,7 @@ func TestDoubtWaitsLonger(t *testing.T) {
 }
 
 // A peer that hears from no other member makes no accusations, and shows only itself as alive.
-func TestCutOff(t *testing.T) {
+func TestIsolatedPeerMakesNoAccusations(t *testing.T) {
 	r := newFixture(t, 4)
 	for i := 1; i < 4; i++ {
 		r.quiet[recOf(i).ID] = true
@@ -283,7 +283,7 @@ func TestCutOff(t *testing.T) {
 
 // A peer that stays cut off eventually shows all other members as failed, even if it stalls at the
 // deadline. That includes members that it does not watch and that SWIM has not reported.
-func TestCutOffForLong(t *testing.T) {
+func TestIsolatedPeerEventuallyShowsOthersFailed(t *testing.T) {
 	const members = 200
 	r := newFixture(t, members)
 	for i := 1; i < members; i++ {
@@ -303,7 +303,7 @@ func TestCutOffForLong(t *testing.T) {
 }
 
 // A peer that is cut off shows a member as failed as soon as SWIM declares the member dead.
-func TestCutOffBelievesSwim(t *testing.T) {
+func TestIsolatedPeerShowsSWIMVerdict(t *testing.T) {
 	r := newFixture(t, 50)
 	far := r.ringMemberAt(25).ID
 	r.hearOnly()
@@ -316,7 +316,7 @@ func TestCutOffBelievesSwim(t *testing.T) {
 
 // A peer that is cut off does not vote, and does not act on reports of silence. It still acts on
 // refused connections.
-func TestCutOffDecidesNothing(t *testing.T) {
+func TestIsolatedPeerActsOnlyOnRefusedConnections(t *testing.T) {
 	for _, members := range []int{3, 4} {
 		r := newFixture(t, members)
 		r.hearOnly()
@@ -340,7 +340,7 @@ func TestCutOffDecidesNothing(t *testing.T) {
 }
 
 // Once all other members are known to have left, a peer no longer considers itself cut off.
-func TestAloneIsNotCutOff(t *testing.T) {
+func TestPeerIsNotIsolatedAfterAllOthersLeave(t *testing.T) {
 	r := newFixture(t, 3)
 	r.hearOnly()
 	r.wait(silentAfter + TickEvery)
@@ -355,7 +355,7 @@ func TestAloneIsNotCutOff(t *testing.T) {
 
 // A peer logs a warning when it is cut off. When it hears from a partner again, it logs the
 // recovery and immediately dials the other partners and the failed members.
-func TestCutOffEnds(t *testing.T) {
+func TestPeerLogsAndRedialsWhenIsolationEnds(t *testing.T) {
 	r := newFixture(t, 5)
 	logged := func(level LogLevel, text string) bool {
 		return slices.ContainsFunc(r.out.Logs, func(l Log) bool { return l.Level == level && strings.Contains(l.Text, text) })
@@ -385,7 +385,7 @@ func TestCutOffEnds(t *testing.T) {
 }
 
 // A peer that doubts its view shows a member as alive as soon as that member acknowledges a ping.
-func TestAckEndsADoubt(t *testing.T) {
+func TestAckMarksDoubtedMemberAlive(t *testing.T) {
 	r := newFixture(t, 200)
 	far := r.ringMemberAt(100).ID
 	r.hearOnly(r.ringMemberAt(1))
@@ -398,7 +398,7 @@ func TestAckEndsADoubt(t *testing.T) {
 }
 
 // A peer treats unanswered pings as a sign of blocked UDP only if it still hears from its partners.
-func TestCutOffIsNotBlind(t *testing.T) {
+func TestIsolatedPeerDoesNotAssumeBlockedUDP(t *testing.T) {
 	for _, heard := range []bool{true, false} {
 		r := newFixture(t, 3)
 		if !heard {
@@ -414,7 +414,7 @@ func TestCutOffIsNotBlind(t *testing.T) {
 
 // A single silent partner can keep a peer in doubt for a long time. Signs of life from that period
 // are discarded when most partners fall silent again, or when the last one does.
-func TestDoubtBeginsAgain(t *testing.T) {
+func TestRenewedSilenceDiscardsOldSignsOfLife(t *testing.T) {
 	for why, recovers := range map[string]bool{"few are heard again": true, "none is heard": false} {
 		r := newFixture(t, 200)
 		far := r.ringMemberAt(100).ID
@@ -440,7 +440,7 @@ func TestDoubtBeginsAgain(t *testing.T) {
 
 // A broken link keeps this peer from hearing one partner. The peer trusts its view again when
 // another member reports hearing that partner.
-func TestDoubtEndsBesideABrokenLink(t *testing.T) {
+func TestPeerTrustsViewAgainDespiteOneBrokenLink(t *testing.T) {
 	r := newFixture(t, 7)
 	r.hearOnly()
 	r.wait(silentAfter + TickEvery)

@@ -20,7 +20,7 @@ func (r *fixture) receiveNews(from ID, s string, change ...func(*Record)) *Outpu
 }
 
 // A verdict that may come from the other side of a partition does not take effect immediately.
-func TestHearsay(t *testing.T) {
+func TestSecondHandVerdictMayNeedConfirmation(t *testing.T) {
 	other := recOf(1).ID
 	nothing := func(*fixture) {}
 	for _, tt := range []struct {
@@ -51,7 +51,7 @@ func TestHearsay(t *testing.T) {
 }
 
 // A peer that doubts its view does not vouch for the suspicions that it announces.
-func TestVouching(t *testing.T) {
+func TestDoubtingPeerDoesNotVouchForSuspicions(t *testing.T) {
 	for _, tt := range []struct {
 		rec     string
 		doubt   time.Duration
@@ -77,7 +77,7 @@ func TestVouching(t *testing.T) {
 
 // A peer asks the accused member and that member's partners to confirm a pending verdict. If
 // several verdicts arrive, the most severe takes effect verdictConfirmWait after the first arrived.
-func TestPendingVerdict(t *testing.T) {
+func TestMostSeverePendingVerdictTakesEffect(t *testing.T) {
 	r := newFixture(t, 7)
 	r.setOwnEvidence(NoEvidence)
 	table := func(s string) {
@@ -106,7 +106,7 @@ func TestPendingVerdict(t *testing.T) {
 
 // Each row gives a verdict received in a table, an event while that verdict is pending, and the
 // expected record after verdictConfirmWait.
-func TestPendingVerdictAndOtherNews(t *testing.T) {
+func TestNewEvidenceCanOverridePendingVerdict(t *testing.T) {
 	votes := func(line string) func(*fixture) { return func(r *fixture) { r.votes(line) } }
 	for _, tt := range []struct {
 		why, table string
@@ -141,7 +141,7 @@ func TestPendingVerdictAndOtherNews(t *testing.T) {
 // When a partition heals, the other side's table accuses a member on this side. Most voters were on
 // the other side too, and may confirm the accusation first. The member still gets time to refute
 // it.
-func TestFarSideDoesNotConfirmItsOwnVerdict(t *testing.T) {
+func TestMemberGetsTimeToRefuteAfterPartition(t *testing.T) {
 	r := newFixture(t, 5)
 	r.setOwnEvidence(Hears)
 	accusation := r.table.export(r.subject)
@@ -158,7 +158,7 @@ func TestFarSideDoesNotConfirmItsOwnVerdict(t *testing.T) {
 }
 
 // A member that has just gossiped its own record stays alive, even if it refuses connections.
-func TestRefusalAfterNews(t *testing.T) {
+func TestGossipingMemberSurvivesRefusedConnection(t *testing.T) {
 	for why, rec := range map[string]Record{"it joins": recOf(2), "it raises its epoch": recOf(1)} {
 		r := newFixture(t, 2)
 		r.setOwnEvidence(NoEvidence)
@@ -185,7 +185,7 @@ func (r *fixture) askedForVotes() bool {
 }
 
 // A member's address, versions and damping level change only with a higher incarnation.
-func TestOwnFields(t *testing.T) {
+func TestMemberFieldsChangeOnlyWithNewIncarnation(t *testing.T) {
 	moved := recOf(77).Addr
 	for news, taken := range map[string]bool{"1 suspect overdue": false, "2 alive": true} {
 		for what, change := range map[string]func(*Record){
@@ -216,7 +216,7 @@ func TestOwnFields(t *testing.T) {
 }
 
 // A higher incarnation clears evidence of silence or a crash, but not of an unreachable address.
-func TestEpochVoidsEvidence(t *testing.T) {
+func TestNewIncarnationClearsSilenceAndCrashEvidence(t *testing.T) {
 	for said, want := range map[Evidence]Evidence{Silent: NoEvidence, Refuses: NoEvidence, NoRoute: NoRoute, Hears: Hears} {
 		r := newFixture(t, 7)
 		r.setOwnEvidence(said)
@@ -231,7 +231,7 @@ func TestEpochVoidsEvidence(t *testing.T) {
 
 // When an unreachable member raises its incarnation, its partners accuse it again immediately. If a
 // silent member has not been accused yet, a new incarnation does not reset its silence timer.
-func TestEvidenceAfterANewEpoch(t *testing.T) {
+func TestFaultyMemberIsAccusedInNewIncarnation(t *testing.T) {
 	for before, want := range map[Evidence]Evidence{NoRoute: NoRoute, Hears: Silent} {
 		r := newFixture(t, 7)
 		r.setOwnEvidence(before)
@@ -247,7 +247,7 @@ func TestEvidenceAfterANewEpoch(t *testing.T) {
 }
 
 // Votes for a future incarnation are kept, and take effect when its record arrives.
-func TestVotesBeforeTheirEpoch(t *testing.T) {
+func TestVotesForFutureIncarnationAreKept(t *testing.T) {
 	for _, before := range []string{"1 alive", "1 failed crashed"} {
 		r := newFixture(t, 7)
 		r.setOwnEvidence(NoEvidence)
@@ -263,7 +263,7 @@ func TestVotesBeforeTheirEpoch(t *testing.T) {
 }
 
 // While two partners accuse a member and one hears it, the peer requests votes on every tick.
-func TestInsist(t *testing.T) {
+func TestDisputedAccusationRepeatsVoteRequest(t *testing.T) {
 	for votes, want := range map[string]bool{"ssh...": true, "sh....": false, "ssss..": false} {
 		r := newFixture(t, 7)
 		r.votes(votes)
@@ -276,7 +276,7 @@ func TestInsist(t *testing.T) {
 }
 
 // A peer that is out of rotation waits longer before it acts on two accusations.
-func TestOutOfRotationWaitsLonger(t *testing.T) {
+func TestPeerOutOfRotationDelaysVerdicts(t *testing.T) {
 	r := newFixture(t, 7)
 	r.leaveRotation()
 	r.votes("ss....")

@@ -23,7 +23,7 @@ func TestNew(t *testing.T) {
 	}
 }
 
-func TestStatsOfTheTable(t *testing.T) {
+func TestStatsCountMembersAndPartners(t *testing.T) {
 	r := newLoneFixture(t)
 	if s := r.Stats(); s.Joined || s.Known != 1 || s.Partners != 0 {
 		t.Errorf("Stats() of a lone peer = %+v, want not joined, 1 known and no partners", s)
@@ -37,7 +37,7 @@ func TestStatsOfTheTable(t *testing.T) {
 // The initial sync is done when a peer has a table and the tags of every member in rotation. After
 // the first table, it waits up to maxMetadataWait for missing tags and newestMetadataWait for newer
 // ones.
-func TestWhole(t *testing.T) {
+func TestInitialSyncDone(t *testing.T) {
 	table := Table{From: recOf(1).ID, Records: append(tableOf(2), failedRecs(1)...)}
 	tags := Metadata{Peer: recOf(1).ID, Version: 1}
 	newer := MetadataVersion{Peer: recOf(1).ID, Version: 2}
@@ -68,7 +68,7 @@ func TestWhole(t *testing.T) {
 
 // A member that announces its departure on a stream is marked as left, unless it is already
 // forgotten or replaced. An announcement with this peer's ID or an unknown ID is ignored.
-func TestSaidLeave(t *testing.T) {
+func TestLeaveAnnouncementMarksMemberLeft(t *testing.T) {
 	for before, want := range map[string]string{
 		"1 alive": "1 left", "1 failed crashed": "1 left", "1 forgotten": "1 forgotten", "1 replaced": "1 replaced",
 	} {
@@ -86,7 +86,7 @@ func TestSaidLeave(t *testing.T) {
 // Some suspicions, such as "stalled", can only come from the affected member. They take effect
 // immediately, even when they arrive in another member's table. A failure in such a table does not,
 // whatever its cause.
-func TestOwnWordInATable(t *testing.T) {
+func TestSelfReportedSuspicionAppliesImmediately(t *testing.T) {
 	for says, want := range map[string]State{"1 suspect overdue": Alive, "1 suspect stalled": Suspect, "1 failed deaf": Alive} {
 		r := newFixture(t, 3)
 		rec := r.table.export(r.subject)
@@ -101,7 +101,7 @@ func TestOwnWordInATable(t *testing.T) {
 }
 
 // A member sends its metadata once to each alive or suspect member, up to maxBroadcastTargets.
-func TestWhoIsToldOfThisPeer(t *testing.T) {
+func TestMetadataIsSentToAliveAndSuspectMembers(t *testing.T) {
 	r := newFixture(t, 2)
 	for _, s := range []string{"5 a 1 suspect", "6 b 2 failed", "7 c 3 left", "8 d 4 forgotten"} {
 		r.step(Gossip{Records: []Record{parseMember(t, s)}})

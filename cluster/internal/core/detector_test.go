@@ -9,7 +9,7 @@ import (
 
 // A peer watches three members on each side of the ring and dials those on one side. It watches one
 // extra member for each suspect among them.
-func TestPartners(t *testing.T) {
+func TestPeerWatchesThreeMembersOnEachSide(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 4, 7, 8, 50} {
 		c, _, _ := coreOf(n)
 		if want := min(n-1, 2*watchWidth); len(c.watches.partners) != want {
@@ -39,7 +39,7 @@ func TestPartners(t *testing.T) {
 }
 
 // A peer watches one extra member for each silent partner.
-func TestWatchBeyondTheSilent(t *testing.T) {
+func TestEachSilentPartnerAddsAnExtraWatch(t *testing.T) {
 	r := newFixture(t, 50)
 	before := len(r.watches.partners)
 	for _, p := range r.watches.partners[:2] {
@@ -80,7 +80,7 @@ func TestPartnersAreMutual(t *testing.T) {
 }
 
 // When a partner leaves, the peer closes both streams and stops watching it.
-func TestUnwatch(t *testing.T) {
+func TestDepartedPartnerIsNoLongerWatched(t *testing.T) {
 	r := newFixture(t, 7)
 	rec := r.table.export(r.subject)
 	rec.State = Left
@@ -95,7 +95,7 @@ func TestUnwatch(t *testing.T) {
 
 // If a member is dropped and watched again within one Step, its old streams are closed and a new
 // one is dialled. Dropping it again cancels that dial.
-func TestWatchAnew(t *testing.T) {
+func TestRewatchedMemberGetsANewStream(t *testing.T) {
 	r := newFixture(t, 7)
 	p := r.watches.partners[0]
 	p.watch.dialing = false
@@ -115,7 +115,7 @@ func TestWatchAnew(t *testing.T) {
 }
 
 // A silent partner is redialled before it is accused, with only one dial in flight at a time.
-func TestRedial(t *testing.T) {
+func TestSilentPartnerIsRedialledBeforeAccusation(t *testing.T) {
 	r := newFixture(t, 4)
 	r.quiet[r.subject.ID] = true
 	dials := func(d time.Duration) (n int) {
@@ -145,7 +145,7 @@ func TestRedial(t *testing.T) {
 
 // A handshake counts as hearing from the partner. If the partner's address is unverified, the peer
 // dials back.
-func TestUp(t *testing.T) {
+func TestHandshakeCountsAsSignOfLife(t *testing.T) {
 	r := newFixture(t, 4)
 	r.setOwnEvidence(Silent)
 	if r.subject.watch.evidence != Silent {
@@ -175,7 +175,7 @@ func TestUp(t *testing.T) {
 
 // Data received before a stream broke does not prove that the member is alive. Later silence does
 // not overwrite the evidence of a crash.
-func TestBroke(t *testing.T) {
+func TestDataBeforeStreamBreakIsNotASignOfLife(t *testing.T) {
 	r := newFixture(t, 4)
 	before := r.now
 	r.now += 10 * time.Millisecond
@@ -196,7 +196,7 @@ func TestBroke(t *testing.T) {
 
 // A peer is asked to vote on a member while the stream to that member is broken. The peer responds
 // once it hears from the member again.
-func TestAnswerAfterABreak(t *testing.T) {
+func TestVoteReplyWaitsUntilStreamReopens(t *testing.T) {
 	r := newFixture(t, 4)
 	r.setOwnEvidence(Hears)
 	r.step(StreamBroken{Peer: r.subject.ID})
@@ -216,7 +216,7 @@ func TestAnswerAfterABreak(t *testing.T) {
 
 // Accusations against a silent suspect are repeated only to that suspect. Otherwise they would
 // dominate the traffic after a mass failure.
-func TestRenewedAccusations(t *testing.T) {
+func TestAccusationsOfSilentSuspectAreRateLimited(t *testing.T) {
 	r := newFixture(t, 7)
 	r.quiet[r.subject.ID] = true
 	r.wait(silentAfter + TickEvery)
@@ -240,7 +240,7 @@ func TestRenewedAccusations(t *testing.T) {
 
 // If a suspect still sends heartbeats, the peer prompts it to refute once per refutePromptEvery,
 // not on every heartbeat.
-func TestTellTheSuspect(t *testing.T) {
+func TestPromptsToRefuteAreRateLimited(t *testing.T) {
 	r := newFixture(t, 4)
 	rec := r.table.export(r.subject)
 	rec.State = Suspect
@@ -261,7 +261,7 @@ func TestTellTheSuspect(t *testing.T) {
 
 // A member that refuses only this peer's connections is shown as unreachable locally, but stays
 // alive in the shared table.
-func TestUnreachableForMeAlone(t *testing.T) {
+func TestLocallyUnreachableMemberStaysAliveInTable(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("rhhhhh")
 	r.wait(crashObjectionWait)
@@ -278,7 +278,7 @@ func TestUnreachableForMeAlone(t *testing.T) {
 }
 
 // Inputs with a zero ID, an unknown ID or this peer's own ID leave the table intact.
-func TestUnlikelyInputs(t *testing.T) {
+func TestInputsWithInvalidIDsLeaveTableIntact(t *testing.T) {
 	r := newFixture(t, 4)
 	for _, id := range []ID{0, r.self.ID, 77, 1 << 63} {
 		for _, in := range []Input{
@@ -370,7 +370,7 @@ func (r *fixture) dialsTo(p *memberRow) (dials string) {
 }
 
 // Each row gives a sequence of events for a healthy partner, and the evidence that results.
-func TestEvidence(t *testing.T) {
+func TestPartnerEventsProduceExpectedEvidence(t *testing.T) {
 	for _, tt := range []struct {
 		why, script string
 		want        Evidence
@@ -398,7 +398,7 @@ func TestEvidence(t *testing.T) {
 
 // Each row gives a sequence of events for a healthy partner, and the dials expected if that partner
 // comes after or before this peer on the ring.
-func TestWhenAPartnerIsDialled(t *testing.T) {
+func TestPartnerIsDialledOnlyWhenNeeded(t *testing.T) {
 	for _, tt := range []struct{ why, script, after, before string }{
 		{"never while all is well", "6s in", "", ""},
 		{"at once after a break", "broke", "s", "p"},
@@ -426,7 +426,7 @@ func TestWhenAPartnerIsDialled(t *testing.T) {
 }
 
 // Silent partners are redialled round robin, watchWidth per tick.
-func TestRedialsTakeTurns(t *testing.T) {
+func TestSilentPartnersAreRedialledRoundRobin(t *testing.T) {
 	r := newFixture(t, 7)
 	r.hearOnly()
 	for range 2 {
@@ -448,7 +448,7 @@ func TestRedialsTakeTurns(t *testing.T) {
 
 // A peer sends accusations and retractions immediately, and requests a reply only to accusations.
 // It sends no vote when it reconnects to a member that it has not accused.
-func TestWhatIsAnnounced(t *testing.T) {
+func TestAccusationsAndRetractionsAreSentAtOnce(t *testing.T) {
 	r := newFixture(t, 7)
 	for _, tt := range []struct {
 		script string
@@ -477,7 +477,7 @@ func TestOwnVoteCompletesAMajority(t *testing.T) {
 
 // Accusations are repeated to all partners, except those against a silent suspect. Each repetition
 // has a higher sequence number, so that it is not dropped as a duplicate.
-func TestWhoGetsARenewal(t *testing.T) {
+func TestRenewedAccusationReachesExpectedMembers(t *testing.T) {
 	for _, tt := range []struct {
 		rec  string
 		says Evidence
@@ -537,7 +537,7 @@ func TestOnlyAnIncomingStreamProvesTheAddress(t *testing.T) {
 }
 
 // Delays count as packet loss only on a working stream.
-func TestWhichDelaysAreLoss(t *testing.T) {
+func TestDelaysCountAsLossOnlyOnWorkingStreams(t *testing.T) {
 	const late = BeatEvery + 2*echoDelayedAfter
 	for _, tt := range []struct {
 		why          string
@@ -570,7 +570,7 @@ func TestWhichDelaysAreLoss(t *testing.T) {
 }
 
 // Partners get the full time to object, however long this peer stalls during the wait.
-func TestWaitsPauseWhileHeldUp(t *testing.T) {
+func TestObjectionWaitsPauseDuringAStall(t *testing.T) {
 	for _, tt := range []struct {
 		why  string
 		do   func(r *fixture)
@@ -598,7 +598,7 @@ func TestWaitsPauseWhileHeldUp(t *testing.T) {
 
 // A peer that stalled does not consider itself cut off, whether or not it had heard its partners
 // before.
-func TestHeldUpIsNeitherCutOffNorBlind(t *testing.T) {
+func TestStalledPeerDoesNotReportIsolation(t *testing.T) {
 	for _, heard := range []int{0, 3} {
 		r := newLoneFixture(t)
 		r.step(Table{From: recOf(1).ID, Records: tableOf(4)})
@@ -616,7 +616,7 @@ func TestHeldUpIsNeitherCutOffNorBlind(t *testing.T) {
 
 // When a peer stalls repeatedly, its timers stop during each stall and run at one eighth of normal
 // speed in between. The peer soon stops vouching for a silent member, and eventually accuses it.
-func TestShortOfCPUTime(t *testing.T) {
+func TestRepeatedStallsDelayAccusations(t *testing.T) {
 	r := newFixture(t, 4)
 	r.quiet[r.subject.ID] = true
 	ticks := 0
@@ -637,7 +637,7 @@ func TestShortOfCPUTime(t *testing.T) {
 
 // A peer that stalls repeatedly keeps the evidence in a member's favour (heartbeats and votes)
 // while it waits, but lets accusations expire.
-func TestShortOfCPUTimeKeepsTheDefence(t *testing.T) {
+func TestRepeatedStallsExpireOnlyAccusations(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("hhs...")
 	r.quiet[r.subject.ID] = true
@@ -654,7 +654,7 @@ func TestShortOfCPUTimeKeepsTheDefence(t *testing.T) {
 }
 
 // A dial's timer keeps running while this peer stalls, so a timeout just after a stall is ignored.
-func TestHeldUpBlamesNoRoute(t *testing.T) {
+func TestDialTimeoutAfterAStallIsIgnored(t *testing.T) {
 	for wait, want := range map[time.Duration]Evidence{0: Hears, stallWindow: NoRoute} {
 		r := newFixture(t, 4)
 		r.wait(2 * redialAfter)
@@ -669,7 +669,7 @@ func TestHeldUpBlamesNoRoute(t *testing.T) {
 }
 
 // A late echo just after a stall does not count as packet loss.
-func TestHeldUpLosesNoPackets(t *testing.T) {
+func TestLateEchoAfterAStallIsNotPacketLoss(t *testing.T) {
 	r := newFixture(t, 4)
 	r.step(Stall{Gap: time.Second})
 	r.step(Tick{Links: []Link{{Peer: r.subject.ID, Outbound: true, EchoWait: time.Second}}})
@@ -679,7 +679,7 @@ func TestHeldUpLosesNoPackets(t *testing.T) {
 }
 
 // A stall extends the silence timeout by exactly the length of the stall.
-func TestPatienceEqualsTheGap(t *testing.T) {
+func TestStallExtendsSilenceTimeoutByItsLength(t *testing.T) {
 	for script, want := range map[string]Evidence{"quiet 2s": Hears, "quiet 2200ms": Silent} {
 		r := newFixture(t, 4)
 		r.step(Stall{Gap: 500 * time.Millisecond})

@@ -119,7 +119,7 @@ func verdict(s State, why Cause) string { return strings.TrimSpace(fmt.Sprint(s,
 
 // Each row gives the partners' votes on a member, a wait, and the expected verdict. This peer's
 // vote comes first (. no vote, h hears, s silent, n no route, r refuses).
-func TestJudge(t *testing.T) {
+func TestVotesProduceExpectedVerdict(t *testing.T) {
 	for _, tt := range []struct {
 		why, votes string
 		wait       time.Duration
@@ -178,7 +178,7 @@ func TestJudge(t *testing.T) {
 
 // Only each partner's newest vote counts, and only if it is unexpired and for the current
 // incarnation.
-func TestVotesCount(t *testing.T) {
+func TestOnlyNewestValidVotePerPartnerCounts(t *testing.T) {
 	v := func(r *fixture, from int, incarnation, seq uint64, e Evidence) {
 		r.step(VoteReceived{Vote{About: r.subject.ID, From: recOf(from).ID, Incarnation: incarnation, Seq: seq, Evidence: e}})
 	}
@@ -232,7 +232,7 @@ func TestVotesCount(t *testing.T) {
 }
 
 // Once maxVotes votes are stored, a new vote evicts the oldest.
-func TestOldestVoteMakesRoom(t *testing.T) {
+func TestOldestVoteIsEvictedAtTheLimit(t *testing.T) {
 	r := newFixture(t, 3)
 	for i := range maxVotes + 2 {
 		r.now += time.Millisecond
@@ -247,7 +247,7 @@ func TestOldestVoteMakesRoom(t *testing.T) {
 
 // A vote for a different incarnation does not undo a verdict. The voter is sent the local record,
 // so that whichever side is behind can catch up.
-func TestVoteOfAnotherEpoch(t *testing.T) {
+func TestVoteForOtherIncarnationKeepsVerdict(t *testing.T) {
 	for _, incarnation := range []uint64{1, 3} {
 		r := newFixture(t, 7)
 		rec := r.table.export(r.subject)
@@ -267,7 +267,7 @@ func TestVoteOfAnotherEpoch(t *testing.T) {
 }
 
 // A member that requests votes on a failed member is sent the verdict that it missed.
-func TestVoteOnTheGone(t *testing.T) {
+func TestVoteRequestOnFailedMemberReturnsVerdict(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("rrrr..")
 	for _, ask := range []bool{true, false} {
@@ -296,7 +296,7 @@ func newsTo(sends []Send, to, about ID) (rec *Record) {
 
 // When SWIM reports a member as dead, the peer asks that member's partners to vote. It accepts
 // SWIM's verdict only if none of them hears the member.
-func TestJudgeSwim(t *testing.T) {
+func TestSWIMVerdictNeedsPartnerConfirmation(t *testing.T) {
 	for _, tt := range []struct {
 		why, votes string
 		level      uint8
@@ -344,7 +344,7 @@ func TestJudgeSwim(t *testing.T) {
 
 // A peer that hears an accused member objects to the accusation. It normally sends the objection to
 // all partners, but only to the accuser if it has recently objected or stalled.
-func TestAnswer(t *testing.T) {
+func TestPeerObjectsWhenItHearsAccusedMember(t *testing.T) {
 	r := newFixture(t, 4)
 	answers := func(e Evidence) (n int) { // returns the number of recipients of a Hears vote
 		r.sends = nil
@@ -381,7 +381,7 @@ func TestAnswer(t *testing.T) {
 
 // A peer does not act on votes about a member that it does not watch, because it hears neither that
 // member nor all of the votes.
-func TestOnlyPartnersDecide(t *testing.T) {
+func TestVotesOnUnwatchedMemberCauseNoVerdict(t *testing.T) {
 	r := newFixture(t, 40)
 	for _, o := range r.table.ring {
 		if o != r.self && o.watch == nil {
@@ -398,7 +398,7 @@ func TestOnlyPartnersDecide(t *testing.T) {
 }
 
 // However many partners are silent, each tick renews at most watchWidth accusations.
-func TestRenewals(t *testing.T) {
+func TestAccusationRenewalsPerTickAreLimited(t *testing.T) {
 	r := newFixture(t, 8)
 	for _, p := range r.watches.partners[1:] {
 		r.quiet[p.ID] = true
@@ -425,7 +425,7 @@ func TestRenewals(t *testing.T) {
 }
 
 // A report of a refused connection makes the peer dial the member. A report of silence does not.
-func TestCrashVoteMakesOthersLook(t *testing.T) {
+func TestReportedRefusalTriggersADial(t *testing.T) {
 	r := newFixture(t, 7)
 	r.now += time.Second
 	r.wait(0)
@@ -443,7 +443,7 @@ func TestCrashVoteMakesOthersLook(t *testing.T) {
 
 // A peer does not count its own stall as its partners' silence. It accuses them only after a
 // limited grace period.
-func TestLate(t *testing.T) {
+func TestOwnStallDoesNotCountAsPartnerSilence(t *testing.T) {
 	r := newFixture(t, 4)
 	const gap = 10 * time.Second
 	r.now += gap
@@ -474,7 +474,7 @@ func TestLate(t *testing.T) {
 
 // A failed member is no longer checked on every tick. When it raises its incarnation, it is alive
 // again and the accusations are dropped.
-func TestVerdictEndsTheDoubt(t *testing.T) {
+func TestFailedMemberIsUnscheduledAndCanRefute(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("rrrr..")
 	if r.subject.State != Failed {
@@ -498,7 +498,7 @@ func TestVerdictEndsTheDoubt(t *testing.T) {
 }
 
 // If an accusation is retracted and then repeated, the wait for objections restarts.
-func TestWaitStartsAgain(t *testing.T) {
+func TestRetractionRestartsObjectionWait(t *testing.T) {
 	for votes, wait := range map[string]time.Duration{".r": crashObjectionWait, "ss": silenceObjectionWait} {
 		r := newFixture(t, 7)
 		r.votes(votes)
@@ -533,7 +533,7 @@ func TestLossyPeerNeedsAMajority(t *testing.T) {
 }
 
 // A peer that has left neither votes nor decides.
-func TestLeftPeerDecidesNothing(t *testing.T) {
+func TestDepartedPeerNeitherVotesNorDecides(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(Leave{})
 	r.votes("rrrr..")
@@ -544,7 +544,7 @@ func TestLeftPeerDecidesNothing(t *testing.T) {
 
 // SWIM reports a member as dead, and one other partner does not hear it. Each row gives an event
 // halfway through verdictConfirmWait, and the expected record at the end.
-func TestSwimAndOtherNews(t *testing.T) {
+func TestNewEvidenceCanOverrideSWIMVerdict(t *testing.T) {
 	for _, tt := range []struct {
 		why  string
 		then func(r *fixture)
@@ -571,7 +571,7 @@ func TestSwimAndOtherNews(t *testing.T) {
 
 // A member's time to refute starts when it becomes suspect. If that time is already up when SWIM
 // reports the member as dead, the member fails as soon as the wait for votes ends.
-func TestSwimVerdictOnAnEarlierSuspect(t *testing.T) {
+func TestSWIMVerdictDoesNotRestartRefuteWait(t *testing.T) {
 	r := newFixture(t, 7)
 	r.receiveNews(recOf(1).ID, "1 suspect overdue")
 	r.wait(refuteWait)
@@ -585,7 +585,7 @@ func TestSwimVerdictOnAnEarlierSuspect(t *testing.T) {
 
 // While SWIM's verdict is unconfirmed, the peer requests votes every voteRequestRetryEvery. If the
 // peer still hears the member, it also exchanges tables with that member to correct SWIM.
-func TestUnconfirmedSwimVerdict(t *testing.T) {
+func TestUnconfirmedSWIMVerdictRepeatsVoteRequest(t *testing.T) {
 	for says, exchanges := range map[Evidence]int{Hears: 2, NoEvidence: 0} {
 		r := newFixture(t, 7)
 		r.setOwnEvidence(says)
@@ -625,7 +625,7 @@ func TestLoneAccuserAsksUntilItIsAnswered(t *testing.T) {
 
 // If the votes expire while this peer is out of rotation, it requests them again instead of
 // treating their absence as confirmation.
-func TestExpiredAnswersAreRequestedAgain(t *testing.T) {
+func TestExpiredVotesAreRequestedAgain(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
 	r.vote(1, Hears)
@@ -640,7 +640,7 @@ func TestExpiredAnswersAreRequestedAgain(t *testing.T) {
 }
 
 // If SWIM still considers a member dead after it returns, its partners are asked to vote again.
-func TestSwimVerdictOutlastsAReturn(t *testing.T) {
+func TestSWIMVerdictOnReturnedMemberRequestsVotes(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
 	r.receiveNews(recOf(1).ID, "1 failed crashed")
@@ -656,7 +656,7 @@ func TestSwimVerdictOutlastsAReturn(t *testing.T) {
 
 // suspectTimeout applies only to suspects: one accusation does not fail a member that has been
 // alive for that long.
-func TestOneAccuserBuriesNobody(t *testing.T) {
+func TestOneAccusationDoesNotFailALiveMember(t *testing.T) {
 	r := newFixture(t, 7)
 	r.wait(suspectTimeout)
 	r.votes(".s....")
@@ -668,7 +668,7 @@ func TestOneAccuserBuriesNobody(t *testing.T) {
 
 // When a member becomes a partner again, earlier accusations do not shorten the wait for
 // objections.
-func TestWaitStartsAgainWithTheWatch(t *testing.T) {
+func TestNewWatchRestartsObjectionWait(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("hr....")
 	newcomers := tableOf(100)[7:]
@@ -689,7 +689,7 @@ func TestWaitStartsAgainWithTheWatch(t *testing.T) {
 // SWIM may still consider a member dead after the member has returned. If the member is then
 // accused again, its partners get time to object, even though they were asked about SWIM's verdict
 // earlier.
-func TestOldVerdictOfSwimWaitsForAnswers(t *testing.T) {
+func TestStaleSWIMVerdictWaitsForObjections(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
 	r.quiet[r.subject.ID] = true

@@ -32,7 +32,7 @@ func (r *fixture) sentVotes() (votes []Vote) {
 
 // A vote may come from a member that, on this peer's ring, is not a partner of the subject. If the
 // voter is in rotation, its vote still counts and increases the number of voters.
-func TestVotesFromAfar(t *testing.T) {
+func TestVoteFromLiveNonPartnerCounts(t *testing.T) {
 	for _, tt := range []struct {
 		voter       string
 		incarnation uint64
@@ -57,7 +57,7 @@ func TestVotesFromAfar(t *testing.T) {
 
 // A peer responds to vote requests from any known member, but not from an unknown ID or from
 // itself.
-func TestWhoIsAnswered(t *testing.T) {
+func TestOnlyKnownMembersGetVoteReplies(t *testing.T) {
 	for who, want := range map[string]int{"partner": 1, "far": 1, "stranger": 0, "self": 0} {
 		r := newFixture(t, 40)
 		r.subject = r.ringMemberAt(1)
@@ -78,7 +78,7 @@ func TestWhoIsAnswered(t *testing.T) {
 }
 
 // Each vote has a higher number than the one before, or its receiver would ignore it.
-func TestVotesAreNumbered(t *testing.T) {
+func TestVoteSequenceNumbersIncrease(t *testing.T) {
 	r := newFixture(t, 7)
 	r.setOwnEvidence(Silent)
 	r.receiveVote(Vote{From: recOf(1).ID, WantsReply: true})
@@ -91,7 +91,7 @@ func TestVotesAreNumbered(t *testing.T) {
 
 // A peer dials a member to verify a reported refusal, unless the report is outdated, the peer
 // already accuses the member, or a dial is recent or in flight.
-func TestWhenARefusalIsChecked(t *testing.T) {
+func TestReportedRefusalIsVerifiedOnlyWhenNeeded(t *testing.T) {
 	for _, tt := range []struct {
 		why    string
 		before func(r *fixture)

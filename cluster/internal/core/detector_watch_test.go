@@ -47,7 +47,7 @@ func (r *fixture) watching(side, n int) (line string) {
 }
 
 // Peers of all versions must agree on the ring. The hash is the finalizer of MurmurHash3.
-func TestPlacesAreFixed(t *testing.T) {
+func TestRingPositionsAreStableAcrossVersions(t *testing.T) {
 	for id, want := range map[ID]uint64{1: 0xb456bcfc34c2cb2c, 1<<64 - 1: 0x64b5720b4b825f21} {
 		if got := ringPosition(id); got != want {
 			t.Errorf("ringPosition(%#x) = %#x, want %#x", id, got, want)
@@ -58,7 +58,7 @@ func TestPlacesAreFixed(t *testing.T) {
 // A peer dials the partners that follow it on the ring, and waits to be dialled by those that
 // precede it. It dials extra partners on both sides, because they do not know that they are being
 // watched.
-func TestWhoIsWatched(t *testing.T) {
+func TestPeerDialsSuccessorsAndExtraPartners(t *testing.T) {
 	for _, tt := range []struct{ why, line, after, before string }{
 		{"three on either side", "hhhh", "ddd.", "www."},
 		{"a suspect is not one of the three", "shhhh", "dddd.", "wwww."},
@@ -87,7 +87,7 @@ func TestAnswerAfterARefusalEndsTheExtraWatch(t *testing.T) {
 }
 
 // The normal gap between heartbeats does not make a peer watch more members or dial any of them.
-func TestPartnersAnswerBetweenBeats(t *testing.T) {
+func TestNormalHeartbeatGapAddsNoWatches(t *testing.T) {
 	r := newFixture(t, 30)
 	r.now += BeatEvery
 	r.receiveOwnNews("1 left", r.ringMemberAt(15).ID)
@@ -99,7 +99,7 @@ func TestPartnersAnswerBetweenBeats(t *testing.T) {
 // When an extra partner that precedes this peer on the ring becomes a regular partner, that partner
 // becomes the dialler. This peer closes its outbound stream, but still probes the partner's
 // address.
-func TestUsualPartnerTakesOverTheDial(t *testing.T) {
+func TestPromotedExtraPartnerBecomesTheDialler(t *testing.T) {
 	r := newFixture(t, 30)
 	r.setNeighbours(-1, "q")
 	usual := r.ringMemberAt(-4)
@@ -124,7 +124,7 @@ func TestUsualPartnerTakesOverTheDial(t *testing.T) {
 
 // However many neighbours are suspect, a peer looks no further than maxRingWalk for partners and
 // voters.
-func TestReachIsBounded(t *testing.T) {
+func TestRingWalkIsBounded(t *testing.T) {
 	r := newFixture(t, 200)
 	for i := 1; i <= maxRingWalk+watchWidth; i++ {
 		r.receiveOwnNews("1 suspect deaf", r.ringMemberAt(i).ID, r.ringMemberAt(-i).ID)
@@ -142,7 +142,7 @@ func TestReachIsBounded(t *testing.T) {
 
 // This peer accuses its predecessor on the ring. Each row gives the state of its successors (see
 // setNeighbours), and marks with t those that receive the accusation.
-func TestWhoIsToldOfAnAccusation(t *testing.T) {
+func TestAccusationIsSentToEligibleVoters(t *testing.T) {
 	for _, tt := range []struct{ why, line, want string }{
 		{"this peer is the first of three", "hhh", "tt."},
 		{"a suspect has no vote", "shhh", ".tt."},

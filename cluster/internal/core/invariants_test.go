@@ -13,7 +13,7 @@ import (
 
 // No component of Core assigns to another component's fields or takes their address. Components
 // refer to each other by Core's field names, so such a write looks like x.table.hash = ….
-func TestPartsWriteOnlyTheirOwnFields(t *testing.T) {
+func TestComponentsWriteOnlyTheirOwnFields(t *testing.T) {
 	parts := map[string]bool{}
 	for field := range reflect.TypeFor[Core]().Fields() {
 		parts[field.Name] = !field.Anonymous
@@ -57,7 +57,7 @@ func TestPartsWriteOnlyTheirOwnFields(t *testing.T) {
 	}
 }
 
-func TestDurationsFit(t *testing.T) {
+func TestTimingConstantsAreConsistent(t *testing.T) {
 	for _, c := range []struct {
 		less, more time.Duration
 		why        string

@@ -380,7 +380,7 @@ func (k *walker) fail(err error) {
 	k.violation = fmt.Errorf("%w, after:%s", err, path.String())
 }
 
-func TestWalk(t *testing.T) {
+func TestInvariantsHoldInEveryEventOrder(t *testing.T) {
 	for n, limit := range walkDepths(t) {
 		t.Run(fmt.Sprintf("%d cores", n), func(t *testing.T) {
 			k := &walker{seed: maphash.MakeSeed()}

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestSpent(t *testing.T) {
+func TestNeedsNewID(t *testing.T) {
 	forged := func(change func(*Record)) []Record {
 		rec := recOf(0)
 		change(&rec)
@@ -37,7 +37,7 @@ func TestSpent(t *testing.T) {
 
 // A peer that sees two names for one ID sends both records to the member with that ID. The message
 // names no sender, which stops its receiver from sending the same notice again.
-func TestTwinIsTold(t *testing.T) {
+func TestMemberIsNotifiedOfDuplicateID(t *testing.T) {
 	for from, want := range map[ID]bool{recOf(1).ID: true, 0: false} {
 		r := newFixture(t, 3)
 		r.receiveNews(from, "1 alive", func(rec *Record) { rec.Name = "twin" })
@@ -57,7 +57,7 @@ func TestTwinIsTold(t *testing.T) {
 
 // After a move, the new instance replaces the old one. It keeps the tags and resets everything
 // else.
-func TestMove(t *testing.T) {
+func TestMoveReplacesInstanceAndKeepsTags(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(SetMetadata{Body: []byte("tags")})
 	r.receiveClaim("1 suspect unreachable")
@@ -77,7 +77,7 @@ func TestMove(t *testing.T) {
 
 // The old instance has refuted being replaced by an instance with a high ID. A move still replaces
 // the old instance, even though the new ID is lower than the refuted ID.
-func TestMoveAfterRefuting(t *testing.T) {
+func TestMoveReplacesInstanceAfterARefutation(t *testing.T) {
 	r := newFixture(t, 3)
 	old := r.self
 	ahead := recOf(9)
@@ -91,7 +91,7 @@ func TestMoveAfterRefuting(t *testing.T) {
 
 // LongerRunningDuplicate finds a live member that has this peer's name and a greater ID, but has
 // been running for longer.
-func TestSenior(t *testing.T) {
+func TestLongerRunningDuplicate(t *testing.T) {
 	for _, tt := range []struct {
 		why   string
 		id    ID
@@ -126,7 +126,7 @@ func TestSenior(t *testing.T) {
 }
 
 // A member's heartbeat count gives an upper bound on its start time.
-func TestBegan(t *testing.T) {
+func TestStartedAt(t *testing.T) {
 	r := newFixture(t, 3)
 	met := r.now
 	r.wait(time.Second)

@@ -88,7 +88,7 @@ func TestPartitionOfAThousand(t *testing.T) {
 }
 
 // The cluster as a whole dials a failed host at most twice a second, even right after the failure.
-func TestMembersShareTheSearch(t *testing.T) {
+func TestClusterWideDialsToFailedHostAreLimited(t *testing.T) {
 	slow.Simulation(t)
 	s := newScenario(1)
 	for _, line := range []string{"start 100", "run 20s", "kill n7", "run 1s"} {

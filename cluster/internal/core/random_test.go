@@ -48,11 +48,11 @@ func saveFailingRun(t *testing.T, seed uint64, broken string, lines []string) {
 	file := filepath.Join(foundDir, fmt.Sprint(seed))
 	must(os.MkdirAll(foundDir, 0o755))
 	must(os.WriteFile(file, fmt.Appendf(nil, "# %s\n%s\n", what, strings.Join(lines, "\n")), 0o644))
-	t.Logf("kept as %s: TestFoundFaults plays it from now on", file)
+	t.Logf("kept as %s: TestSavedFaultRunsKeepInvariants plays it from now on", file)
 }
 
-// TestFoundFaults replays the runs that TestRandomFaults saved, and checks the same invariants.
-func TestFoundFaults(t *testing.T) {
+// TestSavedFaultRunsKeepInvariants replays the runs that TestRandomFaults saved, and checks the same invariants.
+func TestSavedFaultRunsKeepInvariants(t *testing.T) {
 	files, err := filepath.Glob(foundDir + "/*")
 	must(err)
 	for _, file := range files {

@@ -17,7 +17,7 @@ func parseRemembered(t testing.TB, s string, absent time.Duration) RememberedMem
 
 // Each row lists the members in the table, and whether the remembered peer "5 a 9" then counts as
 // seen.
-func TestWhenARememberedPeerIsSeen(t *testing.T) {
+func TestRememberedPeerIsMatchedByNameOrAddress(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
 		members string
@@ -48,7 +48,7 @@ func TestWhenARememberedPeerIsSeen(t *testing.T) {
 }
 
 // A remembered peer with this peer's own name is dialled, but is not reported as unseen.
-func TestRememberedDuplicate(t *testing.T) {
+func TestRememberedNamesakeIsDialledButNotReported(t *testing.T) {
 	r := newLoneFixture(t)
 	r.step(Remembered{[]RememberedMember{parseRemembered(t, "5 "+r.self.Name+" 9 alive", 0)}})
 	got := r.contacted(time.Second)
@@ -60,7 +60,7 @@ func TestRememberedDuplicate(t *testing.T) {
 
 // A peer that starts without seeds dials each of its ten remembered members once in its first tick,
 // even though they had all left the cluster.
-func TestStartWithoutSeeds(t *testing.T) {
+func TestStartWithoutSeedsDialsRememberedPeers(t *testing.T) {
 	r := newLoneFixture(t)
 	for i := 1; i <= 10; i++ {
 		r.step(Remembered{[]RememberedMember{parseRemembered(t, fmt.Sprintf("%d m%d %d left", i, i, i), time.Hour)}})
@@ -81,7 +81,7 @@ func TestRememberedPeerBacksOff(t *testing.T) {
 
 // A remembered peer's absence grows only while this peer is running. After ForgetAfter it is
 // forgotten, which is reported once.
-func TestAbsenceAddsUp(t *testing.T) {
+func TestRememberedPeerAgesOnlyWhileRunning(t *testing.T) {
 	r := newLoneFixture(t)
 	r.step(Remembered{[]RememberedMember{parseRemembered(t, "5 a 9 failed", r.cfg.ForgetAfter-time.Minute)}})
 	r.wait(time.Second)
@@ -105,7 +105,7 @@ func TestAbsenceAddsUp(t *testing.T) {
 
 // For its next run, a peer remembers every other visible member and how long that member has been
 // absent.
-func TestMemories(t *testing.T) {
+func TestMembersToRemember(t *testing.T) {
 	r := newLoneFixture(t)
 	for _, s := range []string{"2 a 1 failed", "3 a 2 alive", "4 b 3 suspect", "5 c 4 failed", "6 d 5 left", "7 e 6 forgotten"} {
 		rec := parseMember(t, s)

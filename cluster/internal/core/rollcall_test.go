@@ -22,7 +22,7 @@ func (r *fixture) answerRollCalls() {
 
 // Whichever ring neighbours a partition cuts off, a peer keeps its own half in rotation using only
 // the responses to its roll calls.
-func TestOwnHalfStaysInRotation(t *testing.T) {
+func TestOwnSideOfPartitionStaysInRotation(t *testing.T) {
 	slow.WithoutRace(t)
 	for cut := range 1 << 9 {
 		r := newFixture(t, 60)
@@ -49,7 +49,7 @@ func TestOwnHalfStaysInRotation(t *testing.T) {
 
 // A roll call may reach too few members on this side of a partition. A peer that still hears a
 // partner tolerates two failed roll calls, and doubts its view only after the third.
-func TestDoubtAwaitsRollCalls(t *testing.T) {
+func TestPeerDoubtsViewAfterThirdFailedRollCall(t *testing.T) {
 	for unanswered, wantDoubt := range []bool{false, false, false, true} {
 		r := newFixture(t, 60)
 		for i := range 30 { // one side of the ring is beyond the partition

@@ -781,9 +781,9 @@ func TestScenarioFigures(t *testing.T) {
 	}
 }
 
-// TestSameSeed runs ten random scenarios twice. The same seed must give an identical trace, and
+// TestSameSeedGivesSameTrace runs ten random scenarios twice. The same seed must give an identical trace, and
 // different seeds must give different traces.
-func TestSameSeed(t *testing.T) {
+func TestSameSeedGivesSameTrace(t *testing.T) {
 	slow.WithoutRace(t)
 	play := func(seed uint64) (trace, steps uint64) {
 		s := newScenario(seed)

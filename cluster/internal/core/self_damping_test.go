@@ -113,7 +113,7 @@ func (r *fixture) delayHeartbeats(n int, d time.Duration) {
 
 // An outage counts as a relapse unless the network was at fault. Each row gives a sequence of
 // events, and how much longer this peer must then stay healthy before it returns.
-func TestWhichOutagesCount(t *testing.T) {
+func TestRepeatOutageIsDampedUnlessNetworkFailed(t *testing.T) {
 	const free = 0
 	for _, tt := range []struct {
 		why     string
@@ -178,7 +178,7 @@ func TestWhichOutagesCount(t *testing.T) {
 
 // Each row gives a sequence of events and this peer's resulting record. The record is sent to all
 // members, and Stats reports its cause.
-func TestOwnRecord(t *testing.T) {
+func TestOwnRecordReflectsLocalHealth(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
 		members int

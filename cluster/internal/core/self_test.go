@@ -31,7 +31,7 @@ func (r *fixture) leaveRotation() {
 
 // Each row gives a sequence of claims about this peer, and the record that it announces in
 // response.
-func TestTold(t *testing.T) {
+func TestPeerRefutesOrAcceptsClaimsAboutItself(t *testing.T) {
 	for _, tt := range []struct {
 		why  string
 		told []string
@@ -82,7 +82,7 @@ func TestTold(t *testing.T) {
 
 // A peer responds to an outdated verdict with its own record, even after leaving. It ignores other
 // records, or two peers that have left would reply to each other forever.
-func TestToldOfThePast(t *testing.T) {
+func TestOutdatedVerdictGetsCurrentRecordInReply(t *testing.T) {
 	for _, tt := range []struct{ script, told, want string }{
 		{"out", "1 failed crashed", "2 alive"},
 		{"out", "1 alive", ""},
@@ -105,7 +105,7 @@ func TestToldOfThePast(t *testing.T) {
 
 // A message to an earlier instance at this peer's address reaches the peer itself. It must not
 // respond, or it would loop forever.
-func TestToldByItself(t *testing.T) {
+func TestPeerDoesNotReplyToItsOwnGossip(t *testing.T) {
 	r := newFixture(t, 7)
 	r.receiveClaim("1 suspect unreachable")
 	r.sends = nil
@@ -118,7 +118,7 @@ func TestToldByItself(t *testing.T) {
 // A peer that is out of rotation confirms this when another member asks. Without the confirmation,
 // a member that missed the verdict would never accept it, because the peer's partners still hear
 // the peer.
-func TestToldOfWhatStands(t *testing.T) {
+func TestPeerConfirmsThatItIsOutOfRotation(t *testing.T) {
 	r := newFixture(t, 7)
 	r.receiveClaim("1 suspect unreachable")
 	r.sends = nil
@@ -143,7 +143,7 @@ func TestToldOfWhatStands(t *testing.T) {
 }
 
 // Each further relapse within relapseWindow doubles how long the member must be healthy.
-func TestDamping(t *testing.T) {
+func TestDampingDoublesWithEachRelapse(t *testing.T) {
 	r := newFixture(t, 7)
 	for relapse, want := range []time.Duration{0, minDamping, 2 * minDamping, 4 * minDamping, 8 * minDamping, maxDamping, maxDamping} {
 		rec := r.table.export(r.self)
@@ -206,7 +206,7 @@ func (r *fixture) accuse(line string) {
 
 // A partner's vote with the highest sequence number wins, whatever the order of arrival. Votes on
 // this peer are limited in number and expire.
-func TestVotesOnThisPeer(t *testing.T) {
+func TestVotesOnSelfAreOrderedBoundedAndExpire(t *testing.T) {
 	r := newFixture(t, 7)
 	v := func(from int, seq uint64, e Evidence) {
 		r.step(VoteReceived{Vote{About: r.self.ID, From: recOf(from).ID, Incarnation: 1, Seq: seq, Evidence: e}})
@@ -234,7 +234,7 @@ func TestVotesOnThisPeer(t *testing.T) {
 }
 
 // For damping, a stall counts neither as healthy time nor as time in rotation.
-func TestStallsDoNotHeal(t *testing.T) {
+func TestStallDoesNotShortenDamping(t *testing.T) {
 	r := newFixture(t, 7)
 	stall := func(d time.Duration) {
 		r.now += d
@@ -260,7 +260,7 @@ func TestStallsDoNotHeal(t *testing.T) {
 }
 
 // A stall does not count towards the time that a peer has been cut off.
-func TestStalledWhenCutOff(t *testing.T) {
+func TestStallDoesNotCountAsIsolationTime(t *testing.T) {
 	r := newFixture(t, 7)
 	for _, p := range r.watches.partners {
 		r.quiet[p.ID] = true
@@ -279,7 +279,7 @@ func TestStalledWhenCutOff(t *testing.T) {
 }
 
 // A leaving peer announces its departure and stops reporting on other members.
-func TestLeave(t *testing.T) {
+func TestLeavingPeerAnnouncesAndStopsSending(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(Leave{})
 	if got := formatRec(&r.self.Record); got != "2 left" {
@@ -303,7 +303,7 @@ func TestLeave(t *testing.T) {
 
 // A peer's departure message is still valid after a forged record has forced it to the maximum
 // incarnation.
-func TestLeaveInTheLastEpoch(t *testing.T) {
+func TestLeaveWorksAtMaximumIncarnation(t *testing.T) {
 	r := newFixture(t, 7)
 	r.receiveClaim("1099511627776 left")
 	r.sends = nil
@@ -319,7 +319,7 @@ func TestLeaveInTheLastEpoch(t *testing.T) {
 }
 
 // A damped peer returns to rotation even if a suspect partner stays silent.
-func TestBackWithoutTheDead(t *testing.T) {
+func TestDampedPeerReturnsDespiteSilentSuspect(t *testing.T) {
 	r := newFixture(t, 3)
 	rec := r.table.export(r.subject)
 	rec.State = Suspect
@@ -338,7 +338,7 @@ func TestBackWithoutTheDead(t *testing.T) {
 }
 
 // A partner that accuses an earlier incarnation of this peer is sent the current record.
-func TestAccusedInThePast(t *testing.T) {
+func TestAccuserOfOldIncarnationGetsCurrentRecord(t *testing.T) {
 	for says, want := range map[Evidence]bool{Silent: true, Hears: false} {
 		r := newFixture(t, 7)
 		r.receiveClaim("1 suspect overdue")
@@ -351,7 +351,7 @@ func TestAccusedInThePast(t *testing.T) {
 }
 
 // The damping period restarts at each sign of trouble.
-func TestDampingBeginsAnew(t *testing.T) {
+func TestNewFaultRestartsDampingPeriod(t *testing.T) {
 	for _, tt := range []struct {
 		why  string
 		do   func(r *fixture)

@@ -47,7 +47,7 @@ func failedRecs(n int) (recs []Record) {
 
 // After a move, pings cannot reveal whose table differs, so the peer tries a table exchange with
 // each partner until one responds.
-func TestExchangeAtNewAddress(t *testing.T) {
+func TestMoveRetriesTableExchangeUntilOneSucceeds(t *testing.T) {
 	r := newFixture(t, 7)
 	if got := r.contacted(time.Second); len(got) > 0 {
 		t.Errorf("contacts before the move = %v, want none", got)
@@ -74,7 +74,7 @@ func TestExchangeAtNewAddressBacksOff(t *testing.T) {
 }
 
 // Each row gives the known members, and which of them the peer tries to reconnect to.
-func TestWhoIsLookedFor(t *testing.T) {
+func TestReconnectDialsOnlyMembersThatMayReturn(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
 		members []string
@@ -151,7 +151,7 @@ func TestWhoIsLookedFor(t *testing.T) {
 
 // All lost members share one rate limit for reconnection, and each is dialled eventually. A single
 // lost member is dialled about every maxReconnectWait.
-func TestLookingIsBounded(t *testing.T) {
+func TestReconnectDialsAreRateLimited(t *testing.T) {
 	r := newFixture(t, 3)
 	recs := failedRecs(150)
 	r.step(Gossip{Records: recs})
@@ -188,7 +188,7 @@ func TestLookingIsBounded(t *testing.T) {
 
 // If SWIM considers a partner dead although it is heard, the peer exchanges tables with it.
 // Reconnecting to lost members does not starve those exchanges.
-func TestSwimIsCorrectedBesideLostMembers(t *testing.T) {
+func TestReconnectsDoNotStarveSWIMCorrections(t *testing.T) {
 	for phase := range 5 { // vary the timing relative to the token bucket's refills
 		r := newFixture(t, 3)
 		r.step(Gossip{Records: failedRecs(50)})
@@ -232,7 +232,7 @@ func TestForgottenAreDialledRarely(t *testing.T) {
 
 // Remembered peers that never return do not use up the dial budget: each of them is dialled, and a
 // newly lost member is still dialled often.
-func TestRememberedPeersTakeTurns(t *testing.T) {
+func TestRememberedPeersShareTheDialBudget(t *testing.T) {
 	r := newFixture(t, 3)
 	var peers []RememberedMember
 	for i := range 40 {
@@ -283,7 +283,7 @@ func TestExchangeWhenTablesDiffer(t *testing.T) {
 
 // Repeated votes on an unknown member cause only one exchange, even if another member reports a
 // matching hash in between.
-func TestEqualTableKeepsThePause(t *testing.T) {
+func TestMatchingHashKeepsExchangeRateLimit(t *testing.T) {
 	r := newFixture(t, 3)
 	n := 0
 	for range 3 {
@@ -296,7 +296,7 @@ func TestEqualTableKeepsThePause(t *testing.T) {
 }
 
 // The hash depends on a table's contents, not on the order of the updates.
-func TestHash(t *testing.T) {
+func TestHashDependsOnlyOnTableContents(t *testing.T) {
 	hash := func(recs ...string) uint64 {
 		r := newFixture(t, 3)
 		for _, s := range recs {
@@ -391,7 +391,7 @@ func checkIndexes(t testing.TB, c *Core) {
 	}
 }
 
-func TestIndexesFollow(t *testing.T) {
+func TestIndexesStayConsistentWithRows(t *testing.T) {
 	r := newFixture(t, 5)
 	g := rng(7)
 	states := []State{Alive, Suspect, Failed, Left, Forgotten, Replaced}
@@ -421,7 +421,7 @@ func TestIndexesFollow(t *testing.T) {
 
 // A peer behind NAT gets acks only from members behind the same NAT. It exchanges tables with the
 // remaining members, to learn how they see it.
-func TestBlindToSome(t *testing.T) {
+func TestTablesAreExchangedWithMembersThatNeverAck(t *testing.T) {
 	r := newFixture(t, 4)
 	r.antiEntropy.nextFallbackAt = 0
 	got := map[ID]int{}
@@ -437,7 +437,7 @@ func TestBlindToSome(t *testing.T) {
 }
 
 // When UDP is blocked and no ping is acknowledged, tables are still exchanged periodically.
-func TestBlind(t *testing.T) {
+func TestTablesAreExchangedWhenUDPIsBlocked(t *testing.T) {
 	r := newFixture(t, 20)
 	r.antiEntropy.lastAckAt = r.now
 	r.antiEntropy.nextFallbackAt = 0
@@ -453,7 +453,7 @@ func TestBlind(t *testing.T) {
 }
 
 // No tables are exchanged while all partners acknowledge pings and report a matching hash.
-func TestNotBlind(t *testing.T) {
+func TestNoTablesAreExchangedWhileAcksMatch(t *testing.T) {
 	r := newFixture(t, 3)
 	r.antiEntropy.nextFallbackAt = 0
 	for i := range 30 {
@@ -480,7 +480,7 @@ func TestAckCarriesSignsOfLife(t *testing.T) {
 }
 
 // Stats lists a remembered member as unseen until it reappears or is forgotten.
-func TestUnseen(t *testing.T) {
+func TestStatsListUnseenRememberedMembers(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(Remembered{[]RememberedMember{{ID: 5, Name: "a", Addr: recOf(9).Addr}, {ID: 7, Name: "b", Addr: recOf(8).Addr}}})
 	r.step(Gossip{Records: []Record{parseMember(t, "8 b 2 alive")}})
@@ -501,7 +501,7 @@ func TestUnseen(t *testing.T) {
 }
 
 // A remembered member is forgotten by name, even if the gossip refers to an earlier instance.
-func TestUnseenIsForgottenByName(t *testing.T) {
+func TestRememberedMemberIsForgottenByName(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(Remembered{[]RememberedMember{{ID: 5, Name: "a", Addr: recOf(9).Addr}, {ID: 7, Name: "b", Addr: recOf(8).Addr}}})
 	r.step(Gossip{Records: []Record{parseMember(t, "4 a 2 forgotten")}})
@@ -515,7 +515,7 @@ func TestUnseenIsForgottenByName(t *testing.T) {
 
 // Members of a large cluster share the work of reconnecting, so their first dials must be spread
 // over all lost members.
-func TestMembersSearchInDifferentOrders(t *testing.T) {
+func TestMembersReconnectInDifferentOrders(t *testing.T) {
 	first := map[ID]bool{}
 	for member := range 60 {
 		r := newFixture(t, 20)
@@ -542,7 +542,7 @@ func TestMembersSearchInDifferentOrders(t *testing.T) {
 
 // Each row gives the table found at the address of the lost member a, and whether it belongs to
 // this cluster. Member b is also lost, c is alive, and d is remembered from an earlier run.
-func TestWhichTablesAreRelated(t *testing.T) {
+func TestIsSameCluster(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
 		members []string
@@ -577,7 +577,7 @@ func TestWhichTablesAreRelated(t *testing.T) {
 
 // The reconnection rate grows with the number of failed members, but drops again after a mass
 // failure. Each of 40 members makes a fortieth of the dials.
-func TestSearchGrowsWithFewFailedMembers(t *testing.T) {
+func TestReconnectRateGrowsExceptInMassFailure(t *testing.T) {
 	for _, tt := range []struct{ failed, searches int }{{1, 1}, {4, 4}, {12, maxReconnectRate}, {20, 1}} {
 		r := newFixture(t, 40)
 		r.step(Gossip{Records: failedRecs(tt.failed)})

@@ -47,7 +47,7 @@ func permutations(n int, f func(order []int)) {
 // Each row gives a set of members and the resulting view, which must not depend on their order or
 // batching. In the view, ! marks a name conflict and - marks an instance shadowed by an earlier
 // one.
-func TestNames(t *testing.T) {
+func TestNameConflictsResolveTheSameInAnyOrder(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
 		members []string
@@ -124,7 +124,7 @@ func TestNames(t *testing.T) {
 
 // A live instance that is repeatedly declared replaced stays alive and names the other instance as
 // its predecessor. It refutes at most once a second.
-func TestReplacedAndAlive(t *testing.T) {
+func TestLiveInstanceRefutesBeingReplaced(t *testing.T) {
 	for _, tt := range []struct{ why, self, other string }{
 		{"a copy of its data", "5 a 1 alive", "6 a 2 alive prev 5"},
 		{"a clock that was ahead", "5 a 1 alive", "6 a 1 alive"},
@@ -150,7 +150,7 @@ func TestReplacedAndAlive(t *testing.T) {
 
 // A peer is told that an instance it has never heard of has replaced it. The peer refutes this
 // immediately, even though it has just refuted another claim.
-func TestToldWhoReplacedIt(t *testing.T) {
+func TestReplacementByUnknownInstanceIsRefuted(t *testing.T) {
 	r := newFixture(t, 3)
 	back := parseMember(t, "5 a 1 alive") // restarted after its clock was set back
 	r.step(Gossip{Records: []Record{parseMember(t, "6 a 1 alive")}})
@@ -171,7 +171,7 @@ func TestToldWhoReplacedIt(t *testing.T) {
 }
 
 // A peer that refutes being replaced does not name a forgotten instance as its predecessor.
-func TestForgottenHeir(t *testing.T) {
+func TestForgottenInstanceIsNotNamedAsPredecessor(t *testing.T) {
 	r := newFixture(t, 3)
 	successor := recOf(9)
 	successor.Prev = r.self.ID
@@ -184,7 +184,7 @@ func TestForgottenHeir(t *testing.T) {
 }
 
 // A leaving peer stays in its own view, even if a live instance has the same name.
-func TestLeaverShowsItself(t *testing.T) {
+func TestLeavingPeerStaysInItsOwnView(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(Gossip{Records: []Record{parseMember(t, "5 "+r.self.Name+" 1 alive")}})
 	r.step(Leave{})
@@ -232,7 +232,7 @@ func warningsIn(out *Output) (n int) {
 
 // Forget removes every departed instance of a name and tells the other members. It does not affect
 // alive or suspect members.
-func TestForget(t *testing.T) {
+func TestForgetRemovesOnlyDepartedInstances(t *testing.T) {
 	r := newFixture(t, 3)
 	var recs []Record
 	for _, s := range []string{"5 a 1 failed", "6 a 2 left", "7 b 3 failed", "8 c 4 alive", "9 d 5 suspect"} {
@@ -265,7 +265,7 @@ func TestForget(t *testing.T) {
 
 // Each row gives the known members, whether the name "a" counts as departed, and the state of
 // instance 5 after Forget. Instances 5 and 9 are remembered from an earlier run.
-func TestForgetInstances(t *testing.T) {
+func TestForgetCoversRememberedAndHiddenInstances(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
 		members []string
@@ -305,7 +305,7 @@ func TestForgetInstances(t *testing.T) {
 }
 
 // A peer does not forget itself, not even while it leaves.
-func TestForgetItself(t *testing.T) {
+func TestPeerDoesNotForgetItself(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(Leave{})
 	_, gone := r.Departed(r.self.Name)
@@ -316,7 +316,7 @@ func TestForgetItself(t *testing.T) {
 }
 
 // A name that differs from a current member's only in case causes one warning.
-func TestNamesInCase(t *testing.T) {
+func TestNamesDifferingOnlyInCaseWarnOnce(t *testing.T) {
 	for members, want := range map[string]int{
 		"5 web 1 alive, 6 Web 2 alive, 6 Web 2 suspect, 5 web 1 suspect": 1,
 		"5 web 1 left, 6 Web 2 alive":                                    0,

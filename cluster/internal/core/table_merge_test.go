@@ -142,7 +142,7 @@ func TestMerge(t *testing.T) {
 
 // The sender of outdated gossip gets the current record, unless the gossip was about the sender
 // itself.
-func TestOutOfDateNewsIsAnswered(t *testing.T) {
+func TestOutdatedGossipGetsCurrentRecordInReply(t *testing.T) {
 	for _, tt := range []struct {
 		from ID
 		want bool
@@ -161,7 +161,7 @@ func TestOutOfDateNewsIsAnswered(t *testing.T) {
 }
 
 // Gossip that is already known gets no response and is not relayed, or it would circulate forever.
-func TestKnownNewsEndsHere(t *testing.T) {
+func TestKnownUpdateIsNotRebroadcast(t *testing.T) {
 	r := newFixture(t, 7)
 	r.apply(parseRec(t, "1 suspect overdue"))
 	if out := r.receiveNews(recOf(1).ID, "1 suspect overdue"); len(out.Sends) > 0 {
@@ -171,7 +171,7 @@ func TestKnownNewsEndsHere(t *testing.T) {
 
 // Verdicts received in a table are not relayed. They need no response either, because the sender
 // receives this peer's table anyway.
-func TestTableCausesNoNews(t *testing.T) {
+func TestVerdictsInATableAreNotRebroadcast(t *testing.T) {
 	for _, tt := range []struct {
 		member int
 		rec    string
@@ -191,7 +191,7 @@ func TestTableCausesNoNews(t *testing.T) {
 
 // A newcomer relays the recently joined members in its first table, because other newcomers may
 // have missed them.
-func TestFirstTableHandsOnWhatIsFresh(t *testing.T) {
+func TestNewcomerRelaysOnlyRecentJoins(t *testing.T) {
 	r := newLoneFixture(t)
 	recs := tableOf(7)
 	for i := range recs {
@@ -212,7 +212,7 @@ func TestFirstTableHandsOnWhatIsFresh(t *testing.T) {
 
 // After its first table, a peer announces itself to every member in one message and relays no old
 // records. A large cluster is logged once, in a single line.
-func TestFirstTable(t *testing.T) {
+func TestNewcomerAnnouncesItselfAfterFirstTable(t *testing.T) {
 	for members, lines := range map[int]int{7: 6, maxDirectClusterSize: maxDirectClusterSize - 1, maxDirectClusterSize + 1: 1} {
 		r := newLoneFixture(t)
 		recs := tableOf(members)
@@ -236,7 +236,7 @@ func TestFirstTable(t *testing.T) {
 
 // Receiving its own table does not make a peer joined, nor does it clear an ID collision detected
 // earlier.
-func TestOwnTable(t *testing.T) {
+func TestReceivingOwnTableIsNotAJoin(t *testing.T) {
 	r := newLoneFixture(t)
 	twin := recOf(0)
 	twin.Name = "twin"
@@ -249,7 +249,7 @@ func TestOwnTable(t *testing.T) {
 
 // A table carries the newest announced metadata version, even if that metadata has not arrived yet.
 // Otherwise tables would still differ after an exchange.
-func TestTableCarriesTheNewestNumber(t *testing.T) {
+func TestTableCarriesNewestMetadataVersion(t *testing.T) {
 	x := newFixture(t, 3)
 	y := newFixture(t, 3)
 	x.step(MetadataVersion{Peer: x.subject.ID, Version: 5})
@@ -261,7 +261,7 @@ func TestTableCarriesTheNewestNumber(t *testing.T) {
 
 // A member that returns from an outage that this peer never saw still counts as evidence of a
 // partition. Two such members out of seven are enough.
-func TestUnseenOutagesCount(t *testing.T) {
+func TestMissedOutagesCountAsPartitionEvidence(t *testing.T) {
 	for _, tt := range []struct {
 		members int
 		news    []string
@@ -285,7 +285,7 @@ func TestUnseenOutagesCount(t *testing.T) {
 }
 
 // After an exchange, two tables are equal, whichever record each side started with.
-func TestTablesBecomeEqual(t *testing.T) {
+func TestTablesAreEqualAfterAnExchange(t *testing.T) {
 	states := []string{
 		"1 alive", "1 suspect overdue", "1 suspect deaf", "1 failed crashed", "1 left", "1 forgotten",
 		"1 replaced", "2 alive", "2 suspect mute", "2 failed unreachable",
@@ -318,7 +318,7 @@ func TestTablesBecomeEqual(t *testing.T) {
 }
 
 // A vote on an unknown instance triggers a table exchange with the sender. A second vote does not.
-func TestVoteOnAnUnknownMember(t *testing.T) {
+func TestVoteOnUnknownMemberTriggersOneExchange(t *testing.T) {
 	r := newFixture(t, 7)
 	for seq, want := range []int{1, 0} {
 		out := r.step(VoteReceived{Vote{About: recOf(50).ID, From: recOf(1).ID, Incarnation: 1, Seq: uint64(seq + 1), Evidence: Silent, WantsReply: true}})
@@ -329,7 +329,7 @@ func TestVoteOnAnUnknownMember(t *testing.T) {
 }
 
 // A departed member's age counts from its departure, not from when this peer learned of it.
-func TestAge(t *testing.T) {
+func TestDepartedMemberAgeCountsFromDeparture(t *testing.T) {
 	r := newFixture(t, 7)
 	rec := r.table.export(r.subject)
 	rec.State = Left
@@ -345,7 +345,7 @@ func TestAge(t *testing.T) {
 }
 
 // A record's age counts from its last change of state. A new cause does not reset it.
-func TestAgeOutlastsTheCause(t *testing.T) {
+func TestNewCauseDoesNotResetRecordAge(t *testing.T) {
 	r := newFixture(t, 7)
 	r.receiveNews(recOf(1).ID, "1 suspect overdue")
 	r.wait(time.Second)
@@ -356,7 +356,7 @@ func TestAgeOutlastsTheCause(t *testing.T) {
 }
 
 // An unknown member is added in the state given by the table, unless it departed too long ago.
-func TestAdmit(t *testing.T) {
+func TestUnknownMemberIsAddedUnlessLongGone(t *testing.T) {
 	const forget = 72 * time.Hour
 	for _, tt := range []struct {
 		rec  string
@@ -407,7 +407,7 @@ func TestNewMemberIsAskedForItsRecord(t *testing.T) {
 }
 
 // Each departed member expires at its own deadline, which is reported as a change.
-func TestSweepOneByOne(t *testing.T) {
+func TestEachDepartedMemberExpiresAtItsDeadline(t *testing.T) {
 	r := newFixture(t, 7)
 	recs := []Record{recOf(50), recOf(51), recOf(52)}
 	for i, state := range []State{Left, Failed, Left} {
@@ -426,7 +426,7 @@ func TestSweepOneByOne(t *testing.T) {
 }
 
 // A departed member is dropped when its retention ends, and no further sweep is scheduled.
-func TestSweep(t *testing.T) {
+func TestDepartedMemberIsDroppedAfterRetention(t *testing.T) {
 	for state, keep := range map[State]time.Duration{Left: 72 * time.Hour, Forgotten: 72 * time.Hour, Replaced: replacedRetention} {
 		r := newFixture(t, 7)
 		rec := recOf(50)
@@ -529,7 +529,7 @@ func TestRingIsBounded(t *testing.T) {
 }
 
 // Duplicate and outdated heartbeats are ignored, and a negative age cannot date one in the future.
-func TestBeats(t *testing.T) {
+func TestStaleHeartbeatsAreIgnored(t *testing.T) {
 	r := newFixture(t, 7)
 	r.now += time.Minute
 	id := recOf(1).ID
@@ -551,7 +551,7 @@ func TestBeats(t *testing.T) {
 
 // A digest contains this peer's heartbeat and those of other members that may be alive, each with
 // its current age.
-func TestDigest(t *testing.T) {
+func TestDigestHasHeartbeatsOfLiveMembers(t *testing.T) {
 	r := newFixture(t, 3)
 	early := recOf(9)
 	left := recOf(1).ID
@@ -571,7 +571,7 @@ func TestDigest(t *testing.T) {
 }
 
 // In a large cluster, successive digests cover every member's heartbeat.
-func TestDigestInTurn(t *testing.T) {
+func TestSuccessiveDigestsCoverAllMembers(t *testing.T) {
 	c, _, now := coreOf(300)
 	var beats []Beat
 	for i := 1; i < 300; i++ {

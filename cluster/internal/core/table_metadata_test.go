@@ -8,7 +8,7 @@ import (
 
 // Each row gives messages about a member's metadata, the version shown afterwards, and whether the
 // peer requests the metadata within a second.
-func TestRecords(t *testing.T) {
+func TestNewestMetadataIsAppliedOrRequested(t *testing.T) {
 	id := recOf(1).ID
 	for _, tt := range []struct {
 		why  string
@@ -57,7 +57,7 @@ func (r *fixture) requests(id ID) (n int) {
 
 // Missing metadata is requested immediately and then with backoff, however often it is announced.
 // The requests stop when its owner leaves.
-func TestRequestsBackOff(t *testing.T) {
+func TestMetadataRequestsBackOff(t *testing.T) {
 	r := newFixture(t, 3)
 	id := r.subject.ID
 	for _, tt := range []struct {
@@ -85,7 +85,7 @@ func TestRequestsBackOff(t *testing.T) {
 
 // Metadata is first requested from the member that relayed its version. Retries use TCP, and
 // alternate between the owner and other members.
-func TestWhoIsAsked(t *testing.T) {
+func TestMetadataIsRequestedFromRelayThenOwner(t *testing.T) {
 	r := newFixture(t, 5)
 	rec := recOf(1)
 	rec.MetaVersion = 2
@@ -112,7 +112,7 @@ func TestWhoIsAsked(t *testing.T) {
 }
 
 // A newcomer requests at most fetchBurst records in a tick, and the others in the next.
-func TestRequestsComeInBursts(t *testing.T) {
+func TestMetadataRequestsPerTickAreLimited(t *testing.T) {
 	c := New(Config{Self: recOf(0)}, time.Hour)
 	c.Step(time.Hour, Table{From: recOf(1).ID, Records: tableOf(1 + fetchBurst + 10)})
 	for tick, want := range []int{fetchBurst, 10} {
@@ -130,7 +130,7 @@ func TestRequestsComeInBursts(t *testing.T) {
 
 // New metadata is reported as an update, unless it is the first version and empty. The table's hash
 // is the same whether or not the version was announced separately.
-func TestRecordIsAnUpdate(t *testing.T) {
+func TestNewMetadataIsReportedAsUpdate(t *testing.T) {
 	for _, tt := range []struct {
 		why    string
 		bodies []string // the metadata of versions 1, 2 and so on
@@ -159,7 +159,7 @@ func TestRecordIsAnUpdate(t *testing.T) {
 }
 
 // A peer overrides forged metadata about itself by publishing its own with a higher version.
-func TestForgedRecord(t *testing.T) {
+func TestPeerOverridesForgedMetadata(t *testing.T) {
 	for why, tt := range map[string]struct {
 		in   Input
 		want uint64
@@ -192,7 +192,7 @@ func TestForgedRecord(t *testing.T) {
 }
 
 // A peer's new metadata appears in its own view and is sent to every member.
-func TestSetRecord(t *testing.T) {
+func TestSetMetadataUpdatesViewAndBroadcasts(t *testing.T) {
 	r := newFixture(t, 3)
 	out := r.step(SetMetadata{Body: []byte("new"), Data: 7})
 	in, _ := r.Shown(r.self.ID)
@@ -226,7 +226,7 @@ func TestNewcomerSendsItsRecord(t *testing.T) {
 
 // Metadata announced while its owner was failed is requested when the owner returns, and retried
 // until it arrives.
-func TestRecordOfOneThatWasFailed(t *testing.T) {
+func TestMetadataIsRequestedWhenFailedOwnerReturns(t *testing.T) {
 	r := newFixture(t, 3)
 	rec := recOf(1)
 	rec.Incarnation = 1
@@ -250,7 +250,7 @@ func TestRecordOfOneThatWasFailed(t *testing.T) {
 
 // An overlong version string still produces a readable record, and a huge ForgetAfter does not
 // overflow.
-func TestGreatSettings(t *testing.T) {
+func TestLongVersionAndHugeForgetAfterAreSafe(t *testing.T) {
 	self := recOf(0)
 	self.Version = strings.Repeat("v", 2*MaxVersion)
 	c := New(Config{Self: self, ForgetAfter: never}, time.Hour)

@@ -48,7 +48,7 @@ func TestChangesAreReported(t *testing.T) {
 	}
 }
 
-func TestWhyAMemberIsNoLongerShown(t *testing.T) {
+func TestRemovalIsReportedAsDroppedOrSuperseded(t *testing.T) {
 	for news, want := range map[string]ChangeKind{"1 forgotten": Dropped, "1 replaced": Superseded} {
 		r := newFixture(t, 4)
 		if got := r.receiveNews(r.subject.ID, news).Changes; len(got) != 1 || got[0].Kind != want {
@@ -78,7 +78,7 @@ func TestLaterJoinsAreLogged(t *testing.T) {
 
 // A peer's own observations affect how it shows a member only if they are worse than the shared
 // record.
-func TestWhatIsShown(t *testing.T) {
+func TestLocalObservationsAdjustShownState(t *testing.T) {
 	cutOff := func(r *fixture, d time.Duration) { r.hearOnly(); r.wait(silentAfter + TickEvery + d) }
 	for _, tt := range []struct {
 		why         string
@@ -117,7 +117,7 @@ func TestWhatIsShown(t *testing.T) {
 
 // A member that refuses connections only from this peer is shown as alive again once it stops being
 // a partner. The peer no longer dials it, so the refusal would otherwise never be cleared.
-func TestRefusalEndsWithTheWatch(t *testing.T) {
+func TestLocalRefusalIsClearedWhenWatchEnds(t *testing.T) {
 	r := newFixture(t, 30)
 	nearer := r.ringMemberAt(1).ID
 	r.receiveOwnNews("1 left", nearer)
@@ -133,7 +133,7 @@ func TestRefusalEndsWithTheWatch(t *testing.T) {
 }
 
 // A crashed member needs time to restart, so the first reconnection attempt is delayed.
-func TestCrashedMemberIsLookedForLater(t *testing.T) {
+func TestFirstReconnectToCrashedMemberIsDelayed(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("rrrr..")
 	soon := r.contacted(maxReconnectWait / 2)[r.subject.ID]
@@ -145,7 +145,7 @@ func TestCrashedMemberIsLookedForLater(t *testing.T) {
 
 // Members that had already failed when this peer learned of them do not count as evidence of a
 // partition.
-func TestOldFailuresAreNoSplit(t *testing.T) {
+func TestOldFailuresAreNotPartitionEvidence(t *testing.T) {
 	r := newFixture(t, 4)
 	recs := tableOf(10)[4:]
 	for i := range recs {
@@ -158,7 +158,7 @@ func TestOldFailuresAreNoSplit(t *testing.T) {
 }
 
 // Names, addresses and votes can be forged, so memory must not grow with their number.
-func TestRowsLeaveNothingBehind(t *testing.T) {
+func TestDroppedRowsLeaveNoIndexEntries(t *testing.T) {
 	r := newFixture(t, 4)
 	r.votes("hhh")
 	if len(r.table.scheduled) != 1 {

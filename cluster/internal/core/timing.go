@@ -4,7 +4,7 @@ import (
 	"time"
 )
 
-// This file lists all durations of the membership protocol. TestDurationsFit states how they must
+// This file lists all durations of the membership protocol. TestTimingConstantsAreConsistent states how they must
 // relate, and why. "(sim)" marks a value that was chosen in the simulator.
 //
 // A member's partners are its neighbours on the ring, which exchange heartbeats with it over TCP

@@ -115,7 +115,7 @@ func TestFramesRoundTrip(t *testing.T) {
 
 // The fields added to MetadataRequest since v0.3.0 are optional, and trailing fields from future
 // versions are ignored.
-func TestWantRoundTrip(t *testing.T) {
+func TestMetadataRequestRoundTrip(t *testing.T) {
 	for _, w := range []MetadataRequest{{From: 2, Owner: 3, MinVersion: 1}, {From: 2, Owner: 3, MinVersion: 300, OverTCP: true}} {
 		b := w.Append(nil)[1:]
 		if got, err := ParseMetadataRequest(append(b, 1, 2, 3)); got != w || err != nil || !got.AcceptsPatches() {
@@ -140,7 +140,7 @@ func addr(s string) func(r *Record) {
 
 // An unusable record is skipped without affecting the others, but a malformed one fails the whole
 // frame. Additions from later versions are preserved.
-func TestOtherVersionsAndHostileRecords(t *testing.T) {
+func TestParseRecordsSkipsOrRejectsBadRecords(t *testing.T) {
 	const fine, alone, failsFrame = "accepted", "skipped", "rejected with its frame"
 	for _, tt := range []struct {
 		name string
@@ -203,7 +203,7 @@ func TestOtherVersionsAndHostileRecords(t *testing.T) {
 }
 
 // Unknown evidence and flags in a vote are ignored, and the other fields are still parsed.
-func TestVoteOfALaterVersion(t *testing.T) {
+func TestParseVoteIgnoresUnknownEvidenceAndFlags(t *testing.T) {
 	b := Vote{About: 1, From: 2, Incarnation: 3, Seq: 4, Evidence: Refuses + 1, WantsReply: true}.Append(nil)
 	b[len(b)-1] |= 0xf0
 	got, err := ParseVote(b[1:])
@@ -213,7 +213,7 @@ func TestVoteOfALaterVersion(t *testing.T) {
 }
 
 // The maximum incarnation and metadata version are accepted, and larger values are rejected.
-func TestBoundsOfVotesAndNumbers(t *testing.T) {
+func TestOversizedIncarnationOrVersionIsRejected(t *testing.T) {
 	for beyond, want := range []error{nil, ErrWire} {
 		if _, err := ParseVote(Vote{Incarnation: maxIncarnation + uint64(beyond)}.Append(nil)[1:]); !errors.Is(err, want) {
 			t.Errorf("ParseVote(maxIncarnation+%d) = %v, want %v", beyond, err, want)
@@ -226,7 +226,7 @@ func TestBoundsOfVotesAndNumbers(t *testing.T) {
 
 // Gossip frames from one sender are concatenated if they fit. The result uses a new buffer, because
 // the first frame may also be sent to other members.
-func TestJoinNews(t *testing.T) {
+func TestConcatGossip(t *testing.T) {
 	recs := tableOf(3)
 	a := AppendRecords(make([]byte, 0, 512), FrameGossip, 1, recs[:1])
 	b := AppendRecords(nil, FrameGossip, 1, recs[1:])
@@ -243,7 +243,7 @@ func TestJoinNews(t *testing.T) {
 }
 
 // An oversized extension is dropped, but its record is kept.
-func TestTooMuchBehindARecord(t *testing.T) {
+func TestOversizedRecordExtensionIsDropped(t *testing.T) {
 	rec := sampleRec()
 	rec.Ext = make([]byte, maxExt+1)
 	_, recs, err := parseRecords(AppendRecord(make([]byte, 8), &rec), maxGossipRecords)
@@ -257,7 +257,7 @@ func TestTooMuchBehindARecord(t *testing.T) {
 	}
 }
 
-func TestTooManyRecords(t *testing.T) {
+func TestGossipWithTooManyRecordsIsRejected(t *testing.T) {
 	recs := tableOf(maxGossipRecords + 1)
 	if _, err := ParseGossip(AppendRecords(nil, FrameGossip, 1, recs)[1:]); !errors.Is(err, ErrWire) {
 		t.Errorf("ParseGossip(%d records) = %v, want ErrWire", len(recs), err)
@@ -268,7 +268,7 @@ func TestTooManyRecords(t *testing.T) {
 }
 
 // An age is never negative, and a huge one does not overflow.
-func TestAgeOnTheWire(t *testing.T) {
+func TestEncodedAgeIsClamped(t *testing.T) {
 	for age, want := range map[time.Duration]time.Duration{
 		-time.Hour: 0, time.Second - 1: 0, time.Minute + 1: time.Minute, 1<<63 - 1: maxAge,
 	} {
@@ -286,7 +286,7 @@ const minRecSize = 35
 
 // The memory needed to parse a frame is proportional to its length. Each record takes 160 bytes,
 // and the slice grows by doubling.
-func TestReadingCostsInProportion(t *testing.T) {
+func TestParseMemoryIsProportionalToFrameSize(t *testing.T) {
 	least := Record{ID: 1, Name: "a", Addr: netip.MustParseAddrPort("10.0.0.1:1"), Incarnation: 1, State: Alive}
 	unknown := least
 	unknown.State = Replaced + 1

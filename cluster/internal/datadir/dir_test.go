@@ -57,7 +57,7 @@ func mustHold(t testing.TB, dir string, want Contents) {
 	}
 }
 
-func TestDirRemembers(t *testing.T) {
+func TestDirLoadsSavedContents(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new", "dir")
 	s, r, warning := mustOpen(t, Disk(), dir)
 	if warning != "" || r.Self != 0 || len(r.Peers) != 0 {
@@ -82,14 +82,14 @@ func TestDirRemembers(t *testing.T) {
 	mustHold(t, dir, want)
 }
 
-func TestDirWithoutDirKeepsNothing(t *testing.T) {
+func TestEmptyPathDisablesPersistence(t *testing.T) {
 	s, r, warning := mustOpen(t, faultyFS{}, "") // the embedded FS is nil, so any use would panic
 	if err := s.Save(sample()); err != nil || warning != "" || len(r.Peers) != 0 {
 		t.Errorf("Save() = %v, Load warning = %q, contents = %+v, want all empty", err, warning, r)
 	}
 }
 
-func TestDirDirThatIsAFile(t *testing.T) {
+func TestOpenRejectsAFileAsDirectory(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "f")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -102,7 +102,7 @@ func TestDirDirThatIsAFile(t *testing.T) {
 	}
 }
 
-func TestDirFileIsForPeopleToo(t *testing.T) {
+func TestEncodeWritesOneLinePerPeer(t *testing.T) {
 	data, err := encode(sample())
 	if err != nil {
 		t.Fatal(err)
@@ -118,7 +118,7 @@ func TestDirFileIsForPeopleToo(t *testing.T) {
 	}
 }
 
-func TestDirSeesEveryCutAndFlippedBit(t *testing.T) {
+func TestDecodeDetectsTruncationAndBitFlips(t *testing.T) {
 	data, err := encode(sample())
 	if err != nil {
 		t.Fatal(err)
@@ -209,7 +209,7 @@ func TestDirKeepsTheNewestBadFiles(t *testing.T) {
 	}
 }
 
-func TestDirSkipsEntriesThatMakeNoSense(t *testing.T) {
+func TestDirSkipsInvalidEntries(t *testing.T) {
 	good := `{"name":"ok","instance":"0123456789abcde0","addr":"10.0.0.1:7946","state":"from the future","absent":7}`
 	bad := []string{
 		`{"name":"a#b","instance":"0123456789abcde0","addr":"10.0.0.1:7946","state":"alive"}`,
@@ -278,7 +278,7 @@ func (f faultyFS) MkdirAll(dir string) error {
 	return f.FS.MkdirAll(dir)
 }
 
-func TestDirRunsOnWhenTheDiskDoesNot(t *testing.T) {
+func TestFailedSaveKeepsOldContents(t *testing.T) {
 	tests := []struct {
 		name  string
 		fault faultyFS
@@ -313,7 +313,7 @@ func TestDirRunsOnWhenTheDiskDoesNot(t *testing.T) {
 	}
 }
 
-func TestDirDirThatCannotBeMade(t *testing.T) {
+func TestSaveRetriesCreatingTheDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "later")
 	f := &faultyFS{FS: Disk(), mkdir: syscall.EROFS}
 	s, _, warning := mustOpen(t, f, dir)

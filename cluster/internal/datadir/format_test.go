@@ -19,7 +19,7 @@ var update = flag.Bool("update", false, "write the golden files anew")
 
 // The encoding must match the golden file. If the format changes, other versions must still be able
 // to read it, and the package comment must describe the change.
-func TestFormatIsTheGoldenFile(t *testing.T) {
+func TestFormatMatchesGoldenFile(t *testing.T) {
 	golden := filepath.Join("testdata", "members-v3.json")
 	got, err := encode(sample())
 	if err != nil {
@@ -91,7 +91,7 @@ func TestFormatReadsANewerVersion(t *testing.T) {
 	}
 }
 
-func TestBound(t *testing.T) {
+func TestLimitPeers(t *testing.T) {
 	var peers []Peer
 	add := func(n int, absent func(i int) time.Duration) {
 		for i := range n {
@@ -136,7 +136,7 @@ func TestBound(t *testing.T) {
 }
 
 // A file with the maximum number of peers and the longest possible fields can be read back.
-func TestFormatFitsItsBounds(t *testing.T) {
+func TestLargestFileCanBeReadBack(t *testing.T) {
 	slow.WithoutRace(t)
 	var c Contents
 	for i := range MaxPeers {

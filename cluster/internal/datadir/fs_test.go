@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestOSFSWriteFileReplacesAndKeepsOthersOut(t *testing.T) {
+func TestDiskWriteFileReplacesWithMode0600(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "f")
 	if err := os.WriteFile(name, []byte("old and longer"), 0o644); err != nil {
 		t.Fatal(err)
@@ -30,7 +30,7 @@ func TestOSFSWriteFileReplacesAndKeepsOthersOut(t *testing.T) {
 	}
 }
 
-func TestOSFSFailedWriteLeavesNothingBehind(t *testing.T) {
+func TestDiskFailedWriteLeavesNoTempFile(t *testing.T) {
 	dir := t.TempDir()
 	name := filepath.Join(dir, "f")
 	if err := os.Mkdir(name, 0o700); err != nil { // renaming a file over a directory fails
@@ -48,7 +48,7 @@ func TestOSFSFailedWriteLeavesNothingBehind(t *testing.T) {
 	}
 }
 
-func TestOSFSErrorsAreThoseOfOS(t *testing.T) {
+func TestDiskErrorsMatchErrNotExist(t *testing.T) {
 	dir := t.TempDir()
 	missing := filepath.Join(dir, "no", "f")
 	if _, err := Disk().ReadFile(missing); !errors.Is(err, fs.ErrNotExist) {
@@ -62,7 +62,7 @@ func TestOSFSErrorsAreThoseOfOS(t *testing.T) {
 	}
 }
 
-func TestOSFSMkdirAll(t *testing.T) {
+func TestDiskMkdirAll(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "b")
 	for range 2 {
 		if err := Disk().MkdirAll(dir); err != nil {

@@ -11,7 +11,7 @@ import (
 
 // When root writes a file, it preserves the owner of the existing file or of the directory.
 // Otherwise, running the agent once as root would lock out the user that normally runs it.
-func TestOSFSRootKeepsTheOwner(t *testing.T) {
+func TestDiskWriteAsRootKeepsTheOwner(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can change an owner")
 	}
@@ -41,7 +41,7 @@ func TestOSFSRootKeepsTheOwner(t *testing.T) {
 }
 
 // ReadFile rejects a named pipe, because opening one without a writer would block forever.
-func TestOSFSReadsNoPipe(t *testing.T) {
+func TestDiskReadFileRejectsNamedPipe(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "f")
 	if err := syscall.Mkfifo(name, 0o600); err != nil {
 		t.Fatal(err)

@@ -65,7 +65,7 @@ func (h *fakeHost) after(d time.Duration) []netip.AddrPort {
 	return out
 }
 
-func TestWhenASeedThatAnsweredIsTriedAgain(t *testing.T) {
+func TestJoinedSeedIsRecheckedOnlyWhenNeeded(t *testing.T) {
 	lost := func(addr netip.AddrPort) func(*Joiner) {
 		return func(j *Joiner) { j.ContactAsync(core.PushPull{Addr: addr, LostName: "a"}) }
 	}
@@ -110,7 +110,7 @@ func TestWhenASeedThatAnsweredIsTriedAgain(t *testing.T) {
 
 // A seed name resolves to two addresses. The first is this peer itself, and the second fails with
 // err. Each row gives the error that should be reported.
-func TestErrorOfANameThatLeadsToThisPeer(t *testing.T) {
+func TestErrorsToReportWhenSeedResolvesToSelf(t *testing.T) {
 	for _, tt := range []struct {
 		second    string
 		err, want error

@@ -63,7 +63,7 @@ func TestReadFile(t *testing.T) {
 	}
 }
 
-func TestReadFileRefuses(t *testing.T) {
+func TestReadFileRejectsInvalidKeyFiles(t *testing.T) {
 	good := keyLine(t, 32, 'a')
 	secret := keyLine(t, 32, 's')
 	var many strings.Builder
@@ -111,7 +111,7 @@ func TestReadFileRefuses(t *testing.T) {
 	}
 }
 
-func TestDraw(t *testing.T) {
+func TestGenerateReturnsRandom32ByteKey(t *testing.T) {
 	key, err := Generate(rand.Reader)
 	if err != nil {
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestReadFileThatIsNone(t *testing.T) {
+func TestReadFileRejectsMissingOrSpecialFile(t *testing.T) {
 	dir := t.TempDir()
 	missing := filepath.Join(dir, "missing")
 	_, err := ReadFile(missing)

@@ -195,7 +195,7 @@ func formatOutcomes(r Report) string {
 	return strings.Join(out, " ")
 }
 
-func TestCommands(t *testing.T) {
+func TestKeyCommandsApplyToAllMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "abc", 1)
 		a := p.rings["a"]
@@ -239,7 +239,7 @@ func TestCommands(t *testing.T) {
 }
 
 // The log names the key that expired, even if it is not the last in the keyring.
-func TestExpiryNamesTheKey(t *testing.T) {
+func TestExpiredKeyIsLoggedByFingerprint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		cfg := Config{Grace: time.Hour, Members: fakeMembers{&fakeCluster{}, member("a")}, Logger: hclog.New(&hclog.LoggerOptions{Output: &log})}
@@ -267,7 +267,7 @@ func errOnly(_ Report, err error) error { return err }
 
 // The report names members that do not respond or that refuse the command. A refusal rolls back the
 // rotation.
-func TestCommandsSayWhoDidNot(t *testing.T) {
+func TestReportNamesSilentAndRefusingMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "ab", 1)
 		p.start(t, "c", 9) // shares no key with the others
@@ -298,7 +298,7 @@ func TestCommandsSayWhoDidNot(t *testing.T) {
 }
 
 // A rotation that is interrupted before any member encrypts with the new key is rolled back.
-func TestRotateIsInterrupted(t *testing.T) {
+func TestInterruptedRotateIsRolledBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "abc", 1)
 		p.dead = "c"
@@ -315,7 +315,7 @@ func TestRotateIsInterrupted(t *testing.T) {
 }
 
 // A rotation that one member refuses is rolled back even if it is then interrupted.
-func TestRefusedRotateIsInterrupted(t *testing.T) {
+func TestRefusedRotateRollsBackDespiteInterrupt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "abc", 1)
 		p.dead = "c"
@@ -346,7 +346,7 @@ func TestMissedRemoveMustBeRepeated(t *testing.T) {
 }
 
 // A command reaches the live members even if the dead ones outnumber its concurrency limit.
-func TestCommandsPassTheDead(t *testing.T) {
+func TestDeadMembersDoNotBlockCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const dead = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 		p := newFakeCluster(t, dead+"ab", 1)
@@ -360,7 +360,7 @@ func TestCommandsPassTheDead(t *testing.T) {
 
 // A member whose clock is ahead rotates the key. Members that start later can still change keys,
 // although Install first tells them to try again.
-func TestCommandsAfterAClockAhead(t *testing.T) {
+func TestCommandsWorkAfterRotationWithFastClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "ab", 1)
 		a := p.rings["a"]
@@ -383,7 +383,7 @@ func TestCommandsAfterAClockAhead(t *testing.T) {
 	})
 }
 
-func TestManyRotations(t *testing.T) {
+func TestRepeatedRotationsEvictOldestKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "ab", 1)
 		for fill := byte(2); fill < 30; fill++ {
@@ -397,7 +397,7 @@ func TestManyRotations(t *testing.T) {
 }
 
 // A key that only another member has can be removed.
-func TestRemoveElsewhere(t *testing.T) {
+func TestRemoveDeletesKeyHeldOnlyByAnotherMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "a", 1)
 		p.start(t, "b", 1, 2)
@@ -409,7 +409,7 @@ func TestRemoveElsewhere(t *testing.T) {
 }
 
 // A member that missed a rotation gets the new key from a member that sees it use the old one.
-func TestHandoff(t *testing.T) {
+func TestMemberThatMissedRotationGetsNewKey(t *testing.T) {
 	for how, stale := range map[string]func(r *Keyring){
 		"a datagram": func(r *Keyring) { r.HandleOldKey(key(t, 1).fingerprint, member("c").Addr, 0) },
 		"a stream":   func(r *Keyring) { r.HandleOldKey(key(t, 1).fingerprint, netip.AddrPort{}, member("c").Instance) },
@@ -451,7 +451,7 @@ func TestHandoff(t *testing.T) {
 }
 
 // An unencrypted cluster switches to encryption only when every member has the key.
-func TestSwitch(t *testing.T) {
+func TestEncryptionStartsOnceAllMembersHaveKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "abc")
 		all := func(f func(s Status) bool) bool {
@@ -571,7 +571,7 @@ func TestCommandsAreNotReplayed(t *testing.T) {
 }
 
 // A response is accepted only from a member that was sent the command.
-func TestAnswersOfOthersDoNotCount(t *testing.T) {
+func TestUnsolicitedResponseIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newFakeCluster(t, "ab", 1).rings["a"]
 		q := &pendingCommand{answers: map[uint64]*answer{member("b").Instance: nil}, answered: make(chan struct{}, 1)}
@@ -588,7 +588,7 @@ func TestAnswersOfOthersDoNotCount(t *testing.T) {
 }
 
 // Close waits for commands that were already received. Later ones are dropped.
-func TestClose(t *testing.T) {
+func TestCloseFinishesOnlyReceivedCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "ab", 1)
 		b := p.rings["b"]

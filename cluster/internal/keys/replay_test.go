@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/testcluster/seeds"
 )
 
-func TestFresh(t *testing.T) {
+func TestRecordIfNewRejectsReplays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := func() *Keyring {
 			r, err := New(Config{Keys: [][]byte{bytes.Repeat([]byte{1}, 32)}})
@@ -72,7 +72,7 @@ func TestFresh(t *testing.T) {
 
 // A machine restored from a snapshot would reuse nonces. When its wall clock is corrected, the jump
 // makes it choose a new sender ID.
-func TestSnapshotGetsNewName(t *testing.T) {
+func TestClockJumpChangesSenderID(t *testing.T) {
 	n := newNonceSource()
 	before := n.nextAt(time.Hour, time.Hour+replayWindow)
 	if senderID(before[:]) != n.sender {
@@ -86,7 +86,7 @@ func TestSnapshotGetsNewName(t *testing.T) {
 
 // Two clones of a running machine share a sender ID and a clock, but almost never produce the same
 // nonce.
-func TestCopiesUseOtherNonces(t *testing.T) {
+func TestClonedMachinesUseDifferentNonces(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		every time.Duration
@@ -107,7 +107,7 @@ func TestCopiesUseOtherNonces(t *testing.T) {
 
 // One process never repeats a nonce, however many messages it sends at once and however long
 // it runs.
-func TestNoncesRise(t *testing.T) {
+func TestNoncesStrictlyIncrease(t *testing.T) {
 	n := newNonceSource()
 	last := n.nextAt(0, 0)
 	for range 20_000 {

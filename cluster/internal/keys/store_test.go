@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-func TestKeyNotes(t *testing.T) {
+func TestKeyFileCommentsRoundTrip(t *testing.T) {
 	until := time.Date(2026, 11, 27, 8, 0, 0, 0, time.UTC)
 	set := (&keySet{epoch: 1 << 51}).withKey(key(t, 1)).withPrimary(key(t, 2), until, true)
 	data := encodeKeys(set, until.Add(-time.Hour))
@@ -59,7 +59,7 @@ func (d *fakeDisk) WriteFile(_ string, data []byte) error {
 
 // A write that fails on a full disk is retried until it succeeds, unless the operator replaces the
 // key file first.
-func TestFullDiskIsTriedAgain(t *testing.T) {
+func TestSaveIsRetriedAfterFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &fakeDisk{}
 		disk.full.Store(true)
@@ -118,7 +118,7 @@ func newKeyringOnDisk(t *testing.T, disk *fakeDisk, members Members) *Keyring {
 }
 
 // A temporary read error is not mistaken for a replaced file, so the write is retried.
-func TestUnreadableFileIsTriedAgain(t *testing.T) {
+func TestSaveIsRetriedAfterReadError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &fakeDisk{}
 		r := newKeyringOnDisk(t, disk, fakeMembers{&fakeCluster{}, member("a")})
@@ -164,7 +164,7 @@ func (l losesAnswers) SendStream(ctx context.Context, to Member, frame []byte, k
 }
 
 // If the first response is lost, the response to the retry still reports the key file error.
-func TestRepeatedAnswerHasTheNote(t *testing.T) {
+func TestRetriedCommandStillReportsFileError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "b", 1)
 		disk := &fakeDisk{}

@@ -23,7 +23,7 @@ func isPrintable(s string) bool {
 }
 
 // The encoding of the frames must stay compatible with earlier releases.
-func TestFramesStay(t *testing.T) {
+func TestFrameEncodingIsStable(t *testing.T) {
 	for _, tt := range []struct {
 		got  []byte
 		want string

@@ -32,7 +32,7 @@ func (l *lockedBuffer) String() string {
 }
 
 // Repeated attempts to join a real memberlist with the wrong key or label produce one log line.
-func TestRealStrangersAreOneLine(t *testing.T) {
+func TestRepeatedRejectedJoinsLogOneLine(t *testing.T) {
 	key := bytes.Repeat([]byte{1}, 32)
 	other := bytes.Repeat([]byte{2}, 32)
 	for _, tt := range []struct {

@@ -32,7 +32,7 @@ func newTestLog(level hclog.Level, now func() time.Time) (func(format string, ar
 	return l.Printf, &out
 }
 
-func TestMemberlistLines(t *testing.T) {
+func TestMemberlistLogLinesAreTranslated(t *testing.T) {
 	long := strings.Repeat("x", 3*maxLogLine)
 	for _, tt := range []struct{ in, want string }{
 		{"[DEBUG] memberlist: Stream connection from=10.0.0.1:4711", "[TRACE] Stream connection: addr=10.0.0.1:4711"},
@@ -197,7 +197,7 @@ func TestEveryLineOfMemberlistHasARule(t *testing.T) {
 	t.Logf("%d lines", lines)
 }
 
-func TestStrangersAreLimited(t *testing.T) {
+func TestWarningsAreRateLimitedPerSource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		printf, out := newTestLog(hclog.Info, time.Now)
 		knock := func(from string, times int) string {
@@ -249,7 +249,7 @@ func TestSuppressedLinesAreTraced(t *testing.T) {
 	}
 }
 
-func TestCrowdOfStrangersIsBounded(t *testing.T) {
+func TestWarningsFromManySourcesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		w := &memberlistWriter{
@@ -293,7 +293,7 @@ func TestCrowdOfStrangersIsBounded(t *testing.T) {
 	})
 }
 
-func TestSuppressedLinesAreNotForgotten(t *testing.T) {
+func TestSuppressedCountSurvivesSourceEviction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		printf, out := newTestLog(hclog.Info, time.Now)
 		knock := func(network, host int) {
@@ -317,7 +317,7 @@ func TestSuppressedLinesAreNotForgotten(t *testing.T) {
 	})
 }
 
-func TestOwnTroubleIsLimited(t *testing.T) {
+func TestLocalErrorLogsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		printf, out := newTestLog(hclog.Info, time.Now)
 		for range 300 { // 15 lines a second, as on a host whose network is down

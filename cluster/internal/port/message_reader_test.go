@@ -80,7 +80,7 @@ func newTestLimiter() *streamLimiter {
 	return newStreamLimiter(Config{MaxNodes: testNodes, MaxFrame: testFrame}.withDefaults())
 }
 
-func TestIntakeTakesWhatPeersSend(t *testing.T) {
+func TestMessageReaderAcceptsValidMessages(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		b    []byte
@@ -121,7 +121,7 @@ func TestIntakeTakesWhatPeersSend(t *testing.T) {
 	}
 }
 
-func TestIntakeRefuses(t *testing.T) {
+func TestMessageReaderRejectsMalformedMessages(t *testing.T) {
 	body := func(b []byte) []byte { return b[1:] }
 	for _, tt := range []struct {
 		name string
@@ -242,7 +242,7 @@ func evicted(c *limitedConn) bool {
 	return c.evicted
 }
 
-func TestGuardMakesRoom(t *testing.T) {
+func TestStreamLimiterEvictsFromBusiestSource(t *testing.T) {
 	g := newTestLimiter()
 	honest := admitFrom(t, g, "10.0.0.1:5")
 	var crowd []*limitedConn
@@ -273,7 +273,7 @@ func TestGuardMakesRoom(t *testing.T) {
 	}
 }
 
-func TestGuardBoundsMemory(t *testing.T) {
+func TestStreamLimiterBoundsMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTestLimiter()
 		honest := admitFrom(t, g, "10.0.0.1:5")
@@ -303,7 +303,7 @@ func TestGuardBoundsMemory(t *testing.T) {
 }
 
 // A request that stalls and then ends halfway fails with io.ErrUnexpectedEOF.
-func TestReadAllTakesItsTime(t *testing.T) {
+func TestTruncatedRequestReturnsUnexpectedEOF(t *testing.T) {
 	a, b := net.Pipe()
 	defer b.Close()
 	g := newTestLimiter()

@@ -101,7 +101,7 @@ func receive[T any](t *testing.T, ch <-chan T, what string) (v T) {
 	return v
 }
 
-func TestOpenTakesBothHalvesOrNone(t *testing.T) {
+func TestOpenBindsBothTCPAndUDPOrNeither(t *testing.T) {
 	p := openTestPort(t, nil)
 	_, err := Open(Config{Bind: p.Addr()})
 	if err == nil || !strings.Contains(err.Error(), "Config.Bind") || !strings.Contains(err.Error(), "in use") {
@@ -134,7 +134,7 @@ func TestOpenTakesBothHalvesOrNone(t *testing.T) {
 
 // Datagrams and streams arrive if the two sides have compatible keys, and are refused with an
 // explanation if not.
-func TestMessagesArrive(t *testing.T) {
+func TestMessagesArriveOnlyWithCompatibleKeys(t *testing.T) {
 	one := newAES(t, '1')
 	two := newAES(t, '2')
 	old := newAES(t, '1')
@@ -262,7 +262,7 @@ func TestSend(t *testing.T) {
 }
 
 // A watch stream is passed to OnWatchStream, and Shutdown waits for that call to return.
-func TestWatchStreams(t *testing.T) {
+func TestShutdownWaitsForWatchStreamHandler(t *testing.T) {
 	got := make(chan string)
 	ended := make(chan struct{})
 	var p *Port
@@ -300,7 +300,7 @@ func TestWatchStreams(t *testing.T) {
 }
 
 // Each join attempt explains its error from its own stream, not from another attempt's.
-func TestAttemptsAreTheirOwn(t *testing.T) {
+func TestEachJoinAttemptExplainsItsOwnError(t *testing.T) {
 	p := openTestPort(t, nil)
 	at := netip.MustParseAddrPort("127.0.0.1:1")
 	mine := p.NewJoinAttempt()

@@ -10,7 +10,7 @@ import (
 
 // A heartbeat is dropped rather than blocking on a full send buffer, which happens while datagrams
 // to dead hosts wait for ARP. The test fills the buffer with an unfinished datagram (MSG_MORE).
-func TestSendWatchWithAFullBuffer(t *testing.T) {
+func TestHeartbeatIsDroppedWhenSendBufferIsFull(t *testing.T) {
 	c, err := net.ListenUDP("udp4", net.UDPAddrFromAddrPort(netip.MustParseAddrPort("127.0.0.1:0")))
 	if err != nil {
 		t.Fatal(err)

@@ -240,7 +240,7 @@ var oversizedClaims = []struct {
 	{"255 indirect pings", compound(slices.Repeat([][]byte{encodeMessage(msgIndirectPing, map[string][]byte{"Target": {10, 0, 0, 9}})}, 255)...)},
 }
 
-func TestGreedyMessagesCostLittle(t *testing.T) {
+func TestOversizedLengthClaimsAllocateLittle(t *testing.T) {
 	for _, tt := range oversizedClaims {
 		t.Run(tt.name, func(t *testing.T) { attack(t, tt.b) })
 	}

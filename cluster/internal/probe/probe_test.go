@@ -35,7 +35,7 @@ func (e *fakeHost) SendDatagram(_ Target, frame []byte) error {
 	return e.other.HandleFrame(frame)
 }
 
-func TestEachWayIsProvenByItself(t *testing.T) {
+func TestProbeTestsEachNetworkPathSeparately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here := &fakeHost{noUDP: true}
 		there := &fakeHost{}
@@ -48,7 +48,7 @@ func TestEachWayIsProvenByItself(t *testing.T) {
 	})
 }
 
-func TestReachRepliesCannotBeGuessed(t *testing.T) {
+func TestProbeRepliesCannotBeGuessed(t *testing.T) {
 	pr := New(&fakeHost{}, Config{Now: time.Now})
 	seen, _ := pr.pending.register() // the attacker is probed too, so it knows one ID
 	_, replies := pr.pending.register()

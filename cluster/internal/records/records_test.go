@@ -68,7 +68,7 @@ func noise(n int) []byte {
 	return b
 }
 
-func TestAnswers(t *testing.T) {
+func TestServeChoosesDatagramOrStream(t *testing.T) {
 	before := fakeTable{number: 4, body: noise(5000)}
 	changed := fakeTable{number: 5, body: noise(5010), patch: BroadcastPatch(before.body, noise(5010))}
 	small := fakeTable{number: 5, body: []byte("{}")}
@@ -106,7 +106,7 @@ func TestAnswers(t *testing.T) {
 }
 
 // Requests are queued up to a limit, and duplicates in the queue get a single response.
-func TestRequestsWait(t *testing.T) {
+func TestRequestQueueIsBoundedAndDeduplicated(t *testing.T) {
 	var n fakeNetwork
 	tb := fakeTable{number: 1, body: []byte("{}")}
 	s := n.server(tb)
@@ -125,7 +125,7 @@ func TestRequestsWait(t *testing.T) {
 
 // A small record is announced in full, and a large one as a version with a patch. Both use frames
 // that v0.3.0 can parse.
-func TestAnnouncement(t *testing.T) {
+func TestAnnouncementFrame(t *testing.T) {
 	if frame := AnnouncementFrame(fakeTable{number: 5, body: noise(maxDatagramBody)}, owner); frame[0] != wire.FrameRecord {
 		t.Errorf("a small record is announced as %.20q, want a FrameRecord", frame)
 	}

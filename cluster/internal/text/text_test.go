@@ -22,7 +22,7 @@ func TestQuote(t *testing.T) {
 	}
 }
 
-func TestLine(t *testing.T) {
+func TestAbbreviate(t *testing.T) {
 	for _, tt := range []struct {
 		in   string
 		n    int

@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-func TestEventEndsAfterAMinute(t *testing.T) {
+func TestEventExpiresAfterAMinute(t *testing.T) {
 	var o Outgoing
 	_, first := o.Add(time.Second)
 	o.SetOldest(first)
@@ -23,7 +23,7 @@ func TestEventEndsAfterAMinute(t *testing.T) {
 	}
 }
 
-func TestRepeatedEventIsTakenOnce(t *testing.T) {
+func TestRepeatedEventIsAcceptedOnce(t *testing.T) {
 	var in Incoming
 	got := []bool{in.MarkSeen(1), in.MarkSeen(1), in.MarkSeen(3), in.MarkSeen(2)}
 	if want := []bool{true, false, true, false}; !reflect.DeepEqual(got, want) {
@@ -31,7 +31,7 @@ func TestRepeatedEventIsTakenOnce(t *testing.T) {
 	}
 }
 
-func TestAnswerOnTheWire(t *testing.T) {
+func TestDirectMessageRoundTrip(t *testing.T) {
 	a := DirectMessage{From: 1, To: 2, Body: []byte("ok")}
 	frame := a.Frame()
 	if want := "C\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x02ok"; string(frame) != want {

@@ -94,7 +94,7 @@ func beatWithRetransmits(d time.Duration, a, b *peer) (silence time.Duration) {
 }
 
 // While datagrams get through, nothing is sent on the streams.
-func TestBeatsAreDatagrams(t *testing.T) {
+func TestHeartbeatsUseOnlyUDPWhileItWorks(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b, _, _ := w.pairWithDatagrams()
 		beatWithRetransmits(10*time.Second, a, b)
@@ -119,7 +119,7 @@ func TestBeatsAreDatagrams(t *testing.T) {
 
 // When datagrams are lost, heartbeats fall back to the stream. Only the first is delayed, by 200
 // ms.
-func TestDatagramsAreLost(t *testing.T) {
+func TestHeartbeatsFallBackToStreamOnUDPLoss(t *testing.T) {
 	for _, who := range []string{"beats", "echoes"} {
 		inWorld(t, func(w *world) {
 			a, b, fromA, fromB := w.pairWithDatagrams()
@@ -149,7 +149,7 @@ func TestDatagramsAreLost(t *testing.T) {
 }
 
 // Replayed, modified and truncated datagrams are ignored.
-func TestDatagramsOfStrangers(t *testing.T) {
+func TestForgedAndReplayedDatagramsAreIgnored(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b, fromA, fromB := w.pairWithDatagrams()
 		beatWithRetransmits(3*time.Second, a, b)

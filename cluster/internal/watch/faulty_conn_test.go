@@ -58,7 +58,7 @@ func wrapDials(wrap func(net.Conn) net.Conn) func(*watch.Config) {
 }
 
 // Replaying a recorded stream that ended with a leave has no effect on either peer.
-func TestReplayMovesNothing(t *testing.T) {
+func TestReplayedStreamHasNoEffect(t *testing.T) {
 	inWorld(t, func(w *world) {
 		rec := new(recorder)
 		a := w.peer(1, wrapDials(func(c net.Conn) net.Conn { return recordingConn{c, rec} }))
@@ -95,7 +95,7 @@ func TestReplayMovesNothing(t *testing.T) {
 }
 
 // A dial fails authentication if an attacker responds with a peer's recorded reply.
-func TestReplayedReply(t *testing.T) {
+func TestReplayedReplyFailsAuthentication(t *testing.T) {
 	inWorld(t, func(w *world) {
 		rec := new(recorder)
 		a := w.peer(1, wrapDials(func(c net.Conn) net.Conn { return recordingConn{c, rec} }))
@@ -150,7 +150,7 @@ func (f *corruptingConn) Write(b []byte) (int, error) {
 
 // A frame that was modified in transit closes the stream, but the receiver reports neither a leave
 // nor a break.
-func TestForgedFrameIsNoEvidence(t *testing.T) {
+func TestForgedFrameReportsNeitherLeaveNorBreak(t *testing.T) {
 	for _, at := range []int{0, 5, 8} {
 		inWorld(t, func(w *world) {
 			a := w.peer(1, wrapDials(func(c net.Conn) net.Conn { return &corruptingConn{Conn: c, at: 54 + 16 + 9 + at} }))
@@ -195,7 +195,7 @@ func (c *shortWriteConn) Write(b []byte) (int, error) {
 }
 
 // After a short write, the rest of the frame is sent later.
-func TestHalfWrittenFrames(t *testing.T) {
+func TestShortWriteIsCompletedLater(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var thin *shortWriteConn
 		a := w.peer(1, wrapDials(func(c net.Conn) net.Conn {
@@ -239,7 +239,7 @@ func pipePair(t *testing.T, on func(watch.Event)) (a, b *peer) {
 	return a, b
 }
 
-func TestStalledPeerHoldsNobodyUp(t *testing.T) {
+func TestStalledPeerDoesNotBlockSender(t *testing.T) {
 	inWorld(t, func(w *world) {
 		stall := make(chan struct{})
 		a, _ := pipePair(w.T, func(watch.Event) { <-stall }) // the acceptor stops reading
@@ -269,7 +269,7 @@ func TestStalledPeerHoldsNobodyUp(t *testing.T) {
 	})
 }
 
-func TestStalledPeerComesBack(t *testing.T) {
+func TestStreamRecoversAfterPeerStall(t *testing.T) {
 	inWorld(t, func(w *world) {
 		stall := make(chan struct{})
 		a, b := pipePair(w.T, func(watch.Event) { <-stall })
@@ -289,7 +289,7 @@ func TestStalledPeerComesBack(t *testing.T) {
 
 // The acceptor flushes unsent echoes on its own heartbeat timer. It must, because the dialler stops
 // writing once 16 heartbeats are unacknowledged.
-func TestUnsentEchoesGoOut(t *testing.T) {
+func TestAcceptorFlushesUnsentEchoes(t *testing.T) {
 	inWorld(t, func(w *world) {
 		stall := make(chan struct{})
 		a, b := pipePair(w.T, func(watch.Event) {})
@@ -307,7 +307,7 @@ func TestUnsentEchoesGoOut(t *testing.T) {
 }
 
 // A connection that sends an incomplete hello is closed within two seconds.
-func TestMuteStranger(t *testing.T) {
+func TestIncompleteHelloTimesOut(t *testing.T) {
 	inWorld(t, func(w *world) {
 		b := w.peer(2)
 		for _, said := range []string{"\xe7", "\xe7\x02\x02\x00\x21half"} {

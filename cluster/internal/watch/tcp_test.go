@@ -78,7 +78,7 @@ func (p *peer) awaitEchoes(dst []watch.Link) []watch.Link {
 	}
 }
 
-func TestLoopback(t *testing.T) {
+func TestStreamLifecycleOnLoopback(t *testing.T) {
 	ps := onLoopback(t, true, 1, 2)
 	a := ps[0]
 	b := ps[1]
@@ -104,7 +104,7 @@ func TestLoopback(t *testing.T) {
 	}
 }
 
-func TestLoopbackRefuses(t *testing.T) {
+func TestDialToClosedPortReportsRefused(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -118,7 +118,7 @@ func TestLoopbackRefuses(t *testing.T) {
 	}
 }
 
-func TestLoopbackLeave(t *testing.T) {
+func TestLeaveIsReportedOnLoopback(t *testing.T) {
 	ps := onLoopback(t, true, 1, 2)
 	a := ps[0]
 	b := ps[1]

@@ -211,7 +211,7 @@ func TestBeatsAreHeardOnBothEnds(t *testing.T) {
 	})
 }
 
-func TestPendingAndHeardAfterAnOutage(t *testing.T) {
+func TestEchoWaitGrowsDuringOutageAndResets(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.pair()
 		beat(3*time.Second, a)
@@ -237,7 +237,7 @@ func TestPendingAndHeardAfterAnOutage(t *testing.T) {
 	})
 }
 
-func TestBrokeThenRefused(t *testing.T) {
+func TestCrashReportsBrokenThenRefused(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.pair()
 		b.host.Crash()
@@ -255,7 +255,7 @@ func TestBrokeThenRefused(t *testing.T) {
 
 // Two peers have dialled each other, and a firewall closes one of the two streams. A break is
 // reported only when both streams are gone.
-func TestOneStreamBreaks(t *testing.T) {
+func TestBreakIsReportedOnlyWhenBothStreamsClose(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var dialled net.Conn
 		a := w.peer(1, func(c *watch.Config) {
@@ -282,7 +282,7 @@ func TestOneStreamBreaks(t *testing.T) {
 	})
 }
 
-func TestAnotherInstanceAnswers(t *testing.T) {
+func TestDialToWrongInstanceIsRefused(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.peer(1)
 		b := w.peer(2)
@@ -301,7 +301,7 @@ func TestAnotherInstanceAnswers(t *testing.T) {
 	})
 }
 
-func TestProbe(t *testing.T) {
+func TestProbeLeavesNoStreamOpen(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.peer(1)
 		b := w.peer(2)
@@ -316,7 +316,7 @@ func TestProbe(t *testing.T) {
 	})
 }
 
-func TestGoodbyeIsNoBreak(t *testing.T) {
+func TestGoodbyeIsNotReportedAsBreak(t *testing.T) {
 	for _, tt := range []struct {
 		name       string
 		hang       func(a *peer)
@@ -358,7 +358,7 @@ func TestLeaveIsHeardOnce(t *testing.T) {
 
 // The leave frame has been sent by the time Leave returns. Close also waits for a frame that
 // Disconnect is sending.
-func TestLastWordIsOut(t *testing.T) {
+func TestLeaveFrameIsSentBeforeShutdown(t *testing.T) {
 	for name, end := range map[string]func(a *peer){
 		"Leave, then a crash": func(a *peer) { a.Leave(); a.host.Crash() },
 		"Hang, then Close":    func(a *peer) { a.Disconnect(2, watch.Leaving); a.Close() },
@@ -372,7 +372,7 @@ func TestLastWordIsOut(t *testing.T) {
 	}
 }
 
-func TestWhoeverDialsALeaverIsTold(t *testing.T) {
+func TestDialToLeavingPeerReportsLeft(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.peer(1)
 		b := w.peer(2)
@@ -427,7 +427,7 @@ func TestUnknownPeerWaitsForItsAnnouncement(t *testing.T) {
 	}
 }
 
-func TestVersions(t *testing.T) {
+func TestStreamNeedsACommonVersion(t *testing.T) {
 	for _, tt := range []struct {
 		a, b  [2]byte
 		watch string
@@ -460,7 +460,7 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-func TestKeys(t *testing.T) {
+func TestStreamNeedsMatchingKeyAndLabel(t *testing.T) {
 	keys := func(s string) func(*watch.Config) {
 		return func(c *watch.Config) {
 			c.Label, s, _ = strings.Cut(s, ":")
@@ -507,7 +507,7 @@ func TestKeys(t *testing.T) {
 }
 
 // A dial that is reset is retried a limited number of times. A timeout is not retried.
-func TestDialTries(t *testing.T) {
+func TestDialRetriesResetsButNotTimeouts(t *testing.T) {
 	reset := &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNRESET}
 	for _, tt := range []struct {
 		name  string
@@ -550,7 +550,7 @@ func unansweredDials(dials *atomic.Int64) func(*watch.Config) {
 	}
 }
 
-func TestDialsBesideOneAnother(t *testing.T) {
+func TestConcurrentDialsAreDeduplicated(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var dials atomic.Int64
 		a := w.peer(1, unansweredDials(&dials))
@@ -579,7 +579,7 @@ func TestDialsBesideOneAnother(t *testing.T) {
 	})
 }
 
-func TestHangGivesUpDials(t *testing.T) {
+func TestDisconnectCancelsPendingDials(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		hang func(*peer)
@@ -604,7 +604,7 @@ func TestHangGivesUpDials(t *testing.T) {
 
 // Cancelling a dial at any point in the handshake leaves no stream open, and neither side reports a
 // break.
-func TestHangInTheHandshake(t *testing.T) {
+func TestCancelledHandshakeReportsNoBreak(t *testing.T) {
 	for at := range 8 {
 		inWorld(t, func(w *world) {
 			a := w.peer(1)
@@ -622,7 +622,7 @@ func TestHangInTheHandshake(t *testing.T) {
 }
 
 // Cancelling a handshake that gets no response closes its connection immediately.
-func TestHangClosesTheConnection(t *testing.T) {
+func TestCancelledHandshakeClosesConnection(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.peer(1)
 		mute := w.net.Host("10.0.0.9")
@@ -660,7 +660,7 @@ func (c *confirmHookConn) Write(b []byte) (int, error) {
 }
 
 // A dial that is cancelled just before its confirmation ends with a goodbye, not a break.
-func TestHangAtTheConfirm(t *testing.T) {
+func TestDialCancelledAtConfirmSendsGoodbye(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var a *peer
 		a = w.peer(1, wrapDials(func(c net.Conn) net.Conn {

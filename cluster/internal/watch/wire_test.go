@@ -28,7 +28,7 @@ var (
 )
 
 // The wire format must match the golden file. A deliberate change needs a new protocol version.
-func TestGolden(t *testing.T) {
+func TestWireFormatMatchesGoldenFile(t *testing.T) {
 	h := goldenHello.encode(&goldenKey)
 	r := goldenReply.encode(&goldenKey, h)
 	dialler := goldenKey.newSigner(fromDialler, goldenHello.nonce, goldenReply.nonce)
@@ -74,7 +74,7 @@ func appendFutureFields(b, more []byte, k *secret, what string, before ...[]byte
 	return append(b, k.mac(what, append(before, b)...)...)
 }
 
-func TestLaterFieldsAreIgnored(t *testing.T) {
+func TestFieldsFromNewerVersionsAreIgnored(t *testing.T) {
 	long := appendFutureFields(goldenHello.encode(&goldenKey), []byte("and more"), &goldenKey, "hello")
 	b, err := readMessage(bytes.NewReader(long[1:]), helloBodySize, Magic)
 	if err != nil {
@@ -134,7 +134,7 @@ func TestCommonVersion(t *testing.T) {
 }
 
 // Frames are numbered, so verification fails if one is repeated, dropped, reordered or reflected.
-func TestFramesInTheirOrder(t *testing.T) {
+func TestFramesVerifyOnlyInOrder(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		b    func(a, b []byte) []byte
@@ -282,7 +282,7 @@ func TestLongMessagesAreNotRead(t *testing.T) {
 
 // A confirmed stream stays open only if it is a watch stream addressed to this instance. Unknown
 // frame types on that stream are ignored.
-func TestWhatAConfirmationKeeps(t *testing.T) {
+func TestOnlyWatchStreamsToThisInstanceStayOpen(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		kind byte

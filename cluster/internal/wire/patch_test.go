@@ -59,7 +59,7 @@ func TestGoldenPatch(t *testing.T) {
 	}
 }
 
-func TestPatchesThatDoNotApply(t *testing.T) {
+func TestApplyRejectsInvalidPatches(t *testing.T) {
 	base := services(10, none)
 	patch := Diff(base, services(11, none), MaxRecord)
 	for n := range patch {

@@ -25,7 +25,7 @@ var (
 
 // Members are compatible if their ranges of wire versions overlap. Otherwise the error says to
 // upgrade.
-func TestWireVersions(t *testing.T) {
+func TestParseMetaNeedsOverlappingVersions(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		meta []byte
@@ -58,7 +58,7 @@ func TestWireVersions(t *testing.T) {
 
 // ParseMeta looks only at the length and the first two bytes, so the test can try every pair of
 // bytes.
-func TestEveryMeta(t *testing.T) {
+func TestParseMetaHandlesEveryVersionRange(t *testing.T) {
 	b := make([]byte, memberlist.MetaMaxSize+1)
 	for pair := range 1 << 16 {
 		b[0] = byte(pair >> 8)
@@ -125,7 +125,7 @@ func FuzzBeats(f *testing.F) {
 	})
 }
 
-func TestAckCutShort(t *testing.T) {
+func TestParseAckRejectsTruncatedFields(t *testing.T) {
 	b := someAck.Append(nil, 0)
 	for n := range b {
 		a, err := ParseAck(b[:n])
@@ -156,7 +156,7 @@ func FuzzAck(f *testing.F) {
 	})
 }
 
-func TestLoadsOnTheWire(t *testing.T) {
+func TestLoadsRoundTripInAck(t *testing.T) {
 	a := Ack{Hash: 7, Beats: []core.Beat{{Peer: 1, Count: 5}}, Loads: []core.Beat{{Peer: 99, Count: 700, Age: time.Second}}, At: time.Minute}
 	got, err := ParseAck(a.Append(nil, time.Minute+2*time.Second))
 	if err != nil || len(got.Beats) != 1 || len(got.Loads) != 1 || got.Loads[0] != (core.Beat{Peer: 99, Count: 700, Age: 3 * time.Second}) {
