@@ -90,7 +90,7 @@ func webStatus(t *testing.T, c *checks.Checker) checks.Status {
 	synctest.Wait()
 	st, known := c.Status("web")
 	if !known {
-		t.Fatal("web is not checked")
+		t.Fatal("Status(web) reports no check, want one")
 	}
 	return st
 }
@@ -127,10 +127,10 @@ func TestAnswers(t *testing.T) {
 				time.Sleep(3 * time.Second)
 				st := webStatus(t, k)
 				if st.Health != c.want || !strings.Contains(st.Output, c.text) || strings.Contains(st.Output, "secret") {
-					t.Errorf("got %s, %q; want %s, %q", st.Health, st.Output, c.want, c.text)
+					t.Errorf("health and output = %s, %q, want %s, %q", st.Health, st.Output, c.want, c.text)
 				}
 				if st.Checked.IsZero() {
-					t.Error("no result")
+					t.Error("Status.Checked is zero, want a completed probe")
 				}
 			})
 		})
@@ -165,11 +165,11 @@ func TestRiseAndFall(t *testing.T) {
 	spec := checks.Spec{HTTP: "http://10.0.0.1/", Interval: time.Second, Rise: 2, Fall: 3}
 	withChecker(t, spec, respondWith(okResponse), func(c *checks.Checker, s *fakeTarget, changes *[]string) {
 		if st := webStatus(t, c); st.Health != "critical" {
-			t.Errorf("before the first result: %s", st.Health)
+			t.Errorf("health before the first result = %s, want critical", st.Health)
 		}
 		time.Sleep(time.Second)
 		if st := webStatus(t, c); st.Health != "passing" {
-			t.Fatalf("after the first good result: %s", st.Health)
+			t.Fatalf("health after the first good result = %s, want passing", st.Health)
 		}
 		count := func() int { s.mu.Lock(); defer s.mu.Unlock(); return len(s.dials) }
 		until := func(want string) int {
@@ -180,16 +180,16 @@ func TestRiseAndFall(t *testing.T) {
 				}
 				time.Sleep(10 * time.Millisecond)
 			}
-			t.Fatalf("never %s", want)
+			t.Fatalf("the health did not become %s within 10s", want)
 			return 0
 		}
 		s.set(nil)
 		if n := until("critical"); n != 3 {
-			t.Errorf("fell after %d results, want 3", n)
+			t.Errorf("became critical after %d results, want 3", n)
 		}
 		s.set(respondWith(okResponse))
 		if n := until("passing"); n != 2 {
-			t.Errorf("rose after %d results, want 2", n)
+			t.Errorf("became passing after %d results, want 2", n)
 		}
 		// A good result after two bad ones resets the count.
 		for range 3 {
@@ -201,10 +201,10 @@ func TestRiseAndFall(t *testing.T) {
 			}
 		}
 		if st := webStatus(t, c); st.Health != "passing" {
-			t.Errorf("fell without three bad results in a row: %s", st.Health)
+			t.Errorf("health without three consecutive failures = %s, want passing", st.Health)
 		}
 		if got := fmt.Sprint(*changes); got != "[passing critical passing]" {
-			t.Errorf("told of %v", got)
+			t.Errorf("OnChange calls = %v, want [passing critical passing]", got)
 		}
 	})
 }
@@ -219,11 +219,11 @@ func TestIntervalIsJittered(t *testing.T) {
 			d := s.dials[i].Sub(s.dials[i-1])
 			seen[d] = true
 			if d < 9*time.Second || d > 11*time.Second {
-				t.Errorf("%v between two checks", d)
+				t.Errorf("%v between two checks, want 9s to 11s", d)
 			}
 		}
 		if len(s.dials) < 50 || len(seen) < len(s.dials)/2 {
-			t.Errorf("%d checks at %d different intervals", len(s.dials), len(seen))
+			t.Errorf("%d checks at %d different intervals, want at least 50 checks, with mostly different intervals", len(s.dials), len(seen))
 		}
 	})
 }
@@ -231,7 +231,7 @@ func TestIntervalIsJittered(t *testing.T) {
 func TestTTL(t *testing.T) {
 	withChecker(t, checks.Spec{TTL: 30 * time.Second}, nil, func(c *checks.Checker, _ *fakeTarget, changes *[]string) {
 		if st := webStatus(t, c); st.Health != "critical" || st.Output != "no report yet" {
-			t.Errorf("at first: %+v", st)
+			t.Errorf("status before any report = %+v, want critical with no report yet", st)
 		}
 		for range 10 {
 			if err := c.Report("web", checks.Passing, "fine"); err != nil {
@@ -239,30 +239,30 @@ func TestTTL(t *testing.T) {
 			}
 			time.Sleep(29 * time.Second)
 			if st := webStatus(t, c); st.Health != "passing" || st.Output != "fine" {
-				t.Fatalf("29 s after a sign of life: %+v", st)
+				t.Fatalf("status 29s after a report = %+v, want passing with its output", st)
 			}
 		}
 		time.Sleep(time.Second)
 		if st := webStatus(t, c); st.Health != "critical" || st.Output != "no report for 30s" {
-			t.Errorf("30 s after it: %+v", st)
+			t.Errorf("status 30s after a report = %+v, want critical with no report for 30s", st)
 		}
 		if err := c.Report("web", checks.Warning, "queue is long"); err != nil {
 			t.Fatal(err)
 		}
 		if st := webStatus(t, c); st.Health != "warning" {
-			t.Errorf("after a warning: %+v", st)
+			t.Errorf("status after a warning report = %+v, want warning", st)
 		}
 		if got := fmt.Sprint(*changes); got != "[passing critical warning]" {
-			t.Errorf("told of %v", got)
+			t.Errorf("OnChange calls = %v, want [passing critical warning]", got)
 		}
 		if err := c.Report("db", checks.Passing, ""); err != checks.ErrUnknown {
-			t.Errorf("pass for nobody: %v", err)
+			t.Errorf("Report(unknown service) = %v, want ErrUnknown", err)
 		}
 		if err := c.Set("tcp", checks.Spec{TCP: "10.0.0.1:1"}); err != nil {
 			t.Fatal(err)
 		}
 		if err := c.Report("tcp", checks.Passing, ""); err != checks.ErrNotTTL {
-			t.Errorf("pass for a tcp check: %v", err)
+			t.Errorf("Report(TCP check) = %v, want ErrNotTTL", err)
 		}
 	})
 }
@@ -281,7 +281,7 @@ func TestSilentTargetsDelayNoOtherCheck(t *testing.T) {
 			},
 			OnChange: func(name string) {
 				if name != "web" {
-					t.Errorf("%s changed", name)
+					t.Errorf("OnChange was called for %s, want only web", name)
 				}
 			},
 		})
@@ -296,16 +296,16 @@ func TestSilentTargetsDelayNoOtherCheck(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		if st := webStatus(t, c); st.Health != checks.Passing {
-			t.Errorf("after a second: %+v", st)
+			t.Errorf("status after 1s = %+v, want passing", st)
 		}
 		web.set(nil)
 		time.Sleep(5 * time.Second)
 		if st := webStatus(t, c); st.Health != checks.Critical {
-			t.Errorf("5 s after it has gone: %+v", st)
+			t.Errorf("status 5s after the target stopped = %+v, want critical", st)
 		}
 		_ = c.Set("s1")
 		if _, known := c.Status("s1"); known {
-			t.Error("s1 is still checked")
+			t.Error("s1 still has a status after its check was removed")
 		}
 		c.Close()
 		c.Close()
@@ -321,14 +321,14 @@ func TestSetAgainKeepsAndReplaces(t *testing.T) {
 			t.Fatal(err)
 		}
 		if st := webStatus(t, c); st.Health != "passing" {
-			t.Errorf("the same spec again: %s", st.Health)
+			t.Errorf("health after Set with the same spec = %s, want passing", st.Health)
 		}
 		spec.TCP = "10.0.0.1:2"
 		if err := c.Set("web", spec); err != nil {
 			t.Fatal(err)
 		}
 		if st := webStatus(t, c); st.Health != "critical" || st.Target != "10.0.0.1:2" {
-			t.Errorf("another spec: %+v", st)
+			t.Errorf("status after Set with a new target = %+v, want critical for 10.0.0.1:2", st)
 		}
 	})
 }
@@ -345,7 +345,7 @@ func TestChangedCheckKeepsTheHealth(t *testing.T) {
 				t.Fatal(err)
 			}
 			if st := webStatus(t, c); st.Health != want || st.Target != spec.Target() {
-				t.Errorf("%+v: got %+v, want %s", spec, st, want)
+				t.Errorf("status after Set(%+v) = %+v, want %s", spec, st, want)
 			}
 		}
 		http.Interval = 2 * time.Second
@@ -356,7 +356,7 @@ func TestChangedCheckKeepsTheHealth(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
 		if got := fmt.Sprint(*changes); got != "[passing critical]" {
-			t.Errorf("told of %v", got)
+			t.Errorf("OnChange calls = %v, want [passing critical]", got)
 		}
 		// An unhealthy service recovers with the first good result of the new check.
 		s.set(respondWith(okResponse))
@@ -376,7 +376,7 @@ func TestChangedCheckKeepsTheHealth(t *testing.T) {
 			for range 10 {
 				time.Sleep(time.Second)
 				if st := webStatus(t, c); st.Health != "critical" {
-					t.Fatalf("checked every %v: %s", every, st.Health)
+					t.Fatalf("health with a failing HTTP check every %v = %s, want critical", every, st.Health)
 				}
 			}
 		}
@@ -392,7 +392,7 @@ func TestChangedCheckKeepsTheHealth(t *testing.T) {
 		for _, want := range []string{"passing", "critical"} { // expires a minute after the last report
 			time.Sleep(39*time.Second + 500*time.Millisecond)
 			if st := webStatus(t, c); st.Health != want {
-				t.Errorf("got %+v, want %s", st, want)
+				t.Errorf("status after changing the TTL = %+v, want %s", st, want)
 			}
 		}
 	})
@@ -411,12 +411,12 @@ func TestSeveralChecks(t *testing.T) {
 			t.Helper()
 			synctest.Wait()
 			if st, _ := c.Status("web"); st.Health != health || st.Kind != kind {
-				t.Errorf("got %s by %s, want %s by %s", st.Health, st.Kind, health, kind)
+				t.Errorf("health = %s from the %s check, want %s from the %s check", st.Health, st.Kind, health, kind)
 			}
 		}
 		want("critical", "ttl")
 		if all := c.Statuses("web"); len(all) != 2 || all[0].Health != "passing" {
-			t.Errorf("the check that went on: %+v", all)
+			t.Errorf("Statuses() = %+v, want two, with the unchanged TCP check still passing", all)
 		}
 		if err := c.Report("web", "warning", "busy"); err != nil {
 			t.Fatal(err)
@@ -441,7 +441,7 @@ func TestReportsForOneCheck(t *testing.T) {
 			t.Helper()
 			synctest.Wait()
 			if all := c.Statuses("web"); all[0].Health+" "+all[1].Health != want {
-				t.Errorf("%s: got %+v, want %s", when, all, want)
+				t.Errorf("%s: Statuses() = %+v, want %s", when, all, want)
 			}
 		}
 		if err := c.Set("web", first, checks.Spec{TTL: time.Minute, ID: "b"}); err != nil {
@@ -456,14 +456,14 @@ func TestReportsForOneCheck(t *testing.T) {
 		time.Sleep(19 * time.Second)
 		want("59 s after the restored report", "passing warning")
 		time.Sleep(time.Second)
-		want("60 s after it", "passing critical")
+		want("60 s after the restored report", "passing critical")
 		if err := c.ReportOne("web", 1, checks.Passing, ""); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(40 * time.Second)
 		want("when the initial health has lapsed", "critical passing")
 		if err := c.ReportOne("web", 2, checks.Passing, ""); err != checks.ErrUnknown {
-			t.Errorf("a third check: %v", err)
+			t.Errorf("ReportOne(index out of range) = %v, want ErrUnknown", err)
 		}
 	})
 }
@@ -479,7 +479,7 @@ func TestFirstResultIsLogged(t *testing.T) {
 		time.Sleep(time.Minute)
 		c.Close()
 		if n := strings.Count(log.String(), "connection refused"); n != 1 {
-			t.Errorf("told %d times, want once:\n%s", n, log.String())
+			t.Errorf("the failure was logged %d times, want once:\n%s", n, log.String())
 		}
 	})
 }

@@ -31,11 +31,11 @@ func TestEager(t *testing.T) {
 			}
 			time.Sleep(starts + starts/8 + 11*time.Millisecond)
 			if st, _ := c.Status("db"); st.Health != Passing {
-				t.Errorf("started after %v: %+v", starts, st)
+				t.Errorf("service started after %v: status = %+v, want passing", starts, st)
 			}
 			time.Sleep(5 * time.Second)
 			if len(probes) != 1 {
-				t.Errorf("started after %v: %d probes since, want 1", starts, len(probes))
+				t.Errorf("service started after %v: %d successful probes, want 1", starts, len(probes))
 			}
 		})
 	}
@@ -64,13 +64,13 @@ func TestNewServiceIsProbedOften(t *testing.T) {
 		up.Store(true)
 		time.Sleep(2500 * time.Millisecond)
 		if st, _ := c.Status("web"); st.Health != Passing || passes.Load() != 3 {
-			t.Errorf("after %d passes: %+v", passes.Load(), st)
+			t.Errorf("status after %d passes = %+v, want passing after 3", passes.Load(), st)
 		}
 		up.Store(false)
 		probes.Store(0)
 		time.Sleep(90 * time.Second)
 		if n := probes.Load(); n > 10 {
-			t.Errorf("a later outage was probed %d times in 90 s", n)
+			t.Errorf("a later outage was probed %d times in 90 s, want at most 10", n)
 		}
 	})
 }

@@ -39,16 +39,16 @@ func FuzzProbe(f *testing.F) {
 		}
 		fields := b[5:]
 		if !slices.Equal(b, framed(fields)) {
-			t.Errorf("%q is taken for one message without compression", b)
+			t.Errorf("servingStatus accepted %q, which is not a single uncompressed message", b)
 		}
 		if got, ok := servingStatus(framed(fields, field(1, v))); !ok || got != v {
-			t.Errorf("%q, then status %d: got %d, %v", b, v, got, ok)
+			t.Errorf("servingStatus(%q followed by status %d) = %d, %v, want that last status", b, v, got, ok)
 		}
 		if got, ok := servingStatus(framed(fields, field(2+v>>36, v), []byte("\x12\x01x"))); !ok || got != status {
-			t.Errorf("%q, then another field: got %d, %v, want %d", b, got, ok, status)
+			t.Errorf("servingStatus(%q followed by other fields) = %d, %v, want %d", b, got, ok, status)
 		}
 		if last := field(1, v); !isRejected(framed(fields, last[:len(last)-1])) || !isRejected(b[:len(b)-1]) {
-			t.Errorf("%q is accepted with an end that is cut off", b)
+			t.Errorf("servingStatus accepted a truncated form of %q", b)
 		}
 	}
 	seeds.Add(f)
@@ -59,7 +59,7 @@ func FuzzProbe(f *testing.F) {
 		check(t, b, v)
 		check(t, framed(b), v) // random bytes rarely begin with their own length
 		if isRejected(framed(field(1, v))) {
-			t.Errorf("status %d is refused", v)
+			t.Errorf("servingStatus rejected a valid message with status %d", v)
 		}
 	})
 }
@@ -94,7 +94,7 @@ func checkHTTP(t *testing.T, answer []byte) {
 	health, output := c.probe(context.Background(), Spec{HTTP: "http://target/", Timeout: time.Hour}, func(string, string) {})
 	wronglyPasses := health == Passing && !status2xx.Match(answer)
 	if wronglyPasses || !allowedOutput.MatchString(output) {
-		t.Errorf("%q: got %s, %q", answer, health, output)
+		t.Errorf("probe with the response %q = %s, %q, want passing only for 2xx, and no text from the target", answer, health, output)
 	}
 }
 
@@ -106,6 +106,6 @@ func checkGRPC(t *testing.T, body []byte, status string) {
 	}, body, "web")
 	n, ok := servingStatus(body)
 	if want := ok && n == 1 && len(body) <= maxReply && status != "" && strings.Trim(status, "0") == ""; want != (health == Passing) {
-		t.Errorf("%q with status %q: got %s, %q", body, status, health, output)
+		t.Errorf("grpcHealth(%q, status %q) = %s, %q, want passing = %v", body, status, health, output, want)
 	}
 }

@@ -24,7 +24,7 @@ func TestGRPC(t *testing.T) {
 	mux.HandleFunc("POST /grpc.health.v1.Health/Check", func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		if r.ProtoMajor != 2 || r.Header.Get("Content-Type") != "application/grpc" || r.Header.Get("Te") != "trailers" {
-			t.Errorf("%s %v", r.Proto, r.Header)
+			t.Errorf("request = %s with headers %v, want HTTP/2 with gRPC's Content-Type and Te", r.Proto, r.Header)
 		}
 		service := ""
 		if len(body) > 7 {
@@ -46,7 +46,7 @@ func TestGRPC(t *testing.T) {
 		case "large":
 			answer = string(bytes.Repeat([]byte("x"), 1<<20))
 		default:
-			t.Errorf("asked for the service %q", service)
+			t.Errorf("the check asked for the unexpected service %q", service)
 		}
 		_, _ = io.WriteString(w, answer)
 		w.Header().Set("Grpc-Status", code)
@@ -103,12 +103,12 @@ func TestGRPCDialEndsWithItsProbe(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		synctest.Wait()
 		if n := dialing.Load(); n > 1 {
-			t.Errorf("%d dials at once for one check", n)
+			t.Errorf("%d dials at once for one check, want at most 1", n)
 		}
 		c.Close()
 		synctest.Wait()
 		if n := dialing.Load(); n > 0 {
-			t.Errorf("%d dials after Close", n)
+			t.Errorf("%d dials are still pending after Close, want 0", n)
 		}
 		time.Sleep(3 * time.Minute) // let any remaining dials finish
 	})

@@ -26,7 +26,7 @@ func TestGRPCGo(t *testing.T) {
 	serve := func(options ...grpc.ServerOption) string {
 		srv := grpc.NewServer(append(options, grpc.UnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			if end, has := ctx.Deadline(); !has || time.Until(end) > time.Minute {
-				t.Errorf("the deadline is %v", end)
+				t.Errorf("request deadline = %v, want one within a minute", end)
 			}
 			if md, _ := metadata.FromIncomingContext(ctx); fmt.Sprint(md[":authority"], md["authorization"]) != "[web] [Bearer a]" {
 				return nil, status.Error(codes.Unauthenticated, "")

@@ -62,7 +62,7 @@ func awaitStatus(t *testing.T, c *checks.Checker, done func(checks.Status) bool)
 		if st, _ := c.Status("web"); done(st) {
 			return st
 		} else if time.Now().After(end) {
-			t.Fatalf("the check stays at %+v", st)
+			t.Fatalf("timed out waiting for the expected status; last status: %+v", st)
 		}
 	}
 }
@@ -81,7 +81,7 @@ func expectProbe(t *testing.T, s checks.Spec, want ...string) {
 	st := awaitStatus(t, c, func(st checks.Status) bool { return !st.Checked.IsZero() })
 	for _, w := range want {
 		if got := st.Health + " " + st.Output; !strings.Contains(got, w) {
-			t.Errorf("%+v:\ngot %q, want %q", s, got, w)
+			t.Errorf("probe of %+v:\ngot %q, want it to contain %q", s, got, w)
 		}
 	}
 }
@@ -131,7 +131,7 @@ func TestRequest(t *testing.T) {
 				return
 			}
 			if got := <-asked; got != proto+" "+want {
-				t.Errorf("got  %s\nwant %s %s", got, proto, want)
+				t.Errorf("request:\n got %s\nwant %s %s", got, proto, want)
 			}
 		}
 	}
@@ -172,7 +172,7 @@ func TestRedirects(t *testing.T) {
 			}}
 			k := checks.Start(checks.Config{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 				if addr != "10.0.0.1:8080" {
-					t.Errorf("%+v: dials %s", c, addr)
+					t.Errorf("%+v: the check dialled %s, want only 10.0.0.1:8080", c, addr)
 				}
 				return s.dial(ctx, network, addr)
 			}})
@@ -183,7 +183,7 @@ func TestRedirects(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 			if st := webStatus(t, k); second != c.want || (st.Health == checks.Passing) != (c.want != "") {
-				t.Errorf("%+v: got %q, %+v", c, second, st)
+				t.Errorf("%+v: second request = %q, status = %+v, want %q, and passing only if the redirect is followed", c, second, st, c.want)
 			}
 		})
 	}
@@ -200,7 +200,7 @@ func TestBodyIsRead(t *testing.T) {
 	}, func(c *checks.Checker, _ *fakeTarget, _ *[]string) {
 		time.Sleep(2 * time.Second)
 		if st := webStatus(t, c); failed != nil || st.Output != "answers 200 OK" {
-			t.Errorf("the server gets %v; %+v", failed, st)
+			t.Errorf("server's write error = %v, status = %+v, want no error and 200 OK", failed, st)
 		}
 	})
 }

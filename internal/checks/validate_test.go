@@ -62,11 +62,11 @@ func TestValidate(t *testing.T) {
 		var field interface{ Field() string }
 		if !errors.As(err, &field) || field.Field() != c.field || !strings.Contains(err.Error(), c.text) ||
 			strings.Contains(err.Error(), "secret") || strings.Contains(err.Error(), "\n") {
-			t.Errorf("%+v: %v, want only %q about %q", c.spec, err, c.text, c.field)
+			t.Errorf("Validate(%+v) = %v, want one error containing %q for the field %q", c.spec, err, c.text, c.field)
 		}
 	}
 	if err := (spec{Rise: -1, Fall: 101, Interval: -1}).Validate(); strings.Count(err.Error(), "\n") != 3 {
-		t.Errorf("not all errors at once: %v", err)
+		t.Errorf("Validate() = %v, want all 4 errors", err)
 	}
 }
 
@@ -83,7 +83,7 @@ func TestOperatorOnly(t *testing.T) {
 		{checks.Spec{Header: http.Header{"Metadata-Flavor": {"a"}}}, true},
 	} {
 		if got := c.spec.OperatorOnlySetting(); (got != "") != c.want {
-			t.Errorf("%+v: got %q", c.spec, got)
+			t.Errorf("OperatorOnlySetting(%+v) = %q, want non-empty = %v", c.spec, got, c.want)
 		}
 	}
 }

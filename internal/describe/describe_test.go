@@ -30,7 +30,7 @@ func TestState(t *testing.T) {
 		{cluster.Left, cluster.CauseLeft, "left"},
 	} {
 		if got := describe.State(api.State(tt.state), api.Cause(tt.cause), addr); got != tt.want {
-			t.Errorf("%s, %s: got %q, want %q", tt.state, tt.cause, got, tt.want)
+			t.Errorf("State(%s, %s) = %q, want %q", tt.state, tt.cause, got, tt.want)
 		}
 	}
 }
@@ -38,7 +38,7 @@ func TestState(t *testing.T) {
 func TestInstanceWithPort(t *testing.T) {
 	for id, want := range map[string]string{"": "web:80", "web": "web:80", "web-80": "web:80", "web-2": "web (web-2):80"} {
 		if got := describe.InstanceWithPort(api.Service{Name: "web", ID: id, Port: 80}); got != want {
-			t.Errorf("id %q: got %q, want %q", id, got, want)
+			t.Errorf("InstanceWithPort(ID %q) = %q, want %q", id, got, want)
 		}
 	}
 }
@@ -50,7 +50,7 @@ func TestRunProblems(t *testing.T) {
 		"1 job and 1 election need attention": {{Problem: api.RunOverdue}, {Problem: api.RunFailing}},
 	} {
 		if got := describe.RunProblems(problems); got != want {
-			t.Errorf("got %q, want %q", got, want)
+			t.Errorf("RunProblems() = %q, want %q", got, want)
 		}
 	}
 }

@@ -88,7 +88,7 @@ func TestReloadEndsThePauseAfterFailures(t *testing.T) {
 				})
 				// The backoff is reset too, so the first delay is at most a second.
 				if i, found := slices.BinarySearch(log.starts, reloadAt); !found || len(log.starts) < i+2 {
-					t.Errorf("the workers started at %v", log.starts)
+					t.Errorf("the workers started at %v, want a start at the reload (%v) and another within a second", log.starts, reloadAt)
 				}
 			})
 		})
@@ -107,7 +107,7 @@ func TestOnlyAnImmediateSuccessIsPaused(t *testing.T) {
 			}
 			log := lead(t, nil, work, func(*Candidate) { time.Sleep(59500 * time.Millisecond) })
 			if !want(len(log.starts)) {
-				t.Errorf("workers that succeed after %v were started %d times in a minute", runTime, len(log.starts))
+				t.Errorf("workers that succeed after %v were started %d times in a minute, want 60 if they run for 1s and fewer than 15 otherwise", runTime, len(log.starts))
 			}
 		})
 	}
@@ -156,7 +156,7 @@ func TestEntryWriter(t *testing.T) {
 				got = append(got, <-steps)
 			}
 			if !slices.Equal(got, want) {
-				t.Errorf("got %q, want %q", got, want)
+				t.Errorf("entryWriter steps = %q, want %q", got, want)
 			}
 		}
 		w.setText("one")

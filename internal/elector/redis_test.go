@@ -30,7 +30,7 @@ func TestReleaseEndsWhileRedisHangs(t *testing.T) {
 		err = releaseLock(t.Context(), lock)
 		const want = releaseTimeout + 2*time.Second // Release continues for two seconds after its deadline
 		if took := time.Since(began); !errors.Is(err, context.DeadlineExceeded) || took != want {
-			t.Errorf("got %v after %v, want a timeout after %v", err, took, want)
+			t.Errorf("releaseLock() = %v after %v, want a timeout after %v", err, took, want)
 		}
 	})
 }

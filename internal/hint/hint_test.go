@@ -15,7 +15,7 @@ func TestCommand(t *testing.T) {
 		{Command("peer locks %s", strings.Repeat("x", maxName+1)), "`peer locks NAME`"},
 	} {
 		if c.got != c.want {
-			t.Errorf("got %s, want %s", c.got, c.want)
+			t.Errorf("Command() = %s, want %s", c.got, c.want)
 		}
 	}
 }
@@ -32,10 +32,10 @@ func TestQuote(t *testing.T) {
 		{"a\x00b", "NAME", "NAME"},
 	} {
 		if got := quoteUnix(c.name); got != c.unix {
-			t.Errorf("%q on Unix: got %s, want %s", c.name, got, c.unix)
+			t.Errorf("quoteUnix(%q) = %s, want %s", c.name, got, c.unix)
 		}
 		if got := quoteWindows(c.name); got != c.windows {
-			t.Errorf("%q on Windows: got %s, want %s", c.name, got, c.windows)
+			t.Errorf("quoteWindows(%q) = %s, want %s", c.name, got, c.windows)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func TestCommandInShell(t *testing.T) {
 			cmd.Stderr = t.Output()
 			got, err := cmd.Output()
 			if err != nil || string(got) != want.String() {
-				t.Errorf("got %q, %v\nwant %q", got, err, &want)
+				t.Errorf("shell output = %q, %v\nwant %q", got, err, &want)
 			}
 			if files, _ := os.ReadDir(cmd.Dir); len(files) > 0 {
 				t.Errorf("a name ran as shell code, and created %v", files)

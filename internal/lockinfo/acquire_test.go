@@ -74,7 +74,7 @@ func TestAcquireWithin(t *testing.T) {
 				opts := []lockclient.Option{counting[lockclient.Option](&requests)}
 				_, err = lockinfo.AcquireWithin(t.Context(), client, "demo", tt.wait, replyTimeout, errors.New("time is up"), opts)
 				if !errors.Is(err, tt.want) || requests != tt.requests {
-					t.Errorf("got %v after %d requests, want %v after %d", err, requests, tt.want, tt.requests)
+					t.Errorf("AcquireWithin() = %v after %d requests, want %v after %d", err, requests, tt.want, tt.requests)
 				}
 			})
 		})

@@ -40,12 +40,12 @@ func TestWhileListing(t *testing.T) {
 		}
 		began := time.Now()
 		if err := list(t.Context()); err != nil || time.Since(began) <= patience {
-			t.Errorf("got %v after %v, want a list that outlasts the patience", err, time.Since(began))
+			t.Errorf("List on a slow Redis = %v after %v, want success after more than %v", err, time.Since(began), patience)
 		}
 		server.Stall()
 		began = time.Now()
 		if err := list(t.Context()); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != patience {
-			t.Errorf("got %v after %v, want a timeout after %v", err, time.Since(began), patience)
+			t.Errorf("List on a stalled Redis = %v after %v, want a timeout after %v", err, time.Since(began), patience)
 		}
 	})
 }

@@ -24,7 +24,7 @@ func checkClass(t *testing.T, err error, want string) {
 		"too many files": neterr.TooManyFiles,
 	} {
 		if got := matches(err); got != (class == want) {
-			t.Errorf("%v: %q is %v, want the class %q", err, class, got, want)
+			t.Errorf("error %v: matches class %q = %v, want only the class %q", err, class, got, want)
 		}
 	}
 }

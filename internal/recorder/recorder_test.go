@@ -35,7 +35,7 @@ func TestEndIsWrittenWhenRedisReturns(t *testing.T) {
 		time.Sleep(reportRetryWindow)
 		r.Close(time.Second)
 		if len(written) != 1 || written[0].Outcome != api.RunLost || written[0].LastedMS != 10_000 || written[0].AgeMS < 60_000 {
-			t.Errorf("written: %+v", written)
+			t.Errorf("written reports = %+v, want one lost run that lasted 10s and is at least a minute old", written)
 		}
 	})
 }
@@ -53,11 +53,11 @@ func TestRedisThatHangsDelaysOnlyTheExit(t *testing.T) {
 		run.End(api.RunReport{Outcome: api.RunExited})
 		run.Submit()
 		if took := time.Since(began); took != 0 {
-			t.Errorf("the run was delayed by %v", took)
+			t.Errorf("Begin, End and Submit took %v, want no delay", took)
 		}
 		r.Close(flushTimeout)
 		if took := time.Since(began); took > flushTimeout {
-			t.Errorf("the exit was delayed by %v", took)
+			t.Errorf("Close took %v, want at most %v", took, flushTimeout)
 		}
 		time.Sleep(3 * reportTimeout) // lets the last attempts time out
 	})

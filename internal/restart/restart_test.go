@@ -46,7 +46,7 @@ func TestRanRecently(t *testing.T) {
 			}
 			check(t, os.Chtimes(dir, time.Now(), time.Now()))
 			if got := RanRecently(socket); got != tc.want {
-				t.Errorf("%s: got %v", name, got)
+				t.Errorf("%s: RanRecently() = %v, want %v", name, got, tc.want)
 			}
 		})
 	}
@@ -59,6 +59,6 @@ func TestMarkAliveReplacesALink(t *testing.T) {
 	info, err := os.Lstat(socket + ".alive")
 	check(t, err)
 	if !info.Mode().IsRegular() {
-		t.Errorf("got the mode %v", info.Mode())
+		t.Errorf("mode of the .alive file = %v, want a regular file", info.Mode())
 	}
 }

@@ -14,7 +14,7 @@ func TestFairly(t *testing.T) {
 		"ABCDefghi": "CDghi",
 	} {
 		if got := string(Fairly([]rune(items), 5, unicode.IsUpper)); got != want {
-			t.Errorf("%q: got %q, want %q", items, got, want)
+			t.Errorf("Fairly(%q) = %q, want %q", items, got, want)
 		}
 	}
 }

@@ -13,10 +13,10 @@ func TestBackoff(t *testing.T) {
 	b := retry.Backoff{First: time.Second, Max: 30 * time.Second}
 	for failures, want := range map[int]time.Duration{0: time.Second, 1: 2 * time.Second, 4: 16 * time.Second, 5: b.Max, 1 << 30: b.Max} {
 		if got := b.Delay(failures); got != want {
-			t.Errorf("after %d failures: %v, want %v", failures, got, want)
+			t.Errorf("Delay(%d) = %v, want %v", failures, got, want)
 		}
 		if got := b.Jittered(failures); got < want/2 || got > want {
-			t.Errorf("after %d failures, with jitter: %v, want %v to %v", failures, got, want/2, want)
+			t.Errorf("Jittered(%d) = %v, want %v to %v", failures, got, want/2, want)
 		}
 	}
 }
@@ -29,7 +29,7 @@ func TestSleep(t *testing.T) {
 		first := retry.Sleep(ctx, 2*time.Second)
 		second := retry.Sleep(ctx, 2*time.Second)
 		if !first || second || time.Since(start) != 3*time.Second {
-			t.Errorf("got %v and %v after %v", first, second, time.Since(start))
+			t.Errorf("two Sleep calls returned %v and %v after %v, want true and false after 3s", first, second, time.Since(start))
 		}
 	})
 }

@@ -30,16 +30,16 @@ func TestOnlyTheSandboxIsBlamed(t *testing.T) {
 		{"/broken/peer", syscall.EROFS, ""},
 	} {
 		if got := hintFromMounts(table, tt.path, tt.err); got != tt.want {
-			t.Errorf("%s, %v: got %q, want %q", tt.path, tt.err, got, tt.want)
+			t.Errorf("hintFromMounts(%s, %v) = %q, want %q", tt.path, tt.err, got, tt.want)
 		}
 	}
 }
 
 func TestPortFix(t *testing.T) {
 	if got := PortHint("127.0.0.1:53", syscall.EACCES); (got == LowPortHint) != (runtime.GOOS == "linux") {
-		t.Errorf("got %q", got)
+		t.Errorf("PortHint(port 53, EACCES) = %q, want LowPortHint on Linux only", got)
 	}
 	if got := PortHint("127.0.0.1:53", syscall.EADDRINUSE) + PortHint("127.0.0.1:8600", syscall.EACCES); got != "" {
-		t.Errorf("another cause: got %q", got)
+		t.Errorf("PortHint for another error or a high port = %q, want no hint", got)
 	}
 }

@@ -79,12 +79,12 @@ func TestGeneratedExpressionsFollowCron(t *testing.T) {
 		text := strings.Join([]string{"CRON_TZ=UTC", minute, hour, day, month, weekday}, " ")
 		s, err := Parse(text)
 		if err != nil {
-			t.Fatalf("%q: %v", text, err)
+			t.Fatalf("Parse(%q): %v", text, err)
 		}
 		for range 5 {
 			start := time.Date(2026, 1, 1, 0, r.IntN(4*365*24*60), 0, 0, time.UTC)
 			if got, want := s.next(start), next(start); !got.Equal(want) {
-				t.Fatalf("%q after %v: got %v, want %v", text, start, got, want)
+				t.Fatalf("%q: next(%v) = %v, want %v", text, start, got, want)
 			}
 		}
 	}

@@ -37,7 +37,7 @@ func TestDue(t *testing.T) {
 			continue
 		}
 		if got := due.Format("Mon 15:04 ") + due.Location().String(); got != tt.want || overdue.Sub(due) != 7*time.Minute {
-			t.Errorf("%s: due %s and overdue %v, want %s", name, got, overdue, tt.want)
+			t.Errorf("%s: Due() = %s, %v, want %s and overdue 7m later", name, got, overdue, tt.want)
 		}
 	}
 }
@@ -47,6 +47,6 @@ func TestDueReadsFormat3(t *testing.T) {
 	const text = `{"cron":"0 * * * *","at_least_ms":5400000,"connect_wait_ms":60000,"zone":"Asia/Tokyo","offset":32400,"at":1774594800}`
 	_, overdue := Due(lockclient.Run{Started: time.Unix(1774594800, 0), KeptExpect: time.Hour, Schedule: text})
 	if got := overdue.Format(time.RFC3339); got != "2026-03-27T18:06:00+09:00" {
-		t.Errorf("got %s", got)
+		t.Errorf("overdue time = %s, want 2026-03-27T18:06:00+09:00", got)
 	}
 }

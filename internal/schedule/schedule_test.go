@@ -31,11 +31,11 @@ func TestOverdueAfter(t *testing.T) {
 	} {
 		schedule, err := Parse(tt.expect)
 		if err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("%s: Parse: %v", name, err)
 		}
 		start, _ := time.Parse(time.RFC3339, tt.start)
 		if got := schedule.Expectation(start, 10*time.Minute, 2*time.Minute).Expect.String(); got != tt.want {
-			t.Errorf("%s: got %s, want %s", name, got, tt.want)
+			t.Errorf("%s: Expectation().Expect = %s, want %s", name, got, tt.want)
 		}
 	}
 }
@@ -46,7 +46,7 @@ func TestParseRefuses(t *testing.T) {
 		"0": "1s or more", "-1ms": "1s or more", "0d": "1s or more", "999999d": "such as 26h", "CRON_TZ=Mars @daily": "Europe/Berlin",
 	} {
 		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: got %v, want %q", text, err, want)
+			t.Errorf("Parse(%q) = %v, want an error containing %q", text, err, want)
 		}
 	}
 }

@@ -13,7 +13,7 @@ func TestHostZone(t *testing.T) {
 	environ := filepath.Join(etc, "environ")
 	t.Setenv("TZ", "Etc/UTC")
 	if got := hostZone(etc, environ); got != time.Local {
-		t.Errorf("without a file: got %v", got)
+		t.Errorf("hostZone() without a zone file = %v, want time.Local", got)
 	}
 	// The smallest zone file: no transitions, and one offset of 0x7e90 seconds.
 	tokyo := "TZif" + strings.Repeat("\x00", 35) + "\x01\x00\x00\x00\x04" + "\x00\x00\x7e\x90\x00\x00JST\x00"
@@ -23,10 +23,10 @@ func TestHostZone(t *testing.T) {
 		}
 	}
 	if got := zoneOf(time.Now().In(hostZone(etc, environ))); got.Name != "Asia/Tokyo" || got.Offset != 9*3600 {
-		t.Errorf("got %+v", got)
+		t.Errorf("hostZone() = %+v, want Asia/Tokyo at UTC+9", got)
 	}
 	t.Setenv("TZ", "UTC")
 	if got := hostZone(etc, environ); got != time.Local {
-		t.Errorf("with the TZ of process 1: got %v", got)
+		t.Errorf("hostZone() with the TZ of process 1 = %v, want time.Local", got)
 	}
 }

@@ -48,7 +48,7 @@ func TestOwnersAndModes(t *testing.T) {
 		{mode: 0o602}:            false,
 	} {
 		if got := hasPrivateMode(f); got != want {
-			t.Errorf("mode %04o of the user %d: private is %v, want %v", f.mode, f.uid, got, want)
+			t.Errorf("hasPrivateMode(mode %04o, uid %d) = %v, want %v", f.mode, f.uid, got, want)
 		}
 	}
 }
@@ -74,7 +74,7 @@ func TestMounts(t *testing.T) {
 		"/covered/key":                      false,
 	} {
 		if got := isSecretMountIn(table, path); got != want {
-			t.Errorf("%s: mounted is %v, want %v", path, got, want)
+			t.Errorf("isSecretMountIn(%s) = %v, want %v", path, got, want)
 		}
 	}
 }
@@ -84,7 +84,7 @@ func TestRealMounts(t *testing.T) {
 	if dir := os.Getenv("PEER_TEST_MOUNTS"); dir != "" {
 		for name, private := range map[string]bool{"volume/key": true, "single": true, "source": false} {
 			if _, err := Read(filepath.Join(dir, name)); (err == nil) != private {
-				t.Errorf("%s: %v; private is %v", name, err, private)
+				t.Errorf("Read(%s) = %v, want success = %v", name, err, private)
 			}
 		}
 		return
@@ -102,7 +102,7 @@ func TestRealMounts(t *testing.T) {
 		exec "$0" -test.run '^TestRealMounts$'`, os.Args[0])
 	cmd.Env = append(os.Environ(), "PEER_TEST_MOUNTS="+t.TempDir())
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("the test failed in its mount namespace: %v\n%s", err, out)
 	}
 }
 
@@ -149,10 +149,10 @@ func TestErrorsNameTheFix(t *testing.T) {
 	} {
 		b, err := ReadRegular(path)
 		if b != nil || err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "CANARY") {
-			t.Errorf("%s: %v; want %q", path, err, want)
+			t.Errorf("ReadRegular(%s) = %v, want an error containing %q and none of the secret", path, err, want)
 		}
 	}
 	if token, err := Token(open); token != "CANARY" {
-		t.Errorf("a client's token in an open file: %q, %v", token, err)
+		t.Errorf("Token(world-readable file) = %q, %v, want CANARY", token, err)
 	}
 }

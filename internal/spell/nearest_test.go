@@ -16,7 +16,7 @@ func TestNearest(t *testing.T) {
 		"frobnicate": "", "colour": "", "x": "", "": "", "wait_for_lock": "", strings.Repeat("a", 1<<20): "", // a huge input must not be slow
 	} {
 		if got := spell.Nearest(misspelt, words); got != want {
-			t.Errorf("%.20q: got %q, want %q", misspelt, got, want)
+			t.Errorf("Nearest(%.20q) = %q, want %q", misspelt, got, want)
 		}
 	}
 }

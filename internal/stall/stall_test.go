@@ -95,7 +95,7 @@ func TestDetectWithoutAgent(t *testing.T) {
 		"another waits":             {api.Lock{Waiters: []api.LockWaiter{{Node: "b"}}}, failing, false},
 	} {
 		if since := DetectWithoutAgent(epoch, tt.lock, tt.roster); since.IsZero() == tt.stalled {
-			t.Errorf("%s: stalled since %v", name, since)
+			t.Errorf("%s: DetectWithoutAgent() = %v, want stalled = %v", name, since, tt.stalled)
 		}
 	}
 }

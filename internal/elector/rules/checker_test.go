@@ -96,7 +96,7 @@ func TestEachRuleIsNeeded(t *testing.T) {
 					return
 				}
 			}
-			t.Error("the checker passes without this rule")
+			t.Error("the checker found no violation with this rule disabled, want one")
 		})
 	}
 }
@@ -112,7 +112,7 @@ func TestDampingIsNeeded(t *testing.T) {
 		}
 		w.run(10 * time.Minute)
 		if m := w.checker.violation; (m != nil) != wantMiss {
-			t.Errorf("with the rules %b taken out, the missed goal is %v:\n%s", disabled, m, w.formatTrace(None, *traceLines))
+			t.Errorf("disabled rules %b: violation = %v, want one only without damping:\n%s", disabled, m, w.formatTrace(None, *traceLines))
 		}
 	}
 }

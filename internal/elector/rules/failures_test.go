@@ -13,7 +13,7 @@ func TestSlowLeaderFailureDelaysTheTrial(t *testing.T) {
 	} {
 		f := New(Config{}, api.Election{}).failures
 		if got := f.record(simEpoch, 0, runTime, failureThreshold, "hung").trialAt.Sub(simEpoch); got != want {
-			t.Errorf("after a life of %v the pause is %v, want %v", runTime, got, want)
+			t.Errorf("retry delay after a run of %v = %v, want %v", runTime, got, want)
 		}
 	}
 }
@@ -28,10 +28,10 @@ func TestLegacyOwnerWaitsForItsTrial(t *testing.T) {
 	due := m.failures.record(simEpoch, 1, time.Second, failureThreshold, "hung").trialAt
 	m.Step(due.Add(-ms))
 	if m.shards[1].phase != idle {
-		t.Error("a waits for the shard before its trial is due")
+		t.Error("the candidate requested the failed shard before its retry was due")
 	}
 	m.Step(due)
 	if m.shards[1].phase != waiting {
-		t.Error("a does not wait for the shard when its trial is due")
+		t.Error("the candidate did not request the failed shard when its retry was due")
 	}
 }

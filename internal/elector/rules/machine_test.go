@@ -12,10 +12,10 @@ func TestHolderOfASlotAnnouncesItWhileItWorks(t *testing.T) {
 	m.Step(simEpoch)
 	m.OnGranted(0, 7)
 	if d := m.Step(simEpoch); d.State.Slot != 7 || len(d.OwnedShards) > 0 {
-		t.Errorf("while it works: slot %d, claims %v", d.State.Slot, d.OwnedShards)
+		t.Errorf("while the lock is held: Slot = %d, OwnedShards = %v, want 7 and none", d.State.Slot, d.OwnedShards)
 	}
 	m.OnLockLost(0)
 	if d := m.Step(simEpoch); d.State.Slot != 0 {
-		t.Errorf("after the loss: slot %d", d.State.Slot)
+		t.Errorf("Slot after losing the lock = %d, want 0", d.State.Slot)
 	}
 }

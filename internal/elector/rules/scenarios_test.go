@@ -30,7 +30,7 @@ func (w *world) join(h *host) {
 func wantLeader(t *testing.T, w *world, want string) {
 	t.Helper()
 	if k := w.checker.shards[0].worker; k == nil || k.process.host.name != want || w.checker.violation != nil {
-		t.Fatalf("%s does not lead, or a goal is missed (%v):\n%s", want, w.checker.violation, w.formatTrace(None, 40))
+		t.Fatalf("want host %s as the leader and no violation (got violation %v):\n%s", want, w.checker.violation, w.formatTrace(None, 40))
 	}
 }
 
@@ -92,7 +92,7 @@ func TestAgentRestartMovesNothing(t *testing.T) {
 		}
 		w.run(time.Minute)
 		if slices.Contains(before, nil) || !slices.Equal(workers(w), before) || w.checker.violation != nil {
-			t.Fatalf("seed %d, %+v: a worker has moved, or a goal is missed (%v):\n%s", seed, s, w.checker.violation, w.formatTrace(None, 40))
+			t.Fatalf("seed %d, %+v: want no worker moved and no violation (got violation %v):\n%s", seed, s, w.checker.violation, w.formatTrace(None, 40))
 		}
 	}
 }
@@ -139,7 +139,7 @@ func TestAgentAbsenceIsToldOnce(t *testing.T) {
 			m.OnAgentLost(simEpoch.Add(step.at), step.reason, step.mayRestart)
 		}
 		if got := told(step.at); got != step.want {
-			t.Errorf("at %v: told %q, want %q", step.at, got, step.want)
+			t.Errorf("notifications at %v = %q, want %q", step.at, got, step.want)
 		}
 	}
 }
@@ -162,7 +162,7 @@ func TestOutOfRotationFirst(t *testing.T) {
 			m.OnView(view(m.Step(simEpoch).OwnedShards...))
 			event(m)
 			if d := m.Step(simEpoch); does(d) || len(d.OwnedShards) > 0 {
-				t.Errorf("action %d: got %+v, want only the claim withdrawn", next, d)
+				t.Errorf("before action %d: Step() = %+v, want only the claim withdrawn", next, d)
 			}
 			now := simEpoch.Add(WithdrawTimeout)
 			if agentAnswers {
@@ -221,7 +221,7 @@ func TestAssignByAge(t *testing.T) {
 				}
 			}
 			if left != 0 || fewestMoves() != 0 {
-				t.Fatalf("%d shards, step %d: %d moves too many, uneven by %d", shards, step, -left, fewestMoves())
+				t.Fatalf("%d shards, step %d: %d moves too many, uneven by %d, want 0 and 0", shards, step, -left, fewestMoves())
 			}
 		}
 	}

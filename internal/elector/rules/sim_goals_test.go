@@ -25,11 +25,11 @@ const (
 var (
 	twoOwners                 = &goal{"two owners", 0, ""}
 	fallingFence              = &goal{"a falling fence", 0, ""}
-	twoCounts                 = &goal{"two counts at work", 0, ""}
-	groupEnded                = &goal{"a working candidate ended by another count", 0, ""}
-	outage                    = &goal{"a shard that can run does not, since the failure is known", resumeTime.Seconds(), "s"}
-	outageAfterRepair         = &goal{"the same, for a shard that has failed on its repaired host", (shardBackoff.Max + 5*time.Second).Seconds(), "s"}
-	outageLastResort          = &goal{"the same, if only an ineligible candidate can run it", (AgentRestartGrace + resumeTime).Seconds(), "s"}
+	twoCounts                 = &goal{"workers run with two different shard counts", 0, ""}
+	groupEnded                = &goal{"a working candidate is stopped by a different shard count", 0, ""}
+	outage                    = &goal{"downtime of a runnable shard after the failure is known", resumeTime.Seconds(), "s"}
+	outageAfterRepair         = &goal{"downtime of a shard that had failed on a now repaired host", (shardBackoff.Max + 5*time.Second).Seconds(), "s"}
+	outageLastResort          = &goal{"downtime of a shard that only an ineligible candidate can run", (AgentRestartGrace + resumeTime).Seconds(), "s"}
 	misplaced                 = &goal{"an owner is drained or cannot be found, beside an eligible one", (AgentRestartGrace + resumeTime).Seconds(), "s"}
 	bystanderStops            = &goal{"healthy workers stopped because of another shard's failure", 0, ""}
 	steadyMoves               = &goal{"moves in a steady state, apart from trials", 0, ""}
@@ -37,7 +37,7 @@ var (
 	settlingMoves             = &goal{"further moves in a minute of a shard that has just failed", 3, ""}
 	trialShards               = &goal{"shards that a failing host takes from healthy workers at a time", 1, ""}
 	recovery                  = &goal{"the spread is uneven after all repairs, beyond the proofs", (trialBackoff.Max + time.Minute).Seconds(), "s"}
-	silentStops               = &goal{"workers stopped without a reason told", 0, ""}
+	silentStops               = &goal{"workers stopped without a reported reason", 0, ""}
 	repeatedMessages          = &goal{"messages repeated in a steady state", 0, ""}
 	busySteps                 = &goal{"steps in a row that ask for the next at once", 5, ""}
 

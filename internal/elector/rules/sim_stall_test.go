@@ -8,12 +8,12 @@ import (
 )
 
 var (
-	unreportedStall = &goal{"a shard stands still, and an agent's verdict is ok", 30, "s"}
+	unreportedStall = &goal{"a shard is stalled, but an agent reports it as ok", 30, "s"}
 	// After a worker fails, its host reports itself as failing until the replacement has run twice as
 	// long as the failed worker did (see proofTime). A running shard that is reported as stalled
 	// counts as a false alarm only after that period.
 	falseAlarm               = &goal{"a shard runs, and is called stalled, beyond the proof", (stall.StableAfter + stall.SuspectStableAfter).Seconds(), "s"}
-	falseAlarmWithoutFailure = &goal{"the same, if no worker has failed", 3, "s"}
+	falseAlarmWithoutFailure = &goal{"a running shard is reported as stalled, though no worker failed", 3, "s"}
 )
 
 // A verdictRecord tracks one agent's verdict on whether the election is stalled.
