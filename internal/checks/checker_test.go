@@ -95,7 +95,7 @@ func webStatus(t *testing.T, c *checks.Checker) checks.Status {
 	return st
 }
 
-func TestAnswers(t *testing.T) {
+func TestResponseDeterminesHealthAndOutput(t *testing.T) {
 	httpSpec := checks.Spec{HTTP: "http://10.0.0.1:8080/healthz", Interval: time.Second, Timeout: 500 * time.Millisecond}
 	for name, c := range map[string]struct {
 		spec  checks.Spec
@@ -161,7 +161,7 @@ func respondEndlessly(head string) func(net.Conn) {
 
 // The health worsens after Fall bad results and improves after Rise good ones, and each change is
 // reported once.
-func TestRiseAndFall(t *testing.T) {
+func TestHealthChangesAtRiseAndFallThresholds(t *testing.T) {
 	spec := checks.Spec{HTTP: "http://10.0.0.1/", Interval: time.Second, Rise: 2, Fall: 3}
 	withChecker(t, spec, respondWith(okResponse), func(c *checks.Checker, s *fakeTarget, changes *[]string) {
 		if st := webStatus(t, c); st.Health != "critical" {
@@ -228,7 +228,7 @@ func TestIntervalIsJittered(t *testing.T) {
 	})
 }
 
-func TestTTL(t *testing.T) {
+func TestTTLCheckFailsWithoutReports(t *testing.T) {
 	withChecker(t, checks.Spec{TTL: 30 * time.Second}, nil, func(c *checks.Checker, _ *fakeTarget, changes *[]string) {
 		if st := webStatus(t, c); st.Health != "critical" || st.Output != "no report yet" {
 			t.Errorf("status before any report = %+v, want critical with no report yet", st)
@@ -313,7 +313,7 @@ func TestSilentTargetsDelayNoOtherCheck(t *testing.T) {
 	})
 }
 
-func TestSetAgainKeepsAndReplaces(t *testing.T) {
+func TestSetResetsHealthOnlyForANewTarget(t *testing.T) {
 	spec := checks.Spec{TCP: "10.0.0.1:1", Interval: time.Second}
 	withChecker(t, spec, func(net.Conn) {}, func(c *checks.Checker, _ *fakeTarget, _ *[]string) {
 		time.Sleep(time.Second)
@@ -399,7 +399,7 @@ func TestChangedCheckKeepsTheHealth(t *testing.T) {
 }
 
 // The worst of several checks counts, and a report applies only to the TTL checks.
-func TestSeveralChecks(t *testing.T) {
+func TestWorstCheckDeterminesHealth(t *testing.T) {
 	tcp := checks.Spec{TCP: "10.0.0.1:1", Interval: time.Second, Rise: 1, Fall: 1}
 	ttl := checks.Spec{TTL: 10 * time.Second}
 	withChecker(t, tcp, func(net.Conn) {}, func(c *checks.Checker, s *fakeTarget, _ *[]string) {
@@ -434,7 +434,7 @@ func TestSeveralChecks(t *testing.T) {
 
 // A report can target a single TTL check. A report restored after a restart keeps its original
 // expiry.
-func TestReportsForOneCheck(t *testing.T) {
+func TestReportOneAndRestoreAffectOneTTLCheck(t *testing.T) {
 	first := checks.Spec{TTL: time.Minute, ID: "a", Initial: checks.Passing}
 	withChecker(t, first, nil, func(c *checks.Checker, _ *fakeTarget, _ *[]string) {
 		want := func(when, want string) {

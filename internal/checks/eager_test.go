@@ -12,7 +12,7 @@ import (
 
 // An eager check passes soon after its service starts, however late that is, and then uses its
 // normal interval.
-func TestEager(t *testing.T) {
+func TestEagerCheckPassesSoonAfterServiceStarts(t *testing.T) {
 	for _, starts := range []time.Duration{0, 50 * time.Millisecond, 4 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			up := time.Now().Add(starts)

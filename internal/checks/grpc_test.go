@@ -19,7 +19,7 @@ import (
 )
 
 // A gRPC check interprets the responses of a health server that uses HTTP/2 without TLS.
-func TestGRPC(t *testing.T) {
+func TestGRPCCheckInterpretsHealthResponses(t *testing.T) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /grpc.health.v1.Health/Check", func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)

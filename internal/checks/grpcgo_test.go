@@ -21,7 +21,7 @@ import (
 
 // Checks work against grpc-go's health server, configured to require a deadline, an authority and a
 // token.
-func TestGRPCGo(t *testing.T) {
+func TestGRPCCheckWorksWithGRPCGoServer(t *testing.T) {
 	t.Parallel()
 	serve := func(options ...grpc.ServerOption) string {
 		srv := grpc.NewServer(append(options, grpc.UnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {

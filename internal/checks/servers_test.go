@@ -102,7 +102,7 @@ func startServer(t *testing.T, cfg *tls.Config, h http.HandlerFunc) string {
 
 func okHandler(http.ResponseWriter, *http.Request) {}
 
-func TestRequest(t *testing.T) {
+func TestHTTPCheckSendsConfiguredRequest(t *testing.T) {
 	t.Parallel()
 	cfg, _ := newCertificate(t, time.Hour, "web")
 	h2 := cfg.Clone()
@@ -137,7 +137,7 @@ func TestRequest(t *testing.T) {
 	}
 }
 
-func TestRedirects(t *testing.T) {
+func TestRedirectsStayOnSameHostAndPort(t *testing.T) {
 	for _, c := range []struct {
 		code     int
 		location string
@@ -191,7 +191,7 @@ func TestRedirects(t *testing.T) {
 
 // A check reads the whole of a large body, even one that starts late, so the server gets no write
 // error.
-func TestBodyIsRead(t *testing.T) {
+func TestHTTPCheckReadsWholeBody(t *testing.T) {
 	var failed error
 	withChecker(t, checks.Spec{HTTP: "http://10.0.0.1/"}, func(c net.Conn) {
 		respondWith("HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\n")(c)
@@ -274,7 +274,7 @@ func startProgram(t *testing.T, need, program, addr string, args ...string) {
 	awaitStatus(t, c, func(st checks.Status) bool { return st.Health == checks.Passing })
 }
 
-func TestNginx(t *testing.T) {
+func TestHTTPCheckWorksWithNginx(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	_, cert := newCertificate(t, time.Hour, "shop.example")
@@ -305,7 +305,7 @@ http {
 	expectProbe(t, checks.Spec{HTTP: "http://" + secure + "/health", Header: host, TLSSkipVerify: true}, "critical", "unrecognized name")
 }
 
-func TestPython(t *testing.T) {
+func TestHTTPCheckWorksWithPythonServer(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	dir := t.TempDir()

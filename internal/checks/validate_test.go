@@ -70,7 +70,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-func TestOperatorOnly(t *testing.T) {
+func TestOperatorOnlySetting(t *testing.T) {
 	for _, c := range []struct {
 		spec checks.Spec
 		want bool

@@ -76,7 +76,7 @@ func TestFailoverCountsFromTheLastPass(t *testing.T) {
 	}
 }
 
-func TestReloadEndsThePauseAfterFailures(t *testing.T) {
+func TestReloadResetsFailureBackoff(t *testing.T) {
 	for name, reload := range map[string]func(*Candidate){"restart": (*Candidate).RestartWorkers, "forward": (*Candidate).ForgetFailures} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -95,7 +95,7 @@ func TestReloadEndsThePauseAfterFailures(t *testing.T) {
 	}
 }
 
-func TestOnlyAnImmediateSuccessIsPaused(t *testing.T) {
+func TestWorkerBacksOffOnlyIfItExitsWithinASecond(t *testing.T) {
 	for runTime, want := range map[time.Duration]func(starts int) bool{
 		time.Second:            func(starts int) bool { return starts == 60 },
 		999 * time.Millisecond: func(starts int) bool { return starts < 15 },

@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-func TestReleaseEndsWhileRedisHangs(t *testing.T) {
+func TestReleaseTimesOutWhileRedisHangs(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		network := memnet.New(1, memnet.Link{Latency: time.Millisecond})
 		redis := testredis.StartSimulated(t, network.Host("10.0.0.1"))

@@ -11,7 +11,7 @@ import (
 
 // A user pastes the text between the backticks into a shell. The program receives the exact name,
 // and nothing else runs.
-func TestCommandInShell(t *testing.T) {
+func TestCommandPassesNamesSafelyThroughShell(t *testing.T) {
 	names := []string{
 		"plain", "", "db backup", "two  spaces", " x ", "it's", `"x"`, "$HOME", "$(touch ran)", "`touch ran`",
 		"'; touch ran; '", `\'; touch ran; \'`, "a>ran", "{a,b}", "/*", "=ls", "%s`", "-x", "--help", "-`x` 1",

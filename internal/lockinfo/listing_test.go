@@ -15,7 +15,7 @@ import (
 )
 
 // A listing may outlast its timeout while Redis keeps responding, but times out once Redis stalls.
-func TestWhileListing(t *testing.T) {
+func TestListingTimesOutOnlyWhenRedisStalls(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		network := memnet.New(1, memnet.Link{})
 		server := testredis.StartSimulated(t, network.Host("10.0.0.1"))

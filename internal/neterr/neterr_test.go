@@ -29,7 +29,7 @@ func checkClass(t *testing.T, err error, want string) {
 	}
 }
 
-func TestErrorsOfRealSockets(t *testing.T) {
+func TestRealSocketErrorsAreClassified(t *testing.T) {
 	addr := "127.0.0.1:" + testenv.FreePort()
 	_, err := net.Dial("tcp", addr)
 	checkClass(t, err, "refused")
@@ -59,7 +59,7 @@ func TestErrorsOfRealSockets(t *testing.T) {
 	checkClass(t, err, "reset")
 }
 
-func TestErrorsOfSimulatedSockets(t *testing.T) {
+func TestSimulatedSocketErrorsAreClassified(t *testing.T) {
 	checkClass(t, nil, "")
 	for err, want := range map[error]string{
 		syscall.ECONNREFUSED:   "refused",

@@ -13,7 +13,7 @@ import (
 
 // A run loses its lock while Redis is down. Its report is written when Redis returns, with the
 // original times.
-func TestEndIsWrittenWhenRedisReturns(t *testing.T) {
+func TestRunReportIsWrittenWhenRedisReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		back := time.Now().Add(time.Minute)
 		var mu sync.Mutex

@@ -5,7 +5,7 @@ import (
 	"unicode"
 )
 
-func TestFairly(t *testing.T) {
+func TestFairlyKeepsNewestItemsOfEachGroup(t *testing.T) {
 	for items, want := range map[string]string{
 		"":          "",
 		"aB":        "aB",

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestOnlyTheSandboxIsBlamed(t *testing.T) {
+func TestHintIsGivenOnlyForSandboxErrors(t *testing.T) {
 	const table = `20 1 8:1 / / ro,relatime shared:1 - ext4 /dev/sda1 rw
 21 20 0:22 /systemd/inaccessible/dir /home ro,nosuid - tmpfs tmpfs rw,mode=755
 22 20 8:1 /tmp/systemd-private-0a-peer.service-Xy/tmp /tmp rw,relatime - ext4 /dev/sda1 rw
@@ -35,7 +35,7 @@ func TestOnlyTheSandboxIsBlamed(t *testing.T) {
 	}
 }
 
-func TestPortFix(t *testing.T) {
+func TestPortHint(t *testing.T) {
 	if got := PortHint("127.0.0.1:53", syscall.EACCES); (got == LowPortHint) != (runtime.GOOS == "linux") {
 		t.Errorf("PortHint(port 53, EACCES) = %q, want LowPortHint on Linux only", got)
 	}

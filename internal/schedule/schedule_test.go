@@ -7,7 +7,7 @@ import (
 	_ "time/tzdata"
 )
 
-func TestOverdueAfter(t *testing.T) {
+func TestExpectationComputesTimeUntilOverdue(t *testing.T) {
 	for name, tt := range map[string]struct{ expect, start, want string }{
 		"a duration":                {"26h", "2026-03-06T03:00:00Z", "26h0m0s"},
 		"days":                      {"7d", "2026-03-06T03:00:00Z", "168h0m0s"},
@@ -40,7 +40,7 @@ func TestOverdueAfter(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseRejectsInvalidSchedules(t *testing.T) {
 	for text, want := range map[string]string{
 		"": "such as 26h", "1w": "such as 26h", "0 3 * *": "such as 26h", "0 25 * * *": "25", "@every 1h": "such as 26h",
 		"0": "1s or more", "-1ms": "1s or more", "0d": "1s or more", "999999d": "such as 26h", "CRON_TZ=Mars @daily": "Europe/Berlin",

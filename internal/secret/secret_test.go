@@ -35,7 +35,7 @@ type fakeFileInfo struct {
 func (f fakeFileInfo) Mode() fs.FileMode { return f.mode }
 func (f fakeFileInfo) Sys() any          { return &syscall.Stat_t{Uid: f.uid} }
 
-func TestOwnersAndModes(t *testing.T) {
+func TestHasPrivateMode(t *testing.T) {
 	for f, want := range map[fakeFileInfo]bool{
 		{mode: 0o600, uid: 1000}: true,
 		{mode: 0o400, uid: 1000}: true,
@@ -53,7 +53,7 @@ func TestOwnersAndModes(t *testing.T) {
 	}
 }
 
-func TestMounts(t *testing.T) {
+func TestSecretMountsAreRecognized(t *testing.T) {
 	const table = `1 0 0:50 / / ro,relatime master:1 - overlay overlay rw,lowerdir=/l
 2 1 0:51 / /etc/peer/keys ro,relatime - tmpfs tmpfs rw,size=65536k
 3 1 0:52 / /tmp rw,nosuid - tmpfs tmpfs rw
@@ -80,7 +80,7 @@ func TestMounts(t *testing.T) {
 }
 
 // Read recognizes real secret mounts. The test creates them by running itself in a mount namespace.
-func TestRealMounts(t *testing.T) {
+func TestReadAcceptsRealSecretMounts(t *testing.T) {
 	if dir := os.Getenv("PEER_TEST_MOUNTS"); dir != "" {
 		for name, private := range map[string]bool{"volume/key": true, "single": true, "source": false} {
 			if _, err := Read(filepath.Join(dir, name)); (err == nil) != private {
@@ -99,14 +99,14 @@ func TestRealMounts(t *testing.T) {
 		mkdir volume/..v1; echo a >volume/..v1/key; ln -s ..v1 volume/..data; ln -s ..data/key volume/key
 		mount -o remount,bind,ro volume
 		echo a >source; touch single; mount --bind source single
-		exec "$0" -test.run '^TestRealMounts$'`, os.Args[0])
+		exec "$0" -test.run '^TestReadAcceptsRealSecretMounts$'`, os.Args[0])
 	cmd.Env = append(os.Environ(), "PEER_TEST_MOUNTS="+t.TempDir())
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("the test failed in its mount namespace: %v\n%s", err, out)
 	}
 }
 
-func TestContent(t *testing.T) {
+func TestPasswordAndTokenAreDecodedAndTrimmed(t *testing.T) {
 	for _, c := range []struct{ content, password, token string }{
 		{"s3cret", "s3cret", "s3cret"},
 		{"s3cret\n", "s3cret", "s3cret"},

@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-func TestSlowLeaderFailureDelaysTheTrial(t *testing.T) {
+func TestLeaderRetryDelayGrowsWithRunTime(t *testing.T) {
 	for runTime, want := range map[time.Duration]time.Duration{
 		time.Second: 10 * time.Second, 40 * time.Second: 80 * time.Second, time.Hour: 5 * time.Minute,
 	} {
@@ -20,7 +20,7 @@ func TestSlowLeaderFailureDelaysTheTrial(t *testing.T) {
 
 // A candidate waits until its trial is due before it requests a shard that has failed on it. This
 // holds even if candidates have no state, as with v0.3.0 agents, and the plan assigns it the shard.
-func TestLegacyOwnerWaitsForItsTrial(t *testing.T) {
+func TestLegacyOwnerWaitsBeforeRetryingFailedShard(t *testing.T) {
 	m := New(Config{ID: "1", Shards: 2, HasAgent: true}, api.Election{Node: "a", Candidates: []api.Candidate{
 		{ID: "1", Node: "a", Shards: 2},
 		{ID: "2", Node: "b", Shards: 2, Owned: []api.Owned{{Shard: 0, Fence: 1}, {Shard: 1, Fence: 2}}},

@@ -6,7 +6,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-func TestHolderOfASlotAnnouncesItWhileItWorks(t *testing.T) {
+func TestSemaphoreSlotIsAnnouncedWhileHeld(t *testing.T) {
 	view := api.Election{Node: "a", Candidates: []api.Candidate{{ID: "1", Node: "a", State: &api.CandidateState{}}}}
 	m := New(Config{ID: "1", HasAgent: true, Semaphore: true, Random: func() float64 { return 0 }}, view)
 	m.Step(simEpoch)

@@ -34,7 +34,7 @@ func wantLeader(t *testing.T, w *world, want string) {
 	}
 }
 
-func TestPriority(t *testing.T) {
+func TestOnlyHigherPriorityPreemptsLeader(t *testing.T) {
 	for priority, want := range map[int]string{1: "a", 2: "a", 3: "c"} {
 		w := newLeaderWorld(2, 0, priority)
 		w.join(w.allHosts[2])
@@ -47,7 +47,7 @@ func TestPriority(t *testing.T) {
 	}
 }
 
-func TestHandover(t *testing.T) {
+func TestHandoverGoesOnlyToEligibleHost(t *testing.T) {
 	for _, tt := range []struct {
 		to      string
 		drained bool // host c is drained
@@ -65,7 +65,7 @@ func TestHandover(t *testing.T) {
 
 // No worker moves when agents stop or are killed, singly or in groups, and return within
 // AgentRestartGrace.
-func TestAgentRestartMovesNothing(t *testing.T) {
+func TestAgentRestartMovesNoWorkers(t *testing.T) {
 	workers := func(w *world) []*worker {
 		var all []*worker
 		for _, s := range w.checker.shards[:max(w.shards, 1)] {
@@ -97,7 +97,7 @@ func TestAgentRestartMovesNothing(t *testing.T) {
 	}
 }
 
-func TestAgentThatStaysAwayCountsAsDrain(t *testing.T) {
+func TestLongAgentOutageCountsAsDrain(t *testing.T) {
 	w := newLeaderWorld()
 	w.change(w.allHosts[0], "agent stops", true, func() { w.stopAgent(w.allHosts[0]) })
 	w.run(AgentRestartGrace - 100*ms)
@@ -106,7 +106,7 @@ func TestAgentThatStaysAwayCountsAsDrain(t *testing.T) {
 	wantLeader(t, w, "b")
 }
 
-func TestAgentAbsenceIsToldOnce(t *testing.T) {
+func TestAgentOutageIsReportedOnce(t *testing.T) {
 	view := api.Election{Node: "a"}
 	m := New(Config{ID: "1", HasAgent: true}, view)
 	told := func(at time.Duration) string {
@@ -144,7 +144,7 @@ func TestAgentAbsenceIsToldOnce(t *testing.T) {
 	}
 }
 
-func TestOutOfRotationFirst(t *testing.T) {
+func TestClaimIsWithdrawnBeforeStopOrRestart(t *testing.T) {
 	view := func(owned ...api.Owned) api.Election {
 		return api.Election{Node: "a", Candidates: []api.Candidate{{ID: "1", Node: "a", Shards: 1, State: new(api.CandidateState), Owned: owned}}}
 	}
