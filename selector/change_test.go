@@ -60,7 +60,7 @@ func TestChangeIsLikeSet(t *testing.T) {
 
 			for s, fresh := range map[*selector.Selector[backend]]*selector.Selector[backend]{s: fresh, view: freshView} {
 				if got, want := states(s), states(fresh); !maps.Equal(got, want) {
-					t.Errorf("%s, %v:\ngot  %v\nwant %v", name, policy, got, want)
+					t.Errorf("%s, %v: peer states after Change:\ngot  %v\nwant %v", name, policy, got, want)
 				}
 				if policy != selector.ByKey {
 					continue
@@ -104,7 +104,7 @@ func TestNewPeerGetsRandomPlace(t *testing.T) {
 			places[slices.Index(slices.Collect(s.All()), "new")]++
 		}
 		if slices.Min(places[:]) < 75 || slices.Max(places[:]) > 125 {
-			t.Errorf("got places %v, want about 100 each", places)
+			t.Errorf("counts of the new peer's positions = %v, want about 100 each", places)
 		}
 	})
 }
@@ -121,7 +121,7 @@ func TestSlowStartBeginsAndEnds(t *testing.T) {
 				t.Errorf("the new peer got %d of 1100 turns, want %d to %d", got, want[0], want[1])
 			}
 			if got := testing.AllocsPerRun(10, func() { _, _ = s.Next() }); got != 0 {
-				t.Errorf("Next allocates %v times", got)
+				t.Errorf("Next allocates %v times, want 0", got)
 			}
 			time.Sleep(time.Minute)
 		}

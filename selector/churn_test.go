@@ -77,13 +77,13 @@ func churnAll(t *testing.T, policy selector.Policy, n, steps int) {
 		t.Helper()
 		if err != nil {
 			if s.Len() > 0 || errors.Is(err, selector.ErrNoPeers) != (len(now) == 0) {
-				t.Fatalf("got %v with %d of %d", err, s.Len(), len(now))
+				t.Fatalf("pick error = %v with %d of %d peers matching, want an error only if none match, and ErrNoPeers only for an empty set", err, s.Len(), len(now))
 			}
 			return
 		}
 		failsFilter := filtered && !passes(b)
 		if now[b.name] != b || failsFilter {
-			t.Fatalf("got %+v, which is not as the last Set named it or does not pass", b)
+			t.Fatalf("picked %+v, which is stale, removed or fails the filter", b)
 		}
 	}
 	set()
@@ -120,7 +120,7 @@ func churnAll(t *testing.T, policy selector.Policy, n, steps int) {
 			for b, tier := range x.Order(want) {
 				check(x, b, nil, filtered)
 				if seen[b.name] || tier < last || slices.Contains(want.Exclude, b.name) {
-					t.Fatalf("order yields %s of tier %v after %v, twice: %v", b.name, tier, last, seen[b.name])
+					t.Fatalf("Order yielded %s in tier %v after tier %v (duplicate: %v), want each non-excluded peer once, in tier order", b.name, tier, last, seen[b.name])
 				}
 				seen[b.name] = true
 				last = tier
@@ -132,7 +132,7 @@ func churnAll(t *testing.T, policy selector.Policy, n, steps int) {
 				}
 			}
 			if len(seen)+excluded != x.Len() {
-				t.Fatalf("order yields %d without %d excluded, of %d", len(seen), excluded, x.Len())
+				t.Fatalf("Order yielded %d peers with %d excluded, want them to add up to %d", len(seen), excluded, x.Len())
 			}
 		case 5, 6:
 			best := selector.LastResort
@@ -146,7 +146,7 @@ func churnAll(t *testing.T, policy selector.Policy, n, steps int) {
 			if err == nil {
 				inFlight = append(inFlight, turn)
 				if turn.Tier != best {
-					t.Fatalf("got a turn of tier %v, the best there is %v", turn.Tier, best)
+					t.Fatalf("Take() returned tier %v, want the best available tier %v", turn.Tier, best)
 				}
 			}
 		case 7:
@@ -185,7 +185,7 @@ func TestConcurrentEverything(t *testing.T) {
 				for i := range 3000 {
 					turn, err := s.Where("b", func(b backend) bool { return b.name[0] == 'b' }).Take(selector.Want{Key: fmt.Sprint(i % 10)})
 					if err != nil || turn.Peer.name[0] != 'b' {
-						t.Errorf("got %v, %v", turn.Peer, err)
+						t.Errorf("Take() = %v, %v, want a peer that matches the filter", turn.Peer, err)
 						return
 					}
 					if _, err := s.Next(); err != nil {
@@ -210,7 +210,7 @@ func TestConcurrentEverything(t *testing.T) {
 		writer.Wait()
 		for _, st := range s.Where("b", nil).Explain(selector.Want{}) {
 			if st.Load != 0 {
-				t.Errorf("%v: %s has %d in hand when all turns are done", policy, st.ID, st.Load)
+				t.Errorf("%v: %s has %d requests in flight after all are done, want 0", policy, st.ID, st.Load)
 			}
 		}
 	}
@@ -224,6 +224,6 @@ func TestChangeKeepsNobodyWhoLeft(t *testing.T) {
 		s.Change([]string{fmt.Sprint("n", i+1)}, []string{fmt.Sprint("n", i)})
 	}
 	if kept := int64(heap()) - int64(before); kept > 2<<20 {
-		t.Errorf("%d peers keep %d KiB after 100,000 replacements", s.Len(), kept>>10)
+		t.Errorf("%d peers keep %d KiB after 100,000 replacements, want at most 2 MiB", s.Len(), kept>>10)
 	}
 }

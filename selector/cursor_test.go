@@ -18,7 +18,7 @@ func TestCursor(t *testing.T) {
 		s := selector.New(selector.Config[backend]{ID: byName, Seed: "me", Policy: policy, Weight: weightOf})
 		c := s.Cursor()
 		if _, err := c.Next(); !errors.Is(err, selector.ErrNoPeers) {
-			t.Errorf("%v: got %v of nobody, want ErrNoPeers", policy, err)
+			t.Errorf("%v: Next() without peers = %v, want ErrNoPeers", policy, err)
 		}
 		base := backends(append(repeat(10, 1), repeat(10, 3)...)...)
 		s.Set(base)
@@ -50,17 +50,17 @@ func TestCursor(t *testing.T) {
 			most = max(most, x)
 		}
 		if most/least > 1.15 {
-			t.Errorf("%v: got most/fewest turns %.3f for a cursor, want about 1", policy, most/least)
+			t.Errorf("%v: ratio of most to fewest picks = %.3f, want about 1", policy, most/least)
 		}
 		s.Set(base[:1])
 		for range 3 {
 			if p, err := c.Next(); err != nil || p.name != "b0" {
-				t.Errorf("%v: got %v, %v, want b0", policy, p, err)
+				t.Errorf("%v: Next() = %v, %v, want b0", policy, p, err)
 			}
 		}
 		s.Set(nil)
 		if _, err := c.Next(); !errors.Is(err, selector.ErrNoPeers) {
-			t.Errorf("%v: got %v of nobody, want ErrNoPeers", policy, err)
+			t.Errorf("%v: Next() without peers = %v, want ErrNoPeers", policy, err)
 		}
 	}
 }
@@ -85,7 +85,7 @@ func TestCursorGoesOn(t *testing.T) {
 			}
 			s.Set(minus(peers, order[1:1+i]))
 			if p, err := c.Next(); err != nil || p != order[1+i] {
-				t.Errorf("%d after %s are gone: got %q, %v, want %q", i, order[0], p, err, order[1+i])
+				t.Errorf("after removing the %d peers that follow %s: Next() = %q, %v, want %q", i, order[0], p, err, order[1+i])
 			}
 		}
 	}
@@ -134,7 +134,7 @@ func TestCursorGoesOnToWeights(t *testing.T) {
 	s.Set(backends(1, 2, 3))
 	for c, want := range cursors {
 		if got, _ := c.Next(); got.name != want {
-			t.Errorf("got %s, want %s", got.name, want)
+			t.Errorf("Next() after the weight change = %s, want %s", got.name, want)
 		}
 	}
 }
@@ -160,13 +160,13 @@ func TestCursorSeesTimePass(t *testing.T) {
 		a := seen(c)
 		b := seen(w)
 		if a != 2 || b != 1 {
-			t.Errorf("got %d and %d peers while one cools, want 2 and 1", a, b)
+			t.Errorf("during a cooldown the cursors picked %d and %d peers, want 2 and 1", a, b)
 		}
 		time.Sleep(2 * time.Second)
 		a = seen(c)
 		b = seen(w)
 		if a != 3 || b != 2 {
-			t.Errorf("got %d and %d peers later, want 3 and 2", a, b)
+			t.Errorf("after the cooldown the cursors picked %d and %d peers, want 3 and 2", a, b)
 		}
 	})
 }
@@ -216,7 +216,7 @@ func TestCursorAfterAllAreReplaced(t *testing.T) {
 	start := time.Now()
 	p, err := c.Next()
 	if err != nil || !strings.HasPrefix(p, "new") {
-		t.Errorf("got %q, %v, want a new peer", p, err)
+		t.Errorf("Next() = %q, %v, want a new peer", p, err)
 	}
 	if took := time.Since(start); took > 200*time.Millisecond {
 		t.Errorf("one pick took %v, want some milliseconds", took)

@@ -11,6 +11,6 @@ func TestDeprecatedPolicy(t *testing.T) {
 	own := s.Policy()
 	derived := s.With(selector.ByKey).Policy()
 	if own != selector.Weighted || derived != selector.ByKey {
-		t.Errorf("got %v and %v, want weighted and by_key", own, derived)
+		t.Errorf("Policy() = %v, and %v after With, want weighted and by_key", own, derived)
 	}
 }

@@ -18,21 +18,21 @@ func TestWhere(t *testing.T) {
 	w := s.Where("even", even)
 	expect(t, "even", pickedPeers(t, w, 50, itself), "p0", "p2", "p4", "p6", "p8")
 	if again := s.Where("even", even); again != w {
-		t.Error("the same name gives another selector")
+		t.Error("Where with the same name returned a new selector, want the cached one")
 	}
 	if w.With(selector.RoundRobin) != w {
 		t.Error("With gives a new selector for the same policy")
 	}
 	both := w.Where("above 4", func(p string) bool { return p > "p4" })
 	expect(t, "filter of a filter", pickedPeers(t, both, 50, itself), "p6", "p8")
-	expect(t, "by lot", pickedPeers(t, both.With(selector.Random), 200, itself), "p6", "p8")
+	expect(t, "with the Random policy", pickedPeers(t, both.With(selector.Random), 200, itself), "p6", "p8")
 	expect(t, "no filter in a filter", pickedPeers(t, both.Where("all", nil), 20, itself), "p6", "p8")
 	if outer := s.Where("above 4", func(p string) bool { return p > "p4" }); outer == both {
-		t.Error("one name under two selectors gives one selector")
+		t.Error("Where with one name on two parents returned the same selector, want different ones")
 	}
 	for _, glue := range []string{"", "\x00", "\x00where ", " where ", " where 7:"} {
 		if s.Where("even"+glue+"above 4", nil) == both {
-			t.Errorf("one name with %q gives the selector of two", glue)
+			t.Errorf("Where with two names joined by %q returned the nested selector, want a separate one", glue)
 		}
 	}
 
@@ -42,14 +42,14 @@ func TestWhere(t *testing.T) {
 	expect(t, "after Set, inner", pickedPeers(t, both, 50, itself), "p6")
 	w.Set([]string{"p1"})
 	if _, err := both.Next(); !errors.Is(err, selector.ErrNoMatch) || err.Error() != "selector: no peer matches: none of 1" {
-		t.Errorf("got %v, want ErrNoMatch", err)
+		t.Errorf("Next() without a matching peer = %v, want ErrNoMatch", err)
 	}
 	if _, err := s.Next(); err != nil {
-		t.Errorf("got %v, want p1", err)
+		t.Errorf("Next() on the parent = %v, want p1", err)
 	}
 	s.Set(nil)
 	if _, err := both.Next(); !errors.Is(err, selector.ErrNoPeers) {
-		t.Errorf("got %v of nobody, want ErrNoPeers", err)
+		t.Errorf("Next() without peers = %v, want ErrNoPeers", err)
 	}
 }
 
@@ -84,7 +84,7 @@ func TestWhereKeepsItsPlace(t *testing.T) {
 		}
 	}
 	if least == 0 || float64(most)/float64(least) > 1.02 {
-		t.Errorf("got %d to %d turns, want them equal", least, most)
+		t.Errorf("the peers got %d to %d picks each, want equal shares", least, most)
 	}
 }
 
@@ -97,14 +97,14 @@ func TestWhereIsBounded(t *testing.T) {
 	for i := range 300 {
 		s.Where(fmt.Sprint("name", i), even)
 		if s.Where("kept", even) != kept {
-			t.Fatalf("one that is asked for all the time was dropped after %d", i)
+			t.Fatalf("a frequently used view was evicted after %d other names", i)
 		}
 	}
 	if s.Where("even", even) == first {
-		t.Error("300 names later the first is still there")
+		t.Error("an unused view is still cached after 300 other names, want it evicted")
 	}
 	s.Set([]string{"p4", "p5"})
-	expect(t, "dropped", pickedPeers(t, first, 10, itself), "p4")
+	expect(t, "evicted view", pickedPeers(t, first, 10, itself), "p4")
 }
 
 // New views start at different peers, so short-lived views spread their load too.

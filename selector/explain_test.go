@@ -37,7 +37,7 @@ func TestExplain(t *testing.T) {
 		before := w.Explain(want)
 		for range 3 {
 			if again := w.Explain(want); !slices.Equal(again, before) {
-				t.Fatalf("got %+v, then %+v: explaining took a turn", before, again)
+				t.Fatalf("Explain() = %+v, then %+v, want the same result", before, again)
 			}
 		}
 		var order []string
@@ -47,7 +47,7 @@ func TestExplain(t *testing.T) {
 		lines := map[string]string{}
 		for i, st := range before {
 			if st.Rank >= 0 && (st.Rank != i || order[i] != st.ID) {
-				t.Errorf("got %s at rank %d, but the order is %q", st.ID, st.Rank, order)
+				t.Errorf("Explain lists %s at rank %d, but Order yields %q", st.ID, st.Rank, order)
 			}
 			lines[st.ID] = fmt.Sprintf("%v %.2f %d %v: %s", st.Tier, st.Share, st.Load, st.Latency, st.Why)
 		}
@@ -61,7 +61,7 @@ func TestExplain(t *testing.T) {
 			"b6": "last_resort 0.00 0 0s: is this client itself, which is never selected",
 		} {
 			if lines[id] != want {
-				t.Errorf("%s: got %q, want %q", id, lines[id], want)
+				t.Errorf("Explain() for %s = %q, want %q", id, lines[id], want)
 			}
 		}
 	})
@@ -162,7 +162,7 @@ func TestExplainReasons(t *testing.T) {
 			all := s.Where("not c", func(p string) bool { return p != "c" }).Explain(selector.Want{})
 			i := slices.IndexFunc(all, func(st selector.Standing[string]) bool { return st.ID == c.id })
 			if got := all[i].Why; got != c.want {
-				t.Errorf("%s after %q: got %q, want %q", c.id, c.script, got, c.want)
+				t.Errorf("Why for %s after %q = %q, want %q", c.id, c.script, got, c.want)
 			}
 		})
 	}

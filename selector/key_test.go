@@ -47,7 +47,7 @@ func TestKeysAreTheSameEverywhere(t *testing.T) {
 	late.Set(peers)
 	for k, p := range owners(t, late, keys) {
 		if p != want[k] {
-			t.Fatalf("%s belongs to %s here and to %s there", k, p, want[k])
+			t.Fatalf("%s maps to %s on one client and to %s on another, want the same peer", k, p, want[k])
 		}
 	}
 }
@@ -74,7 +74,7 @@ func TestKeysAfterChanges(t *testing.T) {
 			order++
 		}
 		if order != n {
-			t.Errorf("got an order of %d peers, want %d", order, n)
+			t.Errorf("Order yielded %d peers, want %d", order, n)
 		}
 	}
 }
@@ -93,20 +93,20 @@ func TestKeysMoveLittle(t *testing.T) {
 			if before[k] != without[k] {
 				moved++
 				if before[k] != peers[0] {
-					t.Fatalf("members=%d: %s moved from %s, which stays", n, k, before[k])
+					t.Fatalf("members=%d: %s moved away from %s, which was not removed", n, k, before[k])
 				}
 			}
 			if without[k] == peers[0] {
-				t.Fatalf("members=%d: %s belongs to one that left", n, k)
+				t.Fatalf("members=%d: %s still maps to the removed peer", n, k)
 			}
 		}
 		if share := float64(moved) * float64(n) / float64(len(keys)); share < 0.3 || share > 1.7 {
-			t.Errorf("members=%d: %d keys moved, %.2f of the fair share", n, moved, share)
+			t.Errorf("members=%d: %d keys moved, %.2f of the fair share, want 0.3 to 1.7", n, moved, share)
 		}
 		s.Set(peers)
 		for k, p := range owners(t, s, keys) {
 			if p != before[k] {
-				t.Fatalf("members=%d: %s went to %s when %s came back, it was %s", n, k, p, peers[0], before[k])
+				t.Fatalf("members=%d: %s maps to %s after %s returned, want its original peer %s", n, k, p, peers[0], before[k])
 			}
 		}
 	}
@@ -137,7 +137,7 @@ func TestWeightedKeysMoveLittle(t *testing.T) {
 			s.Change(nil, []string{strconv.Itoa(gone)})
 			for i, k := range keys {
 				if now := owner(k); now != before[i] && before[i] != gone {
-					t.Fatalf("%v without peer %d: %s moved from peer %d, which stays", weights, gone, k, before[i])
+					t.Fatalf("weights %v without peer %d: %s moved away from peer %d, which was not removed", weights, gone, k, before[i])
 				}
 			}
 		}
@@ -179,7 +179,7 @@ func TestKeysGoByWeight(t *testing.T) {
 		got[p.weight]++
 	}
 	if x := float64(got[300]) / float64(got[100]); x < 1.3 || x > 1.7 {
-		t.Errorf("20 of weight 300 got %.2f times the keys of 40 of weight 100, want 1.5", x)
+		t.Errorf("20 peers of weight 300 got %.2f times as many keys as 40 peers of weight 100, want 1.5", x)
 	}
 }
 
@@ -199,7 +199,7 @@ func TestOrderOfKeyIsItsFuture(t *testing.T) {
 		for _, want := range order {
 			s.Set(left)
 			if got, _ := s.NextFor(key); got != want {
-				t.Fatalf("%s: got %s with %d left, want %s of %q", key, got, len(left), want, order)
+				t.Fatalf("NextFor(%s) = %s with %d peers left, want %s from the order %q", key, got, len(left), want, order)
 			}
 			left = slices.DeleteFunc(left, func(p string) bool { return p == want })
 		}
@@ -235,7 +235,7 @@ func TestKeysAreBounded(t *testing.T) {
 			load[turn.Peer]++
 			// All peers have the same weight, so they have the same bound.
 			if bound := math.Ceil(1.25 * float64(len(inFlight)) / float64(n)); float64(load[turn.Peer]) > bound {
-				t.Fatalf("members=%d pick %d: %s has %d of %d in hand, at most %.0f allowed", n, i, turn.Peer, load[turn.Peer], len(inFlight), bound)
+				t.Fatalf("members=%d pick %d: %s has %d of %d requests in flight, want at most %.0f", n, i, turn.Peer, load[turn.Peer], len(inFlight), bound)
 			}
 		}
 	}
@@ -269,11 +269,11 @@ func TestWeightedKeysMoveLittleAmongThousands(t *testing.T) {
 	s.Change(nil, gone)
 	for key, p := range owners(t, s, keys) {
 		if (p != before[key]) != slices.Contains(gone, before[key]) {
-			t.Errorf("%s belonged to %s, and now to %s", key, before[key], p)
+			t.Errorf("%s mapped to %s and now maps to %s, want exactly the removed peers' keys to move", key, before[key], p)
 		}
 	}
 	if got := len(ordered(s, selector.Want{Key: "key"})); got != s.Len() {
-		t.Errorf("got an order of %d peers, want %d", got, s.Len())
+		t.Errorf("Order yielded %d peers, want %d", got, s.Len())
 	}
 }
 
@@ -317,7 +317,7 @@ func TestKeyWhenAllAreFull(t *testing.T) {
 		a := strings.Count(turns, order[1])
 		b := strings.Count(turns, order[2])
 		if a != 14 || b != 10 {
-			t.Errorf("%v of order %q: got %s, want 5/4 of a third for the third peer, and the rest for the second", w, order, turns)
+			t.Errorf("Take(%v) with the order %q picked %s, want the second peer 14 times and the third 10 times", w, order, turns)
 		}
 	}
 }

@@ -232,7 +232,7 @@ func TestOneSickServer(t *testing.T) {
 			t.Errorf("%s: got p99 %v and %.4f failed, want at most 1.15 × %v", f.name, fastest.p99, fastest.failed, base.p99)
 		}
 		if f.errors == 0 && roundRobin.p99 < 3*fastest.p99 {
-			t.Errorf("%s: p99 is %v even in turn: the trial shows nothing", f.name, roundRobin.p99)
+			t.Errorf("%s: round robin has a p99 of only %v, want at least 3 times that of Fastest", f.name, roundRobin.p99)
 		}
 	}
 }
@@ -259,7 +259,7 @@ func TestNotMoreThanTheOthersCanCarry(t *testing.T) {
 		got := trial{p, 0.85, halfBad, 3, 0}.run(t)
 		t.Logf("%v: p50 %v, p99 %v, %.4f failed", p, got.p50, got.p99, got.failed)
 		if got.p99 > 200*time.Millisecond || got.failed > 0.01 {
-			t.Errorf("%v: got p99 %v and %.4f failed: want the sick ones to help", p, got.p99, got.failed)
+			t.Errorf("%v: p99 = %v, failure rate = %.4f, want at most 200ms and 0.01", p, got.p99, got.failed)
 		}
 	}
 }
@@ -273,10 +273,10 @@ func TestAllSick(t *testing.T) {
 		late := trial{p, 0.7, delayed, servers, 0}.run(t)
 		t.Logf("%v: %.3f failed, p99 %v; all late: p99 %v", p, got.failed, got.p99, late.p99)
 		if got.failed > 0.35 || got.p99 > 60*time.Millisecond {
-			t.Errorf("%v: all shed load: %.3f failed, p99 %v; want a third, and what is served in time", p, got.failed, got.p99)
+			t.Errorf("%v, all servers shedding load: failure rate = %.3f, p99 = %v, want at most 0.35 and 60ms", p, got.failed, got.p99)
 		}
 		if late.p99 > 250*time.Millisecond || late.failed > 0 {
-			t.Errorf("%v: all late: p99 %v, %.3f failed", p, late.p99, late.failed)
+			t.Errorf("%v, all servers delayed: p99 = %v, failure rate = %.3f, want at most 250ms and 0", p, late.p99, late.failed)
 		}
 	}
 }

@@ -80,7 +80,7 @@ func TestWhichPeersCoolDown(t *testing.T) {
 		{"but not of one that never works", "100*a=10ms 1s 100*b=90ms c-", "abd"},
 	} {
 		if got := picksAfter(t, selector.Config[string]{}, "abcd", c.script); got != c.live {
-			t.Errorf("%s: after %q got %s, want %s", c.rule, c.script, got, c.live)
+			t.Errorf("%s: peers picked after %q = %s, want %s", c.rule, c.script, got, c.live)
 		}
 	}
 }
@@ -97,7 +97,7 @@ func TestFastestWeighsReports(t *testing.T) {
 	} {
 		cfg := selector.Config[string]{Policy: selector.Fastest, Cooldown: -1}
 		if got := picksAfter(t, cfg, "ab", c.script); got != c.want {
-			t.Errorf("%s: after %q got %s, want %s", c.rule, c.script, got, c.want)
+			t.Errorf("%s: peers picked after %q = %s, want %s", c.rule, c.script, got, c.want)
 		}
 	}
 }
@@ -114,7 +114,7 @@ func TestLatencyIsMovingAverage(t *testing.T) {
 			s.Set([]string{"a", "b"})
 			play(t, s, "1h "+script)
 			if got := s.Explain(selector.Want{Exclude: []string{"b"}})[0].Latency.Round(time.Millisecond); got != want {
-				t.Errorf("%q: got %v, want %v", script, got, want)
+				t.Errorf("Latency after %q = %v, want %v", script, got, want)
 			}
 		})
 	}

@@ -55,7 +55,7 @@ func TestHandOver(t *testing.T) {
 				s.ring.Store(next)
 				turns(s, &got, 15)
 				if fmt.Sprint(got) != fmt.Sprint(want) {
-					t.Fatalf("weights %v, %d turns before and %d during:\ngot  %v\nwant %v", weights, before, during, got, want)
+					t.Fatalf("weights %v, %d picks before the rebuild and %d during it:\ngot  %v\nwant %v", weights, before, during, got, want)
 				}
 			}
 		}
@@ -115,7 +115,7 @@ func handOverChange(t *testing.T, build func(*builder[string], *ring[string], de
 				s.publish(old, next, from, follow)
 				got = strings.ReplaceAll(got+turns(s, 20), "x", "")
 				if !strings.HasPrefix(got, want) {
-					t.Fatalf("%q go after %d and %d turns: got %s, want %s", gone, before, during, got, want)
+					t.Fatalf("removing %q with %d picks before the rebuild and %d during it: picks = %s, want the prefix %s", gone, before, during, got, want)
 				}
 			}
 		}
@@ -155,7 +155,7 @@ func TestAfterBillionsOfReports(t *testing.T) {
 			}
 		}
 		if l := &s.roster.latency; slow > 100 || !l.hasSamples() || math.IsNaN(l.mean()) {
-			t.Errorf("%s: the slow peer gets %d of 3000 turns; mean latency %v, known %v", when, slow, l.mean(), l.hasSamples())
+			t.Errorf("%s: the slow peer got %d of 3000 picks, mean latency = %v, hasSamples = %v, want at most 100 and a valid mean", when, slow, l.mean(), l.hasSamples())
 		}
 	}
 	run("at first")
@@ -173,7 +173,7 @@ func TestAfterBillionsOfFailures(t *testing.T) {
 	met.consecutiveFailures.Store(math.MaxInt32)
 	s.Report("a", io.EOF, 0)
 	if n := met.consecutiveFailures.Load(); n <= math.MaxInt32 {
-		t.Errorf("%d failures in a row", n)
+		t.Errorf("consecutiveFailures = %d, want more than MaxInt32", n)
 	}
 }
 
@@ -184,6 +184,6 @@ func TestSeatNumbersAreReused(t *testing.T) {
 		s.Set([]string{fmt.Sprint(i)})
 	}
 	if n := s.roster.nextSerial; n != 2 {
-		t.Errorf("got %d seat numbers for one peer and its successor, want 2", n)
+		t.Errorf("nextSerial = %d after repeatedly replacing one peer, want 2", n)
 	}
 }

@@ -66,15 +66,15 @@ func TestSubset(t *testing.T) {
 			t.Errorf("%+v: got %d pairs, want %d for each client", c, len(pairs), c.k)
 		}
 		if got := float64(top) / mean; got > c.most {
-			t.Errorf("%+v: the busiest peer has %.2f × the mean", c, got)
+			t.Errorf("%+v: the busiest peer has %.2f times the mean number of clients, want at most %v", c, got, c.most)
 		}
 		_, without := subsets(peers[1:], clients, c.k)
 		if got := moved(pairs, without, peers[0]); got > c.moved {
-			t.Errorf("%+v: %.3f of the pairs moved when a peer went", c, got)
+			t.Errorf("%+v: %.3f of the pairs moved when a peer left, want at most %v", c, got, c.moved)
 		}
 		_, without = subsets(peers, clients[1:], c.k)
 		if got := moved(pairs, without, clients[0]); got > c.moved {
-			t.Errorf("%+v: %.3f of the pairs moved when a client went", c, got)
+			t.Errorf("%+v: %.3f of the pairs moved when a client left, want at most %v", c, got, c.moved)
 		}
 	}
 }
@@ -87,17 +87,17 @@ func TestSubsetEdges(t *testing.T) {
 	clients := names("c", 7)
 	for _, k := range []int{-1, 0, 10, 11} {
 		if got := selector.Subset(peers, itself, clients, "c0", k); !slices.Equal(got, peers) {
-			t.Errorf("k = %d: got %q", k, got)
+			t.Errorf("Subset(k = %d) = %q, want all peers", k, got)
 		}
 	}
 	if got := selector.Subset(nil, itself, clients, "c0", 3); len(got) != 0 {
-		t.Errorf("got %q of nobody", got)
+		t.Errorf("Subset(no peers) = %q, want none", got)
 	}
 	twice := []string{"a", "a", "b", "b"}
 	expect(t, "fewer than k IDs", selector.Subset(twice, itself, clients, "c0", 3), twice...)
 	want := selector.Subset(peers, itself, clients, "c0", 3)
 	if !slices.IsSorted(want) || len(want) != 3 {
-		t.Errorf("got %q, want three in the order of the peers", want)
+		t.Errorf("Subset() = %q, want three peers in input order", want)
 	}
 	for range 5 {
 		random.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
@@ -106,7 +106,7 @@ func TestSubsetEdges(t *testing.T) {
 		got := selector.Subset(peers, itself, others, "c0", 3)
 		slices.Sort(got)
 		if !slices.Equal(got, want) {
-			t.Errorf("got %q in another order, want %q", got, want)
+			t.Errorf("Subset(shuffled input) = %q, want %q", got, want)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func TestSubsetSmall(t *testing.T) {
 			peers := names("p", c.peers)
 			for _, me := range clients {
 				if got := len(selector.Subset(peers, itself, clients, me, c.k)); got != c.k {
-					t.Errorf("%+v: %s has %d", c, me, got)
+					t.Errorf("%+v: the subset of %s has %d peers, want %d", c, me, got, c.k)
 				}
 			}
 		}
@@ -132,7 +132,7 @@ func TestSubsetIsBounded(t *testing.T) {
 	for _, c := range []struct{ clients, peers, k, most int }{{30, 10, 3, 10}, {20, 20, 1, 2}, {60, 6, 2, 22}} {
 		load, _ := subsets(names("p", c.peers), names("c", c.clients), c.k)
 		if got := slices.Max(slices.Collect(maps.Values(load))); got != c.most {
-			t.Errorf("%+v: the busiest peer has %d clients", c, got)
+			t.Errorf("%+v: the busiest peer has %d clients, want %d", c, got, c.most)
 		}
 	}
 }

@@ -58,7 +58,7 @@ func TestCoolingEndsForEach(t *testing.T) {
 				t.Errorf("after a second: got %q, want %s among them", got, short)
 			}
 			time.Sleep(time.Second)
-			expect(t, "after two", pickedPeers(t, s, 60, itself), peers...)
+			expect(t, "after two seconds", pickedPeers(t, s, 60, itself), peers...)
 		})
 	}
 }
@@ -77,13 +77,13 @@ func TestFailureCoolsDown(t *testing.T) {
 				s.Report("b", errRefused, 0)
 				all("after a failure", "a", "c", "d")
 				if got := slices.Collect(s.All()); len(got) != 4 || got[3] != "b" {
-					t.Errorf("got walk %q, want b last", got)
+					t.Errorf("All() = %q, want 4 peers with b last", got)
 				}
 
 				time.Sleep(999 * time.Millisecond)
-				all("just before the second is over", "a", "c", "d")
+				all("just before the cooldown ends", "a", "c", "d")
 				time.Sleep(2 * time.Millisecond)
-				all("when it is over", "a", "b", "c", "d")
+				all("after the cooldown", "a", "b", "c", "d")
 
 				// Each consecutive failure doubles the cool-down. Concurrent failures count as one.
 				for i, wait := range []time.Duration{2, 4, 8, 16, 32, 32, 32} {
@@ -101,7 +101,7 @@ func TestFailureCoolsDown(t *testing.T) {
 				all("after a success", "a", "b", "c", "d")
 				s.Report("b", errRefused, 0)
 				time.Sleep(1001 * time.Millisecond)
-				all("a second after the first failure of a new row", "a", "b", "c", "d")
+				all("a second after a failure that follows a success", "a", "b", "c", "d")
 			})
 		})
 	}
@@ -136,11 +136,11 @@ func TestProvenGood(t *testing.T) {
 			s.Report(p, errRefused, 0)
 			time.Sleep(time.Millisecond)
 		}
-		expect(t, "one works", pickedPeers(t, s, 50, itself), "p0")
+		expect(t, "one peer is healthy", pickedPeers(t, s, 50, itself), "p0")
 		for range 3 {
 			s.Report("p0", errRefused, 0)
 		}
-		expect(t, "none does", pickedPeers(t, s, 50, itself), "p0", "p1", "p2", "p3", "p4")
+		expect(t, "no peer is healthy", pickedPeers(t, s, 50, itself), "p0", "p1", "p2", "p3", "p4")
 	})
 }
 
@@ -179,7 +179,7 @@ func TestCoolingIsCapped(t *testing.T) {
 				s.Report(p, errRefused, 0)
 			}
 			if got := len(pickedPeers(t, s, 20*c.n, itself)); got != c.want {
-				t.Errorf("%d of %d with at most %v cooling: got %d handed out, want %d", c.n, c.n, c.share, got, c.want)
+				t.Errorf("%d of %d peers failed with MaxCooling = %v: %d are still selected, want %d", c.n, c.n, c.share, got, c.want)
 			}
 		}
 	})
@@ -199,7 +199,7 @@ func TestAllOfAFewCoolDown(t *testing.T) {
 		expect(t, "both cool", pickedPeers(t, as, 10, itself), "a1", "a2")
 		turn, err := as.Take(selector.Want{})
 		if err != nil || turn.Tier != selector.Cooling {
-			t.Errorf("got tier %v, %v, want cooling", turn.Tier, err)
+			t.Errorf("Take() = tier %v, %v, want cooling", turn.Tier, err)
 		}
 		turn.Done(nil, time.Millisecond) // ends the cool-down
 		expect(t, "one is back", pickedPeers(t, as, 10, itself), turn.Peer)
@@ -211,7 +211,7 @@ func TestCoolingMayBeOff(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Cooldown: -1})
 	s.Set([]string{"a", "b"})
 	s.Report("a", errRefused, 0)
-	expect(t, "off", pickedPeers(t, s, 10, itself), "a", "b")
+	expect(t, "cooldown disabled", pickedPeers(t, s, 10, itself), "a", "b")
 }
 
 // Reports about a removed peer are ignored, even if a peer with the same ID has been added since.
@@ -226,9 +226,9 @@ func TestLateReports(t *testing.T) {
 	s.Set([]string{"a", "b", "c"})
 	turn.Done(errRefused, 0)
 	s.Report("d", errRefused, 0)
-	expect(t, "late", pickedPeers(t, s, 10, itself), "a", "b", "c")
+	expect(t, "after reports on removed peers", pickedPeers(t, s, 10, itself), "a", "b", "c")
 	s.Report("a", errRefused, 0) // only one of the three may cool down
-	expect(t, "one of now", pickedPeers(t, s, 10, itself), "b", "c")
+	expect(t, "after a report on a current peer", pickedPeers(t, s, 10, itself), "b", "c")
 }
 
 func TestTiersInOrder(t *testing.T) {
@@ -254,7 +254,7 @@ func TestTiersInOrder(t *testing.T) {
 			tiers = append(tiers, tier)
 		}
 		if !slices.IsSorted(tiers) || !slices.Equal(order[:3], []string{"b3", "b1", "b2"}) {
-			t.Errorf("got order %q in tiers %v, want b3, then b1 and b2, which cool down, the earlier first", order, tiers)
+			t.Errorf("Order() = %q in tiers %v, want b3, then the cooling peers b1 and b2", order, tiers)
 		}
 
 		var tried []string
@@ -264,7 +264,7 @@ func TestTiersInOrder(t *testing.T) {
 				t.Fatal(err)
 			}
 			if turn.Tier != want || slices.Contains(tried, turn.Peer.name) {
-				t.Errorf("try %d after %q: got %s, %v, want another one that is %v", i, tried, turn.Peer.name, turn.Tier, want)
+				t.Errorf("Take %d, excluding %q = %s in tier %v, want an untried peer in tier %v", i, tried, turn.Peer.name, turn.Tier, want)
 			}
 			tried = append(tried, turn.Peer.name)
 		}
@@ -324,7 +324,7 @@ func TestSlowStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := selector.New(selector.Config[string]{ID: itself, Seed: "me", SlowStart: 10 * time.Second})
 		s.Change(names("p", 9), nil)
-		expect(t, "the first are no newcomers", pickedPeers(t, s, 9, itself), names("p", 9)...)
+		expect(t, "initial peers skip slow start", pickedPeers(t, s, 9, itself), names("p", 9)...)
 		share := func(next func() (string, error)) float64 {
 			n := 0
 			for range 9100 {
@@ -344,10 +344,10 @@ func TestSlowStart(t *testing.T) {
 			weight := min(1, 0.1+0.09*float64(sec))
 			want := 10 * weight / (9 + weight)
 			if math.Abs(got-want) > 0.03 || got < last-0.01 {
-				t.Errorf("%d s after it joined: got %.3f of a full share, want %.3f", sec, got, want)
+				t.Errorf("%d s after joining, the new peer gets %.3f of a full share, want %.3f", sec, got, want)
 			}
 			if math.Abs(cursorShare-want) > 0.1 { // the cursor's seed differs on each run
-				t.Errorf("%d s after it joined: got %.3f of a full share of a cursor, want %.3f", sec, cursorShare, want)
+				t.Errorf("%d s after joining, the new peer gets %.3f of a full share from a cursor, want %.3f", sec, cursorShare, want)
 			}
 			last = got
 			time.Sleep(time.Second)
@@ -417,16 +417,16 @@ func TestSetHome(t *testing.T) {
 	for home, want := range map[int]float64{10: 1, 7: 1, 2: 2. / 7, 1: 1. / 7, 0: 0} {
 		set(home)
 		if got := share(s); math.Abs(got-want) > 0.01 {
-			t.Errorf("%d of 10 at home are left: they get %.3f of the turns, want %.3f", home, got, want)
+			t.Errorf("with %d of 10 home peers left, the home zone gets %.3f of the picks, want %.3f", home, got, want)
 		}
 	}
 	set(10)
 	if got := share(odd); got != 1 {
-		t.Errorf("all odd ones at home are there: they get %.3f of the turns, want all", got)
+		t.Errorf("with all of the view's home peers present, the home zone gets %.3f of the picks, want all", got)
 	}
 	set(2)
 	if got := share(odd); math.Abs(got-0.25) > 0.01 { // one of five is left, and four are needed
-		t.Errorf("one odd one is left of five: it gets %.3f of the turns, want 0.25", got)
+		t.Errorf("with 1 of the view's 5 home peers left, the home zone gets %.3f of the picks, want 0.25", got)
 	}
 }
 
@@ -481,10 +481,10 @@ func TestHomeFirst(t *testing.T) {
 				}
 			}
 			if got := float64(home) / picks; math.Abs(got-c.want) > 0.01 {
-				t.Errorf("%+v: got %.3f of the turns at home, want %.3f", c, got, c.want)
+				t.Errorf("%+v: the home zone got %.3f of the picks, want %.3f", c, got, c.want)
 			}
 			if got := s.Len(); got != c.home+c.away {
-				t.Errorf("%+v: got Len %d", c, got)
+				t.Errorf("%+v: Len() = %d, want %d", c, got, c.home+c.away)
 			}
 		})
 	}
@@ -502,14 +502,14 @@ func TestNearest(t *testing.T) {
 	s.Set([]string{"f", "e", "d", "c", "b", "a"})
 	expect(t, "nearest", pickedPeers(t, s, 30, itself), "a", "b", "c")
 	if got := slices.Collect(s.All())[3:]; !slices.Equal(got, []string{"d", "e", "f"}) {
-		t.Errorf("got %q after the nearest, want them by distance", got)
+		t.Errorf("All() ends with %q, want d, e, f in order of RTT", got)
 	}
 	rtt["e"] = 10 * time.Microsecond
 	s.Set([]string{"f", "e", "d"})
 	expect(t, "after a change", pickedPeers(t, s, 30, itself), "e")
 	s.Set([]string{"a", "b"})
 	s.Change([]string{"d"}, nil)
-	expect(t, "a far one has come", pickedPeers(t, s, 30, itself), "a", "b")
+	expect(t, "after adding a distant peer", pickedPeers(t, s, 30, itself), "a", "b")
 }
 
 // Nearest prefers the client itself, even though it has no measured round-trip time.
@@ -541,7 +541,7 @@ func TestNearestByReports(t *testing.T) {
 		time.Sleep(1100 * time.Millisecond)
 		expect(t, "changed", pickedPeers(t, s, 30, itself), "b")
 		if got := testing.AllocsPerRun(10, func() { _, _ = s.Next() }); got != 0 {
-			t.Errorf("Next allocates %v times", got)
+			t.Errorf("Next allocates %v times, want 0", got)
 		}
 	})
 }
@@ -558,10 +558,10 @@ func TestCancelledTurn(t *testing.T) {
 	turn.Cancel()
 	for _, st := range s.Explain(selector.Want{}) {
 		if st.Load != 0 {
-			t.Errorf("%s has %d turns in hand", st.Peer, st.Load)
+			t.Errorf("%s has %d requests in flight after Cancel, want 0", st.Peer, st.Load)
 		}
 		if st.Peer == "d" && (st.Strikes != 1 || st.Tier != selector.Cooling) {
-			t.Errorf("d is %v after %d failures: who gives up does not tell of it", st.Tier, st.Strikes)
+			t.Errorf("after Cancel, peer d is in tier %v with %d strikes, want cooling with 1", st.Tier, st.Strikes)
 		}
 	}
 }
@@ -598,7 +598,7 @@ func TestAccidentsByVolume(t *testing.T) {
 				notAvoided := c.cools && got > 0.5
 				wronglyAvoided := !c.cools && got < 0.99
 				if notAvoided || wronglyAvoided {
-					t.Errorf("it got %.2f of its turns", got)
+					t.Errorf("the failing peer got %.2f of its fair share, want it avoided = %v", got, c.cools)
 				}
 			})
 		})
@@ -666,7 +666,7 @@ func TestExcludedPassesToAll(t *testing.T) {
 					t.Errorf("%s came first %d times, want %d", st.ID, got, want)
 				}
 				if got := int(math.Round(2400 * st.Share)); got != want && c.policy != selector.ByKey {
-					t.Errorf("explained: %s gets %d turns, want %d", st.ID, got, want)
+					t.Errorf("Explain predicts that %s gets %d picks, want %d", st.ID, got, want)
 				}
 			}
 		})
@@ -701,7 +701,7 @@ func TestSetLoads(t *testing.T) {
 		}
 	}
 	s.SetLoads(func(string) (float64, bool) { return 0, false })
-	expect(t, "nobody says", pickedPeers(t, s, 200, itself), slices.Sorted(s.All())...)
+	expect(t, "no peer reports a load", pickedPeers(t, s, 200, itself), slices.Sorted(s.All())...)
 }
 
 // Fastest assumes the mean latency for a peer that has no reports yet.
@@ -720,7 +720,7 @@ func TestFastestTriesNewcomers(t *testing.T) {
 			turns[p]++
 		}
 		if turns["fast"] <= turns["new"] || turns["new"] <= turns["slow"] {
-			t.Errorf("got turns %v, want the new one between the others", turns)
+			t.Errorf("picks = %v, want fast > new > slow", turns)
 		}
 	})
 }
@@ -755,7 +755,7 @@ func TestFastestWeighsOutlyingLoad(t *testing.T) {
 				return map[string]float64{"a": c.median, "b": c.median, "c": c.load}[p], true
 			})
 			if got := pickedPeers(t, s, 30, itself); slices.Contains(got, "c") != c.picked {
-				t.Errorf("%+v: got %q", c, got)
+				t.Errorf("%+v: picked %q, want peer c among them = %v", c, got, c.picked)
 			}
 		})
 	}

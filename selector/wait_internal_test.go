@@ -18,7 +18,7 @@ func TestNextWaitDoesNotWaitForSet(t *testing.T) {
 	select {
 	case name := <-picked:
 		if name != "anna" {
-			t.Errorf("got %q, want anna", name)
+			t.Errorf("NextWait() = %q, want anna", name)
 		}
 	case <-time.After(20 * time.Second):
 		t.Error("NextWait waits for Set although there is a peer")

@@ -32,22 +32,22 @@ func TestNextWait(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		s.Set([]string{"p1"})
 		if a := <-answers; a != (answer{"p1", nil, 10 * time.Second}) {
-			t.Errorf("got %+v, want p1 when it came", a)
+			t.Errorf("NextWait() = %+v, want p1 after 10s", a)
 		}
 		time.Sleep(10 * time.Second)
 		s.Set([]string{"p1", "p2"})
 		if a := <-answers; a != (answer{"p2", nil, 20 * time.Second}) {
-			t.Errorf("got %+v, want p2 when it came", a)
+			t.Errorf("NextWait() on the view = %+v, want p2 after 20s", a)
 		}
 
 		s.Set([]string{"p1"})
 		go ask(w, ctx)
 		a := <-answers
 		if a.at != time.Minute || !errors.Is(a.err, selector.ErrNoMatch) || !errors.Is(a.err, context.DeadlineExceeded) {
-			t.Errorf("got %+v, want both reasons when ctx ends", a)
+			t.Errorf("NextWait() = %+v, want ErrNoMatch and DeadlineExceeded after 1m", a)
 		}
 		if p, err := s.NextWait(ctx); p != "p1" || err != nil {
-			t.Errorf("got %q, %v with somebody there, want no wait even with ctx ended", p, err)
+			t.Errorf("NextWait(expired context) = %q, %v, want the available peer p1", p, err)
 		}
 	})
 }

@@ -106,7 +106,7 @@ func TestWeightedIsExactAndSmooth(t *testing.T) {
 			}
 			even := float64(sum) / float64(b.weight)
 			if float64(gap[b.name]) > 1.5*even+2 {
-				t.Errorf("%v: %s of weight %d waited %d turns, evenly spaced it were %.1f", weights, b.name, b.weight, gap[b.name], even)
+				t.Errorf("%v: %s of weight %d waited %d picks, want close to the even spacing of %.1f", weights, b.name, b.weight, gap[b.name], even)
 			}
 		}
 	}
@@ -134,7 +134,7 @@ func TestWeightedExtremes(t *testing.T) {
 		}
 		for i, w := range c.weights {
 			if n := turns[fmt.Sprint("b", i)]; (w > 0) != (n > 0) {
-				t.Errorf("%v: weight %d got %d turns", c.weights, w, n)
+				t.Errorf("%v: weight %d got %d picks, want picks exactly for positive weights", c.weights, w, n)
 			}
 		}
 	}
@@ -150,7 +150,7 @@ func TestNobodyButStandby(t *testing.T) {
 	}
 	turn, err := s.Take(selector.Want{})
 	if err != nil || turn.Tier != selector.LastResort {
-		t.Errorf("got tier %v, %v, want last_resort", turn.Tier, err)
+		t.Errorf("Take() = tier %v, %v, want last_resort", turn.Tier, err)
 	}
 }
 
@@ -186,10 +186,10 @@ func TestWeightedUnderChurn(t *testing.T) {
 		most = max(most, x)
 	}
 	if most/least > 1.01 {
-		t.Errorf("got most/fewest turns for a weight %.4f, want at most 1.01", most/least)
+		t.Errorf("ratio of most to fewest picks per unit of weight = %.4f, want at most 1.01", most/least)
 	}
 	if flapper := float64(turns["flapper"]) / (4. / 2) / least; flapper < 0.8 || flapper > 1.2 {
-		t.Errorf("got %.3f of its fair share for the one that comes and goes", flapper)
+		t.Errorf("the flapping peer got %.3f of its fair share, want 0.8 to 1.2", flapper)
 	}
 }
 
@@ -232,7 +232,7 @@ func wait(t testing.TB, s *selector.Selector[backend], name string) int {
 			return n
 		}
 	}
-	t.Fatalf("%s gets no turn", name)
+	t.Fatalf("%s was not selected in 999 picks", name)
 	return 0
 }
 
@@ -252,7 +252,7 @@ func TestWaitScalesWithWeight(t *testing.T) {
 			peers[0].weight = c.to
 			s.Set(peers)
 			if got := wait(t, s, "b0"); got < c.want-3 || got > c.want+4 {
-				t.Errorf("%+v after its turn %d: it waits for %d more turns", c, turns, got)
+				t.Errorf("%+v: after its pick %d, b0 waited %d more picks, want about %d", c, turns, got, c.want)
 			}
 		}
 	}
@@ -272,7 +272,7 @@ func TestOrderOutlastsEqualWeights(t *testing.T) {
 		peers[0].weight = 2
 		s.Set(peers)
 		if got := ordered(s, others); !slices.Equal(got, want) {
-			t.Errorf("after %d turns: got %v, want %v", turns, got, want)
+			t.Errorf("Order() after %d picks and a weight change = %v, want %v", turns, got, want)
 		}
 	}
 }
@@ -399,7 +399,7 @@ func leastLoaded(t *testing.T, p selector.Policy, weights []int) {
 	}
 	for _, st := range s.Explain(selector.Want{}) {
 		if x := float64(st.Load) / float64(each*st.Peer.weight); x < 0.9 || x > 1.1 {
-			t.Errorf("%s has %.2f times its share in hand", st.ID, x)
+			t.Errorf("%s has %.2f times its share of the requests in flight, want 0.9 to 1.1", st.ID, x)
 		}
 	}
 	for _, turn := range turns {
@@ -407,7 +407,7 @@ func leastLoaded(t *testing.T, p selector.Policy, weights []int) {
 	}
 	for _, st := range s.Explain(selector.Want{}) {
 		if st.Load != 0 {
-			t.Errorf("%s has %d in hand when all are done", st.ID, st.Load)
+			t.Errorf("%s has %d requests in flight after all are done, want 0", st.ID, st.Load)
 		}
 	}
 }
