@@ -161,7 +161,7 @@ func churnAll(t *testing.T, policy selector.Policy, n, steps int) {
 
 // Several goroutines pick and report while the peer set changes. There must be no data race, and
 // every peer's load must return to zero.
-func TestConcurrentEverything(t *testing.T) {
+func TestConcurrentUseLeavesNoLoadInFlight(t *testing.T) {
 	for _, policy := range []selector.Policy{selector.Weighted, selector.LeastLoaded, selector.ByKey} {
 		s := selector.New(selector.Config[backend]{ID: byName, Policy: policy, Weight: weightOf, SlowStart: time.Millisecond, Cooldown: 100 * time.Microsecond})
 		base := backends(repeat(20, 2)...)
@@ -216,7 +216,7 @@ func TestConcurrentEverything(t *testing.T) {
 	}
 }
 
-func TestChangeKeepsNobodyWhoLeft(t *testing.T) {
+func TestChangeFreesRemovedPeers(t *testing.T) {
 	s := ofStrings("me")
 	s.Set(names("p", 10))
 	before := heap()

@@ -66,7 +66,7 @@ func TestCursor(t *testing.T) {
 }
 
 // After peers are removed, a cursor continues with the next remaining peer in the rotation.
-func TestCursorGoesOn(t *testing.T) {
+func TestCursorContinuesAfterPeersAreRemoved(t *testing.T) {
 	s := ofStrings("me")
 	peers := names("p", 9)
 	s.Set(peers)
@@ -91,7 +91,7 @@ func TestCursorGoesOn(t *testing.T) {
 	}
 }
 
-func TestCursorsBeginApart(t *testing.T) {
+func TestCursorsStartAtDifferentPeers(t *testing.T) {
 	s := ofStrings("me")
 	s.Set([]string{"a", "b", "c"})
 	first := sequence(t, 100, func() (string, error) { return s.Cursor().Next() })
@@ -122,7 +122,7 @@ func TestCursorFollowsWeights(t *testing.T) {
 }
 
 // When equal weights become unequal, a cursor continues with the peer that was next.
-func TestCursorGoesOnToWeights(t *testing.T) {
+func TestCursorKeepsPositionWhenWeightsChange(t *testing.T) {
 	s := weighted("me", backends(1, 1, 1))
 	cursors := map[*selector.Cursor[backend]]string{}
 	for range 30 { // start at different positions
@@ -139,7 +139,7 @@ func TestCursorGoesOnToWeights(t *testing.T) {
 	}
 }
 
-func TestCursorSeesTimePass(t *testing.T) {
+func TestCursorSelectsPeerAgainAfterCooldown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ofStrings("me")
 		s.Set([]string{"a", "b", "c"})
@@ -172,7 +172,7 @@ func TestCursorSeesTimePass(t *testing.T) {
 }
 
 // An idle cursor keeps only the rotation of its last pick in memory, however many updates follow.
-func TestIdleCursorKeepsNothing(t *testing.T) {
+func TestIdleCursorDoesNotRetainLaterUpdates(t *testing.T) {
 	for _, policy := range []selector.Policy{selector.RoundRobin, selector.Weighted} {
 		s := selector.New(selector.Config[string]{ID: func(p string) string { return p }, Policy: policy})
 		peers := names("p", 1000)
@@ -204,7 +204,7 @@ func heap() uint64 {
 
 // After all peers are replaced, a cursor's next pick scans the rotation once, not once per removed
 // peer.
-func TestCursorAfterAllAreReplaced(t *testing.T) {
+func TestCursorIsFastAfterAllPeersAreReplaced(t *testing.T) {
 	const n = 20_000
 	s := ofStrings("me")
 	s.Set(names("old", n))

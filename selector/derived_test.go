@@ -55,7 +55,7 @@ func TestWhere(t *testing.T) {
 
 // A view has its own position in the rotation, so its peers get equal shares despite picks on the
 // parent and changes to the peer set.
-func TestWhereKeepsItsPlace(t *testing.T) {
+func TestWhereKeepsItsOwnRotationPosition(t *testing.T) {
 	s := ofStrings("me")
 	base := names("p", 20)
 	s.Set(base)
@@ -89,7 +89,7 @@ func TestWhereKeepsItsPlace(t *testing.T) {
 }
 
 // The cache of views evicts the least recently used names. An evicted view still works.
-func TestWhereIsBounded(t *testing.T) {
+func TestWhereCacheEvictsLeastRecentlyUsed(t *testing.T) {
 	s := ofStrings("me")
 	s.Set(names("p", 10))
 	first := s.Where("even", even)
@@ -108,7 +108,7 @@ func TestWhereIsBounded(t *testing.T) {
 }
 
 // New views start at different peers, so short-lived views spread their load too.
-func TestViewsBeginApart(t *testing.T) {
+func TestViewsStartAtDifferentPeers(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Seed: "me"})
 	s.Set([]string{"a", "b", "c", "d"})
 	got := map[string]int{}

@@ -32,7 +32,7 @@ func owners(t testing.TB, s *selector.Selector[string], keys []string) map[strin
 }
 
 // Clients with the same peers map each key to the same peer, regardless of seed and history.
-func TestKeysAreTheSameEverywhere(t *testing.T) {
+func TestAllClientsMapKeysToTheSamePeers(t *testing.T) {
 	keys := names("key", 2000)
 	peers := names("p", 60)
 	want := owners(t, byKey("a", peers), keys)
@@ -53,7 +53,7 @@ func TestKeysAreTheSameEverywhere(t *testing.T) {
 }
 
 // A selector that was updated with Change maps keys like a new selector with the same peers.
-func TestKeysAfterChanges(t *testing.T) {
+func TestKeyMappingAfterChangeMatchesSet(t *testing.T) {
 	keys := names("key", 2000)
 	for _, n := range []int{20, 2000} {
 		peers := names("p", n)
@@ -80,7 +80,7 @@ func TestKeysAfterChanges(t *testing.T) {
 }
 
 // When a peer leaves, only its own keys move. They move back when it returns.
-func TestKeysMoveLittle(t *testing.T) {
+func TestOnlyKeysOfRemovedPeerMove(t *testing.T) {
 	keys := names("key", 5000)
 	for _, n := range []int{2, 3, 10, 100} {
 		peers := names("p", n)
@@ -113,7 +113,7 @@ func TestKeysMoveLittle(t *testing.T) {
 }
 
 // With unequal weights, removing any one peer still moves only that peer's keys.
-func TestWeightedKeysMoveLittle(t *testing.T) {
+func TestOnlyKeysOfRemovedWeightedPeerMove(t *testing.T) {
 	keys := names("key", 5000)
 	for _, weights := range [][]int{{1, 2, 1}, {4, 1, 1, 1, 1}, {2, 2, 2, 2, 1, 1, 1, 1, 1, 1}, {100, 100, 50, 50, 1}} {
 		var peers []int
@@ -146,7 +146,7 @@ func TestWeightedKeysMoveLittle(t *testing.T) {
 
 // Each peer owns its fair share of the keys, within 15%. With 200,000 keys and 100 peers, sampling
 // noise accounts for about 2%.
-func TestKeysSpread(t *testing.T) {
+func TestKeysSpreadEvenly(t *testing.T) {
 	for _, n := range []int{3, 10, 100} {
 		s := byKey("me", names("p", n))
 		shares := make(map[string]float64)
@@ -167,7 +167,7 @@ func TestKeysSpread(t *testing.T) {
 	}
 }
 
-func TestKeysGoByWeight(t *testing.T) {
+func TestKeysSpreadInProportionToWeight(t *testing.T) {
 	s := selector.New(selector.Config[backend]{ID: byName, Policy: selector.ByKey, Weight: weightOf})
 	s.Set(backends(append(repeat(40, 100), repeat(20, 300)...)...))
 	got := map[int]int{}
@@ -184,7 +184,7 @@ func TestKeysGoByWeight(t *testing.T) {
 }
 
 // Order lists the successive owners that a key would have if each owner were removed.
-func TestOrderOfKeyIsItsFuture(t *testing.T) {
+func TestOrderListsSuccessiveOwnersOfKey(t *testing.T) {
 	peers := names("p", 12)
 	s := byKey("me", peers)
 	for _, key := range names("key", 50) {
@@ -208,7 +208,7 @@ func TestOrderOfKeyIsItsFuture(t *testing.T) {
 }
 
 // Even with hot keys, no peer has more than 5/4 of its share of the requests in flight, rounded up.
-func TestKeysAreBounded(t *testing.T) {
+func TestByKeyBoundsLoadWithHotKeys(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 10, 100} {
 		s := byKey("me", names("p", n))
 		rnd := rand.New(rand.NewPCG(9, uint64(n)))
@@ -243,7 +243,7 @@ func TestKeysAreBounded(t *testing.T) {
 
 // Clients of different releases must map each key to the same peer, so the expected owners must
 // never change. The keys are 1 to 62 bytes long.
-func TestKeysAreTheSameInEveryRelease(t *testing.T) {
+func TestKeyMappingIsStableAcrossReleases(t *testing.T) {
 	const text = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 	const want = "74332848626575088404914815549409402472934992263995273642621807"
 	s := byKey("me", names("", 10))
@@ -260,7 +260,7 @@ func TestKeysAreTheSameInEveryRelease(t *testing.T) {
 
 // In a large peer set, removed peers must not affect the mean weight. The mean stays just above 5.7
 // here, so only the removed peers' keys move.
-func TestWeightedKeysMoveLittleAmongThousands(t *testing.T) {
+func TestOnlyKeysOfRemovedPeersMoveInLargeSet(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Policy: selector.ByKey, Weight: func(string) int { return 6 }})
 	s.Set(names("p", 1060))
 	keys := names("key", 100)
@@ -303,7 +303,7 @@ func TestRetriesFollowOrderOfKey(t *testing.T) {
 
 // If every eligible peer is at its load bound, the first in the key's order is selected, rather
 // than a last resort. Cancelled turns and removed peers do not affect the bound.
-func TestKeyWhenAllAreFull(t *testing.T) {
+func TestByKeyPicksFirstPeerWhenAllAreAtBound(t *testing.T) {
 	for _, key := range names("key", 6) {
 		s := ofLetters(selector.Config[string]{Policy: selector.ByKey}, "a1 b1 c1 d1 x0")
 		s.Change(nil, []string{"d"})
@@ -323,7 +323,7 @@ func TestKeyWhenAllAreFull(t *testing.T) {
 }
 
 // ByKey falls back to round robin when there is no key, and RoundRobin ignores keys.
-func TestKeyWhereItDoesNotBelong(t *testing.T) {
+func TestMissingOrUnusedKeyGivesRoundRobin(t *testing.T) {
 	for policy, key := range map[selector.Policy]string{selector.ByKey: "", selector.RoundRobin: "key"} {
 		s := ofLetters(selector.Config[string]{Policy: policy}, "a1 b2 c3")
 		want := sequence(t, 3, s.Next)

@@ -10,7 +10,7 @@ import (
 
 // Done takes no lock, so the latency of the nearest peer can rise while the rotation is
 // built. That peer stays in the rotation.
-func TestNearestWhileLatencyRises(t *testing.T) {
+func TestNearestKeepsPeerWhileItsLatencyRises(t *testing.T) {
 	peers := names("p", 300)
 	for range 10 {
 		s := selector.New(selector.Config[string]{

@@ -218,7 +218,7 @@ var (
 
 // With Fastest, one unhealthy server in ten barely affects p99 latency. With round robin, one slow
 // server dominates it.
-func TestOneSickServer(t *testing.T) {
+func TestFastestAvoidsOneUnhealthyServer(t *testing.T) {
 	slowtest.Simulation(t)
 	base := trial{policy: selector.Fastest, load: 0.7}.run(t)
 	t.Logf("%-12v %-16s p50 %v, p99 %v", selector.Fastest, healthy.name, base.p50, base.p99)
@@ -239,7 +239,7 @@ func TestOneSickServer(t *testing.T) {
 
 // Occasional errors must not take a busy server out of rotation, because that would overload the
 // others.
-func TestRandomErrors(t *testing.T) {
+func TestOccasionalErrorsDoNotOverloadServers(t *testing.T) {
 	slowtest.Simulation(t)
 	for _, p := range []selector.Policy{selector.RoundRobin, selector.Fastest} {
 		base := trial{policy: p, load: 0.85}.run(t)
@@ -253,7 +253,7 @@ func TestRandomErrors(t *testing.T) {
 
 // Three of ten servers fail half of their requests. They must keep getting traffic, because the
 // other seven would otherwise run at 120% of their capacity.
-func TestNotMoreThanTheOthersCanCarry(t *testing.T) {
+func TestFlakyServersKeepTrafficUnderHighLoad(t *testing.T) {
 	slowtest.Simulation(t)
 	for _, p := range []selector.Policy{selector.LeastLoaded, selector.Fastest} {
 		got := trial{p, 0.85, halfBad, 3, 0}.run(t)
@@ -266,7 +266,7 @@ func TestNotMoreThanTheOthersCanCarry(t *testing.T) {
 
 // When all servers have the same fault, no policy makes it worse. At 150% of capacity, only about a
 // third of the requests fail.
-func TestAllSick(t *testing.T) {
+func TestNoPolicyWorsensAFaultOnAllServers(t *testing.T) {
 	slowtest.LargeSimulation(t)
 	for _, p := range []selector.Policy{selector.RoundRobin, selector.LeastLoaded, selector.Fastest} {
 		got := trial{p, 1.5, shedding, servers, 0}.run(t)

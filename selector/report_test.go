@@ -65,7 +65,7 @@ func picksAfter(t *testing.T, cfg selector.Config[string], peers, script string)
 	return picked
 }
 
-func TestWhichPeersCoolDown(t *testing.T) {
+func TestCooldownDependsOnReportHistory(t *testing.T) {
 	for _, c := range []struct{ rule, script, live string }{
 		{"a short burst among many successes is an accident", "100*a+ 3*a-", "abcd"},
 		{"unless it lasts", "100*a+ 101ms 3*a-", "bcd"},
@@ -149,7 +149,7 @@ func TestStrained(t *testing.T) {
 }
 
 // Tally counts each report once, and yield may call the selector.
-func TestTallyStartsAnew(t *testing.T) {
+func TestTallyCountsEachReportOnce(t *testing.T) {
 	s := ofStrings("me")
 	s.Set([]string{"a", "b"})
 	play(t, s, "a+ a+ a-")

@@ -12,7 +12,7 @@ import (
 )
 
 // Picks made between building a rotation and publishing it do not disturb the sequence.
-func TestHandOver(t *testing.T) {
+func TestPicksDuringRebuildKeepSequence(t *testing.T) {
 	id := func(s string) string { return s }
 	for _, weights := range [][]int{{1, 1, 1, 1, 1}, {1, 2, 3}, {5, 1, 1, 2, 2}} {
 		weight := func(p string) int { return weights[p[1]-'0'] }
@@ -64,7 +64,7 @@ func TestHandOver(t *testing.T) {
 
 // Picks made during a handover do not disturb the sequence when peers are added and removed. Set
 // and Change compute the next position differently, so both are tested.
-func TestHandOverChange(t *testing.T) {
+func TestPicksDuringPeerChangeKeepSequence(t *testing.T) {
 	t.Run("Change", func(t *testing.T) { handOverChange(t, (*builder[string]).patch) })
 	t.Run("Set", func(t *testing.T) {
 		handOverChange(t, func(b *builder[string], old *ring[string], e delta[string]) (*ring[string], int, func(int) int) {
@@ -139,7 +139,7 @@ func TestSortMarks(t *testing.T) {
 	}
 }
 
-func TestAfterBillionsOfReports(t *testing.T) {
+func TestLatencyCountDoesNotOverflow(t *testing.T) {
 	s := New(Config[string]{ID: func(p string) string { return p }, Seed: "me", Policy: Fastest})
 	s.Set([]string{"a", "b", "slow"})
 	run := func(when string) {
@@ -166,7 +166,7 @@ func TestAfterBillionsOfReports(t *testing.T) {
 	run("and later")
 }
 
-func TestAfterBillionsOfFailures(t *testing.T) {
+func TestFailureCountDoesNotOverflow(t *testing.T) {
 	s := New(Config[string]{ID: func(p string) string { return p }})
 	s.Set([]string{"a", "b"})
 	met := &s.roster.byID["a"].stats
@@ -178,7 +178,7 @@ func TestAfterBillionsOfFailures(t *testing.T) {
 }
 
 // Serial numbers must be reused, because a point on the hash ring has only 24 bits to store one.
-func TestSeatNumbersAreReused(t *testing.T) {
+func TestSerialNumbersAreReused(t *testing.T) {
 	s := New(Config[string]{ID: func(p string) string { return p }})
 	for i := range 10 {
 		s.Set([]string{fmt.Sprint(i)})

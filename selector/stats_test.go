@@ -10,7 +10,7 @@ import (
 
 // One extreme latency, such as a request held open for days, must not make the selector report
 // strain. The affected peer is normally tried again within 30 seconds.
-func TestOneLatencyOutOfProportion(t *testing.T) {
+func TestOneLatencyOutlierHasNoLastingEffect(t *testing.T) {
 	for after, most := range map[int]time.Duration{ // keyed by the number of earlier 10 ms requests
 		0:    70 * time.Second, // no earlier latency to compare the outlier with
 		1:    30 * time.Second,

@@ -81,7 +81,7 @@ func TestSubset(t *testing.T) {
 
 // Subset returns all peers if k is out of range. The selection does not depend on the input order,
 // or on whether the client list includes the caller.
-func TestSubsetEdges(t *testing.T) {
+func TestSubsetEdgeCases(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 0))
 	peers := names("p", 10)
 	clients := names("c", 7)
@@ -111,7 +111,7 @@ func TestSubsetEdges(t *testing.T) {
 	}
 }
 
-func TestSubsetSmall(t *testing.T) {
+func TestSubsetReturnsKPeersInSmallSets(t *testing.T) {
 	for _, c := range []struct{ clients, peers, k int }{
 		{1, 5, 2}, {9, 4, 1}, {2, 3, 2}, {3, 4, 3}, {5, 10, 3}, {7, 8, 5}, {7, 7, 3}, {8, 8, 3}, {9, 9, 4}, {30, 10, 3}, {1, 100, 99},
 	} {
@@ -128,7 +128,7 @@ func TestSubsetSmall(t *testing.T) {
 }
 
 // The busiest peer gets a tenth more clients than the mean, rounded up.
-func TestSubsetIsBounded(t *testing.T) {
+func TestSubsetBoundsClientsPerPeer(t *testing.T) {
 	for _, c := range []struct{ clients, peers, k, most int }{{30, 10, 3, 10}, {20, 20, 1, 2}, {60, 6, 2, 22}} {
 		load, _ := subsets(names("p", c.peers), names("c", c.clients), c.k)
 		if got := slices.Max(slices.Collect(maps.Values(load))); got != c.most {

@@ -41,7 +41,7 @@ func expect(t testing.TB, when string, got []string, want ...string) {
 }
 
 // When several peers are cooling down, each returns as soon as its own cool-down ends.
-func TestCoolingEndsForEach(t *testing.T) {
+func TestEachCooldownEndsIndependently(t *testing.T) {
 	peers := []string{"a", "b", "c", "d", "e", "f"}
 	for _, long := range []string{"a", "f"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -63,7 +63,7 @@ func TestCoolingEndsForEach(t *testing.T) {
 	}
 }
 
-func TestFailureCoolsDown(t *testing.T) {
+func TestFailureStartsDoublingCooldown(t *testing.T) {
 	for _, policy := range []selector.Policy{selector.RoundRobin, selector.Weighted, selector.LeastLoaded, selector.Random, selector.ByKey, selector.Nearest} {
 		t.Run(policy.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -126,7 +126,7 @@ func TestSingleFailuresAreForgiven(t *testing.T) {
 
 // More than half of the peers may cool down while one is known to be healthy. If that peer fails
 // too, half of the peers return to the rotation.
-func TestProvenGood(t *testing.T) {
+func TestMostPeersMayCoolDownWhileOneIsHealthy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ofStrings("me")
 		all := names("p", 10)
@@ -145,7 +145,7 @@ func TestProvenGood(t *testing.T) {
 }
 
 // A cooling peer does not count as known to be healthy, despite its recent successes.
-func TestCoolingIsNotProvenGood(t *testing.T) {
+func TestCoolingPeerDoesNotCountAsHealthy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ofStrings("me")
 		s.Set([]string{"a", "b"})
@@ -187,7 +187,7 @@ func TestCoolingIsCapped(t *testing.T) {
 
 // MaxCooling applies to the whole peer set, so every peer in a small view may cool down. The view
 // then selects from the Cooling tier.
-func TestAllOfAFewCoolDown(t *testing.T) {
+func TestViewFallsBackToCoolingPeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := selector.New(selector.Config[string]{ID: itself})
 		s.Set([]string{"a1", "a2", "b1", "b2", "b3", "b4"})
@@ -207,7 +207,7 @@ func TestAllOfAFewCoolDown(t *testing.T) {
 	})
 }
 
-func TestCoolingMayBeOff(t *testing.T) {
+func TestNegativeCooldownDisablesCooling(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Cooldown: -1})
 	s.Set([]string{"a", "b"})
 	s.Report("a", errRefused, 0)
@@ -215,7 +215,7 @@ func TestCoolingMayBeOff(t *testing.T) {
 }
 
 // Reports about a removed peer are ignored, even if a peer with the same ID has been added since.
-func TestLateReports(t *testing.T) {
+func TestReportsOnRemovedPeersAreIgnored(t *testing.T) {
 	s := ofStrings("me")
 	s.Set([]string{"a", "b", "c"})
 	turn, err := s.Take(selector.Want{})
@@ -231,7 +231,7 @@ func TestLateReports(t *testing.T) {
 	expect(t, "after a report on a current peer", pickedPeers(t, s, 10, itself), "b", "c")
 }
 
-func TestTiersInOrder(t *testing.T) {
+func TestTiersAreSelectedInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := selector.New(selector.Config[backend]{
 			ID:       byName,
@@ -279,7 +279,7 @@ func TestTiersInOrder(t *testing.T) {
 // Peers x and y are last resorts (weight 0), and b and c are cooling down after a failure.
 // Successive calls to Order alternate between x and y in the last two positions, but always list c
 // before b, because c's cool-down ends first.
-func TestLastResortsTakeTurns(t *testing.T) {
+func TestLastResortPeersAreSelectedRoundRobin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ofLetters(selector.Config[string]{}, "a1 b1 c1 x0 y0")
 		play(t, s, "c- 1ms b-")
@@ -359,7 +359,7 @@ func TestSlowStart(t *testing.T) {
 }
 
 // A new peer starts at a tenth of its weight, even if new peers make up most of the total weight.
-func TestSlowStartOfMostTurns(t *testing.T) {
+func TestSlowStartAppliesWhenNewPeersDominate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, tt := range []struct {
 			newcomers, weight int
@@ -430,7 +430,7 @@ func TestSetHome(t *testing.T) {
 	}
 }
 
-func TestHomeFirst(t *testing.T) {
+func TestHomeZoneIsPreferred(t *testing.T) {
 	peers := func(home, away int) []backend {
 		var out []backend
 		for i := range home {
@@ -513,7 +513,7 @@ func TestNearest(t *testing.T) {
 }
 
 // Nearest prefers the client itself, even though it has no measured round-trip time.
-func TestNearestIsSelf(t *testing.T) {
+func TestNearestPrefersSelf(t *testing.T) {
 	s := selector.New(selector.Config[string]{
 		ID: itself, Policy: selector.Nearest, Self: "me",
 		RTT: func(p string) time.Duration { return map[string]time.Duration{"a": time.Millisecond}[p] },
@@ -523,7 +523,7 @@ func TestNearestIsSelf(t *testing.T) {
 }
 
 // Without an RTT function, Nearest uses the reported latencies.
-func TestNearestByReports(t *testing.T) {
+func TestNearestFallsBackToReportedLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := selector.New(selector.Config[string]{ID: itself, Policy: selector.Nearest})
 		s.Set([]string{"a", "b", "c"})
@@ -547,7 +547,7 @@ func TestNearestByReports(t *testing.T) {
 }
 
 // Cancel releases a turn's load without recording a success or a failure.
-func TestCancelledTurn(t *testing.T) {
+func TestCancelReleasesLoadWithoutAnOutcome(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Seed: "me", Cooldown: time.Hour})
 	s.Set([]string{"a", "b", "c", "d"})
 	turn, err := s.Take(selector.Want{Exclude: []string{"a", "b", "c"}})
@@ -568,7 +568,7 @@ func TestCancelledTurn(t *testing.T) {
 
 // At 1,000 requests per second, a 10% error rate produces three consecutive failures about once a
 // second. That must not trigger a cool-down, but higher error rates must.
-func TestAccidentsByVolume(t *testing.T) {
+func TestOnlyHighErrorRatesCoolDownABusyPeer(t *testing.T) {
 	for name, c := range map[string]struct {
 		errors float64
 		cools  bool
@@ -607,7 +607,7 @@ func TestAccidentsByVolume(t *testing.T) {
 
 // An excluded peer's share is spread over all the others instead of going to its neighbour. This
 // also holds when selection falls back to other zones or to standby peers.
-func TestExcludedPassesToAll(t *testing.T) {
+func TestExcludedShareIsSpreadOverAllPeers(t *testing.T) {
 	zones := func(c *selector.Config[backend]) {
 		c.Zone = func(b backend) string { return b.zone }
 		c.Home = "here"
@@ -726,7 +726,7 @@ func TestFastestTriesNewcomers(t *testing.T) {
 }
 
 // Fastest avoids a peer that reports a much higher load than the others, even at equal latency.
-func TestFastestSeesLoads(t *testing.T) {
+func TestFastestAvoidsPeerWithHighReportedLoad(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Seed: "me", Policy: selector.Fastest})
 	s.Set([]string{"a", "b", "busy"})
 	s.SetLoads(func(id string) (float64, bool) { return map[string]float64{"a": 0.5, "b": 0.5, "busy": 4}[id], true })
@@ -763,7 +763,7 @@ func TestFastestWeighsOutlyingLoad(t *testing.T) {
 
 // LeastLoaded counts each in-flight request twice if the peer reports that it is fully loaded.
 // Random ignores both in-flight requests and reported load.
-func TestTurnsCountMoreAtBusyPeer(t *testing.T) {
+func TestLeastLoadedScalesInFlightByReportedLoad(t *testing.T) {
 	for policy, want := range map[selector.Policy][2]int{selector.LeastLoaded: {100, 100}, selector.Random: {130, 170}} {
 		s := ofLetters(selector.Config[string]{Policy: policy}, "a1 b1")
 		s.SetLoads(func(p string) (float64, bool) { return map[string]float64{"b": 1}[p], true })

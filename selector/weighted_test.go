@@ -112,7 +112,7 @@ func TestWeightedIsExactAndSmooth(t *testing.T) {
 	}
 }
 
-func TestWeightedExtremes(t *testing.T) {
+func TestWeightedHandlesExtremeWeights(t *testing.T) {
 	for _, c := range []struct {
 		weights []int
 		want    []float64 // share of the turns
@@ -141,7 +141,7 @@ func TestWeightedExtremes(t *testing.T) {
 }
 
 // If all weights are below 1, every peer is a standby and they share the picks as last resorts.
-func TestNobodyButStandby(t *testing.T) {
+func TestStandbyPeersShareAllPicksWhenAlone(t *testing.T) {
 	s := weighted("me", backends(0, 0, -1))
 	for name, n := range tally(t, 300, s.Next) {
 		if n != 100 {
@@ -155,7 +155,7 @@ func TestNobodyButStandby(t *testing.T) {
 }
 
 // Stable peers keep their weighted shares while another peer joins and leaves.
-func TestWeightedUnderChurn(t *testing.T) {
+func TestWeightedSharesHoldUnderChurn(t *testing.T) {
 	slowtest.Simulation(t)
 	rnd := rand.New(rand.NewPCG(5, 6))
 	base := backends(append(repeat(30, 1), append(repeat(20, 2), repeat(10, 5)...)...)...)
@@ -194,7 +194,7 @@ func TestWeightedUnderChurn(t *testing.T) {
 }
 
 // Frequent weight changes must not starve any peer.
-func TestWeightsMayChange(t *testing.T) {
+func TestWeightChangesStarveNoPeer(t *testing.T) {
 	for _, n := range []int{2, 3, 5, 10} {
 		for _, every := range []int{1, 2, 3, 7} {
 			peers := backends(repeat(n, 3)...)
@@ -259,7 +259,7 @@ func TestWaitScalesWithWeight(t *testing.T) {
 }
 
 // When equal weights become unequal, the other peers keep their order.
-func TestOrderOutlastsEqualWeights(t *testing.T) {
+func TestOrderIsKeptWhenWeightsBecomeUnequal(t *testing.T) {
 	for turns := range 6 {
 		peers := backends(repeat(6, 1)...)
 		s := weighted("me", peers)
@@ -292,7 +292,7 @@ func TestNewWeightedPeerGetsRandomPlace(t *testing.T) {
 
 // Goroutines pick while Set runs. Over a whole number of periods, each peer still gets exactly its
 // weighted share.
-func TestWeightedNoTurnLostOrDoubled(t *testing.T) {
+func TestWeightedStaysExactDuringConcurrentSet(t *testing.T) {
 	weights := []int{5, 1, 1, 2, 3, 3, 1, 4} // one period is 20 picks
 	s := weighted("me", backends(weights...))
 	done := make(chan struct{})
@@ -331,7 +331,7 @@ func TestWeightedNoTurnLostOrDoubled(t *testing.T) {
 	}
 }
 
-func TestDrawsGoByWeight(t *testing.T) {
+func TestRandomPicksFollowWeights(t *testing.T) {
 	for _, p := range []selector.Policy{selector.Random, selector.LeastLoaded, selector.Fastest} {
 		s := selector.New(selector.Config[backend]{ID: byName, Policy: p, Weight: weightOf})
 		s.Set(backends(1, 1, 2, 4))
@@ -350,7 +350,7 @@ func TestDrawsGoByWeight(t *testing.T) {
 }
 
 // Set must not restart the random sequence, or frequent updates would repeat the same picks.
-func TestDrawsDoNotRepeat(t *testing.T) {
+func TestSetDoesNotRestartRandomSequence(t *testing.T) {
 	s := selector.New(selector.Config[backend]{ID: byName, Seed: "me", Policy: selector.Random})
 	peers := backends(repeat(50, 1)...)
 	turns := make(map[string]int)
@@ -374,7 +374,7 @@ func TestDrawsDoNotRepeat(t *testing.T) {
 
 // Comparing random candidates keeps every peer's in-flight count near the mean. A single random
 // choice would leave some peers 50% above it.
-func TestLeastLoadedOfSeveral(t *testing.T) {
+func TestLeastLoadedBalancesInFlightRequests(t *testing.T) {
 	for _, p := range []selector.Policy{selector.LeastLoaded, selector.Fastest} {
 		t.Run(p.String()+" even", func(t *testing.T) { leastLoaded(t, p, repeat(100, 1)) })
 		t.Run(p.String()+" weights", func(t *testing.T) { leastLoaded(t, p, append(repeat(50, 1), repeat(50, 2)...)) })
