@@ -28,10 +28,10 @@ func wantCancelled(t *testing.T, w locktest.Env, after, grace time.Duration, f f
 	ctx, cancel := context.WithTimeoutCause(t.Context(), after, errEnough)
 	defer cancel()
 	if err := f(ctx); !errors.Is(err, errEnough) {
-		t.Errorf("got %v, want the cause of the context", err)
+		t.Errorf("error of the cancelled call = %v, want the cause of the context", err)
 	}
 	if d := time.Since(start); d < after+grace || d > after+grace+w.CancelLatency() {
-		t.Errorf("returned after %v, want %v", d, after+grace)
+		t.Errorf("the cancelled call returned after %v, want %v", d, after+grace)
 	}
 }
 
@@ -44,7 +44,7 @@ func wantFree(t *testing.T, w locktest.Env, names ...string) {
 		l, err := c.Acquire(ctx, name)
 		cancel()
 		if err != nil {
-			t.Fatalf("%s is in the way: %v", name, err)
+			t.Fatalf("acquiring %s failed: %v, want the lock to be free", name, err)
 		}
 		if err := l.Release(t.Context()); err != nil {
 			t.Error(err)
@@ -119,7 +119,7 @@ func TestSomeLeaveABatch(t *testing.T) {
 			wg.Go(func() {
 				l, err := c.Acquire(t.Context(), name)
 				if err != nil {
-					t.Errorf("%s stayed, and got %v", name, err)
+					t.Errorf("Acquire(%s), which was not cancelled, failed: %v", name, err)
 					return
 				}
 				if err := l.Release(t.Context()); err != nil {
@@ -133,7 +133,7 @@ func TestSomeLeaveABatch(t *testing.T) {
 		wg.Wait()
 		wantFree(t, w, names...)
 		if s := c.Stats(); s.Held != 0 || s.Waiting != 0 {
-			t.Errorf("held %d, waiting %d, want none", s.Held, s.Waiting)
+			t.Errorf("Stats: held %d, waiting %d, want none", s.Held, s.Waiting)
 		}
 	})
 }
@@ -156,15 +156,15 @@ func TestLeftWhileItIsSent(t *testing.T) {
 			}
 		})
 		if _, err := b.Acquire(ctx, "demo"); !errors.Is(err, errEnough) {
-			t.Fatalf("got %v, want the cause of the context", err)
+			t.Fatalf("Acquire = %v, want the cause of the context", err)
 		}
 		start := time.Now()
 		b.Close()
 		if d := time.Since(start); d > 100*time.Millisecond {
-			t.Errorf("closed after %v", d)
+			t.Errorf("Close took %v, want at most 100ms", d)
 		}
 		if n := len(locktest.Must[lockclient.Info](t)(w.Client("c").Inspect(t.Context(), "demo")).Waiters); n > 0 {
-			t.Errorf("%d are in the queue, want none", n)
+			t.Errorf("the queue has %d waiters, want none", n)
 		}
 	})
 }
@@ -200,14 +200,14 @@ func TestContextIsOver(t *testing.T) {
 			take = c.TryAcquire
 		}
 		if l, err := take(ctx, "demo"); l != nil || !errors.Is(err, why) {
-			t.Fatalf("got %v, %v", l, err)
+			t.Fatalf("acquiring with a cancelled context = %v, %v, want no lock and the context's cause", l, err)
 		}
 	}
 	if more := runtime.NumGoroutine() - running; more > 50 {
-		t.Errorf("%d goroutines more", more)
+		t.Errorf("the cancelled calls left %d more goroutines, want at most 50", more)
 	}
 	if sent := commands(t, s) - before; sent > n/100 { // "warm" is renewed
-		t.Errorf("Redis ran %d scripts for %d calls", sent, n)
+		t.Errorf("Redis ran %d scripts for %d cancelled calls, want almost none", sent, n)
 	}
 	if err := l.Release(ctx); err != nil {
 		t.Errorf("release: %v", err)
@@ -233,7 +233,7 @@ func TestDeadlinesOfOthers(t *testing.T) {
 			for time.Now().Before(end) {
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 				if _, err := c.Acquire(ctx, "held"); !errors.Is(err, context.DeadlineExceeded) {
-					t.Errorf("its own deadline: got %v", err)
+					t.Errorf("Acquire with a deadline = %v, want DeadlineExceeded", err)
 				}
 				cancel()
 			}
@@ -251,14 +251,14 @@ func TestDeadlinesOfOthers(t *testing.T) {
 					err = l.Release(ctx)
 				}
 				if err != nil {
-					t.Errorf("one without a deadline: %v", err)
+					t.Errorf("a call without a deadline failed: %v", err)
 				}
 			}
 		})
 	}
 	wg.Wait()
 	if n := down.Load(); n > 0 {
-		t.Errorf("Redis was called down %d times", n)
+		t.Errorf("Redis was reported down %d times, want 0", n)
 	}
 }
 

@@ -37,17 +37,17 @@ func TestAtLeast(t *testing.T) {
 			released := time.Now()
 			_, err := b.TryAcquire(t.Context(), name)
 			if time.Since(began) < keep && !errors.Is(err, lockclient.ErrHeld) {
-				t.Errorf("%s: a try right after it: %v, want ErrHeld", name, err)
+				t.Errorf("%s: TryAcquire right after the release = %v, want ErrHeld", name, err)
 			}
 			if held, ok := errors.AsType[*lockclient.HeldError](err); ok && held.Holder.String() != "a (test)" {
 				t.Errorf("%s: held by %v, want no pid for a job that has finished", name, held.Holder)
 			}
 			won := locktest.ReceiveWithin(t, 20*time.Second, "the next", locktest.AcquireInBackground(t, b, name))
 			if won.Err != nil {
-				t.Fatalf("%s: the next: %v", name, won.Err)
+				t.Fatalf("%s: the waiter's Acquire failed: %v", name, won.Err)
 			}
 			if took := time.Since(began); took < keep || time.Since(released) > keep+2*time.Second {
-				t.Errorf("%s: the next has it %v after the first question, want %v", name, took, keep)
+				t.Errorf("%s: the waiter got the lock %v after the first Acquire, want %v", name, took, keep)
 			}
 		}
 	})
@@ -74,7 +74,7 @@ func TestAtLeastEndsBeforeTheTTL(t *testing.T) {
 			}
 			won := locktest.ReceiveWithin(t, w.TTL, "the next", next)
 			if took := won.At.Sub(began); won.Err != nil || took < keep || took > keep+20*time.Millisecond {
-				t.Errorf("first waiter gone %v: got it after %v, %v, want after %v", gone, took, won.Err, keep)
+				t.Errorf("first waiter gone = %v: Acquire returned after %v with error %v, want the lock after %v", gone, took, won.Err, keep)
 			}
 		})
 	}
@@ -91,12 +91,12 @@ func TestAtLeastIsOver(t *testing.T) {
 			t.Error(err)
 		}
 		if _, err := b.TryAcquire(t.Context(), "long"); err != nil {
-			t.Errorf("after its time: %v", err)
+			t.Errorf("TryAcquire after the AtLeast period failed: %v", err)
 		}
 		shared := locktest.Hold(t, a, "shared", lockclient.Shared())
 		for _, err := range []error{l.AtLeast(-time.Second), l.AtLeast(lockclient.MaxAtLeast + 1), shared.AtLeast(time.Second)} {
 			if !errors.Is(err, lockclient.ErrBadTTL) {
-				t.Errorf("got %v, want ErrBadTTL", err)
+				t.Errorf("invalid AtLeast call = %v, want ErrBadTTL", err)
 			}
 		}
 	})
@@ -113,18 +113,18 @@ func TestAtLeastIsStoredBeforeTheWork(t *testing.T) {
 		time.AfterFunc(2*time.Second, func() { w.Refuse("") })
 		start := time.Now()
 		if err := l.AtLeast(time.Hour); err != nil || time.Since(start) < 2*time.Second {
-			t.Fatalf("got %v after %v, want nil when Redis answers", err, time.Since(start))
+			t.Fatalf("AtLeast = %v after %v, want nil when Redis answers", err, time.Since(start))
 		}
 		time.Sleep(w.TTL) // renewals do not shorten it
 		a.Abandon()
 		if left := inspect(b).ExpiresIn + time.Since(start); (left - time.Hour).Abs() > time.Second {
-			t.Errorf("kept for %v, want an hour", left)
+			t.Errorf("the lock expires in %v, want an hour", left)
 		}
 
 		l = locktest.Hold(t, b, "other")
 		w.Refuse("BUSY Redis is busy running a script")
 		if err := l.AtLeast(time.Hour); !errors.Is(err, lockclient.ErrLost) {
-			t.Errorf("without an answer: got %v, want the loss", err)
+			t.Errorf("AtLeast without a reply from Redis = %v, want a lost lock", err)
 		}
 	})
 }

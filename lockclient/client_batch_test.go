@@ -41,9 +41,9 @@ func TestBatch(t *testing.T) {
 			var u *lockclient.UnavailableError
 			switch {
 			case i != spoiled && err != nil:
-				t.Errorf("demo%d: %v", i, err)
+				t.Errorf("acquiring demo%d failed: %v", i, err)
 			case i == spoiled && (!errors.As(err, &u) || u.Cause != lockclient.CauseWrongType):
-				t.Errorf("demo%d, spoiled: %v, want the wrong type", i, err)
+				t.Errorf("acquiring demo%d, whose key is corrupted = %v, want a wrong-type error", i, err)
 			}
 			locks[i] = l
 		}
@@ -54,7 +54,7 @@ func TestBatch(t *testing.T) {
 			}
 			left := locktest.Must[time.Duration](t)(admin.PTTL(t.Context(), fmt.Sprintf("peer:{demo%d}", i)).Result())
 			if isLong := left > time.Minute; isLong != (i%3 == 0) {
-				t.Errorf("demo%d lasts %v more", i, left)
+				t.Errorf("demo%d expires in %v, want over a minute only for every third lock", i, left)
 			}
 		}
 		if t.Failed() {
@@ -64,12 +64,12 @@ func TestBatch(t *testing.T) {
 		together(func(i int) {
 			if l := locks[i]; l != nil && i%2 == 0 {
 				if err := l.Release(t.Context()); err != nil {
-					t.Errorf("demo%d: %v", i, err)
+					t.Errorf("Release of demo%d failed: %v", i, err)
 				}
 				fence := l.Fence()
 				take(i)
 				if locks[i] != nil && locks[i].Fence() <= fence {
-					t.Errorf("demo%d: fence %d after %d", i, locks[i].Fence(), fence)
+					t.Errorf("demo%d: fence %d after %d, want a higher fence", i, locks[i].Fence(), fence)
 				}
 			}
 		})

@@ -98,6 +98,6 @@ func closeUnderPing(t *testing.T, redisAddr string, dial func(ctx context.Contex
 	}
 	client.Close()
 	if len(log.lines) > 0 {
-		t.Errorf("go-redis logged %q", log.lines)
+		t.Errorf("go-redis logged %q, want nothing", log.lines)
 	}
 }

@@ -73,7 +73,7 @@ func TestSharedRequestReadsFewHolds(t *testing.T) {
 		}
 	}
 	if got := fmt.Sprint(ranges); got != "[15]" {
-		t.Errorf("it reads the holds from 0 to %s, want to [15]", got)
+		t.Errorf("the shared request read the holds from 0 to %s, want to [15]", got)
 	}
 }
 
@@ -93,7 +93,7 @@ func TestResentTakesOneSlotOfMany(t *testing.T) {
 		lose.Armed.Store(true)
 		locktest.Hold(t, b, "demo", lockclient.Shared())
 		if n := len(inspect(a).Holders); n != others+1 || lose.Armed.Load() {
-			t.Errorf("%d hold it, want %d; an answer was lost: %v", n, others+1, !lose.Armed.Load())
+			t.Errorf("the lock has %d holders, want %d; reply lost = %v, want true", n, others+1, !lose.Armed.Load())
 		}
 	})
 }
@@ -130,7 +130,7 @@ func TestNoOperationReadsAllHolds(t *testing.T) {
 		for _, mode := range [][]lockclient.Option{nil, {lockclient.Slots(readers)}} {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			if _, err := c.Acquire(ctx, "demo", mode...); !errors.Is(err, lockclient.ErrHeld) {
-				t.Errorf("got %v, want ErrHeld", err)
+				t.Errorf("Acquire = %v, want ErrHeld", err)
 			}
 			cancel()
 			expect("giving up", 0)

@@ -45,7 +45,7 @@ func TestIdleWaiters(t *testing.T) {
 				}
 				time.Sleep(time.Minute)
 				if info := locktest.Must[lockclient.Info](t)(holder.Inspect(t.Context(), "demo")); len(info.Waiters) != 64 {
-					t.Fatalf("%d wait, want 64", len(info.Waiters))
+					t.Fatalf("the lock has %d waiters, want 64", len(info.Waiters))
 				}
 				mini := w.Redis.(*testredis.Simulated).Mini()
 				var sent atomic.Int64
@@ -63,12 +63,12 @@ func TestIdleWaiters(t *testing.T) {
 				t.Logf("64 waiters in %d processes: %.1f calls and %.1f commands a second", processes, perSecond, done)
 				tooManyForOne := processes == 1 && done > 10
 				if perSecond > 40 || tooManyForOne {
-					t.Errorf("%.1f calls, %.1f commands a second", perSecond, done)
+					t.Errorf("idle waiters cause %.1f calls and %.1f commands a second, want fewer", perSecond, done)
 				}
 				// Each client has one connection for calls and one subscription. A burst of calls
 				// may add two more.
 				if n := open.Load(); n > int64(max(4, 2*processes)) {
-					t.Errorf("%d connections are open in %d processes", n, processes)
+					t.Errorf("%d connections are open in %d processes, want at most 4, or 2 for each process", n, processes)
 				}
 			})
 		})
@@ -92,9 +92,9 @@ func TestListForbidden(t *testing.T) {
 	c := locktest.StartRedis(t, "--rename-command", "SCAN", "").Client(t)
 	locktest.Hold(t, c, "demo")
 	if _, err := c.List(t.Context()); err == nil {
-		t.Error("List works without SCAN")
+		t.Error("List succeeded without the SCAN permission, want an error")
 	}
 	if s := c.Stats(); !s.Up || s.LastError != nil {
-		t.Errorf("up %v, %v: want no error", s.Up, s.LastError)
+		t.Errorf("Stats: up %v, last error %v, want up and no error", s.Up, s.LastError)
 	}
 }

@@ -48,7 +48,7 @@ func TestAcquireRelease(t *testing.T) {
 		_, err := b.TryAcquire(ctx, "demo")
 		var held *lockclient.HeldError
 		if !errors.As(err, &held) || !errors.Is(err, lockclient.ErrHeld) {
-			t.Fatalf("got %v, want a HeldError", err)
+			t.Fatalf("acquiring a held lock = %v, want a HeldError", err)
 		}
 		if h := held.Holder; h.Node != "a" || h.PID != 7 || h.Command != "test" || h.Since.IsZero() {
 			t.Errorf("got holder %+v, want a, 7, test, a time", h)
@@ -60,7 +60,7 @@ func TestAcquireRelease(t *testing.T) {
 			t.Errorf("second release: %v", err)
 		}
 		if l.Valid() || !errors.Is(context.Cause(l.Context()), lockclient.ErrReleased) {
-			t.Errorf("after release: valid %v, cause %v", l.Valid(), context.Cause(l.Context()))
+			t.Errorf("after release: valid %v, cause %v, want false and ErrReleased", l.Valid(), context.Cause(l.Context()))
 		}
 		m := locktest.Must[*lockclient.Lock](t)(b.TryAcquire(ctx, "demo"))
 		if m.Fence() <= l.Fence() {
@@ -103,10 +103,10 @@ func TestWaitersInOrder(t *testing.T) {
 		}
 		info := locktest.Must[lockclient.Info](t)(a.Inspect(ctx, "demo"))
 		if info.Holder == nil || info.Holder.Node != "a" || len(info.Waiters) != 4 || info.Waiters[1].Node != "c" {
-			t.Errorf("got %+v, want holder a and waiters b c b a", info)
+			t.Errorf("Inspect = %+v, want holder a and waiters b c b a", info)
 		}
 		if _, err := c.TryAcquire(ctx, "demo"); !errors.Is(err, lockclient.ErrHeld) {
-			t.Errorf("a try past the queue: got %v, want ErrHeld", err)
+			t.Errorf("TryAcquire while others wait = %v, want ErrHeld", err)
 		}
 		fence := l.Fence()
 		for _, want := range []string{"b1", "c1", "b2", "a1"} {
@@ -114,11 +114,11 @@ func TestWaitersInOrder(t *testing.T) {
 				t.Fatal(err)
 			}
 			if g := <-got; g != want {
-				t.Errorf("got %s, want %s", g, want)
+				t.Errorf("next holder = %s, want %s", g, want)
 			}
 			l = <-locks
 			if l.Fence() <= fence {
-				t.Errorf("got fence %d after %d", l.Fence(), fence)
+				t.Errorf("got fence %d after %d, want a higher fence", l.Fence(), fence)
 			}
 			fence = l.Fence()
 		}
@@ -133,11 +133,11 @@ func TestRenewedBeyondTTL(t *testing.T) {
 		l := locktest.Must[*lockclient.Lock](t)(a.Acquire(ctx, "demo"))
 		select {
 		case <-l.Lost():
-			t.Fatalf("lost: %v", l.Err())
+			t.Fatalf("the lock was lost: %v, want it still held", l.Err())
 		case <-time.After(w.TTL * 5 / 2):
 		}
 		if !l.Valid() {
-			t.Error("not valid after two and a half times its time to live")
+			t.Error("the lock is invalid after 2.5 TTLs, want it renewed")
 		}
 		if err := l.Release(ctx); err != nil {
 			t.Error(err)
@@ -167,14 +167,14 @@ func TestElectReturnsCause(t *testing.T) {
 			return nil
 		})
 		if !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v, want ctx's cause", err)
+			t.Errorf("Elect = %v, want ctx's cause", err)
 		}
 		c := w.Client("b")
 		w.Redis.Kill()
 		ctx, cancel = context.WithCancel(t.Context())
 		time.AfterFunc(10*time.Second, cancel)
 		if err := c.Elect(ctx, "boss", nil); !errors.Is(err, context.Canceled) {
-			t.Errorf("during an outage: got %v, want ctx's cause", err)
+			t.Errorf("during an outage: Elect = %v, want ctx's cause", err)
 		}
 	})
 }

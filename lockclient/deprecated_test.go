@@ -15,7 +15,7 @@ func TestDeprecatedByHand(t *testing.T) {
 		manual.ByHand()
 		time.Sleep(w.TTL + time.Second)
 		if !automatic.Valid() || manual.Valid() {
-			t.Errorf("held after a time to live: automatic %t, manual %t", automatic.Valid(), manual.Valid())
+			t.Errorf("held after a time to live: automatic %t, manual %t, want true and false", automatic.Valid(), manual.Valid())
 		}
 	})
 }

@@ -87,7 +87,7 @@ func TestActionsOnTheWire(t *testing.T) {
 					got = strings.Replace(got, "EVAL on 1", "EVALSHA on 1", 1)
 				}
 				if got != want || (err != nil) != (want == fail) {
-					t.Errorf("got %s and the error %v, want %s", got, err, want)
+					t.Errorf("commands received = %s and the error %v, want %s", got, err, want)
 				}
 			})
 		})
@@ -140,7 +140,7 @@ func TestPausedWritesAreWaitedOut(t *testing.T) {
 				defer cancel()
 				_, err := c.Acquire(ctx, "demo", lockclient.OnRetry(func(err error) {
 					if err != nil && !strings.Contains(err.Error(), "paused writes") {
-						t.Errorf("was told %v, want the pause", err)
+						t.Errorf("the reported retry error is %v, want it to name the pause", err)
 					}
 				}))
 				if err != nil {
@@ -189,7 +189,7 @@ func TestCallsFinishBeforeANameIsFollowed(t *testing.T) {
 		}
 		locktest.Hold(t, c, "after")
 		if dials.Load() == before {
-			t.Error("the next call has used the old connection")
+			t.Error("the next call used the old connection, want a new dial")
 		}
 	})
 }

@@ -82,21 +82,21 @@ func TestUnavailable(t *testing.T) {
 					_, err := acquire(t.Context(), "demo", lockclient.WithTTL(200*time.Millisecond)) // the TTL bounds the wait for a failover
 					var u *lockclient.UnavailableError
 					if !errors.As(err, &u) || !errors.Is(err, lockclient.ErrUnavailable) {
-						t.Fatalf("got %v, want an UnavailableError", err)
+						t.Fatalf("error = %v, want an UnavailableError", err)
 					}
 					if strings.Contains(err.Error(), "user_script") || strings.Contains(err.Error(), "script:") {
-						t.Errorf("shows the inside of a script: %v", err)
+						t.Errorf("the error exposes script internals: %v", err)
 					}
 					if u.Cause != tt.cause || !strings.Contains(err.Error(), tt.text) {
-						t.Errorf("got %q: %v, want %q and %q", u.Cause, err, tt.cause, tt.text)
+						t.Errorf("cause and error = %q: %v, want %q and %q", u.Cause, err, tt.cause, tt.text)
 					}
 				}
 				if d := time.Since(start); d > 4500*time.Millisecond { // a timeout would take five seconds
-					t.Errorf("took %v to say so", d)
+					t.Errorf("the call took %v to fail, want a prompt error", d)
 				}
 			}
 			if s := c.Stats(); s.LastError == nil {
-				t.Error("Stats does not know")
+				t.Error("Stats().LastError = nil, want the fault")
 			}
 			if tt.repair == nil {
 				return
@@ -104,14 +104,14 @@ func TestUnavailable(t *testing.T) {
 			s.Do(locktest.Words(tt.repair)...)
 			l, err := c.Acquire(t.Context(), "demo")
 			if err != nil {
-				t.Fatalf("after it was mended: %v", err)
+				t.Fatalf("Acquire after the fault was fixed: %v", err)
 			}
 			if s := c.Stats(); !s.Up || s.LastError != nil {
 				t.Errorf("Stats: up %v, last error %v, want up and none", s.Up, s.LastError)
 			}
 			info := locktest.Must[lockclient.Info](t)(c.Inspect(t.Context(), "demo"))
 			if len(info.Waiters) != 0 {
-				t.Errorf("left behind: %+v", info.Waiters)
+				t.Errorf("waiters = %+v, want none", info.Waiters)
 			}
 			if err := l.Release(t.Context()); err != nil {
 				t.Error(err)
@@ -142,7 +142,7 @@ func TestRefusals(t *testing.T) {
 				_, err := c.TryAcquire(t.Context(), "demo")
 				var u *lockclient.UnavailableError
 				if !errors.As(err, &u) || u.Cause != tt.cause {
-					t.Errorf("got %v, want %q", err, tt.cause)
+					t.Errorf("error = %v, want %q", err, tt.cause)
 				}
 				if s := c.Stats(); s.Up != tt.up || s.LastError == nil {
 					t.Errorf("Stats: up %v, last error %v, want up %v and an error", s.Up, s.LastError, tt.up)
@@ -150,7 +150,7 @@ func TestRefusals(t *testing.T) {
 				mini.SetError("")
 				time.Sleep(5 * time.Second)
 				if s := c.Stats(); !s.Up || s.LastError != nil {
-					t.Errorf("Stats of one that nobody uses: up %v, last error %v, want up and none", s.Up, s.LastError)
+					t.Errorf("Stats of an idle client: up %v, last error %v, want up and none", s.Up, s.LastError)
 				}
 				locktest.Hold(t, c, "demo")
 				if s := c.Stats(); !s.Up || s.LastError != nil {
@@ -170,7 +170,7 @@ func TestRefusalEndsWhileReading(t *testing.T) {
 		mini := w.Redis.(*testredis.Simulated).Mini()
 		mini.SetError("MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk.")
 		if _, err := c.TryAcquire(t.Context(), "demo"); err == nil || c.Stats().LastError == nil {
-			t.Fatalf("got %v and the last error %v, want a refusal", err, c.Stats().LastError)
+			t.Fatalf("TryAcquire = %v and the last error %v, want a refusal", err, c.Stats().LastError)
 		}
 		mini.SetError("")
 		for range 100 {
@@ -180,7 +180,7 @@ func TestRefusalEndsWhileReading(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		if err := c.Stats().LastError; err != nil {
-			t.Errorf("ten seconds after the refusals ended: %v", err)
+			t.Errorf("LastError ten seconds after the refusals ended = %v, want nil", err)
 		}
 	})
 }
@@ -208,7 +208,7 @@ func TestWrongPassword(t *testing.T) {
 		_, err := c.TryAcquire(t.Context(), "demo")
 		var u *lockclient.UnavailableError
 		if !errors.As(err, &u) || u.Cause != lockclient.CausePassword {
-			t.Fatalf("got %v, want %q", err, lockclient.CausePassword)
+			t.Fatalf("error = %v, want %q", err, lockclient.CausePassword)
 		}
 		if strings.Contains(err.Error(), "4711") {
 			t.Fatalf("%v shows the password", err)
@@ -217,7 +217,7 @@ func TestWrongPassword(t *testing.T) {
 	}
 	took := time.Since(start)
 	if n := dials.Load(); n > 4+int64(took.Seconds()) || asked < 100 {
-		t.Errorf("%d dials for %d questions in %v, want at most 3 at once and one a second", n, asked, took)
+		t.Errorf("%d dials for %d calls in %v, want at most 3 at once and one a second", n, asked, took)
 	}
 	// The correct password works.
 	if err := os.WriteFile(file, []byte("secret\r\n"), 0o600); err != nil {
@@ -275,13 +275,13 @@ func TestSentinelsDown(t *testing.T) {
 			_, err := c.TryAcquire(t.Context(), "demo")
 			var u *lockclient.UnavailableError
 			if !errors.As(err, &u) || u.Cause != lockclient.CauseRefused || len(u.Err.Error()) > 500 {
-				t.Fatalf("got %d bytes, want it refused: %.600v", len(fmt.Sprint(err)), err)
+				t.Fatalf("the error has %d bytes, want a short one with CauseRefused: %.600v", len(fmt.Sprint(err)), err)
 			}
 			time.Sleep(50 * time.Millisecond)
 		}
 		for addr, n := range dials {
 			if n.Load() < 60 || n.Load() > 65 {
-				t.Errorf("%d dials to %s in a minute", n.Load(), addr)
+				t.Errorf("%d dials to %s in a minute, want 60 to 65", n.Load(), addr)
 			}
 		}
 	})
@@ -311,21 +311,21 @@ func TestDownForAMinute(t *testing.T) {
 			_, err := b.TryAcquire(t.Context(), "other")
 			var u *lockclient.UnavailableError
 			if !errors.As(err, &u) || !slices.Contains([]lockclient.Cause{lockclient.CauseRefused, lockclient.CauseCut}, u.Cause) {
-				t.Fatalf("got %v, want it refused", err)
+				t.Fatalf("error during the outage = %v, want CauseRefused or CauseCut", err)
 			}
 			if d := time.Since(asked); d > 100*time.Millisecond {
-				t.Fatalf("took %v to say so", d)
+				t.Fatalf("the call took %v to fail, want a prompt error", d)
 			}
 			time.Sleep(50 * time.Millisecond)
 		}
 		if n := duringRestart.Load(); n > 90 { // 42 calls, 21 attempts to subscribe, the waiter and pings
-			t.Errorf("%d dials in the first three seconds", n)
+			t.Errorf("%d dials in the first three seconds, want at most 90", n)
 		}
 		if n := dials.Load(); n > 60 {
-			t.Errorf("%d dials in the other 57 seconds", n)
+			t.Errorf("%d dials in the other 57 seconds, want at most 60", n)
 		}
 		if s := b.Stats(); s.Up || s.Waiting != 1 {
-			t.Errorf("up %v, waiting %d, want false, 1", s.Up, s.Waiting)
+			t.Errorf("Stats: up %v, waiting %d, want false, 1", s.Up, s.Waiting)
 		}
 		w.Redis.RestartEmpty()
 		back := time.Now()
@@ -335,10 +335,10 @@ func TestDownForAMinute(t *testing.T) {
 		}
 		// Redis lost its data, so it allows two seconds for earlier waiters to rejoin the queue.
 		if d := won.At.Sub(back); d > 5*time.Second {
-			t.Errorf("got it %v after Redis was back", d)
+			t.Errorf("the waiter got the lock %v after Redis was back, want at most 5s", d)
 		}
 		if !b.Stats().Up {
-			t.Error("not up")
+			t.Error("Stats().Up = false after Redis was back, want true")
 		}
 	})
 }
@@ -388,7 +388,7 @@ func TestCutHandshake(t *testing.T) {
 				_, err = c.TryAcquire(t.Context(), "other")
 				var u *lockclient.UnavailableError
 				if !errors.As(err, &u) || u.Cause != cause {
-					t.Errorf("got %v, want %q", err, cause)
+					t.Errorf("error = %v, want %q", err, cause)
 				}
 				isDown.Store(false)
 				time.Sleep(6 * time.Second)
@@ -417,15 +417,15 @@ func TestUpAndDownWhenIdle(t *testing.T) {
 				time.Sleep(time.Minute)
 				mini := w.Redis.(*testredis.Simulated).Mini()
 				if s := c.Stats(); !s.Up || s.Latency <= 0 || s.LastError != nil {
-					t.Errorf("up %v, latency %v, error %v", s.Up, s.Latency, s.LastError)
+					t.Errorf("Stats: up %v, latency %v, error %v, want up, a latency and no error", s.Up, s.Latency, s.LastError)
 				}
 				if n := mini.CommandCount(); n > 60 {
-					t.Errorf("%d calls in a minute of idleness", n)
+					t.Errorf("%d calls in a minute of idleness, want at most 60", n)
 				}
 				down(w.Redis)
 				time.Sleep(5 * time.Second)
 				if s := c.Stats(); s.Up || s.LastError == nil {
-					t.Errorf("5 s after: up %v, error %v", s.Up, s.LastError)
+					t.Errorf("Stats 5s into the outage: up %v, error %v, want down and an error", s.Up, s.LastError)
 				}
 				time.Sleep(time.Minute)
 				if name == "killed" {
@@ -436,7 +436,7 @@ func TestUpAndDownWhenIdle(t *testing.T) {
 				}
 				time.Sleep(5 * time.Second)
 				if s := c.Stats(); !s.Up || s.LastError != nil {
-					t.Errorf("5 s after it was back: up %v, error %v", s.Up, s.LastError)
+					t.Errorf("Stats 5s after the outage: up %v, error %v, want up and no error", s.Up, s.LastError)
 				}
 				c.Close()
 				var got []lockclient.EventType
@@ -476,7 +476,7 @@ func TestBadInput(t *testing.T) {
 		for _, name := range names {
 			l, err := c.TryAcquire(ctx, name)
 			if err != nil {
-				t.Errorf("%q: %v", name, err)
+				t.Errorf("TryAcquire(%q) failed: %v", name, err)
 				continue
 			}
 			defer l.Release(ctx)
@@ -492,7 +492,7 @@ func TestBadInput(t *testing.T) {
 			}
 		}
 		if len(infos) != len(names) {
-			t.Errorf("List has %d, want %d", len(infos), len(names))
+			t.Errorf("List returned %d locks, want %d", len(infos), len(names))
 		}
 	})
 }
@@ -520,14 +520,14 @@ func TestBadConfig(t *testing.T) {
 		c, err := lockclient.Start(cfg)
 		if err == nil {
 			c.Close()
-			t.Errorf("%s: started", name)
+			t.Errorf("%s: Start succeeded, want an error", name)
 			continue
 		}
 		if strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: %v shows the password", name, err)
 		}
 		if cfg.Validate() == nil {
-			t.Errorf("%s: Validate finds nothing", name)
+			t.Errorf("%s: Validate = nil, want an error", name)
 		}
 	}
 	if err := (lockclient.Config{URL: "redis://127.0.0.1"}).Validate(); err != nil {

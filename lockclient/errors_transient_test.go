@@ -46,17 +46,17 @@ func TestPassingReplies(t *testing.T) {
 				w.Refuse(reply)
 				time.AfterFunc(3*time.Second, func() { w.Refuse("") })
 				if _, err := w.Client("c").Acquire(t.Context(), "other"); (err == nil) != want.newcomer {
-					t.Errorf("the newcomer got %v", err)
+					t.Errorf("a new client's Acquire = %v, want success = %v", err, want.newcomer)
 				}
 				time.Sleep(w.TTL)
 				if err := l.Release(t.Context()); err != nil {
-					t.Errorf("the holder got %v", err)
+					t.Errorf("the holder's Release = %v, want nil", err)
 				}
 				if err := locktest.ReceiveWithin(t, time.Second, "the turn", waiter).Err; (err == nil) != want.waiter {
-					t.Errorf("the waiter got %v", err)
+					t.Errorf("the waiter's Acquire = %v, want success = %v", err, want.waiter)
 				}
 				if want.waiter && (len(retryErrs) != 2 || !errors.Is(retryErrs[0], lockclient.ErrUnavailable) || retryErrs[1] != nil) {
-					t.Errorf("the waiter was told %v, want the refusal and its end", retryErrs)
+					t.Errorf("the waiter's retry errors = %v, want the refusal and then the recovery", retryErrs)
 				}
 			})
 		})
@@ -79,7 +79,7 @@ func TestPassingReplyThatStays(t *testing.T) {
 			_, err := c.Acquire(tt.ctx, "demo")
 			u, _ := errors.AsType[*lockclient.UnavailableError](err)
 			if took := time.Since(start); u == nil || u.Cause != lockclient.CauseLoading || took < tt.want || took > tt.want+2*time.Second {
-				t.Errorf("got %v after %v, want %q after %v", err, took, lockclient.CauseLoading, tt.want)
+				t.Errorf("Acquire = %v after %v, want %q after %v", err, took, lockclient.CauseLoading, tt.want)
 			}
 		}
 	})
@@ -121,7 +121,7 @@ func TestWaiterHearsOfALockWithoutExpiry(t *testing.T) {
 		retryErrs := make(chan error, 1)
 		locktest.AcquireInBackground(t, w.Client("b"), "demo", lockclient.OnRetry(func(err error) { retryErrs <- err }))
 		if err := locktest.ReceiveWithin(t, time.Second, "the reason", retryErrs); !strings.Contains(fmt.Sprint(err), "by force") {
-			t.Errorf("got %v", err)
+			t.Errorf("the waiter's retry error = %v, want advice to release by force", err)
 		}
 	})
 }
@@ -146,7 +146,7 @@ func TestNameMoves(t *testing.T) {
 		time.Sleep(11 * time.Second)
 		locktest.Hold(t, c, "after")
 		if !green.Mini().Exists("peer:{after}") {
-			t.Error("the lock is at the old server")
+			t.Error("the new server lacks the lock's key, want the client to follow the DNS change")
 		}
 	})
 }

@@ -8,11 +8,11 @@ func FuzzServerInfo(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s string) {
 		for _, r := range replicasOf(s) {
 			if r.Lag < 0 {
-				t.Errorf("%q: got %+v", s, r)
+				t.Errorf("replicasOf(%q) includes %+v, want no negative lag", s, r)
 			}
 		}
 		if got := parseInfoFields(s + "\r\nrole:slave\r\nother:x\r\n"); got["role"] != "slave" || got["other"] != "" {
-			t.Errorf("%q: got %v", s, got)
+			t.Errorf("parseInfoFields with prefix %q = %v, want role slave and no field other", s, got)
 		}
 	})
 }

@@ -23,11 +23,11 @@ func TestExamine(t *testing.T) {
 	}
 	all, err := lockclient.Examine(t.Context(), config())
 	if err != nil || all.Facts["maxmemory_policy"] != "allkeys-lru" || all.Facts["role"] != "master" || all.RoundTrip <= 0 || all.RoundTrip > time.Second {
-		t.Errorf("got %+v, %v", all, err)
+		t.Errorf("Examine = %+v, %v, want allkeys-lru, role master and a round trip of at most 1s", all, err)
 	}
 	user := locktest.WithLimitedUser(t, locktest.MinimalRights(t), s)
 	if few, err := lockclient.Examine(t.Context(), config(user)); err != nil || few.Facts != nil {
-		t.Errorf("with the rights of a lock: got %+v, %v", few, err)
+		t.Errorf("Examine with the minimal ACL = %+v, %v, want no facts and no error", few, err)
 	}
 	c, err := lockclient.Start(config(user))
 	if err != nil {
@@ -36,7 +36,7 @@ func TestExamine(t *testing.T) {
 	defer c.Close()
 	mark, err := c.Mark(t.Context())
 	if marked, merr := c.Marked(t.Context()); err != nil || merr != nil || mark == 0 || marked < mark {
-		t.Errorf("with the rights of a lock: mark %d, then %d: %v, %v", mark, marked, err, merr)
+		t.Errorf("with the minimal ACL: mark = %d, Marked = %d, errors %v, %v, want 0 < mark <= Marked and no errors", mark, marked, err, merr)
 	}
 	if !s.Since("6.2") {
 		return // older versions have no channel permissions
@@ -45,7 +45,7 @@ func TestExamine(t *testing.T) {
 	_, err = lockclient.Examine(t.Context(), config(user))
 	var u *lockclient.UnavailableError
 	if !errors.As(err, &u) || u.Cause != lockclient.CausePermission {
-		t.Errorf("without its channels: got %v, want %q", err, lockclient.CausePermission)
+		t.Errorf("error without channel permissions = %v, want %q", err, lockclient.CausePermission)
 	}
 	locktest.Hold(t, locktest.Started(t, config()), "demo")
 	waiter := locktest.Started(t, config(user))

@@ -38,13 +38,13 @@ func TestFenceCheckLua(t *testing.T) {
 			value := fmt.Sprint("write ", i)
 			written, err := check.Run(t.Context(), c, []string{"{r}", "{r}:fence"}, s.fence, value).Bool()
 			if err != nil || written != s.written {
-				t.Fatalf("fence %s: got %v, %v, want %v", s.fence, written, err, s.written)
+				t.Fatalf("fence %s: written = %v, %v, want %v", s.fence, written, err, s.written)
 			}
 			if written {
 				last = value
 			}
 			if v := c.Get(t.Context(), "{r}").Val(); v != last {
-				t.Fatalf("after fence %s: %q is there, want %q", s.fence, v, last)
+				t.Fatalf("after fence %s: stored value = %q, want %q", s.fence, v, last)
 			}
 		}
 	})
@@ -78,6 +78,6 @@ sql = """` + lockclient.FenceCheckSQL + `"""
 		testenv.Unavailable(t, "sql", "python3 has no sqlite3: install it to run this test")
 	}
 	if got := strings.Fields(string(out)); err != nil || strings.Join(got, " ") != strings.Join(want, " ") {
-		t.Errorf("got %v, %v, want %v\n%s", got, err, want, out)
+		t.Errorf("SQLite results = %v, %v, want %v\n%s", got, err, want, out)
 	}
 }

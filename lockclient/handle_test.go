@@ -73,7 +73,7 @@ func TestHandle(t *testing.T) {
 			case <-next:
 				t.Fatalf("%s: granted before the holder was dead", shape)
 			case err := <-released:
-				t.Fatalf("%s: got %v before the holder was dead", shape, err)
+				t.Fatalf("%s: Handle.Release returned %v before the holder was dead", shape, err)
 			case <-time.After(300 * time.Millisecond):
 			}
 			close(dead)
@@ -82,14 +82,14 @@ func TestHandle(t *testing.T) {
 			}
 			won := locktest.ReceiveWithin(t, 20*time.Second, "the next", next)
 			if won.Err != nil || won.Lock.Fence() <= l.Fence() {
-				t.Errorf("%s: got %v, %v after fence %d", shape, won.Lock, won.Err, l.Fence())
+				t.Errorf("%s: the waiter's Acquire = %v, %v, want a fence above %d", shape, won.Lock, won.Err, l.Fence())
 			}
 			// A second release must not affect the new holder.
 			if err := h.Release(t.Context(), alreadyDead()); err != nil {
-				t.Errorf("%s: again: %v", shape, err)
+				t.Errorf("%s: the second Handle.Release failed: %v", shape, err)
 			}
 			if info := locktest.Must[lockclient.Info](t)(w.Client("c").Inspect(t.Context(), shape)); info.Holder == nil || info.Holder.Node != "b" {
-				t.Errorf("%s: a hold that is over took another's: %+v", shape, info)
+				t.Errorf("%s: Inspect after releasing a stale Handle = %+v, want holder b", shape, info)
 			}
 		}
 	})
@@ -105,13 +105,13 @@ func TestHandleEnds(t *testing.T) {
 	go func() { ended <- viaJSON(t, l.Handle()).Release(ctx, nil) }()
 	cancel()
 	if err := locktest.ReceiveWithin(t, 20*time.Second, "the end", ended); !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v, want context.Canceled", err)
+		t.Errorf("Handle.Release = %v, want context.Canceled", err)
 	}
 	if !l.Valid() || l.Release(t.Context()) != nil {
-		t.Error("the hold was released")
+		t.Error("the cancelled Handle.Release released the lock, want it still held")
 	}
 	if err := (lockclient.Handle{}).Release(t.Context(), nil); err != nil {
-		t.Errorf("the zero Handle: %v", err)
+		t.Errorf("Release of the zero Handle = %v, want nil", err)
 	}
 }
 
@@ -132,11 +132,11 @@ func TestHandleWithoutRedis(t *testing.T) {
 	released := make(chan error, 1)
 	go func() { released <- h.Release(t.Context(), alreadyDead()) }()
 	if err := short.Release(t.Context(), alreadyDead()); err == nil {
-		t.Error("released without a Redis")
+		t.Error("Handle.Release succeeded while Redis is down, want an error")
 	}
 	select {
 	case err := <-released:
-		t.Fatalf("got %v without a Redis", err)
+		t.Fatalf("Handle.Release returned %v while Redis is down, want it to keep retrying", err)
 	default:
 	}
 	r.Heal()
@@ -179,7 +179,7 @@ func TestHandleTakesItsSecrets(t *testing.T) {
 		a.Abandon()
 		for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%d"} {
 			if text := fmt.Sprintf(verb, struct{ Hold lockclient.Handle }{h}); strings.Contains(text, "hush") || strings.Contains(text, "PRIVATE") {
-				t.Errorf("%s prints %s", verb, text)
+				t.Errorf("%s prints %s, want no credentials", verb, text)
 			}
 		}
 		aside := dir + ".aside"
@@ -195,7 +195,7 @@ func TestHandleTakesItsSecrets(t *testing.T) {
 		b := locktest.Must[*lockclient.Client](t)(lockclient.Start(cfg))
 		l, err := b.TryAcquire(t.Context(), "demo")
 		if err != nil {
-			t.Errorf("%s: %v", cfg.PasswordFile, err)
+			t.Errorf("password file %s: TryAcquire after Handle.Release failed: %v", cfg.PasswordFile, err)
 		} else if err := l.Release(t.Context()); err != nil {
 			t.Error(err)
 		}
@@ -210,11 +210,11 @@ func TestHandleOfItsOwnDial(t *testing.T) {
 	c := w.Client("a", func(cfg *lockclient.Config) { cfg.Dial = new(net.Dialer).DialContext })
 	h := locktest.Hold(t, c, "demo").Handle()
 	if !h.IsZero() || h.String() != "no hold" {
-		t.Errorf("got %v, want the zero Handle", h)
+		t.Errorf("Handle() = %v, want the zero Handle", h)
 	}
 	var passed lockclient.Handle
 	if b, err := json.Marshal(h); err != nil || json.Unmarshal(b, &passed) != nil {
-		t.Fatalf("got %s, %v", b, err)
+		t.Fatalf("json.Marshal of the Handle = %s, %v, want JSON that decodes", b, err)
 	}
 	if err := passed.Release(t.Context(), nil); err == nil || !passed.IsZero() {
 		t.Error("the empty Handle claims to have released the lock")

@@ -46,10 +46,10 @@ func TestListInFewRoundTrips(t *testing.T) {
 	infos := locktest.Must[[]lockclient.Info](t)(c.List(t.Context()))
 	// List needs about 40 round trips. One round trip per lock would take more than 100 s.
 	if d := time.Since(start); d > 30*time.Second {
-		t.Errorf("took %v", d)
+		t.Errorf("List took %v, want at most 30s", d)
 	}
 	if len(infos) != 5000 || infos[0].Name != "lock 0000" || infos[4999].Fence != 5000 || infos[7].Holder.Node != "a" {
-		t.Errorf("%d locks, want 5000 as they are", len(infos))
+		t.Errorf("List returned %d locks, want 5000 with their stored names, fences and holders", len(infos))
 	}
 }
 
@@ -75,7 +75,7 @@ func TestListAmongManyKeys(t *testing.T) {
 	var progress []int
 	infos, err := c.List(lockclient.WithProgress(t.Context(), func(keys int) { progress = append(progress, keys) }))
 	if err != nil || len(infos) != 25 || len(progress) < 5 || len(progress) > 10 || !slices.IsSorted(progress) {
-		t.Errorf("%d locks, %v, with the progress %v; want 25 after a few steps", len(infos), err, progress)
+		t.Errorf("List returned %d locks, %v, with the progress %v; want 25 after a few steps", len(infos), err, progress)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -85,7 +85,7 @@ func TestListAmongManyKeys(t *testing.T) {
 	}))
 	w.Redis.Heal()
 	if got := fmt.Sprint(err); !strings.Contains(got, "after about 10000 keys") {
-		t.Errorf("got %s, want the number of keys", got)
+		t.Errorf("List's error = %s, want the number of keys", got)
 	}
 }
 
@@ -101,7 +101,7 @@ func TestPage(t *testing.T) {
 		for {
 			infos, next, err := c.Page(t.Context(), after, 10)
 			if err != nil || len(infos) > 10 {
-				t.Fatalf("%d locks, %v, want 10 at most", len(infos), err)
+				t.Fatalf("Page returned %d locks, %v, want 10 at most", len(infos), err)
 			}
 			for _, i := range infos {
 				got = append(got, i.Name)
@@ -113,10 +113,10 @@ func TestPage(t *testing.T) {
 			after = next
 		}
 		if pages != 3 || len(got) != 25 || !slices.IsSorted(got) || got[24] != "lock 0024" {
-			t.Errorf("%d pages of %v, want 3 with 25 locks in order", pages, got)
+			t.Errorf("Page returned %d pages of %v, want 3 with 25 locks in order", pages, got)
 		}
 		if infos, next, err := c.Page(t.Context(), "lock 0022 and a half", 10); len(infos) != 2 || next != "" || err != nil {
-			t.Errorf("after a name that there is not: %d locks, next %q, %v; want 2", len(infos), next, err)
+			t.Errorf("Page after an unknown name = %d locks, next %q, %v; want 2 locks", len(infos), next, err)
 		}
 	})
 }
@@ -134,7 +134,7 @@ func TestListInSpiteOf(t *testing.T) {
 		for range 2 {
 			infos := locktest.Must[[]lockclient.Info](t)(c.List(t.Context()))
 			if len(infos) != 451 || infos[4].Name != "lock 0003 b" || infos[4].Holder == nil || infos[4].Holder.Node != "another program" {
-				t.Fatalf("%d locks, want 451 and another program's", len(infos))
+				t.Fatalf("List returned %d locks, want 451, including another program's", len(infos))
 			}
 			if err := admin.ScriptFlush(t.Context()).Err(); err != nil {
 				t.Fatal(err)
@@ -143,7 +143,7 @@ func TestListInSpiteOf(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if _, err := c.List(ctx); !errors.Is(err, context.Canceled) {
-			t.Errorf("got %v, want the end of the context", err)
+			t.Errorf("List = %v, want context.Canceled", err)
 		}
 	})
 }

@@ -37,7 +37,7 @@ func TestDeadlines(t *testing.T) {
 		got := lease.Deadlines(at(c.now), time.Duration(c.grace)*time.Millisecond)
 		want := lockclient.Deadlines{Hold: at(c.hold), Term: at(c.term), Kill: at(c.kill), Next: at(c.next)}
 		if got != want {
-			t.Errorf("%s: got %v, want %v", c.name, got, want)
+			t.Errorf("%s: deadlines = %v, want %v", c.name, got, want)
 		}
 	}
 }

@@ -95,10 +95,10 @@ func TestIdleLocksLeaveNothing(t *testing.T) {
 		c.Close()
 		time.Sleep(locktest.FenceLife + time.Minute)
 		if keys := locktest.Must[[]string](t)(w.Admin().Keys(t.Context(), "*").Result()); len(keys) > 0 {
-			t.Errorf("left in Redis: %v", keys)
+			t.Errorf("keys in Redis = %v, want none", keys)
 		}
 		if fence := locktest.Hold(t, w.Client("b"), "order/49").Fence(); fence <= last {
-			t.Errorf("fence %d after %d", fence, last)
+			t.Errorf("fence %d after %d, want a higher fence", fence, last)
 		}
 	})
 }

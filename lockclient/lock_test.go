@@ -92,7 +92,7 @@ func TestSharedInOrder(t *testing.T) {
 								fences = append(fences, l.Fence())
 								mu.Unlock()
 							case ctx.Err() == nil:
-								t.Errorf("%c: %v", who, err)
+								t.Errorf("Acquire by %c failed: %v", who, err)
 							}
 							in <- struct{}{}
 						})
@@ -104,7 +104,7 @@ func TestSharedInOrder(t *testing.T) {
 					}
 					settle(w, w.Slack, func() bool { return holders() == want })
 					if got := holders(); got != want {
-						t.Fatalf("%s: after %s got %q, want %q", tt.story, step, got, want)
+						t.Fatalf("%s: after %s holders = %q, want %q", tt.story, step, got, want)
 					}
 					info := locktest.Must[lockclient.Info](t)(clients[0].Inspect(t.Context(), "demo"))
 					if len(info.Holders) != len(want) || info.Shared != (want != "" && want[0] >= 'a') {
@@ -151,7 +151,7 @@ func TestSharedHoldsLast(t *testing.T) {
 		next := locktest.AcquireInBackground(t, a, "demo", two)
 		time.Sleep(2 * w.TTL)
 		if !kept.Valid() || !gone.Valid() {
-			t.Fatalf("lost: %v, %v", kept.Err(), gone.Err())
+			t.Fatalf("the shared holds report %v and %v, want both still valid", kept.Err(), gone.Err())
 		}
 		over := time.Now()
 		if w.Net == nil {
@@ -162,13 +162,13 @@ func TestSharedHoldsLast(t *testing.T) {
 		}
 		won := locktest.ReceiveWithin(t, 2*w.TTL, "the next", next)
 		if won.Err != nil || won.Lock.Fence() <= gone.Fence() {
-			t.Fatalf("got %v, %v", won.Lock, won.Err)
+			t.Fatalf("the waiter's Acquire = %v, %v, want a lock with a higher fence", won.Lock, won.Err)
 		}
 		if d := won.At.Sub(over); w.Net != nil && d.Abs() > 10*time.Millisecond {
-			t.Errorf("the next got it %v after the other was over", d)
+			t.Errorf("the waiter got the lock %v after the other hold expired, want within 10ms", d)
 		}
 		if info := locktest.Must[lockclient.Info](t)(a.Inspect(t.Context(), "demo")); len(info.Holders) != 2 {
-			t.Errorf("got %+v, want the one that is kept and the next", info.Holders)
+			t.Errorf("Inspect = %+v, want the one that is kept and the next", info.Holders)
 		}
 		if left := w.Admin().PTTL(t.Context(), "peer:{demo}:h").Val(); left <= 0 || left > time.Hour {
 			t.Errorf("Redis keeps the holds for %v, want an hour at most", left)
@@ -182,7 +182,7 @@ func TestDo(t *testing.T) {
 		c := w.Client("a")
 		broken := errors.New("broken")
 		if err := c.Do(t.Context(), "demo", func(context.Context, *lockclient.Lock) error { return broken }); !errors.Is(err, broken) {
-			t.Errorf("got %v, want what the function returned", err)
+			t.Errorf("Do = %v, want what the function returned", err)
 		}
 		func() {
 			defer func() {
@@ -197,12 +197,12 @@ func TestDo(t *testing.T) {
 			cancel()
 			<-inner.Done()
 			if !l.Valid() {
-				t.Error("the end of the caller's context ended the lock")
+				t.Error("cancelling the caller's context invalidated the lock, want it still held")
 			}
 			return inner.Err()
 		})
 		if !errors.Is(err, context.Canceled) {
-			t.Errorf("got %v, want Canceled", err)
+			t.Errorf("Do = %v, want Canceled", err)
 		}
 		err = c.Do(t.Context(), "demo", func(inner context.Context, l *lockclient.Lock) error {
 			time.Sleep(150 * time.Millisecond)
@@ -216,10 +216,10 @@ func TestDo(t *testing.T) {
 			return nil
 		})
 		if !errors.Is(err, lockclient.ErrLost) {
-			t.Errorf("got %v, want ErrLost", err)
+			t.Errorf("Do = %v, want ErrLost", err)
 		}
 		if info := locktest.Must[lockclient.Info](t)(c.Inspect(t.Context(), "demo")); info.Holder != nil {
-			t.Errorf("still held: %+v", info)
+			t.Errorf("Inspect after Do = %+v, want no holder", info)
 		}
 	})
 }
@@ -237,18 +237,18 @@ func TestCancelWhileWaiting(t *testing.T) {
 				start := time.Now()
 				_, err := b.Acquire(ctx, "demo")
 				if err == nil || !strings.Contains(err.Error(), "had enough") {
-					t.Errorf("got %v, want the cause of the context", err)
+					t.Errorf("Acquire = %v, want the cause of the context", err)
 				}
 				if d := time.Since(start); d > after+time.Millisecond {
-					t.Errorf("returned %v after the end of its context", d-after)
+					t.Errorf("Acquire returned %v after its context ended, want at most 1ms", d-after)
 				}
 				time.Sleep(time.Second)
 				if info := locktest.Must[lockclient.Info](t)(a.Inspect(t.Context(), "demo")); len(info.Waiters) != 0 {
-					t.Errorf("left behind: %+v", info.Waiters)
+					t.Errorf("waiters = %+v, want none", info.Waiters)
 				}
 				l.Release(t.Context())
 				if s := b.Stats(); s.Waiting != 0 || s.Held != 0 {
-					t.Errorf("waiting %d, held %d, want none", s.Waiting, s.Held)
+					t.Errorf("Stats: waiting %d, held %d, want none", s.Waiting, s.Held)
 				}
 			})
 		})
@@ -284,7 +284,7 @@ func TestCancelCrossesGrant(t *testing.T) {
 				start := time.Now()
 				locktest.Hold(t, a, "demo")
 				if d := time.Since(start); d > 50*time.Millisecond {
-					t.Errorf("the lock was in the way for %v", d)
+					t.Errorf("the lock stayed held for %v after the cancellation, want at most 50ms", d)
 				}
 			})
 		})
@@ -303,37 +303,37 @@ func TestClose(t *testing.T) {
 		waiting := locktest.AcquireInBackground(t, a, "theirs")
 		next := locktest.AcquireInBackground(t, b, "demo")
 		if s := a.Stats(); s.Held != 2 || s.Waiting != 1 {
-			t.Errorf("held %d, waiting %d, want 2, 1", s.Held, s.Waiting)
+			t.Errorf("Stats: held %d, waiting %d, want 2, 1", s.Held, s.Waiting)
 		}
 		start := time.Now()
 		a.Close()
 		a.Close()
 		if d := time.Since(start); d > min(100*time.Millisecond+w.Slack, 1900*time.Millisecond) { // Close times out after two seconds
-			t.Errorf("took %v", d)
+			t.Errorf("Close took %v, want it to return promptly", d)
 		}
 		for _, l := range []*lockclient.Lock{l, s} {
 			if l.Valid() || !errors.Is(context.Cause(l.Context()), lockclient.ErrReleased) {
-				t.Errorf("%s: valid %v, cause %v", l.Name(), l.Valid(), context.Cause(l.Context()))
+				t.Errorf("%s: valid %v, cause %v, want false and ErrReleased after Close", l.Name(), l.Valid(), context.Cause(l.Context()))
 			}
 			if err := l.Release(t.Context()); err != nil {
 				t.Errorf("%s: release after Close: %v", l.Name(), err)
 			}
 		}
 		if won := locktest.ReceiveWithin(t, time.Second+w.Slack, "the waiter of the closed client", waiting); !errors.Is(won.Err, lockclient.ErrClosed) {
-			t.Errorf("got %v, want ErrClosed", won.Err)
+			t.Errorf("the closed client's pending Acquire = %v, want ErrClosed", won.Err)
 		}
 		if won := locktest.ReceiveWithin(t, time.Second+w.Slack, "the next", next); won.Err != nil {
 			t.Error(won.Err)
 		}
 		info := locktest.Must[lockclient.Info](t)(b.Inspect(t.Context(), "theirs"))
 		if len(info.Waiters) != 0 {
-			t.Errorf("left behind: %+v", info.Waiters)
+			t.Errorf("waiters = %+v, want none", info.Waiters)
 		}
 		if _, err := a.Acquire(t.Context(), "demo"); !errors.Is(err, lockclient.ErrClosed) {
-			t.Errorf("got %v, want ErrClosed", err)
+			t.Errorf("Acquire = %v, want ErrClosed", err)
 		}
 		if _, err := a.Inspect(t.Context(), "demo"); !errors.Is(err, lockclient.ErrClosed) {
-			t.Errorf("got %v, want ErrClosed", err)
+			t.Errorf("Inspect after Close = %v, want ErrClosed", err)
 		}
 		theirs.Release(t.Context())
 
@@ -342,7 +342,7 @@ func TestClose(t *testing.T) {
 		start = time.Now()
 		b.Close()
 		if d := time.Since(start); d > 2500*time.Millisecond+w.Slack {
-			t.Errorf("took %v while Redis did not answer", d)
+			t.Errorf("Close took %v while Redis did not answer, want about 2s", d)
 		}
 		w.Redis.Resume()
 	})
@@ -359,29 +359,29 @@ func TestReleaseOutcomes(t *testing.T) {
 		admin.Del(ctx, "peer:{gone}")
 		err := l.Release(ctx)
 		if !errors.Is(err, lockclient.ErrLost) || !errors.Is(err, lockclient.ErrDeleted) || errors.Is(err, lockclient.ErrStolen) {
-			t.Errorf("nobody holds it: got %v, want ErrDeleted", err)
+			t.Errorf("Release of a deleted lock = %v, want ErrDeleted", err)
 		}
 		if again := l.Release(ctx); !errors.Is(again, lockclient.ErrDeleted) {
-			t.Errorf("again: got %v", again)
+			t.Errorf("second Release = %v, want ErrDeleted", again)
 		}
 		l = locktest.Hold(t, a, "stolen")
 		admin.Set(ctx, "peer:{stolen}", "somebody/else/1|99|1|{}", 0)
 		err = l.Release(ctx)
 		if !errors.Is(err, lockclient.ErrLost) || !errors.Is(err, lockclient.ErrStolen) || errors.Is(err, lockclient.ErrExpired) {
-			t.Errorf("another holds it: got %v, want ErrStolen", err)
+			t.Errorf("Release of a lock that another client holds = %v, want ErrStolen", err)
 		}
 		if v := admin.Get(ctx, "peer:{stolen}").Val(); v == "" {
-			t.Error("the other's hold was deleted")
+			t.Error("Release deleted another client's lock")
 		}
 		// Release works with a cancelled context.
 		l = locktest.Hold(t, a, "late")
 		over, cancel := context.WithCancel(ctx)
 		cancel()
 		if err := l.Release(over); err != nil {
-			t.Errorf("with a context that is over: %v", err)
+			t.Errorf("Release with a cancelled context = %v, want nil", err)
 		}
 		if n := admin.Exists(ctx, "peer:{late}").Val(); n != 0 {
-			t.Error("was not released")
+			t.Error("the key still exists after Release with a cancelled context")
 		}
 	})
 }
@@ -394,7 +394,7 @@ func TestEvents(t *testing.T) {
 			cfg.OnEvent = func(e lockclient.Event) {
 				incompleteLockEvent := e.Name != "" && (e.Fence == 0 || e.Took <= 0)
 				if e.At.IsZero() || incompleteLockEvent {
-					t.Errorf("incomplete: %+v", e)
+					t.Errorf("event %+v lacks its time, fence or duration", e)
 				}
 				got = append(got, strings.TrimSpace(string(e.Type)+" "+e.Name))
 			}
@@ -412,12 +412,12 @@ func TestEvents(t *testing.T) {
 		locktest.Hold(t, c, "c")
 		s := c.Stats()
 		if s.Held != 1 || s.Acquired != 3 || s.Lost != 1 || s.Expired != 1 {
-			t.Errorf("got %+v, want 1 held, 3 acquired, 1 lost", s)
+			t.Errorf("Stats = %+v, want 1 held, 3 acquired, 1 lost", s)
 		}
 		c.Close()
 		want := "redis_up, lock_acquired a, lock_acquired b, lock_released a, redis_down, lock_lost b, redis_up, lock_acquired c, lock_released c"
 		if g := strings.Join(got, ", "); g != want {
-			t.Errorf("got  %s\nwant %s", g, want)
+			t.Errorf("events:\ngot  %s\nwant %s", g, want)
 		}
 	})
 }
@@ -437,7 +437,7 @@ func TestElect(t *testing.T) {
 					mu.Lock()
 					leading++
 					if leading > 1 {
-						t.Errorf("%d lead", leading)
+						t.Errorf("%d candidates lead at once, want 1", leading)
 					}
 					mu.Unlock()
 					terms <- name
@@ -469,10 +469,10 @@ func TestElect(t *testing.T) {
 		c := w.Client("d")
 		broken := errors.New("broken")
 		if err := c.Elect(t.Context(), "boss", func(context.Context, *lockclient.Lock) error { return broken }); !errors.Is(err, broken) {
-			t.Errorf("got %v, want what the leader returned", err)
+			t.Errorf("Elect = %v, want what the leader returned", err)
 		}
 		if info := locktest.Must[lockclient.Info](t)(c.Inspect(t.Context(), "boss")); info.Holder != nil {
-			t.Errorf("still in office: %+v", info.Holder)
+			t.Errorf("holder after Elect returned = %+v, want none", info.Holder)
 		}
 	})
 }

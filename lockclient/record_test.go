@@ -44,7 +44,7 @@ func TestHistoryOutcomes(t *testing.T) {
 	expect := func(when string, want ...string) {
 		t.Helper()
 		if got := outcomes(t, c, lockclient.HistoryQuery{Name: "job"}); !slices.Equal(got, want) {
-			t.Errorf("%s: got %q, want %q", when, got, want)
+			t.Errorf("%s: outcomes = %q, want %q", when, got, want)
 		}
 	}
 	lock := locktest.Hold(t, c, "job")
@@ -74,11 +74,11 @@ func TestHistoryOutcomes(t *testing.T) {
 	}
 	expect("without the lock", "job a vanished 0", "job a exited 3")
 	if locks, err := c.List(t.Context()); err != nil || len(locks) != 0 {
-		t.Errorf("locks: %v, %v", locks, err)
+		t.Errorf("List = %v, %v, want no locks", locks, err)
 	}
 	end.Outcome = lockclient.RunVanished
 	if err := c.RecordRun(t.Context(), end); !errors.Is(err, lockclient.ErrBadReport) {
-		t.Errorf("a report of having vanished: %v", err)
+		t.Errorf("RecordRun of a vanished run = %v, want ErrBadReport", err)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestHistoryOfShardsAndAges(t *testing.T) {
 	expect := func(q lockclient.HistoryQuery, want ...string) {
 		t.Helper()
 		if got := outcomes(t, c, q); !slices.Equal(got, want) {
-			t.Errorf("%+v: got %q, want %q", q, got, want)
+			t.Errorf("%+v: outcomes = %q, want %q", q, got, want)
 		}
 	}
 	run(time.Second, "mail/0", "a", lockclient.KindShard, 1)
@@ -132,13 +132,13 @@ func TestHistoryInAFullRedis(t *testing.T) {
 	defer rdb.Close()
 	locktest.Must[string](t)(rdb.ConfigSet(t.Context(), "maxmemory", "1").Result())
 	if err := c.RecordRun(t.Context(), report); err == nil || !strings.Contains(fmt.Sprint(err), "OOM") {
-		t.Errorf("got %v, want a refusal", err)
+		t.Errorf("RecordRun = %v, want an OOM error", err)
 	}
 	if err := c.Stats().LastError; err != nil {
-		t.Errorf("locks count as refused: %v", err)
+		t.Errorf("Stats().LastError = %v, want nil", err)
 	}
 	if got := outcomes(t, c, lockclient.HistoryQuery{}); len(got) != 0 {
-		t.Errorf("written all the same: %q", got)
+		t.Errorf("outcomes after the rejected write = %q, want none", got)
 	}
 }
 
@@ -162,7 +162,7 @@ func TestExpectationLastsUntilItIsEnded(t *testing.T) {
 		t.Helper()
 		runs, _, err := c.History(t.Context(), lockclient.HistoryQuery{PerName: 2})
 		if err != nil || runs[0].Fence != fence || runs[0].KeptExpect != expect || runs[0].Schedule != schedule {
-			t.Errorf("%s: got %+v, %v", when, runs, err)
+			t.Errorf("%s: History = %+v, %v, want fence %v, expectation %v and schedule %v", when, runs, err, fence, expect, schedule)
 		}
 	}
 	run(time.Hour, "hourly")
@@ -218,10 +218,10 @@ func TestStopCauseStaysWithItsRun(t *testing.T) {
 	}
 	want := []string{"interrupt,0,", "hung,1,hourly", ",1,hourly", "signal,1,hourly", "hung,0,"}
 	if err != nil || !slices.Equal(got, want) {
-		t.Errorf("got %q, %v, want %q", got, err, want)
+		t.Errorf("recorded runs = %q, %v, want %q", got, err, want)
 	}
 	err = c.RecordRun(t.Context(), lockclient.RunReport{Name: "job", StopCause: "a\tb"})
 	if !errors.Is(err, lockclient.ErrBadReport) {
-		t.Errorf("an unknown cause: got %v", err)
+		t.Errorf("RecordRun with an unknown stop cause = %v, want ErrBadReport", err)
 	}
 }

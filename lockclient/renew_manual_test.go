@@ -23,7 +23,7 @@ func TestManualRenewal(t *testing.T) {
 		l := locktest.Must[*lockclient.Lock](t)(a.Acquire(ctx, "demo", lockclient.WithPID(4242)))
 		l.DisableAutoRenew()
 		if h := locktest.Must[lockclient.Info](t)(b.Inspect(ctx, "demo")).Holder; h == nil || h.PID != 4242 || h.Command != "test" {
-			t.Errorf("it is held by %v, want process 4242", h)
+			t.Errorf("holder = %v, want process 4242", h)
 		}
 		for range 8 {
 			time.Sleep(w.TTL / 4)
@@ -32,10 +32,10 @@ func TestManualRenewal(t *testing.T) {
 				t.Fatal(err)
 			}
 			if until := l.Deadline(); until.Sub(before) < w.TTL-w.TTL/50 || time.Until(until) > w.TTL {
-				t.Errorf("renewed, it has %v left of %v", time.Until(until), w.TTL)
+				t.Errorf("after Renew the lease has %v left, want about %v", time.Until(until), w.TTL)
 			}
 			if d := l.Deadlines(0); !d.Hold.Equal(l.Deadline()) || d.Next.Sub(before) < w.TTL {
-				t.Errorf("renewed, the next may begin after %v of %v, and the hold ends at %v, not %v", d.Next.Sub(before), w.TTL, d.Hold, l.Deadline())
+				t.Errorf("after Renew, Deadlines.Next is in %v, want at least %v; Hold = %v, want %v", d.Next.Sub(before), w.TTL, d.Hold, l.Deadline())
 			}
 		}
 		if renewed := a.Stats().Renewed; renewed != 8 {
@@ -50,7 +50,7 @@ func TestManualRenewal(t *testing.T) {
 			t.Errorf("the next holder came %v late", -early)
 		}
 		if err := l.Renew(ctx); !errors.Is(err, lockclient.ErrLost) || !errors.Is(err, lockclient.ErrExpired) {
-			t.Errorf("renewed too late: %v, want ErrLost and ErrExpired", err)
+			t.Errorf("Renew after the lease expired = %v, want ErrLost and ErrExpired", err)
 		}
 		if err := next.Release(ctx); err != nil {
 			t.Error(err)
@@ -68,7 +68,7 @@ func TestManualRenewalBesideOthers(t *testing.T) {
 			l.DisableAutoRenew()
 			time.Sleep(w.TTL + 100*time.Millisecond)
 			if l.Valid() {
-				t.Errorf("nobody renewed it, and it is held for %v more", time.Until(l.Deadline()))
+				t.Errorf("the manual lock is valid for %v more without a Renew, want it expired", time.Until(l.Deadline()))
 			}
 			_ = l.Release(t.Context())
 			time.Sleep(437 * time.Millisecond)
@@ -88,17 +88,17 @@ func TestManualRenewalInTrouble(t *testing.T) {
 		short, cancel := context.WithTimeout(ctx, w.TTL/5)
 		defer cancel()
 		if err := l.Renew(short); !errors.Is(err, context.DeadlineExceeded) || !l.Valid() {
-			t.Errorf("renewed while Redis is stalled: %v, valid %v", err, l.Valid())
+			t.Errorf("Renew while Redis is stalled = %v, valid %v, want DeadlineExceeded and true", err, l.Valid())
 		}
 		w.Redis.Heal()
 		if err := l.Renew(ctx); err != nil {
-			t.Errorf("renewed when Redis is back: %v", err)
+			t.Errorf("Renew after Redis is back = %v, want nil", err)
 		}
 		if err := l.Release(ctx); err != nil {
 			t.Error(err)
 		}
 		if err := l.Renew(ctx); !errors.Is(err, lockclient.ErrReleased) {
-			t.Errorf("renewed after its release: %v", err)
+			t.Errorf("Renew after Release = %v, want ErrReleased", err)
 		}
 
 		l = locktest.Must[*lockclient.Lock](t)(a.Acquire(ctx, "demo", long))
@@ -108,10 +108,10 @@ func TestManualRenewalInTrouble(t *testing.T) {
 		select {
 		case <-l.Lost():
 		case <-time.After(w.TTL/4 + 100*w.Slack):
-			t.Error("not told that it was taken by force")
+			t.Error("the holder was not notified of the forced release")
 		}
 		if err := l.Renew(ctx); !errors.Is(err, lockclient.ErrForced) {
-			t.Errorf("renewed after that: %v, want ErrForced", err)
+			t.Errorf("Renew after a forced release = %v, want ErrForced", err)
 		}
 	})
 }
@@ -135,7 +135,7 @@ func TestTopUpOutlastsSilence(t *testing.T) {
 		time.AfterFunc(time.Until(won.Lock.Deadline())/2, w.Redis.Resume)
 		won.Lock.TopUp(t.Context())
 		if left := time.Until(won.Lock.Deadline()); left < ttl/2 {
-			t.Errorf("topped up, it has %v left of %v", left, ttl)
+			t.Errorf("after TopUp the lease has %v left, want at least half of %v", left, ttl)
 		}
 	})
 }

@@ -29,11 +29,11 @@ func TestManyRenewedFarAway(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		for _, l := range append(locks, short) {
 			if !l.Valid() {
-				t.Fatalf("%s: %v", l.Name(), l.Err())
+				t.Fatalf("lock %s was lost: %v", l.Name(), l.Err())
 			}
 		}
 		if s := c.Stats(); s.RenewFailed != 0 || s.Renewed < 3*holds {
-			t.Errorf("renewed %d, failed %d", s.Renewed, s.RenewFailed)
+			t.Errorf("Stats: renewed %d, failed %d, want at least 3 renewals for each lock and no failures", s.Renewed, s.RenewFailed)
 		}
 		for _, l := range append(locks, short) {
 			wg.Go(func() {

@@ -34,7 +34,7 @@ func TestResentKeepsItsPlace(t *testing.T) {
 		lose.Armed.Store(true)
 		first := locktest.AcquireInBackground(t, b, "demo")
 		if lose.Armed.Load() {
-			t.Fatal("no answer was lost: this test shows nothing")
+			t.Fatal("test setup failed: no reply was lost")
 		}
 		info := locktest.Must[lockclient.Info](t)(a.Inspect(t.Context(), "demo"))
 		var nodes []string
@@ -79,16 +79,16 @@ func TestResentTakesOneSlot(t *testing.T) {
 			lose.Armed.Store(true)
 			l := locktest.Hold(t, b, "demo", slots)
 			if lose.Armed.Load() {
-				t.Fatal("no answer was lost: this test shows nothing")
+				t.Fatal("test setup failed: no reply was lost")
 			}
 			if info := locktest.Must[lockclient.Info](t)(a.Inspect(t.Context(), "demo")); len(info.Holders) != others+1 {
-				t.Errorf("%d hold it, want %d: %+v", len(info.Holders), others+1, info.Holders)
+				t.Errorf("the lock has %d holders, want %d: %+v", len(info.Holders), others+1, info.Holders)
 			}
 			if err := l.Release(t.Context()); err != nil {
 				t.Error(err)
 			}
 			if info := locktest.Must[lockclient.Info](t)(a.Inspect(t.Context(), "demo")); len(info.Holders) != others {
-				t.Errorf("%d hold it after the release, want %d", len(info.Holders), others)
+				t.Errorf("the lock has %d holders after the release, want %d", len(info.Holders), others)
 			}
 		}
 	})
@@ -119,15 +119,15 @@ func TestResentReleaseIsNoLoss(t *testing.T) {
 				err := l.Release(t.Context())
 				var u *lockclient.UnavailableError
 				if errors.Is(err, lockclient.ErrLost) || !errors.As(err, &u) || u.Cause != lockclient.CauseCut {
-					t.Errorf("got %v, want %q and no loss", err, lockclient.CauseCut)
+					t.Errorf("Release = %v, want %q and no loss", err, lockclient.CauseCut)
 				}
 				if s := a.Stats(); s.Lost != 0 || !s.Up {
-					t.Errorf("got %+v, want Redis up and nothing lost", s)
+					t.Errorf("Stats = %+v, want Redis up and nothing lost", s)
 				}
 				h := inspect(b).Holder
 				wrongHolder := h != nil && h.Node != "b"
 				if (h != nil) != (story == "handed over") || wrongHolder {
-					t.Errorf("held by %v after the release", h)
+					t.Errorf("holder after the release = %v, want b after a handover and otherwise none", h)
 				}
 			})
 		})
@@ -162,7 +162,7 @@ func TestResentReleaseOfAKeptLock(t *testing.T) {
 			}
 			lose.Armed.Store(true)
 			if err := l.Release(t.Context()); errors.Is(err, lockclient.ErrLost) != tt.deleted {
-				t.Errorf("%+v: got %v", tt, err)
+				t.Errorf("%+v: Release = %v, want ErrLost only if the key was deleted", tt, err)
 			}
 		})
 	}
@@ -175,11 +175,11 @@ func TestReleaseAfterTheLease(t *testing.T) {
 		l := locktest.Hold(t, a, "demo")
 		l.Oversleep()
 		if err := l.Release(t.Context()); !errors.Is(err, lockclient.ErrLost) || !errors.Is(err, lockclient.ErrExpired) {
-			t.Errorf("got %v, want it expired", err)
+			t.Errorf("Release = %v, want ErrLost and ErrExpired", err)
 		}
 		a.Close()
 		if h := inspect(w.Client("b")).Holder; h != nil {
-			t.Errorf("still held by %v", h)
+			t.Errorf("holder after Release = %v, want none", h)
 		}
 	})
 }
@@ -232,12 +232,12 @@ func TestLostAnswerThenRefused(t *testing.T) {
 		locktest.Hold(t, b, "warm").Release(t.Context())
 		lose.Armed.Store(true)
 		if _, err := b.TryAcquire(t.Context(), "demo", lockclient.WithTTL(time.Hour)); err == nil {
-			t.Fatal("no answer was lost: this test shows nothing")
+			t.Fatal("test setup failed: no reply was lost")
 		}
 		refuse.Store(false)
 		time.Sleep(time.Minute)
 		if i := inspect(a); i.Holder != nil {
-			t.Errorf("held by %v for %v more, which got an error", i.Holder, i.ExpiresIn)
+			t.Errorf("the lock is held by %v for %v more after a failed TryAcquire, want it free", i.Holder, i.ExpiresIn)
 		}
 	})
 }

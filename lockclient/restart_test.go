@@ -27,14 +27,14 @@ func TestNoOldErrorAfterRestart(t *testing.T) {
 				began := time.Now()
 				_, err := c.Acquire(t.Context(), "demo")
 				if took := time.Since(began); !errors.Is(err, lockclient.ErrUnavailable) || took > 30*time.Millisecond {
-					t.Fatalf("got %v after %v, want a prompt error", err, took)
+					t.Fatalf("error during the restart = %v after %v, want a prompt error", err, took)
 				}
 				time.Sleep(time.Millisecond)
 			}
 			time.Sleep(time.Until(back))
 			w.Redis.Heal()
 			if _, err := c.TryAcquire(t.Context(), outage.String()); err != nil {
-				t.Errorf("after an outage of %v: %v", outage, err)
+				t.Errorf("TryAcquire failed after an outage of %v: %v", outage, err)
 			}
 		}
 	})
@@ -78,7 +78,7 @@ func TestQuietTimeHonoursTheWait(t *testing.T) {
 			}
 		}
 		if _, err := c.Acquire(long, "demo"); err != nil {
-			t.Errorf("a wait that outlasts the quiet time: %v", err)
+			t.Errorf("Acquire with a deadline beyond the quiet period failed: %v", err)
 		}
 		if err := c.Stats().LastError; err != nil {
 			t.Errorf("after the quiet time, the client still reports: %v", err)

@@ -29,26 +29,26 @@ func TestResume(t *testing.T) {
 			_ = first.Close()
 			next := w.Client("next")
 			if _, err := next.Resume(ctx, name, "guess"); !errors.Is(err, lockclient.ErrNotHeld) {
-				t.Errorf("%s: with another secret: %v", name, err)
+				t.Errorf("%s: Resume with the wrong secret = %v, want ErrNotHeld", name, err)
 			}
 			resumed, err := next.Resume(ctx, name, "secret")
 			if err != nil || resumed.Fence() != l.Fence() || resumed.TTL() != w.TTL {
-				t.Fatalf("%s: resumed %v, %v", name, resumed, err)
+				t.Fatalf("%s: Resume = %v, %v, want the original fence and TTL", name, resumed, err)
 			}
 			if w.Net != nil {
 				time.Sleep(3 * w.TTL)
 			}
 			if _, err := other.TryAcquire(ctx, name); !errors.Is(err, lockclient.ErrHeld) {
-				t.Errorf("%s: beside the resumed hold: %v", name, err)
+				t.Errorf("%s: TryAcquire of the resumed lock = %v, want ErrHeld", name, err)
 			}
 			if err := resumed.Release(ctx); err != nil {
 				t.Errorf("%s: release: %v", name, err)
 			}
 			if _, err := next.Resume(ctx, name, "secret"); !errors.Is(err, lockclient.ErrNotHeld) {
-				t.Errorf("%s: after the release: %v", name, err)
+				t.Errorf("%s: Resume after Release = %v, want ErrNotHeld", name, err)
 			}
 			if _, err := other.TryAcquire(ctx, name); err != nil {
-				t.Errorf("%s: after the release: %v", name, err)
+				t.Errorf("%s: TryAcquire after Release failed: %v", name, err)
 			}
 		}
 	})
@@ -74,11 +74,11 @@ func TestResumeKept(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := next.Resume(ctx, "k", "secret"); !errors.Is(err, lockclient.ErrNotHeld) {
-			t.Errorf("resumed after the release: %v", err)
+			t.Errorf("Resume after Release = %v, want ErrNotHeld", err)
 		}
 		time.Sleep(59 * time.Minute)
 		if _, err := next.TryAcquire(ctx, "k"); !errors.Is(err, lockclient.ErrHeld) {
-			t.Errorf("within the hour: %v", err)
+			t.Errorf("TryAcquire within the AtLeast period = %v, want ErrHeld", err)
 		}
 	})
 }
@@ -121,7 +121,7 @@ func TestResumeBesideTheFirstClient(t *testing.T) {
 						t.Errorf("a third client: got %v, want ErrHeld", err)
 					}
 					if err := resumed.Release(ctx); err != nil {
-						t.Errorf("the resumed hold: %v", err)
+						t.Errorf("Release of the resumed lock failed: %v", err)
 					}
 				})
 			})
@@ -176,7 +176,7 @@ func TestOneOfManyResumesRemains(t *testing.T) {
 					calls.Wait()
 					time.Sleep(time.Millisecond)
 					if valid := slices.DeleteFunc(locks, func(l *lockclient.Lock) bool { return !l.Valid() }); len(valid) != 1 {
-						t.Errorf("%d locks are valid", len(valid))
+						t.Errorf("%d locks are valid, want 1", len(valid))
 					}
 				})
 			})

@@ -128,13 +128,13 @@ func contend(ctx context.Context, t *testing.T, old tryLock, client *lockclient.
 			for left := 20; left > 0 && !t.Failed(); time.Sleep(5 * time.Millisecond) {
 				release, err := try(ctx)
 				if ctx.Err() != nil {
-					t.Errorf("%d turns are missing: %v", left, err)
+					t.Errorf("timed out with %d acquisitions to go: %v", left, err)
 				}
 				if err != nil {
 					continue
 				}
 				if holders.Add(1) > 1 {
-					t.Error("two hold the lock")
+					t.Error("the lock has two holders, want one")
 				}
 				time.Sleep(time.Millisecond)
 				holders.Add(-1)

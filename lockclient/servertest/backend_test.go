@@ -30,12 +30,12 @@ func useAll(t *testing.T, a, b *lockclient.Client) {
 	const name = "demo|{2}" // contains the separator of a record's fields
 	l := locktest.Hold(t, a, name, hour)
 	if _, err := b.TryAcquire(ctx, name); !errors.Is(err, lockclient.ErrHeld) {
-		t.Errorf("got %v, want ErrHeld", err)
+		t.Errorf("TryAcquire = %v, want ErrHeld", err)
 	}
 	next := locktest.AcquireInBackground(t, b, name, hour)
 	info := locktest.Must[lockclient.Info](t)(a.Inspect(ctx, name))
 	if info.Holder == nil || len(info.Waiters) != 1 {
-		t.Errorf("got %+v, want a holder and a waiter", info)
+		t.Errorf("Inspect = %+v, want a holder and a waiter", info)
 	}
 	time.Sleep(300 * time.Millisecond) // lets both clients subscribe
 	if err := l.Release(ctx); err != nil {
@@ -58,17 +58,17 @@ func useAll(t *testing.T, a, b *lockclient.Client) {
 	r1 := locktest.Hold(t, a, "shared", lockclient.Shared())
 	r2 := locktest.Hold(t, b, "shared", lockclient.Shared())
 	if _, err := a.TryAcquire(ctx, "shared"); !errors.Is(err, lockclient.ErrHeld) {
-		t.Errorf("got %v, want ErrHeld", err)
+		t.Errorf("TryAcquire = %v, want ErrHeld", err)
 	}
 	infos := locktest.Must[[]lockclient.Info](t)(b.List(ctx))
 	if len(infos) != 1 || infos[0].Name != "shared" || len(infos[0].Holders) != 2 {
-		t.Errorf("got %+v, want one shared by two", infos)
+		t.Errorf("List = %+v, want one lock with two shared holders", infos)
 	}
 	if err := errors.Join(r1.Release(ctx), r2.Release(ctx)); err != nil {
 		t.Error(err)
 	}
 	if infos := locktest.Must[[]lockclient.Info](t)(b.List(ctx)); len(infos) != 0 {
-		t.Errorf("left behind: %+v", infos)
+		t.Errorf("List = %+v, want no locks", infos)
 	}
 }
 
@@ -96,7 +96,7 @@ func TestTLS(t *testing.T) {
 	}
 	c = s.Client(t, func(cfg *lockclient.Config) { cfg.URL = "rediss://" + s.Addr })
 	if _, err = c.TryAcquire(t.Context(), "demo"); !errors.As(err, &u) || !strings.Contains(u.Fix, "TLS") {
-		t.Errorf("TLS to a port without: got %v, want it to speak of TLS", err)
+		t.Errorf("TLS to a plaintext port: got %v, want an error that mentions TLS", err)
 	}
 }
 
@@ -159,12 +159,12 @@ func TestRightsOfOptions(t *testing.T) {
 		_, err := s.Client(t, user, tt.change).TryAcquire(t.Context(), "demo")
 		var u *lockclient.UnavailableError
 		if !errors.As(err, &u) || u.Cause != lockclient.CausePermission {
-			t.Errorf("%s: without, got %v, want %q", tt.lead, err, lockclient.CausePermission)
+			t.Errorf("%s: error without the permission = %v, want %q", tt.lead, err, lockclient.CausePermission)
 		}
 		s.Do(append([]any{"ACL", "SETUSER", "peer"}, moreRights(t, tt.lead)...)...)
 		time.Sleep(2100 * time.Millisecond) // INFO reports uptime in whole seconds, and may be one ahead
 		if _, err := s.Client(t, user, tt.change).TryAcquire(t.Context(), "other"); !errors.Is(err, tt.works) {
-			t.Errorf("%s: got %v, want %v", tt.lead, err, tt.works)
+			t.Errorf("%s: TryAcquire with the permission = %v, want %v", tt.lead, err, tt.works)
 		}
 	}
 }
@@ -206,7 +206,7 @@ func TestMinimalRights(t *testing.T) {
 	l.Release(t.Context())
 	locktest.ReceiveWithin(t, time.Minute, "the next", next)
 	if u := unused(); len(u) > 0 {
-		t.Errorf("these are not needed: %v", u)
+		t.Errorf("the documented ACL has unused permissions: %v", u)
 	}
 	if !s.Since("6.2") {
 		return // older versions have no channel permissions
@@ -218,7 +218,7 @@ func TestMinimalRights(t *testing.T) {
 	_, err := c.Acquire(t.Context(), "demo")
 	var u *lockclient.UnavailableError
 	if !errors.As(err, &u) || u.Cause != lockclient.CausePermission {
-		t.Errorf("without its channel: got %v, want %q", err, lockclient.CausePermission)
+		t.Errorf("error without channel permissions = %v, want %q", err, lockclient.CausePermission)
 	}
 }
 
@@ -260,11 +260,11 @@ func TestRightsForEveryURL(t *testing.T) {
 		l := locktest.Hold(t, a, "demo")
 		next := locktest.AcquireInBackground(t, b, "demo")
 		if err := l.Release(t.Context()); err != nil {
-			t.Errorf("%s: %v", url, err)
+			t.Errorf("%s: Release failed: %v", url, err)
 		}
 		won := locktest.ReceiveWithin(t, 20*time.Second, url, next)
 		if won.Err != nil {
-			t.Errorf("%s: %v", url, won.Err)
+			t.Errorf("%s: the waiter's Acquire failed: %v", url, won.Err)
 			continue
 		}
 		locktest.Must[lockclient.Info](t)(a.ForceRelease(t.Context(), "demo"))
@@ -285,7 +285,7 @@ func TestCluster(t *testing.T) {
 	used := commandsUsed(nodes...)
 	for _, w := range more {
 		if name := strings.TrimPrefix(fmt.Sprint(w), "+"); !used[name] {
-			t.Errorf("%s is not needed: %v", w, used)
+			t.Errorf("permission %s is unused; used commands: %v", w, used)
 		}
 	}
 	// List finds locks that are spread over all nodes.
@@ -295,14 +295,14 @@ func TestCluster(t *testing.T) {
 		locktest.Hold(t, c, fmt.Sprint("lock ", i))
 	}
 	if infos := locktest.Must[[]lockclient.Info](t)(c.List(t.Context())); len(infos) != holds {
-		t.Errorf("List has %d, want %d", len(infos), holds)
+		t.Errorf("List returned %d locks, want %d", len(infos), holds)
 	}
 	// Every lock's channel has a subscriber, and each client shares one subscription per node.
 	deadline := time.Now().Add(time.Minute)
 	for listened := 0; listened < holds; {
 		listened = 0
 		if time.Now().After(deadline) {
-			t.Fatal("some are not listened for")
+			t.Fatal("timed out waiting for the clients to subscribe")
 		}
 		for _, n := range nodes {
 			listened += len(locktest.Must[[]string](t)(n.Admin().PubSubShardChannels(t.Context(), "peer:{lock *").Result()))
@@ -386,7 +386,7 @@ func TestDeadPrimaryIsNamed(t *testing.T) {
 	}
 	for deadline := time.Now().Add(30 * time.Second); !named(c.Stats().LastError); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("got %+v, want an error of %s", c.Stats(), dead.Addr)
+			t.Fatalf("Stats = %+v, want an error of %s", c.Stats(), dead.Addr)
 		}
 	}
 	if _, err := lockclient.Examine(t.Context(), lockclient.Config{URL: "redis+cluster://" + works.Addr}); !named(err) {
@@ -397,7 +397,7 @@ func TestDeadPrimaryIsNamed(t *testing.T) {
 	mu.Lock()
 	defer mu.Unlock()
 	if s := c.Stats(); !s.Up || !named(s.LastError) || len(down) > 0 {
-		t.Errorf("got %+v, down %v, want up, with an error of %s", s, down, dead.Addr)
+		t.Errorf("Stats = %+v, down %v, want up, with an error of %s", s, down, dead.Addr)
 	}
 }
 
@@ -427,7 +427,7 @@ func keptWhileMoved(t *testing.T, nodes []*locktest.Server, c *lockclient.Client
 	_, err := c.TryAcquire(t.Context(), "moved")
 	var u *lockclient.UnavailableError
 	if !errors.As(err, &u) || u.Fix == "" {
-		t.Errorf("acquired while the slot moves: got %v, want a fix", err)
+		t.Errorf("acquiring while the slot migrates = %v, want an error that suggests a fix", err)
 	}
 	for i, l := range locks {
 		finish[i]()
@@ -479,7 +479,7 @@ func TestTLSFiles(t *testing.T) {
 		"redis certificate:":  {URL: "rediss://" + addr, CertFile: key, KeyFile: key},
 	} {
 		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("got %v, want %q", err, want)
+			t.Errorf("Validate = %v, want %q", err, want)
 		}
 	}
 }

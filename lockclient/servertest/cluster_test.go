@@ -161,7 +161,7 @@ func TestClusterWithoutSlots(t *testing.T) {
 		s.Need("7.0")
 		c := locktest.Started(t, lockclient.Config{URL: "redis+cluster://" + s.Addr})
 		if _, err := c.Inspect(t.Context(), "demo"); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("got %v, want %q", err, want)
+			t.Errorf("error = %v, want %q", err, want)
 		}
 	}
 }

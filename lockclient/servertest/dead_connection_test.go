@@ -43,7 +43,7 @@ func TestHolderWithDeadConnections(t *testing.T) {
 					want := w.TTL*2/3 - w.TTL*(eighths+1)/8 - w.TTL/500
 					t.Logf("%v of %v left at worst", worst, w.TTL)
 					if worst < want {
-						t.Errorf("%v of %v left at worst, want %v", worst, w.TTL, want)
+						t.Errorf("the lease fell to %v of %v, want at least %v", worst, w.TTL, want)
 					}
 				})
 			})
@@ -102,7 +102,7 @@ func TestCallsWithDeadConnections(t *testing.T) {
 			time.Sleep(10 * time.Second)
 		}
 		if len(down) > 0 {
-			t.Errorf("%d times down: %+v", len(down), down[0])
+			t.Errorf("Redis was reported down %d times, want 0; first: %+v", len(down), down[0])
 		}
 	})
 }
@@ -162,7 +162,7 @@ func TestUnsentIsDiscarded(t *testing.T) {
 		locktest.Hold(t, c, "demo").Release(t.Context())
 		time.Sleep(time.Second)
 		if f.Dialled() == 0 {
-			t.Fatal("no new connection: this test shows nothing")
+			t.Fatal("test setup failed: the client opened no new connection")
 		}
 		if resets.Load() == 0 {
 			t.Error("SetLinger never reached the socket: the kernel goes on sending the acquire")
@@ -205,7 +205,7 @@ func TestDialsAreFreeOnceTheSubscriptionIsBack(t *testing.T) {
 				t.Fatal(won.Err)
 			}
 			if err := won.Lock.Release(t.Context()); err != nil {
-				t.Errorf("after an outage of %v: %v", outage, err)
+				t.Errorf("Release failed after an outage of %v: %v", outage, err)
 			}
 		})
 	}

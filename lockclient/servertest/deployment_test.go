@@ -104,7 +104,7 @@ func (d *deployment) do(command string) any {
 	}
 	reply, err := d.admin.Do(context.Background(), locktest.Words(strings.Fields(command))...).Result()
 	if err != nil {
-		d.t.Fatalf("%s: %v", command, err)
+		d.t.Fatalf("Redis command %s failed: %v", command, err)
 	}
 	return reply
 }

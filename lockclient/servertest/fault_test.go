@@ -42,7 +42,7 @@ func TestToldBeforeTheNext(t *testing.T) {
 				next := locktest.AcquireInBackground(t, b, "demo")
 				time.Sleep(w.TTL + w.TTL*time.Duration(phase)/24)
 				if !l.Valid() {
-					t.Fatalf("lost before the cut: %v", l.Err())
+					t.Fatalf("the lock was lost before the network was cut: %v", l.Err())
 				}
 				lost := lostAt(l)
 				w.Net.Isolate(w.Host("a"))
@@ -55,10 +55,10 @@ func TestToldBeforeTheNext(t *testing.T) {
 					t.Errorf("lost at %v, deadline %v, next granted at %v: want them before it", at, l.Deadline(), won.At)
 				}
 				if early := won.At.Sub(at); early > w.TTL/50+w.TTL/100 {
-					t.Errorf("told %v before the next: too early, that was still its own", early)
+					t.Errorf("the loss was reported %v before the next grant, want at most 3%% of the TTL", early)
 				}
 				if won.Lock.Fence() <= l.Fence() {
-					t.Errorf("fence %d after %d", won.Lock.Fence(), l.Fence())
+					t.Errorf("fence %d after %d, want a higher fence", won.Lock.Fence(), l.Fence())
 				}
 				if cause := context.Cause(l.Context()); !errors.Is(cause, lockclient.ErrLost) || !errors.Is(cause, lockclient.ErrExpired) {
 					t.Errorf("cause %v, want ErrLost and ErrExpired", cause)
@@ -89,10 +89,10 @@ func TestStalled(t *testing.T) {
 		start := time.Now()
 		at := locktest.ReceiveWithin(t, time.Minute, "the loss", lost)
 		if at.Sub(start) > w.TTL {
-			t.Errorf("told %v after the stall, want within %v", at.Sub(start), w.TTL)
+			t.Errorf("the loss was reported %v after the stall, want within %v", at.Sub(start), w.TTL)
 		}
 		if d := l.Deadline().Sub(start); d > w.TTL {
-			t.Errorf("its deadline is %v after the stall, want within %v", d, w.TTL)
+			t.Errorf("the lock's deadline is %v after the stall, want within %v", d, w.TTL)
 		}
 		time.Sleep(2*w.TTL - time.Since(start))
 		w.Redis.Resume()
@@ -101,7 +101,7 @@ func TestStalled(t *testing.T) {
 			t.Fatal(won.Err)
 		}
 		if won.Lock.Fence() <= l.Fence() || !l.Deadline().Before(won.At) {
-			t.Errorf("fence %d after %d, granted %v after the deadline", won.Lock.Fence(), l.Fence(), won.At.Sub(l.Deadline()))
+			t.Errorf("fence %d after %d, granted %v after the deadline, want a higher fence and a grant after the deadline", won.Lock.Fence(), l.Fence(), won.At.Sub(l.Deadline()))
 		}
 	})
 }
@@ -120,7 +120,7 @@ func TestRestartedEmpty(t *testing.T) {
 		w.Redis.Kill()
 		locktest.ReceiveWithin(t, 2*w.TTL, "the loss", lost)
 		if _, err := a.TryAcquire(t.Context(), "other"); !errors.Is(err, lockclient.ErrUnavailable) {
-			t.Errorf("got %v, want ErrUnavailable", err)
+			t.Errorf("TryAcquire = %v, want ErrUnavailable", err)
 		}
 		time.Sleep(w.TTL)
 		w.Redis.RestartEmpty()
@@ -130,12 +130,12 @@ func TestRestartedEmpty(t *testing.T) {
 			t.Fatal(won.Err)
 		}
 		if won.Lock.Fence() <= l.Fence() {
-			t.Errorf("fence %d after %d", won.Lock.Fence(), l.Fence())
+			t.Errorf("fence %d after %d, want a higher fence", won.Lock.Fence(), l.Fence())
 		}
 		won.Lock.Release(t.Context())
 		other := locktest.ReceiveWithin(t, 5*time.Second, "the other", second)
 		if other.Err != nil || other.Lock.Fence() <= won.Lock.Fence() {
-			t.Errorf("got %v, %v", other.Lock, other.Err)
+			t.Errorf("the waiter's Acquire = %v, %v, want a lock with a higher fence", other.Lock, other.Err)
 		}
 	})
 }
@@ -154,7 +154,7 @@ func TestQuietAfterStart(t *testing.T) {
 	_, err := w.Client("c", longer).TryAcquire(t.Context(), "demo")
 	var u *lockclient.UnavailableError
 	if !errors.As(err, &u) || u.Cause != lockclient.CauseStarted {
-		t.Errorf("got %v, want %q", err, lockclient.CauseStarted)
+		t.Errorf("error = %v, want %q", err, lockclient.CauseStarted)
 	}
 	time.Sleep(w.TTL + 2*time.Second) // Redis counts in whole seconds
 	l := locktest.Hold(t, a, "demo")
@@ -168,11 +168,11 @@ func TestQuietAfterStart(t *testing.T) {
 		t.Fatal(won.Err)
 	}
 	if at := locktest.ReceiveWithin(t, time.Second, "the loss", lost); !at.Before(won.At) || !l.Deadline().Before(won.At) {
-		t.Errorf("granted %v after the restart; lost after %v, deadline after %v",
+		t.Errorf("granted %v after the restart; lost after %v, deadline after %v, want the grant last",
 			won.At.Sub(restarted), at.Sub(restarted), l.Deadline().Sub(restarted))
 	}
 	if won.Lock.Fence() <= l.Fence() {
-		t.Errorf("fence %d after %d", won.Lock.Fence(), l.Fence())
+		t.Errorf("fence %d after %d, want a higher fence", won.Lock.Fence(), l.Fence())
 	}
 }
 
@@ -187,7 +187,7 @@ func TestToldOfRestart(t *testing.T) {
 		w.Redis.RestartEmpty()
 		start := time.Now()
 		if at := locktest.ReceiveWithin(t, w.TTL, "the loss", lost); at.Sub(start) > time.Second {
-			t.Errorf("told %v after the restart", at.Sub(start))
+			t.Errorf("the loss was reported %v after the restart, want at most 1s", at.Sub(start))
 		}
 	})
 }
@@ -207,14 +207,14 @@ func TestClockOfRedisSet(t *testing.T) {
 				for range 3 {
 					l = locktest.Hold(t, a, "demo")
 					if l.Fence() <= fence {
-						t.Errorf("fence %d after %d", l.Fence(), fence)
+						t.Errorf("fence %d after %d, want a higher fence", l.Fence(), fence)
 					}
 					fence = l.Fence()
 					next := locktest.AcquireInBackground(t, b, "demo")
 					l.Release(t.Context())
 					won := locktest.ReceiveWithin(t, time.Second, "the next", next)
 					if won.Err != nil || won.Lock.Fence() <= fence {
-						t.Errorf("got %v, fence %d after %d", won.Err, won.Lock.Fence(), fence)
+						t.Errorf("the waiter's error = %v, fence %d after %d, want nil and a higher fence", won.Err, won.Lock.Fence(), fence)
 					}
 					fence = won.Lock.Fence()
 					won.Lock.Release(t.Context())
@@ -226,13 +226,13 @@ func TestClockOfRedisSet(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
 				if _, err := a.Acquire(ctx, "left"); err == nil {
-					t.Fatal("the answer was not lost: this test shows nothing")
+					t.Fatal("test setup failed: no reply was lost")
 				}
 				mini.SetTime(time.Now().Add(by))
 				w.Net.Heal()
 				time.Sleep(5 * time.Second)
 				if _, err := b.TryAcquire(t.Context(), "left"); err != nil {
-					t.Errorf("the lock that nobody knew of is in the way: %v", err)
+					t.Errorf("TryAcquire = %v, want the orphaned lock to be free", err)
 				}
 			})
 		})
@@ -257,7 +257,7 @@ func TestConnectionsReset(t *testing.T) {
 		}
 		locktest.AwaitSubscribers(t, w.Admin(), 3)
 		if !l.Valid() {
-			t.Fatalf("lost: %v", l.Err())
+			t.Fatalf("the lock was lost: %v, want it still held", l.Err())
 		}
 		if err := l.Release(t.Context()); err != nil {
 			t.Fatal(err)
@@ -268,7 +268,7 @@ func TestConnectionsReset(t *testing.T) {
 		}
 		select {
 		case won := <-second:
-			t.Fatalf("the second also got it: %v %v", won.Lock, won.Err)
+			t.Fatalf("the second waiter's Acquire returned %v, %v, want it still waiting", won.Lock, won.Err)
 		default:
 		}
 		won.Lock.Release(t.Context())
@@ -297,14 +297,14 @@ func TestSlow(t *testing.T) {
 					t.Fatal(err)
 				}
 				if !l.Valid() {
-					t.Fatal("not valid when granted")
+					t.Fatal("Acquire returned a lock that is already invalid")
 				}
 				if !tt.kept {
 					return
 				}
 				time.Sleep(10 * w.TTL)
 				if !l.Valid() {
-					t.Errorf("lost: %v", l.Err())
+					t.Errorf("the lock was lost: %v, want it still held", l.Err())
 				}
 			})
 		})
@@ -347,16 +347,16 @@ func TestLostReply(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := a.Acquire(ctx, "demo"); !errors.Is(err, context.DeadlineExceeded) {
-			t.Fatalf("got %v, want the end of the context", err)
+			t.Fatalf("Acquire = %v, want the end of the context", err)
 		}
 		if info, _ := b.Inspect(t.Context(), "demo"); info.Fence == 0 {
-			t.Fatal("the lock was not granted: this test shows nothing")
+			t.Fatal("test setup failed: Redis did not grant the lock")
 		}
 		w.Net.Heal()
 		start := time.Now()
 		l := locktest.Hold(t, b, "demo")
 		if d := time.Since(start); d > 3*time.Second {
-			t.Errorf("the lock that nobody knew of was in the way for %v", d)
+			t.Errorf("the orphaned lock stayed held for %v, want at most 3s", d)
 		}
 		l.Release(t.Context())
 	})
@@ -377,7 +377,7 @@ func TestHungRedisGrantsToNobody(t *testing.T) {
 		w.Redis.Resume()
 		time.Sleep(w.TTL / 2)
 		if _, err := b.TryAcquire(t.Context(), "demo"); err != nil {
-			t.Errorf("%v after Redis was back: %v", w.TTL/2, err)
+			t.Errorf("TryAcquire failed %v after Redis was back: %v", w.TTL/2, err)
 		}
 	})
 }
@@ -399,7 +399,7 @@ func TestLongTTL(t *testing.T) {
 		}
 		time.Sleep(lockclient.MaxTTL + time.Hour)
 		if !won.Lock.Valid() {
-			t.Errorf("lost: %v", won.Lock.Err())
+			t.Errorf("the lock was lost: %v, want it still held", won.Lock.Err())
 		}
 	})
 }
@@ -422,12 +422,12 @@ func TestCutAtOnce(t *testing.T) {
 			_, err := c.TryAcquire(t.Context(), "demo")
 			var u *lockclient.UnavailableError
 			if !errors.As(err, &u) || u.Cause != lockclient.CauseCut {
-				t.Fatalf("got %v, want %q", err, lockclient.CauseCut)
+				t.Fatalf("error = %v, want %q", err, lockclient.CauseCut)
 			}
 			time.Sleep(400 * time.Millisecond)
 		}
 		if n := dials.Load(); n > 100 {
-			t.Errorf("%d dials in a minute", n)
+			t.Errorf("%d dials in a minute, want at most 100", n)
 		}
 	})
 }
@@ -450,13 +450,13 @@ func TestProcessesGone(t *testing.T) {
 		l.Release(t.Context())
 		won := locktest.ReceiveWithin(t, time.Second, "the one behind a process that is gone", third)
 		if won.Err != nil || won.At.Sub(start) > 10*time.Millisecond {
-			t.Errorf("got it after %v, %v, want at once", won.At.Sub(start), won.Err)
+			t.Errorf("Acquire returned after %v with error %v, want the lock immediately", won.At.Sub(start), won.Err)
 		}
 		start = time.Now()
 		w.Host("c").Crash()
 		won = locktest.ReceiveWithin(t, 2*w.TTL, "the one behind a holder that is gone", fourth)
 		if won.Err != nil || won.At.Sub(start) > w.TTL {
-			t.Errorf("got it after %v, %v, want within the time to live", won.At.Sub(start), won.Err)
+			t.Errorf("Acquire returned after %v with error %v, want the lock within the TTL", won.At.Sub(start), won.Err)
 		}
 	})
 }
@@ -477,12 +477,12 @@ func TestWaiterCutOff(t *testing.T) {
 		won := locktest.ReceiveWithin(t, w.TTL, "the one behind", third)
 		claim := w.TTL / 3
 		if won.Err != nil || won.At.Sub(start) > claim+50*time.Millisecond {
-			t.Errorf("got it after %v, %v, want within the claim of %v", won.At.Sub(start), won.Err, claim)
+			t.Errorf("Acquire returned after %v with error %v, want the lock within the claim of %v", won.At.Sub(start), won.Err, claim)
 		}
 		w.Net.Heal()
 		won.Lock.Release(t.Context())
 		if won := locktest.ReceiveWithin(t, w.TTL, "the one that was cut off", second); won.Err != nil || !won.Lock.Valid() {
-			t.Errorf("got %v, %v", won.Lock, won.Err)
+			t.Errorf("the waiter's Acquire = %v, %v, want a valid lock", won.Lock, won.Err)
 		}
 	})
 }
@@ -503,7 +503,7 @@ func TestWaiterLongCutOff(t *testing.T) {
 		l.Release(t.Context())
 		won := locktest.ReceiveWithin(t, w.TTL, "the one behind", third)
 		if won.Err != nil || won.At.Sub(start) > 10*time.Millisecond {
-			t.Errorf("got it after %v, %v, want at once", won.At.Sub(start), won.Err)
+			t.Errorf("Acquire returned after %v with error %v, want the lock immediately", won.At.Sub(start), won.Err)
 		}
 	})
 }
@@ -539,7 +539,7 @@ func TestTryFindsAWaiter(t *testing.T) {
 		w.Net.Isolate(w.Host("b"))
 		time.Sleep(3 * time.Second) // two seconds of b's claim are left
 		if _, err := c.TryAcquire(t.Context(), "demo", one); !errors.Is(err, lockclient.ErrHeld) {
-			t.Errorf("got %v, want ErrHeld", err)
+			t.Errorf("TryAcquire = %v, want ErrHeld", err)
 		}
 	})
 }
@@ -555,7 +555,7 @@ func TestWaitsForHours(t *testing.T) {
 		for range 130 {
 			time.Sleep(time.Minute)
 			if info := locktest.Must[lockclient.Info](t)(a.Inspect(t.Context(), "demo")); len(info.Waiters) != 1 {
-				t.Fatalf("got %+v, want one that waits", info)
+				t.Fatalf("Inspect = %+v, want one waiter", info)
 			}
 		}
 	})
@@ -569,7 +569,7 @@ func TestQueueEvicted(t *testing.T) {
 			next := locktest.AcquireInBackground(t, w.Client("b"), "demo")
 			w.Admin().Del(t.Context(), key)
 			if err := l.Release(t.Context()); err != nil {
-				t.Errorf("without %s: %v", key, err)
+				t.Errorf("Release after the eviction of %s failed: %v", key, err)
 			}
 			if won := locktest.ReceiveWithin(t, w.TTL, "the next", next); won.Err != nil {
 				t.Error(won.Err)
@@ -594,23 +594,23 @@ func staleGrant(t *testing.T, w locktest.Env, opts ...lockclient.Option) {
 	locktest.AwaitSubscribers(t, admin, 2) // the holder too
 	ids := locktest.Must[[]string](t)(admin.HKeys(t.Context(), "peer:{demo}:w").Result())
 	if len(ids) != 1 {
-		t.Fatalf("%d wait, want 1", len(ids))
+		t.Fatalf("the queue has %d waiters, want 1", len(ids))
 	}
 	process := ids[0][:strings.LastIndex(ids[0], "/")]
 	for _, fence := range []uint64{1, l.Fence() - 1, l.Fence()} {
 		message := fmt.Sprintf("grant %s %d %d 5000 peer:{demo}", ids[0], fence, time.Now().UnixMilli())
 		if n := admin.Publish(t.Context(), "peer:process:"+process, message).Val(); n != 1 {
-			t.Fatalf("%d heard it, want 1", n)
+			t.Fatalf("PUBLISH reached %d subscribers, want 1", n)
 		}
 	}
 	select {
 	case won := <-next:
-		t.Fatalf("got it, with fence %d: %v", won.Lock.Fence(), won.Err)
+		t.Fatalf("Acquire returned fence %d and error %v, want the stale grant ignored", won.Lock.Fence(), won.Err)
 	case <-time.After(100 * time.Millisecond):
 	}
 	l.Release(t.Context())
 	if won := locktest.ReceiveWithin(t, w.TTL, "the next", next); won.Err != nil || won.Lock.Fence() <= l.Fence() {
-		t.Errorf("got %v", won.Err)
+		t.Errorf("the waiter's error = %v, want nil and a higher fence", won.Err)
 	}
 }
 
@@ -647,7 +647,7 @@ func TestKeyTampered(t *testing.T) {
 				switch name {
 				case "a list", "replaced":
 					if !errors.As(err, &u) || u.Cause != lockclient.CauseWrongType {
-						t.Errorf("got %v, want a wrong type", err)
+						t.Errorf("error = %v, want CauseWrongType", err)
 					}
 				default:
 					if err != nil {
@@ -667,7 +667,7 @@ func TestForceRelease(t *testing.T) {
 		b := w.Client("b")
 		c := w.Client("c")
 		if _, err := c.ForceRelease(t.Context(), "demo"); !errors.Is(err, lockclient.ErrNotHeld) {
-			t.Errorf("got %v, want ErrNotHeld", err)
+			t.Errorf("ForceRelease = %v, want ErrNotHeld", err)
 		}
 		l := locktest.Hold(t, a, "demo")
 		next := locktest.AcquireInBackground(t, b, "demo")
@@ -677,24 +677,24 @@ func TestForceRelease(t *testing.T) {
 		start := time.Now()
 		info := locktest.Must[lockclient.Info](t)(c.ForceRelease(t.Context(), "demo"))
 		if info.Holder == nil || info.Holder.Node != "a" || info.Fence != l.Fence() {
-			t.Errorf("got %+v, want the hold of a", info)
+			t.Errorf("ForceRelease = %+v, want the hold of a", info)
 		}
 		limit := 10*time.Millisecond + w.Slack
 		if d := locktest.ReceiveWithin(t, w.TTL, "the loss", lost).Sub(start); d > limit {
-			t.Errorf("told after %v", d)
+			t.Errorf("the loss was reported after %v, want at most %v", d, limit)
 		}
 		if !errors.Is(l.Err(), lockclient.ErrForced) || !errors.Is(l.Err(), lockclient.ErrLost) {
-			t.Errorf("got %v, want ErrForced and ErrLost", l.Err())
+			t.Errorf("Lock.Err() = %v, want ErrForced and ErrLost", l.Err())
 		}
 		won := locktest.ReceiveWithin(t, w.TTL, "the next", next)
 		if won.Err != nil || won.At.Sub(start) > limit || won.Lock.Fence() <= l.Fence() {
-			t.Errorf("got %v after %v, fence %d after %d", won.Err, won.At.Sub(start), won.Lock.Fence(), l.Fence())
+			t.Errorf("the waiter's error = %v after %v, fence %d after %d, want a prompt grant with a higher fence", won.Err, won.At.Sub(start), won.Lock.Fence(), l.Fence())
 		}
 		if err := l.Release(t.Context()); !errors.Is(err, lockclient.ErrLost) {
 			t.Errorf("release: %v, want ErrLost", err)
 		}
 		if !won.Lock.Valid() {
-			t.Error("the old holder's release hit the new hold")
+			t.Error("the old holder's Release invalidated the new holder's lock")
 		}
 	})
 }
@@ -715,7 +715,7 @@ func TestForceReleaseOnce(t *testing.T) {
 			w.Net.Heal()
 		})
 		if _, err := c.ForceRelease(t.Context(), "demo"); !errors.As(err, new(*lockclient.UnavailableError)) {
-			t.Errorf("got %v, want an UnavailableError", err)
+			t.Errorf("ForceRelease = %v, want an UnavailableError", err)
 		}
 		won := locktest.ReceiveWithin(t, time.Second, "the next", next)
 		time.Sleep(time.Second)
@@ -736,7 +736,7 @@ func TestForceReleaseShared(t *testing.T) {
 		time.Sleep(time.Second) // lets all clients subscribe
 		info := locktest.Must[lockclient.Info](t)(c.ForceRelease(t.Context(), "demo"))
 		if len(info.Holders) != 2 || info.ExpiresIn > w.TTL || info.ExpiresIn < w.TTL/2 {
-			t.Errorf("got %+v, want the holds of a and b", info)
+			t.Errorf("ForceRelease = %+v, want the holds of a and b", info)
 		}
 		for _, l := range lost {
 			locktest.ReceiveWithin(t, 10*time.Millisecond, "the loss", l)
@@ -758,10 +758,10 @@ func TestDeletedUnderAWaiter(t *testing.T) {
 		w.Admin().Del(t.Context(), "peer:{demo}")
 		won := locktest.ReceiveWithin(t, w.TTL, "the next", next)
 		if d := locktest.ReceiveWithin(t, w.TTL, "the loss", lost).Sub(won.At); won.Err != nil || d > 10*time.Millisecond {
-			t.Errorf("told %v after the next had it: %v", d, won.Err)
+			t.Errorf("the loss was reported %v after the next grant (error %v), want at most 10ms", d, won.Err)
 		}
 		if !errors.Is(l.Err(), lockclient.ErrForced) {
-			t.Errorf("got %v, want ErrForced", l.Err())
+			t.Errorf("Lock.Err() = %v, want ErrForced", l.Err())
 		}
 	})
 }

@@ -37,14 +37,14 @@ func TestForeignLock(t *testing.T) {
 				for _, opts := range [][]lockclient.Option{nil, {lockclient.Shared()}} {
 					_, err := c.TryAcquire(ctx, "demo", opts...)
 					if held, ok := errors.AsType[*lockclient.HeldError](err); !ok || held.Holder.Node != "another program" {
-						t.Fatalf("got %v, want that another program holds it", err)
+						t.Fatalf("error = %v, want a HeldError that names another program", err)
 					}
 				}
 				// With this time to live a heartbeat is due only after half a minute.
 				next := locktest.AcquireInBackground(t, c, "demo", lockclient.WithTTL(time.Hour))
 				time.Sleep(300 * time.Millisecond)
 				if info := locktest.Must[lockclient.Info](t)(c.Inspect(ctx, "demo")); len(info.Waiters) != 1 || info.Holder.Node != "another program" {
-					t.Fatalf("got %+v, want a waiter behind another program", info)
+					t.Fatalf("Inspect = %+v, want a waiter behind another program", info)
 				}
 				admin.Del(ctx, key)
 				if won := locktest.ReceiveWithin(t, 10*time.Second, "the grant", next); won.Err != nil {
@@ -68,7 +68,7 @@ func TestExpiredUnderAWaiter(t *testing.T) {
 		locktest.ReceiveWithin(t, w.TTL, "the loss", lost)
 		const want = `lock "demo" lost: no longer in Redis: it expired there, or its key was deleted`
 		if err := l.Err(); !errors.Is(err, lockclient.ErrDeleted) || fmt.Sprint(err) != want {
-			t.Errorf("got %v, want %s", err, want)
+			t.Errorf("Lock.Err() = %v, want %s", err, want)
 		}
 	})
 }

@@ -272,7 +272,7 @@ func (g guarantee) test(t *testing.T, d *deployment) {
 	}
 	// Retries must not become a storm. The count includes the commands inside scripts.
 	if n, took := commandsSoFar(d)-sent, time.Since(began); float64(n) > float64(listeners)*(25+15*took.Seconds()) && g.meanwhile == "" {
-		t.Errorf("%d commands of %d clients in %v", n, listeners, took)
+		t.Errorf("Redis received %d commands from %d clients in %v, want at most 25 plus 15 a second from each", n, listeners, took)
 	}
 	if g.holders == keepTheLock {
 		if g.newRequest == granted {
@@ -326,7 +326,7 @@ func (g guarantee) checkDuringFault(t *testing.T, c *lockCell, latestDeadline ti
 	for _, l := range c.holders {
 		if g.holders == keepTheLock {
 			if err := l.Err(); err != nil {
-				t.Errorf("a holder: %v", err)
+				t.Errorf("a holder lost its lock: %v", err)
 			}
 			continue
 		}
@@ -335,7 +335,7 @@ func (g guarantee) checkDuringFault(t *testing.T, c *lockCell, latestDeadline ti
 			t.Errorf("a holder's deadline is %v too late", l.Deadline().Sub(latestDeadline))
 		}
 		if expired := errors.Is(l.Err(), lockclient.ErrExpired); expired != (g.holders == loseByDeadline) {
-			t.Errorf("a holder: %v, but holders %s", l.Err(), g.holders)
+			t.Errorf("a holder's Err() = %v, but the guarantee is that holders %s", l.Err(), g.holders)
 		}
 		if err := l.Release(t.Context()); !errors.Is(err, lockclient.ErrLost) {
 			t.Errorf("the release of a lost lock: got %v, want ErrLost", err)
@@ -346,7 +346,7 @@ func (g guarantee) checkDuringFault(t *testing.T, c *lockCell, latestDeadline ti
 		if g.waiters == waitersFail {
 			wantCause(t, "a waiter", locktest.ReceiveWithin(t, time.Minute, "a waiter's error", waiter).Err, g.newRequest)
 		} else if stillLocked && len(waiter) > 0 {
-			t.Fatalf("a wait has ended: %+v", <-waiter)
+			t.Fatalf("a waiter's Acquire returned %+v, want it still waiting", <-waiter)
 		}
 	}
 }
@@ -387,12 +387,12 @@ func (g guarantee) checkTurns(t *testing.T, c *lockCell) {
 			t.Fatalf("a waiter did not get the lock; fences so far: %v", fences)
 		}
 		if won.Err != nil {
-			t.Fatalf("waiter %d: %v", i+1, won.Err)
+			t.Fatalf("Acquire of waiter %d failed: %v", i+1, won.Err)
 		}
 		fences[i] = won.Lock.Fence()
 		for _, l := range c.holders {
 			if fences[i] <= l.Fence() {
-				t.Errorf("waiter %d has the fence %d, after %d", i+1, fences[i], l.Fence())
+				t.Errorf("waiter %d has the fence %d, after %d, want a higher fence", i+1, fences[i], l.Fence())
 			}
 		}
 		overlaps := func(l *lockclient.Lock) bool { return l.Deadline().After(won.At) }
@@ -400,7 +400,7 @@ func (g guarantee) checkTurns(t *testing.T, c *lockCell) {
 			t.Errorf("waiter %d began before a holder's deadline", i+1)
 		}
 		if err := won.Lock.Release(t.Context()); err != nil {
-			t.Errorf("waiter %d: %v", i+1, err)
+			t.Errorf("Release of waiter %d failed: %v", i+1, err)
 		}
 	}
 	if g.waiters == keepTheirOrder && fences[0] > fences[1] {

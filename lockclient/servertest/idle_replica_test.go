@@ -20,7 +20,7 @@ func TestIdleClientOfReplica(t *testing.T) {
 		t.Helper()
 		for end := time.Now().Add(time.Minute); !ok(); time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatalf("never: %s; %+v", what, c.Stats())
+				t.Fatalf("timed out waiting until %s; Stats = %+v", what, c.Stats())
 			}
 		}
 	}
@@ -31,12 +31,12 @@ func TestIdleClientOfReplica(t *testing.T) {
 	if err := s.Admin().Do(t.Context(), "REPLICAOF", "NO", "ONE").Err(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "all is well", func() bool { return c.Stats().LastError == nil })
+	eventually(t, "LastError is nil", func() bool { return c.Stats().LastError == nil })
 	eventually(t, "nothing is left locked", func() bool {
 		locks, err := c.List(t.Context())
 		return err == nil && len(locks) == 0
 	})
 	if n := c.Stats().Acquired; n != 0 {
-		t.Errorf("%d locks acquired, want none that count", n)
+		t.Errorf("Stats().Acquired = %d, want 0", n)
 	}
 }

@@ -31,13 +31,13 @@ func TestLateGrantKeepsItsPlace(t *testing.T) {
 		go l.Release(t.Context())
 		select {
 		case won := <-next:
-			t.Fatalf("the wait ended: %v, %v", won.Lock, won.Err)
+			t.Fatalf("Acquire returned %v, %v, want it still waiting", won.Lock, won.Err)
 		case <-time.After(20 * time.Second):
 		}
 		w.Redis.Heal()
 		won := locktest.ReceiveWithin(t, 5*time.Second, "the grant", next)
 		if won.Err != nil || !won.Lock.Valid() || won.Lock.Fence() <= l.Fence() {
-			t.Fatalf("got %v, %v", won.Lock, won.Err)
+			t.Fatalf("the waiter's Acquire = %v, %v, want a lock with a higher fence", won.Lock, won.Err)
 		}
 		behind := locktest.AcquireInBackground(t, c, "demo", short)
 		if err := won.Lock.Release(t.Context()); err != nil {
@@ -72,11 +72,11 @@ func TestHandedOverFarAway(t *testing.T) {
 					go l.Release(t.Context())
 					won := locktest.ReceiveWithin(t, 20*time.Second, "the grant", next)
 					if won.Err != nil {
-						t.Fatalf("after %v: %v", phase, won.Err)
+						t.Fatalf("phase %v: the waiter's Acquire failed: %v", phase, won.Err)
 					}
 					time.Sleep(lockclient.DefaultTTL)
 					if !won.Lock.Valid() {
-						t.Errorf("after %v: lost: %v", phase, won.Lock.Err())
+						t.Errorf("phase %v: the lock was lost after the handover: %v", phase, won.Lock.Err())
 					}
 					if err := won.Lock.Release(t.Context()); err != nil {
 						t.Error(err)
@@ -110,7 +110,7 @@ func TestListensAgainAtOnce(t *testing.T) {
 		}
 		select {
 		case <-second:
-			t.Error("the second one has it too")
+			t.Error("the second waiter's Acquire returned while the first holds the lock")
 		default:
 		}
 	})
@@ -126,12 +126,12 @@ func TestLateFirstAnswer(t *testing.T) {
 		_, err := a.Acquire(t.Context(), "demo", lockclient.WithTTL(time.Second))
 		var u *lockclient.UnavailableError
 		if !errors.As(err, &u) || u.Cause != lockclient.CauseTimeout || !strings.Contains(err.Error(), "in time") {
-			t.Errorf("got %v, want %q", err, lockclient.CauseTimeout)
+			t.Errorf("error = %v, want %q", err, lockclient.CauseTimeout)
 		}
 		w.Redis.Heal()
 		time.Sleep(3 * time.Second)
 		if info := locktest.Must[lockclient.Info](t)(a.Inspect(t.Context(), "demo")); info.Holder != nil || len(info.Waiters) > 0 {
-			t.Errorf("left behind: %+v", info)
+			t.Errorf("Inspect = %+v, want no holder or waiters", info)
 		}
 	})
 }
@@ -163,7 +163,7 @@ func TestForcedAtOnce(t *testing.T) {
 						limit = time.Minute // the next renewal would come after three minutes
 					}
 					if d := locktest.ReceiveWithin(t, 2*time.Minute, "the loss", lost).Sub(start); d > limit {
-						t.Errorf("told after %v", d)
+						t.Errorf("the loss was reported after %v, want at most %v", d, limit)
 					}
 					listens = true
 				}
@@ -194,7 +194,7 @@ func TestForcedBeforeItsGrantIsSeen(t *testing.T) {
 		}()
 		time.Sleep(50 * time.Millisecond)
 		if info := locktest.Must[lockclient.Info](t)(b.ForceRelease(t.Context(), "demo")); info.Holder == nil || info.Holder.Node != "a" {
-			t.Fatalf("took it from %+v, want a", info.Holder)
+			t.Fatalf("ForceRelease evicted %+v, want a", info.Holder)
 		}
 		time.Sleep(50 * time.Millisecond)
 		answers.open()
@@ -204,7 +204,7 @@ func TestForcedBeforeItsGrantIsSeen(t *testing.T) {
 		}
 		locktest.ReceiveWithin(t, 10*time.Millisecond, "the loss", won.Lock.Lost())
 		if !errors.Is(won.Lock.Err(), lockclient.ErrForced) {
-			t.Errorf("got %v, want ErrForced", won.Lock.Err())
+			t.Errorf("Lock.Err() = %v, want ErrForced", won.Lock.Err())
 		}
 	})
 }

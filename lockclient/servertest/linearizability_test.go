@@ -228,7 +228,7 @@ func record(t *testing.T, w locktest.Env, random testenv.Rand, clients int, leng
 	}
 	t.Logf("%d holds were resumed", resumed)
 	if resumed == 0 && w.Net != nil { // a short real-time run may not resume any
-		t.Error("no hold was resumed: this shows nothing of that")
+		t.Error("no hold was resumed, so the run did not test Resume")
 	}
 	enough := 20
 	if w.Net == nil {
@@ -253,13 +253,13 @@ func (h *history) check(t *testing.T, model porcupine.Model, faults []string, en
 	case porcupine.Unknown:
 		t.Errorf("the checker timed out on %d operations, so nothing is proved. Faults: %q", len(h.ops), faults)
 	case porcupine.Illegal:
-		t.Errorf("two held it at one time, or a fence fell. Faults: %q", faults)
+		t.Errorf("the history is not linearizable: holders overlapped, or a fence decreased. Faults: %q", faults)
 		if f := t.ArtifactDir(); f != "" {
 			_ = porcupine.VisualizePath(model, info, f+"/history.html")
 		}
 	}
 	if held < enough {
-		t.Errorf("only %d grants: this shows nothing", held)
+		t.Errorf("the run had only %d grants, want at least %v", held, enough)
 	}
 }
 

@@ -308,7 +308,7 @@ func TestManaged(t *testing.T) {
 					rdb.AddHook(scripts)
 					t.Cleanup(func() { // runs after the lock clients are closed
 						if err := rdb.Ping(context.Background()).Err(); err != nil || scripts.Load() == 0 {
-							t.Errorf("the caller's client after Close: %v; its hook saw %d scripts", err, scripts.Load())
+							t.Errorf("Ping on the caller's client after Close = %v, and its hook saw %d scripts, want nil and at least one", err, scripts.Load())
 						}
 						rdb.Close()
 					})
@@ -369,10 +369,10 @@ func useEveryFeature(t *testing.T, config func(right string) lockclient.Config) 
 
 	check("RecordRun", a.RecordRun(ctx, lockclient.RunReport{Name: "renewed", Fence: renewed.Fence()}), nil)
 	if runs, _, err := b.History(ctx, lockclient.HistoryQuery{}); err != nil || len(runs) != 1 || runs[0].Outcome != lockclient.RunRunning {
-		t.Errorf("History: %+v, %v", runs, err)
+		t.Errorf("History: %+v, %v, want one running job", runs, err)
 	}
 	if summaries, err := b.RunSummaries(ctx); err != nil || len(summaries) != 1 {
-		t.Errorf("RunSummaries: %+v, %v", summaries, err)
+		t.Errorf("RunSummaries: %+v, %v, want one summary", summaries, err)
 	}
 
 	l := locktest.Hold(t, a, "kept")
@@ -481,6 +481,6 @@ func runWithServer(t *testing.T, program, pattern, proof string) {
 	cmd := exec.Command(os.Args[0], "-test.run="+pattern, "-test.v", "-test.timeout=5m")
 	cmd.Env = append(os.Environ(), "PATH="+dir+string(os.PathListSeparator)+os.Getenv("PATH"))
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS: "+proof) {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("the tests did not pass with the other server: %v\n%s", err, out)
 	}
 }

@@ -121,7 +121,7 @@ func TestManualStepsForOneServer(t *testing.T) {
 				crashAndRestart(t, s)
 				requireData(t, s)
 				if _, err := locktest.Started(t, cfg).TryAcquire(t.Context(), "job"); !errors.Is(err, lockclient.ErrHeld) {
-					t.Fatalf("got %v, want ErrHeld", err)
+					t.Fatalf("TryAcquire = %v, want ErrHeld", err)
 				}
 			}
 			(&failoverSet{t: t}).await("the holder has connected again", func() bool { return held.Renew(t.Context()) == nil })

@@ -255,7 +255,7 @@ func testOwnClients(t *testing.T, kinds []clientKind, uses []clientUse) {
 					}
 					if kind.nodes && use.hook != "" && use.wait > 0 { // WAIT goes directly to one node and bypasses the hook
 						if _, err := own().TryAcquire(t.Context(), "a"); !errors.Is(err, lockclient.ErrNotReplicated) {
-							t.Errorf("got %v, want ErrNotReplicated", err)
+							t.Errorf("TryAcquire = %v, want ErrNotReplicated", err)
 						}
 						return
 					}
@@ -304,7 +304,7 @@ func keepsGuarantees(t *testing.T, c, other *lockclient.Client) {
 	// messages is skipped.
 	(&failoverSet{t: t}).await("a renewal", func() bool { return !renewed.Valid() || renewed.Deadline().Sub(first) > time.Second })
 	if err := renewed.Release(ctx); err != nil {
-		t.Errorf("after a renewal: %v", err)
+		t.Errorf("Release after a renewal failed: %v", err)
 	}
 
 	for i, l := range locks {
@@ -314,7 +314,7 @@ func keepsGuarantees(t *testing.T, c, other *lockclient.Client) {
 			}
 			next := locktest.ReceiveWithin(t, 20*time.Second, fmt.Sprint("waiter ", place, " of ", names[i]), waiter)
 			if next.Err != nil || next.Lock.Fence() <= l.Fence() {
-				t.Fatalf("waiter %d of %s: fence %d after %d, %v", place, names[i], next.Lock.Fence(), l.Fence(), next.Err)
+				t.Fatalf("waiter %d of %s: fence %d after %d, %v, want a higher fence and no error", place, names[i], next.Lock.Fence(), l.Fence(), next.Err)
 			}
 			l = next.Lock
 		}
@@ -378,7 +378,7 @@ func TestErrorOfAWrapperIsReturned(t *testing.T) {
 	rdb := redis.NewClient(&redis.Options{Dialer: noNetwork})
 	defer rdb.Close()
 	if _, err := locktest.Started(t, lockclient.Config{Redis: refusingClient{rdb}}).TryAcquire(t.Context(), "demo"); !errors.Is(err, errBreakerOpen) {
-		t.Errorf("got %v, want the wrapper's error", err)
+		t.Errorf("TryAcquire = %v, want the wrapper's error", err)
 	}
 }
 
@@ -444,7 +444,7 @@ func TestOwnClientsAtStart(t *testing.T) {
 		}
 		c, err := lockclient.Start(cfg)
 		if (err != nil) != (tt.refusal != "") || !strings.Contains(fmt.Sprint(err), tt.refusal) {
-			t.Errorf("%s: got %v, want %q", name, err, tt.refusal)
+			t.Errorf("%s: Start = %v, want %q", name, err, tt.refusal)
 		}
 		if err == nil {
 			c.Close()
@@ -463,7 +463,7 @@ func TestOwnClientIsClosed(t *testing.T) {
 			t.Errorf("got up %v and %v, want down and the reason", s.Up, s.LastError)
 		}
 		if _, err := c.Acquire(t.Context(), "other"); !errors.Is(err, lockclient.ErrClosed) || !strings.Contains(err.Error(), "Config.Redis is closed") {
-			t.Errorf("got %v, want ErrClosed and the reason", err)
+			t.Errorf("Acquire = %v, want ErrClosed and the reason", err)
 		}
 	})
 }

@@ -105,12 +105,12 @@ func TestForceReleaseRunsOnce(t *testing.T) {
 			time.Sleep(time.Second)
 			lose.Armed.Store(true)
 			if _, err := admin.ForceRelease(t.Context(), "demo"); !errors.Is(err, lockclient.ErrUnavailable) {
-				t.Errorf("caller's client %v: got %v, want the lost answer", callers, err)
+				t.Errorf("own client = %v: ForceRelease = %v, want an error for the lost reply", callers, err)
 			}
 			l := locktest.ReceiveWithin(t, time.Second, "the next", next).Lock
 			time.Sleep(time.Second)
 			if !l.Valid() {
-				t.Errorf("caller's client %v: the next holder got %v", callers, l.Err())
+				t.Errorf("own client = %v: the next holder lost its lock: %v", callers, l.Err())
 			}
 		})
 	}
@@ -142,10 +142,10 @@ func TestOwnClientIsChecked(t *testing.T) {
 		"redis.Ring":  {Redis: ring},
 	} {
 		if err := cfg.Validate(); !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("got %v, want %q", err, want)
+			t.Errorf("Validate = %v, want %q", err, want)
 		}
 	}
 	if got := (lockclient.Config{Redis: rdb}).Keyspace(); got != "db.test:1/2/peer:" {
-		t.Errorf("got the keyspace %q", got)
+		t.Errorf("Keyspace() = %q, want db.test:1/2/peer:", got)
 	}
 }

@@ -191,14 +191,14 @@ func TestRenewalPassesWait(t *testing.T) {
 		for i := range 70 {
 			wg.Go(func() {
 				if _, err := c.TryAcquire(t.Context(), fmt.Sprint("order", i), lockclient.WithTTL(2*time.Second)); !errors.Is(err, lockclient.ErrNotReplicated) {
-					t.Errorf("got %v, want too few replicas", err)
+					t.Errorf("TryAcquire = %v, want too few replicas", err)
 				}
 			})
 		}
 		time.Sleep(100 * time.Millisecond)
 		start := time.Now()
 		if err := l.Renew(t.Context()); err != nil || time.Since(start) > w.CancelLatency() {
-			t.Errorf("renewed after %v, with the error %v", time.Since(start), err)
+			t.Errorf("Renew took %v and returned %v, want prompt success", time.Since(start), err)
 		}
 		wg.Wait()
 	})
@@ -229,6 +229,6 @@ func TestBurstsReuseConnections(t *testing.T) {
 func TestRedisWithoutWait(t *testing.T) {
 	c := locktest.StartRedis(t, "--rename-command", "wait", "").Client(t, oneReplica)
 	if _, err := c.TryAcquire(t.Context(), "demo"); !strings.Contains(fmt.Sprint(err), "Config.WaitReplicas") {
-		t.Errorf("got %v, want the name of the setting", err)
+		t.Errorf("TryAcquire = %v, want the name of the setting", err)
 	}
 }

@@ -105,7 +105,7 @@ func TestElectAfterLongOutage(t *testing.T) {
 		w.Redis.RestartEmpty()
 		time.Sleep(6 * time.Second)
 		if len(led) != n {
-			t.Errorf("6 s after Redis is back, %d of %d offices have a leader", len(led), n)
+			t.Errorf("6 s after Redis is back, %d of %d elections have a leader, want all", len(led), n)
 		}
 		cancel()
 		wg.Wait()

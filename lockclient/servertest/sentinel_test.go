@@ -63,7 +63,7 @@ func (p *failoverSet) await(what string, ok func() bool) {
 	p.t.Helper()
 	for deadline := time.Now().Add(time.Minute); !ok(); {
 		if time.Now().After(deadline) {
-			p.t.Fatalf("not after a minute: %s", what)
+			p.t.Fatalf("timed out after a minute waiting for: %s", what)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
@@ -73,7 +73,7 @@ func (p *failoverSet) await(what string, ok func() bool) {
 // promotion.
 func (p *failoverSet) awaitInSync() {
 	p.t.Helper()
-	p.await("the replica is in step", func() bool {
+	p.await("the replica is in sync", func() bool {
 		return strings.Contains(fmt.Sprint(p.replica.Do("INFO", "replication")), "master_link_status:up")
 	})
 	p.await("the sentinel knows the replica", func() bool {
@@ -151,15 +151,15 @@ func TestSentinelFailover(t *testing.T) {
 	killed, promoted := p.failover()
 	locktest.ReceiveWithin(t, time.Minute, "the loss", lost)
 	if d := l.Deadline().Sub(killed); d > ttl {
-		t.Errorf("its deadline is %v after the primary was killed, want within %v", d, ttl)
+		t.Errorf("the lock's deadline is %v after the primary was killed, want within %v", d, ttl)
 	}
 	won := locktest.ReceiveWithin(t, time.Minute, "the next", next)
 	if won.Err != nil || won.Lock.Fence() <= l.Fence() {
-		t.Errorf("got %v, fence after %d", won, l.Fence())
+		t.Errorf("the waiter's Acquire = %v, want a fence above %d", won, l.Fence())
 	}
 	t.Logf("promoted %v after the primary was killed, granted %v after that", promoted.Sub(killed), won.At.Sub(promoted))
 	if d := won.At.Sub(promoted); d > 30*time.Second {
-		t.Errorf("granted %v after the replica was promoted", d)
+		t.Errorf("the lock was granted %v after the replica was promoted, want at most 30s", d)
 	}
 	if _, err := b.TryAcquire(t.Context(), "other"); err != nil {
 		t.Error(err)
@@ -198,7 +198,7 @@ func TestSentinelOldPrimaryGoesOn(t *testing.T) {
 		t.Fatalf("the old primary has been demoted: %s", s)
 	}
 	if err := l.Err(); err != nil {
-		t.Errorf("the holder was told %v", err)
+		t.Errorf("the holder's Err() = %v, want nil", err)
 	}
 	c := p.primary.Client(t, at)
 	if second, err := c.TryAcquire(t.Context(), "demo"); err == nil {
@@ -208,7 +208,7 @@ func TestSentinelOldPrimaryGoesOn(t *testing.T) {
 		t.Error(err)
 	}
 	if won := locktest.ReceiveWithin(t, time.Minute, "the next", next); won.Err != nil || won.Lock.Fence() <= l.Fence() {
-		t.Errorf("got %v, fence after %d", won, l.Fence())
+		t.Errorf("the waiter's Acquire = %v, want a fence above %d", won, l.Fence())
 	}
 }
 
@@ -387,7 +387,7 @@ func TestSentinelFrozen(t *testing.T) {
 		for j, c := range []*lockclient.Client{old, primary.Client(t, at)} {
 			ctx, cancel := context.WithTimeout(t.Context(), 25*time.Second)
 			if _, err := c.Acquire(ctx, fmt.Sprint(i, j)); err != nil {
-				t.Errorf("Sentinel %d, client %d: %v", i, j, err)
+				t.Errorf("Sentinel %d, client %d: Acquire failed: %v", i, j, err)
 			}
 			cancel()
 		}
@@ -495,7 +495,7 @@ func TestSentinelStale(t *testing.T) {
 	for i := range 20 {
 		c := old.Client(t, func(cfg *lockclient.Config) { cfg.URL = url })
 		if _, err := c.TryAcquire(t.Context(), "demo"); !errors.Is(err, lockclient.ErrHeld) {
-			t.Fatalf("client %d: got %v, want ErrHeld", i, err)
+			t.Fatalf("client %d: TryAcquire = %v, want ErrHeld", i, err)
 		}
 		c.Close()
 	}

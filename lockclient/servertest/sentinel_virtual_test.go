@@ -166,7 +166,7 @@ func TestDialAwaitsMostSentinels(t *testing.T) {
 				w.name(w.b, 1, 1, 2)
 				tt.fault(w.sentinels)
 				if took := w.uses(w.listing(3), w.b); took < tt.least || took > tt.most {
-					t.Errorf("took %v, want %v to %v", took, tt.least, tt.most)
+					t.Errorf("locking took %v, want %v to %v", took, tt.least, tt.most)
 				}
 				if n := w.a.Mini().CommandCount(); n > 0 {
 					t.Errorf("%d commands went to the old primary", n)
@@ -212,7 +212,7 @@ func TestSilentSentinelsAreNotAwaitedAgain(t *testing.T) {
 		w.a.Reset()
 		w.sentinels[1].Reset() // a broken Sentinel connection must not cause a delay either
 		if took := w.uses(c, w.a); took > 10*time.Millisecond {
-			t.Errorf("took %v", took)
+			t.Errorf("locking took %v, want at most 10ms", took)
 		}
 	})
 }
@@ -223,7 +223,7 @@ func TestSpareSentinels(t *testing.T) {
 		w.uses(c, w.a)
 		time.Sleep(100*time.Second + 500*time.Millisecond)
 		if n := w.questions(); n != [3]int{101, 0, 0} {
-			t.Errorf("questions: %v, want one a second, to the listed one", n)
+			t.Errorf("queries per Sentinel = %v, want one a second, to the listed Sentinel", n)
 		}
 		w.sentinels[0].Kill()
 		w.name(w.b, 1, 1, 2)
@@ -268,7 +268,7 @@ func TestSentinelsAndOutages(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		w.a.Reset()
 		if took := w.uses(c, w.a); took > 10*time.Millisecond {
-			t.Errorf("a new connection took %v", took)
+			t.Errorf("a new connection took %v, want at most 10ms", took)
 		}
 		time.Sleep(time.Minute)
 		w.uses(c, w.a)
@@ -282,11 +282,11 @@ func TestSentinelsAndOutages(t *testing.T) {
 		w.questions()
 		for began := time.Now(); time.Since(began) < time.Second; time.Sleep(time.Millisecond) {
 			if _, err := c.TryAcquire(t.Context(), "demo"); err == nil {
-				t.Fatal("granted by a dead primary")
+				t.Fatal("TryAcquire succeeded while the primary is down, want an error")
 			}
 		}
 		if n := w.questions(); n[0] > 21 {
-			t.Errorf("%v questions in a second", n)
+			t.Errorf("queries per Sentinel in a second = %v, want at most 21 to the first", n)
 		}
 		// Backoff from the old primary must not delay requests to the new one.
 		time.Sleep(10 * time.Second)
@@ -306,7 +306,7 @@ func TestFailoverEndsADial(t *testing.T) {
 		w.a.Stall()
 		time.AfterFunc(500*time.Millisecond, func() { w.name(w.b, 1, 0, 1, 2) })
 		if took := w.uses(w.listing(3), w.b); took > nextAnswer {
-			t.Errorf("took %v", took)
+			t.Errorf("locking took %v, want at most %v", took, nextAnswer)
 		}
 	})
 }

@@ -28,12 +28,12 @@ func refusedWith(t *testing.T, c *lockclient.Client, cause lockclient.Cause, wor
 	_, err := c.Acquire(ctx, "demo")
 	var u *lockclient.UnavailableError
 	if !errors.As(err, &u) || u.Cause != cause {
-		t.Errorf("got %v, want %q", err, cause)
+		t.Errorf("error = %v, want %q", err, cause)
 		return
 	}
 	for _, w := range words {
 		if !strings.Contains(err.Error(), w) {
-			t.Errorf("got %v, want %q in it", err, w)
+			t.Errorf("error = %v, want %q in it", err, w)
 		}
 	}
 }
@@ -77,7 +77,7 @@ func TestTooManyClients(t *testing.T) {
 			return
 		}
 	}
-	t.Errorf("after the others left: %v", err)
+	t.Errorf("locking failed after the other clients disconnected: %v", err)
 }
 
 func TestNoSuchDatabase(t *testing.T) {
@@ -124,10 +124,10 @@ func TestForeignValue(t *testing.T) {
 				won := locktest.ReceiveWithin(t, 10*time.Second+20*w.Slack, "the end of the wait", next)
 				var u *lockclient.UnavailableError
 				if !errors.As(won.Err, &u) || u.Cause != lockclient.CauseWrongType {
-					t.Errorf("who waited: got %v, want %q", won.Err, lockclient.CauseWrongType)
+					t.Errorf("the waiter's Acquire = %v, want %q", won.Err, lockclient.CauseWrongType)
 				}
 				if st := b.Stats(); !st.Up || st.Waiting != 0 {
-					t.Errorf("up %v, waiting %d, want true, 0", st.Up, st.Waiting)
+					t.Errorf("Stats: up %v, waiting %d, want true, 0", st.Up, st.Waiting)
 				}
 			})
 		})
@@ -152,7 +152,7 @@ func TestProxyWithoutPubSub(t *testing.T) {
 	locktest.Hold(t, c, "demo")
 	refusedWith(t, s.Client(t, proxied), lockclient.CauseCommand, "it does not know the command SUBSCRIBE", "a proxy")
 	if _, err := c.TryAcquire(t.Context(), "demo"); !errors.Is(err, lockclient.ErrHeld) {
-		t.Errorf("a try: got %v, want ErrHeld", err)
+		t.Errorf("TryAcquire = %v, want ErrHeld", err)
 	}
 }
 

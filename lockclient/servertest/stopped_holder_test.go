@@ -82,7 +82,7 @@ func TestHolderStopped(t *testing.T) {
 	})
 	lines := bufio.NewScanner(out)
 	if !lines.Scan() || !strings.HasPrefix(lines.Text(), "held ") {
-		t.Fatalf("got %q", lines.Text())
+		t.Fatalf("the holder printed %q, want a line that starts with held", lines.Text())
 	}
 	time.Sleep(500 * time.Millisecond)
 	testenv.Suspend(cmd.Process)
@@ -91,7 +91,7 @@ func TestHolderStopped(t *testing.T) {
 	// With this TTL, the waiter's first heartbeat is not due for 30 seconds.
 	l := locktest.Hold(t, c, "demo", lockclient.WithTTL(time.Hour))
 	if d := time.Since(stopped); d > 20*time.Second {
-		t.Errorf("the next got it after %v", d)
+		t.Errorf("the waiter got the lock after %v, want at most 20s", d)
 	}
 	check := redis.NewScript(lockclient.FenceCheckLua)
 	admin := s.Admin()
@@ -102,14 +102,14 @@ func TestHolderStopped(t *testing.T) {
 	fmt.Fprintln(in, "now") // the holder reads this as soon as it resumes
 	testenv.Resume(cmd.Process)
 	if !lines.Scan() {
-		t.Fatal("it says nothing")
+		t.Fatal("the holder printed nothing after it was resumed")
 	}
 	want := `valid false lost true written false <nil> released lock "demo" lost: `
 	if got := lines.Text(); !strings.HasPrefix(got, want) {
-		t.Errorf("got %q, want %q", got, want)
+		t.Errorf("the resumed holder's output = %q, want %q", got, want)
 	}
 	if v := admin.Get(t.Context(), "{r}").Val(); v != "fresh" {
-		t.Errorf("%q was written", v)
+		t.Errorf("stored value = %q, want fresh", v)
 	}
 	time.Sleep(300 * time.Millisecond)
 	if info := locktest.Must[lockclient.Info](t)(c.Inspect(t.Context(), "demo")); !l.Valid() || info.Fence != l.Fence() || info.Holder == nil {
@@ -133,11 +133,11 @@ func TestWaitReplicas(t *testing.T) {
 		t.Errorf("without a replica: got %v, want ErrNotReplicated", err)
 	}
 	if d := time.Since(start); d > 7*time.Second { // the call's timeout is eight seconds
-		t.Errorf("took %v", d)
+		t.Errorf("the call took %v to fail, want at most 7s", d)
 	}
 	l, err := primary.Client(t).Acquire(t.Context(), "demo")
 	if err != nil {
-		t.Errorf("it was not given back: %v", err)
+		t.Errorf("Acquire = %v, want the unreplicated lock to have been released", err)
 	}
 	host, port, _ := strings.Cut(primary.Addr, ":")
 	locktest.StartRedis(t, "--replicaof", host, port)
@@ -151,6 +151,6 @@ func TestWaitReplicas(t *testing.T) {
 	l.Release(t.Context())
 	won := locktest.ReceiveWithin(t, 10*time.Second, "the next", next)
 	if won.Err != nil || !won.Lock.Valid() {
-		t.Errorf("with a replica: got %v, %v", won.Lock, won.Err)
+		t.Errorf("with a replica: the waiter's Acquire = %v, %v, want a valid lock", won.Lock, won.Err)
 	}
 }

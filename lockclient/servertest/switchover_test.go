@@ -156,7 +156,7 @@ func TestSwitchover(t *testing.T) {
 					// Right after the switch, a waiter that finds the new primary first may
 					// overtake the others.
 					if pause > time.Second && next.waiter != i {
-						t.Errorf("waiter %d has turn %d", next.waiter+1, i+1)
+						t.Errorf("waiter %d was served in position %d, want the queue's order", next.waiter+1, i+1)
 					}
 					l = next.Lock
 					if l.Err() != nil {
@@ -222,7 +222,7 @@ func TestClusterPrimaryFrozen(t *testing.T) {
 					return
 				}
 				if time.Now().After(deadline) {
-					t.Errorf("client %d: %v", i, err)
+					t.Errorf("client %d still fails after the failover: %v", i, err)
 					return
 				}
 			}

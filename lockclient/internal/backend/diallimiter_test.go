@@ -19,7 +19,7 @@ func TestLimitedDialsFailLikeTheirAddress(t *testing.T) {
 			for addr, want := range map[string]error{"down": syscall.ECONNREFUSED, "other": io.EOF} {
 				_, err := d.dial(t.Context(), addr, func() (net.Conn, error) { return nil, want })
 				if err.Error() != want.Error() {
-					t.Fatalf("%s: got %v, want %v", addr, err, want)
+					t.Fatalf("%s: dial error = %v, want %v", addr, err, want)
 				}
 			}
 		}

@@ -44,15 +44,15 @@ func TestRefusalWords(t *testing.T) {
 			t.Errorf("%s\n got %q: %q\nwant %q: %q", tt.reply, cause, err, tt.cause, tt.text)
 		}
 		if cause != CauseOther && fix == "" {
-			t.Errorf("%s: no fix", tt.reply)
+			t.Errorf("the error for reply %s suggests no fix", tt.reply)
 		}
 		if errors.Unwrap(err).Error() != tt.reply {
-			t.Errorf("does not unwrap to %s", tt.reply)
+			t.Errorf("the error does not unwrap to %s", tt.reply)
 		}
 	}
 	for _, m := range replyRules {
 		if strings.ContainsAny(m.text, "@") || m.text == "" || m.fix == "" {
-			t.Errorf("%s: %q, fix %q", m.prefix, m.text, m.fix)
+			t.Errorf("rule %s has text %q and fix %q, want both set and no @ in the text", m.prefix, m.text, m.fix)
 		}
 	}
 }
@@ -90,10 +90,10 @@ func FuzzRefused(f *testing.F) {
 		e := classifyReply("", reply, s)
 		lacksFix := e.Cause != CauseOther && e.Fix == ""
 		if !errors.Is(e, reply) || lacksFix {
-			t.Errorf("%q: got %+v", s, e)
+			t.Errorf("%q: classified error = %+v, want it to wrap the reply and suggest a fix", s, e)
 		}
 		if e := classifyReply("", reply, "WRONGPASS "+s); e.Cause != CausePassword {
-			t.Errorf("WRONGPASS %q: got %v", s, e.Cause)
+			t.Errorf("WRONGPASS %q: cause = %v, want CausePassword", s, e.Cause)
 		}
 	})
 }
@@ -102,7 +102,7 @@ func TestBackoff(t *testing.T) {
 	for attempt := range 20 {
 		for range 100 {
 			if d := Backoff(attempt); d < 50*time.Millisecond || d > 1500*time.Millisecond {
-				t.Fatalf("attempt %d: %v", attempt, d)
+				t.Fatalf("Backoff(%d) = %v, want 50ms to 1.5s", attempt, d)
 			}
 		}
 	}

@@ -44,7 +44,7 @@ func TestParseURL(t *testing.T) {
 		}
 		leaksPassword := err == nil && strings.Contains(got, "secret")
 		if got != want || leaksPassword {
-			t.Errorf("%q: got %q, %v, want %q", raw, got, err, want)
+			t.Errorf("%q: parsed URL = %q, %v, want %q", raw, got, err, want)
 		}
 	}
 }
@@ -65,13 +65,13 @@ func TestPasswordInURL(t *testing.T) {
 				opt, err := parseURL(raw)
 				shown, secret := RedactURL(raw)
 				if out := fmt.Sprint(shown, err); !secret || strings.Contains(out, "4711") || strings.Contains(out, "Zebra") {
-					t.Errorf("%s: shown as %q (secret: %v), error %v", raw, shown, secret, err)
+					t.Errorf("%s: shown as %q (secret: %v), error %v, want the password hidden", raw, shown, secret, err)
 				}
 				if err != nil && written != password {
-					t.Errorf("%s: %v", raw, err)
+					t.Errorf("parseURL(%s) failed: %v", raw, err)
 				}
 				if err == nil && (address(opt) != addr || opt.Password+opt.SentinelPassword != password) {
-					t.Errorf("%s: dials %s with %q", raw, address(opt), opt.Password+opt.SentinelPassword)
+					t.Errorf("%s: dials %s with %q, want the URL's address and password", raw, address(opt), opt.Password+opt.SentinelPassword)
 				}
 			}
 		}
@@ -108,7 +108,7 @@ func TestRedactURL(t *testing.T) {
 	} {
 		shown, secret := RedactURL(raw)
 		if got := fmt.Sprint(shown, " ", secret); got != want {
-			t.Errorf("%q: got %q, want %q", raw, got, want)
+			t.Errorf("%q: redacted URL = %q, want %q", raw, got, want)
 		}
 	}
 }
@@ -129,7 +129,7 @@ func TestURLsOfGoRedis(t *testing.T) {
 	} {
 		opt, err := parseURL(raw)
 		if err != nil {
-			t.Errorf("%s: %v", raw, err)
+			t.Errorf("parseURL(%s) failed: %v", raw, err)
 			continue
 		}
 		var got strings.Builder
@@ -151,7 +151,7 @@ func TestURLsOfGoRedis(t *testing.T) {
 			}
 		}
 		if got.String() != want {
-			t.Errorf("%s: got %q, want %q", raw, got.String(), want)
+			t.Errorf("%s: parsed options = %q, want %q", raw, got.String(), want)
 		}
 	}
 }
@@ -167,7 +167,7 @@ func TestRefusedParameterIsNamed(t *testing.T) {
 		"redis+sentinel://a/m?master_name=n": "master_name",
 	} {
 		if _, err := parseURL(raw); !strings.Contains(fmt.Sprint(err), name) {
-			t.Errorf("%s: got %v, want an error about %s", raw, err, name)
+			t.Errorf("%s: parseURL = %v, want an error about %s", raw, err, name)
 		}
 	}
 }

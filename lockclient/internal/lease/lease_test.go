@@ -34,11 +34,11 @@ func TestHolder(t *testing.T) {
 		settled = false
 		step.do()
 		if renew != step.renew || settled != step.settled || !h.WakeAt().Equal(at(step.wake).Time) || h.ValidUntil != at(step.until) {
-			t.Fatalf("%s: renew %v, settled %v, wake at %v, until %v", step.what, renew, settled, h.WakeAt().Sub(at(0).Time), h.ValidUntil.Sub(at(0)))
+			t.Fatalf("%s: renew %v, settled %v, wake at %v, until %v, want %+v", step.what, renew, settled, h.WakeAt().Sub(at(0).Time), h.ValidUntil.Sub(at(0)), step)
 		}
 	}
 	if suspended := (Moment{at(7000).Time, 11 * time.Second}); h.Valid(suspended) {
-		t.Error("valid after a suspension beyond its end")
+		t.Error("Valid = true after a suspension that outlasted the lease, want false")
 	}
 }
 
@@ -56,7 +56,7 @@ func TestWaiterTakesAGrant(t *testing.T) {
 		}
 		w.RecordGrant(Grant{Fence: tt.fence})
 		if g, ask := w.Next(at(tt.now)); (g.Fence != 0) != tt.take || ask != tt.ask {
-			t.Errorf("%+v: got %+v, ask %v", tt, g, ask)
+			t.Errorf("%+v: Next = %+v, ask %v, want the case's take and ask", tt, g, ask)
 		}
 	}
 }

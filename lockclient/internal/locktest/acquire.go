@@ -34,9 +34,9 @@ func AcquireInBackground(t testing.TB, c *lockclient.Client, name string, opts .
 	select {
 	case <-queued:
 	case w := <-got:
-		t.Fatalf("did not wait: got %v, %v", w.Lock, w.Err)
+		t.Fatalf("Acquire returned %v, %v, want it to wait", w.Lock, w.Err)
 	case <-time.After(20 * time.Second):
-		t.Fatal("is not in the queue after 20 s")
+		t.Fatal("the waiter is not in the queue after 20 s")
 	}
 	return got
 }
@@ -47,7 +47,7 @@ func AwaitSubscribers(t testing.TB, rdb *redis.Client, n int) {
 	t.Helper()
 	for deadline := time.Now().Add(20 * time.Second); len(rdb.PubSubChannels(t.Context(), "peer:process:*").Val()) < n; {
 		if time.Now().After(deadline) {
-			t.Fatalf("%d processes do not listen after 20 s", n)
+			t.Fatalf("timed out after 20 s waiting for %d subscribers", n)
 		}
 		time.Sleep(20 * time.Millisecond) // a process of its own: there is nothing to wait on
 	}
@@ -60,7 +60,7 @@ func ReceiveWithin[T any](t testing.TB, d time.Duration, what string, ch <-chan 
 	case v := <-ch:
 		return v
 	case <-time.After(d):
-		t.Fatalf("%s: nothing within %v", what, d)
+		t.Fatalf("timed out waiting for %s after %v", what, d)
 		panic("not reached")
 	}
 }

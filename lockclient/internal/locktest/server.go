@@ -186,7 +186,7 @@ func (s *Server) Do(args ...any) any {
 	s.T.Helper()
 	v, err := s.Admin().Do(context.Background(), args...).Result()
 	if err != nil {
-		s.T.Fatalf("%v: %v", args, err)
+		s.T.Fatalf("Redis command %v failed: %v", args, err)
 	}
 	return v
 }
@@ -204,7 +204,7 @@ func (s *Server) Await(want string, command ...any) {
 	s.T.Helper()
 	for deadline := time.Now().Add(time.Minute); !strings.Contains(fmt.Sprint(s.Do(command...)), want); {
 		if time.Now().After(deadline) {
-			s.T.Fatalf("%v: not within a minute: %s", command, want)
+			s.T.Fatalf("the reply to %v still lacks %s after a minute", command, want)
 		}
 		time.Sleep(10 * time.Millisecond)
 	}

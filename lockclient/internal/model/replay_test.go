@@ -140,7 +140,7 @@ func (s *replayServer) load(t testing.TB, bug *scriptBug) {
 	know := func(name, text string) {
 		hash, err := s.rdb.ScriptLoad(t.Context(), text).Result()
 		if err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("loading script %s failed: %v", name, err)
 		}
 		s.hashes[name] = hash
 	}

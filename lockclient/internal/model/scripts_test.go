@@ -30,7 +30,7 @@ var update = flag.Bool("update", false, "write what the scripts do to testdata/s
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/scripts/*.txt")
 	if err != nil || len(files) == 0 {
-		t.Fatalf("no stories: %v", err)
+		t.Fatalf("found no scenarios in testdata/scripts: %v", err)
 	}
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
@@ -56,7 +56,7 @@ func TestScripts(t *testing.T) {
 					t.Fatal(err)
 				}
 			} else if got.String() != want {
-				t.Errorf("got this; -update and git diff show the difference:\n%s", &got)
+				t.Errorf("the scenario's output changed; -update and git diff show the difference. Got:\n%s", &got)
 			}
 		})
 	}
@@ -172,7 +172,7 @@ func TestAtLeastOutlivesALateRenewal(t *testing.T) {
 			t.Fatalf("renewal of %q: %v", id, err)
 		}
 		if left := rdb.PTTL(t.Context(), key).Val(); left < 59*time.Minute {
-			t.Errorf("kept for %v more, want an hour", left)
+			t.Errorf("the lock expires in %v, want an hour", left)
 		}
 	})
 }

@@ -329,7 +329,7 @@ func TestModel(t *testing.T) {
 	for _, r := range modelSearches() {
 		t.Log(r)
 		if r.wrong != "" {
-			t.Errorf("%s, after %v", r.wrong, r.trace)
+			t.Errorf("invariant violated: %s, after the steps %v", r.wrong, r.trace)
 		} else if !r.complete {
 			t.Error("the search is not complete")
 		}
@@ -351,7 +351,7 @@ func TestModelFurther(t *testing.T) {
 		r := m.search(modelEnv("PEER_MODEL_STATES", 4e6))
 		t.Log(r)
 		if r.wrong != "" {
-			t.Errorf("%s, after %v", r.wrong, r.trace)
+			t.Errorf("invariant violated: %s, after the steps %v", r.wrong, r.trace)
 		} else if !r.complete {
 			t.Error("the search is not complete: raise PEER_MODEL_STATES")
 		}

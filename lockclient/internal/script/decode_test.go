@@ -37,7 +37,7 @@ func checkAnswer(t *testing.T, s string) {
 		fmt.Sprintf("0 %d %d %d %d %s", n, n+1, n+2, n+3, s): {Position: n, ExpiresIn: time.Duration(n+1) * time.Millisecond, Ticket: uint64(n + 2), Fence: uint64(n + 3), Holder: s},
 	} {
 		if got, err := DecodeAnswer(text); err != nil || got != want {
-			t.Errorf("%q: got %+v, %v, want %+v", text, got, err, want)
+			t.Errorf("%q: DecodeAnswer = %+v, %v, want %+v", text, got, err, want)
 		}
 	}
 	a, err := DecodeAnswer(s)
@@ -45,7 +45,7 @@ func checkAnswer(t *testing.T, s string) {
 	negativeUptime := ok && q.Uptime < 0
 	heldWithoutFence := a.Held && a.Fence == 0
 	if negativeUptime || heldWithoutFence || a.Position < 0 || a.ExpiresIn > maxDuration {
-		t.Errorf("%q: got %+v, %v", s, a, err)
+		t.Errorf("%q: DecodeAnswer = %+v, %v, want fields within their ranges", s, a, err)
 	}
 }
 
@@ -69,13 +69,13 @@ func checkBeat(t *testing.T, s string, n int) {
 	cases := [][]Answer{{made, other}}
 	if answers, err := DecodeHeartbeat(s, n); err == nil {
 		if len(answers) != n {
-			t.Fatalf("%q: %d answers for %d", s, len(answers), n)
+			t.Fatalf("DecodeHeartbeat(%q) returned %d answers, want %d", s, len(answers), n)
 		}
 		cases = append(cases, answers)
 	}
 	for _, want := range cases {
 		if got, err := DecodeHeartbeat(encode(want), len(want)); err != nil || !slices.Equal(got, want) {
-			t.Errorf("%q: got %+v, %v, want %+v", encode(want), got, err, want)
+			t.Errorf("%q: DecodeHeartbeat = %+v, %v, want %+v", encode(want), got, err, want)
 		}
 	}
 }
@@ -87,7 +87,7 @@ func checkValue(t *testing.T, s string) {
 	cases := []Value{{Meta{"n" + text, 7, 4090, text, 1000, true, "agent", 3}, EscapeNode(s) + "/b/1", 4, time.UnixMilli(99).UTC()}}
 	if v, ok := DecodeValue(s); ok {
 		if _, err := v.Since.MarshalJSON(); err != nil || v.TTL() < 0 {
-			t.Errorf("%q: got %+v, %v", s, v, err)
+			t.Errorf("%q: decoded value = %+v, %v, want a valid time and no negative TTL", s, v, err)
 		}
 		v.Node = string([]rune(v.Node))
 		cases = append(cases, v)
@@ -95,7 +95,7 @@ func checkValue(t *testing.T, s string) {
 	for _, want := range cases {
 		r := Request{ID: want.ID, Meta: want.Encode()}
 		if got, ok := DecodeValue(r.Value(want.Fence, want.Since.UnixMilli())); !ok || got != want {
-			t.Errorf("%q: got %+v, %v, want %+v", s, got, ok, want)
+			t.Errorf("%q: DecodeValue = %+v, %v, want %+v", s, got, ok, want)
 		}
 		if got, err := DecodeState([]any{"1", int64(0), r.ID, "9|5|P|x|ch|" + r.Meta}); err != nil || !slices.Equal(got.Waiters, []Meta{want.Meta}) {
 			t.Errorf("%q as a waiter: got %+v, %v, want %+v", s, got, err, want)
@@ -113,12 +113,12 @@ func FuzzDecodeMessage(f *testing.F) {
 		m, ok := DecodeMessage(s)
 		knownKind := m.Kind == KindGrant || m.Kind == KindLost || m.Kind == KindRetry
 		if ok && (m.Fence == 0 || m.Claim < 0 || !knownKind) {
-			t.Errorf("%q: got %+v", s, m)
+			t.Errorf("%q: decoded message = %+v, want a fence, a known kind and no negative claim", s, m)
 		}
 		want := Message{Kind: KindGrant, ID: "a/b/1", Fence: 5, Since: 6, Claim: 7 * time.Millisecond, Key: KeysOf("peer:", s).Lock}
 		got, ok := DecodeMessage("grant a/b/1 5 6 7 " + want.Key)
 		if name, named := NameOf("peer:", got.Key); !ok || got != want || !named || name != s {
-			t.Errorf("a grant of %q: got %+v, %v, for %q, %v", s, got, ok, name, named)
+			t.Errorf("a grant of %q: got %+v, %v, for %q, %v, want the encoded message and name", s, got, ok, name, named)
 		}
 	})
 }
@@ -135,7 +135,7 @@ func FuzzDecodeInfo(f *testing.F) {
 		wrongFirstHold := len(s.Holds) > 0 &&
 			(s.Holds[0].Node != "a" || s.Holds[0].TTL() != 5*time.Millisecond || s.Holds[0].ExpiresIn != 20*time.Millisecond)
 		if w := len(s.Waiters); err != nil || len(s.Holds) != h || w == 0 || s.Waiters[w-1] != (Meta{Node: "last"}) || wrongFirstHold {
-			t.Errorf("%d holders and two waiters: got %+v, %v", h, s, err)
+			t.Errorf("%d holders and two waiters: DecodeState = %+v, %v, want all of them", h, s, err)
 		}
 		for _, reply := range [][]any{
 			{fence, holders, v, pttl, id, record},
@@ -146,7 +146,7 @@ func FuzzDecodeInfo(f *testing.F) {
 			{fence},
 		} {
 			if s, _ := DecodeState(reply); len(s.Holds) > 2 || slices.ContainsFunc(s.Holds, func(h Hold) bool { return h.ExpiresIn < 0 }) {
-				t.Errorf("got %+v", s)
+				t.Errorf("DecodeState = %+v, want at most 2 holds and no negative expiry", s)
 			}
 		}
 	})
@@ -166,13 +166,13 @@ func TestKeys(t *testing.T) {
 				t.Errorf("%q: key %d is %q, want %q", name, i, k[i], k[0]+suffix)
 			}
 			if got, ok := NameOf("peer:", k[i]); !ok || got != name {
-				t.Errorf("%q: key %q is that of %q, %v", name, k[i], got, ok)
+				t.Errorf("lock %q: NameOf(%q) = %q, %v, want the lock's name", name, k[i], got, ok)
 			}
 		}
 	}
 	for _, key := range []string{"", "peer:", "peer:{", "other:{demo}", "peer:{%zz}", "peer:{%7}", "peer:process:a/b"} {
 		if name, ok := NameOf("peer:", key); ok {
-			t.Errorf("%q is no lock's, got %q", key, name)
+			t.Errorf("NameOf(%q) = %q, want no match", key, name)
 		}
 	}
 }

@@ -72,7 +72,7 @@ func TestCrashLoopKeepsTheLastSuccessAndOtherNames(t *testing.T) {
 		h.run("loop", "job", "1")
 	}
 	if got := h.exitCodes("loop"); !slices.Equal(got, []int{1, 1, 1, 1, 1, 1, 1, 1, 1, 0}) {
-		t.Errorf("the loop has %v", got)
+		t.Errorf("exit codes of loop = %v, want nine failures and the last success", got)
 	}
 
 	h.MaxBytes = 2600 // too small for three full histories plus nightly's
@@ -85,13 +85,13 @@ func TestCrashLoopKeepsTheLastSuccessAndOtherNames(t *testing.T) {
 		sum += size
 	}
 	if total := h.server.HGet("peer:history:{v1}:runs", ""); total != fmt.Sprint(sum) || int(sum) > h.MaxBytes {
-		t.Errorf("the total is %s, and the sizes add up to %v", total, sum)
+		t.Errorf("the total is %s, and the sizes add up to %v, want them equal and within MaxBytes", total, sum)
 	}
 	if loop := h.exitCodes("loop"); len(loop) == 10 || !slices.Contains(loop, 0) {
 		t.Errorf("the first loop has %v, want it shortened, with its success", loop)
 	}
 	if got := h.exitCodes("nightly"); len(got) != 3 {
-		t.Errorf("the bystander has %v", got)
+		t.Errorf("exit codes of nightly = %v, want all 3 runs", got)
 	}
 }
 
@@ -104,13 +104,13 @@ func TestFloodOfNamesLeavesTheOthers(t *testing.T) {
 		h.run(fmt.Sprint("order-", i), "job", "0")
 	}
 	if names := h.members("names"); len(names) != h.MaxNames || names[0] != "nightly" || names[1] != "deploy" {
-		t.Errorf("names: %q", names)
+		t.Errorf("names = %q, want MaxNames of them, starting with nightly and deploy", names)
 	}
 	if groups := h.members("groups"); len(groups) != h.MaxGroups || !slices.Contains(groups, "nightly") {
-		t.Errorf("groups: %q", groups)
+		t.Errorf("groups = %q, want MaxGroups of them, including nightly", groups)
 	}
 	if fields, _ := h.server.HKeys("peer:history:{v1}:runs"); len(fields) != h.MaxNames+h.MaxGroups+1 {
-		t.Errorf("fields: %q", fields)
+		t.Errorf("hash fields = %q, want one for each name and group, and the total", fields)
 	}
 }
 
@@ -162,7 +162,7 @@ func TestSemaphoresLeaveAPeriodicJob(t *testing.T) {
 		h.run(fmt.Sprint("tenant-", i/2), "slots", "0")
 	}
 	if groups, runs := h.members("groups"), h.exitCodes("nightly"); !slices.Contains(groups, "nightly") || len(runs) != 2 {
-		t.Errorf("the summaries are %q, and nightly has %d runs", groups, len(runs))
+		t.Errorf("the summaries are %q, and nightly has %d runs, want its summary and 2 runs", groups, len(runs))
 	}
 }
 
@@ -176,7 +176,7 @@ func TestShardsLeaveSpaceForJobs(t *testing.T) {
 	h.run("deploy", "job", "0")
 	want := []string{"nightly", "mail/4", "mail/5", "mail/6", "mail/7", "mail/8", "mail/9", "deploy"}
 	if got := h.members("names"); !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
+		t.Errorf("names = %q, want %q", got, want)
 	}
 }
 
@@ -188,7 +188,7 @@ func TestExpiredSummariesGiveWay(t *testing.T) {
 	h.now = h.now.Add(h.Retention)
 	h.run("deploy", "job", "0")
 	if groups := h.members("groups"); !slices.Contains(groups, "deploy") {
-		t.Errorf("groups: %q", groups)
+		t.Errorf("groups = %q, want deploy among them", groups)
 	}
 }
 
@@ -198,6 +198,6 @@ func TestHistoryBeginsAnewAfterAnEviction(t *testing.T) {
 	h.server.Del("peer:history:{v1}:names")
 	h.run("new", "job", "0")
 	if len(h.exitCodes("old")) != 0 || len(h.exitCodes("new")) != 1 {
-		t.Errorf("old has %v, and new %v", h.exitCodes("old"), h.exitCodes("new"))
+		t.Errorf("exit codes: old %v, new %v, want no old run and one new run", h.exitCodes("old"), h.exitCodes("new"))
 	}
 }
