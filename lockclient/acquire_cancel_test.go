@@ -54,7 +54,7 @@ func wantFree(t *testing.T, w locktest.Env, names ...string) {
 
 // While Redis is stalled, a cancelled call returns on time wherever it was blocked, and leaves no
 // lock behind.
-func TestLeftWhileStalled(t *testing.T) {
+func TestCancelDuringStallReturnsAndLeavesNoLock(t *testing.T) {
 	acquire := func(c *lockclient.Client) func(context.Context) error {
 		return func(ctx context.Context) error {
 			_, err := c.Acquire(ctx, "demo")
@@ -92,7 +92,7 @@ func TestLeftWhileStalled(t *testing.T) {
 }
 
 // When some callers in a batch cancel, the others still get their locks.
-func TestSomeLeaveABatch(t *testing.T) {
+func TestCancelInABatchDoesNotAffectOtherCallers(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a", locktest.WithMinuteTTL)
 		locktest.Must[struct{}](t)(struct{}{}, locktest.Hold(t, c, "warm").Release(t.Context()))
@@ -140,7 +140,7 @@ func TestSomeLeaveABatch(t *testing.T) {
 
 // A waiter cancels just as it sends its second request. Close must still remove it from the queue,
 // and return quickly.
-func TestLeftWhileItIsSent(t *testing.T) {
+func TestCloseDequeuesWaiterCancelledMidRequest(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		locktest.Hold(t, w.Client("a"), "demo")
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -184,7 +184,7 @@ func (c *watchedWriter) Write(b []byte) (int, error) {
 
 // With a cancelled context, Acquire and TryAcquire send nothing and start no goroutines. Release
 // still works.
-func TestContextIsOver(t *testing.T) {
+func TestAcquireWithCancelledContextSendsNothing(t *testing.T) {
 	s := locktest.StartRedis(t)
 	c := s.Client(t, locktest.WithMinuteTTL)
 	l := locktest.Hold(t, c, "warm")
@@ -215,7 +215,7 @@ func TestContextIsOver(t *testing.T) {
 }
 
 // One caller's expired deadline must not fail other calls in its batch, or mark Redis as down.
-func TestDeadlinesOfOthers(t *testing.T) {
+func TestExpiredDeadlineFailsNoOtherCall(t *testing.T) {
 	s := locktest.StartRedis(t)
 	var down atomic.Int32
 	c := s.Client(t, locktest.WithMinuteTTL, func(cfg *lockclient.Config) {

@@ -11,7 +11,7 @@ import (
 
 // With AtLeast, a lock stays held for the minimum time however it is released. The next waiter then
 // gets it.
-func TestAtLeast(t *testing.T) {
+func TestAtLeastKeepsTheLockAfterRelease(t *testing.T) {
 	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		const keep = 3 * time.Second
 		for name, release := range map[string]func(l *lockclient.Lock, holder *lockclient.Client) error{
@@ -55,7 +55,7 @@ func TestAtLeast(t *testing.T) {
 
 // When the AtLeast period ends, the first live waiter gets the lock immediately rather than at its
 // next heartbeat.
-func TestAtLeastEndsBeforeTheTTL(t *testing.T) {
+func TestWaiterAcquiresAsSoonAsAtLeastEnds(t *testing.T) {
 	for _, gone := range []bool{false, true} {
 		locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 			const keep = 3 * time.Second
@@ -81,7 +81,7 @@ func TestAtLeastEndsBeforeTheTTL(t *testing.T) {
 }
 
 // If the AtLeast period has already passed, Release frees the lock immediately.
-func TestAtLeastIsOver(t *testing.T) {
+func TestReleaseAfterAtLeastFreesTheLock(t *testing.T) {
 	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")
@@ -104,7 +104,7 @@ func TestAtLeastIsOver(t *testing.T) {
 
 // AtLeast stores the period in Redis before it returns, so the period applies even if the holder
 // crashes.
-func TestAtLeastIsStoredBeforeTheWork(t *testing.T) {
+func TestAtLeastIsStoredBeforeItReturns(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")

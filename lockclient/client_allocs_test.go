@@ -12,7 +12,7 @@ import (
 // An uncontended Acquire and Release stay within an allocation limit. A cancellable context adds
 // four allocations per call, for a goroutine and a channel. A slow reply adds them too, so the test
 // uses the best of many short rounds.
-func TestAllocationsOfAPair(t *testing.T) {
+func TestAcquireReleaseAllocationsAreBounded(t *testing.T) {
 	c := locktest.StartRedis(t).Client(t)
 	for name, ctx := range map[string]context.Context{"no end": context.Background(), "can end": t.Context()} {
 		most := 30.0

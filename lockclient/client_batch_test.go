@@ -12,7 +12,7 @@ import (
 )
 
 // Each request in a batch gets its own result. A corrupted key fails only the request that uses it.
-func TestBatch(t *testing.T) {
+func TestBatchGivesEachRequestItsOwnResult(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a")
 		admin := w.Admin()

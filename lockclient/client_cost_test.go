@@ -22,7 +22,7 @@ import (
 
 // A heartbeat for many waiters takes several calls. Even with a slow Redis, the client sends only
 // two rounds per claim period.
-func TestOneHeartbeatAtATime(t *testing.T) {
+func TestHeartbeatRoundsDoNotOverlap(t *testing.T) {
 	slow.Simulation(t)
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		const waiters, callsPerRound, rounds = 1001, 3, 10
@@ -79,7 +79,7 @@ func TestSharedRequestReadsFewHolds(t *testing.T) {
 
 // A request that is resent after a lost reply takes only one slot, even if the lock has many
 // holders.
-func TestResentTakesOneSlotOfMany(t *testing.T) {
+func TestResentRequestTakesOneSlotAmongManyHolders(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		const others = 40
 		a := w.Client("a")

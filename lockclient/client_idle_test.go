@@ -18,7 +18,7 @@ import (
 )
 
 // With 64 idle waiters, the request rate, the Redis command rate and the connection count stay low.
-func TestIdleWaiters(t *testing.T) {
+func TestIdleWaitersPutLittleLoadOnRedis(t *testing.T) {
 	slow.Simulation(t)
 	for _, processes := range []int{1, 64} {
 		t.Run(fmt.Sprintf("processes=%d", processes), func(t *testing.T) {
@@ -87,7 +87,7 @@ func (c countedConn) Close() error {
 }
 
 // Locks work without SCAN, which only List needs.
-func TestListForbidden(t *testing.T) {
+func TestLocksWorkWithoutScanPermission(t *testing.T) {
 	t.Parallel()
 	c := locktest.StartRedis(t, "--rename-command", "SCAN", "").Client(t)
 	locktest.Hold(t, c, "demo")

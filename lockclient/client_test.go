@@ -69,7 +69,7 @@ func TestAcquireRelease(t *testing.T) {
 	})
 }
 
-func TestWaitersInOrder(t *testing.T) {
+func TestWaitersAcquireInOrder(t *testing.T) {
 	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
 		ctx := t.Context()
@@ -125,7 +125,7 @@ func TestWaitersInOrder(t *testing.T) {
 	})
 }
 
-func TestRenewedBeyondTTL(t *testing.T) {
+func TestLockIsRenewedBeyondItsTTL(t *testing.T) {
 	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithSafeTTL()
 		ctx := t.Context()
@@ -145,7 +145,7 @@ func TestRenewedBeyondTTL(t *testing.T) {
 	})
 }
 
-func TestDoUnderClose(t *testing.T) {
+func TestDoFailsIfTheClientCloses(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a")
 		err := c.Do(t.Context(), "demo", func(context.Context, *lockclient.Lock) error {
@@ -179,7 +179,7 @@ func TestElectReturnsCause(t *testing.T) {
 	})
 }
 
-func TestPageOfNone(t *testing.T) {
+func TestPageWithZeroLimitDoesNotPanic(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a")
 		locktest.Hold(t, c, "demo")

@@ -36,7 +36,7 @@ func withEitherClient(t *testing.T, f func(t *testing.T, w locktest.Env, c *lock
 
 // Redis rejects the first attempt with an error. Each case lists the commands that Redis should
 // receive, and the connection for each.
-func TestActionsOnTheWire(t *testing.T) {
+func TestErrorReplyDeterminesHowACallIsRetried(t *testing.T) {
 	const (
 		load      = "[EVALSHA on 0 EVAL on 0]"
 		reconnect = "[EVALSHA on 0 EVALSHA on 1]"
@@ -95,7 +95,7 @@ func TestActionsOnTheWire(t *testing.T) {
 }
 
 // The client follows MOVED and ASK redirections to another Cluster node.
-func TestRedirectionsOnTheWire(t *testing.T) {
+func TestClientFollowsMovedAndAsk(t *testing.T) {
 	for reply, want := range map[string]string{"MOVED": "[EVALSHA]", "ASK": "[ASKING EVALSHA]"} {
 		t.Run(reply, func(t *testing.T) {
 			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
@@ -166,7 +166,7 @@ func TestReleaseDuringAPauseIsSentOnce(t *testing.T) {
 
 // The host name resolves to a new address during a call. That call finishes on the old connection,
 // and the next call reconnects.
-func TestCallsFinishBeforeANameIsFollowed(t *testing.T) {
+func TestDNSChangeLetsPendingCallsFinish(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		var dials atomic.Int32
 		c := w.Client("a", func(cfg *lockclient.Config) {

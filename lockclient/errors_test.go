@@ -26,7 +26,7 @@ import (
 
 // Each server fault is reported with its own cause and fix. It leaves no partial state, and the
 // client recovers once it is fixed.
-func TestUnavailable(t *testing.T) {
+func TestUnavailableErrorNamesTheServerFault(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		args    []string // arguments of redis-server
@@ -121,7 +121,7 @@ func TestUnavailable(t *testing.T) {
 }
 
 // Each error reply maps to a cause and appears in Stats until Redis recovers.
-func TestRefusals(t *testing.T) {
+func TestErrorRepliesMapToCausesAndShowInStats(t *testing.T) {
 	for _, tt := range []struct {
 		reply string
 		cause lockclient.Cause
@@ -162,7 +162,7 @@ func TestRefusals(t *testing.T) {
 }
 
 // A client that only reads, such as an agent that is scraped, learns that Redis accepts writes again.
-func TestRefusalEndsWhileReading(t *testing.T) {
+func TestReadingClientNoticesThatWritesWorkAgain(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a")
 		locktest.Hold(t, c, "demo").Release(t.Context())
@@ -186,7 +186,7 @@ func TestRefusalEndsWhileReading(t *testing.T) {
 }
 
 // A wrong password never appears in errors, and reconnects are rate-limited.
-func TestWrongPassword(t *testing.T) {
+func TestWrongPasswordIsHiddenAndLimitsRedials(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	s := locktest.StartRedis(t, "--requirepass", "secret")
@@ -231,7 +231,7 @@ func TestWrongPassword(t *testing.T) {
 
 // New connections reread the password file, so changing the password does not affect holders or
 // waiters.
-func TestPasswordChanges(t *testing.T) {
+func TestPasswordChangeKeepsHoldersAndWaiters(t *testing.T) {
 	t.Parallel()
 	s := locktest.StartRedis(t)
 	s.Do("ACL", "SETUSER", "locker", "on", "~*", "&*", "+@all", ">old")
@@ -261,7 +261,7 @@ func TestPasswordChanges(t *testing.T) {
 }
 
 // While all Sentinels are down, each is dialled once a second, and the error stays short.
-func TestSentinelsDown(t *testing.T) {
+func TestDownSentinelsAreDialledOnceASecond(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		dials := map[string]*atomic.Int64{"s1:26379": {}, "s2:26379": {}, "s3:26379": {}}
 		c := w.Client("a", func(cfg *lockclient.Config) {
@@ -289,7 +289,7 @@ func TestSentinelsDown(t *testing.T) {
 
 // During a one-minute outage, new requests fail immediately, dials are rate-limited, and waiters
 // keep waiting.
-func TestDownForAMinute(t *testing.T) {
+func TestOutageFailsNewCallsFastAndKeepsWaiters(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		var dials atomic.Int64
 		a := w.Client("a")
@@ -345,7 +345,7 @@ func TestDownForAMinute(t *testing.T) {
 
 // A proxy accepts connections while Redis is down, so the TLS handshake fails. Waiters must keep
 // waiting.
-func TestCutHandshake(t *testing.T) {
+func TestWaiterSurvivesInterruptedTLSHandshakes(t *testing.T) {
 	for cause, down := range map[lockclient.Cause]func(net.Conn){
 		lockclient.CauseCut:     func(c net.Conn) { c.Close() },
 		lockclient.CauseTimeout: func(c net.Conn) { _, _ = io.Copy(io.Discard, c) },
@@ -402,7 +402,7 @@ func TestCutHandshake(t *testing.T) {
 }
 
 // An idle client detects outages and recoveries within seconds, using at most one call per second.
-func TestUpAndDownWhenIdle(t *testing.T) {
+func TestIdleClientDetectsOutageAndRecovery(t *testing.T) {
 	for name, down := range map[string]func(r testredis.Redis){
 		"killed":  testredis.Redis.Kill,
 		"stalled": testredis.Redis.Stall,
@@ -452,7 +452,7 @@ func TestUpAndDownWhenIdle(t *testing.T) {
 }
 
 // Invalid names and TTLs are rejected, and unusual but valid names work.
-func TestBadInput(t *testing.T) {
+func TestInvalidNamesAndTTLsAreRejected(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a")
 		ctx := t.Context()
@@ -498,7 +498,7 @@ func TestBadInput(t *testing.T) {
 }
 
 // Start and Validate reject invalid configurations without revealing the password.
-func TestBadConfig(t *testing.T) {
+func TestBadConfigIsRejected(t *testing.T) {
 	open := filepath.Join(t.TempDir(), "open")
 	if err := errors.Join(os.WriteFile(open, []byte("secret"), 0o600), os.Chmod(open, 0o644)); err != nil {
 		t.Fatal(err)

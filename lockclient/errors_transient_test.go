@@ -22,7 +22,7 @@ import (
 
 // Redis returns an error for three seconds. The holder always keeps its lock, and the table says
 // whether a new request and a waiter succeed.
-func TestPassingReplies(t *testing.T) {
+func TestHolderSurvivesTransientErrorReplies(t *testing.T) {
 	for reply, want := range map[string]struct{ newcomer, waiter bool }{
 		"TRYAGAIN Multiple keys request during rehashing of slot":          {true, true},
 		"CLUSTERDOWN The cluster is down":                                  {true, true},
@@ -65,7 +65,7 @@ func TestPassingReplies(t *testing.T) {
 
 // If a transient error persists, Acquire retries until its deadline (or for one TTL if it has
 // none), and then returns that error.
-func TestPassingReplyThatStays(t *testing.T) {
+func TestAcquireReturnsATransientErrorThatPersists(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a")
 		w.Refuse("LOADING Redis is loading the dataset in memory")
@@ -85,7 +85,7 @@ func TestPassingReplyThatStays(t *testing.T) {
 	})
 }
 
-func TestLossNamesItsRefusal(t *testing.T) {
+func TestLossErrorSaysWhyRenewalWasRefused(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		var event lockclient.Event
 		c := w.Client("a", func(cfg *lockclient.Config) {
@@ -112,7 +112,7 @@ func TestLossNamesItsRefusal(t *testing.T) {
 	})
 }
 
-func TestWaiterHearsOfALockWithoutExpiry(t *testing.T) {
+func TestWaiterIsWarnedOfALockWithoutExpiry(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		locktest.Hold(t, a, "demo")
@@ -127,7 +127,7 @@ func TestWaiterHearsOfALockWithoutExpiry(t *testing.T) {
 }
 
 // The client follows a DNS change even though the old server still grants locks.
-func TestNameMoves(t *testing.T) {
+func TestClientFollowsADNSChange(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		green := testredis.StartSimulated(t, w.Net.Host("10.0.0.3"))
 		var addr atomic.Value
@@ -151,7 +151,7 @@ func TestNameMoves(t *testing.T) {
 	})
 }
 
-func TestHolderWithOneConnection(t *testing.T) {
+func TestHolderWithOneConnectionKeepsItsLock(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	s := locktest.StartRedis(t)
@@ -166,7 +166,7 @@ func TestHolderWithOneConnection(t *testing.T) {
 }
 
 // A replica that has no data yet must not make a holder believe that its lock is gone.
-func TestOnlyAPrimaryTellsOfALoss(t *testing.T) {
+func TestEmptyReplicaDoesNotCauseLockLoss(t *testing.T) {
 	t.Parallel()
 	primary := locktest.StartRedis(t)
 	replica := locktest.StartRedis(t, "--replicaof", "127.0.0.1", "1")
@@ -199,7 +199,7 @@ func TestOnlyAPrimaryTellsOfALoss(t *testing.T) {
 
 // After READONLY, the client retires all its connections, even one that another call is about to
 // use. That call must still reach the replica and report the read-only error.
-func TestConcurrentCallsNameTheReplica(t *testing.T) {
+func TestConcurrentCallsToAReplicaReportReadOnly(t *testing.T) {
 	const roundTrip = 10 * time.Millisecond
 	for lead := roundTrip / 4; lead < 4*roundTrip; lead += roundTrip / 2 {
 		t.Run(fmt.Sprint(lead), func(t *testing.T) {

@@ -58,7 +58,7 @@ func TestExamine(t *testing.T) {
 }
 
 // Locks work with a round trip of two seconds, so the test lock must not expire in that time.
-func TestExamineSlowRedis(t *testing.T) {
+func TestExamineSucceedsWithSlowRedis(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		cfg := lockclient.Config{URL: "redis://" + w.Redis.Addr(), Dial: w.Host("a").DialContext}
 		w.Redis.Slow(2 * time.Second)

@@ -56,7 +56,7 @@ func inRealTimeEnvs(t *testing.T, f func(t *testing.T, w locktest.Env)) {
 
 // In every lock mode, Handle.Release waits for the holder to die and then passes the lock to the
 // next waiter.
-func TestHandle(t *testing.T) {
+func TestHandleReleasesOnlyAfterTheHolderDies(t *testing.T) {
 	inRealTimeEnvs(t, func(t *testing.T, w locktest.Env) {
 		for shape, opts := range map[string][]lockclient.Option{
 			"alone": nil, "shared": {lockclient.Shared()}, "slots": {lockclient.Slots(1)},
@@ -97,7 +97,7 @@ func TestHandle(t *testing.T) {
 
 // If its context is cancelled while the holder is alive, Handle.Release returns without releasing
 // the lock.
-func TestHandleEnds(t *testing.T) {
+func TestCancelledHandleReleaseKeepsTheLock(t *testing.T) {
 	r := testredis.Start(t)
 	l := locktest.Hold(t, locktest.Env{T: t, Redis: r, TTL: time.Minute}.Client("a"), "demo")
 	ctx, cancel := context.WithCancel(t.Context())
@@ -116,7 +116,7 @@ func TestHandleEnds(t *testing.T) {
 }
 
 // If Redis is down, Handle.Release retries until Redis returns or the lock must have expired.
-func TestHandleWithoutRedis(t *testing.T) {
+func TestHandleReleaseRetriesWhileRedisIsDown(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t)
@@ -150,7 +150,7 @@ func TestHandleWithoutRedis(t *testing.T) {
 
 // A Handle carries its credentials, so it works without the original files. Printing it never
 // reveals them.
-func TestHandleTakesItsSecrets(t *testing.T) {
+func TestHandleCarriesCredentialsButNeverPrintsThem(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	locktest.WriteCertificate(t, dir)
@@ -205,7 +205,7 @@ func TestHandleTakesItsSecrets(t *testing.T) {
 
 // A client with a custom dialer returns the zero Handle, because another process could not use that
 // dialer.
-func TestHandleOfItsOwnDial(t *testing.T) {
+func TestHandleIsZeroWithACustomDialer(t *testing.T) {
 	w := locktest.Env{T: t, Redis: testredis.Start(t), TTL: time.Minute}
 	c := w.Client("a", func(cfg *lockclient.Config) { cfg.Dial = new(net.Dialer).DialContext })
 	h := locktest.Hold(t, c, "demo").Handle()

@@ -34,7 +34,7 @@ func fillWithLocks(t *testing.T, rdb *redis.Client, n int) {
 }
 
 // List needs only a few round trips for 5,000 locks. Each round trip takes 20 ms here.
-func TestListInFewRoundTrips(t *testing.T) {
+func TestListNeedsFewRoundTrips(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	w := locktest.Env{T: t, Redis: testredis.Start(t), TTL: time.Minute}
@@ -65,7 +65,7 @@ func (c manualDeadline) Err() error {
 
 // List scans many unrelated keys in a few round trips. If it times out, the error says how far it
 // got.
-func TestListAmongManyKeys(t *testing.T) {
+func TestListAmongManyKeysReportsProgress(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	w := locktest.Env{T: t, Redis: testredis.Start(t), TTL: time.Minute}
@@ -90,7 +90,7 @@ func TestListAmongManyKeys(t *testing.T) {
 }
 
 // Page returns all locks in order with no gaps, and accepts a cursor that is not a lock's name.
-func TestPage(t *testing.T) {
+func TestPageReturnsAllLocksInOrder(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
 		fillWithLocks(t, w.Admin(), 25)
@@ -122,7 +122,7 @@ func TestPage(t *testing.T) {
 }
 
 // List works after a script cache flush, and when a lock's key holds another program's value.
-func TestListInSpiteOf(t *testing.T) {
+func TestListSurvivesScriptFlushAndForeignValues(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
 		admin := w.Admin()

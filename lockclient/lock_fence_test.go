@@ -67,7 +67,7 @@ func TestFenceOutlastsAtLeast(t *testing.T) {
 }
 
 // If a fence is ahead of the clock, its key does not expire before the clock catches up.
-func TestFenceAheadOfTheClock(t *testing.T) {
+func TestFenceAheadOfTheClockDoesNotExpireEarly(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		const ahead = 100 * time.Hour
 		locktest.Must[string](t)(w.Admin().Set(t.Context(), locktest.DemoFence, time.Now().Add(ahead).UnixMicro(), 0).Result())
@@ -79,7 +79,7 @@ func TestFenceAheadOfTheClock(t *testing.T) {
 	})
 }
 
-func TestIdleLocksLeaveNothing(t *testing.T) {
+func TestIdleLocksLeaveNoKeys(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a")
 		var last uint64

@@ -17,7 +17,7 @@ import (
 // Shared and exclusive requests are served in order. In each script, a lowercase letter is a shared
 // request and a capital is an exclusive one. "-x" releases or cancels x, and "=" is followed by the
 // expected holders.
-func TestSharedInOrder(t *testing.T) {
+func TestSharedAndExclusiveRequestsAreServedInOrder(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		slots int // 0 means no limit
@@ -140,7 +140,7 @@ func settle(w locktest.Env, d time.Duration, ok func() bool) {
 }
 
 // Each shared hold is renewed and expires independently.
-func TestSharedHoldsLast(t *testing.T) {
+func TestSharedHoldsRenewAndExpireIndependently(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithSafeTTL()
 		a := w.Client("a")
@@ -225,7 +225,7 @@ func TestDo(t *testing.T) {
 }
 
 // A waiter that gives up at any moment leaves nothing behind.
-func TestCancelWhileWaiting(t *testing.T) {
+func TestCancelWhileWaitingLeavesTheQueue(t *testing.T) {
 	for _, after := range []time.Duration{0, 100 * time.Microsecond, 300 * time.Microsecond, time.Millisecond, 3 * time.Millisecond, time.Second, 4 * time.Second} {
 		t.Run(fmt.Sprint(after), func(t *testing.T) {
 			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
@@ -256,7 +256,7 @@ func TestCancelWhileWaiting(t *testing.T) {
 }
 
 // When a cancellation races with a grant, the lock is not left held.
-func TestCancelCrossesGrant(t *testing.T) {
+func TestCancelRacingWithGrantLeavesTheLockFree(t *testing.T) {
 	for i := range 24 {
 		after := time.Duration(i/2) * 50 * time.Microsecond
 		var opts []lockclient.Option
@@ -292,7 +292,7 @@ func TestCancelCrossesGrant(t *testing.T) {
 }
 
 // Close releases all locks and ends all waits. It returns promptly even if Redis hangs.
-func TestClose(t *testing.T) {
+func TestCloseReleasesLocksAndEndsWaits(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
 		a := w.Client("a")
@@ -349,7 +349,7 @@ func TestClose(t *testing.T) {
 }
 
 // Release reports whether the lock was deleted or taken by another client.
-func TestReleaseOutcomes(t *testing.T) {
+func TestReleaseReportsDeletedAndStolenLocks(t *testing.T) {
 	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
 		a := w.Client("a")
@@ -387,7 +387,7 @@ func TestReleaseOutcomes(t *testing.T) {
 }
 
 // Events are delivered in order from one goroutine, and match the counters in Stats.
-func TestEvents(t *testing.T) {
+func TestEventsArriveInOrderAndMatchStats(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		var got []string
 		c := w.Client("a", func(cfg *lockclient.Config) {
@@ -423,7 +423,7 @@ func TestEvents(t *testing.T) {
 }
 
 // Only one candidate leads at a time, and another takes over when the leader is cut off.
-func TestElect(t *testing.T) {
+func TestElectHasOneLeaderAndFailsOver(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		ctx, cancel := context.WithCancel(t.Context())
 		terms := make(chan string, 100)

@@ -82,7 +82,7 @@ func TestHistoryOutcomes(t *testing.T) {
 	}
 }
 
-func TestHistoryOfShardsAndAges(t *testing.T) {
+func TestHistoryFiltersByShardAndAge(t *testing.T) {
 	t.Parallel()
 	server := miniredis.RunT(t)
 	c := locktest.Started(t, lockclient.Config{URL: "redis://" + server.Addr()})
@@ -122,7 +122,7 @@ func TestHistoryOfShardsAndAges(t *testing.T) {
 }
 
 // When a full Redis rejects a history write, locking must not be reported as unavailable.
-func TestHistoryInAFullRedis(t *testing.T) {
+func TestRejectedHistoryWriteIsNotALockError(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	server := locktest.StartRedis(t)

@@ -11,7 +11,7 @@ import (
 )
 
 // With automatic renewal disabled, a lock lasts only as long as the caller keeps renewing it.
-func TestManualRenewal(t *testing.T) {
+func TestManualRenewalKeepsTheLockOnlyWhileRenewed(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		if w.Net == nil {
 			w.TTL = 4 * time.Second
@@ -59,7 +59,7 @@ func TestManualRenewal(t *testing.T) {
 }
 
 // A manually renewed lock is not included in the automatic renewals of other locks.
-func TestManualRenewalBesideOthers(t *testing.T) {
+func TestManualLockIsNotRenewedWithOtherLocks(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a")
 		locktest.Hold(t, c, "other")
@@ -76,7 +76,7 @@ func TestManualRenewalBesideOthers(t *testing.T) {
 	})
 }
 
-func TestManualRenewalInTrouble(t *testing.T) {
+func TestRenewReportsStallReleaseAndForcedRelease(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		ctx := t.Context()
 		a := w.Client("a")
@@ -118,7 +118,7 @@ func TestManualRenewalInTrouble(t *testing.T) {
 
 // A handover grants only part of the TTL. If Redis pauses just then, TopUp waits and still extends
 // the lease.
-func TestTopUpOutlastsSilence(t *testing.T) {
+func TestTopUpExtendsTheLeaseAfterARedisPause(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		const ttl = 12 * time.Second // a handover grants a third of it
 		l := locktest.Hold(t, w.Client("a"), "demo")

@@ -12,7 +12,7 @@ import (
 )
 
 // Renewals are batched. On a slow link, one round trip per lock would take longer than the TTL.
-func TestManyRenewedFarAway(t *testing.T) {
+func TestManyLocksStayRenewedOnASlowLink(t *testing.T) {
 	slow.Simulation(t)
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		const holds = 1000
@@ -48,7 +48,7 @@ func TestManyRenewedFarAway(t *testing.T) {
 
 // A handover grants only part of the TTL. The new holder promptly extends it, even if it has no
 // renewal connection yet.
-func TestHandedOverIsWholeSoon(t *testing.T) {
+func TestHandedOverLeaseIsExtendedPromptly(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		short := lockclient.WithTTL(3 * time.Second) // handed over for a second
 		a := w.Client("a")

@@ -16,7 +16,7 @@ import (
 
 // A request that is resent after a lost reply keeps its place in the queue, ahead of later
 // arrivals.
-func TestResentKeepsItsPlace(t *testing.T) {
+func TestResentRequestKeepsItsQueuePosition(t *testing.T) {
 	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
 		a := w.Client("a")
@@ -58,7 +58,7 @@ func TestResentKeepsItsPlace(t *testing.T) {
 }
 
 // A resent semaphore request takes only one slot, with or without other holders.
-func TestResentTakesOneSlot(t *testing.T) {
+func TestResentRequestTakesOneSlot(t *testing.T) {
 	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
 		a := w.Client("a")
@@ -96,7 +96,7 @@ func TestResentTakesOneSlot(t *testing.T) {
 
 // A release is resent after a lost reply and finds the lock gone. The client cannot tell success
 // from an earlier deletion, so it reports a connection error rather than a loss.
-func TestResentReleaseIsNoLoss(t *testing.T) {
+func TestResentReleaseDoesNotReportALoss(t *testing.T) {
 	for _, story := range []string{"alone", "shared", "handed over", "deleted"} {
 		t.Run(story, func(t *testing.T) {
 			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
@@ -136,7 +136,7 @@ func TestResentReleaseIsNoLoss(t *testing.T) {
 
 // With AtLeast, the key outlives the release. A resent release therefore reports a loss only if the
 // key disappeared before that period ended.
-func TestResentReleaseOfAKeptLock(t *testing.T) {
+func TestResentReleaseWithAtLeastDetectsDeletion(t *testing.T) {
 	for _, tt := range []struct {
 		ttl, waited, keep, resent time.Duration
 		deleted                   bool
@@ -169,7 +169,7 @@ func TestResentReleaseOfAKeptLock(t *testing.T) {
 }
 
 // After a suspension, Release reports an expired lease even if the expiry timer has not fired yet.
-func TestReleaseAfterTheLease(t *testing.T) {
+func TestReleaseAfterSuspensionReportsExpiry(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		l := locktest.Hold(t, a, "demo")
@@ -185,7 +185,7 @@ func TestReleaseAfterTheLease(t *testing.T) {
 }
 
 // After a suspension, whichever method is called first reports the loss.
-func TestAskedAfterTheLease(t *testing.T) {
+func TestEveryMethodReportsLossAfterSuspension(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		for method, knows := range map[string]func(*lockclient.Lock) bool{
@@ -210,7 +210,7 @@ func inspect(c *lockclient.Client) lockclient.Info {
 
 // A grant's reply is lost and the next dial is refused, as when a proxy restarts. The client must
 // still release the orphaned lock.
-func TestLostAnswerThenRefused(t *testing.T) {
+func TestOrphanedLockIsReleasedDespiteARefusedDial(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		var refuse atomic.Bool

@@ -17,7 +17,7 @@ import (
 )
 
 // Acquire fails promptly while Redis restarts, and succeeds as soon as Redis is back.
-func TestNoOldErrorAfterRestart(t *testing.T) {
+func TestAcquireSucceedsRightAfterRedisRestarts(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a")
 		for outage := 200 * time.Millisecond; outage <= 2*time.Second; outage += 300 * time.Millisecond {
@@ -41,7 +41,7 @@ func TestNoOldErrorAfterRestart(t *testing.T) {
 }
 
 // During the quiet period, only Acquire waits. All the refusals together log a single warning.
-func TestQuietTimeHonoursTheWait(t *testing.T) {
+func TestOnlyAcquireWaitsOutTheQuietPeriod(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		const quiet = 3 * time.Second
 		var over atomic.Bool

@@ -55,7 +55,7 @@ func TestResume(t *testing.T) {
 }
 
 // A lock with AtLeast can be resumed before its release but not after, even though its key remains.
-func TestResumeKept(t *testing.T) {
+func TestAtLeastLockResumesOnlyBeforeRelease(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		ctx := t.Context()
 		l, err := w.Client("first").Acquire(ctx, "k", lockclient.Resumable("secret"))
@@ -85,7 +85,7 @@ func TestResumeKept(t *testing.T) {
 
 // A lock is resumed while its first client is still running. That client loses the lock, and cannot
 // renew or release it even before it is notified.
-func TestResumeBesideTheFirstClient(t *testing.T) {
+func TestResumeTakesTheLockFromTheFirstClient(t *testing.T) {
 	for _, mode := range locktest.LockModes {
 		for _, story := range []string{"is told", "renews", "releases", "resumes itself"} {
 			t.Run(mode.Name+"/"+story, func(t *testing.T) {
@@ -130,7 +130,7 @@ func TestResumeBesideTheFirstClient(t *testing.T) {
 }
 
 // A full Redis refuses new locks, but lets a restarted process resume its own.
-func TestResumeInAFullRedis(t *testing.T) {
+func TestResumeWorksWhenRedisIsFull(t *testing.T) {
 	t.Parallel()
 	s := locktest.StartRedis(t)
 	for _, mode := range locktest.LockModes {
@@ -146,7 +146,7 @@ func TestResumeInAFullRedis(t *testing.T) {
 
 // When several clients resume the same lock, only one keeps it. Dials take 20 ms, so the calls race
 // with the earlier clients' subscriptions.
-func TestOneOfManyResumesRemains(t *testing.T) {
+func TestCompetingResumesLeaveOneHolder(t *testing.T) {
 	slowDial := func(cfg *lockclient.Config) {
 		dial := cfg.Dial
 		cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {

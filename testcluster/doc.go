@@ -57,9 +57,9 @@
 //	Redis down                              V L P  TestRedisDown
 //	Redis stalled, cut, restarted, slow     V L p  TestLockUnderRedisFaults (its clients are in the test's process)
 //	Redis refuses, for each reason          V P    TestRedisRefusesForAReason, TestRealRedisRefuses
-//	a failover that loses a grant           P      TestSentinelFailover in lockclient/servertest
-//	100 failovers under elect and watch     p      TestCommandsOverFailovers in lockclient/servertest
-//	holder stopped for three times its ttl  V P    TestHolderIsStoppedAndGoesOn; TestHolderStopped in lockclient/servertest
+//	a failover that loses a grant           P      TestSentinelFailoverGrantsAHigherFence in lockclient/servertest
+//	100 failovers under elect and watch     p      TestElectAndWatchSurviveRedisFailovers in lockclient/servertest
+//	holder stopped for three times its ttl  V P    TestHolderIsStoppedAndGoesOn; TestSuspendedHolderLosesLockAndIsFencedOff in lockclient/servertest
 //	peer lock killed, COMMAND traps TERM    P      TestLockDeadBeforeTheNext in cmd/peer/commandtest
 //	disk full, read-only, snapshot corrupt  V L P  TestDiskFails, TestSpoiledSnapshot, TestRealDiskFails
 //	a blocked log output                    P      TestLogThatTakesNothing

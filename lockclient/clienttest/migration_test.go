@@ -63,7 +63,7 @@ func keyInReadme(t *testing.T, library string) string {
 
 // If a migration follows the README, the old library and lockclient never hold the same lock at the
 // same time.
-func TestMigration(t *testing.T) {
+func TestMigrationNeverAllowsTwoHolders(t *testing.T) {
 	slow.Full(t)
 	for library, open := range libraries {
 		t.Run(library, func(t *testing.T) {

@@ -72,7 +72,7 @@ func useAll(t *testing.T, a, b *lockclient.Client) {
 	}
 }
 
-func TestTLS(t *testing.T) {
+func TestLocksWorkOverTLS(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	dir := t.TempDir()
@@ -100,7 +100,7 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-func TestUnixSocket(t *testing.T) {
+func TestLocksWorkOverAUnixSocket(t *testing.T) {
 	t.Parallel()
 	dir, err := os.MkdirTemp("", "lock") // a socket's path must be short
 	if err != nil {
@@ -140,7 +140,7 @@ func commandsUsed(servers ...*locktest.Server) map[string]bool {
 
 // Options that need extra ACL permissions work with the documented ones, and report a permission
 // error without them.
-func TestRightsOfOptions(t *testing.T) {
+func TestOptionsNeedTheirDocumentedPermissions(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	for _, tt := range []struct {
@@ -170,7 +170,7 @@ func TestRightsOfOptions(t *testing.T) {
 }
 
 // The documented ACL permissions are sufficient, and each of them is needed.
-func TestMinimalRights(t *testing.T) {
+func TestDocumentedACLIsSufficientAndMinimal(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	rule := locktest.MinimalRights(t)
@@ -224,7 +224,7 @@ func TestMinimalRights(t *testing.T) {
 
 // The documented ACL permissions are sufficient for every URL form. Cluster and Sentinel URLs have
 // their own tests.
-func TestRightsForEveryURL(t *testing.T) {
+func TestDocumentedACLWorksForEveryURLForm(t *testing.T) {
 	t.Parallel()
 	dir, err := os.MkdirTemp("", "lock") // a socket's path must be short
 	if err != nil {
@@ -271,7 +271,7 @@ func TestRightsForEveryURL(t *testing.T) {
 	}
 }
 
-func TestCluster(t *testing.T) {
+func TestLocksWorkOnRedisCluster(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	nodes := threePrimaries(t)
@@ -438,7 +438,7 @@ func keptWhileMoved(t *testing.T, nodes []*locktest.Server, c *lockclient.Client
 }
 
 // The client loads its CA and client certificate from files, and rejects invalid TLS settings.
-func TestTLSFiles(t *testing.T) {
+func TestTLSFilesAreLoadedAndValidated(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	locktest.WriteCertificate(t, dir)

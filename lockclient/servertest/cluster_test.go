@@ -19,7 +19,7 @@ import (
 
 // A lock migrates to a node that then hangs. Other locks that are renewed in the same pipeline must
 // stay valid.
-func TestClusterNodeHangs(t *testing.T) {
+func TestHungClusterNodeDoesNotAffectOtherLocks(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	nodes := threePrimaries(t)
@@ -70,7 +70,7 @@ func TestClusterNodeHangs(t *testing.T) {
 
 // A request to a hung primary succeeds after the failover. With a short TTL the first call times
 // out before the failover; with a long TTL it is still pending.
-func TestRequestLeavesAHungPrimary(t *testing.T) {
+func TestRequestToHungPrimarySucceedsAfterFailover(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	for _, ttl := range []time.Duration{6 * time.Second, time.Hour} {
@@ -96,7 +96,7 @@ func TestRequestLeavesAHungPrimary(t *testing.T) {
 }
 
 // A dead primary stays in the reply to CLUSTER SHARDS, both before and after it is replaced.
-func TestOwnClusterClientWithAFailedPrimary(t *testing.T) {
+func TestOwnClusterClientRecoversFromAFailedPrimary(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	nodes := threePrimaries(t)
@@ -150,7 +150,7 @@ func TestOwnClusterClientWithAFailedPrimary(t *testing.T) {
 }
 
 // If the client cannot find a lock's Cluster node, the error says why.
-func TestClusterWithoutSlots(t *testing.T) {
+func TestClusterWithoutSlotsGivesAClearError(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	for want, args := range map[string][]string{

@@ -18,7 +18,7 @@ import (
 // A firewall silently drops a holder's connections, and in some cases new ones for a while. The
 // holder must keep its lock. In the worst case a renewal is just due, with 2/3 of the TTL left, and
 // each failed attempt uses 1/8 of the TTL.
-func TestHolderWithDeadConnections(t *testing.T) {
+func TestHolderWithDeadConnectionsKeepsItsLock(t *testing.T) {
 	for _, password := range []string{"", "secret"} { // with a password, the authentication reply is lost too
 		for _, eighths := range []time.Duration{0, 1, 2} {
 			t.Run(fmt.Sprintf("password=%v/eighths=%d", password != "", eighths), func(t *testing.T) {
@@ -53,7 +53,7 @@ func TestHolderWithDeadConnections(t *testing.T) {
 
 // A call that finds its connection dead is resent on a new connection, and Redis is not reported as
 // down.
-func TestCallsWithDeadConnections(t *testing.T) {
+func TestCallsWithDeadConnectionsAreResent(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		f := &locktest.Firewall{}
 		var down []lockclient.Event
@@ -108,7 +108,7 @@ func TestCallsWithDeadConnections(t *testing.T) {
 }
 
 // The client opens only a limited number of new connections to a slow or stalled Redis.
-func TestSlowGetsFewConnections(t *testing.T) {
+func TestClientOpensFewConnectionsToSlowRedis(t *testing.T) {
 	slow.Simulation(t)
 	for rtt, limit := range map[time.Duration]int{time.Second: 0, 2500 * time.Millisecond: 8, 4 * time.Second: 12, 0: 150} {
 		t.Run(rtt.String(), func(t *testing.T) {
@@ -143,7 +143,7 @@ func (c lingeringConn) SetLinger(int) error { c.resets.Add(1); return nil }
 
 // When the client replaces an unresponsive connection, it must discard that connection's unsent
 // commands.
-func TestUnsentIsDiscarded(t *testing.T) {
+func TestReplacedConnectionDiscardsUnsentCommands(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		var f locktest.Firewall
 		var resets atomic.Int64
@@ -173,7 +173,7 @@ func TestUnsentIsDiscarded(t *testing.T) {
 // Dials are rate-limited while they fail, and after an outage the subscription may use the only
 // permitted dial. Its success must lift the limit, so that a lock granted through it can be
 // released.
-func TestDialsAreFreeOnceTheSubscriptionIsBack(t *testing.T) {
+func TestResubscribingLiftsTheDialLimit(t *testing.T) {
 	for outage := time.Second; outage < 3*time.Second; outage += 100 * time.Millisecond {
 		locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 			var down atomic.Bool

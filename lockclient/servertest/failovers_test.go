@@ -17,7 +17,7 @@ import (
 // Three hosts run peer elect and peer watch --lock. The primary is killed 100 times while one
 // watcher holds the lock and the others wait. Every handler must run, and the leader must not
 // change.
-func TestCommandsOverFailovers(t *testing.T) {
+func TestElectAndWatchSurviveRedisFailovers(t *testing.T) {
 	slow.Long(t)
 	p := startFailoverSet(t)
 	hosts := startAgents(t, 3)

@@ -30,7 +30,7 @@ func lostAt(l *lockclient.Lock) <-chan time.Time {
 
 // The holder is cut off at various points in its renewal cycle. Both its loss notification and its
 // deadline must come before the next grant.
-func TestToldBeforeTheNext(t *testing.T) {
+func TestHolderLearnsOfLossBeforeTheNextGrant(t *testing.T) {
 	for i := range 12 * len(locktest.LockModes) {
 		phase := i % 12
 		mode := locktest.LockModes[i/12]
@@ -78,7 +78,7 @@ func TestToldBeforeTheNext(t *testing.T) {
 
 // Redis stalls for twice the TTL. The holder loses the lock on time, and the waiter acquires it
 // once Redis resumes.
-func TestStalled(t *testing.T) {
+func TestStalledRedisExpiresHolderAndKeepsWaiter(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")
@@ -108,7 +108,7 @@ func TestStalled(t *testing.T) {
 
 // Redis is down for a while and restarts without its data. Waiters keep their order, and fences
 // keep increasing.
-func TestRestartedEmpty(t *testing.T) {
+func TestEmptyRestartKeepsWaiterAndFenceOrder(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")
@@ -142,7 +142,7 @@ func TestRestartedEmpty(t *testing.T) {
 
 // Redis restarts immediately without its data. The quiet period delays the next grant until the old
 // holder's lease has ended.
-func TestQuietAfterStart(t *testing.T) {
+func TestQuietAfterStartOutlastsTheOldLease(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	w := locktest.Env{T: t, Redis: testredis.Start(t), TTL: 2 * time.Second}
@@ -178,7 +178,7 @@ func TestQuietAfterStart(t *testing.T) {
 
 // When Redis restarts without its data, the holder finds out on reconnecting rather than at its
 // next renewal.
-func TestToldOfRestart(t *testing.T) {
+func TestHolderDetectsEmptyRestartOnReconnect(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		l := locktest.Hold(t, a, "demo")
@@ -193,7 +193,7 @@ func TestToldOfRestart(t *testing.T) {
 }
 
 // When the Redis server's clock jumps, fences keep increasing and waiters still acquire the lock.
-func TestClockOfRedisSet(t *testing.T) {
+func TestFencesIncreaseAcrossRedisClockJumps(t *testing.T) {
 	for _, by := range []time.Duration{-time.Hour, time.Hour} {
 		t.Run(by.String(), func(t *testing.T) {
 			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
@@ -240,7 +240,7 @@ func TestClockOfRedisSet(t *testing.T) {
 }
 
 // When connections are reset, the holder keeps its lock and the waiters keep their order.
-func TestConnectionsReset(t *testing.T) {
+func TestConnectionResetKeepsHolderAndWaiters(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		// The resets outlast both the holder's TTL and the waiters' claims, which are a third of
 		// their own TTL.
@@ -280,7 +280,7 @@ func TestConnectionsReset(t *testing.T) {
 
 // A client can acquire a lock if the round trip is shorter than the TTL, and keep it if the round
 // trip is under a third of the TTL.
-func TestSlow(t *testing.T) {
+func TestLockIsAcquiredAndKeptOnASlowLink(t *testing.T) {
 	for _, tt := range []struct {
 		share float64 // fraction of the time to live
 		kept  bool
@@ -312,7 +312,7 @@ func TestSlow(t *testing.T) {
 }
 
 // Acquiring a free lock takes one round trip on an established connection.
-func TestOneRoundTrip(t *testing.T) {
+func TestAcquireTakesOneRoundTrip(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		locktest.Hold(t, a, "warm").Release(t.Context())
@@ -337,7 +337,7 @@ func TestOneRoundTrip(t *testing.T) {
 }
 
 // If the reply to an acquisition is lost, the client releases the orphaned lock.
-func TestLostReply(t *testing.T) {
+func TestLostReplyLeavesNoOrphanedLock(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")
@@ -364,7 +364,7 @@ func TestLostReply(t *testing.T) {
 
 // A hung Redis runs its buffered commands when it resumes. An abandoned request among them must not
 // leave the lock held.
-func TestHungRedisGrantsToNobody(t *testing.T) {
+func TestHungRedisLeavesNoOrphanedLock(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")
@@ -383,7 +383,7 @@ func TestHungRedisGrantsToNobody(t *testing.T) {
 }
 
 // A lock with the maximum TTL of one day is handed over and renewed normally.
-func TestLongTTL(t *testing.T) {
+func TestLockWithMaxTTLIsHandedOverAndRenewed(t *testing.T) {
 	slow.Simulation(t)
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -405,7 +405,7 @@ func TestLongTTL(t *testing.T) {
 }
 
 // A server that closes every connection immediately does not cause a reconnect storm.
-func TestCutAtOnce(t *testing.T) {
+func TestClosedConnectionsCauseNoReconnectStorm(t *testing.T) {
 	slow.Test(t)
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		var dials atomic.Int64
@@ -433,7 +433,7 @@ func TestCutAtOnce(t *testing.T) {
 }
 
 // A crashed waiter is skipped immediately, and a crashed holder is replaced within the TTL.
-func TestProcessesGone(t *testing.T) {
+func TestCrashedWaiterAndHolderDoNotBlockTheQueue(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")
@@ -462,7 +462,7 @@ func TestProcessesGone(t *testing.T) {
 }
 
 // An unreachable waiter delays the queue only until its claim expires.
-func TestWaiterCutOff(t *testing.T) {
+func TestUnreachableWaiterBlocksOnlyUntilClaimExpires(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")
@@ -488,7 +488,7 @@ func TestWaiterCutOff(t *testing.T) {
 }
 
 // An unreachable waiter whose claim has already expired does not delay the queue.
-func TestWaiterLongCutOff(t *testing.T) {
+func TestWaiterWithExpiredClaimIsSkipped(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")
@@ -509,7 +509,7 @@ func TestWaiterLongCutOff(t *testing.T) {
 }
 
 // An unreachable exclusive waiter blocks shared requests only until its claim expires.
-func TestWriterCutOff(t *testing.T) {
+func TestUnreachableWriterBlocksOnlyUntilClaimExpires(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")
@@ -526,7 +526,7 @@ func TestWriterCutOff(t *testing.T) {
 }
 
 // TryAcquire does not take a free slot ahead of a waiter.
-func TestTryFindsAWaiter(t *testing.T) {
+func TestTryAcquireDoesNotOvertakeAWaiter(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")
@@ -545,7 +545,7 @@ func TestTryFindsAWaiter(t *testing.T) {
 }
 
 // An abandoned queue expires, but a queue with an active waiter lasts for hours.
-func TestWaitsForHours(t *testing.T) {
+func TestQueueWithAnActiveWaiterDoesNotExpire(t *testing.T) {
 	slow.Simulation(t)
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
@@ -562,7 +562,7 @@ func TestWaitsForHours(t *testing.T) {
 }
 
 // If Redis evicts either of a queue's two keys, the waiter rejoins the queue and gets the lock.
-func TestQueueEvicted(t *testing.T) {
+func TestWaiterRejoinsAnEvictedQueue(t *testing.T) {
 	for _, key := range []string{"peer:{demo}:q", "peer:{demo}:w"} {
 		locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 			l := locktest.Hold(t, w.Client("a"), "demo")
@@ -579,7 +579,7 @@ func TestQueueEvicted(t *testing.T) {
 }
 
 // A waiter ignores a grant that was published before Redis last told it to wait.
-func TestStaleGrant(t *testing.T) {
+func TestStaleGrantIsIgnored(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) { staleGrant(t, w, lockclient.Shared()) })
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) { staleGrant(t, w) })
 }
@@ -615,7 +615,7 @@ func staleGrant(t *testing.T, w locktest.Env, opts ...lockclient.Option) {
 }
 
 // If a lock's key is deleted or overwritten, the holder reports the lock as lost.
-func TestKeyTampered(t *testing.T) {
+func TestDeletedOrOverwrittenKeyLosesTheLock(t *testing.T) {
 	for name, tamper := range map[string]func(w locktest.Env){
 		"deleted":         func(w locktest.Env) { w.Admin().Del(context.Background(), "peer:{demo}") },
 		"flushed":         func(w locktest.Env) { w.Admin().FlushAll(context.Background()) },
@@ -700,7 +700,7 @@ func TestForceRelease(t *testing.T) {
 }
 
 // ForceRelease is not retried after a lost reply, because a retry would evict the next holder.
-func TestForceReleaseOnce(t *testing.T) {
+func TestForceReleaseIsNotRetriedAfterALostReply(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")
@@ -726,7 +726,7 @@ func TestForceReleaseOnce(t *testing.T) {
 }
 
 // ForceRelease notifies every holder of a shared lock.
-func TestForceReleaseShared(t *testing.T) {
+func TestForceReleaseNotifiesAllSharedHolders(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")
@@ -749,7 +749,7 @@ func TestForceReleaseShared(t *testing.T) {
 
 // If a lock's key is deleted, the holder is notified as soon as a waiter takes over, rather than at
 // its next renewal.
-func TestDeletedUnderAWaiter(t *testing.T) {
+func TestHolderOfDeletedKeyIsNotifiedOnTakeover(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		l := locktest.Hold(t, w.Client("a"), "demo")
 		next := locktest.AcquireInBackground(t, w.Client("b"), "demo")

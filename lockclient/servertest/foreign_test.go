@@ -15,7 +15,7 @@ import (
 
 // An unrecognized value with an expiry is treated as another library's lock, so the client waits
 // for it.
-func TestForeignLock(t *testing.T) {
+func TestClientWaitsForAnotherLibrarysLock(t *testing.T) {
 	const key = "peer:{demo}"
 	for name, put := range map[string]func(context.Context, redis.Pipeliner){
 		"a token": func(ctx context.Context, p redis.Pipeliner) { p.Set(ctx, key, "dG9rZW4=", 0) },
@@ -57,7 +57,7 @@ func TestForeignLock(t *testing.T) {
 
 // A lock can expire in Redis earlier than its holder expects, for example if a virtual machine is
 // paused. The holder then gets ErrDeleted.
-func TestExpiredUnderAWaiter(t *testing.T) {
+func TestEarlyExpiryInRedisReportsErrDeleted(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		l := locktest.Hold(t, a, "demo", lockclient.WithTTL(time.Hour))

@@ -11,7 +11,7 @@ import (
 )
 
 // An idle client detects that Redis is a read-only replica, and notices when it is promoted.
-func TestIdleClientOfReplica(t *testing.T) {
+func TestIdleClientDetectsReplicaAndItsPromotion(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	s := locktest.StartRedis(t, "--replicaof", "127.0.0.1", "1")

@@ -19,7 +19,7 @@ import (
 
 // A waiter keeps waiting while replies take longer than the TTL, and gets the lock once latency
 // recovers.
-func TestLateGrantKeepsItsPlace(t *testing.T) {
+func TestWaiterSurvivesRepliesSlowerThanTheTTL(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")
@@ -51,7 +51,7 @@ func TestLateGrantKeepsItsPlace(t *testing.T) {
 
 // A waiter on a slow link keeps a lock that is handed to it. If the lease has nearly expired, it is
 // renewed first.
-func TestHandedOverFarAway(t *testing.T) {
+func TestHandedOverLockIsKeptOnASlowLink(t *testing.T) {
 	slow.Simulation(t)
 	for _, rtt := range []time.Duration{200 * time.Millisecond, 600 * time.Millisecond, time.Second, 1250 * time.Millisecond, 2 * time.Second} {
 		t.Run(rtt.String(), func(t *testing.T) {
@@ -89,7 +89,7 @@ func TestHandedOverFarAway(t *testing.T) {
 
 // A waiter whose connections break resubscribes within a few round trips, and keeps its place in
 // the queue.
-func TestListensAgainAtOnce(t *testing.T) {
+func TestWaiterResubscribesPromptly(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")
@@ -118,7 +118,7 @@ func TestListensAgainAtOnce(t *testing.T) {
 
 // If the first reply takes longer than the TTL, Acquire fails with a timeout and leaves nothing
 // behind.
-func TestLateFirstAnswer(t *testing.T) {
+func TestAcquireTimesOutIfFirstReplyExceedsTTL(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		locktest.Hold(t, a, "warm").Release(t.Context())
@@ -138,7 +138,7 @@ func TestLateFirstAnswer(t *testing.T) {
 
 // A lock is force-released right after it is granted. The holder is notified promptly, whether or
 // not it has subscribed yet.
-func TestForcedAtOnce(t *testing.T) {
+func TestForceReleaseRightAfterGrantNotifiesHolder(t *testing.T) {
 	for _, listens := range []bool{false, true} {
 		t.Run(fmt.Sprintf("listens=%v", listens), func(t *testing.T) {
 			locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
@@ -174,7 +174,7 @@ func TestForcedAtOnce(t *testing.T) {
 
 // The force-release notification arrives before the grant. The lock must be reported as lost
 // immediately, rather than at its next renewal.
-func TestForcedBeforeItsGrantIsSeen(t *testing.T) {
+func TestForceReleaseThatOvertakesGrantLosesTheLock(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		answers := &replyGate{}
 		a := w.Client("a", func(cfg *lockclient.Config) {

@@ -97,7 +97,7 @@ func startContender(t *testing.T, h *history, url string, id int) (cmd *exec.Cmd
 
 // Competing processes are suspended at random, one at a time, for up to twice the TTL. The history
 // must remain linearizable.
-func TestHistoryOfStoppedProcesses(t *testing.T) {
+func TestHistoryOfStoppedProcessesIsLinearizable(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t)

@@ -264,7 +264,7 @@ func (h *history) check(t *testing.T, model porcupine.Model, faults []string, en
 }
 
 // The history stays linearizable through ten virtual minutes of random faults.
-func TestHistoryVirtual(t *testing.T) {
+func TestHistoryIsLinearizableInVirtualTime(t *testing.T) {
 	slow.Simulation(t)
 	runs := 2
 	if slow.LongEnabled() {
@@ -279,7 +279,7 @@ func TestHistoryVirtual(t *testing.T) {
 
 // The history stays linearizable with a real Redis. With a quiet period, the faults include an
 // immediate restart that loses all data.
-func TestHistoryReal(t *testing.T) {
+func TestHistoryIsLinearizableWithRealRedis(t *testing.T) {
 	slow.Test(t)
 	length := 15 * time.Second
 	if testing.Short() {

@@ -457,12 +457,12 @@ func TestManagedSecretsReplaced(t *testing.T) {
 }
 
 // The managed Redis tests and the manual's steps also pass with Valkey.
-func TestValkey(t *testing.T) {
+func TestValkeyPassesManagedAndManualTests(t *testing.T) {
 	slow.Full(t) // not parallel, like TestManaged
 	runWithServer(t, "valkey-server", "^Test(Managed|ManualSteps)", "TestManagedSecretsReplaced")
 }
 
-func TestManualOnRedis6(t *testing.T) {
+func TestRedis6PassesTheManualSteps(t *testing.T) {
 	slow.Full(t)
 	runWithServer(t, "redis6-server", "^TestManualSteps", "TestManualStepsForSentinel")
 }

@@ -116,7 +116,7 @@ func TestForceReleaseRunsOnce(t *testing.T) {
 	}
 }
 
-func TestOwnClientWithDeadConnections(t *testing.T) {
+func TestOwnClientWithDeadConnectionsKeepsItsLock(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		f := &locktest.Firewall{}
 		l := locktest.Hold(t, w.Client("a", f.Between(w.Host("a")), withOwnClient(t, w)), "demo")
@@ -129,7 +129,7 @@ func TestOwnClientWithDeadConnections(t *testing.T) {
 	})
 }
 
-func TestOwnClientIsChecked(t *testing.T) {
+func TestOwnClientConfigIsValidated(t *testing.T) {
 	rdb := redis.NewClient(&redis.Options{Addr: "db.test:1", DB: 2})
 	ring := redis.NewRing(&redis.RingOptions{})
 	defer rdb.Close()

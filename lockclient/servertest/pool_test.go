@@ -66,7 +66,7 @@ func TestEachAttemptHasItsOwnArguments(t *testing.T) {
 	})
 }
 
-func TestPoolOfClosedConnections(t *testing.T) {
+func TestCallsSurviveClosedPooledConnections(t *testing.T) {
 	for _, fifo := range []bool{false, true} {
 		locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 			f := &locktest.Firewall{}
@@ -91,7 +91,7 @@ func TestPoolOfClosedConnections(t *testing.T) {
 	}
 }
 
-func TestPoolOfForgottenConnections(t *testing.T) {
+func TestLockSurvivesSilentlyDroppedPoolConnections(t *testing.T) {
 	for _, fifo := range []bool{false, true} {
 		locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 			f := &locktest.Firewall{}
@@ -116,7 +116,7 @@ func TestPoolOfForgottenConnections(t *testing.T) {
 // A renewal succeeds while the program's blocking commands exhaust the connection pool. The test
 // runs in real time, because go-redis shares its pool timers across clients and therefore across
 // bubbles.
-func TestRenewalPassesABusyPool(t *testing.T) {
+func TestRenewalSucceedsWithAnExhaustedPool(t *testing.T) {
 	type wrapper struct{ redis.UniversalClient }
 	for name, tt := range map[string]struct {
 		blocked, pipelinePool int
@@ -157,7 +157,7 @@ func TestRenewalPassesABusyPool(t *testing.T) {
 
 // The program uses every connection that MaxActiveConns allows. Locks still work through the
 // pipeline pool. Without that pool, the error names the option to change.
-func TestMaxActiveConnsIsReached(t *testing.T) {
+func TestLocksUsePipelinePoolAtMaxActiveConns(t *testing.T) {
 	s := locktest.StartRedis(t)
 	exhaustedClient := func(pipelinePool int) *lockclient.Client {
 		rdb := redis.NewClient(&redis.Options{Addr: s.Addr, MaxActiveConns: 1, PipelinePoolSize: pipelinePool})
@@ -178,7 +178,7 @@ func TestMaxActiveConnsIsReached(t *testing.T) {
 
 func oneReplica(cfg *lockclient.Config) { cfg.WaitReplicas = 1 }
 
-func TestRenewalPassesWait(t *testing.T) {
+func TestRenewalIsNotBlockedByWaitReplicas(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a", oneReplica)
 		w.AnswerWait(func(time.Duration) int { return 1 })
@@ -226,7 +226,7 @@ func TestBurstsReuseConnections(t *testing.T) {
 	})
 }
 
-func TestRedisWithoutWait(t *testing.T) {
+func TestMissingWaitCommandErrorNamesWaitReplicas(t *testing.T) {
 	c := locktest.StartRedis(t, "--rename-command", "wait", "").Client(t, oneReplica)
 	if _, err := c.TryAcquire(t.Context(), "demo"); !strings.Contains(fmt.Sprint(err), "Config.WaitReplicas") {
 		t.Errorf("TryAcquire = %v, want the name of the setting", err)

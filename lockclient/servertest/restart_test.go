@@ -85,7 +85,7 @@ func TestOrderKeptOverRestart(t *testing.T) {
 const restartLocks = 4
 
 // Elect recovers within seconds even after a long outage.
-func TestElectAfterLongOutage(t *testing.T) {
+func TestElectRecoversQuicklyAfterALongOutage(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a")
 		w.Redis.Kill()

@@ -126,7 +126,7 @@ func (p *failoverSet) rejoin() {
 
 // A replica that missed a grant is promoted. The holder's lease ends on time, and the waiter gets
 // the lock with a higher fence.
-func TestSentinelFailover(t *testing.T) {
+func TestSentinelFailoverGrantsAHigherFence(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	p := startFailoverSet(t)
@@ -173,7 +173,7 @@ func TestSentinelFailover(t *testing.T) {
 
 // The old primary stays reachable and writable after a failover, because the Sentinel cannot demote
 // it. Clients must still switch to the new primary.
-func TestSentinelOldPrimaryGoesOn(t *testing.T) {
+func TestSentinelClientsLeaveAWritableOldPrimary(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	p := startFailoverSet(t)
@@ -287,7 +287,7 @@ func (s failoverModel) forgotten(fence uint64, o operation) bool {
 
 // Clients compete while primaries are killed, sometimes with a lagging replica. The history must
 // satisfy failoverModel.
-func TestSentinelHistory(t *testing.T) {
+func TestSentinelHistorySatisfiesTheFailoverModel(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	const ttl = 2 * time.Second
@@ -371,7 +371,7 @@ func startPassiveSentinels(t *testing.T, primary *locktest.Server) (sentinels []
 
 // A Sentinel that accepts connections but never responds delays a client by only seconds, rather
 // than by a whole TTL.
-func TestSentinelFrozen(t *testing.T) {
+func TestFrozenSentinelDelaysClientsOnlyBriefly(t *testing.T) {
 	t.Parallel()
 	primary := locktest.StartRedis(t)
 	sentinels, url := startPassiveSentinels(t, primary)
@@ -396,7 +396,7 @@ func TestSentinelFrozen(t *testing.T) {
 }
 
 // QuietAfterStart applies only to the primary's uptime, because a Sentinel stores no locks.
-func TestSentinelMayJustHaveStarted(t *testing.T) {
+func TestQuietAfterStartIgnoresSentinelUptime(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	primary := locktest.StartRedis(t)
@@ -409,7 +409,7 @@ func TestSentinelMayJustHaveStarted(t *testing.T) {
 }
 
 // When all Sentinels fail, the error is permanent only if each Sentinel's error is permanent.
-func TestSentinelsDiffer(t *testing.T) {
+func TestSentinelErrorIsPermanentOnlyIfAllAre(t *testing.T) {
 	t.Parallel()
 	primary := locktest.StartRedis(t)
 	sentinels, url := startPassiveSentinels(t, primary)
@@ -432,7 +432,7 @@ func TestSentinelsDiffer(t *testing.T) {
 }
 
 // One of three Sentinels dies with the primary, and the other two agree on a failover.
-func TestSentinelsElect(t *testing.T) {
+func TestFailoverWorksWithTwoOfThreeSentinels(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	p := startFailoverSet(t)
@@ -464,7 +464,7 @@ func TestSentinelsElect(t *testing.T) {
 
 // With WaitReplicas, Acquire recovers from closed pooled connections, even if go-redis cannot
 // inspect their sockets.
-func TestWaitReplicasAfterACut(t *testing.T) {
+func TestWaitReplicasRecoversFromClosedConnections(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	p := startFailoverSet(t)
@@ -484,7 +484,7 @@ func TestWaitReplicasAfterACut(t *testing.T) {
 
 // One Sentinel missed a failover, and its primary still grants locks. Clients must use the new
 // primary.
-func TestSentinelStale(t *testing.T) {
+func TestStaleSentinelIsIgnored(t *testing.T) {
 	t.Parallel()
 	old := locktest.StartRedis(t)
 	primary := locktest.StartRedis(t)

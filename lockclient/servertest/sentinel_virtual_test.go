@@ -129,7 +129,7 @@ func (w *sentinelEnv) uses(c *lockclient.Client, want *testredis.Simulated) time
 // nextAnswer is long enough for a client to poll the Sentinels again.
 const nextAnswer = 1010 * time.Millisecond
 
-func TestHighestEpochWins(t *testing.T) {
+func TestSentinelWithHighestEpochWins(t *testing.T) {
 	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 		c := w.listing(3)
 		w.uses(c, w.a)
@@ -178,7 +178,7 @@ func TestDialAwaitsMostSentinels(t *testing.T) {
 
 // An operator points the Sentinels at another primary without a failover, while one Sentinel is
 // down. The client follows the change.
-func TestSwitchByHand(t *testing.T) {
+func TestClientFollowsManuallyRepointedSentinels(t *testing.T) {
 	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 		c := w.listing(3)
 		w.uses(c, w.a)
@@ -258,7 +258,7 @@ func TestSpareSentinels(t *testing.T) {
 
 // The client keeps using the primary while the Sentinels are down. While the primary is down,
 // callers share their Sentinel queries.
-func TestSentinelsAndOutages(t *testing.T) {
+func TestClientSurvivesSentinelAndPrimaryOutages(t *testing.T) {
 	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 		c := w.listing(3)
 		w.uses(c, w.a)
@@ -311,7 +311,7 @@ func TestFailoverEndsADial(t *testing.T) {
 	})
 }
 
-func TestSentinelsFarAway(t *testing.T) {
+func TestSentinelsWorkOnASlowLink(t *testing.T) {
 	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 		w.Net.SetDefault(memnet.Link{Latency: 700 * time.Millisecond})
 		locktest.Hold(t, w.listing(3), "demo")

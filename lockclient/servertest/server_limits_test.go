@@ -39,7 +39,7 @@ func refusedWith(t *testing.T, c *lockclient.Client, cause lockclient.Cause, wor
 }
 
 // Reaching maxclients is reported as CauseClients rather than as a broken connection.
-func TestTooManyClients(t *testing.T) {
+func TestTooManyClientsReportsCauseClients(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	s := locktest.StartRedis(t, "--maxclients", "3")
@@ -80,7 +80,7 @@ func TestTooManyClients(t *testing.T) {
 	t.Errorf("locking failed after the other clients disconnected: %v", err)
 }
 
-func TestNoSuchDatabase(t *testing.T) {
+func TestNoSuchDatabaseReportsCauseDatabase(t *testing.T) {
 	t.Parallel()
 	s := locktest.StartRedis(t)
 	refusedWith(t, s.Client(t, func(cfg *lockclient.Config) { cfg.URL += "/99" }), lockclient.CauseDatabase, "no database with this number", "redis url")
@@ -88,7 +88,7 @@ func TestNoSuchDatabase(t *testing.T) {
 
 // If another program overwrites a lock's keys, new requests and waiters fail with an error that
 // identifies the key.
-func TestForeignValue(t *testing.T) {
+func TestForeignValueErrorNamesTheKey(t *testing.T) {
 	for name, put := range map[string]func(ctx context.Context, w locktest.Env) error{
 		"a string": func(ctx context.Context, w locktest.Env) error {
 			return w.Admin().Set(ctx, "peer:{demo}", "something", 0).Err()
@@ -136,7 +136,7 @@ func TestForeignValue(t *testing.T) {
 
 // Behind a proxy without SUBSCRIBE, waiting fails because the waiter could not be notified.
 // TryAcquire still works.
-func TestProxyWithoutPubSub(t *testing.T) {
+func TestProxyWithoutPubSubAllowsOnlyTryAcquire(t *testing.T) {
 	t.Parallel()
 	s := locktest.StartRedis(t)
 	proxied := func(cfg *lockclient.Config) {

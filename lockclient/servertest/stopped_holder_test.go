@@ -59,7 +59,7 @@ func runHolderProcess(url string) {
 
 // A holder is suspended for three times its TTL. On resuming it sees that the lock is lost, and the
 // fence check rejects its write.
-func TestHolderStopped(t *testing.T) {
+func TestSuspendedHolderLosesLockAndIsFencedOff(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	s := locktest.StartRedis(t)
@@ -118,7 +118,7 @@ func TestHolderStopped(t *testing.T) {
 }
 
 // A grant succeeds only after WaitReplicas replicas have confirmed it.
-func TestWaitReplicas(t *testing.T) {
+func TestWaitReplicasGrantsOnlyAfterReplication(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	primary := locktest.StartRedis(t)

@@ -110,7 +110,7 @@ func inCluster(t *testing.T) *switchover {
 
 // After a switchover, waiters still get the lock one at a time, and an idle client's first call
 // succeeds.
-func TestSwitchover(t *testing.T) {
+func TestSwitchoverKeepsOneHolderAtATime(t *testing.T) {
 	slow.Test(t)
 	for name, start := range map[string]func(*testing.T) *switchover{"address": behindAddress, "cluster": inCluster} {
 		for _, pause := range []time.Duration{0, 50 * time.Millisecond, 3 * time.Second} {
@@ -169,7 +169,7 @@ func TestSwitchover(t *testing.T) {
 }
 
 // The first call does not wait for the dial to an unreachable seed to time out.
-func TestClusterSeedWithoutPower(t *testing.T) {
+func TestUnreachableClusterSeedDoesNotDelayCalls(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	s := inCluster(t)
@@ -194,7 +194,7 @@ func TestClusterSeedWithoutPower(t *testing.T) {
 }
 
 // Clients discover the new primary even if the old one is frozen.
-func TestClusterPrimaryFrozen(t *testing.T) {
+func TestClientsLeaveAFrozenClusterPrimary(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	s := inCluster(t)

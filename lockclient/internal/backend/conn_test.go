@@ -15,7 +15,7 @@ import (
 )
 
 // The error of a dial whose caller has cancelled must not be returned to the next caller.
-func TestAbandonedDial(t *testing.T) {
+func TestAbandonedDialDoesNotFailTheNextCall(t *testing.T) {
 	first, leave := context.WithCancel(t.Context())
 	left := make(chan struct{})
 	var dials atomic.Int32

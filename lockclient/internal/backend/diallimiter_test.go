@@ -10,7 +10,7 @@ import (
 )
 
 // A rate-limited dial returns the last error for the same address.
-func TestLimitedDialsFailLikeTheirAddress(t *testing.T) {
+func TestRateLimitedDialReturnsLastErrorOfItsAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d dialLimiter
 		d.recordFailure(io.EOF)

@@ -9,7 +9,7 @@ import (
 
 // Each error reply maps to a clear message, across Redis versions and whether or not it comes from
 // a script.
-func TestRefusalWords(t *testing.T) {
+func TestErrorRepliesMapToMessagesAndFixes(t *testing.T) {
 	const sha = "0123456789abcdef0123456789abcdef01234567"
 	for _, tt := range []struct {
 		reply string

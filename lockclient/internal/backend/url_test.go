@@ -51,7 +51,7 @@ func TestParseURL(t *testing.T) {
 
 // An unescaped password is either parsed correctly or rejected. No part of it appears in the error
 // or the redacted URL.
-func TestPasswordInURL(t *testing.T) {
+func TestPasswordInURLIsNeverShown(t *testing.T) {
 	forms := map[string]string{
 		"redis://:%s@h:1/0": "h:1", "rediss://u:%s@h:1": "h:1", "redis+cluster://:%s@h:1,i:1": "h:1,i:1",
 		"redis+sentinel://:%s@h:1/m": "m of h:1", "redis+sentinel://h:1/m?sentinel_password=%s": "m of h:1", "unix://:%s@/s": "/s",
@@ -113,7 +113,7 @@ func TestRedactURL(t *testing.T) {
 	}
 }
 
-func TestURLsOfGoRedis(t *testing.T) {
+func TestParseURLAcceptsGoRedisURLs(t *testing.T) {
 	for raw, want := range map[string]string{
 		"redis://a/1?dial_timeout=3s&pool_size=1&protocol=3&client_name=x": "a:6379 db 1",
 		"redis://a/1?db=2":                   "a:6379 db 2",

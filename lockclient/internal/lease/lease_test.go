@@ -9,7 +9,7 @@ import (
 func at(ms int) Moment { return Moment{Time: time.UnixMilli(int64(1_000_000 + ms))} }
 
 // The steps follow a 12-second lease through its first renewals.
-func TestHolder(t *testing.T) {
+func TestHolderSchedulesRenewals(t *testing.T) {
 	h, _ := NewHolder(at(1), at(0), 12*time.Second, 12*time.Second)
 	second := func(int) time.Duration { return time.Second }
 	var renew, settled bool
@@ -43,7 +43,7 @@ func TestHolder(t *testing.T) {
 }
 
 // A waiter accepts a grant only if it is newer than the last reply and enough of the claim remains.
-func TestWaiterTakesAGrant(t *testing.T) {
+func TestWaiterAcceptsOnlyAFreshGrant(t *testing.T) {
 	for _, tt := range []struct {
 		fence     uint64
 		now       int

@@ -10,8 +10,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// TestModelInvariants plants bugs in the model to check that each invariant can fail.
-func TestModelInvariants(t *testing.T) {
+// TestModelInvariantsCatchPlantedBugs plants bugs in the model to check that each invariant can fail.
+func TestModelInvariantsCatchPlantedBugs(t *testing.T) {
 	faultFree := modelConfig{clients: 2, attempts: 1, ttl: 2, claim: 1}
 	faulty := faultFree
 	faulty.faults = 1
@@ -76,8 +76,8 @@ var scriptBugs = []scriptBug{
 	{"the cut off are shown", "inspect.lua", "if deadline and deadline > now then", "if deadline then"},
 }
 
-// TestModelScriptBugs plants bugs in the scripts and checks that the traces catch each one.
-func TestModelScriptBugs(t *testing.T) {
+// TestModelCatchesPlantedScriptBugs plants bugs in the scripts and checks that the traces catch each one.
+func TestModelCatchesPlantedScriptBugs(t *testing.T) {
 	slow.LargeSimulation(t)
 	witnesses, random := modelTraces()
 	_, err := exec.LookPath("redis-server")

@@ -179,7 +179,7 @@ func TestAtLeastOutlivesALateRenewal(t *testing.T) {
 
 // Fences must work on Redis 6.0, which lacks the GET option of SET. An unknown option simulates
 // that.
-func TestFenceWithoutSetGet(t *testing.T) {
+func TestFenceWorksWithoutSetGetOption(t *testing.T) {
 	s := newScenario(t)
 	acquire := source(t, "acquire.lua", &scriptBug{"Redis 6.0", "raisefence.lua", "'90000000', 'GET')", "'90000000', 'UNKNOWN')"})
 	for _, want := range []string{"3599090000", "3599090001"} { // the clock is frozen

@@ -152,7 +152,7 @@ func FuzzDecodeInfo(f *testing.F) {
 	})
 }
 
-func TestKeys(t *testing.T) {
+func TestKeysShareAHashTagAndMapBackToTheName(t *testing.T) {
 	for _, name := range []string{"demo", "{", "}", "a{b}c", "100%", "%7B", "ü", "a b", strings.Repeat("{", 512)} {
 		var k []string
 		for _, key := range KeysOf("peer:", name).all {

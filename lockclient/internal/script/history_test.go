@@ -95,7 +95,7 @@ func TestCrashLoopKeepsTheLastSuccessAndOtherNames(t *testing.T) {
 	}
 }
 
-func TestFloodOfNamesLeavesTheOthers(t *testing.T) {
+func TestFloodOfNamesDoesNotEvictOtherJobs(t *testing.T) {
 	h := newSmallHistory(t)
 	h.run("nightly", "periodic", "0")
 	h.run("deploy", "job", "0")
@@ -114,7 +114,7 @@ func TestFloodOfNamesLeavesTheOthers(t *testing.T) {
 	}
 }
 
-func TestNamesThatRanOncePushOutNoneThatRecur(t *testing.T) {
+func TestOneOffNamesDoNotEvictRecurringNames(t *testing.T) {
 	for _, kind := range []string{"job", "periodic", "leader"} {
 		h := newSmallHistory(t)
 		h.MaxNames = 100
@@ -134,7 +134,7 @@ func TestNamesThatRanOncePushOutNoneThatRecur(t *testing.T) {
 
 // Many names run twice each. An expected job and the running elections keep their summaries and
 // their runs, and the newest name is still recorded.
-func TestShortLivedNamesLeaveWatchedOnes(t *testing.T) {
+func TestShortLivedNamesDoNotEvictWatchedNames(t *testing.T) {
 	for _, kind := range []string{"job", "slots", "periodic", "leader"} {
 		h := newSmallHistory(t)
 		h.record(script.Report{Name: "nightly", Kind: "periodic", Expect: time.Hour})
@@ -154,7 +154,7 @@ func TestShortLivedNamesLeaveWatchedOnes(t *testing.T) {
 	}
 }
 
-func TestSemaphoresLeaveAPeriodicJob(t *testing.T) {
+func TestSemaphoresDoNotEvictAPeriodicJob(t *testing.T) {
 	h := newSmallHistory(t)
 	h.run("nightly", "periodic", "0")
 	h.run("nightly", "periodic", "0")
@@ -180,7 +180,7 @@ func TestShardsLeaveSpaceForJobs(t *testing.T) {
 	}
 }
 
-func TestExpiredSummariesGiveWay(t *testing.T) {
+func TestExpiredSummariesAreEvictedForNewOnes(t *testing.T) {
 	h := newSmallHistory(t)
 	for i := range h.MaxGroups {
 		h.record(script.Report{Name: fmt.Sprint("retired-", i), Kind: "periodic", Expect: time.Hour})
